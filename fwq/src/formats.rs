@@ -7,6 +7,7 @@ use clap::{Args, ValueEnum};
 
 use crate::error::{Error, Result};
 use crate::record::{Rank, Recording};
+use crate::stored;
 
 /// File formats for other tools. NAME is the program's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -44,6 +45,7 @@ impl Outputs {
         write(&probe, "")?;
         fs::remove_file(&probe).map_err(|e| Error::file(&probe, e))?;
         if let Some(json) = &self.json {
+            stored::may_replace(json)?;
             let existed = json.exists();
             fs::OpenOptions::new().append(true).create(true).open(json).map_err(|e| Error::file(json, e))?;
             if !existed {
@@ -75,8 +77,7 @@ impl Outputs {
             }
         }
         if let Some(path) = &self.json {
-            let text = serde_json::to_string(recording).map_err(|e| Error::format(path, e.line(), e.to_string()))?;
-            write(path, &(text + "\n"))?;
+            stored::RECORDING.write_compact(path, recording)?;
         }
         Ok(())
     }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Error, Result};
 use crate::report::System;
 use crate::report::plot::{axes, colour, drawn, text};
+use crate::stored;
 
 /// All runs of one number of ranks a core.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -53,9 +54,7 @@ pub fn table(systems: &[Measured]) -> String {
 /// # Errors
 /// [`Error::File`] with what cannot be written, [`Error::Plot`].
 pub fn write(systems: &[Measured], folder: &Path) -> Result<()> {
-    let path = folder.join("imbalance.json");
-    let json = serde_json::to_string_pretty(systems).map_err(|e| Error::format(&path, e.line(), e.to_string()))?;
-    fs::write(&path, json + "\n").map_err(|e| Error::file(&path, e))?;
+    stored::IMBALANCE.write_list(&folder.join("imbalance.json"), systems)?;
     let path = folder.join("imbalance.svg");
     fs::write(&path, draw(systems)?).map_err(|e| Error::file(&path, e))
 }

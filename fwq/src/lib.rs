@@ -34,6 +34,7 @@ pub mod record;
 pub mod report;
 pub mod stats;
 pub mod stopwatch;
+pub mod stored;
 pub mod suite;
 pub mod timeline;
 

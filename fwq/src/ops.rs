@@ -1,7 +1,6 @@
 //! The cost of single operations: recorded by `opcost`, with instructions counted in the meter's
 //! windows.
 
-use std::fs;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -10,8 +9,10 @@ use crate::error::{Error, Result};
 use crate::host::{Machine, Placement};
 use crate::meter::{Counts, Meter, Window};
 use crate::stats::{Summary, percentile};
+use crate::stored;
 
-const FORMAT: &str = "tacet-opcost";
+/// The first release stored no names. These are the names of its operations, by their number.
+const FIRST_NAMES: [&str; 3] = ["empty", "getppid", "4 KiB anonymous fault"];
 
 /// The empty window. Its cost is subtracted from that of all others.
 pub const EMPTY: u8 = 0;
@@ -20,6 +21,7 @@ pub const EMPTY: u8 = 0;
 pub struct Timed {
     /// Number of its windows.
     pub id: u8,
+    #[serde(default)]
     pub name: String,
     pub ticks: Summary,
 }
@@ -27,7 +29,9 @@ pub struct Timed {
 /// The recording that `opcost` writes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct OpRecording {
-    pub format: String,
+    /// The number that was asked for; slow operations have fewer. 0: the file does not say.
+    #[serde(default)]
+    pub samples: usize,
     pub tsc_hz: f64,
     pub machine: Machine,
     pub placement: Placement,
@@ -36,28 +40,25 @@ pub struct OpRecording {
 }
 
 impl OpRecording {
-    pub fn new(tsc_hz: f64, placement: Placement, ops: Vec<Timed>) -> Self {
-        OpRecording { format: FORMAT.into(), tsc_hz, machine: Machine::this(), placement, ops }
+    pub fn new(samples: usize, tsc_hz: f64, placement: Placement, ops: Vec<Timed>) -> Self {
+        OpRecording { samples, tsc_hz, machine: Machine::this(), placement, ops }
     }
 
     /// # Errors
-    /// [`Error::File`] or [`Error::Format`].
+    /// As [`stored::Format::read`].
     pub fn read(path: &Path) -> Result<Self> {
-        let text = fs::read_to_string(path).map_err(|e| Error::file(path, e))?;
-        let recording: OpRecording =
-            serde_json::from_str(&text).map_err(|e| Error::format(path, e.line(), e.to_string()))?;
-        if recording.format != FORMAT {
-            let what = format!("format {} where {FORMAT} is needed", recording.format);
-            return Err(Error::format(path, 1, what));
+        let mut recording: Self = stored::OPCOST.read(path)?;
+        for op in recording.ops.iter_mut().filter(|op| op.name.is_empty()) {
+            let name = FIRST_NAMES.get(usize::from(op.id));
+            op.name = (*name.ok_or_else(|| Error::format(path, 1, format!("operation {} has no name", op.id)))?).into();
         }
         Ok(recording)
     }
 
     /// # Errors
-    /// [`Error::File`].
+    /// As [`stored::Format::write_compact`].
     pub fn write(&self, path: &Path) -> Result<()> {
-        let text = serde_json::to_string(self).map_err(|e| Error::format(path, e.line(), e.to_string()))?;
-        fs::write(path, text + "\n").map_err(|e| Error::file(path, e))
+        stored::OPCOST.write_compact(path, self)
     }
 }
 
@@ -181,7 +182,7 @@ mod tests {
         let timed =
             |id, name: &str, median| Timed { id, name: name.into(), ticks: Summary::of(&[median, median]).unwrap() };
         OpRecording {
-            format: FORMAT.into(),
+            samples: 3,
             tsc_hz: 1e9,
             machine: Machine::default(),
             placement: Placement::default(),

@@ -11,6 +11,7 @@ use crate::comparison::{Comparison, Part, ProgramRun};
 use crate::error::{Error, Result};
 use crate::report::html::fill;
 use crate::report::{Activity, Machine, System};
+use crate::stored;
 
 /// One program.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -203,9 +204,7 @@ impl Programs {
     /// # Errors
     /// [`Error::File`] with what cannot be written.
     pub fn write(&self, folder: &Path) -> Result<()> {
-        let path = folder.join("programs.json");
-        let json = serde_json::to_string_pretty(self).map_err(|e| Error::format(&path, e.line(), e.to_string()))?;
-        fs::write(&path, json + "\n").map_err(|e| Error::file(&path, e))?;
+        stored::PROGRAMS.write(&folder.join("programs.json"), self)?;
         let page = Page {
             heads: self.heads(),
             rows: self.rows(),

@@ -1,7 +1,6 @@
 //! The recording of a measurement, with all samples. [`crate::formats`] writes it for other tools.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -11,15 +10,11 @@ use crate::error::{Error, Result};
 use crate::host::{Hardware, Machine, Placement, Usage};
 use crate::quantum::own_instructions;
 use crate::stats::{Detours, StepCost, Steps, Summary};
-
-const FORMAT: &str = "tacet-fwq";
-const VERSION: u32 = 1;
+use crate::stored;
 
 /// One run of all its ranks.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Recording {
-    pub format: String,
-    pub version: u32,
     /// `fwq`, `mpi-fwq` or `bare`.
     pub program: String,
     pub mode: Mode,
@@ -146,8 +141,6 @@ impl Recording {
             Mode::Start => None,
         };
         Ok(Recording {
-            format: FORMAT.into(),
-            version: VERSION,
             program: common.program.into(),
             mode: common.mode,
             samples,
@@ -169,20 +162,7 @@ impl Recording {
     /// # Errors
     /// [`Error::File`] or [`Error::Format`] with the place that is wrong.
     pub fn read(path: &Path) -> Result<Self> {
-        let text = fs::read_to_string(path).map_err(|e| Error::file(path, e))?;
-        let recording: Recording =
-            serde_json::from_str(&text).map_err(|e| Error::format(path, e.line(), e.to_string()))?;
-        if recording.format != FORMAT || recording.version != VERSION {
-            return Err(Error::format(
-                path,
-                1,
-                format!(
-                    "format {} version {} where {FORMAT} version {VERSION} is needed",
-                    recording.format, recording.version
-                ),
-            ));
-        }
-        Ok(recording)
+        stored::RECORDING.read(path)
     }
 
     /// Seconds from the first rank's begin to the last one's end.

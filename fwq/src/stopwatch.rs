@@ -1,11 +1,11 @@
 //! The result of one run of any program, as the program `stopwatch` writes it.
 
 use std::path::Path;
-use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, Result};
+use crate::error::Result;
+use crate::stored;
 
 /// Window of the noise meter that is open while the program runs.
 pub const WINDOW: u8 = 1;
@@ -56,17 +56,15 @@ impl Memory {
 
 impl Stopped {
     /// # Errors
-    /// [`Error::File`] or [`Error::Format`].
+    /// As [`stored::Format::read`].
     pub fn read(path: &Path) -> Result<Self> {
-        let text = fs::read_to_string(path).map_err(|e| Error::file(path, e))?;
-        serde_json::from_str(&text).map_err(|e| Error::format(path, e.line(), e.to_string()))
+        stored::STOPWATCH.read(path)
     }
 
     /// # Errors
-    /// [`Error::File`].
+    /// As [`stored::Format::write_compact`].
     pub fn write(&self, path: &Path) -> Result<()> {
-        let text = serde_json::to_string(self).map_err(io::Error::from);
-        text.and_then(|text| fs::write(path, text + "\n")).map_err(|e| Error::file(path, e))
+        stored::STOPWATCH.write_compact(path, self)
     }
 }
 

@@ -211,3 +211,11 @@ fn a_recording_of_an_earlier_release_gives_the_same_times() {
     let times = |folder: &Path| fs::read(folder.join("fwq_0_times.dat")).unwrap();
     assert!(times(dir.path()) == times(&released));
 }
+
+#[test]
+fn costs_of_operations_that_the_first_release_recorded_open() {
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/9a6c987/opcost.json");
+    let recording = fwq::ops::OpRecording::read(&released).unwrap();
+    let getppid = recording.ops.iter().find(|op| op.name == "getppid").unwrap();
+    assert_eq!((recording.samples, getppid.ticks.median), (50, 1103));
+}

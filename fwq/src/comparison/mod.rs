@@ -18,6 +18,7 @@ use crate::report::plot::Distribution;
 use crate::report::verdict::table_number;
 use crate::report::{Activity, Machine, System};
 use crate::stopwatch::Memory;
+use crate::stored;
 pub use steps::Steps;
 
 /// A system call that decoupled threads made, and Linux answered on a service core.
@@ -385,9 +386,7 @@ impl Comparison {
     /// # Errors
     /// [`Error::File`] with what cannot be written; [`Error::Plot`].
     pub fn write(&self, folder: &Path) -> Result<()> {
-        let path = folder.join("comparison.json");
-        let json = serde_json::to_string_pretty(self).map_err(|e| Error::format(&path, e.line(), e.to_string()))?;
-        fs::write(&path, json + "\n").map_err(|e| Error::file(&path, e))?;
+        stored::COMPARISON.write(&folder.join("comparison.json"), self)?;
         let path = folder.join("comparison.html");
         fs::write(&path, self.html()?).map_err(|e| Error::file(&path, e))
     }

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
 use crate::ops::Operations;
+use crate::stored;
 
 pub(crate) use run::curve;
 pub use run::{Bin, Curve, Cycles, Gaps, RankResult, Run};
@@ -170,9 +171,7 @@ impl Report {
     /// [`Error::File`] with what cannot be written; [`Error::Plot`].
     pub fn write(&self, dir: &Path) -> Result<()> {
         fs::create_dir_all(dir).map_err(|e| Error::file(dir, e))?;
-        let path = dir.join("report.json");
-        let json = serde_json::to_string(self).map_err(|e| Error::format(&path, e.line(), e.to_string()))?;
-        fs::write(&path, json + "\n").map_err(|e| Error::file(&path, e))?;
+        stored::REPORT.write_compact(&dir.join("report.json"), self)?;
         self.write_page(dir)
     }
 
@@ -204,10 +203,8 @@ impl Report {
             runs: Vec<Named>,
         }
         let path = dir.join("report.json");
-        let text = fs::read_to_string(&path).map_err(|e| Error::file(&path, e))?;
-        let wrong = |e: serde_json::Error| Error::format(&path, e.line(), e.to_string());
-        let mut report: Self = serde_json::from_str(&text).map_err(wrong)?;
-        let named: Runs = serde_json::from_str(&text).map_err(wrong)?;
+        let mut report: Self = stored::REPORT.read(&path)?;
+        let named: Runs = stored::REPORT.read(&path)?;
         if named.runs.iter().any(|run| run.system == "tacet") {
             report.machine.notes.push(SHARED.to_owned());
         }

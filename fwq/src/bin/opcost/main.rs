@@ -105,7 +105,9 @@ impl Bench {
 
 fn run(args: Args) -> Result<()> {
     if let Some(path) = &args.json {
-        std::fs::write(path, "").map_err(|e| Error::file(path, e))?;
+        fwq::stored::may_replace(path)?;
+        // A path that cannot be written fails now. An earlier result stays until there is a new one.
+        std::fs::File::options().create(true).append(true).open(path).map_err(|e| Error::file(path, e))?;
     }
     if let Some(cpu) = args.cpu {
         pin(usize::from(cpu))?;
@@ -131,7 +133,7 @@ fn run(args: Args) -> Result<()> {
         let (min, median) = (nanoseconds(ticks.min), nanoseconds(ticks.median));
         println!("{name:<34} {:>8} {min:>12.0} {median:>12.0}", ticks.samples);
     }
-    let recording = OpRecording::new(tsc_hz, Placement::of_this_thread(), bench.ops);
+    let recording = OpRecording::new(bench.samples, tsc_hz, Placement::of_this_thread(), bench.ops);
     args.json.as_deref().map_or(Ok(()), |path| recording.write(path))
 }
 

@@ -19,6 +19,7 @@ use crate::support::progress::Step;
 use anyhow::{Context, Result, bail};
 use fwq::ops::{OpFigure, Operations};
 use fwq::report::System;
+use fwq::stored::BENCH;
 use kernel::{KernelFigure, Measured};
 use serde::Serialize;
 use std::fs;
@@ -120,6 +121,7 @@ impl Arguments {
         if self.part == Some(Part::Kernel) && self.split != (Split { cores: 2, service: Service::first(1) }) {
             bail!("--cores and --service are for Linux: the microkernel's operations run on one core");
         }
+        self.json.as_deref().map_or(Ok(()), fwq::stored::may_replace)?;
         self.split.check_compute()
     }
 }
@@ -137,7 +139,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             Some(operation) => measured.print_trace(operation)?,
             None => measured.print(),
         }
-        write(options, &measured.figures)?;
+        write(options, |path| BENCH.write_list(path, &measured.figures))?;
         return Ok(verdict(&measured));
     }
     let systems = Systems::build(builder, &SYSTEMS)?;
@@ -162,7 +164,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         .with_context(|| format!("cannot write {}", path.display()))?;
     if let Some(Part::Linux) = options.part {
         linux::print(&linux);
-        write(options, &linux)?;
+        write(options, |path| BENCH.write_list(path, &linux))?;
         return Ok(ExitCode::SUCCESS);
     }
     let boots = vec![
@@ -175,7 +177,8 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     kernel.print();
     print_boots(&boots);
     let verdict = verdict(&kernel);
-    write(options, &Figures { operations: earlier::figures(&linux), linux, kernel: kernel.figures, boots })?;
+    let figures = Figures { operations: earlier::figures(&linux), linux, kernel: kernel.figures, boots };
+    write(options, |path| BENCH.write(path, &figures))?;
     Ok(verdict)
 }
 
@@ -186,12 +189,8 @@ fn verdict(measured: &Measured) -> ExitCode {
 }
 
 /// Writes the figures to the file of `--json`, if it was given.
-fn write(options: &Arguments, figures: &impl Serialize) -> Result<()> {
-    if let Some(path) = &options.json {
-        let text = serde_json::to_string_pretty(figures)? + "\n";
-        fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))?;
-    }
-    Ok(())
+fn write(options: &Arguments, figures: impl FnOnce(&Path) -> fwq::error::Result<()>) -> Result<()> {
+    Ok(options.json.as_deref().map_or(Ok(()), figures)?)
 }
 
 impl Bench<'_> {

@@ -385,6 +385,9 @@ pub fn output_folder(root: &Path, given: Option<&Path>, verb: &str) -> Result<Pa
     let problem = || format!("cannot write into {}: choose another folder with --out", folder.display());
     fs::create_dir_all(&folder).with_context(problem)?;
     tempfile::tempfile_in(&folder).with_context(problem)?;
+    for name in ["report.json", "comparison.json", "programs.json", "imbalance.json"] {
+        fwq::stored::may_replace(&folder.join(name))?;
+    }
     Ok(folder)
 }
 
