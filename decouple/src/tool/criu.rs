@@ -53,12 +53,24 @@ pub struct Restore {
 }
 
 /// A decoupled thread.
-#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Deserialize, Serialize)]
 struct Thread {
     pid: i32,
     tid: i32,
     core: u32,
 }
+
+/// A thread in the stored list. The release 6faa96f wrote no format and no version.
+#[derive(Deserialize, Serialize)]
+struct Stored {
+    format: Option<String>,
+    version: Option<u32>,
+    #[serde(flatten)]
+    thread: Thread,
+}
+
+const FORMAT: &str = "tacet-decoupled";
+const VERSION: u32 = 1;
 
 impl Thread {
     fn target(self) -> Target {
@@ -77,6 +89,36 @@ impl Thread {
 /// The list of decoupled threads, beside CRIU's files.
 fn list(folder: &Path) -> PathBuf {
     folder.join("decoupled.json")
+}
+
+/// Refuses a list that a later release wrote. Its other keys may have any form.
+fn refuse_later(path: &Path, text: &[u8]) -> Result<(), Error> {
+    let list: serde_json::Value = serde_json::from_slice(text).unwrap_or_default();
+    match list.get(0).unwrap_or(&list)["version"].as_u64() {
+        Some(version) if version > VERSION.into() => Err(Error::Usage(format!(
+            "{}: a later release wrote this dump (version {version}); use that release, or another folder",
+            path.display()
+        ))),
+        _ => Ok(()),
+    }
+}
+
+fn write_list(folder: &Path, threads: &[Thread]) -> Result<(), Error> {
+    let path = list(folder);
+    refuse_later(&path, &fs::read(&path).unwrap_or_default())?;
+    let stored = |&thread| Stored { format: Some(FORMAT.into()), version: Some(VERSION), thread };
+    let text = serde_json::to_vec(&threads.iter().map(stored).collect::<Vec<_>>()).expect("numbers are written");
+    let written = fs::create_dir_all(folder).and_then(|()| fs::write(&path, text));
+    written.map_err(|source| Error::System { what: format!("cannot write {}", path.display()), source })
+}
+
+fn read_list(folder: &Path) -> Result<Vec<Thread>, Error> {
+    let path = list(folder);
+    let unreadable = |source| Error::System { what: format!("cannot read {}", path.display()), source };
+    let text = fs::read(&path).map_err(unreadable)?;
+    refuse_later(&path, &text)?;
+    let stored: Vec<Stored> = serde_json::from_slice(&text).map_err(|error| unreadable(error.into()))?;
+    Ok(stored.into_iter().map(|stored| stored.thread).collect())
 }
 
 fn criu(action: &'static str, folder: &Path, arguments: &[&str], options: &[String]) -> Result<(), Error> {
@@ -103,10 +145,7 @@ pub fn dump(arguments: Dump, host: &dyn Host) -> Result<u8, Error> {
     let machine = sysfs.machine()?;
     let all = machine.compute.iter().flat_map(on);
     let threads: Vec<Thread> = all.filter(|thread| sysfs.descends(thread.pid, pid)).collect();
-    let path = list(&arguments.folder);
-    let text = serde_json::to_vec(&threads).expect("numbers are written");
-    let written = fs::create_dir_all(&arguments.folder).and_then(|()| fs::write(&path, text));
-    written.map_err(|source| Error::System { what: format!("cannot write {}", path.display()), source })?;
+    write_list(&arguments.folder, &threads)?;
 
     let back = threads.iter().try_for_each(|thread| place::detach(driver.as_ref(), sysfs, thread.target()));
     let pid = pid.to_string();
@@ -128,10 +167,7 @@ pub fn dump(arguments: Dump, host: &dyn Host) -> Result<u8, Error> {
 /// Runs `decouple restore`.
 pub fn restore(arguments: Restore, host: &dyn Host) -> Result<u8, Error> {
     let policy = run::policy(arguments.policy)?;
-    let path = list(&arguments.folder);
-    let unreadable = |source| Error::System { what: format!("cannot read {}", path.display()), source };
-    let text = fs::read(&path).map_err(unreadable)?;
-    let threads: Vec<Thread> = serde_json::from_slice(&text).map_err(|error| unreadable(error.into()))?;
+    let threads = read_list(&arguments.folder)?;
     let driver = match threads.is_empty() || policy == Policy::Off {
         true => None,
         // With the policy `require`, do not restore the process on a machine without compute cores.
@@ -151,4 +187,32 @@ pub fn restore(arguments: Restore, host: &dyn Host) -> Result<u8, Error> {
         Ok(()) => {}
     }
     Ok(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const THREAD: Thread = Thread { pid: 7, tid: 8, core: 2 };
+
+    #[test]
+    fn lists_of_this_release_and_of_6faa96f_are_read() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(list(folder.path()), r#"[{"pid":7,"tid":8,"core":2}]"#).unwrap();
+        assert_eq!(read_list(folder.path()).unwrap(), [THREAD]);
+        write_list(folder.path(), &[THREAD]).unwrap();
+        assert!(fs::read_to_string(list(folder.path())).unwrap().contains(r#""format":"tacet-decoupled","version":1"#));
+        assert_eq!(read_list(folder.path()).unwrap(), [THREAD]);
+    }
+
+    #[test]
+    fn a_later_releases_list_is_neither_read_nor_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        for text in [r#"[{"version":2}]"#, r#"{"version":2}"#] {
+            fs::write(list(folder.path()), text).unwrap();
+            assert!(read_list(folder.path()).unwrap_err().to_string().contains("a later release"));
+            assert!(write_list(folder.path(), &[THREAD]).is_err());
+            assert_eq!(fs::read_to_string(list(folder.path())).unwrap(), text);
+        }
+    }
 }
