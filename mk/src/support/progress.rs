@@ -198,9 +198,11 @@ fn read_history(path: &std::path::Path) -> BTreeMap<String, Past> {
 fn outlook(fraction: Option<f64>, elapsed: f64, expected: f64) -> (f64, f64) {
     let shown = fraction.unwrap_or(elapsed / expected.max(1.0)).clamp(0.0, 0.99);
     let left = match fraction {
+        // The first lines of a log come quickly, and the time that is shown cannot grow again.
+        Some(known) if (0.05..0.5).contains(&known) => (elapsed / known - elapsed).max(expected - elapsed),
         // At the beginning the last run's time is a better estimate than the fraction, unless it
         // has already passed.
-        Some(known) if (0.05..1.0).contains(&known) || (known > 0.0 && known < 1.0 && elapsed >= expected) => {
+        Some(known) if (0.5..1.0).contains(&known) || (known > 0.0 && known < 1.0 && elapsed >= expected) => {
             elapsed / known - elapsed
         }
         Some(known) if known >= 1.0 => 0.0,
@@ -238,6 +240,7 @@ mod tests {
         let left = |fraction, elapsed, expected| outlook(fraction, elapsed, expected).1;
         assert_eq!(left(None, 10.0, 40.0), 30.0);
         assert_eq!(left(Some(0.01), 1.0, 40.0), 39.0);
+        assert_eq!(left(Some(0.1), 10.0, 1000.0), 990.0);
         assert_eq!(left(Some(0.5), 50.0, 40.0), 50.0);
         assert_eq!(left(Some(1.2), 50.0, 40.0), 0.0);
     }
