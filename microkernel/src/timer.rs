@@ -33,13 +33,15 @@ fn vcpus_of(core: &Peer) -> [Option<Ref<Thread>>; MAX_VCPUS] {
 
 /// Programs the core's timer for the next event, or switches it off if there is none.
 pub fn arm(core: &Core) {
-    let vcpus = vcpus_of(core);
-    let deadlines = vcpus.iter().flatten().map(|t| t.deadline.load(Ordering::Acquire));
     let again = if core.work.is_left() { slice_end() } else { 0 };
-    let next = deadlines
-        .chain([core.slice_end.get(), core.storm.held_until.get(), log::deadline(core.index), again])
-        .filter(|&d| d != 0)
-        .min();
+    let own = [core.slice_end.get(), core.storm.held_until.get(), log::deadline(core.index), again];
+    // A deadline of 0 is none. One less than that is the largest number, so it loses against every other.
+    let earlier = |first: u64, other: u64| first.wrapping_sub(1).min(other.wrapping_sub(1)).wrapping_add(1);
+    let mut first = own.into_iter().fold(0, earlier);
+    for thread in core.run_queue.lock().vcpus.iter().flatten() {
+        first = earlier(first, thread.deadline.load(Ordering::Acquire));
+    }
+    let next = (first != 0).then_some(first);
     if next != core.armed.get() {
         core.armed.set(next);
         apic::set_timer(next);
