@@ -321,8 +321,9 @@ int xpmem_unmap(unsigned long address)
 {
 	unsigned long start, end;
 
+	/* As with the original driver, a second detach is no error. */
 	if (!find_area(address, NULL, &start, &end) || address < start)
-		return -EINVAL;
+		return 0;
 	return vm_munmap(start, end - start);
 }
 

@@ -193,7 +193,8 @@ static long get(struct client *client, struct xpmem_get __user *user)
 
 	if (copy_from_user(&request, user, sizeof(request)))
 		return -EFAULT;
-	if ((request.flags != XPMEM_READ && request.flags != XPMEM_WRITE) ||
+	/* As with the original driver, 0 asks for reading. */
+	if ((request.flags && request.flags != XPMEM_READ && request.flags != XPMEM_WRITE) ||
 	    request.permit_type != XPMEM_BY_MODE)
 		return -EINVAL;
 	permit = kzalloc(sizeof(*permit), GFP_KERNEL_ACCOUNT);
