@@ -125,11 +125,10 @@ pub fn enable_message(ecams: &[Ecam], segment: u16, function: u16, [address, dat
     let read = |offset| unsafe { register(offset).read_volatile() };
     // SAFETY: as before.
     let write = |offset, value| unsafe { register(offset).write_volatile(value) };
-    let mut place = read(0x34) & 0xfc;
-    while place != 0 && read(place) & 0xff != MESSAGE {
-        place = read(place) >> 8 & 0xfc;
-    }
-    if place != 0 {
+    // The first 256 bytes have room for 48 capabilities: a longer list is a circle.
+    let capabilities = core::iter::successors(Some(read(0x34) & 0xfc), |&place| Some(read(place) >> 8 & 0xfc));
+    let found = capabilities.take(48).take_while(|&place| place != 0).find(|&place| read(place) & 0xff == MESSAGE);
+    if let Some(place) = found {
         let control = read(place);
         write(place + 4, address as u32);
         // Only some functions have a register for the upper half of the address.

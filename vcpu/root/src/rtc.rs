@@ -1,21 +1,19 @@
 //! Reads the wall clock from the CMOS clock's registers (MC146818A data sheet). The clock is
 //! assumed to run in UTC.
 
-/// Seconds since 1970; `None` if there is no clock. `read` reads one of its registers.
+/// Seconds since 1970; `None` if there is no clock, or a broken one. `read` reads one of its registers.
 pub fn wall_seconds(read: impl Fn(u8) -> u8) -> Option<u64> {
     const STATUS_A: u8 = 0x0a;
     if read(STATUS_A) == 0xff {
         return None;
     }
     let snapshot = || {
-        while read(STATUS_A) & 0x80 != 0 {}
-        [0x00, 0x02, 0x04, 0x07, 0x08, 0x09].map(&read)
+        // An update takes 2 ms at most, and a read about a microsecond.
+        (0..100_000).find(|_| read(STATUS_A) & 0x80 == 0)?;
+        Some([0x00, 0x02, 0x04, 0x07, 0x08, 0x09].map(&read))
     };
-    let mut fields = snapshot();
-    // An update between two reads would tear the value: read until two snapshots agree.
-    while snapshot() != fields {
-        fields = snapshot();
-    }
+    // An update between two reads would tear the value: two snapshots must agree.
+    let fields = (0..10).find_map(|_| snapshot().filter(|first| snapshot() == Some(*first)))?;
     Some(seconds_since_1970(fields, read(0x0b)))
 }
 
@@ -63,6 +61,14 @@ mod tests {
         };
         assert_eq!(wall_seconds(clock), Some(1_795_237_200)); // 05:00, neither 04:00 nor 05:59
         assert_eq!(wall_seconds(|_| 0xff), None);
+    }
+
+    #[test]
+    fn a_broken_clock_does_not_stop_the_boot() {
+        assert_eq!(wall_seconds(|_| 0x80), None, "it is always being updated");
+        let reads = Cell::new(0u8);
+        let racing = |register| if register == 0 { reads.replace(reads.get().wrapping_add(1)) } else { 0 };
+        assert_eq!(wall_seconds(racing), None);
     }
 
     #[test]
