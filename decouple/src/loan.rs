@@ -35,13 +35,18 @@ pub fn peer(stream: &UnixStream) -> io::Result<libc::uid_t> {
     if result == 0 { Ok(peer.uid) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Sends a line to the holder and reads its answer. Any process could take the holder's name first,
-/// so only a holder of root or of the same user is trusted.
+/// Any process could take the holder's name first, so only a holder of root or of the same user is
+/// trusted.
+fn is_trusted(holder: libc::uid_t, own: libc::uid_t) -> bool {
+    holder == 0 || holder == own
+}
+
+/// Sends a line to the holder and reads its answer.
 pub fn ask(node: Option<u32>, request: &str) -> io::Result<(UnixStream, String)> {
     let mut stream = UnixStream::connect_addr(&address(node)?)?;
     // SAFETY: only returns a number.
     let own = unsafe { libc::geteuid() };
-    if !matches!(peer(&stream)?, user if user == 0 || user == own) {
+    if !is_trusted(peer(&stream)?, own) {
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, "another user's process listens there"));
     }
     writeln!(stream, "{request}")?;
@@ -61,4 +66,15 @@ pub fn state(node: Option<u32>) -> Option<State> {
 /// dropped.
 pub fn take(node: Option<u32>, bytes: u64) -> Option<UnixStream> {
     ask(node, &format!("lend {bytes}")).ok().map(|(loan, _)| loan)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_trusted;
+
+    #[test]
+    fn another_users_holder_is_not_trusted() {
+        assert!(is_trusted(0, 1000) && is_trusted(1000, 1000));
+        assert!(!is_trusted(1001, 1000) && !is_trusted(1000, 0));
+    }
 }

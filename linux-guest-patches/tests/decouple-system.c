@@ -11,10 +11,14 @@
 #include <sched.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <time.h>
+#include <linux/futex.h>
+#include <linux/userfaultfd.h>
 
 #define GROUPS	"/tmp/decouple-system"
 #define GROUP	GROUPS "/group"
+#define SWAP	"/root/decouple-system.swap"
 #define MIB	(1L << 20)
 
 static double now(void)
@@ -132,6 +136,74 @@ static void test_memory(int fd)
 	put(GROUP "/memory.max", "max");
 }
 
+static void use_huge_pages(int fd, volatile long *rounds)
+{
+	char *mem = aligned_alloc(2 * MIB, 8 * MIB);
+	long at;
+
+	if (!put(GROUP "/cgroup.procs", "0") || madvise(mem, 8 * MIB, MADV_HUGEPAGE))
+		_exit(99);
+	memset(mem, 1, 8 * MIB);
+	if (number_in("/proc/self/smaps_rollup", "AnonHugePages:") <= 0 || attach(fd, 0, 0, 1) < 0)
+		_exit(99);
+	for (;; ++*rounds)
+		for (at = 0; at < 8 * MIB; at += MIB)
+			((volatile char *)mem)[at]++;
+}
+
+static void test_swap(int fd)
+{
+	bool good = put(GROUP "/memory.swap.max", "max") &&
+		    !system("umask 077; head -c 32M /dev/zero >" SWAP " && mkswap -q " SWAP " && swapon " SWAP);
+	volatile long *rounds = shared_page();
+	pid_t pid = fork();
+	long long before;
+	int i;
+
+	if (!pid)
+		use_huge_pages(fd, rounds);
+	for (i = 0; i < 20 && !grows(rounds); i++)
+		;
+	before = core_number(1, "faults") + core_number(1, "stops");
+	/* Linux does not get this much, and the write fails. */
+	for (i = 0; i < 3; i++)
+		put(GROUP "/memory.reclaim", "8M");
+	good = good && grows(rounds) && core_number(1, "faults") + core_number(1, "stops") == before;
+	kill(pid, SIGKILL);
+	waitpid(pid, NULL, 0);
+	check(!system("swapoff " SWAP " && rm " SWAP) && good,
+	      "with swap, reclaim leaves a decoupled thread its huge pages");
+}
+
+/* The core's own code for a futex reads a page that nobody ever brings. */
+static void test_waiting_page(int fd)
+{
+	volatile long *step = shared_page();
+	pid_t pid = fork();
+	int i;
+
+	if (!pid) {
+		struct uffdio_api api = { .api = UFFD_API };
+		int *word = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+		struct uffdio_register range = { { (long)word, 4096 }, UFFDIO_REGISTER_MODE_MISSING };
+		int faults = syscall(SYS_userfaultfd, 0);
+
+		if (ioctl(faults, UFFDIO_API, &api) || ioctl(faults, UFFDIO_REGISTER, &range) ||
+		    attach(fd, 0, 0, 1) < 0)
+			_exit(99);
+		*step = 1;
+		syscall(SYS_futex, word, FUTEX_WAIT_PRIVATE, 1, NULL);
+		_exit(98);
+	}
+	for (i = 0; i < 3000 && !(*step && !strcmp(core_file(1, "state"), "trapped")); i++)
+		usleep(10000);
+	usleep(100000);
+	check(*step && !detach(fd, pid, 0) && !waitpid(pid, NULL, WNOHANG),
+	      "a thread whose futex waits for a page is brought back at once");
+	kill(pid, SIGKILL);
+	waitpid(pid, NULL, 0);
+}
+
 static void test_namespace(int fd)
 {
 	int status;
@@ -240,6 +312,8 @@ int main(void)
 	}
 	test_time(fd);
 	test_memory(fd);
+	test_swap(fd);
+	test_waiting_page(fd);
 	test_namespace(fd);
 	test_seats(fd);
 	test_device_copy();

@@ -2,6 +2,7 @@
 /* Instructions and system calls that concern the processor must behave as on Linux on x86. */
 #include "modes.h"
 #include <cpuid.h>
+#include <sched.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdint.h>
@@ -156,11 +157,21 @@ static void test_beyond(void)
 	signal(SIGSEGV, SIG_DFL);
 }
 
+static void test_tls(void)
+{
+	long child = syscall(SYS_clone, CLONE_SETTLS | SIGCHLD, 0, NULL, NULL, 1UL << 63);
+
+	if (!child)
+		syscall(SYS_exit, 0);
+	EXPECT(child < 0 && errno == EPERM, "clone() took an impossible TLS address");
+}
+
 int main(void)
 {
 	test_umip();
 	test_beyond();
 	test_calls();
 	test_numbers();
+	test_tls();
 	return wrong;
 }
