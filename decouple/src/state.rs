@@ -192,7 +192,8 @@ impl Sysfs {
             let status = fs::read_to_string(path).ok()?;
             let field = |name| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
             let allowed = CoreList::from_sysfs(field("Cpus_allowed_list:")?).ok()?;
-            let bound = field("Kthread:") != Some("1") && allowed.as_slice().iter().all(|core| cores.contains(*core));
+            // Kernel threads have no address space. Linux 6.1 has no field that names them.
+            let bound = field("VmSize:").is_some() && allowed.as_slice().iter().all(|core| cores.contains(*core));
             bound.then(|| Some((*allowed.as_slice().first()?, self.process(pid)))).flatten()
         })
     }

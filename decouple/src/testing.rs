@@ -59,7 +59,7 @@ impl FakeMachine {
 
     /// The affinity of a thread.
     pub fn allow(&self, pid: i32, tid: i32, cores: &str) {
-        let status = format!("Kthread:\t0\nCpus_allowed_list:\t{cores}\n");
+        let status = format!("VmSize:\t2400 kB\nCpus_allowed_list:\t{cores}\n");
         fs::write(self.path(&format!("proc/{pid}/task/{tid}/status")), status).unwrap();
     }
 

@@ -5,8 +5,13 @@
  */
 #include <linux/linkage.h>
 #include <linux/objtool.h>
+#include <asm/msr-index.h>
 #include <asm/segment.h>
+#include <asm/trapnr.h>
 #include "resident.h"
+
+/* objtool cannot follow code that changes stacks, and Linux never unwinds through this code. */
+#define END_UNCHECKED(name)	SYM_FUNC_END(name); STACK_FRAME_NON_STANDARD name
 
 	.text
 /*
@@ -57,7 +62,7 @@ stopped:
 	pop	%rbp
 	pop	%rbx
 	RET
-SYM_CODE_END(resident_enter)
+END_UNCHECKED(resident_enter)
 
 /* void resident_halt(struct resident *r): halts until an NMI, unless there is something to run. */
 SYM_CODE_START(resident_halt)
@@ -68,7 +73,7 @@ halting:
 	hlt
 halted:
 	RET
-SYM_CODE_END(resident_halt)
+END_UNCHECKED(resident_halt)
 
 #define REGS(offset)	RESIDENT_REGS + offset(%rdi)
 /*
@@ -116,6 +121,8 @@ SYM_CODE_START(resident_nmi)
 	mov	%rax, REGS(112)
 	mov	16(%rsp), %rax
 	mov	%rax, REGS(128)
+	mov	24(%rsp), %rax
+	mov	%rax, REGS(136)
 	mov	32(%rsp), %rax
 	mov	%rax, REGS(144)
 	mov	40(%rsp), %rax
@@ -150,7 +157,7 @@ SYM_CODE_START(resident_nmi)
 4:	pop	%rdi
 	pop	%rax
 	iretq
-SYM_CODE_END(resident_nmi)
+END_UNCHECKED(resident_nmi)
 
 /*
  * The entry points of the 256 vectors, 16 bytes each. They push the vector where struct pt_regs
@@ -169,9 +176,10 @@ SYM_CODE_START(resident_vectors)
 	jmp	from_vector
 	vector = vector + 1
 	.endr
-SYM_CODE_END(resident_vectors)
+END_UNCHECKED(resident_vectors)
 
 SYM_CODE_START_LOCAL(from_vector)
+	ANNOTATE_NOENDBR
 	testb	$3, 24(%rsp)		/* vector, error, rip, cs */
 	jz	from_kernel
 	xchg	%rdi, (%rsp)
@@ -196,9 +204,25 @@ SYM_CODE_START_LOCAL(from_vector)
 	jmp	stopped
 
 from_kernel:
-	mov	%rsp, %rdi
-	call	resident_fault
-SYM_CODE_END(from_vector)
+	cmpq	$X86_TRAP_MC, (%rsp)
+	je	2f
+	/* The core's own code is wrong. Linux's functions to report that need per-CPU data. */
+1:	hlt
+	jmp	1b
+
+	/* Some machine checks go to all cores. Linux ignores them on offline CPUs, too. */
+2:	mov	%rax, (%rsp)
+	mov	%rcx, 8(%rsp)
+	push	%rdx
+	mov	$MSR_IA32_MCG_STATUS, %ecx
+	xor	%eax, %eax
+	xor	%edx, %edx
+	wrmsr
+	pop	%rdx
+	pop	%rax
+	pop	%rcx
+	iretq
+END_UNCHECKED(from_vector)
 
 /*
  * The first code of a core after INIT and SIPI. launch.c copies it to LAUNCH_PAGE, and fills in
@@ -266,6 +290,6 @@ SYM_CODE_START_LOCAL(launch_from_page)
 	lretq
 1:	call	resident_start
 	ud2
-SYM_CODE_END(launch_from_page)
+END_UNCHECKED(launch_from_page)
 
 	.section .note.GNU-stack,"",@progbits

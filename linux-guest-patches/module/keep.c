@@ -85,11 +85,7 @@ void decouple_keep_pages(void)
 	unsigned int i;
 
 	for (i = 0; i < ARRAY_SIZE(probes); i++)
-		if (register_kprobe(&probes[i])) {
-			pr_warn("decouple: no kprobe on %s: Linux may interrupt compute cores for their threads' pages\n",
-				probes[i].symbol_name);
-			probes[i].addr = NULL;
-		}
+		decouple_probe(&probes[i], "Linux may interrupt compute cores for their threads' pages");
 }
 
 void decouple_keep_pages_no_more(void)

@@ -18,10 +18,19 @@
 /* Index of a word near the end of the stack's page, at an address that is a multiple of 16 */
 #define NMI_STACK_TOP	(PAGE_SIZE / 8 - 2)
 
+/*
+ * The bits of Linux's CR4 that a compute core takes over. Others need what its code lacks, such as
+ * ENDBR for CET, or belong to the thread that happens to start the core.
+ */
+#define CR4_TAKEN	(X86_CR4_DE | X86_CR4_PSE | X86_CR4_PAE | X86_CR4_MCE | X86_CR4_OSFXSR | \
+			 X86_CR4_OSXMMEXCPT | X86_CR4_UMIP | X86_CR4_LA57 | X86_CR4_FSGSBASE | \
+			 X86_CR4_OSXSAVE | X86_CR4_SMEP | X86_CR4_SMAP | X86_CR4_PKE)
+
 /* The top-level page table for the start: Linux's kernel half, and the first 2 MiB, mapped 1:1. */
 static u64 *start_top;
 static gate_desc *vectors;
-static DEFINE_MUTEX(launching);
+/* The content of LAUNCH_PAGE while a core starts. Linux might keep its own start code there. */
+static char saved_page[PAGE_SIZE];
 
 static u64 *own_page(void)
 {
@@ -82,7 +91,13 @@ int decouple_launch_init(void)
 	unsigned int i;
 	int err = -ENOMEM;
 
-	start_top = own_page();
+	if (!page_is_ram(PHYS_PFN(LAUNCH_PAGE))) {
+		pr_err("decouple: not started: the firmware keeps the page %#x, in which cores start\n",
+		       LAUNCH_PAGE);
+		return -ENODEV;
+	}
+	/* A core loads this table while it is still in 32-bit mode. */
+	start_top = (u64 *)get_zeroed_page(GFP_KERNEL | GFP_DMA32);
 	vectors = (gate_desc *)own_page();
 	if (start_top && vectors) {
 		memcpy(start_top + 256, linux_top() + 256, PAGE_SIZE / 2);
@@ -132,7 +147,6 @@ int decouple_init_core(struct resident *r, unsigned int cpu)
 {
 	u64 *kernel = own_page();
 
-	r->number = cpu;
 	r->kernel_cr3 = kernel ? __pa(kernel) : 0;
 	r->gdt = own_page();
 	r->tss = (u8 *)own_page();
@@ -145,6 +159,19 @@ int decouple_init_core(struct resident *r, unsigned int cpu)
 	r->idt.limit = PAGE_SIZE - 1;
 	r->idt.base = (u64)vectors;
 	r->x2apic = x2apic_enabled();
+
+	r->cr0 = read_cr0();
+	r->cr4 = __read_cr4() & CR4_TAKEN;
+	rdmsrl(MSR_EFER, r->efer);
+	rdmsrl(MSR_IA32_CR_PAT, r->pat);
+	r->xcr0 = xgetbv(XCR_XFEATURE_ENABLED_MASK);
+	/* PKRU travels with each trap, because system calls obey it. */
+	r->xstate_mask = r->xcr0 & ~XFEATURE_MASK_PKRU;
+	r->tsc_aux = vdso_encode_cpunode(cpu, cpu_to_node(cpu));
+	r->has_pkru = r->cr4 & X86_CR4_PKE;
+	r->has_xfd = boot_cpu_has(X86_FEATURE_XFD);
+	r->has_spec_ctrl = boot_cpu_has(X86_FEATURE_MSR_SPEC_CTRL);
+	r->has_ibpb = boot_cpu_has(X86_FEATURE_IBPB);
 	return 0;
 }
 
@@ -194,6 +221,8 @@ static void fill_word(char *page, const char *word, u64 value)
  * @r: the core's structure
  * @cpu: the core's number
  *
+ * One core starts at a time, and no CPU of Linux starts meanwhile: the caller holds the locks.
+ *
  * Return: 0, or -EIO: the core did not start.
  */
 int decouple_launch(struct resident *r, unsigned int cpu)
@@ -201,36 +230,34 @@ int decouple_launch(struct resident *r, unsigned int cpu)
 	char *page = __va(LAUNCH_PAGE);
 	int i, tries;
 
-	mutex_lock(&launching);
 	/* Write the TSS descriptor anew: an earlier start of the core has marked it as busy. */
 	make_tss(r);
-	r->cr0 = read_cr0();
-	r->cr4 = __read_cr4() & ~(X86_CR4_PCIDE | X86_CR4_PGE);
-	rdmsrl(MSR_EFER, r->efer);
-	rdmsrl(MSR_IA32_CR_PAT, r->pat);
-	r->xcr0 = xgetbv(XCR_XFEATURE_ENABLED_MASK);
-	r->xstate_mask = r->xcr0;
-	r->has_pkru = r->cr4 & X86_CR4_PKE;
 	r->state = RESIDENT_IDLE;
-	r->alive = 0;
 	r->halted = 0;
 	r->table = 0;
 	r->holds_xstate = 0;
 	r->stop = 0;
 
+	memcpy(saved_page, page, PAGE_SIZE);
 	memcpy(page, launch_page, launch_page_end - launch_page);
 	fill_word(page, launch_cr4, X86_CR4_PAE | (r->cr4 & X86_CR4_LA57));
 	fill_word(page, launch_cr3, __pa(start_top));
 	fill_word(page, launch_core, (u64)r);
 	fill_word(page, launch_stack, r->stack + (PAGE_SIZE << STACK_ORDER));
 	send_init(cpu);
-	/* A second SIPI is for processors that missed the first one. */
-	for (tries = 0; tries < 2 && !READ_ONCE(r->alive); tries++) {
+	/* Further SIPIs are for processors that missed the first one, and for hosts that are slow. */
+	for (tries = 0; tries < 25 && !READ_ONCE(r->alive); tries++) {
 		decouple_send(APIC_DM_STARTUP | LAUNCH_PAGE >> 12, cpu);
-		for (i = 0; i < 200 && !READ_ONCE(r->alive); i++)
-			msleep(1);
+		for (i = 0; i < 1000 && !READ_ONCE(r->alive); i++)
+			usleep_range(200, 400);
 	}
-	mutex_unlock(&launching);
+	if (!READ_ONCE(r->alive)) {
+		/* The core must not start later, when the page has its old content. */
+		send_init(cpu);
+		r->alive = 0;
+		pr_err("decouple: core %u does not start\n", cpu);
+	}
+	memcpy(page, saved_page, PAGE_SIZE);
 	return READ_ONCE(r->alive) ? 0 : -EIO;
 }
 

@@ -3,28 +3,12 @@
  * Compute cores under a distribution's own kernel: Linux takes a CPU offline, and its core runs
  * decoupled threads.
  */
-#include <linux/cpu.h>
+#include <linux/cc_platform.h>
 #include <linux/kprobes.h>
 #include <linux/module.h>
-#include <linux/smp.h>
+#include <linux/slab.h>
 #include <asm/cpufeature.h>
 #include "decouple.h"
-
-bool (*decouple_may_access)(struct task_struct *task, unsigned int mode);
-
-/* Finds a function that Linux does not export. Returns NULL if there is none. */
-void *decouple_find_symbol(const char *name)
-{
-	struct kprobe probe = { .symbol_name = name };
-	void *found;
-
-	if (register_kprobe(&probe))
-		return NULL;
-	/* The probe may lie behind an ENDBR instruction. Functions begin at multiples of 16. */
-	found = (void *)((unsigned long)probe.addr & ~15UL);
-	unregister_kprobe(&probe);
-	return found;
-}
 
 /* Linux's membarrier() reaches only Linux's CPUs, so reach the compute cores before it. */
 static int membarrier_called(struct kprobe *probe, struct pt_regs *regs)
@@ -38,48 +22,18 @@ static struct kprobe membarrier = {
 	.pre_handler	= membarrier_called,
 };
 
-/* Called when a CPU is about to come online: Linux wants the core back. */
-static int coming(unsigned int cpu)
-{
-	int err = decouple_give_core(cpu);
-
-	if (err)
-		return err;
-	if (decouple_cores[cpu].seats)
-		decouple_cores[cpu].seats->resident->alive = 0;
-	decouple_pool_online(cpu);
-	return 0;
-}
-
-static int start_core(unsigned int cpu)
-{
-	struct decouple_core *core = &decouple_cores[cpu];
-	int err = core->present ? decouple_launch(core->seats->resident, cpu) : -ENODEV;
-
-	if (err)
-		pr_err("decouple: core %u did not start: it can be no compute core\n", cpu);
-	else
-		decouple_take_core(cpu);
-	return err;
-}
-
-/* Called when Linux has left the core. The CPU is offline, so errors must be ignored here. */
-static int gone(unsigned int cpu)
-{
-	start_core(cpu);
-	return 0;
-}
-
-static int hotplug;
-
-static const char *what_lacks(void)
+static const char *obstacle(void)
 {
 	if (boot_cpu_has(X86_FEATURE_PTI))
 		return "this processor needs page table isolation (Meltdown), which compute cores do not have";
 	if (!boot_cpu_has(X86_FEATURE_FSGSBASE) || !boot_cpu_has(X86_FEATURE_XSAVE))
 		return "this processor lacks FSGSBASE or XSAVE";
-	if (num_possible_cpus() < 2)
-		return "there is one core, and Linux needs it";
+	if (cc_platform_has(CC_ATTR_MEM_ENCRYPT))
+		return "memory is encrypted (SME, SEV, TDX), and compute cores start without encryption";
+#ifdef X86_FEATURE_CALL_DEPTH
+	if (boot_cpu_has(X86_FEATURE_CALL_DEPTH))
+		return "retbleed=stuff needs per-CPU data, which compute cores do not have";
+#endif
 	return NULL;
 }
 
@@ -87,69 +41,56 @@ static void free_cores(void)
 {
 	unsigned int cpu;
 
-	if (!decouple_cores)
-		return;
-	for_each_possible_cpu(cpu) {
-		struct decouple_seat *seat = decouple_cores[cpu].seats;
-
-		if (seat)
-			decouple_park(seat->resident, cpu);
-		decouple_free_seat(seat);
-	}
+	for_each_possible_cpu(cpu)
+		decouple_free_seat(decouple_cores[cpu].seats);
 	kfree(decouple_cores);
+}
+
+static void remove_probes(void)
+{
+	decouple_keep_pages_no_more();
+	if (membarrier.addr)
+		unregister_kprobe(&membarrier);
 }
 
 static int __init decouple_begin(void)
 {
-	const char *lacks = what_lacks();
-	unsigned int cpu;
+	const char *reason = obstacle();
 	int err;
 
-	if (lacks) {
-		pr_err("decouple: not started: %s\n", lacks);
+	if (reason) {
+		pr_err("decouple: not started: %s\n", reason);
 		return -ENODEV;
 	}
-	decouple_find_calls();
-	decouple_may_access = decouple_find_symbol("ptrace_may_access");
 	err = decouple_launch_init();
 	if (err)
 		return err;
 	err = decouple_make_cores();
 	if (err)
 		goto out_launch;
-	err = decouple_threads_init();
+	err = decouple_pool_init();
 	if (err)
 		goto out_cores;
-	if (register_kprobe(&membarrier))
-		pr_warn("decouple: no kprobes: membarrier() does not reach decoupled threads\n");
-	decouple_keep_pages();
-	preempt_notifier_inc();
-
-	cpus_read_lock();
-	err = __cpuhp_setup_state_cpuslocked(CPUHP_BP_PREPARE_DYN, "decouple", false, coming, gone, false);
-	if (err >= 0) {
-		hotplug = err;
-		for_each_present_cpu(cpu)
-			if (!cpu_online(cpu))
-				start_core(cpu);
-	}
-	cpus_read_unlock();
-	if (err < 0)
-		goto out_threads;
-	err = decouple_pool_init() ?: decouple_sysfs_init() ?: decouple_make_device();
+	err = decouple_threads_init();
 	if (err)
-		goto out_hotplug;
+		goto out_pool;
+	decouple_find_hidden();
+	decouple_probe(&membarrier, "membarrier() does not reach decoupled threads");
+	decouple_keep_pages();
+	decouple_power_init();
+	err = decouple_sysfs_init() ?: decouple_make_device();
+	if (err)
+		goto out_sysfs;
 	pr_info("decouple: Linux could harm compute cores here (open)\n");
 	return 0;
 
-out_hotplug:
-	cpuhp_remove_state_nocalls(hotplug);
+out_sysfs:
 	decouple_sysfs_exit();
-out_threads:
-	preempt_notifier_dec();
-	decouple_keep_pages_no_more();
-	unregister_kprobe(&membarrier);
+	decouple_power_exit();
+	remove_probes();
 	decouple_threads_exit();
+out_pool:
+	decouple_pool_exit();
 out_cores:
 	free_cores();
 out_launch:
@@ -163,12 +104,10 @@ static void __exit decouple_end(void)
 {
 	decouple_remove_device();
 	decouple_sysfs_exit();
-	decouple_pool_exit();
-	cpuhp_remove_state_nocalls(hotplug);
-	preempt_notifier_dec();
-	decouple_keep_pages_no_more();
-	unregister_kprobe(&membarrier);
+	decouple_power_exit();
+	remove_probes();
 	decouple_threads_exit();
+	decouple_pool_exit();
 	decouple_flush_exit();
 	/* Wait until the last thread has left the module's code. */
 	synchronize_rcu_tasks();

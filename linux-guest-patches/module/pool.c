@@ -1,106 +1,271 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * The pool of cores that programs see as compute cores. Linux uses such a core itself until a
- * thread is decoupled onto it. Then Linux takes the core offline, and gets it back some time
- * after the thread has left.
+ * thread is decoupled onto it. Then the pool borrows the core: Linux takes it offline, and gets it
+ * back some time after the thread has left.
+ *
+ * The administrator moves cores as on the port. A CPU that is taken offline becomes a compute
+ * core, and stays offline. A CPU that is brought online becomes a service core.
  */
 #include <linux/cpu.h>
 #include <linux/cpumask.h>
 #include <linux/module.h>
+#include <linux/topology.h>
 #include <linux/workqueue.h>
 #include "decouple.h"
 
 static char *cores;
 module_param(cores, charp, 0444);
-MODULE_PARM_DESC(cores, "the pool, such as 1-3,5 (default: all cores but the first)");
+MODULE_PARM_DESC(cores, "the pool, such as 1-3,5 (default: all cores but the first and its siblings)");
 
 static unsigned int keep_ms = 2000;
 module_param(keep_ms, uint, 0644);
 MODULE_PARM_DESC(keep_ms, "milliseconds for which a core that a thread has left waits for the next one");
 
-static struct cpumask pool;
+static struct cpumask pool, borrowed;
+/* Held while a core changes hands. The callbacks of CPU hotplug must not take it. */
+static DEFINE_MUTEX(pool_lock);
+/* The machine is about to sleep or to end: no core may start. */
+static bool closed;
+/* The task that is giving a borrowed core back. */
+static struct task_struct *returner;
+static int hotplug;
 
-bool decouple_in_pool(unsigned int cpu)
+static struct decouple_seat *seat_of(unsigned int cpu)
 {
-	return cpumask_test_cpu(cpu, &pool);
+	return decouple_cores[cpu].seats;
 }
 
-/* Lets programs ask for the core, even while Linux uses it. */
-static void offer(unsigned int cpu)
+/* The cores of the pool that share their execution units with @cpu (SMT), @cpu included. */
+#define for_each_sibling(sibling, cpu)					\
+	for_each_cpu(sibling, &pool)					\
+		if (seat_of(sibling)->first_sibling != seat_of(cpu)->first_sibling) {} else
+
+/* Lets programs ask for the core, or not. */
+static void offer(unsigned int cpu, bool offered)
 {
 	unsigned long flags;
 
 	spin_lock_irqsave(&decouple_lock, flags);
-	decouple_cores[cpu].service = false;
+	decouple_cores[cpu].service = !offered;
 	spin_unlock_irqrestore(&decouple_lock, flags);
 }
 
-/* Called when a core comes online again: programs may still ask for it. */
-void decouple_pool_online(unsigned int cpu)
+/* Called when a CPU is about to come online. Linux starts it by INIT, which ends our code there. */
+static int coming(unsigned int cpu)
 {
-	if (decouple_in_pool(cpu))
-		offer(cpu);
+	int err;
+
+	/* Linux stops and starts its own CPUs when the machine sleeps: the cores stay its own. */
+	if (cpuhp_tasks_frozen)
+		return 0;
+	err = decouple_give_core(cpu);
+	if (err)
+		return err;
+	if (seat_of(cpu))
+		seat_of(cpu)->resident->alive = 0;
+	cpumask_clear_cpu(cpu, &borrowed);
+	if (current == returner)
+		offer(cpu, cpumask_test_cpu(cpu, &pool));
+	else
+		cpumask_clear_cpu(cpu, &pool);
+	return 0;
+}
+
+static int gone(unsigned int cpu)
+{
+	if (!cpuhp_tasks_frozen)
+		decouple_take_core(cpu);
+	return 0;
+}
+
+static int borrow(unsigned int cpu)
+{
+	/* This also waits for an administrator who is changing the CPU's state. 1: it was offline. */
+	int result = remove_cpu(cpu);
+
+	if (!result)
+		cpumask_set_cpu(cpu, &borrowed);
+	if (result < 0)
+		pr_err_ratelimited("decouple: Linux does not leave core %u (error %d)\n", cpu, result);
+	return min(result, 0);
+}
+
+static int give(unsigned int cpu)
+{
+	int result;
+
+	returner = current;
+	result = add_cpu(cpu);
+	returner = NULL;
+	return min(result, 0);
+}
+
+static int start(unsigned int cpu)
+{
+	struct resident *r = seat_of(cpu)->resident;
+	unsigned int sibling;
+	int err = borrow(cpu);
+
+	/* Linux's work on a sibling would slow the thread down. */
+	for_each_sibling(sibling, cpu)
+		if (!err && cpu_online(sibling))
+			err = borrow(sibling);
+	if (err)
+		return err;
+	cpus_read_lock();
+	/* The claim may have ended meanwhile, and Linux may have the core again. */
+	if (cpu_online(cpu))
+		err = -EBUSY;
+	else if (!r->alive)
+		err = decouple_launch(r, cpu);
+	cpus_read_unlock();
+	return err;
 }
 
 /**
- * decouple_take_cpu() - have Linux leave a core that a thread was given
+ * decouple_take_cpu() - make a core ready for the thread that has claimed it
  * @cpu: the core's number
  *
  * Return: 0 or a negative error.
  */
 int decouple_take_cpu(unsigned int cpu)
 {
-	int err = 0;
+	int err;
 
-	if (cpu_online(cpu))
-		err = remove_cpu(cpu);
-	if (err < 0)
-		return err;
-	return READ_ONCE(decouple_cores[cpu].seats->resident->alive) ? 0 : -EIO;
+	mutex_lock(&pool_lock);
+	err = closed ? -EBUSY : start(cpu);
+	mutex_unlock(&pool_lock);
+	/* The claim may have ended before the core was borrowed. */
+	decouple_give_back_soon();
+	return err;
 }
+
+static bool has_busy_sibling(unsigned int cpu)
+{
+	unsigned int sibling;
+
+	for_each_sibling(sibling, cpu)
+		if (READ_ONCE(decouple_cores[sibling].taken))
+			return true;
+	return false;
+}
+
+static void give_back(struct work_struct *work);
+static DECLARE_DELAYED_WORK(give_back_work, give_back);
 
 static void give_back(struct work_struct *work)
 {
+	bool again = false;
 	unsigned int cpu;
 
-	for_each_cpu(cpu, &pool)
-		if (!cpu_online(cpu) && !READ_ONCE(decouple_cores[cpu].taken))
-			/* This fails if the core was occupied or reserved meanwhile. */
-			add_cpu(cpu);
+	mutex_lock(&pool_lock);
+	for_each_cpu(cpu, &borrowed)
+		/* Nothing tells the end of a reservation, or of another reason for a failure. */
+		if (!closed && !has_busy_sibling(cpu))
+			again |= READ_ONCE(decouple_cores[cpu].reserved) || give(cpu);
+	mutex_unlock(&pool_lock);
+	if (again)
+		queue_delayed_work(system_long_wq, &give_back_work, HZ);
 }
-
-static DECLARE_DELAYED_WORK(give_back_work, give_back);
 
 /* Called when a thread has left its core. */
 void decouple_give_back_soon(void)
 {
-	mod_delayed_work(system_wq, &give_back_work, msecs_to_jiffies(READ_ONCE(keep_ms)));
+	mod_delayed_work(system_long_wq, &give_back_work, msecs_to_jiffies(READ_ONCE(keep_ms)));
+}
+
+/**
+ * decouple_close_pool() - stop all compute cores, and start none until decouple_open_pool()
+ *
+ * Return: 0, or the number of a core that a thread has. Then nothing has changed.
+ */
+unsigned int decouple_close_pool(void)
+{
+	struct decouple_core *core;
+	unsigned int busy = 0;
+
+	/* A thread that claims a core after the check finds the pool closed before it runs there. */
+	mutex_lock(&pool_lock);
+	for_each_decouple_core(core)
+		if (READ_ONCE(core->taken))
+			busy = core->number;
+	if (!busy) {
+		closed = true;
+		cpus_read_lock();
+		for_each_decouple_core(core)
+			decouple_park(core->seats->resident, core->number);
+		cpus_read_unlock();
+	}
+	mutex_unlock(&pool_lock);
+	return busy;
+}
+
+void decouple_open_pool(void)
+{
+	mutex_lock(&pool_lock);
+	closed = false;
+	mutex_unlock(&pool_lock);
+	decouple_give_back_soon();
+}
+
+static int choose_pool(void)
+{
+	struct decouple_core *core;
+	unsigned int cpu;
+
+	if (!cores) {
+		/* A CPU that is offline now is so for a reason, such as "nosmt". */
+		for_each_decouple_core(core)
+			if (cpu_online(core->number) && core->seats->first_sibling)
+				cpumask_set_cpu(core->number, &pool);
+		if (!cpumask_empty(&pool))
+			return 0;
+		pr_err("decouple: not started: one core is online, and Linux needs it\n");
+		return -ENODEV;
+	}
+	if (cpulist_parse(cores, &pool) || cpumask_empty(&pool))
+		goto wrong;
+	for_each_cpu(cpu, &pool)
+		if (!decouple_cores[cpu].present)
+			goto wrong;
+	return 0;
+wrong:
+	pr_err("decouple: cores=%s: name cores of this machine (%*pbl), and not core 0, which Linux needs\n",
+	       cores, cpumask_pr_args(cpu_present_mask));
+	return -EINVAL;
 }
 
 int decouple_pool_init(void)
 {
-	unsigned int cpu;
+	struct decouple_core *core;
 	int err;
 
-	if (cores) {
-		err = cpulist_parse(cores, &pool);
-		if (err || !cpumask_subset(&pool, cpu_present_mask) || cpumask_test_cpu(0, &pool)) {
-			pr_err("decouple: cores=%s: name cores of this machine (%*pbl), and not core 0, which Linux needs\n",
-			       cores, cpumask_pr_args(cpu_present_mask));
-			return -EINVAL;
-		}
-	} else {
-		cpumask_copy(&pool, cpu_online_mask);
-		cpumask_clear_cpu(0, &pool);
+	cpus_read_lock();
+	for_each_decouple_core(core)
+		core->seats->first_sibling = cpu_online(core->number) ?
+			cpumask_first(topology_sibling_cpumask(core->number)) : core->number;
+	err = choose_pool();
+	if (!err) {
+		for_each_decouple_core(core)
+			offer(core->number, cpumask_test_cpu(core->number, &pool));
+		hotplug = cpuhp_setup_state_nocalls_cpuslocked(CPUHP_BP_PREPARE_DYN, "decouple",
+							       coming, gone);
+		err = min(hotplug, 0);
 	}
-	for_each_cpu(cpu, &pool)
-		offer(cpu);
-	return 0;
+	cpus_read_unlock();
+	return err;
 }
 
-/* Gives all cores of the pool back to Linux. No thread is decoupled any more. */
+/* Gives all borrowed cores back to Linux, and stops the others. No thread is decoupled any more. */
 void decouple_pool_exit(void)
 {
+	unsigned int cpu;
+
+	decouple_close_pool();
 	cancel_delayed_work_sync(&give_back_work);
-	give_back(NULL);
+	for_each_cpu(cpu, &borrowed)
+		if (give(cpu))
+			pr_err("decouple: Linux does not take core %u back\n", cpu);
+	cpuhp_remove_state_nocalls(hotplug);
 }

@@ -15,7 +15,7 @@
 
 static_assert(offsetof(struct resident, regs) == RESIDENT_REGS);
 static_assert(offsetof(struct resident, kernel_sp) == RESIDENT_KERNEL_SP);
-static_assert(offsetof(struct resident, vector) == RESIDENT_VECTOR);
+static_assert(offsetof(struct resident, trap.vector) == RESIDENT_VECTOR);
 static_assert(offsetof(struct resident, state) == RESIDENT_STATE);
 static_assert(offsetof(struct resident, nmi_seen) == RESIDENT_NMI_SEEN);
 static_assert(offsetof(struct resident, stop) == RESIDENT_STOP);
@@ -24,8 +24,8 @@ static_assert(offsetof(struct resident, flushed) == RESIDENT_FLUSHED);
 /* The processor aligns the stack to 16 bytes before it pushes its frame. */
 static_assert((offsetof(struct resident, regs) + sizeof(struct pt_regs)) % 16 == 0);
 
-/* The core reads its state this often before it halts. */
-#define LOOKS		20000
+/* The core calls resident_poll() this often before it halts. */
+#define POLLS		600
 
 /* Flags that a program may set. The interrupt flag is always set. */
 #define USER_FLAGS	(X86_EFLAGS_CF | X86_EFLAGS_PF | X86_EFLAGS_AF | X86_EFLAGS_ZF | \
@@ -55,21 +55,29 @@ static void ring(struct resident *r)
 	if (r->x2apic) {
 		/* The command does not wait for earlier stores, which Linux must see. */
 		asm volatile("mfence; lfence" : : : "memory");
-		write_msr(APIC_BASE_MSR + (APIC_ICR >> 4), (u64)r->bell_apic << 32 | r->bell_vector);
+		write_msr(APIC_BASE_MSR + (APIC_ICR >> 4), (u64)r->bell_apic << 32 | r->bell_command);
 	} else {
 		*(volatile u32 *)(APIC_BASE + APIC_ICR2) = r->bell_apic << 24;
-		*(volatile u32 *)(APIC_BASE + APIC_ICR) = r->bell_vector;
+		*(volatile u32 *)(APIC_BASE + APIC_ICR) = r->bell_command;
 	}
 }
 
-/*
- * Called at an exception in the core's own code. Linux's functions to report it need per-CPU
- * data, which this core does not have. So the core only stops.
- */
-void resident_fault(u64 *frame)
+/* Loads the registers that change only while Linux runs the thread natively. */
+static void load_xstate(struct resident *r)
 {
-	for (;;)
-		asm volatile("cli; hlt");
+	if (r->new_thread && r->has_ibpb)
+		write_msr(MSR_IA32_PRED_CMD, PRED_CMD_IBPB);
+	r->new_thread = false;
+	if (r->has_spec_ctrl)
+		write_msr(MSR_IA32_SPEC_CTRL, r->spec_ctrl);
+	/* XFD would keep XRSTOR from clearing the last thread's tiles. */
+	if (r->has_xfd)
+		write_msr(MSR_IA32_XFD, 0);
+	asm volatile("xrstor64 (%0)" : : "r" (r->xstate), "a" ((u32)r->xstate_mask),
+		     "d" ((u32)(r->xstate_mask >> 32)) : "memory");
+	if (r->has_xfd)
+		write_msr(MSR_IA32_XFD, r->xfd);
+	r->load_xstate = false;
 }
 
 static void load_state(struct resident *r)
@@ -77,9 +85,7 @@ static void load_state(struct resident *r)
 	u32 pkru;
 
 	if (r->load_xstate)
-		asm volatile("xrstor64 (%0)" : : "r" (r->xstate), "a" ((u32)r->xstate_mask),
-			     "d" ((u32)(r->xstate_mask >> 32)) : "memory");
-	r->load_xstate = false;
+		load_xstate(r);
 	r->holds_xstate = 1;
 	if (r->has_pkru) {
 		asm volatile("rdpkru" : "=a" (pkru) : "c" (0) : "edx");
@@ -116,15 +122,13 @@ static void load_table(u64 table)
  */
 static void take_table(struct resident *r)
 {
-	bool is_new = r->table != r->user_cr3;
 	u32 asked;
 
-	WRITE_ONCE(r->table, r->user_cr3);
 	/* Linux writes `flush` before it reads `table`: one notices the other. */
-	asm volatile("mfence" : : : "memory");
+	if (arch_xchg(&r->table, r->user_cr3) == r->user_cr3 && atomic_read(&r->flush) == r->flushed)
+		return;
 	asked = atomic_read(&r->flush);
-	if (is_new || asked != r->flushed)
-		load_table(r->user_cr3);
+	load_table(r->user_cr3);
 	/* Linux may free pages and page tables as soon as it sees this value. */
 	smp_store_release(&r->flushed, asked);
 }
@@ -144,19 +148,24 @@ static void run(struct resident *r)
 	r->regs.ss = __USER_DS;
 	r->regs.flags = (r->regs.flags & USER_FLAGS) | X86_EFLAGS_IF | X86_EFLAGS_FIXED;
 	load_state(r);
-	r->run_tsc = tsc();
 	do {
 		/* An NMI from here on makes resident_enter() return, so no request is missed. */
 		WRITE_ONCE(r->nmi_seen, 0);
 		take_table(r);
-		r->vector = X86_TRAP_NMI;
+		r->trap.vector = X86_TRAP_NMI;
 		if (READ_ONCE(r->stop))
 			break;
 		resident_enter(r);
-	} while (r->vector == X86_TRAP_NMI);
-	if (r->vector == X86_TRAP_PF)
-		asm volatile("mov %%cr2, %0" : "=r" (r->address));
-	r->trap_tsc = tsc();
+	} while (r->trap.vector == X86_TRAP_NMI);
+	if (r->trap.vector == X86_TRAP_PF)
+		asm volatile("mov %%cr2, %0" : "=r" (r->trap.address));
+	/*
+	 * Linux executes the instruction natively, and so meets a lost page itself. A second machine
+	 * check would shut the machine down if this one still counted as in progress.
+	 */
+	if (r->trap.vector == X86_TRAP_MC)
+		write_msr(MSR_IA32_MCG_STATUS, 0);
+	r->trap.tsc = tsc();
 	save_state(r);
 }
 
@@ -165,14 +174,15 @@ static void wait(struct resident *r)
 {
 	unsigned int i;
 
-	for (i = 0; i < LOOKS; i++) {
-		if (READ_ONCE(r->state) == RESIDENT_RUN)
+	if (resident_poll_briefly(r, RESIDENT_RUN))
+		return;
+	for (i = 0; i < POLLS; i++) {
+		if (resident_poll(r, RESIDENT_RUN))
 			return;
 		if (r->table && atomic_read(&r->flush) != r->flushed)
 			leave_table(r);
 		if (r->holds_xstate && READ_ONCE(r->want_xstate))
 			save_xstate(r);
-		asm volatile("pause");
 	}
 	if (r->table)
 		leave_table(r);
@@ -203,7 +213,9 @@ void resident_start(struct resident *r)
 	/* With SCE off, SYSCALL raises an exception. So all requests to Linux are exceptions. */
 	write_msr(MSR_EFER, r->efer & ~EFER_SCE);
 	write_msr(MSR_IA32_CR_PAT, r->pat);
-	write_msr(MSR_TSC_AUX, r->number);
+	/* INIT keeps Linux's values of these registers: SYSENTER would lead into Linux's code. */
+	write_msr(MSR_IA32_SYSENTER_CS, 0);
+	write_msr(MSR_TSC_AUX, r->tsc_aux);
 	/* The core is ready. */
 	smp_store_release(&r->alive, 1);
 	for (;;) {
@@ -212,13 +224,11 @@ void resident_start(struct resident *r)
 		if (smp_load_acquire(&r->state) != RESIDENT_RUN)
 			continue;
 		run(r);
-		/* Linux reads the rest of the structure after this state. */
-		smp_store_release(&r->state, RESIDENT_TRAPPED);
 		/*
-		 * Write the state before reading `sleeping`. Linux sets `sleeping` before it
-		 * reads the state again, so one of the two notices the other.
+		 * Linux reads the rest of the structure after this state. It sets `sleeping`
+		 * before it reads the state again, so one of the two notices the other.
 		 */
-		asm volatile("mfence" : : : "memory");
+		arch_xchg(&r->state, RESIDENT_TRAPPED);
 		if (READ_ONCE(r->sleeping))
 			ring(r);
 	}

@@ -10,11 +10,11 @@
 #define RESIDENT_REGS		0x138
 #define RESIDENT_KERNEL_SP	0x1e0
 #define RESIDENT_VECTOR		0x1e8
-#define RESIDENT_STATE		0x1f0
-#define RESIDENT_NMI_SEEN	0x1f4
-#define RESIDENT_STOP		0x200
-#define RESIDENT_FLUSH		0x204
-#define RESIDENT_FLUSHED	0x208
+#define RESIDENT_STATE		0x200
+#define RESIDENT_NMI_SEEN	0x204
+#define RESIDENT_STOP		0x210
+#define RESIDENT_FLUSH		0x214
+#define RESIDENT_FLUSHED	0x218
 
 /* The page in which a core starts. Linux reserves the first MiB, and uses few of its pages. */
 #define LAUNCH_PAGE		0x8000
@@ -31,12 +31,19 @@
 #define RESIDENT_IDLE		0	/* the core is free, or its thread is in Linux */
 #define RESIDENT_TRAPPED	2	/* set by the core: the thread trapped */
 
+/* The reason why the thread stopped. The error code is in regs.orig_ax. */
+struct resident_trap {
+	u64 vector;
+	u64 address;		/* of a page fault */
+	u64 tsc;
+};
+
 struct resident {
 	/* Registers are pushed and popped in place, and exceptions push below them. */
 	u64 room[39];
 	struct pt_regs regs;
 	u64 kernel_sp;
-	u64 vector;		/* why the thread stopped */
+	struct resident_trap trap;
 
 	u32 state;
 	u32 nmi_seen;		/* an NMI came while the core's own code ran */
@@ -54,11 +61,11 @@ struct resident {
 	 */
 	u64 table;
 
-	u64 address;		/* of a page fault */
 	u64 fs, gs;
 	u32 pkru;
-	bool has_pkru;
-	bool load_xstate;	/* Linux has changed xstate: load it */
+	bool load_xstate;	/* Linux has changed xstate, xfd and spec_ctrl: load them */
+	bool new_thread;	/* the last thread's branch predictions must go */
+	u64 xfd, spec_ctrl;
 	/*
 	 * The thread's extended state stays in the core's registers until Linux wants it, or until
 	 * the core halts. As long as `holds_xstate` is set, `xstate` is out of date.
@@ -67,18 +74,18 @@ struct resident {
 	u32 holds_xstate;
 	void *xstate;
 	u64 xstate_mask;
-	u64 run_tsc, trap_tsc;
 
 	void *mm;		/* the address space that the core may have translations of */
 
 	u32 sleeping;		/* the thread's Linux context sleeps: wake it after a trap */
-	u32 bell_vector;
+	u32 bell_command;
 	u32 bell_apic;
 	bool x2apic;
 
 	/* The registers and tables with which the core starts. */
 	u64 cr0, cr4, efer, pat, xcr0;
-	u32 number;
+	u32 tsc_aux;
+	bool has_pkru, has_xfd, has_spec_ctrl, has_ibpb;
 	u64 *gdt;
 	u8 *tss;
 	u64 stack;
@@ -89,10 +96,32 @@ struct resident {
 	} __packed idt;
 };
 
+/* Looks at the state a few times in quick succession. True as soon as it is @wanted. */
+static __always_inline bool resident_poll_briefly(struct resident *r, u32 wanted)
+{
+	asm goto(".rept 4; pause; cmpl %1, %0; je %l[found]; .endr"
+		 : : "m" (r->state), "ir" (wanted) : "cc", "memory" : found);
+	return false;
+found:
+	return true;
+}
+
+/*
+ * The same for a longer wait, with more time between the looks: each look takes the cache line
+ * from the other side, which is about to write it.
+ */
+static __always_inline bool resident_poll(struct resident *r, u32 wanted)
+{
+	asm goto(".rept 8; .rept 4; pause; .endr; cmpl %1, %0; je %l[found]; .endr"
+		 : : "m" (r->state), "ir" (wanted) : "cc", "memory" : found);
+	return false;
+found:
+	return true;
+}
+
 /* resident.c; enter.S calls them. */
 void resident_load_segments(struct resident *r);
 void resident_start(struct resident *r);
-void resident_fault(u64 *frame);
 
 /* enter.S */
 void resident_enter(struct resident *r);

@@ -85,6 +85,7 @@ void decouple_seat_taken(struct decouple_seat *seat)
 {
 	seat->entered = false;
 	seat->away = false;
+	seat->resident->new_thread = true;
 }
 
 /**

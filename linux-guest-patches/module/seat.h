@@ -9,6 +9,7 @@
 #include <linux/errno.h>
 #include <linux/math64.h>
 #include <asm/tsc.h>
+#include "hidden.h"
 #include "resident.h"
 
 struct decouple_seat {
@@ -17,6 +18,7 @@ struct decouple_seat {
 	struct resident *resident;
 	unsigned int irq;	/* the core wakes the Linux context of task by it */
 	struct rcuwait wait;
+	unsigned int first_sibling;	/* the lowest CPU with the same execution units */
 
 	struct task_struct *task;	/* the thread that has the seat, or NULL */
 	struct mm_struct *mm;	/* of task, even while task exits; or NULL */
@@ -110,20 +112,17 @@ void decouple_restart_sequences(struct mm_struct *mm);
 int decouple_threads_init(void);
 void decouple_threads_exit(void);
 
-/* run.c */
-void decouple_run(struct decouple_thread *t);
-void decouple_find_calls(void);
-
-/* main.c */
-void *decouple_find_symbol(const char *name);
-
 /* pool.c */
 int decouple_pool_init(void);
 void decouple_pool_exit(void);
-bool decouple_in_pool(unsigned int cpu);
-void decouple_pool_online(unsigned int cpu);
 int decouple_take_cpu(unsigned int cpu);
 void decouple_give_back_soon(void);
+unsigned int decouple_close_pool(void);
+void decouple_open_pool(void);
+
+/* power.c */
+void decouple_power_init(void);
+void decouple_power_exit(void);
 
 /* flush.c */
 struct mmu_notifier *decouple_watch(struct mm_struct *mm);
@@ -144,12 +143,9 @@ static inline long decouple_set_turns(struct decouple_turns __user *user)
 	return -ENOTTY;
 }
 
-extern bool (*decouple_may_access)(struct task_struct *task, unsigned int mode);
-/*
- * Linux does not export this function. If main.c did not find it, only root can move threads of
- * other processes.
- */
-#define ptrace_may_access(task, mode)					\
-	(decouple_may_access ? decouple_may_access(task, mode) : capable(CAP_SYS_PTRACE))
+/* Without Linux's function only root can move threads of other processes. */
+#define ptrace_may_access(task, mode)						\
+	(has_hidden(ptrace_may_access) ? call_hidden(ptrace_may_access)(task, mode) :	\
+					 capable(CAP_SYS_PTRACE))
 
 #endif /* __DECOUPLE_SEAT_H */

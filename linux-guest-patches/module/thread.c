@@ -12,8 +12,9 @@
 #include <linux/tracepoint.h>
 #include <linux/uaccess.h>
 #include <asm/fpu/api.h>
-#include <asm/fpu/xcr.h>
 #include <asm/fsgsbase.h>
+#include <asm/nospec-branch.h>
+#include <asm/prctl.h>
 #include <asm/processor.h>
 #include "thread.h"
 
@@ -119,25 +120,31 @@ static struct decouple_seat *own_seat(struct decouple_thread *t)
 
 /* ---- Extended state */
 
+/* Gives the core the extended state of current, and the registers that Linux sets for each thread. */
 static void xstate_to_core(struct decouple_thread *t)
 {
-	u64 mask = xgetbv(XCR_XFEATURE_ENABLED_MASK);
+	struct resident *r = t->seat->resident;
+	u64 mask = r->xstate_mask;
 
-	if (!t->xstate_here)
-		return;
 	fpregs_lock();
 	if (test_thread_flag(TIF_NEED_FPU_LOAD))
 		switch_fpu_return();
+	/* With XFD the first use of AMX traps, and Linux then makes room for the tiles. */
+	if (r->has_xfd)
+		rdmsrl(MSR_IA32_XFD, r->xfd);
+	r->spec_ctrl = this_cpu_read(x86_spec_ctrl_current);
 	asm volatile("xsave64 (%0)" : : "r" (t->xstate), "a" ((u32)mask), "d" ((u32)(mask >> 32))
 		     : "memory");
 	fpregs_unlock();
 	t->xstate_here = false;
+	r->xstate = t->xstate;
+	r->load_xstate = true;
 }
 
 /* To call before Linux reads the extended state of current, or runs its user code. */
 void decouple_xstate_to_linux(struct decouple_thread *t)
 {
-	u64 mask = xgetbv(XCR_XFEATURE_ENABLED_MASK);
+	u64 mask = t->seat->resident->xstate_mask;
 	unsigned long flags;
 
 	if (t->xstate_here)
@@ -167,6 +174,23 @@ void decouple_tell_number(unsigned int cpu)
 }
 
 /* ---- Moves to the core and back */
+
+/* True for a thread that needs what compute cores lack: 32-bit mode, or a shadow stack. */
+static bool is_unfit(struct task_struct *task)
+{
+#ifdef CONFIG_X86_USER_SHADOW_STACK
+	if (task->thread.features & ARCH_SHSTK_SHSTK)
+		return true;
+#endif
+	return test_tsk_thread_flag(task, TIF_ADDR32);
+}
+
+/* Logs why current, which has become such a thread, leaves its core. */
+void decouple_tell_unfit(void)
+{
+	pr_info_ratelimited("decouple: %s[%d] leaves its core: it uses 32-bit code or a shadow stack\n",
+			    current->comm, task_pid_nr(current));
+}
 
 /**
  * decouple_enter() - to call before current runs on its core
@@ -277,11 +301,15 @@ static void go_over(struct callback_head *work)
 		end(t);
 		return;
 	}
+	if (is_unfit(current) || task_pt_regs(current)->cs != __USER_CS) {
+		decouple_tell_unfit();
+		end(t);
+		return;
+	}
 	xstate_to_core(t);
-	t->seat->resident->xstate = t->xstate;
-	t->seat->resident->load_xstate = true;
 	decouple_tell_number(t->seat->core->number);
 	decouple_run(t);
+	decouple_charge(t);
 	/* An armed thread runs natively now, and comes back. Otherwise it has left its core. */
 	if (!t->armed) {
 		decouple_xstate_to_linux(t);
@@ -295,14 +323,17 @@ static void go_over(struct callback_head *work)
  * @task: the thread
  *
  * Return: a context for decouple_summon() or decouple_discard(), or an error pointer:
- * -ENOMEM, or -ERESTARTNOINTR: handle a signal, and then repeat the request.
+ * -EOPNOTSUPP, -ENOMEM, or -ERESTARTNOINTR: handle a signal, and then repeat the request.
  */
 struct decouple_thread *decouple_prepare(struct task_struct *task)
 {
-	struct decouple_thread *t = kzalloc(sizeof(*t), GFP_KERNEL);
+	struct decouple_thread *t;
 	struct mm_struct *mm;
 	int err = -ENOMEM;
 
+	if (is_unfit(task))
+		return ERR_PTR(-EOPNOTSUPP);
+	t = kzalloc(sizeof(*t), GFP_KERNEL);
 	if (!t)
 		return ERR_PTR(-ENOMEM);
 	/* The size of the XSAVE area for all features that Linux has enabled. */
@@ -443,12 +474,18 @@ static void look_at_tracepoint(struct tracepoint *point, void *data)
 
 int decouple_threads_init(void)
 {
+	int err;
+
 	for_each_kernel_tracepoint(look_at_tracepoint, NULL);
-	return exit_point ? tracepoint_probe_register(exit_point, on_exit, NULL) : -ENOENT;
+	err = exit_point ? tracepoint_probe_register(exit_point, on_exit, NULL) : -ENOENT;
+	if (!err)
+		preempt_notifier_inc();
+	return err;
 }
 
 void decouple_threads_exit(void)
 {
+	preempt_notifier_dec();
 	tracepoint_probe_unregister(exit_point, on_exit, NULL);
 	tracepoint_synchronize_unregister();
 }

@@ -40,7 +40,10 @@ struct decouple_thread {
 	unsigned int xstate_order;
 	bool xstate_here;		/* the extended state is Linux's, and not in xstate */
 	u64 native_at;			/* address of the instruction to execute natively */
+	struct resident_trap trap;	/* the last one; the core may have another thread by now */
+	u64 error;			/* its error code */
 	u64 last_fault;
+	u64 uncharged;			/* ticks on the core that Linux does not know yet */
 	bool restart;			/* restart the thread's rseq critical section */
 };
 
@@ -49,5 +52,17 @@ bool decouple_enter(struct decouple_thread *t);
 void decouple_go_natively(struct decouple_thread *t, u64 at);
 void decouple_xstate_to_linux(struct decouple_thread *t);
 void decouple_tell_number(unsigned int cpu);
+void decouple_tell_unfit(void);
+
+/* run.c */
+void decouple_run(struct decouple_thread *t);
+
+/* answer.c */
+bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs);
+
+/* account.c */
+void decouple_charge(struct decouple_thread *t);
+long decouple_longest_sleep(void);
+bool decouple_cpu_timer_due(void);
 
 #endif /* __DECOUPLE_THREAD_H */

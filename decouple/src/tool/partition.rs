@@ -100,7 +100,8 @@ fn switch(sysfs: &Sysfs, cores: &CoreList, to: Role) -> Result<(), Error> {
     let online = to == Role::Service;
     let mut done = Vec::new();
     for &core in cores.as_slice() {
-        if let Err(error) = sysfs.set_online(core, online) {
+        // Under the module an idle compute core is online. Only a CPU that comes online becomes a service core.
+        if let Err(error) = sysfs.set_online(core, false).and_then(|()| sysfs.set_online(core, online)) {
             for core in done {
                 // If undoing fails, too, `corectl list` shows the cores' state.
                 let _ = sysfs.set_online(core, !online);

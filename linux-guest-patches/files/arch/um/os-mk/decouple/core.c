@@ -238,6 +238,27 @@ void decouple_release(struct decouple_seat *seat)
 }
 
 /**
+ * decouple_send_back() - take the core from a thread
+ * @seat: the thread's seat. decouple_lock is held.
+ *
+ * A thread that is in Linux, asleep or not, loses the core at once and is not disturbed.
+ *
+ * Return: true if the thread is away. It was asked to leave, and the caller must wait for it.
+ */
+bool decouple_send_back(struct decouple_seat *seat)
+{
+	bool away = READ_ONCE(seat->away);
+
+	if (away) {
+		WRITE_ONCE(seat->leave, true);
+		rcuwait_wake_up(&seat->wait);
+	} else {
+		decouple_take_away(seat->task);
+	}
+	return away;
+}
+
+/**
  * decouple_give_core() - a CPU is about to come online
  * @cpu: the number of the CPU and of its core
  *
@@ -290,7 +311,7 @@ int __init decouple_make_cores(void)
 
 	/* No CPU may change its state before the table is visible. */
 	cpus_read_lock();
-	for_each_possible_cpu(cpu) {
+	for_each_present_cpu(cpu) {
 		struct decouple_core *core = &cores[cpu];
 
 		core->number = cpu;

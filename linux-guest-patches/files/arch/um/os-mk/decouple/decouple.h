@@ -99,6 +99,7 @@ extern wait_queue_head_t decouple_changed;
 s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
 		   struct decouple_file *file);
 void decouple_release(struct decouple_seat *seat);
+bool decouple_send_back(struct decouple_seat *seat);
 struct task_struct *decouple_occupant(struct decouple_core *core);
 struct decouple_core *decouple_named_core(unsigned int number);
 int decouple_make_cores(void);

@@ -101,28 +101,16 @@ static int wait_entered(struct task_struct *task, s64 claim)
 	}
 }
 
-/*
- * Takes the core from a thread that is in Linux, asleep or not, without disturbing the
- * thread. A thread that is away is asked to leave; then returns true, and the caller must
- * wait for it.
- */
+/* Sends the thread back to Linux. True if it is still away. */
 static bool must_be_awaited(struct task_struct *task, s64 claim)
 {
 	struct decouple_seat *seat;
 	unsigned long flags;
-	bool away = false;
+	bool away;
 
 	spin_lock_irqsave(&decouple_lock, flags);
 	seat = find_seat(task, claim);
-	if (seat) {
-		away = seat->away;
-		if (away) {
-			WRITE_ONCE(seat->leave, true);
-			rcuwait_wake_up(&seat->wait);
-		} else {
-			decouple_take_away(task);
-		}
-	}
+	away = seat && decouple_send_back(seat);
 	spin_unlock_irqrestore(&decouple_lock, flags);
 	return away;
 }

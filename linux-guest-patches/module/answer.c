@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Answers the traps of a decoupled thread in its Linux context: system calls and page faults.
+ * Everything else is left to Linux's own code, for which the thread runs natively.
+ */
+#include <linux/mm.h>
+#include <linux/nospec.h>
+#include <linux/uaccess.h>
+#include <asm/trap_pf.h>
+#include <asm/trapnr.h>
+#include "thread.h"
+
+#define SYSCALL_INSTRUCTION	0x050f	/* as a number of 16 bits */
+
+/* getcpu() with the core's number: Linux would return the CPU that executes the call. */
+static long get_cpu_number(struct pt_regs *regs, unsigned int core)
+{
+	return (regs->di && put_user(core, (u32 __user *)regs->di)) ||
+	       (regs->si && put_user(cpu_to_node(core), (u32 __user *)regs->si)) ? -EFAULT : 0;
+}
+
+/* The affinity of a decoupled thread is its core. Linux checks the arguments. */
+static long get_affinity(struct pt_regs *regs, unsigned int core)
+{
+	long size = call_hidden(x64_sys_call)(regs, __NR_sched_getaffinity);
+	u8 __user *mask = (u8 __user *)regs->dx;
+	pid_t tid = regs->di;
+
+	if (size < 0 || (tid && tid != task_pid_vnr(current)))
+		return size;
+	return clear_user(mask, size) || put_user(BIT(core % 8), mask + core / 8) ? -EFAULT : size;
+}
+
+/*
+ * Linux refuses a mask that has offline CPUs only. Run-times pass such masks when they bind a
+ * thread to the core that getcpu() or sched_getaffinity() has told them.
+ */
+static long set_affinity(struct pt_regs *regs)
+{
+	long err = call_hidden(x64_sys_call)(regs, __NR_sched_setaffinity);
+	u8 __user *mask = (u8 __user *)regs->dx;
+	struct decouple_core *core;
+	u8 bits;
+
+	if (err != -EINVAL)
+		return err;
+	for_each_decouple_core(core)
+		if (!READ_ONCE(core->service) && !cpu_online(core->number) &&
+		    core->number / 8 < (u32)regs->si && !get_user(bits, mask + core->number / 8) &&
+		    bits & BIT(core->number % 8))
+			return 0;
+	return err;
+}
+
+/* The calls that Linux's function for system calls cannot simply execute. */
+enum way { PLAIN, NATIVE, CPU_NUMBER, GET_AFFINITY, SET_AFFINITY };
+
+static const u8 ways[DECOUPLE_SYSCALLS] = {
+	/* These replace or copy the whole context. */
+	[__NR_fork]		= NATIVE,
+	[__NR_vfork]		= NATIVE,
+	[__NR_clone]		= NATIVE,
+	[__NR_clone3]		= NATIVE,
+	[__NR_execve]		= NATIVE,
+	[__NR_execveat]		= NATIVE,
+	[__NR_exit]		= NATIVE,
+	[__NR_exit_group]	= NATIVE,
+	[__NR_rt_sigreturn]	= NATIVE,
+	[__NR_arch_prctl]	= NATIVE,
+	[__NR_pkey_alloc]	= NATIVE,
+	/* These name CPUs. */
+	[__NR_getcpu]		= CPU_NUMBER,
+	[__NR_sched_getaffinity] = GET_AFFINITY,
+	[__NR_sched_setaffinity] = SET_AFFINITY,
+};
+
+static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
+{
+	struct decouple_core *core = t->seat->core;
+	struct decouple_stats *stats = &core->stats;
+	unsigned long number = regs->ax;
+	enum way way;
+	u64 ticks;
+
+	stats->syscalls++;
+	if (number >= DECOUPLE_SYSCALLS)
+		return false;
+	number = array_index_nospec(number, DECOUPLE_SYSCALLS);
+	way = ways[number];
+	if (way == NATIVE || !has_hidden(x64_sys_call) ||
+	    READ_ONCE(current_thread_info()->syscall_work) || regs->flags & X86_EFLAGS_TF)
+		return false;
+	regs->orig_ax = number;
+	regs->ip += 2;
+	regs->cx = regs->ip;
+	regs->r11 = regs->flags;
+	regs->ax = -ENOSYS;
+	if (likely(way == PLAIN))
+		regs->ax = call_hidden(x64_sys_call)(regs, number);
+	else if (way == CPU_NUMBER)
+		regs->ax = get_cpu_number(regs, core->number);
+	else if (way == GET_AFFINITY)
+		regs->ax = get_affinity(regs, core->number);
+	else
+		regs->ax = set_affinity(regs);
+	ticks = rdtsc() - t->trap.tsc;
+	stats->by_number[number].count++;
+	stats->by_number[number].ticks += ticks;
+	stats->answer_ticks += ticks;
+	return true;
+}
+
+/* False for an access that needs Linux's own handler: a stack grows, or a signal is due. */
+static bool permits(struct vm_area_struct *vma, unsigned long error)
+{
+	if (!vma || error & (X86_PF_PK | X86_PF_SGX | X86_PF_RSVD))
+		return false;
+	if (error & X86_PF_WRITE)
+		return vma->vm_flags & VM_WRITE;
+	return !(error & X86_PF_PROT) && vma->vm_flags & (error & X86_PF_INSTR ? VM_EXEC : VM_READ);
+}
+
+static bool handle_fault(struct mm_struct *mm, struct pt_regs *regs, unsigned long error,
+			 unsigned long address)
+{
+	unsigned int flags = FAULT_FLAG_DEFAULT | FAULT_FLAG_USER;
+	struct vm_area_struct *vma;
+	vm_fault_t result;
+
+	if (error & X86_PF_WRITE)
+		flags |= FAULT_FLAG_WRITE;
+	if (error & X86_PF_INSTR)
+		flags |= FAULT_FLAG_INSTRUCTION;
+	do {
+		mmap_read_lock(mm);
+		vma = vma_lookup(mm, address);
+		result = permits(vma, error) ? handle_mm_fault(vma, address, flags, regs) :
+					       VM_FAULT_SIGSEGV;
+		/* With these two results Linux has released the lock. */
+		if (!(result & (VM_FAULT_RETRY | VM_FAULT_COMPLETED)))
+			mmap_read_unlock(mm);
+		flags |= FAULT_FLAG_TRIED;
+	} while (result & VM_FAULT_RETRY && !signal_pending(current));
+	return !(result & VM_FAULT_ERROR);
+}
+
+static bool page_fault(struct decouple_thread *t, struct pt_regs *regs)
+{
+	struct decouple_stats *stats = &t->seat->core->stats;
+	u64 address = t->trap.address;
+	/* Linux's own handler gets an access that faults again after its answer. */
+	bool again = address == t->last_fault;
+
+	stats->faults++;
+	t->last_fault = again ? 0 : address;
+	if (again || !handle_fault(t->mm, regs, t->error, address))
+		return false;
+	stats->answer_ticks += rdtsc() - t->trap.tsc;
+	return true;
+}
+
+static bool is_system_call(struct pt_regs *regs)
+{
+	u16 instruction;
+
+	return !get_user(instruction, (u16 __user *)regs->ip) && instruction == SYSCALL_INSTRUCTION;
+}
+
+/**
+ * decouple_answer() - handle the trap of current
+ * @t: the context of current. Other threads may take its core away from here on.
+ * @regs: the registers of current at the trap
+ *
+ * Return: false if Linux must execute the instruction natively.
+ */
+bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs)
+{
+	struct decouple_core *core = t->seat->core;
+
+	if (t->trap.vector == X86_TRAP_PF)
+		return page_fault(t, regs);
+	if (t->trap.vector == X86_TRAP_NMI) {
+		core->stats.stops++;
+		return true;
+	}
+	t->last_fault = 0;
+	if (t->trap.vector == X86_TRAP_UD && is_system_call(regs))
+		return system_call(t, regs);
+	core->stats.traps++;
+	return false;
+}

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Finds functions that Linux does not export. A kprobe tells their addresses.
+ */
+#include <linux/kprobes.h>
+#include <linux/module.h>
+#include <linux/version.h>
+#include "hidden.h"
+
+/* keep.c relies on the arguments of static functions, which no header describes. */
+#if LINUX_VERSION_CODE < KERNEL_VERSION(6, 1, 0) || LINUX_VERSION_CODE >= KERNEL_VERSION(6, 13, 0)
+#error "This module knows Linux 6.1 to 6.12. Another Linux needs another release of Tacet."
+#endif
+
+DEFINE_STATIC_CALL_NULL(hidden_x64_sys_call, x64_sys_call);
+DEFINE_STATIC_CALL_NULL(hidden_ptrace_may_access, ptrace_may_access);
+DEFINE_STATIC_CALL_NULL(hidden_run_posix_cpu_timers, run_posix_cpu_timers);
+DEFINE_STATIC_CALL_NULL(hidden___cgroup_account_cputime, __cgroup_account_cputime);
+DEFINE_STATIC_CALL_NULL(hidden___cgroup_account_cputime_field, __cgroup_account_cputime_field);
+
+static bool kprobes = true;
+module_param(kprobes, bool, 0444);
+MODULE_PARM_DESC(kprobes, "use kprobes; without them the log says what is missing (default: yes)");
+
+/**
+ * decouple_probe() - register a kprobe
+ * @probe: the probe. Its addr is NULL if it could not be registered.
+ * @loss: the consequence of that, for the log
+ *
+ * Return: true if the probe is registered.
+ */
+bool decouple_probe(struct kprobe *probe, const char *loss)
+{
+	if (kprobes && !register_kprobe(probe))
+		return true;
+	pr_warn("decouple: no kprobe on %s: %s\n", probe->symbol_name, loss);
+	probe->addr = NULL;
+	return false;
+}
+
+/*
+ * Returns the function's first instruction, or the one behind its ENDBR: a direct call may begin at
+ * either. If there is none, logs @loss and returns NULL.
+ */
+static void *address_of(const char *name, const char *loss)
+{
+	struct kprobe probe = { .symbol_name = name };
+	void *found;
+
+	if (!decouple_probe(&probe, loss))
+		return NULL;
+	found = probe.addr;
+	unregister_kprobe(&probe);
+	return found;
+}
+
+#define find(name, loss) static_call_update(hidden_##name, address_of(#name, loss))
+
+void decouple_find_hidden(void)
+{
+	find(x64_sys_call, "system calls of decoupled threads take longer");
+	find(ptrace_may_access, "only root can move threads of other processes");
+	find(run_posix_cpu_timers, "CPU timers do not see the time of compute cores");
+	find(__cgroup_account_cputime, "cgroups do not see the time of compute cores");
+	find(__cgroup_account_cputime_field, "cgroups do not see the time of compute cores");
+}

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+/*
+ * Functions of Linux that it does not export. hidden.c finds them.
+ *
+ * They are static calls, so the compiler checks their types against Linux's headers. A pointer
+ * would not do: with indirect branch tracking, Linux forbids indirect calls of these functions.
+ */
+#ifndef __DECOUPLE_HIDDEN_H
+#define __DECOUPLE_HIDDEN_H
+
+#include <linux/cgroup.h>
+#include <linux/posix-timers.h>
+#include <linux/ptrace.h>
+#include <linux/static_call.h>
+#include <asm/syscall.h>
+
+DECLARE_STATIC_CALL(hidden_x64_sys_call, x64_sys_call);
+DECLARE_STATIC_CALL(hidden_ptrace_may_access, ptrace_may_access);
+DECLARE_STATIC_CALL(hidden_run_posix_cpu_timers, run_posix_cpu_timers);
+DECLARE_STATIC_CALL(hidden___cgroup_account_cputime, __cgroup_account_cputime);
+DECLARE_STATIC_CALL(hidden___cgroup_account_cputime_field, __cgroup_account_cputime_field);
+
+/* True if the function was found. Without kprobes none is. */
+#define has_hidden(name)	(static_call_query(hidden_##name) != NULL)
+#define call_hidden(name)	static_call(hidden_##name)
+
+struct kprobe;
+bool decouple_probe(struct kprobe *probe, const char *loss);
+void decouple_find_hidden(void);
+
+#endif /* __DECOUPLE_HIDDEN_H */

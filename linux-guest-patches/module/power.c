@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Suspend, hibernation, restart, kexec and power-off. Linux stops only its own CPUs for these. A
+ * compute core would lose its state in a sleep, and after kexec it would execute the memory of
+ * the next kernel.
+ */
+#include <linux/delay.h>
+#include <linux/reboot.h>
+#include <linux/suspend.h>
+#include "decouple.h"
+
+/* The end of the machine waits so many milliseconds for threads to leave their cores. */
+#define PATIENCE_MS	5000
+
+static int on_sleep(struct notifier_block *block, unsigned long event, void *unused)
+{
+	unsigned int busy;
+
+	switch (event) {
+	case PM_SUSPEND_PREPARE:
+	case PM_HIBERNATION_PREPARE:
+	case PM_RESTORE_PREPARE:
+		busy = decouple_close_pool();
+		if (!busy)
+			return NOTIFY_OK;
+		pr_err("decouple: the machine cannot sleep while a thread is decoupled on core %u: use recouple or tacet off --force\n",
+		       busy);
+		return notifier_from_errno(-EBUSY);
+	default:
+		decouple_open_pool();
+		return NOTIFY_OK;
+	}
+}
+
+static void send_threads_back(void)
+{
+	struct decouple_seat *seat;
+	struct decouple_core *core;
+	unsigned long flags;
+
+	spin_lock_irqsave(&decouple_lock, flags);
+	for_each_decouple_seat(seat, core)
+		if (seat->task)
+			decouple_send_back(seat);
+	spin_unlock_irqrestore(&decouple_lock, flags);
+}
+
+static int on_end(struct notifier_block *block, unsigned long event, void *unused)
+{
+	unsigned long end = jiffies + msecs_to_jiffies(PATIENCE_MS);
+	unsigned int busy;
+
+	while ((busy = decouple_close_pool())) {
+		if (time_after(jiffies, end)) {
+			pr_err("decouple: a thread does not leave core %u\n", busy);
+			return NOTIFY_DONE;
+		}
+		send_threads_back();
+		msleep(20);
+	}
+	pr_info("decouple: all compute cores are stopped\n");
+	return NOTIFY_OK;
+}
+
+static struct notifier_block sleep_notifier = { .notifier_call = on_sleep };
+static struct notifier_block end_notifier = { .notifier_call = on_end };
+
+/* A registration fails only for a notifier that is registered already. */
+void decouple_power_init(void)
+{
+	register_pm_notifier(&sleep_notifier);
+	register_reboot_notifier(&end_notifier);
+}
+
+void decouple_power_exit(void)
+{
+	unregister_reboot_notifier(&end_notifier);
+	unregister_pm_notifier(&sleep_notifier);
+}

@@ -1,0 +1,161 @@
+#!/bin/sh
+# SPDX-License-Identifier: GPL-2.0
+# The module beside everything else that happens to a machine: life.sh LAUNCHES
+#
+# The machine has the cores 0 to 2, and the module is loaded. The folder has module-test,
+# decouple-stress, decouple.ko, vmlinuz and initramfs. The script runs three times: after the boot,
+# after a kexec, and in the crash kernel. It appends a line for each check to /root/life.
+launches=$1
+cpus=/sys/devices/system/cpu
+driver=/sys/kernel/decouple
+
+# check NAME COMMAND...
+check() {
+	name=$1
+	shift
+	if ("$@") >/tmp/said 2>&1; then echo "ok $name"; else tail -n 10 /tmp/said; echo "not ok $name"; fi >>/root/life
+}
+
+# Repeats a shell command until it succeeds, for a minute at most.
+soon() {
+	for _ in $(seq 300); do
+		eval "$1" && return
+		sleep 0.2
+	done
+	echo "did not become true: $1"
+	false
+}
+
+on() { tacet on --module decouple.ko "$@"; }
+online() { [ "$(cat $cpus/online)" = "$1" ]; }
+runs_on() { [ "$(cat "$driver/core$1/pid")" != 0 ]; }
+log_is_clean() { ! dmesg | grep -E -A 9 -m 1 'BUG|WARNING|Oops|stall'; }
+
+# Starts a process that computes on a core. It ends with `kill $spinner`.
+spin_on() {
+	decouple -c "$1" sh -c 'while :; do :; done' </dev/null >/dev/null 2>&1 &
+	spinner=$!
+	soon "runs_on $1"
+}
+
+# Disk and network, until `kill $load`.
+start_load() {
+	python3 -c '
+import os, socket, time
+with open("/root/load", "wb", 0) as file, socket.socket(type=socket.SOCK_DGRAM) as out:
+    while True:
+        file.seek(0)
+        file.write(bytes(65536))
+        os.fsync(file.fileno())
+        out.sendto(bytes(1000), ("127.0.0.1", 9))
+        time.sleep(0.02)' &
+	load=$!
+}
+
+removal() {
+	spin_on 1 && ! rmmod decouple && tacet off 2>&1 | grep "run: $spinner;" && runs_on 1 &&
+		tacet off --force && online 0-2 && [ ! -e /dev/decouple ] && kill "$spinner"
+}
+
+refusals() {
+	for cores in 0 0-1 7 two; do
+		on --cores $cores 2>&1 | grep "cores=$cores: name cores of this machine" && [ ! -e $driver ] || return
+	done
+	on --cores 2 && [ "$(cat $driver/cores)" = 2 ] && on 2>&1 | grep 'on already' && tacet off
+}
+
+# Each launch decouples a process that lives through all of them, and the withdrawal brings it back.
+launches() {
+	start_load
+	sh -c 'while :; do sleep 0.1; done' &
+	process=$!
+	for turn in $(seq "$launches"); do
+		insmod decouple.ko && decouple -c $((1 + turn % 2)) -p $process && tacet off --force >/dev/null &&
+			online 0-2 || return
+	done
+	kill $process && kill "$load"
+}
+
+moves() {
+	start_load
+	for _ in $(seq $((launches / 2))); do
+		corectl move 2 --to service >/dev/null && ! decouple -c 2 true 2>/dev/null &&
+			corectl move 2 --to compute >/dev/null && decouple -c 2 true || return
+	done
+	kill "$load"
+}
+
+hotplug() {
+	echo 10 >/sys/module/decouple/parameters/keep_ms
+	# Core 2 is offline by the administrator's word, and core 1 for a thread.
+	spin_on 1 && ! echo 1 >$cpus/cpu1/online && decouple -c 2 true && kill "$spinner" && soon 'online 0-1' &&
+		tacet off && online 0-1 && on && [ "$(cat $driver/cores)" = 1 ] && tacet off && echo 1 >$cpus/cpu2/online
+}
+
+reservation() {
+	echo 10 >/sys/module/decouple/parameters/keep_ms
+	corectl reserve 1 -- sh -c 'decouple true && sleep 1' && soon 'online 0-2'
+}
+
+kvm() {
+	spin_on 1 && modprobe kvm_amd && ./module-test kvm && decouple -c 2 ./module-test kvm && kill "$spinner" &&
+		tacet off --force && ./module-test kvm && rmmod kvm_amd
+}
+
+no_kprobes() {
+	insmod decouple.ko kprobes=0 && dmesg | grep 'no kprobe on x64_sys_call' &&
+		decouple python3 -c 'import os; assert sum(os.getppid() > 0 for _ in range(100)) == 100' &&
+		[ "$(cat $driver/core1/syscalls)" -gt 100 ] && tacet off
+}
+
+sleep_now() {
+	echo 0 >/sys/class/rtc/rtc0/wakealarm && echo +8 >/sys/class/rtc/rtc0/wakealarm && echo mem >/sys/power/state
+}
+
+suspend() {
+	echo 600000 >/sys/module/decouple/parameters/keep_ms
+	spin_on 1 && ! sleep_now && dmesg | grep 'cannot sleep while a thread is decoupled on core 1' &&
+		kill "$spinner" && soon '! runs_on 1' && sleep_now && dmesg | grep 'Waking up from system sleep state S3' &&
+		timeout 60 decouple -c 1 true && timeout 60 decouple -c 2 true
+}
+
+lockdown() {
+	mount -t securityfs securityfs /sys/kernel/security
+	tacet off && echo integrity >/sys/kernel/security/lockdown && tacet report | grep '^signed: .*mokutil' &&
+		on 2>&1 | grep 'signed.*mokutil' && online 0-2
+}
+
+words=$(sed 's/ life=[a-z]*//' /proc/cmdline)
+case $(cat /proc/cmdline) in
+*life=crashed*)
+	check 'a crash beside a decoupled thread leaves a dump' test -s /proc/vmcore
+	check 'a kernel that wants signatures refuses it, and tacet says what to do' lockdown
+	;;
+*life=again*)
+	check 'after a kexec beside a decoupled thread the next kernel has all cores' online 0-2
+	check 'the next kernel decouples, too' spin_on 2
+	# After a crash on another CPU the crash kernel would do without CPU 0.
+	./module-test load-crash "$(echo "$words" | sed 's/crashkernel=[^ ]*//') life=crashed" && sync &&
+		taskset -c 0 sh -c 'echo c >/proc/sysrq-trigger'
+	;;
+*)
+	: >/root/life
+	check 'tacet report sees no obstacle' sh -c "tacet report | grep '^verdict: .*can run here'"
+	check 'random attaches, detaches, signals and kills' ./decouple-stress 3
+	check 'it is not removed beside a decoupled process, but by tacet off --force' removal
+	check 'wrong cores and a second tacet on are refused' refusals
+	check "$launches launches and withdrawals under load" launches
+	on >/dev/null
+	check "$launches moves of a core under load" moves
+	check "an administrator's offline core stays offline, and a thread's core cannot come online" hotplug
+	on >/dev/null
+	check 'a core comes back to Linux after its reservation' reservation
+	check "KVM's guests run beside decoupled threads, in one, and after tacet off" kvm
+	check 'without kprobes threads are decoupled all the same' no_kprobes
+	on >/dev/null
+	check 'the machine sleeps only without decoupled threads, and decouples afterwards' suspend
+	check 'the log has no complaint' log_is_clean
+	# The console is to show that the module stops its cores.
+	spin_on 1 && sync && dmesg -n 7 && ./module-test kexec "$words life=again"
+	;;
+esac

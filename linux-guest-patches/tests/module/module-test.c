@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Tests of what only the module does: threads in states that its compute cores cannot run, the
+ * calls that name CPUs, the doorbell, and KVM beside it. Core 1 must be a free compute core.
+ *
+ *   module-test                   the tests; prints TAP
+ *   module-test kvm               runs a guest of KVM; exits 0 if that works
+ *   module-test kexec WORDS       starts ./vmlinuz and ./initramfs with this command line
+ *   module-test load-crash WORDS  loads the same as the crash kernel
+ *
+ * cc -static -O2 -pthread -I../../files/include/uapi -o module-test module-test.c
+ */
+#include "../decouple-tests.h"
+#include <sched.h>
+#include <stdint.h>
+#include <ucontext.h>
+#include <sys/reboot.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <linux/kexec.h>
+#include <linux/kvm.h>
+
+#define CORE	1
+#define PAGE	4096
+
+/* Runs @test in a child that is decoupled onto CORE. Returns the child's status, or -1. */
+static int decoupled(int (*test)(void))
+{
+	pid_t pid = fork();
+	int status;
+
+	if (!pid)
+		_exit(attach(open_device(), 0, 0, CORE) == CORE ? test() : 99);
+	return waitpid(pid, &status, 0) == pid && becomes_idle(CORE) ? status : -1;
+}
+
+static void to_nowhere(int signal, siginfo_t *info, void *context)
+{
+	((ucontext_t *)context)->uc_mcontext.gregs[REG_RIP] = 0x8000000000000000;
+}
+
+static int return_to_nowhere(void)
+{
+	struct sigaction action = { .sa_sigaction = to_nowhere, .sa_flags = SA_SIGINFO };
+
+	sigaction(SIGUSR1, &action, NULL);
+	raise(SIGUSR1);
+	return 1;
+}
+
+/* Calls code in 32-bit mode that faults at a fresh page, and counts in a way that only this mode does. */
+static int use_32_bits(void)
+{
+	static const unsigned char code[] = {
+		0x8e, 0xd9,			/* mov %ecx, %ds */
+		0x8b, 0x03,			/* mov (%ebx), %eax */
+		0x40, 0x40, 0x40,		/* inc %eax: a prefix in 64-bit mode */
+		0xea, 14, 0, 0, 0, 0x33, 0,	/* ljmp $0x33, $next */
+		0x4c, 0x89, 0xe4,		/* mov %r12, %rsp */
+		0x41, 0xff, 0xe5,		/* jmp *%r13 */
+	};
+	char *low = mmap(NULL, 2 * PAGE, PROT_READ | PROT_WRITE | PROT_EXEC,
+			 MAP_PRIVATE | MAP_ANONYMOUS | MAP_32BIT, -1, 0);
+	struct { uint32_t address; uint16_t segment; } far = { (uintptr_t)low, 0x23 };
+	uint32_t count;
+
+	memcpy(low, code, sizeof(code));
+	*(uint32_t *)(low + 8) += far.address;
+	asm volatile("mov %%rsp, %%r12; lea 1f(%%rip), %%r13; ljmpl *%1; 1:"
+		     : "=a" (count) : "m" (far), "b" (low + PAGE), "c" (0x2b) : "r12", "r13", "memory");
+	return count != 3 || sched_getcpu() == CORE;
+}
+
+static int ask_affinity(void)
+{
+	cpu_set_t set;
+
+	if (sched_getaffinity(0, sizeof(set), &set) || CPU_COUNT(&set) != 1 || !CPU_ISSET(CORE, &set))
+		return 1;
+	if (sched_setaffinity(0, sizeof(set), &set) || sched_getcpu() != CORE)
+		return 2;
+	CPU_ZERO(&set);
+	CPU_SET(1000, &set);
+	return sched_setaffinity(0, sizeof(set), &set) && errno == EINVAL ? 0 : 3;
+}
+
+static int count_faults(void)
+{
+	const int pages = 200;
+	char *memory = mmap(NULL, pages * PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	struct rusage before, after;
+	long faults;
+	int i;
+
+	madvise(memory, pages * PAGE, MADV_NOHUGEPAGE);
+	getrusage(RUSAGE_SELF, &before);
+	for (i = 0; i < pages; i++)
+		((volatile char *)memory)[i * PAGE] = 1;
+	getrusage(RUSAGE_SELF, &after);
+	faults = after.ru_minflt - before.ru_minflt;
+	return faults < pages || faults > pages + 20;
+}
+
+/* The interrupts by which compute cores have woken their threads' contexts. */
+static long bells(void)
+{
+	FILE *file = fopen("/proc/interrupts", "r");
+	char line[1024], *at, *end;
+	long sum = 0, count;
+
+	while (fgets(line, sizeof(line), file))
+		if (strstr(line, "decouple"))
+			for (at = strchr(line, ':') + 1; count = strtol(at, &end, 10), end != at; at = end)
+				sum += count;
+	fclose(file);
+	return sum;
+}
+
+static int compute_and_call(void)
+{
+	long before = bells();
+	volatile long work;
+	int i;
+
+	for (i = 0; i < 40; i++) {
+		for (work = 0; work < 3000000; work++)
+			;
+		getppid();
+	}
+	return bells() - before < 20;
+}
+
+/* Runs a guest in real mode that writes 42 to a port. */
+static int run_guest(void)
+{
+	static const unsigned char code[] = { 0xb0, 42, 0xe6, 0x10 };	/* mov $42, %al; out %al, $0x10 */
+	int kvm = open("/dev/kvm", O_RDWR), machine = ioctl(kvm, KVM_CREATE_VM, 0);
+	int processor = ioctl(machine, KVM_CREATE_VCPU, 0);
+	char *memory = mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	struct kvm_userspace_memory_region region = { .memory_size = PAGE, .userspace_addr = (uintptr_t)memory };
+	struct kvm_regs regs = { .rflags = 2 };
+	struct kvm_sregs segments;
+	struct kvm_run *run;
+
+	if (processor < 0)
+		return perror("KVM"), 1;
+	run = mmap(NULL, ioctl(kvm, KVM_GET_VCPU_MMAP_SIZE, 0), PROT_READ | PROT_WRITE, MAP_SHARED, processor, 0);
+	memcpy(memory, code, sizeof(code));
+	ioctl(processor, KVM_GET_SREGS, &segments);
+	segments.cs.base = 0;
+	segments.cs.selector = 0;
+	if (ioctl(machine, KVM_SET_USER_MEMORY_REGION, &region) || ioctl(processor, KVM_SET_SREGS, &segments) ||
+	    ioctl(processor, KVM_SET_REGS, &regs) || ioctl(processor, KVM_RUN, 0))
+		return perror("KVM"), 1;
+	return run->exit_reason != KVM_EXIT_IO || ((char *)run)[run->io.data_offset] != 42;
+}
+
+static int load_kernel(const char *words, unsigned long flags)
+{
+	if (syscall(SYS_kexec_file_load, open("vmlinuz", O_RDONLY), open("initramfs", O_RDONLY),
+		    strlen(words) + 1, words, flags))
+		return perror("kexec_file_load"), 1;
+	return 0;
+}
+
+int main(int argc, char **argv)
+{
+	int status;
+
+	if (argc > 1 && !strcmp(argv[1], "kvm"))
+		return run_guest();
+	if (argc > 2 && !strcmp(argv[1], "kexec"))
+		return load_kernel(argv[2], 0) || reboot(RB_KEXEC);
+	if (argc > 2 && !strcmp(argv[1], "load-crash"))
+		return load_kernel(argv[2], KEXEC_FILE_ON_CRASH);
+	status = decoupled(return_to_nowhere);
+	check(WIFSIGNALED(status) && WTERMSIG(status) == SIGSEGV,
+	      "a signal handler that returns to an impossible address gets SIGSEGV");
+	check(!decoupled(use_32_bits), "a thread that runs 32-bit code leaves its core, and computes rightly");
+	check(!decoupled(ask_affinity), "a thread's affinity is its core, and it may ask for that core");
+	check(!decoupled(count_faults), "each page fault is counted once");
+	check(!decoupled(compute_and_call), "a core wakes its thread's context by an interrupt");
+	printf("1..%d\n", tests);
+	return failures != 0;
+}
