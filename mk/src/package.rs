@@ -8,13 +8,15 @@ use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Libraries that programs are linked with: each has a name with the version of its interface.
-const LIBRARIES: &[&str] = &["libdecouple", "libgossip", "libftcoll", "libscr"];
+/// Libraries that programs are linked with: the file's name has the release's number, and its
+/// SONAME the version of the interface.
+const LIBRARIES: &[&str] = &["libdecouple", "libgossip", "libgossip_balance", "libftcoll", "libscr"];
 
 const HEADERS: &[&str] = &[
     "decouple/include/decouple.h",
     "fwq/mpi/fwq.h",
     "gossip-mgr/app/include/gossip.h",
+    "gossip-mgr/balance/include/gossip_balance.h",
     "gossip-mgr/ftcoll/include/ftcoll.h",
     "gossip-mgr/scr/include/scr.h",
     "gossip-mgr/scr/include/scrf.h",
@@ -104,11 +106,15 @@ fn fill(builder: &Builder, sources: &Path) -> Result<()> {
     step.run(&mut command, "the copy of the module")?;
     copy(&mut step, &tools, &sources.join("tools"))?;
     fs::rename(sources.join("tools/libdecouple_preload.so"), sources.join("tools/libdecouple-preload.so"))?;
+    let version = env!("CARGO_PKG_VERSION");
     for library in LIBRARIES {
-        let name = format!("{library}.so.0");
-        let path = sources.join("tools").join(&name);
+        let path = sources.join(format!("tools/{library}.so.{version}"));
         fs::rename(sources.join(format!("tools/{library}.so")), &path)?;
-        step.run(Command::new("patchelf").args(["--set-soname", &name]).arg(&path), "patchelf")?;
+        let soname = format!("{library}.so.0");
+        step.run(Command::new("patchelf").args(["--set-soname", &soname]).arg(&path), "patchelf")?;
+        for link in [&soname, &format!("{library}.so")] {
+            fs::os::unix::fs::symlink(format!("{library}.so.{version}"), sources.join("tools").join(link))?;
+        }
     }
     fs::create_dir(sources.join("include"))?;
     for header in HEADERS {
@@ -125,7 +131,6 @@ fn fill(builder: &Builder, sources: &Path) -> Result<()> {
         let text = fs::read_to_string(sources.join(to))?.replace("/usr/local/", "/usr/");
         fs::write(sources.join(to), text)?;
     }
-    let version = env!("CARGO_PKG_VERSION");
     let settings = sources.join("module/dkms.conf");
     fs::rename(&settings, sources.join("debian/decouple-dkms.dkms"))?;
     fs::write(sources.join("debian/changelog"), changelog(root, version)?)?;
@@ -180,7 +185,10 @@ fn itself(step: &mut Step, builder: &Builder) -> Result<PathBuf> {
     let root = builder.tree().root();
     let target = builder.cache().work_for(root, "package")?;
     let mut command = Command::new("cargo");
-    command.args(["build", "--release", "-p", "mk", "--target-dir"]).arg(&target).env("TACET_CARRY", "1");
+    command
+        .args(["build", "--release", "-p", "mk", "--bin", "mk", "--target-dir"])
+        .arg(&target)
+        .env("TACET_CARRY", "1");
     step.run(command.current_dir(root), "the build of mk")?;
     Ok(target.join("release/mk"))
 }

@@ -103,7 +103,7 @@ pub fn make(kernels: &Kernels, command_line: &str, root: &Path, access: &Access,
 /// so its size is fixed.
 fn environment(kernel: &str) -> String {
     const BYTES: usize = 1024;
-    format!("{:#<BYTES$}", format!("# GRUB Environment Block\nsaved_entry={kernel}\n"))
+    format!("{:#<BYTES$}", format!("# GRUB Environment Block\ntacet_format=tacet-disk-1\nsaved_entry={kernel}\n"))
 }
 
 /// Sets root's ways in: the key for ssh, and the password for the machine's own screen.

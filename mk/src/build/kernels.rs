@@ -40,6 +40,8 @@ impl Kernels {
         let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
         let own = folder.path().join(&self.name);
         fs::create_dir(&own)?;
+        fs::write(own.join("format"), "tacet-kernels 1\n")?;
+        fs::write(own.join("upgrade"), include_str!("../../image/upgrade"))?;
         for (from, name) in
             [(&self.microkernel, "microkernel"), (&self.archive, "tacet.cpio"), (&self.modules, "modules")]
         {

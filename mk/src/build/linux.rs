@@ -94,13 +94,19 @@ fn compile(tree: &Tree, cache: &Cache, checker: Option<Checker>) -> Result<PathB
     })
 }
 
-/// A checker is for the port and Linux's core: without modules of drivers its kernel is built in a third of the time.
+/// A checker is for the port and Linux's core: without modules its kernel is built in half of the time. A line that is only
+/// left out would get its default, which is often on.
 fn without_modules(config: &str) -> String {
-    config.lines().filter(|line| !line.ends_with("=m")).map(|line| format!("{line}\n")).collect()
+    let off = |line: &str| line.strip_suffix("=m").map_or(format!("{line}\n"), |name| format!("# {name} is not set\n"));
+    config.lines().map(off).collect()
 }
 
 fn make(tree: &Tree, cache: &Cache, config: &str, abi: &Path, source: &Path, out: &Path) -> Result<()> {
-    let mut step = Step::begin(cache, "Linux for Tacet", 1000)?.guess_lines(5000);
+    // The step's name leads to the time that it took the last time.
+    let mut step = match source.join("vmlinux").exists() {
+        true => Step::begin(cache, "changes of Linux for Tacet", 60)?,
+        false => Step::begin(cache, "Linux for Tacet", 1500)?.guess_lines(4600),
+    };
     let patches = tree.root().join("linux-guest-patches");
     // The tree may have been used for other patches and files since it was made.
     prepare(&mut step, &patches, source)?;

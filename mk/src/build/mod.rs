@@ -5,6 +5,7 @@ mod bochs;
 mod debian;
 mod debugfs;
 mod disk;
+pub mod earlier;
 mod image;
 mod initramfs;
 mod iso;
@@ -41,7 +42,7 @@ pub use netboot::{
 pub use newer_qemu::NewerQemu;
 pub use password::{Access, choose_password};
 pub use tools::Tools;
-pub use vendor::Vendor;
+pub use vendor::{Series, Vendor};
 
 /// Refuses packages that cannot be added to the image.
 pub fn check_packages(names: &[String]) -> Result<()> {
@@ -70,17 +71,28 @@ pub struct Builder<'a> {
     tree: &'a Tree,
     cache: Cache,
     checker: Option<Checker>,
+    series: Series,
 }
 
 impl<'a> Builder<'a> {
     /// A builder for `tree`.
     pub fn new(tree: &'a Tree) -> Self {
-        Self { tree, cache: Cache::new(tree.cache()), checker: None }
+        Self { tree, cache: Cache::new(tree.cache()), checker: None, series: Series::default() }
     }
 
     /// A builder whose Linux, and everything that contains it, has this `checker` built in.
     pub fn with_checker(&self, checker: Option<Checker>) -> Self {
         Self { checker, ..Self::new(self.tree) }
+    }
+
+    /// Whether Linux for Tacet has a checker built in.
+    pub fn has_checker(&self) -> bool {
+        self.checker.is_some()
+    }
+
+    /// A builder whose vendor Linux, and everything that contains it, is of this series.
+    pub fn with_series(&self, series: Series) -> Self {
+        Self { series, ..Self::new(self.tree) }
     }
 
     /// The cache.
@@ -130,7 +142,7 @@ impl<'a> Builder<'a> {
 
     /// Debian's own kernel.
     pub fn vendor(&self) -> Result<Vendor> {
-        vendor::build(self.tree, &self.cache)
+        vendor::build(self.tree, &self.cache, self.series)
     }
 
     /// Debian's own kernel with an initramfs that loads Tacet's module.

@@ -6,7 +6,7 @@ use super::vendor::{self, NEEDED_MODULES, Vendor};
 use crate::support::cache::{Cache, Key};
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
-use anyhow::{Context, Result};
+use anyhow::Result;
 use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -49,19 +49,17 @@ fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
 
 /// Compiles the module, without debug information.
 fn compile(step: &mut Step, sources: &Path, version: &str, out: &Path) -> Result<Vec<u8>> {
-    // "6.12.1+deb12-cloud-amd64": the package of the headers that all flavours share has no flavour
-    // in its name.
-    let common = version.strip_suffix("-cloud-amd64").context("Debian's kernel has another name than expected")?;
-    let names = [
-        format!("linux-headers-{version}"),
-        format!("linux-headers-{common}-common"),
-        format!("linux-kbuild-{common}"),
+    // Two more packages have the headers that all flavours share, and the tools of the build.
+    let name = format!("linux-headers-{version}");
+    let packages = [
+        vendor::candidate(&name)?,
+        vendor::dependency(&name, "linux-headers-")?,
+        vendor::dependency(&name, "linux-kbuild-")?,
     ];
-    let packages = names.iter().map(|name| vendor::candidate(name)).collect::<Result<Vec<_>>>()?;
     let headers = tempfile::tempdir_in(out)?;
     vendor::unpack(step, &packages, headers.path())?;
     let installed = headers.path().join("usr/src");
-    let own = installed.join(&names[0]);
+    let own = installed.join(&name);
     // It names the folder where the package would be installed.
     let makefile = fs::read_to_string(own.join("Makefile"))?;
     fs::write(own.join("Makefile"), makefile.replace("/usr/src", &installed.to_string_lossy()))?;

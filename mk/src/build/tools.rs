@@ -26,6 +26,7 @@ const INSTALLED: &[(&str, &str)] = &[
     ("libdecouple.so", "/usr/local/lib/libdecouple.so"),
     // Where the linker looks without a new run of ldconfig.
     ("libgossip.so", "/usr/lib/x86_64-linux-gnu/libgossip.so"),
+    ("libgossip_balance.so", "/usr/lib/x86_64-linux-gnu/libgossip_balance.so"),
     ("libftcoll.so", "/usr/lib/x86_64-linux-gnu/libftcoll.so"),
     ("libscr.so", "/usr/lib/x86_64-linux-gnu/libscr.so"),
     ("libdecouple_preload.so", "/usr/local/lib/libdecouple-preload.so"),
@@ -33,6 +34,7 @@ const INSTALLED: &[(&str, &str)] = &[
 
 /// Headers of the libraries, with where in the image they go.
 const HEADERS: &[(&str, &str)] = &[
+    ("gossip-mgr/balance/include/gossip_balance.h", "/usr/local/include/gossip_balance.h"),
     ("gossip-mgr/scr/include/scr.h", "/usr/local/include/scr.h"),
     ("gossip-mgr/scr/include/scrf.h", "/usr/local/include/scrf.h"),
 ];
@@ -106,7 +108,7 @@ pub fn build(tree: &Tree, cache: &Cache) -> Result<Tools> {
     if let Some(folder) = tree.built("tools") {
         return Ok(Tools { folder });
     }
-    let mut key = Key::new("tools 4").text(&compiler());
+    let mut key = Key::new("tools 5").text(&compiler());
     for part in [
         "Cargo.toml",
         "Cargo.lock",
@@ -136,6 +138,8 @@ pub fn build(tree: &Tree, cache: &Cache) -> Result<Tools> {
                 "gossip-mgr",
                 "-p",
                 "gossip-app",
+                "-p",
+                "gossip-balance",
                 "-p",
                 "gossip-ftcoll",
                 "-p",

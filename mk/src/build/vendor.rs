@@ -9,12 +9,38 @@ use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The package that names the newest kernel of the series.
-const META_PACKAGE: &str = "linux-image-6.12-cloud-amd64";
+/// The kernels that Debian 12 has.
+#[derive(Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum Series {
+    /// The kernel that Debian 12 installs
+    #[value(name = "6.1")]
+    Stock,
+    /// The newest kernel of its package sources, of the same series as Linux for Tacet
+    #[default]
+    #[value(name = "6.12")]
+    Newest,
+}
 
-/// The modules for the root disk and the network that are not built in; their order of loading is
-/// computed.
-pub const NEEDED_MODULES: &[&str] = &["virtio_blk", "virtio_net"];
+impl Series {
+    pub fn number(self) -> &'static str {
+        match self {
+            Self::Stock => "6.1",
+            Self::Newest => "6.12",
+        }
+    }
+
+    /// The package that names the newest kernel of the series.
+    fn meta_package(self) -> &'static str {
+        match self {
+            Self::Stock => "linux-image-cloud-amd64",
+            Self::Newest => "linux-image-6.12-cloud-amd64",
+        }
+    }
+}
+
+/// The modules for the root disk, the console and the network, if they are not built in. Their order of
+/// loading is computed.
+pub const NEEDED_MODULES: &[&str] = &["virtio_pci", "virtio_console", "virtio_blk", "virtio_net"];
 
 /// A kernel ready to boot.
 #[derive(Clone)]
@@ -27,18 +53,18 @@ pub struct Vendor {
 }
 
 /// Fetches and unpacks the kernel, or finds that done.
-pub fn build(tree: &Tree, cache: &Cache) -> Result<Vendor> {
+pub fn build(tree: &Tree, cache: &Cache, series: Series) -> Result<Vendor> {
     let folder = match tree.built("vendor") {
         Some(folder) => folder,
-        None => fetch(tree, cache)?,
+        None => fetch(tree, cache, series)?,
     };
     let version = fs::read_to_string(folder.join("version"))?;
     let modules = folder.join("package/lib/modules").join(&version);
     Ok(Vendor { version, vmlinuz: folder.join("vmlinuz"), initramfs: folder.join("initramfs"), modules })
 }
 
-fn fetch(tree: &Tree, cache: &Cache) -> Result<PathBuf> {
-    let package = package()?;
+fn fetch(tree: &Tree, cache: &Cache, series: Series) -> Result<PathBuf> {
+    let package = dependency(series.meta_package(), "linux-image-")?;
     let init = tree.root().join("mk/image/initramfs");
     let key = Key::new("vendor 2").text(&package).path(&init)?;
     cache.stage("vendor", &key.finish(), |out| {
@@ -69,16 +95,15 @@ pub fn unpack(step: &mut Step, packages: &[String], into: &Path) -> Result<()> {
     super::unpack(step, download.path(), into)
 }
 
-/// The actual package and its version, `NAME=VERSION`, as apt would install it.
-fn package() -> Result<String> {
-    let meta = candidate(META_PACKAGE)?;
-    let output = Command::new("apt-cache").args(["depends", "--important", &meta]).output()?;
+/// The package whose name begins with `prefix` and on which `package` depends, as apt would install it: `NAME=VERSION`.
+pub fn dependency(package: &str, prefix: &str) -> Result<String> {
+    let output = Command::new("apt-cache").args(["depends", "--important", &candidate(package)?]).output()?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let name = text
         .lines()
         .filter_map(|line| line.trim().strip_prefix("Depends: "))
-        .find(|name| name.starts_with("linux-image-6.12"))
-        .with_context(|| format!("{META_PACKAGE} depends on no kernel package"))?;
+        .find(|name| name.starts_with(prefix))
+        .with_context(|| format!("{package} depends on no package {prefix}*"))?;
     candidate(name)
 }
 

@@ -32,6 +32,9 @@ pub fn die_cleanly_on_signals() {
     ctrlc::set_handler(handler).expect("no other handler is set");
 }
 
+/// Time limit of a compiler or a copy. It is far more than any machine needs.
+pub const BUILD_LIMIT: Duration = Duration::from_secs(4 * 3600);
+
 /// A started program. Dropping it kills its process group.
 pub struct Running {
     child: Child,
@@ -77,6 +80,13 @@ impl Running {
             bail!("interrupted during {}", self.what);
         }
         Ok(status)
+    }
+
+    /// Like [`Self::wait`], but a program that takes longer than `limit` is killed, and is an error.
+    pub fn wait_within(self, limit: Duration) -> Result<ExitStatus> {
+        let what = self.what.clone();
+        let status = self.wait_until(Instant::now() + limit, || {})?;
+        status.with_context(|| format!("{what} did not end within {} s", limit.as_secs()))
     }
 
     /// Runs `command` to its end and keeps what it prints. Its input is mk's own, unless the command says otherwise.

@@ -5,7 +5,7 @@
 //! the first run the caller gives a guess.
 
 use crate::support::cache::Cache;
-use crate::support::child::Running;
+use crate::support::child::{BUILD_LIMIT, Running};
 use crate::support::tail;
 use anyhow::{Context, Result, bail};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -132,7 +132,7 @@ impl Step {
         let running = Running::start(command, what)?;
         let mut reader = File::open(&self.log)?;
         let mut lines = 0;
-        let far_off = Instant::now() + Duration::from_secs(4 * 3600);
+        let far_off = Instant::now() + BUILD_LIMIT;
         let status = running.wait_until(far_off, || {
             lines += new_lines(&mut reader);
             let fraction = (self.expected.lines > 0).then(|| lines as f64 / self.expected.lines as f64);

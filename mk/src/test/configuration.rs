@@ -13,7 +13,8 @@ const DOCUMENT: &str = "docs/linux-config.md";
 /// Compares Debian's configuration with the one of Tacet's Linux.
 pub fn run(builder: &Builder, wanted: &dyn Fn(&str) -> bool, tally: &mut Tally) -> Result<()> {
     let name = "linux: why an option of Debian's is off is told";
-    if wanted(name) {
+    // A Linux with a checker is built without modules.
+    if wanted(name) && !builder.has_checker() {
         let ours = fs::read_to_string(&builder.linux()?.config)?;
         let table = fs::read_to_string(builder.tree().root().join(DOCUMENT))?;
         tally.record(name, compare(&debian_config()?, &ours, &table));

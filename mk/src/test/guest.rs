@@ -5,10 +5,12 @@ use super::output::read_suite;
 use super::tally::Tally;
 use super::{configuration, giant, modes, smp};
 use crate::build::Builder;
+use crate::build::earlier::{self, NO_HISTORY, Part, RELEASES};
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::{Machine, System};
 use crate::machine::split::Service;
-use crate::support::child::Running;
+use crate::support::cache::sorted_names;
+use crate::support::child::{BUILD_LIMIT, Running};
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use std::io::Write;
@@ -95,12 +97,13 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     let disk = folder.path().join("disk.ext4");
     let mut copy = Command::new("cp");
     copy.args(["--sparse=always", "--reflink=auto"]).arg(builder.image()?).arg(&disk);
-    if !Running::start(&mut copy, "the copy of the image")?.wait()?.success() {
+    if !Running::start(&mut copy, "the copy of the image")?.wait_within(BUILD_LIMIT)?.success() {
         bail!("cannot copy the image to {}", disk.display());
     }
     let port = serve_greeting()?;
     let (mut files, modes) = modes::job_parts(builder, &root.join("linux-guest-patches/tests/modes"), &|_| true)?;
-    files.push(("job.sh".into(), first_script(port, &modes).into_bytes()));
+    let released = released(builder, &mut files, tally)?;
+    files.push(("job.sh".into(), first_script(port, &modes, &released).into_bytes()));
     for folder in [&programs.join("bin"), &root.join("decouple/tests/guest")] {
         for entry in fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))? {
             let path = entry?.path();
@@ -144,6 +147,9 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     for (suite, title, planned) in SUITES {
         read_suite(&outcome.results().join(suite), title, *planned, &wanted, tally);
     }
+    for release in released {
+        read_suite(&outcome.results().join(release), "released", false, &wanted, tally);
+    }
     let name = "linux: files survive a reboot, and gossip-mgr starts once it is configured";
     if wanted(name) {
         tally.record(name, boot(&[("job.sh".into(), SECOND_SCRIPT.as_bytes().to_vec())]).map(drop));
@@ -151,6 +157,22 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     configuration::run(builder, &wanted, tally)?;
     giant::run(builder, &programs, &wanted, tally)?;
     smp::run(builder, &programs, smp::SPLITS, &wanted, tally)
+}
+
+/// Adds the commands of earlier releases to the files, a folder for each. Returns the releases that could be built.
+fn released(builder: &Builder, files: &mut Vec<JobFile>, tally: &mut Tally) -> Result<Vec<&'static str>> {
+    let mut built = Vec::new();
+    for release in RELEASES {
+        let Some(folder) = earlier::build(builder.tree(), builder.cache(), release, Part::Decouple)? else {
+            tally.leave_out(&format!("released: {release}"), NO_HISTORY);
+            continue;
+        };
+        for name in sorted_names(&folder)? {
+            files.push((format!("{release}/{name}"), fs::read(folder.join(&name))?));
+        }
+        built.push(release);
+    }
+    Ok(built)
 }
 
 /// The script of the second boot. The configuration that the first one wrote makes the init start gossip-mgr.
@@ -161,7 +183,7 @@ exit 1
 ";
 
 /// The script of the first boot. Each suite's output ends with the line `status N`.
-fn first_script(port: u16, modes: &str) -> String {
+fn first_script(port: u16, modes: &str, released: &[&str]) -> String {
     let mut script = String::from(
         "cd /run/job && chmod +x bin/* && head -c 3000000 /dev/urandom >/root/kept && (cd /root && sha256sum kept >kept.sum) || exit 1\n\
          ! gossip-mgr status 2>/dev/null && printf '[advice]\\ninterval_s = 5\\n' >/etc/gossip-mgr.toml || exit 1\n\
@@ -189,6 +211,11 @@ fn first_script(port: u16, modes: &str) -> String {
     );
     script.push_str(&format!("check 'TCP reaches the outside' '{}'\n", fetch.replace('\'', "'\\''")));
     script.push_str("echo status 0\n} >results/programs 2>&1\n");
+    for release in released {
+        script.push_str(&format!(
+            "chmod -R a+rx . && (BIN=$PWD/bin timeout 900 sh decouple/released.sh {release} $PWD/{release}; echo status $?) >results/{release} 2>&1\n"
+        ));
+    }
     script.push_str(&format!("{{\n{modes}echo status 0\n}} >results/modes 2>&1\n"));
     script.push_str(&format!(
         "(dmesg | grep -v '{EXPECTED}' | grep -E -A 40 -m 1 '{COMPLAINTS}' && printf 'not '; echo 'ok its log has no complaint'; echo status 0) >results/log\n"
@@ -217,10 +244,11 @@ pub fn compile(builder: &Builder) -> Result<PathBuf> {
         "smp-test",
         "giant-test",
         "decouple-ends",
+        "module/module-test",
     ] {
         let mut command = Command::new("gcc");
         command.args(["-static", "-O2", "-pthread", "-I"]).arg(root.join("linux-guest-patches/files/include/uapi"));
-        command.arg("-o").arg(bin.join(name)).arg(tests.join(format!("{name}.c")));
+        command.arg("-o").arg(bin.join(name.trim_start_matches("module/"))).arg(tests.join(format!("{name}.c")));
         must(&mut command, &format!("the compilation of {name}.c"))?;
     }
     let mut command = Command::new("sh");
@@ -230,7 +258,7 @@ pub fn compile(builder: &Builder) -> Result<PathBuf> {
 }
 
 fn must(command: &mut Command, what: &str) -> Result<()> {
-    if !Running::start(command, what)?.wait()?.success() {
+    if !Running::start(command, what)?.wait_within(BUILD_LIMIT)?.success() {
         bail!("{what} failed; its messages are above");
     }
     Ok(())

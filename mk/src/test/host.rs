@@ -3,7 +3,7 @@
 
 use super::tally::Tally;
 use crate::build::Builder;
-use crate::support::child::Running;
+use crate::support::child::{BUILD_LIMIT, Running};
 use crate::support::tail;
 use crate::support::tree::Tree;
 use anyhow::{Context, Result, bail};
@@ -72,29 +72,25 @@ struct Package {
 
 /// Runs the crates' tests whose name contains `filter`.
 pub fn run(builder: &Builder, crates: Crates, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
-    let tree = builder.tree();
-    let target = builder.cache().work_for(tree.root(), "host-tests")?;
-    let (packages, title) = (crates.arguments(tree)?, crates.title());
-    let mut command = Command::new("cargo");
-    command
-        .args(["test", "--quiet", "--no-fail-fast", "--no-run"])
-        .args(&packages)
-        .current_dir(tree.root())
-        .env("CARGO_TARGET_DIR", &target);
-    let built = Running::start(&mut command, "the build of the tests")?.wait()?;
+    let title = crates.title();
+    let mut command = cargo_test(builder, crates)?;
+    command.args(["--quiet", "--no-run"]);
+    let built = Running::start(&mut command, "the build of the tests")?.wait_within(BUILD_LIMIT)?;
     if !built.success() {
         tally.fail(&format!("{title}: build"), "cargo could not build the tests; its messages are above");
         return Ok(());
     }
 
+    harness(cargo_test(builder, crates)?.args(filter), title, tally)
+}
+
+/// `cargo test` for the crates. With another choice of crates cargo would compile their dependencies anew.
+pub fn cargo_test(builder: &Builder, crates: Crates) -> Result<Command> {
+    let tree = builder.tree();
     let mut command = Command::new("cargo");
-    command
-        .args(["test", "--no-fail-fast"])
-        .args(&packages)
-        .args(filter)
-        .current_dir(tree.root())
-        .env("CARGO_TARGET_DIR", &target);
-    harness(&mut command, title, tally)
+    command.args(["test", "--no-fail-fast"]).args(crates.arguments(tree)?).current_dir(tree.root());
+    command.env("CARGO_TARGET_DIR", builder.cache().work_for(tree.root(), "host-tests")?);
+    Ok(command)
 }
 
 /// Runs a command that prints what Rust's test harness prints.
@@ -125,7 +121,7 @@ fn harness_within(silence: Duration, command: &mut Command, title: &'static str,
             }
         }
     }
-    let status = running.wait()?;
+    let status = running.wait_within(silence)?;
     if !status.success() && parser.failures == 0 {
         let messages = fs::read(errors.path()).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())?;
         let reason = format!("ended with {status} though no test reported a failure:\n{}", tail::lines(&messages, 40));

@@ -4,6 +4,7 @@
 use super::bochs;
 use super::devices::{TIMEOUT, machine};
 use super::tally::Tally;
+use crate::build::earlier::{NO_HISTORY, RELEASES};
 use crate::build::{self, Access, Builder, Kernels, newc_archive};
 use crate::cluster::nodes::configure;
 use crate::machine::devices::{Devices, Disk, Network};
@@ -34,6 +35,10 @@ const IS_NODE: &str = "gossip-mgr status >/dev/null && cat /proc/fs/nfsd/threads
 /// A file that comes with the kernels, and what the newer ones have as that.
 const HEADER: &str = "/usr/local/include/decouple.h";
 const NEWER: &str = "a newer release's";
+
+/// The scripts that manage kernels and their programs.
+const MANAGERS: [&str; 3] =
+    ["/usr/local/lib/tacet/disk.sh", "/usr/local/sbin/tacet-upgrade", "/usr/local/sbin/tacet-init"];
 
 /// Larger than the stick.
 const DISK_BYTES: u64 = 4 << 30;
@@ -114,12 +119,24 @@ fn check(builder: &Builder) -> Result<()> {
     fs::create_dir(&nothing)?;
     fs::write(place("archive"), newc_archive(&[("root", &fs::read(builder.kernel()?.root)?)]))?;
     fs::write(place("header"), NEWER)?;
-    let programs = vec![(place("header"), HEADER.to_owned())];
     let all = builder.kernels()?;
+    let mut programs = all.programs.clone();
+    programs.retain(|(_, place)| MANAGERS.contains(&place.as_str()));
+    programs.push((place("header"), HEADER.to_owned()));
+    last_releases_managers(builder, &place("managers.tar"))?;
     let broken = Kernels { name: "broken".into(), archive: place("archive"), modules: nothing, programs, ..all };
     broken.pack(&place("broken"))?;
     Kernels { name: "good".into(), programs: broken.programs, ..builder.kernels()? }.pack(&place("good"))?;
     from_disk(folder.path()).context("started from the disk")
+}
+
+/// Writes a tar with the [`MANAGERS`] of the last release.
+fn last_releases_managers(builder: &Builder, tar: &Path) -> Result<()> {
+    let [.., last] = RELEASES;
+    let mut command = Command::new("git");
+    command.args(["archive", "--output"]).arg(tar).arg(format!("{last}:mk/image/files"));
+    command.args(MANAGERS.map(|place| &place[1..])).current_dir(builder.tree().root());
+    if command.status()?.success() { Ok(()) } else { bail!(NO_HISTORY) }
 }
 
 /// Starts the machine from the stick, and checks that its parts work.
@@ -196,7 +213,14 @@ fn from_disk(folder: &Path) -> Result<()> {
     if !node.log().contains("cannot start Linux") {
         bail!("the broken kernel was not started:\n{}", node.log());
     }
-    let good = node.run("cat >good && tacet-upgrade good && reboot", Some(&folder.join("good")))?;
+    // From here on the machine is one that the last release installed: its scripts know no programs of kernels.
+    let earlier = "rm -r /usr/lib/tacet/programs && tar -xC / --no-overwrite-dir";
+    let earlier = node.run(earlier, Some(&folder.join("managers.tar")))?;
+    if !earlier.status.success() {
+        bail!("the last release's scripts were not installed: {earlier:?}");
+    }
+    let upgrade = "cat >good && tar -xzOf good --wildcards '*/upgrade' | sh -s good && reboot";
+    let good = node.run(upgrade, Some(&folder.join("good")))?;
     node.wait_for("tacet-upgrade --list", |list| list.contains("good  (runs now, starts)"))
         .with_context(|| format!("after the second upgrade: {}", String::from_utf8_lossy(&good.stderr)))?;
     let header = format!("cat {HEADER}");
@@ -244,7 +268,8 @@ impl Node {
     }
 
     fn ssh(&self, option: &str, script: &str, input: Option<&Path>) -> Result<Output> {
-        let mut command = Command::new("ssh");
+        let mut command = Command::new("timeout");
+        command.args([&TIMEOUT.as_secs().to_string(), "ssh"]);
         let known = ["BatchMode=yes", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "LogLevel=ERROR"];
         // A machine that restarts does not close its connections, so ssh needs time limits.
         let patience = ["ConnectTimeout=20", "ServerAliveInterval=20"];

@@ -6,6 +6,10 @@ use crate::build::Builder;
 use crate::support::child::Running;
 use anyhow::{Result, bail};
 use std::process::{Command, Stdio};
+use std::time::Duration;
+
+/// A fault costs a job some seconds.
+const PATIENCE_PER_FAULT: Duration = Duration::from_secs(120);
 
 /// Runs the tests whose name contains `filter`: two programs that survive `faults` faults each,
 /// with a line for each survived fault, and one program that leaves a failing node.
@@ -31,8 +35,9 @@ pub fn run(builder: &Builder, faults: u64, seed: u64, filter: Option<&str>, tall
             .env("FAULTS_SEED", seed.to_string())
             .stdin(Stdio::null())
             .stdout(Stdio::null());
-        let status = Running::start(&mut command, "the job and its faults")?.wait()?;
-        tally.record(&name, if status.success() { Ok(()) } else { failed() });
+        let limit = Duration::from_secs(3600) + PATIENCE_PER_FAULT * faults.try_into().unwrap_or(u32::MAX);
+        let status = Running::start(&mut command, "the job and its faults")?.wait_within(limit);
+        tally.record(&name, status.and_then(|status| if status.success() { Ok(()) } else { failed() }));
     }
     Ok(())
 }

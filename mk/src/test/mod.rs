@@ -44,7 +44,7 @@ mod tally;
 mod torture;
 mod upgrade;
 
-use crate::build::{Builder, Checker};
+use crate::build::{Builder, Checker, Series};
 use crate::machine::split::Split;
 use anyhow::{Result, bail};
 use clap::ValueEnum;
@@ -78,7 +78,7 @@ enum Suite {
     /// Not part of everything: programs on eight nodes survive random faults; see --faults and
     /// --seed
     Jobs,
-    /// Not part of everything: four nodes of the last release are upgraded one by one while a job runs on them
+    /// Four nodes of the last release are upgraded one by one while a job runs on them
     Upgrade,
     /// Not part of everything: Slurm on two nodes, which gives cores to jobs, and drains a hot node
     Cluster,
@@ -92,7 +92,8 @@ enum Suite {
     Guest,
     /// Not part of everything: Linux on --service of --cores cores, which `guest` has with 3 and 4 cores
     Smp,
-    /// Not part of everything: Debian's own kernel with Tacet's module
+    /// Tacet's module in Debian's own kernels: launches, hotplug, KVM, suspend, kexec; by name also programs in all
+    /// modes. See --kernel and --launches
     Module,
     /// Not part of everything: the Debian packages, on a machine that has nothing else of Tacet's
     Package,
@@ -103,12 +104,14 @@ enum Suite {
 const ALL: &[Suite] = &[
     Suite::Host,
     Suite::Gossip,
+    Suite::Upgrade,
     Suite::Miri,
     Suite::Kernel,
     Suite::Fuzz,
     Suite::Boot,
     Suite::Input,
     Suite::Guest,
+    Suite::Module,
     Suite::Noise,
 ];
 
@@ -129,6 +132,7 @@ Examples:
   mk test host acpi       the tests of a suite whose name contains `acpi`
   mk test fuzz --calls 100000000 --seed 7
   mk test driver --calls 10000000
+  mk test module --kernel 6.1 --launches 1000 life
   mk test jobs --faults 200 --seed 7
   mk test smp --cores 16 --service 8
   mk test torture --cores 4 --service 2 --seconds 120 stress-ng
@@ -162,6 +166,12 @@ pub struct Arguments {
     /// With guest or torture: a Linux that is built with this checker of its own (another 15 minutes, once)
     #[arg(long, value_name = "CHECKER")]
     checker: Option<Checker>,
+    /// With module: only this kernel of Debian's
+    #[arg(long, value_name = "SERIES")]
+    kernel: Option<Series>,
+    /// With module: launches and withdrawals of the module, and as many moves of a core
+    #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u64).range(2..=100_000))]
+    launches: u64,
     #[command(flatten)]
     split: Split,
     /// Seed of the fuzzer's calls and of the jobs' faults
@@ -227,7 +237,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             Suite::Fuzz => {}
             Suite::Driver => driver::run(builder, options.calls, options.seed, &mut tally)?,
             Suite::Jobs => jobs::run(builder, options.faults, options.seed, filter, &mut tally)?,
-            Suite::Upgrade => upgrade::run(builder, &mut tally)?,
+            Suite::Upgrade => upgrade::run(builder, filter, &mut tally)?,
             Suite::Cluster => cluster::run(builder, filter, &mut tally)?,
             Suite::Torture => {
                 let builder = builder.with_checker(options.checker);
@@ -238,7 +248,17 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
                 released::options(builder, filter, &mut tally)?;
             }
             Suite::Guest => guest::run(&builder.with_checker(options.checker), filter, &mut tally)?,
-            Suite::Module => module::run(builder, filter, &mut tally)?,
+            Suite::Module => {
+                let chosen =
+                    Series::value_variants().iter().filter(|series| options.kernel.is_none_or(|one| one == **series));
+                for &series in chosen {
+                    let module = module::Tests::new(builder, series, filter);
+                    module.life(options.launches, &mut tally)?;
+                    if options.suite.is_some() {
+                        module.programs(&mut tally)?;
+                    }
+                }
+            }
             Suite::Package => packages::run(builder, filter, &mut tally)?,
             Suite::Smp => {
                 let split = (options.split.cores, options.split.service.cores().count() as u32);

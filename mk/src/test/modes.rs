@@ -5,7 +5,7 @@ use crate::build::Builder;
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::{Machine, System};
 use crate::machine::split::Service;
-use crate::support::child::Running;
+use crate::support::child::{BUILD_LIMIT, Running};
 use crate::test::tally::Tally;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
@@ -33,7 +33,7 @@ pub fn compile(root: &Path, source: &Path, bin: &Path) -> Result<PathBuf> {
     };
     command.args(["-O1", "-w", "-pthread", "-I"]).arg(root.join("linux-guest-patches/files/include/uapi"));
     command.arg("-o").arg(&out).arg(source).args(["-lrt", "-lm"]);
-    if !Running::start(&mut command, "the compiler")?.wait()?.success() {
+    if !Running::start(&mut command, "the compiler")?.wait_within(BUILD_LIMIT)?.success() {
         bail!("{} could not be compiled; the compiler's messages are above", source.display());
     }
     Ok(out)

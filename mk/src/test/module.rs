@@ -1,16 +1,15 @@
-//! Tests of Tacet's module under Debian's own kernel: the driver's tests, programs that must behave
-//! the same wherever they run, and the module's removal.
+//! Tests of Tacet's module under Debian's own kernels.
 
 use super::guest::compile;
 use super::modes;
 use super::output::read_suite;
 use super::tally::Tally;
-use crate::build::Builder;
-use crate::machine::job::{self, Job};
+use crate::build::{Builder, Series};
+use crate::machine::job::{self, Job, JobFile, Outcome};
 use crate::machine::qemu::Machine;
 use crate::machine::split::{Service, Split};
 use crate::machine::systems::{self, Systems};
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 use fs_err as fs;
 use fwq::report::System;
 use std::time::Duration;
@@ -28,64 +27,121 @@ const NOTICE: &[&str] = &[
     "xpmem",
 ];
 
-/// The tests of the module's removal: name and shell command.
-const END: &[(&str, &str)] = &[
-    ("the log has no complaint", "! dmesg | grep -E 'BUG|WARNING|Oops|stall'"),
-    (
-        "tacet off names the process that is decoupled, and leaves it alone",
-        "{ decouple sh -c 'while :; do :; done' & echo $! >/tmp/pid; sleep 3; tacet off 2>&1 | grep \"run: $(cat /tmp/pid);\"; }",
-    ),
-    (
-        "tacet off --force brings it back, and gives Linux all cores",
-        "tacet off --force && [ $(nproc) = 3 ] && [ ! -e /dev/decouple ] && kill $(cat /tmp/pid)",
-    ),
-    (
-        "tacet on begins anew, with the cores that it is told",
-        "tacet on --module decouple.ko --cores 2 && [ $(cat /sys/kernel/decouple/cores) = 2 ] && decouple true && tacet off",
-    ),
-    ("tacet report sees no obstacle", "tacet report | grep '^verdict: .*can run here'"),
-];
+/// The module says this on the console before a kexec.
+const STOPPED: &str = "decouple: all compute cores are stopped";
 
-/// Boots once and runs the tests whose name contains `filter`.
-pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
-    let title = "module";
-    let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
-    let programs = compile(builder)?.join("bin");
-    let goes =
-        |name: &str| !name.ends_with(" shared") && !NOTICE.iter().any(|known| name.contains(&format!(" {known} ")));
-    let folder = builder.tree().root().join("linux-guest-patches/tests/modes");
-    let (mut files, modes) = modes::job_parts(builder, &folder, &goes)?;
-    let mut script = String::from("cd /run/job && chmod +x bin/* || exit 1\n");
-    files.push(("bin/decouple-test".into(), fs::read(programs.join("decouple-test"))?));
-    files.push(("decouple.ko".into(), fs::read(builder.module()?)?));
-    script.push_str("(timeout 600 bin/decouple-test --module; echo status $?) >results/decouple-test 2>&1\n");
-    script.push_str(&format!("{{\n{modes}echo status 0\n}} >results/modes 2>&1\n{{\n"));
-    for (name, command) in END {
-        script.push_str(&format!("if {command}; then echo 'ok {name}'; else echo 'not ok {name}'; fi\n"));
+/// The tests under one kernel. Each boot has a title, and runs if the filter names it or names none.
+pub struct Tests<'a> {
+    builder: Builder<'a>,
+    series: Series,
+    filter: Option<&'a str>,
+}
+
+impl<'a> Tests<'a> {
+    const BOOTS: [&'static str; 2] = ["life", "programs"];
+
+    pub fn new(builder: &Builder<'a>, series: Series, filter: Option<&'a str>) -> Self {
+        Self { builder: builder.with_series(series), series, filter }
     }
-    script.push_str("echo status 0\n} >results/end 2>&1\nsync\nexit 0\n");
-    files.push(("job.sh".into(), script.into_bytes()));
 
-    let built = Systems::build(builder, &[System::VendorDecoupled])?;
-    let split = Split { cores: 3, service: Service::first(1) };
-    let arguments = systems::kernel_arguments(System::VendorDecoupled, &split, &[]);
-    let job = Job {
-        machine: &Machine::new(split.cores, "1G"),
-        system: built.booted(System::VendorDecoupled, &split, &arguments)?,
-        image: &built.image(builder, &[])?,
-        keep_image: false,
-        files: &files,
-        words: "",
-        meter: None,
-        timeout: Duration::from_secs(3600),
-    };
-    match job::succeed(&job, title) {
-        Ok(outcome) => {
-            for (suite, planned) in [("decouple-test", true), ("modes", false), ("end", false)] {
-                read_suite(&outcome.results().join(suite), title, planned, &wanted, tally);
-            }
+    /// Launches, moves, hotplug, KVM, suspend, kexec, a crash, and threads that compute cores cannot run.
+    pub fn life(&self, launches: u64, tally: &mut Tally) -> Result<()> {
+        let Some(title) = self.title("life") else { return Ok(()) };
+        let (programs, kernel) = (compile(&self.builder)?.join("bin"), self.builder.vendor_with_module()?);
+        let script = format!(
+            "cd /run/job\n\
+             [ -e /root/life ] || (timeout 600 ./module-test; echo status $?) >/root/module-test 2>&1\n\
+             sh life.sh {launches}\n\
+             cp /root/life /root/module-test results/\n\
+             grep -q life=crashed /proc/cmdline && echo status 0 >>results/life\n\
+             exit 0\n"
+        );
+        let mut files = vec![("job.sh".to_owned(), script.into_bytes())];
+        for (name, path) in [
+            ("life.sh", self.builder.tree().root().join("linux-guest-patches/tests/module/life.sh")),
+            ("module-test", programs.join("module-test")),
+            ("decouple-stress", programs.join("decouple-stress")),
+            ("decouple.ko", self.builder.module()?),
+            ("vmlinuz", kernel.vmlinuz),
+            ("initramfs", kernel.initramfs),
+        ] {
+            files.push((name.to_owned(), fs::read(path)?));
         }
-        Err(error) => tally.fail("module: Debian's kernel boots with it and powers off", &format!("{error:#}")),
+        let timeout = Duration::from_secs(1200 + 20 * launches);
+        // As on every server, Linux's own pages lie above 4 GiB.
+        let Some(outcome) = self.boot(&title, "5G", "crashkernel=384M", &files, timeout, tally)? else { return Ok(()) };
+        self.read(&outcome, &title, &[("module-test", true), ("life", false)], tally);
+        let name = format!("{title}: compute cores stop before a kexec");
+        if self.wants(&name) {
+            let stopped = outcome.console.contains(STOPPED).then_some(());
+            tally.record(&name, stopped.ok_or_else(|| anyhow!("the console lacks `{STOPPED}`")));
+        }
+        Ok(())
     }
-    Ok(())
+
+    /// The driver's tests that the port has, too, and programs that must behave the same wherever they run.
+    pub fn programs(&self, tally: &mut Tally) -> Result<()> {
+        let Some(title) = self.title("programs") else { return Ok(()) };
+        let goes =
+            |name: &str| !name.ends_with(" shared") && !NOTICE.iter().any(|known| name.contains(&format!(" {known} ")));
+        let folder = self.builder.tree().root().join("linux-guest-patches/tests/modes");
+        let (mut files, modes) = modes::job_parts(&self.builder, &folder, &goes)?;
+        files.push(("decouple-test".into(), fs::read(compile(&self.builder)?.join("bin/decouple-test"))?));
+        let script = format!(
+            "cd /run/job\n\
+             (timeout 600 ./decouple-test --module; echo status $?) >results/decouple-test 2>&1\n\
+             {{\n{modes}\
+             dmesg | grep -E -A 9 -m 1 'BUG|WARNING|Oops|stall' && printf 'not '; echo 'ok the log has no complaint'\n\
+             echo status 0\n}} >results/modes 2>&1\n\
+             exit 0\n"
+        );
+        files.push(("job.sh".into(), script.into_bytes()));
+        if let Some(outcome) = self.boot(&title, "1G", "", &files, Duration::from_secs(3600), tally)? {
+            self.read(&outcome, &title, &[("decouple-test", true), ("modes", false)], tally);
+        }
+        Ok(())
+    }
+
+    /// The beginning of the names of a boot's tests; `None` if the filter names the other boot.
+    fn title(&self, boot: &str) -> Option<String> {
+        let other = self.filter.is_some_and(|filter| filter != boot && Self::BOOTS.contains(&filter));
+        (!other).then(|| format!("module, Linux {}, {boot}", self.series.number()))
+    }
+
+    fn wants(&self, name: &str) -> bool {
+        self.filter.is_none_or(|filter| name.contains(filter))
+    }
+
+    fn read(&self, outcome: &Outcome, title: &str, suites: &[(&str, bool)], tally: &mut Tally) {
+        for (suite, planned) in suites {
+            read_suite(&outcome.results().join(suite), title, *planned, &|name| self.wants(name), tally);
+        }
+    }
+
+    /// Runs a job on three cores. A machine that does not end in order is a failed test, and gives `None`.
+    fn boot(
+        &self,
+        title: &str,
+        memory: &str,
+        words: &str,
+        files: &[JobFile],
+        timeout: Duration,
+        tally: &mut Tally,
+    ) -> Result<Option<Outcome>> {
+        let built = Systems::build(&self.builder, &[System::VendorDecoupled])?;
+        let split = Split { cores: 3, service: Service::first(1) };
+        let arguments = systems::kernel_arguments(System::VendorDecoupled, &split, &[]);
+        let job = Job {
+            machine: &Machine::new(split.cores, memory),
+            system: built.booted(System::VendorDecoupled, &split, &arguments)?,
+            image: &built.image(&self.builder, &[])?,
+            keep_image: false,
+            files,
+            words,
+            meter: None,
+            timeout,
+        };
+        let name = format!("{title}: the machine boots and powers off");
+        Ok(job::succeed(&job, title).inspect_err(|error| tally.fail(&name, &format!("{error:#}"))).ok())
+    }
 }

@@ -8,17 +8,21 @@ use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::{Machine, System};
 use crate::package;
 use crate::support::cache::sorted_names;
+use crate::support::progress::Step;
 use anyhow::Result;
 use fs_err as fs;
+use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 const TITLE: &str = "package";
+const LINTIAN: &str = "package: lintian has no error and no warning beyond the listed exceptions";
 
 /// Before: what mk has put into the image goes, and a list of all files is made. The job itself runs from /usr/local/sbin.
 const BEGIN: &str = r"cd /run/job
 find /usr/local/bin /usr/local/lib /usr/local/include /usr/local/sbin/tacet -type f -delete
 cd /usr/lib && rm -f x86_64-linux-gnu/lib*couple.so x86_64-linux-gnu/libgossip.so x86_64-linux-gnu/libftcoll.so
-rm -f x86_64-linux-gnu/libscr.so systemd/system/gossip-mgr.service
+rm -f x86_64-linux-gnu/libscr.so x86_64-linux-gnu/libgossip_*.so systemd/system/gossip-mgr.service
 cd /run/job
 export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
 # DKMS makes its key for signatures when it builds the first module, whichever that is.
@@ -45,7 +49,11 @@ const STEPS: &[(&str, &str)] = &[
         "mpirun -n 2 decouple mpi-fwq --mode step --samples 100 --work 13 --out /tmp && \
          [ $(awk '{ sum += $1 } END { print sum }' /sys/kernel/decouple/core*/syscalls) -gt 0 ]",
     ),
-    ("a program is compiled with the library", "ls /usr/include/decouple.h && ldconfig -p | grep libdecouple.so.0"),
+    (
+        "a program is compiled with the library, whose file has the release's number",
+        "printf '#include <decouple.h>\\nint main(void) { decouple_error(); }' | gcc -w -xc - -ldecouple -o /tmp/user && \
+         /tmp/user && readlink /usr/lib/x86_64-linux-gnu/libdecouple.so.0 | grep -F \"$(cat version)\"",
+    ),
     ("tacet off gives the cores back", "tacet off && [ $(nproc) = 3 ]"),
     (
         "the node manager starts with a configuration",
@@ -62,6 +70,9 @@ const STEPS: &[(&str, &str)] = &[
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let folder = tempfile::tempdir()?;
     package::build(builder, folder.path())?;
+    if filter.is_none_or(|filter| LINTIAN.contains(filter)) {
+        tally.record(LINTIAN, lintian(builder, folder.path()));
+    }
     let mut files: Vec<JobFile> = vec![("version".into(), env!("CARGO_PKG_VERSION").into())];
     for name in sorted_names(folder.path())? {
         files.push((name.clone(), fs::read(folder.path().join(&name))?));
@@ -96,6 +107,16 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         }
         Err(error) => tally.fail("package: Debian boots with them and powers off", &format!("{error:#}")),
     }
+    Ok(())
+}
+
+/// The exceptions are in mk/package/debian/*.lintian-overrides, each with its reason.
+fn lintian(builder: &Builder, packages: &Path) -> Result<()> {
+    let mut step = Step::begin(builder.cache(), "lintian", 90)?;
+    let mut command = Command::new("lintian");
+    command.args(["--allow-root", "--fail-on", "error,warning"]).args(sorted_names(packages)?).current_dir(packages);
+    step.run(&mut command, "lintian")?;
+    step.done();
     Ok(())
 }
 

@@ -11,6 +11,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+/// Time limit of a measurement. It may have to build Linux first.
+const MEASUREMENT_LIMIT: Duration = Duration::from_secs(2 * 3600);
+
 /// Measures decoupled ranks in both modes, quiet, under storm and beside gossip-mgr.
 pub fn noise(filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let name = "noise: decoupled ranks meet no stolen instruction and no kernel entry";
@@ -21,12 +24,10 @@ pub fn noise(filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let mut command = own()?;
     let what = ["run", "--systems", "tacet-decoupled", "--activity", "quiet,storm,gossip"];
     command.args(what).args(["--samples", "200", "--work", "13", "--out"]).arg(out.path());
-    let mut running = Running::start(command.stdout(Stdio::piped()), "the short measurement")?;
-    let mut table = String::new();
-    if let Some(mut pipe) = running.pipes().stdout.take() {
-        std::io::Read::read_to_string(&mut pipe, &mut table)?;
-    }
-    let status = running.wait()?;
+    let table = tempfile::NamedTempFile::new()?;
+    let status =
+        Running::start(command.stdout(table.reopen()?), "the short measurement")?.wait_within(MEASUREMENT_LIMIT)?;
+    let table = fs::read_to_string(table.path())?;
     let measured = if status.success() { Ok(()) } else { Err(anyhow::anyhow!("mk run ended with {status}\n{table}")) };
     tally.record(name, measured.and_then(|()| gossip_went_on(&out.path().join("raw/tacetdecoupled"))));
     Ok(())
@@ -62,7 +63,7 @@ pub fn compare(filter: Option<&str>, tally: &mut Tally) -> Result<()> {
             "--out",
         ]);
         command.arg(out.path()).args(["--", "mpi-fwq", "--samples", "50", "--work", "13"]);
-        let status = Running::start(command.stdout(Stdio::null()), "the comparison")?.wait()?;
+        let status = Running::start(command.stdout(Stdio::null()), "the comparison")?.wait_within(MEASUREMENT_LIMIT)?;
         tally.record(name, is_compared(out.path()).with_context(|| format!("mk compare ended with {status}")));
     }
     Ok(())

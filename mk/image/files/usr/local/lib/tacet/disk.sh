@@ -7,6 +7,15 @@ fail() {
     exit 1
 }
 
+# Ends if a later release has stored something. FORMAT is its own word about that, such as `tacet-cluster 1`; the release 6faa96f
+# wrote none. All formats here are at version 1.
+refuse_later() { # WHAT FORMAT
+    case ${2:-none 1} in
+    *[\ -]1) ;;
+    *) fail "$1 is of a later release ($2): use the programs of that release" ;;
+    esac
+}
+
 # The word NAME=VALUE of the command line that this kernel was started with: its value.
 word() { # NAME
     tr ' ' '\n' </proc/cmdline | sed -n "s/^$1=//p" | tail -n 1
@@ -60,7 +69,7 @@ place_programs() { # KERNEL
 # GRUB's environment: 1024 bytes, which it overwrites in place.
 write_environment() { # FILE, LINES such as saved_entry=NAME
     {
-        printf '# GRUB Environment Block\n%s\n' "$2"
+        printf '# GRUB Environment Block\ntacet_format=tacet-disk-1\n%s\n' "$2"
         head -c 1024 /dev/zero | tr '\0' '#'
     } | head -c 1024 >"$1.new"
     sync "$1.new"

@@ -25,7 +25,8 @@ mod test;
 use clap::Parser;
 use std::process::ExitCode;
 
-fn main() -> ExitCode {
+/// The whole program.
+pub fn main() -> ExitCode {
     let arguments = cli::Arguments::parse();
     support::child::die_cleanly_on_signals();
     match cli::dispatch(arguments) {

@@ -1,0 +1,5 @@
+//! The program under its name in a checkout.
+
+fn main() -> std::process::ExitCode {
+    mk::main()
+}
