@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use comfy_table::{Table, presets::NOTHING};
-use gossip_checkpoint::agent::wire::{Connection, Side};
+use gossip_checkpoint::agent::connection::{Connection, Side};
 use gossip_checkpoint_model::coordinator::{Coordinator, Hello, Permit, Standing};
 use gossip_process::open_files;
 use gossip_process::output::OutputError;

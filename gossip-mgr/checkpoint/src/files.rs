@@ -102,8 +102,9 @@ impl Files for Disk {
     }
 
     fn remove_empty(&self, path: &Path) -> io::Result<()> {
+        use io::ErrorKind::{DirectoryNotEmpty, NotADirectory, NotFound};
         match fs::remove_dir(path) {
-            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::DirectoryNotEmpty) => Ok(()),
+            Err(error) if matches!(error.kind(), NotFound | NotADirectory | DirectoryNotEmpty) => Ok(()),
             removed => removed,
         }
     }

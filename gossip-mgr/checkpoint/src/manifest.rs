@@ -63,21 +63,45 @@ pub struct Manifest {
     pub needs: Vec<CheckpointId>,
     /// Its files; none in a [`Manifest::summary`].
     pub files: Vec<File>,
-    /// In a [`Manifest::summary`] instead of the files: their hash.
+    /// In a [`Manifest::summary`] instead of the files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub summary_of: Option<Hash>,
+    pub summary_of: Option<Summary>,
+}
+
+/// Stands for a list of files in messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    /// The hash of the list.
+    pub hash: Hash,
+    /// The bytes of all files.
+    pub length: u64,
+}
+
+impl Summary {
+    fn of(files: &[File]) -> Self {
+        // BLAKE3 is much faster with one long input than with many short ones.
+        let mut list = Vec::new();
+        for File { name, path, length, hash } in files {
+            for text in [name, path] {
+                list.extend((text.len() as u64).to_le_bytes());
+                list.extend(text.as_bytes());
+            }
+            list.extend(length.to_le_bytes());
+            list.extend(hash.0.as_bytes());
+        }
+        Self { hash: Hash(blake3::hash(&list)), length: files.iter().map(|file| file.length).sum() }
+    }
 }
 
 impl Manifest {
     /// Bytes of the piece.
     pub fn length(&self) -> u64 {
-        self.files.iter().map(|file| file.length).sum()
+        self.summary_of.map_or_else(|| self.files.iter().map(|file| file.length).sum(), |summary| summary.length)
     }
 
     /// The same without the list of files, which may be long. It is enough to find out what can be restarted from.
     pub fn summary(&self) -> Self {
-        let text = serde_json::to_vec(&self.files).expect("plain data");
-        let summary_of = self.summary_of.or_else(|| Some(Hash(blake3::hash(&text))));
+        let summary_of = self.summary_of.or_else(|| Some(Summary::of(&self.files)));
         Self {
             run: self.run,
             id: self.id,

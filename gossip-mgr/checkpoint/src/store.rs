@@ -7,9 +7,11 @@
 //! Each run of a job has a folder, with its [`Record`] beside its checkpoints. The checkpoints of releases without runs lie
 //! in the job's folder itself: they are those of [`RunId::EARLIER`].
 
+use std::collections::BTreeSet;
 use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher, Hasher};
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -24,8 +26,8 @@ const MARK: &[u8; 7] = b"gossipC";
 const VERSION: u8 = b'1';
 /// Behind the label: both hashes, the label's length, the mark.
 const END: u64 = 32 + 32 + 8 + 8;
-/// A label that is longer is none.
-const LONGEST_LABEL: u64 = 64 << 20;
+/// A longer label is read into memory only after its hash was found right: its length may have a wrong bit.
+const LONG_LABEL: u64 = 64 << 20;
 /// Bytes that are read at once.
 const PART: usize = 1 << 20;
 /// Ends the name of a file that is being written.
@@ -306,6 +308,22 @@ impl<F: Files> Store<F> {
         }
     }
 
+    /// The hash of a part of a file.
+    fn hash_range(&self, path: &Path, mut range: Range<u64>) -> Result<blake3::Hash, Unusable> {
+        let mut hasher = blake3::Hasher::new();
+        let mut buffer = vec![0; (range.end - range.start).min(PART as u64) as usize];
+        while !range.is_empty() {
+            let part = &mut buffer[..(range.end - range.start).min(PART as u64) as usize];
+            let read = self.files.read(path, range.start, part);
+            if read.map_err(|error| Unusable::Io { path: path.display().to_string(), error })? < part.len() {
+                return Err(Unusable::Damaged { path: path.display().to_string(), what: "it is too short" });
+            }
+            hasher.update(part);
+            range.start += part.len() as u64;
+        }
+        Ok(hasher.finalize())
+    }
+
     /// The label of an object, which is hashed itself, the length of its bytes, and their hash.
     fn open(&self, path: &Path) -> Result<(Label, u64, blake3::Hash), Unusable> {
         let name = || path.display().to_string();
@@ -330,8 +348,10 @@ impl<F: Files> Store<F> {
             _ => return Err(damaged("its end is not that of an object")),
         }
         let length = u64::from_le_bytes(end[64..72].try_into().expect("eight bytes"));
-        let payload = begin.checked_sub(length).filter(|_| length <= LONGEST_LABEL);
-        let payload = payload.ok_or_else(|| damaged("its label's length is wrong"))?;
+        let payload = begin.checked_sub(length).ok_or_else(|| damaged("its label's length is wrong"))?;
+        if length > LONG_LABEL && self.hash_range(path, payload..begin + 32)?.as_bytes() != &end[32..64] {
+            return Err(damaged("its label's hash is wrong"));
+        }
         let mut text = read(payload, length)?;
         let label_length = text.len();
         text.extend(&end[..32]);
@@ -343,14 +363,10 @@ impl<F: Files> Store<F> {
         Ok((label, payload, blake3::Hash::from_slice(&end[..32]).expect("32 bytes")))
     }
 
-    /// The label of an object. Its bytes are not looked at.
-    ///
-    /// # Errors
-    /// [`Unusable`].
-    pub fn label(&self, job: &Job, id: CheckpointId, object: Object) -> Result<Label, Unusable> {
+    /// The same as [`Store::open`] for an object whose label is that of its name.
+    fn open_object(&self, job: &Job, id: CheckpointId, object: Object) -> Result<(Label, u64, blake3::Hash), Unusable> {
         let path = self.path(job, id, object);
-        let (label, length, _) = self.open(&path)?;
-        let damaged = |what| Err(Unusable::Damaged { path: path.display().to_string(), what });
+        let (label, length, hash) = self.open(&path)?;
         let is_of = |m: &Manifest, rank: u32| (m.run, m.id, m.rank) == (job.run, id, rank);
         let fits = match (&label, object) {
             (Label::Piece(m), Object::Piece { rank }) => is_of(m, rank) && length == 0,
@@ -367,9 +383,28 @@ impl<F: Files> Store<F> {
             }
             _ => false,
         };
-        if !fits {
-            return damaged("its label is not that of its name");
+        match fits {
+            true => Ok((label, length, hash)),
+            false => Err(Unusable::Damaged { path: path.display().to_string(), what: "its label is not that of its name" }),
         }
+    }
+
+    /// The manifest of a rank in the label of an object. Nothing but the label is looked at.
+    ///
+    /// # Errors
+    /// [`Unusable`].
+    pub fn manifest(&self, job: &Job, id: CheckpointId, object: Object, rank: u32) -> Result<Manifest, Unusable> {
+        let (label, ..) = self.open_object(job, id, object)?;
+        let path = self.path(job, id, object).display().to_string();
+        label.manifest_of(rank).cloned().ok_or(Unusable::Damaged { path, what: "its label does not have the rank" })
+    }
+
+    /// The label of an object whose files have the right lengths. Its bytes are not looked at.
+    ///
+    /// # Errors
+    /// [`Unusable`].
+    pub fn label(&self, job: &Job, id: CheckpointId, object: Object) -> Result<Label, Unusable> {
+        let (label, ..) = self.open_object(job, id, object)?;
         if let Label::Piece(manifest) = &label {
             let folder = self.piece_folder(job, id, manifest.rank);
             for file in &manifest.files {
@@ -387,7 +422,7 @@ impl<F: Files> Store<F> {
     /// # Errors
     /// [`Unusable`].
     pub fn verify(&self, job: &Job, id: CheckpointId, object: Object) -> Result<Label, Unusable> {
-        let label = self.label(job, id, object)?;
+        let (label, length, hash) = self.open_object(job, id, object)?;
         let damaged = |path: &Path| Unusable::Damaged { path: path.display().to_string(), what: "its hash is wrong" };
         if let Label::Piece(manifest) = &label {
             let folder = self.piece_folder(job, id, manifest.rank);
@@ -401,20 +436,7 @@ impl<F: Files> Store<F> {
             return Ok(label);
         }
         let path = self.path(job, id, object);
-        let (_, length, hash) = self.open(&path)?;
-        let mut hasher = blake3::Hasher::new();
-        let mut offset = 0;
-        while offset < length {
-            let mut bytes = vec![0; PART.min((length - offset) as usize)];
-            let read = self.files.read(&path, offset, &mut bytes);
-            let count = read.map_err(|error| Unusable::Io { path: path.display().to_string(), error })?;
-            if count == 0 {
-                return Err(damaged(&path));
-            }
-            hasher.update(&bytes[..count]);
-            offset += count as u64;
-        }
-        if hasher.finalize() == hash { Ok(label) } else { Err(damaged(&path)) }
+        if self.hash_range(&path, 0..length)? == hash { Ok(label) } else { Err(damaged(&path)) }
     }
 
     /// Bytes of an object, less than asked for only at the end of them.
@@ -468,7 +490,7 @@ impl<F: Files> Store<F> {
         let mut waiting: Vec<u8> = Vec::new();
         for file in &manifest.files {
             // The manifest may have come from another node, and no name leads out of the folder.
-            if file.name.is_empty() || file.name.starts_with('.') || file.name.contains('/') {
+            if matches!(file.name.as_str(), "" | "." | "..") || file.name.contains('/') {
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("{:?} is no file's name", file.name)));
             }
             let path = folder.join(&file.name);
@@ -518,6 +540,15 @@ impl<F: Files> Store<F> {
             self.files.remove(&self.path(job, id, object))?;
         }
         self.files.remove(&self.folder(job, id))
+    }
+
+    /// Removes the checkpoints that are older than `newest` and not to be kept.
+    ///
+    /// # Errors
+    /// The first error of [`Store::remove`]. The other checkpoints are removed all the same.
+    pub fn prune(&self, job: &Job, keep: &BTreeSet<CheckpointId>, newest: CheckpointId) -> io::Result<()> {
+        let old = self.checkpoints(job)?.into_iter().filter(|id| *id < newest && !keep.contains(id));
+        old.map(|id| self.remove(job, id)).collect::<Vec<_>>().into_iter().collect()
     }
 
     /// Removes what ranks that died left half written. None of the run's ranks may be alive on this node.

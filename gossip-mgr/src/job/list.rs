@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{anyhow, bail};
 use comfy_table::{Table, presets::NOTHING};
 use gossip_checkpoint::agent::client::Client;
-use gossip_checkpoint::agent::wire::{AllHeldAnswer, AllRuns, Answer, Ask, Ended, clock};
+use gossip_checkpoint::agent::wire::{AllHeldAnswer, AllRuns, Answer, Ask, Ended, Welcome, clock};
 use gossip_checkpoint::id::{Job, Level, Name, RunId};
 use gossip_checkpoint::recovery::{Endurance, Keeper, candidates, is_at};
 use gossip_checkpoint::run::{End, Sighting, merged};
@@ -99,20 +99,38 @@ pub struct Jobs {
 /// Runs that are asked about at the same time.
 const AT_ONCE: usize = 8;
 
+/// All runs, and the nodes that do not answer. The daemon of an earlier release runs on after an upgrade until it is
+/// started anew, and does not name these nodes.
+fn overview(client: &mut Client, welcome: &Welcome) -> anyhow::Result<(Vec<Job>, Vec<Name>)> {
+    let ask = if Ask::Overview.is_known_to(welcome.version) { Ask::Overview } else { Ask::AllJobs };
+    match client.ask(&ask)? {
+        Answer::AllJobs(jobs, silent) => Ok((jobs, silent)),
+        Answer::Jobs(jobs) => Ok((jobs, Vec::new())),
+        _ => bail!("the agent answers something else"),
+    }
+}
+
+/// The records of a job's runs. The daemon of an earlier release has none.
+fn runs(client: &mut Client, welcome: &Welcome, job: &Job) -> anyhow::Result<AllRuns> {
+    let has_runs = Ask::AllRuns { job: job.clone() }.is_known_to(welcome.version);
+    Ok(if has_runs { client.all_runs(job)? } else { AllRuns::default() })
+}
+
 /// All jobs of this user.
 ///
 /// # Errors
 /// If the agent does not answer.
 pub fn all(socket: &Path) -> anyhow::Result<Jobs> {
     let (mut client, welcome) = connect(socket, Duration::ZERO)?;
-    let Answer::AllJobs(found, silent) = client.ask(&Ask::Overview)? else { bail!("the agent answers something else") };
+    let (found, silent) = overview(&mut client, &welcome)?;
     let open = Mutex::new(found.into_iter().enumerate());
     let done = Mutex::new(Vec::new());
     let work = |mut client: Client| -> anyhow::Result<()> {
         loop {
             let next = open.lock().unwrap_or_else(PoisonError::into_inner).next();
             let Some((at, job)) = next else { return Ok(()) };
-            let status = describe(&job, &client.all_held(&job, None)?, &client.all_runs(&job)?, &welcome.hosts);
+            let runs = runs(&mut client, &welcome, &job)?;
+            let status = describe(&job, &client.all_held(&job, None)?, &runs, &welcome.hosts);
             done.lock().unwrap_or_else(PoisonError::into_inner).push((at, status));
         }
     };
@@ -139,12 +157,13 @@ pub fn all(socket: &Path) -> anyhow::Result<Jobs> {
 pub fn forget(socket: &Path, name: &Name) -> anyhow::Result<Vec<Name>> {
     let (mut client, welcome) = connect(socket, Duration::ZERO)?;
     let job = Job { owner: welcome.owner, name: name.clone(), run: RunId::EARLIER };
-    let Answer::AllJobs(jobs, _) = client.ask(&Ask::Overview)? else { bail!("the agent answers something else") };
+    let (jobs, _) = overview(&mut client, &welcome)?;
+    let known = runs(&mut client, &welcome, &job)?;
     let runs: Vec<Job> = jobs.into_iter().filter(|known| (known.owner, &known.name) == (job.owner, name)).collect();
     if runs.is_empty() {
         bail!("there are no checkpoints of a job {name}; `gossip-mgr jobs` lists those that have some");
     }
-    if let Some(alive) = client.all_runs(&job)?.sightings.iter().find(|seen| seen.is_alive) {
+    if let Some(alive) = known.sightings.iter().find(|seen| seen.is_alive) {
         bail!("job {name} runs on {}: end it first, gossip-mgr job cancel {name}", alive.node);
     }
     let mut away = BTreeSet::new();

@@ -27,6 +27,7 @@ pub fn connect(socket: &Path, patience: Duration) -> anyhow::Result<(Client, Wel
                 "the checkpoint agent at {socket_name} takes no more connections now, as its log says: try again later, or raise \
                  its limit of processes"
             ),
+            ErrorKind::TimedOut | ErrorKind::WouldBlock => format!("the checkpoint agent at {socket_name} is silent"),
             _ => format!(
                 "no checkpoint agent answers at {socket_name}: is `gossip-mgr run` running with a [checkpoint] section? If it \
                  has another configuration, give it with --config"

@@ -4,7 +4,6 @@ use std::io;
 use std::sync::Arc;
 
 use super::folder::own_folder;
-use super::objects::prune;
 use super::wire::{self, Answer, Ask, Welcome};
 use super::{Own, Shared, locked, spawn};
 
@@ -29,7 +28,7 @@ impl Shared {
             Ask::Verify { job, id, object } => {
                 done(self.store.verify(&job, id, object).map(drop).map_err(io::Error::other))
             }
-            Ask::Prune { job, keep, newest } => done(prune(&self.store, &job, &keep, newest)),
+            Ask::Prune { job, keep, newest } => done(self.store.prune(&job, &keep, newest)),
             Ask::Forget { job } => done(self.forget(&job)),
             Ask::End { job, is_forced } => done(self.end(&job, is_forced)),
             Ask::Remove { job, id } => done(self.store.remove(&job, id)),
@@ -39,11 +38,8 @@ impl Shared {
             },
             Ask::Note { job, record } => done(self.store.set_record(&job, &record)),
             Ask::ForgetRecord { job } => done(self.store.forget_record(&job)),
-            Ask::Manifest { job, id, object, rank } => match self.store.label(&job, id, object) {
-                Ok(label) => match label.manifest_of(rank) {
-                    Some(manifest) => Answer::Manifest(manifest.clone()),
-                    None => Answer::Failed(format!("{object} says nothing of rank {rank}")),
-                },
+            Ask::Manifest { job, id, object, rank } => match self.store.manifest(&job, id, object, rank) {
+                Ok(manifest) => Answer::Manifest(manifest),
                 Err(error) => Answer::Failed(error.to_string()),
             },
             Ask::Jobs => match self.store.jobs() {
@@ -89,13 +85,13 @@ impl Shared {
                 let shared = Arc::clone(self);
                 done(spawn("prune", move || {
                     if let Some(store) = &shared.shared {
-                        let _ = prune(store, &job, &keep, newest);
+                        let _ = store.prune(&job, &keep, newest);
                     }
                     shared.everywhere(&Ask::Prune { job, keep, newest });
                 }))
             }
             Ask::PruneShared { job, keep, newest } => {
-                done(self.shared.as_ref().map_or(Ok(()), |store| prune(store, &job, &keep, newest)))
+                done(self.shared.as_ref().map_or(Ok(()), |store| store.prune(&job, &keep, newest)))
             }
             Ask::ForgetAll { job, names_away } => match self.forget_all(&job) {
                 Ok(away) if names_away => Answer::Forgotten(away),
@@ -120,16 +116,7 @@ impl Shared {
             Ask::Room => done(self.has_room(0)),
             Ask::Begin { job, id, level, tasks } => self.begin(job, id, level, tasks),
             Ask::Progress { job } => Answer::Progress(self.jobs.progress(&job)),
-            Ask::Restore { job, manifest, source } => {
-                let is_summary = manifest.summary_of.is_some();
-                match self.whole(&job, manifest, &source).and_then(|whole| {
-                    self.restore(&job, &whole, source)?;
-                    Ok(whole)
-                }) {
-                    Ok(whole) if is_summary => Answer::Manifest(whole),
-                    restored => done(restored.map(drop)),
-                }
-            }
+            Ask::Restore { job, manifest, source } => done(self.restore(&job, &manifest, &source)),
             Ask::Ending { job, attempt, ended } => {
                 locked(&self.policy).ended(&job.to_string());
                 self.jobs.ended(job, attempt, ended);

@@ -36,15 +36,17 @@ impl Shared {
         match task {
             Task::Copy { manifest, from } => {
                 self.has_room(manifest.length())?;
-                transfer::copy(&self.store, self, job, manifest, from)
+                transfer::copy(&self.store, self, job, &self.whole(job, manifest, [from])?, from)
             }
             Task::Share { manifest, from } => {
                 let store = self.storage_of(job)?;
-                transfer::copy(store, self, job, manifest, from)
+                transfer::copy(store, self, job, &self.whole(job, manifest, [from])?, from)
             }
             Task::Parity { set, member, manifests, pieces } => {
                 self.has_room(set.parities as u64 * set.chunk)?;
-                transfer::parity(&self.store, self, job, set, *member, manifests, pieces)
+                let whole = manifests.iter().zip(pieces).map(|(manifest, piece)| self.whole(job, manifest, [piece]));
+                let manifests = whole.collect::<io::Result<Vec<_>>>()?;
+                transfer::parity(&self.store, self, job, set, *member, &manifests, pieces)
             }
         }
     }

@@ -6,12 +6,14 @@ mod answer;
 mod background;
 pub mod client;
 mod cluster;
+pub mod connection;
 mod error;
 mod folder;
 mod jobs;
 mod objects;
 pub mod peers;
 mod restore;
+mod restoring;
 mod runs;
 mod serve;
 mod shared_storage;
@@ -40,6 +42,7 @@ pub use error::StartError;
 pub use folder::check_store;
 use jobs::Jobs;
 use peers::Peers;
+use restoring::Restoring;
 use summaries::Summaries;
 use wire::LevelSettings;
 
@@ -105,6 +108,7 @@ struct Shared {
     /// Connections whose other side has not shown yet that it has the key.
     unproved: AtomicUsize,
     summaries: Summaries,
+    restoring: Restoring,
     store: Store<Disk>,
     /// On storage that all nodes share.
     shared: Option<Store<Disk>>,

@@ -1,6 +1,6 @@
 //! The objects that a store has of a run.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 use std::io;
 
 use super::summaries::Summaries;
@@ -80,16 +80,4 @@ pub(super) fn held(
     }
     summaries.keep(&store.run_folder(job), &paths);
     found
-}
-
-pub(super) fn prune(
-    store: &Store<Disk>,
-    job: &Job,
-    keep: &BTreeSet<CheckpointId>,
-    newest: CheckpointId,
-) -> io::Result<()> {
-    for id in store.checkpoints(job)?.into_iter().filter(|id| *id < newest && !keep.contains(id)) {
-        store.remove(job, id)?;
-    }
-    Ok(())
 }

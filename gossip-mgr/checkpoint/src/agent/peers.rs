@@ -6,16 +6,15 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use super::connection::{Connection, Side};
 use super::locked;
-use super::wire::{Answer, Ask, Connection, Side};
+use super::wire::{Answer, Ask, too_old};
 use crate::id::Name;
 
 /// A node that is there is reached within this time.
 const CONNECT: Duration = Duration::from_secs(2);
 /// An agent that is not stopped begins a conversation, and reads some bytes, within this time.
 const ANSWER: Duration = Duration::from_secs(15);
-/// Reading all of a large checkpoint to compare its hashes takes a while.
-const VERIFY: Duration = Duration::from_secs(600);
 /// If somebody waits for the answers of all nodes, a node that is there is reached, and begins a conversation, within
 /// this time.
 const LOOK: Duration = Duration::from_millis(1_200);
@@ -103,17 +102,28 @@ impl Peers {
             true => io::Error::new(error.kind(), format!("{node}: it does not answer")),
             false => io::Error::new(error.kind(), format!("{node}: {error}")),
         };
-        connection.send(ask, &[]).map_err(told)?;
-        if is_look(ask) {
-            connection.stream().set_read_timeout(Some(DOUBT)).map_err(told)?;
-            if connection.stream().peek(&mut [0]).is_err_and(|error| is_silence(&error)) {
-                let other = self.connect(node, true)?;
-                self.rest(node, other);
-            }
+        // The connection is dropped, so that the next one finds out whether the agent was replaced meanwhile.
+        if connection.version().is_some_and(|version| !ask.is_known_to(version)) {
+            return Err(too_old(node));
         }
-        let reads_all = matches!(ask, Ask::Held { verify: Some(_), .. } | Ask::Verify { .. });
-        let patience = if reads_all { VERIFY } else { ANSWER };
-        connection.stream().set_read_timeout(Some(patience)).map_err(told)?;
+        connection.send(ask, &[]).map_err(told)?;
+        // The time for some answers grows with the bytes or the files of a checkpoint, so it has no limit. The agent must
+        // show meanwhile that it is not stopped.
+        let is_long = matches!(ask, Ask::Held { verify: Some(_), .. } | Ask::Verify { .. } | Ask::Manifest { .. });
+        let mut doubt = if is_look(ask) { DOUBT } else { ANSWER };
+        let limit = (!is_long).then(|| Instant::now() + ANSWER);
+        loop {
+            connection.stream().set_read_timeout(Some(doubt)).map_err(told)?;
+            match connection.stream().peek(&mut [0]) {
+                Err(error) if is_silence(&error) && limit.is_some_and(|at| Instant::now() >= at) => {
+                    return Err(told(error));
+                }
+                Err(error) if is_silence(&error) => drop(self.connect(node, is_look(ask))?),
+                _ => break,
+            }
+            doubt = ANSWER;
+        }
+        connection.stream().set_read_timeout(Some(ANSWER)).map_err(told)?;
         let answer = connection.receive().map_err(told)?;
         self.rest(node, connection);
         Ok(answer)

@@ -2,9 +2,9 @@
 
 use std::io;
 
-use super::Shared;
 use super::shared_storage::no_shared;
 use super::wire::{Answer, Ask};
+use super::Shared;
 use crate::files::Disk;
 use crate::id::{CheckpointId, Job, Object};
 use crate::manifest::Manifest;
@@ -38,22 +38,20 @@ impl Fetch for Shared {
 }
 
 impl Shared {
-    /// The whole manifest of which this may be a summary.
-    pub(super) fn whole(&self, job: &Job, manifest: Manifest, source: &Source) -> io::Result<Manifest> {
+    /// The whole manifest of which this may be a summary, from the label of one of `places`.
+    pub(super) fn whole<'a>(
+        &self,
+        job: &Job,
+        manifest: &Manifest,
+        places: impl IntoIterator<Item = &'a Place>,
+    ) -> io::Result<Manifest> {
         if manifest.summary_of.is_none() {
-            return Ok(manifest);
+            return Ok(manifest.clone());
         }
-        let places: Vec<&Place> = match source {
-            Source::Whole(places) => places.iter().collect(),
-            Source::Rebuild { parity, .. } => parity.iter().flatten().collect(),
-        };
         let (id, rank) = (manifest.id, manifest.rank);
         let mut tried = io::Error::from(io::ErrorKind::NotFound);
         for place in places {
-            let of = |store: &Store<Disk>| {
-                let label = store.label(job, id, place.object).map_err(io::Error::other)?;
-                label.manifest_of(rank).cloned().ok_or_else(|| io::ErrorKind::NotFound.into())
-            };
+            let of = |store: &Store<Disk>| store.manifest(job, id, place.object, rank).map_err(io::Error::other);
             let found = match &place.keeper {
                 Keeper::Shared => self.shared.as_ref().ok_or_else(no_shared).and_then(of),
                 Keeper::Node(name) if *name == self.own.node => of(&self.store),
@@ -66,7 +64,7 @@ impl Shared {
                 }
             };
             match found {
-                Ok(whole) if whole.summary() == manifest => return Ok(whole),
+                Ok(whole) if whole.summary() == *manifest => return Ok(whole),
                 Ok(_) => tried = io::Error::other("its list of files has changed"),
                 Err(error) => tried = error,
             }
@@ -74,19 +72,21 @@ impl Shared {
         Err(tried)
     }
 
-    pub(super) fn restore(&self, job: &Job, manifest: &Manifest, source: Source) -> io::Result<()> {
-        // Restoring begins with removing what is there, which must not be what it is restored from.
-        let own = Keeper::Node(self.own.node.clone());
-        let source = match source {
-            Source::Whole(places) => {
-                let is_own = |place: &Place| place.keeper == own && matches!(place.object, Object::Piece { .. });
-                if places.iter().any(is_own) {
-                    return Ok(());
-                }
-                Source::Whole(places)
-            }
-            rebuild => rebuild,
+    pub(super) fn restore(&self, job: &Job, manifest: &Manifest, source: &Source) -> io::Result<()> {
+        let (id, object) = (manifest.id, Object::Piece { rank: manifest.rank });
+        let here = Place { keeper: Keeper::Node(self.own.node.clone()), object };
+        let places: Vec<&Place> = match source {
+            // Restoring begins with removing what is there, which must not be what it is restored from.
+            Source::Whole(places) if places.contains(&here) => return Ok(()),
+            Source::Whole(places) => places.iter().collect(),
+            Source::Rebuild { parity, .. } => parity.iter().flatten().collect(),
         };
-        transfer::restore(&self.store, self, job, manifest, &source)
+        self.restoring.alone(self.store.path(job, id, object), || {
+            // An earlier request may have made the piece, and a rank may be reading it.
+            if self.store.verify(job, id, object).is_ok() {
+                return Ok(());
+            }
+            transfer::restore(&self.store, self, job, &self.whole(job, manifest, places)?, source)
+        })
     }
 }

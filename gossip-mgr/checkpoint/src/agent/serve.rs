@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use super::wire::{Answer, Ask, Connection, Side};
+use super::connection::{Connection, Side};
+use super::wire::{Answer, Ask, VERSION};
 use super::{LOG, Shared, spawn};
 
 /// How long a peer may take to show that it has the key.
@@ -58,20 +59,32 @@ pub(super) fn accept<S: Send + 'static>(
 }
 
 impl Shared {
+    /// Answers a request. The sender of an unknown one hears why: a closed connection would look like a dead agent.
+    fn with_request(&self, text: &[u8], answer: impl FnOnce(Ask) -> (Answer, Vec<u8>)) -> (Answer, Vec<u8>) {
+        serde_json::from_slice(text).map(answer).unwrap_or_else(|_| {
+            let why = format!(
+                "gossip-mgr on {} does not know this request, as it speaks version {VERSION}: install the same release \
+                 everywhere, and start it anew",
+                self.own.node
+            );
+            (Answer::Failed(why), Vec::new())
+        })
+    }
+
     pub(super) fn serve_peer(self: &Arc<Self>, stream: TcpStream) -> io::Result<()> {
         let unproved = Unproved::begin(&self.unproved)?;
         stream.set_read_timeout(Some(FIRST))?;
         stream.set_nodelay(true)?;
         let mut connection = Connection::keyed(stream, &self.own.key, Side::Server)?;
-        let mut first = Some(connection.receive::<Ask>()?.0);
+        let mut first = Some(connection.receive_text()?.0);
         drop(unproved);
         connection.stream().set_read_timeout(Some(IDLE))?;
         loop {
-            let ask = match first.take() {
-                Some(ask) => ask,
-                None => connection.receive::<Ask>()?.0,
+            let text = match first.take() {
+                Some(text) => text,
+                None => connection.receive_text()?.0,
             };
-            let (answer, bytes) = self.answer_peer(ask);
+            let (answer, bytes) = self.with_request(&text, |ask| self.answer_peer(ask));
             connection.send(&answer, &bytes)?;
         }
     }
@@ -81,11 +94,11 @@ impl Shared {
         let own = nix::unistd::geteuid().as_raw();
         let mut connection = Connection::plain(stream);
         loop {
-            let (ask, _) = connection.receive::<Ask>()?;
+            let (text, _) = connection.receive_text()?;
             // Only programs of the agent's own user are served, so the agent reads and writes nothing for a program
             // that the program could not read and write itself.
             let (answer, bytes) = match user == own {
-                true => self.answer(ask, own),
+                true => self.with_request(&text, |ask| self.answer(ask, own)),
                 false => (Answer::Failed(format!("it runs for user {own}, and you are {user}")), Vec::new()),
             };
             connection.send(&answer, &bytes)?;

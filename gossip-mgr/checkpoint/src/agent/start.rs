@@ -10,6 +10,7 @@ use super::error::StartError;
 use super::folder::{own, own_folder};
 use super::jobs::Jobs;
 use super::peers::Peers;
+use super::restoring::Restoring;
 use super::serve::accept;
 use super::summaries::Summaries;
 use super::{Agent, Own, Settings, Shared, spawn};
@@ -47,6 +48,7 @@ impl Agent {
         let shared = Arc::new(Shared {
             unproved: AtomicUsize::new(0),
             summaries: Summaries::default(),
+            restoring: Restoring::default(),
             store: Store::new(Disk, store),
             shared: shared.map(|folder| Store::new(Disk, folder)),
             peers: Peers::new(node.clone(), nodes.iter().map(|p| (p.host.name.clone(), p.address)).collect(), key),

@@ -1,30 +1,25 @@
-//! The protocol of agents: requests and answers, over a Unix socket on a node and over TCP between nodes.
+//! The protocol of agents: requests and answers.
 //!
-//! A message is two lengths, JSON and bytes. Between nodes each message carries a MAC under a key of the connection,
-//! which comes from the cluster's key and a random number of each side; so no message can be forged, replayed or
-//! reordered.
+//! An agent tells its [`VERSION`] at the beginning of each connection. The newer side adapts: it sends no request that
+//! the other side does not know or would misread, and it answers the requests of all earlier versions.
 
 use std::collections::BTreeSet;
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::id::{CheckpointId, Job, Level, Name, Object};
+use crate::id::{CheckpointId, Job, Level, Name, Object, RunId};
 use crate::manifest::{Manifest, StripeSet};
 use crate::policy::Facts;
 use crate::recovery::{Held, Place, Source};
 use crate::run::{Record, Sighting};
 use crate::topology::Host;
 
-/// The version of the requests. An agent answers those of earlier versions, too.
-pub const VERSION: u32 = 1;
-/// Longer messages are refused before they are read.
-const LONGEST: u32 = 64 << 20;
-/// The same while the other side has not shown that it has the key: a first request is short.
-const LONGEST_UNPROVED: u32 = 64 << 10;
+/// The version of the protocol. Release 6faa96f tells none, which counts as 0.
+pub const VERSION: u32 = 2;
 
-/// Something to be written in the background.
+/// Something to be written in the background. Its manifests may be summaries: the agent then reads the lists of files
+/// where the pieces are.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Task {
     /// A copy of a piece on this node.
@@ -312,6 +307,34 @@ pub enum Ask {
     },
 }
 
+impl Ask {
+    /// Whether an agent of a version does what this request means.
+    pub fn is_known_to(&self, version: u32) -> bool {
+        match self {
+            _ if version >= VERSION => true,
+            Self::Hello | Self::Jobs | Self::AllJobs | Self::Health => true,
+            // An agent without runs looks only at the job's name, and would take another run's checkpoints.
+            Self::Held { job, .. }
+            | Self::AllHeld { job, .. }
+            | Self::Read { job, .. }
+            | Self::Verify { job, .. }
+            | Self::Prune { job, .. }
+            | Self::Forget { job }
+            | Self::ForgetAll { job, .. } => job.run == RunId::EARLIER,
+            _ => false,
+        }
+    }
+}
+
+/// The error for a request that is not [known](Ask::is_known_to) to the agent of a node.
+pub(super) fn too_old(node: &Name) -> io::Error {
+    let text = format!(
+        "gossip-mgr on {node} is of an earlier release: install this release there, and start it anew (systemctl restart \
+         gossip-mgr)"
+    );
+    io::Error::new(io::ErrorKind::Unsupported, text)
+}
+
 /// The answer of a node to [`Ask::Held`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct HeldAnswer {
@@ -426,7 +449,7 @@ pub enum Answer {
     Runs(Vec<Sighting>),
     /// To [`Ask::AllRuns`].
     AllRuns(AllRuns),
-    /// To [`Ask::Manifest`], and to [`Ask::Restore`].
+    /// To [`Ask::Manifest`].
     Manifest(Manifest),
     /// To [`Ask::ForgetAll`]: nodes that will forget it when they are back.
     Forgotten(Vec<Name>),
@@ -461,176 +484,4 @@ pub fn random<const N: usize>() -> io::Result<[u8; N]> {
     let mut bytes = [0; N];
     std::fs::File::open("/dev/urandom")?.read_exact(&mut bytes)?;
     Ok(bytes)
-}
-
-/// Which side of a connection one is.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Side {
-    /// Asks.
-    Client,
-    /// Answers.
-    Server,
-}
-
-struct Guard {
-    key: [u8; 32],
-    side: Side,
-    sent: u64,
-    received: u64,
-}
-
-impl Guard {
-    fn mac(&self, from: Side, count: u64, message: &[u8]) -> blake3::Hash {
-        let mut hasher = blake3::Hasher::new_keyed(&self.key);
-        hasher.update(&[u8::from(from == Side::Client)]).update(&count.to_le_bytes()).update(message);
-        hasher.finalize()
-    }
-}
-
-/// A connection on which messages go both ways.
-pub struct Connection<S> {
-    stream: S,
-    guard: Option<Guard>,
-}
-
-impl<S: Read + Write> Connection<S> {
-    /// Within a node: the socket's rights are what guards it.
-    pub fn plain(stream: S) -> Self {
-        Self { stream, guard: None }
-    }
-
-    /// Between nodes: both must have the key.
-    ///
-    /// # Errors
-    /// If the other side goes away. That its key is another shows with the first message.
-    pub fn keyed(mut stream: S, key: &[u8; 32], side: Side) -> io::Result<Self> {
-        let own: [u8; 32] = random()?;
-        let mut other = [0; 32];
-        stream.write_all(&own)?;
-        stream.read_exact(&mut other)?;
-        let (client, server) = if side == Side::Client { (own, other) } else { (other, own) };
-        let mut hasher = blake3::Hasher::new_keyed(key);
-        hasher.update(b"gossip-mgr checkpoint agent 1").update(&client).update(&server);
-        let guard = Guard { key: hasher.finalize().into(), side, sent: 0, received: 0 };
-        Ok(Self { stream, guard: Some(guard) })
-    }
-
-    /// The stream.
-    pub fn stream(&self) -> &S {
-        &self.stream
-    }
-
-    /// Sends a message.
-    ///
-    /// # Errors
-    /// If the other side is gone.
-    pub fn send(&mut self, message: &impl Serialize, bytes: &[u8]) -> io::Result<()> {
-        let text = serde_json::to_vec(message)?;
-        let mut frame = Vec::with_capacity(8 + text.len() + bytes.len() + 32);
-        frame.extend((text.len() as u32).to_le_bytes());
-        frame.extend((bytes.len() as u32).to_le_bytes());
-        frame.extend(text);
-        frame.extend(bytes);
-        if let Some(guard) = &mut self.guard {
-            let mac = guard.mac(guard.side, guard.sent, &frame);
-            guard.sent += 1;
-            frame.extend(mac.as_bytes());
-        }
-        self.stream.write_all(&frame)
-    }
-
-    /// Receives a message and its bytes.
-    ///
-    /// # Errors
-    /// If the other side is gone, has another key, or talks nonsense.
-    pub fn receive<T: DeserializeOwned>(&mut self) -> io::Result<(T, Vec<u8>)> {
-        let mut lengths = [0; 8];
-        self.stream.read_exact(&mut lengths)?;
-        let length = |at: usize| u32::from_le_bytes(lengths[at..at + 4].try_into().expect("four bytes"));
-        let (text, bytes) = (length(0), length(4));
-        let is_unproved = self.guard.as_ref().is_some_and(|guard| guard.side == Side::Server && guard.received == 0);
-        let longest = if is_unproved { LONGEST_UNPROVED } else { LONGEST };
-        if text > longest || bytes > longest {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "not a message of an agent"));
-        }
-        let mut frame = lengths.to_vec();
-        let rest = u64::from(text) + u64::from(bytes);
-        // Memory is taken as the bytes come, not as they are announced.
-        if (&mut self.stream).take(rest).read_to_end(&mut frame)? as u64 != rest {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        if let Some(guard) = &mut self.guard {
-            let mut mac = [0; 32];
-            self.stream.read_exact(&mut mac)?;
-            let from = if guard.side == Side::Client { Side::Server } else { Side::Client };
-            // blake3::Hash compares in constant time.
-            if guard.mac(from, guard.received, &frame) != blake3::Hash::from(mac) {
-                return Err(io::Error::new(io::ErrorKind::PermissionDenied, "the other side has another key"));
-            }
-            guard.received += 1;
-        }
-        let bytes = frame.split_off(8 + text as usize);
-        Ok((serde_json::from_slice(&frame[8..])?, bytes))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::os::unix::net::UnixStream;
-
-    use super::*;
-
-    fn pair(keys: [&[u8; 32]; 2]) -> [Connection<UnixStream>; 2] {
-        let (a, b) = UnixStream::pair().unwrap();
-        let server_key = *keys[1];
-        let server = std::thread::spawn(move || Connection::keyed(b, &server_key, Side::Server).unwrap());
-        let client = Connection::keyed(a, keys[0], Side::Client).unwrap();
-        [client, server.join().unwrap()]
-    }
-
-    #[test]
-    fn only_who_has_the_key_is_understood() {
-        let [mut client, mut server] = pair([&[1; 32], &[1; 32]]);
-        client.send(&Ask::Jobs, b"bytes").unwrap();
-        let (ask, bytes) = server.receive::<Ask>().unwrap();
-        assert!(matches!(ask, Ask::Jobs) && bytes == b"bytes");
-        let [mut client, mut server] = pair([&[1; 32], &[2; 32]]);
-        client.send(&Ask::Jobs, b"").unwrap();
-        assert_eq!(server.receive::<Ask>().unwrap_err().kind(), io::ErrorKind::PermissionDenied);
-    }
-
-    #[test]
-    fn a_message_is_not_taken_twice() {
-        let (a, b) = UnixStream::pair().unwrap();
-        let server = std::thread::spawn(move || {
-            let mut server = Connection::keyed(b, &[1; 32], Side::Server).unwrap();
-            (server.receive::<Ask>().is_ok(), server.receive::<Ask>().map_err(|error| error.kind()).err())
-        });
-        let mut client = Connection::keyed(a, &[1; 32], Side::Client).unwrap();
-        client.send(&Ask::Health, b"").unwrap();
-        // Sent again with the same count, as a replay would be.
-        client.guard.as_mut().unwrap().sent = 0;
-        client.send(&Ask::Health, b"").unwrap();
-        assert_eq!(server.join().unwrap(), (true, Some(io::ErrorKind::PermissionDenied)));
-    }
-
-    #[test]
-    fn a_side_that_has_not_shown_the_key_gets_little_memory() {
-        let (a, b) = UnixStream::pair().unwrap();
-        let server = std::thread::spawn(move || {
-            let mut server = Connection::keyed(b, &[1; 32], Side::Server).unwrap();
-            server.receive::<Ask>().map_err(|error| error.kind()).err()
-        });
-        (&a).write_all(&[7; 32]).unwrap();
-        (&a).write_all(&[(32_u32 << 20).to_le_bytes(); 2].concat()).unwrap();
-        assert_eq!(server.join().unwrap(), Some(io::ErrorKind::InvalidData));
-    }
-
-    #[test]
-    fn nonsense_is_refused_before_it_is_read() {
-        let (a, b) = UnixStream::pair().unwrap();
-        let mut server = Connection::plain(b);
-        (&a).write_all(&[0xff; 8]).unwrap();
-        assert_eq!(server.receive::<Ask>().unwrap_err().kind(), io::ErrorKind::InvalidData);
-    }
 }

@@ -11,7 +11,7 @@ use super::start::AGENT;
 use super::{LOOK_AGAIN, Offer, Session, Trouble, collect, share};
 use crate::agent::wire::{AllHeldAnswer, Answer, Ask};
 use crate::comm::Comm;
-use crate::id::{CheckpointId, Level, Name};
+use crate::id::{CheckpointId, Level, Name, Object};
 use crate::manifest::Manifest;
 use crate::recovery::{Candidate, Kept, Source, candidates, is_at, missing, missing_of_newest};
 
@@ -60,9 +60,11 @@ impl<C: Comm> Session<C> {
                 }
                 // A node may have gone away after the look. The next look waits for nodes that are needed.
                 Err(_) if failed != Some(*id) => failed = Some(*id),
+                // Both looks have compared all bytes with their hashes, so the fault is not the checkpoint's. A start
+                // from an older one would soon remove it.
                 Err((rank, why)) => {
-                    self.say(format!("{} could not be restored for rank {rank}: {why}", pieces[0].0.name));
-                    self.excluded.insert(*id);
+                    let (what, node) = (pieces[0].0.name.clone(), self.welcome.hosts[self.of_rank[rank]].name.clone());
+                    return Err(Trouble::Restore { what, rank: rank as u32, node, why });
                 }
             }
         }
@@ -215,23 +217,20 @@ impl<C: Comm> Session<C> {
         let rank = self.comm.rank() as usize;
         let mut bring = |(_, pieces): &(CheckpointId, Vec<(Manifest, Source)>)| {
             let (manifest, source) = pieces[rank].clone();
-            match self.ask_patiently(&Ask::Restore { job: self.job.clone(), manifest, source }) {
-                Ok(Answer::Manifest(whole)) => Ok(whole),
-                Ok(_) => Err("the agent answers something else".into()),
-                Err(error) => Err(error.to_string()),
-            }
+            self.ask_patiently(&Ask::Restore { job: self.job.clone(), manifest, source }).map(drop)
         };
-        let own: Result<Vec<Manifest>, String> = restart.pieces.iter().map(&mut bring).collect();
-        let all: Vec<Result<Vec<Manifest>, String>> = collect(&self.comm, &own);
-        let mut manifests: Vec<Vec<Manifest>> = vec![Vec::new(); restart.pieces.len()];
-        for (rank, whole) in all.into_iter().enumerate() {
-            match whole {
-                Ok(whole) => manifests.iter_mut().zip(whole).for_each(|(all, one)| all.push(one)),
-                Err(why) => return Err((rank, why)),
-            }
+        let (id, pieces) = &restart.pieces[0];
+        let own = restart.pieces.iter().try_for_each(&mut bring).and_then(|()| {
+            let rank = rank as u32;
+            self.store.manifest(&self.job, *id, Object::Piece { rank }, rank).map_err(io::Error::other)
+        });
+        let failures: Vec<Option<String>> = collect(&self.comm, &own.as_ref().err().map(ToString::to_string));
+        if let Some(failure) = failures.into_iter().enumerate().find_map(|(rank, why)| Some((rank, why?))) {
+            return Err(failure);
         }
-        let needed = restart.pieces[1..].iter().map(|(id, _)| *id).collect();
-        Ok(Offer { manifests: manifests.swap_remove(0), needed })
+        let own = own.map_err(|error| (rank, error.to_string()))?;
+        let manifests = pieces.iter().map(|(manifest, _)| manifest.summary()).collect();
+        Ok(Offer { manifests, own, needed: restart.pieces[1..].iter().map(|(id, _)| *id).collect() })
     }
 
     fn take(&mut self, restart: Restart, offer: Offer) {

@@ -25,7 +25,7 @@ use crate::files::Disk;
 use crate::hold::Hold;
 use crate::id::{CheckpointId, Job, Level};
 use crate::manifest::Manifest;
-use crate::policy::Facts;
+use crate::policy::{Facts, Fixed, Policy};
 use crate::recovery::{Candidate, Kept, candidates};
 use crate::run::Record;
 use crate::store::Store;
@@ -45,8 +45,10 @@ const LOOK_AGAIN: Duration = Duration::from_millis(250);
 
 /// A checkpoint that can be restarted from; the rank's piece of it is on its node.
 struct Offer {
-    /// All ranks'.
+    /// The summaries of all ranks' manifests.
     manifests: Vec<Manifest>,
+    /// This rank's whole manifest.
+    own: Manifest,
     /// The checkpoints that it refers to.
     needed: Vec<CheckpointId>,
 }
@@ -111,6 +113,8 @@ pub struct Session<C> {
     followed: (Instant, bool),
     /// Since when the agent has not answered.
     unheard: Option<Instant>,
+    /// Whether the user was told that the agent does not answer.
+    is_without_agent: bool,
     /// Levels of which the user was told that they do not work.
     told: BTreeSet<Level>,
     blocking_s: [Option<f64>; 5],
@@ -234,8 +238,7 @@ impl<C: Comm> Session<C> {
             State::Idle => self.state = State::Restarting,
             _ => return Err(order("a restart begins between other calls")),
         }
-        let own = self.offer.as_ref().map(|offer| &offer.manifests[self.comm.rank() as usize]);
-        self.reads = own.map(|manifest| (manifest.id, Reads::new(manifest)));
+        self.reads = self.offer.as_ref().map(|offer| (offer.own.id, Reads::new(&offer.own)));
         Ok(name)
     }
 
@@ -343,7 +346,7 @@ impl<C: Comm> Session<C> {
         self.levels.iter().map(|settings| settings.level).rfind(|&level| level != Level::Local).unwrap_or(Level::Local)
     }
 
-    /// Asks what is due. Without an agent nothing is, so a program whose agent is down goes on computing.
+    /// Asks what is due. Without an agent only local checkpoints can be written, and these are due at the shortest interval.
     fn decided(&mut self) -> Option<Level> {
         let now = self.elapsed_s();
         let facts = Facts {
@@ -358,10 +361,17 @@ impl<C: Comm> Session<C> {
             lost_a_node: self.lost_a_node,
             withheld: [false; 5],
         };
-        match self.agent.ask(&Ask::Decide { job: self.job.clone(), facts }) {
-            Ok(Answer::Decided(level)) => level,
-            _ => None,
+        if let Ok(Answer::Decided(level)) = self.agent.ask(&Ask::Decide { job: self.job.clone(), facts: facts.clone() }) {
+            self.is_without_agent = false;
+            return level;
         }
+        let shortest = self.levels.iter().map(|settings| settings.interval_s).reduce(f64::min)?;
+        let due = Fixed { intervals: vec![(Level::Local, shortest)] }.decide(self.job.name.as_str(), &facts)?;
+        if !std::mem::replace(&mut self.is_without_agent, true) {
+            let node = &self.welcome.node;
+            self.notes.push(format!("gossip-mgr on {node} does not answer: checkpoints are only local until it is back"));
+        }
+        Some(due)
     }
 
     /// Whether the program should end now, to be started elsewhere.

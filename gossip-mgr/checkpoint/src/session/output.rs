@@ -96,8 +96,9 @@ impl<C: Comm> Session<C> {
         self.given_up.retain(|id| keep.contains(id));
         let Some(newest) = self.history.last().map(|kept| kept.id) else { return };
         let job = || self.job.clone();
-        if self.leads {
-            let _ = self.agent.ask(&Ask::Prune { job: job(), keep: keep.clone(), newest });
+        if self.leads && self.agent.ask(&Ask::Prune { job: job(), keep: keep.clone(), newest }).is_err() {
+            // The store must not fill up while its daemon is away.
+            let _ = self.store.prune(&self.job, &keep, newest);
         }
         if self.comm.rank() == 0 {
             let _ = self.agent.ask(&Ask::PruneShared { job: job(), keep, newest });
@@ -196,7 +197,7 @@ impl<C: Comm> Session<C> {
         }
     }
 
-    /// Makes this rank's piece complete.
+    /// Makes this rank's piece complete. Returns the summary of its manifest, because all ranks get that.
     fn seal(&self, writing: &Writing) -> Result<Manifest, String> {
         let rank = self.comm.rank();
         let named: Vec<(String, String)> =
@@ -215,11 +216,11 @@ impl<C: Comm> Session<C> {
             files,
             summary_of: None,
         };
-        let label = Label::Piece(manifest.clone());
+        let (summary, label) = (manifest.summary(), Label::Piece(manifest));
         let written = self.store.write(&self.job, writing.id, Object::Piece { rank }, &label, || Ok(Vec::new()));
         let shown = || self.store.path(&self.job, writing.id, Object::Piece { rank }).display().to_string();
         written.map_err(|error| format!("{}: {error}", shown()))?;
-        Ok(manifest)
+        Ok(summary)
     }
 
     fn discard(&self, id: CheckpointId) {

@@ -127,6 +127,7 @@ impl<C: Comm> Session<C> {
             notes: if rank == 0 { notes } else { Vec::new() },
             hold: None,
             unheard: None,
+            is_without_agent: false,
             told: BTreeSet::new(),
             store,
             record,

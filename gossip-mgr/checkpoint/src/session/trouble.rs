@@ -101,6 +101,21 @@ pub enum Trouble {
         /// The file.
         what: String,
     },
+    /// A node cannot take a rank's piece.
+    #[error(
+        "{what} is intact, but cannot be brought to rank {rank} on {node}: {why}. All checkpoints are kept. Mend that, or \
+         leave the node out, and start the job again"
+    )]
+    Restore {
+        /// The checkpoint.
+        what: String,
+        /// The rank.
+        rank: u32,
+        /// Its node.
+        node: Name,
+        /// The agent's reason.
+        why: String,
+    },
     /// The shared folder is not shared.
     #[error(
         "{node} does not see what {writer} writes to checkpoint.shared ({folder}): mount the same storage there on all nodes"
