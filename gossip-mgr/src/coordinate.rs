@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use comfy_table::{Table, presets::NOTHING};
 use gossip_checkpoint::agent::connection::{Connection, Side};
+use gossip_checkpoint::agent::wire::VERSION;
 use gossip_checkpoint_model::coordinator::{Coordinator, Hello, Permit, Standing};
 use gossip_process::open_files;
 use gossip_process::output::OutputError;
@@ -70,7 +71,13 @@ fn bandwidth(text: &str) -> Result<f64, String> {
 /// A message from a job's node to the coordinator.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Word {
-    Hello(Hello),
+    Hello {
+        /// [`VERSION`] of the node; 0 for releases that do not tell it.
+        #[serde(default)]
+        version: u32,
+        #[serde(flatten)]
+        hello: Hello,
+    },
     Ask { work_since_s: f64 },
     Done { seconds: Option<f64> },
     Show,
@@ -178,17 +185,18 @@ impl Link {
     }
 
     fn once(&mut self, job: &str, hello: &Hello, work_since_s: f64) -> io::Result<Permit> {
+        let greeting = Word::Hello { version: VERSION, hello: hello.clone() };
         // After an error the connection's state is unknown, so it is put back only if all went well.
         let (mut wire, told) = match self.jobs.remove(job) {
             Some(known) => known,
             None => {
                 let mut wire = connect(&self.address, &self.key)?;
-                exchange(&mut wire, &Word::Hello(hello.clone()))?;
+                exchange(&mut wire, &greeting)?;
                 (wire, hello.clone())
             }
         };
         let told = if differs(&told, hello) {
-            exchange(&mut wire, &Word::Hello(hello.clone()))?;
+            exchange(&mut wire, &greeting)?;
             hello.clone()
         } else {
             told
@@ -388,10 +396,10 @@ impl Server {
         loop {
             let (word, _) = wire.receive()?;
             let reply = match word {
-                Word::Hello(hello) => {
+                Word::Hello { version, hello } => {
                     let intervals = Duration::try_from_secs_f64(INTERVALS * hello.interval_s).unwrap_or(IDLE);
                     wire.stream().patience(intervals.max(IDLE))?;
-                    info!(who, job = hello.job, nodes = hello.nodes, interval_s = hello.interval_s, "a job");
+                    info!(who, version, job = hello.job, nodes = hello.nodes, interval_s = hello.interval_s, "a job");
                     self.locked().hello(who, hello);
                     Reply::Noted
                 }

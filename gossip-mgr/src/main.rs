@@ -425,7 +425,7 @@ fn show_status(how: &Ask, form: impl Fn(&Status) -> String) -> ExitCode {
         Response::Status(status) => Some(*status),
         _ => None,
     };
-    show(how, &Request::status(), take, form)
+    show(how, &Request::Status, take, form)
 }
 
 fn explain(node: SocketAddr, how: &Ask) -> ExitCode {

@@ -143,8 +143,8 @@ fn a_node_that_lost_its_state_and_whose_clock_went_back_is_taken_in() {
     };
     cluster.wait(0, "a life after the last one", again);
     cluster.wait_alive(1, 2);
-    let kept: u64 = fs::read_to_string(&state).unwrap().trim().parse().unwrap();
-    assert!(kept > future + 1, "{kept}");
+    let kept = || serde_json::from_slice::<serde_json::Value>(&fs::read(&state).ok()?).ok()?["incarnation"].as_u64();
+    wait_for("the new number in the file", || kept().filter(|kept| *kept > future + 1));
 }
 
 #[test]

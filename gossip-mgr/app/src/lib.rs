@@ -27,7 +27,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use nix::sys::socket::{MsgFlags, send};
-pub use wire::{Advice, Kind, News, Told};
+pub use wire::{Advice, Kind, News, PROTOCOL, Told};
 use wire::{Request, Response};
 
 /// Longest that a call waits for the manager, and how long the next ones leave it alone if it did not answer.
@@ -182,7 +182,7 @@ fn connect(socket: &PathBuf) -> io::Result<BufReader<UnixStream>> {
 
 /// Gives the connection back only if an answer came: a late one would be taken for that to the next question.
 fn exchange(mut connection: BufReader<UnixStream>, told: &Told) -> io::Result<(BufReader<UnixStream>, Response)> {
-    let line = serde_json::to_string(&Request::Program(told))? + "\n";
+    let line = serde_json::to_string(&Request::Program { version: PROTOCOL, told })? + "\n";
     let mut left = line.as_bytes();
     while !left.is_empty() {
         // An ordinary write to a manager that has ended would end a program in C by SIGPIPE.

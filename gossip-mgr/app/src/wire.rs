@@ -3,6 +3,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The version of the control socket's protocol. Each request has it, and the daemon answers as that version expects.
+pub const PROTOCOL: u32 = 1;
+
 /// A program's message.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Told {
@@ -60,7 +63,11 @@ pub struct Advice {
 #[derive(Serialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub(crate) enum Request<'a> {
-    Program(&'a Told),
+    Program {
+        version: u32,
+        #[serde(flatten)]
+        told: &'a Told,
+    },
 }
 
 /// Its answer.

@@ -11,10 +11,12 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use crate::comm::Comm;
+use crate::format::{Format, Newer};
 use crate::id::CheckpointId;
 use crate::manifest::Hash;
 use crate::session::{Kind, Session, Trouble};
 
+const FORMAT: Format = Format { name: "gossip-mgr dense", version: 1 };
 const BLOCK: usize = 64 << 10;
 /// Checkpoints that one may refer to.
 const LONGEST_CHAIN: usize = 7;
@@ -99,10 +101,13 @@ impl Dense {
         while session.have_restart().is_some() {
             session.start_restart()?;
             let read = read(session, regions);
-            match session.complete_restart(read.is_ok()) {
+            let newer = read.as_ref().err().and_then(|error| error.get_ref()?.downcast_ref::<Newer>());
+            session.stop_at_newer(newer)?;
+            let why = read.err().map(|error| error.to_string()).unwrap_or_default();
+            match session.end_restart(&why) {
                 Ok(()) => return Ok(true),
                 // The next older one is offered.
-                Err(Trouble::Rank { .. }) => {}
+                Err(trouble @ Trouble::Rank { .. }) => session.say(trouble.to_string()),
                 Err(trouble) => return Err(trouble),
             }
         }
@@ -133,7 +138,7 @@ fn encode(
         }
         index.regions.push((*name, region.len() as u64, blocks));
     }
-    let end = serde_json::to_vec(&index).expect("plain data");
+    let end = FORMAT.text(&index).into_bytes();
     let length = end.len() as u64;
     bytes.extend(end);
     bytes.extend(length.to_le_bytes());
@@ -154,7 +159,8 @@ fn read<C: Comm>(session: &Session<C>, regions: &mut [(i32, &mut [u8])]) -> io::
     let file = &files[&newest];
     let (rest, length) = file.split_last_chunk::<8>().ok_or_else(short)?;
     let begin = rest.len().checked_sub(u64::from_le_bytes(*length) as usize).ok_or_else(short)?;
-    let index: Index = serde_json::from_slice(&rest[begin..])?;
+    let index: Option<Index> = FORMAT.read(&folders[&newest].join(&name), &rest[begin..])?;
+    let index = index.ok_or_else(|| wrong("its index cannot be read".into()))?;
     for (name, memory) in regions {
         let found = index.regions.iter().find(|(known, _, _)| known == name);
         let (_, length, blocks) = found.ok_or_else(|| wrong(format!("it has no region {name}")))?;

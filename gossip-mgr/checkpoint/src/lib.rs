@@ -13,6 +13,7 @@ pub mod code;
 pub mod comm;
 pub mod dense;
 pub mod files;
+pub mod format;
 pub mod hold;
 pub mod id;
 pub mod manifest;

@@ -10,9 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{Name, RunId};
 
-/// The version of [`Record`]s that this release writes. It reads all up to this one.
-pub const VERSION: u32 = 1;
-
 /// Where a program was started by a user who gave its job no name: only such a start continues its run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
@@ -35,8 +32,6 @@ pub enum End {
 /// A node's record of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// [`VERSION`] of the release that wrote it.
-    pub version: u32,
     /// The run.
     pub run: RunId,
     /// The program's name.
@@ -68,7 +63,6 @@ impl Record {
     /// Of a run of which nothing but its checkpoints is known.
     pub fn bare(run: RunId, attempt: u32) -> Self {
         Self {
-            version: VERSION,
             run,
             program: String::new(),
             origin: Origin::default(),
@@ -155,7 +149,9 @@ impl Start<'_> {
     /// Whether a run could be continued by this start, had it not ended.
     pub fn fits(&self, record: &Record) -> bool {
         match (self.is_named, record.is_named) {
-            (true, _) => true,
+            (true, true) => true,
+            // The program's name may be the user's name for a job by chance. The cases of a study are not that job's runs.
+            (true, false) => record.origin.folder == self.origin.folder,
             // A name that the library made is the program's: it says nothing of the run.
             (false, false) => match &self.origin.slurm_job {
                 Some(job) => {
@@ -266,6 +262,8 @@ mod tests {
         assert_eq!(continued(choose(&first, &[], false, "/case1")), Some(RunId::new(5)));
         assert_eq!(choose(&first, &[], false, "/case2"), Choice::New);
         assert_eq!(choose(&[seen(0, 5, |_| {})], &[], false, "/case1"), Choice::New);
+        assert_eq!(choose(&first, &[], true, "/case2"), Choice::New, "a job that is named after its program");
+        assert_eq!(continued(choose(&first, &[], true, "/case1")), Some(RunId::new(5)));
     }
 
     #[test]

@@ -16,9 +16,10 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::files::Files;
+use crate::format::{Format, Newer};
 use crate::id::{CheckpointId, Job, Object, RunId};
 use crate::manifest::{File, Hash, Label, Manifest};
-use crate::run::{self, Record};
+use crate::run::Record;
 
 /// The mark without its last character, which is the version of the label.
 const MARK: &[u8; 7] = b"gossipC";
@@ -36,6 +37,7 @@ const UNFINISHED: &str = ".unfinished";
 const RUN: &str = "run-";
 /// A run's [`Record`], in its folder.
 const RECORD: &str = "run.json";
+const RECORD_FORMAT: Format = Format { name: "gossip-mgr run", version: 1 };
 
 /// Why an object cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -57,11 +59,13 @@ pub enum Unusable {
         what: &'static str,
     },
     /// It may be intact, but this release does not understand it.
-    #[error("{path} was written by a newer release of gossip-mgr: install that release here, too")]
-    Newer {
-        /// The file.
-        path: String,
-    },
+    #[error(transparent)]
+    Newer(#[from] Newer),
+}
+
+/// The version in the last eight bytes of an object; none if these are no mark.
+fn version(mark: &[u8]) -> Option<u8> {
+    mark.strip_prefix(MARK)?.first().copied().filter(u8::is_ascii_alphanumeric)
 }
 
 /// The objects below one folder.
@@ -159,15 +163,18 @@ impl<F: Files> Store<F> {
         };
         let mut text = vec![0; length as usize];
         self.files.read(&path, 0, &mut text).map_err(fault)?;
-        let version = serde_json::from_slice::<serde_json::Value>(&text).ok().and_then(|text| text["version"].as_u64());
-        match (version, serde_json::from_slice(&text)) {
-            (Some(version), _) if version > u64::from(run::VERSION) => {
-                Err(Unusable::Newer { path: path.display().to_string() })
-            }
-            (_, Ok(record)) => Ok(Some(record)),
-            (_, Err(_)) => {
-                Err(Unusable::Damaged { path: path.display().to_string(), what: "it is no record of a run" })
-            }
+        let damaged = || Unusable::Damaged { path: path.display().to_string(), what: "it is no record of a run" };
+        RECORD_FORMAT.read(&path, &text)?.map(Some).ok_or_else(damaged)
+    }
+
+    /// The same without a record that is damaged or cannot be read. The run's next start makes that one anew.
+    ///
+    /// # Errors
+    /// [`Newer`].
+    pub fn usable_record(&self, job: &Job) -> Result<Option<Record>, Newer> {
+        match self.record(job) {
+            Err(Unusable::Newer(newer)) => Err(newer),
+            record => Ok(record.ok().flatten()),
         }
     }
 
@@ -182,21 +189,16 @@ impl<F: Files> Store<F> {
     /// # Errors
     /// The system's error, or that the record is of a newer release; then it is as it was.
     pub fn set_record(&self, job: &Job, record: &Record) -> io::Result<()> {
-        let known = match self.record(job) {
-            Err(error @ Unusable::Newer { .. }) => return Err(io::Error::other(error)),
-            known => known.ok().flatten(),
-        };
         let mut record = record.clone();
-        if let Some(known) = known {
+        if let Some(known) = self.usable_record(job)? {
             record.join(&known);
         }
-        record.version = run::VERSION;
         let folder = self.run_folder(job);
         let (writer, begun) = &self.writer;
         let number = begun.fetch_add(1, Ordering::Relaxed);
         let unfinished = folder.join(format!("{RECORD}.{writer:016x}-{number}{UNFINISHED}"));
         self.files.create(&unfinished)?;
-        self.files.append(&unfinished, &serde_json::to_vec(&record)?)?;
+        self.files.append(&unfinished, RECORD_FORMAT.text(&record).as_bytes())?;
         self.files.sync(&unfinished)?;
         self.files.rename(&unfinished, &folder.join(RECORD))?;
         self.files.sync_folder(&folder)
@@ -339,13 +341,8 @@ impl<F: Files> Store<F> {
         let total = self.files.length(path).map_err(io)?;
         let begin = total.checked_sub(END).ok_or_else(|| damaged("it is too short"))?;
         let end = read(begin, END)?;
-        match end[72..].split_last() {
-            Some((version, mark)) if mark == MARK && version.is_ascii_alphanumeric() => {
-                if *version > VERSION {
-                    return Err(Unusable::Newer { path: name() });
-                }
-            }
-            _ => return Err(damaged("its end is not that of an object")),
+        if version(&end[72..]).ok_or_else(|| damaged("its end is not that of an object"))? > VERSION {
+            return Err(Newer(path.into()).into());
         }
         let length = u64::from_le_bytes(end[64..72].try_into().expect("eight bytes"));
         let payload = begin.checked_sub(length).ok_or_else(|| damaged("its label's length is wrong"))?;
@@ -531,11 +528,33 @@ impl<F: Files> Store<F> {
         Ok(())
     }
 
+    /// Checks that no newer release wrote an object of a checkpoint. An object that cannot be read counts as damaged.
+    fn check_known(&self, job: &Job, id: CheckpointId) -> io::Result<()> {
+        for object in self.objects(job, id)? {
+            let (path, mut mark) = (self.path(job, id, object), [0; 8]);
+            let at = self.files.length(&path).map(|length| length.saturating_sub(8));
+            if at.and_then(|at| self.files.read(&path, at, &mut mark)).is_ok() && version(&mark) > Some(VERSION) {
+                return Err(Newer(path).into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that no newer release wrote the record of a run or one of its objects.
+    ///
+    /// # Errors
+    /// That one did, or the system's error.
+    pub fn check_run_known(&self, job: &Job) -> io::Result<()> {
+        self.usable_record(job)?;
+        self.checkpoints(job)?.into_iter().try_for_each(|id| self.check_known(job, id))
+    }
+
     /// Removes a checkpoint.
     ///
     /// # Errors
-    /// The system's error.
+    /// The system's error, or that a newer release wrote some of it; then all of it stays.
     pub fn remove(&self, job: &Job, id: CheckpointId) -> io::Result<()> {
+        self.check_known(job, id)?;
         for object in self.objects(job, id)? {
             self.files.remove(&self.path(job, id, object))?;
         }
@@ -589,16 +608,18 @@ impl<F: Files> Store<F> {
     /// Removes all checkpoints of a run. Its record stays.
     ///
     /// # Errors
-    /// The system's error.
+    /// As [`Store::check_run_known`].
     pub fn forget(&self, job: &Job) -> io::Result<()> {
+        self.check_run_known(job)?;
         self.checkpoints(job)?.into_iter().try_for_each(|id| self.remove(job, id))
     }
 
     /// Removes a run's record, once no node has anything of the run.
     ///
     /// # Errors
-    /// The system's error.
+    /// As [`Store::check_run_known`].
     pub fn forget_record(&self, job: &Job) -> io::Result<()> {
+        self.check_run_known(job)?;
         self.files.remove(&self.run_folder(job))?;
         self.files.remove_empty(&self.name_folder(job))
     }

@@ -319,14 +319,13 @@ fn a_folder_of_others_is_refused_and_stays_as_it_is() {
 }
 
 #[test]
-fn a_newer_releases_checkpoints_stop_the_job_and_stay() {
+fn other_users_cannot_read_checkpoints_on_shared_storage() {
     let cluster = Cluster::small(1);
-    cluster.run(&[0], |mut session| write_at(&cluster, &mut session, 1, Level::Local));
-    let label = cluster.files("store0").into_iter().find(|path| path.ends_with("piece.0")).unwrap();
-    let mut bytes = fs::read(&label).unwrap();
-    *bytes.last_mut().unwrap() += 1;
-    fs::write(&label, bytes).unwrap();
-    let told = cluster.try_run(&[0], |_| {}, |session| session.err().unwrap().to_string());
-    assert!(told[0].contains("was written by a newer release of gossip-mgr"), "{told:?}");
-    assert!(label.exists());
+    // As an earlier release has left it.
+    let folder = cluster.dir.path().join(format!("shared/{}", nix::unistd::geteuid()));
+    fs::create_dir_all(&folder).unwrap();
+    fs::set_permissions(&folder, fs::Permissions::from_mode(0o755)).unwrap();
+    cluster.run(&[0], |mut session| write_at(&cluster, &mut session, 1, Level::Shared));
+    assert!(cluster.files("shared").iter().all(|path| path.starts_with(&folder)));
+    assert_eq!(fs::metadata(folder).unwrap().permissions().mode() & 0o777, 0o700);
 }

@@ -6,11 +6,25 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::{Context, bail};
+use gossip_checkpoint::format::{Format, Newer};
+use serde::{Deserialize, Serialize};
+
+const FORMAT: Format = Format { name: "gossip-mgr maintenance", version: 1 };
+
+#[derive(Serialize, Deserialize)]
+struct Noted {
+    reason: String,
+}
+
+/// The reason in the file, if that is there. A text that somebody has put there by hand is a reason, too.
+fn read(file: &Path) -> Result<Option<String>, Newer> {
+    let Ok(text) = std::fs::read_to_string(file) else { return Ok(None) };
+    Ok(Some(FORMAT.read(file, text.as_bytes())?.map_or_else(|| text.trim().to_owned(), |Noted { reason }| reason)))
+}
 
 /// Why the node is in maintenance; none if it is not.
 pub fn reason(file: &Path) -> Option<String> {
-    let text = std::fs::read_to_string(file).ok()?;
-    Some(text.trim().to_owned())
+    read(file).unwrap_or_else(|newer| Some(newer.to_string()))
 }
 
 /// Begins it.
@@ -18,8 +32,10 @@ pub fn reason(file: &Path) -> Option<String> {
 /// # Errors
 /// If it cannot be noted.
 pub fn begin(file: &Path, why: &str) -> anyhow::Result<()> {
+    read(file)?;
+    let text = FORMAT.text(&Noted { reason: why.into() }) + "\n";
     let folder = file.parent().unwrap_or(file);
-    let noted = std::fs::create_dir_all(folder).and_then(|()| std::fs::write(file, format!("{why}\n")));
+    let noted = std::fs::create_dir_all(folder).and_then(|()| std::fs::write(file, text));
     noted.with_context(|| format!("cannot write {}", file.display()))
 }
 
@@ -28,10 +44,29 @@ pub fn begin(file: &Path, why: &str) -> anyhow::Result<()> {
 /// # Errors
 /// If the node is not in maintenance, or that cannot be changed.
 pub fn end(file: &Path) -> anyhow::Result<()> {
+    read(file)?;
     match std::fs::remove_file(file) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
             bail!("this node is not in maintenance ({} is not there)", file.display())
         }
         removed => removed.with_context(|| format!("cannot remove {}", file.display())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_of_a_newer_release_keeps_the_node_in_maintenance_and_stays() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("maintenance");
+        begin(&file, "new disk").unwrap();
+        assert_eq!(reason(&file).as_deref(), Some("new disk"));
+        let newer = std::fs::read_to_string(&file).unwrap().replace("\"version\":1", "\"version\":2");
+        std::fs::write(&file, &newer).unwrap();
+        assert!(reason(&file).unwrap().contains("newer release"));
+        assert!(begin(&file, "fan").is_err() && end(&file).is_err());
+        assert_eq!(std::fs::read_to_string(&file).unwrap(), newer);
     }
 }

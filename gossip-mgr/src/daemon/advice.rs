@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
+use gossip_checkpoint::format::Format;
 use gossip_core::board::{Board, Micros};
 use gossip_core::report::{CoreSet, Report};
 use prometheus_client::metrics::counter::Counter;
@@ -28,6 +29,8 @@ use crate::config::AdviceSection;
 /// Share of memory that a node must have available to be given work.
 const MEMORY_TO_SPARE: f64 = 0.10;
 
+/// Each line names it, because several releases append to one audit log.
+const FORMAT: Format = Format { name: "gossip-mgr audit", version: 1 };
 /// The hook that comes with gossip-mgr.
 const OWN_HOOK: &str = "gossip-slurm-hook";
 /// Pause before a failed hook that should take something back is tried again. It doubles each time, for some half an
@@ -291,7 +294,7 @@ struct Record<'a> {
 impl Record<'_> {
     fn line(node: SocketAddr, event: &Event, advice: Option<&Advice>) -> String {
         let unix_ms = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
-        serde_json::to_string(&Record { unix_ms, node, event, advice }).unwrap_or_default()
+        FORMAT.text(&Record { unix_ms, node, event, advice })
     }
 }
 
@@ -526,6 +529,7 @@ mod tests {
         let (two, three) = ("127.0.0.1:2", "127.0.0.1:3");
         assert_eq!(told, [("advised", two), ("over", two), ("advised", three), ("over", three), ("advised", three)]);
         assert!(lines.iter().all(|line| line["dry_run"] == true), "{lines:?}");
+        assert!(lines.iter().all(|line| line["format"] == "gossip-mgr audit" && line["version"] == 1), "{lines:?}");
         assert_eq!(metrics.counters().audit_log_failures, 0);
         let drain = |hot, memory_low| Advice::Drain { hot, memory_low, sensors_failed: false, maintenance: None };
         let (lines, _) = audited(AdviceSection::default(), vec![vec![drain(true, false)], vec![drain(true, true)]]);

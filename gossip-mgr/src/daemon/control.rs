@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use gossip::PROTOCOL;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use tokio::net::UnixListener;
 
@@ -18,13 +20,23 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// Connections that one user has at a time, so that others' programs are heard too.
 const MOST_VISITS: usize = 1_024;
 
-/// Grows with the kinds of advice. A client that names a lower number, or none, is told of the first kinds only.
-pub const ADVICE: u32 = 1;
+/// A request with the client's [`gossip::PROTOCOL`]. The releases 9a6c987 and 6faa96f tell none, which counts as 0.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Versioned<R> {
+    #[serde(default)]
+    pub version: u32,
+    #[serde(flatten)]
+    pub request: R,
+}
 
-impl Request {
-    /// For all that this release knows.
-    pub fn status() -> Self {
-        Self::Status { advice: ADVICE }
+/// The reason for which a line is not answered.
+pub(super) fn refusal(line: &str, error: &serde_json::Error) -> String {
+    match serde_json::from_str::<Versioned<IgnoredAny>>(line) {
+        Ok(Versioned { version, .. }) if version > PROTOCOL => format!(
+            "the daemon speaks version {PROTOCOL} and does not know this request of version {version}: start the daemon anew \
+             after an upgrade (systemctl restart gossip-mgr)"
+        ),
+        _ => format!("not a request: {error}"),
     }
 }
 
@@ -33,11 +45,7 @@ impl Request {
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub enum Request {
     /// [`crate::daemon::view::Status`].
-    Status {
-        /// Which kinds of advice the client knows: [`ADVICE`] of its release.
-        #[serde(default)]
-        advice: u32,
-    },
+    Status,
     /// [`crate::daemon::view::Explained`].
     Explain {
         /// The node to explain.
@@ -117,7 +125,7 @@ pub fn ask(socket: &Path, request: &Request) -> Result<Response, AskError> {
 
 fn exchange(stream: &mut UnixStream, request: &Request) -> io::Result<String> {
     stream.set_read_timeout(Some(PATIENCE))?;
-    let line = serde_json::to_string(request)? + "\n";
+    let line = serde_json::to_string(&Versioned { version: PROTOCOL, request })? + "\n";
     stream.write_all(line.as_bytes())?;
     let mut answer = String::new();
     match BufReader::new(stream).read_line(&mut answer)? {
@@ -254,6 +262,15 @@ mod tests {
     }
 
     #[test]
+    fn requests_of_earlier_releases_are_read_and_an_unknown_one_of_a_newer_release_is_explained() {
+        let read = |line| serde_json::from_str::<Versioned<Request>>(line).map_err(|error| refusal(line, &error));
+        assert!(matches!(read(r#"{"ask":"status"}"#), Ok(Versioned { version: 0, request: Request::Status })));
+        assert!(matches!(read(r#"{"version":9,"ask":"status","more":1}"#), Ok(Versioned { version: 9, .. })));
+        assert!(read(r#"{"version":9,"ask":"invented"}"#).unwrap_err().contains("start the daemon anew"));
+        assert!(read(r#"{"ask":"invented"}"#).unwrap_err().starts_with("not a request"));
+    }
+
+    #[test]
     fn a_user_with_very_many_connections_keeps_no_other_out() {
         let mut visits = Visits::default();
         let numbers: Vec<u64> = (0..MOST_VISITS).map(|_| visits.begin(1).unwrap()).collect();
@@ -267,7 +284,7 @@ mod tests {
     fn who_does_not_answer_is_told_from_who_refuses() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("s");
-        assert!(matches!(ask(&path, &Request::status()), Err(AskError::NoDaemon { .. })));
+        assert!(matches!(ask(&path, &Request::Status), Err(AskError::NoDaemon { .. })));
         let listener = std::os::unix::net::UnixListener::bind(&path).unwrap();
         let answers = ["", "{\"error\":\"no\"}\n", "nonsense\n"];
         let server = std::thread::spawn(move || {
@@ -277,10 +294,10 @@ mod tests {
                 stream.write_all(answer.as_bytes()).unwrap();
             }
         });
-        assert!(matches!(ask(&path, &Request::status()), Err(AskError::Silent { .. })));
-        assert!(matches!(ask(&path, &Request::status()), Err(AskError::Refused(text)) if text == "no"));
-        assert!(matches!(ask(&path, &Request::status()), Err(AskError::NotUnderstood(_))));
+        assert!(matches!(ask(&path, &Request::Status), Err(AskError::Silent { .. })));
+        assert!(matches!(ask(&path, &Request::Status), Err(AskError::Refused(text)) if text == "no"));
+        assert!(matches!(ask(&path, &Request::Status), Err(AskError::NotUnderstood(_))));
         server.join().unwrap();
-        assert!(matches!(ask(&path, &Request::status()), Err(AskError::NoDaemon { .. })), "a stale socket");
+        assert!(matches!(ask(&path, &Request::Status), Err(AskError::NoDaemon { .. })), "a stale socket");
     }
 }

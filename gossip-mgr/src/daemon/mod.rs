@@ -46,7 +46,7 @@ use crate::checkpoint::{self, Known};
 use crate::config::key::{self, KeyError};
 use crate::config::{Config, ConfigError};
 use advice::{Advice, Adviser, decide};
-use control::{Request, Response, Visits};
+use control::{Request, Response, Versioned, Visits};
 use metrics::{Failure, Label, Metrics};
 use programs::{Failures, Programs};
 use sensors::Sensors;
@@ -504,7 +504,12 @@ impl Daemon {
                      begins a new one"
                 );
                 self.sealer = Sealer::new(self.key.clone(), me, incarnation);
-                incarnation::note(&self.config.node.state_dir, me, incarnation);
+                // Syncing a file may take seconds on a busy disk, and gossip must not wait for that.
+                let state = self.config.node.state_dir.clone();
+                let noted = std::thread::Builder::new().spawn(move || incarnation::note(&state, me, incarnation));
+                if let Err(error) = noted {
+                    warn!(%error, "no thread to keep the new incarnation");
+                }
             }
             Event::Rejoined(incarnation) => {
                 warn!(incarnation, "the others took this node for dead; rejoined");
@@ -542,6 +547,7 @@ impl Daemon {
         let n = ages.len() as u32 + 1;
         let expected = expected_age(n, settings.window, 0.0) * interval * f64::from(n) / f64::from(n - 1).max(1.0);
         Status {
+            version: gossip::PROTOCOL,
             node: me.addr,
             incarnation: me.incarnation,
             uptime_s: seconds(now),
@@ -639,15 +645,19 @@ impl Visit {
 
     fn respond(&self, question: &str) -> Response {
         let mut daemon = self.daemon.borrow_mut();
-        match serde_json::from_str(question) {
-            Ok(Request::Status { advice }) => {
+        let Versioned { version, request } = match serde_json::from_str(question) {
+            Ok(versioned) => versioned,
+            Err(error) => return Response::Error(control::refusal(question, &error)),
+        };
+        match request {
+            Request::Status => {
                 let mut status = daemon.status();
-                status.advice.retain(|known| advice >= control::ADVICE || known.is_of_first_release());
+                // A client without a version fails at a kind of advice that it does not know.
+                status.advice.retain(|known| version > 0 || known.is_of_first_release());
                 Response::Status(Box::new(status))
             }
-            Ok(Request::Explain { node }) => daemon.explain(node),
-            Ok(Request::Program(told)) => Response::News(daemon.news(self.number, self.pid, told)),
-            Err(error) => Response::Error(format!("not a request: {error}")),
+            Request::Explain { node } => daemon.explain(node),
+            Request::Program(told) => Response::News(daemon.news(self.number, self.pid, told)),
         }
     }
 }

@@ -13,6 +13,9 @@ use super::programs::ProgramStatus;
 /// The answer to `status`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Status {
+    /// [`gossip::PROTOCOL`] of the daemon; 0 for releases that do not tell it.
+    #[serde(default)]
+    pub version: u32,
     /// This node.
     pub node: SocketAddr,
     /// Its incarnation number.

@@ -166,6 +166,13 @@ pub fn forget(socket: &Path, name: &Name) -> anyhow::Result<Vec<Name>> {
     if let Some(alive) = known.sightings.iter().find(|seen| seen.is_alive) {
         bail!("job {name} runs on {}: end it first, gossip-mgr job cancel {name}", alive.node);
     }
+    let mut newer = known.newer;
+    for job in &runs {
+        newer.extend(client.all_held(job, None)?.newer);
+    }
+    if let Some(what) = newer.first() {
+        bail!("nothing of job {name} was removed: {what}, and repeat the command");
+    }
     let mut away = BTreeSet::new();
     for job in runs {
         if let Answer::Forgotten(nodes) = client.ask(&Ask::ForgetAll { job, names_away: true })? {
@@ -235,7 +242,7 @@ fn describe(job: &Job, all: &AllHeldAnswer, runs: &AllRuns, hosts: &[Host]) -> O
     let has_finished = record.as_ref().is_some_and(|record| record.end == Some(End::Finished));
     let ended = all.ended.filter(|(ended, _)| *ended >= attempt).map(|(_, ended)| ended);
     let ended = if has_finished { Some(Ended::Finished) } else { ended };
-    let runs = matches!(ended, None | Some(Ended::Not));
+    let is_open = matches!(ended, None | Some(Ended::Not));
     let program = record.as_ref().map(|record| record.program.clone()).filter(|program| !program.is_empty());
     Some(JobStatus {
         job: job.name.to_string(),
@@ -262,9 +269,9 @@ fn describe(job: &Job, all: &AllHeldAnswer, runs: &AllRuns, hosts: &[Host]) -> O
         survives: promises,
         loss_now_s: first.map(|first| age(first.manifest().written_at)),
         loss_of_a_node_s,
-        expected_loss_s: all.expected_loss_s.filter(|(known, _)| runs && *known >= attempt).map(|(_, seconds)| seconds),
+        expected_loss_s: all.expected_loss_s.filter(|(known, _)| is_open && *known >= attempt).map(|(_, seconds)| seconds),
         silent: all.silent.iter().map(|(node, _)| node.clone()).collect(),
-        damaged: all.damaged.iter().chain(&all.newer).cloned().collect(),
+        damaged: all.damaged.iter().chain(&all.newer).chain(&runs.newer).cloned().collect(),
         failing: all.failing.clone(),
     })
 }

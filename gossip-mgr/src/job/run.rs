@@ -135,7 +135,9 @@ impl<'a> Running<'a> {
         let (mut client, _) = connect(&self.section.socket, PATIENCE)?;
         let all = client.all_runs(&self.job)?;
         let is_alive = |run| all.sightings.iter().any(|seen| seen.record.run == run && seen.is_alive);
-        let others = merged(&all.sightings).into_keys().filter(|run| *run != self.job.run && !is_alive(*run));
+        // Cases of a study have the name of their program, which may be this job's name by chance.
+        let named = merged(&all.sightings).into_values().filter(|record| record.is_named).map(|record| record.run);
+        let others = named.filter(|run| *run != self.job.run && !is_alive(*run));
         for run in others.chain([self.job.run]).collect::<Vec<_>>() {
             let job = Job { run, ..self.job.clone() };
             if let Answer::Forgotten(away) = client.ask(&Ask::ForgetAll { job, names_away: true })?

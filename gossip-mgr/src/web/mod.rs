@@ -68,7 +68,7 @@ struct Page {
 
 impl Page {
     fn now(self: &Arc<Self>) -> Response {
-        let daemon = match control::ask(&self.sockets.control, &Request::status()) {
+        let daemon = match control::ask(&self.sockets.control, &Request::Status) {
             Ok(daemon) => daemon,
             Err(error) => return refusal(error.to_string()),
         };

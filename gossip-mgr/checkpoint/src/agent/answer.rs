@@ -32,10 +32,7 @@ impl Shared {
             Ask::Forget { job } => done(self.forget(&job)),
             Ask::End { job, is_forced } => done(self.end(&job, is_forced)),
             Ask::Remove { job, id } => done(self.store.remove(&job, id)),
-            Ask::Runs { job } => match self.runs(&job) {
-                Ok(runs) => Answer::Runs(runs),
-                Err(error) => Answer::Failed(error.to_string()),
-            },
+            Ask::Runs { job } => self.runs(&job).unwrap_or_else(|error| Answer::Failed(error.to_string())),
             Ask::Note { job, record } => done(self.store.set_record(&job, &record)),
             Ask::ForgetRecord { job } => done(self.store.forget_record(&job)),
             Ask::Manifest { job, id, object, rank } => match self.store.manifest(&job, id, object, rank) {

@@ -80,14 +80,18 @@ impl Shared {
         let mut all = AllRuns::default();
         if let Some(store) = &self.shared {
             // Records on shared storage survive the loss of nodes.
-            let runs = store.runs(job).unwrap_or_default();
-            let records = runs.iter().filter_map(|job| store.record(job).ok().flatten());
             let seen = |record| Sighting { node: self.own.node.clone(), record, is_alive: false };
-            all.sightings.extend(records.map(seen));
+            for job in store.runs(job).unwrap_or_default() {
+                match store.usable_record(&job) {
+                    Ok(record) => all.sightings.extend(record.map(seen)),
+                    Err(newer) => all.newer.push(newer.to_string()),
+                }
+            }
         }
         for (node, answer) in self.everywhere(&Ask::Runs { job: job.clone() }) {
             match answer {
                 Ok(Answer::Runs(runs)) => all.sightings.extend(runs),
+                Ok(Answer::Newer(what)) => all.newer.push(format!("{node}: {what}")),
                 answer => all.silent.push((node, why_not(answer))),
             }
         }

@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use super::OWNER_FILE;
+use crate::format::Newer;
 use crate::id::Name;
 
 /// Why an agent did not start.
@@ -29,6 +30,9 @@ pub enum StartError {
          own, for example {}", .0.display(), .0.join("gossip-mgr").display()
     )]
     NotEmpty(PathBuf),
+    /// A newer release has used the folder.
+    #[error("checkpoint.store: {0}, or choose another folder")]
+    Newer(#[from] Newer),
     /// Another agent runs for it.
     #[error(
         "checkpoint.store: another gossip-mgr uses {} now: each needs a folder of its own. Choose another, or end that one",

@@ -5,17 +5,34 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 
 use nix::fcntl::{Flock, FlockArg};
+use serde::de::IgnoredAny;
 
-use super::OWNER_FILE;
 use super::error::StartError;
+use super::{LOG, OWNER_FILE};
+use crate::format::Format;
 use crate::id::Name;
+
+/// Names the format of the whole folder. The owner's file cannot do that: release 6faa96f takes all of it for a node's name,
+/// and would not start after a fall back.
+const FORMAT_FILE: &str = "store.json";
+const FORMAT: Format = Format { name: "gossip-mgr store", version: 1 };
 
 /// Whether a node may have its store in a folder, which need not exist yet.
 ///
 /// # Errors
 /// Why not.
 pub fn check_store(store: &Path, node: &Name) -> Result<(), StartError> {
-    if store.exists() { check_empty(store).and_then(|()| check_owner(store, node)) } else { Ok(()) }
+    if !store.exists() {
+        return Ok(());
+    }
+    has_format(store)?;
+    check_empty(store).and_then(|()| check_owner(store, node))
+}
+
+/// Whether the store names its format. The store of an earlier release does not.
+fn has_format(store: &Path) -> Result<bool, StartError> {
+    let path = store.join(FORMAT_FILE);
+    Ok(FORMAT.read::<IgnoredAny>(&path, &std::fs::read(&path).unwrap_or_default())?.is_some())
 }
 
 fn unusable(store: &Path) -> impl Fn(io::Error) -> StartError {
@@ -46,6 +63,7 @@ fn check_owner(store: &Path, node: &Name) -> Result<(), StartError> {
 /// Makes the store this node's, or finds that it is another's. The mode of a folder that was there is not changed.
 pub(super) fn own(store: &Path, node: &Name) -> Result<Flock<std::fs::File>, StartError> {
     private_folder(store).map_err(unusable(store))?;
+    let has_format = has_format(store)?;
     check_empty(store)?;
     let path = store.join(OWNER_FILE);
     let mut options = std::fs::OpenOptions::new();
@@ -54,6 +72,10 @@ pub(super) fn own(store: &Path, node: &Name) -> Result<Flock<std::fs::File>, Sta
     check_owner(store, node)?;
     if file.metadata().map_err(unusable(store))?.len() == 0 {
         std::fs::write(&path, format!("{node}\n")).map_err(unusable(store))?;
+    }
+    // A full store must not keep the daemon from its start, which may be needed to make room.
+    if !has_format && let Err(error) = std::fs::write(store.join(FORMAT_FILE), FORMAT.text(&()) + "\n") {
+        tracing::warn!(target: LOG, store = %store.display(), %error, "cannot note the store's format");
     }
     Ok(file)
 }

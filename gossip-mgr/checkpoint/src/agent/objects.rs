@@ -73,7 +73,7 @@ pub(super) fn held(
                     let label = if is_brief { label.summary() } else { label };
                     found.held.push(Held { keeper: keeper.clone(), object, label, id });
                 }
-                Err(error @ Unusable::Newer { .. }) => found.newer.push(error.to_string()),
+                Err(error @ Unusable::Newer(_)) => found.newer.push(error.to_string()),
                 Err(error) => found.damaged.push(error.to_string()),
             }
         }

@@ -5,27 +5,25 @@ use std::io;
 use nix::sys::signal::{Signal, kill};
 
 use super::Shared;
-use super::wire::clock;
+use super::wire::{Answer, clock};
 use crate::hold::{RANKS, STARTER, holders, is_held};
 use crate::id::Job;
 use crate::run::{End, Record, Sighting};
-use crate::store::Unusable;
 
 impl Shared {
-    pub(super) fn runs(&self, job: &Job) -> Result<Vec<Sighting>, Unusable> {
-        let fault = |error| Unusable::Io { path: self.store.root().display().to_string(), error };
+    /// The answer to the question for this node's records of a job.
+    pub(super) fn runs(&self, job: &Job) -> io::Result<Answer> {
         let mut runs = Vec::new();
-        for job in self.store.runs(job).map_err(fault)? {
-            // A record that is lost is made anew at the run's next start.
-            let record = match self.store.record(&job) {
-                Err(error @ Unusable::Newer { .. }) => return Err(error),
-                record => record.ok().flatten(),
+        for job in self.store.runs(job)? {
+            let record = match self.store.usable_record(&job) {
+                Ok(record) => record,
+                Err(newer) => return Ok(Answer::Newer(newer.to_string())),
             };
             let folder = self.store.run_folder(&job);
             let is_alive = is_held(&folder, RANKS) || is_held(&folder, STARTER);
             runs.extend(record.map(|record| Sighting { node: self.own.node.clone(), record, is_alive }));
         }
-        Ok(runs)
+        Ok(Answer::Runs(runs))
     }
 
     pub(super) fn end(&self, job: &Job, is_forced: bool) -> io::Result<()> {
@@ -43,7 +41,8 @@ impl Shared {
 
     /// Removes a run's checkpoints here, and notes that it is forgotten: other nodes may still have some.
     pub(super) fn forget(&self, job: &Job) -> io::Result<()> {
-        let known = self.store.record(job).map_err(io::Error::other)?;
+        self.store.check_run_known(job)?;
+        let known = self.store.usable_record(job)?;
         let mut record = known.unwrap_or_else(|| Record::bare(job.run, 0));
         if record.end != Some(End::Forgotten) {
             (record.end, record.ended_at) = (Some(End::Forgotten), clock() as u64);

@@ -7,17 +7,27 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::wire::{Ask, clock, random};
 use super::{LOG, Shared};
 use crate::files::Disk;
+use crate::format::Format;
 use crate::id::{Job, Name};
 use crate::run::{Record, merged};
 use crate::store::Store;
 
 /// The file with a storage's name, in the user's folder. No job has a name that begins with a dot.
 const NAME_FILE: &str = ".storage";
+const FORMAT: Format = Format { name: "gossip-mgr shared storage", version: 1 };
 /// A run that was removed is remembered so long for a storage that is away.
 const REMEMBERED: Duration = Duration::from_secs(30 * 24 * 3600);
+
+/// The contents of [`NAME_FILE`].
+#[derive(Serialize, Deserialize)]
+struct Named {
+    name: Name,
+}
 
 pub(super) fn no_shared() -> io::Error {
     io::Error::other("this node has no checkpoint.shared")
@@ -31,17 +41,19 @@ fn mounted(shared: &Store<Disk>, job: &Job) -> io::Result<Option<Name>> {
         return Ok(None);
     }
     if !path.exists() {
-        let name = format!("{:016x}", u64::from_le_bytes(random()?));
+        let name: Name = format!("{:016x}", u64::from_le_bytes(random()?)).parse().map_err(io::Error::other)?;
         let unfinished = folder.join(format!("{NAME_FILE}.{name}"));
-        std::fs::write(&unfinished, &name)?;
+        std::fs::write(&unfinished, FORMAT.text(&Named { name }) + "\n")?;
         std::fs::File::open(&unfinished)?.sync_all()?;
         // Unlike a renamed file, a link never replaces the name that another node has given at the same moment.
         let linked = std::fs::hard_link(&unfinished, &path);
         std::fs::remove_file(&unfinished)?;
         linked.or_else(|error| if path.exists() { Ok(()) } else { Err(error) })?;
     }
-    let name = std::fs::read_to_string(&path)?;
-    name.parse().map(Some).map_err(|_| io::Error::other(format!("{} does not have a storage's name", path.display())))
+    let text = std::fs::read_to_string(&path)?;
+    // The first form of the file was the name alone.
+    let name = FORMAT.read(&path, text.as_bytes())?.map(|Named { name }| name).or_else(|| text.parse().ok());
+    name.map(Some).ok_or_else(|| io::Error::other(format!("{} does not have a storage's name", path.display())))
 }
 
 impl Shared {

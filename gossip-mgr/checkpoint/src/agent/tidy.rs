@@ -59,6 +59,10 @@ impl Shared {
             return Ok(());
         }
         let all = self.all_runs(job);
+        // A record of a newer release may say that the run goes on.
+        if !all.newer.is_empty() {
+            return Ok(());
+        }
         let Some(record) = merged(&all.sightings).remove(&job.run) else { return Ok(()) };
         let is_alive = all.sightings.iter().any(|seen| seen.record.run == job.run && seen.is_alive);
         let age = Duration::from_secs((clock() as u64).saturating_sub(record.ended_at));

@@ -388,6 +388,9 @@ pub struct AllHeldAnswer {
 pub struct AllRuns {
     /// Each node's records.
     pub sightings: Vec<Sighting>,
+    /// Records that a newer release wrote, a line each.
+    #[serde(default)]
+    pub newer: Vec<String>,
     /// Nodes that did not answer, and why.
     pub silent: Vec<(Name, String)>,
 }
@@ -447,6 +450,8 @@ pub enum Answer {
     AllJobs(Vec<Job>, Vec<Name>),
     /// To [`Ask::Runs`].
     Runs(Vec<Sighting>),
+    /// To [`Ask::Runs`]: a newer release wrote a record, as the line says.
+    Newer(String),
     /// To [`Ask::AllRuns`].
     AllRuns(AllRuns),
     /// To [`Ask::Manifest`].

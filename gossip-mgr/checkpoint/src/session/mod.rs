@@ -22,6 +22,7 @@ use crate::agent::client::Client;
 use crate::agent::wire::{Answer, Ask, Ended, LevelSettings, Welcome};
 use crate::comm::Comm;
 use crate::files::Disk;
+use crate::format::Newer;
 use crate::hold::Hold;
 use crate::id::{CheckpointId, Job, Level};
 use crate::manifest::Manifest;
@@ -57,6 +58,8 @@ enum State {
     Idle,
     Restarting,
     Writing(Box<Writing>),
+    /// The session changes nothing any more.
+    Stopped(Trouble),
 }
 
 /// Leaving a node that fails: nothing, then a checkpoint, then the end.
@@ -147,7 +150,7 @@ impl<C: Comm> Session<C> {
     }
 
     /// Notes something that all ranks know.
-    fn say(&mut self, note: String) {
+    pub(crate) fn say(&mut self, note: String) {
         if self.comm.rank() == 0 {
             self.notes.push(note);
         }
@@ -248,7 +251,7 @@ impl<C: Comm> Session<C> {
     /// When a checkpoint is read: if it has no such file. When one is written: if the folder cannot be made.
     pub fn route(&mut self, path: &str) -> io::Result<PathBuf> {
         match &mut self.state {
-            State::Idle => Ok(path.into()),
+            State::Idle | State::Stopped(_) => Ok(path.into()),
             State::Restarting => {
                 let (id, reads) = self.reads.as_ref().ok_or(io::ErrorKind::NotFound)?;
                 let name = reads.name(path).map_err(|error| {
@@ -273,12 +276,26 @@ impl<C: Comm> Session<C> {
     /// # Errors
     /// If some rank has not.
     pub fn complete_restart(&mut self, valid: bool) -> Result<(), Trouble> {
+        self.end_restart(if valid { "" } else { "the program could not use its files" })
+    }
+
+    /// Ends the restart if some rank has met a file of a newer release. From then on no checkpoint is written, because
+    /// that would remove the file.
+    pub(crate) fn stop_at_newer(&mut self, newer: Option<&Newer>) -> Result<(), Trouble> {
+        let all: Vec<Option<String>> = collect(&self.comm, &newer.map(ToString::to_string));
+        let Some(what) = all.into_iter().flatten().next() else { return Ok(()) };
+        let trouble = Trouble::Newer { job: self.options.job.to_string(), what };
+        self.state = State::Stopped(trouble.clone());
+        Err(trouble)
+    }
+
+    /// The same as [`Session::complete_restart`], with the reason for which this rank could not read its files, or "".
+    pub(crate) fn end_restart(&mut self, why: &str) -> Result<(), Trouble> {
         if !matches!(self.state, State::Restarting) {
             return Err(order("a restart is completed that was not started"));
         }
         self.state = State::Idle;
         let offer = self.offer.take().ok_or(order("there is no checkpoint to restart from"))?;
-        let why = if valid { "" } else { "the program could not use its files" };
         match self.agree(offer.manifests[0].name.clone(), why) {
             Ok(()) => {
                 self.restored = Some(offer);

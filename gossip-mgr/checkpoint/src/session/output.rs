@@ -40,8 +40,10 @@ impl<C: Comm> Session<C> {
     /// # Errors
     /// If something else goes on.
     pub fn start_output(&mut self, name: Option<&str>, kind: Kind) -> Result<(), Trouble> {
-        if !matches!(self.state, State::Idle) {
-            return Err(order("an output begins between other calls"));
+        match &self.state {
+            State::Idle => {}
+            State::Stopped(trouble) => return Err(trouble.clone()),
+            _ => return Err(order("an output begins between other calls")),
         }
         let begin = Instant::now();
         let level = if kind == Kind::Output { Level::Local } else { self.level_that_is_due() };
@@ -112,6 +114,9 @@ impl<C: Comm> Session<C> {
     /// If some rank has not; then there is none, and older ones are as they were. If the program waits for the level, also
     /// if the checkpoint did not come there.
     pub fn complete_output(&mut self, valid: bool) -> Result<(), Trouble> {
+        if let State::Stopped(trouble) = &self.state {
+            return Err(trouble.clone());
+        }
         let State::Writing(writing) = std::mem::replace(&mut self.state, State::Idle) else {
             return Err(order("an output is completed that was not started"));
         };

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::trouble::Trouble;
 use crate::agent::client::Client;
-use crate::agent::wire::{Welcome, clock, random};
+use crate::agent::wire::{AllRuns, Welcome, clock, random};
 use crate::id::{Job, Name, RunId};
 use crate::run::{Choice, Origin, Record, Start, merged};
 
@@ -52,9 +52,18 @@ fn silent(error: io::Error) -> Trouble {
     Trouble::Agent(error.to_string())
 }
 
+/// All records of a job. One that this release cannot read may be that of the run to continue.
+fn all_runs(agent: &mut Client, job: &Job) -> Result<AllRuns, Trouble> {
+    let all = agent.all_runs(job).map_err(silent)?;
+    match all.newer.first() {
+        Some(what) => Err(Trouble::Newer { job: job.name.to_string(), what: what.clone() }),
+        None => Ok(all),
+    }
+}
+
 /// The run that somebody has chosen.
 pub(super) fn chosen(agent: &mut Client, job: &Job) -> Result<Begun, Trouble> {
-    let all = agent.all_runs(job).map_err(silent)?;
+    let all = all_runs(agent, job)?;
     let record = merged(&all.sightings).remove(&job.run).unwrap_or_else(|| Record::bare(job.run, 0));
     Ok(Begun { record, notes: Vec::new(), outlived: Vec::new() })
 }
@@ -75,7 +84,7 @@ impl Search {
         let since = Instant::now();
         let mut said = false;
         loop {
-            let all = agent.all_runs(&self.job).map_err(silent)?;
+            let all = all_runs(agent, &self.job)?;
             let silent: BTreeSet<Name> = all.silent.iter().map(|(node, _)| node.clone()).collect();
             let (origin, is_named, lost) = (&self.origin, self.is_named, &self.lost);
             let start = Start { origin, is_named, nodes: &nodes, silent: &silent, lost };

@@ -258,6 +258,9 @@ impl<C: Comm> Session<C> {
 
     /// Ends the session. Work in the background goes on without it.
     pub fn finish(mut self) -> Vec<String> {
+        if matches!(self.state, State::Stopped(_)) {
+            return self.notes;
+        }
         // The next run needs the room.
         self.prune();
         let ended = if self.leaving == Leaving::Ready { Ended::MakesWay } else { Ended::Finished };

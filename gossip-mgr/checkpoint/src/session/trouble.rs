@@ -94,7 +94,7 @@ pub enum Trouble {
         nodes: String,
     },
     /// Another release has been here.
-    #[error("job {job}: {what}. Or remove its checkpoints: gossip-mgr job forget {job}")]
+    #[error("job {job}: {what}. Or start the job under another name")]
     Newer {
         /// The job.
         job: String,
