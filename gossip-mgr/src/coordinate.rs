@@ -78,8 +78,12 @@ enum Word {
         #[serde(flatten)]
         hello: Hello,
     },
-    Ask { work_since_s: f64 },
-    Done { seconds: Option<f64> },
+    Ask {
+        work_since_s: f64,
+    },
+    Done {
+        seconds: Option<f64>,
+    },
     Show,
 }
 

@@ -251,6 +251,8 @@ fn job(coordinator: &Coordinator, name: &str, work: &Work) -> Done {
         ends_run: false,
         lost: Default::default(),
         patience: Duration::from_secs(1),
+        passed_over: Default::default(),
+        waits: |_| {},
         is_restarted: false,
         is_synchronous: work.is_synchronous,
     };

@@ -2,11 +2,12 @@
 
 mod common;
 
-use std::fs::File;
+use std::fs::{self, File};
+use std::process::Child;
 
 use common::site::{LEVELS, Site, all, text};
 use common::{BINARY, mortal, wait_for};
-use nix::sys::signal::{Signal, kill};
+use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 
 #[test]
@@ -130,4 +131,135 @@ fn ten_thousand_files_a_rank_are_listed_and_restarted_from() {
     assert!(jobs.status.success() && all(&jobs).contains("files"), "{}", all(&jobs));
     assert!(run("2", "second").success(), "{}", text(&site.at("second")));
     assert!(text(&site.at("second")).contains("many begins at step 1 of many"), "{}", text(&site.at("second")));
+}
+
+/// Kills the launcher of a `job run`. The command then ends the ranks and starts the job again.
+fn kill_the_launcher(job: &Child) {
+    let children = text(format!("/proc/{0}/task/{0}/children", job.id()).as_ref());
+    killpg(Pid::from_raw(children.trim().parse().unwrap()), Signal::SIGTERM).unwrap();
+}
+
+/// Starts a job on n0 and n1 whose first checkpoint is a shared one, and whose later ones are local. Then ends the daemon of
+/// n1, and the launcher. Returns the command, and the number of a local checkpoint that was complete.
+fn fail_while_a_daemon_is_away(site: &mut Site, wait: &str) -> (Child, u32) {
+    let first = site.run("up", &["--keep", "-r", "2"], &["1", "200", "up", "1"], "first");
+    assert!({ first }.wait().unwrap().success(), "{}", text(&site.at("first")));
+    wait_for("the shared checkpoint", || all(&site.ask(0, &["jobs"])).contains("shared 1").then_some(()));
+    for node in 0..3 {
+        let config = site.at(&format!("{node}.toml"));
+        fs::write(&config, text(&config).replace("interval_s = 0.01", "interval_s = 10000")).unwrap();
+        site.end(node, Signal::SIGTERM);
+        site.start(node);
+    }
+    let job = site.run("up", &["--wait", wait, "-r", "2"], &["6000", "50", "up", "1"], "log");
+    site.wait_for_line("log", "up has checkpoint 4");
+    site.end(1, Signal::SIGTERM);
+    kill_the_launcher(&job);
+    (job, 4)
+}
+
+/// The step at which the job began for the second time. Ends the job.
+fn second_beginning(site: &Site, mut job: Child) -> u32 {
+    let step = || text(&site.at("log")).split("up begins at step ").nth(2)?.split_once(' ')?.0.parse().ok();
+    let step = wait_for("the restart", step);
+    kill(Pid::from_raw(job.id() as i32), Signal::SIGTERM).unwrap();
+    job.wait().unwrap();
+    step
+}
+
+const SHARED: &str = "levels = [{ kind = 'local', interval_s = 1 }, { kind = 'shared', interval_s = 0.01 }]\n";
+
+#[test]
+fn a_restart_waits_for_the_silent_node_with_the_newest_checkpoint() {
+    let mut site = Site::new(3, 1, SHARED);
+    let (job, complete) = fail_while_a_daemon_is_away(&mut site, "600");
+    let decided = |log: String| (log.contains("waiting") || log.matches("up starts from").count() > 1).then_some(log);
+    let log = wait_for("a decision", || decided(text(&site.at("log"))));
+    site.start(1);
+    assert!(second_beginning(&site, job) >= complete, "{log}");
+    assert!(log.contains("waiting: the rest of the newest checkpoint of up may be on n1"), "{log}");
+}
+
+#[test]
+fn a_restart_goes_on_from_an_older_checkpoint_if_the_node_does_not_come_back() {
+    let mut site = Site::new(3, 1, SHARED);
+    let (job, _) = fail_while_a_daemon_is_away(&mut site, "3");
+    assert_eq!(second_beginning(&site, job), 1);
+    let log = text(&site.at("log"));
+    assert!(log.contains("n1 did not come back: up goes on from an older checkpoint"), "{log}");
+    assert!(!log.contains("scr: waiting"), "the library does not wait once more: {log}");
+}
+
+#[test]
+fn after_a_power_cut_a_job_waits_for_the_nodes_that_boot_late() {
+    let mut site = Site::new(3, 2, "levels = [{ kind = 'local', interval_s = 0.1 }]\n");
+    let first = site.run("cut", &["--keep", "-r", "2"], &["3", "1", "cut", "1"], "first");
+    assert!({ first }.wait().unwrap().success(), "{}", text(&site.at("first")));
+    (0..3).for_each(|node| site.end(node, Signal::SIGKILL));
+    // The first node alone has room for all ranks.
+    site.start(0);
+    let mut job = site.run("cut", &["-r", "2"], &["4", "1", "cut", "1"], "log");
+    site.wait_for_line("log", "on n1 n2, which did not answer");
+    site.start(2);
+    site.wait_for_line("log", "on n1, which did not answer");
+    site.start(1);
+    assert!(job.wait().unwrap().success(), "{}", text(&site.at("log")));
+    assert!(text(&site.at("log")).contains("cut begins at step 3"), "{}", text(&site.at("log")));
+}
+
+#[test]
+fn a_first_try_needs_only_the_needed_keys() {
+    let mut site = Site::new(1, 2, "");
+    let config = site.at("0.toml");
+    // The list of nodes does not repeat the socket, and no level is chosen.
+    let socket = format!("socket = '{}', ", site.at("agent0").display());
+    assert!(text(&config).contains(&socket));
+    fs::write(&config, text(&config).replace(&socket, "")).unwrap();
+    site.end(0, Signal::SIGTERM);
+    site.start(0);
+    let job = site.run("try", &["-r", "2"], &["2", "1", "try", "1"], "log");
+    assert!({ job }.wait().unwrap().success(), "{}", text(&site.at("log")));
+    assert!(text(&site.at("log")).contains("try has checkpoint 2"), "{}", text(&site.at("log")));
+}
+
+#[test]
+fn a_job_with_the_name_of_its_program_leaves_the_cases_of_a_study_alone() {
+    let site = Site::new(1, 2, "");
+    let case = |steps: &str| {
+        let mut command = mortal("mpirun");
+        command.args(["-n", "1"]).arg(site.at("steps")).args([steps, "1", "case", "1"]).current_dir(site.at(""));
+        site.environment(&mut command);
+        all(&command.env("GOSSIP_CHECKPOINT_SOCKET", site.at("agent0")).env("GOSSIP_JOB_KEEP", "1").output().unwrap())
+    };
+    assert!(case("2").contains("case has checkpoint 2"));
+    let job = site.run("steps", &["-r", "1"], &["1", "1", "named", "1"], "log");
+    assert!({ job }.wait().unwrap().success(), "{}", text(&site.at("log")));
+    assert!(text(&site.at("log")).contains("named begins at step 0"), "{}", text(&site.at("log")));
+    assert!(case("3").contains("case begins at step 2 of case"));
+}
+
+#[test]
+fn a_copy_that_fails_is_in_the_output_the_log_the_list_and_the_metrics() {
+    let metrics = common::free_addrs(1)[0];
+    let site = Site::new(1, 2, &format!("{SHARED}[metrics]\nlisten = '{metrics}'\n"));
+    // A file in the place of the job's folder.
+    let folder = site.at("shared").join(nix::unistd::geteuid().to_string());
+    fs::create_dir_all(&folder).unwrap();
+    fs::write(folder.join("full"), "").unwrap();
+    let mut job = site.run("full", &["-r", "1"], &["6000", "50", "full", "1"], "log");
+    site.wait_for_line("log", "did not come to level shared: n0: ");
+    site.wait_for_line("log0", "a checkpoint did not come to its level");
+    let jobs = all(&site.ask(0, &["jobs"]));
+    assert!(jobs.contains("full: no checkpoint comes to level shared on n0") && !jobs.contains("all nodes"), "{jobs}");
+    let value = |name: &str| -> Option<f64> {
+        common::http_get(metrics, "/metrics")
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.rsplit(' ').next()?.parse().ok())
+    };
+    wait_for("the count", || value("gossip_mgr_failures_total{what=\"checkpoint\"}").filter(|count| *count > 0.0));
+    wait_for("the room", || value("gossip_mgr_checkpoint_room_bytes").filter(|bytes| *bytes > 0.0));
+    wait_for("the age", || value("gossip_mgr_checkpoint_age_seconds"));
+    kill(Pid::from_raw(job.id() as i32), Signal::SIGTERM).unwrap();
+    job.wait().unwrap();
+    assert_eq!(text(&site.at("log")).matches("did not come to level").count(), 1, "{}", text(&site.at("log")));
 }

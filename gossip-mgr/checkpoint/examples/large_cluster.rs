@@ -63,6 +63,8 @@ fn job(dir: &Path, ranks: usize, files: usize) {
             belongs: Belongs::ToTheOpenOne { origin: Origin::default(), is_named: true, is_new: false },
             ends_run: false,
             lost: BTreeSet::new(),
+            passed_over: BTreeSet::new(),
+            waits: |_| {},
             patience: Duration::from_secs(60),
             is_restarted: false,
             is_synchronous: true,

@@ -76,7 +76,8 @@ mod tests {
     #[test]
     fn earlier_versions_are_read_and_newer_ones_are_told_from_damage() {
         let format = Format { name: "sample", version: 2 };
-        let read = |text: &str| format.read::<Value>(Path::new("file"), text.as_bytes()).map(|read| read.is_some()).ok();
+        let read =
+            |text: &str| format.read::<Value>(Path::new("file"), text.as_bytes()).map(|read| read.is_some()).ok();
         let own = format.text(&BTreeMap::from([("key", 5)]));
         assert_eq!(own, r#"{"format":"sample","version":2,"key":5}"#);
         for known in [&own, r#"{"format":"sample","version":1}"#, r#"{"key":5}"#] {

@@ -209,14 +209,17 @@ pub fn missing(held: &[Held], ran: &BTreeSet<Name>, silent: &BTreeSet<Name>) -> 
     }
 }
 
-/// The nodes that a start by the user has to wait for: [`missing`], and nodes that may have the rest of a checkpoint that is
+/// The nodes that a start has to wait for: [`missing`], and nodes that may have the rest of a checkpoint that is
 /// newer than all usable ones. If an older one were taken, the newer pieces would go after the next checkpoint.
 ///
-/// Each node of `ran` that answers knows of the newest checkpoint, as it has a piece of it.
+/// Each node of `ran` that answers knows of the newest checkpoint, as it has a piece of it. If none answers, a newer one
+/// may be unknown.
 pub fn missing_of_newest(held: &[Held], ran: &BTreeSet<Name>, silent: &BTreeSet<Name>) -> BTreeSet<Name> {
     let newest = held.iter().map(|held| held.id).max();
     match candidates(held).first() {
-        Some(usable) if Some(usable.id) < newest => ran.intersection(silent).cloned().collect(),
+        Some(usable) if Some(usable.id) < newest || ran.is_subset(silent) => {
+            ran.intersection(silent).cloned().collect()
+        }
         _ => missing(held, ran, silent),
     }
 }
@@ -431,6 +434,7 @@ mod tests {
         let ran = names(&[0, 1]);
         let mut left = vec![held(None, 1, 0), held(None, 1, 1)];
         assert_eq!(missing_of_newest(&left, &ran, &names(&[1, 2])), names(&[]), "nothing newer is known");
+        assert_eq!(missing_of_newest(&left, &ran, &names(&[0, 1])), ran, "no node that would know answers");
         left.push(held(Some(0), 2, 0));
         assert_eq!(missing_of_newest(&left, &ran, &names(&[1, 2])), names(&[1]), "n2 had no rank");
         assert_eq!(missing_of_newest(&left, &ran, &names(&[2])), names(&[]), "n1 answers, and does not have it");

@@ -382,7 +382,9 @@ impl<F: Files> Store<F> {
         };
         match fits {
             true => Ok((label, length, hash)),
-            false => Err(Unusable::Damaged { path: path.display().to_string(), what: "its label is not that of its name" }),
+            false => {
+                Err(Unusable::Damaged { path: path.display().to_string(), what: "its label is not that of its name" })
+            }
         }
     }
 

@@ -75,6 +75,8 @@ fn run<T: Send>(dir: &std::path::Path, rank: impl Fn(Session<Thread>) -> T + Syn
                 belongs: Belongs::To(RunId::new(5)),
                 ends_run: false,
                 lost: BTreeSet::new(),
+                passed_over: BTreeSet::new(),
+                waits: |_| {},
                 patience: Duration::from_secs(1),
                 is_restarted: false,
                 is_synchronous: false,

@@ -71,6 +71,8 @@ fn restart(dir: &Path) -> Vec<(Option<String>, String)> {
             belongs: Belongs::ToTheOpenOne { origin: Origin::default(), is_named: true, is_new: false },
             ends_run: false,
             lost: BTreeSet::new(),
+            passed_over: BTreeSet::new(),
+            waits: |_| {},
             patience: Duration::from_secs(1),
             is_restarted: false,
             is_synchronous: true,

@@ -6,7 +6,7 @@ mod agents;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use agents::{Cluster, PATIENCE, RUN, Wanted, name, peers, read, write, write_at};
@@ -229,6 +229,42 @@ fn an_old_checkpoint_is_taken_if_the_user_says_that_the_node_with_a_newer_one_is
         options.lost = [name(1)].into();
     };
     assert_eq!(cluster.try_run(&[0, 2], without, |session| read(&mut session.unwrap())), [Some(1); 2]);
+}
+
+#[test]
+fn a_start_says_for_which_node_it_waits_also_after_a_failure() {
+    static TOLD: Mutex<Vec<String>> = Mutex::new(Vec::new());
+    let cluster = Cluster::small(3);
+    leave_newest_on_a_node_that_is_away(&cluster);
+    let restarted = |options: &mut Options| {
+        by_hand("/", true, false)(options);
+        (options.is_restarted, options.patience) = (true, PATIENCE);
+        options.waits = |waiting| TOLD.lock().unwrap().push(waiting.to_string());
+    };
+    std::thread::scope(|scope| {
+        let steps = scope.spawn(|| cluster.try_run(&[0, 2], restarted, |session| read(&mut session.unwrap())));
+        wait_for("a message", || !TOLD.lock().unwrap().is_empty());
+        cluster.set_away(&[]);
+        assert_eq!(steps.join().unwrap(), [Some(2); 2]);
+    });
+    let told = TOLD.lock().unwrap();
+    assert!(matches!(&told[..], [one] if one.contains("may be on n1, which did not answer")), "{told:?}");
+}
+
+#[test]
+fn a_start_waits_for_the_node_with_the_copy_of_a_damaged_piece() {
+    let cluster = Cluster::small(3);
+    cluster.run(&NODES, |mut session| write_at(&cluster, &mut session, 1, Level::Partner));
+    let has_copy = |node: &usize| cluster.files(&format!("store{node}")).iter().any(|path| path.ends_with("copy.0"));
+    let partner = NODES.into_iter().find(has_copy).unwrap();
+    let file = cluster.files("store0").into_iter().find(|path| path.ends_with("state.0")).unwrap();
+    fs::write(file, agents::content(0, 2)).unwrap();
+    cluster.set_away(&[partner]);
+    let other = 3 - partner;
+    let told = cluster.try_run(&[0, other, other], |_| {}, |session| session.err().map(|error| error.to_string()));
+    assert!(told[0].as_ref().is_some_and(|told| told.contains(&format!("n{partner}, which does not"))), "{told:?}");
+    cluster.set_away(&[]);
+    assert_eq!(cluster.run(&NODES, |mut session| read(&mut session)), [Some(1); 3]);
 }
 
 #[test]

@@ -78,6 +78,11 @@ impl State {
         self.setting(key).is_some_and(|value| value != "0")
     }
 
+    fn nodes(&self, key: &str) -> Result<BTreeSet<Name>, String> {
+        let names = self.setting(key).unwrap_or_default();
+        names.split_whitespace().map(|name| name.parse().map_err(|error| format!("{key}: {error}"))).collect()
+    }
+
     fn options(&self) -> Result<Options, String> {
         self.settings.check()?;
         let program = std::env::current_exe().ok().and_then(|path| Some(path.file_name()?.to_str()?.to_owned()));
@@ -86,8 +91,6 @@ impl State {
         let belongs = self.belongs(name.is_some())?;
         let job = name.unwrap_or_else(|| program.clone());
         let job = job.parse().map_err(|error| format!("SCR_JOB_NAME: {error}"))?;
-        let lost = self.setting("GOSSIP_LOST_NODES").unwrap_or_default();
-        let lost: Result<BTreeSet<Name>, _> = lost.split_whitespace().map(str::parse).collect();
         let patience = self.setting("GOSSIP_WAIT").map_or(Ok(PATIENCE_S), |value| value.parse());
         Ok(Options {
             job,
@@ -97,7 +100,9 @@ impl State {
             prefix: PathBuf::new(),
             belongs,
             ends_run: !self.is_set("GOSSIP_JOB_KEEP"),
-            lost: lost.map_err(|error| format!("GOSSIP_LOST_NODES: {error}"))?,
+            lost: self.nodes("GOSSIP_LOST_NODES")?,
+            passed_over: self.nodes("GOSSIP_JOB_PASSED_OVER")?,
+            waits: |waiting| complain(true, &waiting.to_string()),
             patience: Duration::from_secs(
                 patience.map_err(|error| format!("GOSSIP_WAIT: seconds are needed: {error}"))?,
             ),

@@ -3,12 +3,14 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 use anyhow::Context;
 use axum::Router;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use gossip_checkpoint::agent::vitals::Meter;
 use gossip_core::report::{CoreSet, Report};
 use gossip_core::seal::Rejected;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -21,6 +23,8 @@ use serde::{Deserialize, Serialize};
 
 /// Its name in the log, by which `RUST_LOG` chooses lines.
 const LOG: &str = "gossip_mgr::metrics";
+/// Time between two looks at the store of checkpoints.
+const STORE_AGAIN: Duration = Duration::from_secs(5);
 
 /// A label.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -89,6 +93,16 @@ type Float = Gauge<f64, AtomicU64>;
 /// The labels of a series that may be absent: none.
 type Unlabelled = Vec<(String, String)>;
 
+/// Sets a series, or removes it if there is no value.
+fn show(series: &Family<Unlabelled, Float>, value: Option<f64>) {
+    match value {
+        Some(value) => {
+            series.get_or_create(&Unlabelled::new()).set(value);
+        }
+        None => series.clear(),
+    }
+}
+
 /// The gauges of this node's own report.
 #[derive(Clone, Default)]
 struct Measured {
@@ -105,6 +119,9 @@ struct Measured {
 #[derive(Clone, Default)]
 pub struct Metrics {
     measured: Measured,
+    /// Without a store, or without a job that has a checkpoint, there is no series.
+    checkpoint_room: Family<Unlabelled, Float>,
+    checkpoint_age: Family<Unlabelled, Float>,
     /// Nodes by state.
     pub nodes: Family<Label, Gauge>,
     /// Mean age of the board in seconds.
@@ -143,18 +160,30 @@ impl Metrics {
         compute_cores.get_or_create(&Label { what: "used" }).set(report.compute_used.unwrap_or(0).into());
         memory.set((report.memory_total * 1024) as i64);
         memory_available.set((report.memory_free * 1024) as i64);
-        match report.temperature {
-            Some(tenths) => {
-                temperature.get_or_create(&Unlabelled::new()).set(f64::from(tenths) / 10.0);
-            }
-            None => temperature.clear(),
-        }
+        show(temperature, report.temperature.map(|tenths| f64::from(tenths) / 10.0));
         match report.power {
             Some(watts) => {
                 power.get_or_create(&Unlabelled::new()).set(watts.into());
             }
             None => power.clear(),
         }
+    }
+
+    /// Renews the gauges of the store of checkpoints from now on, in a thread of its own: the store's disk may be slow.
+    ///
+    /// # Errors
+    /// If the system gives no thread.
+    pub fn watch_store(&self, meter: Meter) -> std::io::Result<()> {
+        let (room, age) = (self.checkpoint_room.clone(), self.checkpoint_age.clone());
+        let watch = move || {
+            loop {
+                let vitals = meter.read().ok();
+                show(&room, vitals.map(|vitals| vitals.room as f64));
+                show(&age, vitals.and_then(|vitals| vitals.age).map(|age| age.as_secs_f64()));
+                std::thread::sleep(STORE_AGAIN);
+            }
+        };
+        std::thread::Builder::new().name("store".into()).spawn(watch).map(drop)
     }
 
     /// The counter of a kind of failure.
@@ -205,6 +234,9 @@ impl Metrics {
         registry.register("memory_available_bytes", "Memory available to new programs", memory_available);
         registry.register("temperature_celsius", "Highest temperature", temperature);
         registry.register("power_watts", "Power of processors and memory", power);
+        registry.register("checkpoint_room_bytes", "Room left in the store", self.checkpoint_room.clone());
+        let help = "Age of a running job's newest checkpoint, the highest of this node";
+        registry.register("checkpoint_age_seconds", help, self.checkpoint_age.clone());
         registry
     }
 

@@ -160,6 +160,9 @@ async fn serve(
     let metrics = Metrics::default();
     if let Some(listen) = config.metrics.listen {
         metrics.serve(listen).await?;
+        if let Some(agent) = &agent {
+            metrics.watch_store(agent.meter()).context("cannot start the thread that measures the store")?;
+        }
     }
     let addr = config.advertised();
     let incarnation = incarnation::next(&config.node.state_dir, addr);

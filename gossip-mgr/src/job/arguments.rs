@@ -19,7 +19,7 @@ pub struct RunArgs {
     /// Starts without a new checkpoint between them after which it is given up.
     #[arg(long, default_value_t = 5)]
     pub futile: u32,
-    /// Seconds to wait for enough nodes.
+    /// Seconds to wait for enough nodes, and for nodes that have needed checkpoints.
     #[arg(long, default_value_t = 600)]
     pub wait: u64,
     /// Do not continue the run that was interrupted, but begin a new one. The old checkpoints go when it is done.

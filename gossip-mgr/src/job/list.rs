@@ -269,7 +269,10 @@ fn describe(job: &Job, all: &AllHeldAnswer, runs: &AllRuns, hosts: &[Host]) -> O
         survives: promises,
         loss_now_s: first.map(|first| age(first.manifest().written_at)),
         loss_of_a_node_s,
-        expected_loss_s: all.expected_loss_s.filter(|(known, _)| is_open && *known >= attempt).map(|(_, seconds)| seconds),
+        expected_loss_s: all
+            .expected_loss_s
+            .filter(|(known, _)| is_open && *known >= attempt)
+            .map(|(_, seconds)| seconds),
         silent: all.silent.iter().map(|(node, _)| node.clone()).collect(),
         damaged: all.damaged.iter().chain(&all.newer).chain(&runs.newer).cloned().collect(),
         failing: all.failing.clone(),

@@ -48,6 +48,18 @@ fn is_heard(known: &[NodeStatus], addr: SocketAddr) -> bool {
     known.iter().any(|node| node.node == addr && matches!(node.state.as_str(), "alive" | "suspect"))
 }
 
+/// Whether the machine of at least one of these nodes answers. A whole rack may be silent, so all are asked at once.
+pub fn any_answers<'a>(nodes: impl Iterator<Item = &'a NodeEntry>) -> bool {
+    std::thread::scope(|scope| {
+        let ask = |node: &NodeEntry| {
+            let address = node.address;
+            std::thread::Builder::new().spawn_scoped(scope, move || answers(address)).map_err(|_| answers(address))
+        };
+        let asked: Vec<_> = nodes.map(ask).collect();
+        asked.into_iter().any(|asked| asked.map_or_else(|answer| answer, |thread| thread.join().unwrap_or(true)))
+    })
+}
+
 /// Whether a machine's kernel answers at an address, be it that nothing listens there.
 fn answers(address: SocketAddr) -> bool {
     match TcpStream::connect_timeout(&address, ANSWER) {

@@ -6,13 +6,13 @@ use std::process::{Child, ExitStatus};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use gossip_checkpoint::agent::wire::{AllHeldAnswer, Answer, Ask, Ended};
+use gossip_checkpoint::agent::wire::{AllHeldAnswer, Answer, Ask, Ended, clock};
 use gossip_checkpoint::files::Disk;
 use gossip_checkpoint::hold::{Hold, STARTER};
 use gossip_checkpoint::id::{CheckpointId, Job, Name, RunId};
-use gossip_checkpoint::recovery::{Room, candidates, missing, missing_of_newest, place};
+use gossip_checkpoint::recovery::{Room, candidates, missing_of_newest, place};
 use gossip_checkpoint::run::{Origin, merged};
-use gossip_checkpoint::session::{Search, Trouble};
+use gossip_checkpoint::session::{Search, Waiting};
 use gossip_checkpoint::store::Store;
 use gossip_process::interruption;
 use nix::sys::signal::{Signal, killpg};
@@ -21,7 +21,7 @@ use nix::unistd::Pid;
 use super::arguments::{Launcher, RunArgs};
 use super::connect;
 use super::launch::command;
-use super::machines::Machines;
+use super::machines::{self, Machines};
 use crate::config::Config;
 use crate::config::checkpoint::{CheckpointSection, NodeEntry};
 
@@ -43,6 +43,24 @@ struct Running<'a> {
     job: Job,
     /// The run is alive as long as this command is.
     _hold: Hold,
+}
+
+/// The next start of a job.
+struct Plan {
+    /// The node of each rank.
+    placed: Vec<Name>,
+    /// The checkpoint to restart from.
+    found: Option<CheckpointId>,
+    /// Silent nodes that may have the rest of a newer checkpoint, and are not waited for any longer.
+    passed_over: BTreeSet<Name>,
+}
+
+/// Whether a restart has waited long enough for nodes that may have the rest of a checkpoint newer than the usable one.
+///
+/// A machine that answers has its store, so only `--wait` ends the wait. A machine that does not answer may be booting
+/// or broken. Waiting for it longer than the work at stake would cost more than repeating that work.
+fn has_waited_enough(waited: Duration, most: Duration, at_stake: Duration, answers: impl FnOnce() -> bool) -> bool {
+    waited >= most || waited >= at_stake && !answers()
 }
 
 /// Runs the job to its end.
@@ -71,7 +89,7 @@ impl<'a> Running<'a> {
             lost: args.lost.iter().cloned().collect(),
             patience: Duration::from_secs(args.wait),
         };
-        let waits = |trouble: &Trouble| say(&format!("waiting: {trouble}"));
+        let waits = |waiting: &Waiting| say(&waiting.to_string());
         let begun = search.run(&mut client, &welcome, &waits, &interruption::requested)?;
         begun.notes.iter().for_each(|note| say(note));
         let job = Job { run: begun.record.run, ..search.job };
@@ -87,7 +105,7 @@ impl<'a> Running<'a> {
         let mut newest: Option<CheckpointId> = None;
         let mut starts = 0;
         loop {
-            let (placed, found) = self.placed(starts > 0)?;
+            let Plan { placed, found, passed_over } = self.plan(starts > 0)?;
             if found > newest {
                 (newest, futile) = (found, 0);
             } else if starts > 0 {
@@ -101,13 +119,13 @@ impl<'a> Running<'a> {
             }
             let from = found.map_or_else(|| "the beginning".into(), |id| format!("checkpoint {}", id.number));
             say(&format!("{} starts from {from} on {}", args.name, list(&placed)));
-            let lost: Vec<&str> = args.lost.iter().map(Name::as_str).collect();
             let environment = [
                 format!("SCR_JOB_NAME={}", args.name),
                 format!("GOSSIP_JOB_RUN={}", self.job.run),
                 format!("GOSSIP_JOB_RESTARTED={starts}"),
                 format!("GOSSIP_JOB_KEEP={}", u8::from(args.keep)),
-                format!("GOSSIP_LOST_NODES={}", lost.join(" ")),
+                format!("GOSSIP_LOST_NODES={}", list(&args.lost)),
+                format!("GOSSIP_JOB_PASSED_OVER={}", list(&passed_over)),
             ];
             let mut launch = command(section, args, &placed, &environment)?;
             let mut child = launch.command.spawn().with_context(|| match args.launcher {
@@ -179,11 +197,10 @@ impl<'a> Running<'a> {
         Ok(record.map(|record| record.nodes).unwrap_or_default())
     }
 
-    /// A node for each rank, and the checkpoint to restart from, if there is one. Waits until there are enough nodes,
-    /// and those with needed data answer.
-    fn placed(&self, is_restart: bool) -> anyhow::Result<(Vec<Name>, Option<CheckpointId>)> {
+    /// Waits until there are enough nodes, and those with needed data answer.
+    fn plan(&self, is_restart: bool) -> anyhow::Result<Plan> {
         let Self { section, args, .. } = self;
-        let begin = Instant::now();
+        let (begin, failed_at) = (Instant::now(), clock() as u64);
         let mut told = None;
         loop {
             let all = self.held()?;
@@ -194,11 +211,34 @@ impl<'a> Running<'a> {
             let candidates = candidates(&all.held);
             let candidate = candidates.first();
             let awaited = silent.iter().filter(|node| !args.lost.contains(node)).cloned().collect();
-            // After a failure nobody may be there to name lost nodes: the job goes on from what its levels survive.
-            let missing = if is_restart { missing } else { missing_of_newest };
-            let missing = missing(&all.held, &self.ran()?, &awaited);
-            let short = match (place(args.ranks, &rooms, candidate), missing.is_empty()) {
-                (Some(placed), true) => return Ok((placed, candidate.map(|candidate| candidate.id))),
+            let missing = missing_of_newest(&all.held, &self.ran()?, &awaited);
+            // One reading of the clock, so that the wait for a newer checkpoint ends before the job is given up.
+            let (waited, most) = (begin.elapsed(), Duration::from_secs(args.wait));
+            // After a failure nobody may be there to name lost nodes, so an older checkpoint has to do in the end.
+            let older = candidate.filter(|_| is_restart && !missing.is_empty());
+            let passes_over = older.is_some_and(|older| {
+                let at_stake = Duration::from_secs(failed_at.saturating_sub(older.manifest().written_at));
+                let nodes = section.nodes.iter().filter(|node| missing.contains(&node.name));
+                has_waited_enough(waited, most, at_stake, || machines::any_answers(nodes))
+            });
+            let short = match (place(args.ranks, &rooms, candidate), missing.is_empty() || passes_over) {
+                (Some(placed), true) => {
+                    if passes_over {
+                        say(&format!(
+                            "{} did not come back: {} goes on from an older checkpoint",
+                            list(&missing),
+                            args.name
+                        ));
+                    }
+                    return Ok(Plan { placed, found: candidate.map(|candidate| candidate.id), passed_over: missing });
+                }
+                (_, false) if older.is_some() => format!(
+                    "the rest of the newest checkpoint of {} may be on {}, which did not answer. After {} s at the latest the \
+                     job goes on from an older one",
+                    args.name,
+                    list(&missing),
+                    args.wait
+                ),
                 (_, false) => format!(
                     "what is missing of the checkpoints of {} may be on {}, which did not answer. If that is gone for good, \
                      say so with --lost; --from-the-beginning starts anew",
@@ -214,7 +254,7 @@ impl<'a> Running<'a> {
             if interruption::requested() {
                 bail!("interrupted; its checkpoints are kept");
             }
-            if begin.elapsed().as_secs() >= args.wait {
+            if waited >= most {
                 bail!("given up: {short}");
             }
             if told.as_ref() != Some(&short) {
@@ -268,5 +308,21 @@ fn watch(
             }
         }
         std::thread::sleep(LOOK);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_machine_that_is_gone_is_waited_for_as_long_as_the_work_at_stake() {
+        let enough = |waited, at_stake, answers| {
+            let [waited, most, at_stake] = [waited, 600, at_stake].map(Duration::from_secs);
+            has_waited_enough(waited, most, at_stake, || answers)
+        };
+        assert_eq!([enough(59, 60, false), enough(60, 60, false)], [false, true]);
+        assert_eq!([enough(599, 60, true), enough(600, 60, true)], [false, true], "only its daemon is away");
+        assert_eq!([enough(599, 7_200, false), enough(600, 7_200, false)], [false, true]);
     }
 }

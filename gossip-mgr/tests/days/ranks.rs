@@ -98,6 +98,7 @@ pub fn launch(arguments: &[String]) -> ExitCode {
 fn options(environment: &Environment, prefix: &Path) -> Options {
     let get = |name: &str| environment.get(name).map(String::as_str);
     let is_set = |name: &str| get(name).is_some_and(|value| value != "0");
+    let nodes = |name: &str| get(name).unwrap_or_default().split_whitespace().map(|n| n.parse().unwrap()).collect();
     let origin = Origin { folder: prefix.display().to_string(), slurm_job: None };
     let belongs = match get("GOSSIP_JOB_RUN") {
         Some(run) => Belongs::To(run.parse().expect("a run")),
@@ -114,7 +115,9 @@ fn options(environment: &Environment, prefix: &Path) -> Options {
         prefix: PathBuf::new(),
         belongs,
         ends_run: !is_set("GOSSIP_JOB_KEEP"),
-        lost: get("GOSSIP_LOST_NODES").unwrap_or_default().split_whitespace().map(|n| n.parse().unwrap()).collect(),
+        lost: nodes("GOSSIP_LOST_NODES"),
+        passed_over: nodes("GOSSIP_JOB_PASSED_OVER"),
+        waits: |waiting| eprintln!("solver: {waiting}"),
         patience: Duration::from_secs(600),
         is_restarted: is_set("GOSSIP_JOB_RESTARTED"),
         is_synchronous: false,

@@ -20,6 +20,7 @@ mod shared_storage;
 mod start;
 mod summaries;
 mod tidy;
+pub mod vitals;
 pub mod wire;
 
 use std::collections::BTreeSet;

@@ -2,9 +2,9 @@
 
 use std::io;
 
+use super::Shared;
 use super::shared_storage::no_shared;
 use super::wire::{Answer, Ask};
-use super::Shared;
 use crate::files::Disk;
 use crate::id::{CheckpointId, Job, Object};
 use crate::manifest::Manifest;

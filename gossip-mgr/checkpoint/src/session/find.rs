@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
 use super::search::list;
 use super::start::AGENT;
-use super::{LOOK_AGAIN, Offer, Session, Trouble, collect, share};
+use super::{LOOK_AGAIN, Offer, Session, Trouble, Waiting, collect, share};
 use crate::agent::wire::{AllHeldAnswer, Answer, Ask};
 use crate::comm::Comm;
 use crate::id::{CheckpointId, Level, Name, Object};
@@ -17,6 +17,20 @@ use crate::recovery::{Candidate, Kept, Source, candidates, is_at, missing, missi
 
 /// Clocks that are further apart make the ages that people are told wrong.
 const CLOCKS_APART: f64 = 5.0;
+
+/// `job run` has waited for silent nodes before a restart. A node that fell silent after that gets so long.
+const JUST_GONE: Duration = Duration::from_secs(30);
+
+/// A start's wait for nodes.
+struct Wait {
+    begin: Instant,
+    /// The nodes that the user has last read of.
+    told: Option<BTreeSet<Name>>,
+}
+
+fn silent(all: &AllHeldAnswer) -> BTreeSet<Name> {
+    all.silent.iter().map(|(node, _)| node.clone()).collect()
+}
 
 /// The result of rank 0's search.
 #[derive(Serialize, Deserialize)]
@@ -83,68 +97,90 @@ impl<C: Comm> Session<C> {
         }
     }
 
-    /// The objects that the nodes have of the run, once all nodes answer that a restart cannot do without.
-    fn all_needed(&mut self) -> Result<AllHeldAnswer, Trouble> {
-        let begin = Instant::now();
-        // After a failure nobody may be there to name lost nodes: the job goes on from what its levels survive.
-        let missing = if self.options.is_restarted { missing } else { missing_of_newest };
-        loop {
-            let all = self.all_held(None)?;
-            let silent: BTreeSet<Name> = all.silent.iter().map(|(node, _)| node.clone()).collect();
-            let silent = silent.difference(&self.options.lost).cloned().collect();
-            let missing = missing(&all.held, &self.record.nodes, &silent);
-            if missing.is_empty() {
-                return Ok(all);
-            }
-            if begin.elapsed() >= self.options.patience {
-                let what = "what is missing of its checkpoints may be".into();
-                return Err(Trouble::Away { job: self.options.job.to_string(), what, nodes: list(&missing) });
-            }
+    /// Waits until one of the silent nodes answers that may have something better than `all` has. Returns whether one did,
+    /// so that there is more to look at.
+    fn wait_for_nodes(&mut self, all: &AllHeldAnswer, wait: &mut Wait) -> Result<bool, Trouble> {
+        let silent = &silent(all) - &self.options.lost;
+        let is_needed = !missing(&all.held, &self.record.nodes, &silent).is_empty();
+        let mut nodes = missing_of_newest(&all.held, &self.record.nodes, &silent);
+        // After a failure nobody may be there to name lost nodes, so an older checkpoint has to do in the end.
+        let may_go_on = self.options.is_restarted && !is_needed;
+        if may_go_on {
+            nodes = &nodes - &self.options.passed_over;
+        }
+        if nodes.is_empty() {
+            return Ok(false);
+        }
+        let patience = if may_go_on { self.options.patience.min(JUST_GONE) } else { self.options.patience };
+        let waiting = Waiting { what: "what is missing of its checkpoints may be", nodes: list(&nodes), patience };
+        if wait.told.replace(nodes.clone()).as_ref() != Some(&nodes) {
+            (self.options.waits)(&waiting);
+        }
+        while wait.begin.elapsed() < patience {
             std::thread::sleep(LOOK_AGAIN);
+            if !nodes.is_subset(&self::silent(&self.all_held(None)?)) {
+                return Ok(true);
+            }
+        }
+        if may_go_on { Ok(false) } else { Err(waiting.in_vain(&self.options.job)) }
+    }
+
+    /// The checkpoints that can be restarted from, of which the first is verified. Damaged objects are taken out of `all`.
+    fn verified(&mut self, all: &mut AllHeldAnswer) -> Result<Vec<Candidate>, Trouble> {
+        let mut verified = BTreeSet::new();
+        loop {
+            let found = candidates(all.held.iter().filter(|held| !self.excluded.contains(&held.id)));
+            let Some(first) = found.first() else { return Ok(found) };
+            self.is_ours(first.manifest())?;
+            let mut ids = std::iter::once(&first.id).chain(&first.manifest().needs).copied();
+            let Some(id) = ids.find(|id| verified.insert(*id)) else { return Ok(found) };
+            let now = self.all_held(Some(id))?;
+            all.held.retain(|held| held.id != id);
+            all.held.extend(now.held.into_iter().filter(|held| held.id == id));
+            all.silent.extend(now.silent);
+            all.damaged.extend(now.damaged);
+        }
+    }
+
+    /// The objects that the nodes have, and the checkpoints that can be restarted from, once no node is to be waited for.
+    /// `ids` gets all checkpoints of which something was seen, also the damaged ones.
+    fn choose(&mut self, ids: &mut BTreeSet<CheckpointId>) -> Result<(AllHeldAnswer, Vec<Candidate>), Trouble> {
+        let mut wait = Wait { begin: Instant::now(), told: None };
+        loop {
+            let mut all = self.all_held(None)?;
+            ids.extend(all.held.iter().map(|held| held.id));
+            if self.wait_for_nodes(&all, &mut wait)? {
+                continue;
+            }
+            let (away, best) = (silent(&all), candidates(&all.held).first().map(|best| best.id));
+            let found = self.verified(&mut all)?;
+            let is_worse = candidates(&all.held).first().map(|best| best.id) != best;
+            // A node that went away after the first question has not lost what it had. And a silent node may have an
+            // intact copy of an object that was found damaged.
+            if !is_worse || silent(&all) == away && !self.wait_for_nodes(&all, &mut wait)? {
+                return Ok((all, found));
+            }
         }
     }
 
     /// Rank 0 looks at what all nodes have.
     fn look(&mut self) -> Result<Found, Trouble> {
-        let mut all = self.all_needed()?;
-        let latest = all.held.iter().map(|held| held.id).max();
+        let mut ids = BTreeSet::new();
+        let (mut all, chosen) = self.choose(&mut ids)?;
+        let latest = ids.last().copied();
         let is_first_look = self.excluded.is_empty() && self.history.is_empty() && self.number == 0;
         let attempt = match latest {
             Some(id) if is_first_look => id.attempt + 1,
             _ => self.attempt,
         };
-        let number = all.held.iter().map(|held| held.id.number).max().unwrap_or(0);
+        let number = ids.iter().map(|id| id.number).max().unwrap_or(0);
         let mut notes = clock_notes(&all);
-        let away: BTreeSet<Name> = all.silent.iter().map(|(node, _)| node.clone()).collect();
-        let mut chosen = None;
-        loop {
-            all.held.retain(|held| !self.excluded.contains(&held.id));
-            let Some(candidate) = candidates(&all.held).into_iter().next() else { break };
-            self.is_ours(candidate.manifest())?;
-            let mut ids = vec![candidate.id];
-            ids.extend(&candidate.manifest().needs);
-            for &id in &ids {
-                let verified = self.all_held(Some(id))?;
-                all.held.retain(|held| held.id != id);
-                all.held.extend(verified.held.into_iter().filter(|held| held.id == id));
-                all.silent = verified.silent;
-                all.damaged.extend(verified.damaged);
-            }
-            let now = candidates(&all.held);
-            if now.first().map(|candidate| candidate.id) == Some(candidate.id) {
-                chosen = Some(now);
-                break;
-            }
-            // A node that went away after the first question has not lost what it had.
-            if all.silent.iter().any(|(node, _)| !away.contains(node)) {
-                return self.look();
-            }
-        }
         all.damaged.sort_unstable();
         all.damaged.dedup();
         notes.extend(all.damaged.iter().map(|damaged| format!("not used: {damaged}")));
-        if let (None, Some(latest)) = (&chosen, latest) {
-            let silent: Vec<&str> = all.silent.iter().map(|(node, _)| node.as_str()).collect();
+        if let (None, Some(latest)) = (chosen.first(), latest) {
+            let silent = silent(&all);
+            let silent: Vec<&str> = silent.iter().map(Name::as_str).collect();
             let away =
                 if silent.is_empty() { "all nodes answer".into() } else { format!("away: {}", silent.join(", ")) };
             notes.push(format!(
@@ -153,7 +189,7 @@ impl<C: Comm> Session<C> {
                 self.options.job, latest.number
             ));
         }
-        let restart = chosen.map(|chosen| self.restart(&chosen, &all));
+        let restart = (!chosen.is_empty()).then(|| self.restart(&chosen, &all));
         Ok(Found { attempt, number, restart, notes })
     }
 
@@ -179,7 +215,7 @@ impl<C: Comm> Session<C> {
             matches!(source, Source::Whole(places) if places[0].keeper == crate::recovery::Keeper::Node(home.clone()))
         };
         let is_worn =
-            !first.pieces.iter().enumerate().all(at_home) || !all.silent.is_empty() || !all.damaged.is_empty();
+            !first.pieces.iter().enumerate().all(at_home) || !is_at(&all.held, first.id, first.manifest().level);
         let kept = |candidate: &Candidate| {
             let manifest = candidate.manifest();
             let complete = match manifest.level {
@@ -195,7 +231,7 @@ impl<C: Comm> Session<C> {
             let older = first.manifest().written_at.saturating_sub(candidate.manifest().written_at) as f64;
             older_s[candidate.manifest().level.index()].get_or_insert(older);
         }
-        Restart { pieces, history, older_s, is_worn, lost_a_node: !all.silent.is_empty() }
+        Restart { pieces, history, older_s, is_worn, lost_a_node: !silent(all).is_disjoint(&self.record.nodes) }
     }
 
     /// Asks this node's agent, also if it is being started again.

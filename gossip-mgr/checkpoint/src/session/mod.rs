@@ -36,8 +36,8 @@ use output::Writing;
 use routes::Reads;
 pub use search::{Begun, Search};
 pub use start::{Belongs, Options};
-pub use trouble::Trouble;
 use trouble::order;
+pub use trouble::{Trouble, Waiting};
 
 /// Programs ask in every step; the agent is asked this often.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
@@ -378,7 +378,8 @@ impl<C: Comm> Session<C> {
             lost_a_node: self.lost_a_node,
             withheld: [false; 5],
         };
-        if let Ok(Answer::Decided(level)) = self.agent.ask(&Ask::Decide { job: self.job.clone(), facts: facts.clone() }) {
+        if let Ok(Answer::Decided(level)) = self.agent.ask(&Ask::Decide { job: self.job.clone(), facts: facts.clone() })
+        {
             self.is_without_agent = false;
             return level;
         }
@@ -386,7 +387,8 @@ impl<C: Comm> Session<C> {
         let due = Fixed { intervals: vec![(Level::Local, shortest)] }.decide(self.job.name.as_str(), &facts)?;
         if !std::mem::replace(&mut self.is_without_agent, true) {
             let node = &self.welcome.node;
-            self.notes.push(format!("gossip-mgr on {node} does not answer: checkpoints are only local until it is back"));
+            self.notes
+                .push(format!("gossip-mgr on {node} does not answer: checkpoints are only local until it is back"));
         }
         Some(due)
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use super::trouble::Trouble;
+use super::trouble::{Trouble, Waiting};
 use crate::agent::client::Client;
 use crate::agent::wire::{AllRuns, Welcome, clock, random};
 use crate::id::{Job, Name, RunId};
@@ -77,7 +77,7 @@ impl Search {
         &self,
         agent: &mut Client,
         welcome: &Welcome,
-        say: &dyn Fn(&Trouble),
+        say: &dyn Fn(&Waiting),
         is_over: &dyn Fn() -> bool,
     ) -> Result<Begun, Trouble> {
         let nodes: BTreeSet<Name> = welcome.hosts.iter().map(|host| host.name.clone()).collect();
@@ -103,12 +103,12 @@ impl Search {
                     return Ok(Begun { record: *record, notes, outlived });
                 }
                 Choice::Wait(missing) if !self.is_new => {
-                    let what = "whether there is a run to continue may be known".into();
-                    let trouble = Trouble::Away { job, what, nodes: list(&missing) };
+                    let what = "whether there is a run to continue may be known";
+                    let waiting = Waiting { what, nodes: list(&missing), patience: self.patience };
                     if !std::mem::replace(&mut said, true) {
-                        say(&trouble);
+                        say(&waiting);
                     }
-                    (trouble, self.patience)
+                    (waiting.in_vain(&self.job.name), self.patience)
                 }
                 Choice::New | Choice::Continue(_) | Choice::Wait(..) => {
                     let notes = self.note_of_earlier(runs.contains_key(&RunId::EARLIER)).into_iter().collect();

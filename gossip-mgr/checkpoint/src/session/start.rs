@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::layout::Layout;
 use super::search::{self, Begun, Search};
-use super::trouble::{Trouble, order};
+use super::trouble::{Trouble, Waiting, order};
 use super::{Leaving, Session, State, collect, leads, share};
 use crate::agent::client::Client;
 use crate::agent::wire::{Answer, Ask, Ended, VERSION, Welcome, clock, random};
@@ -40,6 +40,10 @@ pub struct Options {
     pub ends_run: bool,
     /// Nodes that do not come back, as the user says.
     pub lost: BTreeSet<Name>,
+    /// Silent nodes for which `job run` has waited long enough: an older checkpoint is taken instead of theirs.
+    pub passed_over: BTreeSet<Name>,
+    /// Tells the user for which nodes the start waits. Called on the first rank, once for each wait.
+    pub waits: fn(&Waiting),
     /// How long to wait for nodes that have what the job needs and do not answer.
     pub patience: Duration,
     /// Whether it was started before, so that there may be fewer nodes than its levels want.
@@ -287,5 +291,5 @@ fn begin(agent: &mut Client, welcome: &Welcome, options: &Options) -> Result<Beg
         Belongs::ToTheOpenOne { origin, is_named, is_new } => (origin, is_named, is_new),
     };
     let (program, lost, patience) = (options.program.clone(), options.lost.clone(), options.patience);
-    Search { job, program, origin, is_named, is_new, lost, patience }.run(agent, welcome, &|_| {}, &|| false)
+    Search { job, program, origin, is_named, is_new, lost, patience }.run(agent, welcome, &options.waits, &|| false)
 }

@@ -1,7 +1,9 @@
 //! The errors of a session, as users read them.
 
 use std::borrow::Cow;
+use std::fmt;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -154,6 +156,36 @@ pub enum Trouble {
     /// A call at the wrong time.
     #[error("{0}")]
     Order(Cow<'static, str>),
+}
+
+/// The message of a start that waits for nodes.
+#[derive(Clone, Debug)]
+pub struct Waiting {
+    /// The data that may be there.
+    pub what: &'static str,
+    /// The nodes.
+    pub nodes: String,
+    /// The longest wait.
+    pub patience: Duration,
+}
+
+impl Waiting {
+    /// The error at the end of the wait.
+    pub(super) fn in_vain(self, job: &Name) -> Trouble {
+        Trouble::Away { job: job.to_string(), what: self.what.into(), nodes: self.nodes }
+    }
+}
+
+impl fmt::Display for Waiting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { what, nodes, patience } = self;
+        write!(
+            f,
+            "waiting: {what} on {nodes}, which did not answer. The start waits up to {} s. Name nodes that are gone for good in \
+             GOSSIP_LOST_NODES (job run: --lost); GOSSIP_FROM_THE_BEGINNING=1 starts anew (--from-the-beginning)",
+            patience.as_secs()
+        )
+    }
 }
 
 pub(super) fn order(what: &'static str) -> Trouble {

@@ -145,6 +145,8 @@ impl Cluster {
             belongs: Belongs::To(RUN),
             ends_run: false,
             lost: BTreeSet::new(),
+            passed_over: BTreeSet::new(),
+            waits: |_| {},
             patience: Duration::from_secs(1),
             is_restarted: false,
             is_synchronous: false,
