@@ -5,7 +5,6 @@
 //! advised to take, as far as their boards agree. A node counts as a taker only if it is well, its
 //! report is fresh, nobody suspects it, and it has memory to spare.
 
-use std::cell::Cell;
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
@@ -18,10 +17,11 @@ use gossip_core::board::{Board, Micros};
 use gossip_core::report::{CoreSet, Report};
 use prometheus_client::metrics::counter::Counter;
 use serde::{Deserialize, Serialize};
-use tokio::task::JoinHandle;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tracing::{info, warn};
 
 use super::audit::AuditLog;
+use super::calls::{self, Effect};
 use super::hook::{self, LOG, Outcome};
 use super::metrics::{Failure, Metrics};
 use crate::config::AdviceSection;
@@ -33,10 +33,6 @@ const MEMORY_TO_SPARE: f64 = 0.10;
 const FORMAT: Format = Format { name: "gossip-mgr audit", version: 1 };
 /// The hook that comes with gossip-mgr.
 const OWN_HOOK: &str = "gossip-slurm-hook";
-/// Pause before a failed hook that should take something back is tried again. It doubles each time, for some half an
-/// hour.
-const FIRST_PAUSE: Duration = Duration::from_secs(2);
-const LAST_PAUSE: Duration = Duration::from_secs(1_024);
 
 /// Why a node should give work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,6 +116,19 @@ impl Advice {
     /// Whether hooks of all releases know this kind.
     pub fn is_of_first_release(&self) -> bool {
         !matches!(self, Self::AddServiceCore { .. } | Self::NodeDown { .. } | Self::Newer)
+    }
+
+    /// The thing that a hook changes for this advice.
+    fn subject(&self) -> String {
+        match self {
+            Self::GiveWork { to, .. } => format!("give {to}"),
+            Self::TakeWork { from, .. } => format!("take {from}"),
+            Self::ReserveCores { to, .. } => format!("reserve {to}"),
+            Self::Drain { .. } => "drain".into(),
+            Self::AddServiceCore { .. } => "core".into(),
+            Self::NodeDown { dead, .. } => format!("down {dead}"),
+            Self::Newer => "newer".into(),
+        }
     }
 
     /// Whether the same is to be done for the same reason, whatever the figures.
@@ -302,10 +311,38 @@ impl Record<'_> {
 pub struct Adviser {
     config: AdviceSection,
     last: Vec<Advice>,
-    /// Hooks run one after another, as the next may undo what this one does.
-    last_hook: Cell<Option<JoinHandle<()>>>,
+    calls: UnboundedSender<(Effect, Call)>,
     log: Option<Rc<AuditLog>>,
-    hook_failures: Counter,
+}
+
+/// A call of the hook.
+struct Call {
+    program: PathBuf,
+    limit: Duration,
+    me: SocketAddr,
+    advice: Option<Advice>,
+    /// The hook's input.
+    line: String,
+    log: Option<Rc<AuditLog>>,
+}
+
+impl Call {
+    /// Runs the hook and logs its outcome. Returns whether it succeeded.
+    async fn make(&self, is_repeated: bool, failures: &Counter) -> bool {
+        let outcome = hook::run(&self.program, &self.line, self.limit).await;
+        let has_succeeded = outcome == Outcome::Succeeded;
+        if has_succeeded {
+            info!(target: LOG, hook = %self.program.display(), "{outcome}");
+        } else {
+            failures.inc();
+            warn!(target: LOG, hook = %self.program.display(), is_repeated, "{outcome}");
+        }
+        // A call may be repeated for weeks. The audit log has its first failure and its success.
+        if let Some(log) = self.log.as_ref().filter(|_| has_succeeded || !is_repeated) {
+            log.append(Record::line(self.me, &Event::HookEnded(outcome), self.advice.as_ref()));
+        }
+        has_succeeded
+    }
 }
 
 impl Adviser {
@@ -316,8 +353,12 @@ impl Adviser {
     pub fn new(config: AdviceSection, metrics: &Metrics) -> io::Result<Self> {
         let open = |path| AuditLog::open(path, metrics.failures(Failure::AuditLog)).map(Rc::new);
         let log = config.audit_log.clone().map(open).transpose()?;
-        let hook_failures = metrics.failures(Failure::Hook);
-        Ok(Self { config, last: Vec::new(), last_hook: Cell::default(), log, hook_failures })
+        let failures = metrics.failures(Failure::Hook);
+        let (calls, waiting) = unbounded_channel();
+        tokio::task::spawn_local(calls::make(waiting, async move |call: &Call, is_repeated| {
+            call.make(is_repeated, &failures).await
+        }));
+        Ok(Self { config, last: Vec::new(), calls, log })
     }
 
     /// Tells that this node, `me`, begins.
@@ -358,41 +399,16 @@ impl Adviser {
             is_plain || self.config.hook_events.unwrap_or(is_own)
         };
         if let Some(hook) = self.config.hook.as_ref().filter(hears).filter(|_| !self.config.dry_run) {
-            self.act(hook.clone(), me, advice.cloned(), line, !matches!(event, Event::Advised { .. }));
+            let effect = match (event, advice) {
+                (Event::Advised { .. }, Some(advice)) => Effect::Does(advice.subject()),
+                (_, Some(advice)) => Effect::Undoes(advice.subject()),
+                (_, None) => Effect::Resets,
+            };
+            let limit = Duration::from_secs(self.config.hook_timeout_s);
+            let call = Call { program: hook.clone(), limit, me, advice: advice.cloned(), line, log: self.log.clone() };
+            // The task that makes the calls ends only with the daemon.
+            let _ = self.calls.send((effect, call));
         }
-    }
-
-    /// Starts the hook; its outcome is logged when it ends.
-    fn act(&self, program: PathBuf, me: SocketAddr, advice: Option<Advice>, line: String, takes_back: bool) {
-        let limit = Duration::from_secs(self.config.hook_timeout_s);
-        let (log, failures) = (self.log.clone(), self.hook_failures.clone());
-        let before = self.last_hook.take();
-        let hook = tokio::task::spawn_local(async move {
-            if let Some(before) = before {
-                let _ = before.await;
-            }
-            let mut outcome = hook::run(&program, &line, limit).await;
-            // The scheduler may still be starting. If a hook that takes something back were not tried again, a drained
-            // node, for example, would stay drained for ever.
-            let mut pause = FIRST_PAUSE;
-            while takes_back && outcome != Outcome::Succeeded && pause <= LAST_PAUSE {
-                failures.inc();
-                warn!(target: LOG, hook = %program.display(), "{outcome}; it is tried again in {} s", pause.as_secs());
-                tokio::time::sleep(pause).await;
-                pause *= 2;
-                outcome = hook::run(&program, &line, limit).await;
-            }
-            if outcome == Outcome::Succeeded {
-                info!(target: LOG, hook = %program.display(), "{outcome}");
-            } else {
-                failures.inc();
-                warn!(target: LOG, hook = %program.display(), "{outcome}");
-            }
-            if let Some(log) = log {
-                log.append(Record::line(me, &Event::HookEnded(outcome), advice.as_ref()));
-            }
-        });
-        self.last_hook.set(Some(hook));
     }
 }
 

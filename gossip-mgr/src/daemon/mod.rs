@@ -2,6 +2,7 @@
 
 pub mod advice;
 mod audit;
+mod calls;
 pub mod control;
 mod hook;
 mod incarnation;
