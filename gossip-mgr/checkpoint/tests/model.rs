@@ -13,7 +13,7 @@ use gossip_checkpoint::run::{Choice, End, Origin, Record, Sighting, Start};
 /// A rule as an earlier release had it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Fault {
-    /// Checkpoints belong to a name only.
+    /// Checkpoints belong to a name only, which is the program's if the user gives none.
     NoRuns,
     /// That a run has ended is known only where its checkpoints were removed.
     NoEnds,
@@ -28,6 +28,8 @@ enum Fault {
 }
 
 const NODES: usize = 3;
+/// All orders of so many events are tried, with the present rules and with each fault.
+const DEPTH: usize = 8;
 /// Checkpoints that a store has room for, the one that is being written among them.
 const ROOM: usize = 3;
 
@@ -68,6 +70,10 @@ struct World {
     /// Which input the user wants computed; the next one after a run has ended well.
     input: u32,
     runs: u64,
+    /// The folder in which the user starts the program, without a name for the job.
+    folder: u32,
+    /// The folder of each run.
+    folders: BTreeMap<u64, u32>,
     /// Whether a node has lost all that it had, which happens once.
     has_lost: bool,
     /// Whether the program was told that a checkpoint survives any node.
@@ -88,6 +94,8 @@ enum Event {
     Checkpoint(Level),
     KilledWhileWriting,
     Finish,
+    /// The user leaves a run as it is, and turns to the next case of a study, in another folder.
+    NextCase,
 }
 
 fn events() -> Vec<Event> {
@@ -99,6 +107,7 @@ fn events() -> Vec<Event> {
         Event::CopiesFail,
         Event::KilledWhileWriting,
         Event::Finish,
+        Event::NextCase,
     ];
     nodes.chain(others).collect()
 }
@@ -109,6 +118,10 @@ fn name(node: usize) -> Name {
 
 fn names(nodes: impl IntoIterator<Item = usize>) -> BTreeSet<Name> {
     nodes.into_iter().map(name).collect()
+}
+
+fn origin(folder: u32) -> Origin {
+    Origin { folder: format!("/case{folder}"), slurm_job: None }
 }
 
 fn id(number: u32) -> CheckpointId {
@@ -165,6 +178,7 @@ impl World {
                 let is_alive = self.job.as_ref().is_some_and(|job| job.run == run && job.on.contains(&node));
                 let mut record = Record::bare(RunId::new(run), *attempt);
                 (record.began, record.nodes) = (run, names(on.iter().copied()));
+                (record.is_named, record.origin) = (false, origin(self.folders[&run]));
                 record.end = has_ended.then_some(End::Forgotten);
                 all.push(Sighting { node: name(node), record, is_alive });
             }
@@ -177,25 +191,27 @@ impl World {
         let up = self.up();
         let off = names((0..NODES).filter(|node| !up.contains(node)));
         let (Some(&first), Some(&second)) = (up.first(), up.get(1)) else { return Ok(()) };
-        let (origin, all, lost) = (Origin::default(), names(0..NODES), BTreeSet::new());
-        let start = Start { origin: &origin, is_named: true, nodes: &all, silent: &off, lost: &lost };
+        let (origin, all, lost) = (origin(self.folder), names(0..NODES), BTreeSet::new());
+        let start = Start { origin: &origin, is_named: false, nodes: &all, silent: &off, lost: &lost };
         let mut sightings = self.sightings();
+        if fault == Some(Fault::NoRuns) {
+            sightings.iter_mut().for_each(|seen| seen.record.origin = origin.clone());
+        }
         if fault == Some(Fault::NoEnds) {
             sightings.retain(|seen| seen.record.end.is_none());
         }
         let (run, ran) = match start.choose(&sightings) {
-            _ if fault == Some(Fault::NoRuns) => (None, BTreeSet::new()),
             Choice::Alive(..) | Choice::Wait(_) => return Ok(()),
-            Choice::New => (Some(self.runs + 1), BTreeSet::new()),
+            Choice::New => (self.runs + 1, BTreeSet::new()),
             Choice::Continue(record) => {
                 let run = u64::from_str_radix(&record.run.to_string(), 16).unwrap();
-                (Some(run), record.nodes)
+                (run, record.nodes)
             }
         };
-        let held = self.held(run, &up);
+        let held = self.held(Some(run), &up);
         let silent = if fault == Some(Fault::SilentIsLost) { BTreeSet::new() } else { off };
         let missing = if fault == Some(Fault::OldIsEnough) { missing } else { missing_of_newest };
-        if fault != Some(Fault::NoRuns) && !missing(&held, &ran, &silent).is_empty() {
+        if !missing(&held, &ran, &silent).is_empty() {
             return Ok(());
         }
         let found = candidates(&held)
@@ -207,7 +223,7 @@ impl World {
             }
             Some(_) if self.has_lost => {}
             Some((_, number, _)) => {
-                let all = self.held(run, &(0..NODES).collect::<Vec<_>>());
+                let all = self.held(Some(run), &(0..NODES).collect::<Vec<_>>());
                 if candidates(&all).first().is_some_and(|newest| newest.id.number > *number) {
                     return Err("it starts from an old checkpoint, though a newer one is intact".into());
                 }
@@ -227,7 +243,7 @@ impl World {
                 }
             }
         }
-        let run = run.unwrap_or(0);
+        self.folders.entry(run).or_insert(self.folder);
         self.runs = self.runs.max(run);
         let attempt =
             1 + self.nodes.iter().filter_map(|node| node.records.get(&run)).map(|known| known.0).max().unwrap_or(0);
@@ -300,6 +316,10 @@ impl World {
             self.nodes[node].stored.retain(|stored| stored.run != job.run);
             self.nodes[node].records.insert(job.run, (job.attempt, job.on.to_vec(), true));
         }
+        self.next_input();
+    }
+
+    fn next_input(&mut self) {
         self.input += 1;
         (self.is_promised, self.is_beyond) = (false, false);
     }
@@ -329,6 +349,10 @@ impl World {
                 }
             }
             Event::Finish => self.finish(),
+            Event::NextCase => {
+                (self.job, self.folder) = (None, self.folder + 1);
+                self.next_input();
+            }
         }
         Ok(())
     }
@@ -341,39 +365,46 @@ fn is_of(held: &Held, input: u32) -> bool {
     }
 }
 
-/// All orders of so many events, with two inputs; the first fault that is found.
-fn explore(depth: usize, fault: Option<Fault>) -> Option<String> {
+/// All orders of so many events, with two inputs. Returns all harms of the shortest orders that do any.
+fn explore(depth: usize, fault: Option<Fault>) -> BTreeSet<String> {
+    let mut harms = BTreeSet::new();
     let mut worlds = HashSet::from([World::default()]);
     for _ in 0..depth {
         let mut next = HashSet::new();
         for world in worlds {
             for event in events() {
                 let mut world = world.clone();
-                if let Err(what) = world.happen(event, fault) {
-                    return Some(what);
-                }
+                harms.extend(world.happen(event, fault).err());
                 if world.input < 2 {
                     next.insert(world);
                 }
             }
         }
+        if !harms.is_empty() {
+            break;
+        }
         worlds = next;
     }
-    None
+    harms
 }
 
 #[test]
 fn no_order_of_events_loses_work_or_mixes_runs() {
-    assert_eq!(explore(8, None), None);
+    assert_eq!(explore(DEPTH, None), BTreeSet::new());
 }
 
 #[test]
 fn each_fault_of_an_earlier_release_is_found() {
-    for fault in
-        [Fault::NoRuns, Fault::NoEnds, Fault::SilentIsLost, Fault::OldIsEnough, Fault::NoSweep, Fault::BelievesCopies]
-    {
-        let found = explore(10, Some(fault));
-        assert!(found.is_some(), "{fault:?}");
+    for (fault, harm) in [
+        (Fault::NoRuns, "input 1 starts from the data of input 0"),
+        (Fault::NoEnds, "input 1 starts from the data of input 0"),
+        (Fault::SilentIsLost, "it starts over, though a checkpoint is intact"),
+        (Fault::NoSweep, "the store is full of what killed ranks left"),
+        (Fault::BelievesCopies, "it starts over, though a checkpoint was to survive any node"),
+        (Fault::OldIsEnough, "it starts from an old checkpoint, though a newer one is intact"),
+    ] {
+        let found = explore(DEPTH, Some(fault));
+        assert!(found.contains(harm), "{fault:?}: {found:?}");
     }
 }
 
