@@ -10,6 +10,7 @@ use std::os::unix::net::UnixListener;
 use std::process::{Command, Stdio};
 
 use common::{BINARY, Cluster, PERIOD, Place, free_addrs, incarnation_of, mortal, state_of, wait_for, write_key};
+use nix::sys::signal::Signal;
 
 fn places(count: usize) -> Vec<Place> {
     free_addrs(count).into_iter().map(|addr| Place { listen: addr, advertise: addr }).collect()
@@ -163,4 +164,38 @@ fn a_node_in_maintenance_says_so_until_that_is_over() {
     assert!(maintenance(&["end"]).status.success());
     cluster.wait(0, "the end", said(false));
     assert_eq!(maintenance(&["end"]).status.code(), Some(1));
+}
+
+#[test]
+fn a_node_that_leaves_in_order_while_another_stands_still_is_not_declared_dead() {
+    let mut cluster = Cluster::new(4, "");
+    (0..4).for_each(|node| drop(cluster.wait_alive(node, 4)));
+    // Reports of the leaving node wait in the socket of the stopped one, which passes them on as fresh ones later.
+    cluster.signal(1, Signal::SIGSTOP);
+    let stopped = cluster.wait(0, "an answer", |_| true).uptime_s;
+    cluster.wait(0, "some pushes", |status| status.uptime_s > stopped + 0.3);
+    cluster.signal(2, Signal::SIGTERM);
+    cluster.daemons[2].take().unwrap().wait().unwrap();
+    let gone = cluster.addrs[2];
+    cluster.wait(0, "the leave", |status| state_of(status, gone) == Some("left"));
+    cluster.signal(1, Signal::SIGCONT);
+    let left = cluster.wait_alive(0, 3).uptime_s;
+    let later = cluster.wait(0, "ten periods more", |status| status.uptime_s > left + 4.0);
+    assert_eq!(state_of(&later, gone), Some("left"));
+    let log = fs::read_to_string(cluster.log(0)).unwrap();
+    let is_wrong = |line: &str| line.contains(&gone.to_string()) && line.contains("alive after all");
+    assert!(!log.lines().any(is_wrong), "{log}");
+}
+
+#[test]
+fn a_seed_with_another_address_of_a_node_is_not_blamed_on_the_key_alone() {
+    let [first, second, other] = free_addrs(3)[..] else { unreachable!() };
+    let places = vec![Place { listen: first, advertise: other }, Place { listen: second, advertise: second }];
+    let mut cluster = Cluster::at(places, PERIOD, "");
+    cluster.addrs[0] = first;
+    cluster.configure(1, "key", "");
+    (0..2).for_each(|node| cluster.start(node));
+    let log = || fs::read_to_string(cluster.log(0)).ok().filter(|log| log.contains("not authentic"));
+    let log = wait_for("a word of the datagrams", log);
+    assert!(log.contains("or it sends to an address that is not this node's node.advertise"), "{log}");
 }
