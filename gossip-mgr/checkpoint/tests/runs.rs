@@ -335,6 +335,25 @@ fn a_level_that_fails_is_said_once_and_the_program_that_waits_for_it_hears_it() 
 }
 
 #[test]
+fn a_level_that_fails_on_all_nodes_is_said_in_one_line_and_not_again_after_a_restart() {
+    let cluster = Cluster::small(3);
+    let folder = cluster.dir.path().join(format!("shared/{}/heat", nix::unistd::geteuid()));
+    fs::create_dir_all(folder.parent().unwrap()).unwrap();
+    fs::write(&folder, "").unwrap();
+    cluster.want(Some(Level::Shared));
+    let notes = cluster.run(&NODES, |mut session| {
+        write(&mut session, 1).unwrap();
+        agents::settle(&mut session);
+        let notes = session.notes();
+        write_at(&cluster, &mut session, 2, Level::Local);
+        notes
+    });
+    assert!(matches!(&notes.concat()[..], [note] if note.contains("did not come to level shared")), "{notes:?}");
+    fs::remove_file(folder).unwrap();
+    cluster.run(&NODES, |mut session| write_at(&cluster, &mut session, 3, Level::Local));
+}
+
+#[test]
 fn a_folder_of_others_is_refused_and_stays_as_it_is() {
     let dir = tempfile::tempdir().unwrap();
     let store = dir.path().join("store0");

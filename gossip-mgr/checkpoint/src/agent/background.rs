@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
+use super::jobs::Begun;
 use super::wire::{Answer, Task};
 use super::{Shared, spawn};
 use crate::id::{CheckpointId, Job, Level};
@@ -11,8 +12,10 @@ use crate::transfer;
 
 impl Shared {
     pub(super) fn begin(self: &Arc<Self>, job: Job, id: CheckpointId, level: Level, tasks: Vec<Task>) -> Answer {
-        if !self.jobs.begin(&job, id, level) {
-            return Answer::Busy;
+        match self.jobs.begin(&job, id, level, &tasks) {
+            Begun::Now => {}
+            Begun::Already => return Answer::Done,
+            Begun::Other => return Answer::Busy,
         }
         let (shared, running) = (Arc::clone(self), job.clone());
         let started = spawn("copies", move || {

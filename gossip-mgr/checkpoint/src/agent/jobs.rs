@@ -6,12 +6,22 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use super::wire::{Ended, Progress};
+use super::wire::{Ended, Progress, Task};
 use super::{LOG, locked};
 use crate::id::{CheckpointId, Job, Level};
 
 /// Levels to which checkpoints did not come, with the newest of these and the reason.
 type Failures = Vec<(CheckpointId, Level, String)>;
+
+/// The fate of a request for work in the background.
+pub(super) enum Begun {
+    /// The caller is to do it.
+    Now,
+    /// The same tasks are under way: a quick restart asks for the level that its last start asked for.
+    Already,
+    /// Other tasks for the level are under way.
+    Other,
+}
 
 /// The state of all jobs.
 #[derive(Default)]
@@ -24,6 +34,8 @@ pub(super) struct Jobs {
 #[derive(Default)]
 struct JobState {
     work: HashMap<CheckpointId, (Level, Progress)>,
+    /// The tasks that are under way for each level.
+    running: HashMap<Level, Vec<Task>>,
     /// Levels whose newest checkpoint did not come there.
     failed: HashMap<Level, (CheckpointId, String)>,
     ended: Option<(u32, Ended)>,
@@ -35,23 +47,26 @@ impl Jobs {
         self.failures.load(Ordering::Relaxed)
     }
 
-    /// Notes that a checkpoint is being written to a level. False if another one is on its way there.
-    pub fn begin(&self, job: &Job, id: CheckpointId, level: Level) -> bool {
+    /// Notes that a checkpoint is being written to a level, unless other work for that level is under way.
+    pub fn begin(&self, job: &Job, id: CheckpointId, level: Level, tasks: &[Task]) -> Begun {
         let mut jobs = locked(&self.jobs);
         let state = jobs.entry(job.clone()).or_default();
-        if state.work.values().any(|work| *work == (level, Progress::Running)) {
-            return false;
+        if let Some(running) = state.running.get(&level) {
+            let is_same = state.work.get(&id) == Some(&(level, Progress::Running)) && running == tasks;
+            return if is_same { Begun::Already } else { Begun::Other };
         }
-        // Programs ask only about the last few checkpoints.
-        state.work.retain(|known, _| known.attempt == id.attempt && known.number + 64 > id.number);
+        // Programs ask only about the last few checkpoints, whose numbers count on through restarts.
+        state.work.retain(|known, (_, progress)| *progress == Progress::Running || known.number + 64 > id.number);
         state.work.insert(id, (level, Progress::Running));
-        true
+        state.running.insert(level, tasks.to_vec());
+        Begun::Now
     }
 
     /// Work in the background is over. A failure is in the log once, until the level works again.
     pub fn end(&self, job: &Job, id: CheckpointId, level: Level, done: io::Result<Duration>) {
         let mut jobs = locked(&self.jobs);
         let state = jobs.entry(job.clone()).or_default();
+        state.running.remove(&level);
         let progress = match done {
             Ok(took) => {
                 state.failed.remove(&level);

@@ -20,7 +20,7 @@ pub const VERSION: u32 = 2;
 
 /// Something to be written in the background. Its manifests may be summaries: the agent then reads the lists of files
 /// where the pieces are.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Task {
     /// A copy of a piece on this node.
     Copy {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use super::layout::Layout;
-use super::{LOOK_AGAIN, Leaving, Session};
+use super::{LOOK_AGAIN, Leaving, Session, collect};
 use crate::agent::wire::{Answer, Ask, Progress};
 use crate::comm::Comm;
 use crate::id::{CheckpointId, Level};
@@ -115,14 +115,21 @@ impl<C: Comm> Session<C> {
     /// A checkpoint stays at the level that it has. The user reads why, once until the level works again.
     fn give_up(&mut self, id: CheckpointId, level: Level) {
         self.given_up.insert(id);
-        if let Some(why) = self.failed.get(&id).filter(|_| self.told.insert(level)) {
-            self.notes.push(format!(
+        if self.told.insert(level) {
+            let why = self.why_not(id);
+            self.say(format!(
                 "checkpoint {} did not come to level {level}: {why}. The program goes on, and what that level survives would \
                  now cost the work since its last complete checkpoint",
                 id.number
             ));
         }
         self.tell_policy(level, None);
+    }
+
+    /// Why a checkpoint did not come to its level, as the first node that knows tells it. Collective.
+    pub(super) fn why_not(&self, id: CheckpointId) -> String {
+        let all: Vec<Option<String>> = collect(&self.comm, &self.failed.get(&id).cloned());
+        all.into_iter().flatten().next().unwrap_or_else(|| "no node says why".into())
     }
 
     fn tell_policy(&mut self, level: Level, took_s: Option<(f64, f64)>) {

@@ -272,6 +272,9 @@ impl<C: Comm> Session<C> {
     fn take(&mut self, restart: Restart, offer: Offer) {
         let kept = |(id, level, is_complete, needs)| Kept { id, level, is_complete, needs };
         self.history = restart.history.into_iter().map(kept).collect();
+        // Earlier starts have left these below their level, and no agent will tell more of them.
+        let is_left = |kept: &&Kept| !kept.is_complete && kept.id != offer.own.id && kept.id.nonce != self.nonce;
+        self.given_up.extend(self.history.iter().filter(is_left).map(|kept| kept.id));
         let now = self.elapsed_s();
         self.begun = restart.older_s.map(|older| older.map(|older| now - older));
         self.lost_a_node = restart.lost_a_node;

@@ -150,7 +150,7 @@ impl<C: Comm> Session<C> {
             self.put_out(&writing)?;
         }
         match self.options.is_synchronous && self.given_up.contains(&writing.id) {
-            true => Err(self.why_not(writing.id, &writing.name, writing.level)),
+            true => Err(Trouble::Level { why: self.why_not(writing.id), what: writing.name, level: writing.level }),
             false => Ok(()),
         }
     }
@@ -255,13 +255,6 @@ impl<C: Comm> Session<C> {
         };
         let failed = put().err();
         self.agree(writing.name.clone(), &failed.unwrap_or_default())
-    }
-
-    /// Why a checkpoint did not come to its level, as the first rank that knows tells it.
-    fn why_not(&self, id: CheckpointId, what: &str, level: Level) -> Trouble {
-        let all: Vec<String> = collect(&self.comm, &self.failed.get(&id).cloned().unwrap_or_default());
-        let why = all.into_iter().find(|why| !why.is_empty()).unwrap_or_else(|| "no node says why".into());
-        Trouble::Level { what: what.into(), level, why }
     }
 
     /// How long the program waited for the newest checkpoint of a level.
