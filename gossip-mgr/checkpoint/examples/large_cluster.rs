@@ -46,10 +46,21 @@ fn settings(dir: &Path, at: usize, nodes: &[Peer]) -> Settings {
     }
 }
 
-fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
-    let begin = Instant::now();
+/// The processor time of all threads, which play all nodes.
+fn processor_s() -> f64 {
+    let stat = std::fs::read_to_string("/proc/self/stat").expect("Linux");
+    // User and system time are the fields 14 and 15, in hundredths of a second. The name is field 2.
+    let ticks = stat.rsplit(')').next().expect("a name").split_whitespace().skip(11).take(2);
+    ticks.map(|ticks| ticks.parse::<f64>().expect("a number") / 100.0).sum()
+}
+
+/// Prints how long `work` takes, if it has a name.
+fn timed<T>(what: Option<&str>, work: impl FnOnce() -> T) -> T {
+    let (begin, before) = (Instant::now(), processor_s());
     let done = work();
-    println!("{what}: {:.2} s", begin.elapsed().as_secs_f64());
+    if let Some(what) = what {
+        println!("{what}: {:.2} s, processor {:.2} s", begin.elapsed().as_secs_f64(), processor_s() - before);
+    }
     done
 }
 
@@ -69,10 +80,9 @@ fn job(dir: &Path, ranks: usize, files: usize) {
             is_restarted: false,
             is_synchronous: true,
         };
-        let begin = Instant::now();
-        let mut session = Session::start(comm, options).expect("a start");
+        let mut session = timed((at == 0).then_some("  SCR_Init"), || Session::start(comm, options).expect("a start"));
         if at == 0 {
-            println!("  SCR_Init: {:.2} s, restart from {:?}", begin.elapsed().as_secs_f64(), session.have_restart());
+            println!("  restart from {:?}", session.have_restart());
         }
         session.start_output(None, Kind::Checkpoint).expect("a checkpoint");
         for file in 0..files {
@@ -102,11 +112,11 @@ fn main() {
     let _silent: Vec<TcpListener> =
         peers[nodes - off..].iter().map(|peer| TcpListener::bind(peer.address).expect("an address")).collect();
     let start = |at| Agent::start(settings(dir, at, &peers)).expect("an agent");
-    let _agents: Vec<Agent> = timed("start of all agents", || (0..nodes - off).map(start).collect());
+    let _agents: Vec<Agent> = timed(Some("start of all agents"), || (0..nodes - off).map(start).collect());
     let (mut client, welcome) = Client::connect(&dir.join("agent0"), Duration::from_secs(10)).expect("agent 0");
     for turn in ["first", "second", "third"] {
-        timed(&format!("{turn} start of a job of {ranks} ranks, with a checkpoint"), || job(dir, ranks, files));
-        timed("what `gossip-mgr jobs` asks", || {
+        timed(Some(&format!("{turn} start of a job of {ranks} ranks, with a checkpoint")), || job(dir, ranks, files));
+        timed(Some("what `gossip-mgr jobs` asks"), || {
             let Ok(Answer::AllJobs(jobs, silent)) = client.ask(&Ask::Overview) else { panic!("no answer") };
             for Job { run, name, .. } in jobs {
                 let job = Job { owner: welcome.owner, name, run };

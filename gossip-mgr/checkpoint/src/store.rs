@@ -7,13 +7,14 @@
 //! Each run of a job has a folder, with its [`Record`] beside its checkpoints. The checkpoints of releases without runs lie
 //! in the job's folder itself: they are those of [`RunId::EARLIER`].
 
-use std::collections::BTreeSet;
 use std::collections::hash_map::RandomState;
+use std::collections::{BTreeSet, VecDeque};
 use std::hash::{BuildHasher, Hasher};
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::files::Files;
 use crate::format::{Format, Newer};
@@ -31,6 +32,8 @@ const END: u64 = 32 + 32 + 8 + 8;
 const LONG_LABEL: u64 = 64 << 20;
 /// Bytes that are read at once.
 const PART: usize = 1 << 20;
+/// Pieces whose manifests are kept while they are read part by part.
+const KEPT: usize = 16;
 /// Ends the name of a file that is being written.
 const UNFINISHED: &str = ".unfinished";
 /// Begins the name of a run's folder.
@@ -63,6 +66,10 @@ pub enum Unusable {
     Newer(#[from] Newer),
 }
 
+fn damaged(path: &Path, what: &'static str) -> Unusable {
+    Unusable::Damaged { path: path.display().to_string(), what }
+}
+
 /// The version in the last eight bytes of an object; none if these are no mark.
 fn version(mark: &[u8]) -> Option<u8> {
     mark.strip_prefix(MARK)?.first().copied().filter(u8::is_ascii_alphanumeric)
@@ -74,6 +81,18 @@ pub struct Store<F> {
     root: PathBuf,
     /// Tells this store's unfinished files from those of others that write to the same shared folder, with how many it began.
     writer: (u64, AtomicU64),
+    /// The manifests of the pieces that were read last, by the hashes of their labels. Without them each megabyte of a
+    /// piece would cost the reading of its whole list of files.
+    kept: Mutex<VecDeque<(blake3::Hash, Arc<Manifest>)>>,
+}
+
+/// The end of an object's file.
+struct End {
+    /// Where the label is in the file. The object's bytes are before it.
+    label: Range<u64>,
+    of_bytes: blake3::Hash,
+    /// Of the label and the other hash.
+    of_label: blake3::Hash,
 }
 
 impl<F: Files> Store<F> {
@@ -81,7 +100,7 @@ impl<F: Files> Store<F> {
     pub fn new(files: F, root: impl Into<PathBuf>) -> Self {
         // Each of these has keys at random.
         let writer = (RandomState::new().build_hasher().finish(), AtomicU64::new(0));
-        Self { files, root: root.into(), writer }
+        Self { files, root: root.into(), writer, kept: Mutex::default() }
     }
 
     /// The file system that it is kept in.
@@ -163,8 +182,7 @@ impl<F: Files> Store<F> {
         };
         let mut text = vec![0; length as usize];
         self.files.read(&path, 0, &mut text).map_err(fault)?;
-        let damaged = || Unusable::Damaged { path: path.display().to_string(), what: "it is no record of a run" };
-        RECORD_FORMAT.read(&path, &text)?.map(Some).ok_or_else(damaged)
+        RECORD_FORMAT.read(&path, &text)?.map(Some).ok_or_else(|| damaged(&path, "it is no record of a run"))
     }
 
     /// The same without a record that is damaged or cannot be read. The run's next start makes that one anew.
@@ -311,53 +329,56 @@ impl<F: Files> Store<F> {
     }
 
     /// The hash of a part of a file.
-    fn hash_range(&self, path: &Path, mut range: Range<u64>) -> Result<blake3::Hash, Unusable> {
+    fn hash_range(&self, path: &Path, range: Range<u64>) -> Result<blake3::Hash, Unusable> {
         let mut hasher = blake3::Hasher::new();
-        let mut buffer = vec![0; (range.end - range.start).min(PART as u64) as usize];
-        while !range.is_empty() {
-            let part = &mut buffer[..(range.end - range.start).min(PART as u64) as usize];
-            let read = self.files.read(path, range.start, part);
-            if read.map_err(|error| Unusable::Io { path: path.display().to_string(), error })? < part.len() {
-                return Err(Unusable::Damaged { path: path.display().to_string(), what: "it is too short" });
-            }
-            hasher.update(part);
-            range.start += part.len() as u64;
+        let mut bytes = Vec::new();
+        for begin in range.clone().step_by(PART) {
+            bytes.clear();
+            self.read_range(path, begin..range.end.min(begin + PART as u64), &mut bytes)?;
+            hasher.update(&bytes);
         }
         Ok(hasher.finalize())
     }
 
-    /// The label of an object, which is hashed itself, the length of its bytes, and their hash.
-    fn open(&self, path: &Path) -> Result<(Label, u64, blake3::Hash), Unusable> {
-        let name = || path.display().to_string();
-        let io = |error| Unusable::Io { path: name(), error };
-        let damaged = |what| Unusable::Damaged { path: name(), what };
-        let read = |offset: u64, length: u64| {
-            let mut bytes = vec![0; length as usize];
-            match self.files.read(path, offset, &mut bytes).map_err(io)? {
-                count if count as u64 == length => Ok(bytes),
-                _ => Err(damaged("it is too short")),
-            }
-        };
-        let total = self.files.length(path).map_err(io)?;
-        let begin = total.checked_sub(END).ok_or_else(|| damaged("it is too short"))?;
-        let end = read(begin, END)?;
-        if version(&end[72..]).ok_or_else(|| damaged("its end is not that of an object"))? > VERSION {
+    /// Appends a part of a file to `bytes`.
+    fn read_range(&self, path: &Path, range: Range<u64>, bytes: &mut Vec<u8>) -> Result<(), Unusable> {
+        let (begin, length) = (bytes.len(), (range.end - range.start) as usize);
+        bytes.resize(begin + length, 0);
+        match self.files.read(path, range.start, &mut bytes[begin..]) {
+            Ok(count) if count == length => Ok(()),
+            Ok(_) => Err(damaged(path, "it is too short")),
+            Err(error) => Err(Unusable::Io { path: path.display().to_string(), error }),
+        }
+    }
+
+    fn end(&self, path: &Path) -> Result<End, Unusable> {
+        let total =
+            self.files.length(path).map_err(|error| Unusable::Io { path: path.display().to_string(), error })?;
+        let begin = total.checked_sub(END).ok_or_else(|| damaged(path, "it is too short"))?;
+        let mut end = Vec::new();
+        self.read_range(path, begin..total, &mut end)?;
+        if version(&end[72..]).ok_or_else(|| damaged(path, "its end is not that of an object"))? > VERSION {
             return Err(Newer(path.into()).into());
         }
         let length = u64::from_le_bytes(end[64..72].try_into().expect("eight bytes"));
-        let payload = begin.checked_sub(length).ok_or_else(|| damaged("its label's length is wrong"))?;
-        if length > LONG_LABEL && self.hash_range(path, payload..begin + 32)?.as_bytes() != &end[32..64] {
-            return Err(damaged("its label's hash is wrong"));
+        let label = begin.checked_sub(length).ok_or_else(|| damaged(path, "its label's length is wrong"))?..begin;
+        let hash = |at: usize| blake3::Hash::from_slice(&end[at..at + 32]).expect("32 bytes");
+        Ok(End { label, of_bytes: hash(0), of_label: hash(32) })
+    }
+
+    /// The label of an object, which is hashed itself, the length of its bytes, and their hash.
+    fn open(&self, path: &Path) -> Result<(Label, u64, blake3::Hash), Unusable> {
+        let End { label, of_bytes, of_label } = self.end(path)?;
+        let hashed = label.start..label.end + 32;
+        let mut text = Vec::new();
+        if label.end - label.start <= LONG_LABEL || self.hash_range(path, hashed.clone())? == of_label {
+            self.read_range(path, hashed, &mut text)?;
         }
-        let mut text = read(payload, length)?;
-        let label_length = text.len();
-        text.extend(&end[..32]);
-        if blake3::hash(&text).as_bytes() != &end[32..64] {
-            return Err(damaged("its label's hash is wrong"));
+        if text.is_empty() || blake3::hash(&text) != of_label {
+            return Err(damaged(path, "its label's hash is wrong"));
         }
-        let label = serde_json::from_slice(&text[..label_length]);
-        let label = label.map_err(|_| damaged("its label cannot be read"))?;
-        Ok((label, payload, blake3::Hash::from_slice(&end[..32]).expect("32 bytes")))
+        let read = serde_json::from_slice(&text[..text.len() - 32]);
+        Ok((read.map_err(|_| damaged(path, "its label cannot be read"))?, label.start, of_bytes))
     }
 
     /// The same as [`Store::open`] for an object whose label is that of its name.
@@ -382,9 +403,7 @@ impl<F: Files> Store<F> {
         };
         match fits {
             true => Ok((label, length, hash)),
-            false => {
-                Err(Unusable::Damaged { path: path.display().to_string(), what: "its label is not that of its name" })
-            }
+            false => Err(damaged(&path, "its label is not that of its name")),
         }
     }
 
@@ -409,7 +428,7 @@ impl<F: Files> Store<F> {
             for file in &manifest.files {
                 let at = folder.join(&file.name);
                 if !self.files.length(&at).is_ok_and(|length| length == file.length) {
-                    return Err(Unusable::Damaged { path: at.display().to_string(), what: "its length is wrong" });
+                    return Err(damaged(&at, "its length is wrong"));
                 }
             }
         }
@@ -422,20 +441,37 @@ impl<F: Files> Store<F> {
     /// [`Unusable`].
     pub fn verify(&self, job: &Job, id: CheckpointId, object: Object) -> Result<Label, Unusable> {
         let (label, length, hash) = self.open_object(job, id, object)?;
-        let damaged = |path: &Path| Unusable::Damaged { path: path.display().to_string(), what: "its hash is wrong" };
         if let Label::Piece(manifest) = &label {
             let folder = self.piece_folder(job, id, manifest.rank);
             let mut buffer = vec![0; PART];
             for file in &manifest.files {
                 let at = folder.join(&file.name);
                 if self.hash(&at, &mut buffer)? != (file.length, file.hash.0) {
-                    return Err(damaged(&at));
+                    return Err(damaged(&at, "its hash is wrong"));
                 }
             }
             return Ok(label);
         }
         let path = self.path(job, id, object);
-        if self.hash_range(&path, 0..length)? == hash { Ok(label) } else { Err(damaged(&path)) }
+        if self.hash_range(&path, 0..length)? == hash { Ok(label) } else { Err(damaged(&path, "its hash is wrong")) }
+    }
+
+    /// Compares the label and the bytes of a copy or of parity with their hashes. Unlike [`Store::verify`] it does not
+    /// read the lists of files in the label, so the caller must know the label already.
+    ///
+    /// # Errors
+    /// [`Unusable`].
+    pub fn verify_hashes(&self, job: &Job, id: CheckpointId, object: Object) -> Result<(), Unusable> {
+        let path = self.path(job, id, object);
+        let End { label, of_bytes, of_label } = self.end(&path)?;
+        if self.hash_range(&path, label.start..label.end + 32)? != of_label {
+            return Err(damaged(&path, "its label's hash is wrong"));
+        }
+        if self.hash_range(&path, 0..label.start)? == of_bytes {
+            Ok(())
+        } else {
+            Err(damaged(&path, "its hash is wrong"))
+        }
     }
 
     /// Bytes of an object, less than asked for only at the end of them.
@@ -451,26 +487,35 @@ impl<F: Files> Store<F> {
         length: u64,
     ) -> Result<Vec<u8>, Unusable> {
         let path = self.path(job, id, object);
-        let part = |path: &Path, offset: u64, length: u64, into: &mut Vec<u8>| {
-            let begin = into.len();
-            into.resize(begin + length as usize, 0);
-            match self.files.read(path, offset, &mut into[begin..]) {
-                Ok(count) if count as u64 == length => Ok(()),
-                Ok(_) => Err(Unusable::Damaged { path: path.display().to_string(), what: "it is too short" }),
-                Err(error) => Err(Unusable::Io { path: path.display().to_string(), error }),
+        let end = self.end(&path)?;
+        let wanted = offset..offset.saturating_add(length);
+        let mut bytes = Vec::new();
+        let Object::Piece { rank } = object else {
+            let total = end.label.start;
+            self.read_range(&path, wanted.start.min(total)..wanted.end.min(total), &mut bytes)?;
+            return Ok(bytes);
+        };
+        let kept = self.kept().iter().find(|(hash, _)| *hash == end.of_label).map(|(_, kept)| Arc::clone(kept));
+        let manifest = match kept {
+            Some(manifest) => manifest,
+            None => {
+                let manifest = Arc::new(self.manifest(job, id, object, rank)?);
+                let mut kept = self.kept();
+                kept.truncate(KEPT - 1);
+                kept.push_front((end.of_label, Arc::clone(&manifest)));
+                manifest
             }
         };
-        let (label, total, _) = self.open(&path)?;
-        let mut bytes = Vec::new();
-        if let Label::Piece(manifest) = &label {
-            let folder = self.piece_folder(job, id, manifest.rank);
-            for (file, range) in manifest.locate(offset..offset.saturating_add(length)) {
-                part(&folder.join(&file.name), range.start, range.end - range.start, &mut bytes)?;
-            }
-        } else {
-            part(&path, offset, length.min(total.saturating_sub(offset)), &mut bytes)?;
+        let folder = self.piece_folder(job, id, rank);
+        for (file, range) in manifest.locate(wanted) {
+            self.read_range(&folder.join(&file.name), range, &mut bytes)?;
         }
         Ok(bytes)
+    }
+
+    fn kept(&self) -> MutexGuard<'_, VecDeque<(blake3::Hash, Arc<Manifest>)>> {
+        // Each change of the list is complete or not begun.
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes a rank's piece anew from the bytes that `more` gives, which must be those that the manifest says.
@@ -557,6 +602,7 @@ impl<F: Files> Store<F> {
     /// The system's error, or that a newer release wrote some of it; then all of it stays.
     pub fn remove(&self, job: &Job, id: CheckpointId) -> io::Result<()> {
         self.check_known(job, id)?;
+        self.kept().retain(|(_, manifest)| (manifest.run, manifest.id) != (job.run, id));
         for object in self.objects(job, id)? {
             self.files.remove(&self.path(job, id, object))?;
         }

@@ -196,3 +196,16 @@ fn a_partner_has_the_copy_and_shared_storage_the_last_word() {
     assert!(transfer::copy(&cluster.stores[1], &cluster, &job(), &manifests[0], &from).is_err());
     assert!(!cluster.stores[1].objects(&job(), id(1)).unwrap().contains(&Object::Copy { rank: 0 }));
 }
+
+#[test]
+fn the_list_of_a_pieces_files_is_read_once_for_all_its_parts() {
+    let cluster = Cluster::new(1);
+    cluster.pieces(1);
+    let (store, piece) = (&cluster.stores[0], Object::Piece { rank: 0 });
+    let part = |offset| store.read(&job(), id(1), piece, offset, 100).unwrap();
+    let [bytes, _] = common::content(0, 1);
+    assert_eq!(part(0), bytes[..100]);
+    store.files().flip(&store.path(&job(), id(1), piece), 0);
+    assert_eq!(part(100), bytes[100..200]);
+    assert!(store.verify(&job(), id(1), piece).is_err(), "the damage of the label is still noticed");
+}

@@ -55,7 +55,9 @@ impl Shared {
         };
         let answer = match ask {
             Ask::Hello => self.welcome(owner),
-            Ask::AllHeld { job, verify, is_brief } => Answer::AllHeld(self.all_held(&job, verify, is_brief)),
+            Ask::AllHeld { job, verify, is_brief, only } => {
+                Answer::AllHeld(self.all_held(&job, verify, is_brief, only.as_ref()))
+            }
             Ask::EndAll { job, is_forced } => {
                 self.everywhere(&Ask::End { job, is_forced });
                 Answer::Done

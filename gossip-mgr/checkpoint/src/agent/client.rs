@@ -1,5 +1,6 @@
 //! Asking the agent of the own node.
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::net::UnixStream;
@@ -12,7 +13,7 @@ use nix::sys::socket::{self, AddressFamily, SockFlag, SockType, UnixAddr};
 
 use super::connection::Connection;
 use super::wire::{AllHeldAnswer, AllRuns, Answer, Ask, Welcome, too_old};
-use crate::id::{CheckpointId, Job};
+use crate::id::{CheckpointId, Job, Name};
 
 /// An agent that is not stopped answers a greeting within this time.
 const GREETING: Duration = Duration::from_secs(5);
@@ -177,12 +178,14 @@ impl Client {
         }
     }
 
-    /// The objects that all nodes have of a run, with summaries of the manifests.
+    /// The objects that all nodes have of a run, with summaries of the manifests. With `verify` only the named nodes are
+    /// asked, and they compare all bytes of that checkpoint with their hashes.
     ///
     /// # Errors
     /// If it does not answer.
-    pub fn all_held(&mut self, job: &Job, verify: Option<CheckpointId>) -> io::Result<AllHeldAnswer> {
-        match self.ask(&Ask::AllHeld { job: job.clone(), verify, is_brief: true })? {
+    pub fn all_held(&mut self, job: &Job, verify: Option<(CheckpointId, BTreeSet<Name>)>) -> io::Result<AllHeldAnswer> {
+        let (verify, only) = verify.unzip();
+        match self.ask(&Ask::AllHeld { job: job.clone(), verify, is_brief: true, only })? {
             Answer::AllHeld(answer) => Ok(answer),
             _ => Err(io::Error::other("the agent answers something else")),
         }

@@ -18,8 +18,14 @@ const AT_ONCE: usize = 64;
 impl Shared {
     /// All nodes' answers, by their order on the list. Nodes that are known to be away are not asked.
     pub(super) fn everywhere(&self, ask: &Ask) -> Vec<(Name, io::Result<Answer>)> {
+        self.at_some(ask, None)
+    }
+
+    /// The same for `only` these nodes, if they are given.
+    fn at_some(&self, ask: &Ask, only: Option<&BTreeSet<Name>>) -> Vec<(Name, io::Result<Answer>)> {
         let away = (self.own.away)();
-        let open = Mutex::new(self.own.hosts.iter().enumerate());
+        let hosts = self.own.hosts.iter().filter(|host| only.is_none_or(|only| only.contains(&host.name)));
+        let open = Mutex::new(hosts.enumerate());
         let answers = Mutex::new(Vec::new());
         let work = || {
             loop {
@@ -34,7 +40,7 @@ impl Shared {
             }
         };
         thread::scope(|scope| {
-            for _ in 1..AT_ONCE.min(self.own.hosts.len()) {
+            for _ in 1..AT_ONCE.min(only.map_or(self.own.hosts.len(), BTreeSet::len)) {
                 // Where the system gives no more threads, those that there are do it all.
                 if thread::Builder::new().spawn_scoped(scope, work).is_err() {
                     break;
@@ -47,14 +53,20 @@ impl Shared {
         answers.into_iter().map(|(_, node, answer)| (node, answer)).collect()
     }
 
-    pub(super) fn all_held(&self, job: &Job, verify: Option<CheckpointId>, is_brief: bool) -> AllHeldAnswer {
+    pub(super) fn all_held(
+        &self,
+        job: &Job,
+        verify: Option<CheckpointId>,
+        is_brief: bool,
+        only: Option<&BTreeSet<Name>>,
+    ) -> AllHeldAnswer {
         let mut all = AllHeldAnswer::default();
         if let Some(store) = &self.shared {
             let Found { held, damaged, newer } = held(store, &Keeper::Shared, job, verify, is_brief, &self.summaries);
             (all.held, all.damaged, all.newer) = (held, damaged, newer);
         }
         let begin = clock();
-        for (node, answer) in self.everywhere(&Ask::Held { job: job.clone(), verify, is_brief }) {
+        for (node, answer) in self.at_some(&Ask::Held { job: job.clone(), verify, is_brief }, only) {
             match answer {
                 Ok(Answer::Held(answer)) => {
                     // It read its clock between the question and the answer.

@@ -7,7 +7,7 @@ use super::summaries::Summaries;
 use super::wire::{HeldAnswer, clock};
 use super::{Shared, locked};
 use crate::files::{self, Disk};
-use crate::id::{CheckpointId, Job};
+use crate::id::{CheckpointId, Job, Object};
 use crate::recovery::{Held, Keeper};
 use crate::store::{Store, Unusable};
 
@@ -64,6 +64,9 @@ pub(super) fn held(
         for object in store.objects(job, id).unwrap_or_default() {
             paths.insert(store.path(job, id, object));
             let label = match verify == Some(id) {
+                true if is_brief && !matches!(object, Object::Piece { .. }) => {
+                    store.verify_hashes(job, id, object).and_then(|()| summaries.of(store, job, id, object))
+                }
                 true => store.verify(job, id, object),
                 false if is_brief => summaries.of(store, job, id, object),
                 false => store.label(job, id, object),

@@ -38,7 +38,7 @@ impl Shared {
     /// have a newer one, and clocks that differ say nothing.
     fn is_abandoned(&self, job: &Job) -> bool {
         let Some(keep) = self.own.keep_interrupted else { return false };
-        let all = self.all_held(job, None, true);
+        let all = self.all_held(job, None, true, None);
         let written = all.held.iter().filter_map(|held| held.label.written_at()).max();
         // Checkpoints of a newer release cannot be read here, and may be new.
         let is_known = all.silent.is_empty()

@@ -165,6 +165,9 @@ pub enum Ask {
         /// As in [`Ask::Held`].
         #[serde(default)]
         is_brief: bool,
+        /// The nodes to ask, if not all.
+        #[serde(default)]
+        only: Option<BTreeSet<Name>>,
     },
     /// [`Ask::Prune`] on all nodes and on shared storage.
     PruneAll {

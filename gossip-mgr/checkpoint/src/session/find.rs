@@ -13,7 +13,7 @@ use crate::agent::wire::{AllHeldAnswer, Answer, Ask};
 use crate::comm::Comm;
 use crate::id::{CheckpointId, Level, Name, Object};
 use crate::manifest::Manifest;
-use crate::recovery::{Candidate, Kept, Source, candidates, is_at, missing, missing_of_newest};
+use crate::recovery::{Candidate, Keeper, Kept, Source, candidates, is_at, missing, missing_of_newest};
 
 /// Clocks that are further apart make the ages that people are told wrong.
 const CLOCKS_APART: f64 = 5.0;
@@ -84,8 +84,11 @@ impl<C: Comm> Session<C> {
         }
     }
 
-    /// The objects that the nodes have of the run. The bytes of the checkpoint `verify` are compared with their hashes.
-    pub(super) fn all_held(&mut self, verify: Option<CheckpointId>) -> Result<AllHeldAnswer, Trouble> {
+    /// The objects that the nodes have of the run. `verify` is that of the agent's client.
+    pub(super) fn all_held(
+        &mut self,
+        verify: Option<(CheckpointId, BTreeSet<Name>)>,
+    ) -> Result<AllHeldAnswer, Trouble> {
         let all = self.agent.all_held(&self.job, verify).map_err(|error| Trouble::NoAgent {
             rank: 0,
             socket: self.options.socket.clone(),
@@ -134,7 +137,11 @@ impl<C: Comm> Session<C> {
             self.is_ours(first.manifest())?;
             let mut ids = std::iter::once(&first.id).chain(&first.manifest().needs).copied();
             let Some(id) = ids.find(|id| verified.insert(*id)) else { return Ok(found) };
-            let now = self.all_held(Some(id))?;
+            let keepers = all.held.iter().filter(|held| held.id == id).filter_map(|held| match &held.keeper {
+                Keeper::Node(node) => Some(node.clone()),
+                Keeper::Shared => None,
+            });
+            let now = self.all_held(Some((id, keepers.collect())))?;
             all.held.retain(|held| held.id != id);
             all.held.extend(now.held.into_iter().filter(|held| held.id == id));
             all.silent.extend(now.silent);
@@ -212,7 +219,7 @@ impl<C: Comm> Session<C> {
         let pieces = ids.filter_map(with).map(|candidate| (candidate.id, candidate.pieces.clone())).collect();
         let at_home = |(rank, (_, source)): (usize, &(Manifest, Source))| {
             let home = &self.welcome.hosts[self.of_rank[rank]].name;
-            matches!(source, Source::Whole(places) if places[0].keeper == crate::recovery::Keeper::Node(home.clone()))
+            matches!(source, Source::Whole(places) if places[0].keeper == Keeper::Node(home.clone()))
         };
         let is_worn =
             !first.pieces.iter().enumerate().all(at_home) || !is_at(&all.held, first.id, first.manifest().level);
