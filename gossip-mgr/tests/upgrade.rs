@@ -8,7 +8,7 @@ use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use common::site::{LEVELS, Release, Site, text};
+use common::site::{LEVELS, Release, Site, all, text};
 use common::wait_for;
 use nix::sys::signal::Signal;
 
@@ -30,7 +30,7 @@ fn a_job_goes_on_while_its_nodes_are_upgraded_one_by_one() {
     fs::write(&hook, format!("#!/bin/sh\n{{ cat; echo; }} >>{}\n", told.display())).unwrap();
     fs::set_permissions(&hook, Permissions::from_mode(0o755)).unwrap();
     let advice = format!("[advice]\ninterval_s = 1\nthreshold = 100.0\ndry_run = false\nhook = '{}'\n", hook.display());
-    let mut site = Site::of(earlier, NODES + 1, 1, &format!("{LEVELS}{advice}"));
+    let mut site = Site::of(earlier.clone(), NODES + 1, 1, &format!("{LEVELS}{advice}"));
     site.end(HOT, Signal::SIGTERM);
     let chip = hooks.path().join("sys/class/hwmon/hwmon0");
     fs::create_dir_all(&chip).unwrap();
@@ -44,8 +44,17 @@ fn a_job_goes_on_while_its_nodes_are_upgraded_one_by_one() {
     let mut job = site.run("up", &["-r", &ranks], &["400", "50", "up", "1"], "log");
     site.wait_for_line("log", "up has checkpoint 3");
 
-    site.release = Release::tested();
     for node in 0..=HOT {
+        // The commands of both releases, at a daemon that is still old and at one that is new by now.
+        for release in [&earlier, &Release::tested()] {
+            site.release = release.clone();
+            for asked in [0, HOT] {
+                let status = site.ask(asked, &["status"]);
+                assert!(status.status.success(), "{}", all(&status));
+                let is_listed = || all(&site.ask(asked, &["jobs"])).contains("a rank").then_some(());
+                wait_for("the job's checkpoints in the list", is_listed);
+            }
+        }
         site.end(node, Signal::SIGTERM);
         site.start(node);
         let written = || text(&site.at("log")).matches("up has checkpoint").count();
