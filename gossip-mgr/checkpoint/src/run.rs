@@ -106,6 +106,9 @@ pub struct Sighting {
     pub record: Record,
     /// Whether processes of the run are alive on the node: its ranks, or the command that starts them.
     pub is_alive: bool,
+    /// Whether that command is among them.
+    #[serde(default)]
+    pub has_starter: bool,
 }
 
 /// Which start of a job looks for its run.
@@ -221,7 +224,8 @@ mod tests {
     fn seen(node: usize, run: u64, change: impl Fn(&mut Sighting)) -> Sighting {
         let origin = Origin { folder: "/case1".into(), slurm_job: None };
         let record = Record { origin, ..Record::bare(RunId::new(run), 1) };
-        let mut sighting = Sighting { node: format!("n{node}").parse().unwrap(), record, is_alive: false };
+        let mut sighting =
+            Sighting { node: format!("n{node}").parse().unwrap(), record, is_alive: false, has_starter: false };
         change(&mut sighting);
         sighting
     }

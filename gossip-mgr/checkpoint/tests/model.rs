@@ -180,7 +180,7 @@ impl World {
                 (record.began, record.nodes) = (run, names(on.iter().copied()));
                 (record.is_named, record.origin) = (false, origin(self.folders[&run]));
                 record.end = has_ended.then_some(End::Forgotten);
-                all.push(Sighting { node: name(node), record, is_alive });
+                all.push(Sighting { node: name(node), record, is_alive, has_starter: false });
             }
         }
         all

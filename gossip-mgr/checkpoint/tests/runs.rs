@@ -12,9 +12,12 @@ use std::time::{Duration, Instant};
 use agents::{Cluster, PATIENCE, RUN, Wanted, name, peers, read, write, write_at};
 use gossip_checkpoint::agent::wire::{Answer, Ask};
 use gossip_checkpoint::agent::{Agent, StartError, client::Client};
+use gossip_checkpoint::files::Disk;
+use gossip_checkpoint::hold::{Hold, STARTER};
 use gossip_checkpoint::id::{Job, Level, RunId};
 use gossip_checkpoint::run::Origin;
-use gossip_checkpoint::session::{Belongs, Kind, Options};
+use gossip_checkpoint::session::{Belongs, Kind, Options, Search};
+use gossip_checkpoint::store::Store;
 
 const NODES: [usize; 3] = [0, 1, 2];
 
@@ -107,6 +110,19 @@ fn a_job_that_runs_is_not_started_again() {
     });
     let steps = cluster.try_run(&[0], by_hand("/", true, false), |session| read(&mut session.unwrap()));
     assert_eq!(steps, [Some(1)], "once its processes are gone, it is continued");
+}
+
+#[test]
+fn a_job_whose_starter_runs_is_refused_without_a_wait() {
+    let cluster = Cluster::small(1);
+    cluster.run(&[0], drop);
+    let (mut client, welcome) = Client::connect(&cluster.options(0).socket, PATIENCE).unwrap();
+    let job = Job { owner: welcome.owner, name: "heat".parse().unwrap(), run: RUN };
+    let _starter = Hold::take(&Store::new(Disk, &welcome.store).run_folder(&job), STARTER).unwrap();
+    let (program, origin, lost) = ("heat".into(), Origin::default(), [].into());
+    let search = Search { job, program, origin, is_named: true, is_new: false, lost, patience: PATIENCE };
+    let refused = search.run(&mut client, &welcome, &|_| {}, &|| panic!("the second start waits")).unwrap_err();
+    assert!(refused.to_string().contains("job heat has been running on n0"), "{refused}");
 }
 
 #[test]

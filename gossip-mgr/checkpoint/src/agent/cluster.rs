@@ -92,7 +92,7 @@ impl Shared {
         let mut all = AllRuns::default();
         if let Some(store) = &self.shared {
             // Records on shared storage survive the loss of nodes.
-            let seen = |record| Sighting { node: self.own.node.clone(), record, is_alive: false };
+            let seen = |record| Sighting { node: self.own.node.clone(), record, is_alive: false, has_starter: false };
             for job in store.runs(job).unwrap_or_default() {
                 match store.usable_record(&job) {
                     Ok(record) => all.sightings.extend(record.map(seen)),

@@ -20,8 +20,9 @@ impl Shared {
                 Err(newer) => return Ok(Answer::Newer(newer.to_string())),
             };
             let folder = self.store.run_folder(&job);
-            let is_alive = is_held(&folder, RANKS) || is_held(&folder, STARTER);
-            runs.extend(record.map(|record| Sighting { node: self.own.node.clone(), record, is_alive }));
+            let has_starter = is_held(&folder, STARTER);
+            let is_alive = has_starter || is_held(&folder, RANKS);
+            runs.extend(record.map(|record| Sighting { node: self.own.node.clone(), record, is_alive, has_starter }));
         }
         Ok(Answer::Runs(runs))
     }

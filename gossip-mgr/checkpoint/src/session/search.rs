@@ -96,7 +96,12 @@ impl Search {
             let (trouble, patience) = match start.choose(&all.sightings) {
                 Choice::Alive(record, node) => {
                     let minutes = (clock() as u64).saturating_sub(record.began) / 60;
-                    (Trouble::Runs { job, node, minutes }, ENDING.min(self.patience))
+                    // Ranks alone may be those of a start that was just killed. With its `job run` a run goes on.
+                    let goes_on = all.sightings.iter().any(|seen| seen.record.run == record.run && seen.has_starter);
+                    (
+                        Trouble::Runs { job, node, minutes },
+                        if goes_on { Duration::ZERO } else { ENDING.min(self.patience) },
+                    )
                 }
                 Choice::Continue(record) if !self.is_new => {
                     let notes = self.note_of_folder(&record).into_iter().collect();
