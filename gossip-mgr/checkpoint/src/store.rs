@@ -8,15 +8,19 @@
 //! in the job's folder itself: they are those of [`RunId::EARLIER`].
 
 use std::collections::hash_map::RandomState;
+use std::collections::{BTreeSet, VecDeque};
 use std::hash::{BuildHasher, Hasher};
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::files::Files;
+use crate::format::{Format, Newer};
 use crate::id::{CheckpointId, Job, Object, RunId};
 use crate::manifest::{File, Hash, Label, Manifest};
-use crate::run::{self, Record};
+use crate::run::Record;
 
 /// The mark without its last character, which is the version of the label.
 const MARK: &[u8; 7] = b"gossipC";
@@ -24,16 +28,19 @@ const MARK: &[u8; 7] = b"gossipC";
 const VERSION: u8 = b'1';
 /// Behind the label: both hashes, the label's length, the mark.
 const END: u64 = 32 + 32 + 8 + 8;
-/// A label that is longer is none.
-const LONGEST_LABEL: u64 = 64 << 20;
+/// A longer label is read into memory only after its hash was found right: its length may have a wrong bit.
+const LONG_LABEL: u64 = 64 << 20;
 /// Bytes that are read at once.
 const PART: usize = 1 << 20;
+/// Pieces whose manifests are kept while they are read part by part.
+const KEPT: usize = 16;
 /// Ends the name of a file that is being written.
 const UNFINISHED: &str = ".unfinished";
 /// Begins the name of a run's folder.
 const RUN: &str = "run-";
 /// A run's [`Record`], in its folder.
 const RECORD: &str = "run.json";
+const RECORD_FORMAT: Format = Format { name: "gossip-mgr run", version: 1 };
 
 /// Why an object cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -55,11 +62,17 @@ pub enum Unusable {
         what: &'static str,
     },
     /// It may be intact, but this release does not understand it.
-    #[error("{path} was written by a newer release of gossip-mgr: install that release here, too")]
-    Newer {
-        /// The file.
-        path: String,
-    },
+    #[error(transparent)]
+    Newer(#[from] Newer),
+}
+
+fn damaged(path: &Path, what: &'static str) -> Unusable {
+    Unusable::Damaged { path: path.display().to_string(), what }
+}
+
+/// The version in the last eight bytes of an object; none if these are no mark.
+fn version(mark: &[u8]) -> Option<u8> {
+    mark.strip_prefix(MARK)?.first().copied().filter(u8::is_ascii_alphanumeric)
 }
 
 /// The objects below one folder.
@@ -68,6 +81,18 @@ pub struct Store<F> {
     root: PathBuf,
     /// Tells this store's unfinished files from those of others that write to the same shared folder, with how many it began.
     writer: (u64, AtomicU64),
+    /// The manifests of the pieces that were read last, by the hashes of their labels. Without them each megabyte of a
+    /// piece would cost the reading of its whole list of files.
+    kept: Mutex<VecDeque<(blake3::Hash, Arc<Manifest>)>>,
+}
+
+/// The end of an object's file.
+struct End {
+    /// Where the label is in the file. The object's bytes are before it.
+    label: Range<u64>,
+    of_bytes: blake3::Hash,
+    /// Of the label and the other hash.
+    of_label: blake3::Hash,
 }
 
 impl<F: Files> Store<F> {
@@ -75,7 +100,7 @@ impl<F: Files> Store<F> {
     pub fn new(files: F, root: impl Into<PathBuf>) -> Self {
         // Each of these has keys at random.
         let writer = (RandomState::new().build_hasher().finish(), AtomicU64::new(0));
-        Self { files, root: root.into(), writer }
+        Self { files, root: root.into(), writer, kept: Mutex::default() }
     }
 
     /// The file system that it is kept in.
@@ -157,15 +182,17 @@ impl<F: Files> Store<F> {
         };
         let mut text = vec![0; length as usize];
         self.files.read(&path, 0, &mut text).map_err(fault)?;
-        let version = serde_json::from_slice::<serde_json::Value>(&text).ok().and_then(|text| text["version"].as_u64());
-        match (version, serde_json::from_slice(&text)) {
-            (Some(version), _) if version > u64::from(run::VERSION) => {
-                Err(Unusable::Newer { path: path.display().to_string() })
-            }
-            (_, Ok(record)) => Ok(Some(record)),
-            (_, Err(_)) => {
-                Err(Unusable::Damaged { path: path.display().to_string(), what: "it is no record of a run" })
-            }
+        RECORD_FORMAT.read(&path, &text)?.map(Some).ok_or_else(|| damaged(&path, "it is no record of a run"))
+    }
+
+    /// The same without a record that is damaged or cannot be read. The run's next start makes that one anew.
+    ///
+    /// # Errors
+    /// [`Newer`].
+    pub fn usable_record(&self, job: &Job) -> Result<Option<Record>, Newer> {
+        match self.record(job) {
+            Err(Unusable::Newer(newer)) => Err(newer),
+            record => Ok(record.ok().flatten()),
         }
     }
 
@@ -180,21 +207,16 @@ impl<F: Files> Store<F> {
     /// # Errors
     /// The system's error, or that the record is of a newer release; then it is as it was.
     pub fn set_record(&self, job: &Job, record: &Record) -> io::Result<()> {
-        let known = match self.record(job) {
-            Err(error @ Unusable::Newer { .. }) => return Err(io::Error::other(error)),
-            known => known.ok().flatten(),
-        };
         let mut record = record.clone();
-        if let Some(known) = known {
+        if let Some(known) = self.usable_record(job)? {
             record.join(&known);
         }
-        record.version = run::VERSION;
         let folder = self.run_folder(job);
         let (writer, begun) = &self.writer;
         let number = begun.fetch_add(1, Ordering::Relaxed);
         let unfinished = folder.join(format!("{RECORD}.{writer:016x}-{number}{UNFINISHED}"));
         self.files.create(&unfinished)?;
-        self.files.append(&unfinished, &serde_json::to_vec(&record)?)?;
+        self.files.append(&unfinished, RECORD_FORMAT.text(&record).as_bytes())?;
         self.files.sync(&unfinished)?;
         self.files.rename(&unfinished, &folder.join(RECORD))?;
         self.files.sync_folder(&folder)
@@ -306,51 +328,63 @@ impl<F: Files> Store<F> {
         }
     }
 
-    /// The label of an object, which is hashed itself, the length of its bytes, and their hash.
-    fn open(&self, path: &Path) -> Result<(Label, u64, blake3::Hash), Unusable> {
-        let name = || path.display().to_string();
-        let io = |error| Unusable::Io { path: name(), error };
-        let damaged = |what| Unusable::Damaged { path: name(), what };
-        let read = |offset: u64, length: u64| {
-            let mut bytes = vec![0; length as usize];
-            match self.files.read(path, offset, &mut bytes).map_err(io)? {
-                count if count as u64 == length => Ok(bytes),
-                _ => Err(damaged("it is too short")),
-            }
-        };
-        let total = self.files.length(path).map_err(io)?;
-        let begin = total.checked_sub(END).ok_or_else(|| damaged("it is too short"))?;
-        let end = read(begin, END)?;
-        match end[72..].split_last() {
-            Some((version, mark)) if mark == MARK && version.is_ascii_alphanumeric() => {
-                if *version > VERSION {
-                    return Err(Unusable::Newer { path: name() });
-                }
-            }
-            _ => return Err(damaged("its end is not that of an object")),
+    /// The hash of a part of a file.
+    fn hash_range(&self, path: &Path, range: Range<u64>) -> Result<blake3::Hash, Unusable> {
+        let mut hasher = blake3::Hasher::new();
+        let mut bytes = Vec::new();
+        for begin in range.clone().step_by(PART) {
+            bytes.clear();
+            self.read_range(path, begin..range.end.min(begin + PART as u64), &mut bytes)?;
+            hasher.update(&bytes);
         }
-        let length = u64::from_le_bytes(end[64..72].try_into().expect("eight bytes"));
-        let payload = begin.checked_sub(length).filter(|_| length <= LONGEST_LABEL);
-        let payload = payload.ok_or_else(|| damaged("its label's length is wrong"))?;
-        let mut text = read(payload, length)?;
-        let label_length = text.len();
-        text.extend(&end[..32]);
-        if blake3::hash(&text).as_bytes() != &end[32..64] {
-            return Err(damaged("its label's hash is wrong"));
-        }
-        let label = serde_json::from_slice(&text[..label_length]);
-        let label = label.map_err(|_| damaged("its label cannot be read"))?;
-        Ok((label, payload, blake3::Hash::from_slice(&end[..32]).expect("32 bytes")))
+        Ok(hasher.finalize())
     }
 
-    /// The label of an object. Its bytes are not looked at.
-    ///
-    /// # Errors
-    /// [`Unusable`].
-    pub fn label(&self, job: &Job, id: CheckpointId, object: Object) -> Result<Label, Unusable> {
+    /// Appends a part of a file to `bytes`.
+    fn read_range(&self, path: &Path, range: Range<u64>, bytes: &mut Vec<u8>) -> Result<(), Unusable> {
+        let (begin, length) = (bytes.len(), (range.end - range.start) as usize);
+        bytes.resize(begin + length, 0);
+        match self.files.read(path, range.start, &mut bytes[begin..]) {
+            Ok(count) if count == length => Ok(()),
+            Ok(_) => Err(damaged(path, "it is too short")),
+            Err(error) => Err(Unusable::Io { path: path.display().to_string(), error }),
+        }
+    }
+
+    fn end(&self, path: &Path) -> Result<End, Unusable> {
+        let total =
+            self.files.length(path).map_err(|error| Unusable::Io { path: path.display().to_string(), error })?;
+        let begin = total.checked_sub(END).ok_or_else(|| damaged(path, "it is too short"))?;
+        let mut end = Vec::new();
+        self.read_range(path, begin..total, &mut end)?;
+        if version(&end[72..]).ok_or_else(|| damaged(path, "its end is not that of an object"))? > VERSION {
+            return Err(Newer(path.into()).into());
+        }
+        let length = u64::from_le_bytes(end[64..72].try_into().expect("eight bytes"));
+        let label = begin.checked_sub(length).ok_or_else(|| damaged(path, "its label's length is wrong"))?..begin;
+        let hash = |at: usize| blake3::Hash::from_slice(&end[at..at + 32]).expect("32 bytes");
+        Ok(End { label, of_bytes: hash(0), of_label: hash(32) })
+    }
+
+    /// The label of an object, which is hashed itself, the length of its bytes, and their hash.
+    fn open(&self, path: &Path) -> Result<(Label, u64, blake3::Hash), Unusable> {
+        let End { label, of_bytes, of_label } = self.end(path)?;
+        let hashed = label.start..label.end + 32;
+        let mut text = Vec::new();
+        if label.end - label.start <= LONG_LABEL || self.hash_range(path, hashed.clone())? == of_label {
+            self.read_range(path, hashed, &mut text)?;
+        }
+        if text.is_empty() || blake3::hash(&text) != of_label {
+            return Err(damaged(path, "its label's hash is wrong"));
+        }
+        let read = serde_json::from_slice(&text[..text.len() - 32]);
+        Ok((read.map_err(|_| damaged(path, "its label cannot be read"))?, label.start, of_bytes))
+    }
+
+    /// The same as [`Store::open`] for an object whose label is that of its name.
+    fn open_object(&self, job: &Job, id: CheckpointId, object: Object) -> Result<(Label, u64, blake3::Hash), Unusable> {
         let path = self.path(job, id, object);
-        let (label, length, _) = self.open(&path)?;
-        let damaged = |what| Err(Unusable::Damaged { path: path.display().to_string(), what });
+        let (label, length, hash) = self.open(&path)?;
         let is_of = |m: &Manifest, rank: u32| (m.run, m.id, m.rank) == (job.run, id, rank);
         let fits = match (&label, object) {
             (Label::Piece(m), Object::Piece { rank }) => is_of(m, rank) && length == 0,
@@ -367,15 +401,34 @@ impl<F: Files> Store<F> {
             }
             _ => false,
         };
-        if !fits {
-            return damaged("its label is not that of its name");
+        match fits {
+            true => Ok((label, length, hash)),
+            false => Err(damaged(&path, "its label is not that of its name")),
         }
+    }
+
+    /// The manifest of a rank in the label of an object. Nothing but the label is looked at.
+    ///
+    /// # Errors
+    /// [`Unusable`].
+    pub fn manifest(&self, job: &Job, id: CheckpointId, object: Object, rank: u32) -> Result<Manifest, Unusable> {
+        let (label, ..) = self.open_object(job, id, object)?;
+        let path = self.path(job, id, object).display().to_string();
+        label.manifest_of(rank).cloned().ok_or(Unusable::Damaged { path, what: "its label does not have the rank" })
+    }
+
+    /// The label of an object whose files have the right lengths. Its bytes are not looked at.
+    ///
+    /// # Errors
+    /// [`Unusable`].
+    pub fn label(&self, job: &Job, id: CheckpointId, object: Object) -> Result<Label, Unusable> {
+        let (label, ..) = self.open_object(job, id, object)?;
         if let Label::Piece(manifest) = &label {
             let folder = self.piece_folder(job, id, manifest.rank);
             for file in &manifest.files {
                 let at = folder.join(&file.name);
                 if !self.files.length(&at).is_ok_and(|length| length == file.length) {
-                    return Err(Unusable::Damaged { path: at.display().to_string(), what: "its length is wrong" });
+                    return Err(damaged(&at, "its length is wrong"));
                 }
             }
         }
@@ -387,34 +440,38 @@ impl<F: Files> Store<F> {
     /// # Errors
     /// [`Unusable`].
     pub fn verify(&self, job: &Job, id: CheckpointId, object: Object) -> Result<Label, Unusable> {
-        let label = self.label(job, id, object)?;
-        let damaged = |path: &Path| Unusable::Damaged { path: path.display().to_string(), what: "its hash is wrong" };
+        let (label, length, hash) = self.open_object(job, id, object)?;
         if let Label::Piece(manifest) = &label {
             let folder = self.piece_folder(job, id, manifest.rank);
             let mut buffer = vec![0; PART];
             for file in &manifest.files {
                 let at = folder.join(&file.name);
                 if self.hash(&at, &mut buffer)? != (file.length, file.hash.0) {
-                    return Err(damaged(&at));
+                    return Err(damaged(&at, "its hash is wrong"));
                 }
             }
             return Ok(label);
         }
         let path = self.path(job, id, object);
-        let (_, length, hash) = self.open(&path)?;
-        let mut hasher = blake3::Hasher::new();
-        let mut offset = 0;
-        while offset < length {
-            let mut bytes = vec![0; PART.min((length - offset) as usize)];
-            let read = self.files.read(&path, offset, &mut bytes);
-            let count = read.map_err(|error| Unusable::Io { path: path.display().to_string(), error })?;
-            if count == 0 {
-                return Err(damaged(&path));
-            }
-            hasher.update(&bytes[..count]);
-            offset += count as u64;
+        if self.hash_range(&path, 0..length)? == hash { Ok(label) } else { Err(damaged(&path, "its hash is wrong")) }
+    }
+
+    /// Compares the label and the bytes of a copy or of parity with their hashes. Unlike [`Store::verify`] it does not
+    /// read the lists of files in the label, so the caller must know the label already.
+    ///
+    /// # Errors
+    /// [`Unusable`].
+    pub fn verify_hashes(&self, job: &Job, id: CheckpointId, object: Object) -> Result<(), Unusable> {
+        let path = self.path(job, id, object);
+        let End { label, of_bytes, of_label } = self.end(&path)?;
+        if self.hash_range(&path, label.start..label.end + 32)? != of_label {
+            return Err(damaged(&path, "its label's hash is wrong"));
         }
-        if hasher.finalize() == hash { Ok(label) } else { Err(damaged(&path)) }
+        if self.hash_range(&path, 0..label.start)? == of_bytes {
+            Ok(())
+        } else {
+            Err(damaged(&path, "its hash is wrong"))
+        }
     }
 
     /// Bytes of an object, less than asked for only at the end of them.
@@ -430,26 +487,35 @@ impl<F: Files> Store<F> {
         length: u64,
     ) -> Result<Vec<u8>, Unusable> {
         let path = self.path(job, id, object);
-        let part = |path: &Path, offset: u64, length: u64, into: &mut Vec<u8>| {
-            let begin = into.len();
-            into.resize(begin + length as usize, 0);
-            match self.files.read(path, offset, &mut into[begin..]) {
-                Ok(count) if count as u64 == length => Ok(()),
-                Ok(_) => Err(Unusable::Damaged { path: path.display().to_string(), what: "it is too short" }),
-                Err(error) => Err(Unusable::Io { path: path.display().to_string(), error }),
+        let end = self.end(&path)?;
+        let wanted = offset..offset.saturating_add(length);
+        let mut bytes = Vec::new();
+        let Object::Piece { rank } = object else {
+            let total = end.label.start;
+            self.read_range(&path, wanted.start.min(total)..wanted.end.min(total), &mut bytes)?;
+            return Ok(bytes);
+        };
+        let kept = self.kept().iter().find(|(hash, _)| *hash == end.of_label).map(|(_, kept)| Arc::clone(kept));
+        let manifest = match kept {
+            Some(manifest) => manifest,
+            None => {
+                let manifest = Arc::new(self.manifest(job, id, object, rank)?);
+                let mut kept = self.kept();
+                kept.truncate(KEPT - 1);
+                kept.push_front((end.of_label, Arc::clone(&manifest)));
+                manifest
             }
         };
-        let (label, total, _) = self.open(&path)?;
-        let mut bytes = Vec::new();
-        if let Label::Piece(manifest) = &label {
-            let folder = self.piece_folder(job, id, manifest.rank);
-            for (file, range) in manifest.locate(offset..offset.saturating_add(length)) {
-                part(&folder.join(&file.name), range.start, range.end - range.start, &mut bytes)?;
-            }
-        } else {
-            part(&path, offset, length.min(total.saturating_sub(offset)), &mut bytes)?;
+        let folder = self.piece_folder(job, id, rank);
+        for (file, range) in manifest.locate(wanted) {
+            self.read_range(&folder.join(&file.name), range, &mut bytes)?;
         }
         Ok(bytes)
+    }
+
+    fn kept(&self) -> MutexGuard<'_, VecDeque<(blake3::Hash, Arc<Manifest>)>> {
+        // Each change of the list is complete or not begun.
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes a rank's piece anew from the bytes that `more` gives, which must be those that the manifest says.
@@ -468,7 +534,7 @@ impl<F: Files> Store<F> {
         let mut waiting: Vec<u8> = Vec::new();
         for file in &manifest.files {
             // The manifest may have come from another node, and no name leads out of the folder.
-            if file.name.is_empty() || file.name.starts_with('.') || file.name.contains('/') {
+            if matches!(file.name.as_str(), "" | "." | "..") || file.name.contains('/') {
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("{:?} is no file's name", file.name)));
             }
             let path = folder.join(&file.name);
@@ -509,15 +575,47 @@ impl<F: Files> Store<F> {
         Ok(())
     }
 
+    /// Checks that no newer release wrote an object of a checkpoint. An object that cannot be read counts as damaged.
+    fn check_known(&self, job: &Job, id: CheckpointId) -> io::Result<()> {
+        for object in self.objects(job, id)? {
+            let (path, mut mark) = (self.path(job, id, object), [0; 8]);
+            let at = self.files.length(&path).map(|length| length.saturating_sub(8));
+            if at.and_then(|at| self.files.read(&path, at, &mut mark)).is_ok() && version(&mark) > Some(VERSION) {
+                return Err(Newer(path).into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that no newer release wrote the record of a run or one of its objects.
+    ///
+    /// # Errors
+    /// That one did, or the system's error.
+    pub fn check_run_known(&self, job: &Job) -> io::Result<()> {
+        self.usable_record(job)?;
+        self.checkpoints(job)?.into_iter().try_for_each(|id| self.check_known(job, id))
+    }
+
     /// Removes a checkpoint.
     ///
     /// # Errors
-    /// The system's error.
+    /// The system's error, or that a newer release wrote some of it; then all of it stays.
     pub fn remove(&self, job: &Job, id: CheckpointId) -> io::Result<()> {
+        self.check_known(job, id)?;
+        self.kept().retain(|(_, manifest)| (manifest.run, manifest.id) != (job.run, id));
         for object in self.objects(job, id)? {
             self.files.remove(&self.path(job, id, object))?;
         }
         self.files.remove(&self.folder(job, id))
+    }
+
+    /// Removes the checkpoints that are older than `newest` and not to be kept.
+    ///
+    /// # Errors
+    /// The first error of [`Store::remove`]. The other checkpoints are removed all the same.
+    pub fn prune(&self, job: &Job, keep: &BTreeSet<CheckpointId>, newest: CheckpointId) -> io::Result<()> {
+        let old = self.checkpoints(job)?.into_iter().filter(|id| *id < newest && !keep.contains(id));
+        old.map(|id| self.remove(job, id)).collect::<Vec<_>>().into_iter().collect()
     }
 
     /// Removes what ranks that died left half written. None of the run's ranks may be alive on this node.
@@ -558,16 +656,18 @@ impl<F: Files> Store<F> {
     /// Removes all checkpoints of a run. Its record stays.
     ///
     /// # Errors
-    /// The system's error.
+    /// As [`Store::check_run_known`].
     pub fn forget(&self, job: &Job) -> io::Result<()> {
+        self.check_run_known(job)?;
         self.checkpoints(job)?.into_iter().try_for_each(|id| self.remove(job, id))
     }
 
     /// Removes a run's record, once no node has anything of the run.
     ///
     /// # Errors
-    /// The system's error.
+    /// As [`Store::check_run_known`].
     pub fn forget_record(&self, job: &Job) -> io::Result<()> {
+        self.check_run_known(job)?;
         self.files.remove(&self.run_folder(job))?;
         self.files.remove_empty(&self.name_folder(job))
     }

@@ -6,15 +6,18 @@ mod agents;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use agents::{Cluster, PATIENCE, RUN, Wanted, name, peers, read, write, write_at};
 use gossip_checkpoint::agent::wire::{Answer, Ask};
 use gossip_checkpoint::agent::{Agent, StartError, client::Client};
+use gossip_checkpoint::files::Disk;
+use gossip_checkpoint::hold::{Hold, STARTER};
 use gossip_checkpoint::id::{Job, Level, RunId};
 use gossip_checkpoint::run::Origin;
-use gossip_checkpoint::session::{Belongs, Kind, Options};
+use gossip_checkpoint::session::{Belongs, Kind, Options, Search};
+use gossip_checkpoint::store::Store;
 
 const NODES: [usize; 3] = [0, 1, 2];
 
@@ -107,6 +110,19 @@ fn a_job_that_runs_is_not_started_again() {
     });
     let steps = cluster.try_run(&[0], by_hand("/", true, false), |session| read(&mut session.unwrap()));
     assert_eq!(steps, [Some(1)], "once its processes are gone, it is continued");
+}
+
+#[test]
+fn a_job_whose_starter_runs_is_refused_without_a_wait() {
+    let cluster = Cluster::small(1);
+    cluster.run(&[0], drop);
+    let (mut client, welcome) = Client::connect(&cluster.options(0).socket, PATIENCE).unwrap();
+    let job = Job { owner: welcome.owner, name: "heat".parse().unwrap(), run: RUN };
+    let _starter = Hold::take(&Store::new(Disk, &welcome.store).run_folder(&job), STARTER).unwrap();
+    let (program, origin, lost) = ("heat".into(), Origin::default(), [].into());
+    let search = Search { job, program, origin, is_named: true, is_new: false, lost, patience: PATIENCE };
+    let refused = search.run(&mut client, &welcome, &|_| {}, &|| panic!("the second start waits")).unwrap_err();
+    assert!(refused.to_string().contains("job heat has been running on n0"), "{refused}");
 }
 
 #[test]
@@ -232,6 +248,42 @@ fn an_old_checkpoint_is_taken_if_the_user_says_that_the_node_with_a_newer_one_is
 }
 
 #[test]
+fn a_start_says_for_which_node_it_waits_also_after_a_failure() {
+    static TOLD: Mutex<Vec<String>> = Mutex::new(Vec::new());
+    let cluster = Cluster::small(3);
+    leave_newest_on_a_node_that_is_away(&cluster);
+    let restarted = |options: &mut Options| {
+        by_hand("/", true, false)(options);
+        (options.is_restarted, options.patience) = (true, PATIENCE);
+        options.waits = |waiting| TOLD.lock().unwrap().push(waiting.to_string());
+    };
+    std::thread::scope(|scope| {
+        let steps = scope.spawn(|| cluster.try_run(&[0, 2], restarted, |session| read(&mut session.unwrap())));
+        wait_for("a message", || !TOLD.lock().unwrap().is_empty());
+        cluster.set_away(&[]);
+        assert_eq!(steps.join().unwrap(), [Some(2); 2]);
+    });
+    let told = TOLD.lock().unwrap();
+    assert!(matches!(&told[..], [one] if one.contains("may be on n1, which did not answer")), "{told:?}");
+}
+
+#[test]
+fn a_start_waits_for_the_node_with_the_copy_of_a_damaged_piece() {
+    let cluster = Cluster::small(3);
+    cluster.run(&NODES, |mut session| write_at(&cluster, &mut session, 1, Level::Partner));
+    let has_copy = |node: &usize| cluster.files(&format!("store{node}")).iter().any(|path| path.ends_with("copy.0"));
+    let partner = NODES.into_iter().find(has_copy).unwrap();
+    let file = cluster.files("store0").into_iter().find(|path| path.ends_with("state.0")).unwrap();
+    fs::write(file, agents::content(0, 2)).unwrap();
+    cluster.set_away(&[partner]);
+    let other = 3 - partner;
+    let told = cluster.try_run(&[0, other, other], |_| {}, |session| session.err().map(|error| error.to_string()));
+    assert!(told[0].as_ref().is_some_and(|told| told.contains(&format!("n{partner}, which does not"))), "{told:?}");
+    cluster.set_away(&[]);
+    assert_eq!(cluster.run(&NODES, |mut session| read(&mut session)), [Some(1); 3]);
+}
+
+#[test]
 fn what_a_killed_rank_left_half_written_goes_at_the_next_start() {
     let cluster = Cluster::small(1);
     cluster.run(&[0], |mut session| {
@@ -299,6 +351,25 @@ fn a_level_that_fails_is_said_once_and_the_program_that_waits_for_it_hears_it() 
 }
 
 #[test]
+fn a_level_that_fails_on_all_nodes_is_said_in_one_line_and_not_again_after_a_restart() {
+    let cluster = Cluster::small(3);
+    let folder = cluster.dir.path().join(format!("shared/{}/heat", nix::unistd::geteuid()));
+    fs::create_dir_all(folder.parent().unwrap()).unwrap();
+    fs::write(&folder, "").unwrap();
+    cluster.want(Some(Level::Shared));
+    let notes = cluster.run(&NODES, |mut session| {
+        write(&mut session, 1).unwrap();
+        agents::settle(&mut session);
+        let notes = session.notes();
+        write_at(&cluster, &mut session, 2, Level::Local);
+        notes
+    });
+    assert!(matches!(&notes.concat()[..], [note] if note.contains("did not come to level shared")), "{notes:?}");
+    fs::remove_file(folder).unwrap();
+    cluster.run(&NODES, |mut session| write_at(&cluster, &mut session, 3, Level::Local));
+}
+
+#[test]
 fn a_folder_of_others_is_refused_and_stays_as_it_is() {
     let dir = tempfile::tempdir().unwrap();
     let store = dir.path().join("store0");
@@ -319,14 +390,13 @@ fn a_folder_of_others_is_refused_and_stays_as_it_is() {
 }
 
 #[test]
-fn a_newer_releases_checkpoints_stop_the_job_and_stay() {
+fn other_users_cannot_read_checkpoints_on_shared_storage() {
     let cluster = Cluster::small(1);
-    cluster.run(&[0], |mut session| write_at(&cluster, &mut session, 1, Level::Local));
-    let label = cluster.files("store0").into_iter().find(|path| path.ends_with("piece.0")).unwrap();
-    let mut bytes = fs::read(&label).unwrap();
-    *bytes.last_mut().unwrap() += 1;
-    fs::write(&label, bytes).unwrap();
-    let told = cluster.try_run(&[0], |_| {}, |session| session.err().unwrap().to_string());
-    assert!(told[0].contains("was written by a newer release of gossip-mgr"), "{told:?}");
-    assert!(label.exists());
+    // As an earlier release has left it.
+    let folder = cluster.dir.path().join(format!("shared/{}", nix::unistd::geteuid()));
+    fs::create_dir_all(&folder).unwrap();
+    fs::set_permissions(&folder, fs::Permissions::from_mode(0o755)).unwrap();
+    cluster.run(&[0], |mut session| write_at(&cluster, &mut session, 1, Level::Shared));
+    assert!(cluster.files("shared").iter().all(|path| path.starts_with(&folder)));
+    assert_eq!(fs::metadata(folder).unwrap().permissions().mode() & 0o777, 0o700);
 }

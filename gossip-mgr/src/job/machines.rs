@@ -25,7 +25,7 @@ pub struct Machines(BTreeMap<Name, u32>);
 impl Machines {
     /// Checks the nodes that gossip does not hear, and returns those whose machine is gone as well.
     pub fn gone(&mut self, config: &Config, nodes: &[&NodeEntry]) -> Vec<Name> {
-        let unheard: Vec<&&NodeEntry> = match control::ask(&config.control.socket, &Request::status()) {
+        let unheard: Vec<&&NodeEntry> = match control::ask(&config.control.socket, &Request::Status) {
             Ok(Response::Status(status)) => {
                 let is_unheard = |addr| !is_heard(&status.nodes, addr);
                 nodes.iter().filter(|node| node.gossip.is_some_and(is_unheard)).collect()
@@ -46,6 +46,18 @@ impl Machines {
 /// still known as one that left or that it is forgotten.
 fn is_heard(known: &[NodeStatus], addr: SocketAddr) -> bool {
     known.iter().any(|node| node.node == addr && matches!(node.state.as_str(), "alive" | "suspect"))
+}
+
+/// Whether the machine of at least one of these nodes answers. A whole rack may be silent, so all are asked at once.
+pub fn any_answers<'a>(nodes: impl Iterator<Item = &'a NodeEntry>) -> bool {
+    std::thread::scope(|scope| {
+        let ask = |node: &NodeEntry| {
+            let address = node.address;
+            std::thread::Builder::new().spawn_scoped(scope, move || answers(address)).map_err(|_| answers(address))
+        };
+        let asked: Vec<_> = nodes.map(ask).collect();
+        asked.into_iter().any(|asked| asked.map_or_else(|answer| answer, |thread| thread.join().unwrap_or(true)))
+    })
 }
 
 /// Whether a machine's kernel answers at an address, be it that nothing listens there.

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
+use super::jobs::Begun;
 use super::wire::{Answer, Task};
 use super::{Shared, spawn};
 use crate::id::{CheckpointId, Job, Level};
@@ -11,8 +12,10 @@ use crate::transfer;
 
 impl Shared {
     pub(super) fn begin(self: &Arc<Self>, job: Job, id: CheckpointId, level: Level, tasks: Vec<Task>) -> Answer {
-        if !self.jobs.begin(&job, id, level) {
-            return Answer::Busy;
+        match self.jobs.begin(&job, id, level, &tasks) {
+            Begun::Now => {}
+            Begun::Already => return Answer::Done,
+            Begun::Other => return Answer::Busy,
         }
         let (shared, running) = (Arc::clone(self), job.clone());
         let started = spawn("copies", move || {
@@ -36,15 +39,17 @@ impl Shared {
         match task {
             Task::Copy { manifest, from } => {
                 self.has_room(manifest.length())?;
-                transfer::copy(&self.store, self, job, manifest, from)
+                transfer::copy(&self.store, self, job, &self.whole(job, manifest, [from])?, from)
             }
             Task::Share { manifest, from } => {
                 let store = self.storage_of(job)?;
-                transfer::copy(store, self, job, manifest, from)
+                transfer::copy(store, self, job, &self.whole(job, manifest, [from])?, from)
             }
             Task::Parity { set, member, manifests, pieces } => {
                 self.has_room(set.parities as u64 * set.chunk)?;
-                transfer::parity(&self.store, self, job, set, *member, manifests, pieces)
+                let whole = manifests.iter().zip(pieces).map(|(manifest, piece)| self.whole(job, manifest, [piece]));
+                let manifests = whole.collect::<io::Result<Vec<_>>>()?;
+                transfer::parity(&self.store, self, job, set, *member, &manifests, pieces)
             }
         }
     }

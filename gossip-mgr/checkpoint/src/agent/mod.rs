@@ -6,18 +6,21 @@ mod answer;
 mod background;
 pub mod client;
 mod cluster;
+pub mod connection;
 mod error;
 mod folder;
 mod jobs;
 mod objects;
 pub mod peers;
 mod restore;
+mod restoring;
 mod runs;
 mod serve;
 mod shared_storage;
 mod start;
 mod summaries;
 mod tidy;
+pub mod vitals;
 pub mod wire;
 
 use std::collections::BTreeSet;
@@ -40,6 +43,7 @@ pub use error::StartError;
 pub use folder::check_store;
 use jobs::Jobs;
 use peers::Peers;
+use restoring::Restoring;
 use summaries::Summaries;
 use wire::LevelSettings;
 
@@ -105,6 +109,7 @@ struct Shared {
     /// Connections whose other side has not shown yet that it has the key.
     unproved: AtomicUsize,
     summaries: Summaries,
+    restoring: Restoring,
     store: Store<Disk>,
     /// On storage that all nodes share.
     shared: Option<Store<Disk>>,

@@ -1,13 +1,13 @@
 //! The objects that a store has of a run.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 use std::io;
 
 use super::summaries::Summaries;
 use super::wire::{HeldAnswer, clock};
 use super::{Shared, locked};
 use crate::files::{self, Disk};
-use crate::id::{CheckpointId, Job};
+use crate::id::{CheckpointId, Job, Object};
 use crate::recovery::{Held, Keeper};
 use crate::store::{Store, Unusable};
 
@@ -64,6 +64,9 @@ pub(super) fn held(
         for object in store.objects(job, id).unwrap_or_default() {
             paths.insert(store.path(job, id, object));
             let label = match verify == Some(id) {
+                true if is_brief && !matches!(object, Object::Piece { .. }) => {
+                    store.verify_hashes(job, id, object).and_then(|()| summaries.of(store, job, id, object))
+                }
                 true => store.verify(job, id, object),
                 false if is_brief => summaries.of(store, job, id, object),
                 false => store.label(job, id, object),
@@ -73,23 +76,11 @@ pub(super) fn held(
                     let label = if is_brief { label.summary() } else { label };
                     found.held.push(Held { keeper: keeper.clone(), object, label, id });
                 }
-                Err(error @ Unusable::Newer { .. }) => found.newer.push(error.to_string()),
+                Err(error @ Unusable::Newer(_)) => found.newer.push(error.to_string()),
                 Err(error) => found.damaged.push(error.to_string()),
             }
         }
     }
     summaries.keep(&store.run_folder(job), &paths);
     found
-}
-
-pub(super) fn prune(
-    store: &Store<Disk>,
-    job: &Job,
-    keep: &BTreeSet<CheckpointId>,
-    newest: CheckpointId,
-) -> io::Result<()> {
-    for id in store.checkpoints(job)?.into_iter().filter(|id| *id < newest && !keep.contains(id)) {
-        store.remove(job, id)?;
-    }
-    Ok(())
 }

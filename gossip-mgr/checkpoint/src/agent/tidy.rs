@@ -38,7 +38,7 @@ impl Shared {
     /// have a newer one, and clocks that differ say nothing.
     fn is_abandoned(&self, job: &Job) -> bool {
         let Some(keep) = self.own.keep_interrupted else { return false };
-        let all = self.all_held(job, None, true);
+        let all = self.all_held(job, None, true, None);
         let written = all.held.iter().filter_map(|held| held.label.written_at()).max();
         // Checkpoints of a newer release cannot be read here, and may be new.
         let is_known = all.silent.is_empty()
@@ -59,6 +59,10 @@ impl Shared {
             return Ok(());
         }
         let all = self.all_runs(job);
+        // A record of a newer release may say that the run goes on.
+        if !all.newer.is_empty() {
+            return Ok(());
+        }
         let Some(record) = merged(&all.sightings).remove(&job.run) else { return Ok(()) };
         let is_alive = all.sightings.iter().any(|seen| seen.record.run == job.run && seen.is_alive);
         let age = Duration::from_secs((clock() as u64).saturating_sub(record.ended_at));

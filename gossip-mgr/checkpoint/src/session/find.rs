@@ -2,21 +2,35 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
 use super::search::list;
 use super::start::AGENT;
-use super::{LOOK_AGAIN, Offer, Session, Trouble, collect, share};
+use super::{LOOK_AGAIN, Offer, Session, Trouble, Waiting, collect, share};
 use crate::agent::wire::{AllHeldAnswer, Answer, Ask};
 use crate::comm::Comm;
-use crate::id::{CheckpointId, Level, Name};
+use crate::id::{CheckpointId, Level, Name, Object};
 use crate::manifest::Manifest;
-use crate::recovery::{Candidate, Kept, Source, candidates, is_at, missing, missing_of_newest};
+use crate::recovery::{Candidate, Keeper, Kept, Source, candidates, is_at, missing, missing_of_newest};
 
 /// Clocks that are further apart make the ages that people are told wrong.
 const CLOCKS_APART: f64 = 5.0;
+
+/// `job run` has waited for silent nodes before a restart. A node that fell silent after that gets so long.
+const JUST_GONE: Duration = Duration::from_secs(30);
+
+/// A start's wait for nodes.
+struct Wait {
+    begin: Instant,
+    /// The nodes that the user has last read of.
+    told: Option<BTreeSet<Name>>,
+}
+
+fn silent(all: &AllHeldAnswer) -> BTreeSet<Name> {
+    all.silent.iter().map(|(node, _)| node.clone()).collect()
+}
 
 /// The result of rank 0's search.
 #[derive(Serialize, Deserialize)]
@@ -60,16 +74,21 @@ impl<C: Comm> Session<C> {
                 }
                 // A node may have gone away after the look. The next look waits for nodes that are needed.
                 Err(_) if failed != Some(*id) => failed = Some(*id),
+                // Both looks have compared all bytes with their hashes, so the fault is not the checkpoint's. A start
+                // from an older one would soon remove it.
                 Err((rank, why)) => {
-                    self.say(format!("{} could not be restored for rank {rank}: {why}", pieces[0].0.name));
-                    self.excluded.insert(*id);
+                    let (what, node) = (pieces[0].0.name.clone(), self.welcome.hosts[self.of_rank[rank]].name.clone());
+                    return Err(Trouble::Restore { what, rank: rank as u32, node, why });
                 }
             }
         }
     }
 
-    /// The objects that the nodes have of the run. The bytes of the checkpoint `verify` are compared with their hashes.
-    pub(super) fn all_held(&mut self, verify: Option<CheckpointId>) -> Result<AllHeldAnswer, Trouble> {
+    /// The objects that the nodes have of the run. `verify` is that of the agent's client.
+    pub(super) fn all_held(
+        &mut self,
+        verify: Option<(CheckpointId, BTreeSet<Name>)>,
+    ) -> Result<AllHeldAnswer, Trouble> {
         let all = self.agent.all_held(&self.job, verify).map_err(|error| Trouble::NoAgent {
             rank: 0,
             socket: self.options.socket.clone(),
@@ -81,68 +100,94 @@ impl<C: Comm> Session<C> {
         }
     }
 
-    /// The objects that the nodes have of the run, once all nodes answer that a restart cannot do without.
-    fn all_needed(&mut self) -> Result<AllHeldAnswer, Trouble> {
-        let begin = Instant::now();
-        // After a failure nobody may be there to name lost nodes: the job goes on from what its levels survive.
-        let missing = if self.options.is_restarted { missing } else { missing_of_newest };
-        loop {
-            let all = self.all_held(None)?;
-            let silent: BTreeSet<Name> = all.silent.iter().map(|(node, _)| node.clone()).collect();
-            let silent = silent.difference(&self.options.lost).cloned().collect();
-            let missing = missing(&all.held, &self.record.nodes, &silent);
-            if missing.is_empty() {
-                return Ok(all);
-            }
-            if begin.elapsed() >= self.options.patience {
-                let what = "what is missing of its checkpoints may be".into();
-                return Err(Trouble::Away { job: self.options.job.to_string(), what, nodes: list(&missing) });
-            }
+    /// Waits until one of the silent nodes answers that may have something better than `all` has. Returns whether one did,
+    /// so that there is more to look at.
+    fn wait_for_nodes(&mut self, all: &AllHeldAnswer, wait: &mut Wait) -> Result<bool, Trouble> {
+        let silent = &silent(all) - &self.options.lost;
+        let is_needed = !missing(&all.held, &self.record.nodes, &silent).is_empty();
+        let mut nodes = missing_of_newest(&all.held, &self.record.nodes, &silent);
+        // After a failure nobody may be there to name lost nodes, so an older checkpoint has to do in the end.
+        let may_go_on = self.options.is_restarted && !is_needed;
+        if may_go_on {
+            nodes = &nodes - &self.options.passed_over;
+        }
+        if nodes.is_empty() {
+            return Ok(false);
+        }
+        let patience = if may_go_on { self.options.patience.min(JUST_GONE) } else { self.options.patience };
+        let waiting = Waiting { what: "what is missing of its checkpoints may be", nodes: list(&nodes), patience };
+        if wait.told.replace(nodes.clone()).as_ref() != Some(&nodes) {
+            (self.options.waits)(&waiting);
+        }
+        while wait.begin.elapsed() < patience {
             std::thread::sleep(LOOK_AGAIN);
+            if !nodes.is_subset(&self::silent(&self.all_held(None)?)) {
+                return Ok(true);
+            }
+        }
+        if may_go_on { Ok(false) } else { Err(waiting.in_vain(&self.options.job)) }
+    }
+
+    /// The checkpoints that can be restarted from, of which the first is verified. Damaged objects are taken out of `all`.
+    fn verified(&mut self, all: &mut AllHeldAnswer) -> Result<Vec<Candidate>, Trouble> {
+        let mut verified = BTreeSet::new();
+        loop {
+            let found = candidates(all.held.iter().filter(|held| !self.excluded.contains(&held.id)));
+            let Some(first) = found.first() else { return Ok(found) };
+            self.is_ours(first.manifest())?;
+            let mut ids = std::iter::once(&first.id).chain(&first.manifest().needs).copied();
+            let Some(id) = ids.find(|id| verified.insert(*id)) else { return Ok(found) };
+            let keepers = all.held.iter().filter(|held| held.id == id).filter_map(|held| match &held.keeper {
+                Keeper::Node(node) => Some(node.clone()),
+                Keeper::Shared => None,
+            });
+            let now = self.all_held(Some((id, keepers.collect())))?;
+            all.held.retain(|held| held.id != id);
+            all.held.extend(now.held.into_iter().filter(|held| held.id == id));
+            all.silent.extend(now.silent);
+            all.damaged.extend(now.damaged);
+        }
+    }
+
+    /// The objects that the nodes have, and the checkpoints that can be restarted from, once no node is to be waited for.
+    /// `ids` gets all checkpoints of which something was seen, also the damaged ones.
+    fn choose(&mut self, ids: &mut BTreeSet<CheckpointId>) -> Result<(AllHeldAnswer, Vec<Candidate>), Trouble> {
+        let mut wait = Wait { begin: Instant::now(), told: None };
+        loop {
+            let mut all = self.all_held(None)?;
+            ids.extend(all.held.iter().map(|held| held.id));
+            if self.wait_for_nodes(&all, &mut wait)? {
+                continue;
+            }
+            let (away, best) = (silent(&all), candidates(&all.held).first().map(|best| best.id));
+            let found = self.verified(&mut all)?;
+            let is_worse = candidates(&all.held).first().map(|best| best.id) != best;
+            // A node that went away after the first question has not lost what it had. And a silent node may have an
+            // intact copy of an object that was found damaged.
+            if !is_worse || silent(&all) == away && !self.wait_for_nodes(&all, &mut wait)? {
+                return Ok((all, found));
+            }
         }
     }
 
     /// Rank 0 looks at what all nodes have.
     fn look(&mut self) -> Result<Found, Trouble> {
-        let mut all = self.all_needed()?;
-        let latest = all.held.iter().map(|held| held.id).max();
+        let mut ids = BTreeSet::new();
+        let (mut all, chosen) = self.choose(&mut ids)?;
+        let latest = ids.last().copied();
         let is_first_look = self.excluded.is_empty() && self.history.is_empty() && self.number == 0;
         let attempt = match latest {
             Some(id) if is_first_look => id.attempt + 1,
             _ => self.attempt,
         };
-        let number = all.held.iter().map(|held| held.id.number).max().unwrap_or(0);
+        let number = ids.iter().map(|id| id.number).max().unwrap_or(0);
         let mut notes = clock_notes(&all);
-        let away: BTreeSet<Name> = all.silent.iter().map(|(node, _)| node.clone()).collect();
-        let mut chosen = None;
-        loop {
-            all.held.retain(|held| !self.excluded.contains(&held.id));
-            let Some(candidate) = candidates(&all.held).into_iter().next() else { break };
-            self.is_ours(candidate.manifest())?;
-            let mut ids = vec![candidate.id];
-            ids.extend(&candidate.manifest().needs);
-            for &id in &ids {
-                let verified = self.all_held(Some(id))?;
-                all.held.retain(|held| held.id != id);
-                all.held.extend(verified.held.into_iter().filter(|held| held.id == id));
-                all.silent = verified.silent;
-                all.damaged.extend(verified.damaged);
-            }
-            let now = candidates(&all.held);
-            if now.first().map(|candidate| candidate.id) == Some(candidate.id) {
-                chosen = Some(now);
-                break;
-            }
-            // A node that went away after the first question has not lost what it had.
-            if all.silent.iter().any(|(node, _)| !away.contains(node)) {
-                return self.look();
-            }
-        }
         all.damaged.sort_unstable();
         all.damaged.dedup();
         notes.extend(all.damaged.iter().map(|damaged| format!("not used: {damaged}")));
-        if let (None, Some(latest)) = (&chosen, latest) {
-            let silent: Vec<&str> = all.silent.iter().map(|(node, _)| node.as_str()).collect();
+        if let (None, Some(latest)) = (chosen.first(), latest) {
+            let silent = silent(&all);
+            let silent: Vec<&str> = silent.iter().map(Name::as_str).collect();
             let away =
                 if silent.is_empty() { "all nodes answer".into() } else { format!("away: {}", silent.join(", ")) };
             notes.push(format!(
@@ -151,7 +196,7 @@ impl<C: Comm> Session<C> {
                 self.options.job, latest.number
             ));
         }
-        let restart = chosen.map(|chosen| self.restart(&chosen, &all));
+        let restart = (!chosen.is_empty()).then(|| self.restart(&chosen, &all));
         Ok(Found { attempt, number, restart, notes })
     }
 
@@ -174,10 +219,10 @@ impl<C: Comm> Session<C> {
         let pieces = ids.filter_map(with).map(|candidate| (candidate.id, candidate.pieces.clone())).collect();
         let at_home = |(rank, (_, source)): (usize, &(Manifest, Source))| {
             let home = &self.welcome.hosts[self.of_rank[rank]].name;
-            matches!(source, Source::Whole(places) if places[0].keeper == crate::recovery::Keeper::Node(home.clone()))
+            matches!(source, Source::Whole(places) if places[0].keeper == Keeper::Node(home.clone()))
         };
         let is_worn =
-            !first.pieces.iter().enumerate().all(at_home) || !all.silent.is_empty() || !all.damaged.is_empty();
+            !first.pieces.iter().enumerate().all(at_home) || !is_at(&all.held, first.id, first.manifest().level);
         let kept = |candidate: &Candidate| {
             let manifest = candidate.manifest();
             let complete = match manifest.level {
@@ -193,7 +238,7 @@ impl<C: Comm> Session<C> {
             let older = first.manifest().written_at.saturating_sub(candidate.manifest().written_at) as f64;
             older_s[candidate.manifest().level.index()].get_or_insert(older);
         }
-        Restart { pieces, history, older_s, is_worn, lost_a_node: !all.silent.is_empty() }
+        Restart { pieces, history, older_s, is_worn, lost_a_node: !silent(all).is_disjoint(&self.record.nodes) }
     }
 
     /// Asks this node's agent, also if it is being started again.
@@ -215,28 +260,28 @@ impl<C: Comm> Session<C> {
         let rank = self.comm.rank() as usize;
         let mut bring = |(_, pieces): &(CheckpointId, Vec<(Manifest, Source)>)| {
             let (manifest, source) = pieces[rank].clone();
-            match self.ask_patiently(&Ask::Restore { job: self.job.clone(), manifest, source }) {
-                Ok(Answer::Manifest(whole)) => Ok(whole),
-                Ok(_) => Err("the agent answers something else".into()),
-                Err(error) => Err(error.to_string()),
-            }
+            self.ask_patiently(&Ask::Restore { job: self.job.clone(), manifest, source }).map(drop)
         };
-        let own: Result<Vec<Manifest>, String> = restart.pieces.iter().map(&mut bring).collect();
-        let all: Vec<Result<Vec<Manifest>, String>> = collect(&self.comm, &own);
-        let mut manifests: Vec<Vec<Manifest>> = vec![Vec::new(); restart.pieces.len()];
-        for (rank, whole) in all.into_iter().enumerate() {
-            match whole {
-                Ok(whole) => manifests.iter_mut().zip(whole).for_each(|(all, one)| all.push(one)),
-                Err(why) => return Err((rank, why)),
-            }
+        let (id, pieces) = &restart.pieces[0];
+        let own = restart.pieces.iter().try_for_each(&mut bring).and_then(|()| {
+            let rank = rank as u32;
+            self.store.manifest(&self.job, *id, Object::Piece { rank }, rank).map_err(io::Error::other)
+        });
+        let failures: Vec<Option<String>> = collect(&self.comm, &own.as_ref().err().map(ToString::to_string));
+        if let Some(failure) = failures.into_iter().enumerate().find_map(|(rank, why)| Some((rank, why?))) {
+            return Err(failure);
         }
-        let needed = restart.pieces[1..].iter().map(|(id, _)| *id).collect();
-        Ok(Offer { manifests: manifests.swap_remove(0), needed })
+        let own = own.map_err(|error| (rank, error.to_string()))?;
+        let manifests = pieces.iter().map(|(manifest, _)| manifest.summary()).collect();
+        Ok(Offer { manifests, own, needed: restart.pieces[1..].iter().map(|(id, _)| *id).collect() })
     }
 
     fn take(&mut self, restart: Restart, offer: Offer) {
         let kept = |(id, level, is_complete, needs)| Kept { id, level, is_complete, needs };
         self.history = restart.history.into_iter().map(kept).collect();
+        // Earlier starts have left these below their level, and no agent will tell more of them.
+        let is_left = |kept: &&Kept| !kept.is_complete && kept.id != offer.own.id && kept.id.nonce != self.nonce;
+        self.given_up.extend(self.history.iter().filter(is_left).map(|kept| kept.id));
         let now = self.elapsed_s();
         self.begun = restart.older_s.map(|older| older.map(|older| now - older));
         self.lost_a_node = restart.lost_a_node;

@@ -22,10 +22,11 @@ use crate::agent::client::Client;
 use crate::agent::wire::{Answer, Ask, Ended, LevelSettings, Welcome};
 use crate::comm::Comm;
 use crate::files::Disk;
+use crate::format::Newer;
 use crate::hold::Hold;
 use crate::id::{CheckpointId, Job, Level};
 use crate::manifest::Manifest;
-use crate::policy::Facts;
+use crate::policy::{Facts, Fixed, Policy};
 use crate::recovery::{Candidate, Kept, candidates};
 use crate::run::Record;
 use crate::store::Store;
@@ -35,8 +36,8 @@ use output::Writing;
 use routes::Reads;
 pub use search::{Begun, Search};
 pub use start::{Belongs, Options};
-pub use trouble::Trouble;
 use trouble::order;
+pub use trouble::{Trouble, Waiting};
 
 /// Programs ask in every step; the agent is asked this often.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
@@ -45,8 +46,10 @@ const LOOK_AGAIN: Duration = Duration::from_millis(250);
 
 /// A checkpoint that can be restarted from; the rank's piece of it is on its node.
 struct Offer {
-    /// All ranks'.
+    /// The summaries of all ranks' manifests.
     manifests: Vec<Manifest>,
+    /// This rank's whole manifest.
+    own: Manifest,
     /// The checkpoints that it refers to.
     needed: Vec<CheckpointId>,
 }
@@ -55,6 +58,8 @@ enum State {
     Idle,
     Restarting,
     Writing(Box<Writing>),
+    /// The session changes nothing any more.
+    Stopped(Trouble),
 }
 
 /// Leaving a node that fails: nothing, then a checkpoint, then the end.
@@ -111,6 +116,8 @@ pub struct Session<C> {
     followed: (Instant, bool),
     /// Since when the agent has not answered.
     unheard: Option<Instant>,
+    /// Whether the user was told that the agent does not answer.
+    is_without_agent: bool,
     /// Levels of which the user was told that they do not work.
     told: BTreeSet<Level>,
     blocking_s: [Option<f64>; 5],
@@ -143,7 +150,7 @@ impl<C: Comm> Session<C> {
     }
 
     /// Notes something that all ranks know.
-    fn say(&mut self, note: String) {
+    pub(crate) fn say(&mut self, note: String) {
         if self.comm.rank() == 0 {
             self.notes.push(note);
         }
@@ -234,8 +241,7 @@ impl<C: Comm> Session<C> {
             State::Idle => self.state = State::Restarting,
             _ => return Err(order("a restart begins between other calls")),
         }
-        let own = self.offer.as_ref().map(|offer| &offer.manifests[self.comm.rank() as usize]);
-        self.reads = own.map(|manifest| (manifest.id, Reads::new(manifest)));
+        self.reads = self.offer.as_ref().map(|offer| (offer.own.id, Reads::new(&offer.own)));
         Ok(name)
     }
 
@@ -245,7 +251,7 @@ impl<C: Comm> Session<C> {
     /// When a checkpoint is read: if it has no such file. When one is written: if the folder cannot be made.
     pub fn route(&mut self, path: &str) -> io::Result<PathBuf> {
         match &mut self.state {
-            State::Idle => Ok(path.into()),
+            State::Idle | State::Stopped(_) => Ok(path.into()),
             State::Restarting => {
                 let (id, reads) = self.reads.as_ref().ok_or(io::ErrorKind::NotFound)?;
                 let name = reads.name(path).map_err(|error| {
@@ -270,12 +276,26 @@ impl<C: Comm> Session<C> {
     /// # Errors
     /// If some rank has not.
     pub fn complete_restart(&mut self, valid: bool) -> Result<(), Trouble> {
+        self.end_restart(if valid { "" } else { "the program could not use its files" })
+    }
+
+    /// Ends the restart if some rank has met a file of a newer release. From then on no checkpoint is written, because
+    /// that would remove the file.
+    pub(crate) fn stop_at_newer(&mut self, newer: Option<&Newer>) -> Result<(), Trouble> {
+        let all: Vec<Option<String>> = collect(&self.comm, &newer.map(ToString::to_string));
+        let Some(what) = all.into_iter().flatten().next() else { return Ok(()) };
+        let trouble = Trouble::Newer { job: self.options.job.to_string(), what };
+        self.state = State::Stopped(trouble.clone());
+        Err(trouble)
+    }
+
+    /// The same as [`Session::complete_restart`], with the reason for which this rank could not read its files, or "".
+    pub(crate) fn end_restart(&mut self, why: &str) -> Result<(), Trouble> {
         if !matches!(self.state, State::Restarting) {
             return Err(order("a restart is completed that was not started"));
         }
         self.state = State::Idle;
         let offer = self.offer.take().ok_or(order("there is no checkpoint to restart from"))?;
-        let why = if valid { "" } else { "the program could not use its files" };
         match self.agree(offer.manifests[0].name.clone(), why) {
             Ok(()) => {
                 self.restored = Some(offer);
@@ -343,7 +363,7 @@ impl<C: Comm> Session<C> {
         self.levels.iter().map(|settings| settings.level).rfind(|&level| level != Level::Local).unwrap_or(Level::Local)
     }
 
-    /// Asks what is due. Without an agent nothing is, so a program whose agent is down goes on computing.
+    /// Asks what is due. Without an agent only local checkpoints can be written, and these are due at the shortest interval.
     fn decided(&mut self) -> Option<Level> {
         let now = self.elapsed_s();
         let facts = Facts {
@@ -358,10 +378,19 @@ impl<C: Comm> Session<C> {
             lost_a_node: self.lost_a_node,
             withheld: [false; 5],
         };
-        match self.agent.ask(&Ask::Decide { job: self.job.clone(), facts }) {
-            Ok(Answer::Decided(level)) => level,
-            _ => None,
+        if let Ok(Answer::Decided(level)) = self.agent.ask(&Ask::Decide { job: self.job.clone(), facts: facts.clone() })
+        {
+            self.is_without_agent = false;
+            return level;
         }
+        let shortest = self.levels.iter().map(|settings| settings.interval_s).reduce(f64::min)?;
+        let due = Fixed { intervals: vec![(Level::Local, shortest)] }.decide(self.job.name.as_str(), &facts)?;
+        if !std::mem::replace(&mut self.is_without_agent, true) {
+            let node = &self.welcome.node;
+            self.notes
+                .push(format!("gossip-mgr on {node} does not answer: checkpoints are only local until it is back"));
+        }
+        Some(due)
     }
 
     /// Whether the program should end now, to be started elsewhere.

@@ -40,8 +40,10 @@ impl<C: Comm> Session<C> {
     /// # Errors
     /// If something else goes on.
     pub fn start_output(&mut self, name: Option<&str>, kind: Kind) -> Result<(), Trouble> {
-        if !matches!(self.state, State::Idle) {
-            return Err(order("an output begins between other calls"));
+        match &self.state {
+            State::Idle => {}
+            State::Stopped(trouble) => return Err(trouble.clone()),
+            _ => return Err(order("an output begins between other calls")),
         }
         let begin = Instant::now();
         let level = if kind == Kind::Output { Level::Local } else { self.level_that_is_due() };
@@ -96,8 +98,9 @@ impl<C: Comm> Session<C> {
         self.given_up.retain(|id| keep.contains(id));
         let Some(newest) = self.history.last().map(|kept| kept.id) else { return };
         let job = || self.job.clone();
-        if self.leads {
-            let _ = self.agent.ask(&Ask::Prune { job: job(), keep: keep.clone(), newest });
+        if self.leads && self.agent.ask(&Ask::Prune { job: job(), keep: keep.clone(), newest }).is_err() {
+            // The store must not fill up while its daemon is away.
+            let _ = self.store.prune(&self.job, &keep, newest);
         }
         if self.comm.rank() == 0 {
             let _ = self.agent.ask(&Ask::PruneShared { job: job(), keep, newest });
@@ -111,6 +114,9 @@ impl<C: Comm> Session<C> {
     /// If some rank has not; then there is none, and older ones are as they were. If the program waits for the level, also
     /// if the checkpoint did not come there.
     pub fn complete_output(&mut self, valid: bool) -> Result<(), Trouble> {
+        if let State::Stopped(trouble) = &self.state {
+            return Err(trouble.clone());
+        }
         let State::Writing(writing) = std::mem::replace(&mut self.state, State::Idle) else {
             return Err(order("an output is completed that was not started"));
         };
@@ -144,7 +150,7 @@ impl<C: Comm> Session<C> {
             self.put_out(&writing)?;
         }
         match self.options.is_synchronous && self.given_up.contains(&writing.id) {
-            true => Err(self.why_not(writing.id, &writing.name, writing.level)),
+            true => Err(Trouble::Level { why: self.why_not(writing.id), what: writing.name, level: writing.level }),
             false => Ok(()),
         }
     }
@@ -196,7 +202,7 @@ impl<C: Comm> Session<C> {
         }
     }
 
-    /// Makes this rank's piece complete.
+    /// Makes this rank's piece complete. Returns the summary of its manifest, because all ranks get that.
     fn seal(&self, writing: &Writing) -> Result<Manifest, String> {
         let rank = self.comm.rank();
         let named: Vec<(String, String)> =
@@ -215,11 +221,11 @@ impl<C: Comm> Session<C> {
             files,
             summary_of: None,
         };
-        let label = Label::Piece(manifest.clone());
+        let (summary, label) = (manifest.summary(), Label::Piece(manifest));
         let written = self.store.write(&self.job, writing.id, Object::Piece { rank }, &label, || Ok(Vec::new()));
         let shown = || self.store.path(&self.job, writing.id, Object::Piece { rank }).display().to_string();
         written.map_err(|error| format!("{}: {error}", shown()))?;
-        Ok(manifest)
+        Ok(summary)
     }
 
     fn discard(&self, id: CheckpointId) {
@@ -249,13 +255,6 @@ impl<C: Comm> Session<C> {
         };
         let failed = put().err();
         self.agree(writing.name.clone(), &failed.unwrap_or_default())
-    }
-
-    /// Why a checkpoint did not come to its level, as the first rank that knows tells it.
-    fn why_not(&self, id: CheckpointId, what: &str, level: Level) -> Trouble {
-        let all: Vec<String> = collect(&self.comm, &self.failed.get(&id).cloned().unwrap_or_default());
-        let why = all.into_iter().find(|why| !why.is_empty()).unwrap_or_else(|| "no node says why".into());
-        Trouble::Level { what: what.into(), level, why }
     }
 
     /// How long the program waited for the newest checkpoint of a level.

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use super::trouble::Trouble;
+use super::trouble::{Trouble, Waiting};
 use crate::agent::client::Client;
-use crate::agent::wire::{Welcome, clock, random};
+use crate::agent::wire::{AllRuns, Welcome, clock, random};
 use crate::id::{Job, Name, RunId};
 use crate::run::{Choice, Origin, Record, Start, merged};
 
@@ -52,9 +52,18 @@ fn silent(error: io::Error) -> Trouble {
     Trouble::Agent(error.to_string())
 }
 
+/// All records of a job. One that this release cannot read may be that of the run to continue.
+fn all_runs(agent: &mut Client, job: &Job) -> Result<AllRuns, Trouble> {
+    let all = agent.all_runs(job).map_err(silent)?;
+    match all.newer.first() {
+        Some(what) => Err(Trouble::Newer { job: job.name.to_string(), what: what.clone() }),
+        None => Ok(all),
+    }
+}
+
 /// The run that somebody has chosen.
 pub(super) fn chosen(agent: &mut Client, job: &Job) -> Result<Begun, Trouble> {
-    let all = agent.all_runs(job).map_err(silent)?;
+    let all = all_runs(agent, job)?;
     let record = merged(&all.sightings).remove(&job.run).unwrap_or_else(|| Record::bare(job.run, 0));
     Ok(Begun { record, notes: Vec::new(), outlived: Vec::new() })
 }
@@ -68,14 +77,14 @@ impl Search {
         &self,
         agent: &mut Client,
         welcome: &Welcome,
-        say: &dyn Fn(&Trouble),
+        say: &dyn Fn(&Waiting),
         is_over: &dyn Fn() -> bool,
     ) -> Result<Begun, Trouble> {
         let nodes: BTreeSet<Name> = welcome.hosts.iter().map(|host| host.name.clone()).collect();
         let since = Instant::now();
         let mut said = false;
         loop {
-            let all = agent.all_runs(&self.job).map_err(silent)?;
+            let all = all_runs(agent, &self.job)?;
             let silent: BTreeSet<Name> = all.silent.iter().map(|(node, _)| node.clone()).collect();
             let (origin, is_named, lost) = (&self.origin, self.is_named, &self.lost);
             let start = Start { origin, is_named, nodes: &nodes, silent: &silent, lost };
@@ -87,19 +96,24 @@ impl Search {
             let (trouble, patience) = match start.choose(&all.sightings) {
                 Choice::Alive(record, node) => {
                     let minutes = (clock() as u64).saturating_sub(record.began) / 60;
-                    (Trouble::Runs { job, node, minutes }, ENDING.min(self.patience))
+                    // Ranks alone may be those of a start that was just killed. With its `job run` a run goes on.
+                    let goes_on = all.sightings.iter().any(|seen| seen.record.run == record.run && seen.has_starter);
+                    (
+                        Trouble::Runs { job, node, minutes },
+                        if goes_on { Duration::ZERO } else { ENDING.min(self.patience) },
+                    )
                 }
                 Choice::Continue(record) if !self.is_new => {
                     let notes = self.note_of_folder(&record).into_iter().collect();
                     return Ok(Begun { record: *record, notes, outlived });
                 }
                 Choice::Wait(missing) if !self.is_new => {
-                    let what = "whether there is a run to continue may be known".into();
-                    let trouble = Trouble::Away { job, what, nodes: list(&missing) };
+                    let what = "whether there is a run to continue may be known";
+                    let waiting = Waiting { what, nodes: list(&missing), patience: self.patience };
                     if !std::mem::replace(&mut said, true) {
-                        say(&trouble);
+                        say(&waiting);
                     }
-                    (trouble, self.patience)
+                    (waiting.in_vain(&self.job.name), self.patience)
                 }
                 Choice::New | Choice::Continue(_) | Choice::Wait(..) => {
                     let notes = self.note_of_earlier(runs.contains_key(&RunId::EARLIER)).into_iter().collect();
