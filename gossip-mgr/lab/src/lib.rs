@@ -9,6 +9,7 @@ mod nodes;
 mod noise;
 mod overhead;
 mod plot;
+mod pool;
 pub mod shock;
 
 use std::ops::RangeInclusive;
@@ -62,6 +63,14 @@ enum Experiment {
         /// Only algorithms whose name contains this, as "phased checked".
         #[arg(long, value_name = "NAME", default_value = "")]
         only: String,
+    },
+    /// Task pools: uneven machines; steals, messages and the cost of a node's death by the number of workers.
+    ///
+    /// Bound: a worker at half speed costs less than 15 %, and no more tasks are repeated than were lost.
+    Pool {
+        /// Most workers, 10 to 100,000; each power of ten up to this is simulated.
+        #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(10..=100_000))]
+        workers: u32,
     },
     /// Every fault set on small rings against the fail-proof stop rule.
     ///
@@ -342,6 +351,7 @@ pub fn run(args: &Args) -> anyhow::Result<bool> {
             },
             plots,
         ),
+        Experiment::Pool { workers } => pool::run(*workers, args.seed, plots),
         Experiment::FailProof { processes, faults, starts, any_losses } => {
             let losses = if *any_losses { Losses::Any } else { Losses::Useful };
             collectives::fail_proof(*processes, *faults, *starts, losses, plots)
