@@ -20,6 +20,22 @@ Examples:
     Show(ShowArgs),
     /// Print what the tasks have written, in their order.
     Output(OutputArgs),
+    /// Start the workers of a program that uses the library for small tasks. The program goes on if workers die.
+    #[command(after_help = "\
+Examples:
+  gossip-mgr tasks start -- python3 darts.py
+  gossip-mgr tasks start --nodes n1,n2 -j 32 --trace steals.jsonl -- ./product")]
+    Start(StartArgs),
+    /// Draw the trace of `tasks start`: when each worker was busy, and from whom it stole.
+    Picture(PictureArgs),
+    /// Start and watch one node's workers for `tasks start`.
+    #[command(hide = true)]
+    Node {
+        /// The folder of the start.
+        folder: PathBuf,
+        /// The node's number.
+        index: usize,
+    },
     /// Run tasks for a coordinator.
     #[command(hide = true)]
     Worker,
@@ -47,9 +63,9 @@ pub struct RunArgs {
     /// Tasks at a time on each node; by default one for each core.
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=4096))]
     pub jobs: Option<u32>,
-    /// Nodes to use, by ssh or within a job of Slurm. By default all of Slurm's job, else this machine.
-    #[arg(long, value_name = "NODE,...", value_delimiter = ',')]
-    pub nodes: Vec<String>,
+    /// Where the tasks run.
+    #[command(flatten)]
+    pub places: PlaceArgs,
     /// How often a task is tried again after a failure.
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub retries: u32,
@@ -62,6 +78,54 @@ pub struct RunArgs {
     /// The program and its arguments. {} stands for the value, {2} or {name} for a column of the table.
     #[arg(last = true, required_unless_present = "graph", conflicts_with = "graph")]
     pub command: Vec<String>,
+}
+
+/// The nodes of a run, and the way to them.
+#[derive(Debug, clap::Args)]
+pub struct PlaceArgs {
+    /// Nodes to use. By default all of Slurm's job, else this machine.
+    #[arg(long, value_name = "NODE,...", value_delimiter = ',')]
+    pub nodes: Vec<String>,
+    /// The program that starts workers on other nodes. By default srun within a job of Slurm, else ssh.
+    #[arg(long)]
+    pub starter: Option<Starter>,
+}
+
+/// The programs that can start a worker on another node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
+pub enum Starter {
+    /// ssh, without a password.
+    Ssh,
+    /// Slurm's srun, within a job.
+    Srun,
+    /// Open MPI's mpirun, once for each node.
+    Mpirun,
+}
+
+/// Arguments of `tasks start`.
+#[derive(Debug, clap::Args)]
+pub struct StartArgs {
+    /// Workers on each node; by default one for each core of this machine.
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=4096))]
+    pub jobs: Option<u32>,
+    /// Where the workers run.
+    #[command(flatten)]
+    pub places: PlaceArgs,
+    /// Write the trace of each phase to this file, for `tasks picture`.
+    #[arg(long, value_name = "FILE")]
+    pub trace: Option<PathBuf>,
+    /// The program and its arguments.
+    #[arg(last = true, required = true)]
+    pub command: Vec<String>,
+}
+
+/// Arguments of `tasks picture`.
+#[derive(Debug, clap::Args)]
+pub struct PictureArgs {
+    /// The file that `tasks start --trace` has written.
+    pub trace: PathBuf,
+    /// The picture to write, in SVG.
+    pub picture: PathBuf,
 }
 
 /// Arguments of `tasks show`.

@@ -6,14 +6,19 @@
 //! 3. Workers are ordinary programs that talk through their standard input and output. There are no ports, keys or
 //!    daemons.
 //! 4. A parameter reaches its program as one argument. No shell reads it.
+//!
+//! `tasks start` and `tasks picture` serve programs that use the library `gossip-pool` for small tasks.
 #![forbid(unsafe_code)]
 
 pub mod arguments;
 mod coordinator;
+mod environment;
 mod failure;
 mod graph;
 mod parameters;
+mod place;
 mod plan;
+mod pool;
 mod progress;
 mod results;
 mod run;
@@ -34,6 +39,9 @@ pub fn run(command: &TasksCommand) -> Result<(), RunError> {
         TasksCommand::Run(args) => run::run(args),
         TasksCommand::Show(args) => Ok(show::show(args)?),
         TasksCommand::Output(args) => Ok(show::output(args)?),
+        TasksCommand::Start(args) => pool::start::run(args),
+        TasksCommand::Picture(args) => Ok(pool::picture::run(args)?),
+        TasksCommand::Node { folder, index } => Ok(pool::node::run(folder, *index)?),
         TasksCommand::Worker => Ok(worker::guard::run()?),
         TasksCommand::Runner => Ok(worker::runner::run()?),
     }

@@ -7,9 +7,10 @@ use gossip_process::interruption;
 
 use crate::arguments::RunArgs;
 use crate::command_line;
-use crate::coordinator::{Coordinator, Manner, Place, Stop};
+use crate::coordinator::{Coordinator, Manner, Stop};
 use crate::graph::Graph;
 use crate::parameters::{Parameters, Source};
+use crate::place::Place;
 use crate::plan::Plan;
 use crate::progress::say;
 use crate::results::{ResultsFile, earlier};
@@ -37,7 +38,7 @@ pub enum RunError {
 pub fn run(args: &RunArgs) -> Result<(), RunError> {
     let plan = plan(args).map_err(RunError::Usage)?;
     let manner = Manner {
-        places: Place::all(&args.nodes).map_err(RunError::Usage)?,
+        places: Place::all(&args.places).map_err(RunError::Usage)?,
         retries: args.retries,
         jobs: args.jobs,
         decouple: args.decouple,

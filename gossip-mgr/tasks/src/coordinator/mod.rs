@@ -2,7 +2,6 @@
 
 mod link;
 mod nodes;
-mod place;
 
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::{Duration, Instant};
@@ -10,6 +9,7 @@ use std::time::{Duration, Instant};
 use gossip_process::interruption;
 
 use crate::failure::Failures;
+use crate::place::Place;
 use crate::plan::Plan;
 use crate::progress::Progress;
 use crate::results::ResultsFile;
@@ -19,7 +19,6 @@ use crate::schedule::{Attempt, Counts, Room, Schedule, Task, TaskId, Verdict, Wo
 use crate::worker::wire::{Ended, HEARTBEAT, Job, Order, Output, Report, Setup};
 use link::Event;
 use nodes::Nodes;
-pub use place::Place;
 
 /// How often signals, pauses and the progress are looked at if nothing else happens.
 const LOOK: Duration = Duration::from_millis(100);

@@ -5,7 +5,8 @@ use std::sync::mpsc::SyncSender;
 use std::time::{Duration, Instant};
 
 use super::link::{Event, Link};
-use super::place::Place;
+use crate::environment::Environment;
+use crate::place::Place;
 use crate::schedule::WorkerId;
 use crate::worker::wire::{Greeting, Order, Setup, VERSION, line};
 
@@ -80,14 +81,11 @@ impl Nodes {
     /// Nodes without workers. `run` is the results file, by which the processes of this run are told from others.
     pub fn new(places: Vec<Place>, run: &Path, setup: Setup, events: SyncSender<(WorkerId, Event)>) -> Self {
         let text = |path: &Path| path.to_string_lossy().into_owned();
-        let variables = std::env::vars_os();
         let greeting = Greeting {
             version: VERSION,
             mark: text(run),
             folder: text(&std::env::current_dir().unwrap_or_default()),
-            environment: variables
-                .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-                .collect(),
+            environment: Environment::of_this_process(),
         };
         let node = |place| Node {
             place,
@@ -116,7 +114,7 @@ impl Nodes {
             let setup = Setup { patience, ..self.setup.clone() };
             let first = [line(&greeting), line(&setup)].concat();
             let start = |command| Link::start(command, first, worker, &self.events);
-            match node.place.worker().and_then(start) {
+            match node.place.command(&["worker"]).and_then(start) {
                 Ok(link) => (node.state, node.silence) = (State::Starting(link), 0),
                 Err(error) => messages.push(node.leave_out(&format!("{error:#}"))),
             }

@@ -15,9 +15,6 @@ use serde::Deserialize;
 use super::leftovers;
 use super::wire::{Greeting, Report, VERSION, line};
 
-/// Variables that describe a node, so that the coordinator's are wrong elsewhere.
-const OF_THE_NODE: [&str; 5] = ["HOSTNAME", "TMPDIR", "XDG_RUNTIME_DIR", "SLURMD_NODENAME", "SLURM_TMPDIR"];
-
 /// `gossip-mgr tasks worker`: waits for the coordinator's greeting, and returns when the worker has ended.
 ///
 /// # Errors
@@ -29,10 +26,10 @@ pub fn run() -> anyhow::Result<()> {
     };
     // Somebody may have killed all processes of gossip-mgr, but not the programs that they had started.
     leftovers::end(&greeting.mark);
-    let environment = greeting.environment.iter().filter(|(name, _)| !OF_THE_NODE.contains(&name.as_str()));
     let mut runner = Command::new("/proc/self/exe");
     runner.arg0("gossip-mgr").args(["tasks", "runner"]).current_dir(&greeting.folder);
-    runner.envs(environment).env(leftovers::VARIABLE, &greeting.mark);
+    greeting.environment.apply(&mut runner);
+    runner.env(leftovers::VARIABLE, &greeting.mark);
     let ended = runner.spawn().context("cannot start the process that runs the tasks")?.wait();
     leftovers::end(&greeting.mark);
     ended?;

@@ -1,11 +1,11 @@
 //! What coordinator and worker say to each other: lines of JSON through the worker's standard input and output. The end
 //! of either stream is the end of the worker.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::environment::Environment;
 use crate::results::Bytes;
 use crate::results::line::Outcome;
 use crate::schedule::Attempt;
@@ -25,7 +25,7 @@ pub struct Greeting {
     /// The folder in which the tasks run.
     pub folder: String,
     /// The environment of the tasks.
-    pub environment: BTreeMap<String, String>,
+    pub environment: Environment,
 }
 
 /// The second line to a worker.

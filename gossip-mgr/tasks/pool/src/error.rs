@@ -1,0 +1,35 @@
+//! Errors, and warnings about trouble that the pool survives.
+
+use std::io::Write;
+
+/// Why a call has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The pool could not be opened.
+    #[error("cannot open the pool: {0}")]
+    Open(String),
+    /// The program has used the library wrongly.
+    #[error("{0}")]
+    Usage(String),
+    /// Tasks have failed. The values of all other tasks can be read.
+    #[error("{0}")]
+    Failed(String),
+    /// The programs of two workers have made different calls. No task has run.
+    #[error(
+        "workers {0} and {1} disagree: all workers must make the same calls, and spawn the same tasks with the same \
+         arguments in the same order"
+    )]
+    Disagreement(u32, u32),
+    /// The other workers have taken this one for dead.
+    #[error(
+        "worker {0} was taken for dead, and the others have gone on without it. If the worker was only slow, raise \
+         GOSSIP_POOL_PATIENCE"
+    )]
+    Expelled(u32),
+}
+
+/// Writes a line to standard error in one piece, because all workers share that stream.
+pub fn warn(text: &str) {
+    // The tasks are worth more than a warning that nobody reads.
+    let _ = std::io::stderr().write_all(format!("gossip-pool: {text}\n").as_bytes());
+}

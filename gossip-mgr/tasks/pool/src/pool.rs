@@ -1,0 +1,227 @@
+//! A process's part of a pool, as the program's thread sees it.
+
+use std::cell::{Cell, RefCell, RefMut};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use gossip_pool_core::message::Outcome;
+use gossip_pool_core::trace::Trace;
+use gossip_pool_core::{Effect, Job, Rank, Results, Set, Worker};
+
+use crate::environment::Environment;
+use crate::error::warn;
+use crate::meeting::Seat;
+use crate::roster::{Exchange, Roster};
+use crate::shared::Shared;
+use crate::shelf::{LARGE, Shelf};
+use crate::tasks::Tasks;
+use crate::{Error, Phase, net};
+
+/// Variables in which MPI's and Slurm's starters tell the number of processes.
+const SIZES: [&str; 3] = ["OMPI_COMM_WORLD_SIZE", "PMI_SIZE", "SLURM_STEP_NUM_TASKS"];
+
+/// One worker of a pool. All workers must make the same calls in the same order. Dropping the pool waits for the other
+/// workers, because they may still need the last results.
+pub struct Pool {
+    roster: Arc<Roster>,
+    shared: Arc<Shared>,
+    network: Option<JoinHandle<()>>,
+    seat: Option<Seat>,
+    trace: Option<PathBuf>,
+    /// The dead workers as of the last phase's end. All workers agree about them.
+    dead: RefCell<Set>,
+    /// The phases with tasks so far.
+    runs: Cell<u64>,
+    /// Borrowed during a call in which all workers take part. Tasks and actions may only read the pool.
+    turn: RefCell<()>,
+}
+
+impl Pool {
+    /// Joins the workers that `gossip-mgr tasks start` has started. A program that was started alone is its only worker.
+    ///
+    /// # Errors
+    /// If the workers cannot find each other, or if a variable of the environment is wrong.
+    pub fn open() -> Result<Self, Error> {
+        if let Some(seat) = Seat::of_this_process().map_err(Error::Open)? {
+            let mut pool = Self::join(seat.rank, &mut |card| seat.exchange(card))?;
+            pool.seat = Some(seat);
+            return Ok(pool);
+        }
+        // Each process would silently do all the work.
+        if SIZES.iter().any(|name| std::env::var(name).is_ok_and(|size| size != "1")) {
+            return Err(Error::Open(
+                "mpirun or srun has started several processes. Open the pool with an MPI communicator, or start the \
+                 program with `gossip-mgr tasks start`"
+                    .into(),
+            ));
+        }
+        Self::join(0, &mut |card| Ok(vec![Some(card.to_vec())]))
+    }
+
+    /// Makes a pool of `size` processes that can already talk, as the ranks of an MPI communicator can. `allgather`
+    /// must fill its second argument with the first arguments of all ranks, as MPI_Allgather does. Only this call
+    /// uses `allgather`.
+    ///
+    /// # Errors
+    /// If `allgather` fails, or if a variable of the environment is wrong.
+    pub fn open_with(
+        rank: u32,
+        size: u32,
+        mut allgather: impl FnMut(&[u8], &mut [u8]) -> Result<(), String>,
+    ) -> Result<Self, Error> {
+        Self::join(rank, &mut |card| {
+            let mut all = vec![0; card.len() * size as usize];
+            allgather(card, &mut all)?;
+            Ok(all.chunks(card.len()).map(|card| Some(card.to_vec())).collect())
+        })
+    }
+
+    fn join(me: Rank, exchange: &mut Exchange) -> Result<Self, Error> {
+        let environment = Environment::read()?;
+        let (roster, listener) = Roster::gather(me, &environment, exchange).map_err(Error::Open)?;
+        let mut worker = Worker::new(me, roster.machines(), 0);
+        worker.condemn(&roster.ranks(|peer| peer.is_none()), 0);
+        let workers_here = (0..roster.peers.len() as Rank).filter(|&rank| roster.is_near(rank)).count();
+        let shelf = Shelf::new(environment.memory(workers_here as u64), environment.folder);
+        let (roster, shared) = (Arc::new(roster), Arc::new(Shared::new(worker, shelf)));
+        let network = net::start(roster.clone(), shared.clone(), listener, environment.patience)
+            .map_err(|error| Error::Open(format!("cannot start the network's thread: {error}")))?;
+        let (network, trace) = (Some(network), environment.trace);
+        Ok(Self {
+            roster,
+            shared,
+            network,
+            seat: None,
+            trace,
+            dead: RefCell::default(),
+            runs: Cell::new(0),
+            turn: RefCell::new(()),
+        })
+    }
+
+    /// The number of this worker, from 0.
+    pub fn rank(&self) -> u32 {
+        self.roster.me
+    }
+
+    /// The number of workers, with the lost ones.
+    pub fn size(&self) -> u32 {
+        self.roster.peers.len() as u32
+    }
+
+    /// How many workers were lost until the end of the last call. All workers get the same number.
+    pub fn lost(&self) -> u32 {
+        self.dead.borrow().len()
+    }
+
+    /// Runs the tasks of a phase together with the other workers. Afterwards each worker has all results.
+    ///
+    /// # Errors
+    /// If tasks have failed, if the phase is wrong or differs between workers, or if this worker was taken for dead.
+    pub fn run(&self, phase: &mut Phase) -> Result<(), Error> {
+        self.run_tasks(&mut phase.tasks)
+    }
+
+    pub(crate) fn run_tasks(&self, tasks: &mut Tasks) -> Result<(), Error> {
+        let _turn = self.take_turn()?;
+        let results = self.take_part(tasks)?;
+        let trace = self.shared.state().worker.take_trace();
+        if let (Some(path), Some(trace)) = (&self.trace, trace)
+            && let Err(error) = append(path, &Trace { phase: self.runs.get(), ..trace })
+        {
+            warn(&format!("cannot write the trace to {}: {error}", path.display()));
+        }
+        self.runs.update(|runs| runs + 1);
+        tasks.conclude(results)
+    }
+
+    /// Lets one worker do `action`, such as printing the results. If that worker dies before the others know that the
+    /// action is done, another worker does the action again.
+    ///
+    /// # Errors
+    /// If the other workers have made another call, or if this worker was taken for dead.
+    pub fn once(&self, mut action: impl FnMut()) -> Result<(), Error> {
+        let _turn = self.take_turn()?;
+        loop {
+            let actor = self.dead.borrow().first_gap(0);
+            if actor == self.rank() {
+                action();
+            }
+            self.take_part(&mut Tasks::default())?;
+            if !self.dead.borrow().contains(actor) {
+                return Ok(());
+            }
+        }
+    }
+
+    fn take_turn(&self) -> Result<RefMut<'_, ()>, Error> {
+        self.turn.try_borrow_mut().map_err(|_| Error::Usage("a task or an action cannot call run or once".into()))
+    }
+
+    fn take_part(&self, tasks: &mut Tasks) -> Result<Results, Error> {
+        let (graph, settings, fingerprint, shape) = tasks.prepare()?;
+        self.shared.state().worker.begin(Arc::new(graph), settings, fingerprint, shape, self.shared.now());
+        let outcome = self.work(|job| tasks.execute(job))?;
+        self.shared.shelf().end_phase();
+        self.dead.replace(outcome.dead.clone());
+        outcome.results.clone().map_err(|(first, second)| Error::Disagreement(first, second))
+    }
+
+    /// Runs the jobs of the phase that has begun, and sleeps while there is none.
+    fn work(&self, mut execute: impl FnMut(&Job) -> Effect) -> Result<Arc<Outcome>, Error> {
+        let shared = &*self.shared;
+        let (mut state, mut now) = (shared.state(), shared.now());
+        loop {
+            let job = state.worker.next(now);
+            shared.post(&mut state);
+            if let Some(job) = job {
+                drop(state);
+                let mut effect = execute(&job);
+                if let Effect::Done { value, .. } = &mut effect
+                    && value.len() >= LARGE
+                {
+                    shared.shelf().keep(value);
+                }
+                (state, now) = (shared.state(), shared.now());
+                state.worker.finish(effect, now);
+            } else if let Some(outcome) = state.worker.outcome() {
+                return Ok(outcome.clone());
+            } else if state.worker.is_expelled() {
+                return Err(Error::Expelled(self.rank()));
+            } else {
+                assert!(!state.is_stopped, "the pool's other thread has panicked");
+                (state, now) = (shared.wait(state), shared.now());
+            }
+        }
+    }
+
+    fn leave(&self) {
+        let mut state = self.shared.state();
+        state.is_leaving = true;
+        state.worker.leave(self.shared.now());
+        drop(state);
+        if let (Ok(outcome), Some(seat)) = (self.work(|_| unreachable!("the last phase has no tasks")), &self.seat) {
+            // The note only saves the starter from waiting for frozen workers. The starter may be gone, with its folder.
+            let _ = seat.note_leaving(outcome.dead.iter());
+        }
+    }
+}
+
+impl Drop for Pool {
+    fn drop(&mut self) {
+        // A task that has panicked is still running as far as the worker knows. The others take that for a death.
+        if !std::thread::panicking() {
+            self.leave();
+        }
+        self.shared.stop();
+        // A panic of that thread has been printed.
+        let _ = self.network.take().map(JoinHandle::join);
+    }
+}
+
+fn append(path: &Path, trace: &Trace) -> std::io::Result<()> {
+    let line = serde_json::to_string(trace)? + "\n";
+    std::fs::File::options().create(true).append(true).open(path)?.write_all(line.as_bytes())
+}

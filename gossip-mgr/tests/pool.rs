@@ -1,0 +1,179 @@
+//! `gossip-mgr tasks start` and the manual of the library for small tasks, as their users see them. A script in the
+//! place of ssh starts the workers of other nodes on this machine.
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::Path;
+use std::process::{Command, ExitCode, Stdio};
+
+use libtest_mimic::{Arguments, Trial};
+
+mod product {
+    include!("../tasks/pool/examples/product.rs");
+
+    pub const MAIN: fn() -> Result<(), Error> = main;
+}
+
+const MANUAL: &str = include_str!("../../docs/gossip-mgr-tasks-library.md");
+const POOL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tasks/pool");
+
+/// Starts the command on this machine. The node 127.0.0.9 cannot be reached.
+const SSH: &str = r#"#!/bin/sh
+while [ "$1" != -- ]; do shift; done
+[ "$2" = 127.0.0.9 ] && exit 255
+exec env -i sh -c "$3"
+"#;
+
+/// Runs a script for at most two minutes, in a folder with the examples and with the library as if it were installed.
+/// Returns all that the script has printed.
+fn shell(script: &str) -> String {
+    let folder = tempfile::tempdir().unwrap();
+    let (at, this) = (|name| folder.path().join(name), std::env::current_exe().unwrap());
+    let libraries = this.parent().unwrap();
+    let (package, examples) = (format!("{POOL}/python/gossip_pool"), format!("{POOL}/examples/."));
+    assert!(Command::new("cp").args(["-r", &package, &examples]).arg(folder.path()).status().unwrap().success());
+    symlink(libraries.join("libgossip_pool.so"), at("gossip_pool/_native.so")).unwrap();
+    symlink(env!("CARGO_BIN_EXE_gossip-mgr"), at("gossip-mgr")).unwrap();
+    symlink(&this, at("product")).unwrap();
+    fs::write(at("ssh"), SSH).unwrap();
+    fs::set_permissions(at("ssh"), fs::Permissions::from_mode(0o755)).unwrap();
+
+    let mut command = Command::new("timeout");
+    command.args(["--kill-after=5", "120", "sh", "-c", &format!("exec 2>&1\n{script}")]);
+    command.current_dir(&folder).stdin(Stdio::null()).env_remove("SLURM_JOB_NODELIST").env("TMPDIR", folder.path());
+    command.env("PATH", format!("{}:{}", folder.path().display(), std::env::var("PATH").unwrap()));
+    command.env("CPATH", format!("{POOL}/include")).env("LIBRARY_PATH", libraries).env("LD_LIBRARY_PATH", libraries);
+    for allowed in ["OMPI_ALLOW_RUN_AS_ROOT", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM", "OMPI_MCA_rmaps_base_oversubscribe"] {
+        command.env(allowed, "1");
+    }
+    String::from_utf8(command.output().unwrap().stdout).unwrap()
+}
+
+/// A program in which each worker says that it runs, and then waits in its task for the file `go`.
+const WAITING: &str = r#"cat >waiting.py <<'END'
+import os, time
+from gossip_pool import Phase, Pool
+def task(number):
+    with open("running", "a") as running:
+        running.write(f"{os.getpid()}\n")
+    while not os.path.exists("go"):
+        time.sleep(0.01)
+    return number
+with Pool() as pool:
+    phase = Phase(balance="fixed")
+    total = phase.spawn(sum, [phase.spawn(task, number) for number in range(100)])
+    pool.run(phase)
+    pool.once(lambda: print(total.value(), pool.lost))
+END
+until_running() { until [ "$(cat running 2>/dev/null | wc -l)" -ge "$1" ]; do sleep 0.05; done; }
+"#;
+
+fn the_examples_of_the_manual_print_what_it_says() {
+    let section = MANUAL.split("\n## ").find(|section| section.starts_with("Examples\n")).unwrap();
+    let examples: Vec<&str> = section.split("\n### ").skip(1).collect();
+    assert_eq!(examples.len(), 3);
+    for (example, file) in examples.into_iter().zip(["darts.py", "potential.c", "product.rs"]) {
+        let [_, source, after] = example.split("```").collect::<Vec<_>>()[..] else { panic!("{file} is missing") };
+        assert_eq!(source.split_once('\n').unwrap().1, fs::read_to_string(format!("{POOL}/examples/{file}")).unwrap());
+        let terminal = || after.lines().filter_map(|line| line.strip_prefix("    "));
+        let script: Vec<&str> = terminal().filter_map(|line| line.strip_prefix("$ ")).collect();
+        let printed: String = terminal().filter(|line| !line.starts_with("$ ")).flat_map(|line| [line, "\n"]).collect();
+        assert_eq!(shell(&format!("{} || echo failed", script.join(" && "))), printed);
+    }
+}
+
+fn a_node_that_cannot_be_reached_is_left_out() {
+    let printed =
+        shell("gossip-mgr tasks start -j 2 --nodes 127.0.0.2,127.0.0.3,127.0.0.9 -- ./product; echo $?; ls -A");
+    assert!(printed.contains("127.0.0.9 is lost, with 2 workers"), "{printed}");
+    assert!(printed.contains("1.6371520050\n0\n") && !printed.contains(".gossip-pool"), "{printed}");
+}
+
+fn mpirun_starts_the_workers_of_both_commands_and_its_job_is_not_theirs() {
+    let nodes = "--starter mpirun --nodes 127.0.0.1 -j 2";
+    let printed = shell(&format!(
+        "gossip-mgr tasks start {nodes} -- ./product
+         gossip-mgr tasks run {nodes} --each a b -- sh -c 'echo $1 $OMPI_COMM_WORLD_SIZE' sh {{}} 2>/dev/null
+         gossip-mgr tasks output
+         mpirun -n 2 gossip-mgr tasks run --each a -- true {{}}"
+    ));
+    assert!(printed.starts_with("the first element of the square is 1.6371520050\na\nb\n"), "{printed}");
+    assert!(printed.contains("Start it once, with --starter mpirun"), "{printed}");
+}
+
+fn the_program_survives_a_worker_and_its_trace_shows_the_death() {
+    let printed = shell(&format!(
+        "{WAITING}
+         gossip-mgr tasks start -j 3 --trace trace -- python3 waiting.py 2>log &
+         until_running 3; kill -KILL $(head -1 running); touch go; wait $!; echo $?
+         gossip-mgr tasks picture trace picture.svg; grep -c '>died<' picture.svg; grep -c 'is lost' log"
+    ));
+    assert_eq!(printed, "4950 1\n0\n1\n1\n");
+}
+
+fn the_program_survives_its_starter() {
+    let printed = shell(&format!(
+        "{WAITING}
+         gossip-mgr tasks start -j 2 -- python3 waiting.py &
+         until_running 2; kill -KILL $!; wait $! 2>/dev/null; touch go"
+    ));
+    assert_eq!(printed, "4950 0\n");
+}
+
+fn a_frozen_worker_does_not_keep_the_command_from_ending() {
+    let printed = shell(&format!(
+        "{WAITING}
+         GOSSIP_POOL_PATIENCE=5 gossip-mgr tasks start -j 2 -- python3 waiting.py 2>/dev/null &
+         until_running 2; kill -STOP $(head -1 running); touch go; wait $!; echo $?"
+    ));
+    assert_eq!(printed, "4950 1\n0\n");
+}
+
+/// The script's output ends only when no worker holds it any more, and `go` never comes.
+fn a_signal_ends_the_workers_of_all_nodes() {
+    let printed = shell(&format!(
+        "{WAITING}
+         GOSSIP_POOL_NODE=127.0.0.1 gossip-mgr tasks start -j 1 --nodes localhost,127.0.0.2 -- python3 waiting.py &
+         until_running 2; kill $!; wait $!; echo $?"
+    ));
+    assert!(printed.ends_with("interrupted: the workers were ended\n130\n"), "{printed}");
+}
+
+fn wrong_commands_and_failed_programs_get_one_message() {
+    for (command, message) in [
+        ("start -- ./nothing", "./nothing is not there, or is no program\n2\n"),
+        ("start -j 2 -- sh -c 'exit 7'", "worker 0 has ended with the status 7\n1\n"),
+        ("start -j 2 -- sh -c 'kill -KILL $$'", "all 2 workers have died"),
+        ("picture darts.py picture.svg", "darts.py, line 1: this is no trace"),
+    ] {
+        let printed = shell(&format!("gossip-mgr tasks {command}; echo $?"));
+        assert!(printed.contains(message) && printed.lines().count() == 2, "{printed}");
+    }
+}
+
+macro_rules! trials {
+    ($($test:ident),* $(,)?) => {
+        vec![$(Trial::test(stringify!($test), || {
+            $test();
+            Ok(())
+        })),*]
+    };
+}
+
+fn main() -> ExitCode {
+    if std::env::args().next().is_some_and(|name| Path::new(&name).ends_with("product")) {
+        product::MAIN().unwrap();
+        return ExitCode::SUCCESS;
+    }
+    let trials = trials![
+        the_examples_of_the_manual_print_what_it_says,
+        a_node_that_cannot_be_reached_is_left_out,
+        mpirun_starts_the_workers_of_both_commands_and_its_job_is_not_theirs,
+        the_program_survives_a_worker_and_its_trace_shows_the_death,
+        the_program_survives_its_starter,
+        a_frozen_worker_does_not_keep_the_command_from_ending,
+        a_signal_ends_the_workers_of_all_nodes,
+        wrong_commands_and_failed_programs_get_one_message,
+    ];
+    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+}
