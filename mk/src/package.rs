@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Libraries that programs are linked with: each has a name with the version of its interface.
-const LIBRARIES: &[&str] = &["libdecouple", "libgossip", "libftcoll", "libscr"];
+const LIBRARIES: &[&str] = &["libdecouple", "libgossip", "libftcoll", "libscr", "libgossip_pool"];
 
 const HEADERS: &[&str] = &[
     "decouple/include/decouple.h",
@@ -18,6 +18,7 @@ const HEADERS: &[&str] = &[
     "gossip-mgr/ftcoll/include/ftcoll.h",
     "gossip-mgr/scr/include/scr.h",
     "gossip-mgr/scr/include/scrf.h",
+    "gossip-mgr/tasks/pool/include/gossip_pool.h",
 ];
 
 /// Commands whose manual pages are made of what `--help` says.

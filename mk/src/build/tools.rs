@@ -28,6 +28,7 @@ const INSTALLED: &[(&str, &str)] = &[
     ("libgossip.so", "/usr/lib/x86_64-linux-gnu/libgossip.so"),
     ("libftcoll.so", "/usr/lib/x86_64-linux-gnu/libftcoll.so"),
     ("libscr.so", "/usr/lib/x86_64-linux-gnu/libscr.so"),
+    ("libgossip_pool.so", "/usr/lib/x86_64-linux-gnu/libgossip_pool.so"),
     ("libdecouple_preload.so", "/usr/local/lib/libdecouple-preload.so"),
 ];
 
@@ -35,6 +36,7 @@ const INSTALLED: &[(&str, &str)] = &[
 const HEADERS: &[(&str, &str)] = &[
     ("gossip-mgr/scr/include/scr.h", "/usr/local/include/scr.h"),
     ("gossip-mgr/scr/include/scrf.h", "/usr/local/include/scrf.h"),
+    ("gossip-mgr/tasks/pool/include/gossip_pool.h", "/usr/local/include/gossip_pool.h"),
 ];
 
 /// A file that is compiled from C.
@@ -140,6 +142,8 @@ pub fn build(tree: &Tree, cache: &Cache) -> Result<Tools> {
                 "gossip-ftcoll",
                 "-p",
                 "gossip-scr",
+                "-p",
+                "gossip-pool",
             ])
             .args(["-p", "fwq", "--features", "fwq/mpi", "--target-dir"])
             .arg(&target)

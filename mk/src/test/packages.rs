@@ -18,7 +18,7 @@ const TITLE: &str = "package";
 const BEGIN: &str = r"cd /run/job
 find /usr/local/bin /usr/local/lib /usr/local/include /usr/local/sbin/tacet -type f -delete
 cd /usr/lib && rm -f x86_64-linux-gnu/lib*couple.so x86_64-linux-gnu/libgossip.so x86_64-linux-gnu/libftcoll.so
-rm -f x86_64-linux-gnu/libscr.so systemd/system/gossip-mgr.service
+rm -f x86_64-linux-gnu/libscr.so x86_64-linux-gnu/libgossip_pool.so systemd/system/gossip-mgr.service
 cd /run/job
 export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
 # DKMS makes its key for signatures when it builds the first module, whichever that is.
