@@ -6,7 +6,7 @@ use anyhow::Context;
 use gossip_pool_core::{Balance, Nanos, Set, Settings, picture};
 use gossip_process::say;
 use gossip_sim::pool::programs::Program;
-use gossip_sim::pool::{Fault, Harm, Moment, Phase, Scenario, simulate};
+use gossip_sim::pool::{Fault, Harm, Moment, Scenario, simulate};
 
 use super::plot::{Axis, plot};
 
@@ -21,23 +21,23 @@ pub fn run(most_workers: u32, seed: u64, plots: Option<&Path>) -> anyhow::Result
 }
 
 fn uneven(seed: u64, plots: Option<&Path>) -> anyhow::Result<bool> {
-    let program = Program::matrix_product(12, MILLISECOND);
-    let phase = |balance, slowness| {
+    let (bag, product) = (Program::idle(2_000, MILLISECOND), Program::matrix_product(12, MILLISECOND));
+    let case = |name, program: &Program, balance, slowness| {
         let mut scenario = Scenario { settings: Settings { balance, ..Settings::default() }, ..Scenario::new(4, seed) };
         scenario.slowness[3] = slowness;
-        simulate(&scenario, &program).phases.remove(0)
+        let phase = simulate(&scenario, program).phases.remove(0);
+        (name, program.times.iter().sum::<Nanos>() as f64 / 4.0 / phase.end as f64, phase)
     };
-    let ideal = program.times.iter().sum::<Nanos>() as f64 / 4.0;
     let cases = [
-        ("equal workers, stealing", phase(Balance::Retain, 1.0)),
-        ("worker 3 at half speed, fixed shares", phase(Balance::Fixed, 2.0)),
-        ("worker 3 at half speed, stealing", phase(Balance::Retain, 2.0)),
+        case("equal workers, fixed shares", &bag, Balance::Fixed, 1.0),
+        case("worker 3 at half speed, fixed shares", &bag, Balance::Fixed, 2.0),
+        case("worker 3 at half speed, stealing", &bag, Balance::Retain, 2.0),
+        case("the same for a tiled matrix product with dependencies", &product, Balance::Retain, 2.0),
     ];
-    say!("a tiled matrix product of {} tasks on 4 workers:", program.graph.len())?;
-    let speed = |phase: &Phase| ideal / phase.end as f64;
+    say!("2,000 tasks of 1 ms on 4 workers:")?;
     let mut panels = Vec::new();
-    for (name, phase) in &cases {
-        let title = format!("{name}: {:.1} % of the full speed", 100.0 * speed(phase));
+    for (name, speed, phase) in &cases {
+        let title = format!("{name}: {:.1} % of the full speed", 100.0 * speed);
         say!("  {title}")?;
         panels.push((title, phase.trace.as_ref().context("a phase has not ended")?));
     }
@@ -45,7 +45,7 @@ fn uneven(seed: u64, plots: Option<&Path>) -> anyhow::Result<bool> {
         std::fs::write(&path, picture::draw(&panels)).with_context(|| format!("cannot write {}", path.display()))?;
         say!("wrote {}", path.display())?;
     }
-    Ok(speed(&cases[2].1) > 0.85)
+    Ok(cases[2..].iter().all(|&(_, speed, _)| speed > 0.85))
 }
 
 fn by_size(most_workers: u32, seed: u64, plots: Option<&Path>) -> anyhow::Result<bool> {
@@ -53,13 +53,13 @@ fn by_size(most_workers: u32, seed: u64, plots: Option<&Path>) -> anyhow::Result
         "{TASKS_PER_WORKER} tasks of {} ms for each worker; the leader's node of {PER_NODE} workers dies",
         TASK / MILLISECOND
     )?;
-    say!("          efficiency   steals a worker  messages  |  after the death")?;
-    say!("workers  first  third     first  third  a worker  |  lost  repeated  messages a worker  delay")?;
+    say!("          efficiency   steals a worker  messages  |  with the death")?;
+    say!("workers  first  third     first  third    a task  |  lost  repeated  messages a task  delay")?;
     let mut curves = [
         "steals a worker, first phase",
         "steals a worker, third phase",
-        "messages a worker",
-        "a death: more messages a worker",
+        "messages a task",
+        "a death: messages a task",
         "a death: tasks repeated",
     ]
     .map(|name| (name, Vec::new()));
@@ -78,23 +78,24 @@ fn by_size(most_workers: u32, seed: u64, plots: Option<&Path>) -> anyhow::Result
         let steals = [&phases[0], &phases[2]].map(|phase| {
             each(phase.trace.iter().flat_map(|trace| &trace.lanes).map(|lane| f64::from(lane.steals)).sum())
         });
-        let messages = each(phases[0].messages as f64);
-        let more_messages = each(harmed.messages as f64) - messages;
+        let for_a_task = |messages: u64| messages as f64 / f64::from(program.graph.len());
+        let messages = for_a_task(phases[0].messages);
+        let messages_with_death = for_a_task(harmed.messages);
         let (lost, repeated) = (harmed.lost(&victims), harmed.repeated());
         let delay = 100.0 * (harmed.end as f64 / phases[0].end as f64 - 1.0);
         say!(
-            "{workers:7} {:4.1} % {:4.1} %  {:8.2} {:6.2} {messages:9.1}  | {lost:5} {repeated:9} {more_messages:+18.1} \
-             {delay:+5.1} %",
+            "{workers:7} {:4.1} % {:4.1} %  {:8.2} {:6.2} {messages:9.2}  | {lost:5} {repeated:9} \
+             {messages_with_death:16.2} {delay:+5.1} %",
             efficiency[0],
             efficiency[1],
             steals[0],
             steals[1]
         )?;
         good &= repeated <= lost && harmed.outcomes.len() as u32 == workers - PER_NODE;
-        let figures = [steals[0], steals[1], messages, more_messages, repeated as f64];
+        let figures = [steals[0], steals[1], messages, messages_with_death, repeated as f64];
         curves.iter_mut().zip(figures).for_each(|((_, points), figure)| points.push((f64::from(workers), figure)));
     }
-    let axes = (Axis::logarithmic("workers", 10.0), Axis::logarithmic("count", 10.0));
+    let axes = (Axis::logarithmic("workers", 10.0), Axis::linear("count"));
     plot(plots, "pool-size", "The cost of a task pool by its size", axes, &curves)?;
     Ok(good)
 }

@@ -85,7 +85,7 @@ fn a_living_worker_that_is_taken_for_dead_at_any_step_cannot_write() {
 }
 
 #[test]
-fn deaths_during_the_recovery_from_deaths_change_no_bit() {
+fn faults_during_the_recovery_from_faults_change_no_bit() {
     let runs = std::env::var("GOSSIP_POOL_RUNS").map_or(2_000, |runs| runs.parse().unwrap());
     let programs = [Program::matrix_product(3, 6 * MILLISECOND), Program::accumulation(40, 6 * MILLISECOND)];
     let expected = programs.each_ref().map(expected);
@@ -104,11 +104,8 @@ fn deaths_during_the_recovery_from_deaths_change_no_bit() {
         let mut step = rng.below(150 * u64::from(workers));
         for &rank in &ranks {
             step += rng.below(15 * u64::from(workers));
-            scenario.faults.push(Fault {
-                moment: Moment::Step(step),
-                victims: Set::from_iter([rank]),
-                harm: Harm::Death,
-            });
+            let harm = [Harm::Death, Harm::Death, Harm::Slander][rng.below(3) as usize];
+            scenario.faults.push(Fault { moment: Moment::Step(step), victims: Set::from_iter([rank]), harm });
         }
         let kind = seed as usize % 2;
         check(&simulate(&scenario, &programs[kind]), &scenario, &ranks.into_iter().collect(), &expected[kind]);
@@ -128,7 +125,7 @@ fn a_failed_task_blocks_only_the_tasks_that_need_it() {
 }
 
 /// Runs four phases with one of four workers at half speed. Returns each phase's speed as a share of that of four
-/// workers at full speed, and its steals.
+/// workers at full speed, and how many of its tasks were stolen.
 fn uneven(balance: Balance) -> Vec<(f64, u32)> {
     let program = Program::idle(4_000, MILLISECOND);
     let mut scenario = Scenario { phases: 4, settings: Settings { balance, copies: 2 }, ..Scenario::new(4, 1) };

@@ -5,7 +5,7 @@ use crate::trace::{Stint, Trace};
 
 const WIDTH: f64 = 960.0;
 const LEFT: f64 = 90.0;
-const PLOT: f64 = WIDTH - LEFT - 30.0;
+const PLOT: f64 = WIDTH - LEFT - 50.0;
 /// The rows of a panel are together at most so high.
 const PANEL: f64 = 480.0;
 const ROW: f64 = 26.0;

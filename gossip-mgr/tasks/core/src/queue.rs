@@ -18,7 +18,9 @@ pub struct Queue {
     /// The inputs that do not exist yet, each with the tasks that wait for it.
     awaited: BTreeMap<TaskId, Vec<TaskId>>,
     ready: Set,
-    loading: Vec<TaskId>,
+    /// The loading tasks, each with the number of its first inputs that are known to be here. Without that number a
+    /// task with many inputs would check all of them for each one that arrives.
+    loading: Vec<(TaskId, usize)>,
     /// The holders of inputs that are elsewhere.
     places: BTreeMap<TaskId, Rank>,
     requested: BTreeSet<TaskId>,
@@ -48,7 +50,7 @@ impl Queue {
     /// The tasks in any state.
     pub fn tasks(&self) -> Set {
         let mut tasks = self.ready.clone();
-        self.waiting.keys().chain(&self.loading).for_each(|&task| tasks.insert(task));
+        self.waiting.keys().chain(self.loading.iter().map(|(task, _)| task)).for_each(|&task| tasks.insert(task));
         tasks
     }
 
@@ -74,8 +76,13 @@ impl Queue {
     /// Takes out a task whose inputs are all in the store, and fetches inputs for the tasks before it.
     pub fn pop(&mut self, graph: &Graph, store: &Store, post: &mut Post) -> Option<TaskId> {
         let absent = |task| graph.inputs(task).iter().copied().filter(|&input| store.get(input).is_none());
-        if let Some(at) = self.loading.iter().position(|&task| absent(task).next().is_none()) {
-            return Some(self.loading.remove(at));
+        let is_loaded = |(task, here): &mut (TaskId, usize)| {
+            let inputs = graph.inputs(*task);
+            *here += inputs[*here..].iter().take_while(|&&input| store.get(input).is_some()).count();
+            *here == inputs.len()
+        };
+        if let Some(at) = self.loading.iter_mut().position(is_loaded) {
+            return Some(self.loading.remove(at).0);
         }
         while self.loading.len() < LOADING {
             let task = self.ready.pop_first()?;
@@ -85,7 +92,7 @@ impl Queue {
             for input in absent(task).filter(|&input| self.requested.insert(input)) {
                 post.step(self.places[&input], Step::Fetch(input));
             }
-            self.loading.push(task);
+            self.loading.push((task, 0));
         }
         None
     }

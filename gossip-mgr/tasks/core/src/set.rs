@@ -45,6 +45,10 @@ impl Set {
         self.0.insert(number..number + 1);
     }
 
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = Range<u32>> {
+        self.0.iter().cloned()
+    }
+
     pub(crate) fn remove(&mut self, number: u32) {
         self.0.remove(number..number + 1);
     }

@@ -2,7 +2,8 @@
 //!
 //! A term is cut into digits of 64 bits at fixed places of the whole range of `f64`. A sum adds each place by itself
 //! in an integer, and keeps the two highest places that any term has reached. No carry passes between places before
-//! the end, so dropping a low place early or late gives the same bits. A term loses less than 2^-64 of the largest term.
+//! the end, so dropping a low place early or late gives the same bits. A term loses less than 2^-64 of the largest
+//! term.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,9 @@
 //! The trace of a phase: when each worker was busy, and from whom it had its tasks.
 
+use rangemap::RangeMap;
 use serde::{Deserialize, Serialize};
 
-use crate::{Nanos, Rank};
+use crate::{Nanos, Rank, Set, TaskId};
 
 /// The version of [`Trace`] as it is stored.
 pub const VERSION: u32 = 1;
@@ -42,14 +43,15 @@ pub struct Trace {
 pub(crate) struct Recorder {
     lane: Lane,
     zero: Option<Nanos>,
-    victim: Option<Rank>,
-    /// Whether the next task continues the last stint.
-    is_open: bool,
+    /// The victim of each task that was stolen in this attempt.
+    victims: RangeMap<TaskId, Rank>,
+    /// Whether the worker has run tasks without a pause since the last stint began.
+    is_busy: bool,
 }
 
 impl Recorder {
     pub fn new(rank: Rank) -> Self {
-        Self { lane: Lane { rank, ..Lane::default() }, zero: None, victim: None, is_open: false }
+        Self { lane: Lane { rank, ..Lane::default() }, zero: None, victims: RangeMap::new(), is_busy: false }
     }
 
     pub fn lane(&self) -> &Lane {
@@ -59,37 +61,41 @@ impl Recorder {
     /// The worker has got a plan. All workers get the first plan at about the same time.
     pub fn planned(&mut self, now: Nanos) {
         self.zero.get_or_insert(now);
-        (self.victim, self.is_open) = (None, false);
+        self.victims.clear();
+        self.is_busy = false;
     }
 
-    pub fn stole(&mut self, victim: Rank) {
+    pub fn stole(&mut self, tasks: &Set, victim: Rank) {
         self.lane.steals += 1;
-        (self.victim, self.is_open) = (Some(victim), false);
+        self.victims.extend(tasks.ranges().map(|range| (range, victim)));
     }
 
     pub fn paused(&mut self) {
-        self.is_open = false;
+        self.is_busy = false;
     }
 
-    pub fn ran(&mut self, start: Nanos, end: Nanos) {
+    pub fn ran(&mut self, task: TaskId, start: Nanos, end: Nanos) {
         let micros = |time: Nanos| time.saturating_sub(self.zero.unwrap_or(start)) / 1000;
+        let victim = self.victims.get(&task).copied();
         match self.lane.stints.last_mut() {
-            Some(Stint(_, until, tasks, _)) if self.is_open => (*until, *tasks) = (micros(end), *tasks + 1),
-            _ => self.lane.stints.push(Stint(micros(start), micros(end), 1, self.victim)),
+            Some(Stint(_, until, tasks, origin)) if self.is_busy && *origin == victim => {
+                (*until, *tasks) = (micros(end), *tasks + 1);
+            }
+            _ => self.lane.stints.push(Stint(micros(start), micros(end), 1, victim)),
         }
-        self.is_open = true;
+        self.is_busy = true;
         if self.lane.stints.len() > STINTS {
             self.join_shortest_pair();
         }
     }
 
-    /// Joins the two neighbours that a picture could tell apart least. The last stint is still growing, and stays.
+    /// Joins the two neighbours that a picture could tell apart least. The one with more tasks gives its origin. The
+    /// last stint is still growing, and stays.
     fn join_shortest_pair(&mut self) {
         let stints = &mut self.lane.stints;
-        let first = (0..stints.len() - 2).min_by_key(|&at| stints[at + 1].1 - stints[at].0).unwrap_or(0);
-        let Stint(_, until, tasks, _) = stints.remove(first + 1);
-        stints[first].1 = until;
-        stints[first].2 += tasks;
+        let at = (0..stints.len() - 2).min_by_key(|&at| stints[at + 1].1 - stints[at].0).unwrap_or(0);
+        let (first, second) = (stints[at], stints.remove(at + 1));
+        stints[at] = Stint(first.0, second.1, first.2 + second.2, if first.2 < second.2 { second.3 } else { first.3 });
     }
 }
 
@@ -98,17 +104,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lane_stays_short_and_keeps_its_counts() {
-        let mut recorder = Recorder::new(0);
+    fn the_lane_of_a_week_with_a_thousand_steals_keeps_its_counts_in_less_than_a_kilobyte() {
+        const TASK: Nanos = 300_000_000_000;
+        let mut recorder = Recorder::new(99_999);
         recorder.planned(0);
-        for steal in 0..1000 {
-            recorder.stole(7);
-            recorder.ran(steal * 4000, steal * 4000 + 1000);
-            recorder.ran(steal * 4000 + 1000, steal * 4000 + 2000);
+        for task in 0..2000 {
+            if task % 2 == 0 {
+                recorder.stole(&Set::from_iter([task]), 99_998);
+            }
+            recorder.ran(task, u64::from(task) * TASK, u64::from(task + 1) * TASK);
         }
         let Lane { steals, stints, .. } = recorder.lane();
-        assert_eq!((*steals, stints.len()), (1000, STINTS));
-        assert_eq!(stints.iter().map(|stint| stint.2).sum::<u32>(), 2000);
-        assert_eq!((stints[0].0, stints[STINTS - 1].1), (0, 3998));
+        assert_eq!((*steals, stints.iter().map(|stint| stint.2).sum::<u32>()), (1000, 2000));
+        assert_eq!((stints[0].0, stints[STINTS - 1]), (0, Stint(1999 * TASK / 1000, 2 * TASK, 1, None)));
+        assert!(serde_json::to_vec(recorder.lane()).unwrap().len() < 1000);
     }
 }

@@ -172,7 +172,7 @@ impl Work {
             (Step::Loot { tasks, places, is_answer }, _) => {
                 self.thief.heard(from, is_answer, !tasks.is_empty());
                 if !tasks.is_empty() {
-                    self.recorder.stole(from);
+                    self.recorder.stole(&tasks, from);
                     self.queue.take(&tasks, places);
                 }
             }
@@ -265,7 +265,7 @@ impl Work {
         }
         self.copies.count(task, effect, end - start, &self.graph, &self.store, cx.post);
         self.untold += 1;
-        self.recorder.ran(start, end);
+        self.recorder.ran(task, start, end);
         if matches!(self.settings.balance, Balance::Retain | Balance::Persist) {
             self.memory.tasks.insert(task);
         }
