@@ -43,6 +43,8 @@ fn shell(script: &str) -> String {
     command.current_dir(&folder).stdin(Stdio::null()).env_remove("SLURM_JOB_NODELIST").env("TMPDIR", folder.path());
     command.env("PATH", format!("{}:{}", folder.path().display(), std::env::var("PATH").unwrap()));
     command.env("CPATH", format!("{POOL}/include")).env("LIBRARY_PATH", libraries).env("LD_LIBRARY_PATH", libraries);
+    // The machine's own node manager must not hear of the tests.
+    command.env("GOSSIP_MGR_SOCKET", at("no-manager"));
     for allowed in ["OMPI_ALLOW_RUN_AS_ROOT", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM", "OMPI_MCA_rmaps_base_oversubscribe"] {
         command.env(allowed, "1");
     }
@@ -151,6 +153,11 @@ fn wrong_commands_and_failed_programs_get_one_message() {
     }
 }
 
+fn the_simulation_meets_its_bounds_and_draws_its_pictures() {
+    let printed = shell("gossip-mgr simulate pool --workers 100 --plots . >/dev/null && ls *.svg");
+    assert_eq!(printed, "pool-size.svg\npool-uneven.svg\n");
+}
+
 macro_rules! trials {
     ($($test:ident),* $(,)?) => {
         vec![$(Trial::test(stringify!($test), || {
@@ -174,6 +181,7 @@ fn main() -> ExitCode {
         a_frozen_worker_does_not_keep_the_command_from_ending,
         a_signal_ends_the_workers_of_all_nodes,
         wrong_commands_and_failed_programs_get_one_message,
+        the_simulation_meets_its_bounds_and_draws_its_pictures,
     ];
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }

@@ -5,7 +5,8 @@
  * a phase. A function that fails returns NULL or a negative number, and gossip_pool_error() says why. After a failed
  * call that builds a phase, gossip_pool_run() fails too, so it is enough to check that call.
  *
- * The library copies all buffers that it is given. Arguments and values that it hands out are aligned as by malloc(). */
+ * The library copies all buffers that it is given. The arguments and values that it hands out are
+ * aligned as by malloc(). */
 #ifndef GOSSIP_POOL_H
 #define GOSSIP_POOL_H
 
@@ -20,7 +21,7 @@ typedef struct gossip_pool gossip_pool;	  /* this process as one of the workers 
 typedef struct gossip_phase gossip_phase; /* tasks that run together */
 typedef struct gossip_call gossip_call;	  /* a running task; valid until its function returns */
 
-/* The message of this thread's last error. It is valid until the next error. */
+/* The message of this thread's last error, valid until the next error. */
 const char *gossip_pool_error(void);
 
 /* Joins the workers that `gossip-mgr tasks start` has started. A program that was started alone is its only worker. */
@@ -54,8 +55,8 @@ int gossip_phase_free(gossip_phase *phase);
 enum { GOSSIP_RETAIN, GOSSIP_STEAL, GOSSIP_PERSIST, GOSSIP_FIXED };
 int gossip_phase_configure(gossip_phase *phase, int balance, int copies);
 
-/* Adds a function, and returns its number. The function must give the same answer at each worker. It cannot change or
- * run a phase. */
+/* Adds a function, and returns its number. The function must give the same answer at each worker, and cannot change
+ * or run a phase. */
 typedef void gossip_function(gossip_call *call, const void *argument, size_t size, void *context);
 int64_t gossip_phase_function(gossip_phase *phase, const char *name, gossip_function *function, void *context);
 
@@ -68,7 +69,7 @@ int64_t gossip_phase_spawn(gossip_phase *phase, int64_t function, const void *ar
 			   const int64_t *inputs, size_t count);
 
 /* The results of the last run: the value of a task that is no input of another task, and the elements of an array.
- * They are valid until the phase is changed, run or freed. `size` may be NULL. */
+ * Both are valid until the phase is changed, run or freed. `size` may be NULL. */
 const void *gossip_phase_value(gossip_phase *phase, int64_t task, size_t *size);
 const double *gossip_phase_sums(gossip_phase *phase, int64_t array);
 
@@ -79,13 +80,14 @@ const void *gossip_call_input(gossip_call *call, size_t index, size_t *size);
 /* Sets the task's value. Without this call the value is empty. */
 void gossip_call_return(gossip_call *call, const void *value, size_t size);
 
-/* Adds terms to an array, from its element `first` on. They count once, and only if the task does not fail. */
+/* Adds terms to an array, from its element `first` on. The terms count once, and only
+ * if the task succeeds. */
 void gossip_call_add(gossip_call *call, int64_t array, size_t first, const double *terms, size_t count);
 
 /* Makes the task fail. Tasks that need its value do not run. All other tasks do. */
 void gossip_call_fail(gossip_call *call, const char *reason);
 
-/* Include mpi.h before this file to get the next function. It is compiled with the program, so it fits any MPI. */
+/* Include mpi.h before this file to get gossip_pool_open_mpi(). The program compiles that function, for any MPI. */
 #ifdef MPI_VERSION
 static inline int gossip_pool_allgather_mpi(const void *own, void *all, size_t bytes, void *communicator)
 {

@@ -16,7 +16,8 @@
 //!
 //! 1. All processes run the same program and spawn the same tasks. No process has a part that the others cannot take.
 //! 2. `gossip-pool-core` makes every decision. This crate only gives it a clock, a network and the tasks' functions.
-//! 3. Tasks run on the thread that calls [`Pool::run`]. A second thread does the I/O, so the first one can be decoupled.
+//! 3. Tasks run on the thread that calls [`Pool::run`]. A second thread does the I/O, so the first one can be
+//!    decoupled.
 //! 4. A peer must prove the pool's key, and each frame is authenticated. The key is new for each pool.
 //! 5. Unsafe code is in two places: the C interface, and the mapping of files in `shelf`.
 #![deny(unsafe_code)]

@@ -91,8 +91,8 @@ impl<'a> Phase<'a> {
         let _ = self.tasks.configure(settings);
     }
 
-    /// Adds a function. It gets a task's argument and the values of the task's inputs, and must give the same answer
-    /// at each worker.
+    /// Adds a function, which gets a task's argument and the values of the task's inputs. The function must give the
+    /// same answer at each worker.
     pub fn function<A, I, V>(
         &mut self,
         name: &str,

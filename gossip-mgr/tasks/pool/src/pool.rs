@@ -39,7 +39,8 @@ pub struct Pool {
 }
 
 impl Pool {
-    /// Joins the workers that `gossip-mgr tasks start` has started. A program that was started alone is its only worker.
+    /// Joins the workers that `gossip-mgr tasks start` has started. A program that was started alone is its only
+    /// worker.
     ///
     /// # Errors
     /// If the workers cannot find each other, or if a variable of the environment is wrong.
@@ -203,7 +204,7 @@ impl Pool {
         state.worker.leave(self.shared.now());
         drop(state);
         if let (Ok(outcome), Some(seat)) = (self.work(|_| unreachable!("the last phase has no tasks")), &self.seat) {
-            // The note only saves the starter from waiting for frozen workers. The starter may be gone, with its folder.
+            // The note only saves the starter from waiting for frozen workers. The starter's folder may be gone.
             let _ = seat.note_leaving(outcome.dead.iter());
         }
     }

@@ -181,7 +181,8 @@ impl<'a> Tasks<'a> {
             Err(Error::Failed(format!("{} has not run, because one of its inputs has failed", self.name(task))))
         } else if self.description.graph.is_input(task) {
             Err(Error::Usage(format!(
-                "the value of {} has stayed in the store, because it is an input. To get it, spawn a task that returns it",
+                "the value of {} has stayed in the store, because it is an input. To get the value, spawn a task that \
+                 returns it",
                 self.name(task)
             )))
         } else {

@@ -1,7 +1,7 @@
 //! The commands for programs that use the library `gossip-pool`.
 //!
-//! The starter is no part of the pool. It leaves an [`order::Order`] in a folder that all nodes see, starts the workers,
-//! and waits. If the starter is killed, the workers go on.
+//! The starter leaves an [`order::Order`] in a folder that all nodes see, starts the workers, and waits. The starter is
+//! no part of the pool: if the starter is killed, the workers go on.
 
 pub mod node;
 mod order;

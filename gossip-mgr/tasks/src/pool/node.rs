@@ -17,7 +17,7 @@ pub struct Node {
     workers: BTreeMap<u32, Child>,
 }
 
-/// Sleeps between two looks at the workers. Short programs end without delay, and long ones cost the file server little.
+/// Sleeps between two looks at the workers. Short programs end at once, and long ones spare the file server.
 pub fn pause(start: Instant) {
     std::thread::sleep((start.elapsed() / 50).clamp(Duration::from_millis(5), Duration::from_secs(1)));
 }

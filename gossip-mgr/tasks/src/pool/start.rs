@@ -109,11 +109,10 @@ fn wait(order: &Order, meeting: &Meeting, here: &mut Option<Node>, remotes: &mut
     let start = Instant::now();
     let mut has_warned = false;
     loop {
-        if interruption::requested() {
-            return Err(RunError::Interrupted("the workers were ended".into()));
-        }
         here.take_if(|node| !node.is_running());
         match all_have_ended(order, meeting, remotes) {
+            // Ctrl-C reaches the workers of this machine too, so their end may come first.
+            _ if interruption::requested() => return Err(RunError::Interrupted("the workers were ended".into())),
             Ok(true) => return Ok(()),
             Err(error) if !std::mem::replace(&mut has_warned, true) => {
                 say(&format!("cannot use the folder in which the workers meet: {error}. The workers go on"));

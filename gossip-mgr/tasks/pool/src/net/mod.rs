@@ -1,4 +1,4 @@
-//! The network's thread. It answers thieves, serves values and notices deaths, also while a task or the program runs.
+//! The network's thread answers thieves, serves values and notices deaths, also while a task or the program runs.
 
 mod frame;
 mod link;

@@ -97,7 +97,9 @@ fn the_node_manager_tells_of_a_failed_node_before_the_pool_would_know() {
     let team = Team::start(2, &order(Program::Accumulation, Some((0, Mishap::Freeze))), |rank, command| {
         apart(rank, command);
         command.env("GOSSIP_POOL_PATIENCE", "1000");
-        command.env("GOSSIP_MGR_SOCKET", if rank == 1 { socket.clone() } else { folder.path().join("none") });
+        if rank == 1 {
+            command.env("GOSSIP_MGR_SOCKET", &socket);
+        }
     });
     let frozen = team.path("frozen");
     thread::spawn(move || {

@@ -32,6 +32,8 @@ impl Team {
             let mut command = Command::new(std::env::current_exe().unwrap());
             command.current_dir(&folder).stdout(file("output")).stderr(file("errors"));
             command.env(SEAT, meeting.seat(rank)).env(ORDER, serde_json::to_string(&(rank, order)).unwrap());
+            // The machine's own node manager must not hear of the tests.
+            command.env("GOSSIP_MGR_SOCKET", folder.path().join("no-manager"));
             prepare(rank, &mut command);
             command.spawn().unwrap()
         };

@@ -1,4 +1,4 @@
-//! The program of the tests' workers. It notes each start of a task in `starts`, and prints a hash of all results.
+//! The tests' workers. A worker notes each start of a task in `starts`, and prints a hash of all results.
 
 use std::cell::Cell;
 use std::io::Write;
