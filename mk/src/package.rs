@@ -10,7 +10,7 @@ use std::process::Command;
 
 /// Libraries that programs are linked with: the file's name has the release's number, and its
 /// SONAME the version of the interface.
-const LIBRARIES: &[&str] = &["libdecouple", "libgossip", "libgossip_balance", "libftcoll", "libscr"];
+const LIBRARIES: &[&str] = &["libdecouple", "libgossip", "libgossip_balance", "libgossip_pool", "libftcoll", "libscr"];
 
 const HEADERS: &[&str] = &[
     "decouple/include/decouple.h",
@@ -20,6 +20,7 @@ const HEADERS: &[&str] = &[
     "gossip-mgr/ftcoll/include/ftcoll.h",
     "gossip-mgr/scr/include/scr.h",
     "gossip-mgr/scr/include/scrf.h",
+    "gossip-mgr/tasks/pool/include/gossip_pool.h",
 ];
 
 /// Commands whose manual pages are made of what `--help` says.

@@ -29,6 +29,7 @@ const INSTALLED: &[(&str, &str)] = &[
     ("libgossip_balance.so", "/usr/lib/x86_64-linux-gnu/libgossip_balance.so"),
     ("libftcoll.so", "/usr/lib/x86_64-linux-gnu/libftcoll.so"),
     ("libscr.so", "/usr/lib/x86_64-linux-gnu/libscr.so"),
+    ("libgossip_pool.so", "/usr/lib/x86_64-linux-gnu/libgossip_pool.so"),
     ("libdecouple_preload.so", "/usr/local/lib/libdecouple-preload.so"),
 ];
 
@@ -37,6 +38,7 @@ const HEADERS: &[(&str, &str)] = &[
     ("gossip-mgr/balance/include/gossip_balance.h", "/usr/local/include/gossip_balance.h"),
     ("gossip-mgr/scr/include/scr.h", "/usr/local/include/scr.h"),
     ("gossip-mgr/scr/include/scrf.h", "/usr/local/include/scrf.h"),
+    ("gossip-mgr/tasks/pool/include/gossip_pool.h", "/usr/local/include/gossip_pool.h"),
 ];
 
 /// A file that is compiled from C.
@@ -144,6 +146,8 @@ pub fn build(tree: &Tree, cache: &Cache) -> Result<Tools> {
                 "gossip-ftcoll",
                 "-p",
                 "gossip-scr",
+                "-p",
+                "gossip-pool",
             ])
             .args(["-p", "fwq", "--features", "fwq/mpi", "--target-dir"])
             .arg(&target)
