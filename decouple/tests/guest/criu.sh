@@ -9,7 +9,9 @@ run decouple -c 2 -p "$pid"
 soon 'a decoupled process' thread_on 2 "$pid"
 first=$(count)
 run decouple dump -p "$pid" "$work/saved"
-is 'it is saved' 0 $status
+# A process that was not saved runs on, and nobody must wait for it.
+[ $status = 0 ] || { not_ok 'it is saved' "status $status: $said"; exit 0; }
+ok 'it is saved'
 wait "$pid"
 is 'and ended' 137 $?
 run decouple restore "$work/saved"

@@ -291,7 +291,9 @@ bool decouple_unmap(struct mmu_gather *tlb)
 		return false;
 	mk_unmap_later(mm, tlb->start, tlb->end);
 	/* Make threads on Linux's own CPUs leave user mode: they return with new translations. */
+	preempt_disable();
 	smp_call_function_many(mm_cpumask(mm), nothing, NULL, true);
+	preempt_enable();
 
 	spin_lock(&unmapped_lock);
 	u = find_unmapped(mm) ?: make_unmapped(mm);
