@@ -120,6 +120,7 @@ fn the_systemd_unit_is_one_that_systemd_takes() {
     let dir = tempfile::tempdir().unwrap();
     let unit = include_str!("../dist/gossip-mgr.service");
     assert!(unit.contains("ExecStart=/usr/local/bin/gossip-mgr run"));
+    assert!(unit.contains("StartLimitIntervalSec=0"), "systemd must not give up a daemon whose address comes late");
     let path = dir.path().join("gossip-mgr.service");
     std::fs::write(&path, unit.replace("/usr/local/bin/gossip-mgr", BINARY)).unwrap();
     let output = Command::new("systemd-analyze").arg("verify").arg(&path).output().unwrap();

@@ -12,20 +12,20 @@ use common::{BINARY, PATIENCE, free_addrs, mortal, wait_for, write_key};
 
 /// Ranks are on the nodes of the host file, as `--distribution=arbitrary` says, and if one fails all do.
 const SRUN: &str = r#"#!/bin/sh
-count= arbitrary= kill=
+count= arbitrary= kill= more=0
 while :; do
     case $1 in
         --distribution=arbitrary) arbitrary=1 ;;
         --ntasks) count=$2; shift ;;
         --kill-on-bad-exit=1) kill=1 ;;
-        --no-kill | --overcommit) ;;
+        --no-kill | --overcommit) more=$((more + 1)) ;;
         --mpi=pmix) ;;
         -*) echo "srun: unrecognized option '$1'" >&2; exit 1 ;;
         *) break ;;
     esac
     shift
 done
-[ "$arbitrary$kill" = 11 ] && [ "$(wc -l <"$SLURM_HOSTFILE")" = "$count" ] || exit 1
+[ "$arbitrary$kill$more" = 112 ] && [ "$(wc -l <"$SLURM_HOSTFILE")" = "$count" ] || exit 1
 rank=0
 pids=
 while read -r host; do
@@ -161,7 +161,7 @@ case "$*" in
     "show reservation") for held in reserved/*; do echo "ReservationName=${held#*/} StartTime=now"; done ;;
     "create reservation "*) echo "$*" >"reserved/${3#*=}" ;;
     "delete "*) rm "reserved/${2#*=}" ;;
-    *State=DRAIN*) printf 'State=IDLE+DRAIN\n%s [root@now]\n' "$4" >node ;;
+    *State=DRAIN*) printf 'State=IDLE+DRAIN\n%s [root@01 May 10:00]\n' "$4" >node ;;
     *State=RESUME) echo State=IDLE >node ;;
     *State=DOWN*) printf '%s DOWN\n%s\n' "$2" "$4" >node ;;
     *) exit 1 ;;

@@ -15,6 +15,7 @@ pub fn compile(source: &str, library: &str) {
     let Ok(shown) = shown else {
         panic!("{compiler} cannot be run: install libopenmpi-dev (`mk setup` does), or set MPICC");
     };
+    assert!(shown.status.success(), "{compiler} is not Open MPI's compiler: set MPICC to that, such as mpicc.openmpi");
     for folder in String::from_utf8_lossy(&shown.stdout).split_whitespace() {
         println!("cargo:rustc-link-search=native={folder}");
     }

@@ -29,7 +29,7 @@ const CHECKS: &[(&str, &str)] = &[
         "systemctl starts it, and it answers",
         "printf '[advice]\\ninterval_s = 5\\n' >$config && systemctl enable --now gossip-mgr && soon answers && \
          gossip-mgr status | tee results/status && systemctl status gossip-mgr | tee results/unit && \
-         [ \"$(cat /var/lib/gossip-mgr/127.0.0.1:7600.incarnation)\" = \"$(life)\" ]",
+         grep -F \":$(life)}\" /var/lib/gossip-mgr/127.0.0.1:7600.incarnation",
     ),
     (
         "killed, it is started again, in a new life",
