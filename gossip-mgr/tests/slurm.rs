@@ -161,7 +161,7 @@ case "$*" in
     "show reservation") for held in reserved/*; do echo "ReservationName=${held#*/} StartTime=now"; done ;;
     "create reservation "*) echo "$*" >"reserved/${3#*=}" ;;
     "delete "*) rm "reserved/${2#*=}" ;;
-    *State=DRAIN*) printf 'State=IDLE+DRAIN\n%s [root@01 May 10:00]\n' "$4" >node ;;
+    *State=DRAIN*) printf 'State=IDLE+DRAIN\n%s [root@now]\n' "$4" >node ;;
     *State=RESUME) echo State=IDLE >node ;;
     *State=DOWN*) printf '%s DOWN\n%s\n' "$2" "$4" >node ;;
     *) exit 1 ;;
@@ -230,7 +230,7 @@ fn the_hook_resumes_only_what_it_drained_itself() {
     assert_eq!(slurm.get("node"), "State=IDLE+DRAIN\nReason=gossip-mgr: too hot [root@now]\n");
     assert!(slurm.hook("over", DRAIN));
     assert_eq!(slurm.get("node"), "State=IDLE\n");
-    let by_people = "State=IDLE+DRAIN\nReason=new disk [root@now]\n";
+    let by_people = "State=IDLE+DRAIN\nReason=new disk [root@01 May 10:00]\n";
     slurm.set("node", by_people);
     assert!(slurm.hook("advised", DRAIN) && slurm.hook("over", DRAIN));
     assert_eq!(slurm.get("node"), by_people);
@@ -275,7 +275,7 @@ fn the_hook_tells_slurm_of_a_dead_node_unless_something_answers_there() {
     assert!(slurm.get("node").contains("DOWN"));
     assert!(slurm.hook("over", &down("127.0.0.1")));
     assert_eq!(slurm.get("node"), "State=IDLE\n");
-    slurm.set("node", "State=IDLE+DRAIN\nReason=new disk [root@now]\n");
+    slurm.set("node", "State=IDLE+DRAIN\nReason=new disk [root@01 May 10:00]\n");
     assert!(slurm.hook("advised", &down("224.0.0.1")));
     assert!(slurm.hook("over", &down("127.0.0.1")));
     assert_eq!(slurm.get("node"), "NodeName=n7 DOWN\nReason=new disk\n", "that is an administrator's");
