@@ -29,3 +29,4 @@ is "$release: another user gets the other core" '0 ' "$status $said"
 run recouple -p "$pid"
 soon "$release: the process comes back" state_is 1 idle
 end_worker "$pid"
+soon "$release: all cores are free again" state_is 2 idle

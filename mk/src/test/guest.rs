@@ -218,7 +218,7 @@ fn first_script(port: u16, modes: &str, released: &[&str]) -> String {
     }
     script.push_str(&format!("{{\n{modes}echo status 0\n}} >results/modes 2>&1\n"));
     script.push_str(&format!(
-        "(dmesg | grep -v '{EXPECTED}' | grep -E -A 40 -m 1 '{COMPLAINTS}' && printf 'not '; echo 'ok its log has no complaint'; echo status 0) >results/log\n"
+        "(dmesg | grep -v '{EXPECTED}' | grep -E -A 3 '{COMPLAINTS}' && printf 'not '; echo 'ok its log has no complaint'; echo status 0) >results/log\n"
     ));
     script.push_str("sync\nexit 0\n");
     script

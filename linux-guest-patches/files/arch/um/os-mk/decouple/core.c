@@ -211,13 +211,17 @@ out:
 /* The counters of a thread stay readable for the user who could have traced it. */
 static kuid_t owner_of(struct decouple_seat *seat)
 {
-	const struct cred *cred = __task_cred(seat->task);
 	struct mm_struct *mm = decouple_mm_of(seat);
+	kuid_t owner = GLOBAL_ROOT_UID;
+	const struct cred *cred;
 
-	if (!mm || __get_dumpable(mm->flags) != SUID_DUMP_USER ||
-	    !uid_eq(cred->uid, cred->euid) || !uid_eq(cred->uid, cred->suid))
-		return GLOBAL_ROOT_UID;
-	return cred->uid;
+	rcu_read_lock();
+	cred = __task_cred(seat->task);
+	if (mm && __get_dumpable(mm->flags) == SUID_DUMP_USER &&
+	    uid_eq(cred->uid, cred->euid) && uid_eq(cred->uid, cred->suid))
+		owner = cred->uid;
+	rcu_read_unlock();
+	return owner;
 }
 
 /**
