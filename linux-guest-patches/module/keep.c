@@ -85,7 +85,7 @@ void decouple_keep_pages(void)
 	unsigned int i;
 
 	for (i = 0; i < ARRAY_SIZE(probes); i++)
-		decouple_probe(&probes[i], "Linux may interrupt compute cores for their threads' pages");
+		decouple_probe(&probes[i], "Linux may interrupt compute cores for pages");
 }
 
 void decouple_keep_pages_no_more(void)

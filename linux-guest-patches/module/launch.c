@@ -245,7 +245,7 @@ int decouple_launch(struct resident *r, unsigned int cpu)
 	fill_word(page, launch_core, (u64)r);
 	fill_word(page, launch_stack, r->stack + (PAGE_SIZE << STACK_ORDER));
 	send_init(cpu);
-	/* Further SIPIs are for processors that missed the first one, and for hosts that are slow. */
+	/* Further SIPIs are for processors that missed the first one, and for slow hosts. */
 	for (tries = 0; tries < 25 && !READ_ONCE(r->alive); tries++) {
 		decouple_send(APIC_DM_STARTUP | LAUNCH_PAGE >> 12, cpu);
 		for (i = 0; i < 1000 && !READ_ONCE(r->alive); i++)

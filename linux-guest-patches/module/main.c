@@ -29,7 +29,7 @@ static const char *obstacle(void)
 	if (!boot_cpu_has(X86_FEATURE_FSGSBASE) || !boot_cpu_has(X86_FEATURE_XSAVE))
 		return "this processor lacks FSGSBASE or XSAVE";
 	if (cc_platform_has(CC_ATTR_MEM_ENCRYPT))
-		return "memory is encrypted (SME, SEV, TDX), and compute cores start without encryption";
+		return "compute cores cannot use encrypted memory (SME, SEV, TDX)";
 #ifdef X86_FEATURE_CALL_DEPTH
 	if (boot_cpu_has(X86_FEATURE_CALL_DEPTH))
 		return "retbleed=stuff needs per-CPU data, which compute cores do not have";

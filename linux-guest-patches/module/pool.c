@@ -36,10 +36,11 @@ static struct decouple_seat *seat_of(unsigned int cpu)
 	return decouple_cores[cpu].seats;
 }
 
-/* The cores of the pool that share their execution units with @cpu (SMT), @cpu included. */
-#define for_each_sibling(sibling, cpu)					\
-	for_each_cpu(sibling, &pool)					\
-		if (seat_of(sibling)->first_sibling != seat_of(cpu)->first_sibling) {} else
+/* True if the CPUs are the same, or share their execution units (SMT). */
+static bool are_siblings(unsigned int one, unsigned int other)
+{
+	return seat_of(one)->first_sibling == seat_of(other)->first_sibling;
+}
 
 /* Lets programs ask for the core, or not. */
 static void offer(unsigned int cpu, bool offered)
@@ -81,13 +82,14 @@ static int gone(unsigned int cpu)
 
 static int borrow(unsigned int cpu)
 {
-	/* This also waits for an administrator who is changing the CPU's state. 1: it was offline. */
+	/* This also waits for an administrator who changes the CPU's state. 1: it was offline. */
 	int result = remove_cpu(cpu);
 
 	if (!result)
 		cpumask_set_cpu(cpu, &borrowed);
 	if (result < 0)
-		pr_err_ratelimited("decouple: Linux does not leave core %u (error %d)\n", cpu, result);
+		pr_err_ratelimited("decouple: Linux does not leave core %u (error %d)\n",
+				   cpu, result);
 	return min(result, 0);
 }
 
@@ -108,8 +110,8 @@ static int start(unsigned int cpu)
 	int err = borrow(cpu);
 
 	/* Linux's work on a sibling would slow the thread down. */
-	for_each_sibling(sibling, cpu)
-		if (!err && cpu_online(sibling))
+	for_each_cpu(sibling, &pool)
+		if (!err && are_siblings(sibling, cpu) && cpu_online(sibling))
 			err = borrow(sibling);
 	if (err)
 		return err;
@@ -145,8 +147,8 @@ static bool has_busy_sibling(unsigned int cpu)
 {
 	unsigned int sibling;
 
-	for_each_sibling(sibling, cpu)
-		if (READ_ONCE(decouple_cores[sibling].taken))
+	for_each_cpu(sibling, &pool)
+		if (are_siblings(sibling, cpu) && READ_ONCE(decouple_cores[sibling].taken))
 			return true;
 	return false;
 }
@@ -185,7 +187,7 @@ unsigned int decouple_close_pool(void)
 	struct decouple_core *core;
 	unsigned int busy = 0;
 
-	/* A thread that claims a core after the check finds the pool closed before it runs there. */
+	/* A thread that claims a core after the check finds the pool closed before it runs. */
 	mutex_lock(&pool_lock);
 	for_each_decouple_core(core)
 		if (READ_ONCE(core->taken))

@@ -55,7 +55,8 @@ static void ring(struct resident *r)
 	if (r->x2apic) {
 		/* The command does not wait for earlier stores, which Linux must see. */
 		asm volatile("mfence; lfence" : : : "memory");
-		write_msr(APIC_BASE_MSR + (APIC_ICR >> 4), (u64)r->bell_apic << 32 | r->bell_command);
+		write_msr(APIC_BASE_MSR + (APIC_ICR >> 4),
+			  (u64)r->bell_apic << 32 | r->bell_command);
 	} else {
 		*(volatile u32 *)(APIC_BASE + APIC_ICR2) = r->bell_apic << 24;
 		*(volatile u32 *)(APIC_BASE + APIC_ICR) = r->bell_command;
@@ -125,7 +126,8 @@ static void take_table(struct resident *r)
 	u32 asked;
 
 	/* Linux writes `flush` before it reads `table`: one notices the other. */
-	if (arch_xchg(&r->table, r->user_cr3) == r->user_cr3 && atomic_read(&r->flush) == r->flushed)
+	if (arch_xchg(&r->table, r->user_cr3) == r->user_cr3 &&
+	    atomic_read(&r->flush) == r->flushed)
 		return;
 	asked = atomic_read(&r->flush);
 	load_table(r->user_cr3);
@@ -160,8 +162,8 @@ static void run(struct resident *r)
 	if (r->trap.vector == X86_TRAP_PF)
 		asm volatile("mov %%cr2, %0" : "=r" (r->trap.address));
 	/*
-	 * Linux executes the instruction natively, and so meets a lost page itself. A second machine
-	 * check would shut the machine down if this one still counted as in progress.
+	 * Linux executes the instruction natively, and so meets a lost page itself. A second
+	 * machine check would shut the machine down if this one still counted as in progress.
 	 */
 	if (r->trap.vector == X86_TRAP_MC)
 		write_msr(MSR_IA32_MCG_STATUS, 0);

@@ -49,7 +49,8 @@ static void tell_bell(struct decouple_seat *seat)
 {
 	struct irq_cfg *cfg = irqd_cfg(irq_get_irq_data(seat->irq));
 
-	seat->resident->bell_command = cfg->vector | (apic->dest_mode_logical ? APIC_DEST_LOGICAL : 0);
+	seat->resident->bell_command = cfg->vector |
+				       (apic->dest_mode_logical ? APIC_DEST_LOGICAL : 0);
 	seat->resident->bell_apic = cfg->dest_apicid;
 }
 
@@ -156,7 +157,7 @@ void decouple_run(struct decouple_thread *t)
 	struct decouple_seat *seat = t->seat;
 
 	regs->orig_ax = -1;
-	/* sigreturn and ptrace set any address. The core's IRET would fault at a non-canonical one. */
+	/* sigreturn and ptrace set any address. The core's IRET faults at a non-canonical one. */
 	if (regs->ip >= TASK_SIZE_MAX)
 		return decouple_go_natively(t, regs->ip);
 	give_constants(t);
@@ -174,7 +175,7 @@ void decouple_run(struct decouple_thread *t)
 			decouple_tell_number(seat->core->number);
 		}
 		run_on_core(t, regs);
-		/* From here on, other threads may take the core away. */
+		/* Other threads may take the core away after this store, so it follows the reads. */
 		smp_store_release(&seat->away, false);
 		if (regs->cs != __USER_CS)
 			return decouple_tell_unfit();

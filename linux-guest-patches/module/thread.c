@@ -120,7 +120,7 @@ static struct decouple_seat *own_seat(struct decouple_thread *t)
 
 /* ---- Extended state */
 
-/* Gives the core the extended state of current, and the registers that Linux sets for each thread. */
+/* Gives the core the extended state of current, and the registers that Linux sets for it. */
 static void xstate_to_core(struct decouple_thread *t)
 {
 	struct resident *r = t->seat->resident;

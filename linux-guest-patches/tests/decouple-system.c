@@ -154,7 +154,8 @@ static void use_huge_pages(int fd, volatile long *rounds)
 static void test_swap(int fd)
 {
 	bool good = put(GROUP "/memory.swap.max", "max") &&
-		    !system("umask 077; head -c 32M /dev/zero >" SWAP " && mkswap -q " SWAP " && swapon " SWAP);
+		    !system("umask 077; head -c 32M /dev/zero >" SWAP
+			    " && mkswap -q " SWAP " && swapon " SWAP);
 	volatile long *rounds = shared_page();
 	pid_t pid = fork();
 	long long before;
@@ -168,7 +169,8 @@ static void test_swap(int fd)
 	/* Linux does not get this much, and the write fails. */
 	for (i = 0; i < 3; i++)
 		put(GROUP "/memory.reclaim", "8M");
-	good = good && grows(rounds) && core_number(1, "faults") + core_number(1, "stops") == before;
+	good = good && grows(rounds) &&
+	       core_number(1, "faults") + core_number(1, "stops") == before;
 	kill(pid, SIGKILL);
 	waitpid(pid, NULL, 0);
 	check(!system("swapoff " SWAP " && rm " SWAP) && good,
@@ -184,8 +186,11 @@ static void test_waiting_page(int fd)
 
 	if (!pid) {
 		struct uffdio_api api = { .api = UFFD_API };
-		int *word = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-		struct uffdio_register range = { { (long)word, 4096 }, UFFDIO_REGISTER_MODE_MISSING };
+		int *word = mmap(NULL, 4096, PROT_READ | PROT_WRITE,
+				 MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+		struct uffdio_register range = {
+			{ (long)word, 4096 }, UFFDIO_REGISTER_MODE_MISSING
+		};
 		int faults = syscall(SYS_userfaultfd, 0);
 
 		if (ioctl(faults, UFFDIO_API, &api) || ioctl(faults, UFFDIO_REGISTER, &range) ||

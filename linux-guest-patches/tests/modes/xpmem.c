@@ -212,7 +212,8 @@ static void shared(void)
 	EXPECT(attach(own, permit, 0, PAGE) == -EINVAL, "a permit was used by another open file");
 	EXPECT(attach(fd, permit + 1000, 0, PAGE) == -EINVAL, "a forged permit was good");
 	EXPECT(attach(fd, *segment, 0, PAGE) == -EINVAL, "a segment was a permit");
-	EXPECT(get(fd, *segment, 0) > 0 && get(fd, *segment, 3) == -EINVAL, "flags 0 read, and 3 are wrong");
+	EXPECT(get(fd, *segment, 0) > 0 && get(fd, *segment, 3) == -EINVAL,
+	       "flags 0 read, and 3 are wrong");
 	EXPECT(get(fd, permit, XPMEM_READ) == -EINVAL, "a permit was a segment");
 	EXPECT(attach(fd, permit, PAGE, SIZE) == -EINVAL, "more than the segment was attached");
 	close(own);

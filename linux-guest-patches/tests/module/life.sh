@@ -13,7 +13,12 @@ driver=/sys/kernel/decouple
 check() {
 	name=$1
 	shift
-	if ("$@") >/tmp/said 2>&1; then echo "ok $name"; else tail -n 10 /tmp/said; echo "not ok $name"; fi >>/root/life
+	if ("$@") >/tmp/said 2>&1; then
+		echo "ok $name"
+	else
+		tail -n 10 /tmp/said
+		echo "not ok $name"
+	fi >>/root/life
 }
 
 # Repeats a shell command until it succeeds, for a minute at most.
@@ -59,7 +64,8 @@ removal() {
 
 refusals() {
 	for cores in 0 0-1 7 two; do
-		on --cores $cores 2>&1 | grep "cores=$cores: name cores of this machine" && [ ! -e $driver ] || return
+		on --cores $cores 2>&1 | grep "cores=$cores: name cores of this machine" &&
+			[ ! -e $driver ] || return
 	done
 	on --cores 2 && [ "$(cat $driver/cores)" = 2 ] && on 2>&1 | grep 'on already' && tacet off
 }
@@ -70,7 +76,8 @@ launches() {
 	sh -c 'while :; do sleep 0.1; done' &
 	process=$!
 	for turn in $(seq "$launches"); do
-		insmod decouple.ko && decouple -c $((1 + turn % 2)) -p $process && tacet off --force >/dev/null &&
+		insmod decouple.ko && decouple -c $((1 + turn % 2)) -p $process &&
+			tacet off --force >/dev/null &&
 			online 0-2 || return
 	done
 	kill $process && kill "$load"
@@ -88,8 +95,10 @@ moves() {
 hotplug() {
 	echo 10 >/sys/module/decouple/parameters/keep_ms
 	# Core 2 is offline by the administrator's word, and core 1 for a thread.
-	spin_on 1 && ! echo 1 >$cpus/cpu1/online && decouple -c 2 true && kill "$spinner" && soon 'online 0-1' &&
-		tacet off && online 0-1 && on && [ "$(cat $driver/cores)" = 1 ] && tacet off && echo 1 >$cpus/cpu2/online
+	spin_on 1 && ! echo 1 >$cpus/cpu1/online && decouple -c 2 true && kill "$spinner" &&
+		soon 'online 0-1' &&
+		tacet off && online 0-1 && on && [ "$(cat $driver/cores)" = 1 ] && tacet off &&
+		echo 1 >$cpus/cpu2/online
 }
 
 reservation() {
@@ -98,30 +107,35 @@ reservation() {
 }
 
 kvm() {
-	spin_on 1 && modprobe kvm_amd && ./module-test kvm && decouple -c 2 ./module-test kvm && kill "$spinner" &&
+	spin_on 1 && modprobe kvm_amd && ./module-test kvm && decouple -c 2 ./module-test kvm &&
+		kill "$spinner" &&
 		tacet off --force && ./module-test kvm && rmmod kvm_amd
 }
 
 no_kprobes() {
 	insmod decouple.ko kprobes=0 && dmesg | grep 'no kprobe on x64_sys_call' &&
-		decouple python3 -c 'import os; assert sum(os.getppid() > 0 for _ in range(100)) == 100' &&
+		decouple python3 -c 'import os; assert all(os.getppid() for _ in range(100))' &&
 		[ "$(cat $driver/core1/syscalls)" -gt 100 ] && tacet off
 }
 
 sleep_now() {
-	echo 0 >/sys/class/rtc/rtc0/wakealarm && echo +8 >/sys/class/rtc/rtc0/wakealarm && echo mem >/sys/power/state
+	echo 0 >/sys/class/rtc/rtc0/wakealarm && echo +8 >/sys/class/rtc/rtc0/wakealarm &&
+		echo mem >/sys/power/state
 }
 
 suspend() {
 	echo 600000 >/sys/module/decouple/parameters/keep_ms
-	spin_on 1 && ! sleep_now && dmesg | grep 'cannot sleep while a thread is decoupled on core 1' &&
-		kill "$spinner" && soon '! runs_on 1' && sleep_now && dmesg | grep 'Waking up from system sleep state S3' &&
+	spin_on 1 && ! sleep_now &&
+		dmesg | grep 'cannot sleep while a thread is decoupled on core 1' &&
+		kill "$spinner" && soon '! runs_on 1' && sleep_now &&
+		dmesg | grep 'Waking up from system sleep state S3' &&
 		timeout 60 decouple -c 1 true && timeout 60 decouple -c 2 true
 }
 
 lockdown() {
-	mount -t securityfs securityfs /sys/kernel/security
-	tacet off && echo integrity >/sys/kernel/security/lockdown && tacet report | grep '^signed: .*mokutil' &&
+	mount -t securityfs none /sys/kernel/security
+	tacet off && echo integrity >/sys/kernel/security/lockdown &&
+		tacet report | grep '^signed: .*mokutil' &&
 		on 2>&1 | grep 'signed.*mokutil' && online 0-2
 }
 
@@ -135,7 +149,8 @@ case $(cat /proc/cmdline) in
 	check 'after a kexec beside a decoupled thread the next kernel has all cores' online 0-2
 	check 'the next kernel decouples, too' spin_on 2
 	# After a crash on another CPU the crash kernel would do without CPU 0.
-	./module-test load-crash "$(echo "$words" | sed 's/crashkernel=[^ ]*//') life=crashed" && sync &&
+	./module-test load-crash "$(echo "$words" | sed 's/crashkernel=[^ ]*//') life=crashed" &&
+		sync &&
 		taskset -c 0 sh -c 'echo c >/proc/sysrq-trigger'
 	;;
 *)
@@ -147,7 +162,7 @@ case $(cat /proc/cmdline) in
 	check "$launches launches and withdrawals under load" launches
 	on >/dev/null
 	check "$launches moves of a core under load" moves
-	check "an administrator's offline core stays offline, and a thread's core cannot come online" hotplug
+	check "an administrator's offline core stays offline, and so does a thread's" hotplug
 	on >/dev/null
 	check 'a core comes back to Linux after its reservation' reservation
 	check "KVM's guests run beside decoupled threads, in one, and after tacet off" kvm

@@ -48,7 +48,7 @@ static int return_to_nowhere(void)
 	return 1;
 }
 
-/* Calls code in 32-bit mode that faults at a fresh page, and counts in a way that only this mode does. */
+/* Calls 32-bit code that faults at a fresh page, and then counts as only this mode does. */
 static int use_32_bits(void)
 {
 	static const unsigned char code[] = {
@@ -67,7 +67,8 @@ static int use_32_bits(void)
 	memcpy(low, code, sizeof(code));
 	*(uint32_t *)(low + 8) += far.address;
 	asm volatile("mov %%rsp, %%r12; lea 1f(%%rip), %%r13; ljmpl *%1; 1:"
-		     : "=a" (count) : "m" (far), "b" (low + PAGE), "c" (0x2b) : "r12", "r13", "memory");
+		     : "=a" (count) : "m" (far), "b" (low + PAGE), "c" (0x2b)
+		     : "r12", "r13", "memory");
 	return count != 3 || sched_getcpu() == CORE;
 }
 
@@ -75,7 +76,8 @@ static int ask_affinity(void)
 {
 	cpu_set_t set;
 
-	if (sched_getaffinity(0, sizeof(set), &set) || CPU_COUNT(&set) != 1 || !CPU_ISSET(CORE, &set))
+	if (sched_getaffinity(0, sizeof(set), &set) || CPU_COUNT(&set) != 1 ||
+	    !CPU_ISSET(CORE, &set))
 		return 1;
 	if (sched_setaffinity(0, sizeof(set), &set) || sched_getcpu() != CORE)
 		return 2;
@@ -87,7 +89,8 @@ static int ask_affinity(void)
 static int count_faults(void)
 {
 	const int pages = 200;
-	char *memory = mmap(NULL, pages * PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	char *memory = mmap(NULL, pages * PAGE, PROT_READ | PROT_WRITE,
+			    MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	struct rusage before, after;
 	long faults;
 	int i;
@@ -110,7 +113,8 @@ static long bells(void)
 
 	while (fgets(line, sizeof(line), file))
 		if (strstr(line, "decouple"))
-			for (at = strchr(line, ':') + 1; count = strtol(at, &end, 10), end != at; at = end)
+			for (at = strchr(line, ':') + 1;
+			     count = strtol(at, &end, 10), end != at; at = end)
 				sum += count;
 	fclose(file);
 	return sum;
@@ -133,23 +137,28 @@ static int compute_and_call(void)
 /* Runs a guest in real mode that writes 42 to a port. */
 static int run_guest(void)
 {
-	static const unsigned char code[] = { 0xb0, 42, 0xe6, 0x10 };	/* mov $42, %al; out %al, $0x10 */
+	/* mov $42, %al; out %al, $0x10 */
+	static const unsigned char code[] = { 0xb0, 42, 0xe6, 0x10 };
 	int kvm = open("/dev/kvm", O_RDWR), machine = ioctl(kvm, KVM_CREATE_VM, 0);
 	int processor = ioctl(machine, KVM_CREATE_VCPU, 0);
 	char *memory = mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	struct kvm_userspace_memory_region region = { .memory_size = PAGE, .userspace_addr = (uintptr_t)memory };
+	struct kvm_userspace_memory_region region = {
+		.memory_size = PAGE, .userspace_addr = (uintptr_t)memory
+	};
 	struct kvm_regs regs = { .rflags = 2 };
 	struct kvm_sregs segments;
 	struct kvm_run *run;
 
 	if (processor < 0)
 		return perror("KVM"), 1;
-	run = mmap(NULL, ioctl(kvm, KVM_GET_VCPU_MMAP_SIZE, 0), PROT_READ | PROT_WRITE, MAP_SHARED, processor, 0);
+	run = mmap(NULL, ioctl(kvm, KVM_GET_VCPU_MMAP_SIZE, 0), PROT_READ | PROT_WRITE,
+		   MAP_SHARED, processor, 0);
 	memcpy(memory, code, sizeof(code));
 	ioctl(processor, KVM_GET_SREGS, &segments);
 	segments.cs.base = 0;
 	segments.cs.selector = 0;
-	if (ioctl(machine, KVM_SET_USER_MEMORY_REGION, &region) || ioctl(processor, KVM_SET_SREGS, &segments) ||
+	if (ioctl(machine, KVM_SET_USER_MEMORY_REGION, &region) ||
+	    ioctl(processor, KVM_SET_SREGS, &segments) ||
 	    ioctl(processor, KVM_SET_REGS, &regs) || ioctl(processor, KVM_RUN, 0))
 		return perror("KVM"), 1;
 	return run->exit_reason != KVM_EXIT_IO || ((char *)run)[run->io.data_offset] != 42;
@@ -176,8 +185,10 @@ int main(int argc, char **argv)
 	status = decoupled(return_to_nowhere);
 	check(WIFSIGNALED(status) && WTERMSIG(status) == SIGSEGV,
 	      "a signal handler that returns to an impossible address gets SIGSEGV");
-	check(!decoupled(use_32_bits), "a thread that runs 32-bit code leaves its core, and computes rightly");
-	check(!decoupled(ask_affinity), "a thread's affinity is its core, and it may ask for that core");
+	check(!decoupled(use_32_bits),
+	      "a thread that runs 32-bit code leaves its core, and computes rightly");
+	check(!decoupled(ask_affinity),
+	      "a thread's affinity is its core, and it may ask for that core");
 	check(!decoupled(count_faults), "each page fault is counted once");
 	check(!decoupled(compute_and_call), "a core wakes its thread's context by an interrupt");
 	printf("1..%d\n", tests);
