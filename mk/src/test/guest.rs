@@ -204,7 +204,7 @@ fn first_script(port: u16, modes: &str, released: &[&str]) -> String {
          {\n",
     );
     for (name, command) in PROGRAMS {
-        script.push_str(&format!("check '{name}' '{}'\n", command.replace('\'', "'\\''")));
+        script.push_str(&format!("check {} {}\n", job::quoted(name), job::quoted(command)));
     }
     let fetch = format!(
         "python3 -c \"import socket; s=socket.create_connection((\\\"10.0.2.2\\\",{port}),60); assert s.makefile().read()==\\\"{GREETING}\\\"\""

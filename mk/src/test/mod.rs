@@ -92,8 +92,8 @@ enum Suite {
     Guest,
     /// Not part of everything: Linux on --service of --cores cores, which `guest` has with 3 and 4 cores
     Smp,
-    /// Tacet's module in Debian's own kernels: launches, hotplug, KVM, suspend, kexec; by name also programs in all
-    /// modes. See --kernel and --launches
+    /// Not part of everything: Tacet's module in Debian's own kernels: launches, hotplug, KVM, suspend, kexec, and
+    /// programs in all modes. See --kernel and --launches
     Module,
     /// Not part of everything: the Debian packages, on a machine that has nothing else of Tacet's
     Package,
@@ -111,7 +111,6 @@ const ALL: &[Suite] = &[
     Suite::Boot,
     Suite::Input,
     Suite::Guest,
-    Suite::Module,
     Suite::Noise,
 ];
 
@@ -254,9 +253,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
                 for &series in chosen {
                     let module = module::Tests::new(builder, series, filter);
                     module.life(options.launches, &mut tally)?;
-                    if options.suite.is_some() {
-                        module.programs(&mut tally)?;
-                    }
+                    module.programs(&mut tally)?;
                 }
             }
             Suite::Package => packages::run(builder, filter, &mut tally)?,

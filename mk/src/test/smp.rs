@@ -81,7 +81,8 @@ pub fn run(
         if nodes {
             script.push_str("{\n");
             for (name, command) in NODES {
-                script.push_str(&format!("if {command}; then echo 'ok {name}'; else echo 'not ok {name}'; fi\n"));
+                let name = job::quoted(name);
+                script.push_str(&format!("if {command}; then echo ok {name}; else echo not ok {name}; fi\n"));
             }
             script.push_str("echo status 0\n} >results/nodes 2>&1\n");
         }

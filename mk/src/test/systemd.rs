@@ -93,7 +93,7 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
 }
 
 fn script() -> String {
-    let checks = CHECKS.iter().map(|(name, command)| format!("check '{name}' '{}'\n", command.replace('\'', "'\\''")));
+    let checks = CHECKS.iter().map(|(name, command)| format!("check {} {}\n", job::quoted(name), job::quoted(command)));
     format!(
         "{FUNCTIONS}{{\n{}}} >results/checks 2>&1\njournalctl -b -u gossip-mgr >results/journal\n",
         checks.collect::<String>()
