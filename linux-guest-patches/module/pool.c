@@ -179,10 +179,11 @@ void decouple_give_back_soon(void)
 
 /**
  * decouple_close_pool() - stop all compute cores, and start none until decouple_open_pool()
+ * @for_good: admit no more threads even if some still have a core
  *
- * Return: 0, or the number of a core that a thread has. Then nothing has changed.
+ * Return: 0, or the number of a core that a thread has. Then no core was stopped.
  */
-unsigned int decouple_close_pool(void)
+unsigned int decouple_close_pool(bool for_good)
 {
 	struct decouple_core *core;
 	unsigned int busy = 0;
@@ -192,8 +193,8 @@ unsigned int decouple_close_pool(void)
 	for_each_decouple_core(core)
 		if (READ_ONCE(core->taken))
 			busy = core->number;
+	closed |= for_good || !busy;
 	if (!busy) {
-		closed = true;
 		cpus_read_lock();
 		for_each_decouple_core(core)
 			decouple_park(core->seats->resident, core->number);
@@ -264,7 +265,7 @@ void decouple_pool_exit(void)
 {
 	unsigned int cpu;
 
-	decouple_close_pool();
+	decouple_close_pool(true);
 	cancel_delayed_work_sync(&give_back_work);
 	for_each_cpu(cpu, &borrowed)
 		if (give(cpu))

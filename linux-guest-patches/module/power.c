@@ -20,7 +20,7 @@ static int on_sleep(struct notifier_block *block, unsigned long event, void *unu
 	case PM_SUSPEND_PREPARE:
 	case PM_HIBERNATION_PREPARE:
 	case PM_RESTORE_PREPARE:
-		busy = decouple_close_pool();
+		busy = decouple_close_pool(false);
 		if (!busy)
 			return NOTIFY_OK;
 		pr_err("decouple: the machine cannot sleep while a thread is decoupled on core %u: use recouple or tacet off --force\n",
@@ -50,7 +50,7 @@ static int on_end(struct notifier_block *block, unsigned long event, void *unuse
 	unsigned long end = jiffies + msecs_to_jiffies(PATIENCE_MS);
 	unsigned int busy;
 
-	while ((busy = decouple_close_pool())) {
+	while ((busy = decouple_close_pool(true))) {
 		if (time_after(jiffies, end)) {
 			pr_err("decouple: a thread does not leave core %u\n", busy);
 			return NOTIFY_DONE;
