@@ -21,7 +21,7 @@ fn fifo(path: &std::path::Path) {
 }
 
 #[test]
-fn a_log_that_nobody_takes_and_a_sensor_that_hangs_make_no_node_dead() {
+fn a_log_that_nobody_takes_and_files_that_hang_make_no_node_dead() {
     let mut cluster = Cluster::at(places(4), PERIOD, "");
     let (log, chip) = (cluster.path("terminal"), cluster.path("sys/class/hwmon/hwmon0"));
     fifo(&log);
@@ -29,6 +29,7 @@ fn a_log_that_nobody_takes_and_a_sensor_that_hangs_make_no_node_dead() {
     let mut terminal = File::options().read(true).write(true).custom_flags(nix::libc::O_NONBLOCK).open(&log).unwrap();
     fs::create_dir_all(&chip).unwrap();
     fifo(&chip.join("temp1_input"));
+    fifo(&cluster.path(&format!("{}.maintenance", cluster.addrs[2])));
     cluster.configure(2, "key", &format!("[sensors]\nsys = '{}'\n", cluster.path("sys").display()));
     cluster.wrapper = Box::new(move |node| {
         let mut command = mortal(if node == 1 { "sh" } else { BINARY });

@@ -67,6 +67,8 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const LONGEST_QUESTION: u64 = 16_384;
 /// How long the start waits for the first measurement.
 const FIRST_REPORT: Duration = Duration::from_secs(1);
+/// Time between two looks at the file of `gossip-mgr maintenance`.
+const MAINTENANCE_LOOK: Duration = Duration::from_millis(250);
 /// Datagrams that are taken in one go. More may wait, but so does what is to be done by the clock.
 const BATCH: usize = 256;
 
@@ -94,6 +96,8 @@ struct Daemon {
     config: Config,
     /// This node's newest.
     report: Report,
+    /// Why this node is in maintenance.
+    maintenance: Option<String>,
     node: Node,
     key: gossip_core::seal::Key,
     sealer: Sealer,
@@ -168,10 +172,14 @@ async fn serve(
     let addr = config.advertised();
     let incarnation = incarnation::next(&config.node.state_dir, addr);
     let me = Member { addr, incarnation };
-    let mut measured = measure(&config).context("cannot start the sensors' thread")?;
+    let mut sensors = Sensors::new(config.sensors.clone());
+    let mut measured = poll("sensors", Duration::from_millis(config.sensors.interval_ms), move || sensors.read())?;
+    let file = config.maintenance_file();
+    let mut maintained = poll("maintenance", MAINTENANCE_LOOK, move || maintenance::reason(&file))?;
     let mut node = Node::new(config.settings(), me, incarnation ^ u64::from(std::process::id()), 0);
     let report = timeout(FIRST_REPORT, measured.recv()).await.ok().flatten().unwrap_or_default();
     node.set_report(report.clone());
+    let maintenance = timeout(FIRST_REPORT, maintained.recv()).await.ok().flatten().flatten();
     info!(node = %addr, incarnation, seeds = ?config.node.seeds, control = socket_path, "started");
 
     let mut tick = interval(Duration::from_micros(node.tick_interval()));
@@ -204,6 +212,7 @@ async fn serve(
         outdated: twin::Words::default(),
         strangers: BTreeSet::new(),
         report,
+        maintenance,
         joins: 0,
         joins_alone: 0,
         programs: Programs::default(),
@@ -236,6 +245,7 @@ async fn serve(
                 shared.is_failing.store(report.health.hot, Ordering::Relaxed);
                 daemon.borrow_mut().sensed(report);
             }
+            Some(reason) = maintained.recv() => daemon.borrow_mut().maintenance = reason,
             _ = advise.tick() => daemon.borrow_mut().advise(),
             _ = join.tick() => {
                 daemon.borrow_mut().join();
@@ -266,16 +276,19 @@ async fn serve(
     Ok(())
 }
 
-/// Measures in a thread of its own: a sensor may take seconds to answer.
-fn measure(config: &Config) -> std::io::Result<Receiver<Report>> {
-    let (reports, taken) = channel(1);
-    let (section, pause) = (config.sensors.clone(), Duration::from_millis(config.sensors.interval_ms));
-    std::thread::Builder::new().name("sensors".into()).spawn(move || {
-        let mut sensors = Sensors::new(section);
-        while reports.blocking_send(sensors.read()).is_ok() {
+/// Calls `read` again and again in a thread of its own: a sensor or a file server may take seconds to answer.
+fn poll<T: Send + 'static>(
+    name: &str,
+    pause: Duration,
+    mut read: impl FnMut() -> T + Send + 'static,
+) -> anyhow::Result<Receiver<T>> {
+    let (readings, taken) = channel(1);
+    let thread = std::thread::Builder::new().name(name.into()).spawn(move || {
+        while readings.blocking_send(read()).is_ok() {
             std::thread::sleep(pause);
         }
-    })?;
+    });
+    thread.with_context(|| format!("cannot start the thread `{name}`"))?;
     Ok(taken)
 }
 
@@ -441,7 +454,7 @@ impl Daemon {
         let now = self.now();
         let me = self.node.me().addr;
         let stale = 30 * self.config.settings().gossip_interval + 5_000_000;
-        let maintenance = maintenance::reason(&self.config.maintenance_file());
+        let maintenance = self.maintenance.clone();
         let mut advice = decide(self.node.board(), me, self.config.advice.threshold, stale, now, maintenance, |node| {
             self.node.verdict(node) == Some(&Verdict::Alive)
         });
