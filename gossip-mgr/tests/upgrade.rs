@@ -55,6 +55,7 @@ fn a_job_goes_on_while_its_nodes_are_upgraded_one_by_one() {
                 wait_for("the job's checkpoints in the list", is_listed);
             }
         }
+        assert_eq!(drains(), 1, "another node's upgrade is no news for the hook:\n{}", text(&told));
         site.end(node, Signal::SIGTERM);
         site.start(node);
         let written = || text(&site.at("log")).matches("up has checkpoint").count();
@@ -67,6 +68,10 @@ fn a_job_goes_on_while_its_nodes_are_upgraded_one_by_one() {
     assert!(log.contains("up has checkpoint 400") && log.matches("up begins at").count() == 1, "{log}");
     // The new daemon does not know what its node's hook has done, and tells it once more.
     assert_eq!(drains(), 2, "{}", text(&told));
+    fs::write(chip.join("temp1_input"), "40000\n").unwrap();
+    wait_for("the end of the advice", || text(&site.at(&format!("log{HOT}"))).contains("no longer").then_some(()));
+    site.end(HOT, Signal::SIGTERM);
+    assert_eq!(drains(), 2, "a node that is well again is not drained:\n{}", text(&told));
     for node in 0..=HOT {
         let log = text(&site.at(&format!("log{node}")));
         assert!(!log.contains("declared"), "node {node} took another for dead:\n{log}");
