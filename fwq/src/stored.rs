@@ -26,8 +26,9 @@ pub const COMPARISON: Format = Format { format: "tacet-comparison", version: 1 }
 pub const PROGRAMS: Format = Format { format: "tacet-programs", version: 1 };
 pub const IMBALANCE: Format = Format { format: "tacet-imbalance", version: 1 };
 pub const BENCH: Format = Format { format: "tacet-bench", version: 1 };
+pub const NODES: Format = Format { format: "tacet-nodes", version: 1 };
 
-const ALL: [Format; 8] = [RECORDING, OPCOST, STOPWATCH, REPORT, COMPARISON, PROGRAMS, IMBALANCE, BENCH];
+const ALL: [Format; 9] = [RECORDING, OPCOST, STOPWATCH, REPORT, COMPARISON, PROGRAMS, IMBALANCE, BENCH, NODES];
 
 #[derive(Serialize)]
 struct Named<'a, T> {

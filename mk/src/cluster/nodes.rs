@@ -8,6 +8,7 @@ use crate::support::child::{Running, interrupted};
 use crate::support::progress::Step;
 use anyhow::{Context, Result, bail, ensure};
 use fs_err as fs;
+use fwq::stored::NODES;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
@@ -247,7 +248,7 @@ pub fn booted(builder: &Builder) -> Result<Vec<Node>> {
     if !path.exists() {
         return Ok(Vec::new());
     }
-    let nodes: Vec<Node> = serde_json::from_slice(&fs::read(&path)?)?;
+    let nodes: Vec<Node> = NODES.read(&path)?;
     Ok(if nodes.iter().any(Node::is_up) { nodes } else { Vec::new() })
 }
 
@@ -313,7 +314,7 @@ pub fn boot(builder: &Builder, boot: &Boot) -> Result<Vec<Node>> {
     let mut started = Vec::new();
     let up = (1..=boot.nodes).try_for_each(|number| -> Result<()> {
         started.push(start(builder, boot, number, network)?);
-        Ok(fs::write(list(builder)?, serde_json::to_vec(&started)?)?)
+        Ok(NODES.write_list(&list(builder)?, &started)?)
     });
     let answered = up
         .and_then(|()| wait(&started, |up| step.tell(Some(up as f64 / started.len() as f64), &format!("{up} answer"))))
@@ -379,7 +380,7 @@ pub fn restart(builder: &Builder, number: u32, mut tell: impl FnMut()) -> Result
     }
     node.switch_on(builder)?;
     let node = node.clone();
-    fs::write(list(builder)?, serde_json::to_vec(&all)?)?;
+    NODES.write_list(&list(builder)?, &all)?;
     wait(std::slice::from_ref(&node), |_| tell())?;
     node.join(builder)
 }
