@@ -43,7 +43,7 @@ fn fuzz(builder: &Builder, calls: u64, seed: u64) -> Result<()> {
         timeout: Duration::from_secs(300) + patience,
     };
     let title = format!("fuzzing /dev/decouple, {calls} calls");
-    let mut step = Step::begin(builder.cache(), &title, (calls / 20_000) as u32 + 20)?;
+    let mut step = Step::begin(builder.cache(), &title, (calls / 4_000) as u32 + 20)?;
     let mut made = 0;
     let outcome = job::run(&job, |line| {
         made = line.and_then(calls_made).unwrap_or(made);

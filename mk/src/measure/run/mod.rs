@@ -529,7 +529,7 @@ impl Bench {
     /// One boot of one system with all its runs.
     fn boot(&self, builder: &Builder, plan: &Plan, system: System, raw: &Path, results: &mut Results) -> Result<()> {
         let singles = plan.singles();
-        let name = format!("{}, {} runs of {} samples", system.title(), singles.len(), plan.samples);
+        let name = format!("{}, {} × {} samples", system.title(), singles.len(), plan.samples);
         let mut step = Step::begin(builder.cache(), &name, 15 + singles.len() as u32 * plan.samples / 300)?;
         let (counts, live) = (raw.join("meter.csv"), raw.join("live"));
         let files: &[(&str, &Path)] = if self.top { &[("out", &counts), ("live", &live)] } else { &[("out", &counts)] };

@@ -109,7 +109,7 @@ impl Cluster<'_> {
     fn run_all(&self, booted: &[Node], raw: &Path) -> Result<()> {
         let (singles, samples) = (self.plan.singles(), self.plan.samples);
         let runs = singles.len();
-        let name = format!("{} on {} nodes, {runs} runs of {samples} samples", self.system.title(), self.count);
+        let name = format!("{} on {} nodes, {runs} × {samples} samples", self.system.title(), self.count);
         let mut step = Step::begin(self.builder.cache(), &name, runs as u32 * samples * self.count / 20)?;
         for (done, single) in singles.iter().enumerate() {
             let what = format!("{} {}", single.mode.name(), single.activity.title());
