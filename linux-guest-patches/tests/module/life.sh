@@ -118,9 +118,14 @@ no_kprobes() {
 		[ "$(cat $driver/core1/syscalls)" -gt 100 ] && tacet off
 }
 
+# QEMU's firmware forgets the address of ACPI's ports in a sleep, with or without the module. The
+# machine could not power off afterwards, so the two registers of the LPC bridge are written back.
 sleep_now() {
-	echo 0 >/sys/class/rtc/rtc0/wakealarm && echo +8 >/sys/class/rtc/rtc0/wakealarm &&
-		echo mem >/sys/power/state
+	bridge=/sys/bus/pci/devices/0000:00:1f.0/config
+	dd if=$bridge of=/tmp/ports bs=4 skip=16 count=2 status=none &&
+		echo 0 >/sys/class/rtc/rtc0/wakealarm && echo +8 >/sys/class/rtc/rtc0/wakealarm &&
+		echo mem >/sys/power/state &&
+		dd if=/tmp/ports of=$bridge bs=4 seek=16 conv=notrunc status=none
 }
 
 suspend() {
