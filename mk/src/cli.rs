@@ -123,6 +123,7 @@ pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
         (!tree.is_packaged(), setup::NEEDED),
         (iso, setup::FOR_ISO),
         (packages, setup::FOR_PACKAGES),
+        (matches!(&arguments.verb, Verb::Test(options) if options.wants_coccinelle()), setup::FOR_COCCINELLE),
     ];
     let lists: Vec<_> = lists.into_iter().filter(|(wanted, _)| *wanted).map(|(_, list)| list).collect();
     setup::ensure(arguments.no_install, &lists)?;

@@ -48,6 +48,15 @@ pub struct Linux {
     pub sparse: PathBuf,
 }
 
+impl Linux {
+    /// `make` in the kernel tree in which this Linux was built.
+    pub fn make(&self) -> Result<Command> {
+        let versions = crate::support::cache::sorted_names(&self.modules)?;
+        let version = versions.first().with_context(|| format!("{} is empty", self.modules.display()))?;
+        Ok(gnu_make(&fs::canonicalize(self.modules.join(version).join("build"))?))
+    }
+}
+
 /// Builds Linux, or finds it built. Linux with a checker has a kernel tree of its own.
 pub fn build(tree: &Tree, cache: &Cache, checker: Option<Checker>) -> Result<Linux> {
     let folder = match tree.built("linux").filter(|_| checker.is_none()) {

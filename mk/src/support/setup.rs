@@ -5,11 +5,12 @@ use anyhow::{Context, Result, bail};
 use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 
-/// The lists, one package and its purpose a line: what mk always needs, what only an ISO or a disk does, and what Debian
-/// packages do.
+/// The lists, one package and its purpose a line: what mk always needs, what only an ISO or a disk does, what Debian
+/// packages do, and what `mk test coccinelle` does.
 pub const NEEDED: &str = include_str!("../../packages");
 pub const FOR_ISO: &str = include_str!("../../packages-iso");
 pub const FOR_PACKAGES: &str = include_str!("../../packages-debian");
+pub const FOR_COCCINELLE: &str = include_str!("../../packages-coccinelle");
 
 /// A package and what it is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -95,7 +96,7 @@ mod tests {
 
     #[test]
     fn every_package_has_a_name_that_apt_takes_and_a_purpose() {
-        for package in packages(&[super::NEEDED, super::FOR_ISO, super::FOR_PACKAGES]) {
+        for package in packages(&[super::NEEDED, super::FOR_ISO, super::FOR_PACKAGES, super::FOR_COCCINELLE]) {
             assert!(package.name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || "+-.".contains(c)));
             assert!(!package.purpose.is_empty(), "{} lacks its purpose", package.name);
         }

@@ -8,6 +8,7 @@ mod boot;
 #[cfg(test)]
 mod circles;
 mod cluster;
+mod coccinelle;
 mod configuration;
 mod crash;
 mod devices;
@@ -73,6 +74,8 @@ enum Suite {
     /// Not part of everything: random calls of an ordinary user to /dev/decouple and /dev/xpmem, beside another
     /// user's ranks; see --calls and --seed
     Driver,
+    /// Not part of everything: Linux's semantic patches look for faults in the port and the module
+    Coccinelle,
     /// Bad input of mk, and command lines of earlier releases
     Input,
     /// Not part of everything: programs on eight nodes survive random faults; see --faults and
@@ -197,6 +200,11 @@ impl Arguments {
     pub fn wants_packages(&self) -> bool {
         self.suite == Some(Suite::Package)
     }
+
+    /// Whether Coccinelle is to run.
+    pub fn wants_coccinelle(&self) -> bool {
+        self.suite == Some(Suite::Coccinelle)
+    }
 }
 
 /// Runs the chosen suites and prints the count.
@@ -235,6 +243,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             }
             Suite::Fuzz => {}
             Suite::Driver => driver::run(builder, options.calls, options.seed, &mut tally)?,
+            Suite::Coccinelle => coccinelle::run(builder, filter, &mut tally)?,
             Suite::Jobs => jobs::run(builder, options.faults, options.seed, filter, &mut tally)?,
             Suite::Upgrade => upgrade::run(builder, filter, &mut tally)?,
             Suite::Cluster => cluster::run(builder, filter, &mut tally)?,
