@@ -30,7 +30,7 @@ pub struct Copies {
 
 /// The `count` workers that keep this worker's copies. They are on other machines if possible. Their places on the
 /// ring are fixed, so a death changes the keepers only of the workers whose keeper has died.
-fn choose_keepers(count: u32, members: &Members) -> Vec<Rank> {
+pub fn choose_keepers(count: u32, members: &Members) -> Vec<Rank> {
     let count = u64::from(count.min(members.count_living() - 1));
     let mut holders = vec![members.me()];
     for nth in 1..=count {

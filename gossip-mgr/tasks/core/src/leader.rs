@@ -59,6 +59,11 @@ impl Leader {
         Decision::Wait
     }
 
+    /// How many workers have begun a phase, and wait for the others.
+    pub fn reported(&self, phase: u64) -> usize {
+        self.reports.get(&phase).map_or(0, BTreeMap::len)
+    }
+
     /// A phase is over, perhaps by the outcome of an earlier leader.
     pub fn end(&mut self, phase: u64) {
         self.reports.remove(&phase);

@@ -18,6 +18,7 @@
 
 mod copies;
 mod graph;
+mod keys;
 mod leader;
 mod members;
 pub mod message;
@@ -37,6 +38,7 @@ mod worker;
 
 pub use bytes::Bytes;
 pub use graph::Graph;
+pub use keys::{Operation, Refusal};
 pub use set::Set;
 pub use settings::{Balance, Settings};
 pub use tally::{Addition, Effect, Results};

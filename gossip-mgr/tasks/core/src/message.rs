@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::keys::Word;
 use crate::tally::{Results, Tally};
 use crate::trace::Lane;
 use crate::{Nanos, Rank, Set, TaskId};
@@ -30,6 +31,8 @@ pub enum Message {
     Backup(Box<Backup>),
     /// A step of an attempt.
     Step(Attempt, Step),
+    /// A word about keys, with all deaths that the sender knows of.
+    Keys(Set, Box<Word>),
 }
 
 /// The time from one plan to the next death.

@@ -3,8 +3,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use gossip_core::rng::Rng;
 
+use crate::keys::{Keys, Operation, Refusal};
 use crate::leader::{Decision, Leader};
 use crate::members::Members;
 use crate::message::{Fingerprint, Message, Outcome, Report, Step};
@@ -30,6 +32,7 @@ pub struct Worker {
     /// The running phase with its shape.
     work: Option<(u64, Work)>,
     leader: Leader,
+    keys: Keys,
     /// The outcome of the last phase. A worker that the dead leader has not reached may still need it.
     outcome: Option<Arc<Outcome>>,
     trace: Option<Trace>,
@@ -48,6 +51,7 @@ impl Worker {
             rng: Rng::new(seed, me.into()),
             work: None,
             leader: Leader::default(),
+            keys: Keys::default(),
             outcome: None,
             trace: None,
             memories: VecDeque::new(),
@@ -92,6 +96,22 @@ impl Worker {
         self.deliver_own(now);
     }
 
+    /// Whether the worker is between [`begin`](Self::begin) and the outcome.
+    pub fn is_in_phase(&self) -> bool {
+        self.work.is_some()
+    }
+
+    /// Begins an operation on a key, between two phases. The driver then waits for [`take_answer`](Self::take_answer).
+    pub fn ask(&mut self, key: String, count: u64, operation: Operation, now: Nanos) {
+        self.keys.ask(key, count, operation, &self.members, &mut self.post);
+        self.deliver_own(now);
+    }
+
+    /// The answer to [`ask`](Self::ask), when it is there. A set has an empty answer.
+    pub fn take_answer(&mut self) -> Option<Result<Bytes, Refusal>> {
+        self.keys.take_answer()
+    }
+
     /// Takes a message.
     pub fn receive(&mut self, from: Rank, message: Message, now: Nanos) {
         if self.members.dead().contains(from) {
@@ -107,7 +127,7 @@ impl Worker {
         match message {
             Message::Step(attempt, _) => attempt.phase < self.post.attempt.phase,
             Message::Backup(backup) => backup.phase < self.post.attempt.phase,
-            Message::Deaths { .. } | Message::Report(_) | Message::Outcome(_) => false,
+            Message::Deaths { .. } | Message::Report(_) | Message::Outcome(_) | Message::Keys(..) => false,
         }
     }
 
@@ -174,7 +194,18 @@ impl Worker {
                     self.repeat_outcome(from, phase);
                 }
             }
-            Message::Report(report) => self.take_report(from, *report),
+            Message::Report(report) => {
+                self.take_report(from, *report);
+                self.end_deadlock();
+            }
+            Message::Keys(dead, word) => {
+                self.bury(&dead);
+                // A worker that knows of fewer deaths will hear of the others, and will begin anew.
+                if dead == *self.members.dead() && !self.is_expelled {
+                    self.keys.handle(from, *word, &self.members, &mut self.post);
+                    self.end_deadlock();
+                }
+            }
             Message::Outcome(outcome) if outcome.phase == phase => self.end(outcome),
             Message::Backup(backup) if backup.phase == phase => {
                 self.with_work(now, |work, _| work.keep(from, *backup));
@@ -182,6 +213,10 @@ impl Worker {
             Message::Step(attempt, step) if attempt == self.post.attempt => self.step(from, step, now),
             Message::Outcome(_) | Message::Backup(_) | Message::Step(..) => {}
         }
+    }
+
+    fn end_deadlock(&mut self) {
+        self.keys.end_deadlock(|phase| self.leader.reported(phase), &self.members, &mut self.post);
     }
 
     fn step(&mut self, from: Rank, step: Step, now: Nanos) {
@@ -265,6 +300,7 @@ impl Worker {
             self.post.send(self.members.leader(), self.deaths());
         }
         self.report();
+        self.keys.restart(&self.members, &mut self.post);
     }
 
     fn fence(&mut self, rank: Rank) {

@@ -48,6 +48,15 @@ int gossip_pool_run(gossip_pool *pool, gossip_phase *phase);
  * `action` again. `action` may read results, and cannot run a phase. Returns 0. */
 int gossip_pool_once(gossip_pool *pool, void (*action)(void *context), void *context);
 
+/* Keys with counts. One worker makes such a call, without the others, and not in a task.
+ * gossip_pool_set() gives the key a new value, adds `count` to the key's count, and returns 0.
+ * gossip_pool_get() sleeps until the key exists and has at least `count`, and takes `count` off.
+ * The call returns the key's value, which is valid until this thread's next gossip_pool_get().
+ * The call fails if no worker is left that could set the key. `size` may be NULL. */
+int gossip_pool_set(gossip_pool *pool, const char *key, const void *value, size_t size,
+		    uint64_t count);
+const void *gossip_pool_get(gossip_pool *pool, const char *key, uint64_t count, size_t *size);
+
 gossip_phase *gossip_phase_new(void);
 int gossip_phase_free(gossip_phase *phase);
 

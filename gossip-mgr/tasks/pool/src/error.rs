@@ -20,6 +20,15 @@ pub enum Error {
          arguments in the same order"
     )]
     Disagreement(u32, u32),
+    /// A get would wait for ever.
+    #[error(
+        "the key {0:?} lacks the count, and all workers wait. The worker that was to set the key has died, or the counts \
+         of the sets and the gets do not match"
+    )]
+    Deadlock(String),
+    /// All workers with a copy of the keys have died together.
+    #[error("the keys are lost, because all workers that kept them have died together. Tasks still work")]
+    KeysLost,
     /// The other workers have taken this one for dead.
     #[error(
         "worker {0} was taken for dead, and the others have gone on without it. If the worker was only slow, raise \

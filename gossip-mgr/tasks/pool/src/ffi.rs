@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::ptr::{null, null_mut};
 
-use gossip_pool_core::{Balance, Bytes, Settings, TaskId};
+use gossip_pool_core::{Balance, Bytes, Operation, Settings, TaskId};
 
 use crate::tasks::{Call, Tasks};
 use crate::{Error, Pool};
@@ -22,6 +22,8 @@ const BALANCES: [Balance; 4] = [Balance::Retain, Balance::Steal, Balance::Persis
 
 thread_local! {
     static LAST_ERROR: RefCell<CString> = RefCell::default();
+    /// The value of the last `gossip_pool_get`. A vector's memory is aligned as by malloc, and a frame's is not.
+    static LAST_VALUE: RefCell<Vec<u8>> = RefCell::default();
 }
 
 unsafe extern "C" {
@@ -161,6 +163,37 @@ unsafe extern "C" fn gossip_pool_once(
         fflush(null_mut());
     };
     status(with_pool(pool, |pool| pool.once(act)))
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn gossip_pool_set(
+    pool: Option<&CPool>,
+    key: *const c_char,
+    value: *const u8,
+    size: usize,
+    count: u64,
+) -> c_int {
+    // SAFETY: the header asks for a string, and for a buffer of this size.
+    let Some((key, value)) = (unsafe { text(key).zip(slice(value, size)) }) else {
+        return status(Err(missing("the key or its value")));
+    };
+    status(with_pool(pool, |pool| pool.ask(&key, count, Operation::Set(Bytes::copy_from_slice(value))).map(drop)))
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn gossip_pool_get(
+    pool: Option<&CPool>,
+    key: *const c_char,
+    count: u64,
+    size: Option<&mut usize>,
+) -> *const c_void {
+    // SAFETY: the header asks for a string.
+    let key = unsafe { text(key) }.ok_or_else(|| missing("the key"));
+    let value = key.and_then(|key| with_pool(pool, |pool| pool.ask(&key, count, Operation::Get)));
+    noted(value).map_or(null(), |value| {
+        LAST_VALUE.set(value.to_vec());
+        LAST_VALUE.with_borrow(|value| hand_out(value, size))
+    })
 }
 
 #[unsafe(no_mangle)]

@@ -8,7 +8,9 @@ use std::thread::JoinHandle;
 
 use gossip_pool_core::message::Outcome;
 use gossip_pool_core::trace::Trace;
-use gossip_pool_core::{Effect, Job, Rank, Results, Set, Worker};
+use gossip_pool_core::{Bytes, Effect, Job, Operation, Rank, Refusal, Results, Set, Worker};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::environment::Environment;
 use crate::error::warn;
@@ -22,7 +24,7 @@ use crate::{Error, Phase, net};
 /// Variables in which MPI's and Slurm's starters tell the number of processes.
 const SIZES: [&str; 3] = ["OMPI_COMM_WORLD_SIZE", "PMI_SIZE", "SLURM_STEP_NUM_TASKS"];
 
-/// One worker of a pool. All workers must make the same calls in the same order. Dropping the pool waits for the other
+/// One worker of a pool. All workers must make the same calls in the same order, apart from `set` and `get`. Dropping the pool waits for the other
 /// workers, because they may still need the last results.
 pub struct Pool {
     roster: Arc<Roster>,
@@ -157,6 +159,45 @@ impl Pool {
         }
     }
 
+    /// Gives a key a new value, and adds `count` to the key's count. The other workers take no part in the call.
+    ///
+    /// # Errors
+    /// If a task calls this, if the keys are lost, or if this worker was taken for dead.
+    pub fn set(&self, key: &str, value: &impl Serialize, count: u64) -> Result<(), Error> {
+        let value = postcard::to_allocvec(value);
+        let value =
+            value.map_err(|error| Error::Usage(format!("the value of {key:?} cannot be serialised: {error}")))?;
+        self.ask(key, count, Operation::Set(value.into())).map(drop)
+    }
+
+    /// Sleeps until a key exists and has at least `count`, takes `count` off, and returns the key's value.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set), and if no worker is left that could set the key.
+    pub fn get<V: DeserializeOwned>(&self, key: &str, count: u64) -> Result<V, Error> {
+        let value = postcard::from_bytes(&self.ask(key, count, Operation::Get)?);
+        value.map_err(|error| Error::Usage(format!("the value of {key:?} cannot be deserialised: {error}")))
+    }
+
+    pub(crate) fn ask(&self, key: &str, count: u64, operation: Operation) -> Result<Bytes, Error> {
+        let shared = &*self.shared;
+        let mut state = shared.state();
+        if state.worker.is_in_phase() && !state.worker.is_expelled() {
+            return Err(Error::Usage("a task cannot call set or get, because a task may run twice".into()));
+        }
+        state.worker.ask(key.into(), count, operation, shared.now());
+        shared.post(&mut state);
+        loop {
+            match state.worker.take_answer() {
+                Some(Ok(value)) => return Ok(value),
+                Some(Err(Refusal::Deadlock)) => return Err(Error::Deadlock(key.into())),
+                Some(Err(Refusal::Lost)) => return Err(Error::KeysLost),
+                None if state.worker.is_expelled() => return Err(Error::Expelled(self.rank())),
+                None => state = shared.wait(state),
+            }
+        }
+    }
+
     fn take_turn(&self) -> Result<RefMut<'_, ()>, Error> {
         self.turn.try_borrow_mut().map_err(|_| Error::Usage("a task or an action cannot call run or once".into()))
     }
@@ -192,7 +233,6 @@ impl Pool {
             } else if state.worker.is_expelled() {
                 return Err(Error::Expelled(self.rank()));
             } else {
-                assert!(!state.is_stopped, "the pool's other thread has panicked");
                 (state, now) = (shared.wait(state), shared.now());
             }
         }

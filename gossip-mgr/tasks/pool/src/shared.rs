@@ -57,6 +57,7 @@ impl Shared {
 
     /// Lets the program's thread sleep until the network's thread has news.
     pub fn wait<'a>(&self, state: MutexGuard<'a, State>) -> MutexGuard<'a, State> {
+        assert!(!state.is_stopped, "{POISONED}");
         self.news.wait(state).expect(POISONED)
     }
 

@@ -53,6 +53,13 @@ int main(int argc, char **argv)
 		CHECK(ranks == gossip_pool_size(pool));
 	}
 
+	/* The last rank lives in both runs. Its value reaches the others, which sleep until then. */
+	number = 2.5;
+	if (gossip_pool_rank(pool) == gossip_pool_size(pool) - 1)
+		CHECK(gossip_pool_set(pool, "step", &number, sizeof(number), 0) == 0);
+	CHECK(*(const double *)gossip_pool_get(pool, "step", 0, &size) == 2.5 && size == 8);
+	CHECK(!gossip_pool_get(pool, "step", 1, NULL) && SAYS("all workers wait"));
+
 	number = -1;
 	gossip_phase_spawn(phase, function, &number, sizeof number, NULL, 0);
 	CHECK(gossip_pool_run(pool, phase) == GOSSIP_FAILED && SAYS("task 101 (add): below zero"));

@@ -30,6 +30,16 @@ class Interface(unittest.TestCase):
         self.assertEqual((list(array.sums()), tasks[2].value()), ([0, 2, 1], 0.5))
         self.assertRaisesRegex(PoolError, "one of its inputs has failed", blocked.value)
 
+    def test_a_get_takes_its_count_off_and_never_waits_for_ever(self) -> None:
+        self.pool.set("grid", "coarse", 2)
+        self.pool.set("grid", [1, 2])
+        self.assertEqual([self.pool.get("grid", count) for count in (2, 1, 0)], [[1, 2]] * 3)
+        self.assertRaisesRegex(PoolError, '"grid" lacks the count', self.pool.get, "grid")
+        self.assertRaisesRegex(PoolError, '"other" lacks the count', self.pool.get, "other", 0)
+        self.assertRaisesRegex(ValueError, "no sign", self.pool.get, "grid", -1)
+        self.phase.spawn(lambda: self.pool.set("grid", 1))
+        self.assertRaisesRegex(TasksFailedError, "a task cannot call set", self.pool.run, self.phase)
+
     def test_wrong_calls_say_what_is_wrong(self) -> None:
         task, array = self.phase.spawn(abs, 1), self.phase.array(1)
         self.assertRaisesRegex(PoolError, "run it first", task.value)

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use gossip_core::rng::Rng;
 use gossip_pool_core::message::{Message, Outcome};
 use gossip_pool_core::trace::Trace;
-use gossip_pool_core::{Effect, Nanos, Rank, Set, Settings, TaskId, Worker};
+use gossip_pool_core::{Bytes, Effect, Nanos, Operation, Rank, Refusal, Set, Settings, TaskId, Worker};
 
 use super::programs::Program;
 
@@ -44,6 +44,9 @@ pub struct Fault {
     pub harm: Harm,
 }
 
+/// A call of a worker's program: a key, the change of its count, and the operation.
+pub type Ask = (String, u64, Operation);
+
 /// A machine and the events on it.
 #[derive(Clone, Debug)]
 pub struct Scenario {
@@ -57,6 +60,8 @@ pub struct Scenario {
     pub detection: Nanos,
     /// The settings of all phases.
     pub settings: Settings,
+    /// The operations on keys that workers make before the first phase.
+    pub asks: BTreeMap<Rank, Vec<Ask>>,
     /// How often the program's phase runs.
     pub phases: usize,
     /// Whether the workers then leave the pool and end, which looks like a death to the others.
@@ -76,6 +81,7 @@ impl Scenario {
             latency: 2_000,
             detection: 1_000_000,
             settings: Settings::default(),
+            asks: BTreeMap::new(),
             phases: 1,
             leaves: false,
             faults: Vec::new(),
@@ -118,6 +124,8 @@ impl Phase {
 pub struct Run {
     /// The phases of the program.
     pub phases: Vec<Phase>,
+    /// For each worker, the answers to its operations on keys.
+    pub answers: Vec<Vec<Result<Bytes, Refusal>>>,
     /// The number of events.
     pub steps: u64,
     /// The workers that neither ended, nor died, nor were expelled. They would wait for ever.
@@ -134,6 +142,9 @@ enum Event {
 
 struct Process {
     worker: Worker,
+    /// The operations on keys that the worker has begun, and their answers.
+    asked: usize,
+    answers: Vec<Result<Bytes, Refusal>>,
     /// The phases that the worker has begun.
     begun: usize,
     is_running: bool,
@@ -163,6 +174,8 @@ pub fn simulate(scenario: &Scenario, program: &Program) -> Run {
     let nodes: Arc<[u32]> = ranks.clone().map(|rank| rank / scenario.per_node).collect();
     let process = |rank| Process {
         worker: Worker::new(rank, nodes.clone(), scenario.seed),
+        asked: 0,
+        answers: Vec::new(),
         begun: 0,
         is_running: false,
         is_finished: false,
@@ -196,7 +209,8 @@ pub fn simulate(scenario: &Scenario, program: &Program) -> Run {
     }
     let is_stuck = |process: &Process| !process.is_finished && process.died.is_none();
     let stuck = ranks.filter(|&rank| is_stuck(&machine.processes[rank as usize])).collect();
-    Run { phases: machine.phases, steps, stuck }
+    let answers = machine.processes.into_iter().map(|process| process.answers).collect();
+    Run { phases: machine.phases, answers, steps, stuck }
 }
 
 impl Machine<'_> {
@@ -261,7 +275,7 @@ impl Machine<'_> {
         while self.advance_program(rank) {}
         let process = &mut self.processes[rank as usize];
         let messages: Vec<_> = process.worker.outgoing().collect();
-        if let Some(phase) = self.phases.get_mut(process.begun - 1) {
+        if let Some(phase) = process.begun.checked_sub(1).and_then(|last| self.phases.get_mut(last)) {
             phase.messages += messages.len() as u64;
         }
         let deaths = process.worker.dead().len();
@@ -283,11 +297,18 @@ impl Machine<'_> {
         }
     }
 
-    /// Starts a task or a phase. Returns whether the worker can do more.
+    /// Starts an operation on a key, a task or a phase. Returns whether the worker can do more.
     fn advance_program(&mut self, rank: Rank) -> bool {
-        let Process { worker, begun, is_running, is_finished, .. } = &mut self.processes[rank as usize];
-        if *is_running || *is_finished {
+        let Process { worker, asked, answers, begun, is_running, is_finished, .. } = &mut self.processes[rank as usize];
+        answers.extend(worker.take_answer());
+        if *is_running || *is_finished || answers.len() < *asked {
             return false;
+        }
+        if let Some((key, count, operation)) = self.scenario.asks.get(&rank).and_then(|asks| asks.get(*asked)).cloned()
+        {
+            worker.ask(key, count, operation, self.now);
+            *asked += 1;
+            return true;
         }
         if let Some(job) = worker.next(self.now) {
             *is_running = true;

@@ -3,4 +3,4 @@
 mod machine;
 pub mod programs;
 
-pub use machine::{Fault, Harm, Moment, Phase, Run, Scenario, simulate};
+pub use machine::{Ask, Fault, Harm, Moment, Phase, Run, Scenario, simulate};

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import importlib.util
-from ctypes import CFUNCTYPE, POINTER, c_char_p, c_int, c_int64, c_size_t, c_void_p
+from ctypes import CFUNCTYPE, POINTER, c_char_p, c_int, c_int64, c_size_t, c_uint64, c_void_p
 from typing import Any
 
 FUNCTION = CFUNCTYPE(None, c_void_p, c_void_p, c_size_t, c_void_p)
@@ -47,6 +47,8 @@ pool_size = _declare(_short, "pool_size", c_int, c_void_p)
 pool_lost = _declare(_short, "pool_lost", c_int, c_void_p)
 pool_run = _declare(_waiting, "pool_run", c_int, c_void_p, c_void_p)
 pool_once = _declare(_waiting, "pool_once", c_int, c_void_p, ACTION, c_void_p)
+pool_set = _declare(_waiting, "pool_set", c_int, c_void_p, c_char_p, c_char_p, c_size_t, c_uint64)
+pool_get = _declare(_waiting, "pool_get", c_void_p, c_void_p, c_char_p, c_uint64, POINTER(c_size_t))
 phase_new = _declare(_short, "phase_new", c_void_p)
 phase_free = _declare(_short, "phase_free", c_int, c_void_p)
 phase_configure = _declare(_short, "phase_configure", c_int, c_void_p, c_int, c_int)

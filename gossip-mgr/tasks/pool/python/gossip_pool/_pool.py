@@ -5,6 +5,7 @@ from __future__ import annotations
 import atexit
 import contextlib
 import ctypes
+import pickle
 import signal
 import sys
 import threading
@@ -45,8 +46,15 @@ def _open_with(communicator: Any) -> int | None:
     return handle
 
 
+def _key(key: str, count: int) -> bytes:
+    """The key for C, which would end it at a zero, and would take a negative count for a large one."""
+    if "\0" in key or not 0 <= count < 2**64:
+        raise ValueError(f"key {key!r} with count {count}: a key has no zero byte, and a count has 64 bits and no sign")
+    return key.encode()
+
+
 class Pool:
-    """A worker of a pool. All workers must make the same calls in the same order."""
+    """A worker of a pool. All workers must make the same calls in the same order, apart from `set` and `get`."""
 
     def __init__(self, communicator: Any = None) -> None:
         """Joins the workers of `gossip-mgr tasks start`, or the ranks of a communicator of mpi4py."""
@@ -85,6 +93,21 @@ class Pool:
             c.checked(c.pool_once(self._open_handle(), c.ACTION(act), None))
         if errors:
             raise errors[0]
+
+    def set(self, key: str, value: object, count: int = 1) -> None:
+        """Gives a key a new value, and adds `count` to the key's count. The other workers take no part in the call."""
+        pickled = pickle.dumps(value)
+        with _ended_by_ctrl_c():
+            c.checked(c.pool_set(self._open_handle(), _key(key, count), pickled, len(pickled), count))
+
+    def get(self, key: str, count: int = 1) -> Any:
+        """Sleeps until a key exists and has at least `count`, takes `count` off, and returns the key's value."""
+        size = ctypes.c_size_t()
+        with _ended_by_ctrl_c():
+            address = c.pool_get(self._open_handle(), _key(key, count), count, size)
+        if address is None:
+            raise c.last_error()
+        return pickle.loads(c.bytes_at(address, size.value))
 
     def close(self) -> None:
         """Waits for the other workers, which may still need the last results."""
