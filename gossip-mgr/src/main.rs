@@ -303,6 +303,7 @@ fn run_tasks(command: &TasksCommand) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(TasksError::Usage(error)) => fail(&error, USAGE),
         Err(error @ TasksError::Interrupted(_)) => fail(&error.into(), interruption::STATUS),
+        Err(TasksError::Told(status)) => ExitCode::from(status),
         // No message if the reader has closed the pipe, as `head` does.
         Err(TasksError::Failed(error)) if error.downcast_ref().is_some_and(OutputError::nobody_reads) => {
             ExitCode::from(FAILED)

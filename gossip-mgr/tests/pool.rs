@@ -97,10 +97,27 @@ fn mpirun_starts_the_workers_of_both_commands_and_its_job_is_not_theirs() {
         "gossip-mgr tasks start {nodes} -- ./product
          gossip-mgr tasks run {nodes} --each a b -- sh -c 'echo $1 $OMPI_COMM_WORLD_SIZE' sh {{}} 2>/dev/null
          gossip-mgr tasks output
-         mpirun -n 2 gossip-mgr tasks run --each a -- true {{}}"
+         mpirun -n 2 gossip-mgr tasks start -- ./product"
     ));
     assert!(printed.starts_with("the first element of the square is 1.6371520050\na\nb\n"), "{printed}");
-    assert!(printed.contains("Start it once, with --starter mpirun"), "{printed}");
+    assert!(printed.contains("open the pool with a communicator"), "{printed}");
+}
+
+/// Each task waits for the other one, so there must be two jobs.
+fn the_ranks_of_mpirun_are_one_run() {
+    let task = "touch $1; until [ -e a ] && [ -e b ]; do sleep 0.02; done; echo $1 $OMPI_COMM_WORLD_SIZE $(nproc)";
+    let printed = shell(&format!(
+        r"printf 'a\nb\n' | mpirun -n 2 --bind-to core:overload-allowed gossip-mgr tasks run -- sh -c '{task}' sh {{}}
+          gossip-mgr tasks output; nproc"
+    ));
+    let cores = printed.lines().last().unwrap();
+    assert_eq!(printed, format!("gossip-mgr: all 2 tasks are done: see tasks.jsonl\na {cores}\nb {cores}\n{cores}\n"));
+}
+
+fn the_workers_share_a_key() {
+    let program = "from gossip_pool import Pool\nwith Pool() as pool:\n  pool.set(\"in\", 0)\n  if pool.rank == 2:\n    \
+                   pool.get(\"in\", 3)\n    pool.set(\"out\", 7, 3)\n  print(pool.get(\"out\"), end=\"\")";
+    assert_eq!(shell(&format!("gossip-mgr tasks start -j 3 -- python3 -c '{program}'")), "777");
 }
 
 fn the_program_survives_a_worker_and_its_trace_shows_the_death() {
@@ -176,6 +193,8 @@ fn main() -> ExitCode {
         the_examples_of_the_manual_print_what_it_says,
         a_node_that_cannot_be_reached_is_left_out,
         mpirun_starts_the_workers_of_both_commands_and_its_job_is_not_theirs,
+        the_ranks_of_mpirun_are_one_run,
+        the_workers_share_a_key,
         the_program_survives_a_worker_and_its_trace_shows_the_death,
         the_program_survives_its_starter,
         a_frozen_worker_does_not_keep_the_command_from_ending,

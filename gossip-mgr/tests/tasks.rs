@@ -95,9 +95,13 @@ fn children(process: Pid) -> Vec<Pid> {
     list.split_whitespace().map(|pid| Pid::from_raw(pid.parse().unwrap())).collect()
 }
 
+fn coordinator(run: &Child) -> Pid {
+    wait_for("the coordinator", || children(Pid::from_raw(run.id() as i32)).pop())
+}
+
 /// The processes of a run's workers: the outer ones, and the inner ones that start the programs.
 fn workers(run: &Child) -> (Vec<Pid>, Vec<Pid>) {
-    let outer = children(Pid::from_raw(run.id() as i32));
+    let outer = children(coordinator(run));
     let inner = outer.iter().flat_map(|worker| children(*worker)).collect();
     (outer, inner)
 }
@@ -175,7 +179,7 @@ fn wrong_usage_is_one_message_at_once() {
         ),
         (
             &["--decouple", "--each", "1", "--", "echo", "{}"],
-            "--decouple needs Tacet's program decouple, which is not installed",
+            "compute cores need Tacet's program decouple: install it, or give --decouple no",
         ),
         (&["--from", "none.csv", "--", "echo", "{}"], "none.csv: No such file or directory (os error 2)"),
         (&["--graph", "circle.toml"], "circle.toml: these tasks wait for each other: a → a"),
@@ -264,17 +268,18 @@ fn programs_of_a_killed_run_never_run_beside_the_next_attempt() {
     let script = "#!/bin/sh\nif [ -e pid ]; then\n\
                   grep -qs 'State:.[RSD]' /proc/$(cat pid)/status && echo both || echo alone; exit; fi\n\
                   setsid sh -c 'echo $$ >new; mv new pid; sleep 1000'\n";
-    for (victims, ends_run) in [("inner", false), ("outer and run", true), ("all", true)] {
+    for (victims, ends_run) in [("inner", false), ("coordinator", false), ("all but inner", true), ("all", true)] {
         study.program("long", script);
         let mut child = study.start(&["--each", "1", "--", "./long", "{}"]);
         wait_for("the program", || study.at("pid").exists().then_some(()));
         let (outer, inner) = workers(&child);
         assert_eq!((outer.len(), inner.len()), (1, 1));
-        let run = Pid::from_raw(child.id() as i32);
+        let (run, coordinator) = (Pid::from_raw(child.id() as i32), coordinator(&child));
         let killed = match victims {
             "inner" => vec![inner[0]],
-            "all" => vec![run, outer[0], inner[0]],
-            _ => vec![outer[0], run],
+            "coordinator" => vec![coordinator],
+            "all" => vec![run, coordinator, outer[0], inner[0]],
+            _ => vec![run, outer[0], coordinator],
         };
         killed.iter().for_each(|pid| kill(*pid, Signal::SIGKILL).unwrap());
         if ends_run {
@@ -286,6 +291,46 @@ fn programs_of_a_killed_run_never_run_beside_the_next_attempt() {
         fs::remove_file(study.at("pid")).unwrap();
         fs::remove_file(study.at("tasks.jsonl")).unwrap();
     }
+}
+
+#[test]
+fn a_run_outlives_its_coordinator_and_the_command_itself() {
+    let study = Study::new();
+    study.program("held", "#!/bin/sh\necho $1 >>starts\nwhile [ -e hold-$1 ]; do sleep 0.02; done\necho $1\n");
+    fs::write(study.at("hold-3"), "").unwrap();
+    fs::write(study.at("lines"), "1\n2\n3\n4\n").unwrap();
+    let mut command = study.prepare(mortal(BINARY));
+    command
+        .args(["tasks", "run", "--jobs", "1", "--", "./held", "{}"])
+        .stdin(fs::File::open(study.at("lines")).unwrap());
+    let mut child = command.stderr(fs::File::create(study.at("log")).unwrap()).spawn().unwrap();
+    wait_for("the held task", || (study.results() == 2 && study.read("starts") == "1\n2\n3\n").then_some(()));
+    kill(coordinator(&child), Signal::SIGKILL).unwrap();
+    wait_for("its second start", || study.read("starts").starts_with("1\n2\n3\n3\n").then_some(()));
+    child.kill().unwrap();
+    child.wait().unwrap();
+    fs::remove_file(study.at("hold-3")).unwrap();
+    wait_for("the end", || study.read("log").contains("all 4 tasks are done").then_some(()));
+    assert!(study.read("log").starts_with("gossip-mgr: signal 9 has killed the coordinator"), "{}", study.read("log"));
+    assert_eq!(study.tasks(&["output"]).output, "1\n2\n3\n4\n");
+}
+
+#[test]
+fn rank_0_of_mpirun_uses_the_nodes_of_the_other_ranks() {
+    let study = Study::new();
+    // Each task waits for the other one, and each node has one job.
+    study.program("meet", "#!/bin/sh\ntouch $1\nuntil [ -e a ] && [ -e b ]; do sleep 0.02; done\n");
+    let rank = |number| {
+        let mut command = study.prepare(mortal("timeout"));
+        command.args(["120", BINARY, "tasks", "run", "--each", "a", "b", "--", "./meet", "{}"]);
+        for (name, value) in [("RANK", number), ("SIZE", "2"), ("LOCAL_RANK", "0"), ("LOCAL_SIZE", "1")] {
+            command.env(format!("OMPI_COMM_WORLD_{name}"), value);
+        }
+        command.env("PMIX_NAMESPACE", "job@7").stderr(Stdio::null()).spawn().unwrap()
+    };
+    assert_eq!([rank("0"), rank("1")].map(end), [Some(0); 2]);
+    assert_eq!(study.read("tasks.jsonl").matches("\"node\":\"localhost\"").count(), 1);
+    assert!(study.results() == 2 && !study.at(".gossip-ranks-job7").exists());
 }
 
 #[test]
@@ -341,6 +386,8 @@ fn decoupled_tasks_have_the_compute_cores() {
         answer.errors
     );
     assert_eq!(study.tasks(&["output"]).output, "-t 2 ./x\n");
+    let answer = study.tasks(&["run", "--decouple", "--jobs", "3", "--graph", "graph.toml"]);
+    assert!(answer.errors.contains("3 jobs need 3 compute cores, and there are 2"), "{}", answer.errors);
 }
 
 /// The blocks of a page's section with examples: scripts, each followed by what it prints.

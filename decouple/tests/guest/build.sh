@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds the C programs of the guest tests on the host: build.sh OUTDIR
-# libuser is linked against libdecouple.so in $LIBDECOUPLE (default: target/release of the project).
+# The libraries of libuser and small_tasks are in $LIBDECOUPLE (default: target/release of the project).
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 out=$1
@@ -12,6 +12,8 @@ gcc -O2 -Wall -fopenmp -o "$out/omp" "$here/src/omp.c"
 gcc -O2 -Wall -static -o "$out/hello_static" "$here/src/hello_static.c"
 gcc -O2 -Wall -I "$here/../../include" -L "$libraries" -Wl,-rpath,/usr/local/lib \
 	-o "$out/libuser" "$here/src/libuser.c" -ldecouple
+gcc -O2 -Wall -I "$here/../../../gossip-mgr/tasks/pool/include" -L "$libraries" \
+	-o "$out/small_tasks" "$here/src/small_tasks.c" -lgossip_pool
 mpicc -O2 -Wall -o "$out/mpi_hello" "$here/src/mpi_hello.c"
 mpicc -O2 -Wall -shared -fPIC -o "$out/mpi_plugin.so" "$here/src/mpi_plugin.c"
 mpicc -O2 -Wall -o "$out/mpi_long" "$here/src/mpi_long.c"

@@ -36,6 +36,9 @@ Examples:
         /// The node's number.
         index: usize,
     },
+    /// The part of `tasks run` that hands the tasks out.
+    #[command(hide = true)]
+    Coordinator(RunArgs),
     /// Run tasks for a coordinator.
     #[command(hide = true)]
     Worker,
@@ -72,18 +75,26 @@ pub struct RunArgs {
     /// The file for the results. With the same file and the same tasks a run goes on.
     #[arg(long, value_name = "FILE", default_value = RESULTS)]
     pub results: PathBuf,
-    /// On Tacet: run each task alone on compute cores.
-    #[arg(long)]
-    pub decouple: bool,
+    /// Whether each task runs alone on Tacet's compute cores. By default it does on nodes that have some.
+    #[arg(long, value_name = "yes|no", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    #[arg(num_args = 0..=1, default_missing_value = "yes")]
+    pub decouple: Option<bool>,
     /// The program and its arguments. {} stands for the value, {2} or {name} for a column of the table.
     #[arg(last = true, required_unless_present = "graph", conflicts_with = "graph")]
     pub command: Vec<String>,
 }
 
+impl RunArgs {
+    /// Whether the parameters are the lines of standard input.
+    pub(crate) fn reads_lines(&self) -> bool {
+        self.graph.is_none() && self.from.is_none() && self.each.is_empty()
+    }
+}
+
 /// The nodes of a run, and the way to them.
 #[derive(Debug, clap::Args)]
 pub struct PlaceArgs {
-    /// Nodes to use. By default all of Slurm's job, else this machine.
+    /// Nodes to use. By default all of mpirun's ranks or of Slurm's job, else this machine.
     #[arg(long, value_name = "NODE,...", value_delimiter = ',')]
     pub nodes: Vec<String>,
     /// The program that starts workers on other nodes. By default srun within a job of Slurm, else ssh.

@@ -27,11 +27,16 @@ impl Environment {
 
     /// Gives the variables to a command of this node.
     pub fn apply(&self, command: &mut Command) {
-        for name in Self::of_this_process().0.into_keys() {
-            if OF_MPIRUN.iter().any(|prefix| name.starts_with(prefix)) {
-                command.env_remove(name);
-            }
-        }
+        leave_mpirun(command);
         command.envs(self.0.iter().filter(|(name, _)| !OF_THE_NODE.contains(&name.as_str())));
+    }
+}
+
+/// Keeps the variables of mpirun from a command.
+pub fn leave_mpirun(command: &mut Command) {
+    for name in Environment::of_this_process().0.into_keys() {
+        if OF_MPIRUN.iter().any(|prefix| name.starts_with(prefix)) {
+            command.env_remove(name);
+        }
     }
 }

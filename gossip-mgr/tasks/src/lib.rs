@@ -2,7 +2,7 @@
 //!
 //! 1. A state machine without I/O ([`schedule`]) decides which task runs when. So a test can let a worker die at every
 //!    step.
-//! 2. The results file is the only memory of a run. Whatever dies, the same command goes on from it.
+//! 2. The results file is the only memory of a run. A new coordinator goes on from it, and so does the same command.
 //! 3. Workers are ordinary programs that talk through their standard input and output. There are no ports, keys or
 //!    daemons.
 //! 4. A parameter reaches its program as one argument. No shell reads it.
@@ -20,10 +20,12 @@ mod place;
 mod plan;
 mod pool;
 mod progress;
+mod ranks;
 mod results;
 mod run;
 pub mod schedule;
 mod show;
+mod supervisor;
 mod template;
 mod worker;
 
@@ -36,7 +38,11 @@ pub use run::RunError;
 /// If it fails.
 pub fn run(command: &TasksCommand) -> Result<(), RunError> {
     match command {
-        TasksCommand::Run(args) => run::run(args),
+        TasksCommand::Run(args) => match ranks::gather(&args.places, args.jobs).map_err(RunError::Usage)? {
+            Some(options) => supervisor::run(args, &options),
+            None => Ok(()),
+        },
+        TasksCommand::Coordinator(args) => run::run(args),
         TasksCommand::Show(args) => Ok(show::show(args)?),
         TasksCommand::Output(args) => Ok(show::output(args)?),
         TasksCommand::Start(args) => pool::start::run(args),

@@ -20,13 +20,9 @@ impl Place {
     /// The places of the named nodes; without names the nodes of Slurm's allocation, or this machine.
     ///
     /// # Errors
-    /// If Slurm does not tell its nodes, or if mpirun has started this command several times.
+    /// If Slurm does not tell its nodes.
     pub fn all(PlaceArgs { nodes, starter }: &PlaceArgs) -> anyhow::Result<Vec<Self>> {
         let variable = |name| std::env::var(name).ok();
-        ensure!(
-            variable("OMPI_COMM_WORLD_SIZE").is_none_or(|size| size == "1"),
-            "mpirun has started this command several times. Start it once, with --starter mpirun --nodes NODE,..."
-        );
         let (slurm, this_node) = (variable("SLURM_JOB_NODELIST"), variable("SLURMD_NODENAME"));
         let starter = starter.unwrap_or(if slurm.is_some() { Starter::Srun } else { Starter::Ssh });
         let is_here = |node: &str| node == "localhost" || slurm.is_some() && this_node.as_deref() == Some(node);

@@ -1,4 +1,4 @@
-//! `gossip-mgr tasks run`.
+//! `gossip-mgr tasks run` in the process of its coordinator.
 
 use std::io::Write;
 
@@ -29,6 +29,9 @@ pub enum RunError {
     /// A signal asked for the end.
     #[error("interrupted: {0}")]
     Interrupted(String),
+    /// Another process has printed the message, and has ended with this status.
+    #[error("status {0}")]
+    Told(u8),
 }
 
 /// Runs all tasks, or the ones that earlier starts have left.
@@ -37,12 +40,8 @@ pub enum RunError {
 /// If not all tasks are done at the end.
 pub fn run(args: &RunArgs) -> Result<(), RunError> {
     let plan = plan(args).map_err(RunError::Usage)?;
-    let manner = Manner {
-        places: Place::all(&args.places).map_err(RunError::Usage)?,
-        retries: args.retries,
-        jobs: args.jobs,
-        decouple: args.decouple,
-    };
+    let places = Place::all(&args.places).map_err(RunError::Usage)?;
+    let manner = Manner { places, retries: args.retries, jobs: args.jobs, decouple: args.decouple };
     interruption::watch()?;
     let (results, mut past) = ResultsFile::open(&args.results, &plan).map_err(RunError::Usage)?;
     earlier::forget_lost_outputs(&plan, &mut past, std::path::Path::exists);
@@ -87,7 +86,7 @@ fn plan(args: &RunArgs) -> anyhow::Result<Plan> {
     let command = Template::parse(&args.command)?;
     let source = match &args.from {
         Some(file) => Source::Table(file, args.header),
-        None if args.each.is_empty() => Source::Lines,
+        None if args.reads_lines() => Source::Lines,
         None => Source::Values(&args.each),
     };
     Ok(Plan::of_parameters(command_line(&args.command), Parameters::read(&command, &source)?))

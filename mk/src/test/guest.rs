@@ -53,6 +53,14 @@ const PROGRAMS: &[(&str, &str)] = &[
         "gossip-mgr shows which compute cores are free",
         "gossip-mgr run >/tmp/gossip.log 2>&1 & sees() { for i in $(seq 60); do gossip-mgr status | tee /tmp/status | grep -q \" $1 \" && return; sleep 0.5; done; cat /tmp/status /tmp/gossip.log; false; }\nsees 2/2 && { decouple sh -c 'while :; do :; done' & } && sees 1/2 && kill $! && sees 2/2",
     ),
+    (
+        "gossip-mgr runs tasks on compute cores without being asked",
+        "cd $(mktemp -d) && gossip-mgr tasks run --each a b c -- sh -c 'grep -qx $$ /sys/kernel/decouple/core*/pid' {}",
+    ),
+    (
+        "small tasks run on compute cores, and survive a worker there",
+        "[ \"$(gossip-mgr tasks start -j 2 -- decouple /run/job/bin/small_tasks)\" = '100 tasks on compute cores, 1 lost' ]",
+    ),
     ("the wall clock is of this decade", "[ \"$(date +%Y)\" -ge 2026 ]"),
 ];
 

@@ -53,8 +53,8 @@ pub struct Manner {
     pub retries: u32,
     /// Tasks at a time on each node, if not one for each core.
     pub jobs: Option<u32>,
-    /// On Tacet's compute cores.
-    pub decouple: bool,
+    /// On Tacet's compute cores; `None` where a node has some.
+    pub decouple: Option<bool>,
 }
 
 /// A run that goes on.

@@ -49,6 +49,12 @@ impl Drop for Remote {
 /// # Errors
 /// If a worker fails that the pool has not given up, or if no worker comes to its end.
 pub fn run(args: &StartArgs) -> Result<(), RunError> {
+    if std::env::var("OMPI_COMM_WORLD_SIZE").is_ok_and(|size| size != "1") {
+        return Err(RunError::Usage(anyhow!(
+            "mpirun has started this command several times. Let mpirun start the program itself, and open the pool with \
+             a communicator"
+        )));
+    }
     let places = Place::all(&args.places).map_err(RunError::Usage)?;
     let order = order(args, &places).map_err(RunError::Usage)?;
     interruption::watch()?;

@@ -23,7 +23,7 @@ pub fn run() -> anyhow::Result<()> {
     let mut lines = io::stdin().lock().lines();
     let Some(setup) = lines.next() else { return Ok(()) };
     let setup: Setup = serde_json::from_str(&setup?)?;
-    let Room { cores, memory } = match room(&setup) {
+    let (Room { cores, memory }, decouple) = match room(&setup) {
         Ok(room) => room,
         Err(reason) => {
             say(&Report::Unable(reason));
@@ -40,7 +40,7 @@ pub fn run() -> anyhow::Result<()> {
     let (queue, jobs) = channel();
     let jobs = Mutex::new(jobs);
     thread::scope(|scope| {
-        (0..cores).for_each(|_| drop(scope.spawn(|| serve(&jobs, running, setup.decouple))));
+        (0..cores).for_each(|_| drop(scope.spawn(|| serve(&jobs, running, decouple))));
         // A line that was cut off is the end of the stream, too.
         for order in lines.map_while(Result::ok).map_while(|line| serde_json::from_str(&line).ok()) {
             silence.store(0, Ordering::Relaxed);
@@ -92,15 +92,23 @@ fn heartbeat(running: &Running, silence: &AtomicU32, patience: Option<u32>) {
     }
 }
 
-/// The cores and the memory of this node, or the reason why the node cannot run the tasks.
-fn room(setup: &Setup) -> Result<Room, String> {
+/// The cores and the memory of this node, and whether those are compute cores. An error is the reason why the node
+/// cannot run the tasks.
+fn room(setup: &Setup) -> Result<(Room, bool), String> {
     setup.programs.iter().try_for_each(|program| find(program))?;
-    let all = if setup.decouple {
-        compute_cores()?
-    } else {
-        thread::available_parallelism().map_or(1, |cores| cores.get() as u32)
+    let asks_tacet = setup.decouple.unwrap_or_else(|| Path::new(decouple::abi::DEVICE).exists());
+    let compute = if asks_tacet { compute_cores()? } else { 0 };
+    let cores = match (compute, setup.jobs) {
+        (0, _) if setup.decouple == Some(true) => {
+            return Err("--decouple needs compute cores, and all cores belong to Linux".into());
+        }
+        (0, None) => thread::available_parallelism().map_or(1, |cores| cores.get() as u32),
+        (1.., Some(jobs)) if jobs > compute => {
+            return Err(format!("{jobs} jobs need {jobs} compute cores, and there are {compute}: give --decouple no"));
+        }
+        (_, jobs) => jobs.unwrap_or(compute),
     };
-    Ok(Room { cores: setup.jobs.unwrap_or(all), memory: free_memory() })
+    Ok((Room { cores, memory: free_memory() }, compute > 0))
 }
 
 fn find(program: &str) -> Result<(), String> {
@@ -122,10 +130,10 @@ fn compute_cores() -> Result<u32, String> {
         compute_cores: Vec<u32>,
     }
     let status = Command::new("decouple").args(["status", "--json"]).output();
-    let status = status.map_err(|_| "--decouple needs Tacet's program decouple, which is not installed")?;
+    let status =
+        status.map_err(|_| "compute cores need Tacet's program decouple: install it, or give --decouple no")?;
     match serde_json::from_slice::<Status>(&status.stdout) {
-        Ok(status) if !status.compute_cores.is_empty() => Ok(status.compute_cores.len() as u32),
-        Ok(_) => Err("--decouple needs compute cores, and all cores belong to Linux".into()),
+        Ok(status) => Ok(status.compute_cores.len() as u32),
         Err(_) => Err(String::from_utf8_lossy(&status.stderr).trim().into()),
     }
 }

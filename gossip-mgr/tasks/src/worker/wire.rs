@@ -35,8 +35,8 @@ pub struct Setup {
     pub programs: Vec<String>,
     /// Cores to use, if not all.
     pub jobs: Option<u32>,
-    /// Run each task on compute cores.
-    pub decouple: bool,
+    /// Run each task on compute cores; `None` if the node has some.
+    pub decouple: Option<bool>,
     /// After so many beats ([`HEARTBEAT`]) without a message the coordinator's machine counts as dead.
     pub patience: Option<u32>,
 }
