@@ -19,7 +19,17 @@ use tempfile::TempDir;
 const RESULTS_MAX: u64 = 512 << 20;
 
 /// Boots of Debian's kernel, at most, if it panics because of a bug in QEMU.
-pub const VENDOR_BOOTS: u32 = 3;
+pub const VENDOR_BOOTS: u32 = 5;
+
+/// A failed job's message has these words if that bug was the reason.
+const STALE_CODE: &str = "the kernel has met a breakpoint that it had removed, which is a bug of QEMU";
+
+/// Whether a boot that has failed with this message may be repeated. Any panic of a Linux without Tacet counts as
+/// QEMU's. Where Tacet's code runs, a panic may be Tacet's fault, and a second boot must not hide that.
+pub fn is_qemus_fault(system: fwq::report::System, message: &str) -> bool {
+    use fwq::report::System::{Vendor, VendorTuned};
+    message.contains(STALE_CODE) || matches!(system, Vendor | VendorTuned) && message.contains("Kernel panic")
+}
 
 /// A job prints this line first if its boot is to be timed.
 pub const BEGIN: &str = "tacet-job: begin";
@@ -72,7 +82,8 @@ impl Outcome {
     /// QEMU before 8.1 sometimes executes a stale translation of code that the kernel patches: the breakpoint that was
     /// there for a moment.
     fn met_stale_code(&self) -> bool {
-        self.console.contains("Oops: int3")
+        // Linux 6.12 puts "Oops: " before these words, and 6.1 does not.
+        self.console.contains("int3: 0000 [#1]")
     }
 
     /// An error unless the script ended with status 0.
@@ -82,6 +93,7 @@ impl Outcome {
         }
         let reason = match self.status {
             Some(status) => format!("the job ended with status {status}"),
+            None if self.met_stale_code() => STALE_CODE.to_owned(),
             None => format!("the job did not end; {}", qemu::describe_exit(self.exit)),
         };
         bail!("{what}: {reason}\nconsole:\n{}\nlog:\n{}", tail(&self.console), tail(&self.log))
@@ -236,5 +248,14 @@ mod tests {
         let out = folder.path().join("out");
         tar::Archive::new(File::open(&path).unwrap()).unpack(&out).unwrap();
         assert_eq!(fs::read(out.join("d/odd")).unwrap(), vec![7; 1000]);
+    }
+
+    #[test]
+    fn a_panic_beside_tacets_code_is_not_blamed_on_qemu() {
+        use super::{STALE_CODE, is_qemus_fault};
+        use fwq::report::System::{TacetDecoupled, Vendor, VendorDecoupled};
+        let panic = "Kernel panic - not syncing: Fatal exception";
+        assert!(is_qemus_fault(Vendor, panic) && is_qemus_fault(VendorDecoupled, STALE_CODE));
+        assert!(!is_qemus_fault(VendorDecoupled, panic) && !is_qemus_fault(TacetDecoupled, panic));
     }
 }

@@ -102,7 +102,7 @@ impl Bench<'_> {
                 Ok(ran) => return Ok(ran),
                 Err(error) => format!("{error:#}"),
             };
-            if !error.contains("Kernel panic") || attempt == VENDOR_BOOTS {
+            if !job::is_qemus_fault(system, &error) || attempt == VENDOR_BOOTS {
                 return Ok(self.programs.iter().map(|_| self.failed(system, &error)).collect());
             }
             eprintln!("mk: {name}: its kernel panicked under QEMU, booted again");

@@ -602,19 +602,23 @@ fn boot_vendor(
     for activity in &plan.activities {
         let part = Plan { activities: vec![*activity], ..plan.clone() };
         let raw = raw.join(activity.title());
-        fs::create_dir_all(&raw).with_context(|| format!("cannot create {}", raw.display()))?;
         for attempt in 1..=VENDOR_BOOTS {
+            fs::create_dir_all(&raw)?;
             let Err(error) = boot(&part, &raw, results) else { break };
             let why = format!("{error:#}");
-            let Some(what) = ["Kernel panic", STANDS_STILL].into_iter().find(|what| why.contains(what)) else {
-                return Err(error);
-            };
-            if interrupted() {
+            let what = if why.contains(STANDS_STILL) { STANDS_STILL } else { "Kernel panic" };
+            if interrupted() || what != STANDS_STILL && !job::is_qemus_fault(system, &why) {
                 return Err(error);
             }
+            // The next boot would write over the console of this one.
+            let kept = raw.with_file_name(format!("{}-failed-{attempt}", activity.title()));
+            if kept.exists() {
+                fs::remove_dir_all(&kept)?;
+            }
+            fs::rename(&raw, &kept)?;
             let end = if attempt == VENDOR_BOOTS { "not measured" } else { "booted again" };
             let note = format!("{}, {}: under QEMU {what}, {end}", system.title(), activity.title());
-            eprintln!("mk: {note}; its files are in {}", raw.display());
+            eprintln!("mk: {note}; its files are in {}", kept.display());
             results.report.machine.notes.push(note);
         }
     }
