@@ -114,7 +114,7 @@ fn make(tree: &Tree, cache: &Cache, config: &str, abi: &Path, source: &Path, out
     // The step's name leads to the time that it took the last time.
     let mut step = match source.join("vmlinux").exists() {
         true => Step::begin(cache, "changes of Linux for Tacet", 60)?,
-        false => Step::begin(cache, "Linux for Tacet", 1500)?.guess_lines(4600),
+        false => Step::begin(cache, "Linux for Tacet", 1500)?.guess_lines(2500),
     };
     let patches = tree.root().join("linux-guest-patches");
     // The tree may have been used for other patches and files since it was made.
