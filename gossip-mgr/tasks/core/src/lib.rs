@@ -18,6 +18,7 @@
 
 mod copies;
 mod graph;
+mod key_table;
 mod keys;
 mod leader;
 mod members;
@@ -38,7 +39,8 @@ mod worker;
 
 pub use bytes::Bytes;
 pub use graph::Graph;
-pub use keys::{Operation, Refusal};
+pub use key_table::Operation;
+pub use message::Refusal;
 pub use set::Set;
 pub use settings::{Balance, Settings};
 pub use tally::{Addition, Effect, Results};

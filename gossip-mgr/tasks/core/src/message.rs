@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::keys::Word;
+use crate::key_table::{Request, Table};
 use crate::tally::{Results, Tally};
 use crate::trace::Lane;
 use crate::{Nanos, Rank, Set, TaskId};
@@ -33,6 +33,32 @@ pub enum Message {
     Step(Attempt, Step),
     /// A word about keys, with all deaths that the sender knows of.
     Keys(Set, Box<Word>),
+}
+
+/// Why a request has no answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Refusal {
+    /// All workers wait, so none of them can set the key.
+    Deadlock,
+    /// All workers of a chain have died together.
+    Lost,
+}
+
+/// A message about keys. It is valid only between workers that know of the same deaths.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Word {
+    /// To the leader.
+    Request(Request),
+    /// From the leader: these workers are the new chain, and the receiver shall show its table.
+    Survey(Vec<Rank>),
+    /// The answer to [`Word::Survey`].
+    Showing(Option<Table>),
+    /// Along the chain: the table with which the chain begins.
+    Table(Table),
+    /// Along the chain: a request that the leader has performed.
+    Performed(Request),
+    /// The end of the receiver's request.
+    Answer(Result<Bytes, Refusal>),
 }
 
 /// The time from one plan to the next death.

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use gossip_core::rng::Rng;
 
-use crate::keys::{Keys, Operation, Refusal};
+use crate::key_table::Operation;
+use crate::keys::Keys;
 use crate::leader::{Decision, Leader};
 use crate::members::Members;
-use crate::message::{Fingerprint, Message, Outcome, Report, Step};
+use crate::message::{Fingerprint, Message, Outcome, Refusal, Report, Step};
 use crate::post::Post;
 use crate::tally::Effect;
 use crate::trace::{self, Trace};

@@ -6,49 +6,19 @@
 //! Each death ends the chain. The leader then asks all workers for their tables, and hands the newest one to a new
 //! chain. Workers repeat the requests that have no answer yet. A pool that uses no key sends no message for this.
 
-mod table;
-
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use crate::Rank;
 use crate::copies::choose_keepers;
+use crate::key_table::{Operation, Request, Table};
 use crate::members::Members;
-use crate::message::Message;
+use crate::message::{Message, Refusal, Word};
 use crate::post::Post;
-pub use table::Operation;
-use table::{Request, Table};
 
 /// So many workers keep the table.
 const COPIES: u32 = 3;
-
-/// Why a request has no answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Refusal {
-    /// All workers wait, so none of them can set the key.
-    Deadlock,
-    /// All workers of a chain have died together.
-    Lost,
-}
-
-/// A message about keys. It is valid only between workers that know of the same deaths.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Word {
-    /// To the leader.
-    Request(Request),
-    /// From the leader: these workers are the new chain, and the receiver shall show its table.
-    Survey(Vec<Rank>),
-    /// The answer to [`Word::Survey`].
-    Showing(Option<Table>),
-    /// Along the chain: the table with which the chain begins.
-    Table(Table),
-    /// Along the chain: a request that the leader has performed.
-    Performed(Request),
-    /// The end of the receiver's request.
-    Answer(Result<Bytes, Refusal>),
-}
 
 /// The leader's part. The state is thrown away at each death.
 #[derive(Default)]
