@@ -79,7 +79,11 @@ fn bind(cores: &CoreList) -> Result<(), Error> {
     for &core in cores.as_slice() {
         set.set(core as usize).map_err(system(what))?;
     }
-    sched_setaffinity(Pid::from_raw(0), &set).map_err(system(what))
+    match sched_setaffinity(Pid::from_raw(0), &set) {
+        // Under the module the cores are offline for a while after the last program, and Linux binds nothing to them.
+        Err(nix::errno::Errno::EINVAL) => Ok(()),
+        bound => bound.map_err(system(what)),
+    }
 }
 
 /// The preload library: It is found relative to the tools, so that a build folder and an
