@@ -14,8 +14,9 @@ const LIMIT: Duration = Duration::from_secs(30 * 60);
 
 /// Findings that are no faults: the file, and a part of the message.
 const EXPLAINED: &[(&str, &str)] = &[
+    // The module shares this file with the port.
     // The variable of `for_each_present_cpu` is a number, and 0 is the first CPU. The rule takes it for a pointer.
-    ("decouple/core.c", "iterator variable bound on line"),
+    ("/core.c", "iterator variable bound on line"),
 ];
 
 /// Checks the folders whose test's name contains `filter`.
