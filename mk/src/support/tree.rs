@@ -61,6 +61,15 @@ impl Tree {
         &self.root
     }
 
+    /// The folder for reports that the user has named no place for. Carried sources lie in the cache, where nobody
+    /// looks and where old entries are removed.
+    pub fn reports(&self) -> Result<PathBuf> {
+        let is_carried = self.root.starts_with(self.cache.canonicalize()?.join("sources"));
+        let base =
+            if is_carried { env::current_dir().context("cannot tell the current folder")? } else { self.root.clone() };
+        Ok(base.join("out"))
+    }
+
     /// The folder in which everything lies that is built or downloaded.
     pub fn cache(&self) -> &Path {
         &self.cache
@@ -95,4 +104,18 @@ fn cache_folder() -> Result<PathBuf> {
     }
     let home = folder("HOME").context("none of TACET_CACHE, XDG_CACHE_HOME and HOME is set: set one")?;
     Ok(home.join(".cache/tacet"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reports_never_lie_in_the_cache() {
+        let cache = tempfile::tempdir().unwrap();
+        let reports = |root: PathBuf| Tree { root, cache: cache.path().into(), built: None }.reports().unwrap();
+        assert_eq!(reports("/home/me/tacet".into()), Path::new("/home/me/tacet/out"));
+        let carried = cache.path().canonicalize().unwrap().join("sources/0123");
+        assert_eq!(reports(carried), env::current_dir().unwrap().join("out"));
+    }
 }

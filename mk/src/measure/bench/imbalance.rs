@@ -36,7 +36,7 @@ pub struct Arguments {
     /// Steps of a run
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     steps: u32,
-    /// Folder for the results [default: out/imbalance-DATE in the checkout]
+    /// Folder for the results [default: out/imbalance-DATE in the checkout; without one, in the current folder]
     #[arg(long)]
     out: Option<PathBuf>,
 }
@@ -89,7 +89,7 @@ const SYSTEMS: [System; 2] = [System::Vendor, System::TacetDecoupled];
 
 /// Measures, prints a table and writes the files.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
-    let out = output_folder(builder.tree().root(), options.out.as_deref(), "imbalance")?;
+    let out = output_folder(builder.tree(), options.out.as_deref(), "imbalance")?;
     let systems = Systems::build(builder, &SYSTEMS)?;
     let image = systems.image(builder, &[])?;
     let machine = Machine::new(options.split.cores, "2G");

@@ -43,7 +43,7 @@ pub struct Arguments {
     /// Boots of each system
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=100))]
     repeat: u32,
-    /// Where the report goes [default: out/apps-DATE in the checkout]
+    /// Where the report goes [default: out/apps-DATE in the checkout; without one, in the current folder]
     #[arg(long)]
     out: Option<PathBuf>,
 }
@@ -144,7 +144,7 @@ impl Arguments {
 
 /// Runs the programs, prints a table and writes the report.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
-    let out = output_folder(builder.tree().root(), options.out.as_deref(), "apps")?;
+    let out = output_folder(builder.tree(), options.out.as_deref(), "apps")?;
     let machine = Machine::new(options.split.cores, "2G");
     let systems = or(&options.systems, &[Compared::Vendor, Compared::VendorTuned, Compared::TacetDecoupled]);
     let (names, programs): (Vec<_>, Vec<_>) = options.programs().into_iter().unzip();

@@ -85,7 +85,7 @@ pub struct Arguments {
     /// More arguments for QEMU, separated by spaces, for example devices that the program needs
     #[arg(long, value_name = "ARGUMENTS", allow_hyphen_values = true, default_value = "")]
     qemu: String,
-    /// Where the report goes [default: out/compare-DATE in the checkout]
+    /// Where the report goes [default: out/compare-DATE in the checkout; without one, in the current folder]
     #[arg(long)]
     out: Option<PathBuf>,
     /// The program and its arguments
@@ -169,7 +169,7 @@ fn copied(paths: &[PathBuf]) -> Result<Vec<JobFile>> {
 
 /// Runs the program, prints a table and writes the report.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
-    let out = output_folder(builder.tree().root(), options.out.as_deref(), "compare")?;
+    let out = output_folder(builder.tree(), options.out.as_deref(), "compare")?;
     let machine = Machine {
         cores: options.split.cores,
         memory: options.memory.clone(),

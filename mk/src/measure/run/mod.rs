@@ -12,6 +12,7 @@ use crate::machine::systems::Systems;
 use crate::support::child::{Running, interrupted};
 use crate::support::doctor;
 use crate::support::progress::{Step, duration};
+use crate::support::tree::Tree;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use fwq::host::Hardware;
@@ -152,7 +153,7 @@ pub struct Arguments {
     /// Tacet the events themselves cost the ranks instructions
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
-    /// Folder for the report [default: out/run-DATE in the checkout]
+    /// Folder for the report [default: out/run-DATE in the checkout; without one, in the current folder]
     #[arg(long)]
     out: Option<PathBuf>,
     /// 1000 samples, StepSync, decoupled (both ways) against vendor Linux
@@ -253,7 +254,7 @@ pub fn check(options: &Arguments) -> Result<()> {
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let plan = options.plan()?;
     let mut systems = options.systems();
-    let out = output_folder(builder.tree().root(), options.out.as_deref(), "run")?;
+    let out = output_folder(builder.tree(), options.out.as_deref(), "run")?;
     if options.accel == Accelerator::Kvm
         && let Err(reason) = doctor::kvm(builder)?
     {
@@ -377,10 +378,10 @@ fn operations(path: &Path) -> Option<Operations> {
 }
 
 /// The folder for the report, created and tried before anything long begins.
-pub fn output_folder(root: &Path, given: Option<&Path>, verb: &str) -> Result<PathBuf> {
+pub fn output_folder(tree: &Tree, given: Option<&Path>, verb: &str) -> Result<PathBuf> {
     let folder = match given {
         Some(folder) => std::path::absolute(folder)?,
-        None => root.join("out").join(format!("{verb}-{}", date("+%Y%m%d-%H%M%S")?)),
+        None => tree.reports()?.join(format!("{verb}-{}", date("+%Y%m%d-%H%M%S")?)),
     };
     let problem = || format!("cannot write into {}: choose another folder with --out", folder.display());
     fs::create_dir_all(&folder).with_context(problem)?;
@@ -417,11 +418,12 @@ pub fn describe(builder: &Builder, machine: &Machine) -> Result<fwq::report::Mac
     })
 }
 
-/// The commit, with a mark if the tree was changed.
+/// The commit, with a mark if the tree was changed. Sources without a repository have the number of their release.
 pub fn version(builder: &Builder) -> String {
     let mut git = Command::new("git");
     let output = git.args(["describe", "--always", "--dirty"]).current_dir(builder.tree().root()).output();
-    output.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned()).unwrap_or_default()
+    let described = output.ok().filter(|output| output.status.success() && builder.tree().root().join(".git").exists());
+    described.map_or(env!("CARGO_PKG_VERSION").into(), |output| String::from_utf8_lossy(&output.stdout).trim().into())
 }
 
 /// The results of the runs so far.
