@@ -81,7 +81,10 @@ fn bind(cores: &CoreList) -> Result<(), Error> {
     }
     match sched_setaffinity(Pid::from_raw(0), &set) {
         // Under the module the cores are offline for a while after the last program, and Linux binds nothing to them.
-        Err(nix::errno::Errno::EINVAL) => Ok(()),
+        Err(nix::errno::Errno::EINVAL) => {
+            eprintln!("decouple: cannot bind to cores {cores}, which are offline: OpenMP's threads may sleep sooner");
+            Ok(())
+        }
         bound => bound.map_err(system(what)),
     }
 }
