@@ -101,12 +101,7 @@ fn faults_during_the_recovery_from_faults_change_no_bit() {
             rng.shuffle(&mut ranks);
         }
         ranks.truncate(1 + rng.below(u64::from(workers) - 1) as usize);
-        let mut step = rng.below(150 * u64::from(workers));
-        for &rank in &ranks {
-            step += rng.below(15 * u64::from(workers));
-            let harm = [Harm::Death, Harm::Death, Harm::Slander][rng.below(3) as usize];
-            scenario.faults.push(Fault { moment: Moment::Step(step), victims: Set::from_iter([rank]), harm });
-        }
+        scenario.faults = Fault::series(&ranks, rng.below(150 * u64::from(workers)), 15 * u64::from(workers), &mut rng);
         let kind = seed as usize % 2;
         check(&simulate(&scenario, &programs[kind]), &scenario, &ranks.into_iter().collect(), &expected[kind]);
     }

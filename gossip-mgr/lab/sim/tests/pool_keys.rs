@@ -70,12 +70,7 @@ fn keys_outlive_two_deaths_and_their_loss_by_more_is_told() {
         let mut ranks: Vec<Rank> = (0..workers).collect();
         rng.shuffle(&mut ranks);
         ranks.truncate(2 + rng.below(u64::from(workers) - 2) as usize);
-        let mut step = rng.below(40 * u64::from(workers));
-        for &rank in &ranks {
-            step += rng.below(8 * u64::from(workers));
-            let harm = [Harm::Death, Harm::Death, Harm::Slander][rng.below(3) as usize];
-            scenario.faults.push(Fault { moment: Moment::Step(step), victims: Set::from_iter([rank]), harm });
-        }
+        scenario.faults = Fault::series(&ranks, rng.below(40 * u64::from(workers)), 8 * u64::from(workers), &mut rng);
         let is_lost = check(&scenario, &ranks.iter().copied().collect());
         assert!(!is_lost || ranks.len() > 2, "{scenario:?}");
         losses += u32::from(is_lost);

@@ -44,6 +44,20 @@ pub struct Fault {
     pub harm: Harm,
 }
 
+impl Fault {
+    /// A death or a slander of each of `victims` in turn. The first one comes soon after the step `first`, and each
+    /// further one less than `gap` steps later.
+    pub fn series(victims: &[Rank], first: u64, gap: u64, rng: &mut Rng) -> Vec<Self> {
+        let mut step = first;
+        let fault = |&rank: &Rank| {
+            step += rng.below(gap);
+            let harm = [Harm::Death, Harm::Death, Harm::Slander][rng.below(3) as usize];
+            Self { moment: Moment::Step(step), victims: Set::from_iter([rank]), harm }
+        };
+        victims.iter().map(fault).collect()
+    }
+}
+
 /// A call of a worker's program: a key, the change of its count, and the operation.
 pub type Ask = (String, u64, Operation);
 
