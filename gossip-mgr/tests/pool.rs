@@ -31,9 +31,11 @@ fn shell(script: &str) -> String {
     let (at, this) = (|name| folder.path().join(name), std::env::current_exe().unwrap());
     let libraries = this.parent().unwrap();
     let (package, examples) = (format!("{POOL}/python/gossip_pool"), format!("{POOL}/examples/."));
-    assert!(Command::new("cp").args(["-r", &package, &examples]).arg(folder.path()).status().unwrap().success());
+    assert!(Command::new("cp").args(["-rL", &package, &examples]).arg(folder.path()).status().unwrap().success());
     symlink(libraries.join("libgossip_pool.so"), at("gossip_pool/_native.so")).unwrap();
     symlink(env!("CARGO_BIN_EXE_gossip-mgr"), at("gossip-mgr")).unwrap();
+    // Another Python on the path may lack cffi.
+    symlink("/usr/bin/python3", at("python3")).unwrap();
     symlink(&this, at("product")).unwrap();
     fs::write(at("ssh"), SSH).unwrap();
     fs::set_permissions(at("ssh"), fs::Permissions::from_mode(0o755)).unwrap();
@@ -130,6 +132,57 @@ fn the_program_survives_a_worker_and_its_trace_shows_the_death() {
     assert_eq!(printed, "4950 1\n0\n1\n1\n");
 }
 
+fn a_task_that_crashes_its_workers_is_named_and_the_other_tasks_go_on() {
+    let printed = shell(
+        r"cat >crash.py <<'END'
+import os
+from gossip_pool import Phase, Pool, TasksFailedError
+def crash(number):
+    return os.kill(os.getpid(), 9) if number == 7 else number
+with Pool() as pool:
+    phase = Phase()
+    tasks = [phase.spawn(crash, n) for n in range(20)]
+    try:
+        pool.run(phase)
+    except TasksFailedError as error:
+        pool.once(lambda: print(error, sum(task.value() for task in tasks[8:]), pool.lost))
+END
+gossip-mgr tasks start -j 4 -- python3 crash.py 2>/dev/null; echo $?",
+    );
+    assert!(printed.starts_with("1 of 20 tasks have failed:\ntask 7 (crash): the workers "), "{printed}");
+    assert!(printed.ends_with("have died in it, by a crash or for lack of memory 162 2\n0\n"), "{printed}");
+}
+
+fn a_second_start_takes_the_finished_phases_of_the_same_command_only() {
+    let printed = shell(
+        r#"cat >phases.py <<'END'
+import os, sys
+from gossip_pool import Phase, Pool
+def double(number):
+    if number == 4 and os.path.exists("cut"):
+        os.kill(os.getpid(), 9)
+    with open("starts", "a") as starts:
+        starts.write(f"{number} ")
+    return 2 * number
+with Pool() as pool:
+    number = 1
+    for _ in range(3):
+        phase = Phase()
+        task = phase.spawn(double, number)
+        pool.run(phase)
+        number = task.value()
+    pool.once(lambda: print(number, end=": "))
+END
+start() { : >starts; gossip-mgr tasks start -j 2 --checkpoint saved -- python3 phases.py $1 2>log; cat starts; echo; }
+touch cut; start; rm cut; start; grep -c 'taken from' log
+printf x | dd of=$(echo saved/*/tasks/*/1-2-*/piece.0.files/*) conv=notrunc status=none; start; grep -c damaged log
+start other
+gossip-mgr tasks start --checkpoint phases.py -- python3 phases.py"#,
+    );
+    let refusal = "gossip-mgr: cannot make the folder phases.py: File exists (os error 17)";
+    assert_eq!(printed, format!("1 2 \n8: 4 \n1\n8: 2 \n1\n8: 1 2 4 \n{refusal}\n"));
+}
+
 fn the_program_survives_its_starter() {
     let printed = shell(&format!(
         "{WAITING}
@@ -196,6 +249,8 @@ fn main() -> ExitCode {
         the_ranks_of_mpirun_are_one_run,
         the_workers_share_a_key,
         the_program_survives_a_worker_and_its_trace_shows_the_death,
+        a_task_that_crashes_its_workers_is_named_and_the_other_tasks_go_on,
+        a_second_start_takes_the_finished_phases_of_the_same_command_only,
         the_program_survives_its_starter,
         a_frozen_worker_does_not_keep_the_command_from_ending,
         a_signal_ends_the_workers_of_all_nodes,

@@ -316,6 +316,38 @@ fn a_run_outlives_its_coordinator_and_the_command_itself() {
 }
 
 #[test]
+fn a_new_coordinator_tries_no_task_more_often_than_asked() {
+    let study = Study::new();
+    // Task a fails for good. The second attempt of task b kills the coordinator, and is made again.
+    let script =
+        "echo $1 >>starts; [ $(wc -l <starts) = 4 ] && while [ -e hold ]; do sleep 0.02; done; echo no $1; exit 1";
+    fs::write(study.at("hold"), "").unwrap();
+    let mut command = study.prepare(mortal(BINARY));
+    command.args([
+        "tasks",
+        "run",
+        "-j",
+        "1",
+        "--retries",
+        "1",
+        "--each",
+        "a",
+        "b",
+        "--",
+        "sh",
+        "-c",
+        script,
+        "sh",
+        "{}",
+    ]);
+    let child = command.stderr(fs::File::create(study.at("log")).unwrap()).spawn().unwrap();
+    wait_for("the held task", || (study.results() == 3 && study.read("starts") == "a\nb\na\nb\n").then_some(()));
+    kill(coordinator(&child), Signal::SIGKILL).unwrap();
+    assert_eq!((end(child), study.read("starts").as_str()), (Some(1), "a\nb\na\nb\nb\n"));
+    assert!(["no a", "no b", "2 failed"].iter().all(|text| study.read("log").contains(text)), "{}", study.read("log"));
+}
+
+#[test]
 fn rank_0_of_mpirun_uses_the_nodes_of_the_other_ranks() {
     let study = Study::new();
     // Each task waits for the other one, and each node has one job.

@@ -79,6 +79,9 @@ pub struct RunArgs {
     #[arg(long, value_name = "yes|no", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     #[arg(num_args = 0..=1, default_missing_value = "yes")]
     pub decouple: Option<bool>,
+    /// For a coordinator that replaces a killed one: when the command was typed, in seconds since 1970.
+    #[arg(long, hide = true)]
+    pub since: Option<f64>,
     /// The program and its arguments. {} stands for the value, {2} or {name} for a column of the table.
     #[arg(last = true, required_unless_present = "graph", conflicts_with = "graph")]
     pub command: Vec<String>,
@@ -125,6 +128,9 @@ pub struct StartArgs {
     /// Write the trace of each phase to this file, for `tasks picture`.
     #[arg(long, value_name = "FILE")]
     pub trace: Option<PathBuf>,
+    /// Save the results of each finished phase in this folder. The same command then goes on after an interruption.
+    #[arg(long, value_name = "FOLDER")]
+    pub checkpoint: Option<PathBuf>,
     /// The program and its arguments.
     #[arg(last = true, required = true)]
     pub command: Vec<String>,

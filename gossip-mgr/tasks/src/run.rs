@@ -8,6 +8,7 @@ use gossip_process::interruption;
 use crate::arguments::RunArgs;
 use crate::command_line;
 use crate::coordinator::{Coordinator, Manner, Stop};
+use crate::failure::Failures;
 use crate::graph::Graph;
 use crate::parameters::{Parameters, Source};
 use crate::place::Place;
@@ -45,6 +46,10 @@ pub fn run(args: &RunArgs) -> Result<(), RunError> {
     interruption::watch()?;
     let (results, mut past) = ResultsFile::open(&args.results, &plan).map_err(RunError::Usage)?;
     earlier::forget_lost_outputs(&plan, &mut past, std::path::Path::exists);
+    let mut failures = Failures::default();
+    if let Some(since) = args.since {
+        earlier::recall_failures(&plan, &args.results, since, &mut past, |end| failures.add(end))?;
+    }
     let done = past.iter().filter(|past| past.is_done).count();
     let file = args.results.display();
     if done == plan.len() {
@@ -54,7 +59,7 @@ pub fn run(args: &RunArgs) -> Result<(), RunError> {
     if done > 0 {
         say(&format!("{done} of {} tasks are done already", plan.len()));
     }
-    let (stop, counts, failures) = Coordinator::new(&plan, results, &past, manner).run()?;
+    let (stop, counts, failures) = Coordinator::new(&plan, results, &past, failures, manner).run()?;
     let Counts { all, done, failed, blocked, .. } = counts;
     // Without a reader of standard error the exit status tells.
     let _ = std::io::stderr().write_all(failures.text().as_bytes());

@@ -15,6 +15,7 @@ use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open};
 use crate::RunError;
 use crate::arguments::RunArgs;
 use crate::progress::say;
+use crate::results::line::now;
 
 /// The run stops after so many coordinators in a row have died young: the next one would meet the same end.
 const DEATHS: u32 = 5;
@@ -34,10 +35,12 @@ pub fn run(args: &RunArgs, options: &[String]) -> Result<(), RunError> {
         read.context("cannot read standard input").map_err(RunError::Usage)?;
     }
     interruption::watch()?;
-    let mut deaths = 0;
+    let (mut deaths, typed, mut since) = (0, now(), None);
     loop {
         let begin = Instant::now();
-        let status = start(options, input.as_deref()).and_then(wait).context("cannot run the coordinator")?;
+        let options: Vec<String> = options.iter().cloned().chain(since).collect();
+        since = Some(format!("--since={typed}"));
+        let status = start(&options, input.as_deref()).and_then(wait).context("cannot run the coordinator")?;
         let signal = match (status.code(), status.signal()) {
             (Some(0), _) => return Ok(()),
             (Some(code), _) => return Err(RunError::Told(code as u8)),

@@ -31,8 +31,17 @@ pub enum Decision {
 }
 
 impl Leader {
-    /// Takes a report that agrees with the leader about the dead. The leader's phase has so many `tasks`.
-    pub fn report(&mut self, from: Rank, report: Report, tasks: u32, members: &Members, post: &mut Post) -> Decision {
+    /// Takes a report that agrees with the leader about the dead. The leader's phase has so many `tasks`,
+    /// and perhaps `saved` results.
+    pub fn report(
+        &mut self,
+        from: Rank,
+        report: Report,
+        tasks: u32,
+        saved: Option<&Results>,
+        members: &Members,
+        post: &mut Post,
+    ) -> Decision {
         let phase = report.phase;
         let reports = self.reports.entry(phase).or_default();
         reports.insert(from, report);
@@ -49,8 +58,8 @@ impl Leader {
         if let Some((&other, _)) = reports.iter().find(|(_, report)| report.fingerprint != own) {
             return end(Err((members.me(), other)));
         }
-        if tasks == 0 {
-            return end(Ok(Results::default()));
+        if tasks == 0 || saved.is_some() {
+            return end(Ok(saved.cloned().unwrap_or_default()));
         }
         let plans = plan(tasks, &reports.values().collect::<Vec<_>>());
         self.unfinished = plans.iter().map(|plan| plan.tasks.len()).sum();

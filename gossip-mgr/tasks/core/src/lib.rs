@@ -45,7 +45,7 @@ pub use set::Set;
 pub use settings::{Balance, Settings};
 pub use tally::{Addition, Effect, Results};
 pub use work::Job;
-pub use worker::Worker;
+pub use worker::{Witness, Worker};
 
 /// The number of a worker, from 0.
 pub type Rank = u32;

@@ -1,5 +1,6 @@
 //! The messages between workers.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -134,6 +135,8 @@ pub struct Report {
     pub claims: Set,
     /// The times that the claimed tasks took the last time, if the plan shall balance by them.
     pub times: Vec<(TaskId, Nanos)>,
+    /// The tasks in which workers have died, as far as this worker knows.
+    pub fatal: BTreeMap<Rank, TaskId>,
 }
 
 /// A worker's part of an attempt.
@@ -143,6 +146,8 @@ pub struct Plan {
     pub tasks: Set,
     /// The dead workers whose mirrored tallies become part of the worker's own tally.
     pub adopt: Vec<Rank>,
+    /// The tasks in which workers have died, from all reports.
+    pub fatal: BTreeMap<Rank, TaskId>,
 }
 
 /// Results for a worker that keeps copies.

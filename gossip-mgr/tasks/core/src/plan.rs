@@ -8,7 +8,8 @@ use crate::{Nanos, Set};
 
 /// Makes a plan for each report. A task is in one plan, unless a worker has the task's effects.
 pub fn plan(tasks: u32, reports: &[&Report]) -> Vec<Plan> {
-    let mut plans = vec![Plan::default(); reports.len()];
+    let fatal = reports.iter().flat_map(|report| report.fatal.clone()).collect();
+    let mut plans = vec![Plan { fatal, ..Plan::default() }; reports.len()];
     let mut open = Set::below(tasks);
     open.remove_all(&choose_tallies(reports, &mut plans));
     reports.iter().for_each(|report| open.remove_all(&report.stored));
@@ -95,8 +96,8 @@ mod tests {
             ..Report::default()
         };
         let expected = [
-            Plan { tasks: Set::from_iter([8]), adopt: vec![] },
-            Plan { tasks: Set::from_iter([2, 3]), adopt: vec![2] },
+            Plan { tasks: Set::from_iter([8]), ..Plan::default() },
+            Plan { tasks: Set::from_iter([2, 3]), adopt: vec![2], ..Plan::default() },
         ];
         assert_eq!(plan(9, &[&first, &second]), expected);
     }

@@ -1,6 +1,6 @@
 //! One phase at one worker.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -16,6 +16,9 @@ use crate::tally::Effect;
 use crate::thief::Thief;
 use crate::trace::Recorder;
 use crate::{Balance, Graph, Nanos, Rank, Set, Settings, TaskId};
+
+/// A task in which so many workers have died is the reason rather than the victim, and fails without another start.
+const MOST_DEATHS: usize = 2;
 
 /// A task that the driver shall run now.
 #[derive(Debug)]
@@ -76,6 +79,8 @@ pub struct Work {
     sleepers: VecDeque<Rank>,
     /// Finished tasks that the leader does not know of.
     untold: u32,
+    /// The tasks in which workers have died.
+    fatal: BTreeMap<Rank, TaskId>,
     recorder: Recorder,
 }
 
@@ -101,6 +106,7 @@ impl Work {
             thief: Thief::default(),
             sleepers: VecDeque::new(),
             untold: 0,
+            fatal: BTreeMap::new(),
             recorder: Recorder::new(me),
         }
     }
@@ -132,10 +138,26 @@ impl Work {
             stored: self.store.complete_tasks(),
             claims,
             times,
+            fatal: self.fatal.clone(),
         }
     }
 
-    fn follow(&mut self, Plan { mut tasks, adopt }: Plan, cx: &mut Context) {
+    /// A worker has died in a task.
+    pub fn blame(&mut self, rank: Rank, task: TaskId) {
+        self.fatal.insert(rank, task);
+    }
+
+    /// The failure of a task that has killed its workers.
+    fn verdict(&self, task: TaskId) -> Option<Effect> {
+        let victims = || self.fatal.iter().filter(|&(_, &fatal)| fatal == task).map(|(rank, _)| rank.to_string());
+        (victims().count() >= MOST_DEATHS).then(|| {
+            let victims = victims().collect::<Vec<_>>().join(" and ");
+            Effect::Failed(format!("the workers {victims} have died in it, by a crash or for lack of memory"))
+        })
+    }
+
+    fn follow(&mut self, Plan { mut tasks, adopt, fatal }: Plan, cx: &mut Context) {
+        self.fatal.extend(fatal);
         let early_steps = self.early_steps.take().unwrap_or_default();
         (self.earlier, self.thief, self.untold) = (None, Thief::default(), 0);
         self.sleepers.clear();
@@ -219,6 +241,10 @@ impl Work {
             return None;
         }
         while let Some(task) = self.queue.pop(&self.graph, &self.store, cx.post) {
+            if let Some(failure) = self.verdict(task) {
+                self.count(task, cx.now, cx.now, failure, cx);
+                continue;
+            }
             let inputs = self.graph.inputs(task).iter().map(|&input| self.store.get(input)?.bytes.clone());
             match inputs.collect() {
                 Some(inputs) => {

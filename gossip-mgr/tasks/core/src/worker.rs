@@ -12,13 +12,16 @@ use crate::leader::{Decision, Leader};
 use crate::members::Members;
 use crate::message::{Fingerprint, Message, Outcome, Refusal, Report, Step};
 use crate::post::Post;
-use crate::tally::Effect;
+use crate::tally::{Effect, Results};
 use crate::trace::{self, Trace};
 use crate::work::{Context, Job, Memory, Work};
-use crate::{Graph, Nanos, Rank, Set, Settings};
+use crate::{Graph, Nanos, Rank, Set, Settings, TaskId};
 
 /// A worker remembers the mappings of so many different phases, because an iteration may have several phases.
 const MEMORIES: usize = 16;
+
+/// Tells the task in which a worker has died, if the driver can find that out.
+pub type Witness = Box<dyn Fn(Rank) -> Option<TaskId> + Send>;
 
 /// One worker of a pool.
 ///
@@ -40,6 +43,9 @@ pub struct Worker {
     memories: VecDeque<(u64, Memory)>,
     /// The dead workers that have spoken again, and were told of their death.
     fenced: Set,
+    witness: Witness,
+    /// The results of the running phase, if an earlier start of the program has saved them.
+    saved: Option<Results>,
     is_expelled: bool,
 }
 
@@ -57,8 +63,21 @@ impl Worker {
             trace: None,
             memories: VecDeque::new(),
             fenced: Set::default(),
+            witness: Box::new(|_| None),
+            saved: None,
             is_expelled: false,
         }
+    }
+
+    /// The same worker with a witness. Without one, a task that crashes its process kills one worker after the other.
+    #[must_use]
+    pub fn with_witness(self, witness: Witness) -> Self {
+        Self { witness, ..self }
+    }
+
+    /// Gives the results of the phase that begins next. If this worker leads, that phase ends without running a task.
+    pub fn offer(&mut self, results: Results) {
+        self.saved = Some(results);
     }
 
     /// Begins the next phase. Phases with the same `shape` count as repetitions of each other.
@@ -244,7 +263,7 @@ impl Worker {
             return;
         }
         let tasks = self.work.as_ref().map_or(0, |(_, work)| work.tasks());
-        match self.leader.report(from, report, tasks, &self.members, &mut self.post) {
+        match self.leader.report(from, report, tasks, self.saved.as_ref(), &self.members, &mut self.post) {
             Decision::Wait => {}
             Decision::End(outcome) => self.end(Arc::new(outcome)),
             Decision::Dismiss(leaving) => self.bury(&leaving),
@@ -269,7 +288,7 @@ impl Worker {
         if self.leads() {
             self.tell_others(&Message::Outcome(outcome.clone()));
         }
-        self.outcome = Some(outcome);
+        (self.outcome, self.saved) = (Some(outcome), None);
         self.post.attempt.phase += 1;
     }
 
@@ -290,6 +309,10 @@ impl Worker {
         let news = self.members.bury(dead);
         if news.is_empty() {
             return;
+        }
+        if let Some((_, work)) = &mut self.work {
+            let seen = news.iter().filter_map(|rank| Some((rank, (self.witness)(rank)?)));
+            seen.for_each(|(rank, task)| work.blame(rank, task));
         }
         self.post.attempt.deaths = self.members.dead().len();
         self.leader = Leader::default();

@@ -10,6 +10,8 @@ use crate::Error;
 pub const NODE: &str = "GOSSIP_POOL_NODE";
 /// The variable with the file to which the trace of each phase is added.
 pub const TRACE: &str = "GOSSIP_POOL_TRACE";
+/// The variable with the folder in which the results of finished phases are saved.
+pub const CHECKPOINT: &str = "GOSSIP_POOL_CHECKPOINT";
 const PATIENCE: &str = "GOSSIP_POOL_PATIENCE";
 const MEMORY: &str = "GOSSIP_POOL_MEMORY";
 const FOLDER: &str = "GOSSIP_POOL_FOLDER";
@@ -18,6 +20,7 @@ pub struct Environment {
     pub host: String,
     pub node: String,
     pub trace: Option<PathBuf>,
+    pub checkpoint: Option<PathBuf>,
     /// A worker that is silent for so long counts as dead.
     pub patience: Duration,
     /// The bytes of large values that a worker keeps in memory, if the user has chosen.
@@ -40,6 +43,7 @@ impl Environment {
             node: env::var(NODE).unwrap_or_else(|_| host.clone()),
             host,
             trace: env::var_os(TRACE).map(PathBuf::from),
+            checkpoint: env::var_os(CHECKPOINT).filter(|folder| !folder.is_empty()).map(PathBuf::from),
             patience: Duration::from_secs_f64(number(PATIENCE, "seconds", 0.1)?.unwrap_or(30.0)),
             memory: number(MEMORY, "MiB", 0.0)?.map(|mebibytes| (mebibytes * f64::from(1 << 20)) as u64),
             // /tmp is often in memory itself.

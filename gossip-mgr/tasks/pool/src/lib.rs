@@ -19,7 +19,7 @@
 //! 3. Tasks run on the thread that calls [`Pool::run`]. A second thread does the I/O, so the first one can be
 //!    decoupled.
 //! 4. A peer must prove the pool's key, and each frame is authenticated. The key is new for each pool.
-//! 5. Unsafe code is in two places: the C interface, and the mapping of files in `shelf`.
+//! 5. Unsafe code is in the C interface, and in the mappings of `shelf` and `signs`.
 #![deny(unsafe_code)]
 
 mod environment;
@@ -31,11 +31,13 @@ mod net;
 mod phase;
 mod pool;
 mod roster;
+mod saved;
 mod shared;
 mod shelf;
+mod signs;
 mod tasks;
 
-pub use environment::{NODE, TRACE};
+pub use environment::{CHECKPOINT, NODE, TRACE};
 pub use error::Error;
 pub use gossip_pool_core::{Balance, Settings};
 pub use phase::{Array, Function, Phase, Sums, Task};

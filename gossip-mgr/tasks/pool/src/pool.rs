@@ -16,22 +16,26 @@ use crate::environment::Environment;
 use crate::error::warn;
 use crate::meeting::Seat;
 use crate::roster::{Exchange, Roster};
+use crate::saved::Saved;
 use crate::shared::Shared;
 use crate::shelf::{LARGE, Shelf};
+use crate::signs::{self, Sign};
 use crate::tasks::Tasks;
 use crate::{Error, Phase, net};
 
 /// Variables in which MPI's and Slurm's starters tell the number of processes.
 const SIZES: [&str; 3] = ["OMPI_COMM_WORLD_SIZE", "PMI_SIZE", "SLURM_STEP_NUM_TASKS"];
 
-/// One worker of a pool. All workers must make the same calls in the same order, apart from `set` and `get`. Dropping the pool waits for the other
-/// workers, because they may still need the last results.
+/// One worker of a pool. All workers must make the same calls in the same order, apart from `set` and `get`. Dropping
+/// the pool waits for the other workers, because they may still need the last results.
 pub struct Pool {
     roster: Arc<Roster>,
     shared: Arc<Shared>,
     network: Option<JoinHandle<()>>,
     seat: Option<Seat>,
     trace: Option<PathBuf>,
+    sign: Sign,
+    saved: Option<RefCell<Saved>>,
     /// The dead workers as of the last phase's end. All workers agree about them.
     dead: RefCell<Set>,
     /// The phases with tasks so far.
@@ -83,11 +87,16 @@ impl Pool {
 
     fn join(me: Rank, exchange: &mut Exchange) -> Result<Self, Error> {
         let environment = Environment::read()?;
-        let (roster, listener) = Roster::gather(me, &environment, exchange).map_err(Error::Open)?;
-        let mut worker = Worker::new(me, roster.machines(), 0);
+        let no_sign = |error| Error::Open(format!("cannot make shared memory: {error}"));
+        let sign = Sign::new().map_err(no_sign)?;
+        let gathered = Roster::gather(me, sign.handle().map_err(no_sign)?, &environment, exchange);
+        let (roster, listener) = gathered.map_err(Error::Open)?;
+        let saved = environment.checkpoint.clone().map(Saved::open).transpose()?.map(RefCell::new);
+        let near: Vec<Rank> = (0..roster.peers.len() as Rank).filter(|&rank| roster.is_near(rank)).collect();
+        let witness = signs::witness(near.iter().filter_map(|&rank| Some((rank, roster.peer(rank)?.sign))));
+        let mut worker = Worker::new(me, roster.machines(), 0).with_witness(witness);
         worker.condemn(&roster.ranks(|peer| peer.is_none()), 0);
-        let workers_here = (0..roster.peers.len() as Rank).filter(|&rank| roster.is_near(rank)).count();
-        let shelf = Shelf::new(environment.memory(workers_here as u64), environment.folder);
+        let shelf = Shelf::new(environment.memory(near.len() as u64), environment.folder);
         let (roster, shared) = (Arc::new(roster), Arc::new(Shared::new(worker, shelf)));
         let network = net::start(roster.clone(), shared.clone(), listener, environment.patience)
             .map_err(|error| Error::Open(format!("cannot start the network's thread: {error}")))?;
@@ -98,6 +107,8 @@ impl Pool {
             network,
             seat: None,
             trace,
+            sign,
+            saved,
             dead: RefCell::default(),
             runs: Cell::new(0),
             turn: RefCell::new(()),
@@ -204,8 +215,27 @@ impl Pool {
 
     fn take_part(&self, tasks: &mut Tasks) -> Result<Results, Error> {
         let (graph, settings, fingerprint, shape) = tasks.prepare()?;
+        let mut saved = self.saved.as_ref().filter(|_| !graph.is_empty()).map(RefCell::borrow_mut);
+        let leads = |dead: &Set| dead.first_gap(0) == self.rank();
+        let mut is_saved = false;
+        if let Some(saved) = &mut saved {
+            saved.advance(&fingerprint);
+            let leads = leads(self.shared.state().worker.dead());
+            if leads && let Some(results) = saved.load() {
+                self.shared.state().worker.offer(results);
+                is_saved = true;
+            }
+        }
         self.shared.state().worker.begin(Arc::new(graph), settings, fingerprint, shape, self.shared.now());
-        let outcome = self.work(|job| tasks.execute(job))?;
+        let outcome = self.work(|job| self.sign.during(job.task, || tasks.execute(job)))?;
+        // A second start tries failed tasks again.
+        if let (Some(saved), Ok(results)) = (saved, &outcome.results)
+            && leads(&outcome.dead)
+            && !is_saved
+            && results.failed.is_empty()
+        {
+            saved.save(results);
+        }
         self.shared.shelf().end_phase();
         self.dead.replace(outcome.dead.clone());
         outcome.results.clone().map_err(|(first, second)| Error::Disagreement(first, second))

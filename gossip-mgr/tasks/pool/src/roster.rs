@@ -8,6 +8,7 @@ use gossip_pool_core::{Rank, Set};
 use serde::{Deserialize, Serialize};
 
 use crate::environment::{Environment, NODE};
+use crate::shelf::Handle;
 
 /// The version of cards, greetings and frames.
 pub const VERSION: u32 = 1;
@@ -23,6 +24,7 @@ struct Card {
     node: String,
     random: [u8; 32],
     port: u16,
+    sign: Handle,
 }
 
 /// Another worker, or this one.
@@ -30,6 +32,8 @@ pub struct Peer {
     pub host: String,
     pub node: String,
     pub address: SocketAddr,
+    /// The file in which the worker shows its running task.
+    pub sign: Handle,
 }
 
 /// All workers of a pool.
@@ -70,9 +74,14 @@ impl Roster {
     /// Introduces this worker to the others. Returns the socket on which they will call.
     ///
     /// There are two rounds, because a pool on one machine shall listen only on the loopback interface.
-    pub fn gather(me: Rank, environment: &Environment, exchange: &mut Exchange) -> Result<(Self, TcpListener), String> {
+    pub fn gather(
+        me: Rank,
+        sign: Handle,
+        environment: &Environment,
+        exchange: &mut Exchange,
+    ) -> Result<(Self, TcpListener), String> {
         let random = random().map_err(|error| format!("no random bytes for the key: {error}"))?;
-        let mut own = Card { host: environment.host.clone(), node: environment.node.clone(), random, port: 0 };
+        let mut own = Card { host: environment.host.clone(), node: environment.node.clone(), random, port: 0, sign };
         let first = round(&own, exchange)?;
         if first.get(me as usize).and_then(Option::as_ref).is_none_or(|card| card.random != random) {
             return Err(format!("this process is not number {me} of the {} that have gathered", first.len()));
@@ -89,10 +98,10 @@ impl Roster {
         own.port = listener.local_addr().map_err(cannot_listen)?.port();
 
         let mut addresses = BTreeMap::from([(own.node.clone(), local)]);
-        let mut peer = |Card { host, node, port, .. }| -> Result<Peer, String> {
+        let mut peer = |Card { host, node, port, sign, .. }| -> Result<Peer, String> {
             let address = addresses.get(&node).map_or_else(|| resolve(&node), |&known| Ok(known))?;
             addresses.insert(node.clone(), address);
-            Ok(Peer { host, node, address: SocketAddr::new(address, port) })
+            Ok(Peer { host, node, address: SocketAddr::new(address, port), sign })
         };
         let peers = round(&own, exchange)?.into_iter().map(|card| card.map(&mut peer).transpose());
         Ok((Self { me, key, peers: peers.collect::<Result<_, _>>()? }, listener))

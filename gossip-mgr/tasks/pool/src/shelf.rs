@@ -5,7 +5,7 @@
 //! That mapping outlives the owner, so it is a full copy as far as the death of a process goes.
 
 use std::collections::HashMap;
-use std::fs::File;
+use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -57,8 +57,12 @@ impl Handle {
         std::fs::metadata(self.path()).is_ok_and(|status| (status.dev(), status.ino()) == self.identity)
     }
 
-    fn open(&self) -> io::Result<File> {
-        let file = File::open(self.path())?;
+    pub fn open(&self, options: &OpenOptions) -> io::Result<File> {
+        // The descriptor may stand for any other file by now, and opening a device or a pipe has effects.
+        if !self.is_visible() {
+            return Err(io::ErrorKind::NotFound.into());
+        }
+        let file = options.open(self.path())?;
         if Self::of(&file)?.identity == self.identity { Ok(file) } else { Err(io::ErrorKind::NotFound.into()) }
     }
 }
@@ -142,7 +146,8 @@ impl Shelf {
 
     /// The value behind another worker's reference. Fails if that worker is dead.
     pub fn borrow(&mut self, &Reference { segment, start, end }: &Reference) -> io::Result<Bytes> {
-        let mapping = self.borrowed.get(&segment).map_or_else(|| map(&segment.open()?), |it| Ok(it.clone()))?;
+        let anew = || map(&segment.open(File::options().read(true))?);
+        let mapping = self.borrowed.get(&segment).map_or_else(anew, |it| Ok(it.clone()))?;
         self.borrowed.insert(segment, mapping.clone());
         Ok(mapping.slice(start..end))
     }

@@ -35,10 +35,10 @@ fn an_mpi_program_has_a_task_phase_and_survives_rank_0_in_it() {
 #[test]
 fn the_python_package_passes_its_tests() {
     let folder = tempfile::tempdir().unwrap();
-    output(folder.path(), &["cp", "-r", &format!("{CRATE}/python/gossip_pool"), "."]);
+    output(folder.path(), &["cp", "-rL", &format!("{CRATE}/python/gossip_pool"), "."]);
     std::os::unix::fs::symlink(libraries().join("libgossip_pool.so"), folder.path().join("gossip_pool/_native.so"))
         .unwrap();
-    output(folder.path(), &["python3", &format!("{CRATE}/tests/interface.py")]);
+    output(folder.path(), &["/usr/bin/python3", &format!("{CRATE}/tests/interface.py")]);
 }
 
 #[test]

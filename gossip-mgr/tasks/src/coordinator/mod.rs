@@ -73,15 +73,16 @@ pub struct Coordinator<'a> {
 
 impl<'a> Coordinator<'a> {
     /// Prepares to run the tasks that `past` has left to do.
-    pub fn new(plan: &'a Plan, results: ResultsFile, past: &[Past], manner: Manner) -> Self {
+    pub fn new(plan: &'a Plan, results: ResultsFile, past: &[Past], failures: Failures, manner: Manner) -> Self {
         let task = |(id, past): (TaskId, &Past)| Task {
             need: plan.need(id),
-            retries: plan.retries(id).unwrap_or(manner.retries),
+            retries: plan.retries(id).unwrap_or(manner.retries).saturating_sub(past.retried),
             after: plan.after(id),
             attempts: past.attempts,
             is_done: past.is_done,
         };
-        let schedule = Schedule::new(plan.ids().zip(past).map(task).collect());
+        let mut schedule = Schedule::new(plan.ids().zip(past).map(task).collect());
+        schedule.give_up(|task| past[task.0 as usize].has_failed);
         let programs = plan.programs().into_iter().collect();
         let setup = Setup { programs, jobs: manner.jobs, decouple: manner.decouple, patience: None };
         let (sender, events) = sync_channel(MOST_EVENTS);
@@ -94,7 +95,7 @@ impl<'a> Coordinator<'a> {
             disk_error: None,
             progress: Progress::new(schedule.counts()),
             schedule,
-            failures: Failures::default(),
+            failures,
             last_beat: Instant::now(),
         }
     }

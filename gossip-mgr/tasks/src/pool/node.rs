@@ -45,6 +45,7 @@ impl Node {
             command.args(&order.command[1..]).current_dir(&order.current).stdin(Stdio::null());
             command.env(SEAT, node.meeting.seat(rank));
             command.envs(order.trace.iter().map(|path| (gossip_pool::TRACE, path)));
+            command.envs(order.checkpoint.iter().map(|path| (gossip_pool::CHECKPOINT, path)));
             if std::env::var_os(gossip_pool::NODE).is_none() {
                 command.envs(name.iter().map(|name| (gossip_pool::NODE, name)));
             }

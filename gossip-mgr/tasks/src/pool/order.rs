@@ -19,6 +19,7 @@ pub struct Order {
     /// The workers' current folder.
     pub current: PathBuf,
     pub trace: Option<PathBuf>,
+    pub checkpoint: Option<PathBuf>,
     /// The name of each node; `None` for the starter's machine.
     pub nodes: Vec<Option<String>>,
     /// Workers on each node.

@@ -91,11 +91,15 @@ fn order(args: &StartArgs, places: &[Place]) -> anyhow::Result<Order> {
     if let Some(path) = &args.trace {
         File::create(path).with_context(|| format!("cannot write {}", path.display()))?;
     }
+    if let Some(folder) = &args.checkpoint {
+        std::fs::create_dir_all(folder).with_context(|| format!("cannot make the folder {}", folder.display()))?;
+    }
     let cores = || std::thread::available_parallelism().context("cannot count the cores: give --jobs");
     Ok(Order {
         command: args.command.clone(),
         environment: Environment::of_this_process(),
         trace: args.trace.as_ref().map(|path| current.join(path)),
+        checkpoint: args.checkpoint.as_ref().map(|path| current.join(path)),
         current,
         nodes: places.iter().map(|place| place.is_remote().then(|| place.name().into())).collect(),
         jobs: args.jobs.map_or_else(|| cores().map(|cores| cores.get() as u32), Ok)?,
@@ -148,11 +152,9 @@ fn judge(meeting: &Meeting) -> anyhow::Result<()> {
     exits.retain(|rank, status| status.is_some() && !given_up.contains(rank));
     match exits.iter().find(|&(_, &status)| status != Some(0)) {
         Some((rank, Some(status))) => bail!("worker {rank} has ended with the status {status}"),
-        _ if exits.is_empty() => bail!(
-            "all {} workers have died. A task that crashes its process kills one worker after the other: start the \
-             program alone, in a debugger",
-            meeting.size()
-        ),
+        _ if exits.is_empty() => {
+            bail!("all {} workers have died. If the program crashes, start it alone, in a debugger", meeting.size())
+        }
         _ => Ok(()),
     }
 }

@@ -18,6 +18,10 @@ pub struct Past {
     pub attempts: u32,
     /// Whether one of them succeeded.
     pub is_done: bool,
+    /// Retries that the running command has used up. A command that is typed again has all of them again.
+    pub retried: u32,
+    /// Whether the running command has given the task up.
+    pub has_failed: bool,
 }
 
 /// Reads what has become of each task.
@@ -44,6 +48,35 @@ pub fn of(plan: &Plan, file: &File) -> anyhow::Result<(Vec<Past>, Found)> {
         Ok(())
     })?;
     Ok((tasks, found))
+}
+
+/// Notes the failures that killed coordinators of the running command have written. That command began at `since`.
+///
+/// # Errors
+/// If the file cannot be read.
+pub fn recall_failures(
+    plan: &Plan,
+    path: &Path,
+    since: f64,
+    tasks: &mut [Past],
+    mut given_up: impl FnMut(&End),
+) -> anyhow::Result<()> {
+    read(&File::open(path)?, |line, _| {
+        if let Line::End(end) = line
+            && end.ended >= since
+            && !end.outcome.is_success()
+        {
+            let past = &mut tasks[same_task(plan, &end)?.0 as usize];
+            if end.again {
+                past.retried += 1;
+            } else {
+                past.has_failed = true;
+                given_up(&end);
+            }
+        }
+        Ok(())
+    })?;
+    Ok(())
 }
 
 /// The task whose result this is. In another run it had another command, or does not exist.

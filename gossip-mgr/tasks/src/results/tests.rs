@@ -43,16 +43,16 @@ fn write(path: &Path, plan: &Plan, lines: &[Line]) -> Vec<Past> {
     past
 }
 
-const DONE: Past = Past { attempts: 1, is_done: true };
-const NEW: Past = Past { attempts: 0, is_done: false };
+const DONE: Past = Past { attempts: 1, is_done: true, ..NEW };
+const NEW: Past = Past { attempts: 0, is_done: false, retried: 0, has_failed: false };
 
 #[test]
 fn a_second_start_knows_what_is_done_and_failed() {
     let dir = tempfile::tempdir().unwrap();
     let (path, plan) = (dir.path().join("r"), plan("./x", 3));
     assert_eq!(write(&path, &plan, &[done(&plan, "2", 1), end(&plan, "1", 1, Outcome::Signal(9))]), [NEW; 3]);
-    assert_eq!(write(&path, &plan, &[done(&plan, "1", 2)]), [Past { attempts: 1, is_done: false }, DONE, NEW]);
-    assert_eq!(write(&path, &plan, &[]), [Past { attempts: 2, is_done: true }, DONE, NEW]);
+    assert_eq!(write(&path, &plan, &[done(&plan, "1", 2)]), [Past { attempts: 1, ..NEW }, DONE, NEW]);
+    assert_eq!(write(&path, &plan, &[]), [Past { attempts: 2, ..DONE }, DONE, NEW]);
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn outputs_that_are_gone_are_made_again_only_if_somebody_needs_them() {
     fs::write(&file, task("a", "") + &task("b", "'/none/a'") + &task("c", "'/none/b'")).unwrap();
     let plan = Plan::of_graph("graph".into(), Graph::read(&file).unwrap());
     let left = |done: [bool; 3], gone: &[&str]| {
-        let mut past = done.map(|is_done| Past { attempts: 1, is_done });
+        let mut past = done.map(|is_done| Past { is_done, ..DONE });
         earlier::forget_lost_outputs(&plan, &mut past, |path| !gone.iter().any(|name| path.ends_with(name)));
         past.map(|past| past.is_done)
     };

@@ -263,6 +263,16 @@ impl Schedule {
         }
     }
 
+    /// Gives up the ready tasks that have failed under an earlier coordinator.
+    pub fn give_up(&mut self, has_failed: impl Fn(TaskId) -> bool) {
+        let failed: Vec<TaskId> = self.ready.values().flatten().copied().filter(|&task| has_failed(task)).collect();
+        self.ready.retain(|_, queue| {
+            queue.retain(|&task| !has_failed(task));
+            !queue.is_empty()
+        });
+        failed.into_iter().for_each(|task| self.fail(task));
+    }
+
     /// Gives up the ready tasks that need more than any worker has, and returns them.
     pub fn fail_too_large(&mut self) -> Vec<TaskId> {
         let is_too_large = |need: &&Room| !self.rooms.could_have(**need);

@@ -1,16 +1,12 @@
-"""The functions of libgossip_pool, as gossip_pool.h declares them."""
+"""libgossip_pool through cffi, which reads the declarations from the header of the C interface."""
 
 from __future__ import annotations
 
-import ctypes
+import importlib
 import importlib.util
-from ctypes import CFUNCTYPE, POINTER, c_char_p, c_int, c_int64, c_size_t, c_uint64, c_void_p
+import re
+from pathlib import Path
 from typing import Any
-
-FUNCTION = CFUNCTYPE(None, c_void_p, c_void_p, c_size_t, c_void_p)
-ALLGATHER = CFUNCTYPE(c_int, c_void_p, c_void_p, c_size_t, c_void_p)
-ACTION = CFUNCTYPE(None, c_void_p)
-FAILED = -2
 
 
 class PoolError(Exception):
@@ -28,49 +24,27 @@ def _path() -> str:
     return spec.origin
 
 
-# Calls that wait let other threads of Python run. Short calls keep the interpreter's lock, which is faster.
-_waiting, _short = ctypes.CDLL(_path()), ctypes.PyDLL(_path())
+def _declarations() -> str:
+    """The header without the lines for the preprocessor, and without its parts for C++ and MPI."""
+    header = Path(__file__).with_name("gossip_pool.h").read_text(encoding="utf-8")
+    return re.sub(r"(?ms)^#ifdef .*?^#endif|^#.*?$", "", header)
 
 
-def _declare(library: ctypes.CDLL, name: str, result: Any, *arguments: Any) -> Any:
-    function = getattr(library, f"gossip_{name}")
-    function.restype, function.argtypes = result, arguments
-    return function
+# cffi makes its functions at run time, so they have no types that could be checked.
+ffi: Any = importlib.import_module("cffi").FFI()
+ffi.cdef(_declarations())
+lib: Any = ffi.dlopen(_path())
 
 
-pool_error = _declare(_short, "pool_error", c_char_p)
-pool_open = _declare(_waiting, "pool_open", c_void_p)
-pool_open_with = _declare(_waiting, "pool_open_with", c_void_p, c_int, c_int, ALLGATHER, c_void_p)
-pool_close = _declare(_waiting, "pool_close", c_int, c_void_p)
-pool_rank = _declare(_short, "pool_rank", c_int, c_void_p)
-pool_size = _declare(_short, "pool_size", c_int, c_void_p)
-pool_lost = _declare(_short, "pool_lost", c_int, c_void_p)
-pool_run = _declare(_waiting, "pool_run", c_int, c_void_p, c_void_p)
-pool_once = _declare(_waiting, "pool_once", c_int, c_void_p, ACTION, c_void_p)
-pool_set = _declare(_waiting, "pool_set", c_int, c_void_p, c_char_p, c_char_p, c_size_t, c_uint64)
-pool_get = _declare(_waiting, "pool_get", c_void_p, c_void_p, c_char_p, c_uint64, POINTER(c_size_t))
-phase_new = _declare(_short, "phase_new", c_void_p)
-phase_free = _declare(_short, "phase_free", c_int, c_void_p)
-phase_configure = _declare(_short, "phase_configure", c_int, c_void_p, c_int, c_int)
-phase_function = _declare(_short, "phase_function", c_int64, c_void_p, c_char_p, FUNCTION, c_void_p)
-phase_array = _declare(_short, "phase_array", c_int64, c_void_p, c_size_t)
-phase_spawn = _declare(_short, "phase_spawn", c_int64, c_void_p, c_int64, c_char_p, c_size_t, c_void_p, c_size_t)
-phase_value = _declare(_short, "phase_value", c_void_p, c_void_p, c_int64, POINTER(c_size_t))
-phase_sums = _declare(_short, "phase_sums", c_void_p, c_void_p, c_int64)
-call_input = _declare(_short, "call_input", c_void_p, c_void_p, c_size_t, POINTER(c_size_t))
-call_return = _declare(_short, "call_return", None, c_void_p, c_char_p, c_size_t)
-call_add = _declare(_short, "call_add", None, c_void_p, c_int64, c_size_t, c_void_p, c_size_t)
-call_fail = _declare(_short, "call_fail", None, c_void_p, c_char_p)
-
-# ctypes.string_at takes the size as an int, which ends at 2 GiB.
-bytes_at = ctypes.PYFUNCTYPE(ctypes.py_object, c_void_p, ctypes.c_ssize_t)(
-    ("PyBytes_FromStringAndSize", ctypes.pythonapi)
-)
+def bytes_at(address: Any, size: int) -> bytes:
+    """A copy of C's memory."""
+    return bytes(ffi.buffer(address, size))
 
 
 def last_error(status: int = 0) -> PoolError:
     """The exception for the call that has just failed."""
-    return (TasksFailedError if status == FAILED else PoolError)(pool_error().decode())
+    kind = TasksFailedError if status == lib.GOSSIP_FAILED else PoolError
+    return kind(ffi.string(lib.gossip_pool_error()).decode())
 
 
 def checked(status: int) -> int:
@@ -78,3 +52,10 @@ def checked(status: int) -> int:
     if status < 0:
         raise last_error(status)
     return status
+
+
+def present(address: Any) -> Any:
+    """Raises the library's error if the address is NULL."""
+    if not address:
+        raise last_error()
+    return address

@@ -7,7 +7,6 @@ comes back as that input's value.
 from __future__ import annotations
 
 import array
-import ctypes
 import pickle
 import threading
 import traceback
@@ -15,7 +14,7 @@ import weakref
 from collections.abc import Callable, Iterable
 from typing import Any, Generic, Literal, TypeVar
 
-from . import _library as c
+from ._library import PoolError, bytes_at, checked, ffi, lib, present
 
 _Value = TypeVar("_Value")
 _BALANCES = ("retain", "steal", "persist", "fixed")
@@ -27,19 +26,19 @@ class _Now(threading.local):
     spawning: Phase | None = None
     inputs: list[int]
     running: Phase | None = None
-    call: int = 0
+    call: Any = None
 
 
 _now = _Now()
 
 
-def _load(address: int, size: int) -> Any:
-    return pickle.loads(c.bytes_at(address, size)) if size else None
+def _load(address: Any, size: int) -> Any:
+    return pickle.loads(bytes_at(address, size)) if size else None
 
 
 def _input(index: int) -> Any:
-    size = ctypes.c_size_t()
-    return _load(c.call_input(_now.call, index, size), size.value)
+    size = ffi.new("size_t *")
+    return _load(lib.gossip_call_input(_now.call, index, size), size[0])
 
 
 def _array(number: int, length: int) -> Array:
@@ -57,16 +56,14 @@ class Task(Generic[_Value]):
 
     def value(self) -> _Value:
         """The value after a run. The value of a task that is an argument of another task stays in the store."""
-        size = ctypes.c_size_t()
-        address = c.phase_value(self._phase.handle, self._number, size)
-        if address is None:
-            raise c.last_error()
-        value: _Value = _load(address, size.value)
+        size = ffi.new("size_t *")
+        address = present(lib.gossip_phase_value(self._phase.handle, self._number, size))
+        value: _Value = _load(address, size[0])
         return value
 
     def __reduce__(self) -> tuple[Any, ...]:
         if _now.spawning is not self._phase:
-            raise c.PoolError("a task can only be an argument of a task of its own phase: pass its value()")
+            raise PoolError("a task can only be an argument of a task of its own phase: pass its value()")
         _now.inputs.append(self._number)
         return _input, (len(_now.inputs) - 1,)
 
@@ -80,27 +77,25 @@ class Array:
     def add(self, first: int, terms: Iterable[float]) -> None:
         """In a task: adds terms from the element `first` on. They count once, and only if the task succeeds."""
         if _now.running is not self._phase:
-            raise c.PoolError("only a task of the array's phase can add to the array")
+            raise PoolError("only a task of the array's phase can add to the array")
         if not 0 <= first <= self._length:
             raise IndexError(f"an array of {self._length} elements has no element {first}")
         doubles = array.array("d", terms)
-        c.call_add(_now.call, self._number, first, *doubles.buffer_info())
+        lib.gossip_call_add(_now.call, self._number, first, ffi.from_buffer("double[]", doubles), len(doubles))
 
     def sums(self) -> array.array[float]:
         """The elements after a run."""
-        address = c.phase_sums(self._phase.handle, self._number)
-        if address is None:
-            raise c.last_error()
-        return array.array("d", c.bytes_at(address, 8 * self._length))
+        address = present(lib.gossip_phase_sums(self._phase.handle, self._number))
+        return array.array("d", bytes_at(address, 8 * self._length))
 
     def __reduce__(self) -> tuple[Any, ...]:
         if _now.spawning is not self._phase:
-            raise c.PoolError("an array can only be an argument of a task of its own phase: pass its sums()")
+            raise PoolError("an array can only be an argument of a task of its own phase: pass its sums()")
         return _array, (self._number, self._length)
 
 
 def _callback(phase: weakref.ref[Phase], function: Callable[..., Any]) -> Any:
-    def run(call: int, argument: int, size: int, _context: None) -> None:
+    def run(call: Any, argument: Any, size: int, _context: Any) -> None:
         outer = _now.running, _now.call
         try:
             _now.running, _now.call = phase(), call
@@ -108,15 +103,15 @@ def _callback(phase: weakref.ref[Phase], function: Callable[..., Any]) -> Any:
             value = function(*positional, **named)
             if value is not None:
                 pickled = pickle.dumps(value)
-                c.call_return(call, pickled, len(pickled))
-        except BaseException as error:  # noqa: BLE001 - ctypes would drop the exception, and the task would succeed.
+                lib.gossip_call_return(call, pickled, len(pickled))
+        except BaseException as error:  # noqa: BLE001 - cffi would drop the exception, and the task would succeed.
             below_this = error.__traceback__.tb_next if error.__traceback__ else None
             text = "".join(traceback.format_exception(type(error), error, below_this))
-            c.call_fail(call, text.rstrip().encode(errors="replace"))
+            lib.gossip_call_fail(call, text.rstrip().encode(errors="replace"))
         finally:
             _now.running, _now.call = outer
 
-    return c.FUNCTION(run)
+    return ffi.callback("gossip_function *", run)
 
 
 class Phase:
@@ -126,15 +121,15 @@ class Phase:
         """`copies` workers keep each result."""
         if balance not in _BALANCES:
             raise ValueError(f"balance is {balance!r}, and must be one of {', '.join(_BALANCES)}")
-        self.handle: int = c.phase_new()
-        weakref.finalize(self, c.phase_free, self.handle)
-        c.checked(c.phase_configure(self.handle, _BALANCES.index(balance), copies))
+        self.handle: Any = lib.gossip_phase_new()
+        weakref.finalize(self, lib.gossip_phase_free, self.handle)
+        checked(lib.gossip_phase_configure(self.handle, _BALANCES.index(balance), copies))
         # The number of each function, and its callback, which must live as long as the phase.
         self._functions: dict[Callable[..., Any], tuple[int, Any]] = {}
 
     def array(self, length: int) -> Array:
         """Adds a shared array."""
-        return Array(self, c.checked(c.phase_array(self.handle, length)), length)
+        return Array(self, checked(lib.gossip_phase_array(self.handle, length)), length)
 
     def spawn(self, function: Callable[..., _Value], /, *positional: Any, **named: Any) -> Task[_Value]:
         """Adds a task that calls the function. The task runs when all tasks in its arguments have their values."""
@@ -145,11 +140,12 @@ class Phase:
             argument = pickle.dumps((positional, named))
         finally:
             _now.spawning = None
-        numbers = (ctypes.c_int64 * len(inputs))(*inputs) if inputs else None
-        return Task(self, c.checked(c.phase_spawn(self.handle, number, argument, len(argument), numbers, len(inputs))))
+        task = lib.gossip_phase_spawn(self.handle, number, argument, len(argument), inputs or ffi.NULL, len(inputs))
+        return Task(self, checked(task))
 
     def _define(self, function: Callable[..., Any]) -> tuple[int, Any]:
         name = getattr(function, "__qualname__", type(function).__qualname__)
         callback = _callback(weakref.ref(self), function)
-        self._functions[function] = c.checked(c.phase_function(self.handle, name.encode(), callback, None)), callback
+        number = checked(lib.gossip_phase_function(self.handle, name.encode(), callback, ffi.NULL))
+        self._functions[function] = number, callback
         return self._functions[function]

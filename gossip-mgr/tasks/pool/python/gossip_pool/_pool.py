@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import atexit
 import contextlib
-import ctypes
 import pickle
 import signal
 import sys
@@ -13,7 +12,7 @@ import traceback
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from . import _library as c
+from ._library import PoolError, bytes_at, checked, ffi, lib, present
 from ._phase import Phase
 
 
@@ -31,19 +30,19 @@ def _ended_by_ctrl_c() -> Iterator[None]:
             signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
-def _open_with(communicator: Any) -> int | None:
-    def allgather(own: int, everyone: int, size: int, _context: None) -> int:
+def _open_with(communicator: Any) -> Any:
+    def allgather(own: Any, everyone: Any, size: int, _context: Any) -> int:
         try:
-            cards = b"".join(communicator.allgather(c.bytes_at(own, size)))
-        except Exception:  # noqa: BLE001 - ctypes would drop the exception.
+            cards = b"".join(communicator.allgather(bytes_at(own, size)))
+        except Exception:  # noqa: BLE001 - cffi would drop the exception.
             traceback.print_exc()
             return 1
-        ctypes.memmove(everyone, cards, min(len(cards), size * ranks))
+        ffi.memmove(everyone, cards, min(len(cards), size * ranks))
         return 0
 
     ranks = communicator.Get_size()
-    handle: int | None = c.pool_open_with(communicator.Get_rank(), ranks, c.ALLGATHER(allgather), None)
-    return handle
+    callback = ffi.callback("gossip_allgather *", allgather)
+    return lib.gossip_pool_open_with(communicator.Get_rank(), ranks, callback, ffi.NULL)
 
 
 def _key(key: str, count: int) -> bytes:
@@ -59,30 +58,28 @@ class Pool:
     def __init__(self, communicator: Any = None) -> None:
         """Joins the workers of `gossip-mgr tasks start`, or the ranks of a communicator of mpi4py."""
         with _ended_by_ctrl_c():
-            self._handle: int | None = c.pool_open() if communicator is None else _open_with(communicator)
-        if self._handle is None:
-            raise c.last_error()
+            self._handle: Any = present(lib.gossip_pool_open() if communicator is None else _open_with(communicator))
         atexit.register(self.close)
-        self.rank: int = c.pool_rank(self._handle)
+        self.rank: int = lib.gossip_pool_rank(self._handle)
         """The number of this worker, from 0."""
-        self.size: int = c.pool_size(self._handle)
+        self.size: int = lib.gossip_pool_size(self._handle)
         """The number of workers, with the lost ones."""
 
     @property
     def lost(self) -> int:
         """How many workers were lost until the end of the last call. All workers get the same number."""
-        return c.checked(c.pool_lost(self._open_handle()))
+        return checked(lib.gossip_pool_lost(self._open_handle()))
 
     def run(self, phase: Phase) -> None:
         """Runs the phase's tasks together with the other workers. Afterwards each worker has all results."""
         with _ended_by_ctrl_c():
-            c.checked(c.pool_run(self._open_handle(), phase.handle))
+            checked(lib.gossip_pool_run(self._open_handle(), phase.handle))
 
     def once(self, action: Callable[[], object]) -> None:
         """Lets one worker call `action`. If that worker dies meanwhile, another worker calls it again."""
         errors: list[BaseException] = []
 
-        def act(_context: None) -> None:
+        def act(_context: Any) -> None:
             try:
                 action()
                 sys.stdout.flush()
@@ -90,7 +87,7 @@ class Pool:
                 errors.append(error)
 
         with _ended_by_ctrl_c():
-            c.checked(c.pool_once(self._open_handle(), c.ACTION(act), None))
+            checked(lib.gossip_pool_once(self._open_handle(), ffi.callback("void(void *)", act), ffi.NULL))
         if errors:
             raise errors[0]
 
@@ -98,27 +95,25 @@ class Pool:
         """Gives a key a new value, and adds `count` to the key's count. The other workers take no part in the call."""
         pickled = pickle.dumps(value)
         with _ended_by_ctrl_c():
-            c.checked(c.pool_set(self._open_handle(), _key(key, count), pickled, len(pickled), count))
+            checked(lib.gossip_pool_set(self._open_handle(), _key(key, count), pickled, len(pickled), count))
 
     def get(self, key: str, count: int = 1) -> Any:
         """Sleeps until a key exists and has at least `count`, takes `count` off, and returns the key's value."""
-        size = ctypes.c_size_t()
+        size = ffi.new("size_t *")
         with _ended_by_ctrl_c():
-            address = c.pool_get(self._open_handle(), _key(key, count), count, size)
-        if address is None:
-            raise c.last_error()
-        return pickle.loads(c.bytes_at(address, size.value))
+            address = present(lib.gossip_pool_get(self._open_handle(), _key(key, count), count, size))
+        return pickle.loads(bytes_at(address, size[0]))
 
     def close(self) -> None:
         """Waits for the other workers, which may still need the last results."""
         with _ended_by_ctrl_c():
-            c.checked(c.pool_close(self._handle))
-        self._handle = None
+            checked(lib.gossip_pool_close(self._handle))
+        self._handle = ffi.NULL
         atexit.unregister(self.close)
 
-    def _open_handle(self) -> int:
-        if self._handle is None:
-            raise c.PoolError("the pool is closed")
+    def _open_handle(self) -> Any:
+        if not self._handle:
+            raise PoolError("the pool is closed")
         return self._handle
 
     def __enter__(self) -> Pool:  # noqa: PYI034 - typing.Self needs Python 3.11.
