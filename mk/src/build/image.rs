@@ -14,7 +14,7 @@ use std::process::Command;
 /// Makes the image, or finds it made. `modules` are those of Linux for Tacet.
 pub fn build(tree: &Tree, cache: &Cache, base: &Path, tools: &Tools, modules: Option<&Path>) -> Result<PathBuf> {
     let files = own_files(tree, tools, modules)?;
-    let mut key = Key::new("image 2").text(&base.to_string_lossy());
+    let mut key = Key::new("image 3").text(&base.to_string_lossy());
     for (source, place) in &files {
         key = key.text(place).path(source)?;
     }
@@ -126,9 +126,10 @@ fn script(files: &[(PathBuf, String)]) -> Result<String> {
     for (source, place) in files {
         let mode =
             fs::metadata(source).with_context(|| format!("cannot read {}", source.display()))?.permissions().mode();
-        let mode = 0o100644 | (mode & 0o111);
+        // The user's umask must not reach the image. debugfs reads octal numbers as C does.
+        let mode = if mode & 0o100 == 0 { "0100644" } else { "0100755" };
         script.push_str(&format!("rm {place}\nwrite \"{}\" {place}\n", source.display()));
-        script.push_str(&format!("sif {place} mode {mode:#o}\nsif {place} uid 0\nsif {place} gid 0\n"));
+        script.push_str(&format!("sif {place} mode {mode}\nsif {place} uid 0\nsif {place} gid 0\n"));
     }
     Ok(script)
 }
@@ -150,6 +151,19 @@ mod tests {
     fn content(image: &Path, place: &str) -> String {
         let output = Command::new("/sbin/debugfs").args(["-R", &format!("cat {place}")]).arg(image).output().unwrap();
         String::from_utf8(output.stdout).unwrap()
+    }
+
+    #[test]
+    fn the_files_of_a_private_checkout_are_for_all_users() {
+        let folder = tempfile::tempdir().unwrap();
+        let [image, source, commands] = ["disk", "program", "commands"].map(|name| folder.path().join(name));
+        fs::write(&source, "").unwrap();
+        fs::set_permissions(&source, std::fs::Permissions::from_mode(0o700)).unwrap();
+        fs::write(&commands, script(&[(source, "/program".into())]).unwrap() + "stat /program\n").unwrap();
+        assert!(Command::new("/sbin/mke2fs").arg("-q").arg(&image).arg("1M").output().unwrap().status.success());
+        let output = Command::new("/sbin/debugfs").arg("-wf").args([&commands, &image]).output().unwrap();
+        let text = String::from_utf8(output.stdout).unwrap();
+        assert!(text.contains("Mode:  0755"), "{text}");
     }
 
     #[test]
