@@ -18,18 +18,20 @@ impl Verdict {
         }
         let decoupled = || report.runs.iter().filter(|r| r.system.decouples());
         let quanta: usize = decoupled().flat_map(|r| &r.ranks).map(|r| r.samples).sum();
+        let runs = match decoupled().count() {
+            1 => "1 run".into(),
+            count => format!("{count} runs"),
+        };
         if report.machine.measure == Measure::Time {
             return format!(
-                "Silent by the clock: of {} quanta of the decoupled ranks ({} runs), no larger part was late than with no \
+                "Silent by the clock: of {} quanta of the decoupled ranks ({runs}), no larger part was late than with no \
                  system at all.",
-                table_number(quanta as u64),
-                decoupled().count()
+                table_number(quanta as u64)
             );
         }
         format!(
-            "Silent: zero stolen instructions and zero kernel entries in each of {} quanta of the decoupled ranks ({} runs).",
-            table_number(quanta as u64),
-            decoupled().count()
+            "Silent: zero stolen instructions and zero kernel entries in each of {} quanta of the decoupled ranks ({runs}).",
+            table_number(quanta as u64)
         )
     }
 }
