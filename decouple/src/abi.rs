@@ -92,6 +92,15 @@ pub struct Turns {
     pub tids: [i32; TURNS_MAX],
 }
 
+/// Ties the open file to the cgroup with this descriptor. The threads of the cgroup then see and get only the cores
+/// that the file reserves, and no other thread gets these cores.
+#[repr(C)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Cell {
+    pub cgroup: i32,
+    pub flags: u32,
+}
+
 const WRITE: u32 = 1;
 const READ: u32 = 2;
 
@@ -107,3 +116,4 @@ pub const RELEASE: u32 = request::<Reserve>(WRITE, 4);
 pub const VERSION: u32 = request::<Version>(READ, 5);
 pub const WINDOW: u32 = request::<Window>(READ | WRITE, 6);
 pub const TURNS: u32 = request::<Turns>(WRITE, 7);
+pub const CELL: u32 = request::<Cell>(WRITE, 8);

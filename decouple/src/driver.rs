@@ -110,6 +110,11 @@ impl Device {
         self.call(abi::TURNS, &mut request)
     }
 
+    /// Makes this open file the cell of a cgroup; see [`abi::Cell`].
+    pub fn make_cell(&self, cgroup: &File) -> io::Result<()> {
+        self.call(abi::CELL, &mut abi::Cell { cgroup: cgroup.as_raw_fd(), flags: 0 })
+    }
+
     fn call<T>(&self, request: u32, argument: &mut T) -> io::Result<()> {
         loop {
             // SAFETY: each request number carries the size of its structure, and every caller passes that structure.

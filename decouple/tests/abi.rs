@@ -22,6 +22,7 @@ int main(void)
 	       offsetof(struct decouple_window, size), offsetof(struct decouple_window, window), DECOUPLE_WINDOW_WRITE);
 	printf("%lu\n%zu\n%zu\n%d\n", (unsigned long)DECOUPLE_TURNS, offsetof(struct decouple_turns, count),
 	       offsetof(struct decouple_turns, tids), DECOUPLE_TURNS_MAX);
+	printf("%lu\n%zu\n", (unsigned long)DECOUPLE_CELL, offsetof(struct decouple_cell, flags));
 	return 0;
 }
 "#;
@@ -63,6 +64,8 @@ fn rust_and_the_linux_header_agree() {
         offset_of!(abi::Turns, count) as i64,
         offset_of!(abi::Turns, tids) as i64,
         abi::TURNS_MAX as i64,
+        i64::from(abi::CELL),
+        offset_of!(abi::Cell, flags) as i64,
     ];
     assert_eq!(numbers, ours);
 }

@@ -3,11 +3,11 @@
 #
 #   make -C /lib/modules/VERSION/build M=$PWD modules
 #
-# core.c, ioctl.c, sysfs.c and decouple.h are links to the port's.
+# cell.c, core.c, ioctl.c, sysfs.c and decouple.h are links to the port's.
 
 obj-m := decouple.o
 decouple-y := main.o core.o ioctl.o sysfs.o seat.o thread.o run.o answer.o account.o flush.o keep.o \
-	      hidden.o launch.o pool.o power.o resident.o enter.o
+	      cell.o hidden.o launch.o pool.o power.o resident.o enter.o
 
 ccflags-y := -I$(src)/include
 # Before Linux 6.6 this notifier was called invalidate_range.

@@ -252,6 +252,27 @@ static void end(struct decouple_thread *t)
 }
 
 /*
+ * Ends the contexts of earlier claims of current. A thread that is frozen, moved and thawed again
+ * and again never returns to user mode on Linux, where such a context would end by itself.
+ */
+static void end_earlier(void)
+{
+	struct decouple_thread *t, *found;
+	unsigned long flags;
+
+	do {
+		found = NULL;
+		spin_lock_irqsave(&decouple_lock, flags);
+		list_for_each_entry(t, &threads, list)
+			if (t->task == current && t->armed && !t->queued && !own_seat(t))
+				found = t;
+		spin_unlock_irqrestore(&decouple_lock, flags);
+		if (found)
+			end(found);
+	} while (found);
+}
+
+/*
  * Lets Linux run the user code of current. The next return to user mode moves current to its core
  * again, except a return to the instruction at @at, which Linux must execute natively.
  */
@@ -306,6 +327,9 @@ static void go_over(struct callback_head *work)
 		end(t);
 		return;
 	}
+	if (!t->has_run)
+		end_earlier();
+	t->has_run = true;
 	xstate_to_core(t);
 	decouple_tell_number(t->seat->core->number);
 	decouple_run(t);

@@ -22,6 +22,7 @@
 struct decouple_thread {
 	struct callback_head work;
 	bool queued;			/* work is queued */
+	bool has_run;			/* the thread has been on its core */
 	struct list_head list;
 	struct task_struct *task;
 	struct mm_struct *mm;

@@ -122,6 +122,19 @@ struct decouple_turns {
 	__s32 tids[DECOUPLE_TURNS_MAX];
 };
 
+/**
+ * struct decouple_cell - tie this open file to a cgroup
+ * @cgroup: descriptor of a folder of cgroup v2
+ * @flags: 0
+ *
+ * From then on the threads of the cgroup see and get only the cores that this file
+ * reserves, and no other thread gets these cores.
+ */
+struct decouple_cell {
+	__s32 cgroup;
+	__u32 flags;
+};
+
 #define DECOUPLE_ATTACH		_IOWR('D', 1, struct decouple_attach)
 #define DECOUPLE_DETACH		_IOW('D', 2, struct decouple_detach)
 #define DECOUPLE_RESERVE	_IOW('D', 3, struct decouple_reserve)
@@ -129,5 +142,6 @@ struct decouple_turns {
 #define DECOUPLE_VERSION	_IOR('D', 5, struct decouple_version)
 #define DECOUPLE_WINDOW		_IOWR('D', 6, struct decouple_window)
 #define DECOUPLE_TURNS		_IOW('D', 7, struct decouple_turns)
+#define DECOUPLE_CELL		_IOW('D', 8, struct decouple_cell)
 
 #endif /* _UAPI_LINUX_DECOUPLE_H */

@@ -65,12 +65,16 @@ static bool descends_from(struct task_struct *task, struct pid *ancestor)
 /*
  * A reserved core is open to requests through the file that reserved it, and to
  * requests by or for the reserving process and its descendants: a launcher reserves
- * cores for its ranks.
+ * cores for its ranks. The threads of a cell get its cores and no others.
  */
 static bool reserved_for_others(struct decouple_core *core,
 				struct task_struct *task,
 				struct decouple_file *file)
 {
+	struct decouple_file *cell = decouple_cell_of(task);
+
+	if (cell || (core->reserved && core->reserved->cgroup))
+		return core->reserved != cell;
 	return core->reserved && core->reserved != file &&
 	       !descends_from(task, core->reserved->owner) &&
 	       !descends_from(current, core->reserved->owner);
@@ -321,10 +325,10 @@ int __init decouple_make_cores(void)
 		core->number = cpu;
 		core->service = cpu_online(cpu);
 		/* Linux needs at least one CPU: the first is never a compute core. */
-		core->present = cpu && !decouple_add_seat(core);
+		core->present = cpu > 0 && !decouple_add_seat(core);
 		if (core->present)
 			count += !core->service;
-		else if (cpu)
+		else if (cpu > 0)
 			pr_err("decouple: core %u is not usable\n", cpu);
 	}
 	decouple_cores = cores;

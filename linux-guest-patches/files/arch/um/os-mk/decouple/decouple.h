@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
 /*
- * Internals of the decoupling driver. This header, core.c, ioctl.c and sysfs.c are
+ * Internals of the decoupling driver. This header, cell.c, core.c, ioctl.c and sysfs.c are
  * the same for the port and for the module that a distribution's kernel loads. Each
  * of the two has its own seat.h, which defines a seat and how its thread runs.
  *
@@ -33,6 +33,7 @@
 #include <linux/wait.h>
 #include <uapi/linux/decouple.h>
 
+struct cgroup;
 struct file;
 struct kobject;
 
@@ -58,6 +59,8 @@ struct decouple_stats {
 /* One open file of /dev/decouple. */
 struct decouple_file {
 	struct pid *owner;	/* process that reserved cores through this file */
+	struct cgroup *cgroup;	/* not NULL: the file is a cell; set once */
+	struct list_head cells;
 };
 
 struct decouple_core {
@@ -94,6 +97,12 @@ extern spinlock_t decouple_lock;
 extern wait_queue_head_t decouple_changed;
 
 #include "seat.h"
+
+/* cell.c */
+struct decouple_file *decouple_cell_of(struct task_struct *task);
+bool decouple_is_visible(struct decouple_core *core);
+long decouple_make_cell(struct decouple_file *file, struct decouple_cell __user *user);
+void decouple_end_cell(struct decouple_file *file);
 
 /* core.c */
 s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,

@@ -294,7 +294,7 @@ static int reserve(struct decouple_file *file,
 	int err;
 
 	spin_lock_irqsave(&decouple_lock, flags);
-	err = check_cores(request);
+	err = decouple_cell_of(current) ? -EPERM : check_cores(request);
 	if (err)
 		goto out;
 	for_each_decouple_core(core) {
@@ -302,7 +302,8 @@ static int reserve(struct decouple_file *file,
 
 		if (!wanted(request, core) || core->reserved == file)
 			continue;
-		if (core->reserved ||
+		/* Cells take cores from each other, so that no third can come between them. */
+		if ((core->reserved && !(core->reserved->cgroup && file->cgroup)) ||
 		    (task && !occupied && !same_thread_group(task, current))) {
 			err = -EBUSY;
 			goto out;
@@ -388,7 +389,7 @@ static long version(struct decouple_version __user *user)
 	struct decouple_core *core;
 
 	for_each_decouple_core(core)
-		answer.cores += !READ_ONCE(core->service);
+		answer.cores += decouple_is_visible(core);
 	return copy_to_user(user, &answer, sizeof(answer)) ? -EFAULT : 0;
 }
 
@@ -418,6 +419,8 @@ static long decouple_ioctl(struct file *filp, unsigned int cmd,
 		return decouple_window(user);
 	case DECOUPLE_TURNS:
 		return decouple_set_turns(user);
+	case DECOUPLE_CELL:
+		return decouple_make_cell(file, user);
 	default:
 		return -ENOTTY;
 	}
@@ -434,6 +437,7 @@ static int decouple_close(struct inode *inode, struct file *filp)
 	struct decouple_file *file = filp->private_data;
 
 	unreserve(file, NULL);
+	decouple_end_cell(file);
 	put_pid(file->owner);
 	kfree(file);
 	return 0;

@@ -35,6 +35,12 @@ static struct task_struct *get_occupant(struct decouple_core *core)
 	return task;
 }
 
+/* True if the core is reserved, and not by the reader's own cell. decouple_lock is held. */
+static bool looks_reserved(struct decouple_core *core)
+{
+	return core->reserved && core->reserved != decouple_cell_of(current);
+}
+
 static const char *state_of(struct decouple_core *core)
 {
 	struct decouple_seat *seat;
@@ -46,7 +52,7 @@ static const char *state_of(struct decouple_core *core)
 		return "trapped";
 	if (core->service)
 		return "service";
-	return core->reserved ? "reserved" : "idle";
+	return looks_reserved(core) ? "reserved" : "idle";
 }
 
 static ssize_t state_show(struct kobject *kobj, struct kobj_attribute *attr,
@@ -69,7 +75,7 @@ static ssize_t reserved_by_show(struct kobject *kobj,
 	pid_t pid = 0;
 
 	spin_lock_irqsave(&decouple_lock, flags);
-	if (core->reserved)
+	if (looks_reserved(core))
 		pid = pid_vnr(core->reserved->owner);
 	spin_unlock_irqrestore(&decouple_lock, flags);
 	return sysfs_emit(buf, "%d\n", pid);
@@ -246,7 +252,7 @@ static ssize_t cores_show(struct kobject *kobj, struct kobj_attribute *attr,
 	struct decouple_core *core;
 
 	for_each_decouple_core(core)
-		if (!READ_ONCE(core->service))
+		if (decouple_is_visible(core))
 			__set_bit(core->number, cores);
 	return sysfs_emit(buf, "%*pbl\n", NR_CPUS, cores);
 }
