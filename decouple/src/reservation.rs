@@ -83,10 +83,13 @@ unsafe fn owned(result: libc::c_long) -> io::Result<OwnedFd> {
     }
 }
 
+/// The name (comm) of the process that holds the reservations of all cells.
+pub const CELL_MANAGER: &str = "cell-manager";
+
 /// The cores as a mask for the driver.
-fn mask(sysfs: &Sysfs, cores: &CoreList) -> Result<abi::Cores, Error> {
+pub fn mask(sysfs: &Sysfs, cores: &[u32]) -> Result<abi::Cores, Error> {
     let mut mask = abi::Cores::default();
-    for &core in cores.as_slice() {
+    for &core in cores {
         let Some(word) = mask.get_mut(core as usize / 64) else {
             return Err(Error::NoSuchCore { core, compute: sysfs.machine()?.compute_list() });
         };
@@ -100,7 +103,7 @@ fn mask(sysfs: &Sysfs, cores: &CoreList) -> Result<abi::Cores, Error> {
 pub fn reserve(driver: &dyn Driver, sysfs: &Sysfs, cores: &CoreList, occupied: bool) -> Result<(), Error> {
     let machine = sysfs.machine()?;
     machine.check(cores)?;
-    let Err(source) = driver.reserve(mask(sysfs, cores)?, occupied) else { return Ok(()) };
+    let Err(source) = driver.reserve(mask(sysfs, cores.as_slice())?, occupied) else { return Ok(()) };
     if source.raw_os_error() != Some(libc::EBUSY) {
         return Err(Error::Refused { what: "reserve cores", source });
     }
@@ -115,5 +118,5 @@ pub fn reserve(driver: &dyn Driver, sysfs: &Sysfs, cores: &CoreList, occupied: b
 
 /// Gives back `cores` of the reservation that the open file of `driver` holds.
 pub fn release(driver: &dyn Driver, sysfs: &Sysfs, cores: &CoreList) -> Result<(), Error> {
-    driver.release(mask(sysfs, cores)?).map_err(|source| Error::Refused { what: "release cores", source })
+    driver.release(mask(sysfs, cores.as_slice())?).map_err(|source| Error::Refused { what: "release cores", source })
 }

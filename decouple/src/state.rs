@@ -264,6 +264,11 @@ impl Sysfs {
         }))
     }
 
+    /// PID and TID of the threads that have a core. This is much cheaper than [`Sysfs::machine`].
+    pub fn threads_on(&self, core: u32) -> Result<Vec<(i32, i32)>, Error> {
+        threads(&self.decouple.join(format!("core{core}")))
+    }
+
     /// The table of turns of a core, as TIDs; empty if there is none.
     pub fn turns(&self, core: u32) -> Result<Vec<i32>, Error> {
         let path = self.decouple.join(format!("core{core}")).join("turns");

@@ -28,6 +28,7 @@ const MANUALS: &[(&str, &str)] = &[
     ("decouple", "run threads of a program alone on compute cores"),
     ("recouple", "bring decoupled threads back to Linux's cores"),
     ("corectl", "reserve and manage compute cores"),
+    ("cell", "named shares of a machine: cores, memory and time"),
     ("tacet", "switch compute cores on and off, and compare noise"),
     ("fwq", "measure noise by fixed work quanta"),
     ("mpi-fwq", "measure the noise that MPI ranks meet"),

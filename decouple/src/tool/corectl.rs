@@ -231,6 +231,11 @@ fn reserve_in_background(sysfs: &Sysfs, text: &str, deadline: Instant, sh: bool)
     Ok(())
 }
 
+/// Cores of cells are given up by `cell`, whose manager would not know of a release.
+fn is_of_cells(sysfs: &Sysfs, holder: i32) -> bool {
+    sysfs.process(holder).comm == reservation::CELL_MANAGER && sysfs.uid(holder) == Some(0)
+}
+
 fn release(sysfs: &Sysfs, text: &str, force: bool) -> Result<(), Error> {
     let machine = sysfs.machine()?;
     let reserved = |core: u32| machine.core(core).and_then(|core| core.reserved_by);
@@ -238,7 +243,11 @@ fn release(sysfs: &Sysfs, text: &str, force: bool) -> Result<(), Error> {
         "all" => machine
             .compute
             .iter()
-            .filter(|core| core.reserved_by.is_some_and(|holder| force || sysfs.process(holder).comm == HOLDER))
+            .filter(|core| {
+                core.reserved_by.is_some_and(|holder| {
+                    !is_of_cells(sysfs, holder) && (force || sysfs.process(holder).comm == HOLDER)
+                })
+            })
             .map(|core| core.core)
             .collect(),
         list => {
@@ -252,6 +261,9 @@ fn release(sysfs: &Sysfs, text: &str, force: bool) -> Result<(), Error> {
     for core in cores {
         let holder = reserved(core).ok_or(Error::NotReserved(core))?;
         let owner = sysfs.process(holder);
+        if is_of_cells(sysfs, holder) {
+            return Err(Error::Usage(format!("core {core} belongs to a cell: see `cell list`")));
+        }
         if owner.comm != HOLDER && !force {
             return Err(Error::ForeignReservation { core, owner });
         }
@@ -300,6 +312,7 @@ fn reset(host: &dyn Host, dry_run: bool) -> Result<(), Error> {
     }
     let mut holders: Vec<i32> = machine.compute.iter().filter_map(|core| core.reserved_by).collect();
     holders.dedup();
+    holders.retain(|holder| !is_of_cells(sysfs, *holder));
     for holder in holders {
         let cores: Vec<u32> =
             machine.compute.iter().filter(|core| core.reserved_by == Some(holder)).map(|core| core.core).collect();

@@ -6,7 +6,7 @@ BIN=$(cd "$1" && pwd) || exit 125
 export BIN
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
-for name in start running threads turns criu mpi refusals status reserve move; do
+for name in start running threads turns criu mpi refusals status reserve cells move; do
 	echo "# $name"
 	# A script that breaks off is a failure too.
 	sh "$here/$name.sh" || echo "not ok $name: the script ended with status $?"

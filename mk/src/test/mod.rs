@@ -95,8 +95,8 @@ enum Suite {
     Guest,
     /// Not part of everything: Linux on --service of --cores cores, which `guest` has with 3 and 4 cores
     Smp,
-    /// Not part of everything: Tacet's module in Debian's own kernels: launches, hotplug, KVM, suspend, kexec, and
-    /// programs in all modes. See --kernel and --launches
+    /// Not part of everything: Tacet's module in Debian's own kernels: launches, hotplug, KVM, suspend, kexec,
+    /// programs in all modes, and cells. See --kernel and --launches
     Module,
     /// Not part of everything: the Debian packages, on a machine that has nothing else of Tacet's
     Package,
@@ -263,6 +263,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
                     let module = module::Tests::new(builder, series, filter);
                     module.life(options.launches, &mut tally)?;
                     module.programs(&mut tally)?;
+                    module.cells(&mut tally)?;
                 }
             }
             Suite::Package => packages::run(builder, filter, &mut tally)?,

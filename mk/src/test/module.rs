@@ -38,7 +38,7 @@ pub struct Tests<'a> {
 }
 
 impl<'a> Tests<'a> {
-    const BOOTS: [&'static str; 2] = ["life", "programs"];
+    const BOOTS: [&'static str; 3] = ["life", "programs", "cells"];
 
     pub fn new(builder: &Builder<'a>, series: Series, filter: Option<&'a str>) -> Self {
         Self { builder: builder.with_series(series), series, filter }
@@ -102,7 +102,27 @@ impl<'a> Tests<'a> {
         Ok(())
     }
 
-    /// The beginning of the names of a boot's tests; `None` if the filter names the other boot.
+    /// The tests of `cell` that the port has, too.
+    pub fn cells(&self, tally: &mut Tally) -> Result<()> {
+        let Some(title) = self.title("cells") else { return Ok(()) };
+        let script = "cd /run/job\n(BIN=$PWD timeout 900 sh cells.sh; echo status $?) >results/cells 2>&1\nexit 0\n";
+        let mut files = vec![("job.sh".to_owned(), script.into())];
+        let (scripts, programs) =
+            (self.builder.tree().root().join("decouple/tests/guest"), compile(&self.builder)?.join("bin"));
+        for (folder, names) in
+            [(scripts, &["lib.sh", "cells.sh", "cells.py"][..]), (programs, &["worker", "mpi_hello"])]
+        {
+            for &name in names {
+                files.push((name.to_owned(), fs::read(folder.join(name))?));
+            }
+        }
+        if let Some(outcome) = self.boot(&title, "1G", "", &files, Duration::from_secs(1200), tally)? {
+            self.read(&outcome, &title, &[("cells", false)], tally);
+        }
+        Ok(())
+    }
+
+    /// The beginning of the names of a boot's tests; `None` if the filter names another boot.
     fn title(&self, boot: &str) -> Option<String> {
         let other = self.filter.is_some_and(|filter| filter != boot && Self::BOOTS.contains(&filter));
         (!other).then(|| format!("module, Linux {}, {boot}", self.series.number()))

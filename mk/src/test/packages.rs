@@ -35,7 +35,7 @@ const STEPS: &[(&str, &str)] = &[
     ("all packages are installed", "dpkg -i *.deb"),
     (
         "every command says its version",
-        "for name in decouple recouple corectl fwq gossip-mgr; do $name --version | grep -w \"$(cat version)\" || exit 1; done",
+        "for name in decouple recouple corectl cell fwq gossip-mgr; do $name --version | grep -w \"$(cat version)\" || exit 1; done",
     ),
     // The image's dpkg installs no manual pages.
     (

@@ -1,0 +1,91 @@
+//! `cell`: named shares of a machine. The manual is docs/cell.md.
+//!
+//! 1. A cell is a cgroup and an open file of `/dev/decouple` that is tied to it. Linux and the driver enforce the
+//!    limits, so no program can get round them.
+//! 2. One process, the manager, holds the files of all cells. Commands are requests to the manager.
+//! 3. `admission` and `table` make all decisions, without I/O. `manager` makes the machine agree with them.
+//! 4. A cell that does not run is frozen, and its threads are off their cores. A pause and the turns of a gang are the
+//!    same two steps.
+#![forbid(unsafe_code)]
+
+mod admission;
+mod arguments;
+mod cell;
+mod cgroup;
+mod client;
+mod energy;
+mod manager;
+mod node;
+mod seats;
+mod server;
+mod show;
+mod table;
+mod wire;
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use anyhow::{Result, ensure};
+use arguments::{Arguments, Verb};
+use cell::Name;
+use cgroup::Cgroup;
+use decouple::tool::command::{Command, exec};
+use decouple::tool::{OWN_ERROR, parse, program};
+use wire::Request;
+
+fn main() -> ExitCode {
+    let arguments = match parse::<Arguments>(std::env::args_os()) {
+        Ok(arguments) => arguments,
+        Err(code) => return code,
+    };
+    let Err(error) = run(arguments) else { return ExitCode::SUCCESS };
+    eprintln!("cell: {error:#}");
+    let status = error.downcast_ref::<decouple::Error>().and_then(|error| u8::try_from(error.status()).ok());
+    ExitCode::from(status.unwrap_or(OWN_ERROR))
+}
+
+fn run(Arguments { verb, json }: Arguments) -> Result<()> {
+    decouple::Device::open()?;
+    let (request, print): (_, fn(&[wire::Status]) -> String) = match verb {
+        Verb::Run { name, command } => return become_command(name, command),
+        Verb::List { prometheus: true } => (Request::List, show::prometheus),
+        Verb::List { prometheus: false } => (Request::List, show::list),
+        Verb::Show { name } => (Request::Show(name), show::details),
+        Verb::Create(create) => {
+            let (user, time) = (create.user()?, create.time()?);
+            (Request::Create { name: create.name, size: create.size, user, time }, show::summary)
+        }
+        Verb::Resize { name, size } => (Request::Resize(name, size), show::summary),
+        Verb::Pause { name, swap_out: false } => (Request::Pause(name), show::summary),
+        Verb::Pause { name, swap_out: true } => {
+            pause_and_swap_out(&name)?;
+            (Request::Show(name), show::summary)
+        }
+        Verb::Resume { name } => (Request::Resume(name), show::summary),
+        Verb::Delete { name, force } => (Request::Delete { name, force }, show::summary),
+    };
+    let cells = client::ask(&request)?;
+    let text = if json { format!("{}\n", serde_json::json!({ "cells": cells })) } else { print(&cells) };
+    match std::io::Write::write_all(&mut std::io::stdout(), text.as_bytes()) {
+        // The reader, such as `head`, has all that it wants.
+        Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Ok(()),
+        written => Ok(written?),
+    }
+}
+
+fn become_command(name: Name, arguments: Vec<OsString>) -> Result<()> {
+    let path = program::find(&arguments[0], std::env::var_os("PATH").as_deref())?;
+    client::ask(&Request::Join(name))?;
+    Err(exec(&Command { path, arguments }, Vec::new()).into())
+}
+
+/// Writing to swap may take minutes, in which the manager must go on with the gangs. So this process does it.
+fn pause_and_swap_out(name: &Name) -> Result<()> {
+    ensure!(nix::unistd::geteuid().is_root(), "only root can swap a cell out");
+    ensure!(
+        node::memory("SwapTotal")? > 0,
+        "this machine has no swap space: pause without --swap-out, or see swapon(8)"
+    );
+    client::ask(&Request::Pause(name.clone()))?;
+    Cgroup::of(name).swap_out()
+}

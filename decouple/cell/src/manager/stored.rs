@@ -1,0 +1,69 @@
+//! The file from which a new manager takes the cells over.
+
+use std::fs;
+use std::io::ErrorKind;
+
+use anyhow::{Context, Result, ensure};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::cell::Cells;
+use crate::table::Table;
+use crate::wire::STATE;
+
+const FORMAT: &str = "tacet-cells";
+const VERSION: u64 = 1;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct State {
+    pub cells: Cells,
+    pub table: Table,
+}
+
+impl State {
+    pub fn load() -> Result<Self> {
+        match fs::read(STATE) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self::default()),
+            text => text
+                .map_err(Into::into)
+                .and_then(|text| Self::parse(&text))
+                .with_context(|| format!("cannot use {STATE}")),
+        }
+    }
+
+    fn parse(text: &[u8]) -> Result<Self> {
+        let mut stored: Value = serde_json::from_slice(text)?;
+        ensure!(stored["format"] == FORMAT, "it is no file of cells");
+        ensure!(stored["version"].as_u64().is_some_and(|version| version <= VERSION), "a newer release has written it");
+        Ok(serde_json::from_value(stored["state"].take())?)
+    }
+
+    /// Without cells there is no file.
+    pub fn save(&self) -> Result<()> {
+        let (text, new) =
+            (json!({ "format": FORMAT, "version": VERSION, "state": self }).to_string(), format!("{STATE}.new"));
+        let saved = match self.cells.is_empty() {
+            true => fs::remove_file(STATE)
+                .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) }),
+            false => fs::write(&new, text).and_then(|()| fs::rename(&new, STATE)),
+        };
+        saved.with_context(|| format!("cannot write {STATE}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FIRST: &str = r#"{"format":"tacet-cells","version":1,"state":{"table":[{"end_ms":100,"gangs":["a"]}],"cells":{"a":{
+        "user":7,"limits":{"memory":4194304,"cpu_share":50,"io_weight":null,"processes":9},"time":{"kind":"fill"},
+        "cores":[1],"pause":"stopped","parked":[{"pid":5,"tid":6,"core":1}],"joules":2.5}}}}"#;
+
+    #[test]
+    fn the_first_version_opens_whole_and_a_newer_one_is_refused() {
+        let state = State::parse(FIRST.as_bytes()).unwrap();
+        assert_eq!(json!(state), serde_json::from_str::<Value>(FIRST).unwrap()["state"]);
+        let newer = State::parse(FIRST.replace(r#""version":1"#, r#""version":2"#).as_bytes());
+        assert_eq!(newer.unwrap_err().to_string(), "a newer release has written it");
+    }
+}

@@ -1,0 +1,54 @@
+//! The resources of the machine, as far as cells can have them.
+
+use anyhow::{Context, Result};
+use decouple::Sysfs;
+use decouple::state::ComputeCore;
+
+use crate::cgroup;
+
+#[derive(Clone, Debug)]
+pub struct Core {
+    pub number: u32,
+    pub numa_node: u32,
+    /// The program outside of all cells that uses or reserves the core.
+    pub stranger: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Node {
+    /// The compute cores.
+    pub cores: Vec<Core>,
+    pub service_cores: usize,
+    /// Bytes.
+    pub memory: u64,
+}
+
+impl Node {
+    /// Reads the machine, for the manager.
+    pub fn read(sysfs: &Sysfs) -> Result<Self> {
+        let machine = sysfs.machine()?;
+        let core = |core: &ComputeCore| {
+            let holder = core.reserved_by.filter(|&holder| holder as u32 != std::process::id());
+            let stranger =
+                core.threads.iter().map(|&(pid, _)| pid).find(|&pid| cgroup::cell_of(pid).is_none()).or(holder);
+            let stranger = stranger.map(|pid| sysfs.process(pid).to_string());
+            Core { number: core.core, numa_node: numa_node(core.core), stranger }
+        };
+        let service_cores = machine.service.as_slice().len();
+        Ok(Self { cores: machine.compute.iter().map(core).collect(), service_cores, memory: memory("MemTotal")? })
+    }
+}
+
+/// A kernel without NUMA has no such entry, and one node.
+fn numa_node(core: u32) -> u32 {
+    let entries = std::fs::read_dir(format!("/sys/devices/system/cpu/cpu{core}")).into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.file_name().to_str()?.strip_prefix("node")?.parse().ok()).next().unwrap_or(0)
+}
+
+/// A line of /proc/meminfo, in bytes.
+pub fn memory(key: &str) -> Result<u64> {
+    let text = std::fs::read_to_string("/proc/meminfo").context("cannot read /proc/meminfo")?;
+    let kibibytes =
+        |line: &str| line.strip_prefix(key)?.strip_prefix(':')?.split_whitespace().next()?.parse::<u64>().ok();
+    Ok(text.lines().find_map(kibibytes).with_context(|| format!("/proc/meminfo has no {key}"))? << 10)
+}

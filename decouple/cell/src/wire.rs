@@ -1,0 +1,55 @@
+//! The messages between the command and the manager: one line of JSON in each direction.
+
+use serde::{Deserialize, Serialize};
+
+use crate::arguments::Size;
+use crate::cell::{Limits, Name, Time};
+
+/// The manager's files. They end with the boot, as cells do.
+pub const FOLDER: &str = "/run/tacet-cells";
+pub const SOCKET: &str = "/run/tacet-cells/socket";
+pub const STATE: &str = "/run/tacet-cells/state.json";
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Request {
+    List,
+    Show(Name),
+    Create {
+        name: Name,
+        size: Size,
+        user: u32,
+        time: Time,
+    },
+    Resize(Name, Size),
+    /// Moves the asking process into the cell.
+    Join(Name),
+    Pause(Name),
+    Resume(Name),
+    Delete {
+        name: Name,
+        force: bool,
+    },
+}
+
+/// The cells that the request was about, or the reason for a refusal.
+pub type Answer = Result<Vec<Status>, String>;
+
+/// A cell as users see it. docs/cell.md describes the keys.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Status {
+    pub name: Name,
+    pub state: String,
+    pub uid: u32,
+    pub cores: Vec<u32>,
+    pub time: Time,
+    pub limits: Limits,
+    pub processes: usize,
+    pub decoupled_threads: usize,
+    pub memory_bytes: Option<u64>,
+    pub cpu_seconds: f64,
+    pub joules: Option<f64>,
+    pub switches: u64,
+    pub switch_seconds: f64,
+    pub trouble: Option<String>,
+}

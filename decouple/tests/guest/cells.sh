@@ -1,0 +1,118 @@
+# Cells: their limits, pauses and gangs. CELL_STEPS is the number of random changes.
+. "$(dirname "$0")/lib.sh"
+chmod 755 "$work" && cp "$BIN/worker" "$work/"
+
+# field CELL KEY
+field() { cell show "$1" --json | sed -E "s/.*\"$2\":(\"[^\"]*\"|\[[^]]*\]|[^,}]*).*/\1/"; }
+field_is() { [ "$(field "$1" "$2")" = "$3" ]; }
+at_least() { [ "$(field "$1" "$2")" -ge "$3" ]; }
+as_nobody() { setpriv --reuid 65534 --regid 65534 --clear-groups "$@"; }
+no_manager() { [ ! -e /run/tacet-cells/socket ] && state_is 1 idle && state_is 2 idle; }
+worker_program() { exec cell run "$1" -- decouple "$work/worker"; }
+
+run cell list
+is 'no cells at first' '0 no cells: `cell create` makes one' "$status $said"
+refused 'a user creates no cell' 'only root can create' as_nobody cell create a --cores 1
+run cell create a --cores 1 --memory 64M --processes 20 --cpu-share 90% --io-weight 50 --user nobody
+is 'create' '0 a: empty, cores 1, memory 0 MiB of 64 MiB' "$status $said"
+refused 'a name that is taken' 'there is a cell a already' cell create a --cores 1
+refused 'too many cores' 'b needs 2 compute core(s), and 1 are free; cell a has 1' cell create b --cores 2
+refused 'too much memory' 'cell a has 64 MiB' cell create b --cores 1 --memory 1T
+is 'a refused cell leaves no cgroup' /sys/fs/cgroup/tacet-cells/a.cell "$(echo /sys/fs/cgroup/tacet-cells/*.cell)"
+refused 'nobody outside gets its core' 'core 1 is reserved by PID' decouple -c 1 true
+refused 'corectl does not take its core' 'core 1 belongs to a cell' corectl release 1 --force
+
+cat >"$work/greedy.py" <<'END'
+import errno, fcntl, os, struct, time
+def refusal(call):
+    try:
+        call()
+    except OSError as error:
+        return errno.errorcode[error.errno]
+def fork():
+    for _ in range(30):
+        if not os.fork():
+            os.close(1), os.close(2), time.sleep(1000)
+device = open("/dev/decouple")
+print(open("/sys/kernel/decouple/cores").read().strip(),
+      refusal(lambda: fcntl.ioctl(device, 0xC0104401, struct.pack("iiiI", 0, 0, 2, 0))),
+      refusal(lambda: fcntl.ioctl(device, 0x40284403, struct.pack("4Q2I", 4, 0, 0, 0, 0, 0))),
+      refusal(lambda: fcntl.ioctl(device, 0x40084408, struct.pack("iI", os.open("/sys/fs/cgroup", 0), 0))),
+      refusal(lambda: open("/sys/fs/cgroup/cgroup.procs", "w")), refusal(fork))
+END
+run as_nobody cell run a -- python3 -c 'b"x" * (100 << 20)'
+is 'the limit of memory holds' 137 $status
+run as_nobody cell run a -- python3 "$work/greedy.py"
+is 'a program sees one core, and gets no other core, cell or cgroup, nor more processes' '1 EBUSY EPERM EPERM EACCES EAGAIN' "$said"
+refused 'a cell that is in use' 'cell a is in use by 19 process(es)' cell delete a
+run cell delete a --force
+soon 'the manager ends with the last cell' no_manager
+
+cell create solver --cores 1 >/dev/null
+refused 'a cell of another user' 'cell solver belongs to user 0' as_nobody cell pause solver
+worker solver
+solver=$pid
+soon 'a program is decoupled in its cell' thread_on 1 "$solver"
+refused 'a core with a thread stays' 'threads of solver are on the cores 1' cell resize solver --cores 0
+run cell pause solver
+is 'a pause frees the core' '0 idle' "$status $(value 1 state)"
+before=$(field solver cpu_seconds)
+cell create urgent --cores 2 >/dev/null
+refused 'no program leaves its cell' 'cannot leave it' cell run urgent -- sh -c 'cell create c --cores 0 >/dev/null; cell run c -- true'
+cell delete c
+run cell run urgent -- mpirun -n 2 decouple "$BIN/mpi_hello"
+has 'an urgent job gets all cores' 'rank 1 of 2: before 0 after 2 sum 2' "$said"
+is 'the paused cell has not computed' "$before" "$(field solver cpu_seconds)"
+refused 'no core to resume on' 'and 0 are free; cell urgent has 1-2' cell resume solver
+run cell resize urgent --cores 1
+has 'a smaller cell leaves the core that a paused cell wants back' 'urgent: empty, cores 2' "$said"
+cell resize urgent --cores 0 >/dev/null
+run corectl reserve 1
+run cell resume solver
+corectl release 1
+has 'it resumes on another core' 'solver: running, cores 2' "$said"
+soon 'its thread runs there' state_is 2 running
+before=$(count)
+is 'and computes' true "$([ "$(count)" -gt "$before" ] && echo true)"
+
+kill -STOP "$solver"
+soon 'a signal that stops all processes frees the cores' state_is 2 idle
+cell resize urgent --cores 2 >/dev/null
+kill -CONT "$solver"
+soon 'a cell that is continued waits for cores' field_is solver state '"waiting"'
+cell delete urgent
+soon 'and goes on when there are some' thread_on 2 "$solver"
+
+cell pause solver >/dev/null
+cell create idle --cores 1 >/dev/null
+kill -9 $(cat /sys/fs/cgroup/tacet-cells/manager/cgroup.procs)
+soon 'a killed manager leaves its cores' state_is 1 idle
+cell resume solver >/dev/null
+is 'the next manager has all cells and paused threads' "reserved $solver" "$(value 1 state) $(value 2 tid)"
+cell delete idle
+
+cell create day --cores 1 --period 200ms --active 100ms >/dev/null
+refused 'gangs that do not fit' 'would lack 50 ms at 200 ms of the table' cell create late --cores 1 --period 200ms --active 150ms
+cell create night --cores 1 --fill >/dev/null
+# Linux's hotplug, which the module uses, may stop a thread.
+sleep 1
+stops=$(value 2 stops)
+worker day
+day=$pid
+worker night
+for round in first second; do
+	soon "a gang has its $round turn" thread_on 1 "$day"
+	soon "the other gang has its $round turn" thread_on 1 "$pid"
+done
+soon 'the turns go on' at_least day switches $(($(field day switches) + 20))
+[ ! -e /sys/module/decouple/refcnt ] ||
+	is 'the module keeps nothing of past turns' true "$([ "$(cat /sys/module/decouple/refcnt)" -lt 12 ] && echo true)"
+is 'the dedicated thread beside them was never stopped' "$stops" "$(value 2 stops)"
+cell show day | sed 's/^/# /'
+has 'metrics' 'tacet_cell_cores{cell="night"} 1' "$(cell list --prometheus)"
+for name in day night solver; do cell delete $name --force; done
+soon 'all cores are free again' no_manager
+
+run python3 "$(dirname "$0")/cells.py" "$work/worker" "${CELL_STEPS:-40}"
+is 'after each random change the cells, cgroups and the driver agree' "0 ${CELL_STEPS:-40} steps" "$status $said"
+soon 'and nothing is left' no_manager
