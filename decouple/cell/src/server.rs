@@ -1,5 +1,5 @@
-//! The manager's process. Its main thread has the cells, and other threads wait for requests, so that no user can hold
-//! up the turns of gangs.
+//! The manager's process. Its main thread has the cells, and other threads wait for requests, so that a caller who
+//! sends nothing does not hold up the turns of gangs.
 
 use std::collections::HashMap;
 use std::fs::{self, File, Permissions, TryLockError};

@@ -48,12 +48,24 @@ refused 'a cell that is in use' 'cell a is in use by 19 process(es)' cell delete
 run cell delete a --force
 soon 'the manager ends with the last cell' no_manager
 
+cell create large --cores 0 >/dev/null
+refused 'no swap space' 'this machine has no swap space' cell pause large --swap-out
+dd if=/dev/zero of=/var/tmp/swap bs=1M count=48 status=none && chmod 600 /var/tmp/swap
+mkswap -q /var/tmp/swap && swapon /var/tmp/swap
+cell run large -- python3 -c 'import time; kept = b"x" * (24 << 20); print("ready", flush=True); time.sleep(1000)' >"$work/large" &
+soon 'a cell fills its memory' grep -q ready "$work/large"
+run cell pause large --swap-out
+is 'a pause gives the memory back' '0 true' "$status $([ "$(field large memory_bytes)" -lt $((8 << 20)) ] && echo true)"
+cell delete large --force
+swapoff /var/tmp/swap && rm /var/tmp/swap
+
 cell create solver --cores 1 >/dev/null
 refused 'a cell of another user' 'cell solver belongs to user 0' as_nobody cell pause solver
 worker solver
 solver=$pid
 soon 'a program is decoupled in its cell' thread_on 1 "$solver"
 refused 'a core with a thread stays' 'threads of solver are on the cores 1' cell resize solver --cores 0
+[ ! -e /sys/module/decouple/refcnt ] || has 'the module stays under cells' 'there are cells' "$(tacet off --force 2>&1)"
 run cell pause solver
 is 'a pause frees the core' '0 idle' "$status $(value 1 state)"
 before=$(field solver cpu_seconds)
