@@ -89,9 +89,9 @@ extern "C" fn kernel_main(magic: u32, info: u64) -> ! {
 /// The kernel's reserve: an Untyped that lives for ever and pays for the objects that the kernel
 /// makes itself.
 fn make_reserve(free: &mut FreeRegions) -> Ref<Untyped> {
-    // The root task maps all of Linux's memory. That takes one page table for each GiB.
+    // The root task maps all of Linux's memory. That takes one page table for each GiB. Each core has a Cpu object.
     let gibs = free.regions().iter().map(|region| region.end - region.start).sum::<u64>() >> 30;
-    let bytes = RESERVE_BYTES + gibs * 4096;
+    let bytes = RESERVE_BYTES + (gibs + core_count() as u64) * 4096;
     let at = free.take(bytes + 4096).expect("not enough memory for the kernel's reserve");
     // SAFETY: just taken.
     let reserve =
@@ -111,7 +111,9 @@ fn start_root(boot: &Info, mut free: FreeRegions, platform: &acpi::Platform, arc
     let space = made(|| CSpace::create(payer, abi::ROOT_CSPACE_SLOTS));
     let task = Task::create(payer, core_count()).expect("reserve too small");
     let entry = load(payer, &task, image);
-    let data = fresh(payer, &task, ROOT_STACK, ROOT_STACK_BYTES + 2 * 4096, abi::MAP_READ | abi::MAP_WRITE);
+    // The stack is followed by the boot information, and that by the message page.
+    let message_offset = ROOT_STACK_BYTES + abi::ROOT_BOOT_BYTES;
+    let data = fresh(payer, &task, ROOT_STACK, message_offset + 4096, abi::MAP_READ | abi::MAP_WRITE);
     let module_at = boot.module.start & !4095;
     let module_bytes = boot.module.end.next_multiple_of(4096) - module_at;
     // RAM, not a device; without a payer, since the archive's pages are never given back.
@@ -119,7 +121,7 @@ fn start_root(boot: &Info, mut free: FreeRegions, platform: &acpi::Platform, arc
     map(&task, &module, ROOT_MODULE, module_bytes, abi::MAP_READ);
 
     let thread = create(payer, Thread::new).expect("reserve too small");
-    // SAFETY: a zeroed page of its own, not yet visible to the root task; all-zero is a valid RootBoot.
+    // SAFETY: zeroed pages of its own, not yet visible to the root task; all-zero is a valid RootBoot.
     let info = unsafe { &mut *data.page::<RootBoot>(ROOT_STACK_BYTES).expect("a page") };
     info.magic = abi::BOOT_MAGIC;
     info.cores = core_count() as u64;
@@ -159,11 +161,11 @@ fn start_root(boot: &Info, mut free: FreeRegions, platform: &acpi::Platform, arc
     }
     #[cfg(feature = "check")]
     crate::attack::run(boot, task.root, entry);
-    let message = Place { range: data, by: None, offset: ROOT_STACK_BYTES + 4096 };
+    let message = Place { range: data, by: None, offset: message_offset };
     thread.set_spaces(Some(space), task, Some(message), None).expect("not started");
     thread.bind(percore::core().index, ROOT_PRIORITY, None).expect("not started");
     let regs = thread.regs();
-    regs.set_result(0, ROOT_BOOT, ROOT_BOOT + 4096);
+    regs.set_result(0, ROOT_BOOT, ROOT_STACK + message_offset);
     regs.rip.set(entry);
     regs.rsp.set(ROOT_BOOT - 8);
     sched::wake(thread);

@@ -201,8 +201,8 @@ mod tests {
 
     #[test]
     fn a_flush_interrupts_exactly_the_other_cores_that_are_active() {
-        let active = [0, 3, 62, 63, 64, 66, 126, 200, 255];
-        for cores in [4, 63, 64, 256] {
+        let active = [0, 3, 62, 63, 64, 66, 126, 200, 255, 1023];
+        for cores in [4, 63, 64, 256, 1024] {
             let active = active.into_iter().filter(|core| *core < cores);
             let presence = Presence::new(cores);
             active.clone().for_each(|core| {

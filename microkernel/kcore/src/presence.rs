@@ -10,6 +10,10 @@
 //! The kernel calls these functions; `microkernel/model` runs the same source text under loom in
 //! all interleavings.
 
+use core::cell::Cell;
+
+use arrayvec::ArrayVec;
+
 use crate::atomic::{AtomicU64, Ordering};
 
 /// A core's place in a [`Presence`]. Each word has two bits for each of 31 cores. A bit in the
@@ -44,12 +48,14 @@ const CORES: usize = 31;
 /// (Otherwise the other words need not be read.)
 const MORE: u64 = 1 << 31;
 /// A power of two, so that the compiler needs no bounds check.
-const WORDS: usize = 16;
+const WORDS: usize = 64;
 const _: () = assert!(abi::MAX_CORES <= CORES * WORDS);
 
 /// The cores of one address space, and its generation: how often something was removed from it.
 pub struct Presence {
     cores: [AtomicU64; WORDS],
+    /// The words that the machine's cores need.
+    words: usize,
     generation: AtomicU64,
 }
 
@@ -59,6 +65,7 @@ impl Presence {
         let first = if cores > CORES { MORE } else { 0 };
         Self {
             cores: core::array::from_fn(|word| AtomicU64::new(if word == 0 { first } else { 0 })),
+            words: cores.div_ceil(CORES),
             generation: AtomicU64::new(0),
         }
     }
@@ -145,25 +152,23 @@ impl Presence {
     /// Makes other cores drop their translations. All are asked before the first answer is awaited.
     #[inline(never)]
     fn tell(&self, concerned: u64, cores: &impl Cores) {
-        let mut told = self.find(concerned);
-        told[cores.own().word] &= !cores.own().both;
-        let words = || (0..WORDS).filter(|&word| told[word] != 0);
-        let cores_of = |word| (word * CORES..(word + 1) * CORES).map(Seat::of);
-        let each = || words().flat_map(cores_of).filter(|core| told[core.word] & core.uses() != 0);
+        let mut told = ArrayVec::new();
+        self.find(concerned, cores.own(), &mut told);
         // A core that waits in the kernel sees the request by itself. But it may return to user
         // mode before that, where only an interrupt reaches it.
-        let mut undisturbed = told;
-        let mut interrupt = |core: Seat| {
-            if undisturbed[core.word] & self.cores[core.word].load(Ordering::SeqCst) & core.uses() != 0 {
-                undisturbed[core.word] &= !core.uses();
+        let interrupt = |core: Seat, told: &Told| {
+            let undisturbed = told.undisturbed.get();
+            if undisturbed & self.cores[core.word % WORDS].load(Ordering::SeqCst) & core.uses() != 0 {
+                told.undisturbed.set(undisturbed & !core.uses());
                 cores.interrupt(core.index());
             }
         };
-        for core in each() {
+        let each = || told.iter().flat_map(|told| told.seats().map(move |core| (core, told)));
+        for (core, told) in each() {
             cores.counters(core.index()).0.fetch_add(1, Ordering::SeqCst);
-            interrupt(core);
+            interrupt(core, told);
         }
-        for core in each() {
+        for (core, told) in each() {
             let (requested, done) = cores.counters(core.index());
             // (The counter may already include requests of other cores. Waiting for those, too, is
             // harmless, and the counter is read only once.)
@@ -172,21 +177,37 @@ impl Presence {
             // comes back.
             let has_left = || self.cores[core.word].load(Ordering::SeqCst) & core.both == 0;
             while done.load(Ordering::Acquire) < ticket && !has_left() {
-                interrupt(core);
+                interrupt(core, told);
                 cores.meanwhile();
             }
         }
     }
 
-    /// All cores that have one of the `concerned` bits, as bits of [`Seat::uses`].
-    fn find(&self, concerned: u64) -> [u64; WORDS] {
-        let more = self.cores[0].load(Ordering::SeqCst) & MORE != 0;
-        let mut found = [0; WORDS];
-        for (word, found) in found.iter_mut().enumerate().take(if more { WORDS } else { 1 }) {
+    /// Lists the cores that have one of the `concerned` bits, but for the `own` one.
+    fn find(&self, concerned: u64, own: Seat, found: &mut ArrayVec<Told, WORDS>) {
+        for word in 0..self.words {
             let bits = self.cores[word].load(Ordering::SeqCst) & concerned;
-            *found = (bits | bits >> 32) & USERS & !MORE;
+            let others = if word == own.word { !own.both } else { u64::MAX };
+            let cores = (bits | bits >> 32) & USERS & !MORE & others;
+            if cores != 0 {
+                found.push(Told { word, cores, undisturbed: Cell::new(cores) });
+            }
         }
-        found
+    }
+}
+
+/// The cores of one word that are asked to drop their translations, as bits of [`Seat::uses`].
+struct Told {
+    word: usize,
+    cores: u64,
+    /// The cores that have not been interrupted yet.
+    undisturbed: Cell<u64>,
+}
+
+impl Told {
+    fn seats(&self) -> impl Iterator<Item = Seat> {
+        let rests = core::iter::successors(Some(self.cores), |rest| Some(rest & (rest - 1)).filter(|&rest| rest != 0));
+        rests.map(|rest| Seat::of(self.word * CORES + rest.trailing_zeros() as usize))
     }
 }
 

@@ -148,6 +148,6 @@ boot_stack_top:
 .section .bss
 .align 4096
 boot_stack_guard: .skip 4096        # arch::memory takes its mapping away
-    .skip 32768
+    .skip 65536
 boot_kernel_stack_top:
 ap_stack_top: .skip 8

@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn nonsense_is_refused() {
-        for text in ["0", "257", "1,2", "2-0", "0,256", "0,", "-1", "many", ""] {
+        for text in ["0", "1025", "1,2", "2-0", "0,1024", "0,", "-1", "many", ""] {
             assert!(text.parse::<Service>().is_err(), "{text}");
         }
     }

@@ -3,7 +3,7 @@
 use crate::CoreSet;
 
 /// Most cores that the boot pages can describe.
-pub const MAX_CORES: usize = 256;
+pub const MAX_CORES: usize = 1024;
 pub const MAX_UNTYPED: usize = 16;
 /// Most NUMA nodes that Linux is told of.
 pub const MAX_NODES: usize = 16;
@@ -19,7 +19,7 @@ pub const MAX_DISTANCES: usize = 256;
 const _: () = assert!(MAX_DISTANCES == MAX_NODES * MAX_NODES);
 
 /// First word of [`RootBoot`] and of [`LinuxBoot`]: "Tacet" and a version.
-pub const BOOT_MAGIC: u64 = 0x0002_7465_6361_5400;
+pub const BOOT_MAGIC: u64 = 0x0003_7465_6361_5400;
 
 /// A piece of the machine's memory or address space.
 #[repr(C)]
@@ -29,8 +29,11 @@ pub struct Window {
     pub bytes: u64,
 }
 
-/// Boot information for the root task, from the kernel. The page's address is in rdi when the root
-/// task starts.
+/// Size of a [`RootBoot`], in whole pages.
+pub const ROOT_BOOT_BYTES: u64 = 8192;
+
+/// Boot information for the root task, from the kernel. Its address is in rdi when the root task
+/// starts.
 #[repr(C)]
 pub struct RootBoot {
     pub magic: u64,
@@ -83,8 +86,8 @@ pub const ROOT_CAP_UNTYPED: u64 = 16;
 /// Cpu capability of core i: ROOT_CAP_CPU + i.
 pub const ROOT_CAP_CPU: u64 = 32;
 /// First free slot; the root CSpace has ROOT_CSPACE_SLOTS.
-pub const ROOT_CAP_FREE: u64 = 288;
-pub const ROOT_CSPACE_SLOTS: u64 = 4096;
+pub const ROOT_CAP_FREE: u64 = 1056;
+pub const ROOT_CSPACE_SLOTS: u64 = 4864;
 
 // Slots of Linux's CSpace.
 pub const LINUX_CAP_CSPACE: u64 = 1;
@@ -113,9 +116,9 @@ pub const LINUX_CEILING: u64 = 128;
 pub const LINUX_CAP_CPU: u64 = 128;
 /// vCPU thread of core c: LINUX_CAP_VCPU + c. A signal through a badged copy sets the badge's bits
 /// in `pending`.
-pub const LINUX_CAP_VCPU: u64 = 384;
-pub const LINUX_CAP_FREE: u64 = 640;
-pub const LINUX_CSPACE_SLOTS: u64 = 16384;
+pub const LINUX_CAP_VCPU: u64 = 1152;
+pub const LINUX_CAP_FREE: u64 = 2176;
+pub const LINUX_CSPACE_SLOTS: u64 = 18432;
 
 /// Address of Linux's memory in Linux's own Task. vmlinux is linked to run there.
 pub const LINUX_BASE: u64 = 0x6000_0000;
@@ -147,7 +150,7 @@ pub struct Ecam {
 }
 
 /// Size of a [`LinuxBoot`], in whole pages.
-pub const LINUX_BOOT_BYTES: u64 = 8192;
+pub const LINUX_BOOT_BYTES: u64 = 12288;
 
 /// Boot information for Linux, from the root task. It lies in Linux's memory at the beginning of a
 /// page, whose address is in rdi when vCPU 0 starts.
@@ -209,5 +212,5 @@ const _: () = assert!(
     LINUX_CAP_WINDOW + MAX_WINDOWS as u64 <= LINUX_CAP_ECAM && LINUX_CAP_ECAM + MAX_ECAMS as u64 <= LINUX_CAP_MSI
 );
 const _: () = assert!(LINUX_CAP_PIN + PINS <= LINUX_CAP_CPU);
-const _: () = assert!(core::mem::size_of::<RootBoot>() <= 4096);
+const _: () = assert!(core::mem::size_of::<RootBoot>() <= ROOT_BOOT_BYTES as usize);
 const _: () = assert!(core::mem::size_of::<LinuxBoot>() <= LINUX_BOOT_BYTES as usize);

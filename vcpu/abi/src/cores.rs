@@ -6,10 +6,10 @@ use crate::MAX_CORES;
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CoreSet {
-    pub words: [u64; 4],
+    pub words: [u64; 16],
 }
 
-const _: () = assert!(4 * 64 == MAX_CORES);
+const _: () = assert!(16 * 64 == MAX_CORES);
 
 impl CoreSet {
     /// The cores below `count`.
@@ -45,11 +45,11 @@ mod tests {
 
     #[test]
     fn a_set_has_the_cores_that_it_was_made_of() {
-        let cores = [0, 5, 63, 64, 127, 200, 255];
+        let cores = [0, 5, 63, 64, 127, 200, 255, 256, 1023];
         let set: CoreSet = cores.into_iter().collect();
         assert!((0..2 * MAX_CORES).all(|core| set.contains(core) == cores.contains(&core)));
         assert_eq!(set.count(), cores.len());
-        assert_eq!(CoreSet::first(65).words, [u64::MAX, 1, 0, 0]);
+        assert_eq!(CoreSet::first(65).words[..3], [u64::MAX, 1, 0]);
         assert_eq!(CoreSet::first(MAX_CORES).count(), MAX_CORES);
     }
 }

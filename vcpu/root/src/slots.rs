@@ -28,7 +28,6 @@ pub const MSI_COUNT: u64 = 40;
 pub const PINS: u64 = abi::ROOT_CAP_FREE + 104;
 /// Pieces of PCI's configuration space.
 pub const ECAM: u64 = abi::ROOT_CAP_FREE + 112;
-pub const VCPU: u64 = abi::ROOT_CAP_FREE + 128;
 /// For the IOMMU: its tables, the objects for its interrupt, a slot for trials, and from [`UNITS`]
 /// on the units' registers.
 pub const TABLES: u64 = abi::ROOT_CAP_FREE + 400;
@@ -53,6 +52,8 @@ pub const JOINED: u64 = abi::ROOT_CAP_FREE + 414;
 /// The IOMMU's tables from before a crash, until new ones are in use.
 pub const OLD_TABLES: u64 = abi::ROOT_CAP_FREE + 415;
 pub const UNITS: u64 = abi::ROOT_CAP_FREE + 448;
+/// The vCPU of each core, in the last slots.
+pub const VCPU: u64 = abi::ROOT_CSPACE_SLOTS - abi::MAX_CORES as u64;
 
 /// Priority of Linux's vCPUs and of the IOMMU's thread. The watchdog's is one higher.
 pub const VCPU_PRIORITY: u64 = 100;
