@@ -7,7 +7,7 @@
 
 obj-m := decouple.o
 decouple-y := main.o core.o ioctl.o sysfs.o seat.o thread.o run.o answer.o account.o flush.o keep.o \
-	      cell.o hidden.o launch.o pool.o power.o resident.o enter.o
+	      cell.o channel.o hidden.o launch.o pool.o power.o resident.o enter.o
 
 ccflags-y := -I$(src)/include
 # Before Linux 6.6 this notifier was called invalidate_range.

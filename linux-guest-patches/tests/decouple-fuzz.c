@@ -12,7 +12,9 @@
 #include <limits.h>
 #include <setjmp.h>
 #include <stdint.h>
+#include <sys/epoll.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <time.h>
 #include <linux/xpmem.h>
 
@@ -159,6 +161,30 @@ static void *place(const void *request, size_t size)
 	}
 }
 
+/* A channel of a new pipe or socket, or of other descriptors. Its mapping outlives them all. */
+static void open_channel(int fd)
+{
+	struct epoll_event event = { .events = EPOLLIN };
+	int own[4] = { -1, -1, epoll_create1(0), -1 }, i;
+	struct decouple_channel channel = { };
+
+	if (pick(2) ? pipe(own) : socketpair(AF_UNIX, pick(4) ? SOCK_STREAM : SOCK_DGRAM, 0, own))
+		own[0] = own[1] = -1;
+	epoll_ctl(own[2], EPOLL_CTL_ADD, own[0], &event);
+	channel.fd = pick(8) ? own[pick(3)] : number();
+	channel.epoll = pick(8) ? own[1 + pick(3)] : number();
+	own[3] = ioctl(fd, DECOUPLE_CHANNEL, place(&channel, sizeof(channel)));
+	if (own[3] >= 0) {
+		char *at = mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, own[3], 0);
+
+		shared->done += write(own[1], "", 1) == 1;
+		if (at != MAP_FAILED)
+			keep_mapping(at, PAGE);
+	}
+	for (i = 0; i < 4; i++)
+		close(own[i]);
+}
+
 static void call_decouple(int fd)
 {
 	struct decouple_attach attach = {
@@ -180,7 +206,7 @@ static void call_decouple(int fd)
 	/* The first three structures begin with a PID. */
 	const pid_t *whom;
 
-	switch (pick(9)) {
+	switch (pick(10)) {
 	case 0:
 	case 1:
 		whom = place(&attach, sizeof(attach));
@@ -212,6 +238,9 @@ static void call_decouple(int fd)
 		break;
 	case 6:
 		shared->done += !ioctl(fd, DECOUPLE_TURNS, place(&turns, sizeof(turns)));
+		break;
+	case 7:
+		open_channel(fd);
 		break;
 	default:
 		shared->done += !ioctl(fd, _IOC(pick(4), 'D', pick(10), pick(300)),

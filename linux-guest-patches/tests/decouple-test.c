@@ -462,6 +462,7 @@ static void test_compaction(int fd, int core)
 
 static void test_errors(int fd, int core, int cores)
 {
+	struct decouple_reserve_1024 wide = { };
 	struct decouple_attach bad = { .core = -1, .flags = 4 }, *request;
 	volatile long *count = shared_page();
 	int other = open_device(), status, i;
@@ -521,6 +522,13 @@ static void test_errors(int fd, int core, int cores)
 	close(other);
 	check(!strcmp(core_file(core, "state"), "idle"),
 	      "close releases the reservation");
+	wide.cores[0] = 1ULL << core;
+	check(!ioctl(fd, DECOUPLE_RESERVE_1024, &wide) && core_number(core, "reserved_by") &&
+	      !ioctl(fd, DECOUPLE_RELEASE_1024, &wide) && !core_number(core, "reserved_by"),
+	      "the long mask reserves and releases, too");
+	wide.cores[15] = 1ULL << 63;
+	check(ioctl(fd, DECOUPLE_RESERVE_1024, &wide) && errno == ENODEV,
+	      "its last bit is a core that this machine lacks");
 	munmap((void *)count, 4096);
 }
 

@@ -68,6 +68,18 @@ struct decouple_reserve {
 	__u32 reserved;
 };
 
+/**
+ * struct decouple_reserve_1024 - the same, for machines with more than 256 cores
+ * @cores: as in struct decouple_reserve
+ * @flags: as in struct decouple_reserve
+ * @reserved: 0
+ */
+struct decouple_reserve_1024 {
+	__u64 cores[16];
+	__u32 flags;
+	__u32 reserved;
+};
+
 /* Also reserve occupied cores, so that no other process can take them later. */
 #define DECOUPLE_RESERVE_OCCUPIED	1
 
@@ -135,13 +147,35 @@ struct decouple_cell {
 	__u32 flags;
 };
 
+/**
+ * struct decouple_channel - a page for the two ends of a pipe or Unix stream socket
+ * @fd: the pipe or socket
+ * @epoll: -1 for the page of the bytes that @fd writes. For the page of the bytes
+ *	that @fd reads: an epoll file that watches @fd
+ * @flags: 0
+ * @reserved: 0
+ *
+ * The request returns a descriptor, whose one page can be mapped with MAP_SHARED.
+ * Programs of the same user get the same page. Each event of @epoll adds 1 to the
+ * page's first __u32. The rest belongs to the programs.
+ */
+struct decouple_channel {
+	__s32 fd;
+	__s32 epoll;
+	__u32 flags;
+	__u32 reserved;
+};
+
 #define DECOUPLE_ATTACH		_IOWR('D', 1, struct decouple_attach)
 #define DECOUPLE_DETACH		_IOW('D', 2, struct decouple_detach)
 #define DECOUPLE_RESERVE	_IOW('D', 3, struct decouple_reserve)
 #define DECOUPLE_RELEASE	_IOW('D', 4, struct decouple_reserve)
+#define DECOUPLE_RESERVE_1024	_IOW('D', 3, struct decouple_reserve_1024)
+#define DECOUPLE_RELEASE_1024	_IOW('D', 4, struct decouple_reserve_1024)
 #define DECOUPLE_VERSION	_IOR('D', 5, struct decouple_version)
 #define DECOUPLE_WINDOW		_IOWR('D', 6, struct decouple_window)
 #define DECOUPLE_TURNS		_IOW('D', 7, struct decouple_turns)
 #define DECOUPLE_CELL		_IOW('D', 8, struct decouple_cell)
+#define DECOUPLE_CHANNEL	_IOW('D', 9, struct decouple_channel)
 
 #endif /* _UAPI_LINUX_DECOUPLE_H */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0 */
 /*
- * Internals of the decoupling driver. This header, cell.c, core.c, ioctl.c and sysfs.c are
- * the same for the port and for the module that a distribution's kernel loads. Each
- * of the two has its own seat.h, which defines a seat and how its thread runs.
+ * Internals of the decoupling driver. This header, cell.c, channel.c, core.c, ioctl.c and
+ * sysfs.c are the same for the port and for the module that a distribution's kernel loads.
+ * Each of the two has its own seat.h, which defines a seat and how its thread runs.
  *
  * Locking and ownership:
  * - decouple_lock guards the occupants and reservations of the cores (task, entered,
@@ -103,6 +103,9 @@ struct decouple_file *decouple_cell_of(struct task_struct *task);
 bool decouple_is_visible(struct decouple_core *core);
 long decouple_make_cell(struct decouple_file *file, struct decouple_cell __user *user);
 void decouple_end_cell(struct decouple_file *file);
+
+/* channel.c */
+long decouple_open_channel(struct decouple_channel __user *user);
 
 /* core.c */
 s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,

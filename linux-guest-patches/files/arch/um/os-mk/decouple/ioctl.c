@@ -258,21 +258,21 @@ static long detach(struct decouple_detach __user *user)
 }
 
 /* Number of cores that a request can name. */
-#define RESERVE_CORES	(64 * ARRAY_SIZE(((struct decouple_reserve *)0)->cores))
+#define RESERVE_CORES	(64 * ARRAY_SIZE(((struct decouple_reserve_1024 *)0)->cores))
 
-static bool names(const struct decouple_reserve *request, unsigned int number)
+static bool names(const struct decouple_reserve_1024 *request, unsigned int number)
 {
 	return number < RESERVE_CORES &&
 	       request->cores[number / 64] & BIT_ULL(number % 64);
 }
 
-static bool wanted(const struct decouple_reserve *request,
+static bool wanted(const struct decouple_reserve_1024 *request,
 		   struct decouple_core *core)
 {
 	return names(request, core->number);
 }
 
-static int check_cores(const struct decouple_reserve *request)
+static int check_cores(const struct decouple_reserve_1024 *request)
 {
 	unsigned int number;
 	int err = 0;
@@ -283,9 +283,27 @@ static int check_cores(const struct decouple_reserve *request)
 	return err;
 }
 
+/*
+ * Cells take cores from each other, so that no third can come between them. A cell also takes
+ * cores that one of its processes has reserved before there was the cell.
+ */
+static bool may_take(struct decouple_file *file, struct decouple_file *holder)
+{
+	struct task_struct *owner;
+	bool is_inside;
+
+	if (!file->cgroup || holder->cgroup)
+		return file->cgroup;
+	rcu_read_lock();
+	owner = pid_task(holder->owner, PIDTYPE_TGID);
+	is_inside = owner && decouple_cell_of(owner) == file;
+	rcu_read_unlock();
+	return is_inside;
+}
+
 /* Reserves all cores that @request names, or none. */
 static int reserve(struct decouple_file *file,
-		   const struct decouple_reserve *request)
+		   const struct decouple_reserve_1024 *request)
 {
 	struct pid *owner = get_task_pid(current, PIDTYPE_TGID);
 	bool occupied = request->flags & DECOUPLE_RESERVE_OCCUPIED;
@@ -302,8 +320,7 @@ static int reserve(struct decouple_file *file,
 
 		if (!wanted(request, core) || core->reserved == file)
 			continue;
-		/* Cells take cores from each other, so that no third can come between them. */
-		if ((core->reserved && !(core->reserved->cgroup && file->cgroup)) ||
+		if ((core->reserved && !may_take(file, core->reserved)) ||
 		    (task && !occupied && !same_thread_group(task, current))) {
 			err = -EBUSY;
 			goto out;
@@ -321,7 +338,7 @@ out:
 
 /* Releases the cores that @file reserved: all (@request is NULL), or the named ones. */
 static int unreserve(struct decouple_file *file,
-		     const struct decouple_reserve *request)
+		     const struct decouple_reserve_1024 *request)
 {
 	struct decouple_core *core;
 	unsigned long flags;
@@ -340,17 +357,6 @@ static int unreserve(struct decouple_file *file,
 	return err;
 }
 
-static long reserve_or_release(struct decouple_file *file, bool reserves,
-			       const struct decouple_reserve *request)
-{
-	u32 flags = reserves ? DECOUPLE_RESERVE_OCCUPIED : 0;
-
-	if (request->flags & ~flags || request->reserved ||
-	    !memchr_inv(request->cores, 0, sizeof(request->cores)))
-		return -EINVAL;
-	return reserves ? reserve(file, request) : unreserve(file, request);
-}
-
 /* The structure of the first version of the interface, with one word of cores. */
 struct reserve_64 {
 	__u64 cores;
@@ -361,18 +367,22 @@ struct reserve_64 {
 #define RESERVE_64	_IOW('D', 3, struct reserve_64)
 #define RELEASE_64	_IOW('D', 4, struct reserve_64)
 
-static long reserve_or_release_64(struct decouple_file *file, bool reserves,
-				  struct reserve_64 __user *user)
+/* The structures of a request differ only in the number of words, which its size tells. */
+static long reserve_or_release(struct decouple_file *file, unsigned int cmd, void __user *user)
 {
-	struct decouple_reserve request = { };
-	struct reserve_64 first;
+	bool reserves = _IOC_NR(cmd) == _IOC_NR(DECOUPLE_RESERVE);
+	u32 flags = reserves ? DECOUPLE_RESERVE_OCCUPIED : 0;
+	struct decouple_reserve_1024 request = { };
+	size_t mask = _IOC_SIZE(cmd) - (sizeof(request) - sizeof(request.cores));
 
-	if (copy_from_user(&first, user, sizeof(first)))
+	if (copy_from_user(request.cores, user, mask) ||
+	    get_user(request.flags, (u32 __user *)(user + mask)) ||
+	    get_user(request.reserved, (u32 __user *)(user + mask) + 1))
 		return -EFAULT;
-	request.cores[0] = first.cores;
-	request.flags = first.flags;
-	request.reserved = first.reserved;
-	return reserve_or_release(file, reserves, &request);
+	if (request.flags & ~flags || request.reserved ||
+	    !memchr_inv(request.cores, 0, sizeof(request.cores)))
+		return -EINVAL;
+	return reserves ? reserve(file, &request) : unreserve(file, &request);
 }
 
 /*
@@ -398,21 +408,19 @@ static long decouple_ioctl(struct file *filp, unsigned int cmd,
 {
 	struct decouple_file *file = filp->private_data;
 	void __user *user = (void __user *)arg;
-	struct decouple_reserve cores;
 
 	switch (cmd) {
 	case DECOUPLE_ATTACH:
 		return attach(file, user);
 	case DECOUPLE_DETACH:
 		return detach(user);
-	case DECOUPLE_RESERVE:
-	case DECOUPLE_RELEASE:
-		if (copy_from_user(&cores, user, sizeof(cores)))
-			return -EFAULT;
-		return reserve_or_release(file, cmd == DECOUPLE_RESERVE, &cores);
 	case RESERVE_64:
 	case RELEASE_64:
-		return reserve_or_release_64(file, cmd == RESERVE_64, user);
+	case DECOUPLE_RESERVE:
+	case DECOUPLE_RELEASE:
+	case DECOUPLE_RESERVE_1024:
+	case DECOUPLE_RELEASE_1024:
+		return reserve_or_release(file, cmd, user);
 	case DECOUPLE_VERSION:
 		return version(user);
 	case DECOUPLE_WINDOW:
@@ -421,6 +429,8 @@ static long decouple_ioctl(struct file *filp, unsigned int cmd,
 		return decouple_set_turns(user);
 	case DECOUPLE_CELL:
 		return decouple_make_cell(file, user);
+	case DECOUPLE_CHANNEL:
+		return decouple_open_channel(user);
 	default:
 		return -ENOTTY;
 	}
