@@ -3,11 +3,17 @@
 #
 #   make -C /lib/modules/VERSION/build M=$PWD modules
 #
-# cell.c, core.c, ioctl.c, sysfs.c and decouple.h are links to the port's.
+# cell.c, channel.c, core.c, ioctl.c, sysfs.c and decouple.h are links to the port's.
 
 obj-m := decouple.o
 decouple-y := main.o core.o ioctl.o sysfs.o seat.o thread.o run.o answer.o account.o flush.o keep.o \
-	      cell.o channel.o hidden.o launch.o pool.o power.o resident.o enter.o
+	      cell.o channel.o hidden.o launch.o own.o pool.o power.o trust.o \
+	      guard/guard.o guard/nested.o guard/svm.o guard/vmx.o
+
+# This code runs without Linux: on compute cores, and beneath Linux. The guard keeps Linux from
+# writing to its pages, which begin in enter.S and end in guard/enter.S.
+without-linux := resident.o guard/svm-exit.o guard/vmx-exit.o
+decouple-y += enter.o $(without-linux) guard/enter.o
 
 ccflags-y := -I$(src)/include
 # Before Linux 6.6 this notifier was called invalidate_range.
@@ -15,7 +21,11 @@ ifeq ($(shell grep arch_invalidate_secondary_tlbs $(srctree)/include/linux/mmu_n
 ccflags-y += -Darch_invalidate_secondary_tlbs=invalidate_range
 endif
 
-# This code runs on compute cores, without Linux's per-CPU data: no stack protector,
-# no tracing.
-CFLAGS_resident.o := -fno-stack-protector
-CFLAGS_REMOVE_resident.o := $(CC_FLAGS_FTRACE)
+# It has no per-CPU data: no stack protector, no tracing, no checker. No part of it may move to
+# the section for unlikely code.
+$(foreach object,$(without-linux), \
+	$(eval CFLAGS_$(object) := -fno-stack-protector -fno-reorder-blocks-and-partition \
+				   -fno-reorder-functions) \
+	$(eval CFLAGS_REMOVE_$(object) := $(CC_FLAGS_FTRACE)) \
+	$(eval KASAN_SANITIZE_$(object) := n) \
+	$(eval KASAN_SANITIZE_$(notdir $(object)) := n))

@@ -6,14 +6,19 @@
 #include <linux/linkage.h>
 #include <linux/objtool.h>
 #include <asm/msr-index.h>
+#include <asm/page_types.h>
 #include <asm/segment.h>
 #include <asm/trapnr.h>
 #include "resident.h"
 
-/* objtool cannot follow code that changes stacks, and Linux never unwinds through this code. */
-#define END_UNCHECKED(name)	SYM_FUNC_END(name); STACK_FRAME_NON_STANDARD name
-
 	.text
+/* The Makefile links this file first of those that run without Linux. */
+	.balign PAGE_SIZE, 0xcc
+SYM_CODE_START(resident_code)
+	ANNOTATE_NOENDBR
+	ud2
+END_UNCHECKED(resident_code)
+
 /*
  * void resident_enter(struct resident *r): runs the thread until an exception or an
  * interrupt. The stack pointer in the TSS is the end of r->regs. There the processor

@@ -13,10 +13,7 @@
 #include <asm/msr.h>
 #include <asm/trapnr.h>
 #include "decouple.h"
-
-#define STACK_ORDER	2
-/* Index of a word near the end of the stack's page, at an address that is a multiple of 16 */
-#define NMI_STACK_TOP	(PAGE_SIZE / 8 - 2)
+#include "own.h"
 
 /*
  * The bits of Linux's CR4 that a compute core takes over. Others need what its code lacks, such as
@@ -32,16 +29,6 @@ static gate_desc *vectors;
 /* The content of LAUNCH_PAGE while a core starts. Linux might keep its own start code there. */
 static char saved_page[PAGE_SIZE];
 
-static u64 *own_page(void)
-{
-	return (u64 *)get_zeroed_page(GFP_KERNEL);
-}
-
-static u64 *linux_top(void)
-{
-	return __va(__read_cr3() & CR3_ADDR_MASK);
-}
-
 /* Maps the first 2 MiB, by the first entry of each level. */
 static int map_start(void)
 {
@@ -49,7 +36,7 @@ static int map_start(void)
 	u64 *table = start_top;
 
 	while (levels--) {
-		u64 *next = own_page();
+		u64 *next = (u64 *)get_zeroed_page(GFP_KERNEL);
 
 		if (!next)
 			return -ENOMEM;
@@ -60,7 +47,7 @@ static int map_start(void)
 	return 0;
 }
 
-static void unmap_start(void)
+void decouple_launch_exit(void)
 {
 	unsigned int levels = pgtable_l5_enabled() ? 4 : 3;
 	u64 *table = start_top;
@@ -72,18 +59,6 @@ static void unmap_start(void)
 		table = entry & _PAGE_PRESENT && !(entry & _PAGE_PSE) ? __va(entry & PTE_PFN_MASK) : NULL;
 	}
 	start_top = NULL;
-}
-
-/* @stack: 0, or the number of a stack in the TSS */
-static void set_vector(unsigned int vector, u64 entry, unsigned int stack)
-{
-	vectors[vector] = (gate_desc) {
-		.offset_low = entry,
-		.segment = __KERNEL_CS,
-		.bits = { .ist = stack, .type = GATE_INTERRUPT, .p = 1 },
-		.offset_middle = entry >> 16,
-		.offset_high = entry >> 32,
-	};
 }
 
 int decouple_launch_init(void)
@@ -98,9 +73,9 @@ int decouple_launch_init(void)
 	}
 	/* A core loads this table while it is still in 32-bit mode. */
 	start_top = (u64 *)get_zeroed_page(GFP_KERNEL | GFP_DMA32);
-	vectors = (gate_desc *)own_page();
+	vectors = decouple_own_pages(PAGE_SIZE);
 	if (start_top && vectors) {
-		memcpy(start_top + 256, linux_top() + 256, PAGE_SIZE / 2);
+		decouple_copy_kernel_half(start_top);
 		err = map_start();
 	}
 	if (err) {
@@ -108,81 +83,61 @@ int decouple_launch_init(void)
 		return err;
 	}
 	for (i = 0; i < 256; i++)
-		set_vector(i, (u64)resident_vectors + 16 * i, 0);
-	set_vector(X86_TRAP_NMI, (u64)resident_nmi, 1);
+		pack_gate(&vectors[i], GATE_INTERRUPT, (u64)resident_vectors + 16 * i, 0, 0,
+			  __KERNEL_CS);
+	/* The NMI has the first stack of the TSS. */
+	pack_gate(&vectors[X86_TRAP_NMI], GATE_INTERRUPT, (u64)resident_nmi, 0, 1, __KERNEL_CS);
 	return 0;
-}
-
-void decouple_launch_exit(void)
-{
-	unmap_start();
-	free_page((unsigned long)vectors);
-	vectors = NULL;
 }
 
 /* The TSS contains the addresses at which the processor pushes registers when the thread stops. */
 static void make_tss(struct resident *r)
 {
-	struct x86_hw_tss *tss = (void *)r->tss;
-	u64 base = (u64)tss;
+	struct resident_own *own = &r->own;
+	u64 base = (u64)&own->tss;
 
-	tss->sp0 = (u64)(&r->regs + 1);
-	/* The word at the top of the NMI's stack leads resident_nmi to struct resident. */
-	r->nmi_stack[NMI_STACK_TOP] = (u64)r;
-	tss->ist[0] = (u64)&r->nmi_stack[NMI_STACK_TOP];
-	tss->io_bitmap_base = sizeof(*tss);
-	r->gdt[GDT_ENTRY_TSS] = 0x0000890000000000 | (sizeof(*tss) - 1) |
-				(base & 0xffffff) << 16 | (base >> 24 & 0xff) << 56;
-	r->gdt[GDT_ENTRY_TSS + 1] = base >> 32;
+	own->tss.sp0 = (u64)(&r->regs + 1);
+	own->self = r;
+	own->tss.ist[0] = (u64)&own->self;
+	own->tss.io_bitmap_base = sizeof(own->tss);
+	own->gdt[GDT_ENTRY_TSS] = 0x0000890000000000 | (sizeof(own->tss) - 1) |
+				  (base & 0xffffff) << 16 | (base >> 24 & 0xff) << 56;
+	own->gdt[GDT_ENTRY_TSS + 1] = base >> 32;
 }
 
 /**
- * decouple_init_core() - allocate the tables and stacks of a compute core
- * @r: the core's structure, zeroed
+ * decouple_make_resident() - make the structure of a compute core, with its tables and stacks
  * @cpu: the core's number
  *
- * Return: 0 or -ENOMEM. Call decouple_free_core() in both cases.
+ * Return: the structure, which lives as long as the module; or NULL.
  */
-int decouple_init_core(struct resident *r, unsigned int cpu)
+struct resident *decouple_make_resident(unsigned int cpu)
 {
-	u64 *kernel = own_page();
+	struct resident *r = decouple_own_pages(sizeof(*r));
 
-	r->kernel_cr3 = kernel ? __pa(kernel) : 0;
-	r->gdt = own_page();
-	r->tss = (u8 *)own_page();
-	r->stack = __get_free_pages(GFP_KERNEL | __GFP_ZERO, STACK_ORDER);
-	r->nmi_stack = own_page();
-	if (!kernel || !r->gdt || !r->tss || !r->stack || !r->nmi_stack)
-		return -ENOMEM;
-	memcpy(kernel + 256, linux_top() + 256, PAGE_SIZE / 2);
-	memcpy(r->gdt, get_cpu_gdt_ro(cpu), GDT_ENTRIES * sizeof(*r->gdt));
-	r->idt.limit = PAGE_SIZE - 1;
-	r->idt.base = (u64)vectors;
+	if (!r)
+		return NULL;
+	r->own.kernel_cr3 = decouple_own_table();
+	if (!r->own.kernel_cr3)
+		return NULL;
+	memcpy(r->own.gdt, get_cpu_gdt_ro(cpu), sizeof(r->own.gdt));
+	make_tss(r);
+	r->own.idt = (struct desc_ptr) { PAGE_SIZE - 1, (u64)vectors };
 	r->x2apic = x2apic_enabled();
 
-	r->cr0 = read_cr0();
-	r->cr4 = __read_cr4() & CR4_TAKEN;
-	rdmsrl(MSR_EFER, r->efer);
-	rdmsrl(MSR_IA32_CR_PAT, r->pat);
-	r->xcr0 = xgetbv(XCR_XFEATURE_ENABLED_MASK);
+	r->own.cr0 = read_cr0();
+	r->own.cr4 = __read_cr4() & CR4_TAKEN;
+	rdmsrl(MSR_EFER, r->own.efer);
+	rdmsrl(MSR_IA32_CR_PAT, r->own.pat);
+	r->own.xcr0 = xgetbv(XCR_XFEATURE_ENABLED_MASK);
 	/* PKRU travels with each trap, because system calls obey it. */
-	r->xstate_mask = r->xcr0 & ~XFEATURE_MASK_PKRU;
-	r->tsc_aux = vdso_encode_cpunode(cpu, cpu_to_node(cpu));
-	r->has_pkru = r->cr4 & X86_CR4_PKE;
+	r->xstate_mask = r->own.xcr0 & ~XFEATURE_MASK_PKRU;
+	r->own.tsc_aux = vdso_encode_cpunode(cpu, cpu_to_node(cpu));
+	r->has_pkru = r->own.cr4 & X86_CR4_PKE;
 	r->has_xfd = boot_cpu_has(X86_FEATURE_XFD);
 	r->has_spec_ctrl = boot_cpu_has(X86_FEATURE_MSR_SPEC_CTRL);
 	r->has_ibpb = boot_cpu_has(X86_FEATURE_IBPB);
-	return 0;
-}
-
-void decouple_free_core(struct resident *r)
-{
-	if (r->kernel_cr3)
-		free_page((unsigned long)__va(r->kernel_cr3));
-	free_page((unsigned long)r->gdt);
-	free_page((unsigned long)r->tss);
-	free_page((unsigned long)r->nmi_stack);
-	free_pages(r->stack, STACK_ORDER);
+	return r;
 }
 
 /**
@@ -230,8 +185,6 @@ int decouple_launch(struct resident *r, unsigned int cpu)
 	char *page = __va(LAUNCH_PAGE);
 	int i, tries;
 
-	/* Write the TSS descriptor anew: an earlier start of the core has marked it as busy. */
-	make_tss(r);
 	r->state = RESIDENT_IDLE;
 	r->halted = 0;
 	r->table = 0;
@@ -240,10 +193,10 @@ int decouple_launch(struct resident *r, unsigned int cpu)
 
 	memcpy(saved_page, page, PAGE_SIZE);
 	memcpy(page, launch_page, launch_page_end - launch_page);
-	fill_word(page, launch_cr4, X86_CR4_PAE | (r->cr4 & X86_CR4_LA57));
+	fill_word(page, launch_cr4, X86_CR4_PAE | (pgtable_l5_enabled() ? X86_CR4_LA57 : 0));
 	fill_word(page, launch_cr3, __pa(start_top));
 	fill_word(page, launch_core, (u64)r);
-	fill_word(page, launch_stack, r->stack + (PAGE_SIZE << STACK_ORDER));
+	fill_word(page, launch_stack, (u64)r->own.stack + sizeof(r->own.stack));
 	send_init(cpu);
 	/* Further SIPIs are for processors that missed the first one, and for slow hosts. */
 	for (tries = 0; tries < 25 && !READ_ONCE(r->alive); tries++) {

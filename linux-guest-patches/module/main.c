@@ -9,6 +9,7 @@
 #include <linux/slab.h>
 #include <asm/cpufeature.h>
 #include "decouple.h"
+#include "own.h"
 
 /* Linux's membarrier() reaches only Linux's CPUs, so reach the compute cores before it. */
 static int membarrier_called(struct kprobe *probe, struct pt_regs *regs)
@@ -62,9 +63,10 @@ static int __init decouple_begin(void)
 		pr_err("decouple: not started: %s\n", reason);
 		return -ENODEV;
 	}
+	decouple_trust_prepare();
 	err = decouple_launch_init();
 	if (err)
-		return err;
+		goto out_own;
 	err = decouple_make_cores();
 	if (err)
 		goto out_launch;
@@ -74,6 +76,9 @@ static int __init decouple_begin(void)
 	err = decouple_threads_init();
 	if (err)
 		goto out_pool;
+	err = decouple_trust_init();
+	if (err)
+		goto out_threads;
 	decouple_find_hidden();
 	decouple_probe(&membarrier, "membarrier() does not reach decoupled threads");
 	decouple_keep_pages();
@@ -81,13 +86,15 @@ static int __init decouple_begin(void)
 	err = decouple_sysfs_init() ?: decouple_make_device();
 	if (err)
 		goto out_sysfs;
-	pr_info("decouple: Linux could harm compute cores here (open)\n");
+	pr_info("decouple: level of trust: %s\n", decouple_trust());
 	return 0;
 
 out_sysfs:
 	decouple_sysfs_exit();
 	decouple_power_exit();
 	remove_probes();
+	decouple_guard_exit();
+out_threads:
 	decouple_threads_exit();
 out_pool:
 	decouple_pool_exit();
@@ -95,6 +102,8 @@ out_cores:
 	free_cores();
 out_launch:
 	decouple_launch_exit();
+out_own:
+	decouple_own_exit();
 	return err;
 }
 module_init(decouple_begin);
@@ -108,11 +117,13 @@ static void __exit decouple_end(void)
 	remove_probes();
 	decouple_threads_exit();
 	decouple_pool_exit();
+	decouple_guard_exit();
 	decouple_flush_exit();
 	/* Wait until the last thread has left the module's code. */
 	synchronize_rcu_tasks();
 	free_cores();
 	decouple_launch_exit();
+	decouple_own_exit();
 }
 module_exit(decouple_end);
 

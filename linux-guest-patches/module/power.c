@@ -2,7 +2,7 @@
 /*
  * Suspend, hibernation, restart, kexec and power-off. Linux stops only its own CPUs for these. A
  * compute core would lose its state in a sleep, and after kexec it would execute the memory of
- * the next kernel.
+ * the next kernel. The guard withdraws when the cores have stopped.
  */
 #include <linux/delay.h>
 #include <linux/reboot.h>
@@ -21,13 +21,19 @@ static int on_sleep(struct notifier_block *block, unsigned long event, void *unu
 	case PM_HIBERNATION_PREPARE:
 	case PM_RESTORE_PREPARE:
 		busy = decouple_close_pool(false);
-		if (!busy)
+		if (!busy) {
+			decouple_guard_withdraw();
 			return NOTIFY_OK;
+		}
 		pr_err("decouple: the machine cannot sleep while a thread is decoupled on core %u: use recouple or tacet off --force\n",
 		       busy);
 		return notifier_from_errno(-EBUSY);
 	default:
-		decouple_open_pool();
+		/* No thread is decoupled at a lower level of trust than was asked for. */
+		if (decouple_guard_launch())
+			pr_err("decouple: no core starts without the guard: use tacet off, and tacet on\n");
+		else
+			decouple_open_pool();
 		return NOTIFY_OK;
 	}
 }
@@ -53,12 +59,14 @@ static int on_end(struct notifier_block *block, unsigned long event, void *unuse
 	while ((busy = decouple_close_pool(true))) {
 		if (time_after(jiffies, end)) {
 			pr_err("decouple: a thread does not leave core %u\n", busy);
-			return NOTIFY_DONE;
+			break;
 		}
 		send_threads_back();
 		msleep(20);
 	}
-	pr_info("decouple: all compute cores are stopped\n");
+	decouple_guard_withdraw();
+	if (!busy)
+		pr_info("decouple: all compute cores are stopped\n");
 	return NOTIFY_OK;
 }
 

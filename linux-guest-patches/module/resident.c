@@ -14,7 +14,7 @@
 #include "resident.h"
 
 static_assert(offsetof(struct resident, regs) == RESIDENT_REGS);
-static_assert(offsetof(struct resident, kernel_sp) == RESIDENT_KERNEL_SP);
+static_assert(offsetof(struct resident, own.kernel_sp) == RESIDENT_KERNEL_SP);
 static_assert(offsetof(struct resident, trap.vector) == RESIDENT_VECTOR);
 static_assert(offsetof(struct resident, state) == RESIDENT_STATE);
 static_assert(offsetof(struct resident, nmi_seen) == RESIDENT_NMI_SEEN);
@@ -26,6 +26,8 @@ static_assert((offsetof(struct resident, regs) + sizeof(struct pt_regs)) % 16 ==
 
 /* The core calls resident_poll() this often before it halts. */
 #define POLLS		600
+
+#define TSS_BUSY	BIT_ULL(41)
 
 /* Flags that a program may set. The interrupt flag is always set. */
 #define USER_FLAGS	(X86_EFLAGS_CF | X86_EFLAGS_PF | X86_EFLAGS_AF | X86_EFLAGS_ZF | \
@@ -138,7 +140,7 @@ static void take_table(struct resident *r)
 /* Drops all translations of the thread's address space. */
 static void leave_table(struct resident *r)
 {
-	load_table(r->kernel_cr3);
+	load_table(r->own.kernel_cr3);
 	/* Linux may free the page table as soon as it sees this value. */
 	smp_store_release(&r->table, 0);
 }
@@ -198,26 +200,27 @@ static void wait(struct resident *r)
 
 void resident_load_segments(struct resident *r)
 {
-	struct {
-		u16 limit;
-		u64 base;
-	} __packed gdt = { 4095, (u64)r->gdt };
+	struct desc_ptr gdt = { sizeof(r->own.gdt) - 1, (u64)r->own.gdt };
 
+	/* An earlier start of the core has marked its TSS as busy. */
+	r->own.gdt[GDT_ENTRY_TSS] &= ~TSS_BUSY;
 	asm volatile("lgdt %0; mov %w1, %%ss; mov %w2, %%ds; mov %w2, %%es; mov %w2, %%fs; mov %w2, %%gs; ltr %w3"
 		     : : "m" (gdt), "r" (__KERNEL_DS), "r" (0), "r" (GDT_ENTRY_TSS * 8));
 }
 
 void resident_start(struct resident *r)
 {
-	asm volatile("mov %0, %%cr3; lidt %1" : : "r" (r->kernel_cr3), "m" (r->idt) : "memory");
-	asm volatile("mov %0, %%cr4; mov %1, %%cr0" : : "r" (r->cr4), "r" (r->cr0));
-	asm volatile("xsetbv" : : "c" (0), "a" ((u32)r->xcr0), "d" ((u32)(r->xcr0 >> 32)));
+	asm volatile("mov %0, %%cr3; lidt %1"
+		     : : "r" (r->own.kernel_cr3), "m" (r->own.idt) : "memory");
+	asm volatile("mov %0, %%cr4; mov %1, %%cr0" : : "r" (r->own.cr4), "r" (r->own.cr0));
+	asm volatile("xsetbv" : : "c" (0), "a" ((u32)r->own.xcr0),
+		     "d" ((u32)(r->own.xcr0 >> 32)));
 	/* With SCE off, SYSCALL raises an exception. So all requests to Linux are exceptions. */
-	write_msr(MSR_EFER, r->efer & ~EFER_SCE);
-	write_msr(MSR_IA32_CR_PAT, r->pat);
+	write_msr(MSR_EFER, r->own.efer & ~EFER_SCE);
+	write_msr(MSR_IA32_CR_PAT, r->own.pat);
 	/* INIT keeps Linux's values of these registers: SYSENTER would lead into Linux's code. */
 	write_msr(MSR_IA32_SYSENTER_CS, 0);
-	write_msr(MSR_TSC_AUX, r->tsc_aux);
+	write_msr(MSR_TSC_AUX, r->own.tsc_aux);
 	/* The core is ready. */
 	smp_store_release(&r->alive, 1);
 	for (;;) {

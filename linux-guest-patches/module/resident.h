@@ -8,13 +8,13 @@
 
 /* Offsets in struct resident for enter.S; resident.c checks them. */
 #define RESIDENT_REGS		0x138
-#define RESIDENT_KERNEL_SP	0x1e0
-#define RESIDENT_VECTOR		0x1e8
+#define RESIDENT_VECTOR		0x1e0
 #define RESIDENT_STATE		0x200
 #define RESIDENT_NMI_SEEN	0x204
 #define RESIDENT_STOP		0x210
 #define RESIDENT_FLUSH		0x214
 #define RESIDENT_FLUSHED	0x218
+#define RESIDENT_KERNEL_SP	0x1000
 
 /* The page in which a core starts. Linux reserves the first MiB, and uses few of its pages. */
 #define LAUNCH_PAGE		0x8000
@@ -22,9 +22,14 @@
 /* enum resident_state */
 #define RESIDENT_RUN		1
 
-#ifndef __ASSEMBLY__
+#ifdef __ASSEMBLY__
+/* objtool cannot follow code that changes stacks, and Linux never unwinds through this code. */
+#define END_UNCHECKED(name)	SYM_FUNC_END(name); STACK_FRAME_NON_STANDARD name
+#else
 #include <linux/atomic.h>
 #include <linux/types.h>
+#include <asm/desc_defs.h>
+#include <asm/processor.h>
 #include <asm/ptrace.h>
 
 /* Values of resident.state. Linux sets RESIDENT_RUN to have the core run the thread. */
@@ -38,14 +43,30 @@ struct resident_trap {
 	u64 tsc;
 };
 
+/* The part of a core that Linux fills once, and never touches again. The guard hides it. */
+struct resident_own {
+	u64 kernel_sp;
+	u64 kernel_cr3;
+	/* The registers and tables with which the core starts. */
+	u64 cr0, cr4, efer, pat, xcr0;
+	u32 tsc_aux;
+	struct desc_ptr idt;
+	u64 gdt[GDT_ENTRIES];
+	struct x86_hw_tss tss __aligned(16);
+
+	u8 nmi_stack[1024] __aligned(16);
+	struct resident *self;	/* leads resident_nmi from its stack to the core */
+	u8 stack[6 * 1024] __aligned(16);
+};
+
+/* A compute core. Linux and the core talk to each other through the first page. */
 struct resident {
 	/* Registers are pushed and popped in place, and exceptions push below them. */
 	u64 room[39];
 	struct pt_regs regs;
-	u64 kernel_sp;
 	struct resident_trap trap;
 
-	u32 state;
+	u32 state __aligned(64);
 	u32 nmi_seen;		/* an NMI came while the core's own code ran */
 	u32 alive;		/* the core has started */
 	u32 halted;
@@ -54,7 +75,6 @@ struct resident {
 	u32 flushed;		/* number of these requests that are done */
 
 	u64 user_cr3;		/* the process's page table, with Linux's kernel half */
-	u64 kernel_cr3;
 	/*
 	 * The process's page table as long as the core may have translations from it. The core keeps
 	 * it while the thread is in Linux, and leaves it when it halts. 0: it uses kernel_cr3.
@@ -81,19 +101,9 @@ struct resident {
 	u32 bell_command;
 	u32 bell_apic;
 	bool x2apic;
-
-	/* The registers and tables with which the core starts. */
-	u64 cr0, cr4, efer, pat, xcr0;
-	u32 tsc_aux;
 	bool has_pkru, has_xfd, has_spec_ctrl, has_ibpb;
-	u64 *gdt;
-	u8 *tss;
-	u64 stack;
-	u64 *nmi_stack;		/* the address of this structure is at its top */
-	struct {
-		u16 limit;
-		u64 base;
-	} __packed idt;
+
+	struct resident_own own __aligned(PAGE_SIZE);
 };
 
 /* Looks at the state a few times in quick succession. True as soon as it is @wanted. */
@@ -126,6 +136,7 @@ void resident_start(struct resident *r);
 /* enter.S */
 void resident_enter(struct resident *r);
 void resident_halt(struct resident *r);
+extern const char resident_code[], resident_code_end[];
 extern const char resident_nmi[];
 extern const char resident_vectors[];
 extern const char launch_page[], launch_page_end[], launch_cr4[], launch_cr3[],

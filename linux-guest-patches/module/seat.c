@@ -48,9 +48,6 @@ void decouple_free_seat(struct decouple_seat *seat)
 		free_irq(seat->irq, seat);
 		irq_dispose_mapping(seat->irq);
 	}
-	if (seat->resident)
-		decouple_free_core(seat->resident);
-	kfree(seat->resident);
 	kfree(seat);
 }
 
@@ -66,12 +63,8 @@ int decouple_add_seat(struct decouple_core *core)
 		return -ENOMEM;
 	seat->core = core;
 	rcuwait_init(&seat->wait);
-	/* kzalloc() aligns sizes that are a power of two, and the structure must be aligned. */
-	BUILD_BUG_ON(sizeof(*seat->resident) > PAGE_SIZE / 2);
-	seat->resident = kzalloc(PAGE_SIZE / 2, GFP_KERNEL);
+	seat->resident = decouple_make_resident(core->number);
 	if (seat->resident)
-		err = decouple_init_core(seat->resident, core->number);
-	if (!err)
 		err = make_bell(seat);
 	if (err) {
 		decouple_free_seat(seat);

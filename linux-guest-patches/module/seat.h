@@ -61,17 +61,6 @@ static inline bool decouple_runs(struct decouple_seat *seat)
 	return seat->task && seat->away;
 }
 
-/* Nothing prevents Linux or a device from writing to a compute core's memory. */
-static inline bool decouple_dma_confined(void)
-{
-	return false;
-}
-
-static inline const char *decouple_trust(void)
-{
-	return "open";
-}
-
 /* All system calls go to Linux, with or without this flag. */
 #define DECOUPLE_ATTACH_FLAGS	DECOUPLE_ALL_CALLS
 
@@ -96,8 +85,7 @@ void decouple_interrupt(struct decouple_seat *seat);
 /* launch.c */
 int decouple_launch_init(void);
 void decouple_launch_exit(void);
-int decouple_init_core(struct resident *r, unsigned int cpu);
-void decouple_free_core(struct resident *r);
+struct resident *decouple_make_resident(unsigned int cpu);
 int decouple_launch(struct resident *r, unsigned int cpu);
 void decouple_park(struct resident *r, unsigned int cpu);
 void decouple_send(u32 what, unsigned int cpu);
@@ -119,6 +107,19 @@ int decouple_take_cpu(unsigned int cpu);
 void decouple_give_back_soon(void);
 unsigned int decouple_close_pool(bool for_good);
 void decouple_open_pool(void);
+
+/* trust.c */
+void decouple_trust_prepare(void);
+int decouple_trust_init(void);
+bool decouple_dma_confined(void);
+const char *decouple_trust(void);
+
+/* guard/guard.c */
+int decouple_guard_init(void);
+void decouple_guard_exit(void);
+int decouple_guard_launch(void);
+void decouple_guard_withdraw(void);
+bool decouple_is_guarded(void);
 
 /* power.c */
 void decouple_power_init(void);

@@ -8,6 +8,8 @@
 launches=$1
 cpus=/sys/devices/system/cpu
 driver=/sys/kernel/decouple
+# If the module was loaded with its guard, it always is.
+guarded=$(grep -o 'guarded=1' /proc/cmdline)
 
 # check NAME COMMAND...
 check() {
@@ -31,7 +33,7 @@ soon() {
 	false
 }
 
-on() { tacet on --module decouple.ko "$@"; }
+on() { tacet on --module decouple.ko ${guarded:+--guarded} "$@"; }
 online() { [ "$(cat $cpus/online)" = "$1" ]; }
 runs_on() { [ "$(cat "$driver/core$1/pid")" != 0 ]; }
 log_is_clean() { ! dmesg | grep -E -A 9 -m 1 'BUG|WARNING|Oops|stall'; }
@@ -76,7 +78,7 @@ launches() {
 	sh -c 'while :; do sleep 0.1; done' &
 	process=$!
 	for turn in $(seq "$launches"); do
-		insmod decouple.ko && decouple -c $((1 + turn % 2)) -p $process &&
+		insmod decouple.ko ${guarded:+"$guarded"} && decouple -c $((1 + turn % 2)) -p $process &&
 			tacet off --force >/dev/null &&
 			online 0-2 || return
 	done
@@ -112,6 +114,13 @@ kvm() {
 		tacet off --force && ./module-test kvm && rmmod kvm_amd
 }
 
+# KVM and the guard exclude each other. An open /dev/kvm stands for a guest.
+kvm_or_guard() {
+	! { modprobe kvm_amd && ./module-test kvm; } && tacet off && modprobe kvm_amd &&
+		./module-test kvm && on 2>&1 3</dev/kvm | grep "KVM's guests" && [ ! -e $driver ] &&
+		on && decouple true && tacet off && ./module-test kvm && rmmod kvm_amd
+}
+
 no_kprobes() {
 	insmod decouple.ko kprobes=0 && dmesg | grep 'no kprobe on x64_sys_call' &&
 		decouple python3 -c 'import os; assert all(os.getppid() for _ in range(100))' &&
@@ -129,11 +138,13 @@ sleep_now() {
 }
 
 suspend() {
+	trust=$(cat $driver/trust)
 	echo 600000 >/sys/module/decouple/parameters/keep_ms
 	spin_on 1 && ! sleep_now &&
 		dmesg | grep 'cannot sleep while a thread is decoupled on core 1' &&
 		kill "$spinner" && soon '! runs_on 1' && sleep_now &&
 		dmesg | grep 'Waking up from system sleep state S3' &&
+		[ "$(cat $driver/trust)" = "$trust" ] &&
 		timeout 60 decouple -c 1 true && timeout 60 decouple -c 2 true
 }
 
@@ -170,7 +181,11 @@ case $(cat /proc/cmdline) in
 	check "an administrator's offline core stays offline, and so does a thread's" hotplug
 	on >/dev/null
 	check 'a core comes back to Linux after its reservation' reservation
-	check "KVM's guests run beside decoupled threads, in one, and after tacet off" kvm
+	if [ -n "$guarded" ]; then
+		check "KVM's guests run before the guard and after it" kvm_or_guard
+	else
+		check "KVM's guests run beside decoupled threads, in one, and after tacet off" kvm
+	fi
 	check 'without kprobes threads are decoupled all the same' no_kprobes
 	on >/dev/null
 	check 'the machine sleeps only without decoupled threads, and decouples afterwards' suspend

@@ -1,0 +1,112 @@
+#!/bin/sh
+# SPDX-License-Identifier: GPL-2.0
+# Stray accesses of Linux meet the guard. The folder has decouple.ko, stray.ko and in-mode. The
+# script needs only BusyBox, because it runs on Bochs, too. With the argument "devices" the machine
+# has an IOMMU and QEMU's device edu, and the folder has edu.ko.
+driver=/sys/kernel/decouple
+
+# check NAME COMMAND...
+check() {
+	name=$1
+	shift
+	if ("$@") >/said 2>&1; then
+		echo "ok $name"
+	else
+		tail -n 10 /said
+		echo "not ok $name"
+	fi
+}
+
+trust_is() { cat $driver/trust && [ "$(cat $driver/trust)" = "$1" ]; }
+decouples() { ./in-mode decoupled /bin/sh -c : 2>&1 | grep 'decoupled 1 times'; }
+log_is_clean() { ! dmesg | grep -E -A 9 -m 1 'BUG|WARNING.*decouple|Oops|stall'; }
+hidden() { dmesg | sed -n 's/.*hides .mem \(.*\)-\(.*\)].*/first=\1 last=\2/p' | tail -n 1; }
+
+# strays "PAGES READS WRITES" OPTIONS...: so many accesses of stray.ko succeed.
+strays() {
+	expected=$1
+	shift
+	insmod stray.ko "$@" || return
+	found=$(cd /sys/module/stray/parameters && cat pages reads writes | xargs)
+	rmmod stray && echo "$found" && [ "$found" = "$expected" ]
+}
+
+# Linux reaches one page of each compute core, through which the two talk.
+memory_is_hidden() {
+	shared=$(($(grep -c '^processor' /proc/cpuinfo) - 1))
+	# shellcheck disable=SC2046 # two words
+	strays "511 $shared $shared" $(hidden)
+}
+
+code_is_protected() {
+	strays '1 1 0' "code=0x$(sed -n 's/ . resident_code\t.*//p' /proc/kallsyms)"
+}
+
+is_logged() {
+	for _ in $(seq 100); do
+		dmesg | grep 'the guard has refused .* a write of' && return
+		sleep 0.2
+	done
+	false
+}
+
+# A CPU that was a compute core is a guest again when Linux has it back.
+is_guarded_again() {
+	echo 1 >/sys/devices/system/cpu/cpu1/online && read -r self _ </proc/self/stat &&
+		taskset -p 2 "$self" && code_is_protected
+}
+
+# Under VMX the guard has to pass on each NMI.
+nmis_arrive() {
+	before=$(grep NMI: /proc/interrupts)
+	echo l >/proc/sysrq-trigger && [ "$(grep NMI: /proc/interrupts)" != "$before" ]
+}
+
+# The device writes a word to the first hidden page, and reads it back.
+device_finds() {
+	first=$(hidden)
+	first=${first%% *}
+	insmod edu.ko "address=${first#first=}" value=0x5a5a5a5a || return
+	found=$(cat /sys/module/edu/parameters/found)
+	rmmod edu && echo "$found" && [ "$found" "$1" $((0x5a5a5a5a)) ]
+}
+
+device_is_refused() { device_finds -ne && dmesg | grep 'DMA Write.*fault addr'; }
+
+# An administrator lets the device pass the IOMMU.
+loses_iommu() {
+	for device in /sys/bus/pci/devices/*; do
+		[ "$(cat "$device/device")" != 0x11e8 ] || echo identity >"$device/iommu_group/type"
+	done
+	trust_is guarded
+}
+
+is_refused_without_iommu() {
+	! insmod decouple.ko iommu=1 && [ ! -e $driver ] && dmesg | grep 'no IOMMU confines the device'
+}
+
+if [ "${1-}" = devices ]; then
+	check 'with an IOMMU the guard starts' insmod decouple.ko iommu=1
+	check 'the level of trust is the highest' trust_is 'guarded, devices too'
+	check 'a device does not reach a hidden page, and the log says so' device_is_refused
+else
+	check 'the guard starts' insmod decouple.ko guarded=1
+	check 'the level of trust is guarded' trust_is guarded
+fi
+check 'an access to an ordinary page succeeds' strays '1 1 1'
+check 'Linux neither reads nor writes the hidden pages' memory_is_hidden
+check 'Linux does not write to the code of compute cores' code_is_protected
+check 'the log has the refusals' is_logged
+check 'NMIs reach Linux' nmis_arrive
+check 'a thread is decoupled after all that' decouples
+check 'a core that comes back is guarded again' is_guarded_again
+if [ "${1-}" = devices ]; then
+	check 'the level falls when a device passes the IOMMU' loses_iommu
+	# This spoils the vector of divide errors, which no thread meets any more.
+	check 'and then the device reaches the page' device_finds -eq
+fi
+check 'the guard withdraws' rmmod decouple
+check 'the highest level is refused with a device that no IOMMU confines' is_refused_without_iommu
+check 'without the guard the level is open' eval 'insmod decouple.ko && trust_is open'
+check 'the log has no complaint' log_is_clean
+echo status 0
