@@ -48,6 +48,16 @@ int gossip_report(double load, double progress, struct gossip_news *news);
  */
 int gossip_cores(int wanted, int *cores);
 
+/*
+ * Set the program's target, for which the node's broker sizes it: so many steps a second, or the time by which all must be done.
+ * 0 removes the target. Each gossip_report then ends a step, and its load is the seconds that the step has computed.
+ */
+int gossip_target_rate(double steps_per_second);
+int gossip_target_deadline(double unix_seconds);
+
+/* Why the program will miss its target, as of the last call; null if it will not. Valid until the thread's next call of this. */
+const char *gossip_missed(void);
+
 /* The name of a failed node, 0 <= index < failed_nodes, as MPI_Get_processor_name tells it there; name has GOSSIP_NAME bytes. */
 int gossip_failed_node(int index, char *name);
 

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::ffi::{CStr, CString, c_char, c_double, c_int};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::{Error, Kind, News, Program};
+use crate::{Error, Kind, News, Program, Target};
 
 /// `GOSSIP_NAME`.
 const NAME: usize = 256;
@@ -24,6 +24,8 @@ static PROGRAM: Mutex<Option<Program>> = Mutex::new(None);
 thread_local! {
     /// The message of this thread's last failure.
     static MESSAGE: RefCell<CString> = RefCell::default();
+    /// The last answer of `gossip_missed` to this thread.
+    static MISSED: RefCell<CString> = RefCell::default();
 }
 
 fn locked() -> MutexGuard<'static, Option<Program>> {
@@ -138,6 +140,36 @@ pub unsafe extern "C" fn gossip_failed_node(index: c_int, name: *mut c_char) -> 
         // SAFETY: not null, and the caller vouches for the room.
         unsafe { name.cast::<[c_char; NAME]>().write(copy(failed)) };
         Ok(0)
+    })
+}
+
+/// A target of 0 is none.
+fn aim(number: c_double, target: fn(f64) -> Target) -> c_int {
+    let target = (number != 0.0).then(|| target(number));
+    with(|program| Ok(program.aim(target).map_or_else(|error| fail(&error.to_string()), |()| 0)))
+}
+
+/// See gossip.h.
+#[unsafe(no_mangle)]
+pub extern "C" fn gossip_target_rate(steps_per_second: c_double) -> c_int {
+    aim(steps_per_second, Target::Rate)
+}
+
+/// See gossip.h.
+#[unsafe(no_mangle)]
+pub extern "C" fn gossip_target_deadline(unix_seconds: c_double) -> c_int {
+    aim(unix_seconds, Target::Deadline)
+}
+
+/// See gossip.h.
+#[unsafe(no_mangle)]
+pub extern "C" fn gossip_missed() -> *const c_char {
+    let missed = locked().as_ref().and_then(|program| CString::new(program.news().missed.clone()?).ok());
+    missed.map_or(std::ptr::null(), |missed| {
+        MISSED.with_borrow_mut(|kept| {
+            *kept = missed;
+            kept.as_ptr()
+        })
     })
 }
 

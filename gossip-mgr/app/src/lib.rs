@@ -27,7 +27,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use nix::sys::socket::{MsgFlags, send};
-pub use wire::{Advice, Kind, News, PROTOCOL, Told};
+pub use wire::{Advice, Kind, News, PROTOCOL, Target, Told};
 use wire::{Request, Response};
 
 /// Longest that a call waits for the manager, and how long the next ones leave it alone if it did not answer.
@@ -58,6 +58,17 @@ pub enum Error {
         /// The progress.
         progress: f64,
     },
+}
+
+/// Why a target was not set.
+#[derive(Debug, thiserror::Error)]
+pub enum TargetError {
+    /// The number is no rate and no time.
+    #[error("a target is a rate above 0, or a time in seconds since 1970, and not {0}")]
+    Value(f64),
+    /// The manager has not heard of the target yet. A later call tells it.
+    #[error(transparent)]
+    Untold(#[from] Error),
 }
 
 /// The calling process, as the manager knows it. The cores go back when it is dropped.
@@ -117,8 +128,23 @@ impl Program {
             return Err(Error::Value { load, progress });
         }
         (self.told.load, self.told.progress) = (load, progress);
+        self.told.steps += 1;
         self.tell()?;
         Ok(&self.news)
+    }
+
+    /// Sets the target, or removes it. With a target, the load of each report must be the seconds that the step has computed.
+    ///
+    /// # Errors
+    /// If the target's number is not above 0, or if no manager answers.
+    pub fn aim(&mut self, target: Option<Target>) -> Result<(), TargetError> {
+        if let Some(Target::Rate(number) | Target::Deadline(number)) = target
+            && !(number.is_finite() && number > 0.0)
+        {
+            return Err(TargetError::Value(number));
+        }
+        self.told.target = target;
+        Ok(self.tell()?)
     }
 
     /// Asks for so many cores in all, and returns those that the program has now: the cores that it already had come first, in

@@ -21,6 +21,22 @@ pub struct Told {
     pub wanted: usize,
     /// The cores that it has and keeps.
     pub cores: Vec<u16>,
+    /// How often it has reported. Each report ends a step.
+    #[serde(default)]
+    pub steps: u64,
+    /// How fast it must be.
+    #[serde(default)]
+    pub target: Option<Target>,
+}
+
+/// How fast a program must be. The broker sizes the program for that.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Target {
+    /// Steps a second.
+    Rate(f64),
+    /// The time at which all must be done, in seconds since 1970.
+    Deadline(f64),
 }
 
 /// The manager's answer.
@@ -34,6 +50,9 @@ pub struct News {
     pub failed_nodes: Vec<String>,
     /// The advice for this node.
     pub advice: Option<Advice>,
+    /// Why the program will miss its target, if the broker foresees that.
+    #[serde(default)]
+    pub missed: Option<String>,
 }
 
 /// The ways in which a program can help its node, the most urgent first.

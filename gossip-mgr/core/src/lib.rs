@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 pub mod board;
+pub mod broker;
 pub mod collective;
 pub mod colony;
 pub mod detector;

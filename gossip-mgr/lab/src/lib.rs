@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod axis;
+mod broker;
 mod checkpoints;
 mod collectives;
 mod coordinator;
@@ -71,6 +72,14 @@ enum Experiment {
         /// Most workers, 10 to 100,000; each power of ten up to this is simulated.
         #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(10..=100_000))]
         workers: u32,
+    },
+    /// The broker's policies: the cores that programs with targets get, against static reservations.
+    ///
+    /// Bound: the policy `fewest` meets all targets with at most 75 % of the reservations' core time.
+    Broker {
+        /// Cores of the node, 3 to 1,024.
+        #[arg(long, default_value_t = 48, value_parser = clap::value_parser!(u32).range(3..=1_024))]
+        cores: u32,
     },
     /// Every fault set on small rings against the fail-proof stop rule.
     ///
@@ -351,6 +360,7 @@ pub fn run(args: &Args) -> anyhow::Result<bool> {
             },
             plots,
         ),
+        Experiment::Broker { cores } => broker::run(*cores as usize, args.seed, plots),
         Experiment::Pool { workers } => pool::run(*workers, args.seed, plots),
         Experiment::FailProof { processes, faults, starts, any_losses } => {
             let losses = if *any_losses { Losses::Any } else { Losses::Useful };

@@ -1,6 +1,7 @@
 //! The configuration file: TOML, every key optional, unknown keys refused.
 
 pub mod address;
+pub mod broker;
 pub mod check;
 pub mod checkpoint;
 pub mod coordinator;
@@ -13,6 +14,7 @@ use gossip_core::detector::Tuning;
 use gossip_core::node::Settings;
 use serde::Deserialize;
 
+use broker::BrokerSection;
 use checkpoint::CheckpointSection;
 
 /// An error in a configuration.
@@ -98,6 +100,8 @@ pub struct Config {
     pub sensors: SensorsSection,
     /// `[advice]`
     pub advice: AdviceSection,
+    /// `[broker]`; without it programs get equal shares, and cells keep their size.
+    pub broker: Option<BrokerSection>,
     /// `[checkpoint]`; without it the node keeps no checkpoints.
     pub checkpoint: Option<CheckpointSection>,
 }
@@ -223,11 +227,14 @@ pub struct SensorsSection {
     pub proc: PathBuf,
     /// Where sysfs is mounted.
     pub sys: PathBuf,
+    /// The file in which the manager of cells describes them.
+    pub cells: PathBuf,
 }
 
 impl Default for SensorsSection {
     fn default() -> Self {
-        Self { interval_ms: 1_000, max_temperature: 90, proc: "/proc".into(), sys: "/sys".into() }
+        let cells = "/run/tacet-cells/state.json".into();
+        Self { interval_ms: 1_000, max_temperature: 90, proc: "/proc".into(), sys: "/sys".into(), cells }
     }
 }
 
@@ -428,6 +435,13 @@ impl Config {
             &advice.hook_timeout_s,
             "1 to 86400 are allowed",
         );
+        if let Some(BrokerSection { interval_ms, core_watts, node_watts, .. }) = &self.broker {
+            let watts = |watts: &f64| (0.0..=100_000.0).contains(watts);
+            let is_interval = (50..=3_600_000).contains(interval_ms);
+            rule(is_interval, &["broker.interval_ms"], interval_ms, "50 to 3600000 are allowed");
+            rule(watts(core_watts), &["broker.core_watts"], core_watts, "0 to 100000 are allowed");
+            rule(watts(node_watts), &["broker.node_watts"], node_watts, "0 to 100000 are allowed");
+        }
         for (key, path) in self.paths() {
             let is_fine = path.is_none_or(|path| !path.as_os_str().is_empty() && !path.starts_with("~"));
             let shown = path.map(|path| format!("`{}`", path.display())).unwrap_or_default();

@@ -291,19 +291,35 @@ enum Event {
 
 /// A line of the audit log. That a decision holds, and that it is over, is also the hook's input.
 #[derive(Serialize)]
-struct Record<'a> {
+struct Record<'a, E> {
     unix_ms: u128,
     node: SocketAddr,
     #[serde(flatten)]
-    event: &'a Event,
+    event: &'a E,
     #[serde(flatten)]
     advice: Option<&'a Advice>,
 }
 
-impl Record<'_> {
-    fn line(node: SocketAddr, event: &Event, advice: Option<&Advice>) -> String {
+impl<E: Serialize> Record<'_, E> {
+    fn line(node: SocketAddr, event: &E, advice: Option<&Advice>) -> String {
         let unix_ms = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
         FORMAT.text(&Record { unix_ms, node, event, advice })
+    }
+}
+
+/// The audit log, for decisions that no hook hears of.
+#[derive(Clone)]
+pub struct Notes {
+    me: SocketAddr,
+    log: Option<Rc<AuditLog>>,
+}
+
+impl Notes {
+    /// Appends a line with the fields of `event`.
+    pub fn add(&self, event: &impl Serialize) {
+        if let Some(log) = &self.log {
+            log.append(Record::line(self.me, event, None));
+        }
     }
 }
 
@@ -364,6 +380,11 @@ impl Adviser {
     /// Tells that this node, `me`, begins.
     pub fn start(&self, me: SocketAddr) {
         self.tell(me, Event::Started { dry_run: self.config.dry_run }, None);
+    }
+
+    /// The audit log of this node, `me`.
+    pub fn notes(&self, me: SocketAddr) -> Notes {
+        Notes { me, log: self.log.clone() }
     }
 
     /// The advice that holds now.

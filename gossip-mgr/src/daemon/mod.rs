@@ -2,11 +2,14 @@
 
 pub mod advice;
 mod audit;
+mod broker;
 mod calls;
+mod cells;
 pub mod control;
 mod hook;
 mod incarnation;
 mod metrics;
+mod pace;
 mod programs;
 mod sensors;
 mod service_cores;
@@ -47,9 +50,11 @@ use crate::checkpoint::{self, Known};
 use crate::config::key::{self, KeyError};
 use crate::config::{Config, ConfigError};
 use advice::{Advice, Adviser, decide};
+use broker::Broker;
+use cells::Cells;
 use control::{Request, Response, Versioned, Visits};
 use metrics::{Failure, Label, Metrics};
-use programs::{Failures, Programs};
+use programs::{Failures, Grant, Programs};
 use sensors::Sensors;
 use service_cores::ServiceCores;
 use view::{Explained, NodeStatus, Status};
@@ -124,6 +129,7 @@ struct Daemon {
     joins: u32,
     joins_alone: u32,
     programs: Programs,
+    broker: Option<Broker>,
     visits: Visits,
     service_cores: ServiceCores,
     failures: Failures,
@@ -185,7 +191,9 @@ async fn serve(
     let mut tick = interval(Duration::from_micros(node.tick_interval()));
     let mut advise = interval(Duration::from_secs(config.advice.interval_s));
     let mut join = interval(JOIN_AGAIN);
-    for timer in [&mut tick, &mut advise, &mut join] {
+    let mut size = interval(Duration::from_millis(config.broker.clone().unwrap_or_default().interval_ms));
+    let has_broker = config.broker.is_some();
+    for timer in [&mut tick, &mut advise, &mut join, &mut size] {
         timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     }
     let mut terminate = signal(SignalKind::terminate())?;
@@ -196,6 +204,7 @@ async fn serve(
     let adviser = Adviser::new(config.advice.clone(), &metrics).context("cannot start the audit log's thread")?;
     adviser.start(addr);
     let daemon = Rc::new(RefCell::new(Daemon {
+        broker: config.broker.clone().map(|section| Broker::new(section, adviser.notes(addr))),
         adviser,
         node,
         sealer: Sealer::new(key.clone(), addr, incarnation),
@@ -247,6 +256,7 @@ async fn serve(
             }
             Some(reason) = maintained.recv() => daemon.borrow_mut().maintenance = reason,
             _ = advise.tick() => daemon.borrow_mut().advise(),
+            _ = size.tick(), if has_broker => daemon.borrow_mut().size(),
             _ = join.tick() => {
                 daemon.borrow_mut().join();
                 let failures = daemon.borrow().metrics.failures(Failure::Checkpoint);
@@ -582,12 +592,32 @@ impl Daemon {
         }
     }
 
-    /// The answer to a program's message.
-    fn news(&mut self, visit: u64, pid: i32, told: gossip::Told) -> gossip::News {
+    /// The cores that no thread uses.
+    fn idle_cores(&self) -> CoreSet {
         // Without Tacet there are no cores that belong to one program only: any may be shared out.
-        let all = || (0..self.report.core_load.len() as u16).collect();
-        let idle: CoreSet = self.report.compute_free.clone().unwrap_or_else(all);
-        let (cores, cores_due) = self.programs.tell(visit, pid, told, idle.iter());
+        self.report.compute_free.clone().unwrap_or_else(|| (0..self.report.core_load.len() as u16).collect())
+    }
+
+    /// A round of the broker.
+    fn size(&mut self) {
+        let idle = self.idle_cores();
+        match (Cells::read(&self.config.sensors.cells), &mut self.broker) {
+            (Ok(cells), Some(broker)) => broker.decide(&mut self.programs, &cells, idle.iter()),
+            // Programs that ask for cores get the same error.
+            (Err(reason), _) => debug!(reason, "the broker waits"),
+            (_, None) => {}
+        }
+    }
+
+    /// The answer to a program's message.
+    fn news(&mut self, visit: u64, pid: i32, told: gossip::Told) -> Result<gossip::News, String> {
+        let sensors = &self.config.sensors;
+        let cells = if told.wanted > 0 { Cells::read(&sensors.cells)? } else { Cells::default() };
+        let (cell, idle) = match cells.of_process(&sensors.proc, pid) {
+            Some((name, cell)) => (Some(name), cell.cores().to_vec()),
+            None => (None, self.idle_cores().iter().filter(|&core| !cells.have(core)).collect()),
+        };
+        let Grant { cores, due: cores_due, missed } = self.programs.tell(visit, pid, cell, told, &idle);
         let failed_nodes = self.failures.since(visit);
         let advice = self.adviser.current().iter().find_map(|advice| {
             let (kind, node) = match advice {
@@ -599,7 +629,7 @@ impl Daemon {
             };
             Some(gossip::Advice { kind, node: node.map(|&node| self.name(node)) })
         });
-        gossip::News { cores, cores_due, failed_nodes, advice }
+        Ok(gossip::News { cores, cores_due, failed_nodes, advice, missed })
     }
 
     /// A node's host name, or its address while it has not reported.
@@ -674,7 +704,9 @@ impl Visit {
                 Response::Status(Box::new(status))
             }
             Request::Explain { node } => daemon.explain(node),
-            Request::Program(told) => Response::News(daemon.news(self.number, self.pid, told)),
+            Request::Program(told) => {
+                daemon.news(self.number, self.pid, told).map_or_else(Response::Error, Response::News)
+            }
         }
     }
 }

@@ -1,8 +1,9 @@
 //! The programs of this node that talk with the manager by libgossip, and the cores that each of them has.
 //!
 //! The first program that asks for a free core gets it, and it is never taken away. While some programs have less than
-//! an equal share, those above it are told how many cores they should give back, and get no more. Nothing here keeps a
-//! program from using a core that it was not given.
+//! an equal share, those above it are told how many cores they should give back, and get no more. The broker may set
+//! other shares. The programs of a cell share the cell's cores among themselves. Nothing here keeps a program from
+//! using a core that it was not given.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -10,6 +11,8 @@ use std::time::Instant;
 
 use gossip::Told;
 use serde::{Deserialize, Serialize};
+
+use super::pace::Pace;
 
 /// The status of a program.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -21,12 +24,52 @@ pub struct ProgramStatus {
     /// Its last message, with the cores that it has.
     #[serde(flatten)]
     pub told: Told,
+    /// Why it will miss its target.
+    #[serde(default)]
+    pub missed: Option<String>,
 }
 
-struct Program {
-    pid: i32,
-    told: Told,
+/// A program that is connected.
+pub struct Program {
+    /// Its process.
+    pub pid: i32,
+    /// The cell that it is in.
+    pub cell: Option<String>,
+    /// Its last message, with the cores that it has.
+    pub told: Told,
     told_at: Instant,
+    /// Its steps.
+    pub pace: Pace,
+    /// The cores that it could use.
+    pub most: usize,
+    /// Its share, if the broker has set one.
+    pub cap: Option<usize>,
+    /// Why it will miss its target.
+    pub missed: Option<String>,
+    /// Whether the last answer has asked it to give cores back.
+    is_asked: bool,
+}
+
+impl Program {
+    fn new(pid: i32) -> Self {
+        let (told, told_at, pace) = (Told::default(), Instant::now(), Pace::default());
+        Self { pid, cell: None, told, told_at, pace, most: 0, cap: None, missed: None, is_asked: false }
+    }
+
+    fn wanted(&self) -> usize {
+        self.told.wanted.min(self.cap.unwrap_or(usize::MAX))
+    }
+}
+
+/// The answer to a program.
+#[derive(Debug)]
+pub struct Grant {
+    /// Its cores.
+    pub cores: Vec<u16>,
+    /// How many of them it should give back.
+    pub due: usize,
+    /// Why it will miss its target.
+    pub missed: Option<String>,
 }
 
 /// All that are connected, by the numbers of their connections.
@@ -42,24 +85,43 @@ struct Demand {
 }
 
 impl Programs {
-    /// Takes what a program says, and gives it cores out of `idle`, those of the node that are not in use. Returns its cores and
-    /// how many of them are due.
-    pub fn tell(&mut self, id: u64, pid: i32, mut told: Told, idle: impl Iterator<Item = u16>) -> (Vec<u16>, usize) {
-        let others: BTreeSet<u16> =
-            self.0.iter().filter(|(other, _)| **other != id).flat_map(|(_, other)| other.told.cores.clone()).collect();
+    /// Takes what a program says, and gives it cores out of `idle`: those of its `cell`, or those of the node that are not in use.
+    pub fn tell(&mut self, id: u64, pid: i32, cell: Option<&String>, mut told: Told, idle: &[u16]) -> Grant {
+        let others = || self.0.iter().filter(|(other, _)| **other != id).map(|(_, other)| other);
+        let taken: BTreeSet<u16> = others().flat_map(|other| other.told.cores.clone()).collect();
+        let in_cell = others().filter(|other| cell.is_some() && other.cell.as_ref() == cell);
+        let tenants_cores = told.cores.len() + in_cell.map(|other| other.told.cores.len()).sum::<usize>();
         // Cores that the program got from an earlier run of this manager may belong to another program by now.
-        told.cores.retain(|core| !others.contains(core));
-        let free: Vec<u16> = idle.filter(|core| !others.contains(core) && !told.cores.contains(core)).collect();
-        let (has, wanted) = (told.cores.len(), told.wanted);
-        self.0.insert(id, Program { pid, told, told_at: Instant::now() });
+        told.cores.retain(|core| !taken.contains(core) && (cell.is_none() || idle.contains(core)));
+        let free: Vec<u16> =
+            idle.iter().copied().filter(|core| !taken.contains(core) && !told.cores.contains(core)).collect();
 
-        let Demand { share, missing } = self.demand(free.len());
+        let program = self.0.entry(id).or_insert_with(|| Program::new(pid));
+        program.pace.note(&program.told, &told, tenants_cores);
+        // The wish of a program that gives cores back says nothing about the cores that it could use.
+        if told.wanted != program.told.wanted && !(program.is_asked && told.wanted < program.told.wanted) {
+            program.most = told.wanted;
+        }
+        // The daemon looks for the cell only of a program that wants cores.
+        if told.wanted > 0 {
+            program.cell = cell.cloned();
+        }
+        (program.told, program.told_at) = (told, Instant::now());
+        let (has, wanted) = (program.told.cores.len(), program.wanted());
+
+        let Demand { share, missing } = self.demand(cell, free.len());
         let own = wanted.min(share).saturating_sub(has);
         let beyond = wanted.saturating_sub(has.max(share)).min(free.len().saturating_sub(missing));
+        self.0.get_mut(&id).expect("it was just put there").told.cores.extend(free.iter().take(own + beyond));
+        let due = self.due(id, cell, free.len().saturating_sub(own + beyond));
         let program = self.0.get_mut(&id).expect("it was just put there");
-        program.told.cores.extend(free.iter().take(own + beyond));
-        let cores = program.told.cores.clone();
-        (cores, self.due(id, free.len() - free.len().min(own + beyond)))
+        program.is_asked = due > 0;
+        Grant { cores: program.told.cores.clone(), due, missed: program.missed.clone() }
+    }
+
+    /// All of them, with the numbers of their connections.
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = (u64, &mut Program)> {
+        self.0.iter_mut().map(|(&id, program)| (id, program))
     }
 
     /// A program has ended, or closed its connection.
@@ -67,21 +129,29 @@ impl Programs {
         self.0.remove(&id);
     }
 
-    fn demand(&self, free: usize) -> Demand {
-        let asking = || self.0.values().map(|program| &program.told).filter(|told| told.wanted > 0);
-        let all = free + asking().map(|told| told.cores.len()).sum::<usize>();
+    /// The programs that share the cores of a cell, or those outside of all cells.
+    fn neighbours(&self, cell: Option<&String>) -> impl Iterator<Item = (u64, &Program)> {
+        self.0.iter().filter(move |(_, program)| program.cell.as_ref() == cell).map(|(&id, program)| (id, program))
+    }
+
+    fn demand(&self, cell: Option<&String>, free: usize) -> Demand {
+        let asking = || self.neighbours(cell).map(|(_, program)| program).filter(|program| program.wanted() > 0);
+        let all = free + asking().map(|program| program.told.cores.len()).sum::<usize>();
         let share = (all / asking().count().max(1)).max(1);
-        let missing = asking().map(|told| told.wanted.min(share).saturating_sub(told.cores.len())).sum();
+        let missing = asking().map(|it| it.wanted().min(share).saturating_sub(it.told.cores.len())).sum();
         Demand { share, missing }
     }
 
-    /// How many cores a program should give back: the one with most cores does so first, and none does so as long as
-    /// free cores are enough.
-    fn due(&self, id: u64, free: usize) -> usize {
-        let Demand { share, missing } = self.demand(free);
+    /// How many cores a program should give back: those beyond the broker's share. Without a broker the one with most cores
+    /// does so first, and none does so as long as free cores are enough.
+    fn due(&self, id: u64, cell: Option<&String>, free: usize) -> usize {
+        if let Program { cap: Some(cap), told, .. } = &self.0[&id] {
+            return told.cores.len().saturating_sub(*cap);
+        }
+        let Demand { share, missing } = self.demand(cell, free);
         let mut missing = missing.saturating_sub(free);
         let mut holders: Vec<(Reverse<usize>, u64)> =
-            self.0.iter().map(|(&id, program)| (Reverse(program.told.cores.len()), id)).collect();
+            self.neighbours(cell).map(|(id, program)| (Reverse(program.told.cores.len()), id)).collect();
         holders.sort_unstable();
         for (Reverse(has), holder) in holders {
             let due = has.saturating_sub(share).min(missing);
@@ -99,6 +169,7 @@ impl Programs {
             pid: program.pid,
             age_s: program.told_at.elapsed().as_secs_f64(),
             told: program.told.clone(),
+            missed: program.missed.clone(),
         };
         let mut all: Vec<ProgramStatus> = self.0.values().map(status).collect();
         all.sort_by(|a, b| (&a.told.program, a.told.rank, a.pid).cmp(&(&b.told.program, b.told.rank, b.pid)));
@@ -149,7 +220,8 @@ mod tests {
     /// A node with cores 1 to 4, all idle.
     fn ask(programs: &mut Programs, id: u64, wanted: usize, keeps: &[u16]) -> (Vec<u16>, usize) {
         let told = Told { wanted, cores: keeps.to_vec(), ..Told::default() };
-        programs.tell(id, id as i32, told, 1..=4)
+        let Grant { cores, due, .. } = programs.tell(id, id as i32, None, told, &[1, 2, 3, 4]);
+        (cores, due)
     }
 
     #[test]

@@ -203,7 +203,13 @@ impl Status {
                 format!("{:.0}", program.age_s),
             ]
         });
-        table(&["PROGRAM", "RANK", "PID", "LOAD", "DONE %", "CORES", "WANTS", "AGE s"], rows)
+        table(&["PROGRAM", "RANK", "PID", "LOAD", "DONE %", "CORES", "WANTS", "AGE s"], rows) + &self.misses()
+    }
+
+    /// A line for each program that will miss its target.
+    fn misses(&self) -> String {
+        let line = |program: &ProgramStatus| Some(format!("PID {}: {}\n", program.pid, program.missed.as_ref()?));
+        self.programs.iter().filter_map(line).collect()
     }
 
     /// The members.

@@ -152,3 +152,17 @@ fn measured_times_balance_a_repeated_phase_without_steals() {
     let phases = uneven(Balance::Persist);
     assert!(phases[0].0 < 0.51 && phases[3].0 > 0.83 && phases[3].1 == 0, "{phases:?}");
 }
+
+#[test]
+fn workers_without_a_core_steal_nothing_and_each_task_still_runs_once() {
+    let program = Program::matrix_product(6, 1_000_000);
+    for coreless in [2, 4] {
+        let mut scenario = Scenario { coreless: Set::below(coreless), ..Scenario::new(4, 1) };
+        scenario.slowness[3] = 3.0;
+        let phase = simulate(&scenario, &program).phases.remove(0);
+        assert_eq!(phase.starts.len() as u32, program.graph.len());
+        let lanes = phase.trace.unwrap().lanes;
+        assert!(lanes[..coreless as usize].iter().all(|lane| lane.steals == 0));
+        assert_eq!(lanes.iter().any(|lane| lane.steals > 0), coreless < 4);
+    }
+}

@@ -235,8 +235,8 @@ impl Work {
         }
     }
 
-    /// The next task for an idle driver. Without one, the worker looks for work.
-    pub fn next(&mut self, cx: &mut Context) -> Option<Job> {
+    /// The next task for an idle driver. Without one, a worker that may steal looks for work.
+    pub fn next(&mut self, may_steal: bool, cx: &mut Context) -> Option<Job> {
         if self.early_steps.is_some() {
             return None;
         }
@@ -260,7 +260,7 @@ impl Work {
             if self.untold > 0 {
                 cx.post.step(cx.members.leader(), Step::Done(std::mem::take(&mut self.untold)));
             }
-            if matches!(self.settings.balance, Balance::Steal | Balance::Retain) {
+            if may_steal && matches!(self.settings.balance, Balance::Steal | Balance::Retain) {
                 self.thief.search(cx.rng, cx.members, cx.post);
             }
         }

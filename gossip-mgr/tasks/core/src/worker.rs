@@ -46,6 +46,7 @@ pub struct Worker {
     witness: Witness,
     /// The results of the running phase, if an earlier start of the program has saved them.
     saved: Option<Results>,
+    may_steal: bool,
     is_expelled: bool,
 }
 
@@ -65,6 +66,7 @@ impl Worker {
             fenced: Set::default(),
             witness: Box::new(|_| None),
             saved: None,
+            may_steal: true,
             is_expelled: false,
         }
     }
@@ -73,6 +75,12 @@ impl Worker {
     #[must_use]
     pub fn with_witness(self, witness: Witness) -> Self {
         Self { witness, ..self }
+    }
+
+    /// Lets the worker steal tasks, as at first, or keeps it from that. Returns whether this is a change. The driver then
+    /// calls [`next`](Self::next) again.
+    pub fn allow_stealing(&mut self, may_steal: bool) -> bool {
+        std::mem::replace(&mut self.may_steal, may_steal) != may_steal
     }
 
     /// Gives the results of the phase that begins next. If this worker leads, that phase ends without running a task.
@@ -100,8 +108,9 @@ impl Worker {
 
     /// The next task to run, if there is one now.
     pub fn next(&mut self, now: Nanos) -> Option<Job> {
+        let may_steal = self.may_steal;
         loop {
-            let job = self.with_work(now, |work, cx| work.next(cx)).flatten();
+            let job = self.with_work(now, |work, cx| work.next(may_steal, cx)).flatten();
             let has_news = !self.post.own.is_empty();
             self.deliver_own(now);
             if job.is_some() || !has_news {

@@ -13,6 +13,7 @@ pub const TRACE: &str = "GOSSIP_POOL_TRACE";
 /// The variable with the folder in which the results of finished phases are saved.
 pub const CHECKPOINT: &str = "GOSSIP_POOL_CHECKPOINT";
 const PATIENCE: &str = "GOSSIP_POOL_PATIENCE";
+const MALLEABLE: &str = "GOSSIP_POOL_MALLEABLE";
 const MEMORY: &str = "GOSSIP_POOL_MEMORY";
 const FOLDER: &str = "GOSSIP_POOL_FOLDER";
 
@@ -23,6 +24,8 @@ pub struct Environment {
     pub checkpoint: Option<PathBuf>,
     /// A worker that is silent for so long counts as dead.
     pub patience: Duration,
+    /// Whether the worker gets its core from gossip-mgr.
+    pub is_malleable: bool,
     /// The bytes of large values that a worker keeps in memory, if the user has chosen.
     memory: Option<u64>,
     /// The folder for the values beyond that.
@@ -36,6 +39,14 @@ fn number(name: &str, unit: &str, least: f64) -> Result<Option<f64>, Error> {
     number.map(Some).ok_or_else(wrong)
 }
 
+fn switch(name: &str) -> Result<bool, Error> {
+    match env::var_os(name).unwrap_or_default() {
+        text if text.is_empty() || text == "0" => Ok(false),
+        text if text == "1" => Ok(true),
+        text => Err(Error::Open(format!("{name} is {text:?}: it must be 0 or 1"))),
+    }
+}
+
 impl Environment {
     pub fn read() -> Result<Self, Error> {
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
@@ -45,6 +56,7 @@ impl Environment {
             trace: env::var_os(TRACE).map(PathBuf::from),
             checkpoint: env::var_os(CHECKPOINT).filter(|folder| !folder.is_empty()).map(PathBuf::from),
             patience: Duration::from_secs_f64(number(PATIENCE, "seconds", 0.1)?.unwrap_or(30.0)),
+            is_malleable: switch(MALLEABLE)?,
             memory: number(MEMORY, "MiB", 0.0)?.map(|mebibytes| (mebibytes * f64::from(1 << 20)) as u64),
             // /tmp is often in memory itself.
             folder: env::var_os(FOLDER).or_else(|| env::var_os("TMPDIR")).map_or("/var/tmp".into(), PathBuf::from),

@@ -22,6 +22,7 @@
 //! 5. Unsafe code is in the C interface, and in the mappings of `shelf` and `signs`.
 #![deny(unsafe_code)]
 
+mod cores;
 mod environment;
 mod error;
 #[allow(unsafe_code)]

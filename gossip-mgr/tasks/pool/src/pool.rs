@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell, RefMut};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::mpsc::{Sender, channel};
 use std::thread::JoinHandle;
 
 use gossip_pool_core::message::Outcome;
@@ -21,7 +22,7 @@ use crate::shared::Shared;
 use crate::shelf::{LARGE, Shelf};
 use crate::signs::{self, Sign};
 use crate::tasks::Tasks;
-use crate::{Error, Phase, net};
+use crate::{Error, Phase, cores, net};
 
 /// Variables in which MPI's and Slurm's starters tell the number of processes.
 const SIZES: [&str; 3] = ["OMPI_COMM_WORLD_SIZE", "PMI_SIZE", "SLURM_STEP_NUM_TASKS"];
@@ -32,6 +33,8 @@ pub struct Pool {
     roster: Arc<Roster>,
     shared: Arc<Shared>,
     network: Option<JoinHandle<()>>,
+    /// The thread that takes and gives back the core of a malleable worker. It ends with the sender.
+    cores: Option<(Sender<()>, JoinHandle<()>)>,
     seat: Option<Seat>,
     trace: Option<PathBuf>,
     sign: Sign,
@@ -101,10 +104,11 @@ impl Pool {
         let network = net::start(roster.clone(), shared.clone(), listener, environment.patience)
             .map_err(|error| Error::Open(format!("cannot start the network's thread: {error}")))?;
         let (network, trace) = (Some(network), environment.trace);
-        Ok(Self {
+        let mut pool = Self {
             roster,
             shared,
             network,
+            cores: None,
             seat: None,
             trace,
             sign,
@@ -112,7 +116,15 @@ impl Pool {
             dead: RefCell::default(),
             runs: Cell::new(0),
             turn: RefCell::new(()),
-        })
+        };
+        if environment.is_malleable {
+            let (thread, shared, (sender, end)) = (cores::Thread::current(), pool.shared.clone(), channel());
+            let started = std::thread::Builder::new().name("gossip-cores".into());
+            let started = started.spawn(move || thread.keep_in_step(&shared, &end));
+            pool.cores =
+                Some((sender, started.map_err(|error| Error::Open(format!("cannot start a thread: {error}")))?));
+        }
+        Ok(pool)
     }
 
     /// The number of this worker, from 0.
@@ -287,8 +299,12 @@ impl Drop for Pool {
             self.leave();
         }
         self.shared.stop();
-        // A panic of that thread has been printed.
+        // A panic of these threads has been printed.
         let _ = self.network.take().map(JoinHandle::join);
+        if let Some((sender, thread)) = self.cores.take() {
+            drop(sender);
+            let _ = thread.join();
+        }
     }
 }
 

@@ -66,6 +66,8 @@ pub type Ask = (String, u64, Operation);
 pub struct Scenario {
     /// For each worker, the factor by which its tasks take longer.
     pub slowness: Vec<f64>,
+    /// The workers that steal no tasks, as they have no compute core.
+    pub coreless: Set,
     /// Workers on each node.
     pub per_node: u32,
     /// The least latency of a message. Each pair of workers has its own latency, up to twice as much.
@@ -91,6 +93,7 @@ impl Scenario {
     pub fn new(workers: u32, seed: u64) -> Self {
         Self {
             slowness: vec![1.0; workers as usize],
+            coreless: Set::default(),
             per_node: 1,
             latency: 2_000,
             detection: 1_000_000,
@@ -187,7 +190,11 @@ pub fn simulate(scenario: &Scenario, program: &Program) -> Run {
     let ranks = 0..scenario.slowness.len() as Rank;
     let nodes: Arc<[u32]> = ranks.clone().map(|rank| rank / scenario.per_node).collect();
     let process = |rank| Process {
-        worker: Worker::new(rank, nodes.clone(), scenario.seed),
+        worker: {
+            let mut worker = Worker::new(rank, nodes.clone(), scenario.seed);
+            worker.allow_stealing(!scenario.coreless.contains(rank));
+            worker
+        },
         asked: 0,
         answers: Vec::new(),
         begun: 0,
