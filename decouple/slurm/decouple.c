@@ -7,19 +7,25 @@
  * The cores are reserved, too, so that nobody else on the node takes them: for a step by its slurmstepd, below which its tasks are. A
  * batch job's script reserves them itself: its steps begin beside it, not below it, and may use what belongs to a process of their user.
  *
+ * With --decouple the job becomes a cell on the node (docs/cell.md), which takes the place of these reservations.
+ *
  * `srun --decouple PROGRAM` starts `decouple PROGRAM`. Slurm lets no plug-in change a step's command, so srun begins anew with the
  * longer one, before it has asked for anything.
  */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <sched.h>
+#include <signal.h>
 #include <slurm/slurm.h>
 #include <slurm/spank.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/wait.h>
 #include <unistd.h>
 #include "../../linux-guest-patches/files/include/uapi/linux/decouple.h"
 
@@ -46,6 +52,14 @@ struct spank_option spank_options[] = {
 	 "run each task alone on a compute core, by `decouple OPTIONS PROGRAM`, such as --decouple=\"-t all\"", 2, 0, take},
 	SPANK_OPTIONS_TABLE_END,
 };
+
+/* Slurm offers the table's options only to srun. The job's steps inherit the option from sbatch and salloc. */
+int slurm_spank_init(spank_t spank, int count, char **arguments)
+{
+	(void)count;
+	(void)arguments;
+	return spank_context() == S_CTX_ALLOCATOR ? (int)spank_option_register(spank, spank_options) : 0;
+}
 
 /* The words of this process's command line, ending in NULL; NULL if there is no memory or no /proc. */
 static char **command_line(size_t *count)
@@ -85,6 +99,14 @@ static int is_option(const char *word, const char *option, size_t shortest)
 	return length >= shortest && !strncmp(word, option, length);
 }
 
+/* Whether a program is a daemon that mpirun or mpiexec starts by srun. The ranks are to have the cores. */
+static int is_launcher(const char *program)
+{
+	const char *name = basename(program);
+
+	return !strcmp(name, "orted") || !strcmp(name, "prted") || !strcmp(name, "hydra_pmi_proxy");
+}
+
 /* srun calls this once for each component of a heterogeneous job. */
 int slurm_spank_init_post_opt(spank_t spank, int count, char **arguments)
 {
@@ -107,6 +129,8 @@ int slurm_spank_init_post_opt(spank_t spank, int count, char **arguments)
 	words = command_line(&length);
 	if (!words || program >= length)
 		end("which program?");
+	if (is_launcher(words[program]))
+		return 0;
 	for (size_t word = 1; word < length; word++)
 		if (!strcmp(words[word], ":") || (word < program && is_option(words[word], "--multi-prog", 4)))
 			end("it is for one program: write `decouple` in front of each");
@@ -152,25 +176,128 @@ static int numbers(const char *list, int *into)
 	}
 }
 
+/* Whether this process is in a cell: the driver then refuses any reservation by EPERM, also one of core 0. */
+static int is_in_cell(void)
+{
+	struct decouple_reserve request = {.cores = {1}};
+	int device = open("/dev/decouple", O_RDWR | O_CLOEXEC);
+	int is_in = device >= 0 && ioctl(device, DECOUPLE_RESERVE, &request) && errno == EPERM;
+
+	close(device);
+	return is_in;
+}
+
+/* Slurm's numbers of the cores of a step or job; returns how many there are. */
+static int given(spank_t spank, spank_item_t item, int *into)
+{
+	char *list;
+
+	return spank_get_item(spank, item, &list) == ESPANK_SUCCESS && list ? numbers(list, into) : 0;
+}
+
 /* The compute cores that Slurm chose for the step; none where this is no Tacet. */
 static cpu_set_t cores_of(spank_t spank)
 {
-	static int given[MOST_CORES], compute[MOST_CORES];
-	char *list, line[4096] = "";
+	static int step[MOST_CORES], job[MOST_CORES], compute[MOST_CORES];
+	char line[8192] = "";
 	int file = open("/sys/kernel/decouple/cores", O_RDONLY);
-	int has_compute, has_given;
+	int has_compute = read(file, line, sizeof line - 1) > 0 ? numbers(line, compute) : 0;
+	int has_step = given(spank, S_STEP_ALLOC_CORES, step);
+	/* A cell sees only its own compute cores, which are the job's. */
+	int has_job = is_in_cell() ? given(spank, S_JOB_ALLOC_CORES, job) : 0;
 	cpu_set_t cores;
 
-	CPU_ZERO(&cores);
-	has_compute = read(file, line, sizeof line - 1) > 0 ? numbers(line, compute) : 0;
 	close(file);
-	if (spank_get_item(spank, S_STEP_ALLOC_CORES, &list) != ESPANK_SUCCESS || !list)
-		return cores;
-	has_given = numbers(list, given);
-	for (int core = 0; core < has_given; core++)
-		if (given[core] < has_compute)
-			CPU_SET(compute[given[core]], &cores);
+	CPU_ZERO(&cores);
+	for (int core = 0; core < has_step; core++) {
+		int index = has_job ? 0 : step[core];
+
+		while (index < has_job && job[index] != step[core])
+			index++;
+		if (index < has_compute)
+			CPU_SET(compute[index], &cores);
+	}
 	return cores;
+}
+
+/* Runs `cell slurm WORDS...` as root; the words end in NULL. Returns whether it has succeeded, and logs its message if not. */
+static int run_cell(const char *const *words)
+{
+	const char *command[12] = {"env", "PATH=/usr/local/bin:/usr/bin:/bin", "cell", "slurm"};
+	char *environment[] = {NULL}, said[512] = "";
+	posix_spawn_file_actions_t files;
+	posix_spawnattr_t attributes;
+	int ends[2], status = -1, error;
+	size_t length = 0;
+	sigset_t none;
+	pid_t child;
+
+	for (int word = 0; words[word]; word++)
+		command[4 + word] = words[word];
+	if (pipe2(ends, O_CLOEXEC)) {
+		slurm_error("cannot run cell: %s", strerror(errno));
+		return 0;
+	}
+	posix_spawn_file_actions_init(&files);
+	posix_spawn_file_actions_adddup2(&files, ends[1], STDERR_FILENO);
+	/* The manager of cells outlives the step, and must keep none of its files open. */
+	posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
+	sigemptyset(&none);
+	posix_spawnattr_init(&attributes);
+	posix_spawnattr_setsigmask(&attributes, &none);
+	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_RESETIDS | POSIX_SPAWN_SETSIGMASK);
+	error = posix_spawn(&child, "/usr/bin/env", &files, &attributes, (char **)command, environment);
+	posix_spawnattr_destroy(&attributes);
+	posix_spawn_file_actions_destroy(&files);
+	close(ends[1]);
+	for (ssize_t got = 1; got > 0 || (got < 0 && errno == EINTR);)
+		if ((got = read(ends[0], said + length, sizeof said - 1 - length)) > 0)
+			length += (size_t)got;
+	close(ends[0]);
+	while (!error && waitpid(child, &status, 0) < 0 && errno == EINTR)
+		;
+	if (status)
+		slurm_error("cell slurm %s: %s", words[0], error ? strerror(error) : strtok(said, "\n") ?: "it has failed");
+	return !status;
+}
+
+/* The job's number as a word. */
+static const char *job_of(spank_t spank)
+{
+	static char word[16];
+	uint32_t job = 0;
+
+	spank_get_item(spank, S_JOB_ID, &job);
+	snprintf(word, sizeof word, "%" PRIu32, job);
+	return word;
+}
+
+/* The job's MiB on this node, or 0. Slurm allocates memory only with CR_Memory; otherwise it just passes on --mem. */
+static uint64_t memory_of(spank_t spank)
+{
+	uint64_t mebibytes = 0;
+	char asked[24];
+
+	spank_get_item(spank, S_JOB_ALLOC_MEM, &mebibytes);
+	if (!mebibytes && spank_getenv(spank, "SLURM_MEM_PER_NODE", asked, sizeof asked) == ESPANK_SUCCESS)
+		mebibytes = strtoull(asked, NULL, 10);
+	return mebibytes;
+}
+
+/* Makes the job a cell, with the memory that Slurm has given it. Returns whether the job is one. */
+static int begin_cell(spank_t spank)
+{
+	char *cores = NULL, user[16], memory[24];
+	uint64_t mebibytes = memory_of(spank);
+	uid_t uid = 0;
+
+	if (spank_get_item(spank, S_JOB_ALLOC_CORES, &cores) != ESPANK_SUCCESS || !cores || access("/dev/decouple", F_OK))
+		return 0;
+	spank_get_item(spank, S_JOB_UID, &uid);
+	snprintf(user, sizeof user, "%u", (unsigned)uid);
+	snprintf(memory, sizeof memory, "%" PRIu64 "M", mebibytes);
+	/* A node without RealMemory has 1 MiB for Slurm. */
+	return run_cell((const char *[]){"begin", job_of(spank), user, cores, mebibytes > 1 ? memory : NULL, NULL});
 }
 
 /* Whether it is a script or shell that Slurm runs beside the steps of its job. */
@@ -186,12 +313,18 @@ static int is_script(spank_t spank)
 static int reserve(const cpu_set_t *cores)
 {
 	/* Somebody may be on one of them who came before Slurm gave it away. */
-	struct decouple_reserve request = {.flags = DECOUPLE_RESERVE_OCCUPIED};
-	int device = CPU_COUNT(cores) ? open("/dev/decouple", O_RDWR | O_CLOEXEC) : -1;
+	struct decouple_reserve_1024 request = {.flags = DECOUPLE_RESERVE_OCCUPIED};
+	struct decouple_reserve shorter = {.flags = DECOUPLE_RESERVE_OCCUPIED};
+	int device = CPU_COUNT(cores) && !is_in_cell() ? open("/dev/decouple", O_RDWR | O_CLOEXEC) : -1;
 
 	memcpy(request.cores, cores, sizeof request.cores);
-	/* EBUSY: the job's script has reserved them, or a stranger, whom `decouple` names. */
-	if (device >= 0 && ioctl(device, DECOUPLE_RESERVE, &request) && errno != EBUSY)
+	memcpy(shorter.cores, cores, sizeof shorter.cores);
+	/*
+	 * ENOTTY: the driver is of an earlier release. EBUSY: the job's script has reserved the cores, or a stranger, whom `decouple`
+	 * names.
+	 */
+	if (device >= 0 && ioctl(device, DECOUPLE_RESERVE_1024, &request) &&
+	    (errno != ENOTTY || ioctl(device, DECOUPLE_RESERVE, &shorter)) && errno != EBUSY)
 		slurm_error("cannot reserve the step's compute cores: %s", strerror(errno));
 	return device;
 }
@@ -204,18 +337,19 @@ int slurm_spank_user_init(spank_t spank, int count, char **arguments)
 
 	(void)count;
 	(void)arguments;
-	if (!is_script(spank))
+	/* Without its cell the step runs all the same, with a reservation. */
+	if (!(is_wanted && begin_cell(spank)) && !is_script(spank))
 		reservation = reserve(&cores);
 	return 0;
 }
 
-/* Slurm may begin the job's next step before this one's slurmstepd has ended. */
+/* With the word `energy` in plugstack.conf each step's end tells Slurm the joules of the job's cell. */
 int slurm_spank_exit(spank_t spank, int count, char **arguments)
 {
-	(void)spank;
-	(void)count;
-	(void)arguments;
+	/* Slurm may begin the job's next step before this one's slurmstepd has ended. */
 	close(reservation);
+	if (spank_context() == S_CTX_REMOTE && is_wanted && count && !strcmp(arguments[0], "energy"))
+		run_cell((const char *[]){"account", job_of(spank), NULL});
 	return 0;
 }
 

@@ -23,6 +23,8 @@ int main(void)
 	printf("%lu\n%zu\n%zu\n%d\n", (unsigned long)DECOUPLE_TURNS, offsetof(struct decouple_turns, count),
 	       offsetof(struct decouple_turns, tids), DECOUPLE_TURNS_MAX);
 	printf("%lu\n%zu\n", (unsigned long)DECOUPLE_CELL, offsetof(struct decouple_cell, flags));
+	printf("%lu\n%lu\n%zu\n", (unsigned long)DECOUPLE_RESERVE_1024, (unsigned long)DECOUPLE_RELEASE_1024,
+	       offsetof(struct decouple_reserve_1024, flags));
 	return 0;
 }
 "#;
@@ -66,6 +68,9 @@ fn rust_and_the_linux_header_agree() {
         abi::TURNS_MAX as i64,
         i64::from(abi::CELL),
         offset_of!(abi::Cell, flags) as i64,
+        i64::from(abi::RESERVE_1024),
+        i64::from(abi::RELEASE_1024),
+        offset_of!(abi::Reserve<16>, flags) as i64,
     ];
     assert_eq!(numbers, ours);
 }

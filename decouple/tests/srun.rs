@@ -23,6 +23,22 @@ spank_err_t spank_get_item(spank_t spank, spank_item_t item, ...)
 	return ESPANK_ERROR;
 }
 
+spank_err_t spank_option_register(spank_t spank, struct spank_option *option)
+{
+	(void)spank;
+	(void)option;
+	return ESPANK_ERROR;
+}
+
+spank_err_t spank_getenv(spank_t spank, const char *name, char *value, int room)
+{
+	(void)spank;
+	(void)name;
+	(void)value;
+	(void)room;
+	return ESPANK_ERROR;
+}
+
 void slurm_error(const char *format, ...)
 {
 	va_list arguments;
@@ -82,6 +98,8 @@ fn srun_puts_decouple_before_the_program() {
     starts(&["-n4", "--dec=-t all  -v", "solver"], "[decouple][-t][all][-v][solver]");
     starts(&["--het-group=0,1", "--decouple", "solver"], "[decouple][solver]");
     starts(&["--decouple", "--bcast-exclude=/lib", "solver"], "[decouple][solver]");
+    // The daemon of mpirun, in a job of `sbatch --decouple`.
+    starts(&["--decouple", "/usr/bin/orted", "-mca"], "[/usr/bin/orted][-mca]");
     for (arguments, reason) in [
         (&["--decouple"][..], "which program"),
         (&["--decouple", "--multi-prog", "list"], "it is for one program"),

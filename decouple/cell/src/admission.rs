@@ -66,6 +66,20 @@ pub fn choose_cores(cells: &Cells, name: &Name, count: usize, in_use: &[u32], no
     joined.map_or_else(|| fits(choose(None)), Ok)
 }
 
+/// Checks that the cell `name` can have exactly these cores.
+pub fn check_free(cells: &Cells, name: &Name, cores: &[u32], node: &Node) -> Result<()> {
+    let is_held = |core: &u32| cells.iter().any(|(other, cell)| other != name && cell.held().contains(core));
+    let is_free =
+        |core: &u32| !is_held(core) && node.cores.iter().any(|it| it.number == *core && it.stranger.is_none());
+    ensure!(
+        cores.iter().all(is_free),
+        "{name} needs the cores {}{}",
+        cores::list(cores),
+        others_cores(cells, name, node)
+    );
+    Ok(())
+}
+
 fn others_cores(cells: &Cells, name: &Name, node: &Node) -> String {
     let others = cells.iter().filter(|(other, cell)| *other != name && !cell.held().is_empty());
     let of_cells = others.map(|(other, cell)| format!("; cell {other} has {}", cores::list(cell.held())));

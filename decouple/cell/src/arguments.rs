@@ -71,6 +71,28 @@ pub enum Verb {
         #[arg(long)]
         force: bool,
     },
+    /// For Tacet's plug-in for Slurm
+    #[command(subcommand, hide = true)]
+    Slurm(Slurm),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum Slurm {
+    /// Make a cell of the calling process's job
+    Begin(Begin),
+    /// Tell Slurm the energy that a job has used on this node since the last call
+    Account { job: u32 },
+}
+
+#[derive(Debug, Args, Serialize, Deserialize)]
+pub struct Begin {
+    pub job: u32,
+    pub user: u32,
+    /// Slurm's numbers: 0 is the first compute core
+    #[arg(value_parser = core_list)]
+    pub cores: std::vec::Vec<u32>,
+    #[arg(value_parser = bytes)]
+    pub memory: Option<u64>,
 }
 
 /// The values that are given. The other values stay as they are.
@@ -89,7 +111,7 @@ pub struct Size {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     io_weight: Option<u32>,
     /// The most processes and threads [default: 4096]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=4_000_000))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(Limits::MOST_PROCESSES)))]
     processes: Option<u32>,
 }
 
@@ -148,6 +170,10 @@ fn bytes(text: &str) -> Result<u64, String> {
         Ok(Memory { bytes, node: None }) if bytes >= 4 << 20 => Ok(bytes),
         _ => Err("an amount of memory looks like 512M or 8G, and is at least 4M".into()),
     }
+}
+
+fn core_list(text: &str) -> Result<Vec<u32>, cores::ListError> {
+    text.parse::<cores::CoreList>().map(|list| list.as_slice().to_vec())
 }
 
 fn percent(text: &str) -> Result<u32, String> {

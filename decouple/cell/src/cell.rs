@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::PathBuf;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
@@ -22,6 +23,13 @@ impl FromStr for Name {
         is_name
             .then(|| Self(text.into()))
             .ok_or("a name has 1 to 64 letters, digits and `._-`, and begins with a letter or digit")
+    }
+}
+
+impl Name {
+    /// The name of the cell for a job of Slurm's.
+    pub fn of_job(number: u32) -> Self {
+        Self(format!("slurm-{number}"))
     }
 }
 
@@ -48,6 +56,10 @@ pub struct Limits {
     pub cpu_share: Option<u32>,
     pub io_weight: Option<u32>,
     pub processes: u32,
+}
+
+impl Limits {
+    pub const MOST_PROCESSES: u32 = 4_000_000;
 }
 
 impl Default for Limits {
@@ -99,8 +111,19 @@ pub struct Parked {
     pub core: u32,
 }
 
+/// The job of Slurm's that a cell is for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Job {
+    /// The job's cgroup, from the root of all cgroups.
+    pub cgroup: PathBuf,
+    /// Slurm may remove the cgroup after one step, and make another one of the same name for the next step.
+    pub inode: u64,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Cell {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: Option<Job>,
     pub user: u32,
     pub limits: Limits,
     pub time: Time,

@@ -1,14 +1,15 @@
-//! The cgroup of a cell.
+//! The cgroup of a cell. The cell of a job has Slurm's cgroup, which only Slurm freezes and removes.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use decouple::memory::readable;
 
-use crate::cell::{Limits, Name};
+use crate::cell::{Cell, Cells, Limits, Name};
 
 const MOUNT: &str = "/sys/fs/cgroup";
 /// The parent of the cgroups of all cells and of the manager.
@@ -16,21 +17,36 @@ const PARENT: &str = "tacet-cells";
 /// The default period of `cpu.max`, in microseconds.
 const PERIOD: usize = 100_000;
 
-pub struct Cgroup(PathBuf);
+#[derive(Clone)]
+pub struct Cgroup {
+    folder: PathBuf,
+    is_slurms: bool,
+}
+
+/// The cgroup of a process, from the root of all cgroups.
+pub fn path_of(pid: i32) -> Option<PathBuf> {
+    let text = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
+    text.lines().find_map(|line| line.strip_prefix("0::/")).map(PathBuf::from)
+}
+
+/// The number by which a cgroup differs from an earlier one of the same path.
+pub fn inode(path: &Path) -> Result<u64> {
+    let folder = Path::new(MOUNT).join(path);
+    Ok(fs::metadata(&folder).with_context(|| format!("cannot read {}", folder.display()))?.ino())
+}
 
 /// The cell that a process is in.
-pub fn cell_of(pid: i32) -> Option<Name> {
-    let text = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
-    let path = text.lines().find_map(|line| line.strip_prefix("0::/"))?;
-    path.strip_prefix(PARENT)?.strip_prefix('/')?.split('/').next()?.strip_suffix(".cell")?.parse().ok()
+pub fn cell_of(cells: &Cells, pid: i32) -> Option<&Name> {
+    let folder = Path::new(MOUNT).join(path_of(pid)?);
+    cells.iter().find(|(name, cell)| folder.starts_with(Cgroup::of(name, cell).folder)).map(|(name, _)| name)
 }
 
 /// Makes the parent, and moves this process out of its login session, whose end would kill it.
 pub fn prepare() -> Result<()> {
-    let root = Cgroup(MOUNT.into());
+    let root = Cgroup::at(MOUNT.into());
     let available = root.read("cgroup.controllers").context("cells need cgroup v2")?;
-    let parent = Cgroup(root.0.join(PARENT));
-    let manager = Cgroup(parent.0.join("manager"));
+    let parent = root.child(PARENT);
+    let manager = parent.child("manager");
     manager.make()?;
     // A cell that needs a missing controller is refused when its limit is written.
     for controller in available.split_whitespace().filter(|name| ["cpu", "io", "memory", "pids"].contains(name)) {
@@ -49,27 +65,59 @@ pub fn prepare() -> Result<()> {
 }
 
 impl Cgroup {
-    pub fn of(name: &Name) -> Self {
-        Self(PathBuf::from(MOUNT).join(PARENT).join(format!("{name}.cell")))
+    fn at(folder: PathBuf) -> Self {
+        Self { folder, is_slurms: false }
+    }
+
+    fn child(&self, name: impl AsRef<Path>) -> Self {
+        Self::at(self.folder.join(name))
+    }
+
+    pub fn of(name: &Name, cell: &Cell) -> Self {
+        match &cell.job {
+            Some(job) => Self { folder: Path::new(MOUNT).join(&job.cgroup), is_slurms: true },
+            None => Self::at(Path::new(MOUNT).join(PARENT).join(format!("{name}.cell"))),
+        }
+    }
+
+    pub fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    pub fn has(&self, pid: i32) -> bool {
+        path_of(pid).is_some_and(|path| Path::new(MOUNT).join(path).starts_with(&self.folder))
     }
 
     /// Makes the cgroup if it is not there, and opens it.
     pub fn make(&self) -> Result<File> {
-        let folder = fs::create_dir_all(&self.0).and_then(|()| File::open(&self.0));
-        folder.with_context(|| format!("cannot make {}", self.0.display()))
+        let made = if self.is_slurms { Ok(()) } else { fs::create_dir_all(&self.folder) };
+        made.and_then(|()| File::open(&self.folder)).with_context(|| format!("cannot make {}", self.folder.display()))
     }
 
     pub fn remove(&self) -> Result<()> {
-        fs::remove_dir(&self.0).with_context(|| format!("cannot remove {}", self.0.display()))
+        let removed = if self.is_slurms { Ok(()) } else { fs::remove_dir(&self.folder) };
+        removed.with_context(|| format!("cannot remove {}", self.folder.display()))
+    }
+
+    /// Whether the cgroup with this inode is gone, or has no process left.
+    pub fn is_over(&self, inode: u64) -> bool {
+        !fs::metadata(&self.folder).is_ok_and(|it| it.ino() == inode)
+            || !matches!(self.number("cgroup.events", "populated "), Ok(1))
+    }
+
+    /// The cgroups directly below this one. A cgroup may go at any time, and has none then.
+    fn children(&self) -> Vec<Self> {
+        let entries = fs::read_dir(&self.folder).into_iter().flatten().flatten();
+        entries.filter(|entry| entry.file_type().is_ok_and(|it| it.is_dir())).map(|it| Self::at(it.path())).collect()
     }
 
     fn read(&self, file: &str) -> Result<String> {
-        let path = self.0.join(file);
+        let path = self.folder.join(file);
         fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))
     }
 
     fn write(&self, file: &str, value: impl ToString) -> Result<()> {
-        let (path, value) = (self.0.join(file), value.to_string());
+        let (path, value) = (self.folder.join(file), value.to_string());
         let written = File::options().write(true).open(&path).and_then(|mut file| file.write_all(value.as_bytes()));
         written.with_context(|| format!("cannot write {value} to {}", path.display()))
     }
@@ -77,7 +125,7 @@ impl Cgroup {
     /// The number behind `key` in a file with lines of a key and a number.
     fn number(&self, file: &str, key: &str) -> Result<u64> {
         let number = self.read(file)?.lines().find_map(|line| line.strip_prefix(key)?.trim().parse().ok());
-        number.with_context(|| format!("{} has no {key}", self.0.join(file).display()))
+        number.with_context(|| format!("{} has no {key}", self.folder.join(file).display()))
     }
 
     pub fn limit(&self, limits: Limits, service_cores: usize) -> Result<()> {
@@ -101,25 +149,42 @@ impl Cgroup {
         ];
         settings.into_iter().try_for_each(|(file, value, unlimited)| match value {
             Some(value) => self.write(file, value),
-            None if self.0.join(file).exists() => self.write(file, unlimited),
+            None if self.folder.join(file).exists() => self.write(file, unlimited),
             None => Ok(()),
         })
+    }
+
+    pub fn limit_memory(&self, bytes: u64) -> Result<()> {
+        self.write("memory.max", bytes)
     }
 
     pub fn add(&self, pid: i32) -> Result<()> {
         self.write("cgroup.procs", pid)
     }
 
+    /// The user's processes. Slurm keeps its own ones beside each step's cgroup `user`.
     pub fn processes(&self) -> Result<Vec<i32>> {
+        if self.is_slurms {
+            return Ok(self.children().iter().flat_map(|step| step.child("user").processes_below()).collect());
+        }
         Ok(self.read("cgroup.procs")?.lines().filter_map(|pid| pid.parse().ok()).collect())
     }
 
-    /// Whether there are processes, and a signal has stopped all of them.
+    fn processes_below(&self) -> Vec<i32> {
+        let below = self.children().into_iter().flat_map(|child| child.processes_below());
+        self.processes().unwrap_or_default().into_iter().chain(below).collect()
+    }
+
+    /// Whether there are processes, and a signal has stopped all of them, or Slurm has frozen them.
     pub fn is_stopped(&self) -> Result<bool> {
         let is_stopped = |pid: &i32| {
             let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+            let is_frozen = || {
+                let own = path_of(*pid).map(|path| Self::at(Path::new(MOUNT).join(path)));
+                own.is_some_and(|own| matches!(own.number("cgroup.events", "frozen "), Ok(1)))
+            };
             // The name, in brackets, may contain anything.
-            stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T'))
+            stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T')) || (self.is_slurms && is_frozen())
         };
         let processes = self.processes()?;
         Ok(!processes.is_empty() && processes.iter().all(is_stopped))
@@ -135,8 +200,17 @@ impl Cgroup {
         self.number("memory.current", "").ok()
     }
 
-    pub fn freeze(&self, is_frozen: bool) -> Result<()> {
-        self.write("cgroup.freeze", u8::from(is_frozen))
+    /// Freezes the processes, and waits for that within `patience`.
+    pub fn freeze(&self, patience: Duration) -> Result<()> {
+        if !self.is_slurms {
+            self.write("cgroup.freeze", 1)?;
+            self.wait_for("frozen ", 1, patience)?;
+        }
+        Ok(())
+    }
+
+    pub fn thaw(&self) -> Result<()> {
+        if self.is_slurms { Ok(()) } else { self.write("cgroup.freeze", 0) }
     }
 
     /// Waits until a line of `cgroup.events` has a value. Returns whether it has, within `patience`.

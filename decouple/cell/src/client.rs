@@ -31,7 +31,9 @@ pub fn ask(request: &Request) -> Result<Vec<Status>> {
                     ensure!(is_root, "the manager of the cells has died: root starts it again with `cell list`")
                 }
                 (Request::List, false) => return Ok(Vec::new()),
-                (Request::Create { .. }, false) => ensure!(is_root, "only root can create a cell"),
+                (Request::Create { .. } | Request::BeginJob(_), false) => {
+                    ensure!(is_root, "only root can create a cell")
+                }
                 (_, false) => bail!("there are no cells: `cell create` makes one"),
             }
             if server::start()? {

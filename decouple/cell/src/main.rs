@@ -19,6 +19,7 @@ mod node;
 mod seats;
 mod server;
 mod show;
+mod slurm;
 mod table;
 mod wire;
 
@@ -26,8 +27,8 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
-use arguments::{Arguments, Verb};
-use cell::Name;
+use arguments::{Arguments, Slurm, Verb};
+use cell::{Cell, Name};
 use cgroup::Cgroup;
 use decouple::tool::command::{Command, exec};
 use decouple::tool::{OWN_ERROR, parse, program};
@@ -48,6 +49,8 @@ fn run(Arguments { verb, json }: Arguments) -> Result<()> {
     decouple::Device::open()?;
     let (request, print): (_, fn(&[wire::Status]) -> String) = match verb {
         Verb::Run { name, command } => return become_command(name, command),
+        Verb::Slurm(Slurm::Begin(begin)) => return slurm::begin(begin),
+        Verb::Slurm(Slurm::Account { job }) => return slurm::account(job),
         Verb::List { prometheus: true } => (Request::List, show::prometheus),
         Verb::List { prometheus: false } => (Request::List, show::list),
         Verb::Show { name } => (Request::Show(name), show::details),
@@ -87,5 +90,5 @@ fn pause_and_swap_out(name: &Name) -> Result<()> {
         "this machine has no swap space: pause without --swap-out, or see swapon(8)"
     );
     client::ask(&Request::Pause(name.clone()))?;
-    Cgroup::of(name).swap_out()
+    Cgroup::of(name, &Cell::default()).swap_out()
 }

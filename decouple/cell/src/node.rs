@@ -4,6 +4,7 @@ use anyhow::{Context, Result};
 use decouple::Sysfs;
 use decouple::state::ComputeCore;
 
+use crate::cell::Cells;
 use crate::cgroup;
 
 #[derive(Clone, Debug)]
@@ -25,12 +26,13 @@ pub struct Node {
 
 impl Node {
     /// Reads the machine, for the manager.
-    pub fn read(sysfs: &Sysfs) -> Result<Self> {
+    pub fn read(sysfs: &Sysfs, cells: &Cells) -> Result<Self> {
         let machine = sysfs.machine()?;
         let core = |core: &ComputeCore| {
             let holder = core.reserved_by.filter(|&holder| holder as u32 != std::process::id());
-            let stranger =
-                core.threads.iter().map(|&(pid, _)| pid).find(|&pid| cgroup::cell_of(pid).is_none()).or(holder);
+            // A job's script may have reserved cores before the job has become a cell, which then takes them over.
+            let users = core.threads.iter().map(|&(pid, _)| pid);
+            let stranger = users.chain(holder).find(|&pid| cgroup::cell_of(cells, pid).is_none());
             let stranger = stranger.map(|pid| sysfs.process(pid).to_string());
             Core { number: core.core, numa_node: numa_node(core.core), stranger }
         };

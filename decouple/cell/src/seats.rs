@@ -5,13 +5,14 @@ use decouple::{Device, Driver, Manner, Sysfs, reservation};
 use nix::errno::Errno;
 
 use crate::cell::{Name, Parked};
-use crate::cgroup::{self, Cgroup};
+use crate::cgroup::Cgroup;
 
 /// The time slice of threads that share a core again, in microseconds: the default of `decouple --per-core`.
 const SLICE_US: u32 = 10_000;
 
 pub struct Seats {
     name: Name,
+    cgroup: Cgroup,
     device: Device,
     sysfs: Sysfs,
 }
@@ -22,12 +23,10 @@ fn errno(error: &std::io::Error) -> Errno {
 
 impl Seats {
     /// Makes the cell's cgroup, and ties a new open file to it.
-    pub fn open(name: &Name) -> Result<Self> {
+    pub fn open(name: &Name, cgroup: Cgroup) -> Result<Self> {
         let device = Device::open()?;
-        device
-            .make_cell(&Cgroup::of(name).make()?)
-            .context("the driver makes no cell; is it of an earlier release?")?;
-        Ok(Self { name: name.clone(), device, sysfs: Sysfs::default() })
+        device.make_cell(&cgroup.make()?).context("the driver makes no cell; is it of an earlier release?")?;
+        Ok(Self { name: name.clone(), cgroup, device, sysfs: Sysfs::default() })
     }
 
     /// Reserves cores, which may be another cell's until now.
@@ -53,12 +52,8 @@ impl Seats {
         for &core in cores {
             threads.extend(self.sysfs.threads_on(core)?.into_iter().map(|(pid, tid)| Parked { pid, tid, core }));
         }
-        threads.retain(|thread| self.has(thread));
+        threads.retain(|thread| self.cgroup.has(thread.pid));
         Ok(threads)
-    }
-
-    fn has(&self, thread: &Parked) -> bool {
-        cgroup::cell_of(thread.pid).as_ref() == Some(&self.name)
     }
 
     /// Takes threads off their cores.
@@ -75,7 +70,8 @@ impl Seats {
             let per_core = threads.iter().filter(|other| other.core == core).count() as u32;
             self.device.set_manner(Manner { per_core, slice_us: SLICE_US, ..Manner::default() });
             match self.device.attach(pid, tid, Some(core)) {
-                Err(error) if matches!(errno(&error), Errno::ESRCH | Errno::EALREADY) || !self.has(thread) => {}
+                Err(error)
+                    if matches!(errno(&error), Errno::ESRCH | Errno::EALREADY) || !self.cgroup.has(thread.pid) => {}
                 done => drop(done.with_context(|| format!("cannot put thread {tid} on core {core}"))?),
             }
         }

@@ -1,14 +1,16 @@
 //! The messages between the command and the manager: one line of JSON in each direction.
 
+use std::path::PathBuf;
+
 use serde::{Deserialize, Serialize};
 
-use crate::arguments::Size;
+use crate::arguments::{Begin, Size};
 use crate::cell::{Limits, Name, Time};
 
 /// The manager's files. They end with the boot, as cells do.
 pub const FOLDER: &str = "/run/tacet-cells";
 pub const SOCKET: &str = "/run/tacet-cells/socket";
-pub const STATE: &str = "/run/tacet-cells/state.json";
+pub use decouple::tool::cells::STATE;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -30,6 +32,10 @@ pub enum Request {
         name: Name,
         force: bool,
     },
+    /// Makes a cell for the job of Slurm's that the asking process is in.
+    BeginJob(Begin),
+    /// As `Show`, with the joules since the last such request.
+    Account(Name),
 }
 
 /// The cells that the request was about, or the reason for a refusal.
@@ -41,6 +47,7 @@ pub struct Status {
     pub name: Name,
     pub state: String,
     pub uid: u32,
+    pub cgroup: PathBuf,
     pub cores: Vec<u32>,
     pub time: Time,
     pub limits: Limits,

@@ -16,7 +16,7 @@ use nix::unistd::Pid;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::os::fd::IntoRawFd;
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -24,6 +24,8 @@ use std::path::{Path, PathBuf};
 const PRELOAD: &str = "LD_PRELOAD";
 /// Its name when installed, and the one that Cargo gives it in a build folder.
 const LIBRARY: [&str; 2] = ["libdecouple-preload.so", "libdecouple_preload.so"];
+/// The library that takes pipes and Unix sockets past Linux.
+const CHANNELS: [&str; 1] = ["libdecouple-channels.so"];
 
 /// How the command is to be decoupled.
 pub struct Order {
@@ -34,12 +36,16 @@ pub struct Order {
     pub reservation: Option<i32>,
     pub memory: Option<Memory>,
     pub manner: Manner,
+    pub channels: bool,
     pub verbose: bool,
 }
 
 /// Becomes the command with the preload library in it, which decouples it from inside.
 pub fn preloaded(command: &Command, order: &Order) -> Result<u8, Error> {
-    let library = library()?;
+    let mut libraries = vec![library(&LIBRARY)?.into_os_string()];
+    if order.channels {
+        libraries.push(library(&CHANNELS)?.into_os_string());
+    }
     let plan = Plan {
         pid: nix::unistd::getpid().as_raw(),
         when: order.when,
@@ -52,10 +58,8 @@ pub fn preloaded(command: &Command, order: &Order) -> Result<u8, Error> {
         mark: mark()?,
         verbose: order.verbose,
     };
-    let preload = match std::env::var_os(PRELOAD).filter(|value| !value.is_empty()) {
-        None => library.into_os_string(),
-        Some(others) => OsString::from_vec([library.as_os_str().as_bytes(), b":", others.as_bytes()].concat()),
-    };
+    libraries.extend(std::env::var_os(PRELOAD).filter(|value| !value.is_empty()));
+    let preload = libraries.join(OsStr::new(":"));
     let mut changes = vec![(PRELOAD, preload), (plan::VARIABLE, OsString::from(plan.to_string()))];
     if let Some(holder) = order.reservation {
         changes.push((reservation::VARIABLE, OsString::from(holder.to_string())));
@@ -89,17 +93,19 @@ fn bind(cores: &CoreList) -> Result<(), Error> {
     }
 }
 
-/// The preload library: It is found relative to the tools, so that a build folder and an
+/// A library by one of its names. It is found relative to the tools, so that a build folder and an
 /// installation both work.
-fn library() -> Result<PathBuf, Error> {
+fn library(names: &[&str]) -> Result<PathBuf, Error> {
     let own = std::env::current_exe().map_err(|source| Error::System { what: "cannot find myself".into(), source })?;
     let folder = own.parent().unwrap_or(Path::new("/"));
     let places = [folder.join("../lib"), folder.to_path_buf(), PathBuf::from("/usr/local/lib")];
-    let found =
-        places.iter().flat_map(|place| LIBRARY.map(|name| place.join(name))).find_map(|path| path.canonicalize().ok());
+    let found = places
+        .iter()
+        .flat_map(|place| names.iter().map(|name| place.join(name)))
+        .find_map(|path| path.canonicalize().ok());
     let Some(path) = found else {
-        let names: Vec<_> = places.iter().map(|place| place.display().to_string()).collect();
-        return Err(Error::Usage(format!("{} is not in {}; install it there", LIBRARY[0], names.join(", "))));
+        let places: Vec<_> = places.iter().map(|place| place.display().to_string()).collect();
+        return Err(Error::Usage(format!("{} is not in {}; install it there", names[0], places.join(", "))));
     };
     // The dynamic linker only warns about a library that it cannot load, and splits the variable at these.
     if path.as_os_str().as_bytes().iter().any(|byte| b": ".contains(byte)) {
@@ -124,6 +130,9 @@ fn mark() -> Result<Mark, Error> {
 /// library does not work. Returns the command's status.
 pub fn from_outside(command: &Command, order: &Order, driver: &dyn Driver, sysfs: &Sysfs) -> Result<u8, Error> {
     let name = command.arguments.first().map(|word| word.as_os_str()).unwrap_or(OsStr::new("")).to_string_lossy();
+    if order.channels {
+        return Err(Error::Usage(format!("--channels needs a program that loads libraries, and {name} loads none")));
+    }
     let child = outside::Child::start(command)?;
     match child.decouple(driver, sysfs, &order.cores, order.reservation) {
         Ok(core) if order.verbose => {

@@ -1,5 +1,6 @@
 //! The three programs `decouple`, `recouple` and `corectl`.
 
+pub mod cells;
 pub mod command;
 pub mod corectl;
 pub mod criu;

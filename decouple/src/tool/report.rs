@@ -1,5 +1,6 @@
 //! The state of the cores as tables for people and JSON for programs.
 
+use super::cells::{self, CellReport};
 use crate::state::{ComputeCore, Counters, Machine, Sysfs};
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
 use nix::unistd::{Uid, User};
@@ -15,6 +16,9 @@ pub struct Report {
     pub cores: Vec<CoreReport>,
     pub dma_confined: bool,
     pub trust: String,
+    /// Only `decouple status` fills this.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cells: Vec<CellReport>,
 }
 
 #[derive(Debug, Serialize)]
@@ -119,6 +123,7 @@ impl Report {
                 .collect(),
             dma_confined: machine.dma_confined,
             trust: machine.trust.clone(),
+            cells: Vec::new(),
         }
     }
 
@@ -270,9 +275,9 @@ pub fn status(report: &Report, before: Option<&Before>) -> String {
     let warning = match (&*report.trust, report.dma_confined) {
         ("open", _) => OPEN,
         (_, false) => DMA,
-        (_, true) => "",
+        (_, true) => CONFINED,
     };
-    lines(&table) + &shared(report) + &top_syscalls(report) + warning
+    lines(&table) + &shared(report) + &top_syscalls(report) + &cells::lines(&report.cells) + warning
 }
 
 /// Under the table: the threads that take turns on a core.
@@ -291,7 +296,10 @@ fn shared(report: &Report) -> String {
 const OPEN: &str = "open: nothing keeps Linux, or a device, from writing to the memory of compute cores\n";
 
 /// Printed below the table if no IOMMU confines DMA.
-const DMA: &str = "DMA is not confined: who controls a device or Linux controls the machine\n";
+const DMA: &str = "guarded, but DMA is not confined: a device can write to the memory of compute cores\n";
+
+/// Printed below the table at the highest level of trust.
+const CONFINED: &str = "guarded, devices too\n";
 
 /// How many kinds of system call are shown for a core.
 const TOP: usize = 5;

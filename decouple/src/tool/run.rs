@@ -85,6 +85,9 @@ pub struct Arguments {
     /// With --per-core: let the next one run after so many microseconds in any case [default: 10000]
     #[arg(long, value_name = "US", value_parser = clap::value_parser!(u32).range(1..=i64::from(Manner::LONGEST_SLICE)))]
     slice: Option<u32>,
+    /// Small messages through pipes and Unix sockets go straight to another program that has this option
+    #[arg(long, conflicts_with = "pid")]
+    channels: bool,
     /// Say what would be done, and do nothing
     #[arg(long)]
     dry_run: bool,
@@ -197,6 +200,7 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
         reservation: wish.reservation,
         memory: arguments.memory,
         manner: arguments.manner(),
+        channels: arguments.channels,
         verbose: arguments.verbose,
     };
     if let Some(holder) = wish.reservation {

@@ -2,6 +2,7 @@
 
 use crate::error::Error;
 use crate::tool::Host;
+use crate::tool::cells::{self, CellReport};
 use crate::tool::report::{Before, Report, now_ns, status};
 use clap::Parser;
 use std::io::{IsTerminal, Write};
@@ -30,7 +31,7 @@ pub fn run(arguments: Arguments, host: &dyn Host) -> Result<u8, Error> {
     let period = arguments.watch.map(seconds).transpose()?;
     host.driver(None)?;
     let mut out = std::io::stdout();
-    let read = || host.sysfs().machine().map(|machine| Report::new(&machine, now_ns()));
+    let read = || Ok::<_, Error>(Report { cells: read_cells()?, ..Report::new(&host.sysfs().machine()?, now_ns()) });
     let mut report = read()?;
     let mut moment = Instant::now();
     let mut text = print(&arguments, &report, None);
@@ -47,6 +48,14 @@ pub fn run(arguments: Arguments, host: &dyn Host) -> Result<u8, Error> {
         let now = read()?;
         text = print(&arguments, &now, Some(&Before { report: &report, elapsed }));
         report = now;
+    }
+}
+
+fn read_cells() -> Result<Vec<CellReport>, Error> {
+    let failed = |source| Error::System { what: format!("cannot read {}", cells::STATE), source };
+    match std::fs::read(cells::STATE) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
+        text => text.and_then(|text| Ok(cells::parse(&text)?)).map_err(failed),
     }
 }
 

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds the C programs of the guest tests on the host: build.sh OUTDIR
-# The libraries of libuser and small_tasks are in $LIBDECOUPLE (default: target/release of the project).
+# The libraries of libuser and of the tasks are in $LIBDECOUPLE (default: target/release of the project).
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 out=$1
@@ -8,12 +8,15 @@ libraries=${LIBDECOUPLE:-$here/../../../target/release}
 mkdir -p "$out"
 gcc -O2 -Wall -pthread -o "$out/worker" "$here/src/worker.c"
 gcc -O2 -Wall -pthread -o "$out/pthreads" "$here/src/pthreads.c"
+gcc -O2 -Wall -o "$out/channel" "$here/src/channel.c"
 gcc -O2 -Wall -fopenmp -o "$out/omp" "$here/src/omp.c"
 gcc -O2 -Wall -static -o "$out/hello_static" "$here/src/hello_static.c"
 gcc -O2 -Wall -I "$here/../../include" -L "$libraries" -Wl,-rpath,/usr/local/lib \
 	-o "$out/libuser" "$here/src/libuser.c" -ldecouple
-gcc -O2 -Wall -I "$here/../../../gossip-mgr/tasks/pool/include" -L "$libraries" \
-	-o "$out/small_tasks" "$here/src/small_tasks.c" -lgossip_pool
+for tasks in small_tasks endless_tasks; do
+	gcc -O2 -Wall -I "$here/../../../gossip-mgr/tasks/pool/include" -L "$libraries" \
+		-o "$out/$tasks" "$here/src/$tasks.c" -lgossip_pool
+done
 mpicc -O2 -Wall -o "$out/mpi_hello" "$here/src/mpi_hello.c"
 mpicc -O2 -Wall -shared -fPIC -o "$out/mpi_plugin.so" "$here/src/mpi_plugin.c"
 mpicc -O2 -Wall -o "$out/mpi_long" "$here/src/mpi_long.c"

@@ -125,6 +125,44 @@ has 'metrics' 'tacet_cell_cores{cell="night"} 1' "$(cell list --prometheus)"
 for name in day night solver; do cell delete $name --force; done
 soon 'all cores are free again' no_manager
 
+cell create one --cores 1 >/dev/null && cell create other --cores 1 >/dev/null
+mkfifo "$work/there" "$work/back"
+for kind in pipe socket; do
+	cell run other -- decouple --channels "$BIN/channel" answer $kind "$work" 1000 &
+	run cell run one -- decouple --channels "$BIN/channel" ask $kind "$work" 1000
+	wait $!
+	is "the bytes of a $kind between two cells keep their order through a channel" '0 0' "$? $status"
+	echo "# $said of 2000 calls have reached Linux"
+done
+cell delete one && cell delete other
+
+# The program's work is waiting, which a busy host only makes longer: so it needs a second core in any case.
+cell create frames --cores 1 >/dev/null
+printf '[control]\nsocket = "%s"\n[broker]\ndry_run = false\ninterval_ms = 200\ncells = ["frames", "tasks"]\n' "$work/socket" >"$work/broker.toml"
+STATE_DIRECTORY=$work gossip-mgr run --config "$work/broker.toml" 2>"$work/broker.log" &
+broker=$!
+soon 'the broker starts' test -S "$work/socket"
+export GOSSIP_MGR_SOCKET="$work/socket"
+cell run frames -- gossip-frames 1000 4 2 20 >"$work/frames" &
+soon 'the broker enlarges a cell, and the OpenMP program in it takes the core' field_is frames decoupled_threads 2
+soon 'the program hears that its target is out of reach' grep -q 'no number of cores reaches the target' "$work/frames" ||
+	tail -n 5 "$work/frames" "$work/broker.log"
+has 'decouple status shows the cell' 'cell frames: cores 1-2' "$(decouple status)"
+cell delete frames --force
+cell create tasks --cores 1 >/dev/null
+GOSSIP_POOL_MALLEABLE=1 cell run tasks -- gossip-mgr tasks start -j 2 -- "$BIN/endless_tasks" >"$work/tasks" 2>&1 &
+soon 'the workers of a pool take the cores' field_is tasks decoupled_threads 2
+gossip-frames 1000 4 1 0.5 >"$work/frames" 2>&1 &
+frames=$!
+soon 'and give one back for another program' eval '[ "$(value 1 comm) $(value 2 comm)" = "endless_tasks gossip-frames" ] ||
+	[ "$(value 2 comm) $(value 1 comm)" = "endless_tasks gossip-frames" ]'
+kill $frames
+soon 'and take it again' field_is tasks decoupled_threads 2
+is 'the pool has gone on all the while' '' "$(grep 'has failed' "$work/tasks")"
+kill $broker
+cell delete tasks --force
+soon 'the broker leaves no core behind' no_manager
+
 run python3 "$(dirname "$0")/cells.py" "$work/worker" "${CELL_STEPS:-40}"
 is 'after each random change the cells, cgroups and the driver agree' "0 ${CELL_STEPS:-40} steps" "$status $said"
 soon 'and nothing is left' no_manager

@@ -34,6 +34,22 @@ spank_err_t spank_get_item(spank_t spank, spank_item_t item, ...)
 	return ESPANK_SUCCESS;
 }
 
+spank_err_t spank_option_register(spank_t spank, struct spank_option *option)
+{
+	(void)spank;
+	(void)option;
+	return ESPANK_ERROR;
+}
+
+spank_err_t spank_getenv(spank_t spank, const char *name, char *value, int room)
+{
+	(void)spank;
+	(void)name;
+	(void)value;
+	(void)room;
+	return ESPANK_ERROR;
+}
+
 void slurm_error(const char *format, ...)
 {
 	va_list values;

@@ -1,6 +1,7 @@
 //! The manager has the cells, and makes the machine agree with them.
 
 mod requests;
+mod slurm;
 mod stored;
 mod turns;
 
@@ -13,7 +14,7 @@ use decouple::Sysfs;
 pub use requests::Caller;
 use stored::State;
 
-use crate::cell::Name;
+use crate::cell::{Cell, Name};
 use crate::cgroup::{self, Cgroup};
 use crate::energy::{self, Meter};
 use crate::node::Node;
@@ -26,11 +27,14 @@ const ENERGY: Duration = Duration::from_secs(5);
 
 /// The part of a cell that ends with the manager.
 struct Live {
+    cgroup: Cgroup,
     seats: Seats,
     /// `None`: not known, at the start or after an error.
     is_running: Option<bool>,
     /// The processor time whose energy is counted, in microseconds.
     counted: u64,
+    /// The joules that Slurm knows of.
+    accounted: f64,
     switches: u64,
     /// The time from the end of a turn until the cell's threads were on their cores again.
     switching: Duration,
@@ -64,23 +68,33 @@ impl Manager {
             counted: (Instant::now(), busy_time()),
             looked: Instant::now(),
         };
-        for name in manager.state.cells.keys().cloned().collect::<Vec<_>>() {
-            manager.open(&name)?;
+        manager.state.cells.retain(|name, cell| !slurm::is_over(name, cell));
+        for (name, cell) in manager.state.cells.clone() {
+            manager.open(&name, &cell)?;
         }
         // A program may have reserved a cell's core meanwhile. That cell then shows its trouble, and the others go on.
         let _ = manager.node().and_then(|node| manager.apply(&node));
         Ok(manager)
     }
 
-    fn open(&mut self, name: &Name) -> Result<()> {
-        let (seats, counted) = (Seats::open(name)?, Cgroup::of(name).time()?);
-        let live = Live { seats, is_running: None, counted, switches: 0, switching: Duration::ZERO, trouble: None };
+    fn open(&mut self, name: &Name, cell: &Cell) -> Result<()> {
+        let cgroup = Cgroup::of(name, cell);
+        let live = Live {
+            seats: Seats::open(name, cgroup.clone())?,
+            counted: cgroup.time()?,
+            cgroup,
+            is_running: None,
+            accounted: cell.joules.round(),
+            switches: 0,
+            switching: Duration::ZERO,
+            trouble: None,
+        };
         self.live.insert(name.clone(), live);
         Ok(())
     }
 
     fn node(&self) -> Result<Node> {
-        Node::read(&self.sysfs)
+        Node::read(&self.sysfs, &self.state.cells)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -91,6 +105,7 @@ impl Manager {
     pub fn tick(&mut self) -> Duration {
         if self.looked.elapsed() >= LOOK {
             self.looked = Instant::now();
+            self.end_finished_jobs();
             self.follow_signals();
         }
         if self.counted.0.elapsed() >= ENERGY {
@@ -104,7 +119,7 @@ impl Manager {
 
     fn count_energy(&mut self) -> Result<()> {
         let Some(meter) = &mut self.meter else { return Ok(()) };
-        let times = self.live.keys().map(|name| Cgroup::of(name).time()).collect::<Result<Vec<_>>>()?;
+        let times = self.live.values().map(|live| live.cgroup.time()).collect::<Result<Vec<_>>>()?;
         let occupied = self.sysfs.machine()?.compute.iter().filter(|core| core.state.occupied()).count() as u64;
         let (then, busy) = std::mem::replace(&mut self.counted, (Instant::now(), busy_time()));
         // /proc/stat does not count compute cores.

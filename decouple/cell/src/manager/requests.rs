@@ -8,7 +8,7 @@ use super::Manager;
 use crate::admission;
 use crate::arguments::Size;
 use crate::cell::{Cell, Name, Pause};
-use crate::cgroup::{self, Cgroup};
+use crate::cgroup;
 use crate::node::Node;
 use crate::wire::{Request, Status};
 
@@ -26,14 +26,17 @@ pub struct Caller {
 
 impl Manager {
     pub fn answer(&mut self, caller: Caller, request: Request) -> Result<Vec<Status>> {
+        self.end_finished_jobs();
         self.permit(caller, &request)?;
         match &request {
             Request::List => return self.state.cells.keys().map(|name| self.status(name)).collect(),
             Request::Show(name) => return Ok(vec![self.status(name)?]),
             Request::Join(name) => return self.join(caller, name).map(|()| Vec::new()),
+            Request::BeginJob(begin) => return self.begin_job(caller, begin).map(|()| Vec::new()),
+            Request::Account(name) => return Ok(vec![Status { joules: self.account(name)?, ..self.status(name)? }]),
             Request::Delete { name, force } => return self.delete(name, *force).map(|()| Vec::new()),
             &Request::Create { ref name, size, user, time } => {
-                self.create(name, Cell { user, time, ..Cell::default() }, size).map(|()| name)
+                self.add(name, Cell { user, time, ..Cell::default() }, |it| it.resize(name, size)).map(|()| name)
             }
             Request::Resize(name, size) => self.resize(name, *size).map(|()| name),
             Request::Pause(name) => self.pause(name, Pause::Asked).map(|()| name),
@@ -45,7 +48,11 @@ impl Manager {
     fn permit(&self, caller: Caller, request: &Request) -> Result<()> {
         match request {
             Request::List | Request::Show(_) => {}
-            Request::Create { .. } | Request::Resize(..) | Request::Delete { .. } => {
+            Request::Create { .. }
+            | Request::Resize(..)
+            | Request::Delete { .. }
+            | Request::BeginJob(_)
+            | Request::Account(_) => {
                 ensure!(caller.uid == 0, "only root can create, resize or delete a cell");
             }
             Request::Join(name) | Request::Pause(name) | Request::Resume(name) => {
@@ -53,15 +60,27 @@ impl Manager {
                 ensure!([0, user].contains(&caller.uid), "cell {name} belongs to user {user}");
             }
         }
+        if let Request::Resize(name, _)
+        | Request::Delete { name, .. }
+        | Request::Join(name)
+        | Request::Pause(name)
+        | Request::Resume(name) = request
+        {
+            ensure!(self.cell(name)?.job.is_none(), "cell {name} is a job of Slurm's: use srun, scontrol or scancel");
+        }
         Ok(())
     }
 
-    fn cell(&self, name: &Name) -> Result<&Cell> {
+    pub(super) fn cell(&self, name: &Name) -> Result<&Cell> {
         self.state.cells.get(name).with_context(|| format!("there is no cell {name}: see `cell list`"))
     }
 
     /// Lets `edit` change a cell, and applies the result. After an error the cell is as it was.
-    fn change(&mut self, name: &Name, edit: impl FnOnce(&mut Self, &mut Cell, &Node) -> Result<()>) -> Result<()> {
+    pub(super) fn change(
+        &mut self,
+        name: &Name,
+        edit: impl FnOnce(&mut Self, &mut Cell, &Node) -> Result<()>,
+    ) -> Result<()> {
         let (before, node) = (self.cell(name)?.clone(), self.node()?);
         let mut cell = before.clone();
         edit(self, &mut cell, &node)?;
@@ -75,13 +94,13 @@ impl Manager {
         })
     }
 
-    fn create(&mut self, name: &Name, cell: Cell, size: Size) -> Result<()> {
+    /// Adds a cell without cores, and lets `furnish` change it. After an error there is no such cell.
+    pub(super) fn add(&mut self, name: &Name, cell: Cell, furnish: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
         ensure!(!self.state.cells.contains_key(name), "there is a cell {name} already: see `cell show {name}`");
         ensure!(self.state.cells.len() < MOST_CELLS, "there are {MOST_CELLS} cells, which is the limit");
-        let made = self.open(name).and_then(|()| {
-            self.state.cells.insert(name.clone(), cell);
-            self.resize(name, size)
-        });
+        let opened = self.open(name, &cell);
+        self.state.cells.insert(name.clone(), cell);
+        let made = opened.and_then(|()| furnish(self));
         // The first error is the one to tell.
         made.inspect_err(|_| drop(self.remove(name)))
     }
@@ -101,7 +120,7 @@ impl Manager {
                 in_use.dedup();
                 cell.move_to(admission::choose_cores(&cells, name, count.into(), &in_use, node)?);
             }
-            let cgroup = Cgroup::of(name);
+            let cgroup = &manager.live[name].cgroup;
             cgroup
                 .limit(cell.limits, node.service_cores)
                 .inspect_err(|_| drop(cgroup.limit(before, node.service_cores)))
@@ -117,8 +136,11 @@ impl Manager {
 
     fn resume(&mut self, name: &Name) -> Result<()> {
         self.change(name, |manager, cell, node| {
-            if cell.pause.take().is_some() {
-                cell.move_to(admission::choose_cores(&manager.state.cells, name, cell.cores.len(), &[], node)?);
+            let (cells, was_paused) = (&manager.state.cells, cell.pause.take().is_some());
+            if was_paused && cell.job.is_some() {
+                admission::check_free(cells, name, &cell.cores, node)?;
+            } else if was_paused {
+                cell.move_to(admission::choose_cores(cells, name, cell.cores.len(), &[], node)?);
             }
             Ok(())
         })
@@ -129,7 +151,7 @@ impl Manager {
         let cells = self.state.cells.iter().filter(|(_, cell)| cell.pause != Some(Pause::Asked));
         for (name, pause) in cells.map(|(name, cell)| (name.clone(), cell.pause)).collect::<Vec<_>>() {
             // A step that fails is tried again at the next look.
-            let _ = match (Cgroup::of(&name).is_stopped(), pause) {
+            let _ = match (self.live[&name].cgroup.is_stopped(), pause) {
                 (Ok(true), None | Some(Pause::Waiting)) => self.pause(&name, Pause::Stopped),
                 (Ok(false), Some(Pause::Stopped)) => self.resume(&name).or_else(|_| self.pause(&name, Pause::Waiting)),
                 (Ok(false), Some(Pause::Waiting)) => self.resume(&name),
@@ -142,15 +164,15 @@ impl Manager {
         ensure!(self.cell(name)?.pause.is_none(), "cell {name} is paused: `cell resume {name}` lets it go on");
         // The caller may have ended, and a process of another user may have its number.
         ensure!(caller.uid == 0 || self.sysfs.uid(caller.pid) == Some(caller.uid), "the caller has ended");
-        if let Some(other) = cgroup::cell_of(caller.pid).filter(|other| other != name) {
+        if let Some(other) = cgroup::cell_of(&self.state.cells, caller.pid).filter(|other| *other != name) {
             bail!("this command runs in cell {other}, and cannot leave it");
         }
-        Cgroup::of(name).add(caller.pid)
+        self.live[name].cgroup.add(caller.pid)
     }
 
     fn delete(&mut self, name: &Name, force: bool) -> Result<()> {
         self.cell(name)?;
-        let cgroup = Cgroup::of(name);
+        let cgroup = &self.live[name].cgroup;
         if let processes @ [first, ..] = &cgroup.processes()?[..] {
             let (count, first) = (processes.len(), self.sysfs.process(*first));
             ensure!(
@@ -163,8 +185,12 @@ impl Manager {
         self.remove(name)
     }
 
-    fn remove(&mut self, name: &Name) -> Result<()> {
-        Cgroup::of(name).remove()?;
+    pub(super) fn remove(&mut self, name: &Name) -> Result<()> {
+        let removed = cgroup::Cgroup::of(name, self.cell(name)?).remove();
+        // A cell whose opening has failed may have no cgroup.
+        if self.live.contains_key(name) {
+            removed?;
+        }
         self.state.cells.remove(name);
         // The file stays open until other gangs have taken their cores from it.
         let _seats = self.live.remove(name);
@@ -172,8 +198,8 @@ impl Manager {
     }
 
     fn status(&self, name: &Name) -> Result<Status> {
-        let (cell, cgroup) = (self.cell(name)?, Cgroup::of(name));
-        let (live, processes) = (&self.live[name], cgroup.processes()?.len());
+        let (cell, live) = (self.cell(name)?, &self.live[name]);
+        let (cgroup, processes) = (&live.cgroup, live.cgroup.processes()?.len());
         let state = match cell.pause {
             Some(Pause::Asked) => "paused",
             Some(Pause::Stopped) => "stopped",
@@ -185,6 +211,7 @@ impl Manager {
             name: name.clone(),
             state: state.into(),
             uid: cell.user,
+            cgroup: cgroup.folder().into(),
             cores: cell.held().to_vec(),
             time: cell.time,
             limits: cell.limits,

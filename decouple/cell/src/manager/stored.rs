@@ -1,7 +1,8 @@
 //! The file from which a new manager takes the cells over.
 
-use std::fs;
+use std::fs::{self, Permissions};
 use std::io::ErrorKind;
+use std::os::unix::fs::PermissionsExt;
 
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
@@ -45,7 +46,10 @@ impl State {
         let saved = match self.cells.is_empty() {
             true => fs::remove_file(STATE)
                 .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) }),
-            false => fs::write(&new, text).and_then(|()| fs::rename(&new, STATE)),
+            // All users read the file, whatever the umask was that the manager has inherited.
+            false => fs::write(&new, text)
+                .and_then(|()| fs::set_permissions(&new, Permissions::from_mode(0o644)))
+                .and_then(|()| fs::rename(&new, STATE)),
         };
         saved.with_context(|| format!("cannot write {STATE}"))
     }

@@ -7,7 +7,6 @@ use anyhow::{Result, anyhow};
 
 use super::Manager;
 use crate::cell::{Cell, Name, Time};
-use crate::cgroup::Cgroup;
 use crate::node::Node;
 use crate::table::Table;
 
@@ -82,9 +81,7 @@ impl Manager {
     }
 
     fn stop(&mut self, name: &Name) -> Result<()> {
-        let cgroup = Cgroup::of(name);
-        cgroup.freeze(true)?;
-        cgroup.wait_for("frozen ", 1, FREEZING)?;
+        self.live[name].cgroup.freeze(FREEZING)?;
         self.park(name)
     }
 
@@ -114,7 +111,7 @@ impl Manager {
                 .try_for_each(|other| self.park(other))?;
             return Err(error);
         }
-        Cgroup::of(name).freeze(false)?;
+        live.cgroup.thaw()?;
         let parked = std::mem::take(&mut self.state.cells.get_mut(name).expect("a known cell").parked);
         if parked.is_empty() { Ok(()) } else { self.state.save() }
     }
