@@ -16,6 +16,7 @@ const HEADERS: &[&str] = &[
     "decouple/include/decouple.h",
     "fwq/mpi/fwq.h",
     "gossip-mgr/app/include/gossip.h",
+    "gossip-mgr/app/include/gossip_omp.h",
     "gossip-mgr/balance/include/gossip_balance.h",
     "gossip-mgr/ftcoll/include/ftcoll.h",
     "gossip-mgr/scr/include/scr.h",

@@ -74,7 +74,12 @@ fn put(step: &mut Step, files: &[(PathBuf, String)], image: &Path) -> Result<()>
 /// Every file of this project with its place in the image.
 fn own_files(tree: &Tree, tools: &Tools, modules: Option<&Path>) -> Result<Vec<(PathBuf, String)>> {
     let mut files: Vec<(PathBuf, String)> = tools.files().map(|(path, place)| (path, place.to_owned())).collect();
-    for header in ["decouple/include/decouple.h", "fwq/mpi/fwq.h", "gossip-mgr/app/include/gossip.h"] {
+    for header in [
+        "decouple/include/decouple.h",
+        "fwq/mpi/fwq.h",
+        "gossip-mgr/app/include/gossip.h",
+        "gossip-mgr/app/include/gossip_omp.h",
+    ] {
         let path = tree.root().join(header);
         let name = path.file_name().context("a header has a name")?.to_string_lossy().into_owned();
         files.push((path, format!("/usr/local/include/{name}")));

@@ -39,18 +39,27 @@ pub fn check_platforms() -> Result<()> {
 /// boot has exactly one archive; tests give other numbers.
 pub fn make(kernel: &Kernel, archives: &[&Path], command_line: &str, iso: &Path) -> Result<()> {
     check_command_line(command_line)?;
+    let mut files = vec![("microkernel".to_owned(), &*kernel.microkernel)];
+    files.extend(archives.iter().enumerate().map(|(number, archive)| (format!("tacet{number}.cpio"), *archive)));
+    write(&files, &configuration(archives.len(), command_line), iso)
+}
+
+/// Writes an ISO that starts a distribution's kernel. The command line has only plain words.
+pub fn make_for_linux(vmlinuz: &Path, initramfs: &Path, command_line: &str, iso: &Path) -> Result<()> {
+    let entry = format!("set gfxpayload=text\nlinux /boot/vmlinuz {command_line}\ninitrd /boot/initramfs\nboot\n");
+    write(&[("vmlinuz".into(), vmlinuz), ("initramfs".into(), initramfs)], &entry, iso)
+}
+
+/// `files` go into `/boot` under these names.
+fn write(files: &[(String, &Path)], grub_configuration: &str, iso: &Path) -> Result<()> {
     check_platforms()?;
     let folder = tempfile::Builder::new().prefix("tacet-iso-").tempdir().context("cannot create a temporary folder")?;
     let boot = folder.path().join("boot");
     fs::create_dir_all(boot.join("grub"))?;
-    let copy = |from: &Path, name: &str| {
-        fs::copy(from, boot.join(name)).with_context(|| format!("cannot copy {} into the ISO", from.display()))
-    };
-    copy(&kernel.microkernel, "microkernel")?;
-    for (number, archive) in archives.iter().enumerate() {
-        copy(archive, &format!("tacet{number}.cpio"))?;
+    for (name, from) in files {
+        fs::copy(from, boot.join(name)).with_context(|| format!("cannot copy {} into the ISO", from.display()))?;
     }
-    fs::write(boot.join("grub/grub.cfg"), configuration(archives.len(), command_line))?;
+    fs::write(boot.join("grub/grub.cfg"), grub_configuration)?;
     let output = Command::new("grub-mkrescue")
         .args(["--locales=", "--themes=", "--fonts=", "-o"])
         .arg(iso)

@@ -30,7 +30,7 @@ use std::process::{Command, Stdio};
 
 pub use archive::{Entry, newc, newc_archive};
 pub use disk::{command_line as disk_command_line, make as make_disk};
-pub use iso::{check_command_line, make as make_iso};
+pub use iso::{check_command_line, make as make_iso, make_for_linux as make_linux_iso};
 pub use kernel::{CheckedKernel, Kernel, Toolchain};
 pub use kernels::Kernels;
 pub use linux::{Checker, Linux, debian_config};
@@ -153,6 +153,11 @@ impl<'a> Builder<'a> {
     /// Tacet's module for Debian's own kernel, as a file.
     pub fn module(&self) -> Result<PathBuf> {
         Ok(self.vendor_with_module()?.initramfs.with_file_name(module::FILE))
+    }
+
+    /// The folder with the modules that test the guard.
+    pub fn stray_modules(&self) -> Result<PathBuf> {
+        module::strays(self.tree, &self.cache, &self.vendor()?)
     }
 
     /// The root file system, a raw ext4 image.

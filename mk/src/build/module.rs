@@ -37,8 +37,8 @@ fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
         .path(&init)?;
     cache.stage("module", &key.finish(), |out| {
         let mut step = Step::begin(cache, "Tacet's module for Debian's kernel", 60)?;
-        let module = compile(&mut step, &sources, &vendor.version, out)?;
-        fs::write(out.join(FILE), &module)?;
+        compile(&mut step, &sources, &[MODULE], &vendor.version, out)?;
+        let module = fs::read(out.join(FILE))?;
         let more = vec![Entry::file(&format!("modules/{MODULE}.ko"), 0o644, module)];
         let initramfs = initramfs::make(&vendor.modules, NEEDED_MODULES, &[MODULE], &init, more)?;
         fs::write(out.join("initramfs"), initramfs)?;
@@ -47,8 +47,21 @@ fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
     })
 }
 
-/// Compiles the module, without debug information.
-fn compile(step: &mut Step, sources: &Path, version: &str, out: &Path) -> Result<Vec<u8>> {
+/// Builds `stray.ko` and `edu.ko`, which test the guard, or finds them built. Returns their folder.
+pub fn strays(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
+    let sources = tree.root().join("linux-guest-patches/tests/module/stray");
+    let key =
+        Key::new("strays 1").text(&vendor.version).path(&sources)?.path(&fs::canonicalize(sources.join("edu.c"))?)?;
+    cache.stage("strays", &key.finish(), |out| {
+        let mut step = Step::begin(cache, "the modules that test the guard", 20)?;
+        compile(&mut step, &sources, &["stray", "edu"], &vendor.version, out)?;
+        step.done();
+        Ok(())
+    })
+}
+
+/// Compiles the modules of a folder into `out`, without debug information.
+fn compile(step: &mut Step, sources: &Path, modules: &[&str], version: &str, out: &Path) -> Result<()> {
     // Two more packages have the headers that all flavours share, and the tools of the build.
     let name = format!("linux-headers-{version}");
     let packages = [
@@ -74,9 +87,10 @@ fn compile(step: &mut Step, sources: &Path, version: &str, out: &Path) -> Result
     // Debian's own cross compiler has another name, and there is no vmlinux to take types from.
     command.args(["CC=gcc", "CROSS_COMPILE=", "CONFIG_DEBUG_INFO_BTF_MODULES=", "modules"]);
     step.run(&mut command, "the build of the module")?;
-    let file = copy.join(format!("{MODULE}.ko"));
-    let mut command = Command::new("strip");
-    command.arg("--strip-debug").arg(&file);
-    step.run(&mut command, "strip")?;
-    Ok(fs::read(file)?)
+    for file in modules.iter().map(|module| format!("{module}.ko")) {
+        let mut command = Command::new("strip");
+        command.arg("--strip-debug").arg("-o").arg(out.join(&file)).arg(copy.join(&file));
+        step.run(&mut command, "strip")?;
+    }
+    Ok(())
 }

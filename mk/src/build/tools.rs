@@ -85,6 +85,18 @@ const COMPILED: &[Compiled] = &[
         place: "/usr/local/bin/mpi-stencil",
     },
     Compiled {
+        command: &["gcc", "-shared", "-fPIC", "-U_FORTIFY_SOURCE"],
+        sources: &["decouple/channels/channels.c"],
+        name: "libdecouple-channels.so",
+        place: "/usr/local/lib/libdecouple-channels.so",
+    },
+    Compiled {
+        command: &["gcc", "-fopenmp", "-DDECOUPLE", "-Idecouple/include", "-Igossip-mgr/app/include"],
+        sources: &["gossip-mgr/app/examples/frames.c", "-lgossip", "-ldecouple"],
+        name: "gossip-frames",
+        place: "/usr/local/bin/gossip-frames",
+    },
+    Compiled {
         command: &["gcc", "-shared", "-fPIC"],
         sources: &["decouple/slurm/decouple.c"],
         name: "spank-decouple.so",
@@ -167,7 +179,7 @@ pub fn build(tree: &Tree, cache: &Cache) -> Result<Tools> {
         for Compiled { command: words, sources, name, .. } in COMPILED {
             let mut command = Command::new(words[0]);
             command.args(["-O2", "-Wall"]).args(&words[1..]).arg("-o").arg(out.join(name));
-            command.args(*sources).current_dir(tree.root());
+            command.arg("-L").arg(out).args(*sources).current_dir(tree.root());
             step.run(&mut command, &format!("the compilation of {name}"))?;
         }
         step.done();

@@ -63,6 +63,9 @@ impl Systems {
     }
 }
 
+/// The argument of Debian's kernel with which the module starts its guard.
+pub const GUARDED: &str = "decouple.guarded=1";
+
 /// The arguments of Debian's kernel with which a system gives the cores `ranks` to the ranks alone.
 pub fn kernel_arguments(system: System, split: &Split, ranks: &[u32]) -> String {
     let service: Vec<u32> = split.service.cores().collect();

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 const TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// The kernel's last message.
-const END: &str = "the run has ended";
+pub const END: &str = "the run has ended";
 
 /// Model-specific registers that such a processor has but Bochs lacks; an access to any other
 /// missing register faults. There are no machine-check banks. The core is 45 degrees below its
@@ -107,6 +107,17 @@ pub fn tiles(builder: &Builder) -> Result<()> {
         Some(mode) => bail!("it did not pass {mode}; log:\n{log}"),
         None => Ok(()),
     }
+}
+
+/// Boots a distribution's kernel on a processor with VMX, and returns its console. The `init` of the initramfs must print
+/// [`END`] at last.
+pub fn linux(vmlinuz: &Path, initramfs: &Path) -> Result<String> {
+    let folder = tempfile::tempdir()?;
+    // Linux would protect this old processor against Meltdown, and the module would refuse it then.
+    let words = "console=ttyS0,115200 quiet loglevel=1 cryptomgr.notests pti=off";
+    build::make_linux_iso(vmlinuz, initramfs, words, &folder.path().join("linux.iso"))?;
+    // Linux finds the extended state of Bochs's newer processors inconsistent, and does without XSAVE there.
+    boot((debian().0, "corei7_haswell_4770, ignore_bad_msrs=1"), folder.path(), "cdrom", "linux.iso", 256)
 }
 
 /// Debian's Bochs, which starts in its debugger, and the name of its newest processor.

@@ -18,10 +18,14 @@ const SLOTS: u32 = 2;
 
 type Case = fn(&Builder) -> Result<()>;
 
-const CASES: [(&str, Case); 11] = [
+const CASES: [(&str, Case); 12] = [
     ("cluster: in memory that nodes share, a thousand more steps of ranks on both cost no system calls", silent_steps),
     ("cluster: srun --decouple gives each MPI rank of two jobs a core, until they are cancelled", shared_nodes),
     ("cluster: a job's cores are for nobody else, whether or not it has begun to use them", reserved),
+    (
+        "cluster: a job with --decouple is a cell, which has its limits, makes room for an urgent job, and ends with it",
+        cells,
+    ),
     ("cluster: MPICH's mpiexec gives each rank on both nodes a core", mpich),
     ("cluster: 20 jobs at once, some of them killed, end as they should and leave no core behind", many_jobs),
     (
@@ -52,6 +56,43 @@ user srun --jobid "$job" -n 2 --mpi=none decouple --now true || exit 1
 user scancel "$job"
 soon 0
 user decouple --now true && user srun -n 4 --mpi=none decouple --now true
+"#;
+
+/// Jobs as cells. A file with a growing number stands for the processor's energy counter.
+const CELLS: &str = r#"
+cd /tmp
+user() { runuser -u nobody -- "$@"; }
+soon() { for try in $(seq 120); do eval "$1" >/dev/null && return; sleep 0.5; done; echo "not: $1"; cell list; decouple status; squeue; tail /var/log/slurmd.log; exit 1; }
+running() { [ "$(cat /sys/kernel/decouple/core*/state | grep -c running)" = "$1" ]; }
+zone=/sys/class/powercap/intel-rapl:0
+mount -t tmpfs none /sys/class && mkdir -p $zone && trap 'kill $counter; umount /sys/class' EXIT
+echo package-0 >$zone/name; echo 1000000000000 >$zone/max_energy_range_uj; echo 0 >$zone/energy_uj
+while sleep 1; do echo $((joules += 100))000000 >$zone/new; mv $zone/new $zone/energy_uj; done >/dev/null 2>&1 &
+counter=$!
+sed -i 's/decouple.so$/& energy/' /etc/slurm/plugstack.conf.d/decouple.conf
+
+job=$(user sbatch --parsable -w node1 -o /dev/null -n 2 --wrap 'srun --mpi=none --decouple=--now sh -c "while :; do :; done"') || exit 1
+soon "cell show slurm-$job --json | grep '\"cores\":\[1,2\].*\"decoupled_threads\":2'"
+cell pause "slurm-$job" 2>&1 | grep 'use srun, scontrol or scancel' || exit 1
+soon "decouple status | grep 'cell slurm-$job: cores 1-2, [0-9]* J'"
+scontrol suspend "$job"
+user srun -w node1 -n 2 --mpi=none --decouple=--now -t 2 true || exit 1
+cell show "slurm-$job" | grep stopped || exit 1
+scontrol resume "$job"
+soon 'running 2'
+scancel "$job"
+soon '[ ! -e /run/tacet-cells/state.json ]'
+
+cat >greedy <<'END'
+#!/bin/sh
+srun --mpi=none sh -c 'grep -l $$ /sys/kernel/decouple/core*/pid; i=0; while [ $i -lt 50000 ]; do i=$((i + 1)); done; sleep 2'
+python3 -c 'b"x" * (200 << 20)'
+echo "status $?"
+END
+job=$(user sbatch --wait --parsable --decouple=--now --mem 100M -w node1 -o greedy.out greedy)
+grep 'core[12]/pid' greedy.out && grep 'status 137' greedy.out || { cat greedy.out; exit 1; }
+scontrol show job "$job" | grep 'AdminComment=joules=[1-9]' || { scontrol show job "$job"; exit 1; }
+sed -i 's/ energy$//' /etc/slurm/plugstack.conf.d/decouple.conf
 "#;
 
 /// On each node local rank 0 has the first core, and rank 1 the second.
@@ -193,6 +234,11 @@ fn shared_nodes(builder: &Builder) -> Result<()> {
 
 fn reserved(builder: &Builder) -> Result<()> {
     node(builder, 1)?.login(RESERVED)?;
+    settled(builder, 0)
+}
+
+fn cells(builder: &Builder) -> Result<()> {
+    node(builder, 1)?.login(CELLS)?;
     settled(builder, 0)
 }
 

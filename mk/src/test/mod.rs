@@ -16,6 +16,7 @@ mod driver;
 mod emulator;
 mod fuzz;
 mod giant;
+mod guard;
 mod guest;
 mod handover;
 mod health;
@@ -96,8 +97,11 @@ enum Suite {
     /// Not part of everything: Linux on --service of --cores cores, which `guest` has with 3 and 4 cores
     Smp,
     /// Not part of everything: Tacet's module in Debian's own kernels: launches, hotplug, KVM, suspend, kexec,
-    /// programs in all modes, and cells. See --kernel and --launches
+    /// programs in all modes, and cells. See --kernel, --launches and --guarded
     Module,
+    /// Not part of everything: stray accesses of Linux and of a device meet the guard, by SVM and on Bochs by VMX. See
+    /// --kernel
+    Guard,
     /// Not part of everything: the Debian packages, on a machine that has nothing else of Tacet's
     Package,
     /// Short measurements: decoupled ranks meet nothing, and a program is compared
@@ -168,12 +172,15 @@ pub struct Arguments {
     /// With guest or torture: a Linux that is built with this checker of its own (another 15 minutes, once)
     #[arg(long, value_name = "CHECKER")]
     checker: Option<Checker>,
-    /// With module: only this kernel of Debian's
+    /// With module and guard: only this kernel of Debian's
     #[arg(long, value_name = "SERIES")]
     kernel: Option<Series>,
     /// With module: launches and withdrawals of the module, and as many moves of a core
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u64).range(2..=100_000))]
     launches: u64,
+    /// With module: all of it under the guard
+    #[arg(long)]
+    guarded: bool,
     #[command(flatten)]
     split: Split,
     /// Seed of the fuzzer's calls and of the jobs' faults
@@ -193,12 +200,17 @@ impl Arguments {
     /// Whether an ISO is to be made.
     pub fn wants_iso(&self) -> bool {
         self.programs.is_none()
-            && self.suite.is_none_or(|suite| matches!(suite, Suite::Boot | Suite::Install | Suite::Amx))
+            && self.suite.is_none_or(|suite| matches!(suite, Suite::Boot | Suite::Install | Suite::Amx | Suite::Guard))
     }
 
     /// Whether Debian packages are to be made.
     pub fn wants_packages(&self) -> bool {
         self.suite == Some(Suite::Package)
+    }
+
+    /// The kernels of Debian's that are to be tested.
+    fn kernels(&self) -> impl Iterator<Item = Series> {
+        Series::value_variants().iter().copied().filter(|&series| self.kernel.is_none_or(|one| one == series))
     }
 
     /// Whether Coccinelle is to run.
@@ -257,15 +269,14 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             }
             Suite::Guest => guest::run(&builder.with_checker(options.checker), filter, &mut tally)?,
             Suite::Module => {
-                let chosen =
-                    Series::value_variants().iter().filter(|series| options.kernel.is_none_or(|one| one == **series));
-                for &series in chosen {
-                    let module = module::Tests::new(builder, series, filter);
+                for series in options.kernels() {
+                    let module = module::Tests::new(builder, series, options.guarded, filter);
                     module.life(options.launches, &mut tally)?;
                     module.programs(&mut tally)?;
                     module.cells(&mut tally)?;
                 }
             }
+            Suite::Guard => options.kernels().try_for_each(|series| guard::run(builder, series, filter, &mut tally))?,
             Suite::Package => packages::run(builder, filter, &mut tally)?,
             Suite::Smp => {
                 let split = (options.split.cores, options.split.service.cores().count() as u32);

@@ -34,14 +34,15 @@ const STOPPED: &str = "decouple: all compute cores are stopped";
 pub struct Tests<'a> {
     builder: Builder<'a>,
     series: Series,
+    guarded: bool,
     filter: Option<&'a str>,
 }
 
 impl<'a> Tests<'a> {
     const BOOTS: [&'static str; 3] = ["life", "programs", "cells"];
 
-    pub fn new(builder: &Builder<'a>, series: Series, filter: Option<&'a str>) -> Self {
-        Self { builder: builder.with_series(series), series, filter }
+    pub fn new(builder: &Builder<'a>, series: Series, guarded: bool, filter: Option<&'a str>) -> Self {
+        Self { builder: builder.with_series(series), series, guarded, filter }
     }
 
     /// Launches, moves, hotplug, KVM, suspend, kexec, a crash, and threads that compute cores cannot run.
@@ -109,9 +110,10 @@ impl<'a> Tests<'a> {
         let mut files = vec![("job.sh".to_owned(), script.into())];
         let (scripts, programs) =
             (self.builder.tree().root().join("decouple/tests/guest"), compile(&self.builder)?.join("bin"));
-        for (folder, names) in
-            [(scripts, &["lib.sh", "cells.sh", "cells.py"][..]), (programs, &["worker", "mpi_hello"])]
-        {
+        for (folder, names) in [
+            (scripts, &["lib.sh", "cells.sh", "cells.py"][..]),
+            (programs, &["worker", "mpi_hello", "endless_tasks", "channel"]),
+        ] {
             for &name in names {
                 files.push((name.to_owned(), fs::read(folder.join(name))?));
             }
@@ -125,7 +127,8 @@ impl<'a> Tests<'a> {
     /// The beginning of the names of a boot's tests; `None` if the filter names another boot.
     fn title(&self, boot: &str) -> Option<String> {
         let other = self.filter.is_some_and(|filter| filter != boot && Self::BOOTS.contains(&filter));
-        (!other).then(|| format!("module, Linux {}, {boot}", self.series.number()))
+        let guard = if self.guarded { ", guarded" } else { "" };
+        (!other).then(|| format!("module, Linux {}{guard}, {boot}", self.series.number()))
     }
 
     fn wants(&self, name: &str) -> bool {
@@ -150,7 +153,10 @@ impl<'a> Tests<'a> {
     ) -> Result<Option<Outcome>> {
         let built = Systems::build(&self.builder, &[System::VendorDecoupled])?;
         let split = Split { cores: 3, service: Service::first(1) };
-        let arguments = systems::kernel_arguments(System::VendorDecoupled, &split, &[]);
+        let mut arguments = systems::kernel_arguments(System::VendorDecoupled, &split, &[]);
+        if self.guarded {
+            arguments = format!("{arguments} {}", systems::GUARDED);
+        }
         let job = Job {
             machine: &Machine::new(split.cores, memory),
             system: built.booted(System::VendorDecoupled, &split, &arguments)?,

@@ -34,10 +34,36 @@ pub fn measure(bench: &Bench, count: u32) -> Result<Vec<OpFigure>> {
     Ok(figures.collect())
 }
 
+/// Measures a pipe between two decoupled threads, with a channel and without, and prints the table.
+pub fn channels(bench: &Bench, count: u32) -> Result<()> {
+    let (plain, channel) = ("decouple --now -t 2", "decouple --now -t 2 --channels");
+    let mut rows = Vec::new();
+    for (name, system, prefix) in [
+        ("vendor Linux, one core", System::Vendor, "taskset -c 1"),
+        ("Tacet", System::TacetDecoupled, plain),
+        ("Tacet, --channels", System::TacetDecoupled, channel),
+        ("the module", System::VendorDecoupled, plain),
+        ("the module, --channels", System::VendorDecoupled, channel),
+    ] {
+        let costs = run_opcost(bench, name, system, &format!("{prefix} opcost -n {count} --only pipe"))?;
+        rows.push((name, costs.into_iter().find(|cost| cost.name.starts_with("pipe")).context("opcost has no pipe")?));
+    }
+    println!("{:24} {:>12} {:>9} {:>9}", "a byte there and back", "instructions", "of vendor", "ns");
+    for (name, cost) in &rows {
+        let ratio = cost.insns as f64 / rows[0].1.insns as f64;
+        println!("{name:24} {:12} {ratio:9.2} {:9.0}", cost.insns, cost.median_ns);
+    }
+    Ok(())
+}
+
 fn operations(bench: &Bench, name: &str, system: System, prefix: &str, count: u32) -> Result<Vec<OpCost>> {
+    run_opcost(bench, name, system, &format!("{prefix} opcost -n {count}"))
+}
+
+fn run_opcost(bench: &Bench, name: &str, system: System, command: &str) -> Result<Vec<OpCost>> {
     let step = Step::begin(bench.builder.cache(), &format!("operations, {name}"), 40)?;
     let counts = tempfile::NamedTempFile::new()?;
-    let script = format!("{prefix} opcost -n {count} --json results/opcost.json\n");
+    let script = format!("{command} --json results/opcost.json\n");
     let outcome = bench.job(name, system, script, Some(&[("out", counts.path())]))?;
     let recording = OpRecording::read(&outcome.results().join("opcost.json"))?;
     let costs = merge(&recording, &Meter::read(counts.path())?).with_context(|| format!("operations, {name}"))?;

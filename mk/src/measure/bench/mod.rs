@@ -2,6 +2,8 @@
 //!
 //! Instructions come from the noise meter.
 
+mod cells;
+mod cores;
 mod earlier;
 mod imbalance;
 pub mod kernel;
@@ -71,6 +73,10 @@ pub enum Suite {
     /// A job of uneven work: with one rank per core, and with several ranks that take turns on a
     /// core
     Imbalance(imbalance::Arguments),
+    /// Four jobs share a machine by cells, with a picture of the cores; then the broker sizes a cell
+    Cells(cells::Arguments),
+    /// Machines with hundreds of cores: their boot, a derivation, and `decouple status`
+    Cores(cores::Arguments),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -79,6 +85,8 @@ enum Part {
     Linux,
     /// Operations of the microkernel
     Kernel,
+    /// A pipe between two decoupled threads, with --channels and without; on three cores
+    Channels,
 }
 
 /// Boots of one system.
@@ -116,10 +124,14 @@ impl Arguments {
         match &self.suite {
             Some(Suite::Apps(options)) => return options.check(),
             Some(Suite::Imbalance(options)) => return options.check(),
+            Some(Suite::Cells(_) | Suite::Cores(_)) => return Ok(()),
             None => {}
         }
         if self.part == Some(Part::Kernel) && self.split != (Split { cores: 2, service: Service::first(1) }) {
             bail!("--cores and --service are for Linux: the microkernel's operations run on one core");
+        }
+        if self.part == Some(Part::Channels) && (self.json.is_some() || self.trace.is_some()) {
+            bail!("channels prints a table: there is no --json and no --trace for it");
         }
         self.json.as_deref().map_or(Ok(()), fwq::stored::may_replace)?;
         self.split.check_compute()
@@ -131,6 +143,8 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     match &options.suite {
         Some(Suite::Apps(options)) => return apps::run(builder, options),
         Some(Suite::Imbalance(options)) => return imbalance::run(builder, options),
+        Some(Suite::Cells(options)) => return cells::run(builder, options),
+        Some(Suite::Cores(options)) => return cores::run(builder, options),
         None => {}
     }
     if let Some(Part::Kernel) = options.part {
@@ -143,14 +157,19 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         return Ok(verdict(&measured));
     }
     let systems = Systems::build(builder, &SYSTEMS)?;
+    let is_channels = options.part == Some(Part::Channels);
+    let split = if is_channels { Split { cores: 3, service: Service::first(1) } } else { options.split };
     let bench = Bench {
         builder,
-        split: options.split,
-        machine: Machine::new(options.split.cores, "1G"),
+        split,
+        machine: Machine::new(split.cores, "1G"),
         image: systems.image(builder, &[])?,
         plugin: builder.meter()?.plugin,
         systems,
     };
+    if is_channels {
+        return linux::channels(&bench, options.count).map(|()| ExitCode::SUCCESS);
+    }
     if let Some(operation) = &options.trace {
         linux::trace(&bench, operation)?;
         return Ok(ExitCode::SUCCESS);

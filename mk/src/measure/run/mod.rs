@@ -169,6 +169,9 @@ pub struct Arguments {
     /// The machines have common memory, where libftcoll has the barriers: steps without a message
     #[arg(long)]
     shared_memory: bool,
+    /// Debian's kernel with the module runs under the guard, as after `tacet on --guarded`
+    #[arg(long)]
+    guarded: bool,
     /// Passed to QEMU unchanged
     #[arg(last = true)]
     qemu: Vec<String>,
@@ -193,6 +196,7 @@ impl Arguments {
             activities: disturbances.into_iter().map(Activity::from).collect(),
             events: self.trace.is_some(),
             shared_memory: self.shared_memory,
+            guarded: self.guarded,
         };
         plan.check()?;
         if self.shared_memory && self.nodes == [1] {
@@ -218,6 +222,9 @@ impl Arguments {
             bail!(
                 "--measure instructions: the noise meter counts them with --accel tcg only; with kvm time is the measure"
             );
+        }
+        if self.guarded && (self.accel == Accelerator::Kvm || !self.systems().contains(&System::VendorDecoupled)) {
+            bail!("--guarded is for the system vendor-decoupled, and the guard does not start under KVM");
         }
         if self.top && self.measure() == Measure::Time {
             bail!("--top shows what the noise meter counts, and --measure time runs without it");
@@ -290,6 +297,9 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     } else if options.nodes != [1] && systems.contains(&System::VendorTuned) {
         let note = "The nodes' clocks go by their own instructions; those of tuned vendor Linux are the host's, as QEMU does not bear the other there.";
         report.machine.notes.push(note.into());
+    }
+    if plan.guarded {
+        report.machine.notes.push("Debian's kernel with the module has run under the guard.".into());
     }
     report.operations = operations(&builder.cache().root_file(OPERATIONS));
     let mut results = Results { report, timeline };

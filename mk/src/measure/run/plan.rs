@@ -56,6 +56,8 @@ pub struct Plan {
     pub events: bool,
     /// Whether libftcoll has the barriers, in memory that the nodes share.
     pub shared_memory: bool,
+    /// Whether the module hides the memory of compute cores from Linux.
+    pub guarded: bool,
 }
 
 /// Linux's trace events on the ranks' cores. `irq_vectors` is left out: to trace it, Linux patches
@@ -128,7 +130,12 @@ impl Plan {
 
     /// The arguments of Debian's kernel for a system.
     pub fn kernel_arguments(&self, system: System) -> String {
-        systems::kernel_arguments(system, &self.split, &self.split.compute()[..self.all_threads()])
+        let arguments = systems::kernel_arguments(system, &self.split, &self.split.compute()[..self.all_threads()]);
+        if self.guarded && system == System::VendorDecoupled {
+            format!("{arguments} {}", systems::GUARDED)
+        } else {
+            arguments
+        }
     }
 
     /// The command that measures with the ranks on `nodes` machines; options that say which run it is follow.
@@ -275,6 +282,7 @@ mod tests {
             activities: vec![Activity::Quiet, Activity::Storm],
             events: false,
             shared_memory: false,
+            guarded: false,
         }
     }
 

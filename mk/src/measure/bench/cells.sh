@@ -1,0 +1,66 @@
+# The job of `mk bench cells`, on a machine with the compute cores 1 to 4. Each line of `figures` is a name and a value.
+set -e
+export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
+cd /run/job/results
+figure() { echo "$*" >>figures; }
+now() { date +%s%3N; }
+on_cores() { until [ "$(grep -c -v '^0$' /sys/kernel/decouple/core[1-4]/tid | grep -c ':1')" = "$1" ]; do sleep 0.1; done; }
+solve() { cell run solver-b -- mpirun -n 2 decouple mpi-imbalance SOLVER | sed 's/.*answer //'; }
+
+# Each line is the time and the cell of each core's thread.
+python3 - >timeline <<'END' &
+import time
+def cell(core):
+    try:
+        with open(f"/sys/kernel/decouple/core{core}/pid") as pid, open(f"/proc/{int(pid.read())}/cgroup") as cgroup:
+            return cgroup.read().strip().rsplit("/", 1)[1].removesuffix(".cell")
+    except OSError:
+        return "-"
+begin = time.monotonic()
+while True:
+    print(f"{time.monotonic() - begin:.2f}", *map(cell, range(1, 5)), flush=True)
+    time.sleep(0.2)
+END
+recorder=$!
+
+cell create solver-a --cores 1 --memory 200M
+cell create solver-b --cores 2 --memory 300M
+cell create analysis --cores 1 --memory 100M --processes 20 --cpu-share 30%
+cell run solver-a -- mpirun -n 1 decouple mpi-fwq --mode start --samples 1000000 --out /tmp &
+on_cores 1
+figure "the answer of solver-b, undisturbed:" "$(solve)"
+
+# The analysis computes, and beside that takes all the memory, processes and disk that it can get.
+cell run analysis -- decouple sh -c 'while :; do :; done' &
+cell run analysis -- sh -c 'while :; do
+    python3 -c "b\"x\" * (300 << 20)"
+    dd if=/dev/zero of=/var/tmp/fill bs=1M count=8 conv=fsync
+    sh -c "for child in \$(seq 40); do sleep 1 & done"
+done' 2>/dev/null &
+solve >answer &
+solver=$!
+on_cores 4
+
+begin=$(now)
+cell pause solver-b
+cell create urgent --cores 2
+started=$(cell run urgent -- decouple sh -c 'date +%s%3N')
+figure "from the pause to the urgent program's first command, ms:" $((started - begin))
+cell run urgent -- mpirun -n 2 decouple mpi-imbalance SOLVER
+cell delete urgent
+cell resume solver-b
+wait $solver
+figure "the answer of solver-b, with the pause:" "$(cat answer)"
+figure "programs of the analysis that its limit of memory has killed:" \
+    "$(sed -n 's/^oom_kill //p' /sys/fs/cgroup/tacet-cells/analysis.cell/memory.events)"
+cell show solver-a --json | grep -q '"decoupled_threads":1'
+kill $recorder
+for name in solver-a solver-b analysis; do cell delete $name --force; done
+
+# At its peak the program needs 4 cores.
+cell create frames --cores 1
+printf '[broker]\ndry_run = false\ninterval_ms = 500\ncells = ["frames"]\n' >/tmp/broker.toml
+gossip-mgr run --config /tmp/broker.toml 2>/tmp/broker.log &
+until gossip-mgr status >/dev/null 2>&1; do sleep 0.2; done
+cell run frames -- gossip-frames 120 2 4 3.2 >frames
+figure "under the broker, in place of 4 cores:" "$(tail -n 1 frames)"
