@@ -20,6 +20,10 @@ ccflags-y := -I$(src)/include
 ifeq ($(shell grep arch_invalidate_secondary_tlbs $(srctree)/include/linux/mmu_notifier.h),)
 ccflags-y += -Darch_invalidate_secondary_tlbs=invalidate_range
 endif
+# Before Linux 6.12 a device behind an IOMMU had operations of its own instead of this flag.
+ifneq ($(shell grep dma_iommu: $(srctree)/include/linux/device.h | grep -v @),)
+ccflags-y += -DHAS_DMA_IOMMU
+endif
 
 # It has no per-CPU data: no stack protector, no tracing, no checker. No part of it may move to
 # the section for unlikely code.

@@ -4,12 +4,12 @@
  * core starts.
  */
 #include <linux/linkage.h>
-#include <linux/objtool.h>
 #include <asm/msr-index.h>
 #include <asm/page_types.h>
 #include <asm/segment.h>
 #include <asm/trapnr.h>
 #include "resident.h"
+#include "unchecked.S"
 
 	.text
 /* The Makefile links this file first of those that run without Linux. */

@@ -22,10 +22,7 @@
 /* enum resident_state */
 #define RESIDENT_RUN		1
 
-#ifdef __ASSEMBLY__
-/* objtool cannot follow code that changes stacks, and Linux never unwinds through this code. */
-#define END_UNCHECKED(name)	SYM_FUNC_END(name); STACK_FRAME_NON_STANDARD name
-#else
+#ifndef __ASSEMBLY__
 #include <linux/atomic.h>
 #include <linux/types.h>
 #include <asm/desc_defs.h>

@@ -7,7 +7,6 @@
 #include <linux/iommu.h>
 #include <linux/module.h>
 #include <linux/pci.h>
-#include <linux/version.h>
 #include "decouple.h"
 #include "own.h"
 
@@ -22,7 +21,7 @@ MODULE_PARM_DESC(iommu, "guarded, and refuse to start unless an IOMMU confines a
 /* True if the device reaches only the pages that its driver maps for it. */
 static bool is_translated(struct device *device)
 {
-#if LINUX_VERSION_CODE >= KERNEL_VERSION(6, 12, 0) && defined(CONFIG_IOMMU_DMA)
+#if defined(HAS_DMA_IOMMU) && defined(CONFIG_IOMMU_DMA)
 	return device->dma_iommu;
 #else
 	return device_iommu_mapped(device) && get_dma_ops(device);

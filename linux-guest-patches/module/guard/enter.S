@@ -6,10 +6,9 @@
  * stack and the registers with which it has called the launch.
  */
 #include <linux/linkage.h>
-#include <linux/objtool.h>
 #include <asm/ibt.h>
 #include <asm/page_types.h>
-#include "../resident.h"
+#include "../unchecked.S"
 #include "guard.h"
 
 /* Fields and bits of the VMCS (SDM volume 3, appendix B); asm/vmx.h is for C only. */
@@ -80,7 +79,7 @@ SYM_CODE_START(guard_vmx_entry)
 	ANNOTATE_NOENDBR
 	HANDLE_EXIT guard_vmx_exit
 	vmresume
-	jmp	guard_reset
+	jmp	guard_other_fault
 END_UNCHECKED(guard_vmx_entry)
 
 SYM_CODE_START(guard_vmx_withdraw)
@@ -125,7 +124,7 @@ SYM_CODE_START(guard_protection_fault)
 	je	1f
 	lea	writing(%rip), %rax
 	cmp	%rax, (%rsp)
-	jne	guard_reset
+	jne	guard_other_fault
 1:	lea	refused(%rip), %rax
 	mov	%rax, (%rsp)
 	iretq
@@ -146,14 +145,13 @@ SYM_CODE_START(guard_nmi)
 END_UNCHECKED(guard_nmi)
 
 /* Resets the machine by a triple fault. A CPU that only stood still would hang all others. */
-SYM_CODE_START(guard_reset)
-SYM_INNER_LABEL(guard_other_fault, SYM_L_GLOBAL)
+SYM_CODE_START(guard_other_fault)
 	ANNOTATE_NOENDBR
 	push	$0
 	push	$0
 	lidt	(%rsp)
 	ud2
-END_UNCHECKED(guard_reset)
+END_UNCHECKED(guard_other_fault)
 
 /* The Makefile links this file last of those that run without Linux. */
 	.balign PAGE_SIZE, 0xcc

@@ -26,6 +26,7 @@
 #include <asm/desc_defs.h>
 #include <asm/page.h>
 #include <asm/processor-flags.h>
+#include <asm/trapnr.h>
 
 /* The registers of Linux that a C function may change, and RBX for CPUID. */
 struct guard_registers {
@@ -108,6 +109,12 @@ static __always_inline void guard_flush_translations(void)
 		     : : "r" (cr4 ^ X86_CR4_PGE), "r" (cr4) : "memory");
 }
 
+/* Resets the machine, as any exception of the guard does. */
+static __always_inline void guard_reset(void)
+{
+	asm volatile("int %0" : : "i" (X86_TRAP_UD));
+}
+
 /* nested.c */
 u64 guard_make_nested_tables(const struct guard_paging *paging);
 
@@ -124,7 +131,6 @@ bool guard_vmx_launch(void);
 void guard_svm_withdraw(void);
 void guard_vmx_withdraw(void);
 bool guard_pass_msr(struct guard_registers *registers, bool writes);
-void guard_reset(void);
 extern const char guard_launched[], guard_vmx_entry[], guard_svm_call[], guard_vmx_call[];
 extern const char guard_nmi[], guard_protection_fault[], guard_other_fault[];
 #endif /* __ASSEMBLY__ */

@@ -58,7 +58,8 @@ static u32 choose(const struct controls *controls)
 {
 	u64 allowed = msr(controls->msr);
 
-	return (controls->needed | controls->wished | allowed) & allowed >> 32;
+	return (controls->needed | controls->wished | lower_32_bits(allowed)) &
+	       upper_32_bits(allowed);
 }
 
 static const char *obstacle(struct guard_paging *paging)
