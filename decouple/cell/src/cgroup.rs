@@ -154,7 +154,10 @@ impl Cgroup {
         })
     }
 
+    /// Slurm switches the controller on only where it limits memory itself.
     pub fn limit_memory(&self, bytes: u64) -> Result<()> {
+        let above: Vec<&Path> = self.folder.ancestors().skip(1).take_while(|it| it.starts_with(MOUNT)).collect();
+        above.iter().rev().try_for_each(|&it| Self::at(it.into()).write("cgroup.subtree_control", "+memory"))?;
         self.write("memory.max", bytes)
     }
 
