@@ -27,8 +27,45 @@ pub fn begin(begin: Begin) -> Result<()> {
 pub fn account(job: u32) -> Result<()> {
     let cells = client::ask(&Request::Account(Name::of_job(job)))?;
     let joules = cells.first().and_then(|cell| cell.joules).context("this node has no energy counters")?;
-    let mut scontrol = Command::new("scontrol");
-    scontrol.args(["update", &format!("JobId={job}"), &format!("AdminComment+=joules={joules}")]);
-    ensure!(scontrol.status().context("cannot run scontrol")?.success(), "scontrol has failed");
+    let node = std::fs::read_to_string("/proc/sys/kernel/hostname").context("cannot read the node's name")?;
+    // The number of this process tells the entries of one node apart.
+    let (own, start) = (std::process::id(), Instant::now());
+    let entry = format!("joules@{}.{own}={joules}", node.trim());
+    // Slurm can only replace the comment, and other nodes do that at the same time.
+    while let Some(comment) = with_entry(&scontrol(&["show", "job", &job.to_string()])?, &entry) {
+        ensure!(
+            start.elapsed() < PATIENCE,
+            "other nodes keep replacing the AdminComment of job {job}: {entry} is lost"
+        );
+        scontrol(&["update", &format!("JobId={job}"), &format!("AdminComment={comment}")])?;
+        std::thread::sleep(Duration::from_millis(200 + u64::from(start.elapsed().subsec_micros() % 300)));
+    }
     Ok(())
+}
+
+fn scontrol(words: &[&str]) -> Result<String> {
+    let output = Command::new("scontrol").args(words).output().context("cannot run scontrol")?;
+    ensure!(output.status.success(), "scontrol {}: {}", words[0], String::from_utf8_lossy(&output.stderr).trim());
+    Ok(String::from_utf8_lossy(&output.stdout).into())
+}
+
+/// The AdminComment of `scontrol show job` with one more entry; `None` if it has that entry.
+fn with_entry(shown: &str, entry: &str) -> Option<String> {
+    match shown.lines().find_map(|line| line.trim().strip_prefix("AdminComment=")) {
+        Some(comment) if comment.split(',').any(|other| other == entry) => None,
+        Some(comment) => Some(format!("{comment},{entry}")),
+        None => Some(entry.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::with_entry;
+
+    #[test]
+    fn an_entry_is_added_once_and_the_comment_keeps_its_text() {
+        assert_eq!(with_entry("JobId=7\n", "a=1").unwrap(), "a=1");
+        assert_eq!(with_entry("JobId=7\n   AdminComment=see me,a=12 \n", "a=1").unwrap(), "see me,a=12,a=1");
+        assert_eq!(with_entry("   AdminComment=see me,a=1 \n", "a=1"), None);
+    }
 }

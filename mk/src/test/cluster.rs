@@ -91,7 +91,7 @@ echo "status $?"
 END
 job=$(user sbatch --wait --parsable --decouple=--now --mem 100M -w node1 -o greedy.out greedy)
 grep 'core[12]/pid' greedy.out && grep 'status 137' greedy.out || { cat greedy.out; exit 1; }
-scontrol show job "$job" | grep 'AdminComment=joules=[1-9]' || { scontrol show job "$job"; exit 1; }
+soon "scontrol show job $job | grep 'AdminComment=joules@node1.[0-9]*=[1-9][0-9]*,joules@node1'"
 sed -i 's/ energy$//' /etc/slurm/plugstack.conf.d/decouple.conf
 "#;
 
