@@ -30,6 +30,7 @@ CORE  STATE           PID   TID  COMMAND  USER  SINCE  SYSCALLS  FAULTS  TRAPS  
    1  trapped        4711  4712  mpi-fwq  root  1m30s        30       8      1      1     10.0
    2  reserved by 99    -     -  -        -         -         0       0      0      0        -
 core 1: getpid 20 × 5.0 µs, futex 10 × 20.0 µs
+guarded, devices too
 ";
     let squeezed = |text: &str| -> Vec<Vec<String>> {
         text.lines().map(|line| line.split_whitespace().map(String::from).collect()).collect()

@@ -223,6 +223,9 @@ static int reserve(struct decouple_reserve *request, int fd)
 	long file = lseek(fd, 0, SEEK_CUR);
 	int core;
 
+	/* Core 0 is a service core. */
+	if (request->cores[0] & 1)
+		return EINVAL;
 	for (core = 0; core < CORES; core++)
 		if (request->cores[core / 64] >> core % 64 & 1 && busy(core, file))
 			return EBUSY;

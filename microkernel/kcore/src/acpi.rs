@@ -151,6 +151,7 @@ mod tests {
         }
 
         fn put(&mut self, at: usize, table: &[u8]) {
+            self.bytes.resize(self.bytes.len().max(at + table.len()), 0);
             self.bytes[at..at + table.len()].copy_from_slice(table);
         }
     }
@@ -275,7 +276,11 @@ mod tests {
             _ => [&[9, 16, 0, 0][..], &id.to_le_bytes(), &[1, 0, 0, 0, 0, 0, 0, 0]].concat(),
         };
         let entries: Vec<u8> = (0..MAX_CORES as u32 + 36).flat_map(entry).collect();
-        let p = parse(&machine(&entries), 0).unwrap();
+        // The table is too long for its usual place.
+        let mut m = machine(&[]);
+        m.put(100, &table(b"RSDT", &4096u32.to_le_bytes()));
+        m.put(4096, &madt(&entries));
+        let p = parse(&m, 0).unwrap();
         assert_eq!((p.cores.len(), p.cores_left_out), (MAX_CORES, 36));
         assert_eq!(p.cores.last(), Some(&(MAX_CORES as u32 - 1)));
     }
