@@ -22,7 +22,7 @@ use crate::{klog, log, panic, sched, smp, trace};
 const RESERVE_BYTES: u64 = 4 << 20;
 /// Addresses in the root task: its stack, above that [`RootBoot`] and its message page, and the boot archive.
 const ROOT_STACK: u64 = 0x3000_0000;
-const ROOT_STACK_BYTES: u64 = 64 << 10;
+const ROOT_STACK_BYTES: u64 = 128 << 10;
 const ROOT_BOOT: u64 = ROOT_STACK + ROOT_STACK_BYTES;
 const ROOT_MODULE: u64 = 0x1_0000_0000;
 const ROOT_PRIORITY: u8 = 200;
