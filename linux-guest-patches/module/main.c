@@ -44,7 +44,7 @@ static void free_cores(void)
 
 	for_each_possible_cpu(cpu)
 		decouple_free_seat(decouple_cores[cpu].seats);
-	kfree(decouple_cores);
+	kvfree(decouple_cores);
 }
 
 static void remove_probes(void)

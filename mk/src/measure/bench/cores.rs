@@ -38,7 +38,7 @@ done | sort -n | head -n 1 >/run/job/results/status
 
 /// Measures and prints.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
-    let mut rows = Vec::new();
+    println!("cores  boot s  derivation ns  decouple status ms");
     for &cores in &options.cores {
         let machine = Machine { extra: MANY_CORES.map(str::to_owned).into(), ..Machine::new(cores, "2G") };
         let (kernel, archive) = builder.tacet_archive()?;
@@ -59,10 +59,10 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         outcome.expect_success(&title)?;
         let boot = outcome.boot.context("the job's first line is missing")?.as_secs_f64();
         let status = fs::read_to_string(outcome.results().join("status"))?;
-        rows.push(format!("{cores:5} {boot:7.0} {:15} {:>20}", derivation(builder, &machine)?, status.trim()));
+        let derivation = derivation(builder, &machine)?;
         step.done();
+        println!("{cores:5} {boot:7.0} {derivation:14} {:>19}", status.trim());
     }
-    println!("cores  boot s  derivation ns  decouple status ms\n{}", rows.join("\n"));
     Ok(ExitCode::SUCCESS)
 }
 

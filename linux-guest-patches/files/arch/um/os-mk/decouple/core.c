@@ -313,7 +313,8 @@ int __init decouple_make_cores(void)
 	struct decouple_core *cores;
 	unsigned int cpu, count = 0;
 
-	cores = kcalloc(nr_cpu_ids, sizeof(*cores), GFP_KERNEL);
+	/* With 512 cores the table is larger than the most that kcalloc() gives. */
+	cores = kvcalloc(nr_cpu_ids, sizeof(*cores), GFP_KERNEL);
 	if (!cores)
 		return -ENOMEM;
 

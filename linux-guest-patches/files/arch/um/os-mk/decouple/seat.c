@@ -351,6 +351,9 @@ static int __init decouple_init(void)
 		pr_err("decouple: no doorbells: %d\n", err);
 		return err;
 	}
-	return decouple_make_cores() ?: decouple_sysfs_init() ?: decouple_make_device();
+	err = decouple_make_cores() ?: decouple_sysfs_init() ?: decouple_make_device();
+	if (err)
+		pr_err("decouple: not started: error %d\n", err);
+	return err;
 }
 device_initcall(decouple_init);
