@@ -15,7 +15,7 @@ use std::time::Duration;
 #[derive(clap::Args)]
 pub struct Arguments {
     /// Cores of the machines; one of them is Linux's
-    #[arg(value_delimiter = ',', default_value = "64,256,512", value_parser = clap::value_parser!(u32).range(2..=abi::MAX_CORES as i64))]
+    #[arg(value_delimiter = ',', default_value = "64,256", value_parser = clap::value_parser!(u32).range(2..=abi::MAX_CORES as i64))]
     cores: Vec<u32>,
 }
 
