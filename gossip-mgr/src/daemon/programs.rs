@@ -85,7 +85,8 @@ struct Demand {
 }
 
 impl Programs {
-    /// Takes what a program says, and gives it cores out of `idle`: those of its `cell`, or those of the node that are not in use.
+    /// Takes a program's message, and gives the program cores out of `idle`. In a `cell`, `idle` has the cell's cores.
+    /// Otherwise `idle` has the node's cores that are not in use.
     pub fn tell(&mut self, id: u64, pid: i32, cell: Option<&String>, mut told: Told, idle: &[u16]) -> Grant {
         let others = || self.0.iter().filter(|(other, _)| **other != id).map(|(_, other)| other);
         let taken: BTreeSet<u16> = others().flat_map(|other| other.told.cores.clone()).collect();
@@ -142,8 +143,8 @@ impl Programs {
         Demand { share, missing }
     }
 
-    /// How many cores a program should give back: those beyond the broker's share. Without a broker the one with most cores
-    /// does so first, and none does so as long as free cores are enough.
+    /// How many cores a program should give back. Under a broker the cores beyond the program's share are due. Without a
+    /// broker the program with most cores gives first, and no program gives as long as free cores are enough.
     fn due(&self, id: u64, cell: Option<&String>, free: usize) -> usize {
         if let Program { cap: Some(cap), told, .. } = &self.0[&id] {
             return told.cores.len().saturating_sub(*cap);
