@@ -34,10 +34,11 @@ struct decouple_seat {
 static inline struct decouple_seat *decouple_seat_of(struct task_struct *task)
 {
 	struct decouple_core *core;
+	struct decouple_seat *seat;
 
-	for_each_decouple_core(core)
-		if (core->seats->task == task)
-			return core->seats;
+	for_each_decouple_seat(seat, core)
+		if (seat->task == task)
+			return seat;
 	return NULL;
 }
 

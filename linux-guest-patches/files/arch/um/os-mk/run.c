@@ -34,7 +34,7 @@ static int __init run_init(void)
 
 	for_each_possible_cpu(cpu) {
 		vcpu_inflight[cpu].item_count = &mk_vcpu_of(cpu)->item_count;
-		mk_inflight_register(&vcpu_inflight[cpu]);
+		mk_inflight_register(&vcpu_inflight[cpu], cpu);
 	}
 	return 0;
 }

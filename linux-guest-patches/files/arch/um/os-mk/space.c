@@ -22,14 +22,16 @@
 #define NEAR	(MK_MAP_ITEMS * PAGE_SIZE)
 #define FAR	(4 * NEAR)
 
-static struct mk_inflight *inflights;
+static struct mk_inflight *inflights[NR_CPUS];
 static DEFINE_SPINLOCK(inflight_lock);
 
-void mk_inflight_register(struct mk_inflight *fl)
+void mk_inflight_register(struct mk_inflight *fl, unsigned int core)
 {
 	spin_lock(&inflight_lock);
-	fl->next = inflights;
-	smp_store_release(&inflights, fl);
+	fl->core = core;
+	fl->next = inflights[core];
+	/* wait_for_items() walks the list without the lock. */
+	smp_store_release(&inflights[core], fl);
 	spin_unlock(&inflight_lock);
 }
 EXPORT_SYMBOL_GPL(mk_inflight_register);
@@ -174,6 +176,8 @@ unsigned int mk_take_items(struct mk_inflight *fl, struct task_struct *task,
 	if (!thread->noted_count)
 		return 0;
 
+	if (unlikely(!test_bit(fl->core, mm->context.item_cores)))
+		set_bit(fl->core, mm->context.item_cores);
 	WRITE_ONCE(fl->busy, 1);
 	WRITE_ONCE(fl->mm, mm);
 	WRITE_ONCE(mm->context.used, jiffies);
@@ -212,15 +216,21 @@ void mk_inflight_publish(struct mk_inflight *fl)
 }
 EXPORT_SYMBOL_GPL(mk_inflight_publish);
 
-/* Waits until all items that were made from old entries have been applied. */
+/*
+ * Waits until all items that were made from old entries have been applied. Every flush comes
+ * here, so the cost must not grow with cores that the process has never used.
+ */
 static void wait_for_items(struct mm_struct *mm)
 {
 	struct mk_inflight *fl;
+	unsigned int core;
 
-	for (fl = smp_load_acquire(&inflights); fl; fl = fl->next)
-		while (READ_ONCE(fl->mm) == mm &&
-		       (READ_ONCE(fl->busy) || READ_ONCE(*fl->item_count)))
-			cpu_relax();
+	for_each_set_bit(core, mm->context.item_cores, nr_cpu_ids)
+		/* Pairs with the store in mk_inflight_register(). */
+		for (fl = smp_load_acquire(&inflights[core]); fl; fl = fl->next)
+			while (READ_ONCE(fl->mm) == mm &&
+			       (READ_ONCE(fl->busy) || READ_ONCE(*fl->item_count)))
+				cpu_relax();
 }
 
 static void unmap(struct mm_struct *mm, unsigned long start, unsigned long end, u64 later)

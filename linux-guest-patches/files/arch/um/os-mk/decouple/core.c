@@ -15,6 +15,7 @@
 #include "decouple.h"
 
 struct decouple_core *decouple_cores;
+struct cpumask decouple_occupied;
 
 DEFINE_SPINLOCK(decouple_lock);
 DECLARE_WAIT_QUEUE_HEAD(decouple_changed);
@@ -197,6 +198,7 @@ s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
 	if (!core->taken++) {
 		memset(&core->stats, 0, sizeof(core->stats));
 		core->stats.since_ns = ktime_get_ns();
+		cpumask_set_cpu(core->number, &decouple_occupied);
 	}
 	seat->task = get_task_struct(task);
 	seat->claim = ++last_claim;
@@ -238,7 +240,8 @@ void decouple_release(struct decouple_seat *seat)
 
 	decouple_set_seat(task, NULL);
 	seat->core->owner = owner_of(seat);
-	seat->core->taken--;
+	if (!--seat->core->taken)
+		cpumask_clear_cpu(seat->core->number, &decouple_occupied);
 	decouple_seat_left(seat);
 	seat->task = NULL;
 	put_task_struct(task);

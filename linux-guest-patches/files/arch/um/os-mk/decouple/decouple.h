@@ -24,6 +24,7 @@
 #ifndef __DECOUPLE_H
 #define __DECOUPLE_H
 
+#include <linux/cpumask.h>
 #include <linux/pid.h>
 #include <linux/rcuwait.h>
 #include <linux/sched.h>
@@ -81,6 +82,21 @@ struct decouple_core {
 /* The table of cores, indexed by the core's number. */
 extern struct decouple_core *decouple_cores;
 extern spinlock_t decouple_lock;
+/* The cores that a thread has. Frequent paths look at these only, since a node may have 1,024. */
+extern struct cpumask decouple_occupied;
+
+/* The first occupied core from @number on, or NULL. */
+static inline struct decouple_core *decouple_occupied_from(unsigned int number)
+{
+	for (; number < nr_cpu_ids; number = round_up(number + 1, BITS_PER_LONG)) {
+		unsigned long word = READ_ONCE(decouple_occupied.bits[BIT_WORD(number)]);
+
+		word >>= number % BITS_PER_LONG;
+		if (word)
+			return &decouple_cores[number + __ffs(word)];
+	}
+	return NULL;
+}
 
 #define for_each_decouple_core(core)					\
 	for (core = decouple_cores;					\
@@ -91,9 +107,9 @@ extern spinlock_t decouple_lock;
 	     seat = smp_load_acquire(&seat->next))
 /* All seats of all occupied cores. A seat among them may be free. */
 #define for_each_decouple_seat(seat, core)				\
-	for_each_decouple_core(core)					\
-		if (!READ_ONCE((core)->taken)) {} else			\
-			for_each_decouple_seat_of(seat, core)
+	for (core = decouple_occupied_from(0); core;			\
+	     core = decouple_occupied_from(core->number + 1))		\
+		for_each_decouple_seat_of(seat, core)
 extern wait_queue_head_t decouple_changed;
 
 #include "seat.h"

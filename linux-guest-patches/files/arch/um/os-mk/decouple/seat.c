@@ -200,7 +200,7 @@ int decouple_add_seat(struct decouple_core *core)
 	if (count)
 		shared_seats++;
 	else
-		mk_inflight_register(&seat->inflight);
+		mk_inflight_register(&seat->inflight, core->number);
 	smp_store_release(last, seat);
 	err = 0;
 out:

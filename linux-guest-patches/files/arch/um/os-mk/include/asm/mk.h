@@ -83,13 +83,14 @@ void mk_bit_handler(unsigned int bit, void (*fn)(unsigned int bit));
  * until all items that may name the page have been applied, and only then unmap the page.
  */
 struct mk_inflight {
-	struct mk_inflight *next;
+	struct mk_inflight *next;	/* of the same core */
 	struct mm_struct *mm;
 	u32 busy;
+	u32 core;
 	u64 *item_count;
 };
 
-void mk_inflight_register(struct mk_inflight *fl);
+void mk_inflight_register(struct mk_inflight *fl, unsigned int core);
 /*
  * Fills @items for the addresses at which @task has faulted since its last resume, and returns
  * their number. The caller stores the number in *item_count, and then calls

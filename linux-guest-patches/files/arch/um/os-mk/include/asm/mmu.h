@@ -2,7 +2,9 @@
 #ifndef __UM_MMU_H
 #define __UM_MMU_H
 
+#include <linux/bitops.h>
 #include <linux/spinlock_types.h>
+#include <linux/threads.h>
 #include <linux/types.h>
 
 typedef struct mm_context {
@@ -36,6 +38,8 @@ typedef struct mm_context {
 	bool unmaps_later;
 	/* Address of the vDSO's code */
 	unsigned long vdso;
+	/* The cores for which map items were ever made (struct mk_inflight) */
+	unsigned long item_cores[BITS_TO_LONGS(NR_CPUS)];
 } mm_context_t;
 
 #endif
