@@ -198,13 +198,19 @@ impl Sysfs {
         })
     }
 
+    /// The service cores, and the compute cores in ascending order.
+    pub fn split(&self) -> Result<(CoreList, Vec<u32>), Error> {
+        let service = self.list("service_cores")?;
+        let mut compute: Vec<u32> =
+            self.list("cores")?.as_slice().iter().copied().filter(|core| !service.contains(*core)).collect();
+        compute.sort_unstable();
+        Ok((service, compute))
+    }
+
     /// Reads everything. Cores change while they are read, so each value is right for some moment
     /// during the call.
     pub fn machine(&self) -> Result<Machine, Error> {
-        let service = self.list("service_cores")?;
-        let mut numbers: Vec<u32> =
-            self.list("cores")?.as_slice().iter().copied().filter(|core| !service.contains(*core)).collect();
-        numbers.sort_unstable();
+        let (service, numbers) = self.split()?;
         let compute = numbers.into_iter().filter_map(|core| self.core(core).transpose()).collect::<Result<_, _>>()?;
         let dma_confined = value_or_zero::<u8>(&self.decouple, "dma_confined")? != 0;
         // A kernel without this file is the microkernel's own Linux.
@@ -218,10 +224,14 @@ impl Sysfs {
     /// system is not Tacet.
     pub fn holders(&self) -> Vec<i32> {
         let cores = self.list("cores").unwrap_or_default();
-        let holder = |core: &u32| value_or_zero(&self.decouple.join(format!("core{core}")), "reserved_by").ok();
-        let mut holders: Vec<i32> = cores.as_slice().iter().filter_map(holder).filter(|pid| *pid > 0).collect();
+        let mut holders: Vec<i32> = cores.as_slice().iter().filter_map(|&core| self.holder(core).ok()?).collect();
         holders.dedup();
         holders
+    }
+
+    /// The process that has reserved a core.
+    pub fn holder(&self, core: u32) -> Result<Option<i32>, Error> {
+        Ok(Some(value_or_zero(&self.decouple.join(format!("core{core}")), "reserved_by")?).filter(|pid| *pid > 0))
     }
 
     fn list(&self, name: &str) -> Result<CoreList, Error> {
@@ -240,7 +250,7 @@ impl Sysfs {
         };
         let comm = read(&folder.join("comm"))?.trim_end_matches('\n').to_string();
         let occupied = state.occupied();
-        let reserved_by: i32 = value_or_zero(&folder, "reserved_by")?;
+        let reserved_by = self.holder(core)?;
         let tid: i32 = value_or_zero(&folder, "tid")?;
         let pid: i32 = value_or_zero(&folder, "pid")?;
         let uid: u32 = value_or_zero(&folder, "uid")?;
@@ -257,7 +267,7 @@ impl Sysfs {
             threads,
             comm: if occupied { comm } else { String::new() },
             uid: Some(uid).filter(|_| occupied),
-            reserved_by: Some(reserved_by).filter(|pid| *pid > 0),
+            reserved_by,
             since_ns: Some(since).filter(|_| occupied),
             // For another user's thread the kernel shows zeros.
             counters: Some(counters).filter(|counters| own == 0 || uid == own || *counters != Counters::default()),

@@ -2,7 +2,6 @@
 
 use anyhow::{Context, Result};
 use decouple::Sysfs;
-use decouple::state::ComputeCore;
 
 use crate::cell::Cells;
 use crate::cgroup;
@@ -25,19 +24,19 @@ pub struct Node {
 }
 
 impl Node {
-    /// Reads the machine, for the manager.
+    /// Reads the machine. The cost grows with its cores, so a pause does without this.
     pub fn read(sysfs: &Sysfs, cells: &Cells) -> Result<Self> {
-        let machine = sysfs.machine()?;
-        let core = |core: &ComputeCore| {
-            let holder = core.reserved_by.filter(|&holder| holder as u32 != std::process::id());
+        let (service, compute) = sysfs.split()?;
+        let core = |number: u32| {
+            let holder = sysfs.holder(number)?.filter(|&holder| holder as u32 != std::process::id());
             // A job's script may have reserved cores before the job has become a cell, which then takes them over.
-            let users = core.threads.iter().map(|&(pid, _)| pid);
+            let users = sysfs.threads_on(number)?.into_iter().map(|(pid, _)| pid);
             let stranger = users.chain(holder).find(|&pid| cgroup::cell_of(cells, pid).is_none());
             let stranger = stranger.map(|pid| sysfs.process(pid).to_string());
-            Core { number: core.core, numa_node: numa_node(core.core), stranger }
+            Ok(Core { number, numa_node: numa_node(number), stranger })
         };
-        let service_cores = machine.service.as_slice().len();
-        Ok(Self { cores: machine.compute.iter().map(core).collect(), service_cores, memory: memory("MemTotal")? })
+        let cores = compute.into_iter().map(core).collect::<Result<_>>()?;
+        Ok(Self { cores, service_cores: service.as_slice().len(), memory: memory("MemTotal")? })
     }
 }
 

@@ -1,5 +1,7 @@
 //! The cores of one cell in the driver: their reservation, and the threads on them.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context, Result};
 use decouple::{Device, Driver, Manner, Sysfs, reservation};
 use nix::errno::Errno;
@@ -15,6 +17,8 @@ pub struct Seats {
     cgroup: Cgroup,
     device: Device,
     sysfs: Sysfs,
+    /// The cores that were reserved and not given up. Another gang may have taken some of them over.
+    taken: BTreeSet<u32>,
 }
 
 fn errno(error: &std::io::Error) -> Errno {
@@ -26,24 +30,27 @@ impl Seats {
     pub fn open(name: &Name, cgroup: Cgroup) -> Result<Self> {
         let device = Device::open()?;
         device.make_cell(&cgroup.make()?).context("the driver makes no cell; is it of an earlier release?")?;
-        Ok(Self { name: name.clone(), cgroup, device, sysfs: Sysfs::default() })
+        Ok(Self { name: name.clone(), cgroup, device, sysfs: Sysfs::default(), taken: BTreeSet::new() })
     }
 
     /// Reserves cores, which may be another cell's until now.
-    pub fn take(&self, cores: &[u32]) -> Result<()> {
+    pub fn take(&mut self, cores: &[u32]) -> Result<()> {
         if cores.is_empty() {
             return Ok(());
         }
+        self.taken.extend(cores);
         let reserved = self.device.reserve(reservation::mask(&self.sysfs, cores)?, true);
         reserved.with_context(|| format!("cannot reserve the cores {} for {}", cores::list(cores), self.name))
     }
 
-    /// Gives up cores, as far as the cell has them.
-    pub fn release(&self, cores: &[u32]) -> Result<()> {
-        if cores.is_empty() {
-            return Ok(());
+    /// Gives up all other cores.
+    pub fn keep_only(&mut self, cores: &[u32]) -> Result<()> {
+        let others: Vec<u32> = self.taken.iter().copied().filter(|core| !cores.contains(core)).collect();
+        if !others.is_empty() {
+            self.device.release(reservation::mask(&self.sysfs, &others)?).context("cannot release cores")?;
+            self.taken.retain(|core| cores.contains(core));
         }
-        self.device.release(reservation::mask(&self.sysfs, cores)?).context("cannot release cores")
+        Ok(())
     }
 
     /// The cell's threads on these cores.

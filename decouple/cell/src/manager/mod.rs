@@ -73,7 +73,7 @@ impl Manager {
             manager.open(&name, &cell)?;
         }
         // A program may have reserved a cell's core meanwhile. That cell then shows its trouble, and the others go on.
-        let _ = manager.node().and_then(|node| manager.apply(&node));
+        let _ = manager.apply();
         Ok(manager)
     }
 
@@ -120,7 +120,8 @@ impl Manager {
     fn count_energy(&mut self) -> Result<()> {
         let Some(meter) = &mut self.meter else { return Ok(()) };
         let times = self.live.values().map(|live| live.cgroup.time()).collect::<Result<Vec<_>>>()?;
-        let occupied = self.sysfs.machine()?.compute.iter().filter(|core| core.state.occupied()).count() as u64;
+        let is_occupied = |core| Ok(u64::from(!self.sysfs.threads_on(core)?.is_empty()));
+        let occupied = self.sysfs.split()?.1.into_iter().map(is_occupied).sum::<Result<u64>>()?;
         let (then, busy) = std::mem::replace(&mut self.counted, (Instant::now(), busy_time()));
         // /proc/stat does not count compute cores.
         let of_machine = self.counted.1.saturating_sub(busy) + occupied * then.elapsed().as_micros() as u64;

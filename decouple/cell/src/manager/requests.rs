@@ -9,7 +9,6 @@ use crate::admission;
 use crate::arguments::Size;
 use crate::cell::{Cell, Name, Pause};
 use crate::cgroup;
-use crate::node::Node;
 use crate::wire::{Request, Status};
 
 /// The list of so many cells fits into the buffer of a socket.
@@ -76,21 +75,17 @@ impl Manager {
     }
 
     /// Lets `edit` change a cell, and applies the result. After an error the cell is as it was.
-    pub(super) fn change(
-        &mut self,
-        name: &Name,
-        edit: impl FnOnce(&mut Self, &mut Cell, &Node) -> Result<()>,
-    ) -> Result<()> {
-        let (before, node) = (self.cell(name)?.clone(), self.node()?);
+    pub(super) fn change(&mut self, name: &Name, edit: impl FnOnce(&mut Self, &mut Cell) -> Result<()>) -> Result<()> {
+        let before = self.cell(name)?.clone();
         let mut cell = before.clone();
-        edit(self, &mut cell, &node)?;
+        edit(self, &mut cell)?;
         self.state.cells.insert(name.clone(), cell);
-        self.apply(&node).inspect_err(|_| {
+        self.apply().inspect_err(|_| {
             let cell = self.state.cells.get_mut(name).expect("a known cell");
             cell.move_to(before.cores);
             (cell.limits, cell.pause) = (before.limits, before.pause);
             // The cell shows its trouble if this fails, too.
-            let _ = self.apply(&node);
+            let _ = self.apply();
         })
     }
 
@@ -106,8 +101,8 @@ impl Manager {
     }
 
     fn resize(&mut self, name: &Name, size: Size) -> Result<()> {
-        self.change(name, |manager, cell, node| {
-            let before = cell.limits;
+        self.change(name, |manager, cell| {
+            let (before, node) = (cell.limits, &manager.node()?);
             cell.limits = size.applied_to(before);
             let mut cells = manager.state.cells.clone();
             cells.insert(name.clone(), cell.clone());
@@ -128,14 +123,15 @@ impl Manager {
     }
 
     fn pause(&mut self, name: &Name, reason: Pause) -> Result<()> {
-        self.change(name, |_, cell, _| {
+        self.change(name, |_, cell| {
             cell.pause = Some(reason);
             Ok(())
         })
     }
 
     fn resume(&mut self, name: &Name) -> Result<()> {
-        self.change(name, |manager, cell, node| {
+        self.change(name, |manager, cell| {
+            let node = &manager.node()?;
             let (cells, was_paused) = (&manager.state.cells, cell.pause.take().is_some());
             if was_paused && cell.job.is_some() {
                 admission::check_free(cells, name, &cell.cores, node)?;
@@ -194,7 +190,7 @@ impl Manager {
         self.state.cells.remove(name);
         // The file stays open until other gangs have taken their cores from it.
         let _seats = self.live.remove(name);
-        self.apply(&self.node()?)
+        self.apply()
     }
 
     fn status(&self, name: &Name) -> Result<Status> {

@@ -22,7 +22,8 @@ impl Manager {
         let limits = Limits { memory: begin.memory, processes: Limits::MOST_PROCESSES, ..Limits::default() };
         let cell = Cell { user: begin.user, job: Some(job), limits, ..Cell::default() };
         self.add(&name, cell, |manager| {
-            manager.change(&name, |manager, cell, node| {
+            manager.change(&name, |manager, cell| {
+                let node = &manager.node()?;
                 let compute = |&index: &u32| node.cores.get(index as usize).map(|core| core.number);
                 let cores: Option<Vec<u32>> = begin.cores.iter().map(compute).collect();
                 let cores = cores.context("Slurm counts more CPUs than this node has compute cores: correct CPUs=")?;

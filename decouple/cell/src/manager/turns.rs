@@ -7,7 +7,6 @@ use anyhow::{Result, anyhow};
 
 use super::Manager;
 use crate::cell::{Cell, Name, Time};
-use crate::node::Node;
 use crate::table::Table;
 
 /// A thread that waits for a disk freezes only afterwards. Other gangs do not wait longer for such a thread.
@@ -19,27 +18,26 @@ fn now() -> Duration {
 
 impl Manager {
     /// Makes the machine agree with the cells, after a change of them.
-    pub(super) fn apply(&mut self, node: &Node) -> Result<()> {
+    pub(super) fn apply(&mut self) -> Result<()> {
         // Gangs that fit may cease to fit when one of them leaves, because the order changes. The old table still works.
         if let Ok(table) = Table::of(&self.state.cells) {
             self.state.table = table;
         }
         self.state.save()?;
         let switched = self.switch();
-        let runs = |name: &Name| self.live[name].is_running == Some(true);
-        let cells = &self.state.cells;
-        let running: BTreeSet<u32> =
-            cells.iter().filter(|(name, _)| runs(name)).flat_map(|(_, cell)| cell.held()).copied().collect();
+        // Both maps have the same names.
+        let mut cells: Vec<_> = self.state.cells.values().zip(self.live.values_mut()).collect();
+        let running = cells.iter().filter(|(_, live)| live.is_running == Some(true));
+        let running: BTreeSet<u32> = running.flat_map(|(cell, _)| cell.held()).copied().collect();
         // A core that no gang uses at the moment stays with one of its gangs, or any program could take it.
         let mut taken = Ok(());
-        for (name, cell) in cells {
-            let cores: Vec<u32> =
-                cell.held().iter().copied().filter(|core| runs(name) || !running.contains(core)).collect();
-            taken = taken.and(self.live[name].seats.take(&cores));
+        for (cell, live) in &mut cells {
+            let is_due = |core: &u32| live.is_running == Some(true) || !running.contains(core);
+            let cores: Vec<u32> = cell.held().iter().copied().filter(is_due).collect();
+            taken = taken.and(live.seats.take(&cores));
         }
-        for (name, cell) in cells {
-            let others = node.cores.iter().map(|core| core.number).filter(|core| !cell.held().contains(core));
-            self.live[name].seats.release(&others.collect::<Vec<_>>())?;
+        for (cell, live) in cells {
+            live.seats.keep_only(cell.held())?;
         }
         switched.and(taken)
     }
