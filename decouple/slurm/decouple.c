@@ -272,15 +272,18 @@ static const char *job_of(spank_t spank)
 	return word;
 }
 
-/* The job's MiB on this node, or 0. Slurm allocates memory only with CR_Memory; otherwise it just passes on --mem. */
+/* The job's MiB on this node, or 0. Slurm allocates memory only with CR_Memory; otherwise it just passes on the options. */
 static uint64_t memory_of(spank_t spank)
 {
+	static int cores[MOST_CORES];
 	uint64_t mebibytes = 0;
 	char asked[24];
 
 	spank_get_item(spank, S_JOB_ALLOC_MEM, &mebibytes);
 	if (!mebibytes && spank_getenv(spank, "SLURM_MEM_PER_NODE", asked, sizeof asked) == ESPANK_SUCCESS)
 		mebibytes = strtoull(asked, NULL, 10);
+	if (!mebibytes && spank_getenv(spank, "SLURM_MEM_PER_CPU", asked, sizeof asked) == ESPANK_SUCCESS)
+		mebibytes = strtoull(asked, NULL, 10) * given(spank, S_JOB_ALLOC_CORES, cores);
 	return mebibytes;
 }
 

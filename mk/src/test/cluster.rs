@@ -18,7 +18,7 @@ const SLOTS: u32 = 2;
 
 type Case = fn(&Builder) -> Result<()>;
 
-const CASES: [(&str, Case); 12] = [
+const CASES: [(&str, Case); 13] = [
     ("cluster: in memory that nodes share, a thousand more steps of ranks on both cost no system calls", silent_steps),
     ("cluster: srun --decouple gives each MPI rank of two jobs a core, until they are cancelled", shared_nodes),
     ("cluster: a job's cores are for nobody else, whether or not it has begun to use them", reserved),
@@ -26,6 +26,7 @@ const CASES: [(&str, Case); 12] = [
         "cluster: a job with --decouple is a cell, which has its limits, makes room for an urgent job, and ends with it",
         cells,
     ),
+    ("cluster: after each random change of jobs Slurm, the cells, their cgroups and the driver agree", changing_jobs),
     ("cluster: MPICH's mpiexec gives each rank on both nodes a core", mpich),
     ("cluster: 20 jobs at once, some of them killed, end as they should and leave no core behind", many_jobs),
     (
@@ -239,6 +240,11 @@ fn reserved(builder: &Builder) -> Result<()> {
 
 fn cells(builder: &Builder) -> Result<()> {
     node(builder, 1)?.login(CELLS)?;
+    settled(builder, 0)
+}
+
+fn changing_jobs(builder: &Builder) -> Result<()> {
+    node(builder, 1)?.login(&format!("python3 - 60 <<'END'\n{}END", include_str!("changing_jobs.py")))?;
     settled(builder, 0)
 }
 
