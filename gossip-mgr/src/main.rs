@@ -61,6 +61,9 @@ enum Command {
         /// Log as lines of JSON instead of text.
         #[arg(long)]
         log_json: bool,
+        /// Only log the advice and the broker's decisions, whatever the configuration says.
+        #[arg(long)]
+        dry_run: bool,
     },
     /// Summary and bulletin board.
     Status(Ask),
@@ -194,7 +197,7 @@ fn address(text: &str) -> Result<SocketAddr, String> {
 
 fn main() -> ExitCode {
     match Cli::parse().command {
-        Command::Run { config, log_json } => run_daemon(config, log_json),
+        Command::Run { config, log_json, dry_run } => run_daemon(config, log_json, dry_run),
         Command::Status(how) => show_status(&how, Status::summary),
         Command::Members(how) => show_status(&how, Status::members),
         Command::Board(how) => show_status(&how, Status::board),
@@ -365,12 +368,16 @@ fn log(as_json: bool) -> WorkerGuard {
     guard
 }
 
-fn run_daemon(config: Option<PathBuf>, log_json: bool) -> ExitCode {
+fn run_daemon(config: Option<PathBuf>, log_json: bool, dry_run: bool) -> ExitCode {
     let _log = log(log_json);
-    let config = match load(config.as_ref()) {
+    let mut config = match load(config.as_ref()) {
         Ok(config) => config,
         Err(status) => return status,
     };
+    if dry_run {
+        config.advice.dry_run = true;
+        config.broker.get_or_insert_default().dry_run = true;
+    }
     match run(config) {
         Ok(()) => ExitCode::SUCCESS,
         Err(RunError::Other(error)) => fail(&error, FAILED),

@@ -111,6 +111,23 @@ fn a_dry_run_is_the_default_and_only_logs() {
     assert_eq!(line["dry_run"], true);
     until_cores(&mut program, 0.25, 8);
     assert_eq!(program.news().cores_due, 0);
+    assert_eq!(program.news().missed.as_deref(), Some("the target has no effect: the broker makes a dry run"));
+}
+
+#[test]
+fn the_option_for_a_dry_run_overrides_the_configuration() {
+    let mut node = Node::new("dry_run = false");
+    node.cluster.kill(0);
+    node.cluster.wrapper = Box::new(|_| {
+        let mut command = mortal("sh");
+        command.args(["-c", r#"exec "$0" "$@" --dry-run"#, BINARY]);
+        command
+    });
+    node.cluster.start(0);
+    let mut program = node.open(Some(10.0));
+    let line =
+        wait_for("a decision", || step(&mut program, |cores| 0.25 / cores).and_then(|_| node.logged("sized", 3).pop()));
+    assert_eq!(line["dry_run"], true);
 }
 
 #[test]
@@ -149,9 +166,11 @@ fn a_cell_that_is_not_named_keeps_its_size() {
     let node = Node::new("dry_run = false\ncells = ['solver']");
     node.set_cell("other", &[2, 3]);
     let mut program = node.open(Some(10.0));
-    for _ in 0..5 {
-        until_cores(&mut program, 0.5, 2);
-        std::thread::sleep(std::time::Duration::from_millis(50));
-    }
-    assert_eq!((node.read("calls").as_str(), &*program.news().cores), ("", &[2, 3][..]));
+    until_cores(&mut program, 0.5, 2);
+    let missed = program.news().missed.clone();
+    assert_eq!(missed.as_deref(), Some("the target has no effect: cell other is not in broker.cells"));
+    // The broker has had its rounds with the other cell when it resizes the named one.
+    node.set_cell("solver", &[2, 3]);
+    wait_for("a call", || step(&mut program, |cores| 0.5 / cores).filter(|_| node.read("calls").contains("solver")));
+    assert!(!node.read("calls").contains("other"));
 }

@@ -55,7 +55,10 @@ int gossip_cores(int wanted, int *cores);
 int gossip_target_rate(double steps_per_second);
 int gossip_target_deadline(double unix_seconds);
 
-/* Why the program will miss its target, as of the last call; null if it will not. Valid until the thread's next call of this. */
+/*
+ * Why the program will miss its target, or why the target has no effect, as of the last call; otherwise null. Valid until the
+ * thread's next call of this.
+ */
 const char *gossip_missed(void);
 
 /* The name of a failed node, 0 <= index < failed_nodes, as MPI_Get_processor_name tells it there; name has GOSSIP_NAME bytes. */

@@ -50,7 +50,7 @@ pub struct News {
     pub failed_nodes: Vec<String>,
     /// The advice for this node.
     pub advice: Option<Advice>,
-    /// Why the program will miss its target, if the broker foresees that.
+    /// Why the program will miss its target, if the broker foresees that; or why the target has no effect.
     #[serde(default)]
     pub missed: Option<String>,
 }

@@ -156,6 +156,17 @@ impl Broker {
     }
 }
 
+/// The reason why a program's target has no effect, if that is so.
+pub fn ignores(config: Option<&BrokerSection>, cell: Option<&String>) -> Option<String> {
+    let reason = match (config, cell) {
+        (None, _) => "the configuration of gossip-mgr has no section [broker]".to_owned(),
+        (Some(config), _) if config.dry_run => "the broker makes a dry run".to_owned(),
+        (Some(config), Some(cell)) if !config.cells.contains(cell) => format!("cell {cell} is not in broker.cells"),
+        _ => return None,
+    };
+    Some(format!("the target has no effect: {reason}"))
+}
+
 /// Shares a tenant's cores equally among its programs.
 fn allot(programs: &mut [&mut Program], cores: usize, miss: Option<&String>) {
     let model = Model::default();

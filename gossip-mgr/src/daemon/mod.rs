@@ -617,7 +617,9 @@ impl Daemon {
             Some((name, cell)) => (Some(name), cell.cores().to_vec()),
             None => (None, self.idle_cores().iter().filter(|&core| !cells.have(core)).collect()),
         };
+        let ignored = told.target.and_then(|_| broker::ignores(self.config.broker.as_ref(), cell));
         let Grant { cores, due: cores_due, missed } = self.programs.tell(visit, pid, cell, told, &idle);
+        let missed = missed.or(ignored);
         let failed_nodes = self.failures.since(visit);
         let advice = self.adviser.current().iter().find_map(|advice| {
             let (kind, node) = match advice {
