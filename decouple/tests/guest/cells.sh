@@ -48,6 +48,11 @@ refused 'a cell that is in use' 'cell a is in use by 19 process(es)' cell delete
 run cell delete a --force
 soon 'the manager ends with the last cell' no_manager
 
+cell create slow --cores 0 --cpu-share 5% >/dev/null
+cell run slow -- sh -c 'while :; do :; done' &
+soon 'a share of the service cores holds' grep -q '^nr_throttled [1-9]' /sys/fs/cgroup/tacet-cells/slow.cell/cpu.stat
+cell delete slow --force
+
 cell create large --cores 0 >/dev/null
 refused 'no swap space' 'this machine has no swap space' cell pause large --swap-out
 dd if=/dev/zero of=/var/tmp/swap bs=1M count=48 status=none && chmod 600 /var/tmp/swap
@@ -132,7 +137,8 @@ for kind in pipe socket; do
 	run cell run one -- decouple --channels "$BIN/channel" ask $kind "$work" 1000
 	wait $!
 	is "the bytes of a $kind between two cells keep their order through a channel" '0 0' "$? $status"
-	echo "# $said of 2000 calls have reached Linux"
+	is "the $kind has a channel" true "$([ "${said% *}" -gt 0 ] && echo true)"
+	echo "# ${said#* } of 2000 calls have reached Linux"
 done
 cell delete one && cell delete other
 

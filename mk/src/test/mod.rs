@@ -97,7 +97,7 @@ enum Suite {
     /// Not part of everything: Linux on --service of --cores cores, which `guest` has with 3 and 4 cores
     Smp,
     /// Not part of everything: Tacet's module in Debian's own kernels: launches, hotplug, KVM, suspend, kexec,
-    /// programs in all modes, and cells. See --kernel, --launches and --guarded
+    /// programs in all modes, and cells. See --kernel, --launches, --changes and --guarded
     Module,
     /// Not part of everything: stray accesses of Linux and of a device meet the guard, by SVM and on Bochs by VMX. See
     /// --kernel
@@ -178,6 +178,9 @@ pub struct Arguments {
     /// With module: launches and withdrawals of the module, and as many moves of a core
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u64).range(2..=100_000))]
     launches: u64,
+    /// With module: random changes of cells
+    #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..=100_000))]
+    changes: u64,
     /// With module: all of it under the guard
     #[arg(long)]
     guarded: bool,
@@ -273,7 +276,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
                     let module = module::Tests::new(builder, series, options.guarded, filter);
                     module.life(options.launches, &mut tally)?;
                     module.programs(&mut tally)?;
-                    module.cells(&mut tally)?;
+                    module.cells(options.changes, &mut tally)?;
                 }
             }
             Suite::Guard => options.kernels().try_for_each(|series| guard::run(builder, series, filter, &mut tally))?,

@@ -104,9 +104,14 @@ impl<'a> Tests<'a> {
     }
 
     /// The tests of `cell` that the port has, too.
-    pub fn cells(&self, tally: &mut Tally) -> Result<()> {
+    pub fn cells(&self, changes: u64, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("cells") else { return Ok(()) };
-        let script = "cd /run/job\n(BIN=$PWD timeout 900 sh cells.sh; echo status $?) >results/cells 2>&1\nexit 0\n";
+        let seconds = 800 + 5 * changes;
+        let script = format!(
+            "cd /run/job\n\
+             (BIN=$PWD CELL_STEPS={changes} timeout {seconds} sh cells.sh; echo status $?) >results/cells 2>&1\n\
+             exit 0\n"
+        );
         let mut files = vec![("job.sh".to_owned(), script.into())];
         let (scripts, programs) =
             (self.builder.tree().root().join("decouple/tests/guest"), compile(&self.builder)?.join("bin"));
@@ -118,7 +123,7 @@ impl<'a> Tests<'a> {
                 files.push((name.to_owned(), fs::read(folder.join(name))?));
             }
         }
-        if let Some(outcome) = self.boot(&title, "1G", "", &files, Duration::from_secs(1200), tally)? {
+        if let Some(outcome) = self.boot(&title, "1G", "", &files, Duration::from_secs(seconds + 300), tally)? {
             self.read(&outcome, &title, &[("cells", false)], tally);
         }
         Ok(())

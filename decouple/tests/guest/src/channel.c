@@ -2,7 +2,8 @@
 /*
  * channel ask|answer pipe|socket FOLDER ROUNDS: two programs send numbered bytes there and back, by the FIFOs `there` and `back`
  * of the folder or by its socket. Some messages go round read() and write(), and some are read in pieces. Each program ends with
- * status 0 if all bytes came in order, and the asking one prints how many of its reads and writes have reached Linux.
+ * status 0 if all bytes came in order. The asking one prints the number of its channels, and how many of its reads and writes have
+ * reached Linux.
  */
 #define _GNU_SOURCE
 #include <fcntl.h>
@@ -107,6 +108,19 @@ static long calls(void)
 	return sum;
 }
 
+static int channels(void)
+{
+	char line[512];
+	int count = 0;
+	FILE *file = fopen("/proc/self/maps", "r");
+
+	need(!!file, "maps");
+	while (fgets(line, sizeof line, file))
+		count += !!strstr(line, "[decouple-channel]");
+	fclose(file);
+	return count;
+}
+
 int main(int count, char **words)
 {
 	int asks = count == 5 && !strcmp(words[1], "ask"), rounds = count == 5 ? atoi(words[4]) : 0, file;
@@ -122,7 +136,7 @@ int main(int count, char **words)
 			send_round(round);
 	}
 	if (asks) {
-		printf("%ld\n", calls());
+		printf("%d %ld\n", channels(), calls());
 		/* The descriptor's number is a file's now, and the other program still waits for the channel. */
 		need((file = open("file", O_RDWR | O_CREAT | O_TRUNC, 0600)) >= 0 && dup(out) >= 0 && dup2(file, out) == out, "file");
 		put(1, 0);
