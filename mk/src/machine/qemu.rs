@@ -85,6 +85,9 @@ impl Machine {
     /// Adds this machine to the command of another emulator.
     pub fn add_to(&self, command: &mut Command, serial: &Path) {
         let (accelerator, cpu) = match self.accelerator {
+            // Each core gets 2 MiB of QEMU's 1 GiB for translated code, and more only if some is left. Without
+            // more, a core that runs Linux has all code thrown away several times a second.
+            Accelerator::Tcg if self.cores > 256 => ("tcg,thread=multi,tb-size=2048", CPU),
             Accelerator::Tcg => ("tcg,thread=multi", CPU),
             Accelerator::TcgRepeatable | Accelerator::TcgOwnTime => ("tcg,thread=single", CPU),
             Accelerator::Kvm => ("kvm", "host"),

@@ -15,14 +15,22 @@ use std::time::Duration;
 #[derive(clap::Args)]
 pub struct Arguments {
     /// Cores of the machines; one of them is Linux's
-    #[arg(value_delimiter = ',', default_value = "64,256", value_parser = clap::value_parser!(u32).range(2..=abi::MAX_CORES as i64))]
+    #[arg(value_delimiter = ',', default_value = "64,256,512", value_parser = clap::value_parser!(u32).range(2..=abi::MAX_CORES as i64))]
     cores: Vec<u32>,
 }
 
 const TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// QEMU starts more than 255 cores only with an IOMMU that can address them.
-const MANY_CORES: [&str; 4] = ["-machine", "kernel-irqchip=split", "-device", "intel-iommu,intremap=on,eim=on"];
+/// QEMU starts more than 255 cores only with an IOMMU that can address them. By default each disk has a queue for each core,
+/// and QEMU spends its time on polling them.
+const MANY_CORES: [&str; 6] = [
+    "-machine",
+    "kernel-irqchip=split",
+    "-device",
+    "intel-iommu,intremap=on,eim=on",
+    "-global",
+    "virtio-blk-device.num-queues=1",
+];
 
 /// The last core is reserved and runs a program, which shows that its number reaches through all layers.
 const SCRIPT: &str = r#"
