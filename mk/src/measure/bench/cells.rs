@@ -53,10 +53,19 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let results = job::succeed(&job, "the jobs in cells")?;
     step.done();
     let read = |name| fs::read_to_string(results.results().join(name));
-    let (figures, quanta) = (read("figures")?, Meter::read(&counts)?.quanta);
+    let (figures, Meter { quanta, windows, .. }) = (read("figures")?, Meter::read(&counts)?);
     let hit =
         quanta.iter().filter(|quantum| quantum.counts.kernel + quantum.counts.entries > 0 || quantum.migrated).count();
     println!("quanta of solver-a with a stolen instruction: {hit} of {}\n{figures}", quanta.len());
+    let names = read("windows")?;
+    // The service core also does other work meanwhile, so the fewest instructions are the best estimate.
+    let fewest = |name| {
+        let of_name = windows.iter().filter(|it| it.vcpu == 0 && names.lines().nth(it.index) == Some(name));
+        of_name.map(|it| it.counts.total()).min().with_context(|| format!("the meter has no window {name}"))
+    };
+    let pause = fewest("pause")?.saturating_sub(fewest("version")?);
+    println!("instructions of the service core for a pause, without the start of `cell`: {pause}");
+    println!("and from the pause until an urgent program has run: {}", fewest("urgent")?);
     fs::write(out.join("cells.svg"), draw(&read("timeline")?)?)?;
     println!("{}", out.join("cells.svg").display());
     let answers: BTreeSet<_> =
@@ -90,7 +99,7 @@ fn draw(timeline: &str) -> Result<String> {
         }
     }
     for seconds in (0..*end as usize).step_by(10 * (*end as usize / 100 + 1)) {
-        body += &text(x(seconds as f64), bottom + 12, &format!("{seconds} s"));
+        body += &text(x(seconds as f64) - 15.0, bottom + 12, &format!("{seconds} s"));
     }
     for (at, (name, colour)) in COLOURS.iter().enumerate() {
         let x = left + 120.0 * at as f64;

@@ -3,9 +3,44 @@ set -e
 export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
 cd /run/job/results
 figure() { echo "$*" >>figures; }
-now() { date +%s%3N; }
+# window NAME COMMAND...: the meter counts the command's instructions. `windows` has the names in order.
+window() {
+    echo "$1" >>windows
+    shift
+    stopwatch --json stopped --output said -- "$@"
+    grep -q '"status":0' stopped || { cat said; exit 1; }
+}
 on_cores() { until [ "$(grep -c -v '^0$' /sys/kernel/decouple/core[1-4]/tid | grep -c ':1')" = "$1" ]; do sleep 0.1; done; }
 solve() { cell run solver-b -- mpirun -n 2 decouple mpi-imbalance SOLVER | sed 's/.*answer //'; }
+
+cell create paused --cores 2
+for thread in 1 2; do cell run paused -- decouple sh -c 'while :; do :; done' & done
+for turn in 1 2 3 4 5; do
+    on_cores 2
+    window version cell --version
+    window pause cell pause paused
+    cell resume paused
+done
+cell delete paused --force
+
+cell create limited --cores 0 --cpu-share 30%
+cell run limited -- timeout 10 sh -c 'while :; do :; done' || [ $? = 124 ]
+figure "of the service core, for a busy loop with --cpu-share 30%:" \
+    "$(($(sed -n 's/^usage_usec //p' /sys/fs/cgroup/tacet-cells/limited.cell/cpu.stat) / 100000)) %"
+cell delete limited
+
+# Linux is told that the disk is slower than the emulator's, so that the two writers compete for it.
+disk=$(cat /sys/block/vda/dev)
+echo "$disk ctrl=user model=linear wbps=4000000 wseqiops=1000 wrandiops=1000" >/sys/fs/cgroup/io.cost.model
+echo "$disk enable=1 ctrl=user min=100 max=100" >/sys/fs/cgroup/io.cost.qos
+for weight in 100 400; do cell create w$weight --cores 0 --io-weight $weight; done
+for weight in 100 400; do
+    cell run w$weight -- timeout 10 dd if=/dev/zero of=/var/tmp/w$weight bs=256K oflag=direct &
+done
+sleep 12
+figure "KiB that writers with --io-weight 100 and 400 get onto one disk:" $(du -k /var/tmp/w100 /var/tmp/w400 | cut -f 1)
+for weight in 100 400; do cell delete w$weight --force && rm /var/tmp/w$weight; done
+echo "$disk enable=0" >/sys/fs/cgroup/io.cost.qos
 
 # Each line is the time and the cell of each core's thread.
 python3 - >timeline <<'END' &
@@ -41,11 +76,8 @@ solve >answer &
 solver=$!
 on_cores 4
 
-begin=$(now)
-cell pause solver-b
-cell create urgent --cores 2
-started=$(cell run urgent -- decouple sh -c 'date +%s%3N')
-figure "from the pause to the urgent program's first command, ms:" $((started - begin))
+window urgent sh -ec 'cell pause solver-b; cell create urgent --cores 2; cell run urgent -- decouple true'
+figure "from the pause until an urgent program has run, s:" "$(sed -E 's/.*"seconds":([0-9]+\..).*/\1/' stopped)"
 cell run urgent -- mpirun -n 2 decouple mpi-imbalance SOLVER
 cell delete urgent
 cell resume solver-b
