@@ -232,15 +232,44 @@ impl Cgroup {
         self.write("cgroup.kill", 1)
     }
 
-    /// Lets Linux reclaim as much of the memory as it can.
+    /// Lets Linux reclaim as much of the memory as it can. Ends early if the cell is resumed.
+    ///
+    /// Linux frees a page only if a reclaim finds the page written. On a slow disk one reclaim only starts the writes
+    /// and frees nothing, so the end is the second reclaim in a row without a gain.
     pub fn swap_out(&self) -> Result<()> {
+        let mut least = self.number("memory.current", "")?;
+        let mut without_gain = 0;
+        while without_gain < 2 {
+            self.reclaim(least)?;
+            if !self.wait_for_writes()? {
+                break;
+            }
+            let used = self.number("memory.current", "")?;
+            without_gain = if used < least { 0 } else { without_gain + 1 };
+            least = least.min(used);
+        }
+        Ok(())
+    }
+
+    fn reclaim(&self, bytes: u64) -> Result<()> {
         let is_partial = |error: &anyhow::Error| {
             error.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == ErrorKind::WouldBlock)
         };
         // Page tables and the like always stay.
-        match self.write("memory.reclaim", self.number("memory.current", "")?) {
+        match self.write("memory.reclaim", bytes) {
             Err(error) if is_partial(&error) => Ok(()),
             written => written,
         }
+    }
+
+    /// Waits until no page is on its way to a disk. Returns false if the cell was resumed, which may write for ever.
+    fn wait_for_writes(&self) -> Result<bool> {
+        while self.number("cgroup.freeze", "")? == 1 {
+            if self.number("memory.stat", "file_writeback ")? == 0 {
+                return Ok(true);
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        Ok(false)
     }
 }

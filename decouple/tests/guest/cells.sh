@@ -56,13 +56,21 @@ cell delete slow --force
 cell create large --cores 0 >/dev/null
 refused 'no swap space' 'this machine has no swap space' cell pause large --swap-out
 dd if=/dev/zero of=/var/tmp/swap bs=1M count=48 status=none && chmod 600 /var/tmp/swap
-mkswap -q /var/tmp/swap && swapon /var/tmp/swap
+# The swap space is a slow disk: its writes wait for three seconds, while the file system below is frozen.
+# Only the port has loop devices in these machines. Debian's kernel swaps to the file itself, at full speed.
+swap=/var/tmp/swap
+[ -e /sys/module/decouple/refcnt ] || swap=$(losetup --find --show $swap)
+mkswap -q "$swap" && swapon "$swap"
 cell run large -- python3 -c 'import time; kept = b"x" * (24 << 20); print("ready", flush=True); time.sleep(1000)' >"$work/large" &
 soon 'a cell fills its memory' grep -q ready "$work/large"
+(fsfreeze --freeze / && : >/run/frozen && sleep 3 && fsfreeze --unfreeze /) &
+soon 'the file system is frozen' test -e /run/frozen
 run cell pause large --swap-out
-is 'a pause gives the memory back' '0 true' "$status $([ "$(field large memory_bytes)" -lt $((8 << 20)) ] && echo true)"
+left=$(field large memory_bytes)
+wait $!
+is 'a pause gives the memory back' '0 true' "$status $([ "$left" -lt $((8 << 20)) ] && echo true || echo "$left bytes")"
 cell delete large --force
-swapoff /var/tmp/swap && rm /var/tmp/swap
+swapoff "$swap" && losetup --detach-all && rm /var/tmp/swap /run/frozen
 
 cell create solver --cores 1 >/dev/null
 refused 'a cell of another user' 'cell solver belongs to user 0' as_nobody cell pause solver
