@@ -456,7 +456,14 @@ static int compact_around(int fd, int core)
 
 static void test_compaction(int fd, int core)
 {
-	check(compact_around(fd, -1) == 1, "compaction moves pages of others");
+	int tries, moved = 0;
+
+	/* Compaction has nothing to move if the keeper happens to get pages at the end of a zone. */
+	for (tries = 0; tries < 5 && !moved; tries++)
+		moved = compact_around(fd, -1);
+	if (moved != 1)
+		printf("# the keeper's status is %d after %d tries\n", moved, tries);
+	check(moved == 1, "compaction moves pages of others");
 	check(compact_around(fd, core) == 0, "but not those of the decoupled");
 }
 
