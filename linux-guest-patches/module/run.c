@@ -145,6 +145,16 @@ static void run_on_core(struct decouple_thread *t, struct pt_regs *regs)
 	write_pkru(r->pkru);
 }
 
+/* decouple_enter() after a trap. The lock is needed only if current is to lose its core. */
+static bool enter_again(struct decouple_thread *t)
+{
+	struct decouple_seat *seat = t->seat;
+	s64 claim = t->claim;
+
+	return (!READ_ONCE(seat->leave) && try_cmpxchg(&seat->place, &claim, DECOUPLE_AWAY)) ||
+	       decouple_enter(t);
+}
+
 /**
  * decouple_run() - run current on its core
  * @t: the context of current, which has its core
@@ -176,11 +186,11 @@ void decouple_run(struct decouple_thread *t)
 		}
 		run_on_core(t, regs);
 		/* Other threads may take the core away after this store, so it follows the reads. */
-		smp_store_release(&seat->away, false);
+		smp_store_release(&seat->place, t->claim);
 		if (regs->cs != __USER_CS)
 			return decouple_tell_unfit();
 		at = regs->ip;
 		if (!decouple_answer(t, regs))
 			return decouple_go_natively(t, at);
-	} while (decouple_enter(t));
+	} while (enter_again(t));
 }

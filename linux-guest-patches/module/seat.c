@@ -77,7 +77,7 @@ int decouple_add_seat(struct decouple_core *core)
 void decouple_seat_taken(struct decouple_seat *seat)
 {
 	seat->entered = false;
-	seat->away = false;
+	WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
 	seat->resident->new_thread = true;
 }
 
@@ -101,7 +101,7 @@ void decouple_seat_left(struct decouple_seat *seat)
 	decouple_forget_mm(seat);
 	seat->mm = NULL;
 	seat->entered = false;
-	seat->away = false;
+	WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
 	decouple_give_back_soon();
 }
 

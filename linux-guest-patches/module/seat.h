@@ -12,6 +12,13 @@
 #include "hidden.h"
 #include "resident.h"
 
+/*
+ * Values of decouple_seat.place. Any other value is the claim of a thread that is in Linux for a
+ * trap. That thread may return to its core without decouple_lock, which all cores share.
+ */
+#define DECOUPLE_IN_LINUX	0	/* the thread needs decouple_lock to get onto the core */
+#define DECOUPLE_AWAY		-1	/* the thread runs on the core */
+
 struct decouple_seat {
 	struct decouple_seat *next;	/* always NULL: threads cannot share a core */
 	struct decouple_core *core;
@@ -23,11 +30,11 @@ struct decouple_seat {
 	struct task_struct *task;	/* the thread that has the seat, or NULL */
 	struct mm_struct *mm;	/* of task, even while task exits; or NULL */
 	s64 claim;		/* number of the claim that gave task the seat */
+	s64 place;		/* where task is */
 	bool all_calls;
 	bool shares;
 	unsigned int slice_us;
 	bool entered;		/* task has been on the core */
-	bool away;		/* task runs on the core */
 	bool leave;		/* task was asked to leave */
 };
 
@@ -59,7 +66,16 @@ static inline bool decouple_has_core(struct decouple_seat *seat)
 
 static inline bool decouple_runs(struct decouple_seat *seat)
 {
-	return seat->task && seat->away;
+	return seat->task && READ_ONCE(seat->place) == DECOUPLE_AWAY;
+}
+
+/* True if the thread of @seat is in Linux. The thread then needs the caller's decouple_lock. */
+static inline bool decouple_keep_in_linux(struct decouple_seat *seat)
+{
+	s64 place = READ_ONCE(seat->place);
+
+	/* Only the thread's return to its core can make the exchange fail. */
+	return place != DECOUPLE_AWAY && try_cmpxchg(&seat->place, &place, DECOUPLE_IN_LINUX);
 }
 
 /* All system calls go to Linux, with or without this flag. */

@@ -213,7 +213,7 @@ bool decouple_enter(struct decouple_thread *t)
 	if (seat) {
 		first = !seat->entered;
 		seat->entered = true;
-		WRITE_ONCE(seat->away, true);
+		WRITE_ONCE(seat->place, DECOUPLE_AWAY);
 	}
 	spin_unlock_irqrestore(&decouple_lock, flags);
 	if (first)
@@ -285,7 +285,7 @@ void decouple_go_natively(struct decouple_thread *t, u64 at)
 	spin_lock_irqsave(&decouple_lock, flags);
 	seat = own_seat(t);
 	if (seat)
-		WRITE_ONCE(seat->away, false);
+		WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
 	spin_unlock_irqrestore(&decouple_lock, flags);
 	decouple_xstate_to_linux(t);
 	rseq_set_notify_resume(current);

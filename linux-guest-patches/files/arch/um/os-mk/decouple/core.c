@@ -258,7 +258,7 @@ void decouple_release(struct decouple_seat *seat)
  */
 bool decouple_send_back(struct decouple_seat *seat)
 {
-	bool away = READ_ONCE(seat->away);
+	bool away = !decouple_keep_in_linux(seat);
 
 	if (away) {
 		WRITE_ONCE(seat->leave, true);

@@ -89,6 +89,12 @@ static inline bool decouple_runs(struct decouple_seat *seat)
 	       (state == MK_FRAME_RUNNING || state == MK_FRAME_ANSWERED);
 }
 
+/* True if the thread of @seat is in Linux. The caller's decouple_lock keeps the thread there. */
+static inline bool decouple_keep_in_linux(struct decouple_seat *seat)
+{
+	return !READ_ONCE(seat->away);
+}
+
 /* The protection of compute cores from Linux, for sysfs (docs/decouple-abi.md of Tacet). */
 static inline const char *decouple_trust(void)
 {
