@@ -116,7 +116,6 @@ static void run_on_core(struct decouple_thread *t, struct pt_regs *regs)
 	/* mprotect() may have changed it, to make pages execute-only. */
 	if (cpu_feature_enabled(X86_FEATURE_OSPKE))
 		r->pkru = rdpkru();
-	r->stop = 0;
 	/*
 	 * The core reads the rest of the structure after the state. It sets `halted` before it
 	 * reads the state, so one of the two notices the other.
@@ -174,6 +173,12 @@ void decouple_run(struct decouple_thread *t)
 	do {
 		unsigned long at;
 
+		/*
+		 * decouple_restart_sequences() sets `restart`, then `stop`. So `stop` is cleared
+		 * first: a later request stays, and the core does not let the thread run.
+		 */
+		if (READ_ONCE(seat->resident->stop))
+			xchg(&seat->resident->stop, 0);
 		if (READ_ONCE(t->restart)) {
 			WRITE_ONCE(t->restart, false);
 			rseq_preempt(current);
