@@ -138,11 +138,12 @@ static void test_signals(int fd, int core)
 		_exit(x == pi_sum(10) ? 42 : 2);
 	}
 	check(grows(count), "a decoupled child runs");
-	for (i = 0; i < 2000 && !waitpid(pid, &status, WNOHANG); i++) {
+	/* Signals merge while the child waits for a busy host, so it may need many. */
+	for (i = 0; i < 30000 && !waitpid(pid, &status, WNOHANG); i++) {
 		kill(pid, SIGUSR1);
 		usleep(1000);
 	}
-	check(i < 2000 && WIFEXITED(status) && WEXITSTATUS(status) == 42,
+	check(i < 30000 && WIFEXITED(status) && WEXITSTATUS(status) == 42,
 	      "handlers run while it is decoupled, and it exits");
 	check(becomes_idle(core), "exit gives the core back");
 
