@@ -145,7 +145,8 @@ Examples:
   mk test torture --checker lockdep
   mk test guest --checker lockdep
   mk test kernel NAME     one of the kernel's tests; an unknown NAME prints those that there are
-  mk test --programs FOLDER --only NAME   programs of any folder, in four modes")]
+  mk test --programs FOLDER --only NAME   programs of any folder, in four modes
+  mk test module --programs FOLDER        the same under Debian's kernels")]
 pub struct Arguments {
     /// Only this suite
     suite: Option<Suite>,
@@ -154,8 +155,9 @@ pub struct Arguments {
     name: Option<String>,
     /// Instead of a suite: run every C and Python program and every shell script of this folder in
     /// Linux on Tacet, in four modes: undecoupled, decoupled, with all threads on one compute core,
-    /// and moved to and fro. A C program that includes mpi.h runs as two ranks. Exit status 0 passes
-    #[arg(long, value_name = "FOLDER", conflicts_with = "suite")]
+    /// and moved to and fro. A C program that includes mpi.h runs as two ranks. Exit status 0 passes.
+    /// With the suite `module`: under Debian's kernels, where threads cannot share a core
+    #[arg(long, value_name = "FOLDER", conflicts_with = "name")]
     programs: Option<PathBuf>,
     /// With --programs: only those whose name and mode contain this
     #[arg(long, requires = "programs")]
@@ -197,6 +199,9 @@ impl Arguments {
         if self.checker.is_some() && !matches!(self.suite, Some(Suite::Guest | Suite::Torture)) {
             bail!("--checker is for the suites `guest` and `torture`: mk test guest --checker lockdep");
         }
+        if self.programs.is_some() && self.suite.is_some_and(|suite| suite != Suite::Module) {
+            bail!("--programs goes without a suite, or with the suite `module`: mk test module --programs FOLDER");
+        }
         self.split.check()
     }
 
@@ -231,7 +236,13 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let mut tally = Tally::default();
     if let Some(folder) = &options.programs {
         let filter = options.only.as_deref();
-        modes::run(builder, folder, filter, &mut tally)?;
+        if options.suite.is_none() {
+            modes::run(builder, folder, filter, &mut tally)?;
+        } else {
+            for series in options.kernels() {
+                module::Tests::new(builder, series, options.guarded, filter).folder(folder, &mut tally)?;
+            }
+        }
         return Ok(tally.conclude(filter));
     }
     let filter = options.name.as_deref();

@@ -16,7 +16,7 @@ use std::time::Duration;
 pub const MODES: &[&str] = &["undecoupled", "decoupled", "shared", "moved"];
 
 /// Time limit of one program in one mode, seconds.
-const SECONDS: u32 = 300;
+const SECONDS: u64 = 300;
 
 /// Compiles `source` into the folder `bin`. The program is linked statically, because this machine
 /// may have libraries that the image lacks. Open MPI has shared libraries only, and the image has
@@ -106,6 +106,11 @@ pub fn job_parts(builder: &Builder, folder: &Path, wanted: &dyn Fn(&str) -> bool
     Ok((files, script))
 }
 
+/// The time limit of a job with these programs.
+pub fn time_limit(files: &[JobFile]) -> Duration {
+    Duration::from_secs(60 + (files.len() * MODES.len()) as u64 * SECONDS)
+}
+
 /// Boots once and runs the programs of any folder; shows every line that they print.
 pub fn run(builder: &Builder, folder: &Path, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
@@ -114,7 +119,6 @@ pub fn run(builder: &Builder, folder: &Path, filter: Option<&str>, tally: &mut T
     files.push(("job.sh".to_owned(), script.into_bytes()));
     let (kernel, archive) = builder.tacet_archive()?;
     let image = builder.image()?;
-    let programs = u32::try_from(files.len())?;
     let job = Job {
         machine: &Machine::new(3, "1G"),
         system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) },
@@ -123,7 +127,7 @@ pub fn run(builder: &Builder, folder: &Path, filter: Option<&str>, tally: &mut T
         files: &files,
         words: "",
         meter: None,
-        timeout: Duration::from_secs(u64::from(60 + programs * MODES.len() as u32 * SECONDS)),
+        timeout: time_limit(&files),
     };
     let outcome = job::run(&job, |line| {
         if let Some(note) = line.and_then(|line| line.strip_prefix("# ")) {

@@ -12,6 +12,7 @@ use crate::machine::systems::{self, Systems};
 use anyhow::{Result, anyhow};
 use fs_err as fs;
 use fwq::report::System;
+use std::path::Path;
 use std::time::Duration;
 
 /// Programs that do notice a difference under the module; docs/decouple-abi.md gives the reasons.
@@ -29,6 +30,11 @@ const NOTICE: &[&str] = &[
 
 /// The module says this on the console before a kexec.
 const STOPPED: &str = "decouple: all compute cores are stopped";
+
+/// Whether the module has the mode of a program's test: threads cannot share a core there.
+fn has_mode(name: &str) -> bool {
+    !name.ends_with(" shared")
+}
 
 /// The tests under one kernel. Each boot has a title, and runs if the filter names it or names none.
 pub struct Tests<'a> {
@@ -83,8 +89,7 @@ impl<'a> Tests<'a> {
     /// The driver's tests that the port has, too, and programs that must behave the same wherever they run.
     pub fn programs(&self, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("programs") else { return Ok(()) };
-        let goes =
-            |name: &str| !name.ends_with(" shared") && !NOTICE.iter().any(|known| name.contains(&format!(" {known} ")));
+        let goes = |name: &str| has_mode(name) && !NOTICE.iter().any(|known| name.contains(&format!(" {known} ")));
         let folder = self.builder.tree().root().join("linux-guest-patches/tests/modes");
         let (mut files, modes) = modes::job_parts(&self.builder, &folder, &goes)?;
         files.push(("decouple-test".into(), fs::read(compile(&self.builder)?.join("bin/decouple-test"))?));
@@ -99,6 +104,18 @@ impl<'a> Tests<'a> {
         files.push(("job.sh".into(), script.into_bytes()));
         if let Some(outcome) = self.boot(&title, "1G", "", &files, Duration::from_secs(3600), tally)? {
             self.read(&outcome, &title, &[("decouple-test", true), ("modes", false)], tally);
+        }
+        Ok(())
+    }
+
+    /// The programs of any folder.
+    pub fn folder(&self, folder: &Path, tally: &mut Tally) -> Result<()> {
+        let title = self.system();
+        let (mut files, modes) = modes::job_parts(&self.builder, folder, &|name| has_mode(name) && self.wants(name))?;
+        let script = format!("cd /run/job\n{{\n{modes}echo status 0\n}} >results/modes 2>&1\nexit 0\n");
+        files.push(("job.sh".into(), script.into_bytes()));
+        if let Some(outcome) = self.boot(&title, "1G", "", &files, modes::time_limit(&files), tally)? {
+            read_suite(&outcome.results().join("modes"), &title, false, &|_| true, tally);
         }
         Ok(())
     }
@@ -132,8 +149,11 @@ impl<'a> Tests<'a> {
     /// The beginning of the names of a boot's tests; `None` if the filter names another boot.
     fn title(&self, boot: &str) -> Option<String> {
         let other = self.filter.is_some_and(|filter| filter != boot && Self::BOOTS.contains(&filter));
-        let guard = if self.guarded { ", guarded" } else { "" };
-        (!other).then(|| format!("module, Linux {}{guard}, {boot}", self.series.number()))
+        (!other).then(|| format!("{}, {boot}", self.system()))
+    }
+
+    fn system(&self) -> String {
+        format!("module, Linux {}{}", self.series.number(), if self.guarded { ", guarded" } else { "" })
     }
 
     fn wants(&self, name: &str) -> bool {
