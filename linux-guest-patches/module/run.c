@@ -190,7 +190,7 @@ void decouple_run(struct decouple_thread *t)
 			decouple_tell_number(seat->core->number);
 		}
 		run_on_core(t, regs);
-		/* Other threads may take the core away after this store, so it follows the reads. */
+		/* From this store on, other threads may take the core. So it follows the reads. */
 		smp_store_release(&seat->place, t->claim);
 		if (regs->cs != __USER_CS)
 			return decouple_tell_unfit();

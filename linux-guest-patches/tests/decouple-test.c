@@ -459,7 +459,7 @@ static void test_compaction(int fd, int core)
 {
 	int tries, moved = 0;
 
-	/* Compaction has nothing to move if the keeper happens to get pages at the end of a zone. */
+	/* Whether compaction moves the pages depends on where they happen to lie. */
 	for (tries = 0; tries < 5 && !moved; tries++)
 		moved = compact_around(fd, -1);
 	if (moved != 1)
