@@ -1,5 +1,5 @@
 /* The kernel runs in the last 2 GiB; .boot runs at its physical address until paging is on. Multiboot2 enters at ENTRY, PVH
-   where .note.pvh says. */
+   where .note.pvh says, Linux's module at the first byte. */
 ENTRY(multiboot2_start)
 KERNEL_VMA = 0xffffffff80000000;
 PHDRS {
@@ -12,6 +12,7 @@ PHDRS {
 SECTIONS {
   . = 0x100000;
   __kernel_start = .;
+  .late : { KEEP(*(.late)) } :boot
   .note.pvh : AT(ADDR(.note.pvh)) { KEEP(*(.note.pvh)) } :boot :note
   .boot : { KEEP(*(.multiboot2)) KEEP(*(.boot.text)) *(.boot.data) . = ALIGN(4096); *(.boot.bss) . = ALIGN(4096); } :boot
   . += KERNEL_VMA;
@@ -20,5 +21,6 @@ SECTIONS {
   .data ALIGN(4096) : AT(ADDR(.data) - KERNEL_VMA) { __data_start = .; *(.data .data.*) *(.got .got.*) } :data
   .bss ALIGN(4096) : AT(ADDR(.bss) - KERNEL_VMA) { *(.bss .bss.*) *(COMMON) . = ALIGN(4096); } :data
   __kernel_end = . - KERNEL_VMA;
+  ASSERT(__kernel_end <= __image_limit, "the kernel does not fit into abi::LATE_IMAGE_BYTES")
   /DISCARD/ : { *(.comment) *(.note.GNU-stack) *(.gnu.hash) *(.note.gnu.*) *(.interp) *(.dynamic) *(.dynsym) *(.dynstr) *(.hash) }
 }

@@ -1,12 +1,11 @@
 //! From the boot loader to the first user thread.
 
 use core::cmp::Reverse;
-use core::ops::Range as Span;
 use core::sync::atomic::Ordering;
 
 use abi::{Error, RootBoot};
 use arrayvec::ArrayVec;
-use kcore::memory_map::{FreeRegions, MAX_REGIONS, Map};
+use kcore::memory_map::{FreeRegions, MAX_REGIONS};
 use kcore::multiboot2::Info;
 use kcore::{acpi, program};
 
@@ -15,7 +14,6 @@ use crate::arch::{self, apic, ioapic, loader, machine_check, serial, time};
 use crate::dispatch;
 use crate::object::{CSpace, Cpu, Header, Log, Machine, Pages, Place, Range, Ref, Task, Thread, Untyped, create};
 use crate::percore::{self, core_count};
-use crate::sync::SpinLock;
 use crate::{klog, log, panic, sched, smp, trace};
 
 /// Memory for objects that the kernel itself makes: root task's objects, device Ranges, IrqHandlers.
@@ -27,30 +25,23 @@ const ROOT_BOOT: u64 = ROOT_STACK + ROOT_STACK_BYTES;
 const ROOT_MODULE: u64 = 0x1_0000_0000;
 const ROOT_PRIORITY: u8 = 200;
 
-static MAP: SpinLock<Map<'static>> = SpinLock::new(Map::none());
-
-/// Whether a physical range touches RAM.
-pub fn overlaps_ram(span: Span<u64>) -> bool {
-    MAP.lock().has_pages_in(&span)
-}
-
 /// Called by boot.s on the boot core, with the loader's magic number and the physical address of
 /// its information.
 #[unsafe(no_mangle)]
 extern "C" fn kernel_main(magic: u32, info: u64) -> ! {
     serial::init();
     klog!("Tacet microkernel {}", env!("CARGO_PKG_VERSION"));
+    arch::descriptors::init_idt();
     memory::init();
     kobj::platform::WINDOW.store(to_virtual(0), Ordering::Relaxed);
     let (boot, mut free) = loader::read(magic, info);
-    *MAP.lock() = boot.map;
     boot.map.free(memory::DIRECT_BYTES).regions().iter().for_each(memory::add_ram);
     trace::ENABLED.store(boot.has_word(b"tacet.trace"), Ordering::Relaxed);
     if boot.has_word(b"tacet.nofast") {
         arch::FAST_CALLS.store(0, Ordering::Relaxed);
     }
     smp::init_boot_core(&mut free);
-    arch::init_cpu_features(percore::core().index);
+    arch::init_cpu_features(0, arch::fpu::WANTED);
     machine_check::init();
     let rsdp = boot.rsdp.unwrap_or(0);
     let platform = acpi::parse(&loader::bytes, rsdp)

@@ -15,20 +15,20 @@ use crate::context;
 use crate::guest::{Trap, apply, drop_breakpoints, load_breakpoints, load_regs, save_bases};
 use crate::object::{Ref, State, Task, Thread, ThreadKind};
 use crate::percore::Core;
+use crate::poll::{Seen, poll};
 use crate::shared::Shared;
-use crate::{get, part, sched, set, shootdown, word};
+use crate::{get, part, sched, set, shootdown, signal, word};
 
-/// Polls for an answer before the core halts. An answer takes Linux some microseconds; a poll some tens of cycles.
-const POLLS: u32 = 1000;
-
-fn page(thread: &Thread) -> Shared<'_, DecoupledFrame> {
+#[inline(always)]
+pub fn page(thread: &Thread) -> Shared<'_, DecoupledFrame> {
     // SAFETY: only running decoupled threads and those being started come here. A thread keeps its
     // frame until it has left the core (see `lease_ended`).
     unsafe { Shared::new(thread.shared_page().cast()) }
 }
 
 /// The words of the frame that both sides write.
-fn words(page: Shared<'_, DecoupledFrame>) -> Frame<'_> {
+#[inline(always)]
+pub fn words(page: Shared<'_, DecoupledFrame>) -> Frame<'_> {
     Frame { state: word!(page.state), sleeping: word!(page.sleeping) }
 }
 
@@ -94,11 +94,28 @@ pub fn turn_end(thread: &Thread) -> u64 {
 /// answers without user mode between them needs no more stack.)
 pub fn trap(core: &Core, thread: &Thread, trap: Trap) {
     let page = page(thread);
+    tell(page, trap);
+    if core.has_breakpoints.get() {
+        return publish_without_breakpoints(core, thread, page);
+    }
+    publish(core, thread, page)
+}
+
+/// (A function of its own, so that the common path saves no registers.)
+#[cold]
+#[inline(never)]
+fn publish_without_breakpoints(core: &Core, thread: &Thread, page: Shared<DecoupledFrame>) {
     drop_breakpoints(core);
-    save_bases(part!(page.frame.regs));
+    publish(core, thread, page)
+}
+
+/// Completes the frame of a trap. Returns the FS and GS base.
+#[inline(always)]
+pub fn tell(page: Shared<DecoupledFrame>, trap: Trap) -> (u64, u64) {
+    let bases = save_bases(part!(page.frame.regs));
     trap.tell(part!(page.frame));
     set!(page.trap_tsc = time::tsc());
-    publish(core, thread, page)
+    bases
 }
 
 /// Hands the frame to Linux. A thread that shares its core leaves the core here.
@@ -116,6 +133,8 @@ fn publish(core: &Core, thread: &Thread, page: Shared<DecoupledFrame>) {
     words(page).publish(thread.requests());
     if let Some(doorbell) = &*thread.doorbell.lock() {
         doorbell.signal();
+    } else if let Some(link) = core.link() {
+        signal::ring(link);
     }
     if shares {
         context::unload(core);
@@ -138,37 +157,16 @@ pub fn leave(core: &Core, thread: &Thread) {
         Seen::Request => return,
         Seen::Nothing => {}
     }
+    // (The thread keeps the Task.) A Linux that lends the Task frees page tables once it sees
+    // `sleeping`, and sends no NMI for its requests then.
+    shootdown::deactivate(core);
     if frame.may_halt(&core.reschedule) {
-        // (The thread keeps the Task.)
-        shootdown::deactivate(core);
         arch::halt();
     }
     frame.awake();
-}
-
-/// Result of polling for an answer.
-enum Seen {
-    Answer,
-    /// The scheduler was asked to look.
-    Request,
-    Nothing,
-}
-
-/// Polls for the answer a limited number of times. (A separate function, so that `mk bench kernel`
-/// can tell waiting from working.)
-#[inline(never)]
-fn poll(core: &Core, frame: Frame) -> Seen {
-    for _ in 0..POLLS {
-        if frame.is_answered() {
-            return Seen::Answer;
-        }
-        shootdown::serve(core);
-        if core.reschedule.load(Ordering::Relaxed) {
-            return Seen::Request;
-        }
-        core::hint::spin_loop();
+    if core.link().is_some() {
+        core.reschedule.store(true, Ordering::Relaxed);
     }
-    Seen::Nothing
 }
 
 fn answer(core: &Core, thread: &Thread, page: Shared<DecoupledFrame>) {

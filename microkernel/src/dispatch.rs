@@ -12,7 +12,7 @@ use crate::object::{Ref, State, Thread, ThreadKind};
 use crate::percore::{self, Core};
 use crate::sched::{bury, retire};
 use crate::timer::{arm, slice_end};
-use crate::{decoupled, destroy, log, shootdown, vcpu};
+use crate::{decoupled, destroy, link, log, shootdown, vcpu};
 
 /// Ends every entry into the kernel, and a core's start: runs the thread that should run now.
 pub fn leave() -> ! {
@@ -25,6 +25,7 @@ pub fn leave() -> ! {
         if core.reschedule.load(Ordering::Relaxed) || current.is_none_or(|t| !t.is_running()) {
             core.reschedule.store(false, Ordering::Relaxed);
             fence(Ordering::SeqCst);
+            link::serve(core);
             destroy::put_aside(core);
             let era = handshake::current_era(&percore::ERA);
             choose(core);
@@ -49,9 +50,7 @@ pub fn leave() -> ! {
         let Some(thread) = current else {
             shootdown::deactivate(core);
             destroy::finish(core);
-            if !core.reschedule.load(Ordering::Relaxed) {
-                arch::halt();
-            }
+            arch::halt();
             continue;
         };
         match thread.kind() {

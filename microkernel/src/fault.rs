@@ -4,7 +4,7 @@ use core::sync::atomic::Ordering;
 
 use abi::Regs;
 
-use crate::arch::{self, apic, machine_check};
+use crate::arch::{self, apic, late, machine_check};
 use crate::dispatch;
 use crate::guest::Trap;
 use crate::ipc::Manner;
@@ -13,10 +13,10 @@ use crate::panic::MACHINE_CHECK;
 use crate::percore::{self, Core};
 use crate::shared::Shared;
 use crate::vcpu;
-use crate::{decoupled, fastpath, get, ipc, panic, set, shootdown, storm, thread_end, timer};
+use crate::{decoupled, fastpath, forward, get, ipc, link, panic, set, shootdown, storm, thread_end, timer};
 
 const DEBUG: u64 = 1;
-/// Non-maskable interrupt: ignored.
+/// Non-maskable interrupt: ignored, except after a late start, when it announces requests of Linux.
 const NMI: u64 = 2;
 const PAGE_FAULT: u64 = 14;
 const GENERAL_PROTECTION: u64 = 13;
@@ -27,6 +27,11 @@ const BY_KEY: u64 = 1 << 5;
 #[unsafe(no_mangle)]
 extern "C" fn handle_trap(vector: u64, frame: *mut Regs) -> ! {
     let core = percore::core();
+    if vector == NMI {
+        late::end_of_nmi();
+        core.reschedule.fetch_or(!link::serve(core), Ordering::Relaxed);
+        dispatch::leave();
+    }
     if apic::is_interrupt(vector) {
         interrupt(core, vector as u8);
         dispatch::leave();
@@ -61,7 +66,9 @@ extern "C" fn handle_trap(vector: u64, frame: *mut Regs) -> ! {
         ThreadKind::Vcpu if thread.in_user.get() => vcpu::upcall_from_user(core, thread, trap),
         ThreadKind::Vcpu if vcpu::takes_exceptions(thread) => vcpu::upcall_from_kernel(thread, trap),
         ThreadKind::Vcpu => report(thread, trap),
+        ThreadKind::Decoupled if vector == PAGE_FAULT && link::has_mended(core, address) => arch::return_to_current(),
         ThreadKind::Decoupled => {
+            forward::trap(core, thread, trap);
             decoupled::trap(core, thread, trap);
             dispatch::leave()
         }
@@ -115,6 +122,7 @@ extern "C" fn handle_kernel_trap(vector: u64, frame: *mut Regs) {
     unsafe extern "C" {
         static checked: u8;
         static refused: u8;
+        static halted: u8;
     }
     // SAFETY: the frame that the entry code just built on this stack (up to and with `ss`).
     let rip = unsafe { &mut *(&raw mut (*frame).rip) };
@@ -122,7 +130,14 @@ extern "C" fn handle_kernel_trap(vector: u64, frame: *mut Regs) {
         interrupt(percore::core(), vector as u8);
     } else if vector == GENERAL_PROTECTION && (&raw const checked as u64..&raw const refused as u64).contains(rip) {
         *rip = &raw const refused as u64;
-    } else if vector != NMI && (vector != MACHINE_CHECK || machine_check::outlive(false).is_none()) {
+    } else if vector == NMI {
+        if late::is_late() {
+            percore::core().reschedule.store(true, Ordering::Relaxed);
+            if (arch::halt as *const () as u64..&raw const halted as u64).contains(rip) {
+                *rip = &raw const halted as u64;
+            }
+        }
+    } else if vector != MACHINE_CHECK || machine_check::outlive(false).is_none() {
         panic::exception(vector, frame);
     }
 }

@@ -40,11 +40,13 @@ pub fn drop_breakpoints(core: &Core) {
     }
 }
 
-/// Saves the FS and GS base of user mode into the registers of the user context that ran.
-pub fn save_bases(regs: Shared<Regs>) {
+/// Saves the FS and GS base of user mode into the registers of the user context that ran, and
+/// returns them.
+pub fn save_bases(regs: Shared<Regs>) -> (u64, u64) {
     let (fs, gs) = arch::user_bases();
     set!(regs.fs_base = fs);
     set!(regs.gs_base = gs);
+    (fs, gs)
 }
 
 /// Loads the FS and GS base, and makes the next entry into the kernel save its registers into

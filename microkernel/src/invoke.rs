@@ -11,14 +11,14 @@ use core::sync::atomic::Ordering;
 
 use abi::Error;
 
-use crate::arch::{Registers, machine_check, memory, ports, sensor};
+use crate::arch::{Registers, late, loader, machine_check, memory, ports, sensor};
 use crate::object::{
     CSpace, Capability, Cpu, Endpoint, Header, Held, IrqHandler, IrqSource, Kind, Machine, Notification, Object, Pages,
     Parent, Range, Recall, Ref, Reply, Target, Task, Thread, Untyped, claim_vector, create, create_child,
     reachable_core,
 };
 use crate::percore::{core, core_count};
-use crate::{boot, get, log, panic, set};
+use crate::{get, log, panic, set};
 
 /// MACHINE_GSI flags.
 const IRQ_LEVEL: u64 = 1;
@@ -119,6 +119,31 @@ pub fn invoke(thread: &Thread, invoked: &Capability, regs: &Registers) -> Result
         Kind::Range => range(call, known(object)?),
         _ => Err(Error::BadMethod.into()),
     }
+}
+
+/// Invoke a capability of a guest thread, which has only a decoupled thread and a borrowed Task to
+/// call. (A second caller of [`invoke`] would cost each call of other threads 40 instructions.)
+pub fn invoke_as_guest(guest: &Thread, invoked: &Capability) -> Result<Answered, Refusal> {
+    let call = Call { thread: guest, invoked, regs: guest.regs() };
+    match invoked.object.kind() {
+        Kind::Thread => thread::method(call, known(&invoked.object)?),
+        Kind::Task if call.method() == abi::TASK_BORROW => borrow(call, known(&invoked.object)?),
+        _ => Err(Error::BadMethod.into()),
+    }
+}
+
+fn borrow(call: Call, task: &Task) -> Result<Answered, Refusal> {
+    let [table, controls, ..] = call.words();
+    let lender = task.lender().ok_or(Error::BadMethod)?;
+    // (No other core has a capability to the Task.)
+    if !core().current.get().is_null() {
+        return Err(Error::BadState.into());
+    }
+    if !late::separate_programs(controls) {
+        return Err(Error::BadArgument).argument(1);
+    }
+    lender.change(table).argument(0)?;
+    call.answer([0; 2])
 }
 
 /// The object as its own type, which its kind tells.
@@ -309,7 +334,7 @@ fn machine(call: Call, machine: &Machine) -> Result<Answered, Refusal> {
             space.check_empty(c).argument(2)?;
             let bytes = b.checked_mul(4096).filter(|&n| n > 0).ok_or(Error::BadArgument).argument(1)?;
             let end = a.checked_add(bytes).ok_or(Error::BadAddress).argument(0)?;
-            if a % 4096 != 0 || end > 1 << 52 || boot::overlaps_ram(a..end) {
+            if a % 4096 != 0 || end > 1 << 52 || loader::overlaps_ram(a..end) {
                 return Err(Error::BadAddress).argument(0);
             }
             let range = create(payer, |h| Range::new_borrowed(h, a, bytes, true))?;

@@ -10,7 +10,7 @@ use core::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use arrayvec::ArrayString;
 
-use crate::arch::{serial, time};
+use crate::arch::{late, serial, time};
 use crate::sync::SpinLock;
 
 const RING: usize = 64 * 1024;
@@ -107,8 +107,11 @@ unsafe extern "Rust" {
     safe fn poke_boot_core();
 }
 
-/// Sends everything, and waits for the line. Gives up if the line takes nothing.
+/// Sends everything, and waits for the line. Gives up if the line takes nothing, or is Linux's.
 fn drain() {
+    if late::is_late() {
+        return;
+    }
     let next = || LOG.lock().next();
     while let Some(byte) = next() {
         if !serial::await_room() {

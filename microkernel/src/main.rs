@@ -37,13 +37,17 @@ cfg_if::cfg_if! {
         mod dispatch;
         mod fastpath;
         mod fault;
+        mod forward;
         mod guest;
         mod invoke;
         mod ipc;
+        mod late;
+        mod link;
         mod log;
         mod object;
         mod panic;
         mod percore;
+        mod poll;
         mod resume;
         mod run_queue;
         mod sched;

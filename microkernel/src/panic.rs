@@ -7,9 +7,9 @@ use core::sync::atomic::{AtomicBool, Ordering};
 use abi::Regs;
 use kcore::symbols;
 
-use crate::arch::{self, apic, machine_check};
-use crate::percore;
+use crate::arch::{self, apic, late, machine_check};
 use crate::sync::SpinLock;
+use crate::{percore, set, signal, word};
 
 /// QEMU's exit status after a kernel panic is 2 * this + 1.
 const STATUS_PANIC: u32 = 100;
@@ -30,6 +30,9 @@ pub static SYMBOLS: SpinLock<&[u8]> = SpinLock::new(&[]);
 /// machine restarts unless the status is 0. `off` lists the port writes that switch a machine off:
 /// each half of a word is one write, with the port below and its 16-bit value above.
 pub fn exit(status: u32, off: [u64; 3]) -> ! {
+    if late::is_late() {
+        tell_linux();
+    }
     halt_others();
     crate::log::take_back();
     // SAFETY: the debug-exit port; nothing listens there on other machines.
@@ -45,10 +48,22 @@ pub fn exit(status: u32, off: [u64; 3]) -> ! {
     halt()
 }
 
+/// Leaves the log in this core's link, and stops the core. Linux decides what becomes of the machine.
+fn tell_linux() -> ! {
+    if let Some(link) = percore::core().link() {
+        let mut text = [0; 2047];
+        crate::log::read(0, &mut text);
+        text.iter().enumerate().for_each(|(at, &byte)| set!(link.text[at] = byte));
+        word!(link.life).store(abi::LINK_FAILED, Ordering::SeqCst);
+        signal::ring(link);
+    }
+    halt()
+}
+
 /// Makes the other cores stop when they next enter user mode or wait for an interrupt.
 fn halt_others() {
     ENDS.store(true, Ordering::SeqCst);
-    if percore::core_count() > 0 {
+    if percore::core_count() > 0 && !late::is_late() {
         apic::send_all_others(apic::VECTOR_HALT);
     }
 }

@@ -15,6 +15,7 @@ use crate::arch::descriptors::Tables;
 use crate::arch::{self, apic, memory};
 use crate::object::{Task, Thread};
 use crate::run_queue::RunQueue;
+use crate::shared::Shared;
 use crate::storm::Storm;
 use crate::sync::SpinLock;
 
@@ -52,6 +53,9 @@ pub struct Core {
     /// TSC that the timer is programmed for.
     pub armed: Cell<Option<u64>>,
     pub work: Work,
+    /// After a late start: the page through which Linux asks, and Linux's guest thread. Else null.
+    pub link: Cell<*mut abi::Link>,
+    pub guest: Cell<*const Thread>,
     tables: Tables,
     stack: Stack,
 }
@@ -103,14 +107,13 @@ static COUNT: AtomicUsize = AtomicUsize::new(0);
 /// Pages that a Core takes.
 pub const CORE_PAGES: usize = size_of::<Core>().div_ceil(4096);
 
-/// Makes the data of the core with the next free index, in `memory`.
+/// Makes the data of the core with this index, in `memory`.
 ///
 /// # Safety
 /// The memory is [`CORE_PAGES`] zeroed pages that stay the core's for ever. Only the core itself
 /// may use the result, or the boot core until that core runs.
-pub unsafe fn create(memory: *mut u8, apic_id: u32) -> &'static Core {
+pub unsafe fn create(memory: *mut u8, index: usize, apic_id: u32) -> &'static Core {
     let core = memory.cast::<Core>();
-    let index = COUNT.load(Ordering::Relaxed);
     // SAFETY: by the caller's promise; all-zero is a valid Core, except for the fields set here.
     unsafe {
         (*core).this = core;
@@ -123,7 +126,7 @@ pub unsafe fn create(memory: *mut u8, apic_id: u32) -> &'static Core {
         (*core).fast_home = Cell::new(Thread::home_on(index));
         (&raw mut (*core).peer.run_queue).write(SpinLock::new(RunQueue::new()));
         CORES[index].store(core, Ordering::Release);
-        COUNT.store(index + 1, Ordering::Release);
+        COUNT.fetch_max(index + 1, Ordering::Release);
         &*core
     }
 }
@@ -174,6 +177,25 @@ pub fn core() -> &'static Core {
 }
 
 impl Core {
+    /// Offset of the field that `halt` in the entry code tests.
+    pub const RESCHEDULE: usize = offset_of!(Core, peer.reschedule);
+
+    #[inline]
+    pub fn link(&self) -> Option<Shared<'static, abi::Link>> {
+        // SAFETY: Linux keeps the page as long as the core runs.
+        (!self.link.get().is_null()).then(|| unsafe { Shared::new(self.link.get()) })
+    }
+
+    #[inline]
+    pub fn guest(&self) -> Option<&Thread> {
+        // SAFETY: the field holds a count.
+        unsafe { self.guest.get().as_ref() }
+    }
+
+    pub fn set_number_segment(&self, descriptor: u64) {
+        self.tables.set_number_segment(descriptor);
+    }
+
     #[inline]
     pub fn set_task(&self, task: *const Task) {
         self.task.store(task.cast_mut(), Ordering::Relaxed);

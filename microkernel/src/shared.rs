@@ -52,6 +52,8 @@ impl<'a, T> Shared<'a, T> {
 /// Any bits are a valid value: integers, and `repr(C)` structures and arrays of integers.
 pub unsafe trait Plain: Copy {}
 // SAFETY: integers.
+unsafe impl Plain for u8 {}
+// SAFETY: integers.
 unsafe impl Plain for u32 {}
 // SAFETY: integers.
 unsafe impl Plain for u64 {}

@@ -1,10 +1,13 @@
 //! Signals to vCPUs and Notifications, also those of interrupts.
 
+use core::sync::atomic::Ordering;
+
 use kcore::handshake::Signalled;
 
 use crate::arch::apic;
 use crate::object::{self, IrqHandler, Ref, Target, Thread};
 use crate::percore;
+use crate::shared::Shared;
 use crate::{sched, word};
 
 /// ORs bits into a vCPU's `pending` word, and wakes or interrupts the vCPU if it has to look at
@@ -21,6 +24,15 @@ pub fn vcpu(thread: &Thread, bits: u64) {
             }
         }
         Signalled::Known => {}
+    }
+}
+
+/// Interrupts the Linux that has started this core late, if Linux has asked for that.
+#[inline(always)]
+pub fn ring(link: Shared<abi::Link>) {
+    match word!(link.bell).load(Ordering::SeqCst) {
+        0 => {}
+        bell => apic::command((bell >> 32) as u32, bell as u32),
     }
 }
 

@@ -25,7 +25,7 @@ fn make_core(free: &mut FreeRegions, apic_id: u32) -> &'static Core {
     // SAFETY: the memory was just taken, for ever; until the core runs, the boot core uses its structure.
     unsafe {
         kobj::platform::zero(physical, bytes);
-        percore::create(memory::to_virtual(physical), apic_id)
+        percore::create(memory::to_virtual(physical), percore::core_count(), apic_id)
     }
 }
 
@@ -33,7 +33,6 @@ fn make_core(free: &mut FreeRegions, apic_id: u32) -> &'static Core {
 pub fn init_boot_core(free: &mut FreeRegions) {
     let core = make_core(free, 0);
     core.install();
-    arch::descriptors::init_idt();
     core.load_tables();
 }
 
@@ -124,7 +123,7 @@ extern "C" fn ap_main() -> ! {
     let core = unsafe { percore::core_at(index as usize).expect("core not created").whole() };
     core.install();
     core.load_tables();
-    arch::init_cpu_features(index as usize);
+    arch::init_cpu_features(index, arch::fpu::WANTED);
     machine_check::init();
     apic::init(None);
     // SAFETY: the kernel's own tables live for ever.

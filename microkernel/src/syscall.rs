@@ -12,13 +12,15 @@ use crate::ipc::Manner;
 use crate::object::{Capability, Endpoint, Kind, Notification, Ref, Reply, Target, Thread, ThreadKind};
 use crate::percore::Core;
 use crate::vcpu;
-use crate::{decoupled, destroy, invoke, ipc, resume, trace};
+use crate::{decoupled, destroy, forward, invoke, ipc, resume, trace};
 
 global_asm!(
     include_str!("arch/trap.s"),
     fast_calls = sym FAST_CALLS,
     flags_user = const FLAGS_USER,
     kernel_stack_bit = const memory::STACK_BIT,
+    reschedule = const Core::RESCHEDULE,
+    user_end = sym memory::USER_END,
     user_code = const USER_CODE,
     user_data = const USER_DATA,
     resume = const abi::SYS_VCPU_RESUME,
@@ -47,6 +49,7 @@ extern "C" fn handle_user_syscall(core: &Core, thread: &Thread) -> ! {
     if decoupled::is_local(thread) {
         arch::return_to_current();
     }
+    forward::trap(core, thread, Trap::plain(abi::TRAP_SYSCALL));
     if !decoupled::yields(core, thread) {
         decoupled::trap(core, thread, Trap::plain(abi::TRAP_SYSCALL));
     }

@@ -15,6 +15,7 @@ const FILES: &[(&str, &str)] = &[
     ("frame.rs", "Shared pages"),
     ("cores.rs", "Sets of cores"),
     ("boot.rs", "Boot pages and first capabilities"),
+    ("late.rs", "The late start"),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

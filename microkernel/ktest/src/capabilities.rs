@@ -84,6 +84,8 @@ fn slots_checked() -> Outcome {
 fn wrong_kind() -> Outcome {
     let notification = object(abi::KIND_NOTIFICATION, 0)?;
     refused(invoke(notification, abi::TASK_UNMAP, &[0, 4096]), Error::BadMethod)?;
+    // The method would give a Task any memory of the machine.
+    refused(invoke(abi::ROOT_CAP_TASK, abi::TASK_BORROW, &[0x1000, 0]), Error::BadMethod)?;
     refused(invoke(ROOT_CAP_CSPACE, 9999, &[]), Error::BadMethod)?;
     refused(invoke(abi::ROOT_CAP_TASK, abi::TASK_MAP, &[notification, 0, 0x1000, 4096, 1]), Error::WrongType)?;
     refused(rt::receive(abi::ROOT_CAP_TASK, 0), Error::WrongType)?;

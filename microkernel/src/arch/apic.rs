@@ -79,9 +79,7 @@ pub fn init(acpi_timer: Option<u16>) {
             wrmsr(IA32_APIC_BASE, base | 3 << 10);
         }
         if acpi_timer.is_some() {
-            X2.store(has_x2, Ordering::Relaxed);
-            BASE.store(base & 0xf_ffff_f000, Ordering::Relaxed);
-            memory::reach(base & 0xf_ffff_f000, 4096).expect("the APIC's page lies within physical memory");
+            note_mode(rdmsr(IA32_APIC_BASE));
         }
     }
     write(SPURIOUS, 1 << 8 | u32::from(VECTOR_SPURIOUS));
@@ -98,6 +96,20 @@ pub fn init(acpi_timer: Option<u16>) {
     write(LVT_TIMER, mode | u32::from(VECTOR_TIMER));
     // The page's write must be done before the first write of the deadline MSR (11.5.4.1).
     fence(Ordering::SeqCst);
+}
+
+/// Uses the APICs in the mode that Linux has chosen, after a late start. They stay disabled, as INIT
+/// has left them: they send interrupts, but receive only NMIs.
+pub fn adopt() {
+    // SAFETY: reads the register.
+    note_mode(unsafe { rdmsr(IA32_APIC_BASE) });
+}
+
+/// Notes the mode and the address that a value of IA32_APIC_BASE has.
+fn note_mode(base: u64) {
+    X2.store(base >> 10 & 1 == 1, Ordering::Relaxed);
+    BASE.store(base & 0xf_ffff_f000, Ordering::Relaxed);
+    memory::reach(base & 0xf_ffff_f000, 4096).expect("the APIC's page lies within physical memory");
 }
 
 pub fn id() -> u32 {
@@ -182,7 +194,8 @@ pub fn delay_us(us: u64) {
     }
 }
 
-fn command(apic_id: u32, low: u32) {
+/// Sends an interrupt. `low` is the lower half of the command register.
+pub fn command(apic_id: u32, low: u32) {
     // Data written for the target core must be visible before the interrupt arrives.
     fence(Ordering::SeqCst);
     if X2.load(Ordering::Relaxed) {

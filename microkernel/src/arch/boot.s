@@ -1,8 +1,15 @@
-# The kernel's entries. Both protocols come in 32-bit protected mode, paging off, EBX = address of
+# The kernel's entries. Linux's module enters in 64-bit mode: see abi::LATE_ENTRY. The loaders come in 32-bit protected mode, paging off, EBX = address of
 # the loader's information: PVH (Xen's x86/HVM direct boot ABI) by its ELF note, Multiboot2
 # (specification 2.0, 3.3: EAX = magic) at the ELF entry.
 .global _pvh_start, multiboot2_start, boot_pml4, boot_pdpt, boot_stack_guard
 .global ap_trampoline, ap_trampoline_end, ap_stack_top
+
+.section .late, "ax", @progbits
+.code64
+    movabs rsp, offset boot_kernel_stack_top
+    xor ebp, ebp                    # ends backtraces
+    movabs rax, offset late_main
+    call rax
 
 .section .note.pvh, "a", @note
 .align 4

@@ -8,7 +8,7 @@ use x86::bits64::task::TaskStateSegment;
 use x86::cpuid::Hypervisor;
 use x86::dtables::{DescriptorTablePointer, lgdt, lidt};
 
-use super::memory;
+use super::{late, memory};
 use crate::sync::SpinLock;
 
 pub const KERNEL_CODE: u16 = 0x08;
@@ -17,7 +17,7 @@ pub const KERNEL_CODE: u16 = 0x08;
 pub const STAR_USER: u16 = 0x20;
 const TSS: u16 = 0x40;
 /// Entries of the GDT.
-const ENTRIES: usize = 10;
+const ENTRIES: usize = 16;
 
 /// A core's tables and its stacks for NMI, double fault, machine check and debug exceptions. All-zero until `map_stacks`.
 #[repr(C, align(16))]
@@ -39,6 +39,12 @@ impl Tables {
     pub fn set_entry_stack(&self, top: u64) {
         // SAFETY: only this core uses its TSS.
         unsafe { (*self.tss.get()).rsp[0] = top };
+    }
+
+    /// Sets the last entry of the GDT: see `abi::LateBoot::number_segment`.
+    pub fn set_number_segment(&self, descriptor: u64) {
+        // SAFETY: only this core uses its GDT, and the kernel never loads this entry.
+        unsafe { (*self.gdt.get())[ENTRIES - 1] = descriptor };
     }
 
     /// Maps the stacks. The boot core calls it, before `load`.
@@ -78,7 +84,7 @@ impl Tables {
         ];
         // SAFETY: the tables live for ever in the Core; the selectors name the entries written here.
         unsafe {
-            *self.gdt.get() = gdt;
+            (&mut *self.gdt.get())[..gdt.len()].copy_from_slice(&gdt);
             lgdt(&DescriptorTablePointer::new(&*self.gdt.get()));
             asm!(
                 "push {code}", "lea {tmp}, [rip + 2f]", "push {tmp}", "retfq", "2:",
@@ -95,10 +101,11 @@ impl Tables {
     }
 }
 
-/// Fill the IDT, on the boot core.
+/// Fills the IDT, on the boot core, while the kernel's code is still writable.
 pub fn init_idt() {
     unsafe extern "C" {
         static trap_stubs: u8;
+        static nmi_of_linux: u8;
         static clac_of_trap: u8;
         static clac_of_paranoid: u8;
     }
@@ -106,8 +113,8 @@ pub fn init_idt() {
         const CLAC: [u8; 3] = [0x0f, 0x01, 0xca];
         // SAFETY: both places hold a NOP of the same length, and no exception has come yet.
         unsafe {
-            memory::patch(&raw const clac_of_trap, CLAC);
-            memory::patch(&raw const clac_of_paranoid, CLAC);
+            (&raw const clac_of_trap as *mut [u8; 3]).write_volatile(CLAC);
+            (&raw const clac_of_paranoid as *mut [u8; 3]).write_volatile(CLAC);
         }
     }
     // If one instruction causes both a single step and a watched write, a processor raises one
@@ -115,7 +122,10 @@ pub fn init_idt() {
     // and would overwrite its stack. So under QEMU, debug exceptions have no stack of their own.
     let emulated = x86::cpuid::CpuId::new().get_hypervisor_info().is_some_and(|h| h.identify() == Hypervisor::QEMU);
     for (vector, gate) in (0..256u64).zip(&mut *IDT.lock()) {
-        let handler = (&raw const trap_stubs) as u64 + vector * 16;
+        let handler = match vector {
+            2 if late::is_late() => &raw const nmi_of_linux as u64,
+            _ => &raw const trap_stubs as u64 + vector * 16,
+        };
         let ist = match vector {
             2 => 1,
             8 => 2,
@@ -123,7 +133,8 @@ pub fn init_idt() {
             1 if !emulated => 4,
             _ => 0,
         };
-        let dpl = if vector == 3 || vector == 4 { 3 } else { 0 };
+        // After a late start Linux executes INT3 and INTO itself, so they must fault and not trap.
+        let dpl = if (vector == 3 || vector == 4) && !late::is_late() { 3 } else { 0 };
         let low = (handler & 0xffff)
             | u64::from(KERNEL_CODE) << 16
             | ist << 32

@@ -9,7 +9,8 @@ use x86::msr::wrmsr;
 
 /// Features for user level, as far as the CPU has them: x87, SSE, AVX, MPX, AVX-512, PKRU and AMX.
 /// MPX is useless, but Linux enables its registers, and CRIU restores them.
-const WANTED: u64 = TILES | 0b10_1111_1111;
+pub const WANTED: u64 = TILES | 0b10_1111_1111;
+const _: () = assert!(WANTED == abi::LATE_XCR0);
 /// AMX: the tile configuration and the tile data.
 const TILES: u64 = 3 << 17;
 
@@ -30,9 +31,10 @@ pub const INITIAL: [u8; AREA] = {
 
 static FEATURES: AtomicU64 = AtomicU64::new(0);
 
-pub fn init() {
+/// Enables those of the `wanted` features that the CPU has.
+pub fn init(wanted: u64) {
     let id = x86::cpuid::cpuid!(0xd, 0);
-    let mut features = (u64::from(id.edx) << 32 | u64::from(id.eax)) & WANTED;
+    let mut features = (u64::from(id.edx) << 32 | u64::from(id.eax)) & WANTED & wanted;
     if features & 0xe0 != 0xe0 {
         features &= !0xe0; // AVX-512 needs all three components
     }

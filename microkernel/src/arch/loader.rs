@@ -9,6 +9,14 @@ use kcore::memory_map::{FreeRegions, Map, RECORD};
 use kcore::multiboot2::{self, Info};
 
 use super::memory::{self, DIRECT_BYTES};
+use crate::sync::SpinLock;
+
+static MAP: SpinLock<Map<'static>> = SpinLock::new(Map::none());
+
+/// Whether a physical range touches RAM.
+pub fn overlaps_ram(span: Range<u64>) -> bool {
+    MAP.lock().has_pages_in(&span)
+}
 
 /// Reads the information at the physical address `at`. `magic`, which the entry code passes, tells
 /// the protocol. The direct map must be ready. The memory that holds the information is not among
@@ -16,6 +24,7 @@ use super::memory::{self, DIRECT_BYTES};
 pub fn read(magic: u32, at: u64) -> (Info<'static>, FreeRegions) {
     let (info, taken) = if magic == multiboot2::MAGIC { read_multiboot2(at) } else { read_pvh(at) };
     let free = check(&info, &taken);
+    *MAP.lock() = info.map;
     (info, free)
 }
 

@@ -6,6 +6,8 @@ use core::sync::atomic::{AtomicU64, Ordering};
 use kcore::machine_check::{Verdict, judge};
 use x86::msr::{IA32_FEATURE_CONTROL, IA32_MCG_CAP, IA32_MCG_CTL, IA32_MCG_STATUS, rdmsr, wrmsr};
 
+use super::late;
+
 const IA32_MCG_EXT_CTL: u32 = 0x4d0;
 /// Control register of the first bank. Each bank has four registers: control, status, address and
 /// one more.
@@ -66,6 +68,13 @@ fn empty(bank: u32) -> [u64; 2] {
 /// until `take`.
 #[cold]
 pub fn outlive(is_user: bool) -> Option<(u64, u64)> {
+    if late::is_late() {
+        // The banks are Linux's. Linux executes the instruction again, and so meets a lost page
+        // itself. It ignores a broadcast on its offline CPUs, too.
+        // SAFETY: as at the end of this function.
+        unsafe { wrmsr(IA32_MCG_STATUS, 0) };
+        return Some((u64::from(is_user) << 63, 0));
+    }
     // SAFETY: a processor that raises machine checks has the register.
     let global = unsafe { rdmsr(IA32_MCG_STATUS) };
     let can_judge = ABILITIES.load(Ordering::Relaxed) >> 24 & 1 == 1;

@@ -3,7 +3,7 @@
 use core::arch::asm;
 use core::cell::UnsafeCell;
 use core::ops::Range;
-use core::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use core::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use kcore::paging::{self, Tables};
 
@@ -28,7 +28,9 @@ const STACK_PLACE: u64 = 16;
 pub const STACK_PAGES: u64 = 4;
 pub const FIRST_STACK_PAGE: u64 = STACK_PLACE - STACK_PAGES;
 pub const IST_STACKS: u64 = 4;
-const _: () = assert!(2 * IST_STACKS < FIRST_STACK_PAGE);
+/// The page of a core's place that [`show`] maps.
+const WINDOW_PAGE: u64 = 2 * IST_STACKS + 1;
+const _: () = assert!(WINDOW_PAGE + 1 < FIRST_STACK_PAGE);
 
 /// Page tables for the first GiB, and for its first 2 MiB in small pages, where the kernel's code
 /// and constants lie. The direct map and the kernel image share them, so the image has the same
@@ -39,9 +41,33 @@ static LOW_TABLES: [Table; 2] = [const { Table(UnsafeCell::new([0; 512])) }; 2];
 static STACK_TABLES: [Table; 2 + PAGE_TABLES] = [const { Table(UnsafeCell::new([0; 512])) }; 2 + PAGE_TABLES];
 const PAGE_TABLES: usize = abi::MAX_CORES * STACK_PLACE as usize / 512;
 
+/// The root table if Linux has five levels of page tables. Its last entry leads to the other root.
+static FIFTH_LEVEL: Table = Table(UnsafeCell::new([0; 512]));
+/// Physical address of the kernel's root table.
+static ROOT: AtomicU64 = AtomicU64::new(0);
+/// Physical address of [`IMAGE`]. A boot loader puts it at 0.
+static LOADED: AtomicU64 = AtomicU64::new(0);
+/// The end of the addresses of user mode.
+pub static USER_END: AtomicU64 = AtomicU64::new(1 << 47);
+
+#[inline]
+pub fn user_end() -> u64 {
+    USER_END.load(Ordering::Relaxed)
+}
+
+/// Physical address of an offset in the kernel image. The symbols of the boot code are such offsets.
+fn in_image(offset: u64) -> u64 {
+    offset + LOADED.load(Ordering::Relaxed)
+}
+
 /// Physical address of a table in the kernel image.
 fn table_address(table: &Table) -> u64 {
-    table.0.get() as u64 - IMAGE
+    in_image(table.0.get() as u64 - IMAGE)
+}
+
+/// Physical address of the kernel's table of the fourth level.
+fn fourth_level() -> u64 {
+    in_image(&raw const boot_pml4 as u64)
 }
 
 /// The kernel's address of physical memory, in the direct map.
@@ -61,8 +87,8 @@ unsafe extern "C" {
     static boot_stack_guard: u8;
 }
 
-/// Virtual minus physical address of the kernel image.
-const IMAGE: u64 = 0xffff_ffff_8000_0000;
+/// The kernel's address of its image.
+const IMAGE: u64 = abi::LATE_IMAGE;
 /// Index of the image's entry in the boot code's table: the last GiB but one.
 const IMAGE_ENTRY: usize = 510;
 /// Bits of an entry: present; present and writable; a large page; no instructions.
@@ -75,31 +101,32 @@ const SMALL_PAGES: u64 = 512 * 4096;
 /// Protects the kernel image: code can only be run and read, constants only be read, data only be
 /// read and written.
 fn protect_image() {
-    let physical = |symbol: *const u8| symbol as u64 - IMAGE;
-    let (text, data) = (physical(&raw const __text_start), physical(&raw const __data_start));
-    let text_end = physical(&raw const __text_end);
-    let guard = physical(&raw const boot_stack_guard);
+    let offset = |symbol: *const u8| symbol as u64 - IMAGE;
+    let (text, data) = (offset(&raw const __text_start), offset(&raw const __data_start));
+    let text_end = offset(&raw const __text_end);
+    let guard = offset(&raw const boot_stack_guard);
     assert!(data.max(guard) < SMALL_PAGES, "the kernel's code, constants and boot stack do not fit into 2 MiB");
     let [low, low_pages] = LOW_TABLES.each_ref().map(|table| table.0.get());
     let image = (&raw const __kernel_end as u64).div_ceil(SMALL_PAGES) as usize;
-    // SAFETY: only the boot core runs, and the last stores are the first to put these tables into
-    // use. The boot code's tables are identity mapped.
+    // SAFETY: only the boot core runs, and these tables are not in use yet.
     unsafe {
         for i in 1..image {
-            (*low)[i] = i as u64 * SMALL_PAGES | WRITE | LARGE | NO_EXECUTE;
+            (*low)[i] = in_image(i as u64 * SMALL_PAGES) | WRITE | LARGE | NO_EXECUTE;
         }
         for i in 0..512 {
             let page = i as u64 * 4096;
             (*low_pages)[i] = match page {
                 page if page == guard => paging::GUARD,
-                page if (text..text_end).contains(&page) => page | READ,
-                page if (text..data).contains(&page) => page | READ | NO_EXECUTE,
-                page => page | WRITE | NO_EXECUTE,
+                page if (text..text_end).contains(&page) => in_image(page) | READ,
+                page if (text..data).contains(&page) => in_image(page) | READ | NO_EXECUTE,
+                page => in_image(page) | WRITE | NO_EXECUTE,
             };
         }
         (*low)[0] = table_address(&LOW_TABLES[1]) | WRITE;
-        (&raw const boot_pdpt as *mut u64).add(IMAGE_ENTRY).write(table_address(&LOW_TABLES[0]) | WRITE);
     }
+    let third_level = in_image(&raw const boot_pdpt as u64);
+    Own.write(third_level, IMAGE_ENTRY, table_address(&LOW_TABLES[0]) | WRITE);
+    Own.write(fourth_level(), 511, third_level | WRITE);
 }
 
 /// Page tables for the direct map. Each piece of RAM needs at most four, for as many pieces as
@@ -108,19 +135,25 @@ fn protect_image() {
 static DIRECT_TABLES: [Table; 80] = [const { Table(UnsafeCell::new([0; 512])) }; 80];
 static DIRECT_TABLES_USED: AtomicUsize = AtomicUsize::new(0);
 
-/// Access to the kernel's own page tables, which lie in its image. Only while the boot core runs
-/// alone.
+/// Access to the kernel's own page tables, which lie in its image. Only one core at a time may
+/// write them: the boot core while it runs alone, or a core that starts late.
 struct Own;
+
+impl Own {
+    fn entry(table: u64, index: usize) -> *mut u64 {
+        ((IMAGE + (table - in_image(0))) as *mut u64).wrapping_add(index)
+    }
+}
 
 impl paging::Tables for Own {
     fn read(&self, table: u64, index: usize) -> u64 {
         // SAFETY: a table in the image, which no other core writes.
-        unsafe { ((IMAGE + table) as *const u64).add(index).read() }
+        unsafe { Self::entry(table, index).read() }
     }
 
     fn write(&mut self, table: u64, index: usize, entry: u64) {
         // SAFETY: as above. The processor reads it at any time.
-        unsafe { ((IMAGE + table) as *mut u64).add(index).write_volatile(entry) }
+        unsafe { Self::entry(table, index).write_volatile(entry) }
     }
 
     fn allocate(&mut self) -> Option<u64> {
@@ -140,16 +173,36 @@ pub fn init() {
         id.is_some_and(|f| f.has_1gib_pages()),
         "this CPU lacks 1 GiB pages (needed: Westmere, Bulldozer or newer)"
     );
+    make_tables();
+    let first = Own.read(fourth_level(), 256) & !WRITE;
+    Own.write(first, 0, table_address(&LOW_TABLES[0]) | WRITE | NO_EXECUTE);
+    // SAFETY: the boot code's root table is also the kernel's, and is complete now.
+    unsafe { load_root(kernel_root()) };
+}
+
+/// Makes the kernel's tables for an image that Linux has put at this physical address. They have as
+/// many levels as the tables in use. The direct map is empty: the kernel maps no memory of Linux.
+pub fn init_late(image: u64) {
+    LOADED.store(image, Ordering::Relaxed);
+    make_tables();
+    // SAFETY: reads the register.
+    if unsafe { x86::controlregs::cr4() }.contains(x86::controlregs::Cr4::CR4_ENABLE_LA57) {
+        Own.write(table_address(&FIFTH_LEVEL), 511, fourth_level() | WRITE);
+        ROOT.store(table_address(&FIFTH_LEVEL), Ordering::Relaxed);
+        USER_END.store(1 << 56, Ordering::Relaxed);
+    }
+}
+
+/// Maps the image, and makes the upper tables of the direct map and of the stacks.
+fn make_tables() {
     protect_image();
-    let root = kernel_root();
+    let root = fourth_level();
+    ROOT.store(root, Ordering::Relaxed);
     let mut tables = Own;
     for entry in 256..264 {
         // All these tables must exist now, since other address spaces copy the root's entries.
         let table = tables.allocate().expect("the first tables");
         tables.write(root, entry, table | WRITE);
-        if entry == 256 {
-            tables.write(table, 0, table_address(&LOW_TABLES[0]) | WRITE | NO_EXECUTE);
-        }
     }
     let [top, middle, ..] = &STACK_TABLES;
     tables.write(root, 264, table_address(top) | WRITE);
@@ -157,25 +210,46 @@ pub fn init() {
     for i in 0..PAGE_TABLES {
         tables.write(table_address(middle), i, table_address(&STACK_TABLES[2 + i]) | WRITE);
     }
-    // SAFETY: the boot code's root table is also the kernel's, and is complete now.
-    unsafe { load_root(root) };
 }
 
 /// Adds a region of RAM, in whole pages, to the direct map. Only while the boot core runs alone.
 pub fn add_ram(region: &Range<u64>) {
-    paging::cover(&mut Own, kernel_root(), region.clone(), WRITE | NO_EXECUTE)
+    paging::cover(&mut Own, fourth_level(), region.clone(), WRITE | NO_EXECUTE)
         .expect("the memory map has too many pieces for the direct map");
+}
+
+/// Adds the aligned 2 MiB of RAM around an address to the direct map, on a core that starts late.
+pub fn add_large_page(address: u64) {
+    let start = address - address % SMALL_PAGES;
+    add_ram(&(start..start + SMALL_PAGES));
+}
+
+/// The end of the processor's physical addresses.
+fn physical_end() -> u64 {
+    let id = x86::cpuid::CpuId::new().get_processor_capacity_feature_info();
+    id.map_or(DIRECT_BYTES, |id| 1 << id.physical_address_bits())
+}
+
+/// Maps a page of Linux for this core to read, in place of the last one, and returns the kernel's
+/// address of it. `None`: no page has this physical address.
+pub fn show(core: usize, physical: u64) -> Option<*const u64> {
+    if physical % 4096 != 0 || physical >= physical_end() {
+        return None;
+    }
+    let page = core as u64 * STACK_PLACE + WINDOW_PAGE;
+    Own.write(table_address(&STACK_TABLES[2 + page as usize / 512]), page as usize % 512, physical | READ | NO_EXECUTE);
+    flush_user();
+    Some((STACKS + page * 4096) as *const u64)
 }
 
 /// Maps a device or a firmware table, which may lie outside RAM, and returns the kernel's address
 /// of it. Pages that were not mapped before become uncached. Only while the boot core runs alone.
 /// `None`: the processor has no such address, or the direct map ends before it.
 pub fn reach(address: u64, bytes: usize) -> Option<*mut u8> {
-    let id = x86::cpuid::CpuId::new().get_processor_capacity_feature_info();
-    let limit = id.map_or(DIRECT_BYTES, |id| DIRECT_BYTES.min(1 << id.physical_address_bits()));
+    let limit = DIRECT_BYTES.min(physical_end());
     let end = address.checked_add(bytes as u64).filter(|&end| end <= limit)?;
     let pages = address & !4095..end.next_multiple_of(4096);
-    paging::cover(&mut Own, kernel_root(), pages, WRITE | NO_EXECUTE | paging::UNCACHED).ok()?;
+    paging::cover(&mut Own, fourth_level(), pages, WRITE | NO_EXECUTE | paging::UNCACHED).ok()?;
     Some(to_virtual(address))
 }
 
@@ -204,17 +278,9 @@ pub fn is_stack_guard(address: u64) -> bool {
 }
 
 /// Physical address of the kernel's root table.
+#[inline]
 pub fn kernel_root() -> u64 {
-    &raw const boot_pml4 as u64 // identity mapped
-}
-
-/// Changes the kernel's code. It is writable at its physical address until [`drop_identity_map`].
-///
-/// # Safety
-/// `place` has so many bytes of code that has not run yet, and only the boot core runs.
-pub unsafe fn patch<const BYTES: usize>(place: *const u8, code: [u8; BYTES]) {
-    // SAFETY: by the caller's promise.
-    unsafe { ((place as u64 - IMAGE) as *mut [u8; BYTES]).write_volatile(code) };
+    ROOT.load(Ordering::Relaxed)
 }
 
 /// Removes the boot code's identity map, after all cores have started. Its memory is writable and
@@ -229,10 +295,9 @@ pub fn drop_identity_map() {
 
 /// Copies the kernel's half into a new root table.
 pub fn share_kernel_half(root: u64) {
-    let (from, to) = (to_virtual(kernel_root()).cast::<u64>(), to_virtual(root).cast::<u64>());
     for i in (256..=264).chain([511]) {
-        // SAFETY: both are root tables in the direct map; the new one is not in use yet.
-        unsafe { to.add(i).write(from.add(i).read()) };
+        // SAFETY: the new table is in the direct map, and not in use yet.
+        unsafe { to_virtual(root).cast::<u64>().add(i).write(Own.read(kernel_root(), i)) };
     }
 }
 

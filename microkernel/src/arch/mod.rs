@@ -4,6 +4,7 @@ pub mod apic;
 pub mod descriptors;
 pub mod fpu;
 pub mod ioapic;
+pub mod late;
 pub mod loader;
 pub mod machine_check;
 pub mod memory;
@@ -41,7 +42,7 @@ unsafe extern "C" {
     pub safe fn return_from_other_syscall(frame: &Registers) -> !;
     /// Leaves the kernel for a vCPU's entry point, with all other registers cleared.
     pub safe fn return_to_upcall(ip: u64, sp: u64) -> !;
-    /// Waits for one interrupt and handles it.
+    /// Waits for one interrupt and handles it, unless the scheduler must run.
     pub safe fn halt();
 }
 
@@ -75,7 +76,7 @@ pub fn set_user_bases(fs: u64, gs: u64) {
 
 fn canonical_or_zero(address: u64) -> u64 {
     let sign_extended = ((address << 16) as i64 >> 16) as u64;
-    if sign_extended == address { address } else { 0 }
+    if sign_extended == address || address < memory::user_end() { address } else { 0 }
 }
 
 /// Address of the last page fault.
@@ -136,8 +137,9 @@ pub unsafe fn set_this_core(core: u64) {
     }
 }
 
-/// Sets up control registers and the SYSCALL instruction. Called on every core, with its number.
-pub fn init_cpu_features(core: usize) {
+/// Sets up control registers and the SYSCALL instruction. Called on every core, with the value
+/// for RDTSCP, and the extended state that user level gets if the processor has it.
+pub fn init_cpu_features(tsc_aux: u64, xcr0: u64) {
     use x86::controlregs::{Cr0, Cr4, cr0, cr0_write, cr4, cr4_write};
     let id = x86::cpuid::CpuId::new();
     let extended = id.get_extended_feature_info();
@@ -158,7 +160,8 @@ pub fn init_cpu_features(core: usize) {
         features.set(Cr4::CR4_ENABLE_SMAP, extended.is_some_and(|f| f.has_smap()));
         features.set(Cr4::CR4_ENABLE_UMIP, extended.is_some_and(|f| f.has_umip()));
         features.set(Cr4::CR4_ENABLE_PROTECTION_KEY, extended.is_some_and(|f| f.has_pku()));
-        if id.get_feature_info().is_some_and(|f| f.has_pcid()) {
+        // After a late start a core has one Task, and Linux counts on each switch to flush it.
+        if id.get_feature_info().is_some_and(|f| f.has_pcid()) && !late::is_late() {
             features |= Cr4::CR4_ENABLE_PCID;
             memory::CONTEXTS.store(true, Ordering::Relaxed);
         }
@@ -166,11 +169,11 @@ pub fn init_cpu_features(core: usize) {
         // Disable SYSENTER: an INIT does not clear what the firmware set (SDM vol. 3, 9.1.1).
         x86::msr::wrmsr(x86::msr::IA32_SYSENTER_CS, 0);
     }
-    fpu::init();
+    fpu::init(xcr0);
     if id.get_extended_processor_and_feature_identifiers().is_some_and(|f| f.has_rdtscp()) {
         // SAFETY: the value that RDTSCP and RDPID return in user mode: the core's number, for
         // Linux's getcpu.
-        unsafe { x86::msr::wrmsr(IA32_TSC_AUX, core as u64) };
+        unsafe { x86::msr::wrmsr(IA32_TSC_AUX, tsc_aux) };
     }
     unsafe extern "C" {
         fn syscall_entry();
@@ -181,6 +184,16 @@ pub fn init_cpu_features(core: usize) {
         wrmsr(IA32_STAR, u64::from(descriptors::STAR_USER) << 48 | u64::from(descriptors::KERNEL_CODE) << 32);
         wrmsr(IA32_LSTAR, syscall_entry as *const () as u64);
         wrmsr(IA32_FMASK, 0x0004_7700);
+    }
+}
+
+/// Loads Linux's values of two registers, after a late start. Linux's page tables depend on them.
+pub fn take_over(efer: u64, pat: u64) {
+    // SAFETY: Linux, too, runs with SYSCALL, long mode and no-execute pages, and keeps the entries
+    // of the PAT that the kernel uses: write-back and uncached.
+    unsafe {
+        x86::msr::wrmsr(x86::msr::IA32_EFER, efer);
+        x86::msr::wrmsr(x86::msr::IA32_PAT, pat);
     }
 }
 

@@ -4,10 +4,10 @@
 
 .text
 .code64
-.global syscall_entry, trap_stubs, call_load_in_context, halt
+.global syscall_entry, trap_stubs, call_load_in_context, halt, halted, nmi_of_linux
 .global return_to_current, return_from_current_syscall, return_from_other_syscall, return_to_upcall
 .global clac_of_trap, clac_of_paranoid
-.global checked, xrstor_checked, rdmsr_checked, refused
+.global checked, xrstor_checked, rdmsr_checked, wrmsr_checked, refused
 
 .set THIS, 0             # Core::this
 .set CURRENT, 32         # Core::current
@@ -191,6 +191,11 @@ from_own_stack:
     add rsp, 8
     iretq
 
+# After a late start Linux asks by NMI. In user mode that is an interrupt like any other.
+nmi_of_linux:
+    push -1
+    push rdi
+    mov edi, 2
 machine_check:
     test byte ptr [rsp + 24], 3
     jnz from_own_stack
@@ -254,9 +259,8 @@ return_to_current:
     sub rdi, REGS_TOP
     mov rcx, [rdi + at_rip]
     mov r11, [rdi + at_rflags]
-    mov rax, rcx
-    shr rax, 47
-    jnz 3f                          # not in the lower half: see below
+    cmp rcx, [rip + {user_end}]
+    jae 3f                          # not in the lower half: see below
 2:  and r11d, {flags_user}
     or r11d, 0x202
     # At the end of a system call rcx and r11 are what SYSRET leaves there, which is much faster than IRETQ.
@@ -345,10 +349,13 @@ call_load_in_context:
     ret
 
 # Waits for an interrupt. The interrupt enters trap_from_kernel, and returns to the instruction
-# after the hlt.
+# after the hlt. An NMI can also come before the STI: handle_kernel_trap then skips to `halted`.
 halt:
+    cmp byte ptr gs:[{reschedule}], 0
+    jne halted
     sti
     hlt
+halted:
     cli
     ret
 
@@ -360,6 +367,14 @@ xrstor_checked:
     mov eax, esi
     xor edx, edx
     xrstor64 [rdi]
+    jmp 1f
+# bool wrmsr_checked(u32 register, u64 value)
+wrmsr_checked:
+    mov ecx, edi
+    mov eax, esi
+    mov rdx, rsi
+    shr rdx, 32
+    wrmsr
     jmp 1f
 # bool rdmsr_checked(u32 register, u64 *value)
 rdmsr_checked:

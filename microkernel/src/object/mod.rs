@@ -1,6 +1,7 @@
 //! Kernel objects: what capabilities name. The layer below them, without hardware, is the crate `kobj`.
 
 mod devices;
+mod lender;
 mod range;
 mod task;
 mod thread;
@@ -12,6 +13,7 @@ pub use kobj::{
 
 pub use devices::{Cpu, IrqHandler, IrqSource, Log, Machine, claim_vector, handler_of, handlers, reachable_core};
 pub use kcore::handshake::State;
+pub use lender::Lender;
 pub use range::{Range, Recall};
 pub use task::Task;
 pub use thread::{Kind as ThreadKind, Place, Target, Thread};

@@ -9,6 +9,7 @@ use abi::Error;
 use kcore::paging;
 use kcore::presence::{Detached, Flushed, Presence, Unloaded};
 
+use super::lender::Lender;
 use super::{Header, Kind, Object, Pages, Ref, Untyped, create_with};
 use crate::arch::{self, memory};
 use crate::sync::{Guard, SpinLock};
@@ -38,6 +39,9 @@ pub struct Task {
     /// Page tables below the root.
     table_count: AtomicU64,
     pub presence: Presence,
+    /// The end of the addresses that can be mapped and unmapped: 0 in a borrowed Task.
+    end: u64,
+    lender: Option<Lender>,
 }
 
 // SAFETY: repr(C), header first, made with Kind::Task only.
@@ -203,21 +207,7 @@ impl paging::Tables for Tables<'_> {
 impl Task {
     /// A new, empty Task. `cores` is the number of cores of the machine.
     pub fn create(payer: &Ref<Untyped>, cores: usize) -> Result<Ref<Task>, Error> {
-        let task = create_with(payer, Pages::wiped(1), |header, root| {
-            memory::share_kernel_half(root);
-            Task {
-                header,
-                root,
-                number: MADE.fetch_add(1, Ordering::Relaxed) + 1,
-                older: Cell::new(null()),
-                newer: Cell::new(null()),
-                left: Cell::new(0..paging::USER_END),
-                lock: SpinLock::new(()),
-                owed: Cell::new(None),
-                table_count: AtomicU64::new(0),
-                presence: Presence::new(cores),
-            }
-        })?;
+        let task = create_with(payer, Pages::wiped(1), |header, root| Self::new(header, root, cores, None))?;
         let mut all = ALL.lock();
         task.older.set(all.newest);
         // SAFETY: a Task leaves the list, under its lock, before its memory goes.
@@ -227,6 +217,46 @@ impl Task {
         all.newest = &raw const *task;
         drop(all);
         Ok(task)
+    }
+
+    /// A borrowed Task for this core. It must never end: its page tables are not the kernel's to
+    /// free. For the same reason no Sweep reads it.
+    pub fn create_borrowed(payer: &Ref<Untyped>, core: usize) -> Result<Ref<Task>, Error> {
+        let new = |header, root| Self::new(header, root, core + 1, Some(Lender::none(core, root)));
+        create_with(payer, Pages::wiped(1), new)
+    }
+
+    fn new(header: Header, root: u64, cores: usize, lender: Option<Lender>) -> Self {
+        memory::share_kernel_half(root);
+        Self {
+            header,
+            root,
+            number: MADE.fetch_add(1, Ordering::Relaxed) + 1,
+            older: Cell::new(null()),
+            newer: Cell::new(null()),
+            left: Cell::new(0..paging::USER_END),
+            lock: SpinLock::new(()),
+            owed: Cell::new(None),
+            table_count: AtomicU64::new(0),
+            presence: Presence::new(cores),
+            end: if lender.is_some() { 0 } else { paging::USER_END },
+            lender,
+        }
+    }
+
+    /// `None`: the Task is not borrowed.
+    #[inline]
+    pub fn lender(&self) -> Option<&Lender> {
+        self.lender.as_ref()
+    }
+
+    #[inline]
+    fn check_range(&self, address: u64, size: u64) -> Result<(), Error> {
+        let aligned = (address | size) % 4096 == 0 && size > 0;
+        match address.checked_add(size) {
+            Some(end) if aligned && end <= self.end => Ok(()),
+            _ => Err(Error::BadAddress),
+        }
     }
 
     fn unlist(&self) {
@@ -291,7 +321,7 @@ impl Task {
         size: u64,
         source: impl FnOnce() -> Result<Source, E>,
     ) -> Result<(), E> {
-        check_user_range(address, size)?;
+        self.check_range(address, size)?;
         let mut tables = self.tables();
         let Source { physical, bits } = source()?;
         if size == 4096
@@ -318,7 +348,7 @@ impl Task {
     #[inline(always)]
     pub fn unmap(&self, address: u64, size: u64) -> Result<(), Error> {
         let later = size & abi::UNMAP_LATER;
-        check_user_range(address, size - later)?;
+        self.check_range(address, size - later)?;
         if size == 4096 {
             let mut tables = self.tables();
             if paging::unmap_one(&mut tables, self.root, address) {
@@ -385,15 +415,6 @@ impl Task {
             owed = self.entry(owed, 0);
         }
         crate::holds!(&self.header, count == self.table_count(), "{count} page tables, counted {}", self.table_count());
-    }
-}
-
-#[inline]
-fn check_user_range(address: u64, size: u64) -> Result<(), Error> {
-    let aligned = (address | size) % 4096 == 0 && size > 0;
-    match address.checked_add(size) {
-        Some(end) if aligned && end <= paging::USER_END => Ok(()),
-        _ => Err(Error::BadAddress),
     }
 }
 

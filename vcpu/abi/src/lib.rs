@@ -14,6 +14,9 @@ mod boot;
 mod cores;
 mod error;
 mod frame;
+// The port's header lacks it: each change of that header compiles all of Linux anew.
+/// cbindgen:ignore
+mod late;
 mod names;
 mod syscall;
 
@@ -21,5 +24,6 @@ pub use boot::*;
 pub use cores::*;
 pub use error::*;
 pub use frame::*;
+pub use late::*;
 pub use names::*;
 pub use syscall::*;

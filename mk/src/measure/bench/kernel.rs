@@ -19,7 +19,7 @@ const EMPTY: u8 = 0x10;
 /// consists of three operations.
 const FORWARDED: u8 = 0x1c;
 /// The function in which a compute core waits for the answer.
-const WAIT: &str = "microkernel::decoupled::poll";
+const WAIT: &str = "microkernel::poll::poll";
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// For each operation: seL4's instructions (fast path built in, one core, same emulator and

@@ -1,0 +1,65 @@
+//! The processor after a late start, when a running Linux owns the machine.
+
+use core::arch::asm;
+use core::sync::atomic::{AtomicBool, Ordering};
+
+use x86::cpuid::cpuid;
+use x86::msr::wrmsr;
+
+const IA32_SPEC_CTRL: u32 = 0x48;
+const IA32_PRED_CMD: u32 = 0x49;
+
+static IS_LATE: AtomicBool = AtomicBool::new(false);
+
+/// Notes the late start. True at the first call.
+pub fn begin() -> bool {
+    !IS_LATE.swap(true, Ordering::Relaxed)
+}
+
+/// Whether Linux's module has started the kernel. Then all devices are Linux's, and so are the
+/// serial line, the banks of machine checks, and the decision to end the run.
+#[inline]
+pub fn is_late() -> bool {
+    IS_LATE.load(Ordering::Relaxed)
+}
+
+/// Allows the next NMI. Only IRETQ does that, and the kernel may leave by SYSRET, or halt.
+#[inline]
+pub fn end_of_nmi() {
+    // SAFETY: returns to the next instruction, with the same stack and flags.
+    unsafe {
+        asm!(
+            "mov {top}, rsp", "push 0", "push {top}", "pushfq", "mov {top:e}, cs", "push {top}",
+            "lea {top}, [rip + 2f]", "push {top}", "iretq", "2:",
+            top = out(reg) _,
+        );
+    }
+}
+
+/// Drops the branch predictions of the last program, and sets the speculation controls of the next,
+/// as far as the processor has either. False: it refuses the value.
+pub fn separate_programs(controls: u64) -> bool {
+    unsafe extern "C" {
+        fn wrmsr_checked(register: u32, value: u64) -> bool;
+    }
+    // Intel has one bit for both registers (SDM vol. 2, CPUID); AMD has two (APM vol. 3, E.4.7).
+    let intel = cpuid!(7, 0).edx >> 26 & 1 == 1;
+    let amd = cpuid!(0x8000_0008).ebx;
+    if intel || amd >> 12 & 1 == 1 {
+        // SAFETY: the register exists, and affects only predictions.
+        unsafe { wrmsr(IA32_PRED_CMD, 1) };
+    }
+    // SAFETY: the register affects only speculation. `handle_kernel_trap` turns a refusal (#GP)
+    // into the result false. (0 is the only value for a processor without the register.)
+    unsafe { wrmsr_checked(IA32_SPEC_CTRL, controls) || controls == 0 }
+}
+
+/// Leaves the stack that all starting cores use, and continues in `next` on the one that ends at
+/// `top`.
+///
+/// # Safety
+/// The stack is this core's, and is unused.
+pub unsafe fn on_stack(top: u64, next: extern "C" fn() -> !) -> ! {
+    // SAFETY: by the caller's promise.
+    unsafe { asm!("mov rsp, {}", "xor ebp, ebp", "call {}", in(reg) top, in(reg) next, options(noreturn)) }
+}

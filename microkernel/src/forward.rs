@@ -1,0 +1,55 @@
+//! The fast path of a decoupled thread after a late start: a trap, and an answer that changes only
+//! registers. Most system calls and page faults are of this kind.
+//!
+//! The path does what `decoupled::trap` and `decoupled::leave` would do, in the same order. It
+//! leaves out their steps for other cores: no other core shares the Task or changes the doorbell.
+//! For anything else it hands the frame to those functions, as it is.
+
+use core::sync::atomic::Ordering;
+
+use abi::{FRAME_RUNNING, Link};
+use kcore::handshake::{self, Next};
+
+use crate::arch::{self, time};
+use crate::decoupled::{page, tell, words};
+use crate::guest::{Trap, load_regs};
+use crate::object::Thread;
+use crate::percore::Core;
+use crate::poll::{LATE_ROUNDS, Seen, watch};
+use crate::shared::Shared;
+use crate::{dispatch, get, part, set, signal, word};
+
+/// Hands a trap to Linux, and leaves the kernel. Returns if the fast path does not apply: then
+/// nothing has changed.
+#[inline(always)]
+pub fn trap(core: &Core, thread: &Thread, trap: Trap) {
+    if let Some(link) = core.link() {
+        let page = page(thread);
+        if get!(page.shares) == 0 && !core.has_breakpoints.get() {
+            exchange(core, thread, link, trap)
+        }
+    }
+}
+
+#[inline(always)]
+fn exchange(core: &Core, thread: &Thread, link: Shared<Link>, trap: Trap) -> ! {
+    let page = page(thread);
+    let bases = tell(page, trap);
+    thread.in_user.set(false);
+    words(page).publish(thread.requests());
+    signal::ring(link);
+    let is_plain = watch(core, words(page), LATE_ROUNDS) == Seen::Answer
+        && u64::from(get!(page.answer)) | get!(page.item_count) | get!(page.debug.control) == 0
+        && !core.reschedule.load(Ordering::Relaxed)
+        && handshake::next(thread.requests(), true) == Next::Run;
+    if !is_plain {
+        dispatch::leave();
+    }
+    if bases != (get!(page.frame.regs.fs_base), get!(page.frame.regs.gs_base)) {
+        load_regs(core, part!(page.frame.regs));
+    }
+    set!(page.run_tsc = time::tsc());
+    word!(page.state).store(FRAME_RUNNING, Ordering::Release);
+    thread.in_user.set(true);
+    arch::return_to_current()
+}

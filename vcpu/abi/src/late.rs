@@ -1,0 +1,100 @@
+//! The late start: Linux's module starts the kernel on cores that a running Linux has left.
+//!
+//! Linux then is a *guest thread* on each such core: a Thread that has a CSpace, but never runs.
+//! Linux makes that thread's calls from its own CPUs, through the core's [`Link`].
+
+use core::sync::atomic::{AtomicU32, AtomicU64};
+
+/// The kernel's address of its image, and the image's size. Linux maps the image there, writable
+/// and executable. The image lies below 4 GiB, at a multiple of its size.
+pub const LATE_IMAGE: u64 = 0xffff_ffff_8000_0000;
+pub const LATE_IMAGE_BYTES: u64 = 0x20_0000;
+/// Offset of the kernel's flat binary in the image; zeros follow it. The memory below is Linux's,
+/// for page tables and [`LateBoot`]. A core enters at this offset: in 64-bit mode, with as many
+/// levels of page tables as Linux has, and the kernel's address of its `LateBoot` in rdi. Only one
+/// core may start at a time.
+pub const LATE_ENTRY: u64 = 0x10_0000;
+/// Bytes of a core's own memory: its stacks and tables, and the Untyped that pays for its objects.
+pub const LATE_CORE_BYTES: u64 = 0x1_8000;
+/// Extended state that the kernel can switch. Linux's XCR0 must have no other bit.
+pub const LATE_XCR0: u64 = 0x6_02ff;
+
+/// Boot information for one core. Each start wipes the core's memory and makes its objects anew. So
+/// Linux may take the core back by INIT whenever the core's frame is idle.
+#[repr(C)]
+pub struct LateBoot {
+    /// Physical address of the image.
+    pub image: u64,
+    /// Linux's number of the core.
+    pub core: u64,
+    /// Physical address of [`LATE_CORE_BYTES`]. This memory and the shared pages lie in aligned
+    /// pieces of 2 MiB of RAM, which the kernel maps whole.
+    pub memory: u64,
+    /// Physical address and bytes of the pages that Linux shares with the core: the [`Link`], then
+    /// the Range in slot [`LATE_CAP_RANGE`], whose first page is the decoupled thread's frame.
+    pub shared: u64,
+    pub shared_bytes: u64,
+    /// Linux's values of these registers.
+    pub efer: u64,
+    pub pat: u64,
+    pub xcr0: u64,
+    pub tsc_aux: u64,
+    /// Entry 15 of the GDT, in which programs read the number of their core if they lack RDPID.
+    pub number_segment: u64,
+}
+
+// Slots of a guest thread's CSpace.
+/// The core's decoupled thread. Its doorbell is the interrupt that the [`Link`] names.
+pub const LATE_CAP_THREAD: u64 = 1;
+/// A borrowed Task: see [`TASK_BORROW`].
+pub const LATE_CAP_TASK: u64 = 2;
+/// The shared pages after the `Link`. THREAD_TILES names a part of them.
+pub const LATE_CAP_RANGE: u64 = 3;
+
+// The method of borrowed Tasks.
+/// Borrowed Task: (physical address of a top-level page table, value for IA32_SPEC_CTRL) makes the
+/// lower half of that table the Task's, and drops the core's branch predictions. Linux keeps all
+/// page tables, and reports each removal by [`LINK_FLUSH`]. Such a Task has no other method, and
+/// refuses map items. BadMethod: the Task is not borrowed. BadState: a thread runs in it.
+pub const TASK_BORROW: u64 = 36;
+
+// Bits of `Link::requests`. The core serves them in this order.
+/// The guest thread makes the call in `Link::call`.
+pub const LINK_CALL: u32 = 1;
+/// THREAD_STOP of the decoupled thread. Unlike a call, any number of Linux's CPUs may ask at once.
+pub const LINK_STOP: u32 = 2;
+/// Linux has removed or changed entries of the borrowed Task's page tables.
+pub const LINK_FLUSH: u32 = 4;
+
+// Values of `Link::life`, which Linux sets to 0 before a start.
+pub const LINK_ALIVE: u32 = 1;
+/// The kernel has panicked on this core, which now stands still. `Link::text` has the reason.
+pub const LINK_FAILED: u32 = 2;
+
+/// The page through which Linux asks a core.
+///
+/// - Request: Linux ORs bits into `requests`, adds 1 to `asked`, and sends an NMI. The request is
+///   served when `served` has reached that value of `asked`.
+/// - The core's APIC stays disabled, because Linux's broadcasts reach offline cores, too. So only
+///   NMIs arrive. An NMI that meets the kernel's last instructions before user mode is lost: Linux
+///   repeats it until the request is served. An NMI always ends a halt, also as THREAD_WAKE.
+/// - While the decoupled frame is idle or `sleeping`, the core has no translations of the Task, and
+///   serves all requests before the thread runs again. Linux then need not interrupt it, or wait.
+#[repr(C)]
+pub struct Link {
+    pub requests: AtomicU32,
+    pub asked: AtomicU32,
+    pub served: AtomicU32,
+    pub life: AtomicU32,
+    /// Slot, method and two arguments.
+    pub call: [u64; 4],
+    /// Result of the call: 0, or the negative error.
+    pub status: u64,
+    /// The doorbell: APIC id in the upper half, the lower half of the APIC's command in the lower.
+    /// 0: Linux polls, and gets no interrupt. Linux writes it before it reads the frame's state.
+    pub bell: AtomicU64,
+    /// The kernel's last words, zero terminated.
+    pub text: [u8; 2048],
+}
+
+const _: () = assert!(core::mem::size_of::<Link>() <= 4096);
