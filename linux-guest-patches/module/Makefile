@@ -3,17 +3,21 @@
 #
 #   make -C /lib/modules/VERSION/build M=$PWD modules
 #
-# cell.c, channel.c, core.c, ioctl.c, sysfs.c and decouple.h are links to the port's.
+# cell.c, channel.c, core.c, ioctl.c, sysfs.c and decouple.h are links to the port's. `mk build
+# module` copies this folder, and adds microkernel.bin and include/mk_abi.h.
 
 obj-m := decouple.o
 decouple-y := main.o core.o ioctl.o sysfs.o seat.o thread.o run.o answer.o account.o flush.o keep.o \
-	      cell.o channel.o hidden.o launch.o own.o pool.o power.o trust.o \
+	      cell.o channel.o hidden.o launch.o link.o own.o pool.o power.o start.o trust.o \
 	      guard/guard.o guard/nested.o guard/svm.o guard/vmx.o
 
-# This code runs without Linux: on compute cores, and beneath Linux. The guard keeps Linux from
-# writing to its pages, which begin in enter.S and end in guard/enter.S.
-without-linux := resident.o guard/svm-exit.o guard/vmx-exit.o
-decouple-y += enter.o $(without-linux) guard/enter.o
+# This code runs beneath Linux. The guard keeps Linux from writing to its pages, which begin in
+# guard/first.S and end in guard/enter.S.
+without-linux := guard/svm-exit.o guard/vmx-exit.o
+decouple-y += guard/first.o $(without-linux) guard/enter.o
+
+AFLAGS_start.o := -Wa,-I$(src)
+$(obj)/start.o: $(src)/microkernel.bin
 
 ccflags-y := -I$(src)/include
 # Before Linux 6.6 this notifier was called invalidate_range.
@@ -25,8 +29,8 @@ ifneq ($(shell grep dma_iommu: $(srctree)/include/linux/device.h | grep -v @),)
 ccflags-y += -DHAS_DMA_IOMMU
 endif
 
-# It has no per-CPU data: no stack protector, no tracing, no checker. No part of it may move to
-# the section for unlikely code.
+# The code beneath Linux has no per-CPU data: no stack protector, no tracing, no checker. No part
+# of it may move to the section for unlikely code.
 $(foreach object,$(without-linux), \
 	$(eval CFLAGS_$(object) := -fno-stack-protector -fno-reorder-blocks-and-partition \
 				   -fno-reorder-functions) \

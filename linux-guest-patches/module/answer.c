@@ -4,13 +4,16 @@
  * Everything else is left to Linux's own code, for which the thread runs natively.
  */
 #include <linux/mm.h>
+#include <linux/mman.h>
 #include <linux/nospec.h>
+#include <linux/sched/signal.h>
 #include <linux/uaccess.h>
+#include <asm/debugreg.h>
 #include <asm/trap_pf.h>
 #include <asm/trapnr.h>
 #include "thread.h"
 
-#define SYSCALL_INSTRUCTION	0x050f	/* as a number of 16 bits */
+#define SYSCALL_BYTES	2
 
 /* getcpu() with the core's number: Linux would return the CPU that executes the call. */
 static long get_cpu_number(struct pt_regs *regs, unsigned int core)
@@ -53,7 +56,7 @@ static long set_affinity(struct pt_regs *regs)
 }
 
 /* The calls that Linux's function for system calls cannot simply execute. */
-enum way { PLAIN, NATIVE, CPU_NUMBER, GET_AFFINITY, SET_AFFINITY };
+enum way { PLAIN, NATIVE, PROTECT, CPU_NUMBER, GET_AFFINITY, SET_AFFINITY };
 
 static const u8 ways[DECOUPLE_SYSCALLS] = {
 	/* These replace or copy the whole context. */
@@ -68,6 +71,10 @@ static const u8 ways[DECOUPLE_SYSCALLS] = {
 	[__NR_rt_sigreturn]	= NATIVE,
 	[__NR_arch_prctl]	= NATIVE,
 	[__NR_pkey_alloc]	= NATIVE,
+	/* For pages that can only be executed, these change PKRU. */
+	[__NR_mmap]		= PROTECT,
+	[__NR_mprotect]		= PROTECT,
+	[__NR_pkey_mprotect]	= PROTECT,
 	/* These name CPUs. */
 	[__NR_getcpu]		= CPU_NUMBER,
 	[__NR_sched_getaffinity] = GET_AFFINITY,
@@ -87,13 +94,12 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 		return false;
 	number = array_index_nospec(number, DECOUPLE_SYSCALLS);
 	way = ways[number];
+	if (way == PROTECT)
+		way = regs->dx == PROT_EXEC ? NATIVE : PLAIN;
 	if (way == NATIVE || !has_hidden(x64_sys_call) ||
 	    READ_ONCE(current_thread_info()->syscall_work) || regs->flags & X86_EFLAGS_TF)
 		return false;
 	regs->orig_ax = number;
-	regs->ip += 2;
-	regs->cx = regs->ip;
-	regs->r11 = regs->flags;
 	regs->ax = -ENOSYS;
 	if (likely(way == PLAIN))
 		regs->ax = call_hidden(x64_sys_call)(regs, number);
@@ -153,17 +159,27 @@ static bool page_fault(struct decouple_thread *t, struct pt_regs *regs)
 
 	stats->faults++;
 	t->last_fault = again ? 0 : address;
-	if (again || !handle_fault(t->mm, regs, t->error, address))
+	if (again || !handle_fault(t->mm, regs, t->trap.error, address))
 		return false;
 	stats->answer_ticks += rdtsc() - t->trap.tsc;
 	return true;
 }
 
-static bool is_system_call(struct pt_regs *regs)
+/*
+ * The program has set the trap flag itself, or has executed INT1. The instruction is complete, so
+ * Linux cannot raise the exception again.
+ */
+static void report_step(struct decouple_thread *t, struct pt_regs *regs)
 {
-	u16 instruction;
+	struct kernel_siginfo info;
 
-	return !get_user(instruction, (u16 __user *)regs->ip) && instruction == SYSCALL_INSTRUCTION;
+	clear_siginfo(&info);
+	info.si_signo = SIGTRAP;
+	info.si_code = t->trap.address & DR_STEP ? TRAP_TRACE : TRAP_BRKPT;
+	info.si_addr = (void __user *)regs->ip;
+	current->thread.trap_nr = X86_TRAP_DB;
+	current->thread.error_code = 0;
+	send_sig_info(SIGTRAP, &info, current);
 }
 
 /**
@@ -171,21 +187,27 @@ static bool is_system_call(struct pt_regs *regs)
  * @t: the context of current. Other threads may take its core away from here on.
  * @regs: the registers of current at the trap
  *
- * Return: false if Linux must execute the instruction natively.
+ * Return: false if Linux must execute the instruction at regs->ip natively.
  */
 bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs)
 {
 	struct decouple_core *core = t->seat->core;
 
-	if (t->trap.vector == X86_TRAP_PF)
+	if (t->trap.number == X86_TRAP_PF)
 		return page_fault(t, regs);
-	if (t->trap.vector == X86_TRAP_NMI) {
+	if (t->trap.number == MK_TRAP_STOP) {
 		core->stats.stops++;
 		return true;
 	}
 	t->last_fault = 0;
-	if (t->trap.vector == X86_TRAP_UD && is_system_call(regs))
-		return system_call(t, regs);
+	if (t->trap.number == MK_TRAP_SYSCALL) {
+		if (system_call(t, regs))
+			return true;
+		regs->ip -= SYSCALL_BYTES;
+		return false;
+	}
 	core->stats.traps++;
+	if (t->trap.number == X86_TRAP_DB)
+		report_step(t, regs);
 	return false;
 }

@@ -10,28 +10,7 @@
 
 static bool uses(struct decouple_core *core, struct mm_struct *mm)
 {
-	return core->seats && READ_ONCE(core->seats->resident->mm) == mm;
-}
-
-static void ask(struct decouple_seat *seat)
-{
-	atomic_inc(&seat->resident->flush);
-	/*
-	 * Write `flush` before reading the state and the table. The core and run_on_core() write
-	 * these before the core reads `flush`, so no request is lost.
-	 */
-	smp_mb__after_atomic();
-	if (READ_ONCE(seat->resident->state) == RESIDENT_RUN)
-		decouple_kick(seat);
-}
-
-/* The core answers soon, also while its thread is in Linux. */
-static void wait_for(struct resident *r)
-{
-	u32 asked = atomic_read(&r->flush);
-
-	while (smp_load_acquire(&r->table) && (s32)(smp_load_acquire(&r->flushed) - asked) < 0)
-		cpu_relax();
+	return core->seats && READ_ONCE(core->seats->lent) == mm;
 }
 
 static void invalidate(struct mmu_notifier *notifier, struct mm_struct *mm,
@@ -39,29 +18,20 @@ static void invalidate(struct mmu_notifier *notifier, struct mm_struct *mm,
 {
 	struct decouple_core *core;
 
+	/* Read `lent` after the change of the page tables: see decouple_lend(). */
+	smp_mb();
 	for_each_decouple_core(core)
 		if (uses(core, mm))
-			ask(core->seats);
+			decouple_ask(core->seats, MK_LINK_FLUSH);
 	for_each_decouple_core(core)
 		if (uses(core, mm))
-			wait_for(core->seats->resident);
+			decouple_await(core->seats);
 }
 
 /* Linux frees the page tables next, and does not call invalidate() for this address space any more. */
 static void released(struct mmu_notifier *notifier, struct mm_struct *mm)
 {
 	invalidate(notifier, mm, 0, ULONG_MAX);
-}
-
-/**
- * decouple_forget_mm() - have a core drop all translations of its thread's address space
- * @seat: the core's seat. Its thread is in Linux.
- */
-void decouple_forget_mm(struct decouple_seat *seat)
-{
-	ask(seat);
-	wait_for(seat->resident);
-	WRITE_ONCE(seat->resident->mm, NULL);
 }
 
 static struct mmu_notifier *make(struct mm_struct *mm)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Compute cores under a distribution's own kernel: Linux takes a CPU offline, and its core runs
- * decoupled threads.
+ * Compute cores under a distribution's own kernel: Linux takes a CPU offline, and the microkernel
+ * runs decoupled threads on its core.
  */
 #include <linux/cc_platform.h>
 #include <linux/kprobes.h>
@@ -31,10 +31,6 @@ static const char *obstacle(void)
 		return "this processor lacks FSGSBASE or XSAVE";
 	if (cc_platform_has(CC_ATTR_MEM_ENCRYPT))
 		return "compute cores cannot use encrypted memory (SME, SEV, TDX)";
-#ifdef X86_FEATURE_CALL_DEPTH
-	if (boot_cpu_has(X86_FEATURE_CALL_DEPTH))
-		return "retbleed=stuff needs per-CPU data, which compute cores do not have";
-#endif
 	return NULL;
 }
 
@@ -63,13 +59,12 @@ static int __init decouple_begin(void)
 		pr_err("decouple: not started: %s\n", reason);
 		return -ENODEV;
 	}
-	decouple_trust_prepare();
 	err = decouple_launch_init();
 	if (err)
 		goto out_own;
 	err = decouple_make_cores();
 	if (err)
-		goto out_launch;
+		goto out_own;
 	err = decouple_pool_init();
 	if (err)
 		goto out_cores;
@@ -100,8 +95,6 @@ out_pool:
 	decouple_pool_exit();
 out_cores:
 	free_cores();
-out_launch:
-	decouple_launch_exit();
 out_own:
 	decouple_own_exit();
 	return err;
@@ -122,7 +115,6 @@ static void __exit decouple_end(void)
 	/* Wait until the last thread has left the module's code. */
 	synchronize_rcu_tasks();
 	free_cores();
-	decouple_launch_exit();
 	decouple_own_exit();
 }
 module_exit(decouple_end);

@@ -52,7 +52,7 @@ static void offer(unsigned int cpu, bool offered)
 	spin_unlock_irqrestore(&decouple_lock, flags);
 }
 
-/* Called when a CPU is about to come online. Linux starts it by INIT, which ends our code there. */
+/* A CPU is about to come online. Linux starts it by INIT, which ends the microkernel there. */
 static int coming(unsigned int cpu)
 {
 	int err;
@@ -64,7 +64,7 @@ static int coming(unsigned int cpu)
 	if (err)
 		return err;
 	if (seat_of(cpu))
-		seat_of(cpu)->resident->alive = 0;
+		seat_of(cpu)->alive = false;
 	cpumask_clear_cpu(cpu, &borrowed);
 	if (current == returner)
 		offer(cpu, cpumask_test_cpu(cpu, &pool));
@@ -105,7 +105,6 @@ static int give(unsigned int cpu)
 
 static int start(unsigned int cpu)
 {
-	struct resident *r = seat_of(cpu)->resident;
 	unsigned int sibling;
 	int err = borrow(cpu);
 
@@ -119,8 +118,8 @@ static int start(unsigned int cpu)
 	/* The claim may have ended meanwhile, and Linux may have the core again. */
 	if (cpu_online(cpu))
 		err = -EBUSY;
-	else if (!r->alive)
-		err = decouple_launch(r, cpu);
+	else if (!seat_of(cpu)->alive)
+		err = decouple_launch(seat_of(cpu));
 	cpus_read_unlock();
 	return err;
 }
@@ -197,7 +196,7 @@ unsigned int decouple_close_pool(bool for_good)
 	if (!busy) {
 		cpus_read_lock();
 		for_each_decouple_core(core)
-			decouple_park(core->seats->resident, core->number);
+			decouple_park(core->seats);
 		cpus_read_unlock();
 	}
 	mutex_unlock(&pool_lock);

@@ -11,9 +11,9 @@
 #include <linux/sched/signal.h>
 #include <linux/sched/stat.h>
 #include <asm/apic.h>
+#include <asm/debugreg.h>
 #include <asm/fsgsbase.h>
 #include <asm/hw_irq.h>
-#include <asm/pkru.h>
 #include "thread.h"
 
 static unsigned int spin_us = 50;
@@ -27,10 +27,33 @@ MODULE_PARM_DESC(spin_us, "microseconds to wait for a trap before sleeping");
 static struct kvm_run nobodys_run;
 static struct kvm_vcpu nobody = { .run = &nobodys_run };
 
-static bool trapped(struct resident *r)
+static bool trapped(struct mk_decoupled_frame *frame)
 {
-	/* The core writes the state after the rest of the structure. */
-	return smp_load_acquire(&r->state) == RESIDENT_TRAPPED;
+	/* The core writes the state after the rest of the frame. */
+	return smp_load_acquire(&frame->state) == MK_FRAME_TRAPPED;
+}
+
+/* Looks at the state a few times in quick succession. True as soon as the thread has trapped. */
+static __always_inline bool poll_briefly(struct mk_decoupled_frame *frame)
+{
+	asm goto(".rept 4; pause; cmpl %1, %0; je %l[found]; .endr"
+		 : : "m" (frame->state), "i" (MK_FRAME_TRAPPED) : "cc", "memory" : found);
+	return false;
+found:
+	return true;
+}
+
+/*
+ * The same for a longer wait, with more time between the looks: each look takes the cache line
+ * from the core, which is about to write it.
+ */
+static __always_inline bool poll_slowly(struct mk_decoupled_frame *frame)
+{
+	asm goto(".rept 4; .rept 8; pause; .endr; cmpl %1, %0; je %l[found]; .endr"
+		 : : "m" (frame->state), "i" (MK_FRAME_TRAPPED) : "cc", "memory" : found);
+	return false;
+found:
+	return true;
 }
 
 /* Notes the time that current has spent on its core since *@until. */
@@ -44,22 +67,21 @@ static void count_time(struct decouple_thread *t, u64 now, u64 *until)
 		decouple_charge(t);
 }
 
-/* Tells the core which interrupt wakes the context. Linux may have moved it to another CPU. */
-static void tell_bell(struct decouple_seat *seat)
+/* The interrupt that wakes the context. Linux may have moved it to another CPU. */
+static u64 bell(struct decouple_seat *seat)
 {
 	struct irq_cfg *cfg = irqd_cfg(irq_get_irq_data(seat->irq));
 
-	seat->resident->bell_command = cfg->vector |
-				       (apic->dest_mode_logical ? APIC_DEST_LOGICAL : 0);
-	seat->resident->bell_apic = cfg->dest_apicid;
+	return (u64)cfg->dest_apicid << 32 | cfg->vector |
+	       (apic->dest_mode_logical ? APIC_DEST_LOGICAL : 0);
 }
 
 /* Polls for a trap as long as no other task needs this CPU, and for spin_us at most. */
-static bool spin(struct resident *r, u64 begin)
+static bool spin(struct mk_decoupled_frame *frame, u64 begin)
 {
-	if (resident_poll_briefly(r, RESIDENT_TRAPPED))
+	if (poll_briefly(frame))
 		return true;
-	while (!resident_poll(r, RESIDENT_TRAPPED))
+	while (!poll_slowly(frame))
 		if (need_resched() || !single_task_running() ||
 		    (rdtsc() - begin) * 1000 >= (u64)READ_ONCE(spin_us) * tsc_khz)
 			return false;
@@ -69,79 +91,75 @@ static bool spin(struct resident *r, u64 begin)
 static void sleep_until_trap(struct decouple_thread *t, u64 *counted)
 {
 	struct decouple_seat *seat = t->seat;
-	struct resident *r = seat->resident;
 
 	prepare_to_rcuwait(&seat->wait);
-	while (!trapped(r)) {
+	while (!trapped(seat->frame)) {
+		decouple_check_life(seat);
 		count_time(t, rdtsc(), counted);
 		set_current_state(TASK_INTERRUPTIBLE);
-		tell_bell(seat);
-		/* The core writes its state before it reads `sleeping`: one notices the other. */
-		smp_store_mb(r->sleeping, 1);
+		/* The core writes its state before it reads the bell: one notices the other. */
+		smp_store_mb(seat->link->bell, bell(seat));
 		if (signal_pending(current) || READ_ONCE(seat->leave) || decouple_cpu_timer_due()) {
 			__set_current_state(TASK_RUNNING);
 			decouple_interrupt(seat);
 			break;
 		}
-		if (!trapped(r))
+		if (!trapped(seat->frame))
 			schedule_timeout(decouple_longest_sleep());
 	}
 	finish_rcuwait(&seat->wait);
-	WRITE_ONCE(r->sleeping, 0);
-}
-
-/*
- * Tells the core the values that only user code and natively executed calls change. So
- * run_on_core() need not read them each time.
- */
-static void give_constants(struct decouple_thread *t)
-{
-	struct resident *r = t->seat->resident;
-
-	r->fs = rdfsbase();
-	rdmsrl(MSR_KERNEL_GS_BASE, r->gs);
-	r->user_cr3 = __pa(t->mm->pgd);
-	/* From here on, the core is informed when the address space loses pages (flush.c). */
-	WRITE_ONCE(r->mm, t->mm);
+	WRITE_ONCE(seat->link->bell, 0);
 }
 
 /* Gives the registers to the core, and takes them back when the thread has trapped. */
 static void run_on_core(struct decouple_thread *t, struct pt_regs *regs)
 {
 	struct decouple_seat *seat = t->seat;
-	struct resident *r = seat->resident;
-	u64 fs = r->fs, gs = r->gs, counted = rdtsc();
+	struct mk_decoupled_frame *frame = seat->frame;
+	struct mk_regs *there = &frame->frame.regs;
+	u64 fs = there->fs_base, gs = there->gs_base, counted = rdtsc();
+	u32 answer = 0;
 
-	r->regs = *regs;
-	/* mprotect() may have changed it, to make pages execute-only. */
-	if (cpu_feature_enabled(X86_FEATURE_OSPKE))
-		r->pkru = rdpkru();
-	/*
-	 * The core reads the rest of the structure after the state. It sets `halted` before it
-	 * reads the state, so one of the two notices the other.
-	 */
-	xchg(&r->state, RESIDENT_RUN);
-	if (READ_ONCE(r->halted))
-		decouple_kick(seat);
-
-	if (!spin(r, counted))
+	BUILD_BUG_ON(offsetof(struct mk_regs, fs_base) != sizeof(*regs));
+	*(struct pt_regs *)there = *regs;
+	if (unlikely(t->xstate_here)) {
+		decouple_xstate_to_core(t);
+		answer = MK_ANSWER_XSTATE;
+	}
+	decouple_give_frame(seat, answer);
+	if (!spin(frame, counted))
 		sleep_until_trap(t, &counted);
-	count_time(t, r->trap.tsc, &counted);
+	count_time(t, frame->trap_tsc, &counted);
 
-	t->trap = r->trap;
-	t->error = r->regs.orig_ax;
-	*regs = r->regs;
+	t->trap = (struct decouple_trap) {
+		frame->frame.trapno, frame->frame.error, frame->frame.address, frame->trap_tsc
+	};
+	*regs = *(struct pt_regs *)there;
 	regs->orig_ax = -1;
-	if (r->fs != fs) {
-		wrfsbase(r->fs);
-		current->thread.fsbase = r->fs;
+	if (there->fs_base != fs) {
+		wrfsbase(there->fs_base);
+		current->thread.fsbase = there->fs_base;
 	}
-	if (r->gs != gs) {
-		wrmsrl(MSR_KERNEL_GS_BASE, r->gs);
-		current->thread.gsbase = r->gs;
+	if (there->gs_base != gs) {
+		wrmsrl(MSR_KERNEL_GS_BASE, there->gs_base);
+		current->thread.gsbase = there->gs_base;
 	}
-	/* This writes the register only if its value differs, because writing takes long. */
-	write_pkru(r->pkru);
+}
+
+/* System calls obey PKRU, which is a part of the extended state. Key 0 is always allocated. */
+static bool has_protection_keys(struct mm_struct *mm)
+{
+#ifdef CONFIG_X86_INTEL_MEMORY_PROTECTION_KEYS
+	return READ_ONCE(mm->context.pkey_allocation_map) > 1;
+#else
+	return false;
+#endif
+}
+
+/* Only Linux's own code can report single steps and the hits of a debugger's watchpoints. */
+static bool is_debugged(struct pt_regs *regs)
+{
+	return regs->flags & X86_EFLAGS_TF || current->thread.ptrace_dr7 & DR_LOCAL_ENABLE_MASK;
 }
 
 /* decouple_enter() after a trap. The lock is needed only if current is to lose its core. */
@@ -166,19 +184,14 @@ void decouple_run(struct decouple_thread *t)
 	struct decouple_seat *seat = t->seat;
 
 	regs->orig_ax = -1;
-	/* sigreturn and ptrace set any address. The core's IRET faults at a non-canonical one. */
-	if (regs->ip >= TASK_SIZE_MAX)
+	/* sigreturn and ptrace set any address, and Linux's own code reports a wrong one. */
+	if (regs->ip >= TASK_SIZE_MAX || is_debugged(regs))
 		return decouple_go_natively(t, regs->ip);
-	give_constants(t);
+	/* Only user code and natively executed calls change these two. */
+	seat->frame->frame.regs.fs_base = rdfsbase();
+	rdmsrl(MSR_KERNEL_GS_BASE, seat->frame->frame.regs.gs_base);
 	do {
-		unsigned long at;
-
-		/*
-		 * decouple_restart_sequences() sets `restart`, then `stop`. So `stop` is cleared
-		 * first: a later request stays, and the core does not let the thread run.
-		 */
-		if (READ_ONCE(seat->resident->stop))
-			xchg(&seat->resident->stop, 0);
+		/* A request that comes after this read stops the thread before it runs. */
 		if (READ_ONCE(t->restart)) {
 			WRITE_ONCE(t->restart, false);
 			rseq_preempt(current);
@@ -192,10 +205,9 @@ void decouple_run(struct decouple_thread *t)
 		run_on_core(t, regs);
 		/* From this store on, other threads may take the core. So it follows the reads. */
 		smp_store_release(&seat->place, t->claim);
-		if (regs->cs != __USER_CS)
-			return decouple_tell_unfit();
-		at = regs->ip;
+		if (unlikely(has_protection_keys(t->mm)))
+			decouple_xstate_to_linux(t);
 		if (!decouple_answer(t, regs))
-			return decouple_go_natively(t, at);
+			return decouple_go_natively(t, regs->ip);
 	} while (enter_again(t));
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * Seats: one for each core, with the interrupt by which the core wakes its thread's Linux
- * context.
+ * context. A seat's thread lends its address space to the core.
  */
 #include <linux/cpumask.h>
 #include <linux/interrupt.h>
@@ -54,7 +54,7 @@ void decouple_free_seat(struct decouple_seat *seat)
 int decouple_add_seat(struct decouple_core *core)
 {
 	struct decouple_seat *seat;
-	int err = -ENOMEM;
+	int err;
 
 	if (core->seats)
 		return -EBUSY;
@@ -63,9 +63,7 @@ int decouple_add_seat(struct decouple_core *core)
 		return -ENOMEM;
 	seat->core = core;
 	rcuwait_init(&seat->wait);
-	seat->resident = decouple_make_resident(core->number);
-	if (seat->resident)
-		err = make_bell(seat);
+	err = decouple_prepare_core(seat) ?: make_bell(seat);
 	if (err) {
 		decouple_free_seat(seat);
 		return err;
@@ -78,52 +76,71 @@ void decouple_seat_taken(struct decouple_seat *seat)
 {
 	seat->entered = false;
 	WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
-	seat->resident->new_thread = true;
+}
+
+/* Ends the user context on the core. The core then has no translations. */
+static void take_back(struct decouple_seat *seat)
+{
+	if (READ_ONCE(seat->frame->state) != MK_FRAME_IDLE) {
+		decouple_give_frame(seat, MK_ANSWER_DETACH);
+		decouple_await_frame(seat);
+	}
+	WRITE_ONCE(seat->lent, NULL);
 }
 
 /**
- * decouple_fetch_xstate() - have a core save the extended state of its thread to resident.xstate
- * @seat: the core's seat. Its thread is in Linux.
+ * decouple_lend() - give the core a user context in the address space of current
+ * @seat: the seat of current. The extended state of current is in Linux.
+ * @tiles: current may use AMX
+ * @spec_ctrl: the speculation controls of current
+ *
+ * Return: true: the frame is trapped. False after a line in the log.
  */
-void decouple_fetch_xstate(struct decouple_seat *seat)
+bool decouple_lend(struct decouple_seat *seat, bool tiles, u64 spec_ctrl)
 {
-	struct resident *r = seat->resident;
+	bool other_tiles = tiles != seat->tiles;
 
-	WRITE_ONCE(r->want_xstate, 1);
-	while (smp_load_acquire(&r->holds_xstate))
-		cpu_relax();
-	WRITE_ONCE(r->want_xstate, 0);
+	if (seat->lent && !other_tiles && seat->spec_ctrl == spec_ctrl)
+		return true;
+	take_back(seat);
+	/* Write `lent` before the core reads page tables: flush.c reads it after it changes them. */
+	smp_store_mb(seat->lent, seat->mm);
+	seat->spec_ctrl = spec_ctrl;
+	if (other_tiles &&
+	    !decouple_call(seat, MK_LATE_CAP_THREAD, MK_THREAD_TILES, tiles ? PAGE_SIZE : 0, 0))
+		return false;
+	seat->tiles = tiles;
+	if (!decouple_call(seat, MK_LATE_CAP_TASK, MK_TASK_BORROW, __pa(seat->mm->pgd), spec_ctrl) ||
+	    !decouple_call(seat, MK_LATE_CAP_THREAD, MK_THREAD_RUN, MK_LATE_CAP_TASK, 0))
+		return false;
+	decouple_await_frame(seat);
+	return true;
+}
+
+/**
+ * decouple_fetch_xstate() - take the extended state of a thread from the registers of its core
+ * @seat: the core's seat. Its thread is in Linux, and the core holds the state.
+ *
+ * Return: the area that has the state now.
+ */
+void *decouple_fetch_xstate(struct decouple_seat *seat)
+{
+	decouple_give_frame(seat, MK_ANSWER_SAVE);
+	decouple_await_frame(seat);
+	seat->xstate = NULL;
+	return decouple_xsave_area(seat);
 }
 
 void decouple_seat_left(struct decouple_seat *seat)
 {
-	decouple_fetch_xstate(seat);
-	decouple_forget_mm(seat);
+	void *place = seat->xstate;
+
+	if (place)
+		memcpy(place, decouple_fetch_xstate(seat),
+		       seat->tiles ? MK_TILES_AREA : sizeof(seat->frame->xsave));
+	take_back(seat);
 	seat->mm = NULL;
 	seat->entered = false;
 	WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
 	decouple_give_back_soon();
-}
-
-/**
- * decouple_interrupt() - have the thread of a seat trap
- * @seat: the seat. On return its thread does not run on the core.
- */
-void decouple_interrupt(struct decouple_seat *seat)
-{
-	struct resident *r = seat->resident;
-
-	WRITE_ONCE(r->stop, 1);
-	/* Write `stop` before reading the state: the core reads `stop` before it runs a thread. */
-	smp_mb();
-	if (READ_ONCE(r->state) == RESIDENT_RUN)
-		decouple_kick(seat);
-	while (READ_ONCE(r->state) == RESIDENT_RUN)
-		cpu_relax();
-}
-
-/* Makes the core read Linux's requests now, even if its thread runs. */
-void decouple_kick(struct decouple_seat *seat)
-{
-	decouple_send(APIC_DM_NMI, seat->core->number);
 }

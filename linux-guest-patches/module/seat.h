@@ -9,8 +9,8 @@
 #include <linux/errno.h>
 #include <linux/math64.h>
 #include <asm/tsc.h>
+#include <mk_abi.h>
 #include "hidden.h"
-#include "resident.h"
 
 /*
  * Values of decouple_seat.place. Any other value is the claim of a thread that is in Linux for a
@@ -22,7 +22,10 @@
 struct decouple_seat {
 	struct decouple_seat *next;	/* always NULL: threads cannot share a core */
 	struct decouple_core *core;
-	struct resident *resident;
+	struct mk_link *link;	/* the first of the pages that Linux and the core share */
+	struct mk_decoupled_frame *frame;
+	size_t shared_bytes;
+	bool alive;		/* the microkernel runs on the core */
 	unsigned int irq;	/* the core wakes the Linux context of task by it */
 	struct rcuwait wait;
 	unsigned int first_sibling;	/* the lowest CPU with the same execution units */
@@ -36,6 +39,13 @@ struct decouple_seat {
 	unsigned int slice_us;
 	bool entered;		/* task has been on the core */
 	bool leave;		/* task was asked to leave */
+
+	/* The address space that the core has borrowed, and the settings of the thread there. */
+	struct mm_struct *lent;
+	u64 spec_ctrl;
+	bool tiles;
+	/* The place for the extended state of task while the core's registers hold it, or NULL. */
+	void *xstate;
 };
 
 static inline struct decouple_seat *decouple_seat_of(struct task_struct *task)
@@ -61,7 +71,16 @@ static inline struct mm_struct *decouple_mm_of(struct decouple_seat *seat)
 
 static inline bool decouple_has_core(struct decouple_seat *seat)
 {
-	return READ_ONCE(seat->resident->state) == RESIDENT_RUN;
+	/* The core writes the state after the rest of the frame. */
+	u32 state = smp_load_acquire(&seat->frame->state);
+
+	return state == MK_FRAME_ANSWERED || state == MK_FRAME_RUNNING;
+}
+
+/* The area through which the extended state goes to the core and back. */
+static inline void *decouple_xsave_area(struct decouple_seat *seat)
+{
+	return seat->tiles ? (void *)(seat->frame + 1) : seat->frame->xsave;
 }
 
 static inline bool decouple_runs(struct decouple_seat *seat)
@@ -94,17 +113,36 @@ void decouple_take_core(unsigned int cpu);
 int decouple_add_seat(struct decouple_core *core);
 void decouple_free_seat(struct decouple_seat *seat);
 void decouple_seat_taken(struct decouple_seat *seat);
-void decouple_fetch_xstate(struct decouple_seat *seat);
+bool decouple_lend(struct decouple_seat *seat, bool tiles, u64 spec_ctrl);
+void *decouple_fetch_xstate(struct decouple_seat *seat);
 void decouple_seat_left(struct decouple_seat *seat);
+
+/* link.c */
 void decouple_kick(struct decouple_seat *seat);
+void decouple_check_life(struct decouple_seat *seat);
+void decouple_ask(struct decouple_seat *seat, u32 requests);
+void decouple_await(struct decouple_seat *seat);
+bool decouple_call(struct decouple_seat *seat, u64 slot, u64 method, u64 first, u64 second);
+void decouple_await_frame(struct decouple_seat *seat);
 void decouple_interrupt(struct decouple_seat *seat);
+
+/* Gives the frame to the core, with MK_ANSWER_* flags. */
+static inline void decouple_give_frame(struct decouple_seat *seat, u32 answer)
+{
+	struct mk_decoupled_frame *frame = seat->frame;
+
+	frame->answer = answer;
+	/* The core sets `sleeping` before it reads the state: one notices the other. */
+	xchg(&frame->state, MK_FRAME_ANSWERED);
+	if (READ_ONCE(frame->sleeping))
+		decouple_kick(seat);
+}
 
 /* launch.c */
 int decouple_launch_init(void);
-void decouple_launch_exit(void);
-struct resident *decouple_make_resident(unsigned int cpu);
-int decouple_launch(struct resident *r, unsigned int cpu);
-void decouple_park(struct resident *r, unsigned int cpu);
+int decouple_prepare_core(struct decouple_seat *seat);
+int decouple_launch(struct decouple_seat *seat);
+void decouple_park(struct decouple_seat *seat);
 void decouple_send(u32 what, unsigned int cpu);
 
 /* thread.c */
@@ -126,7 +164,6 @@ unsigned int decouple_close_pool(bool for_good);
 void decouple_open_pool(void);
 
 /* trust.c */
-void decouple_trust_prepare(void);
 int decouple_trust_init(void);
 bool decouple_dma_confined(void);
 const char *decouple_trust(void);
@@ -144,7 +181,6 @@ void decouple_power_exit(void);
 
 /* flush.c */
 struct mmu_notifier *decouple_watch(struct mm_struct *mm);
-void decouple_forget_mm(struct decouple_seat *seat);
 void decouple_flush_exit(void);
 
 /* keep.c */

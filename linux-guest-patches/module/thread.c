@@ -12,6 +12,7 @@
 #include <linux/tracepoint.h>
 #include <linux/uaccess.h>
 #include <asm/fpu/api.h>
+#include <asm/fpu/xcr.h>
 #include <asm/fsgsbase.h>
 #include <asm/nospec-branch.h>
 #include <asm/prctl.h>
@@ -120,45 +121,49 @@ static struct decouple_seat *own_seat(struct decouple_thread *t)
 
 /* ---- Extended state */
 
-/* Gives the core the extended state of current, and the registers that Linux sets for it. */
-static void xstate_to_core(struct decouple_thread *t)
+/* Lends the core the address space of current, with the registers that Linux sets for current. */
+static bool lend(struct decouple_thread *t)
 {
-	struct resident *r = t->seat->resident;
-	u64 mask = r->xstate_mask;
+	/* With XFD the first use of AMX traps, and Linux then makes room for the tiles. */
+	t->xstate_mask = xgetbv(XCR_XFEATURE_ENABLED_MASK) & ~current->thread.fpu.fpstate->xfd;
+	return decouple_lend(t->seat, t->xstate_mask & XFEATURE_MASK_XTILE_DATA,
+			     this_cpu_read(x86_spec_ctrl_current));
+}
+
+/* Writes the extended state of current for the core. The next answer must make the core load it. */
+void decouple_xstate_to_core(struct decouple_thread *t)
+{
+	u64 mask = t->xstate_mask;
 
 	fpregs_lock();
 	if (test_thread_flag(TIF_NEED_FPU_LOAD))
 		switch_fpu_return();
-	/* With XFD the first use of AMX traps, and Linux then makes room for the tiles. */
-	if (r->has_xfd)
-		rdmsrl(MSR_IA32_XFD, r->xfd);
-	r->spec_ctrl = this_cpu_read(x86_spec_ctrl_current);
-	asm volatile("xsave64 (%0)" : : "r" (t->xstate), "a" ((u32)mask), "d" ((u32)(mask >> 32))
+	asm volatile("xsave64 (%0)"
+		     : : "r" (decouple_xsave_area(t->seat)), "a" ((u32)mask), "d" ((u32)(mask >> 32))
 		     : "memory");
 	fpregs_unlock();
 	t->xstate_here = false;
-	r->xstate = t->xstate;
-	r->load_xstate = true;
+	t->seat->xstate = t->xstate;
 }
 
 /* To call before Linux reads the extended state of current, or runs its user code. */
 void decouple_xstate_to_linux(struct decouple_thread *t)
 {
-	u64 mask = t->seat->resident->xstate_mask;
+	u64 mask = t->xstate_mask;
 	unsigned long flags;
+	void *area;
 
 	if (t->xstate_here)
 		return;
-	/* A seat that the thread has lost was asked for the state then. */
-	spin_lock_irqsave(&decouple_lock, flags);
-	if (own_seat(t))
-		decouple_fetch_xstate(t->seat);
-	spin_unlock_irqrestore(&decouple_lock, flags);
 	fpregs_lock();
 	if (test_thread_flag(TIF_NEED_FPU_LOAD))
 		switch_fpu_return();
-	asm volatile("xrstor64 (%0)" : : "r" (t->xstate), "a" ((u32)mask), "d" ((u32)(mask >> 32))
+	spin_lock_irqsave(&decouple_lock, flags);
+	/* A seat that the thread has lost has left the state in t->xstate. */
+	area = own_seat(t) ? decouple_fetch_xstate(t->seat) : t->xstate;
+	asm volatile("xrstor64 (%0)" : : "r" (area), "a" ((u32)mask), "d" ((u32)(mask >> 32))
 		     : "memory");
+	spin_unlock_irqrestore(&decouple_lock, flags);
 	fpregs_unlock();
 	t->xstate_here = true;
 }
@@ -183,13 +188,6 @@ static bool is_unfit(struct task_struct *task)
 		return true;
 #endif
 	return test_tsk_thread_flag(task, TIF_ADDR32);
-}
-
-/* Logs why current, which has become such a thread, leaves its core. */
-void decouple_tell_unfit(void)
-{
-	pr_info_ratelimited("decouple: %s[%d] leaves its core: it uses 32-bit code or a shadow stack\n",
-			    current->comm, task_pid_nr(current));
 }
 
 /**
@@ -293,17 +291,18 @@ void decouple_go_natively(struct decouple_thread *t, u64 at)
 	arm(t);
 }
 
-/* True if Linux has not yet decided whether to restart the last system call of current. */
-static bool may_restart(struct pt_regs *regs)
+/*
+ * True if the registers of current are those of user mode. Linux also runs task_work in the middle
+ * of system calls: for ptrace, io_uring and KVM, and before it decides whether to restart a call.
+ * The thread's own request to be decoupled does none of that, unless it is traced or fails.
+ */
+static bool is_between_instructions(struct decouple_thread *t)
 {
-	switch ((long)regs->ax) {
-	case -ERESTARTSYS:
-	case -ERESTARTNOINTR:
-	case -ERESTARTNOHAND:
-	case -ERESTART_RESTARTBLOCK:
-		return (long)regs->orig_ax >= 0;
-	}
-	return false;
+	struct pt_regs *regs = task_pt_regs(current);
+	bool asked_itself = t->asked_itself;
+
+	t->asked_itself = false;
+	return (long)regs->orig_ax < 0 || (asked_itself && !current->ptrace && (long)regs->ax >= 0);
 }
 
 /* The task_work that moves current to its core, on its way to user mode. */
@@ -313,8 +312,8 @@ static void go_over(struct callback_head *work)
 
 	t->queued = false;
 	disarm(t);
-	if (may_restart(task_pt_regs(current)) && !(current->flags & PF_EXITING)) {
-		/* Linux runs this work before it handles signals: run it again afterwards. */
+	if (!is_between_instructions(t) && !(current->flags & PF_EXITING)) {
+		/* The next return to user mode runs this work again, after an interrupt. */
 		arm(t);
 		return;
 	}
@@ -323,14 +322,18 @@ static void go_over(struct callback_head *work)
 		return;
 	}
 	if (is_unfit(current) || task_pt_regs(current)->cs != __USER_CS) {
-		decouple_tell_unfit();
+		pr_info_ratelimited("decouple: %s[%d] leaves its core: it uses 32-bit code or a shadow stack\n",
+				    current->comm, task_pid_nr(current));
+		end(t);
+		return;
+	}
+	if (!lend(t)) {
 		end(t);
 		return;
 	}
 	if (!t->has_run)
 		end_earlier();
 	t->has_run = true;
-	xstate_to_core(t);
 	decouple_tell_number(t->seat->core->number);
 	decouple_run(t);
 	decouple_charge(t);
@@ -407,6 +410,7 @@ int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 cla
 
 	t->task = task;
 	t->claim = claim;
+	t->asked_itself = task == current;
 	t->xstate_here = true;
 	t->returns.on_user_return = on_return;
 	init_task_work(&t->work, go_over);

@@ -19,9 +19,15 @@
 #include <linux/user-return-notifier.h>
 #include "decouple.h"
 
+/* The reason why a thread has stopped, as its frame tells it. */
+struct decouple_trap {
+	u64 number, error, address, tsc;
+};
+
 struct decouple_thread {
 	struct callback_head work;
 	bool queued;			/* work is queued */
+	bool asked_itself;		/* work was queued by the thread's own system call */
 	bool has_run;			/* the thread has been on its core */
 	struct list_head list;
 	struct task_struct *task;
@@ -38,11 +44,11 @@ struct decouple_thread {
 	bool armed_here;
 
 	void *xstate;
+	u64 xstate_mask;		/* the components that go to the core and back */
 	unsigned int xstate_order;
 	bool xstate_here;		/* the extended state is Linux's, and not in xstate */
 	u64 native_at;			/* address of the instruction to execute natively */
-	struct resident_trap trap;	/* the last one; the core may have another thread by now */
-	u64 error;			/* its error code */
+	struct decouple_trap trap;	/* the last one; the core may have another thread by now */
 	u64 last_fault;
 	u64 uncharged;			/* ticks on the core that Linux does not know yet */
 	bool restart;			/* restart the thread's rseq critical section */
@@ -51,9 +57,9 @@ struct decouple_thread {
 /* thread.c */
 bool decouple_enter(struct decouple_thread *t);
 void decouple_go_natively(struct decouple_thread *t, u64 at);
+void decouple_xstate_to_core(struct decouple_thread *t);
 void decouple_xstate_to_linux(struct decouple_thread *t);
 void decouple_tell_number(unsigned int cpu);
-void decouple_tell_unfit(void);
 
 /* run.c */
 void decouple_run(struct decouple_thread *t);

@@ -63,14 +63,6 @@ const char *decouple_trust(void)
 	return decouple_dma_confined() ? "guarded, devices too" : "guarded";
 }
 
-/* To call before the module allocates its own memory. */
-void decouple_trust_prepare(void)
-{
-	guarded |= iommu;
-	if (guarded)
-		decouple_own_huge_chunks();
-}
-
 /**
  * decouple_trust_init() - reach the level that was asked for
  *
@@ -86,5 +78,6 @@ int decouple_trust_init(void)
 		pci_dev_put(device);
 		return -ENODEV;
 	}
+	guarded |= iommu;
 	return guarded ? decouple_guard_init() : 0;
 }

@@ -29,6 +29,8 @@ enum Part {
     Tools,
     Image,
     Vendor,
+    /// The sources of the module for DKMS, with the microkernel; prints their folder
+    Module,
     Meter,
 }
 
@@ -180,6 +182,10 @@ fn build(builder: &Builder, part: Option<Part>) -> Result<()> {
         Some(Part::Tools) => drop(builder.tools()?),
         Some(Part::Image) => drop(builder.image()?),
         Some(Part::Vendor) => drop(builder.vendor()?),
+        Some(Part::Module) => {
+            println!("{}", builder.module_sources()?.display());
+            return Ok(());
+        }
         Some(Part::Meter) => drop(builder.meter()?),
     }
     println!("up to date in {}", builder.tree().cache().display());

@@ -84,6 +84,7 @@ fn fill(builder: &Builder, sources: &Path) -> Result<()> {
     let tools = builder.tools()?.folder;
     let vendor = builder.vendor()?;
     let module = builder.vendor_with_module()?;
+    let module_sources = builder.module_sources()?;
     let parts = [
         ("kernel", folder_of(&builder.kernel()?.microkernel)?),
         ("linux", folder_of(&builder.linux()?.vmlinux)?),
@@ -103,10 +104,7 @@ fn fill(builder: &Builder, sources: &Path) -> Result<()> {
         }
     }
     copy(&mut step, &root.join("mk/package/debian"), &sources.join("debian"))?;
-    // Some of the module's files are links to the port's.
-    let mut command = Command::new("cp");
-    command.arg("-rL").arg(root.join("linux-guest-patches/module")).arg(sources.join("module"));
-    step.run(&mut command, "the copy of the module")?;
+    copy(&mut step, &module_sources, &sources.join("module"))?;
     copy(&mut step, &tools, &sources.join("tools"))?;
     fs::rename(sources.join("tools/libdecouple_preload.so"), sources.join("tools/libdecouple-preload.so"))?;
     let version = env!("CARGO_PKG_VERSION");

@@ -6,10 +6,13 @@
  * stack and the registers with which it has called the launch.
  */
 #include <linux/linkage.h>
+#include <linux/objtool.h>
 #include <asm/ibt.h>
 #include <asm/page_types.h>
-#include "../unchecked.S"
 #include "guard.h"
+
+/* objtool cannot follow code that changes stacks, and Linux never unwinds through that code. */
+#define END_UNCHECKED(name)	SYM_FUNC_END(name); STACK_FRAME_NON_STANDARD name
 
 /* Fields and bits of the VMCS (SDM volume 3, appendix B); asm/vmx.h is for C only. */
 #define GUEST_RSP		0x681c
@@ -153,11 +156,11 @@ SYM_CODE_START(guard_other_fault)
 	ud2
 END_UNCHECKED(guard_other_fault)
 
-/* The Makefile links this file last of those that run without Linux. */
+/* The Makefile links this file last of those that run beneath Linux. */
 	.balign PAGE_SIZE, 0xcc
-SYM_CODE_START(resident_code_end)
+SYM_CODE_START(guard_code_end)
 	ANNOTATE_NOENDBR
 	ud2
-END_UNCHECKED(resident_code_end)
+END_UNCHECKED(guard_code_end)
 
 	.section .note.GNU-stack,"",@progbits

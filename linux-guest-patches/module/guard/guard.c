@@ -163,6 +163,10 @@ static const char *choose(struct guard_paging *paging)
 	/* Linux's calls to that hypervisor would end at the guard. */
 	if (!hypervisor_is_type(X86_HYPER_NATIVE))
 		return "Linux is a guest of another hypervisor";
+#ifdef X86_FEATURE_CALL_DEPTH
+	if (boot_cpu_has(X86_FEATURE_CALL_DEPTH))
+		return "retbleed=stuff needs per-CPU data, which the guard does not have";
+#endif
 	if (cpuid_ecx(0x80000001) & CPUID_SVM)
 		ops = &guard_svm;
 	else if (cpuid_ecx(1) & CPUID_VMX)
@@ -268,7 +272,7 @@ int decouple_guard_init(void)
 		return err;
 	decouple_probe(&crash, "a crash kernel cannot work while there is a guard");
 	list_for_each_entry(chunk, &decouple_chunks, list)
-		pr_info("decouple: %s hides [mem %#llx-%#llx], but for the shared page of each core\n",
+		pr_info("decouple: %s hides [mem %#llx-%#llx], but for the shared pages of each core\n",
 			ops->name, chunk->first, chunk->end - 1);
 	return 0;
 }

@@ -132,6 +132,7 @@ void guard_svm_withdraw(void);
 void guard_vmx_withdraw(void);
 bool guard_pass_msr(struct guard_registers *registers, bool writes);
 extern const char guard_launched[], guard_vmx_entry[], guard_svm_call[], guard_vmx_call[];
+extern const char guard_code[], guard_code_end[];
 extern const char guard_nmi[], guard_protection_fault[], guard_other_fault[];
 #endif /* __ASSEMBLY__ */
 

@@ -79,7 +79,7 @@ u64 guard_make_nested_tables(const struct guard_paging *paging)
 	for (address = VGA_START; done && address < VGA_END; address += PAGE_SIZE)
 		done = set_page(paging, root, address, ALL_RIGHTS);
 	/* Linux executes a few instructions of this code, at a launch and at a withdrawal. */
-	for (code = resident_code; done && code < resident_code_end; code += PAGE_SIZE)
+	for (code = guard_code; done && code < guard_code_end; code += PAGE_SIZE)
 		done = set_page(paging, root, PFN_PHYS(vmalloc_to_pfn(code)),
 				NO_WRITE | paging->cached);
 	/* A new table may add a chunk to the end of the list, which then is hidden, too. */
@@ -87,7 +87,8 @@ u64 guard_make_nested_tables(const struct guard_paging *paging)
 		for (address = chunk->first; done && address < chunk->end; address += PAGE_SIZE)
 			done = set_page(paging, root, address, 0);
 	for_each_decouple_core(core)
-		done = done && set_page(paging, root, __pa(core->seats->resident),
+		for (address = 0; done && address < core->seats->shared_bytes; address += PAGE_SIZE)
+			done = set_page(paging, root, __pa(core->seats->link) + address,
 					ALL_RIGHTS | paging->cached);
 	return done ? root & ADDRESS : 0;
 }

@@ -172,8 +172,67 @@ static void block_steps(void)
 	end(pid);
 }
 
+static int fork_and_exec(void)
+{
+	if (!fork())
+		_exit(0);
+	wait(NULL);
+	execl("/bin/true", "true", NULL);
+	return 9;
+}
+
+/* A tracee that stops in the middle of a system call may be moved there, and must finish the call. */
+static void events(void)
+{
+	static const int wanted[] = { PTRACE_EVENT_FORK, PTRACE_EVENT_EXEC, PTRACE_EVENT_EXIT };
+	pid_t pid = start(fork_and_exec);
+	unsigned long child;
+	int status, seen = 0;
+
+	ptrace(PTRACE_SETOPTIONS, pid, 0,
+	       PTRACE_O_TRACEFORK | PTRACE_O_TRACEEXEC | PTRACE_O_TRACEEXIT);
+	while (!ptrace(PTRACE_CONT, pid, 0, 0) && waitpid(pid, &status, 0) == pid &&
+	       WIFSTOPPED(status)) {
+		if (WSTOPSIG(status) == SIGCHLD)
+			continue;
+		if (seen == 3 || status >> 8 != (SIGTRAP | wanted[seen++] << 8))
+			break;
+		if (status >> 16 == PTRACE_EVENT_FORK) {
+			ptrace(PTRACE_GETEVENTMSG, pid, 0, &child);
+			waitpid(child, NULL, __WALL);
+			ptrace(PTRACE_DETACH, child, 0, 0);
+		}
+		usleep(10000);
+	}
+	EXPECT(seen == 3 && !status, "status %#x after %d events", status, seen);
+	if (WIFSTOPPED(status))
+		end(pid);
+}
+
+static volatile int own_steps;
+
+static void count_step(int signal, siginfo_t *info, void *context)
+{
+	own_steps += info->si_code == TRAP_TRACE;
+}
+
+/* A program that sets the trap flag itself gets a signal for each instruction after the POPF. */
+static void steps_without_tracer(void)
+{
+	struct sigaction action = { .sa_sigaction = count_step, .sa_flags = SA_SIGINFO };
+
+	sigaction(SIGTRAP, &action, NULL);
+	asm volatile("sub $128, %%rsp; pushf; orq $0x100, (%%rsp); popf\n\t"
+		     "nop; nop; pushf; andq $~0x100, (%%rsp); popf\n\t"
+		     "add $128, %%rsp" : : : "cc", "memory");
+	EXPECT(own_steps == 5, "%d signals for 5 steps", own_steps);
+}
+
 int main(void)
 {
+	steps_without_tracer();
+	for (int i = 0; i < 10 && !wrong; i++)
+		events();
 	single_steps();
 	emulation(PTRACE_SYSEMU);
 	emulation(PTRACE_SYSEMU_SINGLESTEP);

@@ -20,7 +20,7 @@ check() {
 trust_is() { cat $driver/trust && [ "$(cat $driver/trust)" = "$1" ]; }
 decouples() { ./in-mode decoupled /bin/sh -c : 2>&1 | grep 'decoupled 1 times'; }
 log_is_clean() { ! dmesg | grep -E -A 9 -m 1 'BUG|WARNING.*decouple|Oops|stall'; }
-hidden() { dmesg | sed -n 's/.*hides .mem \(.*\)-\(.*\)].*/first=\1 last=\2/p' | tail -n 1; }
+hidden() { dmesg | sed -n 's/.*hides .mem \(.*\)-\(.*\)].*/first=\1 last=\2/p' | sed -n "$1p"; }
 
 # strays "PAGES READS WRITES" OPTIONS...: so many accesses of stray.ko succeed.
 strays() {
@@ -31,15 +31,16 @@ strays() {
 	rmmod stray && echo "$found" && [ "$found" = "$expected" ]
 }
 
-# Linux reaches one page of each compute core, through which the two talk.
+# Linux reaches two pages of each compute core, through which the two talk. The first chunk is the
+# image of the microkernel.
 memory_is_hidden() {
-	shared=$(($(grep -c '^processor' /proc/cpuinfo) - 1))
+	shared=$((2 * ($(grep -c '^processor' /proc/cpuinfo) - 1)))
 	# shellcheck disable=SC2046 # two words
-	strays "511 $shared $shared" $(hidden)
+	strays '511 0 0' $(hidden 1) && strays "511 $shared $shared" $(hidden 2)
 }
 
 code_is_protected() {
-	strays '1 1 0' "code=0x$(sed -n 's/ . resident_code\t.*//p' /proc/kallsyms)"
+	strays '1 1 0' "code=0x$(sed -n 's/ . guard_code\t.*//p' /proc/kallsyms)"
 }
 
 is_logged() {
@@ -64,7 +65,7 @@ nmis_arrive() {
 
 # The device writes a word to the first hidden page, and reads it back.
 device_finds() {
-	first=$(hidden)
+	first=$(hidden 2)
 	first=${first%% *}
 	insmod edu.ko "address=${first#first=}" value=0x5a5a5a5a || return
 	found=$(cat /sys/module/edu/parameters/found)
@@ -95,14 +96,14 @@ else
 fi
 check 'an access to an ordinary page succeeds' strays '1 1 1'
 check 'Linux neither reads nor writes the hidden pages' memory_is_hidden
-check 'Linux does not write to the code of compute cores' code_is_protected
+check 'Linux does not write to the code of the guard' code_is_protected
 check 'the log has the refusals' is_logged
 check 'NMIs reach Linux' nmis_arrive
 check 'a thread is decoupled after all that' decouples
 check 'a core that comes back is guarded again' is_guarded_again
 if [ "${1-}" = devices ]; then
 	check 'the level falls when a device passes the IOMMU' loses_iommu
-	# This spoils the vector of divide errors, which no thread meets any more.
+	# This spoils the memory of core 1, which Linux has back.
 	check 'and then the device reaches the page' device_finds -eq
 fi
 check 'the guard withdraws' rmmod decouple

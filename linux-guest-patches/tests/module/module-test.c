@@ -12,11 +12,15 @@
  */
 #include "../decouple-tests.h"
 #include <sched.h>
+#include <stddef.h>
 #include <stdint.h>
 #include <ucontext.h>
+#include <asm/prctl.h>
+#include <sys/ptrace.h>
 #include <sys/reboot.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
+#include <sys/user.h>
 #include <linux/kexec.h>
 #include <linux/kvm.h>
 
@@ -102,6 +106,90 @@ static int count_faults(void)
 	getrusage(RUSAGE_SELF, &after);
 	faults = after.ru_minflt - before.ru_minflt;
 	return faults < pages || faults > pages + 20;
+}
+
+/*
+ * Maps a page, runs code there with the page as its GS base, and unmaps it. Returns the CPU that
+ * the code has run on; -1 if it computes wrongly; -2 if Linux has no such address.
+ */
+static int run_at(uintptr_t address)
+{
+	/* rdtscp; mov %ecx, %eax; add %gs:64, %eax; ret */
+	static const unsigned char code[] = {
+		0x0f, 0x01, 0xf9, 0x89, 0xc8, 0x65, 0x03, 0x04, 0x25, 64, 0, 0, 0, 0xc3
+	};
+	char *page = mmap((void *)address, PAGE, PROT_READ | PROT_WRITE | PROT_EXEC,
+			  MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED_NOREPLACE, -1, 0);
+	int (*function)(void) = (void *)page;
+	int result;
+
+	if (page == MAP_FAILED)
+		return -2;
+	/* A core that kept an entry of the last round would find the old page. */
+	if (page[64])
+		return -1;
+	page[64] = 100;
+	memcpy(page, code, sizeof(code));
+	syscall(SYS_arch_prctl, ARCH_SET_GS, page);
+	result = function();
+	munmap(page, PAGE);
+	return result < 100 ? -1 : result - 100;
+}
+
+/*
+ * Each address makes Linux add an entry to the top-level page table, and remove it again: the
+ * first with four levels of tables, the second with five.
+ */
+static int use_far_addresses(void)
+{
+	int i, cpu;
+
+	for (i = 0; i < 20; i++) {
+		cpu = run_at(1UL << 55);
+		if (run_at(1UL << 45) != CORE || (cpu != CORE && cpu != -2))
+			return 1;
+	}
+	return 0;
+}
+
+/* Without RDPID the vDSO reads the limit of this segment. */
+static int ask_segment(void)
+{
+	unsigned int limit = 0;
+
+	asm volatile("lsl %1, %0" : "+r" (limit) : "r" (0x7b) : "cc");
+	return (limit & 0xfff) != CORE;
+}
+
+static volatile int watched;
+
+static int write_watched(void)
+{
+	ptrace(PTRACE_TRACEME, 0, 0, 0);
+	raise(SIGSTOP);
+	watched = 1;
+	return sched_getcpu() != CORE;
+}
+
+/* A debugger's watchpoint fires, and the thread is on its core again when the watchpoint is gone. */
+static bool watchpoint_fires(void)
+{
+	const long control = offsetof(struct user, u_debugreg[7]);
+	pid_t pid = fork();
+	int status;
+	bool fired;
+
+	if (!pid)
+		_exit(attach(open_device(), 0, 0, CORE) == CORE ? write_watched() : 99);
+	waitpid(pid, &status, 0);
+	ptrace(PTRACE_POKEUSER, pid, offsetof(struct user, u_debugreg[0]), &watched);
+	/* The first breakpoint is on, for writes of four bytes. */
+	ptrace(PTRACE_POKEUSER, pid, control, 0xd0001);
+	ptrace(PTRACE_CONT, pid, 0, 0);
+	fired = waitpid(pid, &status, 0) == pid && WIFSTOPPED(status) && WSTOPSIG(status) == SIGTRAP;
+	ptrace(PTRACE_POKEUSER, pid, control, 0);
+	ptrace(PTRACE_CONT, pid, 0, 0);
+	return fired && waitpid(pid, &status, 0) == pid && !status && becomes_idle(CORE);
 }
 
 /* The interrupts by which compute cores have woken their threads' contexts. */
@@ -190,6 +278,10 @@ int main(int argc, char **argv)
 	check(!decoupled(ask_affinity),
 	      "a thread's affinity is its core, and it may ask for that core");
 	check(!decoupled(count_faults), "each page fault is counted once");
+	check(!decoupled(use_far_addresses),
+	      "a core follows the top-level page table of its thread, to the highest addresses");
+	check(!decoupled(ask_segment), "the vDSO's segment has the number of the core");
+	check(watchpoint_fires(), "a debugger's watchpoint fires");
 	check(!decoupled(compute_and_call), "a core wakes its thread's context by an interrupt");
 	printf("1..%d\n", tests);
 	return failures != 0;

@@ -83,14 +83,13 @@ fn compile(tree: &Tree, cache: &Cache, checker: Option<Checker>) -> Result<PathB
     // Later lines override earlier ones.
     let all = debian + &own;
     let config = if checker.is_some() { without_modules(&all) } else { all } + &extra;
-    let abi = tree.root().join("vcpu/abi");
     let key = Key::new("linux 5")
         .text(&source)
         .path(&patches.join("patches"))?
         .path(&patches.join("prepare"))?
         .path(&patches.join("files"))?
         .text(&config)
-        .path(&abi)?;
+        .path(&tree.root().join("vcpu/abi"))?;
     cache.stage("linux", &key.finish(), |out| {
         // A stage of its own: the tree stays for the next build, whatever becomes of this one.
         let source_tree = cache.stage("linux-tree", &tree_key.finish(), |into| {
@@ -99,7 +98,7 @@ fn compile(tree: &Tree, cache: &Cache, checker: Option<Checker>) -> Result<PathB
             step.done();
             Ok(())
         })?;
-        make(tree, cache, &config, &abi, &source_tree.join("linux"), out)
+        make(tree, cache, &config, &source_tree.join("linux"), out)
     })
 }
 
@@ -110,7 +109,7 @@ fn without_modules(config: &str) -> String {
     config.lines().map(off).collect()
 }
 
-fn make(tree: &Tree, cache: &Cache, config: &str, abi: &Path, source: &Path, out: &Path) -> Result<()> {
+fn make(tree: &Tree, cache: &Cache, config: &str, source: &Path, out: &Path) -> Result<()> {
     // The step's name leads to the time that it took the last time.
     let mut step = match source.join("vmlinux").exists() {
         true => Step::begin(cache, "changes of Linux for Tacet", 60)?,
@@ -119,7 +118,7 @@ fn make(tree: &Tree, cache: &Cache, config: &str, abi: &Path, source: &Path, out
     let patches = tree.root().join("linux-guest-patches");
     // The tree may have been used for other patches and files since it was made.
     prepare(&mut step, &patches, source)?;
-    write_if_new(&source.join("arch/um/include/asm/mk_abi.h"), &header(tree, abi)?)?;
+    write_if_new(&source.join("arch/um/include/asm/mk_abi.h"), &super::header::for_port(tree)?)?;
     write_if_new(&source.join(".config.port"), config.as_bytes())?;
     // Only a changed configuration is applied anew: it would touch .config and with it everything.
     if !same(&source.join(".config.port"), &source.join(".config.applied")) || !source.join(".config").is_file() {
@@ -183,23 +182,6 @@ pub fn debian_config() -> Result<String> {
         bail!("cannot read {DEBIAN_CONFIG} (package linux-config-6.12): {}", String::from_utf8_lossy(&output.stderr));
     }
     String::from_utf8(output.stdout).with_context(|| format!("{DEBIAN_CONFIG} is not UTF-8"))
-}
-
-/// The kernel interface as a C header.
-fn header(tree: &Tree, abi: &Path) -> Result<Vec<u8>> {
-    let configuration = abi.join("cbindgen.toml");
-    let config = cbindgen::Config::from_file(&configuration)
-        .map_err(|error| anyhow::anyhow!("{}: {error}", configuration.display()))?;
-    let bindings =
-        cbindgen::Builder::new().with_config(config).with_crate(abi).generate().with_context(|| {
-            format!("cbindgen cannot make a C header from {}", tree.root().join("vcpu/abi").display())
-        })?;
-    let mut header = Vec::new();
-    bindings.write(&mut header);
-    if header.is_empty() {
-        bail!("cbindgen made an empty header from {}", abi.display());
-    }
-    Ok(header)
 }
 
 fn write_if_new(path: &Path, content: &[u8]) -> Result<()> {

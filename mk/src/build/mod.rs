@@ -6,6 +6,7 @@ mod debian;
 mod debugfs;
 mod disk;
 pub mod earlier;
+mod header;
 mod image;
 mod initramfs;
 mod iso;
@@ -153,6 +154,11 @@ impl<'a> Builder<'a> {
     /// Tacet's module for Debian's own kernel, as a file.
     pub fn module(&self) -> Result<PathBuf> {
         Ok(self.vendor_with_module()?.initramfs.with_file_name(module::FILE))
+    }
+
+    /// The folder from which DKMS builds the module.
+    pub fn module_sources(&self) -> Result<PathBuf> {
+        module::sources(self.tree, &self.cache)
     }
 
     /// The folder with the modules that test the guard.

@@ -1,13 +1,15 @@
 //! Tacet's module for Debian's own kernel, compiled with that kernel's headers, and an initramfs that loads it.
 
 use super::archive::Entry;
-use super::initramfs;
 use super::vendor::{self, NEEDED_MODULES, Vendor};
+use super::{header, initramfs, kernel};
 use crate::support::cache::{Cache, Key};
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
 use anyhow::Result;
 use fs_err as fs;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -24,17 +26,38 @@ pub fn build(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<Vendor> {
     Ok(Vendor { initramfs: folder.join("initramfs"), ..vendor.clone() })
 }
 
-fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
+/// The folder from which the module is built, here and by DKMS: its sources without links, the
+/// microkernel, and the header of the microkernel's interface.
+pub fn sources(tree: &Tree, cache: &Cache) -> Result<PathBuf> {
     let patches = tree.root().join("linux-guest-patches");
-    let sources = patches.join("module");
-    let init = tree.root().join("mk/image/initramfs");
-    let key = Key::new("module 2")
-        .text(&vendor.version)
-        .path(&sources)?
+    let microkernel = kernel::build(tree, cache)?.microkernel;
+    let key = Key::new("module sources 1")
+        .path(&patches.join("module"))?
         // The module's folder has links to these.
         .path(&patches.join("files/arch/um/os-mk/decouple"))?
         .path(&patches.join("files/include/uapi/linux/decouple.h"))?
-        .path(&init)?;
+        .path(&tree.root().join("vcpu/abi"))?
+        .path(&microkernel)?;
+    let made = cache.stage("module-sources", &key.finish(), |out| {
+        let (mut step, folder) = (Step::begin(cache, "the module's sources", 2)?, out.join(MODULE));
+        let mut command = Command::new("cp");
+        command.arg("-rL").arg(patches.join("module")).arg(&folder);
+        step.run(&mut command, "the copy of the module's sources")?;
+        let (mut command, flat) = (Command::new("objcopy"), folder.join("microkernel.bin"));
+        command.args(["-O", "binary"]).arg(&microkernel).arg(&flat);
+        step.run(&mut command, "objcopy")?;
+        fs::set_permissions(flat, Permissions::from_mode(0o644))?;
+        fs::write(folder.join("include/mk_abi.h"), header::for_module(tree)?)?;
+        step.done();
+        Ok(())
+    })?;
+    Ok(made.join(MODULE))
+}
+
+fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
+    let sources = sources(tree, cache)?;
+    let init = tree.root().join("mk/image/initramfs");
+    let key = Key::new("module 3").text(&vendor.version).path(&sources)?.path(&init)?;
     cache.stage("module", &key.finish(), |out| {
         let mut step = Step::begin(cache, "Tacet's module for Debian's kernel", 60)?;
         compile(&mut step, &sources, &[MODULE], &vendor.version, out)?;

@@ -16,17 +16,8 @@ use std::path::Path;
 use std::time::Duration;
 
 /// Programs that do notice a difference under the module; docs/decouple-abi.md gives the reasons.
-const NOTICE: &[&str] = &[
-    "cpu-number",
-    "facilities",
-    "local-calls",
-    "signal-frames",
-    "states",
-    "time-namespace",
-    "tracing",
-    "watchpoints",
-    "xpmem",
-];
+const NOTICE: &[&str] =
+    &["cpu-number", "facilities", "local-calls", "signal-frames", "states", "time-namespace", "watchpoints", "xpmem"];
 
 /// The module says this on the console before a kexec.
 const STOPPED: &str = "decouple: all compute cores are stopped";
