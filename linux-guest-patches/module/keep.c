@@ -67,6 +67,23 @@ static int faults_wanted(struct kprobe *probe, struct pt_regs *regs)
 	return is_decoupled(((struct vm_area_struct *)regs->di)->vm_mm) ? refuse(regs) : 0;
 }
 
+static unsigned long return_one(void)
+{
+	return 1;
+}
+
+/*
+ * int pmdp_clear_flush_young(struct vm_area_struct *, ...) tells reclaim whether a huge page was
+ * used. Its flush takes no right away. The page stays in any case, so it may always count as used.
+ */
+static int mark_wanted(struct kprobe *probe, struct pt_regs *regs)
+{
+	if (!is_decoupled(((struct vm_area_struct *)regs->di)->vm_mm))
+		return 0;
+	regs->ip = (unsigned long)return_one;
+	return 1;
+}
+
 /* Without a post handler, kprobes may be optimized, and cannot change the instruction pointer. */
 static void after(struct kprobe *probe, struct pt_regs *regs, unsigned long flags)
 {
@@ -77,6 +94,7 @@ static struct kprobe probes[] = {
 	{ .symbol_name = "try_to_migrate_one", .pre_handler = page_wanted, .post_handler = after },
 	{ .symbol_name = "hpage_collapse_scan_pmd", .pre_handler = huge_page_wanted, .post_handler = after },
 	{ .symbol_name = "change_prot_numa", .pre_handler = faults_wanted, .post_handler = after },
+	{ .symbol_name = "pmdp_clear_flush_young", .pre_handler = mark_wanted, .post_handler = after },
 };
 
 /* Installs the probes. Each works on its own, so the others help even if Linux lacks a function. */

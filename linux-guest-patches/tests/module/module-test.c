@@ -192,6 +192,72 @@ static bool watchpoint_fires(void)
 	return fired && waitpid(pid, &status, 0) == pid && !status && becomes_idle(CORE);
 }
 
+#define HUGE	(2UL << 20)
+
+/* The rounds that `count_interrupts` has made, and the interrupts that it has met. */
+static volatile long *counts;
+
+/* Uses huge pages for ever. The return from an interrupt replaces the selector 1 in ES by 0. */
+static void count_interrupts(void)
+{
+	char *all = mmap(NULL, 9 * HUGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	volatile char *pages = all + HUGE - (uintptr_t)all % HUGE;
+	unsigned short selector;
+	int i;
+
+	madvise((char *)pages, 8 * HUGE, MADV_HUGEPAGE);
+	attach(open_device(), 0, 0, CORE);
+	for (;; counts[0]++) {
+		for (i = 0; i < 8; i++)
+			pages[i * HUGE] = 1;
+		asm volatile("mov %%es, %0" : "=r" (selector));
+		if (selector != 1) {
+			asm volatile("mov %0, %%es" : : "r" (1));
+			counts[1]++;
+		}
+	}
+}
+
+/* The interrupts that a shell command causes; -1 if it fails. */
+static long interrupts_by(const char *command)
+{
+	long before = grows(counts) ? counts[1] : -1;
+
+	return before < 0 || system(command) || !grows(counts) ? -1 : counts[1] - before;
+}
+
+/* Linux clears the marks of used pages when it looks for memory, and for tools that watch it. */
+static void check_marks(void)
+{
+	char number[16];
+	pid_t pid;
+
+	counts = shared_page();
+	system("cd /sys/fs/cgroup && mkdir marks && echo +memory >cgroup.subtree_control && "
+	       "fallocate -l 32M /root/swap && chmod 600 /root/swap && mkswap -q /root/swap && "
+	       "swapon /root/swap");
+	pid = fork();
+	if (!pid) {
+		system("echo $PPID >/sys/fs/cgroup/marks/cgroup.procs");
+		count_interrupts();
+	}
+	snprintf(number, sizeof(number), "%d", pid);
+	setenv("PID", number, 1);
+	/* Linux has two kinds of reclaim. They come first, while the pages have their marks. */
+	check(!interrupts_by("cd /sys/fs/cgroup/marks && grep -q 'anon_thp [1-9]' memory.stat && "
+			     "for kind in n y; do echo $kind >/sys/kernel/mm/lru_gen/enabled; "
+			     "for i in $(seq 20); do echo 8M >memory.reclaim; done; done 2>/dev/null; "
+			     "grep -q 'pgscan [1-9]' memory.stat"),
+	      "reclaim does not interrupt a core that uses huge pages");
+	check(!interrupts_by("for i in $(seq 20); do echo 1 >/proc/$PID/clear_refs; done"),
+	      "clearing the marks of used pages does not interrupt a core");
+	check(interrupts_by("echo 4 >/proc/$PID/clear_refs") > 0,
+	      "taking the right to write away does interrupt it");
+	kill(pid, SIGKILL);
+	waitpid(pid, NULL, 0);
+	system("swapoff /root/swap; rm /root/swap; rmdir /sys/fs/cgroup/marks");
+}
+
 /* The interrupts by which compute cores have woken their threads' contexts. */
 static long bells(void)
 {
@@ -283,6 +349,7 @@ int main(int argc, char **argv)
 	check(!decoupled(ask_segment), "the vDSO's segment has the number of the core");
 	check(watchpoint_fires(), "a debugger's watchpoint fires");
 	check(!decoupled(compute_and_call), "a core wakes its thread's context by an interrupt");
+	check_marks();
 	printf("1..%d\n", tests);
 	return failures != 0;
 }
