@@ -83,7 +83,8 @@ impl Outcome {
     /// there for a moment.
     fn met_stale_code(&self) -> bool {
         // Linux 6.12 puts "Oops: " before these words, and 6.1 does not.
-        self.console.contains("int3: 0000 [#1]")
+        // Early in a boot, as after a kexec, only the serial port has them.
+        [&self.console, &self.log].iter().any(|text| text.contains("int3: 0000 [#1]"))
     }
 
     /// An error unless the script ended with status 0.
