@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: GPL-2.0
 # Stray accesses of Linux meet the guard. The folder has decouple.ko, stray.ko and in-mode. The
 # script needs only BusyBox, because it runs on Bochs, too. With the argument "devices" the machine
-# has an IOMMU and QEMU's device edu, and the folder has edu.ko.
+# has an IOMMU and QEMU's device edu, and the folder has edu.ko. With "lacking" and "switched-off"
+# the machine has no SVM that Linux may use.
 driver=/sys/kernel/decouple
 
 # check NAME COMMAND...
@@ -82,9 +83,39 @@ loses_iommu() {
 	trust_is guarded
 }
 
-is_refused_without_iommu() {
-	! insmod decouple.ko iommu=1 && [ ! -e $driver ] && dmesg | grep 'no IOMMU confines the device'
+# is_refused WORDS OPTIONS...: the module does not start, and the log has these words.
+is_refused() {
+	words=$1
+	shift
+	! insmod decouple.ko "$@" && [ ! -e $driver ] && dmesg | grep "decouple: .*$words"
 }
+
+# Huge pages take all memory that is in one piece.
+is_refused_without_memory() {
+	echo 0 0 0 0 >/proc/sys/vm/lowmem_reserve_ratio && echo 1000 >/proc/sys/vm/nr_hugepages
+	is_refused 'no free 2 MiB in one piece'
+	refused=$?
+	echo 0 >/proc/sys/vm/nr_hugepages
+	return $refused
+}
+
+case ${1-} in
+lacking)
+	check 'the guard is refused' is_refused 'neither SVM nor VMX' guarded=1
+	check 'the module is refused without contiguous memory' is_refused_without_memory
+	;;
+switched-off)
+	check 'the guard is refused' is_refused "switch it on in the firmware's settings" guarded=1
+	;;
+esac
+case ${1-} in
+lacking | switched-off)
+	check 'the module works without the guard' eval 'insmod decouple.ko && decouples'
+	check 'the log has no complaint' log_is_clean
+	echo status 0
+	exit
+	;;
+esac
 
 if [ "${1-}" = devices ]; then
 	check 'with an IOMMU the guard starts' insmod decouple.ko iommu=1
@@ -107,7 +138,8 @@ if [ "${1-}" = devices ]; then
 	check 'and then the device reaches the page' device_finds -eq
 fi
 check 'the guard withdraws' rmmod decouple
-check 'the highest level is refused with a device that no IOMMU confines' is_refused_without_iommu
+check 'the highest level is refused with a device that no IOMMU confines' \
+	is_refused 'no IOMMU confines the device' iommu=1
 check 'without the guard the level is open' eval 'insmod decouple.ko && trust_is open'
 check 'the log has no complaint' log_is_clean
 echo status 0

@@ -4,7 +4,7 @@ use super::output::read_suite;
 use super::tally::Tally;
 use super::{bochs, modes};
 use crate::build::{self, Builder, Entry, Series};
-use crate::machine::qemu::{Iommu, Machine};
+use crate::machine::qemu::{CPU, Iommu, Machine};
 use crate::support::child::Running;
 use anyhow::Result;
 use fs_err as fs;
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The console has the results between these two words. The kernel hands `devices` on from its command line.
+/// The console has the results between these two words. The kernel hands the argument of guard.sh on from its command line.
 const BEGIN: &str = "the results follow";
 const INIT: &str = "\
 #!/bin/busybox sh
@@ -30,9 +30,16 @@ pub fn run(builder: &Builder, series: Series, filter: Option<&str>, tally: &mut 
     let (builder, folder) = (builder.with_series(series), tempfile::tempdir()?);
     let (vmlinuz, initramfs) = (builder.vendor()?.vmlinuz, folder.path().join("initramfs"));
     fs::write(&initramfs, make_initramfs(&builder, folder.path())?)?;
-    let machines: [(&str, &dyn Fn() -> Result<String>); 3] = [
-        ("SVM", &|| qemu(&vmlinuz, &initramfs, false)),
-        ("SVM and an IOMMU", &|| qemu(&vmlinuz, &initramfs, true)),
+    // On QEMU 7.2 without SVM, Debian's kernel cannot read its own memory with five levels of page tables.
+    let without_svm = format!("{CPU},-svm,-la57");
+    // Debian's kernels for clouds have no driver for AMD's IOMMU.
+    let devices = [&Iommu::Intel.arguments()[..], &["-device", "edu,dma_mask=0xffffffffffffffff"]].concat();
+    let machines: [(&str, &dyn Fn() -> Result<String>); 5] = [
+        ("SVM", &|| qemu(&vmlinuz, &initramfs, &[], "")),
+        ("SVM and an IOMMU", &|| qemu(&vmlinuz, &initramfs, &devices, "intel_iommu=on -- devices")),
+        ("no SVM", &|| qemu(&vmlinuz, &initramfs, &["-cpu", &without_svm], "-- lacking")),
+        // Linux clears this feature in the same way when it finds SVM switched off by the firmware.
+        ("SVM switched off", &|| qemu(&vmlinuz, &initramfs, &[], "clearcpuid=svm -- switched-off")),
         ("VMX on Bochs", &|| bochs::linux(&vmlinuz, &initramfs)),
     ];
     for (machine, boot) in machines {
@@ -66,15 +73,11 @@ fn make_initramfs(builder: &Builder, folder: &Path) -> Result<Vec<u8>> {
 }
 
 /// Returns the console.
-fn qemu(vmlinuz: &Path, initramfs: &Path, with_devices: bool) -> Result<String> {
+fn qemu(vmlinuz: &Path, initramfs: &Path, options: &[&str], words: &str) -> Result<String> {
     let serial = initramfs.with_file_name("serial");
     let mut command = Machine::new(3, "512M").command(&serial);
-    let mut words = "console=ttyS0 quiet loglevel=1 panic=-1 tsc=reliable".to_owned();
-    if with_devices {
-        // Debian's kernels for clouds have no driver for AMD's IOMMU.
-        command.args(Iommu::Intel.arguments()).args(["-device", "edu,dma_mask=0xffffffffffffffff"]);
-        words += " intel_iommu=on -- devices";
-    }
+    let words = format!("console=ttyS0 quiet loglevel=1 panic=-1 tsc=reliable {words}");
+    command.args(options);
     command.arg("-kernel").arg(vmlinuz).arg("-initrd").arg(initramfs).args(["-append", &words]);
     Running::start(&mut command, "QEMU")?.wait_within(TIMEOUT)?;
     Ok(String::from_utf8_lossy(&fs::read(serial)?).replace('\r', ""))
