@@ -94,7 +94,8 @@ static struct kprobe probes[] = {
 	{ .symbol_name = "try_to_migrate_one", .pre_handler = page_wanted, .post_handler = after },
 	{ .symbol_name = "hpage_collapse_scan_pmd", .pre_handler = huge_page_wanted, .post_handler = after },
 	{ .symbol_name = "change_prot_numa", .pre_handler = faults_wanted, .post_handler = after },
-	{ .symbol_name = "pmdp_clear_flush_young", .pre_handler = mark_wanted, .post_handler = after },
+	{ .symbol_name = "pmdp_clear_flush_young", .pre_handler = mark_wanted,
+	  .post_handler = after },
 };
 
 /* Installs the probes. Each works on its own, so the others help even if Linux lacks a function. */

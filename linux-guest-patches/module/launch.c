@@ -44,7 +44,7 @@ static void map_large_page(u64 virtual, u64 physical, unsigned int next)
 	table[pmd_index(virtual)] = physical | WRITABLE | _PAGE_PSE;
 }
 
-/* To call before any other allocation of the module's own memory. */
+/* Loads the image. To call before any other allocation of the module's own memory. */
 int decouple_launch_init(void)
 {
 	void *pages;

@@ -19,12 +19,13 @@ void decouple_kick(struct decouple_seat *seat)
 /* The microkernel runs with all privileges. After a fault of its own, no memory can be trusted. */
 void decouple_check_life(struct decouple_seat *seat)
 {
+	/* The core writes its text before this value. */
 	if (smp_load_acquire(&seat->link->life) == MK_LINK_FAILED)
 		panic("decouple: the microkernel has failed on core %u: %.*s", seat->core->number,
 		      (int)sizeof(seat->link->text), seat->link->text);
 }
 
-/* The time between two looks: each takes the cache line from the core, which is about to write it. */
+/* Waits between two looks: each takes the cache line from the core, which is about to write it. */
 static void relax(void)
 {
 	asm volatile(".rept 8; pause; .endr" : : : "memory");

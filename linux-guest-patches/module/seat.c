@@ -99,18 +99,19 @@ static void take_back(struct decouple_seat *seat)
 bool decouple_lend(struct decouple_seat *seat, bool tiles, u64 spec_ctrl)
 {
 	bool other_tiles = tiles != seat->tiles;
+	u64 table = __pa(seat->mm->pgd);
 
 	if (seat->lent && !other_tiles && seat->spec_ctrl == spec_ctrl)
 		return true;
 	take_back(seat);
-	/* Write `lent` before the core reads page tables: flush.c reads it after it changes them. */
+	/* Write `lent` before the core reads page tables: flush.c reads it after their change. */
 	smp_store_mb(seat->lent, seat->mm);
 	seat->spec_ctrl = spec_ctrl;
 	if (other_tiles &&
 	    !decouple_call(seat, MK_LATE_CAP_THREAD, MK_THREAD_TILES, tiles ? PAGE_SIZE : 0, 0))
 		return false;
 	seat->tiles = tiles;
-	if (!decouple_call(seat, MK_LATE_CAP_TASK, MK_TASK_BORROW, __pa(seat->mm->pgd), spec_ctrl) ||
+	if (!decouple_call(seat, MK_LATE_CAP_TASK, MK_TASK_BORROW, table, spec_ctrl) ||
 	    !decouple_call(seat, MK_LATE_CAP_THREAD, MK_THREAD_RUN, MK_LATE_CAP_TASK, 0))
 		return false;
 	decouple_await_frame(seat);

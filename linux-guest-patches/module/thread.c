@@ -133,13 +133,13 @@ static bool lend(struct decouple_thread *t)
 /* Writes the extended state of current for the core. The next answer must make the core load it. */
 void decouple_xstate_to_core(struct decouple_thread *t)
 {
+	void *area = decouple_xsave_area(t->seat);
 	u64 mask = t->xstate_mask;
 
 	fpregs_lock();
 	if (test_thread_flag(TIF_NEED_FPU_LOAD))
 		switch_fpu_return();
-	asm volatile("xsave64 (%0)"
-		     : : "r" (decouple_xsave_area(t->seat)), "a" ((u32)mask), "d" ((u32)(mask >> 32))
+	asm volatile("xsave64 (%0)" : : "r" (area), "a" ((u32)mask), "d" ((u32)(mask >> 32))
 		     : "memory");
 	fpregs_unlock();
 	t->xstate_here = false;

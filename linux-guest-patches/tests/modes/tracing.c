@@ -181,7 +181,7 @@ static int fork_and_exec(void)
 	return 9;
 }
 
-/* A tracee that stops in the middle of a system call may be moved there, and must finish the call. */
+/* A tracee may be moved while it is stopped in a system call, and must finish the call. */
 static void events(void)
 {
 	static const int wanted[] = { PTRACE_EVENT_FORK, PTRACE_EVENT_EXEC, PTRACE_EVENT_EXIT };
@@ -204,7 +204,7 @@ static void events(void)
 		}
 		usleep(10000);
 	}
-	EXPECT(seen == 3 && !status, "status %#x after %d events", status, seen);
+	EXPECT(seen == 3 && !status, "status %#x after %d stops", status, seen);
 	if (WIFSTOPPED(status))
 		end(pid);
 }

@@ -171,7 +171,7 @@ static int write_watched(void)
 	return sched_getcpu() != CORE;
 }
 
-/* A debugger's watchpoint fires, and the thread is on its core again when the watchpoint is gone. */
+/* A debugger's watchpoint fires. Without the watchpoint the thread is on its core again. */
 static bool watchpoint_fires(void)
 {
 	const long control = offsetof(struct user, u_debugreg[7]);
@@ -186,7 +186,8 @@ static bool watchpoint_fires(void)
 	/* The first breakpoint is on, for writes of four bytes. */
 	ptrace(PTRACE_POKEUSER, pid, control, 0xd0001);
 	ptrace(PTRACE_CONT, pid, 0, 0);
-	fired = waitpid(pid, &status, 0) == pid && WIFSTOPPED(status) && WSTOPSIG(status) == SIGTRAP;
+	fired = waitpid(pid, &status, 0) == pid && WIFSTOPPED(status) &&
+		WSTOPSIG(status) == SIGTRAP;
 	ptrace(PTRACE_POKEUSER, pid, control, 0);
 	ptrace(PTRACE_CONT, pid, 0, 0);
 	return fired && waitpid(pid, &status, 0) == pid && !status && becomes_idle(CORE);
@@ -200,7 +201,8 @@ static volatile long *counts;
 /* Uses huge pages for ever. The return from an interrupt replaces the selector 1 in ES by 0. */
 static void count_interrupts(void)
 {
-	char *all = mmap(NULL, 9 * HUGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	char *all = mmap(NULL, 9 * HUGE, PROT_READ | PROT_WRITE,
+			 MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	volatile char *pages = all + HUGE - (uintptr_t)all % HUGE;
 	unsigned short selector;
 	int i;
@@ -226,6 +228,15 @@ static long interrupts_by(const char *command)
 	return before < 0 || system(command) || !grows(counts) ? -1 : counts[1] - before;
 }
 
+/* Both kinds of reclaim that Linux has. It fails without huge pages, or if no page was scanned. */
+static const char reclaim[] =
+	"cd /sys/fs/cgroup/marks && grep -q 'anon_thp [1-9]' memory.stat || exit\n"
+	"for kind in n y; do\n"
+	"  echo $kind >/sys/kernel/mm/lru_gen/enabled\n"
+	"  for i in $(seq 20); do echo 8M >memory.reclaim; done\n"
+	"done 2>/dev/null\n"
+	"grep -q 'pgscan [1-9]' memory.stat\n";
+
 /* Linux clears the marks of used pages when it looks for memory, and for tools that watch it. */
 static void check_marks(void)
 {
@@ -233,9 +244,9 @@ static void check_marks(void)
 	pid_t pid;
 
 	counts = shared_page();
-	system("cd /sys/fs/cgroup && mkdir marks && echo +memory >cgroup.subtree_control && "
-	       "fallocate -l 32M /root/swap && chmod 600 /root/swap && mkswap -q /root/swap && "
-	       "swapon /root/swap");
+	system("cd /sys/fs/cgroup && mkdir marks && echo +memory >cgroup.subtree_control");
+	system("cd /root && fallocate -l 32M swap && chmod 600 swap && mkswap -q swap");
+	system("swapon /root/swap");
 	pid = fork();
 	if (!pid) {
 		system("echo $PPID >/sys/fs/cgroup/marks/cgroup.procs");
@@ -243,11 +254,8 @@ static void check_marks(void)
 	}
 	snprintf(number, sizeof(number), "%d", pid);
 	setenv("PID", number, 1);
-	/* Linux has two kinds of reclaim. They come first, while the pages have their marks. */
-	check(!interrupts_by("cd /sys/fs/cgroup/marks && grep -q 'anon_thp [1-9]' memory.stat && "
-			     "for kind in n y; do echo $kind >/sys/kernel/mm/lru_gen/enabled; "
-			     "for i in $(seq 20); do echo 8M >memory.reclaim; done; done 2>/dev/null; "
-			     "grep -q 'pgscan [1-9]' memory.stat"),
+	/* Reclaim comes first, while the pages have their marks. */
+	check(!interrupts_by(reclaim),
 	      "reclaim does not interrupt a core that uses huge pages");
 	check(!interrupts_by("for i in $(seq 20); do echo 1 >/proc/$PID/clear_refs; done"),
 	      "clearing the marks of used pages does not interrupt a core");
