@@ -5,6 +5,7 @@
 //! instructions of all cores in between. That includes the service core's work for a decoupled
 //! thread, but also its unrelated work.
 
+use crate::machine::systems;
 use crate::measure::bench::Bench;
 use crate::measure::bench::trace::{self, Listing};
 use crate::support::progress::Step;
@@ -18,9 +19,7 @@ pub fn measure(bench: &Bench, count: u32) -> Result<Vec<OpFigure>> {
     let compute = bench.split.compute()[0];
     let vendor = operations(bench, "vendor Linux", System::Vendor, &format!("taskset -c {compute}"), count)?;
     let undecoupled = operations(bench, "Tacet, undecoupled", System::TacetDecoupled, "taskset -c 0", count)?;
-    // With DECOUPLE_HELPERS opcost's messages are treated like MPI's: the rank's own core copies
-    // them.
-    let decouple = format!("env DECOUPLE_HELPERS=opcost decouple --now -c {compute}");
+    let decouple = decouple(compute);
     let decoupled = operations(bench, "Tacet, decoupled", System::TacetDecoupled, &decouple, count)?;
     let module = operations(bench, "vendor Linux with the module", System::VendorDecoupled, &decouple, count)?;
     let tacet = undecoupled.into_iter().zip(decoupled).zip(module);
@@ -54,6 +53,39 @@ pub fn channels(bench: &Bench, count: u32) -> Result<()> {
         println!("{name:24} {:12} {ratio:9.2} {:9.0}", cost.insns, cost.median_ns);
     }
     Ok(())
+}
+
+/// Measures what the module and its guard cost, and prints the table.
+pub fn module(bench: &Bench, count: u32) -> Result<()> {
+    let compute = bench.split.compute()[0];
+    let (bound, decoupled) = (format!("taskset -c {compute}"), decouple(compute));
+    let guarded = Bench { words: systems::GUARDED, ..bench.clone() };
+    let vendor = operations(bench, "vendor Linux", System::Vendor, &bound, count)?;
+    let (mut titles, mut columns) = (String::new(), Vec::new());
+    for (title, bench, prefix) in [
+        ("undecoupled, open", bench, &bound),
+        ("undecoupled, guarded", &guarded, &bound),
+        ("decoupled, open", bench, &decoupled),
+        ("decoupled, guarded", &guarded, &decoupled),
+    ] {
+        titles += &format!("{title:>22}");
+        columns.push(operations(bench, title, System::VendorDecoupled, prefix, count)?);
+    }
+    println!("{:34}{:>13}{titles}", "instructions, and times vendor's", "vendor Linux");
+    for (row, vendor) in vendor.iter().enumerate() {
+        print!("{:34}{:13}", vendor.name, vendor.insns);
+        for insns in columns.iter().map(|column| column[row].insns) {
+            print!("{insns:15}{:7.3}", insns as f64 / vendor.insns as f64);
+        }
+        println!();
+    }
+    Ok(())
+}
+
+/// The prefix of a decoupled opcost. With DECOUPLE_HELPERS its messages are treated like MPI's: the
+/// rank's own core copies them.
+fn decouple(core: u32) -> String {
+    format!("env DECOUPLE_HELPERS=opcost decouple --now -c {core}")
 }
 
 fn operations(bench: &Bench, name: &str, system: System, prefix: &str, count: u32) -> Result<Vec<OpCost>> {

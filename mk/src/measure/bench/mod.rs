@@ -87,6 +87,8 @@ enum Part {
     Kernel,
     /// A pipe between two decoupled threads, with --channels and without; on three cores
     Channels,
+    /// Linux's operations under the module, with its guard and without, undecoupled and decoupled
+    Module,
 }
 
 /// Boots of one system.
@@ -106,13 +108,16 @@ struct Figures {
 }
 
 /// Everything that the benches boot.
+#[derive(Clone)]
 pub struct Bench<'a> {
     pub builder: &'a Builder<'a>,
     pub split: Split,
     pub machine: Machine,
     pub image: PathBuf,
     pub plugin: PathBuf,
-    systems: Systems,
+    systems: &'a Systems,
+    /// More words for the kernel's command line.
+    words: &'a str,
 }
 
 /// The systems of the benches. Undecoupled operations on Tacet are measured on the second one's service core.
@@ -130,8 +135,8 @@ impl Arguments {
         if self.part == Some(Part::Kernel) && self.split != (Split { cores: 2, service: Service::first(1) }) {
             bail!("--cores and --service are for Linux: the microkernel's operations run on one core");
         }
-        if self.part == Some(Part::Channels) && (self.json.is_some() || self.trace.is_some()) {
-            bail!("channels prints a table: there is no --json and no --trace for it");
+        if matches!(self.part, Some(Part::Channels | Part::Module)) && (self.json.is_some() || self.trace.is_some()) {
+            bail!("channels and module print a table: there is no --json and no --trace for them");
         }
         self.json.as_deref().map_or(Ok(()), fwq::stored::may_replace)?;
         self.split.check_compute()
@@ -156,7 +161,9 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         write(options, |path| BENCH.write_list(path, &measured.figures))?;
         return Ok(verdict(&measured));
     }
-    let systems = Systems::build(builder, &SYSTEMS)?;
+    let is_module = options.part == Some(Part::Module);
+    let systems =
+        Systems::build(builder, if is_module { &[System::Vendor, System::VendorDecoupled] } else { &SYSTEMS })?;
     let is_channels = options.part == Some(Part::Channels);
     let split = if is_channels { Split { cores: 3, service: Service::first(1) } } else { options.split };
     let bench = Bench {
@@ -165,8 +172,12 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         machine: Machine::new(split.cores, "1G"),
         image: systems.image(builder, &[])?,
         plugin: builder.meter()?.plugin,
-        systems,
+        systems: &systems,
+        words: "",
     };
+    if is_module {
+        return linux::module(&bench, options.count).map(|()| ExitCode::SUCCESS);
+    }
     if is_channels {
         return linux::channels(&bench, options.count).map(|()| ExitCode::SUCCESS);
     }
@@ -227,7 +238,7 @@ impl Bench<'_> {
             image: &self.image,
             keep_image: false,
             files: &[("job.sh".to_owned(), script.into_bytes())],
-            words: "",
+            words: self.words,
             meter: meter.map(|files| (self.plugin.as_path(), files)),
             timeout: Duration::from_secs(600),
         };
