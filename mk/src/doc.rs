@@ -345,7 +345,7 @@ mod tests {
             )* };
         }
         same!(CoreSet Regs TrapFrame DebugRegs MapItem VcpuState LocalCalls DecoupledFrame MessagePage RootBoot LinuxBoot NodeMemory
-              Window Ecam);
+              Window Ecam LateBoot Link);
         assert_eq!(count, abi.structures.len(), "a structure is not compared: {:?}", abi.structures.keys());
     }
 
