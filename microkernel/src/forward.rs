@@ -15,7 +15,7 @@ use crate::decoupled::{page, tell, words};
 use crate::guest::{Trap, load_regs};
 use crate::object::Thread;
 use crate::percore::Core;
-use crate::poll::{LATE_ROUNDS, Seen, watch};
+use crate::poll::{Seen, watch};
 use crate::shared::Shared;
 use crate::{dispatch, get, part, set, signal, word};
 
@@ -38,7 +38,7 @@ fn exchange(core: &Core, thread: &Thread, link: Shared<Link>, trap: Trap) -> ! {
     thread.in_user.set(false);
     words(page).publish(thread.requests());
     signal::ring(link);
-    let is_plain = watch(core, words(page), LATE_ROUNDS) == Seen::Answer
+    let is_plain = watch(core, words(page)) == Seen::Answer
         && u64::from(get!(page.answer)) | get!(page.item_count) | get!(page.debug.control) == 0
         && !core.reschedule.load(Ordering::Relaxed)
         && handshake::next(thread.requests(), true) == Next::Run;

@@ -8,11 +8,11 @@ use kcore::handshake::Frame;
 use crate::percore::Core;
 use crate::shootdown;
 
-/// Rounds of 32 PAUSEs. An answer takes Linux some microseconds, a PAUSE some tens of cycles.
-const ROUNDS: u32 = 32;
-/// After a late start the wake from a halt costs Linux an NMI. So the core outwaits all calls that
-/// do not sleep.
-pub const LATE_ROUNDS: u32 = 600;
+/// Looks before the core halts. An answer takes Linux some microseconds; a look some tens of cycles.
+const POLLS: u32 = 1000;
+/// Rounds of 32 PAUSEs after a late start. The wake from a halt then costs Linux an NMI, so the core
+/// outwaits all calls that do not sleep.
+const LATE_ROUNDS: u32 = 600;
 
 #[derive(PartialEq, Eq)]
 pub enum Seen {
@@ -26,16 +26,27 @@ pub enum Seen {
 /// working.)
 #[inline(never)]
 pub fn poll(core: &Core, frame: Frame) -> Seen {
-    if frame.is_answered() {
-        return Seen::Answer;
+    if core.link().is_some() {
+        return watch(core, frame);
     }
-    watch(core, frame, if core.link().is_some() { LATE_ROUNDS } else { ROUNDS })
+    for _ in 0..POLLS {
+        if frame.is_answered() {
+            return Seen::Answer;
+        }
+        shootdown::serve(core);
+        if core.reschedule.load(Ordering::Relaxed) {
+            return Seen::Request;
+        }
+        spin_loop();
+    }
+    Seen::Nothing
 }
 
-/// Looks a few times in quick succession, and then with more time between the looks: each look
-/// takes the cache line from Linux, which is about to write it.
+/// The long wait after a late start, when no other core asks for shootdowns. It looks a few times in
+/// quick succession, and then with more time between the looks: each look takes the cache line from
+/// Linux, which is about to write it.
 #[inline(always)]
-pub fn watch(core: &Core, frame: Frame, rounds: u32) -> Seen {
+pub fn watch(core: &Core, frame: Frame) -> Seen {
     let is_answered_after = |pauses| {
         (0..pauses).for_each(|_| spin_loop());
         frame.is_answered()
@@ -43,8 +54,7 @@ pub fn watch(core: &Core, frame: Frame, rounds: u32) -> Seen {
     if (0..4).any(|_| is_answered_after(1)) {
         return Seen::Answer;
     }
-    for _ in 0..rounds {
-        shootdown::serve(core);
+    for _ in 0..LATE_ROUNDS {
         if core.reschedule.load(Ordering::Relaxed) {
             return Seen::Request;
         }
