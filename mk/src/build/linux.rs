@@ -11,7 +11,7 @@ use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-const TARBALL: &str = "/usr/src/linux-source-6.12.tar.xz";
+pub const TARBALL: &str = "/usr/src/linux-source-6.12.tar.xz";
 /// The configuration of the vendor Linux that Tacet is compared with: the port's begins with it.
 const DEBIAN_CONFIG: &str = "/usr/src/linux-config-6.12/config.amd64_none_cloud-amd64.xz";
 
@@ -68,12 +68,17 @@ pub fn build(tree: &Tree, cache: &Cache, checker: Option<Checker>) -> Result<Lin
     Ok(Linux { vmlinux, config, modules, sparse })
 }
 
-fn compile(tree: &Tree, cache: &Cache, checker: Option<Checker>) -> Result<PathBuf> {
-    let patches = tree.root().join("linux-guest-patches");
+/// Tells the sources of Linux apart. The package's content changes only with its version, and then so do size and time;
+/// reading 140 MB each time is slow.
+pub fn source_version() -> Result<String> {
     let tarball =
         fs::metadata(TARBALL).with_context(|| format!("cannot read {TARBALL} (package linux-source-6.12)"))?;
-    // The package's content changes only with its version, and then so do size and time; reading 140 MB each time is slow.
-    let source = format!("{} {:?}", tarball.len(), tarball.modified()?);
+    Ok(format!("{} {:?}", tarball.len(), tarball.modified()?))
+}
+
+fn compile(tree: &Tree, cache: &Cache, checker: Option<Checker>) -> Result<PathBuf> {
+    let patches = tree.root().join("linux-guest-patches");
+    let source = source_version()?;
     let debian = debian_config()?;
     // `uname -r` tells the release: on a kept disk, each finds its own modules.
     let release = format!("CONFIG_LOCALVERSION=\"-tacet-{}\"\n", env!("CARGO_PKG_VERSION"));
@@ -104,7 +109,7 @@ fn compile(tree: &Tree, cache: &Cache, checker: Option<Checker>) -> Result<PathB
 
 /// A checker is for the port and Linux's core: without modules its kernel is built in half of the time. A line that is only
 /// left out would get its default, which is often on.
-fn without_modules(config: &str) -> String {
+pub fn without_modules(config: &str) -> String {
     let off = |line: &str| line.strip_suffix("=m").map_or(format!("{line}\n"), |name| format!("# {name} is not set\n"));
     config.lines().map(off).collect()
 }

@@ -3,6 +3,7 @@
 mod archive;
 mod bochs;
 mod debian;
+mod debug_kernel;
 mod debugfs;
 mod disk;
 pub mod earlier;

@@ -60,7 +60,7 @@ fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
     let key = Key::new("module 3").text(&vendor.version).path(&sources)?.path(&init)?;
     cache.stage("module", &key.finish(), |out| {
         let mut step = Step::begin(cache, "Tacet's module for Debian's kernel", 60)?;
-        compile(&mut step, &sources, &[MODULE], &vendor.version, out)?;
+        compile(&mut step, &sources, &[MODULE], vendor, out)?;
         let module = fs::read(out.join(FILE))?;
         let more = vec![Entry::file(&format!("modules/{MODULE}.ko"), 0o644, module)];
         let initramfs = initramfs::make(&vendor.modules, NEEDED_MODULES, &[MODULE], &init, more)?;
@@ -77,14 +77,14 @@ pub fn strays(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
         Key::new("strays 1").text(&vendor.version).path(&sources)?.path(&fs::canonicalize(sources.join("edu.c"))?)?;
     cache.stage("strays", &key.finish(), |out| {
         let mut step = Step::begin(cache, "the modules that test the guard", 20)?;
-        compile(&mut step, &sources, &["stray", "edu"], &vendor.version, out)?;
+        compile(&mut step, &sources, &["stray", "edu"], vendor, out)?;
         step.done();
         Ok(())
     })
 }
 
-/// Compiles the modules of a folder into `out`, without debug information.
-fn compile(step: &mut Step, sources: &Path, modules: &[&str], version: &str, out: &Path) -> Result<()> {
+/// Unpacks the headers of a kernel of Debian's into a folder, and returns the place in which make builds modules.
+fn headers(step: &mut Step, version: &str, into: &Path) -> Result<PathBuf> {
     // Two more packages have the headers that all flavours share, and the tools of the build.
     let name = format!("linux-headers-{version}");
     let packages = [
@@ -92,15 +92,22 @@ fn compile(step: &mut Step, sources: &Path, modules: &[&str], version: &str, out
         vendor::dependency(&name, "linux-headers-")?,
         vendor::dependency(&name, "linux-kbuild-")?,
     ];
-    let headers = tempfile::tempdir_in(out)?;
-    vendor::unpack(step, &packages, headers.path())?;
-    let installed = headers.path().join("usr/src");
+    vendor::unpack(step, &packages, into)?;
+    let installed = into.join("usr/src");
     let own = installed.join(&name);
     // It names the folder where the package would be installed.
     let makefile = fs::read_to_string(own.join("Makefile"))?;
     fs::write(own.join("Makefile"), makefile.replace("/usr/src", &installed.to_string_lossy()))?;
+    Ok(own)
+}
 
+/// Compiles the modules of a folder into `out`, without debug information.
+fn compile(step: &mut Step, sources: &Path, modules: &[&str], vendor: &Vendor, out: &Path) -> Result<()> {
     let work = tempfile::tempdir_in(out)?;
+    let own = match &vendor.tree {
+        Some(tree) => tree.clone(),
+        None => headers(step, &vendor.version, work.path())?,
+    };
     let copy = work.path().join(MODULE);
     let mut command = Command::new("cp");
     command.arg("-rL").arg(sources).arg(&copy);

@@ -1,6 +1,6 @@
 //! Debian's own kernel, unaltered: fetched from the machine's apt sources, with a small initramfs of ours.
 
-use super::initramfs;
+use super::{debug_kernel, initramfs};
 use crate::support::cache::{Cache, Key, sorted_names};
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
@@ -19,6 +19,8 @@ pub enum Series {
     #[default]
     #[value(name = "6.12")]
     Newest,
+    /// 6.12 with KASAN and lockdep, built from Debian's source (an hour of one core, once); only if it is named
+    Debug,
 }
 
 impl Series {
@@ -26,14 +28,7 @@ impl Series {
         match self {
             Self::Stock => "6.1",
             Self::Newest => "6.12",
-        }
-    }
-
-    /// The package that names the newest kernel of the series.
-    fn meta_package(self) -> &'static str {
-        match self {
-            Self::Stock => "linux-image-cloud-amd64",
-            Self::Newest => "linux-image-6.12-cloud-amd64",
+            Self::Debug => "6.12 with KASAN and lockdep",
         }
     }
 }
@@ -50,26 +45,39 @@ pub struct Vendor {
     pub initramfs: PathBuf,
     /// `lib/modules/VERSION`, with its indexes.
     pub modules: PathBuf,
+    /// The tree in which the kernel was built, if that was here. Otherwise packages have its headers.
+    pub tree: Option<PathBuf>,
 }
 
 /// Fetches and unpacks the kernel, or finds that done.
 pub fn build(tree: &Tree, cache: &Cache, series: Series) -> Result<Vendor> {
-    let folder = match tree.built("vendor") {
-        Some(folder) => folder,
-        None => fetch(tree, cache, series)?,
+    let built = (series == Series::Debug).then(|| debug_kernel::build(tree, cache)).transpose()?;
+    let folder = match (tree.built("vendor"), &built) {
+        (Some(folder), _) => folder,
+        (None, Some(built)) => make(tree, cache, &built.to_string_lossy(), |step, into| {
+            step.run(Command::new("cp").arg("-r").arg(built.join("package")).arg(into), "the copy of the kernel")
+        })?,
+        (None, None) => {
+            // These packages name the newest kernel of each series.
+            let newest =
+                if series == Series::Stock { "linux-image-cloud-amd64" } else { "linux-image-6.12-cloud-amd64" };
+            let package = [dependency(newest, "linux-image-")?];
+            make(tree, cache, &package[0], |step, into| unpack(step, &package, into))?
+        }
     };
     let version = fs::read_to_string(folder.join("version"))?;
     let modules = folder.join("package/lib/modules").join(&version);
-    Ok(Vendor { version, vmlinuz: folder.join("vmlinuz"), initramfs: folder.join("initramfs"), modules })
+    let tree = built.map(|built| built.join(debug_kernel::TREE));
+    Ok(Vendor { version, vmlinuz: folder.join("vmlinuz"), initramfs: folder.join("initramfs"), modules, tree })
 }
 
-fn fetch(tree: &Tree, cache: &Cache, series: Series) -> Result<PathBuf> {
-    let package = dependency(series.meta_package(), "linux-image-")?;
+/// Makes the kernel of this `name` ready to boot. `fill` creates a folder with the content of its package.
+fn make(tree: &Tree, cache: &Cache, name: &str, fill: impl FnOnce(&mut Step, &Path) -> Result<()>) -> Result<PathBuf> {
     let init = tree.root().join("mk/image/initramfs");
-    let key = Key::new("vendor 2").text(&package).path(&init)?;
+    let key = Key::new("vendor 2").text(name).path(&init)?;
     cache.stage("vendor", &key.finish(), |out| {
         let mut step = Step::begin(cache, "vendor Linux", 15)?;
-        unpack(&mut step, &[package], &out.join("package"))?;
+        fill(&mut step, &out.join("package"))?;
         let modules = out.join("package/lib/modules");
         let version = sorted_names(&modules)?.into_iter().next().context("Debian's kernel has no modules")?;
         let mut command = Command::new("/sbin/depmod");
