@@ -218,7 +218,7 @@ impl Arguments {
 
     /// The kernels of Debian's that are to be tested.
     fn kernels(&self) -> impl Iterator<Item = Series> {
-        Series::value_variants().iter().copied().filter(|&series| self.kernel.is_none_or(|one| one == series))
+        self.kernel.map_or(vec![Series::Stock, Series::Newest], |one| vec![one]).into_iter()
     }
 
     /// Whether Coccinelle is to run.
@@ -284,7 +284,8 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             Suite::Guest => guest::run(&builder.with_checker(options.checker), filter, &mut tally)?,
             Suite::Module => {
                 for series in options.kernels() {
-                    let module = module::Tests::new(builder, series, options.guarded, filter);
+                    let module =
+                        module::Tests::new(builder, series, options.guarded, filter).for_launches(options.launches);
                     module.life(options.launches, &mut tally)?;
                     module.programs(&mut tally)?;
                     module.cells(options.changes, &mut tally)?;

@@ -5,6 +5,7 @@ use super::modes;
 use super::output::read_suite;
 use super::tally::Tally;
 use crate::build::{Builder, Series};
+use crate::machine::devices::Devices;
 use crate::machine::job::{self, Job, JobFile, Outcome};
 use crate::machine::qemu::Machine;
 use crate::machine::split::{Service, Split};
@@ -33,13 +34,21 @@ pub struct Tests<'a> {
     series: Series,
     guarded: bool,
     filter: Option<&'a str>,
+    /// Whether the machines run in the newer QEMU, which also has an x2APIC.
+    newer_qemu: bool,
 }
 
 impl<'a> Tests<'a> {
     const BOOTS: [&'static str; 3] = ["life", "programs", "cells"];
 
     pub fn new(builder: &Builder<'a>, series: Series, guarded: bool, filter: Option<&'a str>) -> Self {
-        Self { builder: builder.with_series(series), series, guarded, filter }
+        Self { builder: builder.with_series(series), series, guarded, filter, newer_qemu: false }
+    }
+
+    /// Chooses the emulator for so many launches. Each launch patches Linux's code. Debian's own QEMU now and then
+    /// executes a stale copy of patched code, and would hardly ever get through hundreds of launches.
+    pub fn for_launches(self, launches: u64) -> Self {
+        Self { newer_qemu: launches > 50, ..self }
     }
 
     /// Launches, moves, hotplug, KVM, suspend, kexec, a crash, and threads that compute cores cannot run.
@@ -173,6 +182,13 @@ impl<'a> Tests<'a> {
         if self.guarded {
             arguments = format!("{arguments} {}", systems::GUARDED);
         }
+        // The checkers make Linux ten times as slow: its watchdog would take the boot for a lockup.
+        let timeout = if self.series == Series::Debug {
+            arguments += " nosoftlockup";
+            10 * timeout
+        } else {
+            timeout
+        };
         let job = Job {
             machine: &Machine::new(split.cores, memory),
             system: built.booted(System::VendorDecoupled, &split, &arguments)?,
@@ -184,6 +200,12 @@ impl<'a> Tests<'a> {
             timeout,
         };
         let name = format!("{title}: the machine boots and powers off");
-        Ok(job::succeed(&job, title).inspect_err(|error| tally.fail(&name, &format!("{error:#}"))).ok())
+        let outcome = if self.newer_qemu {
+            let outcome = job::run_on(&job, &Devices::default(), self.builder.newer_qemu()?.command(), |_| {})?;
+            outcome.expect_success(title).map(|()| outcome)
+        } else {
+            job::succeed(&job, title)
+        };
+        Ok(outcome.inspect_err(|error| tally.fail(&name, &format!("{error:#}"))).ok())
     }
 }
