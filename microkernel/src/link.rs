@@ -1,8 +1,6 @@
 //! Serves the requests that a running Linux makes of a core after a late start. The protocol is in
 //! `abi::Link`.
 
-use core::sync::atomic::Ordering;
-
 use abi::{Error, LATE_CAP_THREAD, LINK_CALL, LINK_FLUSH, LINK_STOP, Link};
 use kcore::handshake;
 
@@ -22,15 +20,16 @@ fn lender(guest: &Thread) -> &Lender {
 #[inline]
 pub fn serve(core: &Core) -> bool {
     let (Some(link), Some(guest)) = (core.link(), core.guest()) else { return true };
-    let asked = word!(link.asked).load(Ordering::SeqCst);
-    let requests = word!(link.requests).swap(0, Ordering::SeqCst);
-    if requests & (LINK_CALL | LINK_STOP) != 0 {
-        direct_thread(guest, link, requests);
-    }
-    if requests & LINK_FLUSH != 0 {
-        flush(core, lender(guest));
-    }
-    word!(link.served).store(asked, Ordering::Release);
+    let words =
+        handshake::Link { requests: word!(link.requests), asked: word!(link.asked), served: word!(link.served) };
+    let requests = words.serve(|requests| {
+        if requests & (LINK_CALL | LINK_STOP) != 0 {
+            direct_thread(guest, link, requests);
+        }
+        if requests & LINK_FLUSH != 0 {
+            flush(core, lender(guest));
+        }
+    });
     requests & (LINK_CALL | LINK_STOP) == 0
 }
 

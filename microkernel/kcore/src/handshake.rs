@@ -218,6 +218,27 @@ impl Frame<'_> {
     }
 }
 
+/// The words by which a running Linux asks a core after a late start (`abi::Link`).
+#[derive(Clone, Copy)]
+pub struct Link<'a> {
+    pub requests: &'a AtomicU32,
+    pub asked: &'a AtomicU32,
+    pub served: &'a AtomicU32,
+}
+
+impl Link<'_> {
+    /// Compute core: takes all requests, lets `work` do them, and tells Linux so. Returns the requests.
+    #[inline(always)]
+    pub fn serve(&self, work: impl FnOnce(u32)) -> u32 {
+        // Linux sets its bits before it counts. So the bits of all requests up to this count are taken next.
+        let asked = self.asked.load(Ordering::SeqCst);
+        let requests = self.requests.swap(0, Ordering::SeqCst);
+        work(requests);
+        self.served.store(asked, Ordering::Release);
+        requests
+    }
+}
+
 /// Begins an era, a grace period: a core that has entered it no longer uses anything that was taken
 /// away before. `last` is the latest era.
 pub fn begin_era(last: &AtomicU64) -> u64 {

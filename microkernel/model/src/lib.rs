@@ -45,6 +45,7 @@ use untyped::{Pages, Untyped, create_with};
 
 mod decoupled;
 mod derivation;
+mod link;
 mod revocation;
 mod shootdown;
 mod stop;
