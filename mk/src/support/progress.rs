@@ -39,6 +39,8 @@ pub struct Step {
     told: Instant,
     /// The shortest time, in seconds, that was shown as left.
     left: f64,
+    /// The moment at which `left` last became shorter.
+    promised: Instant,
     /// Lines that are shown below the progress, each with a line break before it.
     below: String,
     history: PathBuf,
@@ -70,6 +72,7 @@ impl Step {
             bar,
             told: Instant::now(),
             left: f64::INFINITY,
+            promised: Instant::now(),
             below: String::new(),
             history,
             log,
@@ -98,8 +101,10 @@ impl Step {
     /// relative to the last run's.
     pub fn tell(&mut self, fraction: Option<f64>, what: &str) {
         let (fraction, left) = outlook(fraction, self.started.elapsed().as_secs_f64(), self.expected.seconds);
-        let words = in_words(left, self.left);
-        self.left = self.left.min(left);
+        if left < self.left {
+            (self.left, self.promised) = (left, Instant::now());
+        }
+        let words = in_words(left, self.left, self.promised.elapsed().as_secs_f64());
         let what = if what.is_empty() { String::new() } else { format!(" ({what})") };
         let below = &self.below;
         let interval = if below.is_empty() { PLAIN_INTERVAL } else { LIVE_INTERVAL };
@@ -211,13 +216,13 @@ fn outlook(fraction: Option<f64>, elapsed: f64, expected: f64) -> (f64, f64) {
     (shown, left)
 }
 
-/// The time that is left. It never grows: if the estimate does by more than a fifth, the step takes longer than the last
-/// time that was shown, `least`, has promised.
-fn in_words(left: f64, least: f64) -> String {
-    if left <= 0.0 || left > 1.2 * least + 20.0 {
+/// The time that is left, which never grows. `least` is the shortest time that was shown, `since` seconds ago. A step
+/// takes longer than expected if it will exceed that promise by more than a fifth.
+fn in_words(left: f64, least: f64, since: f64) -> String {
+    if left <= 0.0 || left + since > 1.2 * least + 20.0 {
         return "longer than expected".into();
     }
-    format!("about {} left", duration(left.min(least).max(1.0)))
+    format!("about {} left", duration(least.max(1.0)))
 }
 
 /// A duration in words, for people: `5 s`, `3 min 20 s`, `1 h 5 min`.
@@ -247,10 +252,15 @@ mod tests {
 
     #[test]
     fn the_time_left_never_grows() {
-        assert_eq!(in_words(30.0, f64::INFINITY), "about 30 s left");
-        assert_eq!(in_words(35.0, 30.0), "about 30 s left");
-        assert_eq!(in_words(90.0, 30.0), "longer than expected");
-        assert_eq!(in_words(-1.0, 30.0), "longer than expected");
+        assert_eq!(in_words(30.0, 30.0, 0.0), "about 30 s left");
+        assert_eq!(in_words(35.0, 30.0, 5.0), "about 30 s left");
+        assert_eq!(in_words(90.0, 30.0, 5.0), "longer than expected");
+        assert_eq!(in_words(-1.0, 30.0, 5.0), "longer than expected");
+    }
+
+    #[test]
+    fn a_step_that_stands_still_does_not_promise_its_end_for_ever() {
+        assert_eq!(in_words(3.0, 2.0, 60.0), "longer than expected");
     }
 
     #[test]
