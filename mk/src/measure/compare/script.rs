@@ -102,7 +102,12 @@ fn script(
     let name = quoted(&program.command[0]);
     let arguments = program.command[1..].iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ");
     let words = format!("{name} {arguments}");
-    let service = cores::list(&split.service.cores().collect::<Vec<_>>());
+    // The launcher stays off the ranks' cores. Under the module Linux has those cores until the
+    // ranks are decoupled, and no user would forbid it to start the ranks there.
+    let confined = match system {
+        System::VendorDecoupled => String::new(),
+        _ => format!("taskset -c {} ", cores::list(&split.service.cores().collect::<Vec<_>>())),
+    };
     let start = match program.threads {
         // In a statically linked program only the main thread can be decoupled, and decouple
         // refuses the option -t for it.
@@ -165,8 +170,7 @@ run() {{ # ACTIVITY
         beside="$beside $!"
         until on $node 'test -s /run/beside.pid'; do sleep 0.1; kill -0 $! || break; done
     done
-    # The launcher stays on the service cores, as where ranks are decoupled.
-    taskset -c {service} stopwatch --timeout {timeout} --json $results/$1.json --output $results/$1.output -- \
+    {confined}stopwatch --timeout {timeout} --json $results/$1.json --output $results/$1.output -- \
         $launcher {start} {words}
     output=$results/$1.output
     {answer}
