@@ -2,9 +2,10 @@
 # SPDX-License-Identifier: GPL-2.0
 # The module beside everything else that happens to a machine: life.sh LAUNCHES
 #
-# The machine has the cores 0 to 2, and the module is loaded. The folder has module-test,
-# decouple-stress, decouple.ko, vmlinuz and initramfs. The script runs three times: after the boot,
-# after a kexec, and in the crash kernel. It appends a line for each check to /root/life.
+# The machine has the cores 0 to 2, and the module and stale.ko are loaded. The folder has
+# module-test, decouple-stress, decouple.ko, vmlinuz and initramfs. The script runs three times:
+# after the boot, after a kexec, and in the crash kernel.
+# It appends a line for each check to /root/life.
 launches=$1
 cpus=/sys/devices/system/cpu
 driver=/sys/kernel/decouple
@@ -15,13 +16,18 @@ guarded=$(grep -o 'guarded=1' /proc/cmdline)
 check() {
 	name=$1
 	shift
-	if ("$@") >/tmp/said 2>&1; then
+	# If the machine stands still, its console tells in which check.
+	echo "check: $name"
+	if ("$@") 4>&1 >/tmp/said 2>&1; then
 		echo "ok $name"
 	else
 		tail -n 10 /tmp/said
 		echo "not ok $name"
 	fi >>/root/life
 }
+
+# progress TURN: a line on the console after every hundred turns of a check
+progress() { [ $(($1 % 100)) != 0 ] || echo "progress: $name: $1 done" >&4; }
 
 # Repeats a shell command until it succeeds, for a minute at most.
 soon() {
@@ -81,15 +87,17 @@ launches() {
 		insmod decouple.ko ${guarded:+"$guarded"} && decouple -c $((1 + turn % 2)) -p $process &&
 			tacet off --force >/dev/null &&
 			online 0-2 || return
+		progress "$turn"
 	done
 	kill $process && kill "$load"
 }
 
 moves() {
 	start_load
-	for _ in $(seq $((launches / 2))); do
+	for turn in $(seq 2 2 "$launches"); do
 		corectl move 2 --to service >/dev/null && ! decouple -c 2 true 2>/dev/null &&
 			corectl move 2 --to compute >/dev/null && decouple -c 2 true || return
+		progress "$turn"
 	done
 	kill "$load"
 }
@@ -190,6 +198,8 @@ case $(cat /proc/cmdline) in
 	on >/dev/null
 	check 'the machine sleeps only without decoupled threads, and decouples afterwards' suspend
 	check 'the log has no complaint' log_is_clean
+	met=$(cat /sys/module/stale/parameters/met)
+	[ "$met" = 0 ] || echo "progress: QEMU has executed $met stale breakpoints (stale.c)"
 	# The console is to show that the module stops its cores.
 	spin_on 1 && sync && dmesg -n 7 && ./module-test kexec "$words life=again"
 	;;

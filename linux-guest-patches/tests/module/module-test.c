@@ -14,6 +14,7 @@
 #include <sched.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <time.h>
 #include <ucontext.h>
 #include <asm/prctl.h>
 #include <sys/ptrace.h>
@@ -282,18 +283,28 @@ static long bells(void)
 	return sum;
 }
 
+static long milliseconds(void)
+{
+	struct timespec time;
+
+	clock_gettime(CLOCK_MONOTONIC, &time);
+	return time.tv_sec * 1000 + time.tv_nsec / 1000000;
+}
+
+/* The work outlasts the context's polling, also in an emulator whose cores take turns of 100 ms. */
 static int compute_and_call(void)
 {
-	long before = bells();
+	long before = bells(), end;
 	volatile long work;
 	int i;
 
-	for (i = 0; i < 40; i++) {
-		for (work = 0; work < 3000000; work++)
-			;
+	for (i = 0; i < 8; i++) {
+		for (end = milliseconds() + 300; milliseconds() < end;)
+			for (work = 0; work < 1000000; work++)
+				;
 		getppid();
 	}
-	return bells() - before < 20;
+	return bells() - before < 4;
 }
 
 /* Runs a guest in real mode that writes 42 to a port. */

@@ -162,9 +162,9 @@ impl<'a> Builder<'a> {
         module::sources(self.tree, &self.cache)
     }
 
-    /// The folder with the modules that test the guard.
-    pub fn stray_modules(&self) -> Result<PathBuf> {
-        module::strays(self.tree, &self.cache, &self.vendor()?)
+    /// The folder with the modules that tests load.
+    pub fn test_modules(&self) -> Result<PathBuf> {
+        module::for_tests(self.tree, &self.cache, &self.vendor()?)
     }
 
     /// The root file system, a raw ext4 image.

@@ -70,14 +70,16 @@ fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
     })
 }
 
-/// Builds `stray.ko` and `edu.ko`, which test the guard, or finds them built. Returns their folder.
-pub fn strays(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
-    let sources = tree.root().join("linux-guest-patches/tests/module/stray");
-    let key =
-        Key::new("strays 1").text(&vendor.version).path(&sources)?.path(&fs::canonicalize(sources.join("edu.c"))?)?;
-    cache.stage("strays", &key.finish(), |out| {
-        let mut step = Step::begin(cache, "the modules that test the guard", 20)?;
-        compile(&mut step, &sources, &["stray", "edu"], vendor, out)?;
+/// Builds the modules that tests load, or finds them built. Returns their folder.
+pub fn for_tests(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
+    let sources = tree.root().join("linux-guest-patches/tests/module/kernel");
+    let key = Key::new("test modules 1")
+        .text(&vendor.version)
+        .path(&sources)?
+        .path(&fs::canonicalize(sources.join("edu.c"))?)?;
+    cache.stage("test-modules", &key.finish(), |out| {
+        let mut step = Step::begin(cache, "the modules that tests load", 20)?;
+        compile(&mut step, &sources, &["stray", "edu", "stale"], vendor, out)?;
         step.done();
         Ok(())
     })

@@ -79,12 +79,9 @@ impl Outcome {
         self.folder
     }
 
-    /// QEMU before 8.1 sometimes executes a stale translation of code that the kernel patches: the breakpoint that was
-    /// there for a moment.
     fn met_stale_code(&self) -> bool {
-        // Linux 6.12 puts "Oops: " before these words, and 6.1 does not.
-        // Early in a boot, as after a kexec, only the serial port has them.
-        [&self.console, &self.log].iter().any(|text| text.contains("int3: 0000 [#1]"))
+        // Early in a boot, as after a kexec, only the serial port has the text.
+        tells_of_stale_code(&self.console) || tells_of_stale_code(&self.log)
     }
 
     /// An error unless the script ended with status 0.
@@ -101,20 +98,38 @@ impl Outcome {
     }
 }
 
+/// QEMU sometimes executes a stale translation of code that the kernel patches: the breakpoint that was there for a
+/// moment. A breakpoint that the kernel's dump shows in memory (`cc`) is real, as in the code of an unloaded module.
+fn tells_of_stale_code(text: &str) -> bool {
+    // Linux 6.12 puts "Oops: " before these words, and 6.1 does not.
+    let Some((_, dump)) = text.split_once("int3: 0000 [#1]") else { return false };
+    !dump.lines().find(|line| line.contains("Code: ")).is_some_and(|line| line.contains("cc <"))
+}
+
+/// The last lines of a console. If Linux has crashed before them, the beginning of its first report, too: that names the cause.
 fn tail(text: &str) -> String {
+    const LINES: usize = 40;
     let lines: Vec<&str> = text.lines().collect();
-    lines[lines.len().saturating_sub(40)..].iter().map(|line| format!("    {line}\n")).collect()
+    let (earlier, last) = lines.split_at(lines.len().saturating_sub(LINES));
+    let crash = earlier.iter().position(|line| line.contains("] BUG: ") || line.contains("] Oops: "));
+    let report = crash.map_or(&[][..], |at| &earlier[at..earlier.len().min(at + 2 * LINES)]);
+    report.iter().chain(crash.map(|_| &"...")).chain(last).map(|line| format!("    {line}\n")).collect()
 }
 
 /// Runs a job whose script must end with status 0. `what` is the job's name in messages.
 pub fn succeed(job: &Job, what: &str) -> Result<Outcome> {
-    let mut outcome = run(job, |_| {})?;
+    succeed_watched(job, what, |_| {})
+}
+
+/// Like [`succeed`], with the `each` of [`run`].
+pub fn succeed_watched(job: &Job, what: &str, mut each: impl FnMut(Option<&str>)) -> Result<Outcome> {
+    let mut outcome = run(job, &mut each)?;
     for _ in 1..VENDOR_BOOTS {
         if !outcome.met_stale_code() {
             break;
         }
         eprintln!("mk: {what}: its kernel panicked because of a bug in QEMU, booted again");
-        outcome = run(job, |_| {})?;
+        outcome = run(job, &mut each)?;
     }
     outcome.expect_success(what)?;
     Ok(outcome)
@@ -249,6 +264,19 @@ mod tests {
         let out = folder.path().join("out");
         tar::Archive::new(File::open(&path).unwrap()).unpack(&out).unwrap();
         assert_eq!(fs::read(out.join("d/odd")).unwrap(), vec![7; 1000]);
+    }
+
+    #[test]
+    fn a_breakpoint_that_is_in_memory_is_not_blamed_on_qemu() {
+        assert!(tells_of_stale_code("Oops: int3: 0000 [#1] SMP\nCode: 00 00 eb <3c> 4d 85\n"));
+        assert!(!tells_of_stale_code("Oops: int3: 0000 [#1] SMP\nCode: cc cc cc <cc> cc cc\n"));
+    }
+
+    #[test]
+    fn a_long_crash_report_keeps_its_cause() {
+        let shown = tail(&format!("boot\n[ 1.0] BUG: the cause\n{}end\n", "frame\n".repeat(500)));
+        assert!(shown.starts_with("    [ 1.0] BUG: the cause\n") && shown.ends_with("    end\n"), "{shown}");
+        assert!(shown.lines().count() < 130);
     }
 
     #[test]

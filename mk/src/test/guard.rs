@@ -55,7 +55,7 @@ pub fn run(builder: &Builder, series: Series, filter: Option<&str>, tally: &mut 
 }
 
 fn make_initramfs(builder: &Builder, folder: &Path) -> Result<Vec<u8>> {
-    let (root, strays) = (builder.tree().root(), builder.stray_modules()?);
+    let (root, strays) = (builder.tree().root(), builder.test_modules()?);
     let tests = root.join("linux-guest-patches/tests");
     let mut files: Vec<Entry> = ["bin", "dev", "proc", "sys"].map(Entry::folder).into();
     files.push(Entry::file("init", 0o755, INIT.replace("BEGIN", BEGIN).replace("END", bochs::END).into()));

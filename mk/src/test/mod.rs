@@ -284,8 +284,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             Suite::Guest => guest::run(&builder.with_checker(options.checker), filter, &mut tally)?,
             Suite::Module => {
                 for series in options.kernels() {
-                    let module =
-                        module::Tests::new(builder, series, options.guarded, filter).for_launches(options.launches);
+                    let module = module::Tests::new(builder, series, options.guarded, filter);
                     module.life(options.launches, &mut tally)?;
                     module.programs(&mut tally)?;
                     module.cells(options.changes, &mut tally)?;

@@ -5,7 +5,6 @@ use super::modes;
 use super::output::read_suite;
 use super::tally::Tally;
 use crate::build::{Builder, Series};
-use crate::machine::devices::Devices;
 use crate::machine::job::{self, Job, JobFile, Outcome};
 use crate::machine::qemu::Machine;
 use crate::machine::split::{Service, Split};
@@ -34,21 +33,13 @@ pub struct Tests<'a> {
     series: Series,
     guarded: bool,
     filter: Option<&'a str>,
-    /// Whether the machines run in the newer QEMU, which also has an x2APIC.
-    newer_qemu: bool,
 }
 
 impl<'a> Tests<'a> {
     const BOOTS: [&'static str; 3] = ["life", "programs", "cells"];
 
     pub fn new(builder: &Builder<'a>, series: Series, guarded: bool, filter: Option<&'a str>) -> Self {
-        Self { builder: builder.with_series(series), series, guarded, filter, newer_qemu: false }
-    }
-
-    /// Chooses the emulator for so many launches. Each launch patches Linux's code. Debian's own QEMU now and then
-    /// executes a stale copy of patched code, and would hardly ever get through hundreds of launches.
-    pub fn for_launches(self, launches: u64) -> Self {
-        Self { newer_qemu: launches > 50, ..self }
+        Self { builder: builder.with_series(series), series, guarded, filter }
     }
 
     /// Launches, moves, hotplug, KVM, suspend, kexec, a crash, and threads that compute cores cannot run.
@@ -57,6 +48,7 @@ impl<'a> Tests<'a> {
         let (programs, kernel) = (compile(&self.builder)?.join("bin"), self.builder.vendor_with_module()?);
         let script = format!(
             "cd /run/job\n\
+             [ -e /root/life ] || insmod stale.ko || exit\n\
              [ -e /root/life ] || (timeout 600 ./module-test; echo status $?) >/root/module-test 2>&1\n\
              sh life.sh {launches}\n\
              cp /root/life /root/module-test results/\n\
@@ -69,6 +61,7 @@ impl<'a> Tests<'a> {
             ("module-test", programs.join("module-test")),
             ("decouple-stress", programs.join("decouple-stress")),
             ("decouple.ko", self.builder.module()?),
+            ("stale.ko", self.builder.test_modules()?.join("stale.ko")),
             ("vmlinuz", kernel.vmlinuz),
             ("initramfs", kernel.initramfs),
         ] {
@@ -200,12 +193,11 @@ impl<'a> Tests<'a> {
             timeout,
         };
         let name = format!("{title}: the machine boots and powers off");
-        let outcome = if self.newer_qemu {
-            let outcome = job::run_on(&job, &Devices::default(), self.builder.newer_qemu()?.command(), |_| {})?;
-            outcome.expect_success(title).map(|()| outcome)
-        } else {
-            job::succeed(&job, title)
-        };
+        let outcome = job::succeed_watched(&job, title, |line| {
+            if let Some(progress) = line.and_then(|line| line.strip_prefix("progress: ")) {
+                eprintln!("mk: {title}: {progress}");
+            }
+        });
         Ok(outcome.inspect_err(|error| tally.fail(&name, &format!("{error:#}"))).ok())
     }
 }

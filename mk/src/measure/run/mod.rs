@@ -600,7 +600,7 @@ impl Bench {
     }
 }
 
-/// A boot for each activity by `boot`. QEMU before 8.1 sometimes runs a stale translation of code
+/// A boot for each activity by `boot`. QEMU sometimes runs a stale translation of code
 /// that the kernel patches while another CPU translates it, and the kernel panics or stands still.
 /// In the storm, tracing, kprobes and modules patch vendor Linux in this way. Such a boot is
 /// repeated, up to [`VENDOR_BOOTS`] boots in all, and the report mentions it.
