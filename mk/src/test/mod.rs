@@ -37,6 +37,7 @@ mod packages;
 mod program;
 mod released;
 mod serial;
+mod session;
 #[cfg(test)]
 mod size;
 mod smp;
@@ -104,6 +105,8 @@ enum Suite {
     Guard,
     /// Not part of everything: the Debian packages, on a machine that has nothing else of Tacet's
     Package,
+    /// Not part of everything: a first session with the packages, under the meter; writes out/session.svg
+    Session,
     /// Short measurements: decoupled ranks meet nothing, and a program is compared
     Noise,
 }
@@ -213,7 +216,7 @@ impl Arguments {
 
     /// Whether Debian packages are to be made.
     pub fn wants_packages(&self) -> bool {
-        self.suite == Some(Suite::Package)
+        matches!(self.suite, Some(Suite::Package | Suite::Session))
     }
 
     /// The kernels of Debian's that are to be tested.
@@ -292,6 +295,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             }
             Suite::Guard => options.kernels().try_for_each(|series| guard::run(builder, series, filter, &mut tally))?,
             Suite::Package => packages::run(builder, filter, &mut tally)?,
+            Suite::Session => session::run(builder, &mut tally)?,
             Suite::Smp => {
                 let split = (options.split.cores, options.split.service.cores().count() as u32);
                 let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));

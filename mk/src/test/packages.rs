@@ -4,7 +4,7 @@
 use super::output::read_suite;
 use super::tally::Tally;
 use crate::build::Builder;
-use crate::machine::job::{self, Job, JobFile};
+use crate::machine::job::{self, Job, JobFile, Outcome};
 use crate::machine::qemu::{Machine, System};
 use crate::package;
 use crate::support::cache::sorted_names;
@@ -19,7 +19,7 @@ const TITLE: &str = "package";
 const LINTIAN: &str = "package: lintian has no error and no warning beyond the listed exceptions";
 
 /// Before: what mk has put into the image goes, and a list of all files is made. The job itself runs from /usr/local/sbin.
-const BEGIN: &str = r"cd /run/job
+pub const BEGIN: &str = r"cd /run/job
 find /usr/local/bin /usr/local/lib /usr/local/include /usr/local/sbin/tacet -type f -delete
 cd /usr/lib && rm -f x86_64-linux-gnu/lib*couple.so x86_64-linux-gnu/libgossip.so x86_64-linux-gnu/libftcoll.so
 rm -f x86_64-linux-gnu/libscr.so x86_64-linux-gnu/libgossip_*.so systemd/system/gossip-mgr.service
@@ -73,10 +73,8 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     if filter.is_none_or(|filter| LINTIAN.contains(filter)) {
         tally.record(LINTIAN, lintian(builder, folder.path()));
     }
-    let mut files: Vec<JobFile> = vec![("version".into(), env!("CARGO_PKG_VERSION").into())];
-    for name in sorted_names(folder.path())? {
-        files.push((name.clone(), fs::read(folder.path().join(&name))?));
-    }
+    let mut files = files_of(folder.path())?;
+    files.push(("version".into(), env!("CARGO_PKG_VERSION").into()));
     let mut script = format!("{BEGIN}{{\n");
     for (name, command) in STEPS {
         let name = job::quoted(name);
@@ -87,6 +85,23 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     script.push_str("echo status 0\n} >results/package 2>&1\nsync\nexit 0\n");
     files.push(("job.sh".into(), script.into_bytes()));
 
+    match boot(builder, &files, None)? {
+        Ok(outcome) => {
+            let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
+            read_suite(&outcome.results().join(TITLE), TITLE, false, &wanted, tally);
+        }
+        Err(error) => tally.fail("package: Debian boots with them and powers off", &format!("{error:#}")),
+    }
+    Ok(())
+}
+
+/// The files of a folder, for a job.
+pub fn files_of(folder: &Path) -> Result<Vec<JobFile>> {
+    sorted_names(folder)?.into_iter().map(|name| Ok((name.clone(), fs::read(folder.join(name))?))).collect()
+}
+
+/// Runs a job on a Debian that has what the packages depend on. The inner error is the job's.
+pub fn boot(builder: &Builder, files: &[JobFile], meter: Option<(&Path, &[(&str, &Path)])>) -> Result<Result<Outcome>> {
     let vendor = builder.vendor()?;
     let control = fs::read_to_string(builder.tree().root().join("mk/package/debian/control"))?;
     let mut needed = dependencies(&control, "tacet");
@@ -96,19 +111,12 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         system: System::Vendor { kernel: &vendor, arguments: "" },
         image: &builder.vendor_image_with(&needed)?,
         keep_image: false,
-        files: &files,
+        files,
         words: "",
-        meter: None,
+        meter,
         timeout: Duration::from_secs(3600),
     };
-    match job::succeed(&job, TITLE) {
-        Ok(outcome) => {
-            let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
-            read_suite(&outcome.results().join(TITLE), TITLE, false, &wanted, tally);
-        }
-        Err(error) => tally.fail("package: Debian boots with them and powers off", &format!("{error:#}")),
-    }
-    Ok(())
+    Ok(job::succeed(&job, TITLE))
 }
 
 /// The exceptions are in mk/package/debian/*.lintian-overrides, each with its reason.

@@ -1,0 +1,152 @@
+//! A first session with the packages on a Debian 12 that has nothing of Tacet's. The meter watches it,
+//! and its recording is the README's picture.
+
+use super::packages;
+use super::tally::Tally;
+use crate::build::Builder;
+use crate::machine::job::{self, JobFile};
+use crate::package;
+use anyhow::{Context, Result, ensure};
+use fs_err as fs;
+use fwq::meter::Meter;
+use fwq::quantum::own_instructions;
+use std::fmt::Write;
+
+const WORK: u32 = 13;
+/// Quanta of each of the two ranks, in each run.
+const SAMPLES: usize = 20_000;
+/// Open and guarded, each quiet and under the storm.
+const RUNS: usize = 4;
+/// The picture shortens each longer wait to so many seconds.
+const LONGEST_WAIT: f64 = 2.5;
+/// Seconds for which the picture shows the end.
+const END_SECONDS: f64 = 8.0;
+/// The picture shows so many of the last lines that a command prints, and so many of their characters.
+const LINES: usize = 6;
+const COLUMNS: usize = 118;
+/// The height of the picture, in lines.
+const ROWS: usize = 18;
+
+/// Runs the session, and writes `out/session.svg`.
+pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
+    let (folder, counts) = (tempfile::tempdir()?, tempfile::NamedTempFile::new()?);
+    package::build(builder, folder.path())?;
+    let mut files: Vec<JobFile> = packages::files_of(folder.path())?;
+    files.retain(|(name, _)| name.starts_with("decouple") || name.starts_with("fwq"));
+    // The storm makes Linux patch its code, which QEMU does not always survive.
+    files.push(("stale.ko".into(), fs::read(builder.test_modules()?.join("stale.ko"))?));
+    let mut script = packages::BEGIN.to_owned() + "insmod stale.ko || exit\n";
+    // Open MPI would look for its launcher by a system call between the quanta (docs/measuring.md).
+    script += "export OMPI_MCA_mpi_yield_when_idle=0 OMPI_MCA_mpi_event_tick_rate=0\n\
+               enter() {\n\
+               echo \"$1\"; begin=$(date +%s); eval \"$1\" >out 2>&1 || { cat out; exit 1; }\n\
+               { printf '\\f%s %s\\n' $(($(date +%s) - begin)) \"$1\"; cat out; } >>results/session\n\
+               }\n";
+    script.extend(commands().iter().map(|command| format!("enter {}\n", job::quoted(command))));
+    files.push(("job.sh".into(), (script + "exit 0\n").into_bytes()));
+
+    let plugin = builder.meter()?.plugin;
+    let outcome = packages::boot(builder, &files, Some((&plugin, &[("out", counts.path())])))?;
+    let name = "session: install, two ranks open and guarded, quiet and under the storm, tacet off, KVM";
+    let verdict = outcome.and_then(|outcome| {
+        let verdict = judge(&Meter::read(counts.path())?)?;
+        let picture = draw(&fs::read_to_string(outcome.results().join("session"))?, &verdict)?;
+        fs::create_dir_all("out")?;
+        fs::write("out/session.svg", picture)?;
+        println!("{verdict}\nout/session.svg");
+        Ok(())
+    });
+    tally.record(name, verdict);
+    Ok(())
+}
+
+fn commands() -> Vec<String> {
+    let measure = format!("mpirun -n 2 decouple mpi-fwq --mode step --work {WORK} --samples {SAMPLES}");
+    [
+        "dpkg -i decouple*.deb fwq*.deb",
+        "tacet report",
+        "tacet on",
+        &measure,
+        "tacet-storm --cpu 0 --ready stormy >/dev/null & until [ -e stormy ]; do sleep 1; done",
+        &measure,
+        "tacet off && tacet on --guarded",
+        &measure,
+        "kill $! && wait    # the storm ends",
+        &measure,
+        "decouple status",
+        "tacet off && nproc",
+        "modprobe kvm_amd && ls /dev/kvm",
+    ]
+    .map(str::to_owned)
+    .into()
+}
+
+/// The meter's verdict; an error if any instruction was stolen.
+fn judge(meter: &Meter) -> Result<String> {
+    let quanta: Vec<_> = meter.quanta.iter().filter(|quantum| quantum.run.is_some()).collect();
+    let hit = quanta.iter().filter(|quantum| quantum.counts.total() != own_instructions(1 << WORK)).count();
+    ensure!(quanta.len() == 2 * RUNS * SAMPLES, "the meter saw {} quanta, not {}", quanta.len(), 2 * RUNS * SAMPLES);
+    ensure!(hit == 0, "{hit} of {} quanta lost instructions", quanta.len());
+    Ok(format!("The meter in the emulator: no instruction was stolen in {} quanta.", quanta.len()))
+}
+
+/// A terminal that scrolls through the session, again and again. In `recording` a form feed begins each command:
+/// its seconds and its text, and in the next lines its output.
+fn draw(recording: &str, verdict: &str) -> Result<String> {
+    let mut lines: Vec<(f64, &str, String)> = Vec::new();
+    let mut now = 0.0;
+    for part in recording.split('\x0c').skip(1) {
+        let (seconds, rest) = part.split_once(' ').context("a command without its time")?;
+        let (command, output) = rest.split_once('\n').context("a command without its end")?;
+        let seconds: f64 = seconds.parse()?;
+        let note = if seconds > LONGEST_WAIT { format!("   ({seconds} s)") } else { String::new() };
+        lines.push((now, "#fff", format!("# {command}{note}")));
+        now += 0.5 + seconds.min(LONGEST_WAIT);
+        let output: Vec<&str> = output.lines().filter(|line| !line.is_empty()).collect();
+        lines.extend((output.len() > LINES).then(|| (now, "#aaa", "...".to_owned())));
+        lines.extend(output[output.len().saturating_sub(LINES)..].iter().map(|line| (now, "#aaa", (*line).to_owned())));
+        now += 2.0;
+    }
+    lines.push((now, "#7e7", verdict.to_owned()));
+    let length = now + END_SECONDS;
+    // The latest line is the lowest. A viewer without animations shows the end.
+    let scroll = |row: usize| format!("transform: translateY({}px)", 16 * (ROWS as i64 - 1 - row as i64));
+    let mut steps = String::new();
+    for (row, (at, ..)) in lines.iter().enumerate() {
+        if lines.get(row + 1).is_none_or(|next| next.0 > *at) {
+            writeln!(steps, "{:.2}% {{ {} }}", 100.0 * at / length, scroll(row))?;
+        }
+    }
+    let size = format!("width='{}' height='{}'", 20 + COLUMNS * 73 / 10, 8 + 16 * ROWS);
+    let mut picture = format!(
+        "<svg xmlns='http://www.w3.org/2000/svg' {size} font-family='monospace' font-size='12' xml:space='preserve'>\n\
+         <style>g {{ animation: scroll {length}s step-end infinite }} @keyframes scroll {{\n{steps}}}</style>\n\
+         <rect {size} fill='#222'/>\n<g transform='translate(0 {})'>\n",
+        16 * (ROWS as i64 - lines.len() as i64)
+    );
+    for (row, (_, colour, text)) in lines.iter().enumerate() {
+        let text: String = text.chars().filter(|c| !c.is_control()).take(COLUMNS).collect();
+        let text = text.replace('&', "&amp;").replace('<', "&lt;");
+        let y = 20 + 16 * row;
+        writeln!(picture, "<text x='10' y='{y}' fill='{colour}'>{text}</text>")?;
+    }
+    Ok(picture + "</g>\n</svg>\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_picture_shortens_a_wait_says_so_and_keeps_text_as_text() {
+        let picture = draw("\x0c300 a <b && c\nsaid\n\x0c0 d\n", "end").unwrap();
+        assert!(picture.contains("># a &lt;b &amp;&amp; c   (300 s)<"), "{picture}");
+        // 3 s until the first output, 2 s to read it, 2.5 s for the second command, and the end.
+        assert!(picture.contains("scroll 15.5s") && picture.contains("\n19.35% "), "{picture}");
+    }
+
+    #[test]
+    fn a_meter_that_saw_nothing_is_no_proof_of_silence() {
+        assert!(judge(&Meter::default()).is_err());
+    }
+}
