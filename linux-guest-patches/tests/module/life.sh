@@ -18,12 +18,12 @@ check() {
 	shift
 	# If the machine stands still, its console tells in which check.
 	echo "check: $name"
-	if ("$@") 4>&1 >/tmp/said 2>&1; then
+	if ("$@") >/tmp/said 2>&1; then
 		echo "ok $name"
 	else
 		tail -n 10 /tmp/said
 		echo "not ok $name"
-	fi >>/root/life
+	fi 4>&1 >>/root/life
 }
 
 # progress TURN: a line on the console after every hundred turns of a check
