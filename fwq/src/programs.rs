@@ -34,7 +34,8 @@ impl Measured {
     /// Tacet's effect on this program, in a word or two.
     fn verdict(&self, activity: Activity) -> String {
         let groups = self.comparison.groups();
-        let tacet = groups.iter().find(|group| (group.system, group.activity) == (System::TacetDecoupled, activity));
+        let judged = self.comparison.judged();
+        let tacet = groups.iter().find(|group| (group.system, group.activity) == (judged, activity));
         if let Some(other) = self.other_answer() {
             return format!("another answer on {}", other.title());
         }
@@ -255,6 +256,12 @@ mod tests {
             assert_eq!(programs.rows()[0].last().unwrap(), verdict);
             assert_eq!(programs.rows()[0].len(), programs.heads().len());
         }
+    }
+
+    #[test]
+    fn the_module_gets_a_verdict_too() {
+        let row = programs(run(System::VendorDecoupled, 3.0, "42")).rows().remove(0);
+        assert!(row.contains(&"1.50".to_owned()) && row.last().unwrap() == "50 % slower", "{row:?}");
     }
 
     #[test]

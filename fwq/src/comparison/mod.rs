@@ -194,6 +194,16 @@ const INNER_HEADS: [&str; 11] = [
 ];
 
 impl Comparison {
+    /// The system that is compared with vendor Linux: Tacet with its own Linux, or the module if only that one ran.
+    pub fn judged(&self) -> System {
+        let ran = |system| self.runs.iter().any(|run| run.system == system);
+        if ran(System::VendorDecoupled) && !ran(System::TacetDecoupled) {
+            System::VendorDecoupled
+        } else {
+            System::TacetDecoupled
+        }
+    }
+
     /// In the order of the report.
     pub(crate) fn groups(&self) -> Vec<Group<'_>> {
         let mut keys: Vec<(Activity, System)> = self.runs.iter().map(|run| (run.activity, run.system)).collect();
@@ -218,7 +228,7 @@ impl Comparison {
     /// Time on Tacet as a multiple of the reference.
     pub(crate) fn times(&self, activity: Activity, part: Part) -> Option<(System, f64)> {
         let groups = self.groups();
-        let tacet = groups.iter().find(|g| (g.system, g.activity) == (System::TacetDecoupled, activity))?;
+        let tacet = groups.iter().find(|g| (g.system, g.activity) == (self.judged(), activity))?;
         let (reference, theirs) = self.reference(activity, part)?;
         Some((reference, tacet.seconds(part)? / theirs))
     }
@@ -249,7 +259,7 @@ impl Comparison {
             groups.iter().find(|group| (group.system, group.activity) == (system, activity) && !group.good.is_empty())
         };
         let both = [Activity::Quiet, Activity::Storm].into_iter().find_map(|activity| {
-            Some((of(self.reference(activity, Part::Whole)?.0, activity)?, of(System::TacetDecoupled, activity)?))
+            Some((of(self.reference(activity, Part::Whole)?.0, activity)?, of(self.judged(), activity)?))
         });
         let Some((theirs, ours)) = both else { return text };
         let stolen = [theirs, ours].map(|group| group.median(|run| run.stolen_insns as f64).unwrap_or(0.0) / 1e6);
@@ -276,7 +286,7 @@ impl Comparison {
             group.median(|run| figure(run) as f64).map_or_else(none, |n| format!("{:.1}", n / 1e6))
         };
         let whole = |figure: &dyn Fn(&ProgramRun) -> u64| {
-            let is_decoupled = group.system == System::TacetDecoupled;
+            let is_decoupled = group.system.decouples();
             let figure = group.median(|run| figure(run) as f64).filter(|_| is_decoupled);
             figure.map_or_else(none, |n| table_number(n as u64))
         };
