@@ -44,7 +44,8 @@ bool decouple_probe(struct kprobe *probe, const char *loss)
  */
 static void *address_of(const char *name, const char *loss)
 {
-	struct kprobe probe = { .symbol_name = name };
+	/* A disabled probe changes no code, which matters in a function that all system calls pass. */
+	struct kprobe probe = { .symbol_name = name, .flags = KPROBE_FLAG_DISABLED };
 	void *found;
 
 	if (!decouple_probe(&probe, loss))
