@@ -70,6 +70,12 @@ removal() {
 		tacet off --force && online 0-2 && [ ! -e /dev/decouple ] && kill "$spinner"
 }
 
+# A rank that has copied long messages holds the driver in the same way.
+holder() {
+	sleep 600 3</dev/decouple &
+	soon "[ -e /proc/$!/fd/3 ]" && tacet off --force 2>&1 | grep "still use it: $!;" && kill $!
+}
+
 refusals() {
 	for cores in 0 0-1 7 two; do
 		on --cores $cores 2>&1 | grep "cores=$cores: name cores of this machine" &&
@@ -181,6 +187,7 @@ case $(cat /proc/cmdline) in
 	: >/root/life
 	check 'tacet report sees no obstacle' sh -c "tacet report | grep '^verdict: .*can run here'"
 	check 'random attaches, detaches, signals and kills' ./decouple-stress 3
+	check 'tacet off names a process that holds the driver' holder
 	check 'it is not removed beside a decoupled process, but by tacet off --force' removal
 	check 'wrong cores and a second tacet on are refused' refusals
 	check "$launches launches and withdrawals under load" launches
