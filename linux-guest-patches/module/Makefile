@@ -3,13 +3,13 @@
 #
 #   make -C /lib/modules/VERSION/build M=$PWD modules
 #
-# cell.c, channel.c, core.c, ioctl.c, sysfs.c and decouple.h are links to the port's. `mk build
-# module` copies this folder, and adds microkernel.bin and include/mk_abi.h.
+# The files that the port has, too, are links to the port's. `mk build module` copies this folder,
+# and adds microkernel.bin and include/mk_abi.h.
 
 obj-m := decouple.o
 decouple-y := main.o core.o ioctl.o sysfs.o seat.o thread.o run.o answer.o account.o flush.o keep.o \
-	      cell.o channel.o hidden.o launch.o link.o own.o pool.o power.o start.o trust.o \
-	      guard/guard.o guard/nested.o guard/svm.o guard/vmx.o
+	      cell.o channel.o hidden.o launch.o link.o own.o place.o pool.o power.o start.o \
+	      trust.o window.o guard/guard.o guard/nested.o guard/svm.o guard/vmx.o
 
 # This code runs beneath Linux. The guard keeps Linux from writing to its pages, which begin in
 # guard/first.S and end in guard/enter.S.

@@ -14,6 +14,7 @@
 
 DEFINE_STATIC_CALL_NULL(hidden_x64_sys_call, x64_sys_call);
 DEFINE_STATIC_CALL_NULL(hidden_ptrace_may_access, ptrace_may_access);
+DEFINE_STATIC_CALL_NULL(hidden_mm_access, mm_access);
 DEFINE_STATIC_CALL_NULL(hidden_run_posix_cpu_timers, run_posix_cpu_timers);
 DEFINE_STATIC_CALL_NULL(hidden___cgroup_account_cputime, __cgroup_account_cputime);
 DEFINE_STATIC_CALL_NULL(hidden___cgroup_account_cputime_field, __cgroup_account_cputime_field);
@@ -61,6 +62,7 @@ void decouple_find_hidden(void)
 {
 	find(x64_sys_call, "system calls of decoupled threads take longer");
 	find(ptrace_may_access, "only root can move threads of other processes");
+	find(mm_access, "Linux copies all long messages of MPI");
 	find(run_posix_cpu_timers, "CPU timers do not see the time of compute cores");
 	find(__cgroup_account_cputime, "cgroups do not see the time of compute cores");
 	find(__cgroup_account_cputime_field, "cgroups do not see the time of compute cores");

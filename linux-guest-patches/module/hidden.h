@@ -11,6 +11,7 @@
 #include <linux/cgroup.h>
 #include <linux/posix-timers.h>
 #include <linux/ptrace.h>
+#include <linux/sched/mm.h>
 #include <linux/static_call.h>
 #include <asm/syscall.h>
 

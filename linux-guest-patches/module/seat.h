@@ -11,6 +11,7 @@
 #include <asm/tsc.h>
 #include <mk_abi.h>
 #include "hidden.h"
+#include "older.h"
 
 /*
  * Values of decouple_seat.place. Any other value is the claim of a thread that is in Linux for a
@@ -187,9 +188,9 @@ void decouple_flush_exit(void);
 void decouple_keep_pages(void);
 void decouple_keep_pages_no_more(void);
 
-static inline long decouple_window(struct decouple_window __user *user)
+/* Nothing to do: the core reads Linux's own page tables. */
+static inline void mk_note_fault(struct mm_struct *mm, unsigned long address, unsigned int pages)
 {
-	return -ENOTTY;
 }
 
 static inline long decouple_set_turns(struct decouple_turns __user *user)
@@ -201,5 +202,10 @@ static inline long decouple_set_turns(struct decouple_turns __user *user)
 #define ptrace_may_access(task, mode)						\
 	(has_hidden(ptrace_may_access) ? call_hidden(ptrace_may_access)(task, mode) :	\
 					 capable(CAP_SYS_PTRACE))
+
+/* Without Linux's function there are no windows. It returns NULL for a process that has ended. */
+#define mm_access(task, mode)							\
+	(has_hidden(mm_access) ? call_hidden(mm_access)(task, mode) ?: ERR_PTR(-ESRCH) :	\
+				 ERR_PTR(-ENOTTY))
 
 #endif /* __DECOUPLE_SEAT_H */

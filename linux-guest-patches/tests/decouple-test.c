@@ -629,7 +629,7 @@ static void test_window(int fd)
 	munmap(mem, SHOWN);
 }
 
-static void test_permission(int fd, int core, bool windows)
+static void test_permission(int fd, int core)
 {
 	volatile long *count = shared_page();
 	pid_t victim = spinner(count), pid;
@@ -642,7 +642,7 @@ static void test_permission(int fd, int core, bool windows)
 		if (setgid(1000) || setuid(1000))
 			_exit(2);
 		_exit(attach(fd, victim, 0, core) == -EPERM &&
-		      (!windows || (!window(fd, victim, code, 0) && errno == EPERM)) ? 0 : 1);
+		      !window(fd, victim, code, 0) && errno == EPERM ? 0 : 1);
 	}
 	check(ends(pid, &status) && !status,
 	      "somebody else's process is EPERM");
@@ -664,8 +664,6 @@ static void prepare(void)
 int main(int argc, char **argv)
 {
 	struct decouple_version version = { 0 };
-	/* --module: skip the functions that the module does not have (docs/decouple-abi.md). */
-	bool port = argc < 2 || strcmp(argv[1], "--module");
 	int fd, core;
 
 	/* Some tests count one fault for each page, so avoid huge pages. */
@@ -701,9 +699,8 @@ int main(int argc, char **argv)
 	test_account(fd, core);
 	test_compaction(fd, core);
 	test_errors(fd, core, version.cores);
-	if (port)
-		test_window(fd);
-	test_permission(fd, core, port);
+	test_window(fd);
+	test_permission(fd, core);
 out:
 	printf("1..%d\n# %d failed\n", tests, failures);
 	fflush(stdout);

@@ -88,7 +88,7 @@ impl<'a> Tests<'a> {
         files.push(("decouple-test".into(), fs::read(compile(&self.builder)?.join("bin/decouple-test"))?));
         let script = format!(
             "cd /run/job\n\
-             (timeout 600 ./decouple-test --module; echo status $?) >results/decouple-test 2>&1\n\
+             (timeout 600 ./decouple-test; echo status $?) >results/decouple-test 2>&1\n\
              {{\n{modes}\
              dmesg | grep -E -A 9 -m 1 'BUG|WARNING|Oops|stall' && printf 'not '; echo 'ok the log has no complaint'\n\
              echo status 0\n}} >results/modes 2>&1\n\

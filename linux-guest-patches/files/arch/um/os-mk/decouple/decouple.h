@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0 */
 /*
- * Internals of the decoupling driver. This header, cell.c, channel.c, core.c, ioctl.c and
- * sysfs.c are the same for the port and for the module that a distribution's kernel loads.
+ * Internals of the decoupling driver. This header and the files that it names at its end are
+ * the same for the port and for the module that a distribution's kernel loads.
  * Each of the two has its own seat.h, which defines a seat and how its thread runs.
  *
  * Locking and ownership:
@@ -136,8 +136,16 @@ int decouple_make_cores(void);
 int decouple_make_device(void);
 void decouple_remove_device(void);
 
+/* place.c */
+unsigned long decouple_free_aside(unsigned long size);
+unsigned long decouple_map_aside(struct file *file, unsigned long offset,
+				 unsigned long size, unsigned long prot);
+
 /* sysfs.c */
 int decouple_sysfs_init(void);
 void decouple_sysfs_exit(void);
+
+/* window.c */
+long decouple_window(struct decouple_window __user *user);
 
 #endif /* __DECOUPLE_H */

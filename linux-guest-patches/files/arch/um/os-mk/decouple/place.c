@@ -23,15 +23,19 @@
  */
 unsigned long decouple_free_aside(unsigned long size)
 {
-	struct vm_unmapped_area_info info = {
-		.length = size,
-		.low_limit = ASIDE_START,
-		.high_limit = ASIDE_END,
-	};
+	unsigned long at = ASIDE_START;
+	struct vm_area_struct *other;
 
 	if (current->flags & PF_RANDOMIZE)
-		info.low_limit = randomize_page(ASIDE_START, (ASIDE_END - ASIDE_START) / 2);
-	return vm_unmapped_area(&info);
+		at += get_random_long() % ((ASIDE_END - ASIDE_START) / 2) & PAGE_MASK;
+	/* Linux does not export vm_unmapped_area() to the module. */
+	while (at < ASIDE_END && size <= ASIDE_END - at) {
+		other = find_vma_intersection(current->mm, at, at + size);
+		if (!other)
+			return at;
+		at = other->vm_end;
+	}
+	return -ENOMEM;
 }
 
 /**

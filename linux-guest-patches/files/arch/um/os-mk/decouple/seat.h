@@ -176,15 +176,6 @@ static inline void decouple_return_mask(struct decouple_seat *seat)
 /* run.c */
 void decouple_take_away(struct task_struct *task);
 
-/* place.c */
-unsigned long decouple_free_aside(unsigned long size);
-unsigned long decouple_map_aside(struct file *file, unsigned long offset,
-				 unsigned long size, unsigned long prot);
-
-/* window.c */
-struct decouple_window;
-long decouple_window(struct decouple_window __user *user);
-
 static inline bool decouple_trapped(struct decouple_seat *seat)
 {
 	/* The core stores the state after the rest of the frame. */

@@ -13,6 +13,7 @@
 #include <linux/mm.h>
 #include <linux/mman.h>
 #include <linux/mmu_notifier.h>
+#include <linux/module.h>
 #include <linux/ptrace.h>
 #include <linux/sched/mm.h>
 #include <linux/sched/task.h>
@@ -181,9 +182,12 @@ static const struct file_operations window_fops = {
 /* The memory of process @pid, with the access rights and errors of process_vm_readv(). */
 static struct mm_struct *memory_of(pid_t pid)
 {
-	struct task_struct *task = find_get_task_by_vpid(pid);
+	struct task_struct *task;
 	struct mm_struct *mm;
 
+	rcu_read_lock();
+	task = get_pid_task(find_vpid(pid), PIDTYPE_PID);
+	rcu_read_unlock();
 	if (!task)
 		return ERR_PTR(-ESRCH);
 	mm = mm_access(task, PTRACE_MODE_ATTACH_REALCREDS);
