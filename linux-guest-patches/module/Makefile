@@ -19,6 +19,9 @@ decouple-y += guard/first.o $(without-linux) guard/enter.o
 AFLAGS_start.o := -Wa,-I$(src)
 $(obj)/start.o: $(src)/microkernel.bin
 
+# define_trace.h includes trace.h again, and must find it.
+CFLAGS_run.o := -I$(src)
+
 ccflags-y := -I$(src)/include
 # Before Linux 6.6 this notifier was called invalidate_range.
 ifeq ($(shell grep arch_invalidate_secondary_tlbs $(srctree)/include/linux/mmu_notifier.h),)

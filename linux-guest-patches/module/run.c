@@ -15,6 +15,8 @@
 #include <asm/fsgsbase.h>
 #include <asm/hw_irq.h>
 #include "thread.h"
+#define CREATE_TRACE_POINTS
+#include "trace.h"
 
 static unsigned int spin_us = 50;
 module_param(spin_us, uint, 0644);
@@ -121,6 +123,9 @@ static void run_on_core(struct decouple_thread *t, struct pt_regs *regs)
 	u32 answer = 0;
 
 	BUILD_BUG_ON(offsetof(struct mk_regs, fs_base) != sizeof(*regs));
+	if (trace_decouple_answer_enabled() && t->trap.tsc)
+		trace_decouple_answer(seat->core->number, regs->ax,
+				      mk_ticks_to_ns(counted - t->trap.tsc));
 	*(struct pt_regs *)there = *regs;
 	if (unlikely(t->xstate_here)) {
 		decouple_xstate_to_core(t);
@@ -135,6 +140,7 @@ static void run_on_core(struct decouple_thread *t, struct pt_regs *regs)
 		frame->frame.trapno, frame->frame.error, frame->frame.address, frame->trap_tsc
 	};
 	*regs = *(struct pt_regs *)there;
+	trace_decouple_trap(seat->core->number, &frame->frame, regs->ax);
 	regs->orig_ax = -1;
 	if (there->fs_base != fs) {
 		wrfsbase(there->fs_base);

@@ -220,7 +220,7 @@ static void count_trap(struct decouple_seat *seat)
 	struct mk_trap_frame *frame = &seat->frame->frame;
 	struct decouple_stats *stats = &seat->core->stats;
 
-	trace_decouple_trap(seat->core->number, frame);
+	trace_decouple_trap(seat->core->number, frame, frame->regs.orig_rax);
 	seat->call = DECOUPLE_SYSCALLS;
 	switch (frame->trapno) {
 	case MK_TRAP_SYSCALL:

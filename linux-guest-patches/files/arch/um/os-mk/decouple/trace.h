@@ -7,12 +7,12 @@
 #define __DECOUPLE_TRACE_H
 
 #include <linux/tracepoint.h>
-#include <asm/mk.h>
+#include "decouple.h"
 
-/* The thread of core @core has trapped. */
+/* The thread of core @core has trapped. @call is the number of a system call. */
 TRACE_EVENT(decouple_trap,
-	TP_PROTO(unsigned int core, const struct mk_trap_frame *frame),
-	TP_ARGS(core, frame),
+	TP_PROTO(unsigned int core, const struct mk_trap_frame *frame, long call),
+	TP_ARGS(core, frame, call),
 	TP_STRUCT__entry(
 		__field(unsigned int, core)
 		__field(unsigned long, trap)
@@ -26,7 +26,7 @@ TRACE_EVENT(decouple_trap,
 		__entry->trap = frame->trapno;
 		__entry->error = frame->error;
 		__entry->address = frame->address;
-		__entry->call = frame->regs.orig_rax;
+		__entry->call = call;
 		__entry->args[0] = frame->regs.rdi;
 		__entry->args[1] = frame->regs.rsi;
 		__entry->args[2] = frame->regs.rdx;

@@ -1,0 +1,1 @@
+../files/arch/um/os-mk/decouple/trace.h
