@@ -120,3 +120,4 @@ pub const VERSION: u32 = request::<Version>(READ, 5);
 pub const WINDOW: u32 = request::<Window>(READ | WRITE, 6);
 pub const TURNS: u32 = request::<Turns>(WRITE, 7);
 pub const CELL: u32 = request::<Cell>(WRITE, 8);
+pub const GIVE_BACK: u32 = request::<()>(0, 10);

@@ -110,6 +110,11 @@ impl Device {
         self.call(abi::TURNS, &mut request)
     }
 
+    /// Waits until Linux has the free cores again that the module has borrowed.
+    pub fn give_back(&self) -> io::Result<()> {
+        self.call(abi::GIVE_BACK, &mut ())
+    }
+
     /// Makes this open file the cell of a cgroup; see [`abi::Cell`].
     pub fn make_cell(&self, cgroup: &File) -> io::Result<()> {
         self.call(abi::CELL, &mut abi::Cell { cgroup: cgroup.as_raw_fd(), flags: 0 })

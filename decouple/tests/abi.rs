@@ -25,6 +25,7 @@ int main(void)
 	printf("%lu\n%zu\n", (unsigned long)DECOUPLE_CELL, offsetof(struct decouple_cell, flags));
 	printf("%lu\n%lu\n%zu\n", (unsigned long)DECOUPLE_RESERVE_1024, (unsigned long)DECOUPLE_RELEASE_1024,
 	       offsetof(struct decouple_reserve_1024, flags));
+	printf("%lu\n", (unsigned long)DECOUPLE_GIVE_BACK);
 	return 0;
 }
 "#;
@@ -71,6 +72,7 @@ fn rust_and_the_linux_header_agree() {
         i64::from(abi::RESERVE_1024),
         i64::from(abi::RELEASE_1024),
         offset_of!(abi::Reserve<16>, flags) as i64,
+        i64::from(abi::GIVE_BACK),
     ];
     assert_eq!(numbers, ours);
 }

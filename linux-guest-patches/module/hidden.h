@@ -15,8 +15,13 @@
 #include <linux/static_call.h>
 #include <asm/syscall.h>
 
+/* Linux exports these two, but declares them in a private header. */
+void rcu_expedite_gp(void);
+void rcu_unexpedite_gp(void);
+
 DECLARE_STATIC_CALL(hidden_x64_sys_call, x64_sys_call);
 DECLARE_STATIC_CALL(hidden_ptrace_may_access, ptrace_may_access);
+DECLARE_STATIC_CALL(hidden_mm_access, mm_access);
 DECLARE_STATIC_CALL(hidden_run_posix_cpu_timers, run_posix_cpu_timers);
 DECLARE_STATIC_CALL(hidden___cgroup_account_cputime, __cgroup_account_cputime);
 DECLARE_STATIC_CALL(hidden___cgroup_account_cputime_field, __cgroup_account_cputime_field);

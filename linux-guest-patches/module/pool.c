@@ -82,9 +82,16 @@ static int gone(unsigned int cpu)
 
 static int borrow(unsigned int cpu)
 {
-	/* This also waits for an administrator who changes the CPU's state. 1: it was offline. */
-	int result = remove_cpu(cpu);
+	int result;
 
+	/*
+	 * Linux waits for several grace periods of RCU, and the ranks of a job come one after the
+	 * other. The interrupts that shorten these waits reach no compute core.
+	 */
+	rcu_expedite_gp();
+	/* This also waits for an administrator who changes the CPU's state. 1: it was offline. */
+	result = remove_cpu(cpu);
+	rcu_unexpedite_gp();
 	if (!result)
 		cpumask_set_cpu(cpu, &borrowed);
 	if (result < 0)
@@ -98,7 +105,9 @@ static int give(unsigned int cpu)
 	int result;
 
 	returner = current;
+	rcu_expedite_gp();
 	result = add_cpu(cpu);
+	rcu_unexpedite_gp();
 	returner = NULL;
 	return min(result, 0);
 }
@@ -152,10 +161,15 @@ static bool has_busy_sibling(unsigned int cpu)
 	return false;
 }
 
-static void give_back(struct work_struct *work);
-static DECLARE_DELAYED_WORK(give_back_work, give_back);
+static void give_back_now(struct work_struct *work)
+{
+	decouple_give_back();
+}
 
-static void give_back(struct work_struct *work)
+static DECLARE_DELAYED_WORK(give_back_work, give_back_now);
+
+/* Gives Linux the borrowed cores that no thread has. */
+void decouple_give_back(void)
 {
 	bool again = false;
 	unsigned int cpu;

@@ -160,6 +160,7 @@ void decouple_threads_exit(void);
 int decouple_pool_init(void);
 void decouple_pool_exit(void);
 int decouple_take_cpu(unsigned int cpu);
+void decouple_give_back(void);
 void decouple_give_back_soon(void);
 unsigned int decouple_close_pool(bool for_good);
 void decouple_open_pool(void);

@@ -125,6 +125,8 @@ fn finalise() {
     if device.detach(0, 0).is_ok() && state.plan.verbose {
         say(&format!("{} is back on Linux for MPI_Finalize", sysfs.process(pid)));
     }
+    // The next mpirun binds its ranks to the CPUs that are online. An older driver lacks the request.
+    let _ = device.give_back();
 }
 
 fn decouple_caller(when: &str) {

@@ -177,5 +177,7 @@ struct decouple_channel {
 #define DECOUPLE_TURNS		_IOW('D', 7, struct decouple_turns)
 #define DECOUPLE_CELL		_IOW('D', 8, struct decouple_cell)
 #define DECOUPLE_CHANNEL	_IOW('D', 9, struct decouple_channel)
+/* Returns when Linux has all cores again that the driver has borrowed and that are free. */
+#define DECOUPLE_GIVE_BACK	_IO('D', 10)
 
 #endif /* _UAPI_LINUX_DECOUPLE_H */

@@ -431,6 +431,9 @@ static long decouple_ioctl(struct file *filp, unsigned int cmd,
 		return decouple_make_cell(file, user);
 	case DECOUPLE_CHANNEL:
 		return decouple_open_channel(user);
+	case DECOUPLE_GIVE_BACK:
+		decouple_give_back();
+		return 0;
 	default:
 		return -ENOTTY;
 	}

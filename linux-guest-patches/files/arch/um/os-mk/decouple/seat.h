@@ -173,6 +173,11 @@ static inline void decouple_return_mask(struct decouple_seat *seat)
 		__decouple_return_mask(seat);
 }
 
+/* Nothing to do: the port borrows no cores from Linux. */
+static inline void decouple_give_back(void)
+{
+}
+
 /* run.c */
 void decouple_take_away(struct task_struct *task);
 
