@@ -87,11 +87,14 @@ pub fn candidates(
 
 /// The affinity of the calling thread, if the user chose it: by options of the launcher, or by
 /// `taskset` with compute cores.
-pub fn chosen_affinity(binding: Binding) -> Option<Affinity> {
-    match binding {
+pub fn chosen_affinity(binding: Binding, sysfs: &Sysfs) -> Option<Affinity> {
+    let cores = match binding {
         Binding::Unasked => None,
-        _ => Some(Affinity { cores: affinity()?, of_rank: binding == Binding::Asked }),
-    }
+        // The system call leaves out the cores that the module has borrowed at this moment.
+        _ if sysfs.is_module() => sysfs.own_allowed_cpus(),
+        _ => affinity(),
+    };
+    Some(Affinity { cores: cores?, of_rank: binding == Binding::Asked })
 }
 
 /// The CPUs that the calling thread may run on.
@@ -101,9 +104,25 @@ pub fn affinity() -> Option<CoreList> {
         let mut set: libc::cpu_set_t = std::mem::zeroed();
         (libc::sched_getaffinity(0, size_of::<libc::cpu_set_t>(), &raw mut set) == 0).then_some(set)?
     };
+    cores_in(&set)
+}
+
+/// The CPUs of a set, unless it is empty.
+pub fn cores_in(set: &libc::cpu_set_t) -> Option<CoreList> {
     // SAFETY: the numbers are below CPU_SETSIZE.
-    let cores = (0..libc::CPU_SETSIZE as u32).filter(|core| unsafe { libc::CPU_ISSET(*core as usize, &set) });
+    let cores = (0..libc::CPU_SETSIZE as u32).filter(|core| unsafe { libc::CPU_ISSET(*core as usize, set) });
     CoreList::new(cores.collect()).ok()
+}
+
+/// Binds the calling thread to these CPUs.
+pub fn set_affinity(cores: &CoreList) -> std::io::Result<()> {
+    let mut words = vec![0u64; cores.as_slice().iter().max().map_or(0, |last| *last as usize / 64 + 1)];
+    cores.as_slice().iter().for_each(|&core| words[core as usize / 64] |= 1 << (core % 64));
+    // SAFETY: the call reads so many bytes.
+    match unsafe { libc::syscall(libc::SYS_sched_setaffinity, 0, size_of_val(words.as_slice()), words.as_ptr()) } {
+        0 => Ok(()),
+        _ => Err(std::io::Error::last_os_error()),
+    }
 }
 
 fn pool(machine: &Machine, wanted: Option<&CoreList>, reservation: Option<i32>) -> Result<CoreList, Error> {

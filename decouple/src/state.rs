@@ -182,6 +182,17 @@ impl Sysfs {
         fs::write(self.cpus.join(format!("cpu{core}")).join("online"), if online { "1" } else { "0" })
     }
 
+    /// Whether the driver is the module in a distribution's kernel, and not the port's.
+    pub fn is_module(&self) -> bool {
+        self.decouple.join("trust").exists()
+    }
+
+    /// The affinity of the calling thread, with CPUs that are offline.
+    pub fn own_allowed_cpus(&self) -> Option<CoreList> {
+        let status = fs::read_to_string(self.proc.join("thread-self/status")).ok()?;
+        CoreList::from_sysfs(status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:"))?.trim()).ok()
+    }
+
     /// Finds a process with a thread that may run only on these CPUs, and one of the CPUs. Threads
     /// that end meanwhile do not count.
     pub fn bound_to(&self, cores: &CoreList) -> Option<(u32, Process)> {

@@ -22,36 +22,61 @@ static long get_cpu_number(struct pt_regs *regs, unsigned int core)
 	       (regs->si && put_user(cpu_to_node(core), (u32 __user *)regs->si)) ? -EFAULT : 0;
 }
 
-/* The affinity of a decoupled thread is its core. Linux checks the arguments. */
-static long get_affinity(struct pt_regs *regs, unsigned int core)
+static bool names_current(pid_t tid)
+{
+	return !tid || tid == task_pid_vnr(current);
+}
+
+static bool names_compute_cores_only(const struct cpumask *mask)
+{
+	unsigned int cpu;
+
+	for_each_cpu_and(cpu, mask, cpu_present_mask)
+		if (!decouple_cores[cpu].present || READ_ONCE(decouple_cores[cpu].service))
+			return false;
+	return true;
+}
+
+/*
+ * As on the port, a decoupled thread sees only its own core, unless it asked for compute cores
+ * only, with this one among them. Linux checks the arguments.
+ */
+static long get_affinity(struct decouple_thread *t, struct pt_regs *regs, unsigned int core)
 {
 	long size = call_hidden(x64_sys_call)(regs, __NR_sched_getaffinity);
-	u8 __user *mask = (u8 __user *)regs->dx;
-	pid_t tid = regs->di;
+	const struct cpumask *shown = cpumask_of(core);
 
-	if (size < 0 || (tid && tid != task_pid_vnr(current)))
+	if (size < 0 || !names_current(regs->di))
 		return size;
-	return clear_user(mask, size) || put_user(BIT(core % 8), mask + core / 8) ? -EFAULT : size;
+	if (cpumask_test_cpu(core, &t->asked) && names_compute_cores_only(&t->asked))
+		shown = &t->asked;
+	return copy_to_user((void __user *)regs->dx, shown, size) ? -EFAULT : size;
 }
 
 /*
  * Linux refuses a mask that has offline CPUs only. Run-times pass such masks when they bind a
  * thread to the core that getcpu() or sched_getaffinity() has told them.
  */
-static long set_affinity(struct pt_regs *regs)
+static long set_affinity(struct decouple_thread *t, struct pt_regs *regs)
 {
 	long err = call_hidden(x64_sys_call)(regs, __NR_sched_setaffinity);
-	u8 __user *mask = (u8 __user *)regs->dx;
+	size_t size = min_t(size_t, (u32)regs->si, cpumask_size());
 	struct decouple_core *core;
-	u8 bits;
+	cpumask_var_t mask;
 
-	if (err != -EINVAL)
+	if (err && err != -EINVAL)
 		return err;
+	if (!zalloc_cpumask_var(&mask, GFP_KERNEL))
+		return -ENOMEM;
+	if (copy_from_user(mask, (void __user *)regs->dx, size))
+		err = -EFAULT;
 	for_each_decouple_core(core)
-		if (!READ_ONCE(core->service) && !cpu_online(core->number) &&
-		    core->number / 8 < (u32)regs->si && !get_user(bits, mask + core->number / 8) &&
-		    bits & BIT(core->number % 8))
-			return 0;
+		if (err == -EINVAL && !READ_ONCE(core->service) && !cpu_online(core->number) &&
+		    cpumask_test_cpu(core->number, mask))
+			err = 0;
+	if (!err && names_current(regs->di))
+		cpumask_and(&t->asked, mask, cpu_present_mask);
+	free_cpumask_var(mask);
 	return err;
 }
 
@@ -106,9 +131,9 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 	else if (way == CPU_NUMBER)
 		regs->ax = get_cpu_number(regs, core->number);
 	else if (way == GET_AFFINITY)
-		regs->ax = get_affinity(regs, core->number);
+		regs->ax = get_affinity(t, regs, core->number);
 	else
-		regs->ax = set_affinity(regs);
+		regs->ax = set_affinity(t, regs);
 	ticks = rdtsc() - t->trap.tsc;
 	stats->by_number[number].count++;
 	stats->by_number[number].ticks += ticks;

@@ -52,6 +52,7 @@ struct decouple_thread {
 	u64 last_fault;
 	u64 uncharged;			/* ticks on the core that Linux does not know yet */
 	bool restart;			/* restart the thread's rseq critical section */
+	struct cpumask asked;		/* the affinity that the thread has set on its core */
 };
 
 /* thread.c */

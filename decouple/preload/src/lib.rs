@@ -7,6 +7,7 @@
 //! 3. Never silently undecoupled: a failure ends the program with status 125 (policy require) or is told on standard
 //!    error (prefer); a program that was to call MPI_Init and never did is found out when it ends.
 
+mod affinity;
 mod copy;
 mod exit;
 mod helpers;
@@ -139,7 +140,7 @@ fn decouple_caller(when: &str) {
     match attach(plan, &plan.cores, &sysfs) {
         Ok(core) => {
             state.mark.set();
-            threads::follow(plan);
+            threads::follow(plan, &sysfs);
             copy::begin();
             set_memory(plan);
             if plan.verbose {

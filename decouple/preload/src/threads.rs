@@ -1,7 +1,7 @@
 //! Decouples the threads that a decoupled program starts, each before its first instruction, as
 //! long as the program has free cores.
 
-use crate::{STATE, attach, getpid, give_up, helpers, real, say};
+use crate::{STATE, affinity, attach, getpid, give_up, helpers, real, say};
 use decouple::plan::{Plan, Policy, Threads};
 use decouple::{CoreList, Error, Sysfs, place};
 use libc::{c_int, c_long, c_void};
@@ -21,8 +21,9 @@ const CANCEL_DISABLE: c_int = 1;
 
 /// Called when the main thread was decoupled: threads that it starts from now on are decoupled,
 /// too.
-pub fn follow(plan: &Plan) {
+pub fn follow(plan: &Plan, sysfs: &Sysfs) {
     if plan.threads != Threads::Main {
+        affinity::show(&plan.cores, sysfs);
         FOLLOWED.store(getpid(), Ordering::Relaxed);
     }
 }
@@ -77,6 +78,12 @@ pub struct Start {
     argument: *mut c_void,
 }
 
+/// The work of a new thread, and the CPUs to which its attributes bind it.
+struct NewThread {
+    start: Start,
+    bound: Option<CoreList>,
+}
+
 /// # Safety
 /// As of glibc's function of this name.
 #[unsafe(no_mangle)]
@@ -94,7 +101,9 @@ pub unsafe extern "C" fn pthread_create(
         // SAFETY: the caller's own arguments.
         return unsafe { next(thread, attributes, routine, argument) };
     }
-    let start = Box::into_raw(Box::new(Start { routine, argument }));
+    // SAFETY: pthread_create asks the same of the attributes.
+    let bound = unsafe { affinity::asked_by(attributes) };
+    let start = Box::into_raw(Box::new(NewThread { start: Start { routine, argument }, bound }));
     // SAFETY: `begin` takes such a box, and the caller vouches for the rest.
     let result = unsafe { next(thread, attributes, begin, start.cast()) };
     if result != 0 {
@@ -120,29 +129,31 @@ unsafe extern "C" fn begin(start: *mut c_void) -> *mut c_void {
 }
 
 /// # Safety
-/// `start` is a box that only the caller owns.
-unsafe extern "C" fn prepare(start: *mut Start) -> Start {
+/// `thread` is a box that only the caller owns.
+unsafe extern "C" fn prepare(thread: *mut NewThread) -> Start {
+    // SAFETY: the caller gives up the box.
+    let NewThread { start, bound } = *unsafe { Box::from_raw(thread) };
     let mut before = 0;
     // SAFETY: only changes whether this thread may be cancelled, which it may again below.
     unsafe { pthread_setcancelstate(CANCEL_DISABLE, &raw mut before) };
-    decouple_this();
-    // SAFETY: as above; the caller gives up the box.
-    unsafe {
-        pthread_setcancelstate(before, std::ptr::null_mut());
-        *Box::from_raw(start)
-    }
+    decouple_this(bound);
+    // SAFETY: as above.
+    unsafe { pthread_setcancelstate(before, std::ptr::null_mut()) };
+    start
 }
 
-fn decouple_this() {
+fn decouple_this(bound: Option<CoreList>) {
     let Some(state) = STATE.get() else { return };
     let (plan, sysfs) = (&state.plan, Sysfs::default());
     // SAFETY: only returns a number.
     let tid = unsafe { libc::gettid() };
-    match attach(plan, &preferred(&plan.cores), &sysfs) {
-        Ok(core) if plan.verbose => {
-            say(&format!("thread {tid} of {} decoupled onto core {core}", sysfs.process(getpid())))
+    match attach(plan, &preferred(&plan.cores, bound.as_ref()), &sysfs) {
+        Ok(core) => {
+            affinity::show(bound.as_ref().unwrap_or(&plan.cores), &sysfs);
+            if plan.verbose {
+                say(&format!("thread {tid} of {} decoupled onto core {core}", sysfs.process(getpid())));
+            }
         }
-        Ok(_) => {}
         Err(error) => {
             let error = explain(plan, &sysfs, error);
             // The plan limits the number of decoupled threads; the others run on Linux.
@@ -160,8 +171,8 @@ fn decouple_this() {
 
 /// If the program has bound this thread to some of its cores (OMP_PLACES, GOMP_CPU_AFFINITY), these
 /// are tried first.
-fn preferred(cores: &CoreList) -> CoreList {
-    let Some(bound) = place::affinity() else { return cores.clone() };
+fn preferred(cores: &CoreList, bound: Option<&CoreList>) -> CoreList {
+    let Some(bound) = bound.cloned().or_else(place::affinity) else { return cores.clone() };
     let (mut first, others): (Vec<u32>, Vec<u32>) =
         cores.as_slice().iter().copied().partition(|core| bound.contains(*core));
     first.extend(others);

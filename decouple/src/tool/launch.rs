@@ -4,15 +4,14 @@
 use crate::driver::{Driver, Manner};
 use crate::error::Error;
 use crate::memory::Memory;
+use crate::place;
 use crate::plan::{self, Mark, Plan, Policy, Threads, When};
 use crate::reservation;
 use crate::state::Sysfs;
 use crate::tool::command::{Command, exec};
 use crate::tool::{outside, system};
 use cores::CoreList;
-use nix::sched::{CpuSet, sched_setaffinity};
 use nix::sys::memfd::{MFdFlags, memfd_create};
-use nix::unistd::Pid;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::os::fd::IntoRawFd;
@@ -69,7 +68,9 @@ pub fn preloaded(command: &Command, order: &Order) -> Result<u8, Error> {
         let threads = (order.cores.as_slice().len() * order.manner.per_core as usize).to_string();
         let waiting = if order.manner.per_core == 1 { "active" } else { "passive" };
         let openmp = [("OMP_NUM_THREADS", threads.as_str()), ("OMP_WAIT_POLICY", waiting)];
-        let unset = openmp.into_iter().filter(|(name, _)| std::env::var_os(name).is_none());
+        // LLVM's OpenMP aborts if /proc/cpuinfo has none of its CPUs, and under the module offline CPUs are missing there.
+        let flat = Sysfs::default().is_module().then_some(("KMP_TOPOLOGY_METHOD", "flat"));
+        let unset = openmp.into_iter().chain(flat).filter(|(name, _)| std::env::var_os(name).is_none());
         changes.extend(unset.map(|(name, value)| (name, value.into())));
     }
     Err(exec(command, changes))
@@ -78,18 +79,10 @@ pub fn preloaded(command: &Command, order: &Order) -> Result<u8, Error> {
 /// Binds this process to the cores of its future threads. Otherwise gcc's OpenMP would see more
 /// threads than CPUs, and let threads sleep that should poll.
 fn bind(cores: &CoreList) -> Result<(), Error> {
-    let what = "cannot set the affinity";
-    let mut set = CpuSet::new();
-    for &core in cores.as_slice() {
-        set.set(core as usize).map_err(system(what))?;
-    }
-    match sched_setaffinity(Pid::from_raw(0), &set) {
-        // Under the module the cores are offline for a while after the last program, and Linux binds nothing to them.
-        Err(nix::errno::Errno::EINVAL) => {
-            eprintln!("decouple: cannot bind to cores {cores}, which are offline: OpenMP's threads may sleep sooner");
-            Ok(())
-        }
-        bound => bound.map_err(system(what)),
+    match place::set_affinity(cores) {
+        // Under the module the cores may all be offline. The preload library then shows them.
+        Err(error) if error.raw_os_error() == Some(libc::EINVAL) => Ok(()),
+        bound => bound.map_err(|source| Error::System { what: "cannot set the affinity".into(), source }),
     }
 }
 

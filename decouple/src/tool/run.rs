@@ -270,7 +270,7 @@ fn when(asked: &WhenArguments, launch: &Launch) -> When {
 
 fn choose(machine: &Machine, sysfs: &Sysfs, threads: Threads, wish: &Wish, launch: &Launch) -> Result<CoreList, Error> {
     let Wish { cores, reservation, per_core } = wish;
-    let affinity = place::chosen_affinity(launch.binding);
+    let affinity = place::chosen_affinity(launch.binding, sysfs);
     if *per_core > 1 {
         return shared(machine, wish, launch, affinity.as_ref());
     }

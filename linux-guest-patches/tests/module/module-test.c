@@ -86,6 +86,10 @@ static int ask_affinity(void)
 		return 1;
 	if (sched_setaffinity(0, sizeof(set), &set) || sched_getcpu() != CORE)
 		return 2;
+	CPU_SET(CORE + 1, &set);
+	if (sched_setaffinity(0, sizeof(set), &set) || sched_getaffinity(0, sizeof(set), &set) ||
+	    CPU_COUNT(&set) != 2)
+		return 4;
 	CPU_ZERO(&set);
 	CPU_SET(1000, &set);
 	return sched_setaffinity(0, sizeof(set), &set) && errno == EINVAL ? 0 : 3;
