@@ -41,6 +41,9 @@ refused() {
 	has "$name: message" "$message" "$said"
 }
 
+# True under Tacet's own Linux. docs/decouple-abi.md lists the differences of the module.
+is_port() { [ ! -e $sysfs/trust ]; }
+
 value() { cat "$sysfs/core$1/$2"; }
 state_is() { [ "$(value "$1" state)" = "$2" ]; }
 occupied() { case $(value "$1" state) in running | trapped) true ;; *) false ;; esac; }

@@ -2,10 +2,16 @@
 . "$(dirname "$0")/lib.sh"
 
 cpus=/sys/devices/system/cpu
+# Under the module Linux uses free compute cores, until the administrator takes them.
+is_port || for core in 1 2; do
+	corectl move $core --to service && corectl move $core --to compute
+done >/dev/null
 is 'every core is a CPU' '0-2 0-2 0' "$(cat $cpus/possible $cpus/present $cpus/online | tr '\n' ' ' | sed 's/ $//')"
-is '/proc/cpuinfo has them all' 3 "$(grep -c ^processor /proc/cpuinfo)"
 is 'programs use what is online' 1 "$(nproc)"
-is 'or what they asked for' 2 "$(taskset -c 1-2 nproc)"
+if is_port; then
+	is '/proc/cpuinfo has them all' 3 "$(grep -c ^processor /proc/cpuinfo)"
+	is 'or what they asked for' 2 "$(taskset -c 1-2 nproc)"
+fi
 
 run corectl move 1 --to service
 is 'a core for Linux' '0 service cores: 0-1; compute cores: 2' "$status $said"

@@ -7,6 +7,7 @@ has 'rank 0 is decoupled after MPI_Init' 'rank 0 of 2: before 0 after 1 sum 2' "
 has 'rank 1 is decoupled after MPI_Init' 'rank 1 of 2: before 0 after 2 sum 2' "$said"
 has 'rank 0 is back on Linux after MPI_Finalize' 'rank 0 ends on 0' "$said"
 has 'and so is rank 1' 'rank 1 ends on 0' "$said"
+is_port || is 'Linux has the cores again when mpirun ends' 0-2 "$(cat /sys/devices/system/cpu/online)"
 soon 'core 1 is given back' state_is 1 idle
 soon 'core 2 is given back' state_is 2 idle
 
@@ -43,7 +44,8 @@ run timeout 120 mpirun -n 8 "$BIN/mpi_hello"
 has 'more ranks than CPUs yield to each other' 'rank 7 of 8: before 0 after 0 sum 8' "$said"
 
 ranks=$(($(count_compute) + 1))
-run mpirun -n $ranks decouple "$BIN/mpi_hello"
+# Open MPI 4.1 can stand still after it has aborted a job.
+run timeout -k 5 120 mpirun -n $ranks decouple "$BIN/mpi_hello"
 is 'too many ranks: the job fails' yes "$([ $status -ne 0 ] && echo yes)"
 has 'too many ranks: message' "local MPI rank $((ranks - 1)) of $ranks has no compute core" "$said"
 run mpirun -n 1 decouple true

@@ -1,12 +1,14 @@
 #!/bin/sh
-# Runs all guest tests inside Linux on Tacet, which needs two free compute cores, 1 and 2: run.sh BINDIR
+# Runs the guest tests with these names, or all, on two free compute cores, 1 and 2: run.sh BINDIR [NAME...]
 # BINDIR has the programs that build.sh made. Prints a line for every check; exits 0 if all are ok.
 here=$(cd "$(dirname "$0")" && pwd)
 BIN=$(cd "$1" && pwd) || exit 125
 export BIN
+shift
+[ $# != 0 ] || set -- start running threads turns criu mpi refusals status reserve cells move
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
-for name in start running threads turns criu mpi refusals status reserve cells move; do
+for name; do
 	echo "# $name"
 	# A script that breaks off is a failure too.
 	sh "$here/$name.sh" || echo "not ok $name: the script ended with status $?"

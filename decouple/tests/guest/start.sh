@@ -38,28 +38,31 @@ is 'Python ends well' 0 $status
 run decouple -c 1 python3 -c 'for more in range(0, 1000 * 4096, 4096): bytearray(2000000 + more)'
 calls=$(value 1 syscalls_by_number | awk '$1 == 9 || $1 == 11 || $1 == 12 { sum += $2 } END { print sum + 0 }')
 is 'memory that is freed and needed again costs no system calls' yes "$([ "$calls" -lt 500 ] && echo yes || echo "$calls calls")"
-run decouple -c 1 python3 -c '
+
+if is_port; then
+	run decouple -c 1 python3 -c '
 import os, signal
 for turn in range(3):
     for call in range(1000): os.getpid(); signal.pthread_sigmask(signal.SIG_BLOCK, [])
     if os.fork() == 0: os._exit(0)'
-calls=$(value 1 syscalls_by_number | awk '$1 == 14 || $1 == 39 { sum += $2 } END { print sum + 0 }')
-is 'calls that need nothing of Linux are local, also after a fork' yes "$([ "$calls" -lt 100 ] && echo yes || echo "$calls calls")"
+	calls=$(value 1 syscalls_by_number | awk '$1 == 14 || $1 == 39 { sum += $2 } END { print sum + 0 }')
+	is 'calls that need nothing of Linux are local, also after a fork' yes "$([ "$calls" -lt 100 ] && echo yes || echo "$calls calls")"
 
-echo 'grep load.weight /proc/$$/sched | tr -dc 0-9' >"$work/weight"
-run sh "$work/weight"
-usual=$said
-# Who is slow to start, on a busy host, has kept Linux busy, and is one among others then.
-for try in 1 2 3 4 5; do
-	run decouple sh "$work/weight"
-	[ "$said" -le $((usual * 5)) ] || break
-done
-is "what Linux does for a compute core comes before others' work" yes "$([ "$said" -gt $((usual * 5)) ] && echo yes || echo "$said, usually $usual")"
-run decouple sh -c "sh $work/weight; :"
-is 'a child has its own weight' "$usual" "$said"
-decouple dd if=/dev/zero of=/dev/null bs=1M status=none &
-soon 'who keeps Linux busy is one among others' sh -c "grep load.weight /proc/$!/sched | grep -qw $usual"
-kill $!
+	echo 'grep load.weight /proc/$$/sched | tr -dc 0-9' >"$work/weight"
+	run sh "$work/weight"
+	usual=$said
+	# Who is slow to start, on a busy host, has kept Linux busy, and is one among others then.
+	for try in 1 2 3 4 5; do
+		run decouple sh "$work/weight"
+		[ "$said" -le $((usual * 5)) ] || break
+	done
+	is "what Linux does for a compute core comes before others' work" yes "$([ "$said" -gt $((usual * 5)) ] && echo yes || echo "$said, usually $usual")"
+	run decouple sh -c "sh $work/weight; :"
+	is 'a child has its own weight' "$usual" "$said"
+	decouple dd if=/dev/zero of=/dev/null bs=1M status=none &
+	soon 'who keeps Linux busy is one among others' sh -c "grep load.weight /proc/$!/sched | grep -qw $usual"
+	kill $!
+fi
 
 run decouple -c 1 -m 64M python3 -c '
 faults = lambda: int(open("/sys/kernel/decouple/core1/faults").read())

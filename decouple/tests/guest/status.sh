@@ -45,5 +45,7 @@ is 'JSON: zeros' 0 "$(as_nobody decouple status --json | python3 -c 'import json
 end_worker "$pid"
 soon 'idle again' state_is 1 idle
 
-has "the microkernel's log can be read" '[tacet]' "$(cat /dev/mklog | tr -d '\0')"
-is 'by root only' 400 "$(stat -c %a /dev/mklog)"
+if is_port; then
+	has "the microkernel's log can be read" '[tacet]' "$(cat /dev/mklog | tr -d '\0')"
+	is 'by root only' 400 "$(stat -c %a /dev/mklog)"
+fi

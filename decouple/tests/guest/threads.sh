@@ -13,6 +13,8 @@ run env OMP_NUM_THREADS=2 DECOUPLE_HELPERS=libgomp decouple -t all "$BIN/omp"
 is 'helper threads stay on Linux' '0 2 threads on 1 0' "$status $said"
 run env OMP_NUM_THREADS=2 OMP_PROC_BIND=close 'OMP_PLACES={1},{2}' decouple -t all "$BIN/omp"
 is 'places are followed' '0 2 threads on 1 2' "$status $said"
+run env OMP_NUM_THREADS=2 GOMP_CPU_AFFINITY=1,2 OMP_DISPLAY_ENV=true decouple -t all "$BIN/omp"
+has "OpenMP's start sees all cores of the program" "OMP_PLACES = '{1},{2}'" "$said"
 # Intel's TBB, C++ and Rust start as many threads as that has CPUs.
 run decouple -t all python3 -c 'import os; print(sorted(os.sched_getaffinity(0)))'
 is 'the affinity has all cores of the program' '0 [1, 2]' "$status $said"

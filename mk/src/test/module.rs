@@ -9,6 +9,7 @@ use crate::machine::job::{self, Job, JobFile, Outcome};
 use crate::machine::qemu::Machine;
 use crate::machine::split::{Service, Split};
 use crate::machine::systems::{self, Systems};
+use crate::support::cache::sorted_names;
 use anyhow::{Result, anyhow};
 use fs_err as fs;
 use fwq::report::System;
@@ -36,7 +37,7 @@ pub struct Tests<'a> {
 }
 
 impl<'a> Tests<'a> {
-    const BOOTS: [&'static str; 3] = ["life", "programs", "cells"];
+    const BOOTS: [&'static str; 4] = ["life", "programs", "tools", "cells"];
 
     pub fn new(builder: &Builder<'a>, series: Series, guarded: bool, filter: Option<&'a str>) -> Self {
         Self { builder: builder.with_series(series), series, guarded, filter }
@@ -113,28 +114,35 @@ impl<'a> Tests<'a> {
         Ok(())
     }
 
+    /// The tests of the commands and of the preload library that the port has, too.
+    pub fn tools(&self, tally: &mut Tally) -> Result<()> {
+        // Threads take no turns under the module, and cells have a boot of their own.
+        self.scripts("tools", "sh run.sh . start running threads criu mpi refusals status reserve move", 2700, tally)
+    }
+
     /// The tests of `cell` that the port has, too.
     pub fn cells(&self, changes: u64, tally: &mut Tally) -> Result<()> {
-        let Some(title) = self.title("cells") else { return Ok(()) };
-        let seconds = 800 + 5 * changes;
+        self.scripts("cells", &format!("env CELL_STEPS={changes} sh run.sh . cells"), 800 + 5 * changes, tally)
+    }
+
+    /// Runs `command` among the scripts of decouple/tests/guest and their programs.
+    fn scripts(&self, boot: &str, command: &str, seconds: u64, tally: &mut Tally) -> Result<()> {
+        let Some(title) = self.title(boot) else { return Ok(()) };
         let script = format!(
             "cd /run/job\n\
-             (BIN=$PWD CELL_STEPS={changes} timeout {seconds} sh cells.sh; echo status $?) >results/cells 2>&1\n\
+             export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1\n\
+             (timeout {seconds} {command}; echo status $?) >results/{boot} 2>&1\n\
              exit 0\n"
         );
         let mut files = vec![("job.sh".to_owned(), script.into())];
-        let (scripts, programs) =
-            (self.builder.tree().root().join("decouple/tests/guest"), compile(&self.builder)?.join("bin"));
-        for (folder, names) in [
-            (scripts, &["lib.sh", "cells.sh", "cells.py"][..]),
-            (programs, &["worker", "mpi_hello", "endless_tasks", "channel"]),
-        ] {
-            for &name in names {
-                files.push((name.to_owned(), fs::read(folder.join(name))?));
+        for folder in [self.builder.tree().root().join("decouple/tests/guest"), compile(&self.builder)?.join("bin")] {
+            for name in sorted_names(&folder)?.into_iter().filter(|name| folder.join(name).is_file()) {
+                let content = fs::read(folder.join(&name))?;
+                files.push((name, content));
             }
         }
         if let Some(outcome) = self.boot(&title, "1G", "", &files, Duration::from_secs(seconds + 300), tally)? {
-            self.read(&outcome, &title, &[("cells", false)], tally);
+            self.read(&outcome, &title, &[(boot, false)], tally);
         }
         Ok(())
     }
@@ -172,6 +180,8 @@ impl<'a> Tests<'a> {
         let built = Systems::build(&self.builder, &[System::VendorDecoupled])?;
         let split = Split { cores: 3, service: Service::first(1) };
         let mut arguments = systems::kernel_arguments(System::VendorDecoupled, &split, &[]);
+        // After an oops the machine may stand still until its time limit, and nobody would see the report.
+        arguments += " oops=panic";
         if self.guarded {
             arguments = format!("{arguments} {}", systems::GUARDED);
         }
