@@ -27,6 +27,14 @@ ccflags-y := -I$(src)/include
 ifeq ($(shell grep arch_invalidate_secondary_tlbs $(srctree)/include/linux/mmu_notifier.h),)
 ccflags-y += -Darch_invalidate_secondary_tlbs=invalidate_range
 endif
+# Linux 6.3 has added this function.
+ifeq ($(shell grep -w vm_flags_set $(srctree)/include/linux/mm.h),)
+ccflags-y += -DLACKS_VM_FLAGS_SET
+endif
+# Before Linux 6.5 this function had one more argument.
+ifneq ($(shell grep -A 3 '^long pin_user_pages_remote' $(srctree)/include/linux/mm.h | grep vmas),)
+ccflags-y += -DPIN_TAKES_VMAS
+endif
 # Before Linux 6.12 a device behind an IOMMU had operations of its own instead of this flag.
 ifneq ($(shell grep dma_iommu: $(srctree)/include/linux/device.h | grep -v @),)
 ccflags-y += -DHAS_DMA_IOMMU

@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: GPL-2.0 */
 /*
- * Functions of a newer Linux, for the files that the module shares with the port.
+ * Functions of a newer Linux, for the files that the module shares with the port. The Makefile
+ * finds out which of them the kernel lacks.
  */
 #ifndef __DECOUPLE_OLDER_H
 #define __DECOUPLE_OLDER_H
 
 #include <linux/mm.h>
-#include <linux/version.h>
 
-#if LINUX_VERSION_CODE < KERNEL_VERSION(6, 3, 0)
+#ifdef LACKS_VM_FLAGS_SET
 static inline void vm_flags_set(struct vm_area_struct *vma, vm_flags_t flags)
 {
 	vma->vm_flags |= flags;
 }
 #endif
 
-#if LINUX_VERSION_CODE < KERNEL_VERSION(6, 5, 0)
+#ifdef PIN_TAKES_VMAS
 #define pin_user_pages_remote(mm, address, count, flags, pages, locked) \
 	pin_user_pages_remote(mm, address, count, flags, pages, NULL, locked)
 #endif
