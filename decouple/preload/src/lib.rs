@@ -116,14 +116,14 @@ fn finalise() {
     copy::end();
     let Ok(device) = Device::open() else { return };
     let (pid, sysfs) = (getpid(), Sysfs::default());
-    let others = match state.plan.threads {
-        Threads::Main => Vec::new(),
-        _ => sysfs.machine().map_or_else(|_| Vec::new(), |machine| machine.threads_of(pid)),
-    };
-    for tid in others.into_iter().filter(|tid| *tid != pid) {
-        let _ = device.detach(pid, tid);
+    // The caller goes first, so that its further calls need not travel.
+    let is_back = device.detach(0, 0).is_ok();
+    if state.plan.threads != Threads::Main {
+        for tid in sysfs.threads(pid) {
+            let _ = device.detach(pid, tid);
+        }
     }
-    if device.detach(0, 0).is_ok() && state.plan.verbose {
+    if is_back && state.plan.verbose {
         say(&format!("{} is back on Linux for MPI_Finalize", sysfs.process(pid)));
     }
     // The next mpirun binds its ranks to the CPUs that are online. An older driver lacks the request.
