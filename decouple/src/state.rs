@@ -184,7 +184,8 @@ impl Sysfs {
 
     /// Whether the driver is the module in a distribution's kernel, and not the port's.
     pub fn is_module(&self) -> bool {
-        self.decouple.join("trust").exists()
+        // A driver that is built into its kernel has a folder there, too, but not this file.
+        self.decouple.join("../../module/decouple/initstate").exists()
     }
 
     /// The affinity of the calling thread, with CPUs that are offline.

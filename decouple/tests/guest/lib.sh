@@ -42,7 +42,7 @@ refused() {
 }
 
 # True under Tacet's own Linux. docs/decouple-abi.md lists the differences of the module.
-is_port() { [ ! -e $sysfs/trust ]; }
+is_port() { [ ! -e /sys/module/decouple/initstate ]; }
 
 value() { cat "$sysfs/core$1/$2"; }
 state_is() { [ "$(value "$1" state)" = "$2" ]; }
