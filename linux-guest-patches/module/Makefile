@@ -8,7 +8,7 @@
 
 obj-m := decouple.o
 decouple-y := main.o core.o ioctl.o sysfs.o seat.o thread.o run.o answer.o account.o flush.o keep.o \
-	      cell.o channel.o hidden.o launch.o link.o own.o place.o pool.o power.o start.o \
+	      cell.o channel.o fault.o hidden.o launch.o link.o own.o place.o pool.o power.o start.o \
 	      trust.o window.o guard/guard.o guard/nested.o guard/svm.o guard/vmx.o
 
 # This code runs beneath Linux. The guard keeps Linux from writing to its pages, which begin in

@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Answers the traps of a decoupled thread in its Linux context: system calls and page faults.
- * Everything else is left to Linux's own code, for which the thread runs natively.
+ * Answers the traps of a decoupled thread in its Linux context: system calls here, and page faults
+ * in fault.c. Everything else is left to Linux's own code, for which the thread runs natively.
  */
-#include <linux/mm.h>
 #include <linux/mman.h>
 #include <linux/nospec.h>
 #include <linux/sched/signal.h>
 #include <linux/uaccess.h>
 #include <asm/debugreg.h>
-#include <asm/trap_pf.h>
 #include <asm/trapnr.h>
 #include "thread.h"
 
@@ -141,55 +139,6 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 	return true;
 }
 
-/* False for an access that needs Linux's own handler: a stack grows, or a signal is due. */
-static bool permits(struct vm_area_struct *vma, unsigned long error)
-{
-	if (!vma || error & (X86_PF_PK | X86_PF_SGX | X86_PF_RSVD))
-		return false;
-	if (error & X86_PF_WRITE)
-		return vma->vm_flags & VM_WRITE;
-	return !(error & X86_PF_PROT) && vma->vm_flags & (error & X86_PF_INSTR ? VM_EXEC : VM_READ);
-}
-
-static bool handle_fault(struct mm_struct *mm, struct pt_regs *regs, unsigned long error,
-			 unsigned long address)
-{
-	unsigned int flags = FAULT_FLAG_DEFAULT | FAULT_FLAG_USER;
-	struct vm_area_struct *vma;
-	vm_fault_t result;
-
-	if (error & X86_PF_WRITE)
-		flags |= FAULT_FLAG_WRITE;
-	if (error & X86_PF_INSTR)
-		flags |= FAULT_FLAG_INSTRUCTION;
-	do {
-		mmap_read_lock(mm);
-		vma = vma_lookup(mm, address);
-		result = permits(vma, error) ? handle_mm_fault(vma, address, flags, regs) :
-					       VM_FAULT_SIGSEGV;
-		/* With these two results Linux has released the lock. */
-		if (!(result & (VM_FAULT_RETRY | VM_FAULT_COMPLETED)))
-			mmap_read_unlock(mm);
-		flags |= FAULT_FLAG_TRIED;
-	} while (result & VM_FAULT_RETRY && !signal_pending(current));
-	return !(result & VM_FAULT_ERROR);
-}
-
-static bool page_fault(struct decouple_thread *t, struct pt_regs *regs)
-{
-	struct decouple_stats *stats = &t->seat->core->stats;
-	u64 address = t->trap.address;
-	/* Linux's own handler gets an access that faults again after its answer. */
-	bool again = address == t->last_fault;
-
-	stats->faults++;
-	t->last_fault = again ? 0 : address;
-	if (again || !handle_fault(t->mm, regs, t->trap.error, address))
-		return false;
-	stats->answer_ticks += rdtsc() - t->trap.tsc;
-	return true;
-}
-
 /*
  * The program has set the trap flag itself, or has executed INT1. The instruction is complete, so
  * Linux cannot raise the exception again.
@@ -219,7 +168,7 @@ bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs)
 	struct decouple_core *core = t->seat->core;
 
 	if (t->trap.number == X86_TRAP_PF)
-		return page_fault(t, regs);
+		return decouple_page_fault(t, regs);
 	if (t->trap.number == MK_TRAP_STOP) {
 		core->stats.stops++;
 		return true;

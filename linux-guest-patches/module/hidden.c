@@ -18,6 +18,9 @@ DEFINE_STATIC_CALL_NULL(hidden_mm_access, mm_access);
 DEFINE_STATIC_CALL_NULL(hidden_run_posix_cpu_timers, run_posix_cpu_timers);
 DEFINE_STATIC_CALL_NULL(hidden___cgroup_account_cputime, __cgroup_account_cputime);
 DEFINE_STATIC_CALL_NULL(hidden___cgroup_account_cputime_field, __cgroup_account_cputime_field);
+#ifdef CONFIG_PER_VMA_LOCK
+DEFINE_STATIC_CALL_NULL(hidden_lock_vma_under_rcu, lock_vma_under_rcu);
+#endif
 
 static bool kprobes = true;
 module_param(kprobes, bool, 0444);
@@ -66,4 +69,7 @@ void decouple_find_hidden(void)
 	find(run_posix_cpu_timers, "CPU timers do not see the time of compute cores");
 	find(__cgroup_account_cputime, "cgroups do not see the time of compute cores");
 	find(__cgroup_account_cputime_field, "cgroups do not see the time of compute cores");
+#ifdef CONFIG_PER_VMA_LOCK
+	find(lock_vma_under_rcu, "page faults of decoupled threads wait for mmap() by others");
+#endif
 }

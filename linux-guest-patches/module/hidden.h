@@ -9,6 +9,7 @@
 #define __DECOUPLE_HIDDEN_H
 
 #include <linux/cgroup.h>
+#include <linux/mm.h>
 #include <linux/posix-timers.h>
 #include <linux/ptrace.h>
 #include <linux/sched/mm.h>
@@ -25,6 +26,9 @@ DECLARE_STATIC_CALL(hidden_mm_access, mm_access);
 DECLARE_STATIC_CALL(hidden_run_posix_cpu_timers, run_posix_cpu_timers);
 DECLARE_STATIC_CALL(hidden___cgroup_account_cputime, __cgroup_account_cputime);
 DECLARE_STATIC_CALL(hidden___cgroup_account_cputime_field, __cgroup_account_cputime_field);
+#ifdef CONFIG_PER_VMA_LOCK
+DECLARE_STATIC_CALL(hidden_lock_vma_under_rcu, lock_vma_under_rcu);
+#endif
 
 /* True if the function was found. Without kprobes none is. */
 #define has_hidden(name)	(static_call_query(hidden_##name) != NULL)

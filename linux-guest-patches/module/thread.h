@@ -49,7 +49,7 @@ struct decouple_thread {
 	bool xstate_here;		/* the extended state is Linux's, and not in xstate */
 	u64 native_at;			/* address of the instruction to execute natively */
 	struct decouple_trap trap;	/* the last one; the core may have another thread by now */
-	u64 last_fault;
+	u64 last_fault, last_error;	/* address and error code of the last page fault */
 	u64 uncharged;			/* ticks on the core that Linux does not know yet */
 	bool restart;			/* restart the thread's rseq critical section */
 	struct cpumask asked;		/* the affinity that the thread has set on its core */
@@ -67,6 +67,9 @@ void decouple_run(struct decouple_thread *t);
 
 /* answer.c */
 bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs);
+
+/* fault.c */
+bool decouple_page_fault(struct decouple_thread *t, struct pt_regs *regs);
 
 /* account.c */
 void decouple_charge(struct decouple_thread *t);

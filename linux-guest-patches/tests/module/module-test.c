@@ -113,6 +113,37 @@ static int count_faults(void)
 	return faults < pages || faults > pages + 20;
 }
 
+/* A thread that has run on a CPU of Linux interrupts that CPU to get back to its core. */
+static long self_interrupts(void)
+{
+	FILE *file = fopen("/proc/interrupts", "r");
+	long sum = 0, count;
+	char word[64];
+
+	while (fscanf(file, "%63s", word) == 1 && strcmp(word, "IWI:"))
+		;
+	if (feof(file))
+		abort();
+	while (fscanf(file, "%ld", &count) == 1)
+		sum += count;
+	fclose(file);
+	return sum;
+}
+
+static int read_then_write(void)
+{
+	const int pages = 1000;
+	char *memory = mmap(NULL, pages * PAGE, PROT_READ | PROT_WRITE,
+			    MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	long before = self_interrupts();
+	int i;
+
+	madvise(memory, pages * PAGE, MADV_NOHUGEPAGE);
+	for (i = 0; i < pages; i++)
+		asm volatile("cmpb $0, %0; movb $1, %0" : "+m" (memory[i * PAGE]) : : "cc");
+	return self_interrupts() - before >= pages / 2;
+}
+
 /*
  * Maps a page, runs code there with the page as its GS base, and unmaps it. Returns the CPU that
  * the code has run on; -1 if it computes wrongly; -2 if Linux has no such address.
@@ -367,6 +398,8 @@ int main(int argc, char **argv)
 	check(!decoupled(ask_affinity),
 	      "a thread's affinity is its core, and it may ask for that core");
 	check(!decoupled(count_faults), "each page fault is counted once");
+	check(!decoupled(read_then_write),
+	      "a thread stays on its core when it reads fresh memory and then writes there");
 	check(!decoupled(use_far_addresses),
 	      "a core follows the top-level page table of its thread, to the highest addresses");
 	check(!decoupled(ask_segment), "the vDSO's segment has the number of the core");

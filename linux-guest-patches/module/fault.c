@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Answers the page faults of a decoupled thread in its Linux context.
+ */
+#include <linux/mm.h>
+#include <linux/sched/signal.h>
+#include <asm/trap_pf.h>
+#include "thread.h"
+
+/* With these results Linux has released the lock under which it was called. */
+#define UNLOCKED	(VM_FAULT_RETRY | VM_FAULT_COMPLETED)
+
+/* False for an access that needs Linux's own handler: a stack grows, or a signal is due. */
+static __always_inline bool permits(struct vm_area_struct *vma, unsigned long error)
+{
+	if (!vma || error & (X86_PF_PK | X86_PF_SGX | X86_PF_RSVD))
+		return false;
+	if (error & X86_PF_WRITE)
+		return vma->vm_flags & VM_WRITE;
+	return !(error & X86_PF_PROT) && vma->vm_flags & (error & X86_PF_INSTR ? VM_EXEC : VM_READ);
+}
+
+static __always_inline vm_fault_t map_page(struct decouple_trap *trap, struct vm_area_struct *vma,
+					   unsigned int flags, struct pt_regs *regs)
+{
+	if (!permits(vma, trap->error))
+		return VM_FAULT_SIGSEGV;
+	if (trap->error & X86_PF_WRITE)
+		flags |= FAULT_FLAG_WRITE;
+	if (trap->error & X86_PF_INSTR)
+		flags |= FAULT_FLAG_INSTRUCTION;
+	flags |= FAULT_FLAG_DEFAULT | FAULT_FLAG_USER;
+	return handle_mm_fault(vma, trap->address, flags, regs);
+}
+
+/*
+ * The first try, which does not wait while another thread maps or unmaps other memory.
+ * VM_FAULT_RETRY: the fault needs the lock of the whole address space.
+ */
+static vm_fault_t map_under_vma_lock(struct decouple_thread *t, struct pt_regs *regs)
+{
+	vm_fault_t result = VM_FAULT_RETRY;
+#ifdef CONFIG_PER_VMA_LOCK
+	struct vm_area_struct *vma = NULL;
+
+	if (has_hidden(lock_vma_under_rcu))
+		vma = call_hidden(lock_vma_under_rcu)(t->mm, t->trap.address);
+	if (vma)
+		result = map_page(&t->trap, vma, FAULT_FLAG_VMA_LOCK, regs);
+	if (!(result & UNLOCKED))
+		vma_end_read(vma);
+#endif
+	return result;
+}
+
+static bool resolve(struct decouple_thread *t, struct pt_regs *regs)
+{
+	vm_fault_t result = map_under_vma_lock(t, regs);
+	/* Linux counts a repeated try as a major fault, so only a try that began I/O counts. */
+	unsigned int flags = result & VM_FAULT_MAJOR ? FAULT_FLAG_TRIED : 0;
+
+	while (result & VM_FAULT_RETRY && !(flags && signal_pending(current))) {
+		mmap_read_lock(t->mm);
+		result = map_page(&t->trap, vma_lookup(t->mm, t->trap.address), flags, regs);
+		if (!(result & UNLOCKED))
+			mmap_read_unlock(t->mm);
+		flags = FAULT_FLAG_TRIED;
+	}
+	return !(result & VM_FAULT_ERROR);
+}
+
+/**
+ * decouple_page_fault() - handle a page fault of current
+ * @t: the context of current
+ * @regs: the registers of current at the fault
+ *
+ * Return: false if Linux must execute the instruction natively.
+ */
+bool decouple_page_fault(struct decouple_thread *t, struct pt_regs *regs)
+{
+	struct decouple_stats *stats = &t->seat->core->stats;
+	/*
+	 * Linux's own handler gets an access that faults again after its answer. A write after a
+	 * read is another access: the read has mapped the page of zeros, or a page of a file.
+	 */
+	bool again = t->trap.address == t->last_fault && t->trap.error == t->last_error;
+
+	stats->faults++;
+	t->last_fault = again ? 0 : t->trap.address;
+	t->last_error = t->trap.error;
+	if (again || !resolve(t, regs))
+		return false;
+	stats->answer_ticks += rdtsc() - t->trap.tsc;
+	return true;
+}
