@@ -124,8 +124,14 @@ void decouple_send(u32 what, unsigned int cpu)
 static void send_init(unsigned int cpu)
 {
 	decouple_send(APIC_INT_LEVELTRIG | APIC_INT_ASSERT | APIC_DM_INIT, cpu);
-	msleep(10);
 	decouple_send(APIC_INT_LEVELTRIG | APIC_DM_INIT, cpu);
+}
+
+/* No core acknowledges an INIT, so wait for the time that the SDM gives. */
+static void stop(unsigned int cpu)
+{
+	send_init(cpu);
+	fsleep(10 * USEC_PER_MSEC);
 }
 
 static void fill_word(char *page, const char *word, u64 value)
@@ -156,20 +162,21 @@ int decouple_launch(struct decouple_seat *seat)
 	fill_word(page, launch_cr3, __pa(image->tables[0]));
 	fill_word(page, launch_boot, MK_LATE_IMAGE + offsetof(struct image, boot[cpu]));
 	fill_word(page, launch_entry, MK_LATE_IMAGE + MK_LATE_ENTRY);
+	/* The microkernel does not run on the core now, so nothing has to wait for the INIT. */
 	send_init(cpu);
 	memset(link, 0, seat->shared_bytes);
 	seat->tiles = false;
-	/* Further SIPIs are for processors that missed the first one, and for slow hosts. */
-	for (tries = 0; tries < 25 && !READ_ONCE(link->life); tries++) {
+	/* A core misses a SIPI until its INIT is complete. All tries take some seconds. */
+	for (tries = 0; tries < 15 && !READ_ONCE(link->life); tries++) {
 		decouple_send(APIC_DM_STARTUP | LAUNCH_PAGE >> 12, cpu);
-		for (i = 0; i < 1000 && !READ_ONCE(link->life); i++)
+		for (i = 0; i < 1 << tries && !READ_ONCE(link->life); i++)
 			usleep_range(200, 400);
 	}
 	/* A microkernel that fails writes its text before this value. */
 	seat->alive = smp_load_acquire(&link->life) == MK_LINK_ALIVE;
 	if (!seat->alive) {
 		/* The core must not start later, when the page has its old content. */
-		send_init(cpu);
+		stop(cpu);
 		pr_err("decouple: core %u does not start%s\n", cpu, link->text);
 	}
 	memcpy(page, saved_page, PAGE_SIZE);
@@ -180,6 +187,6 @@ int decouple_launch(struct decouple_seat *seat)
 void decouple_park(struct decouple_seat *seat)
 {
 	if (seat->alive)
-		send_init(seat->core->number);
+		stop(seat->core->number);
 	seat->alive = false;
 }
