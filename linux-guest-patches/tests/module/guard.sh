@@ -18,6 +18,15 @@ check() {
 	fi
 }
 
+# Repeats a command until it succeeds, for 20 seconds at most.
+soon() {
+	for _ in $(seq 100); do
+		"$@" && return
+		sleep 0.2
+	done
+	false
+}
+
 trust_is() { cat $driver/trust && [ "$(cat $driver/trust)" = "$1" ]; }
 decouples() { ./in-mode decoupled /bin/sh -c : 2>&1 | grep 'decoupled 1 times'; }
 log_is_clean() { ! dmesg | grep -E -A 9 -m 1 'BUG|WARNING.*decouple|Oops|stall'; }
@@ -40,22 +49,22 @@ memory_is_hidden() {
 	strays '511 0 0' $(hidden 1) && strays "511 $shared $shared" $(hidden 2)
 }
 
-code_is_protected() {
-	strays '1 1 0' "code=0x$(sed -n 's/ . guard_code\t.*//p' /proc/kallsyms)"
-}
+# The symbols of modules come last. On Bochs sed would need a minute for all symbols.
+guard_code() { tail -n 5000 /proc/kallsyms | sed -n 's/ . guard_code\t.*//p'; }
+code_is_protected() { strays '1 1 0' "code=0x$code"; }
 
-is_logged() {
-	for _ in $(seq 100); do
-		dmesg | grep 'the guard has refused .* a write of' && return
-		sleep 0.2
-	done
-	false
-}
+is_logged() { dmesg | grep 'the guard has refused .* a write of'; }
+
+# Linux refuses the move until the CPU is online.
+moves_to_cpu_1() { soon taskset -p 2 "$1"; }
 
 # A CPU that was a compute core is a guest again when Linux has it back.
 is_guarded_again() {
-	echo 1 >/sys/devices/system/cpu/cpu1/online && read -r self _ </proc/self/stat &&
-		taskset -p 2 "$self" && code_is_protected
+	echo 0 >/sys/module/decouple/parameters/keep_ms && read -r self _ </proc/self/stat || return
+	for _ in $(seq 10); do
+		taskset -p 1 "$self" && decouples && moves_to_cpu_1 "$self" &&
+			code_is_protected || return
+	done
 }
 
 # Under VMX the guard has to pass on each NMI.
@@ -125,13 +134,14 @@ else
 	check 'the guard starts' insmod decouple.ko guarded=1
 	check 'the level of trust is guarded' trust_is guarded
 fi
+code=$(guard_code)
 check 'an access to an ordinary page succeeds' strays '1 1 1'
 check 'Linux neither reads nor writes the hidden pages' memory_is_hidden
 check 'Linux does not write to the code of the guard' code_is_protected
-check 'the log has the refusals' is_logged
+check 'the log has the refusals' soon is_logged
 check 'NMIs reach Linux' nmis_arrive
 check 'a thread is decoupled after all that' decouples
-check 'a core that comes back is guarded again' is_guarded_again
+check 'a core that comes back is guarded again, ten times' is_guarded_again
 if [ "${1-}" = devices ]; then
 	check 'the level falls when a device passes the IOMMU' loses_iommu
 	# This spoils the memory of core 1, which Linux has back.

@@ -114,7 +114,8 @@ pub fn tiles(builder: &Builder) -> Result<()> {
 pub fn linux(vmlinuz: &Path, initramfs: &Path) -> Result<String> {
     let folder = tempfile::tempdir()?;
     // Linux would protect this old processor against Meltdown, and the module would refuse it then.
-    let words = "console=ttyS0,115200 quiet loglevel=1 cryptomgr.notests pti=off";
+    // Bochs's MWAIT can miss another core's store. A CPU that has just come online has no timer to wake it later.
+    let words = "console=ttyS0,115200 quiet loglevel=1 cryptomgr.notests pti=off idle=halt";
     build::make_linux_iso(vmlinuz, initramfs, words, &folder.path().join("linux.iso"))?;
     // Linux finds the extended state of Bochs's newer processors inconsistent, and does without XSAVE there.
     boot((debian().0, "corei7_haswell_4770, ignore_bad_msrs=1"), folder.path(), "cdrom", "linux.iso", 256)
