@@ -7,7 +7,8 @@
  * "decoupled": the program is decoupled before its first instruction, and its later threads and
  * children as soon as in-mode finds them and a core is free. "shared": the same, but all
  * threads take turns on one core. "moved": the threads move to a core and back at random, some
- * hundred times a second.
+ * hundred times a second. Of an MPI rank only the main thread gets a core of its own: its helper
+ * threads would take the cores of ranks that start later.
  *
  * The exit status is that of the program, or 128 plus the signal that ended it. 125: the
  * program could not be run in this mode, or no thread was ever decoupled.
@@ -111,6 +112,9 @@ static void step(pid_t pid)
 	struct thread threads[THREADS];
 	int i, count = collect(pid, threads, 0);
 
+	/* /proc lists the main thread first. */
+	if (count && mode != SHARED && getenv("OMPI_COMM_WORLD_RANK"))
+		count = 1;
 	if (mode != MOVED) {
 		for (i = 0; i < count; i++)
 			attach(&threads[i]);
