@@ -5,6 +5,7 @@
 //! instructions of all cores in between. That includes the service core's work for a decoupled
 //! thread, but also its unrelated work.
 
+use crate::machine::qemu::{self, Accelerator};
 use crate::machine::systems;
 use crate::measure::bench::Bench;
 use crate::measure::bench::trace::{self, Listing};
@@ -55,29 +56,34 @@ pub fn channels(bench: &Bench, count: u32) -> Result<()> {
     Ok(())
 }
 
-/// Measures what the module and its guard cost, and prints the table.
+/// Measures the cost of the module and of its guard, and prints a table for undecoupled threads and
+/// one for decoupled threads.
 pub fn module(bench: &Bench, count: u32) -> Result<()> {
     let compute = bench.split.compute()[0];
-    let (bound, decoupled) = (format!("taskset -c {compute}"), decouple(compute));
-    let guarded = Bench { words: systems::GUARDED, ..bench.clone() };
-    let vendor = operations(bench, "vendor Linux", System::Vendor, &bound, count)?;
-    let (mut titles, mut columns) = (String::new(), Vec::new());
-    for (title, bench, prefix) in [
-        ("undecoupled, open", bench, &bound),
-        ("undecoupled, guarded", &guarded, &bound),
-        ("decoupled, open", bench, &decoupled),
-        ("decoupled, guarded", &guarded, &decoupled),
-    ] {
-        titles += &format!("{title:>22}");
-        columns.push(operations(bench, title, System::VendorDecoupled, prefix, count)?);
+    let bound = format!("taskset -c {compute}");
+    // By the host's clock, a long operation would have more ticks in it whenever the host is slow.
+    let mut steady = bench.clone();
+    if qemu::meters_one_thread()? {
+        steady.machine.accelerator = Accelerator::TcgOwnTime;
+    } else {
+        eprintln!("mk: this QEMU needs the host's clock, so the counts of long operations vary with the host's load");
     }
-    println!("{:34}{:>13}{titles}", "instructions, and times vendor's", "vendor Linux");
-    for (row, vendor) in vendor.iter().enumerate() {
-        print!("{:34}{:13}", vendor.name, vendor.insns);
-        for insns in columns.iter().map(|column| column[row].insns) {
-            print!("{insns:15}{:7.3}", insns as f64 / vendor.insns as f64);
+    // Decoupled threads need cores that run at the same time: otherwise their polling would not count.
+    for (manner, open, prefix) in [("undecoupled", &steady, &bound), ("decoupled", bench, &decouple(compute))] {
+        let guarded = Bench { words: systems::GUARDED, ..open.clone() };
+        let vendor = operations(open, "vendor Linux", System::Vendor, &bound, count)?;
+        let measure =
+            |bench, level| operations(bench, &format!("{manner}, {level}"), System::VendorDecoupled, prefix, count);
+        let columns = [measure(open, "open")?, measure(&guarded, "guarded")?];
+        let title = format!("instructions, {manner}");
+        println!("{title:34}{:>13}{:>15}  times{:>15}  times", "vendor Linux", "open", "guarded");
+        for (row, vendor) in vendor.iter().enumerate() {
+            print!("{:34}{:13}", vendor.name, vendor.insns);
+            for insns in columns.iter().map(|column| column[row].insns) {
+                print!("{insns:15}{:7.3}", insns as f64 / vendor.insns as f64);
+            }
+            println!();
         }
-        println!();
     }
     Ok(())
 }
