@@ -2,16 +2,20 @@
 //! offline CPUs out of every affinity, and run-times size and place their threads by it. The
 //! port's kernel keeps such CPUs, and needs none of this.
 
-use crate::{STATE, real};
+use crate::{STATE, real, say};
 use decouple::plan::{self, Plan, Threads};
 use decouple::{CoreList, Sysfs, place};
 use libc::{c_int, cpu_set_t, pthread_t};
 
 /// Tells the driver the affinity that the calling thread, which is decoupled, is to see.
 pub fn show(cores: &CoreList, sysfs: &Sysfs) {
-    if sysfs.is_module() {
-        // Only a cpuset without these cores refuses. The thread then sees its own core.
-        let _ = place::set_affinity(cores);
+    if sysfs.is_module()
+        && let Err(error) = place::set_affinity(cores)
+    {
+        say(&format!(
+            "warning: the affinity cannot be set to the cores {cores} ({error}); \
+             a run-time that counts CPUs may start too few threads, so tell it their number"
+        ));
     }
 }
 

@@ -127,7 +127,11 @@ fn finalise() {
         say(&format!("{} is back on Linux for MPI_Finalize", sysfs.process(pid)));
     }
     // The next mpirun binds its ranks to the CPUs that are online. An older driver lacks the request.
-    let _ = device.give_back();
+    if let Err(error) = device.give_back()
+        && error.raw_os_error() != Some(libc::ENOTTY)
+    {
+        say(&format!("warning: Linux gets its cores back only later ({error}); the next mpirun may count too few"));
+    }
 }
 
 fn decouple_caller(when: &str) {
