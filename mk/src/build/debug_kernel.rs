@@ -2,6 +2,7 @@
 
 use super::linux::{TARBALL, debian_config, source_version, without_modules};
 use crate::support::cache::{Cache, Key};
+use crate::support::host_cores;
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
 use anyhow::Result;
@@ -27,7 +28,7 @@ pub fn build(tree: &Tree, cache: &Cache) -> Result<PathBuf> {
         step.run(&mut command, "the unpacking of Linux's source")?;
         fs::write(source.join(".config"), &config)?;
         step.run(make(&source).arg("olddefconfig"), "the configuration of Linux")?;
-        let cores = std::thread::available_parallelism().map_or(1, |count| count.get());
+        let cores = host_cores();
         step.run(make(&source).arg(format!("-j{cores}")).args(["bzImage", "modules"]), "the build of Linux")?;
         let mut command = make(&source);
         command.arg(format!("INSTALL_MOD_PATH={}", package.display())).args(["INSTALL_MOD_STRIP=1", "modules_install"]);

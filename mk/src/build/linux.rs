@@ -3,6 +3,7 @@
 
 use crate::support::cache::{Cache, Key};
 use crate::support::child::Running;
+use crate::support::host_cores;
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
 use anyhow::{Context, Result, bail};
@@ -132,7 +133,7 @@ fn make(tree: &Tree, cache: &Cache, config: &str, source: &Path, out: &Path) -> 
     }
     // Options that are new in the port's Kconfig have their defaults; where there are none, .config is not touched.
     step.run(gnu_make(source).arg("olddefconfig"), "the configuration of Linux")?;
-    let cores = std::thread::available_parallelism().map_or(1, |count| count.get());
+    let cores = host_cores();
     step.run(gnu_make(source).arg(format!("-j{cores}")).args(["vmlinux", "modules"]), "the build of Linux")?;
     let mut command = gnu_make(source);
     command.arg(format!("INSTALL_MOD_PATH={}", out.display())).arg("INSTALL_MOD_STRIP=1").arg("modules_install");

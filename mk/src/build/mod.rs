@@ -74,12 +74,13 @@ pub struct Builder<'a> {
     cache: Cache,
     checker: Option<Checker>,
     series: Series,
+    has_manager: bool,
 }
 
 impl<'a> Builder<'a> {
     /// A builder for `tree`.
     pub fn new(tree: &'a Tree) -> Self {
-        Self { tree, cache: Cache::new(tree.cache()), checker: None, series: Series::default() }
+        Self { tree, cache: Cache::new(tree.cache()), checker: None, series: Series::default(), has_manager: true }
     }
 
     /// A builder whose Linux, and everything that contains it, has this `checker` built in.
@@ -95,6 +96,11 @@ impl<'a> Builder<'a> {
     /// A builder whose vendor Linux, and everything that contains it, is of this series.
     pub fn with_series(&self, series: Series) -> Self {
         Self { series, ..Self::new(self.tree) }
+    }
+
+    /// A builder whose image has gossip-mgr and its libraries, or lacks them. They take minutes to compile.
+    pub fn with_manager(&self, has_manager: bool) -> Self {
+        Self { has_manager, ..Self::new(self.tree) }
     }
 
     /// The cache.
@@ -119,7 +125,7 @@ impl<'a> Builder<'a> {
 
     /// The programs for the inside of the image.
     pub fn tools(&self) -> Result<Tools> {
-        tools::build(self.tree, &self.cache)
+        tools::build(self.tree, &self.cache, self.has_manager)
     }
 
     /// The noise meter and the bare floor.
@@ -186,8 +192,13 @@ impl<'a> Builder<'a> {
 
     fn image_of(&self, packages: &[String], modules: Option<&Path>) -> Result<PathBuf> {
         let vendor = self.vendor()?;
-        let base = debian::build(&self.cache, &vendor, packages)?;
-        image::build(self.tree, &self.cache, &base, &self.tools()?, modules)
+        // Debian's installation uses one core at most, and often waits for the network.
+        let (base, tools) = std::thread::scope(|scope| {
+            let base = scope.spawn(|| debian::build(&self.cache, &vendor, packages));
+            let tools = self.tools();
+            (base.join().expect("a build does not panic"), tools)
+        });
+        image::build(self.tree, &self.cache, &base?, &tools?, modules)
     }
 
     /// Gives a disk that was made of an older image the programs of this one, for Linux on Tacet with its modules.

@@ -4,6 +4,7 @@ use super::archive::Entry;
 use super::vendor::{self, NEEDED_MODULES, Vendor};
 use super::{header, initramfs, kernel};
 use crate::support::cache::{Cache, Key};
+use crate::support::host_cores;
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
 use anyhow::Result;
@@ -118,7 +119,7 @@ fn compile(step: &mut Step, sources: &Path, modules: &[&str], vendor: &Vendor, o
     command.arg("-C").arg(&own).arg(format!("M={}", copy.display())).env_remove("MAKEFLAGS").env("LC_ALL", "C.UTF-8");
     // Debian's own cross compiler has another name, and there is no vmlinux to take types from.
     command.args(["CC=gcc", "CROSS_COMPILE=", "CONFIG_DEBUG_INFO_BTF_MODULES=", "modules"]);
-    command.arg(format!("-j{}", std::thread::available_parallelism().map_or(1, |count| count.get())));
+    command.arg(format!("-j{}", host_cores()));
     step.run(&mut command, "the build of the module")?;
     for file in modules.iter().map(|module| format!("{module}.ko")) {
         let mut command = Command::new("strip");

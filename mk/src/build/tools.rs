@@ -5,42 +5,77 @@ use crate::support::progress::Step;
 use crate::support::tree::Tree;
 use anyhow::{Context, Result};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// A folder with the programs.
 pub struct Tools {
     pub folder: PathBuf,
+    /// Whether gossip-mgr and its libraries are among them.
+    pub has_manager: bool,
 }
 
-/// The files that cargo builds, each with its place in the image.
-const INSTALLED: &[(&str, &str)] = &[
-    ("decouple", "/usr/local/bin/decouple"),
-    ("recouple", "/usr/local/bin/recouple"),
-    ("corectl", "/usr/local/bin/corectl"),
-    ("cell", "/usr/local/bin/cell"),
-    ("fwq", "/usr/local/bin/fwq"),
-    ("mpi-fwq", "/usr/local/bin/mpi-fwq"),
-    ("opcost", "/usr/local/bin/opcost"),
-    ("stopwatch", "/usr/local/bin/stopwatch"),
-    ("gossip-mgr", "/usr/local/bin/gossip-mgr"),
-    ("libdecouple.so", "/usr/local/lib/libdecouple.so"),
-    // Where the linker looks without a new run of ldconfig.
-    ("libgossip.so", "/usr/lib/x86_64-linux-gnu/libgossip.so"),
-    ("libgossip_balance.so", "/usr/lib/x86_64-linux-gnu/libgossip_balance.so"),
-    ("libftcoll.so", "/usr/lib/x86_64-linux-gnu/libftcoll.so"),
-    ("libscr.so", "/usr/lib/x86_64-linux-gnu/libscr.so"),
-    ("libgossip_pool.so", "/usr/lib/x86_64-linux-gnu/libgossip_pool.so"),
-    ("libdecouple_preload.so", "/usr/local/lib/libdecouple-preload.so"),
-];
+/// Programs and libraries that are built together.
+struct Part {
+    /// The folders of the sources.
+    sources: &'static [&'static str],
+    packages: &'static [&'static str],
+    /// The files that cargo builds, each with its place in the image.
+    installed: &'static [(&'static str, &'static str)],
+    /// Headers of the libraries, each with its place in the image.
+    headers: &'static [(&'static str, &'static str)],
+    compiled: &'static [Compiled],
+}
 
-/// Headers of the libraries, with where in the image they go.
-const HEADERS: &[(&str, &str)] = &[
-    ("gossip-mgr/balance/include/gossip_balance.h", "/usr/local/include/gossip_balance.h"),
-    ("gossip-mgr/scr/include/scr.h", "/usr/local/include/scr.h"),
-    ("gossip-mgr/scr/include/scrf.h", "/usr/local/include/scrf.h"),
-    ("gossip-mgr/tasks/pool/include/gossip_pool.h", "/usr/local/include/gossip_pool.h"),
-];
+/// All that decouples programs and measures them.
+const BASIC: Part = Part {
+    sources: &["Cargo.toml", "Cargo.lock", "decouple", "fwq", "vcpu/cores", "linux-guest-patches/files/include/uapi"],
+    packages: &["decouple", "decouple-capi", "decouple-cell", "decouple-preload", "fwq"],
+    installed: &[
+        ("decouple", "/usr/local/bin/decouple"),
+        ("recouple", "/usr/local/bin/recouple"),
+        ("corectl", "/usr/local/bin/corectl"),
+        ("cell", "/usr/local/bin/cell"),
+        ("fwq", "/usr/local/bin/fwq"),
+        ("mpi-fwq", "/usr/local/bin/mpi-fwq"),
+        ("opcost", "/usr/local/bin/opcost"),
+        ("stopwatch", "/usr/local/bin/stopwatch"),
+        ("libdecouple.so", "/usr/local/lib/libdecouple.so"),
+        ("libdecouple_preload.so", "/usr/local/lib/libdecouple-preload.so"),
+    ],
+    headers: &[],
+    compiled: COMPILED,
+};
+
+const MANAGER: Part = Part {
+    sources: &["gossip-mgr"],
+    packages: &["gossip-mgr", "gossip-app", "gossip-balance", "gossip-ftcoll", "gossip-scr", "gossip-pool"],
+    installed: &[
+        ("gossip-mgr", "/usr/local/bin/gossip-mgr"),
+        // Where the linker looks without a new run of ldconfig.
+        ("libgossip.so", "/usr/lib/x86_64-linux-gnu/libgossip.so"),
+        ("libgossip_balance.so", "/usr/lib/x86_64-linux-gnu/libgossip_balance.so"),
+        ("libftcoll.so", "/usr/lib/x86_64-linux-gnu/libftcoll.so"),
+        ("libscr.so", "/usr/lib/x86_64-linux-gnu/libscr.so"),
+        ("libgossip_pool.so", "/usr/lib/x86_64-linux-gnu/libgossip_pool.so"),
+    ],
+    headers: &[
+        ("gossip-mgr/balance/include/gossip_balance.h", "/usr/local/include/gossip_balance.h"),
+        ("gossip-mgr/scr/include/scr.h", "/usr/local/include/scr.h"),
+        ("gossip-mgr/scr/include/scrf.h", "/usr/local/include/scrf.h"),
+        ("gossip-mgr/tasks/pool/include/gossip_pool.h", "/usr/local/include/gossip_pool.h"),
+    ],
+    compiled: &[Compiled {
+        command: &["gcc", "-fopenmp", "-DDECOUPLE", "-Idecouple/include", "-Igossip-mgr/app/include"],
+        sources: &["gossip-mgr/app/examples/frames.c", "-lgossip", "-ldecouple"],
+        name: "gossip-frames",
+        place: "/usr/local/bin/gossip-frames",
+    }],
+};
+
+fn parts(has_manager: bool) -> &'static [Part] {
+    if has_manager { &[BASIC, MANAGER] } else { &[BASIC] }
+}
 
 /// A file that is compiled from C.
 struct Compiled {
@@ -91,12 +126,6 @@ const COMPILED: &[Compiled] = &[
         place: "/usr/local/lib/libdecouple-channels.so",
     },
     Compiled {
-        command: &["gcc", "-fopenmp", "-DDECOUPLE", "-Idecouple/include", "-Igossip-mgr/app/include"],
-        sources: &["gossip-mgr/app/examples/frames.c", "-lgossip", "-ldecouple"],
-        name: "gossip-frames",
-        place: "/usr/local/bin/gossip-frames",
-    },
-    Compiled {
         command: &["gcc", "-shared", "-fPIC"],
         sources: &["decouple/slurm/decouple.c"],
         name: "spank-decouple.so",
@@ -107,10 +136,12 @@ const COMPILED: &[Compiled] = &[
 impl Tools {
     /// Each file with its place in the image.
     pub fn files(&self) -> impl Iterator<Item = (PathBuf, &'static str)> + '_ {
-        let compiled = COMPILED.iter().map(|made| (&made.name, &made.place));
-        let all = INSTALLED.iter().map(|(name, place)| (name, place)).chain(compiled);
-        let headers = HEADERS.iter().map(|(source, place)| (self.folder.join(file_name(source)), *place));
-        all.map(|(name, place)| (self.folder.join(name), *place)).chain(headers)
+        let files = parts(self.has_manager).iter().flat_map(|part| {
+            let compiled = part.compiled.iter().map(|made| (made.name, made.place));
+            let headers = part.headers.iter().map(|(source, place)| (file_name(source), *place));
+            part.installed.iter().copied().chain(compiled).chain(headers)
+        });
+        files.map(|(name, place)| (self.folder.join(name), place))
     }
 }
 
@@ -119,73 +150,51 @@ fn file_name(path: &str) -> &str {
 }
 
 /// Builds them, or finds them built. They are for Debian 12, which this machine must be: the image has its C library.
-pub fn build(tree: &Tree, cache: &Cache) -> Result<Tools> {
+pub fn build(tree: &Tree, cache: &Cache, has_manager: bool) -> Result<Tools> {
     if let Some(folder) = tree.built("tools") {
-        return Ok(Tools { folder });
+        return Ok(Tools { folder, has_manager });
     }
-    let mut key = Key::new("tools 5").text(&compiler());
-    for part in [
-        "Cargo.toml",
-        "Cargo.lock",
-        "decouple",
-        "fwq",
-        "gossip-mgr",
-        "vcpu/cores",
-        "linux-guest-patches/files/include/uapi",
-    ] {
-        key = key.path(&tree.root().join(part))?;
+    let parts = parts(has_manager);
+    let mut key = Key::new("tools 6").text(&compiler());
+    for source in parts.iter().flat_map(|part| part.sources) {
+        key = key.path(&tree.root().join(source))?;
     }
     let folder = cache.stage("tools", &key.finish(), |out| {
-        let mut step = Step::begin(cache, "decouple, fwq, mpi-fwq and gossip-mgr", 250)?;
+        let mut step = match has_manager {
+            true => Step::begin(cache, "decouple, fwq, mpi-fwq and gossip-mgr", 250)?,
+            false => Step::begin(cache, "decouple, fwq and mpi-fwq", 150)?,
+        };
         let target = cache.work_for(tree.root(), "tools")?;
         let mut command = Command::new("cargo");
-        command
-            .args([
-                "build",
-                "--release",
-                "-p",
-                "decouple",
-                "-p",
-                "decouple-capi",
-                "-p",
-                "decouple-cell",
-                "-p",
-                "decouple-preload",
-                "-p",
-                "gossip-mgr",
-                "-p",
-                "gossip-app",
-                "-p",
-                "gossip-balance",
-                "-p",
-                "gossip-ftcoll",
-                "-p",
-                "gossip-scr",
-                "-p",
-                "gossip-pool",
-            ])
-            .args(["-p", "fwq", "--features", "fwq/mpi", "--target-dir"])
-            .arg(&target)
-            .current_dir(tree.root());
-        step.run(&mut command, "the build of the tools")?;
-        for (name, _) in INSTALLED {
-            let built = target.join("release").join(name);
-            fs::copy(&built, out.join(name)).with_context(|| format!("cargo did not make {}", built.display()))?;
-        }
-        for (source, _) in HEADERS {
-            let from = tree.root().join(source);
-            fs::copy(&from, out.join(file_name(source))).with_context(|| format!("cannot copy {}", from.display()))?;
-        }
-        for Compiled { command: words, sources, name, .. } in COMPILED {
-            let mut command = Command::new(words[0]);
-            command.args(["-O2", "-Wall"]).args(&words[1..]).arg("-o").arg(out.join(name));
-            command.arg("-L").arg(out).args(*sources).current_dir(tree.root());
-            step.run(&mut command, &format!("the compilation of {name}"))?;
+        command.args(["build", "--release", "--features", "fwq/mpi", "--target-dir"]).arg(&target);
+        command.args(parts.iter().flat_map(|part| part.packages).flat_map(|package| ["-p", package]));
+        step.run(command.current_dir(tree.root()), "the build of the tools")?;
+        for part in parts {
+            collect(&mut step, part, tree.root(), &target.join("release"), out)?;
         }
         step.done();
         Ok(())
     })?;
-    Ok(Tools { folder })
+    Ok(Tools { folder, has_manager })
+}
+
+/// Puts the files of a part into `out`. cargo has left its own in `built`.
+fn collect(step: &mut Step, part: &Part, root: &Path, built: &Path, out: &Path) -> Result<()> {
+    for (name, _) in part.installed {
+        let from = built.join(name);
+        fs::copy(&from, out.join(name)).with_context(|| format!("cargo did not make {}", from.display()))?;
+    }
+    for (source, _) in part.headers {
+        let from = root.join(source);
+        fs::copy(&from, out.join(file_name(source))).with_context(|| format!("cannot copy {}", from.display()))?;
+    }
+    for Compiled { command: words, sources, name, .. } in part.compiled {
+        let mut command = Command::new(words[0]);
+        command.args(["-O2", "-Wall"]).args(&words[1..]).arg("-o").arg(out.join(name));
+        command.arg("-L").arg(out).args(*sources).current_dir(root);
+        step.run(&mut command, &format!("the compilation of {name}"))?;
+    }
+    Ok(())
 }
 
 fn compiler() -> String {

@@ -3,7 +3,7 @@
 use crate::build::{Builder, Toolchain};
 use crate::machine::qemu::{self, Accelerator, Machine};
 use crate::support::child::Running;
-use crate::support::setup;
+use crate::support::{host_cores, setup};
 use anyhow::Result;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
@@ -20,7 +20,7 @@ pub fn run(builder: &Builder) -> Result<ExitCode> {
         println!("{} {what:18} {detail}", if good { "ok     " } else { "MISSING" });
         healthy &= good;
     };
-    let cores = std::thread::available_parallelism().map_or(1, |count| count.get());
+    let cores = host_cores();
     line(true, "machine", &format!("{cores} cores, {}", memory()));
     line(true, "tree", &builder.tree().root().display().to_string());
     line(true, "cache", &format!("{} ({})", builder.tree().cache().display(), size(builder)));

@@ -8,3 +8,8 @@ pub mod progress;
 pub mod setup;
 pub mod tail;
 pub mod tree;
+
+/// The cores of this machine that mk may use.
+pub fn host_cores() -> usize {
+    std::thread::available_parallelism().map_or(1, |count| count.get())
+}

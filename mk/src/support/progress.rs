@@ -8,14 +8,18 @@ use crate::support::cache::Cache;
 use crate::support::child::{BUILD_LIMIT, Running};
 use crate::support::tail;
 use anyhow::{Context, Result, bail};
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{IsTerminal, Read, Write};
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
+
+/// The bars of steps that run at the same time, each on a line of its own.
+static BARS: LazyLock<MultiProgress> = LazyLock::new(MultiProgress::new);
 
 /// Time between two lines of a step that is not on a terminal.
 const PLAIN_INTERVAL: Duration = Duration::from_secs(20);
@@ -56,7 +60,7 @@ impl Step {
         let file_name: String = name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
         let log = cache.work("logs")?.join(format!("{file_name}.log"));
         let bar = std::io::stderr().is_terminal().then(|| {
-            let bar = ProgressBar::new(1000);
+            let bar = BARS.add(ProgressBar::new(1000));
             bar.set_style(
                 ProgressStyle::with_template("{spinner} {prefix:32} {bar:30} {msg}")
                     .expect("the template is well formed"),
@@ -151,18 +155,23 @@ impl Step {
     }
 
     /// Ends a successful step, and records its time and log lines.
-    pub fn done(self) {
+    pub fn done(mut self) {
         let seconds = self.started.elapsed().as_secs_f64();
-        if let Some(bar) = &self.bar {
-            bar.finish_and_clear();
-        }
-        eprintln!("mk: {}: done in {}", self.name, duration(seconds));
+        self.remove_bar();
+        BARS.suspend(|| eprintln!("mk: {}: done in {}", self.name, duration(seconds)));
         let mut history = read_history(&self.history);
         history.insert(self.name.clone(), Past { seconds, lines: self.lines() });
         // An error is ignored: without the record only the next estimate is worse.
         if let Ok(text) = serde_json::to_string_pretty(&history) {
             let new = self.history.with_extension("new");
             let _ = fs::write(&new, text).and_then(|()| fs::rename(&new, &self.history));
+        }
+    }
+
+    fn remove_bar(&mut self) {
+        if let Some(bar) = self.bar.take() {
+            bar.finish_and_clear();
+            BARS.remove(&bar);
         }
     }
 
@@ -177,9 +186,7 @@ impl Step {
 
 impl Drop for Step {
     fn drop(&mut self) {
-        if let Some(bar) = &self.bar {
-            bar.finish_and_clear();
-        }
+        self.remove_bar();
     }
 }
 

@@ -10,9 +10,9 @@ use crate::machine::qemu::{self, Accelerator, Machine};
 use crate::machine::split::Split;
 use crate::machine::systems::Systems;
 use crate::support::child::{Running, interrupted};
-use crate::support::doctor;
 use crate::support::progress::{Step, duration};
 use crate::support::tree::Tree;
+use crate::support::{doctor, host_cores};
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use fwq::host::Hardware;
@@ -287,6 +287,9 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             report = looked;
         }
     }
+    let has_port = systems.iter().any(|system| matches!(system, System::TacetStd | System::TacetDecoupled));
+    // With Linux for Tacet the whole image is built in any case, for the shell and the tests.
+    let builder = &builder.with_manager(has_port || options.nodes != [1] || plan.needs_manager());
     let bench = Bench::prepare(builder, machine, &systems, options.measure(), options.top)?;
     let started = Instant::now();
     if options.nodes != [1] && accelerator == Accelerator::Tcg {
@@ -366,7 +369,7 @@ fn look_first(
     out: &Path,
     report: Report,
 ) -> Result<Report> {
-    let system = System::VendorDecoupled;
+    let (system, builder) = (System::VendorDecoupled, &builder.with_manager(plan.needs_manager()));
     let bench = Bench::prepare(builder, machine.clone(), &[system], Measure::Instructions, top)?;
     let mut results = Results { report, timeline: None };
     bench.system(builder, plan, system, out, &mut results)?;
@@ -414,7 +417,7 @@ pub fn describe(builder: &Builder, machine: &Machine) -> Result<fwq::report::Mac
     let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     Ok(fwq::report::Machine {
         host: format!("{}, Linux {}", cpu.trim_start_matches([' ', '\t', ':']), kernel.trim()),
-        host_cores: std::thread::available_parallelism().map_or(1, |count| count.get()),
+        host_cores: host_cores(),
         qemu: qemu::version()?,
         accelerator: machine.accelerator.name().to_owned(),
         measure: Measure::Instructions,

@@ -103,6 +103,11 @@ impl Plan {
         cores::list(&self.split.service.cores().collect::<Vec<_>>())
     }
 
+    /// Whether gossip-mgr or one of its libraries takes part.
+    pub fn needs_manager(&self) -> bool {
+        self.shared_memory || self.activities.contains(&Activity::Gossip)
+    }
+
     /// The part of the measurement by which a first verdict is soon there.
     pub fn first_look(&self) -> Plan {
         Plan { samples: self.samples.min(super::FIRST_LOOK), modes: vec![self.modes[0]], ..self.clone() }
