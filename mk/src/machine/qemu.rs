@@ -74,6 +74,16 @@ impl Machine {
         Self { cores, memory: memory.to_owned(), accelerator: Accelerator::Tcg, extra: Vec::new() }
     }
 
+    /// This machine with a clock that counts its instructions, if the meter bears that. By the host's
+    /// clock, long work would have more ticks in it whenever the host is slow.
+    pub fn with_own_time(self) -> Result<Self> {
+        if meters_one_thread()? {
+            return Ok(Self { accelerator: Accelerator::TcgOwnTime, ..self });
+        }
+        eprintln!("mk: this QEMU needs the host's clock, so the counts of long work vary with the host's load");
+        Ok(self)
+    }
+
     /// The command of QEMU with this machine and nothing to boot yet. `serial` receives the first
     /// serial port's output.
     pub fn command(&self, serial: &Path) -> Command {

@@ -3,4 +3,5 @@
 
 pub mod bench;
 pub mod compare;
+mod levels;
 pub mod run;

@@ -5,10 +5,10 @@
 //! instructions of all cores in between. That includes the service core's work for a decoupled
 //! thread, but also its unrelated work.
 
-use crate::machine::qemu::{self, Accelerator};
 use crate::machine::systems;
 use crate::measure::bench::Bench;
 use crate::measure::bench::trace::{self, Listing};
+use crate::measure::levels;
 use crate::support::progress::Step;
 use anyhow::{Context, Result};
 use fwq::meter::Meter;
@@ -61,13 +61,7 @@ pub fn channels(bench: &Bench, count: u32) -> Result<()> {
 pub fn module(bench: &Bench, count: u32) -> Result<()> {
     let compute = bench.split.compute()[0];
     let bound = format!("taskset -c {compute}");
-    // By the host's clock, a long operation would have more ticks in it whenever the host is slow.
-    let mut steady = bench.clone();
-    if qemu::meters_one_thread()? {
-        steady.machine.accelerator = Accelerator::TcgOwnTime;
-    } else {
-        eprintln!("mk: this QEMU needs the host's clock, so the counts of long operations vary with the host's load");
-    }
+    let steady = Bench { machine: bench.machine.clone().with_own_time()?, ..bench.clone() };
     // Decoupled threads need cores that run at the same time: otherwise their polling would not count.
     for (manner, open, prefix) in [("undecoupled", &steady, &bound), ("decoupled", bench, &decouple(compute))] {
         let guarded = Bench { words: systems::GUARDED, ..open.clone() };
@@ -75,15 +69,9 @@ pub fn module(bench: &Bench, count: u32) -> Result<()> {
         let measure =
             |bench, level| operations(bench, &format!("{manner}, {level}"), System::VendorDecoupled, prefix, count);
         let columns = [measure(open, "open")?, measure(&guarded, "guarded")?];
-        let title = format!("instructions, {manner}");
-        println!("{title:34}{:>13}{:>15}  times{:>15}  times", "vendor Linux", "open", "guarded");
-        for (row, vendor) in vendor.iter().enumerate() {
-            print!("{:34}{:13}", vendor.name, vendor.insns);
-            for insns in columns.iter().map(|column| column[row].insns) {
-                print!("{insns:15}{:7.3}", insns as f64 / vendor.insns as f64);
-            }
-            println!();
-        }
+        let rows = vendor.iter().enumerate();
+        let rows = rows.map(|(row, cost)| (&*cost.name, [cost.insns, columns[0][row].insns, columns[1][row].insns]));
+        print!("{}", levels::table(manner, rows));
     }
     Ok(())
 }

@@ -1,7 +1,8 @@
 //! `mk bench apps`: real programs on vendor Linux and on Tacet. All of them run in each boot.
 
 use super::bench::{Bench, Ran};
-use super::script::Program;
+use super::script::{Program, Site};
+use super::undecoupled;
 use crate::build::Builder;
 use crate::machine::job::JobFile;
 use crate::machine::qemu::Machine;
@@ -27,7 +28,8 @@ has one for each emulated core, and the storm disturbs no program by taking its 
 Examples:
   mk bench apps
   mk bench apps --only stencil,hpcc --repeat 3
-  mk bench apps --cores 2 --activity quiet,storm")]
+  mk bench apps --cores 2 --activity quiet,storm
+  mk bench apps --undecoupled")]
 pub struct Arguments {
     #[command(flatten)]
     split: Split,
@@ -46,6 +48,9 @@ pub struct Arguments {
     /// Where the report goes [default: out/apps-DATE in the checkout; without one, in the current folder]
     #[arg(long)]
     out: Option<PathBuf>,
+    /// Instead print the instructions of the programs, undecoupled: on vendor Linux, with the module, and under its guard
+    #[arg(long, conflicts_with_all = ["systems", "activity", "out"])]
+    undecoupled: bool,
 }
 
 /// Debian's packages with the programs and their tools.
@@ -142,13 +147,42 @@ impl Arguments {
     }
 }
 
+/// Builds what the programs need on these systems.
+fn prepare<'a>(
+    builder: &'a Builder,
+    machine: &'a Machine,
+    options: &Arguments,
+    systems: &[Compared],
+) -> Result<Bench<'a>> {
+    let built = Systems::build(builder, systems)?;
+    Ok(Bench {
+        programs: options.programs().into_iter().map(|(_, program)| program).collect(),
+        split: options.split,
+        site: Site { nodes: 1, one_core: options.undecoupled },
+        words: "",
+        activities: options.activity.iter().copied().map(Activity::from).collect(),
+        files: files(options.split.compute().len()),
+        image: built.image(builder, &PACKAGES.map(str::to_owned))?,
+        plugin: builder.meter()?.plugin,
+        systems: built,
+        builder,
+        machine,
+    })
+}
+
 /// Runs the programs, prints a table and writes the report.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
-    let out = output_folder(builder.tree(), options.out.as_deref(), "apps")?;
     let machine = Machine::new(options.split.cores, "2G");
+    let names: Vec<_> = options.programs().into_iter().map(|(name, _)| name).collect();
+    if options.undecoupled {
+        let machine = machine.with_own_time()?;
+        let bench = prepare(builder, &machine, options, &[Compared::Vendor, Compared::VendorDecoupled])?;
+        return undecoupled::run(bench, &names, options.repeat);
+    }
+    let out = output_folder(builder.tree(), options.out.as_deref(), "apps")?;
     let systems = or(&options.systems, &[Compared::Vendor, Compared::VendorTuned, Compared::TacetDecoupled]);
-    let (names, programs): (Vec<_>, Vec<_>) = options.programs().into_iter().unzip();
     let described = describe(builder, &machine)?;
+    let bench = prepare(builder, &machine, options, &systems)?;
     let measured = |(name, program): (&&str, &Program)| {
         let command = program.command.join(" ");
         let comparison = Comparison {
@@ -160,20 +194,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         };
         Measured { name: (*name).to_owned(), comparison }
     };
-    let mut all = Programs { programs: names.iter().zip(&programs).map(measured).collect(), machine: described };
-    let built = Systems::build(builder, &systems)?;
-    let bench = Bench {
-        programs,
-        split: options.split,
-        nodes: 1,
-        activities: options.activity.iter().copied().map(Activity::from).collect(),
-        files: files(options.split.compute().len()),
-        image: built.image(builder, &PACKAGES.map(str::to_owned))?,
-        plugin: builder.meter()?.plugin,
-        systems: built,
-        builder,
-        machine: &machine,
-    };
+    let mut all = Programs { programs: names.iter().zip(&bench.programs).map(measured).collect(), machine: described };
     let ended = bench.boot_all(&systems, options.repeat, |ran| {
         for (program, Ran { runs, .. }) in all.programs.iter_mut().zip(ran) {
             program.comparison.runs.extend(runs);

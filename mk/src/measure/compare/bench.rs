@@ -29,8 +29,9 @@ pub struct Bench<'a> {
     pub machine: &'a Machine,
     pub programs: Vec<Program>,
     pub split: Split,
-    /// The number of machines; more than 1 are a cluster.
-    pub nodes: u32,
+    pub site: Site,
+    /// More words for the kernel's command line of a single machine.
+    pub words: &'a str,
     pub activities: Vec<Activity>,
     pub files: Vec<JobFile>,
     pub image: PathBuf,
@@ -92,7 +93,7 @@ impl Bench<'_> {
 
     /// Boots one system once, with a run of each program for each activity. If the boot fails, all
     /// these runs count as failed.
-    fn boot(&self, system: System, name: &str) -> Result<Vec<Ran>> {
+    pub fn boot(&self, system: System, name: &str) -> Result<Vec<Ran>> {
         for attempt in 1.. {
             let ran = self.try_boot(system, name);
             if interrupted() {
@@ -114,13 +115,12 @@ impl Bench<'_> {
         let mut step = Step::begin(self.builder.cache(), &format!("compare, {}", system.title()), 60)?;
         let arguments = systems::kernel_arguments(system, &self.split, &self.split.compute());
         let booted = self.systems.booted(system, &self.split, &arguments)?;
-        let site = Site { nodes: self.nodes };
-        let mut files = script::job(&self.programs, &self.split, system, &self.activities, site);
+        let mut files = script::job(&self.programs, &self.split, system, &self.activities, self.site);
         files.extend(self.files.iter().cloned());
         let longest = self.programs.iter().map(|program| self.activities.len() as u64 * (program.timeout + 60));
         let timeout = Duration::from_secs(300 + longest.sum::<u64>());
         let tell = |now: &str| step.tell(None, &format!("{name}: {now}"));
-        let left = match self.nodes {
+        let left = match self.site.nodes {
             1 => self.alone(system, booted, &files, timeout, tell)?,
             _ => self.together(booted, &files, timeout, tell)?,
         };
@@ -158,7 +158,7 @@ impl Bench<'_> {
             image: &self.image,
             keep_image: false,
             files,
-            words: "",
+            words: self.words,
             meter: Some((&self.plugin, &[("out", counts.path()), ("passages", Path::new("on"))])),
             timeout,
         };
@@ -183,7 +183,7 @@ impl Bench<'_> {
     ) -> Result<Left> {
         let folder = tempfile::tempdir()?;
         let boot = Boot {
-            nodes: self.nodes,
+            nodes: self.site.nodes,
             machine: self.machine,
             system: booted,
             image: &self.image,
@@ -250,7 +250,7 @@ impl Bench<'_> {
                     anyhow::Ok(serde_json::from_slice::<Status>(&fs::read(file(&format!("{ending}.{node}")))?)?)
                 };
                 let mut all = Status { cores: Vec::new() };
-                for node in 1..=self.nodes {
+                for node in 1..=self.site.nodes {
                     all.cores.extend(used(&status("before", node)?, status("status", node)?).cores);
                 }
                 run.faults = all.cores.iter().map(|core| core.faults).sum();

@@ -7,6 +7,7 @@ mod cluster;
 mod counted;
 mod figure;
 mod script;
+mod undecoupled;
 
 use crate::build::Builder;
 use crate::machine::job::JobFile;
@@ -20,7 +21,7 @@ use figure::Figure;
 use fs_err as fs;
 use fwq::comparison::Comparison;
 use fwq::report::Activity;
-use script::Program;
+use script::{Program, Site};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -182,7 +183,8 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let bench = Bench {
         programs: vec![options.program()],
         split: options.split,
-        nodes: options.nodes,
+        site: Site { nodes: options.nodes, one_core: false },
+        words: "",
         activities: disturbances.into_iter().map(Activity::from).collect(),
         files: copied(&options.copy)?,
         image: built.image(builder, &options.install)?,

@@ -32,6 +32,9 @@ pub const NOW: &str = "tacet-run: ";
 pub struct Site {
     /// Number of machines; the job's script runs on the first.
     pub nodes: u32,
+    /// Nothing is decoupled, and all ranks and threads take turns on the last core. Their counts of
+    /// instructions repeat then, because no rank polls while another one computes.
+    pub one_core: bool,
 }
 
 impl Site {
@@ -105,10 +108,13 @@ fn script(
     // The launcher stays off the ranks' cores. Under the module Linux has those cores until the
     // ranks are decoupled, and no user would forbid it to start the ranks there.
     let confined = match system {
-        System::VendorDecoupled => String::new(),
+        System::VendorDecoupled if !site.one_core => String::new(),
         _ => format!("taskset -c {} ", cores::list(&split.service.cores().collect::<Vec<_>>())),
     };
     let start = match program.threads {
+        _ if site.one_core => {
+            format!("env OMPI_MCA_mpi_yield_when_idle=1 OMP_WAIT_POLICY=passive taskset -c {} $timed", split.cores - 1)
+        }
         // In a statically linked program only the main thread can be decoupled, and decouple
         // refuses the option -t for it.
         1 if system.decouples() => "$timed decouple".to_owned(),
@@ -254,7 +260,7 @@ mod tests {
         let program =
             Program { command: vec![command.into()], build: build.map(Into::into), answer: None, ..program(None) };
         let split = Split { cores: 2, service: Service::first(1) };
-        let site = Site { nodes: 1 };
+        let site = Site { nodes: 1, one_core: false };
         let text = script(&Program { threads: 1, ..program }, 0, &split, System::Vendor, &[Activity::Quiet], site);
         let text = text.replace("/run/job", &job.path().display().to_string()).replace("taskset -c 0", "");
         let path = format!("{}:{}", place("bin").display(), std::env::var("PATH").unwrap());
@@ -305,11 +311,20 @@ mod tests {
     }
 
     #[test]
+    fn on_one_core_a_program_starts_alike_with_the_module_and_without() {
+        let site = Site { nodes: 1, one_core: true };
+        let [vendor, module] = [System::Vendor, System::VendorDecoupled]
+            .map(|system| script(&program(Some(2)), 0, &SPLIT(), system, &[Activity::Quiet], site));
+        assert!(vendor == module && module.contains("taskset -c 5 $timed"), "{module}");
+    }
+
+    #[test]
     fn the_shell_understands_the_script_whatever_the_command_has_in_it() {
         for system in [System::Vendor, System::TacetDecoupled] {
             for (ranks, nodes) in [(None, 1), (Some(2), 3)] {
                 let activities = [Activity::Quiet, Activity::Storm];
-                let script = script(&program(ranks), 3, &SPLIT(), system, &activities, Site { nodes });
+                let site = Site { nodes, one_core: false };
+                let script = script(&program(ranks), 3, &SPLIT(), system, &activities, site);
                 let status = Command::new("sh").args(["-n", "-c", &script]).status().unwrap();
                 assert!(status.success(), "{script}");
                 assert!(script.contains(r"'./it'\''s' 'a b'") && script.ends_with("run quiet\nrun storm\nexit 0\n"));
