@@ -183,5 +183,7 @@ bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs)
 	core->stats.traps++;
 	if (t->trap.number == X86_TRAP_DB)
 		report_step(t, regs);
+	else if (t->trap.number == X86_TRAP_MC)
+		decouple_lost_page(t);
 	return false;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Answers the page faults of a decoupled thread in its Linux context.
+ * Answers the page faults of a decoupled thread in its Linux context, and its use of lost memory.
  */
 #include <linux/mm.h>
 #include <linux/sched/signal.h>
@@ -9,6 +9,9 @@
 
 /* With these results Linux has released the lock under which it was called. */
 #define UNLOCKED	(VM_FAULT_RETRY | VM_FAULT_COMPLETED)
+
+/* In the error of a machine check: the thread can execute the instruction again. */
+#define CAN_GO_ON	BIT_ULL(63)
 
 /* False for an access that needs Linux's own handler: a stack grows, or a signal is due. */
 static __always_inline bool permits(struct vm_area_struct *vma, unsigned long error)
@@ -92,4 +95,25 @@ bool decouple_page_fault(struct decouple_thread *t, struct pt_regs *regs)
 		return false;
 	stats->answer_ticks += rdtsc() - t->trap.tsc;
 	return true;
+}
+
+/**
+ * decouple_lost_page() - handle a machine check of current
+ * @t: the context of current, which was about to use memory whose content is lost
+ *
+ * The thread gets SIGBUS, unless Linux can read the page from a file again.
+ */
+void decouple_lost_page(struct decouple_thread *t)
+{
+	int flags = MF_ACTION_REQUIRED | (t->trap.error & CAN_GO_ON ? 0 : MF_MUST_KILL);
+	int err = -EOPNOTSUPP;
+
+	pr_err("decouple: %s[%d] has met lost memory on core %u: address %#llx, status %#llx\n",
+	       current->comm, task_pid_nr(current), t->seat->core->number, t->trap.address,
+	       t->trap.error);
+	if (IS_ENABLED(CONFIG_MEMORY_FAILURE))
+		err = memory_failure(PHYS_PFN(t->trap.address & __PHYSICAL_MASK), flags);
+	/* -EHWPOISON: Linux knew of the loss already, and has sent the signal. */
+	if (err && err != -EHWPOISON)
+		force_sig(SIGBUS);
 }

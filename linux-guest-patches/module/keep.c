@@ -8,7 +8,6 @@
  */
 #include <linux/kprobes.h>
 #include <linux/mm.h>
-#include <linux/rmap.h>
 #include "decouple.h"
 
 static bool is_decoupled(struct mm_struct *mm)
@@ -42,13 +41,22 @@ static int refuse(struct pt_regs *regs)
 	return 1;
 }
 
+/*
+ * True for a page with a hardware error. The flag TTU_HWPOISON does not tell: Linux omits it for
+ * a page that it can read from a file again, and when it splits a huge page.
+ */
+static bool is_lost(struct folio *folio)
+{
+	return folio_test_hwpoison(folio) ||
+	       (folio_test_large(folio) && folio_test_has_hwpoisoned(folio));
+}
+
 /* bool try_to_..._one(struct folio *, struct vm_area_struct *, unsigned long address, void *flags) */
 static int page_wanted(struct kprobe *probe, struct pt_regs *regs)
 {
 	struct mm_struct *mm = ((struct vm_area_struct *)regs->si)->vm_mm;
 
-	/* A page with a hardware error must be unmapped in any case. */
-	if (regs->cx & TTU_HWPOISON || !is_decoupled(mm) || is_own_wish(mm))
+	if (!is_decoupled(mm) || is_own_wish(mm) || is_lost((struct folio *)regs->di))
 		return 0;
 	return refuse(regs);
 }

@@ -63,8 +63,11 @@ static int coming(unsigned int cpu)
 	err = decouple_give_core(cpu);
 	if (err)
 		return err;
-	if (seat_of(cpu))
+	if (seat_of(cpu)) {
+		/* No thread waits for an idle core, so its machine check is noticed only now. */
+		decouple_check_life(seat_of(cpu));
 		seat_of(cpu)->alive = false;
+	}
 	cpumask_clear_cpu(cpu, &borrowed);
 	if (current == returner)
 		offer(cpu, cpumask_test_cpu(cpu, &pool));

@@ -70,6 +70,7 @@ bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs);
 
 /* fault.c */
 bool decouple_page_fault(struct decouple_thread *t, struct pt_regs *regs);
+void decouple_lost_page(struct decouple_thread *t);
 
 /* account.c */
 void decouple_charge(struct decouple_thread *t);

@@ -17,7 +17,7 @@ pub fn begin() -> bool {
 }
 
 /// Whether Linux's module has started the kernel. Then all devices are Linux's, and so are the
-/// serial line, the banks of machine checks, and the decision to end the run.
+/// serial line, the settings of machine checks, and the decision to end the run.
 #[inline]
 pub fn is_late() -> bool {
     IS_LATE.load(Ordering::Relaxed)

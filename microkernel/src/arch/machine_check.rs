@@ -32,6 +32,10 @@ pub fn init() {
     unsafe {
         let abilities = rdmsr(IA32_MCG_CAP);
         ABILITIES.store(abilities, Ordering::Relaxed);
+        // Linux has set the controls for this processor, and an INIT leaves them as they are.
+        if late::is_late() {
+            return;
+        }
         if abilities >> 8 & 1 == 1 {
             wrmsr(IA32_MCG_CTL, u64::MAX);
         }
@@ -68,13 +72,6 @@ fn empty(bank: u32) -> [u64; 2] {
 /// until `take`.
 #[cold]
 pub fn outlive(is_user: bool) -> Option<(u64, u64)> {
-    if late::is_late() {
-        // The banks are Linux's. Linux executes the instruction again, and so meets a lost page
-        // itself. It ignores a broadcast on its offline CPUs, too.
-        // SAFETY: as at the end of this function.
-        unsafe { wrmsr(IA32_MCG_STATUS, 0) };
-        return Some((u64::from(is_user) << 63, 0));
-    }
     // SAFETY: a processor that raises machine checks has the register.
     let global = unsafe { rdmsr(IA32_MCG_STATUS) };
     let can_judge = ABILITIES.load(Ordering::Relaxed) >> 24 & 1 == 1;
