@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Answers the traps of a decoupled thread in its Linux context: system calls here, and page faults
- * in fault.c. Everything else is left to Linux's own code, for which the thread runs natively.
+ * Answers the traps of a decoupled thread in its Linux context, except for page faults (fault.c).
+ * All but plain system calls is left to Linux's own code, for which the thread runs natively.
  */
 #include <linux/mman.h>
 #include <linux/nospec.h>
@@ -157,7 +157,7 @@ static void report_step(struct decouple_thread *t, struct pt_regs *regs)
 }
 
 /**
- * decouple_answer() - handle the trap of current
+ * decouple_answer() - handle a trap of current that is no page fault
  * @t: the context of current. Other threads may take its core away from here on.
  * @regs: the registers of current at the trap
  *
@@ -167,8 +167,6 @@ bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs)
 {
 	struct decouple_core *core = t->seat->core;
 
-	if (t->trap.number == X86_TRAP_PF)
-		return decouple_page_fault(t, regs);
 	if (t->trap.number == MK_TRAP_STOP) {
 		core->stats.stops++;
 		return true;

@@ -30,7 +30,7 @@ static __always_inline vm_fault_t map_page(struct decouple_trap *trap, struct vm
 		return VM_FAULT_SIGSEGV;
 	if (trap->error & X86_PF_WRITE)
 		flags |= FAULT_FLAG_WRITE;
-	if (trap->error & X86_PF_INSTR)
+	else if (trap->error & X86_PF_INSTR)
 		flags |= FAULT_FLAG_INSTRUCTION;
 	flags |= FAULT_FLAG_DEFAULT | FAULT_FLAG_USER;
 	return handle_mm_fault(vma, trap->address, flags, regs);
@@ -56,9 +56,10 @@ static vm_fault_t map_under_vma_lock(struct decouple_thread *t, struct pt_regs *
 	return result;
 }
 
-static bool resolve(struct decouple_thread *t, struct pt_regs *regs)
+/* The further tries. A function of its own, so that the first try saves fewer registers. */
+static noinline vm_fault_t map_under_mm_lock(struct decouple_thread *t, struct pt_regs *regs,
+					     vm_fault_t result)
 {
-	vm_fault_t result = map_under_vma_lock(t, regs);
 	/* Linux counts a repeated try as a major fault, so only a try that began I/O counts. */
 	unsigned int flags = result & VM_FAULT_MAJOR ? FAULT_FLAG_TRIED : 0;
 
@@ -69,7 +70,7 @@ static bool resolve(struct decouple_thread *t, struct pt_regs *regs)
 			mmap_read_unlock(t->mm);
 		flags = FAULT_FLAG_TRIED;
 	}
-	return !(result & VM_FAULT_ERROR);
+	return result;
 }
 
 /**
@@ -82,16 +83,23 @@ static bool resolve(struct decouple_thread *t, struct pt_regs *regs)
 bool decouple_page_fault(struct decouple_thread *t, struct pt_regs *regs)
 {
 	struct decouple_stats *stats = &t->seat->core->stats;
+	vm_fault_t result;
+
+	stats->faults++;
 	/*
 	 * Linux's own handler gets an access that faults again after its answer. A write after a
 	 * read is another access: the read has mapped the page of zeros, or a page of a file.
 	 */
-	bool again = t->trap.address == t->last_fault && t->trap.error == t->last_error;
-
-	stats->faults++;
-	t->last_fault = again ? 0 : t->trap.address;
+	if (unlikely(t->trap.address == t->last_fault && t->trap.error == t->last_error)) {
+		t->last_fault = 0;
+		return false;
+	}
+	t->last_fault = t->trap.address;
 	t->last_error = t->trap.error;
-	if (again || !resolve(t, regs))
+	result = map_under_vma_lock(t, regs);
+	if (result & VM_FAULT_RETRY)
+		result = map_under_mm_lock(t, regs, result);
+	if (result & VM_FAULT_ERROR)
 		return false;
 	stats->answer_ticks += rdtsc() - t->trap.tsc;
 	return true;

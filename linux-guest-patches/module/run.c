@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * The main loop of a decoupled thread. The core runs the thread until it traps, the thread's Linux
- * context handles the trap (answer.c), and the core continues.
+ * context handles the trap (answer.c, fault.c), and the core continues.
  */
 #include <linux/entry-kvm.h>
 #include <linux/irq.h>
@@ -14,6 +14,7 @@
 #include <asm/debugreg.h>
 #include <asm/fsgsbase.h>
 #include <asm/hw_irq.h>
+#include <asm/trapnr.h>
 #include "thread.h"
 #define CREATE_TRACE_POINTS
 #include "trace.h"
@@ -213,7 +214,8 @@ void decouple_run(struct decouple_thread *t)
 		smp_store_release(&seat->place, t->claim);
 		if (unlikely(has_protection_keys(t->mm)))
 			decouple_xstate_to_linux(t);
-		if (!decouple_answer(t, regs))
+		if (!(t->trap.number == X86_TRAP_PF ? decouple_page_fault(t, regs) :
+						      decouple_answer(t, regs)))
 			return decouple_go_natively(t, regs->ip);
 	} while (enter_again(t));
 }
