@@ -50,7 +50,7 @@ static void remove_probes(void)
 		unregister_kprobe(&membarrier);
 }
 
-static int __init decouple_begin(void)
+static int __init start(void)
 {
 	const char *reason = obstacle();
 	int err;
@@ -99,11 +99,23 @@ out_own:
 	decouple_own_exit();
 	return err;
 }
+
+/* The start and the end each wait for a dozen grace periods of RCU, most of them for kprobes. */
+static int __init decouple_begin(void)
+{
+	int err;
+
+	rcu_expedite_gp();
+	err = start();
+	rcu_unexpedite_gp();
+	return err;
+}
 module_init(decouple_begin);
 
 /* No thread is decoupled now, because each holds a reference to the module. */
 static void __exit decouple_end(void)
 {
+	rcu_expedite_gp();
 	decouple_remove_device();
 	decouple_sysfs_exit();
 	decouple_power_exit();
@@ -112,6 +124,7 @@ static void __exit decouple_end(void)
 	decouple_pool_exit();
 	decouple_guard_exit();
 	decouple_flush_exit();
+	rcu_unexpedite_gp();
 	/* Wait until the last thread has left the module's code. */
 	synchronize_rcu_tasks();
 	free_cores();
