@@ -3,53 +3,12 @@
 # The module beside everything else that happens to a machine: life.sh LAUNCHES
 #
 # The machine has the cores 0 to 2, and the module and stale.ko are loaded. The folder has
-# module-test, decouple-stress, decouple.ko, vmlinuz and initramfs. The script runs three times:
-# after the boot, after a kexec, and in the crash kernel.
+# lib.sh, module-test, cycles, decouple-stress, decouple.ko, vmlinuz and initramfs. The script runs
+# three times: after the boot, after a kexec, and in the crash kernel.
 # It appends a line for each check to /root/life.
 launches=$1
-cpus=/sys/devices/system/cpu
-driver=/sys/kernel/decouple
-# If the module was loaded with its guard, it always is.
-guarded=$(grep -o 'guarded=1' /proc/cmdline)
-
-# check NAME COMMAND...
-check() {
-	name=$1
-	shift
-	# If the machine stands still, its console tells in which check.
-	echo "check: $name"
-	if ("$@") >/tmp/said 2>&1; then
-		echo "ok $name"
-	else
-		tail -n 10 /tmp/said
-		echo "not ok $name"
-	fi 4>&1 >>/root/life
-}
-
-# progress TURN: a line on the console after every hundred turns of a check
-progress() { [ $(($1 % 100)) != 0 ] || echo "progress: $name: $1 done" >&4; }
-
-# Repeats a shell command until it succeeds, for a minute at most.
-soon() {
-	for _ in $(seq 300); do
-		eval "$1" && return
-		sleep 0.2
-	done
-	echo "did not become true: $1"
-	false
-}
-
-on() { tacet on --module decouple.ko ${guarded:+--guarded} "$@"; }
-online() { [ "$(cat $cpus/online)" = "$1" ]; }
-runs_on() { [ "$(cat "$driver/core$1/pid")" != 0 ]; }
-log_is_clean() { ! dmesg | grep -E -A 9 -m 1 'BUG|WARNING|Oops|stall'; }
-
-# Starts a process that computes on a core. It ends with `kill $spinner`.
-spin_on() {
-	decouple -c "$1" sh -c 'while :; do :; done' </dev/null >/dev/null 2>&1 &
-	spinner=$!
-	soon "runs_on $1"
-}
+results=/root/life
+. ./lib.sh
 
 # Disk and network, until `kill $load`.
 start_load() {
@@ -84,28 +43,16 @@ refusals() {
 	on --cores 2 && [ "$(cat $driver/cores)" = 2 ] && on 2>&1 | grep 'on already' && tacet off
 }
 
-# Each launch decouples a process that lives through all of them, and the withdrawal brings it back.
 launches() {
 	start_load
-	sh -c 'while :; do sleep 0.1; done' &
-	process=$!
-	for turn in $(seq "$launches"); do
-		insmod decouple.ko ${guarded:+"$guarded"} && decouple -c $((1 + turn % 2)) -p $process &&
-			tacet off --force >/dev/null &&
-			online 0-2 || return
-		progress "$turn"
-	done
-	kill $process && kill "$load"
+	./cycles launch "$launches" "$guarded" && kill "$load"
 }
 
+# Core 2 begins and ends as a compute core.
 moves() {
 	start_load
-	for turn in $(seq 2 2 "$launches"); do
-		corectl move 2 --to service >/dev/null && ! decouple -c 2 true 2>/dev/null &&
-			corectl move 2 --to compute >/dev/null && decouple -c 2 true || return
-		progress "$turn"
-	done
-	kill "$load"
+	corectl move 2 --to service && corectl move 2 --to compute && ./cycles move "$launches" &&
+		echo 0 >$cpus/cpu2/online && soon '! runs_on 1' && kill "$load"
 }
 
 hotplug() {

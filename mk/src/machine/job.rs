@@ -123,15 +123,21 @@ pub fn succeed(job: &Job, what: &str) -> Result<Outcome> {
 
 /// Like [`succeed`], with the `each` of [`run`].
 pub fn succeed_watched(job: &Job, what: &str, mut each: impl FnMut(Option<&str>)) -> Result<Outcome> {
-    let mut outcome = run(job, &mut each)?;
+    let outcome = despite_stale_code(what, || run(job, &mut each))?;
+    outcome.expect_success(what)?;
+    Ok(outcome)
+}
+
+/// Calls `boot` again as long as QEMU's bug ends the machine, [`VENDOR_BOOTS`] times at most.
+pub fn despite_stale_code(what: &str, mut boot: impl FnMut() -> Result<Outcome>) -> Result<Outcome> {
+    let mut outcome = boot()?;
     for _ in 1..VENDOR_BOOTS {
         if !outcome.met_stale_code() {
             break;
         }
         eprintln!("mk: {what}: its kernel panicked because of a bug in QEMU, booted again");
-        outcome = run(job, &mut each)?;
+        outcome = boot()?;
     }
-    outcome.expect_success(what)?;
     Ok(outcome)
 }
 

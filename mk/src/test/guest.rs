@@ -253,6 +253,7 @@ pub fn compile(builder: &Builder) -> Result<PathBuf> {
         "giant-test",
         "decouple-ends",
         "module/module-test",
+        "module/cycles",
     ] {
         let mut command = Command::new("gcc");
         command.args(["-static", "-O2", "-pthread", "-I"]).arg(root.join("linux-guest-patches/files/include/uapi"));

@@ -3,15 +3,14 @@
 
 use super::devices::TIMEOUT;
 use super::modes;
-use super::monitor::Monitor;
+use super::monitor::{self, Monitor, PROMPT};
 use super::tally::Tally;
 use crate::build::Builder;
-use crate::machine::job::{self, Job, JobFile};
-use crate::machine::qemu::{CPU, Machine, System, option_path};
+use crate::machine::job::{Job, JobFile};
+use crate::machine::qemu::{CPU, Machine, System};
 use crate::machine::split::Service;
 use anyhow::{Context, Result};
 use fs_err as fs;
-use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
 type Test = fn(&Builder) -> Result<()>;
@@ -82,21 +81,26 @@ wait $! || exit 7
 "#;
 
 /// With this processor QEMU reports each error to all cores, as Intel's processors do.
-const INTEL: &str = "vendor=GenuineIntel,family=6,model=85";
+pub const INTEL: &str = "vendor=GenuineIntel,family=6,model=85";
 
 fn lost(builder: &Builder) -> Result<()> {
+    let files = vec![("job.sh".into(), LOST.into()), lost_memory(builder)?];
+    run_job(builder, &["-cpu", &format!("{CPU},{INTEL}")], files, |monitor, line| {
+        line.strip_prefix("lost ").map_or(Ok(()), |place| lose(monitor, place, true))
+    })
+}
+
+/// The program that reads a page until [`lose`] has taken it away.
+pub fn lost_memory(builder: &Builder) -> Result<JobFile> {
     let source = builder.tree().root().join("linux-guest-patches/tests/lost-memory.c");
     let program = modes::compile(builder.tree().root(), &source, &builder.cache().work("guest-tests/bin")?)?;
-    let files = vec![("job.sh".into(), LOST.into()), ("lost-memory".into(), fs::read(program)?)];
-    run_job(builder, &["-cpu", &format!("{CPU},{INTEL}")], files, |monitor, line| {
-        line.strip_prefix("lost ").map_or(Ok(()), |place| lose(monitor, place))
-    })
+    Ok(("lost-memory".into(), fs::read(program)?))
 }
 
 /// Causes the error that `lost-memory` asks for: its core tried to load lost data (SDM volume 3,
 /// 16.9.3.2). The machine is stopped first, to check that the core executes this program and not
 /// Linux.
-fn lose(monitor: &mut Monitor, place: &str) -> Result<()> {
+pub fn lose(monitor: &mut Monitor, place: &str, is_broadcast: bool) -> Result<()> {
     let [core, address, from, to] = place.split(' ').collect::<Vec<_>>()[..] else { return Ok(()) };
     let number = |text: &str| u64::from_str_radix(text.trim_start_matches("0x"), 16);
     let code = number(from)?..number(to)?;
@@ -108,7 +112,8 @@ fn lose(monitor: &mut Monitor, place: &str) -> Result<()> {
         let rip = line.split("RIP=").nth(1).and_then(|rest| rest.split(' ').next()).context("no RIP")?;
         let reads = code.contains(&number(rip)?);
         if reads {
-            monitor.ask(&format!("mce -b {core} 0 0xbd80000000000134 7 {address} 0x8c"), PROMPT)?;
+            let option = if is_broadcast { "-b" } else { "" };
+            monitor.ask(&format!("mce {option} {core} 0 0xbd80000000000134 7 {address} 0x8c"), PROMPT)?;
         }
         monitor.ask("cont", PROMPT)?;
         if reads {
@@ -119,23 +124,16 @@ fn lose(monitor: &mut Monitor, place: &str) -> Result<()> {
     }
 }
 
-const PROMPT: &str = "(qemu)";
-
-/// Runs `job.sh` on a machine with QEMU's monitor. `each` is called with every line that the job
-/// prints.
+/// Runs `job.sh` on Tacet. `each` is called with QEMU's monitor and every line that the job prints.
 fn run_job(
     builder: &Builder,
     arguments: &[&str],
     files: Vec<JobFile>,
-    mut each: impl FnMut(&mut Monitor, &str) -> Result<()>,
+    each: impl FnMut(&mut Monitor, &str) -> Result<()>,
 ) -> Result<()> {
     let (kernel, archive) = builder.tacet_archive()?;
-    let folder = tempfile::tempdir()?;
-    let place = folder.path().join("monitor");
-    let monitored = ["-monitor".into(), format!("unix:{},server=on,wait=off", option_path(&place))];
-    let extra = monitored.into_iter().chain(arguments.iter().map(|&word| word.into())).collect();
     let job = Job {
-        machine: &Machine { extra, ..Machine::new(3, "1G") },
+        machine: &Machine { extra: arguments.iter().map(|&word| word.into()).collect(), ..Machine::new(3, "1G") },
         system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) },
         image: &builder.image()?,
         keep_image: false,
@@ -144,20 +142,5 @@ fn run_job(
         meter: None,
         timeout: TIMEOUT,
     };
-    let mut monitor = None;
-    let mut pass_on = |line: &str| {
-        if monitor.is_none() {
-            let stream = UnixStream::connect(&place)?;
-            monitor = Some(Monitor::new(stream.try_clone()?, stream));
-        }
-        monitor.as_mut().map_or(Ok(()), |monitor| each(monitor, line))
-    };
-    let mut passed_on = Ok(());
-    let outcome = job::run(&job, |line| {
-        if let (Some(line), Ok(())) = (line, &passed_on) {
-            passed_on = pass_on(line).context("QEMU's monitor");
-        }
-    })?;
-    outcome.expect_success("the health of the machine")?;
-    passed_on
+    monitor::run_job(&job, each)?.expect_success("the health of the machine")
 }

@@ -98,7 +98,7 @@ enum Suite {
     /// Not part of everything: Linux on --service of --cores cores, which `guest` has with 3 and 4 cores
     Smp,
     /// Not part of everything: Tacet's module in Debian's own kernels: launches, hotplug, KVM, suspend, kexec,
-    /// programs in all modes, the commands, and cells. See --kernel, --launches, --changes and --guarded
+    /// SMT, machine checks, programs in all modes, the commands, and cells. See --kernel, --launches, --changes and --guarded
     Module,
     /// Not part of everything: stray accesses of Linux and of a device meet the guard, by SVM and on Bochs by VMX. See
     /// --kernel
@@ -289,6 +289,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
                 for series in options.kernels() {
                     let module = module::Tests::new(builder, series, options.guarded, filter);
                     module.life(options.launches, &mut tally)?;
+                    module.hardware(&mut tally)?;
                     module.programs(&mut tally)?;
                     module.tools(&mut tally)?;
                     module.cells(options.changes, &mut tally)?;

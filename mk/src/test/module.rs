@@ -1,16 +1,18 @@
 //! Tests of Tacet's module under Debian's own kernels.
 
 use super::guest::compile;
-use super::modes;
-use super::output::read_suite;
+use super::monitor::{self, Monitor, PROMPT};
+use super::output::{read_lines, read_suite};
 use super::tally::Tally;
+use super::{health, modes};
 use crate::build::{Builder, Series};
 use crate::machine::job::{self, Job, JobFile, Outcome};
-use crate::machine::qemu::Machine;
+use crate::machine::qemu::{CPU, Machine};
 use crate::machine::split::{Service, Split};
 use crate::machine::systems::{self, Systems};
 use crate::support::cache::sorted_names;
-use anyhow::{Result, anyhow};
+use crate::support::tail;
+use anyhow::{Result, anyhow, ensure};
 use fs_err as fs;
 use fwq::report::System;
 use std::path::Path;
@@ -22,6 +24,19 @@ const NOTICE: &[&str] =
 
 /// The module says this on the console before a kexec.
 const STOPPED: &str = "decouple: all compute cores are stopped";
+
+/// The status of a machine check after which the processor's state is corrupt (SDM volume 3, 16.3.2.2).
+const FATAL: &str = "0xb200000000000005";
+
+/// Raises the machine check for which a line of hardware.sh asks.
+fn raise_machine_check(monitor: &mut Monitor, line: &str) -> Result<()> {
+    match line.split_once(' ') {
+        // Linux panics at a broadcast whose cause is on none of its own CPUs (CAVEATS).
+        Some(("lost", place)) => health::lose(monitor, place, place.starts_with("0 ")),
+        Some(("corrupt", core)) => monitor.ask(&format!("mce {core} 0 {FATAL} 5 0 0"), PROMPT).map(drop),
+        _ => Ok(()),
+    }
+}
 
 /// Whether the module has the mode of a program's test: threads cannot share a core there.
 fn has_mode(name: &str) -> bool {
@@ -37,7 +52,7 @@ pub struct Tests<'a> {
 }
 
 impl<'a> Tests<'a> {
-    const BOOTS: [&'static str; 4] = ["life", "programs", "tools", "cells"];
+    const BOOTS: [&'static str; 5] = ["life", "hardware", "programs", "tools", "cells"];
 
     pub fn new(builder: &Builder<'a>, series: Series, guarded: bool, filter: Option<&'a str>) -> Self {
         Self { builder: builder.with_series(series), series, guarded, filter }
@@ -57,12 +72,11 @@ impl<'a> Tests<'a> {
              exit 0\n"
         );
         let mut files = vec![("job.sh".to_owned(), script.into_bytes())];
+        files.extend(self.script("life.sh")?);
         for (name, path) in [
-            ("life.sh", self.builder.tree().root().join("linux-guest-patches/tests/module/life.sh")),
             ("module-test", programs.join("module-test")),
+            ("cycles", programs.join("cycles")),
             ("decouple-stress", programs.join("decouple-stress")),
-            ("decouple.ko", self.builder.module()?),
-            ("stale.ko", self.builder.test_modules()?.join("stale.ko")),
             ("vmlinuz", kernel.vmlinuz),
             ("initramfs", kernel.initramfs),
         ] {
@@ -78,6 +92,39 @@ impl<'a> Tests<'a> {
             tally.record(&name, stopped.ok_or_else(|| anyhow!("the console lacks `{STOPPED}`")));
         }
         Ok(())
+    }
+
+    /// SMT, hibernation and machine checks. The last machine check must end the machine, so the results are on the console.
+    pub fn hardware(&self, tally: &mut Tally) -> Result<()> {
+        let Some(title) = self.title("hardware") else { return Ok(()) };
+        let mut files = vec![("job.sh".to_owned(), b"sh hardware.sh\n".to_vec()), health::lost_memory(&self.builder)?];
+        files.extend(self.script("hardware.sh")?);
+        let extra = ["-smp", "cores=2,threads=2", "-cpu", &format!("{CPU},{}", health::INTEL)].map(Into::into).into();
+        let machine = Machine { extra, ..Machine::new(4, "1G") };
+        // Linux would protect this processor against Meltdown, and the module would refuse it then.
+        let outcome = self.with_job(&machine, 2, "mitigations=off", &files, Duration::from_secs(600), |job| {
+            job::despite_stale_code(&title, || monitor::run_job(job, raise_machine_check))
+        })?;
+        let ended = outcome.and_then(|Outcome { console, log, status, .. }| {
+            read_lines(&console, &title, &|name| self.wants(name), tally);
+            let is_told = [&console, &log].iter().any(|text| text.contains(&format!("bank 0: status {FATAL}")));
+            ensure!(status.is_none() && is_told, "console:\n{}", tail::lines(&console, 60));
+            Ok(())
+        });
+        tally.record(&format!("{title}: a compute core with a corrupt state stops Linux, which tells the bank"), ended);
+        Ok(())
+    }
+
+    /// A script of tests/module, with the files that all of them need.
+    fn script(&self, name: &str) -> Result<Vec<JobFile>> {
+        let folder = self.builder.tree().root().join("linux-guest-patches/tests/module");
+        let files = [
+            (name, folder.join(name)),
+            ("lib.sh", folder.join("lib.sh")),
+            ("decouple.ko", self.builder.module()?),
+            ("stale.ko", self.builder.test_modules()?.join("stale.ko")),
+        ];
+        files.into_iter().map(|(name, path)| Ok((name.to_owned(), fs::read(path)?))).collect()
     }
 
     /// The driver's tests that the port has, too, and programs that must behave the same wherever they run.
@@ -117,16 +164,16 @@ impl<'a> Tests<'a> {
     /// The tests of the commands and of the preload library that the port has, too.
     pub fn tools(&self, tally: &mut Tally) -> Result<()> {
         // Threads take no turns under the module, and cells have a boot of their own.
-        self.scripts("tools", "sh run.sh . start running threads criu mpi refusals status reserve move", 2700, tally)
+        self.commands("tools", "sh run.sh . start running threads criu mpi refusals status reserve move", 2700, tally)
     }
 
     /// The tests of `cell` that the port has, too.
     pub fn cells(&self, changes: u64, tally: &mut Tally) -> Result<()> {
-        self.scripts("cells", &format!("env CELL_STEPS={changes} sh run.sh . cells"), 800 + 5 * changes, tally)
+        self.commands("cells", &format!("env CELL_STEPS={changes} sh run.sh . cells"), 800 + 5 * changes, tally)
     }
 
     /// Runs `command` among the scripts of decouple/tests/guest and their programs.
-    fn scripts(&self, boot: &str, command: &str, seconds: u64, tally: &mut Tally) -> Result<()> {
+    fn commands(&self, boot: &str, command: &str, seconds: u64, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title(boot) else { return Ok(()) };
         let script = format!(
             "cd /run/job\n\
@@ -177,8 +224,29 @@ impl<'a> Tests<'a> {
         timeout: Duration,
         tally: &mut Tally,
     ) -> Result<Option<Outcome>> {
+        let outcome = self.with_job(&Machine::new(3, memory), 1, words, files, timeout, |job| {
+            job::succeed_watched(job, title, |line| {
+                if let Some(progress) = line.and_then(|line| line.strip_prefix("progress: ")) {
+                    eprintln!("mk: {title}: {progress}");
+                }
+            })
+        })?;
+        let name = format!("{title}: the machine boots and powers off");
+        Ok(outcome.inspect_err(|error| tally.fail(&name, &format!("{error:#}"))).ok())
+    }
+
+    /// Builds what a job needs, and calls `run` with the job. Linux keeps the first `service` CPUs.
+    fn with_job<R>(
+        &self,
+        machine: &Machine,
+        service: u32,
+        words: &str,
+        files: &[JobFile],
+        timeout: Duration,
+        run: impl FnOnce(&Job) -> R,
+    ) -> Result<R> {
         let built = Systems::build(&self.builder, &[System::VendorDecoupled])?;
-        let split = Split { cores: 3, service: Service::first(1) };
+        let split = Split { cores: machine.cores, service: Service::first(service) };
         let mut arguments = systems::kernel_arguments(System::VendorDecoupled, &split, &[]);
         // After an oops the machine may stand still until its time limit, and nobody would see the report.
         arguments += " oops=panic";
@@ -192,8 +260,8 @@ impl<'a> Tests<'a> {
         } else {
             timeout
         };
-        let job = Job {
-            machine: &Machine::new(split.cores, memory),
+        Ok(run(&Job {
+            machine,
             system: built.booted(System::VendorDecoupled, &split, &arguments)?,
             image: &built.image(&self.builder, &[])?,
             keep_image: false,
@@ -201,13 +269,6 @@ impl<'a> Tests<'a> {
             words,
             meter: None,
             timeout,
-        };
-        let name = format!("{title}: the machine boots and powers off");
-        let outcome = job::succeed_watched(&job, title, |line| {
-            if let Some(progress) = line.and_then(|line| line.strip_prefix("progress: ")) {
-                eprintln!("mk: {title}: {progress}");
-            }
-        });
-        Ok(outcome.inspect_err(|error| tally.fail(&name, &format!("{error:#}"))).ok())
+        }))
     }
 }

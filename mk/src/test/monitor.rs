@@ -2,12 +2,15 @@
 
 use super::machine::{KERNEL_PANIC, archive};
 use crate::build::Kernel;
-use crate::machine::qemu::Machine;
+use crate::machine::job::{self, Job, Outcome};
+use crate::machine::qemu::{Machine, option_path};
 use crate::support::child::Running;
+use crate::support::tail;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use std::ffi::OsString;
 use std::io::{BufRead, BufReader, Read, Write};
+use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
@@ -24,6 +27,9 @@ const PROTECTIONS: [(u32, &str); 4] = [(11, "UMIP"), (20, "SMEP"), (21, "SMAP"),
 const STACKS: [u64; 5] =
     [0xffff_8400_0000_c000, 0xffff_8400_0000_1000, 0xffff_8400_0000_3000, 0xffff_8400_0000_5000, 0xffff_8400_0000_7000];
 const PAGE: u64 = 0x1000;
+
+/// The monitor's answer to a command that prints nothing.
+pub const PROMPT: &str = "(qemu)";
 
 /// QEMU's monitor.
 pub struct Monitor {
@@ -56,6 +62,30 @@ impl Monitor {
             }
         }
     }
+}
+
+/// Runs a job on a machine with a monitor. `each` is called with every line that the job prints.
+pub fn run_job(job: &Job, mut each: impl FnMut(&mut Monitor, &str) -> Result<()>) -> Result<Outcome> {
+    let folder = tempfile::tempdir()?;
+    let place = folder.path().join("monitor");
+    let mut machine = job.machine.clone();
+    machine.extra.extend(["-monitor".into(), format!("unix:{},server=on,wait=off", option_path(&place))]);
+    let mut monitor = None;
+    let mut pass_on = |line: &str| {
+        if monitor.is_none() {
+            let stream = UnixStream::connect(&place)?;
+            monitor = Some(Monitor::new(stream.try_clone()?, stream));
+        }
+        monitor.as_mut().map_or(Ok(()), |monitor| each(monitor, line))
+    };
+    let mut passed_on = Ok(());
+    let outcome = job::run(&Job { machine: &machine, ..*job }, |line| {
+        if let (Some(line), Ok(())) = (line, &passed_on) {
+            passed_on = pass_on(line).context("QEMU's monitor");
+        }
+    })?;
+    passed_on.with_context(|| format!("console:\n{}", tail::lines(&outcome.console, 40)))?;
+    Ok(outcome)
 }
 
 /// A machine with two cores that has begun to run.
@@ -112,7 +142,7 @@ pub fn all_cores_stop(kernel: &Kernel) -> Result<()> {
     begun.wait_for_line("the run has ended")?;
     let end = Instant::now() + TIMEOUT;
     for core in 0..2 {
-        begun.monitor.ask(&format!("cpu {core}"), "(qemu)")?;
+        begun.monitor.ask(&format!("cpu {core}"), PROMPT)?;
         // A core in user mode stops only after the interrupt that tells it to.
         while !begun.monitor.ask("info registers", "HLT=")?.contains("HLT=1") {
             if Instant::now() > end {
@@ -134,7 +164,7 @@ pub fn machine_check(kernel: &Kernel) -> Result<()> {
     // After a second both cores are in user mode, so the registers are user mode's.
     std::thread::sleep(Duration::from_secs(1));
     for core in 0..2 {
-        monitor.ask(&format!("cpu {core}"), "(qemu)")?;
+        monitor.ask(&format!("cpu {core}"), PROMPT)?;
         let line = monitor.ask("info registers", "CR4=")?;
         let cr4 = line.split("CR4=").nth(1).and_then(|rest| rest.split_whitespace().next()).unwrap_or_default();
         let cr4 = u64::from_str_radix(cr4, 16).with_context(|| format!("unexpected line: {line}"))?;
@@ -152,7 +182,7 @@ pub fn machine_check(kernel: &Kernel) -> Result<()> {
     }
     // An uncorrected error (VAL, UC, EN) of bank 3 with a valid address; the machine must not
     // continue.
-    monitor.ask("mce 1 3 0xb400000000000135 4 0x1234000 0", "(qemu)")?;
+    monitor.ask("mce 1 3 0xb400000000000135 4 0x1234000 0", PROMPT)?;
     let log = || fs::read_to_string(begun.folder.path().join("log")).unwrap_or_default();
     let status = begun.running.wait_until(Instant::now() + TIMEOUT, || {})?;
     let log = log();

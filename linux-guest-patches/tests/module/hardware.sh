@@ -1,0 +1,71 @@
+#!/bin/sh
+# SPDX-License-Identifier: GPL-2.0
+# The module beside SMT, hibernation and machine checks.
+#
+# The machine has two cores with the CPUs 0-1 and 2-3, and the module is loaded. The folder has
+# lib.sh, lost-memory, decouple.ko and stale.ko. The results go to the console. mk raises a machine
+# check for each line "lost ..." and "corrupt CORE" there, and the last one ends the machine.
+results=/dev/console
+. ./lib.sh
+file=/usr/share/common-licenses/GPL-2
+
+siblings() {
+	[ "$(cat $cpus/cpu2/topology/thread_siblings_list)" = 2-3 ] &&
+		tacet off && on && [ "$(cat $driver/cores)" = 2-3 ]
+}
+
+whole_core() {
+	echo 10 >/sys/module/decouple/parameters/keep_ms
+	spin_on 2 && online 0-1 && decouple -c 3 true && sleep 1 && online 0-1 &&
+		kill "$spinner" && soon 'online 0-3'
+}
+
+# The log is part of the image, so it lacks all that happened while the image was on the disk.
+is_resumed() { dmesg | grep -i 'creating image' && ! dmesg | grep 'Image saving'; }
+
+# Linux writes its image to the disk for results, which is not needed, and resumes from it at once.
+hibernation() {
+	disk=$(grep -l results /sys/block/vd*/serial | cut -d / -f 4)
+	trust=$(cat $driver/trust)
+	echo 600000 >/sys/module/decouple/parameters/keep_ms
+	mkswap "/dev/$disk" && swapon "/dev/$disk" && echo test_resume >/sys/power/disk &&
+		spin_on 2 && ! echo disk >/sys/power/state && runs_on 2 &&
+		kill "$spinner" && soon '! runs_on 2' && echo disk >/sys/power/state &&
+		is_resumed && [ "$(cat $driver/trust)" = "$trust" ] &&
+		timeout 60 decouple -c 2 true && timeout 60 decouple -c 3 true
+}
+
+# loses COMMAND...: the command loses a page, and core 3 computes on.
+loses() {
+	timeout 60 "$@" >&4 && runs_on 3
+}
+
+# The process on core 3 has mapped the lost page, too, and must get the new one. It does not
+# read meanwhile: Linux answers a fault during the recovery by SIGBUS.
+loses_shared_page() {
+	decouple -c 3 python3 -c '
+import mmap, os, sys
+page = mmap.mmap(os.open(sys.argv[1], os.O_RDONLY), 0, prot=mmap.PROT_READ)
+first = page[:64]
+open("/run/mapped", "w")
+while not os.path.exists("/run/lost"):
+    pass
+assert page[:64] == first' $file &
+	soon '[ -e /run/mapped ]' && loses decouple -c 2 ./lost-memory $file &&
+		touch /run/lost && wait $!
+}
+
+dmesg -n 1
+insmod stale.ko || exit
+check 'the pool leaves Linux the sibling of its first CPU' siblings
+check 'Linux leaves both CPUs of a core while a thread has one' whole_core
+check 'the machine hibernates only without decoupled threads, and decouples afterwards' hibernation
+check 'a lost page of a file is read again for all decoupled processes' loses_shared_page
+spin_on 3
+check "memory that a CPU of Linux loses does not disturb a compute core" \
+	loses taskset -c 0 ./lost-memory
+check 'memory that a compute core loses ends its program, and no other' \
+	loses decouple -c 2 ./lost-memory
+check 'the log has no complaint' log_is_clean
+echo corrupt 3
+sleep 30
