@@ -85,7 +85,7 @@ fn debian(cache: &Cache, packages: &[String]) -> Result<PathBuf> {
 }
 
 fn mmdebstrap(out: &Path, packages: &str, sources: &[String], options: &[String]) -> Command {
-    let mut command = Command::new("mmdebstrap");
+    let mut command = with_own_mounts("mmdebstrap");
     // mmdebstrap's temporary folder lies in ours, so an interrupted run leaves nothing. Without
     // root it works as users of a namespace, and they cannot enter our folder: then it keeps its
     // default.
@@ -103,6 +103,21 @@ fn mmdebstrap(out: &Path, packages: &str, sources: &[String], options: &[String]
     command.args(CHANGES.iter().map(|change| format!("--customize-hook={change}")));
     command.arg(SUITE).arg(out.join("root.tar")).args(sources);
     command
+}
+
+/// A command whose mounts end with it. Under root, mmdebstrap mounts the machine's /dev/shm in its temporary folder, and
+/// mk removes that folder after an interrupt. A process that may not have a mount namespace may not mount, either.
+fn with_own_mounts(program: &str) -> Command {
+    if !may_mount() {
+        return Command::new(program);
+    }
+    let mut command = Command::new("unshare");
+    command.args(["--mount", program]);
+    command
+}
+
+fn may_mount() -> bool {
+    Command::new("unshare").args(["--mount", "true"]).output().is_ok_and(|output| output.status.success())
 }
 
 /// The machine's apt options for downloads: proxies, and the permitted age of lists.
@@ -147,7 +162,20 @@ fn select_sources(listed: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{select_options, select_sources};
+    use super::{may_mount, select_options, select_sources, with_own_mounts};
+
+    #[test]
+    fn the_removal_of_a_killed_programs_folder_spares_the_files_that_it_had_mounted() {
+        let [machine, unfinished] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let file = machine.path().join("somebody's");
+        std::fs::write(&file, "data").unwrap();
+        let mut command = with_own_mounts("sh");
+        command.args(["-c", "mount --bind \"$0\" \"$1\" && ls \"$1\" && kill -KILL $$"]);
+        let output = command.args([machine.path(), unfinished.path()]).output().unwrap();
+        assert_eq!(output.stdout == b"somebody's\n", may_mount());
+        drop(unfinished);
+        assert!(file.exists());
+    }
 
     #[test]
     fn only_debians_own_sources_of_the_suite_are_taken_each_once() {
