@@ -60,17 +60,21 @@ insmod stale.ko || exit
 check 'the pool leaves Linux the sibling of its first CPU' siblings
 check 'Linux leaves both CPUs of a core while a thread has one' whole_core
 if uname -r | grep -q '^6\.1\.'; then
-	# This kernel cannot retire a lost page, and its test_resume finds the swap device busy.
-	spin_on 3
+	echo 'ok hibernation # SKIP the trial resume of Linux 6.1 finds the swap device busy' >$results
 else
 	check 'the machine hibernates only without decoupled threads, and decouples afterwards' \
 		hibernation
+fi
+if [ -e /proc/sys/vm/memory_failure_recovery ]; then
 	check 'a lost page of a file is read again for all decoupled processes' loses_shared_page
 	spin_on 3
 	check "memory that a CPU of Linux loses does not disturb a compute core" \
 		loses taskset -c 0 ./lost-memory
 	check 'memory that a compute core loses ends its program, and no other' \
 		loses decouple -c 2 ./lost-memory
+else
+	echo 'ok lost memory # SKIP this kernel is built without MEMORY_FAILURE' >$results
+	spin_on 3
 fi
 check 'the log has no complaint' log_is_clean
 echo corrupt 3

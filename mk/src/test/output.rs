@@ -23,7 +23,7 @@ pub fn read_suite(path: &Path, title: &str, planned: bool, wanted: &dyn Fn(&str)
 }
 
 /// Reads the lines `ok …` and `not ok …` of a test program, with or without a number, and returns
-/// how many there are.
+/// how many there are. As in TAP, `ok … # SKIP REASON` is a test that was omitted.
 pub fn read_lines(text: &str, title: &str, wanted: &dyn Fn(&str) -> bool, tally: &mut Tally) -> usize {
     let mut lines = 0;
     let clean = |rest: &str| match rest.split_once(" - ") {
@@ -48,7 +48,10 @@ pub fn read_lines(text: &str, title: &str, wanted: &dyn Fn(&str) -> bool, tally:
             lines += 1;
             let name = format!("{title}: {}", clean(rest));
             if wanted(&name) {
-                tally.pass(&name);
+                match name.split_once(" # SKIP ") {
+                    Some((name, reason)) => tally.leave_out(name, reason),
+                    None => tally.pass(&name),
+                }
             }
         }
     }
@@ -86,6 +89,13 @@ mod tests {
         assert_eq!(read_lines(text, "x", &|_| true, &mut tally), 3);
         assert_eq!(tally.passed(), 2);
         assert_eq!(tally.failed(), ["x: third: why"]);
+    }
+
+    #[test]
+    fn a_skipped_test_has_not_passed() {
+        let mut tally = Tally::default();
+        assert_eq!(read_lines("ok first # SKIP no such device\n", "x", &|_| true, &mut tally), 1);
+        assert_eq!((tally.passed(), tally.left_out()), (0, 1));
     }
 
     #[test]
