@@ -14,22 +14,33 @@ use std::time::{Duration, Instant};
 /// Time limit of a measurement. It may have to build Linux first.
 const MEASUREMENT_LIMIT: Duration = Duration::from_secs(2 * 3600);
 
-/// Measures decoupled ranks in both modes, quiet, under storm and beside gossip-mgr.
+/// Measures decoupled ranks in both modes, quiet and under the storm. On the port they run beside gossip-mgr, too.
 pub fn noise(filter: Option<&str>, tally: &mut Tally) -> Result<()> {
+    let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
     let name = "noise: decoupled ranks meet no stolen instruction and no kernel entry";
-    if filter.is_some_and(|filter| !name.contains(filter)) {
-        return Ok(());
+    if wanted(name) {
+        let out = tempfile::tempdir()?;
+        let silent = is_silent("tacet-decoupled", "quiet,storm,gossip", out.path());
+        tally.record(name, silent.and_then(|()| gossip_went_on(&out.path().join("raw/tacetdecoupled"))));
     }
-    let out = tempfile::tempdir()?;
+    let name = "noise: under Debian's kernel with the module they meet none, either";
+    if wanted(name) {
+        tally.record(name, is_silent("vendor-decoupled", "quiet,storm", tempfile::tempdir()?.path()));
+    }
+    Ok(())
+}
+
+/// A short measurement. `mk run` fails unless the decoupled ranks were silent.
+fn is_silent(system: &str, activities: &str, out: &Path) -> Result<()> {
     let mut command = own()?;
-    let what = ["run", "--systems", "tacet-decoupled", "--activity", "quiet,storm,gossip"];
-    command.args(what).args(["--samples", "200", "--work", "13", "--out"]).arg(out.path());
+    command.args(["run", "--systems", system, "--activity", activities]);
+    command.args(["--samples", "200", "--work", "13", "--out"]).arg(out);
     let table = tempfile::NamedTempFile::new()?;
     let status =
         Running::start(command.stdout(table.reopen()?), "the short measurement")?.wait_within(MEASUREMENT_LIMIT)?;
-    let table = fs::read_to_string(table.path())?;
-    let measured = if status.success() { Ok(()) } else { Err(anyhow::anyhow!("mk run ended with {status}\n{table}")) };
-    tally.record(name, measured.and_then(|()| gossip_went_on(&out.path().join("raw/tacetdecoupled"))));
+    if !status.success() {
+        bail!("mk run ended with {status}\n{}", fs::read_to_string(table.path())?);
+    }
     Ok(())
 }
 
