@@ -20,6 +20,7 @@ mod module;
 mod netboot;
 mod newer_qemu;
 mod password;
+mod signed_loaders;
 mod tools;
 mod vendor;
 
@@ -43,6 +44,7 @@ pub use netboot::{
 };
 pub use newer_qemu::NewerQemu;
 pub use password::{Access, choose_password};
+pub use signed_loaders::SignedLoaders;
 pub use tools::Tools;
 pub use vendor::{Series, Vendor};
 
@@ -151,6 +153,11 @@ impl<'a> Builder<'a> {
     /// Debian's own kernel.
     pub fn vendor(&self) -> Result<Vendor> {
         vendor::build(self.tree, &self.cache, self.series)
+    }
+
+    /// Debian's boot loaders for Secure Boot.
+    pub fn signed_loaders(&self) -> Result<SignedLoaders> {
+        signed_loaders::build(&self.cache)
     }
 
     /// Debian's own kernel with an initramfs that loads Tacet's module.

@@ -1,9 +1,9 @@
 //! The emulated machine: QEMU's command line, the same for every system that is compared.
 
-use crate::build::{self, Kernel, Vendor};
+use crate::build::{self, Kernel, SignedLoaders, Vendor};
 use crate::machine::split::Service;
 use anyhow::{Context, Result};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The emulated processor. `cx16` is off, because with it Debian's Linux 6.12 panics at boot when
@@ -195,15 +195,30 @@ pub enum Firmware {
 
 /// The files of UEFI's code and of its initial variables.
 const OVMF: [&str; 2] = ["/usr/share/OVMF/OVMF_CODE_4M.fd", "/usr/share/OVMF/OVMF_VARS_4M.fd"];
+/// The same with Secure Boot switched on, and with the keys that machines are sold with.
+const SECURE_OVMF: [&str; 2] = ["/usr/share/OVMF/OVMF_CODE_4M.ms.fd", "/usr/share/OVMF/OVMF_VARS_4M.ms.fd"];
+
+fn copy_variables(initial: &str, folder: &Path) -> Result<PathBuf> {
+    let variables = folder.join("uefi-variables");
+    std::fs::copy(initial, &variables).with_context(|| format!("cannot copy {initial} (package ovmf)"))?;
+    Ok(variables)
+}
+
+/// The firmware's variables of a new machine with Secure Boot, as a file in `folder`.
+pub fn secure_variables(folder: &Path) -> Result<PathBuf> {
+    copy_variables(SECURE_OVMF[1], folder)
+}
+
+fn add_uefi(command: &mut Command, code: &str, variables: &Path) {
+    command.args(["-drive", &format!("if=pflash,format=raw,readonly=on,file={code}")]);
+    command.args(["-drive", &format!("if=pflash,format=raw,file={}", option_path(variables))]);
+}
 
 impl Firmware {
     /// Adds the firmware. UEFI's variables lie in `folder`, which must stay while QEMU runs.
     pub fn add(self, command: &mut Command, folder: &Path) -> Result<()> {
         if self == Self::Uefi {
-            let variables = folder.join("uefi-variables");
-            std::fs::copy(OVMF[1], &variables).with_context(|| format!("cannot copy {} (package ovmf)", OVMF[1]))?;
-            command.args(["-drive", &format!("if=pflash,format=raw,readonly=on,file={}", OVMF[0])]);
-            command.args(["-drive", &format!("if=pflash,format=raw,file={}", option_path(&variables))]);
+            add_uefi(command, OVMF[0], &copy_variables(OVMF[1], folder)?);
         }
         Ok(())
     }
@@ -223,6 +238,8 @@ impl Firmware {
 pub enum System<'a> {
     /// Debian's kernel; `arguments` are added to its command line.
     Vendor { kernel: &'a Vendor, arguments: &'a str },
+    /// Debian's kernel under Secure Boot, loaded by shim and GRUB. The firmware keeps its keys in `variables`.
+    SignedVendor { kernel: &'a Vendor, loaders: &'a SignedLoaders, variables: &'a Path },
     /// Tacet, loaded by QEMU itself.
     Tacet { kernel: &'a Kernel, archive: &'a Path, service: Service },
     /// Tacet, loaded by GRUB from an ISO.
@@ -256,6 +273,15 @@ impl System<'_> {
                 command.arg("-kernel").arg(&kernel.vmlinuz).arg("-initrd").arg(&kernel.initramfs);
                 // With earlyprintk the serial log also shows a panic before the console exists.
                 command.arg("-append").arg(format!("{COMMON} quiet earlyprintk=ttyS0 {arguments} {words}"));
+            }
+            Self::SignedVendor { kernel, loaders, variables } => {
+                let partition = folder.join("partition");
+                loaders.fill(&partition, kernel, &format!("{COMMON} quiet earlyprintk=ttyS0 {words}"))?;
+                add_uefi(command, SECURE_OVMF[0], variables);
+                // Only the firmware's system management mode may write the keys.
+                command.args(["-machine", "smm=on", "-global", "driver=cfi.pflash01,property=secure,value=on"]);
+                let drive = format!("file=fat:{},format=raw,if=none,id=efi,snapshot=on", option_path(&partition));
+                command.args(["-drive", &drive, "-device", "ide-hd,drive=efi,bus=ide.0,bootindex=0"]);
             }
             Self::Tacet { kernel, archive, service } => {
                 command.arg("-kernel").arg(&kernel.microkernel).arg("-initrd").arg(archive);

@@ -25,6 +25,7 @@ mod install;
 mod iommu;
 mod jobs;
 mod kernel;
+mod key_manager;
 #[cfg(test)]
 mod links;
 mod machine;
@@ -103,7 +104,7 @@ enum Suite {
     /// Not part of everything: stray accesses of Linux and of a device meet the guard, by SVM and on Bochs by VMX. See
     /// --kernel
     Guard,
-    /// Not part of everything: the Debian packages, on a machine that has nothing else of Tacet's
+    /// Not part of everything: the Debian packages, on a machine with Secure Boot that has nothing else of Tacet's
     Package,
     /// Not part of everything: a first session with the packages, under the meter; writes out/session.svg
     Session,

@@ -1,37 +1,45 @@
-//! The Debian packages on a Debian 12 that has nothing of Tacet's: installed, used for a decoupled job under Debian's own kernel,
-//! and removed without a trace.
+//! The Debian packages on a Debian 12 that has nothing of Tacet's: installed under Secure Boot, used for a decoupled job
+//! under Debian's own kernel, and removed without a trace.
 
+use super::key_manager;
 use super::output::read_suite;
 use super::tally::Tally;
 use crate::build::Builder;
-use crate::machine::job::{self, Job, JobFile, Outcome};
-use crate::machine::qemu::{Machine, System};
+use crate::machine::job::{self, Job, JobFile};
+use crate::machine::qemu::{self, Machine, System};
 use crate::package;
 use crate::support::cache::sorted_names;
 use crate::support::progress::Step;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use fs_err as fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 const TITLE: &str = "package";
 const LINTIAN: &str = "package: lintian has no error and no warning beyond the listed exceptions";
 
-/// Before: what mk has put into the image goes, and a list of all files is made. The job itself runs from /usr/local/sbin.
-pub const BEGIN: &str = r"cd /run/job
-find /usr/local/bin /usr/local/lib /usr/local/include /usr/local/sbin/tacet -type f -delete
-cd /usr/lib && rm -f x86_64-linux-gnu/lib*couple.so x86_64-linux-gnu/libgossip.so x86_64-linux-gnu/libftcoll.so
-rm -f x86_64-linux-gnu/libscr.so x86_64-linux-gnu/libgossip_*.so systemd/system/gossip-mgr.service
-cd /run/job
-export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
+/// The time limit of a job that installs the packages.
+pub const TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// The first lines of such a job.
+pub const BEGIN: &str = "cd /run/job\nexport OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1\n";
+
+/// Removes the files that mk has put into the image. The job itself runs from /usr/local/sbin.
+pub const WITHOUT_TACET: &str = r"find /usr/local/bin /usr/local/lib /usr/local/include /usr/local/sbin/tacet -type f -delete
+(cd /usr/lib/x86_64-linux-gnu && rm -f lib*couple.so libgossip.so libftcoll.so libscr.so libgossip_*.so)
+rm -f /usr/lib/systemd/system/gossip-mgr.service
+";
+
+const EACH_BOOT: &str = r"mount -t securityfs none /sys/kernel/security
+mount -t efivarfs none /sys/firmware/efi/efivars
 # DKMS makes its key for signatures when it builds the first module, whichever that is.
 files() { find /boot /etc /opt /srv /usr /var -xdev | grep -v -e ^/var/lib/dpkg -e ^/var/cache -e ^/var/log -e ^/var/lib/dkms/mok | sort; }
-files >before
 ";
 
 /// Name and shell command, in this order.
-const STEPS: &[(&str, &str)] = &[
+const INSTALLATION: &[(&str, &str)] = &[
+    ("Secure Boot is on", "mokutil --sb-state | grep enabled && grep -F '[integrity]' /sys/kernel/security/lockdown"),
     ("all packages are installed", "dpkg -i *.deb"),
     (
         "every command says its version",
@@ -42,7 +50,20 @@ const STEPS: &[(&str, &str)] = &[
         "they have manual pages",
         "for deb in decouple_ gossip-mgr_ fwq_; do dpkg-deb -c $deb*.deb | grep man/man1/ || exit 1; done",
     ),
-    ("tacet report sees the driver and no obstacle", "tacet report | grep '^verdict: .*can run here'"),
+    ("tacet report says how to enrol DKMS's key", "tacet report | grep '^signed: .*mokutil --import'"),
+    (
+        "tacet on is refused, and names a command that asks for the enrolment",
+        "! tacet on 2>refusal && cat refusal && cat password password | $(grep -o 'mokutil .*' refusal) && \
+         mokutil --list-new | grep DKMS",
+    ),
+];
+
+/// The same after the key has been confirmed.
+const USE: &[(&str, &str)] = &[
+    (
+        "tacet report sees the driver, its key and no obstacle",
+        "tacet report >said; cat said; grep '^verdict: .*can run here' said && ! grep mokutil said",
+    ),
     ("tacet on loads the module that DKMS built for this kernel", "tacet on && tacet status"),
     (
         "two ranks run decoupled",
@@ -54,6 +75,12 @@ const STEPS: &[(&str, &str)] = &[
         "ls /usr/include/decouple.h && ldconfig -p | grep libdecouple.so.0 && \
          readlink /usr/lib/x86_64-linux-gnu/libdecouple.so.0 | grep -F \"$(cat version)\"",
     ),
+    (
+        "a thread computes under the guard while Linux calls the firmware",
+        "tacet off && tacet on --guarded && { decouple -c 2 sh -c 'until [ -e called ]; do :; done' & } && \
+         timeout 60 sh -c 'until grep -qvx 0 /sys/kernel/decouple/core2/pid; do sleep 1; done' && \
+         mokutil --sb-state && touch called && wait $!",
+    ),
     ("tacet off gives the cores back", "tacet off && [ $(nproc) = 3 ]"),
     (
         "the node manager starts with a configuration",
@@ -62,37 +89,63 @@ const STEPS: &[(&str, &str)] = &[
     ("mk knows its sources and that it is installed", "HOME=/tmp tacet doctor | grep '^ok .*tree'"),
     (
         "removed, they leave nothing",
-        "dpkg --purge tacet decouple decouple-dkms fwq gossip-mgr && files >after && diff before after",
+        "dpkg --purge tacet decouple decouple-dkms fwq gossip-mgr && files >after && diff /root/before after",
     ),
 ];
 
-/// Boots once.
+/// Boots three times: for the installation, for the key manager, and for the use. Each boot has a QEMU of its own:
+/// after a reset, the translations of Linux's code can slow the firmware down to a standstill.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
+    let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
     let folder = tempfile::tempdir()?;
     package::build(builder, folder.path())?;
-    if filter.is_none_or(|filter| LINTIAN.contains(filter)) {
+    if wanted(LINTIAN) {
         tally.record(LINTIAN, lintian(builder, folder.path()));
     }
     let mut files = files_of(folder.path())?;
     files.push(("version".into(), env!("CARGO_PKG_VERSION").into()));
-    let mut script = format!("{BEGIN}{{\n");
-    for (name, command) in STEPS {
+    files.push(("password".into(), format!("{}\n", key_manager::PASSWORD).into()));
+
+    let (disk, variables) = (folder.path().join("disk"), qemu::secure_variables(folder.path())?);
+    let copied = Command::new("cp").arg("--sparse=always").arg(image(builder)?).arg(&disk).status()?;
+    ensure!(copied.success(), "cannot copy the image to {}", disk.display());
+    let (kernel, loaders) = (builder.vendor()?, builder.signed_loaders()?);
+    let job = Job {
+        machine: &machine(),
+        system: System::SignedVendor { kernel: &kernel, loaders: &loaders, variables: &variables },
+        image: &disk,
+        keep_image: true,
+        files: &[],
+        // On a busy host Linux would give up the TSC, and patch its code for that, which QEMU does not always survive.
+        // Secure Boot keeps stale.ko out.
+        words: "tsc=reliable",
+        meter: None,
+        timeout: TIMEOUT,
+    };
+    let boot = |first_lines: &str, steps: &[(&str, &str)], tally: &mut Tally| -> Result<()> {
+        let files = [files.as_slice(), &[("job.sh".into(), script(first_lines, steps).into())]].concat();
+        let outcome = job::succeed(&Job { files: &files, ..job }, TITLE)?;
+        read_suite(&outcome.results().join(TITLE), TITLE, false, &wanted, tally);
+        Ok(())
+    };
+    let booted = boot(&format!("{WITHOUT_TACET}files >/root/before\n"), INSTALLATION, tally)
+        .and_then(|()| key_manager::confirm(&job))
+        .and_then(|()| boot("", USE, tally));
+    if let Err(error) = booted {
+        tally.fail("package: Debian boots with them and powers off", &format!("{error:#}"));
+    }
+    Ok(())
+}
+
+fn script(first_lines: &str, steps: &[(&str, &str)]) -> String {
+    let mut script = format!("{BEGIN}{EACH_BOOT}{first_lines}{{\n");
+    for (name, command) in steps {
         let name = job::quoted(name);
         script.push_str(&format!(
             "if ({command}) >out 2>&1; then echo ok {name}; else tail -n 30 out; echo not ok {name}; fi\n"
         ));
     }
-    script.push_str("echo status 0\n} >results/package 2>&1\nsync\nexit 0\n");
-    files.push(("job.sh".into(), script.into_bytes()));
-
-    match boot(builder, &files, None)? {
-        Ok(outcome) => {
-            let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
-            read_suite(&outcome.results().join(TITLE), TITLE, false, &wanted, tally);
-        }
-        Err(error) => tally.fail("package: Debian boots with them and powers off", &format!("{error:#}")),
-    }
-    Ok(())
+    script + "echo status 0\n} >results/package 2>&1\nsync\nexit 0\n"
 }
 
 /// The files of a folder, for a job.
@@ -100,23 +153,18 @@ pub fn files_of(folder: &Path) -> Result<Vec<JobFile>> {
     sorted_names(folder)?.into_iter().map(|name| Ok((name.clone(), fs::read(folder.join(name))?))).collect()
 }
 
-/// Runs a job on a Debian that has what the packages depend on. The inner error is the job's.
-pub fn boot(builder: &Builder, files: &[JobFile], meter: Option<(&Path, &[(&str, &Path)])>) -> Result<Result<Outcome>> {
-    let vendor = builder.vendor()?;
+/// The machine on which the packages are installed.
+pub fn machine() -> Machine {
+    Machine::new(3, "2G")
+}
+
+/// A Debian that has what the packages depend on.
+pub fn image(builder: &Builder) -> Result<PathBuf> {
     let control = fs::read_to_string(builder.tree().root().join("mk/package/debian/control"))?;
     let mut needed = dependencies(&control, "tacet");
-    needed.extend(["dkms".to_owned(), format!("linux-headers-{}", vendor.version)]);
-    let job = Job {
-        machine: &Machine::new(3, "2G"),
-        system: System::Vendor { kernel: &vendor, arguments: "" },
-        image: &builder.vendor_image_with(&needed)?,
-        keep_image: false,
-        files,
-        words: "",
-        meter,
-        timeout: Duration::from_secs(3600),
-    };
-    Ok(job::succeed(&job, TITLE))
+    // Debian installs mokutil on every machine with Secure Boot.
+    needed.extend(["dkms".into(), "mokutil".into(), format!("linux-headers-{}", builder.vendor()?.version)]);
+    builder.vendor_image_with(&needed)
 }
 
 /// The exceptions are in mk/package/debian/*.lintian-overrides, each with its reason.

@@ -4,7 +4,8 @@
 use super::packages;
 use super::tally::Tally;
 use crate::build::Builder;
-use crate::machine::job::{self, JobFile};
+use crate::machine::job::{self, Job, JobFile};
+use crate::machine::qemu::System;
 use crate::package;
 use anyhow::{Context, Result, ensure};
 use fs_err as fs;
@@ -35,7 +36,7 @@ pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
     files.retain(|(name, _)| name.starts_with("decouple") || name.starts_with("fwq"));
     // The storm makes Linux patch its code, which QEMU does not always survive.
     files.push(("stale.ko".into(), fs::read(builder.test_modules()?.join("stale.ko"))?));
-    let mut script = packages::BEGIN.to_owned() + "insmod stale.ko || exit\n";
+    let mut script = packages::BEGIN.to_owned() + packages::WITHOUT_TACET + "insmod stale.ko || exit\n";
     // Open MPI would look for its launcher by a system call between the quanta (docs/measuring.md).
     script += "export OMPI_MCA_mpi_yield_when_idle=0 OMPI_MCA_mpi_event_tick_rate=0\n\
                enter() {\n\
@@ -45,10 +46,18 @@ pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
     script.extend(commands().iter().map(|command| format!("enter {}\n", job::quoted(command))));
     files.push(("job.sh".into(), (script + "exit 0\n").into_bytes()));
 
-    let plugin = builder.meter()?.plugin;
-    let outcome = packages::boot(builder, &files, Some((&plugin, &[("out", counts.path())])))?;
+    let job = Job {
+        machine: &packages::machine(),
+        system: System::Vendor { kernel: &builder.vendor()?, arguments: "" },
+        image: &packages::image(builder)?,
+        keep_image: false,
+        files: &files,
+        words: "",
+        meter: Some((&builder.meter()?.plugin, &[("out", counts.path())])),
+        timeout: packages::TIMEOUT,
+    };
     let name = "session: install, two ranks open and guarded, quiet and under the storm, tacet off, KVM";
-    let verdict = outcome.and_then(|outcome| {
+    let verdict = job::succeed(&job, "session").and_then(|outcome| {
         let verdict = judge(&Meter::read(counts.path())?)?;
         let picture = draw(&fs::read_to_string(outcome.results().join("session"))?, &verdict)?;
         fs::create_dir_all("out")?;
