@@ -99,9 +99,21 @@ is_refused() {
 	! insmod decouple.ko "$@" && [ ! -e $driver ] && dmesg | grep "decouple: .*$words"
 }
 
-# Huge pages take all memory that is in one piece.
+# Huge pages take all memory that is in one piece. Linux gives up at the first page that it does not
+# find, and a later compaction can find more.
+take_large_pieces() {
+	taken=
+	until [ "$taken" = "$(cat /proc/sys/vm/nr_hugepages)" ]; do
+		taken=$(cat /proc/sys/vm/nr_hugepages)
+		echo 3 >/proc/sys/vm/drop_caches
+		echo 1 >/proc/sys/vm/compact_memory
+		echo 1000 >/proc/sys/vm/nr_hugepages
+	done
+}
+
 is_refused_without_memory() {
-	echo 0 0 0 0 >/proc/sys/vm/lowmem_reserve_ratio && echo 1000 >/proc/sys/vm/nr_hugepages
+	echo 0 0 0 0 >/proc/sys/vm/lowmem_reserve_ratio
+	take_large_pieces
 	is_refused 'no free 2 MiB in one piece'
 	refused=$?
 	echo 0 >/proc/sys/vm/nr_hugepages
