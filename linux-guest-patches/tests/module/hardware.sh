@@ -3,7 +3,7 @@
 # The module beside SMT, hibernation and machine checks.
 #
 # The machine has two cores with the CPUs 0-1 and 2-3, and the module is loaded. The folder has
-# lib.sh, lost-memory, decouple.ko and stale.ko. The results go to the console. mk raises a machine
+# lib.sh, lost-memory and decouple.ko. The results go to the console. mk raises a machine
 # check for each line "lost ..." and "corrupt CORE" there, and the last one ends the machine.
 results=/dev/console
 . ./lib.sh
@@ -56,7 +56,6 @@ assert page[:64] == first' $file &
 }
 
 dmesg -n 1
-insmod stale.ko || exit
 check 'the pool leaves Linux the sibling of its first CPU' siblings
 check 'Linux leaves both CPUs of a core while a thread has one' whole_core
 if uname -r | grep -q '^6\.1\.'; then

@@ -82,6 +82,15 @@ kvm_or_guard() {
 		on && decouple true && tacet off && ./module-test kvm && rmmod kvm_amd
 }
 
+# Each change of the setting patches the scheduler. Without stale.ko Linux 6.1 can stand still here.
+patches() {
+	taskset -c 1,2 sh -c 'yes | dd bs=1 | dd bs=1 | dd bs=1 of=/dev/null' &
+	for turn in $(seq 600); do
+		echo $((turn % 2)) >/proc/sys/kernel/sched_schedstats || return
+	done
+	pkill -x yes
+}
+
 no_kprobes() {
 	insmod decouple.ko kprobes=0 && dmesg | grep 'no kprobe on x64_sys_call' &&
 		decouple python3 -c 'import os; assert all(os.getppid() for _ in range(100))' &&
@@ -148,12 +157,11 @@ case $(cat /proc/cmdline) in
 	else
 		check "KVM's guests run beside decoupled threads, in one, and after tacet off" kvm
 	fi
+	check 'Linux can patch its code after tacet off' patches
 	check 'without kprobes threads are decoupled all the same' no_kprobes
 	on >/dev/null
 	check 'the machine sleeps only without decoupled threads, and decouples afterwards' suspend
 	check 'the log has no complaint' log_is_clean
-	met=$(cat /sys/module/stale/parameters/met)
-	[ "$met" = 0 ] || echo "progress: QEMU has executed $met stale breakpoints (stale.c)"
 	# The console is to show that the module stops its cores.
 	spin_on 1 && sync && dmesg -n 7 && ./module-test kexec "$words life=again"
 	;;

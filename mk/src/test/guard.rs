@@ -20,7 +20,7 @@ const INIT: &str = "\
 /bin/busybox --install -s /bin
 mount -t devtmpfs none /dev; mount -t proc none /proc; mount -t sysfs none /sys
 echo BEGIN
-sh guard.sh \"$@\"
+insmod stale.ko && sh guard.sh \"$@\"
 echo END
 poweroff -f
 ";
@@ -65,6 +65,7 @@ fn make_initramfs(builder: &Builder, folder: &Path) -> Result<Vec<u8>> {
         ("in-mode", modes::compile(root, &tests.join("in-mode.c"), folder)?),
         ("decouple.ko", builder.module()?),
         ("stray.ko", strays.join("stray.ko")),
+        ("stale.ko", strays.join("stale.ko")),
         ("edu.ko", strays.join("edu.ko")),
     ] {
         files.push(Entry::file(name, 0o755, fs::read(path)?));

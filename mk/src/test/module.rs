@@ -63,15 +63,13 @@ impl<'a> Tests<'a> {
         let Some(title) = self.title("life") else { return Ok(()) };
         let (programs, kernel) = (compile(&self.builder)?.join("bin"), self.builder.vendor_with_module()?);
         let script = format!(
-            "cd /run/job\n\
-             [ -e /root/life ] || insmod stale.ko || exit\n\
-             [ -e /root/life ] || (timeout 600 ./module-test; echo status $?) >/root/module-test 2>&1\n\
+            "[ -e /root/life ] || (timeout 600 ./module-test; echo status $?) >/root/module-test 2>&1\n\
              sh life.sh {launches}\n\
              cp /root/life /root/module-test results/\n\
              grep -q life=crashed /proc/cmdline && echo status 0 >>results/life\n\
              exit 0\n"
         );
-        let mut files = vec![("job.sh".to_owned(), script.into_bytes())];
+        let mut files = self.job_files(&script)?;
         files.extend(self.script("life.sh")?);
         for (name, path) in [
             ("module-test", programs.join("module-test")),
@@ -97,7 +95,8 @@ impl<'a> Tests<'a> {
     /// SMT, hibernation and machine checks. The last machine check must end the machine, so the results are on the console.
     pub fn hardware(&self, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("hardware") else { return Ok(()) };
-        let mut files = vec![("job.sh".to_owned(), b"sh hardware.sh\n".to_vec()), health::lost_memory(&self.builder)?];
+        let mut files = self.job_files("sh hardware.sh\n")?;
+        files.push(health::lost_memory(&self.builder)?);
         files.extend(self.script("hardware.sh")?);
         let extra = ["-smp", "cores=2,threads=2", "-cpu", &format!("{CPU},{}", health::INTEL)].map(Into::into).into();
         let machine = Machine { extra, ..Machine::new(4, "1G") };
@@ -115,15 +114,19 @@ impl<'a> Tests<'a> {
         Ok(())
     }
 
+    /// A job that runs `script`. Each job loads stale.ko first, because Linux patches its code whenever the module starts.
+    fn job_files(&self, script: &str) -> Result<Vec<JobFile>> {
+        Ok(vec![
+            ("job.sh".into(), format!("insmod stale.ko || exit\n{script}").into()),
+            ("stale.ko".into(), fs::read(self.builder.test_modules()?.join("stale.ko"))?),
+        ])
+    }
+
     /// A script of tests/module, with the files that all of them need.
     fn script(&self, name: &str) -> Result<Vec<JobFile>> {
         let folder = self.builder.tree().root().join("linux-guest-patches/tests/module");
-        let files = [
-            (name, folder.join(name)),
-            ("lib.sh", folder.join("lib.sh")),
-            ("decouple.ko", self.builder.module()?),
-            ("stale.ko", self.builder.test_modules()?.join("stale.ko")),
-        ];
+        let files =
+            [(name, folder.join(name)), ("lib.sh", folder.join("lib.sh")), ("decouple.ko", self.builder.module()?)];
         files.into_iter().map(|(name, path)| Ok((name.to_owned(), fs::read(path)?))).collect()
     }
 
@@ -135,14 +138,13 @@ impl<'a> Tests<'a> {
         let (mut files, modes) = modes::job_parts(&self.builder, &folder, &goes)?;
         files.push(("decouple-test".into(), fs::read(compile(&self.builder)?.join("bin/decouple-test"))?));
         let script = format!(
-            "cd /run/job\n\
-             (timeout 600 ./decouple-test; echo status $?) >results/decouple-test 2>&1\n\
+            "(timeout 600 ./decouple-test; echo status $?) >results/decouple-test 2>&1\n\
              {{\n{modes}\
              dmesg | grep -E -A 9 -m 1 'BUG|WARNING|Oops|stall' && printf 'not '; echo 'ok the log has no complaint'\n\
              echo status 0\n}} >results/modes 2>&1\n\
              exit 0\n"
         );
-        files.push(("job.sh".into(), script.into_bytes()));
+        files.extend(self.job_files(&script)?);
         if let Some(outcome) = self.boot(&title, "1G", "", &files, Duration::from_secs(3600), tally)? {
             self.read(&outcome, &title, &[("decouple-test", true), ("modes", false)], tally);
         }
@@ -153,8 +155,8 @@ impl<'a> Tests<'a> {
     pub fn folder(&self, folder: &Path, tally: &mut Tally) -> Result<()> {
         let title = self.system();
         let (mut files, modes) = modes::job_parts(&self.builder, folder, &|name| has_mode(name) && self.wants(name))?;
-        let script = format!("cd /run/job\n{{\n{modes}echo status 0\n}} >results/modes 2>&1\nexit 0\n");
-        files.push(("job.sh".into(), script.into_bytes()));
+        let script = format!("{{\n{modes}echo status 0\n}} >results/modes 2>&1\nexit 0\n");
+        files.extend(self.job_files(&script)?);
         if let Some(outcome) = self.boot(&title, "1G", "", &files, modes::time_limit(&files), tally)? {
             read_suite(&outcome.results().join("modes"), &title, false, &|_| true, tally);
         }
@@ -176,12 +178,11 @@ impl<'a> Tests<'a> {
     fn commands(&self, boot: &str, command: &str, seconds: u64, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title(boot) else { return Ok(()) };
         let script = format!(
-            "cd /run/job\n\
-             export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1\n\
+            "export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1\n\
              (timeout {seconds} {command}; echo status $?) >results/{boot} 2>&1\n\
              exit 0\n"
         );
-        let mut files = vec![("job.sh".to_owned(), script.into())];
+        let mut files = self.job_files(&script)?;
         for folder in [self.builder.tree().root().join("decouple/tests/guest"), compile(&self.builder)?.join("bin")] {
             for name in sorted_names(&folder)?.into_iter().filter(|name| folder.join(name).is_file()) {
                 let content = fs::read(folder.join(&name))?;

@@ -4,47 +4,82 @@
  *
  * Linux patches code by way of a breakpoint. QEMU drops its translations before it stores a byte,
  * so another core can translate the old byte in between. That core then meets a breakpoint that
- * is no longer in memory, and Linux panics. A breakpoint that is in memory is left to Linux.
+ * is no longer in memory. Linux 6.12 panics. Linux 6.1 repeats the instruction for ever, and calls
+ * no notifier. So this module takes the breakpoint's gate in the IDT, and cannot be removed.
  */
-#include <linux/kdebug.h>
 #include <linux/module.h>
-#include <asm/text-patching.h>
+#include <linux/objtool.h>
+#include <asm/desc.h>
+#include <asm/ibt.h>
+#include <asm/nospec-branch.h>
+#include <asm/trapnr.h>
 
-static unsigned int met;
-module_param(met, uint, 0444);
-MODULE_PARM_DESC(met, "the number of stale breakpoints so far");
+static unsigned long linux_handler __used;
 
-/* Stores a byte of code unchanged, so that QEMU translates it anew. Interrupts are off. */
-static void touch(u8 *code)
+/*
+ * Linux gets the breakpoints of programs, and all that are in memory. For any other the handler
+ * stores the byte of code unchanged, so that QEMU translates it anew, and repeats the instruction.
+ */
+void on_breakpoint(void);
+asm(".pushsection .text\n"
+	".type on_breakpoint, @function\n"
+	"on_breakpoint:\n"
+	ASM_ENDBR
+	"	testb	$3, 8(%rsp)\n"		/* the privilege level in CS */
+	"	jnz	2f\n"
+	"	push	%rax\n"
+	"	mov	8(%rsp), %rax\n"	/* the address behind the breakpoint */
+	"	cmpb	$0xcc, -1(%rax)\n"
+	"	je	1f\n"
+	"	push	%rcx\n"
+	"	mov	%cr0, %rcx\n"
+	"	push	%rcx\n"
+	"	btr	$16, %rcx\n"		/* write protection */
+	"	mov	%rcx, %cr0\n"
+	"	lock orb $0, -1(%rax)\n"
+	"	pop	%rcx\n"
+	"	mov	%rcx, %cr0\n"
+	"	pop	%rcx\n"
+	"	pop	%rax\n"
+	"	decq	(%rsp)\n"
+	"	iretq\n"
+	"1:	pop	%rax\n"
+	"2:\n"
+	ANNOTATE_RETPOLINE_SAFE
+	"	jmp	*linux_handler(%rip)\n"
+	"	int3\n"
+	".size on_breakpoint, . - on_breakpoint\n"
+	".popsection");
+STACK_FRAME_NON_STANDARD(on_breakpoint);
+
+/* One store is enough: the upper halves of the gates are equal for Linux's code and a module's. */
+static void replace(gate_desc *gate, const gate_desc *with)
 {
 	unsigned long cr0 = read_cr0();
 
+	local_irq_disable();
 	/* write_cr0() would keep the write protection. */
-	asm volatile("mov %1, %%cr0; lock orb $0, %0; mov %2, %%cr0"
-		     : "+m" (*code) : "r" (cr0 & ~X86_CR0_WP), "r" (cr0) : "cc", "memory");
+	asm volatile("mov %1, %%cr0; mov %3, %0; mov %2, %%cr0"
+		     : "=m" (*(u64 *)gate) : "r" (cr0 & ~X86_CR0_WP), "r" (cr0), "r" (*(u64 *)with)
+		     : "memory");
+	local_irq_enable();
 }
-
-static int on_trap(struct notifier_block *block, unsigned long kind, void *data)
-{
-	struct pt_regs *regs = ((struct die_args *)data)->regs;
-	u8 *code;
-
-	if (kind != DIE_INT3 || user_mode(regs))
-		return NOTIFY_DONE;
-	code = (u8 *)regs->ip - INT3_INSN_SIZE;
-	if (READ_ONCE(*code) == INT3_INSN_OPCODE)
-		return NOTIFY_DONE;
-	touch(code);
-	regs->ip = (unsigned long)code;
-	met++;
-	return NOTIFY_STOP;
-}
-
-static struct notifier_block notifier = { .notifier_call = on_trap };
 
 static int __init stale_init(void)
 {
-	return register_die_notifier(&notifier);
+	struct desc_ptr idt;
+	gate_desc *gate, own;
+
+	/* With page table isolation a program's breakpoint would not find the handler. */
+	if (boot_cpu_has(X86_FEATURE_PTI))
+		return -ENODEV;
+	store_idt(&idt);
+	gate = (gate_desc *)idt.address + X86_TRAP_BP;
+	linux_handler = gate_offset(gate);
+	pack_gate(&own, GATE_INTERRUPT, (unsigned long)on_breakpoint, gate->bits.dpl,
+		  gate->bits.ist, gate->segment);
+	replace(gate, &own);
+	return 0;
 }
 module_init(stale_init);
 
