@@ -10,7 +10,6 @@
 #include <linux/module.h>
 #include <linux/objtool.h>
 #include <asm/desc.h>
-#include <asm/ibt.h>
 #include <asm/nospec-branch.h>
 #include <asm/trapnr.h>
 
@@ -20,36 +19,31 @@ static unsigned long linux_handler __used;
  * Linux gets the breakpoints of programs, and all that are in memory. For any other the handler
  * stores the byte of code unchanged, so that QEMU translates it anew, and repeats the instruction.
  */
-void on_breakpoint(void);
-asm(".pushsection .text\n"
-	".type on_breakpoint, @function\n"
-	"on_breakpoint:\n"
-	ASM_ENDBR
-	"	testb	$3, 8(%rsp)\n"		/* the privilege level in CS */
-	"	jnz	2f\n"
-	"	push	%rax\n"
-	"	mov	8(%rsp), %rax\n"	/* the address behind the breakpoint */
-	"	cmpb	$0xcc, -1(%rax)\n"
-	"	je	1f\n"
-	"	push	%rcx\n"
-	"	mov	%cr0, %rcx\n"
-	"	push	%rcx\n"
-	"	btr	$16, %rcx\n"		/* write protection */
-	"	mov	%rcx, %cr0\n"
-	"	lock orb $0, -1(%rax)\n"
-	"	pop	%rcx\n"
-	"	mov	%rcx, %cr0\n"
-	"	pop	%rcx\n"
-	"	pop	%rax\n"
-	"	decq	(%rsp)\n"
-	"	iretq\n"
-	"1:	pop	%rax\n"
-	"2:\n"
-	ANNOTATE_RETPOLINE_SAFE
-	"	jmp	*linux_handler(%rip)\n"
-	"	int3\n"
-	".size on_breakpoint, . - on_breakpoint\n"
-	".popsection");
+static void notrace __attribute__((naked)) on_breakpoint(void)
+{
+	asm("	testb	$3, 8(%rsp)\n"		/* the privilege level in CS */
+	    "	jnz	2f\n"
+	    "	push	%rax\n"
+	    "	mov	8(%rsp), %rax\n"	/* the address behind the breakpoint */
+	    "	cmpb	$0xcc, -1(%rax)\n"
+	    "	je	1f\n"
+	    "	push	%rcx\n"
+	    "	mov	%cr0, %rcx\n"
+	    "	push	%rcx\n"
+	    "	btr	$16, %rcx\n"		/* write protection */
+	    "	mov	%rcx, %cr0\n"
+	    "	lock orb $0, -1(%rax)\n"
+	    "	pop	%rcx\n"
+	    "	mov	%rcx, %cr0\n"
+	    "	pop	%rcx\n"
+	    "	pop	%rax\n"
+	    "	decq	(%rsp)\n"
+	    "	iretq\n"
+	    "1:	pop	%rax\n"
+	    "2:\n"
+	    ANNOTATE_RETPOLINE_SAFE
+	    "	jmp	*linux_handler(%rip)");
+}
 STACK_FRAME_NON_STANDARD(on_breakpoint);
 
 /* One store is enough: the upper halves of the gates are equal for Linux's code and a module's. */
