@@ -9,6 +9,7 @@ use crate::support::child::{Running, interrupted};
 use anyhow::{Context, Result, bail};
 use fs_err::{self as fs, File};
 use std::io::{BufRead, BufReader};
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -56,7 +57,7 @@ pub struct Job<'a> {
 /// The results of a job.
 pub struct Outcome {
     folder: TempDir,
-    /// QEMU's exit status, `None` after a signal.
+    /// QEMU's exit status.
     pub exit: Option<i32>,
     /// The text on the console.
     pub console: String,
@@ -231,6 +232,9 @@ pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl Fn
     let messages = messages.join().unwrap_or_default();
     if ended.code() == Some(1) && text.is_empty() && !messages.trim().is_empty() {
         bail!("QEMU could not start: {}", messages.trim());
+    }
+    if ended.signal().is_some() {
+        bail!("QEMU has crashed or was killed ({ended})\nQEMU:\n{}{}", tail(&messages), last_lines(&text, &read_log()));
     }
     let results = folder.path().join("results");
     fs::create_dir(&results)?;
