@@ -257,6 +257,8 @@ impl<'a> Tests<'a> {
         // The checkers make Linux ten times as slow: its watchdog would take the boot for a lockup.
         let timeout = if self.series == Series::Debug {
             arguments += " nosoftlockup";
+            // Before any module is loaded, KASAN has taken a valid address of five-level page tables for a wild one.
+            arguments += " no5lvl";
             10 * timeout
         } else {
             timeout
