@@ -91,7 +91,17 @@ pub fn sorted_names(folder: &Path) -> Result<Vec<String>> {
 pub struct Cache {
     root: PathBuf,
     /// The results that this process was given, locked against [`prune`] by others.
-    in_use: Arc<Mutex<Vec<File>>>,
+    in_use: Arc<Mutex<Vec<Held>>>,
+}
+
+/// A locked folder.
+struct Held(File);
+
+impl Drop for Held {
+    // Closing is not enough: a child that another thread has just forked shares the lock until its exec.
+    fn drop(&mut self) {
+        let _ = self.0.unlock();
+    }
 }
 
 impl Cache {
@@ -175,7 +185,7 @@ impl Cache {
         // Another mk may have removed the folder before we got the lock.
         let there = folder.lock_shared().is_ok() && result.is_dir();
         if there {
-            self.in_use.lock().unwrap_or_else(PoisonError::into_inner).push(folder);
+            self.in_use.lock().unwrap_or_else(PoisonError::into_inner).push(Held(folder));
         }
         there
     }
