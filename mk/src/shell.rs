@@ -5,6 +5,7 @@ use crate::machine::devices::Devices;
 use crate::machine::qemu::{self, Accelerator, Firmware, Iommu, Machine, System};
 use crate::machine::split::Split;
 use crate::machine::systems::{self, Systems};
+use crate::support::cache::Held;
 use crate::support::child::{Running, interrupted};
 use crate::support::disk;
 use anyhow::{Context, Result, bail};
@@ -178,7 +179,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
 
 /// The disk of the shell: a copy of the image, which keeps its changes from one boot to the next.
 /// Only one mk at a time may use it.
-fn disk(builder: &Builder, image: &Path, options: &Arguments) -> Result<(PathBuf, std::fs::File)> {
+fn disk(builder: &Builder, image: &Path, options: &Arguments) -> Result<(PathBuf, Held)> {
     let lock = builder.cache().lock("shell")?;
     let folder = builder.cache().work("shell")?;
     let (disk, origin) = match options.system {

@@ -9,7 +9,6 @@ use crate::support::child::{Running, interrupted};
 use anyhow::{Context, Result, bail};
 use fs_err::{self as fs, File};
 use std::io::{BufRead, BufReader};
-use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -58,7 +57,7 @@ pub struct Job<'a> {
 pub struct Outcome {
     folder: TempDir,
     /// QEMU's exit status.
-    pub exit: Option<i32>,
+    pub exit: i32,
     /// The text on the console.
     pub console: String,
     /// The text from the first serial port: the microkernel's log.
@@ -93,7 +92,7 @@ impl Outcome {
         let reason = match self.status {
             Some(status) => format!("the job ended with status {status}"),
             None if self.met_stale_code() => STALE_CODE.to_owned(),
-            None => format!("the job did not end; {}", qemu::describe_exit(self.exit)),
+            None => format!("the job did not end; {}", qemu::describe_exit(Some(self.exit))),
         };
         bail!("{what}: {reason}\n{}", last_lines(&self.console, &self.log))
     }
@@ -233,15 +232,15 @@ pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl Fn
     if ended.code() == Some(1) && text.is_empty() && !messages.trim().is_empty() {
         bail!("QEMU could not start: {}", messages.trim());
     }
-    if ended.signal().is_some() {
+    let Some(exit) = ended.code() else {
         bail!("QEMU has crashed or was killed ({ended})\nQEMU:\n{}{}", tail(&messages), last_lines(&text, &read_log()));
-    }
+    };
     let results = folder.path().join("results");
     fs::create_dir(&results)?;
     if status.is_some() {
         tar::Archive::new(File::open(&output)?).unpack(&results).context("cannot read the job's results")?;
     }
-    Ok(Outcome { exit: ended.code(), console: text, log: read_log(), status, boot, folder })
+    Ok(Outcome { exit, console: text, log: read_log(), status, boot, folder })
 }
 
 /// Quotes a word for the shell.

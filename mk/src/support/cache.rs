@@ -94,8 +94,8 @@ pub struct Cache {
     in_use: Arc<Mutex<Vec<Held>>>,
 }
 
-/// A locked folder.
-struct Held(File);
+/// A locked folder or file.
+pub struct Held(File);
 
 impl Drop for Held {
     // Closing is not enough: a child that another thread has just forked shares the lock until its exec.
@@ -190,8 +190,8 @@ impl Cache {
         there
     }
 
-    /// Takes the lock `name`; other mk wait for it until the returned file is dropped.
-    pub fn lock(&self, name: &str) -> Result<File> {
+    /// Takes the lock `name`; other mk wait for it until the result is dropped.
+    pub fn lock(&self, name: &str) -> Result<Held> {
         let path = self.work("locks")?.join(name);
         let file = File::create(&path).with_context(|| format!("cannot create {}", path.display()))?;
         let mut told = false;
@@ -205,7 +205,7 @@ impl Cache {
             }
             std::thread::sleep(Duration::from_millis(200));
         }
-        Ok(file)
+        Ok(Held(file))
     }
 }
 
@@ -225,7 +225,7 @@ fn prune(folder: &Path) -> Result<()> {
     results.sort();
     let surplus = results.len().saturating_sub(KEEP);
     for (_, path) in &results[..surplus] {
-        let held = File::open(path).and_then(|folder| folder.try_lock().map_err(Into::into).map(|()| folder));
+        let held = File::open(path).and_then(|folder| folder.try_lock().map_err(Into::into).map(|()| Held(folder)));
         // The lock is released after the removal, so a process that waits for it then sees that the
         // folder is gone.
         let Ok(_lock) = held else { continue };

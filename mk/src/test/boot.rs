@@ -211,8 +211,8 @@ fn smallest_job(builder: &Builder, firmware: Firmware) -> Result<()> {
     if cores != [Some(1), Some(2)] {
         bail!("the ranks were not decoupled onto cores 1 and 2: {cores:?}");
     }
-    if outcome.exit != Some(1) {
-        bail!("the machine was not switched off in order: QEMU ended with {:?}", outcome.exit);
+    if outcome.exit != 1 {
+        bail!("the machine was not switched off in order: QEMU ended with {}", outcome.exit);
     }
     Ok(())
 }

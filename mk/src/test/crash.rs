@@ -78,8 +78,8 @@ fn check(builder: &Builder, case: &Case) -> Result<()> {
         job::run(&job, |_| {})
     };
     let crashed = boot(BEFORE.replace("CRASH", case.crash))?;
-    if crashed.exit != Some(case.status) || !crashed.console.contains("has log and memory") {
-        bail!("the machine ended with {:?}; console:\n{}", crashed.exit, crashed.console);
+    if crashed.exit != case.status || !crashed.console.contains("has log and memory") {
+        bail!("the machine ended with {}; console:\n{}", crashed.exit, crashed.console);
     }
     let outcome = boot(AFTER.into())?;
     outcome.expect_success("the dump after the restart")?;

@@ -146,7 +146,7 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     if wanted(name) {
         tally.record(
             name,
-            if outcome.exit == Some(1) { Ok(()) } else { Err(anyhow::anyhow!("QEMU ended with {:?}", outcome.exit)) },
+            if outcome.exit == 1 { Ok(()) } else { Err(anyhow::anyhow!("QEMU ended with {}", outcome.exit)) },
         );
     }
     for (suite, title, planned) in SUITES {
