@@ -138,8 +138,12 @@ static int window_mmap(struct file *file, struct vm_area_struct *vma)
 {
 	struct window *window = file->private_data;
 	unsigned long address = vma->vm_start, i, n;
-	/* Accessed and dirty from the start, as no fault will report an access. */
-	pgprot_t prot = __pgprot(pgprot_val(vma->vm_page_prot) | _PAGE_ACCESSED | _PAGE_DIRTY);
+	/*
+	 * Accessed and dirty from the start, as no fault will report an access. But the processor
+	 * takes a dirty page that is read-only for a shadow stack, to which calls may write.
+	 */
+	pgprot_t prot = __pgprot(pgprot_val(vma->vm_page_prot) | _PAGE_ACCESSED |
+				 (window->write ? _PAGE_DIRTY : 0));
 	int err;
 
 	if (vma->vm_pgoff || vma_pages(vma) != window->count + 1)
