@@ -202,6 +202,8 @@ impl Reader {
 /// call's number.
 fn names(format: &str) -> Vec<String> {
     let fields = format.lines().filter_map(|line| line.trim().strip_prefix("field:")?.split(';').next());
+    // Linux 7 appends fields for the data to which arguments point.
+    let fields = fields.filter(|field| !field.starts_with("__data_loc"));
     let names = fields.filter_map(|field| field.rsplit([' ', '*']).next().map(str::to_owned));
     names.skip_while(|name| name != "__syscall_nr").skip(1).collect()
 }
@@ -212,7 +214,8 @@ mod tests {
 
     const FORMAT: &str = "name: sys_enter_write\nID: 5\nformat:\n\tfield:unsigned short common_type;\toffset:0;\n\n\
                           \tfield:int __syscall_nr;\toffset:8;\n\tfield:unsigned int fd;\toffset:16;\n\
-                          \tfield:const char * buf;\toffset:24;\n\tfield:size_t count;\toffset:32;\n";
+                          \tfield:const char * buf;\toffset:24;\n\tfield:size_t count;\toffset:32;\n\
+                          \tfield:__data_loc char[] __buf_val;\toffset:40;\n";
 
     fn reader() -> (tempfile::TempDir, Reader) {
         let folder = tempfile::tempdir().unwrap();
