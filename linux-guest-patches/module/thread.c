@@ -432,12 +432,13 @@ int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 cla
 		return err;
 	}
 
+	__module_get(THIS_MODULE);
+	atomic_inc(&thread_count);
+	/* Once @t is in the list, on_exit() can find it. The work must be queued only here. */
+	t->queued = true;
 	spin_lock_irqsave(&decouple_lock, flags);
 	list_add(&t->list, &threads);
 	spin_unlock_irqrestore(&decouple_lock, flags);
-	__module_get(THIS_MODULE);
-	atomic_inc(&thread_count);
-	t->queued = true;
 	err = task_work_add(task, &t->work, TWA_RESUME);
 	/* The task has ended, and its work will not run: free the context here. */
 	if (err)
@@ -475,21 +476,21 @@ void decouple_restart_sequences(struct mm_struct *mm)
 
 static void on_exit(void *data, struct task_struct *task)
 {
-	struct decouple_thread *t, *found = NULL;
+	struct decouple_thread *t;
 	unsigned long flags;
 
 	if (!atomic_read(&thread_count))
 		return;
 	spin_lock_irqsave(&decouple_lock, flags);
-	list_for_each_entry(t, &threads, list)
-		if (t->task == task)
-			found = t;
+	/* The task may have contexts of earlier claims, too. */
+	list_for_each_entry(t, &threads, list) {
+		if (t->task != task)
+			continue;
+		disarm(t);
+		/* The task still runs its work: go_over() sees PF_EXITING and calls end(). */
+		queue(t);
+	}
 	spin_unlock_irqrestore(&decouple_lock, flags);
-	if (!found)
-		return;
-	disarm(found);
-	/* The exiting task still runs its work: go_over() sees PF_EXITING and calls end(). */
-	queue(found);
 }
 
 static struct tracepoint *exit_point;
