@@ -220,6 +220,18 @@ unsigned int decouple_close_pool(bool for_good)
 	return busy;
 }
 
+/* Gives Linux all borrowed cores. The pool is closed, and no thread is decoupled. */
+void decouple_give_all_back(void)
+{
+	unsigned int cpu;
+
+	mutex_lock(&pool_lock);
+	for_each_cpu(cpu, &borrowed)
+		if (!READ_ONCE(decouple_cores[cpu].reserved) && give(cpu))
+			pr_err("decouple: Linux does not take core %u back\n", cpu);
+	mutex_unlock(&pool_lock);
+}
+
 void decouple_open_pool(void)
 {
 	mutex_lock(&pool_lock);
@@ -279,12 +291,8 @@ int decouple_pool_init(void)
 /* Gives all borrowed cores back to Linux, and stops the others. No thread is decoupled any more. */
 void decouple_pool_exit(void)
 {
-	unsigned int cpu;
-
 	decouple_close_pool(true);
 	cancel_delayed_work_sync(&give_back_work);
-	for_each_cpu(cpu, &borrowed)
-		if (give(cpu))
-			pr_err("decouple: Linux does not take core %u back\n", cpu);
+	decouple_give_all_back();
 	cpuhp_remove_state_nocalls(hotplug);
 }

@@ -23,6 +23,11 @@ static int on_sleep(struct notifier_block *block, unsigned long event, void *unu
 		busy = decouple_close_pool(false);
 		if (!busy) {
 			decouple_guard_withdraw();
+			/*
+			 * Linux 7.3 spreads a virtio disk's interrupts wrongly if a CPU is offline
+			 * during a sleep. The disk stands still at a later move of a core then.
+			 */
+			decouple_give_all_back();
 			return NOTIFY_OK;
 		}
 		pr_err("decouple: the machine cannot sleep while a thread is decoupled on core %u: use recouple or tacet off --force\n",
@@ -70,7 +75,8 @@ static int on_end(struct notifier_block *block, unsigned long event, void *unuse
 	return NOTIFY_OK;
 }
 
-static struct notifier_block sleep_notifier = { .notifier_call = on_sleep };
+/* Linux's own notifier, with priority 0, switches CPU hotplug off. */
+static struct notifier_block sleep_notifier = { .notifier_call = on_sleep, .priority = 1 };
 static struct notifier_block end_notifier = { .notifier_call = on_end };
 
 /* A registration fails only for a notifier that is registered already. */

@@ -163,6 +163,7 @@ int decouple_take_cpu(unsigned int cpu);
 void decouple_give_back(void);
 void decouple_give_back_soon(void);
 unsigned int decouple_close_pool(bool for_good);
+void decouple_give_all_back(void);
 void decouple_open_pool(void);
 
 /* trust.c */

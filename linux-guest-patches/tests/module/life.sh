@@ -114,7 +114,7 @@ suspend() {
 		dmesg | grep 'cannot sleep while a thread is decoupled on core 1' &&
 		kill "$spinner" && soon '! runs_on 1' && sleep_now &&
 		dmesg | grep 'Waking up from system sleep state S3' &&
-		[ "$(cat $driver/trust)" = "$trust" ] &&
+		[ "$(cat $driver/trust)" = "$trust" ] && online 0-2 &&
 		timeout 60 decouple -c 1 true && timeout 60 decouple -c 2 true
 }
 
