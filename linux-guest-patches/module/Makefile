@@ -8,8 +8,8 @@
 
 obj-m := decouple.o
 decouple-y := main.o core.o ioctl.o sysfs.o seat.o thread.o run.o answer.o account.o flush.o keep.o \
-	      cell.o channel.o fault.o hidden.o launch.o link.o own.o place.o pool.o power.o start.o \
-	      trust.o window.o guard/guard.o guard/nested.o guard/svm.o guard/vmx.o
+	      cell.o channel.o fault.o hidden.o launch.o link.o own.o place.o pool.o power.o rseq.o \
+	      start.o trust.o window.o guard/guard.o guard/nested.o guard/svm.o guard/vmx.o
 
 # This code runs beneath Linux. The guard keeps Linux from writing to its pages, which begin in
 # guard/first.S and end in guard/enter.S.
@@ -35,9 +35,28 @@ endif
 ifneq ($(shell grep -A 3 '^long pin_user_pages_remote' $(srctree)/include/linux/mm.h | grep vmas),)
 ccflags-y += -DPIN_TAKES_VMAS
 endif
-# Before Linux 6.12 a device behind an IOMMU had operations of its own instead of this flag.
-ifneq ($(shell grep dma_iommu: $(srctree)/include/linux/device.h | grep -v @),)
+# Before Linux 6.12 a device behind an IOMMU had operations of its own instead of a flag.
+ifneq ($(wildcard $(srctree)/include/linux/iommu-dma.h),)
 ccflags-y += -DHAS_DMA_IOMMU
+endif
+# The rest has changed between Linux 6.12 and 7.3.
+ifeq ($(shell grep -w rdmsrq $(srctree)/arch/x86/include/asm/msr.h),)
+ccflags-y += -DLACKS_RDMSRQ
+endif
+ifeq ($(shell grep -w x86_task_fpu $(srctree)/arch/x86/include/asm/processor.h),)
+ccflags-y += -DLACKS_X86_TASK_FPU
+endif
+ifneq ($(wildcard $(srctree)/arch/x86/include/asm/cpuid/api.h),)
+ccflags-y += -DHAS_CPUID_API
+endif
+ifneq ($(wildcard $(srctree)/include/linux/entry-virt.h),)
+ccflags-y += -DHAS_ENTRY_VIRT
+endif
+ifneq ($(wildcard $(srctree)/include/linux/rseq_types.h),)
+ccflags-y += -DHAS_RSEQ_DATA
+endif
+ifneq ($(wildcard $(srctree)/include/linux/sched/exec_state.h),)
+ccflags-y += -DHAS_EXEC_STATE
 endif
 
 # The code beneath Linux has no per-CPU data: no stack protector, no tracing, no checker. No part

@@ -9,6 +9,7 @@
 #include <linux/uaccess.h>
 #include <asm/debugreg.h>
 #include <asm/trapnr.h>
+#include <asm/unistd.h>
 #include "thread.h"
 
 #define SYSCALL_BYTES	2
@@ -94,6 +95,8 @@ static const u8 ways[DECOUPLE_SYSCALLS] = {
 	[__NR_rt_sigreturn]	= NATIVE,
 	[__NR_arch_prctl]	= NATIVE,
 	[__NR_pkey_alloc]	= NATIVE,
+	/* Linux fills a new area on the way to user mode. */
+	[__NR_rseq]		= NATIVE,
 	/* For pages that can only be executed, these change PKRU. */
 	[__NR_mmap]		= PROTECT,
 	[__NR_mprotect]		= PROTECT,
@@ -113,9 +116,10 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 	u64 ticks;
 
 	stats->syscalls++;
-	if (number >= DECOUPLE_SYSCALLS)
+	BUILD_BUG_ON(NR_syscalls > DECOUPLE_SYSCALLS);
+	if (number >= NR_syscalls)
 		return false;
-	number = array_index_nospec(number, DECOUPLE_SYSCALLS);
+	number = array_index_nospec(number, NR_syscalls);
 	way = ways[number];
 	if (way == PROTECT)
 		way = regs->dx == PROT_EXEC ? NATIVE : PLAIN;

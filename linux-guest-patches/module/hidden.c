@@ -4,13 +4,7 @@
  */
 #include <linux/kprobes.h>
 #include <linux/module.h>
-#include <linux/version.h>
 #include "hidden.h"
-
-/* keep.c relies on the arguments of static functions, which no header describes. */
-#if LINUX_VERSION_CODE < KERNEL_VERSION(6, 1, 0) || LINUX_VERSION_CODE >= KERNEL_VERSION(6, 13, 0)
-#error "This module knows Linux 6.1 to 6.12. Another Linux needs another release of Tacet."
-#endif
 
 DEFINE_STATIC_CALL_NULL(hidden_x64_sys_call, x64_sys_call);
 DEFINE_STATIC_CALL_NULL(hidden_ptrace_may_access, ptrace_may_access);
@@ -20,6 +14,13 @@ DEFINE_STATIC_CALL_NULL(hidden___cgroup_account_cputime, __cgroup_account_cputim
 DEFINE_STATIC_CALL_NULL(hidden___cgroup_account_cputime_field, __cgroup_account_cputime_field);
 #ifdef CONFIG_PER_VMA_LOCK
 DEFINE_STATIC_CALL_NULL(hidden_lock_vma_under_rcu, lock_vma_under_rcu);
+#endif
+#if IS_LINUX_7
+DEFINE_STATIC_CALL_NULL(hidden_switch_fpu_return, switch_fpu_return);
+DEFINE_STATIC_CALL_NULL(hidden_cr4_update_irqsoff, cr4_update_irqsoff);
+#else
+DEFINE_STATIC_CALL(hidden_switch_fpu_return, switch_fpu_return);
+DEFINE_STATIC_CALL(hidden_cr4_update_irqsoff, cr4_update_irqsoff);
 #endif
 
 static bool kprobes = true;
@@ -61,8 +62,17 @@ static void *address_of(const char *name, const char *loss)
 
 #define find(name, loss) static_call_update(hidden_##name, address_of(#name, loss))
 
-void decouple_find_hidden(void)
+/* Returns 0, or -ENODEV after a line in the log. */
+int decouple_find_hidden(void)
 {
+#if IS_LINUX_7
+	find(switch_fpu_return, "threads cannot take their registers to a core");
+	find(cr4_update_irqsoff, "the guard cannot start");
+	if (!has_hidden(switch_fpu_return) || !has_hidden(cr4_update_irqsoff)) {
+		pr_err("decouple: not started: under Linux 7 the module needs kprobes: allow them, or boot Linux 6.12\n");
+		return -ENODEV;
+	}
+#endif
 	find(x64_sys_call, "system calls of decoupled threads take longer");
 	find(ptrace_may_access, "only root can move threads of other processes");
 	find(mm_access, "Linux copies all long messages of MPI");
@@ -72,4 +82,5 @@ void decouple_find_hidden(void)
 #ifdef CONFIG_PER_VMA_LOCK
 	find(lock_vma_under_rcu, "page faults of decoupled threads wait for mmap() by others");
 #endif
+	return 0;
 }

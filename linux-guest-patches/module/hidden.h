@@ -14,7 +14,25 @@
 #include <linux/ptrace.h>
 #include <linux/sched/mm.h>
 #include <linux/static_call.h>
+#include <linux/version.h>
+#include <asm/fpu/api.h>
 #include <asm/syscall.h>
+#include <asm/tlbflush.h>
+
+/* No header describes the static functions that the module probes, so the version must tell. */
+#define IS_LINUX(major, first, last) \
+	(LINUX_VERSION_MAJOR == (major) && \
+	 LINUX_VERSION_PATCHLEVEL >= (first) && LINUX_VERSION_PATCHLEVEL <= (last))
+#define IS_LINUX_7	IS_LINUX(7, 3, 3)
+
+#if !IS_LINUX(6, 1, 12) && !IS_LINUX_7
+#error "This module knows Linux 6.1 to 6.12 and 7.3. Another Linux needs another release of Tacet."
+#endif
+
+#if IS_LINUX_7
+/* This function is static, so it may rely on a number below NR_syscalls. */
+long x64_sys_call(const struct pt_regs *regs, unsigned int number);
+#endif
 
 /* Linux exports these two, but declares them in a private header. */
 void rcu_expedite_gp(void);
@@ -29,6 +47,9 @@ DECLARE_STATIC_CALL(hidden___cgroup_account_cputime_field, __cgroup_account_cput
 #ifdef CONFIG_PER_VMA_LOCK
 DECLARE_STATIC_CALL(hidden_lock_vma_under_rcu, lock_vma_under_rcu);
 #endif
+/* Linux 6 exports these two, and Linux 7 only to KVM. The module cannot do without them. */
+DECLARE_STATIC_CALL(hidden_switch_fpu_return, switch_fpu_return);
+DECLARE_STATIC_CALL(hidden_cr4_update_irqsoff, cr4_update_irqsoff);
 
 /* True if the function was found. Without kprobes none is. */
 #define has_hidden(name)	(static_call_query(hidden_##name) != NULL)
@@ -36,6 +57,6 @@ DECLARE_STATIC_CALL(hidden_lock_vma_under_rcu, lock_vma_under_rcu);
 
 struct kprobe;
 bool decouple_probe(struct kprobe *probe, const char *loss);
-void decouple_find_hidden(void);
+int decouple_find_hidden(void);
 
 #endif /* __DECOUPLE_HIDDEN_H */

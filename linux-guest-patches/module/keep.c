@@ -61,10 +61,16 @@ static int page_wanted(struct kprobe *probe, struct pt_regs *regs)
 	return refuse(regs);
 }
 
-/* int hpage_collapse_scan_pmd(struct mm_struct *, ...) returns 0 if it fails. */
+#if IS_LINUX_7
+#define SCAN_PMD	"collapse_single_pmd"
+#else
+#define SCAN_PMD	"hpage_collapse_scan_pmd"
+#endif
+
+/* int SCAN_PMD(..., struct vm_area_struct *, ...) has the VMA second, and returns 0 if it fails. */
 static int huge_page_wanted(struct kprobe *probe, struct pt_regs *regs)
 {
-	struct mm_struct *mm = (struct mm_struct *)regs->di;
+	struct mm_struct *mm = ((struct vm_area_struct *)regs->si)->vm_mm;
 
 	return is_decoupled(mm) && !is_own_wish(mm) ? refuse(regs) : 0;
 }
@@ -100,7 +106,7 @@ static void after(struct kprobe *probe, struct pt_regs *regs, unsigned long flag
 static struct kprobe probes[] = {
 	{ .symbol_name = "try_to_unmap_one", .pre_handler = page_wanted, .post_handler = after },
 	{ .symbol_name = "try_to_migrate_one", .pre_handler = page_wanted, .post_handler = after },
-	{ .symbol_name = "hpage_collapse_scan_pmd", .pre_handler = huge_page_wanted, .post_handler = after },
+	{ .symbol_name = SCAN_PMD, .pre_handler = huge_page_wanted, .post_handler = after },
 	{ .symbol_name = "change_prot_numa", .pre_handler = faults_wanted, .post_handler = after },
 	{ .symbol_name = "pmdp_clear_flush_young", .pre_handler = mark_wanted,
 	  .post_handler = after },

@@ -94,8 +94,8 @@ int decouple_prepare_core(struct decouple_seat *seat)
 	boot->memory = __pa(memory);
 	boot->shared = __pa(seat->link);
 	boot->shared_bytes = seat->shared_bytes;
-	rdmsrl(MSR_EFER, boot->efer);
-	rdmsrl(MSR_IA32_CR_PAT, boot->pat);
+	rdmsrq(MSR_EFER, boot->efer);
+	rdmsrq(MSR_IA32_CR_PAT, boot->pat);
 	boot->tsc_aux = vdso_encode_cpunode(cpu, cpu_to_node(cpu));
 	memcpy(&boot->number_segment, &get_cpu_gdt_ro(cpu)[GDT_ENTRY_CPUNODE],
 	       sizeof(boot->number_segment));

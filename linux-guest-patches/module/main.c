@@ -59,7 +59,7 @@ static int __init start(void)
 		pr_err("decouple: not started: %s\n", reason);
 		return -ENODEV;
 	}
-	err = decouple_launch_init();
+	err = decouple_find_hidden() ?: decouple_launch_init();
 	if (err)
 		goto out_own;
 	err = decouple_make_cores();
@@ -74,7 +74,6 @@ static int __init start(void)
 	err = decouple_trust_init();
 	if (err)
 		goto out_threads;
-	decouple_find_hidden();
 	decouple_probe(&membarrier, "membarrier() does not reach decoupled threads");
 	decouple_keep_pages();
 	decouple_power_init();

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
 /*
- * Functions of a newer Linux, for the files that the module shares with the port. The Makefile
- * finds out which of them the kernel lacks.
+ * Functions of a newer Linux. The Makefile finds out which of them the kernel lacks.
  */
 #ifndef __DECOUPLE_OLDER_H
 #define __DECOUPLE_OLDER_H
@@ -18,6 +17,17 @@ static inline void vm_flags_set(struct vm_area_struct *vma, vm_flags_t flags)
 #ifdef PIN_TAKES_VMAS
 #define pin_user_pages_remote(mm, address, count, flags, pages, locked) \
 	pin_user_pages_remote(mm, address, count, flags, pages, NULL, locked)
+#endif
+
+#ifdef LACKS_RDMSRQ
+#define rdmsrq		rdmsrl
+#define rdmsrq_safe	rdmsrl_safe
+#define wrmsrq		wrmsrl
+#define native_wrmsrq	native_wrmsrl
+#endif
+
+#ifdef LACKS_X86_TASK_FPU
+#define x86_task_fpu(task)	(&(task)->thread.fpu)
 #endif
 
 #endif /* __DECOUPLE_OLDER_H */

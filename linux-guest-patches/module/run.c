@@ -3,11 +3,14 @@
  * The main loop of a decoupled thread. The core runs the thread until it traps, the thread's Linux
  * context handles the trap (answer.c, fault.c), and the core continues.
  */
+#ifdef HAS_ENTRY_VIRT
+#include <linux/entry-virt.h>
+#else
 #include <linux/entry-kvm.h>
-#include <linux/irq.h>
 #include <linux/kvm_host.h>
+#endif
+#include <linux/irq.h>
 #include <linux/module.h>
-#include <linux/rseq.h>
 #include <linux/sched/signal.h>
 #include <linux/sched/stat.h>
 #include <asm/apic.h>
@@ -26,9 +29,12 @@ MODULE_PARM_DESC(spin_us, "microseconds to wait for a trap before sleeping");
 /* Short stays on the core are charged together, once they add up to so many ticks of the TSC. */
 #define CHARGED_TOGETHER	100000
 
-/* xfer_to_guest_mode_handle_work() needs a vCPU of KVM, to count its exits by signals. */
+#ifndef HAS_ENTRY_VIRT
+/* Linux 6 wants a vCPU of KVM, to count its exits by signals. */
 static struct kvm_run nobodys_run;
 static struct kvm_vcpu nobody = { .run = &nobodys_run };
+#define xfer_to_guest_mode_handle_work()	xfer_to_guest_mode_handle_work(&nobody)
+#endif
 
 static bool trapped(struct mk_decoupled_frame *frame)
 {
@@ -148,7 +154,7 @@ static void run_on_core(struct decouple_thread *t, struct pt_regs *regs)
 		current->thread.fsbase = there->fs_base;
 	}
 	if (there->gs_base != gs) {
-		wrmsrl(MSR_KERNEL_GS_BASE, there->gs_base);
+		wrmsrq(MSR_KERNEL_GS_BASE, there->gs_base);
 		current->thread.gsbase = there->gs_base;
 	}
 }
@@ -196,18 +202,18 @@ void decouple_run(struct decouple_thread *t)
 		return decouple_go_natively(t, regs->ip);
 	/* Only user code and natively executed calls change these two. */
 	seat->frame->frame.regs.fs_base = rdfsbase();
-	rdmsrl(MSR_KERNEL_GS_BASE, seat->frame->frame.regs.gs_base);
+	rdmsrq(MSR_KERNEL_GS_BASE, seat->frame->frame.regs.gs_base);
 	do {
 		/* A request that comes after this read stops the thread before it runs. */
 		if (READ_ONCE(t->restart)) {
 			WRITE_ONCE(t->restart, false);
-			rseq_preempt(current);
+			decouple_rseq_restart();
 			return decouple_go_natively(t, 0);
 		}
 		if (__xfer_to_guest_mode_work_pending()) {
-			if (xfer_to_guest_mode_handle_work(&nobody))
+			if (xfer_to_guest_mode_handle_work())
 				return decouple_go_natively(t, 0);
-			decouple_tell_number(seat->core->number);
+			decouple_rseq_to_core(t);
 		}
 		run_on_core(t, regs);
 		/* From this store on, other threads may take the core. So it follows the reads. */

@@ -9,6 +9,9 @@
 #include <linux/irqdomain.h>
 #include <linux/module.h>
 #include <linux/slab.h>
+#ifdef HAS_EXEC_STATE
+#include <linux/sched/exec_state.h>
+#endif
 #include <asm/apic.h>
 #include <asm/hw_irq.h>
 #include <asm/irqdomain.h>
@@ -76,6 +79,21 @@ void decouple_seat_taken(struct decouple_seat *seat)
 {
 	seat->entered = false;
 	WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
+}
+
+/* True if the user of the seat's thread may dump its memory. RCU's read lock is held. */
+bool decouple_is_dumpable(struct decouple_seat *seat)
+{
+#ifdef HAS_EXEC_STATE
+	struct task_exec_state *state = rcu_dereference(seat->task->exec_state);
+	struct mm_struct *mm = READ_ONCE(seat->task->mm);
+
+	/* After an exec the thread has the mode of its new program, which tells nothing. */
+	return seat->mm && (!mm || mm == seat->mm) &&
+	       READ_ONCE(state->dumpable) == TASK_DUMPABLE_OWNER;
+#else
+	return seat->mm && __get_dumpable(seat->mm->flags) == SUID_DUMP_USER;
+#endif
 }
 
 /* Ends the user context on the core. The core then has no translations. */

@@ -11,6 +11,7 @@
 #include <asm/tsc.h>
 #include <mk_abi.h>
 #include "hidden.h"
+#include "newer.h"
 #include "older.h"
 
 /*
@@ -65,11 +66,6 @@ static inline void decouple_set_seat(struct task_struct *task, struct decouple_s
 {
 }
 
-static inline struct mm_struct *decouple_mm_of(struct decouple_seat *seat)
-{
-	return seat->mm;
-}
-
 static inline bool decouple_has_core(struct decouple_seat *seat)
 {
 	/* The core writes the state after the rest of the frame. */
@@ -114,6 +110,7 @@ void decouple_take_core(unsigned int cpu);
 int decouple_add_seat(struct decouple_core *core);
 void decouple_free_seat(struct decouple_seat *seat);
 void decouple_seat_taken(struct decouple_seat *seat);
+bool decouple_is_dumpable(struct decouple_seat *seat);
 bool decouple_lend(struct decouple_seat *seat, bool tiles, u64 spec_ctrl);
 void *decouple_fetch_xstate(struct decouple_seat *seat);
 void decouple_seat_left(struct decouple_seat *seat);

@@ -4,13 +4,11 @@
  */
 #include <linux/mmu_notifier.h>
 #include <linux/module.h>
-#include <linux/rseq.h>
 #include <linux/sched/signal.h>
 #include <linux/sched/task.h>
 #include <linux/sched/task_stack.h>
 #include <linux/slab.h>
 #include <linux/tracepoint.h>
-#include <linux/uaccess.h>
 #include <asm/fpu/api.h>
 #include <asm/fpu/xcr.h>
 #include <asm/fsgsbase.h>
@@ -125,7 +123,7 @@ static struct decouple_seat *own_seat(struct decouple_thread *t)
 static bool lend(struct decouple_thread *t)
 {
 	/* With XFD the first use of AMX traps, and Linux then makes room for the tiles. */
-	t->xstate_mask = xgetbv(XCR_XFEATURE_ENABLED_MASK) & ~current->thread.fpu.fpstate->xfd;
+	t->xstate_mask = xgetbv(XCR_XFEATURE_ENABLED_MASK) & ~x86_task_fpu(current)->fpstate->xfd;
 	return decouple_lend(t->seat, t->xstate_mask & XFEATURE_MASK_XTILE_DATA,
 			     this_cpu_read(x86_spec_ctrl_current));
 }
@@ -138,7 +136,7 @@ void decouple_xstate_to_core(struct decouple_thread *t)
 
 	fpregs_lock();
 	if (test_thread_flag(TIF_NEED_FPU_LOAD))
-		switch_fpu_return();
+		call_hidden(switch_fpu_return)();
 	asm volatile("xsave64 (%0)" : : "r" (area), "a" ((u32)mask), "d" ((u32)(mask >> 32))
 		     : "memory");
 	fpregs_unlock();
@@ -157,7 +155,7 @@ void decouple_xstate_to_linux(struct decouple_thread *t)
 		return;
 	fpregs_lock();
 	if (test_thread_flag(TIF_NEED_FPU_LOAD))
-		switch_fpu_return();
+		call_hidden(switch_fpu_return)();
 	spin_lock_irqsave(&decouple_lock, flags);
 	/* A seat that the thread has lost has left the state in t->xstate. */
 	area = own_seat(t) ? decouple_fetch_xstate(t->seat) : t->xstate;
@@ -166,16 +164,6 @@ void decouple_xstate_to_linux(struct decouple_thread *t)
 	spin_unlock_irqrestore(&decouple_lock, flags);
 	fpregs_unlock();
 	t->xstate_here = true;
-}
-
-/* Writes the core's number to the rseq area, in which user code reads the number of its CPU. */
-void decouple_tell_number(unsigned int cpu)
-{
-	struct rseq __user *rseq = current->rseq;
-
-	/* If the program unmapped the area, let Linux's own code report the error. */
-	if (rseq && (put_user(cpu, &rseq->cpu_id_start) || put_user(cpu, &rseq->cpu_id)))
-		rseq_set_notify_resume(current);
 }
 
 /* ---- Moves to the core and back */
@@ -242,6 +230,9 @@ static void end(struct decouple_thread *t)
 		decouple_release(t->seat);
 	list_del(&t->list);
 	spin_unlock_irqrestore(&decouple_lock, flags);
+	/* Another thread may get the core, and with it the data of an open critical section. */
+	if (t->has_run)
+		decouple_rseq_restart();
 	disarm(t);
 	irq_work_sync(&t->knock);
 	decouple_discard(t);
@@ -286,7 +277,7 @@ void decouple_go_natively(struct decouple_thread *t, u64 at)
 		WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
 	spin_unlock_irqrestore(&decouple_lock, flags);
 	decouple_xstate_to_linux(t);
-	rseq_set_notify_resume(current);
+	decouple_rseq_to_linux();
 	t->native_at = at;
 	arm(t);
 }
@@ -334,13 +325,15 @@ static void go_over(struct callback_head *work)
 	if (!t->has_run)
 		end_earlier();
 	t->has_run = true;
-	decouple_tell_number(t->seat->core->number);
+	/* A critical section that has begun on a CPU of Linux must not end on the core. */
+	if (decouple_rseq_is_open())
+		WRITE_ONCE(t->restart, true);
+	decouple_rseq_to_core(t);
 	decouple_run(t);
 	decouple_charge(t);
 	/* An armed thread runs natively now, and comes back. Otherwise it has left its core. */
 	if (!t->armed) {
 		decouple_xstate_to_linux(t);
-		rseq_set_notify_resume(current);
 		end(t);
 	}
 }
@@ -394,6 +387,22 @@ void decouple_discard(struct decouple_thread *t)
 	kfree(t);
 }
 
+/*
+ * Linux gives the concurrency id of a thread that sleeps to the next one, and counts from 0. So
+ * decoupled threads count down from the highest id. decouple_lock is held.
+ */
+static unsigned int free_concurrency_id(struct mm_struct *mm)
+{
+	DECLARE_BITMAP(taken, MK_MAX_CORES) = { };
+	unsigned int highest = nr_cpu_ids - 1;
+	struct decouple_thread *t;
+
+	list_for_each_entry(t, &threads, list)
+		if (t->mm == mm && own_seat(t))
+			__set_bit(highest - t->concurrency_id, taken);
+	return highest - find_first_zero_bit(taken, MK_MAX_CORES);
+}
+
 /**
  * decouple_summon() - have a thread move to the core that it was given
  * @t: the thread's context. This function takes it over, also on an error.
@@ -437,6 +446,7 @@ int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 cla
 	/* Once @t is in the list, on_exit() can find it. The work must be queued only here. */
 	t->queued = true;
 	spin_lock_irqsave(&decouple_lock, flags);
+	t->concurrency_id = free_concurrency_id(t->mm);
 	list_add(&t->list, &threads);
 	spin_unlock_irqrestore(&decouple_lock, flags);
 	err = task_work_add(task, &t->work, TWA_RESUME);

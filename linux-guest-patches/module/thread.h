@@ -52,6 +52,7 @@ struct decouple_thread {
 	u64 last_fault, last_error;	/* address and error code of the last page fault */
 	u64 uncharged;			/* ticks on the core that Linux does not know yet */
 	bool restart;			/* restart the thread's rseq critical section */
+	unsigned int concurrency_id;	/* the mm_cid of its rseq area */
 	struct cpumask asked;		/* the affinity that the thread has set on its core */
 };
 
@@ -60,7 +61,12 @@ bool decouple_enter(struct decouple_thread *t);
 void decouple_go_natively(struct decouple_thread *t, u64 at);
 void decouple_xstate_to_core(struct decouple_thread *t);
 void decouple_xstate_to_linux(struct decouple_thread *t);
-void decouple_tell_number(unsigned int cpu);
+
+/* rseq.c */
+void decouple_rseq_to_core(struct decouple_thread *t);
+void decouple_rseq_to_linux(void);
+void decouple_rseq_restart(void);
+bool decouple_rseq_is_open(void);
 
 /* run.c */
 void decouple_run(struct decouple_thread *t);

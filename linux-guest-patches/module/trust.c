@@ -5,6 +5,9 @@
  */
 #include <linux/dma-map-ops.h>
 #include <linux/iommu.h>
+#ifdef HAS_DMA_IOMMU
+#include <linux/iommu-dma.h>
+#endif
 #include <linux/module.h>
 #include <linux/pci.h>
 #include "decouple.h"
@@ -21,8 +24,8 @@ MODULE_PARM_DESC(iommu, "guarded, and refuse to start unless an IOMMU confines a
 /* True if the device reaches only the pages that its driver maps for it. */
 static bool is_translated(struct device *device)
 {
-#if defined(HAS_DMA_IOMMU) && defined(CONFIG_IOMMU_DMA)
-	return device->dma_iommu;
+#ifdef HAS_DMA_IOMMU
+	return use_dma_iommu(device);
 #else
 	return device_iommu_mapped(device) && get_dma_ops(device);
 #endif

@@ -1,6 +1,11 @@
 # CRIU saves the process of a decoupled thread, and makes it anew.
 . "$(dirname "$0")/lib.sh"
 
+if grep -q vvar_vclock /proc/self/maps && criu --version | grep -q 'Version: 3'; then
+    echo "# not tested: Debian 12's CRIU does not know the vDSO of this Linux"
+    exit 0
+fi
+
 # A session of its own, as CRIU saves no half of one.
 worker_program() { exec setsid "$BIN/worker" "$@" </dev/null; }
 

@@ -105,15 +105,18 @@ SYM_CODE_START(guard_pass_msr)
 	test	%sil, %sil
 	jz	reading
 writing:
+	ANNOTATE_NOENDBR
 	wrmsr
 	jmp	1f
 reading:
+	ANNOTATE_NOENDBR
 	rdmsr
 	mov	%rax, GUARD_AX(%rdi)
 	mov	%rdx, GUARD_DX(%rdi)
 1:	mov	$1, %eax
 	RET
 refused:
+	ANNOTATE_NOENDBR
 	xor	%eax, %eax
 	RET
 END_UNCHECKED(guard_pass_msr)

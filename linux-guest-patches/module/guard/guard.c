@@ -57,7 +57,7 @@ static void save_state(struct linux_state *state)
 	store_idt(&state->idt);
 	store_ldt(state->ldt);
 	for (i = 0; i < ARRAY_SIZE(switched_msrs); i++)
-		state->has_msr[i] = !rdmsrl_safe(switched_msrs[i], &state->msrs[i]);
+		state->has_msr[i] = !rdmsrq_safe(switched_msrs[i], &state->msrs[i]);
 }
 
 /* Linux's exception handlers are not in place at first, so no function of Linux is called. */
@@ -73,7 +73,7 @@ static __always_inline void go_on_natively(const struct linux_state *state)
 			 "r" (state->cr4 | (cr4 & X86_CR4_VMXE)) : "memory");
 	for (i = 0; i < ARRAY_SIZE(switched_msrs); i++)
 		if (state->has_msr[i])
-			native_wrmsrl(switched_msrs[i], state->msrs[i]);
+			native_wrmsrq(switched_msrs[i], state->msrs[i]);
 	set_debugreg(state->dr7, 7);
 	ops->switch_off();
 }
@@ -132,7 +132,8 @@ static int crashed(struct kprobe *probe, struct pt_regs *regs)
 }
 
 static struct kprobe crash = {
-	.symbol_name	= "cpu_emergency_disable_virtualization",
+	.symbol_name	= IS_LINUX_7 ? "x86_virt_emergency_disable_virtualization_cpu" :
+				       "cpu_emergency_disable_virtualization",
 	.pre_handler	= crashed,
 };
 
@@ -151,7 +152,7 @@ static void log_refusals(void)
 static void look(struct work_struct *work)
 {
 	log_refusals();
-	queue_delayed_work(system_unbound_wq, to_delayed_work(work), HZ);
+	schedule_delayed_work(to_delayed_work(work), HZ);
 }
 
 static DECLARE_DEFERRABLE_WORK(look_work, look);
@@ -166,6 +167,11 @@ static const char *choose(struct guard_paging *paging)
 #ifdef X86_FEATURE_CALL_DEPTH
 	if (boot_cpu_has(X86_FEATURE_CALL_DEPTH))
 		return "retbleed=stuff needs per-CPU data, which the guard does not have";
+#endif
+#ifdef X86_FEATURE_FRED
+	/* With FRED the processor ignores the IDT, in which the guard has its own handlers. */
+	if (cpu_feature_enabled(X86_FEATURE_FRED))
+		return "Linux takes its interrupts by FRED: boot with fred=off";
 #endif
 	if (cpuid_ecx(0x80000001) & CPUID_SVM)
 		ops = &guard_svm;
@@ -228,7 +234,7 @@ int decouple_guard_launch(void)
 	if (state < 0)
 		return state;
 	WRITE_ONCE(hotplug, state);
-	queue_delayed_work(system_unbound_wq, &look_work, HZ);
+	schedule_delayed_work(&look_work, HZ);
 	return 0;
 }
 

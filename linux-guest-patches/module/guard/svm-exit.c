@@ -3,8 +3,10 @@
  * The guard's answers to Linux's exits under SVM. A Linux that is in order has none, but for MSRs
  * beyond the map, such as those of machine checks.
  */
+#include <linux/bitops.h>
 #include <linux/build_bug.h>
 #include <asm/msr-index.h>
+#include <asm/page.h>
 #include <asm/svm.h>
 #include <asm/trapnr.h>
 #include "guard.h"
@@ -51,7 +53,7 @@ u64 guard_svm_exit(struct guard_registers *registers)
 
 	control->tlb_ctl = TLB_CONTROL_DO_NOTHING;
 	control->event_inj = 0;
-	switch (control->exit_code) {
+	switch ((u32)control->exit_code) {
 	case SVM_EXIT_MSR:
 		if (!execute_msr(vmcb, registers))
 			control->event_inj = PROTECTION_FAULT;

@@ -11,7 +11,14 @@
 #include <asm/desc.h>
 #include <asm/msr.h>
 #include <asm/svm.h>
+#include "../older.h"
 #include "guard.h"
+
+/* Linux 6 has other names for this field of the VMCB and its bit. */
+#ifndef SVM_MISC_ENABLE_NP
+#define misc_ctl		nested_ctl
+#define SVM_MISC_ENABLE_NP	SVM_NESTED_CTL_NP_ENABLE
+#endif
 
 #define VM_CR_DISABLED		BIT(4)
 /* The flat segments of 64-bit mode, in the VMCB's form. */
@@ -22,7 +29,7 @@ static const char *obstacle(struct guard_paging *paging)
 {
 	u64 control;
 
-	if (rdmsrl_safe(MSR_VM_CR, &control) || control & VM_CR_DISABLED ||
+	if (rdmsrq_safe(MSR_VM_CR, &control) || control & VM_CR_DISABLED ||
 	    !boot_cpu_has(X86_FEATURE_SVM))
 		return "SVM is switched off: switch it on in the firmware's settings";
 	if (!boot_cpu_has(X86_FEATURE_NPT) || !boot_cpu_has(X86_FEATURE_GBPAGES))
@@ -37,7 +44,7 @@ static bool is_in_use(void)
 {
 	u64 efer;
 
-	rdmsrl(MSR_EFER, efer);
+	rdmsrq(MSR_EFER, efer);
 	return efer & EFER_SVME;
 }
 
@@ -67,7 +74,7 @@ static void describe_guard(struct vmcb_control_area *control, const struct guard
 	for (i = 0; i < ARRAY_SIZE(intercepts); i++)
 		control->intercepts[intercepts[i] / 32] |= BIT(intercepts[i] % 32);
 	control->msrpm_base_pa = __pa(tables->msrs);
-	control->nested_ctl = SVM_NESTED_CTL_NP_ENABLE;
+	control->misc_ctl = SVM_MISC_ENABLE_NP;
 	control->nested_cr3 = tables->nested;
 	control->asid = 1;
 	/* An earlier guest may have had the same ASID. */
@@ -89,10 +96,10 @@ static void describe_linux(struct vmcb_save_area *save)
 	save->cr4 = __read_cr4();
 	get_debugreg(save->dr6, 6);
 	get_debugreg(save->dr7, 7);
-	rdmsrl(MSR_EFER, save->efer);
-	rdmsrl(MSR_IA32_CR_PAT, save->g_pat);
+	rdmsrq(MSR_EFER, save->efer);
+	rdmsrq(MSR_IA32_CR_PAT, save->g_pat);
 	if (boot_cpu_has(X86_FEATURE_V_SPEC_CTRL))
-		rdmsrl(MSR_IA32_SPEC_CTRL, save->spec_ctrl);
+		rdmsrq(MSR_IA32_SPEC_CTRL, save->spec_ctrl);
 	save->rflags = X86_EFLAGS_FIXED;
 	save->rip = (u64)guard_launched;
 }
@@ -101,8 +108,8 @@ static void switch_svm(bool on)
 {
 	u64 efer;
 
-	rdmsrl(MSR_EFER, efer);
-	wrmsrl(MSR_EFER, on ? efer | EFER_SVME : efer & ~EFER_SVME);
+	rdmsrq(MSR_EFER, efer);
+	wrmsrq(MSR_EFER, on ? efer | EFER_SVME : efer & ~EFER_SVME);
 }
 
 static bool launch(struct guard_cpu *cpu, const struct guard_tables *tables)
@@ -110,7 +117,7 @@ static bool launch(struct guard_cpu *cpu, const struct guard_tables *tables)
 	struct vmcb *vmcb = (void *)cpu->control;
 
 	switch_svm(true);
-	wrmsrl(MSR_VM_HSAVE_PA, __pa(cpu->host));
+	wrmsrq(MSR_VM_HSAVE_PA, __pa(cpu->host));
 	describe_guard(&vmcb->control, tables);
 	describe_linux(&vmcb->save);
 	/* Interrupts and NMIs wait from here on, whenever the guard runs. */
@@ -122,7 +129,7 @@ static bool launch(struct guard_cpu *cpu, const struct guard_tables *tables)
 static void switch_off(void)
 {
 	asm volatile("stgi" : : : "memory");
-	wrmsrl(MSR_VM_HSAVE_PA, 0);
+	wrmsrq(MSR_VM_HSAVE_PA, 0);
 	switch_svm(false);
 }
 

@@ -50,7 +50,7 @@ static u64 msr(u32 number)
 {
 	u64 value;
 
-	return rdmsrl_safe(number, &value) ? 0 : value;
+	return rdmsrq_safe(number, &value) ? 0 : value;
 }
 
 /* The lower half of the MSR has the controls that must be set, the upper half those that may. */
@@ -198,7 +198,7 @@ static bool switch_on(struct guard_cpu *cpu)
 	*(u32 *)cpu->host = revision;
 	*(u32 *)cpu->control = revision;
 	/* KVM takes this bit for a sign that VMX is in use, and does not start. */
-	cr4_set_bits_irqsoff(X86_CR4_VMXE);
+	call_hidden(cr4_update_irqsoff)(X86_CR4_VMXE, 0);
 	asm volatile("1: vmxon %1; setna %0; 2:" _ASM_EXTABLE(1b, 2b)
 		     : "=q" (failed) : "m" (area), "0" (true) : "cc", "memory");
 	if (!failed)
@@ -232,7 +232,7 @@ static void switch_off(void)
 		/* Otherwise the processor might write the VMCS back when its page is free. */
 		asm volatile("vmptrst %0; vmclear %0; vmxoff" : "=m" (control) : : "cc", "memory");
 	}
-	cr4_clear_bits_irqsoff(X86_CR4_VMXE);
+	call_hidden(cr4_update_irqsoff)(0, X86_CR4_VMXE);
 	/* An exit shortens the TSS, which cuts off its map of I/O ports. */
 	invalidate_tss_limit();
 	if (nmi_waits)

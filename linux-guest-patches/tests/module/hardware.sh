@@ -21,7 +21,7 @@ whole_core() {
 }
 
 # The log is part of the image, so it lacks all that happened while the image was on the disk.
-is_resumed() { dmesg | grep -i 'creating image' && ! dmesg | grep 'Image saving'; }
+is_resumed() { dmesg | grep 'pages for snapshot' && ! dmesg | grep 'Image saving'; }
 
 # Linux writes its image to the disk for results, which is not needed, and resumes from it at once.
 hibernation() {

@@ -97,6 +97,10 @@ no_kprobes() {
 		[ "$(cat $driver/core1/syscalls)" -gt 100 ] && tacet off
 }
 
+needs_kprobes() {
+	! insmod decouple.ko kprobes=0 && dmesg | grep 'not started: .*needs kprobes' && online 0-2
+}
+
 # QEMU's firmware forgets the address of ACPI's ports in a sleep, with or without the module. The
 # machine could not power off afterwards, so the two registers of the LPC bridge are written back.
 sleep_now() {
@@ -158,7 +162,11 @@ case $(cat /proc/cmdline) in
 		check "KVM's guests run beside decoupled threads, in one, and after tacet off" kvm
 	fi
 	check 'Linux can patch its code after tacet off' patches
-	check 'without kprobes threads are decoupled all the same' no_kprobes
+	check 'the module finds all functions of Linux' eval "! dmesg | grep 'no kprobe on'"
+	case $(uname -r) in
+	6.*) check 'without kprobes threads are decoupled all the same' no_kprobes ;;
+	*) check 'without kprobes the module refuses to start' needs_kprobes ;;
+	esac
 	on >/dev/null
 	check 'the machine sleeps only without decoupled threads, and decouples afterwards' suspend
 	check 'the log has no complaint' log_is_clean

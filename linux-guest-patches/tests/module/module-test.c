@@ -234,17 +234,22 @@ static bool watchpoint_fires(void)
 /* The rounds that `count_interrupts` has made, and the interrupts that it has met. */
 static volatile long *counts;
 
-/* Uses huge pages for ever. The return from an interrupt replaces the selector 1 in ES by 0. */
+/*
+ * Uses huge pages for ever, beside small ones that khugepaged may join. The return from an
+ * interrupt replaces the selector 1 in ES by 0.
+ */
 static void count_interrupts(void)
 {
-	char *all = mmap(NULL, 9 * HUGE, PROT_READ | PROT_WRITE,
+	char *all = mmap(NULL, 10 * HUGE, PROT_READ | PROT_WRITE,
 			 MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	volatile char *pages = all + HUGE - (uintptr_t)all % HUGE;
 	unsigned short selector;
 	int i;
 
-	madvise((char *)pages, 8 * HUGE, MADV_HUGEPAGE);
+	madvise((char *)pages, 9 * HUGE, MADV_NOHUGEPAGE);
+	pages[8 * HUGE] = 1;
 	attach(open_device(), 0, 0, CORE);
+	madvise((char *)pages, 9 * HUGE, MADV_HUGEPAGE);
 	for (;; counts[0]++) {
 		for (i = 0; i < 8; i++)
 			pages[i * HUGE] = 1;
@@ -273,6 +278,15 @@ static const char reclaim[] =
 	"done 2>/dev/null\n"
 	"grep -q 'pgscan [1-9]' memory.stat\n";
 
+/* Has khugepaged look at all processes twice, within 20 seconds. */
+static const char join_pages[] =
+	"cd /sys/kernel/mm/transparent_hugepage/khugepaged || exit\n"
+	"pause=$(cat scan_sleep_millisecs); enough=$(($(cat full_scans) + 2))\n"
+	"echo 10 >scan_sleep_millisecs\n"
+	"for i in $(seq 100); do [ $(cat full_scans) -ge $enough ] || sleep 0.2; done\n"
+	"echo $pause >scan_sleep_millisecs\n"
+	"[ $(cat full_scans) -ge $enough ]\n";
+
 /* Linux clears the marks of used pages when it looks for memory, and for tools that watch it. */
 static void check_marks(void)
 {
@@ -290,7 +304,8 @@ static void check_marks(void)
 	}
 	snprintf(number, sizeof(number), "%d", pid);
 	setenv("PID", number, 1);
-	/* Reclaim comes first, while the pages have their marks. */
+	check(!interrupts_by(join_pages), "khugepaged does not interrupt a core");
+	/* Reclaim comes before the next two, while the pages have their marks. */
 	check(!interrupts_by(reclaim),
 	      "reclaim does not interrupt a core that uses huge pages");
 	check(!interrupts_by("for i in $(seq 20); do echo 1 >/proc/$PID/clear_refs; done"),

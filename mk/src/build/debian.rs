@@ -77,14 +77,21 @@ fn debian(cache: &Cache, packages: &[String]) -> Result<PathBuf> {
     let key = key.text(&sources.join("\n")).text(&options.join("\n"));
     let folder = cache.stage("debian", &key.finish(), |out| {
         let mut step = Step::begin(cache, "Debian image", 240)?;
-        step.run(&mut mmdebstrap(out, &packages, &sources, &options), "mmdebstrap")?;
+        let mut command = mmdebstrap(out)?;
+        command.args(["--variant=minbase", &format!("--include={packages}")]);
+        // The package lists stay in the image, compressed, so that `apt list` works without a network.
+        command.args(["--skip=cleanup/apt/lists", "--aptopt=Acquire::GzipIndexes \"true\""]);
+        command.args(LEFT_OUT.iter().map(|path| format!("--dpkgopt=path-exclude={path}")));
+        command.args(CHANGES.iter().map(|change| format!("--customize-hook={change}")));
+        step.run(command.arg(SUITE).arg(out.join("root.tar")).args(&sources), "mmdebstrap")?;
         step.done();
         Ok(())
     })?;
     Ok(folder.join("root.tar"))
 }
 
-fn mmdebstrap(out: &Path, packages: &str, sources: &[String], options: &[String]) -> Command {
+/// An mmdebstrap that writes a tar, and works in the folder `out`.
+pub fn mmdebstrap(out: &Path) -> Result<Command> {
     let mut command = with_own_mounts("mmdebstrap");
     // mmdebstrap's temporary folder lies in ours, so an interrupted run leaves nothing. Without
     // root it works as users of a namespace, and they cannot enter our folder: then it keeps its
@@ -92,17 +99,12 @@ fn mmdebstrap(out: &Path, packages: &str, sources: &[String], options: &[String]
     if nix::unistd::geteuid().is_root() {
         command.env("TMPDIR", out);
     }
-    command.args(["--variant=minbase", "--format=tar", &format!("--include={packages}")]);
+    command.arg("--format=tar");
     // The image uses the machine's apt sources, so apt's options for them (such as a proxy) apply
     // here too.
-    command.args(options.iter().map(|option| format!("--aptopt={option}")));
+    command.args(apt_options()?.iter().map(|option| format!("--aptopt={option}")));
     command.args(["--aptopt=APT::Install-Recommends \"false\"", "--aptopt=Acquire::Languages \"none\""]);
-    // The package lists stay in the image, compressed, so that `apt list` works without a network.
-    command.args(["--skip=cleanup/apt/lists", "--aptopt=Acquire::GzipIndexes \"true\""]);
-    command.args(LEFT_OUT.iter().map(|path| format!("--dpkgopt=path-exclude={path}")));
-    command.args(CHANGES.iter().map(|change| format!("--customize-hook={change}")));
-    command.arg(SUITE).arg(out.join("root.tar")).args(sources);
-    command
+    Ok(command)
 }
 
 /// A command whose mounts end with it. Under root, mmdebstrap mounts the machine's /dev/shm in its temporary folder, and

@@ -1,6 +1,7 @@
 //! `mk build`: everything that can be booted. Each part is a stage of the cache.
 
 mod archive;
+mod backports;
 mod bochs;
 mod debian;
 mod debug_kernel;

@@ -1,7 +1,7 @@
 //! Tacet's module for Debian's own kernel, compiled with that kernel's headers, and an initramfs that loads it.
 
 use super::archive::Entry;
-use super::vendor::{self, NEEDED_MODULES, Vendor};
+use super::vendor::{self, Headers, NEEDED_MODULES, Vendor};
 use super::{header, initramfs, kernel};
 use crate::support::cache::{Cache, Key};
 use crate::support::host_cores;
@@ -20,7 +20,7 @@ pub const FILE: &str = "decouple.ko";
 
 /// Builds it, or finds it built. The answer is `vendor` with another initramfs.
 pub fn build(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<Vendor> {
-    let folder = match tree.built("module") {
+    let folder = match tree.built("module").filter(|_| matches!(vendor.headers, Headers::Packages)) {
         Some(folder) => folder,
         None => make(tree, cache, vendor)?,
     };
@@ -104,22 +104,29 @@ fn headers(step: &mut Step, version: &str, into: &Path) -> Result<PathBuf> {
     Ok(own)
 }
 
+/// This machine's `make` for the modules in `sources`.
+fn make_here(headers: &Path, sources: &Path) -> Command {
+    let mut command = Command::new("make");
+    // Debian's own cross compiler has another name.
+    command.arg("-C").arg(headers).arg(format!("M={}", sources.display())).args(["CC=gcc", "CROSS_COMPILE="]);
+    command
+}
+
 /// Compiles the modules of a folder into `out`, without debug information.
 fn compile(step: &mut Step, sources: &Path, modules: &[&str], vendor: &Vendor, out: &Path) -> Result<()> {
     let work = tempfile::tempdir_in(out)?;
-    let own = match &vendor.tree {
-        Some(tree) => tree.clone(),
-        None => headers(step, &vendor.version, work.path())?,
-    };
     let copy = work.path().join(MODULE);
     let mut command = Command::new("cp");
     command.arg("-rL").arg(sources).arg(&copy);
     step.run(&mut command, "the copy of the module's sources")?;
-    let mut command = Command::new("make");
-    command.arg("-C").arg(&own).arg(format!("M={}", copy.display())).env_remove("MAKEFLAGS").env("LC_ALL", "C.UTF-8");
-    // Debian's own cross compiler has another name, and there is no vmlinux to take types from.
-    command.args(["CC=gcc", "CROSS_COMPILE=", "CONFIG_DEBUG_INFO_BTF_MODULES=", "modules"]);
-    command.arg(format!("-j{}", host_cores()));
+    let mut command = match &vendor.headers {
+        Headers::Packages => make_here(&headers(step, &vendor.version, work.path())?, &copy),
+        Headers::Tree(tree) => make_here(tree, &copy),
+        Headers::Root(root) => root.make(&copy),
+    };
+    // There is no vmlinux to take types from.
+    command.args(["CONFIG_DEBUG_INFO_BTF_MODULES=", "modules"]).arg(format!("-j{}", host_cores()));
+    command.env_remove("MAKEFLAGS").env("LC_ALL", "C.UTF-8");
     step.run(&mut command, "the build of the module")?;
     for file in modules.iter().map(|module| format!("{module}.ko")) {
         let mut command = Command::new("strip");

@@ -15,7 +15,7 @@ const SUITE: &str = "bookworm-backports";
 const PACKAGES: &[&str] = &["qemu-system-x86", "qemu-system-common", "qemu-system-data", "seabios"];
 
 /// The keys of Debian's archive.
-const KEYS: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
+pub const KEYS: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
 
 /// An unpacked QEMU.
 pub struct NewerQemu(PathBuf);

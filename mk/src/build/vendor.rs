@@ -1,6 +1,6 @@
 //! Debian's own kernel, unaltered: fetched from the machine's apt sources, with a small initramfs of ours.
 
-use super::{debug_kernel, initramfs};
+use super::{backports, debug_kernel, initramfs};
 use crate::support::cache::{Cache, Key, sorted_names};
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
@@ -9,7 +9,7 @@ use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The kernels that Debian 12 has.
+/// Debian's kernels.
 #[derive(Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Series {
     /// The kernel that Debian 12 installs
@@ -19,6 +19,9 @@ pub enum Series {
     #[default]
     #[value(name = "6.12")]
     Newest,
+    /// The kernel of Debian 13's backports, with Debian 12's programs; only if it is named
+    #[value(name = backports::NUMBER)]
+    Backports,
     /// 6.12 with KASAN and lockdep, built from Debian's source (an hour of one core, once); only if it is named
     Debug,
 }
@@ -28,6 +31,7 @@ impl Series {
         match self {
             Self::Stock => "6.1",
             Self::Newest => "6.12",
+            Self::Backports => backports::NUMBER,
             Self::Debug => "6.12 with KASAN and lockdep",
         }
     }
@@ -45,30 +49,49 @@ pub struct Vendor {
     pub initramfs: PathBuf,
     /// `lib/modules/VERSION`, with its indexes.
     pub modules: PathBuf,
-    /// The tree in which the kernel was built, if that was here. Otherwise packages have its headers.
-    pub tree: Option<PathBuf>,
+    pub headers: Headers,
+}
+
+/// The place of the files with which a kernel's modules are built.
+#[derive(Clone)]
+pub enum Headers {
+    /// Packages of Debian 12.
+    Packages,
+    /// The tree in which the kernel was built here.
+    Tree(PathBuf),
+    /// A Debian 13, which has the compiler, too.
+    Root(backports::Root),
 }
 
 /// Fetches and unpacks the kernel, or finds that done.
 pub fn build(tree: &Tree, cache: &Cache, series: Series) -> Result<Vendor> {
-    let built = (series == Series::Debug).then(|| debug_kernel::build(tree, cache)).transpose()?;
-    let folder = match (tree.built("vendor"), &built) {
-        (Some(folder), _) => folder,
-        (None, Some(built)) => make(tree, cache, &built.to_string_lossy(), |step, into| {
-            step.run(Command::new("cp").arg("-r").arg(built.join("package")).arg(into), "the copy of the kernel")
-        })?,
-        (None, None) => {
-            // These packages name the newest kernel of each series.
-            let newest =
-                if series == Series::Stock { "linux-image-cloud-amd64" } else { "linux-image-6.12-cloud-amd64" };
-            let package = [dependency(newest, "linux-image-")?];
-            make(tree, cache, &package[0], |step, into| unpack(step, &package, into))?
+    let (folder, headers) = match series {
+        Series::Stock => (fetch(tree, cache, "linux-image-cloud-amd64")?, Headers::Packages),
+        Series::Newest => (fetch(tree, cache, "linux-image-6.12-cloud-amd64")?, Headers::Packages),
+        Series::Backports => {
+            let root = backports::build(cache)?;
+            (make(tree, cache, &root.version, |step, into| root.copy_kernel(step, into))?, Headers::Root(root))
+        }
+        Series::Debug => {
+            let built = debug_kernel::build(tree, cache)?;
+            let folder = make(tree, cache, &built.to_string_lossy(), |step, into| {
+                step.run(Command::new("cp").arg("-r").arg(built.join("package")).arg(into), "the copy of the kernel")
+            })?;
+            (folder, Headers::Tree(built.join(debug_kernel::TREE)))
         }
     };
     let version = fs::read_to_string(folder.join("version"))?;
     let modules = folder.join("package/lib/modules").join(&version);
-    let tree = built.map(|built| built.join(debug_kernel::TREE));
-    Ok(Vendor { version, vmlinuz: folder.join("vmlinuz"), initramfs: folder.join("initramfs"), modules, tree })
+    Ok(Vendor { version, vmlinuz: folder.join("vmlinuz"), initramfs: folder.join("initramfs"), modules, headers })
+}
+
+/// Makes a kernel of Debian 12 ready to boot. The package `newest` names the newest one of its series.
+fn fetch(tree: &Tree, cache: &Cache, newest: &str) -> Result<PathBuf> {
+    if let Some(folder) = tree.built("vendor") {
+        return Ok(folder);
+    }
+    let package = [dependency(newest, "linux-image-")?];
+    make(tree, cache, &package[0], |step, into| unpack(step, &package, into))
 }
 
 /// Makes the kernel of this `name` ready to boot. `fill` creates a folder with the content of its package.

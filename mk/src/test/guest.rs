@@ -250,6 +250,7 @@ pub fn compile(builder: &Builder) -> Result<PathBuf> {
         "giant-test",
         "decouple-ends",
         "module/module-test",
+        "module/rseq-test",
         "module/cycles",
     ] {
         let mut command = Command::new("gcc");

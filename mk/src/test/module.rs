@@ -63,9 +63,11 @@ impl<'a> Tests<'a> {
         let Some(title) = self.title("life") else { return Ok(()) };
         let (programs, kernel) = (compile(&self.builder)?.join("bin"), self.builder.vendor_with_module()?);
         let script = format!(
-            "[ -e /root/life ] || (timeout 600 ./module-test; echo status $?) >/root/module-test 2>&1\n\
+            "for test in module-test rseq-test; do\n\
+             [ -e /root/life ] || (timeout 600 ./$test; echo status $?) >/root/$test 2>&1\n\
+             done\n\
              sh life.sh {launches}\n\
-             cp /root/life /root/module-test results/\n\
+             cp /root/life /root/module-test /root/rseq-test results/\n\
              grep -q life=crashed /proc/cmdline && echo status 0 >>results/life\n\
              exit 0\n"
         );
@@ -73,6 +75,7 @@ impl<'a> Tests<'a> {
         files.extend(self.script("life.sh")?);
         for (name, path) in [
             ("module-test", programs.join("module-test")),
+            ("rseq-test", programs.join("rseq-test")),
             ("cycles", programs.join("cycles")),
             ("decouple-stress", programs.join("decouple-stress")),
             ("vmlinuz", kernel.vmlinuz),
@@ -83,7 +86,7 @@ impl<'a> Tests<'a> {
         let timeout = Duration::from_secs(1200 + 20 * launches);
         // As on every server, Linux's own pages lie above 4 GiB.
         let Some(outcome) = self.boot(&title, "5G", "crashkernel=384M", &files, timeout, tally)? else { return Ok(()) };
-        self.read(&outcome, &title, &[("module-test", true), ("life", false)], tally);
+        self.read(&outcome, &title, &[("module-test", true), ("rseq-test", true), ("life", false)], tally);
         let name = format!("{title}: compute cores stop before a kexec");
         if self.wants(&name) {
             let stopped = outcome.console.contains(STOPPED).then_some(());

@@ -217,13 +217,12 @@ out:
 /* The counters of a thread stay readable for the user who could have traced it. */
 static kuid_t owner_of(struct decouple_seat *seat)
 {
-	struct mm_struct *mm = decouple_mm_of(seat);
 	kuid_t owner = GLOBAL_ROOT_UID;
 	const struct cred *cred;
 
 	rcu_read_lock();
 	cred = __task_cred(seat->task);
-	if (mm && __get_dumpable(mm->flags) == SUID_DUMP_USER &&
+	if (decouple_is_dumpable(seat) &&
 	    uid_eq(cred->uid, cred->euid) && uid_eq(cred->uid, cred->suid))
 		owner = cred->uid;
 	rcu_read_unlock();

@@ -69,9 +69,12 @@ static inline void decouple_set_seat(struct task_struct *task, struct decouple_s
 	WRITE_ONCE(task->thread.decoupled, seat);
 }
 
-static inline struct mm_struct *decouple_mm_of(struct decouple_seat *seat)
+/* True if the user of the seat's thread may dump its memory. */
+static inline bool decouple_is_dumpable(struct decouple_seat *seat)
 {
-	return seat->task->mm;
+	struct mm_struct *mm = seat->task->mm;
+
+	return mm && __get_dumpable(mm->flags) == SUID_DUMP_USER;
 }
 
 /* True if the core runs the thread of @seat at this moment. */

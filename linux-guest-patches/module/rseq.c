@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Restartable sequences. Linux keeps a thread's rseq area up to date on its way to user mode. A
+ * decoupled thread does not take that way to its core, so its context does the same here.
+ */
+#include <linux/rseq.h>
+#include <linux/topology.h>
+#include <linux/uaccess.h>
+#include "thread.h"
+
+#ifdef HAS_RSEQ_DATA
+#define area_of(task)	((task)->rseq.usrptr)
+
+/* Linux ends a thread whose area has other numbers than those that Linux remembers. */
+static void remember(unsigned int cpu, unsigned int id)
+{
+	current->rseq.ids = (struct rseq_ids) {
+		.cpu_id = cpu, .mm_cid = id, .node_id = cpu_to_node(cpu)
+	};
+}
+#else
+#define area_of(task)	((task)->rseq)
+
+static void remember(unsigned int cpu, unsigned int id)
+{
+}
+#endif
+
+static void write_numbers(unsigned int cpu, unsigned int id)
+{
+	struct rseq __user *area = area_of(current);
+	int err;
+
+	if (!area)
+		return;
+	err = put_user(cpu, &area->cpu_id_start) ?: put_user(cpu, &area->cpu_id);
+#ifdef CONFIG_SCHED_MM_CID
+	err = err ?: put_user(cpu_to_node(cpu), &area->node_id) ?: put_user(id, &area->mm_cid);
+#endif
+	remember(cpu, id);
+	/* If the program has unmapped the area, let Linux's own code report the error. */
+	if (err)
+		decouple_rseq_restart();
+}
+
+/* Writes the numbers of the core to the area of current, whose context is @t. */
+void decouple_rseq_to_core(struct decouple_thread *t)
+{
+	write_numbers(t->seat->core->number, t->concurrency_id);
+}
+
+/* To call before Linux runs the user code of current, which keeps its core. */
+void decouple_rseq_to_linux(void)
+{
+#ifdef HAS_RSEQ_DATA
+	/*
+	 * Linux restarts a critical section for a signal only after an interrupt or a fault.
+	 * rseq_force_update() would restart it always, and a fault in it would never be handled.
+	 */
+	current->rseq.event.user_irq = true;
+	write_numbers(task_cpu(current), task_mm_cid(current));
+#else
+	rseq_set_notify_resume(current);
+#endif
+}
+
+/* At its next return to user mode current gets Linux's numbers, and leaves its critical section. */
+void decouple_rseq_restart(void)
+{
+#ifdef HAS_RSEQ_DATA
+	current->rseq.event.user_irq = true;
+	rseq_force_update();
+#else
+	rseq_preempt(current);
+#endif
+}
+
+/* False if current is certainly in no critical section. decouple_rseq_restart() makes it so. */
+bool decouple_rseq_is_open(void)
+{
+	struct rseq __user *area = area_of(current);
+	u64 section;
+
+	return area && !get_user(section, &area->rseq_cs) && section;
+}

@@ -1,0 +1,92 @@
+//! Debian's newest kernel, from the backports for Debian 13. Its modules need Debian 13's compiler, so the kernel comes
+//! in a small root file system with its headers and tools. The packages are unpacked, not installed.
+
+use super::debian::mmdebstrap;
+use super::newer_qemu::{KEYS, mirror};
+use crate::support::cache::{Cache, Key, sorted_names};
+use crate::support::progress::Step;
+use anyhow::{Context, Result, ensure};
+use fs_err as fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The version that the module knows. Debian replaces it by a newer one every few months.
+pub const NUMBER: &str = "7.3";
+
+const SUITE: &str = "trixie";
+
+/// The kernel, its headers with their compiler, and the programs that its Makefiles call.
+const PACKAGES: &str = "linux-image-cloud-amd64,linux-headers-cloud-amd64,\
+                        base-files,binutils,coreutils,dash,findutils,grep,make,mawk,sed";
+
+/// The place of the folder that [`make`] builds.
+const SOURCES: &str = "/mnt";
+
+/// An unpacked Debian 13.
+#[derive(Clone)]
+pub struct Root {
+    folder: PathBuf,
+    /// The kernel's release, as `uname -r` prints it.
+    pub version: String,
+}
+
+impl Root {
+    /// Creates `into` with the kernel and its modules, where a package of Debian 12 has them.
+    pub fn copy_kernel(&self, step: &mut Step, into: &Path) -> Result<()> {
+        let modules = into.join("lib/modules");
+        fs::create_dir_all(&modules)?;
+        let mut command = Command::new("cp");
+        command.arg("-r").arg(self.folder.join("usr/lib/modules").join(&self.version)).arg(&modules);
+        step.run(&mut command, "the copy of the kernel")?;
+        fs::create_dir(into.join("boot"))?;
+        let vmlinuz = modules.join(&self.version).join("vmlinuz");
+        Ok(fs::rename(vmlinuz, into.join(format!("boot/vmlinuz-{}", self.version)))?)
+    }
+
+    /// Debian 13's `make` for the modules in `sources`.
+    pub fn make(&self, sources: &Path) -> Command {
+        let mut command = Command::new("bwrap");
+        command.arg("--ro-bind").arg(&self.folder).args(["/", "--dev", "/dev", "--tmpfs", "/tmp"]);
+        // objtool reads the size of its own stack.
+        command.args(["--ro-bind", "/proc", "/proc"]);
+        command.arg("--bind").arg(sources).arg(SOURCES).env("PATH", "/usr/bin").env_remove("TMPDIR");
+        command.args(["make", "-C", &format!("/usr/src/linux-headers-{}", self.version), &format!("M={SOURCES}")]);
+        command
+    }
+}
+
+/// Fetches and unpacks the packages, or finds that done.
+pub fn build(cache: &Cache) -> Result<Root> {
+    let mirror = mirror()?;
+    let key = Key::new("backports 1").text(&mirror).text(SUITE).text(NUMBER).text(PACKAGES);
+    let made = cache.stage("backports", &key.finish(), |out| {
+        let mut step = Step::begin(cache, "Debian's newest Linux, and its compiler", 30)?;
+        let (archive, root) = (out.join("root.tar"), out.join("root"));
+        let mut command = mmdebstrap(out)?;
+        command.args(["--variant=extract", &format!("--include={PACKAGES}")]);
+        command.arg(format!("--aptopt=APT::Default-Release \"{SUITE}-backports\"")).arg(SUITE).arg(&archive);
+        command.args(["", "-backports"].map(|part| format!("deb [signed-by={KEYS}] {mirror} {SUITE}{part} main")));
+        step.run(&mut command, "mmdebstrap")?;
+        fs::create_dir_all(root.join(SOURCES.trim_start_matches('/')))?;
+        let mut command = Command::new("tar");
+        command.args(["--exclude=./dev/*", "-xf"]).arg(&archive).arg("-C").arg(&root);
+        step.run(&mut command, "the unpacking of Debian 13")?;
+        fs::remove_file(archive)?;
+        // The package's installation would make this link.
+        fs::os::unix::fs::symlink("mawk", root.join("usr/bin/awk"))?;
+        version(&root)?;
+        step.done();
+        Ok(())
+    })?;
+    let folder = made.join("root");
+    Ok(Root { version: version(&folder)?, folder })
+}
+
+fn version(root: &Path) -> Result<String> {
+    let version = sorted_names(&root.join("usr/lib/modules"))?.pop().context("Debian's kernel has no modules")?;
+    ensure!(
+        version.starts_with(&format!("{NUMBER}.")),
+        "{SUITE}-backports has Linux {version} now, and the module knows {NUMBER}: linux-guest-patches/README.md says how to add a kernel"
+    );
+    Ok(version)
+}
