@@ -103,7 +103,7 @@ impl<'a> Builder<'a> {
 
     /// A builder whose image has gossip-mgr and its libraries, or lacks them. They take minutes to compile.
     pub fn with_manager(&self, has_manager: bool) -> Self {
-        Self { has_manager, ..Self::new(self.tree) }
+        Self { has_manager, series: self.series, ..Self::new(self.tree) }
     }
 
     /// The cache.

@@ -15,14 +15,14 @@ pub enum Series {
     /// The kernel that Debian 12 installs
     #[value(name = "6.1")]
     Stock,
-    /// The newest kernel of its package sources, of the same series as Linux for Tacet
+    /// The newest kernel of Debian 12's package sources, of the same series as Linux for Tacet
     #[default]
     #[value(name = "6.12")]
     Newest,
-    /// The kernel of Debian 13's backports, with Debian 12's programs; only if it is named
+    /// The kernel of Debian 13's backports, with Debian 12's programs
     #[value(name = backports::NUMBER)]
     Backports,
-    /// 6.12 with KASAN and lockdep, built from Debian's source (an hour of one core, once); only if it is named
+    /// 6.12 with KASAN and lockdep, built from Debian's source (an hour of one core, once)
     Debug,
 }
 

@@ -178,7 +178,7 @@ pub struct Arguments {
     /// With guest or torture: a Linux that is built with this checker of its own (another 15 minutes, once)
     #[arg(long, value_name = "CHECKER")]
     checker: Option<Checker>,
-    /// With module and guard: only this kernel of Debian's
+    /// With module and guard: this kernel of Debian's, in place of 6.1 and 6.12
     #[arg(long, value_name = "SERIES")]
     kernel: Option<Series>,
     /// With module: launches and withdrawals of the module, and as many moves of a core

@@ -4,7 +4,7 @@
 mod nodes;
 mod plan;
 
-use crate::build::{Builder, Meter};
+use crate::build::{Builder, Meter, Series};
 use crate::machine::job::{self, Job, VENDOR_BOOTS};
 use crate::machine::qemu::{self, Accelerator, Machine};
 use crate::machine::split::Split;
@@ -172,6 +172,9 @@ pub struct Arguments {
     /// Debian's kernel with the module runs under the guard, as after `tacet on --guarded`
     #[arg(long)]
     guarded: bool,
+    /// Debian's kernel, for the systems whose names begin with "vendor"
+    #[arg(long, value_name = "SERIES", default_value = Series::default().number())]
+    kernel: Series,
     /// Passed to QEMU unchanged
     #[arg(last = true)]
     qemu: Vec<String>,
@@ -259,7 +262,7 @@ pub fn check(options: &Arguments) -> Result<()> {
 
 /// Measures, prints a table, writes the report, and returns the verdict as exit status.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
-    let plan = options.plan()?;
+    let (builder, plan) = (&builder.with_series(options.kernel), options.plan()?);
     let mut systems = options.systems();
     let out = output_folder(builder.tree(), options.out.as_deref(), "run")?;
     if options.accel == Accelerator::Kvm
