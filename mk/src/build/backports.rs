@@ -1,7 +1,7 @@
 //! Debian's newest kernel, from the backports for Debian 13. Its modules need Debian 13's compiler, so the kernel comes
 //! in a small root file system with its headers and tools. The packages are unpacked, not installed.
 
-use super::debian::mmdebstrap;
+use super::mmdebstrap;
 use super::newer_qemu::{KEYS, mirror};
 use crate::support::cache::{Cache, Key, sorted_names};
 use crate::support::progress::Step;
@@ -62,7 +62,7 @@ pub fn build(cache: &Cache) -> Result<Root> {
     let made = cache.stage("backports", &key.finish(), |out| {
         let mut step = Step::begin(cache, "Debian's newest Linux, and its compiler", 30)?;
         let (archive, root) = (out.join("root.tar"), out.join("root"));
-        let mut command = mmdebstrap(out)?;
+        let mut command = mmdebstrap::command(out)?;
         command.args(["--variant=extract", &format!("--include={PACKAGES}")]);
         command.arg(format!("--aptopt=APT::Default-Release \"{SUITE}-backports\"")).arg(SUITE).arg(&archive);
         command.args(["", "-backports"].map(|part| format!("deb [signed-by={KEYS}] {mirror} {SUITE}{part} main")));

@@ -1,12 +1,13 @@
 //! The base of the image: Debian 12 from the machine's own apt sources, and the modules of vendor
 //! Linux. The project's own programs are not in it, so a change of them does not fetch Debian anew.
 
+use super::mmdebstrap::{self, apt_options};
 use super::vendor::Vendor;
 use crate::support::cache::{Cache, Key};
 use crate::support::progress::Step;
 use anyhow::{Context, Result, bail};
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 const SUITE: &str = "bookworm";
@@ -77,7 +78,7 @@ fn debian(cache: &Cache, packages: &[String]) -> Result<PathBuf> {
     let key = key.text(&sources.join("\n")).text(&options.join("\n"));
     let folder = cache.stage("debian", &key.finish(), |out| {
         let mut step = Step::begin(cache, "Debian image", 240)?;
-        let mut command = mmdebstrap(out)?;
+        let mut command = mmdebstrap::command(out)?;
         command.args(["--variant=minbase", &format!("--include={packages}")]);
         // The package lists stay in the image, compressed, so that `apt list` works without a network.
         command.args(["--skip=cleanup/apt/lists", "--aptopt=Acquire::GzipIndexes \"true\""]);
@@ -88,50 +89,6 @@ fn debian(cache: &Cache, packages: &[String]) -> Result<PathBuf> {
         Ok(())
     })?;
     Ok(folder.join("root.tar"))
-}
-
-/// An mmdebstrap that writes a tar, and works in the folder `out`.
-pub fn mmdebstrap(out: &Path) -> Result<Command> {
-    let mut command = with_own_mounts("mmdebstrap");
-    // mmdebstrap's temporary folder lies in ours, so an interrupted run leaves nothing. Without
-    // root it works as users of a namespace, and they cannot enter our folder: then it keeps its
-    // default.
-    if nix::unistd::geteuid().is_root() {
-        command.env("TMPDIR", out);
-    }
-    command.arg("--format=tar");
-    // The image uses the machine's apt sources, so apt's options for them (such as a proxy) apply
-    // here too.
-    command.args(apt_options()?.iter().map(|option| format!("--aptopt={option}")));
-    command.args(["--aptopt=APT::Install-Recommends \"false\"", "--aptopt=Acquire::Languages \"none\""]);
-    Ok(command)
-}
-
-/// A command whose mounts end with it. Under root, mmdebstrap mounts the machine's /dev/shm in its temporary folder, and
-/// mk removes that folder after an interrupt. A process that may not have a mount namespace may not mount, either.
-fn with_own_mounts(program: &str) -> Command {
-    if !may_mount() {
-        return Command::new(program);
-    }
-    let mut command = Command::new("unshare");
-    command.args(["--mount", program]);
-    command
-}
-
-fn may_mount() -> bool {
-    Command::new("unshare").args(["--mount", "true"]).output().is_ok_and(|output| output.status.success())
-}
-
-/// The machine's apt options for downloads: proxies, and the permitted age of lists.
-fn apt_options() -> Result<Vec<String>> {
-    let output = Command::new("apt-config").arg("dump").output().context("cannot run apt-config")?;
-    Ok(select_options(&String::from_utf8_lossy(&output.stdout)))
-}
-
-fn select_options(dump: &str) -> Vec<String> {
-    let wanted = ["Acquire::http::", "Acquire::https::", "Acquire::Check-"];
-    let told = |line: &&str| wanted.iter().any(|start| line.starts_with(start)) && !line.ends_with(" \"\";");
-    dump.lines().filter(told).map(|line| line.trim_end_matches(';').to_owned()).collect()
 }
 
 /// The machine's apt sources for the suite, as lines of a sources.list.
@@ -164,20 +121,7 @@ fn select_sources(listed: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{may_mount, select_options, select_sources, with_own_mounts};
-
-    #[test]
-    fn the_removal_of_a_killed_programs_folder_spares_the_files_that_it_had_mounted() {
-        let [machine, unfinished] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let file = machine.path().join("somebody's");
-        std::fs::write(&file, "data").unwrap();
-        let mut command = with_own_mounts("sh");
-        command.args(["-c", "mount --bind \"$0\" \"$1\" && ls \"$1\" && kill -KILL $$"]);
-        let output = command.args([machine.path(), unfinished.path()]).output().unwrap();
-        assert_eq!(output.stdout == b"somebody's\n", may_mount());
-        drop(unfinished);
-        assert!(file.exists());
-    }
+    use super::select_sources;
 
     #[test]
     fn only_debians_own_sources_of_the_suite_are_taken_each_once() {
@@ -192,17 +136,5 @@ Somebody|http://other/|bookworm|main
 ";
         let expected = ["deb http://mirror/debian bookworm main", "deb http://mirror/security bookworm-security main"];
         assert_eq!(select_sources(listed), expected);
-    }
-
-    #[test]
-    fn options_about_fetching_are_passed_on_and_empty_ones_are_not() {
-        let dump = "\
-APT::Install-Suggests \"0\";
-Acquire::http::Proxy \"http://cache:3142\";
-Acquire::https::Proxy \"\";
-Acquire::Check-Valid-Until \"false\";
-";
-        let expected = ["Acquire::http::Proxy \"http://cache:3142\"", "Acquire::Check-Valid-Until \"false\""];
-        assert_eq!(select_options(dump), expected);
     }
 }

@@ -17,6 +17,7 @@ mod kernels;
 mod linux;
 mod load;
 mod meter;
+mod mmdebstrap;
 mod module;
 mod netboot;
 mod newer_qemu;
