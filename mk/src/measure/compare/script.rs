@@ -4,6 +4,7 @@
 use super::figure::Figure;
 use crate::machine::job::{JobFile, quoted};
 use crate::machine::split::Split;
+use crate::measure::LATE_FINALIZE_IS_ALLOWED;
 use fwq::report::{Activity, System};
 
 /// A program to run.
@@ -167,6 +168,7 @@ run() {{ # ACTIVITY
     timed="env FWQ_STEPS=$results/$1.steps LD_PRELOAD=/usr/local/lib/libfwq-steps.so"
     if [ $ranks != 0 ]; then
         launcher="mpirun --bind-to none -n $ranks{spread}"
+        [ "$1" != storm ] || launcher="$launcher {LATE_FINALIZE_IS_ALLOWED}"
         timed="env FWQ_STEPS=$results/$1.steps LD_PRELOAD=/usr/local/lib/libmpi-waiting.so MPI_WAITING=$results/$1.waiting $storm"
     fi
     [ ! -e /dev/decouple ] || for node in $nodes; do on $node 'decouple status --json' >$results/$1.before.$node; done

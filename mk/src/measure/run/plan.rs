@@ -2,6 +2,7 @@
 
 use crate::machine::split::Split;
 use crate::machine::systems;
+use crate::measure::LATE_FINALIZE_IS_ALLOWED;
 use anyhow::{Result, bail};
 use fwq::report::{Activity, System};
 
@@ -150,6 +151,9 @@ impl Plan {
         let tick = if nodes > 1 { 100_000 } else { 0 };
         let mut mpirun =
             format!("mpirun --mca mpi_yield_when_idle 0 --mca mpi_event_tick_rate {tick} -n {}", self.ranks * nodes);
+        if self.activities.contains(&Activity::Storm) {
+            mpirun = format!("{mpirun} {LATE_FINALIZE_IS_ALLOWED}");
+        }
         if self.shared_memory {
             // A long time limit: a rank may be silent only because the host is busy or its node's
             // storm is late.
@@ -336,6 +340,12 @@ mod tests {
         }
         let script = Plan { events: true, ..plan() }.script(System::Vendor);
         assert!(script.contains("cat per_cpu/cpu1/trace per_cpu/cpu2/trace)"), "{script}");
+    }
+
+    #[test]
+    fn only_the_storm_excuses_an_mpi_finalize_that_mpirun_has_not_seen() {
+        let excused = |plan: Plan| plan.script(System::VendorDecoupled).contains(LATE_FINALIZE_IS_ALLOWED);
+        assert!(excused(plan()) && !excused(Plan { activities: vec![Activity::Quiet], ..plan() }));
     }
 
     #[test]
