@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Works around a race in QEMU, for tests that make Linux patch its code thousands of times.
+ * Works around a race in QEMU that Linux meets when it patches its code, as it does in the storm.
  *
  * Linux patches code by way of a breakpoint. QEMU drops its translations before it stores a byte,
  * so another core can translate the old byte in between. That core then meets a breakpoint that
@@ -11,7 +11,10 @@
 #include <linux/objtool.h>
 #include <asm/desc.h>
 #include <asm/nospec-branch.h>
+#include <asm/processor.h>
 #include <asm/trapnr.h>
+
+#define HYPERVISOR_LEAF	0x40000000
 
 static unsigned long linux_handler __used;
 
@@ -59,11 +62,21 @@ static void replace(gate_desc *gate, const gate_desc *with)
 	local_irq_enable();
 }
 
+/* True if QEMU translates this machine's code: the hypervisor's name is then "TCGTCGTCGTCG". */
+static bool is_translated(void)
+{
+	u32 name = cpuid_ebx(HYPERVISOR_LEAF);
+
+	return !memcmp(&name, "TCGT", sizeof(name));
+}
+
 static int __init stale_init(void)
 {
 	struct desc_ptr idt;
 	gate_desc *gate, own;
 
+	if (!is_translated())
+		return 0;
 	/* With page table isolation a program's breakpoint would not find the handler. */
 	if (boot_cpu_has(X86_FEATURE_PTI))
 		return -ENODEV;

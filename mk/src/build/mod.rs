@@ -172,6 +172,11 @@ impl<'a> Builder<'a> {
         Ok(self.vendor_with_module()?.initramfs.with_file_name(module::FILE))
     }
 
+    /// The module that works around QEMU's stale breakpoints, for machines that do not boot [`Self::vendor_with_module`].
+    pub fn workaround(&self) -> Result<PathBuf> {
+        Ok(self.module()?.with_file_name(module::WORKAROUND_FILE))
+    }
+
     /// The folder from which DKMS builds the module.
     pub fn module_sources(&self) -> Result<PathBuf> {
         module::sources(self.tree, &self.cache)

@@ -13,10 +13,14 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use tempfile::TempDir;
 
 const MODULE: &str = "decouple";
 /// The module itself, beside the initramfs that has it.
 pub const FILE: &str = "decouple.ko";
+const WORKAROUND: &str = "stale";
+/// The workaround for QEMU's stale breakpoints, in the same folder. Without it the storm ends every second boot on a busy host.
+pub const WORKAROUND_FILE: &str = "stale.ko";
 
 /// Builds it, or finds it built. The answer is `vendor` with another initramfs.
 pub fn build(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<Vendor> {
@@ -58,13 +62,19 @@ pub fn sources(tree: &Tree, cache: &Cache) -> Result<PathBuf> {
 fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
     let sources = sources(tree, cache)?;
     let init = tree.root().join("mk/image/initramfs");
-    let key = Key::new("module 3").text(&vendor.version).path(&sources)?.path(&init)?;
+    let workaround = tree.root().join("linux-guest-patches").join(WORKAROUND);
+    let key = Key::new("module 4").text(&vendor.version).path(&sources)?.path(&workaround)?.path(&init)?;
     cache.stage("module", &key.finish(), |out| {
         let mut step = Step::begin(cache, "Tacet's module for Debian's kernel", 60)?;
-        compile(&mut step, &sources, &[MODULE], vendor, out)?;
-        let module = fs::read(out.join(FILE))?;
-        let more = vec![Entry::file(&format!("modules/{MODULE}.ko"), 0o644, module)];
-        let initramfs = initramfs::make(&vendor.modules, NEEDED_MODULES, &[MODULE], &init, more)?;
+        let compiler = Compiler::new(&mut step, vendor, out)?;
+        compiler.compile(&mut step, &workaround, &[WORKAROUND])?;
+        compiler.compile(&mut step, &sources, &[MODULE])?;
+        let mut more = Vec::new();
+        for file in [WORKAROUND_FILE, FILE] {
+            more.push(Entry::file(&format!("modules/{file}"), 0o644, fs::read(out.join(file))?));
+        }
+        // Linux patches its code when the module starts, so the workaround comes first.
+        let initramfs = initramfs::make(&vendor.modules, NEEDED_MODULES, &[WORKAROUND, MODULE], &init, more)?;
         fs::write(out.join("initramfs"), initramfs)?;
         step.done();
         Ok(())
@@ -80,7 +90,7 @@ pub fn for_tests(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf>
         .path(&fs::canonicalize(sources.join("edu.c"))?)?;
     cache.stage("test-modules", &key.finish(), |out| {
         let mut step = Step::begin(cache, "the modules that tests load", 20)?;
-        compile(&mut step, &sources, &["stray", "edu", "stale"], vendor, out)?;
+        Compiler::new(&mut step, vendor, out)?.compile(&mut step, &sources, &["stray", "edu"])?;
         step.done();
         Ok(())
     })
@@ -112,26 +122,47 @@ fn make_here(headers: &Path, sources: &Path) -> Command {
     command
 }
 
-/// Compiles the modules of a folder into `out`, without debug information.
-fn compile(step: &mut Step, sources: &Path, modules: &[&str], vendor: &Vendor, out: &Path) -> Result<()> {
-    let work = tempfile::tempdir_in(out)?;
-    let copy = work.path().join(MODULE);
-    let mut command = Command::new("cp");
-    command.arg("-rL").arg(sources).arg(&copy);
-    step.run(&mut command, "the copy of the module's sources")?;
-    let mut command = match &vendor.headers {
-        Headers::Packages => make_here(&headers(step, &vendor.version, work.path())?, &copy),
-        Headers::Tree(tree) => make_here(tree, &copy),
-        Headers::Root(root) => root.make(&copy),
-    };
-    // There is no vmlinux to take types from.
-    command.args(["CONFIG_DEBUG_INFO_BTF_MODULES=", "modules"]).arg(format!("-j{}", host_cores()));
-    command.env_remove("MAKEFLAGS").env("LC_ALL", "C.UTF-8");
-    step.run(&mut command, "the build of the module")?;
-    for file in modules.iter().map(|module| format!("{module}.ko")) {
-        let mut command = Command::new("strip");
-        command.arg("--strip-debug").arg("-o").arg(out.join(&file)).arg(copy.join(&file));
-        step.run(&mut command, "strip")?;
+/// Compiles modules for one kernel.
+struct Compiler<'a> {
+    make: Make<'a>,
+    /// The folder that gets the modules.
+    out: &'a Path,
+    work: TempDir,
+}
+
+/// Gives the `make` for the modules in a folder.
+type Make<'a> = Box<dyn Fn(&Path) -> Command + 'a>;
+
+impl<'a> Compiler<'a> {
+    fn new(step: &mut Step, vendor: &'a Vendor, out: &'a Path) -> Result<Self> {
+        let work = tempfile::tempdir_in(out)?;
+        let make: Make = match &vendor.headers {
+            Headers::Packages => {
+                let headers = headers(step, &vendor.version, work.path())?;
+                Box::new(move |sources| make_here(&headers, sources))
+            }
+            Headers::Tree(tree) => Box::new(|sources| make_here(tree, sources)),
+            Headers::Root(root) => Box::new(|sources| root.make(sources)),
+        };
+        Ok(Self { make, out, work })
     }
-    Ok(())
+
+    /// Compiles the `modules` of the folder `sources`, without debug information.
+    fn compile(&self, step: &mut Step, sources: &Path, modules: &[&str]) -> Result<()> {
+        let copy = self.work.path().join(modules[0]);
+        let mut command = Command::new("cp");
+        command.arg("-rL").arg(sources).arg(&copy);
+        step.run(&mut command, "the copy of the module's sources")?;
+        let mut command = (self.make)(&copy);
+        // There is no vmlinux to take types from.
+        command.args(["CONFIG_DEBUG_INFO_BTF_MODULES=", "modules"]).arg(format!("-j{}", host_cores()));
+        command.env_remove("MAKEFLAGS").env("LC_ALL", "C.UTF-8");
+        step.run(&mut command, "the build of the module")?;
+        for file in modules.iter().map(|module| format!("{module}.ko")) {
+            let mut command = Command::new("strip");
+            command.arg("--strip-debug").arg("-o").arg(self.out.join(&file)).arg(copy.join(&file));
+            step.run(&mut command, "strip")?;
+        }
+        Ok(())
+    }
 }

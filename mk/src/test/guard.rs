@@ -65,7 +65,7 @@ fn make_initramfs(builder: &Builder, folder: &Path) -> Result<Vec<u8>> {
         ("in-mode", modes::compile(root, &tests.join("in-mode.c"), folder)?),
         ("decouple.ko", builder.module()?),
         ("stray.ko", strays.join("stray.ko")),
-        ("stale.ko", strays.join("stale.ko")),
+        ("stale.ko", builder.workaround()?),
         ("edu.ko", strays.join("edu.ko")),
     ] {
         files.push(Entry::file(name, 0o755, fs::read(path)?));

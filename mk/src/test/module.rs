@@ -71,7 +71,7 @@ impl<'a> Tests<'a> {
              grep -q life=crashed /proc/cmdline && echo status 0 >>results/life\n\
              exit 0\n"
         );
-        let mut files = self.job_files(&script)?;
+        let mut files: Vec<JobFile> = vec![("job.sh".into(), script.into())];
         files.extend(self.script("life.sh")?);
         for (name, path) in [
             ("module-test", programs.join("module-test")),
@@ -98,7 +98,7 @@ impl<'a> Tests<'a> {
     /// SMT, hibernation and machine checks. The last machine check must end the machine, so the results are on the console.
     pub fn hardware(&self, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("hardware") else { return Ok(()) };
-        let mut files = self.job_files("sh hardware.sh\n")?;
+        let mut files = vec![("job.sh".into(), "sh hardware.sh\n".into())];
         files.push(health::lost_memory(&self.builder)?);
         files.extend(self.script("hardware.sh")?);
         let extra = ["-smp", "cores=2,threads=2", "-cpu", &format!("{CPU},{}", health::INTEL)].map(Into::into).into();
@@ -115,14 +115,6 @@ impl<'a> Tests<'a> {
         });
         tally.record(&format!("{title}: a compute core with a corrupt state stops Linux, which tells the bank"), ended);
         Ok(())
-    }
-
-    /// A job that runs `script`. Each job loads stale.ko first, because Linux patches its code whenever the module starts.
-    fn job_files(&self, script: &str) -> Result<Vec<JobFile>> {
-        Ok(vec![
-            ("job.sh".into(), format!("insmod stale.ko || exit\n{script}").into()),
-            ("stale.ko".into(), fs::read(self.builder.test_modules()?.join("stale.ko"))?),
-        ])
     }
 
     /// A script of tests/module, with the files that all of them need.
@@ -147,7 +139,7 @@ impl<'a> Tests<'a> {
              echo status 0\n}} >results/modes 2>&1\n\
              exit 0\n"
         );
-        files.extend(self.job_files(&script)?);
+        files.push(("job.sh".into(), script.into()));
         if let Some(outcome) = self.boot(&title, "1G", "", &files, Duration::from_secs(3600), tally)? {
             self.read(&outcome, &title, &[("decouple-test", true), ("modes", false)], tally);
         }
@@ -159,7 +151,7 @@ impl<'a> Tests<'a> {
         let title = self.system();
         let (mut files, modes) = modes::job_parts(&self.builder, folder, &|name| has_mode(name) && self.wants(name))?;
         let script = format!("{{\n{modes}echo status 0\n}} >results/modes 2>&1\nexit 0\n");
-        files.extend(self.job_files(&script)?);
+        files.push(("job.sh".into(), script.into()));
         if let Some(outcome) = self.boot(&title, "1G", "", &files, modes::time_limit(&files), tally)? {
             read_suite(&outcome.results().join("modes"), &title, false, &|_| true, tally);
         }
@@ -185,7 +177,7 @@ impl<'a> Tests<'a> {
              (timeout {seconds} {command}; echo status $?) >results/{boot} 2>&1\n\
              exit 0\n"
         );
-        let mut files = self.job_files(&script)?;
+        let mut files: Vec<JobFile> = vec![("job.sh".into(), script.into())];
         for folder in [self.builder.tree().root().join("decouple/tests/guest"), compile(&self.builder)?.join("bin")] {
             for name in sorted_names(&folder)?.into_iter().filter(|name| folder.join(name).is_file()) {
                 let content = fs::read(folder.join(&name))?;
