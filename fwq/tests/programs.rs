@@ -126,7 +126,7 @@ fn opcost_times_operations_and_gives_slow_ones_fewer_samples() {
     assert_eq!(recording.ops[0].id, fwq::ops::EMPTY);
     assert_eq!((samples("getppid"), samples("fork, exit, wait")), (Some(200), Some(20)));
     assert_eq!(samples("vfork, exec /bin/true, wait"), Some(5));
-    assert_eq!(recording.ops.len(), 9, "{:?}", recording.ops);
+    assert_eq!(recording.ops.len(), 10, "{:?}", recording.ops);
 }
 
 #[test]

@@ -26,6 +26,17 @@ pub fn measure(bench: &mut Bench) -> Result<()> {
     })?;
     drop(fresh);
 
+    // Tacet's module keeps a mapping locked from one fault to the next, which does not help here.
+    let part = || Mapping::small_pages(pages * PAGE).map_err(failed("mmap"));
+    let mut both = [part()?, part()?];
+    // Linux would merge two neighbours with the same rights.
+    both[1].protect(ProtFlags::PROT_WRITE).map_err(failed("mprotect"))?;
+    bench.measure::<26>("fault: two mappings in turn", Share::All, |i| {
+        both[i % 2].write(i / 2 * PAGE);
+        Ok(())
+    })?;
+    drop(both);
+
     let length = (bench.samples(Share::Tenth) + 1) * AROUND;
     let file = cached_file(length)?;
     let mapped = Mapping::of_file(&file, length).map_err(failed("mmap of a file"))?;
