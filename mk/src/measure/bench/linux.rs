@@ -89,7 +89,8 @@ fn operations(bench: &Bench, name: &str, system: System, prefix: &str, count: u3
 fn run_opcost(bench: &Bench, name: &str, system: System, command: &str) -> Result<Vec<OpCost>> {
     let step = Step::begin(bench.builder.cache(), &format!("operations, {name}"), 40)?;
     let counts = tempfile::NamedTempFile::new()?;
-    let script = format!("{command} --json results/opcost.json\n");
+    // Random addresses would change the number of page tables, and so the cost of fork and exec, from boot to boot.
+    let script = format!("setarch -R {command} --json results/opcost.json\n");
     let outcome = bench.job(name, system, script, Some(&[("out", counts.path())]))?;
     let recording = OpRecording::read(&outcome.results().join("opcost.json"))?;
     let costs = merge(&recording, &Meter::read(counts.path())?).with_context(|| format!("operations, {name}"))?;
