@@ -171,6 +171,7 @@ bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs)
 {
 	struct decouple_core *core = t->seat->core;
 
+	decouple_unlock_vma(t);
 	if (t->trap.number == MK_TRAP_STOP) {
 		core->stats.stops++;
 		return true;

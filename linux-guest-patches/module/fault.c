@@ -37,21 +37,34 @@ static __always_inline vm_fault_t map_page(struct decouple_trap *trap, struct vm
 }
 
 /*
- * The first try, which does not wait while another thread maps or unmaps other memory.
+ * True if the VMA of the last fault is still locked, and can serve this fault. A thread that waits
+ * to change a VMA holds mmap_lock, and must not wait for a whole series of faults.
+ */
+static inline bool continues_series(struct decouple_thread *t)
+{
+	return t->vma && t->trap.address >= t->vma->vm_start && t->trap.address < t->vma->vm_end &&
+	       !rwsem_is_locked(&t->mm->mmap_lock);
+}
+
+/*
+ * The first try, which does not wait while another thread maps or unmaps other memory. The VMA
+ * stays locked, because programs fill fresh memory page by page.
  * VM_FAULT_RETRY: the fault needs the lock of the whole address space.
  */
 static vm_fault_t map_under_vma_lock(struct decouple_thread *t, struct pt_regs *regs)
 {
 	vm_fault_t result = VM_FAULT_RETRY;
 #ifdef CONFIG_PER_VMA_LOCK
-	struct vm_area_struct *vma = NULL;
-
-	if (has_hidden(lock_vma_under_rcu))
-		vma = call_hidden(lock_vma_under_rcu)(t->mm, t->trap.address);
-	if (vma)
-		result = map_page(&t->trap, vma, FAULT_FLAG_VMA_LOCK, regs);
-	if (!(result & UNLOCKED))
-		vma_end_read(vma);
+	if (!continues_series(t)) {
+		decouple_unlock_vma(t);
+		if (has_hidden(lock_vma_under_rcu))
+			t->vma = call_hidden(lock_vma_under_rcu)(t->mm, t->trap.address);
+		if (!t->vma)
+			return result;
+	}
+	result = map_page(&t->trap, t->vma, FAULT_FLAG_VMA_LOCK, regs);
+	if (result & UNLOCKED)
+		t->vma = NULL;
 #endif
 	return result;
 }

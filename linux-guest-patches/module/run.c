@@ -101,6 +101,7 @@ static void sleep_until_trap(struct decouple_thread *t, u64 *counted)
 {
 	struct decouple_seat *seat = t->seat;
 
+	decouple_unlock_vma(t);
 	prepare_to_rcuwait(&seat->wait);
 	while (!trapped(seat->frame)) {
 		decouple_check_life(seat);
@@ -211,6 +212,7 @@ void decouple_run(struct decouple_thread *t)
 			return decouple_go_natively(t, 0);
 		}
 		if (__xfer_to_guest_mode_work_pending()) {
+			decouple_unlock_vma(t);
 			if (xfer_to_guest_mode_handle_work())
 				return decouple_go_natively(t, 0);
 			decouple_rseq_to_core(t);
@@ -224,4 +226,5 @@ void decouple_run(struct decouple_thread *t)
 						      decouple_answer(t, regs)))
 			return decouple_go_natively(t, regs->ip);
 	} while (enter_again(t));
+	decouple_unlock_vma(t);
 }

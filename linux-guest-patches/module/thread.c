@@ -270,6 +270,7 @@ void decouple_go_natively(struct decouple_thread *t, u64 at)
 	struct decouple_seat *seat;
 	unsigned long flags;
 
+	decouple_unlock_vma(t);
 	/* From here on, other threads may take the core away. */
 	spin_lock_irqsave(&decouple_lock, flags);
 	seat = own_seat(t);

@@ -13,6 +13,7 @@
 
 #include <linux/irq_work.h>
 #include <linux/list.h>
+#include <linux/mm.h>
 #include <linux/preempt.h>
 #include <linux/sched.h>
 #include <linux/task_work.h>
@@ -50,6 +51,7 @@ struct decouple_thread {
 	u64 native_at;			/* address of the instruction to execute natively */
 	struct decouple_trap trap;	/* the last one; the core may have another thread by now */
 	u64 last_fault, last_error;	/* address and error code of the last page fault */
+	struct vm_area_struct *vma;	/* of the last page fault, while it is locked; or NULL */
 	u64 uncharged;			/* ticks on the core that Linux does not know yet */
 	bool restart;			/* restart the thread's rseq critical section */
 	unsigned int concurrency_id;	/* the mm_cid of its rseq area */
@@ -77,6 +79,20 @@ bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs);
 /* fault.c */
 bool decouple_page_fault(struct decouple_thread *t, struct pt_regs *regs);
 void decouple_lost_page(struct decouple_thread *t);
+
+/*
+ * After a page fault the context polls for the next one with the VMA locked. It must call this
+ * before it does anything else: before it sleeps, touches user memory, or leaves decouple_run().
+ */
+static inline void decouple_unlock_vma(struct decouple_thread *t)
+{
+#ifdef CONFIG_PER_VMA_LOCK
+	if (unlikely(t->vma)) {
+		vma_end_read(t->vma);
+		t->vma = NULL;
+	}
+#endif
+}
 
 /* account.c */
 void decouple_charge(struct decouple_thread *t);
