@@ -91,6 +91,7 @@ fn fill(builder: &Builder, sources: &Path) -> Result<()> {
         ("meter", folder_of(&builder.meter()?.plugin)?),
         ("tools", tools.clone()),
         ("vendor", folder_of(&vendor.vmlinuz)?),
+        ("workaround", folder_of(&builder.workaround()?)?),
         ("module", folder_of(&module.initramfs)?),
     ];
     let mut step = Step::begin(builder.cache(), "the content of the packages", 60)?;

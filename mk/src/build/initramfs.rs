@@ -7,9 +7,9 @@ use std::path::Path;
 use std::process::Command;
 
 /// Makes the initramfs from the `needed` modules in the folder `modules` of one Linux, their
-/// dependencies, and `more` files. Modules in `own` are among these files and are loaded last.
+/// dependencies, and `more` files. The module files in `own` are loaded last.
 /// `init` is the folder with the first program.
-pub fn make(modules: &Path, needed: &[&str], own: &[&str], init: &Path, more: Vec<Entry>) -> Result<Vec<u8>> {
+pub fn make(modules: &Path, needed: &[&str], own: &[&Path], init: &Path, more: Vec<Entry>) -> Result<Vec<u8>> {
     let busybox = fs::read("/bin/busybox").context("package busybox-static")?;
     let init = fs::read(init.join("init"))?;
     let mut entries = vec![
@@ -39,7 +39,11 @@ pub fn make(modules: &Path, needed: &[&str], own: &[&str], init: &Path, more: Ve
         names.push_str(&format!("{stem}.ko\n"));
         entries.push(Entry::file(&format!("modules/{stem}.ko"), 0o644, content));
     }
-    names.extend(own.iter().map(|name| format!("{name}.ko\n")));
+    for file in own {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        names.push_str(&format!("{name}\n"));
+        entries.push(Entry::file(&format!("modules/{name}"), 0o644, fs::read(file)?));
+    }
     entries.push(Entry::file("modules.order", 0o644, names.into_bytes()));
     entries.extend(more);
     Ok(newc(&entries))

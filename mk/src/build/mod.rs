@@ -12,6 +12,7 @@ mod header;
 mod image;
 mod initramfs;
 mod iso;
+mod kbuild;
 mod kernel;
 mod kernels;
 mod linux;
@@ -25,6 +26,7 @@ mod password;
 mod signed_loaders;
 mod tools;
 mod vendor;
+mod workaround;
 
 use crate::support::cache::{Cache, sorted_names};
 use crate::support::progress::Step;
@@ -162,7 +164,17 @@ impl<'a> Builder<'a> {
         signed_loaders::build(&self.cache)
     }
 
-    /// Debian's own kernel with an initramfs that loads Tacet's module.
+    /// Debian's own kernel with an initramfs that loads the workaround for QEMU's stale breakpoints.
+    pub fn vendor_with_workaround(&self) -> Result<Vendor> {
+        workaround::build(self.tree, &self.cache, &self.vendor()?)
+    }
+
+    /// That workaround, as a file.
+    pub fn workaround(&self) -> Result<PathBuf> {
+        Ok(workaround::file(&self.vendor_with_workaround()?))
+    }
+
+    /// Debian's own kernel with an initramfs that loads the workaround and Tacet's module.
     pub fn vendor_with_module(&self) -> Result<Vendor> {
         module::build(self.tree, &self.cache, &self.vendor()?)
     }
@@ -170,11 +182,6 @@ impl<'a> Builder<'a> {
     /// Tacet's module for Debian's own kernel, as a file.
     pub fn module(&self) -> Result<PathBuf> {
         Ok(self.vendor_with_module()?.initramfs.with_file_name(module::FILE))
-    }
-
-    /// The module that works around QEMU's stale breakpoints, for machines that do not boot [`Self::vendor_with_module`].
-    pub fn workaround(&self) -> Result<PathBuf> {
-        Ok(self.module()?.with_file_name(module::WORKAROUND_FILE))
     }
 
     /// The folder from which DKMS builds the module.

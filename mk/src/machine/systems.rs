@@ -20,7 +20,7 @@ impl Systems {
         let any = |systems: &[System]| wanted.iter().any(|system| systems.contains(&(*system).into()));
         let (mut vendor, mut module, mut tacet) = (None, None, None);
         if any(&[System::Vendor, System::VendorTuned]) {
-            vendor = Some(builder.vendor()?);
+            vendor = Some(builder.vendor_with_workaround()?);
         }
         if any(&[System::VendorDecoupled]) {
             module = Some(builder.vendor_with_module()?);

@@ -34,9 +34,7 @@ pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
     package::build(builder, folder.path())?;
     let mut files: Vec<JobFile> = packages::files_of(folder.path())?;
     files.retain(|(name, _)| name.starts_with("decouple") || name.starts_with("fwq"));
-    // The storm makes Linux patch its code, which QEMU does not always survive.
-    files.push(("stale.ko".into(), fs::read(builder.workaround()?)?));
-    let mut script = packages::BEGIN.to_owned() + packages::WITHOUT_TACET + "insmod stale.ko || exit\n";
+    let mut script = packages::BEGIN.to_owned() + packages::WITHOUT_TACET;
     // Open MPI would look for its launcher by a system call between the quanta (docs/measuring.md).
     script += "export OMPI_MCA_mpi_yield_when_idle=0 OMPI_MCA_mpi_event_tick_rate=0\n\
                enter() {\n\
@@ -48,7 +46,7 @@ pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
 
     let job = Job {
         machine: &packages::machine(),
-        system: System::Vendor { kernel: &builder.vendor()?, arguments: "" },
+        system: System::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: "" },
         image: &packages::image(builder)?,
         keep_image: false,
         files: &files,
