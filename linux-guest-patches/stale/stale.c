@@ -13,6 +13,9 @@
 #include <asm/nospec-branch.h>
 #include <asm/processor.h>
 #include <asm/trapnr.h>
+#if __has_include(<asm/cpuid/api.h>)
+#include <asm/cpuid/api.h>
+#endif
 
 #define HYPERVISOR_LEAF	0x40000000
 
