@@ -13,7 +13,7 @@
 #include <asm/nospec-branch.h>
 #include <asm/processor.h>
 #include <asm/trapnr.h>
-#if __has_include(<asm/cpuid/api.h>)
+#ifdef HAS_CPUID_API
 #include <asm/cpuid/api.h>
 #endif
 

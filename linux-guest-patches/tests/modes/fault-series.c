@@ -30,7 +30,9 @@ static void map(void)
 static void fill(void)
 {
 	for (size_t i = 0; i < SIZE; i += PAGE)
-		*(volatile char *)(memory + i) = 1;
+		memory[i] = 1;
+	/* The caller may look at the signal handler's result only after these writes. */
+	atomic_signal_fence(memory_order_seq_cst);
 }
 
 static void *unmap_when_filled(void *unused)
