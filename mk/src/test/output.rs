@@ -42,7 +42,10 @@ pub fn read_lines(text: &str, title: &str, wanted: &dyn Fn(&str) -> bool, tally:
                 let from = all[..at].iter().rposition(|line| is_result(line)).map_or(0, |before| before + 1);
                 let to =
                     all[at + 1..].iter().position(|line| is_result(line)).map_or(all.len(), |after| at + 1 + after);
-                tally.fail(&name, &tail::lines(&all[from..to].join("\n"), 12));
+                // Each side has a limit of its own, so that the next test's messages displace none of this one's.
+                let sides = [&all[from..=at], &all[at + 1..to]].into_iter().filter(|side| !side.is_empty());
+                let sides: Vec<String> = sides.map(|side| tail::lines(&side.join("\n"), 12)).collect();
+                tally.fail(&name, &sides.join("\n"));
             }
         } else if let Some(rest) = line.strip_prefix("ok ") {
             lines += 1;
