@@ -1,5 +1,5 @@
 //! The module that works around QEMU's stale breakpoints (`linux-guest-patches/stale`), and an initramfs that loads it.
-//! Without that module Debian's kernel panics in every second boot under the storm, if the host is busy.
+//! Without that module Debian's kernel can panic under the storm, most often on a busy host.
 
 use super::vendor::{Headers, NEEDED_MODULES, Vendor};
 use super::{initramfs, kbuild};
