@@ -229,7 +229,7 @@ mod tests {
     fn a_call_is_shown_with_its_answer() {
         let (_folder, mut reader) = reader();
         let trap = "  my solver-4711    [000] .....    12.345678: decouple_trap: core=1 trap=256 error=0 address=0 call=1 \
-                    args=1,7ffc12,5,0,0,0\n";
+                    ip=401002 args=1,7ffc12,5,0,0,0\n";
         assert_eq!(reader.read(trap), None);
         assert_eq!(reader.read("CPU:0 [LOST 3 EVENTS]\n"), None);
         let answer = "  my solver-4711    [000] .....    12.345690: decouple_answer: core=1 result=5 ns=12300\n";

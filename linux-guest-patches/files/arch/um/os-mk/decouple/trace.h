@@ -19,6 +19,7 @@ TRACE_EVENT(decouple_trap,
 		__field(unsigned long, error)
 		__field(unsigned long, address)
 		__field(long, call)
+		__field(unsigned long, ip)
 		__array(unsigned long, args, 6)
 	),
 	TP_fast_assign(
@@ -27,6 +28,7 @@ TRACE_EVENT(decouple_trap,
 		__entry->error = frame->error;
 		__entry->address = frame->address;
 		__entry->call = call;
+		__entry->ip = frame->regs.rip;
 		__entry->args[0] = frame->regs.rdi;
 		__entry->args[1] = frame->regs.rsi;
 		__entry->args[2] = frame->regs.rdx;
@@ -34,10 +36,10 @@ TRACE_EVENT(decouple_trap,
 		__entry->args[4] = frame->regs.r8;
 		__entry->args[5] = frame->regs.r9;
 	),
-	TP_printk("core=%u trap=%lu error=%lx address=%lx call=%ld args=%lx,%lx,%lx,%lx,%lx,%lx",
+	TP_printk("core=%u trap=%lu error=%lx address=%lx call=%ld ip=%lx args=%lx,%lx,%lx,%lx,%lx,%lx",
 		  __entry->core, __entry->trap, __entry->error, __entry->address,
-		  __entry->call, __entry->args[0], __entry->args[1], __entry->args[2],
-		  __entry->args[3], __entry->args[4], __entry->args[5])
+		  __entry->call, __entry->ip, __entry->args[0], __entry->args[1],
+		  __entry->args[2], __entry->args[3], __entry->args[4], __entry->args[5])
 );
 
 /*
