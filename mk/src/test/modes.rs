@@ -71,6 +71,19 @@ fn program(root: &Path, path: &Path, bin: &Path) -> Result<Option<Program>> {
     Ok(Some(Program { content, start }))
 }
 
+/// The shell function `in_mode NAME MODE START`. `timeout` leads a process group, in which the function kills all that
+/// the program has left: a decoupled child would keep its core from the next program.
+fn in_mode_function() -> String {
+    format!(
+        "in_mode() {{\n\
+         timeout -k 5 {SECONDS} $3 modes/in-mode $2 modes/programs/$1 >modes/output 2>&1 &\n\
+         wait $!; s=$?\n\
+         kill -9 -$! 2>/dev/null && sleep 1\n\
+         if [ $s = 0 ]; then echo \"ok $1 $2\"; else sed 's/^/# /' modes/output; echo \"not ok $1 $2: status $s\"; fi\n\
+         }}\n"
+    )
+}
+
 /// The files and the shell script of a job that runs the wanted programs of `folder`. The script
 /// prints `ok` or `not ok` for each program in each mode, and the output of failed ones.
 pub fn job_parts(builder: &Builder, folder: &Path, wanted: &dyn Fn(&str) -> bool) -> Result<(Vec<JobFile>, String)> {
@@ -78,11 +91,8 @@ pub fn job_parts(builder: &Builder, folder: &Path, wanted: &dyn Fn(&str) -> bool
     let bin = builder.cache().work("guest-tests/modes")?;
     let in_mode = compile(root, &root.join("linux-guest-patches/tests/in-mode.c"), &bin)?;
     let mut files = vec![("modes/in-mode".to_owned(), fs::read(in_mode)?)];
-    let mut script = format!(
-        "export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1\n\
-         in_mode() {{ if timeout -k 5 {SECONDS} $3 modes/in-mode $2 modes/programs/$1 >/tmp/mode.out 2>&1; then echo \"ok $1 $2\"; \
-         else s=$?; sed 's/^/# /' /tmp/mode.out; echo \"not ok $1 $2: status $s\"; fi; }}\n"
-    );
+    let mut script =
+        format!("export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1\n{}", in_mode_function());
     for file in crate::support::cache::sorted_names(folder)? {
         let path = folder.join(&file);
         let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
@@ -138,4 +148,24 @@ pub fn run(builder: &Builder, folder: &Path, filter: Option<&str>, tally: &mut T
     let text = fs::read_to_string(outcome.results().join("modes"))?;
     super::output::read_lines(&text, "modes", &wanted, tally);
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_program_leaves_no_child_to_the_next_one() {
+        let folder = tempfile::tempdir().unwrap();
+        let in_mode = folder.path().join("modes/in-mode");
+        fs::create_dir(folder.path().join("modes")).unwrap();
+        // The lock stands for a core: the child has it until it is killed.
+        fs::write(&in_mode, "exec 3>core; flock -w 30 3 || exit 1\nsleep 60 &\necho why; exit 7\n").unwrap();
+        let script = format!("{}in_mode first moved sh\nin_mode next moved sh\n", in_mode_function());
+        let output = Command::new("sh").args(["-c", &script]).current_dir(&folder).output().unwrap();
+        assert_eq!(
+            String::from_utf8_lossy(&output.stdout),
+            "# why\nnot ok first moved: status 7\n# why\nnot ok next moved: status 7\n"
+        );
+    }
 }
