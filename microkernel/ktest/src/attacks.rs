@@ -1,11 +1,14 @@
 //! User mode tries to crash, stall or read the kernel. Every attempt must end in a fault of the
-//! program itself.
+//! program itself. These tests run after a late start, too (`late.rs`).
 
-use abi::{MAP_EXEC, MAP_READ, TASK_MAP};
-use rt::{invoke, reply_receive};
-
+use crate::check::{CODE, DATA, Failure, Outcome, Test, bytes, equal, holds};
 use crate::code;
-use crate::support::{CODE, DATA, Outcome, Program, Test, begin_anew, bytes, equal, holds, memory};
+#[cfg(target_os = "linux")]
+use crate::late::{Program, begin_anew};
+#[cfg(target_os = "none")]
+use crate::support::{Program, begin_anew};
+
+const IS_LATE: bool = cfg!(target_os = "linux");
 
 pub const TESTS: &[Test] = &[
     Test { name: "privileged_instructions_fault", cores: 1, run: privileged },
@@ -31,12 +34,9 @@ pub const TESTS: &[Test] = &[
     Test { name: "popf_brings_no_privileged_flags", cores: 1, run: flags_of_popf },
     Test { name: "kernel_addresses_cannot_be_read_written_or_run", cores: 1, run: kernel_addresses },
     Test { name: "stack_pointers_of_any_value_are_harmless", cores: 1, run: stacks },
-    Test { name: "a_system_call_at_the_end_of_the_address_space_returns_a_fault", cores: 1, run: last_syscall },
     Test { name: "flags_at_a_system_call_do_not_reach_the_kernel", cores: 1, run: flags },
-    Test { name: "single_stepping_over_system_calls_stays_in_user_mode", cores: 1, run: single_step },
     Test { name: "any_segment_base_is_kept_and_harmless", cores: 1, run: bases },
     Test { name: "software_interrupts_reach_no_handler_but_the_breakpoint", cores: 1, run: software_interrupts },
-    Test { name: "a_fault_in_the_handler_of_a_fault_is_a_fault_of_the_handler", cores: 1, run: nested },
 ];
 
 /// Each program must fault at its first instruction, with this vector.
@@ -50,9 +50,9 @@ fn all_fault(programs: &[&[u8]], vector: u64) -> Outcome {
     Ok(())
 }
 
-const GENERAL_PROTECTION: u64 = 13;
-const INVALID_OPCODE: u64 = 6;
-const PAGE_FAULT: u64 = 14;
+pub const GENERAL_PROTECTION: u64 = 13;
+pub const INVALID_OPCODE: u64 = 6;
+pub const PAGE_FAULT: u64 = 14;
 
 fn privileged() -> Outcome {
     all_fault(
@@ -167,7 +167,9 @@ fn selectors() -> Outcome {
             let [vector, error, _, rip] = program.fault()?;
             // Null for DS and GS; else user data (0x28), and for DS and GS readable user code (0x30); SS needs RPL 3.
             let null = selector < 4;
-            let good = if name == "ss" { selector == 0x2b } else { null || matches!(selector & 0xfc, 0x28 | 0x30) };
+            // After a late start the limit of the last segment tells the core's number, as on Linux.
+            let is_readable = matches!(selector & 0xfc, 0x28 | 0x30) || (IS_LATE && selector & 0xfc == 0x78);
+            let good = if name == "ss" { selector == 0x2b } else { null || is_readable };
             if good {
                 equal(vector, INVALID_OPCODE)?;
             } else {
@@ -313,7 +315,7 @@ code!(STACK_PUSH, "mov rsp, rdi", "push rax");
 
 fn stacks() -> Outcome {
     for sp in [0, 1, 7, DATA + 13, u64::MAX, 0x8000_0000_0000, 0xffff_8000_0000_0000, 0x0123_4567_89ab_cdef] {
-        let run = |code| -> Result<[u64; 4], crate::support::Failure> {
+        let run = |code| -> Result<[u64; 4], Failure> {
             let program = Program::start(&[0x90, 0x0f, 0x0b])?; // nop; ud2: then with rdi set
             program.fault()?;
             drop(program);
@@ -333,22 +335,8 @@ fn stacks() -> Outcome {
     Ok(())
 }
 
-fn last_syscall() -> Outcome {
-    // The last page of the user half ends with a SYSCALL: the return address is not canonical.
-    let last = (1 << 47) - 4096;
-    let program = Program::start(&[0x0f, 0x0b])?;
-    program.fault()?;
-    let (range, at) = memory(1)?;
-    // SAFETY: a fresh page.
-    unsafe { ((at + 4094) as *mut [u8; 2]).write([0x0f, 0x05]) };
-    invoke(program.task, TASK_MAP, &[range, 0, last, 4096, MAP_READ | MAP_EXEC])?;
-    let fault = reply_receive(program.endpoint, program.reply, 0, [last + 4094, 0, 0, 0], 1)?;
-    holds(fault.words[0] == PAGE_FAULT || fault.words[0] == GENERAL_PROTECTION || fault.words[0] == INVALID_OPCODE)?;
-    holds(fault.words[3] < 1 << 47)
-}
-
 // AC, DF and NT are set at a system call that runs much code (it copies the capability in slot 1 to
-// an impossible slot), and must still be set after it.
+// an impossible slot), and must still be set after it. For Linux the call is a read from a closed descriptor.
 code!(
     FLAGS,
     "pushfq",
@@ -372,29 +360,10 @@ code!(
 fn flags() -> Outcome {
     let program = Program::start(bytes(&raw const FLAGS))?;
     equal(program.fault()?[0], INVALID_OPCODE)?;
-    equal(program.word(0), abi::Error::BadArgument.status() as u64)?;
+    const EBADF: i64 = 9;
+    equal(program.word(0), if IS_LATE { -EBADF as u64 } else { abi::Error::BadArgument.status() as u64 })?;
     // NT is cleared, since the kernel returns by IRET.
     equal(program.word(1) & 0x40400, 0x40400)
-}
-
-code!(STEP, "pushfq", "or qword ptr [rsp], 0x100", "popfq", "mov eax, 99", "syscall", "nop", "nop");
-
-fn single_step() -> Outcome {
-    let program = Program::start(bytes(&raw const STEP))?;
-    // The answer does not change the instruction pointer, so the thread continues one instruction
-    // at a time.
-    let mut fault = program.fault()?;
-    let mut last = 0;
-    for _ in 0..5 {
-        equal(fault[0], 1)?;
-        holds(fault[3] > last && fault[3] < CODE + 4096)?;
-        last = fault[3];
-        if last >= CODE + bytes(&raw const STEP).len() as u64 {
-            break;
-        }
-        fault = reply_receive(program.endpoint, program.reply, 0, [0; 4], 0)?.words;
-    }
-    Ok(())
 }
 
 // Bases in the upper half are canonical, so WRGSBASE accepts them. System calls and exceptions must
@@ -411,7 +380,7 @@ code!(
     "rdfsbase rdx",
     "mov [0x800000], rcx",
     "mov [0x800008], rdx",
-    "mov rax, 0x800000000000",
+    "mov rax, 0x100000000000000", // not canonical, even with five levels of page tables
     "wrgsbase rax",
 );
 
@@ -426,7 +395,8 @@ fn software_interrupts() -> Outcome {
     for vector in 0..=255u8 {
         let program = Program::start(&[0xcd, vector])?;
         let [saw, error, _, rip] = program.fault()?;
-        if vector == 3 || vector == 4 {
+        // After a late start Linux executes these two itself.
+        if !IS_LATE && (vector == 3 || vector == 4) {
             equal(saw, u64::from(vector))?;
             equal(rip, CODE + 2)?;
         } else {
@@ -436,21 +406,4 @@ fn software_interrupts() -> Outcome {
         begin_anew();
     }
     Ok(())
-}
-
-fn nested() -> Outcome {
-    // The handler is a user program, too. It receives the fault, then faults itself, and the test
-    // gets that fault.
-    let handler = Program::start(&[0x0f, 0x0b])?;
-    handler.fault()?;
-    let victim = Program::start(&[0x0f, 0x0b])?;
-    // The handler's Reply holds the victim while the handler faults three times.
-    victim.fault()?;
-    for _ in 0..3 {
-        let fault = reply_receive(handler.endpoint, handler.reply, 0, [CODE, 0, 0, 0], 1)?;
-        equal(fault.words[0], INVALID_OPCODE)?;
-    }
-    // The victim still waits, and continues after its answer.
-    let fault = reply_receive(victim.endpoint, victim.reply, 0, [CODE, 0, 0, 0], 1)?;
-    equal(fault.words[0], INVALID_OPCODE)
 }

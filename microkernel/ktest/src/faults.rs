@@ -1,11 +1,13 @@
 //! Exceptions of ordinary threads.
 
-use abi::FAULT_LABEL;
+use abi::{FAULT_LABEL, MAP_EXEC, MAP_READ, TASK_MAP};
 use rt::{invoke, receive, reply_receive};
 
+use crate::attacks::{GENERAL_PROTECTION, INVALID_OPCODE, PAGE_FAULT};
+use crate::code;
 use crate::support::{
-    CODE, DATA, Outcome, Program, Test, copy, delete, equal, holds, log_end, logged, memory, object, pause, refused,
-    user_task, wait_for,
+    CODE, DATA, Outcome, Program, Test, bytes, copy, delete, equal, holds, log_end, logged, memory, object, pause,
+    refused, user_task, wait_for,
 };
 
 pub const TESTS: &[Test] = &[
@@ -14,6 +16,9 @@ pub const TESTS: &[Test] = &[
     Test { name: "an_answer_with_a_new_place_goes_on_there", cores: 1, run: new_place },
     Test { name: "a_fault_that_nobody_handles_ends_the_thread_and_names_it", cores: 1, run: unhandled },
     Test { name: "a_fault_whose_endpoint_was_deleted_ends_the_thread", cores: 1, run: deleted_endpoint },
+    Test { name: "a_system_call_at_the_end_of_the_address_space_returns_a_fault", cores: 1, run: last_syscall },
+    Test { name: "single_stepping_over_system_calls_stays_in_user_mode", cores: 1, run: single_step },
+    Test { name: "a_fault_in_the_handler_of_a_fault_is_a_fault_of_the_handler", cores: 1, run: nested },
 ];
 
 fn fields() -> Outcome {
@@ -100,4 +105,55 @@ fn badges() -> Outcome {
         equal(receive(endpoint, reply)?.badge, badge)?;
     }
     Ok(())
+}
+
+fn last_syscall() -> Outcome {
+    // The last page of the user half ends with a SYSCALL: the return address is not canonical.
+    let last = (1 << 47) - 4096;
+    let program = Program::start(&[0x0f, 0x0b])?;
+    program.fault()?;
+    let (range, at) = memory(1)?;
+    // SAFETY: a fresh page.
+    unsafe { ((at + 4094) as *mut [u8; 2]).write([0x0f, 0x05]) };
+    invoke(program.task, TASK_MAP, &[range, 0, last, 4096, MAP_READ | MAP_EXEC])?;
+    let fault = reply_receive(program.endpoint, program.reply, 0, [last + 4094, 0, 0, 0], 1)?;
+    holds(fault.words[0] == PAGE_FAULT || fault.words[0] == GENERAL_PROTECTION || fault.words[0] == INVALID_OPCODE)?;
+    holds(fault.words[3] < 1 << 47)
+}
+
+code!(STEP, "pushfq", "or qword ptr [rsp], 0x100", "popfq", "mov eax, 99", "syscall", "nop", "nop");
+
+fn single_step() -> Outcome {
+    let program = Program::start(bytes(&raw const STEP))?;
+    // The answer does not change the instruction pointer, so the thread continues one instruction
+    // at a time.
+    let mut fault = program.fault()?;
+    let mut last = 0;
+    for _ in 0..5 {
+        equal(fault[0], 1)?;
+        holds(fault[3] > last && fault[3] < CODE + 4096)?;
+        last = fault[3];
+        if last >= CODE + bytes(&raw const STEP).len() as u64 {
+            break;
+        }
+        fault = reply_receive(program.endpoint, program.reply, 0, [0; 4], 0)?.words;
+    }
+    Ok(())
+}
+
+fn nested() -> Outcome {
+    // The handler is a user program, too. It receives the fault, then faults itself, and the test
+    // gets that fault.
+    let handler = Program::start(&[0x0f, 0x0b])?;
+    handler.fault()?;
+    let victim = Program::start(&[0x0f, 0x0b])?;
+    // The handler's Reply holds the victim while the handler faults three times.
+    victim.fault()?;
+    for _ in 0..3 {
+        let fault = reply_receive(handler.endpoint, handler.reply, 0, [CODE, 0, 0, 0], 1)?;
+        equal(fault.words[0], INVALID_OPCODE)?;
+    }
+    // The victim still waits, and continues after its answer.
+    let fault = reply_receive(victim.endpoint, victim.reply, 0, [CODE, 0, 0, 0], 1)?;
+    equal(fault.words[0], INVALID_OPCODE)
 }

@@ -7,14 +7,16 @@
 //! enough cores. Output: one line for each test, `ok NAME` or `not ok NAME: reason`. The exit
 //! status tells whether any failed. A test gets a fresh range of slots and gives everything back by
 //! revoking its Untyped.
+//!
+//! Built for Linux, the program tests a microkernel that the module has started: see `late.rs`.
 #![cfg_attr(target_os = "none", no_std, no_main)]
 
-#[cfg(target_os = "none")]
 mod attacks;
 #[cfg(target_os = "none")]
 mod bench;
 #[cfg(target_os = "none")]
 mod capabilities;
+mod check;
 #[cfg(target_os = "none")]
 mod decoupled;
 #[cfg(target_os = "none")]
@@ -25,6 +27,8 @@ mod faults;
 mod interrupts;
 #[cfg(target_os = "none")]
 mod ipc;
+#[cfg(target_os = "linux")]
+mod late;
 #[cfg(target_os = "none")]
 mod machine;
 #[cfg(target_os = "none")]
@@ -39,6 +43,7 @@ mod registers;
 mod revocation;
 #[cfg(target_os = "none")]
 mod scheduling;
+#[cfg(target_os = "none")]
 mod sharing;
 #[cfg(target_os = "none")]
 mod stress;
@@ -136,8 +141,7 @@ mod program {
     }
 }
 
-#[cfg(not(target_os = "none"))]
-fn main() {
-    eprintln!("These tests run on the microkernel: `mk test kernel`.");
-    std::process::exit(2);
+#[cfg(target_os = "linux")]
+fn main() -> std::process::ExitCode {
+    late::run(attacks::TESTS)
 }

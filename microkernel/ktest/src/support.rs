@@ -1,49 +1,13 @@
-//! Helpers for tests: slots, memory, threads, and descriptions of failures.
+//! Helpers for tests: slots, memory, threads and user programs.
 
-use core::fmt;
 use core::sync::atomic::{AtomicU64, Ordering};
 
 use abi::{Error, MAP_EXEC, MAP_READ, MAP_WRITE, RIGHT_ALL, RootBoot};
 use fastrand::Rng;
 use rt::invoke;
 
-pub struct Test {
-    pub name: &'static str,
-    /// Cores that the test needs.
-    pub cores: u64,
-    pub run: fn() -> Outcome,
-}
-
-/// Why a test failed: the line, and the value seen there.
-pub struct Failure {
-    pub line: u32,
-    pub saw: [u64; 2],
-    pub error: Option<Error>,
-}
-
-pub type Outcome = Result<(), Failure>;
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        write!(f, "line {}: saw {:#x} {:#x} {:?}", self.line, self.saw[0], self.saw[1], self.error)
-    }
-}
-
-impl From<Error> for Failure {
-    #[track_caller]
-    fn from(error: Error) -> Self {
-        Self { line: core::panic::Location::caller().line(), saw: [0; 2], error: Some(error) }
-    }
-}
-
-/// Fail unless two numbers are equal.
-#[track_caller]
-pub fn equal(saw: u64, expected: u64) -> Outcome {
-    if saw == expected {
-        return Ok(());
-    }
-    Err(Failure { line: core::panic::Location::caller().line(), saw: [saw, expected], error: None })
-}
+pub use crate::check::{CODE, DATA, Failure, Outcome, Test, bytes, equal, holds};
+use crate::code;
 
 /// Fail unless a call was refused with this error.
 #[track_caller]
@@ -211,31 +175,6 @@ pub fn let_others_run() -> Outcome {
     Ok(())
 }
 
-/// Machine code of a user program: `code!(NAME, "instruction", ...)` defines it, `bytes(&NAME)`
-/// gives it. The code must be position independent. Local labels 98 and 99 are reserved.
-#[macro_export]
-macro_rules! code {
-    ($name:ident, $($line:literal),+ $(,)?) => {
-        core::arch::global_asm!(
-            ".section .rodata",
-            concat!(".global ", stringify!($name)),
-            ".balign 8",
-            concat!(stringify!($name), ":"),
-            ".quad 99f - 98f",
-            "98:", $($line,)+ "99:",
-            ".text",
-        );
-        unsafe extern "C" {
-            static $name: u64;
-        }
-    };
-}
-
-pub fn bytes(code: *const u64) -> &'static [u8] {
-    // SAFETY: `code!` puts the length before the instructions.
-    unsafe { core::slice::from_raw_parts(code.add(1).cast(), *code as usize) }
-}
-
 /// A user program in its own Task, mostly on core 0, with an Endpoint that receives its faults.
 pub struct Program {
     pub endpoint: u64,
@@ -323,9 +262,6 @@ pub fn foreign_server(endpoint: u64, reply: u64, words: u64, priority: u64) -> R
     start_in(task, 0, priority, 0).map(drop)
 }
 
-pub const CODE: u64 = 0x40_0000;
-pub const DATA: u64 = 0x80_0000;
-
 /// A shared word that other threads of this program write.
 pub struct Shared(pub AtomicU64);
 
@@ -372,12 +308,6 @@ fn spend(mut cycles: u64, at_once: u64, mut condition: impl FnMut() -> bool) -> 
         last = now;
     }
     condition()
-}
-
-/// Fail unless a condition holds.
-#[track_caller]
-pub fn holds(condition: bool) -> Outcome {
-    equal(u64::from(condition), 1)
 }
 
 /// A race between this core and another one, repeated many times. It adapts this core's delay so

@@ -143,6 +143,26 @@ pub fn build_checked(tree: &Tree, cache: &Cache) -> Result<CheckedKernel> {
     })
 }
 
+/// Builds the kernel's tests as a program of Linux, for a kernel that the module has started; or finds them built.
+pub fn build_late_tests(tree: &Tree, cache: &Cache) -> Result<PathBuf> {
+    let mut key = Key::new("late tests 1");
+    for part in ["Cargo.toml", "Cargo.lock", "microkernel/ktest", "vcpu", "decouple/src", "decouple/Cargo.toml"] {
+        key = key.path(&tree.root().join(part))?;
+    }
+    let folder = cache.stage("late-tests", &key.finish(), |out| {
+        let mut step = Step::begin(cache, "the microkernel's tests for Linux", 30)?;
+        let target = cache.work_for(tree.root(), "late-tests")?;
+        let mut command = Command::new("cargo");
+        // Not a release: there a panic would end all tests, and not one.
+        command.args(["build", "-p", "ktest", "--target-dir"]).arg(&target).current_dir(tree.root());
+        step.run(&mut command, "the build of the microkernel's tests")?;
+        fs::copy(target.join("debug/ktest"), out.join("ktest")).context("cargo did not make ktest")?;
+        step.done();
+        Ok(())
+    })?;
+    Ok(folder.join("ktest"))
+}
+
 /// Compiles into a folder, and adds the symbols of the microkernel. `settings` are environment
 /// variables of cargo that are set to true.
 fn compile(

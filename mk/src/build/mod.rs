@@ -234,6 +234,11 @@ impl<'a> Builder<'a> {
         kernel::build_checked(self.tree, &self.cache)
     }
 
+    /// The microkernel's tests as a program of Linux.
+    pub fn late_tests(&self) -> Result<PathBuf> {
+        kernel::build_late_tests(self.tree, &self.cache)
+    }
+
     /// The archive that boots Tacet: root task, Linux, and symbols for the microkernel's backtraces.
     pub fn tacet_archive(&self) -> Result<(Kernel, PathBuf)> {
         let kernel = self.kernel()?;

@@ -99,7 +99,8 @@ enum Suite {
     /// Not part of everything: Linux on --service of --cores cores, which `guest` has with 3 and 4 cores
     Smp,
     /// Not part of everything: Tacet's module in Debian's own kernels: launches, hotplug, KVM, suspend, kexec,
-    /// SMT, machine checks, programs in all modes, the commands, and cells. See --kernel, --launches, --changes and --guarded
+    /// SMT, machine checks, the microkernel's tests of user mode, programs in all modes, the commands, and cells.
+    /// See --kernel, --launches, --changes and --guarded
     Module,
     /// Not part of everything: stray accesses of Linux and of a device meet the guard, by SVM and on Bochs by VMX. See
     /// --kernel
@@ -291,6 +292,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
                     let module = module::Tests::new(builder, series, options.guarded, filter);
                     module.life(options.launches, &mut tally)?;
                     module.hardware(&mut tally)?;
+                    module.kernel(&mut tally)?;
                     module.programs(&mut tally)?;
                     module.tools(&mut tally)?;
                     module.cells(options.changes, &mut tally)?;

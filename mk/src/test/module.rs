@@ -1,5 +1,6 @@
 //! Tests of Tacet's module under Debian's own kernels.
 
+use super::emulator::Wrong;
 use super::guest::compile;
 use super::monitor::{self, Monitor, PROMPT};
 use super::output::{read_lines, read_suite};
@@ -16,6 +17,7 @@ use anyhow::{Result, anyhow, ensure};
 use fs_err as fs;
 use fwq::report::System;
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 /// Programs that do notice a difference under the module; docs/decouple-abi.md gives the reasons.
@@ -52,7 +54,7 @@ pub struct Tests<'a> {
 }
 
 impl<'a> Tests<'a> {
-    const BOOTS: [&'static str; 5] = ["life", "hardware", "programs", "tools", "cells"];
+    const BOOTS: [&'static str; 6] = ["life", "hardware", "kernel", "programs", "tools", "cells"];
 
     pub fn new(builder: &Builder<'a>, series: Series, guarded: bool, filter: Option<&'a str>) -> Self {
         Self { builder: builder.with_series(series), series, guarded, filter }
@@ -142,6 +144,24 @@ impl<'a> Tests<'a> {
         files.push(("job.sh".into(), script.into()));
         if let Some(outcome) = self.boot(&title, "1G", "", &files, Duration::from_secs(3600), tally)? {
             self.read(&outcome, &title, &[("decouple-test", true), ("modes", false)], tally);
+        }
+        Ok(())
+    }
+
+    /// The microkernel's own tests of the border of user mode, on a core that the module has started.
+    pub fn kernel(&self, tally: &mut Tally) -> Result<()> {
+        let Some(title) = self.title("kernel") else { return Ok(()) };
+        let wrong = Wrong::of(Command::new("qemu-system-x86_64"))?;
+        let script = format!(
+            "mount -t tracefs tracefs /sys/kernel/tracing 2>/dev/null\n\
+             (./ktest {}; echo status $?) >results/ktest 2>&1\n\
+             exit 0\n",
+            wrong.skip()
+        );
+        let files = [("job.sh".into(), script.into()), ("ktest".into(), fs::read(self.builder.late_tests()?)?)];
+        if let Some(outcome) = self.boot(&title, "1G", "", &files, Duration::from_secs(900), tally)? {
+            self.read(&outcome, &title, &[("ktest", true)], tally);
+            wrong.tell(&title, |name| self.wants(&format!("{title}: {name}")), tally);
         }
         Ok(())
     }
