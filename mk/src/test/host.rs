@@ -147,7 +147,7 @@ impl Libtest {
 
     fn line(&mut self, line: &str, tally: &mut Tally) {
         if let Some((name, verdict)) = line.strip_prefix("test ").and_then(|rest| rest.rsplit_once(" ... ")) {
-            let name = name.trim_end();
+            let name = name.trim();
             self.slow.retain(|slow| slow != name);
             match verdict.split(',').next() {
                 Some("ok") => tally.pass(&format!("{}: {name}", self.title)),
