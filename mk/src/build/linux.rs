@@ -119,7 +119,7 @@ fn make(tree: &Tree, cache: &Cache, config: &str, source: &Path, out: &Path) -> 
     // The step's name leads to the time that it took the last time.
     let mut step = match source.join("vmlinux").exists() {
         true => Step::begin(cache, "changes of Linux for Tacet", 60)?,
-        false => Step::begin(cache, "Linux for Tacet", 1500)?.guess_lines(2500),
+        false => Step::begin(cache, "Linux for Tacet", 1500)?.guess_lines(5100),
     };
     let patches = tree.root().join("linux-guest-patches");
     // The tree may have been used for other patches and files since it was made.
