@@ -39,6 +39,7 @@ impl Measured {
         if let Some(other) = self.other_answer() {
             return format!("another answer on {}", other.title());
         }
+        let doubt = if self.comparison.is_unclear(activity) { ", unclear" } else { "" };
         match (tacet.map(|group| group.seconds(Part::Whole)), self.comparison.reference(activity, Part::Whole)) {
             (None, _) => "–".into(),
             (Some(None), None) => "failed everywhere".into(),
@@ -46,8 +47,8 @@ impl Measured {
             (Some(Some(_)), None) => "failed on vendor Linux".into(),
             (Some(Some(ours)), Some((_, theirs))) => match ours / theirs - 1.0 {
                 more if more.abs() < SAME => "as fast".into(),
-                more if more > 0.0 => format!("{:.0} % slower", 100.0 * more),
-                less => format!("{:.0} % faster", -100.0 * less),
+                more if more > 0.0 => format!("{:.0} % slower{doubt}", 100.0 * more),
+                less => format!("{:.0} % faster{doubt}", -100.0 * less),
             },
         }
     }
@@ -195,7 +196,8 @@ impl Programs {
         };
         format!(
             "{table}\ns: from the start of the command to its end, and of that from MPI_Init's end to MPI_Finalize; times: Tacet \
-             against vendor\nLinux at its best. Every program must compute the same on all systems.\n{storm}{}",
+             against vendor\nLinux at its best; unclear: the times of repeated runs overlap. \
+             Every program must compute the same on all systems.\n{storm}{}",
             failures.collect::<String>()
         )
     }
@@ -255,6 +257,17 @@ mod tests {
             assert!(programs.all_well());
             assert_eq!(programs.rows()[0].last().unwrap(), verdict);
             assert_eq!(programs.rows()[0].len(), programs.heads().len());
+        }
+    }
+
+    #[test]
+    fn a_difference_is_unclear_if_the_times_of_repeated_runs_overlap() {
+        for (tuned, verdict) in [(2.9, "50 % slower"), (3.1, "50 % slower, unclear")] {
+            let mut programs = programs(run(System::TacetDecoupled, 3.0, "42"));
+            let comparison = &mut programs.programs[0].comparison;
+            comparison.runs.push(run(System::VendorTuned, tuned, "42"));
+            assert_eq!(comparison.verdict().contains("may be chance"), verdict.ends_with("unclear"));
+            assert_eq!(programs.rows()[0].last().unwrap(), verdict);
         }
     }
 

@@ -153,10 +153,14 @@ impl Group<'_> {
         }
     }
 
-    /// From the fastest to the slowest run.
-    fn spread(&self) -> String {
+    /// The seconds of the fastest and of the slowest run.
+    fn extremes(&self) -> (f64, f64) {
         let seconds = || self.good.iter().map(|run| run.seconds);
-        let (least, most) = (seconds().fold(f64::INFINITY, f64::min), seconds().fold(0.0, f64::max));
+        (seconds().fold(f64::INFINITY, f64::min), seconds().fold(0.0, f64::max))
+    }
+
+    fn spread(&self) -> String {
+        let (least, most) = self.extremes();
         format!("{least:.2} to {most:.2}")
     }
 }
@@ -233,6 +237,16 @@ impl Comparison {
         Some((reference, tacet.seconds(part)? / theirs))
     }
 
+    /// True if repeated runs leave open which system is faster: Tacet has won against one run of the reference, and
+    /// has lost against one.
+    pub(crate) fn is_unclear(&self, activity: Activity) -> bool {
+        let groups = self.groups();
+        let extremes =
+            |system| groups.iter().find(|g| (g.system, g.activity) == (system, activity)).map(Group::extremes);
+        let theirs = self.reference(activity, Part::Whole).and_then(|(system, _)| extremes(system));
+        extremes(self.judged()).zip(theirs).is_some_and(|(ours, theirs)| ours.0 < theirs.1 && theirs.0 < ours.1)
+    }
+
     /// A sentence or two about the program's gain or loss on Tacet, with the reason.
     pub fn verdict(&self) -> String {
         let times = |activity| self.times(activity, Part::Whole);
@@ -254,6 +268,9 @@ impl Comparison {
                 "There is nothing to compare: it has not ended well both on vendor Linux and decoupled on Tacet.".into()
             }
         };
+        for activity in [Activity::Quiet, Activity::Storm].into_iter().filter(|activity| self.is_unclear(*activity)) {
+            text += &format!(" The times of the runs overlap ({}), so the difference may be chance.", activity.title());
+        }
         let groups = self.groups();
         let of = |system, activity| {
             groups.iter().find(|group| (group.system, group.activity) == (system, activity) && !group.good.is_empty())
@@ -504,7 +521,8 @@ mod tests {
     fn the_verdict_compares_medians_and_names_what_was_waited_for() {
         assert_eq!(
             comparison().verdict(),
-            "Decoupled on Tacet it takes 0.50 times as long as on vendor Linux. Interrupts stole 3.0 million instructions \
+            "Decoupled on Tacet it takes 0.50 times as long as on vendor Linux. The times of the runs overlap \
+             (quiet), so the difference may be chance. Interrupts stole 3.0 million instructions \
              from its cores there, 0.0 on Tacet. What it waited for most on Tacet was Linux's answer to 955 \
              process_vm_readv: 0.860 s."
         );
