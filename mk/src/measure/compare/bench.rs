@@ -45,6 +45,8 @@ pub struct Ran {
     pub ranks: Option<u32>,
     /// One run for each activity.
     pub runs: Vec<ProgramRun>,
+    /// The program's output in each of these runs, under a line that names the run.
+    pub output: Vec<u8>,
 }
 
 /// The results of a boot: a folder that contains `results`, and the counts of each node's meter.
@@ -199,7 +201,7 @@ impl Bench<'_> {
     /// The results of a program that could not run: all its runs failed for `reason`.
     fn failed(&self, system: System, reason: &str) -> Ran {
         let runs = self.activities.iter().map(|activity| ProgramRun::failed(system, *activity, reason));
-        Ran { ranks: None, runs: runs.collect() }
+        Ran { ranks: None, runs: runs.collect(), output: Vec::new() }
     }
 
     /// Reads a program's folder of results. `first` is the index of its first run among all runs of
@@ -217,11 +219,13 @@ impl Bench<'_> {
         }
         let ranks = fs::read_to_string(results.join("ranks"))?.trim().parse()?;
         let own = self.split.compute();
-        let mut runs = Vec::new();
+        let (mut runs, mut outputs) = (Vec::new(), Vec::new());
         for (run, activity) in (first..).zip(&self.activities) {
             let file = |ending: &str| results.join(format!("{}.{ending}", activity.title()));
             let stopped = Stopped::read(&file("json"))?;
-            let output = String::from_utf8_lossy(&fs::read(file("output"))?).into_owned();
+            let output = fs::read(file("output"))?;
+            outputs.extend(titled(system, *activity, &output));
+            let output = String::from_utf8_lossy(&output);
             let sum = |on_own: bool, figure: fn(&Counts) -> u64| -> u64 {
                 counted.iter().map(|node| node.sum(run, |core| own.contains(&core) == on_own, figure)).sum()
             };
@@ -258,8 +262,14 @@ impl Bench<'_> {
             }
             runs.push(run);
         }
-        Ok(Ran { ranks: Some(ranks), runs })
+        Ok(Ran { ranks: Some(ranks), runs, output: outputs })
     }
+}
+
+/// The output of a run between a line that names the run and an empty line.
+fn titled(system: System, activity: Activity, output: &[u8]) -> Vec<u8> {
+    let title = format!("==> {}, {} <==\n", system.title(), activity.title());
+    [title.as_bytes(), output.strip_suffix(b"\n").unwrap_or(output), b"\n\n"].concat()
 }
 
 /// The steps of each process that recorded any, as `fwq/mpi/steps.c` writes them.
@@ -337,6 +347,13 @@ fn failure(stopped: &Stopped, output: &str, timeout: u64) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_next_title_begins_a_line_whatever_the_program_printed_last() {
+        for output in [&b"1\n\xff\n"[..], b"1\n\xff"] {
+            assert_eq!(titled(System::Vendor, Activity::Storm, output), b"==> vendor Linux, storm <==\n1\n\xff\n\n");
+        }
+    }
 
     #[test]
     fn calls_of_several_ranks_are_added_and_the_longest_comes_first() {

@@ -29,7 +29,8 @@ use std::process::ExitCode;
 #[command(after_help = "\
 Each system is booted for each repetition, one after the other, and runs the command as its user would: an MPI program by mpirun \
 with a rank on each compute core, any other alone; on Tacet decoupled. What --copy names lies in the folder where the command \
-starts. Prints a table and a verdict, and writes comparison.json and comparison.html. Exit status: 0 the program ended well \
+starts. Prints a table and a verdict, and writes comparison.json, comparison.html, and output.txt with the program's output. \
+Exit status: 0 the program ended well \
 everywhere, 1 it failed somewhere, 2 any other error, 130 if interrupted.
 
 Examples:
@@ -200,16 +201,20 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         threads: options.threads,
         runs: Vec::new(),
     };
+    let (mut outputs, output_file) = (Vec::new(), out.join("output.txt"));
     let ended = bench.boot_all(&systems, options.repeat, |all| {
-        for Ran { ranks, runs } in all {
+        for Ran { ranks, runs, output } in all {
+            outputs.extend(output);
             comparison.ranks = ranks.unwrap_or(comparison.ranks);
             comparison.runs.extend(runs);
         }
-        Ok(comparison.write(&out)?)
+        comparison.write(&out)?;
+        Ok(fs::write(&output_file, &outputs)?)
     });
     // After an interruption the report has the runs that were finished.
     if !comparison.runs.is_empty() {
         println!("{}report: {}/comparison.html", comparison.table(), out.display());
+        println!("the program's output: {}", output_file.display());
     }
     if options.figure.is_some()
         && let Some(run) = comparison.runs.iter().find(|run| run.failure.is_none() && run.printed.is_none())
