@@ -5,14 +5,17 @@ use core::sync::atomic::Ordering;
 
 use kcore::handshake::Frame;
 
+use crate::arch::time;
 use crate::percore::Core;
 use crate::shootdown;
 
 /// Looks before the core halts. An answer takes Linux some microseconds; a look some tens of cycles.
 const POLLS: u32 = 1000;
-/// Rounds of 32 PAUSEs after a late start. The wake from a halt then costs Linux an NMI, so the core
-/// outwaits all calls that do not sleep.
-const LATE_ROUNDS: u32 = 600;
+/// Ticks of the TSC for a wait after a late start: 100 µs at 2.5 GHz. The fast path and the
+/// scheduler each wait once. The wake from a halt costs Linux an NMI, so the core outwaits common
+/// calls. A longer wait harms virtual machines: the service core may need the host's CPU on which
+/// this core polls.
+const LATE_TICKS: u64 = 250_000;
 
 #[derive(PartialEq, Eq)]
 pub enum Seen {
@@ -54,13 +57,16 @@ pub fn watch(core: &Core, frame: Frame) -> Seen {
     if (0..4).any(|_| is_answered_after(1)) {
         return Seen::Answer;
     }
-    for _ in 0..LATE_ROUNDS {
-        if core.reschedule.load(Ordering::Relaxed) {
-            return Seen::Request;
-        }
+    let begin = time::tsc();
+    loop {
         if (0..4).any(|_| is_answered_after(8)) {
             return Seen::Answer;
         }
+        if core.reschedule.load(Ordering::Relaxed) {
+            return Seen::Request;
+        }
+        if time::tsc().wrapping_sub(begin) >= LATE_TICKS {
+            return Seen::Nothing;
+        }
     }
-    Seen::Nothing
 }
