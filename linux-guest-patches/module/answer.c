@@ -97,6 +97,9 @@ static const u8 ways[DECOUPLE_SYSCALLS] = {
 	[__NR_pkey_alloc]	= NATIVE,
 	/* Linux fills a new area on the way to user mode. */
 	[__NR_rseq]		= NATIVE,
+	/* These must see the thread's own memory policy (node.c). */
+	[__NR_get_mempolicy]	= NATIVE,
+	[__NR_set_mempolicy]	= NATIVE,
 	/* For pages that can only be executed, these change PKRU. */
 	[__NR_mmap]		= PROTECT,
 	[__NR_mprotect]		= PROTECT,

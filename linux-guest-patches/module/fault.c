@@ -7,8 +7,10 @@
 #include <asm/trap_pf.h>
 #include "thread.h"
 
-/* With these results Linux has released the lock under which it was called. */
-#define UNLOCKED	(VM_FAULT_RETRY | VM_FAULT_COMPLETED)
+/* The error code of a write to a page that is not present. */
+#define FRESH_WRITE	(X86_PF_USER | X86_PF_WRITE)
+/* A program that has given such advice wants no page that it has not touched. */
+#define SINGLE_PAGES	(VM_NOHUGEPAGE | VM_RAND_READ)
 
 /* In the error of a machine check: the thread can execute the instruction again. */
 #define CAN_GO_ON	BIT_ULL(63)
@@ -23,9 +25,12 @@ static __always_inline bool permits(struct vm_area_struct *vma, unsigned long er
 	return !(error & X86_PF_PROT) && vma->vm_flags & (error & X86_PF_INSTR ? VM_EXEC : VM_READ);
 }
 
-static __always_inline vm_fault_t map_page(struct decouple_trap *trap, struct vm_area_struct *vma,
+static __always_inline vm_fault_t map_page(struct decouple_thread *t, struct vm_area_struct *vma,
 					   unsigned int flags, struct pt_regs *regs)
 {
+	struct decouple_trap *trap = &t->trap;
+	vm_fault_t result;
+
 	if (!permits(vma, trap->error))
 		return VM_FAULT_SIGSEGV;
 	if (trap->error & X86_PF_WRITE)
@@ -33,7 +38,10 @@ static __always_inline vm_fault_t map_page(struct decouple_trap *trap, struct vm
 	else if (trap->error & X86_PF_INSTR)
 		flags |= FAULT_FLAG_INSTRUCTION;
 	flags |= FAULT_FLAG_DEFAULT | FAULT_FLAG_USER;
-	return handle_mm_fault(vma, trap->address, flags, regs);
+	result = handle_mm_fault(vma, trap->address, flags, regs);
+	if (result || vma->vm_flags & SINGLE_PAGES || trap->error != FRESH_WRITE)
+		return result;
+	return decouple_fill_block(t, vma, flags, regs);
 }
 
 /*
@@ -62,8 +70,8 @@ static vm_fault_t map_under_vma_lock(struct decouple_thread *t, struct pt_regs *
 		if (!t->vma)
 			return result;
 	}
-	result = map_page(&t->trap, t->vma, FAULT_FLAG_VMA_LOCK, regs);
-	if (result & UNLOCKED)
+	result = map_page(t, t->vma, FAULT_FLAG_VMA_LOCK, regs);
+	if (result & DECOUPLE_UNLOCKED)
 		t->vma = NULL;
 #endif
 	return result;
@@ -78,8 +86,8 @@ static noinline vm_fault_t map_under_mm_lock(struct decouple_thread *t, struct p
 
 	while (result & VM_FAULT_RETRY && !(flags && signal_pending(current))) {
 		mmap_read_lock(t->mm);
-		result = map_page(&t->trap, vma_lookup(t->mm, t->trap.address), flags, regs);
-		if (!(result & UNLOCKED))
+		result = map_page(t, vma_lookup(t->mm, t->trap.address), flags, regs);
+		if (!(result & DECOUPLE_UNLOCKED))
 			mmap_read_unlock(t->mm);
 		flags = FAULT_FLAG_TRIED;
 	}

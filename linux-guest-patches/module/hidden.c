@@ -15,6 +15,10 @@ DEFINE_STATIC_CALL_NULL(hidden___cgroup_account_cputime_field, __cgroup_account_
 #ifdef CONFIG_PER_VMA_LOCK
 DEFINE_STATIC_CALL_NULL(hidden_lock_vma_under_rcu, lock_vma_under_rcu);
 #endif
+#ifdef CONFIG_NUMA
+DEFINE_STATIC_CALL_NULL(hidden___mpol_dup, __mpol_dup);
+DEFINE_STATIC_CALL_NULL(hidden___mpol_put, __mpol_put);
+#endif
 #if IS_LINUX_7
 DEFINE_STATIC_CALL_NULL(hidden_switch_fpu_return, switch_fpu_return);
 DEFINE_STATIC_CALL_NULL(hidden_cr4_update_irqsoff, cr4_update_irqsoff);
@@ -81,6 +85,10 @@ int decouple_find_hidden(void)
 	find(__cgroup_account_cputime_field, "cgroups do not see the time of compute cores");
 #ifdef CONFIG_PER_VMA_LOCK
 	find(lock_vma_under_rcu, "page faults of decoupled threads wait for mmap() by others");
+#endif
+#ifdef CONFIG_NUMA
+	find(__mpol_dup, "fresh memory comes from the NUMA node of a service core");
+	find(__mpol_put, "fresh memory comes from the NUMA node of a service core");
 #endif
 	return 0;
 }

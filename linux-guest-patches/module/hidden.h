@@ -9,6 +9,7 @@
 #define __DECOUPLE_HIDDEN_H
 
 #include <linux/cgroup.h>
+#include <linux/mempolicy.h>
 #include <linux/mm.h>
 #include <linux/posix-timers.h>
 #include <linux/ptrace.h>
@@ -46,6 +47,10 @@ DECLARE_STATIC_CALL(hidden___cgroup_account_cputime, __cgroup_account_cputime);
 DECLARE_STATIC_CALL(hidden___cgroup_account_cputime_field, __cgroup_account_cputime_field);
 #ifdef CONFIG_PER_VMA_LOCK
 DECLARE_STATIC_CALL(hidden_lock_vma_under_rcu, lock_vma_under_rcu);
+#endif
+#ifdef CONFIG_NUMA
+DECLARE_STATIC_CALL(hidden___mpol_dup, __mpol_dup);
+DECLARE_STATIC_CALL(hidden___mpol_put, __mpol_put);
 #endif
 /* Linux 6 exports these two, and Linux 7 only to KVM. The module cannot do without them. */
 DECLARE_STATIC_CALL(hidden_switch_fpu_return, switch_fpu_return);

@@ -65,9 +65,12 @@ static int __init start(void)
 	err = decouple_make_cores();
 	if (err)
 		goto out_own;
-	err = decouple_pool_init();
+	err = decouple_speed_init();
 	if (err)
 		goto out_cores;
+	err = decouple_pool_init();
+	if (err)
+		goto out_speed;
 	err = decouple_threads_init();
 	if (err)
 		goto out_pool;
@@ -92,6 +95,8 @@ out_threads:
 	decouple_threads_exit();
 out_pool:
 	decouple_pool_exit();
+out_speed:
+	decouple_speed_exit();
 out_cores:
 	free_cores();
 out_own:
@@ -121,6 +126,7 @@ static void __exit decouple_end(void)
 	remove_probes();
 	decouple_threads_exit();
 	decouple_pool_exit();
+	decouple_speed_exit();
 	decouple_guard_exit();
 	decouple_flush_exit();
 	rcu_unexpedite_gp();

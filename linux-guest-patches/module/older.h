@@ -23,6 +23,8 @@ static inline void vm_flags_set(struct vm_area_struct *vma, vm_flags_t flags)
 #define rdmsrq		rdmsrl
 #define rdmsrq_safe	rdmsrl_safe
 #define wrmsrq		wrmsrl
+#define rdmsrq_safe_on_cpu	rdmsrl_safe_on_cpu
+#define wrmsrq_safe_on_cpu	wrmsrl_safe_on_cpu
 #define native_wrmsrq	native_wrmsrl
 #endif
 

@@ -31,6 +31,8 @@ struct decouple_seat {
 	unsigned int irq;	/* the core wakes the Linux context of task by it */
 	struct rcuwait wait;
 	unsigned int first_sibling;	/* the lowest CPU with the same execution units */
+	u32 speed_register;	/* the MSR that the core writes at its start (speed.c), or 0 */
+	u64 speed;		/* the value that it writes */
 
 	struct task_struct *task;	/* the thread that has the seat, or NULL */
 	struct mm_struct *mm;	/* of task, even while task exits; or NULL */
@@ -174,6 +176,10 @@ void decouple_guard_exit(void);
 int decouple_guard_launch(void);
 void decouple_guard_withdraw(void);
 bool decouple_is_guarded(void);
+
+/* speed.c */
+int decouple_speed_init(void);
+void decouple_speed_exit(void);
 
 /* power.c */
 void decouple_power_init(void);

@@ -330,7 +330,9 @@ static void go_over(struct callback_head *work)
 	if (decouple_rseq_is_open())
 		WRITE_ONCE(t->restart, true);
 	decouple_rseq_to_core(t);
+	decouple_prefer_node(t);
 	decouple_run(t);
+	decouple_restore_policy(t);
 	decouple_charge(t);
 	/* An armed thread runs natively now, and comes back. Otherwise it has left its core. */
 	if (!t->armed) {
@@ -360,7 +362,7 @@ struct decouple_thread *decouple_prepare(struct task_struct *task)
 	/* The size of the XSAVE area for all features that Linux has enabled. */
 	t->xstate_order = get_order(cpuid_ebx(XSTATE_LEAF));
 	t->xstate = (void *)__get_free_pages(GFP_KERNEL | __GFP_ZERO, t->xstate_order);
-	if (!t->xstate)
+	if (!t->xstate || decouple_make_policy(t))
 		goto failed;
 	mm = get_task_mm(task);
 	/* A thread without an address space gets no core: may_move() returns the error. */
@@ -384,6 +386,7 @@ void decouple_discard(struct decouple_thread *t)
 {
 	if (t->notifier)
 		mmu_notifier_put(t->notifier);
+	decouple_free_policy(t);
 	free_pages((unsigned long)t->xstate, t->xstate_order);
 	kfree(t);
 }

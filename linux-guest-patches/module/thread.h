@@ -25,6 +25,18 @@ struct decouple_trap {
 	u64 number, error, address, tsc;
 };
 
+/* A block of memory in which a thread has had faults lately, with a bit for each page (fill.c). */
+struct decouple_block {
+	unsigned long start;
+	u16 faulted;
+};
+
+/* A thread remembers 2^this blocks, because one loop often fills several arrays. */
+#define DECOUPLE_BLOCK_BITS	4
+
+/* With these results of a fault Linux has released the lock under which it was called. */
+#define DECOUPLE_UNLOCKED	(VM_FAULT_RETRY | VM_FAULT_COMPLETED)
+
 struct decouple_thread {
 	struct callback_head work;
 	bool queued;			/* work is queued */
@@ -56,6 +68,9 @@ struct decouple_thread {
 	bool restart;			/* restart the thread's rseq critical section */
 	unsigned int concurrency_id;	/* the mm_cid of its rseq area */
 	struct cpumask asked;		/* the affinity that the thread has set on its core */
+	struct mempolicy *policy;	/* stands in if the thread has none; NULL with one node */
+	bool was_local;			/* the thread's own policy is MPOL_LOCAL */
+	struct decouple_block blocks[1 << DECOUPLE_BLOCK_BITS];
 };
 
 /* thread.c */
@@ -93,6 +108,23 @@ static inline void decouple_unlock_vma(struct decouple_thread *t)
 	}
 #endif
 }
+
+/* fill.c */
+vm_fault_t decouple_fill_block(struct decouple_thread *t, struct vm_area_struct *vma,
+			       unsigned int flags, struct pt_regs *regs);
+
+/* node.c */
+#ifdef CONFIG_NUMA
+int decouple_make_policy(struct decouple_thread *t);
+void decouple_free_policy(struct decouple_thread *t);
+void decouple_prefer_node(struct decouple_thread *t);
+void decouple_restore_policy(struct decouple_thread *t);
+#else
+static inline int decouple_make_policy(struct decouple_thread *t) { return 0; }
+static inline void decouple_free_policy(struct decouple_thread *t) { }
+static inline void decouple_prefer_node(struct decouple_thread *t) { }
+static inline void decouple_restore_policy(struct decouple_thread *t) { }
+#endif
 
 /* account.c */
 void decouple_charge(struct decouple_thread *t);

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0
-# Functions of life.sh and hardware.sh. Each check appends a line to the file $results.
+# Functions of life.sh, hardware.sh and speed.sh. Each check appends a line to the file $results.
 cpus=/sys/devices/system/cpu
 driver=/sys/kernel/decouple
 # If the module was loaded with its guard, it always is.

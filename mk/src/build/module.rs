@@ -80,7 +80,7 @@ pub fn for_tests(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf>
         .path(&fs::canonicalize(sources.join("edu.c"))?)?;
     cache.stage("test-modules", &key.finish(), |out| {
         let mut step = Step::begin(cache, "the modules that tests load", 20)?;
-        compile(&mut step, &sources, &["stray", "edu"], vendor, out)?;
+        compile(&mut step, &sources, &["stray", "edu", "speeds"], vendor, out)?;
         step.done();
         Ok(())
     })

@@ -249,8 +249,10 @@ pub fn compile(builder: &Builder) -> Result<PathBuf> {
         "smp-test",
         "giant-test",
         "decouple-ends",
+        "node-test",
         "module/module-test",
         "module/rseq-test",
+        "module/fill-test",
         "module/cycles",
     ] {
         let mut command = Command::new("gcc");

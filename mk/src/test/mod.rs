@@ -98,9 +98,9 @@ enum Suite {
     Guest,
     /// Not part of everything: Linux on --service of --cores cores, which `guest` has with 3 and 4 cores
     Smp,
-    /// Not part of everything: Tacet's module in Debian's own kernels: launches, hotplug, KVM, suspend, kexec,
-    /// SMT, machine checks, the microkernel's tests of user mode, programs in all modes, the commands, and cells.
-    /// See --kernel, --launches, --changes and --guarded
+    /// Tacet's module in Debian's own kernels: threads, launches, hotplug, KVM, suspend, kexec, SMT, machine checks,
+    /// the microkernel's tests of user mode, programs in all modes, the commands, and cells. Only `threads` is part
+    /// of everything. See --kernel, --launches, --changes and --guarded
     Module,
     /// Not part of everything: stray accesses of Linux and of a device meet the guard, by SVM and on Bochs by VMX. See
     /// --kernel
@@ -123,6 +123,7 @@ const ALL: &[Suite] = &[
     Suite::Boot,
     Suite::Input,
     Suite::Guest,
+    Suite::Module,
     Suite::Noise,
 ];
 
@@ -287,9 +288,13 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
                 released::options(builder, filter, &mut tally)?;
             }
             Suite::Guest => guest::run(&builder.with_checker(options.checker), filter, &mut tally)?,
+            Suite::Module if options.suite.is_none() => {
+                module::Tests::new(builder, Series::default(), false, filter).threads(&mut tally)?;
+            }
             Suite::Module => {
                 for series in options.kernels() {
                     let module = module::Tests::new(builder, series, options.guarded, filter);
+                    module.threads(&mut tally)?;
                     module.life(options.launches, &mut tally)?;
                     module.hardware(&mut tally)?;
                     module.kernel(&mut tally)?;

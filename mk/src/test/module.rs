@@ -5,7 +5,7 @@ use super::guest::compile;
 use super::monitor::{self, Monitor, PROMPT};
 use super::output::{read_lines, read_suite};
 use super::tally::Tally;
-use super::{health, modes};
+use super::{health, modes, smp};
 use crate::build::{Builder, Series};
 use crate::machine::job::{self, Job, JobFile, Outcome};
 use crate::machine::qemu::{CPU, Machine};
@@ -23,6 +23,10 @@ use std::time::Duration;
 /// Programs that do notice a difference under the module; docs/decouple-abi.md gives the reasons.
 const NOTICE: &[&str] =
     &["cpu-number", "facilities", "local-calls", "signal-frames", "states", "time-namespace", "watchpoints", "xpmem"];
+
+/// A test of the kernel's log, as a line of a script.
+const CLEAN_LOG: &str =
+    "dmesg | grep -E -A 9 -m 1 'BUG|WARNING|Oops|stall' && printf 'not '; echo 'ok the log has no complaint'\n";
 
 /// The module says this on the console before a kexec.
 const STOPPED: &str = "decouple: all compute cores are stopped";
@@ -45,6 +49,11 @@ fn has_mode(name: &str) -> bool {
     !name.ends_with(" shared")
 }
 
+/// The machine of most boots.
+fn small() -> Machine {
+    Machine::new(3, "1G")
+}
+
 /// The tests under one kernel. Each boot has a title, and runs if the filter names it or names none.
 pub struct Tests<'a> {
     builder: Builder<'a>,
@@ -54,22 +63,45 @@ pub struct Tests<'a> {
 }
 
 impl<'a> Tests<'a> {
-    const BOOTS: [&'static str; 6] = ["life", "hardware", "kernel", "programs", "tools", "cells"];
+    const BOOTS: [&'static str; 7] = ["threads", "life", "hardware", "kernel", "programs", "tools", "cells"];
 
     pub fn new(builder: &Builder<'a>, series: Series, guarded: bool, filter: Option<&'a str>) -> Self {
         Self { builder: builder.with_series(series), series, guarded, filter }
     }
 
-    /// Launches, moves, hotplug, KVM, suspend, kexec, a crash, and threads that compute cores cannot run.
+    /// What only the module does for a thread: its states, rseq, blocks of fresh memory, its NUMA node, and the
+    /// frequency of its core.
+    pub fn threads(&self, tally: &mut Tally) -> Result<()> {
+        const TESTS: [&str; 4] = ["module-test", "rseq-test", "fill-test", "node-test"];
+        let Some(title) = self.title("threads") else { return Ok(()) };
+        let programs = compile(&self.builder)?.join("bin");
+        let script = format!(
+            "for test in {}; do (timeout 600 ./$test; echo status $?) >results/$test 2>&1; done\n\
+             sh speed.sh\n\
+             {{ {CLEAN_LOG}echo status 0; }} >>results/speed\n",
+            TESTS.join(" ")
+        );
+        let mut files: Vec<JobFile> = vec![("job.sh".into(), script.into())];
+        files.extend(self.script("speed.sh")?);
+        files.push(("speeds.ko".into(), fs::read(self.builder.test_modules()?.join("speeds.ko"))?));
+        for name in TESTS {
+            files.push((name.to_owned(), fs::read(programs.join(name))?));
+        }
+        let machine = smp::with_two_nodes(3);
+        if let Some(outcome) = self.boot(&title, &machine, "", &files, Duration::from_secs(900), tally)? {
+            self.read(&outcome, &title, &TESTS.map(|name| (name, true)), tally);
+            self.read(&outcome, &title, &[("speed", false)], tally);
+        }
+        Ok(())
+    }
+
+    /// Launches, moves, hotplug, KVM, suspend, kexec, and a crash.
     pub fn life(&self, launches: u64, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("life") else { return Ok(()) };
         let (programs, kernel) = (compile(&self.builder)?.join("bin"), self.builder.vendor_with_module()?);
         let script = format!(
-            "for test in module-test rseq-test; do\n\
-             [ -e /root/life ] || (timeout 600 ./$test; echo status $?) >/root/$test 2>&1\n\
-             done\n\
-             sh life.sh {launches}\n\
-             cp /root/life /root/module-test /root/rseq-test results/\n\
+            "sh life.sh {launches}\n\
+             cp /root/life results/\n\
              grep -q life=crashed /proc/cmdline && echo status 0 >>results/life\n\
              exit 0\n"
         );
@@ -77,7 +109,6 @@ impl<'a> Tests<'a> {
         files.extend(self.script("life.sh")?);
         for (name, path) in [
             ("module-test", programs.join("module-test")),
-            ("rseq-test", programs.join("rseq-test")),
             ("cycles", programs.join("cycles")),
             ("decouple-stress", programs.join("decouple-stress")),
             ("vmlinuz", kernel.vmlinuz),
@@ -87,8 +118,11 @@ impl<'a> Tests<'a> {
         }
         let timeout = Duration::from_secs(1200 + 20 * launches);
         // As on every server, Linux's own pages lie above 4 GiB.
-        let Some(outcome) = self.boot(&title, "5G", "crashkernel=384M", &files, timeout, tally)? else { return Ok(()) };
-        self.read(&outcome, &title, &[("module-test", true), ("rseq-test", true), ("life", false)], tally);
+        let Some(outcome) = self.boot(&title, &Machine::new(3, "5G"), "crashkernel=384M", &files, timeout, tally)?
+        else {
+            return Ok(());
+        };
+        self.read(&outcome, &title, &[("life", false)], tally);
         let name = format!("{title}: compute cores stop before a kexec");
         if self.wants(&name) {
             let stopped = outcome.console.contains(STOPPED).then_some(());
@@ -136,13 +170,11 @@ impl<'a> Tests<'a> {
         files.push(("decouple-test".into(), fs::read(compile(&self.builder)?.join("bin/decouple-test"))?));
         let script = format!(
             "(timeout 600 ./decouple-test; echo status $?) >results/decouple-test 2>&1\n\
-             {{\n{modes}\
-             dmesg | grep -E -A 9 -m 1 'BUG|WARNING|Oops|stall' && printf 'not '; echo 'ok the log has no complaint'\n\
-             echo status 0\n}} >results/modes 2>&1\n\
+             {{\n{modes}{CLEAN_LOG}echo status 0\n}} >results/modes 2>&1\n\
              exit 0\n"
         );
         files.push(("job.sh".into(), script.into()));
-        if let Some(outcome) = self.boot(&title, "1G", "", &files, Duration::from_secs(3600), tally)? {
+        if let Some(outcome) = self.boot(&title, &small(), "", &files, Duration::from_secs(3600), tally)? {
             self.read(&outcome, &title, &[("decouple-test", true), ("modes", false)], tally);
         }
         Ok(())
@@ -159,7 +191,7 @@ impl<'a> Tests<'a> {
             wrong.skip()
         );
         let files = [("job.sh".into(), script.into()), ("ktest".into(), fs::read(self.builder.late_tests()?)?)];
-        if let Some(outcome) = self.boot(&title, "1G", "", &files, Duration::from_secs(900), tally)? {
+        if let Some(outcome) = self.boot(&title, &small(), "", &files, Duration::from_secs(900), tally)? {
             self.read(&outcome, &title, &[("ktest", true)], tally);
             wrong.tell(&title, |name| self.wants(&format!("{title}: {name}")), tally);
         }
@@ -172,7 +204,7 @@ impl<'a> Tests<'a> {
         let (mut files, modes) = modes::job_parts(&self.builder, folder, &|name| has_mode(name) && self.wants(name))?;
         let script = format!("{{\n{modes}echo status 0\n}} >results/modes 2>&1\nexit 0\n");
         files.push(("job.sh".into(), script.into()));
-        if let Some(outcome) = self.boot(&title, "1G", "", &files, modes::time_limit(&files), tally)? {
+        if let Some(outcome) = self.boot(&title, &small(), "", &files, modes::time_limit(&files), tally)? {
             read_suite(&outcome.results().join("modes"), &title, false, &|_| true, tally);
         }
         Ok(())
@@ -204,7 +236,7 @@ impl<'a> Tests<'a> {
                 files.push((name, content));
             }
         }
-        if let Some(outcome) = self.boot(&title, "1G", "", &files, Duration::from_secs(seconds + 300), tally)? {
+        if let Some(outcome) = self.boot(&title, &small(), "", &files, Duration::from_secs(seconds + 300), tally)? {
             self.read(&outcome, &title, &[(boot, false)], tally);
         }
         Ok(())
@@ -230,17 +262,17 @@ impl<'a> Tests<'a> {
         }
     }
 
-    /// Runs a job on three cores. A machine that does not end in order is a failed test, and gives `None`.
+    /// Runs a job with one service core. A machine that does not end in order is a failed test, and gives `None`.
     fn boot(
         &self,
         title: &str,
-        memory: &str,
+        machine: &Machine,
         words: &str,
         files: &[JobFile],
         timeout: Duration,
         tally: &mut Tally,
     ) -> Result<Option<Outcome>> {
-        let outcome = self.with_job(&Machine::new(3, memory), 1, words, files, timeout, |job| {
+        let outcome = self.with_job(machine, 1, words, files, timeout, |job| {
             job::succeed_watched(job, title, |line| {
                 if let Some(progress) = line.and_then(|line| line.strip_prefix("progress: ")) {
                     eprintln!("mk: {title}: {progress}");

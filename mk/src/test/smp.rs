@@ -17,12 +17,23 @@ use std::time::Duration;
 pub type Cores = (u32, u32);
 
 /// The splits that `mk test` without a suite tests.
-pub const SPLITS: &[Cores] = &[(3, 2), WITH_NODES];
+pub const SPLITS: &[Cores] = &[FAR_CORE, WITH_NODES];
 
-/// This machine has two NUMA nodes.
+/// These machines have two NUMA nodes. The second node has the compute core, or two service cores.
+const FAR_CORE: Cores = (3, 2);
 const WITH_NODES: Cores = (4, 4);
-const NUMA: &str = "-object memory-backend-ram,id=near,size=512M -object memory-backend-ram,id=far,size=512M \
-                    -numa node,memdev=near,cpus=0-1 -numa node,memdev=far,cpus=2-3 -numa dist,src=0,dst=1,val=21";
+
+/// A machine with two NUMA nodes. The first node has cores 0 and 1. Each core has a socket of its own, because Linux
+/// warns of a cache that two nodes share.
+pub fn with_two_nodes(cores: u32) -> Machine {
+    let arguments = format!(
+        "-smp sockets={cores} \
+         -object memory-backend-ram,id=near,size=512M -object memory-backend-ram,id=far,size=512M \
+         -numa node,memdev=near,cpus=0-1 -numa node,memdev=far,cpus=2-{} -numa dist,src=0,dst=1,val=21",
+        cores - 1
+    );
+    Machine { extra: arguments.split_whitespace().map(String::from).collect(), ..Machine::new(cores, "1G") }
+}
 
 /// Tests of the NUMA nodes and of the CPUs' interrupts: name and shell command.
 const NODES: &[(&str, &str)] = &[
@@ -70,6 +81,10 @@ pub fn run(
         if service < cores {
             suites.extend(["decouple-test", "decouple-quiet", "decouple-ends"].map(|name| (name, String::new())));
         }
+        let far_core = (cores, service) == FAR_CORE;
+        if far_core {
+            suites.push(("node-test", String::new()));
+        }
         let mut script = String::from("cd /run/job && chmod +x bin/* || exit 1\n");
         let mut files = Vec::new();
         for (name, arguments) in &suites {
@@ -88,9 +103,8 @@ pub fn run(
         }
         script.push_str("sync\nexit 0\n");
         files.push(("job.sh".into(), script.into_bytes()));
-        let extra = if nodes { NUMA.split_whitespace().map(String::from).collect() } else { Vec::new() };
         let job = Job {
-            machine: &Machine { extra, ..Machine::new(cores, "1G") },
+            machine: &if nodes || far_core { with_two_nodes(cores) } else { Machine::new(cores, "1G") },
             system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(service) },
             image: &image,
             keep_image: false,

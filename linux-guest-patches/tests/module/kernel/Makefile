@@ -1,4 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0
 # Modules that tests load. stray.c and edu.c (a link to the port's) make stray accesses.
+# speeds.c is a model of cpufreq's drivers.
 
-obj-m := stray.o edu.o
+obj-m := stray.o edu.o speeds.o
+
+ifeq ($(shell grep -w rdmsrq $(srctree)/arch/x86/include/asm/msr.h),)
+ccflags-y += -DLACKS_RDMSRQ
+endif

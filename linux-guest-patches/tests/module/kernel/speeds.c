@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * A cpufreq driver with the name of a real one, and a model of its register: no emulator has
+ * either. As the real drivers do, it slows a CPU down that goes offline. Only core 1 has the
+ * register. The parameter "tried" is the value that was last written there and replaced again.
+ */
+#include <linux/cpufreq.h>
+#include <linux/kprobes.h>
+#include <linux/module.h>
+#include <asm/cpufeature.h>
+#include <asm/msr.h>
+
+#define CORE	1
+
+static char *name, *feature = "";
+static unsigned int msr;
+static unsigned long value, tried;
+static bool read_only;
+module_param(name, charp, 0444);
+module_param(feature, charp, 0444);
+module_param(msr, uint, 0444);
+module_param(value, ulong, 0644);
+module_param(tried, ulong, 0644);
+module_param(read_only, bool, 0444);
+
+static struct cpufreq_frequency_table states[] = {
+	{ .driver_data = 0, .frequency = 3000000 },
+	{ .driver_data = 1, .frequency = 2500000 },
+	{ .driver_data = 2, .frequency = 1500000 },
+	{ .frequency = CPUFREQ_TABLE_END },
+};
+
+static int begin(struct cpufreq_policy *policy)
+{
+	policy->freq_table = states;
+	return 0;
+}
+
+static int set_state(struct cpufreq_policy *policy, unsigned int index)
+{
+	return 0;
+}
+
+static unsigned long value_online;
+
+static int go_offline(struct cpufreq_policy *policy)
+{
+	if (policy->cpu == CORE)
+		value_online = xchg(&value, 0);
+	return 0;
+}
+
+static int come_online(struct cpufreq_policy *policy)
+{
+	if (policy->cpu == CORE)
+		value = value_online;
+	return 0;
+}
+
+static struct cpufreq_driver driver = {
+	.init		= begin,
+	.verify		= cpufreq_generic_frequency_table_verify,
+	.target_index	= set_state,
+	.offline	= go_offline,
+	.online		= come_online,
+};
+
+static int read_register(unsigned int cpu, u32 number, u64 *read)
+{
+	*read = cpu == CORE ? value : 0;
+	return number == msr ? 0 : -EIO;
+}
+
+static int write_register(unsigned int cpu, u32 number, u64 written)
+{
+	if (number != msr || read_only)
+		return -EIO;
+	if (cpu == CORE)
+		tried = xchg(&value, written);
+	return 0;
+}
+
+static int to_read(struct kprobe *probe, struct pt_regs *regs)
+{
+	regs->ip = (unsigned long)read_register;
+	return 1;
+}
+
+static int to_write(struct kprobe *probe, struct pt_regs *regs)
+{
+	regs->ip = (unsigned long)write_register;
+	return 1;
+}
+
+/* Without a post handler, kprobes may be optimized, and cannot change the instruction pointer. */
+static void after(struct kprobe *probe, struct pt_regs *regs, unsigned long flags)
+{
+}
+
+#ifdef LACKS_RDMSRQ
+#define SAFE_ON_CPU	"msrl_safe_on_cpu"
+#else
+#define SAFE_ON_CPU	"msrq_safe_on_cpu"
+#endif
+
+static struct kprobe reads = {
+	.symbol_name = "rd" SAFE_ON_CPU, .pre_handler = to_read, .post_handler = after
+}, writes = {
+	.symbol_name = "wr" SAFE_ON_CPU, .pre_handler = to_write, .post_handler = after
+}, *probes[] = { &reads, &writes };
+
+static void claim_feature(const char *claimed)
+{
+	unsigned long *features = (unsigned long *)boot_cpu_data.x86_capability;
+
+	assign_bit(X86_FEATURE_CPPC, features, !strcmp(claimed, "cppc"));
+	assign_bit(X86_FEATURE_HW_PSTATE, features, !strcmp(claimed, "hw_pstate"));
+	assign_bit(X86_FEATURE_EST, features, !strcmp(claimed, "est"));
+}
+
+static int __init start(void)
+{
+	int err;
+
+	if (!name)
+		return -EINVAL;
+	strscpy(driver.name, name, sizeof(driver.name));
+	err = register_kprobes(probes, ARRAY_SIZE(probes));
+	if (err)
+		return err;
+	err = cpufreq_register_driver(&driver);
+	if (err)
+		unregister_kprobes(probes, ARRAY_SIZE(probes));
+	else
+		claim_feature(feature);
+	return err;
+}
+module_init(start);
+
+static void __exit end(void)
+{
+	claim_feature("");
+	cpufreq_unregister_driver(&driver);
+	unregister_kprobes(probes, ARRAY_SIZE(probes));
+}
+module_exit(end);
+
+MODULE_DESCRIPTION("A cpufreq driver for the tests of Tacet's module");
+MODULE_LICENSE("GPL");

@@ -1,0 +1,53 @@
+# SPDX-License-Identifier: GPL-2.0
+# The frequency for which a compute core asks at its start, under models of Linux's cpufreq drivers
+# (kernel/speeds.c). The script needs lib.sh, decouple.ko and speeds.ko in the current folder, and
+# appends a line for each check to results/speed.
+results=results/speed
+. ./lib.sh
+model=/sys/module/speeds/parameters
+limit=$cpus/cpu1/cpufreq/scaling_max_freq
+
+# with_driver NAME PARAMETER...: the module starts after the driver, as on a real machine.
+with_driver() {
+	[ ! -e $driver ] || tacet off || return
+	[ ! -e $model ] || rmmod speeds || return
+	log_is_clean && dmesg -C && insmod speeds.ko name="$@" && on
+}
+
+# asks_for MSR VALUE: Linux has tried this write, and core 1 has started with it.
+asks_for() {
+	decouple -c 1 true && dmesg | tail -n 5 && dmesg | grep -q "core 1 .* MSR $1 = $2\$" &&
+		[ "$(cat $model/tried)" = $(($2)) ]
+}
+
+limit_to() { echo "$1" >$limit && soon "[ \$(cat $limit) = $1 ]"; }
+
+# The lowest level becomes the highest, no level is desired, and the energy preference stays.
+hwp() { with_driver intel_pstate msr=0x774 value=0x800c2308 && asks_for 0x774 0x80002323; }
+cppc() {
+	with_driver amd-pstate-epp feature=cppc msr=0xc00102b3 value=0x802013a6 &&
+		asks_for 0xc00102b3 0x8000a6a6
+}
+ratio() { with_driver intel_cpufreq msr=0x199 value=0x800 && asks_for 0x199 0x1e00; }
+turbo() { with_driver acpi-cpufreq feature=est msr=0x199 value=0x2400 && asks_for 0x199 0x2400; }
+later_limit() {
+	with_driver acpi-cpufreq feature=hw_pstate msr=0xc0010062 value=2 && limit_to 2500000 &&
+		asks_for 0xc0010062 0x1
+}
+moved() {
+	with_driver intel_pstate msr=0x774 value=0x2308 && echo 0x2008 >$model/value &&
+		echo 0 >$cpus/cpu1/online && asks_for 0x774 0x2020 && echo 1 >$cpus/cpu1/online
+}
+warns() {
+	with_driver "$@" && decouple -c 1 true && dmesg | grep "may be slow.* under $1" &&
+		! dmesg | grep MSR
+}
+
+check "a core asks HWP for its highest level" hwp
+check "a core asks CPPC for its highest level" cppc
+check "without HWP a core asks for the highest ratio" ratio
+check "a core at a turbo frequency keeps it" turbo
+check "a core obeys a limit that was set after the module's start" later_limit
+check "a core that the administrator has taken offline is fast, too" moved
+check "the log warns of an unknown driver" warns pcc-cpufreq
+check "the log warns of a register that cannot be written" warns intel_pstate msr=0x774 read_only=1
