@@ -104,6 +104,11 @@ pub enum Error {
     NoneDecoupled { process: Process },
     #[error("thread {tid} of {process} is not decoupled")]
     NotDecoupled { process: Process, tid: i32 },
+    #[error(
+        "Linux cannot leave the core: its other CPUs have too few interrupt vectors for the devices; \
+         keep more service cores (tacet on --cores LIST)"
+    )]
+    TooFewVectors,
     #[error("the reservation's holder, PID {0}, is gone, and its cores with it")]
     ReservationGone(i32),
     #[error("cannot use the reservation of {holder}: {reason}")]
@@ -161,6 +166,7 @@ impl Error {
             Error::NotPermitted { .. } => libc::EPERM,
             Error::Already { .. } => libc::EALREADY,
             Error::NoneDecoupled { .. } | Error::NotDecoupled { .. } | Error::NotReserved(_) => libc::ENOENT,
+            Error::TooFewVectors => libc::ENOSPC,
             Error::State { .. } => libc::EIO,
             Error::Device(source)
             | Error::Reservation { reason: source, .. }

@@ -220,6 +220,7 @@ pub fn explain(what: &'static str, error: io::Error, sysfs: &Sysfs, target: Targ
             Error::Already { process: sysfs.process(pid), tid, core: machine.core_of(tid).map(|core| core.core) }
         }
         Some(libc::ENOENT) => Error::NotDecoupled { process: sysfs.process(pid), tid },
+        Some(libc::ENOSPC) => Error::TooFewVectors,
         Some(libc::ENODEV | libc::EINVAL) => {
             let asked = CoreList::new(core.into_iter().collect()).unwrap_or_default();
             match machine.check(&asked) {

@@ -142,6 +142,7 @@ fn what_the_driver_refuses_is_put_into_words() {
         said(libc::EPERM, Target::Main(50)),
         "not permitted to act on PID 50 (solver), which belongs to user 1000: it needs the same user or CAP_SYS_PTRACE"
     );
+    assert!(said(libc::ENOSPC, Target::Main(50)).ends_with("keep more service cores (tacet on --cores LIST)"));
     assert!(said(libc::ENOMEM, Target::Main(50)).starts_with("the driver refused to decouple: "));
 }
 

@@ -40,6 +40,7 @@ static void free_cores(void)
 
 	for_each_possible_cpu(cpu)
 		decouple_free_seat(decouple_cores[cpu].seats);
+	decouple_bells_exit();
 	kvfree(decouple_cores);
 }
 
@@ -59,7 +60,7 @@ static int __init start(void)
 		pr_err("decouple: not started: %s\n", reason);
 		return -ENODEV;
 	}
-	err = decouple_find_hidden() ?: decouple_launch_init();
+	err = decouple_check_bells() ?: decouple_find_hidden() ?: decouple_launch_init();
 	if (err)
 		goto out_own;
 	err = decouple_make_cores();

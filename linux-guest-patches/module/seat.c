@@ -1,56 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Seats: one for each core, with the interrupt by which the core wakes its thread's Linux
- * context. A seat's thread lends its address space to the core.
+ * Seats: one for each core. A seat's thread lends its address space to the core.
  */
 #include <linux/cpumask.h>
-#include <linux/interrupt.h>
-#include <linux/irq.h>
-#include <linux/irqdomain.h>
 #include <linux/module.h>
 #include <linux/slab.h>
 #ifdef HAS_EXEC_STATE
 #include <linux/sched/exec_state.h>
 #endif
-#include <asm/apic.h>
-#include <asm/hw_irq.h>
-#include <asm/irqdomain.h>
 #include "decouple.h"
-
-static irqreturn_t rung(int irq, void *data)
-{
-	struct decouple_seat *seat = data;
-
-	rcuwait_wake_up(&seat->wait);
-	return IRQ_HANDLED;
-}
-
-/* Allocates an interrupt vector of Linux that no device uses. */
-static int make_bell(struct decouple_seat *seat)
-{
-	struct irq_alloc_info info = { };
-	int irq, err;
-
-	irq = __irq_domain_alloc_irqs(x86_vector_domain, -1, 1, NUMA_NO_NODE, &info, false, NULL);
-	if (irq < 0)
-		return irq;
-	irq_set_handler(irq, handle_edge_irq);
-	err = request_irq(irq, rung, IRQF_NO_THREAD, "decouple", seat);
-	if (err)
-		irq_dispose_mapping(irq);
-	else
-		seat->irq = irq;
-	return err;
-}
 
 void decouple_free_seat(struct decouple_seat *seat)
 {
 	if (!seat)
 		return;
-	if (seat->irq) {
-		free_irq(seat->irq, seat);
-		irq_dispose_mapping(seat->irq);
-	}
+	decouple_remove_bell(seat);
 	kfree(seat);
 }
 
@@ -66,8 +30,10 @@ int decouple_add_seat(struct decouple_core *core)
 		return -ENOMEM;
 	seat->core = core;
 	rcuwait_init(&seat->wait);
-	err = decouple_prepare_core(seat) ?: make_bell(seat);
+	err = decouple_prepare_core(seat) ?: decouple_add_bell(seat);
 	if (err) {
+		pr_warn("decouple: core %u cannot be a compute core: no memory, or no interrupt vector (error %d)\n",
+			core->number, err);
 		decouple_free_seat(seat);
 		return err;
 	}

@@ -177,6 +177,12 @@ int decouple_guard_launch(void);
 void decouple_guard_withdraw(void);
 bool decouple_is_guarded(void);
 
+/* bell.c */
+int decouple_check_bells(void);
+int decouple_add_bell(struct decouple_seat *seat);
+void decouple_remove_bell(struct decouple_seat *seat);
+void decouple_bells_exit(void);
+
 /* speed.c */
 int decouple_speed_init(void);
 void decouple_speed_exit(void);

@@ -91,6 +91,27 @@ patches() {
 	pkill -x yes
 }
 
+# Each call comes after its context has gone to sleep. A timer would wake the context, too, but not
+# from a hardware interrupt, which the trace marks with an h.
+one_bell() {
+	trace=/sys/kernel/tracing
+	calls='import os
+for _ in range(30):
+    sum(range(100000))
+    os.getppid()'
+	! insmod decouple.ko bells=0 && dmesg | grep 'bells=0: choose' || return
+	insmod decouple.ko bells=1 && [ "$(grep -c decouple /proc/interrupts)" = 1 ] || return
+	mount -t tracefs none $trace 2>/dev/null
+	echo 1 >$trace/events/sched/sched_waking/enable
+	decouple -c 1 python3 -c "$calls" &
+	first=$!
+	decouple -c 2 python3 -c "$calls" &
+	wait $! && wait $first && echo 0 >$trace/events/enable && tacet off || return
+	for pid in $first $!; do
+		[ "$(grep -c " d.[hH].*sched_waking: .* pid=$pid " $trace/trace)" -ge 30 ] || return
+	done
+}
+
 no_kprobes() {
 	insmod decouple.ko kprobes=0 && dmesg | grep 'no kprobe on x64_sys_call' &&
 		decouple python3 -c 'import os; assert all(os.getppid() for _ in range(100))' &&
@@ -161,6 +182,7 @@ case $(cat /proc/cmdline) in
 	else
 		check "KVM's guests run beside decoupled threads, in one, and after tacet off" kvm
 	fi
+	check 'two cores share one interrupt vector' one_bell
 	check 'Linux can patch its code after tacet off' patches
 	check 'the module finds all functions of Linux' eval "! dmesg | grep 'no kprobe on'"
 	case $(uname -r) in
