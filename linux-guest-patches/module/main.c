@@ -84,6 +84,7 @@ static int __init start(void)
 	err = decouple_sysfs_init() ?: decouple_make_device();
 	if (err)
 		goto out_sysfs;
+	decouple_log_pool();
 	pr_info("decouple: level of trust: %s\n", decouple_trust());
 	return 0;
 

@@ -288,6 +288,11 @@ int decouple_pool_init(void)
 	return err;
 }
 
+void decouple_log_pool(void)
+{
+	pr_info("decouple: compute cores on demand: %*pbl\n", cpumask_pr_args(&pool));
+}
+
 /* Gives all borrowed cores back to Linux, and stops the others. No thread is decoupled any more. */
 void decouple_pool_exit(void)
 {

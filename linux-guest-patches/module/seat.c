@@ -32,8 +32,6 @@ int decouple_add_seat(struct decouple_core *core)
 	rcuwait_init(&seat->wait);
 	err = decouple_prepare_core(seat) ?: decouple_add_bell(seat);
 	if (err) {
-		pr_warn("decouple: core %u cannot be a compute core: no memory, or no interrupt vector (error %d)\n",
-			core->number, err);
 		decouple_free_seat(seat);
 		return err;
 	}

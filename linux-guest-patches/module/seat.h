@@ -157,6 +157,7 @@ void decouple_threads_exit(void);
 
 /* pool.c */
 int decouple_pool_init(void);
+void decouple_log_pool(void);
 void decouple_pool_exit(void);
 int decouple_take_cpu(unsigned int cpu);
 void decouple_give_back(void);

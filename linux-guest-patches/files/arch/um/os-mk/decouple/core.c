@@ -337,6 +337,8 @@ int __init decouple_make_cores(void)
 	decouple_cores = cores;
 	cpus_read_unlock();
 
-	pr_info("decouple: %u compute cores\n", count);
+	/* The module has none yet: its pool takes cores from Linux later. */
+	if (count)
+		pr_info("decouple: %u compute cores\n", count);
 	return 0;
 }
