@@ -11,7 +11,7 @@ limit=$cpus/cpu1/cpufreq/scaling_max_freq
 with_driver() {
 	[ ! -e $driver ] || tacet off || return
 	[ ! -e $model ] || rmmod speeds || return
-	log_is_clean && dmesg -C && insmod speeds.ko name="$@" && on
+	log_is_clean && dmesg -C && insmod speeds.ko name="$@" && on 2>/tmp/warned
 }
 
 # asks_for MSR VALUE: Linux has tried this write, and core 1 has started with it.
@@ -39,15 +39,19 @@ moved() {
 		echo 0 >$cpus/cpu1/online && asks_for 0x774 0x2020 && echo 1 >$cpus/cpu1/online
 }
 warns() {
-	with_driver "$@" && decouple -c 1 true && dmesg | grep "may be slow.* under $1" &&
-		! dmesg | grep MSR
+	with_driver "$@" && grep "^tacet: warning: .*may be slow.* under $1" /tmp/warned &&
+		decouple -c 1 true && ! dmesg | grep MSR
 }
+reports() { tacet report | grep "^speed: .*$1"; }
 
 check "a core asks HWP for its highest level" hwp
+check "tacet on does not warn then" test ! -s /tmp/warned
+check "tacet report knows the driver" reports 'highest frequency that intel_pstate'
 check "a core asks CPPC for its highest level" cppc
 check "without HWP a core asks for the highest ratio" ratio
 check "a core at a turbo frequency keeps it" turbo
 check "a core obeys a limit that was set after the module's start" later_limit
 check "a core that the administrator has taken offline is fast, too" moved
-check "the log warns of an unknown driver" warns pcc-cpufreq
-check "the log warns of a register that cannot be written" warns intel_pstate msr=0x774 read_only=1
+check "tacet on warns of an unknown driver" warns pcc-cpufreq
+check "tacet report warns of it, too" reports 'may be slow under pcc-cpufreq'
+check "tacet on warns of a register that cannot be written" warns intel_pstate msr=0x774 read_only=1
