@@ -2,7 +2,7 @@
 . "$(dirname "$0")/lib.sh"
 
 if grep -q vvar_vclock /proc/self/maps && criu --version | grep -q 'Version: 3'; then
-    echo "# not tested: Debian 12's CRIU does not know the vDSO of this Linux"
+    ok "a decoupled process is saved and restored # SKIP Debian 12's CRIU does not know the vDSO of this Linux"
     exit 0
 fi
 

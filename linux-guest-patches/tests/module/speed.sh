@@ -49,6 +49,7 @@ was_offline() {
 }
 reports() { tacet report | grep "^speed: .*$1"; }
 
+echo 1..13 >>$results
 check "a core asks HWP for its highest level" hwp
 check "tacet on does not warn then" test ! -s /tmp/warned
 check "tacet report knows the driver" reports 'highest frequency that intel_pstate'
@@ -61,3 +62,4 @@ check "the log warns of a core that was offline before tacet on" was_offline
 check "tacet on warns of an unknown driver" warns pcc-cpufreq
 check "tacet report warns of it, too" reports 'may be slow under pcc-cpufreq'
 check "tacet on warns of a register that cannot be written" warns intel_pstate msr=0x774 read_only=1
+check "the log has no complaint" log_is_clean

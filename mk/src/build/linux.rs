@@ -36,6 +36,39 @@ impl Checker {
     }
 }
 
+/// The configurations of the guest Linux. Each has a kernel tree of its own.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Flavor {
+    /// The kernel that users get.
+    Full,
+    /// A kernel for QEMU's virtio devices alone, which is quick to build.
+    Small,
+    /// The full kernel without modules, and with a checker.
+    Checked(Checker),
+}
+
+impl Flavor {
+    /// The configuration, from the files in `patches`. Later lines override earlier ones.
+    fn config(self, patches: &Path) -> Result<String> {
+        let read = |name| fs::read_to_string(patches.join(name));
+        // `uname -r` tells the release: on a kept disk, each finds its own modules.
+        let release = format!("CONFIG_LOCALVERSION=\"-tacet-{}\"\n", env!("CARGO_PKG_VERSION"));
+        Ok(match self {
+            Self::Full => debian_config()? + &read("config")? + &release,
+            Self::Small => read("config-small")? + &release,
+            Self::Checked(checker) => without_modules(&Self::Full.config(patches)?) + &read(checker.config())?,
+        })
+    }
+
+    fn tree_key(self) -> Key {
+        Key::new(match self {
+            Self::Full => "linux tree 3",
+            Self::Small => "config-small",
+            Self::Checked(checker) => checker.config(),
+        })
+    }
+}
+
 /// The paths of the built files.
 pub struct Linux {
     /// Linux's ELF with symbols. Of the debug information it has only the table by which gdb finds
@@ -58,11 +91,11 @@ impl Linux {
     }
 }
 
-/// Builds Linux, or finds it built. Linux with a checker has a kernel tree of its own.
-pub fn build(tree: &Tree, cache: &Cache, checker: Option<Checker>) -> Result<Linux> {
-    let folder = match tree.built("linux").filter(|_| checker.is_none()) {
+/// Builds Linux, or finds it built.
+pub fn build(tree: &Tree, cache: &Cache, flavor: Flavor) -> Result<Linux> {
+    let folder = match tree.built("linux").filter(|_| flavor == Flavor::Full) {
         Some(folder) => folder,
-        None => compile(tree, cache, checker)?,
+        None => compile(tree, cache, flavor)?,
     };
     let [vmlinux, config, modules, sparse] =
         ["vmlinux", "config", "lib/modules", "sparse"].map(|name| folder.join(name));
@@ -77,18 +110,11 @@ pub fn source_version() -> Result<String> {
     Ok(format!("{} {:?}", tarball.len(), tarball.modified()?))
 }
 
-fn compile(tree: &Tree, cache: &Cache, checker: Option<Checker>) -> Result<PathBuf> {
+fn compile(tree: &Tree, cache: &Cache, flavor: Flavor) -> Result<PathBuf> {
     let patches = tree.root().join("linux-guest-patches");
     let source = source_version()?;
-    let debian = debian_config()?;
-    // `uname -r` tells the release: on a kept disk, each finds its own modules.
-    let release = format!("CONFIG_LOCALVERSION=\"-tacet-{}\"\n", env!("CARGO_PKG_VERSION"));
-    let own = fs::read_to_string(patches.join("config"))? + &release;
-    let extra = checker.map_or(Ok(String::new()), |checker| fs::read_to_string(patches.join(checker.config())))?;
-    let tree_key = Key::new(checker.map_or("linux tree 3", Checker::config)).text(&source);
-    // Later lines override earlier ones.
-    let all = debian + &own;
-    let config = if checker.is_some() { without_modules(&all) } else { all } + &extra;
+    let config = flavor.config(&patches)?;
+    let tree_key = flavor.tree_key().text(&source);
     let key = Key::new("linux 5")
         .text(&source)
         .path(&patches.join("patches"))?
@@ -104,7 +130,7 @@ fn compile(tree: &Tree, cache: &Cache, checker: Option<Checker>) -> Result<PathB
             step.done();
             Ok(())
         })?;
-        make(tree, cache, &config, &source_tree.join("linux"), out)
+        make(tree, cache, flavor, &config, &source_tree.join("linux"), out)
     })
 }
 
@@ -115,10 +141,11 @@ pub fn without_modules(config: &str) -> String {
     config.lines().map(off).collect()
 }
 
-fn make(tree: &Tree, cache: &Cache, config: &str, source: &Path, out: &Path) -> Result<()> {
+fn make(tree: &Tree, cache: &Cache, flavor: Flavor, config: &str, source: &Path, out: &Path) -> Result<()> {
     // The step's name leads to the time that it took the last time.
     let mut step = match source.join("vmlinux").exists() {
         true => Step::begin(cache, "changes of Linux for Tacet", 60)?,
+        false if flavor == Flavor::Small => Step::begin(cache, "a small guest Linux", 400)?.guess_lines(1100),
         false => Step::begin(cache, "Linux for Tacet", 1500)?.guess_lines(5100),
     };
     let patches = tree.root().join("linux-guest-patches");

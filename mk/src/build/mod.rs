@@ -42,7 +42,7 @@ pub use disk::{command_line as disk_command_line, make as make_disk};
 pub use iso::{check_command_line, make as make_iso, make_for_linux as make_linux_iso};
 pub use kernel::{CheckedKernel, Kernel, Toolchain};
 pub use kernels::Kernels;
-pub use linux::{Checker, Linux, debian_config};
+pub use linux::{Checker, Flavor, Linux, debian_config};
 pub use load::Load;
 pub use meter::Meter;
 pub use netboot::{
@@ -80,7 +80,7 @@ fn unpack(step: &mut Step, packages: &Path, into: &Path) -> Result<()> {
 pub struct Builder<'a> {
     tree: &'a Tree,
     cache: Cache,
-    checker: Option<Checker>,
+    flavor: Flavor,
     series: Series,
     has_manager: bool,
 }
@@ -88,17 +88,23 @@ pub struct Builder<'a> {
 impl<'a> Builder<'a> {
     /// A builder for `tree`.
     pub fn new(tree: &'a Tree) -> Self {
-        Self { tree, cache: Cache::new(tree.cache()), checker: None, series: Series::default(), has_manager: true }
+        Self {
+            tree,
+            cache: Cache::new(tree.cache()),
+            flavor: Flavor::Full,
+            series: Series::default(),
+            has_manager: true,
+        }
     }
 
-    /// A builder whose Linux, and everything that contains it, has this `checker` built in.
-    pub fn with_checker(&self, checker: Option<Checker>) -> Self {
-        Self { checker, ..Self::new(self.tree) }
+    /// A builder whose Linux, and everything that contains it, is of this flavor.
+    pub fn with_flavor(&self, flavor: Flavor) -> Self {
+        Self { flavor, ..Self::new(self.tree) }
     }
 
     /// Whether Linux for Tacet has a checker built in.
     pub fn has_checker(&self) -> bool {
-        self.checker.is_some()
+        matches!(self.flavor, Flavor::Checked(_))
     }
 
     /// A builder whose vendor Linux, and everything that contains it, is of this series.
@@ -128,7 +134,7 @@ impl<'a> Builder<'a> {
 
     /// Linux for Tacet.
     pub fn linux(&self) -> Result<Linux> {
-        linux::build(self.tree, &self.cache, self.checker)
+        linux::build(self.tree, &self.cache, self.flavor)
     }
 
     /// The programs for the inside of the image.
@@ -209,7 +215,8 @@ impl<'a> Builder<'a> {
     /// The root file system with additional packages of Debian's.
     pub fn image_with(&self, packages: &[String]) -> Result<PathBuf> {
         let linux = self.linux()?;
-        self.image_of(packages, Some(&linux.modules))
+        // The small kernel has no modules, so it shares the image of Debian's kernel.
+        self.image_of(packages, (self.flavor != Flavor::Small).then_some(&linux.modules))
     }
 
     /// The root file system for Debian's own kernel alone. It does not need Linux for Tacet, which

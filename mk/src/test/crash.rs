@@ -38,7 +38,7 @@ const CASES: &[Case] = &[
 ];
 
 const BEFORE: &str = "decouple -c 2 sh -c 'while :; do :; done' &
-until [ -s /sys/kernel/decouple/core2/tid ]; do sleep 0.1; done
+until grep -qx $! /sys/kernel/decouple/core2/tid; do sleep 0.1; done
 echo 'the last words' >/dev/kmsg
 sync
 CRASH

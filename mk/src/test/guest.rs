@@ -18,6 +18,7 @@ use std::io::Write;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 /// Time limit of all suites together; each suite also has its own.
@@ -80,10 +81,20 @@ const SUITES: &[(&str, &str, bool)] = &[
     ("tables-test", "tables", true),
     ("tables-test-decoupled", "tables, decoupled", true),
     ("tables-test-crowd", "tables", true),
-    ("tools", "decouple", false),
-    ("modes", "modes", false),
     ("log", "linux", false),
 ];
+
+/// The suites that need the full configuration, in the same form.
+const FULL_SUITES: &[(&str, &str, bool)] = &[("tools", "decouple", false), ("modes", "modes", false)];
+
+/// More tests for the first boot.
+#[derive(Default)]
+struct Extra {
+    files: Vec<JobFile>,
+    script: String,
+    /// In the form of [`SUITES`].
+    suites: Vec<(&'static str, &'static str, bool)>,
+}
 
 /// What Linux's log says where Linux itself, or a checker that it was built with, found a fault in Linux.
 pub const COMPLAINTS: &str = "BUG:|WARNING:|INFO: (task|rcu)|detected stall|soft lockup|hard LOCKUP|recursive locking|circular locking|inconsistent lock|suspicious|UBSAN:";
@@ -93,22 +104,46 @@ const EXPECTED: &str = "WARNING: .* at mm/memory.c:.* do_wp_page";
 
 /// Runs the tests whose name contains `filter`.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
-    let root = builder.tree().root();
+    let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
+    let folder = builder.tree().root().join("linux-guest-patches/tests/modes");
+    let (mut files, modes) = modes::job_parts(builder, &folder, &|_| true)?;
+    let mut script = String::from("(timeout 2700 sh decouple/run.sh bin; echo status $?) >results/tools 2>&1\n");
+    let mut suites = FULL_SUITES.to_vec();
+    for release in released(builder, &mut files, tally)? {
+        script.push_str(&format!(
+            "chmod -R a+rx . && (BIN=$PWD/bin timeout 900 sh decouple/released.sh {release} $PWD/{release}; echo status $?) >results/{release} 2>&1\n"
+        ));
+        suites.push((release, "released", false));
+    }
+    script.push_str(&format!("{{\n{modes}echo status 0\n}} >results/modes 2>&1\n"));
+    boot_twice(builder, Extra { files, script, suites }, filter, tally)?;
     let programs = compile(builder)?;
+    configuration::run(builder, &wanted, tally)?;
+    giant::run(builder, &programs, &wanted, tally)?;
+    smp::run(builder, &programs, smp::SPLITS, &wanted, tally)
+}
+
+/// Runs the part of these tests for which the small configuration is enough.
+pub fn basic(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
+    boot_twice(builder, Extra::default(), filter, tally)
+}
+
+fn boot_twice(builder: &Builder, extra: Extra, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
+    let root = builder.tree().root();
     let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
     let name = "linux: sparse finds nothing in the port's sources";
     if wanted(name) {
         let found = fs::read_to_string(builder.linux()?.sparse)?;
         tally.record(name, if found.is_empty() { Ok(()) } else { Err(anyhow::anyhow!("{found}")) });
     }
+    let programs = compile(builder)?;
     // A disk of its own, which stays between the two boots.
     let folder = tempfile::tempdir_in(builder.cache().work("guest-tests")?)?;
     let disk = folder.path().join("disk.ext4");
     disk::copy(&builder.image()?, &disk)?;
     let port = serve_greeting()?;
-    let (mut files, modes) = modes::job_parts(builder, &root.join("linux-guest-patches/tests/modes"), &|_| true)?;
-    let released = released(builder, &mut files, tally)?;
-    files.push(("job.sh".into(), first_script(port, &modes, &released).into_bytes()));
+    let mut files = extra.files;
+    files.push(("job.sh".into(), first_script(port, &extra.script).into_bytes()));
     for folder in [&programs.join("bin"), &root.join("decouple/tests/guest")] {
         for entry in fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))? {
             let path = entry?.path();
@@ -149,19 +184,14 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
             if outcome.exit == 1 { Ok(()) } else { Err(anyhow::anyhow!("QEMU ended with {}", outcome.exit)) },
         );
     }
-    for (suite, title, planned) in SUITES {
+    for (suite, title, planned) in SUITES.iter().chain(&extra.suites) {
         read_suite(&outcome.results().join(suite), title, *planned, &wanted, tally);
-    }
-    for release in released {
-        read_suite(&outcome.results().join(release), "released", false, &wanted, tally);
     }
     let name = "linux: files survive a reboot, and gossip-mgr starts once it is configured";
     if wanted(name) {
         tally.record(name, boot(&[("job.sh".into(), SECOND_SCRIPT.as_bytes().to_vec())]).map(drop));
     }
-    configuration::run(builder, &wanted, tally)?;
-    giant::run(builder, &programs, &wanted, tally)?;
-    smp::run(builder, &programs, smp::SPLITS, &wanted, tally)
+    Ok(())
 }
 
 /// Adds the commands of earlier releases to the files, a folder for each. Returns the releases that could be built.
@@ -188,7 +218,7 @@ exit 1
 ";
 
 /// The script of the first boot. Each suite's output ends with the line `status N`.
-fn first_script(port: u16, modes: &str, released: &[&str]) -> String {
+fn first_script(port: u16, extra: &str) -> String {
     let mut script = String::from(
         "cd /run/job && chmod +x bin/* && head -c 3000000 /dev/urandom >/root/kept && (cd /root && sha256sum kept >kept.sum) || exit 1\n\
          ! gossip-mgr status 2>/dev/null && printf '[advice]\\ninterval_s = 5\\n' >/etc/gossip-mgr.toml || exit 1\n\
@@ -201,7 +231,6 @@ fn first_script(port: u16, modes: &str, released: &[&str]) -> String {
          (timeout 900 bin/turns-test; echo status $?) >results/turns-test 2>&1\n\
          (timeout 900 bin/decouple-stress 8; s=$?; [ $s = 0 ] || printf 'not '; echo 'ok random attaches, detaches, signals and kills'; echo status $s) >results/stress 2>&1\n\
          (timeout 900 bin/decouple-fuzz 5000; s=$?; [ $s = 0 ] || printf 'not '; echo 'ok what a user calls reaches no other user'; echo status $s) >results/fuzz 2>&1\n\
-         (timeout 2700 sh decouple/run.sh bin; echo status $?) >results/tools 2>&1\n\
          (timeout 900 bin/tables-test; echo status $?) >results/tables-test 2>&1\n\
          (timeout 900 decouple bin/tables-test; echo status $?) >results/tables-test-decoupled 2>&1\n\
          (timeout 900 bin/tables-test crowd; echo status $?) >results/tables-test-crowd 2>&1\n\
@@ -216,12 +245,7 @@ fn first_script(port: u16, modes: &str, released: &[&str]) -> String {
     );
     script.push_str(&format!("check 'TCP reaches the outside' '{}'\n", fetch.replace('\'', "'\\''")));
     script.push_str("echo status 0\n} >results/programs 2>&1\n");
-    for release in released {
-        script.push_str(&format!(
-            "chmod -R a+rx . && (BIN=$PWD/bin timeout 900 sh decouple/released.sh {release} $PWD/{release}; echo status $?) >results/{release} 2>&1\n"
-        ));
-    }
-    script.push_str(&format!("{{\n{modes}echo status 0\n}} >results/modes 2>&1\n"));
+    script.push_str(extra);
     script.push_str(&format!(
         "(dmesg | grep -v '{EXPECTED}' | grep -E -A 3 '{COMPLAINTS}' && printf 'not '; echo 'ok its log has no complaint'; echo status 0) >results/log\n"
     ));
@@ -231,8 +255,13 @@ fn first_script(port: u16, modes: &str, released: &[&str]) -> String {
 
 /// Compiles the test programs, and returns a folder with them in its folder `bin`.
 pub fn compile(builder: &Builder) -> Result<PathBuf> {
-    let folder = builder.cache().work("guest-tests")?;
+    // Most boots ask for the programs.
+    static COMPILED: OnceLock<PathBuf> = OnceLock::new();
+    if let Some(folder) = COMPILED.get() {
+        return Ok(folder.clone());
+    }
     let root = builder.tree().root();
+    let folder = builder.cache().work_for(root, "guest-tests")?;
     let bin = folder.join("bin");
     fs::create_dir_all(&bin)?;
     let tests = root.join("linux-guest-patches/tests");
@@ -265,7 +294,7 @@ pub fn compile(builder: &Builder) -> Result<PathBuf> {
     let mut command = Command::new("sh");
     command.arg(root.join("decouple/tests/guest/build.sh")).arg(&bin).env("LIBDECOUPLE", &builder.tools()?.folder);
     must(&mut command, "decouple/tests/guest/build.sh")?;
-    Ok(folder)
+    Ok(COMPILED.get_or_init(|| folder).clone())
 }
 
 fn must(command: &mut Command, what: &str) -> Result<()> {

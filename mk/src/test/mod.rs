@@ -45,91 +45,21 @@ mod session;
 mod size;
 mod smp;
 mod steps;
+mod suite;
 mod systemd;
 mod tally;
 mod torture;
 mod upgrade;
 
-use crate::build::{Builder, Checker, Series};
+use crate::build::{Builder, Checker, Flavor, Series};
 use crate::machine::split::Split;
 use anyhow::{Result, bail};
-use clap::ValueEnum;
 use host::Crates;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Instant;
+use suite::{Suite, Tier};
 use tally::Tally;
-
-/// Tests of one kind.
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Suite {
-    /// Unit and integration tests of the crates but gossip-mgr's, on this machine
-    Host,
-    /// Tests of the node manager: its protocols in the simulator, real daemons, and one that
-    /// systemd runs in QEMU
-    Gossip,
-    /// Tests of the kernel's pure parts under Miri (rustup's nightly with the component miri)
-    Miri,
-    /// The microkernel's tests, in QEMU with 1, 2 and 4 cores; its limits; bad boots
-    Kernel,
-    /// Other machines: GRUB by BIOS and UEFI, 80 cores, 64 GiB, x2APIC, disks and network cards of
-    /// real machines
-    Boot,
-    /// Random system calls; see --calls and --seed
-    Fuzz,
-    /// Not part of everything: random calls of an ordinary user to /dev/decouple and /dev/xpmem, beside another
-    /// user's ranks; see --calls and --seed
-    Driver,
-    /// Not part of everything: Linux's semantic patches look for faults in the port and the module
-    Coccinelle,
-    /// Bad input of mk, and command lines of earlier releases
-    Input,
-    /// Not part of everything: programs on eight nodes survive random faults; see --faults and
-    /// --seed
-    Jobs,
-    /// Four nodes of the last release are upgraded one by one while a job runs on them
-    Upgrade,
-    /// Not part of everything: Slurm on two nodes, which gives cores to jobs, and drains a hot node
-    Cluster,
-    /// Not part of everything: an installation from a stick onto a disk, and an upgrade to a broken kernel
-    Install,
-    /// Not part of everything: a program computes with AMX's tiles, in an emulator that is built for it
-    Amx,
-    /// Not part of everything: Linux on many service cores under load; see --cores, --service and --seconds
-    Torture,
-    /// Linux on Tacet, unmodified programs in it, and decoupling
-    Guest,
-    /// Not part of everything: Linux on --service of --cores cores, which `guest` has with 3 and 4 cores
-    Smp,
-    /// Tacet's module in Debian's own kernels: threads, launches, hotplug, KVM, suspend, kexec, SMT, machine checks,
-    /// the microkernel's tests of user mode, programs in all modes, the commands, and cells. Only `threads` is part
-    /// of everything. See --kernel, --launches, --changes and --guarded
-    Module,
-    /// Not part of everything: stray accesses of Linux and of a device meet the guard, by SVM and on Bochs by VMX. See
-    /// --kernel
-    Guard,
-    /// Not part of everything: the module flushes by AMD's INVLPGB, in an emulator that is built for it. See --kernel
-    Broadcast,
-    /// Not part of everything: the Debian packages, on a machine with Secure Boot that has nothing else of Tacet's
-    Package,
-    /// Not part of everything: a first session with the packages, under the meter; writes out/session.svg
-    Session,
-    /// Short measurements: decoupled ranks meet nothing, and a program is compared
-    Noise,
-}
-
-const ALL: &[Suite] = &[
-    Suite::Host,
-    Suite::Gossip,
-    Suite::Upgrade,
-    Suite::Miri,
-    Suite::Kernel,
-    Suite::Fuzz,
-    Suite::Boot,
-    Suite::Input,
-    Suite::Guest,
-    Suite::Module,
-    Suite::Noise,
-];
 
 const TILES: &str = "amx: a program that has asked for tiles has its own wherever it runs";
 
@@ -139,11 +69,13 @@ const FUZZ: &str = "fuzz: random calls break nothing";
 #[derive(clap::Args)]
 #[command(mut_arg("cores", |cores| cores.default_value("4")), mut_arg("service", |service| service.default_value("4")))]
 #[command(after_help = "\
-Prints one line for each test, then `N passed, N failed` alone on a line. Exit status: 0 if none failed, 1 if one did, \
+Prints one line for each test, each suite's time, `N skipped`, and then `N passed, N failed` alone on a line. Exit status: 0 if none failed, 1 if one did, \
 2 if the tests could not be run.
 
 Examples:
-  mk test                 everything
+  mk test --quick         the suites that boot nothing
+  mk test                 the suites that CI runs
+  mk test --all           every suite, for hours
   mk test host            one suite
   mk test host acpi       the tests of a suite whose name contains `acpi`
   mk test fuzz --calls 100000000 --seed 7
@@ -163,6 +95,12 @@ pub struct Arguments {
     /// Only tests whose name contains this (kernel: only the test of exactly this name, if there is
     /// one)
     name: Option<String>,
+    /// Only the suites that boot nothing
+    #[arg(long, conflicts_with_all = ["suite", "programs", "all"])]
+    quick: bool,
+    /// Every suite, and the module under two kernels
+    #[arg(long, conflicts_with_all = ["suite", "programs"])]
+    all: bool,
     /// Instead of a suite: run every C and Python program and every shell script of this folder in
     /// Linux on Tacet, in four modes: undecoupled, decoupled, with all threads on one compute core,
     /// and moved to and fro. A C program that includes mpi.h runs as two ranks. Exit status 0 passes.
@@ -215,39 +153,58 @@ impl Arguments {
         self.split.check()
     }
 
+    /// A suite that is asked for by name runs whole, as in the last tier.
+    fn tier(&self) -> Tier {
+        match self {
+            Self { quick: true, .. } => Tier::Quick,
+            Self { all: false, suite: None, .. } => Tier::Default,
+            _ => Tier::All,
+        }
+    }
+
+    fn suites(&self) -> Vec<Suite> {
+        self.suite.map_or_else(|| self.tier().suites(), |suite| vec![suite])
+    }
+
+    fn runs_any(&self, suites: &[Suite]) -> bool {
+        self.programs.is_none() && self.suites().iter().any(|suite| suites.contains(suite))
+    }
+
+    fn flavor(&self) -> Flavor {
+        self.checker.map_or(Flavor::Full, Flavor::Checked)
+    }
+
     /// Whether an ISO is to be made.
     pub fn wants_iso(&self) -> bool {
-        self.programs.is_none()
-            && self.suite.is_none_or(|suite| matches!(suite, Suite::Boot | Suite::Install | Suite::Amx | Suite::Guard))
+        self.runs_any(&[Suite::Boot, Suite::Install, Suite::Amx, Suite::Guard])
     }
 
     /// Whether Debian packages are to be made.
     pub fn wants_packages(&self) -> bool {
-        matches!(self.suite, Some(Suite::Package | Suite::Session))
+        self.runs_any(&[Suite::Package, Suite::Session])
     }
 
     /// The kernels of Debian's that are to be tested.
     fn kernels(&self) -> impl Iterator<Item = Series> {
-        self.kernel.map_or(vec![Series::Stock, Series::Newest], |one| vec![one]).into_iter()
+        match self.kernel {
+            None if self.tier() == Tier::All => vec![Series::Stock, Series::Newest].into_iter(),
+            one => vec![one.unwrap_or_default()].into_iter(),
+        }
     }
 
     /// Whether Coccinelle is to run.
     pub fn wants_coccinelle(&self) -> bool {
-        self.suite == Some(Suite::Coccinelle)
+        self.runs_any(&[Suite::Coccinelle])
     }
 
     /// Whether a QEMU is to be built.
     pub fn wants_own_qemu(&self) -> bool {
-        self.suite == Some(Suite::Broadcast)
+        self.runs_any(&[Suite::Broadcast])
     }
 }
 
 /// Runs the chosen suites and prints the count.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
-    let suites = match options.suite {
-        Some(suite) => vec![suite],
-        None => ALL.to_vec(),
-    };
     let mut tally = Tally::default();
     if let Some(folder) = &options.programs {
         let filter = options.only.as_deref();
@@ -261,7 +218,8 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         return Ok(tally.conclude(filter));
     }
     let filter = options.name.as_deref();
-    for suite in suites {
+    for suite in options.suites() {
+        let start = Instant::now();
         match suite {
             Suite::Host => host::run(builder, Crates::Others, filter, &mut tally)?,
             Suite::Gossip => {
@@ -289,17 +247,15 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             Suite::Upgrade => upgrade::run(builder, filter, &mut tally)?,
             Suite::Cluster => cluster::run(builder, filter, &mut tally)?,
             Suite::Torture => {
-                let builder = builder.with_checker(options.checker);
+                let builder = builder.with_flavor(options.flavor());
                 torture::run(&builder, &options.split, options.seconds, filter, &mut tally)?;
             }
             Suite::Input => {
                 program::bad_input(filter, &mut tally)?;
                 released::options(builder, filter, &mut tally)?;
             }
-            Suite::Guest => guest::run(&builder.with_checker(options.checker), filter, &mut tally)?,
-            Suite::Module if options.suite.is_none() => {
-                module::Tests::new(builder, Series::default(), false, filter).threads(&mut tally)?;
-            }
+            Suite::Basic => guest::basic(&builder.with_flavor(Flavor::Small), filter, &mut tally)?,
+            Suite::Guest => guest::run(&builder.with_flavor(options.flavor()), filter, &mut tally)?,
             Suite::Module => {
                 for series in options.kernels() {
                     let module = module::Tests::new(builder, series, options.guarded, filter);
@@ -325,10 +281,14 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
                 smp::run(builder, &guest::compile(builder)?, &[split], &wanted, &mut tally)?;
             }
             Suite::Noise => {
-                program::noise(filter, &mut tally)?;
-                program::compare(filter, &mut tally)?;
+                program::module_noise(filter, &mut tally)?;
+                if options.tier() == Tier::All {
+                    program::guest_noise(filter, &mut tally)?;
+                    program::compare(filter, &mut tally)?;
+                }
             }
         }
+        tally.end_suite(&suite.name(), start.elapsed());
     }
     Ok(tally.conclude(filter))
 }

@@ -88,7 +88,7 @@ fn in_mode_function() -> String {
 /// prints `ok` or `not ok` for each program in each mode, and the output of failed ones.
 pub fn job_parts(builder: &Builder, folder: &Path, wanted: &dyn Fn(&str) -> bool) -> Result<(Vec<JobFile>, String)> {
     let root = builder.tree().root();
-    let bin = builder.cache().work("guest-tests/modes")?;
+    let bin = builder.cache().work_for(root, "guest-tests/modes")?;
     let in_mode = compile(root, &root.join("linux-guest-patches/tests/in-mode.c"), &bin)?;
     let mut files = vec![("modes/in-mode".to_owned(), fs::read(in_mode)?)];
     let mut script =
@@ -125,7 +125,7 @@ pub fn time_limit(files: &[JobFile]) -> Duration {
 pub fn run(builder: &Builder, folder: &Path, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
     let (mut files, script) = job_parts(builder, folder, &wanted)?;
-    let script = format!("cd /run/job\n{{\n{script}}} 2>&1 | tee results/modes\nsync\nexit 0\n");
+    let script = format!("cd /run/job\n{{\n{script}echo status 0\n}} 2>&1 | tee results/modes\nsync\nexit 0\n");
     files.push(("job.sh".to_owned(), script.into_bytes()));
     let (kernel, archive) = builder.tacet_archive()?;
     let image = builder.image()?;
@@ -145,8 +145,7 @@ pub fn run(builder: &Builder, folder: &Path, filter: Option<&str>, tally: &mut T
         }
     })?;
     outcome.expect_success("the programs")?;
-    let text = fs::read_to_string(outcome.results().join("modes"))?;
-    super::output::read_lines(&text, "modes", &wanted, tally);
+    super::output::read_suite(&outcome.results().join("modes"), "modes", false, &wanted, tally);
     Ok(())
 }
 

@@ -78,7 +78,7 @@ impl<'a> Tests<'a> {
         let script = format!(
             "for test in {}; do (timeout 600 ./$test; echo status $?) >results/$test 2>&1; done\n\
              sh speed.sh\n\
-             {{ {CLEAN_LOG}echo status 0; }} >>results/speed\n",
+             echo status $? >>results/speed\n",
             TESTS.join(" ")
         );
         let mut files: Vec<JobFile> = vec![("job.sh".into(), script.into())];
@@ -90,7 +90,7 @@ impl<'a> Tests<'a> {
         let machine = smp::with_two_nodes(3);
         if let Some(outcome) = self.boot(&title, &machine, "", &files, Duration::from_secs(900), tally)? {
             self.read(&outcome, &title, &TESTS.map(|name| (name, true)), tally);
-            self.read(&outcome, &title, &[("speed", false)], tally);
+            self.read(&outcome, &title, &[("speed", true)], tally);
         }
         Ok(())
     }
@@ -101,8 +101,9 @@ impl<'a> Tests<'a> {
         let (programs, kernel) = (compile(&self.builder)?.join("bin"), self.builder.vendor_with_module()?);
         let script = format!(
             "sh life.sh {launches}\n\
+             status=$?\n\
              cp /root/life results/\n\
-             grep -q life=crashed /proc/cmdline && echo status 0 >>results/life\n\
+             grep -q life=crashed /proc/cmdline && echo status $status >>results/life\n\
              exit 0\n"
         );
         let mut files: Vec<JobFile> = vec![("job.sh".into(), script.into())];

@@ -62,20 +62,23 @@ pub fn read_lines(text: &str, title: &str, wanted: &dyn Fn(&str) -> bool, tally:
 }
 
 /// An error if a program broke off: the last line is not the shell's `status N`, N does not come
-/// from the program itself, or the number of results differs from the one in its line `1..N`.
+/// from the program itself, N tells of a failure that no test has reported, or the number
+/// of results differs from the one in its line `1..N`.
 fn ends_in_order(text: &str, lines: usize, planned: bool) -> Result<()> {
     let status = text.lines().last().and_then(|line| line.strip_prefix("status ")?.parse::<u32>().ok());
     match status {
         None => bail!("it did not end"),
         Some(status) if status >= CUT_OFF => bail!("it was cut off: status {status}"),
+        Some(status @ 1..) if !text.lines().any(|line| line.starts_with("not ok ")) => {
+            bail!("it ended with status {status}, but reported no failed test")
+        }
         Some(_) => {}
     }
-    if planned {
-        let plan = text.lines().find_map(|line| line.strip_prefix("1..")?.parse::<usize>().ok());
-        if plan != Some(lines) {
-            bail!("it told of {lines} tests and planned {plan:?}");
-        }
-    } else if lines == 0 {
+    let plan = text.lines().find_map(|line| line.strip_prefix("1..")?.parse::<usize>().ok());
+    if (planned || plan.is_some()) && plan != Some(lines) {
+        bail!("it told of {lines} tests and planned {plan:?}");
+    }
+    if lines == 0 {
         bail!("it told of no test");
     }
     Ok(())
@@ -111,6 +114,9 @@ mod tests {
         assert!(!ends("ok 1 - a\nBail out!\nstatus 1\n", true), "no plan");
         assert!(!ends("ok 1 - a\n1..1\nSegmentation fault\nstatus 139\n", true), "a signal");
         assert!(!ends("ok a\nstatus 124\n", false), "too late");
+        assert!(!ends("ok a\nsh: 9: Syntax error\nstatus 2\n", false), "the script died");
+        assert!(!ends("1..2\nok a\nstatus 0\n", false), "a plan counts wherever there is one");
+        assert!(!ends("1..0\nstatus 0\n", true), "nothing was planned");
         assert!(!ends("ok a\n", false), "the machine ended first");
         assert!(!ends("status 0\n", false), "nothing was tested");
     }

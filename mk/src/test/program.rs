@@ -15,11 +15,10 @@ use std::time::{Duration, Instant};
 /// Time limit of a measurement. It may have to build Linux first.
 const MEASUREMENT_LIMIT: Duration = Duration::from_secs(2 * 3600);
 
-/// Measures decoupled ranks in both modes, quiet and under the storm. On the port they run beside gossip-mgr, too.
-pub fn noise(filter: Option<&str>, tally: &mut Tally) -> Result<()> {
-    let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
+/// Measures decoupled ranks in the guest Linux: quiet, under background load, and beside gossip-mgr.
+pub fn guest_noise(filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let name = "noise: decoupled ranks meet no stolen instruction and no kernel entry";
-    if wanted(name) {
+    if filter.is_none_or(|filter| name.contains(filter)) {
         let out = tempfile::tempdir()?;
         let silent = is_silent(
             own()?.args(["run", "--systems", "tacet-decoupled", "--activity", "quiet,storm,gossip"]),
@@ -27,8 +26,13 @@ pub fn noise(filter: Option<&str>, tally: &mut Tally) -> Result<()> {
         );
         tally.record(name, silent.and_then(|()| gossip_went_on(&out.path().join("raw/tacetdecoupled"))));
     }
-    let name = "noise: under Debian's kernel with the module they meet none, either";
-    if wanted(name) {
+    Ok(())
+}
+
+/// Measures decoupled ranks under the module, quiet and under background load.
+pub fn module_noise(filter: Option<&str>, tally: &mut Tally) -> Result<()> {
+    let name = "noise: under Debian's kernel with the module decoupled ranks meet no noise";
+    if filter.is_none_or(|filter| name.contains(filter)) {
         let run = ["run", "--systems", "vendor-decoupled", "--activity", "quiet,storm"];
         tally.record(name, is_silent(own()?.args(run), tempfile::tempdir()?.path()));
     }

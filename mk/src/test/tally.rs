@@ -1,6 +1,7 @@
-//! Counts passed and failed tests.
+//! Counts passed, failed and skipped tests.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 /// The results so far. Each recorded test prints its line at once.
 #[derive(Default)]
@@ -8,6 +9,8 @@ pub struct Tally {
     passed: u32,
     failed: Vec<String>,
     left_out: u32,
+    /// A line for each suite that has ended.
+    times: Vec<String>,
 }
 
 impl Tally {
@@ -29,7 +32,7 @@ impl Tally {
     /// A test that cannot be run here, and why.
     pub fn leave_out(&mut self, name: &str, reason: &str) {
         self.left_out += 1;
-        println!("omitted {name} ({reason})");
+        println!("skipped {name} ({reason})");
     }
 
     /// A test whose outcome is a result.
@@ -38,6 +41,13 @@ impl Tally {
             Ok(()) => self.pass(name),
             Err(error) => self.fail(name, &format!("{error:#}")),
         }
+    }
+
+    /// Prints the time of a suite, builds included. The summary repeats the line.
+    pub fn end_suite(&mut self, name: &str, time: Duration) {
+        let line = format!("time    {name:10} {:5} s", time.as_secs());
+        println!("{line}");
+        self.times.push(line);
     }
 
     /// The number of tests that were left out so far.
@@ -62,9 +72,14 @@ impl Tally {
     /// all is a failure, because a filter that matches no test proves nothing.
     pub fn conclude(&self, filter: Option<&str>) -> ExitCode {
         println!();
+        if self.times.len() > 1 {
+            println!("{}", self.times.join("\n"));
+        }
         for name in &self.failed {
             println!("failed: {name}");
         }
+        // Scripts match the last line whole, so this count has its own line.
+        println!("{} skipped", self.left_out);
         println!("{} passed, {} failed", self.passed, self.failed.len());
         if self.passed == 0 && self.failed.is_empty() && self.left_out == 0 {
             match filter {

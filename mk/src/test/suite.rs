@@ -1,0 +1,97 @@
+//! The suites of `mk test`, and the tiers that run them.
+
+use clap::ValueEnum;
+
+/// A choice of suites. Each tier includes the tiers before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Tier {
+    /// Boots nothing.
+    Quick,
+    /// CI runs this tier. Of the guest Linux it may build only the small configuration.
+    Default,
+    All,
+}
+
+impl Tier {
+    pub fn suites(self) -> Vec<Suite> {
+        let mut suites: Vec<_> = Suite::value_variants().iter().copied().filter(|suite| suite.tier() <= self).collect();
+        suites.sort_by_key(|suite| suite.tier());
+        suites
+    }
+}
+
+/// Tests of one kind.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Suite {
+    /// Unit and integration tests of the crates but gossip-mgr's, on this machine
+    Host,
+    /// Tests of the node manager: its protocols in the simulator, real daemons, and one that
+    /// systemd runs in QEMU
+    Gossip,
+    /// Tests of the kernel's pure parts under Miri (rustup's nightly with the component miri)
+    Miri,
+    /// The microkernel's tests, in QEMU with 1, 2 and 4 cores; its limits; bad boots
+    Kernel,
+    /// Other machines: GRUB by BIOS and UEFI, 80 cores, 64 GiB, x2APIC, disks and network cards of
+    /// real machines
+    Boot,
+    /// Random system calls; see --calls and --seed
+    Fuzz,
+    /// Random calls of an ordinary user to /dev/decouple and /dev/xpmem, beside another
+    /// user's ranks; see --calls and --seed
+    Driver,
+    /// Linux's semantic patches look for faults in the port and the module
+    Coccinelle,
+    /// Bad input of mk, and command lines of earlier releases
+    Input,
+    /// Programs on eight nodes survive random faults; see --faults and
+    /// --seed
+    Jobs,
+    /// Four nodes of the last release are upgraded one by one while a job runs on them
+    Upgrade,
+    /// Slurm on two nodes, which gives cores to jobs, and drains a hot node
+    Cluster,
+    /// An installation from a stick onto a disk, and an upgrade to a broken kernel
+    Install,
+    /// A program computes with AMX's tiles, in an emulator that is built for it
+    Amx,
+    /// Linux on many service cores under load; see --cores, --service and --seconds
+    Torture,
+    /// A guest Linux of a small configuration: system calls, unmodified programs, decoupling
+    Basic,
+    /// Linux on Tacet, unmodified programs in it, and decoupling
+    Guest,
+    /// Linux on --service of --cores cores, which `guest` has with 3 and 4 cores
+    Smp,
+    /// Tacet's module in Debian's own kernels: threads, launches, hotplug, KVM, suspend, kexec, SMT, machine checks,
+    /// the microkernel's tests of user mode, programs in all modes, the commands, and cells. See
+    /// --kernel, --launches, --changes and --guarded
+    Module,
+    /// Stray accesses of Linux and of a device meet the guard, by SVM and on Bochs by VMX. See
+    /// --kernel
+    Guard,
+    /// The module flushes by AMD's INVLPGB, in an emulator that is built for it. See --kernel
+    Broadcast,
+    /// The Debian packages, on a machine with Secure Boot that has nothing else of Tacet's
+    Package,
+    /// A first session with the packages, under the meter; writes out/session.svg
+    Session,
+    /// Short measurements: decoupled ranks meet nothing, and a program is compared
+    Noise,
+}
+
+impl Suite {
+    /// The first tier that runs the suite.
+    fn tier(self) -> Tier {
+        match self {
+            Self::Host => Tier::Quick,
+            Self::Gossip | Self::Kernel | Self::Input | Self::Basic | Self::Module | Self::Noise => Tier::Default,
+            _ => Tier::All,
+        }
+    }
+
+    /// The name on the command line.
+    pub fn name(self) -> String {
+        self.to_possible_value().expect("no suite is hidden").get_name().to_owned()
+    }
+}
