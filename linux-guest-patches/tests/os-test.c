@@ -336,7 +336,7 @@ static void test_signals(void)
 	char c;
 
 	if (!has_avx()) {
-		printf("# no AVX: registers in handlers are not tested\n");
+		check(true, "the vector registers survive a handler # SKIP no AVX");
 	} else {
 		sigaction(SIGUSR1, &sa, NULL);
 		asm volatile("vmovdqu (%1), %%ymm15\n\t"

@@ -115,9 +115,7 @@ mod tests {
             .stdin(fs::File::open(&archive).unwrap())
             .stderr(Stdio::inherit())
             .status();
-        // Without cpio on this machine there is nothing to compare with.
-        let Ok(status) = listing else { return };
-        assert!(status.success());
+        assert!(listing.expect("cpio (package cpio)").success());
         assert_eq!(fs::read(folder.path().join("d/odd")).unwrap(), b"12345");
         assert_eq!(fs::read(folder.path().join("run")).unwrap(), b"");
     }

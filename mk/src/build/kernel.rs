@@ -68,10 +68,11 @@ impl Toolchain {
             Self::Debian => {
                 // cargo and its compiler are named by path, so that neither a rustup first in PATH
                 // nor a rust-toolchain file interferes.
-                command = Command::new("/usr/bin/cargo");
+                command = Command::new(if verb == "clippy" { "/usr/bin/cargo-clippy" } else { "/usr/bin/cargo" });
                 command
                     .arg(verb)
                     .args(["-Zbuild-std=core,alloc,compiler_builtins", "-Zbuild-std-features=compiler-builtins-mem"])
+                    .env("CARGO", "/usr/bin/cargo")
                     .env("RUSTC", "/usr/bin/rustc")
                     .env("RUSTC_BOOTSTRAP", "1");
             }

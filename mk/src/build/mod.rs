@@ -17,6 +17,7 @@ mod iso;
 mod kbuild;
 mod kernel;
 mod kernels;
+pub mod linters;
 mod linux;
 mod load;
 mod meter;
@@ -215,7 +216,7 @@ impl<'a> Builder<'a> {
     /// The root file system with additional packages of Debian's.
     pub fn image_with(&self, packages: &[String]) -> Result<PathBuf> {
         let linux = self.linux()?;
-        // The small kernel has no modules, so it shares the image of Debian's kernel.
+        // The small kernel loads no modules, so it shares the image of Debian's kernel.
         self.image_of(packages, (self.flavor != Flavor::Small).then_some(&linux.modules))
     }
 

@@ -154,12 +154,12 @@ pub fn build(tree: &Tree, cache: &Cache, has_manager: bool) -> Result<Tools> {
     if let Some(folder) = tree.built("tools") {
         return Ok(Tools { folder, has_manager });
     }
-    let parts = parts(has_manager);
-    let mut key = Key::new("tools 6").text(&compiler());
-    for source in parts.iter().flat_map(|part| part.sources) {
-        key = key.path(&tree.root().join(source))?;
+    // With fewer crates cargo chooses other features, and would compile the same programs again.
+    if let Some(folder) = cache.find("tools", &key(tree, parts(true))?) {
+        return Ok(Tools { folder, has_manager });
     }
-    let folder = cache.stage("tools", &key.finish(), |out| {
+    let parts = parts(has_manager);
+    let folder = cache.stage("tools", &key(tree, parts)?, |out| {
         let mut step = match has_manager {
             true => Step::begin(cache, "decouple, fwq, mpi-fwq and gossip-mgr", 250)?,
             false => Step::begin(cache, "decouple, fwq and mpi-fwq", 150)?,
@@ -176,6 +176,14 @@ pub fn build(tree: &Tree, cache: &Cache, has_manager: bool) -> Result<Tools> {
         Ok(())
     })?;
     Ok(Tools { folder, has_manager })
+}
+
+fn key(tree: &Tree, parts: &[Part]) -> Result<String> {
+    let mut key = Key::new("tools 6").text(&compiler());
+    for source in parts.iter().flat_map(|part| part.sources) {
+        key = key.path(&tree.root().join(source))?;
+    }
+    Ok(key.finish())
 }
 
 /// Puts the files of a part into `out`. cargo has left its own in `built`.

@@ -176,6 +176,11 @@ impl Cache {
         Ok(result)
     }
 
+    /// The result of `stage` for `key`, if it has been built.
+    pub fn find(&self, stage: &str, key: &str) -> Option<PathBuf> {
+        Some(self.root.join(stage).join(key)).filter(|result| self.hold(result))
+    }
+
     /// Whether the result exists. If so, it is locked against removal from now on.
     fn hold(&self, result: &Path) -> bool {
         let Ok(folder) = File::open(result) else { return false };

@@ -2,15 +2,14 @@
 //! others.
 
 use super::tally::Tally;
+use super::workspace::Workspace;
 use crate::build::Builder;
 use crate::support::child::{BUILD_LIMIT, Running};
 use crate::support::tail;
 use crate::support::tree::Tree;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use fs_err as fs;
-use serde::Deserialize;
 use std::io::{BufRead, BufReader};
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
@@ -18,6 +17,9 @@ use std::time::Duration;
 /// If no test ends for this long, all are stopped. The slowest test takes some minutes, and on a
 /// busy machine ten times as long.
 const SILENCE: Duration = Duration::from_secs(3600);
+
+/// The features that the tests are compiled with, beyond the default ones.
+pub const FEATURES: &[&str] = &["fwq/mpi", "fwq/emulator"];
 
 /// A part of the workspace's default members.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,37 +39,21 @@ impl Crates {
         }
     }
 
-    /// `-p NAME` for each crate.
+    /// The options of cargo that choose the crates and their features.
     fn arguments(self, tree: &Tree) -> Result<Vec<String>> {
-        let mut command = Command::new("cargo");
-        command.args(["metadata", "--no-deps", "--format-version", "1"]).current_dir(tree.root());
-        let output = command.output().context("cannot run cargo")?;
-        if !output.status.success() {
-            bail!("cargo metadata: {}", String::from_utf8_lossy(&output.stderr));
-        }
-        let workspace: Workspace =
-            serde_json::from_slice(&output.stdout).context("cargo metadata is not understood")?;
+        let workspace = Workspace::read(tree.root())?;
         let gossip = tree.root().join("gossip-mgr");
-        let chosen = workspace.packages.into_iter().filter(|package| {
-            let node_manager = package.manifest_path.starts_with(&gossip);
-            workspace.workspace_default_members.contains(&package.id) && node_manager == (self == Self::NodeManager)
+        let chosen = workspace.packages.iter().filter(|package| {
+            workspace.is_tested(package) && package.manifest_path.starts_with(&gossip) == (self == Self::NodeManager)
         });
-        Ok(chosen.flat_map(|package| ["-p".to_owned(), package.name]).collect())
+        let mut arguments = Vec::new();
+        for package in chosen {
+            arguments.push(format!("--package={}", package.name));
+            let features = FEATURES.iter().filter(|feature| feature.starts_with(&format!("{}/", package.name)));
+            arguments.extend(features.map(|feature| format!("--features={feature}")));
+        }
+        Ok(arguments)
     }
-}
-
-/// The part of `cargo metadata` that is needed here.
-#[derive(Deserialize)]
-struct Workspace {
-    packages: Vec<Package>,
-    workspace_default_members: Vec<String>,
-}
-
-#[derive(Deserialize)]
-struct Package {
-    id: String,
-    name: String,
-    manifest_path: PathBuf,
 }
 
 /// Runs the crates' tests whose name contains `filter`.
@@ -94,13 +80,13 @@ pub fn cargo_test(builder: &Builder, crates: Crates) -> Result<Command> {
 }
 
 /// Runs a command that prints what Rust's test harness prints.
-pub fn harness(command: &mut Command, title: &'static str, tally: &mut Tally) -> Result<()> {
+pub fn harness(command: &mut Command, title: &str, tally: &mut Tally) -> Result<()> {
     harness_within(SILENCE, command, title, tally)
 }
 
 /// Like [`harness`]; ends the command, with all processes of its tests, when it prints nothing for
 /// as long as `silence`.
-fn harness_within(silence: Duration, command: &mut Command, title: &'static str, tally: &mut Tally) -> Result<()> {
+fn harness_within(silence: Duration, command: &mut Command, title: &str, tally: &mut Tally) -> Result<()> {
     let errors = tempfile::NamedTempFile::new().context("no file for the tests' messages")?;
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors.reopen()?);
     let mut running = Running::start(command, "the tests on the host")?;
@@ -132,16 +118,16 @@ fn harness_within(silence: Duration, command: &mut Command, title: &'static str,
 
 /// Reads the standard output of Rust's test harness. A failure is recorded with its output, which
 /// comes after all results.
-struct Libtest {
-    title: &'static str,
+struct Libtest<'a> {
+    title: &'a str,
     failures: u32,
     /// Tests that had run for a minute and have not ended.
     slow: Vec<String>,
     section: Option<(String, String)>,
 }
 
-impl Libtest {
-    fn new(title: &'static str) -> Self {
+impl<'a> Libtest<'a> {
+    fn new(title: &'a str) -> Self {
         Self { title, failures: 0, slow: Vec::new(), section: None }
     }
 

@@ -30,6 +30,7 @@ mod kernel;
 mod key_manager;
 #[cfg(test)]
 mod links;
+mod lint;
 mod machine;
 mod miri;
 mod modes;
@@ -50,6 +51,7 @@ mod systemd;
 mod tally;
 mod torture;
 mod upgrade;
+mod workspace;
 
 use crate::build::{Builder, Checker, Flavor, Series};
 use crate::machine::split::Split;
@@ -73,7 +75,7 @@ Prints one line for each test, each suite's time, `N skipped`, and then `N passe
 2 if the tests could not be run.
 
 Examples:
-  mk test --quick         the suites that boot nothing
+  mk test --quick         the suites that boot no Linux
   mk test                 the suites that CI runs
   mk test --all           every suite, for hours
   mk test host            one suite
@@ -95,7 +97,7 @@ pub struct Arguments {
     /// Only tests whose name contains this (kernel: only the test of exactly this name, if there is
     /// one)
     name: Option<String>,
-    /// Only the suites that boot nothing
+    /// Only the suites that boot no Linux
     #[arg(long, conflicts_with_all = ["suite", "programs", "all"])]
     quick: bool,
     /// Every suite, and the module under two kernels
@@ -221,6 +223,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     for suite in options.suites() {
         let start = Instant::now();
         match suite {
+            Suite::Lint => lint::run(builder, filter, &mut tally)?,
             Suite::Host => host::run(builder, Crates::Others, filter, &mut tally)?,
             Suite::Gossip => {
                 host::run(builder, Crates::NodeManager, filter, &mut tally)?;

@@ -5,7 +5,7 @@ use clap::ValueEnum;
 /// A choice of suites. Each tier includes the tiers before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tier {
-    /// Boots nothing.
+    /// Boots no Linux.
     Quick,
     /// CI runs this tier. Of the guest Linux it may build only the small configuration.
     Default,
@@ -23,6 +23,8 @@ impl Tier {
 /// Tests of one kind.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Suite {
+    /// Linters on the files that are new since release 0.2.0; tests that belong to no suite
+    Lint,
     /// Unit and integration tests of the crates but gossip-mgr's, on this machine
     Host,
     /// Tests of the node manager: its protocols in the simulator, real daemons, and one that
@@ -47,7 +49,7 @@ pub enum Suite {
     /// Programs on eight nodes survive random faults; see --faults and
     /// --seed
     Jobs,
-    /// Four nodes of the last release are upgraded one by one while a job runs on them
+    /// Four nodes of an earlier release are upgraded one by one while a job runs on them
     Upgrade,
     /// Slurm on two nodes, which gives cores to jobs, and drains a hot node
     Cluster,
@@ -84,7 +86,7 @@ impl Suite {
     /// The first tier that runs the suite.
     fn tier(self) -> Tier {
         match self {
-            Self::Host => Tier::Quick,
+            Self::Lint | Self::Host => Tier::Quick,
             Self::Gossip | Self::Kernel | Self::Input | Self::Basic | Self::Module | Self::Noise => Tier::Default,
             _ => Tier::All,
         }

@@ -1,0 +1,42 @@
+//! Clippy reads whole crates. Only its findings in the given files count.
+
+use crate::build::{Builder, Toolchain};
+use crate::support::child::Running;
+use crate::support::tail;
+use crate::test::workspace::Workspace;
+use anyhow::{Result, ensure};
+use std::collections::BTreeSet;
+use std::process::Command;
+
+/// Crates with code that is compiled only for a machine without an operating system.
+const BARE: &[&str] = &["microkernel", "root", "rt", "ktest", "kfuzz"];
+
+pub fn run(builder: &Builder, files: &[&str]) -> Result<()> {
+    let root = builder.tree().root();
+    let workspace = Workspace::read(root)?;
+    let owners = files.iter().filter_map(|file| workspace.owner(&root.join(file)));
+    let crates: BTreeSet<_> = owners.map(|package| package.name.as_str()).collect();
+    let bare = crates.iter().copied().filter(|name| BARE.contains(name)).collect();
+    let mut host = Command::new("cargo");
+    host.args(["clippy", "--all-targets"]);
+    let mut found = Vec::new();
+    // The host's tests have compiled build scripts and macros into their directory already.
+    for (mut command, crates, target) in
+        [(host, crates, "host-tests"), (Toolchain::find()?.cargo("clippy"), bare, "clippy-bare")]
+    {
+        if crates.is_empty() {
+            continue;
+        }
+        command.args(crates.iter().flat_map(|name| ["-p", name])).current_dir(root);
+        command.arg("--target-dir").arg(builder.cache().work_for(root, target)?);
+        // A denied lint in an older file must not end the run.
+        command.args(["--all-features", "--message-format=short", "--color=never", "--", "--cap-lints=warn"]);
+        let output = Running::output(&mut command, "clippy")?;
+        let messages = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "{}", tail::lines(&messages, 40));
+        let is_finding = |line: &&str| line.split_once(':').is_some_and(|(file, _)| files.contains(&file));
+        found.extend(messages.lines().filter(is_finding).map(str::to_owned));
+    }
+    ensure!(found.is_empty(), "{}", found.join("\n"));
+    Ok(())
+}

@@ -1,0 +1,66 @@
+//! The linters that take a list of files.
+
+use crate::build::{Builder, linters};
+use crate::support::child::Running;
+use anyhow::{Result, ensure};
+use fs_err as fs;
+use std::process::Command;
+
+/// Rules of checkpatch that ask for the kernel's own types and helpers, which a test program lacks.
+const KERNEL_ONLY: &str = "VOLATILE,PREFER_DEFINED_ATTRIBUTE_MACRO,ARRAY_SIZE,STRCPY,STRNCPY,SSCANF_TO_KSTRTO,ENOSYS";
+
+pub fn rustfmt(builder: &Builder, files: &[&str]) -> Result<()> {
+    run(builder, Command::new("rustfmt").args(["--check", "--color=never", "--edition=2024"]), files)
+}
+
+pub fn shellcheck(builder: &Builder, files: &[&str]) -> Result<()> {
+    each(files, |file| {
+        let mut command = Command::new("shellcheck");
+        command.args(["--external-sources", "--source-path=SCRIPTDIR", "--format=gcc"]);
+        // Test machines run a script without an interpreter line by sh.
+        if !fs::read(builder.tree().root().join(file))?.starts_with(b"#!") {
+            command.arg("--shell=sh");
+        }
+        run(builder, &mut command, &[file])
+    })
+}
+
+pub fn checkpatch(builder: &Builder, files: &[&str]) -> Result<()> {
+    let program = linters::checkpatch(builder.cache())?;
+    each(files, |file| {
+        let mut command = Command::new(&program);
+        command.args(["--no-tree", "--terse", "--show-types", "--file"]);
+        if file.contains("/tests/") && !file.contains("/kernel/") {
+            command.args(["--ignore", KERNEL_ONLY]);
+        }
+        run(builder, &mut command, &[file])
+    })
+}
+
+pub fn ruff(builder: &Builder, files: &[&str]) -> Result<()> {
+    run(builder, Command::new(linters::ruff(builder.cache())?).args(["check", "--no-cache"]), files)
+}
+
+/// One run for each file, because mypy refuses two scripts of the same name.
+pub fn mypy(builder: &Builder, files: &[&str]) -> Result<()> {
+    let cache = builder.cache().work_for(builder.tree().root(), "mypy")?;
+    each(files, |file| {
+        let mut command = Command::new("mypy");
+        command.args(["--disallow-untyped-defs", "--follow-imports=silent", "--ignore-missing-imports"]);
+        run(builder, command.arg("--cache-dir").arg(&cache), &[file])
+    })
+}
+
+/// Checks every file, and fails with the findings of all.
+fn each(files: &[&str], check: impl Fn(&str) -> Result<()>) -> Result<()> {
+    let findings: Vec<_> =
+        files.iter().filter_map(|file| check(file).err()).map(|error| format!("{error:#}")).collect();
+    ensure!(findings.is_empty(), "{}", findings.join("\n"));
+    Ok(())
+}
+
+fn run(builder: &Builder, command: &mut Command, files: &[&str]) -> Result<()> {
+    let output = Running::output(command.args(files).current_dir(builder.tree().root()), "a linter")?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim());
+    Ok(())
+}

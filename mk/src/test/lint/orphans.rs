@@ -1,0 +1,99 @@
+//! Finds tests that no suite runs.
+
+use super::sources::Source;
+use crate::test::host::FEATURES;
+use crate::test::workspace::Workspace;
+use anyhow::{Result, ensure};
+use std::path::Path;
+
+/// The suites `kernel` and `fuzz` boot a microkernel with these features.
+const BOOTED_FEATURES: &[&str] = &["microkernel/check", "kobj/check", "kcore/check"];
+
+/// Suites run every file of these directories.
+const RUN_WHOLE: &[&str] = &["linux-guest-patches/tests/modes/"];
+
+pub fn check(root: &Path, workspace: &Workspace, sources: &[Source]) -> Result<()> {
+    let mut found = Vec::new();
+    for package in &workspace.packages {
+        let defaults = package.features.get("default").cloned().unwrap_or_default();
+        for feature in package.features.keys().filter(|name| *name != "default" && !defaults.contains(name)) {
+            let name = format!("{}/{feature}", package.name);
+            if !FEATURES.iter().chain(BOOTED_FEATURES).any(|known| *known == name) {
+                found.push(format!("no suite sets the feature {name}: add it to FEATURES in mk/src/test/host.rs"));
+            }
+        }
+    }
+    for source in sources.iter().filter(|source| is_test(source)) {
+        let (path, file) = (&source.path, root.join(&source.path));
+        let owner = workspace.owner(&file).filter(|package| workspace.is_tested(package));
+        let is_rust = source.name().1 == "rs";
+        if is_rust && owner.is_none() {
+            found.push(format!("no suite runs {path}: add its crate to default-members in Cargo.toml"));
+        } else if !(is_rust && cargo_finds(&file) || is_named(source, sources)) {
+            found.push(format!("no suite runs {path}: no other source file names it"));
+        }
+    }
+    ensure!(found.is_empty(), "{}", found.join("\n"));
+    Ok(())
+}
+
+fn is_test(source: &Source) -> bool {
+    match source.name().1 {
+        "rs" if source.text.lines().any(|line| line.trim() == "#[test]") => true,
+        "rs" | "c" | "sh" | "py" => source.path.contains("/tests/"),
+        _ => false,
+    }
+}
+
+/// Whether a Rust file is compiled without a `mod` of its own name.
+fn cargo_finds(file: &Path) -> bool {
+    let directory = file.parent().unwrap_or(file);
+    ["main.rs", "lib.rs", "mod.rs"].iter().any(|name| file.ends_with(name))
+        || directory.ends_with("src/bin")
+        || directory.ends_with("tests") && directory.with_file_name("Cargo.toml").is_file()
+}
+
+/// Whether another file's code names the test, as a file, a module, an object, or an item of a list.
+fn is_named(test: &Source, sources: &[Source]) -> bool {
+    if RUN_WHOLE.iter().any(|directory| test.path.starts_with(directory)) {
+        return true;
+    }
+    let (stem, extension) = test.name();
+    let forms = match extension {
+        "rs" => vec![format!("mod {stem};"), format!("{stem}.rs\"")],
+        _ => vec![format!("{stem}.{extension}"), format!("\"{stem}\""), format!("/{stem}\""), format!(" {stem}.o")],
+    };
+    let others = sources.iter().filter(|other| other.path != test.path && other.name().1 != "md");
+    others.filter(|other| other.text.contains(stem)).any(|other| {
+        let has_lists = matches!(other.name(), ("run" | "build", "sh"));
+        let is_comment = |line: &str| ["//", "# ", "/*", "* "].iter().any(|mark| line.trim_start().starts_with(mark));
+        other.text.lines().filter(|line| !is_comment(line)).any(|line| {
+            forms.iter().any(|form| line.contains(form)) || has_lists && line.split([' ', ';']).any(|word| word == stem)
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn source(path: &str, text: &str) -> Source {
+        Source { path: path.into(), text: text.into(), is_new: true }
+    }
+
+    #[test]
+    fn a_comment_or_a_page_runs_no_test() {
+        let named_by = |path, text| is_named(&source("a/tests/lonely.sh", ""), &[source(path, text)]);
+        assert!(named_by("a/suite.rs", "run(\"lonely.sh\");") && named_by("a/tests/run.sh", "set -- first lonely"));
+        assert!(!named_by("a/suite.rs", "// lonely.sh") && !named_by("README.md", "lonely.sh"));
+    }
+
+    #[test]
+    fn an_untested_crate_and_an_unset_feature_are_found() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+        let mut workspace = Workspace::read(root).unwrap();
+        workspace.packages[0].features.insert("lonely".into(), Vec::new());
+        let found = check(root, &workspace, &[source("vcpu/rt/src/lib.rs", "#[test]")]).unwrap_err().to_string();
+        assert!(found.contains("/lonely: add it") && found.contains("vcpu/rt/src/lib.rs: add its crate"), "{found}");
+    }
+}
