@@ -11,6 +11,7 @@ use std::{env, fmt};
 const RELEASES: &[(&str, &str)] = &[
     ("9a6c987", include_str!("../../tests/released/9a6c987.options")),
     ("6faa96f", include_str!("../../tests/released/6faa96f.options")),
+    ("3ebbf13", include_str!("../../tests/released/3ebbf13.options")),
 ];
 
 /// Compares each release's options with what the programs say of themselves today.

@@ -1,4 +1,4 @@
-//! A cluster of the last release is upgraded to this one, node by node, while a job runs on it.
+//! A cluster of an earlier release is upgraded to this one, node by node, while a job runs on it.
 
 use super::{host, tally::Tally};
 use crate::build::Builder;
@@ -12,12 +12,16 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     if filter.is_some_and(|filter| !NAME.contains(filter)) {
         return Ok(());
     }
-    let [.., last] = RELEASES;
-    let Some(earlier) = earlier::build(builder.tree(), builder.cache(), last, Part::NodeManager)? else {
-        tally.leave_out(NAME, NO_HISTORY);
-        return Ok(());
-    };
-    let mut command = host::cargo_test(builder, host::Crates::NodeManager)?;
-    command.args(["--test", "upgrade", "--", "--ignored"]).env("EARLIER_RELEASE", earlier);
-    host::harness(&mut command, "upgrade", tally)
+    // The first release had no checkpoints.
+    for release in &RELEASES[1..] {
+        let title = format!("upgrade from {release}");
+        let Some(earlier) = earlier::build(builder.tree(), builder.cache(), release, Part::NodeManager)? else {
+            tally.leave_out(&title, NO_HISTORY);
+            continue;
+        };
+        let mut command = host::cargo_test(builder, host::Crates::NodeManager)?;
+        command.args(["--test", "upgrade", "--", "--ignored"]).env("EARLIER_RELEASE", earlier);
+        host::harness(&mut command, &title, tally)?;
+    }
+    Ok(())
 }
