@@ -1,6 +1,6 @@
 //! The command line.
 
-use crate::build::Builder;
+use crate::build::{Builder, Toolchain};
 use crate::measure::{bench, compare, run};
 use crate::support::tree::Tree;
 use crate::support::{doctor, setup};
@@ -56,7 +56,7 @@ enum Verb {
     Cluster(cluster::Arguments),
     /// Make the disk image, and an ISO that other machines boot
     Image(image::Arguments),
-    /// Make Debian packages of everything, for machines without a checkout
+    /// Make Debian packages, RPMs or an archive, for machines without a checkout
     Package(package::Arguments),
     /// Measure single operations and boots on vendor Linux and on Tacet
     Bench(bench::Arguments),
@@ -90,6 +90,7 @@ enum Verb {
 pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
     let tree = Tree::find()?;
     let builder = Builder::new(&tree);
+    setup::qemu::add_to_path(builder.cache())?;
     match &arguments.verb {
         Verb::Doctor => return doctor::run(&builder),
         Verb::Clean { all } => return clean(&tree, *all),
@@ -116,20 +117,22 @@ pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
         bail!("this needs the sources and a compiler: get a checkout of Tacet, and use its ./mk/mk");
     }
     let packages = match &arguments.verb {
-        Verb::Package(_) => true,
+        Verb::Package(options) => options.is_for_debian(),
         Verb::Test(options) => options.wants_packages(),
         _ => false,
     };
     let lists = [
-        // A Debian package has told apt what it always needs.
-        (!tree.is_packaged(), setup::NEEDED),
         (iso, setup::FOR_ISO),
         (packages, setup::FOR_PACKAGES),
         (matches!(&arguments.verb, Verb::Test(options) if options.wants_coccinelle()), setup::FOR_COCCINELLE),
         (matches!(&arguments.verb, Verb::Test(options) if options.wants_own_qemu()), setup::FOR_QEMU),
     ];
-    let lists: Vec<_> = lists.into_iter().filter(|(wanted, _)| *wanted).map(|(_, list)| list).collect();
-    setup::ensure(arguments.no_install, &lists)?;
+    let mut lists: Vec<_> = lists.into_iter().filter(|(wanted, _)| *wanted).map(|(_, list)| list).collect();
+    // A Debian package has told apt what it always needs.
+    if !tree.is_packaged() {
+        lists.extend(sections(&arguments.verb).into_iter().map(setup::section));
+    }
+    setup::ensure(builder.cache(), arguments.no_install, &lists)?;
     match arguments.verb {
         Verb::Setup => println!("everything that mk needs is installed"),
         Verb::Build { part } => build(&builder, part)?,
@@ -144,6 +147,37 @@ pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
         Verb::Doctor | Verb::Clean { .. } | Verb::Report { .. } | Verb::Doc { .. } => {}
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The sections of mk/packages that a verb needs.
+fn sections(verb: &Verb) -> Vec<&'static str> {
+    let mut sections = match verb {
+        Verb::Setup => return vec!["compiler", "rust", "tools", "machine", "user", "linux", "tests"],
+        Verb::Test(_) => vec!["compiler", "rust", "tools", "machine", "linux", "tests"],
+        Verb::Package(options) if !options.is_for_debian() => Vec::new(),
+        Verb::Package(options) if !options.has_boot_mode() => vec!["compiler", "rust", "tools"],
+        Verb::Build { part: Some(Part::Meter) } => vec!["compiler"],
+        Verb::Build { part: Some(Part::Kernel | Part::Module) } => vec!["compiler", "rust"],
+        Verb::Build { part: Some(Part::Tools) } => vec!["compiler", "tools"],
+        Verb::Build { part: Some(Part::Vendor) } => vec!["machine"],
+        _ if compiles_linux(verb) => vec!["compiler", "rust", "tools", "machine", "linux"],
+        _ => vec!["compiler", "rust", "tools", "machine"],
+    };
+    if matches!(Toolchain::find(), Ok(Toolchain::Rustup)) {
+        sections.retain(|section| *section != "rust");
+    }
+    if sections.contains(&"machine") && !nix::unistd::geteuid().is_root() {
+        sections.push("user");
+    }
+    sections
+}
+
+fn compiles_linux(verb: &Verb) -> bool {
+    match verb {
+        Verb::Run(options) => run::compiles_linux(options),
+        Verb::Shell(options) | Verb::Boot(options) => options.compiles_linux(),
+        _ => true,
+    }
 }
 
 fn report(folder: &std::path::Path) -> Result<ExitCode> {

@@ -102,6 +102,11 @@ impl Arguments {
         Ok(())
     }
 
+    /// Whether the guest Linux is to be built.
+    pub fn compiles_linux(&self) -> bool {
+        self.system == Which::Tacet
+    }
+
     /// Whether an ISO is to be made.
     pub fn wants_iso(&self) -> bool {
         self.loader != Loader::Direct

@@ -53,7 +53,7 @@ impl Toolchain {
         }
         bail!(
             "no Rust for {TARGET}: either `rustup target add {TARGET}`, or Debian's packages rustc-web, cargo-web and \
-             rust-web-src (`mk setup`)"
+             rust-web-src"
         )
     }
 

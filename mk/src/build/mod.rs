@@ -143,6 +143,11 @@ impl<'a> Builder<'a> {
         tools::build(self.tree, &self.cache, self.has_manager)
     }
 
+    /// The folder with those of the programs for which this machine has MPI, Slurm and so on.
+    pub fn possible_tools(&self) -> Result<PathBuf> {
+        tools::build_possible(self.tree, &self.cache)
+    }
+
     /// The noise meter and the bare floor.
     pub fn meter(&self) -> Result<Meter> {
         meter::build(self.tree, &self.cache)

@@ -1,6 +1,7 @@
 //! The programs and libraries that the image gets from this project.
 
 use crate::support::cache::{Cache, Key};
+use crate::support::distribution::{CLANG, MPI, OPEN_MPI, Prerequisite, SLURM};
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
 use anyhow::{Context, Result};
@@ -133,6 +134,16 @@ const COMPILED: &[Compiled] = &[
     },
 ];
 
+/// The files that a machine cannot build without a prerequisite, and their crates and features.
+const OPTIONAL: &[(Prerequisite, &[&str], &[&str])] = &[
+    (MPI, &["mpi-fwq", "libmpi-waiting.so", "mpi-messages", "mpi-imbalance", "mpi-stencil"], &[MPI_FEATURE]),
+    (CLANG, &["mpi-fwq"], &[MPI_FEATURE]),
+    (OPEN_MPI, &["libftcoll.so", "libscr.so"], &["gossip-ftcoll", "gossip-scr"]),
+    (SLURM, &["spank-decouple.so"], &[]),
+];
+
+const MPI_FEATURE: &str = "fwq/mpi";
+
 impl Tools {
     /// Each file with its place in the image.
     pub fn files(&self) -> impl Iterator<Item = (PathBuf, &'static str)> + '_ {
@@ -155,22 +166,37 @@ pub fn build(tree: &Tree, cache: &Cache, has_manager: bool) -> Result<Tools> {
         return Ok(Tools { folder, has_manager });
     }
     // With fewer crates cargo chooses other features, and would compile the same programs again.
-    if let Some(folder) = cache.find("tools", &key(tree, parts(true))?) {
+    if let Some(folder) = cache.find("tools", &key(tree, parts(true), &[])?) {
         return Ok(Tools { folder, has_manager });
     }
+    compile(tree, cache, has_manager, &[])
+}
+
+/// Builds the files for which this machine has the prerequisites, and names the others. Returns their folder.
+pub fn build_possible(tree: &Tree, cache: &Cache) -> Result<PathBuf> {
+    let missing = OPTIONAL.iter().filter(|(prerequisite, files, _)| !prerequisite.allows(&files.join(", ")));
+    let left_out: Vec<_> = missing.flat_map(|(_, files, crates)| [*files, *crates].concat()).collect();
+    Ok(compile(tree, cache, true, &left_out)?.folder)
+}
+
+fn compile(tree: &Tree, cache: &Cache, has_manager: bool, left_out: &[&str]) -> Result<Tools> {
     let parts = parts(has_manager);
-    let folder = cache.stage("tools", &key(tree, parts)?, |out| {
+    let folder = cache.stage("tools", &key(tree, parts, left_out)?, |out| {
         let mut step = match has_manager {
             true => Step::begin(cache, "decouple, fwq, mpi-fwq and gossip-mgr", 250)?,
             false => Step::begin(cache, "decouple, fwq and mpi-fwq", 150)?,
         };
         let target = cache.work_for(tree.root(), "tools")?;
         let mut command = Command::new("cargo");
-        command.args(["build", "--release", "--features", "fwq/mpi", "--target-dir"]).arg(&target);
-        command.args(parts.iter().flat_map(|part| part.packages).flat_map(|package| ["-p", package]));
+        command.args(["build", "--release", "--target-dir"]).arg(&target);
+        if !left_out.contains(&MPI_FEATURE) {
+            command.args(["--features", MPI_FEATURE]);
+        }
+        let packages = parts.iter().flat_map(|part| part.packages).filter(|package| !left_out.contains(package));
+        command.args(packages.flat_map(|package| ["-p", package]));
         step.run(command.current_dir(tree.root()), "the build of the tools")?;
         for part in parts {
-            collect(&mut step, part, tree.root(), &target.join("release"), out)?;
+            collect(&mut step, part, left_out, tree.root(), &target.join("release"), out)?;
         }
         step.done();
         Ok(())
@@ -178,8 +204,10 @@ pub fn build(tree: &Tree, cache: &Cache, has_manager: bool) -> Result<Tools> {
     Ok(Tools { folder, has_manager })
 }
 
-fn key(tree: &Tree, parts: &[Part]) -> Result<String> {
-    let mut key = Key::new("tools 6").text(&compiler());
+fn key(tree: &Tree, parts: &[Part], left_out: &[&str]) -> Result<String> {
+    let mut key = Key::new("tools 6").text(&compiler()).text(&left_out.join(" "));
+    // Slurm refuses a plug-in that was compiled for another of its releases.
+    key = key.text(&SLURM.probe().unwrap_or_default()).text(&MPI.probe().unwrap_or_default());
     for source in parts.iter().flat_map(|part| part.sources) {
         key = key.path(&tree.root().join(source))?;
     }
@@ -187,8 +215,8 @@ fn key(tree: &Tree, parts: &[Part]) -> Result<String> {
 }
 
 /// Puts the files of a part into `out`. cargo has left its own in `built`.
-fn collect(step: &mut Step, part: &Part, root: &Path, built: &Path, out: &Path) -> Result<()> {
-    for (name, _) in part.installed {
+fn collect(step: &mut Step, part: &Part, left_out: &[&str], root: &Path, built: &Path, out: &Path) -> Result<()> {
+    for (name, _) in part.installed.iter().filter(|(name, _)| !left_out.contains(name)) {
         let from = built.join(name);
         fs::copy(&from, out.join(name)).with_context(|| format!("cargo did not make {}", from.display()))?;
     }
@@ -196,7 +224,9 @@ fn collect(step: &mut Step, part: &Part, root: &Path, built: &Path, out: &Path) 
         let from = root.join(source);
         fs::copy(&from, out.join(file_name(source))).with_context(|| format!("cannot copy {}", from.display()))?;
     }
-    for Compiled { command: words, sources, name, .. } in part.compiled {
+    for Compiled { command: words, sources, name, .. } in
+        part.compiled.iter().filter(|file| !left_out.contains(&file.name))
+    {
         let mut command = Command::new(words[0]);
         command.args(["-O2", "-Wall"]).args(&words[1..]).arg("-o").arg(out.join(name));
         command.arg("-L").arg(out).args(*sources).current_dir(root);

@@ -24,7 +24,7 @@ pub fn run(builder: &Builder) -> Result<ExitCode> {
     line(true, "machine", &format!("{cores} cores, {}", memory()));
     line(true, "tree", &builder.tree().root().display().to_string());
     line(true, "cache", &format!("{} ({})", builder.tree().cache().display(), size(builder)));
-    match setup::missing(&[setup::NEEDED]) {
+    match setup::missing(builder.cache(), &[setup::NEEDED]) {
         Ok(missing) if missing.is_empty() => line(true, "packages", "all installed"),
         Ok(missing) => {
             let names: Vec<&str> = missing.iter().map(|package| package.name).collect();
@@ -32,7 +32,7 @@ pub fn run(builder: &Builder) -> Result<ExitCode> {
         }
         Err(error) => line(false, "packages", &format!("{error:#}")),
     }
-    if let Ok(missing) = setup::missing(&[setup::FOR_ISO]) {
+    if let Ok(missing) = setup::missing(builder.cache(), &[setup::FOR_ISO]) {
         let absent =
             if missing.is_empty() { "all installed" } else { "not all installed; they are when an ISO is made" };
         println!("        packages for ISOs  {absent}");

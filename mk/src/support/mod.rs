@@ -4,6 +4,7 @@
 pub mod cache;
 pub mod child;
 pub mod disk;
+pub mod distribution;
 pub mod doctor;
 pub mod progress;
 pub mod setup;

@@ -32,6 +32,7 @@ mod key_manager;
 mod links;
 mod lint;
 mod machine;
+mod make;
 mod miri;
 mod modes;
 mod module;
@@ -183,7 +184,7 @@ impl Arguments {
 
     /// Whether Debian packages are to be made.
     pub fn wants_packages(&self) -> bool {
-        self.runs_any(&[Suite::Package, Suite::Session])
+        self.runs_any(&[Suite::Make, Suite::Package, Suite::Session])
     }
 
     /// The kernels of Debian's that are to be tested.
@@ -277,6 +278,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
                 program::noise_beside_unmaps(builder, filter, &mut tally)?;
             }
             Suite::Package => packages::run(builder, filter, &mut tally)?,
+            Suite::Make => make::run(builder, filter, &mut tally)?,
             Suite::Session => session::run(builder, &mut tally)?,
             Suite::Smp => {
                 let split = (options.split.cores, options.split.service.cores().count() as u32);

@@ -76,6 +76,8 @@ pub enum Suite {
     Broadcast,
     /// The Debian packages, on a machine with Secure Boot that has nothing else of Tacet's
     Package,
+    /// The installer of `make install` and of the archive, and the unit for `tacet on`, under systemd
+    Make,
     /// A first session with the packages, under the meter; writes out/session.svg
     Session,
     /// Short measurements: decoupled ranks meet nothing, and a program is compared

@@ -260,6 +260,12 @@ pub fn check(options: &Arguments) -> Result<()> {
     options.plan().map(drop)
 }
 
+/// Whether a Linux is to be built from its sources.
+pub fn compiles_linux(options: &Arguments) -> bool {
+    let is_guest = |system: &System| matches!(system, System::TacetStd | System::TacetDecoupled);
+    options.kernel == Series::Debug || options.systems().iter().any(is_guest)
+}
+
 /// Measures, prints a table, writes the report, and returns the verdict as exit status.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let (builder, plan) = (&builder.with_series(options.kernel), options.plan()?);

@@ -1,7 +1,10 @@
-//! `mk package`: Debian packages of everything. debhelper makes them as mk/package/debian says; here is what it puts in.
+//! `mk package`: collects the files that mk/package/debian lists, and has them packed in one of several formats.
+
+mod portable;
 
 use crate::build::Builder;
 use crate::support::cache::sorted_names;
+use crate::support::distribution::{BINUTILS, GCC, HELP2MAN, PATCHELF, RPMBUILD};
 use crate::support::progress::Step;
 use anyhow::{Context, Result};
 use fs_err as fs;
@@ -37,6 +40,18 @@ const MANUALS: &[(&str, &str)] = &[
     ("gossip-mgr", "node manager for clusters"),
 ];
 
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Format {
+    /// Debian packages
+    Deb,
+    /// RPMs
+    Rpm,
+    /// A directory whose programs run wherever it lies, with an installer
+    Directory,
+    /// That directory as a tar file
+    Archive,
+}
+
 #[derive(clap::Args)]
 #[command(after_help = "\
 The packages: decouple (commands, library, Slurm plug-in), decouple-dkms (the module for Debian's own kernel), fwq, \
@@ -48,53 +63,103 @@ pub struct Arguments {
     /// Folder for the packages; it is created
     #[arg(long, default_value = "out/packages", value_name = "FOLDER")]
     output: PathBuf,
+    /// The kind of packages; only Debian's can have boot mode
+    #[arg(long, default_value = "deb")]
+    format: Format,
+    /// Leave out the package tacet, whose guest Linux takes most of the build's time
+    #[arg(long)]
+    no_boot_mode: bool,
+}
+
+impl Arguments {
+    pub fn is_for_debian(&self) -> bool {
+        self.format == Format::Deb
+    }
+
+    pub fn has_boot_mode(&self) -> bool {
+        self.is_for_debian() && !self.no_boot_mode
+    }
 }
 
 /// Builds the packages and prints their paths.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<()> {
-    build(builder, &options.output)?;
-    for name in sorted_names(&options.output)?.iter().filter(|name| name.ends_with(".deb")) {
-        println!("{}", options.output.join(name).display());
+    for path in build_as(builder, options.format, options.has_boot_mode(), &options.output)? {
+        println!("{}", path.display());
     }
     Ok(())
 }
 
-/// Builds the packages into a folder, which is created if it is not there.
+/// Builds all Debian packages into a folder.
 pub fn build(builder: &Builder, output: &Path) -> Result<()> {
+    build_as(builder, Format::Deb, true, output).map(drop)
+}
+
+/// Builds packages into a folder, which is created if it is not there. Returns their paths.
+pub fn build_as(builder: &Builder, format: Format, has_boot_mode: bool, output: &Path) -> Result<Vec<PathBuf>> {
+    GCC.require()?;
+    BINUTILS.require()?;
+    if format == Format::Rpm {
+        RPMBUILD.require()?;
+    }
     fs::create_dir_all(output)?;
     let work = tempfile::tempdir_in(builder.cache().work("package")?)?;
-    let sources = work.path().join("tacet");
+    let (root, sources) = (builder.tree().root(), work.path().join("tacet"));
     fill(builder, &sources)?;
-    let mut step = Step::begin(builder.cache(), "Debian packages", 90)?;
-    let mut command = Command::new("dpkg-buildpackage");
-    command.args(["--build=binary", "--no-sign"]).current_dir(&sources).env("LC_ALL", "C.UTF-8");
-    step.run(&mut command, "dpkg-buildpackage")?;
-    step.done();
-    for name in sorted_names(work.path())?.iter().filter(|name| name.ends_with(".deb")) {
-        fs::copy(work.path().join(name), output.join(name))?;
+    if has_boot_mode {
+        add_boot_mode(builder, &sources)?;
     }
-    Ok(())
+    let written = |end| -> Result<Vec<PathBuf>> {
+        Ok(sorted_names(work.path())?
+            .iter()
+            .filter(|name| name.ends_with(end))
+            .map(|name| work.path().join(name))
+            .collect())
+    };
+    let mut step = Step::begin(builder.cache(), "packing", 30)?;
+    let packages = match format {
+        Format::Deb => {
+            let mut command = Command::new("dpkg-buildpackage");
+            command.args(["--build=binary", "--no-sign"]).current_dir(&sources).env("LC_ALL", "C.UTF-8");
+            command.args((!has_boot_mode).then_some("--build-profiles=pkg.tacet.no-boot-mode"));
+            step.run(&mut command, "dpkg-buildpackage")?;
+            written(".deb")?
+        }
+        Format::Rpm => {
+            portable::rpms(&mut step, root, &sources, work.path())?;
+            written(".rpm")?
+        }
+        Format::Directory => vec![portable::directory(root, &sources)?],
+        Format::Archive => vec![portable::archive(&mut step, root, &sources)?],
+    };
+    let mut paths = Vec::new();
+    for package in packages {
+        let path = output.join(package.file_name().context("a package has a name")?);
+        if format == Format::Directory {
+            portable::remove_earlier(&path)?;
+        }
+        copy(&mut step, &package, &path)?;
+        paths.push(path);
+    }
+    step.done();
+    Ok(paths)
 }
 
-/// Makes the folder that debhelper packs: its rules, and everything built.
-fn fill(builder: &Builder, sources: &Path) -> Result<()> {
-    let root = builder.tree().root();
+/// Adds the content of the package tacet: mk, and all that it boots.
+fn add_boot_mode(builder: &Builder, sources: &Path) -> Result<()> {
     let built = sources.join("built");
     fs::create_dir_all(&built)?;
-    let tools = builder.tools()?.folder;
     let vendor = builder.vendor()?;
     let module = builder.vendor_with_module()?;
-    let module_sources = builder.module_sources()?;
     let parts = [
         ("kernel", folder_of(&builder.kernel()?.microkernel)?),
         ("linux", folder_of(&builder.linux()?.vmlinux)?),
         ("meter", folder_of(&builder.meter()?.plugin)?),
-        ("tools", tools.clone()),
+        ("tools", builder.tools()?.folder),
         ("vendor", folder_of(&vendor.vmlinuz)?),
         ("workaround", folder_of(&builder.workaround()?)?),
         ("module", folder_of(&module.initramfs)?),
     ];
-    let mut step = Step::begin(builder.cache(), "the content of the packages", 60)?;
+    let mut step = Step::begin(builder.cache(), "the content of the package tacet", 60)?;
     for (name, folder) in parts {
         copy(&mut step, &folder, &built.join(name))?;
     }
@@ -104,12 +169,26 @@ fn fill(builder: &Builder, sources: &Path) -> Result<()> {
             fs::remove_file(found?)?;
         }
     }
+    let program = itself(&mut step, builder)?;
+    fs::copy(program, sources.join("mk"))?;
+    step.done();
+    Ok(())
+}
+
+/// Makes the folder that is packed: debhelper's rules, and everything built for the module's packages.
+fn fill(builder: &Builder, sources: &Path) -> Result<()> {
+    let root = builder.tree().root();
+    fs::create_dir_all(sources)?;
+    let module_sources = builder.module_sources()?;
+    let tools = builder.possible_tools()?;
+    let mut step = Step::begin(builder.cache(), "the content of the packages", 10)?;
     copy(&mut step, &root.join("mk/package/debian"), &sources.join("debian"))?;
     copy(&mut step, &module_sources, &sources.join("module"))?;
     copy(&mut step, &tools, &sources.join("tools"))?;
     fs::rename(sources.join("tools/libdecouple_preload.so"), sources.join("tools/libdecouple-preload.so"))?;
     let version = env!("CARGO_PKG_VERSION");
-    for library in LIBRARIES {
+    let libraries = if PATCHELF.allows("the versions in the libraries' names") { LIBRARIES } else { &[] };
+    for library in libraries.iter().filter(|library| tools.join(format!("{library}.so")).exists()) {
         let path = sources.join(format!("tools/{library}.so.{version}"));
         fs::rename(sources.join(format!("tools/{library}.so")), &path)?;
         let soname = format!("{library}.so.0");
@@ -136,9 +215,9 @@ fn fill(builder: &Builder, sources: &Path) -> Result<()> {
     let settings = sources.join("module/dkms.conf");
     fs::rename(&settings, sources.join("debian/decouple-dkms.dkms"))?;
     fs::write(sources.join("debian/changelog"), changelog(root, version)?)?;
-    manuals(&mut step, sources, version)?;
-    let program = itself(&mut step, builder)?;
-    fs::copy(program, sources.join("mk"))?;
+    if HELP2MAN.allows("the manual pages") {
+        manuals(&mut step, sources, version)?;
+    }
     step.done();
     Ok(())
 }
@@ -173,7 +252,7 @@ fn changelog(root: &Path, version: &str) -> Result<String> {
 
 fn manuals(step: &mut Step, sources: &Path, version: &str) -> Result<()> {
     fs::create_dir(sources.join("man"))?;
-    for (name, purpose) in MANUALS {
+    for (name, purpose) in MANUALS.iter().filter(|(name, _)| sources.join("tools").join(name).exists()) {
         let mut command = Command::new("help2man");
         command.args(["--no-info", "--no-discard-stderr", "--version-string", version, "--name", purpose, "--output"]);
         command.arg(sources.join(format!("man/{name}.1"))).arg(sources.join("tools").join(name));
@@ -200,7 +279,7 @@ mod tests {
     /// dkms compares this version with the installed one.
     #[test]
     fn the_module_has_the_version_of_the_release() {
-        let settings = include_str!("../../linux-guest-patches/module/dkms.conf");
+        let settings = include_str!("../../../linux-guest-patches/module/dkms.conf");
         assert!(settings.contains(concat!("PACKAGE_VERSION=\"", env!("CARGO_PKG_VERSION"), "\"")), "{settings}");
     }
 }

@@ -1,23 +1,33 @@
 //! `mk setup`: installs the packages that mk needs on this machine.
 
-use crate::support::child::Running;
+mod apt;
+pub mod qemu;
+
+use crate::support::cache::Cache;
 use anyhow::{Context, Result, bail};
+use apt::Plan;
 use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 
-/// The lists, one package and its purpose a line: what mk always needs, what only an ISO or a disk does, what Debian
+/// The lists, one package and its purpose a line: what most verbs need, what only an ISO or a disk does, what Debian
 /// packages do, and what `mk test coccinelle` and `mk test broadcast` do.
-pub const NEEDED: &str = include_str!("../../packages");
-pub const FOR_ISO: &str = include_str!("../../packages-iso");
-pub const FOR_PACKAGES: &str = include_str!("../../packages-debian");
-pub const FOR_COCCINELLE: &str = include_str!("../../packages-coccinelle");
-pub const FOR_QEMU: &str = include_str!("../../packages-qemu");
+pub const NEEDED: &str = include_str!("../../../packages");
+pub const FOR_ISO: &str = include_str!("../../../packages-iso");
+pub const FOR_PACKAGES: &str = include_str!("../../../packages-debian");
+pub const FOR_COCCINELLE: &str = include_str!("../../../packages-coccinelle");
+pub const FOR_QEMU: &str = include_str!("../../../packages-qemu");
 
 /// A package and what it is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Package {
     pub name: &'static str,
     pub purpose: &'static str,
+}
+
+/// The lines of a section of [`NEEDED`].
+pub fn section(name: &str) -> &'static str {
+    let (_, rest) = NEEDED.split_once(&format!("\n[{name}]\n")).expect("mk/packages has the section");
+    rest.split_once("\n[").map_or(rest, |(lines, _)| lines)
 }
 
 /// The packages of some lists.
@@ -32,22 +42,26 @@ pub fn packages(lists: &[&'static str]) -> Vec<Package> {
 }
 
 /// Those of the lists that are not installed.
-pub fn missing(lists: &[&'static str]) -> Result<Vec<Package>> {
+pub fn missing(cache: &Cache, lists: &[&'static str]) -> Result<Vec<Package>> {
+    if lists.is_empty() {
+        return Ok(Vec::new());
+    }
     let output = Command::new("dpkg-query")
         .args(["-W", "-f", "${db:Status-Status} ${Package}\n"])
         .args(packages(lists).iter().map(|package| package.name))
         .stderr(Stdio::null())
         .output()
-        .context("cannot run dpkg-query: mk installs what it needs on Debian 12 and its derivatives only")?;
+        .context("cannot run dpkg-query: this verb needs Debian 12; `make` and `make rpm` work on any distribution")?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    let installed: BTreeSet<&str> = text.lines().filter_map(|line| line.strip_prefix("installed ")).collect();
+    let mut installed: BTreeSet<&str> = text.lines().filter_map(|line| line.strip_prefix("installed ")).collect();
+    installed.extend(qemu::find(cache).map(|_| qemu::PACKAGES[0]));
     Ok(packages(lists).into_iter().filter(|package| !installed.contains(package.name)).collect())
 }
 
 /// Installs what is missing, as root or through sudo, and says what and why. With `only_list` it fails where something is
 /// missing.
-pub fn ensure(only_list: bool, lists: &[&'static str]) -> Result<()> {
-    let missing = missing(lists)?;
+pub fn ensure(cache: &Cache, only_list: bool, lists: &[&'static str]) -> Result<()> {
+    let missing = missing(cache, lists)?;
     if missing.is_empty() {
         return Ok(());
     }
@@ -56,39 +70,20 @@ pub fn ensure(only_list: bool, lists: &[&'static str]) -> Result<()> {
         eprintln!("    {:24} {}", package.name, package.purpose);
     }
     if only_list {
-        bail!("--no-install was given, so nothing was installed; `mk setup` installs the packages above");
+        bail!("--no-install was given, so nothing was installed");
     }
     let names: Vec<&str> = missing.iter().map(|package| package.name).collect();
-    apt_get(&["update", "-qq"])?;
-    let mut words = vec!["install", "-y", "-qq", "--no-install-recommends"];
-    words.extend(names);
-    apt_get(&words)
-}
-
-fn apt_get(words: &[&str]) -> Result<()> {
-    let root = nix::unistd::geteuid().is_root();
-    let mut command = Command::new(if root { "flock" } else { "sudo" });
-    if !root {
-        command.arg("flock");
+    apt::as_root(&["update", "-qq"])?;
+    let plan = Plan::of(&names)?;
+    if plan.removed.is_empty() || !names.contains(&qemu::PACKAGES[0]) {
+        return plan.carry_out();
     }
-    // apt may be locked by another mk, or because a machine that has just booted updates itself.
-    // apt waits for both.
-    command
-        .args([
-            "/run/lock/tacet-packages",
-            "env",
-            "DEBIAN_FRONTEND=noninteractive",
-            "apt-get",
-            "-o",
-            "DPkg::Lock::Timeout=600",
-        ])
-        .args(words);
-    let status = Running::start(&mut command, "apt-get")?.wait()?;
-    if !status.success() {
-        let who = if root { "" } else { "; without sudo, ask root to run it" };
-        bail!("apt-get {} failed; its messages are above{who}", words.join(" "));
-    }
-    Ok(())
+    eprintln!("mk: to keep {}, QEMU goes into mk's cache and is not installed", plan.removed.join(" "));
+    let others: Vec<_> =
+        plan.installed.iter().map(String::as_str).filter(|name| !qemu::PACKAGES.contains(name)).collect();
+    Plan::of(&others)?.carry_out()?;
+    qemu::unpack(cache)?;
+    qemu::add_to_path(cache)
 }
 
 #[cfg(test)]

@@ -1,0 +1,30 @@
+# The usual verbs for the build that mk has: see docs/install.md.
+PREFIX ?= /usr/local
+export PREFIX DESTDIR
+
+built := out/tacet-$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
+
+.PHONY: all install uninstall deb rpm archive check clean
+.NOTPARALLEL:
+
+all $(built)/install:
+	./mk/mk --no-install package --format directory --output out
+
+# Nothing is compiled after `make`, so root needs no Rust.
+install: $(built)/install
+	$<
+
+uninstall:
+	mk/package/install --remove
+
+deb:
+	./mk/mk package --no-boot-mode
+
+rpm archive:
+	./mk/mk --no-install package --format $@
+
+check:
+	./mk/test --quick
+
+clean:
+	rm -rf $(built)

@@ -1,0 +1,86 @@
+# `mk package --format rpm` has built everything, into a tree for each package.
+%global debug_package %{nil}
+%global _build_id_links none
+# Sites load their MPI as an environment module, which rpm does not know of.
+%global __requires_exclude ^libmpi
+
+Name: decouple
+Version: %{tacet_version}
+Release: 1
+Summary: Run threads of a program alone on compute cores
+License: MIT OR Apache-2.0
+Group: System/Base
+Requires: kmod
+Recommends: decouple-dkms
+
+%description
+A decoupled thread has a processor core for itself: no tick, no daemon and no
+kernel thread interrupts it. This package has the commands and the libraries.
+
+%package dkms
+Summary: Compute cores under the distribution's own kernel
+License: GPL-2.0-only AND (MIT OR Apache-2.0)
+Group: System/Kernel
+BuildArch: noarch
+Requires: dkms
+
+%description dkms
+The sources of the kernel module that the command "tacet on" loads.
+
+%package -n fwq
+Summary: Measure the operating system's noise, also on MPI ranks
+Group: System/Benchmark
+
+%description -n fwq
+The benchmark repeats a fixed amount of work, and reports the time that the
+system has taken from it.
+
+%package -n gossip-mgr
+Summary: Node manager for clusters: load, health, checkpoints
+Group: System/Daemons
+
+%description -n gossip-mgr
+Each node tells others of its load and health, without a central server. Jobs
+start again from their checkpoints when a node is lost.
+
+%install
+cp "%{checkout}"/LICENSE-* "%{checkout}/linux-guest-patches/COPYING" .
+mkdir -p "%{buildroot}"
+for tree in "%{_topdir}"/rpm/*; do
+    find "$tree" -name '*.1' -path '*/man1/*' -exec gzip -9n {} +
+    find "$tree" -type f -perm -u+x | while read -r file; do
+        [ "$(head -c 2 "$file")" = '#!' ] || strip --strip-unneeded "$file"
+    done
+    chmod -R go=rX "$tree"
+    cp -a "$tree/usr" "%{buildroot}"
+    (cd "$tree" && find usr ! -type d -printf '/%%p\n' -o \
+        -regex '.*/\(decouple\|fwq\|gossip\).*' -printf '%%%%dir /%%p\n') >"${tree##*/}.list"
+done
+
+%post -p /sbin/ldconfig
+%postun -p /sbin/ldconfig
+%post -n gossip-mgr -p /sbin/ldconfig
+%postun -n gossip-mgr -p /sbin/ldconfig
+
+%posttrans dkms
+dkms install decouple/%{version} ||
+    echo "The module is not built. With kernel-devel installed, run: dkms install decouple/%{version}" >&2
+
+%preun dkms
+dkms remove decouple/%{version} --all || :
+
+%files -f decouple.list
+%license LICENSE-APACHE LICENSE-MIT
+
+%files dkms -f decouple-dkms.list
+%license COPYING LICENSE-APACHE LICENSE-MIT
+
+%files -n fwq -f fwq.list
+%license LICENSE-APACHE LICENSE-MIT
+
+%files -n gossip-mgr -f gossip-mgr.list
+%license LICENSE-APACHE LICENSE-MIT
+
+%changelog
+* Wed Dec 30 2026 The Tacet developers <tacet@localhost> - %{tacet_version}-1
+- The changes for users are in docs/releases.md.
