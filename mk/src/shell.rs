@@ -2,7 +2,8 @@
 
 use crate::build::Builder;
 use crate::machine::devices::Devices;
-use crate::machine::qemu::{self, Accelerator, Firmware, Iommu, Machine, System};
+use crate::machine::names;
+use crate::machine::qemu::{self, Accelerator, Firmware, Iommu, Machine};
 use crate::machine::split::Split;
 use crate::machine::systems::{self, Systems};
 use crate::support::cache::Held;
@@ -10,7 +11,7 @@ use crate::support::child::{Running, interrupted};
 use crate::support::disk;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
-use fwq::report::System as Compared;
+use fwq::report::System;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::termios::{SetArg, Termios, cfmakeraw, tcgetattr, tcsetattr};
 use std::io::{IsTerminal, Read, Write, stdin, stdout};
@@ -22,16 +23,6 @@ use std::time::{Duration, Instant};
 
 /// Ctrl-] ends the machine, as it ends telnet and `virsh console`.
 const ESCAPE: u8 = 0x1d;
-
-#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Which {
-    /// Linux on Tacet
-    Tacet,
-    /// Debian's own kernel
-    Vendor,
-    /// Debian's own kernel with Tacet's module
-    VendorDecoupled,
-}
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum Loader {
@@ -61,8 +52,8 @@ pub struct Arguments {
     #[command(flatten)]
     split: Split,
     /// System to boot
-    #[arg(long, value_enum, default_value_t = Which::Tacet)]
-    system: Which,
+    #[arg(long, default_value = "tacet", value_parser = names::booted(&[System::VendorTuned, System::TacetStd, System::Bare]))]
+    system: System,
     /// How Tacet is loaded
     #[arg(long, value_enum, default_value_t = Loader::Direct)]
     loader: Loader,
@@ -93,10 +84,10 @@ impl Arguments {
     pub fn check(&self) -> Result<()> {
         self.split.check()?;
         crate::build::check_packages(&self.install)?;
-        if self.system != Which::Tacet && self.wants_iso() {
+        if self.system != System::TacetDecoupled && self.wants_iso() {
             bail!("--loader is for Tacet: vendor Linux is loaded by QEMU");
         }
-        if self.system != Which::Tacet && self.devices != Devices::default() {
+        if self.system != System::TacetDecoupled && self.devices != Devices::default() {
             bail!("--disk, --network and --ports are for Tacet: vendor Linux is booted with drivers for virtio only");
         }
         Ok(())
@@ -104,7 +95,7 @@ impl Arguments {
 
     /// Whether the guest Linux is to be built.
     pub fn compiles_linux(&self) -> bool {
-        self.system == Which::Tacet
+        self.system == System::TacetDecoupled
     }
 
     /// Whether an ISO is to be made.
@@ -118,8 +109,8 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     options.check()?;
     // Linux for Tacet, whose modules are in Tacet's image, takes long to build.
     let image = match options.system {
-        Which::Tacet => builder.image_with(&options.install)?,
-        Which::Vendor | Which::VendorDecoupled => builder.vendor_image_with(&options.install)?,
+        System::TacetDecoupled => builder.image_with(&options.install)?,
+        _ => builder.vendor_image_with(&options.install)?,
     };
     let (disk, _lock) = disk(builder, &image, options)?;
     let iommu = options.iommu.iter().flat_map(|iommu| iommu.arguments());
@@ -142,7 +133,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let folder =
         tempfile::Builder::new().prefix("tacet-shell-").tempdir().context("cannot create a temporary folder")?;
     match options.system {
-        Which::Tacet => {
+        System::TacetDecoupled => {
             let (kernel, archive) = builder.tacet_archive()?;
             let service = options.split.service;
             let firmware = match options.loader {
@@ -151,13 +142,13 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
                 Loader::Uefi => Some(Firmware::Uefi),
             };
             let system = match firmware {
-                None => System::Tacet { kernel: &kernel, archive: &archive, service },
-                Some(firmware) => System::TacetIso { kernel: &kernel, archive: &archive, service, firmware },
+                None => qemu::System::Tacet { kernel: &kernel, archive: &archive, service },
+                Some(firmware) => qemu::System::TacetIso { kernel: &kernel, archive: &archive, service, firmware },
             };
             system.boot(&mut command, &words, folder.path())?;
         }
-        Which::Vendor | Which::VendorDecoupled => {
-            let system = if options.system == Which::Vendor { Compared::Vendor } else { Compared::VendorDecoupled };
+        _ => {
+            let system = options.system;
             let systems = Systems::build(builder, &[system])?;
             let arguments = systems::kernel_arguments(system, &options.split, &[]);
             systems.booted(system, &options.split, &arguments)?.boot(&mut command, &words, folder.path())?;
@@ -171,11 +162,11 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     match (options.system, code) {
         (_, Some(0 | 1)) => Ok(ExitCode::SUCCESS),
         (_, Some(ESCAPED)) => Ok(ExitCode::SUCCESS),
-        (Which::Tacet, code) => {
+        (System::TacetDecoupled, code) => {
             eprintln!("mk: {} (log: {})", qemu::describe_exit(code), log.display());
             Ok(ExitCode::from(1))
         }
-        (Which::Vendor | Which::VendorDecoupled, code) => {
+        (_, code) => {
             eprintln!("mk: QEMU ended with status {code:?} (log: {})", log.display());
             Ok(ExitCode::from(1))
         }
@@ -188,8 +179,8 @@ fn disk(builder: &Builder, image: &Path, options: &Arguments) -> Result<(PathBuf
     let lock = builder.cache().lock("shell")?;
     let folder = builder.cache().work("shell")?;
     let (disk, origin) = match options.system {
-        Which::Tacet => ("disk.ext4", "image"),
-        Which::Vendor | Which::VendorDecoupled => ("vendor-disk.ext4", "vendor-image"),
+        System::TacetDecoupled => ("disk.ext4", "image"),
+        _ => ("vendor-disk.ext4", "vendor-image"),
     };
     let (disk, origin) = (folder.join(disk), folder.join(origin));
     let name = image.display().to_string();
@@ -211,7 +202,7 @@ fn disk(builder: &Builder, image: &Path, options: &Arguments) -> Result<(PathBuf
             "mk: the shell's disk is from another image (an older build, or other packages): it keeps its data and gets this \
              build's programs; --fresh begins with a new one"
         );
-        builder.renew(&disk, options.system == Which::Tacet)?;
+        builder.renew(&disk, options.system == System::TacetDecoupled)?;
         fs::write(&origin, &name)?;
     }
     Ok((disk, lock))

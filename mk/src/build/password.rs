@@ -3,8 +3,7 @@
 
 use super::debugfs;
 use anyhow::{Context, Result, bail};
-use fs_err as fs;
-use std::io::{BufReader, Read, Write};
+use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -33,11 +32,9 @@ impl Access<'_> {
 
 /// Chooses a random password.
 pub fn choose_password() -> Result<String> {
-    let random = BufReader::new(fs::File::open("/dev/urandom")?);
-    // 252 is the largest multiple of 28 in a byte; greater bytes would make the first letters more
-    // likely.
-    let letters = random.bytes().filter(|byte| byte.as_ref().map_or(true, |byte| *byte < 252));
-    letters.take(LENGTH).map(|byte| Ok(char::from(LETTERS[usize::from(byte?) % LETTERS.len()]))).collect()
+    // The remainder of a number of 64 bits has no bias that could be measured.
+    let letter = |_| getrandom::u64().map(|number| char::from(LETTERS[number as usize % LETTERS.len()]));
+    (0..LENGTH).map(letter).collect::<Result<_, _>>().context("the system has no random numbers")
 }
 
 /// The content of /etc/shadow with this password for root.

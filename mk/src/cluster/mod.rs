@@ -7,6 +7,7 @@ pub mod torture;
 
 use crate::build::{Builder, check_packages};
 use crate::machine::job::quoted;
+use crate::machine::names;
 use crate::machine::qemu::Machine;
 use crate::machine::split::Split;
 use crate::machine::systems::{self, Systems};
@@ -91,33 +92,6 @@ Examples:
     Down,
 }
 
-/// The system that the nodes run.
-#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Booted {
-    /// Linux on Tacet
-    Tacet,
-    /// Linux on Tacet on all cores, so nothing can be decoupled
-    TacetStd,
-    /// Debian's own kernel
-    Vendor,
-    /// Debian's own kernel, with isolated, tickless CPUs where Tacet has compute cores
-    VendorTuned,
-    /// Debian's own kernel with Tacet's module
-    VendorDecoupled,
-}
-
-impl From<Booted> for System {
-    fn from(booted: Booted) -> Self {
-        match booted {
-            Booted::Tacet => Self::TacetDecoupled,
-            Booted::TacetStd => Self::TacetStd,
-            Booted::Vendor => Self::Vendor,
-            Booted::VendorTuned => Self::VendorTuned,
-            Booted::VendorDecoupled => Self::VendorDecoupled,
-        }
-    }
-}
-
 #[derive(clap::Args)]
 struct Up {
     /// Number of nodes
@@ -129,8 +103,8 @@ struct Up {
     #[arg(long, default_value = "768M")]
     memory: String,
     /// System that the nodes run
-    #[arg(long, value_enum, default_value_t = Booted::Tacet)]
-    system: Booted,
+    #[arg(long, default_value = "tacet", value_parser = names::booted(&[System::Bare]))]
+    system: System,
     /// Packages of Debian 12 that the nodes have in addition
     #[arg(long, value_delimiter = ',', value_name = "PACKAGE")]
     install: Vec<String>,
@@ -221,7 +195,7 @@ impl Up {
     fn boot(&self, builder: &Builder) -> Result<()> {
         let slurm = slurm::PACKAGES.iter().filter(|_| self.slurm).map(|package| (*package).to_owned());
         let packages: Vec<String> = self.install.iter().cloned().chain(slurm).collect();
-        let system = System::from(self.system);
+        let system = self.system;
         let systems = Systems::build(builder, &[system])?;
         let compute = self.split.compute();
         let arguments = systems::kernel_arguments(system, &self.split, &compute);

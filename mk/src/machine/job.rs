@@ -245,7 +245,7 @@ pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl Fn
 
 /// Quotes a word for the shell.
 pub fn quoted(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
+    shlex::Quoter::new().allow_nul(true).quote(word).expect("only a NUL could be refused").into_owned()
 }
 
 /// Writes the tar of a job.

@@ -2,6 +2,7 @@
 
 pub mod devices;
 pub mod job;
+pub mod names;
 pub mod qemu;
 pub mod split;
 pub mod systems;

@@ -16,8 +16,8 @@ pub struct Systems {
 }
 
 impl Systems {
-    pub fn build<S: Copy + Into<System>>(builder: &Builder, wanted: &[S]) -> Result<Self> {
-        let any = |systems: &[System]| wanted.iter().any(|system| systems.contains(&(*system).into()));
+    pub fn build(builder: &Builder, wanted: &[System]) -> Result<Self> {
+        let any = |systems: &[System]| wanted.iter().any(|system| systems.contains(system));
         let (mut vendor, mut module, mut tacet) = (None, None, None);
         if any(&[System::Vendor, System::VendorTuned]) {
             vendor = Some(builder.vendor_with_workaround()?);

@@ -243,7 +243,7 @@ fn first_script(port: u16, extra: &str) -> String {
     let fetch = format!(
         "python3 -c \"import socket; s=socket.create_connection((\\\"10.0.2.2\\\",{port}),60); assert s.makefile().read()==\\\"{GREETING}\\\"\""
     );
-    script.push_str(&format!("check 'TCP reaches the outside' '{}'\n", fetch.replace('\'', "'\\''")));
+    script.push_str(&format!("check 'TCP reaches the outside' {}\n", job::quoted(&fetch)));
     script.push_str("echo status 0\n} >results/programs 2>&1\n");
     script.push_str(extra);
     script.push_str(&format!(

@@ -5,14 +5,15 @@ use super::script::{Program, Site};
 use super::undecoupled;
 use crate::build::Builder;
 use crate::machine::job::JobFile;
+use crate::machine::names;
 use crate::machine::qemu::Machine;
 use crate::machine::split::Split;
 use crate::machine::systems::Systems;
-use crate::measure::run::{Compared, Disturbance, describe, or, output_folder};
+use crate::measure::run::{Disturbance, describe, or, output_folder};
 use anyhow::{Result, bail};
 use fwq::comparison::Comparison;
 use fwq::programs::{Measured, Programs};
-use fwq::report::Activity;
+use fwq::report::{Activity, System};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -37,8 +38,8 @@ pub struct Arguments {
     #[arg(long, value_delimiter = ',', value_name = "WORD")]
     only: Vec<String>,
     /// Systems to compare [default: vendor,vendor-tuned,tacet-decoupled]
-    #[arg(long, value_delimiter = ',')]
-    systems: Vec<Compared>,
+    #[arg(long, value_delimiter = ',', value_parser = names::measured())]
+    systems: Vec<System>,
     /// Other work on the machine during the runs
     #[arg(long, value_delimiter = ',', default_value = "quiet")]
     activity: Vec<Disturbance>,
@@ -113,7 +114,7 @@ impl Arguments {
     /// Refuses options that are wrong, before anything is built.
     pub fn check(&self) -> Result<()> {
         self.split.check_compute()?;
-        if self.systems.contains(&Compared::Bare) {
+        if self.systems.contains(&System::Bare) {
             bail!("--systems bare: a program needs a system");
         }
         if let Some(word) = self.only.iter().find(|word| !ALL.iter().any(|(name, ..)| name.contains(*word))) {
@@ -152,7 +153,7 @@ fn prepare<'a>(
     builder: &'a Builder,
     machine: &'a Machine,
     options: &Arguments,
-    systems: &[Compared],
+    systems: &[System],
 ) -> Result<Bench<'a>> {
     let built = Systems::build(builder, systems)?;
     Ok(Bench {
@@ -176,11 +177,11 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let names: Vec<_> = options.programs().into_iter().map(|(name, _)| name).collect();
     if options.undecoupled {
         let machine = machine.with_own_time()?;
-        let bench = prepare(builder, &machine, options, &[Compared::Vendor, Compared::VendorDecoupled])?;
+        let bench = prepare(builder, &machine, options, &[System::Vendor, System::VendorDecoupled])?;
         return undecoupled::run(bench, &names, options.repeat);
     }
     let out = output_folder(builder.tree(), options.out.as_deref(), "apps")?;
-    let systems = or(&options.systems, &[Compared::Vendor, Compared::VendorTuned, Compared::TacetDecoupled]);
+    let systems = or(&options.systems, &[System::Vendor, System::VendorTuned, System::TacetDecoupled]);
     let described = describe(builder, &machine)?;
     let bench = prepare(builder, &machine, options, &systems)?;
     let measured = |(name, program): (&&str, &Program)| {

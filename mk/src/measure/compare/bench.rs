@@ -9,7 +9,6 @@ use crate::machine::job::{self, Job, JobFile, VENDOR_BOOTS};
 use crate::machine::qemu::{self, Machine};
 use crate::machine::split::Split;
 use crate::machine::systems::{self, Systems};
-use crate::measure::run::Compared;
 use crate::support::child::interrupted;
 use crate::support::progress::Step;
 use anyhow::{Context, Result, bail};
@@ -81,12 +80,12 @@ impl Bench<'_> {
     /// while slows all of them.
     pub fn boot_all(
         &self,
-        systems: &[Compared],
+        systems: &[System],
         repeat: u32,
         mut each: impl FnMut(Vec<Ran>) -> Result<()>,
     ) -> Result<()> {
         for repetition in 1..=repeat {
-            for system in systems.iter().copied().map(System::from) {
+            for &system in systems {
                 each(self.boot(system, &format!("{}, {repetition} of {repeat}", system.title()))?)?;
             }
         }

@@ -11,16 +11,17 @@ mod undecoupled;
 
 use crate::build::Builder;
 use crate::machine::job::JobFile;
+use crate::machine::names;
 use crate::machine::qemu::{Accelerator, Machine};
 use crate::machine::split::Split;
 use crate::machine::systems::Systems;
-use crate::measure::run::{Compared, Disturbance, describe, or, output_folder};
+use crate::measure::run::{Disturbance, describe, or, output_folder};
 use anyhow::{Context, Result, bail};
 use bench::{Bench, Ran};
 use figure::Figure;
 use fs_err as fs;
 use fwq::comparison::Comparison;
-use fwq::report::Activity;
+use fwq::report::{Activity, System};
 use script::{Program, Site};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -45,8 +46,8 @@ pub struct Arguments {
     #[command(flatten)]
     split: Split,
     /// Systems to compare [default: vendor,vendor-tuned,tacet-decoupled]
-    #[arg(long, value_delimiter = ',')]
-    systems: Vec<Compared>,
+    #[arg(long, value_delimiter = ',', value_parser = names::measured())]
+    systems: Vec<System>,
     /// Other work on the machine during the runs [default: quiet,storm]
     #[arg(long, value_delimiter = ',')]
     activity: Vec<Disturbance>,
@@ -118,7 +119,7 @@ impl Arguments {
         if self.nodes > 1 && self.ranks == Some(0) {
             bail!("--nodes {}: a program without ranks runs on one", self.nodes);
         }
-        if self.systems.contains(&Compared::Bare) {
+        if self.systems.contains(&System::Bare) {
             bail!("--systems bare: a program needs a system");
         }
         if self.nodes > 1 && !self.qemu.is_empty() {
@@ -178,7 +179,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         accelerator: Accelerator::Tcg,
         extra: options.qemu.split_whitespace().map(str::to_owned).collect(),
     };
-    let systems = or(&options.systems, &[Compared::Vendor, Compared::VendorTuned, Compared::TacetDecoupled]);
+    let systems = or(&options.systems, &[System::Vendor, System::VendorTuned, System::TacetDecoupled]);
     let disturbances = or(&options.activity, &[Disturbance::Quiet, Disturbance::Storm]);
     let built = Systems::build(builder, &systems)?;
     let bench = Bench {

@@ -329,7 +329,7 @@ mod tests {
                 let script = script(&program(ranks), 3, &SPLIT(), system, &activities, site);
                 let status = Command::new("sh").args(["-n", "-c", &script]).status().unwrap();
                 assert!(status.success(), "{script}");
-                assert!(script.contains(r"'./it'\''s' 'a b'") && script.ends_with("run quiet\nrun storm\nexit 0\n"));
+                assert!(script.contains(r#""./it's" 'a b'"#) && script.ends_with("run quiet\nrun storm\nexit 0\n"));
             }
         }
     }

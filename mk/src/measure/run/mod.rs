@@ -6,6 +6,7 @@ mod plan;
 
 use crate::build::{Builder, Meter, Series};
 use crate::machine::job::{self, Job, VENDOR_BOOTS};
+use crate::machine::names;
 use crate::machine::qemu::{self, Accelerator, Machine};
 use crate::machine::split::Split;
 use crate::machine::systems::Systems;
@@ -39,36 +40,6 @@ const LOOK: Duration = Duration::from_secs(1);
 
 /// The error of a node that no longer answers.
 const STANDS_STILL: &str = "stands still";
-
-#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Compared {
-    /// Debian's kernel as shipped
-    Vendor,
-    /// Debian's kernel with isolated, tickless CPUs
-    VendorTuned,
-    /// Linux on Tacet on all cores, nothing decoupled
-    #[value(alias = "tacet")] // its name in the first release
-    TacetStd,
-    /// Linux on Tacet, ranks decoupled
-    TacetDecoupled,
-    /// Debian's kernel as shipped with Tacet's module, ranks decoupled
-    VendorDecoupled,
-    /// No system at all
-    Bare,
-}
-
-impl From<Compared> for System {
-    fn from(compared: Compared) -> Self {
-        match compared {
-            Compared::Vendor => Self::Vendor,
-            Compared::VendorTuned => Self::VendorTuned,
-            Compared::TacetStd => Self::TacetStd,
-            Compared::TacetDecoupled => Self::TacetDecoupled,
-            Compared::VendorDecoupled => Self::VendorDecoupled,
-            Compared::Bare => Self::Bare,
-        }
-    }
-}
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Disturbance {
@@ -134,8 +105,8 @@ pub struct Arguments {
     #[arg(long, value_delimiter = ',')]
     modes: Vec<Mode>,
     /// Systems to compare [default: all six]
-    #[arg(long, value_delimiter = ',')]
-    systems: Vec<Compared>,
+    #[arg(long, value_delimiter = ',', value_parser = names::measured())]
+    systems: Vec<System>,
     /// Other work on the machine during the runs [default: quiet,storm]
     #[arg(long, value_delimiter = ',')]
     activity: Vec<Disturbance>,
@@ -242,16 +213,16 @@ impl Arguments {
 
     fn systems(&self) -> Vec<System> {
         let all = [
-            Compared::Bare,
-            Compared::Vendor,
-            Compared::VendorTuned,
-            Compared::VendorDecoupled,
-            Compared::TacetStd,
-            Compared::TacetDecoupled,
+            System::Bare,
+            System::Vendor,
+            System::VendorTuned,
+            System::VendorDecoupled,
+            System::TacetStd,
+            System::TacetDecoupled,
         ];
-        let quick = [Compared::Vendor, Compared::VendorDecoupled, Compared::TacetDecoupled];
-        let default: &[Compared] = if self.quick { &quick } else { &all };
-        or(&self.systems, default).into_iter().map(System::from).collect()
+        let quick = [System::Vendor, System::VendorDecoupled, System::TacetDecoupled];
+        let default: &[System] = if self.quick { &quick } else { &all };
+        or(&self.systems, default)
     }
 }
 

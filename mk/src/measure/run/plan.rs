@@ -273,12 +273,6 @@ mod tests {
         assert_eq!(quick.first_look(), quick);
     }
 
-    #[test]
-    fn a_system_has_the_name_of_the_first_release_too() {
-        use crate::measure::run::Compared;
-        assert!(<Compared as clap::ValueEnum>::from_str("tacet", false) == Ok(Compared::TacetStd));
-    }
-
     fn plan() -> Plan {
         Plan {
             split: Split { cores: 3, service: Service::first(1) },

@@ -1,0 +1,47 @@
+//! The names of the systems on the command line.
+
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use fwq::report::System;
+
+const NAMES: [(System, &str, &str); 6] = [
+    (System::Vendor, "vendor", "Debian's kernel as shipped"),
+    (System::VendorTuned, "vendor-tuned", "Debian's kernel with isolated, tickless CPUs"),
+    (System::TacetStd, "tacet-std", "Linux on Tacet on all cores, nothing decoupled"),
+    (System::TacetDecoupled, "tacet-decoupled", "Linux on Tacet, with compute cores"),
+    (System::VendorDecoupled, "vendor-decoupled", "Debian's kernel as shipped with Tacet's module"),
+    (System::Bare, "bare", "No system at all"),
+];
+
+/// The values of `--systems`. The first release called the undecoupled system `tacet`.
+pub fn measured() -> impl TypedValueParser<Value = System> {
+    parser(&[], |system, name| PossibleValue::new(name).aliases((system == System::TacetStd).then_some("tacet")))
+}
+
+/// The values of `--system`, where `tacet` has compute cores.
+pub fn booted(except: &[System]) -> impl TypedValueParser<Value = System> + use<> {
+    parser(except, |system, name| PossibleValue::new(if system == System::TacetDecoupled { "tacet" } else { name }))
+}
+
+fn parser(
+    except: &[System],
+    value: fn(System, &'static str) -> PossibleValue,
+) -> impl TypedValueParser<Value = System> + use<> {
+    let offered = NAMES.into_iter().filter(|(system, ..)| !except.contains(system));
+    PossibleValuesParser::new(offered.map(|(system, name, help)| value(system, name).help(help))).map(move |word| {
+        let found = NAMES.into_iter().find(|(system, name, _)| value(*system, name).matches(&word, false));
+        found.expect("clap has checked the word").0
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_tacet_keeps_both_of_its_released_meanings() {
+        let command = clap::Command::new("mk");
+        assert_eq!(measured().parse_ref(&command, None, "tacet".as_ref()).unwrap(), System::TacetStd);
+        assert_eq!(booted(&[]).parse_ref(&command, None, "tacet".as_ref()).unwrap(), System::TacetDecoupled);
+        assert!(booted(&[System::Bare]).parse_ref(&command, None, "bare".as_ref()).is_err());
+    }
+}
