@@ -25,7 +25,8 @@ struct Run {
     system: String,
     activity: String,
     mode: String,
-    nodes: u32,
+    /// Reports from before clusters lack the number, and all their runs had one node.
+    nodes: Option<u32>,
     samples: u64,
     own_insns_per_quantum: u64,
     /// The most that a rank lost, summed over the steps.
