@@ -17,7 +17,7 @@ pub enum Error {
     /// The programs of two workers have made different calls. No task has run.
     #[error(
         "workers {0} and {1} disagree: all workers must make the same calls, and spawn the same tasks with the same \
-         arguments in the same order"
+         arguments in the same order. Data that is bound to a function counts as an argument"
     )]
     Disagreement(u32, u32),
     /// A get would wait for ever.

@@ -133,7 +133,7 @@ impl<'a> Tasks<'a> {
         }
         self.results = None;
         let Description { names, graph, settings, .. } = &self.description;
-        let shape = hash(&(names, graph.len()));
+        let shape = hash(&(names.iter().map(|name| shown(name)).collect::<Vec<_>>(), graph.len()));
         let shape = u64::from_le_bytes(std::array::from_fn(|at| shape[at]));
         Ok((graph.clone(), *settings, hash(&self.description), shape))
     }
@@ -148,7 +148,7 @@ impl<'a> Tasks<'a> {
     }
 
     fn name(&self, task: TaskId) -> String {
-        format!("task {task} ({})", self.description.names[self.description.tasks[task as usize].0])
+        format!("task {task} ({})", shown(&self.description.names[self.description.tasks[task as usize].0]))
     }
 
     /// Takes the results of a run. Fails if tasks have failed.
@@ -196,6 +196,11 @@ impl<'a> Tasks<'a> {
         let range = self.description.arrays.get(array).ok_or(Error::Usage("the phase has no such array".into()))?;
         Ok(&cells[range.start as usize..range.end as usize])
     }
+}
+
+/// A function's name without the description of its bound data, which follows a unit separator.
+fn shown(name: &str) -> &str {
+    name.split('\x1f').next().unwrap_or(name)
 }
 
 fn hash(data: &impl Serialize) -> Fingerprint {

@@ -14,6 +14,7 @@ import weakref
 from collections.abc import Callable, Iterable
 from typing import Any, Generic, Literal, TypeVar
 
+from ._identity import Digests, is_plain
 from ._library import PoolError, bytes_at, checked, ffi, lib, present
 
 _Value = TypeVar("_Value")
@@ -126,6 +127,8 @@ class Phase:
         checked(lib.gossip_phase_configure(self.handle, _BALANCES.index(balance), copies))
         # The number of each function, and its callback, which must live as long as the phase.
         self._functions: dict[Callable[..., Any], tuple[int, Any]] = {}
+        self._names: set[str] = set()
+        self._digests = Digests()
 
     def array(self, length: int) -> Array:
         """Adds a shared array."""
@@ -145,6 +148,14 @@ class Phase:
 
     def _define(self, function: Callable[..., Any]) -> tuple[int, Any]:
         name = getattr(function, "__qualname__", type(function).__qualname__)
+        # A plain function keeps its bare name, under which checkpoints of all releases have it.
+        if name in self._names or not is_plain(function):
+            try:
+                name += "\x1f" + self._digests.of(function).hex()
+            except RecursionError:
+                self._digests = Digests()
+                raise PoolError(f"the data that is bound to {name} is nested too deeply: make it global") from None
+        self._names.add(name)
         callback = _callback(weakref.ref(self), function)
         number = checked(lib.gossip_phase_function(self.handle, name.encode(), callback, ffi.NULL))
         self._functions[function] = number, callback

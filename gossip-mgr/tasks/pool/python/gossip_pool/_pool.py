@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import contextlib
+import os
 import pickle
 import signal
 import sys
@@ -52,6 +53,15 @@ def _key(key: str, count: int) -> bytes:
     return key.encode()
 
 
+def _portable(error: BaseException) -> BaseException:
+    """An action's error for the other workers."""
+    try:
+        copy: BaseException = pickle.loads(pickle.dumps(error))
+    except Exception:  # noqa: BLE001 - an exception may hold anything.
+        return PoolError(f"the action of once has failed: {error!r}")
+    return copy
+
+
 class Pool:
     """A worker of a pool. All workers must make the same calls in the same order, apart from `set` and `get`."""
 
@@ -59,6 +69,8 @@ class Pool:
         """Joins the workers of `gossip-mgr tasks start`, or the ranks of a communicator of mpi4py."""
         with _ended_by_ctrl_c():
             self._handle: Any = present(lib.gossip_pool_open() if communicator is None else _open_with(communicator))
+        self._process = os.getpid()
+        self._actions = 0
         atexit.register(self.close)
         self.rank: int = lib.gossip_pool_rank(self._handle)
         """The number of this worker, from 0."""
@@ -76,8 +88,13 @@ class Pool:
             checked(lib.gossip_pool_run(self._open_handle(), phase.handle))
 
     def once(self, action: Callable[[], object]) -> None:
-        """Lets one worker call `action`. If that worker dies meanwhile, another worker calls it again."""
+        """Lets one worker call `action`. If that worker dies meanwhile, another worker calls it again.
+
+        An error of the action is raised at all workers.
+        """
         errors: list[BaseException] = []
+        # The next action may end before a slow worker has read the outcome of this one, so two keys alternate.
+        key = f"\x1fonce {self._actions % 2}"
 
         def act(_context: Any) -> None:
             try:
@@ -85,9 +102,20 @@ class Pool:
                 sys.stdout.flush()
             except BaseException as error:  # noqa: BLE001 - raised again below, outside the library.
                 errors.append(error)
+            try:
+                self.set(key, _portable(errors[0]) if errors else None, 0)
+            except PoolError:
+                # The keys are lost. Only this worker's death keeps the others from taking a failed action for done.
+                if errors:
+                    traceback.print_exception(type(errors[0]), errors[0], errors[0].__traceback__)
+                    os._exit(1)
 
         with _ended_by_ctrl_c():
             checked(lib.gossip_pool_once(self._open_handle(), ffi.callback("void(void *)", act), ffi.NULL))
+        self._actions += 1
+        with contextlib.suppress(PoolError):
+            if (error := self.get(key, 0)) is not None:
+                errors.append(error)
         if errors:
             raise errors[0]
 
@@ -106,6 +134,9 @@ class Pool:
 
     def close(self) -> None:
         """Waits for the other workers, which may still need the last results."""
+        if os.getpid() != self._process:
+            # A forked child is no worker, and lacks the thread for the messages.
+            return
         with _ended_by_ctrl_c():
             checked(lib.gossip_pool_close(self._handle))
         self._handle = ffi.NULL
