@@ -113,7 +113,12 @@ fn the_ranks_of_mpirun_are_one_run() {
           gossip-mgr tasks output; nproc"
     ));
     let cores = printed.lines().last().unwrap();
-    assert_eq!(printed, format!("gossip-mgr: all 2 tasks are done: see tasks.jsonl\na {cores}\nb {cores}\n{cores}\n"));
+    assert_eq!(
+        printed,
+        format!(
+            "gossip-mgr: 2 tasks from standard input\ngossip-mgr: all 2 tasks are done: see tasks.jsonl\na {cores}\nb {cores}\n{cores}\n"
+        )
+    );
 }
 
 fn the_workers_share_a_key() {
@@ -183,6 +188,88 @@ gossip-mgr tasks start --checkpoint phases.py -- python3 phases.py"#,
     assert_eq!(printed, format!("1 2 \n8: 4 \n1\n8: 2 \n1\n8: 1 2 4 \n{refusal}\n"));
 }
 
+fn workers_compare_all_that_is_bound_to_a_function() {
+    let printed = shell(
+        r#"cat >bound.py <<'END'
+import cmath, functools, math, threading
+from gossip_pool import Phase, Pool, PoolError
+class Model:
+    def __init__(self, n):
+        self.n, self.names, self.lock, self.pool, self.me = n, set("abcdefgh"), threading.Lock(), pool, self
+    def __call__(self):
+        return self.n
+KINDS = [
+    lambda n: functools.partial(abs, n), lambda n: functools.partial(dict, n=n), lambda n: lambda: n,
+    lambda n: lambda n=n: n, Model, lambda n: Model(n).__call__, lambda n: str(n).upper,
+    lambda n: [lambda: 0, lambda: 1][n], lambda n: functools.partial([math.sqrt, cmath.sqrt][n], 4),
+    lambda n: functools.cache(lambda: n),
+]
+def agree(kind, first):
+    phase = Phase()
+    tasks = [phase.spawn(kind(n)) for n in (first, 1 - first)]
+    try:
+        pool.run(phase)
+    except PoolError as error:
+        return "d" if "disagree" in str(error) else str(error)
+    return "a" if tasks[0].value() == kind(first)() else "wrong"
+with Pool() as pool:
+    answers = [agree(kind, first) for kind in KINDS for first in (0, pool.rank)]
+    pool.once(lambda: print("".join(answers)))
+END
+PYTHONHASHSEED=random gossip-mgr tasks start -j 2 -- python3 bound.py"#,
+    );
+    assert_eq!(printed, "ad".repeat(10) + "\n");
+}
+
+fn a_checkpoint_is_not_taken_for_other_bound_arguments() {
+    let printed = shell(
+        r#"cat >bound.py <<'END'
+import functools, os
+from gossip_pool import Phase, Pool
+with Pool() as pool:
+    phase = Phase()
+    task = phase.spawn(functools.partial(int, os.environ["T"]))
+    pool.run(phase)
+    pool.once(lambda: print(task.value()))
+END
+for t in 300 400 400; do
+    T=$t gossip-mgr tasks start -j 1 --checkpoint saved -- python3 bound.py 2>log; grep -c 'taken from' log
+done"#,
+    );
+    assert_eq!(printed, "300\n0\n400\n0\n400\n1\n");
+}
+
+fn an_error_in_once_reaches_all_workers_and_fails_the_run() {
+    let printed = shell(
+        r#"cat >once.py <<'END'
+from gossip_pool import Pool
+with Pool() as pool:
+    try:
+        pool.once(lambda: 1 / 0)
+    except ZeroDivisionError:
+        pool.once(lambda: print("caught", pool.lost))
+    pool.once(lambda: open("missing/result", "w"))
+    pool.once(lambda: print("finished"))
+END
+gossip-mgr tasks start -j 3 -- python3 once.py 2>log; echo $?; grep -q FileNotFoundError log || cat log"#,
+    );
+    assert_eq!(printed, "caught 0\n1\n");
+}
+
+fn a_forked_child_ends_without_the_pool() {
+    let program = "import os, sys, gossip_pool\nwith gossip_pool.Pool():\n  os.wait() if os.fork() else sys.exit()";
+    assert_eq!(shell(&format!("gossip-mgr tasks start -j 2 -- python3 -W ignore -c '{program}'; echo $?")), "0\n");
+}
+
+fn a_checkpoint_of_the_last_release_is_taken() {
+    let printed = shell(&format!(
+        "tar xf {POOL}/../../tests/released/3ebbf13/tasks.tar.gz; cd tasks-library; cc phases.c -o phases -lgossip_pool
+         [ -d saved/$(id -u) ] || mv saved/0 saved/$(id -u)
+         gossip-mgr tasks start -j 2 --checkpoint saved -- ./phases 2>log; echo $(grep ^task log | cut -c6 | sort)"
+    ));
+    assert_eq!(printed, "sum 14\nsum 126\n4 5 6 7\n");
+}
+
 fn the_program_survives_its_starter() {
     let printed = shell(&format!(
         "{WAITING}
@@ -248,6 +335,11 @@ fn main() -> ExitCode {
         mpirun_starts_the_workers_of_both_commands_and_its_job_is_not_theirs,
         the_ranks_of_mpirun_are_one_run,
         the_workers_share_a_key,
+        workers_compare_all_that_is_bound_to_a_function,
+        a_checkpoint_is_not_taken_for_other_bound_arguments,
+        an_error_in_once_reaches_all_workers_and_fails_the_run,
+        a_forked_child_ends_without_the_pool,
+        a_checkpoint_of_the_last_release_is_taken,
         the_program_survives_a_worker_and_its_trace_shows_the_death,
         a_task_that_crashes_its_workers_is_named_and_the_other_tasks_go_on,
         a_second_start_takes_the_finished_phases_of_the_same_command_only,

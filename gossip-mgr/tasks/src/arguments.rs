@@ -1,6 +1,7 @@
 //! Arguments of `gossip-mgr tasks`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 
@@ -50,10 +51,10 @@ Examples:
 /// Arguments of `tasks run`.
 #[derive(Debug, clap::Args)]
 pub struct RunArgs {
-    /// A task for each of these values.
+    /// A task for each of these values. Write a value that looks like an option as --each=-O2.
     #[arg(long, value_name = "VALUE", num_args = 1.., allow_negative_numbers = true, conflicts_with_all = ["from", "graph"])]
     pub each: Vec<String>,
-    /// A task for each row of this table (CSV). Without --each, --from and --graph each line of standard input is a
+    /// A task for each row of this table (CSV; - is standard input). Without --each, --from and --graph each line of standard input is a
     /// task.
     #[arg(long, value_name = "FILE", conflicts_with = "graph")]
     pub from: Option<PathBuf>,
@@ -72,7 +73,13 @@ pub struct RunArgs {
     /// How often a task is tried again after a failure.
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub retries: u32,
-    /// The file for the results. With the same file and the same tasks a run goes on.
+    /// End an attempt after this time, and count it as failed: seconds, or as in 90s, 15m, 2h.
+    #[arg(long, value_name = "TIME", value_parser = timeout)]
+    pub timeout: Option<Duration>,
+    /// Only say which tasks would run, and why.
+    #[arg(long)]
+    pub dry_run: bool,
+    /// The file for the results. With the same file a run goes on.
     #[arg(long, value_name = "FILE", default_value = RESULTS)]
     pub results: PathBuf,
     /// Whether each task runs alone on Tacet's compute cores. By default it does on nodes that have some.
@@ -88,10 +95,22 @@ pub struct RunArgs {
 }
 
 impl RunArgs {
-    /// Whether the parameters are the lines of standard input.
-    pub(crate) fn reads_lines(&self) -> bool {
-        self.graph.is_none() && self.from.is_none() && self.each.is_empty()
+    /// The file with the table or the graph.
+    pub(crate) fn file(&self) -> Option<&PathBuf> {
+        self.graph.as_ref().or(self.from.as_ref()).filter(|file| file.as_os_str() != "-")
     }
+
+    /// The origin of the tasks, for messages.
+    pub(crate) fn source(&self) -> String {
+        let other = if self.each.is_empty() { "standard input" } else { "--each" };
+        self.file().map_or(other.into(), |file| file.display().to_string())
+    }
+}
+
+fn timeout(text: &str) -> Result<Duration, &'static str> {
+    let seconds = text.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    let time = seconds.or_else(|| humantime::parse_duration(text).ok());
+    time.filter(|time| !time.is_zero()).ok_or("give a time above zero: seconds, or as in 90s, 15m, 2h")
 }
 
 /// The nodes of a run, and the way to them.
@@ -162,7 +181,7 @@ pub struct OutputArgs {
     /// The results file.
     #[arg(default_value = RESULTS)]
     pub file: PathBuf,
-    /// Only these tasks, also if they have failed; then with standard error.
+    /// Only these tasks, also if they have failed or still run; then with standard error.
     #[arg(long = "task", value_name = "TASK", num_args = 1..)]
     pub tasks: Vec<String>,
 }

@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 /// Variables that describe a node, so that the first node's are wrong elsewhere.
 const OF_THE_NODE: [&str; 6] =
     ["HOSTNAME", "TMPDIR", "XDG_RUNTIME_DIR", "SLURMD_NODENAME", "SLURM_TMPDIR", gossip_pool::NODE];
+/// Variables by which a scheduler assigns the GPUs of a node. A node that has its own value keeps it.
+const OF_THE_GPUS: [&str; 5] =
+    ["CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "GPU_DEVICE_ORDINAL", "ZE_AFFINITY_MASK"];
 /// Prefixes of the variables by which mpirun makes a process its rank. A program that uses MPI itself would take the
 /// worker's place in that job.
 const OF_MPIRUN: [&str; 2] = ["OMPI_", "PMIX_"];
@@ -28,7 +31,9 @@ impl Environment {
     /// Gives the variables to a command of this node.
     pub fn apply(&self, command: &mut Command) {
         leave_mpirun(command);
-        command.envs(self.0.iter().filter(|(name, _)| !OF_THE_NODE.contains(&name.as_str())));
+        let is_own =
+            |name| OF_THE_NODE.contains(&name) || OF_THE_GPUS.contains(&name) && std::env::var_os(name).is_some();
+        command.envs(self.0.iter().filter(|(name, _)| !is_own(name.as_str())));
     }
 }
 

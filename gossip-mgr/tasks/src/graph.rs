@@ -1,12 +1,13 @@
 //! Task graphs: a TOML or JSON file with tasks, of which some need the files that others make.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::num::NonZeroU32;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
-use anyhow::Context;
 use decouple::memory::Memory;
 use serde::{Deserialize, Deserializer};
+
+use crate::paths::{resolve, stored};
 
 /// A task of a graph, as the file describes it.
 #[derive(Debug, Deserialize)]
@@ -60,10 +61,12 @@ struct GraphFile {
 /// Tasks, and which of them wait for which others.
 #[derive(Debug)]
 pub struct Graph {
-    /// The tasks, in the order of the file.
+    /// The tasks, in the order of the file. Each path has its one spelling.
     pub tasks: Vec<GraphTask>,
     /// For each task the positions of the tasks that make its inputs.
     pub makers: Vec<Vec<usize>>,
+    /// The programs that no task makes.
+    pub programs: BTreeSet<String>,
 }
 
 /// A graph that cannot be run.
@@ -102,51 +105,51 @@ impl Graph {
     /// Reads a graph.
     ///
     /// # Errors
-    /// If the file cannot be read, or the graph cannot be run.
-    pub fn read(path: &Path) -> anyhow::Result<Self> {
-        let read = || {
-            let text = std::fs::read_to_string(path)?;
-            Ok::<_, anyhow::Error>(Self::new(parse(&text)?, Path::exists)?)
-        };
-        read().with_context(|| path.display().to_string())
+    /// If the text is no graph, or the graph cannot be run.
+    pub fn read(text: &str) -> anyhow::Result<Self> {
+        Ok(Self::new(parse(text)?, &std::env::current_dir()?, Path::exists)?)
     }
 
-    /// Whether a task makes this file.
-    pub fn is_made(&self, file: &str) -> bool {
-        let file = plain(file);
-        self.tasks.iter().flat_map(|task| &task.outputs).any(|output| plain(output) == file)
-    }
-
-    fn new(tasks: Vec<GraphTask>, exists: impl Fn(&Path) -> bool) -> Result<Self, GraphError> {
-        let mut names = HashMap::new();
-        let mut maker = HashMap::new();
-        for (at, task) in tasks.iter().enumerate() {
+    fn new(mut tasks: Vec<GraphTask>, base: &Path, exists: impl Fn(&Path) -> bool) -> Result<Self, GraphError> {
+        let mut names = HashSet::new();
+        for task in &tasks {
             if task.command.is_empty() {
                 return Err(GraphError::NoCommand(task.name.clone()));
             }
-            if names.insert(&task.name, at).is_some() {
+            if !names.insert(&task.name) {
                 return Err(GraphError::SameName(task.name.clone()));
             }
-            for file in &task.outputs {
-                if let Some(first) = maker.insert(plain(file), at).filter(|first| *first != at) {
-                    let (first, second) = (tasks[first].name.clone(), task.name.clone());
-                    return Err(GraphError::SameOutput { file: file.clone(), first, second });
-                }
-            }
         }
-        let mut makers = vec![Vec::new(); tasks.len()];
-        for (task, makers) in tasks.iter().zip(&mut makers) {
-            for file in &task.inputs {
-                match maker.get(&plain(file)) {
-                    Some(at) if !makers.contains(at) => makers.push(*at),
-                    Some(_) => {}
-                    None if exists(Path::new(file)) => {}
-                    None => return Err(GraphError::NoInput { task: task.name.clone(), file: file.clone() }),
+        let outputs = Outputs::resolve(&mut tasks, base)?;
+        let resolved = |file: &String| resolve(base, Path::new(file), &|path| outputs.0.contains_key(path));
+        let inputs: Vec<Vec<PathBuf>> = tasks.iter().map(|task| task.inputs.iter().map(resolved).collect()).collect();
+        let directories = outputs.below(&inputs);
+        let (mut makers, mut programs) = (Vec::new(), BTreeSet::new());
+        for (at, task) in tasks.iter_mut().enumerate() {
+            let (mut after, mut read) = (BTreeSet::new(), BTreeSet::new());
+            for (file, path) in task.inputs.iter().zip(&inputs[at]) {
+                let (maker, directory) = (outputs.maker(path), directories.get(path.as_path()));
+                if maker.is_none() && directory.is_none() && !exists(path) {
+                    return Err(GraphError::NoInput { task: task.name.clone(), file: file.clone() });
+                }
+                // A task may read a file in the directory that it fills.
+                after.extend(maker.filter(|maker| *maker != at || outputs.0.contains_key(path)));
+                read.insert(stored(base, path));
+                for (maker, files) in directory.into_iter().flat_map(|directory| directory.before(at)) {
+                    after.insert(*maker);
+                    read.extend(files.iter().map(|file| stored(base, file)));
                 }
             }
+            let program = &task.command[0];
+            match outputs.maker(&resolved(program)) {
+                Some(maker) => after.extend(Some(maker).filter(|maker| *maker != at && program.contains('/'))),
+                None => drop(programs.insert(program.clone())),
+            }
+            task.inputs = Vec::from_iter(read);
+            makers.push(Vec::from_iter(after));
         }
         match circle(&makers) {
-            None => Ok(Self { tasks, makers }),
+            None => Ok(Self { tasks, makers, programs }),
             Some(circle) => {
                 let names: Vec<&str> = circle.iter().map(|at| tasks[*at].name.as_str()).collect();
                 Err(GraphError::Circle(names.join(" → ")))
@@ -168,9 +171,66 @@ fn parse(text: &str) -> anyhow::Result<Vec<GraphTask>> {
     })
 }
 
-/// The same name for the same file: `./a//b` is `a/b`.
-fn plain(file: &str) -> PathBuf {
-    Path::new(file).components().filter(|part| *part != Component::CurDir).collect()
+/// The position of the task that makes each resolved path.
+struct Outputs(HashMap<PathBuf, usize>);
+
+impl Outputs {
+    /// Gives each output of the tasks its one spelling.
+    fn resolve(tasks: &mut [GraphTask], base: &Path) -> Result<Self, GraphError> {
+        let written: HashSet<PathBuf> =
+            tasks.iter().flat_map(|task| &task.outputs).map(|file| base.join(file)).collect();
+        let mut makers = HashMap::new();
+        for at in 0..tasks.len() {
+            for file in std::mem::take(&mut tasks[at].outputs) {
+                // An output may be a symbolic link, so its last part is not followed.
+                let path = Path::new(&file);
+                let (directory, name) = path.parent().zip(path.file_name()).map_or((path, None), |(a, b)| (a, Some(b)));
+                let mut path = resolve(base, directory, &|path| written.contains(path));
+                path.extend(name);
+                tasks[at].outputs.push(stored(base, &path));
+                if let Some(first) = makers.insert(path, at).filter(|first| *first != at) {
+                    let (first, second) = (tasks[first].name.clone(), tasks[at].name.clone());
+                    return Err(GraphError::SameOutput { file, first, second });
+                }
+            }
+        }
+        Ok(Self(makers))
+    }
+
+    /// The task that makes a path, or the nearest directory above the path.
+    fn maker(&self, path: &Path) -> Option<usize> {
+        path.ancestors().find_map(|path| self.0.get(path).copied())
+    }
+
+    /// The inputs that have outputs below them.
+    fn below(&self, inputs: &[Vec<PathBuf>]) -> HashMap<&Path, Directory> {
+        let all: HashSet<&Path> = inputs.iter().flatten().map(PathBuf::as_path).collect();
+        let mut directories: HashMap<&Path, Directory> = HashMap::new();
+        for (output, &maker) in &self.0 {
+            for path in output.ancestors().skip(1).filter(|path| all.contains(path)) {
+                let Directory { writers, sharers } = directories.entry(path).or_default();
+                let is_reader = inputs[maker].iter().any(|input| input == path);
+                (if is_reader { sharers } else { writers }).entry(maker).or_default().push(output.clone());
+            }
+        }
+        directories
+    }
+}
+
+/// The tasks with outputs in a directory that is an input.
+#[derive(Default)]
+struct Directory {
+    writers: BTreeMap<usize, Vec<PathBuf>>,
+    /// These tasks also have the directory as an input. They work in it side by side, and do not wait for each other.
+    sharers: BTreeMap<usize, Vec<PathBuf>>,
+}
+
+impl Directory {
+    /// The tasks for which a reader of the directory waits, with their outputs there.
+    fn before(&self, reader: usize) -> impl Iterator<Item = (&usize, &Vec<PathBuf>)> {
+        let sharers = Some(&self.sharers).filter(|sharers| !sharers.contains_key(&reader));
+        self.writers.iter().chain(sharers.into_iter().flatten())
+    }
 }
 
 /// Finds a circle and returns its tasks, the first of them again at the end.
@@ -209,7 +269,7 @@ mod tests {
     use super::*;
 
     fn graph(text: &str) -> Result<Graph, GraphError> {
-        Graph::new(parse(text).unwrap(), |path| path.ends_with("mesh.geo"))
+        Graph::new(parse(text).unwrap(), Path::new("/study"), |path| path.ends_with("mesh.geo"))
     }
 
     fn task(name: &str, inputs: &str, outputs: &str) -> String {

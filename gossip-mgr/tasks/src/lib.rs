@@ -5,26 +5,33 @@
 //! 2. The results file is the only memory of a run. A new coordinator goes on from it, and so does the same command.
 //! 3. Workers are ordinary programs that talk through their standard input and output. There are no ports, keys or
 //!    daemons.
-//! 4. A parameter reaches its program as one argument. No shell reads it.
+//! 4. A parameter reaches its program as text, also through the text of `sh -c`.
+//! 5. `results::done` alone says whether a task is done. A run asks there at its start, and again before status 0.
 //!
 //! `tasks start` and `tasks picture` serve programs that use the library `gossip-pool` for small tasks.
 #![forbid(unsafe_code)]
 
 pub mod arguments;
 mod coordinator;
+mod digest;
 mod environment;
 mod failure;
 mod graph;
 mod parameters;
+mod paths;
 mod place;
 mod plan;
 mod pool;
+mod processes;
 mod progress;
 mod ranks;
 mod results;
 mod run;
 pub mod schedule;
+mod script;
+mod shell;
 mod show;
+mod stamps;
 mod supervisor;
 mod template;
 mod worker;

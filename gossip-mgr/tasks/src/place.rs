@@ -56,7 +56,9 @@ impl Place {
     /// If this program's path is unknown.
     pub fn command(&self, words: &[&str]) -> anyhow::Result<Command> {
         let program = std::env::current_exe().context("cannot find out where gossip-mgr is")?;
-        let line = [&[program.to_str().context("gossip-mgr has a path that is no text")?, "tasks"], words].concat();
+        let program = program.to_str().context("gossip-mgr has a path that is no text")?;
+        // Linux adds this to the path when an update has replaced the file.
+        let line = [&[program.trim_end_matches(" (deleted)"), "tasks"], words].concat();
         let mut command;
         match self {
             Self::Here => {

@@ -1,9 +1,11 @@
 //! The tasks of a run, from parameters or from a graph.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
+use crate::digest::Digest;
 use crate::graph::{Graph, GraphTask};
 use crate::parameters::Parameters;
+use crate::results::line::{Listed, Listing};
 use crate::schedule::{Room, TaskId};
 
 /// The tasks of a run.
@@ -15,7 +17,7 @@ pub struct Plan {
 
 enum Tasks {
     Parameters(Parameters),
-    Graph(Graph, HashMap<String, TaskId>),
+    Graph(Graph),
 }
 
 impl Plan {
@@ -26,15 +28,14 @@ impl Plan {
 
     /// The tasks of a graph.
     pub fn of_graph(title: String, graph: Graph) -> Self {
-        let names = (0..).map(TaskId).zip(&graph.tasks).map(|(id, task)| (task.name.clone(), id)).collect();
-        Self { title, tasks: Tasks::Graph(graph, names) }
+        Self { title, tasks: Tasks::Graph(graph) }
     }
 
     /// The number of tasks.
     pub fn len(&self) -> usize {
         match &self.tasks {
             Tasks::Parameters(parameters) => parameters.rows.len(),
-            Tasks::Graph(graph, _) => graph.tasks.len(),
+            Tasks::Graph(graph) => graph.tasks.len(),
         }
     }
 
@@ -48,19 +49,31 @@ impl Plan {
         self.of_file(task).map_or_else(|| (task.0 + 1).to_string(), |task| task.name.clone())
     }
 
-    /// The task with a name.
-    pub fn find(&self, name: &str) -> Option<TaskId> {
-        match &self.tasks {
-            Tasks::Parameters(_) => name.parse::<u32>().ok()?.checked_sub(1).map(TaskId),
-            Tasks::Graph(_, names) => names.get(name).copied(),
-        }
-        .filter(|task| (task.0 as usize) < self.len())
+    /// Whether the tasks come from a graph.
+    pub fn is_graph(&self) -> bool {
+        matches!(self.tasks, Tasks::Graph(_))
+    }
+
+    /// The tasks as the results file lists them.
+    pub fn listing(&self) -> Listing {
+        let listed = |id| {
+            let GraphTask { name, inputs, outputs, .. } = self.of_file(id)?;
+            let after = self.after(id).iter().map(|maker| maker.0 as usize).collect();
+            Some(Listed { name: name.clone(), inputs: inputs.clone(), outputs: outputs.clone(), after })
+        };
+        let commands = self.ids().map(|task| Digest::of(self.command(task))).collect();
+        Listing { commands, graph: self.ids().filter_map(listed).collect() }
+    }
+
+    /// The files that a task reads.
+    pub fn inputs(&self, task: TaskId) -> &[String] {
+        self.of_file(task).map_or(&[], |task| &task.inputs)
     }
 
     fn of_file(&self, task: TaskId) -> Option<&GraphTask> {
         match &self.tasks {
             Tasks::Parameters(_) => None,
-            Tasks::Graph(graph, _) => graph.tasks.get(task.0 as usize),
+            Tasks::Graph(graph) => graph.tasks.get(task.0 as usize),
         }
     }
 
@@ -68,7 +81,7 @@ impl Plan {
     pub fn command(&self, task: TaskId) -> Vec<String> {
         match &self.tasks {
             Tasks::Parameters(parameters) => parameters.command.fill(&parameters.rows[task.0 as usize]),
-            Tasks::Graph(graph, _) => graph.tasks[task.0 as usize].command.clone(),
+            Tasks::Graph(graph) => graph.tasks[task.0 as usize].command.clone(),
         }
     }
 
@@ -81,7 +94,7 @@ impl Plan {
     pub fn after(&self, task: TaskId) -> Vec<TaskId> {
         match &self.tasks {
             Tasks::Parameters(_) => Vec::new(),
-            Tasks::Graph(graph, _) => graph.makers[task.0 as usize].iter().map(|at| TaskId(*at as u32)).collect(),
+            Tasks::Graph(graph) => graph.makers[task.0 as usize].iter().map(|at| TaskId(*at as u32)).collect(),
         }
     }
 
@@ -100,12 +113,7 @@ impl Plan {
     pub fn programs(&self) -> BTreeSet<String> {
         match &self.tasks {
             Tasks::Parameters(parameters) => parameters.command.program().map(String::from).into_iter().collect(),
-            Tasks::Graph(graph, _) => {
-                let mut programs: BTreeSet<String> =
-                    graph.tasks.iter().filter_map(|task| task.command.first().cloned()).collect();
-                programs.retain(|program| !graph.is_made(program));
-                programs
-            }
+            Tasks::Graph(graph) => graph.programs.clone(),
         }
     }
 }

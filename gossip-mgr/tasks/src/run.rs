@@ -1,20 +1,25 @@
 //! `gossip-mgr tasks run` in the process of its coordinator.
 
-use std::io::Write;
+use std::io::{BufWriter, Read, Write};
+use std::path::Path;
 
-use anyhow::anyhow;
+use anyhow::{Context, anyhow, ensure};
 use gossip_process::interruption;
+use gossip_process::output::OutputError;
 
 use crate::arguments::RunArgs;
 use crate::command_line;
-use crate::coordinator::{Coordinator, Manner, Stop};
+use crate::coordinator::{Coordinator, Manner, Past, Stop};
 use crate::failure::Failures;
 use crate::graph::Graph;
-use crate::parameters::{Parameters, Source};
+use crate::parameters::{Parameters, decode};
+use crate::paths;
 use crate::place::Place;
 use crate::plan::Plan;
 use crate::progress::say;
-use crate::results::{ResultsFile, earlier};
+use crate::results::history::{History, Latest};
+use crate::results::line::{FORMAT, Start, VERSION, now};
+use crate::results::{ResultsFile, done};
 use crate::schedule::Counts;
 use crate::template::Template;
 
@@ -40,34 +45,122 @@ pub enum RunError {
 /// # Errors
 /// If not all tasks are done at the end.
 pub fn run(args: &RunArgs) -> Result<(), RunError> {
-    let plan = plan(args).map_err(RunError::Usage)?;
+    let (plan, summary) = plan(args).map_err(RunError::Usage)?;
     let places = Place::all(&args.places).map_err(RunError::Usage)?;
-    let manner = Manner { places, retries: args.retries, jobs: args.jobs, decouple: args.decouple };
-    interruption::watch()?;
-    let (results, mut past) = ResultsFile::open(&args.results, &plan).map_err(RunError::Usage)?;
-    earlier::forget_lost_outputs(&plan, &mut past, std::path::Path::exists);
-    let mut failures = Failures::default();
-    if let Some(since) = args.since {
-        earlier::recall_failures(&plan, &args.results, since, &mut past, |end| failures.add(end))?;
+    if args.since.is_none() {
+        say(&summary);
     }
+    if args.dry_run {
+        return Ok(dry_run(&plan, &history(args, &plan).map_err(RunError::Usage)?)?);
+    }
+    interruption::watch()?;
+    gossip_process::open_files::allow_most().context("cannot raise the limit of open files")?;
+    let file = args.results.display().to_string();
+    let mut results = ResultsFile::open(&args.results).context(file.clone()).map_err(RunError::Usage)?;
+    let mut history = history(args, &plan).map_err(RunError::Usage)?;
+    let (past, failures) = past(&history, args.since)?;
+    let (start, owned) = (std::mem::take(&mut history.start), std::mem::take(&mut history.owned));
+    let &RunArgs { retries, jobs, decouple, timeout, .. } = args;
+    let manner = Manner { places, retries, jobs, decouple, timeout, results: start.results.clone() };
+    results.begin(history.length, start).context(file.clone()).map_err(RunError::Usage)?;
+    drop(history);
     let done = past.iter().filter(|past| past.is_done).count();
-    let file = args.results.display();
     if done == plan.len() {
+        results.finish()?;
         say(&format!("all {done} tasks are done already: see {file}, or remove it to run them again"));
         return Ok(());
     }
     if done > 0 {
         say(&format!("{done} of {} tasks are done already", plan.len()));
     }
-    let (stop, counts, failures) = Coordinator::new(&plan, results, &past, failures, manner).run()?;
-    let Counts { all, done, failed, blocked, .. } = counts;
+    let outputs = plan.ids().filter(|task| !past[task.0 as usize].is_done).flat_map(|task| plan.outputs(task));
+    let mut foreign = outputs.filter(|output| !owned.may_replace(output) && Path::new(output).is_file());
+    if let Some(first) = foreign.next() {
+        let count = 1 + foreign.count();
+        say(&format!(
+            "outputs that this run has not created are not removed before their tasks: {first} ({count} in all)"
+        ));
+    }
+    let (stop, counts, failures) = Coordinator::new(&plan, results, &past, owned, failures, manner).run()?;
     // Without a reader of standard error the exit status tells.
     let _ = std::io::stderr().write_all(failures.text().as_bytes());
+    drop(plan);
+    conclude(&args.results, stop, counts)
+}
+
+/// The results so far, with this start as the newest one.
+fn history(args: &RunArgs, plan: &Plan) -> anyhow::Result<History> {
+    let is_new = !args.results.metadata().is_ok_and(|file| file.len() > 0);
+    let mut history = if is_new { History::default() } else { History::read(&args.results, args.since)? };
+    let has_results = history.tasks.iter().any(|task| task.latest == Latest::Succeeded);
+    let listing = plan.listing();
+    let changed = (listing != history.listing || history.is_listing_lost).then(|| listing.clone());
+    // A typing error in the command must not cost the results of a whole study.
+    ensure!(
+        history.list(listing) > 0 || !has_results || history.start.run == plan.title,
+        "{}: it has the results of another run, `{}`, with none of these tasks. Name another file with --results, or \
+         remove this one",
+        args.results.display(),
+        history.start.run
+    );
+    let directory = std::env::current_dir().context("the current directory is gone")?;
+    history.start = Start {
+        format: FORMAT.into(),
+        version: VERSION,
+        run: plan.title.clone(),
+        tasks: plan.len(),
+        started: now(),
+        results: paths::stored(&directory, &paths::resolve(&directory, &args.results, &|_| false)),
+        directory: directory.to_string_lossy().into_owned(),
+        listing: changed,
+    };
+    Ok(history)
+}
+
+/// The state of each task, and the failures under killed coordinators of the command that was typed at `since`.
+fn past(history: &History, since: Option<f64>) -> anyhow::Result<(Vec<Past>, Failures)> {
+    let (mut past, mut failures) = (Vec::new(), Failures::default());
+    for (task, reason) in history.tasks.iter().zip(done::judge(history, Path::new(""))) {
+        let has_failed = task.latest == Latest::Failed && since.is_some_and(|since| task.ended >= since);
+        if has_failed {
+            failures.add(&history.end(task)?);
+        }
+        past.push(Past { attempts: task.attempt, is_done: reason.is_none(), retried: task.retried, has_failed });
+    }
+    Ok((past, failures))
+}
+
+fn dry_run(plan: &Plan, history: &History) -> anyhow::Result<()> {
+    let reasons = done::judge(history, Path::new(""));
+    let mut out = BufWriter::new(std::io::stdout().lock());
+    for (task, reason) in plan.ids().zip(&reasons).filter_map(|(task, reason)| Some((task, (*reason)?))) {
+        let (name, command) = (plan.name(task), command_line(&plan.command(task)));
+        writeln!(out, "task {name} (`{command}`): {reason}").map_err(OutputError::from)?;
+    }
+    out.flush().map_err(OutputError::from)?;
+    say(&format!("{} of {} tasks would run", plan.len() - done::count(&reasons), plan.len()));
+    Ok(())
+}
+
+/// Reads the results back, so that status 0 rests on the stored output and on the files as they are now.
+fn conclude(path: &Path, stop: Stop, Counts { all, failed, blocked, .. }: Counts) -> Result<(), RunError> {
+    let file = path.display();
+    let history = if matches!(stop, Stop::ResultsLost) { History::default() } else { History::read(path, None)? };
+    let reasons = done::judge(&history, Path::new(""));
+    let done = done::count(&reasons);
     let state = format!("{done} of {all} tasks are done");
     match stop {
-        Stop::Complete if failed == 0 => {
+        Stop::ResultsLost => {
+            Err(anyhow!("{file} was removed or replaced during the run. If you put it back, the same command goes on")
+                .into())
+        }
+        Stop::Complete if done == all => {
             say(&format!("all {all} tasks are done: see {file}"));
             Ok(())
+        }
+        Stop::Complete if failed == 0 => {
+            let gaps = done::gaps(&history, &reasons).unwrap_or(state);
+            Err(anyhow!("all tasks have run, but {gaps}. The same command runs them again").into())
         }
         Stop::Complete => {
             let blocked = if blocked > 0 { format!(", and {blocked} need what these make") } else { String::new() };
@@ -84,15 +177,24 @@ pub fn run(args: &RunArgs) -> Result<(), RunError> {
     }
 }
 
-fn plan(args: &RunArgs) -> anyhow::Result<Plan> {
-    if let Some(file) = &args.graph {
-        return Ok(Plan::of_graph(file.display().to_string(), Graph::read(file)?));
-    }
-    let command = Template::parse(&args.command)?;
-    let source = match &args.from {
-        Some(file) => Source::Table(file, args.header),
-        None if args.reads_lines() => Source::Lines,
-        None => Source::Values(&args.each),
+/// The tasks, and a line that says how they were read. The supervisor sends their file through standard input.
+fn plan(args: &RunArgs) -> anyhow::Result<(Plan, String)> {
+    let (source, mut input) = (args.source(), Vec::new());
+    std::io::stdin().read_to_end(&mut input)?;
+    let text = decode(input);
+    let (plan, layout) = if args.graph.is_some() {
+        ensure!(text.is_certain, "{source}: the encoding is unknown: save the text in UTF-8");
+        (Plan::of_graph(source.clone(), Graph::read(&text.text).context(source.clone())?), None)
+    } else {
+        let command = Template::parse(&args.command)?;
+        let mut parameters = match args.from {
+            Some(_) => Parameters::table(&command, text, args.header).context(source.clone())?,
+            None if args.each.is_empty() => Parameters::lines(&command, text).context(source.clone())?,
+            None => Parameters::list(&command, args.each.iter().map(String::as_str))?,
+        };
+        let layout = parameters.layout.take();
+        (Plan::of_parameters(command_line(&args.command), parameters), layout)
     };
-    Ok(Plan::of_parameters(command_line(&args.command), Parameters::read(&command, &source)?))
+    let tasks = if plan.len() == 1 { "1 task".into() } else { format!("{} tasks", plan.len()) };
+    Ok((plan, format!("{tasks} from {source}{}", layout.map_or(String::new(), |layout| format!("; {layout}")))))
 }

@@ -29,18 +29,14 @@ const LOOK: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 /// # Errors
 /// If the last coordinator has not succeeded.
 pub fn run(args: &RunArgs, options: &[String]) -> Result<(), RunError> {
-    let mut input = None;
-    if args.reads_lines() && !std::io::IsTerminal::is_terminal(&std::io::stdin()) {
-        let read = std::io::stdin().read_to_end(input.insert(Vec::new()));
-        read.context("cannot read standard input").map_err(RunError::Usage)?;
-    }
+    let input = input(args).map_err(RunError::Usage)?;
     interruption::watch()?;
     let (mut deaths, typed, mut since) = (0, now(), None);
     loop {
         let begin = Instant::now();
         let options: Vec<String> = options.iter().cloned().chain(since).collect();
         since = Some(format!("--since={typed}"));
-        let status = start(&options, input.as_deref()).and_then(wait).context("cannot run the coordinator")?;
+        let status = start(&options, &input).and_then(wait).context("cannot run the coordinator")?;
         let signal = match (status.code(), status.signal()) {
             (Some(0), _) => return Ok(()),
             (Some(code), _) => return Err(RunError::Told(code as u8)),
@@ -58,16 +54,32 @@ pub fn run(args: &RunArgs, options: &[String]) -> Result<(), RunError> {
     }
 }
 
+/// The lines, the table or the graph. Each coordinator gets these bytes, because a pipe can be read only once.
+fn input(args: &RunArgs) -> anyhow::Result<Vec<u8>> {
+    if let Some(file) = args.file() {
+        return std::fs::read(file).with_context(|| args.source());
+    }
+    let mut input = Vec::new();
+    if args.each.is_empty() {
+        anyhow::ensure!(
+            !std::io::IsTerminal::is_terminal(&std::io::stdin()),
+            "there are no parameters: give them with --each or --from, or by standard input"
+        );
+        std::io::stdin().read_to_end(&mut input).context("cannot read standard input")?;
+    }
+    Ok(input)
+}
+
 /// Starts `gossip-mgr tasks coordinator` with the arguments of this `gossip-mgr tasks run`.
-fn start(options: &[String], input: Option<&[u8]>) -> std::io::Result<Child> {
+fn start(options: &[String], input: &[u8]) -> std::io::Result<Child> {
     let mut command = Command::new("/proc/self/exe");
     command.arg0("gossip-mgr").args(["tasks", "coordinator"]).args(options).args(std::env::args_os().skip(3));
     // The tasks are no ranks of an mpirun that has started this process. Without one, such variables are the user's.
     if std::env::var_os("OMPI_COMM_WORLD_RANK").is_some() {
         crate::environment::leave_mpirun(&mut command);
     }
-    let mut child = command.stdin(input.map_or_else(Stdio::inherit, |_| Stdio::piped())).spawn()?;
-    if let Some((mut pipe, input)) = child.stdin.take().zip(input) {
+    let mut child = command.stdin(Stdio::piped()).spawn()?;
+    if let Some(mut pipe) = child.stdin.take() {
         // A coordinator that does not read its input has ended, and its status tells why.
         let _ = pipe.write_all(input);
     }

@@ -2,6 +2,9 @@
 
 use csv::StringRecord;
 
+use crate::script::{self, Language};
+use crate::shell::{self, Quoting, Spot};
+
 /// A place for a parameter, as the user names it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
@@ -17,7 +20,7 @@ pub enum Place {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Piece<P> {
     Text(String),
-    Value(P),
+    Value(P, Spot),
 }
 
 /// A command. Its places are names at first ([`Place`]), and positions in a row of parameters once these are known.
@@ -44,6 +47,21 @@ pub enum TemplateError {
     /// Two columns with the name.
     #[error("{0} columns have the name {1}: use a number instead, as in {{1}}")]
     Twice(usize, String),
+    /// `${1}` where the shell would not expand it.
+    #[error(
+        "${{{0}}} could be a parameter of the shell or a column. Write ${{{{{0}}}}} for the shell's, or pass the column as \
+         an argument"
+    )]
+    Dollar(String),
+    /// A value that cannot be kept from being read as code.
+    #[error(
+        "the value {0:?} would be read as code at its place in the command. Pass it as an argument of the script, as in \
+         sh -c './simulate \"$1\"' sh {{}}"
+    )]
+    Code(String),
+    /// A row that ends before a column of the command.
+    #[error("the row ends before column {0}. If that value is empty, end the row with separators")]
+    Short(usize),
 }
 
 impl Template<Place> {
@@ -52,14 +70,15 @@ impl Template<Place> {
     /// # Errors
     /// If no parameter has a place in them, or a brace is not closed.
     pub fn parse(words: &[String]) -> Result<Self, TemplateError> {
-        let words: Vec<_> = words.iter().map(|word| pieces(word)).collect::<Result<_, _>>()?;
+        let words = words.iter().zip(script::languages(words));
+        let words: Vec<_> = words.map(|(word, language)| pieces(word, language)).collect::<Result<_, _>>()?;
         let template = Self(words);
         if template.places().next().is_none() { Err(TemplateError::NoPlace) } else { Ok(template) }
     }
 
     fn places(&self) -> impl Iterator<Item = &Place> {
         self.0.iter().flatten().filter_map(|piece| match piece {
-            Piece::Value(place) => Some(place),
+            Piece::Value(place, _) => Some(place),
             Piece::Text(_) => None,
         })
     }
@@ -92,7 +111,7 @@ impl Template<Place> {
         };
         let piece = |piece: &Piece<Place>| match piece {
             Piece::Text(text) => Ok(Piece::Text(text.clone())),
-            Piece::Value(place) => column(place).map(Piece::Value),
+            Piece::Value(place, spot) => column(place).map(|column| Piece::Value(column, spot.clone())),
         };
         let word = |word: &Vec<Piece<Place>>| word.iter().map(piece).collect();
         self.0.iter().map(word).collect::<Result<_, _>>().map(Template)
@@ -100,15 +119,33 @@ impl Template<Place> {
 }
 
 impl Template {
-    /// The command of the task with these parameters. Each word of the command stays one word, whatever the values
-    /// contain. A row that ends early has empty values there.
+    /// Checks that a row has all values of the command, and that they stay text.
+    ///
+    /// # Errors
+    /// If a value is missing, or would be read as code.
+    pub fn check(&self, row: &StringRecord) -> Result<(), TemplateError> {
+        for piece in self.0.iter().flatten() {
+            let Piece::Value(column, spot) = piece else { continue };
+            let value = row.get(*column).ok_or(TemplateError::Short(column + 1))?;
+            if !spot.takes(value) {
+                return Err(TemplateError::Code(value.into()));
+            }
+        }
+        Ok(())
+    }
+
+    /// The command of the task with a checked row. Each word of the command stays one word, whatever the values
+    /// contain.
     pub fn fill(&self, row: &StringRecord) -> Vec<String> {
         let word = |word: &Vec<Piece<usize>>| {
-            let texts = word.iter().map(|piece| match piece {
-                Piece::Text(text) => text.as_str(),
-                Piece::Value(column) => row.get(*column).unwrap_or_default(),
-            });
-            texts.collect()
+            let mut filled = String::new();
+            for (at, piece) in word.iter().enumerate() {
+                match piece {
+                    Piece::Text(text) => filled.push_str(text),
+                    Piece::Value(column, spot) => spot.append(&row[*column], at, &mut filled),
+                }
+            }
+            filled
         };
         self.0.iter().map(word).collect()
     }
@@ -124,13 +161,19 @@ impl Template {
     /// The values of a row that the command uses.
     pub fn values<'a>(&self, row: &'a StringRecord) -> impl Iterator<Item = &'a str> {
         self.0.iter().flatten().filter_map(|piece| match piece {
-            Piece::Value(column) => row.get(*column),
+            Piece::Value(column, _) => row.get(*column),
             Piece::Text(_) => None,
         })
     }
 }
 
-fn pieces(word: &str) -> Result<Vec<Piece<Place>>, TemplateError> {
+/// The word so far, with a letter for each value.
+fn outline(pieces: &[Piece<Place>], rest: &str) -> String {
+    let texts = pieces.iter().map(|piece| if let Piece::Text(text) = piece { text } else { "x" });
+    texts.chain([rest]).collect()
+}
+
+fn pieces(word: &str, language: Language) -> Result<Vec<Piece<Place>>, TemplateError> {
     let mut pieces = Vec::new();
     let mut text = String::new();
     let mut rest = word;
@@ -144,14 +187,28 @@ fn pieces(word: &str) -> Result<Vec<Piece<Place>>, TemplateError> {
             continue;
         }
         let (name, after) = rest[1..].split_once('}').ok_or_else(|| TemplateError::Open(word.into()))?;
+        let before = outline(&pieces, &text);
+        let is_shell = matches!(language, Language::Shell | Language::Unquotable);
+        if is_shell && let Some(before) = before.strip_suffix('$').filter(|before| !before.ends_with(['\\', '$'])) {
+            if name.is_empty()
+                || name.contains('{')
+                || matches!(shell::quoting(before), Quoting::Single | Quoting::Verbatim(_))
+            {
+                return Err(TemplateError::Dollar(name.into()));
+            }
+            text.push_str(&rest[..name.len() + 2]);
+            rest = after;
+            continue;
+        }
         if !text.is_empty() {
             pieces.push(Piece::Text(std::mem::take(&mut text)));
         }
-        pieces.push(Piece::Value(match (name.trim(), name.trim().parse()) {
+        let place = match (name.trim(), name.trim().parse()) {
             ("", _) => Place::Only,
             (_, Ok(number)) => Place::Number(number),
             (name, Err(_)) => Place::Name(name.into()),
-        }));
+        };
+        pieces.push(Piece::Value(place, Spot::new(language, &before, after)));
         rest = after;
     }
     text.push_str(rest);

@@ -1,7 +1,13 @@
 //! `gossip-mgr tasks` as its users see it: real programs, of which some are killed. A script in the place of ssh starts
 //! the workers of other nodes on this machine.
 
+#[path = "../common/mod.rs"]
 mod common;
+mod done;
+mod input;
+mod processes;
+mod random_studies;
+mod random_values;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -74,6 +80,18 @@ impl Study {
         let mut command = mortal(BINARY);
         command.args(["tasks", "run"]).args(args).stderr(fs::File::create(self.at("log")).unwrap());
         self.prepare(command).spawn().unwrap()
+    }
+
+    /// Runs a script of bash with the functions of `prelude.sh`. Each command must succeed, and no process may be left.
+    #[track_caller]
+    fn check(script: &str) {
+        let study = Self::new();
+        std::os::unix::fs::symlink(BINARY, study.at("bin/gossip-mgr")).unwrap();
+        let mut command = mortal("timeout");
+        command.args(["--kill-after=5", "300", "bash", "-c", &format!("{}{script}", include_str!("prelude.sh"))]);
+        command.env("SOURCE", env!("CARGO_MANIFEST_DIR")).stderr(fs::File::create(study.at("log")).unwrap());
+        assert!(study.prepare(command).stdout(Stdio::null()).status().unwrap().success(), "{}", study.read("log"));
+        assert!(!study.is_busy(), "a process is left: {}", study.read("log"));
     }
 
     /// Whether any process runs in this folder.
@@ -186,7 +204,13 @@ fn wrong_usage_is_one_message_at_once() {
         (&["--", "echo", "{}"], "standard input: there are no tasks"),
     ] {
         let answer = study.tasks(&[&["run"], args].concat());
-        assert_eq!((answer.status, answer.errors), (Some(2), format!("gossip-mgr: {message}\n")));
+        let errors = answer
+            .errors
+            .lines()
+            .filter(|line| !line.ends_with(" from --each"))
+            .flat_map(|line| [line, "\n"])
+            .collect();
+        assert_eq!((answer.status, errors), (Some(2), format!("gossip-mgr: {message}\n")));
     }
 }
 
@@ -210,9 +234,7 @@ fn tasks_of_a_graph_run_in_their_order_and_a_failure_stops_only_what_needs_it() 
     assert!(first.errors.contains("1 of 4 tasks are done, 2 failed, and 1 need what these make"), "{}", first.errors);
     fs::write(study.at("mended"), "").unwrap();
     fs::write(study.at("graph.toml"), study.read("graph.toml").replace("'true'", "'true >c'")).unwrap();
-    let other = study.tasks(&run);
-    assert!(other.errors.contains("task c was `sh -c true`, here it is `sh -c 'true >c'`"), "{}", other.errors);
-    let second = study.tasks(&[&run[..], &["--results", "second.jsonl"]].concat());
+    let second = study.tasks(&run);
     assert_eq!((second.status, study.read("sum")), (Some(0), "a\na\n".into()), "{}", second.errors);
 }
 
@@ -311,7 +333,7 @@ fn a_run_outlives_its_coordinator_and_the_command_itself() {
     child.wait().unwrap();
     fs::remove_file(study.at("hold-3")).unwrap();
     wait_for("the end", || study.read("log").contains("all 4 tasks are done").then_some(()));
-    assert!(study.read("log").starts_with("gossip-mgr: signal 9 has killed the coordinator"), "{}", study.read("log"));
+    assert!(study.read("log").contains("gossip-mgr: signal 9 has killed the coordinator"), "{}", study.read("log"));
     assert_eq!(study.tasks(&["output"]).output, "1\n2\n3\n4\n");
 }
 
@@ -374,10 +396,13 @@ fn a_node_that_cannot_be_used_is_left_out() {
     );
     study.program("wait", "#!/bin/sh\nuntil grep -q n9 log; do sleep 0.02; done\n");
     assert_eq!(end(study.start(&["--nodes", "n1,n9", "--each", "1", "--", "./wait", "{}"])), Some(0));
-    assert!(study.read("log").starts_with("gossip-mgr: n9 is left out: no route to n9\n"), "{}", study.read("log"));
+    assert!(study.read("log").contains("gossip-mgr: n9 is left out: no route to n9\n"), "{}", study.read("log"));
     fs::remove_file(study.at("tasks.jsonl")).unwrap();
     let answer = study.tasks(&["run", "--nodes", "n9", "--each", "1", "--", "echo", "{}"]);
-    assert_eq!((answer.status, answer.errors.as_str()), (Some(2), "gossip-mgr: n9 is left out: no route to n9\n"));
+    assert_eq!(
+        (answer.status, answer.errors.as_str()),
+        (Some(2), "gossip-mgr: 1 task from --each\ngossip-mgr: n9 is left out: no route to n9\n")
+    );
 }
 
 #[test]

@@ -2,7 +2,9 @@
 
 mod link;
 mod nodes;
+mod suspension;
 
+use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::{Duration, Instant};
 
@@ -13,19 +15,35 @@ use crate::place::Place;
 use crate::plan::Plan;
 use crate::progress::Progress;
 use crate::results::ResultsFile;
-use crate::results::earlier::Past;
-use crate::results::line::{End, Line, Outcome, Part, now};
+use crate::results::line::{Begin, End, Line, Outcome, Part, now};
+use crate::results::owned::Owned;
 use crate::schedule::{Attempt, Counts, Room, Schedule, Task, TaskId, Verdict, WorkerId};
 use crate::worker::wire::{Ended, HEARTBEAT, Job, Order, Output, Report, Setup};
 use link::Event;
 use nodes::Nodes;
+use suspension::Suspension;
 
 /// How often signals, pauses and the progress are looked at if nothing else happens.
 const LOOK: Duration = Duration::from_millis(100);
 /// Events between two writes to the results file. Each may have a part of a long output.
-const MOST_EVENTS: usize = 256;
+const MOST_EVENTS: usize = 4;
 /// Workers end their programs within this time.
-const CLOSING: Duration = Duration::from_secs(20);
+const CLOSING: Duration = Duration::from_secs(40);
+/// Slurm signals the processes of a job one by one. A task that has ended so shortly before its worker told of a signal
+/// may have got the signal first.
+const SIGNAL_SPREAD: Duration = Duration::from_millis(500);
+
+/// The state of a task when a coordinator begins.
+pub struct Past {
+    /// Attempts so far.
+    pub attempts: u32,
+    /// Whether the task is done.
+    pub is_done: bool,
+    /// Retries that the running command has used up. A command that is typed again has all of them again.
+    pub retried: u32,
+    /// Whether the running command has given the task up.
+    pub has_failed: bool,
+}
 
 /// Why a run has ended.
 #[derive(Debug)]
@@ -36,6 +54,8 @@ pub enum Stop {
     Interrupted,
     /// The results file cannot be written.
     Disk(String),
+    /// The results file is not at its place any more.
+    ResultsLost,
     /// No node is left, for this reason.
     NoNode {
         /// Why the last one was left out.
@@ -55,6 +75,10 @@ pub struct Manner {
     pub jobs: Option<u32>,
     /// On Tacet's compute cores; `None` where a node has some.
     pub decouple: Option<bool>,
+    /// The time that an attempt may take.
+    pub timeout: Option<Duration>,
+    /// The path of the results file, in the spelling of the graph's paths.
+    pub results: String,
 }
 
 /// A run that goes on.
@@ -69,11 +93,22 @@ pub struct Coordinator<'a> {
     progress: Progress,
     failures: Failures,
     last_beat: Instant,
+    owned: Owned,
+    is_paused: bool,
+    /// The successes within the last [`SIGNAL_SPREAD`].
+    recent: VecDeque<(Instant, WorkerId, TaskId)>,
 }
 
 impl<'a> Coordinator<'a> {
     /// Prepares to run the tasks that `past` has left to do.
-    pub fn new(plan: &'a Plan, results: ResultsFile, past: &[Past], failures: Failures, manner: Manner) -> Self {
+    pub fn new(
+        plan: &'a Plan,
+        results: ResultsFile,
+        past: &[Past],
+        owned: Owned,
+        failures: Failures,
+        manner: Manner,
+    ) -> Self {
         let task = |(id, past): (TaskId, &Past)| Task {
             need: plan.need(id),
             retries: plan.retries(id).unwrap_or(manner.retries).saturating_sub(past.retried),
@@ -84,7 +119,15 @@ impl<'a> Coordinator<'a> {
         let mut schedule = Schedule::new(plan.ids().zip(past).map(task).collect());
         schedule.give_up(|task| past[task.0 as usize].has_failed);
         let programs = plan.programs().into_iter().collect();
-        let setup = Setup { programs, jobs: manner.jobs, decouple: manner.decouple, patience: None };
+        let separate = plan.ids().flat_map(|task| plan.outputs(task)).cloned().chain([manner.results]).collect();
+        let setup = Setup {
+            programs,
+            jobs: manner.jobs,
+            decouple: manner.decouple,
+            patience: None,
+            timeout: manner.timeout,
+            separate,
+        };
         let (sender, events) = sync_channel(MOST_EVENTS);
         let run = results.path().canonicalize().unwrap_or_else(|_| results.path().into());
         Self {
@@ -97,6 +140,9 @@ impl<'a> Coordinator<'a> {
             schedule,
             failures,
             last_beat: Instant::now(),
+            owned,
+            is_paused: false,
+            recent: VecDeque::new(),
         }
     }
 
@@ -105,20 +151,33 @@ impl<'a> Coordinator<'a> {
     /// # Errors
     /// If results are not saved.
     pub fn run(mut self) -> anyhow::Result<(Stop, Counts, Failures)> {
-        let stop = self.run_tasks();
+        let stop = self.run_tasks(&Suspension::watch()?);
         self.nodes.close();
         let begin = Instant::now();
         while self.nodes.any() && begin.elapsed() < CLOSING {
-            // Tasks that end now are done as well.
+            // The last output of the tasks is stored, too.
             let _ = self.handle_events();
         }
         self.progress.finish();
+        let stop = if self.results.is_lost() { Stop::ResultsLost } else { stop };
         self.results.finish()?;
         Ok((stop, self.schedule.counts(), self.failures))
     }
 
-    fn run_tasks(&mut self) -> Stop {
+    fn run_tasks(&mut self, suspension: &Suspension) -> Stop {
+        let mut last_look = Instant::now();
         loop {
+            // A new worker would end the processes of another run that has taken the file's name.
+            if last_look.elapsed() >= LOOK || !self.nodes.all_settled() {
+                last_look = Instant::now();
+                if self.results.is_lost() {
+                    return Stop::ResultsLost;
+                }
+                if self.is_paused != suspension.is_suspended() {
+                    self.is_paused = !self.is_paused;
+                    self.nodes.send_all(&Order::Pause(self.is_paused));
+                }
+            }
             let counts = self.schedule.counts();
             if counts.left() == 0 {
                 return Stop::Complete;
@@ -136,7 +195,9 @@ impl<'a> Coordinator<'a> {
             if let Err(stop) = started.and_then(|()| self.handle_events()) {
                 return stop;
             }
-            self.progress.show(self.schedule.counts());
+            if !self.is_paused {
+                self.progress.show(self.schedule.counts());
+            }
             if self.last_beat.elapsed() >= HEARTBEAT {
                 self.last_beat = Instant::now();
                 self.nodes.beat();
@@ -150,14 +211,17 @@ impl<'a> Coordinator<'a> {
     }
 
     fn start_tasks(&mut self) {
-        if self.disk_error.is_some() {
+        if self.disk_error.is_some() || self.is_paused {
             return;
         }
-        while let Some((worker, attempt)) = self.schedule.start_next() {
-            let task = attempt.task;
-            let (command, outputs) = (self.plan.command(task), self.plan.outputs(task).to_vec());
-            let job = Job { attempt, command, cores: self.plan.need(task).cores, outputs };
-            self.nodes.send(worker, &Order::Run(job));
+        self.schedule.expect_workers(self.nodes.any_starting());
+        while self.disk_error.is_none()
+            && let Some((worker, attempt)) = self.schedule.start_next()
+        {
+            match self.begin(attempt) {
+                Ok(job) => self.nodes.send(worker, &Order::Run(job)),
+                Err(reason) => self.note_end(worker, Ended::new(attempt, Outcome::Trouble(reason))),
+            }
         }
         if self.schedule.counts().running == 0 && self.nodes.all_settled() {
             for task in self.schedule.fail_too_large() {
@@ -169,6 +233,25 @@ impl<'a> Coordinator<'a> {
         }
     }
 
+    /// Writes the beginning of an attempt. An error is the reason why the attempt must not run.
+    fn begin(&mut self, attempt: Attempt) -> Result<Job, String> {
+        let (plan, task) = (self.plan, attempt.task);
+        let (inputs, outputs) = (plan.inputs(task).to_vec(), plan.outputs(task).to_vec());
+        for output in &outputs {
+            let backup =
+                self.owned.back_up(output).map_err(|error| format!("cannot rename the changed {output}: {error}"))?;
+            if let Some(backup) = backup {
+                self.progress.note(&format!("{output} is made again. The changed file is kept as {backup}"));
+            }
+        }
+        let remove: Vec<String> = outputs.iter().filter(|output| self.owned.may_replace(output)).cloned().collect();
+        self.owned.begin(&remove);
+        let begin = Begin { task: plan.name(task), attempt: attempt.number, creates: remove.clone() };
+        self.results.add(&Line::Begin { begin });
+        self.write();
+        Ok(Job { attempt, command: plan.command(task), cores: plan.need(task).cores, outputs, inputs, remove })
+    }
+
     /// Waits for something to happen, and writes what has become of tasks.
     fn handle_events(&mut self) -> Result<(), Stop> {
         let mut event = self.events.recv_timeout(LOOK).ok();
@@ -178,6 +261,11 @@ impl<'a> Coordinator<'a> {
             handled += 1;
             event = if handled < MOST_EVENTS { self.events.try_recv().ok() } else { None };
         }
+        self.write();
+        Ok(())
+    }
+
+    fn write(&mut self) {
         let written = self.results.write();
         // The reserve is for the tasks that run when the disk is full.
         let written = if self.disk_error.is_none() { written.and_then(|()| self.results.reserve()) } else { written };
@@ -189,7 +277,6 @@ impl<'a> Coordinator<'a> {
                 .note(&format!("{path}: {error}. The running tasks go on to their end, and no more are started"));
             self.disk_error = Some(error.to_string());
         }
-        Ok(())
     }
 
     fn handle(&mut self, worker: WorkerId, event: Event) -> Result<(), Stop> {
@@ -207,7 +294,11 @@ impl<'a> Coordinator<'a> {
                         let message = self.nodes.leave_out(worker, &reason);
                         return self.tell_of_node(message);
                     }
-                    Report::Part(attempt, output) => self.note_part(attempt, output),
+                    Report::Part(attempt, output) => self.note_part(attempt, output, Line::Part),
+                    Report::Preview(attempt, output) => {
+                        self.note_part(attempt, output, |preview| Line::Preview { preview })
+                    }
+                    Report::Signalled => self.revoke_recent(worker),
                     Report::Ended(ended) => self.note_end(worker, ended),
                     Report::Alive => {}
                 }
@@ -236,15 +327,31 @@ impl<'a> Coordinator<'a> {
         Ok(())
     }
 
-    fn note_part(&mut self, attempt: Attempt, Output { output, errors }: Output) {
+    fn note_part(&mut self, attempt: Attempt, Output { output, errors }: Output, line: fn(Part) -> Line) {
         if self.schedule.is_running(attempt) {
             let (task, attempt) = (self.plan.name(attempt.task), attempt.number);
-            self.results.add(&Line::Part(Part { task, attempt, output, errors }));
+            self.results.add(&line(Part { task, attempt, output, errors }));
+        }
+    }
+
+    fn revoke_recent(&mut self, signalled: WorkerId) {
+        for (time, worker, task) in &self.recent {
+            if *worker == signalled && time.elapsed() < SIGNAL_SPREAD {
+                self.results.add(&Line::Revoked { revoked: self.plan.name(*task) });
+            }
         }
     }
 
     fn note_end(&mut self, worker: WorkerId, ended: Ended) {
+        if ended.is_stopped {
+            // The schedule gets the task back when the worker is gone.
+            return self.note(ended, self.nodes.name(worker).to_owned(), Verdict::Again);
+        }
         let verdict = self.schedule.end(ended.attempt, ended.outcome.is_success());
+        if verdict == Verdict::Done {
+            while self.recent.pop_front_if(|(time, ..)| time.elapsed() >= SIGNAL_SPREAD).is_some() {}
+            self.recent.push_back((Instant::now(), worker, ended.attempt.task));
+        }
         if verdict != Verdict::Late {
             self.nodes.succeeded(worker);
             let node = self.nodes.name(worker).to_owned();
@@ -254,12 +361,13 @@ impl<'a> Coordinator<'a> {
 
     /// A task has failed without an answer of a worker.
     fn note_failure(&mut self, attempt: Attempt, node: String, reason: String) {
-        let outcome = Outcome::Trouble(reason);
-        self.note(Ended { attempt, outcome, seconds: 0.0, written: Output::default() }, node, Verdict::Failed);
+        self.note(Ended::new(attempt, Outcome::Trouble(reason)), node, Verdict::Failed);
     }
 
     fn note(&mut self, ended: Ended, node: String, verdict: Verdict) {
-        let Ended { attempt: Attempt { task, number }, outcome, seconds, written: Output { output, errors } } = ended;
+        let Ended { attempt: Attempt { task, number }, outcome, seconds, written, checksum, files, is_stopped } = ended;
+        let Output { output, errors } = written;
+        self.owned.end(self.plan.outputs(task), &files.made);
         let end = End {
             task: self.plan.name(task),
             attempt: number,
@@ -268,6 +376,9 @@ impl<'a> Coordinator<'a> {
             outcome,
             again: verdict == Verdict::Again,
             seconds,
+            stopped: is_stopped,
+            checksum: Some(checksum),
+            files: self.plan.is_graph().then(|| Box::new(files)),
             ended: now(),
             output,
             errors,

@@ -136,6 +136,16 @@ impl Nodes {
         self.node(worker).link().into_iter().for_each(|link| link.send(order));
     }
 
+    /// Sends an order to all workers.
+    pub fn send_all(&self, order: &Order) {
+        self.nodes.iter().filter_map(Node::link).for_each(|link| link.send(order));
+    }
+
+    /// Whether the first worker of some node is on its way.
+    pub fn any_starting(&self) -> bool {
+        self.nodes.iter().any(|node| !node.is_proven && matches!(node.state, State::Starting(_)))
+    }
+
     /// A worker has said something.
     pub fn heard(&mut self, worker: WorkerId) {
         self.node(worker).silence = 0;

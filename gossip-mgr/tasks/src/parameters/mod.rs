@@ -3,26 +3,13 @@
 mod table;
 mod text;
 
-use std::fs::File;
-use std::io::{IsTerminal, Read};
-use std::path::Path;
-
 use anyhow::{Context, bail, ensure};
 use csv::StringRecord;
 
 use crate::template::{Place, Template};
 use table::Table;
-use text::{Text, decode};
-
-/// Where a run has its parameters from.
-pub enum Source<'a> {
-    /// The command line, with a value for each task.
-    Values(&'a [String]),
-    /// A file with a table, and whether it has a row with the names of the columns.
-    Table(&'a Path, Option<bool>),
-    /// Standard input, with a line for each task.
-    Lines,
-}
+use text::Text;
+pub use text::decode;
 
 /// Commands that differ only in their parameters.
 pub struct Parameters {
@@ -30,49 +17,54 @@ pub struct Parameters {
     pub command: Template,
     /// The parameters, a row for each task.
     pub rows: Vec<StringRecord>,
+    /// How a table was read, for people.
+    pub layout: Option<String>,
 }
 
 impl Parameters {
-    /// Reads the parameters for `command`.
+    fn new(command: Template, rows: Vec<StringRecord>, layout: Option<String>) -> anyhow::Result<Self> {
+        for (number, row) in (1..).zip(&rows) {
+            let place = || row.position().map_or(format!("task {number}"), |at| format!("line {}", at.line()));
+            command.check(row).with_context(place)?;
+        }
+        Ok(Self { command, rows, layout })
+    }
+
+    /// A task for each value.
     ///
     /// # Errors
-    /// If they cannot be read, or do not fit the command.
-    pub fn read(command: &Template<Place>, source: &Source) -> anyhow::Result<Self> {
-        match source {
-            Source::Values(values) => Self::list(command, values.iter().map(String::as_str)),
-            Source::Lines => {
-                ensure!(
-                    !std::io::stdin().is_terminal(),
-                    "there are no parameters: give them with --each or --from, or by standard input"
-                );
-                Self::lines(command, decode(all(std::io::stdin().lock())?)).context("standard input")
-            }
-            Source::Table(path, header) => {
-                let read = || Self::table(command, decode(all(File::open(path)?)?), *header);
-                read().with_context(|| path.display().to_string())
-            }
-        }
-    }
-
-    fn list<'a>(command: &Template<Place>, values: impl Iterator<Item = &'a str>) -> anyhow::Result<Self> {
+    /// If the values do not fit the command.
+    pub fn list<'a>(command: &Template<Place>, values: impl Iterator<Item = &'a str>) -> anyhow::Result<Self> {
         let rows = values.map(|value| StringRecord::from(vec![value])).collect();
-        Ok(Self { command: command.bind(&[], 1)?, rows })
+        Self::new(command.bind(&[], 1)?, rows, None)
     }
 
-    fn lines(command: &Template<Place>, text: Text) -> anyhow::Result<Self> {
-        ensure!(!text.text.contains('\0'), "a line has a zero byte, which no argument of a program can have");
-        // Blanks around a value count as little as in a table: people cannot see them.
-        let lines = text.text.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty());
+    /// A task for each line that is not blank.
+    ///
+    /// # Errors
+    /// If there are no such lines, or they do not fit the command.
+    pub fn lines(command: &Template<Place>, text: Text) -> anyhow::Result<Self> {
+        ensure!(
+            !text.text.contains('\0'),
+            "a line has a zero byte, which no argument of a program can have: give one value in each line"
+        );
+        // Blanks stay, because they may belong to the name of a file.
+        let lines = text.text.lines().filter(|line| !line.trim().is_empty());
         let parameters = Self::list(command, lines)?.certain(&text)?;
         ensure!(!parameters.rows.is_empty(), "there are no tasks");
         Ok(parameters)
     }
 
-    fn table(command: &Template<Place>, text: Text, header: Option<bool>) -> anyhow::Result<Self> {
+    /// A task for each row of a table.
+    ///
+    /// # Errors
+    /// If the table is empty or ambiguous, or does not fit the command.
+    pub fn table(command: &Template<Place>, text: Text, header: Option<bool>) -> anyhow::Result<Self> {
         let table = Table::read(&text.text, &command.names(), header)?;
         ensure!(!table.rows.is_empty(), "the table has no tasks");
         let command = command.bind(&table.names.iter().collect::<Vec<_>>(), table.width())?;
-        Self { command, rows: table.rows }.certain(&text)
+        let layout = table.layout();
+        Self::new(command, table.rows, Some(layout))?.certain(&text)
     }
 
     /// Refuses values that may have been misread.
@@ -85,12 +77,6 @@ impl Parameters {
         }
         Ok(self)
     }
-}
-
-fn all(mut from: impl Read) -> std::io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    from.read_to_end(&mut bytes)?;
-    Ok(bytes)
 }
 
 #[cfg(test)]
@@ -108,7 +94,7 @@ mod tests {
     #[test]
     fn each_line_of_standard_input_is_a_value() {
         let parameters = Parameters::lines(&command("{}"), decode(b"a b \r\n\n \"c\", d\n  \n".into())).unwrap();
-        assert_eq!(commands(&parameters), ["a b", "\"c\", d"]);
+        assert_eq!(commands(&parameters), ["a b ", " \"c\", d"]);
     }
 
     #[test]

@@ -7,6 +7,8 @@ use csv::{ReaderBuilder, StringRecord, Trim};
 const DELIMITERS: [u8; 3] = *b"\t;,";
 /// Separates nothing, because no text has it.
 const NO_DELIMITER: u8 = 0;
+/// Words that people write in the place of a number. A row with one of them may be a task.
+const PLACEHOLDERS: [&str; 11] = ["auto", "default", "none", "null", "na", "n/a", "off", "all", "unknown", "-", "?"];
 
 /// Rows of parameters.
 #[derive(Debug)]
@@ -23,8 +25,10 @@ pub enum TableError {
     /// A file in UTF-16 without a byte order mark, or no text at all.
     #[error("it has zero bytes, so it is no text: save it as CSV in UTF-8")]
     Zeros,
-    /// The rest of the file would be one value.
-    #[error("line {0}: a quotation mark opens a value and is never closed")]
+    /// Several rows would become one value, or a value would lose its quotation marks.
+    #[error(
+        "line {0}: a quotation mark opens a value and does not close it at its end. Write a mark that belongs to the value twice, as in \"5\"\" disk\""
+    )]
     Quote(u64),
     /// No row has the columns that the command names.
     #[error("no row has the columns {0}. The first row is: {1}")]
@@ -35,6 +39,21 @@ pub enum TableError {
          `--header yes`"
     )]
     Unclear(u64, String),
+    /// The first row may be a title, or the name of the only column.
+    #[error(
+        "are the names of the columns in line {0} or in line {1}? Use a name in the command, as in {{name}}, or remove \
+         the title"
+    )]
+    Title(u64, u64),
+    /// A value with the delimiter in it would move the values behind it to other columns.
+    #[error(
+        "line {line} has {cells} cells, but line {first} has {expected}. Put a value that contains the separator in \
+         quotation marks, or name the separator in a first line such as sep=;"
+    )]
+    Cells { line: u64, cells: usize, first: u64, expected: usize },
+    /// Two tables were joined.
+    #[error("line {0} has the names of the columns again: remove that line")]
+    NamesAgain(u64),
 }
 
 impl Table {
@@ -50,19 +69,18 @@ impl Table {
         }
         // Excel itself writes and reads such a first line.
         let told =
-            text.strip_prefix("sep=").and_then(|rest| Some((*rest.as_bytes().first()?, rest.split_once('\n')?.1)));
-        let rows = match told {
+            text.strip_prefix("sep=").and_then(|rest| Some((*rest.as_bytes().first()?, &rest[rest.find('\n')?..])));
+        let (rows, wrong_quotes) = match told {
             Some((delimiter, rest)) => rows(rest, delimiter),
             None => {
-                let separated = DELIMITERS.iter().map(|delimiter| rows(text, *delimiter));
-                separated.into_iter().find(|rows| is_divided(rows, used)).unwrap_or_else(|| rows(text, NO_DELIMITER))
+                let mut separated = DELIMITERS.iter().map(|delimiter| rows(text, *delimiter));
+                separated.find(|(rows, _)| is_divided(rows, used)).unwrap_or_else(|| rows(text, NO_DELIMITER))
             }
         };
-        check_last_quote(text, &rows)?;
         let Some(first) = rows.first() else { return Ok(Self { names: StringRecord::new(), rows }) };
         let names = match (used, header) {
             ([], Some(false)) => None,
-            ([], Some(true)) => Some(below_titles(&rows)),
+            ([], Some(true)) => Some(promised(&rows)?),
             ([], None) => recognised(&rows)?,
             _ => {
                 let has_names = |row: &StringRecord| has_all(row, used);
@@ -73,9 +91,37 @@ impl Table {
                 )
             }
         };
+        let begin = line(&rows[names.unwrap_or(0)]);
+        if let Some(line) = wrong_quotes.into_iter().find(|line| *line >= begin) {
+            return Err(TableError::Quote(line));
+        }
         let mut rest = rows;
         let rows = rest.split_off(names.map_or(0, |at| at + 1));
-        Ok(Self { names: rest.pop().unwrap_or_default(), rows })
+        let table = Self { names: rest.pop().unwrap_or_default(), rows };
+        table.rows.iter().try_for_each(|row| table.check(row))?;
+        Ok(table)
+    }
+
+    fn check(&self, row: &StringRecord) -> Result<(), TableError> {
+        let is_wider = |one: &StringRecord, other: &StringRecord| one.len() > other.len() && width(one) > width(other);
+        let first = if self.names.is_empty() { &self.rows[0] } else { &self.names };
+        if is_wider(row, first) || self.names.is_empty() && is_wider(first, row) {
+            return Err(TableError::Cells {
+                line: line(row),
+                cells: row.len(),
+                first: line(first),
+                expected: first.len(),
+            });
+        }
+        if width(row) > 1 && *row == self.names { Err(TableError::NamesAgain(line(row))) } else { Ok(()) }
+    }
+
+    /// Says which row was taken for the names.
+    pub fn layout(&self) -> String {
+        match self.rows.first().filter(|_| self.names.is_empty()) {
+            Some(first) => format!("no line has names, and line {} is the first task: {}", line(first), shown(first)),
+            None => format!("line {} has the names: {}", line(&self.names), shown(&self.names)),
+        }
     }
 
     /// The number of columns.
@@ -84,18 +130,28 @@ impl Table {
     }
 }
 
-/// The rows that are not empty. Blanks around a value do not count: people cannot see them.
-fn rows(text: &str, delimiter: u8) -> Vec<StringRecord> {
+/// The rows that are not empty, and the lines with wrong quotes. Blanks around a value do not count: people cannot see
+/// them.
+fn rows(text: &str, delimiter: u8) -> (Vec<StringRecord>, Vec<u64>) {
     let mut reader = ReaderBuilder::new();
     reader.has_headers(false).flexible(true).delimiter(delimiter).trim(Trim::All);
-    let text = quotes_first(text, delimiter);
+    let (text, wrong_quotes) = quotes_first(text, delimiter);
     // Text from memory that is UTF-8 has no errors.
     let rows = reader.from_reader(text.as_bytes()).into_records().filter_map(Result::ok);
-    rows.filter(|row| width(row) > 0).collect()
+    let placed = |mut row: StringRecord| {
+        // The reader's position is before the line ends that it has skipped.
+        let mut position = row.position()?.clone();
+        let skipped = text.as_bytes()[position.byte() as usize..].iter().take_while(|byte| b"\r\n".contains(byte));
+        position.set_line(position.line() + skipped.filter(|byte| **byte == b'\n').count() as u64);
+        row.set_position(Some(position));
+        Some(row)
+    };
+    (rows.filter(|row| width(row) > 0).filter_map(placed).collect(), wrong_quotes)
 }
 
 /// Removes blanks before quoted values, as in `300, "a, b"`: CSV knows quotes only at the beginning of a value.
-fn quotes_first(text: &str, delimiter: u8) -> String {
+/// Also returns the lines of quotes that do not close at the end of their value, which the reader would accept.
+fn quotes_first(text: &str, delimiter: u8) -> (String, Vec<u64>) {
     enum At {
         /// The beginning of a value, which is at this place of the result.
         Begin(usize),
@@ -103,25 +159,36 @@ fn quotes_first(text: &str, delimiter: u8) -> String {
         Quoted,
         /// Behind a mark that ends the value, or is the first of a doubled one.
         Mark,
+        /// In the blanks behind a quoted value.
+        Closed,
     }
     let mut result = String::with_capacity(text.len());
     let mut at = At::Begin(0);
+    let (mut line, mut opened, mut wrong) = (1, 0, Vec::new());
     for character in text.chars() {
         let ends = character == '\n' || character == char::from(delimiter);
         at = match (at, character) {
             (At::Begin(begin), '"') => {
                 result.truncate(begin);
+                opened = line;
                 At::Quoted
             }
             (At::Quoted, '"') => At::Mark,
             (At::Quoted, _) | (At::Mark, '"') => At::Quoted,
             _ if ends => At::Begin(result.len() + 1),
             (At::Begin(begin), ' ') => At::Begin(begin),
+            (At::Mark | At::Closed, _) if character.is_whitespace() => At::Closed,
+            (At::Mark | At::Closed, _) => {
+                wrong.push(opened);
+                At::Plain
+            }
             _ => At::Plain,
         };
+        line += u64::from(character == '\n');
         result.push(character);
     }
-    result
+    wrong.extend(matches!(at, At::Quoted).then_some(opened));
+    (result, wrong)
 }
 
 /// The columns of a row, without empty ones at its end.
@@ -166,36 +233,60 @@ fn below_titles(rows: &[StringRecord]) -> usize {
     rows.iter().position(|row| width(row) > 1).unwrap_or(0)
 }
 
-/// Finds the row with the names of the columns by its contents: names are text, and below one of them are only numbers.
+/// The cells of a column that are not empty.
+fn cells(rows: &[StringRecord], column: usize) -> impl Iterator<Item = &str> {
+    rows.iter().filter_map(move |row| row.get(column)).filter(|cell| !cell.is_empty())
+}
+
+/// The cells of the first row that are no numbers, although most cells below them are.
+fn headings(rows: &[StringRecord]) -> Vec<&str> {
+    let is_numeric = |column| {
+        2 * cells(&rows[1..], column).filter(|cell| is_number(cell)).count() > cells(&rows[1..], column).count()
+    };
+    rows[0]
+        .iter()
+        .enumerate()
+        .filter(|(column, cell)| !is_number(cell) && is_numeric(*column))
+        .map(|(_, cell)| cell)
+        .collect()
+}
+
+/// Finds the row with the names after `--header yes`. Rows above it must clearly be titles.
+fn promised(rows: &[StringRecord]) -> Result<usize, TableError> {
+    let at = below_titles(rows);
+    let Some(title) = rows[..at].last() else { return Ok(0) };
+    let is_set_off = title.len() > 1 || line(title) + 1 < line(&rows[at]);
+    if !rows[at].iter().any(is_number) && (is_set_off || !headings(&rows[at..]).is_empty()) {
+        return Ok(at);
+    }
+    Err(TableError::Title(line(&rows[0]), line(&rows[at])))
+}
+
+/// Finds the row with the names of the columns by its contents. One word above numbers proves nothing: `water,auto`
+/// above `ethanol,300` is a task. So names need two different words above columns of numbers.
 fn recognised(rows: &[StringRecord]) -> Result<Option<usize>, TableError> {
     let at = below_titles(rows);
-    let (names, tasks) = (&rows[at], &rows[at + 1..]);
-    if at == 0 && names.iter().any(is_value) {
+    let (first, headings) = (&rows[at], headings(&rows[at..]));
+    let is_like_the_rest = |(column, cell)| is_number(cell) || is_value(cell) && cells(rows, column).all(is_value);
+    if at == 0 && headings.is_empty() && first.iter().enumerate().any(is_like_the_rest) {
         return Ok(None);
     }
-    let is_numeric = |column| {
-        let mut values = tasks.iter().filter_map(|row| row.get(column)).filter(|value| !value.is_empty()).peekable();
-        values.peek().is_some() && values.all(is_value)
-    };
-    if !names.iter().any(is_value) && (0..names.len()).any(is_numeric) {
+    let may_be_value = |cell: &str| is_value(cell) || is_number(cell) || PLACEHOLDERS.contains(&&*cell.to_lowercase());
+    let words: std::collections::BTreeSet<&str> = headings.into_iter().filter(|cell| !cell.is_empty()).collect();
+    if words.len() >= 2 && !first.iter().any(may_be_value) {
         return Ok(Some(at));
     }
     Err(TableError::Unclear(line(&rows[0]), shown(&rows[0])))
+}
+
+fn is_number(text: &str) -> bool {
+    text.replace(',', ".").parse::<f64>().is_ok()
 }
 
 /// Whether this is rather a value than the name of a column: a number, a date, or anything else that begins with a
 /// digit.
 fn is_value(text: &str) -> bool {
     text.trim_start_matches(['-', '+', '.', ',']).starts_with(|first: char| first.is_ascii_digit())
-}
-
-/// A quotation mark that is never closed makes one value of the rest of the file, without an error of the reader.
-fn check_last_quote(text: &str, rows: &[StringRecord]) -> Result<(), TableError> {
-    let last = rows.last().filter(|row| row.iter().next_back().is_some_and(|value| value.contains('\n')));
-    match last {
-        Some(row) if !text.trim_end().ends_with('"') => Err(TableError::Quote(line(row))),
-        _ => Ok(()),
-    }
 }
 
 #[cfg(test)]
@@ -233,7 +324,10 @@ mod tests {
         assert_eq!(rows_of("T;p\n1,5;2,5\n2,5;3,5\n", &["p"]), [["1,5", "2,5"], ["2,5", "3,5"]]);
         assert_eq!(rows_of("1,5;2,5\n", &[]), [["1,5", "2,5"]]);
         for used in [&["T"][..], &[]] {
-            assert_eq!(rows_of("T\n1,5\n-2,5\n3\n", used), [["1,5"], ["-2,5"], ["3"]]);
+            assert_eq!(
+                Table::read("T\n1,5\n-2,5\n3\n", used, Some(true)).unwrap().rows,
+                [vec!["1,5"], vec!["-2,5"], vec!["3"]]
+            );
         }
     }
 

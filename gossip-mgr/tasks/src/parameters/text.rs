@@ -14,6 +14,12 @@ pub struct Text {
 /// Reads UTF-8, and what begins with a byte order mark. Other files are mostly of Windows, with an encoding that
 /// depends on its language; the one of western Europe is assumed.
 pub fn decode(bytes: Vec<u8>) -> Text {
+    let Text { text, is_certain } = characters(bytes);
+    // Spreadsheets of the Macintosh end each line with a carriage return alone.
+    Text { text: if text.contains('\n') { text } else { text.replace('\r', "\n") }, is_certain }
+}
+
+fn characters(bytes: Vec<u8>) -> Text {
     if let Some((encoding, _)) = Encoding::for_bom(&bytes) {
         let (text, _, has_errors) = encoding.decode(&bytes);
         return Text { text: text.into_owned(), is_certain: !has_errors };

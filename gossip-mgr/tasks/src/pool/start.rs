@@ -20,7 +20,7 @@ use crate::place::Place;
 use crate::progress::say;
 
 /// The other nodes have so long to end their workers when the order is withdrawn.
-const CLOSING: Duration = Duration::from_secs(5);
+const CLOSING: Duration = Duration::from_secs(5 + crate::processes::GRACE.as_secs());
 
 /// The ssh, srun or mpirun of another node. Dropping it ends it.
 struct Remote {
@@ -74,8 +74,8 @@ pub fn run(args: &StartArgs) -> Result<(), RunError> {
     });
     let meeting = order.meeting(folder.path());
     let ended = started.map_err(RunError::Usage).and_then(|()| wait(&order, &meeting, &mut here, &mut remotes));
-    drop(here);
     Order::withdraw(folder.path()).context("cannot tell the other nodes to end their workers")?;
+    drop(here);
     let start = Instant::now();
     while start.elapsed() < CLOSING && !remotes.iter_mut().all(Remote::has_ended) {
         pause(start);

@@ -5,6 +5,7 @@
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, OnceLock};
@@ -15,12 +16,12 @@ use anyhow::{Context, bail};
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
-use super::earlier::{self, Past};
-use super::line::{FORMAT, Line, Start, VERSION, now};
-use crate::plan::Plan;
+use super::line::{Line, Start};
 
 /// Bytes that are reserved at a time. At least half of them are there at any moment.
 const RESERVE: u64 = 8 << 20;
+/// More bytes do not wait in memory for room on the disk. Their tasks are not done, and run again.
+const MAX_WAITING: usize = 4 << 20;
 /// Time between two writes to the disk itself.
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 /// `gossip-mgr tasks show` has the lock for a moment.
@@ -41,39 +42,37 @@ pub struct ResultsFile {
 }
 
 impl ResultsFile {
-    /// Begins a results file, or goes on with one. Returns what is known of each task.
+    /// Opens and locks a results file, which may be new.
     ///
     /// # Errors
-    /// If the file cannot be written, is written by another process, or belongs to another run.
-    pub fn open(path: &Path, plan: &Plan) -> anyhow::Result<(Self, Vec<Past>)> {
-        Self::open_at(path, plan).with_context(|| path.display().to_string())
-    }
-
-    fn open_at(path: &Path, plan: &Plan) -> anyhow::Result<(Self, Vec<Past>)> {
+    /// If the file cannot be written, or is written by another process.
+    pub fn open(path: &Path) -> anyhow::Result<Self> {
         let file = OpenOptions::new().read(true).append(true).create(true).open(path)?;
         lock(&file)?;
-        let (tasks, length) = if file.metadata()?.len() == 0 {
-            (vec![Past::default(); plan.len()], 0)
-        } else {
-            let (tasks, found) = earlier::of(plan, &file)?;
-            // A power cut may have left a part of a line.
-            file.set_len(found.end)?;
-            (tasks, found.end)
-        };
         let sync_error = Arc::default();
         let sync = start_sync(file.try_clone()?, Arc::clone(&sync_error));
-        let mut results = Self { path: path.into(), file, length, reserved: 0, waiting: Vec::new(), sync, sync_error };
-        let (run, tasks_of_run) = (plan.title.clone(), plan.len());
-        results.add(&Line::Start(Start {
-            format: FORMAT.into(),
-            version: VERSION,
-            run,
-            tasks: tasks_of_run,
-            started: now(),
-        }));
-        results.reserve()?;
-        results.write()?;
-        Ok((results, tasks))
+        Ok(Self { path: path.into(), file, length: 0, reserved: 0, waiting: Vec::new(), sync, sync_error })
+    }
+
+    /// Begins a start of the run behind the complete lines, which have `length` bytes.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub fn begin(&mut self, length: u64, start: Start) -> io::Result<()> {
+        // A power cut may have left a part of a line.
+        self.file.set_len(length)?;
+        self.length = length;
+        self.add(&Line::Start(Box::new(start)));
+        self.reserve()?;
+        self.write()
+    }
+
+    /// Whether somebody has removed, moved, replaced or shortened the file.
+    pub fn is_lost(&self) -> bool {
+        match (self.path.metadata(), self.file.metadata()) {
+            (Ok(named), Ok(open)) => named.ino() != open.ino() || open.len() < self.length,
+            (Err(error), _) | (_, Err(error)) => error.kind() == io::ErrorKind::NotFound,
+        }
     }
 
     /// The file's name.
@@ -99,6 +98,9 @@ impl ResultsFile {
         if let Err(error) = self.file.write_all(&self.waiting) {
             // Readers see complete lines only. If this fails too, the next start repairs it.
             let _ = self.file.set_len(self.length);
+            if self.waiting.len() > MAX_WAITING {
+                self.waiting.clear();
+            }
             return Err(error);
         }
         self.length += self.waiting.len() as u64;

@@ -3,50 +3,63 @@
 use std::fs::File;
 use std::io::{BufRead, BufReader, Seek, SeekFrom};
 
-use anyhow::{bail, ensure};
+use anyhow::{Context, ensure};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::from_slice;
 
-use super::line::{FORMAT, Line, VERSION};
+use super::line::{Begin, FORMAT, Line, Listing, Part, Start, VERSION};
 
-/// The state of a file that was read.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct Found {
-    /// Where the last readable line ends.
-    pub end: u64,
-    /// Lines that cannot be read, as a power cut leaves them.
-    pub torn: usize,
+/// The keys that tell the kind of a line.
+#[derive(Deserialize)]
+struct Keys {
+    format: Option<String>,
+    version: Option<u64>,
+    command: Option<IgnoredAny>,
+    begin: Option<Begin>,
+    preview: Option<Part>,
+    revoked: Option<String>,
 }
 
-/// Gives each line to `take`, with its place in the file. A last line that is not complete does not count.
+/// Returns `None` for a damaged line, and an error for a start of a later release.
+fn parse(text: &[u8]) -> anyhow::Result<Option<Line>> {
+    let Ok(keys) = from_slice(text) else { return Ok(None) };
+    Ok(match keys {
+        Keys { format: Some(format), version, .. } if format == FORMAT => {
+            ensure!(version <= Some(VERSION.into()), "a later release of gossip-mgr has written it");
+            let start = from_slice::<Box<Start>>(text).ok();
+            start.filter(|start| start.listing.as_ref().is_none_or(Listing::is_consistent)).map(Line::Start)
+        }
+        Keys { begin: Some(begin), .. } => Some(Line::Begin { begin }),
+        Keys { preview: Some(preview), .. } => Some(Line::Preview { preview }),
+        Keys { revoked: Some(revoked), .. } => Some(Line::Revoked { revoked }),
+        Keys { command: Some(_), .. } => from_slice(text).ok().map(Line::End),
+        _ => from_slice(text).ok().map(Line::Part),
+    })
+}
+
+/// Gives each complete line to `take`, with its place in the file; a damaged line is `None`. Returns the end of the
+/// last complete line.
 ///
 /// # Errors
-/// If the file cannot be read or is no results file, or if `take` fails.
-pub fn read(file: &File, mut take: impl FnMut(Line, u64) -> anyhow::Result<()>) -> anyhow::Result<Found> {
+/// If the file cannot be read or is no results file.
+pub fn read(file: &File, mut take: impl FnMut(Option<Line>, u64)) -> anyhow::Result<u64> {
     let mut reader = BufReader::with_capacity(1 << 16, file);
-    reader.seek(SeekFrom::Start(0))?;
-    let (mut found, mut place, mut text) = (Found::default(), 0, Vec::new());
+    let (mut place, mut text) = (0, Vec::new());
     loop {
         text.clear();
         let length = reader.read_until(b'\n', &mut text)? as u64;
-        let is_complete = text.ends_with(b"\n");
-        let line = if is_complete { serde_json::from_slice(&text).ok() } else { None };
-        if place == 0 {
-            match &line {
-                Some(Line::Start(start)) if start.format == FORMAT => {
-                    ensure!(start.version <= VERSION, "a later release of gossip-mgr has written it")
-                }
-                _ => bail!("it is no results file of `gossip-mgr tasks`"),
-            }
+        let line = parse(&text)?;
+        // A crash can tear the first line, too, which is long if it lists many tasks.
+        let is_torn_start = || text.starts_with(format!(r#"{{"format":"{FORMAT}","version":{VERSION},"#).as_bytes());
+        ensure!(
+            place > 0 || matches!(line, Some(Line::Start(_))) || is_torn_start(),
+            "it is no results file of `gossip-mgr tasks`"
+        );
+        if !text.ends_with(b"\n") {
+            return Ok(place);
         }
-        if !is_complete {
-            return Ok(found);
-        }
-        match line {
-            Some(line) => {
-                take(line, place)?;
-                found.end = place + length;
-            }
-            None => found.torn += 1,
-        }
+        take(line, place);
         place += length;
     }
 }
@@ -60,5 +73,5 @@ pub fn line_at(file: &File, place: u64) -> anyhow::Result<Line> {
     reader.seek(SeekFrom::Start(place))?;
     let mut text = Vec::new();
     reader.read_until(b'\n', &mut text)?;
-    Ok(serde_json::from_slice(&text)?)
+    parse(&text)?.context("the results file has changed")
 }

@@ -4,9 +4,11 @@
 //! 1. Each start of a task is an *attempt* with a number of its own. Only the result of the newest attempt counts.
 //! 2. A worker that is lost gives back exactly the tasks that it was running.
 //! 3. A free core never waits while a task fits there. Of the ready tasks the ones that need most go first.
+//! 4. Only a retry waits for a better worker: a broken node is always free, and would use up all retries.
 
 mod room;
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
 pub use room::Room;
@@ -15,6 +17,11 @@ use serde::{Deserialize, Serialize};
 
 /// A task during which so many workers were lost is rather the reason than the victim, and is given up.
 const MOST_LOSSES: u32 = 5;
+/// A worker at which so many attempts in a row have failed may be broken.
+const SUSPECT: u32 = 3;
+
+/// The need of a task, and the workers at which it has failed. Tasks of one class can run at the same workers.
+type Class = (Room, Reverse<Vec<WorkerId>>);
 
 /// Position of a task in its run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -66,6 +73,7 @@ struct Entry {
     attempts: u32,
     retries: u32,
     losses: u32,
+    failed_at: Vec<WorkerId>,
     followers: Vec<TaskId>,
 }
 
@@ -107,8 +115,12 @@ impl Counts {
 /// The state of all tasks and workers.
 pub struct Schedule {
     tasks: Vec<Entry>,
-    /// Ready tasks by their need. Nearly always they have few different ones.
-    ready: BTreeMap<Room, VecDeque<TaskId>>,
+    /// Ready tasks by their class. Nearly always they have few different ones.
+    ready: BTreeMap<Class, VecDeque<TaskId>>,
+    /// The failures in a row at each worker.
+    failures: BTreeMap<WorkerId, u32>,
+    /// Whether more workers are about to join.
+    expects_workers: bool,
     rooms: Rooms,
     counts: Counts,
 }
@@ -128,12 +140,19 @@ impl Schedule {
         };
         let entry = |(task, followers): (&Task, _)| {
             let &Task { need, retries, attempts, .. } = task;
-            Entry { state: state(task), need, attempts, retries, losses: 0, followers }
+            Entry { state: state(task), need, attempts, retries, losses: 0, failed_at: Vec::new(), followers }
         };
         let entries: Vec<Entry> = tasks.iter().zip(followers).map(entry).collect();
         let done = tasks.iter().filter(|task| task.is_done).count();
         let counts = Counts { all: tasks.len(), done, ..Counts::default() };
-        let mut schedule = Self { tasks: entries, ready: BTreeMap::new(), rooms: Rooms::default(), counts };
+        let mut schedule = Self {
+            tasks: entries,
+            ready: BTreeMap::new(),
+            failures: BTreeMap::new(),
+            expects_workers: false,
+            rooms: Rooms::default(),
+            counts,
+        };
         for task in (0..schedule.tasks.len()).map(|at| TaskId(at as u32)) {
             if schedule.entry(task).state == State::Ready {
                 schedule.queue(task).push_back(task);
@@ -147,8 +166,13 @@ impl Schedule {
     }
 
     fn queue(&mut self, task: TaskId) -> &mut VecDeque<TaskId> {
-        let need = self.entry(task).need;
-        self.ready.entry(need).or_default()
+        let entry = &self.tasks[task.0 as usize];
+        self.ready.entry((entry.need, Reverse(entry.failed_at.clone()))).or_default()
+    }
+
+    /// Tells whether more workers are about to join. A retry waits for them.
+    pub fn expect_workers(&mut self, expects_workers: bool) {
+        self.expects_workers = expects_workers;
     }
 
     /// How far the run is.
@@ -188,12 +212,25 @@ impl Schedule {
 
     /// Gives a ready task to a worker that has room for it. Returns none until something else has happened.
     pub fn start_next(&mut self) -> Option<(WorkerId, Attempt)> {
-        let rooms = &mut self.rooms;
-        let (need, worker) = self.ready.keys().rev().find_map(|need| Some((*need, rooms.take(*need)?)))?;
-        let queue = self.ready.get_mut(&need)?;
+        if !self.rooms.any_free() {
+            return None;
+        }
+        let (class, worker) = self.ready.keys().rev().find_map(|class @ (need, Reverse(failed_at))| {
+            let doubt = |worker| {
+                let is_suspect = !failed_at.is_empty() && self.failures.get(&worker) >= Some(&SUSPECT);
+                (failed_at.contains(&worker), is_suspect)
+            };
+            let least = if failed_at.is_empty() || self.expects_workers {
+                (false, false)
+            } else {
+                self.rooms.large_enough(*need).map(doubt).min()?
+            };
+            self.rooms.take(*need, |worker| doubt(worker) == least).map(|worker| (class.clone(), worker))
+        })?;
+        let queue = self.ready.get_mut(&class)?;
         let task = queue.pop_front()?;
         if queue.is_empty() {
-            self.ready.remove(&need);
+            self.ready.remove(&class);
         }
         self.counts.running += 1;
         let entry = self.entry(task);
@@ -219,6 +256,8 @@ impl Schedule {
         }
         self.counts.running -= 1;
         self.rooms.give_back(worker, need);
+        let failures = self.failures.entry(worker).or_default();
+        *failures = if is_success { 0 } else { *failures + 1 };
         let entry = self.entry(task);
         if is_success {
             entry.state = State::Done;
@@ -231,6 +270,9 @@ impl Schedule {
             return Verdict::Failed;
         }
         entry.retries -= 1;
+        if let Err(at) = entry.failed_at.binary_search(&worker) {
+            entry.failed_at.insert(at, worker);
+        }
         entry.state = State::Ready;
         // The reason of the failure may pass while other tasks run.
         self.queue(task).push_back(task);
@@ -275,8 +317,8 @@ impl Schedule {
 
     /// Gives up the ready tasks that need more than any worker has, and returns them.
     pub fn fail_too_large(&mut self) -> Vec<TaskId> {
-        let is_too_large = |need: &&Room| !self.rooms.could_have(**need);
-        let needs: Vec<Room> = self.ready.keys().filter(is_too_large).copied().collect();
+        let is_too_large = |(need, _): &&Class| self.rooms.large_enough(*need).next().is_none();
+        let needs: Vec<Class> = self.ready.keys().filter(is_too_large).cloned().collect();
         let tasks: Vec<TaskId> = needs.iter().flat_map(|need| self.ready.remove(need)).flatten().collect();
         tasks.iter().for_each(|task| self.fail(*task));
         tasks

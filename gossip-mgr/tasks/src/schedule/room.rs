@@ -46,10 +46,12 @@ impl Rooms {
         removed.is_some_and(|removed| self.by_cores.remove(&(removed.free.cores, worker)))
     }
 
-    /// Takes room at the worker with most free cores.
-    pub fn take(&mut self, need: Room) -> Option<WorkerId> {
+    /// Takes room at the worker with most free cores, among the allowed ones.
+    pub fn take(&mut self, need: Room, is_allowed: impl Fn(WorkerId) -> bool) -> Option<WorkerId> {
         let freest = self.by_cores.range((need.cores, WorkerId(0))..).rev();
-        let worker = freest.map(|(_, worker)| *worker).find(|worker| self.workers[worker].free.has(need))?;
+        let worker = freest
+            .map(|(_, worker)| *worker)
+            .find(|worker| self.workers[worker].free.has(need) && is_allowed(*worker))?;
         self.change(worker, |free| Room { cores: free.cores - need.cores, memory: free.memory - need.memory });
         Some(worker)
     }
@@ -67,8 +69,13 @@ impl Rooms {
         }
     }
 
-    /// Whether some worker would have this room if nothing ran there.
-    pub fn could_have(&self, need: Room) -> bool {
-        self.workers.values().any(|worker| worker.total.has(need))
+    /// Whether some worker has a free core.
+    pub fn any_free(&self) -> bool {
+        self.by_cores.last().is_some_and(|(cores, _)| *cores > 0)
+    }
+
+    /// The workers that would have this room if nothing ran there.
+    pub fn large_enough(&self, need: Room) -> impl Iterator<Item = WorkerId> {
+        self.workers.iter().filter(move |(_, worker)| worker.total.has(need)).map(|(id, _)| *id)
     }
 }

@@ -12,8 +12,11 @@ use std::process::Command;
 use anyhow::Context;
 use serde::Deserialize;
 
-use super::leftovers;
 use super::wire::{Greeting, Report, VERSION, line};
+use crate::processes;
+
+/// Each process of a run has the run's mark in this variable.
+const MARK: &str = "GOSSIP_TASKS_WORKER";
 
 /// `gossip-mgr tasks worker`: waits for the coordinator's greeting, and returns when the worker has ended.
 ///
@@ -25,13 +28,16 @@ pub fn run() -> anyhow::Result<()> {
         Err(reason) => return Ok(io::stdout().write_all(&line(&Report::Unable(reason)))?),
     };
     // Somebody may have killed all processes of gossip-mgr, but not the programs that they had started.
-    leftovers::end(&greeting.mark);
+    processes::kill_all(|| processes::with_variable(MARK, &greeting.mark));
+    processes::adopt_orphans()?;
+    // Slurm signals all processes of a job, and this one must outlive the tasks.
+    gossip_process::interruption::watch()?;
     let mut runner = Command::new("/proc/self/exe");
     runner.arg0("gossip-mgr").args(["tasks", "runner"]).current_dir(&greeting.folder);
     greeting.environment.apply(&mut runner);
-    runner.env(leftovers::VARIABLE, &greeting.mark);
+    runner.env(MARK, &greeting.mark);
     let ended = runner.spawn().context("cannot start the process that runs the tasks")?.wait();
-    leftovers::end(&greeting.mark);
+    processes::terminate_all(processes::orphans);
     ended?;
     Ok(())
 }

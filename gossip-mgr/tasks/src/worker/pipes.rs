@@ -4,22 +4,24 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::os::fd::OwnedFd;
 use std::process::Child;
+use std::time::Duration;
 
-use rustix::event::{PollFd, PollFlags, poll};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{ioctl_fionbio, retry_on_intr};
 
 use super::wire::Output;
+use crate::digest::{Checksum, Digest};
 use crate::results::Bytes;
+use crate::results::line::LAST_PART;
 
 /// Longer output is passed on while the program runs.
 const MOST_KEPT: usize = 1 << 20;
-/// The last part of long output has at least so many bytes, because the end of the output explains a failure.
-const LAST_PART: usize = 1 << 16;
 
 /// Standard output and standard error of a program.
 pub struct Pipes {
     output: Pipe,
     errors: Pipe,
+    checksum: Checksum,
 }
 
 impl Pipes {
@@ -30,20 +32,20 @@ impl Pipes {
     pub fn new(child: &mut Child) -> io::Result<Self> {
         let output = child.stdout.take().map(OwnedFd::from);
         let errors = child.stderr.take().map(OwnedFd::from);
-        Ok(Self { output: Pipe::new(output)?, errors: Pipe::new(errors)? })
+        Ok(Self { output: Pipe::new(output)?, errors: Pipe::new(errors)?, checksum: Checksum::default() })
     }
 
-    /// Waits until the program has written something or has ended, which `end` tells, and reads what it has written.
-    /// Returns whether it has ended. A program that it has left behind may still have the pipes.
+    /// Waits for output, for the `end` of the program or for the timeout, and reads the output. Returns whether `end`
+    /// has come.
     ///
     /// # Errors
     /// The system's error.
-    pub fn read(&mut self, end: &OwnedFd) -> io::Result<bool> {
+    pub fn read(&mut self, end: Option<&OwnedFd>, timeout: Duration) -> io::Result<bool> {
         let files = [&self.output, &self.errors].into_iter().filter_map(|pipe| pipe.file.as_ref());
-        let mut waits: Vec<PollFd> = vec![PollFd::new(end, PollFlags::IN)];
+        let mut waits: Vec<PollFd> = end.into_iter().map(|end| PollFd::new(end, PollFlags::IN)).collect();
         waits.extend(files.map(|file| PollFd::new(file, PollFlags::IN)));
-        retry_on_intr(|| poll(&mut waits, None))?;
-        let has_ended = !waits[0].revents().is_empty();
+        retry_on_intr(|| poll(&mut waits, Timespec::try_from(timeout).ok().as_ref()))?;
+        let has_ended = end.is_some() && !waits[0].revents().is_empty();
         self.output.read()?;
         self.errors.read()?;
         Ok(has_ended)
@@ -52,12 +54,26 @@ impl Pipes {
     /// The first part of long output.
     pub fn take_part(&mut self) -> Option<Output> {
         let is_long = self.output.bytes.len() + self.errors.bytes.len() > MOST_KEPT;
-        is_long.then(|| Output { output: self.output.take_part(), errors: self.errors.take_part() })
+        let part = is_long.then(|| Output { output: self.output.take_part(), errors: self.errors.take_part() })?;
+        self.checksum.add(&part.output.0, &part.errors.0);
+        Some(part)
     }
 
-    /// All that was read and not taken.
-    pub fn finish(self) -> Output {
-        Output { output: Bytes(self.output.bytes), errors: Bytes(self.errors.bytes) }
+    /// A copy of the output that is neither in a part nor in a preview since the last part.
+    pub fn preview(&mut self) -> Option<Output> {
+        let (output, errors) = (self.output.preview(), self.errors.preview());
+        (!output.is_empty() || !errors.is_empty()).then_some(Output { output, errors })
+    }
+
+    /// Whether no process can write any more.
+    pub fn are_closed(&self) -> bool {
+        self.output.file.is_none() && self.errors.file.is_none()
+    }
+
+    /// All that was read and not taken, and the checksum of the whole output.
+    pub fn finish(mut self) -> (Output, Digest) {
+        self.checksum.add(&self.output.bytes, &self.errors.bytes);
+        (Output { output: Bytes(self.output.bytes), errors: Bytes(self.errors.bytes) }, self.checksum.digest())
     }
 }
 
@@ -65,12 +81,13 @@ struct Pipe {
     /// None once the other end is closed.
     file: Option<File>,
     bytes: Vec<u8>,
+    previewed: usize,
 }
 
 impl Pipe {
     fn new(pipe: Option<OwnedFd>) -> io::Result<Self> {
         pipe.as_ref().map_or(Ok(()), |pipe| ioctl_fionbio(pipe, true))?;
-        Ok(Self { file: pipe.map(File::from), bytes: Vec::new() })
+        Ok(Self { file: pipe.map(File::from), bytes: Vec::new(), previewed: 0 })
     }
 
     /// Reads what is there, without waiting, and not without a limit.
@@ -87,7 +104,12 @@ impl Pipe {
         }
     }
 
+    fn preview(&mut self) -> Bytes {
+        Bytes(self.bytes[std::mem::replace(&mut self.previewed, self.bytes.len())..].to_vec())
+    }
+
     fn take_part(&mut self) -> Bytes {
+        self.previewed = 0;
         let Some(wanted) = self.bytes.len().checked_sub(LAST_PART) else { return Bytes::default() };
         // A character of UTF-8 has up to three bytes after its first one, and must not be cut.
         let is_first = |byte: &u8| byte & 0xc0 != 0x80;
@@ -106,7 +128,7 @@ mod tests {
         for shift in 0..4 {
             let mut text = "x".repeat(shift);
             text.extend(std::iter::repeat_n('€', 400_000));
-            let mut pipe = Pipe { file: None, bytes: text.clone().into() };
+            let mut pipe = Pipe { file: None, bytes: text.clone().into(), previewed: 0 };
             let part = String::from_utf8(pipe.take_part().0).unwrap();
             let rest = String::from_utf8(pipe.bytes).unwrap();
             assert!(rest.len() >= LAST_PART && rest.len() < LAST_PART + 4);

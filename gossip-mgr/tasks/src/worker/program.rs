@@ -1,70 +1,166 @@
-//! A task's program: started without a shell, and ended with all that it has started.
+//! One attempt of a task. The attempt lasts until all its processes have ended and its output is read.
 
-use std::fs::{create_dir_all, remove_file};
-use std::io;
-use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::Instant;
+use std::io::{self, BufRead, BufReader, Read};
+use std::os::unix::process::ExitStatusExt;
+use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open};
+use anyhow::anyhow;
+use rustix::process::Signal;
 
-use super::pipes::Pipes;
-use super::running::Running;
-use super::wire::{Ended, Job, Output};
+use super::control::Control;
+use super::family::Family;
+use super::files;
+use super::wire::{Ended, Job, Report};
+use crate::processes::{self, GRACE};
 use crate::results::line::Outcome;
+use crate::stamps::Stamper;
 
-/// Runs a task to its end. `pass_on` gets the first parts of long output.
-pub fn run(job: &Job, running: &Running, pass_on: impl FnMut(Output)) -> Ended {
-    let begin = Instant::now();
-    let (outcome, written) = match prepare(job).and_then(|()| execute(job, running, pass_on)) {
-        Ok((status, written)) => (outcome(job, status), written),
-        Err(error) => (Outcome::Trouble(format!("cannot run {}: {error}", job.command[0])), Output::default()),
-    };
-    Ended { attempt: job.attempt, outcome, seconds: begin.elapsed().as_secs_f64(), written }
+/// How often a task's thread looks at the clock and at the worker's orders.
+const TICK: Duration = Duration::from_millis(200);
+/// Without `--timeout`, processes that outlive the program are ended when they have been idle for so long.
+const MAX_IDLE: Duration = Duration::from_secs(10);
+/// Processes are idle while they compute for fewer hundredths of a second within [`MAX_IDLE`].
+const IDLE_TICKS: u64 = 50;
+/// The shortest and the longest time between two previews. Long tasks send fewer, to keep the results file small.
+const PREVIEWS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(10));
+
+/// The surroundings of all attempts of a worker.
+pub struct Context {
+    /// The worker's orders.
+    pub control: Control,
+    /// Stamps the files of a graph.
+    pub stamper: Stamper,
+    /// The time that an attempt may take.
+    pub timeout: Option<Duration>,
 }
 
-/// Makes the folders of the outputs, and removes what an earlier attempt has left of them.
-fn prepare(job: &Job) -> io::Result<()> {
-    for output in job.outputs.iter().map(Path::new) {
-        if let Some(folder) = output.parent().filter(|folder| !folder.as_os_str().is_empty()) {
-            create_dir_all(folder)?;
-        }
-        // Mostly there is none. A folder stays: it may have more in it than this task's files.
-        let _ = remove_file(output);
+/// Runs a task to its end. `say` gets the output on the way.
+pub fn run(job: &Job, context: &Context, say: impl Fn(&Report)) -> Ended {
+    let begin = Instant::now();
+    let mut ended = Ended::new(job.attempt, Outcome::Exit(0));
+    let result = files::prepare(job, &context.stamper, &mut ended.files).and_then(|before| {
+        execute(job, context, say, &mut ended).map_err(|error| explain(&job.command[0], &error))?;
+        files::collect(job, &context.stamper, &before, &mut ended.files)
+    });
+    if let Err(error) = result
+        && ended.outcome.is_success()
+    {
+        ended.outcome = Outcome::Trouble(format!("{error:#}"));
     }
+    Ended { seconds: begin.elapsed().as_secs_f64(), ..ended }
+}
+
+fn execute(job: &Job, context: &Context, say: impl Fn(&Report), ended: &mut Ended) -> io::Result<()> {
+    let (family, mut pipes, end) = Family::start(job)?;
+    let mut watch = Watch::default();
+    let (mut last_look, mut next_preview) = (Instant::now(), PREVIEWS.0);
+    let mut program_end: Option<Instant> = None;
+    loop {
+        // No descriptor tells of the end of the other processes, which mostly follow the program at once.
+        let timeout = program_end.map_or(TICK, |time| time.elapsed().clamp(Duration::from_millis(1), TICK));
+        if pipes.read(program_end.is_none().then_some(&end), timeout)? {
+            program_end = Some(Instant::now());
+        }
+        pipes.take_part().into_iter().for_each(|part| say(&Report::Part(job.attempt, part)));
+        if program_end.is_some() && pipes.are_closed() && !family.has_orphans() {
+            break;
+        }
+        if last_look.elapsed() < TICK {
+            continue;
+        }
+        watch.advance(std::mem::replace(&mut last_look, Instant::now()).elapsed(), &family, &context.control);
+        watch.stop_if_due(&family, context, program_end.is_some());
+        if watch.stop.as_ref().is_some_and(|(since, _)| watch.age >= *since + GRACE) {
+            family.kill();
+            pipes.read(None, Duration::ZERO)?;
+            break;
+        }
+        if watch.age >= next_preview {
+            next_preview = watch.age + (watch.age / 20).clamp(PREVIEWS.0, PREVIEWS.1);
+            pipes.preview().into_iter().for_each(|preview| say(&Report::Preview(job.attempt, preview)));
+        }
+    }
+    let status = family.finish()?;
+    (ended.written, ended.checksum) = pipes.finish();
+    // A signal to the worker may have reached the task directly.
+    ended.is_stopped = gossip_process::interruption::requested() || watch.stop.is_some() && context.control.is_ending();
+    ended.outcome = match (watch.stop, status.code()) {
+        _ if ended.is_stopped => Outcome::Trouble(STOPPED.into()),
+        (Some((_, reason)), _) => Outcome::Trouble(reason),
+        (None, Some(code)) => Outcome::Exit(code),
+        (None, None) => Outcome::Signal(status.signal().unwrap_or_default()),
+    };
     Ok(())
 }
 
-fn execute(job: &Job, running: &Running, pass_on: impl FnMut(Output)) -> io::Result<(ExitStatus, Output)> {
-    let mut command = Command::new(&job.command[0]);
-    command.args(&job.command[1..]).process_group(0);
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn()?;
-    let group = Pid::from_child(&child);
-    running.add(group);
-    let written = read_until_end(&mut child, pass_on);
-    // The number of the group belongs to the program until that is waited for.
-    let _ = kill_process_group(group, Signal::KILL);
-    let status = child.wait();
-    running.remove(group);
-    Ok((status?, written?))
+const STOPPED: &str = "it was told to stop";
+
+/// The clock of an attempt, and the signals that the attempt has got.
+#[derive(Default)]
+struct Watch {
+    /// The time since the start, without pauses.
+    age: Duration,
+    is_paused: bool,
+    /// The age at which the processes were last seen busy after the program's end, and their ticks then.
+    busy: Option<(Duration, u64)>,
+    /// The age at which the processes got SIGTERM, and the reason.
+    stop: Option<(Duration, String)>,
 }
 
-fn read_until_end(child: &mut Child, mut pass_on: impl FnMut(Output)) -> io::Result<Output> {
-    let end = pidfd_open(Pid::from_child(child), PidfdFlags::empty())?;
-    let mut pipes = Pipes::new(child)?;
-    while !pipes.read(&end)? {
-        pipes.take_part().into_iter().for_each(&mut pass_on);
+impl Watch {
+    fn advance(&mut self, time: Duration, family: &Family, control: &Control) {
+        if !self.is_paused {
+            self.age += time;
+        }
+        if self.is_paused != control.is_paused() {
+            self.is_paused = !self.is_paused;
+            family.signal(if self.is_paused { Signal::STOP } else { Signal::CONT });
+        }
     }
-    Ok(pipes.finish())
+
+    fn stop_if_due(&mut self, family: &Family, context: &Context, has_program_ended: bool) {
+        let reason = match context.timeout {
+            _ if self.stop.is_some() || self.is_paused => return,
+            _ if context.control.is_ending() => STOPPED.into(),
+            Some(timeout) if self.age >= timeout => {
+                format!("it has not ended within the --timeout of {}", humantime::format_duration(timeout))
+            }
+            None if has_program_ended && self.is_idle(family) => format!(
+                "it has left processes behind, which were ended after {} idle seconds. Let the program `wait` for them \
+                 or `kill` them",
+                MAX_IDLE.as_secs()
+            ),
+            _ => return,
+        };
+        self.stop = Some((self.age, reason));
+        family.signal(Signal::TERM);
+        // Linux has suspended a process that has asked at the terminal.
+        family.signal(Signal::CONT);
+    }
+
+    fn is_idle(&mut self, family: &Family) -> bool {
+        if self.busy.is_some_and(|(since, _)| self.age < since + MAX_IDLE) {
+            return false;
+        }
+        let members: Vec<_> = family.members().into_iter().filter_map(processes::status).collect();
+        let ticks: u64 = members.iter().map(|member| member.ticks).sum();
+        let has_slept = self.busy.replace((self.age, ticks)).is_some_and(|(_, old)| ticks.abs_diff(old) < IDLE_TICKS);
+        has_slept && !members.iter().any(|member| matches!(member.state, 'R' | 'D'))
+    }
 }
 
-fn outcome(job: &Job, status: ExitStatus) -> Outcome {
-    let missing = || job.outputs.iter().find(|output| !Path::new(output).exists());
-    match (status.code(), status.signal()) {
-        (Some(0), _) => missing().map_or(Outcome::Exit(0), |file| Outcome::Trouble(format!("it has not made {file}"))),
-        (Some(code), _) => Outcome::Exit(code),
-        (None, signal) => Outcome::Signal(signal.unwrap_or_default()),
+/// Linux says "No such file" of a script whose interpreter is missing.
+fn explain(program: &str, error: &io::Error) -> anyhow::Error {
+    let first_line = || {
+        let (file, mut line) = (std::fs::File::open(which::which(program).ok()?).ok()?, String::new());
+        BufReader::new(file.take(256)).read_line(&mut line).ok()?;
+        Some(line).filter(|line| line.starts_with("#!") && error.kind() == io::ErrorKind::NotFound)
+    };
+    match first_line() {
+        Some(line) if line.ends_with("\r\n") => {
+            anyhow!("cannot run {program}: the script has the line ends of Windows (CRLF). Convert it with dos2unix")
+        }
+        Some(line) => anyhow!("cannot run {program}: its interpreter {} is missing", line[2..].trim()),
+        None => anyhow!("cannot run {program}: {error}"),
     }
 }

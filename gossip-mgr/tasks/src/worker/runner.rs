@@ -4,24 +4,30 @@ use std::io::{self, BufRead, Write};
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::mpsc::{Receiver, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
+use std::time::Duration;
 
+use gossip_process::interruption;
 use serde::Deserialize;
 
-use super::program;
-use super::running::Running;
+use super::control::Control;
+use super::program::{self, Context};
 use super::wire::{HEARTBEAT, Job, Order, Report, Setup, line};
+use crate::processes::{self, GRACE};
 use crate::schedule::Room;
+use crate::stamps::Stamper;
+
+/// How often the worker looks for a signal, and reaps orphans.
+const POLL: Duration = Duration::from_millis(100);
 
 /// `gossip-mgr tasks runner`: runs tasks until the coordinator closes the stream.
 ///
 /// # Errors
 /// If the coordinator cannot be understood.
 pub fn run() -> anyhow::Result<()> {
-    let mut lines = io::stdin().lock().lines();
-    let Some(setup) = lines.next() else { return Ok(()) };
+    let Some(setup) = io::stdin().lines().next() else { return Ok(()) };
     let setup: Setup = serde_json::from_str(&setup?)?;
     let (Room { cores, memory }, decouple) = match room(&setup) {
         Ok(room) => room,
@@ -30,28 +36,51 @@ pub fn run() -> anyhow::Result<()> {
             return Ok(());
         }
     };
+    processes::adopt_orphans()?;
+    interruption::watch()?;
+    gossip_process::open_files::allow_most()?;
     say(&Report::Ready { cores, memory });
-    let shared = Arc::new((Running::default(), AtomicU32::new(0)));
-    let (running, silence) = &*shared;
+    let stamper = Stamper::new(Path::new(""), &setup.separate);
+    let context = Arc::new(Context { control: Control::default(), stamper, timeout: setup.timeout });
+    let silence = Arc::new(AtomicU32::new(0));
+    thread::spawn(heartbeat);
+    if let Some(patience) = setup.patience {
+        let (context, silence) = (Arc::clone(&context), Arc::clone(&silence));
+        thread::spawn(move || end_in_silence(&context.control, &silence, patience));
+    }
+    let ((queue, jobs), (listening, closed)) = (channel(), channel::<()>());
     thread::spawn({
-        let shared = Arc::clone(&shared);
-        move || heartbeat(&shared.0, &shared.1, setup.patience)
+        let (context, queue) = (Arc::clone(&context), queue.clone());
+        move || {
+            listen(&queue, &context.control, &silence);
+            drop(listening);
+        }
     });
-    let (queue, jobs) = channel();
     let jobs = Mutex::new(jobs);
     thread::scope(|scope| {
-        (0..cores).for_each(|_| drop(scope.spawn(|| serve(&jobs, running, decouple))));
-        // A line that was cut off is the end of the stream, too.
-        for order in lines.map_while(Result::ok).map_while(|line| serde_json::from_str(&line).ok()) {
-            silence.store(0, Ordering::Relaxed);
-            if let Order::Run(job) = order {
-                let _ = queue.send(job);
-            }
+        (0..cores).for_each(|_| drop(scope.spawn(|| serve(&jobs, &context, decouple))));
+        while closed.recv_timeout(POLL) == Err(RecvTimeoutError::Timeout) && !context.control.is_ending() {
+            processes::orphans();
         }
-        drop(queue);
-        running.end();
+        context.control.end();
+        (0..cores).for_each(|_| drop(queue.send(None)));
+        if interruption::requested() {
+            say(&Report::Signalled);
+        }
     });
     Ok(())
+}
+
+/// Takes the coordinator's orders until the stream ends. A line that was cut off is the end, too.
+fn listen(queue: &Sender<Option<Job>>, control: &Control, silence: &AtomicU32) {
+    for order in io::stdin().lock().lines().map_while(|line| serde_json::from_str(&line.ok()?).ok()) {
+        silence.store(0, Ordering::Relaxed);
+        match order {
+            Order::Run(job) => drop(queue.send(Some(job))),
+            Order::Pause(is_paused) => control.pause(is_paused),
+            Order::Alive => {}
+        }
+    }
 }
 
 fn say(report: &Report) {
@@ -60,36 +89,39 @@ fn say(report: &Report) {
 }
 
 /// Runs one task after another.
-fn serve(jobs: &Mutex<Receiver<Job>>, running: &Running, decouple: bool) {
+fn serve(jobs: &Mutex<Receiver<Option<Job>>>, context: &Context, decouple: bool) {
     loop {
         let job = jobs.lock().unwrap_or_else(PoisonError::into_inner).recv();
-        let Ok(mut job) = job else { return };
-        if running.is_ending() {
+        let Ok(Some(mut job)) = job else { return };
+        if context.control.is_ending() {
             return;
         }
         if decouple {
             job.command = decoupled(job.command, job.cores);
         }
-        let ended = program::run(&job, running, |output| say(&Report::Part(job.attempt, output)));
-        // A program that was ended with the worker has not failed.
-        if ended.outcome.is_success() || !running.is_ending() {
-            say(&Report::Ended(ended));
-        }
+        say(&Report::Ended(program::run(&job, context, say)));
     }
 }
 
-/// Tells the coordinator that this worker is alive. Ends the worker if the coordinator's machine is silent for too
-/// long: another start of the run may have these tasks by now.
-fn heartbeat(running: &Running, silence: &AtomicU32, patience: Option<u32>) {
+/// Tells the coordinator that this worker is alive.
+fn heartbeat() {
     loop {
         thread::sleep(HEARTBEAT);
         say(&Report::Alive);
-        // Beats are counted, not seconds: a machine that slept has heard nothing, either.
-        if patience.is_some_and(|beats| silence.fetch_add(1, Ordering::Relaxed) >= beats) {
-            running.end();
-            std::process::exit(1);
-        }
     }
+}
+
+/// Ends the worker if the coordinator's machine is silent for too long: another start of the run may have these tasks
+/// by now.
+fn end_in_silence(control: &Control, silence: &AtomicU32, patience: u32) {
+    // Beats are counted, not seconds: a machine that slept has heard nothing, either.
+    while silence.fetch_add(1, Ordering::Relaxed) <= patience {
+        thread::sleep(HEARTBEAT);
+    }
+    control.end();
+    // The threads of the tasks may hang in a write to the coordinator. The outer process then ends their programs.
+    thread::sleep(GRACE);
+    std::process::exit(1);
 }
 
 /// The cores and the memory of this node, and whether those are compute cores. An error is the reason why the node

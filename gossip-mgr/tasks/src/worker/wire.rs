@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::digest::Digest;
 use crate::environment::Environment;
 use crate::results::Bytes;
-use crate::results::line::Outcome;
+use crate::results::line::{Files, Outcome};
 use crate::schedule::Attempt;
 
 /// Of all messages. Coordinator and workers must have the same.
-pub const VERSION: u32 = 1;
+pub const VERSION: u32 = 2;
 /// Coordinator and remote workers tell each other at least so often that they are alive.
 pub const HEARTBEAT: Duration = Duration::from_secs(5);
 
@@ -39,6 +40,10 @@ pub struct Setup {
     pub decouple: Option<bool>,
     /// After so many beats ([`HEARTBEAT`]) without a message the coordinator's machine counts as dead.
     pub patience: Option<u32>,
+    /// The time that an attempt may take.
+    pub timeout: Option<Duration>,
+    /// Paths that do not count as content of their directories.
+    pub separate: Vec<String>,
 }
 
 /// Any further line to a worker.
@@ -47,6 +52,8 @@ pub struct Setup {
 pub enum Order {
     /// Start a task.
     Run(Job),
+    /// Suspend all tasks, or let them go on.
+    Pause(bool),
     /// The coordinator is alive.
     Alive,
 }
@@ -63,6 +70,12 @@ pub struct Job {
     /// Files that it makes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outputs: Vec<String>,
+    /// Files that the task reads.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inputs: Vec<String>,
+    /// Outputs of earlier attempts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remove: Vec<String>,
 }
 
 /// A line from a worker.
@@ -80,6 +93,10 @@ pub enum Report {
     Unable(String),
     /// A task has written much, and goes on.
     Part(Attempt, Output),
+    /// New output of a running task, which a later message has again.
+    Preview(Attempt, Output),
+    /// The worker has got a signal to end. The sender may have signalled the tasks a moment earlier.
+    Signalled,
     /// A task has ended.
     Ended(Ended),
     /// The worker is alive.
@@ -108,6 +125,20 @@ pub struct Ended {
     pub seconds: f64,
     /// The output, or the last part of long output.
     pub written: Output,
+    /// The checksum of the whole output.
+    pub checksum: Digest,
+    /// The stamps of the task's files.
+    pub files: Files,
+    /// Whether the task was ended with its worker.
+    pub is_stopped: bool,
+}
+
+impl Ended {
+    /// The end of an attempt whose program has not run.
+    pub fn new(attempt: Attempt, outcome: Outcome) -> Self {
+        let (written, checksum, files) = Default::default();
+        Self { attempt, outcome, seconds: 0.0, written, checksum, files, is_stopped: false }
+    }
 }
 
 /// A message as a line.

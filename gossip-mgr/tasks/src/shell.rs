@@ -1,0 +1,173 @@
+//! Keeps a value text at its place in a script.
+//!
+//! A plain value is written into the script. Any other value is assigned to a variable before the script, and the place
+//! gets a reference to the variable. A shell never reads the result of an expansion as code, so a mistake about the
+//! quoting of a place cannot run a value. At a place where a reference would not work, the value is refused.
+
+use crate::script::Language;
+
+/// The quoting at a place of a shell's text.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Quoting {
+    /// Outside quotes.
+    Bare,
+    /// In single quotes.
+    Single,
+    /// In double quotes, or in a here-document with expansions.
+    Double,
+    /// In a here-document without expansions, which this word ends.
+    Verbatim(String),
+    /// In arithmetic, in a comment, or behind syntax that is not followed here.
+    Unknown,
+}
+
+/// The surroundings of a value in its word.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Spot {
+    /// An ordinary argument.
+    Argument,
+    /// A shell's text. Next to `$name` or `>` even a plain value would become a part of the syntax.
+    Shell { quoting: Quoting, touches_syntax: bool },
+    /// Code in another language.
+    Code { is_quoted: bool },
+}
+
+fn is_plain(character: char) -> bool {
+    !character.is_ascii() || character.is_ascii_alphanumeric() || "_-+.,:/=@%".contains(character)
+}
+
+impl Spot {
+    /// The spot between two parts of a word.
+    pub fn new(language: Language, before: &str, after: &str) -> Self {
+        let quoting = match language {
+            Language::Text => return Self::Argument,
+            Language::Other => {
+                return Self::Code { is_quoted: matches!(quoting(before), Quoting::Single | Quoting::Double) };
+            }
+            Language::Shell if !(before.trim().is_empty() && after.trim().is_empty()) => quoting(before),
+            Language::Shell | Language::Unquotable => Quoting::Unknown,
+        };
+        let follows_name =
+            before.trim_end_matches(|last: char| last.is_ascii_alphanumeric() || last == '_').ends_with('$');
+        Self::Shell { quoting, touches_syntax: follows_name || after.starts_with(['<', '>']) }
+    }
+
+    /// Whether a value can stay text here.
+    pub fn takes(&self, value: &str) -> bool {
+        match self {
+            Self::Argument => true,
+            Self::Code { is_quoted: true } => !value.contains(['"', '\'', '\\', '`', '$', '{', '\n', '\r']),
+            Self::Code { is_quoted: false } => {
+                value.chars().all(|character| is_plain(character) || "[]".contains(character))
+            }
+            Self::Shell { quoting: Quoting::Unknown, .. } => !value.is_empty() && value.chars().all(is_plain),
+            Self::Shell { quoting: Quoting::Verbatim(end), .. } => {
+                !value.contains(|character: char| character.is_ascii_control()) && value != end
+            }
+            // Bash runs the command in `a[$(command)]` wherever it takes a variable for a number.
+            Self::Shell { .. } => {
+                !value.split_once('[').is_some_and(|(_, index)| index.contains("$(") || index.contains('`'))
+            }
+        }
+    }
+
+    /// Appends a value that this spot takes to its word. `number` differs between the places of one word.
+    pub fn append(&self, value: &str, number: usize, word: &mut String) {
+        let Self::Shell { quoting, touches_syntax } = self else { return word.push_str(value) };
+        // At the beginning of a line a plain value could end a here-document.
+        let is_exposed = *touches_syntax || *quoting == Quoting::Double && word.trim_end_matches('\t').ends_with('\n');
+        let (open, close) = match quoting {
+            _ if !is_exposed && !value.is_empty() && value.chars().all(is_plain) => return word.push_str(value),
+            Quoting::Verbatim(_) | Quoting::Unknown => return word.push_str(value),
+            Quoting::Bare => ("\"", "\""),
+            Quoting::Single => ("'\"", "\"'"),
+            Quoting::Double => ("", ""),
+        };
+        let value = shlex::try_quote(value).expect("values have no zero bytes");
+        *word = format!("gossip_value{number}={value}; {word}{open}${{gossip_value{number}}}{close}");
+    }
+}
+
+/// The quoting at the end of the first part of a shell's text.
+pub fn quoting(text: &str) -> Quoting {
+    scan(text).unwrap_or(Quoting::Unknown)
+}
+
+fn scan(mut rest: &str) -> Option<Quoting> {
+    // The characters that close the open quotes and substitutions, and the here-documents that begin in the next line.
+    let (mut open, mut documents, mut previous) = (Vec::new(), Vec::new(), ' ');
+    while let Some(character) = rest.chars().next() {
+        rest = &rest[character.len_utf8()..];
+        let is_bare = open.last() != Some(&'"');
+        match character {
+            _ if open.last() == Some(&character) => drop(open.pop()),
+            _ if open.last() == Some(&'\'') => {}
+            '\\' if open.contains(&'`') => return None,
+            '\\' => rest = &rest[rest.chars().next()?.len_utf8()..],
+            '"' | '`' => open.push(character),
+            '$' if rest.starts_with('{') => {
+                rest = rest.split_once('}').filter(|(inner, _)| !inner[1..].contains('{'))?.1
+            }
+            '$' if rest.starts_with('[') => rest = rest.split_once(']')?.1,
+            '$' if is_bare && rest.starts_with('\'') => {
+                rest = rest[1..].split_once('\'').filter(|(inner, _)| !inner.ends_with('\\'))?.1
+            }
+            '(' if (is_bare || previous == '$') && rest.starts_with('(') => rest = behind_parenthesis(rest)?,
+            '(' if is_bare || previous == '$' => open.push(')'),
+            _ if !is_bare => {}
+            '\'' => open.push(character),
+            // The patterns of `case` have parentheses that close nothing.
+            'c' if !open.is_empty() && !previous.is_alphanumeric() && rest.starts_with("ase ") => return None,
+            '#' if " \t\n;&|(".contains(previous) => rest = &rest[rest.find('\n')?..],
+            '<' if rest.starts_with("<<") => rest = &rest[2..],
+            '<' if rest.starts_with('<') => {
+                let word = rest[1..].trim_start_matches(['-', ' ', '\t']);
+                let (end, behind) = word.split_at(word.find([' ', '\t', '\n', ';', '|', '&', '<', '>', ')'])?);
+                documents.push((end, rest.starts_with("<-")));
+                rest = behind;
+            }
+            '\n' => {
+                for (word, strips_tabs) in documents.drain(..) {
+                    let end = shlex::split(word)?.pop()?;
+                    match behind_document(rest, &end, strips_tabs) {
+                        Some(behind) => rest = behind,
+                        None if end != word => return open.is_empty().then_some(Quoting::Verbatim(end)),
+                        // Quotes are ordinary characters in a document, but not in its substitutions.
+                        None => {
+                            return scan(&format!("\"{}", rest.replace('"', "")))
+                                .filter(|inner| *inner == Quoting::Double);
+                        }
+                    }
+                }
+            }
+            _ => {}
+        }
+        previous = character;
+    }
+    Some(match open.last() {
+        Some('\'') => Quoting::Single,
+        Some('"') => Quoting::Double,
+        _ => Quoting::Bare,
+    })
+}
+
+/// The text behind the parenthesis that closes an open one.
+fn behind_parenthesis(text: &str) -> Option<&str> {
+    let mut depth = 1;
+    let closes = |character| {
+        depth += i32::from(character == '(') - i32::from(character == ')');
+        depth == 0
+    };
+    Some(text.split_once(closes)?.1)
+}
+
+/// The text behind the line that ends a here-document.
+fn behind_document<'a>(mut text: &'a str, end: &str, strips_tabs: bool) -> Option<&'a str> {
+    loop {
+        let (line, rest) = text.split_once('\n')?;
+        if line.trim_start_matches(|first| strips_tabs && first == '\t') == end {
+            return Some(rest);
+        }
+        text = rest;
+    }
+}

@@ -1,0 +1,179 @@
+//! Which tasks count as done, and which files may be removed.
+
+use super::Study;
+
+#[test]
+fn only_a_corrected_or_added_row_runs() {
+    Study::check(
+        r#"
+        study() { run --from study.csv "$@" -- sh -c 'echo "$1" >>calls; expr "$1" + 1' sh {t}; }
+        printf 't\n300\n3l0\n320\n' >study.csv; ends 1 study; called '300 320 3l0'
+        sed -i s/3l0/310/ study.csv; study; called 310
+        printf 't\n290\n320\n310\n310\n' >study.csv; cp tasks.jsonl before
+        same "$(study --dry-run | cut -c-6)" 'task 1 task 4'; cmp tasks.jsonl before
+        study; called '290 310'; same "$(output)" '291 321 311 311'
+        "#,
+    );
+}
+
+#[test]
+fn output_tells_of_its_gaps() {
+    Study::check(
+        r#"
+        ends 1 run --each 1 x 3 -- expr {} + 1
+        ends 1 output >list; said 'task 2: its last attempt has failed'; same "$(cat list)" '2 4'
+        "#,
+    );
+}
+
+#[test]
+fn a_task_whose_repetition_has_failed_is_not_done() {
+    Study::check(
+        r#"
+        task a 'echo half >out; test ! -e broken && echo whole >out' '' out >g
+        run --graph g; rm out; touch broken; ends 1 run --graph g
+        show | grep -q '0 of 1 tasks done, 1 failed'
+        rm broken; run --graph g; same "$(cat out)" whole
+        "#,
+    );
+}
+
+#[test]
+fn the_users_of_a_changed_or_remade_file_run_again() {
+    Study::check(
+        r#"
+        mkdir study; cd study
+        { task mesh 'tee mesh <in' in mesh; task heat 'cp mesh heat' mesh heat; task flow 'cp mesh flow' mesh flow; } >g
+        echo old >in; run --graph g; called 'flow heat mesh'
+        cp -r . ../copy; rm in; cd ..; output copy/tasks.jsonl; cd copy; run --graph g; called ''
+        echo new >in; ends 1 output; ends 1 output --task mesh; show | grep -q 'mesh has to run again: in has changed'
+        run --graph g --dry-run | grep -q 'task flow .*task mesh has to make its input again'
+        rm mesh heat; run --graph g; called 'flow heat mesh'
+        same "$(cat heat flow; output --task mesh)" 'new new new'
+        "#,
+    );
+}
+
+#[test]
+fn every_spelling_of_a_path_leads_to_its_maker() {
+    Study::check(
+        r#"
+        mkdir out; ln -s out link; ln -s out/mesh alias
+        for input in "$PWD/out/mesh" out out/../out//mesh link/mesh alias; do
+            rm -f tasks.jsonl; echo old >out/mesh
+            { task use 'cat out/mesh' "$input"; task make 'echo new >out/mesh' '' out/mesh; } >g
+            run -j 1 --graph g; same "$(output)" new
+        done
+        "#,
+    );
+}
+
+#[test]
+fn directories_links_and_consumed_files_are_outputs_too() {
+    Study::check(
+        r#"
+        {
+            task dir 'mkdir -p d; echo 1 >d/x' '' d; task a 'cp d/x d/a' d d/a; task b 'cp d/x d/b' d d/b
+            task link 'ln -s d/a l' d/a l; task zip 'gzip <l >z; rm l' l z
+        } >g
+        run --graph g; called 'a b dir link zip'; run --graph g; called ''
+        rm z; run --graph g; called 'link zip'
+        rm d/x; run --graph g; called 'a b dir link zip'
+        "#,
+    );
+}
+
+#[test]
+fn the_reader_of_a_directory_follows_a_removed_task() {
+    Study::check(
+        r#"
+        { task all 'ls d' d; task a 'touch d/a' '' d/a; task b 'touch d/b' '' d/b; } >g
+        run --graph g; called 'a all b'
+        sed -i '11,$d' g; rm d/b; run --graph g; called all; same "$(output)" a
+        "#,
+    );
+}
+
+#[test]
+fn an_input_that_changes_during_the_run_fails_the_run() {
+    Study::check(
+        r#"
+        seq 300000 >in; task a 'test -e once || echo 1 >>in; touch once' in >g
+        ends 1 run --graph g; said 'task a: in has changed'; run --graph g; called 'a a'
+        "#,
+    );
+}
+
+#[test]
+fn no_file_of_the_user_is_removed() {
+    Study::check(
+        r#"
+        printf 'b\na\n' >data; task sort 'sort -o data data; test -e good' '' data >g
+        ends 1 run --retries 1 --graph g; touch good; run --graph g; same "$(cat data)" 'a b'
+        task idle true '' data >g; ends 1 run --graph g; said 'that file was there before'
+        task add 'echo made >>out' '' out >g; run --graph g
+        echo mine >out; run --graph g; same "$(cat out out.~1~ data)" 'made mine a b'
+        ln -sf data out; run --graph g; same "$(readlink out.~2~)" data
+        "#,
+    );
+}
+
+#[test]
+fn damaged_output_is_made_again() {
+    Study::check(
+        r#"
+        run --each 300000 -- seq {}
+        dd if=/dev/zero of=tasks.jsonl bs=4096 seek=$(($(grep -bm1 '^{"task' tasks.jsonl | cut -d: -f1) / 4096 + 2)) \
+            count=1 conv=notrunc status=none
+        ends 1 output; said 'damaged'; run --each 300000 -- seq {}; output | cmp - <(seq 300000)
+        sed -i s/299999/299990/ tasks.jsonl; ends 1 output
+        "#,
+    );
+}
+
+#[test]
+fn foreign_and_newer_results_stay_as_they_are() {
+    Study::check(
+        r#"
+        refused() { cp tasks.jsonl before; ends 2 run --each 1 -- "$1" {}; said "$2"; cmp tasks.jsonl before; }
+        run --each 1 -- echo {}; refused printf 'another run'
+        echo 'my note' >>tasks.jsonl; run --each 1 -- echo {}; grep -q 'my note' tasks.jsonl
+        echo '{"format":"gossip-mgr tasks","version":3}' >>tasks.jsonl; refused echo 'a later release'
+        echo 'my note' >tasks.jsonl; refused echo 'no results file'
+        "#,
+    );
+}
+
+#[test]
+fn a_run_without_its_results_file_fails() {
+    Study::check(
+        r#"
+        ends 1 run --each tasks.jsonl -- rm {}; said 'removed or replaced'
+        "#,
+    );
+}
+
+#[test]
+fn unfinished_runs_of_the_last_release_go_on() {
+    Study::check(
+        r#"
+        tar xf "$SOURCE/tests/released/3ebbf13/tasks.tar.gz"; cd tasks-table
+        same "$(show --json | sed 's/,"running".*/}/')" "$(cat show.json)"
+        cp tasks.jsonl torn; dd if=/dev/zero of=torn bs=4096 seek=9 count=1 conv=notrunc status=none
+        show torn | grep -q 'task 4 has to run again'
+        run -j 1 --from study.csv -- sh task.sh {name} {kind}
+        same "$(cat calls; output | cksum)" 'fails killed waits α-pinene 3219969586 1650113'
+        cd ../tasks-graph; run --graph study.toml; called solve; same "$(output)" 42
+        "#,
+    );
+}
+
+#[test]
+fn a_report_of_the_first_release_opens() {
+    Study::check(
+        r#"
+        ends 1 gossip-mgr simulate noise "$SOURCE/../fwq/tests/released/9a6c987/report.json" --ranks 16
+        said 'the report has no StepSync run'
+        "#,
+    );
+}

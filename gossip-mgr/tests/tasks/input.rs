@@ -1,0 +1,67 @@
+//! Tables and commands are read as their user means them, or are refused.
+
+use super::Study;
+
+#[test]
+fn a_parameter_in_braces_belongs_to_the_shell() {
+    Study::check(
+        r#"
+        run --each water urea -- sh -c 'echo "${1}" ${{1}} ${2:-K} >"${1}.out"' sh {}
+        same "$(cat water.out urea.out)" 'water water K urea urea K'
+        ends 2 run --each 1 -- sh -c "awk '{{ print \${1} }}'" sh {}; said 'a parameter of the shell or a column'
+        "#,
+    );
+}
+
+#[test]
+fn no_value_in_a_script_runs_as_a_command() {
+    Study::check(
+        r#"
+        run --each 'a;touch made' "it's" 'C(=O)O' 2 -- sh -c 'echo {}>&1'
+        same "$(output)" "a;touch made it's C(=O)O 2"
+        refused() { ends 2 run --each 1 '";touch made;"' -- "$@"; said 'task 2: the value'; }
+        refused sh -c {}; refused sh -c 'eval echo {}'; refused sh -c 'echo echo {} | sh'; refused ssh n1 echo {}
+        refused bash -c 'echo $(({} + 1))'; refused python3 -c 'print("{}")'; refused tcsh -c 'echo {}'
+        test ! -e made
+        "#,
+    );
+}
+
+#[test]
+fn an_ambiguous_table_is_refused_with_its_line() {
+    Study::check(
+        r#"
+        refused() { printf "$1" >table; ends 2 run --from table "${@:3}"; said "$2"; }
+        refused 'name,t\r\n\r\nwater,300\r\n1,2-dichloroethane,310\r\n' 'line 4 has 3 cells' -- echo {name} {t}
+        refused 'water,300\n1,2-dichloroethane,310\n' 'line 2 has 3 cells' --header no -- echo {1}
+        refused 'name,t\n"a,1\nb,2\n"c",3\nd,4\n' 'line 2: a quotation mark' -- echo {name} {t}
+        refused 'sep=;\nname;t\na;1\nb\n' 'line 4: the row ends' -- echo {name} {t}
+        refused 'name,t\na,1\nname,t\nb,2\n' 'line 3 has the names' -- echo {name}
+        refused 'name\na\nb,1\nc,2\nd,3\n' 'in line 1 or in line 3' --header yes -- echo {1}
+        for table in 'benzene.xyz\n1abc.xyz\n2xyz.xyz' 'water,auto\nethanol,300' 'sample,2theta\na,10' 'x,x\n1,2'; do
+            refused "$table" '--header no' -- echo {1}
+        done
+        test ! -e tasks.jsonl
+        "#,
+    );
+}
+
+#[test]
+fn a_run_says_how_it_has_read_its_table() {
+    Study::check(
+        r#"
+        printf 'inf\n10\n100\n' | run --from - -- echo {}; same "$(output)" 'inf 10 100'
+        said '3 tasks from standard input; no line has names, and line 1 is the first task: inf'
+        run --results other --from <(printf 'Title\n\nT,p\n1,2\n') -- echo {2}; said 'line 3 has the names: T, p'
+        "#,
+    );
+}
+
+#[test]
+fn a_script_from_windows_gets_its_reason() {
+    Study::check(
+        r#"
+        printf '#!/bin/sh\r\n' >script; chmod +x script; ends 1 run --each=-O2 -- ./script {}; said CRLF
+        "#,
+    );
+}
