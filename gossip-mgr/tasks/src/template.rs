@@ -103,11 +103,19 @@ impl Template<Place> {
             Place::Only => Err(TemplateError::Several(width, list())),
             Place::Number(number) if (1..=width).contains(number) => Ok(number - 1),
             Place::Number(number) => Err(TemplateError::NoColumn(number.to_string(), list())),
-            Place::Name(name) => match names.iter().filter(|other| *other == name).count() {
-                0 => Err(TemplateError::NoColumn(name.clone(), list())),
-                1 => Ok(names.iter().position(|other| other == name).unwrap_or_default()),
-                count => Err(TemplateError::Twice(count, name.clone())),
-            },
+            Place::Name(name) => {
+                // `T` and `t` may be two columns, so another case counts only if the exact name is missing.
+                let is_exact = names.contains(&name.as_str());
+                let fits = |at: &usize| {
+                    names[*at] == name
+                        || !is_exact && names[*at].eq_ignore_ascii_case(name) && !self.names().contains(&names[*at])
+                };
+                match &(0..names.len()).filter(fits).collect::<Vec<_>>()[..] {
+                    [] => Err(TemplateError::NoColumn(name.clone(), list())),
+                    [column] => Ok(*column),
+                    several => Err(TemplateError::Twice(several.len(), name.clone())),
+                }
+            }
         };
         let piece = |piece: &Piece<Place>| match piece {
             Piece::Text(text) => Ok(Piece::Text(text.clone())),

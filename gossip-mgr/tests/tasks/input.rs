@@ -38,6 +38,9 @@ fn an_ambiguous_table_is_refused_with_its_line() {
         refused 'sep=;\nname;t\na;1\nb\n' 'line 4: the row ends' -- echo {name} {t}
         refused 'name,t\na,1\nname,t\nb,2\n' 'line 3 has the names' -- echo {name}
         refused 'name\na\nb,1\nc,2\nd,3\n' 'in line 1 or in line 3' --header yes -- echo {1}
+        refused 'name,t\n,K\na,1\n' 'line 2 (, K) looks like units' -- echo {t}
+        refused 'NAME,T\na,1\nTotal,1\n' 'line 3 (Total, 1) looks like' -- echo {t}
+        run --from table --header yes --dry-run -- echo {name} | grep -q 'echo Total'
         for table in 'benzene.xyz\n1abc.xyz\n2xyz.xyz' 'water,auto\nethanol,300' 'sample,2theta\na,10' 'x,x\n1,2'; do
             refused "$table" '--header no' -- echo {1}
         done

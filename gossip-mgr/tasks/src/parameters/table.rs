@@ -51,6 +51,11 @@ pub enum TableError {
          quotation marks, or name the separator in a first line such as sep=;"
     )]
     Cells { line: u64, cells: usize, first: u64, expected: usize },
+    /// A row that spreadsheets have beside the tasks.
+    #[error(
+        "line {0} ({1}) looks like units or totals. Remove the line, or say `--header yes` to run all rows below the names"
+    )]
+    NoTask(u64, String),
     /// Two tables were joined.
     #[error("line {0} has the names of the columns again: remove that line")]
     NamesAgain(u64),
@@ -99,7 +104,25 @@ impl Table {
         let rows = rest.split_off(names.map_or(0, |at| at + 1));
         let table = Self { names: rest.pop().unwrap_or_default(), rows };
         table.rows.iter().try_for_each(|row| table.check(row))?;
-        Ok(table)
+        match table.units().or(table.totals()).filter(|_| header.is_none() && names.is_some()) {
+            Some(row) => Err(TableError::NoTask(line(row), shown(row))),
+            None => Ok(table),
+        }
+    }
+
+    /// The first row, if it has words above the numbers as a row of units has.
+    fn units(&self) -> Option<&StringRecord> {
+        let first = self.rows.first().filter(|row| !row.iter().any(is_number))?;
+        let words: Vec<&str> =
+            headings(&self.rows).into_iter().filter(|cell| !cell.is_empty() && !is_value(cell)).collect();
+        let is_unit = |word: &&str| first[0].is_empty() || word.starts_with(['[', '(']) || *word != words[0];
+        words.iter().any(is_unit).then_some(first)
+    }
+
+    fn totals(&self) -> Option<&StringRecord> {
+        let is_label =
+            |cell: &str| ["total", "totals", "grand total", "sum"].contains(&cell.to_lowercase().trim_end_matches(':'));
+        self.rows.last().filter(|row| is_label(&row[0]) && row.iter().any(is_value))
     }
 
     fn check(&self, row: &StringRecord) -> Result<(), TableError> {
@@ -197,7 +220,7 @@ fn width(row: &StringRecord) -> usize {
 }
 
 fn has_all(row: &StringRecord, used: &[&str]) -> bool {
-    used.iter().all(|name| row.iter().any(|value| value == *name))
+    used.iter().all(|name| row.iter().any(|value| value.eq_ignore_ascii_case(name)))
 }
 
 fn shown(row: &StringRecord) -> String {
