@@ -9,6 +9,8 @@ use tokio::process::Command;
 
 /// Linux may need seconds to leave a core.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// The newest version of the file that this release understands.
+const VERSION: u64 = 1;
 
 /// A cell.
 #[derive(Deserialize)]
@@ -42,11 +44,20 @@ struct File {
     state: Cells,
 }
 
+/// A file of a later version may have another form, so its version is read first.
+#[derive(Deserialize)]
+struct Header {
+    version: u64,
+}
+
 impl Cells {
     /// Without the file there are no cells. The manager replaces the file whole, and it lies in memory.
     pub fn read(file: &Path) -> Result<Self, String> {
         let failed = |error: &dyn std::error::Error| format!("cannot read the cells from {}: {error}", file.display());
         match std::fs::read(file) {
+            Ok(text) if serde_json::from_slice(&text).is_ok_and(|header: Header| header.version > VERSION) => {
+                Err(format!("a newer release has written {}: upgrade gossip-mgr", file.display()))
+            }
             Ok(text) => serde_json::from_slice(&text).map(|file: File| file.state).map_err(|error| failed(&error)),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Self::default()),
             Err(error) => Err(failed(&error)),
@@ -84,5 +95,21 @@ pub async fn resize(name: &str, cores: usize) -> Result<(), String> {
         Ok(Ok(output)) => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
         Ok(Err(error)) => Err(format!("cannot run `cell`: {error}")),
         Err(_) => Err(format!("`cell resize` has not ended within {} s", PATIENCE.as_secs())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_of_a_newer_release_is_refused() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = |version| {
+            std::fs::write(&file, format!(r#"{{"version":{version},"state":{{"cells":{{}}}}}}"#)).unwrap();
+            Cells::read(file.path()).err()
+        };
+        assert_eq!(read(1), None);
+        assert!(read(2).unwrap().starts_with("a newer release"));
     }
 }
