@@ -12,9 +12,6 @@ pub struct Mesh {
 }
 
 impl Mesh {
-    /// The Shock scenario's 160 × 80 × 80 = 1,024,000 tasks.
-    pub const SHOCK: Self = Self { size: [160, 80, 80] };
-
     /// The Cloud scenario's 36 × 36 × 48 = 62,208 tasks.
     pub const CLOUD: Self = Self { size: [36, 36, 48] };
 

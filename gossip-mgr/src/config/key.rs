@@ -49,10 +49,7 @@ pub fn load(path: &Path) -> Result<Key, KeyError> {
 /// # Errors
 /// If the system gives no random numbers.
 pub fn lonely() -> anyhow::Result<Key> {
-    use std::io::Read;
     let mut material = [0; 32];
-    std::fs::File::open("/dev/urandom")
-        .and_then(|mut file| file.read_exact(&mut material))
-        .context("cannot read /dev/urandom")?;
+    getrandom::fill(&mut material).context("the system has no random bytes")?;
     Ok(Key::derive(&material))
 }

@@ -4,7 +4,7 @@
 //! the other side does not know or would misread, and it answers the requests of all earlier versions.
 
 use std::collections::BTreeSet;
-use std::io::{self, Read};
+use std::io;
 
 use serde::{Deserialize, Serialize};
 
@@ -490,6 +490,6 @@ pub fn clock() -> f64 {
 /// If the system has none.
 pub fn random<const N: usize>() -> io::Result<[u8; N]> {
     let mut bytes = [0; N];
-    std::fs::File::open("/dev/urandom")?.read_exact(&mut bytes)?;
+    getrandom::fill(&mut bytes).map_err(io::Error::other)?;
     Ok(bytes)
 }

@@ -224,10 +224,7 @@ mod tests {
     #[test]
     fn each_method_balances_a_small_mesh() {
         let missing = missing_packages();
-        if !missing.is_empty() {
-            println!("skipped: {} not installed", missing.join(" "));
-            return;
-        }
+        assert!(missing.is_empty(), "`mk setup` installs the missing packages: {}", missing.join(" "));
         let mesh = Mesh { size: [16, 8, 8] };
         let old = mesh.bisect(&vec![1.0; mesh.len()], 4);
         let graph = mesh.graph(mesh.shock(5, 10, 4.0)).unwrap();
