@@ -27,8 +27,9 @@ pub const PROGRAMS: Format = Format { format: "tacet-programs", version: 1 };
 pub const IMBALANCE: Format = Format { format: "tacet-imbalance", version: 1 };
 pub const BENCH: Format = Format { format: "tacet-bench", version: 1 };
 pub const NODES: Format = Format { format: "tacet-nodes", version: 1 };
+pub const NOISE: Format = Format { format: "tacet-noise", version: 1 };
 
-const ALL: [Format; 9] = [RECORDING, OPCOST, STOPWATCH, REPORT, COMPARISON, PROGRAMS, IMBALANCE, BENCH, NODES];
+const ALL: [Format; 10] = [RECORDING, OPCOST, STOPWATCH, REPORT, COMPARISON, PROGRAMS, IMBALANCE, BENCH, NODES, NOISE];
 
 #[derive(Serialize)]
 struct Named<'a, T> {

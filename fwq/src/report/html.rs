@@ -62,7 +62,7 @@ struct StormRow {
     cells: Vec<(String, bool)>,
 }
 
-pub(crate) fn hex(system: System) -> String {
+pub fn hex(system: System) -> String {
     let c = colour(system);
     format!("#{:02x}{:02x}{:02x}", c.0, c.1, c.2)
 }
@@ -359,7 +359,7 @@ pub(super) fn render(report: &Report) -> Result<String> {
 }
 
 /// A page of ours: the template `name`, filled.
-pub(crate) fn fill(name: &'static str, template: &'static str, page: &impl Serialize) -> Result<String> {
+pub fn fill(name: &'static str, template: &'static str, page: &impl Serialize) -> Result<String> {
     let mut environment = Environment::new();
     let fail = |e: minijinja::Error| Error::Plot(e.to_string());
     environment.add_template("style.css", include_str!("../../templates/style.css")).map_err(fail)?;

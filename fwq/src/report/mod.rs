@@ -20,9 +20,12 @@ use crate::error::{Error, Result};
 use crate::ops::Operations;
 use crate::stored;
 
+pub use html::{fill, hex};
+pub use plot::Distribution;
 pub(crate) use run::curve;
 pub use run::{Bin, Curve, Cycles, Gaps, RankResult, Run};
-pub use verdict::Verdict;
+pub use scaling::{delay_by_ranks, expected_maximum};
+pub use verdict::{Verdict, table_number};
 
 /// The system that the ranks ran on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

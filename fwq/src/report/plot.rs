@@ -107,7 +107,7 @@ pub(super) fn distribution(runs: &[&Run], over: Over) -> Result<String> {
 }
 
 /// Complementary cumulative distributions, both axes logarithmic: one line a rank, in its system's colour.
-pub(crate) struct Distribution<'a> {
+pub struct Distribution<'a> {
     /// Values, ascending, with the share of all that are at least as high.
     pub lines: Vec<(System, Vec<(f64, f64)>)>,
     /// Most samples of a line.

@@ -51,12 +51,14 @@ fn expected_ppm(run: &Run, ranks: f64) -> f64 {
         let of = |curve: &&super::Curve| curve.iter().find(|point| point.0 >= value).map_or(0.0, |point| point.1);
         curves.iter().map(of).sum::<f64>() / curves.len() as f64
     };
-    let below = std::iter::once(0).chain(values.iter().copied());
-    let most: f64 = below
-        .zip(&values)
-        .map(|(below, value)| (value - below) as f64 * (1.0 - (1.0 - share(*value)).powf(ranks)))
-        .sum();
-    most * 1e6 / run.own_insns_per_quantum as f64
+    let curve: super::Curve = values.iter().map(|value| (*value, share(*value))).collect();
+    expected_maximum(&curve, ranks) * 1e6 / run.own_insns_per_quantum as f64
+}
+
+/// The expected maximum of independent draws. `curve` has ascending values, each with the share that is at least as high.
+pub fn expected_maximum(curve: &[(u64, f64)], draws: f64) -> f64 {
+    let below = std::iter::once(0).chain(curve.iter().map(|point| point.0));
+    below.zip(curve).map(|(below, (value, share))| (value - below) as f64 * (1.0 - (1.0 - share).powf(draws))).sum()
 }
 
 impl Report {
@@ -123,23 +125,33 @@ fn figure(runs: &[&Run]) -> Result<String> {
         .collect();
     let points: Vec<(System, f64, f64)> =
         runs.iter().filter_map(|run| Some((run.system, run.ranks.len() as f64, later(delay_ppm(run)?)))).collect();
+    delay_by_ranks(lines, &points, MOST, (760, 380))
+}
+
+/// Draws percent of delay against the number of ranks, as lines and as points.
+pub fn delay_by_ranks(
+    lines: Vec<(System, Vec<(f64, f64)>)>,
+    points: &[(System, f64, f64)],
+    max_ranks: f64,
+    size: (u32, u32),
+) -> Result<String> {
     let all = lines.iter().flat_map(|line| &line.1).map(|point| point.1).chain(points.iter().map(|point| point.2));
     let most = all.fold(0.1, f64::max) * 1.1;
     let mut svg = String::new();
     {
-        let area = SVGBackend::with_string(&mut svg, (760, 380)).into_drawing_area();
+        let area = SVGBackend::with_string(&mut svg, size).into_drawing_area();
         let mut chart = ChartBuilder::on(&area)
             .margin(8)
             .margin_right(24)
             .x_label_area_size(44)
             .y_label_area_size(64)
             // The axis begins a little below 0, so that a line at 0 is visible.
-            .build_cartesian_2d((1.0..MOST).log_scale(), -most / 50.0..most)
+            .build_cartesian_2d((1.0..max_ranks).log_scale(), -most / 50.0..most)
             .map_err(|e| Error::Plot(e.to_string()))?;
         drawn(
             axes(&mut chart, 13.0)
                 .x_label_formatter(&|ranks| short(*ranks))
-                .y_label_formatter(&|percent| format!("{} %", short(*percent)))
+                .y_label_formatter(&|percent| format!("{} %", short((percent * 1e4).round() / 1e4)))
                 .axis_desc_style(text(14.0))
                 .x_desc("ranks")
                 .y_desc("later than without noise")

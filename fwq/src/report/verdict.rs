@@ -37,7 +37,7 @@ impl Verdict {
 }
 
 /// With thousands separated.
-pub(crate) fn table_number(n: u64) -> String {
+pub fn table_number(n: u64) -> String {
     let digits = n.to_string();
     let mut out = String::new();
     for (i, c) in digits.chars().enumerate() {

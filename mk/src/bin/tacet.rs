@@ -1,5 +1,5 @@
-//! The program under the name that `cargo install` and the Debian package give it.
+//! The program under the name that `cargo install` gives it.
 
 fn main() -> std::process::ExitCode {
-    mk::main()
+    mk::front_end::main()
 }

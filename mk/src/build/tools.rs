@@ -31,7 +31,7 @@ struct Part {
 /// All that decouples programs and measures them.
 const BASIC: Part = Part {
     sources: &["Cargo.toml", "Cargo.lock", "decouple", "fwq", "vcpu/cores", "linux-guest-patches/files/include/uapi"],
-    packages: &["decouple", "decouple-capi", "decouple-cell", "decouple-preload", "fwq"],
+    packages: &["decouple", "decouple-capi", "decouple-cell", "decouple-preload", "fwq", "tacet-noise"],
     installed: &[
         ("decouple", "/usr/local/bin/decouple"),
         ("recouple", "/usr/local/bin/recouple"),
@@ -39,6 +39,7 @@ const BASIC: Part = Part {
         ("cell", "/usr/local/bin/cell"),
         ("fwq", "/usr/local/bin/fwq"),
         ("mpi-fwq", "/usr/local/bin/mpi-fwq"),
+        ("tacet-noise", "/usr/local/bin/tacet-noise"),
         ("opcost", "/usr/local/bin/opcost"),
         ("stopwatch", "/usr/local/bin/stopwatch"),
         ("libdecouple.so", "/usr/local/lib/libdecouple.so"),

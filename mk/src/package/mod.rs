@@ -34,6 +34,7 @@ const MANUALS: &[(&str, &str)] = &[
     ("corectl", "reserve and manage compute cores"),
     ("cell", "named shares of a machine: cores, memory and time"),
     ("tacet", "switch compute cores on and off, and compare noise"),
+    ("tacet-noise", "measure this machine's noise and name its causes"),
     ("fwq", "measure noise by fixed work quanta"),
     ("mpi-fwq", "measure the noise that MPI ranks meet"),
     ("opcost", "measure what single operations of the system cost"),
@@ -205,6 +206,7 @@ fn fill(builder: &Builder, sources: &Path) -> Result<()> {
     // These name the image's places.
     for (from, to) in [
         ("decouple/dist/tacet", "tools/tacet"),
+        ("decouple/dist/tacet.bash", "tacet"),
         ("gossip-mgr/dist/gossip-slurm-hook", "tools/gossip-slurm-hook"),
         ("gossip-mgr/dist/gossip-mgr.service", "debian/gossip-mgr.service"),
     ] {

@@ -1,0 +1,45 @@
+//! Numbers and names as people read them.
+
+use fwq::report::table_number;
+
+use crate::stats::{CONFIDENCE, Ratio};
+
+/// Three significant digits, but at most four decimals.
+fn digits(value: f64) -> String {
+    match value {
+        0.0 => "0".into(),
+        ..0.0001 => "<0.0001".into(),
+        100.0.. => table_number(value.round() as u64),
+        _ => format!("{value:.*}", (2.0 - value.log10().floor()).min(4.0) as usize),
+    }
+}
+
+pub fn percent(share: f64) -> String {
+    format!("{} %", digits(share * 100.0))
+}
+
+pub fn time(ns: f64) -> String {
+    match ns {
+        ..1e6 => format!("{} µs", digits(ns / 1e3)),
+        ..1e9 => format!("{} ms", digits(ns / 1e6)),
+        _ => format!("{} s", digits(ns / 1e9)),
+    }
+}
+
+/// The mean time for each of `count` events.
+pub fn each(ns: u64, count: u64) -> String {
+    if count == 0 { "–".into() } else { time(ns as f64 / count as f64) }
+}
+
+pub fn counted(count: usize, noun: &str) -> String {
+    format!("{} {noun}{}", table_number(count as u64), if count == 1 { "" } else { "s" })
+}
+
+pub fn ratio(Ratio { mean, low, high }: Ratio) -> String {
+    format!("{mean:.3} times Linux's ({} % confidence: {low:.3} to {high:.3})", CONFIDENCE * 100.0)
+}
+
+/// Any user can name a task, so its control characters must not reach the terminal.
+pub fn printable(text: &str) -> String {
+    text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.into() }).collect()
+}
