@@ -17,8 +17,9 @@ pub fn shellcheck(builder: &Builder, files: &[&str]) -> Result<()> {
     each(files, |file| {
         let mut command = Command::new("shellcheck");
         command.args(["--external-sources", "--source-path=SCRIPTDIR", "--format=gcc"]);
-        // Test machines run a script without an interpreter line by sh.
-        if !fs::read(builder.tree().root().join(file))?.starts_with(b"#!") {
+        // Test machines run a script by sh, unless it names its shell.
+        let text = fs::read_to_string(builder.tree().root().join(file))?;
+        if !text.starts_with("#!") && !text.contains("# shellcheck shell=") {
             command.arg("--shell=sh");
         }
         run(builder, &mut command, &[file])
