@@ -1,6 +1,8 @@
 //! Finds and ends the processes that a program has started, also those that have left its process group.
 
-use std::fs;
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, set_child_subreaper, waitpid};
@@ -78,8 +80,13 @@ pub fn adopt_orphans() -> anyhow::Result<()> {
 /// The living children of this process's first thread. The call reaps the other children of that thread.
 pub fn orphans() -> Vec<Pid> {
     // Linux may leave a child out of the list while another thread reaps one.
-    static REAPING: std::sync::Mutex<()> = std::sync::Mutex::new(());
-    let (_reaping, this) = (REAPING.lock(), getpid());
+    static LIST: Mutex<Option<File>> = Mutex::new(None);
+    let (mut list, this) = (LIST.lock().unwrap_or_else(PoisonError::into_inner), getpid());
+    // The end of each task asks, and the list is nearly always empty. An open file answers with one system call.
+    *list = list.take().or_else(|| File::open(format!("/proc/{this}/task/{this}/children")).ok());
+    if list.as_ref().is_some_and(|list| matches!(list.read_at(&mut [0], 0), Ok(0))) {
+        return Vec::new();
+    }
     loop {
         let orphans = children(this, this);
         let is_reaped = |orphan: &&Pid| matches!(waitpid(Some(**orphan), WaitOptions::NOHANG), Ok(Some(_)));

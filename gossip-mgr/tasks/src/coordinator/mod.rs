@@ -252,8 +252,10 @@ impl<'a> Coordinator<'a> {
         Ok(Job { attempt, command: plan.command(task), cores: plan.need(task).cores, outputs, inputs, remove })
     }
 
-    /// Waits for something to happen, and writes what has become of tasks.
+    /// Writes what has become of tasks, and waits for something to happen.
     fn handle_events(&mut self) -> Result<(), Stop> {
+        // Mostly the end of a task has gone out with the beginning of the next one, in one write.
+        self.write();
         let mut event = self.events.recv_timeout(LOOK).ok();
         let mut handled = 0;
         while let Some((worker, what)) = event {
@@ -261,7 +263,6 @@ impl<'a> Coordinator<'a> {
             handled += 1;
             event = if handled < MOST_EVENTS { self.events.try_recv().ok() } else { None };
         }
-        self.write();
         Ok(())
     }
 

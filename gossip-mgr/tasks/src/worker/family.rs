@@ -2,21 +2,21 @@
 
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
 
-use rustix::process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open};
+use rustix::io::retry_on_intr;
+use rustix::process::{Pid, PidfdFlags, Signal, WaitOptions, kill_process_group, pidfd_open, waitpid};
 
+use super::launcher::{Launcher, MARK};
 use super::pipes::Pipes;
 use super::wire::Job;
 use crate::processes;
 
-const MARK: &str = "GOSSIP_TASKS_ATTEMPT";
-
 /// The processes of an attempt. Dropping an unfinished family kills them.
 pub struct Family {
     /// The program is reaped last, because until then no other process can get the number of its group.
-    program: Child,
+    program: Pid,
     mark: String,
     is_finished: bool,
 }
@@ -26,22 +26,22 @@ impl Family {
     ///
     /// # Errors
     /// The system's error.
-    pub fn start(job: &Job) -> io::Result<(Self, Pipes, OwnedFd)> {
+    pub fn start(job: &Job, launcher: &Launcher) -> io::Result<(Self, Pipes, OwnedFd)> {
         let mark = format!("{}.{}", job.attempt.task.0, job.attempt.number);
-        let mut command = Command::new(&job.command[0]);
-        command.args(&job.command[1..]).process_group(0).env(MARK, &mark);
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut family = Self { program: command.spawn()?, mark, is_finished: false };
-        let (pipes, end) = (Pipes::new(&mut family.program)?, pidfd_open(family.group(), PidfdFlags::empty())?);
+        let (program, pipes) = launcher.start(job, &mark)?;
+        let family = Self { program, mark, is_finished: false };
+        let end = pidfd_open(program, PidfdFlags::empty())?;
         Ok((family, pipes, end))
     }
 
-    fn group(&self) -> Pid {
-        Pid::from_child(&self.program)
+    fn reap(&self) -> io::Result<ExitStatus> {
+        let (_, status) =
+            retry_on_intr(|| waitpid(Some(self.program), WaitOptions::empty()))?.ok_or(io::ErrorKind::NotFound)?;
+        Ok(ExitStatus::from_raw(status.as_raw()))
     }
 
     fn is_in_group(&self, process: Pid) -> bool {
-        processes::status(process).is_some_and(|status| status.group == self.group().as_raw_pid())
+        processes::status(process).is_some_and(|status| status.group == self.program.as_raw_pid())
     }
 
     fn owns(&self, orphan: Pid) -> bool {
@@ -57,7 +57,7 @@ impl Family {
 
     fn roots(&self) -> Vec<Pid> {
         let orphans = processes::orphans().into_iter().filter(|orphan| self.owns(*orphan));
-        std::iter::once(self.group()).chain(orphans).collect()
+        std::iter::once(self.program).chain(orphans).collect()
     }
 
     /// The living processes.
@@ -70,7 +70,7 @@ impl Family {
         let mut others = self.members();
         others.retain(|member| !self.is_in_group(*member));
         // All processes of the group may have ended.
-        let _ = kill_process_group(self.group(), signal);
+        let _ = kill_process_group(self.program, signal);
         processes::signal(&others, signal);
     }
 
@@ -85,7 +85,7 @@ impl Family {
     /// The system's error.
     pub fn finish(mut self) -> io::Result<ExitStatus> {
         self.is_finished = true;
-        self.program.wait()
+        self.reap()
     }
 }
 
@@ -93,7 +93,7 @@ impl Drop for Family {
     fn drop(&mut self) {
         if !self.is_finished {
             self.kill();
-            let _ = self.program.wait();
+            let _ = self.reap();
         }
     }
 }

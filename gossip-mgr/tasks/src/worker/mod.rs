@@ -5,6 +5,7 @@ mod control;
 mod family;
 mod files;
 pub mod guard;
+mod launcher;
 mod pipes;
 mod program;
 pub mod runner;

@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::os::fd::OwnedFd;
-use std::process::Child;
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -25,13 +24,11 @@ pub struct Pipes {
 }
 
 impl Pipes {
-    /// Takes the pipes of a program that was started with both.
+    /// Takes the reading ends of both pipes.
     ///
     /// # Errors
     /// The system's error.
-    pub fn new(child: &mut Child) -> io::Result<Self> {
-        let output = child.stdout.take().map(OwnedFd::from);
-        let errors = child.stderr.take().map(OwnedFd::from);
+    pub fn new(output: OwnedFd, errors: OwnedFd) -> io::Result<Self> {
         Ok(Self { output: Pipe::new(output)?, errors: Pipe::new(errors)?, checksum: Checksum::default() })
     }
 
@@ -85,9 +82,9 @@ struct Pipe {
 }
 
 impl Pipe {
-    fn new(pipe: Option<OwnedFd>) -> io::Result<Self> {
-        pipe.as_ref().map_or(Ok(()), |pipe| ioctl_fionbio(pipe, true))?;
-        Ok(Self { file: pipe.map(File::from), bytes: Vec::new(), previewed: 0 })
+    fn new(pipe: OwnedFd) -> io::Result<Self> {
+        ioctl_fionbio(&pipe, true)?;
+        Ok(Self { file: Some(pipe.into()), bytes: Vec::new(), previewed: 0 })
     }
 
     /// Reads what is there, without waiting, and not without a limit.

@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use super::control::Control;
 use super::family::Family;
 use super::files;
+use super::launcher::Launcher;
 use super::wire::{Ended, Job, Report};
 use crate::processes::{self, GRACE};
 use crate::results::line::Outcome;
@@ -32,6 +33,8 @@ pub struct Context {
     pub stamper: Stamper,
     /// The time that an attempt may take.
     pub timeout: Option<Duration>,
+    /// Starts the programs.
+    pub launcher: Launcher,
 }
 
 /// Runs a task to its end. `say` gets the output on the way.
@@ -51,7 +54,7 @@ pub fn run(job: &Job, context: &Context, say: impl Fn(&Report)) -> Ended {
 }
 
 fn execute(job: &Job, context: &Context, say: impl Fn(&Report), ended: &mut Ended) -> io::Result<()> {
-    let (family, mut pipes, end) = Family::start(job)?;
+    let (family, mut pipes, end) = Family::start(job, &context.launcher)?;
     let mut watch = Watch::default();
     let (mut last_look, mut next_preview) = (Instant::now(), PREVIEWS.0);
     let mut program_end: Option<Instant> = None;

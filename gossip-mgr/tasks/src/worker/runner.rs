@@ -13,6 +13,7 @@ use gossip_process::interruption;
 use serde::Deserialize;
 
 use super::control::Control;
+use super::launcher::Launcher;
 use super::program::{self, Context};
 use super::wire::{HEARTBEAT, Job, Order, Report, Setup, line};
 use crate::processes::{self, GRACE};
@@ -39,9 +40,10 @@ pub fn run() -> anyhow::Result<()> {
     processes::adopt_orphans()?;
     interruption::watch()?;
     gossip_process::open_files::allow_most()?;
+    let launcher = Launcher::new(&setup.programs)?;
     say(&Report::Ready { cores, memory });
     let stamper = Stamper::new(Path::new(""), &setup.separate);
-    let context = Arc::new(Context { control: Control::default(), stamper, timeout: setup.timeout });
+    let context = Arc::new(Context { control: Control::default(), stamper, timeout: setup.timeout, launcher });
     let silence = Arc::new(AtomicU32::new(0));
     thread::spawn(heartbeat);
     if let Some(patience) = setup.patience {
