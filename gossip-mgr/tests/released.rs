@@ -11,7 +11,7 @@ use gossip_mgr::config::Config;
 use gossip_mgr::daemon::view::Status;
 use serde_json::Value;
 
-const RELEASES: [&str; 2] = ["9a6c987", "6faa96f"];
+const RELEASES: [&str; 3] = ["9a6c987", "6faa96f", "3ebbf13"];
 
 fn sample(release: &str, name: &str) -> (PathBuf, String) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(release).join(name);
@@ -73,10 +73,12 @@ fn has_all(old: &Value, new: &Value, place: &str) {
 
 #[test]
 fn the_answer_of_an_old_daemon_is_understood_and_a_new_one_has_all_its_keys() {
-    let (_, text) = sample("9a6c987", "status.json");
-    let old: Value = serde_json::from_str(&text).unwrap();
-    let understood: Status = serde_json::from_str(&text).unwrap();
-    has_all(&old, &serde_json::to_value(&understood).unwrap(), "status");
+    for release in ["9a6c987", "3ebbf13"] {
+        let (_, text) = sample(release, "status.json");
+        let old: Value = serde_json::from_str(&text).unwrap();
+        let understood: Status = serde_json::from_str(&text).unwrap();
+        has_all(&old, &serde_json::to_value(&understood).unwrap(), "status");
+    }
 }
 
 #[test]
@@ -89,7 +91,7 @@ fn metrics_keep_their_names() {
     cluster.start(0);
     let text =
         wait_for("metrics", || Some(http_get(metrics, "/metrics")).filter(|text| text.contains("gossip_mgr_nodes{")));
-    let (_, old) = sample("9a6c987", "metrics.txt");
+    let old = ["9a6c987", "3ebbf13"].map(|release| sample(release, "metrics.txt").1).concat();
     for line in old.lines().filter(|line| !line.starts_with('#')) {
         let name = line.rsplit_once(' ').map_or(line, |(name, _)| name);
         assert!(text.contains(name), "{name} is gone:\n{text}");

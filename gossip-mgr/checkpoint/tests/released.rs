@@ -100,14 +100,23 @@ fn restart(dir: &Path) -> Vec<(Option<String>, String)> {
 
 #[test]
 fn checkpoints_of_6faa96f_restart_also_without_a_node() {
+    restarts("6faa96f.tar.gz", 11);
+}
+
+#[test]
+fn checkpoints_of_3ebbf13_restart_also_without_a_node() {
+    restarts("3ebbf13.tar.gz", 14);
+}
+
+fn restarts(sample: &str, step: u32) {
     for lost in std::iter::once(None).chain((0..NODES).map(Some)) {
         let dir = tempfile::tempdir().unwrap();
-        let _agents = unpack("6faa96f.tar.gz", dir.path());
+        let _agents = unpack(sample, dir.path());
         if let Some(node) = lost {
             let user = nix::unistd::geteuid().to_string();
             fs::remove_dir_all(dir.path().join(format!("store{node}")).join(user)).unwrap();
         }
-        let expected = (Some("checkpoint.11".to_owned()), "11 sample".to_owned());
+        let expected = (Some(format!("checkpoint.{step}")), format!("{step} sample"));
         assert_eq!(restart(dir.path()), vec![expected; NODES], "without the store of {lost:?}");
         let again = restart(dir.path());
         assert_eq!(again[0], (Some("newer".into()), "12 sample".into()), "and what this release adds");
