@@ -10,6 +10,7 @@ Release: 1
 Summary: Run threads of a program alone on compute cores
 License: MIT OR Apache-2.0
 Group: System/Base
+Packager: The Tacet developers <tacet@localhost>
 Requires: kmod
 Recommends: decouple-dkms
 
