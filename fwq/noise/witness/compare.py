@@ -1,12 +1,11 @@
 #!/usr/bin/env python3
 """Plants noise, and prints the findings of tacet noise, oslat and rtla osnoise on CPU 1.
 
-Run it as root on an idle machine, in a directory whose disk interrupts CPU 1.
+Run it as root on an idle machine.
 """
 
 import argparse
 import json
-import os
 import subprocess
 import tempfile
 from pathlib import Path
@@ -47,16 +46,16 @@ def rtla(seconds: int) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("plant", type=os.path.abspath, help="the program made of plant.c")
+    parser.add_argument("plant", type=lambda name: str(Path(name).resolve()), help="the program made of plant.c")
+    parser.add_argument("disk", help="a file or device to read, whose disk interrupts CPU 1")
     parser.add_argument("--seconds", type=int, default=3, help="of each measurement")
     arguments = parser.parse_args()
-    with tempfile.TemporaryDirectory(dir=".") as name:
+    with tempfile.TemporaryDirectory() as name:
         work = Path(name)
-        (work / "block").write_bytes(os.urandom(4096))
         plants = {
             "nothing": ["sleep", "infinity"],
             "task": ["taskset", "-c", "1", arguments.plant],
-            "disk": ["taskset", "-c", "0", arguments.plant, str(work / "block")],
+            "disk": ["taskset", "-c", "0", arguments.plant, arguments.disk],
         }
         for title, command in plants.items():
             print(title, flush=True)
@@ -65,6 +64,8 @@ def main() -> None:
                     tacet(work / title, arguments.seconds, [])
                     oslat(work / "oslat.json", arguments.seconds)
                     rtla(arguments.seconds)
+                    if plant.poll() is not None:
+                        raise SystemExit(f"the plant has ended early: {title}")
                 finally:
                     plant.kill()
         # A shootdown reaches only the threads of one process, so the other tools cannot see this plant.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use fwq::host::Hardware;
 
-use super::{Cause, Profile};
+use super::{Cause, MAX_OVERHEAD_NS, Profile};
 use crate::detours::{Detour, Run};
 
 /// The tick's period is cut into so many phases. Ticks fall into two adjacent ones.
@@ -39,9 +39,13 @@ pub fn explain(run: &Run, counts: &Counts) -> Profile {
 
     // Another task takes longer than an interrupt, so the preemptions are taken to be the longest detours.
     let preemptions = detours.len().min(counts.preemptions as usize);
-    let preempted: u64 = detours.drain(..preemptions).map(|detour| detour.lost).sum();
+    let preempted: u64 = detours[..preemptions].iter().map(|detour| detour.lost).sum();
     let waited = preempted.min(counts.waited_ns);
     add_tasks(&mut profile, &counts.tasks, waited);
+    // A preemption begins with an interrupt, often the tick. That part of the detour is still to be explained.
+    let entry = ((preempted - waited) / preemptions.max(1) as u64).min(MAX_OVERHEAD_NS);
+    detours[..preemptions].iter_mut().for_each(|detour| detour.lost = entry);
+    detours.sort_unstable_by_key(|detour| std::cmp::Reverse(detour.lost));
 
     let mut interrupts = counts.interrupts.clone();
     let timers = interrupts.entry(Cause::Timer).or_default();
@@ -55,10 +59,10 @@ pub fn explain(run: &Run, counts: &Counts) -> Profile {
         *timers = timers.saturating_sub(ticks);
     }
 
-    // The other interrupts share the longest remaining detours by their numbers. An interrupt that led to a preemption,
-    // or met another task, has no detour of its own. A detour far above the median had some other cause.
+    // The other interrupts share the longest remaining detours by their numbers. An interrupt that met another task
+    // has no detour of its own. A detour far above the median had some other cause.
     let all: u64 = interrupts.values().sum();
-    let visible = detours.len().min(((all as f64 * running) as usize).saturating_sub(preemptions));
+    let visible = detours.len().min((all as f64 * running) as usize);
     let limit = detours.get(visible / 2).map_or(0, |median| 3 * median.lost);
     let mut rest: Vec<u64> = detours.iter().map(|detour| detour.lost).collect();
     let mut shared = 0;
@@ -69,7 +73,7 @@ pub fn explain(run: &Run, counts: &Counts) -> Profile {
     for (cause, count) in &interrupts {
         profile.add(cause, *count, shared * count / all.max(1));
     }
-    rest.push(preempted - waited);
+    rest.push(preempted - waited - entry * preemptions as u64);
     profile.add_rest(rest, &counts.hardware);
     profile
 }
@@ -135,6 +139,14 @@ mod tests {
         assert_eq!(profile.of(&Cause::Task("passing".into())), None);
         assert_eq!(profile.of(&Cause::Tick), Some((250, 2_250_000)));
         assert!((11_000_000..12_100_000).contains(&profile.of(&disk).unwrap().1), "{profile:?}");
+    }
+
+    #[test]
+    fn a_tick_that_always_wakes_a_task_is_still_found() {
+        let interrupts = [(Cause::Timer, 250)].into();
+        let counts =
+            Counts { interrupts, waited_ns: 1_500_000, preemptions: 250, tick_ns: 4_000_000, ..Counts::default() };
+        assert_eq!(explain(&run(&[(0, 4000, 10)]), &counts).of(&Cause::Tick), Some((250, 1_000_000)));
     }
 
     #[test]

@@ -9,6 +9,9 @@ pub mod tracepoints;
 use fwq::host::Hardware;
 use serde::{Deserialize, Serialize};
 
+/// The way into a handler and back is neither traced nor counted. In a virtual machine it can take this long.
+const MAX_OVERHEAD_NS: u64 = 50_000;
+
 /// The name of this agent's ranks. Tracepoints report the thread IDs of the host, which a container does not know.
 pub fn rank_name() -> String {
     format!("rank-{}", std::process::id())
@@ -29,7 +32,7 @@ pub enum Cause {
     Task(String),
     /// The rank waited for its CPU, and no visible task accounts for that.
     UnknownTasks,
-    /// The CPU was idle, so the rank was not allowed to run.
+    /// The CPU was idle, so the rank was throttled, stopped or blocked.
     Paused,
     PageFault,
     Steal,

@@ -2,11 +2,8 @@
 
 use fwq::host::Hardware;
 
-use super::{Cause, Profile};
+use super::{Cause, MAX_OVERHEAD_NS, Profile};
 use crate::detours::Run;
-
-/// The way into a handler and back lies outside its tracepoints. In a virtual machine it can take this long.
-const MAX_OVERHEAD_NS: u64 = 50_000;
 
 #[derive(Clone, Debug)]
 pub enum Event {

@@ -35,9 +35,9 @@ pub enum Removed {
 impl Removed {
     pub fn of(cause: &Cause) -> Self {
         match cause {
-            Cause::Steal | Cause::Smi | Cause::PageFault | Cause::Paused => Removed::No,
+            Cause::Steal | Cause::Smi | Cause::PageFault => Removed::No,
             Cause::Shootdown => Removed::Partly,
-            Cause::Unexplained => Removed::Unknown,
+            Cause::Paused | Cause::Unexplained => Removed::Unknown,
             _ => Removed::Yes,
         }
     }
@@ -80,7 +80,7 @@ pub fn remedy(cause: &Cause) -> &'static str {
         }
         Cause::IrqWork => "Stop profilers, and use the cpufreq governor performance.",
         Cause::Nmi => "Set kernel.nmi_watchdog=0, and stop profilers.",
-        Cause::Paused => "Lift the CPU quota (cpu.max), and do not suspend the job.",
+        Cause::Paused => "Lift the CPU quota. Without one, look at page migration: khugepaged, compaction.",
         Cause::PageFault => "Set kernel.numa_balancing=0, and lock the program's memory.",
         Cause::Steal => "Give the virtual machine dedicated cores, or use a real machine.",
         Cause::Smi => "Choose the firmware's low-latency profile.",
