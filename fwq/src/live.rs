@@ -6,6 +6,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use comfy_table::presets::NOTHING;
 use comfy_table::{CellAlignment, Table};
@@ -50,6 +51,12 @@ impl Live {
     }
 }
 
+/// Whether a rank has finished a quantum within the last `span`.
+pub fn has_advanced(path: &Path, span: Duration) -> bool {
+    let written = fs::metadata(path).ok().filter(|file| file.len() > 0).and_then(|file| file.modified().ok());
+    written.is_some_and(|time| time.elapsed().unwrap_or_default() < span)
+}
+
 const HEADS: [&str; 7] = ["core", "rank", "quanta", "stolen ppm", "just now", "most in one", "entries"];
 
 /// The ranks as a table, `own` being the instructions of a quantum's own. `before` is the last look.
@@ -77,6 +84,16 @@ pub fn table(now: &[Live], before: &[Live], own: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_recent_quantum_is_progress() {
+        let (file, hour) = (tempfile::NamedTempFile::new().unwrap(), Duration::from_secs(3600));
+        assert!(!has_advanced(file.path(), hour));
+        fs::write(&file, "0,0,1,1,83,83,0\n").unwrap();
+        assert!(has_advanced(file.path(), hour));
+        file.as_file().set_modified(std::time::SystemTime::now() - 2 * hour).unwrap();
+        assert!(!has_advanced(file.path(), hour));
+    }
 
     #[test]
     fn the_latest_run_is_shown_and_half_a_line_is_not() {

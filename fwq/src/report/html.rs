@@ -70,6 +70,9 @@ pub fn hex(system: System) -> String {
 fn explanation(system: System) -> &'static str {
     match system {
         System::Vendor => "Debian's kernel package as shipped",
+        System::VendorPartition => {
+            "the same kernel without a reboot: an isolated cpuset partition, interrupts and workqueues moved"
+        }
         System::VendorTuned => {
             "the same kernel, cores isolated by an expert's command line (isolcpus, nohz_full, rcu_nocbs, irqaffinity)"
         }

@@ -33,6 +33,8 @@ pub use verdict::{Verdict, table_number};
 pub enum System {
     /// Debian's kernel as shipped.
     Vendor,
+    /// Debian's kernel as shipped, ranks in an isolated cpuset partition.
+    VendorPartition,
     /// Debian's kernel with isolated, tickless CPUs.
     VendorTuned,
     /// Linux on Tacet on all cores, nothing decoupled. (In reports of the first release this name
@@ -56,6 +58,7 @@ impl System {
     pub fn title(self) -> &'static str {
         match self {
             System::Vendor => "vendor Linux",
+            System::VendorPartition => "vendor Linux, cpuset",
             System::VendorTuned => "vendor Linux, tuned",
             System::TacetStd => "Tacet, undecoupled",
             System::TacetDecoupled => "Tacet, decoupled",

@@ -17,6 +17,7 @@ const EMPTY: RGBColor = RGBColor(0xe9, 0xed, 0xf1);
 pub(crate) fn colour(system: System) -> RGBColor {
     match system {
         System::Vendor => RGBColor(0xd5, 0x5e, 0x00),
+        System::VendorPartition => RGBColor(0x00, 0x72, 0xb2),
         System::VendorTuned => RGBColor(0xe6, 0x9f, 0x00),
         System::TacetStd => RGBColor(0x56, 0xb4, 0xe9),
         System::TacetDecoupled => RGBColor(0x00, 0x9e, 0x73),

@@ -18,8 +18,9 @@ const BARS: usize = 58;
 const INK: &str = "#77808a";
 
 /// The systems of the picture, from top to bottom, with their names and colours.
-const SYSTEMS: [(System, &str, &str); 4] = [
+const SYSTEMS: [(System, &str, &str); 5] = [
     (System::Vendor, "Debian's Linux", "#d55e00"),
+    (System::VendorPartition, "Debian's Linux, isolated cpuset partition", "#0072b2"),
     (System::VendorTuned, "Debian's Linux, tuned by an expert", "#b8860b"),
     (System::VendorDecoupled, "Debian's Linux with Tacet's module", "#b0699a"),
     (System::TacetDecoupled, "Tacet", "#009e73"),

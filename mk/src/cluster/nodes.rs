@@ -345,7 +345,11 @@ fn start(builder: &Builder, boot: &Boot, number: u32, network: u16) -> Result<No
         qemu::plugin(
             &mut command,
             plugin,
-            &[("out", &counts.join(format!("node{number}.csv"))), ("passages", Path::new("on"))],
+            &[
+                ("out", &counts.join(format!("node{number}.csv"))),
+                ("live", &counts.join(format!("node{number}.live"))),
+                ("passages", Path::new("on")),
+            ],
         );
     }
     command.args(&boot.machine.extra);

@@ -27,8 +27,9 @@ const STALE_CODE: &str = "the kernel has met a breakpoint that it had removed, w
 /// Whether a boot that has failed with this message may be repeated. Any panic of a Linux without Tacet counts as
 /// QEMU's. Where Tacet's code runs, a panic may be Tacet's fault, and a second boot must not hide that.
 pub fn is_qemus_fault(system: fwq::report::System, message: &str) -> bool {
-    use fwq::report::System::{Vendor, VendorTuned};
-    message.contains(STALE_CODE) || matches!(system, Vendor | VendorTuned) && message.contains("Kernel panic")
+    use fwq::report::System::{Vendor, VendorPartition, VendorTuned};
+    message.contains(STALE_CODE)
+        || matches!(system, Vendor | VendorPartition | VendorTuned) && message.contains("Kernel panic")
 }
 
 /// A job prints this line first if its boot is to be timed.
@@ -50,6 +51,7 @@ pub struct Job<'a> {
     pub words: &'a str,
     /// The noise meter's plugin, and its options that name files to write.
     pub meter: Option<(&'a Path, &'a [(&'a str, &'a Path)])>,
+    /// If the meter writes a `live` file, the time counts from the last finished quantum.
     pub timeout: Duration,
 }
 
@@ -196,6 +198,7 @@ pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl Fn
 
     let read_log = || fs::read(&serial).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
     let deadline = started + job.timeout;
+    let live = job.meter.and_then(|(_, files)| files.iter().find(|(option, _)| *option == "live"));
     let mut text = String::new();
     let mut status = None;
     let mut boot = None;
@@ -220,7 +223,7 @@ pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl Fn
         if interrupted() {
             bail!("interrupted\n{}", last_lines(&text, &read_log()));
         }
-        if Instant::now() > deadline {
+        if Instant::now() > deadline && !live.is_some_and(|(_, file)| fwq::live::has_advanced(file, job.timeout)) {
             let (seconds, lines) = (job.timeout.as_secs(), last_lines(&text, &read_log()));
             bail!("the job did not end within {seconds} s; the machine was stopped\n{lines}");
         }

@@ -3,8 +3,9 @@
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use fwq::report::System;
 
-const NAMES: [(System, &str, &str); 6] = [
+const NAMES: [(System, &str, &str); 7] = [
     (System::Vendor, "vendor", "Debian's kernel as shipped"),
+    (System::VendorPartition, "vendor-partition", "Debian's kernel as shipped, ranks in an isolated cpuset partition"),
     (System::VendorTuned, "vendor-tuned", "Debian's kernel with isolated, tickless CPUs"),
     (System::TacetStd, "tacet-std", "Linux on Tacet on all cores, nothing decoupled"),
     (System::TacetDecoupled, "tacet-decoupled", "Linux on Tacet, with compute cores"),
@@ -12,14 +13,29 @@ const NAMES: [(System, &str, &str); 6] = [
     (System::Bare, "bare", "No system at all"),
 ];
 
-/// The values of `--systems`. The first release called the undecoupled system `tacet`.
+/// The script of `mk run` makes the partition, so no other verb offers it.
+const RUN_ONLY: &[System] = &[System::VendorPartition];
+
+/// The first release called the undecoupled system `tacet`.
+fn with_old_name(system: System, name: &'static str) -> PossibleValue {
+    PossibleValue::new(name).aliases((system == System::TacetStd).then_some("tacet"))
+}
+
+/// The values of `mk run --systems`.
+pub fn all() -> impl TypedValueParser<Value = System> {
+    parser(&[], with_old_name)
+}
+
+/// The values of the other verbs' `--systems`.
 pub fn measured() -> impl TypedValueParser<Value = System> {
-    parser(&[], |system, name| PossibleValue::new(name).aliases((system == System::TacetStd).then_some("tacet")))
+    parser(RUN_ONLY, with_old_name)
 }
 
 /// The values of `--system`, where `tacet` has compute cores.
 pub fn booted(except: &[System]) -> impl TypedValueParser<Value = System> + use<> {
-    parser(except, |system, name| PossibleValue::new(if system == System::TacetDecoupled { "tacet" } else { name }))
+    parser(&[except, RUN_ONLY].concat(), |system, name| {
+        PossibleValue::new(if system == System::TacetDecoupled { "tacet" } else { name })
+    })
 }
 
 fn parser(

@@ -19,7 +19,7 @@ impl Systems {
     pub fn build(builder: &Builder, wanted: &[System]) -> Result<Self> {
         let any = |systems: &[System]| wanted.iter().any(|system| systems.contains(system));
         let (mut vendor, mut module, mut tacet) = (None, None, None);
-        if any(&[System::Vendor, System::VendorTuned]) {
+        if any(&[System::Vendor, System::VendorPartition, System::VendorTuned]) {
             vendor = Some(builder.vendor_with_workaround()?);
         }
         if any(&[System::VendorDecoupled]) {
@@ -44,9 +44,11 @@ impl Systems {
     pub fn booted<'a>(&'a self, system: System, split: &Split, arguments: &'a str) -> Result<qemu::System<'a>> {
         let kernel = if system == System::VendorDecoupled { &self.module } else { &self.vendor };
         Ok(match (system, kernel, &self.tacet) {
-            (System::Vendor | System::VendorTuned | System::VendorDecoupled, Some(kernel), _) => {
-                qemu::System::Vendor { kernel, arguments }
-            }
+            (
+                System::Vendor | System::VendorPartition | System::VendorTuned | System::VendorDecoupled,
+                Some(kernel),
+                _,
+            ) => qemu::System::Vendor { kernel, arguments },
             (System::TacetStd | System::TacetDecoupled, _, Some((kernel, archive))) => {
                 let all = Service::first(split.cores);
                 let service = if system == System::TacetStd { all } else { split.service };

@@ -114,7 +114,12 @@ impl Running {
 
     /// Like [`Self::wait`], but at most until `deadline`. Then the program is killed and the result
     /// is `None`. `each` is called about ten times a second.
-    pub fn wait_until(mut self, deadline: Instant, mut each: impl FnMut()) -> Result<Option<ExitStatus>> {
+    pub fn wait_until(self, deadline: Instant, each: impl FnMut()) -> Result<Option<ExitStatus>> {
+        self.wait_unless(|| Instant::now() >= deadline, each)
+    }
+
+    /// Like [`Self::wait_until`], for a deadline that moves.
+    pub fn wait_unless(mut self, is_overdue: impl Fn() -> bool, mut each: impl FnMut()) -> Result<Option<ExitStatus>> {
         loop {
             if let Some(status) = self.child.try_wait().with_context(|| format!("cannot wait for {}", self.what))? {
                 self.ended = true;
@@ -126,7 +131,7 @@ impl Running {
             if interrupted() {
                 bail!("interrupted during {}", self.what);
             }
-            if Instant::now() >= deadline {
+            if is_overdue() {
                 return Ok(None);
             }
             each();

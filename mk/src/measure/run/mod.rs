@@ -104,8 +104,8 @@ pub struct Arguments {
     /// Modes of MPI-FWQ [default: step,start]
     #[arg(long, value_delimiter = ',')]
     modes: Vec<Mode>,
-    /// Systems to compare [default: all six]
-    #[arg(long, value_delimiter = ',', value_parser = names::measured())]
+    /// Systems to compare [default: all]
+    #[arg(long, value_delimiter = ',', value_parser = names::all())]
     systems: Vec<System>,
     /// Other work on the machine during the runs [default: quiet,storm]
     #[arg(long, value_delimiter = ',')]
@@ -200,6 +200,9 @@ impl Arguments {
         if self.guarded && (self.accel == Accelerator::Kvm || !self.systems().contains(&System::VendorDecoupled)) {
             bail!("--guarded is for the system vendor-decoupled, and the guard does not start under KVM");
         }
+        if self.systems.contains(&System::VendorPartition) && !self.allows_partition() {
+            bail!("--systems vendor-partition is measured on one node, and without --activity free");
+        }
         if self.top && self.measure() == Measure::Time {
             bail!("--top shows what the noise meter counts, and --measure time runs without it");
         }
@@ -215,6 +218,7 @@ impl Arguments {
         let all = [
             System::Bare,
             System::Vendor,
+            System::VendorPartition,
             System::VendorTuned,
             System::VendorDecoupled,
             System::TacetStd,
@@ -222,7 +226,13 @@ impl Arguments {
         ];
         let quick = [System::Vendor, System::VendorDecoupled, System::TacetDecoupled];
         let default: &[System] = if self.quick { &quick } else { &all };
-        or(&self.systems, default)
+        let possible = |system: &System| *system != System::VendorPartition || self.allows_partition();
+        or(&self.systems, default).into_iter().filter(possible).collect()
+    }
+
+    /// A partition holds whole processes, so a rank's freeing thread could not run on a service core.
+    fn allows_partition(&self) -> bool {
+        self.nodes == [1] && !self.activity.contains(&Disturbance::Free)
     }
 }
 
@@ -295,15 +305,14 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             all.filter(|(part, system)| *system != System::Bare || part.activities[0] == plan.activities[0]).collect()
         }
     };
-    // After a failure the report has the runs that were finished.
-    let ended = boots.iter().try_for_each(|(plan, system)| {
-        if options.nodes == [1] {
-            return bench.system(builder, plan, *system, &out, &mut results);
+    let ended = try_all(&boots, |(plan, system)| {
+        match &options.nodes[..] {
+            [1] => bench.system(builder, plan, *system, &out, &mut results)?,
+            counts => counts
+                .iter()
+                .try_for_each(|nodes| nodes::system(&bench, builder, plan, *system, *nodes, &out, &mut results))?,
         }
-        options
-            .nodes
-            .iter()
-            .try_for_each(|nodes| nodes::system(&bench, builder, plan, *system, *nodes, &out, &mut results))
+        write_interim(&results.report, &out)
     });
     let Results { mut report, timeline } = results;
     if let Err(error) = &ended {
@@ -329,6 +338,29 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     }
     tell(&report, &verdict);
     Ok(if verdict.failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
+}
+
+/// Goes on after a failure, so that one system does not cost the others. The error names all failures.
+fn try_all<T>(items: &[T], mut each: impl FnMut(&T) -> Result<()>) -> Result<()> {
+    let mut failures = Vec::new();
+    for item in items {
+        match each(item) {
+            Ok(()) => {}
+            Err(error) if interrupted() => return Err(error),
+            Err(error) => failures.push(format!("{error:#}")),
+        }
+    }
+    if failures.is_empty() { Ok(()) } else { bail!("{}", failures.join("\n")) }
+}
+
+/// Saves the finished systems, which then outlive a failed build or a killed mk.
+fn write_interim(report: &Report, out: &Path) -> Result<()> {
+    if report.runs.is_empty() {
+        return Ok(());
+    }
+    let mut report = report.clone();
+    report.machine.notes.push("incomplete: this report was written while the measurement went on".into());
+    Ok(report.write(out)?)
 }
 
 fn tell(report: &Report, verdict: &Verdict) {
@@ -357,7 +389,8 @@ fn look_first(
     println!("{}", report.table());
     println!("First look: Debian's own kernel with Tacet's module.");
     tell(&report, &report.verdict());
-    println!("The other systems follow.");
+    write_interim(&report, out)?;
+    println!("report: {}/report.html   The other systems follow.", out.display());
     Ok(report)
 }
 
@@ -466,7 +499,7 @@ impl Bench {
         fs::create_dir_all(&raw)?;
         match system {
             System::Bare => self.floor(builder, plan, &raw, results),
-            System::Vendor | System::VendorTuned | System::VendorDecoupled => {
+            System::Vendor | System::VendorPartition | System::VendorTuned | System::VendorDecoupled => {
                 let boot =
                     |plan: &Plan, raw: &Path, results: &mut Results| self.boot(builder, plan, system, raw, results);
                 boot_vendor(plan, system, &raw, results, boot)
@@ -482,6 +515,7 @@ impl Bench {
             let started = Instant::now();
             let serial = raw.join(format!("{}.log", mode.name()));
             let counts = raw.join(format!("{}.csv", mode.name()));
+            let live = raw.join("live");
             let mut command = self.machine.command(&serial);
             command.arg("-kernel").arg(&self.meter.bare).arg("-append").arg(format!(
                 "mode={} samples={} work={} warmup={} run=0",
@@ -491,12 +525,12 @@ impl Bench {
                 plan.warmup
             ));
             if self.measure == Measure::Instructions {
-                qemu::plugin(&mut command, &self.meter.plugin, &[("out", &counts)]);
+                qemu::plugin(&mut command, &self.meter.plugin, &[("out", &counts), ("live", &live)]);
             }
             command.args(&self.machine.extra);
             let host = Hardware::of_all_cores();
             let running = Running::start(&mut command, "QEMU")?;
-            let status = running.wait_until(started + timeout(plan, 1), || step.tell(None, ""))?;
+            let status = running.wait_unless(stalled(&live, timeout(plan, 1)), || step.tell(None, ""))?;
             match status.map(|status| status.code()) {
                 Some(Some(1)) => {}
                 Some(code) => {
@@ -527,7 +561,7 @@ impl Bench {
         let name = format!("{}, {} × {} samples", system.title(), singles.len(), plan.samples);
         let mut step = Step::begin(builder.cache(), &name, 15 + singles.len() as u32 * plan.samples / 300)?;
         let (counts, live) = (raw.join("meter.csv"), raw.join("live"));
-        let files: &[(&str, &Path)] = if self.top { &[("out", &counts), ("live", &live)] } else { &[("out", &counts)] };
+        let files: &[(&str, &Path)] = &[("out", &counts), ("live", &live)];
         let arguments = plan.kernel_arguments(system);
         let script = [("job.sh".to_owned(), plan.script(system).into_bytes())];
         let job = Job {
@@ -620,8 +654,14 @@ fn boot_vendor(
     Ok(())
 }
 
-/// Time limit of one boot. It is generous, because an overloaded host stretches time: it only ends
-/// boots that hang.
+/// A check that turns true when `limit` has passed since now, and since the last quantum in the meter's file `live`.
+fn stalled(live: &Path, limit: Duration) -> impl Fn() -> bool {
+    let started = Instant::now();
+    move || started.elapsed() > limit && !live::has_advanced(live, limit)
+}
+
+/// The time that a boot may take without visible progress. It is enough for the whole boot, because only the meter
+/// shows progress.
 fn timeout(plan: &Plan, runs: usize) -> Duration {
     let quantum = 2f64.powi(plan.work as i32) * 66.0 / 2e9;
     let run = f64::from(plan.samples + plan.warmup) * plan.all_threads() as f64 * (quantum * 40.0 + 0.01);
@@ -645,4 +685,20 @@ fn copy_results(from: &Path, to: &Path) -> Result<()> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_systems_after_a_failed_one_are_measured_and_all_failures_are_told() {
+        let mut finished = Vec::new();
+        let ended = try_all(&[1, 2, 3, 4], |system| {
+            anyhow::ensure!(system % 2 == 0, "{system} failed");
+            finished.push(*system);
+            Ok(())
+        });
+        assert_eq!((finished, ended.unwrap_err().to_string()), (vec![2, 4], "1 failed\n3 failed".into()));
+    }
 }

@@ -2,7 +2,7 @@
 //! its own.
 
 use super::plan::{Plan, Single};
-use super::{Bench, Results, STANDS_STILL, boot_vendor, timeout};
+use super::{Bench, Results, STANDS_STILL, boot_vendor, stalled, timeout};
 use crate::build::Builder;
 use crate::cluster::nodes::{self, Boot, Node};
 use crate::machine::qemu::{Accelerator, Machine};
@@ -119,7 +119,7 @@ impl Cluster<'_> {
                 }
                 _ => Vec::new(),
             };
-            run(&booted[0], self.plan, self.system, self.count, single, || {
+            run(&booted[0], self.plan, self.system, self.count, single, raw, || {
                 step.tell(Some((done as f64 + 0.5) / runs as f64), &what);
             })?;
             let recording = booted[0].tell(&format!("cat /tmp/run-{}.json", single.id))?;
@@ -132,7 +132,15 @@ impl Cluster<'_> {
 }
 
 /// One run of all ranks, started on `first`.
-fn run(first: &Node, plan: &Plan, system: System, count: u32, single: &Single, each: impl FnMut()) -> Result<()> {
+fn run(
+    first: &Node,
+    plan: &Plan,
+    system: System,
+    count: u32,
+    single: &Single,
+    raw: &Path,
+    each: impl FnMut(),
+) -> Result<()> {
     let (id, mut options) = (single.id, single.options());
     if single.activity == Activity::Storm {
         options.push_str(&format!(" --meet {}", meeting(id)));
@@ -145,8 +153,9 @@ fn run(first: &Node, plan: &Plan, system: System, count: u32, single: &Single, e
     let mut command = first.ssh();
     command.arg(script).stdin(Stdio::null());
     // The nodes share the host's cores, so the time limit grows with their number.
-    let end = Instant::now() + timeout(plan, 1) * count;
-    match Running::start(&mut command, "mpirun")?.wait_until(end, each)? {
+    let live = raw.join(format!("node{}.live", first.number));
+    let is_overdue = stalled(&live, timeout(plan, 1) * count);
+    match Running::start(&mut command, "mpirun")?.wait_unless(is_overdue, each)? {
         Some(status) if status.success() => Ok(()),
         Some(status) => bail!("mpirun on {count} nodes: {status}:\n{}", first.tell(&format!("cat /tmp/run-{id}.log"))?),
         None => bail!("mpirun on {count} nodes did not end:\n{}", first.tell(&format!("cat /tmp/run-{id}.log"))?),

@@ -66,6 +66,9 @@ pub struct Plan {
 /// that.
 const EVENTS: &str = "timer/hrtimer_expire_entry timer/hrtimer_expire_exit irq sched/sched_switch raw_syscalls";
 
+/// The cgroup of the isolated partition.
+const PARTITION: &str = "/sys/fs/cgroup/ranks";
+
 impl Plan {
     /// Refuses what cannot be measured, before anything is built.
     pub fn check(&self) -> Result<()> {
@@ -165,6 +168,12 @@ impl Plan {
                 let cpus = vec![self.rank_cores(); nodes as usize].join(",");
                 format!("taskset -c {} {mpirun} --bind-to none mpi-fwq --cpus {cpus}", self.service_cores())
             }
+            System::VendorPartition => format!(
+                r#"taskset -c {} {mpirun} --host localhost:{} --bind-to none sh -c 'echo $$ >{PARTITION}/cgroup.procs && exec "$@"' sh mpi-fwq --cpus {}"#,
+                self.service_cores(),
+                self.ranks,
+                self.rank_cores()
+            ),
             System::TacetDecoupled | System::VendorDecoupled => {
                 format!("{mpirun} decouple -t {} mpi-fwq", self.threads)
             }
@@ -172,6 +181,22 @@ impl Plan {
         };
         let (samples, work, warmup, threads) = (self.samples, self.work, self.warmup, self.threads);
         format!("{launcher} --threads {threads} --samples {samples} --work {work} --warmup {warmup}")
+    }
+
+    /// Commands that isolate the ranks' cores as well as Linux can without a reboot.
+    fn isolation(&self) -> String {
+        let (ranks, service) = (self.rank_cores(), self.service_cores());
+        // Linux accepts an invalid partition, and tells only a reader. Managed interrupts refuse to move.
+        format!(
+            r#"echo +cpuset >/sys/fs/cgroup/cgroup.subtree_control
+mkdir {PARTITION}
+echo {ranks} >{PARTITION}/cpuset.cpus
+echo isolated >{PARTITION}/cpuset.cpus.partition
+grep -qx isolated {PARTITION}/cpuset.cpus.partition || {{ cat {PARTITION}/cpuset.cpus.partition; exit 1; }}
+for irq in /proc/irq/*/smp_affinity_list; do echo {service} >$irq; done 2>/dev/null
+taskset -c {service} sed -n 's/^Cpus_allowed:.//p' /proc/self/status >/sys/devices/virtual/workqueue/cpumask || exit 1
+"#
+        )
     }
 
     /// The script for a system that runs under Linux.
@@ -251,6 +276,9 @@ measure() {{ # ID MODE ACTIVITY OPTIONS
 }}
 "#
         );
+        if system == System::VendorPartition {
+            script.push_str(&self.isolation());
+        }
         for single in self.singles() {
             let Single { id, mode, activity } = &single;
             script.push_str(&format!("measure {id} {} {} '{}'\n", mode.name(), activity.title(), single.options()));
