@@ -301,3 +301,10 @@ fn a_report_of_the_last_release_opens() {
     report.write_page(folder.path()).unwrap();
     assert!(folder.path().join("noise.svg").exists());
 }
+
+#[test]
+fn a_quantum_without_a_time_does_not_hang_the_page() {
+    let mut run = run(System::Bare, Activity::Quiet, &meter_text(0, 0, 0));
+    run.ranks[0].ms_min = 0.0;
+    report([run]).write(tempfile::tempdir().unwrap().path()).unwrap();
+}

@@ -267,6 +267,8 @@ pub(super) fn time_series(runs: &[&Run], series: Series) -> Result<String> {
     let all = || runs.iter().flat_map(|r| r.ranks.iter().flat_map(|k| k.bins.iter().map(|b| value(r, b))));
     let most = all().fold(0.0, f64::max);
     let least = runs.iter().flat_map(|r| r.ranks.iter().map(|k| k.ms_min)).fold(f64::INFINITY, f64::min);
+    // plotters never finishes a logarithmic axis that begins at 0.
+    let least = least.max(1e-6);
     let range = match series {
         Series::Stolen => 1.0..most.max(10.0) * 1.6,
         Series::Longest => least * 0.8..most.max(least) * 1.6,

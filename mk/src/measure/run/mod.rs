@@ -539,6 +539,9 @@ impl Bench {
                 None => bail!("the bare-metal floor did not end; its log is {}", serial.display()),
             }
             let recording = fwq::bare::read(&serial)?;
+            if recording.ranks.iter().any(|rank| rank.summary.min == 0) {
+                bail!("the bare-metal floor has lost samples; give the machine more --memory");
+            }
             let meter = self.counts(&counts)?;
             let mut run = Run::merge(System::Bare, Activity::Quiet, &recording, meter.as_ref(), Vec::new())?;
             run.wall_s = started.elapsed().as_secs_f64();
