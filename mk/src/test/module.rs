@@ -214,7 +214,12 @@ impl<'a> Tests<'a> {
     /// The tests of the commands and of the preload library that the port has, too.
     pub fn tools(&self, tally: &mut Tally) -> Result<()> {
         // Threads take no turns under the module, and cells have a boot of their own.
-        self.commands("tools", "sh run.sh . start running threads criu mpi refusals status noise reserve move", 2700, tally)
+        self.commands(
+            "tools",
+            "sh run.sh . start running threads criu mpi refusals status noise reserve move",
+            2700,
+            tally,
+        )
     }
 
     /// The tests of `cell` that the port has, too.
