@@ -75,17 +75,20 @@ const SUITES: &[(&str, &str, bool)] = &[
     ("decouple-guard", "decouple", true),
     ("decouple-system", "decouple", true),
     ("decouple-quiet", "decouple", true),
-    ("turns-test", "decouple", true),
     ("stress", "decouple", false),
     ("fuzz", "decouple", false),
     ("tables-test", "tables", true),
     ("tables-test-decoupled", "tables, decoupled", true),
-    ("tables-test-crowd", "tables", true),
     ("log", "linux", false),
 ];
 
-/// The suites that need the full configuration, in the same form.
-const FULL_SUITES: &[(&str, &str, bool)] = &[("tools", "decouple", false), ("modes", "modes", false)];
+/// The suites that need the full configuration, much time or a quiet host, in the same form.
+const FULL_SUITES: &[(&str, &str, bool)] = &[
+    ("turns-test", "decouple", true),
+    ("tables-test-crowd", "tables", true),
+    ("tools", "decouple", false),
+    ("modes", "modes", false),
+];
 
 /// More tests for the first boot.
 #[derive(Default)]
@@ -107,7 +110,11 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
     let folder = builder.tree().root().join("linux-guest-patches/tests/modes");
     let (mut files, modes) = modes::job_parts(builder, &folder, &|_| true)?;
-    let mut script = String::from("(timeout 2700 sh decouple/run.sh bin; echo status $?) >results/tools 2>&1\n");
+    let mut script = String::from(
+        "(timeout 900 bin/turns-test; echo status $?) >results/turns-test 2>&1\n\
+         (timeout 900 bin/tables-test crowd; echo status $?) >results/tables-test-crowd 2>&1\n\
+         (timeout 2700 sh decouple/run.sh bin; echo status $?) >results/tools 2>&1\n",
+    );
     let mut suites = FULL_SUITES.to_vec();
     for release in released(builder, &mut files, tally)? {
         script.push_str(&format!(
@@ -228,12 +235,10 @@ fn first_script(port: u16, extra: &str) -> String {
          (timeout 900 bin/decouple-guard; echo status $?) >results/decouple-guard 2>&1\n\
          (timeout 900 bin/decouple-system; echo status $?) >results/decouple-system 2>&1\n\
          (timeout 900 bin/decouple-quiet; echo status $?) >results/decouple-quiet 2>&1\n\
-         (timeout 900 bin/turns-test; echo status $?) >results/turns-test 2>&1\n\
          (timeout 900 bin/decouple-stress 8; s=$?; [ $s = 0 ] || printf 'not '; echo 'ok random attaches, detaches, signals and kills'; echo status $s) >results/stress 2>&1\n\
          (timeout 900 bin/decouple-fuzz 5000; s=$?; [ $s = 0 ] || printf 'not '; echo 'ok what a user calls reaches no other user'; echo status $s) >results/fuzz 2>&1\n\
          (timeout 900 bin/tables-test; echo status $?) >results/tables-test 2>&1\n\
          (timeout 900 decouple bin/tables-test; echo status $?) >results/tables-test-decoupled 2>&1\n\
-         (timeout 900 bin/tables-test crowd; echo status $?) >results/tables-test-crowd 2>&1\n\
          check() { if sh -c \"$2\" >/tmp/check.out 2>&1; then echo \"ok $1\"; else cat /tmp/check.out; echo \"not ok $1\"; fi; }\n\
          {\n",
     );
