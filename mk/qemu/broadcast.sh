@@ -1,6 +1,6 @@
 #!/bin/sh
-# Changes QEMU 7.2's sources, in the current folder, so that its processor `max` has the family, the PCIDs and the
-# INVLPGB of AMD's Zen 3. The folder above has broadcast.c.
+# Changes QEMU 7.2's sources, in the current folder, so that its processor `max` has the family, the PCIDs, the
+# INVLPGB and the SYSRET of AMD's Zen 3. The folder above has broadcast.c.
 set -e
 cd target/i386
 
@@ -27,3 +27,7 @@ add cpu.c '\*edx = env->features.FEAT_SVM' '*edx |= 1 << 24;'
 # Bit 63 of a value for CR3 allows a processor to keep translations. QEMU keeps none.
 add tcg/sysemu/misc_helper.c '^void helper_write_crN' '{ if (reg == 3 \&\& env->cr[4] \& CR4_PCIDE_MASK) t0 \&= ~(1ULL << 63);'
 sed -i '/^{ if (reg == 3/{n;d}' tcg/sysemu/misc_helper.c
+
+# AMD's SYSRET takes SS from STAR as it is, without forcing privilege level 3 (APM volume 3).
+sed -i '/^void helper_sysret/,/^}/s/R_SS, (selector + 8) | 3/R_SS, selector + 8/' tcg/seg_helper.c
+grep -q 'R_SS, selector + 8' tcg/seg_helper.c || { echo "helper_sysret of this QEMU sets SS in another way" >&2 && exit 1; }

@@ -12,9 +12,11 @@ use super::{late, memory};
 use crate::sync::SpinLock;
 
 pub const KERNEL_CODE: u16 = 0x08;
-/// SYSRET loads SS = this + 8 and CS = this + 16. With privilege level 3 these are 0x2b and 0x33,
-/// as on x86-64 Linux, since programs may rely on them.
-pub const STAR_USER: u16 = 0x20;
+/// SYSRET loads SS = this + 8 and CS = this + 16: 0x2b and 0x33, as on x86-64 Linux, since programs
+/// may rely on them. Intel forces privilege level 3 into both selectors, but AMD only into CS (APM
+/// vol. 3, SYSRET). So the value itself must have that level.
+pub const STAR_USER: u16 = 0x23;
+const _: () = assert!(STAR_USER as u64 + 8 == super::USER_DATA && STAR_USER as u64 + 16 == super::USER_CODE);
 const TSS: u16 = 0x40;
 /// Entries of the GDT.
 const ENTRIES: usize = 16;

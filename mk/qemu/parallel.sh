@@ -1,0 +1,35 @@
+#!/bin/sh
+# Gives QEMU 7.2's sources, in the current folder, parallel virtual time. The folder above has parallel.c.
+# The changes act only with `-accel tcg,thread=single -icount shift=0,sleep=off`.
+set -e
+
+# edit FILE PATTERN COMMAND: applies a command of sed to the only line that has the pattern.
+edit() {
+	[ "$(grep -c "$2" "$1")" = 1 ] || { echo "$1 of this QEMU does not have exactly one line with: $2" >&2 && exit 1; }
+	sed -i "/$2/$3" "$1"
+}
+
+cat ../parallel.c >>accel/tcg/tcg-accel-ops-rr.c
+edit include/hw/core/cpu.h '^void cpu_exit(' 'a int64_t parallel_control(uint32_t, uint32_t);\
+void parallel_run(void), parallel_pause(CPUState *), parallel_end_turn(CPUState *), parallel_wake(CPUState *);'
+edit accel/tcg/tcg-accel-ops-rr.c 'cpu->exit_request = 1;' 'a if (icount_enabled()) { rr_stop_kick_timer(); parallel_run(); }'
+edit accel/tcg/tcg-accel-ops-icount.c 'int old_mask' 'a parallel_wake(cpu);'
+edit accel/tcg/cpu-exec.c 'cflags_next_tb = .*insns_left' 'c parallel_end_turn(cpu);'
+edit target/i386/tcg/misc_helper.c 'SVM_EXIT_CPUID' 'a int64_t answer = parallel_control(env->regs[R_EAX], env->regs[R_ECX]);\
+if (answer >= 0) { env->regs[R_EAX] = answer; return; }'
+
+# Only the rounds move the clock.
+edit util/main-loop.c 'icount_start_warp_timer' d
+
+# PAUSE takes time, and ends the block but not the turn.
+echo 'DEF_HELPER_FLAGS_1(timed_pause, TCG_CALL_NO_RWG, void, env)' >>target/i386/helper.h
+echo 'void helper_timed_pause(CPUX86State *env) { parallel_pause(env_cpu(env)); }' >>target/i386/tcg/misc_helper.c
+edit target/i386/tcg/translate.c 'gen_helper_pause(' \
+	'i if (tb_cflags(s->base.tb) \& CF_USE_ICOUNT) { gen_helper_timed_pause(cpu_env); s->base.is_jmp = DISAS_TOO_MANY; break; }'
+
+# A disk (with ioeventfd=off) answers within the instruction that asks it, so the host's speed does not show.
+edit hw/block/virtio-blk.c '^#include "qemu.osdep.h"' 'a #include "sysemu/cpu-timers.h"'
+edit hw/block/virtio-blk.c '^    virtio_blk_handle_vq(s, vq);' 'a if (icount_enabled()) blk_drain(s->blk);'
+
+# Each turn casts the CPU's class several times, which would take an eighth of the host's time.
+edit qom/object.c 'class || !class->interfaces' 'i if (!strcmp(typename, "cpu")) return class;'
