@@ -10,6 +10,8 @@ obj-m := decouple.o
 decouple-y := main.o core.o ioctl.o sysfs.o seat.o thread.o run.o answer.o account.o flush.o keep.o \
 	      bell.o broadcast.o cell.o channel.o fault.o fill.o hidden.o launch.o link.o own.o \
 	      place.o pool.o power.o rseq.o speed.o start.o trust.o window.o wipe.o \
+	      affinity.o btf.o calls.o events.o irqs.o job.o limits.o local.o monitor.o sample.o \
+	      siblings.o stat.o survey.o topology.o wrapper.o \
 	      guard/guard.o guard/nested.o guard/svm.o guard/vmx.o
 decouple-$(CONFIG_NUMA) += node.o
 
@@ -45,7 +47,20 @@ endif
 ifneq ($(wildcard $(srctree)/include/linux/iommu-dma.h),)
 ccflags-y += -DHAS_DMA_IOMMU
 endif
+# Only the patches of Debian and Ubuntu export this function.
+ifneq ($(shell grep -sw task_work_add $(objtree)/Module.symvers),)
+ccflags-y += -DEXPORTS_TASK_WORK_ADD
+endif
+ifeq ($(shell grep -w x64_sys_call $(srctree)/arch/x86/include/asm/syscall.h),)
+ccflags-y += -DLACKS_X64_SYS_CALL
+endif
 # The rest has changed between Linux 6.12 and 7.3.
+ifneq ($(shell grep -sw switch_fpu_return $(objtree)/Module.symvers | grep module:),)
+ccflags-y += -DEXPORTS_TO_KVM_ONLY
+endif
+ifeq ($(shell grep -w irq_get_nr_irqs $(srctree)/include/linux/irqnr.h),)
+ccflags-y += -DLACKS_IRQ_GET_NR_IRQS
+endif
 ifeq ($(shell grep -w rdmsrq $(srctree)/arch/x86/include/asm/msr.h),)
 ccflags-y += -DLACKS_RDMSRQ
 endif

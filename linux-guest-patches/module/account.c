@@ -2,58 +2,105 @@
 /*
  * The processor time of decoupled threads. No tick sees a thread on its core, so the thread's
  * context does the tick's work: it charges the time, and lets Linux check the CPU timers.
+ * While the context sleeps, the monitor charges the time.
  */
 #include <linux/kernel_stat.h>
 #include <linux/sched/cputime.h>
 #include <linux/sched/signal.h>
 #include "thread.h"
 
-static void charge_own_cgroup(u64 ns)
+/* These functions write to the present CPU's counters, as the tick does. */
+static void charge_cgroup(struct task_struct *task, u64 ns)
 {
 	struct cgroup *group;
 
 	if (!has_hidden(__cgroup_account_cputime) || !has_hidden(__cgroup_account_cputime_field))
 		return;
-	/* These functions write to the present CPU's counters, as the tick does. */
-	local_irq_disable();
 	rcu_read_lock();
-	group = task_dfl_cgroup(current);
+	group = task_dfl_cgroup(task);
 	if (cgroup_parent(group)) {
 		call_hidden(__cgroup_account_cputime)(group, ns);
 		call_hidden(__cgroup_account_cputime_field)(group, CPUTIME_USER, ns);
 	}
 	rcu_read_unlock();
-	local_irq_enable();
+}
+
+/* The tick adds to the same fields. So interrupts are off, and @task is current or cannot wake. */
+static void charge(struct task_struct *task, struct decouple_seat *seat, u64 ticks)
+{
+	u64 ns = mk_ticks_to_ns(ticks);
+
+	task->utime += ns;
+	task->se.sum_exec_runtime += ns;
+	account_group_user_time(task, ns);
+	account_group_exec_runtime(task, ns);
+	charge_cgroup(task, ns);
+	decouple_count_busy(task, seat->core->number, ns);
+}
+
+/*
+ * Linux has charged the time in which the context polled, but as system time, and by whole ticks.
+ * The thread computed meanwhile, so that time becomes user time.
+ */
+static void convert_polled(struct decouple_thread *t)
+{
+	u64 ns = mk_ticks_to_ns(t->polled);
+
+	if (!decouple_on_siblings)
+		decouple_count_busy(current, t->seat->core->number, ns);
+	t->polled = 0;
+	t->polled_ns += ns;
+	ns = min(t->polled_ns, current->stime - t->system_ns);
+	t->polled_ns = min_t(u64, t->polled_ns - ns, 2 * TICK_NSEC);
+	current->stime -= ns;
+	current->utime += ns;
+	account_group_system_time(current, -ns);
+	account_group_user_time(current, ns);
+	t->system_ns = current->stime;
 }
 
 /* Charges current for the time that it has spent on its core since the last call. */
 void decouple_charge(struct decouple_thread *t)
 {
-	u64 ns = mk_ticks_to_ns(t->uncharged);
-
-	t->uncharged = 0;
-	/* The tick adds to the same fields. */
 	local_irq_disable();
-	current->utime += ns;
-	current->se.sum_exec_runtime += ns;
+	if (t->uncharged)
+		charge(current, t->seat, t->uncharged);
+	convert_polled(t);
 	local_irq_enable();
-	account_group_user_time(current, ns);
-	account_group_exec_runtime(current, ns);
-	charge_own_cgroup(ns);
+	t->uncharged = 0;
 }
 
-/* The longest sleep of the context, in ticks. With a CPU timer it wakes at every tick. */
-long decouple_longest_sleep(void)
+/* Charges all threads whose contexts sleep. */
+void decouple_charge_all(void)
 {
-	struct posix_cputimers *own = &current->posix_cputimers;
+	struct decouple_core *core;
+	struct decouple_seat *seat;
+	u64 until, now;
+
+	spin_lock_irq(&decouple_lock);
+	for_each_decouple_seat(seat, core) {
+		until = READ_ONCE(seat->charged_until);
+		now = rdtsc();
+		if (!until || (s64)(now - until) <= 0 || !decouple_has_core(seat))
+			continue;
+		raw_spin_lock(&seat->task->pi_lock);
+		if (!task_is_running(seat->task) && !READ_ONCE(seat->task->on_cpu) &&
+		    try_cmpxchg(&seat->charged_until, &until, now))
+			charge(seat->task, seat, now - until);
+		raw_spin_unlock(&seat->task->pi_lock);
+	}
+	spin_unlock_irq(&decouple_lock);
+}
+
+/* True if the context of @task must wake at every tick. */
+bool decouple_has_cpu_timer(struct task_struct *task)
+{
 	unsigned int i;
 
-	if (READ_ONCE(current->signal->posix_cputimers.timers_active))
-		return 1;
 	for (i = 0; i < CPUCLOCK_MAX; i++)
-		if (own->bases[i].nextevt != U64_MAX)
-			return 1;
-	return HZ / 10;
+		if (READ_ONCE(task->posix_cputimers.bases[i].nextevt) != U64_MAX)
+			return true;
+	return READ_ONCE(task->signal->posix_cputimers.timers_active);
 }
 
 /* True if a CPU timer is due. Linux sends its signal on the thread's way to user mode. */

@@ -6,7 +6,7 @@
 #include <linux/mman.h>
 #include <linux/nospec.h>
 #include <linux/sched/signal.h>
-#include <linux/uaccess.h>
+#include <linux/sched/task_stack.h>
 #include <asm/debugreg.h>
 #include <asm/trapnr.h>
 #include <asm/unistd.h>
@@ -14,73 +14,8 @@
 
 #define SYSCALL_BYTES	2
 
-/* getcpu() with the core's number: Linux would return the CPU that executes the call. */
-static long get_cpu_number(struct pt_regs *regs, unsigned int core)
-{
-	return (regs->di && put_user(core, (u32 __user *)regs->di)) ||
-	       (regs->si && put_user(cpu_to_node(core), (u32 __user *)regs->si)) ? -EFAULT : 0;
-}
-
-static bool names_current(pid_t tid)
-{
-	return !tid || tid == task_pid_vnr(current);
-}
-
-static bool names_compute_cores_only(const struct cpumask *mask)
-{
-	unsigned int cpu;
-
-	for_each_cpu_and(cpu, mask, cpu_present_mask)
-		if (!decouple_cores[cpu].present || READ_ONCE(decouple_cores[cpu].service))
-			return false;
-	return true;
-}
-
-/*
- * As on the port, a decoupled thread sees only its own core, unless it asked for compute cores
- * only, with this one among them. Linux checks the arguments.
- */
-static long get_affinity(struct decouple_thread *t, struct pt_regs *regs, unsigned int core)
-{
-	long size = call_hidden(x64_sys_call)(regs, __NR_sched_getaffinity);
-	const struct cpumask *shown = cpumask_of(core);
-
-	if (size < 0 || !names_current(regs->di))
-		return size;
-	if (cpumask_test_cpu(core, &t->asked) && names_compute_cores_only(&t->asked))
-		shown = &t->asked;
-	return copy_to_user((void __user *)regs->dx, shown, size) ? -EFAULT : size;
-}
-
-/*
- * Linux refuses a mask that has offline CPUs only. Run-times pass such masks when they bind a
- * thread to the core that getcpu() or sched_getaffinity() has told them.
- */
-static long set_affinity(struct decouple_thread *t, struct pt_regs *regs)
-{
-	long err = call_hidden(x64_sys_call)(regs, __NR_sched_setaffinity);
-	size_t size = min_t(size_t, (u32)regs->si, cpumask_size());
-	struct decouple_core *core;
-	cpumask_var_t mask;
-
-	if (err && err != -EINVAL)
-		return err;
-	if (!zalloc_cpumask_var(&mask, GFP_KERNEL))
-		return -ENOMEM;
-	if (copy_from_user(mask, (void __user *)regs->dx, size))
-		err = -EFAULT;
-	for_each_decouple_core(core)
-		if (err == -EINVAL && !READ_ONCE(core->service) && !cpu_online(core->number) &&
-		    cpumask_test_cpu(core->number, mask))
-			err = 0;
-	if (!err && names_current(regs->di))
-		cpumask_and(&t->asked, mask, cpu_present_mask);
-	free_cpumask_var(mask);
-	return err;
-}
-
 /* The calls that Linux's function for system calls cannot simply execute. */
-enum way { PLAIN, NATIVE, PROTECT, CPU_NUMBER, GET_AFFINITY, SET_AFFINITY };
+enum way { PLAIN, NATIVE, PROTECT, USERFAULT };
 
 static const u8 ways[DECOUPLE_SYSCALLS] = {
 	/* These replace or copy the whole context. */
@@ -95,6 +30,10 @@ static const u8 ways[DECOUPLE_SYSCALLS] = {
 	[__NR_rt_sigreturn]	= NATIVE,
 	[__NR_arch_prctl]	= NATIVE,
 	[__NR_pkey_alloc]	= NATIVE,
+	/* These change controls of the processor, or the calls that the core may answer. */
+	[__NR_prctl]		= NATIVE,
+	[__NR_seccomp]		= NATIVE,
+	[__NR_modify_ldt]	= NATIVE,
 	/* Linux fills a new area on the way to user mode. */
 	[__NR_rseq]		= NATIVE,
 	/* These must see the thread's own memory policy (node.c). */
@@ -104,11 +43,44 @@ static const u8 ways[DECOUPLE_SYSCALLS] = {
 	[__NR_mmap]		= PROTECT,
 	[__NR_mprotect]		= PROTECT,
 	[__NR_pkey_mprotect]	= PROTECT,
-	/* These name CPUs. */
-	[__NR_getcpu]		= CPU_NUMBER,
-	[__NR_sched_getaffinity] = GET_AFFINITY,
-	[__NR_sched_setaffinity] = SET_AFFINITY,
+	/* See decouple_may_fill_blocks(). */
+	[__NR_userfaultfd]	= USERFAULT,
 };
+
+/*
+ * @task has lost its core, and may sleep in a call that began inside the module. If the program
+ * cannot notice a restart of that call, Linux restarts it, and the module can be removed.
+ */
+void decouple_restart_wait(struct task_struct *task)
+{
+	/* Such a thread has left its call already, and older kernels would spin in the freezer. */
+	if (cgroup_task_frozen(task) || task_is_stopped_or_traced(task))
+		return;
+	switch (READ_ONCE(task_pt_regs(task)->orig_ax)) {
+	case __NR_pause:
+	case __NR_rt_sigsuspend:
+	case __NR_nanosleep:
+	case __NR_clock_nanosleep:
+	case __NR_restart_syscall:
+	case __NR_wait4:
+	case __NR_waitid:
+	case __NR_poll:
+	case __NR_ppoll:
+	case __NR_select:
+	case __NR_pselect6:
+		set_tsk_thread_flag(task, TIF_NOTIFY_SIGNAL);
+		wake_up_process(task);
+	}
+}
+
+/* A thread that was killed or stopped while it computed must not begin another call. */
+static bool must_halt(void)
+{
+	return task_sigpending(current) &&
+	       (__fatal_signal_pending(current) || current->jobctl & JOBCTL_PENDING_MASK ||
+		sigismember(&current->pending.signal, SIGSTOP) ||
+		sigismember(&current->signal->shared_pending.signal, SIGSTOP));
+}
 
 static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 {
@@ -124,21 +96,18 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 		return false;
 	number = array_index_nospec(number, NR_syscalls);
 	way = ways[number];
-	if (way == PROTECT)
-		way = regs->dx == PROT_EXEC ? NATIVE : PLAIN;
-	if (way == NATIVE || !has_hidden(x64_sys_call) ||
+	if (unlikely(way != PLAIN)) {
+		if (way == USERFAULT)
+			t->fills_blocks = false;
+		else if (way == NATIVE || regs->dx == PROT_EXEC)
+			return false;
+	}
+	if (!has_hidden(x64_sys_call) || must_halt() ||
 	    READ_ONCE(current_thread_info()->syscall_work) || regs->flags & X86_EFLAGS_TF)
 		return false;
 	regs->orig_ax = number;
 	regs->ax = -ENOSYS;
-	if (likely(way == PLAIN))
-		regs->ax = call_hidden(x64_sys_call)(regs, number);
-	else if (way == CPU_NUMBER)
-		regs->ax = get_cpu_number(regs, core->number);
-	else if (way == GET_AFFINITY)
-		regs->ax = get_affinity(t, regs, core->number);
-	else
-		regs->ax = set_affinity(t, regs);
+	regs->ax = call_hidden(x64_sys_call)(regs, number);
 	ticks = rdtsc() - t->trap.tsc;
 	stats->by_number[number].count++;
 	stats->by_number[number].ticks += ticks;
@@ -160,7 +129,12 @@ static void report_step(struct decouple_thread *t, struct pt_regs *regs)
 	info.si_addr = (void __user *)regs->ip;
 	current->thread.trap_nr = X86_TRAP_DB;
 	current->thread.error_code = 0;
-	send_sig_info(SIGTRAP, &info, current);
+	/* As on Linux, a program that blocks or ignores the signal ends. */
+	if (sigismember(&current->blocked, SIGTRAP) ||
+	    current->sighand->action[SIGTRAP - 1].sa.sa_handler == SIG_IGN)
+		force_sig(SIGTRAP);
+	else
+		send_sig_info(SIGTRAP, &info, current);
 }
 
 /**
@@ -177,6 +151,7 @@ bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs)
 	decouple_unlock_vma(t);
 	if (t->trap.number == MK_TRAP_STOP) {
 		core->stats.stops++;
+		decouple_take_sample(t);
 		return true;
 	}
 	t->last_fault = 0;

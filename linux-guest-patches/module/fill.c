@@ -4,6 +4,7 @@
  * otherwise cost a message to Linux, and a switch of tasks if the service core has other work.
  */
 #include <linux/bitops.h>
+#include <linux/fdtable.h>
 #include <linux/hash.h>
 #include <linux/mm.h>
 #include <linux/pgtable.h>
@@ -14,6 +15,17 @@
 #define FILL_BYTES	(FILL_PAGES * PAGE_SIZE)
 /* So many pages of a block must fault first. That limits the waste of a sparse program. */
 #define FILL_AFTER	4
+
+static int is_userfaultfd(const void *data, struct file *file, unsigned int fd)
+{
+	return !strcmp(file->f_path.dentry->d_name.name, "[userfaultfd]");
+}
+
+/* False if current may register a range with userfaultfd, which must find untouched pages empty. */
+bool decouple_may_fill_blocks(void)
+{
+	return !iterate_fd(current->files, 0, is_userfaultfd, NULL);
+}
 
 /* Notes the page of the fault. True if the thread has just faulted on enough pages of its block. */
 static bool is_begun(struct decouple_thread *t, unsigned long start)
@@ -68,7 +80,8 @@ vm_fault_t decouple_fill_block(struct decouple_thread *t, struct vm_area_struct 
 	vm_fault_t result = 0;
 	unsigned int i;
 
-	if (!vma_is_anonymous(vma) || userfaultfd_armed(vma) || !is_begun(t, start))
+	if (!t->fills_blocks || !vma_is_anonymous(vma) || userfaultfd_armed(vma) ||
+	    !is_begun(t, start))
 		return 0;
 	unused = unused_pages(t->mm, start);
 	for_each_set_bit(i, &unused, FILL_PAGES) {

@@ -25,9 +25,9 @@ u32 decouple_pcid(struct mmu_notifier *notifier)
 	return container_of(notifier, struct watch, notifier)->pcid;
 }
 
-static bool uses(struct decouple_core *core, struct mm_struct *mm)
+static bool uses(struct decouple_seat *seat, struct mm_struct *mm)
 {
-	return core->seats && READ_ONCE(core->seats->lent) == mm;
+	return READ_ONCE(seat->lent) == mm;
 }
 
 /* True if the core has a copy of a top-level entry that Linux has removed. */
@@ -49,14 +49,15 @@ static bool has_stale_copy(struct decouple_seat *seat, struct mm_struct *mm)
 static bool wants_broadcast(struct mm_struct *mm)
 {
 	struct decouple_core *core;
+	struct decouple_seat *seat;
 	bool computes = false;
 
-	for_each_decouple_core(core) {
-		if (!uses(core, mm))
+	for_each_decouple_seat(seat, core) {
+		if (!uses(seat, mm))
 			continue;
-		if (has_stale_copy(core->seats, mm))
+		if (has_stale_copy(seat, mm))
 			return false;
-		computes |= decouple_has_core(core->seats);
+		computes |= decouple_has_core(seat);
 	}
 	return computes;
 }
@@ -64,13 +65,25 @@ static bool wants_broadcast(struct mm_struct *mm)
 static void interrupt_cores(struct mm_struct *mm)
 {
 	struct decouple_core *core;
+	struct decouple_seat *seat;
+	unsigned int first = nr_cpu_ids, last = 0;
 
-	for_each_decouple_core(core)
-		if (uses(core, mm))
-			decouple_ask(core->seats, MK_LINK_FLUSH);
-	for_each_decouple_core(core)
-		if (uses(core, mm))
-			decouple_await(core->seats);
+	for_each_decouple_seat(seat, core) {
+		if (!uses(seat, mm))
+			continue;
+		/* keep.c counts the pages that reclaim takes. */
+		if (decouple_has_core(seat) && !current->reclaim_state)
+			decouple_count_interruption(seat, current->mm == mm ?
+						    DECOUPLE_BY_OWN_THREAD : DECOUPLE_BY_OTHER_PROCESS);
+		decouple_ask(seat, MK_LINK_FLUSH);
+		first = min(first, core->number);
+		last = core->number;
+	}
+	for (; first <= last; first++) {
+		seat = decouple_cores[first].seats;
+		if (seat && uses(seat, mm))
+			decouple_await(seat);
+	}
 }
 
 static void invalidate(struct mmu_notifier *notifier, struct mm_struct *mm,
@@ -96,7 +109,7 @@ static void released(struct mmu_notifier *notifier, struct mm_struct *mm)
 
 static struct mmu_notifier *make(struct mm_struct *mm)
 {
-	struct watch *watch = kzalloc(sizeof(*watch), GFP_KERNEL);
+	struct watch *watch = kzalloc(sizeof(*watch), GFP_KERNEL_ACCOUNT);
 	int number;
 
 	if (!watch)

@@ -12,6 +12,13 @@ DEFINE_STATIC_CALL_NULL(hidden_mm_access, mm_access);
 DEFINE_STATIC_CALL_NULL(hidden_run_posix_cpu_timers, run_posix_cpu_timers);
 DEFINE_STATIC_CALL_NULL(hidden___cgroup_account_cputime, __cgroup_account_cputime);
 DEFINE_STATIC_CALL_NULL(hidden___cgroup_account_cputime_field, __cgroup_account_cputime_field);
+DEFINE_STATIC_CALL_NULL(hidden_arch_smt_update, arch_smt_update);
+DEFINE_STATIC_CALL_NULL(hidden_task_work_cancel_match, task_work_cancel_match);
+#ifdef EXPORTS_TASK_WORK_ADD
+DEFINE_STATIC_CALL(hidden_task_work_add, task_work_add);
+#else
+DEFINE_STATIC_CALL_NULL(hidden_task_work_add, task_work_add);
+#endif
 #ifdef CONFIG_PER_VMA_LOCK
 DEFINE_STATIC_CALL_NULL(hidden_lock_vma_under_rcu, lock_vma_under_rcu);
 #endif
@@ -19,7 +26,7 @@ DEFINE_STATIC_CALL_NULL(hidden_lock_vma_under_rcu, lock_vma_under_rcu);
 DEFINE_STATIC_CALL_NULL(hidden___mpol_dup, __mpol_dup);
 DEFINE_STATIC_CALL_NULL(hidden___mpol_put, __mpol_put);
 #endif
-#if IS_LINUX_7
+#ifdef EXPORTS_TO_KVM_ONLY
 DEFINE_STATIC_CALL_NULL(hidden_switch_fpu_return, switch_fpu_return);
 DEFINE_STATIC_CALL_NULL(hidden_cr4_update_irqsoff, cr4_update_irqsoff);
 #else
@@ -38,15 +45,18 @@ static void after(struct kprobe *probe, struct pt_regs *regs, unsigned long flag
 /**
  * decouple_probe() - register a kprobe
  * @probe: the probe. Its addr is NULL if it could not be registered.
- * @loss: the consequence of that, for the log
+ * @loss: the consequence of that, for the log; or NULL
  *
  * Return: true if the probe is registered.
  */
 bool decouple_probe(struct kprobe *probe, const char *loss)
 {
-	if (kprobes && !register_kprobe(probe))
+	const char *objection = decouple_objection_to(probe->symbol_name);
+
+	if (kprobes && !objection && !register_kprobe(probe))
 		return true;
-	pr_warn("decouple: no kprobe on %s: %s\n", probe->symbol_name, loss);
+	if (loss)
+		pr_warn("decouple: no kprobe on %s%s: %s\n", probe->symbol_name, objection ?: "", loss);
 	probe->addr = NULL;
 	return false;
 }
@@ -63,7 +73,7 @@ void decouple_divert(struct kprobe *probe, const char *loss)
  * Returns the function's first instruction, or the one behind its ENDBR: a direct call may begin at
  * either. If there is none, logs @loss and returns NULL.
  */
-static void *address_of(const char *name, const char *loss)
+void *decouple_address_of(const char *name, const char *loss)
 {
 	/* A disabled probe changes no code, which matters in a function that all system calls pass. */
 	struct kprobe probe = { .symbol_name = name, .flags = KPROBE_FLAG_DISABLED };
@@ -76,31 +86,41 @@ static void *address_of(const char *name, const char *loss)
 	return found;
 }
 
-#define find(name, loss) static_call_update(hidden_##name, address_of(#name, loss))
+/* The name that this kernel has for a function. */
+const char *decouple_either(const char *one, const char *other)
+{
+	return decouple_address_of(one, NULL) ? one : other;
+}
 
 /* Returns 0, or -ENODEV after a line in the log. */
 int decouple_find_hidden(void)
 {
-#if IS_LINUX_7
-	find(switch_fpu_return, "threads cannot take their registers to a core");
-	find(cr4_update_irqsoff, "the guard cannot start");
-	if (!has_hidden(switch_fpu_return) || !has_hidden(cr4_update_irqsoff)) {
-		pr_err("decouple: not started: under Linux 7 the module needs kprobes: allow them, or boot Linux 6.12\n");
+	decouple_find_btf();
+#ifdef EXPORTS_TO_KVM_ONLY
+	find_hidden(switch_fpu_return, "threads cannot take their registers to a core");
+	find_hidden(cr4_update_irqsoff, "the guard cannot start");
+#endif
+	if (!has_hidden(task_work_add))
+		find_hidden(task_work_add, "threads cannot move");
+	if (!has_hidden(task_work_add) || !has_hidden(switch_fpu_return) ||
+	    !has_hidden(cr4_update_irqsoff)) {
+		pr_err("decouple: not started: under this kernel the module needs kprobes: allow them\n");
 		return -ENODEV;
 	}
-#endif
-	find(x64_sys_call, "system calls of decoupled threads take longer");
-	find(ptrace_may_access, "only root can move threads of other processes");
-	find(mm_access, "Linux copies all long messages of MPI");
-	find(run_posix_cpu_timers, "CPU timers do not see the time of compute cores");
-	find(__cgroup_account_cputime, "cgroups do not see the time of compute cores");
-	find(__cgroup_account_cputime_field, "cgroups do not see the time of compute cores");
+	find_hidden(task_work_cancel_match, "a thread that is moved in its sleep keeps the module loaded");
+	find_hidden(arch_smt_update, "the sibling layout needs SMT to be on");
+	find_hidden(x64_sys_call, "system calls of decoupled threads take longer");
+	find_hidden(ptrace_may_access, "only root can move threads of other processes");
+	find_hidden(mm_access, "Linux copies all long messages of MPI");
+	find_hidden(run_posix_cpu_timers, "CPU timers do not see the time of compute cores");
+	find_hidden(__cgroup_account_cputime, "cgroups do not see the time of compute cores");
+	find_hidden(__cgroup_account_cputime_field, "cgroups do not see the time of compute cores");
 #ifdef CONFIG_PER_VMA_LOCK
-	find(lock_vma_under_rcu, "page faults of decoupled threads wait for mmap() by others");
+	find_hidden(lock_vma_under_rcu, "page faults of decoupled threads wait for mmap() by others");
 #endif
 #ifdef CONFIG_NUMA
-	find(__mpol_dup, "fresh memory comes from the NUMA node of a service core");
-	find(__mpol_put, "fresh memory comes from the NUMA node of a service core");
+	find_hidden(__mpol_dup, "fresh memory comes from the NUMA node of a service core");
+	find_hidden(__mpol_put, "fresh memory comes from the NUMA node of a service core");
 #endif
 	return 0;
 }

@@ -14,24 +14,15 @@
 #include <linux/posix-timers.h>
 #include <linux/ptrace.h>
 #include <linux/sched/mm.h>
+#include <linux/sched/smt.h>
 #include <linux/static_call.h>
-#include <linux/version.h>
+#include <linux/task_work.h>
 #include <asm/fpu/api.h>
 #include <asm/syscall.h>
 #include <asm/tlbflush.h>
 
-/* No header describes the static functions that the module probes, so the version must tell. */
-#define IS_LINUX(major, first, last) \
-	(LINUX_VERSION_MAJOR == (major) && \
-	 LINUX_VERSION_PATCHLEVEL >= (first) && LINUX_VERSION_PATCHLEVEL <= (last))
-#define IS_LINUX_7	IS_LINUX(7, 3, 3)
-
-#if !IS_LINUX(6, 1, 12) && !IS_LINUX_7
-#error "This module knows Linux 6.1 to 6.12 and 7.3. Another Linux needs another release of Tacet."
-#endif
-
-#if IS_LINUX_7
-/* This function is static, so it may rely on a number below NR_syscalls. */
+#ifdef LACKS_X64_SYS_CALL
+/* Where this function exists all the same it is static, and may rely on a number below NR_syscalls. */
 long x64_sys_call(const struct pt_regs *regs, unsigned int number);
 #endif
 
@@ -45,6 +36,9 @@ DECLARE_STATIC_CALL(hidden_mm_access, mm_access);
 DECLARE_STATIC_CALL(hidden_run_posix_cpu_timers, run_posix_cpu_timers);
 DECLARE_STATIC_CALL(hidden___cgroup_account_cputime, __cgroup_account_cputime);
 DECLARE_STATIC_CALL(hidden___cgroup_account_cputime_field, __cgroup_account_cputime_field);
+DECLARE_STATIC_CALL(hidden_arch_smt_update, arch_smt_update);
+DECLARE_STATIC_CALL(hidden_task_work_add, task_work_add);
+DECLARE_STATIC_CALL(hidden_task_work_cancel_match, task_work_cancel_match);
 #ifdef CONFIG_PER_VMA_LOCK
 DECLARE_STATIC_CALL(hidden_lock_vma_under_rcu, lock_vma_under_rcu);
 #endif
@@ -59,10 +53,17 @@ DECLARE_STATIC_CALL(hidden_cr4_update_irqsoff, cr4_update_irqsoff);
 /* True if the function was found. Without kprobes none is. */
 #define has_hidden(name)	(static_call_query(hidden_##name) != NULL)
 #define call_hidden(name)	static_call(hidden_##name)
+#define find_hidden(name, loss)	static_call_update(hidden_##name, decouple_address_of(#name, loss))
 
 struct kprobe;
+void *decouple_address_of(const char *name, const char *loss);
+const char *decouple_either(const char *one, const char *other);
 bool decouple_probe(struct kprobe *probe, const char *loss);
 void decouple_divert(struct kprobe *probe, const char *loss);
 int decouple_find_hidden(void);
+
+/* btf.c */
+void decouple_find_btf(void);
+const char *decouple_objection_to(const char *name);
 
 #endif /* __DECOUPLE_HIDDEN_H */

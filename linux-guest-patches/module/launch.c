@@ -96,9 +96,6 @@ int decouple_prepare_core(struct decouple_seat *seat)
 	boot->shared_bytes = seat->shared_bytes;
 	rdmsrq(MSR_EFER, boot->efer);
 	rdmsrq(MSR_IA32_CR_PAT, boot->pat);
-	boot->tsc_aux = vdso_encode_cpunode(cpu, cpu_to_node(cpu));
-	memcpy(&boot->number_segment, &get_cpu_gdt_ro(cpu)[GDT_ENTRY_CPUNODE],
-	       sizeof(boot->number_segment));
 	return 0;
 }
 
@@ -139,6 +136,41 @@ static void fill_word(char *page, const char *word, u64 value)
 	*(u64 *)(page + (word - launch_page)) = value;
 }
 
+/* Sets the CPU number that RDTSCP, RDPID and the vDSO tell on a core. The guard hides it later. */
+void decouple_set_number(unsigned int cpu)
+{
+	struct decouple_place *place = &decouple_places[cpu];
+	struct mk_late_boot *boot = &image->boot[cpu];
+
+	boot->tsc_aux = vdso_encode_cpunode(place->linux_cpu, place->node);
+	memcpy(&boot->number_segment, &get_cpu_gdt_ro(place->linux_cpu)[GDT_ENTRY_CPUNODE],
+	       sizeof(boot->number_segment));
+}
+
+/*
+ * True if NMIs reach a core that has just started. A hypervisor might not deliver them to an APIC
+ * that is disabled, and all later waits for the core have no time limit. One test suffices.
+ */
+static bool hears_nmis(struct decouple_seat *seat)
+{
+	struct mk_link *link = seat->link;
+	static bool has_heard;
+	unsigned int tries;
+
+	for (tries = 0; !has_heard && tries < 1000; tries++) {
+		/* The core may serve the first request on its way to the halt. */
+		has_heard = READ_ONCE(link->served) == 2;
+		if (!has_heard) {
+			WRITE_ONCE(link->asked, min(READ_ONCE(link->served) + 1, 2U));
+			decouple_kick(seat);
+			fsleep(100 + 10 * tries);
+		}
+	}
+	if (!has_heard)
+		strscpy((char *)link->text, ": NMIs do not reach it", sizeof(link->text));
+	return has_heard;
+}
+
 /**
  * decouple_launch() - start the microkernel on a core that Linux has left
  * @seat: the core's seat
@@ -176,7 +208,7 @@ int decouple_launch(struct decouple_seat *seat)
 			usleep_range(200, 400);
 	}
 	/* A microkernel that fails writes its text before this value. */
-	seat->alive = smp_load_acquire(&link->life) == MK_LINK_ALIVE;
+	seat->alive = smp_load_acquire(&link->life) == MK_LINK_ALIVE && hears_nmis(seat);
 	if (!seat->alive) {
 		/* The core must not start later, when the page has its old content. */
 		stop(cpu);

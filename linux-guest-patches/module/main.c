@@ -4,33 +4,30 @@
  * runs decoupled threads on its core.
  */
 #include <linux/cc_platform.h>
-#include <linux/kprobes.h>
 #include <linux/module.h>
 #include <linux/slab.h>
 #include <asm/cpufeature.h>
 #include "decouple.h"
 #include "own.h"
-
-/* Linux's membarrier() reaches only Linux's CPUs, so reach the compute cores before it. */
-static int membarrier_called(struct kprobe *probe, struct pt_regs *regs)
-{
-	decouple_restart_sequences(current->mm);
-	return 0;
-}
-
-static struct kprobe membarrier = {
-	.symbol_name	= "__x64_sys_membarrier",
-	.pre_handler	= membarrier_called,
-};
+#include "wrapper.h"
 
 static const char *obstacle(void)
 {
 	if (boot_cpu_has(X86_FEATURE_PTI))
-		return "this processor needs page table isolation (Meltdown), which compute cores do not have";
+		return "this processor needs page table isolation (Meltdown), which compute cores do not have; pti=off gives that protection up";
 	if (!boot_cpu_has(X86_FEATURE_FSGSBASE) || !boot_cpu_has(X86_FEATURE_XSAVE))
 		return "this processor lacks FSGSBASE or XSAVE";
 	if (cc_platform_has(CC_ATTR_MEM_ENCRYPT))
 		return "compute cores cannot use encrypted memory (SME, SEV, TDX)";
+	if (IS_ENABLED(CONFIG_PREEMPT_RT))
+		return "the module is not tested with PREEMPT_RT: boot the ordinary kernel";
+#ifdef CONFIG_X86_FRED
+	/* The guard could not work at all: FRED ignores the IDT, where the guard has its handlers. */
+	if (cpu_feature_enabled(X86_FEATURE_FRED))
+		return "the module is not tested with FRED: boot with fred=off";
+#endif
+	if (nr_cpu_ids > MK_MAX_CORES)
+		return "this machine may have more than 1024 CPUs: boot with nr_cpus=1024";
 	return NULL;
 }
 
@@ -48,8 +45,7 @@ static void remove_probes(void)
 {
 	decouple_keep_pages_no_more();
 	decouple_wipe_exit();
-	if (membarrier.addr)
-		unregister_kprobe(&membarrier);
+	decouple_unwrap_all();
 }
 
 static int __init start(void)
@@ -64,6 +60,7 @@ static int __init start(void)
 	err = decouple_check_bells() ?: decouple_find_hidden() ?: decouple_launch_init();
 	if (err)
 		goto out_own;
+	decouple_note_topology();
 	err = decouple_make_cores();
 	if (err)
 		goto out_own;
@@ -71,16 +68,25 @@ static int __init start(void)
 	err = decouple_speed_init();
 	if (err)
 		goto out_cores;
-	err = decouple_pool_init();
+	err = decouple_events_init();
 	if (err)
 		goto out_speed;
-	err = decouple_threads_init();
+	err = decouple_pool_init();
+	if (err)
+		goto out_events;
+	err = decouple_add_bells() ?: decouple_trust_init();
+	if (err) {
+		decouple_pool_exit();
+		goto out_events;
+	}
+	if (decouple_on_siblings)
+		err = decouple_hold_smt_defences() ?: decouple_take_siblings();
 	if (err)
 		goto out_pool;
-	err = decouple_trust_init();
-	if (err)
-		goto out_threads;
-	decouple_probe(&membarrier, "membarrier() does not reach decoupled threads");
+	preempt_notifier_inc();
+	decouple_monitor_init();
+	decouple_wrap_calls();
+	decouple_wrap_stat();
 	decouple_keep_pages();
 	decouple_wipe_init();
 	decouple_power_init();
@@ -95,11 +101,15 @@ out_sysfs:
 	decouple_sysfs_exit();
 	decouple_power_exit();
 	remove_probes();
-	decouple_guard_exit();
-out_threads:
-	decouple_threads_exit();
+	synchronize_rcu_tasks();
+	decouple_monitor_exit();
+	preempt_notifier_dec();
 out_pool:
 	decouple_pool_exit();
+	decouple_release_smt_defences();
+	decouple_guard_exit();
+out_events:
+	decouple_events_exit();
 out_speed:
 	decouple_speed_exit();
 out_cores:
@@ -129,8 +139,11 @@ static void __exit decouple_end(void)
 	decouple_sysfs_exit();
 	decouple_power_exit();
 	remove_probes();
-	decouple_threads_exit();
+	decouple_monitor_exit();
+	preempt_notifier_dec();
 	decouple_pool_exit();
+	decouple_release_smt_defences();
+	decouple_events_exit();
 	decouple_speed_exit();
 	decouple_guard_exit();
 	decouple_flush_exit();

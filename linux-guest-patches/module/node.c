@@ -40,7 +40,7 @@ void decouple_free_policy(struct decouple_thread *t)
 /* Makes the node of its core the local node of current. No task shares its policy with another. */
 void decouple_prefer_node(struct decouple_thread *t)
 {
-	int node = cpu_to_node(t->seat->core->number);
+	int node = decouple_places[t->seat->core->number].node;
 	struct mempolicy *own = current->mempolicy;
 
 	if (!t->policy)

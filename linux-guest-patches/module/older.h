@@ -28,6 +28,14 @@ static inline void vm_flags_set(struct vm_area_struct *vma, vm_flags_t flags)
 #define native_wrmsrq	native_wrmsrl
 #endif
 
+#ifdef LACKS_IRQ_GET_NR_IRQS
+#define irq_get_nr_irqs()	nr_irqs
+#endif
+
+#ifndef PF_USER_WORKER
+#define PF_USER_WORKER	PF_IO_WORKER
+#endif
+
 #ifdef LACKS_X86_TASK_FPU
 #define x86_task_fpu(task)	(&(task)->thread.fpu)
 #endif

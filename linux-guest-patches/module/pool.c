@@ -2,7 +2,7 @@
 /*
  * The pool of cores that programs see as compute cores. Linux uses such a core itself until a
  * thread is decoupled onto it. Then the pool borrows the core: Linux takes it offline, and gets it
- * back some time after the thread has left.
+ * back some time after the thread has left. In the sibling layout the pool keeps all its CPUs.
  *
  * The administrator moves cores as on the port. A CPU that is taken offline becomes a compute
  * core, and stays offline. A CPU that is brought online becomes a service core.
@@ -36,10 +36,11 @@ static struct decouple_seat *seat_of(unsigned int cpu)
 	return decouple_cores[cpu].seats;
 }
 
-/* True if the CPUs are the same, or share their execution units (SMT). */
-static bool are_siblings(unsigned int one, unsigned int other)
+/* To call under pool_lock after a CPU has come or gone. */
+static void restore_masks(bool for_good)
 {
-	return seat_of(one)->first_sibling == seat_of(other)->first_sibling;
+	decouple_restore_affinities(for_good);
+	decouple_restore_irqs(for_good);
 }
 
 /* Lets programs ask for the core, or not. */
@@ -60,7 +61,11 @@ static int coming(unsigned int cpu)
 	/* Linux stops and starts its own CPUs when the machine sleeps: the cores stay its own. */
 	if (cpuhp_tasks_frozen)
 		return 0;
-	err = decouple_give_core(cpu);
+	/* A borrowed core stays a compute core, and stays reserved. */
+	if (current == returner)
+		err = READ_ONCE(decouple_cores[cpu].taken) ? -EBUSY : 0;
+	else
+		err = decouple_give_core(cpu);
 	if (err)
 		return err;
 	if (seat_of(cpu)) {
@@ -69,21 +74,25 @@ static int coming(unsigned int cpu)
 		seat_of(cpu)->alive = false;
 	}
 	cpumask_clear_cpu(cpu, &borrowed);
-	if (current == returner)
-		offer(cpu, cpumask_test_cpu(cpu, &pool));
-	else
+	if (current != returner) {
 		cpumask_clear_cpu(cpu, &pool);
+		decouple_give_back_soon();
+	}
 	return 0;
 }
 
 static int gone(unsigned int cpu)
 {
-	if (!cpuhp_tasks_frozen)
-		decouple_take_core(cpu);
+	if (cpuhp_tasks_frozen)
+		return 0;
+	if (decouple_cores[cpu].service)
+		decouple_renew_bells();
+	cpumask_set_cpu(cpu, &decouple_absent);
+	decouple_take_core(cpu);
 	return 0;
 }
 
-static int borrow(unsigned int cpu)
+static int take_offline(unsigned int cpu)
 {
 	int result;
 
@@ -100,7 +109,20 @@ static int borrow(unsigned int cpu)
 	if (result < 0)
 		pr_err_ratelimited("decouple: Linux does not leave core %u (error %d)\n",
 				   cpu, result);
-	return min(result, 0);
+	/* EBUSY would say that another thread has the core. */
+	return result == -EBUSY ? -EADDRNOTAVAIL : min(result, 0);
+}
+
+/* @cpuset: see decouple_before_leaving(). */
+static int borrow(unsigned int cpu, const struct cpumask *cpuset)
+{
+	int err;
+
+	if (!cpu_online(cpu))
+		return take_offline(cpu);
+	err = decouple_before_leaving(cpu, cpuset) ?: decouple_save_irqs(cpu) ?: take_offline(cpu);
+	restore_masks(false);
+	return err;
 }
 
 static int give(unsigned int cpu)
@@ -115,15 +137,18 @@ static int give(unsigned int cpu)
 	return min(result, 0);
 }
 
-static int start(unsigned int cpu)
+static int start(unsigned int cpu, const struct cpumask *cpuset)
 {
 	unsigned int sibling;
-	int err = borrow(cpu);
+	int err = borrow(cpu, cpuset);
 
-	/* Linux's work on a sibling would slow the thread down. */
-	for_each_cpu(sibling, &pool)
-		if (!err && are_siblings(sibling, cpu) && cpu_online(sibling))
-			err = borrow(sibling);
+	/* Linux's work on a sibling would slow the thread down. But another job keeps its CPU. */
+	for_each_cpu_and(sibling, &pool, cpuset ?: &pool)
+		if (!err && decouple_are_siblings(sibling, cpu) && cpu_online(sibling)) {
+			err = borrow(sibling, cpuset);
+			if (err == -EADDRINUSE)
+				err = 0;
+		}
 	if (err)
 		return err;
 	cpus_read_lock();
@@ -139,58 +164,97 @@ static int start(unsigned int cpu)
 /**
  * decouple_take_cpu() - make a core ready for the thread that has claimed it
  * @cpu: the core's number
+ * @task: the thread
  *
  * Return: 0 or a negative error.
  */
-int decouple_take_cpu(unsigned int cpu)
+int decouple_take_cpu(unsigned int cpu, struct task_struct *task)
 {
-	int err;
+	static struct cpumask cpuset;
+	int err = 0;
 
 	mutex_lock(&pool_lock);
-	err = closed ? -EBUSY : start(cpu);
+	if (closed) {
+		err = -EBUSY;
+	} else if (!decouple_on_siblings || !seat_of(cpu)->alive) {
+		decouple_cpuset_of(task, &cpuset);
+		err = start(cpu, seat_of(cpu)->granted ? NULL : &cpuset);
+	}
 	mutex_unlock(&pool_lock);
 	/* The claim may have ended before the core was borrowed. */
 	decouple_give_back_soon();
 	return err;
 }
 
-static bool has_busy_sibling(unsigned int cpu)
+/* Starts the microkernel on all CPUs of the sibling layout. Returns 0 or a negative error. */
+int decouple_take_siblings(void)
 {
-	unsigned int sibling;
+	unsigned int cpu;
+	int err = 0;
 
-	for_each_cpu(sibling, &pool)
-		if (are_siblings(sibling, cpu) && READ_ONCE(decouple_cores[sibling].taken))
-			return true;
-	return false;
+	mutex_lock(&pool_lock);
+	for_each_cpu(cpu, &pool)
+		err = err ?: start(cpu, NULL);
+	mutex_unlock(&pool_lock);
+	return err;
 }
 
-static void give_back_now(struct work_struct *work)
+/* A cell keeps its cores offline, because its threads leave and return with each gang's turn. */
+static bool is_in_cell(unsigned int cpu)
 {
-	decouple_give_back();
+	bool is_in;
+
+	spin_lock_irq(&decouple_lock);
+	is_in = decouple_cores[cpu].reserved && decouple_cores[cpu].reserved->cgroup;
+	spin_unlock_irq(&decouple_lock);
+	return is_in;
 }
 
+static void give_back_now(struct work_struct *work);
 static DECLARE_DELAYED_WORK(give_back_work, give_back_now);
+/* The numbers of the last runs of that work that have begun and ended. */
+static atomic_t begun, ended;
 
 /* Gives Linux the borrowed cores that no thread has. */
-void decouple_give_back(void)
+static void give_back_now(struct work_struct *work)
 {
+	int number = atomic_inc_return(&begun);
 	bool again = false;
 	unsigned int cpu;
 
 	mutex_lock(&pool_lock);
 	for_each_cpu(cpu, &borrowed)
-		/* Nothing tells the end of a reservation, or of another reason for a failure. */
-		if (!closed && !has_busy_sibling(cpu))
-			again |= READ_ONCE(decouple_cores[cpu].reserved) || give(cpu);
+		/* Nothing tells the end of a cell, or of another reason for a failure. */
+		if (!closed && !decouple_on_siblings && !decouple_has_busy_sibling(cpu))
+			again |= is_in_cell(cpu) || give(cpu);
+	if (cpumask_intersects(&decouple_absent, cpu_online_mask))
+		restore_masks(false);
 	mutex_unlock(&pool_lock);
+	atomic_xchg(&ended, number);
+	wake_up_var(&ended);
 	if (again)
 		queue_delayed_work(system_long_wq, &give_back_work, HZ);
+}
+
+/* A worker holds the lock of CPU hotplug, because the caller might be throttled or frozen. */
+void decouple_give_back(void)
+{
+	int before = atomic_read(&begun);
+
+	/* A thread that leaves meanwhile delays the work again. */
+	while (!decouple_on_siblings && atomic_read(&ended) - before <= 0 &&
+	       !fatal_signal_pending(current)) {
+		mod_delayed_work(system_long_wq, &give_back_work, 0);
+		wait_var_event_timeout(&ended, atomic_read(&ended) - before > 0, HZ / 50);
+	}
 }
 
 /* Called when a thread has left its core. */
 void decouple_give_back_soon(void)
 {
-	mod_delayed_work(system_long_wq, &give_back_work, msecs_to_jiffies(READ_ONCE(keep_ms)));
+	if (!decouple_on_siblings)
+		mod_delayed_work(system_long_wq, &give_back_work,
+				 msecs_to_jiffies(READ_ONCE(keep_ms)));
 }
 
 /**
@@ -227,8 +291,9 @@ void decouple_give_all_back(void)
 
 	mutex_lock(&pool_lock);
 	for_each_cpu(cpu, &borrowed)
-		if (!READ_ONCE(decouple_cores[cpu].reserved) && give(cpu))
+		if (!is_in_cell(cpu) && give(cpu))
 			pr_err("decouple: Linux does not take core %u back\n", cpu);
+	restore_masks(false);
 	mutex_unlock(&pool_lock);
 }
 
@@ -237,6 +302,9 @@ void decouple_open_pool(void)
 	mutex_lock(&pool_lock);
 	closed = false;
 	mutex_unlock(&pool_lock);
+	/* The log names a core that fails here, and its next thread tries again. */
+	if (decouple_on_siblings)
+		decouple_take_siblings();
 	decouple_give_back_soon();
 }
 
@@ -245,10 +313,16 @@ static int choose_pool(void)
 	struct decouple_core *core;
 	unsigned int cpu;
 
+	if (decouple_on_siblings) {
+		cpumask_copy(&pool, cpu_online_mask);
+		if (cores && (cpulist_parse(cores, &pool) || !cpumask_subset(&pool, cpu_present_mask)))
+			goto wrong;
+		return decouple_choose_siblings(&pool, cores);
+	}
 	if (!cores) {
 		/* A CPU that is offline now is so for a reason, such as "nosmt". */
 		for_each_decouple_core(core)
-			if (cpu_online(core->number) && core->seats->first_sibling)
+			if (cpu_online(core->number) && !decouple_are_siblings(core->number, 0))
 				cpumask_set_cpu(core->number, &pool);
 		if (!cpumask_empty(&pool))
 			return 0;
@@ -273,13 +347,13 @@ int decouple_pool_init(void)
 	int err;
 
 	cpus_read_lock();
-	for_each_decouple_core(core)
-		core->seats->first_sibling = cpu_online(core->number) ?
-			cpumask_first(topology_sibling_cpumask(core->number)) : core->number;
 	err = choose_pool();
 	if (!err) {
-		for_each_decouple_core(core)
+		for_each_decouple_core(core) {
 			offer(core->number, cpumask_test_cpu(core->number, &pool));
+			decouple_set_number(core->number);
+		}
+		cpumask_andnot(&decouple_absent, &pool, cpu_online_mask);
 		hotplug = cpuhp_setup_state_nocalls_cpuslocked(CPUHP_BP_PREPARE_DYN, "decouple",
 							       coming, gone);
 		err = min(hotplug, 0);
@@ -290,14 +364,16 @@ int decouple_pool_init(void)
 
 void decouple_log_pool(void)
 {
-	pr_info("decouple: compute cores on demand: %*pbl\n", cpumask_pr_args(&pool));
+	pr_info("decouple: compute cores %s: %*pbl\n",
+		decouple_on_siblings ? "on SMT siblings" : "on demand", cpumask_pr_args(&pool));
 }
 
 /* Gives all borrowed cores back to Linux, and stops the others. No thread is decoupled any more. */
 void decouple_pool_exit(void)
 {
 	decouple_close_pool(true);
-	cancel_delayed_work_sync(&give_back_work);
 	decouple_give_all_back();
 	cpuhp_remove_state_nocalls(hotplug);
+	cancel_delayed_work_sync(&give_back_work);
+	restore_masks(true);
 }

@@ -81,5 +81,5 @@ bool decouple_rseq_is_open(void)
 	struct rseq __user *area = area_of(current);
 	u64 section;
 
-	return area && !get_user(section, &area->rseq_cs) && section;
+	return area && !get_user(section, (u64 __user *)&area->rseq_cs) && section;
 }

@@ -19,6 +19,7 @@
 #define CREATE_TRACE_POINTS
 #include "trace.h"
 
+/* On a sibling the polling slows the thread down, so there it lasts a fifth of this time. */
 static unsigned int spin_us = 50;
 module_param(spin_us, uint, 0644);
 MODULE_PARM_DESC(spin_us, "microseconds to wait for a trap before sleeping");
@@ -62,14 +63,15 @@ found:
 	return true;
 }
 
-/* Notes the time that current has spent on its core since *@until. */
-static void count_time(struct decouple_thread *t, u64 now, u64 *until)
+/* Adds the time that current has spent on its core since *@until to one of its sums. */
+static void count_time(struct decouple_thread *t, u64 *sum, u64 now, u64 *until)
 {
 	if ((s64)(now - *until) <= 0)
 		return;
-	t->uncharged += now - *until;
+	*sum += now - *until;
+	t->unsampled += now - *until;
 	*until = now;
-	if (t->uncharged >= CHARGED_TOGETHER)
+	if (*sum >= CHARGED_TOGETHER)
 		decouple_charge(t);
 }
 
@@ -80,32 +82,67 @@ static bool spin(struct mk_decoupled_frame *frame, u64 begin)
 		return true;
 	while (!poll_slowly(frame))
 		if (need_resched() || !single_task_running() ||
-		    (rdtsc() - begin) * 1000 >= (u64)READ_ONCE(spin_us) * tsc_khz)
+		    (rdtsc() - begin) * (decouple_on_siblings ? 5000 : 1000) >=
+		    (u64)READ_ONCE(spin_us) * tsc_khz)
 			return false;
 	return true;
+}
+
+/* The nanoseconds until the context must look at its core: 0 for a sample, or KTIME_MAX. */
+static ktime_t longest_sleep(struct decouple_thread *t)
+{
+	ktime_t ns = decouple_has_cpu_timer(current) ? TICK_NSEC : KTIME_MAX;
+	s64 period = decouple_sample_period(current);
+
+	if (period)
+		return clamp_t(s64, period - mk_ticks_to_ns(t->unsampled), 0, ns);
+	t->unsampled = 0;
+	return ns;
+}
+
+static void sleep_for(struct decouple_thread *t, ktime_t ns, u64 *counted)
+{
+	struct decouple_seat *seat = t->seat;
+	unsigned int sibling = decouple_places[seat->core->number].linux_cpu;
+
+	/* The scheduler tries this CPU first at the next wake. The affinity stays as it is. */
+	if (decouple_on_siblings && cpumask_test_cpu(sibling, current->cpus_ptr))
+		WRITE_ONCE(current->wake_cpu, sibling);
+	if (ns != KTIME_MAX) {
+		schedule_hrtimeout(&ns, HRTIMER_MODE_REL);
+		return;
+	}
+	WRITE_ONCE(seat->charged_until, *counted);
+	schedule();
+	*counted = xchg(&seat->charged_until, 0);
 }
 
 static void sleep_until_trap(struct decouple_thread *t, u64 *counted)
 {
 	struct decouple_seat *seat = t->seat;
+	ktime_t ns;
 
 	decouple_unlock_vma(t);
+	count_time(t, &t->polled, rdtsc(), counted);
 	prepare_to_rcuwait(&seat->wait);
 	while (!trapped(seat->frame)) {
 		decouple_check_life(seat);
-		count_time(t, rdtsc(), counted);
+		count_time(t, &t->uncharged, rdtsc(), counted);
+		ns = longest_sleep(t);
 		set_current_state(TASK_INTERRUPTIBLE);
 		decouple_set_bell(seat);
-		if (signal_pending(current) || READ_ONCE(seat->leave) || decouple_cpu_timer_due()) {
+		if (!ns || signal_pending(current) || READ_ONCE(seat->leave) ||
+		    decouple_cpu_timer_due()) {
 			__set_current_state(TASK_RUNNING);
 			decouple_interrupt(seat);
 			break;
 		}
 		if (!trapped(seat->frame))
-			schedule_timeout(decouple_longest_sleep());
+			sleep_for(t, ns, counted);
 	}
 	finish_rcuwait(&seat->wait);
 	WRITE_ONCE(seat->link->bell, 0);
+	count_time(t, &t->uncharged, seat->frame->trap_tsc, counted);
 }
 
 /* Gives the registers to the core, and takes them back when the thread has trapped. */
@@ -127,9 +164,10 @@ static void run_on_core(struct decouple_thread *t, struct pt_regs *regs)
 		answer = MK_ANSWER_XSTATE;
 	}
 	decouple_give_frame(seat, answer);
-	if (!spin(frame, counted))
+	if (spin(frame, counted))
+		count_time(t, &t->polled, frame->trap_tsc, &counted);
+	else
 		sleep_until_trap(t, &counted);
-	count_time(t, frame->trap_tsc, &counted);
 
 	t->trap = (struct decouple_trap) {
 		frame->frame.trapno, frame->frame.error, frame->frame.address, frame->trap_tsc
@@ -160,7 +198,8 @@ static bool has_protection_keys(struct mm_struct *mm)
 /* Only Linux's own code can report single steps and the hits of a debugger's watchpoints. */
 static bool is_debugged(struct pt_regs *regs)
 {
-	return regs->flags & X86_EFLAGS_TF || current->thread.ptrace_dr7 & DR_LOCAL_ENABLE_MASK;
+	return regs->flags & X86_EFLAGS_TF ||
+	       current->thread.ptrace_dr7 & (DR_LOCAL_ENABLE_MASK | DR_GLOBAL_ENABLE_MASK);
 }
 
 /* decouple_enter() after a trap. The lock is needed only if current is to lose its core. */

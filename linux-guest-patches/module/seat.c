@@ -30,7 +30,7 @@ int decouple_add_seat(struct decouple_core *core)
 		return -ENOMEM;
 	seat->core = core;
 	rcuwait_init(&seat->wait);
-	err = decouple_prepare_core(seat) ?: decouple_add_bell(seat);
+	err = decouple_prepare_core(seat);
 	if (err) {
 		decouple_free_seat(seat);
 		return err;
@@ -42,7 +42,34 @@ int decouple_add_seat(struct decouple_core *core)
 void decouple_seat_taken(struct decouple_seat *seat)
 {
 	seat->entered = false;
+	seat->rebound = false;
+	seat->granted = seat->core->reserved && seat->core->reserved->by_root;
+	memset(seat->interruptions, 0, sizeof(seat->interruptions));
 	WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
+	decouple_note_core(seat->task, seat->core->number);
+	decouple_monitor();
+}
+
+/* A line for each cause that has disturbed the present or last thread of a seat. */
+ssize_t decouple_show_interruptions(struct decouple_seat *seat, char *buf)
+{
+	static const char *const names[DECOUPLE_CAUSES] = {
+		[DECOUPLE_BY_RECLAIM]		= "reclaim",
+		[DECOUPLE_BY_OWN_THREAD]	= "own-thread",
+		[DECOUPLE_BY_OTHER_PROCESS]	= "other-process",
+		[DECOUPLE_BY_MEMBARRIER]	= "membarrier",
+		[DECOUPLE_BY_PROFILER]		= "profiler",
+	};
+	unsigned int cause;
+	ssize_t len = 0;
+	s64 count;
+
+	for (cause = 0; cause < DECOUPLE_CAUSES; cause++) {
+		count = atomic64_read(&seat->interruptions[cause]);
+		if (count)
+			len += sysfs_emit_at(buf, len, "%s %lld\n", names[cause], count);
+	}
+	return len;
 }
 
 /* True if the user of the seat's thread may dump its memory. RCU's read lock is held. */
@@ -56,7 +83,7 @@ bool decouple_is_dumpable(struct decouple_seat *seat)
 	return seat->mm && (!mm || mm == seat->mm) &&
 	       READ_ONCE(state->dumpable) == TASK_DUMPABLE_OWNER;
 #else
-	return seat->mm && __get_dumpable(seat->mm->flags) == SUID_DUMP_USER;
+	return seat->mm && get_dumpable(seat->mm) == SUID_DUMP_USER;
 #endif
 }
 
@@ -126,5 +153,6 @@ void decouple_seat_left(struct decouple_seat *seat)
 	seat->mm = NULL;
 	seat->entered = false;
 	WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
+	decouple_note_core(seat->task, -1);
 	decouple_give_back_soon();
 }

@@ -21,6 +21,32 @@
 #define DECOUPLE_IN_LINUX	0	/* the thread needs decouple_lock to get onto the core */
 #define DECOUPLE_AWAY		-1	/* the thread runs on the core */
 
+/* Milliseconds between two rounds of monitor.c. */
+#define DECOUPLE_ROUND_MS	100
+
+/* The reasons for which Linux disturbs a thread that has not asked for it. */
+enum decouple_cause {
+	DECOUPLE_BY_RECLAIM,
+	DECOUPLE_BY_OWN_THREAD,
+	DECOUPLE_BY_OTHER_PROCESS,
+	DECOUPLE_BY_MEMBARRIER,
+	DECOUPLE_BY_PROFILER,
+	DECOUPLE_CAUSES
+};
+
+/* A CPU's place in the machine; see struct decouple_cpu. */
+struct decouple_place {
+	u32 first_sibling, linux_cpu, package, node, max_khz;
+};
+
+extern struct decouple_place decouple_places[MK_MAX_CORES];
+
+/* True if the CPUs are the same, or share their execution units (SMT). */
+static inline bool decouple_are_siblings(unsigned int one, unsigned int other)
+{
+	return decouple_places[one].first_sibling == decouple_places[other].first_sibling;
+}
+
 struct decouple_seat {
 	struct decouple_seat *next;	/* always NULL: threads cannot share a core */
 	struct decouple_core *core;
@@ -30,7 +56,6 @@ struct decouple_seat {
 	bool alive;		/* the microkernel runs on the core */
 	unsigned int irq;	/* the core wakes the Linux context of task by it */
 	struct rcuwait wait;
-	unsigned int first_sibling;	/* the lowest CPU with the same execution units */
 	u32 speed_register;	/* the MSR that the core writes at its start (speed.c), or 0 */
 	u64 speed;		/* the value that it writes */
 	bool had_policy;	/* speed.c has seen the CPU with a policy of cpufreq */
@@ -44,6 +69,10 @@ struct decouple_seat {
 	unsigned int slice_us;
 	bool entered;		/* task has been on the core */
 	bool leave;		/* task was asked to leave */
+	bool rebound;		/* task has set its affinity since the claim */
+	bool granted;		/* root has given task the core, whatever its cpuset says */
+	u64 charged_until;	/* TSC up to which task has paid while its context sleeps; or 0 */
+	atomic64_t interruptions[DECOUPLE_CAUSES];
 
 	/* The address space that the core has borrowed, and the settings of the thread there. */
 	struct mm_struct *lent;
@@ -97,7 +126,13 @@ static inline bool decouple_keep_in_linux(struct decouple_seat *seat)
 	return place != DECOUPLE_AWAY && try_cmpxchg(&seat->place, &place, DECOUPLE_IN_LINUX);
 }
 
-/* All system calls go to Linux, with or without this flag. */
+static inline void decouple_count_interruption(struct decouple_seat *seat,
+					       enum decouple_cause cause)
+{
+	atomic64_inc(&seat->interruptions[cause]);
+}
+
+#define DECOUPLE_DETACH_FLAGS	DECOUPLE_HAND_OVER
 #define DECOUPLE_ATTACH_FLAGS	DECOUPLE_ALL_CALLS
 
 static inline u64 mk_ticks_to_ns(u64 ticks)
@@ -117,6 +152,7 @@ bool decouple_is_dumpable(struct decouple_seat *seat);
 bool decouple_lend(struct decouple_seat *seat, u32 pcid, bool tiles, u64 spec_ctrl);
 void *decouple_fetch_xstate(struct decouple_seat *seat);
 void decouple_seat_left(struct decouple_seat *seat);
+ssize_t decouple_show_interruptions(struct decouple_seat *seat, char *buf);
 
 /* link.c */
 void decouple_kick(struct decouple_seat *seat);
@@ -142,6 +178,7 @@ static inline void decouple_give_frame(struct decouple_seat *seat, u32 answer)
 /* launch.c */
 int decouple_launch_init(void);
 int decouple_prepare_core(struct decouple_seat *seat);
+void decouple_set_number(unsigned int cpu);
 int decouple_launch(struct decouple_seat *seat);
 void decouple_park(struct decouple_seat *seat);
 void decouple_send(u32 what, unsigned int cpu);
@@ -152,15 +189,92 @@ struct decouple_thread *decouple_prepare(struct task_struct *task);
 void decouple_discard(struct decouple_thread *t);
 int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 claim);
 void decouple_take_away(struct task_struct *task);
-void decouple_restart_sequences(struct mm_struct *mm);
-int decouple_threads_init(void);
-void decouple_threads_exit(void);
+void decouple_restart_sequences(bool (*is_wanted)(struct mm_struct *mm));
+void decouple_drop_contexts(struct task_struct *task);
+ssize_t decouple_show_contexts(char *buf);
+void decouple_thread_exits(struct task_struct *task);
+
+/* account.c */
+void decouple_charge_all(void);
+
+/* affinity.c */
+extern struct cpumask decouple_absent;
+void decouple_affinity_of(struct task_struct *task, struct cpumask *cpus);
+bool decouple_has_binding(struct task_struct *task);
+bool decouple_is_bound_to(struct task_struct *task, unsigned int cpu);
+int decouple_bind(struct task_struct *task, struct cpumask *cpus, bool refused);
+void decouple_inherit_binding(struct task_struct *parent, struct task_struct *child);
+void decouple_forget_binding(struct task_struct *task);
+int decouple_before_leaving(unsigned int cpu, const struct cpumask *cpus);
+void decouple_restore_affinities(bool for_good);
+
+/* calls.c */
+struct task_struct *decouple_get_thread(pid_t tid);
+void decouple_wrap_calls(void);
+bool decouple_sees_filters(void);
+bool decouple_sees_bindings(void);
+
+/* events.c */
+extern atomic_t decouple_compactions;
+int decouple_events_init(void);
+void decouple_events_exit(void);
+
+/* irqs.c */
+int decouple_save_irqs(unsigned int cpu);
+void decouple_restore_irqs(bool for_good);
+
+/* job.c */
+long decouple_follow(struct decouple_file *file);
+long decouple_prepare_job(void);
+long decouple_job_state(struct decouple_file *file, struct decouple_job_state __user *user);
+void decouple_end_job(struct decouple_file *file);
+void decouple_inherit_job(struct task_struct *parent, struct task_struct *child);
+void decouple_leave_job(void);
+void decouple_note_core(struct task_struct *task, int core);
+void decouple_note_detach(struct task_struct *task, u32 flags);
+bool decouple_is_colleague(struct task_struct *task, struct decouple_file *file);
+bool decouple_review_jobs(void);
+
+/* limits.c */
+void decouple_read_cpuset(struct cgroup_subsys_state *own, struct cpumask *cpus);
+void decouple_cpuset_of(struct task_struct *task, struct cpumask *cpus);
+void decouple_allowed_cores(struct task_struct *task, struct cpumask *allowed);
+int decouple_check_limits(struct task_struct *task);
+
+/* local.c */
+void decouple_choose_local_calls(struct decouple_seat *seat);
+void decouple_review_local_calls(void);
+
+/* monitor.c */
+void decouple_monitor_init(void);
+void decouple_monitor(void);
+void decouple_monitor_exit(void);
+
+/* siblings.c */
+extern bool decouple_on_siblings;
+const char *decouple_layout(void);
+int decouple_choose_siblings(struct cpumask *pool, bool named);
+int decouple_hold_smt_defences(void);
+void decouple_release_smt_defences(void);
+
+/* stat.c */
+void decouple_count_busy(struct task_struct *task, unsigned int core, u64 ns);
+void decouple_wrap_stat(void);
+
+/* survey.c */
+long decouple_survey(struct decouple_file *file, struct decouple_survey __user *user);
+
+/* topology.c */
+void decouple_note_topology(void);
+bool decouple_has_busy_sibling(unsigned int cpu);
+unsigned int decouple_fit(struct decouple_core *core, struct task_struct *task);
 
 /* pool.c */
 int decouple_pool_init(void);
 void decouple_log_pool(void);
 void decouple_pool_exit(void);
-int decouple_take_cpu(unsigned int cpu);
+int decouple_take_siblings(void);
+int decouple_take_cpu(unsigned int cpu, struct task_struct *task);
 void decouple_give_back(void);
 void decouple_give_back_soon(void);
 unsigned int decouple_close_pool(bool for_good);
@@ -182,7 +296,8 @@ bool decouple_guard_broadcast(u32 pcid, u64 address, u32 pages);
 
 /* bell.c */
 int decouple_check_bells(void);
-int decouple_add_bell(struct decouple_seat *seat);
+int decouple_add_bells(void);
+void decouple_renew_bells(void);
 void decouple_remove_bell(struct decouple_seat *seat);
 void decouple_set_bell(struct decouple_seat *seat);
 void decouple_bells_exit(void);
@@ -216,6 +331,24 @@ void decouple_keep_pages_no_more(void);
 /* Nothing to do: the core reads Linux's own page tables. */
 static inline void mk_note_fault(struct mm_struct *mm, unsigned long address, unsigned int pages)
 {
+}
+
+/* The requests that only the module has. */
+static inline long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd,
+				      void __user *user)
+{
+	switch (cmd) {
+	case DECOUPLE_SURVEY:
+		return decouple_survey(file, user);
+	case DECOUPLE_FOLLOW:
+		return decouple_follow(file);
+	case DECOUPLE_PREPARE:
+		return decouple_prepare_job();
+	case DECOUPLE_JOB:
+		return decouple_job_state(file, user);
+	default:
+		return -ENOTTY;
+	}
 }
 
 static inline long decouple_set_turns(struct decouple_turns __user *user)

@@ -8,7 +8,6 @@
 #include <linux/sched/task.h>
 #include <linux/sched/task_stack.h>
 #include <linux/slab.h>
-#include <linux/tracepoint.h>
 #include <asm/fpu/api.h>
 #include <asm/fpu/xcr.h>
 #include <asm/fsgsbase.h>
@@ -82,7 +81,7 @@ static void queue(struct decouple_thread *t)
 	if (!t->queued) {
 		t->queued = true;
 		/* This fails only for a task that has ended, and t->task has not. */
-		WARN_ON(task_work_add(t->task, &t->work, TWA_RESUME));
+		WARN_ON(call_hidden(task_work_add)(t->task, &t->work, TWA_RESUME));
 	}
 }
 
@@ -105,6 +104,7 @@ static void on_return(struct user_return_notifier *notifier)
 	t->native_at = 0;
 	if (native)
 		return;
+	t->knocked = true;
 	queue(t);
 	irq_work_queue(&t->knock);
 }
@@ -122,11 +122,15 @@ static struct decouple_seat *own_seat(struct decouple_thread *t)
 /* Lends the core the address space of current, with the registers that Linux sets for current. */
 static bool lend(struct decouple_thread *t)
 {
+	u64 controls = this_cpu_read(x86_spec_ctrl_current);
+
 	/* With XFD the first use of AMX traps, and Linux then makes room for the tiles. */
 	t->xstate_mask = xgetbv(XCR_XFEATURE_ENABLED_MASK) & ~x86_task_fpu(current)->fpstate->xfd;
+	/* Without enhanced IBRS Linux sets this bit only for its own code, since it slows branches. */
+	if (cpu_feature_enabled(X86_FEATURE_KERNEL_IBRS))
+		controls &= ~SPEC_CTRL_IBRS;
 	return decouple_lend(t->seat, decouple_pcid(t->notifier),
-			     t->xstate_mask & XFEATURE_MASK_XTILE_DATA,
-			     this_cpu_read(x86_spec_ctrl_current));
+			     t->xstate_mask & XFEATURE_MASK_XTILE_DATA, controls);
 }
 
 /* Writes the extended state of current for the core. The next answer must make the core load it. */
@@ -169,14 +173,20 @@ void decouple_xstate_to_linux(struct decouple_thread *t)
 
 /* ---- Moves to the core and back */
 
-/* True for a thread that needs what compute cores lack: 32-bit mode, or a shadow stack. */
-static bool is_unfit(struct task_struct *task)
+#define UNFIT	"32-bit code, a shadow stack, an LDT, or faults of RDTSC or CPUID"
+
+/* True for a thread that needs what compute cores lack. @mm is its address space. */
+static bool is_unfit(struct task_struct *task, struct mm_struct *mm)
 {
+#ifdef CONFIG_MODIFY_LDT_SYSCALL
+	if (READ_ONCE(mm->context.ldt))
+		return true;
+#endif
 #ifdef CONFIG_X86_USER_SHADOW_STACK
 	if (task->thread.features & ARCH_SHSTK_SHSTK)
 		return true;
 #endif
-	return test_tsk_thread_flag(task, TIF_ADDR32);
+	return read_task_thread_flags(task) & (_TIF_ADDR32 | _TIF_NOTSC | _TIF_NOCPUID);
 }
 
 /**
@@ -217,8 +227,11 @@ void decouple_take_away(struct task_struct *task)
 	struct decouple_seat *seat = decouple_seat_of(task);
 
 	lockdep_assert_held(&decouple_lock);
-	if (seat)
-		decouple_release(seat);
+	if (!seat)
+		return;
+	if (seat->entered && task != current)
+		decouple_restart_wait(task);
+	decouple_release(seat);
 }
 
 /* Ends the decoupling of current, or of a thread whose work has never run. */
@@ -288,14 +301,18 @@ void decouple_go_natively(struct decouple_thread *t, u64 at)
  * True if the registers of current are those of user mode. Linux also runs task_work in the middle
  * of system calls: for ptrace, io_uring and KVM, and before it decides whether to restart a call.
  * The thread's own request to be decoupled does none of that, unless it is traced or fails.
+ * A tracer skips a call by a negative orig_ax, so that value proves nothing for a traced thread.
  */
 static bool is_between_instructions(struct decouple_thread *t)
 {
 	struct pt_regs *regs = task_pt_regs(current);
-	bool asked_itself = t->asked_itself;
+	bool asked_itself = t->asked_itself, knocked = t->knocked;
 
 	t->asked_itself = false;
-	return (long)regs->orig_ax < 0 || (asked_itself && !current->ptrace && (long)regs->ax >= 0);
+	t->knocked = false;
+	if (current->ptrace)
+		return knocked && (long)regs->orig_ax < 0;
+	return (long)regs->orig_ax < 0 || (asked_itself && (long)regs->ax >= 0);
 }
 
 /* The task_work that moves current to its core, on its way to user mode. */
@@ -305,7 +322,9 @@ static void go_over(struct callback_head *work)
 
 	t->queued = false;
 	disarm(t);
-	if (!is_between_instructions(t) && !(current->flags & PF_EXITING)) {
+	/* Linux runs the rest of its list, such as a CPU timer's work, only when this returns. */
+	if ((!is_between_instructions(t) || work->next) && !(current->flags & PF_EXITING) &&
+	    READ_ONCE(t->seat->claim) == t->claim && READ_ONCE(t->seat->task)) {
 		/* The next return to user mode runs this work again, after an interrupt. */
 		arm(t);
 		return;
@@ -314,8 +333,8 @@ static void go_over(struct callback_head *work)
 		end(t);
 		return;
 	}
-	if (is_unfit(current) || task_pt_regs(current)->cs != __USER_CS) {
-		pr_info_ratelimited("decouple: %s[%d] leaves its core: it uses 32-bit code or a shadow stack\n",
+	if (is_unfit(current, t->mm) || task_pt_regs(current)->cs != __USER_CS) {
+		pr_info_ratelimited("decouple: %s[%d] leaves its core: it uses " UNFIT "\n",
 				    current->comm, task_pid_nr(current));
 		end(t);
 		return;
@@ -324,8 +343,12 @@ static void go_over(struct callback_head *work)
 		end(t);
 		return;
 	}
-	if (!t->has_run)
+	if (!t->has_run) {
 		end_earlier();
+		t->fills_blocks = decouple_may_fill_blocks();
+	}
+	t->system_ns = current->stime;
+	decouple_choose_local_calls(t->seat);
 	t->has_run = true;
 	/* A critical section that has begun on a CPU of Linux must not end on the core. */
 	if (decouple_rseq_is_open())
@@ -342,34 +365,73 @@ static void go_over(struct callback_head *work)
 	}
 }
 
+static bool is_stale(struct callback_head *work, void *data)
+{
+	struct decouple_thread *t = container_of(work, struct decouple_thread, work);
+
+	return work->func == go_over && !t->armed && !t->has_run && !own_seat(t);
+}
+
+/* Frees the contexts of a thread that has got cores and lost them again without waking up. */
+void decouple_drop_contexts(struct task_struct *task)
+{
+	struct callback_head *work;
+
+	while (has_hidden(task_work_cancel_match)) {
+		spin_lock_irq(&decouple_lock);
+		work = call_hidden(task_work_cancel_match)(task, is_stale, NULL);
+		spin_unlock_irq(&decouple_lock);
+		if (!work)
+			break;
+		end(container_of(work, struct decouple_thread, work));
+	}
+}
+
+/* A line "PID TID" for each thread that has a context, and so keeps the module loaded. */
+ssize_t decouple_show_contexts(char *buf)
+{
+	struct decouple_thread *t;
+	ssize_t len = 0;
+
+	spin_lock_irq(&decouple_lock);
+	list_for_each_entry(t, &threads, list)
+		len += sysfs_emit_at(buf, len, "%d %d\n", task_tgid_vnr(t->task),
+				     task_pid_vnr(t->task));
+	spin_unlock_irq(&decouple_lock);
+	return len;
+}
+
 /**
  * decouple_prepare() - allocate the context that a thread needs to be decoupled
  * @task: the thread
  *
  * Return: a context for decouple_summon() or decouple_discard(), or an error pointer:
- * -EOPNOTSUPP, -ENOMEM, or -ERESTARTNOINTR: handle a signal, and then repeat the request.
+ * -EOPNOTSUPP, an error of decouple_check_limits(), or -ERESTARTNOINTR:
+ * handle a signal, and then repeat the request.
  */
 struct decouple_thread *decouple_prepare(struct task_struct *task)
 {
 	struct decouple_thread *t;
 	struct mm_struct *mm;
-	int err = -ENOMEM;
+	int err = decouple_check_limits(task);
 
-	if (is_unfit(task))
-		return ERR_PTR(-EOPNOTSUPP);
-	t = kzalloc(sizeof(*t), GFP_KERNEL);
+	if (err)
+		return ERR_PTR(err);
+	decouple_drop_contexts(task);
+	err = -ENOMEM;
+	t = kzalloc(sizeof(*t), GFP_KERNEL_ACCOUNT);
 	if (!t)
 		return ERR_PTR(-ENOMEM);
 	/* The size of the XSAVE area for all features that Linux has enabled. */
 	t->xstate_order = get_order(cpuid_ebx(XSTATE_LEAF));
-	t->xstate = (void *)__get_free_pages(GFP_KERNEL | __GFP_ZERO, t->xstate_order);
+	t->xstate = (void *)__get_free_pages(GFP_KERNEL_ACCOUNT | __GFP_ZERO, t->xstate_order);
 	if (!t->xstate || decouple_make_policy(t))
 		goto failed;
 	mm = get_task_mm(task);
 	/* A thread without an address space gets no core: may_move() returns the error. */
 	if (!mm)
 		return t;
-	t->notifier = decouple_watch(mm);
+	t->notifier = is_unfit(task, mm) ? ERR_PTR(-EOPNOTSUPP) : decouple_watch(mm);
 	mmput(mm);
 	err = PTR_ERR_OR_ZERO(t->notifier);
 	if (!err) {
@@ -440,7 +502,7 @@ int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 cla
 	}
 	spin_unlock_irqrestore(&decouple_lock, flags);
 	if (!err)
-		err = decouple_take_cpu(t->seat->core->number);
+		err = decouple_take_cpu(t->seat->core->number, task);
 	if (err) {
 		decouple_discard(t);
 		return err;
@@ -448,13 +510,13 @@ int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 cla
 
 	__module_get(THIS_MODULE);
 	atomic_inc(&thread_count);
-	/* Once @t is in the list, on_exit() can find it. The work must be queued only here. */
+	/* Once @t is in the list, an exit can find it. The work must be queued only here. */
 	t->queued = true;
 	spin_lock_irqsave(&decouple_lock, flags);
 	t->concurrency_id = free_concurrency_id(t->mm);
 	list_add(&t->list, &threads);
 	spin_unlock_irqrestore(&decouple_lock, flags);
-	err = task_work_add(task, &t->work, TWA_RESUME);
+	err = call_hidden(task_work_add)(task, &t->work, TWA_RESUME);
 	/* The task has ended, and its work will not run: free the context here. */
 	if (err)
 		end(t);
@@ -463,11 +525,11 @@ int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 cla
 
 /**
  * decouple_restart_sequences() - restart the rseq critical sections of decoupled threads
- * @mm: the address space of these threads
+ * @is_wanted: chooses the address spaces of these threads
  *
  * On return, each of these threads has trapped since the call, as membarrier() requires.
  */
-void decouple_restart_sequences(struct mm_struct *mm)
+void decouple_restart_sequences(bool (*is_wanted)(struct mm_struct *mm))
 {
 	struct decouple_thread *t;
 	unsigned long flags;
@@ -476,8 +538,9 @@ void decouple_restart_sequences(struct mm_struct *mm)
 		return;
 	spin_lock_irqsave(&decouple_lock, flags);
 	list_for_each_entry(t, &threads, list) {
-		if (t->mm != mm || t->task == current || !own_seat(t))
+		if (t->task == current || !own_seat(t) || !is_wanted(t->mm))
 			continue;
+		decouple_count_interruption(t->seat, DECOUPLE_BY_MEMBARRIER);
 		WRITE_ONCE(t->restart, true);
 		decouple_interrupt(t->seat);
 	}
@@ -489,7 +552,7 @@ void decouple_restart_sequences(struct mm_struct *mm)
  * returns to user mode.
  */
 
-static void on_exit(void *data, struct task_struct *task)
+void decouple_thread_exits(struct task_struct *task)
 {
 	struct decouple_thread *t;
 	unsigned long flags;
@@ -506,30 +569,4 @@ static void on_exit(void *data, struct task_struct *task)
 		queue(t);
 	}
 	spin_unlock_irqrestore(&decouple_lock, flags);
-}
-
-static struct tracepoint *exit_point;
-
-static void look_at_tracepoint(struct tracepoint *point, void *data)
-{
-	if (!strcmp(point->name, "sched_process_exit"))
-		exit_point = point;
-}
-
-int decouple_threads_init(void)
-{
-	int err;
-
-	for_each_kernel_tracepoint(look_at_tracepoint, NULL);
-	err = exit_point ? tracepoint_probe_register(exit_point, on_exit, NULL) : -ENOENT;
-	if (!err)
-		preempt_notifier_inc();
-	return err;
-}
-
-void decouple_threads_exit(void)
-{
-	preempt_notifier_dec();
-	tracepoint_probe_unregister(exit_point, on_exit, NULL);
-	tracepoint_synchronize_unregister();
 }

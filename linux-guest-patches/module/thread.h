@@ -41,6 +41,7 @@ struct decouple_thread {
 	struct callback_head work;
 	bool queued;			/* work is queued */
 	bool asked_itself;		/* work was queued by the thread's own system call */
+	bool knocked;			/* work was queued at a return to user mode */
 	bool has_run;			/* the thread has been on its core */
 	struct list_head list;
 	struct task_struct *task;
@@ -67,7 +68,11 @@ struct decouple_thread {
 	u64 uncharged;			/* ticks on the core that Linux does not know yet */
 	bool restart;			/* restart the thread's rseq critical section */
 	unsigned int concurrency_id;	/* the mm_cid of its rseq area */
-	struct cpumask asked;		/* the affinity that the thread has set on its core */
+	u64 polled;			/* ticks on the core during which the context polled */
+	u64 polled_ns;			/* such time that no tick has charged yet */
+	u64 system_ns;			/* the thread's system time at the last charge */
+	u64 unsampled;			/* ticks on the core since perf's last sample */
+	bool fills_blocks;		/* fill.c may map pages that the thread has not touched */
 	struct mempolicy *policy;	/* stands in if the thread has none; NULL with one node */
 	bool was_local;			/* the thread's own policy is MPOL_LOCAL */
 	struct decouple_block blocks[1 << DECOUPLE_BLOCK_BITS];
@@ -90,6 +95,7 @@ void decouple_run(struct decouple_thread *t);
 
 /* answer.c */
 bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs);
+void decouple_restart_wait(struct task_struct *task);
 
 /* fault.c */
 bool decouple_page_fault(struct decouple_thread *t, struct pt_regs *regs);
@@ -109,7 +115,12 @@ static inline void decouple_unlock_vma(struct decouple_thread *t)
 #endif
 }
 
+/* sample.c */
+u64 decouple_sample_period(struct task_struct *task);
+void decouple_take_sample(struct decouple_thread *t);
+
 /* fill.c */
+bool decouple_may_fill_blocks(void);
 vm_fault_t decouple_fill_block(struct decouple_thread *t, struct vm_area_struct *vma,
 			       unsigned int flags, struct pt_regs *regs);
 
@@ -128,7 +139,7 @@ static inline void decouple_restore_policy(struct decouple_thread *t) { }
 
 /* account.c */
 void decouple_charge(struct decouple_thread *t);
-long decouple_longest_sleep(void);
+bool decouple_has_cpu_timer(struct task_struct *task);
 bool decouple_cpu_timer_due(void);
 
 #endif /* __DECOUPLE_THREAD_H */

@@ -17,7 +17,7 @@ static void wait_for_core(struct decouple_seat *seat)
 		set_current_state(TASK_UNINTERRUPTIBLE);
 		decouple_set_bell(seat);
 		if (decouple_has_core(seat))
-			schedule_timeout(HZ / 10);
+			schedule();
 	}
 	finish_rcuwait(&seat->wait);
 	WRITE_ONCE(seat->link->bell, 0);
@@ -55,11 +55,25 @@ static bool keep_core(struct decouple_seat *seat)
 #define WIPE	"folio_zero_user"
 #endif
 
+/* With init_on_alloc the allocator has just cleared the page, unless it is from hugetlb's pool. */
+static bool is_clear(struct page *first)
+{
+	return want_init_on_alloc(0) && !PageHuge(first);
+}
+
+static void leave_as_it_is(void)
+{
+}
+
 static int wipe_wanted(struct kprobe *probe, struct pt_regs *regs)
 {
 	struct decouple_seat *seat = decouple_seat_of(current);
 	unsigned long pages = compound_nr((struct page *)regs->di);
 
+	if (seat && is_clear((struct page *)regs->di)) {
+		regs->ip = (unsigned long)leave_as_it_is;
+		return 1;
+	}
 	if (!seat || pages % PAGES_AT_ONCE || !keep_core(seat))
 		return 0;
 	regs->ip = (unsigned long)wipe_on_core;

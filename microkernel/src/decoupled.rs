@@ -39,14 +39,17 @@ fn xstate(thread: &Thread, page: Shared<DecoupledFrame>) -> (*mut u8, u32) {
     thread.xstate(part!(page.xsave).as_ptr().cast())
 }
 
-/// Whether the program answers the system call in the frame itself. If so, the frame then continues
-/// at the program's code for it.
-pub fn is_local(thread: &Thread) -> bool {
+/// Whether the system call in the frame needs no Linux. If so, the frame then continues at the
+/// program's code for the call, or has the result that Linux has left in the link.
+pub fn is_local(core: &Core, thread: &Thread) -> bool {
     let page = page(thread);
     let number = get!(page.frame.regs.rax);
     let local = number < 256 && get!(page.local.numbers[(number / 64) as usize]) >> (number % 64) & 1 != 0;
     if local {
-        set!(page.frame.regs.rip = get!(page.local.code).wrapping_add(number * abi::LOCAL_CALL_BYTES));
+        match (get!(page.local.code), core.link()) {
+            (0, Some(link)) => set!(page.frame.regs.rax = get!(link.constants[number as usize]).into()),
+            (code, _) => set!(page.frame.regs.rip = code.wrapping_add(number * abi::LOCAL_CALL_BYTES)),
+        }
     }
     local
 }

@@ -41,6 +41,7 @@ extern "C" fn late_main(boot: &LateBoot) -> ! {
     core.set_number_segment(boot.number_segment);
     arch::init_cpu_features(boot.tsc_aux, boot.xcr0);
     arch::machine_check::init();
+    arch::late::clear_debug_controls();
     arch::take_over(boot.efer, boot.pat);
     make_objects(core, boot).expect("the core's memory is enough for its objects");
     // SAFETY: the core has not used its stack yet.

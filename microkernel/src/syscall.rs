@@ -46,7 +46,7 @@ extern "C" fn handle_user_syscall(core: &Core, thread: &Thread) -> ! {
     if thread.kind() == ThreadKind::Vcpu {
         vcpu::upcall_from_user(core, thread, Trap::plain(abi::TRAP_SYSCALL));
     }
-    if decoupled::is_local(thread) {
+    if decoupled::is_local(core, thread) {
         arch::return_to_current();
     }
     forward::trap(core, thread, Trap::plain(abi::TRAP_SYSCALL));

@@ -62,8 +62,10 @@ impl Sensors {
         report.health.hot = temperatures.iter().any(|temperature| temperature.milli >= temperature.limit);
         report.power = self.power(Instant::now());
         if let Some(cores) = compute_cores(&self.config.sys.join("kernel/decouple")) {
-            // Linux counts threads that compute on cores of their own, too, and they wait for none of its cores.
-            let computing = self.computing(cores.computing, Instant::now());
+            // The guest Linux counts threads that compute on cores of their own, too, and they wait for none of its cores.
+            // Under the module these threads sleep, and /proc/stat shows their cores as busy.
+            let is_module = self.config.sys.join("module/decouple/initstate").exists();
+            let computing = if is_module { 0.0 } else { self.computing(cores.computing, Instant::now()) };
             report.load_average = report.load_average.saturating_sub((computing * 100.0).round() as u32);
             (report.compute_free, report.compute_used) = (Some(cores.free), Some(cores.used));
         }

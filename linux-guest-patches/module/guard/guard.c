@@ -143,11 +143,7 @@ static int crashed(struct kprobe *probe, struct pt_regs *regs)
 	return withdraw_here(raw_smp_processor_id());
 }
 
-static struct kprobe crash = {
-	.symbol_name	= IS_LINUX_7 ? "x86_virt_emergency_disable_virtualization_cpu" :
-				       "cpu_emergency_disable_virtualization",
-	.pre_handler	= crashed,
-};
+static struct kprobe crash = { .pre_handler = crashed };
 
 /* ---- The log. The guard cannot call Linux, so Linux looks. */
 
@@ -179,11 +175,6 @@ static const char *choose(struct guard_paging *paging)
 #ifdef X86_FEATURE_CALL_DEPTH
 	if (boot_cpu_has(X86_FEATURE_CALL_DEPTH))
 		return "retbleed=stuff needs per-CPU data, which the guard does not have";
-#endif
-#ifdef X86_FEATURE_FRED
-	/* With FRED the processor ignores the IDT, in which the guard has its own handlers. */
-	if (cpu_feature_enabled(X86_FEATURE_FRED))
-		return "Linux takes its interrupts by FRED: boot with fred=off";
 #endif
 	if (cpuid_ecx(0x80000001) & CPUID_SVM)
 		ops = &guard_svm;
@@ -288,6 +279,8 @@ int decouple_guard_init(void)
 	err = decouple_guard_launch();
 	if (err)
 		return err;
+	crash.symbol_name = decouple_either("x86_virt_emergency_disable_virtualization_cpu",
+					    "cpu_emergency_disable_virtualization");
 	decouple_probe(&crash, "a crash kernel cannot work while there is a guard");
 	list_for_each_entry(chunk, &decouple_chunks, list)
 		pr_info("decouple: %s hides [mem %#llx-%#llx], but for the shared pages of each core\n",

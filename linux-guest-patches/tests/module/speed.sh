@@ -7,12 +7,17 @@ results=results/speed
 model=/sys/module/speeds/parameters
 limit=$cpus/cpu1/cpufreq/scaling_max_freq
 
-# with_driver NAME PARAMETER...: the module starts after the driver, as on a real machine.
-with_driver() {
+# load_model NAME PARAMETER...
+load_model() {
 	[ ! -e $driver ] || tacet off || return
 	[ ! -e $model ] || rmmod speeds || return
-	log_is_clean && dmesg -C && insmod speeds.ko name="$@" && on 2>/tmp/warned
+	log_is_clean && dmesg -C && insmod speeds.ko name="$@"
 }
+
+# The module starts after the driver, as on a real machine.
+with_driver() { load_model "$@" && on 2>/tmp/warned; }
+# The log tells only the first start of a core, which the self-test of `tacet on` would be.
+without_self_test() { load_model "$@" && insmod decouple.ko; }
 
 # asks_for MSR VALUE: Linux has tried this write, and core 1 has started with it.
 asks_for() {
@@ -31,11 +36,11 @@ cppc() {
 ratio() { with_driver intel_cpufreq msr=0x199 value=0x800 && asks_for 0x199 0x1e00; }
 turbo() { with_driver acpi-cpufreq feature=est msr=0x199 value=0x2400 && asks_for 0x199 0x2400; }
 later_limit() {
-	with_driver acpi-cpufreq feature=hw_pstate msr=0xc0010062 value=2 && limit_to 2500000 &&
+	without_self_test acpi-cpufreq feature=hw_pstate msr=0xc0010062 value=2 && limit_to 2500000 &&
 		asks_for 0xc0010062 0x1
 }
 moved() {
-	with_driver intel_pstate msr=0x774 value=0x2308 && echo 0x2008 >$model/value &&
+	without_self_test intel_pstate msr=0x774 value=0x2308 && echo 0x2008 >$model/value &&
 		echo 0 >$cpus/cpu1/online && asks_for 0x774 0x2020 && echo 1 >$cpus/cpu1/online
 }
 warns() {

@@ -9,6 +9,10 @@ use x86::msr::wrmsr;
 const IA32_SPEC_CTRL: u32 = 0x48;
 const IA32_PRED_CMD: u32 = 0x49;
 
+unsafe extern "C" {
+    fn wrmsr_checked(register: u32, value: u64) -> bool;
+}
+
 static IS_LATE: AtomicBool = AtomicBool::new(false);
 
 /// Notes the late start. True at the first call.
@@ -36,12 +40,15 @@ pub fn end_of_nmi() {
     }
 }
 
+/// Ends Linux's traps of bus locks, which would look like a debugger's. An INIT keeps the register.
+pub fn clear_debug_controls() {
+    // SAFETY: 0 is the value after a reset. `handle_kernel_trap` survives an emulator that lacks the register.
+    unsafe { wrmsr_checked(x86::msr::IA32_DEBUGCTL, 0) };
+}
+
 /// Drops the branch predictions of the last program, and sets the speculation controls of the next,
 /// as far as the processor has either. False: it refuses the value.
 pub fn separate_programs(controls: u64) -> bool {
-    unsafe extern "C" {
-        fn wrmsr_checked(register: u32, value: u64) -> bool;
-    }
     // Intel has one bit for both registers (SDM vol. 2, CPUID); AMD has two (APM vol. 3, E.4.7).
     let intel = cpuid!(7, 0).edx >> 26 & 1 == 1;
     let amd = cpuid!(0x8000_0008).ebx;
@@ -49,6 +56,9 @@ pub fn separate_programs(controls: u64) -> bool {
         // SAFETY: the register exists, and affects only predictions.
         unsafe { wrmsr(IA32_PRED_CMD, 1) };
     }
+    // Microcode against MDS, RFDS and TSA lets VERW clear the buffers that the last program has filled.
+    // SAFETY: reads a selector from the stack, and changes only flags.
+    unsafe { asm!("verw [{}]", in(reg) &(super::USER_DATA as u16), options(nostack, readonly)) };
     // SAFETY: the register affects only speculation. `handle_kernel_trap` turns a refusal (#GP)
     // into the result false. (0 is the only value for a processor without the register.)
     unsafe { wrmsr_checked(IA32_SPEC_CTRL, controls) || controls == 0 }

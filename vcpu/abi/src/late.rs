@@ -107,6 +107,8 @@ pub struct Link {
     pub copied: [u64; 4],
     /// The physical address of a huge page of Linux, for [`LATE_ANSWER_WIPE`].
     pub wiped: u64,
+    /// The result of each system call in `DecoupledFrame::local`, if that has no code. The kernel then answers the call.
+    pub constants: [u32; 256],
 }
 
 const _: () = assert!(core::mem::size_of::<Link>() <= 4096);

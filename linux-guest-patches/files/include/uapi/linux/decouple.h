@@ -46,7 +46,7 @@ struct decouple_attach {
  * struct decouple_detach - bring a thread back
  * @pid: as in struct decouple_attach
  * @tid: as in struct decouple_attach
- * @flags: 0
+ * @flags: 0, or under the module DECOUPLE_HAND_OVER
  * @reserved: 0
  */
 struct decouple_detach {
@@ -55,6 +55,9 @@ struct decouple_detach {
 	__u32 flags;
 	__u32 reserved;
 };
+
+/* The thread leaves its core for its job's sake, so the job stays watched. */
+#define DECOUPLE_HAND_OVER	0x100
 
 /**
  * struct decouple_reserve - reserve or release compute cores
@@ -166,6 +169,103 @@ struct decouple_channel {
 	__u32 reserved;
 };
 
+/**
+ * struct decouple_cpu - a CPU, from the view of one thread
+ * @flags: DECOUPLE_CPU_*; 0 if the machine has no CPU of this number
+ * @max_khz: the highest frequency of the hardware; 0 if Linux does not know it
+ * @first_sibling: the lowest CPU of the same physical core
+ * @linux_cpu: the CPU that stands for this one in affinities and cpusets
+ * @package: the socket
+ * @node: the NUMA node
+ * @others: with DECOUPLE_SURVEY_OTHERS, the number of CPUs in the narrowest affinity
+ *	by which a thread of another process is bound to this CPU; 0 if none is bound
+ */
+struct decouple_cpu {
+	__u32 flags;
+	__u32 max_khz;
+	__u32 first_sibling;
+	__u32 linux_cpu;
+	__u32 package;
+	__u32 node;
+	__u32 others;
+};
+
+#define DECOUPLE_CPU_SERVICE	0x01	/* only Linux uses the CPU */
+#define DECOUPLE_CPU_COMPUTE	0x02	/* a compute core that the thread can see */
+#define DECOUPLE_CPU_ALLOWED	0x04	/* in the thread's cpuset, or granted by root */
+#define DECOUPLE_CPU_BOUND	0x08	/* in the thread's affinity, even if offline */
+#define DECOUPLE_CPU_TAKEN	0x10	/* another thread is decoupled there */
+#define DECOUPLE_CPU_OWN	0x20	/* that thread belongs to the same process */
+#define DECOUPLE_CPU_RESERVED	0x40	/* reserved, and open to the thread */
+#define DECOUPLE_CPU_FOREIGN	0x80	/* reserved for others */
+#define DECOUPLE_CPU_LAST	0x100	/* the thread ran there last */
+
+/**
+ * struct decouple_survey - describe all CPUs, for the choice of a thread's core
+ * @tid: a thread; 0 for the calling one
+ * @flags: 0, or DECOUPLE_SURVEY_OTHERS, which looks at all threads of the machine
+ * @count: the capacity of @cpus; on return the number of CPUs, which may be greater
+ * @reserved: 0
+ * @cpus: address of an array of struct decouple_cpu, indexed by the CPU's number
+ */
+struct decouple_survey {
+	__s32 tid;
+	__u32 flags;
+	__u32 count;
+	__u32 reserved;
+	__u64 cpus;
+};
+
+#define DECOUPLE_SURVEY_OTHERS	1
+
+/**
+ * struct decouple_member - a thread of a job
+ * @pid: its process; 0 outside of the caller's PID namespace
+ * @tid: the thread
+ * @core: its compute core, or -1
+ * @reserved: 0
+ * @run_ns: its processor time, on Linux and decoupled
+ * @system_ns: the part of that time which Linux's own code has taken
+ */
+struct decouple_member {
+	__s32 pid;
+	__s32 tid;
+	__s32 core;
+	__u32 reserved;
+	__u64 run_ns;
+	__u64 system_ns;
+};
+
+/**
+ * struct decouple_job_state - the job that this file follows, or else the caller's
+ * @flags: 0, or DECOUPLE_JOB_WAIT, or that and DECOUPLE_JOB_EACH
+ * @count: the capacity of @members; on return the number of threads, which may be greater
+ * @events: on return, all DECOUPLE_JOB_* events so far
+ * @status: on return, the wait status of the first process, once that has ended
+ * @linux_ns: on return, processor time on Linux; the first decoupling resets it
+ * @decoupled_ns: on return, processor time of threads while they had a core
+ * @members: address of an array of struct decouple_member
+ */
+struct decouple_job_state {
+	__u32 flags;
+	__u32 count;
+	__u32 events;
+	__s32 status;
+	__u64 linux_ns;
+	__u64 decoupled_ns;
+	__u64 members;
+};
+
+/* Leave the job, and wait until it computes on Linux, or has another event than the first. */
+#define DECOUPLE_JOB_WAIT	1
+/* Wait for a tenth of a second at most. */
+#define DECOUPLE_JOB_EACH	2
+
+#define DECOUPLE_JOB_DECOUPLED	1	/* a thread has had a core */
+#define DECOUPLE_JOB_RETURNED	2	/* a process has brought its own thread back */
+#define DECOUPLE_JOB_RECOUPLED	4	/* another process has, or a new job has taken over */
+#define DECOUPLE_JOB_ENDED	8	/* the first process has ended */
+
 #define DECOUPLE_ATTACH		_IOWR('D', 1, struct decouple_attach)
 #define DECOUPLE_DETACH		_IOW('D', 2, struct decouple_detach)
 #define DECOUPLE_RESERVE	_IOW('D', 3, struct decouple_reserve)
@@ -179,5 +279,12 @@ struct decouple_channel {
 #define DECOUPLE_CHANNEL	_IOW('D', 9, struct decouple_channel)
 /* Returns when Linux has all cores again that the driver has borrowed and that are free. */
 #define DECOUPLE_GIVE_BACK	_IO('D', 10)
+/* Only the module has the following requests. */
+#define DECOUPLE_SURVEY		_IOWR('D', 11, struct decouple_survey)
+/* The calling thread and all that it starts are a job, as long as this file is open. */
+#define DECOUPLE_FOLLOW		_IO('D', 12)
+#define DECOUPLE_JOB		_IOWR('D', 13, struct decouple_job_state)
+/* Makes later moves and windows of the calling process, which belongs to a job, cheaper. */
+#define DECOUPLE_PREPARE	_IO('D', 14)
 
 #endif /* _UAPI_LINUX_DECOUPLE_H */

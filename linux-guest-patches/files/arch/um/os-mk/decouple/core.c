@@ -53,7 +53,8 @@ static bool descends_from(struct task_struct *task, struct pid *ancestor)
 	bool found = false;
 
 	rcu_read_lock();
-	for (; task->pid; task = rcu_dereference(task->real_parent)) {
+	/* The parent of a task that has been reaped may have been freed. */
+	for (; task->pid && pid_alive(task); task = rcu_dereference(task->real_parent)) {
 		if (task_tgid(task) == ancestor) {
 			found = true;
 			break;
@@ -68,9 +69,8 @@ static bool descends_from(struct task_struct *task, struct pid *ancestor)
  * requests by or for the reserving process and its descendants: a launcher reserves
  * cores for its ranks. The threads of a cell get its cores and no others.
  */
-static bool reserved_for_others(struct decouple_core *core,
-				struct task_struct *task,
-				struct decouple_file *file)
+bool decouple_reserved_for_others(struct decouple_core *core, struct task_struct *task,
+				  struct decouple_file *file)
 {
 	struct decouple_file *cell = decouple_cell_of(task);
 
@@ -103,23 +103,28 @@ struct task_struct *decouple_occupant(struct decouple_core *core)
 	return task;
 }
 
-/* The first free core that @task may have; a core reserved for @task comes first. */
-static struct decouple_core *pick_core(struct task_struct *task,
-				       struct decouple_file *file)
+/* The best free core that @task may have; a core reserved for @task comes first. */
+static struct decouple_core *pick_core(struct task_struct *task, struct decouple_file *file,
+				       const struct cpumask *allowed)
 {
 	struct decouple_core *core, *best = ERR_PTR(-ENODEV);
 
 	for_each_decouple_core(core) {
 		if (core->service)
 			continue;
-		if (core->taken || reserved_for_others(core, task, file)) {
+		if (!cpumask_test_cpu(core->number, allowed)) {
+			if (best == ERR_PTR(-ENODEV))
+				best = ERR_PTR(-EACCES);
+			continue;
+		}
+		if (core->taken || decouple_reserved_for_others(core, task, file)) {
 			if (IS_ERR(best))
 				best = ERR_PTR(-EBUSY);
 			continue;
 		}
 		if (core->reserved)
 			return core;
-		if (IS_ERR(best))
+		if (IS_ERR(best) || decouple_fit(core, task) > decouple_fit(best, task))
 			best = core;
 	}
 	return best;
@@ -151,6 +156,7 @@ static struct decouple_seat *find_seat(struct decouple_core *core,
  * @task: the thread; it moves at its next return to user mode
  * @request: the request, with checked flags; on return it has the core's number
  * @file: open file of the request
+ * @allowed: the cores that the limits of @task permit; any other gives -EACCES
  *
  * Return: the unique number of the claim, or an error: -ENODEV (no such core, or no
  * compute core at all), -EINVAL (a service core), -EBUSY, -EALREADY (@task is
@@ -158,7 +164,7 @@ static struct decouple_seat *find_seat(struct decouple_core *core,
  * core needs one more seat).
  */
 s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
-		   struct decouple_file *file)
+		   struct decouple_file *file, const struct cpumask *allowed)
 {
 	bool shares = request->flags & DECOUPLE_SHARE;
 	static s64 last_claim;
@@ -169,14 +175,17 @@ s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
 
 	spin_lock_irqsave(&decouple_lock, flags);
 
-	core = request->core < 0 ? pick_core(task, file) :
+	core = request->core < 0 ? pick_core(task, file, allowed) :
 				   decouple_named_core(request->core);
 	err = decouple_seat_of(task) ? -EALREADY : PTR_ERR_OR_ZERO(core);
 	if (err)
 		goto out;
 
 	err = -EBUSY;
-	if (reserved_for_others(core, task, file))
+	if (decouple_reserved_for_others(core, task, file))
+		goto out;
+	err = -EACCES;
+	if (!cpumask_test_cpu(core->number, allowed))
 		goto out;
 	seat = find_seat(core, task, shares);
 	err = PTR_ERR_OR_ZERO(seat);
@@ -239,9 +248,11 @@ void decouple_release(struct decouple_seat *seat)
 
 	decouple_set_seat(task, NULL);
 	seat->core->owner = owner_of(seat);
-	if (!--seat->core->taken)
-		cpumask_clear_cpu(seat->core->number, &decouple_occupied);
+	seat->core->taken--;
 	decouple_seat_left(seat);
+	/* Flushes look only at occupied cores, and the core had translations until now. */
+	if (!seat->core->taken)
+		cpumask_clear_cpu(seat->core->number, &decouple_occupied);
 	seat->task = NULL;
 	put_task_struct(task);
 	wake_up_all(&decouple_changed);
@@ -283,7 +294,7 @@ int decouple_give_core(unsigned int cpu)
 	if (!core)
 		return 0;
 	spin_lock_irqsave(&decouple_lock, flags);
-	if (core->taken || reserved_for_others(core, current, NULL))
+	if (core->taken || decouple_reserved_for_others(core, current, NULL))
 		err = -EBUSY;
 	else
 		core->service = true;

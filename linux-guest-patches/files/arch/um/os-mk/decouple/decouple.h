@@ -62,6 +62,8 @@ struct decouple_file {
 	struct pid *owner;	/* process that reserved cores through this file */
 	struct cgroup *cgroup;	/* not NULL: the file is a cell; set once */
 	struct list_head cells;
+	bool by_root;		/* its cores are granted beyond the cpusets of their users */
+	struct decouple_job *job;	/* that the file follows (the module's job.c), or NULL */
 };
 
 struct decouple_core {
@@ -125,7 +127,9 @@ long decouple_open_channel(struct decouple_channel __user *user);
 
 /* core.c */
 s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
-		   struct decouple_file *file);
+		   struct decouple_file *file, const struct cpumask *allowed);
+bool decouple_reserved_for_others(struct decouple_core *core, struct task_struct *task,
+				  struct decouple_file *file);
 void decouple_release(struct decouple_seat *seat);
 bool decouple_send_back(struct decouple_seat *seat);
 struct task_struct *decouple_occupant(struct decouple_core *core);

@@ -43,11 +43,11 @@ static struct task_struct *find_thread(s32 pid, s32 tid)
 }
 
 /* To move a thread of another process, the caller must have the right to trace it. */
-static int may_move(struct task_struct *task)
+static int may_move(struct task_struct *task, struct decouple_file *file)
 {
 	if (!task->mm || task->flags & (PF_KTHREAD | PF_USER_WORKER))
 		return task->flags & PF_EXITING ? -ESRCH : -EPERM;
-	if (same_thread_group(task, current))
+	if (same_thread_group(task, current) || decouple_is_colleague(task, file))
 		return 0;
 	return ptrace_may_access(task, PTRACE_MODE_ATTACH_REALCREDS) ? 0 :
 								       -EPERM;
@@ -152,7 +152,7 @@ static int add_seat(unsigned int number)
 
 /* Decouples the thread as @request says; returns the claim. */
 static s64 claim_core(struct task_struct *task, struct decouple_attach *request,
-		      struct decouple_file *file)
+		      struct decouple_file *file, const struct cpumask *allowed)
 {
 	s64 claim;
 	int err;
@@ -162,8 +162,8 @@ static s64 claim_core(struct task_struct *task, struct decouple_attach *request,
 		err = down_read_killable(&task->signal->exec_update_lock);
 		if (err)
 			return err;
-		err = may_move(task);
-		claim = err ?: decouple_claim(task, request, file);
+		err = may_move(task, file);
+		claim = err ?: decouple_claim(task, request, file, allowed);
 		up_read(&task->signal->exec_update_lock);
 		/* Another thread may take the new seat first: then add one more. */
 		if (claim == -EAGAIN)
@@ -172,13 +172,62 @@ static s64 claim_core(struct task_struct *task, struct decouple_attach *request,
 	return err ?: claim;
 }
 
+/* Claims a core for @task, tells its number to @user, and has @task move there. */
+static long move(struct task_struct *task, struct decouple_attach *request,
+		 struct decouple_attach __user *user, struct decouple_file *file,
+		 const struct cpumask *allowed)
+{
+	struct decouple_thread *prepared = decouple_prepare(task);
+	s64 claim;
+	long err;
+
+	if (IS_ERR(prepared))
+		return PTR_ERR(prepared);
+	claim = claim_core(task, request, file, allowed);
+	err = min(claim, 0);
+	/* If the core's number cannot be returned to the caller, undo the claim. */
+	if (!err && put_user(request->core, &user->core))
+		err = take_back(task, claim) ?: -EFAULT;
+	if (err) {
+		decouple_discard(prepared);
+		return err;
+	}
+
+	err = decouple_summon(prepared, task, claim);
+	if (err)
+		take_back(task, claim);
+	/* The caller itself goes over when this system call returns. */
+	else if (task != current)
+		err = wait_entered(task, claim);
+	return err;
+}
+
+/* Tries the next core if the request leaves the choice open, and Linux has to keep a core. */
+static long move_within_limits(struct task_struct *task, struct decouple_attach *request,
+			       struct decouple_attach __user *user, struct decouple_file *file)
+{
+	bool any = request->core == DECOUPLE_CORE_ANY;
+	cpumask_var_t allowed;
+	long err;
+
+	if (!alloc_cpumask_var(&allowed, GFP_KERNEL))
+		return -ENOMEM;
+	decouple_allowed_cores(task, allowed);
+	err = move(task, request, user, file, allowed);
+	while (any && (err == -EADDRINUSE || err == -EADDRNOTAVAIL)) {
+		cpumask_clear_cpu(request->core, allowed);
+		request->core = DECOUPLE_CORE_ANY;
+		err = move(task, request, user, file, allowed);
+	}
+	free_cpumask_var(allowed);
+	return err;
+}
+
 static long attach(struct decouple_file *file,
 		   struct decouple_attach __user *user)
 {
-	struct decouple_thread *prepared;
 	struct decouple_attach request;
 	struct task_struct *task;
-	s64 claim;
 	long err;
 
 	if (copy_from_user(&request, user, sizeof(request)))
@@ -192,32 +241,8 @@ static long attach(struct decouple_file *file,
 	if (IS_ERR(task))
 		return PTR_ERR(task);
 
-	prepared = decouple_prepare(task);
-	err = PTR_ERR_OR_ZERO(prepared);
-	if (err)
-		goto out_task;
-	claim = claim_core(task, &request, file);
-	err = min(claim, 0);
-	if (err)
-		goto out_prepared;
-
-	/* If the core's number cannot be returned to the caller, undo the claim. */
-	if (put_user(request.core, &user->core)) {
-		err = take_back(task, claim) ?: -EFAULT;
-		goto out_prepared;
-	}
-
-	err = decouple_summon(prepared, task, claim);
-	if (err)
-		take_back(task, claim);
-	/* The caller itself goes over when this system call returns. */
-	else if (task != current)
-		err = wait_entered(task, claim);
-	goto out_task;
-
-out_prepared:
-	decouple_discard(prepared);
-out_task:
+	/* The preparation takes locks of the thread's process, so the permission comes first. */
+	err = may_move(task, file) ?: move_within_limits(task, &request, user, file);
 	put_task_struct(task);
 	return err;
 }
@@ -235,7 +260,7 @@ static int bring_back(struct task_struct *task)
 	return claim ? take_back(task, claim) : -ENOENT;
 }
 
-static long detach(struct decouple_detach __user *user)
+static long detach(struct decouple_file *file, struct decouple_detach __user *user)
 {
 	struct decouple_detach request;
 	struct task_struct *task;
@@ -243,16 +268,19 @@ static long detach(struct decouple_detach __user *user)
 
 	if (copy_from_user(&request, user, sizeof(request)))
 		return -EFAULT;
-	if (request.flags || request.reserved)
+	if (request.flags & ~DECOUPLE_DETACH_FLAGS || request.reserved)
 		return -EINVAL;
 
 	task = find_thread(request.pid, request.tid);
 	if (IS_ERR(task))
 		return PTR_ERR(task);
 
-	err = may_move(task);
-	if (!err)
+	err = may_move(task, file);
+	if (!err) {
+		decouple_note_detach(task, request.flags);
 		err = bring_back(task);
+		decouple_drop_contexts(task);
+	}
 	put_task_struct(task);
 	return err;
 }
@@ -301,6 +329,32 @@ static bool may_take(struct decouple_file *file, struct decouple_file *holder)
 	return is_inside;
 }
 
+/* slurmstepd has given up its effective user when its plug-ins run, but can get it back. */
+static bool is_root(void)
+{
+	return current_user_ns() == &init_user_ns &&
+	       cap_raised(current_cred()->cap_permitted, CAP_SYS_ADMIN);
+}
+
+/* A user must not keep the cores of another job's cpuset from that job. */
+static int check_cpuset(const struct decouple_reserve_1024 *request)
+{
+	struct decouple_core *core;
+	cpumask_var_t allowed;
+	int err = 0;
+
+	if (is_root())
+		return 0;
+	if (!alloc_cpumask_var(&allowed, GFP_KERNEL))
+		return -ENOMEM;
+	decouple_allowed_cores(current, allowed);
+	for_each_decouple_core(core)
+		if (wanted(request, core) && !cpumask_test_cpu(core->number, allowed))
+			err = -EACCES;
+	free_cpumask_var(allowed);
+	return err;
+}
+
 /* Reserves all cores that @request names, or none. */
 static int reserve(struct decouple_file *file,
 		   const struct decouple_reserve_1024 *request)
@@ -309,10 +363,10 @@ static int reserve(struct decouple_file *file,
 	bool occupied = request->flags & DECOUPLE_RESERVE_OCCUPIED;
 	struct decouple_core *core;
 	unsigned long flags;
-	int err;
+	int err = check_cpuset(request);
 
 	spin_lock_irqsave(&decouple_lock, flags);
-	err = decouple_cell_of(current) ? -EPERM : check_cores(request);
+	err = decouple_cell_of(current) ? -EPERM : check_cores(request) ?: err;
 	if (err)
 		goto out;
 	for_each_decouple_core(core) {
@@ -330,6 +384,7 @@ static int reserve(struct decouple_file *file,
 		if (wanted(request, core))
 			core->reserved = file;
 	swap(file->owner, owner);
+	file->by_root = is_root();
 out:
 	spin_unlock_irqrestore(&decouple_lock, flags);
 	put_pid(owner);
@@ -413,7 +468,7 @@ static long decouple_ioctl(struct file *filp, unsigned int cmd,
 	case DECOUPLE_ATTACH:
 		return attach(file, user);
 	case DECOUPLE_DETACH:
-		return detach(user);
+		return detach(file, user);
 	case RESERVE_64:
 	case RELEASE_64:
 	case DECOUPLE_RESERVE:
@@ -435,13 +490,13 @@ static long decouple_ioctl(struct file *filp, unsigned int cmd,
 		decouple_give_back();
 		return 0;
 	default:
-		return -ENOTTY;
+		return decouple_own_ioctl(file, cmd, user);
 	}
 }
 
 static int decouple_open(struct inode *inode, struct file *filp)
 {
-	filp->private_data = kzalloc(sizeof(struct decouple_file), GFP_KERNEL);
+	filp->private_data = kzalloc(sizeof(struct decouple_file), GFP_KERNEL_ACCOUNT);
 	return filp->private_data ? 0 : -ENOMEM;
 }
 
@@ -451,6 +506,7 @@ static int decouple_close(struct inode *inode, struct file *filp)
 
 	unreserve(file, NULL);
 	decouple_end_cell(file);
+	decouple_end_job(file);
 	put_pid(file->owner);
 	kfree(file);
 	return 0;

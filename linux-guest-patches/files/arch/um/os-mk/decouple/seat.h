@@ -181,6 +181,35 @@ static inline void decouple_give_back(void)
 {
 }
 
+/* Compute cores are no CPUs of this Linux, so no cpuset and no topology concerns them. */
+static inline void decouple_allowed_cores(struct task_struct *task, struct cpumask *allowed)
+{
+	cpumask_setall(allowed);
+}
+
+static inline unsigned int decouple_fit(struct decouple_core *core, struct task_struct *task)
+{
+	return 0;
+}
+
+/* Only the module follows jobs, and has contexts that can outlive their claims. */
+#define DECOUPLE_DETACH_FLAGS	0
+
+static inline bool decouple_is_colleague(struct task_struct *task, struct decouple_file *file)
+{
+	return false;
+}
+
+static inline long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd,
+				      void __user *user)
+{
+	return -ENOTTY;
+}
+
+static inline void decouple_note_detach(struct task_struct *task, u32 flags) { }
+static inline void decouple_drop_contexts(struct task_struct *task) { }
+static inline void decouple_end_job(struct decouple_file *file) { }
+
 /* run.c */
 void decouple_take_away(struct task_struct *task);
 

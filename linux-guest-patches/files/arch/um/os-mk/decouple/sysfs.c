@@ -12,14 +12,13 @@
 #include <linux/uidgid.h>
 #include "decouple.h"
 
+/* The folder's name has the core's number. A search would touch the entries of all cores. */
 static struct decouple_core *core_of(struct kobject *kobj)
 {
-	struct decouple_core *core;
+	unsigned int number = 0;
 
-	for_each_decouple_core(core)
-		if (core->kobj == kobj)
-			return core;
-	return NULL;
+	WARN_ON(kstrtouint(kobject_name(kobj) + strlen("core"), 10, &number));
+	return &decouple_cores[number];
 }
 
 static struct task_struct *get_occupant(struct decouple_core *core)
@@ -222,7 +221,33 @@ READ_ONLY(stops);
 READ_ONLY(answer_ns);
 READ_ONLY(syscalls_by_number);
 
+#ifdef MODULE
+static ssize_t interruptions_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
+{
+	struct decouple_core *core = core_of(kobj);
+
+	return may_read_counters(core) ? decouple_show_interruptions(core->seats, buf) : 0;
+}
+
+static ssize_t layout_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
+{
+	return sysfs_emit(buf, "%s\n", decouple_layout());
+}
+
+static ssize_t contexts_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
+{
+	return decouple_show_contexts(buf);
+}
+
+READ_ONLY(interruptions);
+READ_ONLY(layout);
+READ_ONLY(contexts);
+#endif
+
 static struct attribute *core_attributes[] = {
+#ifdef MODULE
+	&interruptions_attribute.attr,
+#endif
 	&state_attribute.attr,
 	&reserved_by_attribute.attr,
 	&pid_attribute.attr,
@@ -289,6 +314,10 @@ READ_ONLY(dma_confined);
 READ_ONLY(trust);
 
 static struct attribute *root_attributes[] = {
+#ifdef MODULE
+	&layout_attribute.attr,
+	&contexts_attribute.attr,
+#endif
 	&cores_attribute.attr,
 	&service_cores_attribute.attr,
 	&dma_confined_attribute.attr,

@@ -1,0 +1,203 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * The system calls that must know of compute cores. The module wraps Linux's own functions, so the
+ * corrections hold for each caller: decoupled or not, and also under seccomp or a tracer.
+ */
+#include <linux/membarrier.h>
+#include <linux/sched/signal.h>
+#include <linux/uaccess.h>
+#include "decouple.h"
+#include "wrapper.h"
+
+typedef long system_call(const struct pt_regs *regs);
+
+DEFINE_WRAPPER(get_cpu_number, system_call, "__x64_sys_getcpu");
+DEFINE_WRAPPER(get_affinity, system_call, "__x64_sys_sched_getaffinity");
+DEFINE_WRAPPER(set_affinity, system_call, "__x64_sys_sched_setaffinity");
+DEFINE_WRAPPER(filter_calls, system_call, "__x64_sys_seccomp");
+DEFINE_WRAPPER(order_memory, system_call, "__x64_sys_membarrier");
+
+/* The thread with this number, or current for 0, with a reference; or NULL. */
+struct task_struct *decouple_get_thread(pid_t tid)
+{
+	struct task_struct *task;
+
+	if (!tid)
+		return get_task_struct(current);
+	rcu_read_lock();
+	task = get_pid_task(find_vpid(tid), PIDTYPE_PID);
+	rcu_read_unlock();
+	return task;
+}
+
+/* Linux would name the CPU that executes the call. */
+static long get_cpu_number(const struct pt_regs *regs)
+{
+	struct decouple_seat *seat = decouple_seat_of(current);
+	struct decouple_place *place;
+
+	if (!seat)
+		return leave_wrapper(call_wrapped(get_cpu_number)(regs));
+	place = &decouple_places[seat->core->number];
+	if ((regs->di && put_user(place->linux_cpu, (u32 __user *)regs->di)) ||
+	    (regs->si && put_user(place->node, (u32 __user *)regs->si)))
+		return leave_wrapper(-EFAULT);
+	return leave_wrapper(0);
+}
+
+static bool has_compute_cores_only(const struct cpumask *cpus)
+{
+	unsigned int cpu;
+
+	for_each_cpu(cpu, cpus)
+		if (READ_ONCE(decouple_cores[cpu].service))
+			return false;
+	return true;
+}
+
+/*
+ * As in boot mode, a decoupled thread has only its own core, unless it has since asked for compute
+ * cores only. Another thread has its binding if all of that is absent. False: Linux's mask is right.
+ */
+static bool correct_mask(struct task_struct *task, struct cpumask *cpus)
+{
+	struct decouple_seat *seat = decouple_seat_of(task);
+
+	decouple_affinity_of(task, cpus);
+	if (!seat)
+		return cpumask_subset(cpus, &decouple_absent);
+	if (!READ_ONCE(seat->rebound) || !cpumask_test_cpu(seat->core->number, cpus) ||
+	    !has_compute_cores_only(cpus))
+		cpumask_copy(cpus, cpumask_of(seat->core->number));
+	return true;
+}
+
+static long get_affinity(const struct pt_regs *regs)
+{
+	long size = call_wrapped(get_affinity)(regs);
+	struct task_struct *task;
+	cpumask_var_t cpus;
+
+	if (size < 0 || cpumask_empty(&decouple_absent))
+		return leave_wrapper(size);
+	if (!zalloc_cpumask_var(&cpus, GFP_KERNEL))
+		return leave_wrapper(-ENOMEM);
+	task = decouple_get_thread(regs->di);
+	if (task) {
+		if (correct_mask(task, cpus) && copy_to_user((void __user *)regs->dx, cpus, size))
+			size = -EFAULT;
+		put_task_struct(task);
+	}
+	free_cpumask_var(cpus);
+	return leave_wrapper(size);
+}
+
+static long bind(struct task_struct *task, const struct pt_regs *regs, bool refused)
+{
+	size_t size = min_t(size_t, (u32)regs->si, cpumask_size());
+	struct decouple_seat *seat;
+	cpumask_var_t cpus;
+	long err = -EFAULT;
+
+	/* The sibling layout takes no CPU later, so Linux keeps any mask that it has accepted. */
+	if (!refused && decouple_on_siblings) {
+		decouple_forget_binding(task);
+		return 0;
+	}
+	/* A CPU that leaves after this look finds the new mask. */
+	smp_mb();
+	if (!refused && cpumask_empty(&decouple_absent) && !decouple_has_binding(task))
+		return 0;
+	if (!zalloc_cpumask_var(&cpus, GFP_KERNEL))
+		return -ENOMEM;
+	if (!copy_from_user(cpus, (void __user *)regs->dx, size))
+		err = decouple_bind(task, cpus, refused);
+	free_cpumask_var(cpus);
+	seat = decouple_seat_of(task);
+	if (!err && seat)
+		WRITE_ONCE(seat->rebound, true);
+	return err;
+}
+
+static long set_affinity(const struct pt_regs *regs)
+{
+	struct task_struct *task = decouple_get_thread(regs->di);
+	long err = call_wrapped(set_affinity)(regs);
+
+	if (!task)
+		return leave_wrapper(err);
+	/*
+	 * But for the threads excluded here, Linux checks the rights before the mask. A thread that
+	 * has its number before and after the call is the one that Linux has checked.
+	 */
+	if ((!err || err == -EINVAL) && !(task->flags & (PF_KTHREAD | PF_NO_SETAFFINITY)) &&
+	    (task == current || task_pid_vnr(task) == (pid_t)regs->di))
+		err = bind(task, regs, err);
+	put_task_struct(task);
+	return leave_wrapper(err);
+}
+
+/* A thread can give all threads of its process a filter, which must see each of their calls. */
+static long filter_calls(const struct pt_regs *regs)
+{
+	long result = call_wrapped(filter_calls)(regs);
+
+	decouple_review_local_calls();
+	return leave_wrapper(result);
+}
+
+static bool is_any(struct mm_struct *mm)
+{
+	return true;
+}
+
+static bool is_registered(struct mm_struct *mm)
+{
+	return atomic_read(&mm->membarrier_state) & MEMBARRIER_STATE_GLOBAL_EXPEDITED;
+}
+
+static bool is_own(struct mm_struct *mm)
+{
+	return mm == current->mm;
+}
+
+/* Linux's membarrier() reaches only Linux's CPUs. */
+static long order_memory(const struct pt_regs *regs)
+{
+	switch ((int)regs->di) {
+	case MEMBARRIER_CMD_GLOBAL:
+		decouple_restart_sequences(is_any);
+		break;
+	case MEMBARRIER_CMD_GLOBAL_EXPEDITED:
+		decouple_restart_sequences(is_registered);
+		break;
+	case MEMBARRIER_CMD_PRIVATE_EXPEDITED:
+	case MEMBARRIER_CMD_PRIVATE_EXPEDITED_SYNC_CORE:
+	case MEMBARRIER_CMD_PRIVATE_EXPEDITED_RSEQ:
+		decouple_restart_sequences(is_own);
+		break;
+	}
+	return leave_wrapper(call_wrapped(order_memory)(regs));
+}
+
+void decouple_wrap_calls(void)
+{
+	wrap(get_cpu_number, "getcpu() names a service core");
+	if (!decouple_on_siblings)
+		wrap(get_affinity, "affinities lack compute cores");
+	wrap(set_affinity, "threads cannot bind themselves to compute cores");
+	wrap(filter_calls, "all system calls go to Linux");
+	wrap(order_memory, "membarrier() does not reach decoupled threads");
+}
+
+/* True if the module learns of each new filter of seccomp. */
+bool decouple_sees_filters(void)
+{
+	return wrapper_filter_calls.probe.addr;
+}
+
+/* True if the module learns of each new affinity. */
+bool decouple_sees_bindings(void)
+{
+	return wrapper_set_affinity.probe.addr;
+}

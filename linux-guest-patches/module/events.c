@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Linux's tracepoints that the module listens to.
+ */
+#include <linux/tracepoint.h>
+#include "decouple.h"
+
+/* The compactions that run now. One that began before the module's start is missing. */
+atomic_t decouple_compactions;
+
+static void forked(void *data, struct task_struct *parent, struct task_struct *child)
+{
+	decouple_inherit_binding(parent, child);
+	decouple_inherit_job(parent, child);
+}
+
+static void exited(void *data, struct task_struct *task)
+{
+	decouple_forget_binding(task);
+	/* Work that is queued later runs earlier: the core is free before the job's end waits. */
+	decouple_leave_job();
+	decouple_thread_exits(task);
+}
+
+static void compaction_begins(void *data)
+{
+	atomic_inc(&decouple_compactions);
+}
+
+static void compaction_ends(void *data)
+{
+	atomic_dec_if_positive(&decouple_compactions);
+}
+
+/* Each end is registered before its beginning, and removed after it. */
+static struct listener {
+	const char *name;
+	void *function;
+	struct tracepoint *point;
+} listeners[] = {
+	{ "sched_process_exit", exited },
+	{ "sched_process_fork", forked },
+	{ "mm_compaction_end", compaction_ends },
+	{ "mm_compaction_begin", compaction_begins },
+};
+
+static void try_tracepoint(struct tracepoint *point, void *data)
+{
+	struct listener *listener = data;
+
+	if (!strcmp(point->name, listener->name) &&
+	    !tracepoint_probe_register(point, listener->function, NULL))
+		listener->point = point;
+}
+
+/* Returns 0, or -ENODEV after a line in the log. */
+int decouple_events_init(void)
+{
+	unsigned int i;
+
+	for (i = 0; i < ARRAY_SIZE(listeners); i++) {
+		for_each_kernel_tracepoint(try_tracepoint, &listeners[i]);
+		if (!listeners[i].point) {
+			pr_err("decouple: not started: this kernel lacks the tracepoint %s\n",
+			       listeners[i].name);
+			decouple_events_exit();
+			return -ENODEV;
+		}
+	}
+	return 0;
+}
+
+void decouple_events_exit(void)
+{
+	unsigned int i = ARRAY_SIZE(listeners);
+
+	while (i--)
+		if (listeners[i].point)
+			tracepoint_probe_unregister(listeners[i].point, listeners[i].function, NULL);
+	tracepoint_synchronize_unregister();
+}

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * The periodic work for all decoupled threads. It runs on the first CPU, so that the contexts on
+ * all other CPUs can sleep for as long as their threads compute.
+ */
+#include <linux/module.h>
+#include <linux/pm_qos.h>
+#include <linux/workqueue.h>
+#include "thread.h"
+
+/* The limits of a thread are read again in one of so many rounds. */
+#define ROUNDS_PER_REVIEW	10
+
+static int latency_us = 20;
+module_param(latency_us, int, 0644);
+MODULE_PARM_DESC(latency_us, "longest wake-up of an idle CPU while threads are decoupled; -1: any");
+
+static struct pm_qos_request latency;
+
+/* Wakes each context that has got a reason to look at its core since it went to sleep. */
+static void wake_contexts(void)
+{
+	struct decouple_core *core;
+	struct decouple_seat *seat;
+
+	spin_lock_irq(&decouple_lock);
+	for_each_decouple_seat(seat, core) {
+		if (!decouple_runs(seat))
+			continue;
+		decouple_check_life(seat);
+		if (!decouple_has_core(seat) || decouple_has_cpu_timer(seat->task) ||
+		    decouple_sample_period(seat->task))
+			rcuwait_wake_up(&seat->wait);
+	}
+	spin_unlock_irq(&decouple_lock);
+}
+
+static const char *broken_limit(struct task_struct *task, struct decouple_seat *seat)
+{
+	static struct cpumask cpuset;
+	unsigned int cpu = seat->core->number;
+
+	switch (decouple_check_limits(task)) {
+	case -EDQUOT:
+		return "it has a quota (cpu.max)";
+	case -ETIME:
+		return "it has a budget of real time";
+	}
+	decouple_cpuset_of(task, &cpuset);
+	if (READ_ONCE(seat->granted) || cpumask_test_cpu(cpu, &cpuset) ||
+	    cpumask_test_cpu(decouple_places[cpu].linux_cpu, &cpuset))
+		return NULL;
+	return "its cpuset has lost the core";
+}
+
+/* Sends a thread back to Linux if it has got a limit that only Linux can enforce. */
+static void review_limits(struct decouple_seat *seat)
+{
+	struct task_struct *task;
+	const char *reason;
+
+	spin_lock_irq(&decouple_lock);
+	task = seat->entered ? get_task_struct(seat->task) : NULL;
+	spin_unlock_irq(&decouple_lock);
+	if (!task)
+		return;
+	reason = broken_limit(task, seat);
+	if (reason) {
+		pr_info_ratelimited("decouple: %s[%d] leaves its core: %s\n", task->comm,
+				    task_pid_nr(task), reason);
+		spin_lock_irq(&decouple_lock);
+		if (seat->task == task)
+			decouple_send_back(seat);
+		spin_unlock_irq(&decouple_lock);
+	}
+	put_task_struct(task);
+}
+
+static void look(struct work_struct *work)
+{
+	bool is_occupied = !cpumask_empty(&decouple_occupied);
+	struct decouple_core *core;
+	struct decouple_seat *seat;
+	static unsigned int round;
+
+	/* A call after a long computation would otherwise wait for a CPU in deep sleep. */
+	cpu_latency_qos_update_request(&latency, is_occupied ? max(READ_ONCE(latency_us), -1) :
+							       PM_QOS_DEFAULT_VALUE);
+	decouple_charge_all();
+	decouple_review_local_calls();
+	wake_contexts();
+	round++;
+	for_each_decouple_seat(seat, core)
+		if ((round + core->number) % ROUNDS_PER_REVIEW == 0)
+			review_limits(seat);
+	if (decouple_review_jobs() || is_occupied)
+		decouple_monitor();
+}
+
+static DECLARE_DELAYED_WORK(monitor, look);
+
+/* Starts the rounds. They end by themselves when there is no decoupled thread and no job. */
+void decouple_monitor(void)
+{
+	queue_delayed_work_on(cpumask_first(cpu_online_mask), system_long_wq, &monitor,
+			      msecs_to_jiffies(DECOUPLE_ROUND_MS));
+}
+
+void decouple_monitor_init(void)
+{
+	cpu_latency_qos_add_request(&latency, PM_QOS_DEFAULT_VALUE);
+}
+
+void decouple_monitor_exit(void)
+{
+	cancel_delayed_work_sync(&monitor);
+	cpu_latency_qos_remove_request(&latency);
+}
