@@ -7,6 +7,9 @@
  * The cores are reserved, too, so that nobody else on the node takes them: for a step by its slurmstepd, below which its tasks are. A
  * batch job's script reserves them itself: its steps begin beside it, not below it, and may use what belongs to a process of their user.
  *
+ * Under the module Slurm can bind and confine the tasks itself (task/affinity, task/cgroup). `decouple` then follows Slurm, and the
+ * plug-in neither chooses nor reserves cores.
+ *
  * With --decouple the job becomes a cell on the node (docs/cell.md), which takes the place of these reservations.
  *
  * `srun --decouple PROGRAM` starts `decouple PROGRAM`. Slurm lets no plug-in change a step's command, so srun begins anew with the
@@ -195,14 +198,25 @@ static int given(spank_t spank, spank_item_t item, int *into)
 	return spank_get_item(spank, item, &list) == ESPANK_SUCCESS && list ? numbers(list, into) : 0;
 }
 
-/* The compute cores that Slurm chose for the step; none where this is no Tacet. */
+/* The daemons' configuration. */
+extern slurm_conf_t slurm_conf __attribute__((weak));
+
+/* Whether Slurm's numbers of CPUs are Linux's own, and Slurm enforces them. */
+static int slurm_places_tasks(void)
+{
+	const char *plugins = &slurm_conf ? slurm_conf.task_plugin : NULL;
+
+	return plugins && (strstr(plugins, "affinity") || strstr(plugins, "cgroup")) && !access("/sys/kernel/decouple/layout", F_OK);
+}
+
+/* The compute cores that Slurm chose for the step; none where this is no Tacet, or where Slurm places the tasks. */
 static cpu_set_t cores_of(spank_t spank)
 {
 	static int step[MOST_CORES], job[MOST_CORES], compute[MOST_CORES];
 	char line[8192] = "";
 	int file = open("/sys/kernel/decouple/cores", O_RDONLY);
 	int has_compute = read(file, line, sizeof line - 1) > 0 ? numbers(line, compute) : 0;
-	int has_step = given(spank, S_STEP_ALLOC_CORES, step);
+	int has_step = slurm_places_tasks() ? 0 : given(spank, S_STEP_ALLOC_CORES, step);
 	/* A cell sees only its own compute cores, which are the job's. */
 	int has_job = is_in_cell() ? given(spank, S_JOB_ALLOC_CORES, job) : 0;
 	cpu_set_t cores;
@@ -294,7 +308,8 @@ static int begin_cell(spank_t spank)
 	uint64_t mebibytes = memory_of(spank);
 	uid_t uid = 0;
 
-	if (spank_get_item(spank, S_JOB_ALLOC_CORES, &cores) != ESPANK_SUCCESS || !cores || access("/dev/decouple", F_OK))
+	if (spank_get_item(spank, S_JOB_ALLOC_CORES, &cores) != ESPANK_SUCCESS || !cores || access("/dev/decouple", F_OK) ||
+	    slurm_places_tasks())
 		return 0;
 	spank_get_item(spank, S_JOB_UID, &uid);
 	snprintf(user, sizeof user, "%u", (unsigned)uid);

@@ -102,6 +102,78 @@ pub struct Cell {
     pub flags: u32,
 }
 
+/// [`Detach::flags`]: the thread leaves its core for its job's sake, so the job stays watched.
+pub const HAND_OVER: u32 = 0x100;
+
+/// A CPU from the view of one thread. `linux/decouple.h` explains the fields and flags.
+#[repr(C)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Cpu {
+    pub flags: u32,
+    pub max_khz: u32,
+    pub first_sibling: u32,
+    pub linux_cpu: u32,
+    pub package: u32,
+    pub node: u32,
+    pub others: u32,
+}
+
+pub const CPU_SERVICE: u32 = 0x01;
+pub const CPU_COMPUTE: u32 = 0x02;
+pub const CPU_ALLOWED: u32 = 0x04;
+pub const CPU_BOUND: u32 = 0x08;
+pub const CPU_TAKEN: u32 = 0x10;
+pub const CPU_OWN: u32 = 0x20;
+pub const CPU_RESERVED: u32 = 0x40;
+pub const CPU_FOREIGN: u32 = 0x80;
+pub const CPU_LAST: u32 = 0x100;
+
+/// Describe all CPUs for thread `tid`, into the `count` entries of [`Cpu`] at the address `cpus`.
+#[repr(C)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Survey {
+    pub tid: i32,
+    pub flags: u32,
+    pub count: u32,
+    pub reserved: u32,
+    pub cpus: u64,
+}
+
+/// [`Survey::flags`]: fill [`Cpu::others`], for which the driver looks at all threads of the machine.
+pub const SURVEY_OTHERS: u32 = 1;
+
+/// A thread of a job. `core` is -1 on Linux.
+#[repr(C)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Member {
+    pub pid: i32,
+    pub tid: i32,
+    pub core: i32,
+    pub reserved: u32,
+    pub run_ns: u64,
+    pub system_ns: u64,
+}
+
+/// The times and events of a job, and its threads in the `count` entries of [`Member`] at the address `members`.
+#[repr(C)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct JobState {
+    pub flags: u32,
+    pub count: u32,
+    pub events: u32,
+    pub status: i32,
+    pub linux_ns: u64,
+    pub decoupled_ns: u64,
+    pub members: u64,
+}
+
+pub const JOB_WAIT: u32 = 1;
+pub const JOB_EACH: u32 = 2;
+pub const JOB_DECOUPLED: u32 = 1;
+pub const JOB_RETURNED: u32 = 2;
+pub const JOB_RECOUPLED: u32 = 4;
+pub const JOB_ENDED: u32 = 8;
+
 const WRITE: u32 = 1;
 const READ: u32 = 2;
 
@@ -121,3 +193,7 @@ pub const WINDOW: u32 = request::<Window>(READ | WRITE, 6);
 pub const TURNS: u32 = request::<Turns>(WRITE, 7);
 pub const CELL: u32 = request::<Cell>(WRITE, 8);
 pub const GIVE_BACK: u32 = request::<()>(0, 10);
+pub const SURVEY: u32 = request::<Survey>(READ | WRITE, 11);
+pub const FOLLOW: u32 = request::<()>(0, 12);
+pub const JOB: u32 = request::<JobState>(READ | WRITE, 13);
+pub const PREPARE: u32 = request::<()>(0, 14);

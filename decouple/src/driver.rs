@@ -2,6 +2,7 @@
 
 use crate::abi;
 use crate::error::Error;
+use crate::survey::Survey;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
@@ -48,6 +49,11 @@ pub trait Driver {
     fn reserve(&self, cores: abi::Cores, occupied: bool) -> io::Result<()>;
     /// Gives back cores that this open file reserved.
     fn release(&self, cores: abi::Cores) -> io::Result<()>;
+    /// All CPUs as thread `tid` sees them (0: the caller); `None` from a driver that lacks the request. With `others`
+    /// the survey tells to which CPUs other processes are bound.
+    fn survey(&self, _tid: i32, _others: bool) -> io::Result<Option<Survey>> {
+        Ok(None)
+    }
 }
 
 /// The open device.
@@ -115,6 +121,38 @@ impl Device {
         self.call(abi::GIVE_BACK, &mut ())
     }
 
+    /// Makes the calling thread and all that it starts a job, as long as this file is open.
+    pub fn follow(&self) -> io::Result<()> {
+        self.call(abi::FOLLOW, &mut ())
+    }
+
+    /// Makes later moves of the calling process cheaper. Call it while the process has few mappings.
+    pub fn prepare(&self) -> io::Result<()> {
+        self.call(abi::PREPARE, &mut ())
+    }
+
+    /// The job that this file follows, or else the caller's, with its first threads. `flags`: [`abi::JOB_WAIT`].
+    pub fn job(&self, flags: u32) -> io::Result<(abi::JobState, Vec<abi::Member>)> {
+        const MAX_MEMBERS: u32 = 4096;
+        let mut state = abi::JobState { flags, count: 64, ..Default::default() };
+        loop {
+            let mut members = vec![abi::Member::default(); state.count as usize];
+            state.members = members.as_mut_ptr() as u64;
+            self.call(abi::JOB, &mut state)?;
+            state.count = state.count.min(MAX_MEMBERS);
+            if state.count as usize <= members.len() {
+                members.truncate(state.count as usize);
+                return Ok((state, members));
+            }
+            state.flags = 0;
+        }
+    }
+
+    /// Brings a thread of the caller's job back to Linux, so that another one can have its core.
+    pub fn hand_over(&self, pid: i32, tid: i32) -> io::Result<()> {
+        self.call(abi::DETACH, &mut abi::Detach { pid, tid, flags: abi::HAND_OVER, reserved: 0 })
+    }
+
     /// Makes this open file the cell of a cgroup; see [`abi::Cell`].
     pub fn make_cell(&self, cgroup: &File) -> io::Result<()> {
         self.call(abi::CELL, &mut abi::Cell { cgroup: cgroup.as_raw_fd(), flags: 0 })
@@ -144,7 +182,30 @@ impl Device {
     }
 }
 
+impl AsRawFd for Device {
+    fn as_raw_fd(&self) -> i32 {
+        self.file.as_raw_fd()
+    }
+}
+
 impl Driver for Device {
+    fn survey(&self, tid: i32, others: bool) -> io::Result<Option<Survey>> {
+        let flags = if others { abi::SURVEY_OTHERS } else { 0 };
+        let mut request = abi::Survey { tid, flags, count: 256, ..Default::default() };
+        loop {
+            let mut cpus = vec![abi::Cpu::default(); request.count as usize];
+            request.cpus = cpus.as_mut_ptr() as u64;
+            match self.call(abi::SURVEY, &mut request) {
+                Err(error) if error.raw_os_error() == Some(libc::ENOTTY) => return Ok(None),
+                result => result?,
+            }
+            if request.count as usize <= cpus.len() {
+                cpus.truncate(request.count as usize);
+                return Ok(Some(Survey::new(cpus)));
+            }
+        }
+    }
+
     fn attach(&self, pid: i32, tid: i32, core: Option<u32>) -> io::Result<u32> {
         let core = match core {
             None => -1,

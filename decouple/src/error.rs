@@ -1,6 +1,7 @@
 //! All errors. Each has one message that names the thing, the reason and the remedy.
 
 use crate::abi;
+use crate::mode::Mode;
 use cores::{CoreList, ListError};
 use std::fmt;
 use std::io;
@@ -32,6 +33,10 @@ pub enum Busy {
     Bound(Process),
     /// The driver said so, but by the time sysfs was read the core was idle again.
     JustNow,
+    OutsideCpuset,
+    LastOfCpuset,
+    /// Linux's CPU hotplug has refused.
+    KeptByLinux,
 }
 
 impl fmt::Display for Busy {
@@ -41,6 +46,9 @@ impl fmt::Display for Busy {
             Busy::Reserved(owner) => write!(f, "is reserved by {owner}"),
             Busy::Bound(owner) => write!(f, "has a thread that may run nowhere else: {owner}"),
             Busy::JustNow => write!(f, "was taken a moment ago; try again"),
+            Busy::OutsideCpuset => write!(f, "is outside of this job's cpuset"),
+            Busy::LastOfCpuset => write!(f, "is the last CPU of another job's cpuset"),
+            Busy::KeptByLinux => write!(f, "cannot leave Linux (a deadline task or a channel of Hyper-V needs it)"),
         }
     }
 }
@@ -56,7 +64,7 @@ fn of_ranks(ranks: &Option<u32>) -> String {
 /// The errors of all tools and libraries.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("this Linux does not run on Tacet: there is no {device}", device = abi::DEVICE)]
+    #[error("{}", Mode::running().no_device())]
     NotTacet,
     #[error("cannot open {device}: {0}", device = abi::DEVICE)]
     Device(io::Error),
@@ -64,7 +72,7 @@ pub enum Error {
     State { path: PathBuf, reason: String },
     #[error("'{text}' is not a list of cores: {reason}; lists look like 1-3,5 or 0x2e")]
     List { text: String, reason: ListError },
-    #[error("this machine has no compute cores: all {0} cores are service cores; boot with a smaller tacet.service=N")]
+    #[error("this machine has no compute cores: all {0} cores are service cores; {remedy}", remedy = Mode::running().more_cores())]
     NoComputeCores(usize),
     #[error("core {core} does not exist: compute cores are {compute}")]
     NoSuchCore { core: u32, compute: CoreList },
@@ -74,7 +82,7 @@ pub enum Error {
     Busy { core: u32, busy: Busy },
     #[error("no compute core is free: {cores}", cores = all_busy(.0))]
     AllBusy(Vec<(u32, Busy)>),
-    #[error("local MPI rank {rank}{ranks} has no compute core: there are only {have} ({pool}); start at most {most} rank(s) on this node, or let more of them share a core (--per-core N)", ranks = of_ranks(ranks), most = have * *per_core as usize)]
+    #[error("local MPI rank {rank}{ranks} has no compute core: there are only {have} ({pool}); start at most {most} rank(s) on this node, or {remedy}", remedy = Mode::running().more_ranks(), ranks = of_ranks(ranks), most = have * *per_core as usize)]
     TooManyRanks { rank: u32, ranks: Option<u32>, have: usize, per_core: u32, pool: CoreList },
     #[error(
         "{per_core} thread(s) have each of the cores {cores} already: wait, name others with -c, or raise --per-core"
@@ -109,6 +117,23 @@ pub enum Error {
          keep more service cores (tacet on --cores LIST)"
     )]
     TooFewVectors,
+    #[error(
+        "this job has only the CPUs {own}, and none of them is a free compute core ({compute}); keep the service cores \
+         {service} from jobs (in Slurm: CpuSpecList), or with SMT use `tacet on --siblings`"
+    )]
+    NoCoreInJob { own: CoreList, compute: CoreList, service: CoreList },
+    #[error(
+        "the job's CPU quota (cpu.max) cannot hold on a compute core: limit the job by a cpuset, or run it on Linux \
+         (--policy prefer)"
+    )]
+    Quota,
+    #[error("RLIMIT_RTTIME and SCHED_DEADLINE cannot hold on a compute core: start the program with `chrt --other 0`")]
+    RealTime,
+    #[error(
+        "compute cores lack 32-bit code, shadow stacks, LDTs and faults of RDTSC or CPUID, and the thread uses one of \
+         these: run it on Linux (--policy prefer)"
+    )]
+    Unfit,
     #[error("the reservation's holder, PID {0}, is gone, and its cores with it")]
     ReservationGone(i32),
     #[error("cannot use the reservation of {holder}: {reason}")]
@@ -167,6 +192,10 @@ impl Error {
             Error::Already { .. } => libc::EALREADY,
             Error::NoneDecoupled { .. } | Error::NotDecoupled { .. } | Error::NotReserved(_) => libc::ENOENT,
             Error::TooFewVectors => libc::ENOSPC,
+            Error::NoCoreInJob { .. } => libc::EACCES,
+            Error::Quota => libc::EDQUOT,
+            Error::RealTime => libc::ETIME,
+            Error::Unfit => libc::EOPNOTSUPP,
             Error::State { .. } => libc::EIO,
             Error::Device(source)
             | Error::Reservation { reason: source, .. }

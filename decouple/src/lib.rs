@@ -9,16 +9,19 @@
 //!    [`state::Machine`] and a [`driver::Driver`], so they are tested on any machine.
 
 pub mod abi;
+pub mod auto;
 pub mod block;
 pub mod driver;
 pub mod error;
 pub mod loan;
 pub mod memory;
+pub mod mode;
 pub mod place;
 pub mod plan;
 pub mod rank;
 pub mod reservation;
 pub mod state;
+pub mod survey;
 #[cfg(test)]
 mod testing;
 #[cfg(feature = "tools")]

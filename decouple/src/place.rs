@@ -31,7 +31,7 @@ impl Target {
     }
 
     /// The real PID and TID, for messages.
-    fn names(self) -> (i32, i32) {
+    pub(crate) fn names(self) -> (i32, i32) {
         match self {
             // SAFETY: both only return a number.
             Target::Caller => unsafe { (libc::getpid(), libc::gettid()) },
@@ -94,15 +94,22 @@ pub fn chosen_affinity(binding: Binding, sysfs: &Sysfs) -> Option<Affinity> {
         _ if sysfs.is_module() => sysfs.own_allowed_cpus(),
         _ => affinity(),
     };
-    Some(Affinity { cores: cores?, of_rank: binding == Binding::Asked })
+    // A launcher has bound a rank if it has given the rank another mask than its own.
+    let launchers = || crate::rank::launcher(sysfs, std::process::id() as i32).and_then(affinity_of);
+    let of_rank = binding == Binding::Asked || launchers().is_some_and(|theirs| Some(theirs) != affinity());
+    Some(Affinity { cores: cores?, of_rank })
 }
 
 /// The CPUs that the calling thread may run on.
 pub fn affinity() -> Option<CoreList> {
+    affinity_of(0)
+}
+
+fn affinity_of(tid: i32) -> Option<CoreList> {
     // SAFETY: all-zero is a valid set, and the call writes at most its size.
     let set = unsafe {
         let mut set: libc::cpu_set_t = std::mem::zeroed();
-        (libc::sched_getaffinity(0, size_of::<libc::cpu_set_t>(), &raw mut set) == 0).then_some(set)?
+        (libc::sched_getaffinity(tid, size_of::<libc::cpu_set_t>(), &raw mut set) == 0).then_some(set)?
     };
     cores_in(&set)
 }
@@ -188,13 +195,18 @@ pub fn attach(
     for &core in cores.as_slice() {
         match driver.attach(pid, tid, Some(core)) {
             Ok(core) => return Ok(core),
-            Err(error) if error.raw_os_error() == Some(libc::EBUSY) => busy.push(core),
-            Err(error) => return Err(explain("decouple", error, sysfs, target, Some(core))),
+            Err(error) => busy.push(match error.raw_os_error() {
+                Some(libc::EBUSY) => (core, None),
+                Some(libc::EACCES) => (core, Some(Busy::OutsideCpuset)),
+                Some(libc::EADDRINUSE) => (core, Some(Busy::LastOfCpuset)),
+                Some(libc::EADDRNOTAVAIL) => (core, Some(Busy::KeptByLinux)),
+                _ => return Err(explain("decouple", error, sysfs, target, Some(core))),
+            }),
         }
     }
     let machine = sysfs.machine()?;
     let why = |core: u32| machine.core(core).and_then(|core| sysfs.busy(core, reservation)).unwrap_or(Busy::JustNow);
-    Err(none_free(busy.into_iter().map(|core| (core, why(core))).collect()))
+    Err(none_free(busy.into_iter().map(|(core, known)| (core, known.unwrap_or_else(|| why(core)))).collect()))
 }
 
 /// Brings `target` back to Linux.
@@ -220,6 +232,9 @@ pub fn explain(what: &'static str, error: io::Error, sysfs: &Sysfs, target: Targ
             Error::Already { process: sysfs.process(pid), tid, core: machine.core_of(tid).map(|core| core.core) }
         }
         Some(libc::ENOENT) => Error::NotDecoupled { process: sysfs.process(pid), tid },
+        Some(libc::EDQUOT) => Error::Quota,
+        Some(libc::ETIME) => Error::RealTime,
+        Some(libc::EOPNOTSUPP) => Error::Unfit,
         Some(libc::ENOSPC) => Error::TooFewVectors,
         Some(libc::ENODEV | libc::EINVAL) => {
             let asked = CoreList::new(core.into_iter().collect()).unwrap_or_default();

@@ -69,6 +69,12 @@ pub struct Plan {
     pub manner: Manner,
     pub mark: Mark,
     pub verbose: bool,
+    /// The affinity at the moment of a move chooses the core, and `cores` only tells the block for threads.
+    pub auto: bool,
+    /// The core goes from a thread that waits to the one that does the work.
+    pub follows_work: bool,
+    /// The job's watcher moves the threads, when they have become calm.
+    pub steady: bool,
 }
 
 impl FromStr for Policy {
@@ -127,6 +133,7 @@ impl fmt::Display for Plan {
         let Manner { local_calls, per_core, slice_us } = self.manner;
         write!(f, " cores={} local={local_calls} per-core={per_core} slice={slice_us}", self.cores)?;
         write!(f, " mark={}:{} verbose={}", self.mark.fd, self.mark.inode, u8::from(self.verbose))?;
+        write!(f, " auto={} follow={} steady={}", self.auto, self.follows_work, self.steady)?;
         self.reservation.map_or(Ok(()), |holder| write!(f, " reservation={holder}"))?;
         self.memory.map_or(Ok(()), |memory| write!(f, " memory={memory}"))
     }
@@ -164,6 +171,9 @@ impl FromStr for Plan {
             },
             mark: Mark { fd: parse(Some(fd), "mark")?, inode: parse(Some(inode), "mark")? },
             verbose: get("verbose") == Some("1"),
+            auto: get("auto") == Some("true"),
+            follows_work: get("follow") == Some("true"),
+            steady: get("steady") == Some("true"),
         })
     }
 }
@@ -184,6 +194,9 @@ mod tests {
             manner: Manner { local_calls: false, per_core: 4, slice_us: 500 },
             mark: Mark { fd: 5, inode: 1234 },
             verbose: true,
+            auto: true,
+            follows_work: false,
+            steady: true,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Finds a process's rank on this node, from the variables that its launcher sets.
 
 use crate::error::Error;
+use crate::state::Sysfs;
 
 /// Position among the ranks of one job on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,6 +102,25 @@ pub fn detect(get: impl Fn(&str) -> Option<String>) -> Result<Launch, Error> {
         }
     }
     Ok(Launch { local: None, mpi: marked, binding, threads })
+}
+
+/// The process that has started the rank of which `pid` is a part: its first ancestor without this rank's variable.
+pub fn launcher(sysfs: &Sysfs, pid: i32) -> Option<i32> {
+    const MAX_WRAPPERS: usize = 100;
+    let own = VARIABLES.iter().find_map(|(name, ..)| Some(format!("{name}={}", std::env::var(name).ok()?)))?;
+    let ancestors = std::iter::successors(sysfs.parent(pid), |&pid| sysfs.parent(pid));
+    ancestors.take(MAX_WRAPPERS).find(|&pid| pid > 0 && !sysfs.has_variable(pid, &own))
+}
+
+/// Ends the MPI job of a rank that will not start. Hydra, the launcher of MPICH and Intel MPI, would otherwise let the
+/// other ranks wait for this one for ever.
+pub fn abort_job(status: i32) {
+    let socket = std::env::var("MPI_LOCALRANKID").and(std::env::var("PMI_FD")).ok().and_then(|fd| fd.parse().ok());
+    if let Some(socket) = socket {
+        let request = format!("cmd=abort exitcode={status}\n");
+        // SAFETY: the call reads so many bytes, and refuses a number that is no socket.
+        unsafe { libc::send(socket, request.as_ptr().cast(), request.len(), libc::MSG_NOSIGNAL) };
+    }
 }
 
 fn number(name: &'static str, value: String) -> Result<u32, Error> {

@@ -31,6 +31,11 @@ pub fn open(sysfs: &Sysfs, holder: Option<i32>) -> Result<Device, Error> {
 /// ancestors, or the script of its Slurm job. (Slurm starts a job's steps beside the script, not
 /// below it.)
 pub fn inherited(sysfs: &Sysfs) -> Option<i32> {
+    // One request spares each rank of a large node the files of all cores.
+    let survey = Device::open().ok().and_then(|device| device.survey(0, false).ok()?);
+    if survey.is_some_and(|survey| !survey.has_reservations()) {
+        return None;
+    }
     let job = std::env::var("SLURM_JOB_ID").ok().map(|id| format!("SLURM_JOB_ID={id}"));
     let of_job = |holder| job.as_ref().is_some_and(|job| sysfs.has_variable(holder, job));
     let is_above = |holder| holder != own_pid() && sysfs.descends(own_pid(), holder);
@@ -104,6 +109,9 @@ pub fn reserve(driver: &dyn Driver, sysfs: &Sysfs, cores: &CoreList, occupied: b
     let machine = sysfs.machine()?;
     machine.check(cores)?;
     let Err(source) = driver.reserve(mask(sysfs, cores.as_slice())?, occupied) else { return Ok(()) };
+    if source.raw_os_error() == Some(libc::EACCES) {
+        return Err(Error::Usage(format!("not all of the cores {cores} are in this job's cpuset: use auto:N")));
+    }
     if source.raw_os_error() != Some(libc::EBUSY) {
         return Err(Error::Refused { what: "reserve cores", source });
     }

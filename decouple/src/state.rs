@@ -1,6 +1,7 @@
 //! The state of the compute cores, as the kernel shows it in sysfs.
 
 use crate::error::{Busy, Error, Process};
+use crate::mode::Mode;
 use cores::CoreList;
 use std::fmt;
 use std::fs;
@@ -167,7 +168,7 @@ pub struct Sysfs {
 
 impl Default for Sysfs {
     fn default() -> Self {
-        Sysfs::at("/sys/kernel/decouple", "/sys/devices/system/cpu", "/proc")
+        Sysfs::at(crate::mode::SYSFS, "/sys/devices/system/cpu", "/proc")
     }
 }
 
@@ -184,8 +185,37 @@ impl Sysfs {
 
     /// Whether the driver is the module in a distribution's kernel, and not the port's.
     pub fn is_module(&self) -> bool {
-        // A driver that is built into its kernel has a folder there, too, but not this file.
-        self.decouple.join("../../module/decouple/initstate").exists()
+        self.mode().is_module()
+    }
+
+    pub fn mode(&self) -> Mode {
+        Mode::of(&self.decouple)
+    }
+
+    /// The module's layout, in its own words.
+    pub fn layout(&self) -> Option<String> {
+        fs::read_to_string(self.decouple.join("layout")).ok().map(|text| text.trim().to_owned())
+    }
+
+    /// How often Linux has disturbed the present or last thread of a core, by cause. Only the module counts that.
+    pub fn interruptions(&self, core: u32) -> Vec<(String, u64)> {
+        let text = fs::read_to_string(self.decouple.join(format!("core{core}/interruptions"))).unwrap_or_default();
+        let parse = |(cause, count): (&str, &str)| Some((cause.to_owned(), count.parse().ok()?));
+        text.lines().filter_map(|line| parse(line.split_once(' ')?)).collect()
+    }
+
+    pub fn is_online(&self, core: u32) -> bool {
+        fs::read(self.cpus.join(format!("cpu{core}/online"))).is_ok_and(|text| text.starts_with(b"1"))
+    }
+
+    pub fn parent(&self, pid: i32) -> Option<i32> {
+        let status = fs::read_to_string(self.proc.join(pid.to_string()).join("status")).ok()?;
+        status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().parse().ok()
+    }
+
+    /// The file that a process executes.
+    pub fn executable(&self, pid: i32) -> Option<PathBuf> {
+        fs::read_link(self.proc.join(format!("{pid}/exe"))).ok()
     }
 
     /// The affinity of the calling thread, with CPUs that are offline.
@@ -355,17 +385,13 @@ impl Sysfs {
 
     /// Whether `pid` is `ancestor` or a process below it.
     pub fn descends(&self, mut pid: i32, ancestor: i32) -> bool {
-        let parent = |pid: i32| -> Option<i32> {
-            let status = fs::read_to_string(self.proc.join(pid.to_string()).join("status")).ok()?;
-            status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().parse().ok()
-        };
         // Parents may change while they are followed, and so form a circle.
         const DEEPEST: usize = 1000;
         for _ in 0..DEEPEST {
             if pid == ancestor {
                 return true;
             }
-            match parent(pid) {
+            match self.parent(pid) {
                 Some(parent) if parent > 0 => pid = parent,
                 _ => return false,
             }

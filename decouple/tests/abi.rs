@@ -26,6 +26,8 @@ int main(void)
 	printf("%lu\n%lu\n%zu\n", (unsigned long)DECOUPLE_RESERVE_1024, (unsigned long)DECOUPLE_RELEASE_1024,
 	       offsetof(struct decouple_reserve_1024, flags));
 	printf("%lu\n", (unsigned long)DECOUPLE_GIVE_BACK);
+	printf("%lu\n%lu\n%lu\n", (unsigned long)DECOUPLE_SURVEY, (unsigned long)DECOUPLE_FOLLOW, (unsigned long)DECOUPLE_JOB);
+	printf("%zu\n%zu\n%d\n", sizeof(struct decouple_cpu), sizeof(struct decouple_member), DECOUPLE_HAND_OVER);
 	return 0;
 }
 "#;
@@ -73,6 +75,12 @@ fn rust_and_the_linux_header_agree() {
         i64::from(abi::RELEASE_1024),
         offset_of!(abi::Reserve<16>, flags) as i64,
         i64::from(abi::GIVE_BACK),
+        i64::from(abi::SURVEY),
+        i64::from(abi::FOLLOW),
+        i64::from(abi::JOB),
+        size_of::<abi::Cpu>() as i64,
+        size_of::<abi::Member>() as i64,
+        i64::from(abi::HAND_OVER),
     ];
     assert_eq!(numbers, ours);
 }

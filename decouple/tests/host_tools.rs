@@ -163,7 +163,8 @@ fn without_tacet_every_tool_says_so_with_status_125() {
         &["corectl", "list"],
     ] {
         let said = Said::of(Machine::new().command(line).env_remove("LD_PRELOAD").output().unwrap());
-        let expected = format!("{}: this Linux does not run on Tacet: there is no /dev/decouple\n", line[0]);
+        let cause = "this Linux does not run on Tacet: there is no /dev/decouple";
+        let expected = format!("{}: {cause}; `sudo tacet on` loads the module\n", line[0]);
         assert_eq!((said.status, said.err), (125, expected), "{line:?}");
     }
 }

@@ -73,7 +73,10 @@ fn attach(pid: c_int, tid: c_int, core: c_int) -> Result<u32, Error> {
     let named = std::env::var(reservation::VARIABLE).ok().and_then(|text| text.parse().ok());
     let holder = named.or_else(|| reservation::inherited(&sysfs));
     let device = reservation::open(&sysfs, holder)?;
-    let cores = cores_of(&sysfs.machine()?, core, holder)?;
+    let mut cores = cores_of(&sysfs.machine()?, core, holder)?;
+    if core == -1 {
+        cores = tacet_decouple::auto::nearest_first(&device, &sysfs, target(pid, tid)?, &cores);
+    }
     place::attach(&device, &sysfs, target(pid, tid)?, &cores, holder)
 }
 

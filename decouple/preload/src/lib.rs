@@ -2,14 +2,15 @@
 //!
 //! Principles:
 //! 1. Without a plan in the environment it does nothing at all.
-//! 2. Now, or from the end of MPI_Init to the beginning of MPI_Finalize: the plan says. Children and helper threads that already run undecoupled stay so.
-//!    Threads that start later follow, if the plan has cores for them.
+//! 2. Now, or from the end of MPI_Init to the beginning of MPI_Finalize: the plan says. The program's other
+//!    threads follow, if the plan has cores for them. MPI's helper threads stay on Linux.
 //! 3. Never silently undecoupled: a failure ends the program with status 125 (policy require) or is told on standard
 //!    error (prefer); a program that was to call MPI_Init and never did is found out when it ends.
 
 mod affinity;
 mod copy;
 mod exit;
+mod heir;
 mod helpers;
 mod hooks;
 mod mark;
@@ -19,7 +20,9 @@ mod settings;
 mod threads;
 mod windows;
 
+use decouple::auto::Placer;
 use decouple::plan::{self, Plan, Policy, Threads, When};
+use decouple::rank::{self, Launch};
 use decouple::{CoreList, Device, Driver, Error, Sysfs, Target, place};
 use mark::Mark;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -31,6 +34,7 @@ const FAILED: i32 = 125;
 struct State {
     plan: Plan,
     mark: Mark,
+    launch: Launch,
 }
 
 static STATE: OnceLock<State> = OnceLock::new();
@@ -40,6 +44,13 @@ static TRIED: AtomicBool = AtomicBool::new(false);
 /// MPI_Finalize was called: Fortran's calls C's.
 static ENDED: AtomicBool = AtomicBool::new(false);
 
+/// The plan. Constructors of other libraries call this library's hooks before its own constructor has run.
+fn plan() -> Option<&'static Plan> {
+    static EARLY: OnceLock<Option<Plan>> = OnceLock::new();
+    let early = || EARLY.get_or_init(|| std::env::var(plan::VARIABLE).ok()?.parse().ok()).as_ref();
+    STATE.get().map(|state| &state.plan).or_else(early)
+}
+
 fn getpid() -> i32 {
     // SAFETY: only returns a number.
     unsafe { libc::getpid() }
@@ -48,7 +59,7 @@ fn getpid() -> i32 {
 fn say(text: &str) {
     // eprintln would panic where standard error is closed.
     use std::io::Write;
-    let _ = writeln!(std::io::stderr(), "decouple: {text}");
+    let _ = std::io::stderr().write_all(format!("decouple: {text}\n").as_bytes());
 }
 
 /// Ends the program without its own exit handlers, since it has not begun or must not continue.
@@ -76,10 +87,13 @@ extern "C" fn start() {
     }
     let mark = Mark::open(&plan);
     let (when, chosen) = (plan.when, plan.pid == getpid());
-    let _ = STATE.set(State { plan, mark });
+    // `decouple` has checked these variables.
+    let launch = rank::detect(|name| std::env::var(name).ok()).unwrap_or_default();
+    let state = STATE.get_or_init(|| State { plan, mark, launch });
     match when {
         When::Now if chosen => decouple_caller("at its start"),
         When::AfterInit if chosen => exit::watch(),
+        When::Now if state.plan.follows_work && !state.plan.steady => decouple_heir(state),
         // A child of the chosen process, which may be the one that calls MPI_Init.
         _ => {}
     }
@@ -92,10 +106,14 @@ static START: extern "C" fn() = start;
 /// Calls the real MPI_Init, with the settings for a quiet MPI library if the caller is or will be
 /// decoupled.
 fn initialise<R>(init: impl FnOnce() -> R) -> R {
-    let decoupled = |state: &State| state.plan.when == When::AfterInit || state.plan.pid == getpid();
+    let decoupled = |state: &State| state.plan.when == When::AfterInit || TRIED.load(Ordering::Relaxed);
     let alone = |state: &State| state.plan.manner.per_core == 1;
     let _settings = STATE.get().filter(|state| decoupled(state)).map(|state| settings::Settings::lend(alone(state)));
-    init()
+    if STATE.get().is_some_and(|state| decoupled(state) && !state.plan.steady) {
+        // Without this step the move only takes longer.
+        let _ = Device::open().map(|device| device.prepare());
+    }
+    threads::as_helpers(init)
 }
 
 /// MPI_Init has returned.
@@ -118,7 +136,8 @@ fn finalise() {
     let (pid, sysfs) = (getpid(), Sysfs::default());
     // The caller goes first, so that its further calls need not travel.
     let is_back = device.detach(0, 0).is_ok();
-    if state.plan.threads != Threads::Main {
+    // The watcher may have given the core to another thread.
+    if state.plan.threads != Threads::Main || !is_back {
         for tid in sysfs.threads(pid) {
             let _ = device.detach(pid, tid);
         }
@@ -141,16 +160,12 @@ fn decouple_caller(when: &str) {
     }
     let sysfs = Sysfs::default();
     let plan = &state.plan;
-    match attach(plan, &plan.cores, &sysfs) {
-        Ok(core) => {
-            state.mark.set();
-            threads::follow(plan, &sysfs);
-            copy::begin();
-            set_memory(plan);
-            if plan.verbose {
-                say(&format!("{} decoupled onto core {core} {when}", sysfs.process(getpid())));
-            }
-        }
+    if plan.steady {
+        state.mark.set();
+        return set_memory(plan);
+    }
+    match attach(state, Target::Caller, &first_choice(plan, Vec::new()), &sysfs) {
+        Ok(core) => settle(state, core, when, &sysfs),
         Err(error) if plan.policy == Policy::Prefer => {
             // The failure is reported here, so it need not be reported again at the end.
             state.mark.set();
@@ -160,6 +175,43 @@ fn decouple_caller(when: &str) {
             say(&error.to_string());
             give_up();
         }
+    }
+}
+
+/// A failure is not this process's fault. The watcher tries again if the process computes, and reports the cause.
+fn decouple_heir(state: &State) {
+    let sysfs = Sysfs::default();
+    if let Some(vacated) = heir::inherit(&sysfs)
+        && let Ok(core) = attach(state, Target::Caller, &first_choice(&state.plan, vacated), &sysfs)
+        && heir::keep_core()
+    {
+        TRIED.store(true, Ordering::Relaxed);
+        settle(state, core, "in the place of its wrapper", &sysfs);
+    }
+}
+
+/// The `cores` of [`attach`] for the first thread of a process.
+fn first_choice(plan: &Plan, vacated: Vec<u32>) -> CoreList {
+    match plan.auto && plan.threads == Threads::Main {
+        true => CoreList::new(vacated).unwrap_or_default(),
+        false => plan.cores.clone(),
+    }
+}
+
+/// Prepares a process whose first thread has just been decoupled.
+fn settle(state: &State, core: u32, when: &str, sysfs: &Sysfs) {
+    let plan = &state.plan;
+    state.mark.set();
+    threads::follow(state, sysfs);
+    copy::begin();
+    // A wrapper holds the memory of --memory already, so its heir must not take as much again.
+    if plan.when == When::AfterInit || plan.pid == getpid() {
+        set_memory(plan)
+    } else {
+        memory::keep_freed()
+    }
+    if plan.verbose {
+        say(&format!("{} decoupled onto core {core} {when}", sysfs.process(getpid())));
     }
 }
 
@@ -176,8 +228,9 @@ fn set_memory(plan: &Plan) {
     }
 }
 
-/// Decouples the calling thread onto the first of `cores` that is free.
-fn attach(plan: &Plan, cores: &CoreList, sysfs: &Sysfs) -> Result<u32, Error> {
+/// Decouples a thread onto the first of `cores` that is free. If its affinity decides, `cores` are only preferred.
+fn attach(state: &State, target: Target, cores: &CoreList, sysfs: &Sysfs) -> Result<u32, Error> {
+    let plan = &state.plan;
     let mut device = decouple::reservation::open(sysfs, plan.reservation)?;
     device.set_manner(plan.manner);
     let driver: &dyn Driver = &device;
@@ -188,9 +241,23 @@ fn attach(plan: &Plan, cores: &CoreList, sysfs: &Sysfs) -> Result<u32, Error> {
         1 => cores,
         per_core => &place::with_room(&sysfs.machine()?, cores, per_core)?,
     };
-    match place::attach(driver, sysfs, Target::Caller, cores, plan.reservation) {
-        // An exec within the program may have kept the thread on its core.
-        Err(Error::Already { core: Some(core), .. }) if cores.contains(core) => Ok(core),
+    let attached = if plan.auto {
+        threads::check_count(plan, driver)?;
+        let placed =
+            Placer { driver, sysfs, launch: state.launch, reservation: plan.reservation }.attach(target, cores);
+        placed.map(|placed| {
+            static WARNED: AtomicBool = AtomicBool::new(false);
+            if let Some(text) = placed.warning.filter(|_| !WARNED.swap(true, Ordering::Relaxed)) {
+                say(&format!("warning: {}: {text}", sysfs.process(getpid())));
+            }
+            placed.core
+        })
+    } else {
+        place::attach(driver, sysfs, target, cores, plan.reservation)
+    };
+    match attached {
+        // An exec within the program may have kept the thread on its core, or the watcher was faster.
+        Err(Error::Already { core: Some(core), .. }) if plan.auto || cores.contains(core) => Ok(core),
         result => result,
     }
 }

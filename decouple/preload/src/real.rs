@@ -17,6 +17,13 @@ pub unsafe fn next<F: Copy>(name: &CStr, profiled: &CStr) -> F {
         // Programs that load their MPI library late, as Python does, keep it out of the global scope.
         address = in_loaded_objects(profiled);
     }
+    // MPICH's family has another prefix for the functions of `use mpi_f08`.
+    if address.is_null()
+        && let Some(rest) = profiled.to_bytes().strip_prefix(b"pmpi_")
+        && let Ok(other) = CString::new([b"pmpir_", rest].concat())
+    {
+        address = in_loaded_objects(&other);
+    }
     if address.is_null() {
         say(&format!("no MPI library defines {} or {}", name.to_string_lossy(), profiled.to_string_lossy()));
         give_up();

@@ -1,14 +1,35 @@
 //! Decouples the threads that a decoupled program starts, each before its first instruction, as
-//! long as the program has free cores.
+//! long as the program has free cores. Threads from before the main thread's move follow it at once.
 
-use crate::{STATE, affinity, attach, getpid, give_up, helpers, real, say};
+use crate::{STATE, State, affinity, attach, getpid, give_up, heir, helpers, real, say};
 use decouple::plan::{Plan, Policy, Threads};
-use decouple::{CoreList, Error, Sysfs, place};
+use decouple::{CoreList, Device, Driver, Error, Sysfs, Target, abi, place};
 use libc::{c_int, c_long, c_void};
-use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The process whose new threads are decoupled; 0 if there is none. A child that is forked from it has another PID.
 static FOLLOWED: AtomicI32 = AtomicI32::new(0);
+
+/// The threads that began before the main thread was decoupled.
+static EARLY: Mutex<Vec<i32>> = Mutex::new(Vec::new());
+/// The process to which these belong. A forked child must not take the lock, which another thread may have held.
+static EARLY_OF: AtomicI32 = AtomicI32::new(0);
+/// MPI_Init runs, so new threads are MPI's.
+static IN_MPI_INIT: AtomicBool = AtomicBool::new(false);
+
+fn early() -> Option<MutexGuard<'static, Vec<i32>>> {
+    let owner = EARLY_OF.compare_exchange(0, getpid(), Ordering::Relaxed, Ordering::Relaxed).err();
+    owner.is_none_or(|owner| owner == getpid()).then(|| EARLY.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
+/// Runs MPI_Init.
+pub fn as_helpers<R>(init: impl FnOnce() -> R) -> R {
+    let before = IN_MPI_INIT.swap(true, Ordering::Relaxed);
+    let result = init();
+    IN_MPI_INIT.store(before, Ordering::Relaxed);
+    result
+}
 
 type Routine = unsafe extern "C" fn(*mut c_void) -> *mut c_void;
 
@@ -19,13 +40,45 @@ unsafe extern "C" {
 /// PTHREAD_CANCEL_DISABLE of glibc.
 const CANCEL_DISABLE: c_int = 1;
 
-/// Called when the main thread was decoupled: threads that it starts from now on are decoupled,
-/// too.
-pub fn follow(plan: &Plan, sysfs: &Sysfs) {
-    if plan.threads != Threads::Main {
-        affinity::show(&plan.cores, sysfs);
-        FOLLOWED.store(getpid(), Ordering::Relaxed);
+/// Called when the main thread was decoupled: the program's other threads are decoupled, too, now and later.
+pub fn follow(state: &State, sysfs: &Sysfs) {
+    let (plan, pid) = (&state.plan, getpid());
+    if plan.threads == Threads::Main {
+        return;
     }
+    affinity::show(plan, sysfs);
+    let early = early();
+    FOLLOWED.store(pid, Ordering::Relaxed);
+    let Some(mut early) = early else { return };
+    early.retain(|&tid| sysfs.thread_exists(pid, tid));
+    // A pool of threads from the start may never compute. So these get no core beyond the block, and failure is no error.
+    let (found, room) = (early.len(), plan.cores.as_slice().len() * plan.manner.per_core as usize - 1);
+    early.truncate(room);
+    early.retain(|&tid| attach(state, Target::Thread { pid, tid }, &plan.cores, sysfs).is_ok());
+    if plan.threads == Threads::All && early.len() < found {
+        let (left, process) = (found - early.len(), sysfs.process(pid));
+        say(&format!("warning: {left} thread(s) of {process} stay on Linux: its cores {} are too few", plan.cores));
+    }
+}
+
+/// Fails if the process has as many decoupled threads as `--threads N` allows.
+pub fn check_count(plan: &Plan, driver: &dyn Driver) -> Result<(), Error> {
+    let Threads::Count(count) = plan.threads else { return Ok(()) };
+    let have = driver.survey(0, false).ok().flatten().map_or(0, |survey| survey.with(abi::CPU_OWN).len());
+    match have < count as usize {
+        true => Ok(()),
+        false => Err(Error::TooManyThreads { threads: have + 1, have, pool: plan.cores.clone() }),
+    }
+}
+
+/// Frees a core for a new thread, which the program has started for its present work. Returns whether there was one.
+fn make_room() -> bool {
+    let Some(tid) = early().and_then(|mut early| early.pop()) else { return heir::take_back_core() };
+    if let Ok(device) = Device::open() {
+        // Only the module knows the first request. A thread that has ended needs neither.
+        let _ = if Sysfs::default().mode().follows_jobs() { device.hand_over(0, tid) } else { device.detach(0, tid) };
+    }
+    true
 }
 
 /// Threads that start from now on stay on Linux.
@@ -41,7 +94,9 @@ fn is_followed() -> bool {
 
 /// Whether a thread with this first function belongs on a compute core.
 fn follows(routine: Routine) -> bool {
-    is_followed() && !helpers::contain(routine as *const c_void)
+    let is_planned = || crate::plan().is_some_and(|plan| plan.threads != Threads::Main && !plan.steady);
+    let is_early = || !crate::TRIED.load(Ordering::Relaxed) && !IN_MPI_INIT.load(Ordering::Relaxed) && is_planned();
+    (is_followed() || is_early()) && !helpers::contain(routine as *const c_void)
 }
 
 unsafe extern "C" {
@@ -142,14 +197,34 @@ unsafe extern "C" fn prepare(thread: *mut NewThread) -> Start {
     start
 }
 
+/// A process that is never decoupled may start threads without end, so those that have ended are dropped.
+fn note_early(early: &mut Vec<i32>, tid: i32) {
+    if early.len() == early.capacity() {
+        early.retain(|&tid| Sysfs::default().thread_exists(getpid(), tid));
+    }
+    early.push(tid);
+}
+
 fn decouple_this(bound: Option<CoreList>) {
-    let Some(state) = STATE.get() else { return };
-    let (plan, sysfs) = (&state.plan, Sysfs::default());
     // SAFETY: only returns a number.
     let tid = unsafe { libc::gettid() };
-    match attach(plan, &preferred(&plan.cores, bound.as_ref()), &sysfs) {
+    let early = early();
+    let Some(state) = STATE.get().filter(|_| is_followed()) else {
+        return early.into_iter().for_each(|mut early| note_early(&mut early, tid));
+    };
+    drop(early);
+    let (plan, sysfs) = (&state.plan, Sysfs::default());
+    let cores = preferred(&plan.cores, bound.as_ref());
+    let attached = loop {
+        match attach(state, Target::Caller, &cores, &sysfs) {
+            Err(Error::Busy { .. } | Error::AllBusy(_) | Error::Full { .. } | Error::TooManyThreads { .. })
+                if make_room() => {}
+            result => break result,
+        }
+    };
+    match attached {
         Ok(core) => {
-            affinity::show(bound.as_ref().unwrap_or(&plan.cores), &sysfs);
+            affinity::show(plan, &sysfs);
             if plan.verbose {
                 say(&format!("thread {tid} of {} decoupled onto core {core}", sysfs.process(getpid())));
             }

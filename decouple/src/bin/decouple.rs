@@ -11,18 +11,25 @@ fn main() -> ExitCode {
         Some("trace") => verb(arguments, trace::run),
         Some("dump") => verb(arguments, criu::dump),
         Some("restore") => verb(arguments, criu::restore),
-        _ => tool(arguments, run::run),
+        _ => parse(arguments).map_or_else(|code| code, start),
     }
 }
 
-fn verb<A: clap::Parser>(arguments: Vec<OsString>, run: Run<A>) -> ExitCode {
-    tool(arguments.into_iter().skip(1), run)
+fn start(arguments: run::Arguments) -> ExitCode {
+    let is_awaited = arguments.starts_command();
+    let result = run::run(arguments, &ThisMachine::default());
+    let refusal = result.as_ref().err().filter(|_| is_awaited).map(Error::status);
+    let code = finish("decouple", result);
+    if let Some(status) = refusal {
+        decouple::rank::abort_job(status);
+    }
+    code
 }
 
 type Run<A> = fn(A, &dyn Host) -> Result<u8, Error>;
 
-fn tool<A: clap::Parser>(arguments: impl IntoIterator<Item = OsString>, run: Run<A>) -> ExitCode {
-    match parse(arguments) {
+fn verb<A: clap::Parser>(arguments: Vec<OsString>, run: Run<A>) -> ExitCode {
+    match parse(arguments.into_iter().skip(1)) {
         Ok(arguments) => finish("decouple", run(arguments, &ThisMachine::default())),
         Err(code) => code,
     }

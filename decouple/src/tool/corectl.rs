@@ -85,6 +85,8 @@ enum Verb {
     Turns(turns::Arguments),
     /// Set memory aside for decoupled programs (decouple --memory), or show how much there is
     Memory(memory::Arguments),
+    /// Try a system call, a page fault, a signal, a stop and an unmap on a free compute core
+    SelfTest,
     /// Recouple every decoupled thread and give up every reservation
     Reset {
         /// Say what would be done, and do nothing
@@ -119,6 +121,7 @@ pub fn run(arguments: Arguments, host: &dyn Host) -> Result<u8, Error> {
         Verb::Move(arguments) => partition::run(&arguments, host)?,
         Verb::Turns(arguments) => turns::run(&arguments, sysfs)?,
         Verb::Memory(arguments) => memory::run(&arguments)?,
+        Verb::SelfTest => super::self_test::run(sysfs, &wanted("auto", &sysfs.machine()?, sysfs)?)?,
         Verb::Reset { dry_run } => reset(host, dry_run)?,
     }
     Ok(0)
@@ -137,7 +140,13 @@ fn list(sysfs: &Sysfs, json: bool, free: bool) -> Result<(), Error> {
 
 fn free_cores(machine: &Machine, sysfs: &Sysfs) -> CoreList {
     let free = machine.compute.iter().filter(|core| sysfs.busy(core, None).is_none()).map(|core| core.core);
-    CoreList::new(free.collect()).unwrap_or_default()
+    let free: Vec<u32> = free.collect();
+    let survey = crate::Device::open().ok().and_then(|device| device.survey(0, false).ok()?);
+    // Root may reserve cores outside of its cpuset, and gets them if the cpuset has no compute core.
+    let allowed = survey
+        .filter(|survey| !survey.usable().is_empty())
+        .map(|survey| free.iter().copied().filter(|&core| survey.has(core, crate::abi::CPU_ALLOWED)).collect());
+    CoreList::new(allowed.unwrap_or(free)).unwrap_or_default()
 }
 
 fn show(sysfs: &Sysfs, cores: Option<&str>, json: bool) -> Result<(), Error> {

@@ -4,12 +4,13 @@
 use crate::driver::{Driver, Manner};
 use crate::error::Error;
 use crate::memory::Memory;
+use crate::mode::Mode;
 use crate::place;
 use crate::plan::{self, Mark, Plan, Policy, Threads, When};
 use crate::reservation;
 use crate::state::Sysfs;
 use crate::tool::command::{Command, exec};
-use crate::tool::{outside, system};
+use crate::tool::{outside, system, watch};
 use cores::CoreList;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use std::ffi::{OsStr, OsString};
@@ -21,6 +22,7 @@ use std::path::{Path, PathBuf};
 
 /// Environment variable for libraries that the dynamic linker loads first.
 const PRELOAD: &str = "LD_PRELOAD";
+const SANITIZER: &str = "ASAN_OPTIONS";
 /// Its name when installed, and the one that Cargo gives it in a build folder.
 const LIBRARY: [&str; 2] = ["libdecouple-preload.so", "libdecouple_preload.so"];
 /// The library that takes pipes and Unix sockets past Linux.
@@ -37,14 +39,14 @@ pub struct Order {
     pub manner: Manner,
     pub channels: bool,
     pub verbose: bool,
+    /// See [`Plan`].
+    pub auto: bool,
+    pub follows_work: bool,
+    pub steady: bool,
 }
 
-/// Becomes the command with the preload library in it, which decouples it from inside.
-pub fn preloaded(command: &Command, order: &Order) -> Result<u8, Error> {
-    let mut libraries = vec![library(&LIBRARY)?.into_os_string()];
-    if order.channels {
-        libraries.push(library(&CHANNELS)?.into_os_string());
-    }
+/// Makes the plan, and starts the job's watcher where the driver can follow jobs.
+fn begin(command: &Command, order: &Order, mode: Mode) -> Result<Plan, Error> {
     let plan = Plan {
         pid: nix::unistd::getpid().as_raw(),
         when: order.when,
@@ -56,7 +58,43 @@ pub fn preloaded(command: &Command, order: &Order) -> Result<u8, Error> {
         manner: order.manner,
         mark: mark()?,
         verbose: order.verbose,
+        auto: order.auto,
+        follows_work: order.follows_work,
+        steady: order.steady,
     };
+    if mode.follows_jobs() {
+        watch::start(&plan, &command.path.file_name().unwrap_or_default().to_string_lossy(), &Sysfs::default())?;
+    }
+    Ok(plan)
+}
+
+/// Variables for run-times, which hold unless the user has set them.
+fn defaults(order: &Order, mode: Mode) -> Vec<(&'static str, String)> {
+    let mut defaults = Vec::new();
+    if order.threads != Threads::Main {
+        defaults.push(("OMP_WAIT_POLICY", if order.manner.per_core == 1 { "active" } else { "passive" }.into()));
+        // Under the module the affinity tells the number. GROMACS refuses a variable that contradicts its options.
+        if !mode.is_module() {
+            let threads = order.cores.as_slice().len() * order.manner.per_core as usize;
+            defaults.push(("OMP_NUM_THREADS", threads.to_string()));
+        }
+    }
+    // LLVM's OpenMP binds itself to each CPU to learn the topology, but a decoupled thread stays where it is. The
+    // run-time then reads /proc/cpuinfo, and aborts if its CPUs are offline.
+    if mode.is_module() {
+        defaults.push(("KMP_TOPOLOGY_METHOD", "flat".into()));
+    }
+    defaults
+}
+
+/// Becomes the command with the preload library in it, which decouples it from inside.
+pub fn preloaded(command: &Command, order: &Order) -> Result<u8, Error> {
+    let mut libraries = vec![library(&LIBRARY)?.into_os_string()];
+    if order.channels {
+        libraries.push(library(&CHANNELS)?.into_os_string());
+    }
+    let mode = Mode::running();
+    let plan = begin(command, order, mode)?;
     libraries.extend(std::env::var_os(PRELOAD).filter(|value| !value.is_empty()));
     let preload = libraries.join(OsStr::new(":"));
     let mut changes = vec![(PRELOAD, preload), (plan::VARIABLE, OsString::from(plan.to_string()))];
@@ -65,14 +103,12 @@ pub fn preloaded(command: &Command, order: &Order) -> Result<u8, Error> {
     }
     if order.threads != Threads::Main {
         bind(&order.cores)?;
-        let threads = (order.cores.as_slice().len() * order.manner.per_core as usize).to_string();
-        let waiting = if order.manner.per_core == 1 { "active" } else { "passive" };
-        let openmp = [("OMP_NUM_THREADS", threads.as_str()), ("OMP_WAIT_POLICY", waiting)];
-        // LLVM's OpenMP aborts if /proc/cpuinfo has none of its CPUs, and under the module offline CPUs are missing there.
-        let flat = Sysfs::default().is_module().then_some(("KMP_TOPOLOGY_METHOD", "flat"));
-        let unset = openmp.into_iter().chain(flat).filter(|(name, _)| std::env::var_os(name).is_none());
-        changes.extend(unset.map(|(name, value)| (name, value.into())));
     }
+    let unset = defaults(order, mode).into_iter().filter(|(name, _)| std::env::var_os(name).is_none());
+    changes.extend(unset.map(|(name, value)| (name, value.into())));
+    // gcc's address sanitizer would refuse to start behind the preload library. Later options win.
+    let options = ["verify_asan_link_order=0".into(), std::env::var_os(SANITIZER).unwrap_or_default()];
+    changes.push((SANITIZER, options.join(OsStr::new(":"))));
     Err(exec(command, changes))
 }
 
@@ -126,7 +162,13 @@ pub fn from_outside(command: &Command, order: &Order, driver: &dyn Driver, sysfs
     if order.channels {
         return Err(Error::Usage(format!("--channels needs a program that loads libraries, and {name} loads none")));
     }
+    // Only the watcher needs the mark.
+    let _ = nix::unistd::close(begin(command, order, sysfs.mode())?.mark.fd);
     let child = outside::Child::start(command)?;
+    if order.steady {
+        child.go_on()?;
+        return child.wait();
+    }
     match child.decouple(driver, sysfs, &order.cores, order.reservation) {
         Ok(core) if order.verbose => {
             eprintln!("decouple: {} decoupled onto core {core} at its start", sysfs.process(child.pid()));

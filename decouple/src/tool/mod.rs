@@ -14,9 +14,11 @@ pub mod program;
 pub mod recouple;
 pub mod report;
 pub mod run;
+pub mod self_test;
 pub mod status;
 pub mod trace;
 pub mod turns;
+pub mod watch;
 
 use crate::driver::Driver;
 use crate::error::Error;

@@ -2,6 +2,7 @@
 
 use crate::driver::Driver;
 use crate::error::{Busy, Error};
+use crate::mode::Mode;
 use crate::reservation;
 use crate::state::{Machine, Sysfs};
 use crate::tool::{Host, core_list};
@@ -37,7 +38,11 @@ pub fn run(arguments: &Arguments, host: &dyn Host) -> Result<(), Error> {
     let sysfs = host.sysfs();
     let wanted = core_list(&arguments.cores)?;
     let machine = sysfs.machine()?;
-    let moving = to_move(&machine, &wanted, arguments.to)?;
+    if arguments.to == Role::Compute && sysfs.mode() == Mode::WholeCores {
+        // A core that a job has just left would come online again in a moment.
+        crate::Device::open()?.give_back().map_err(|source| Error::Refused { what: "give cores back", source })?;
+    }
+    let moving = to_move(&machine, sysfs, &wanted, arguments.to)?;
     if !moving.is_empty() {
         let driver = host.driver(None)?;
         match arguments.to {
@@ -54,7 +59,7 @@ pub fn run(arguments: &Arguments, host: &dyn Host) -> Result<(), Error> {
 }
 
 /// The cores that do not have the role yet.
-fn to_move(machine: &Machine, wanted: &CoreList, to: Role) -> Result<CoreList, Error> {
+fn to_move(machine: &Machine, sysfs: &Sysfs, wanted: &CoreList, to: Role) -> Result<CoreList, Error> {
     let mut moving = Vec::new();
     for &core in wanted.as_slice() {
         let service = machine.service.contains(core);
@@ -65,7 +70,8 @@ fn to_move(machine: &Machine, wanted: &CoreList, to: Role) -> Result<CoreList, E
             let why = "it boots the machine and takes the interrupts of devices";
             return Err(Error::Usage(format!("core 0 stays a service core: {why}")));
         }
-        if service != (to == Role::Service) {
+        // Under the module Linux uses a free compute core, until the administrator takes it.
+        if service != (to == Role::Service) || (to == Role::Compute && sysfs.is_online(core)) {
             moving.push(core);
         }
     }

@@ -16,9 +16,21 @@ pub struct Report {
     pub cores: Vec<CoreReport>,
     pub dma_confined: bool,
     pub trust: String,
-    /// Only `decouple status` fills this.
+    /// Only `decouple status` fills the following fields.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub layout: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub interruptions: Vec<Interruption>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cells: Vec<CellReport>,
+}
+
+/// How often Linux has disturbed the thread of a core for one cause.
+#[derive(Debug, Serialize)]
+pub struct Interruption {
+    pub core: u32,
+    pub cause: String,
+    pub count: u64,
 }
 
 #[derive(Debug, Serialize)]
@@ -123,6 +135,8 @@ impl Report {
                 .collect(),
             dma_confined: machine.dma_confined,
             trust: machine.trust.clone(),
+            layout: None,
+            interruptions: Vec::new(),
             cells: Vec::new(),
         }
     }
@@ -277,7 +291,21 @@ pub fn status(report: &Report, before: Option<&Before>) -> String {
         (_, false) => DMA,
         (_, true) => CONFINED,
     };
-    lines(&table) + &shared(report) + &top_syscalls(report) + &cells::lines(&report.cells) + warning
+    lines(&table)
+        + &shared(report)
+        + &top_syscalls(report)
+        + &of_module(report)
+        + &cells::lines(&report.cells)
+        + warning
+}
+
+/// Under the table: the causes of interruptions, and the layout.
+fn of_module(report: &Report) -> String {
+    let causes = report
+        .interruptions
+        .iter()
+        .map(|one| format!("core {}: disturbed {} × by {}\n", one.core, one.count, one.cause));
+    causes.chain(report.layout.iter().map(|layout| format!("layout: {layout}\n"))).collect()
 }
 
 /// Under the table: the threads that take turns on a core.

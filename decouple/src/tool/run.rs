@@ -1,5 +1,6 @@
 //! `decouple COMMAND` and `decouple -p PID`.
 
+use crate::auto::Placer;
 use crate::block::block;
 use crate::driver::{Driver, Manner};
 use crate::error::Error;
@@ -47,8 +48,8 @@ const SLICE_US: u32 = 10_000;
 ///
 /// The main thread leaves Linux's service cores and goes on alone on a compute core; its system calls and faults are
 /// answered by Linux. Programs started by an MPI launcher are decoupled when MPI_Init returns, all others at their
-/// start. An MPI rank gets the core at its place in the list, everybody else the first free one. With --threads the
-/// threads that the program starts get cores, too.
+/// start. A thread gets a free core of its affinity and cpuset; with --cores an MPI rank gets the core at its place in
+/// the list. With --threads the program's other threads get cores, too.
 #[derive(Debug, Parser)]
 #[command(name = "decouple", version, after_help = EXAMPLES)]
 #[command(
@@ -61,7 +62,8 @@ pub struct Arguments {
     /// Decouple this running process instead of starting a command
     #[arg(short, long, value_name = "PID", value_parser = clap::value_parser!(i32).range(1..), conflicts_with = "command")]
     pid: Option<i32>,
-    /// Which threads: main (the default) or all; of a command also a number, with -p TIDs
+    /// Which threads: main or all; of a command also a number, with -p TIDs [default: main, or under the module the
+    /// thread that computes while main waits]
     #[arg(short, long, value_name = "main|all|N|TID,...")]
     threads: Option<String>,
     #[command(flatten)]
@@ -108,9 +110,28 @@ struct WhenArguments {
     /// Decouple the command when MPI_Init returns
     #[arg(long)]
     after_init: bool,
+    /// The same by name; `steady` decouples only while the command computes, and once it is long enough to pay for that
+    #[arg(long = "when", value_name = "now|init|steady", hide_possible_values = true)]
+    moment: Option<Moment>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Moment {
+    Now,
+    Init,
+    Steady,
 }
 
 impl Arguments {
+    /// Whether this process is to become the command, and so perhaps a rank for which others wait.
+    pub fn starts_command(&self) -> bool {
+        self.pid.is_none() && !self.dry_run
+    }
+
+    fn is_steady(&self) -> bool {
+        self.when.moment == Some(Moment::Steady)
+    }
+
     fn manner(&self) -> Manner {
         Manner { local_calls: self.local, per_core: self.per_core, slice_us: self.slice.unwrap_or(SLICE_US) }
     }
@@ -168,6 +189,7 @@ struct Prepared {
     when: When,
     threads: Threads,
     cores: CoreList,
+    auto: bool,
 }
 
 fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) -> Result<u8, Error> {
@@ -187,7 +209,7 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
         },
     };
     if arguments.dry_run {
-        println!("{}", describe(&path, &name, prepared.as_ref()));
+        println!("{}", describe(&path, &name, prepared.as_ref(), arguments.is_steady()));
         return Ok(0);
     }
     let command = Command { path, arguments: arguments.command.clone() };
@@ -202,6 +224,9 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
         manner: arguments.manner(),
         channels: arguments.channels,
         verbose: arguments.verbose,
+        auto: prepared.auto,
+        follows_work: arguments.threads.as_deref() != Some("main") && host.sysfs().mode().follows_jobs(),
+        steady: arguments.is_steady(),
     };
     if let Some(holder) = wish.reservation {
         reservation::leave_behind(host.sysfs(), holder);
@@ -228,14 +253,19 @@ fn prepare(
     wish: &Wish,
     host: &dyn Host,
 ) -> Result<Prepared, Error> {
-    // Only a check: the command opens its own device.
-    host.driver(wish.reservation)?;
+    let driver = host.driver(wish.reservation)?;
+    if wish.per_core > 1 && !host.sysfs().mode().shares_cores() {
+        return Err(Error::Usage("--per-core exists only in boot mode: start one thread for each compute core".into()));
+    }
+    if arguments.is_steady() && !host.sysfs().mode().follows_jobs() {
+        return Err(Error::Usage("--when steady exists only under the module: do without it".into()));
+    }
     if let program::Kind::Never(reason) = kind {
         return Err(Error::Usage(format!("{name} cannot be decoupled, because {reason}")));
     }
     let launch = rank::detect(|name| std::env::var(name).ok())?;
     let when = when(&arguments.when, &launch);
-    if let (program::Kind::Outside(reason), When::AfterInit) = (&kind, when) {
+    if let (program::Kind::Outside(reason), When::AfterInit, false) = (&kind, when, arguments.is_steady()) {
         return Err(Error::Usage(format!(
             "cannot wait for MPI_Init in {name}, because {reason}; use --now to decouple it at its start"
         )));
@@ -254,15 +284,19 @@ fn prepare(
              decouple -p PID --threads all once its threads run"
         )));
     }
-    let machine = host.sysfs().machine()?;
-    let cores = choose(&machine, host.sysfs(), threads, wish, &launch)?;
-    Ok(Prepared { kind, when, threads, cores })
+    let placer = Placer::new(driver.as_ref(), host.sysfs(), launch, wish.reservation).filter(|_| wish.cores.is_none());
+    let cores = match &placer {
+        Some(placer) if threads == Threads::Main => placer.candidates(Target::Caller)?,
+        Some(placer) => placer.block(threads)?,
+        None => choose(&host.sysfs().machine()?, host.sysfs(), threads, wish, &launch)?,
+    };
+    Ok(Prepared { kind, when, threads, cores, auto: placer.is_some() })
 }
 
 fn when(asked: &WhenArguments, launch: &Launch) -> When {
     match launch.mpi {
-        _ if asked.now => When::Now,
-        _ if asked.after_init => When::AfterInit,
+        _ if asked.now || asked.moment == Some(Moment::Now) => When::Now,
+        _ if asked.after_init || asked.moment == Some(Moment::Init) => When::AfterInit,
         true => When::AfterInit,
         false => When::Now,
     }
@@ -305,11 +339,12 @@ fn shared(machine: &Machine, wish: &Wish, launch: &Launch, affinity: Option<&Aff
     })
 }
 
-fn describe(path: &Path, name: &str, prepared: Option<&Prepared>) -> String {
-    let Some(Prepared { kind, when, threads, cores }) = prepared else {
+fn describe(path: &Path, name: &str, prepared: Option<&Prepared>, steady: bool) -> String {
+    let Some(Prepared { kind, when, threads, cores, .. }) = prepared else {
         return format!("would run {} undecoupled", path.display());
     };
     let moment = match (when, kind) {
+        _ if steady => "while it computes steadily".to_string(),
         (When::AfterInit, _) => "when MPI_Init returns".to_string(),
         (When::Now, program::Kind::Preload) => "before main".to_string(),
         (When::Now, program::Kind::Outside(reason) | program::Kind::Never(reason)) => {
@@ -354,6 +389,9 @@ fn attach_threads(arguments: &Arguments, pid: i32, wish: &Wish, host: &dyn Host)
     }
     let mut done: Vec<Target> = Vec::new();
     for target in threads {
+        if wish.cores.is_none() {
+            pool = crate::auto::nearest_first(driver.as_ref(), sysfs, target, &pool);
+        }
         if arguments.dry_run {
             place::require_free(&machine, sysfs, &pool, wish.reservation)?;
             println!("would decouple {} of {} onto the first free core of {pool}", name(target), sysfs.process(pid));

@@ -141,7 +141,7 @@ fn a_command_that_cannot_run_has_its_own_status() {
 
 #[test]
 fn the_moment_follows_the_launcher_unless_it_is_said() {
-    let asked = |now, after_init| WhenArguments { now, after_init };
+    let asked = |now, after_init| WhenArguments { now, after_init, moment: None };
     let mpi = Launch { mpi: true, ..Launch::default() };
     assert_eq!(when(&asked(false, false), &mpi), When::AfterInit);
     assert_eq!(when(&asked(false, false), &Launch::default()), When::Now);

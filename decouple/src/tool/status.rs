@@ -3,7 +3,7 @@
 use crate::error::Error;
 use crate::tool::Host;
 use crate::tool::cells::{self, CellReport};
-use crate::tool::report::{Before, Report, now_ns, status};
+use crate::tool::report::{Before, Interruption, Report, now_ns, status};
 use clap::Parser;
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -31,7 +31,7 @@ pub fn run(arguments: Arguments, host: &dyn Host) -> Result<u8, Error> {
     let period = arguments.watch.map(seconds).transpose()?;
     host.driver(None)?;
     let mut out = std::io::stdout();
-    let read = || Ok::<_, Error>(Report { cells: read_cells()?, ..Report::new(&host.sysfs().machine()?, now_ns()) });
+    let read = || read_report(host.sysfs());
     let mut report = read()?;
     let mut moment = Instant::now();
     let mut text = print(&arguments, &report, None);
@@ -49,6 +49,15 @@ pub fn run(arguments: Arguments, host: &dyn Host) -> Result<u8, Error> {
         text = print(&arguments, &now, Some(&Before { report: &report, elapsed }));
         report = now;
     }
+}
+
+fn read_report(sysfs: &crate::Sysfs) -> Result<Report, Error> {
+    let report = Report::new(&sysfs.machine()?, now_ns());
+    let of_core = |&core: &u32| {
+        sysfs.interruptions(core).into_iter().map(move |(cause, count)| Interruption { core, cause, count })
+    };
+    let interruptions = report.compute_cores.iter().flat_map(of_core).collect();
+    Ok(Report { cells: read_cells()?, layout: sysfs.layout(), interruptions, ..report })
 }
 
 fn read_cells() -> Result<Vec<CellReport>, Error> {

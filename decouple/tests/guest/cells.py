@@ -1,5 +1,6 @@
 """cells.py WORKER STEPS: random changes of cells in which programs compute. Each change is checked."""
 
+import atexit
 import json
 import random
 import subprocess
@@ -26,10 +27,19 @@ def listed() -> dict[str, Any]:
     }
 
 
+def is_program(pid: int) -> bool:
+    """The watcher of a command is in its cell, too, and may end at any time."""
+    try:
+        return Path(f"/proc/{pid}/cmdline").read_bytes().startswith(sys.argv[1].encode())
+    except OSError:
+        return False
+
+
 def check(cells: dict[str, Any], workers: dict[str, subprocess.Popen[bytes]]) -> None:
     assert {folder.stem for folder in CGROUPS.glob("*.cell")} == set(cells)
     for name, it in cells.items():
         processes = [int(pid) for pid in (CGROUPS / f"{name}.cell/cgroup.procs").read_text().split()]
+        processes = list(filter(is_program, processes))
         assert processes == ([workers[name].pid] if name in workers else []), it
         assert (it["decoupled_threads"], it["trouble"]) == (len(processes), None), it
         assert (CGROUPS / f"{name}.cell/memory.max").read_text() == f"{it['limits']['memory']}\n", it
@@ -54,6 +64,8 @@ def main(worker: str, steps: int) -> None:
         options = {"create": size + dice.choice(TIMES), "resize": size, "delete": ["--force"]}.get(verb, [])
         if cell(verb, name, *options) and verb == "create":
             workers[name] = subprocess.Popen(["cell", "run", name, "--", "decouple", worker], stdout=subprocess.PIPE)
+            # After a failed check a worker would keep the caller's pipe open.
+            atexit.register(workers[name].kill)
             output = workers[name].stdout
             assert output is not None and output.readline() == b"ready\n"
         elif verb == "delete" and name in workers:

@@ -3,9 +3,7 @@
 
 cpus=/sys/devices/system/cpu
 # Under the module Linux uses free compute cores, until the administrator takes them.
-is_port || for core in 1 2; do
-	corectl move $core --to service && corectl move $core --to compute
-done >/dev/null
+is_port || corectl move 1-2 --to compute >/dev/null
 is 'every core is a CPU' '0-2 0-2 0' "$(cat $cpus/possible $cpus/present $cpus/online | tr '\n' ' ' | sed 's/ $//')"
 is 'programs use what is online' 1 "$(nproc)"
 if is_port; then

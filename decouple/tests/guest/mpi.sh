@@ -3,8 +3,10 @@
 
 run mpirun -n 2 decouple "$BIN/mpi_hello"
 is 'two ranks: status' 0 $status
-has 'rank 0 is decoupled after MPI_Init' 'rank 0 of 2: before 0 after 1 sum 2' "$said"
-has 'rank 1 is decoupled after MPI_Init' 'rank 1 of 2: before 0 after 2 sum 2' "$said"
+# Open MPI binds the ranks to the CPUs 0 and 1. The module follows every binding, and boot mode only one that was asked for.
+if is_port; then first=1 second=2; else first=2 second=1; fi
+has 'rank 0 is decoupled after MPI_Init' "rank 0 of 2: before 0 after $first sum 2" "$said"
+has 'rank 1 is decoupled after MPI_Init' "rank 1 of 2: before 0 after $second sum 2" "$said"
 has 'rank 0 is back on Linux after MPI_Finalize' 'rank 0 ends on 0' "$said"
 has 'and so is rank 1' 'rank 1 ends on 0' "$said"
 is_port || is 'Linux has the cores again when mpirun ends' 0-2 "$(cat /sys/devices/system/cpu/online)"
@@ -16,10 +18,10 @@ has 'the order of the list counts' 'rank 0 of 2: before 0 after 2 sum 2' "$said"
 run mpirun -n 2 --map-by core --bind-to core decouple "$BIN/mpi_hello"
 has 'a binding that was asked for is followed' 'rank 1 of 2: before 0 after 1 sum 2' "$said"
 has 'who is bound to a service core takes the last one' 'rank 0 of 2: before 0 after 2 sum 2' "$said"
-run mpirun -n 1 decouple --now "$BIN/mpi_hello"
+run mpirun --bind-to none -n 1 decouple --now "$BIN/mpi_hello"
 has 'decoupled at once' 'rank 0 of 1: before 1 after 1 sum 1' "$said"
 has 'and to the end' 'rank 0 ends on 1' "$said"
-run mpirun -n 1 decouple sh -c "'$BIN/mpi_hello'; exit \$?"
+run mpirun --bind-to none -n 1 decouple sh -c "'$BIN/mpi_hello'; exit \$?"
 has 'MPI in a child of a script' 'rank 0 of 1: before 0 after 1 sum 1' "$said"
 is 'MPI in a child of a script: status' 0 $status
 run mpirun -n 1 decouple python3 -c "import ctypes; print(ctypes.CDLL('$BIN/mpi_plugin.so').run())"

@@ -41,7 +41,7 @@ for what in 'exit of a thread on core 0' cancellation 'robust mutex' 'inheriting
 	has "one thread on Linux and one decoupled: $what" "$what" "$said"
 done
 
-run env OMP_NUM_THREADS=1 mpirun -n 2 decouple -t all "$BIN/mpi_hello"
+run env OMP_NUM_THREADS=1 mpirun --bind-to none -n 2 decouple -t all "$BIN/mpi_hello"
 has 'ranks share the cores' 'rank 1 of 2: before 0 after 2 sum 2' "$said"
 refused_job 'too few cores for the threads of all ranks' 'local MPI rank 1 of 2 needs 2 compute cores' \
 	env OMP_NUM_THREADS=2 mpirun -n 2 decouple -t all

@@ -54,32 +54,31 @@ fn run(args: &Args) -> Result<()> {
     // barrier for ever.
     let pinned = SpinBarrier::new(threads);
     let failed = AtomicBool::new(false);
+    let measure_as = |rank: u8| {
+        let placed = work.cpu_of(usize::from(rank)).and_then(|cpu| cpu.map_or(Ok(()), pin));
+        failed.fetch_or(placed.is_err(), Ordering::SeqCst);
+        pinned.wait();
+        placed?;
+        if failed.load(Ordering::SeqCst) {
+            return Ok(None); // another thread has the error
+        }
+        let plan = Plan {
+            rank,
+            run: work.run_id,
+            mode: args.mode,
+            samples: work.samples as usize,
+            warmup: work.warmup,
+            iterations,
+        };
+        let measured = measure(&plan, || barrier.wait());
+        Ok(Some(Part::new(measured, Placement::of_this_thread())))
+    };
     let parts: Vec<Result<Option<Part>>> = std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..args.threads)
-            .map(|rank| {
-                let (barrier, pinned, failed) = (&barrier, &pinned, &failed);
-                scope.spawn(move || {
-                    let placed = work.cpu_of(usize::from(rank)).and_then(|cpu| cpu.map_or(Ok(()), pin));
-                    failed.fetch_or(placed.is_err(), Ordering::SeqCst);
-                    pinned.wait();
-                    placed?;
-                    if failed.load(Ordering::SeqCst) {
-                        return Ok(None); // another thread has the error
-                    }
-                    let plan = Plan {
-                        rank,
-                        run: work.run_id,
-                        mode: args.mode,
-                        samples: work.samples as usize,
-                        warmup: work.warmup,
-                        iterations,
-                    };
-                    let measured = measure(&plan, || barrier.wait());
-                    Ok(Some(Part::new(measured, Placement::of_this_thread())))
-                })
-            })
-            .collect();
-        threads.into_iter().map(|t| t.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
+        let others: Vec<_> = (1..args.threads).map(|rank| scope.spawn(move || measure_as(rank))).collect();
+        // The main thread measures, too: it is the one that a plain `decouple fwq` gives a core.
+        let first = measure_as(0);
+        let others = others.into_iter().map(|t| t.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        std::iter::once(first).chain(others).collect()
     });
     let parts: Result<Vec<Part>> = parts.into_iter().filter_map(Result::transpose).collect();
     let recording = Recording::assemble(
@@ -97,7 +96,7 @@ fn run(args: &Args) -> Result<()> {
         parts?,
     )?;
     work.outputs.write(&recording)?;
-    print!("{}", recording.summary_text());
+    fwq::formats::print(&recording.summary_text())?;
     Ok(())
 }
 

@@ -1,0 +1,98 @@
+use super::*;
+use crate::abi::{CPU_LAST, CPU_TAKEN, Cpu};
+
+/// Two sockets with three cores of two CPUs each. The CPUs 0 and 1 are Linux's, and the thread ran on `last`.
+fn server(bound: &str, last: u32) -> Vec<Cpu> {
+    let bound: CoreList = bound.parse().unwrap();
+    let cpu = |number: u32| Cpu {
+        flags: CPU_ALLOWED
+            | if number < 2 { CPU_SERVICE } else { CPU_COMPUTE }
+            | if bound.contains(number) { CPU_BOUND } else { 0 }
+            | if number == last { CPU_LAST } else { 0 },
+        max_khz: 3_000_000,
+        first_sibling: number & !1,
+        linux_cpu: number,
+        package: number / 6,
+        node: number / 6,
+        others: 0,
+    };
+    (0..12).map(cpu).collect()
+}
+
+fn order(cpus: Vec<Cpu>) -> Vec<u32> {
+    let survey = Survey::new(cpus);
+    survey.best_first(&survey.bound(), 0)
+}
+
+fn block(bound: &str, rank: u32, told: Option<usize>) -> Result<String, Error> {
+    let survey = Survey::new(server(bound, 0));
+    let local = LocalRank { rank, of: Some(2) };
+    block_of_rank(&survey, &survey.usable(), local, told, true).map(|cores| cores.to_string())
+}
+
+#[test]
+fn whole_cores_of_the_own_node_come_first_and_the_last_core_of_a_package_late() {
+    assert_eq!(order(server("0-11", 0))[..6], [2, 4, 6, 8, 10, 3]);
+    assert_eq!(order(server("0-11", 7))[..6], [6, 8, 2, 4, 10, 7]);
+}
+
+#[test]
+fn slow_cores_and_the_siblings_of_busy_ones_are_avoided() {
+    let mut cpus = server("0-11", 0);
+    cpus[3].flags |= CPU_TAKEN;
+    cpus[4].max_khz = 2_000_000;
+    assert_eq!(order(cpus)[..4], [6, 8, 10, 4]);
+}
+
+#[test]
+fn a_cpuset_and_an_affinity_both_narrow_the_choice() {
+    let mut cpus = server("4-9", 0);
+    (6..8).for_each(|cpu| cpus[cpu].flags &= !CPU_ALLOWED);
+    assert_eq!(order(cpus), [4, 8, 5, 9]);
+}
+
+#[test]
+fn a_rank_on_a_service_core_stays_on_its_node_but_leaves_other_ranks_their_cores() {
+    let first = |claimed: std::ops::Range<usize>| {
+        let mut cpus = server("0-1", 0);
+        claimed.for_each(|cpu| cpus[cpu].others = 2);
+        let survey = Survey::new(cpus);
+        survey.best_from_end(&survey.usable())[0]
+    };
+    assert_eq!([first(6..8), first(4..6), first(2..6)], [4, 2, 8]);
+}
+
+#[test]
+fn in_the_sibling_layout_a_thread_stays_on_its_physical_core() {
+    let mut cpus = server("0-11", 5);
+    for (number, cpu) in cpus.iter_mut().enumerate() {
+        cpu.flags = cpu.flags & !(CPU_SERVICE | CPU_COMPUTE) | [CPU_SERVICE, CPU_COMPUTE][number % 2];
+        cpu.linux_cpu = cpu.first_sibling;
+    }
+    assert_eq!(Survey::new(cpus.clone()).empties_package(11), None);
+    assert_eq!(order(cpus)[0], 5);
+}
+
+#[test]
+fn the_last_core_of_a_package_is_noticed() {
+    let mut cpus = server("0-11", 0);
+    cpus[6].flags |= CPU_TAKEN;
+    assert_eq!(Survey::new(cpus.clone()).empties_package(10), None);
+    cpus[9].flags |= CPU_TAKEN;
+    assert_eq!(Survey::new(cpus).empties_package(10), Some(1));
+}
+
+#[test]
+fn the_threads_of_a_rank_get_its_binding() {
+    assert_eq!(block("6-9", 1, None).unwrap(), "6-9");
+    assert_eq!(block("6-9", 1, Some(2)).unwrap(), "6,8");
+    assert_eq!(block("0-3", 0, Some(3)).unwrap(), "2-4", "another core stands in for Linux's");
+}
+
+#[test]
+fn ranks_without_a_binding_or_with_more_threads_than_it_has_share_the_job() {
+    assert_eq!(block("0-11", 1, Some(2)).unwrap(), "6,8");
+    assert_eq!(block("0-11", 1, None).unwrap(), "7-11");
+    assert_eq!(block("2-3", 1, Some(4)).unwrap(), "6-9");
+    assert!(matches!(block("2-3", 1, Some(6)), Err(Error::TooManyRankThreads { .. })));
+}
