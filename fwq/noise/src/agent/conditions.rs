@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use decouple::mode::Mode;
+
 use crate::options::Against;
 use crate::proc::text;
 
@@ -12,7 +14,7 @@ pub fn for_benchmark(allowed: &BTreeSet<u32>, measured: &[u32], against: Against
         let reason = if allowed.len() == 1 { "Only one CPU is allowed" } else { "All allowed CPUs are measured" };
         format!("{reason}, so other work may have to interrupt a rank. Leave a CPU free.")
     });
-    let booted = (against == Against::Decoupled && !decouple::Sysfs::default().is_module())
+    let booted = (against == Against::Decoupled && Mode::running() == Mode::Boot)
         .then(|| "In boot mode Linux is measured on its service cores, and decoupled ranks on other cores.".into());
     [unstable_clock(root), quota(root), crowded, booted].into_iter().flatten().collect()
 }

@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use cores::CoreList;
+use decouple::auto::Placer;
 use decouple::place::{Affinity, candidates};
+use decouple::rank::Launch;
 use decouple::{Device, Sysfs, Target};
 use fwq::engine::{Measured, Mode, Plan, SpinBarrier, measure};
 
@@ -106,9 +108,14 @@ impl Round<'_> {
     /// In a decoupled round, moves the calling thread to the compute core that belongs to its CPU.
     fn decouple(&self, cpu: u32) -> Result<Option<u32>> {
         let Some((device, machine)) = &self.driver else { return Ok(None) };
+        let sysfs = Sysfs::default();
+        // The thread is bound already, so the launcher's rank must not choose another core.
+        if let Some(placer) = Placer::new(*device, &sysfs, Launch::default(), None) {
+            return Ok(Some(placer.attach(Target::Caller, &CoreList::default())?.core));
+        }
         let affinity = Affinity { cores: CoreList::new(vec![cpu])?, of_rank: true };
         let cores = candidates(machine, None, None, Some(&affinity), None)?;
-        Ok(Some(decouple::attach(*device, &Sysfs::default(), Target::Caller, &cores, None)?))
+        Ok(Some(decouple::attach(*device, &sysfs, Target::Caller, &cores, None)?))
     }
 
     fn start_sync_counted(&self, index: usize) -> (Run, Profile) {
