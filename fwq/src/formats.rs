@@ -34,6 +34,15 @@ pub struct Outputs {
     pub json: Option<PathBuf>,
 }
 
+/// Writes to standard output, where `print!` would panic on a full disk.
+///
+/// # Errors
+/// [`Error::File`].
+pub fn print(text: &str) -> Result<()> {
+    std::io::Write::write_all(&mut std::io::stdout(), text.as_bytes())
+        .map_err(|e| Error::file("standard output".as_ref(), e))
+}
+
 impl Outputs {
     /// Checks before the measurement that the results can be written.
     ///
@@ -60,6 +69,12 @@ impl Outputs {
     /// # Errors
     /// [`Error::File`] with the file that could not be written.
     pub fn write(&self, recording: &Recording) -> Result<()> {
+        if recording.program.contains('/') {
+            return Err(Error::Usage(format!(
+                "the recording's program {:?} cannot begin a file name: remove the slash",
+                recording.program
+            )));
+        }
         for rank in &recording.ranks {
             let file = |set: &str, ending: &str| {
                 self.out.join(format!("{}{set}_{}_{ending}.dat", recording.program, rank.rank))

@@ -176,6 +176,25 @@ fn a_command_that_hangs_is_ended_and_its_processes_are_told() {
 }
 
 #[test]
+fn converted_files_keep_their_ranks_and_bad_ones_get_a_message() {
+    let dir = tempfile::tempdir().unwrap();
+    let at = |name: &str| dir.path().join(name);
+    for rank in 0..12 {
+        fs::write(at(&format!("fwq_{rank}_times.dat")), format!("\u{feff}{}\r\n\r\n", 100 + rank)).unwrap();
+    }
+    let errors = |args: &str| {
+        let words = ["-c", &format!("\"$0\" convert {args}"), env!("CARGO_BIN_EXE_fwq")];
+        String::from_utf8(Command::new("sh").args(words).current_dir(&dir).output().unwrap().stderr).unwrap()
+    };
+    assert_eq!(errors("fwq_*_times.dat --mhz 1 --json r.JSON"), "");
+    assert_eq!(fs::read_to_string(at("foreign_11_times.dat")).unwrap(), "111\n");
+    assert!(errors("r.JSON >/dev/full").contains("standard output"));
+    assert!(errors("/dev/null --mhz 1").contains("line 1"));
+    fs::write(at("r.json"), fs::read_to_string(at("r.JSON")).unwrap().replace("foreign", "../x")).unwrap();
+    assert!(errors("r.json -o sub").contains("remove the slash") && !at("x_0_times.dat").exists());
+}
+
+#[test]
 fn a_recording_is_converted_and_llnls_own_files_are_read() {
     let dir = tempfile::tempdir().unwrap();
     let first =

@@ -276,7 +276,7 @@ fn run<C: Communicator>(args: &Args, world: &C) -> Result<()> {
             parts,
         )?;
         work.outputs.write(&recording)?;
-        print!("{}", recording.summary_text());
+        fwq::formats::print(&recording.summary_text())?;
         Ok(())
     });
     agree(world, outcome)

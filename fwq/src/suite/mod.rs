@@ -173,7 +173,7 @@ pub fn run(options: &Options) -> Result<()> {
         room,
     };
     let measured = measure::all(&plan)?;
-    print!("{}", table::text(&measured, room));
+    crate::formats::print(&table::text(&measured, room))?;
     if let Some(path) = &options.csv {
         write(path, &table::csv(&measured))?;
     }
