@@ -26,6 +26,7 @@ pub const COMPARISON: Format = Format { format: "tacet-comparison", version: 1 }
 pub const PROGRAMS: Format = Format { format: "tacet-programs", version: 1 };
 pub const IMBALANCE: Format = Format { format: "tacet-imbalance", version: 1 };
 pub const BENCH: Format = Format { format: "tacet-bench", version: 1 };
+pub const SCALE: Format = Format { format: "tacet-scale", version: 1 };
 pub const NODES: Format = Format { format: "tacet-nodes", version: 1 };
 pub const NOISE: Format = Format { format: "tacet-noise", version: 1 };
 

@@ -126,6 +126,7 @@ pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
         (packages, setup::FOR_PACKAGES),
         (matches!(&arguments.verb, Verb::Test(options) if options.wants_coccinelle()), setup::FOR_COCCINELLE),
         (matches!(&arguments.verb, Verb::Test(options) if options.wants_own_qemu()), setup::FOR_QEMU),
+        (matches!(&arguments.verb, Verb::Bench(options) if options.wants_own_qemu()), setup::FOR_QEMU),
     ];
     let mut lists: Vec<_> = lists.into_iter().filter(|(wanted, _)| *wanted).map(|(_, list)| list).collect();
     // A Debian package has told apt what it always needs.

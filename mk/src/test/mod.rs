@@ -41,8 +41,10 @@ mod output;
 mod packages;
 mod program;
 mod released;
+mod scale;
 mod serial;
 mod session;
+mod site;
 #[cfg(test)]
 mod size;
 mod smp;
@@ -202,7 +204,7 @@ impl Arguments {
 
     /// Whether a QEMU is to be built.
     pub fn wants_own_qemu(&self) -> bool {
-        self.runs_any(&[Suite::Broadcast])
+        self.tier() == Tier::All && self.runs_any(&[Suite::Broadcast, Suite::Site, Suite::Scale])
     }
 }
 
@@ -272,6 +274,12 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
                     module.cells(options.changes, &mut tally)?;
                 }
             }
+            Suite::Site => {
+                let builder = builder.with_series(options.kernel.unwrap_or_default());
+                let is_whole = options.tier() == Tier::All;
+                site::Site { builder, guarded: options.guarded, is_whole, filter }.run(&mut tally)?;
+            }
+            Suite::Scale => scale::run(builder, &mut tally)?,
             Suite::Guard => options.kernels().try_for_each(|series| guard::run(builder, series, filter, &mut tally))?,
             Suite::Broadcast => {
                 options.kernels().try_for_each(|series| broadcast::run(builder, series, filter, &mut tally))?;

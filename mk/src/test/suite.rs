@@ -69,6 +69,11 @@ pub enum Suite {
     /// the microkernel's tests of user mode, programs in all modes, the commands, and cells. See
     /// --kernel, --launches, --changes and --guarded
     Module,
+    /// The module under systemd: limits, bindings, wrappers and both layouts. By name or with --all also real MPI
+    /// libraries, Apptainer and Slurm, and all on AMD's SYSRET. NAME is limits, layouts or software
+    Site,
+    /// The cost of a job of eight ranks in both layouts, in parallel virtual time
+    Scale,
     /// Stray accesses of Linux and of a device meet the guard, by SVM and on Bochs by VMX. See
     /// --kernel
     Guard,
@@ -89,7 +94,9 @@ impl Suite {
     fn tier(self) -> Tier {
         match self {
             Self::Lint | Self::Host => Tier::Quick,
-            Self::Gossip | Self::Kernel | Self::Input | Self::Basic | Self::Module | Self::Noise => Tier::Default,
+            Self::Gossip | Self::Kernel | Self::Input | Self::Basic | Self::Module | Self::Site | Self::Noise => {
+                Tier::Default
+            }
             _ => Tier::All,
         }
     }

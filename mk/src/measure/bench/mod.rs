@@ -8,6 +8,7 @@ mod earlier;
 mod imbalance;
 pub mod kernel;
 mod linux;
+pub mod scale;
 mod trace;
 
 use crate::build::Builder;
@@ -77,6 +78,8 @@ pub enum Suite {
     Cells(cells::Arguments),
     /// Machines with hundreds of cores: their boot, a derivation, and `decouple status`
     Cores(cores::Arguments),
+    /// A rank on each of 2 to 64 cores, in parallel virtual time: Linux, tuned Linux and both layouts of the module
+    Scale(scale::Arguments),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -124,12 +127,17 @@ pub struct Bench<'a> {
 const SYSTEMS: [System; 3] = [System::Vendor, System::TacetDecoupled, System::VendorDecoupled];
 
 impl Arguments {
+    /// Whether a QEMU is to be built.
+    pub fn wants_own_qemu(&self) -> bool {
+        matches!(self.suite, Some(Suite::Scale(_)))
+    }
+
     /// Refuses options that are wrong, before anything is built.
     pub fn check(&self) -> Result<()> {
         match &self.suite {
             Some(Suite::Apps(options)) => return options.check(),
             Some(Suite::Imbalance(options)) => return options.check(),
-            Some(Suite::Cells(_) | Suite::Cores(_)) => return Ok(()),
+            Some(Suite::Cells(_) | Suite::Cores(_) | Suite::Scale(_)) => return Ok(()),
             None => {}
         }
         if self.part == Some(Part::Kernel) && self.split != (Split { cores: 2, service: Service::first(1) }) {
@@ -149,6 +157,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         Some(Suite::Apps(options)) => return apps::run(builder, options),
         Some(Suite::Imbalance(options)) => return imbalance::run(builder, options),
         Some(Suite::Cells(options)) => return cells::run(builder, options),
+        Some(Suite::Scale(options)) => return scale::run(builder, options),
         Some(Suite::Cores(options)) => return cores::run(builder, options),
         None => {}
     }

@@ -1,0 +1,12 @@
+#!/bin/sh
+# Puts the scripts and programs of the suite into a directory: build.sh DIRECTORY
+set -e
+out=$1
+cd "$(dirname "$0")"
+mkdir -p "$out/cases"
+cp lib.sh limits.sh layouts.sh software.sh "$out"
+for source in cases/*.c bind-race.c stack-selector.c; do
+	gcc -O1 -pthread -o "$out/${source%.c}" "$source"
+done
+gcc -O1 -fopenmp -o "$out/where" where.c
+mpicc -O1 -fopenmp -DWITH_MPI -o "$out/where-mpi" where.c

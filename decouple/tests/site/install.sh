@@ -1,0 +1,11 @@
+#!/bin/sh
+# Makes software.ext4 in the current directory: packages from conda-forge, for a machine that mounts it on /opt/site.
+set -e
+for package in openmpi=5 mpich=4 impi_rt apptainer; do
+	name=${package%=*}
+	micromamba create -qy --override-channels -c conda-forge -p "$PWD/site/$name" --relocate-prefix "/opt/site/$name" "$package"
+done
+/sbin/mke2fs -q -t ext4 -d site software.ext4 3G
+# Intel MPI runs programs that are built with MPICH.
+mv site/mpich mpich
+rm -rf site

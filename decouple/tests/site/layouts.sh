@@ -1,0 +1,62 @@
+#!/bin/bash
+# Both layouts on two sockets with two cores each. The CPUs 2n and 2n + 1 are siblings.
+# shellcheck source=decouple/tests/site/lib.sh
+. ./lib.sh
+
+whole_cores_first() { settled && spin 2 && runs_on 4 decouple ./where; }
+sibling_is_told() { spin 2 && says 'SMT sibling of core 2' taskset -c 2-3 decouple true; }
+last_core_is_told() { spin 4 && says 'last one in socket 1' taskset -c 6 decouple true; }
+
+siblings_on() { on --siblings --accept-smt-risk && online 0,2,4,6 && [ "$(<$driver/cores)" = 1,3,5,7 ]; }
+
+sees_own_cpu() {
+	gets 5 taskset -c 4 decouple ./where && grep -x '0 5 4' /run/out &&
+		run taskset -c 2,4 decouple python3 -c 'import os; assert os.sched_getaffinity(0) == {2, 4}'
+}
+
+switches() { sed -n 's/^voluntary_ctxt_switches:\s*//p' "/proc/$1/status"; }
+
+sleeps_for_a_second() {
+	local before
+	before=$(switches "$1") && sleep 1 && [ "$(switches "$1")" = "$before" ]
+}
+
+context_sleeps() { spin 3 && soon sleeps_for_a_second $! && looks_busy 2; }
+stays_offline() { spin 3 && ! echo 1 >$cpus/cpu3/online && has_thread 3; }
+
+shared_binding() {
+	runs_on '3 [157]|[157] 3' mpirun --bind-to none -n 2 taskset -c 2 decouple ./where-mpi && grep 'binding to CPU 2' /run/err
+}
+
+former_state() {
+	taskset -c 3 sleep 600 &
+	soon grep -q 'list:.3$' /proc/$!/status && siblings_on && tacet off && online 0-7 && grep 'list:.3$' /proc/$!/status
+}
+
+without_smt() {
+	echo off >$cpus/smt/control && is_refused accept-smt-risk tacet on --module decouple.ko --siblings && siblings_on &&
+		decouple status | grep 'layout: siblings; ' && grep 1 $cpus/smt/active && tacet off &&
+		online 0,2,4,6 && grep 0 $cpus/smt/active && echo on >$cpus/smt/control && online 0-7
+}
+
+check 'tacet check recommends the sibling layout' eval 'tacet check | grep "use tacet on --siblings"'
+ONLY='' check 'whole cores: tacet on' on
+check 'whole cores: --map-by socket gives two sockets' gets '2 4' mpirun -n 2 --map-by socket decouple ./where-mpi
+check 'whole cores: a free core comes before a sibling' whole_cores_first
+check 'whole cores: a sibling comes with a warning' sibling_is_told
+check "whole cores: so does a socket's last core" last_core_is_told
+ONLY='' check 'whole cores: tacet off' tacet off
+
+ONLY='' check 'siblings: Linux keeps the first CPU of each core' siblings_on
+check "siblings: Linux's defences for SMT stay on" grep 1 $cpus/smt/active
+check 'siblings: a rank on every core' gets '1 3 5 7' mpirun -n 4 --map-by core --bind-to core decouple ./where-mpi
+check 'siblings: -t all' gets '5 7' env -u OMP_NUM_THREADS taskset -c 4,6 decouple -t all ./where
+check "siblings: a cpuset has its CPUs' siblings" limited cpuset.cpus 6 gets 7 decouple ./where
+check 'siblings: a program sees the CPU and the affinity that it had' sees_own_cpu
+check 'siblings: the context sleeps, and its CPU looks busy' context_sleeps
+check 'siblings: a CPU with a thread does not come online' stays_offline
+check 'siblings: of two ranks on one core none is lost' shared_binding
+ONLY='' check 'siblings: tacet off' tacet off
+check 'siblings: tacet off restores CPUs and masks' former_state
+check 'siblings: with SMT off the administrator must agree' without_smt
+check 'the log has no complaint' log_is_clean

@@ -1,0 +1,86 @@
+# shellcheck shell=bash
+# Functions of the scripts that run on a machine like a site's. Each check prints `ok NAME` or `not ok NAME`.
+driver=/sys/kernel/decouple
+cpus=/sys/devices/system/cpu
+export HOME=/root OMP_NUM_THREADS=1 OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
+# The machine boots with one CPU, because QEMU can fail when Linux patches its code before stale.ko is loaded.
+for file in "$cpus"/cpu[1-9]*/online; do echo 1 >"$file"; done
+# The image's aids. Its copy of the topology is not made either, because the module is loaded after the boot.
+sed -i '/oversubscribe/d' /etc/openmpi/openmpi-mca-params.conf
+rm -f /usr/lib/systemd/system-environment-generators/50-tacet
+
+# check NAME COMMAND...: with ONLY set, only if the name matches that pattern.
+check() {
+	local name=$1
+	shift
+	[[ $name =~ ${ONLY-} ]] || return 0
+	echo "progress: $name" >/dev/console
+	if (trap 'jobs -p | xargs -r kill; wait' EXIT && "$@") >/run/said 2>&1; then
+		echo "ok $name"
+	else
+		tail -n 15 /run/said | sed 's/^/# /'
+		echo "not ok $name"
+	fi
+}
+
+# Repeats a command until it succeeds, for two minutes at most.
+soon() {
+	local end=$((SECONDS + 120))
+	until "$@"; do
+		((SECONDS < end)) || return
+		sleep 0.2
+	done
+}
+
+on() { tacet on --module decouple.ko ${GUARD:+"$GUARD"} "$@" && echo 300 >/sys/module/decouple/parameters/keep_ms; }
+online() { [ "$(<$cpus/online)" = "$1" ]; }
+has_thread() { [ "$(<"$driver/core$1/tid")" != 0 ]; }
+log_is_clean() { ! dmesg | grep -E -A 12 -m 1 'BUG|WARNING:.* at |Oops|no kprobe on'; }
+
+# Waits until Linux has all CPUs that it has between jobs.
+settled() { grep -q siblings $driver/layout || soon online "$(<$cpus/present)"; }
+
+# Runs a command with a time limit. Its output is in /run/out and /run/err.
+run() {
+	local status=0
+	timeout -k 10 600 "$@" </dev/null >/run/out 2>/run/err || status=$?
+	cat /run/out /run/err
+	return $status
+}
+
+# runs_on PATTERN COMMAND...: the cores that the threads of `where` print, by rank and core, match the pattern.
+runs_on() {
+	local pattern=$1
+	shift
+	run "$@" && [[ $(grep -E '^[0-9]+ [0-9L]' /run/out | sort -n | cut -d ' ' -f 2 | xargs) =~ ^($pattern)$ ]]
+}
+
+# The same on a machine without other jobs, and without a word of decouple.
+gets() { settled && runs_on "$@" && ! grep decouple: /run/err; }
+
+says() { run "${@:2}" && grep -qe "$1" /run/err; }
+
+is_refused() {
+	run "${@:2}"
+	# A launcher that waits for ever meets the time limit.
+	[[ ! $? =~ ^(0|124|137)$ ]] && grep -qe "$1" /run/err
+}
+
+# spin CORE: a process computes there until the check ends.
+spin() {
+	decouple -c "$1" sh -c 'while :; do :; done' &
+	soon has_thread "$1"
+}
+
+# Of the time that the line of a CPU in /proc/stat gains, at least half is user time.
+looks_busy() {
+	{ grep "^cpu$1 " /proc/stat && sleep 2 && grep "^cpu$1 " /proc/stat; } |
+		awk '{ print; user = $2 - user; idle = $5 - idle } END { exit !(NR == 2 && user >= 100 && idle < user) }'
+}
+
+# limited FILE VALUE COMMAND...: runs the command in a cgroup with this setting.
+limited() {
+	local group=/sys/fs/cgroup/limited-$BASHPID
+	echo +cpu +cpuset +memory >/sys/fs/cgroup/cgroup.subtree_control && mkdir "$group" && echo "$2" >"$group/$1" &&
+		echo 0 >"$group/cgroup.procs" && "${@:3}"
+}

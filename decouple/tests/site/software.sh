@@ -1,0 +1,126 @@
+#!/bin/bash
+# A site's software with only `decouple` before the program, on the machine of layouts.sh: software.sh [OPTIONS OF tacet on]
+# The disk "software" has the packages from conda-forge.
+# shellcheck source=decouple/tests/site/lib.sh
+. ./lib.sh
+site=/opt/site
+mkdir -p $site
+mount -o ro "/dev/$(grep -l software /sys/block/vd*/serial | cut -d / -f 4)" $site
+
+# Two ranks, each on a physical core of its own.
+two_cores() {
+	settled && runs_on '[0-9] [0-9]' "$@" && [ "$(awk '/^[01] /{ print int($2 / 2) }' /run/out | sort -u | wc -l)" = 2 ]
+}
+
+# with PACKAGE COMMAND...
+with() { PATH=$site/$1/bin:$PATH LD_LIBRARY_PATH=$site/$1/lib I_MPI_FABRICS=shm "${@:2}"; }
+
+threads() { gets '[0-9] [0-9]' env OMP_NUM_THREADS=2 "$@" decouple -t all ./where; }
+
+numpy() {
+	settled && run env OMP_NUM_THREADS=2 mpirun -n 1 decouple -t all python3 -c "$1
+import glob
+assert (numpy.ones((150, 150)) @ numpy.ones((150, 150))).sum() == 150**3
+assert sum(open(name).read() != '0\n' for name in glob.glob('$driver/core*/tid')) == 2"
+}
+
+has_two_ranks() { [ "$(cat $driver/core*/comm | grep -cx lmp)" = 2 ]; }
+
+# The input waits until the driver has shown both ranks.
+lammps() {
+	printf '%s\n' 'lattice fcc 0.8' 'region box block 0 4 0 4 0 4' 'create_box 1 box' 'create_atoms 1 box' 'mass 1 1' \
+		'pair_style lj/cut 2.5' 'pair_coeff 1 1 1 1' 'fix 1 all nve' 'run 10' 'shell read line <go' 'run 1' >in.melt
+	rm -f go seen && mkfifo go && settled || return
+	{ soon has_two_ranks && touch seen; echo >go; } &
+	run mpirun -n 2 "$@" decouple lmp -in in.melt -log none && [ -e seen ]
+}
+
+# The container has the program and its libraries, and nothing of Tacet.
+container() {
+	mkdir -p box/{dev,proc,sys,tmp,etc} && cp where box/ && cp /bin/sh --parents box/ &&
+		ldd where | grep -o '/[^ ]*' | xargs cp --parents -t box &&
+		PATH=$site/apptainer/bin:$PATH runs_on '[0-9]' "$@" decouple apptainer exec --no-home box /where wait
+}
+
+profile() {
+	run perf record -F 200 -o /run/perf.data decouple ./where 3 && grep '^0 [0-9]' /run/out &&
+		perf report -i /run/perf.data --stdio --sort symbol | grep -m 1 '%' | grep hot_function
+}
+
+on_xfs() {
+	truncate -s 320M /root/xfs && mkfs.xfs -q /root/xfs && modprobe loop && mount /root/xfs /mnt && cd /mnt &&
+		run "$OLDPWD/cases/truncate-large-folio"
+}
+
+is_state() { [[ $(sinfo -ho %T) =~ ^($1)$ ]]; }
+
+# start_slurm TASK-PLUGINS
+start_slurm() {
+	local kept=CpuSpecList=0,1
+	! grep -q siblings $driver/layout || kept=''
+	systemctl stop slurmd slurmctld
+	settled
+	printf '%s\n' ClusterName=site "SlurmctldHost=$(hostname)" SlurmUser=root MpiDefault=none ReturnToService=2 \
+		ProctrackType=proctrack/cgroup "TaskPlugin=$1" SelectType=select/cons_tres SelectTypeParameters=CR_Core_Memory \
+		DefMemPerCPU=200 MessageTimeout=100 "StateSaveLocation=$(mktemp -d)" SlurmdSpoolDir=/var/lib/slurm/slurmd \
+		"$(slurmd -C | head -n 1) $kept" 'PartitionName=all Nodes=ALL Default=YES' >/etc/slurm/slurm.conf
+	printf '%s\n' ConstrainCores=yes ConstrainRAMSpace=yes >/etc/slurm/cgroup.conf
+	systemctl start munge slurmctld slurmd && soon is_state idle
+}
+
+as_user() { setpriv --reuid "$1" --regid "$1" --clear-groups "${@:2}"; }
+job_computes() { grep -qx sh $driver/core*/comm; }
+
+# The greedy job asks for every core, and then for more memory than it may have.
+two_users() {
+	local core pid
+	as_user 1001 srun -n 1 decouple sh -c 'until [ -e /tmp/done ]; do :; done; echo right' >/run/modest &
+	soon job_computes && core=$(dirname "$(grep -lx sh $driver/core*/comm)") && pid=$(<"$core/pid") || return
+	# shellcheck disable=SC2016 # for the job's shell
+	as_user 1002 srun -n 1 --mem 100 sh -c 'for core in 2 3 4 5 6 7; do decouple -c $core ./where; done
+		decouple python3 -c "bytearray(b\"x\") * (1 << 30)"; echo status $?' >/run/greedy
+	cat /run/greedy
+	grep -q 'status 137' /run/greedy && [ "$(awk '/^0 /{ print int($2 / 2) }' /run/greedy | sort -u | wc -l)" = 1 ] &&
+		systemctl restart slurmd && run srun -n 1 true && is_state 'mixed|completing' &&
+		[ "$(<"$core/pid")" = "$pid" ] && touch /tmp/done && wait $! && grep right /run/modest
+}
+
+ONLY='' check 'tacet on' on "$@"
+check 'Open MPI 4, bound' two_cores mpirun -n 2 decouple ./where-mpi
+check 'Open MPI 4, unbound' two_cores mpirun --bind-to none -n 2 decouple ./where-mpi
+check 'Open MPI 5, bound' with openmpi two_cores mpirun -n 2 decouple ./where-mpi
+check 'Open MPI 5, unbound' with openmpi two_cores mpirun --bind-to none -n 2 decouple ./where-mpi
+check 'MPICH, bound' with mpich two_cores mpiexec -bind-to core -n 2 decouple ./where-mpich
+check 'MPICH, unbound' with mpich two_cores mpiexec -n 2 decouple ./where-mpich
+check 'Intel MPI, bound' with impi_rt two_cores mpiexec -n 2 decouple ./where-mpich
+check 'Intel MPI, unbound' with impi_rt two_cores env I_MPI_PIN=0 mpiexec -n 2 decouple ./where-mpich
+for package in mpich impi_rt; do
+	check "$package: a refused rank ends the job" with $package is_refused 'rank 1 of 2 has no' mpiexec -n 2 decouple -c 3 ./where-mpich
+done
+check 'Intel MPI with OpenMP' with impi_rt runs_on '[0-9]( [0-9]){3}' env OMP_NUM_THREADS=2 mpiexec -n 2 decouple -t all ./where-mpich
+for library in '' libomp.so.5; do
+	check "${library:-libgomp}, unbound" threads LD_PRELOAD=$library
+	check "${library:-libgomp}, bound" threads LD_PRELOAD=$library OMP_PLACES=threads OMP_PROC_BIND=spread taskset -c 2,4
+done
+check 'NumPy before mpi4py' numpy 'import numpy; from mpi4py import MPI'
+check 'NumPy after mpi4py' numpy 'from mpi4py import MPI; import numpy'
+check 'LAMMPS, bound' lammps
+check 'LAMMPS, unbound' lammps --bind-to none
+check 'Apptainer, unbound' container
+check 'Apptainer, as a bound rank' container mpirun -n 1
+check 'time' runs_on '[0-9]' decouple time ./where
+check 'perf stat' runs_on '[0-9]' decouple perf stat ./where
+check 'perf record finds the hot function' profile
+check 'a file on XFS is truncated beside a decoupled reader' on_xfs
+
+# Slurm resolves no name on a machine that has only 127.0.0.1.
+ip address add 127.0.0.2/8 dev lo
+useradd -u 1001 modest
+useradd -u 1002 greedy
+for plugins in task/affinity task/cgroup,task/affinity; do
+	check "Slurm, $plugins: the node is ready" start_slurm $plugins
+	check "Slurm, $plugins: bound" with mpich two_cores srun --mpi=pmi2 -n 2 --ntasks-per-core 1 --cpu-bind=cores decouple ./where-mpich
+	check "Slurm, $plugins: unbound, by the plug-in" runs_on '[0-9] [0-9]' srun -n 2 --cpu-bind=none --decouple ./where 1
+done
+check "Slurm: a job keeps its core beside a greedy user's job and a restart of slurmd" two_users
+check 'the log has no complaint' log_is_clean

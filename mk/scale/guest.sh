@@ -1,0 +1,58 @@
+#!/bin/sh
+# The job of `mk bench scale`: guest.sh RANKS "PARTS" SYSTEM...
+# Core 0 has the launcher and the storm, and each further core a rank. Linux has booted without SMT.
+set -e
+ranks=$1 parts=$2
+shift 2
+export OMP_NUM_THREADS=1 OMPI_MCA_rmaps_base_oversubscribe=0
+
+# stencil RANKS PREFIX...
+stencil() {
+	count=$1
+	shift
+	# shellcheck disable=SC2016 # for the rank's shell
+	./probe time mpirun --bind-to none -n "$count" sh -c \
+		'exec taskset -c $((2 + 2 * OMPI_COMM_WORLD_LOCAL_RANK)) env LD_PRELOAD=/run/job/stamps.so "$@" mpi-stencil 64 20' - "$@"
+}
+
+# noise MODE
+noise() {
+	./probe "$1" "$ranks" quiet ${pessimistic:+quiet-pessimistic}
+	for phase in storm ${pessimistic:+storm-pessimistic}; do
+		rm -f ready
+		taskset -c 0 tacet-storm --cpu 0 --ready ready >/dev/null &
+		until [ -e ready ]; do
+			kill -0 $!
+			sleep 0.1
+		done
+		sleep 0.5
+		./probe "$1" "$ranks" "$phase"
+		kill $!
+		wait $!
+	done
+}
+
+# Each system shall find all files in the page cache, which the storm empties. Two ranks load all parts of Open MPI.
+warm_up() { (stencil $((ranks > 1 ? 2 : 1)) decouple --policy prefer && cat /usr/local/lib/libdecouple-preload.so) >/dev/null 2>&1; }
+
+for system; do
+	echo "progress: $system"
+	mode=decoupled prefix=decouple pessimistic=''
+	[ ! -e /dev/decouple ] || tacet off
+	case $system in
+	linux | tuned) mode=linux prefix='' ;;
+	whole-cores) tacet on --module decouple.ko ;;
+	steady) tacet on --module decouple.ko && prefix='decouple --when steady' ;;
+	siblings) tacet on --module decouple.ko --siblings --accept-smt-risk && pessimistic=yes ;;
+	esac
+	grep -i ' t ' /proc/kallsyms >"results/$system.symbols"
+	for part in $parts; do
+		# shellcheck disable=SC2086 # the prefix is a list of words
+		case $part,$system in
+		stencil,*) warm_up && warm_up && sync && sleep 3 && stencil "$ranks" $prefix ;;
+		*,steady) ;;
+		phases,*) ./probe $mode "$ranks" calls yields write small unmap huge ;;
+		noise,*) sleep 2 && noise $mode ;;
+		esac
+	done >"results/$system"
+done

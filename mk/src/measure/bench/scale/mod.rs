@@ -1,0 +1,193 @@
+//! `mk bench scale`: what a job costs and gains with a rank on each of many cores, in an emulator with parallel time.
+
+mod profile;
+mod report;
+
+use crate::build::Builder;
+use crate::machine::devices::Devices;
+use crate::machine::job::{self, Job, JobFile};
+use crate::machine::qemu::{self, Accelerator, Machine};
+use crate::measure::run::output_folder;
+use crate::support::progress::Step;
+use anyhow::{Context, Result, ensure};
+use clap::ValueEnum;
+use fs_err as fs;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::process::{Command, ExitCode};
+use std::time::Duration;
+
+/// QEMU's MWAIT spins, and it executes the string instructions of ERMS byte by byte. INVLPGB is not timed.
+const CPU: &str = "max,-cx16,-monitor,-erms,-la57,-pcid";
+/// These make a run repeat exactly, and spare the boot its calibrations.
+const WORDS: &str = "nosmt nokaslr norandmaps cryptomgr.notests tsc=reliable tsc_early_khz=1000000 lpj=4000000";
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum Setup {
+    /// Debian's kernel, with pinned ranks
+    Linux,
+    /// The same with isolcpus, nohz_full and rcu_nocbs
+    Tuned,
+    /// tacet on
+    WholeCores,
+    /// The same with decouple --when steady
+    Steady,
+    /// tacet on --siblings
+    Siblings,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Part {
+    /// A short MPI program, from mpirun's start to its end, with a profile of the kernels
+    Stencil,
+    /// System calls, writes, page faults and unmaps of all ranks at once
+    Phases,
+    /// Steps of 100 µs with a barrier after each, quiet and under the storm
+    Noise,
+}
+
+fn name(value: impl ValueEnum) -> String {
+    value.to_possible_value().expect("no value is hidden").get_name().to_owned()
+}
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Each emulated core executes one instruction in a nanosecond, whatever the host does. Caches, TLBs, memory bandwidth and \
+the latency of interrupts cost nothing. The machine has one core more than ranks, for the launcher and the storm.")]
+pub struct Arguments {
+    /// Numbers of ranks
+    #[arg(long, value_delimiter = ',', default_value = "2,8,16,32,64", value_parser = clap::value_parser!(u32).range(1..=64))]
+    ranks: Vec<u32>,
+    #[arg(long, value_delimiter = ',', default_value = "linux,tuned,whole-cores,steady,siblings")]
+    systems: Vec<Setup>,
+    #[arg(long, value_delimiter = ',', default_value = "stencil,phases,noise")]
+    parts: Vec<Part>,
+    /// Directory for scale.json and scale.svg [default: out/scale-DATE]
+    #[arg(long)]
+    out: Option<PathBuf>,
+}
+
+/// The results of one system with one number of ranks.
+#[derive(Serialize)]
+pub struct Measured {
+    pub system: Setup,
+    pub ranks: u32,
+    /// By the names that the programs in mk/scale print.
+    pub figures: BTreeMap<String, f64>,
+    /// The kernels' functions in which the stencil's CPUs spent the most milliseconds.
+    profile: Vec<(String, f64)>,
+    /// The stencil's result.
+    answer: Option<String>,
+}
+
+/// Lines `NAME VALUE`. Of a figure that each rank prints, the slowest rank counts.
+fn figures(text: &str) -> BTreeMap<String, f64> {
+    let mut figures = BTreeMap::new();
+    for (name, value) in text.lines().filter_map(|line| line.split_once(' ')).filter(|(name, _)| !name.ends_with(':')) {
+        if let Ok(value) = value.parse::<f64>() {
+            figures.entry(name.to_owned()).and_modify(|most: &mut f64| *most = most.max(value)).or_insert(value);
+        }
+    }
+    figures
+}
+
+fn files(builder: &Builder) -> Result<Vec<JobFile>> {
+    let (root, folder) = (builder.tree().root(), tempfile::tempdir()?);
+    let mut step = Step::begin(builder.cache(), "the probes", 2)?;
+    let mut files = vec![
+        ("guest.sh".to_owned(), fs::read(root.join("mk/scale/guest.sh"))?),
+        ("decouple.ko".to_owned(), fs::read(builder.module()?)?),
+    ];
+    for (name, options) in [("probe", "-Wl,-z,now mk/scale/probe.c"), ("stamps.so", "-shared -fPIC mk/scale/stamps.c")]
+    {
+        let mut command = Command::new("gcc");
+        command.args(["-O2", "-Wall", "-Ilinux-guest-patches/files/include/uapi"]).args(options.split(' '));
+        step.run(command.arg("-o").arg(folder.path().join(name)).current_dir(root), "gcc")?;
+        files.push((name.to_owned(), fs::read(folder.path().join(name))?));
+    }
+    step.done();
+    Ok(files)
+}
+
+/// One boot, for tuned Linux alone or for any of the others.
+pub fn measure(builder: &Builder, ranks: u32, systems: &[Setup], parts: &[Part]) -> Result<Vec<Measured>> {
+    let mut files = files(builder)?;
+    let names: Vec<String> = systems.iter().copied().map(name).collect();
+    let parts: Vec<String> = parts.iter().copied().map(name).collect();
+    files.push(("job.sh".into(), format!("sh guest.sh {ranks} '{}' {}\n", parts.join(" "), names.join(" ")).into()));
+    let extra = format!(
+        "-cpu {CPU} -smp cores={},threads=2 -seed 1 -rtc base=2030-01-01,clock=vm -global virtio-blk-pci.ioeventfd=off \
+         -global virtio-blk-pci.num-queues=1 -global virtio-serial-pci.ioeventfd=off",
+        ranks + 1
+    );
+    let machine = Machine {
+        accelerator: Accelerator::TcgRepeatable,
+        extra: extra.split_whitespace().map(String::from).collect(),
+        ..Machine::new(2 * (ranks + 1), &format!("{}M", 1024 + 64 * ranks))
+    };
+    let tuned = (systems == [Setup::Tuned]).then(|| qemu::tuned(&format!("2-{}", 2 * ranks + 1), "0"));
+    let job = Job {
+        machine: &machine,
+        system: qemu::System::Vendor { kernel: &builder.vendor()?, arguments: &tuned.unwrap_or_default() },
+        image: &builder.vendor_image_with(&[])?,
+        keep_image: false,
+        files: &files,
+        words: WORDS,
+        meter: None,
+        timeout: Duration::from_secs(1800 + 200 * u64::from(ranks)),
+    };
+    let emulator = Command::new(builder.broadcast_qemu()?.join("qemu-system-x86_64"));
+    let title = format!("{ranks} ranks, {}", names.join(", "));
+    let mut step = Step::begin(builder.cache(), &title, (30 + 5 * ranks) * systems.len() as u32)?;
+    let outcome = job::run_on(&job, &Devices::default(), emulator, |line| {
+        if let Some(system) = line.and_then(|line| line.strip_prefix("progress: ")) {
+            step.tell(None, system);
+        }
+    })?;
+    outcome.expect_success(&title)?;
+    step.done();
+    let mut samples = profile::samples(&outcome.console).into_iter();
+    let read = |(&system, name): (&Setup, &String)| {
+        let text = fs::read_to_string(outcome.results().join(name))?;
+        let symbols = fs::read_to_string(outcome.results().join(format!("{name}.symbols")))?;
+        let answer = text.lines().find_map(|line| line.strip_prefix("answer: ")).map(str::to_owned);
+        let profile = samples.next().map(|samples| samples.busiest(&symbols)).unwrap_or_default();
+        Ok(Measured { system, ranks, figures: figures(&text), profile, answer })
+    };
+    systems.iter().zip(&names).map(read).collect()
+}
+
+/// Measures, prints a table for each number of ranks, and writes the files after each.
+pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
+    let out = output_folder(builder.tree(), options.out.as_deref(), "scale")?;
+    let wanted = Setup::value_variants().iter().copied().filter(|system| options.systems.contains(system));
+    let (tuned, others): (Vec<Setup>, Vec<Setup>) = wanted.partition(|&system| system == Setup::Tuned);
+    let parts: Vec<Part> = Part::value_variants().iter().copied().filter(|part| options.parts.contains(part)).collect();
+    let mut all: Vec<Measured> = Vec::new();
+    for &ranks in &options.ranks {
+        let first = all.len();
+        for systems in [&others, &tuned].into_iter().filter(|systems| !systems.is_empty()) {
+            all.extend(measure(builder, ranks, systems, &parts)?);
+        }
+        ensure!(all.iter().all(|one| one.answer == all[0].answer), "the stencil has computed different answers");
+        all[first..].sort_by_key(|one| one.system as u8);
+        println!("{}", report::table(&all[first..]));
+        fwq::stored::SCALE.write_list(&out.join("scale.json"), &all)?;
+        if parts.contains(&Part::Noise) {
+            report::plot(&all, &out.join("scale.svg")).context("cannot draw the plot")?;
+        }
+    }
+    println!("{}", out.display());
+    Ok(ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_slowest_rank_counts_and_other_output_does_not() {
+        let figures = super::figures("step 0.5\n64^3 points, 20 steps\nanswer: 123\nstep 0.75\nstep 0.25\n");
+        assert_eq!(Vec::from_iter(figures), [("step".to_owned(), 0.75)]);
+    }
+}

@@ -1,0 +1,95 @@
+//! The table and the plot of `mk bench scale`.
+
+use super::{Measured, Setup, name};
+use anyhow::Result;
+use plotters::prelude::*;
+use std::path::Path;
+
+/// Each figure's name and title. Those in milliseconds get a ratio.
+const ROWS: [(&str, &str); 17] = [
+    ("whole", "stencil, whole, ms"),
+    ("from-init", "stencil, from MPI_Init on, ms"),
+    ("step", "stencil, a later step, ms"),
+    ("calls", "2,000 getppid, ms"),
+    ("yields", "2,000 sched_yield, ms"),
+    ("write", "write 4 MiB, ms"),
+    ("small", "touch 32 MiB of small pages, ms"),
+    ("unmap", "unmap them, ms"),
+    ("huge", "touch 32 MiB of huge pages, ms"),
+    ("quiet-stolen", "quiet: stolen per million"),
+    ("quiet-sibling", "quiet: on the sibling per million"),
+    ("quiet-slowdown", "quiet: slowdown, %"),
+    ("quiet-pessimistic-slowdown", "quiet: the same, pessimistic"),
+    ("storm-stolen", "storm: stolen per million"),
+    ("storm-sibling", "storm: on the sibling per million"),
+    ("storm-slowdown", "storm: slowdown, %"),
+    ("storm-pessimistic-slowdown", "storm: the same, pessimistic"),
+];
+
+/// Colours of Okabe and Ito's palette, as in the reports of `mk run`.
+const LINES: [(Setup, &str, &str, RGBColor); 5] = [
+    (Setup::Linux, "", "Linux", RGBColor(0xd5, 0x5e, 0x00)),
+    (Setup::Tuned, "", "tuned Linux", RGBColor(0xe6, 0x9f, 0x00)),
+    (Setup::Siblings, "-pessimistic", "Tacet, siblings at half speed", RGBColor(0x56, 0xb4, 0xe9)),
+    (Setup::WholeCores, "", "Tacet, whole cores", RGBColor(0xcc, 0x79, 0xa7)),
+    (Setup::Siblings, "", "Tacet, siblings", RGBColor(0x00, 0x9e, 0x73)),
+];
+
+/// The systems with one number of ranks. Ratios are to the faster of Linux and tuned Linux.
+pub fn table(systems: &[Measured]) -> String {
+    let line = |title: &str, cells: Vec<String>| {
+        cells.iter().fold(format!("{title:<34}"), |line, cell| format!("{line}{cell:>18}")) + "\n"
+    };
+    let mut text = line(&format!("{} ranks", systems[0].ranks), systems.iter().map(|one| name(one.system)).collect());
+    for (key, title) in ROWS.into_iter().filter(|(key, _)| systems.iter().any(|one| one.figures.contains_key(*key))) {
+        let rivals = systems.iter().filter(|one| matches!(one.system, Setup::Linux | Setup::Tuned));
+        let best = rivals.filter_map(|one| one.figures.get(key).copied()).reduce(f64::min);
+        let cell = |one: &Measured| match (one.figures.get(key), best.filter(|_| title.ends_with("ms"))) {
+            (Some(value), Some(best)) => format!("{value:.2} ({:.2})", value / best),
+            (Some(value), None) => format!("{value:.2}"),
+            (None, _) => "-".to_owned(),
+        };
+        text += &line(title, systems.iter().map(cell).collect());
+    }
+    for one in systems.iter().filter(|one| !one.profile.is_empty()) {
+        let first: Vec<_> = one.profile.iter().take(4).map(|(name, ms)| format!("{name} {ms:.0}")).collect();
+        text += &format!("{}, ms of all CPUs: {}\n", name(one.system), first.join(", "));
+    }
+    text
+}
+
+/// The slowdown against the ranks, quiet and under the storm.
+pub fn plot(all: &[Measured], path: &Path) -> Result<()> {
+    let area = SVGBackend::new(path, (860, 320)).into_drawing_area();
+    area.fill(&WHITE)?;
+    let slowdowns = all.iter().flat_map(|one| &one.figures).filter(|(key, _)| key.ends_with("slowdown"));
+    let most = slowdowns.map(|(_, value)| *value).fold(0.1, f64::max);
+    let widest = all.iter().map(|one| one.ranks).max().unwrap_or(1);
+    for (half, (load, title)) in
+        area.split_evenly((1, 2)).iter().zip([("quiet", "quiet"), ("storm", "with background load")])
+    {
+        let mut chart = ChartBuilder::on(half)
+            .caption(title, ("sans-serif", 17))
+            .margin(10)
+            .x_label_area_size(40)
+            .y_label_area_size(55)
+            .build_cartesian_2d(0..widest + 1, -0.03 * most..1.1 * most)?;
+        let mut mesh = chart.configure_mesh();
+        mesh.light_line_style(TRANSPARENT).label_style(("sans-serif", 14)).x_labels(8).y_labels(6);
+        mesh.x_desc("ranks").y_desc("slowdown of 100 µs steps, %").draw()?;
+        for (system, variant, label, colour) in LINES {
+            let point = |one: &Measured| Some((one.ranks, *one.figures.get(&format!("{load}{variant}-slowdown"))?));
+            let mut points: Vec<_> = all.iter().filter(|one| one.system == system).filter_map(point).collect();
+            points.sort_by_key(|point| point.0);
+            // Both layouts may lie on zero, so the lower line is wider.
+            let style = colour.filled().stroke_width(if system == Setup::WholeCores { 6 } else { 2 });
+            let series = chart.draw_series(LineSeries::new(points, style).point_size(3))?;
+            series.label(label).legend(move |(x, y)| PathElement::new([(x, y), (x + 18, y)], style));
+        }
+        if load == "quiet" {
+            let mut legend = chart.configure_series_labels();
+            legend.position(SeriesLabelPosition::UpperLeft).label_font(("sans-serif", 14)).draw()?;
+        }
+    }
+    Ok(area.present()?)
+}

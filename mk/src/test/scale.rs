@@ -1,0 +1,32 @@
+//! The ratios of a node with eight ranks. Parallel virtual time counts instructions, so the host's load does not matter.
+
+use super::tally::Tally;
+use crate::build::Builder;
+use crate::measure::bench::scale::{self, Part, Setup};
+use anyhow::{Result, anyhow};
+
+const SYSTEMS: [Setup; 4] = [Setup::Linux, Setup::WholeCores, Setup::Steady, Setup::Siblings];
+
+/// A figure of a system, and the greatest ratio to Linux's that it may have.
+const LIMITS: [(&str, Setup, &str, f64); 9] = [
+    ("siblings, the whole stencil", Setup::Siblings, "whole", 1.05),
+    ("siblings, huge pages", Setup::Siblings, "huge", 0.6),
+    ("siblings, small pages", Setup::Siblings, "small", 1.05),
+    ("siblings, writes", Setup::Siblings, "write", 1.05),
+    ("siblings, sched_yield", Setup::Siblings, "yields", 0.5),
+    ("siblings, instructions that the storm steals", Setup::Siblings, "storm-stolen", 0.0),
+    ("whole cores, the whole stencil", Setup::WholeCores, "whole", 1.2),
+    ("whole cores, instructions that the storm steals", Setup::WholeCores, "storm-stolen", 0.0),
+    ("--when steady, the whole stencil", Setup::Steady, "whole", 1.05),
+];
+
+pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
+    let all = scale::measure(builder, 8, &SYSTEMS, &[Part::Stencil, Part::Phases, Part::Noise])?;
+    for (name, system, key, limit) in LIMITS {
+        let figure = |system| all.iter().find(|one| one.system == system).and_then(|one| one.figures.get(key));
+        let ratio = figure(system).zip(figure(Setup::Linux)).map(|(own, linux)| own / linux);
+        let verdict = ratio.filter(|&ratio| ratio <= limit).map(drop).ok_or_else(|| anyhow!("the ratio is {ratio:?}"));
+        tally.record(&format!("scale: {name}: at most {limit} times Linux's"), verdict);
+    }
+    Ok(())
+}
