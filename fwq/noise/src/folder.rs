@@ -7,9 +7,8 @@ use std::time::SystemTime;
 
 use anyhow::{Context, Result, bail};
 
-use crate::report::Report;
+use crate::report::{DATA, Report};
 
-pub const DATA: &str = "report.json";
 const PAGE: &str = "report.html";
 
 /// A directory in which this process has created the report's files. Files that stay empty are removed.

@@ -14,6 +14,7 @@ mod causes;
 mod child;
 mod detours;
 mod folder;
+mod measured;
 mod options;
 mod proc;
 mod program;

@@ -12,9 +12,10 @@ use decouple::{Device, Machine, Sysfs};
 
 use crate::agent::{conditions, load::Storm};
 use crate::child::{Child, Orphans};
+use crate::measured::Node;
 use crate::options::{Against, Options, words};
 use crate::protocol::Turn;
-use crate::report::{Node, Program, Report, Wait};
+use crate::report::{Program, Report, Wait};
 use crate::show::units::time;
 use crate::tell;
 

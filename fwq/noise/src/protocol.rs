@@ -6,8 +6,8 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::causes::Profile;
+use crate::measured::{Losses, Node, Noise};
 use crate::options::Against;
-use crate::report::{Losses, Node, Noise};
 
 /// Tells a message from the output of a launcher or of a site's prologue.
 const MARK: &str = "tacet-noise-1 ";

@@ -17,9 +17,9 @@ use fwq::host::Machine;
 use serde::{Deserialize, Serialize};
 
 use crate::causes::tracepoints::Tracepoints;
+use crate::measured::{MAIN_STEP, Node, STEPS_NS};
 use crate::options::{Against, Options};
 use crate::protocol::{Message, Turn};
-use crate::report::{MAIN_STEP, Node, STEPS_NS};
 use load::Storm;
 use mpi::World;
 use placement::Topology;

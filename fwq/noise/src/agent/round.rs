@@ -19,9 +19,9 @@ use crate::causes::counters::{Activity, Snapshot};
 use crate::causes::tracepoints::Tracepoints;
 use crate::causes::{Profile, estimate, rank_name, traced};
 use crate::detours::Run;
+use crate::measured::{Losses, MAIN_STEP, Noise, STEPS_NS};
 use crate::proc::Schedstat;
 use crate::protocol::{Part, RankRound, Turn};
-use crate::report::{Losses, MAIN_STEP, Noise, STEPS_NS};
 
 /// Quanta of StartSync in the work of one step. They are short, so that one quantum seldom has two interruptions.
 const QUANTA_PER_STEP: u64 = 200;

@@ -10,9 +10,10 @@ use comfy_table::CellAlignment;
 use fwq::report::{Distribution, System, delay_by_ranks, fill, hex, table_number};
 use serde::Serialize;
 
+use crate::measured::{MAIN_STEP, STEPS_NS};
 use crate::options::Against;
 use crate::protocol::Turn;
-use crate::report::{MAIN_STEP, Report, STEPS_NS};
+use crate::report::Report;
 use tables::Table;
 use units::{counted, printable};
 use verdict::Verdict;

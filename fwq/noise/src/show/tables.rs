@@ -10,8 +10,9 @@ use super::RANKS;
 use super::remedies::{Removed, remedy, title};
 use super::units::{counted, each, percent, time};
 use crate::causes::{Cause, Cost, Profile};
+use crate::measured::{Core, Node, Noise, STEPS_NS};
 use crate::protocol::Turn;
-use crate::report::{Core, Node, Noise, Program, Report, STEPS_NS};
+use crate::report::{Program, Report};
 
 /// Rows of a ranking on the page. `report.json` has all.
 const MAX_ROWS: usize = 25;

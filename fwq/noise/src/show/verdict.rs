@@ -8,9 +8,10 @@ use super::RANKS;
 use super::remedies::Removed;
 use super::units::{counted, percent, ratio};
 use crate::causes::Cause;
+use crate::measured::{Core, MAIN_STEP, Node, Noise, STEPS_NS};
 use crate::options::Against;
 use crate::protocol::Turn;
-use crate::report::{Core, MAIN_STEP, Node, Noise, Report, STEPS_NS, Series};
+use crate::report::{Report, Series};
 use crate::stats::{MIN_PAIRS, Ratio};
 
 /// A smaller loss of run time is not worth a kernel module.
