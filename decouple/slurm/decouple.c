@@ -10,7 +10,7 @@
  * Under the module Slurm can bind and confine the tasks itself (task/affinity, task/cgroup). `decouple` then follows Slurm, and the
  * plug-in neither chooses nor reserves cores.
  *
- * With --decouple the job becomes a cell on the node (docs/cell.md), which takes the place of these reservations.
+ * With --decouple the job becomes a cell on the node (docs/reference/cell.md), which takes the place of these reservations.
  *
  * `srun --decouple PROGRAM` starts `decouple PROGRAM`. Slurm lets no plug-in change a step's command, so srun begins anew with the
  * longer one, before it has asked for anything.

@@ -41,7 +41,7 @@ const BOUND_MISSED: u8 = 5;
     after_help = "\
 Examples:
   gossip-mgr run                       this node alone, without configuration
-  gossip-mgr run --config node.toml    with others; docs/gossip-mgr.md has the keys
+  gossip-mgr run --config node.toml    with others; docs/manager/gossip-mgr.md has the keys
   gossip-mgr status --watch            the board, every 2 s
   gossip-mgr explain 10.0.0.7:7600     why that node is suspected
   gossip-mgr simulate board            an experiment"

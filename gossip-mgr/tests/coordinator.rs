@@ -378,7 +378,7 @@ fn eight_jobs(coordinator: &Coordinator, seconds: u64) -> [f64; 3] {
     [mean(|done| done.held.as_secs_f64()) / checkpoints, mean(|done| done.at_stake.as_secs_f64()), checkpoints]
 }
 
-/// docs/gossip-mgr-checkpoint.md has the commands that make a disk slow.
+/// docs/manager/checkpoint.md has the commands that make a disk slow.
 #[test]
 #[ignore = "a measurement of some minutes on a disk of 20 MB/s, whose folder is SLOW_DISK"]
 fn eight_jobs_wait_less_for_a_slow_disk_if_they_are_coordinated() {

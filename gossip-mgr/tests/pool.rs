@@ -14,7 +14,7 @@ mod product {
     pub const MAIN: fn() -> Result<(), Error> = main;
 }
 
-const MANUAL: &str = include_str!("../../docs/gossip-mgr-tasks-library.md");
+const MANUAL: &str = include_str!("../../docs/manager/tasks-library.md");
 const POOL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tasks/pool");
 
 /// Starts the command on this machine. The node 127.0.0.9 cannot be reached.

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Requests to the microkernel on a compute core, and the waits for them. docs/abi-reference.md has
- * the protocols of the link and of the frame. No function here sleeps.
+ * Requests to the microkernel on a compute core, and the waits for them.
+ * docs/reference/abi-reference.md has the protocols of the link and of the frame.
+ * No function here sleeps.
  */
 #include <linux/panic.h>
 #include <asm/apic.h>

@@ -1,4 +1,4 @@
-//! `mk doc abi`: docs/abi-reference.md from the Rust definitions of the kernel interface.
+//! `mk doc abi`: docs/reference/abi-reference.md from the Rust definitions of the kernel interface.
 
 use crate::support::tree::Tree;
 use anyhow::{Context, Result, bail};
@@ -20,7 +20,7 @@ const FILES: &[(&str, &str)] = &[
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Document {
-    /// docs/abi-reference.md, from vcpu/abi
+    /// docs/reference/abi-reference.md, from vcpu/abi
     Abi,
 }
 
@@ -37,14 +37,14 @@ pub fn run(tree: &Tree, document: Document) -> Result<()> {
 }
 
 fn place(root: &Path) -> PathBuf {
-    root.join("docs/abi-reference.md")
+    root.join("docs/reference/abi-reference.md")
 }
 
 /// The reference as Markdown.
 fn reference(root: &Path) -> Result<String> {
     let mut abi = Abi::default();
     let mut text = String::from(
-        "# ABI reference\n\nGenerated from `vcpu/abi/src` by `mk doc abi`; do not edit. [abi.md](abi.md) is the introduction. Numbers \
+        "# ABI reference\n\nGenerated from `vcpu/abi/src` by `mk doc abi`; do not edit. [abi.md](../abi.md) is the introduction. Numbers \
          are `u64` and offsets bytes unless a type is given.\n",
     );
     for (name, title) in FILES {
@@ -299,8 +299,11 @@ mod tests {
 
     #[test]
     fn the_abi_reference_is_up_to_date() {
-        let written = fs::read_to_string(place(&root())).expect("docs/abi-reference.md");
-        assert!(written == reference(&root()).unwrap(), "docs/abi-reference.md is out of date: run `mk doc abi`");
+        let written = fs::read_to_string(place(&root())).expect("docs/reference/abi-reference.md");
+        assert!(
+            written == reference(&root()).unwrap(),
+            "docs/reference/abi-reference.md is out of date: run `mk doc abi`"
+        );
     }
 
     /// Each row `| file | function | ... |` of the path of one exception names a function that is there.

@@ -1,4 +1,4 @@
-//! `cell`: named shares of a machine. The manual is docs/cell.md.
+//! `cell`: named shares of a machine. The manual is docs/reference/cell.md.
 //!
 //! 1. A cell is a cgroup and an open file of `/dev/decouple` that is tied to it. Linux and the driver enforce the
 //!    limits, so no program can get round them.

@@ -41,7 +41,7 @@ pub enum Request {
 /// The cells that the request was about, or the reason for a refusal.
 pub type Answer = Result<Vec<Status>, String>;
 
-/// A cell as users see it. docs/cell.md describes the keys.
+/// A cell as users see it. docs/reference/cell.md describes the keys.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Status {
     pub name: Name,

@@ -8,7 +8,7 @@ use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The JSON form; `docs/decouple.md` describes it.
+/// The JSON form; `docs/reference/decouple.md` describes it.
 #[derive(Debug, Serialize)]
 pub struct Report {
     pub service_cores: Vec<u32>,

@@ -49,7 +49,7 @@ refused_job() {
 	refused "$name" "$message" timeout -k 5 120 "$@" sleep 600
 }
 
-# True under Tacet's own Linux. docs/decouple-abi.md lists the differences of the module.
+# True under Tacet's own Linux. docs/reference/decouple-abi.md lists the differences of the module.
 is_port() { [ ! -e /sys/module/decouple/initstate ]; }
 
 value() { cat "$sysfs/core$1/$2"; }

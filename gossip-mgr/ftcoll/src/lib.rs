@@ -1,4 +1,4 @@
-//! `libftcoll`: MPI programs whose collectives go on when ranks die. See include/ftcoll.h and docs/gossip-mgr-collectives.md.
+//! `libftcoll`: MPI programs whose collectives go on when ranks die. See include/ftcoll.h and docs/manager/collectives.md.
 
 pub mod area;
 pub mod board;

@@ -3,7 +3,7 @@
 use gossip_core::broker::{Equal, Fewest, LeastEnergy, Policy, Response};
 use serde::{Deserialize, Serialize};
 
-/// The name of a policy; docs/gossip-mgr-broker.md describes them.
+/// The name of a policy; docs/manager/broker.md describes them.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PolicyName {

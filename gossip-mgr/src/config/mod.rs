@@ -67,7 +67,10 @@ fn plain(error: &toml::de::Error) -> String {
             format!("{place}an address and a port are allowed, as 10.0.0.1:7600, [fd00::1]:7600 or node1:7600")
         }
         (got, "u8" | "u16" | "u32" | "u64" | "i8" | "i16" | "i32" | "i64") => {
-            format!("{place}{}a whole number is allowed, as docs/gossip-mgr.md has it", got.replace(" as i128", ""))
+            format!(
+                "{place}{}a whole number is allowed, as docs/manager/gossip-mgr.md has it",
+                got.replace(" as i128", "")
+            )
         }
         (got, "f32" | "f64") => format!("{place}{}a number is allowed, as 2.5", got.replace(" as i128", "")),
         (got, "a sequence") => format!("{place}{got}a list is allowed, as [ ... ]"),
@@ -82,7 +85,7 @@ impl ConfigError {
     }
 }
 
-/// The whole file. See docs/gossip-mgr.md for a description of each key.
+/// The whole file. See docs/manager/gossip-mgr.md for a description of each key.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {

@@ -1,4 +1,4 @@
-//! Tacet's cells on this node (docs/cell.md), as the file of their manager describes them.
+//! Tacet's cells on this node (docs/reference/cell.md), as the file of their manager describes them.
 
 use std::collections::BTreeMap;
 use std::path::Path;

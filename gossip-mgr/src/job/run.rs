@@ -69,7 +69,7 @@ fn has_waited_enough(waited: Duration, most: Duration, at_stake: Duration, answe
 /// If it was given up.
 pub fn run(config: &Config, args: &RunArgs) -> anyhow::Result<()> {
     let Some(section) = &config.checkpoint else {
-        bail!("{} has no [checkpoint] section: docs/gossip-mgr-checkpoint.md has its keys", args.config.display());
+        bail!("{} has no [checkpoint] section: docs/manager/checkpoint.md has its keys", args.config.display());
     };
     Running::begin(config, section, args)?.to_its_end()
 }

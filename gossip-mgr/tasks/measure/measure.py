@@ -1,4 +1,4 @@
-"""Measures `gossip-mgr tasks` and its library. docs/gossip-mgr-tasks-figures.md says what must be installed."""
+"""Measures `gossip-mgr tasks` and its library. docs/manager/tasks-figures.md says what must be installed."""
 
 import argparse
 import os

@@ -463,7 +463,7 @@ fn examples(page: &str) -> Vec<(String, String)> {
 
 #[test]
 fn the_examples_of_the_manual_print_what_it_says() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/gossip-mgr-tasks.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/manager/tasks.md");
     let examples = examples(&fs::read_to_string(page).unwrap());
     assert_eq!(examples.len(), 3);
     for (script, printed) in examples {

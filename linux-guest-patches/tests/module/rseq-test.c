@@ -176,7 +176,7 @@ static void *tell_id(void *argument)
 	return NULL;
 }
 
-/* With so few CPUs a thread on Linux may have one of these ids, too (docs/decouple-abi.md). */
+/* With so few CPUs a thread on Linux may have such an id, too (docs/reference/decouple-abi.md). */
 static bool ids_differ(void)
 {
 	long i, cpus = sysconf(_SC_NPROCESSORS_CONF);

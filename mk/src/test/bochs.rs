@@ -129,7 +129,7 @@ fn debian() -> (Command, &'static str) {
 }
 
 /// Boots a disk on Debian's Bochs; an error unless a program runs decoupled. Linux has no driver
-/// for Bochs's disks (`docs/hardware.md`), so its root file system is in memory.
+/// for Bochs's disks (`docs/boot/hardware.md`), so its root file system is in memory.
 pub fn disk(builder: &Builder) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let path = |name: &str| folder.path().join(name);

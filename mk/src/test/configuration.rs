@@ -1,4 +1,4 @@
-//! Linux's configuration: docs/linux-config.md must explain each option that is on in Debian's
+//! Linux's configuration: docs/boot/linux-config.md must explain each option that is on in Debian's
 //! kernel and off in Tacet's.
 
 use super::tally::Tally;
@@ -8,7 +8,7 @@ use fs_err as fs;
 use glob::Pattern;
 use std::collections::BTreeSet;
 
-const DOCUMENT: &str = "docs/linux-config.md";
+const DOCUMENT: &str = "docs/boot/linux-config.md";
 
 /// Compares Debian's configuration with the one of Tacet's Linux.
 pub fn run(builder: &Builder, wanted: &dyn Fn(&str) -> bool, tally: &mut Tally) -> Result<()> {

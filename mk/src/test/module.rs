@@ -20,7 +20,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// Programs that do notice a difference under the module; docs/decouple-abi.md gives the reasons.
+/// Programs that do notice a difference under the module; docs/reference/decouple-abi.md gives the reasons.
 const NOTICE: &[&str] =
     &["cpu-number", "facilities", "local-calls", "signal-frames", "states", "time-namespace", "watchpoints", "xpmem"];
 

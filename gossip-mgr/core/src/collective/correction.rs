@@ -21,7 +21,7 @@ pub enum CorrectionKind {
     Checked,
     /// Go on until `faults + 1` correctors were heard from a side. All live processes are reached
     /// although up to `faults` processes fail at any time, each with any of its messages lost; the
-    /// root must live. The proof is in docs/gossip-mgr-collectives.md.
+    /// root must live. The proof is in docs/manager/collectives.md.
     FailProof {
         /// f, the number of failures to survive.
         faults: u32,

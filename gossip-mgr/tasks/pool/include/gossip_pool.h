@@ -1,5 +1,5 @@
 /* libgossip_pool: small tasks on many processes, of which a failure repeats only the lost ones.
- * The manual is docs/gossip-mgr-tasks-library.md. Link with -lgossip_pool.
+ * The manual is docs/manager/tasks-library.md. Link with -lgossip_pool.
  *
  * All workers run the same program, and make the same calls in the same order. One thread at a time may use a pool or
  * a phase. A function that fails returns NULL or a negative number, and gossip_pool_error() says why. After a failed

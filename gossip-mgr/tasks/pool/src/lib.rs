@@ -1,5 +1,5 @@
 //! A pool of processes that runs small tasks, and goes on when some of the processes die. The manual is
-//! docs/gossip-mgr-tasks-library.md. C programs use include/gossip_pool.h, and Python programs the package in python/.
+//! docs/manager/tasks-library.md. C programs use include/gossip_pool.h, and Python programs the package in python/.
 //!
 //! ```
 //! use gossip_pool::{Phase, Pool};

@@ -1,4 +1,4 @@
-//! The lines of a results file. docs/gossip-mgr-tasks.md describes them for users.
+//! The lines of a results file. docs/manager/tasks.md describes them for users.
 
 use std::fmt;
 use std::time::{Duration, SystemTime};

@@ -2,7 +2,7 @@
 
 All workers run the same program, and make the same calls in the same order.
 One thread at a time may use a pool or a phase.
-The manual is docs/gossip-mgr-tasks-library.md.
+The manual is docs/manager/tasks-library.md.
 """
 
 from ._library import PoolError, TasksFailedError

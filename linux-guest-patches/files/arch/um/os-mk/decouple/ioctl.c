@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * /dev/decouple. docs/decouple-abi.md of Tacet describes what callers see.
+ * /dev/decouple. docs/reference/decouple-abi.md of Tacet describes what callers see.
  */
 #include <linux/fs.h>
 #include <linux/init.h>

@@ -98,7 +98,7 @@ static inline bool decouple_keep_in_linux(struct decouple_seat *seat)
 	return !READ_ONCE(seat->away);
 }
 
-/* The protection of compute cores from Linux, for sysfs (docs/decouple-abi.md of Tacet). */
+/* The protection of compute cores from Linux, for sysfs (docs/reference/decouple-abi.md). */
 static inline const char *decouple_trust(void)
 {
 	return decouple_dma_confined() ? "guarded, devices too" : "guarded";

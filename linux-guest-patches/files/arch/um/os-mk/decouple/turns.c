@@ -119,7 +119,7 @@ static void put_in_order(struct decouple_core *core)
  * decouple_set_turns() - the ioctl DECOUPLE_TURNS
  * @user: the request
  *
- * Return: 0 or a negative error; see docs/decouple-abi.md of Tacet.
+ * Return: 0 or a negative error; see docs/reference/decouple-abi.md of Tacet.
  */
 long decouple_set_turns(struct decouple_turns __user *user)
 {

@@ -223,7 +223,7 @@ static unsigned long map_window(struct window *window)
  * decouple_window() - the ioctl DECOUPLE_WINDOW
  * @user: the request
  *
- * Return: 0 or a negative error; see docs/decouple-abi.md of Tacet.
+ * Return: 0 or a negative error; see docs/reference/decouple-abi.md of Tacet.
  */
 long decouple_window(struct decouple_window __user *user)
 {
