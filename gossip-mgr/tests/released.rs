@@ -6,6 +6,7 @@ mod common;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use common::site::Site;
 use common::{BINARY, Cluster, http_get, wait_for};
 use gossip_mgr::config::Config;
 use gossip_mgr::daemon::view::Status;
@@ -96,4 +97,36 @@ fn metrics_keep_their_names() {
         let name = line.rsplit_once(' ').map_or(line, |(name, _)| name);
         assert!(text.contains(name), "{name} is gone:\n{text}");
     }
+}
+
+#[test]
+fn a_node_stays_in_maintenance_and_continues_its_audit_log() {
+    let mut cluster = Cluster::new(2, "");
+    cluster.kill(0);
+    let (audit, old) = (cluster.path("audit"), sample("3ebbf13", "audit.jsonl").1);
+    std::fs::write(&audit, &old).unwrap();
+    let maintenance = cluster.path(&format!("{}.maintenance", cluster.addrs[0]));
+    std::fs::write(maintenance, sample("3ebbf13", "maintenance").1).unwrap();
+    let advice = "[advice]\ninterval_s = 1\ndry_run = false\nhook = '/bin/cat'\nhook_events = true";
+    cluster.configure(0, "key", &format!("{advice}\naudit_log = '{}'\n", audit.display()));
+    cluster.start(0);
+    for line in old.lines() {
+        let line: Value = serde_json::from_str(line).unwrap();
+        let new = wait_for(&format!("a line like {line}"), || {
+            let text = std::fs::read_to_string(&audit).unwrap();
+            let added = text.strip_prefix(&old).expect("the old lines stay").lines();
+            let is_alike = |new: &Value| ["event", "kind", "maintenance"].iter().all(|key| new[key] == line[key]);
+            added.filter_map(|new| serde_json::from_str(new).ok()).find(is_alike)
+        });
+        has_all(&line, &new, "audit");
+    }
+}
+
+#[test]
+fn the_list_of_jobs_keeps_its_keys() {
+    let site = Site::new(1, 4, "");
+    assert!(site.run("sample", &["--keep", "-r", "1"], &["1", "200", "sample", "1"], "log").wait().unwrap().success());
+    let new: Value = serde_json::from_slice(&site.ask(0, &["jobs", "--json"]).stdout).unwrap();
+    assert!(new[0]["newest"][0].is_object(), "{new}");
+    has_all(&serde_json::from_str(&sample("3ebbf13", "jobs.json").1).unwrap(), &new, "jobs");
 }

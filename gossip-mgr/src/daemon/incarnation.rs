@@ -90,6 +90,8 @@ mod tests {
         let file = file(dir.path(), node(1));
         std::fs::write(&file, include_str!("../../tests/released/9a6c987/incarnation")).unwrap();
         assert_eq!(last(&file).unwrap(), Some(1_797_967_655_404_884));
+        std::fs::write(&file, include_str!("../../tests/released/3ebbf13/incarnation")).unwrap();
+        assert_eq!(last(&file).unwrap(), Some(1_798_577_471_247_133));
         note(dir.path(), node(1), 7);
         let text = || std::fs::read_to_string(&file).unwrap();
         assert_eq!(text(), "{\"format\":\"gossip-mgr incarnation\",\"version\":1,\"incarnation\":7}\n");
