@@ -198,7 +198,19 @@ class Model:
         self.n, self.names, self.lock, self.pool, self.me = n, set("abcdefgh"), threading.Lock(), pool, self
     def __call__(self):
         return self.n
+class Unhashable(Model):
+    __hash__ = None
+def with_attribute(n):
+    function = lambda: function.n
+    function.n = n
+    return function
+def of_local_class(n):
+    class Local:
+        def __call__(self):
+            return n
+    return Local()
 KINDS = [
+    Unhashable, with_attribute, of_local_class, lambda n: functools.partial(sum, memoryview(bytes([n]))),
     lambda n: functools.partial(abs, n), lambda n: functools.partial(dict, n=n), lambda n: lambda: n,
     lambda n: lambda n=n: n, Model, lambda n: Model(n).__call__, lambda n: str(n).upper,
     lambda n: [lambda: 0, lambda: 1][n], lambda n: functools.partial([math.sqrt, cmath.sqrt][n], 4),
@@ -218,7 +230,7 @@ with Pool() as pool:
 END
 PYTHONHASHSEED=random gossip-mgr tasks start -j 2 -- python3 bound.py"#,
     );
-    assert_eq!(printed, "ad".repeat(10) + "\n");
+    assert_eq!(printed, "ad".repeat(14) + "\n");
 }
 
 fn a_checkpoint_is_not_taken_for_other_bound_arguments() {

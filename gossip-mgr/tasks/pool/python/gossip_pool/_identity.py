@@ -68,11 +68,17 @@ def _hash(kind: type, parts: Iterable[bytes]) -> bytes:
 
 def _content(value: Any) -> Iterable[Any]:
     if isinstance(value, types.FunctionType):
-        return value.__module__, value.__qualname__, value.__code__, *_bound(value)
+        return value.__module__, value.__qualname__, value.__code__, vars(value), *_bound(value)
     if isinstance(value, types.CodeType):
         return value.co_code, value.co_consts, value.co_names
     if isinstance(value, types.MethodType):
         return value.__func__, value.__self__
+    if isinstance(value, memoryview):
+        return value.format, value.shape, value.tobytes()
+    if isinstance(value, type) and "<locals>" in value.__qualname__:
+        # Each call of a function makes its classes anew. Python's own entries in a class are caches, and may differ.
+        members = {name: item for name, item in vars(value).items() if callable(item) or not name.endswith("_")}
+        return value.__qualname__, value.__bases__, members
     if isinstance(value, (type, types.ModuleType)):
         return getattr(value, "__module__", None), value.__name__
     if type(value).__module__.startswith("gossip_pool."):

@@ -126,7 +126,7 @@ class Phase:
         weakref.finalize(self, lib.gossip_phase_free, self.handle)
         checked(lib.gossip_phase_configure(self.handle, _BALANCES.index(balance), copies))
         # The number of each function, and its callback, which must live as long as the phase.
-        self._functions: dict[Callable[..., Any], tuple[int, Any]] = {}
+        self._functions: dict[object, tuple[int, Any]] = {}
         self._names: set[str] = set()
         self._digests = Digests()
 
@@ -136,7 +136,12 @@ class Phase:
 
     def spawn(self, function: Callable[..., _Value], /, *positional: Any, **named: Any) -> Task[_Value]:
         """Adds a task that calls the function. The task runs when all tasks in its arguments have their values."""
-        number, _ = self._functions.get(function) or self._define(function)
+        key: object
+        try:
+            defined = self._functions.get(key := function)
+        except TypeError:  # A dataclass has no hash. The callback keeps the object, and so its id.
+            defined = self._functions.get(key := id(function))
+        number, _ = defined or self._functions.setdefault(key, self._define(function))
         inputs: list[int] = []
         _now.spawning, _now.inputs = self, inputs
         try:
@@ -158,5 +163,4 @@ class Phase:
         self._names.add(name)
         callback = _callback(weakref.ref(self), function)
         number = checked(lib.gossip_phase_function(self.handle, name.encode(), callback, ffi.NULL))
-        self._functions[function] = number, callback
-        return self._functions[function]
+        return number, callback
