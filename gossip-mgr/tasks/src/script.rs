@@ -45,12 +45,16 @@ pub fn languages(words: &[String]) -> Vec<Language> {
             };
             behind("c").filter(|next| *next <= text).map(|_| (text, language))
         } else if OTHER_SHELLS.contains(&name) && !word.starts_with('.') {
-            behind("c").map(|text| (text, Language::Unquotable))
+            behind("c").or(long_option(arguments, "--command")).map(|text| (text, Language::Unquotable))
+        } else if name == "sbatch" {
+            long_option(arguments, "--wrap").map(|text| (text, Language::Unquotable))
         } else if let Some((_, letters)) = INTERPRETERS.iter().find(|(known, _)| *known == name) {
-            behind(letters).filter(|text| *text <= operand(arguments, &[])).map(|text| (text, Language::Other))
+            let code = code(arguments, letters);
+            code.iter().for_each(|text| languages[at + 1 + text] = Language::Other);
+            code.first().map(|text| (*text, Language::Other))
         } else if AWKS.contains(&name) && behind("f").is_none() {
             Some((operand(arguments, &["-v", "-F"]), Language::Other))
-        } else if matches!(name, "ssh" | "rsh" | "pdsh") {
+        } else if matches!(name, "ssh" | "rsh" | "pdsh") || name == "env" && behind("S") == Some(1) {
             languages[at + 1..].fill(Language::Unquotable);
             break;
         } else {
@@ -62,6 +66,51 @@ pub fn languages(words: &[String]) -> Vec<Language> {
         }
     }
     languages
+}
+
+/// The positions of the code among an interpreter's arguments. Perl and Ruby take several pieces.
+fn code(arguments: &[String], letters: &str) -> Vec<usize> {
+    let (mut code, mut at) = (Vec::new(), 0);
+    while let Some([option, next]) = arguments.get(at..at + 2).filter(|pair| pair[0].starts_with('-')) {
+        let has_code = option == "--eval" || has_option(option, letters) && !option.starts_with("-M");
+        let has_value = ["-W", "-X", "-r", "-t"].contains(&option.as_str()) && !next.starts_with('-');
+        code.extend(has_code.then_some(at + 1));
+        at += 1 + usize::from(has_code || has_value);
+    }
+    code
+}
+
+/// The position of the word with the value of a long option.
+fn long_option(arguments: &[String], option: &str) -> Option<usize> {
+    let at = arguments.iter().position(|word| word.split('=').next() == Some(option))?;
+    Some(at + usize::from(arguments[at] == option))
+}
+
+/// The code so far, if the first part of a shell's text ends within code for an interpreter.
+pub fn inner_code(text: &str) -> Option<String> {
+    const SEPARATORS: [char; 9] = [' ', '\t', '\n', ';', '|', '&', '(', '`', '<'];
+    let is_interpreter = |command: &&str| {
+        let name = program(command.split(SEPARATORS).next().unwrap_or_default());
+        AWKS.contains(&name) || INTERPRETERS.iter().any(|(known, _)| *known == name)
+    };
+    let commands = text.match_indices(SEPARATORS).map(|(at, _)| &text[at + 1..]).chain([text]);
+    commands.filter(is_interpreter).find_map(|command| code_in_argument(command).or_else(|| code_in_document(command)))
+}
+
+fn code_in_argument(command: &str) -> Option<String> {
+    let mut words = ["x", "x'", "x\""].iter().find_map(|end| shlex::split(&format!("{command}{end}")))?;
+    let language = languages(&words).pop()?;
+    words.pop().filter(|_| language == Language::Other)
+}
+
+/// The last line of an open here-document. An interpreter without a script's file reads the document as code.
+fn code_in_document(command: &str) -> Option<String> {
+    let (line, document) = command.split_once('\n')?;
+    let (call, end) = line.split_once("<<")?;
+    let end = shlex::Shlex::new(end.trim_start_matches('-')).next()?;
+    let file = call.split_whitespace().skip(1).find(|word| *word == "-" || !word.starts_with(['-', '>']));
+    let is_code = file.is_none_or(|file| file == "-") && !document.lines().any(|line| line.trim() == end);
+    document.rsplit('\n').next().filter(|_| is_code).map(String::from)
 }
 
 /// The name of a program without its directory and its version.
@@ -88,6 +137,10 @@ fn operand(arguments: &[String], with_value: &[&str]) -> usize {
 fn evaluates(text: &str) -> bool {
     text.split(['\n', ';', '|', '&', '(', ')', '`', '<', '>']).any(|command| {
         let words: Vec<&str> = command.split_whitespace().map(|word| word.trim_matches(['"', '\'', '\\'])).collect();
+        // A file would be a second word, so the shell reads `<(command)`.
+        if matches!(words[..], ["." | "source"]) {
+            return text.contains("<(");
+        }
         words.iter().enumerate().any(|(at, word)| {
             let (name, arguments) = (program(word), &words[at + 1..]);
             let is_shell = SHELLS.contains(&name) || matches!(*word, "$SHELL" | "${SHELL}" | "$BASH");

@@ -4,7 +4,7 @@
 //! gets a reference to the variable. A shell never reads the result of an expansion as code, so a mistake about the
 //! quoting of a place cannot run a value. At a place where a reference would not work, the value is refused.
 
-use crate::script::Language;
+use crate::script::{self, Language};
 
 /// The quoting at a place of a shell's text.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +27,8 @@ pub enum Spot {
     /// An ordinary argument.
     Argument,
     /// A shell's text. Next to `$name` or `>` even a plain value would become a part of the syntax.
-    Shell { quoting: Quoting, touches_syntax: bool },
+    /// `inner` is the spot in the code that the shell passes to an interpreter.
+    Shell { quoting: Quoting, touches_syntax: bool, inner: Option<Box<Spot>> },
     /// Code in another language.
     Code { is_quoted: bool },
 }
@@ -49,13 +50,15 @@ impl Spot {
         };
         let follows_name =
             before.trim_end_matches(|last: char| last.is_ascii_alphanumeric() || last == '_').ends_with('$');
-        Self::Shell { quoting, touches_syntax: follows_name || after.starts_with(['<', '>']) }
+        let inner = script::inner_code(before).map(|code| Box::new(Self::new(Language::Other, &code, "")));
+        Self::Shell { quoting, touches_syntax: follows_name || after.starts_with(['<', '>']), inner }
     }
 
     /// Whether a value can stay text here.
     pub fn takes(&self, value: &str) -> bool {
         match self {
             Self::Argument => true,
+            Self::Shell { inner: Some(inner), .. } if !inner.takes(value) => false,
             Self::Code { is_quoted: true } => !value.contains(['"', '\'', '\\', '`', '$', '{', '\n', '\r']),
             Self::Code { is_quoted: false } => {
                 value.chars().all(|character| is_plain(character) || "[]".contains(character))
@@ -73,7 +76,7 @@ impl Spot {
 
     /// Appends a value that this spot takes to its word. `number` differs between the places of one word.
     pub fn append(&self, value: &str, number: usize, word: &mut String) {
-        let Self::Shell { quoting, touches_syntax } = self else { return word.push_str(value) };
+        let Self::Shell { quoting, touches_syntax, .. } = self else { return word.push_str(value) };
         // At the beginning of a line a plain value could end a here-document.
         let is_exposed = *touches_syntax || *quoting == Quoting::Double && word.trim_end_matches('\t').ends_with('\n');
         let (open, close) = match quoting {

@@ -53,6 +53,11 @@ pub enum TemplateError {
          an argument"
     )]
     Dollar(String),
+    /// `${name}` with the name of a column, where the shell has no such variable.
+    #[error(
+        "${{{0}}} is a variable of the shell that nothing sets. Write {{{0}}} for the column, or ${0} for the variable"
+    )]
+    Unset(String),
     /// A value that cannot be kept from being read as code.
     #[error(
         "the value {0:?} would be read as code at its place in the command. Pass it as an argument of the script, as in \
@@ -92,11 +97,24 @@ impl Template<Place> {
         names.collect()
     }
 
+    /// Whether the command reads `${name}`, and neither the command nor the environment can have set that variable.
+    fn reads_unset(&self, name: &str) -> bool {
+        let text = self.0.iter().map(|word| outline(word, " ")).collect::<String>();
+        let words = text.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+        let variable = Piece::Text(format!("${{{name}}}"));
+        let reads = self.0.iter().flatten().filter(|piece| **piece == variable).count();
+        let is_only_read = reads > 0 && reads == words.filter(|word| *word == name).count();
+        is_only_read && name.starts_with(char::is_alphabetic) && std::env::var_os(name).is_none()
+    }
+
     /// Finds the column of each place among `width` columns; `names` is empty if they have none.
     ///
     /// # Errors
     /// If a place has no column, or several.
     pub fn bind(&self, names: &[&str], width: usize) -> Result<Template, TemplateError> {
+        if let Some(name) = names.iter().find(|name| self.reads_unset(name)) {
+            return Err(TemplateError::Unset((*name).into()));
+        }
         let list = || if names.is_empty() { String::new() } else { format!(" (there are {})", names.join(", ")) };
         let column = |place: &Place| match place {
             Place::Only if width == 1 => Ok(0),
@@ -204,7 +222,9 @@ fn pieces(word: &str, language: Language) -> Result<Vec<Piece<Place>>, TemplateE
             {
                 return Err(TemplateError::Dollar(name.into()));
             }
-            text.push_str(&rest[..name.len() + 2]);
+            // A piece of its own tells the shell's variable from `${{name}}`, which may be text for sed.
+            text.pop();
+            pieces.extend([std::mem::take(&mut text), format!("${{{name}}}")].map(Piece::Text));
             rest = after;
             continue;
         }

@@ -68,3 +68,52 @@ fn a_script_from_windows_gets_its_reason() {
         "#,
     );
 }
+
+#[test]
+fn no_value_runs_as_code_of_an_interpreter_or_behind_a_long_option() {
+    Study::check(
+        r#"
+        refused() { ends 2 run --dry-run --each 1 '";touch made;"' -- "$@"; said 'task 2: the value'; }
+        refused python3 -W ignore -c 'print("{}")'; refused perl -Mlocale -e 1 -e 'print "{}"'
+        refused node --eval '"{}"'; refused flock lock --command 'echo {}'; refused sbatch --wrap='echo {}'
+        refused env -S 'sh -c' 'echo {}'; refused bash -c '. <(echo a={})'
+        refused sh -c "echo|awk '{{ print \"{}\" }}'"; refused sh -c 'a="$(/bin/python3 -c "f({})")"'
+        refused sh -c $'python3 - <<END >out\nprint("{}")\nEND'
+        for script in 'python3 -c "f()" {}' 'awk 1 {}' $'python3 x.py <<E\n{}\nE' $'perl <<E\n1\nE\necho {}'; do
+            run --dry-run --each "it's" -- sh -c "$script"
+        done
+        run --each 'a (b)' -- sh -c "awk 'BEGIN {{ print \"{}\" }}'"; same "$(output)" 'a (b)'
+        "#,
+    );
+}
+
+#[test]
+fn a_column_that_is_written_as_a_variable_of_the_shell_is_refused() {
+    Study::check(
+        r#"
+        printf 'name,kelvin\na,300\n' >table
+        ends 2 run --from table -- sh -c 'echo {name} >T${kelvin}.out'; said 'Write {kelvin} for the column'
+        run --from table --dry-run -- sed 's/${{kelvin}}/{kelvin}/' template
+        run --from table -- sh -c 'kelvin={kelvin}; echo ${kelvin}K'; same "$(output)" 300K
+        "#,
+    );
+}
+
+#[test]
+fn edited_sorted_and_joined_tables_neither_gain_nor_lose_a_task() {
+    Study::check(
+        r#"
+        study() { run --dry-run --from table "$@" -- echo {name}; }
+        refused() { printf "$1" >table; ends 2 study; said "$2"; }
+        asks() { refused "$@"; study --header yes; }
+        refused 'name,t,note\n1,2-dichloroethane,310,\nwater,300,\n' 'line 2 has 4 cells'
+        refused 'name,t\na,1\n\xef\xbb\xbfname,t\nb,2\n' 'line 3 has the names'
+        asks 'name\na\nname\nb\n' 'line 3 (name)'; asks 'name,t\n#a,1\nb,2\n' 'line 2 (#a, 1)'
+        asks 'name,t\na,1\nb;2\n' 'line 3 (b;2)'; asks 'name,t\na,1\nfrom the lab\n' 'line 3 (from the lab)'
+        asks 'argon,1\nname,t\nwater,2\n' 'line 1 (argon, 1) looks like a task'
+        for table in 'name,t\na,1,\nb,2\n' 'name,t\n#1,1\n#2,2\n' 'Version,2\n\nname,t\na,1\nb\n'; do
+            printf "$table" >table; same "$(study | wc -l)" 2
+        done
+        "#,
+    );
+}

@@ -53,9 +53,16 @@ pub enum TableError {
     Cells { line: u64, cells: usize, first: u64, expected: usize },
     /// A row that spreadsheets have beside the tasks.
     #[error(
-        "line {0} ({1}) looks like units or totals. Remove the line, or say `--header yes` to run all rows below the names"
+        "line {0} ({1}) looks like units, totals or a note. Remove the line, or say `--header yes` to run all rows \
+         below the names"
     )]
     NoTask(u64, String),
+    /// The names were sorted together with the tasks.
+    #[error(
+        "line {0} ({1}) looks like a task, but is above the names of the columns. Move the names up, or say \
+         `--header yes` to leave out all rows above them"
+    )]
+    AboveNames(u64, String),
     /// Two tables were joined.
     #[error("line {0} has the names of the columns again: remove that line")]
     NamesAgain(u64),
@@ -103,8 +110,12 @@ impl Table {
         let mut rest = rows;
         let rows = rest.split_off(names.map_or(0, |at| at + 1));
         let table = Self { names: rest.pop().unwrap_or_default(), rows };
-        table.rows.iter().try_for_each(|row| table.check(row))?;
-        match table.units().or(table.totals()).filter(|_| header.is_none() && names.is_some()) {
+        let ends_empty = table.rows.iter().any(|row| row.len() == table.names.len() && width(row) < row.len());
+        table.rows.iter().try_for_each(|row| table.check(row, ends_empty))?;
+        if let Some(row) = rest.last().filter(|row| header.is_none() && table.is_stray_task(row)) {
+            return Err(TableError::AboveNames(line(row), shown(row)));
+        }
+        match table.units().or(table.totals()).or(table.note()).filter(|_| header.is_none() && names.is_some()) {
             Some(row) => Err(TableError::NoTask(line(row), shown(row))),
             None => Ok(table),
         }
@@ -125,10 +136,32 @@ impl Table {
         self.rows.last().filter(|row| is_label(&row[0]) && row.iter().any(is_value))
     }
 
-    fn check(&self, row: &StringRecord) -> Result<(), TableError> {
+    /// A row that is commented out, is a line of text below columns, or repeats the name of the only column.
+    fn note(&self) -> Option<&StringRecord> {
+        let is_comment = |row: &StringRecord| row[0].starts_with('#');
+        let has_others = !self.rows.iter().all(is_comment);
+        let is_text = |cell: &str| cell.contains([' ', '\t', ';', ',']) || !cell.contains(char::is_alphanumeric);
+        let is_footer = |row: &StringRecord| row.len() == 1 && width(&self.names) > 1 && is_text(&row[0]);
+        self.rows.iter().find(|row| has_others && is_comment(row) || is_footer(row) || self.repeats_names(row))
+    }
+
+    /// Whether the row above the names has numbers in the same columns as the first task.
+    fn is_stray_task(&self, row: &StringRecord) -> bool {
+        let is_alike = |task: &StringRecord| task.iter().map(is_number).eq(row.iter().map(is_number));
+        line(row) + 1 == line(&self.names) && row.iter().any(is_number) && self.rows.first().is_some_and(is_alike)
+    }
+
+    /// The second of two joined files may begin with a byte order mark.
+    fn repeats_names(&self, row: &StringRecord) -> bool {
+        row.iter().map(|cell| cell.trim_start_matches('\u{feff}').trim_matches('"')).eq(&self.names)
+    }
+
+    /// `ends_empty` says that rows leave the last column empty. A further empty cell is then no mere trailing separator.
+    fn check(&self, row: &StringRecord, ends_empty: bool) -> Result<(), TableError> {
         let is_wider = |one: &StringRecord, other: &StringRecord| one.len() > other.len() && width(one) > width(other);
         let first = if self.names.is_empty() { &self.rows[0] } else { &self.names };
-        if is_wider(row, first) || self.names.is_empty() && is_wider(first, row) {
+        let is_shifted = ends_empty && row.len() > first.len() && width(row) == first.len();
+        if is_shifted || is_wider(row, first) || self.names.is_empty() && is_wider(first, row) {
             return Err(TableError::Cells {
                 line: line(row),
                 cells: row.len(),
@@ -136,7 +169,7 @@ impl Table {
                 expected: first.len(),
             });
         }
-        if width(row) > 1 && *row == self.names { Err(TableError::NamesAgain(line(row))) } else { Ok(()) }
+        if width(row) > 1 && self.repeats_names(row) { Err(TableError::NamesAgain(line(row))) } else { Ok(()) }
     }
 
     /// Says which row was taken for the names.
