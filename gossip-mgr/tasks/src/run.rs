@@ -74,7 +74,8 @@ pub fn run(args: &RunArgs) -> Result<(), RunError> {
         say(&format!("{done} of {} tasks are done already", plan.len()));
     }
     let outputs = plan.ids().filter(|task| !past[task.0 as usize].is_done).flat_map(|task| plan.outputs(task));
-    let mut foreign = outputs.filter(|output| !owned.may_replace(output) && Path::new(output).is_file());
+    let has_content = |path: &Path| path.is_file() || path.read_dir().is_ok_and(|mut files| files.next().is_some());
+    let mut foreign = outputs.filter(|output| !owned.may_replace(output) && has_content(Path::new(output)));
     if let Some(first) = foreign.next() {
         let count = 1 + foreign.count();
         say(&format!(

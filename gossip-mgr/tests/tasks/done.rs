@@ -84,6 +84,23 @@ fn directories_links_and_consumed_files_are_outputs_too() {
 }
 
 #[test]
+fn an_output_directory_loses_the_files_of_earlier_attempts_and_no_others() {
+    Study::check(
+        r#"
+        mkdir data; echo mine >data/x; echo 3 >in
+        split='mkdir -p d; ln -sfn ../data d/link; touch -c d/notes; for i in $(seq $(cat in)); do echo $i >>d/$i; done'
+        { task split "$split; test -e good" in d; task join 'cat d/?' d; } >g
+        ends 1 run --retries 1 --graph g; echo mine >d/notes
+        touch good; run --graph g; same "$(output)" '1 2 3'
+        echo 1 >in; echo edited >d/2; run --graph g; same "$(output)" 1
+        same "$(cat data/x d/notes d/2.~1~)" 'mine mine edited'
+        task fill 'touch data/$(cat in)' in data >g
+        run --graph g; echo 2 >in; run --graph g; said 'not removed before their tasks: data'; same "$(ls data)" '1 2 x'
+        "#,
+    );
+}
+
+#[test]
 fn the_reader_of_a_directory_follows_a_removed_task() {
     Study::check(
         r#"

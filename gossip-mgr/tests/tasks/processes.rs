@@ -21,6 +21,15 @@ fn a_task_that_was_told_to_stop_is_not_done_and_all_its_processes_have_time_to_e
 }
 
 #[test]
+fn a_run_outlasts_its_last_task_so_that_it_sees_a_signal_to_the_whole_job() {
+    Study::check(
+        r#"
+        run --each 0.5 -- sh -c 'sleep {}; date +%s%3N'; test $(($(date +%s%3N) - $(output))) -ge 499
+        "#,
+    );
+}
+
+#[test]
 fn filters_and_background_processes_come_to_their_end() {
     Study::check(
         r#"

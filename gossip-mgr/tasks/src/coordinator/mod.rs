@@ -97,6 +97,8 @@ pub struct Coordinator<'a> {
     is_paused: bool,
     /// The successes within the last [`SIGNAL_SPREAD`].
     recent: VecDeque<(Instant, WorkerId, TaskId)>,
+    /// Until this time a signal to a worker may still revoke a success.
+    settled: Instant,
 }
 
 impl<'a> Coordinator<'a> {
@@ -143,6 +145,7 @@ impl<'a> Coordinator<'a> {
             owned,
             is_paused: false,
             recent: VecDeque::new(),
+            settled: Instant::now(),
         }
     }
 
@@ -180,7 +183,7 @@ impl<'a> Coordinator<'a> {
             }
             let counts = self.schedule.counts();
             if counts.left() == 0 {
-                return Stop::Complete;
+                return self.settle();
             }
             if interruption::requested() {
                 return Stop::Interrupted;
@@ -203,6 +206,16 @@ impl<'a> Coordinator<'a> {
                 self.nodes.beat();
             }
         }
+    }
+
+    /// Keeps the workers for a moment, because the last tasks may have ended by a signal that is still on its way here.
+    fn settle(&mut self) -> Stop {
+        self.write();
+        while let Some(rest) = self.settled.checked_duration_since(Instant::now())
+            && let Ok((worker, event)) = self.events.recv_timeout(rest)
+            && self.handle(worker, event).is_ok()
+        {}
+        if interruption::requested() { Stop::Interrupted } else { Stop::Complete }
     }
 
     fn start_workers(&mut self) -> Result<(), Stop> {
@@ -237,14 +250,15 @@ impl<'a> Coordinator<'a> {
     fn begin(&mut self, attempt: Attempt) -> Result<Job, String> {
         let (plan, task) = (self.plan, attempt.task);
         let (inputs, outputs) = (plan.inputs(task).to_vec(), plan.outputs(task).to_vec());
-        for output in &outputs {
+        let mut remove = self.owned.with_contents(&outputs);
+        for output in &remove {
             let backup =
                 self.owned.back_up(output).map_err(|error| format!("cannot rename the changed {output}: {error}"))?;
             if let Some(backup) = backup {
                 self.progress.note(&format!("{output} is made again. The changed file is kept as {backup}"));
             }
         }
-        let remove: Vec<String> = outputs.iter().filter(|output| self.owned.may_replace(output)).cloned().collect();
+        remove.retain(|output| self.owned.may_replace(output));
         self.owned.begin(&remove);
         let begin = Begin { task: plan.name(task), attempt: attempt.number, creates: remove.clone() };
         self.results.add(&Line::Begin { begin });
@@ -352,6 +366,9 @@ impl<'a> Coordinator<'a> {
         if verdict == Verdict::Done {
             while self.recent.pop_front_if(|(time, ..)| time.elapsed() >= SIGNAL_SPREAD).is_some() {}
             self.recent.push_back((Instant::now(), worker, ended.attempt.task));
+            // The wait is no longer than the task, so that short runs stay short.
+            let wait = Duration::try_from_secs_f64(ended.seconds).unwrap_or_default().min(SIGNAL_SPREAD);
+            self.settled = self.settled.max(Instant::now() + wait);
         }
         if verdict != Verdict::Late {
             self.nodes.succeeded(worker);
@@ -368,7 +385,7 @@ impl<'a> Coordinator<'a> {
     fn note(&mut self, ended: Ended, node: String, verdict: Verdict) {
         let Ended { attempt: Attempt { task, number }, outcome, seconds, written, checksum, files, is_stopped } = ended;
         let Output { output, errors } = written;
-        self.owned.end(self.plan.outputs(task), &files.made);
+        self.owned.end(self.plan.outputs(task), &files);
         let end = End {
             task: self.plan.name(task),
             attempt: number,

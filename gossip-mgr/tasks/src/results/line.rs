@@ -121,6 +121,9 @@ pub struct Files {
     /// The files that the attempt has written at or below its outputs.
     #[serde(skip_serializing_if = "Stamps::is_empty")]
     pub made: Stamps,
+    /// The files in output directories that did not exist before the attempt.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub created: Vec<String>,
     /// The inputs that were gone after the attempt.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub consumed: Vec<String>,

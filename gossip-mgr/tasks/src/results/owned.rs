@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::io;
 use std::path::Path;
 
-use crate::stamps::{Stamp, Stamper, Stamps};
+use super::line::Files;
+use crate::stamps::{Stamp, Stamper};
 
 #[derive(Clone, Copy)]
 enum Made {
@@ -18,34 +19,53 @@ enum Made {
 
 /// The files that attempts have created, by path.
 #[derive(Default)]
-pub struct Owned(HashMap<String, Made>);
+pub struct Owned {
+    made: HashMap<String, Made>,
+    /// The files that the latest attempt has created in each output directory. Only a directory that the run has
+    /// created has an entry, because other programs may write into any other one.
+    contents: HashMap<String, Vec<String>>,
+}
 
 impl Owned {
     /// An attempt begins, and creates these files.
     pub fn begin(&mut self, creates: &[String]) {
-        self.0.extend(creates.iter().map(|path| (path.clone(), Made::Unfinished)));
+        self.made.extend(creates.iter().map(|path| (path.clone(), Made::Unfinished)));
     }
 
     /// An attempt of a task with these outputs has ended.
-    pub fn end(&mut self, outputs: &[String], made: &Stamps) {
+    pub fn end(&mut self, outputs: &[String], files: &Files) {
         for output in outputs {
-            match (self.0.get_mut(output), made.get(output)) {
+            match (self.made.get_mut(output), files.made.get(output)) {
                 (Some(known), Some(stamp)) => *known = Made::Content(*stamp),
                 // A symbolic link to a directory has no stamp.
                 (Some(known), None) => *known = Made::Before(0.0),
-                (None, _) => {}
+                (None, _) => continue,
+            }
+            for file in self.contents.remove(output).unwrap_or_default() {
+                self.made.remove(&file);
+            }
+            let created = files.created.iter().filter(|file| Path::new(file).starts_with(output));
+            for (file, stamp) in created.filter_map(|file| files.made.get_key_value(file)) {
+                self.made.insert(file.clone(), Made::Content(*stamp));
+                self.contents.entry(output.clone()).or_default().push(file.clone());
             }
         }
     }
 
+    /// The outputs, and the files that an earlier attempt has created in them.
+    pub fn with_contents(&self, outputs: &[String]) -> Vec<String> {
+        let contents = outputs.iter().filter_map(|output| self.contents.get(output)).flatten();
+        outputs.iter().chain(contents).cloned().collect()
+    }
+
     /// Adds the outputs of an attempt in a file of version 1. That release removed all outputs before each attempt.
     pub fn adopt(&mut self, outputs: &[String], ended: f64) {
-        self.0.extend(outputs.iter().map(|path| (path.clone(), Made::Before(ended))));
+        self.made.extend(outputs.iter().map(|path| (path.clone(), Made::Before(ended))));
     }
 
     /// Whether a path is free, or has a file of an earlier attempt.
     pub fn may_replace(&self, path: &str) -> bool {
-        self.0.contains_key(path) || Path::new(path).symlink_metadata().is_err()
+        self.made.contains_key(path) || Path::new(path).symlink_metadata().is_err()
     }
 
     /// Renames an output that somebody has changed since its attempt, as `mv --backup=numbered` does. Returns the new
@@ -55,7 +75,7 @@ impl Owned {
     /// If the file cannot be renamed.
     pub fn back_up(&self, path: &str) -> io::Result<Option<String>> {
         let stamper = Stamper::default();
-        let is_changed = match self.0.get(path) {
+        let is_changed = match self.made.get(path) {
             None | Some(Made::Unfinished) => false,
             Some(Made::Content(stamp)) if Path::new(path).is_symlink() => !stamp.is_of_link(Path::new(path)),
             Some(_) if !Path::new(path).is_file() => false,

@@ -44,6 +44,12 @@ pub fn prepare(job: &Job, stamper: &Stamper, files: &mut Files) -> anyhow::Resul
     Ok(revisions(job, stamper))
 }
 
+/// Whether a file is in an output directory. The files behind a link to a directory are somebody else's.
+fn is_in_output(job: &Job, file: &Path) -> bool {
+    let mut above = file.ancestors().skip(1).take_while(|directory| !directory.is_symlink());
+    above.any(|directory| job.outputs.iter().any(|output| Path::new(output) == directory))
+}
+
 /// Stamps the files that the attempt has written.
 ///
 /// # Errors
@@ -53,6 +59,10 @@ pub fn collect(job: &Job, stamper: &Stamper, before: &Revisions, files: &mut Fil
     for (file, revision) in revisions(job, stamper) {
         if let Some(path) = file.to_str().filter(|_| before.get(&file) != Some(&revision)) {
             files.made.insert(path.into(), stamper.stamp(path).with_context(|| format!("cannot read {path}"))?);
+            // A consumed input may have been moved here, and then has no other copy.
+            if !before.contains_key(&file) && files.consumed.is_empty() && is_in_output(job, &file) {
+                files.created.push(path.into());
+            }
         }
     }
     for output in &job.outputs {
