@@ -100,7 +100,7 @@ impl<'a> Builder<'a> {
 
     /// A builder whose Linux, and everything that contains it, is of this flavor.
     pub fn with_flavor(&self, flavor: Flavor) -> Self {
-        Self { flavor, ..Self::new(self.tree) }
+        Self { flavor, series: self.series, has_manager: self.has_manager, ..Self::new(self.tree) }
     }
 
     /// Whether Linux for Tacet has a checker built in.

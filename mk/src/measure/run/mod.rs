@@ -4,7 +4,7 @@
 mod nodes;
 mod plan;
 
-use crate::build::{Builder, Meter, Series};
+use crate::build::{Builder, Flavor, Meter, Series};
 use crate::machine::job::{self, Job, VENDOR_BOOTS};
 use crate::machine::names;
 use crate::machine::qemu::{self, Accelerator, Machine};
@@ -146,6 +146,10 @@ pub struct Arguments {
     /// Debian's kernel, for the systems whose names begin with "vendor"
     #[arg(long, value_name = "SERIES", default_value = Series::default().number())]
     kernel: Series,
+    /// Boot mode gets the guest Linux that users install, which takes five times as long to build as the small one. Implied by
+    /// --nodes, --trace, --measure time, --activity gossip and arguments for QEMU
+    #[arg(long)]
+    full_linux: bool,
     /// Passed to QEMU unchanged
     #[arg(last = true)]
     qemu: Vec<String>,
@@ -230,6 +234,16 @@ impl Arguments {
         or(&self.systems, default).into_iter().filter(possible).collect()
     }
 
+    /// The small guest Linux has only the devices and features for metered runs on one node.
+    fn needs_full_linux(&self) -> bool {
+        self.full_linux
+            || self.nodes != [1]
+            || self.trace.is_some()
+            || self.measure() == Measure::Time
+            || self.activity.contains(&Disturbance::Gossip)
+            || !self.qemu.is_empty()
+    }
+
     /// A partition holds whole processes, so a rank's freeing thread could not run on a service core.
     fn allows_partition(&self) -> bool {
         self.nodes == [1] && !self.activity.contains(&Disturbance::Free)
@@ -278,8 +292,15 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         }
     }
     let has_port = systems.iter().any(|system| matches!(system, System::TacetStd | System::TacetDecoupled));
-    // With Linux for Tacet the whole image is built in any case, for the shell and the tests.
-    let builder = &builder.with_manager(has_port || options.nodes != [1] || plan.needs_manager());
+    // The packages bring the full kernel ready-built.
+    let (flavor, configuration) = match options.needs_full_linux() || builder.tree().built("linux").is_some() {
+        true => (Flavor::Full, "the full configuration"),
+        false => (Flavor::SmallForStorm, "the small configuration; --full-linux measures the one that users install"),
+    };
+    if has_port {
+        report.machine.notes.push(format!("Boot mode's guest Linux has {configuration}."));
+    }
+    let builder = &builder.with_manager(options.nodes != [1] || plan.needs_manager()).with_flavor(flavor);
     let bench = Bench::prepare(builder, machine, &systems, options.measure(), options.top)?;
     let started = Instant::now();
     if options.nodes != [1] && accelerator == Accelerator::Tcg {
@@ -693,6 +714,19 @@ fn copy_results(from: &Path, to: &Path) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use clap::{Args, FromArgMatches};
+
+    #[test]
+    fn the_full_guest_linux_is_built_only_for_options_that_need_it() {
+        let needs_it = |line: &str| {
+            let command = Arguments::augment_args(clap::Command::new("run").no_binary_name(true));
+            let matches = command.try_get_matches_from(line.split_whitespace()).unwrap();
+            Arguments::from_arg_matches(&matches).unwrap().needs_full_linux()
+        };
+        assert!(!["", "--quick", "--systems tacet-decoupled"].into_iter().any(needs_it));
+        let full = ["--full-linux", "--nodes 2", "--trace t", "--accel kvm", "--activity gossip", "-- -device e1000"];
+        assert!(full.into_iter().all(needs_it));
+    }
 
     #[test]
     fn the_systems_after_a_failed_one_are_measured_and_all_failures_are_told() {
