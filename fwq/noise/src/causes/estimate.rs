@@ -10,6 +10,9 @@ use crate::detours::{Detour, Run};
 /// The tick's period is cut into so many phases. Ticks fall into two adjacent ones.
 const PHASES: u64 = 100;
 
+/// The tick rates that a hypervisor's Linux can have, in hertz.
+const HOST_TICK_RATES: [u64; 4] = [1000, 300, 250, 100];
+
 /// A task that has run, and was on the rank's CPU last.
 #[derive(Clone)]
 pub struct Task {
@@ -55,14 +58,17 @@ pub fn explain(run: &Run, counts: &Counts) -> Profile {
         && *timers > ticks / 2
         && let Some(lost) = take_periodic(&mut detours, counts.tick_ns, ticks as f64 * running)
     {
-        profile.add(&Cause::Tick, ticks.min(*timers), lost);
+        profile.add(&Cause::Tick, ticks.min(*timers), lost.iter().sum());
         *timers = timers.saturating_sub(ticks);
     }
 
+    let all: u64 = interrupts.values().sum();
+    let counted = (all as f64 * running) as usize;
+    let host_ticks = take_host_ticks(&mut detours, counted, run.wall_ns() as f64 * running);
+
     // The other interrupts share the longest remaining detours by their numbers. An interrupt that met another task
     // has no detour of its own. A detour far above the median had some other cause.
-    let all: u64 = interrupts.values().sum();
-    let visible = detours.len().min((all as f64 * running) as usize);
+    let visible = detours.len().min(counted);
     let limit = detours.get(visible / 2).map_or(0, |median| 3 * median.lost);
     let mut rest: Vec<u64> = detours.iter().map(|detour| detour.lost).collect();
     let mut shared = 0;
@@ -73,6 +79,7 @@ pub fn explain(run: &Run, counts: &Counts) -> Profile {
     for (cause, count) in &interrupts {
         profile.add(cause, *count, shared * count / all.max(1));
     }
+    rest.extend(host_ticks);
     rest.push(preempted - waited - entry * preemptions as u64);
     profile.add_rest(rest, &counts.hardware);
     profile
@@ -93,9 +100,19 @@ fn add_tasks(profile: &mut Profile, tasks: &[Task], mut waited: u64) {
     profile.add(&Cause::UnknownTasks, 0, waited);
 }
 
-/// Removes one detour for each period at the commonest phase, and returns their time. `None` if that phase has fewer
+/// Removes the detours of a hypervisor's tick, and returns their times. No counter shows that tick, so it is sought
+/// only if the detours outnumber the `counted` interrupts.
+fn take_host_ticks(detours: &mut Vec<Detour>, counted: usize, running_ns: f64) -> Vec<u64> {
+    let surplus = detours.len().saturating_sub(counted) as f64;
+    let ticks = |period: u64| running_ns / period as f64;
+    let periods = HOST_TICK_RATES.into_iter().map(|rate| 1_000_000_000 / rate);
+    let mut possible = periods.filter(|period| surplus > ticks(*period) / 2.0);
+    possible.find_map(|period| take_periodic(detours, period, ticks(period))).unwrap_or_default()
+}
+
+/// Removes one detour for each period at the commonest phase, and returns their times. `None` if that phase has fewer
 /// than a third of the `expected` detours.
-fn take_periodic(detours: &mut Vec<Detour>, period: u64, expected: f64) -> Option<u64> {
+fn take_periodic(detours: &mut Vec<Detour>, period: u64, expected: f64) -> Option<Vec<u64>> {
     let phase = |detour: &Detour| detour.begin % period * PHASES / period;
     let mut hits = [0u32; PHASES as usize];
     detours.iter().for_each(|detour| hits[phase(detour) as usize] += 1);
@@ -106,7 +123,7 @@ fn take_periodic(detours: &mut Vec<Detour>, period: u64, expected: f64) -> Optio
         let number = (detour.begin + period - first * period / PHASES) / period;
         (phase(detour) + PHASES - first) % PHASES < 2 && taken.insert(number)
     };
-    Some(detours.extract_if(.., is_periodic).map(|detour| detour.lost).sum())
+    Some(detours.extract_if(.., is_periodic).map(|detour| detour.lost).collect())
 }
 
 #[cfg(test)]
@@ -154,6 +171,21 @@ mod tests {
         let counts = Counts { tick_ns: 4_000_000, ..Counts::default() };
         let profile = explain(&run(&[(0, 4000, 8)]), &counts);
         assert_eq!((profile.costs.len(), profile.of(&Cause::Unexplained)), (1, Some((0, 2_000_000))));
+    }
+
+    #[test]
+    fn the_tick_of_a_hypervisor_is_not_blamed_on_shorter_interrupts() {
+        let counts = Counts { interrupts: [(Cause::Shootdown, 923)].into(), ..Counts::default() };
+        for period in [1000, 4000, 10_000] {
+            let profile = explain(&run(&[(600, period, 25), (900, 1083, 8)]), &counts);
+            assert_eq!(profile.of(&Cause::Shootdown), Some((923, 923 * 8000)), "{period}");
+        }
+    }
+
+    #[test]
+    fn a_counted_interrupt_with_the_period_of_a_tick_keeps_its_time() {
+        let counts = Counts { interrupts: [(Cause::Nmi, 1000)].into(), ..Counts::default() };
+        assert_eq!(explain(&run(&[(600, 1000, 8)]), &counts).of(&Cause::Nmi), Some((1000, 8_000_000)));
     }
 
     #[test]
