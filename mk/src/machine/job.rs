@@ -223,7 +223,12 @@ pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl Fn
         if interrupted() {
             bail!("interrupted\n{}", last_lines(&text, &read_log()));
         }
-        if Instant::now() > deadline && !live.is_some_and(|(_, file)| fwq::live::has_advanced(file, job.timeout)) {
+        // The meter shows no progress during MPI_Init, which takes minutes under the storm on a busy host.
+        let may_go_on = |(_, file): &(&str, &Path)| {
+            fwq::live::has_advanced(file, job.timeout)
+                || Instant::now() < deadline + crate::support::starvation::of_process(running.pipes().id())
+        };
+        if Instant::now() > deadline && !live.is_some_and(may_go_on) {
             let (seconds, lines) = (job.timeout.as_secs(), last_lines(&text, &read_log()));
             bail!("the job did not end within {seconds} s; the machine was stopped\n{lines}");
         }

@@ -8,6 +8,7 @@ pub mod distribution;
 pub mod doctor;
 pub mod progress;
 pub mod setup;
+pub mod starvation;
 pub mod tail;
 pub mod tree;
 
