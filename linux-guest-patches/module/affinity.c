@@ -115,14 +115,24 @@ void decouple_affinity_of(struct task_struct *task, struct cpumask *cpus)
 	spin_unlock_irqrestore(&table_lock, flags);
 }
 
-bool decouple_has_binding(struct task_struct *task)
+unsigned int decouple_last_pass(void)
 {
-	bool has_one;
+	/* The caller's new mask follows all masks that earlier passes have set. */
+	return smp_load_acquire(&pass);
+}
+
+/*
+ * True if @task has had no binding since that pass. Otherwise one pass may have replaced the
+ * thread's new mask by its old binding, and the next pass may have forgotten that binding.
+ */
+bool decouple_has_left_alone(struct task_struct *task, unsigned int since)
+{
+	bool is_alone;
 
 	spin_lock_irq(&table_lock);
-	has_one = find(task);
+	is_alone = !find(task) && READ_ONCE(pass) == since;
 	spin_unlock_irq(&table_lock);
-	return has_one;
+	return is_alone;
 }
 
 bool decouple_is_bound_to(struct task_struct *task, unsigned int cpu)
@@ -198,7 +208,8 @@ static bool visit_all(bool (*visit)(struct task_struct *task))
 	unsigned int bucket = 0;
 	bool all = true;
 
-	pass++;
+	/* See decouple_last_pass(). */
+	smp_store_release(&pass, pass + 1);
 	while ((task = next_of_pass(&bucket))) {
 		all &= visit(task);
 		put_task_struct(task);

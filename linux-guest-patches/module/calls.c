@@ -30,10 +30,18 @@ struct task_struct *decouple_get_thread(pid_t tid)
 	return task;
 }
 
+/* A thread has its seat from the claim on, but runs on Linux until the core is ready. */
+static struct decouple_seat *entered_seat(struct task_struct *task)
+{
+	struct decouple_seat *seat = decouple_seat_of(task);
+
+	return seat && READ_ONCE(seat->entered) ? seat : NULL;
+}
+
 /* Linux would name the CPU that executes the call. */
 static long get_cpu_number(const struct pt_regs *regs)
 {
-	struct decouple_seat *seat = decouple_seat_of(current);
+	struct decouple_seat *seat = entered_seat(current);
 	struct decouple_place *place;
 
 	if (!seat)
@@ -61,7 +69,7 @@ static bool has_compute_cores_only(const struct cpumask *cpus)
  */
 static bool correct_mask(struct task_struct *task, struct cpumask *cpus)
 {
-	struct decouple_seat *seat = decouple_seat_of(task);
+	struct decouple_seat *seat = entered_seat(task);
 
 	decouple_affinity_of(task, cpus);
 	if (!seat)
@@ -92,7 +100,9 @@ static long get_affinity(const struct pt_regs *regs)
 	return leave_wrapper(size);
 }
 
-static long bind(struct task_struct *task, const struct pt_regs *regs, bool refused)
+/* @pass: the result of decouple_last_pass() before Linux's own call */
+static long bind(struct task_struct *task, const struct pt_regs *regs, bool refused,
+		 unsigned int pass)
 {
 	size_t size = min_t(size_t, (u32)regs->si, cpumask_size());
 	struct decouple_seat *seat;
@@ -106,7 +116,7 @@ static long bind(struct task_struct *task, const struct pt_regs *regs, bool refu
 	}
 	/* A CPU that leaves after this look finds the new mask. */
 	smp_mb();
-	if (!refused && cpumask_empty(&decouple_absent) && !decouple_has_binding(task))
+	if (!refused && cpumask_empty(&decouple_absent) && decouple_has_left_alone(task, pass))
 		return 0;
 	if (!zalloc_cpumask_var(&cpus, GFP_KERNEL))
 		return -ENOMEM;
@@ -122,6 +132,7 @@ static long bind(struct task_struct *task, const struct pt_regs *regs, bool refu
 static long set_affinity(const struct pt_regs *regs)
 {
 	struct task_struct *task = decouple_get_thread(regs->di);
+	unsigned int pass = decouple_last_pass();
 	long err = call_wrapped(set_affinity)(regs);
 
 	if (!task)
@@ -132,7 +143,7 @@ static long set_affinity(const struct pt_regs *regs)
 	 */
 	if ((!err || err == -EINVAL) && !(task->flags & (PF_KTHREAD | PF_NO_SETAFFINITY)) &&
 	    (task == current || task_pid_vnr(task) == (pid_t)regs->di))
-		err = bind(task, regs, err);
+		err = bind(task, regs, err, pass);
 	put_task_struct(task);
 	return leave_wrapper(err);
 }

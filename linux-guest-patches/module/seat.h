@@ -200,7 +200,8 @@ void decouple_charge_all(void);
 /* affinity.c */
 extern struct cpumask decouple_absent;
 void decouple_affinity_of(struct task_struct *task, struct cpumask *cpus);
-bool decouple_has_binding(struct task_struct *task);
+unsigned int decouple_last_pass(void);
+bool decouple_has_left_alone(struct task_struct *task, unsigned int since);
 bool decouple_is_bound_to(struct task_struct *task, unsigned int cpu);
 int decouple_bind(struct task_struct *task, struct cpumask *cpus, bool refused);
 void decouple_inherit_binding(struct task_struct *parent, struct task_struct *child);
