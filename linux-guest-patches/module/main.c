@@ -13,8 +13,6 @@
 
 static const char *obstacle(void)
 {
-	if (boot_cpu_has(X86_FEATURE_PTI))
-		return "this processor needs page table isolation (Meltdown), which compute cores do not have; pti=off gives that protection up";
 	if (!boot_cpu_has(X86_FEATURE_FSGSBASE) || !boot_cpu_has(X86_FEATURE_XSAVE))
 		return "this processor lacks FSGSBASE or XSAVE";
 	if (cc_platform_has(CC_ATTR_MEM_ENCRYPT))

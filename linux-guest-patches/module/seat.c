@@ -97,6 +97,12 @@ static void take_back(struct decouple_seat *seat)
 	WRITE_ONCE(seat->lent, NULL);
 }
 
+/* With page table isolation only the second copy of the top level lets user mode execute code. */
+static u64 user_table(struct mm_struct *mm)
+{
+	return __pa(mm->pgd) + (boot_cpu_has(X86_FEATURE_PTI) ? PAGE_SIZE : 0);
+}
+
 /**
  * decouple_lend() - give the core a user context in the address space of current
  * @seat: the seat of current. The extended state of current is in Linux.
@@ -109,7 +115,7 @@ static void take_back(struct decouple_seat *seat)
 bool decouple_lend(struct decouple_seat *seat, u32 pcid, bool tiles, u64 spec_ctrl)
 {
 	bool other_tiles = tiles != seat->tiles;
-	u64 table = __pa(seat->mm->pgd) | pcid;
+	u64 table = user_table(seat->mm) | pcid;
 
 	if (seat->lent && !other_tiles && seat->spec_ctrl == spec_ctrl)
 		return true;

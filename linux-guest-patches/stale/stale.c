@@ -7,6 +7,7 @@
  * is no longer in memory. Linux 6.12 panics. Linux 6.1 repeats the instruction for ever, and calls
  * no notifier. So this module takes the breakpoint's gate in the IDT, and cannot be removed.
  */
+#include <linux/kdebug.h>
 #include <linux/module.h>
 #include <linux/objtool.h>
 #include <asm/desc.h>
@@ -65,6 +66,21 @@ static void replace(gate_desc *gate, const gate_desc *with)
 	local_irq_enable();
 }
 
+/* The same as on_breakpoint(), for a breakpoint that Linux is about to panic on. */
+static int on_death(struct notifier_block *block, unsigned long cause, void *data)
+{
+	struct pt_regs *regs = ((struct die_args *)data)->regs;
+	unsigned long cr0 = read_cr0();
+
+	if (cause != DIE_INT3 || user_mode(regs) || *(u8 *)(regs->ip - 1) == 0xcc)
+		return NOTIFY_DONE;
+	asm volatile("mov %1, %%cr0; lock orb $0, (%0); mov %2, %%cr0"
+		     : : "r" (--regs->ip), "r" (cr0 & ~X86_CR0_WP), "r" (cr0) : "memory");
+	return NOTIFY_STOP;
+}
+
+static struct notifier_block notifier = { .notifier_call = on_death };
+
 /* True if QEMU translates this machine's code: the hypervisor's name is then "TCGTCGTCGTCG". */
 static bool is_translated(void)
 {
@@ -82,7 +98,7 @@ static int __init stale_init(void)
 		return 0;
 	/* With page table isolation a program's breakpoint would not find the handler. */
 	if (boot_cpu_has(X86_FEATURE_PTI))
-		return -ENODEV;
+		return register_die_notifier(&notifier);
 	store_idt(&idt);
 	gate = (gate_desc *)idt.address + X86_TRAP_BP;
 	linux_handler = gate_offset(gate);

@@ -224,7 +224,9 @@ fn answer(core: &Core, thread: &Thread, page: Shared<DecoupledFrame>) {
 #[cold]
 #[inline(never)]
 fn wipe(core: &Core, page: Shared<DecoupledFrame>, link: Shared<abi::Link>) {
-    arch::memory::wipe_large_page(core.index, get!(link.wiped));
+    arch::isolation::on_kernel_tables(|| arch::memory::wipe_large_page(core.index, get!(link.wiped)));
+    // The page's old content may have passed through the buffers.
+    arch::late::clear_buffers();
     words(page).give_again();
     signal::ring(link);
 }
@@ -250,6 +252,7 @@ fn detach(core: &Core, thread: &Thread, state: State) {
     thread.user_task.set(None);
     shootdown::deactivate(core);
     thread.rest.state.set(state);
+    core.has_used_stack.set(core.link().is_some());
     // After this store Linux may start the thread again by THREAD_RUN. (`current` still counts the
     // thread.)
     let page = page(thread);

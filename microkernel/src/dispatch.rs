@@ -23,6 +23,10 @@ pub fn leave() -> ! {
         let mut current = unsafe { core.current.get().as_ref() };
         let mut finished = true;
         if core.reschedule.load(Ordering::Relaxed) || current.is_none_or(|t| !t.is_running()) {
+            if current.is_none() && core.has_used_stack.take() {
+                // SAFETY: this function never returns, and begins anew.
+                unsafe { arch::late::on_clean_stack(core.kernel_stack, leave_again) }
+            }
             core.reschedule.store(false, Ordering::Relaxed);
             fence(Ordering::SeqCst);
             link::serve(core);
@@ -59,6 +63,10 @@ pub fn leave() -> ! {
             ThreadKind::Decoupled => decoupled::leave(core, thread),
         }
     }
+}
+
+extern "C" fn leave_again() -> ! {
+    leave()
 }
 
 /// Pick the thread to run and make it current.

@@ -7,6 +7,7 @@ use core::sync::atomic::Ordering;
 
 use abi::{Error, LATE_CAP_RANGE, LATE_CAP_TASK, LATE_CAP_THREAD, LATE_CORE_BYTES, LateBoot};
 
+use crate::arch::isolation::{self, TABLE_BYTES};
 use crate::arch::memory::{self, to_virtual};
 use crate::arch::{self, apic, descriptors};
 use crate::object::{CSpace, Header, Place, Range, Ref, Task, Thread, ThreadKind, Untyped, create};
@@ -16,7 +17,7 @@ use crate::{dispatch, word};
 const CORE_BYTES: u64 = CORE_PAGES as u64 * 4096;
 /// The pages of the objects that `make_objects` makes, and of their Untyped.
 const OBJECT_PAGES: u64 = 8;
-const _: () = assert!(CORE_BYTES + OBJECT_PAGES * 4096 <= LATE_CORE_BYTES);
+const _: () = assert!(CORE_BYTES + OBJECT_PAGES * 4096 + TABLE_BYTES <= LATE_CORE_BYTES);
 
 /// Called by boot.s on each core that Linux starts, as often as Linux starts it.
 #[unsafe(no_mangle)]
@@ -45,7 +46,7 @@ extern "C" fn late_main(boot: &LateBoot) -> ! {
     arch::take_over(boot.efer, boot.pat);
     make_objects(core, boot).expect("the core's memory is enough for its objects");
     // SAFETY: the core has not used its stack yet.
-    unsafe { arch::late::on_stack(core.kernel_stack, report) }
+    unsafe { arch::late::on_clean_stack(core.kernel_stack, report) }
 }
 
 /// Tells Linux that it may start the next core.
@@ -59,13 +60,14 @@ extern "C" fn report() -> ! {
 /// thread has no capability to its CSpace, and so can delete nothing.
 fn make_objects(core: &Core, boot: &LateBoot) -> Result<(), Error> {
     let first = boot.memory + CORE_BYTES;
-    let pool = Untyped::new_boot(Header::new::<Untyped>(None), first + 4096, LATE_CORE_BYTES - CORE_BYTES - 4096);
+    let pool = Untyped::new_boot(Header::new::<Untyped>(None), first + 4096, (OBJECT_PAGES - 1) * 4096);
     // SAFETY: a page of the core's memory that nothing else uses.
     let payer = &unsafe { Ref::new(to_virtual(first), pool) };
     let _ = payer.clone().into_raw();
 
     let space = CSpace::create(payer, LATE_CAP_RANGE + 1)?;
     let task = Task::create_borrowed(payer, core.index, core.link().expect("set by late_main"))?;
+    isolation::fill(task.root, boot);
     let range = create(payer, |h| Range::new_borrowed(h, boot.shared + 4096, boot.shared_bytes - 4096, false))?;
     let thread = create(payer, Thread::new)?;
     space.insert_new(LATE_CAP_THREAD, thread.clone().any(), None)?;

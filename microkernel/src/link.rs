@@ -4,7 +4,6 @@
 use abi::{Error, LATE_CAP_THREAD, LINK_CALL, LINK_FLUSH, LINK_STOP, Link};
 use kcore::handshake;
 
-use crate::arch::memory;
 use crate::object::{Lender, Task, Thread};
 use crate::percore::Core;
 use crate::shared::Shared;
@@ -55,14 +54,12 @@ fn call(guest: &Thread, [slot, method, first, second]: [u64; 4]) -> Result<(), E
 
 #[inline(always)]
 fn flush(core: &Core, lender: &Lender) {
-    lender.follow();
     // SAFETY: `current` counts the thread.
-    if unsafe { core.current.get().as_ref() }.is_some_and(|thread| thread.in_user.get()) {
-        memory::flush_user();
-    } else {
+    if unsafe { core.current.get().as_ref() }.is_none_or(|thread| !thread.in_user.get()) {
         // When a process ends, Linux flushes once, and then frees all of its page tables.
         shootdown::deactivate(core);
     }
+    lender.follow();
 }
 
 /// Handles a page fault in a part of the address space that Linux has added since TASK_BORROW.

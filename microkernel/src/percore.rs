@@ -56,6 +56,8 @@ pub struct Core {
     /// After a late start: the page through which Linux asks, and Linux's guest thread. Else null.
     pub link: Cell<*mut abi::Link>,
     pub guest: Cell<*const Thread>,
+    /// After a late start: the stack may hold registers of a program that has left.
+    pub has_used_stack: Cell<bool>,
     tables: Tables,
     stack: Stack,
 }

@@ -46,10 +46,16 @@ impl Copied {
         }
     }
 
+    /// Whether the entry belongs to user mode, and has no copy.
+    #[inline]
+    pub fn lacks(&self, index: usize) -> bool {
+        index < ENTRIES && self.0[index / 64].get() >> (index % 64) & 1 == 0
+    }
+
     /// Copies an entry that the Task lacks. False: the Task has it already, or the lender has not.
     #[inline]
     pub fn more(&self, halves: &impl Halves, index: usize) -> bool {
-        index < ENTRIES && self.0[index / 64].get() >> (index % 64) & 1 == 0 && self.copy(halves, index)
+        self.lacks(index) && self.copy(halves, index)
     }
 
     #[inline]

@@ -7,12 +7,14 @@
 #[cfg(any(test, feature = "check"))]
 mod check;
 mod direct;
+mod excerpt;
 
 use core::ops::Range;
 
 #[cfg(any(test, feature = "check"))]
 pub use check::{Met, lookup, walk};
 pub use direct::{GUARD, cover};
+pub use excerpt::excerpt;
 
 /// Access to page tables, and the memory for them.
 pub trait Tables {

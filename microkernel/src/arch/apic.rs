@@ -112,6 +112,11 @@ fn note_mode(base: u64) {
     memory::reach(base & 0xf_ffff_f000, 4096).expect("the APIC's page lies within physical memory");
 }
 
+/// Physical address of the APIC's registers.
+pub fn page() -> u64 {
+    BASE.load(Ordering::Relaxed)
+}
+
 pub fn id() -> u32 {
     let value = read(ID);
     if X2.load(Ordering::Relaxed) { value } else { value >> 24 }

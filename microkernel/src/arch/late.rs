@@ -8,6 +8,7 @@ use x86::msr::wrmsr;
 
 const IA32_SPEC_CTRL: u32 = 0x48;
 const IA32_PRED_CMD: u32 = 0x49;
+const IA32_FLUSH_CMD: u32 = 0x10b;
 
 unsafe extern "C" {
     fn wrmsr_checked(register: u32, value: u64) -> bool;
@@ -50,26 +51,42 @@ pub fn clear_debug_controls() {
 /// as far as the processor has either. False: it refuses the value.
 pub fn separate_programs(controls: u64) -> bool {
     // Intel has one bit for both registers (SDM vol. 2, CPUID); AMD has two (APM vol. 3, E.4.7).
-    let intel = cpuid!(7, 0).edx >> 26 & 1 == 1;
+    let features = cpuid!(7, 0).edx;
+    let intel = features >> 26 & 1 == 1;
     let amd = cpuid!(0x8000_0008).ebx;
     if intel || amd >> 12 & 1 == 1 {
         // SAFETY: the register exists, and affects only predictions.
         unsafe { wrmsr(IA32_PRED_CMD, 1) };
     }
-    // Microcode against MDS, RFDS and TSA lets VERW clear the buffers that the last program has filled.
-    // SAFETY: reads a selector from the stack, and changes only flags.
-    unsafe { asm!("verw [{}]", in(reg) &(super::USER_DATA as u16), options(nostack, readonly)) };
+    if features >> 28 & 1 == 1 {
+        // SAFETY: the register exists, and only empties the L1 cache, which L1TF can read.
+        unsafe { wrmsr(IA32_FLUSH_CMD, 1) };
+    }
+    clear_buffers();
     // SAFETY: the register affects only speculation. `handle_kernel_trap` turns a refusal (#GP)
     // into the result false. (0 is the only value for a processor without the register.)
     unsafe { wrmsr_checked(IA32_SPEC_CTRL, controls) || controls == 0 }
 }
 
-/// Leaves the stack that all starting cores use, and continues in `next` on the one that ends at
-/// `top`.
+/// Microcode against MDS, RFDS and TSA lets VERW clear the processor's buffers.
+pub fn clear_buffers() {
+    // SAFETY: reads a selector from the stack, and changes only flags.
+    unsafe { asm!("verw [{}]", in(reg) &(super::USER_DATA as u16), options(nostack, readonly)) };
+}
+
+/// Clears the registers and the stack that ends at `top`, and continues there in `next`.
 ///
 /// # Safety
-/// The stack is this core's, and is unused.
-pub unsafe fn on_stack(top: u64, next: extern "C" fn() -> !) -> ! {
-    // SAFETY: by the caller's promise.
-    unsafe { asm!("mov rsp, {}", "xor ebp, ebp", "call {}", in(reg) top, in(reg) next, options(noreturn)) }
+/// The stack is this core's, and nothing on it is needed any more.
+pub unsafe fn on_clean_stack(top: u64, next: extern "C" fn() -> !) -> ! {
+    const BYTES: u64 = super::memory::STACK_PAGES * 4096;
+    // SAFETY: by the caller's promise. NMIs and machine checks have stacks of their own.
+    unsafe {
+        asm!(
+            "rep stosq", "mov rsp, rdi",
+            ".irp name, rbx, rbp, rdx, r8, r9, r10, r11, r12, r13, r14, r15", r"xor \name, \name", ".endr",
+            "call rsi",
+            in("rdi") top - BYTES, in("rcx") BYTES / 8, in("rax") 0u64, in("rsi") next, options(noreturn),
+        )
+    }
 }

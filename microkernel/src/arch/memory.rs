@@ -288,6 +288,17 @@ pub fn map_stack(core: usize, first: u64, physical: u64, pages: u64) -> u64 {
     STACKS + (first + pages) * 4096
 }
 
+/// The addresses of a core's stacks: all of its place but the page of [`show`].
+pub fn stacks_of(core: u64) -> [Range<u64>; 2] {
+    let at = |page| STACKS + (core * STACK_PLACE + page) * 4096;
+    [at(0)..at(WINDOW_PAGE), at(FIRST_STACK_PAGE)..at(STACK_PLACE)]
+}
+
+/// Copies some of the kernel's own mappings into other tables of four levels.
+pub fn excerpt(to: (&mut impl Tables, u64), addresses: Range<u64>) -> Result<(), paging::NoMemory> {
+    paging::excerpt((&Own, fourth_level()), to, addresses)
+}
+
 /// Whether a fault at this address means that a kernel stack is full.
 pub fn is_stack_guard(address: u64) -> bool {
     let page = address.wrapping_sub(STACKS) / 4096;

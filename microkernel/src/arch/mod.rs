@@ -4,6 +4,7 @@ pub mod apic;
 pub mod descriptors;
 pub mod fpu;
 pub mod ioapic;
+pub mod isolation;
 pub mod late;
 pub mod loader;
 pub mod machine_check;

@@ -6,6 +6,7 @@ use core::sync::atomic::{Ordering, fence};
 use abi::{Error, Link};
 use kcore::borrowed::{Copied, Halves};
 
+use crate::arch::isolation::on_kernel_tables;
 use crate::arch::memory;
 use crate::set;
 use crate::shared::Shared;
@@ -27,8 +28,8 @@ pub struct Lender {
 impl Halves for Lender {
     #[inline]
     fn lent(&self, index: usize) -> u64 {
-        // SAFETY: `Copied` names only entries of a table, which is mapped. Linux may write it at
-        // any time.
+        // SAFETY: `Copied` names only entries of a table, which the kernel's own tables map, and
+        // those are loaded. Linux may write it at any time.
         unsafe { self.lent.get().add(index).read_volatile() }
     }
 
@@ -59,25 +60,28 @@ impl Lender {
         if context != 0 && !memory::CONTEXTS.load(Ordering::Relaxed) {
             return Err(Error::BadAddress);
         }
-        self.lent.set(memory::show(self.core, root - context).ok_or(Error::BadAddress)?);
-        self.context.set(context);
-        self.copied.all(self);
-        Ok(())
+        on_kernel_tables(|| {
+            self.lent.set(memory::show(self.core, root - context).ok_or(Error::BadAddress)?);
+            self.context.set(context);
+            self.copied.all(self);
+            Ok(())
+        })
     }
 
     pub fn context(&self) -> u64 {
         self.context.get()
     }
 
-    /// See [`Copied::again`].
+    /// See [`Copied::again`]. The core has no translations of the Task afterwards.
     #[inline]
     pub fn follow(&self) {
-        self.copied.again(self);
+        on_kernel_tables(|| self.copied.again(self));
     }
 
     /// See [`Copied::more`].
     #[inline]
     pub fn more(&self, address: u64) -> bool {
-        self.copied.more(self, (address >> (memory::user_end() >> 8).trailing_zeros()) as usize)
+        let index = (address >> (memory::user_end() >> 8).trailing_zeros()) as usize;
+        self.copied.lacks(index) && on_kernel_tables(|| self.copied.more(self, index))
     }
 }

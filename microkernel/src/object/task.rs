@@ -232,7 +232,10 @@ impl Task {
     }
 
     fn new(header: Header, root: u64, cores: usize, lender: Option<Lender>) -> Self {
-        memory::share_kernel_half(root);
+        // A borrowed Task gets its kernel half from `isolation::fill`.
+        if lender.is_none() {
+            memory::share_kernel_half(root);
+        }
         Self {
             header,
             root,

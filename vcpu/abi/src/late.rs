@@ -15,7 +15,7 @@ pub const LATE_IMAGE_BYTES: u64 = 0x20_0000;
 /// core may start at a time.
 pub const LATE_ENTRY: u64 = 0x10_0000;
 /// Bytes of a core's own memory: its stacks and tables, and the Untyped that pays for its objects.
-pub const LATE_CORE_BYTES: u64 = 0x1_8000;
+pub const LATE_CORE_BYTES: u64 = 0x2_6000;
 /// Extended state that the kernel can switch. Linux's XCR0 must have no other bit.
 pub const LATE_XCR0: u64 = 0x6_02ff;
 
