@@ -2,11 +2,13 @@
 /*
  * Finds functions that Linux does not export. A kprobe tells their addresses.
  */
+#include <linux/kallsyms.h>
 #include <linux/kprobes.h>
 #include <linux/module.h>
 #include "hidden.h"
 
 DEFINE_STATIC_CALL_NULL(hidden_x64_sys_call, x64_sys_call);
+DEFINE_STATIC_CALL_NULL(hidden_kallsyms_lookup_name, kallsyms_lookup_name);
 DEFINE_STATIC_CALL_NULL(hidden_ptrace_may_access, ptrace_may_access);
 DEFINE_STATIC_CALL_NULL(hidden_mm_access, mm_access);
 DEFINE_STATIC_CALL_NULL(hidden_run_posix_cpu_timers, run_posix_cpu_timers);
@@ -92,6 +94,29 @@ const char *decouple_either(const char *one, const char *other)
 	return decouple_address_of(one, NULL) ? one : other;
 }
 
+static const sys_call_ptr_t *table_of_calls __ro_after_init;
+
+/* The caller has bounded @number, also against speculation. */
+static long call_by_table(const struct pt_regs *regs, unsigned int number)
+{
+	return table_of_calls[number](regs);
+}
+
+/* A kernel without the function calls through a table, which is data and takes no kprobe. */
+static void find_system_calls(void)
+{
+	find_hidden(x64_sys_call, NULL);
+	if (has_hidden(x64_sys_call))
+		return;
+	find_hidden(kallsyms_lookup_name, NULL);
+	if (has_hidden(kallsyms_lookup_name))
+		table_of_calls = (void *)call_hidden(kallsyms_lookup_name)("sys_call_table");
+	if (table_of_calls)
+		static_call_update(hidden_x64_sys_call, call_by_table);
+	else
+		pr_warn("decouple: no kprobe on x64_sys_call: system calls of decoupled threads take longer\n");
+}
+
 /* Returns 0, or -ENODEV after a line in the log. */
 int decouple_find_hidden(void)
 {
@@ -109,7 +134,7 @@ int decouple_find_hidden(void)
 	}
 	find_hidden(task_work_cancel_match, "a thread that is moved in its sleep keeps the module loaded");
 	find_hidden(arch_smt_update, "the sibling layout needs SMT to be on");
-	find_hidden(x64_sys_call, "system calls of decoupled threads take longer");
+	find_system_calls();
 	find_hidden(ptrace_may_access, "only root can move threads of other processes");
 	find_hidden(mm_access, "Linux copies all long messages of MPI");
 	find_hidden(run_posix_cpu_timers, "CPU timers do not see the time of compute cores");

@@ -278,6 +278,19 @@ fn itself(step: &mut Step, builder: &Builder) -> Result<PathBuf> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn tacet_check_names_each_obstacle_that_the_module_names() {
+        let module = include_str!("../../../linux-guest-patches/module/main.c");
+        let obstacles: Vec<_> = module.lines().filter_map(|line| line.trim().strip_prefix("return \"")).collect();
+        assert!(!obstacles.is_empty());
+        for obstacle in obstacles {
+            assert!(
+                include_str!("../../../decouple/dist/tacet").contains(obstacle.trim_end_matches(';')),
+                "{obstacle}"
+            );
+        }
+    }
+
     /// dkms compares this version with the installed one.
     #[test]
     fn the_module_has_the_version_of_the_release() {
