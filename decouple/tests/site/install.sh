@@ -6,6 +6,6 @@ for package in openmpi=5 mpich=4 impi_rt apptainer; do
 	micromamba create -qy --override-channels -c conda-forge -p "$PWD/site/$name" --relocate-prefix "/opt/site/$name" "$package"
 done
 /sbin/mke2fs -q -t ext4 -d site software.ext4 3G
-# Intel MPI runs programs that are built with MPICH.
-mv site/mpich mpich
+# build-mpi.sh needs these. Intel MPI runs programs that are built with MPICH.
+mv site/mpich site/openmpi .
 rm -rf site

@@ -8,6 +8,18 @@ for file in "$cpus"/cpu[1-9]*/online; do echo 1 >"$file"; done
 # The image's aids. Its copy of the topology is not made either, because the module is loaded after the boot.
 sed -i '/oversubscribe/d' /etc/openmpi/openmpi-mca-params.conf
 rm -f /usr/lib/systemd/system-environment-generators/50-tacet
+# With packages, mk has removed the image's own programs. The suite `package` has DKMS build the module.
+if [ -n "$(compgen -G '*.deb')" ]; then
+	dpkg --force-unsafe-io -i decouple_*.deb fwq_*.deb gossip-mgr_*.deb || exit
+	echo optional /usr/lib/decouple/spank-decouple.so >/etc/slurm/plugstack.conf.d/decouple.conf
+fi
+
+# The disk "software" has the packages from conda-forge.
+site=/opt/site
+mount_software() { mkdir -p $site && mount -o ro "/dev/$(grep -l software /sys/block/vd*/serial | cut -d / -f 4)" $site; }
+
+# with PACKAGE COMMAND...
+with() { PATH=$site/$1/bin:$PATH LD_LIBRARY_PATH=$site/$1/lib I_MPI_FABRICS=shm "${@:2}"; }
 
 # check NAME COMMAND...: with ONLY set, only if the name matches that pattern.
 check() {

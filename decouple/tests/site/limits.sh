@@ -90,7 +90,7 @@ check 'the programs of a script' runs_on '1 1' decouple bash -c './where; ./wher
 check 'a second thread that does the work' runs_on 1 decouple ./where wait
 check 'a program that has lost the preload library' runs_on 1 decouple sh -c 'LD_PRELOAD= ./where wait; true'
 check 'a rank that has lost it' runs_on '[12]' mpirun -n 1 decouple env -u LD_PRELOAD ./where-mpi wait
-check 'such a rank that is too short to be moved is told' says 'ran on Linux' decouple --after-init env -u LD_PRELOAD true
+check 'such a rank that is not moved is told' says 'ran on Linux' decouple -t main --after-init env -u LD_PRELOAD true
 check 'work on Linux is told, with the option that helps' says 'spent on Linux.*--threads all' \
 	decouple -t main sh -c './where 2; true'
 check '--when steady follows the phases, and tells the share' eval \

@@ -1,24 +1,18 @@
 #!/bin/bash
 # A site's software with only `decouple` before the program, on the machine of layouts.sh: software.sh [OPTIONS OF tacet on]
-# The disk "software" has the packages from conda-forge.
 # shellcheck source=decouple/tests/site/lib.sh
 . ./lib.sh
-site=/opt/site
-mkdir -p $site
-mount -o ro "/dev/$(grep -l software /sys/block/vd*/serial | cut -d / -f 4)" $site
+mount_software
 
 # Two ranks, each on a physical core of its own.
 two_cores() {
 	settled && runs_on '[0-9] [0-9]' "$@" && [ "$(awk '/^[01] /{ print int($2 / 2) }' /run/out | sort -u | wc -l)" = 2 ]
 }
 
-# with PACKAGE COMMAND...
-with() { PATH=$site/$1/bin:$PATH LD_LIBRARY_PATH=$site/$1/lib I_MPI_FABRICS=shm "${@:2}"; }
-
 threads() { gets '[0-9] [0-9]' env OMP_NUM_THREADS=2 "$@" decouple -t all ./where; }
 
 numpy() {
-	settled && run env OMP_NUM_THREADS=2 mpirun -n 1 decouple -t all python3 -c "$1
+	settled && run env OMP_NUM_THREADS=2 mpirun -n 1 --bind-to "$2" decouple -t all python3 -c "$1
 import glob
 assert (numpy.ones((150, 150)) @ numpy.ones((150, 150))).sum() == 150**3
 assert sum(open(name).read() != '0\n' for name in glob.glob('$driver/core*/tid')) == 2"
@@ -45,6 +39,39 @@ container() {
 profile() {
 	run perf record -F 200 -o /run/perf.data decouple ./where 3 && grep '^0 [0-9]' /run/out &&
 		perf report -i /run/perf.data --stdio --sort symbol | grep -m 1 '%' | grep hot_function
+}
+
+# The launcher's first thread only waits. Its second thread has the same name, and the JVM's helpers have others.
+has_java_thread() {
+	local tid
+	tid=$(grep -hvx 0 $driver/core*/tid) && [ "$tid" != "$1" ] && grep -x keytool "/proc/$1/task/$tid/comm"
+}
+
+java() {
+	decouple keytool -genkeypair -keyalg RSA -keysize 16384 -dname CN=site -storepass secret -keystore /run/keys &
+	soon has_java_thread $!
+}
+
+# The line of a CPU in each tool has at least half of the time as busy.
+in_top() { top -b -1 -n 2 -d 2 | grep -oE "Cpu$1 *: *[0-9]+" | tail -n 1 | awk -F : '{ print } END { exit $2 < 50 }'; }
+
+user_seconds() {
+	{ printf 'GET /metrics HTTP/1.0\r\n\r\n' >&0 && grep "^node_cpu_seconds_total{cpu=.$1.,mode=.user"; } <>/dev/tcp/127.0.0.1/9100
+}
+
+in_exporter() { { user_seconds "$1" && sleep 4 && user_seconds "$1"; } | awk '{ print; s = $2 - s } END { exit NR != 2 || s < 2 }'; }
+
+in_manager() {
+	gossip-mgr status --json | tr -d ' \n' | grep -E "\"core_load\":\[([0-9]+,){$1}([5-9][0-9]|100)\b"
+}
+
+# In the sibling layout CPU 2 stands for core 3, and is the second of Linux's CPUs.
+monitors() {
+	local core=2 place=2
+	! grep -q siblings $driver/layout || core=3 place=1
+	prometheus-node-exporter --web.listen-address 127.0.0.1:9100 --collector.disable-defaults --collector.cpu &
+	gossip-mgr run &
+	spin $core && soon in_top 2 && soon in_exporter 2 && soon in_manager $place
 }
 
 on_xfs() {
@@ -88,8 +115,8 @@ two_users() {
 ONLY='' check 'tacet on' on "$@"
 check 'Open MPI 4, bound' two_cores mpirun -n 2 decouple ./where-mpi
 check 'Open MPI 4, unbound' two_cores mpirun --bind-to none -n 2 decouple ./where-mpi
-check 'Open MPI 5, bound' with openmpi two_cores mpirun -n 2 decouple ./where-mpi
-check 'Open MPI 5, unbound' with openmpi two_cores mpirun --bind-to none -n 2 decouple ./where-mpi
+check 'Open MPI 5, bound' with openmpi two_cores mpirun -n 2 decouple ./where-openmpi
+check 'Open MPI 5, unbound' with openmpi two_cores mpirun --bind-to none -n 2 decouple ./where-openmpi
 check 'MPICH, bound' with mpich two_cores mpiexec -bind-to core -n 2 decouple ./where-mpich
 check 'MPICH, unbound' with mpich two_cores mpiexec -n 2 decouple ./where-mpich
 check 'Intel MPI, bound' with impi_rt two_cores mpiexec -n 2 decouple ./where-mpich
@@ -102,12 +129,16 @@ for library in '' libomp.so.5; do
 	check "${library:-libgomp}, unbound" threads LD_PRELOAD=$library
 	check "${library:-libgomp}, bound" threads LD_PRELOAD=$library OMP_PLACES=threads OMP_PROC_BIND=spread taskset -c 2,4
 done
-check 'NumPy before mpi4py' numpy 'import numpy; from mpi4py import MPI'
-check 'NumPy after mpi4py' numpy 'from mpi4py import MPI; import numpy'
+for binding in core none; do
+	check "NumPy before mpi4py, bound to $binding" numpy 'import numpy; from mpi4py import MPI' $binding
+	check "NumPy after mpi4py, bound to $binding" numpy 'from mpi4py import MPI; import numpy' $binding
+done
 check 'LAMMPS, bound' lammps
 check 'LAMMPS, unbound' lammps --bind-to none
 check 'Apptainer, unbound' container
 check 'Apptainer, as a bound rank' container mpirun -n 1
+check "a JVM's launcher" java
+check 'top, node_exporter and gossip-mgr show a busy core' monitors
 check 'time' runs_on '[0-9]' decouple time ./where
 check 'perf stat' runs_on '[0-9]' decouple perf stat ./where
 check 'perf record finds the hot function' profile

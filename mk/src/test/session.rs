@@ -13,7 +13,7 @@ use fwq::meter::Meter;
 use fwq::quantum::own_instructions;
 use std::fmt::Write;
 
-const WORK: u32 = 13;
+pub const WORK: u32 = 13;
 /// Quanta of each of the two ranks, in each run.
 const SAMPLES: usize = 20_000;
 /// Open and guarded, each quiet and under the storm.
@@ -56,7 +56,7 @@ pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
     };
     let name = "session: install, two ranks open and guarded, quiet and under the storm, tacet off, KVM";
     let verdict = job::succeed(&job, "session").and_then(|outcome| {
-        let verdict = judge(&Meter::read(counts.path())?)?;
+        let verdict = judge(&Meter::read(counts.path())?, 2 * RUNS * SAMPLES)?;
         let picture = draw(&fs::read_to_string(outcome.results().join("session"))?, &verdict)?;
         fs::create_dir_all("out")?;
         fs::write("out/session.svg", picture)?;
@@ -89,10 +89,10 @@ fn commands() -> Vec<String> {
 }
 
 /// The meter's verdict; an error if any instruction was stolen.
-fn judge(meter: &Meter) -> Result<String> {
+pub fn judge(meter: &Meter, expected: usize) -> Result<String> {
     let quanta: Vec<_> = meter.quanta.iter().filter(|quantum| quantum.run.is_some()).collect();
     let hit = quanta.iter().filter(|quantum| quantum.counts.total() != own_instructions(1 << WORK)).count();
-    ensure!(quanta.len() == 2 * RUNS * SAMPLES, "the meter saw {} quanta, not {}", quanta.len(), 2 * RUNS * SAMPLES);
+    ensure!(quanta.len() == expected, "the meter saw {} quanta, not {expected}", quanta.len());
     ensure!(hit == 0, "{hit} of {} quanta lost instructions", quanta.len());
     Ok(format!("The meter in the emulator: no instruction was stolen in {} quanta.", quanta.len()))
 }
@@ -154,6 +154,6 @@ mod tests {
 
     #[test]
     fn a_meter_that_saw_nothing_is_no_proof_of_silence() {
-        assert!(judge(&Meter::default()).is_err());
+        assert!(judge(&Meter::default(), SAMPLES).is_err());
     }
 }

@@ -3,29 +3,50 @@
 
 use super::output::read_suite;
 use super::tally::Tally;
+use super::{packages, session};
 use crate::build::Builder;
 use crate::machine::devices::Devices;
 use crate::machine::job::{self, Job, JobFile};
-use crate::machine::qemu::{Machine, System, option_path};
+use crate::machine::qemu::{CPU, Machine, System, option_path};
+use crate::package::{self, Format};
 use crate::support::cache::Key;
 use crate::support::progress::Step;
 use anyhow::Result;
 use fs_err as fs;
+use fwq::meter::Meter;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 const WORDS: &str = "init=/usr/lib/systemd/systemd systemd.wants=tacet-job.service systemd.mask=ssh.service \
-                     systemd.mask=serial-getty@hvc0.service tsc=reliable oops=panic maxcpus=1 pti=off";
+                     systemd.mask=serial-getty@hvc0.service systemd.mask=prometheus-node-exporter.service \
+                     tsc=reliable oops=panic maxcpus=1 pti=off";
 
 /// Debian's part of the site's software.
-const PACKAGES: &str =
-    "dbus,lammps,libopenblas0-pthread,linux-perf,python3-mpi4py,python3-numpy,slurmctld,slurmd,time,xfsprogs";
+const PACKAGES: &str = "dbus,default-jre-headless,lammps,libopenblas0-pthread,linux-perf,prometheus-node-exporter,\
+     python3-mpi4py,python3-numpy,slurmctld,slurmd,time,xfsprogs";
 
 /// Two sockets, each a NUMA node of two cores with two hardware threads. No plugin runs, so CMPXCHG16B works.
 const SERVER: &str = "-cpu max -smp sockets=2,cores=2,threads=2 \
                       -object memory-backend-ram,id=near,size=2G -object memory-backend-ram,id=far,size=2G \
                       -numa node,memdev=near,cpus=0-3 -numa node,memdev=far,cpus=4-7";
+
+/// The layouts, and their options of `tacet on`.
+const LAYOUTS: [(&str, &str); 2] = [("whole cores", ""), ("siblings", "--siblings --accept-smt-risk")];
+/// The quanta of each rank in each run of fwq.sh, which has two libraries, modes and loads.
+const SAMPLES: usize = 2000;
+const RUNS: usize = 8;
+
+/// A script with its arguments, and its machine.
+struct Boot<'a> {
+    name: String,
+    script: String,
+    machine: Machine,
+    /// Further packages of Debian's.
+    packages: &'a [String],
+    /// The file for the meter's counts, if the meter is to run.
+    counts: Option<&'a Path>,
+}
 
 fn server() -> Machine {
     Machine { extra: SERVER.split_whitespace().map(String::from).collect(), ..Machine::new(8, "4G") }
@@ -34,7 +55,7 @@ fn server() -> Machine {
 pub struct Site<'a> {
     pub builder: Builder<'a>,
     pub guarded: bool,
-    /// With AMD's SYSRET, in an emulator that is built for it, and with the site's software.
+    /// With AMD's SYSRET, in an emulator that is built for it, with Tacet's packages, and with the site's software.
     pub is_whole: bool,
     /// A part of the names of the wanted boots.
     pub filter: Option<&'a str>,
@@ -46,12 +67,17 @@ impl Site<'_> {
         let mut files = self.files()?;
         for (name, machine) in [("limits", Machine::new(3, "1G")), ("layouts", server())] {
             if wants(name) {
-                self.boot(name, &format!("{name}.sh"), &machine, &[], &files, tally)?;
+                let boot =
+                    Boot { name: name.into(), script: format!("{name}.sh"), machine, packages: &[], counts: None };
+                self.boot(&boot, &files, tally)?;
             }
         }
-        let layouts = [("software, whole cores", ""), ("software, siblings", "--siblings --accept-smt-risk")];
-        let layouts: Vec<_> = layouts.into_iter().filter(|(name, _)| self.is_whole && wants(name)).collect();
-        if layouts.is_empty() {
+        let [with_software, with_meter] = ["software", "fwq"].map(|script| {
+            let boots =
+                LAYOUTS.map(|(layout, options)| (format!("{script}, {layout}"), format!("{script}.sh {options}")));
+            Vec::from_iter(boots.into_iter().filter(|(name, _)| self.is_whole && wants(name)))
+        });
+        if with_software.is_empty() && with_meter.is_empty() {
             return Ok(());
         }
         if Command::new("micromamba").arg("--version").output().is_err() {
@@ -59,19 +85,30 @@ impl Site<'_> {
             return Ok(());
         }
         let software = self.software()?;
-        files.push(("where-mpich".into(), self.with_mpich(&software.join("mpich"))?));
-        let mut machine = server();
-        // Intel's launcher divides by zero on QEMU's AMD processor, whose siblings share no cache. SYSRET stays AMD's.
-        machine.extra.extend(["-cpu".into(), format!("max,{}", super::health::INTEL)]);
+        files.extend(self.with_other_mpis(&software)?);
         let drive =
             format!("file={},if=none,id=software,format=raw,readonly=on", option_path(&software.join("software.ext4")));
-        machine
-            .extra
-            .extend(["-drive", &drive, "-device", "virtio-blk-pci,drive=software,serial=software"].map(String::from));
-        let packages: Vec<String> = PACKAGES.split(',').map(String::from).collect();
-        layouts.into_iter().try_for_each(|(name, options)| {
-            self.boot(name, &format!("software.sh {options}"), &machine, &packages, &files, tally)
-        })
+        let with_cpu = |cpu: &str| {
+            let mut machine = server();
+            let extra = ["-cpu", cpu, "-drive", &drive, "-device", "virtio-blk-pci,drive=software,serial=software"];
+            machine.extra.extend(extra.map(String::from));
+            machine
+        };
+        for (name, script) in with_meter {
+            let (title, counts) =
+                (format!("site, {name}: no rank loses an instruction"), tempfile::NamedTempFile::new()?);
+            let boot = Boot { name, script, machine: with_cpu(CPU), packages: &[], counts: Some(counts.path()) };
+            self.boot(&boot, &files, tally)?;
+            let judge = || session::judge(&Meter::read(counts.path())?, 2 * RUNS * SAMPLES);
+            tally.record(&title, judge().map(drop));
+        }
+        let packages = &Vec::from_iter(PACKAGES.split(',').map(String::from));
+        for (name, script) in with_software {
+            // Intel's launcher divides by zero on QEMU's AMD processor, whose siblings share no cache. SYSRET stays AMD's.
+            let machine = with_cpu(&format!("max,{}", super::health::INTEL));
+            self.boot(&Boot { name, script, machine, packages, counts: None }, &files, tally)?;
+        }
+        Ok(())
     }
 
     fn sources(&self) -> PathBuf {
@@ -83,6 +120,9 @@ impl Site<'_> {
         let (folder, mut step) = (tempfile::tempdir()?, Step::begin(self.builder.cache(), "the site's tests", 5)?);
         step.run(Command::new("sh").arg(self.sources().join("build.sh")).arg(folder.path()), "build.sh")?;
         step.done();
+        if self.is_whole {
+            package::build_as(&self.builder, Format::Deb, false, folder.path())?;
+        }
         for path in glob::glob(&format!("{}/**/*", folder.path().display()))?.flatten().filter(|path| path.is_file()) {
             files.push((path.strip_prefix(folder.path())?.display().to_string(), fs::read(&path)?));
         }
@@ -99,27 +139,27 @@ impl Site<'_> {
         })
     }
 
-    fn with_mpich(&self, mpich: &Path) -> Result<Vec<u8>> {
-        let (folder, mut step) = (tempfile::tempdir()?, Step::begin(self.builder.cache(), "a program for MPICH", 2)?);
-        let (mut command, program) = (Command::new("gcc"), folder.path().join("program"));
-        command.args(["-O1", "-fopenmp", "-DWITH_MPI", "-Iinclude"]).arg(self.sources().join("where.c"));
-        step.run(command.args(["lib/libmpi.so", "-Wl,-rpath-link,lib", "-o"]).arg(&program).current_dir(mpich), "gcc")?;
+    /// The programs that are built with Open MPI 5 and with MPICH.
+    fn with_other_mpis(&self, software: &Path) -> Result<Vec<JobFile>> {
+        let (cache, folder) = (self.builder.cache(), tempfile::tempdir()?);
+        let mut step = Step::begin(cache, "programs for Open MPI 5 and MPICH", 150)?;
+        let mut command = Command::new("sh");
+        command.arg(self.sources().join("build-mpi.sh")).arg(software).arg(folder.path());
+        step.run(command.env("CARGO_TARGET_DIR", cache.work_for(self.builder.tree().root(), "site")?), "build-mpi.sh")?;
         step.done();
-        Ok(fs::read(program)?)
+        packages::files_of(folder.path())
     }
 
-    fn boot(
-        &self,
-        name: &str,
-        script: &str,
-        machine: &Machine,
-        packages: &[String],
-        files: &[JobFile],
-        tally: &mut Tally,
-    ) -> Result<()> {
+    fn boot(&self, boot: &Boot, files: &[JobFile], tally: &mut Tally) -> Result<()> {
+        let Boot { name, script, machine, packages, counts } = boot;
         let title = format!("site, {name}");
         let guard = if self.guarded { "--guarded" } else { "" };
-        let script = format!("(GUARD={guard} bash {script}; echo status $?) >results/site 2>&1\nexit 0\n");
+        let script = format!(
+            "{}export GUARD={guard} SAMPLES={SAMPLES} WORK={}\n(bash {script}; echo status $?) >results/site 2>&1\nexit 0\n",
+            if self.is_whole { packages::WITHOUT_TACET } else { "" },
+            session::WORK
+        );
+        let (plugin, options) = (self.builder.meter()?.plugin, counts.map(|counts| [("out", counts)]));
         let job = Job {
             machine,
             system: System::Vendor { kernel: &self.builder.vendor_with_workaround()?, arguments: "" },
@@ -127,7 +167,7 @@ impl Site<'_> {
             keep_image: false,
             files: &[files, &[("job.sh".into(), script.into())]].concat(),
             words: WORDS,
-            meter: None,
+            meter: options.as_ref().map(|options| (plugin.as_path(), &options[..])),
             timeout: Duration::from_secs(if self.is_whole { 3600 } else { 1200 }),
         };
         let folder = if self.is_whole { self.builder.broadcast_qemu()? } else { PathBuf::new() };
