@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0
-# Functions of guard.sh and broadcast.sh, which run on machines that have only BusyBox.
+# Functions of the scripts that run on machines that have only BusyBox.
 driver=/sys/kernel/decouple
 
 # check NAME COMMAND...

@@ -31,7 +31,12 @@ impl Apt {
 
     /// apt-get, without a verb yet.
     pub fn get(&self) -> Command {
-        let mut command = Command::new("apt-get");
+        self.command("apt-get")
+    }
+
+    /// One of apt's programs, with these lists.
+    pub fn command(&self, program: &str) -> Command {
+        let mut command = Command::new(program);
         for (name, place) in [
             ("Dir::Etc::sourcelist", "sources.list"),
             ("Dir::State::lists", "lists"),

@@ -55,7 +55,7 @@ pub fn build(cache: &Cache, vendor: &Vendor, packages: &[String]) -> Result<Path
     let archive = debian(cache, packages)?;
     let size = if packages.is_empty() { SIZE } else { LARGE_SIZE };
     let key =
-        Key::new("base 1").text(MAKE_FILE_SYSTEM).text(size).text(&archive.to_string_lossy()).text(&vendor.version);
+        Key::new("base 1").text(MAKE_FILE_SYSTEM).text(size).text(&archive.to_string_lossy()).text(&vendor.identity());
     let folder = cache.stage("base", &key.finish(), |out| {
         let mut step = Step::begin(cache, "Debian's file system", 30)?;
         // Under fakeroot the files belong to root, even if an ordinary user runs mk.
@@ -92,7 +92,7 @@ fn debian(cache: &Cache, packages: &[String]) -> Result<PathBuf> {
 }
 
 /// The machine's apt sources for the suite, as lines of a sources.list.
-fn sources() -> Result<Vec<String>> {
+pub fn sources() -> Result<Vec<String>> {
     let output = Command::new("apt-get")
         .args(["indextargets", "--format", "$(ORIGIN)|$(REPO_URI)|$(CODENAME)|$(COMPONENT)", "Created-By: Packages"])
         .output()

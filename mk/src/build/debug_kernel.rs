@@ -1,5 +1,6 @@
 //! Debian's Linux from its source and configuration, with KASAN and lockdep: for tests of the module.
 
+use super::kernel_tree::{self, make};
 use super::linux::{TARBALL, debian_config, source_version, without_modules};
 use crate::support::cache::{Cache, Key};
 use crate::support::host_cores;
@@ -7,7 +8,7 @@ use crate::support::progress::Step;
 use crate::support::tree::Tree;
 use anyhow::Result;
 use fs_err as fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 /// The kernel tree in the result, against which modules are built.
@@ -30,21 +31,8 @@ pub fn build(tree: &Tree, cache: &Cache) -> Result<PathBuf> {
         step.run(make(&source).arg("olddefconfig"), "the configuration of Linux")?;
         let cores = host_cores();
         step.run(make(&source).arg(format!("-j{cores}")).args(["bzImage", "modules"]), "the build of Linux")?;
-        let mut command = make(&source);
-        command.arg(format!("INSTALL_MOD_PATH={}", package.display())).args(["INSTALL_MOD_STRIP=1", "modules_install"]);
-        step.run(&mut command, "the installation of Linux's modules")?;
-        let version = fs::read_to_string(source.join("include/config/kernel.release"))?;
-        // The link leads into this folder, which is about to get another name.
-        fs::remove_file(package.join("lib/modules").join(version.trim()).join("build"))?;
-        fs::create_dir(package.join("boot"))?;
-        fs::copy(source.join("arch/x86/boot/bzImage"), package.join(format!("boot/vmlinuz-{}", version.trim())))?;
+        kernel_tree::install(&mut step, &source, &package)?;
         step.done();
         Ok(())
     })
-}
-
-fn make(source: &Path) -> Command {
-    let mut command = Command::new("nice");
-    command.args(["make", "-C"]).arg(source).env("LC_ALL", "C.UTF-8").env_remove("MAKEFLAGS");
-    command
 }

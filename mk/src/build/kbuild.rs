@@ -46,8 +46,8 @@ pub fn compile(step: &mut Step, sources: &Path, modules: &[&str], vendor: &Vendo
         Headers::Tree(tree) => make_here(tree, &copy),
         Headers::Root(root) => root.make(&copy),
     };
-    // There is no vmlinux to take types from.
-    command.args(["CONFIG_DEBUG_INFO_BTF_MODULES=", "modules"]).arg(format!("-j{}", host_cores()));
+    // There is no vmlinux to take types from, and debug information takes long to make.
+    command.args(["CONFIG_DEBUG_INFO_BTF_MODULES=", "KCFLAGS=-g0", "modules"]).arg(format!("-j{}", host_cores()));
     command.env_remove("MAKEFLAGS").env("LC_ALL", "C.UTF-8");
     step.run(&mut command, "the build of the module")?;
     for file in modules.iter().map(|module| format!("{module}.ko")) {

@@ -58,7 +58,7 @@ fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
     let sources = sources(tree, cache)?;
     let init = tree.root().join("mk/image/initramfs");
     let workaround = workaround::file(&workaround::build(tree, cache, vendor)?);
-    let key = Key::new("module 5").text(&vendor.version).path(&sources)?.path(&workaround)?.path(&init)?;
+    let key = Key::new("module 5").text(&vendor.identity()).path(&sources)?.path(&workaround)?.path(&init)?;
     cache.stage("module", &key.finish(), |out| {
         let mut step = Step::begin(cache, "Tacet's module for Debian's kernel", 60)?;
         compile(&mut step, &sources, &[MODULE], vendor, out)?;
@@ -75,7 +75,7 @@ fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
 pub fn for_tests(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
     let sources = tree.root().join("linux-guest-patches/tests/module/kernel");
     let key = Key::new("test modules 1")
-        .text(&vendor.version)
+        .text(&vendor.identity())
         .path(&sources)?
         .path(&fs::canonicalize(sources.join("edu.c"))?)?;
     cache.stage("test-modules", &key.finish(), |out| {

@@ -1,6 +1,6 @@
 //! Debian's own kernel, unaltered: fetched from the machine's apt sources, with a small initramfs of ours.
 
-use super::{backports, debug_kernel, initramfs};
+use super::{backports, debug_kernel, initramfs, kernel_tree};
 use crate::support::cache::{Cache, Key, sorted_names};
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
@@ -8,22 +8,41 @@ use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::str::FromStr;
 
-/// Debian's kernels.
-#[derive(Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
+/// The kernels under which the module can be tested.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub enum Series {
-    /// The kernel that Debian 12 installs
-    #[value(name = "6.1")]
+    /// The kernel that Debian 12 installs.
     Stock,
-    /// The newest kernel of Debian 12's package sources, of the same series as Linux for Tacet
+    /// The newest kernel of Debian 12's package sources, of the same series as Linux for Tacet.
     #[default]
-    #[value(name = "6.12")]
     Newest,
-    /// The kernel of Debian 13's backports, with Debian 12's programs
-    #[value(name = backports::NUMBER)]
+    /// The kernel of Debian 13's backports, with Debian 12's programs.
     Backports,
-    /// 6.12 with KASAN and lockdep, built from Debian's source (an hour of one core, once)
+    /// 6.12 with KASAN and lockdep, built from Debian's source.
     Debug,
+    /// Any other of Debian's kernels.
+    Unpacked(&'static backports::Root),
+    /// The directory in which a user has built a kernel.
+    Tree(&'static str),
+}
+
+impl FromStr for Series {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        match name {
+            "6.1" => Ok(Self::Stock),
+            "6.12" => Ok(Self::Newest),
+            backports::NUMBER => Ok(Self::Backports),
+            "debug" => Ok(Self::Debug),
+            _ if Path::new(name).is_dir() => {
+                kernel_tree::check(Path::new(name)).map(|()| Self::Tree(name.to_owned().leak()))
+            }
+            _ => Err(format!("name 6.1, 6.12, {}, debug, or the directory of a built kernel", backports::NUMBER)),
+        }
+    }
 }
 
 impl Series {
@@ -33,13 +52,16 @@ impl Series {
             Self::Newest => "6.12",
             Self::Backports => backports::NUMBER,
             Self::Debug => "6.12 with KASAN and lockdep",
+            Self::Unpacked(root) => &root.version,
+            Self::Tree(directory) => directory,
         }
     }
 }
 
 /// The modules for the root disk, the console and the network, if they are not built in. Their order of
 /// loading is computed.
-pub const NEEDED_MODULES: &[&str] = &["virtio_pci", "virtio_console", "virtio_blk", "virtio_net"];
+pub const NEEDED_MODULES: &[&str] =
+    &["virtio_pci", "virtio_console", "virtio_blk", "virtio_net", "crc32c_generic", "ext4"];
 
 /// A kernel ready to boot.
 #[derive(Clone)]
@@ -52,6 +74,16 @@ pub struct Vendor {
     pub headers: Headers,
 }
 
+impl Vendor {
+    /// A part of cache keys. Two builds in one tree have the same version, but differ in this text.
+    pub fn identity(&self) -> String {
+        match self.headers {
+            Headers::Tree(_) => self.vmlinuz.display().to_string(),
+            _ => self.version.clone(),
+        }
+    }
+}
+
 /// The place of the files with which a kernel's modules are built.
 #[derive(Clone)]
 pub enum Headers {
@@ -59,18 +91,25 @@ pub enum Headers {
     Packages,
     /// The tree in which the kernel was built here.
     Tree(PathBuf),
-    /// A Debian 13, which has the compiler, too.
+    /// An unpacked Debian, which has the compiler, too.
     Root(backports::Root),
 }
 
 /// Fetches and unpacks the kernel, or finds that done.
 pub fn build(tree: &Tree, cache: &Cache, series: Series) -> Result<Vendor> {
+    let unpacked = |root: backports::Root| {
+        make(tree, cache, &root.version, |step, into| root.copy_kernel(step, into))
+            .map(|made| (made, Headers::Root(root)))
+    };
     let (folder, headers) = match series {
         Series::Stock => (fetch(tree, cache, "linux-image-cloud-amd64")?, Headers::Packages),
         Series::Newest => (fetch(tree, cache, "linux-image-6.12-cloud-amd64")?, Headers::Packages),
-        Series::Backports => {
-            let root = backports::build(cache)?;
-            (make(tree, cache, &root.version, |step, into| root.copy_kernel(step, into))?, Headers::Root(root))
+        Series::Backports => unpacked(backports::build(cache)?)?,
+        Series::Unpacked(root) => unpacked(root.clone())?,
+        Series::Tree(directory) => {
+            let built = fs::canonicalize(directory)?;
+            let install = |step: &mut Step, into: &Path| kernel_tree::install(step, &built, into);
+            (make(tree, cache, &kernel_tree::hash(&built)?, install)?, Headers::Tree(built))
         }
         Series::Debug => {
             let built = debug_kernel::build(tree, cache)?;

@@ -33,7 +33,7 @@ fn file_beside(initramfs: &Path) -> PathBuf {
 fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
     let (sources, init) =
         (tree.root().join("linux-guest-patches").join(MODULE), tree.root().join("mk/image/initramfs"));
-    let key = Key::new("workaround 1").text(&vendor.version).path(&sources)?.path(&init)?;
+    let key = Key::new("workaround 1").text(&vendor.identity()).path(&sources)?.path(&init)?;
     cache.stage("workaround", &key.finish(), |out| {
         let mut step = Step::begin(cache, "the workaround for QEMU", 10)?;
         kbuild::compile(&mut step, &sources, &[MODULE], vendor, out)?;

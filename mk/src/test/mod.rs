@@ -25,8 +25,10 @@ mod health;
 mod host;
 mod install;
 mod iommu;
+mod isolation;
 mod jobs;
 mod kernel;
+mod kernels;
 mod key_manager;
 #[cfg(test)]
 mod links;
@@ -127,7 +129,8 @@ pub struct Arguments {
     /// With guest or torture: a Linux that is built with this checker of its own (another 15 minutes, once)
     #[arg(long, value_name = "CHECKER")]
     checker: Option<Checker>,
-    /// With module, guard and broadcast: this kernel of Debian's, in place of 6.1 and 6.12
+    /// With module, site, kernels, guard and broadcast: Debian's 6.1, 6.12 or 7.3; debug, which is 6.12 with KASAN and
+    /// lockdep (an hour of one core, once); or the directory of any built kernel
     #[arg(long, value_name = "SERIES")]
     kernel: Option<Series>,
     /// With module: launches and withdrawals of the module, and as many moves of a core
@@ -139,6 +142,9 @@ pub struct Arguments {
     /// With module: all of it under the guard
     #[arg(long)]
     guarded: bool,
+    /// With module: all of it with page table isolation
+    #[arg(long)]
+    pti: bool,
     #[command(flatten)]
     split: Split,
     /// Seed of the fuzzer's calls and of the jobs' faults
@@ -187,6 +193,7 @@ impl Arguments {
     /// Whether Debian packages are to be made.
     pub fn wants_packages(&self) -> bool {
         self.runs_any(&[Suite::Make, Suite::Package, Suite::Session])
+            || self.tier() == Tier::All && self.runs_any(&[Suite::Site])
     }
 
     /// The kernels of Debian's that are to be tested.
@@ -217,7 +224,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             modes::run(builder, folder, filter, &mut tally)?;
         } else {
             for series in options.kernels() {
-                module::Tests::new(builder, series, options.guarded, filter).folder(folder, &mut tally)?;
+                module::Tests::new(builder, series, options.guarded, options.pti, filter).folder(folder, &mut tally)?;
             }
         }
         return Ok(tally.conclude(filter));
@@ -264,10 +271,11 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             Suite::Guest => guest::run(&builder.with_flavor(options.flavor()), filter, &mut tally)?,
             Suite::Module => {
                 for series in options.kernels() {
-                    let module = module::Tests::new(builder, series, options.guarded, filter);
+                    let module = module::Tests::new(builder, series, options.guarded, options.pti, filter);
                     module.threads(&mut tally)?;
                     module.life(options.launches, &mut tally)?;
                     module.hardware(&mut tally)?;
+                    module.isolation(&mut tally)?;
                     module.kernel(&mut tally)?;
                     module.programs(&mut tally)?;
                     module.tools(&mut tally)?;
@@ -279,6 +287,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
                 let is_whole = options.tier() == Tier::All;
                 site::Site { builder, guarded: options.guarded, is_whole, filter }.run(&mut tally)?;
             }
+            Suite::Kernels => kernels::run(builder, options.kernel, filter, &mut tally)?,
             Suite::Scale => scale::run(builder, &mut tally)?,
             Suite::Guard => options.kernels().try_for_each(|series| guard::run(builder, series, filter, &mut tally))?,
             Suite::Broadcast => {

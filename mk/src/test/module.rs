@@ -5,7 +5,7 @@ use super::guest::compile;
 use super::monitor::{self, Monitor, PROMPT};
 use super::output::{read_lines, read_suite};
 use super::tally::Tally;
-use super::{health, modes, smp};
+use super::{health, isolation, modes, smp};
 use crate::build::{Builder, Series};
 use crate::machine::job::{self, Job, JobFile, Outcome};
 use crate::machine::qemu::{CPU, Machine};
@@ -59,14 +59,17 @@ pub struct Tests<'a> {
     builder: Builder<'a>,
     series: Series,
     guarded: bool,
+    /// Linux isolates its page tables.
+    pti: bool,
     filter: Option<&'a str>,
 }
 
 impl<'a> Tests<'a> {
-    const BOOTS: [&'static str; 7] = ["threads", "life", "hardware", "kernel", "programs", "tools", "cells"];
+    const BOOTS: [&'static str; 8] =
+        ["threads", "life", "hardware", "isolation", "kernel", "programs", "tools", "cells"];
 
-    pub fn new(builder: &Builder<'a>, series: Series, guarded: bool, filter: Option<&'a str>) -> Self {
-        Self { builder: builder.with_series(series), series, guarded, filter }
+    pub fn new(builder: &Builder<'a>, series: Series, guarded: bool, pti: bool, filter: Option<&'a str>) -> Self {
+        Self { builder: builder.with_series(series), series, guarded, pti, filter }
     }
 
     /// What only the module does for a thread: its states, rseq, fresh memory, flushes, its NUMA node, and
@@ -140,8 +143,9 @@ impl<'a> Tests<'a> {
         files.extend(self.script("hardware.sh")?);
         let extra = ["-smp", "cores=2,threads=2", "-cpu", &format!("{CPU},{}", health::INTEL)].map(Into::into).into();
         let machine = Machine { extra, ..Machine::new(4, "1G") };
-        // Linux would protect this processor against Meltdown, and the module would refuse it then.
-        let outcome = self.with_job(&machine, 2, "mitigations=off", &files, Duration::from_secs(600), |job| {
+        // With page table isolation, which this processor would get, stale.ko cannot help Linux 6.1.
+        let words = if self.pti { "" } else { "mitigations=off" };
+        let outcome = self.with_job(&machine, 2, words, &files, Duration::from_secs(600), |job| {
             job::despite_stale_code(&title, || monitor::run_job(job, raise_machine_check))
         })?;
         let ended = outcome.and_then(|Outcome { console, log, status, .. }| {
@@ -151,6 +155,31 @@ impl<'a> Tests<'a> {
             Ok(())
         });
         tally.record(&format!("{title}: a compute core with a corrupt state stops Linux, which tells the bank"), ended);
+        Ok(())
+    }
+
+    /// Page table isolation. Processors that need it have four levels of page tables.
+    pub fn isolation(&self, tally: &mut Tally) -> Result<()> {
+        let Some(title) = self.title("isolation") else { return Ok(()) };
+        let mut files = vec![("job.sh".into(), "sh isolation.sh\n".into())];
+        files.push(("flush-test".into(), fs::read(compile(&self.builder)?.join("bin/flush-test"))?));
+        files.extend(self.script("isolation.sh")?);
+        let mut verdict = None;
+        let mut walk = |monitor: &mut Monitor, line: &str| {
+            if line == "walk" {
+                verdict = Some(isolation::check(monitor));
+                monitor.quit()?;
+            }
+            Ok(())
+        };
+        let outcome = self.with_job(&small(), 1, "pti=on no5lvl", &files, Duration::from_secs(600), |job| {
+            job::despite_stale_code(&title, || monitor::run_job(job, &mut walk))
+        })?;
+        let verdict = outcome.and_then(|Outcome { console, .. }| {
+            read_lines(&console, &title, &|name| self.wants(name), tally);
+            verdict.unwrap_or_else(|| Err(anyhow!("console:\n{}", tail::lines(&console, 60))))
+        });
+        tally.record(&format!("{title}: a program's page tables have nothing of Linux or of another core"), verdict);
         Ok(())
     }
 
@@ -255,7 +284,8 @@ impl<'a> Tests<'a> {
     }
 
     fn system(&self) -> String {
-        format!("module, Linux {}{}", self.series.number(), if self.guarded { ", guarded" } else { "" })
+        let pti = if self.pti { ", pti=on" } else { "" };
+        format!("module, Linux {}{pti}{}", self.series.number(), if self.guarded { ", guarded" } else { "" })
     }
 
     fn wants(&self, name: &str) -> bool {
@@ -304,6 +334,9 @@ impl<'a> Tests<'a> {
         let mut arguments = systems::kernel_arguments(System::VendorDecoupled, &split, &[]);
         // After an oops the machine may stand still until its time limit, and nobody would see the report.
         arguments += " oops=panic";
+        if self.pti {
+            arguments += " pti=on";
+        }
         if self.guarded {
             arguments = format!("{arguments} {}", systems::GUARDED);
         }

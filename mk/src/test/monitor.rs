@@ -47,8 +47,19 @@ impl Monitor {
         Self { input: Box::new(input), lines }
     }
 
+    /// Ends the machine.
+    pub fn quit(&mut self) -> Result<()> {
+        writeln!(self.input, "quit").context("cannot write to QEMU's monitor")
+    }
+
     /// Gives a command and waits for a line of the answer that contains `part`.
     pub fn ask(&mut self, command: &str, part: &str) -> Result<String> {
+        Ok(self.ask_lines(command, part)?.pop().unwrap_or_default())
+    }
+
+    /// The same, with all lines up to that one.
+    pub fn ask_lines(&mut self, command: &str, part: &str) -> Result<Vec<String>> {
+        let mut lines = Vec::new();
         writeln!(self.input, "{command}").context("cannot write to QEMU's monitor")?;
         let end = Instant::now() + TIMEOUT;
         loop {
@@ -57,8 +68,10 @@ impl Monitor {
                 .lines
                 .recv_timeout(left)
                 .with_context(|| format!("QEMU's monitor: no `{part}` after `{command}`"))?;
-            if line.contains(part) {
-                return Ok(line);
+            let is_last = line.contains(part);
+            lines.push(line);
+            if is_last {
+                return Ok(lines);
             }
         }
     }

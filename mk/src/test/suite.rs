@@ -67,10 +67,13 @@ pub enum Suite {
     Smp,
     /// Tacet's module in Debian's own kernels: threads, launches, hotplug, KVM, suspend, kexec, SMT, machine checks,
     /// the microkernel's tests of user mode, programs in all modes, the commands, and cells. See
-    /// --kernel, --launches, --changes and --guarded
+    /// --kernel, --launches, --changes, --guarded and --pti
     Module,
+    /// The module compiles and starts under the oldest and newest kernel of each series in Debian 12 and 13, or under --kernel
+    Kernels,
     /// The module under systemd: limits, bindings, wrappers and both layouts. By name or with --all also real MPI
-    /// libraries, Apptainer and Slurm, and all on AMD's SYSRET. NAME is limits, layouts or software
+    /// libraries, Apptainer and Slurm, and MPI-FWQ under the meter; all from the packages, on AMD's SYSRET. NAME is
+    /// limits, layouts, software or fwq
     Site,
     /// The cost of a job of eight ranks in both layouts, in parallel virtual time
     Scale,

@@ -143,7 +143,7 @@ pub struct Arguments {
     /// Debian's kernel with the module runs under the guard, as after `tacet on --guarded`
     #[arg(long)]
     guarded: bool,
-    /// Debian's kernel, for the systems whose names begin with "vendor"
+    /// For the systems whose names begin with "vendor": Debian's 6.1, 6.12 or 7.3, debug, or the directory of a built kernel
     #[arg(long, value_name = "SERIES", default_value = Series::default().number())]
     kernel: Series,
     /// Boot mode gets the guest Linux that users install, which takes five times as long to build as the small one. Implied by

@@ -1,0 +1,49 @@
+//! The module under each series of Debian's kernels: it compiles, finds all its functions, and runs a thread.
+
+use super::busybox::BusyBox;
+use super::modes;
+use super::tally::Tally;
+use crate::build::{Builder, Series, debian_kernels};
+use anyhow::{Result, ensure};
+use fs_err as fs;
+use std::process::Command;
+
+/// Tests the kernel `only`, or else those of Debian whose title contains `filter`.
+pub fn run(builder: &Builder, only: Option<Series>, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
+    let wants = |title: &str| filter.is_none_or(|filter| title.contains(filter));
+    let mut kernels = Vec::from_iter(only);
+    for suite in debian_kernels::SUITES.into_iter().filter(|_| only.is_none()) {
+        let title = format!("kernels: the module needs no export from the patches of Debian {suite}");
+        if wants(&title) {
+            tally.record(&title, check_imports(builder, suite));
+        }
+        kernels.extend(debian_kernels::fetch(builder.cache(), suite)?);
+    }
+    for series in kernels {
+        let title = format!("kernels, Linux {}", series.number());
+        if wants(&title) {
+            let booted = boot(&builder.with_series(series), &title, tally);
+            tally.record(&format!("{title}: the module compiles, and the machine powers off"), booted);
+        }
+    }
+    Ok(())
+}
+
+fn boot(builder: &Builder, title: &str, tally: &mut Tally) -> Result<()> {
+    let (root, folder) = (builder.tree().root(), tempfile::tempdir()?);
+    let test = modes::compile(root, &root.join("linux-guest-patches/tests/module/flush-test.c"), folder.path())?;
+    let system = BusyBox::new(builder, "kernels.sh", &[("flush-test", test)])?;
+    system.read(&system.boot(Command::new("qemu-system-x86_64"), &[], "cryptomgr.notests")?, title, tally)
+}
+
+/// The module may import such a symbol only if its Makefile asks each kernel for it.
+fn check_imports(builder: &Builder, suite: &str) -> Result<()> {
+    let makefile = fs::read_to_string(builder.module_sources()?.join("Makefile"))?;
+    let patched = debian_kernels::exports_by_patches(builder.cache(), suite)?;
+    let imports = String::from_utf8(Command::new("nm").arg("-uj").arg(builder.module()?).output()?.stdout)?;
+    ensure!(!imports.is_empty(), "nm lists no import");
+    let is_optional = |name: &str| makefile.contains(&format!(" {name} $(objtree)/Module.symvers"));
+    let needed: Vec<_> = imports.lines().filter(|name| patched.contains(*name) && !is_optional(name)).collect();
+    ensure!(needed.is_empty(), "other distributions do not export {}", needed.join(", "));
+    Ok(())
+}
