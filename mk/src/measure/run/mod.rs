@@ -146,7 +146,7 @@ pub struct Arguments {
     /// For the systems whose names begin with "vendor": Debian's 6.1, 6.12 or 7.3, debug, or the directory of a built kernel
     #[arg(long, value_name = "SERIES", default_value = Series::default().number())]
     kernel: Series,
-    /// Boot mode gets the guest Linux that users install, which takes five times as long to build as the small one. Implied by
+    /// Boot mode gets the guest Linux that users install, which takes far longer to build than the small one. Implied by
     /// --nodes, --trace, --measure time, --activity gossip and arguments for QEMU
     #[arg(long)]
     full_linux: bool,
