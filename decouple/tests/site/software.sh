@@ -48,7 +48,7 @@ has_java_thread() {
 }
 
 java() {
-	decouple keytool -genkeypair -keyalg RSA -keysize 16384 -dname CN=site -storepass secret -keystore /run/keys &
+	decouple $site/openjdk/bin/keytool -genkeypair -keyalg RSA -keysize 16384 -dname CN=site -storepass secret -keystore /run/keys &
 	soon has_java_thread $!
 }
 
@@ -69,7 +69,8 @@ in_manager() {
 monitors() {
 	local core=2 place=2
 	! grep -q siblings $driver/layout || core=3 place=1
-	prometheus-node-exporter --web.listen-address 127.0.0.1:9100 --collector.disable-defaults --collector.cpu &
+	$site/exporter/usr/bin/prometheus-node-exporter --web.listen-address 127.0.0.1:9100 \
+		--collector.disable-defaults --collector.cpu &
 	gossip-mgr run &
 	spin $core && soon in_top 2 && soon in_exporter 2 && soon in_manager $place
 }

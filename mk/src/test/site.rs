@@ -19,12 +19,11 @@ use std::process::Command;
 use std::time::Duration;
 
 const WORDS: &str = "init=/usr/lib/systemd/systemd systemd.wants=tacet-job.service systemd.mask=ssh.service \
-                     systemd.mask=serial-getty@hvc0.service systemd.mask=prometheus-node-exporter.service \
-                     tsc=reliable oops=panic maxcpus=1 pti=off";
+                     systemd.mask=serial-getty@hvc0.service tsc=reliable oops=panic maxcpus=1 pti=off";
 
 /// Debian's part of the site's software.
-const PACKAGES: &str = "dbus,default-jre-headless,lammps,libopenblas0-pthread,linux-perf,prometheus-node-exporter,\
-     python3-mpi4py,python3-numpy,slurmctld,slurmd,time,xfsprogs";
+const PACKAGES: &str =
+    "dbus,lammps,libopenblas0-pthread,linux-perf,python3-mpi4py,python3-numpy,slurmctld,slurmd,time,xfsprogs";
 
 /// Two sockets, each a NUMA node of two cores with two hardware threads. No plugin runs, so CMPXCHG16B works.
 const SERVER: &str = "-cpu max -smp sockets=2,cores=2,threads=2 \
@@ -85,7 +84,7 @@ impl Site<'_> {
             return Ok(());
         }
         let software = self.software()?;
-        files.extend(self.with_other_mpis(&software)?);
+        files.extend(self.with_other_mpis(&software, !with_meter.is_empty())?);
         let drive =
             format!("file={},if=none,id=software,format=raw,readonly=on", option_path(&software.join("software.ext4")));
         let with_cpu = |cpu: &str| {
@@ -140,11 +139,15 @@ impl Site<'_> {
     }
 
     /// The programs that are built with Open MPI 5 and with MPICH.
-    fn with_other_mpis(&self, software: &Path) -> Result<Vec<JobFile>> {
+    fn with_other_mpis(&self, software: &Path, with_fwq: bool) -> Result<Vec<JobFile>> {
         let (cache, folder) = (self.builder.cache(), tempfile::tempdir()?);
         let mut step = Step::begin(cache, "programs for Open MPI 5 and MPICH", 150)?;
         let mut command = Command::new("sh");
-        command.arg(self.sources().join("build-mpi.sh")).arg(software).arg(folder.path());
+        command
+            .arg(self.sources().join("build-mpi.sh"))
+            .arg(software)
+            .arg(folder.path())
+            .args(with_fwq.then_some("fwq"));
         step.run(command.env("CARGO_TARGET_DIR", cache.work_for(self.builder.tree().root(), "site")?), "build-mpi.sh")?;
         step.done();
         packages::files_of(folder.path())
