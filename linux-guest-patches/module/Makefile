@@ -58,6 +58,9 @@ endif
 ifneq ($(shell grep -sw switch_fpu_return $(objtree)/Module.symvers | grep module:),)
 ccflags-y += -DEXPORTS_TO_KVM_ONLY
 endif
+ifneq ($(shell grep 'void vmpressure.*int order' $(srctree)/include/linux/vmpressure.h),)
+ccflags-y += -DVMPRESSURE_TAKES_ORDER
+endif
 ifeq ($(shell grep -w irq_get_nr_irqs $(srctree)/include/linux/irqnr.h),)
 ccflags-y += -DLACKS_IRQ_GET_NR_IRQS
 endif

@@ -8,7 +8,7 @@
 #include <linux/version.h>
 #include "hidden.h"
 
-#define MAX_ARGUMENTS	5
+#define MAX_ARGUMENTS	6
 /* An expected argument is one of these, or the name of the structure to which it points. */
 #define ANY	"any"
 #define INTEGER	"integer"
@@ -27,7 +27,11 @@ static const struct {
 	{ "collapse_single_pmd", { ANY, "vm_area_struct" } },
 	{ "change_prot_numa", { "vm_area_struct" } },
 	{ "pmdp_clear_flush_young", { "vm_area_struct" } },
+#ifdef VMPRESSURE_TAKES_ORDER
+	{ "vmpressure", { INTEGER, INTEGER, "mem_cgroup", INTEGER, INTEGER, INTEGER } },
+#else
 	{ "vmpressure", { INTEGER, "mem_cgroup", INTEGER, INTEGER, INTEGER } },
+#endif
 	{ "clear_huge_page", { "page" } },
 	{ "folio_zero_user", { "folio" } },
 };

@@ -39,7 +39,13 @@ static struct decouple_seat *live_seat(struct mm_struct *mm)
  */
 static int reclaim_passed(struct kprobe *probe, struct pt_regs *regs)
 {
-	if (regs->r8 * 2 < regs->cx)
+#ifdef VMPRESSURE_TAKES_ORDER
+	unsigned long scanned = regs->r8, reclaimed = regs->r9;
+#else
+	unsigned long scanned = regs->cx, reclaimed = regs->r8;
+#endif
+
+	if (reclaimed * 2 < scanned)
 		WRITE_ONCE(pressure_ends, get_jiffies_64() + HZ);
 	return 0;
 }
