@@ -16,6 +16,7 @@ DEFINE_WRAPPER(get_affinity, system_call, "__x64_sys_sched_getaffinity");
 DEFINE_WRAPPER(set_affinity, system_call, "__x64_sys_sched_setaffinity");
 DEFINE_WRAPPER(filter_calls, system_call, "__x64_sys_seccomp");
 DEFINE_WRAPPER(order_memory, system_call, "__x64_sys_membarrier");
+DEFINE_WRAPPER(change_ldt, system_call, "__x64_sys_modify_ldt");
 
 /* The thread with this number, or current for 0, with a reference; or NULL. */
 struct task_struct *decouple_get_thread(pid_t tid)
@@ -191,8 +192,20 @@ static long order_memory(const struct pt_regs *regs)
 	return leave_wrapper(call_wrapped(order_memory)(regs));
 }
 
+/* Threads that restart take a new copy of the table to their cores. Odd functions write. */
+static long change_ldt(const struct pt_regs *regs)
+{
+	long result = call_wrapped(change_ldt)(regs);
+
+	if (regs->di & 1)
+		decouple_restart_sequences(is_own);
+	return leave_wrapper(result);
+}
+
 void decouple_wrap_calls(void)
 {
+	if (IS_ENABLED(CONFIG_MODIFY_LDT_SYSCALL))
+		wrap(change_ldt, "decoupled threads miss changes of the LDT by other threads");
 	wrap(get_cpu_number, "getcpu() names a service core");
 	if (!decouple_on_siblings)
 		wrap(get_affinity, "affinities lack compute cores");

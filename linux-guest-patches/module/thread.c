@@ -137,6 +137,7 @@ static bool lend(struct decouple_thread *t)
 void decouple_xstate_to_core(struct decouple_thread *t)
 {
 	void *area = decouple_xsave_area(t->seat);
+	u16 *selectors = area + MK_LATE_SELECTORS;
 	u64 mask = t->xstate_mask;
 
 	fpregs_lock();
@@ -145,6 +146,8 @@ void decouple_xstate_to_core(struct decouple_thread *t)
 	asm volatile("xsave64 (%0)" : : "r" (area), "a" ((u32)mask), "d" ((u32)(mask >> 32))
 		     : "memory");
 	fpregs_unlock();
+	savesegment(ds, selectors[0]);
+	savesegment(es, selectors[1]);
 	t->xstate_here = false;
 	t->seat->xstate = t->xstate;
 }
@@ -154,6 +157,7 @@ void decouple_xstate_to_linux(struct decouple_thread *t)
 {
 	u64 mask = t->xstate_mask;
 	unsigned long flags;
+	u16 *selectors;
 	void *area;
 
 	if (t->xstate_here)
@@ -166,6 +170,9 @@ void decouple_xstate_to_linux(struct decouple_thread *t)
 	area = own_seat(t) ? decouple_fetch_xstate(t->seat) : t->xstate;
 	asm volatile("xrstor64 (%0)" : : "r" (area), "a" ((u32)mask), "d" ((u32)(mask >> 32))
 		     : "memory");
+	selectors = area + MK_LATE_SELECTORS;
+	loadsegment(ds, selectors[0]);
+	loadsegment(es, selectors[1]);
 	spin_unlock_irqrestore(&decouple_lock, flags);
 	fpregs_unlock();
 	t->xstate_here = true;
@@ -173,15 +180,11 @@ void decouple_xstate_to_linux(struct decouple_thread *t)
 
 /* ---- Moves to the core and back */
 
-#define UNFIT	"32-bit code, a shadow stack, an LDT, or faults of RDTSC or CPUID"
+#define UNFIT	"32-bit code, a shadow stack, a long LDT, or faults of RDTSC or CPUID"
 
-/* True for a thread that needs what compute cores lack. @mm is its address space. */
-static bool is_unfit(struct task_struct *task, struct mm_struct *mm)
+/* True for a thread that needs what compute cores lack. */
+static bool is_unfit(struct task_struct *task)
 {
-#ifdef CONFIG_MODIFY_LDT_SYSCALL
-	if (READ_ONCE(mm->context.ldt))
-		return true;
-#endif
 #ifdef CONFIG_X86_USER_SHADOW_STACK
 	if (task->thread.features & ARCH_SHSTK_SHSTK)
 		return true;
@@ -333,7 +336,8 @@ static void go_over(struct callback_head *work)
 		end(t);
 		return;
 	}
-	if (is_unfit(current, t->mm) || task_pt_regs(current)->cs != __USER_CS) {
+	if (is_unfit(current) || task_pt_regs(current)->cs != __USER_CS ||
+	    !decouple_copy_ldt(t->mm, t->seat->link)) {
 		pr_info_ratelimited("decouple: %s[%d] leaves its core: it uses " UNFIT "\n",
 				    current->comm, task_pid_nr(current));
 		end(t);
@@ -431,7 +435,8 @@ struct decouple_thread *decouple_prepare(struct task_struct *task)
 	/* A thread without an address space gets no core: may_move() returns the error. */
 	if (!mm)
 		return t;
-	t->notifier = is_unfit(task, mm) ? ERR_PTR(-EOPNOTSUPP) : decouple_watch(mm);
+	t->notifier = is_unfit(task) || !decouple_copy_ldt(mm, NULL) ? ERR_PTR(-EOPNOTSUPP) :
+								       decouple_watch(mm);
 	mmput(mm);
 	err = PTR_ERR_OR_ZERO(t->notifier);
 	if (!err) {

@@ -84,6 +84,9 @@ void decouple_go_natively(struct decouple_thread *t, u64 at);
 void decouple_xstate_to_core(struct decouple_thread *t);
 void decouple_xstate_to_linux(struct decouple_thread *t);
 
+/* ldt.c */
+bool decouple_copy_ldt(struct mm_struct *mm, struct mk_link *link);
+
 /* rseq.c */
 void decouple_rseq_to_core(struct decouple_thread *t);
 void decouple_rseq_to_linux(void);

@@ -180,6 +180,10 @@ fn answer(core: &Core, thread: &Thread, page: Shared<DecoupledFrame>) {
     if answer & ANSWER_SAVE != 0 {
         // SAFETY: the frame's area is large enough and aligned (`abi`); Linux leaves it alone until the core gives the frame again.
         unsafe { fpu::save(xstate(thread, page)) };
+        if core.link().is_some() {
+            // SAFETY: a part of that area.
+            unsafe { selectors(thread, page).write_volatile(arch::late::data_selectors()) };
+        }
         if answer & ANSWER_DETACH == 0 {
             return words(page).give_again();
         }
@@ -199,8 +203,7 @@ fn answer(core: &Core, thread: &Thread, page: Shared<DecoupledFrame>) {
     if let Some(task) = task {
         shootdown::activate(core, task);
     }
-    // SAFETY: the frame has such an area, and the CPU checks its content.
-    let accepted = answer & ANSWER_XSTATE == 0 || unsafe { fpu::load(xstate(thread, page)) };
+    let accepted = answer & ANSWER_XSTATE == 0 || load_state(core, thread, page);
     if !accepted {
         // the initial state: another context's state must not be visible, and the next answer may
         // bring none
@@ -219,6 +222,24 @@ fn answer(core: &Core, thread: &Thread, page: Shared<DecoupledFrame>) {
     set!(page.run_tsc = time::tsc());
     word!(page.state).store(FRAME_RUNNING, Ordering::SeqCst);
     thread.in_user.set(true);
+}
+
+fn selectors(thread: &Thread, page: Shared<DecoupledFrame>) -> *mut [u16; 2] {
+    xstate(thread, page).0.wrapping_add(abi::LATE_SELECTORS as usize).cast()
+}
+
+/// Loads the extended state, and after a late start the segments. False: the CPU refuses the state.
+#[inline(never)]
+fn load_state(core: &Core, thread: &Thread, page: Shared<DecoupledFrame>) -> bool {
+    if let Some(link) = core.link() {
+        // SAFETY: the link and the area stay mapped. Linux, which owns the machine, vouches for the table.
+        unsafe {
+            core.tables.load_ldt(part!(link.ldt).as_ptr().cast(), get!(link.ldt_entries));
+            arch::late::set_data_selectors(selectors(thread, page).read_volatile());
+        }
+    }
+    // SAFETY: the frame has such an area, and the CPU checks its content.
+    unsafe { fpu::load(xstate(thread, page)) }
 }
 
 #[cold]

@@ -58,7 +58,7 @@ pub struct Core {
     pub guest: Cell<*const Thread>,
     /// After a late start: the stack may hold registers of a program that has left.
     pub has_used_stack: Cell<bool>,
-    tables: Tables,
+    pub tables: Tables,
     stack: Stack,
 }
 

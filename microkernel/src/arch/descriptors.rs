@@ -18,6 +18,7 @@ pub const KERNEL_CODE: u16 = 0x08;
 pub const STAR_USER: u16 = 0x23;
 const _: () = assert!(STAR_USER as u64 + 8 == super::USER_DATA && STAR_USER as u64 + 16 == super::USER_CODE);
 const TSS: u16 = 0x40;
+const LDT: u16 = 0x50;
 /// Entries of the GDT.
 const ENTRIES: usize = 16;
 
@@ -36,7 +37,27 @@ struct IstStack(UnsafeCell<[u8; 4096]>);
 
 static IDT: SpinLock<[u128; 256]> = SpinLock::new([0; 256]);
 
+/// The two entries of the GDT for a TSS or an LDT.
+fn system_descriptor(kind: u64, base: u64, bytes: u64) -> [u64; 2] {
+    [(bytes - 1) | (base & 0xff_ffff) << 16 | kind << 40 | (base >> 24 & 0xff) << 56, base >> 32]
+}
+
 impl Tables {
+    /// Loads a local descriptor table, or none if it has no entries.
+    ///
+    /// # Safety
+    /// The table stays mapped, and has data segments only.
+    pub unsafe fn load_ldt(&self, table: *const u64, entries: u64) {
+        // SAFETY: only this core uses its GDT; the rest by the caller's promise.
+        unsafe {
+            if entries != 0 {
+                let descriptor = system_descriptor(0x82, table as u64, 8 * entries);
+                (&mut *self.gdt.get())[LDT as usize / 8..][..2].copy_from_slice(&descriptor);
+            }
+            asm!("lldt {:x}", in(reg) if entries == 0 { 0 } else { LDT }, options(nostack));
+        }
+    }
+
     #[inline]
     pub fn set_entry_stack(&self, top: u64) {
         // SAFETY: only this core uses its TSS.
@@ -70,8 +91,7 @@ impl Tables {
         }
         // SAFETY: not loaded yet.
         unsafe { *self.tss.get() = state };
-        let tss = self.tss.get() as u64;
-        let limit = size as u64 - 1;
+        let tss = system_descriptor(0x89, self.tss.get() as u64, size as u64);
         let gdt = [
             0,
             0x00af_9b00_0000_ffff,
@@ -81,8 +101,8 @@ impl Tables {
             0x00cf_f300_0000_ffff, // 0x28 user data
             0x00af_fb00_0000_ffff, // 0x30 user code
             0,
-            limit | (tss & 0xff_ffff) << 16 | 0x89 << 40 | (tss >> 24 & 0xff) << 56,
-            tss >> 32,
+            tss[0],
+            tss[1],
         ];
         // SAFETY: the tables live for ever in the Core; the selectors name the entries written here.
         unsafe {

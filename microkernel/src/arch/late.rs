@@ -74,6 +74,27 @@ pub fn clear_buffers() {
     unsafe { asm!("verw [{}]", in(reg) &(super::USER_DATA as u16), options(nostack, readonly)) };
 }
 
+/// The selectors in DS and ES.
+pub fn data_selectors() -> [u16; 2] {
+    [x86::segmentation::ds().bits(), x86::segmentation::es().bits()]
+}
+
+/// Loads DS and ES. As on Linux, a selector that user mode could not load now becomes 0.
+pub fn set_data_selectors(selectors: [u16; 2]) {
+    let [ds, es] = selectors.map(|selector| {
+        let (rights, is_readable): (u32, u8);
+        // SAFETY: neither instruction faults, whatever the selector is.
+        unsafe {
+            asm!("lar {0:e}, {2:e}", "verr {2:x}", "setz {1}",
+                inout(reg) 0u32 => rights, out(reg_byte) is_readable, in(reg) u32::from(selector | 3), options(nostack));
+        }
+        // VERR ignores whether the segment is present.
+        if is_readable != 0 && rights & 1 << 15 != 0 { selector } else { 0 }
+    });
+    // SAFETY: both were checked, and 64-bit code uses nothing of these segments.
+    unsafe { asm!("mov ds, {:x}", "mov es, {:x}", in(reg) ds, in(reg) es, options(nostack)) };
+}
+
 /// Clears the registers and the stack that ends at `top`, and continues there in `next`.
 ///
 /// # Safety

@@ -73,6 +73,10 @@ pub const LINK_FLUSH: u32 = 4;
 pub const LATE_ANSWER_WIPE: u32 = 8;
 pub const LATE_WIPED_BYTES: u64 = 0x20_0000;
 
+/// Offset of the selectors in DS and ES, 16 bits each, in the area of the extended state. XSAVE leaves these bytes to
+/// software. After a late start ANSWER_XSTATE loads the selectors, and ANSWER_SAVE stores them.
+pub const LATE_SELECTORS: u64 = 464;
+
 // Values of `Link::life`, which Linux sets to 0 before a start.
 pub const LINK_ALIVE: u32 = 1;
 /// The kernel has panicked on this core, which now stands still. `Link::text` has the reason.
@@ -109,6 +113,10 @@ pub struct Link {
     pub wiped: u64,
     /// The result of each system call in `DecoupledFrame::local`, if that has no code. The kernel then answers the call.
     pub constants: [u32; 256],
+    /// The thread's local descriptor table, which ANSWER_XSTATE loads. Linux admits only data segments: the kernel has no
+    /// entry from 32-bit code.
+    pub ldt: [u64; 64],
+    pub ldt_entries: u64,
 }
 
 const _: () = assert!(core::mem::size_of::<Link>() <= 4096);
