@@ -27,6 +27,12 @@ use gossip_tasks::RunError as TasksError;
 use gossip_tasks::arguments::TasksCommand;
 use tracing_appender::non_blocking::WorkerGuard;
 
+/// The plots' dashed lines call this function. glibc's own would tie the program to glibc 2.35, and RHEL 9 has 2.34.
+#[unsafe(no_mangle)]
+extern "C" fn hypotf(x: f32, y: f32) -> f32 {
+    (f64::from(x).powi(2) + f64::from(y).powi(2)).sqrt() as f32
+}
+
 const FAILED: u8 = 1;
 const USAGE: u8 = 2;
 const CONFIGURATION: u8 = 3;
