@@ -11,9 +11,49 @@ stencil() {
 	count=$1
 	shift
 	# shellcheck disable=SC2016 # for the rank's shell
-	./probe time mpirun --bind-to none -n "$count" sh -c \
+	./probe time whole mpirun --bind-to none -n "$count" sh -c \
 		'exec taskset -c $((2 + 2 * OMPI_COMM_WORLD_LOCAL_RANK)) env LD_PRELOAD=/run/job/stamps.so "$@" mpi-stencil 64 20' - "$@"
 }
+
+# timed NAME RANKS THREADS COMMAND...: without ranks, the command runs alone. All output goes to $output.
+output=/run/job/output
+timed() {
+	name=$1 launcher="mpirun --bind-to none -n $2" start=$prefix width=$3
+	[ "$2" != 0 ] || launcher=''
+	[ "$3" = 1 ] || start="env OMP_PROC_BIND=true ${prefix:+$prefix -t $3}"
+	shift 3
+	# shellcheck disable=SC2016,SC2086 # for the rank's shell; lists of words
+	OMP_NUM_THREADS=$width timeout "${seconds:-600}" /run/job/probe time "$name" $launcher sh -c '
+		first=$((2 + 2 * OMP_NUM_THREADS * ${OMPI_COMM_WORLD_LOCAL_RANK:-0}))
+		exec taskset -c $first-$((first + 2 * OMP_NUM_THREADS - 2)):2 "$@"' - $start "$@" >$output 2>&1 ||
+		{ tail -n 30 $output >&2 && exit 1; }
+	tail -n 1 $output
+}
+
+checkpoints() {
+	timed checkpoints "$ranks" 1 ./checkpoints
+	awk '/decoupled for/ { print "checkpoints-on-linux", 100 - $5 }' $output
+}
+
+# Each file in programs/ sets the variables and arguments of one program.
+# shellcheck disable=SC1090,SC2154
+programs() (
+	mkdir -p work && cd work
+	PATH=$PATH:$PWD
+	for file in ../programs/*; do
+		. "$file"
+		name=program-${file##*/}
+		# The first run fills the page cache.
+		if [ ! -e "/run/$name" ]; then
+			sh -c "$build" >&2
+			timed "$name" "$count" "$threads" "$@" >"/run/$name"
+			(eval "$answer") >/dev/null
+		fi
+		sync && sleep 3
+		timed "$name" "$count" "$threads" "$@"
+		echo "answer: $(eval "$answer" | cksum)"
+	done
+)
 
 # noise MODE
 noise() {
@@ -50,6 +90,8 @@ for system; do
 		# shellcheck disable=SC2086 # the prefix is a list of words
 		case $part,$system in
 		stencil,*) warm_up && warm_up && sync && sleep 3 && stencil "$ranks" $prefix ;;
+		checkpoints,*) warm_up && checkpoints ;;
+		programs,*) warm_up && programs ;;
 		*,steady) ;;
 		phases,*) ./probe $mode "$ranks" calls yields write small unmap huge ;;
 		noise,*) sleep 2 && noise $mode ;;

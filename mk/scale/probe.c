@@ -1,12 +1,13 @@
 /*
  * The measurements of `mk bench scale` inside the emulator with parallel time, whose TSC counts nanoseconds.
  *
- *	probe time COMMAND...				prints the command's time, and samples the kernels meanwhile
+ *	probe time NAME COMMAND...			prints the command's time; for the name "whole" it samples the kernels
  *	probe linux|decoupled RANKS PHASE...		runs the phases with a rank on each of the CPUs 2, 4, ...
  *
  * Each result is a line "NAME VALUE". All ranks begin a phase together, and the phase lasts until the last rank is done.
  */
 #define _GNU_SOURCE
+#include "emulator.h"
 #include <err.h>
 #include <fcntl.h>
 #include <linux/decouple.h>
@@ -28,11 +29,6 @@
 #define STEP_NS 100000
 #define SAMPLE_NS 50000
 
-/* The leaves of CPUID that mk/qemu/parallel.c adds. */
-enum { SET_QUANTUM = 0x54610000, SET_PAUSE, SET_SAMPLES, SET_COMPETITION, GET_EXECUTED };
-/* Nanoseconds of a round. A forwarded call takes at least one round, so a series of calls needs short ones. */
-enum { FINE = 200, NORMAL = 1000, FOR_NOISE = 2000, COARSE = 20000 };
-
 static struct {
 	_Atomic long arrived, on_siblings;
 	long end[MAX_RANKS];
@@ -46,12 +42,6 @@ static void need(int is_ok, const char *what)
 {
 	if (!is_ok)
 		err(1, "%s", what);
-}
-
-static long emulator(long leaf, long value)
-{
-	asm volatile("cpuid" : "+a"(leaf), "+c"(value) : : "rbx", "rdx");
-	return leaf;
 }
 
 static void barrier(void)
@@ -174,17 +164,17 @@ static void run_rank(int device, char **phases)
 	_exit(0);
 }
 
-static int time_command(char **command)
+static int time_command(const char *name, char **command)
 {
 	long begin = __rdtsc();
 	int status;
 
 	emulator(SET_QUANTUM, NORMAL);
-	emulator(SET_SAMPLES, SAMPLE_NS);
+	emulator(SET_SAMPLES, strcmp(name, "whole") ? 0 : SAMPLE_NS);
 	if (!fork())
 		need(!execvp(*command, command), *command);
 	wait(&status);
-	printf("whole %f\n", (__rdtsc() - begin) / 1e6);
+	printf("\n%s %f\n", name, (__rdtsc() - begin) / 1e6);
 	emulator(SET_SAMPLES, 0);
 	emulator(SET_QUANTUM, COARSE);
 	return status != 0;
@@ -194,8 +184,8 @@ int main(int count, char **words)
 {
 	int device = -1, status;
 
-	if (count > 2 && !strcmp(words[1], "time"))
-		return time_command(words + 2);
+	if (count > 3 && !strcmp(words[1], "time"))
+		return time_command(words[2], words + 3);
 	if (count < 4 || (ranks = atoi(words[2])) < 1 || ranks > MAX_RANKS)
 		errx(2, "the head of probe.c has the usage");
 	if (!strcmp(words[1], "decoupled"))

@@ -2,13 +2,13 @@
 
 use super::tally::Tally;
 use crate::build::Builder;
-use crate::measure::bench::scale::{self, Part, Setup};
+use crate::measure::bench::scale::{self, Part, Setup, Work};
 use anyhow::{Result, anyhow};
 
 const SYSTEMS: [Setup; 4] = [Setup::Linux, Setup::WholeCores, Setup::Steady, Setup::Siblings];
 
 /// A figure of a system, and the greatest ratio to Linux's that it may have.
-const LIMITS: [(&str, Setup, &str, f64); 9] = [
+const LIMITS: [(&str, Setup, &str, f64); 10] = [
     ("siblings, the whole stencil", Setup::Siblings, "whole", 1.05),
     ("siblings, huge pages", Setup::Siblings, "huge", 0.6),
     ("siblings, small pages", Setup::Siblings, "small", 1.05),
@@ -18,10 +18,12 @@ const LIMITS: [(&str, Setup, &str, f64); 9] = [
     ("whole cores, the whole stencil", Setup::WholeCores, "whole", 1.2),
     ("whole cores, instructions that the storm steals", Setup::WholeCores, "storm-stolen", 0.0),
     ("--when steady, the whole stencil", Setup::Steady, "whole", 1.05),
+    ("--when steady, a job with a checkpoint", Setup::Steady, "checkpoints", 1.05),
 ];
 
 pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
-    let all = scale::measure(builder, 8, &SYSTEMS, &[Part::Stencil, Part::Phases, Part::Noise])?;
+    let parts = vec![Part::Stencil, Part::Phases, Part::Checkpoints, Part::Noise];
+    let all = scale::measure(builder, 8, &SYSTEMS, &Work { parts, ..Work::default() })?;
     for (name, system, key, limit) in LIMITS {
         let figure = |system| all.iter().find(|one| one.system == system).and_then(|one| one.figures.get(key));
         let ratio = figure(system).zip(figure(Setup::Linux)).map(|(own, linux)| own / linux);

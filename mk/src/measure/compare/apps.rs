@@ -1,6 +1,7 @@
 //! `mk bench apps`: real programs on vendor Linux and on Tacet. All of them run in each boot.
 
 use super::bench::{Bench, Ran};
+use super::parallel::ParallelTime;
 use super::script::{Program, Site};
 use super::undecoupled;
 use crate::build::Builder;
@@ -30,10 +31,13 @@ Examples:
   mk bench apps
   mk bench apps --only stencil,hpcc --repeat 3
   mk bench apps --cores 2 --activity quiet,storm
+  mk bench apps --cores 17 --parallel-time
   mk bench apps --undecoupled")]
 pub struct Arguments {
     #[command(flatten)]
     split: Split,
+    #[command(flatten)]
+    parallel: ParallelTime,
     /// Only programs whose name contains one of these
     #[arg(long, value_delimiter = ',', value_name = "WORD")]
     only: Vec<String>,
@@ -50,7 +54,7 @@ pub struct Arguments {
     #[arg(long)]
     out: Option<PathBuf>,
     /// Instead print the instructions of the programs, undecoupled: on vendor Linux, with the module, and under its guard
-    #[arg(long, conflicts_with_all = ["systems", "activity", "out"])]
+    #[arg(long, conflicts_with_all = ["systems", "activity", "out", "parallel_time"])]
     undecoupled: bool,
 }
 
@@ -181,6 +185,10 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         return undecoupled::run(bench, &names, options.repeat);
     }
     let out = output_folder(builder.tree(), options.out.as_deref(), "apps")?;
+    if options.parallel.is_wanted() {
+        let (files, packages) = (files(options.split.compute().len()), PACKAGES.map(str::to_owned));
+        return options.parallel.run(builder, &options.split, &options.programs(), files, &packages, &out);
+    }
     let systems = or(&options.systems, &[System::Vendor, System::VendorTuned, System::TacetDecoupled]);
     let described = describe(builder, &machine)?;
     let bench = prepare(builder, &machine, options, &systems)?;

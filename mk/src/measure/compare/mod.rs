@@ -6,6 +6,7 @@ mod bench;
 mod cluster;
 mod counted;
 mod figure;
+mod parallel;
 mod script;
 mod undecoupled;
 
@@ -45,6 +46,8 @@ Examples:
 pub struct Arguments {
     #[command(flatten)]
     split: Split,
+    #[command(flatten)]
+    parallel: parallel::ParallelTime,
     /// Systems to compare [default: vendor,vendor-tuned,tacet-decoupled]
     #[arg(long, value_delimiter = ',', value_parser = names::measured())]
     systems: Vec<System>,
@@ -59,7 +62,7 @@ pub struct Arguments {
     threads: u32,
     /// Number of machines with a common network, over which the ranks are spread; each has --cores
     /// cores
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64), conflicts_with = "parallel_time")]
     nodes: u32,
     /// Boots of each system
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
@@ -77,16 +80,22 @@ pub struct Arguments {
     build: Option<String>,
     /// Regular expression with one group: its last match in the program's output is a number that
     /// the table compares
-    #[arg(long, value_name = "REGEX")]
+    #[arg(long, value_name = "REGEX", conflicts_with = "parallel_time")]
     figure: Option<Figure>,
     /// Time limit of one run, seconds
     #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     timeout: u64,
     /// Memory of the emulated machine
-    #[arg(long, default_value = "2G")]
+    #[arg(long, default_value = "2G", conflicts_with = "parallel_time")]
     memory: String,
     /// More arguments for QEMU, separated by spaces, for example devices that the program needs
-    #[arg(long, value_name = "ARGUMENTS", allow_hyphen_values = true, default_value = "")]
+    #[arg(
+        long,
+        value_name = "ARGUMENTS",
+        allow_hyphen_values = true,
+        default_value = "",
+        conflicts_with = "parallel_time"
+    )]
     qemu: String,
     /// Where the report goes [default: out/compare-DATE in the checkout; without one, in the current folder]
     #[arg(long)]
@@ -115,6 +124,9 @@ impl Arguments {
                 compute.len(),
                 cores::list(&compute)
             );
+        }
+        if self.parallel.is_wanted() && self.ranks.is_none() {
+            bail!("--parallel-time needs --ranks N; 0 is for a program without MPI");
         }
         if self.nodes > 1 && self.ranks == Some(0) {
             bail!("--nodes {}: a program without ranks runs on one", self.nodes);
@@ -173,6 +185,10 @@ fn copied(paths: &[PathBuf]) -> Result<Vec<JobFile>> {
 /// Runs the program, prints a table and writes the report.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let out = output_folder(builder.tree(), options.out.as_deref(), "compare")?;
+    if options.parallel.is_wanted() {
+        let (programs, files) = ([(&options.command[0][..], options.program())], copied(&options.copy)?);
+        return options.parallel.run(builder, &options.split, &programs, files, &options.install, &out);
+    }
     let machine = Machine {
         cores: options.split.cores,
         memory: options.memory.clone(),

@@ -14,7 +14,7 @@ use clap::ValueEnum;
 use fs_err as fs;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
@@ -22,6 +22,8 @@ use std::time::Duration;
 const CPU: &str = "max,-cx16,-monitor,-erms,-la57,-pcid";
 /// These make a run repeat exactly, and spare the boot its calibrations.
 const WORDS: &str = "nosmt nokaslr norandmaps cryptomgr.notests tsc=reliable tsc_early_khz=1000000 lpj=4000000";
+
+pub const MOST_RANKS: u32 = 64;
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
@@ -44,8 +46,20 @@ pub enum Part {
     Stencil,
     /// System calls, writes, page faults and unmaps of all ranks at once
     Phases,
+    /// A job of 20 s that reads, computes, writes a checkpoint and computes again
+    Checkpoints,
     /// Steps of 100 µs with a barrier after each, quiet and under the storm
     Noise,
+}
+
+/// All that each system runs.
+#[derive(Default)]
+pub struct Work {
+    pub parts: Vec<Part>,
+    /// The names of further programs. `files` describes each as `programs/NUMBER`.
+    pub programs: Vec<String>,
+    pub files: Vec<JobFile>,
+    pub packages: Vec<String>,
 }
 
 fn name(value: impl ValueEnum) -> String {
@@ -58,7 +72,7 @@ Each emulated core executes one instruction in a nanosecond, whatever the host d
 the latency of interrupts cost nothing. The machine has one core more than ranks, for the launcher and the storm.")]
 pub struct Arguments {
     /// Numbers of ranks
-    #[arg(long, value_delimiter = ',', default_value = "2,8,16,32,64", value_parser = clap::value_parser!(u32).range(1..=64))]
+    #[arg(long, value_delimiter = ',', default_value = "2,8,16,32,64", value_parser = clap::value_parser!(u32).range(1..=i64::from(MOST_RANKS)))]
     ranks: Vec<u32>,
     #[arg(long, value_delimiter = ',', default_value = "linux,tuned,whole-cores,steady,siblings")]
     systems: Vec<Setup>,
@@ -78,7 +92,7 @@ pub struct Measured {
     pub figures: BTreeMap<String, f64>,
     /// The kernels' functions in which the stencil's CPUs spent the most milliseconds.
     profile: Vec<(String, f64)>,
-    /// The stencil's result.
+    /// The results of the stencil, or of the programs.
     answer: Option<String>,
 }
 
@@ -100,11 +114,14 @@ fn files(builder: &Builder) -> Result<Vec<JobFile>> {
         ("guest.sh".to_owned(), fs::read(root.join("mk/scale/guest.sh"))?),
         ("decouple.ko".to_owned(), fs::read(builder.module()?)?),
     ];
-    for (name, options) in [("probe", "-Wl,-z,now mk/scale/probe.c"), ("stamps.so", "-shared -fPIC mk/scale/stamps.c")]
-    {
-        let mut command = Command::new("gcc");
+    for (name, compiler, options) in [
+        ("probe", "gcc", "-Wl,-z,now mk/scale/probe.c"),
+        ("stamps.so", "gcc", "-shared -fPIC mk/scale/stamps.c"),
+        ("checkpoints", "mpicc", "mk/scale/checkpoints.c"),
+    ] {
+        let mut command = Command::new(compiler);
         command.args(["-O2", "-Wall", "-Ilinux-guest-patches/files/include/uapi"]).args(options.split(' '));
-        step.run(command.arg("-o").arg(folder.path().join(name)).current_dir(root), "gcc")?;
+        step.run(command.arg("-o").arg(folder.path().join(name)).current_dir(root), compiler)?;
         files.push((name.to_owned(), fs::read(folder.path().join(name))?));
     }
     step.done();
@@ -112,10 +129,11 @@ fn files(builder: &Builder) -> Result<Vec<JobFile>> {
 }
 
 /// One boot, for tuned Linux alone or for any of the others.
-pub fn measure(builder: &Builder, ranks: u32, systems: &[Setup], parts: &[Part]) -> Result<Vec<Measured>> {
-    let mut files = files(builder)?;
+pub fn measure(builder: &Builder, ranks: u32, systems: &[Setup], work: &Work) -> Result<Vec<Measured>> {
+    let mut files = [files(builder)?, work.files.clone()].concat();
     let names: Vec<String> = systems.iter().copied().map(name).collect();
-    let parts: Vec<String> = parts.iter().copied().map(name).collect();
+    let mut parts: Vec<String> = work.parts.iter().copied().map(name).collect();
+    parts.extend((!work.programs.is_empty()).then(|| "programs".to_owned()));
     files.push(("job.sh".into(), format!("sh guest.sh {ranks} '{}' {}\n", parts.join(" "), names.join(" ")).into()));
     let extra = format!(
         "-cpu {CPU} -smp cores={},threads=2 -seed 1 -rtc base=2030-01-01,clock=vm -global virtio-blk-pci.ioeventfd=off \
@@ -131,12 +149,12 @@ pub fn measure(builder: &Builder, ranks: u32, systems: &[Setup], parts: &[Part])
     let job = Job {
         machine: &machine,
         system: qemu::System::Vendor { kernel: &builder.vendor()?, arguments: &tuned.unwrap_or_default() },
-        image: &builder.vendor_image_with(&[])?,
+        image: &builder.vendor_image_with(&work.packages)?,
         keep_image: false,
         files: &files,
         words: WORDS,
         meter: None,
-        timeout: Duration::from_secs(1800 + 200 * u64::from(ranks)),
+        timeout: Duration::from_secs((1800 + 200 * u64::from(ranks)) * work.programs.len().max(1) as u64),
     };
     let emulator = Command::new(builder.broadcast_qemu()?.join("qemu-system-x86_64"));
     let title = format!("{ranks} ranks, {}", names.join(", "));
@@ -152,30 +170,40 @@ pub fn measure(builder: &Builder, ranks: u32, systems: &[Setup], parts: &[Part])
     let read = |(&system, name): (&Setup, &String)| {
         let text = fs::read_to_string(outcome.results().join(name))?;
         let symbols = fs::read_to_string(outcome.results().join(format!("{name}.symbols")))?;
-        let answer = text.lines().find_map(|line| line.strip_prefix("answer: ")).map(str::to_owned);
+        let answers = text.lines().filter_map(|line| line.strip_prefix("answer: "));
+        let answer = answers.map(str::to_owned).reduce(|all, next| format!("{all}; {next}"));
+        let mut figures = figures(&text);
+        for (number, program) in work.programs.iter().enumerate() {
+            let ms = figures.remove(&format!("program-{number}")).with_context(|| format!("{program} has no time"))?;
+            figures.insert(format!("{program}, ms"), ms);
+        }
         let profile = samples.next().map(|samples| samples.busiest(&symbols)).unwrap_or_default();
-        Ok(Measured { system, ranks, figures: figures(&text), profile, answer })
+        Ok(Measured { system, ranks, figures, profile, answer })
     };
     systems.iter().zip(&names).map(read).collect()
 }
 
-/// Measures, prints a table for each number of ranks, and writes the files after each.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let out = output_folder(builder.tree(), options.out.as_deref(), "scale")?;
-    let wanted = Setup::value_variants().iter().copied().filter(|system| options.systems.contains(system));
+    let parts = Part::value_variants().iter().copied().filter(|part| options.parts.contains(part)).collect();
+    measure_all(builder, &options.ranks, &options.systems, &Work { parts, ..Work::default() }, &out)
+}
+
+/// Measures, prints a table for each number of ranks, and writes the files after each.
+pub fn measure_all(builder: &Builder, sizes: &[u32], systems: &[Setup], work: &Work, out: &Path) -> Result<ExitCode> {
+    let wanted = Setup::value_variants().iter().copied().filter(|system| systems.contains(system));
     let (tuned, others): (Vec<Setup>, Vec<Setup>) = wanted.partition(|&system| system == Setup::Tuned);
-    let parts: Vec<Part> = Part::value_variants().iter().copied().filter(|part| options.parts.contains(part)).collect();
     let mut all: Vec<Measured> = Vec::new();
-    for &ranks in &options.ranks {
+    for &ranks in sizes {
         let first = all.len();
         for systems in [&others, &tuned].into_iter().filter(|systems| !systems.is_empty()) {
-            all.extend(measure(builder, ranks, systems, &parts)?);
+            all.extend(measure(builder, ranks, systems, work)?);
         }
-        ensure!(all.iter().all(|one| one.answer == all[0].answer), "the stencil has computed different answers");
         all[first..].sort_by_key(|one| one.system as u8);
         println!("{}", report::table(&all[first..]));
         fwq::stored::SCALE.write_list(&out.join("scale.json"), &all)?;
-        if parts.contains(&Part::Noise) {
+        ensure!(all.iter().all(|one| one.answer == all[0].answer), "the answers differ: see {}", out.display());
+        if work.parts.contains(&Part::Noise) {
             report::plot(&all, &out.join("scale.svg")).context("cannot draw the plot")?;
         }
     }

@@ -6,7 +6,7 @@ use plotters::prelude::*;
 use std::path::Path;
 
 /// Each figure's name and title. Those in milliseconds get a ratio.
-const ROWS: [(&str, &str); 17] = [
+const ROWS: [(&str, &str); 19] = [
     ("whole", "stencil, whole, ms"),
     ("from-init", "stencil, from MPI_Init on, ms"),
     ("step", "stencil, a later step, ms"),
@@ -16,6 +16,8 @@ const ROWS: [(&str, &str); 17] = [
     ("small", "touch 32 MiB of small pages, ms"),
     ("unmap", "unmap them, ms"),
     ("huge", "touch 32 MiB of huge pages, ms"),
+    ("checkpoints", "job with a checkpoint, ms"),
+    ("checkpoints-on-linux", "its processor time on Linux, %"),
     ("quiet-stolen", "quiet: stolen per million"),
     ("quiet-sibling", "quiet: on the sibling per million"),
     ("quiet-slowdown", "quiet: slowdown, %"),
@@ -41,7 +43,11 @@ pub fn table(systems: &[Measured]) -> String {
         cells.iter().fold(format!("{title:<34}"), |line, cell| format!("{line}{cell:>18}")) + "\n"
     };
     let mut text = line(&format!("{} ranks", systems[0].ranks), systems.iter().map(|one| name(one.system)).collect());
-    for (key, title) in ROWS.into_iter().filter(|(key, _)| systems.iter().any(|one| one.figures.contains_key(*key))) {
+    // The figure of a program has its title as its name.
+    let programs = systems[0].figures.keys().filter(|key| key.ends_with(", ms")).map(|key| (&key[..], &key[..]));
+    for (key, title) in
+        ROWS.into_iter().chain(programs).filter(|(key, _)| systems.iter().any(|one| one.figures.contains_key(*key)))
+    {
         let rivals = systems.iter().filter(|one| matches!(one.system, Setup::Linux | Setup::Tuned));
         let best = rivals.filter_map(|one| one.figures.get(key).copied()).reduce(f64::min);
         let cell = |one: &Measured| match (one.figures.get(key), best.filter(|_| title.ends_with("ms"))) {

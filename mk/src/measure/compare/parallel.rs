@@ -1,0 +1,60 @@
+//! `--parallel-time` of `mk compare` and `mk bench apps`: their programs on the machine of `mk bench scale`.
+
+use super::script::Program;
+use crate::build::Builder;
+use crate::machine::job::{JobFile, quoted};
+use crate::machine::split::Split;
+use crate::measure::bench::scale::{self, Setup, Work};
+use anyhow::{Result, ensure};
+use std::path::Path;
+use std::process::ExitCode;
+
+#[derive(clap::Args)]
+pub struct ParallelTime {
+    /// Instead print whole times in the emulator of `mk bench scale`, which do not depend on the host.
+    /// Takes that command's systems [default: all]
+    #[arg(long, value_name = "SYSTEMS", value_delimiter = ',', num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "linux,tuned,whole-cores,steady,siblings")]
+    #[arg(conflicts_with_all = ["systems", "activity", "repeat", "service"])]
+    parallel_time: Vec<Setup>,
+}
+
+/// The lines with which mk/scale/guest.sh learns of a program.
+fn script(program: &Program) -> String {
+    let words: Vec<String> = program.command.iter().map(|word| quoted(word)).collect();
+    format!(
+        "count={} threads={} seconds={} build={} answer={}\nset -- {}\n",
+        program.ranks.unwrap_or(0),
+        program.threads,
+        program.timeout,
+        quoted(program.build.as_deref().unwrap_or(":")),
+        quoted(program.answer.as_deref().unwrap_or(":")),
+        words.join(" ")
+    )
+}
+
+impl ParallelTime {
+    pub fn is_wanted(&self) -> bool {
+        !self.parallel_time.is_empty()
+    }
+
+    /// `files` lie below `work/`, and the programs need Debian's `packages`.
+    pub fn run(
+        &self,
+        builder: &Builder,
+        split: &Split,
+        programs: &[(&str, Program)],
+        mut files: Vec<JobFile>,
+        packages: &[String],
+        out: &Path,
+    ) -> Result<ExitCode> {
+        let cores = split.compute().len() as u32;
+        ensure!(cores <= scale::MOST_RANKS, "--parallel-time takes --cores {} at most", scale::MOST_RANKS + 1);
+        for (number, (_, program)) in programs.iter().enumerate() {
+            files.push((format!("programs/{number}"), script(program).into()));
+        }
+        let programs = programs.iter().map(|(name, _)| (*name).to_owned()).collect();
+        let work = Work { parts: Vec::new(), programs, files, packages: packages.to_vec() };
+        scale::measure_all(builder, &[cores], &self.parallel_time, &work, out)
+    }
+}
