@@ -130,7 +130,7 @@ pub enum Error {
     #[error("RLIMIT_RTTIME and SCHED_DEADLINE cannot hold on a compute core: start the program with `chrt --other 0`")]
     RealTime,
     #[error(
-        "compute cores lack 32-bit code, shadow stacks, LDTs and faults of RDTSC or CPUID, and the thread uses one of \
+        "compute cores lack 32-bit code, shadow stacks, long LDTs and faults of RDTSC or CPUID, and the thread uses one of \
          these: run it on Linux (--policy prefer)"
     )]
     Unfit,

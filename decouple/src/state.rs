@@ -204,6 +204,13 @@ impl Sysfs {
         text.lines().filter_map(|line| parse(line.split_once(' ')?)).collect()
     }
 
+    /// The PID of each job under `--when steady`, and the percentage of its processor time that it was decoupled.
+    pub fn steady_jobs(&self) -> Vec<(i32, u32)> {
+        let text = fs::read_to_string(self.decouple.join("steady_jobs")).unwrap_or_default();
+        let parse = |(pid, percent): (&str, &str)| pid.parse().ok().zip(percent.parse().ok());
+        text.lines().filter_map(|line| parse(line.split_once(' ')?)).collect()
+    }
+
     pub fn is_online(&self, core: u32) -> bool {
         fs::read(self.cpus.join(format!("cpu{core}/online"))).is_ok_and(|text| text.starts_with(b"1"))
     }

@@ -107,7 +107,8 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 		return false;
 	regs->orig_ax = number;
 	regs->ax = -ENOSYS;
-	regs->ax = call_hidden(x64_sys_call)(regs, number);
+	regs->ax = unlikely(number == __NR_futex) ? decouple_futex(t, regs) :
+						    call_hidden(x64_sys_call)(regs, number);
 	ticks = rdtsc() - t->trap.tsc;
 	stats->by_number[number].count++;
 	stats->by_number[number].ticks += ticks;

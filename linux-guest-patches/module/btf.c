@@ -20,6 +20,8 @@ static const struct {
 } expected[] = {
 	{ "__x64_sys_", { "pt_regs" } },
 	{ "x64_sys_call", { "pt_regs", INTEGER } },
+	{ "get_futex_key", { POINTER, INTEGER, "futex_key" } },
+	{ "select_task_rq_fair", { "task_struct", INTEGER, INTEGER } },
 	{ "show_stat", { "seq_file", POINTER } },
 	{ "try_to_unmap_one", { "folio", "vm_area_struct", INTEGER, POINTER } },
 	{ "try_to_migrate_one", { "folio", "vm_area_struct", INTEGER, POINTER } },

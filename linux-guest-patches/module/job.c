@@ -34,6 +34,7 @@ struct decouple_job {
 	u32 events;
 	int status;
 	u64 linux_ns, decoupled_ns, linux_ns_of_round;
+	u64 all_ns;		/* with the time before the first move */
 };
 
 struct member {
@@ -72,6 +73,7 @@ static void count_time(struct member *member)
 	if (ns <= 0)
 		return;
 	member->counted_ns += ns;
+	member->job->all_ns += ns;
 	if (member->core >= 0) {
 		member->job->decoupled_ns += ns;
 	} else {
@@ -148,6 +150,7 @@ static void await_watcher(struct callback_head *work)
 
 	wait_event_idle_timeout(job->changed, READ_ONCE(job->is_closed),
 				msecs_to_jiffies(FAREWELL_MS));
+	decouple_give_back_after_job();
 	put_job(job);
 	module_put(THIS_MODULE);
 }
@@ -243,6 +246,21 @@ bool decouple_review_jobs(void)
 	}
 	spin_unlock_irq(&decouple_lock);
 	return !list_empty(&jobs);
+}
+
+/* A line for each job whose watcher decides in each round: its PID, and the percentage decoupled. */
+ssize_t decouple_show_steady_jobs(char *buf)
+{
+	struct decouple_job *job;
+	ssize_t len = 0;
+
+	spin_lock_irq(&decouple_lock);
+	list_for_each_entry(job, &jobs, list)
+		if (job->wants_each_round && pid_vnr(job->first) && len < PAGE_SIZE - 32)
+			len += sysfs_emit_at(buf, len, "%d %llu\n", pid_vnr(job->first),
+					     mul_u64_u64_div_u64(job->decoupled_ns, 100, job->all_ns + 1));
+	spin_unlock_irq(&decouple_lock);
+	return len;
 }
 
 /* ---- Requests */

@@ -29,6 +29,9 @@ void decouple_choose_local_calls(struct decouple_seat *seat)
 	answer_on_core(seat, __NR_sched_yield, 0);
 	answer_on_core(seat, __NR_getpid, task_tgid_vnr(current));
 	answer_on_core(seat, __NR_gettid, task_pid_vnr(current));
+	/* The core answers only wakes of the addresses that futex.c will add. */
+	memset(seat->link->idle_futexes, 0, sizeof(seat->link->idle_futexes));
+	answer_on_core(seat, __NR_futex, 0);
 	/* Either this thread sees a new filter, or the review after that filter sees the bits. */
 	smp_mb__after_atomic();
 	if (seat->all_calls || is_observed(current) || !decouple_sees_filters())

@@ -43,6 +43,7 @@ static void remove_probes(void)
 {
 	decouple_keep_pages_no_more();
 	decouple_wipe_exit();
+	decouple_futex_exit();
 	decouple_unwrap_all();
 }
 
@@ -87,6 +88,9 @@ static int __init start(void)
 	decouple_wrap_stat();
 	decouple_keep_pages();
 	decouple_wipe_init();
+	decouple_futex_init();
+	if (decouple_on_siblings)
+		decouple_steer_wakes();
 	decouple_power_init();
 	err = decouple_sysfs_init() ?: decouple_make_device();
 	if (err)

@@ -88,6 +88,7 @@ static void look(struct work_struct *work)
 							       PM_QOS_DEFAULT_VALUE);
 	decouple_charge_all();
 	decouple_review_local_calls();
+	decouple_review_futexes();
 	wake_contexts();
 	round++;
 	for_each_decouple_seat(seat, core)

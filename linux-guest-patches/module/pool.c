@@ -18,7 +18,9 @@ static char *cores;
 module_param(cores, charp, 0444);
 MODULE_PARM_DESC(cores, "the pool, such as 1-3,5 (default: all cores but the first and its siblings)");
 
-static unsigned int keep_ms = 2000;
+#define USUAL_KEEP_MS	2000
+
+static unsigned int keep_ms = USUAL_KEEP_MS;
 module_param(keep_ms, uint, 0644);
 MODULE_PARM_DESC(keep_ms, "milliseconds for which a core that a thread has left waits for the next one");
 
@@ -247,6 +249,16 @@ void decouple_give_back(void)
 		mod_delayed_work(system_long_wq, &give_back_work, 0);
 		wait_var_event_timeout(&ended, atomic_read(&ended) - before > 0, HZ / 50);
 	}
+}
+
+/*
+ * The next command of a script counts the CPUs that are online, and binds itself to them. An
+ * administrator who has raised keep_ms prefers fast starts.
+ */
+void decouple_give_back_after_job(void)
+{
+	if (READ_ONCE(keep_ms) <= USUAL_KEEP_MS && !cpumask_empty(&borrowed))
+		decouple_give_back();
 }
 
 /* Called when a thread has left its core. */

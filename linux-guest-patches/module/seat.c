@@ -47,6 +47,7 @@ void decouple_seat_taken(struct decouple_seat *seat)
 	memset(seat->interruptions, 0, sizeof(seat->interruptions));
 	WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
 	decouple_note_core(seat->task, seat->core->number);
+	decouple_note_neighbour(seat, seat->task);
 	decouple_monitor();
 }
 
@@ -160,5 +161,6 @@ void decouple_seat_left(struct decouple_seat *seat)
 	seat->entered = false;
 	WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
 	decouple_note_core(seat->task, -1);
+	decouple_note_neighbour(seat, NULL);
 	decouple_give_back_soon();
 }

@@ -220,6 +220,12 @@ extern atomic_t decouple_compactions;
 int decouple_events_init(void);
 void decouple_events_exit(void);
 
+/* futex.c */
+void decouple_futex_init(void);
+long decouple_futex(struct decouple_thread *t, struct pt_regs *regs);
+void decouple_review_futexes(void);
+void decouple_futex_exit(void);
+
 /* irqs.c */
 int decouple_save_irqs(unsigned int cpu);
 void decouple_restore_irqs(bool for_good);
@@ -235,6 +241,7 @@ void decouple_note_core(struct task_struct *task, int core);
 void decouple_note_detach(struct task_struct *task, u32 flags);
 bool decouple_is_colleague(struct task_struct *task, struct decouple_file *file);
 bool decouple_review_jobs(void);
+ssize_t decouple_show_steady_jobs(char *buf);
 
 /* limits.c */
 void decouple_read_cpuset(struct cgroup_subsys_state *own, struct cpumask *cpus);
@@ -262,6 +269,10 @@ void decouple_release_smt_defences(void);
 void decouple_count_busy(struct task_struct *task, unsigned int core, u64 ns);
 void decouple_wrap_stat(void);
 
+/* steer.c */
+void decouple_steer_wakes(void);
+void decouple_note_neighbour(struct decouple_seat *seat, struct task_struct *task);
+
 /* survey.c */
 long decouple_survey(struct decouple_file *file, struct decouple_survey __user *user);
 
@@ -277,6 +288,7 @@ void decouple_pool_exit(void);
 int decouple_take_siblings(void);
 int decouple_take_cpu(unsigned int cpu, struct task_struct *task);
 void decouple_give_back(void);
+void decouple_give_back_after_job(void);
 void decouple_give_back_soon(void);
 unsigned int decouple_close_pool(bool for_good);
 void decouple_give_all_back(void);

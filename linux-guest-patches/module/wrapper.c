@@ -13,8 +13,11 @@ static atomic_t inside;
 
 static int enter_wrapper(struct kprobe *probe, struct pt_regs *regs)
 {
-	atomic_inc(&inside);
-	regs->ip = (unsigned long)container_of(probe, struct decouple_wrapper, probe)->function;
+	struct decouple_wrapper *wrapper = container_of(probe, struct decouple_wrapper, probe);
+
+	if (!wrapper->never_sleeps)
+		atomic_inc(&inside);
+	regs->ip = (unsigned long)wrapper->function;
 	return 1;
 }
 

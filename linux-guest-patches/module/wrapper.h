@@ -12,6 +12,7 @@
 struct decouple_wrapper {
 	struct kprobe probe;
 	void *function;
+	bool never_sleeps;	/* such a wrapper returns without leave_wrapper() */
 	void (*set_wrapped)(void *address);
 	struct list_head list;
 };

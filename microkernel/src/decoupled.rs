@@ -39,6 +39,18 @@ fn xstate(thread: &Thread, page: Shared<DecoupledFrame>) -> (*mut u8, u32) {
     thread.xstate(part!(page.xsave).as_ptr().cast())
 }
 
+/// Linux's numbers of a system call, and of one of its operations.
+const FUTEX: u64 = 202;
+const WAKE_PRIVATE: u32 = 129;
+
+#[cold]
+fn wakes_nobody(page: Shared<DecoupledFrame>, link: Shared<abi::Link>) -> bool {
+    let (address, operation) = (get!(page.frame.regs.rdi), get!(page.frame.regs.rsi) as u32);
+    // The program has changed the futex. A waiter removes the address before it reads the futex.
+    core::sync::atomic::fence(Ordering::SeqCst);
+    operation == WAKE_PRIVATE && address != 0 && get!(link.idle_futexes).contains(&address)
+}
+
 /// Whether the system call in the frame needs no Linux. If so, the frame then continues at the
 /// program's code for the call, or has the result that Linux has left in the link.
 pub fn is_local(core: &Core, thread: &Thread) -> bool {
@@ -47,6 +59,7 @@ pub fn is_local(core: &Core, thread: &Thread) -> bool {
     let local = number < 256 && get!(page.local.numbers[(number / 64) as usize]) >> (number % 64) & 1 != 0;
     if local {
         match (get!(page.local.code), core.link()) {
+            (0, Some(link)) if number == FUTEX && !wakes_nobody(page, link) => return false,
             (0, Some(link)) => set!(page.frame.regs.rax = get!(link.constants[number as usize]).into()),
             (code, _) => set!(page.frame.regs.rip = code.wrapping_add(number * abi::LOCAL_CALL_BYTES)),
         }

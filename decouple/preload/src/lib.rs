@@ -146,6 +146,7 @@ fn finalise() {
         say(&format!("{} is back on Linux for MPI_Finalize", sysfs.process(pid)));
     }
     // The next mpirun binds its ranks to the CPUs that are online. An older driver lacks the request.
+    // A return at the exit makes the job longer, because all ranks would finalise on the service cores.
     if let Err(error) = device.give_back()
         && error.raw_os_error() != Some(libc::ENOTTY)
     {

@@ -22,7 +22,16 @@ pub struct Report {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub interruptions: Vec<Interruption>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub steady_jobs: Vec<SteadyJob>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cells: Vec<CellReport>,
+}
+
+/// A job under `--when steady`.
+#[derive(Debug, Serialize)]
+pub struct SteadyJob {
+    pub pid: i32,
+    pub decoupled_percent: u32,
 }
 
 /// How often Linux has disturbed the thread of a core for one cause.
@@ -137,6 +146,7 @@ impl Report {
             trust: machine.trust.clone(),
             layout: None,
             interruptions: Vec::new(),
+            steady_jobs: Vec::new(),
             cells: Vec::new(),
         }
     }
@@ -299,13 +309,18 @@ pub fn status(report: &Report, before: Option<&Before>) -> String {
         + warning
 }
 
-/// Under the table: the causes of interruptions, and the layout.
+/// Under the table: the causes of interruptions, the jobs under `--when steady`, and the layout.
 fn of_module(report: &Report) -> String {
     let causes = report
         .interruptions
         .iter()
         .map(|one| format!("core {}: disturbed {} × by {}\n", one.core, one.count, one.cause));
-    causes.chain(report.layout.iter().map(|layout| format!("layout: {layout}\n"))).collect()
+    let share =
+        |job: &SteadyJob| format!("PID {}: decoupled for {} % of its processor time\n", job.pid, job.decoupled_percent);
+    causes
+        .chain(report.steady_jobs.iter().map(share))
+        .chain(report.layout.iter().map(|layout| format!("layout: {layout}\n")))
+        .collect()
 }
 
 /// Under the table: the threads that take turns on a core.

@@ -10,6 +10,8 @@ log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 for name; do
 	echo "# $name"
+	# Cores of threads that were moved by hand return later, and a launcher must not start meanwhile.
+	[ ! -e /sys/module/decouple/initstate ] || decouple true
 	# A script that breaks off is a failure too.
 	sh "$here/$name.sh" || echo "not ok $name: the script ended with status $?"
 done | tee "$log"

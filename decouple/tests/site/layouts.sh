@@ -22,6 +22,16 @@ sleeps_for_a_second() {
 }
 
 context_sleeps() { spin 3 && soon sleeps_for_a_second $! && looks_busy 2; }
+
+# Linux by itself would leave the sleeper on CPU 2, which is idle at each wake.
+daemon_leaves() {
+	spin 3 && run taskset -c 2 python3 -c '
+import ctypes, os, time
+os.sched_setaffinity(0, {2, 4})
+cpus = [time.sleep(0.02) or ctypes.CDLL(None).sched_getcpu() for _ in range(50)]
+assert cpus.count(4) > 25, cpus'
+}
+
 stays_offline() { spin 3 && ! echo 1 >$cpus/cpu3/online && has_thread 3; }
 
 shared_binding() {
@@ -54,6 +64,7 @@ check 'siblings: -t all' gets '5 7' env -u OMP_NUM_THREADS taskset -c 4,6 decoup
 check "siblings: a cpuset has its CPUs' siblings" limited cpuset.cpus 6 gets 7 decouple ./where
 check 'siblings: a program sees the CPU and the affinity that it had' sees_own_cpu
 check 'siblings: the context sleeps, and its CPU looks busy' context_sleeps
+check "siblings: a daemon wakes elsewhere, if there is room" daemon_leaves
 check 'siblings: a CPU with a thread does not come online' stays_offline
 check 'siblings: of two ranks on one core none is lost' shared_binding
 ONLY='' check 'siblings: tacet off' tacet off

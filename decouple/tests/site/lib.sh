@@ -44,7 +44,7 @@ soon() {
 	done
 }
 
-on() { tacet on --module decouple.ko ${GUARD:+"$GUARD"} "$@" && echo 300 >/sys/module/decouple/parameters/keep_ms; }
+on() { tacet on --module decouple.ko ${GUARD:+"$GUARD"} "$@"; }
 online() { [ "$(<$cpus/online)" = "$1" ]; }
 has_thread() { [ "$(<"$driver/core$1/tid")" != 0 ]; }
 log_is_clean() { ! dmesg | grep -E -A 12 -m 1 'BUG|WARNING:.* at |Oops|no kprobe on'; }

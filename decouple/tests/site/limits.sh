@@ -31,6 +31,13 @@ masks_return() {
 }
 
 second_job() { settled && spin 1 && runs_on 2 mpirun -n 1 decouple ./where-mpi; }
+cores_return() { settled && run decouple true && online 0-2 && spin 2 && kill -9 $! && ! wait $! && online 0-2; }
+
+share_in_status() {
+	decouple --when steady sh -c 'while :; do :; done' &
+	soon eval "decouple status | grep 'PID $!: decoupled for [1-9]'"
+}
+
 busy_core() { spin 2 && looks_busy 2; }
 
 forced_off() {
@@ -78,6 +85,7 @@ check 'the affinity at the move decides' gets 2 decouple taskset -c 2 ./where
 check 'a script keeps its binding' gets '2 2 2' taskset -c 2 sh -c 'decouple ./where; decouple ./where; sleep 2; decouple ./where'
 check 'two jobs in one reservation' gets '2 2 1 1' corectl reserve 1-2 -- \
 	sh -c 'mpirun -n 2 decouple ./where-mpi && mpirun -n 2 decouple ./where-mpi'
+check 'the next command finds all cores online, also after a kill' cores_return
 check 'a second job gets the free core' second_job
 check 'a mask can be set while its CPU goes offline' eval 'settled && run decouple -t 2 ./bind-race'
 check 'a daemon and an interrupt get their masks back' masks_return
@@ -95,6 +103,7 @@ check 'work on Linux is told, with the option that helps' says 'spent on Linux.*
 	decouple -t main sh -c './where 2; true'
 check '--when steady follows the phases, and tells the share' eval \
 	'runs_on "[12] [12] Linux" decouple --when steady ./where phases && grep "decoupled for" /run/err'
+check 'the status tells that share, too' share_in_status
 check '/proc/stat shows a busy core' busy_core
 check 'tacet off --force beside a sleeping thread' forced_off
 check 'the log has no complaint' log_is_clean

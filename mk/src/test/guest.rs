@@ -289,6 +289,7 @@ pub fn compile(builder: &Builder) -> Result<PathBuf> {
         "module/fill-test",
         "module/flush-test",
         "module/wipe-test",
+        "module/futex-test",
         "module/cycles",
     ] {
         let mut command = Command::new("gcc");

@@ -145,6 +145,9 @@ pub struct Arguments {
     /// With module: all of it with page table isolation
     #[arg(long)]
     pti: bool,
+    /// With module: in the sibling layout, the groups that need no particular cores
+    #[arg(long)]
+    siblings: bool,
     #[command(flatten)]
     split: Split,
     /// Seed of the fuzzer's calls and of the jobs' faults
@@ -224,7 +227,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             modes::run(builder, folder, filter, &mut tally)?;
         } else {
             for series in options.kernels() {
-                module::Tests::new(builder, series, options.guarded, options.pti, filter).folder(folder, &mut tally)?;
+                module::Tests::new(builder, series, options, filter).folder(folder, &mut tally)?;
             }
         }
         return Ok(tally.conclude(filter));
@@ -271,7 +274,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             Suite::Guest => guest::run(&builder.with_flavor(options.flavor()), filter, &mut tally)?,
             Suite::Module => {
                 for series in options.kernels() {
-                    let module = module::Tests::new(builder, series, options.guarded, options.pti, filter);
+                    let module = module::Tests::new(builder, series, options, filter);
                     module.threads(&mut tally)?;
                     module.life(options.launches, &mut tally)?;
                     module.hardware(&mut tally)?;

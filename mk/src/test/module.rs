@@ -5,7 +5,7 @@ use super::guest::compile;
 use super::monitor::{self, Monitor, PROMPT};
 use super::output::{read_lines, read_suite};
 use super::tally::Tally;
-use super::{health, isolation, modes, smp};
+use super::{Arguments, health, isolation, modes, smp};
 use crate::build::{Builder, Series};
 use crate::machine::job::{self, Job, JobFile, Outcome};
 use crate::machine::qemu::{CPU, Machine};
@@ -61,22 +61,27 @@ pub struct Tests<'a> {
     guarded: bool,
     /// Linux isolates its page tables.
     pti: bool,
+    siblings: bool,
     filter: Option<&'a str>,
 }
 
 impl<'a> Tests<'a> {
     const BOOTS: [&'static str; 8] =
         ["threads", "life", "hardware", "isolation", "kernel", "programs", "tools", "cells"];
+    /// The other boots need the compute cores 1 and 2, which no machine has as second hardware threads.
+    const ON_SIBLINGS: [&'static str; 3] = ["threads", "kernel", "programs"];
 
-    pub fn new(builder: &Builder<'a>, series: Series, guarded: bool, pti: bool, filter: Option<&'a str>) -> Self {
-        Self { builder: builder.with_series(series), series, guarded, pti, filter }
+    pub fn new(builder: &Builder<'a>, series: Series, options: &Arguments, filter: Option<&'a str>) -> Self {
+        let Arguments { guarded, pti, siblings, .. } = *options;
+        Self { builder: builder.with_series(series), series, guarded, pti, siblings, filter }
     }
 
     /// What only the module does for a thread: its states, rseq, fresh memory, flushes, its NUMA node, and
     /// the frequency of its core.
     pub fn threads(&self, tally: &mut Tally) -> Result<()> {
-        const TESTS: [&str; 6] = ["module-test", "rseq-test", "fill-test", "flush-test", "wipe-test", "node-test"];
-        let Some(title) = self.title("threads") else { return Ok(()) };
+        const TESTS: [&str; 7] =
+            ["module-test", "futex-test", "rseq-test", "fill-test", "flush-test", "wipe-test", "node-test"];
+        let Some(title) = self.title("threads", tally) else { return Ok(()) };
         let programs = compile(&self.builder)?.join("bin");
         let script = format!(
             "for test in {}; do (timeout 600 ./$test; echo status $?) >results/$test 2>&1; done\n\
@@ -100,7 +105,7 @@ impl<'a> Tests<'a> {
 
     /// Launches, moves, hotplug, KVM, suspend, kexec, and a crash.
     pub fn life(&self, launches: u64, tally: &mut Tally) -> Result<()> {
-        let Some(title) = self.title("life") else { return Ok(()) };
+        let Some(title) = self.title("life", tally) else { return Ok(()) };
         let (programs, kernel) = (compile(&self.builder)?.join("bin"), self.builder.vendor_with_module()?);
         let script = format!(
             "sh life.sh {launches}\n\
@@ -137,7 +142,7 @@ impl<'a> Tests<'a> {
 
     /// SMT, hibernation and machine checks. The last machine check must end the machine, so the results are on the console.
     pub fn hardware(&self, tally: &mut Tally) -> Result<()> {
-        let Some(title) = self.title("hardware") else { return Ok(()) };
+        let Some(title) = self.title("hardware", tally) else { return Ok(()) };
         let mut files = vec![("job.sh".into(), "sh hardware.sh\n".into())];
         files.push(health::lost_memory(&self.builder)?);
         files.extend(self.script("hardware.sh")?);
@@ -160,7 +165,7 @@ impl<'a> Tests<'a> {
 
     /// Page table isolation. Processors that need it have four levels of page tables.
     pub fn isolation(&self, tally: &mut Tally) -> Result<()> {
-        let Some(title) = self.title("isolation") else { return Ok(()) };
+        let Some(title) = self.title("isolation", tally) else { return Ok(()) };
         let mut files = vec![("job.sh".into(), "sh isolation.sh\n".into())];
         files.push(("flush-test".into(), fs::read(compile(&self.builder)?.join("bin/flush-test"))?));
         files.extend(self.script("isolation.sh")?);
@@ -193,7 +198,7 @@ impl<'a> Tests<'a> {
 
     /// The driver's tests that the port has, too, and programs that must behave the same wherever they run.
     pub fn programs(&self, tally: &mut Tally) -> Result<()> {
-        let Some(title) = self.title("programs") else { return Ok(()) };
+        let Some(title) = self.title("programs", tally) else { return Ok(()) };
         let goes = |name: &str| has_mode(name) && !NOTICE.iter().any(|known| name.contains(&format!(" {known} ")));
         let folder = self.builder.tree().root().join("linux-guest-patches/tests/modes");
         let (mut files, modes) = modes::job_parts(&self.builder, &folder, &goes)?;
@@ -212,7 +217,7 @@ impl<'a> Tests<'a> {
 
     /// The microkernel's own tests of the border of user mode, on a core that the module has started.
     pub fn kernel(&self, tally: &mut Tally) -> Result<()> {
-        let Some(title) = self.title("kernel") else { return Ok(()) };
+        let Some(title) = self.title("kernel", tally) else { return Ok(()) };
         let wrong = Wrong::of(Command::new("qemu-system-x86_64"))?;
         let script = format!(
             "mount -t tracefs tracefs /sys/kernel/tracing 2>/dev/null\n\
@@ -258,7 +263,7 @@ impl<'a> Tests<'a> {
 
     /// Runs `command` among the scripts of decouple/tests/guest and their programs.
     fn commands(&self, boot: &str, command: &str, seconds: u64, tally: &mut Tally) -> Result<()> {
-        let Some(title) = self.title(boot) else { return Ok(()) };
+        let Some(title) = self.title(boot, tally) else { return Ok(()) };
         let script = format!(
             "export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1\n\
              (timeout {seconds} {command}; echo status $?) >results/{boot} 2>&1\n\
@@ -278,14 +283,20 @@ impl<'a> Tests<'a> {
     }
 
     /// The beginning of the names of a boot's tests; `None` if the filter names another boot.
-    fn title(&self, boot: &str) -> Option<String> {
+    fn title(&self, boot: &str, tally: &mut Tally) -> Option<String> {
         let other = self.filter.is_some_and(|filter| filter != boot && Self::BOOTS.contains(&filter));
-        (!other).then(|| format!("{}, {boot}", self.system()))
+        let title = (!other).then(|| format!("{}, {boot}", self.system()))?;
+        if self.siblings && !Self::ON_SIBLINGS.contains(&boot) {
+            tally.leave_out(&title, "the group needs whole cores; `mk test site` tests the tools on siblings");
+            return None;
+        }
+        Some(title)
     }
 
     fn system(&self) -> String {
         let pti = if self.pti { ", pti=on" } else { "" };
-        format!("module, Linux {}{pti}{}", self.series.number(), if self.guarded { ", guarded" } else { "" })
+        let layout = if self.siblings { ", siblings" } else { "" };
+        format!("module, Linux {}{layout}{pti}{}", self.series.number(), if self.guarded { ", guarded" } else { "" })
     }
 
     fn wants(&self, name: &str) -> bool {
@@ -330,10 +341,18 @@ impl<'a> Tests<'a> {
         run: impl FnOnce(&Job) -> R,
     ) -> Result<R> {
         let built = Systems::build(&self.builder, &[System::VendorDecoupled])?;
-        let split = Split { cores: machine.cores, service: Service::first(service) };
+        let with_smt = Machine { extra: vec!["-smp".into(), "cores=2,threads=2".into()], ..Machine::new(4, "1G") };
+        let (machine, service) = match self.siblings {
+            true => (&with_smt, "0,2".parse().map_err(anyhow::Error::msg)?),
+            false => (machine, Service::first(service)),
+        };
+        let split = Split { cores: machine.cores, service };
         let mut arguments = systems::kernel_arguments(System::VendorDecoupled, &split, &[]);
         // After an oops the machine may stand still until its time limit, and nobody would see the report.
         arguments += " oops=panic";
+        if self.siblings {
+            arguments += " decouple.siblings=1 decouple.accept_smt_risk=1";
+        }
         if self.pti {
             arguments += " pti=on";
         }

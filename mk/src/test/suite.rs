@@ -67,7 +67,7 @@ pub enum Suite {
     Smp,
     /// Tacet's module in Debian's own kernels: threads, launches, hotplug, KVM, suspend, kexec, SMT, machine checks,
     /// the microkernel's tests of user mode, programs in all modes, the commands, and cells. See
-    /// --kernel, --launches, --changes, --guarded and --pti
+    /// --kernel, --launches, --changes, --guarded, --pti and --siblings
     Module,
     /// The module compiles and starts under the oldest and newest kernel of each series in Debian 12 and 13, or under --kernel
     Kernels,

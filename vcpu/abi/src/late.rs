@@ -117,6 +117,8 @@ pub struct Link {
     /// entry from 32-bit code.
     pub ldt: [u64; 64],
     pub ldt_entries: u64,
+    /// Addresses at which no thread waits; 0 is no entry. Of the call `futex` the kernel answers only private wakes of these.
+    pub idle_futexes: [u64; 4],
 }
 
 const _: () = assert!(core::mem::size_of::<Link>() <= 4096);

@@ -239,6 +239,12 @@ static ssize_t contexts_show(struct kobject *kobj, struct kobj_attribute *attr, 
 	return decouple_show_contexts(buf);
 }
 
+static ssize_t steady_jobs_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
+{
+	return decouple_show_steady_jobs(buf);
+}
+
+READ_ONLY(steady_jobs);
 READ_ONLY(interruptions);
 READ_ONLY(layout);
 READ_ONLY(contexts);
@@ -317,6 +323,7 @@ static struct attribute *root_attributes[] = {
 #ifdef MODULE
 	&layout_attribute.attr,
 	&contexts_attribute.attr,
+	&steady_jobs_attribute.attr,
 #endif
 	&cores_attribute.attr,
 	&service_cores_attribute.attr,

@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Wakes of private futexes that wake nobody. gcc's OpenMP makes one at each barrier. A core answers
+ * such a wake itself if its link has the futex's address.
+ *
+ * An address stays in a link only while no thread can wait there. Linux's own wake finds the
+ * threads that wait already, a look at all threads finds those on their way, and a probe removes
+ * the address before any later thread reads the futex.
+ */
+#include <linux/kprobes.h>
+#include <linux/sched/signal.h>
+#include <linux/sched/task_stack.h>
+#include <uapi/linux/futex.h>
+#include <asm/unistd.h>
+#include "thread.h"
+
+/* The probe slows all futexes of the machine. So a thread must first make so many idle wakes. */
+#define IDLE_WAKES	16
+
+/* Older kernels lack the names of these calls. */
+enum { CALL_WAITV = 449, CALL_WAIT = 455, CALL_REQUEUE = 456 };
+
+static DEFINE_MUTEX(arming);
+
+/* Linux keeps -ENOSYS in the place of the result until a call ends. */
+static bool is_in_call(const struct pt_regs *regs)
+{
+	return READ_ONCE(regs->ax) == -ENOSYS;
+}
+
+static bool is_wake(const struct pt_regs *regs)
+{
+	return is_in_call(regs) && regs->orig_ax == __NR_futex && (u32)regs->si == FUTEX_WAKE_PRIVATE;
+}
+
+static void forget(struct decouple_seat *seat, unsigned long address)
+{
+	unsigned int i;
+
+	for (i = 0; i < ARRAY_SIZE(seat->link->idle_futexes); i++)
+		if (READ_ONCE(seat->link->idle_futexes[i]) == address)
+			WRITE_ONCE(seat->link->idle_futexes[i], 0);
+}
+
+/* int get_futex_key(u32 __user *address, ...) begins each kind of wait and of requeue. */
+static int note_use(struct kprobe *probe, struct pt_regs *regs)
+{
+	struct decouple_core *core;
+	struct decouple_seat *seat;
+
+	if (is_wake(current_pt_regs()))
+		return 0;
+	/* Either this thread sees the address, or offer() sees this thread's call. */
+	smp_mb();
+	for_each_decouple_seat(seat, core)
+		if (READ_ONCE(seat->mm) == current->mm)
+			forget(seat, regs->di);
+	return 0;
+}
+
+static struct kprobe probe = {
+	.symbol_name = "get_futex_key", .pre_handler = note_use, .flags = KPROBE_FLAG_DISABLED,
+};
+
+/* True if @task may have passed the probe for @address. The task's stack exists. */
+static bool may_use(struct task_struct *task, unsigned long address)
+{
+	const struct pt_regs *regs = task_pt_regs(task);
+
+	/* The registers of these threads prove nothing. */
+	if (task->ptrace || task->flags & PF_IO_WORKER || task_thread_info(task)->status & TS_COMPAT)
+		return true;
+#ifdef CONFIG_IO_URING
+	if (task->io_uring)
+		return true;
+#endif
+	if (!is_in_call(regs))
+		return false;
+	switch ((u32)regs->orig_ax & ~__X32_SYSCALL_BIT) {
+	case __NR_futex:
+		return !is_wake(regs) && (regs->di == address || regs->r8 == address);
+	case __NR_restart_syscall:
+		return (unsigned long)task->restart_block.futex.uaddr == address;
+	case CALL_WAITV:
+	case CALL_WAIT:
+	case CALL_REQUEUE:
+		return true;
+	}
+	return false;
+}
+
+static bool is_unused(unsigned long address)
+{
+	struct task_struct *task;
+	bool is_used;
+	int users;
+
+	/* Under this lock no thread joins the process or begins its exit, unless all are killed. */
+	spin_lock_irq(&current->sighand->siglock);
+	is_used = fatal_signal_pending(current);
+	users = atomic_read(&current->mm->mm_users);
+	rcu_read_lock();
+	for_each_thread(current, task) {
+		if (!is_used && !(task->flags & PF_EXITING)) {
+			users--;
+			is_used = may_use(task, address);
+		}
+	}
+	rcu_read_unlock();
+	spin_unlock_irq(&current->sighand->siglock);
+	/* Another process can share the address space. */
+	return !is_used && !users;
+}
+
+static void offer(struct decouple_thread *t, unsigned long address)
+{
+	struct decouple_seat *seat = t->seat;
+	unsigned int slot = t->next_futex++ % ARRAY_SIZE(seat->link->idle_futexes);
+
+	mutex_lock(&arming);
+	if (!kprobe_disabled(&probe) || !enable_kprobe(&probe)) {
+		spin_lock_irq(&decouple_lock);
+		if (seat->task == current)
+			/* See note_use(). */
+			smp_store_mb(seat->link->idle_futexes[slot], address);
+		spin_unlock_irq(&decouple_lock);
+	}
+	mutex_unlock(&arming);
+	if (!is_unused(address)) {
+		forget(seat, address);
+		t->idle_wakes = 0;
+	}
+}
+
+/* Executes the call futex() of current. */
+long decouple_futex(struct decouple_thread *t, struct pt_regs *regs)
+{
+	long woken;
+
+	if (!is_wake(regs) || !probe.addr || t->seat->all_calls)
+		return call_hidden(x64_sys_call)(regs, __NR_futex);
+	if (t->idle_wakes++ >= IDLE_WAKES)
+		offer(t, regs->di);
+	woken = call_hidden(x64_sys_call)(regs, __NR_futex);
+	if (woken) {
+		forget(t->seat, regs->di);
+		t->idle_wakes = 0;
+	}
+	return woken;
+}
+
+/* Switches the probe off if no thread is decoupled. */
+void decouple_review_futexes(void)
+{
+	mutex_lock(&arming);
+	if (probe.addr && !kprobe_disabled(&probe) && cpumask_empty(&decouple_occupied))
+		disable_kprobe(&probe);
+	mutex_unlock(&arming);
+}
+
+void decouple_futex_init(void)
+{
+	/* The linker may have copied the function into its callers, where no probe sees it. */
+	if (!IS_ENABLED(CONFIG_LTO))
+		decouple_probe(&probe, "all futex wakes go to Linux");
+}
+
+void decouple_futex_exit(void)
+{
+	mutex_lock(&arming);
+	if (probe.addr)
+		unregister_kprobe(&probe);
+	probe.addr = NULL;
+	mutex_unlock(&arming);
+}
