@@ -8,7 +8,7 @@ built := out/tacet-$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 .NOTPARALLEL:
 
 all $(built)/install:
-	./mk/mk --no-install package --format directory --output out
+	./mk/mk --no-install package --format directory --output out $(if $(filter no,$(MODULE)),--no-module)
 
 # Nothing is compiled after `make`, so root needs no Rust.
 install: $(built)/install

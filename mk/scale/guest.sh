@@ -6,12 +6,12 @@ ranks=$1 parts=$2
 shift 2
 export OMP_NUM_THREADS=1 OMPI_MCA_rmaps_base_oversubscribe=0
 
-# stencil RANKS PREFIX...
+# stencil NAME RANKS PREFIX...
 stencil() {
-	count=$1
-	shift
+	name=$1 count=$2
+	shift 2
 	# shellcheck disable=SC2016 # for the rank's shell
-	./probe time whole mpirun --bind-to none -n "$count" sh -c \
+	./probe time "$name" mpirun --bind-to none -n "$count" sh -c \
 		'exec taskset -c $((2 + 2 * OMPI_COMM_WORLD_LOCAL_RANK)) env LD_PRELOAD=/run/job/stamps.so "$@" mpi-stencil 64 20' - "$@"
 }
 
@@ -73,7 +73,7 @@ noise() {
 }
 
 # Each system shall find all files in the page cache, which the storm empties. Two ranks load all parts of Open MPI.
-warm_up() { (stencil $((ranks > 1 ? 2 : 1)) decouple --policy prefer && cat /usr/local/lib/libdecouple-preload.so) >/dev/null 2>&1; }
+warm_up() { (stencil warm $((ranks > 1 ? 2 : 1)) decouple --policy prefer && cat /usr/local/lib/libdecouple-preload.so) >/dev/null 2>&1; }
 
 for system; do
 	echo "progress: $system"
@@ -89,7 +89,7 @@ for system; do
 	for part in $parts; do
 		# shellcheck disable=SC2086 # the prefix is a list of words
 		case $part,$system in
-		stencil,*) warm_up && warm_up && sync && sleep 3 && stencil "$ranks" $prefix ;;
+		stencil,*) warm_up && warm_up && sync && sleep 3 && stencil whole "$ranks" $prefix ;;
 		checkpoints,*) warm_up && checkpoints ;;
 		programs,*) warm_up && programs ;;
 		*,steady) ;;

@@ -6,7 +6,7 @@ use crate::build::Builder;
 use crate::support::cache::sorted_names;
 use crate::support::distribution::{BINUTILS, GCC, HELP2MAN, PATCHELF, RPMBUILD};
 use crate::support::progress::Step;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -70,6 +70,17 @@ pub struct Arguments {
     /// Leave out the package tacet, whose guest Linux takes most of the build's time
     #[arg(long)]
     no_boot_mode: bool,
+    /// Leave the module out of a directory or an archive; Rust then needs no target for the microkernel
+    #[arg(long)]
+    no_module: bool,
+}
+
+/// The content of packages. Each step includes the ones before it.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+pub enum Extent {
+    Tools,
+    Module,
+    BootMode,
 }
 
 impl Arguments {
@@ -84,7 +95,13 @@ impl Arguments {
 
 /// Builds the packages and prints their paths.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<()> {
-    for path in build_as(builder, options.format, options.has_boot_mode(), &options.output)? {
+    let extent = match options.format {
+        Format::Deb | Format::Rpm if options.no_module => bail!("--no-module needs --format directory or archive"),
+        _ if options.no_module => Extent::Tools,
+        _ if options.has_boot_mode() => Extent::BootMode,
+        _ => Extent::Module,
+    };
+    for path in build_as(builder, options.format, extent, &options.output)? {
         println!("{}", path.display());
     }
     Ok(())
@@ -92,21 +109,28 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<()> {
 
 /// Builds all Debian packages into a folder.
 pub fn build(builder: &Builder, output: &Path) -> Result<()> {
-    build_as(builder, Format::Deb, true, output).map(drop)
+    build_as(builder, Format::Deb, Extent::BootMode, output).map(drop)
 }
 
 /// Builds packages into a folder, which is created if it is not there. Returns their paths.
-pub fn build_as(builder: &Builder, format: Format, has_boot_mode: bool, output: &Path) -> Result<Vec<PathBuf>> {
+pub fn build_as(builder: &Builder, format: Format, extent: Extent, output: &Path) -> Result<Vec<PathBuf>> {
     GCC.require()?;
     BINUTILS.require()?;
     if format == Format::Rpm {
         RPMBUILD.require()?;
     }
+    if extent >= Extent::Module {
+        // A missing target of Rust is told before the long build of the tools.
+        builder.module_sources()?;
+    }
     fs::create_dir_all(output)?;
     let work = tempfile::tempdir_in(builder.cache().work("package")?)?;
     let (root, sources) = (builder.tree().root(), work.path().join("tacet"));
     fill(builder, &sources)?;
-    if has_boot_mode {
+    if extent >= Extent::Module {
+        add_module(builder, &sources)?;
+    }
+    if extent == Extent::BootMode {
         add_boot_mode(builder, &sources)?;
     }
     let written = |end| -> Result<Vec<PathBuf>> {
@@ -121,7 +145,7 @@ pub fn build_as(builder: &Builder, format: Format, has_boot_mode: bool, output: 
         Format::Deb => {
             let mut command = Command::new("dpkg-buildpackage");
             command.args(["--build=binary", "--no-sign"]).current_dir(&sources).env("LC_ALL", "C.UTF-8");
-            command.args((!has_boot_mode).then_some("--build-profiles=pkg.tacet.no-boot-mode"));
+            command.args((extent < Extent::BootMode).then_some("--build-profiles=pkg.tacet.no-boot-mode"));
             step.run(&mut command, "dpkg-buildpackage")?;
             written(".deb")?
         }
@@ -143,6 +167,14 @@ pub fn build_as(builder: &Builder, format: Format, has_boot_mode: bool, output: 
     }
     step.done();
     Ok(paths)
+}
+
+fn add_module(builder: &Builder, sources: &Path) -> Result<()> {
+    let module = builder.module_sources()?;
+    let mut step = Step::begin(builder.cache(), "the content of the package decouple-dkms", 1)?;
+    copy(&mut step, &module, &sources.join("module"))?;
+    step.done();
+    Ok(fs::rename(sources.join("module/dkms.conf"), sources.join("debian/decouple-dkms.dkms"))?)
 }
 
 /// Adds the content of the package tacet: mk, and all that it boots.
@@ -176,15 +208,13 @@ fn add_boot_mode(builder: &Builder, sources: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Makes the folder that is packed: debhelper's rules, and everything built for the module's packages.
+/// Makes the folder that is packed: debhelper's rules, and the tools.
 fn fill(builder: &Builder, sources: &Path) -> Result<()> {
     let root = builder.tree().root();
     fs::create_dir_all(sources)?;
-    let module_sources = builder.module_sources()?;
     let tools = builder.possible_tools()?;
     let mut step = Step::begin(builder.cache(), "the content of the packages", 10)?;
     copy(&mut step, &root.join("mk/package/debian"), &sources.join("debian"))?;
-    copy(&mut step, &module_sources, &sources.join("module"))?;
     copy(&mut step, &tools, &sources.join("tools"))?;
     fs::rename(sources.join("tools/libdecouple_preload.so"), sources.join("tools/libdecouple-preload.so"))?;
     let version = env!("CARGO_PKG_VERSION");
@@ -214,8 +244,6 @@ fn fill(builder: &Builder, sources: &Path) -> Result<()> {
         let text = fs::read_to_string(sources.join(to))?.replace("/usr/local/", "/usr/");
         fs::write(sources.join(to), text)?;
     }
-    let settings = sources.join("module/dkms.conf");
-    fs::rename(&settings, sources.join("debian/decouple-dkms.dkms"))?;
     fs::write(sources.join("debian/changelog"), changelog(root, version)?)?;
     if HELP2MAN.allows("the manual pages") {
         manuals(&mut step, sources, version)?;

@@ -7,7 +7,7 @@ use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{self, Job};
 use crate::machine::qemu::System;
-use crate::package::{self, Format};
+use crate::package::{self, Extent, Format};
 use anyhow::Result;
 use fs_err as fs;
 
@@ -15,7 +15,7 @@ const TITLE: &str = "make";
 
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let directory = tempfile::tempdir()?;
-    package::build_as(builder, Format::Archive, false, directory.path())?;
+    package::build_as(builder, Format::Archive, Extent::Module, directory.path())?;
     let mut files = files_of(directory.path())?;
     let script = format!("{BEGIN}{WITHOUT_TACET}(sh installer.sh; echo status $?) >results/{TITLE} 2>&1\n");
     files.push(("job.sh".into(), script.into()));

@@ -8,7 +8,7 @@ use crate::build::Builder;
 use crate::machine::devices::Devices;
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::{CPU, Machine, System, option_path};
-use crate::package::{self, Format};
+use crate::package::{self, Extent, Format};
 use crate::support::cache::Key;
 use crate::support::progress::Step;
 use anyhow::Result;
@@ -120,7 +120,7 @@ impl Site<'_> {
         step.run(Command::new("sh").arg(self.sources().join("build.sh")).arg(folder.path()), "build.sh")?;
         step.done();
         if self.is_whole {
-            package::build_as(&self.builder, Format::Deb, false, folder.path())?;
+            package::build_as(&self.builder, Format::Deb, Extent::Module, folder.path())?;
         }
         for path in glob::glob(&format!("{}/**/*", folder.path().display()))?.flatten().filter(|path| path.is_file()) {
             files.push((path.strip_prefix(folder.path())?.display().to_string(), fs::read(&path)?));
