@@ -377,7 +377,8 @@ int slurm_spank_task_init(spank_t spank, int count, char **arguments)
 
 	(void)count;
 	(void)arguments;
-	if (CPU_COUNT(&cores) && sched_setaffinity(0, sizeof cores, &cores))
+	/* In the sibling layout a compute core is no affinity. The reservation alone leads the task there. */
+	if (CPU_COUNT(&cores) && sched_setaffinity(0, sizeof cores, &cores) && errno != EINVAL)
 		slurm_error("cannot give the task its compute cores: %s", strerror(errno));
 	/* It goes with the script, by a number that scripts do not use for files of their own. */
 	if (is_script(spank))

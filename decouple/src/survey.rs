@@ -73,6 +73,11 @@ impl Survey {
         self.with(flags).into_iter().filter(counts).collect()
     }
 
+    /// The CPU by which affinities name a compute core: the core itself, or its sibling in the sibling layout.
+    pub fn linux_cpu(&self, core: u32) -> u32 {
+        self.cpus.get(core as usize).map_or(core, |cpu| cpu.linux_cpu)
+    }
+
     /// The physical core of a CPU.
     pub fn physical(&self, cpu: u32) -> u32 {
         self.cpu(cpu).first_sibling

@@ -110,10 +110,14 @@ static long bind(struct task_struct *task, const struct pt_regs *regs, bool refu
 	cpumask_var_t cpus;
 	long err = -EFAULT;
 
-	/* The sibling layout takes no CPU later, so Linux keeps any mask that it has accepted. */
-	if (!refused && decouple_on_siblings) {
-		decouple_forget_binding(task);
-		return 0;
+	/*
+	 * The sibling layout takes no CPU later, and looks like a machine without SMT. So Linux's
+	 * answer holds. hwloc tries each offline CPU, in each rank.
+	 */
+	if (decouple_on_siblings) {
+		if (!refused)
+			decouple_forget_binding(task);
+		return refused ? -EINVAL : 0;
 	}
 	/* A CPU that leaves after this look finds the new mask. */
 	smp_mb();

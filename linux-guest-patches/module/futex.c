@@ -20,6 +20,8 @@
 /* Older kernels lack the names of these calls. */
 enum { CALL_WAITV = 449, CALL_WAIT = 455, CALL_REQUEUE = 456 };
 
+/* To switch the probe takes milliseconds, so the monitor does it. decouple_lock guards is_armed. */
+static bool is_wanted, is_armed;
 static DEFINE_MUTEX(arming);
 
 /* Linux keeps -ENOSYS in the place of the result until a call ends. */
@@ -117,15 +119,15 @@ static void offer(struct decouple_thread *t, unsigned long address)
 	struct decouple_seat *seat = t->seat;
 	unsigned int slot = t->next_futex++ % ARRAY_SIZE(seat->link->idle_futexes);
 
-	mutex_lock(&arming);
-	if (!kprobe_disabled(&probe) || !enable_kprobe(&probe)) {
-		spin_lock_irq(&decouple_lock);
-		if (seat->task == current)
-			/* See note_use(). */
-			smp_store_mb(seat->link->idle_futexes[slot], address);
-		spin_unlock_irq(&decouple_lock);
+	if (!READ_ONCE(is_armed)) {
+		WRITE_ONCE(is_wanted, true);
+		return;
 	}
-	mutex_unlock(&arming);
+	spin_lock_irq(&decouple_lock);
+	if (is_armed && seat->task == current)
+		/* See note_use(). */
+		smp_store_mb(seat->link->idle_futexes[slot], address);
+	spin_unlock_irq(&decouple_lock);
 	if (!is_unused(address)) {
 		forget(seat, address);
 		t->idle_wakes = 0;
@@ -149,12 +151,19 @@ long decouple_futex(struct decouple_thread *t, struct pt_regs *regs)
 	return woken;
 }
 
-/* Switches the probe off if no thread is decoupled. */
+/* Switches the probe on if a thread wants it, and off if no thread is decoupled. */
 void decouple_review_futexes(void)
 {
 	mutex_lock(&arming);
-	if (probe.addr && !kprobe_disabled(&probe) && cpumask_empty(&decouple_occupied))
-		disable_kprobe(&probe);
+	if (probe.addr) {
+		if (xchg(&is_wanted, false) && !cpumask_empty(&decouple_occupied))
+			enable_kprobe(&probe);
+		spin_lock_irq(&decouple_lock);
+		WRITE_ONCE(is_armed, !kprobe_disabled(&probe) && !cpumask_empty(&decouple_occupied));
+		spin_unlock_irq(&decouple_lock);
+		if (!is_armed && !kprobe_disabled(&probe))
+			disable_kprobe(&probe);
+	}
 	mutex_unlock(&arming);
 }
 

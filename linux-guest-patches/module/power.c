@@ -59,6 +59,7 @@ static void send_threads_back(void)
 static int on_end(struct notifier_block *block, unsigned long event, void *unused)
 {
 	unsigned long end = jiffies + msecs_to_jiffies(PATIENCE_MS);
+	bool had_threads = !cpumask_empty(&decouple_occupied);
 	unsigned int busy;
 
 	while ((busy = decouple_close_pool(true))) {
@@ -70,8 +71,8 @@ static int on_end(struct notifier_block *block, unsigned long event, void *unuse
 		msleep(20);
 	}
 	decouple_guard_withdraw();
-	if (!busy)
-		pr_info("decouple: all compute cores are stopped\n");
+	if (!busy && had_threads)
+		pr_warn("decouple: all compute cores are stopped; their threads are back on Linux\n");
 	return NOTIFY_OK;
 }
 

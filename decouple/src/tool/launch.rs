@@ -1,7 +1,7 @@
 //! Starts the command: either with the preload library, which decouples it from inside, or as a
 //! child that is decoupled from outside.
 
-use crate::driver::{Driver, Manner};
+use crate::driver::{Device, Driver, Manner};
 use crate::error::Error;
 use crate::memory::Memory;
 use crate::mode::Mode;
@@ -9,6 +9,7 @@ use crate::place;
 use crate::plan::{self, Mark, Plan, Policy, Threads, When};
 use crate::reservation;
 use crate::state::Sysfs;
+use crate::survey::Survey;
 use crate::tool::command::{Command, exec};
 use crate::tool::{outside, system, watch};
 use cores::CoreList;
@@ -115,7 +116,9 @@ pub fn preloaded(command: &Command, order: &Order) -> Result<u8, Error> {
 /// Binds this process to the cores of its future threads. Otherwise gcc's OpenMP would see more
 /// threads than CPUs, and let threads sleep that should poll.
 fn bind(cores: &CoreList) -> Result<(), Error> {
-    match place::set_affinity(cores) {
+    let survey = Device::open().ok().and_then(|device| device.survey(0, false).ok()?);
+    let named = |survey: Survey| CoreList::new(cores.as_slice().iter().map(|&core| survey.linux_cpu(core)).collect());
+    match place::set_affinity(survey.and_then(|survey| named(survey).ok()).as_ref().unwrap_or(cores)) {
         // Under the module the cores may all be offline. The preload library then shows them.
         Err(error) if error.raw_os_error() == Some(libc::EINVAL) => Ok(()),
         bound => bound.map_err(|source| Error::System { what: "cannot set the affinity".into(), source }),

@@ -65,6 +65,7 @@ check "siblings: a cpuset has its CPUs' siblings" limited cpuset.cpus 6 gets 7 d
 check 'siblings: a program sees the CPU and the affinity that it had' sees_own_cpu
 check 'siblings: the context sleeps, and its CPU looks busy' context_sleeps
 check "siblings: a daemon wakes elsewhere, if there is room" daemon_leaves
+check 'siblings: as without SMT, an offline CPU is no affinity' is_refused 'Invalid argument' taskset -c 3 true
 check 'siblings: a CPU with a thread does not come online' stays_offline
 check 'siblings: of two ranks on one core none is lost' shared_binding
 ONLY='' check 'siblings: tacet off' tacet off

@@ -32,14 +32,20 @@ static long forwarded(void)
 	return count;
 }
 
+/* The module needs a round of its monitor to begin. */
 static bool wakes_are_local(void)
 {
-	long before = forwarded();
+	for (int tries = 0; tries < 100; tries++) {
+		long before = forwarded();
 
-	for (int i = 0; i < WAKES; i++)
-		if (wake())
-			return false;
-	return forwarded() - before < WAKES / 10;
+		for (int i = 0; i < WAKES; i++)
+			if (wake())
+				return false;
+		if (forwarded() - before < WAKES / 10)
+			return true;
+		usleep(200000);
+	}
+	return false;
 }
 
 /* The futex never changes, so only a wake that reaches Linux ends a wait. */

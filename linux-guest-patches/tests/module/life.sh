@@ -108,7 +108,7 @@ for _ in range(30):
 	decouple -c 2 python3 -c "$calls" &
 	wait $! && wait $first && echo 0 >$trace/events/enable && tacet off || return
 	for pid in $first $!; do
-		[ "$(grep -c " d.[hH].*sched_waking: .* pid=$pid " $trace/trace)" -ge 30 ] || return
+		[ "$(grep -c " d..\?[hH].*sched_waking: .* pid=$pid " $trace/trace)" -ge 30 ] || return
 	done
 }
 
@@ -185,14 +185,16 @@ case $(cat /proc/cmdline) in
 	check 'two cores share one interrupt vector' one_bell
 	check 'Linux can patch its code after tacet off' patches
 	check 'the module finds all functions of Linux' eval "! dmesg | grep 'no kprobe on'"
-	case $(uname -r) in
-	6.*) check 'without kprobes threads are decoupled all the same' no_kprobes ;;
-	*) check 'without kprobes the module refuses to start' needs_kprobes ;;
+	# Only Linux 6 with the patches of Debian or Ubuntu exports all that the module needs.
+	case $(uname -rv) in
+	6.*Debian*) check 'without kprobes threads are decoupled all the same' no_kprobes ;;
+	*) check 'without kprobes the module works or refuses' eval 'no_kprobes || needs_kprobes' ;;
 	esac
 	on >/dev/null
 	check 'the machine sleeps only without decoupled threads, and decouples afterwards' suspend
 	check 'the log has no complaint' log_is_clean
-	# The console is to show that the module stops its cores.
-	spin_on 1 && sync && dmesg -n 7 && ./module-test kexec "$words life=again"
+	# The console is to show that the module stops its cores. A later notice of kexec would
+	# hang kernels that shut the virtio console down first.
+	spin_on 1 && sync && dmesg -n 5 && ./module-test kexec "$words life=again"
 	;;
 esac
