@@ -4,7 +4,7 @@ export PREFIX DESTDIR
 
 built := out/tacet-$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 
-.PHONY: all install uninstall deb rpm archive check clean
+.PHONY: all install uninstall deb rpm archive dist check clean
 .NOTPARALLEL:
 
 all $(built)/install:
@@ -22,6 +22,9 @@ deb:
 
 rpm archive:
 	./mk/mk --no-install package --format $@
+
+dist:
+	mk/package/source out/packages/$(notdir $(built))
 
 check:
 	./mk/test --quick
