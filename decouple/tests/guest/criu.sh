@@ -6,6 +6,11 @@ if grep -q vvar_vclock /proc/self/maps && criu --version | grep -q 'Version: 3';
     exit 0
 fi
 
+if ! is_port && criu check 2>&1 | grep -q 'Could not initialize kernel features'; then
+    ok 'a decoupled process is saved and restored # SKIP this Linux lacks network options that CRIU needs'
+    exit 0
+fi
+
 # A session of its own, as CRIU saves no half of one.
 worker_program() { exec setsid "$BIN/worker" "$@" </dev/null; }
 

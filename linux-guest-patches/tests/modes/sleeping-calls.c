@@ -27,11 +27,11 @@ static const struct timespec nap = { 0, MS * 1000000 };
 
 /*
  * Checks that the call has the right result, and does not end too early. (It may end late if
- * the machine is busy.)
+ * the machine is busy.) Some calls count from the last tick, which a busy host delays.
  */
 #define CALL(good, ...)							\
 	do {								\
-		double begun = seconds_of(CLOCK_MONOTONIC), took;	\
+		double begun = seconds_of(CLOCK_MONOTONIC_COARSE), took; \
 		long result;						\
 									\
 		errno = 0;						\

@@ -204,7 +204,8 @@ impl<'a> Tests<'a> {
         let (mut files, modes) = modes::job_parts(&self.builder, &folder, &goes)?;
         files.push(("decouple-test".into(), fs::read(compile(&self.builder)?.join("bin/decouple-test"))?));
         let script = format!(
-            "(timeout 600 ./decouple-test; echo status $?) >results/decouple-test 2>&1\n\
+            "sysctl -qe kernel.io_uring_disabled=0\n\
+             (timeout 600 ./decouple-test; echo status $?) >results/decouple-test 2>&1\n\
              {{\n{modes}{CLEAN_LOG}echo status 0\n}} >results/modes 2>&1\n\
              exit 0\n"
         );

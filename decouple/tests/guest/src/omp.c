@@ -2,7 +2,7 @@
 /* Where the threads of a parallel region run: "2 threads on 1 2". */
 #define _GNU_SOURCE
 #include <omp.h>
-#include <sched.h>
+#include "core.h"
 #include <stdio.h>
 
 int main(void)
@@ -11,7 +11,7 @@ int main(void)
 
 #pragma omp parallel num_threads(omp_get_max_threads() < 64 ? omp_get_max_threads() : 64)
 	{
-		cores[omp_get_thread_num()] = sched_getcpu();
+		cores[omp_get_thread_num()] = compute_core();
 #pragma omp barrier
 #pragma omp single
 		count = omp_get_num_threads();

@@ -3,7 +3,7 @@
 #define _GNU_SOURCE
 #include <errno.h>
 #include <pthread.h>
-#include <sched.h>
+#include "core.h"
 #include <stdio.h>
 #include <unistd.h>
 
@@ -19,7 +19,7 @@ static void destroy(void *value)
 static void *leave(void *value)
 {
 	pthread_setspecific(key, value);
-	core = sched_getcpu();
+	core = compute_core();
 	pthread_exit(value);
 }
 
