@@ -106,7 +106,7 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 	    READ_ONCE(current_thread_info()->syscall_work) || regs->flags & X86_EFLAGS_TF)
 		return false;
 	regs->orig_ax = number;
-	regs->ax = -ENOSYS;
+	regs->ax = DECOUPLE_NO_RESULT;
 	regs->ax = unlikely(number == __NR_futex) ? decouple_futex(t, regs) :
 						    call_hidden(x64_sys_call)(regs, number);
 	ticks = rdtsc() - t->trap.tsc;

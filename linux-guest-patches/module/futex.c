@@ -24,10 +24,9 @@ enum { CALL_WAITV = 449, CALL_WAIT = 455, CALL_REQUEUE = 456 };
 static bool is_wanted, is_armed;
 static DEFINE_MUTEX(arming);
 
-/* Linux keeps -ENOSYS in the place of the result until a call ends. */
 static bool is_in_call(const struct pt_regs *regs)
 {
-	return READ_ONCE(regs->ax) == -ENOSYS;
+	return READ_ONCE(regs->ax) == DECOUPLE_NO_RESULT;
 }
 
 static bool is_wake(const struct pt_regs *regs)

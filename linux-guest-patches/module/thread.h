@@ -37,6 +37,9 @@ struct decouple_block {
 /* With these results of a fault Linux has released the lock under which it was called. */
 #define DECOUPLE_UNLOCKED	(VM_FAULT_RETRY | VM_FAULT_COMPLETED)
 
+/* Linux keeps this value in the place of the result until a system call ends. */
+#define DECOUPLE_NO_RESULT	(-ENOSYS)
+
 struct decouple_thread {
 	struct callback_head work;
 	bool queued;			/* work is queued */

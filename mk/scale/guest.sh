@@ -36,7 +36,7 @@ checkpoints() {
 }
 
 # Each file in programs/ sets the variables and arguments of one program.
-# shellcheck disable=SC1090,SC2154
+# shellcheck disable=SC1090,SC2120,SC2154
 programs() (
 	mkdir -p work && cd work
 	PATH=$PATH:$PWD
