@@ -34,6 +34,7 @@ static const struct {
 #else
 	{ "vmpressure", { INTEGER, "mem_cgroup", INTEGER, INTEGER, INTEGER } },
 #endif
+	{ "vma_thp_gfp_mask", { "vm_area_struct" } },
 	{ "clear_huge_page", { "page" } },
 	{ "folio_zero_user", { "folio" } },
 };

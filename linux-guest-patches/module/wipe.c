@@ -6,6 +6,7 @@
  */
 #include <linux/kprobes.h>
 #include "decouple.h"
+#include "wrapper.h"
 
 #define PAGES_AT_ONCE	(MK_LATE_WIPED_BYTES >> PAGE_SHIFT)
 
@@ -55,14 +56,24 @@ static bool keep_core(struct decouple_seat *seat)
 #define WIPE	"folio_zero_user"
 #endif
 
-/* With init_on_alloc the allocator has just cleared the page, unless it is from hugetlb's pool. */
-static bool is_clear(struct page *first)
-{
-	return want_init_on_alloc(0) && !PageHuge(first);
-}
+typedef gfp_t flags_for(struct vm_area_struct *vma);
 
-static void leave_as_it_is(void)
+DEFINE_WRAPPER(huge_page_flags, flags_for, "vma_thp_gfp_mask");
+
+/* Linux has been seen to clear a transparent huge page that init_on_alloc had cleared already. */
+static bool clears_twice;
+
+/*
+ * With __GFP_ZEROTAGS the allocator leaves the clearing to a function that is empty on x86. Linux
+ * 6.13 and later rely on the allocator's zeros, but never set clears_twice.
+ */
+static gfp_t huge_page_flags(struct vm_area_struct *vma)
 {
+	gfp_t flags = call_wrapped(huge_page_flags)(vma);
+
+	if (READ_ONCE(clears_twice) && vma && vma_is_anonymous(vma) && decouple_seat_of(current))
+		flags |= __GFP_ZEROTAGS;
+	return flags;
 }
 
 static int wipe_wanted(struct kprobe *probe, struct pt_regs *regs)
@@ -70,10 +81,8 @@ static int wipe_wanted(struct kprobe *probe, struct pt_regs *regs)
 	struct decouple_seat *seat = decouple_seat_of(current);
 	unsigned long pages = compound_nr((struct page *)regs->di);
 
-	if (seat && is_clear((struct page *)regs->di)) {
-		regs->ip = (unsigned long)leave_as_it_is;
-		return 1;
-	}
+	if (!READ_ONCE(clears_twice) && !PageHuge((struct page *)regs->di))
+		WRITE_ONCE(clears_twice, true);
 	if (!seat || pages % PAGES_AT_ONCE || !keep_core(seat))
 		return 0;
 	regs->ip = (unsigned long)wipe_on_core;
@@ -87,6 +96,9 @@ static struct kprobe probe = { .symbol_name = WIPE, .pre_handler = wipe_wanted }
 void decouple_wipe_init(void)
 {
 	decouple_divert(&probe, "service cores clear the huge pages of decoupled threads");
+	wrapper_huge_page_flags.never_sleeps = true;
+	if (IS_ENABLED(CONFIG_TRANSPARENT_HUGEPAGE) && want_init_on_alloc(0))
+		wrap(huge_page_flags, "service cores clear transparent huge pages (init_on_alloc)");
 }
 
 void decouple_wipe_exit(void)

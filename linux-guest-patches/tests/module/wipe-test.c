@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * A compute core fills the fresh huge pages of its thread with zeros (wipe.c). The test takes them
- * from hugetlbfs, whose pages keep their old content until then. Core 1 must be a free compute
- * core. Prints TAP.
+ * A compute core fills the fresh huge pages of its thread with zeros (wipe.c). The test leaves them
+ * dirty, and takes them again. Core 1 must be a free compute core. Prints TAP.
  *
  * cc -static -O2 -pthread -I../../files/include/uapi -o wipe-test wipe-test.c
  */
@@ -54,6 +53,22 @@ static bool finds_zeros(int flags)
 	return !found;
 }
 
+/* The allocator hands out the page that was freed last, so the next round gets a dirty one. */
+static bool finds_transparent_zeros(void)
+{
+	long *words = aligned_alloc(2 << 20, BYTES), found = 0;
+
+	if (madvise(words, BYTES, MADV_HUGEPAGE))
+		return false;
+	for (int round = 0; round < 4; round++) {
+		found |= madvise(words, BYTES, MADV_DONTNEED);
+		for (int i = 0; i < BYTES / sizeof(long); i += 64)
+			found |= __atomic_exchange_n(&words[i], -1, __ATOMIC_RELAXED);
+	}
+	free(words);
+	return !found;
+}
+
 /* Another process takes the core away again and again, also while the core clears a page. */
 static bool survives_moves(void)
 {
@@ -90,6 +105,7 @@ int main(void)
 	check(finds_zeros(0), "a fault brings a huge page of zeros");
 	check(finds_zeros(MAP_POPULATE), "a system call brings huge pages of zeros");
 	check(clears() == 2 * PAGES, "the compute core has cleared these pages");
+	check(finds_transparent_zeros(), "transparent huge pages have zeros, too");
 	check(!detach(device, 0, 0) && survives_moves(), "a thread that is moved finds zeros");
 	write_to(POOL, "0");
 	write_to(EVENT, "0");

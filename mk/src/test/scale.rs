@@ -8,7 +8,7 @@ use anyhow::{Result, anyhow};
 const SYSTEMS: [Setup; 4] = [Setup::Linux, Setup::WholeCores, Setup::Steady, Setup::Siblings];
 
 /// A figure of a system, and the greatest ratio to Linux's that it may have.
-const LIMITS: [(&str, Setup, &str, f64); 10] = [
+const LIMITS: [(&str, Setup, &str, f64); 11] = [
     ("siblings, the whole stencil", Setup::Siblings, "whole", 1.05),
     ("siblings, huge pages", Setup::Siblings, "huge", 0.6),
     ("siblings, small pages", Setup::Siblings, "small", 1.05),
@@ -16,6 +16,7 @@ const LIMITS: [(&str, Setup, &str, f64); 10] = [
     ("siblings, sched_yield", Setup::Siblings, "yields", 0.5),
     ("siblings, instructions that the storm steals", Setup::Siblings, "storm-stolen", 0.0),
     ("whole cores, the whole stencil", Setup::WholeCores, "whole", 1.2),
+    ("whole cores, huge pages", Setup::WholeCores, "huge", 1.0),
     ("whole cores, instructions that the storm steals", Setup::WholeCores, "storm-stolen", 0.0),
     ("--when steady, the whole stencil", Setup::Steady, "whole", 1.05),
     ("--when steady, a job with a checkpoint", Setup::Steady, "checkpoints", 1.05),
