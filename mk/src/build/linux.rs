@@ -124,6 +124,7 @@ fn compile(tree: &Tree, cache: &Cache, flavor: Flavor) -> Result<PathBuf> {
         .path(&patches.join("patches"))?
         .path(&patches.join("prepare"))?
         .path(&patches.join("files"))?
+        .path(&patches.join("common"))?
         .text(&config)
         .path(&tree.root().join("vcpu/abi"))?;
     cache.stage("linux", &key.finish(), |out| {
@@ -247,6 +248,7 @@ mod tests {
             port.write("linux/Makefile", "VERSION = 6\nPATCHLEVEL = 12\n");
             port.write("linux/fork.c", "fork\n");
             port.write("port/files/new.c", "new\n");
+            port.write("port/common/core.c", "core\n");
             port.write("port/patches/series", "# in this order\n0001.patch\n");
             port.patch("fork, patched");
             let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("../linux-guest-patches/prepare");
@@ -306,6 +308,7 @@ mod tests {
         fs::rename(port.path("port/files/new.c"), port.path("port/files/renamed.c")).unwrap();
         assert!(port.prepare());
         assert!(!port.path("tree/new.c").exists());
+        assert_eq!(port.read("arch/um/os-mk/decouple/core.c"), "core\n");
         assert_eq!((port.read("renamed.c"), port.read("new.o")), ("new\n".to_owned(), "object".to_owned()));
     }
 

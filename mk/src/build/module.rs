@@ -33,15 +33,16 @@ pub fn sources(tree: &Tree, cache: &Cache) -> Result<PathBuf> {
     let microkernel = kernel::build(tree, cache)?.microkernel;
     let key = Key::new("module sources 1")
         .path(&patches.join("module"))?
-        // The module's folder has links to these.
-        .path(&patches.join("files/arch/um/os-mk/decouple"))?
+        .path(&patches.join("common"))?
+        // The module's folder has a link to this header.
         .path(&patches.join("files/include/uapi/linux/decouple.h"))?
         .path(&tree.root().join("vcpu/abi"))?
         .path(&microkernel)?;
     let made = cache.stage("module-sources", &key.finish(), |out| {
         let (mut step, folder) = (Step::begin(cache, "the module's sources", 2)?, out.join(MODULE));
+        fs::create_dir(&folder)?;
         let mut command = Command::new("cp");
-        command.arg("-rL").arg(patches.join("module")).arg(&folder);
+        command.arg("-rL").args(["module/.", "common/."].map(|part| patches.join(part))).arg(&folder);
         step.run(&mut command, "the copy of the module's sources")?;
         let (mut command, flat) = (Command::new("objcopy"), folder.join("microkernel.bin"));
         command.args(["-O", "binary"]).arg(&microkernel).arg(&flat);

@@ -1,1 +1,0 @@
-../files/arch/um/os-mk/decouple/sysfs.c
