@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * Fresh memory of a decoupled thread comes from the NUMA node of its core, not from that of the
- * service core. Core 2 must be a free compute core, and the only core of node 1. Prints TAP.
+ * service core. The second compute core must be free, and the only core of node 1. Prints TAP.
  *
  * cc -static -O2 -pthread -I../files/include/uapi -o node-test node-test.c
  */
@@ -10,7 +10,7 @@
 #include <sys/syscall.h>
 #include <linux/mempolicy.h>
 
-#define CORE	2
+#define CORE	second_core()
 #define PAGE	4096UL
 #define HUGE	(512 * PAGE)
 /* Masks of nodes. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * A thread replaces pages while a decoupled thread of its process computes. The decoupled thread
- * must then find the new pages. Cores 1 and 2 must be free compute cores. Prints TAP.
+ * must then find the new pages. Two compute cores must be free. Prints TAP.
  *
  *   flush-test [interrupts]   each replacement interrupts the decoupled threads
  *   flush-test silent         the processor has INVLPGB, so most replacements do not
@@ -123,7 +123,7 @@ int main(int argc, char **argv)
 			abort();
 	mmap(NEAR - PAGE, PAGE, PROT_READ, MAP_SHARED | MAP_FIXED | MAP_POPULATE, file, 0);
 	for (i = 0; i < READERS; i++) {
-		readers[i].core = i + 1;
+		readers[i].core = i ? second_core() : 1;
 		pthread_create(&thread, NULL, read_pages, &readers[i]);
 	}
 	check_replacements(NEAR, 1, silent, "one page");

@@ -105,7 +105,7 @@ pub struct Arguments {
     /// Only the suites that boot no Linux
     #[arg(long, conflicts_with_all = ["suite", "programs", "all"])]
     quick: bool,
-    /// Every suite, and the module under two kernels
+    /// Every suite, and the module under two kernels and in both layouts
     #[arg(long, conflicts_with_all = ["suite", "programs"])]
     all: bool,
     /// Instead of a suite: run every C and Python program and every shell script of this folder in
@@ -220,6 +220,17 @@ impl Arguments {
 
 /// Runs the chosen suites and prints the count.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
+    std::thread::scope(|scope| {
+        run_suites(builder, options, |suite| {
+            // From here on the tests mostly wait. If this build fails, `basic` repeats it and reports the error.
+            if suite == Suite::Gossip && options.runs_any(&[Suite::Basic]) {
+                scope.spawn(|| drop(builder.with_flavor(Flavor::Small).linux()));
+            }
+        })
+    })
+}
+
+fn run_suites(builder: &Builder, options: &Arguments, before_each: impl Fn(Suite)) -> Result<ExitCode> {
     let mut tally = Tally::default();
     if let Some(folder) = &options.programs {
         let filter = options.only.as_deref();
@@ -234,6 +245,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     }
     let filter = options.name.as_deref();
     for suite in options.suites() {
+        before_each(suite);
         let start = Instant::now();
         match suite {
             Suite::Lint => lint::run(builder, filter, &mut tally)?,
@@ -274,15 +286,11 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             Suite::Guest => guest::run(&builder.with_flavor(options.flavor()), filter, &mut tally)?,
             Suite::Module => {
                 for series in options.kernels() {
-                    let module = module::Tests::new(builder, series, options, filter);
-                    module.threads(&mut tally)?;
-                    module.life(options.launches, &mut tally)?;
-                    module.hardware(&mut tally)?;
-                    module.isolation(&mut tally)?;
-                    module.kernel(&mut tally)?;
-                    module.programs(&mut tally)?;
-                    module.tools(&mut tally)?;
-                    module.cells(options.changes, &mut tally)?;
+                    module::Tests::new(builder, series, options, filter).all_groups(options, &mut tally)?;
+                }
+                if options.all {
+                    let module = module::Tests::new(builder, Series::default(), options, filter);
+                    module.on_siblings().all_groups(options, &mut tally)?;
                 }
             }
             Suite::Site => {

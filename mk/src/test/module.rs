@@ -76,6 +76,21 @@ impl<'a> Tests<'a> {
         Self { builder: builder.with_series(series), series, guarded, pti, siblings, filter }
     }
 
+    pub fn on_siblings(self) -> Self {
+        Self { siblings: true, ..self }
+    }
+
+    pub fn all_groups(&self, options: &Arguments, tally: &mut Tally) -> Result<()> {
+        self.threads(tally)?;
+        self.life(options.launches, tally)?;
+        self.hardware(tally)?;
+        self.isolation(tally)?;
+        self.kernel(tally)?;
+        self.programs(tally)?;
+        self.tools(tally)?;
+        self.cells(options.changes, tally)
+    }
+
     /// What only the module does for a thread: its states, rseq, fresh memory, flushes, its NUMA node, and
     /// the frequency of its core.
     pub fn threads(&self, tally: &mut Tally) -> Result<()> {
@@ -85,6 +100,7 @@ impl<'a> Tests<'a> {
         let programs = compile(&self.builder)?.join("bin");
         let script = format!(
             "for test in {}; do (timeout 600 ./$test; echo status $?) >results/$test 2>&1; done\n\
+             grep -q siblings /sys/kernel/decouple/layout && exit\n\
              sh speed.sh\n\
              echo status $? >>results/speed\n",
             TESTS.join(" ")
@@ -98,7 +114,11 @@ impl<'a> Tests<'a> {
         let machine = smp::with_two_nodes(3);
         if let Some(outcome) = self.boot(&title, &machine, "", &files, Duration::from_secs(900), tally)? {
             self.read(&outcome, &title, &TESTS.map(|name| (name, true)), tally);
-            self.read(&outcome, &title, &[("speed", true)], tally);
+            if self.siblings {
+                tally.leave_out(&format!("{title}: frequencies"), "these tests load the module with whole cores");
+            } else {
+                self.read(&outcome, &title, &[("speed", true)], tally);
+            }
         }
         Ok(())
     }
@@ -342,7 +362,8 @@ impl<'a> Tests<'a> {
         run: impl FnOnce(&Job) -> R,
     ) -> Result<R> {
         let built = Systems::build(&self.builder, &[System::VendorDecoupled])?;
-        let with_smt = Machine { extra: vec!["-smp".into(), "cores=2,threads=2".into()], ..Machine::new(4, "1G") };
+        let mut with_smt = smp::with_two_nodes(4);
+        with_smt.extra.extend(["-smp", "sockets=2,threads=2"].map(String::from));
         let (machine, service) = match self.siblings {
             true => (&with_smt, "0,2".parse().map_err(anyhow::Error::msg)?),
             false => (machine, Service::first(service)),
