@@ -96,3 +96,21 @@ limited() {
 	echo +cpu +cpuset +memory >/sys/fs/cgroup/cgroup.subtree_control && mkdir "$group" && echo "$2" >"$group/$1" &&
 		echo 0 >"$group/cgroup.procs" && "${@:3}"
 }
+
+# Slurm resolves no name on a machine that has only 127.0.0.1.
+prepare_slurm() { ip address add 127.0.0.2/8 dev lo; }
+is_state() { [[ $(sinfo -ho %T) =~ ^($1)$ ]]; }
+
+# start_slurm TASK-PLUGINS
+start_slurm() {
+	local kept=CpuSpecList=0,1
+	! grep -q siblings $driver/layout || kept=''
+	systemctl stop slurmd slurmctld
+	settled
+	printf '%s\n' ClusterName=site "SlurmctldHost=$(hostname)" SlurmUser=root MpiDefault=none ReturnToService=2 \
+		ProctrackType=proctrack/cgroup "TaskPlugin=$1" SelectType=select/cons_tres SelectTypeParameters=CR_Core_Memory \
+		DefMemPerCPU=200 MessageTimeout=100 "StateSaveLocation=$(mktemp -d)" SlurmdSpoolDir=/var/lib/slurm/slurmd \
+		"$(slurmd -C | head -n 1) $kept" 'PartitionName=all Nodes=ALL Default=YES' >/etc/slurm/slurm.conf
+	printf '%s\n' ConstrainCores=yes ConstrainRAMSpace=yes >/etc/slurm/cgroup.conf
+	systemctl start munge slurmctld slurmd && soon is_state idle
+}

@@ -80,22 +80,6 @@ on_xfs() {
 		run "$OLDPWD/cases/truncate-large-folio"
 }
 
-is_state() { [[ $(sinfo -ho %T) =~ ^($1)$ ]]; }
-
-# start_slurm TASK-PLUGINS
-start_slurm() {
-	local kept=CpuSpecList=0,1
-	! grep -q siblings $driver/layout || kept=''
-	systemctl stop slurmd slurmctld
-	settled
-	printf '%s\n' ClusterName=site "SlurmctldHost=$(hostname)" SlurmUser=root MpiDefault=none ReturnToService=2 \
-		ProctrackType=proctrack/cgroup "TaskPlugin=$1" SelectType=select/cons_tres SelectTypeParameters=CR_Core_Memory \
-		DefMemPerCPU=200 MessageTimeout=100 "StateSaveLocation=$(mktemp -d)" SlurmdSpoolDir=/var/lib/slurm/slurmd \
-		"$(slurmd -C | head -n 1) $kept" 'PartitionName=all Nodes=ALL Default=YES' >/etc/slurm/slurm.conf
-	printf '%s\n' ConstrainCores=yes ConstrainRAMSpace=yes >/etc/slurm/cgroup.conf
-	systemctl start munge slurmctld slurmd && soon is_state idle
-}
-
 as_user() { setpriv --reuid "$1" --regid "$1" --clear-groups "${@:2}"; }
 job_computes() { grep -qx sh $driver/core*/comm; }
 
@@ -145,8 +129,7 @@ check 'perf stat' runs_on '[0-9]' decouple perf stat ./where
 check 'perf record finds the hot function' profile
 check 'a file on XFS is truncated beside a decoupled reader' on_xfs
 
-# Slurm resolves no name on a machine that has only 127.0.0.1.
-ip address add 127.0.0.2/8 dev lo
+prepare_slurm
 useradd -u 1001 modest
 useradd -u 1002 greedy
 for plugins in task/affinity task/cgroup,task/affinity; do

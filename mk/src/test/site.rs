@@ -25,6 +25,9 @@ const WORDS: &str = "init=/usr/lib/systemd/systemd systemd.wants=tacet-job.servi
 const PACKAGES: &str =
     "dbus,lammps,libopenblas0-pthread,linux-perf,python3-mpi4py,python3-numpy,slurmctld,slurmd,time,xfsprogs";
 
+/// The pages whose commands manual.sh runs.
+const PAGES: [&str; 4] = ["README.md", "docs/running.md", "docs/sharing.md", "docs/noise.md"];
+
 /// Two sockets, each a NUMA node of two cores with two hardware threads. No plugin runs, so CMPXCHG16B works.
 const SERVER: &str = "-cpu max -smp sockets=2,cores=2,threads=2 \
                       -object memory-backend-ram,id=near,size=2G -object memory-backend-ram,id=far,size=2G \
@@ -71,6 +74,18 @@ impl Site<'_> {
                 self.boot(&boot, &files, tally)?;
             }
         }
+        let packages = &Vec::from_iter(PACKAGES.split(',').map(String::from));
+        if self.is_whole && wants("manual") {
+            for page in PAGES {
+                files.push((page.to_owned(), fs::read(self.builder.tree().root().join(page))?));
+            }
+            let script = format!("manual.sh {}", PAGES.join(" "));
+            self.boot(
+                &Boot { name: "manual".into(), script, machine: server(), packages, counts: None },
+                &files,
+                tally,
+            )?;
+        }
         let [with_software, with_meter] = ["software", "fwq"].map(|script| {
             let boots =
                 LAYOUTS.map(|(layout, options)| (format!("{script}, {layout}"), format!("{script}.sh {options}")));
@@ -101,7 +116,6 @@ impl Site<'_> {
             let judge = || session::judge(&Meter::read(counts.path())?, 2 * RUNS * SAMPLES);
             tally.record(&title, judge().map(drop));
         }
-        let packages = &Vec::from_iter(PACKAGES.split(',').map(String::from));
         for (name, script) in with_software {
             // Intel's launcher divides by zero on QEMU's AMD processor, whose siblings share no cache. SYSRET stays AMD's.
             let machine = with_cpu(&format!("max,{}", super::health::INTEL));

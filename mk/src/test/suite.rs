@@ -73,7 +73,7 @@ pub enum Suite {
     Kernels,
     /// The module under systemd: limits, bindings, wrappers and both layouts. By name or with --all also real MPI
     /// libraries, Apptainer and Slurm, and MPI-FWQ under the meter; all from the packages, on AMD's SYSRET. NAME is
-    /// limits, layouts, software or fwq
+    /// limits, layouts, manual, software or fwq
     Site,
     /// The cost of a job of eight ranks in both layouts, in parallel virtual time
     Scale,

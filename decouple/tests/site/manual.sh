@@ -1,0 +1,44 @@
+#!/bin/bash
+# The commands of the README and of the manual's first chapters, as a new user types them: manual.sh PAGE...
+# The suites `make` and `package` cover the commands that build and install.
+# shellcheck source=decouple/tests/site/lib.sh
+. ./lib.sh
+prepare_slurm
+ln -s where-mpi solver
+ln -s where-mpi hybrid
+ln -s where serial
+export SLURM_MPI_TYPE=pmix
+
+# An indented line has a command, and behind two spaces its comment.
+commands_of() { sed -nE '/^    (\w+=\S+ )*(sudo )?(tacet|decouple|corectl|mpirun|srun) /{s/^ +//;s/  .*//;p}' "$1"; }
+
+# This machine has four slow cores, no sudo and no DKMS.
+for_this_machine() {
+	sed -E "s/sudo //g; s/(-n |auto:)(8|63|64)/\\12/g; s/(-[nN]) 16/\\1 1/; s/=4/=2/g; s/8-63/4-7/
+		s/tacet on/& --module decouple.ko $GUARD/; s/--siblings/& --accept-smt-risk/
+		s/tacet noise/& --rounds 3/; / -- /!s/tacet noise/& --duration 200ms/"
+}
+
+works() {
+	rm -rf out
+	[[ $1 != *'tacet on'* || ! -e $driver ]] || tacet off || return
+	[[ $1 != *srun* ]] || start_slurm task/cgroup,task/affinity || return
+	run bash -c "$1" || return
+	case $1 in
+	*'tacet noise'*) grep -q decoupled /run/out && ls out/noise-*/report.html ;;
+	*'--when steady'*) grep -q '^1 Linux' /run/out ;;
+	*' ./'*) grep -qE '^0 [0-9]' /run/out && ! grep Linux /run/out ;;
+	esac
+}
+
+removal() { tacet off && dpkg --purge decouple fwq gossip-mgr && online 0-7 && ! sh -c 'command -v tacet'; }
+
+for page; do
+	mapfile -t commands < <(commands_of "$page")
+	check "$page has commands" test ${#commands[@]} -gt 0
+	for command in "${commands[@]}"; do
+		check "$page: $command" works "$(for_this_machine <<<"$command")"
+	done
+done
+check 'the removal leaves Linux all CPUs' removal
+check 'the log has no complaint' log_is_clean
