@@ -71,15 +71,20 @@ static inline const char *core_file(int core, const char *name)
 	return text;
 }
 
-/* Core 1 is the first. In the sibling layout Linux keeps CPU 2, and CPU 3 is its sibling. */
-static inline int second_core(void)
+static inline bool on_siblings(void)
 {
 	FILE *layout = fopen("/sys/kernel/decouple/layout", "r");
-	bool on_siblings = layout && fgetc(layout) == 's';
+	bool found = layout && fgetc(layout) == 's';
 
 	if (layout)
 		fclose(layout);
-	return on_siblings ? 3 : 2;
+	return found;
+}
+
+/* Core 1 is the first. In the sibling layout Linux keeps CPU 2, and CPU 3 is its sibling. */
+static inline int second_core(void)
+{
+	return on_siblings() ? 3 : 2;
 }
 
 static inline long long core_number(int core, const char *name)

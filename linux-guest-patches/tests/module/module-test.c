@@ -95,6 +95,22 @@ static int ask_affinity(void)
 	return sched_setaffinity(0, sizeof(set), &set) && errno == EINVAL ? 0 : 3;
 }
 
+static cpu_set_t affinity_before;
+
+static int keep_affinity(void)
+{
+	cpu_set_t set;
+
+	return sched_getaffinity(0, sizeof(set), &set) || !CPU_EQUAL(&set, &affinity_before) ||
+	       sched_setaffinity(0, sizeof(set), &set) || sched_getcpu() != CORE;
+}
+
+/* The number that RDTSCP and the vDSO give on CORE. */
+static int shown_cpu(void)
+{
+	return on_siblings() ? 0 : CORE;
+}
+
 static int count_faults(void)
 {
 	const int pages = 200;
@@ -178,11 +194,11 @@ static int run_at(uintptr_t address)
  */
 static int use_far_addresses(void)
 {
-	int i, cpu;
+	int i, cpu, shown = shown_cpu();
 
 	for (i = 0; i < 20; i++) {
 		cpu = run_at(1UL << 55);
-		if (run_at(1UL << 45) != CORE || (cpu != CORE && cpu != -2))
+		if (run_at(1UL << 45) != shown || (cpu != shown && cpu != -2))
 			return 1;
 	}
 	return 0;
@@ -194,7 +210,7 @@ static int ask_segment(void)
 	unsigned int limit = 0;
 
 	asm volatile("lsl %1, %0" : "+r" (limit) : "r" (0x7b) : "cc");
-	return (limit & 0xfff) != CORE;
+	return (limit & 0xfff) != shown_cpu();
 }
 
 static volatile int watched;
@@ -410,8 +426,12 @@ int main(int argc, char **argv)
 	      "a signal handler that returns to an impossible address gets SIGSEGV");
 	check(!decoupled(use_32_bits),
 	      "a thread that runs 32-bit code leaves its core, and computes rightly");
-	check(!decoupled(ask_affinity),
-	      "a thread's affinity is its core, and it may ask for that core");
+	sched_getaffinity(0, sizeof(affinity_before), &affinity_before);
+	if (on_siblings())
+		check(!decoupled(keep_affinity), "a thread keeps its affinity and may set it");
+	else
+		check(!decoupled(ask_affinity),
+		      "a thread's affinity is its core, and it may ask for that core");
 	check(!decoupled(count_faults), "each page fault is counted once");
 	check(!decoupled(read_then_write),
 	      "a thread stays on its core when it reads fresh memory and then writes there");

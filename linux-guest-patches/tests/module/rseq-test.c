@@ -165,10 +165,10 @@ static volatile int ids[2] = { -1, -1 }, stop;
 
 static void *tell_id(void *argument)
 {
-	int i = (long)argument, fd = open_device();
+	int i = (long)argument, fd = open_device(), core = i ? second_core() : CORE;
 
 	take_area(LONG);
-	if (attach(fd, 0, 0, CORE + i) != CORE + i)
+	if (attach(fd, 0, 0, core) != core)
 		_exit(2);
 	close(fd);
 	while (!stop)

@@ -219,7 +219,11 @@ impl<'a> Tests<'a> {
     /// The driver's tests that the port has, too, and programs that must behave the same wherever they run.
     pub fn programs(&self, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("programs", tally) else { return Ok(()) };
-        let goes = |name: &str| has_mode(name) && !NOTICE.iter().any(|known| name.contains(&format!(" {known} ")));
+        let notice = [NOTICE, if self.siblings { &["restartable"] } else { &[] }].concat();
+        if self.siblings {
+            tally.leave_out(&format!("{title}: restartable"), "rseq names the sibling; `threads` tests the restarts");
+        }
+        let goes = |name: &str| has_mode(name) && !notice.iter().any(|known| name.contains(&format!(" {known} ")));
         let folder = self.builder.tree().root().join("linux-guest-patches/tests/modes");
         let (mut files, modes) = modes::job_parts(&self.builder, &folder, &goes)?;
         files.push(("decouple-test".into(), fs::read(compile(&self.builder)?.join("bin/decouple-test"))?));
