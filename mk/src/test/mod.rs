@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod acceptance;
+mod ahead;
 mod attack;
 mod bochs;
 mod boot;
@@ -220,17 +221,13 @@ impl Arguments {
 
 /// Runs the chosen suites and prints the count.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
-    std::thread::scope(|scope| {
-        run_suites(builder, options, |suite| {
-            // From here on the tests mostly wait. If this build fails, `basic` repeats it and reports the error.
-            if suite == Suite::Gossip && options.runs_any(&[Suite::Basic]) {
-                scope.spawn(|| drop(builder.with_flavor(Flavor::Small).linux()));
-            }
-        })
-    })
+    if options.suite.is_none() && options.runs_any(&[Suite::Basic]) {
+        return ahead::build_during(builder, || run_suites(builder, options));
+    }
+    run_suites(builder, options)
 }
 
-fn run_suites(builder: &Builder, options: &Arguments, before_each: impl Fn(Suite)) -> Result<ExitCode> {
+fn run_suites(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let mut tally = Tally::default();
     if let Some(folder) = &options.programs {
         let filter = options.only.as_deref();
@@ -245,7 +242,6 @@ fn run_suites(builder: &Builder, options: &Arguments, before_each: impl Fn(Suite
     }
     let filter = options.name.as_deref();
     for suite in options.suites() {
-        before_each(suite);
         let start = Instant::now();
         match suite {
             Suite::Lint => lint::run(builder, filter, &mut tally)?,

@@ -15,7 +15,8 @@ pub enum Tier {
 impl Tier {
     pub fn suites(self) -> Vec<Suite> {
         let mut suites: Vec<_> = Suite::value_variants().iter().copied().filter(|suite| suite.tier() <= self).collect();
-        suites.sort_by_key(|suite| suite.tier());
+        // The guest Linux of `basic` is built while the other suites of its tier run.
+        suites.sort_by_key(|&suite| (suite.tier(), suite == Suite::Basic));
         suites
     }
 }
