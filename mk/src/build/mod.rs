@@ -54,7 +54,7 @@ pub use netboot::{
 pub use newer_qemu::NewerQemu;
 pub use password::{Access, choose_password};
 pub use signed_loaders::SignedLoaders;
-pub use tools::Tools;
+pub use tools::{Manager, Tools};
 pub use vendor::{Series, Vendor};
 
 /// Refuses packages that cannot be added to the image.
@@ -85,7 +85,7 @@ pub struct Builder<'a> {
     cache: Cache,
     flavor: Flavor,
     series: Series,
-    has_manager: bool,
+    manager: Manager,
 }
 
 impl<'a> Builder<'a> {
@@ -96,13 +96,13 @@ impl<'a> Builder<'a> {
             cache: Cache::new(tree.cache()),
             flavor: Flavor::Full,
             series: Series::default(),
-            has_manager: true,
+            manager: Manager::Optimised,
         }
     }
 
     /// A builder whose Linux, and everything that contains it, is of this flavor.
     pub fn with_flavor(&self, flavor: Flavor) -> Self {
-        Self { flavor, series: self.series, has_manager: self.has_manager, ..Self::new(self.tree) }
+        Self { flavor, series: self.series, manager: self.manager, ..Self::new(self.tree) }
     }
 
     /// Whether Linux for Tacet has a checker built in.
@@ -112,12 +112,12 @@ impl<'a> Builder<'a> {
 
     /// A builder whose vendor Linux, and everything that contains it, is of this series.
     pub fn with_series(&self, series: Series) -> Self {
-        Self { series, ..Self::new(self.tree) }
+        Self { series, manager: self.manager, ..Self::new(self.tree) }
     }
 
-    /// A builder whose image has gossip-mgr and its libraries, or lacks them. They take minutes to compile.
-    pub fn with_manager(&self, has_manager: bool) -> Self {
-        Self { has_manager, series: self.series, ..Self::new(self.tree) }
+    /// A builder whose image has gossip-mgr and its libraries, or lacks them.
+    pub fn with_manager(&self, manager: Manager) -> Self {
+        Self { manager, series: self.series, ..Self::new(self.tree) }
     }
 
     /// The cache.
@@ -142,7 +142,7 @@ impl<'a> Builder<'a> {
 
     /// The programs for the inside of the image.
     pub fn tools(&self) -> Result<Tools> {
-        tools::build(self.tree, &self.cache, self.has_manager)
+        tools::build(self.tree, &self.cache, self.manager)
     }
 
     /// The folder with those of the programs for which this machine has MPI, Slurm and so on.

@@ -16,6 +16,27 @@ pub struct Tools {
     pub has_manager: bool,
 }
 
+/// Whether and how gossip-mgr and its libraries are built. Each value takes minutes longer than the one before.
+#[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
+pub enum Manager {
+    Absent,
+    /// Enough for tests of other programs beside the manager.
+    Unoptimised,
+    Optimised,
+}
+
+impl Manager {
+    /// The manager as users get it, or none.
+    pub fn if_needed(is_needed: bool) -> Self {
+        if is_needed { Self::Optimised } else { Self::Absent }
+    }
+}
+
+/// The crates that only the manager uses, and that take long to optimise.
+const SLOW_TO_OPTIMISE: &str = "gossip-mgr gossip-balance gossip-checkpoint gossip-core gossip-ftcoll gossip-lab \
+    gossip-pool gossip-pool-core gossip-scr gossip-sim gossip-tasks axum encoding_rs regex-automata regex-syntax tokio \
+    tracing-subscriber zstd-sys";
+
 /// Programs and libraries that are built together.
 struct Part {
     /// The folders of the sources.
@@ -162,27 +183,31 @@ fn file_name(path: &str) -> &str {
 }
 
 /// Builds them, or finds them built. They are for Debian 12, which this machine must be: the image has its C library.
-pub fn build(tree: &Tree, cache: &Cache, has_manager: bool) -> Result<Tools> {
+pub fn build(tree: &Tree, cache: &Cache, manager: Manager) -> Result<Tools> {
+    let has_manager = manager != Manager::Absent;
     if let Some(folder) = tree.built("tools") {
         return Ok(Tools { folder, has_manager });
     }
     // With fewer crates cargo chooses other features, and would compile the same programs again.
-    if let Some(folder) = cache.find("tools", &key(tree, parts(true), &[])?) {
-        return Ok(Tools { folder, has_manager });
+    for better in [Manager::Optimised, Manager::Unoptimised].into_iter().filter(|&other| other > manager) {
+        if let Some(folder) = cache.find("tools", &key(tree, better, &[])?) {
+            return Ok(Tools { folder, has_manager });
+        }
     }
-    compile(tree, cache, has_manager, &[])
+    compile(tree, cache, manager, &[])
 }
 
 /// Builds the files for which this machine has the prerequisites, and names the others. Returns their folder.
 pub fn build_possible(tree: &Tree, cache: &Cache) -> Result<PathBuf> {
     let missing = OPTIONAL.iter().filter(|(prerequisite, files, _)| !prerequisite.allows(&files.join(", ")));
     let left_out: Vec<_> = missing.flat_map(|(_, files, crates)| [*files, *crates].concat()).collect();
-    Ok(compile(tree, cache, true, &left_out)?.folder)
+    Ok(compile(tree, cache, Manager::Optimised, &left_out)?.folder)
 }
 
-fn compile(tree: &Tree, cache: &Cache, has_manager: bool, left_out: &[&str]) -> Result<Tools> {
+fn compile(tree: &Tree, cache: &Cache, manager: Manager, left_out: &[&str]) -> Result<Tools> {
+    let has_manager = manager != Manager::Absent;
     let parts = parts(has_manager);
-    let folder = cache.stage("tools", &key(tree, parts, left_out)?, |out| {
+    let folder = cache.stage("tools", &key(tree, manager, left_out)?, |out| {
         let mut step = match has_manager {
             true => Step::begin(cache, "decouple, fwq, mpi-fwq and gossip-mgr", 250)?,
             false => Step::begin(cache, "decouple, fwq and mpi-fwq", 150)?,
@@ -190,6 +215,10 @@ fn compile(tree: &Tree, cache: &Cache, has_manager: bool, left_out: &[&str]) -> 
         let target = cache.work_for(tree.root(), "tools")?;
         let mut command = Command::new("cargo");
         command.args(["build", "--release", "--target-dir"]).arg(&target);
+        if manager == Manager::Unoptimised {
+            let unoptimised = |name| format!("--config=profile.release.package.{name}.opt-level=0");
+            command.args(SLOW_TO_OPTIMISE.split(' ').map(unoptimised));
+        }
         if !left_out.contains(&MPI_FEATURE) {
             command.args(["--features", MPI_FEATURE]);
         }
@@ -205,11 +234,11 @@ fn compile(tree: &Tree, cache: &Cache, has_manager: bool, left_out: &[&str]) -> 
     Ok(Tools { folder, has_manager })
 }
 
-fn key(tree: &Tree, parts: &[Part], left_out: &[&str]) -> Result<String> {
-    let mut key = Key::new("tools 6").text(&compiler()).text(&left_out.join(" "));
+fn key(tree: &Tree, manager: Manager, left_out: &[&str]) -> Result<String> {
+    let mut key = Key::new("tools 6").text(&format!("{manager:?}")).text(&compiler()).text(&left_out.join(" "));
     // Slurm refuses a plug-in that was compiled for another of its releases.
     key = key.text(&SLURM.probe().unwrap_or_default()).text(&MPI.probe().unwrap_or_default());
-    for source in parts.iter().flat_map(|part| part.sources) {
+    for source in parts(manager != Manager::Absent).iter().flat_map(|part| part.sources) {
         key = key.path(&tree.root().join(source))?;
     }
     Ok(key.finish())

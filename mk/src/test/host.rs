@@ -21,6 +21,17 @@ const SILENCE: Duration = Duration::from_secs(3600);
 /// The features that the tests are compiled with, beyond the default ones.
 pub const FEATURES: &[&str] = &["fwq/mpi", "fwq/emulator"];
 
+/// These tests of checkpoints and restarts take nearly half of the time of the node manager's tests.
+pub const LONG: &[&str] = &[
+    "any_shards_up_to_the_parities_are_recovered_in_all_groups_up_to_ten",
+    "a_group_whose_lists_of_files_are_longer_than_a_frame_has_parity",
+    "each_fault_of_an_earlier_release_is_found",
+    "no_order_of_events_loses_work_or_mixes_runs",
+    "random_days_end_with_the_results_of_undisturbed_runs",
+    "a_heat_equation_ends_with_the_undisturbed_result_whatever_fails",
+    "lammps_ends_with_the_undisturbed_result_whatever_fails",
+];
+
 /// A part of the workspace's default members.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Crates {
@@ -56,8 +67,8 @@ impl Crates {
     }
 }
 
-/// Runs the crates' tests whose name contains `filter`.
-pub fn run(builder: &Builder, crates: Crates, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
+/// Runs the crates' tests whose name contains `filter`, but for the `skipped` ones.
+pub fn run(builder: &Builder, crates: Crates, filter: Option<&str>, skipped: &[&str], tally: &mut Tally) -> Result<()> {
     let title = crates.title();
     let mut command = cargo_test(builder, crates)?;
     command.args(["--quiet", "--no-run"]);
@@ -67,7 +78,11 @@ pub fn run(builder: &Builder, crates: Crates, filter: Option<&str>, tally: &mut 
         return Ok(());
     }
 
-    harness(cargo_test(builder, crates)?.args(filter), title, tally)
+    for name in skipped {
+        tally.leave_out(&format!("{title}: {name}"), &format!("a long test; `mk test {title}` runs it"));
+    }
+    let skips = skipped.iter().flat_map(|name| ["--skip", name]);
+    harness(cargo_test(builder, crates)?.args(filter).arg("--").args(skips), title, tally)
 }
 
 /// `cargo test` for the crates. With another choice of crates cargo would compile their dependencies anew.

@@ -59,7 +59,7 @@ mod torture;
 mod upgrade;
 mod workspace;
 
-use crate::build::{Builder, Checker, Flavor, Series};
+use crate::build::{Builder, Checker, Flavor, Manager, Series};
 use crate::machine::split::Split;
 use anyhow::{Result, bail};
 use host::Crates;
@@ -221,7 +221,8 @@ impl Arguments {
 
 /// Runs the chosen suites and prints the count.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
-    if options.suite.is_none() && options.runs_any(&[Suite::Basic]) {
+    if options.tier() == Tier::Default && options.programs.is_none() {
+        let builder = &builder.with_manager(Manager::Unoptimised);
         return ahead::build_during(builder, || run_suites(builder, options));
     }
     run_suites(builder, options)
@@ -245,9 +246,10 @@ fn run_suites(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         let start = Instant::now();
         match suite {
             Suite::Lint => lint::run(builder, filter, &mut tally)?,
-            Suite::Host => host::run(builder, Crates::Others, filter, &mut tally)?,
+            Suite::Host => host::run(builder, Crates::Others, filter, &[], &mut tally)?,
             Suite::Gossip => {
-                host::run(builder, Crates::NodeManager, filter, &mut tally)?;
+                let skipped = if options.tier() == Tier::All { &[] } else { host::LONG };
+                host::run(builder, Crates::NodeManager, filter, skipped, &mut tally)?;
                 systemd::run(builder, filter, &mut tally)?;
             }
             Suite::Miri => miri::run(builder, filter, &mut tally)?,

@@ -15,8 +15,11 @@ pub enum Tier {
 impl Tier {
     pub fn suites(self) -> Vec<Suite> {
         let mut suites: Vec<_> = Suite::value_variants().iter().copied().filter(|suite| suite.tier() <= self).collect();
-        // The guest Linux of `basic` is built while the other suites of its tier run.
-        suites.sort_by_key(|&suite| (suite.tier(), suite == Suite::Basic));
+        suites.sort_by_key(|suite| suite.tier());
+        if self == Self::Default {
+            // The builds of these two run beside the other suites (ahead.rs).
+            suites.sort_by_key(|&suite| (suite == Suite::Lint, suite == Suite::Basic));
+        }
         suites
     }
 }
@@ -29,7 +32,7 @@ pub enum Suite {
     /// Unit and integration tests of the crates but gossip-mgr's, on this machine
     Host,
     /// Tests of the node manager: its protocols in the simulator, real daemons, and one that
-    /// systemd runs in QEMU
+    /// systemd runs in QEMU. By name or with --all also the long tests of checkpoints
     Gossip,
     /// Tests of the kernel's pure parts under Miri (rustup's nightly with the component miri)
     Miri,

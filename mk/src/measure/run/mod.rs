@@ -4,7 +4,7 @@
 mod nodes;
 mod plan;
 
-use crate::build::{Builder, Flavor, Meter, Series};
+use crate::build::{Builder, Flavor, Manager, Meter, Series};
 use crate::machine::job::{self, Job, VENDOR_BOOTS};
 use crate::machine::names;
 use crate::machine::qemu::{self, Accelerator, Machine};
@@ -300,7 +300,8 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     if has_port {
         report.machine.notes.push(format!("Boot mode's guest Linux has {configuration}."));
     }
-    let builder = &builder.with_manager(options.nodes != [1] || plan.needs_manager()).with_flavor(flavor);
+    let builder =
+        &builder.with_manager(Manager::if_needed(options.nodes != [1] || plan.needs_manager())).with_flavor(flavor);
     let bench = Bench::prepare(builder, machine, &systems, options.measure(), options.top)?;
     let started = Instant::now();
     if options.nodes != [1] && accelerator == Accelerator::Tcg {
@@ -402,7 +403,7 @@ fn look_first(
     out: &Path,
     report: Report,
 ) -> Result<Report> {
-    let (system, builder) = (System::VendorDecoupled, &builder.with_manager(plan.needs_manager()));
+    let (system, builder) = (System::VendorDecoupled, &builder.with_manager(Manager::if_needed(plan.needs_manager())));
     let bench = Bench::prepare(builder, machine.clone(), &[system], Measure::Instructions, top)?;
     let mut results = Results { report, timeline: None };
     bench.system(builder, plan, system, out, &mut results)?;

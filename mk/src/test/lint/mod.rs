@@ -24,6 +24,17 @@ const LINTERS: &[(&str, Language, Linter)] = &[
     ("clippy", Language::Rust, clippy::run),
 ];
 
+fn new_files(sources: &[Source], language: Language) -> Vec<&str> {
+    let files = sources.iter().filter(|source| source.is_new && source.language() == Some(language));
+    files.map(|source| source.path.as_str()).collect()
+}
+
+/// After this, cargo only repeats clippy's messages.
+pub fn fill_clippys_cache(builder: &Builder) -> Result<()> {
+    let sources = Source::all(builder.tree().root())?.unwrap_or_default();
+    clippy::run(builder, &new_files(&sources, Language::Rust))
+}
+
 /// Runs the checks whose name contains `filter`.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
@@ -37,8 +48,7 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         tally.record(name, orphans::check(root, &Workspace::read(root)?, &sources));
     }
     for (name, language, linter) in LINTERS {
-        let files = sources.iter().filter(|source| source.is_new && source.language() == Some(*language));
-        let files: Vec<_> = files.map(|source| source.path.as_str()).collect();
+        let files = new_files(&sources, *language);
         let name = format!("lint: {name} finds nothing in new files");
         if !wanted(&name) {
             continue;
