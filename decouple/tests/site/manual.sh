@@ -4,6 +4,10 @@
 # shellcheck source=decouple/tests/site/lib.sh
 . ./lib.sh
 prepare_slurm
+# With that second address Open MPI takes the machine for one with a network, and ignores the loopback device.
+export OMPI_MCA_oob_tcp_if_include=lo OMPI_MCA_btl=self,vader
+# Debian's Slurm loads PMIx by a link of libpmix-dev, which the image lacks.
+for folder in /usr/lib/x86_64-linux-gnu{,/pmix2/lib}; do ln -sf libpmix.so.2 "$folder/libpmix.so"; done
 ln -s where-mpi solver
 ln -s where-mpi hybrid
 ln -s where serial
