@@ -125,6 +125,7 @@ fn compile(tree: &Tree, cache: &Cache, flavor: Flavor) -> Result<PathBuf> {
         .path(&patches.join("prepare"))?
         .path(&patches.join("files"))?
         .path(&patches.join("common"))?
+        .path(&patches.join("tests/module/kernel/edu.c"))?
         .text(&config)
         .path(&tree.root().join("vcpu/abi"))?;
     cache.stage("linux", &key.finish(), |out| {
@@ -249,6 +250,7 @@ mod tests {
             port.write("linux/fork.c", "fork\n");
             port.write("port/files/new.c", "new\n");
             port.write("port/common/core.c", "core\n");
+            port.write("port/tests/module/kernel/edu.c", "edu\n");
             port.write("port/patches/series", "# in this order\n0001.patch\n");
             port.patch("fork, patched");
             let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("../linux-guest-patches/prepare");

@@ -75,10 +75,7 @@ fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
 /// Builds the modules that tests load, or finds them built. Returns their folder.
 pub fn for_tests(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
     let sources = tree.root().join("linux-guest-patches/tests/module/kernel");
-    let key = Key::new("test modules 1")
-        .text(&vendor.identity())
-        .path(&sources)?
-        .path(&fs::canonicalize(sources.join("edu.c"))?)?;
+    let key = Key::new("test modules 1").text(&vendor.identity()).path(&sources)?;
     cache.stage("test-modules", &key.finish(), |out| {
         let mut step = Step::begin(cache, "the modules that tests load", 20)?;
         compile(&mut step, &sources, &["stray", "edu", "speeds"], vendor, out)?;

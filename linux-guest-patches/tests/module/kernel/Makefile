@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0
-# Modules that tests load. stray.c and edu.c (a link to the port's) make stray accesses.
+# Modules that tests load. stray.c and edu.c (also for the guest Linux) make stray accesses.
 # speeds.c is a model of cpufreq's drivers.
 
 obj-m := stray.o edu.o speeds.o
