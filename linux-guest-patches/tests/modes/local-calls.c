@@ -85,7 +85,7 @@ static void errors(void)
 	EXPECT(result == -EINVAL, "not aligned: %ld", result);
 	result = futex((char *)word + 1, FUTEX_WAKE_PRIVATE, 1);
 	EXPECT(result == -EINVAL, "wakes what is not aligned: %ld", result);
-	result = futex((void *)(1UL << 50), FUTEX_WAKE_PRIVATE, 1);
+	result = futex((void *)(1UL << 63), FUTEX_WAKE_PRIVATE, 1);
 	EXPECT(result == -EFAULT, "wakes where no program is: %ld", result);
 	result = futex(word, FUTEX_WAKE_PRIVATE, 1);
 	EXPECT(result == 0, "wakes nobody: %ld", result);

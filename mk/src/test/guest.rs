@@ -2,6 +2,7 @@
 //! them all; a second boot checks the files that the first one left on the disk.
 
 use super::output::read_suite;
+use super::shortcuts::Shortcuts;
 use super::tally::Tally;
 use super::{configuration, giant, modes, smp};
 use crate::build::Builder;
@@ -123,7 +124,7 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         suites.push((release, "released", false));
     }
     script.push_str(&format!("{{\n{modes}echo status 0\n}} >results/modes 2>&1\n"));
-    boot_twice(builder, Extra { files, script, suites }, filter, tally)?;
+    boot_twice(builder, Extra { files, script, suites }, Shortcuts::Off, filter, tally)?;
     let programs = compile(builder)?;
     configuration::run(builder, &wanted, tally)?;
     giant::run(builder, &programs, &wanted, tally)?;
@@ -131,11 +132,17 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
 }
 
 /// Runs the part of these tests for which the small configuration is enough.
-pub fn basic(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
-    boot_twice(builder, Extra::default(), filter, tally)
+pub fn basic(builder: &Builder, shortcuts: Shortcuts, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
+    boot_twice(builder, Extra::default(), shortcuts, filter, tally)
 }
 
-fn boot_twice(builder: &Builder, extra: Extra, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
+fn boot_twice(
+    builder: &Builder,
+    extra: Extra,
+    shortcuts: Shortcuts,
+    filter: Option<&str>,
+    tally: &mut Tally,
+) -> Result<()> {
     let root = builder.tree().root();
     let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
     let name = "linux: sparse finds nothing in the port's sources";
@@ -162,7 +169,7 @@ fn boot_twice(builder: &Builder, extra: Extra, filter: Option<&str>, tally: &mut
         }
     }
     let (kernel, archive) = builder.tacet_archive()?;
-    let machine = Machine::new(3, "1G");
+    let machine = shortcuts.machine(&Machine::new(3, "1G"));
     let boot = |files: &[JobFile]| {
         let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
         let job = Job {
@@ -171,7 +178,7 @@ fn boot_twice(builder: &Builder, extra: Extra, filter: Option<&str>, tally: &mut
             image: &disk,
             keep_image: true,
             files,
-            words: "",
+            words: &shortcuts.words(""),
             meter: None,
             timeout: TIMEOUT,
         };

@@ -47,6 +47,7 @@ mod released;
 mod scale;
 mod serial;
 mod session;
+mod shortcuts;
 mod site;
 #[cfg(test)]
 mod size;
@@ -63,6 +64,7 @@ use crate::build::{Builder, Checker, Flavor, Manager, Series};
 use crate::machine::split::Split;
 use anyhow::{Result, bail};
 use host::Crates;
+use shortcuts::Shortcuts;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Instant;
@@ -149,6 +151,9 @@ pub struct Arguments {
     /// With module: in the sibling layout, the groups that need no particular cores
     #[arg(long)]
     siblings: bool,
+    /// With module, site and basic: random addresses and ERMS in all boots, as with --all. QEMU is much slower then
+    #[arg(long)]
+    no_shortcuts: bool,
     #[command(flatten)]
     split: Split,
     /// Seed of the fuzzer's calls and of the jobs' faults
@@ -183,6 +188,10 @@ impl Arguments {
 
     fn runs_any(&self, suites: &[Suite]) -> bool {
         self.programs.is_none() && self.suites().iter().any(|suite| suites.contains(suite))
+    }
+
+    fn shortcuts(&self) -> Shortcuts {
+        if self.all || self.no_shortcuts { Shortcuts::Off } else { Shortcuts::On }
     }
 
     fn flavor(&self) -> Flavor {
@@ -225,7 +234,8 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         let builder = &builder.with_manager(Manager::Unoptimised);
         return ahead::build_during(builder, || run_suites(builder, options));
     }
-    run_suites(builder, options)
+    let manager = if options.suite == Some(Suite::Module) { Manager::Unoptimised } else { Manager::Optimised };
+    run_suites(&builder.with_manager(manager), options)
 }
 
 fn run_suites(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
@@ -280,7 +290,7 @@ fn run_suites(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
                 program::bad_input(filter, &mut tally)?;
                 released::options(builder, filter, &mut tally)?;
             }
-            Suite::Basic => guest::basic(&builder.with_flavor(Flavor::Small), filter, &mut tally)?,
+            Suite::Basic => guest::basic(&builder.with_flavor(Flavor::Small), options.shortcuts(), filter, &mut tally)?,
             Suite::Guest => guest::run(&builder.with_flavor(options.flavor()), filter, &mut tally)?,
             Suite::Module => {
                 for series in options.kernels() {
@@ -294,7 +304,8 @@ fn run_suites(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             Suite::Site => {
                 let builder = builder.with_series(options.kernel.unwrap_or_default());
                 let is_whole = options.tier() == Tier::All;
-                site::Site { builder, guarded: options.guarded, is_whole, filter }.run(&mut tally)?;
+                site::Site { builder, guarded: options.guarded, is_whole, shortcuts: options.shortcuts(), filter }
+                    .run(&mut tally)?;
             }
             Suite::Kernels => kernels::run(builder, options.kernel, filter, &mut tally)?,
             Suite::Scale => scale::run(builder, &mut tally)?,

@@ -4,6 +4,7 @@ use super::emulator::Wrong;
 use super::guest::compile;
 use super::monitor::{self, Monitor, PROMPT};
 use super::output::{read_lines, read_suite};
+use super::shortcuts::Shortcuts;
 use super::tally::Tally;
 use super::{Arguments, health, isolation, modes, smp};
 use crate::build::{Builder, Series};
@@ -20,9 +21,16 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// Programs that do notice a difference under the module; docs/reference/decouple-abi.md gives the reasons.
-const NOTICE: &[&str] =
-    &["cpu-number", "facilities", "local-calls", "signal-frames", "states", "time-namespace", "watchpoints", "xpmem"];
+/// Programs of tests/modes that cannot pass under the module. docs/reference/decouple-abi.md lists the differences.
+const SKIPPED: &[(&str, &str)] = &[
+    ("cpu-number", "/proc/PID/stat names the CPU of the thread's system calls"),
+    ("signal-frames", "QEMU accepts a wrong MXCSR, also without the module"),
+    ("states", "a decoupled thread counts as sleeping"),
+    ("time-namespace", "perf's page-faults miss decoupled threads"),
+    ("watchpoints", "Debian's kernel hangs at these in QEMU, also without the module"),
+    ("xpmem", "only the guest Linux has XPMEM"),
+];
+const SKIPPED_ON_SIBLINGS: &[(&str, &str)] = &[("restartable", "rseq names the sibling; `threads` tests the restarts")];
 
 /// A test of the kernel's log, as a line of a script.
 const CLEAN_LOG: &str =
@@ -62,6 +70,7 @@ pub struct Tests<'a> {
     /// Linux isolates its page tables.
     pti: bool,
     siblings: bool,
+    shortcuts: Shortcuts,
     filter: Option<&'a str>,
 }
 
@@ -73,7 +82,15 @@ impl<'a> Tests<'a> {
 
     pub fn new(builder: &Builder<'a>, series: Series, options: &Arguments, filter: Option<&'a str>) -> Self {
         let Arguments { guarded, pti, siblings, .. } = *options;
-        Self { builder: builder.with_series(series), series, guarded, pti, siblings, filter }
+        Self {
+            builder: builder.with_series(series),
+            series,
+            guarded,
+            pti,
+            siblings,
+            shortcuts: options.shortcuts(),
+            filter,
+        }
     }
 
     pub fn on_siblings(self) -> Self {
@@ -92,14 +109,15 @@ impl<'a> Tests<'a> {
     }
 
     /// What only the module does for a thread: its states, rseq, fresh memory, flushes, its NUMA node, and
-    /// the frequency of its core.
+    /// the frequency of its core. These few programs always get random addresses.
     pub fn threads(&self, tally: &mut Tally) -> Result<()> {
         const TESTS: [&str; 7] =
             ["module-test", "futex-test", "rseq-test", "fill-test", "flush-test", "wipe-test", "node-test"];
         let Some(title) = self.title("threads", tally) else { return Ok(()) };
         let programs = compile(&self.builder)?.join("bin");
         let script = format!(
-            "for test in {}; do (timeout 600 ./$test; echo status $?) >results/$test 2>&1; done\n\
+            "sysctl -q kernel.randomize_va_space=2\n\
+             for test in {}; do (timeout 600 ./$test; echo status $?) >results/$test 2>&1; done\n\
              grep -q siblings /sys/kernel/decouple/layout && exit\n\
              sh speed.sh\n\
              echo status $? >>results/speed\n",
@@ -219,11 +237,15 @@ impl<'a> Tests<'a> {
     /// The driver's tests that the port has, too, and programs that must behave the same wherever they run.
     pub fn programs(&self, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("programs", tally) else { return Ok(()) };
-        let notice = [NOTICE, if self.siblings { &["restartable"] } else { &[] }].concat();
-        if self.siblings {
-            tally.leave_out(&format!("{title}: restartable"), "rseq names the sibling; `threads` tests the restarts");
+        let skipped = [SKIPPED, if self.siblings { SKIPPED_ON_SIBLINGS } else { &[] }].concat();
+        for (program, reason) in &skipped {
+            let name = format!("{title}: {program}");
+            if self.wants(&name) {
+                tally.leave_out(&name, reason);
+            }
         }
-        let goes = |name: &str| has_mode(name) && !notice.iter().any(|known| name.contains(&format!(" {known} ")));
+        let goes =
+            |name: &str| has_mode(name) && !skipped.iter().any(|(known, _)| name.contains(&format!(" {known} ")));
         let folder = self.builder.tree().root().join("linux-guest-patches/tests/modes");
         let (mut files, modes) = modes::job_parts(&self.builder, &folder, &goes)?;
         files.push(("decouple-test".into(), fs::read(compile(&self.builder)?.join("bin/decouple-test"))?));
@@ -395,12 +417,12 @@ impl<'a> Tests<'a> {
             timeout
         };
         Ok(run(&Job {
-            machine,
+            machine: &self.shortcuts.machine(machine),
             system: built.booted(System::VendorDecoupled, &split, &arguments)?,
             image: &built.image(&self.builder, &[])?,
             keep_image: false,
             files,
-            words,
+            words: &self.shortcuts.words(words),
             meter: None,
             timeout,
         }))

@@ -2,6 +2,7 @@
 //! decouple/tests/site.
 
 use super::output::read_suite;
+use super::shortcuts::Shortcuts;
 use super::tally::Tally;
 use super::{packages, session};
 use crate::build::Builder;
@@ -59,6 +60,7 @@ pub struct Site<'a> {
     pub guarded: bool,
     /// With AMD's SYSRET, in an emulator that is built for it, with Tacet's packages, and with the site's software.
     pub is_whole: bool,
+    pub shortcuts: Shortcuts,
     /// A part of the names of the wanted boots.
     pub filter: Option<&'a str>,
 }
@@ -178,12 +180,12 @@ impl Site<'_> {
         );
         let (plugin, options) = (self.builder.meter()?.plugin, counts.map(|counts| [("out", counts)]));
         let job = Job {
-            machine,
+            machine: &self.shortcuts.machine(machine),
             system: System::Vendor { kernel: &self.builder.vendor_with_workaround()?, arguments: "" },
             image: &self.builder.vendor_image_with(packages)?,
             keep_image: false,
             files: &[files, &[("job.sh".into(), script.into())]].concat(),
-            words: WORDS,
+            words: &self.shortcuts.words(WORDS),
             meter: options.as_ref().map(|options| (plugin.as_path(), &options[..])),
             timeout: Duration::from_secs(if self.is_whole { 3600 } else { 1200 }),
         };

@@ -1,0 +1,29 @@
+//! Settings that spare the emulator most of its work in tests that start many programs.
+
+use crate::machine::qemu::Machine;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Shortcuts {
+    On,
+    Off,
+}
+
+impl Shortcuts {
+    /// Adds to a kernel's command line. QEMU 7.2 translates code again for each address at which it runs, so with
+    /// random addresses it translates the C library for each process.
+    pub fn words(self, words: &str) -> String {
+        match self {
+            Self::On => format!("{words} norandmaps cryptomgr.notests"),
+            Self::Off => words.to_owned(),
+        }
+    }
+
+    /// With ERMS Linux clears and copies pages by instructions that QEMU executes byte by byte.
+    pub fn machine(self, machine: &Machine) -> Machine {
+        let mut machine = machine.clone();
+        if self == Self::On {
+            machine.extra.extend(["-global", "max-x86_64-cpu.erms=off"].map(String::from));
+        }
+        machine
+    }
+}
