@@ -646,6 +646,13 @@ static void test_permission(int fd, int core)
 	}
 	check(ends(pid, &status) && !status,
 	      "somebody else's process is EPERM");
+	pid = fork();
+	if (!pid) {
+		struct decouple_cell cell = { .cgroup = open("/sys/fs/cgroup", O_RDONLY) };
+
+		_exit(setuid(1000) || !ioctl(fd, DECOUPLE_CELL, &cell) || errno != EPERM);
+	}
+	check(ends(pid, &status) && !status, "a user's request for a cell is EPERM");
 	kill(victim, SIGKILL);
 	ends(victim, &status);
 	munmap((void *)count, 4096);

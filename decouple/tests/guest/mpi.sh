@@ -33,6 +33,10 @@ has 'long messages arrive at the other rank, too' 'rank 1: 200 of 200' "$said"
 copies=$(value 1 syscalls_by_number | sed -n 's/^310 \([0-9]*\) .*/\1/p')
 is 'most of them are copied without Linux' yes "$([ "${copies:-0}" -lt 40 ] && echo yes || echo "$copies copies")"
 
+run env DECOUPLE_HELPERS=mpi_write mpirun -n 2 decouple -t main -c 1-2 "$BIN/mpi_write"
+has 'a rank writes into another' 'rank 0: 20 of 20' "$said"
+is 'Linux makes only the first of these copies' 1 "$(value 1 syscalls_by_number | sed -n 's/^311 \([0-9]*\) .*/\1/p')"
+
 run timeout 120 mpirun -n 2 decouple "$BIN/mpi_remap"
 has 'a rank maps anew where it has unmapped' 'rank 0: 140 of 140' "$said"
 has 'and so does the other' 'rank 1: 140 of 140' "$said"

@@ -11,6 +11,7 @@
  * cc -static -O2 -pthread -I../../files/include/uapi -o module-test module-test.c
  */
 #include "../decouple-tests.h"
+#include <pthread.h>
 #include <sched.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -213,6 +214,41 @@ static int ask_segment(void)
 	return (limit & 0xfff) != shown_cpu();
 }
 
+static void exit_by_residence(int signal, siginfo_t *info, void *context)
+{
+	unsigned char is_resident;
+
+	_exit(mincore(info->si_addr, PAGE, &is_resident) || is_resident & 1);
+}
+
+static int write_read_only(void)
+{
+	struct sigaction action = { .sa_sigaction = exit_by_residence, .sa_flags = SA_SIGINFO };
+	char *page = mmap(NULL, PAGE, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+
+	sigaction(SIGSEGV, &action, NULL);
+	__atomic_store_n(page, 1, __ATOMIC_RELAXED);
+	return 1;
+}
+
+static void *ask_ids(void *is_right)
+{
+	pid_t pid = getpid(), tid = gettid();
+	int device = open_device();
+
+	*(bool *)is_right = attach(device, 0, 0, CORE) == CORE && getpid() == pid && gettid() == tid;
+	return NULL;
+}
+
+static bool second_thread_keeps_ids(void)
+{
+	bool is_right = false;
+	pthread_t thread;
+
+	return !pthread_create(&thread, NULL, ask_ids, &is_right) && !pthread_join(thread, NULL) &&
+	       becomes_idle(CORE) && is_right;
+}
+
 static volatile int watched;
 
 static int write_watched(void)
@@ -303,6 +339,16 @@ static const char join_pages[] =
 	"echo $pause >scan_sleep_millisecs\n"
 	"[ $(cat full_scans) -ge $enough ]\n";
 
+/* An emulated core takes an interrupt at once, so only a trace shows that Linux waits for it. */
+static const char awaits_flush[] =
+	"mount -t tracefs tracefs /sys/kernel/tracing 2>/dev/null\n"
+	"cd /sys/kernel/tracing && echo 'p:await decouple:decouple_await' >kprobe_events || exit\n"
+	"echo 1 >events/kprobes/await/enable\n"
+	"echo 4 >/proc/$PID/clear_refs\n"
+	"echo 0 >events/kprobes/await/enable\n"
+	"grep -q -e \"-$$ .* await: \" trace; status=$?\n"
+	"echo >kprobe_events; exit $status\n";
+
 /* Linux clears the marks of used pages when it looks for memory, and for tools that watch it. */
 static void check_marks(void)
 {
@@ -328,6 +374,7 @@ static void check_marks(void)
 	      "clearing the marks of used pages does not interrupt a core");
 	check(interrupts_by("echo 4 >/proc/$PID/clear_refs") > 0,
 	      "taking the right to write away does interrupt it");
+	check(!system(awaits_flush), "Linux waits until the core has dropped its translations");
 	kill(pid, SIGKILL);
 	waitpid(pid, NULL, 0);
 	system("swapoff /root/swap; rm /root/swap; rmdir /sys/fs/cgroup/marks");
@@ -438,6 +485,8 @@ int main(int argc, char **argv)
 	check(!decoupled(use_far_addresses),
 	      "a core follows the top-level page table of its thread, to the highest addresses");
 	check(!decoupled(ask_segment), "the vDSO's segment has the number of the core");
+	check(!decoupled(write_read_only), "a forbidden write gets SIGSEGV, and maps no page");
+	check(second_thread_keeps_ids(), "a core tells a second thread its own IDs");
 	check(watchpoint_fires(), "a debugger's watchpoint fires");
 	check(!decoupled(compute_and_call), "a core wakes its thread's context by an interrupt");
 	check_marks();
