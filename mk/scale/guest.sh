@@ -57,7 +57,7 @@ programs() (
 
 # noise MODE
 noise() {
-	./probe "$1" "$ranks" quiet ${pessimistic:+quiet-pessimistic}
+	./probe "$1" "$ranks" quiet ${pessimistic:+quiet-pessimistic long}
 	for phase in storm ${pessimistic:+storm-pessimistic}; do
 		rm -f ready
 		taskset -c 0 tacet-storm --cpu 0 --ready ready >/dev/null &
@@ -94,6 +94,7 @@ for system; do
 		programs,*) warm_up && programs ;;
 		*,steady) ;;
 		phases,*) ./probe $mode "$ranks" calls yields write small unmap huge ;;
+		huge,*) ./probe $mode "$ranks" huge ;;
 		noise,*) sleep 2 && noise $mode ;;
 		esac
 	done >"results/$system"

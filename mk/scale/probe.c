@@ -27,6 +27,7 @@
 #define MAX_RANKS 126
 #define STEPS 3000
 #define STEP_NS 100000
+#define LONG_NS 10000000000L
 #define SAMPLE_NS 50000
 
 static struct {
@@ -115,6 +116,26 @@ static void print_noise(const char *phase, long length)
 	shared->on_siblings = 0;
 }
 
+static void compute(long ns)
+{
+	asm volatile("1: .rept 198; nop; .endr; sub $200, %0; jg 1b" : "+r"(ns));
+}
+
+/* Some of Linux's timers have periods of seconds, which the steps are too short for. */
+static void watch_siblings(void)
+{
+	long executed;
+
+	barrier();
+	emulator(SET_QUANTUM, COARSE);
+	executed = emulator(GET_EXECUTED, sibling);
+	compute(LONG_NS);
+	shared->on_siblings += emulator(GET_EXECUTED, sibling) - executed;
+	barrier();
+	if (!rank)
+		dprintf(1, "long-sibling %f\n", 1e6 * shared->on_siblings / ranks / LONG_NS);
+}
+
 /* Fixed work quanta with a barrier after each, as in StepSync of MPI-FWQ. The first round of steps warms up. */
 static void measure_noise(const char *phase)
 {
@@ -127,9 +148,9 @@ static void measure_noise(const char *phase)
 		begin = __rdtsc();
 		executed = emulator(GET_EXECUTED, sibling);
 		for (int step = 0; step < steps; step++) {
-			long left = STEP_NS, before = __rdtsc();
+			long before = __rdtsc();
 
-			asm volatile("1: .rept 198; nop; .endr; sub $200, %0; jg 1b" : "+r"(left));
+			compute(STEP_NS);
 			shared->step[rank][step] = __rdtsc() - before;
 			barrier();
 		}
@@ -158,6 +179,8 @@ static void run_rank(int device, char **phases)
 	for (; *phases; phases++)
 		if (strstr(*phases, "quiet") || strstr(*phases, "storm"))
 			measure_noise(*phases);
+		else if (!strcmp(*phases, "long"))
+			watch_siblings();
 		else
 			time_phase(*phases);
 	emulator(SET_QUANTUM, COARSE);

@@ -3,7 +3,7 @@
 mod profile;
 mod report;
 
-use crate::build::Builder;
+use crate::build::{Builder, Manager};
 use crate::machine::devices::Devices;
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::{self, Accelerator, Machine};
@@ -12,8 +12,8 @@ use crate::support::progress::Step;
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use fs_err as fs;
-use serde::Serialize;
-use std::collections::BTreeMap;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::Duration;
@@ -25,7 +25,7 @@ const WORDS: &str = "nosmt nokaslr norandmaps cryptomgr.notests tsc=reliable tsc
 
 pub const MOST_RANKS: u32 = 64;
 
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize, Serialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Setup {
     /// Debian's kernel, with pinned ranks
@@ -46,6 +46,8 @@ pub enum Part {
     Stencil,
     /// System calls, writes, page faults and unmaps of all ranks at once
     Phases,
+    /// Only the last of the phases: the first touch of huge pages
+    Huge,
     /// A job of 20 s that reads, computes, writes a checkpoint and computes again
     Checkpoints,
     /// Steps of 100 µs with a barrier after each, quiet and under the storm
@@ -78,13 +80,16 @@ pub struct Arguments {
     systems: Vec<Setup>,
     #[arg(long, value_delimiter = ',', default_value = "stencil,phases,noise")]
     parts: Vec<Part>,
+    /// Measure nothing, and make one report of the scale.json of several runs. A later file's figure replaces an earlier one's
+    #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["ranks", "systems", "parts"])]
+    merge: Vec<PathBuf>,
     /// Directory for scale.json and scale.svg [default: out/scale-DATE]
     #[arg(long)]
     out: Option<PathBuf>,
 }
 
 /// The results of one system with one number of ranks.
-#[derive(Serialize)]
+#[derive(Deserialize, Serialize)]
 pub struct Measured {
     pub system: Setup,
     pub ranks: u32,
@@ -149,7 +154,7 @@ pub fn measure(builder: &Builder, ranks: u32, systems: &[Setup], work: &Work) ->
     let job = Job {
         machine: &machine,
         system: qemu::System::Vendor { kernel: &builder.vendor()?, arguments: &tuned.unwrap_or_default() },
-        image: &builder.vendor_image_with(&work.packages)?,
+        image: &builder.with_manager(Manager::Absent).vendor_image_with(&work.packages)?,
         keep_image: false,
         files: &files,
         words: WORDS,
@@ -172,6 +177,7 @@ pub fn measure(builder: &Builder, ranks: u32, systems: &[Setup], work: &Work) ->
         let symbols = fs::read_to_string(outcome.results().join(format!("{name}.symbols")))?;
         let answers = text.lines().filter_map(|line| line.strip_prefix("answer: "));
         let answer = answers.map(str::to_owned).reduce(|all, next| format!("{all}; {next}"));
+        ensure!(answer.is_some() || !work.parts.contains(&Part::Stencil), "{name}: the stencil has printed no answer");
         let mut figures = figures(&text);
         for (number, program) in work.programs.iter().enumerate() {
             let ms = figures.remove(&format!("program-{number}")).with_context(|| format!("{program} has no time"))?;
@@ -184,7 +190,15 @@ pub fn measure(builder: &Builder, ranks: u32, systems: &[Setup], work: &Work) ->
 }
 
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
+    let runs = options.merge.iter().map(|file| fwq::stored::SCALE.read(file)).collect::<Result<Vec<_>, _>>()?;
     let out = output_folder(builder.tree(), options.out.as_deref(), "scale")?;
+    if !runs.is_empty() {
+        let all = merge(runs);
+        all.chunk_by(|a, b| a.ranks == b.ranks).for_each(|systems| println!("{}", report::table(systems)));
+        save(&all, &out)?;
+        println!("{}", out.display());
+        return Ok(ExitCode::SUCCESS);
+    }
     let parts = Part::value_variants().iter().copied().filter(|part| options.parts.contains(part)).collect();
     measure_all(builder, &options.ranks, &options.systems, &Work { parts, ..Work::default() }, &out)
 }
@@ -201,18 +215,52 @@ pub fn measure_all(builder: &Builder, sizes: &[u32], systems: &[Setup], work: &W
         }
         all[first..].sort_by_key(|one| one.system as u8);
         println!("{}", report::table(&all[first..]));
-        fwq::stored::SCALE.write_list(&out.join("scale.json"), &all)?;
-        ensure!(all.iter().all(|one| one.answer == all[0].answer), "the answers differ: see {}", out.display());
-        if work.parts.contains(&Part::Noise) {
-            report::plot(&all, &out.join("scale.svg")).context("cannot draw the plot")?;
-        }
+        save(&all, out)?;
     }
     println!("{}", out.display());
     Ok(ExitCode::SUCCESS)
 }
 
+/// One entry for each number of ranks and each system, in that order.
+fn merge(runs: Vec<Vec<Measured>>) -> Vec<Measured> {
+    let mut all: BTreeMap<_, Measured> = BTreeMap::new();
+    for mut later in runs.into_iter().flatten() {
+        let key = (later.ranks, later.system as u8);
+        if let Some(earlier) = all.remove(&key) {
+            later.figures = earlier.figures.into_iter().chain(later.figures).collect();
+            if later.answer.is_none() {
+                (later.answer, later.profile) = (earlier.answer, earlier.profile);
+            }
+        }
+        all.insert(key, later);
+    }
+    all.into_values().collect()
+}
+
+fn save(all: &[Measured], out: &Path) -> Result<()> {
+    fwq::stored::SCALE.write_list(&out.join("scale.json"), all)?;
+    let answers: BTreeSet<_> = all.iter().filter_map(|one| one.answer.as_ref()).collect();
+    ensure!(answers.len() <= 1, "the answers differ: see {}", out.display());
+    if all.iter().any(|one| one.figures.contains_key("quiet-slowdown")) {
+        report::plot(all, &out.join("scale.svg")).context("cannot draw the plot")?;
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
+    use super::{Measured, Setup};
+
+    #[test]
+    fn merged_runs_keep_all_figures_and_the_later_value_of_each() {
+        let run = |ranks, text| {
+            vec![Measured { system: Setup::Linux, ranks, figures: super::figures(text), profile: vec![], answer: None }]
+        };
+        let all = super::merge(vec![run(8, "whole 1\nhuge 2"), run(2, "whole 3"), run(8, "huge 4")]);
+        let found = Vec::from_iter(all.into_iter().map(|one| (one.ranks, one.figures)));
+        assert_eq!(found, [(2, super::figures("whole 3")), (8, super::figures("whole 1\nhuge 4"))]);
+    }
+
     #[test]
     fn the_slowest_rank_counts_and_other_output_does_not() {
         let figures = super::figures("step 0.5\n64^3 points, 20 steps\nanswer: 123\nstep 0.75\nstep 0.25\n");

@@ -6,7 +6,7 @@ use plotters::prelude::*;
 use std::path::Path;
 
 /// Each figure's name and title. Those in milliseconds get a ratio.
-const ROWS: [(&str, &str); 19] = [
+const ROWS: [(&str, &str); 20] = [
     ("whole", "stencil, whole, ms"),
     ("from-init", "stencil, from MPI_Init on, ms"),
     ("step", "stencil, a later step, ms"),
@@ -20,6 +20,7 @@ const ROWS: [(&str, &str); 19] = [
     ("checkpoints-on-linux", "its processor time on Linux, %"),
     ("quiet-stolen", "quiet: stolen per million"),
     ("quiet-sibling", "quiet: on the sibling per million"),
+    ("long-sibling", "quiet: the same in the next 10 s"),
     ("quiet-slowdown", "quiet: slowdown, %"),
     ("quiet-pessimistic-slowdown", "quiet: the same, pessimistic"),
     ("storm-stolen", "storm: stolen per million"),
