@@ -22,6 +22,8 @@ static const struct {
 	{ "x64_sys_call", { "pt_regs", INTEGER } },
 	{ "get_futex_key", { POINTER, INTEGER, "futex_key" } },
 	{ "select_task_rq_fair", { "task_struct", INTEGER, INTEGER } },
+	{ "sched_balance_newidle", { "rq", "rq_flags" } },
+	{ "newidle_balance", { "rq", "rq_flags" } },
 	{ "show_stat", { "seq_file", POINTER } },
 	{ "try_to_unmap_one", { "folio", "vm_area_struct", INTEGER, POINTER } },
 	{ "try_to_migrate_one", { "folio", "vm_area_struct", INTEGER, POINTER } },

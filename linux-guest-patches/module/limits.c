@@ -7,22 +7,31 @@
 #include <linux/kernfs.h>
 #include <linux/sched/signal.h>
 #include <linux/seq_file.h>
+#include <linux/slab.h>
 #include "decouple.h"
 
-/* Guards the two buffers below. */
-static DEFINE_MUTEX(reading);
-/* Long enough for the list of every other CPU. */
-static char text[5 * MK_MAX_CORES];
-static struct cpumask listed;
+/* All ranks of a job read their limits at the same time, so each has buffers of its own. */
+struct reader {
+	/* Long enough for the list of every other CPU. */
+	char text[5 * MK_MAX_CORES];
+	struct cpumask listed;
+};
+
+static struct reader *new_reader(void)
+{
+	/* __GFP_NOFAIL is allowed for two pages. */
+	BUILD_BUG_ON(sizeof(struct reader) > 2 * PAGE_SIZE);
+	return kzalloc(sizeof(struct reader), GFP_KERNEL | __GFP_NOFAIL);
+}
 
 /*
- * Reads a file of a controller into `text`. The controllers' structures are private, but the
+ * Reads a file of a controller into r->text. The controllers' structures are private, but the
  * contents of their files are stable. Returns false if the group has no such file.
  */
-static bool read_file(struct cgroup_subsys_state *css, const char *name)
+static bool read_file(struct reader *r, struct cgroup_subsys_state *css, const char *name)
 {
 	struct kernfs_open_file file = { .kn = kernfs_find_and_get(css->cgroup->kn, name) };
-	struct seq_file out = { .buf = text, .size = sizeof(text) - 1, .private = &file };
+	struct seq_file out = { .buf = r->text, .size = sizeof(r->text) - 1, .private = &file };
 	struct cftype *type;
 
 	if (!file.kn)
@@ -41,13 +50,14 @@ static bool read_file(struct cgroup_subsys_state *css, const char *name)
 	}
 	rcu_read_unlock();
 	kernfs_put(file.kn);
-	text[out.count] = 0;
+	r->text[out.count] = 0;
 	return out.count;
 }
 
-static bool read_list(struct cgroup_subsys_state *css, const char *name)
+static bool read_list(struct reader *r, struct cgroup_subsys_state *css, const char *name)
 {
-	return read_file(css, name) && !cpulist_parse(text, &listed) && !cpumask_empty(&listed);
+	return read_file(r, css, name) && !cpulist_parse(r->text, &r->listed) &&
+	       !cpumask_empty(&r->listed);
 }
 
 /**
@@ -58,20 +68,20 @@ static bool read_list(struct cgroup_subsys_state *css, const char *name)
 void decouple_read_cpuset(struct cgroup_subsys_state *own, struct cpumask *cpus)
 {
 	struct cgroup_subsys_state *css;
+	struct reader *r = new_reader();
 
 	cpumask_copy(cpus, cpu_possible_mask);
-	mutex_lock(&reading);
 	/* A group that asks only for CPUs which its parent lacks gets those of the parent. */
 	for (css = own; css->parent; css = css->parent)
-		if (read_list(css, "cpuset.cpus") && !cpumask_and(cpus, cpus, &listed))
-			cpumask_copy(cpus, &listed);
+		if (read_list(r, css, "cpuset.cpus") && !cpumask_and(cpus, cpus, &r->listed))
+			cpumask_copy(cpus, &r->listed);
 	/* Partitions of other groups have the online CPUs that are not effective here. */
-	if (read_list(own, "cpuset.cpus.effective")) {
-		cpumask_andnot(&listed, cpu_active_mask, &listed);
-		cpumask_andnot(&listed, &listed, &decouple_absent);
-		cpumask_andnot(cpus, cpus, &listed);
+	if (read_list(r, own, "cpuset.cpus.effective")) {
+		cpumask_andnot(&r->listed, cpu_active_mask, &r->listed);
+		cpumask_andnot(&r->listed, &r->listed, &decouple_absent);
+		cpumask_andnot(cpus, cpus, &r->listed);
 	}
-	mutex_unlock(&reading);
+	kfree(r);
 }
 
 void decouple_cpuset_of(struct task_struct *task, struct cpumask *cpus)
@@ -98,14 +108,14 @@ void decouple_allowed_cores(struct task_struct *task, struct cpumask *allowed)
 }
 
 /* The whole CPUs that the quota of a group pays for, in either version of cgroups. */
-static u64 paid_cpus(struct cgroup_subsys_state *css)
+static u64 paid_cpus(struct reader *r, struct cgroup_subsys_state *css)
 {
 	u64 quota, period;
 
-	if (read_file(css, "cpu.max"))
-		return sscanf(text, "%llu %llu", &quota, &period) == 2 ? quota / period : U64_MAX;
-	if (read_file(css, "cpu.cfs_quota_us") && !kstrtou64(text, 10, &quota) &&
-	    read_file(css, "cpu.cfs_period_us") && !kstrtou64(text, 10, &period))
+	if (read_file(r, css, "cpu.max"))
+		return sscanf(r->text, "%llu %llu", &quota, &period) == 2 ? quota / period : U64_MAX;
+	if (read_file(r, css, "cpu.cfs_quota_us") && !kstrtou64(r->text, 10, &quota) &&
+	    read_file(r, css, "cpu.cfs_period_us") && !kstrtou64(r->text, 10, &period))
 		return quota / period;
 	return U64_MAX;
 }
@@ -125,14 +135,14 @@ static bool is_in_cell(struct task_struct *task)
 static int check_quota(struct task_struct *task)
 {
 	struct cgroup_subsys_state *own = task_get_css(task, cpu_cgrp_id), *css;
+	struct reader *r = new_reader();
 	u64 paid = U64_MAX;
 	cpumask_var_t cpus;
 	int err;
 
-	mutex_lock(&reading);
 	for (css = own; css->parent; css = css->parent)
-		paid = min(paid, paid_cpus(css));
-	mutex_unlock(&reading);
+		paid = min(paid, paid_cpus(r, css));
+	kfree(r);
 	css_put(own);
 	if (paid == U64_MAX || is_in_cell(task))
 		return 0;

@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * Keeps Linux's work off the siblings of decoupled threads. The scheduler takes such a CPU for an
- * idle core, and would prefer it for each task that wakes. No affinity changes, so the load
- * balancer still uses these CPUs if tasks queue on all others.
+ * idle core, and would prefer it for each task that wakes. No affinity changes, so the periodic
+ * load balancer still uses these CPUs if tasks queue on all others.
  */
 #include <linux/sched/isolation.h>
 #include "decouple.h"
 #include "wrapper.h"
 
 typedef int cpu_choice(struct task_struct *task, int previous, int flags);
+typedef int task_search(void *run_queue, void *flags);
 
 DEFINE_WRAPPER(choose_cpu, cpu_choice, "select_task_rq_fair");
+DEFINE_WRAPPER(pull_tasks, task_search, NULL);
 DEFINE_STATIC_CALL_NULL(hidden_idle_cpu, idle_cpu);
 
 /* For each CPU of Linux, the thread on its sibling. The pointers are only compared. */
@@ -54,6 +56,17 @@ static int choose_cpu(struct task_struct *task, int previous, int flags)
 	return neighbour && neighbour != task ? choose_spare(task, cpu) : cpu;
 }
 
+/*
+ * Before a CPU goes idle it searches the queues of all others for a task. A sibling would do so
+ * after each call of its thread. Returns the number of tasks that were pulled.
+ */
+static int pull_tasks(void *run_queue, void *flags)
+{
+	if (READ_ONCE(neighbours[smp_processor_id()]))
+		return 0;
+	return call_wrapped(pull_tasks)(run_queue, flags);
+}
+
 void decouple_steer_wakes(void)
 {
 	const char *loss = "Linux's tasks prefer the siblings of decoupled threads";
@@ -63,4 +76,8 @@ void decouple_steer_wakes(void)
 	find_hidden(idle_cpu, loss);
 	if (has_hidden(idle_cpu))
 		wrap(choose_cpu, loss);
+	wrapper_pull_tasks.never_sleeps = true;
+	wrapper_pull_tasks.probe.symbol_name =
+		decouple_either("sched_balance_newidle", "newidle_balance");
+	wrap(pull_tasks, "siblings take over waiting tasks whenever they go idle");
 }
