@@ -36,6 +36,13 @@ static void use(void)
 		(void)memory[i];
 }
 
+/* An idle CPU may keep its translations for ever. Linux drops all of them for a large unmap. */
+static void flush_tlb(void)
+{
+	munmap(mmap(NULL, 1 << 20, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0),
+	       1 << 20);
+}
+
 int main(void)
 {
 	int marks = open("/proc/self/clear_refs", O_WRONLY), round;
@@ -45,6 +52,8 @@ int main(void)
 		EXPECT(write(marks, "1", 1) == 1, "clear_refs: %s", strerror(errno));
 		/* Cached translations set no marks: wait until the processor loads them again. */
 		for (int i = 0; i < 500 && referenced() < (long)(SIZE / 2048); i++) {
+			if (i % 100 == 99)
+				flush_tlb();
 			use();
 			usleep(1000);
 		}
