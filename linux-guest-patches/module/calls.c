@@ -64,6 +64,16 @@ static bool has_compute_cores_only(const struct cpumask *cpus)
 	return true;
 }
 
+static bool has_compute_core(const struct cpumask *cpus)
+{
+	unsigned int cpu;
+
+	for_each_cpu_and(cpu, cpus, cpu_present_mask)
+		if (!READ_ONCE(decouple_cores[cpu].service))
+			return true;
+	return false;
+}
+
 /*
  * As in boot mode, a decoupled thread has only its own core, unless it has since asked for compute
  * cores only. Another thread has its binding if all of that is absent. False: Linux's mask is right.
@@ -110,10 +120,7 @@ static long bind(struct task_struct *task, const struct pt_regs *regs, bool refu
 	cpumask_var_t cpus;
 	long err = -EFAULT;
 
-	/*
-	 * The sibling layout takes no CPU later, and looks like a machine without SMT. So Linux's
-	 * answer holds. hwloc tries each offline CPU, in each rank.
-	 */
+	/* The sibling layout takes no CPU later, and looks like a machine without SMT. */
 	if (decouple_on_siblings) {
 		if (!refused)
 			decouple_forget_binding(task);
@@ -125,8 +132,10 @@ static long bind(struct task_struct *task, const struct pt_regs *regs, bool refu
 		return 0;
 	if (!zalloc_cpumask_var(&cpus, GFP_KERNEL))
 		return -ENOMEM;
+	/* hwloc tries each offline CPU in each rank, so such a refusal must take no lock. */
 	if (!copy_from_user(cpus, (void __user *)regs->dx, size))
-		err = decouple_bind(task, cpus, refused);
+		err = refused && !has_compute_core(cpus) ? -EINVAL :
+							   decouple_bind(task, cpus, refused);
 	free_cpumask_var(cpus);
 	seat = decouple_seat_of(task);
 	if (!err && seat)
