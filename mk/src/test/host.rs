@@ -201,6 +201,15 @@ mod tests {
     }
 
     #[test]
+    fn each_long_test_exists() {
+        for name in LONG {
+            let sources = concat!(env!("CARGO_MANIFEST_DIR"), "/../gossip-mgr");
+            let found = Command::new("grep").args(["-rqw", "--include=*.rs", name, sources]).status().unwrap();
+            assert!(found.success(), "no test is called {name}");
+        }
+    }
+
+    #[test]
     fn tests_that_stand_still_are_ended_and_named() {
         let slow = "test a::waits has been running for over 60 seconds";
         let mut command = Command::new("sh");
