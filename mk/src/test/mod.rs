@@ -234,7 +234,9 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         let builder = &builder.with_manager(Manager::Unoptimised);
         return ahead::build_during(builder, || run_suites(builder, options));
     }
-    let manager = if options.suite == Some(Suite::Module) { Manager::Unoptimised } else { Manager::Optimised };
+    // These suites share the default tier's image.
+    let is_shared = matches!(options.suite, Some(Suite::Module | Suite::Basic));
+    let manager = if is_shared { Manager::Unoptimised } else { Manager::Optimised };
     run_suites(&builder.with_manager(manager), options)
 }
 
