@@ -52,8 +52,8 @@ java() {
 	soon has_java_thread $!
 }
 
-# The line of a CPU in each tool has at least half of the time as busy.
-in_top() { top -b -1 -n 2 -d 2 | grep -oE "Cpu$1 *: *[0-9]+" | tail -n 1 | awk -F : '{ print } END { exit $2 < 50 }'; }
+# The line of a CPU in each tool has at least half of the time as busy. A narrow top omits every second CPU.
+in_top() { top -b -w 200 -1 -n 2 -d 2 | grep -oE "Cpu$1 *: *[0-9]+" | tail -n 1 | awk -F : '{ print } END { exit $2 < 50 }'; }
 
 user_seconds() {
 	{ printf 'GET /metrics HTTP/1.0\r\n\r\n' >&0 && grep "^node_cpu_seconds_total{cpu=.$1.,mode=.user"; } <>/dev/tcp/127.0.0.1/9100
