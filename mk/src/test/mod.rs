@@ -142,7 +142,7 @@ pub struct Arguments {
     /// With module: random changes of cells
     #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     changes: u64,
-    /// With module: all of it under the guard
+    /// With module and site: all of it under the guard
     #[arg(long)]
     guarded: bool,
     /// With module: all of it with page table isolation
@@ -235,7 +235,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         return ahead::build_during(builder, || run_suites(builder, options));
     }
     // These suites share the default tier's image.
-    let is_shared = matches!(options.suite, Some(Suite::Module | Suite::Basic));
+    let is_shared = matches!(options.suite, Some(Suite::Module | Suite::Basic | Suite::Input));
     let manager = if is_shared { Manager::Unoptimised } else { Manager::Optimised };
     run_suites(&builder.with_manager(manager), options)
 }
