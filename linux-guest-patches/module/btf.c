@@ -24,6 +24,7 @@ static const struct {
 	{ "select_task_rq_fair", { "task_struct", INTEGER, INTEGER } },
 	{ "sched_balance_newidle", { "rq", "rq_flags" } },
 	{ "newidle_balance", { "rq", "rq_flags" } },
+	{ "sched_balance_rq", { INTEGER, "rq", "sched_domain", INTEGER, POINTER } },
 	{ "show_stat", { "seq_file", POINTER } },
 	{ "try_to_unmap_one", { "folio", "vm_area_struct", INTEGER, POINTER } },
 	{ "try_to_migrate_one", { "folio", "vm_area_struct", INTEGER, POINTER } },

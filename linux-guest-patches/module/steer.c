@@ -4,15 +4,18 @@
  * idle core, and would prefer it for each task that wakes. No affinity changes, so the periodic
  * load balancer still uses these CPUs if tasks queue on all others.
  */
+#include <linux/sched/idle.h>
 #include <linux/sched/isolation.h>
 #include "decouple.h"
 #include "wrapper.h"
 
 typedef int cpu_choice(struct task_struct *task, int previous, int flags);
 typedef int task_search(void *run_queue, void *flags);
+typedef int domain_search(int cpu, void *run_queue, void *domain, int occasion, int *go_on);
 
 DEFINE_WRAPPER(choose_cpu, cpu_choice, "select_task_rq_fair");
 DEFINE_WRAPPER(pull_tasks, task_search, NULL);
+DEFINE_WRAPPER(pull_from_domain, domain_search, "sched_balance_rq");
 DEFINE_STATIC_CALL_NULL(hidden_idle_cpu, idle_cpu);
 
 /* For each CPU of Linux, the thread on its sibling. The pointers are only compared. */
@@ -67,6 +70,28 @@ static int pull_tasks(void *run_queue, void *flags)
 	return call_wrapped(pull_tasks)(run_queue, flags);
 }
 
+/* One step of that search, for kernels whose compiler has inlined the whole, as in Debian's 7.3. */
+static int pull_from_domain(int cpu, void *run_queue, void *domain, int occasion, int *go_on)
+{
+	if (occasion == CPU_NEWLY_IDLE && READ_ONCE(neighbours[cpu]))
+		return 0;
+	return call_wrapped(pull_from_domain)(cpu, run_queue, domain, occasion, go_on);
+}
+
+static void prevent_pulls(void)
+{
+	const char *loss = "siblings take over waiting tasks whenever they go idle";
+	const char *search = decouple_either("sched_balance_newidle", "newidle_balance");
+
+	wrapper_pull_tasks.probe.symbol_name = search;
+	wrapper_pull_tasks.never_sleeps = true;
+	wrapper_pull_from_domain.never_sleeps = true;
+	if (decouple_address_of(search, NULL))
+		wrap(pull_tasks, loss);
+	else
+		wrap(pull_from_domain, loss);
+}
+
 void decouple_steer_wakes(void)
 {
 	const char *loss = "Linux's tasks prefer the siblings of decoupled threads";
@@ -76,8 +101,5 @@ void decouple_steer_wakes(void)
 	find_hidden(idle_cpu, loss);
 	if (has_hidden(idle_cpu))
 		wrap(choose_cpu, loss);
-	wrapper_pull_tasks.never_sleeps = true;
-	wrapper_pull_tasks.probe.symbol_name =
-		decouple_either("sched_balance_newidle", "newidle_balance");
-	wrap(pull_tasks, "siblings take over waiting tasks whenever they go idle");
+	prevent_pulls();
 }

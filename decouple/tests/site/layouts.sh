@@ -32,6 +32,27 @@ cpus = [time.sleep(0.02) or ctypes.CDLL(None).sched_getcpu() for _ in range(50)]
 assert cpus.count(4) > 25, cpus'
 }
 
+# How often a CPU has searched the other queues on its way to idle. Version 17 of the file has more columns.
+searches() {
+	awk -v cpu="cpu$1" '/^version/ { column = $2 < 17 ? 19 : 26 } /^cpu/ { here = $1 == cpu }
+		here && /^domain/ { sum += $column } END { print sum }' /proc/schedstat
+}
+
+has_searched() { (($(searches "$1") >= $2)); }
+
+# CPU 0 has a queue, and the CPUs 2 and 4 go idle equally often.
+sibling_pulls_nothing() {
+	local before features=/sys/kernel/debug/sched/features
+	spin 3 && sysctl kernel.sched_schedstats=1 || return
+	# Newer kernels seldom repeat a search that has found nothing.
+	! grep -qw NI_RANDOM $features || echo NO_NI_RANDOM >$features
+	for cpu in 2 4; do
+		taskset -c 0 sh -c 'while :; do :; done' &
+		taskset -c $cpu bash -c 'while read -rt 0.05 || :; do :; done' <> <(:) &
+	done
+	before=$(searches 2) && soon has_searched 4 $(($(searches 4) + 20)) && [ "$(searches 2)" = "$before" ]
+}
+
 stays_offline() { spin 3 && ! echo 1 >$cpus/cpu3/online && has_thread 3; }
 
 shared_binding() {
@@ -65,6 +86,7 @@ check "siblings: a cpuset has its CPUs' siblings" limited cpuset.cpus 6 gets 7 d
 check 'siblings: a program sees the CPU and the affinity that it had' sees_own_cpu
 check 'siblings: the context sleeps, and its CPU looks busy' context_sleeps
 check "siblings: a daemon wakes elsewhere, if there is room" daemon_leaves
+check 'siblings: a CPU that goes idle beside a thread pulls no task' sibling_pulls_nothing
 check 'siblings: as without SMT, an offline CPU is no affinity' is_refused 'Invalid argument' taskset -c 3 true
 check 'siblings: a CPU with a thread does not come online' stays_offline
 check 'siblings: of two ranks on one core none is lost' shared_binding
