@@ -1,4 +1,5 @@
-//! The module under each series of Debian's kernels: it compiles, finds all its functions, and runs a thread.
+//! The module under each series of Debian's kernels: it compiles, finds all its functions, and runs a thread in
+//! both layouts.
 
 use super::busybox::BusyBox;
 use super::modes;
@@ -33,7 +34,8 @@ fn boot(builder: &Builder, title: &str, tally: &mut Tally) -> Result<()> {
     let (root, folder) = (builder.tree().root(), tempfile::tempdir()?);
     let test = modes::compile(root, &root.join("linux-guest-patches/tests/module/flush-test.c"), folder.path())?;
     let system = BusyBox::new(builder, "kernels.sh", &[("flush-test", test)])?;
-    system.read(&system.boot(Command::new("qemu-system-x86_64"), &[], "cryptomgr.notests")?, title, tally)
+    let with_smt = ["-smp", "4,sockets=2,threads=2"];
+    system.read(&system.boot(Command::new("qemu-system-x86_64"), &with_smt, "cryptomgr.notests")?, title, tally)
 }
 
 /// The module may import such a symbol only if its Makefile asks each kernel for it.
