@@ -3,8 +3,8 @@
 #
 #   make -C /lib/modules/VERSION/build M=$PWD modules
 #
-# The files that the port has, too, are links to the port's. `mk build module` copies this folder,
-# and adds microkernel.bin and include/mk_abi.h.
+# `mk build module` copies this folder and ../common into one, and adds microkernel.bin and
+# include/mk_abi.h.
 
 obj-m := decouple.o
 decouple-y := main.o core.o ioctl.o sysfs.o seat.o thread.o run.o answer.o account.o flush.o keep.o \
