@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Works around a race in QEMU that Linux meets when it patches its code, as it does in the storm.
+ * Works around two races in QEMU. Linux meets the first when it patches its code, as it does in the
+ * storm. For the second see repeat_lost_eoi().
  *
  * Linux patches code by way of a breakpoint. QEMU drops its translations before it stores a byte,
  * so another core can translate the old byte in between. That core then meets a breakpoint that
@@ -10,6 +11,7 @@
 #include <linux/kdebug.h>
 #include <linux/module.h>
 #include <linux/objtool.h>
+#include <asm/apic.h>
 #include <asm/desc.h>
 #include <asm/nospec-branch.h>
 #include <asm/processor.h>
@@ -81,6 +83,25 @@ static int on_death(struct notifier_block *block, unsigned long cause, void *dat
 
 static struct notifier_block notifier = { .notifier_call = on_death };
 
+/*
+ * While Linux sizes the BARs of PCI devices, QEMU 7.2 can route another core's write to its APIC by
+ * a stale memory map. If that write was an EOI, the core gets no more interrupts from its timer or
+ * from devices, and the boot hangs soon after the initramfs.
+ *
+ * Linux sends each EOI before it enables interrupts, so no vector should be in service here. Tacet's
+ * module is loaded later: this function cannot hide one of its faults.
+ */
+static void repeat_lost_eoi(void *unused)
+{
+	unsigned int word;
+
+	for (word = 0; word < NR_VECTORS / 32; word++)
+		while (apic->read(APIC_ISR + word * 0x10)) {
+			apic->write(APIC_EOI, APIC_EOI_ACK);
+			pr_err("stale: QEMU has lost an EOI on CPU %d\n", smp_processor_id());
+		}
+}
+
 /* True if QEMU translates this machine's code: the hypervisor's name is then "TCGTCGTCGTCG". */
 static bool is_translated(void)
 {
@@ -96,6 +117,7 @@ static int __init stale_init(void)
 
 	if (!is_translated())
 		return 0;
+	on_each_cpu(repeat_lost_eoi, NULL, true);
 	/* With page table isolation a program's breakpoint would not find the handler. */
 	if (boot_cpu_has(X86_FEATURE_PTI))
 		return register_die_notifier(&notifier);
@@ -109,5 +131,5 @@ static int __init stale_init(void)
 }
 module_init(stale_init);
 
-MODULE_DESCRIPTION("Repeats instructions of which QEMU has executed a stale copy");
+MODULE_DESCRIPTION("Works around QEMU's stale translations and memory maps");
 MODULE_LICENSE("GPL");

@@ -22,6 +22,7 @@ const INIT: &str = "\
 /bin/busybox --install -s /bin
 mount -t devtmpfs none /dev; mount -t proc none /proc; mount -t sysfs none /sys
 echo BEGIN
+[ ! -e deaf.ko ] || insmod deaf.ko
 insmod stale.ko && sh SCRIPT \"$@\"
 echo END
 poweroff -f

@@ -9,6 +9,8 @@ use anyhow::{Result, ensure};
 use fs_err as fs;
 use std::process::Command;
 
+const LOST_EOI: &str = "kernels, after QEMU has lost an EOI";
+
 /// Tests the kernel `only`, or else those of Debian whose title contains `filter`.
 pub fn run(builder: &Builder, only: Option<Series>, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let wants = |title: &str| filter.is_none_or(|filter| title.contains(filter));
@@ -19,6 +21,9 @@ pub fn run(builder: &Builder, only: Option<Series>, filter: Option<&str>, tally:
             tally.record(&title, check_imports(builder, suite));
         }
         kernels.extend(debian_kernels::fetch(builder.cache(), suite)?);
+    }
+    if only.is_none() && wants(LOST_EOI) {
+        lose_eoi(builder, tally)?;
     }
     for series in kernels {
         let title = format!("kernels, Linux {}", series.number());
@@ -36,6 +41,13 @@ fn boot(builder: &Builder, title: &str, tally: &mut Tally) -> Result<()> {
     let system = BusyBox::new(builder, "kernels.sh", &[("flush-test", test)])?;
     let with_smt = ["-smp", "4,sockets=2,threads=2"];
     system.read(&system.boot(Command::new("qemu-system-x86_64"), &with_smt, "cryptomgr.notests")?, title, tally)
+}
+
+fn lose_eoi(builder: &Builder, tally: &mut Tally) -> Result<()> {
+    let system = BusyBox::new(builder, "lost-eoi.sh", &[("deaf.ko", builder.test_modules()?.join("deaf.ko"))])?;
+    // Until the repair, no task and no grace period may depend on that CPU's timer.
+    let words = "cryptomgr.notests isolcpus=1 rcupdate.rcu_expedited=1";
+    system.read(&system.boot(Command::new("qemu-system-x86_64"), &[], words)?, LOST_EOI, tally)
 }
 
 /// The module may import such a symbol only if its Makefile asks each kernel for it.

@@ -67,7 +67,7 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     if !CHECKS.iter().any(|(name, _)| wanted(&title(name))) {
         return Ok(());
     }
-    let (vendor, image) = (builder.vendor()?, builder.vendor_image_with(&[])?);
+    let (vendor, image) = (builder.vendor_with_workaround()?, builder.vendor_image_with(&[])?);
     let job = Job {
         machine: &Machine::new(2, "1G"),
         system: System::Vendor { kernel: &vendor, arguments: "" },

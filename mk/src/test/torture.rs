@@ -79,7 +79,7 @@ sha256sum *.o lua luac liblua.a >/run/job/results/sums && ./lua -e 'print(6 * 7)
 
 fn compile(builder: &Builder, split: &Split) -> Result<()> {
     let (kernel, archive) = builder.tacet_archive()?;
-    let vendor = builder.vendor()?;
+    let vendor = builder.vendor_with_workaround()?;
     let image = builder.image()?;
     let files = [("job.sh".into(), COMPILE.into()), ("load.tar".into(), fs::read(builder.load(Load::Compiler)?)?)];
     let machine = Machine::new(split.cores, "2G");
