@@ -6,8 +6,12 @@ use fs_err as fs;
 use std::path::Path;
 use std::process::Command;
 
+/// The module that works around QEMU's bugs.
+pub const WORKAROUND: &str = "stale";
+
 /// Makes the initramfs from the `needed` modules in the folder `modules` of one Linux, their
-/// dependencies, and `more` files. The module files in `own` are loaded last.
+/// dependencies, and `more` files. The module files in `own` are loaded last, but the workaround for
+/// QEMU comes first: a driver can wait for a core that only the workaround wakes.
 /// `init` is the folder with the first program.
 pub fn make(modules: &Path, needed: &[&str], own: &[&Path], init: &Path, more: Vec<Entry>) -> Result<Vec<u8>> {
     let busybox = fs::read("/bin/busybox").context("package busybox-static")?;
@@ -41,7 +45,8 @@ pub fn make(modules: &Path, needed: &[&str], own: &[&Path], init: &Path, more: V
     }
     for file in own {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
-        names.push_str(&format!("{name}\n"));
+        let place = if file_stem(&name) == WORKAROUND { 0 } else { names.len() };
+        names.insert_str(place, &format!("{name}\n"));
         entries.push(Entry::file(&format!("modules/{name}"), 0o644, fs::read(file)?));
     }
     entries.push(Entry::file("modules.order", 0o644, names.into_bytes()));

@@ -59,11 +59,10 @@ fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
     let sources = sources(tree, cache)?;
     let init = tree.root().join("mk/image/initramfs");
     let workaround = workaround::file(&workaround::build(tree, cache, vendor)?);
-    let key = Key::new("module 5").text(&vendor.identity()).path(&sources)?.path(&workaround)?.path(&init)?;
+    let key = Key::new("module 6").text(&vendor.identity()).path(&sources)?.path(&workaround)?.path(&init)?;
     cache.stage("module", &key.finish(), |out| {
         let mut step = Step::begin(cache, "Tacet's module for Debian's kernel", 60)?;
         compile(&mut step, &sources, &[MODULE], vendor, out)?;
-        // Linux patches its code when the module starts, so the workaround comes first.
         let own = [workaround.as_path(), &out.join(FILE)];
         let initramfs = initramfs::make(&vendor.modules, NEEDED_MODULES, &own, &init, Vec::new())?;
         fs::write(out.join("initramfs"), initramfs)?;

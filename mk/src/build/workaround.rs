@@ -10,7 +10,7 @@ use anyhow::Result;
 use fs_err as fs;
 use std::path::{Path, PathBuf};
 
-const MODULE: &str = "stale";
+const MODULE: &str = initramfs::WORKAROUND;
 
 /// Builds it, or finds it built. The answer is `vendor` with another initramfs.
 pub fn build(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<Vendor> {
@@ -33,7 +33,7 @@ fn file_beside(initramfs: &Path) -> PathBuf {
 fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
     let (sources, init) =
         (tree.root().join("linux-guest-patches").join(MODULE), tree.root().join("mk/image/initramfs"));
-    let key = Key::new("workaround 1").text(&vendor.identity()).path(&sources)?.path(&init)?;
+    let key = Key::new("workaround 2").text(&vendor.identity()).path(&sources)?.path(&init)?;
     cache.stage("workaround", &key.finish(), |out| {
         let mut step = Step::begin(cache, "the workaround for QEMU", 10)?;
         kbuild::compile(&mut step, &sources, &[MODULE], vendor, out)?;
