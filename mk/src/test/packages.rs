@@ -51,6 +51,10 @@ const INSTALLATION: &[(&str, &str)] = &[
         "they have manual pages",
         "for deb in decouple_ gossip-mgr_ fwq_; do dpkg-deb -c $deb*.deb | grep man/man1/ || exit 1; done",
     ),
+    (
+        "they also take Debian 13's Open MPI",
+        "for deb in fwq_ gossip-mgr_; do dpkg-deb -f $deb*.deb Depends | grep libopenmpi40 || exit 1; done",
+    ),
     ("tacet report says how to enrol DKMS's key", "tacet report | grep '^signed: .*mokutil --import'"),
     (
         "tacet on is refused, and names a command that asks for the enrolment",
@@ -89,8 +93,9 @@ const USE: &[(&str, &str)] = &[
     ),
     ("mk knows its sources and that it is installed", "HOME=/tmp tacet doctor | grep '^ok .*tree'"),
     (
-        "removed, they leave nothing",
-        "dpkg --purge tacet decouple decouple-dkms fwq gossip-mgr && files >after && diff /root/before after",
+        "removed, they leave no file and no loaded module",
+        "tacet on && dpkg --purge tacet decouple decouple-dkms fwq gossip-mgr && [ ! -e /sys/module/decouple ] && \
+         files >after && diff /root/before after",
     ),
 ];
 
