@@ -24,6 +24,11 @@ ranks_run() {
 
 old_glibc_suffices() { grep -rahoE 'GLIBC_2\.[0-9]+' /root/unpacked | sort -V | tail -n 1 | grep -x GLIBC_2.34; }
 
+# ldconfig creates a link for each SONAME that is no file's name.
+has_all_links() {
+    before=$(ls /root/unpacked/lib) && ldconfig -n /root/unpacked/lib && [ "$(ls /root/unpacked/lib)" = "$before" ]
+}
+
 bad_prefixes() {
     mkdir -p /tmp/prefix/share && mount -t tmpfs -o ro none /tmp/prefix/share &&
         PREFIX=/tmp/prefix $installer 2>&1 | grep 'cannot write to /tmp/prefix/share' && [ ! -e /tmp/prefix/bin ] &&
@@ -46,8 +51,9 @@ removal() {
 }
 
 files >files-before
-echo 1..6
+echo 1..7
 check 'no program needs more than glibc 2.34' old_glibc_suffices
+check 'ldconfig adds no link that the removal would leave' has_all_links
 check 'a read-only or relative prefix is refused before anything is written' bad_prefixes
 check 'the installer offers the sources to DKMS, and says that DKMS is missing' installs
 check 'the unit switches compute cores on, with the options of /etc/default/tacet' unit_starts
