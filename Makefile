@@ -3,12 +3,13 @@ PREFIX ?= /usr/local
 export PREFIX DESTDIR
 
 built := out/tacet-$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
+left_out := $(if $(filter no,$(MODULE)),--no-module) $(if $(filter no,$(MANAGER)),--no-manager)
 
 .PHONY: all install uninstall deb rpm archive dist check clean
 .NOTPARALLEL:
 
 all $(built)/install:
-	./mk/mk --no-install package --format directory --output out $(if $(filter no,$(MODULE)),--no-module)
+	./mk/mk --no-install package --format directory --output out $(left_out)
 
 # Nothing is compiled after `make`, so root needs no Rust.
 install: $(built)/install
@@ -18,10 +19,10 @@ uninstall:
 	mk/package/install --remove
 
 deb:
-	./mk/mk package --no-boot-mode
+	./mk/mk package --no-boot-mode $(left_out)
 
 rpm archive:
-	./mk/mk --no-install package --format $@
+	./mk/mk --no-install package --format $@ $(left_out)
 
 dist:
 	mk/package/source out/packages/$(notdir $(built))

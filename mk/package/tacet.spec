@@ -1,4 +1,5 @@
 # `mk package --format rpm` has built everything, into a tree for each package.
+%bcond_without manager
 %global debug_package %{nil}
 %global _build_id_links none
 # Sites load their MPI as an environment module, which rpm does not know of.
@@ -63,6 +64,18 @@ done
 %post -n gossip-mgr -p /sbin/ldconfig
 %postun -n gossip-mgr -p /sbin/ldconfig
 
+%preun
+# Without this package no command could give the compute cores back. In a chroot they belong to the machine outside.
+[ "$1" = 0 ] || exit 0
+systemctl disable tacet.service || :
+[ /proc/1/root -ef / ] || exit 0
+systemctl stop tacet.service || :
+[ ! -e /sys/module/decouple/initstate ] || tacet off --force ||
+    echo "decouple: the module stays loaded until rmmod decouple, or a restart" >&2
+
+%preun -n gossip-mgr
+[ "$1" != 0 ] || systemctl disable --now gossip-mgr.service || :
+
 %posttrans dkms
 dkms install decouple/%{version} ||
     echo "The module is not built. With kernel-devel installed, run: dkms install decouple/%{version}" >&2
@@ -79,8 +92,10 @@ dkms remove decouple/%{version} --all || :
 %files -n fwq -f fwq.list
 %license LICENSE-APACHE LICENSE-MIT
 
+%if %{with manager}
 %files -n gossip-mgr -f gossip-mgr.list
 %license LICENSE-APACHE LICENSE-MIT
+%endif
 
 %changelog
 * Wed Dec 30 2026 The Tacet developers <tacet@localhost> - %{tacet_version}-1

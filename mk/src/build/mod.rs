@@ -147,7 +147,7 @@ impl<'a> Builder<'a> {
 
     /// The folder with those of the programs for which this machine has MPI, Slurm and so on.
     pub fn possible_tools(&self) -> Result<PathBuf> {
-        tools::build_possible(self.tree, &self.cache)
+        tools::build_possible(self.tree, &self.cache, self.manager)
     }
 
     /// The noise meter and the bare floor.

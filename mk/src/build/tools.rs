@@ -198,10 +198,10 @@ pub fn build(tree: &Tree, cache: &Cache, manager: Manager) -> Result<Tools> {
 }
 
 /// Builds the files for which this machine has the prerequisites, and names the others. Returns their folder.
-pub fn build_possible(tree: &Tree, cache: &Cache) -> Result<PathBuf> {
+pub fn build_possible(tree: &Tree, cache: &Cache, manager: Manager) -> Result<PathBuf> {
     let missing = OPTIONAL.iter().filter(|(prerequisite, files, _)| !prerequisite.allows(&files.join(", ")));
     let left_out: Vec<_> = missing.flat_map(|(_, files, crates)| [*files, *crates].concat()).collect();
-    Ok(compile(tree, cache, Manager::Optimised, &left_out)?.folder)
+    Ok(compile(tree, cache, manager, &left_out)?.folder)
 }
 
 fn compile(tree: &Tree, cache: &Cache, manager: Manager, left_out: &[&str]) -> Result<Tools> {

@@ -2,7 +2,7 @@
 
 mod portable;
 
-use crate::build::Builder;
+use crate::build::{Builder, Manager};
 use crate::support::cache::sorted_names;
 use crate::support::distribution::{BINUTILS, GCC, HELP2MAN, PATCHELF, RPMBUILD};
 use crate::support::progress::Step;
@@ -10,6 +10,9 @@ use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+/// The packages of every format. The last one is optional.
+const PACKAGES: [&str; 4] = ["decouple", "decouple-dkms", "fwq", "gossip-mgr"];
 
 /// Libraries that programs are linked with: the file's name has the release's number, and its
 /// SONAME the version of the interface.
@@ -73,6 +76,9 @@ pub struct Arguments {
     /// Leave the module out of a directory or an archive; Rust then needs no target for the microkernel
     #[arg(long)]
     no_module: bool,
+    /// Leave out gossip-mgr and its libraries, and so also boot mode; this saves a third of the time
+    #[arg(long)]
+    no_manager: bool,
 }
 
 /// The content of packages. Each step includes the ones before it.
@@ -89,7 +95,7 @@ impl Arguments {
     }
 
     pub fn has_boot_mode(&self) -> bool {
-        self.is_for_debian() && !self.no_boot_mode
+        self.is_for_debian() && !self.no_boot_mode && !self.no_manager
     }
 }
 
@@ -101,6 +107,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<()> {
         _ if options.has_boot_mode() => Extent::BootMode,
         _ => Extent::Module,
     };
+    let builder = &builder.with_manager(Manager::if_needed(!options.no_manager));
     for path in build_as(builder, options.format, extent, &options.output)? {
         println!("{}", path.display());
     }
@@ -127,6 +134,8 @@ pub fn build_as(builder: &Builder, format: Format, extent: Extent, output: &Path
     let work = tempfile::tempdir_in(builder.cache().work("package")?)?;
     let (root, sources) = (builder.tree().root(), work.path().join("tacet"));
     fill(builder, &sources)?;
+    let has_manager = sources.join("tools/gossip-mgr").exists();
+    let names = if has_manager { &PACKAGES[..] } else { &PACKAGES[..3] };
     if extent >= Extent::Module {
         add_module(builder, &sources)?;
     }
@@ -145,16 +154,19 @@ pub fn build_as(builder: &Builder, format: Format, extent: Extent, output: &Path
         Format::Deb => {
             let mut command = Command::new("dpkg-buildpackage");
             command.args(["--build=binary", "--no-sign"]).current_dir(&sources).env("LC_ALL", "C.UTF-8");
-            command.args((extent < Extent::BootMode).then_some("--build-profiles=pkg.tacet.no-boot-mode"));
+            if extent < Extent::BootMode {
+                let more = if has_manager { "" } else { ",pkg.tacet.no-manager" };
+                command.arg(format!("--build-profiles=pkg.tacet.no-boot-mode{more}"));
+            }
             step.run(&mut command, "dpkg-buildpackage")?;
             written(".deb")?
         }
         Format::Rpm => {
-            portable::rpms(&mut step, root, &sources, work.path())?;
+            portable::rpms(&mut step, root, &sources, names, work.path())?;
             written(".rpm")?
         }
-        Format::Directory => vec![portable::directory(root, &sources)?],
-        Format::Archive => vec![portable::archive(&mut step, root, &sources)?],
+        Format::Directory => vec![portable::directory(root, &sources, names)?],
+        Format::Archive => vec![portable::archive(&mut step, root, &sources, names)?],
     };
     let mut paths = Vec::new();
     for package in packages {

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-const PACKAGES: [&str; 4] = ["decouple", "decouple-dkms", "fwq", "gossip-mgr"];
 
 /// The name of the directory, also inside the archive.
 const NAME: &str = concat!("tacet-", env!("CARGO_PKG_VERSION"));
@@ -55,9 +54,9 @@ fn lay_out(files: &[Placed], prefix: &Path) -> Result<()> {
 }
 
 /// Moves the files of `sources` into a new directory there, with the installer of the checkout `root`.
-pub fn directory(root: &Path, sources: &Path) -> Result<PathBuf> {
+pub fn directory(root: &Path, sources: &Path, packages: &[&str]) -> Result<PathBuf> {
     let directory = sources.join(NAME);
-    for package in PACKAGES {
+    for package in packages {
         lay_out(&files(sources, package, "lib")?, &directory)?;
     }
     let licences = directory.join("share/doc/tacet");
@@ -79,8 +78,8 @@ pub fn remove_earlier(directory: &Path) -> Result<()> {
     Ok(())
 }
 
-pub fn archive(step: &mut Step, root: &Path, sources: &Path) -> Result<PathBuf> {
-    directory(root, sources)?;
+pub fn archive(step: &mut Step, root: &Path, sources: &Path, packages: &[&str]) -> Result<PathBuf> {
+    directory(root, sources, packages)?;
     let archive = sources.join(format!("{NAME}-x86_64.tar.gz"));
     let mut command = Command::new("tar");
     command.args(["--sort=name", "--owner=0", "--group=0", "--mode=go=rX", "-czf"]).arg(&archive).arg(NAME);
@@ -89,13 +88,16 @@ pub fn archive(step: &mut Step, root: &Path, sources: &Path) -> Result<PathBuf> 
 }
 
 /// Writes the RPMs into `output`.
-pub fn rpms(step: &mut Step, root: &Path, sources: &Path, output: &Path) -> Result<()> {
-    for package in PACKAGES {
+pub fn rpms(step: &mut Step, root: &Path, sources: &Path, packages: &[&str], output: &Path) -> Result<()> {
+    for package in packages {
         lay_out(&files(sources, package, "lib64")?, &sources.join("rpm").join(package).join("usr"))?;
     }
     let mut command = Command::new("rpmbuild");
     for (name, path) in [("_topdir", sources), ("_rpmdir", output), ("checkout", root)] {
         command.arg(format!("--define={name} {}", path.display()));
+    }
+    if !packages.contains(&"gossip-mgr") {
+        command.args(["--without", "manager"]);
     }
     command.arg("--define=_build_name_fmt %%{NAME}-%%{VERSION}-%%{RELEASE}.%%{ARCH}.rpm");
     command.arg(format!("--define=tacet_version {VERSION}")).arg("-bb").arg(root.join("mk/package/tacet.spec"));
