@@ -32,7 +32,8 @@ soon() {
 on() { tacet on --module decouple.ko ${guarded:+--guarded} "$@"; }
 online() { [ "$(cat $cpus/online)" = "$1" ]; }
 runs_on() { [ "$(cat "$driver/core$1/pid")" != 0 ]; }
-log_is_clean() { ! dmesg | grep -E -A 9 -m 1 'BUG|WARNING|Oops|stall'; }
+# The warning of RETBleed is about the emulated processor.
+log_is_clean() { ! dmesg | grep -v 'RETBleed: ' | grep -E -A 9 -m 1 'BUG|WARNING|Oops|stall'; }
 
 # Starts a process that computes on a core. It ends with `kill $spinner`.
 spin_on() {

@@ -187,7 +187,10 @@ impl<'a> Tests<'a> {
         let extra = ["-smp", "cores=2,threads=2", "-cpu", &format!("{CPU},{}", health::INTEL)].map(Into::into).into();
         let machine = Machine { extra, ..Machine::new(4, "1G") };
         // With page table isolation, which this processor would get, stale.ko cannot help Linux 6.1.
-        let words = if self.pti { "" } else { "mitigations=off" };
+        let mitigations = if self.pti { "" } else { "mitigations=off" };
+        // RHEL 10.0 warns at each hibernation, also without the module: cond_resched() schedules with interrupts off.
+        let preemption = if matches!(self.series, Series::Tree(_)) { "preempt=full" } else { "" };
+        let words = &format!("{mitigations} {preemption}");
         let outcome = self.with_job(&machine, 2, words, &files, Duration::from_secs(600), |job| {
             job::despite_stale_code(&title, || monitor::run_job(job, raise_machine_check))
         })?;
