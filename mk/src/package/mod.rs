@@ -11,7 +11,7 @@ use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The packages of every format. The last one is optional.
+/// The packages of every format.
 const PACKAGES: [&str; 4] = ["decouple", "decouple-dkms", "fwq", "gossip-mgr"];
 
 /// Libraries that programs are linked with: the file's name has the release's number, and its
@@ -135,7 +135,7 @@ pub fn build_as(builder: &Builder, format: Format, extent: Extent, output: &Path
     let (root, sources) = (builder.tree().root(), work.path().join("tacet"));
     fill(builder, &sources)?;
     let has_manager = sources.join("tools/gossip-mgr").exists();
-    let names = if has_manager { &PACKAGES[..] } else { &PACKAGES[..3] };
+    let names: &[_] = &Vec::from_iter(PACKAGES.into_iter().filter(|&name| has_manager || name != "gossip-mgr"));
     if extent >= Extent::Module {
         add_module(builder, &sources)?;
     }
