@@ -184,7 +184,7 @@ static long move(struct task_struct *task, struct decouple_attach *request,
 	if (IS_ERR(prepared))
 		return PTR_ERR(prepared);
 	claim = claim_core(task, request, file, allowed);
-	err = min(claim, 0);
+	err = min_t(s64, claim, 0);
 	/* If the core's number cannot be returned to the caller, undo the claim. */
 	if (!err && put_user(request->core, &user->core))
 		err = take_back(task, claim) ?: -EFAULT;

@@ -276,30 +276,43 @@ static const struct attribute_group core_group = {
 	.attrs = core_attributes,
 };
 
+/* These bitmaps are on the heap: distributions allow for 8,192 CPUs. */
+static ssize_t emit_and_free(char *buf, unsigned long *cores)
+{
+	ssize_t length = sysfs_emit(buf, "%*pbl\n", NR_CPUS, cores);
+
+	bitmap_free(cores);
+	return length;
+}
+
 static ssize_t cores_show(struct kobject *kobj, struct kobj_attribute *attr,
 			  char *buf)
 {
-	DECLARE_BITMAP(cores, NR_CPUS) = { 0 };
+	unsigned long *cores = bitmap_zalloc(NR_CPUS, GFP_KERNEL);
 	struct decouple_core *core;
 
+	if (!cores)
+		return -ENOMEM;
 	for_each_decouple_core(core)
 		if (decouple_is_visible(core))
 			__set_bit(core->number, cores);
-	return sysfs_emit(buf, "%*pbl\n", NR_CPUS, cores);
+	return emit_and_free(buf, cores);
 }
 
 static ssize_t service_cores_show(struct kobject *kobj,
 				  struct kobj_attribute *attr, char *buf)
 {
-	DECLARE_BITMAP(cores, NR_CPUS);
+	unsigned long *cores = bitmap_alloc(NR_CPUS, GFP_KERNEL);
 	struct decouple_core *core;
 
+	if (!cores)
+		return -ENOMEM;
 	bitmap_copy(cores, cpumask_bits(cpu_online_mask), NR_CPUS);
 	/* In the module, Linux keeps compute cores online while no thread wants them. */
 	for_each_decouple_core(core)
 		if (!READ_ONCE(core->service))
 			__clear_bit(core->number, cores);
-	return sysfs_emit(buf, "%*pbl\n", NR_CPUS, cores);
+	return emit_and_free(buf, cores);
 }
 
 static ssize_t dma_confined_show(struct kobject *kobj,
