@@ -89,5 +89,6 @@ $(foreach object,$(without-linux), \
 	$(eval CFLAGS_$(object) := -fno-stack-protector -fno-reorder-blocks-and-partition \
 				   -fno-reorder-functions) \
 	$(eval CFLAGS_REMOVE_$(object) := $(CC_FLAGS_FTRACE)) \
-	$(eval KASAN_SANITIZE_$(object) := n) \
-	$(eval KASAN_SANITIZE_$(notdir $(object)) := n))
+	$(foreach checker,KASAN UBSAN, \
+		$(eval $(checker)_SANITIZE_$(object) := n) \
+		$(eval $(checker)_SANITIZE_$(notdir $(object)) := n)))
