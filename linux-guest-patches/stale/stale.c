@@ -8,6 +8,7 @@
  * is no longer in memory. Linux 6.12 panics. Linux 6.1 repeats the instruction for ever, and calls
  * no notifier. So this module takes the breakpoint's gate in the IDT, and cannot be removed.
  */
+#include <linux/ftrace.h>
 #include <linux/kdebug.h>
 #include <linux/module.h>
 #include <linux/objtool.h>
@@ -68,20 +69,52 @@ static void replace(gate_desc *gate, const gate_desc *with)
 	local_irq_enable();
 }
 
-/* The same as on_breakpoint(), for a breakpoint that Linux is about to panic on. */
+/* The same store as in on_breakpoint(). Returns false for a breakpoint that belongs to Linux. */
+static notrace bool translate_anew(struct pt_regs *regs)
+{
+	unsigned long cr0 = read_cr0();
+
+	if (user_mode(regs) || *(u8 *)(regs->ip - 1) == 0xcc)
+		return false;
+	asm volatile("mov %1, %%cr0; lock orb $0, (%0); mov %2, %%cr0"
+		     : : "r" (regs->ip - 1), "r" (cr0 & ~X86_CR0_WP), "r" (cr0) : "memory");
+	return true;
+}
+
+/* Linux 6.12 is about to panic. */
 static int on_death(struct notifier_block *block, unsigned long cause, void *data)
 {
 	struct pt_regs *regs = ((struct die_args *)data)->regs;
-	unsigned long cr0 = read_cr0();
 
-	if (cause != DIE_INT3 || user_mode(regs) || *(u8 *)(regs->ip - 1) == 0xcc)
+	if (cause != DIE_INT3 || !translate_anew(regs))
 		return NOTIFY_DONE;
-	asm volatile("mov %1, %%cr0; lock orb $0, (%0); mov %2, %%cr0"
-		     : : "r" (--regs->ip), "r" (cr0 & ~X86_CR0_WP), "r" (cr0) : "memory");
+	regs->ip--;
 	return NOTIFY_STOP;
 }
 
 static struct notifier_block notifier = { .notifier_call = on_death };
+
+#if defined(CONFIG_KPROBES) && defined(CONFIG_DYNAMIC_FTRACE_WITH_REGS)
+/* Linux 6.1 is about to repeat the instruction. */
+static notrace void before_kprobes(unsigned long ip, unsigned long caller, struct ftrace_ops *ops,
+				   struct ftrace_regs *arguments)
+{
+	translate_anew((struct pt_regs *)ftrace_get_regs(arguments)->di);
+}
+
+static int watch_kprobes(void)
+{
+	static struct ftrace_ops ops = { .func = before_kprobes, .flags = FTRACE_OPS_FL_SAVE_REGS };
+	char name[] = "kprobe_int3_handler";
+
+	return ftrace_set_filter(&ops, name, strlen(name), true) ?: register_ftrace_function(&ops);
+}
+#else
+static int watch_kprobes(void)
+{
+	return 0;
+}
+#endif
 
 /*
  * While Linux sizes the BARs of PCI devices, QEMU 7.2 can route another core's write to its APIC by
@@ -120,7 +153,7 @@ static int __init stale_init(void)
 	on_each_cpu(repeat_lost_eoi, NULL, true);
 	/* With page table isolation a program's breakpoint would not find the handler. */
 	if (boot_cpu_has(X86_FEATURE_PTI))
-		return register_die_notifier(&notifier);
+		return watch_kprobes() ?: register_die_notifier(&notifier);
 	store_idt(&idt);
 	gate = (gate_desc *)idt.address + X86_TRAP_BP;
 	linux_handler = gate_offset(gate);

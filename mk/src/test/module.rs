@@ -186,7 +186,7 @@ impl<'a> Tests<'a> {
         files.extend(self.script("hardware.sh")?);
         let extra = ["-smp", "cores=2,threads=2", "-cpu", &format!("{CPU},{}", health::INTEL)].map(Into::into).into();
         let machine = Machine { extra, ..Machine::new(4, "1G") };
-        // With page table isolation, which this processor would get, stale.ko cannot help Linux 6.1.
+        // This processor would get page table isolation, which is slow in QEMU.
         let mitigations = if self.pti { "" } else { "mitigations=off" };
         // RHEL 10.0 warns at each hibernation, also without the module: cond_resched() schedules with interrupts off.
         let preemption = if matches!(self.series, Series::Tree(_)) { "preempt=full" } else { "" };
