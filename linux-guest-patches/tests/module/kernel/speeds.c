@@ -57,8 +57,15 @@ static int come_online(struct cpufreq_policy *policy)
 	return 0;
 }
 
+/* Linux 6.8 calls this function even if it is NULL. Later kernels expect no result. */
+static int finish(struct cpufreq_policy *policy)
+{
+	return 0;
+}
+
 static struct cpufreq_driver driver = {
 	.init		= begin,
+	.exit		= (void *)finish,
 	.verify		= cpufreq_generic_frequency_table_verify,
 	.target_index	= set_state,
 	.offline	= go_offline,
