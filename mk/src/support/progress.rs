@@ -104,22 +104,24 @@ impl Step {
     /// Shows the progress: `fraction` in 0..=1 if the caller knows it, else the elapsed time
     /// relative to the last run's.
     pub fn tell(&mut self, fraction: Option<f64>, what: &str) {
-        let (fraction, left) = outlook(fraction, self.started.elapsed().as_secs_f64(), self.expected.seconds);
+        let elapsed = self.started.elapsed().as_secs_f64();
+        let (fraction, left) = outlook(fraction, elapsed, self.expected.seconds);
         if left < self.left {
             (self.left, self.promised) = (left, Instant::now());
         }
         let words = in_words(left, self.left, self.promised.elapsed().as_secs_f64());
+        let state = state(fraction, left, elapsed);
         let what = if what.is_empty() { String::new() } else { format!(" ({what})") };
         let below = &self.below;
         let interval = if below.is_empty() { PLAIN_INTERVAL } else { LIVE_INTERVAL };
         match &self.bar {
             Some(bar) => {
                 bar.set_position((fraction * 1000.0) as u64);
-                bar.set_message(format!("{:3.0} %, {words}{what}{below}", fraction * 100.0));
+                bar.set_message(format!("{state:>5}, {words}{what}{below}"));
             }
             None if self.told.elapsed() >= interval => {
                 self.told = Instant::now();
-                eprintln!("mk: {}: {:.0} %, {words}{what}{below}", self.name, fraction * 100.0);
+                eprintln!("mk: {}: {state}, {words}{what}{below}", self.name);
             }
             None => {}
         }
@@ -223,6 +225,11 @@ fn outlook(fraction: Option<f64>, elapsed: f64, expected: f64) -> (f64, f64) {
     (shown, left)
 }
 
+/// The progress in words. Beyond its estimate a step has no known fraction.
+fn state(fraction: f64, left: f64, elapsed: f64) -> String {
+    if left > 0.0 { format!("{:.0} %", fraction * 100.0) } else { format!("{} so far", duration(elapsed)) }
+}
+
 /// The time that is left, which never grows. `least` is the shortest time that was shown, `since` seconds ago. A step
 /// takes longer than expected if it will exceed that promise by more than a fifth.
 fn in_words(left: f64, least: f64, since: f64) -> String {
@@ -245,7 +252,15 @@ pub fn duration(seconds: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{duration, in_words, outlook};
+    use super::{duration, in_words, outlook, state};
+
+    #[test]
+    fn a_late_step_shows_its_time_instead_of_99_percent() {
+        for (elapsed, expected) in [(10.0, "25 %"), (200.0, "3 min 20 s so far")] {
+            let (fraction, left) = outlook(None, elapsed, 40.0);
+            assert_eq!(state(fraction, left, elapsed), expected);
+        }
+    }
 
     #[test]
     fn the_time_left_is_what_is_known_best() {
