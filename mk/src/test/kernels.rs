@@ -5,7 +5,7 @@ use super::busybox::BusyBox;
 use super::modes;
 use super::tally::Tally;
 use crate::build::{Builder, Series, debian_kernels};
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use fs_err as fs;
 use std::process::Command;
 
@@ -39,6 +39,7 @@ fn boot(builder: &Builder, title: &str, tally: &mut Tally) -> Result<()> {
     let (root, folder) = (builder.tree().root(), tempfile::tempdir()?);
     let test = modes::compile(root, &root.join("linux-guest-patches/tests/module/flush-test.c"), folder.path())?;
     let system = BusyBox::new(builder, "kernels.sh", &[("flush-test", test)])?;
+    tally.record(&format!("{title}: the guard's code uses no function of Linux"), check_guard(builder));
     let with_smt = ["-smp", "4,sockets=2,threads=2"];
     system.read(&system.boot(Command::new("qemu-system-x86_64"), &with_smt, "cryptomgr.notests")?, title, tally)
 }
@@ -50,12 +51,30 @@ fn lose_eoi(builder: &Builder, tally: &mut Tally) -> Result<()> {
     system.read(&system.boot(Command::new("qemu-system-x86_64"), &[], words)?, LOST_EOI, tally)
 }
 
+/// The symbols that the module takes from Linux, one in each line.
+fn imports(builder: &Builder) -> Result<String> {
+    let imports = String::from_utf8(Command::new("nm").arg("-uj").arg(builder.module()?).output()?.stdout)?;
+    ensure!(!imports.is_empty(), "nm lists no import");
+    Ok(imports)
+}
+
+/// A kernel's configuration can make the compiler add calls, as Ubuntu's UBSAN does. They would crash beneath Linux.
+fn check_guard(builder: &Builder) -> Result<()> {
+    let listing = String::from_utf8(Command::new("objdump").arg("-dr").arg(builder.module()?).output()?.stdout)?;
+    let guard = listing.split_once("<guard_code>:").and_then(|(_, rest)| rest.split_once("<guard_code_end>:"));
+    let words: Vec<_> =
+        guard.context("objdump does not show the guard's code")?.0.split(['\t', '\n', '+', '-']).collect();
+    let imports = imports(builder)?;
+    let used: Vec<_> = imports.lines().filter(|name| words.contains(name) && *name != "__x86_return_thunk").collect();
+    ensure!(used.is_empty(), "it uses {}", used.join(", "));
+    Ok(())
+}
+
 /// The module may import such a symbol only if its Makefile asks each kernel for it.
 fn check_imports(builder: &Builder, suite: &str) -> Result<()> {
     let makefile = fs::read_to_string(builder.module_sources()?.join("Makefile"))?;
     let patched = debian_kernels::exports_by_patches(builder.cache(), suite)?;
-    let imports = String::from_utf8(Command::new("nm").arg("-uj").arg(builder.module()?).output()?.stdout)?;
-    ensure!(!imports.is_empty(), "nm lists no import");
+    let imports = imports(builder)?;
     let is_optional = |name: &str| makefile.contains(&format!(" {name} $(objtree)/Module.symvers"));
     let needed: Vec<_> = imports.lines().filter(|name| patched.contains(*name) && !is_optional(name)).collect();
     ensure!(needed.is_empty(), "other distributions do not export {}", needed.join(", "));
