@@ -164,9 +164,9 @@ impl<'a> Tests<'a> {
             files.push((name.to_owned(), fs::read(path)?));
         }
         let timeout = Duration::from_secs(1200 + 20 * launches);
+        let words = &format!("crashkernel=384M {}", self.words_for_sleep());
         // As on every server, Linux's own pages lie above 4 GiB.
-        let Some(outcome) = self.boot(&title, &Machine::new(3, "5G"), "crashkernel=384M", &files, timeout, tally)?
-        else {
+        let Some(outcome) = self.boot(&title, &Machine::new(3, "5G"), words, &files, timeout, tally)? else {
             return Ok(());
         };
         self.read(&outcome, &title, &[("life", false)], tally);
@@ -176,6 +176,12 @@ impl<'a> Tests<'a> {
             tally.record(&name, stopped.ok_or_else(|| anyhow!("the console lacks `{STOPPED}`")));
         }
         Ok(())
+    }
+
+    /// RHEL 9.6 and 10.0 warn after a sleep: their cond_resched() schedules with interrupts off. Full preemption
+    /// switches that function off.
+    fn words_for_sleep(&self) -> &'static str {
+        if matches!(self.series, Series::Tree(_)) { "preempt=full" } else { "" }
     }
 
     /// SMT, hibernation and machine checks. The last machine check must end the machine, so the results are on the console.
@@ -188,9 +194,7 @@ impl<'a> Tests<'a> {
         let machine = Machine { extra, ..Machine::new(4, "1G") };
         // This processor would get page table isolation, which is slow in QEMU.
         let mitigations = if self.pti { "" } else { "mitigations=off" };
-        // RHEL 10.0 warns at each hibernation, also without the module: cond_resched() schedules with interrupts off.
-        let preemption = if matches!(self.series, Series::Tree(_)) { "preempt=full" } else { "" };
-        let words = &format!("{mitigations} {preemption}");
+        let words = &format!("{mitigations} {}", self.words_for_sleep());
         let outcome = self.with_job(&machine, 2, words, &files, Duration::from_secs(600), |job| {
             job::despite_stale_code(&title, || monitor::run_job(job, raise_machine_check))
         })?;
