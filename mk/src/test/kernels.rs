@@ -58,7 +58,8 @@ fn imports(builder: &Builder) -> Result<String> {
     Ok(imports)
 }
 
-/// A kernel's configuration can make the compiler add calls, as Ubuntu's UBSAN does. They would crash beneath Linux.
+/// A kernel's configuration can make the compiler add calls, such as UBSAN's. They would crash beneath Linux.
+/// The return thunk is allowed: it needs per-CPU data only with retbleed=stuff, which the guard refuses.
 fn check_guard(builder: &Builder) -> Result<()> {
     let listing = String::from_utf8(Command::new("objdump").arg("-dr").arg(builder.module()?).output()?.stdout)?;
     let guard = listing.split_once("<guard_code>:").and_then(|(_, rest)| rest.split_once("<guard_code_end>:"));
