@@ -124,6 +124,7 @@ pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
     let lists = [
         (iso, setup::FOR_ISO),
         (packages, setup::FOR_PACKAGES),
+        (matches!(&arguments.verb, Verb::Test(options) if options.tests_packages()), setup::FOR_PACKAGE_TESTS),
         (matches!(&arguments.verb, Verb::Test(options) if options.wants_coccinelle()), setup::FOR_COCCINELLE),
         (matches!(&arguments.verb, Verb::Test(options) if options.wants_own_qemu()), setup::FOR_QEMU),
         (matches!(&arguments.verb, Verb::Bench(options) if options.wants_own_qemu()), setup::FOR_QEMU),

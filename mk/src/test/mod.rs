@@ -209,6 +209,11 @@ impl Arguments {
             || self.tier() == Tier::All && self.runs_any(&[Suite::Site])
     }
 
+    /// Whether packages are to be linted, and installed under Secure Boot.
+    pub fn tests_packages(&self) -> bool {
+        self.runs_any(&[Suite::Package])
+    }
+
     /// The kernels of Debian's that are to be tested.
     fn kernels(&self) -> impl Iterator<Item = Series> {
         match self.kernel {

@@ -7,7 +7,7 @@ use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::{self, Machine, System};
-use crate::package;
+use crate::package::{self, Extent, Format};
 use crate::support::cache::sorted_names;
 use crate::support::disk;
 use crate::support::progress::Step;
@@ -19,6 +19,7 @@ use std::time::Duration;
 
 const TITLE: &str = "package";
 const LINTIAN: &str = "package: lintian has no error and no warning beyond the listed exceptions";
+const RPMLINT: &str = "package: rpmlint has no error and no warning beyond the listed exceptions";
 
 /// The time limit of a job that installs the packages.
 pub const TIMEOUT: Duration = Duration::from_secs(3600);
@@ -103,6 +104,9 @@ const USE: &[(&str, &str)] = &[
 /// after a reset, the translations of Linux's code can slow the firmware down to a standstill.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
+    if wanted(RPMLINT) {
+        tally.record(RPMLINT, rpmlint(builder));
+    }
     let folder = tempfile::tempdir()?;
     package::build(builder, folder.path())?;
     if wanted(LINTIAN) {
@@ -185,6 +189,17 @@ fn lintian(builder: &Builder, packages: &Path) -> Result<()> {
     let mut command = Command::new("lintian");
     command.args(["--allow-root", "--fail-on", "error,warning"]).args(sorted_names(packages)?).current_dir(packages);
     step.run(&mut command, "lintian")?;
+    step.done();
+    Ok(())
+}
+
+/// The exceptions are in mk/package/rpmlintrc, each with its reason.
+fn rpmlint(builder: &Builder) -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let rpms = package::build_as(builder, Format::Rpm, Extent::Module, directory.path())?;
+    let mut step = Step::begin(builder.cache(), "rpmlint", 10)?;
+    let exceptions = builder.tree().root().join("mk/package/rpmlintrc");
+    step.run(Command::new("rpmlint").args(["--strict", "-r"]).arg(exceptions).args(rpms), "rpmlint")?;
     step.done();
     Ok(())
 }

@@ -86,7 +86,7 @@ pub enum Suite {
     Guard,
     /// The module flushes by AMD's INVLPGB, in an emulator that is built for it. See --kernel
     Broadcast,
-    /// The Debian packages, on a machine with Secure Boot that has nothing else of Tacet's
+    /// The Debian packages, on a machine with Secure Boot that has nothing else of Tacet's; lintian and rpmlint
     Package,
     /// The installer of `make install` and of the archive, and the unit for `tacet on`, under systemd
     Make,

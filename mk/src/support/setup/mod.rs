@@ -14,6 +14,7 @@ use std::process::{Command, Stdio};
 pub const NEEDED: &str = include_str!("../../../packages");
 pub const FOR_ISO: &str = include_str!("../../../packages-iso");
 pub const FOR_PACKAGES: &str = include_str!("../../../packages-debian");
+pub const FOR_PACKAGE_TESTS: &str = include_str!("../../../packages-package-tests");
 pub const FOR_COCCINELLE: &str = include_str!("../../../packages-coccinelle");
 pub const FOR_QEMU: &str = include_str!("../../../packages-qemu");
 
@@ -92,9 +93,14 @@ mod tests {
 
     #[test]
     fn every_package_has_a_name_that_apt_takes_and_a_purpose() {
-        for package in
-            packages(&[super::NEEDED, super::FOR_ISO, super::FOR_PACKAGES, super::FOR_COCCINELLE, super::FOR_QEMU])
-        {
+        for package in packages(&[
+            super::NEEDED,
+            super::FOR_ISO,
+            super::FOR_PACKAGES,
+            super::FOR_PACKAGE_TESTS,
+            super::FOR_COCCINELLE,
+            super::FOR_QEMU,
+        ]) {
             assert!(package.name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || "+-.".contains(c)));
             assert!(!package.purpose.is_empty(), "{} lacks its purpose", package.name);
         }
