@@ -9,6 +9,7 @@
 #include "decouple.h"
 
 #define TOPOLOGY_LEAF	0xb
+#define SMT_LEVEL	1
 #define AMD_CORE_LEAF	0x8000001e
 
 struct decouple_place decouple_places[MK_MAX_CORES];
@@ -16,7 +17,9 @@ struct decouple_place decouple_places[MK_MAX_CORES];
 /* The number of low bits of an APIC ID that tell the hardware threads of one core apart. */
 static unsigned int thread_bits(void)
 {
-	if (boot_cpu_data.cpuid_level >= TOPOLOGY_LEAF && cpuid_ebx(TOPOLOGY_LEAF))
+	/* Without SMT the first level may count cores or packages, so its type must be checked. */
+	if (boot_cpu_data.cpuid_level >= TOPOLOGY_LEAF && cpuid_ebx(TOPOLOGY_LEAF) &&
+	    (cpuid_ecx(TOPOLOGY_LEAF) >> 8 & 0xff) == SMT_LEVEL)
 		return cpuid_eax(TOPOLOGY_LEAF) & 0x1f;
 	if (boot_cpu_has(X86_FEATURE_TOPOEXT))
 		return fls(cpuid_ebx(AMD_CORE_LEAF) >> 8 & 0xff);
