@@ -54,8 +54,10 @@ const PROGRAMS: &[(&str, &str)] = &[
     ),
     (
         "gossip-mgr shows which compute cores are free",
-        "gossip-mgr run >/tmp/gossip.log 2>&1 & sees() { for i in $(seq 60); do gossip-mgr status | tee /tmp/status | grep -q \" $1 \" && return; sleep 0.5; done; cat /tmp/status /tmp/gossip.log; false; }\nsees 2/2 && { decouple sh -c 'while :; do :; done' & } && sees 1/2 && kill $! && sees 2/2",
+        "gossip-mgr run >/tmp/gossip.log 2>&1 & trap \"kill $!; wait $!\" EXIT; sees() { for i in $(seq 60); do gossip-mgr status | tee /tmp/status | grep -q \" $1 \" && return; sleep 0.5; done; cat /tmp/status /tmp/gossip.log; false; }\nsees 2/2 && { decouple sh -c 'while :; do :; done' & } && sees 1/2 && kill $! && sees 2/2",
     ),
+    // Later tests start their own daemon on the same port.
+    ("gossip-mgr has ended on SIGTERM", "gossip-mgr --version && ! gossip-mgr status"),
     (
         "gossip-mgr runs tasks on compute cores without being asked",
         "cd $(mktemp -d) && gossip-mgr tasks run --each a b c -- sh -c 'grep -qx $$ /sys/kernel/decouple/core*/pid' {}",
