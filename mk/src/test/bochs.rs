@@ -113,7 +113,7 @@ pub fn tiles(builder: &Builder) -> Result<()> {
 /// [`END`] at last.
 pub fn linux(vmlinuz: &Path, initramfs: &Path) -> Result<String> {
     let folder = tempfile::tempdir()?;
-    // Linux would protect this old processor against Meltdown, and the module would refuse it then.
+    // This old processor would get page table isolation, which `mk test module isolation` covers on QEMU.
     // Bochs's MWAIT can miss another core's store. A CPU that has just come online has no timer to wake it later.
     let words = "console=ttyS0,115200 quiet loglevel=1 cryptomgr.notests pti=off idle=halt";
     build::make_linux_iso(vmlinuz, initramfs, words, &folder.path().join("linux.iso"))?;
