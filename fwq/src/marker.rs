@@ -7,11 +7,6 @@
 
 use std::arch::asm;
 
-/// Displacement of the marker at a quantum's begin.
-pub const QUANTUM_BEGIN: u32 = 0x4e51_5342;
-/// Displacement of the marker at a quantum's end.
-pub const QUANTUM_END: u32 = 0x4e51_5345;
-
 /// Open window `ID`. A window that is open already starts anew.
 #[inline(always)]
 pub fn window_begin<const ID: u8>() {

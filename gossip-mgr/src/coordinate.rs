@@ -300,7 +300,7 @@ fn table(jobs: &[Standing]) -> String {
         return "no jobs\n".into();
     }
     let mut table = Table::new();
-    table.load_preset(NOTHING).set_header(["JOB", "NODES", "STATE", "INTERVAL", "WRITES FOR", "DUE"]);
+    table.load_style(NOTHING).set_header(["JOB", "NODES", "STATE", "INTERVAL", "WRITES FOR", "DUE"]);
     for job in jobs {
         let state = if job.writes {
             "writes"

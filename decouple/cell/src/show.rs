@@ -38,7 +38,7 @@ pub fn list(cells: &[Status]) -> String {
         return "no cells: `cell create` makes one\n".into();
     }
     let mut table = Table::new();
-    table.load_preset(presets::NOTHING).set_header([
+    table.load_style(presets::NOTHING).set_header([
         "NAME",
         "STATE",
         "USER",

@@ -292,7 +292,7 @@ pub fn table(all: &Jobs) -> String {
         return format!("no checkpoints of any job\n{notes}");
     }
     let mut table = Table::new();
-    table.load_preset(NOTHING).set_header([
+    table.load_style(NOTHING).set_header([
         "JOB",
         "RANKS",
         "STATE",
