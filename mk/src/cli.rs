@@ -39,7 +39,7 @@ enum Verb {
     /// Install the packages that this machine lacks (apt, as root or through sudo)
     Setup,
     /// Build everything, or one part; unchanged parts are not built again
-    #[command(after_help = "Examples:\n  mk build            everything\n  mk build linux      only Linux for Tacet")]
+    #[command(after_help = "Examples:\n  mk build            everything\n  mk build linux      only the guest Linux")]
     Build {
         /// Only this part
         part: Option<Part>,

@@ -109,7 +109,7 @@ pub(super) fn table(report: &Report) -> String {
     format!(
         "{table}\nStolen: instructions on the ranks' cores during their quanta that were not their own, per million; most in \
          one: in the worst\nquantum of any rank. Delay: by how much they made the job later, as each step ends with its \
-         slowest rank; expected: the\ndelay foretold from the run on the fewest nodes.\n"
+         slowest rank; expected: the\ndelay predicted from the run on the fewest nodes.\n"
     )
 }
 

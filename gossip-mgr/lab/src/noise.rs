@@ -85,7 +85,7 @@ pub fn run(report: &Path, sizes: &[u32], logp: LogP, seed: u64, plots: Option<&P
             say!("{system:<18} {activity:<8} {ranks:>9} {:>10} {simulated:>10.0} {:>7}", told.0, told.1)?;
         }
         if off.abs() > 0.1 {
-            say!("missed: from {begun} ranks the most that were measured are foretold {:.0} % off", 100.0 * off.abs())?;
+            say!("missed: from {begun} ranks the prediction for the largest run is {:.0} % off", 100.0 * off.abs())?;
             good = false;
         }
         curves.push((format!("{}, {}", first.system, first.activity), curve));

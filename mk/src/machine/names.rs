@@ -7,8 +7,8 @@ const NAMES: [(System, &str, &str); 7] = [
     (System::Vendor, "vendor", "Debian's kernel as shipped"),
     (System::VendorPartition, "vendor-partition", "Debian's kernel as shipped, ranks in an isolated cpuset partition"),
     (System::VendorTuned, "vendor-tuned", "Debian's kernel with isolated, tickless CPUs"),
-    (System::TacetStd, "tacet-std", "Linux on Tacet on all cores, nothing decoupled"),
-    (System::TacetDecoupled, "tacet-decoupled", "Linux on Tacet, with compute cores"),
+    (System::TacetStd, "tacet-std", "Boot mode, the guest Linux on all cores, nothing decoupled"),
+    (System::TacetDecoupled, "tacet-decoupled", "Boot mode, with compute cores"),
     (System::VendorDecoupled, "vendor-decoupled", "Debian's kernel as shipped with Tacet's module"),
     (System::Bare, "bare", "No system at all"),
 ];

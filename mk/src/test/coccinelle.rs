@@ -15,7 +15,7 @@ const LIMIT: Duration = Duration::from_secs(30 * 60);
 /// Checks the folders whose test's name contains `filter`.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let module = builder.module_sources()?;
-    for (part, folder) in [("port", Path::new("arch/um/os-mk")), ("module", &module)] {
+    for (part, folder) in [("guest Linux", Path::new("arch/um/os-mk")), ("module", &module)] {
         let name = format!("coccinelle: Linux's semantic patches find nothing in the {part}");
         if filter.is_none_or(|filter| name.contains(filter)) {
             let command = builder.linux()?.make()?;

@@ -46,7 +46,7 @@ pub enum Suite {
     /// Random calls of an ordinary user to /dev/decouple and /dev/xpmem, beside another
     /// user's ranks; see --calls and --seed
     Driver,
-    /// Linux's semantic patches look for faults in the port and the module
+    /// Linux's semantic patches look for faults in the guest Linux and the module
     Coccinelle,
     /// Bad input of mk, and command lines of earlier releases
     Input,
@@ -65,7 +65,7 @@ pub enum Suite {
     Torture,
     /// A guest Linux of a small configuration: system calls, unmodified programs, decoupling
     Basic,
-    /// Linux on Tacet, unmodified programs in it, and decoupling
+    /// The guest Linux, unmodified programs in it, and decoupling
     Guest,
     /// Linux on --service of --cores cores, which `guest` has with 3 and 4 cores
     Smp,
