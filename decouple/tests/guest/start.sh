@@ -15,7 +15,7 @@ here='for c in 1 2; do read tid < /sys/kernel/decouple/core$c/tid; if [ $tid = $
 run decouple -c 2 sh -c "$here"
 is 'the shell runs on the core that was asked for' 'on 2' "$said"
 run decouple -c 2 sh -c "sh -c '$here'; :"
-is 'a child starts on Linux' '' "$said"
+is 'a child starts on Linux' '0 ' "$status $said"
 run decouple -c 2 sh -c "exec sh -c '$here'"
 is 'after an exec it is decoupled again' 'on 2' "$said"
 
@@ -37,7 +37,7 @@ is 'Python ends well' 0 $status
 
 run decouple -c 1 python3 -c 'for more in range(0, 1000 * 4096, 4096): bytearray(2000000 + more)'
 calls=$(value 1 syscalls_by_number | awk '$1 == 9 || $1 == 11 || $1 == 12 { sum += $2 } END { print sum + 0 }')
-is 'memory that is freed and needed again costs no system calls' yes "$([ "$calls" -lt 500 ] && echo yes || echo "$calls calls")"
+is 'memory that is freed and needed again costs no system calls' '0 yes' "$status $([ "$calls" -lt 500 ] && echo yes || echo "$calls calls")"
 
 if is_port; then
 	run decouple -c 1 python3 -c '
@@ -46,7 +46,7 @@ for turn in range(3):
     for call in range(1000): os.getpid(); signal.pthread_sigmask(signal.SIG_BLOCK, [])
     if os.fork() == 0: os._exit(0)'
 	calls=$(value 1 syscalls_by_number | awk '$1 == 14 || $1 == 39 { sum += $2 } END { print sum + 0 }')
-	is 'calls that need nothing of Linux are local, also after a fork' yes "$([ "$calls" -lt 100 ] && echo yes || echo "$calls calls")"
+	is 'calls that need nothing of Linux are local, also after a fork' '0 yes' "$status $([ "$calls" -lt 100 ] && echo yes || echo "$calls calls")"
 
 	echo 'grep load.weight /proc/$$/sched | tr -dc 0-9' >"$work/weight"
 	run sh "$work/weight"

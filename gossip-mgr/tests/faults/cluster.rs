@@ -163,7 +163,8 @@ impl Cluster {
         }
         let size = format!("size={}", self.program.room);
         let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(self.store(node)).status();
-        mounted.is_ok_and(|status| status.success())
+        assert!(mounted.unwrap().success(), "without a small file system no disk runs full");
+        true
     }
 
     pub fn start(&mut self, node: usize) {

@@ -194,12 +194,7 @@ fn a_job_is_restarted_elsewhere_in_less_than_twice_the_time_of_its_checkpoint() 
 
 /// Runs `test` in namespaces of its own where they are allowed: they go with it, and disks may run full.
 fn in_namespaces(name: &str, test: fn()) {
-    let Some(mut command) = nodes::run_inside(name) else {
-        if !nodes::is_inside() {
-            eprintln!("no namespaces here: all nodes are at one address, and no disk runs full");
-        }
-        return test();
-    };
+    let Some(mut command) = nodes::run_inside(name) else { return test() };
     // Its results are not the harness's.
     command.stdout(Stdio::null());
     if std::env::var_os(FAULTS).is_some() {
@@ -220,7 +215,7 @@ fn main() {
         };
         Trial::test(name, run).with_ignored_flag(missing.is_some()).with_kind(missing.unwrap_or_default())
     };
-    let trials = vec![
+    let mut trials = vec![
         trial(
             "a_heat_equation_ends_with_the_undisturbed_result_whatever_fails",
             a_heat_equation_ends_with_the_undisturbed_result_whatever_fails,
@@ -238,5 +233,10 @@ fn main() {
             std::env::var_os(FAULTS).is_none().then_some("a measurement of `mk test jobs`"),
         ),
     ];
+    // The other tests still run then, with all nodes at one address. The summary must show what they lack.
+    if !nodes::can_have_namespaces() {
+        let lacking = || panic!("unshare -rmn fails here");
+        trials.push(trial("disks_run_full_and_nodes_have_their_own_networks", lacking, Some("needs user namespaces")));
+    }
     libtest_mimic::run(&Arguments::from_args(), trials).exit();
 }

@@ -26,17 +26,21 @@ pub fn is_inside() -> bool {
     std::env::var_os(INSIDE).is_some()
 }
 
+fn unshare(program: &OsStr) -> Command {
+    let mut command = mortal("unshare");
+    // A shell is the first process: it waits for orphans, and when it ends all others do, however that comes.
+    command.args(["-rmn", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", "\"$0\" \"$@\"; exit $?"]);
+    command.arg(program);
+    command
+}
+
+pub fn can_have_namespaces() -> bool {
+    is_inside() || unshare("true".as_ref()).stderr(Stdio::null()).status().is_ok_and(|status| status.success())
+}
+
 /// Runs the test `name` in namespaces of its own; none if that is not allowed here, or it is there already.
 pub fn run_inside(name: &str) -> Option<Command> {
-    let unshare = |program: &OsStr| {
-        let mut command = mortal("unshare");
-        // A shell is the first process: it waits for orphans, and when it ends all others do, however that comes.
-        command.args(["-rmn", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", "\"$0\" \"$@\"; exit $?"]);
-        command.arg(program);
-        command
-    };
-    let probe = unshare("true".as_ref()).stderr(Stdio::null()).status();
-    if is_inside() || !probe.is_ok_and(|status| status.success()) {
+    if is_inside() || !can_have_namespaces() {
         return None;
     }
     let mut command = unshare(std::env::current_exe().unwrap().as_os_str());

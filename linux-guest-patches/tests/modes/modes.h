@@ -13,6 +13,9 @@
 #include <time.h>
 #include <unistd.h>
 
+/* The exit status of a program that cannot test anything here. Its first line says why. */
+#define SKIPPED	77
+
 static int wrong;
 
 /* Prints a line if the condition is false, and counts it in `wrong`, which main() returns. */

@@ -96,8 +96,10 @@ static void accesses(char *mem, int key)
 	int zero = open("/dev/zero", O_RDONLY), ends[2];
 	char back[8];
 
-	if (pipe(ends))
+	if (pipe(ends)) {
+		EXPECT(0, "pipe: %s", strerror(errno));
 		return;
+	}
 	for (int round = 0; round < 50 && !wrong; round++) {
 		allow(key, 0);
 		EXPECT(!try(mem, true) && !try(mem, false), "it is allowed");
@@ -209,8 +211,10 @@ int main(void)
 	uint32_t before;
 	char *mem;
 
-	if (!has_keys())
-		return 0;
+	if (!has_keys()) {
+		puts("the processor has no protection keys");
+		return SKIPPED;
+	}
 	sigaction(SIGSEGV, &sa, NULL);
 	EXPECT(get() == INITIAL, "a program begins with %x", get());
 	while (count < 16 && (keys[count] = syscall(SYS_pkey_alloc, 0, NO_WRITING)) > 0)

@@ -142,7 +142,8 @@ static void traced(void)
 	EXPECT(!status, "the traced child: status %#x", status);
 }
 
-int main(void)
+/* With an argument the processor must have AMX. */
+int main(int argc, char **argv)
 {
 	struct sigaction action = { .sa_sigaction = handler, .sa_flags = SA_SIGINFO };
 	unsigned int size, unused;
@@ -155,6 +156,7 @@ int main(void)
 	if (!(features >> TILE_DATA & 1)) {
 		err = syscall(SYS_arch_prctl, ARCH_REQ_XCOMP_PERM, TILE_DATA);
 		EXPECT(err && errno == EOPNOTSUPP, "AMX can be asked for where there is none");
+		EXPECT(argc == 1, "Linux offers no AMX");
 		return wrong;
 	}
 	refused();

@@ -70,7 +70,7 @@ const TILES: &str = "\
 for program in sh mount poweroff; do /bin/busybox ln -s busybox /bin/$program; done
 mount -t devtmpfs none /dev; mount -t proc none /proc; mount -t sysfs none /sys
 exec </dev/null >/dev/kmsg 2>&1
-for mode in MODES; do /in-mode $mode /tiles; echo \"<1>$mode: status $?\"; done
+for mode in MODES; do /in-mode $mode /tiles required; echo \"<1>mode $mode: status $?\"; done
 poweroff -f
 ";
 
@@ -103,10 +103,15 @@ pub fn tiles(builder: &Builder) -> Result<()> {
     make_iso(&kernel, &[&path("archive")], &words, &path("tacet.iso"))?;
     let emulator = (Command::new(builder.bochs()?), "sapphire_rapids, ignore_bad_msrs=1");
     let log = boot(emulator, folder.path(), "cdrom", "tacet.iso", 512)?;
-    match MODES.iter().find(|mode| !log.contains(&format!("{mode}: status 0\n"))) {
+    match failed_mode(&log) {
         Some(mode) => bail!("it did not pass {mode}; log:\n{log}"),
         None => Ok(()),
     }
+}
+
+/// The first mode in which the program of [`TILES`] has not passed.
+fn failed_mode(log: &str) -> Option<&'static str> {
+    MODES.iter().copied().find(|mode| !log.contains(&format!("mode {mode}: status 0\n")))
 }
 
 /// Boots a distribution's kernel on a processor with VMX, and returns its console. The `init` of the initramfs must print
@@ -206,4 +211,14 @@ fn configuration(processor: &str, drive: &str, file: &str, memory: u32) -> Strin
          error: action=ignore\n\
          info: action=ignore\n"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_undecoupled_run_does_not_answer_for_the_decoupled_one() {
+        let log = "mode undecoupled: status 0\nmode decoupled: status 1\nmode shared: status 0\nmode moved: status 0\n";
+        assert_eq!(super::failed_mode(log), Some("decoupled"));
+        assert_eq!(super::failed_mode(&log.replace("status 1", "status 0")), None);
+    }
 }

@@ -1,10 +1,12 @@
 //! Long runs of jobs under random faults. `mk test` without a suite leaves them out; there the same
 //! tests of gossip-mgr's run with a few faults.
 
+use super::host;
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::support::child::Running;
-use anyhow::{Result, bail};
+use anyhow::{Result, ensure};
+use fs_err as fs;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -14,7 +16,6 @@ const PATIENCE_PER_FAULT: Duration = Duration::from_secs(120);
 /// Runs the tests whose name contains `filter`: two programs that survive `faults` faults each,
 /// with a line for each survived fault, and one program that leaves a failing node.
 pub fn run(builder: &Builder, faults: u64, seed: u64, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
-    let target = builder.cache().work_for(builder.tree().root(), "host-tests")?;
     let bears = |program| format!("jobs: {program} bears {faults} random faults from seed {seed}");
     // The second string is the beginning of the test's name.
     let tests = [
@@ -26,22 +27,35 @@ pub fn run(builder: &Builder, faults: u64, seed: u64, filter: Option<&str>, tall
         if !filter.is_none_or(|filter| name.contains(filter)) {
             continue;
         }
-        let mut command = Command::new("cargo");
+        let mut command = host::cargo_test(builder, host::Crates::NodeManager)?;
         command
-            .args(["test", "--quiet", "-p", "gossip-mgr", "--test", "faults", "--", "--include-ignored", test])
-            .current_dir(builder.tree().root())
-            .env("CARGO_TARGET_DIR", &target)
+            .args(["--quiet", "--test", "faults", "--", "--include-ignored", test])
             .env("FAULTS", faults.to_string())
-            .env("FAULTS_SEED", seed.to_string())
-            .stdin(Stdio::null())
-            .stdout(Stdio::null());
+            .env("FAULTS_SEED", seed.to_string());
         let limit = Duration::from_secs(3600) + PATIENCE_PER_FAULT * faults.try_into().unwrap_or(u32::MAX);
-        let status = Running::start(&mut command, "the job and its faults")?.wait_within(limit);
-        tally.record(&name, status.and_then(|status| if status.success() { Ok(()) } else { failed() }));
+        tally.record(&name, passes_one_test(&mut command, limit));
     }
     Ok(())
 }
 
-fn failed() -> Result<()> {
-    bail!("the messages above have the reason and the folder with the files")
+/// The harness also succeeds if its filter matches no test, so its summary is read.
+fn passes_one_test(command: &mut Command, limit: Duration) -> Result<()> {
+    let summary = tempfile::NamedTempFile::new()?;
+    command.stdin(Stdio::null()).stdout(summary.reopen()?);
+    let status = Running::start(command, "the job and its faults")?.wait_within(limit)?;
+    let summary = fs::read_to_string(summary.path())?;
+    ensure!(status.success(), "the messages above have the reason and the directory with the files:\n{summary}");
+    ensure!(summary.contains("test result: ok. 1 passed;"), "one test was to run:\n{summary}");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_that_matches_no_test_is_a_failure() {
+        let passes = |summary| passes_one_test(Command::new("echo").arg(summary), Duration::from_secs(600)).is_ok();
+        assert!(passes("test result: ok. 1 passed; 0 failed") && !passes("test result: ok. 0 passed; 0 failed"));
+    }
 }

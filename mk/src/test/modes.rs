@@ -18,6 +18,9 @@ pub const MODES: &[&str] = &["undecoupled", "decoupled", "shared", "moved"];
 /// Time limit of one program in one mode, seconds.
 const SECONDS: u64 = 300;
 
+/// The exit status of a program that cannot test anything here, as in Automake and Meson.
+const SKIPPED: u8 = 77;
+
 /// Compiles `source` into the folder `bin`. The program is linked statically, because this machine
 /// may have libraries that the image lacks. Open MPI has shared libraries only, and the image has
 /// those of the same Debian.
@@ -79,7 +82,9 @@ fn in_mode_function() -> String {
          timeout -k 5 {SECONDS} $3 modes/in-mode $2 modes/programs/$1 >modes/output 2>&1 &\n\
          wait $!; s=$?\n\
          kill -9 -$! 2>/dev/null && sleep 1\n\
-         if [ $s = 0 ]; then echo \"ok $1 $2\"; else sed 's/^/# /' modes/output; echo \"not ok $1 $2: status $s\"; fi\n\
+         if [ $s = 0 ]; then echo \"ok $1 $2\"\n\
+         elif [ $s = {SKIPPED} ]; then echo \"ok $1 $2 # SKIP status $s: $(head -n 1 modes/output)\"\n\
+         else sed 's/^/# /' modes/output; echo \"not ok $1 $2: status $s\"; fi\n\
          }}\n"
     )
 }
@@ -152,6 +157,16 @@ pub fn run(builder: &Builder, folder: &Path, filter: Option<&str>, tally: &mut T
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_program_that_cannot_run_here_is_skipped_with_its_reason() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::create_dir(folder.path().join("modes")).unwrap();
+        fs::write(folder.path().join("modes/in-mode"), "echo no keys; exit 77\n").unwrap();
+        let script = format!("{}in_mode keys moved sh\n", in_mode_function());
+        let output = Command::new("sh").args(["-c", &script]).current_dir(&folder).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stdout), "ok keys moved # SKIP status 77: no keys\n");
+    }
 
     #[test]
     fn a_failed_program_leaves_no_child_to_the_next_one() {
