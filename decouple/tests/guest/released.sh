@@ -3,8 +3,10 @@
 . "$(dirname "$0")/lib.sh"
 
 release=$1
+today=$(decouple --version)
 PATH=$2:$PATH
-is "$release: these are its commands" 'decouple 0.1.0' "$(decouple --version)"
+run decouple --version
+is "$release: these are its commands" '0 older' "$status $([ "$said" = "$today" ] || echo older)"
 if [ "$release" = 9a6c987 ]; then
 	# Its commands accept only their own number of the interface (docs/releases.md).
 	abi=/sys/module/decouple/parameters/abi
