@@ -2,7 +2,7 @@
 //! so that a change of one file compiles that file.
 
 use crate::support::cache::{Cache, Key};
-use crate::support::child::Running;
+use crate::support::child::{BUILD_LIMIT, Running};
 use crate::support::host_cores;
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
@@ -150,11 +150,11 @@ pub fn without_modules(config: &str) -> String {
 fn make(tree: &Tree, cache: &Cache, flavor: Flavor, config: &str, source: &Path, out: &Path) -> Result<()> {
     // The step's name leads to the time that it took the last time.
     let mut step = match source.join("vmlinux").exists() {
-        true => Step::begin(cache, "changes of Linux for Tacet", 60)?,
+        true => Step::begin(cache, "changes of the guest Linux", 60)?,
         false if matches!(flavor, Flavor::Small | Flavor::SmallForStorm) => {
             Step::begin(cache, "a small guest Linux", 400)?.guess_lines(1100)
         }
-        false => Step::begin(cache, "Linux for Tacet", 1500)?.guess_lines(5100),
+        false => Step::begin(cache, "the guest Linux", 1500)?.guess_lines(5100),
     };
     let patches = tree.root().join("linux-guest-patches");
     // The tree may have been used for other patches and files since it was made.
@@ -193,7 +193,7 @@ fn check(source: &Path, report: &Path) -> Result<()> {
     // It cannot follow a lock that is taken only where a function's result says so, as in uaccess.c.
     command.args(["C=2", "CF=-Wno-context", "arch/um/os-mk/"]);
     command.stdout(Stdio::null()).stderr(fs::File::create(report)?.into_parts().0);
-    Running::start(&mut command, "sparse")?.wait()?;
+    Running::start(&mut command, "sparse")?.wait_within(BUILD_LIMIT)?;
     Ok(())
 }
 

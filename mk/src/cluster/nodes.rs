@@ -19,6 +19,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+/// The time limit of a script on a node. The longest one of the tests takes minutes.
+const SCRIPT_LIMIT: Duration = Duration::from_secs(3600);
+
 /// Time limit until all nodes answer.
 const TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// Time limit for QEMU to end when it is asked to: the meter writes its counts then.
@@ -118,7 +121,7 @@ impl Node {
     }
 
     fn tell_with(&self, script: &str, input: Stdio) -> Result<String> {
-        let output = Running::output(self.ssh().arg(script).stdin(input), "ssh")?;
+        let output = Running::output(self.ssh().arg(script).stdin(input), "ssh", SCRIPT_LIMIT)?;
         let said = String::from_utf8_lossy(&output.stdout).into_owned();
         if !output.status.success() {
             let errors = String::from_utf8_lossy(&output.stderr);
@@ -133,10 +136,10 @@ impl Node {
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
         // A node that stands still accepts a connection but never answers, so the command has a
         // time limit.
-        let mut command = Command::new("timeout");
-        command.args(["60", "ssh"]).args(self.ssh().get_args()).arg(TROUBLE.replace("NOW", &now.to_string()));
-        let output = Running::output(command.stdin(Stdio::null()), "ssh")?;
-        Ok(output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned()))
+        let script = TROUBLE.replace("NOW", &now.to_string());
+        let output = Running::output_until(self.ssh().arg(script), "ssh", Instant::now() + Duration::from_secs(60))?;
+        let output = output.filter(|output| output.status.success());
+        Ok(output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()))
     }
 
     /// The text on the node's console.

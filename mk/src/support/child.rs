@@ -90,20 +90,20 @@ impl Running {
     }
 
     /// Runs `command` to its end and keeps what it prints. Its input is mk's own, unless the command says otherwise.
-    pub fn output(command: &mut Command, what: impl Into<String>) -> Result<Output> {
-        let mut running = Self::start(command.stdout(Stdio::piped()).stderr(Stdio::piped()), what)?;
-        let (out, err) = (running.child.stdout.take(), running.child.stderr.take());
-        let errors = std::thread::spawn(move || read(err));
-        let stdout = read(out)?;
-        let stderr = errors.join().expect("reading does not panic")?;
-        Ok(Output { status: running.wait()?, stdout, stderr })
+    /// A program that takes longer than `limit` is killed, and is an error.
+    pub fn output(command: &mut Command, what: &str, limit: Duration) -> Result<Output> {
+        let output = Self::collect(command, what, Instant::now() + limit)?;
+        output.with_context(|| format!("{what} did not end within {} s", limit.as_secs()))
     }
 
     /// Like [`Self::output`], but without input and at most until `deadline`. Then the program is
     /// killed and the result is `None`.
     pub fn output_until(command: &mut Command, what: impl Into<String>, deadline: Instant) -> Result<Option<Output>> {
-        let command = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut running = Self::start(command, what)?;
+        Self::collect(command.stdin(Stdio::null()), what, deadline)
+    }
+
+    fn collect(command: &mut Command, what: impl Into<String>, deadline: Instant) -> Result<Option<Output>> {
+        let mut running = Self::start(command.stdout(Stdio::piped()).stderr(Stdio::piped()), what)?;
         let (out, err) = (running.child.stdout.take(), running.child.stderr.take());
         let (out, err) = (std::thread::spawn(move || read(out)), std::thread::spawn(move || read(err)));
         let Some(status) = running.wait_until(deadline, || {})? else { return Ok(None) };
@@ -113,13 +113,14 @@ impl Running {
     }
 
     /// Like [`Self::wait`], but at most until `deadline`. Then the program is killed and the result
-    /// is `None`. `each` is called about ten times a second.
+    /// is `None`. `each` is called at least ten times a second.
     pub fn wait_until(self, deadline: Instant, each: impl FnMut()) -> Result<Option<ExitStatus>> {
         self.wait_unless(|| Instant::now() >= deadline, each)
     }
 
     /// Like [`Self::wait_until`], for a deadline that moves.
     pub fn wait_unless(mut self, is_overdue: impl Fn() -> bool, mut each: impl FnMut()) -> Result<Option<ExitStatus>> {
+        let start = Instant::now();
         loop {
             if let Some(status) = self.child.try_wait().with_context(|| format!("cannot wait for {}", self.what))? {
                 self.ended = true;
@@ -135,7 +136,8 @@ impl Running {
                 return Ok(None);
             }
             each();
-            std::thread::sleep(Duration::from_millis(100));
+            // Most programs end within moments, and hundreds of them run one after the other.
+            std::thread::sleep((start.elapsed() / 4).clamp(Duration::from_millis(5), Duration::from_millis(100)));
         }
     }
 

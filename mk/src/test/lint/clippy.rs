@@ -1,7 +1,7 @@
 //! Clippy reads whole crates. Only its findings in the given files count.
 
 use crate::build::{Builder, Toolchain};
-use crate::support::child::Running;
+use crate::support::child::{BUILD_LIMIT, Running};
 use crate::support::tail;
 use crate::test::workspace::Workspace;
 use anyhow::{Result, ensure};
@@ -31,7 +31,7 @@ pub fn run(builder: &Builder, files: &[&str]) -> Result<()> {
         command.arg("--target-dir").arg(builder.cache().work_for(root, target)?);
         // A denied lint in an older file must not end the run.
         command.args(["--all-features", "--message-format=short", "--color=never", "--", "--cap-lints=warn"]);
-        let output = Running::output(&mut command, "clippy")?;
+        let output = Running::output(&mut command, "clippy", BUILD_LIMIT)?;
         let messages = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "{}", tail::lines(&messages, 40));
         let is_finding = |line: &&str| line.split_once(':').is_some_and(|(file, _)| files.contains(&file));

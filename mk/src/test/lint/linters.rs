@@ -5,6 +5,10 @@ use crate::support::child::Running;
 use anyhow::{Result, ensure};
 use fs_err as fs;
 use std::process::Command;
+use std::time::Duration;
+
+/// The time limit of one run of a linter, which takes seconds.
+const LIMIT: Duration = Duration::from_secs(600);
 
 /// Rules of checkpatch that ask for the kernel's own types and helpers, which a test program lacks.
 const KERNEL_ONLY: &str = "VOLATILE,PREFER_DEFINED_ATTRIBUTE_MACRO,ARRAY_SIZE,STRCPY,STRNCPY,SSCANF_TO_KSTRTO,ENOSYS";
@@ -61,7 +65,7 @@ fn each(files: &[&str], check: impl Fn(&str) -> Result<()>) -> Result<()> {
 }
 
 fn run(builder: &Builder, command: &mut Command, files: &[&str]) -> Result<()> {
-    let output = Running::output(command.args(files).current_dir(builder.tree().root()), "a linter")?;
+    let output = Running::output(command.args(files).current_dir(builder.tree().root()), "a linter", LIMIT)?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim());
     Ok(())
 }
