@@ -55,6 +55,8 @@ pub use newer_qemu::NewerQemu;
 pub use password::{Access, choose_password};
 pub use signed_loaders::SignedLoaders;
 pub use tools::{Manager, Tools};
+#[cfg(test)]
+pub use vendor::Headers;
 pub use vendor::{Series, Vendor};
 
 /// Refuses packages that cannot be added to the image.

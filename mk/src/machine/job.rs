@@ -6,6 +6,7 @@
 use crate::machine::devices::Devices;
 use crate::machine::qemu::{self, Machine, System};
 use crate::support::child::{Running, interrupted};
+use crate::support::starvation;
 use anyhow::{Context, Result, bail};
 use fs_err::{self as fs, File};
 use std::io::{BufRead, BufReader};
@@ -23,6 +24,15 @@ pub const VENDOR_BOOTS: u32 = 5;
 
 /// A failed job's message has these words if that bug was the reason.
 const STALE_CODE: &str = "the kernel has met a breakpoint that it had removed, which is a bug of QEMU";
+
+/// The initramfs writes this line to the serial port when it has loaded its first module, and before Tacet's.
+const INITRAMFS_BEGUN: &str = "initramfs: begun";
+
+/// The time in which a distribution's kernel must reach its initramfs, without QEMU's waits for a CPU of the host.
+/// That takes seconds, but Linux 6.1 repeats a stale breakpoint for ever, and nothing helps it so early.
+pub fn early_boot_limit(cores: u32, timeout: Duration) -> Duration {
+    Duration::from_secs(180 + 10 * u64::from(cores)).max(timeout / 10).min(timeout)
+}
 
 /// Whether a boot that has failed with this message may be repeated. Any panic of a Linux without Tacet counts as
 /// QEMU's. Where Tacet's code runs, a panic may be Tacet's fault, and a second boot must not hide that.
@@ -68,6 +78,8 @@ pub struct Outcome {
     pub status: Option<i32>,
     /// Time from QEMU's start to the line [`BEGIN`] on the console.
     pub boot: Option<Duration>,
+    /// Whether mk has ended the machine at its [`early_boot_limit`].
+    hung_early: bool,
 }
 
 impl Outcome {
@@ -83,7 +95,7 @@ impl Outcome {
 
     fn met_stale_code(&self) -> bool {
         // Early in a boot, as after a kexec, only the serial port has the text.
-        tells_of_stale_code(&self.console) || tells_of_stale_code(&self.log)
+        self.hung_early || tells_of_stale_code(&self.console) || tells_of_stale_code(&self.log)
     }
 
     /// An error unless the script ended with status 0.
@@ -93,6 +105,9 @@ impl Outcome {
         }
         let reason = match self.status {
             Some(status) => format!("the job ended with status {status}"),
+            None if self.hung_early => {
+                format!("the kernel stands still before its initramfs; most likely {STALE_CODE}")
+            }
             None if self.met_stale_code() => STALE_CODE.to_owned(),
             None => format!("the job did not end; {}", qemu::describe_exit(Some(self.exit))),
         };
@@ -124,14 +139,18 @@ fn tail(text: &str) -> String {
 
 /// Runs a job whose script must end with status 0. `what` is the job's name in messages.
 pub fn succeed(job: &Job, what: &str) -> Result<Outcome> {
-    succeed_watched(job, what, |_| {})
-}
-
-/// Like [`succeed`], with the `each` of [`run`].
-pub fn succeed_watched(job: &Job, what: &str, mut each: impl FnMut(Option<&str>)) -> Result<Outcome> {
-    let outcome = despite_stale_code(what, || run(job, &mut each))?;
+    let outcome = despite_stale_code(what, || run(job, show_progress(what)))?;
     outcome.expect_success(what)?;
     Ok(outcome)
+}
+
+/// An `each` for [`run`] that shows the console's lines `progress: TEXT`. A job's results come only at its end.
+pub fn show_progress(what: &str) -> impl FnMut(Option<&str>) {
+    move |line| {
+        if let Some(progress) = line.and_then(|line| line.strip_prefix("progress: ")) {
+            eprintln!("mk: {what}: {progress}");
+        }
+    }
 }
 
 /// Calls `boot` again as long as QEMU's bug ends the machine, [`VENDOR_BOOTS`] times at most.
@@ -141,7 +160,8 @@ pub fn despite_stale_code(what: &str, mut boot: impl FnMut() -> Result<Outcome>)
         if !outcome.met_stale_code() {
             break;
         }
-        eprintln!("mk: {what}: its kernel panicked because of a bug in QEMU, booted again");
+        let failure = if outcome.hung_early { "stood still" } else { "panicked" };
+        eprintln!("mk: {what}: its kernel {failure} because of a bug in QEMU, booted again");
         outcome = boot()?;
     }
     Ok(outcome)
@@ -202,6 +222,8 @@ pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl Fn
     let mut text = String::new();
     let mut status = None;
     let mut boot = None;
+    let early_deadline = started + early_boot_limit(job.machine.cores, job.timeout);
+    let mut is_early = matches!(job.system, System::Vendor { .. });
     loop {
         match lines.recv_timeout(Duration::from_millis(500)) {
             Ok(line) => {
@@ -223,12 +245,16 @@ pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl Fn
         if interrupted() {
             bail!("interrupted\n{}", last_lines(&text, &read_log()));
         }
+        is_early = is_early && text.is_empty() && !read_log().contains(INITRAMFS_BEGUN);
+        if is_early && Instant::now() >= early_deadline + starvation::of_process(running.pipes().id()) {
+            return Ok(Outcome { exit: -1, console: text, log: read_log(), status, boot, hung_early: true, folder });
+        }
         // The meter shows no progress during MPI_Init, which takes minutes under the storm on a busy host.
         let may_go_on = |(_, file): &(&str, &Path)| {
             fwq::live::has_advanced(file, job.timeout)
-                || Instant::now() < deadline + crate::support::starvation::of_process(running.pipes().id())
+                || Instant::now() < deadline + starvation::of_process(running.pipes().id())
         };
-        if Instant::now() > deadline && !live.is_some_and(may_go_on) {
+        if !is_early && Instant::now() > deadline && !live.is_some_and(may_go_on) {
             let (seconds, lines) = (job.timeout.as_secs(), last_lines(&text, &read_log()));
             bail!("the job did not end within {seconds} s; the machine was stopped\n{lines}");
         }
@@ -248,7 +274,7 @@ pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl Fn
     if status.is_some() {
         tar::Archive::new(File::open(&output)?).unpack(&results).context("cannot read the job's results")?;
     }
-    Ok(Outcome { exit, console: text, log: read_log(), status, boot, folder })
+    Ok(Outcome { exit, console: text, log: read_log(), status, boot, hung_early: false, folder })
 }
 
 /// Quotes a word for the shell.
@@ -288,6 +314,39 @@ mod tests {
     fn a_breakpoint_that_is_in_memory_is_not_blamed_on_qemu() {
         assert!(tells_of_stale_code("Oops: int3: 0000 [#1] SMP\nCode: 00 00 eb <3c> 4d 85\n"));
         assert!(!tells_of_stale_code("Oops: int3: 0000 [#1] SMP\nCode: cc cc cc <cc> cc cc\n"));
+    }
+
+    #[test]
+    fn a_boot_is_repeated_only_if_it_hangs_before_the_initramfs() {
+        use crate::build::{Headers, Vendor};
+        let (path, version) = (PathBuf::new, String::new());
+        let kernel =
+            Vendor { version, vmlinuz: path(), initramfs: path(), modules: path(), headers: Headers::Packages };
+        let boot = |log: &str| {
+            let job = Job {
+                machine: &Machine::new(3, "1G"),
+                system: System::Vendor { kernel: &kernel, arguments: "" },
+                image: Path::new("image"),
+                keep_image: false,
+                files: &[],
+                words: "",
+                meter: None,
+                timeout: Duration::ZERO,
+            };
+            // This emulator writes to its serial port, and hangs.
+            let script = "for word; do case $word in file:*) echo \"$0\" >${word#file:}; esac; done; echo >$MARK; exec sleep 600";
+            let mark = tempfile::NamedTempFile::new().unwrap();
+            let mut emulator = Command::new("sh");
+            emulator.args(["-c", script, log]).env("MARK", mark.path());
+            run_on(&job, &Devices::default(), emulator, |_| {
+                while fs::read(mark.path()).unwrap().is_empty() {
+                    std::thread::sleep(Duration::from_millis(10));
+                }
+            })
+        };
+        assert!(boot("Poking KASLR").unwrap().met_stale_code());
+        assert!(boot(INITRAMFS_BEGUN).is_err_and(|error| error.to_string().contains("did not end within")));
+        assert!(include_str!("../../image/initramfs/init").contains(INITRAMFS_BEGUN));
     }
 
     #[test]

@@ -4,16 +4,19 @@ use super::bochs;
 use super::output::read_suite;
 use super::tally::Tally;
 use crate::build::{self, Builder, Entry};
+use crate::machine::job::{VENDOR_BOOTS, early_boot_limit};
 use crate::machine::qemu::Machine;
 use crate::support::child::Running;
-use anyhow::Result;
+use crate::support::{starvation, tail};
+use anyhow::{Result, bail, ensure};
 use fs_err as fs;
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 const TIMEOUT: Duration = Duration::from_secs(600);
+const CORES: u32 = 3;
 
 /// The console has the results between these two words. The kernel hands the script's argument on from its command line.
 const BEGIN: &str = "the results follow";
@@ -61,12 +64,28 @@ impl BusyBox {
     /// Boots in this QEMU, with its further `options` and the kernel's `words`. Returns the console.
     pub fn boot(&self, mut qemu: Command, options: &[&str], words: &str) -> Result<String> {
         let serial = self.folder.path().join("serial");
-        Machine::new(3, "512M").add_to(&mut qemu, &serial);
+        Machine::new(CORES, "512M").add_to(&mut qemu, &serial);
         let words = format!("console=ttyS0 quiet loglevel=1 panic=-1 tsc=reliable {words}");
         qemu.args(options);
         qemu.arg("-kernel").arg(&self.vmlinuz).arg("-initrd").arg(&self.initramfs).args(["-append", &words]);
-        Running::start(&mut qemu, "QEMU")?.wait_within(TIMEOUT)?;
-        Ok(String::from_utf8_lossy(&fs::read(serial)?).replace('\r', ""))
+        let console = || String::from_utf8_lossy(&fs::read(&serial).unwrap_or_default()).replace('\r', "");
+        for _ in 0..VENDOR_BOOTS {
+            fs::write(&serial, "")?;
+            let (start, mut running) = (Instant::now(), Running::start(&mut qemu, "QEMU")?);
+            let pid = running.pipes().id();
+            let limit = || match console().contains(BEGIN) {
+                true => TIMEOUT,
+                false => early_boot_limit(CORES, TIMEOUT) + starvation::of_process(pid),
+            };
+            let ended = running.wait_unless(|| start.elapsed() > limit(), || {})?;
+            // Before that line nothing of Tacet's has run, so another boot hides none of its faults.
+            if console().contains(BEGIN) {
+                ensure!(ended.is_some(), "QEMU did not end within {TIMEOUT:?}:\n{}", tail::lines(&console(), 40));
+                return Ok(console());
+            }
+            eprintln!("mk: {}: the kernel has not reached its initramfs", self.script);
+        }
+        bail!("{VENDOR_BOOTS} boots have not reached the initramfs:\n{}", tail::lines(&console(), 40))
     }
 
     /// Counts the results on a console.

@@ -373,13 +373,7 @@ impl<'a> Tests<'a> {
         timeout: Duration,
         tally: &mut Tally,
     ) -> Result<Option<Outcome>> {
-        let outcome = self.with_job(machine, 1, words, files, timeout, |job| {
-            job::succeed_watched(job, title, |line| {
-                if let Some(progress) = line.and_then(|line| line.strip_prefix("progress: ")) {
-                    eprintln!("mk: {title}: {progress}");
-                }
-            })
-        })?;
+        let outcome = self.with_job(machine, 1, words, files, timeout, |job| job::succeed(job, title))?;
         let name = format!("{title}: the machine boots and powers off");
         Ok(outcome.inspect_err(|error| tally.fail(&name, &format!("{error:#}"))).ok())
     }

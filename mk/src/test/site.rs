@@ -190,7 +190,8 @@ impl Site<'_> {
             timeout: Duration::from_secs(if self.is_whole { 3600 } else { 1200 }),
         };
         let folder = if self.is_whole { self.builder.broadcast_qemu()? } else { PathBuf::new() };
-        let boot = || job::run_on(&job, &Devices::default(), Command::new(folder.join("qemu-system-x86_64")), |_| {});
+        let qemu = || Command::new(folder.join("qemu-system-x86_64"));
+        let boot = || job::run_on(&job, &Devices::default(), qemu(), job::show_progress(&title));
         match job::despite_stale_code(&title, boot).and_then(|outcome| outcome.expect_success(&title).map(|()| outcome))
         {
             Ok(outcome) => read_suite(&outcome.results().join("site"), &title, false, &|_| true, tally),
