@@ -69,37 +69,56 @@ const PROGRAMS: &[(&str, &str)] = &[
     ("the wall clock is of this decade", "[ \"$(date +%Y)\" -ge 2026 ]"),
 ];
 
-/// The suites of the first boot. For each: the file of its output, the prefix for its tests' names,
-/// and whether its last line gives the number of tests.
-const SUITES: &[(&str, &str, bool)] = &[
-    ("os-test", "linux", true),
-    ("programs", "linux", false),
-    ("decouple-test", "decouple", true),
-    ("decouple-guard", "decouple", true),
-    ("decouple-system", "decouple", true),
-    ("decouple-quiet", "decouple", true),
-    ("stress", "decouple", false),
-    ("fuzz", "decouple", false),
-    ("tables-test", "tables", true),
-    ("tables-test-decoupled", "tables, decoupled", true),
-    ("log", "linux", false),
-];
+/// Tests of the first boot that one command runs. `mk test guest NAME` runs a group alone.
+struct Group {
+    name: &'static str,
+    /// The prefix of its tests' names.
+    title: &'static str,
+    /// Whether the command must announce the number of its tests.
+    is_planned: bool,
+    command: String,
+}
 
-/// The suites that need the full configuration, much time or a quiet host, in the same form.
-const FULL_SUITES: &[(&str, &str, bool)] = &[
-    ("turns-test", "decouple", true),
-    ("tables-test-crowd", "tables", true),
-    ("tools", "decouple", false),
-    ("modes", "modes", false),
-];
+impl Group {
+    /// A program of `bin` that prints TAP.
+    fn program(name: &'static str, title: &'static str, command: &str) -> Self {
+        Self { name, title, is_planned: true, command: format!("timeout 900 {command}") }
+    }
 
-/// More tests for the first boot.
-#[derive(Default)]
-struct Extra {
-    files: Vec<JobFile>,
-    script: String,
-    /// In the form of [`SUITES`].
-    suites: Vec<(&'static str, &'static str, bool)>,
+    fn script(name: &'static str, title: &'static str, command: String) -> Self {
+        Self { name, title, is_planned: false, command }
+    }
+
+    /// A program of `bin` whose exit status is the result of one test.
+    fn one_test(name: &'static str, test: &str, command: &str) -> Self {
+        let command = format!("echo 1..1; timeout 900 {command} || printf 'not '; echo 'ok {test}'");
+        Self { name, title: "decouple", is_planned: true, command }
+    }
+}
+
+/// The groups for which the small configuration is enough.
+fn basic_groups() -> Result<Vec<Group>> {
+    Ok(vec![
+        Group::program("os-test", "linux", "bin/os-test"),
+        Group::program("decouple-test", "decouple", "bin/decouple-test"),
+        Group::program("decouple-guard", "decouple", "bin/decouple-guard"),
+        Group::program("decouple-system", "decouple", "bin/decouple-system"),
+        Group::program("decouple-quiet", "decouple", "bin/decouple-quiet"),
+        Group::one_test("stress", "random attaches, detaches, signals and kills", "bin/decouple-stress 8"),
+        Group::one_test("fuzz", "what a user calls reaches no other user", "bin/decouple-fuzz 5000"),
+        Group::program("tables-test", "tables", "bin/tables-test"),
+        Group::program("tables-test-decoupled", "tables, decoupled", "decouple bin/tables-test"),
+        Group::script("programs", "linux", programs_script(serve_greeting()?)),
+    ])
+}
+
+/// The group that `filter` names, with the filter that remains; or else all groups.
+fn choose(mut groups: Vec<Group>, filter: Option<&str>) -> (Vec<Group>, Option<&str>) {
+    if !groups.iter().any(|group| Some(group.name) == filter) {
+        return (groups, filter);
+    }
+    groups.retain(|group| Some(group.name) == filter);
+    (groups, None)
 }
 
 /// What Linux's log says where Linux itself, or a checker that it was built with, found a fault in Linux.
@@ -108,25 +127,30 @@ pub const COMPLAINTS: &str = "BUG:|WARNING:|INFO: (task|rcu)|detected stall|soft
 /// A test of decoupled threads makes a private copy of a device's page, of which Linux warns (docs/CAVEATS.md).
 const EXPECTED: &str = "WARNING: .* at mm/memory.c:.* do_wp_page";
 
-/// Runs the tests whose name contains `filter`.
+/// Runs the group that `filter` names, or the tests whose name contains it.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
-    let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
     let folder = builder.tree().root().join("linux-guest-patches/tests/modes");
     let (mut files, modes) = modes::job_parts(builder, &folder, &|_| true)?;
-    let mut script = String::from(
-        "(timeout 900 bin/turns-test; echo status $?) >results/turns-test 2>&1\n\
-         (timeout 900 bin/tables-test crowd; echo status $?) >results/tables-test-crowd 2>&1\n\
-         (timeout 2700 sh decouple/run.sh bin; echo status $?) >results/tools 2>&1\n",
-    );
-    let mut suites = FULL_SUITES.to_vec();
-    for release in released(builder, &mut files, tally)? {
-        script.push_str(&format!(
-            "chmod -R a+rx . && (BIN=$PWD/bin timeout 900 sh decouple/released.sh {release} $PWD/{release}; echo status $?) >results/{release} 2>&1\n"
-        ));
-        suites.push((release, "released", false));
+    let mut groups = basic_groups()?;
+    // These need the full configuration or much time.
+    groups.extend([
+        Group::program("turns-test", "decouple", "bin/turns-test"),
+        Group::program("tables-test-crowd", "tables", "bin/tables-test crowd"),
+        Group::script("tools", "decouple", "timeout 2700 sh decouple/run.sh bin".into()),
+    ]);
+    groups.extend(RELEASES.map(|release| {
+        let script = format!("timeout 900 sh decouple/released.sh {release} $PWD/{release}");
+        Group::script(release, "released", format!("chmod -R a+rx . && BIN=$PWD/bin {script}"))
+    }));
+    groups.push(Group::script("modes", "modes", modes));
+    let (mut groups, filter) = choose(groups, filter);
+    let is_one_group = groups.len() == 1;
+    add_releases(builder, &mut groups, &mut files, tally)?;
+    boot_twice(builder, groups, files, Shortcuts::Off, filter, tally)?;
+    if is_one_group {
+        return Ok(());
     }
-    script.push_str(&format!("{{\n{modes}echo status 0\n}} >results/modes 2>&1\n"));
-    boot_twice(builder, Extra { files, script, suites }, Shortcuts::Off, filter, tally)?;
+    let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
     let programs = compile(builder)?;
     configuration::run(builder, &wanted, tally)?;
     giant::run(builder, &programs, &wanted, tally)?;
@@ -135,19 +159,21 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
 
 /// Runs the part of these tests for which the small configuration is enough.
 pub fn basic(builder: &Builder, shortcuts: Shortcuts, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
-    boot_twice(builder, Extra::default(), shortcuts, filter, tally)
+    let (groups, filter) = choose(basic_groups()?, filter);
+    boot_twice(builder, groups, Vec::new(), shortcuts, filter, tally)
 }
 
 fn boot_twice(
     builder: &Builder,
-    extra: Extra,
+    mut groups: Vec<Group>,
+    mut files: Vec<JobFile>,
     shortcuts: Shortcuts,
     filter: Option<&str>,
     tally: &mut Tally,
 ) -> Result<()> {
     let root = builder.tree().root();
     let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
-    let name = "linux: sparse finds nothing in the port's sources";
+    let name = "linux: sparse finds nothing in the guest Linux's own sources";
     if wanted(name) {
         let found = fs::read_to_string(builder.linux()?.sparse)?;
         tally.record(name, if found.is_empty() { Ok(()) } else { Err(anyhow::anyhow!("{found}")) });
@@ -157,9 +183,13 @@ fn boot_twice(
     let folder = tempfile::tempdir_in(builder.cache().work("guest-tests")?)?;
     let disk = folder.path().join("disk.ext4");
     disk::copy(&builder.image()?, &disk)?;
-    let port = serve_greeting()?;
-    let mut files = extra.files;
-    files.push(("job.sh".into(), first_script(port, &extra.script).into_bytes()));
+    let complaints = format!("dmesg | grep -v '{EXPECTED}' | grep -E -A 3 '{COMPLAINTS}'");
+    groups.push(Group::script(
+        "log",
+        "linux",
+        format!("{complaints} && printf 'not '; echo 'ok its log has no complaint'"),
+    ));
+    files.push(("job.sh".into(), first_script(&groups).into_bytes()));
     for folder in [&programs.join("bin"), &root.join("decouple/tests/guest")] {
         for entry in fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))? {
             let path = entry?.path();
@@ -186,7 +216,7 @@ fn boot_twice(
         };
         job::succeed(&job, "the guest tests")
     };
-    let name = "guest: Linux on Tacet boots, runs the tests and powers off";
+    let name = "guest: the guest Linux boots, runs the tests and powers off";
     let outcome = match boot(&files) {
         Ok(outcome) => outcome,
         Err(error) => {
@@ -200,8 +230,8 @@ fn boot_twice(
             if outcome.exit == 1 { Ok(()) } else { Err(anyhow::anyhow!("QEMU ended with {}", outcome.exit)) },
         );
     }
-    for (suite, title, planned) in SUITES.iter().chain(&extra.suites) {
-        read_suite(&outcome.results().join(suite), title, *planned, &wanted, tally);
+    for Group { name, title, is_planned, .. } in groups {
+        read_suite(&outcome.results().join(name), title, is_planned, &wanted, tally);
     }
     let name = "linux: files survive a reboot, and gossip-mgr starts once it is configured";
     if wanted(name) {
@@ -210,20 +240,21 @@ fn boot_twice(
     Ok(())
 }
 
-/// Adds the commands of earlier releases to the files, a folder for each. Returns the releases that could be built.
-fn released(builder: &Builder, files: &mut Vec<JobFile>, tally: &mut Tally) -> Result<Vec<&'static str>> {
-    let mut built = Vec::new();
+/// Adds the commands of the earlier releases that have a group to the files, a directory for each. A release that is
+/// not in the history loses its group.
+fn add_releases(builder: &Builder, groups: &mut Vec<Group>, files: &mut Vec<JobFile>, tally: &mut Tally) -> Result<()> {
     for release in RELEASES {
+        let Some(at) = groups.iter().position(|group| group.name == release) else { continue };
         let Some(folder) = earlier::build(builder.tree(), builder.cache(), release, Part::Decouple)? else {
             tally.leave_out(&format!("released: {release}"), NO_HISTORY);
+            groups.remove(at);
             continue;
         };
         for name in sorted_names(&folder)? {
             files.push((format!("{release}/{name}"), fs::read(folder.join(&name))?));
         }
-        built.push(release);
     }
-    Ok(built)
+    Ok(())
 }
 
 /// The script of the second boot. The configuration that the first one wrote makes the init start gossip-mgr.
@@ -233,37 +264,30 @@ cat /var/log/gossip-mgr.log
 exit 1
 ";
 
-/// The script of the first boot. Each suite's output ends with the line `status N`.
-fn first_script(port: u16, extra: &str) -> String {
+/// The script of the first boot. Each group's output ends with the line `status N`.
+fn first_script(groups: &[Group]) -> String {
     let mut script = String::from(
         "cd /run/job && chmod +x bin/* && head -c 3000000 /dev/urandom >/root/kept && (cd /root && sha256sum kept >kept.sum) || exit 1\n\
          ! gossip-mgr status 2>/dev/null && printf '[advice]\\ninterval_s = 5\\n' >/etc/gossip-mgr.toml || exit 1\n\
-         export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1\n\
-         (timeout 900 bin/os-test; echo status $?) >results/os-test 2>&1\n\
-         (timeout 900 bin/decouple-test; echo status $?) >results/decouple-test 2>&1\n\
-         (timeout 900 bin/decouple-guard; echo status $?) >results/decouple-guard 2>&1\n\
-         (timeout 900 bin/decouple-system; echo status $?) >results/decouple-system 2>&1\n\
-         (timeout 900 bin/decouple-quiet; echo status $?) >results/decouple-quiet 2>&1\n\
-         (timeout 900 bin/decouple-stress 8; s=$?; [ $s = 0 ] || printf 'not '; echo 'ok random attaches, detaches, signals and kills'; echo status $s) >results/stress 2>&1\n\
-         (timeout 900 bin/decouple-fuzz 5000; s=$?; [ $s = 0 ] || printf 'not '; echo 'ok what a user calls reaches no other user'; echo status $s) >results/fuzz 2>&1\n\
-         (timeout 900 bin/tables-test; echo status $?) >results/tables-test 2>&1\n\
-         (timeout 900 decouple bin/tables-test; echo status $?) >results/tables-test-decoupled 2>&1\n\
-         check() { if sh -c \"$2\" >/tmp/check.out 2>&1; then echo \"ok $1\"; else cat /tmp/check.out; echo \"not ok $1\"; fi; }\n\
-         {\n",
+         export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1\n",
     );
-    for (name, command) in PROGRAMS {
-        script.push_str(&format!("check {} {}\n", job::quoted(name), job::quoted(command)));
+    for Group { name, command, .. } in groups {
+        script.push_str(&format!("echo progress: {name}\n({command}\necho status $?) >results/{name} 2>&1\n"));
     }
+    script + "sync\nexit 0\n"
+}
+
+/// Runs [`PROGRAMS`], and fetches the greeting from this port of the host.
+fn programs_script(port: u16) -> String {
     let fetch = format!(
         "python3 -c \"import socket; s=socket.create_connection((\\\"10.0.2.2\\\",{port}),60); assert s.makefile().read()==\\\"{GREETING}\\\"\""
     );
-    script.push_str(&format!("check 'TCP reaches the outside' {}\n", job::quoted(&fetch)));
-    script.push_str("echo status 0\n} >results/programs 2>&1\n");
-    script.push_str(extra);
-    script.push_str(&format!(
-        "(dmesg | grep -v '{EXPECTED}' | grep -E -A 3 '{COMPLAINTS}' && printf 'not '; echo 'ok its log has no complaint'; echo status 0) >results/log\n"
-    ));
-    script.push_str("sync\nexit 0\n");
+    let mut script = String::from(
+        "check() { if timeout 900 sh -c \"$2\" >/tmp/check.out 2>&1; then echo \"ok $1\"; else cat /tmp/check.out; echo \"not ok $1\"; fi; }\n",
+    );
+    for (name, command) in PROGRAMS.iter().chain([&("TCP reaches the outside", fetch.as_str())]) {
+        script.push_str(&format!("check {} {}\n", job::quoted(name), job::quoted(command)));
+    }
     script
 }
 

@@ -62,6 +62,7 @@ mod workspace;
 
 use crate::build::{Builder, Checker, Flavor, Manager, Series};
 use crate::machine::split::Split;
+use crate::support::child::interrupted;
 use anyhow::{Result, bail};
 use host::Crates;
 use shortcuts::Shortcuts;
@@ -80,7 +81,7 @@ const FUZZ: &str = "fuzz: random calls break nothing";
 #[command(mut_arg("cores", |cores| cores.default_value("4")), mut_arg("service", |service| service.default_value("4")))]
 #[command(after_help = "\
 Prints one line for each test, each suite's time, `N skipped`, and then `N passed, N failed` alone on a line. Exit status: 0 if none failed, 1 if one did, \
-2 if the tests could not be run.
+2 if a suite could not be run. A tier goes on after such a suite.
 
 Examples:
   mk test --quick         the suites that boot no Linux
@@ -95,6 +96,7 @@ Examples:
   mk test smp --cores 16 --service 8
   mk test torture --cores 4 --service 2 --seconds 120 stress-ng
   mk test torture --checker lockdep
+  mk test guest tools     one group of a suite that has groups: module, site, guest, basic
   mk test guest --checker lockdep
   mk test kernel NAME     one of the kernel's tests; an unknown NAME prints those that there are
   mk test --programs FOLDER --only NAME   programs of any folder, in four modes
@@ -112,9 +114,9 @@ pub struct Arguments {
     #[arg(long, conflicts_with_all = ["suite", "programs"])]
     all: bool,
     /// Instead of a suite: run every C and Python program and every shell script of this folder in
-    /// Linux on Tacet, in four modes: undecoupled, decoupled, with all threads on one compute core,
-    /// and moved to and fro. A C program that includes mpi.h runs as two ranks. Exit status 0 passes.
-    /// With the suite `module`: under Debian's kernels, where threads cannot share a core
+    /// the guest Linux, in four modes: undecoupled, decoupled, with all threads on one compute core,
+    /// and moved to and fro. A C program that includes mpi.h runs as two ranks. Exit status 0 passes,
+    /// and 77 is a skip. With the suite `module`: under Debian's kernels, where threads cannot share a core
     #[arg(long, value_name = "FOLDER", conflicts_with = "name")]
     programs: Option<PathBuf>,
     /// With --programs: only those whose name and mode contain this
@@ -258,86 +260,95 @@ fn run_suites(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         }
         return Ok(tally.conclude(filter));
     }
-    let filter = options.name.as_deref();
     for suite in options.suites() {
         let start = Instant::now();
-        match suite {
-            Suite::Lint => lint::run(builder, filter, &mut tally)?,
-            Suite::Host => host::run(builder, Crates::Others, filter, &[], &mut tally)?,
-            Suite::Gossip => {
-                let skipped = if options.tier() == Tier::All { &[] } else { host::LONG };
-                host::run(builder, Crates::NodeManager, filter, skipped, &mut tally)?;
-                systemd::run(builder, filter, &mut tally)?;
-            }
-            Suite::Miri => miri::run(builder, filter, &mut tally)?,
-            Suite::Kernel => kernel::run(builder, filter, &mut tally)?,
-            Suite::Boot => {
-                boot::run(builder, filter, &mut tally)?;
-                devices::run(builder, filter, &mut tally)?;
-                health::run(builder, filter, &mut tally);
-                crash::run(builder, filter, &mut tally);
-                install::stick(builder, filter, &mut tally)?;
-            }
-            Suite::Install => install::run(builder, filter, &mut tally)?,
-            Suite::Amx => tally.record(TILES, bochs::tiles(builder)),
-            Suite::Fuzz if filter.is_none_or(|filter| FUZZ.contains(filter)) => {
-                fuzz::run(builder, options.calls, options.seed, &mut tally)?;
-            }
-            Suite::Fuzz => {}
-            Suite::Driver => driver::run(builder, options.calls, options.seed, &mut tally)?,
-            Suite::Coccinelle => coccinelle::run(builder, filter, &mut tally)?,
-            Suite::Jobs => jobs::run(builder, options.faults, options.seed, filter, &mut tally)?,
-            Suite::Upgrade => upgrade::run(builder, filter, &mut tally)?,
-            Suite::Cluster => cluster::run(builder, filter, &mut tally)?,
-            Suite::Torture => {
-                let builder = builder.with_flavor(options.flavor());
-                torture::run(&builder, &options.split, options.seconds, filter, &mut tally)?;
-            }
-            Suite::Input => {
-                program::bad_input(filter, &mut tally)?;
-                released::options(builder, filter, &mut tally)?;
-            }
-            Suite::Basic => guest::basic(&builder.with_flavor(Flavor::Small), options.shortcuts(), filter, &mut tally)?,
-            Suite::Guest => guest::run(&builder.with_flavor(options.flavor()), filter, &mut tally)?,
-            Suite::Module => {
-                for series in options.kernels() {
-                    module::Tests::new(builder, series, options, filter).all_groups(options, &mut tally)?;
-                }
-                if options.all {
-                    let module = module::Tests::new(builder, Series::default(), options, filter);
-                    module.on_siblings().all_groups(options, &mut tally)?;
-                }
-            }
-            Suite::Site => {
-                let builder = builder.with_series(options.kernel.unwrap_or_default());
-                let is_whole = options.tier() == Tier::All;
-                site::Site { builder, guarded: options.guarded, is_whole, shortcuts: options.shortcuts(), filter }
-                    .run(&mut tally)?;
-            }
-            Suite::Kernels => kernels::run(builder, options.kernel, filter, &mut tally)?,
-            Suite::Scale => scale::run(builder, &mut tally)?,
-            Suite::Guard => options.kernels().try_for_each(|series| guard::run(builder, series, filter, &mut tally))?,
-            Suite::Broadcast => {
-                options.kernels().try_for_each(|series| broadcast::run(builder, series, filter, &mut tally))?;
-                program::noise_beside_unmaps(builder, filter, &mut tally)?;
-            }
-            Suite::Package => packages::run(builder, filter, &mut tally)?,
-            Suite::Make => make::run(builder, filter, &mut tally)?,
-            Suite::Session => session::run(builder, &mut tally)?,
-            Suite::Smp => {
-                let split = (options.split.cores, options.split.service.cores().count() as u32);
-                let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
-                smp::run(builder, &guest::compile(builder)?, &[split], &wanted, &mut tally)?;
-            }
-            Suite::Noise => {
-                program::module_noise(filter, &mut tally)?;
-                if options.tier() == Tier::All {
-                    program::guest_noise(filter, &mut tally)?;
-                    program::compare(filter, &mut tally)?;
-                }
-            }
+        match run_suite(builder, suite, options, &mut tally) {
+            // A tier takes up to hours, and its other suites may need nothing of what has failed here.
+            Err(error) if options.suite.is_none() && !interrupted() => tally.break_off(&suite.name(), &error),
+            outcome => outcome?,
         }
         tally.end_suite(&suite.name(), start.elapsed());
     }
-    Ok(tally.conclude(filter))
+    Ok(tally.conclude(options.name.as_deref()))
+}
+
+fn run_suite(builder: &Builder, suite: Suite, options: &Arguments, tally: &mut Tally) -> Result<()> {
+    let filter = options.name.as_deref();
+    match suite {
+        Suite::Lint => lint::run(builder, filter, tally)?,
+        Suite::Host => host::run(builder, Crates::Others, filter, &[], tally)?,
+        Suite::Gossip => {
+            let skipped = if options.tier() == Tier::All { &[] } else { host::LONG };
+            host::run(builder, Crates::NodeManager, filter, skipped, tally)?;
+            systemd::run(builder, filter, tally)?;
+        }
+        Suite::Miri => miri::run(builder, filter, tally)?,
+        Suite::Kernel => kernel::run(builder, filter, tally)?,
+        Suite::Boot => {
+            boot::run(builder, filter, tally)?;
+            devices::run(builder, filter, tally)?;
+            health::run(builder, filter, tally);
+            crash::run(builder, filter, tally);
+            install::stick(builder, filter, tally)?;
+        }
+        Suite::Install => install::run(builder, filter, tally)?,
+        Suite::Amx => tally.record(TILES, bochs::tiles(builder)),
+        Suite::Fuzz if filter.is_none_or(|filter| FUZZ.contains(filter)) => {
+            fuzz::run(builder, options.calls, options.seed, tally)?;
+        }
+        Suite::Fuzz => {}
+        Suite::Driver => driver::run(builder, options.calls, options.seed, tally)?,
+        Suite::Coccinelle => coccinelle::run(builder, filter, tally)?,
+        Suite::Jobs => jobs::run(builder, options.faults, options.seed, filter, tally)?,
+        Suite::Upgrade => upgrade::run(builder, filter, tally)?,
+        Suite::Cluster => cluster::run(builder, filter, tally)?,
+        Suite::Torture => {
+            let builder = builder.with_flavor(options.flavor());
+            torture::run(&builder, &options.split, options.seconds, filter, tally)?;
+        }
+        Suite::Input => {
+            program::bad_input(filter, tally)?;
+            released::options(builder, filter, tally)?;
+        }
+        Suite::Basic => guest::basic(&builder.with_flavor(Flavor::Small), options.shortcuts(), filter, tally)?,
+        Suite::Guest => guest::run(&builder.with_flavor(options.flavor()), filter, tally)?,
+        Suite::Module => {
+            for series in options.kernels() {
+                module::Tests::new(builder, series, options, filter).all_groups(options, tally)?;
+            }
+            if options.all {
+                let module = module::Tests::new(builder, Series::default(), options, filter);
+                module.on_siblings().all_groups(options, tally)?;
+            }
+        }
+        Suite::Site => {
+            let builder = builder.with_series(options.kernel.unwrap_or_default());
+            let is_whole = options.tier() == Tier::All;
+            site::Site { builder, guarded: options.guarded, is_whole, shortcuts: options.shortcuts(), filter }
+                .run(tally)?;
+        }
+        Suite::Kernels => kernels::run(builder, options.kernel, filter, tally)?,
+        Suite::Scale => scale::run(builder, tally)?,
+        Suite::Guard => options.kernels().try_for_each(|series| guard::run(builder, series, filter, tally))?,
+        Suite::Broadcast => {
+            options.kernels().try_for_each(|series| broadcast::run(builder, series, filter, tally))?;
+            program::noise_beside_unmaps(builder, filter, tally)?;
+        }
+        Suite::Package => packages::run(builder, filter, tally)?,
+        Suite::Make => make::run(builder, filter, tally)?,
+        Suite::Session => session::run(builder, tally)?,
+        Suite::Smp => {
+            let split = (options.split.cores, options.split.service.cores().count() as u32);
+            let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
+            smp::run(builder, &guest::compile(builder)?, &[split], &wanted, tally)?;
+        }
+        Suite::Noise => {
+            program::module_noise(filter, tally)?;
+            if options.tier() == Tier::All {
+                program::guest_noise(filter, tally)?;
+                program::compare(filter, tally)?;
+            }
+        }
+    }
+    Ok(())
 }

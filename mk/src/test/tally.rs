@@ -9,6 +9,8 @@ pub struct Tally {
     passed: u32,
     failed: Vec<String>,
     left_out: u32,
+    /// Whether a suite could not be run to its end.
+    has_broken_off: bool,
     /// A line for each suite that has ended.
     times: Vec<String>,
 }
@@ -41,6 +43,12 @@ impl Tally {
             Ok(()) => self.pass(name),
             Err(error) => self.fail(name, &format!("{error:#}")),
         }
+    }
+
+    /// A suite that an error has ended, such as a failed build. It counts as one failed test.
+    pub fn break_off(&mut self, suite: &str, error: &anyhow::Error) {
+        self.has_broken_off = true;
+        self.fail(&format!("{suite}: the suite runs to its end"), &format!("{error:#}"));
     }
 
     /// Prints the time of a suite, builds included. The summary repeats the line.
@@ -88,6 +96,23 @@ impl Tally {
             }
             return ExitCode::from(2);
         }
-        if self.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) }
+        ExitCode::from(if self.has_broken_off { 2 } else { u8::from(!self.failed.is_empty()) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_exit_status_tells_a_failed_test_from_a_suite_that_broke_off() {
+        let mut tally = Tally::default();
+        tally.pass("a");
+        assert_eq!(tally.conclude(None), ExitCode::SUCCESS);
+        tally.fail("b", "why");
+        assert_eq!(tally.conclude(None), ExitCode::from(1));
+        tally.break_off("c", &anyhow::anyhow!("no compiler"));
+        tally.pass("d");
+        assert_eq!((tally.conclude(None), tally.failed().len()), (ExitCode::from(2), 2));
     }
 }
