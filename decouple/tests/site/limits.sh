@@ -51,12 +51,21 @@ other_arguments() {
 		says 'show_stat (it has other arguments)' tacet on --module other.ko && grep cpu0 /proc/stat
 }
 
+# names_key CERTIFICATE FILE LINE: on a locked-down machine whose /etc has only this line, tacet check names the certificate.
+names_key() {
+	mkdir -p "/run/etc-$BASHPID/dkms" && echo "$3" >"/run/etc-$BASHPID/$2" &&
+		unshare -m sh -c "mount -t tmpfs none /sys/kernel/security && echo '[integrity]' >/sys/kernel/security/lockdown &&
+			mount --bind /run/etc-$BASHPID /etc && tacet check | grep 'mokutil --import $1\$'"
+}
+
 failed_self_test() {
 	limited cpu.max '90000 100000' is_refused 'quota.*unloaded again' tacet on --module decouple.ko &&
 		[ ! -e $driver ] && online 0-2
 }
 
 check 'without the module the message names tacet on' is_refused 'sudo tacet on' decouple true
+check "under Secure Boot tacet names Ubuntu's key" names_key /var/lib/shim-signed/mok/MOK.der os-release ID=ubuntu
+check "under Secure Boot tacet names a site's own key" names_key /root/own.der dkms/framework.conf 'mok_certificate="/root/own.der"'
 check 'the sibling layout needs SMT' is_refused 'no SMT sibling' tacet on --module decouple.ko --siblings
 check 'a self-test that fails leaves the machine as it was' failed_self_test
 ONLY='' check 'tacet on passes its self-test' on
