@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 
 const STICK: &str = "boot: from a USB stick by UEFI, ssh with a key is the only way in";
 const NETWORK: [(Firmware, &str); 2] = [
-    (Firmware::Bios, "install: over the network by a BIOS, without a disk"),
+    (Firmware::Bios, "install: over the network by a BIOS, without a disk and without IPv6"),
     (Firmware::Uefi, "install: over the network by UEFI, without a disk"),
 ];
 const INSTALL: &str = "install: a disk that is installed from a stick starts by a BIOS, and keeps good kernels only";
@@ -59,7 +59,8 @@ fn from_network(builder: &Builder, firmware: Firmware) -> Result<()> {
     fs::create_dir(place("served"))?;
     let cluster = place("cluster");
     configure(builder, "alone 10.0.2.15/24 1\n", &cluster)?;
-    let words = build::netboot_command_line(Service::first(1), "tacet_ssh=key");
+    let words = if firmware == Firmware::Bios { "tacet_ssh=key ipv6.disable=1" } else { "tacet_ssh=key" };
+    let words = build::netboot_command_line(Service::first(1), words);
     let access = Access { key: Some(&place("key.pub")), password: "secret" };
     let (image, served) = (builder.image()?, place("served"));
     build::make_netboot(builder, &words, &image, &access, Some(&cluster), [&served, &served])?;
