@@ -9,6 +9,8 @@
 #include <time.h>
 
 #define MEMBERS	3
+#define SLICE_US	2000
+#define WAITS		50
 
 struct record {
 	volatile int go;		/* the holder may leave the core */
@@ -147,45 +149,65 @@ static void test_order(int fd, int core)
 	      "and whom it does not have comes after");
 }
 
-static long long cpu_ns(pid_t pid)
+static long now_us(void)
 {
 	struct timespec t;
-	clockid_t clock;
 
-	if (clock_getcpuclockid(pid, &clock) || clock_gettime(clock, &t))
-		return 0;
-	return t.tv_sec * 1000000000LL + t.tv_nsec;
+	clock_gettime(CLOCK_MONOTONIC, &t);
+	return t.tv_sec * 1000000L + t.tv_nsec / 1000;
+}
+
+struct waits {
+	long count;	/* grows while the other thread has the core */
+	long go;	/* the table is in force */
+	long all;
+	long lengthy;	/* the waits that lasted for more than six slices */
+};
+
+/* Starts a process that measures how long it waits for its turns, and never leaves the core. */
+static pid_t observer(volatile struct waits *waits)
+{
+	long before, seen, now;
+	pid_t pid = fork();
+
+	if (pid)
+		return pid;
+	while (!waits->go)
+		;
+	for (; waits->all < WAITS; waits->all++) {
+		before = now_us();
+		seen = waits->count;
+		for (now = before; waits->count == seen; now = now_us())
+			before = now;
+		waits->lengthy += now_us() - before > 6 * SLICE_US;
+	}
+	for (;;)
+		;
 }
 
 /* Two threads without system calls. The one that is in the table seven times gets seven slices. */
 static void test_slices(int fd, int core)
 {
-	volatile long *count = shared_page();
-	pid_t often = spinner(count), seldom = spinner(count);
-	int status, i, round, more[2] = { 0 };
+	volatile struct waits *waits = (volatile struct waits *)shared_page();
+	pid_t often = spinner(&waits->count), seldom = observer(waits);
+	int status, i;
 
-	check(!share(fd, often, core, 2000) && !share(fd, seldom, core, 2000),
+	check(!share(fd, often, core, SLICE_US) && !share(fd, seldom, core, SLICE_US),
 	      "two share a core");
 	check(!set_turns(fd, core, 8, (int[]){ often, often, often, often, often, often, often,
 					       seldom }),
 	      "one has seven turns of eight");
+	while (!is_away(often, core) || !is_away(seldom, core))
+		usleep(1000);
 	/*
-	 * A busy host can stop a virtual core during a turn, and so make the turn as
-	 * long as a hundred others. Therefore the test does not add up the times, but
-	 * counts how often each thread had more time than the other. If the host stops
-	 * the core for long, one thread has all that time: then the test tries again.
+	 * A busy host that stops the virtual core can only make a wait longer.
+	 * A few waits are short, because a page fault ends a turn.
 	 */
-	for (round = 0; round < 10 && more[0] <= 2 * more[1]; round++) {
-		more[0] = more[1] = 0;
-		for (i = 0; i < 100; i++) {
-			long long before[2] = { cpu_ns(often), cpu_ns(seldom) };
-
-			usleep(10000);
-			more[cpu_ns(seldom) - before[1] > cpu_ns(often) - before[0]]++;
-		}
-	}
-	printf("# had more in %d and %d of 100 intervals\n", more[0], more[1]);
-	check(more[0] > 2 * more[1], "and so more of the time more than twice as often");
+	waits->go = 1;
+	for (i = 0; i < 30000 && waits->all < WAITS; i++)
+		usleep(10000);
+	printf("# %ld of %ld waits lasted for more than six slices\n", waits->lengthy, waits->all);
+	check(waits->lengthy >= WAITS * 4 / 5, "and so the other waits for seven slices");
 
 	check(set_turns(fd, core, 1, (int[]){ getpid() }) == -ESRCH,
 	      "who is not on the core has no turn there: ESRCH");
@@ -207,7 +229,7 @@ static void test_slices(int fd, int core)
 	kill(seldom, SIGKILL);
 	ends(seldom, &status);
 	check(becomes_idle(core), "the core is free again");
-	munmap((void *)count, 4096);
+	munmap((void *)waits, 4096);
 }
 
 int main(void)
