@@ -17,16 +17,24 @@ pub trait Comm {
 pub mod threads {
     //! Ranks that are threads of one process.
 
-    use std::sync::{Arc, Barrier, Mutex, PoisonError};
+    use std::sync::{Arc, Condvar, Mutex, PoisonError};
 
     use super::Comm;
 
     struct Board {
-        barrier: Barrier,
+        attendance: Mutex<Attendance>,
+        changed: Condvar,
         bytes: Mutex<Vec<Vec<u8>>>,
     }
 
-    /// A rank.
+    #[derive(Default)]
+    struct Attendance {
+        /// The arrivals of all ranks at all barriers so far.
+        arrivals: u64,
+        has_rank_ended: bool,
+    }
+
+    /// A rank. A collective call panics if another rank has ended without making it.
     pub struct Thread {
         rank: u32,
         board: Arc<Board>,
@@ -35,10 +43,31 @@ pub mod threads {
     impl Thread {
         /// The ranks of a group.
         pub fn group(size: u32) -> Vec<Self> {
-            let board =
-                Board { barrier: Barrier::new(size as usize), bytes: Mutex::new(vec![Vec::new(); size as usize]) };
-            let board = Arc::new(board);
+            let bytes = Mutex::new(vec![Vec::new(); size as usize]);
+            let board = Arc::new(Board { attendance: Mutex::default(), changed: Condvar::new(), bytes });
             (0..size).map(|rank| Self { rank, board: Arc::clone(&board) }).collect()
+        }
+
+        /// The standard library's barrier would wait for ever for a rank that has panicked.
+        fn barrier(&self) {
+            let size = self.size().into();
+            let mut now = self.board.attendance.lock().unwrap_or_else(PoisonError::into_inner);
+            now.arrivals += 1;
+            let complete = now.arrivals.next_multiple_of(size);
+            if now.arrivals == complete {
+                self.board.changed.notify_all();
+            }
+            while now.arrivals < complete {
+                assert!(!now.has_rank_ended, "another rank has ended before this collective call");
+                now = self.board.changed.wait(now).unwrap_or_else(PoisonError::into_inner);
+            }
+        }
+    }
+
+    impl Drop for Thread {
+        fn drop(&mut self) {
+            self.board.attendance.lock().unwrap_or_else(PoisonError::into_inner).has_rank_ended = true;
+            self.board.changed.notify_all();
         }
     }
 
@@ -58,9 +87,9 @@ pub mod threads {
         fn gather(&self, bytes: Vec<u8>) -> Vec<Vec<u8>> {
             let lock = || self.board.bytes.lock().unwrap_or_else(PoisonError::into_inner);
             lock()[self.rank as usize] = bytes;
-            self.board.barrier.wait();
+            self.barrier();
             let all = lock().clone();
-            self.board.barrier.wait();
+            self.barrier();
             all
         }
 
@@ -72,5 +101,23 @@ pub mod threads {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Comm, threads::Thread};
+
+    #[test]
+    fn no_rank_waits_for_one_that_has_ended() {
+        let run = |comm: Thread| {
+            assert_eq!(comm.gather(vec![comm.rank() as u8]), [[0], [1], [2]]);
+            if comm.rank() != 1 {
+                comm.gather(Vec::new());
+            }
+        };
+        let ranks: Vec<_> = Thread::group(3).into_iter().map(|comm| std::thread::spawn(move || run(comm))).collect();
+        let has_failed: Vec<_> = ranks.into_iter().map(|rank| rank.join().is_err()).collect();
+        assert_eq!(has_failed, [true, false, true]);
     }
 }

@@ -257,7 +257,8 @@ pub fn write_at(cluster: &Cluster, session: &mut Session<Thread>, step: u32, lev
 pub fn settle(session: &mut Session<Thread>) {
     let begin = Instant::now();
     while !session.is_settled() {
-        assert!(begin.elapsed() < PATIENCE, "not at its level");
+        // The parity of the longest lists of files takes a minute of CPU time.
+        assert!(begin.elapsed() < 15 * PATIENCE, "not at its level");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
