@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use decouple::memory::readable;
 
 use crate::cell::{Cell, Cells, Limits, Name};
@@ -148,6 +148,10 @@ impl Cgroup {
             ("io.weight", limits.io_weight.map(u64::from), "100"),
         ];
         settings.into_iter().try_for_each(|(file, value, unlimited)| match value {
+            Some(_) if self.folder.is_dir() && !self.folder.join(file).exists() => bail!(
+                "{} has no {file}: this limit needs a kernel with that controller, and a parent cgroup that enables it",
+                self.folder.display()
+            ),
             Some(value) => self.write(file, value),
             None if self.folder.join(file).exists() => self.write(file, unlimited),
             None => Ok(()),
@@ -271,5 +275,19 @@ impl Cgroup {
             std::thread::sleep(Duration::from_millis(20));
         }
         Ok(false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_limit_that_is_set_needs_its_controller() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("pids.max"), "").unwrap();
+        let limit = |io_weight| Cgroup::at(folder.path().into()).limit(Limits { io_weight, ..Limits::default() }, 1);
+        limit(None).unwrap();
+        assert!(limit(Some(50)).unwrap_err().to_string().contains("no io.weight: this limit needs a kernel"));
     }
 }
