@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: GPL-2.0 */
 /*
  * AMD's INVLPGB drops translations on all cores, and interrupts none (APM volume 3). Linux and the
- * guard both execute the function here, so it uses nothing of Linux's.
+ * guard both execute the function here, so it calls nothing of Linux's.
  */
 #ifndef __DECOUPLE_BROADCAST_H
 #define __DECOUPLE_BROADCAST_H
 
+#include <linux/minmax.h>
 #include <linux/types.h>
 #include <asm/page.h>
 
@@ -32,7 +33,7 @@ static __always_inline void broadcast_natively(u32 pcid, u64 address, u32 pages)
 	if (!pages)
 		invlpgb(0, 0, pcid);
 	for (; pages; pages -= now, address += now * PAGE_SIZE) {
-		now = pages < most ? pages : most;
+		now = min(pages, most);
 		invlpgb(address | BROADCAST_BY_ADDRESS, now - 1, pcid);
 	}
 	/* TLBSYNC waits for the broadcasts of this CPU. */

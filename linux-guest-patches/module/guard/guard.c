@@ -152,8 +152,8 @@ static void log_refusals(void)
 	int count = atomic_xchg(&guard_refusals.count, 0);
 
 	if (count)
-		pr_err("decouple: the guard has refused %d access(es), the last a %s of %#llx by %pS\n",
-		       count, guard_refusals.writes ? "write" : "read", guard_refusals.address,
+		pr_err("decouple: the guard has refused %d access(es), the last %s of %#llx by %pS\n",
+		       count, guard_refusals.writes ? "a write" : "a read", guard_refusals.address,
 		       (void *)guard_refusals.ip);
 }
 
