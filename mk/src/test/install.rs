@@ -180,7 +180,7 @@ fn install(node: Node) -> Result<()> {
     }
     // The connection ends with the machine.
     node.run("poweroff", None)?;
-    match node.running.wait_until(node.deadline, || {})? {
+    match node.running.wait_until(Instant::now() + TIMEOUT, || {})? {
         Some(status) if status.code() == Some(1) => Ok(()),
         status => bail!("the machine was not switched off in order: {status:?}"),
     }
@@ -231,7 +231,7 @@ fn from_disk(folder: &Path) -> Result<()> {
     node.wait_for(&header, |text| text.contains("decouple_attach")).context("the programs of the older kernel")?;
     // The connection ends with the machine, which ACPI switches off.
     node.run("poweroff", None)?;
-    match node.running.wait_until(node.deadline, || {})? {
+    match node.running.wait_until(Instant::now() + TIMEOUT, || {})? {
         Some(status) if status.success() => Ok(()),
         status => bail!("the machine was not switched off: {status:?}"),
     }
@@ -243,7 +243,6 @@ struct Node {
     folder: PathBuf,
     log: PathBuf,
     port: String,
-    deadline: Instant,
 }
 
 impl Node {
@@ -256,8 +255,7 @@ impl Node {
         firmware.add(&mut command, folder)?;
         add(&mut command, port);
         let running = Running::start(&mut command, "QEMU")?;
-        let deadline = Instant::now() + TIMEOUT;
-        Ok(Self { running, folder: folder.to_owned(), log, port: port.to_string(), deadline })
+        Ok(Self { running, folder: folder.to_owned(), log, port: port.to_string() })
     }
 
     fn log(&self) -> String {
@@ -287,13 +285,14 @@ impl Node {
 
     /// Repeats the script until it succeeds and its output is as `wanted`.
     fn wait_for(&self, script: &str, wanted: impl Fn(&str) -> bool) -> Result<String> {
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let output = self.run(script, None)?;
             let text = String::from_utf8_lossy(&output.stdout).into_owned();
             if output.status.success() && wanted(&text) {
                 return Ok(text);
             }
-            if interrupted() || Instant::now() > self.deadline {
+            if interrupted() || Instant::now() > deadline {
                 let errors = String::from_utf8_lossy(&output.stderr);
                 bail!("`{script}` does not say what it should: {text}{errors}\nlog:\n{}", self.log());
             }
