@@ -88,8 +88,7 @@ fn compile(builder: &Builder, split: &Split) -> Result<()> {
         let (image, files) = (image.as_path(), &files);
         let timeout = Duration::from_secs(1800);
         let job = Job { machine: &machine, system, image, keep_image: false, files, words: "", meter: None, timeout };
-        let outcome = job::run(&job, |_| {})?;
-        outcome.expect_success(what)?;
+        let outcome = job::succeed(&job, what)?;
         Ok(fs::read_to_string(outcome.results().join("sums"))?)
     };
     let ours = sums(System::Tacet { kernel: &kernel, archive: &archive, service: split.service }, "Tacet")?;
