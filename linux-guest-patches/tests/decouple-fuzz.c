@@ -406,7 +406,7 @@ static void tell(uint64_t seed, long processes)
 static int run(long calls, uint64_t seed)
 {
 	struct decouple_version version = { 0 };
-	long before[RANKS], processes = 0;
+	long before[RANKS], processes = 0, told = 0;
 	int status, i;
 	pid_t pid;
 
@@ -440,8 +440,10 @@ static int run(long calls, uint64_t seed)
 				usleep(1000);
 		if (shared->wrong || shared->reached)
 			break;
-		if (processes % 10 == 9)
+		if (shared->made - told >= CALLS_OF_ONE) {
+			told = shared->made;
 			tell(seed, processes + 1);
+		}
 	}
 	tell(seed, processes);
 	return shared->wrong || shared->reached || !shared->done;
