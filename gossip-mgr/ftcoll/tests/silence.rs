@@ -1,5 +1,6 @@
 //! Ranks as threads on memory that machines share: only silence tells who is dead, and those that are late are given up.
 
+use std::cell::Cell;
 use std::ptr::NonNull;
 use std::sync::atomic::{AtomicPtr, Ordering};
 use std::time::{Duration, Instant};
@@ -103,6 +104,49 @@ fn run(rounds: u64, pauses: &[(u64, Duration)]) -> Vec<(Vec<Round>, bool)> {
         let ranks: Vec<_> = (0..size).map(|rank| scope.spawn(move || life(rank))).collect();
         ranks.into_iter().map(|rank| rank.join().unwrap()).collect()
     })
+}
+
+/// A wire whose clock advances by a microsecond at each look, whatever the host's load is.
+#[derive(Default)]
+struct Stepping {
+    now: Cell<Time>,
+    first_call_of_mpi: Cell<Option<Time>>,
+}
+
+impl Wire for &Stepping {
+    fn now(&self) -> Time {
+        self.now.replace(self.now.get() + 1)
+    }
+
+    fn send(&mut self, _to: Rank, _message: Vec<u8>) {
+        unreachable!("there is memory");
+    }
+
+    fn receive(&mut self) -> Option<(Rank, Vec<u8>)> {
+        self.idle();
+        None
+    }
+
+    fn is_alive(&self, _rank: Rank) -> Option<bool> {
+        None
+    }
+
+    fn idle(&mut self) {
+        self.first_call_of_mpi.set(self.first_call_of_mpi.get().or(Some(self.now.get())));
+    }
+}
+
+/// A call of MPI costs system calls, but the program's own messages need it at some time.
+#[test]
+fn a_waiting_rank_calls_mpi_only_after_a_millisecond() {
+    let mut memory = vec![Line { _bytes: [0; 64] }; 2 * MEMORY / 64];
+    let segments = memory.chunks_mut(MEMORY / 64).map(|lines| NonNull::from(lines).cast()).collect();
+    let wire = Stepping::default();
+    // SAFETY: each segment has MEMORY aligned bytes of zeros, and `memory` outlives the board.
+    let mut board = unsafe { Board::new(&wire, 0, segments, 1, Some(5_000)) };
+    assert_eq!(board.broadcast(1, &mut [0; 8]), Err(Failed::Root(1)));
+    let first = wire.first_call_of_mpi.get();
+    assert!(matches!(first, Some(1_000..1_010)), "after {first:?} microseconds");
 }
 
 #[test]
