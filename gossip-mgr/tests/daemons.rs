@@ -186,6 +186,10 @@ fn a_hook_gets_the_advice_and_one_that_hangs_is_ended_while_gossip_goes_on() {
     std::fs::write(hot.join("temp1_input"), "40000\n").unwrap();
     let over = |text: &String| text.contains("\"event\":\"over\"") && text.contains("\"kind\":\"drain\"");
     wait_for("the hook's input when it is over", || std::fs::read_to_string(&got).ok().filter(over));
+    // A daemon that the test kills cannot end this second hook.
+    for pid in std::fs::read_to_string(cluster.path("got.pids")).unwrap().split_whitespace() {
+        wait_for("the end of the second hook", || ended(pid).then_some(()));
+    }
 }
 
 #[test]
