@@ -6,7 +6,7 @@ release=$1
 today=$(decouple --version)
 PATH=$2:$PATH
 run decouple --version
-is "$release: these are its commands" '0 older' "$status $([ "$said" = "$today" ] || echo older)"
+is "$release: these are its commands" '0 another version' "$status $([ "$said" = "$today" ] || echo another version)"
 if [ "$release" = 9a6c987 ]; then
 	# Its commands accept only their own number of the interface (docs/releases.md).
 	abi=/sys/module/decouple/parameters/abi

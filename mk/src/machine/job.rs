@@ -160,7 +160,7 @@ pub fn despite_stale_code(what: &str, mut boot: impl FnMut() -> Result<Outcome>)
         if !outcome.met_stale_code() {
             break;
         }
-        let failure = if outcome.hung_early { "stood still" } else { "panicked" };
+        let failure = if outcome.hung_early { "stood still, most likely" } else { "panicked" };
         eprintln!("mk: {what}: its kernel {failure} because of a bug in QEMU, booted again");
         outcome = boot()?;
     }
