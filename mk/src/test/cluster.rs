@@ -19,7 +19,10 @@ const SLOTS: u32 = 2;
 type Case = fn(&Builder) -> Result<()>;
 
 const CASES: [(&str, Case); 13] = [
-    ("cluster: in memory that nodes share, a thousand more steps of ranks on both cost no system calls", silent_steps),
+    (
+        "cluster: in memory that nodes share, a thousand more steps of ranks on both make no calls but polls",
+        silent_steps,
+    ),
     ("cluster: srun --decouple gives each MPI rank of two jobs a core, until they are cancelled", shared_nodes),
     ("cluster: a job's cores are for nobody else, whether or not it has begun to use them", reserved),
     (
@@ -134,10 +137,16 @@ soon '^its clock is 4[0-9]* s ahead' tacet-cluster check $(($(date +%s) - 4000))
 chmod 644 /etc/munge/munge.key
 soon 'can read /etc/munge/munge.key' tacet-cluster check
 chmod 400 /etc/munge/munge.key
+# The date of a kernel that was built early in a month has two spaces. The first node's ssh finds this uname, too.
+printf '#!/bin/sh\necho "Linux of Jan  1"\n' >/run/other/uname
+chmod +x /run/other/uname
+ssh node1 'cat >/usr/local/bin/uname; chmod +x /usr/local/bin/uname' </run/other/uname
+unequal=$(tacet-cluster check) equal=$(PATH=/run/other:$PATH tacet-cluster check)
+ssh node1 rm /usr/local/bin/uname
+[[ $unequal = *'not Linux of Jan  1'* && $equal != *'another version'* ]] || { echo "$unequal; $equal"; exit 1; }
 printf '#!/bin/sh
 echo Linux of yesterday
 ' >/run/other/uname
-chmod +x /run/other/uname
 soon 'another version than node1, Linux of yesterday' env PATH=/run/other:$PATH tacet-cluster check
 
 key=/etc/ssh/ssh_host_ed25519_key
@@ -170,6 +179,10 @@ const TOLD: [(Fault, &str); 4] = [
 
 /// gossip-mgr detects a node's death within seven seconds; in an emulator it takes longer.
 const SEEN_DEAD: &str = "for try in $(seq 60); do gossip-mgr members | grep -q 'node2 *dead' && exit; sleep 1; done; gossip-mgr status; exit 1";
+
+/// Slurm keeps a requeued job waiting for two minutes, and then until its scheduler's next pass.
+const RUNS_AGAIN: &str =
+    "for try in $(seq 100); do squeue -h -t running | grep -q . && exit; sleep 4; done; squeue; exit 1";
 
 /// Runs the tests whose name contains `filter`.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
@@ -208,19 +221,20 @@ fn cancel_all(builder: &Builder) -> Result<()> {
     settled(builder, 0)
 }
 
-/// The number of system calls on a node's first compute core during a job of `steps` steps.
+/// The number of system calls on a node's first compute core during a job of `steps` steps, without `poll` (7),
+/// `sched_yield` (24) and `epoll_wait` (232). A rank makes those when it waits for over a millisecond, which depends on
+/// the host's load. ftcoll's tests/silence.rs checks that millisecond.
 fn calls(builder: &Builder, steps: u32) -> Result<u32> {
     let job = format!(
         "mpirun -n 2 --map-by node -x LD_PRELOAD=libftcoll.so decouple -c 1 mpi-fwq --mode step --samples {steps} --out /tmp >&2 && \
-         cat /sys/kernel/decouple/core1/syscalls"
+         awk '$1 !~ /^(7|24|232)$/ {{ calls += $2 }} END {{ print calls }}' /sys/kernel/decouple/core1/syscalls_by_number"
     );
     Ok(node(builder, 1)?.login(&job)?.trim().parse()?)
 }
 
 fn silent_steps(builder: &Builder) -> Result<()> {
     let [few, many] = [calls(builder, 500)?, calls(builder, 1500)?];
-    // A rank that waits for longer than a millisecond makes some system calls. Without the shared
-    // memory each step would cost forty.
+    // Without the shared memory each step would read and write a socket.
     ensure!(many < few + 500, "500 steps: {few} calls; 1500 steps: {many}");
     Ok(())
 }
@@ -266,7 +280,7 @@ fn lost_node(builder: &Builder, fault: Fault) -> Result<()> {
     node(builder, 1)?.login(SEEN_DEAD)?;
     settle(&[node(builder, 1)?], 0)?;
     Fault::Heal.inflict(builder, NODES)?;
-    // Slurm keeps the job waiting for two minutes; then the job gets all cores again.
+    node(builder, 1)?.login(RUNS_AGAIN)?;
     settled(builder, NODES * SLOTS)?;
     cancel_all(builder)
 }
