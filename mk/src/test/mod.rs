@@ -192,8 +192,9 @@ impl Arguments {
         self.programs.is_none() && self.suites().iter().any(|suite| suites.contains(suite))
     }
 
+    /// A user's own programs may depend on random addresses.
     fn shortcuts(&self) -> Shortcuts {
-        if self.all || self.no_shortcuts { Shortcuts::Off } else { Shortcuts::On }
+        if self.all || self.no_shortcuts || self.programs.is_some() { Shortcuts::Off } else { Shortcuts::On }
     }
 
     fn flavor(&self) -> Flavor {
