@@ -9,7 +9,9 @@ use crate::support::child::{Running, interrupted};
 use crate::support::starvation;
 use anyhow::{Context, Result, bail};
 use fs_err::{self as fs, File};
+use nix::sys::signal::Signal;
 use std::io::{BufRead, BufReader};
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -19,7 +21,11 @@ use tempfile::TempDir;
 /// Greatest size of a job's results, bytes.
 const RESULTS_MAX: u64 = 512 << 20;
 
-/// Boots of Debian's kernel, at most, if it panics because of a bug in QEMU.
+/// Files in a job's folder on the host.
+const RESULTS_DISK: &str = "results.tar";
+const SERIAL: &str = "log";
+
+/// Boots of Debian's kernel, at most, if they fail because of a bug in QEMU.
 pub const VENDOR_BOOTS: u32 = 5;
 
 /// A failed job's message has these words if that bug was the reason.
@@ -78,8 +84,18 @@ pub struct Outcome {
     pub status: Option<i32>,
     /// Time from QEMU's start to the line [`BEGIN`] on the console.
     pub boot: Option<Duration>,
-    /// Whether mk has ended the machine at its [`early_boot_limit`].
-    hung_early: bool,
+}
+
+/// The end of one start of QEMU.
+enum Attempt {
+    Booted(Outcome),
+    /// A distribution's kernel has not reached its initramfs. None of Tacet's code has run, so another boot hides none of
+    /// Tacet's faults.
+    FailedEarly {
+        reason: &'static str,
+        folder: TempDir,
+        log: String,
+    },
 }
 
 impl Outcome {
@@ -95,7 +111,7 @@ impl Outcome {
 
     fn met_stale_code(&self) -> bool {
         // Early in a boot, as after a kexec, only the serial port has the text.
-        self.hung_early || tells_of_stale_code(&self.console) || tells_of_stale_code(&self.log)
+        tells_of_stale_code(&self.console) || tells_of_stale_code(&self.log)
     }
 
     /// An error unless the script ended with status 0.
@@ -105,9 +121,6 @@ impl Outcome {
         }
         let reason = match self.status {
             Some(status) => format!("the job ended with status {status}"),
-            None if self.hung_early => {
-                format!("the kernel stands still before its initramfs; most likely {STALE_CODE}")
-            }
             None if self.met_stale_code() => STALE_CODE.to_owned(),
             None => format!("the job did not end; {}", qemu::describe_exit(Some(self.exit))),
         };
@@ -160,8 +173,7 @@ pub fn despite_stale_code(what: &str, mut boot: impl FnMut() -> Result<Outcome>)
         if !outcome.met_stale_code() {
             break;
         }
-        let failure = if outcome.hung_early { "stood still, most likely" } else { "panicked" };
-        eprintln!("mk: {what}: its kernel {failure} because of a bug in QEMU, booted again");
+        eprintln!("mk: {what}: its kernel panicked because of a bug in QEMU, booted again");
         outcome = boot()?;
     }
     Ok(outcome)
@@ -174,15 +186,15 @@ pub fn run(job: &Job, each: impl FnMut(Option<&str>)) -> Result<Outcome> {
 
 /// Like [`run`], with other devices, in an emulator that has them.
 pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl FnMut(Option<&str>)) -> Result<Outcome> {
-    let folder = tempfile::Builder::new().prefix("tacet-job-").tempdir().context("cannot create a temporary folder")?;
+    let mut folder =
+        tempfile::Builder::new().prefix("tacet-job-").tempdir().context("cannot create a temporary folder")?;
     let input = folder.path().join("job.tar");
-    let output = folder.path().join("results.tar");
-    let serial = folder.path().join("log");
+    let output = folder.path().join(RESULTS_DISK);
     pack(job.files, &input)?;
     File::create(&output)?.set_len(RESULTS_MAX)?;
 
     let mut command = emulator;
-    job.machine.add_to(&mut command, &serial);
+    job.machine.add_to(&mut command, &folder.path().join(SERIAL));
     devices.add_disk(&mut command, job.image, if job.keep_image { "" } else { ",snapshot=on" });
     qemu::disk(&mut command, "job", &input, ",readonly=on");
     qemu::disk(&mut command, "results", &output, "");
@@ -194,8 +206,26 @@ pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl Fn
     }
     command.args(&job.machine.extra);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut boots = 1;
+    loop {
+        match attempt(job, &mut command, folder, &mut each)? {
+            Attempt::Booted(outcome) => return Ok(outcome),
+            Attempt::FailedEarly { reason, log, .. } if boots == VENDOR_BOOTS => {
+                bail!("{boots} boots have not reached the initramfs; in the last one {reason}\nlog:\n{}", tail(&log))
+            }
+            Attempt::FailedEarly { reason, folder: unused, .. } => {
+                eprintln!("mk: {reason} before the initramfs, booted again");
+                (folder, boots) = (unused, boots + 1);
+            }
+        }
+    }
+}
+
+/// Starts QEMU, and follows its console to the end.
+fn attempt(job: &Job, qemu: &mut Command, folder: TempDir, mut each: impl FnMut(Option<&str>)) -> Result<Attempt> {
+    let [output, serial] = [RESULTS_DISK, SERIAL].map(|name| folder.path().join(name));
     let started = Instant::now();
-    let mut running = Running::start(&mut command, "QEMU")?;
+    let mut running = Running::start(qemu, "QEMU")?;
     let (sender, lines) = channel();
     let console = running.pipes().stdout.take().context("QEMU's output is a pipe")?;
     std::thread::spawn(move || {
@@ -247,7 +277,7 @@ pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl Fn
         }
         is_early = is_early && text.is_empty() && !read_log().contains(INITRAMFS_BEGUN);
         if is_early && Instant::now() >= early_deadline + starvation::of_process(running.pipes().id()) {
-            return Ok(Outcome { exit: -1, console: text, log: read_log(), status, boot, hung_early: true, folder });
+            return Ok(Attempt::FailedEarly { reason: "the kernel stood still", folder, log: read_log() });
         }
         // The meter shows no progress during MPI_Init, which takes minutes under the storm on a busy host.
         let may_go_on = |(_, file): &(&str, &Path)| {
@@ -266,6 +296,10 @@ pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl Fn
     if ended.code() == Some(1) && text.is_empty() && !messages.trim().is_empty() {
         bail!("QEMU could not start: {}", messages.trim());
     }
+    // QEMU 7.2 rarely follows a null pointer in memory_region_dispatch_write while Linux boots.
+    if is_early && ended.signal() == Some(Signal::SIGSEGV as i32) && !read_log().contains(INITRAMFS_BEGUN) {
+        return Ok(Attempt::FailedEarly { reason: "QEMU crashed", folder, log: read_log() });
+    }
     let Some(exit) = ended.code() else {
         bail!("QEMU has crashed or was killed ({ended})\nQEMU:\n{}{}", tail(&messages), last_lines(&text, &read_log()));
     };
@@ -274,7 +308,7 @@ pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl Fn
     if status.is_some() {
         tar::Archive::new(File::open(&output)?).unpack(&results).context("cannot read the job's results")?;
     }
-    Ok(Outcome { exit, console: text, log: read_log(), status, boot, hung_early: false, folder })
+    Ok(Attempt::Booted(Outcome { exit, console: text, log: read_log(), status, boot, folder }))
 }
 
 /// Quotes a word for the shell.
@@ -317,12 +351,12 @@ mod tests {
     }
 
     #[test]
-    fn a_boot_is_repeated_only_if_it_hangs_before_the_initramfs() {
+    fn a_boot_is_repeated_only_if_it_hangs_or_crashes_before_the_initramfs() {
         use crate::build::{Headers, Vendor};
         let (path, version) = (PathBuf::new, String::new());
         let kernel =
             Vendor { version, vmlinuz: path(), initramfs: path(), modules: path(), headers: Headers::Packages };
-        let boot = |log: &str| {
+        let boot = |log: &str, end: &str, seconds: u64| {
             let job = Job {
                 machine: &Machine::new(3, "1G"),
                 system: System::Vendor { kernel: &kernel, arguments: "" },
@@ -331,21 +365,33 @@ mod tests {
                 files: &[],
                 words: "",
                 meter: None,
-                timeout: Duration::ZERO,
+                timeout: Duration::from_secs(seconds),
             };
-            // This emulator writes to its serial port, and hangs.
-            let script = "for word; do case $word in file:*) echo \"$0\" >${word#file:}; esac; done; echo >$MARK; exec sleep 600";
+            // This emulator writes to its serial port, counts its starts, and meets its `end`.
+            let serial = "for word; do case $word in file:*) echo \"$0\" >${word#file:}; esac; done";
+            let script = format!("ulimit -c 0; {serial}; echo >>$MARK; {end}");
             let mark = tempfile::NamedTempFile::new().unwrap();
             let mut emulator = Command::new("sh");
-            emulator.args(["-c", script, log]).env("MARK", mark.path());
+            emulator.args(["-c", &script, log]).env("MARK", mark.path());
             run_on(&job, &Devices::default(), emulator, |_| {
                 while fs::read(mark.path()).unwrap().is_empty() {
                     std::thread::sleep(Duration::from_millis(10));
                 }
             })
+            .map_or_else(|error| error.to_string(), |outcome| format!("status {:?}", outcome.status))
         };
-        assert!(boot("Poking KASLR").unwrap().met_stale_code());
-        assert!(boot(INITRAMFS_BEGUN).is_err_and(|error| error.to_string().contains("did not end within")));
+        let crashes_once = "[ $(wc -l <$MARK) = 2 ] || kill -SEGV $$; echo tacet-job: exit 0";
+        for (log, end, seconds, expected) in [
+            ("Poking KASLR", "exec sleep 600", 0, "in the last one the kernel stood still"),
+            ("Poking KASLR", crashes_once, 600, "status Some(0)"),
+            ("Poking KASLR", "kill -SEGV $$", 600, "5 boots have not reached"),
+            ("Poking KASLR", "kill -KILL $$", 600, "crashed or was killed"),
+            (INITRAMFS_BEGUN, "exec sleep 600", 0, "did not end within"),
+            (INITRAMFS_BEGUN, crashes_once, 600, "crashed or was killed"),
+        ] {
+            let said = boot(log, end, seconds);
+            assert!(said.contains(expected), "{log}, {end}: {said}");
+        }
         assert!(include_str!("../../image/initramfs/init").contains(INITRAMFS_BEGUN));
     }
 

@@ -107,7 +107,7 @@ impl Bench<'_> {
             if !job::is_qemus_fault(system, &error) || attempt == VENDOR_BOOTS {
                 return Ok(self.programs.iter().map(|_| self.failed(system, &error)).collect());
             }
-            eprintln!("mk: {name}: its kernel panicked or stood still under QEMU, booted again");
+            eprintln!("mk: {name}: its kernel panicked under QEMU, booted again");
         }
         unreachable!("the last attempt returns")
     }
