@@ -369,7 +369,11 @@ fn try_all<T>(items: &[T], mut each: impl FnMut(&T) -> Result<()>) -> Result<()>
         match each(item) {
             Ok(()) => {}
             Err(error) if interrupted() => return Err(error),
-            Err(error) => failures.push(format!("{error:#}")),
+            Err(error) => {
+                let failure = format!("{error:#}");
+                eprintln!("mk: FAILED, details at the end: {}", failure.lines().next().unwrap_or_default());
+                failures.push(failure);
+            }
         }
     }
     if failures.is_empty() { Ok(()) } else { bail!("{}", failures.join("\n")) }
