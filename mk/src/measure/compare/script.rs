@@ -4,7 +4,7 @@
 use super::figure::Figure;
 use crate::machine::job::{JobFile, quoted};
 use crate::machine::split::Split;
-use crate::measure::LATE_FINALIZE_IS_ALLOWED;
+use crate::measure::MPIRUN_IN_STORM;
 use fwq::report::{Activity, System};
 
 /// A program to run.
@@ -167,8 +167,9 @@ run() {{ # ACTIVITY
     launcher=
     timed="env FWQ_STEPS=$results/$1.steps LD_PRELOAD=/usr/local/lib/libfwq-steps.so"
     if [ $ranks != 0 ]; then
-        launcher="mpirun --bind-to none -n $ranks{spread}"
-        [ "$1" != storm ] || launcher="$launcher {LATE_FINALIZE_IS_ALLOWED}"
+        launcher=mpirun
+        [ "$1" != storm ] || launcher="{MPIRUN_IN_STORM}"
+        launcher="$launcher --bind-to none -n $ranks{spread}"
         timed="env FWQ_STEPS=$results/$1.steps LD_PRELOAD=/usr/local/lib/libmpi-waiting.so MPI_WAITING=$results/$1.waiting $storm"
     fi
     [ ! -e /dev/decouple ] || for node in $nodes; do on $node 'decouple status --json' >$results/$1.before.$node; done

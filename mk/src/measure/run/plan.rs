@@ -2,7 +2,7 @@
 
 use crate::machine::split::Split;
 use crate::machine::systems;
-use crate::measure::LATE_FINALIZE_IS_ALLOWED;
+use crate::measure::MPIRUN_IN_STORM;
 use anyhow::{Result, bail};
 use fwq::report::{Activity, System};
 
@@ -152,11 +152,9 @@ impl Plan {
         // 0 avoids system calls between the quanta (docs/measuring.md). But a rank that waits for
         // another node must look for its connection, and with 0 it does so only once a minute.
         let tick = if nodes > 1 { 100_000 } else { 0 };
+        let mpirun = if self.activities.contains(&Activity::Storm) { MPIRUN_IN_STORM } else { "mpirun" };
         let mut mpirun =
-            format!("mpirun --mca mpi_yield_when_idle 0 --mca mpi_event_tick_rate {tick} -n {}", self.ranks * nodes);
-        if self.activities.contains(&Activity::Storm) {
-            mpirun = format!("{mpirun} {LATE_FINALIZE_IS_ALLOWED}");
-        }
+            format!("{mpirun} --mca mpi_yield_when_idle 0 --mca mpi_event_tick_rate {tick} -n {}", self.ranks * nodes);
         if self.shared_memory {
             // A long time limit: a rank may be silent only because the host is busy or its node's
             // storm is late.
@@ -366,8 +364,14 @@ mod tests {
 
     #[test]
     fn only_the_storm_excuses_an_mpi_finalize_that_mpirun_has_not_seen() {
-        let excused = |plan: Plan| plan.script(System::VendorDecoupled).contains(LATE_FINALIZE_IS_ALLOWED);
+        let excused = |plan: Plan| plan.script(System::VendorDecoupled).contains(MPIRUN_IN_STORM);
         assert!(excused(plan()) && !excused(Plan { activities: vec![Activity::Quiet], ..plan() }));
+    }
+
+    #[test]
+    fn mpirun_survives_sigpipe_under_the_storm_and_keeps_its_status() {
+        let stand_in = MPIRUN_IN_STORM.replace("mpirun", "sh -c 'kill -PIPE $$; exit 7'");
+        assert_eq!(std::process::Command::new("sh").args(["-c", &stand_in]).status().unwrap().code(), Some(7));
     }
 
     #[test]
