@@ -1,5 +1,5 @@
 //! A first session with the packages on a Debian 12 that has nothing of Tacet's. The meter watches it,
-//! and its recording is the README's picture.
+//! and its recording is the picture in docs/install.md.
 
 use super::packages;
 use super::tally::Tally;
