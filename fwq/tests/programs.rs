@@ -165,6 +165,15 @@ fn stopped(timeout: &str, command: &[&str]) -> fwq::stopwatch::Stopped {
 }
 
 #[test]
+fn no_rank_outlives_a_launcher_that_was_ended() {
+    // The ranks inherit the lock, so the lock is free only when all have ended.
+    let lock = tempfile::NamedTempFile::new().unwrap();
+    let lock = lock.path().to_str().unwrap();
+    assert_eq!(stopped("1", &["flock", lock, "sh", "-c", "sleep 100 & setsid sleep 100"]).status, 128 + 15);
+    assert!(Command::new("flock").args(["--wait", "30", lock, "true"]).status().unwrap().success());
+}
+
+#[test]
 fn a_command_that_hangs_is_ended_and_its_processes_are_told() {
     let hung = stopped("1", &["sh", "-c", "sleep 1000 & sleep 1000"]);
     assert_eq!(hung.status, 128 + 15);

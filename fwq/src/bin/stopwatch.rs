@@ -116,10 +116,10 @@ fn watch(pid: i32, timeout: Duration, done: &Receiver<()>) -> (Memory, Option<St
     let family_of = family(pid);
     let stacks = family_of.iter().filter(|pid| family(**pid).len() == 1).map(|pid| stack(*pid)).collect();
     let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
-    if done.recv_timeout(GRACE).is_err() {
-        for pid in family_of {
-            let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
-        }
+    let _ = done.recv_timeout(GRACE);
+    // A launcher can end without its ranks, which would then disturb the next measurement.
+    for pid in family_of {
+        let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
     }
     (memory, Some(stacks))
 }
