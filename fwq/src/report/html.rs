@@ -255,7 +255,7 @@ fn notes(report: &Report) -> Vec<String> {
     }
     if report.machine.accelerator == "tcg" {
         notes.push(
-            "The machine is emulated. Instruction counts are exact and do not depend on the host; times do, and under a \
+            "The machine is emulated. Instruction counts are exact. Times depend on the host, and under a \
              loaded host strongly: the bare metal floor shows how much. Compare minimum and median only, never maximum \
              or noise %, between systems."
                 .into(),
