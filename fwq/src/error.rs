@@ -20,6 +20,9 @@ pub enum Error {
     /// The system refused an operation that was to be measured.
     #[error("{name}: {reason}")]
     Operation { name: String, reason: std::io::Error },
+    /// The MPI library is missing or unfit.
+    #[error("{0}")]
+    Mpi(String),
     /// The drawing library failed.
     #[error("cannot draw the plots: {0}")]
     Plot(String),

@@ -28,6 +28,7 @@ pub mod loss;
 pub mod mapping;
 pub mod marker;
 pub mod meter;
+pub mod mpi;
 pub mod ops;
 pub mod programs;
 pub mod quantum;

@@ -42,6 +42,26 @@ fn two_ranks_measure_in_both_modes() {
 }
 
 #[test]
+fn next_begins_a_measurement_with_its_own_options() {
+    let dir = tempfile::tempdir().unwrap();
+    let words = "--mode step -n 5 -w 8 --json 1.json --next --mode start -n 7 -w 8 --json 2.json";
+    let out = mpirun(dir.path(), &words.split(' ').collect::<Vec<_>>());
+    assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+    let [first, second] = ["1.json", "2.json"].map(|name| Recording::read(&dir.path().join(name)).unwrap());
+    assert_eq!((first.samples, second.samples, second.step_cost.is_some()), (5, 7, false));
+    assert_eq!(first.ranks[1].placement.pid, second.ranks[1].placement.pid);
+}
+
+#[test]
+fn a_library_that_does_not_know_the_launcher_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_mpi-fwq"));
+    let out = command.env("PMI_SIZE", "2").env("TMPDIR", dir.path()).current_dir(dir.path()).output().unwrap();
+    assert_eq!(out.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&out.stderr).contains("has started 2 ranks"), "{out:?}");
+}
+
+#[test]
 fn each_thread_of_a_rank_has_quanta_of_its_own() {
     let dir = tempfile::tempdir().unwrap();
     let few = ["--mode", "start", "--samples", "5", "--work", "8", "--warmup", "1", "--json", "r.json"];

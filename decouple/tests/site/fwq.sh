@@ -6,7 +6,7 @@
 mount_software
 
 # measure PACKAGE MODE
-measure() { settled && with "$1" run mpirun -n 2 decouple "./mpi-fwq-$1" --mode "$2" -w "${WORK:?}" -n "${SAMPLES:?}" -o /tmp; }
+measure() { settled && with "$1" run mpirun -n 2 decouple mpi-fwq --mode "$2" -w "${WORK:?}" -n "${SAMPLES:?}" -o /tmp; }
 
 measure_all() {
 	for package in openmpi mpich; do

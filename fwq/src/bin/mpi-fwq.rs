@@ -15,9 +15,8 @@ use fwq::engine::{Mode, Plan, SpinBarrier, calibrate, measure};
 use fwq::error::{Error, Result};
 use fwq::host::{Hardware, Machine, Placement, Usage, pin};
 use fwq::mapping::Mapping;
+use fwq::mpi::{Mpi, Threading, decode, encode};
 use fwq::record::{Common, Part, Recording};
-use mpi::collective::SystemOperation;
-use mpi::traits::*;
 use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
@@ -30,7 +29,10 @@ const LONGEST_MEETING: Duration = Duration::from_secs(600);
 /// Start it with mpirun. Writes OUT/mpi-fwq_<rank>_times.dat, one tick count a line, or what --format says. Exit status of each rank: 0 done,
 /// 2 bad arguments or output that cannot be written, 1 any other error.
 #[derive(Parser)]
-#[command(version)]
+#[command(
+    version,
+    after_help = "The word --next separates the options of several measurements within one start of MPI."
+)]
 struct Args {
     /// step: a barrier after each quantum (StepSync); start: one barrier at the start (StartSync)
     #[arg(long, value_enum, default_value_t = Mode::Step)]
@@ -74,34 +76,19 @@ fn is_first_by_environment() -> bool {
 
 /// Agrees on the outcome of a step that each rank did by itself. Rank 0 prints the error of the
 /// first rank that failed.
-fn agree<C: Communicator>(world: &C, outcome: Result<()>) -> Result<()> {
-    let code = outcome.as_ref().err().map_or(0, |e| i32::from(e.exit_code()));
-    let mut worst = 0;
-    world.all_reduce_into(&code, &mut worst, SystemOperation::max());
-    if worst == 0 {
-        return Ok(());
+fn agree(world: &Mpi, outcome: Result<()>) -> Result<()> {
+    let failures = world.exchange(&outcome.err().map(|e| (e.exit_code(), e.to_string())))?;
+    let is_usage = failures.iter().flatten().any(|(code, _)| *code == 2);
+    let first = failures.iter().enumerate().find_map(|(rank, failure)| Some((rank, &failure.as_ref()?.1)));
+    match first.map(|(rank, message)| format!("rank {rank}: {message}")) {
+        None => Ok(()),
+        Some(message) if is_usage => Err(Error::Usage(message)),
+        Some(message) => Err(Error::Mismatch(message)),
     }
-    let mine = if code == 0 { world.size() } else { world.rank() };
-    let mut first = 0;
-    world.all_reduce_into(&mine, &mut first, SystemOperation::min());
-    let mut message = outcome.err().map(|e| e.to_string()).unwrap_or_default().into_bytes();
-    let mut length = message.len() as u64;
-    let root = world.process_at_rank(first);
-    root.broadcast_into(&mut length);
-    message.resize(length as usize, 0);
-    root.broadcast_into(&mut message[..]);
-    let message = String::from_utf8_lossy(&message).into_owned();
-    Err(if worst == 2 {
-        Error::Usage(format!("rank {first}: {message}"))
-    } else {
-        Error::Mismatch(format!("rank {first}: {message}"))
-    })
 }
 
 /// Collects the parts of all threads on rank 0. Other ranks get `None`.
-fn gather<C: Communicator>(world: &C, mut parts: Vec<Part>) -> Result<Option<Vec<Part>>> {
-    let root = world.process_at_rank(0);
-    let bad = |e: serde_json::Error| Error::Mismatch(format!("a rank sent what cannot be read: {e}"));
+fn gather(world: &Mpi, mut parts: Vec<Part>) -> Result<Option<Vec<Part>>> {
     if world.rank() != 0 {
         for part in parts {
             let circumstances = Circumstances {
@@ -112,16 +99,17 @@ fn gather<C: Communicator>(world: &C, mut parts: Vec<Part>) -> Result<Option<Vec
                 begin: part.begin,
                 end: part.end,
             };
-            root.send(&serde_json::to_vec(&circumstances).map_err(bad)?[..]);
-            root.send(&part.starts[..]);
-            root.send(&part.ticks[..]);
+            world.send_to_first(&encode(&circumstances)?)?;
+            for samples in [part.starts, part.ticks] {
+                world.send_to_first(&samples.into_iter().flat_map(u64::to_ne_bytes).collect::<Vec<_>>())?;
+            }
         }
         return Ok(None);
     }
     let threads = parts.len();
-    for process in (1..world.size()).flat_map(|rank| std::iter::repeat_n(world.process_at_rank(rank), threads)) {
-        let (text, _) = process.receive_vec::<u8>();
-        let c: Circumstances = serde_json::from_slice(&text).map_err(bad)?;
+    let samples = |rank| world.receive(rank).as_chunks().0.iter().copied().map(u64::from_ne_bytes).collect();
+    for rank in (1..world.size()).flat_map(|rank| std::iter::repeat_n(rank, threads)) {
+        let c: Circumstances = decode(&world.receive(rank))?;
         parts.push(Part {
             placement: c.placement,
             usage: c.usage,
@@ -129,8 +117,8 @@ fn gather<C: Communicator>(world: &C, mut parts: Vec<Part>) -> Result<Option<Vec
             clock: c.clock,
             begin: c.begin,
             end: c.end,
-            starts: process.receive_vec::<u64>().0,
-            ticks: process.receive_vec::<u64>().0,
+            starts: samples(rank),
+            ticks: samples(rank),
         });
     }
     Ok(Some(parts))
@@ -170,7 +158,7 @@ fn meet(folder: &Path) -> Result<()> {
 
 /// Measures on all threads of this rank. `plan` is for the first thread, which is the only one that
 /// calls MPI.
-fn measure_all<C: Communicator>(args: &Args, world: &C, plan: Plan, unbound: CpuSet) -> Vec<Part> {
+fn measure_all(args: &Args, world: &Mpi, plan: Plan, unbound: CpuSet) -> Vec<Part> {
     let done = AtomicBool::new(false);
     let meeting = SpinBarrier::new(usize::from(args.threads));
     let part = |plan: &Plan, barrier: &mut dyn FnMut()| {
@@ -206,20 +194,19 @@ fn measure_all<C: Communicator>(args: &Args, world: &C, plan: Plan, unbound: Cpu
     })
 }
 
-fn run<C: Communicator>(args: &Args, world: &C) -> Result<()> {
+fn run(args: &Args, world: &Mpi, unbound: CpuSet) -> Result<()> {
     let work = &args.work;
     let rank = world.rank();
     let threads = usize::from(args.threads);
-    let unbound = sched_getaffinity(Pid::from_raw(0)).unwrap_or_default();
     let prepare = || {
-        let all = world.size() as usize * threads;
+        let all = world.size() * threads;
         if all > 256 {
             return Err(Error::Usage(format!("{all} threads in all ranks; the meter tells 256 apart")));
         }
         if rank == 0 {
             work.outputs.check()?;
         }
-        let first = rank as usize * threads;
+        let first = rank * threads;
         // Try the CPUs in reverse order, so that this thread ends on its own.
         for id in (first..first + threads).rev() {
             if let Some(cpu) = work.cpu_of(id)? {
@@ -243,7 +230,7 @@ fn run<C: Communicator>(args: &Args, world: &C) -> Result<()> {
         if rank == 0 {
             iterations = calibrate(work.duration()).get();
         }
-        world.process_at_rank(0).broadcast_into(&mut iterations);
+        iterations = world.exchange(&iterations)?[0];
     }
     agree(world, args.meet.as_deref().map_or(Ok(()), meet))?;
     let plan = Plan {
@@ -268,7 +255,7 @@ fn run<C: Communicator>(args: &Args, world: &C) -> Result<()> {
                 iterations,
                 warmup: work.warmup,
                 run_id: work.run_id,
-                mpi: mpi::environment::library_version().ok(),
+                mpi: Some(world.library_version()),
                 machine: Machine::this(),
                 tsc_hz: None,
                 detour_us: work.detour_us,
@@ -282,10 +269,31 @@ fn run<C: Communicator>(args: &Args, world: &C) -> Result<()> {
     agree(world, outcome)
 }
 
+/// The options of each measurement.
+fn parse() -> std::result::Result<Vec<Args>, clap::Error> {
+    let words: Vec<_> = std::env::args_os().collect();
+    let (program, options) = words.split_at(words.len().min(1));
+    options.split(|word| word == "--next").map(|part| Args::try_parse_from(program.iter().chain(part))).collect()
+}
+
+/// Runs the measurements until one fails.
+fn run_all(measurements: &[Args], world: &Mpi) -> Result<()> {
+    let unbound = sched_getaffinity(Pid::from_raw(0)).unwrap_or_default();
+    for (index, args) in measurements.iter().enumerate() {
+        // A measurement must not inherit the binding of the one before.
+        if measurements[..index].last().is_some_and(|last| matches!(last.work.cpu_of(0), Ok(Some(_)))) {
+            let freed = sched_setaffinity(Pid::from_raw(0), &unbound);
+            agree(world, freed.map_err(|errno| Error::Operation { name: "--next".into(), reason: errno.into() }))?;
+        }
+        run(args, world, unbound)?;
+    }
+    Ok(())
+}
+
 fn main() -> ExitCode {
     let first = is_first_by_environment();
-    let args = match Args::try_parse() {
-        Ok(args) => args,
+    let measurements = match parse() {
+        Ok(measurements) => measurements,
         Err(error) => {
             if first {
                 // A closed terminal must not change the exit status.
@@ -294,12 +302,15 @@ fn main() -> ExitCode {
             return ExitCode::from(error.exit_code() as u8);
         }
     };
-    let Some(universe) = mpi::initialize() else {
-        eprintln!("mpi-fwq: MPI is initialised already");
-        return ExitCode::FAILURE;
+    let world = match Mpi::init(None, Threading::Single) {
+        Ok(world) => world,
+        Err(error) => {
+            // Each rank speaks, because the cause may be on one node only.
+            eprintln!("mpi-fwq: {error}");
+            return ExitCode::FAILURE;
+        }
     };
-    let world = universe.world();
-    match run(&args, &world) {
+    let status = match run_all(&measurements, &world) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             if world.rank() == 0 {
@@ -307,5 +318,7 @@ fn main() -> ExitCode {
             }
             ExitCode::from(error.exit_code())
         }
-    }
+    };
+    world.finalize();
+    status
 }

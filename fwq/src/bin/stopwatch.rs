@@ -44,14 +44,8 @@ const FIRST_LOOK: Duration = Duration::from_millis(500);
 
 /// A process and its descendants, parents first.
 fn family(pid: i32) -> Vec<i32> {
-    let mut parents = Vec::new();
-    for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
-        let Some(pid) = entry.file_name().to_str().and_then(|name| name.parse::<i32>().ok()) else { continue };
-        // PID (NAME) STATE PPID: the name may have anything in it.
-        let stat = fs::read_to_string(entry.path().join("stat")).unwrap_or_default();
-        let parent = stat.rsplit_once(')').and_then(|(_, rest)| rest.split_whitespace().nth(1)?.parse::<i32>().ok());
-        parents.extend(parent.map(|parent| (pid, parent)));
-    }
+    let stats = procfs::process::all_processes().into_iter().flatten().filter_map(|process| process.ok()?.stat().ok());
+    let parents: Vec<_> = stats.map(|stat| (stat.pid, stat.ppid)).collect();
     let mut all = vec![pid];
     let mut next = 0;
     while let Some(&parent) = all.get(next) {

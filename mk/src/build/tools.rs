@@ -1,7 +1,7 @@
 //! The programs and libraries that the image gets from this project.
 
 use crate::support::cache::{Cache, Key};
-use crate::support::distribution::{CLANG, MPI, OPEN_MPI, Prerequisite, SLURM};
+use crate::support::distribution::{MPI, OPEN_MPI, Prerequisite, SLURM};
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
 use anyhow::{Context, Result};
@@ -156,15 +156,12 @@ const COMPILED: &[Compiled] = &[
     },
 ];
 
-/// The files that a machine cannot build without a prerequisite, and their crates and features.
+/// The files that a machine cannot build without a prerequisite, and their crates.
 const OPTIONAL: &[(Prerequisite, &[&str], &[&str])] = &[
-    (MPI, &["mpi-fwq", "libmpi-waiting.so", "mpi-messages", "mpi-imbalance", "mpi-stencil"], &[MPI_FEATURE]),
-    (CLANG, &["mpi-fwq"], &[MPI_FEATURE]),
+    (MPI, &["libmpi-waiting.so", "mpi-messages", "mpi-imbalance", "mpi-stencil"], &[]),
     (OPEN_MPI, &["libftcoll.so", "libscr.so"], &["gossip-ftcoll", "gossip-scr"]),
     (SLURM, &["spank-decouple.so"], &[]),
 ];
-
-const MPI_FEATURE: &str = "fwq/mpi";
 
 impl Tools {
     /// Each file with its place in the image.
@@ -218,9 +215,6 @@ fn compile(tree: &Tree, cache: &Cache, manager: Manager, left_out: &[&str]) -> R
         if manager == Manager::Unoptimised {
             let unoptimised = |name| format!("--config=profile.release.package.{name}.opt-level=0");
             command.args(SLOW_TO_OPTIMISE.split(' ').map(unoptimised));
-        }
-        if !left_out.contains(&MPI_FEATURE) {
-            command.args(["--features", MPI_FEATURE]);
         }
         let packages = parts.iter().flat_map(|part| part.packages).filter(|package| !left_out.contains(package));
         command.args(packages.flat_map(|package| ["-p", package]));

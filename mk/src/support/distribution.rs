@@ -20,11 +20,6 @@ pub const MPI: Prerequisite = Prerequisite {
     packages: ["libopenmpi-dev", "openmpi-devel", "openmpi4-devel"],
 };
 pub const OPEN_MPI: Prerequisite = Prerequisite { name: "Open MPI's mpicc", probe: "mpicc --showme:libdirs", ..MPI };
-pub const CLANG: Prerequisite = Prerequisite {
-    name: "libclang",
-    probe: "[ -n \"$LIBCLANG_PATH\" ] || { command -v clang && /sbin/ldconfig -p | grep 'libclang[-.0-9]*so'; }",
-    packages: ["clang libclang-dev", "clang-devel", "clang-devel"],
-};
 pub const SLURM: Prerequisite = Prerequisite {
     name: "Slurm's headers",
     probe: "gcc -E -dM -include slurm/slurm.h -include slurm/spank.h -x c /dev/null",

@@ -101,7 +101,7 @@ impl Site<'_> {
             return Ok(());
         }
         let software = self.software()?;
-        files.extend(self.with_other_mpis(&software, !with_meter.is_empty())?);
+        files.extend(self.with_other_mpis(&software)?);
         let drive =
             format!("file={},if=none,id=software,format=raw,readonly=on", option_path(&software.join("software.ext4")));
         let with_cpu = |cpu: &str| {
@@ -155,16 +155,12 @@ impl Site<'_> {
     }
 
     /// The programs that are built with Open MPI 5 and with MPICH.
-    fn with_other_mpis(&self, software: &Path, with_fwq: bool) -> Result<Vec<JobFile>> {
+    fn with_other_mpis(&self, software: &Path) -> Result<Vec<JobFile>> {
         let (cache, folder) = (self.builder.cache(), tempfile::tempdir()?);
-        let mut step = Step::begin(cache, "programs for Open MPI 5 and MPICH", 150)?;
+        let mut step = Step::begin(cache, "programs for Open MPI 5 and MPICH", 5)?;
         let mut command = Command::new("sh");
-        command
-            .arg(self.sources().join("build-mpi.sh"))
-            .arg(software)
-            .arg(folder.path())
-            .args(with_fwq.then_some("fwq"));
-        step.run(command.env("CARGO_TARGET_DIR", cache.work_for(self.builder.tree().root(), "site")?), "build-mpi.sh")?;
+        command.arg(self.sources().join("build-mpi.sh")).arg(software).arg(folder.path());
+        step.run(&mut command, "build-mpi.sh")?;
         step.done();
         packages::files_of(folder.path())
     }

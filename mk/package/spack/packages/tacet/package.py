@@ -11,14 +11,13 @@ class Tacet(Package):
     git = Path(__file__).resolve().parents[5].as_uri()
     version("main", branch="main")
 
-    variant("mpi", default=True, description="Build mpi-fwq and the libraries for MPI programs")
+    variant("mpi", default=True, description="Build the libraries for MPI programs")
     variant("slurm", default=False, description="Build the plug-in for Slurm")
 
     depends_on("c", type="build")
     depends_on("gmake", type="build")
     depends_on("rust@1.95:", type="build")
     depends_on("mpi", when="+mpi")
-    depends_on("llvm+clang", type="build", when="+mpi")
     depends_on("slurm", when="+slurm")
 
     def install(self, spec: object, prefix: str) -> None:
