@@ -62,7 +62,7 @@ fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
     let key = Key::new("module 6").text(&vendor.identity()).path(&sources)?.path(&workaround)?.path(&init)?;
     cache.stage("module", &key.finish(), |out| {
         let mut step = Step::begin(cache, "Tacet's module for Debian's kernel", 60)?;
-        compile(&mut step, &sources, &[MODULE], vendor, out)?;
+        compile(tree, cache, &mut step, &sources, &[MODULE], vendor, out)?;
         let own = [workaround.as_path(), &out.join(FILE)];
         let initramfs = initramfs::make(&vendor.modules, NEEDED_MODULES, &own, &init, Vec::new())?;
         fs::write(out.join("initramfs"), initramfs)?;
@@ -77,7 +77,7 @@ pub fn for_tests(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf>
     let key = Key::new("test modules 1").text(&vendor.identity()).path(&sources)?;
     cache.stage("test-modules", &key.finish(), |out| {
         let mut step = Step::begin(cache, "the modules that tests load", 20)?;
-        compile(&mut step, &sources, &["stray", "edu", "speeds", "deaf"], vendor, out)?;
+        compile(tree, cache, &mut step, &sources, &["stray", "edu", "speeds", "deaf"], vendor, out)?;
         step.done();
         Ok(())
     })

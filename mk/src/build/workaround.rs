@@ -36,7 +36,7 @@ fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
     let key = Key::new("workaround 2").text(&vendor.identity()).path(&sources)?.path(&init)?;
     cache.stage("workaround", &key.finish(), |out| {
         let mut step = Step::begin(cache, "the workaround for QEMU", 10)?;
-        kbuild::compile(&mut step, &sources, &[MODULE], vendor, out)?;
+        kbuild::compile(tree, cache, &mut step, &sources, &[MODULE], vendor, out)?;
         let path = out.join("initramfs");
         fs::write(&path, initramfs::make(&vendor.modules, NEEDED_MODULES, &[&file_beside(&path)], &init, Vec::new())?)?;
         step.done();

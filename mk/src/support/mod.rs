@@ -6,6 +6,7 @@ pub mod child;
 pub mod disk;
 pub mod distribution;
 pub mod doctor;
+pub mod mirror;
 pub mod progress;
 pub mod setup;
 pub mod starvation;
