@@ -109,7 +109,6 @@ pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
     let iso = match &arguments.verb {
         Verb::Image(options) => options.wants_iso(),
         Verb::Shell(options) | Verb::Boot(options) => options.wants_iso(),
-        Verb::Test(options) => options.wants_iso(),
         _ => false,
     };
     let compiles = matches!(arguments.verb, Verb::Build { .. } | Verb::Package(_) | Verb::Test(_));
@@ -118,21 +117,17 @@ pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
     }
     let packages = match &arguments.verb {
         Verb::Package(options) => options.is_for_debian(),
-        Verb::Test(options) => options.wants_packages(),
         _ => false,
     };
     let lists = [
         (iso, setup::FOR_ISO),
         (packages, setup::FOR_PACKAGES),
-        (matches!(&arguments.verb, Verb::Test(options) if options.tests_packages()), setup::FOR_PACKAGE_TESTS),
-        (matches!(&arguments.verb, Verb::Test(options) if options.wants_coccinelle()), setup::FOR_COCCINELLE),
-        (matches!(&arguments.verb, Verb::Test(options) if options.wants_own_qemu()), setup::FOR_QEMU),
         (matches!(&arguments.verb, Verb::Bench(options) if options.wants_own_qemu()), setup::FOR_QEMU),
     ];
     let mut lists: Vec<_> = lists.into_iter().filter(|(wanted, _)| *wanted).map(|(_, list)| list).collect();
     // A Debian package has told apt what it always needs.
     if !tree.is_packaged() {
-        lists.extend(sections(&arguments.verb).into_iter().map(setup::section));
+        lists.extend(sections(&arguments.verb).into_iter().map(setup::list));
     }
     setup::ensure(builder.cache(), arguments.no_install, &lists)?;
     match arguments.verb {
@@ -151,11 +146,11 @@ pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The sections of mk/packages that a verb needs.
+/// The names of the lists of packages that a verb needs.
 fn sections(verb: &Verb) -> Vec<&'static str> {
     let mut sections = match verb {
-        Verb::Setup => return vec!["compiler", "rust", "tools", "machine", "user", "linux", "tests"],
-        Verb::Test(_) => vec!["compiler", "rust", "tools", "machine", "linux", "tests"],
+        Verb::Setup => return vec!["compiler", "rust", "tools", "machine", "user", "linux", "tests", "gossip"],
+        Verb::Test(options) => options.packages(),
         Verb::Package(options) if !options.is_for_debian() => Vec::new(),
         Verb::Package(options) if !options.has_boot_mode() => vec!["compiler", "rust", "tools"],
         Verb::Build { part: Some(Part::Meter) } => vec!["compiler"],
@@ -178,6 +173,7 @@ fn compiles_linux(verb: &Verb) -> bool {
     match verb {
         Verb::Run(options) => run::compiles_linux(options),
         Verb::Shell(options) | Verb::Boot(options) => options.compiles_linux(),
+        Verb::Bench(options) => !options.wants_own_qemu(),
         _ => true,
     }
 }

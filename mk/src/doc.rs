@@ -22,6 +22,8 @@ const FILES: &[(&str, &str)] = &[
 pub enum Document {
     /// docs/reference/abi-reference.md, from vcpu/abi
     Abi,
+    /// The table of suites in docs/reference/mk.md, from mk/src/test/table.rs
+    Suites,
 }
 
 /// Writes the document anew.
@@ -32,6 +34,7 @@ pub fn run(tree: &Tree, document: Document) -> Result<()> {
             fs::write(&path, reference(tree.root())?)?;
             println!("{}", path.display());
         }
+        Document::Suites => println!("{}", crate::test::manual::write(tree.root())?.display()),
     }
     Ok(())
 }

@@ -59,8 +59,10 @@ pub fn compile(
         Headers::Tree(tree) => make_here(tree, &copy),
         Headers::Root(root) => root.make(&copy),
     };
+    // Warnings are errors only with the compiler and the kernels of Debian 12, which the tests know.
+    let flags = if matches!(vendor.headers, Headers::Packages) { "KCFLAGS=-g0 -Werror" } else { "KCFLAGS=-g0" };
     // There is no vmlinux to take types from, and debug information takes long to make.
-    command.args(["CONFIG_DEBUG_INFO_BTF_MODULES=", "KCFLAGS=-g0", "modules"]).arg(format!("-j{}", host_cores()));
+    command.args(["CONFIG_DEBUG_INFO_BTF_MODULES=", flags, "modules"]).arg(format!("-j{}", host_cores()));
     command.env_remove("MAKEFLAGS").env("LC_ALL", "C.UTF-8");
     mirror::build_in(&copy, sources, || step.run(&mut command, "the build of the module"))?;
     for file in modules.iter().map(|module| format!("{module}.ko")) {

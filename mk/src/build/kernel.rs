@@ -1,15 +1,15 @@
 //! The microkernel and the root task, for x86_64-unknown-none.
 
 use super::newc_archive;
+use super::toolchain::{TARGET, Toolchain};
 use crate::support::cache::{Cache, Key};
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
-use anyhow::{Context, Result, bail};
+use crate::support::warnings;
+use anyhow::{Context, Result};
 use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-
-const TARGET: &str = "x86_64-unknown-none";
 
 /// The paths of the built programs.
 pub struct Kernel {
@@ -21,77 +21,6 @@ pub struct Kernel {
     pub ktest: PathBuf,
     /// Addresses and names of the microkernel's functions, in the form of `nm -n`.
     pub symbols: PathBuf,
-}
-
-/// A Rust toolchain that can build for a machine without an operating system.
-pub enum Toolchain {
-    /// The cargo first in PATH, whose rustup has the target's core library.
-    Rustup,
-    /// Debian's packages; they contain the source of the core library, which is built with the
-    /// kernel.
-    Debian,
-}
-
-impl Toolchain {
-    /// The toolchain for this machine: rustup's if it has the target, else Debian's.
-    pub fn find() -> Result<Self> {
-        let library = Command::new("rustc").args(["--print", "target-libdir", "--target", TARGET]).output();
-        if let Ok(output) = library {
-            let folder = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-            if output.status.success() && !folder.starts_with("/usr/lib") && Path::new(&folder).is_dir() {
-                return Ok(Self::Rustup);
-            }
-        }
-        let source = Path::new("/usr/bin/rustc").is_file()
-            && Path::new("/usr/bin/cargo").is_file()
-            && Command::new("/usr/bin/rustc").args(["--print", "sysroot"]).output().is_ok_and(|output| {
-                let root = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-                Path::new(&root).join("lib/rustlib/src/rust/library/core").exists()
-            });
-        if source {
-            return Ok(Self::Debian);
-        }
-        bail!(
-            "no Rust for {TARGET}: either `rustup target add {TARGET}`, or Debian's packages rustc-web, cargo-web and \
-             rust-web-src"
-        )
-    }
-
-    /// A cargo command that builds for the target; the caller gives the verb and adds the packages.
-    pub fn cargo(&self, verb: &str) -> Command {
-        let mut command;
-        match self {
-            Self::Rustup => {
-                command = Command::new("cargo");
-                command.arg(verb);
-            }
-            Self::Debian => {
-                // cargo and its compiler are named by path, so that neither a rustup first in PATH
-                // nor a rust-toolchain file interferes.
-                command = Command::new(if verb == "clippy" { "/usr/bin/cargo-clippy" } else { "/usr/bin/cargo" });
-                command
-                    .arg(verb)
-                    .args(["-Zbuild-std=core,alloc,compiler_builtins", "-Zbuild-std-features=compiler-builtins-mem"])
-                    .env("CARGO", "/usr/bin/cargo")
-                    .env("RUSTC", "/usr/bin/rustc")
-                    .env("RUSTC_BOOTSTRAP", "1");
-            }
-        }
-        // The user's RUSTFLAGS would replace the flags in .cargo/config.toml.
-        command.env_remove("RUSTFLAGS").env_remove("CARGO_ENCODED_RUSTFLAGS").args(["--target", TARGET]);
-        command
-    }
-
-    /// Name and version, for cache keys and for messages.
-    pub fn describe(&self) -> String {
-        let (program, origin) = match self {
-            Self::Rustup => ("rustc", "rustup"),
-            Self::Debian => ("/usr/bin/rustc", "Debian"),
-        };
-        let version = Command::new(program).arg("--version").output();
-        let version = version.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
-        format!("{} ({origin})", version.unwrap_or_default())
-    }
 }
 
 /// Builds all, or finds it built.
@@ -176,14 +105,14 @@ fn compile(
     settings: &[&str],
 ) -> Result<PathBuf> {
     let toolchain = Toolchain::find()?;
-    let mut key = Key::new("kernel 5").text(&toolchain.describe());
+    let mut key = Key::new("kernel 6").text(&toolchain.describe());
     for part in ["Cargo.toml", "Cargo.lock", ".cargo", "microkernel", "vcpu"] {
         key = key.path(&tree.root().join(part))?;
     }
     cache.stage(stage, &key.finish(), |out| {
-        let mut step = Step::begin(cache, title, 90)?;
+        let mut command = toolchain.cargo(tree, cache, "build")?;
+        let mut step = Step::begin(cache, title, 40)?;
         let target = cache.work_for(tree.root(), stage)?;
-        let mut command = toolchain.cargo("build");
         command.arg("--release").args(programs.iter().flat_map(|program| ["-p", program])).args(options);
         command
             .arg("--target-dir")
@@ -192,9 +121,9 @@ fn compile(
             // they wait. Compiled as one program (LTO), a lock on a fast path costs no call and no
             // saved registers.
             .env("CARGO_PROFILE_RELEASE_LTO", "fat")
-            .envs(settings.iter().map(|name| (name, "true")))
-            .current_dir(tree.root());
+            .envs(settings.iter().map(|name| (name, "true")));
         step.run(&mut command, "the build of the microkernel")?;
+        fs::write(out.join("warnings"), warnings::of_build(&mut command)?)?;
         for name in programs {
             let built = target.join(TARGET).join("release").join(name);
             fs::copy(&built, out.join(name)).with_context(|| format!("cargo did not make {}", built.display()))?;

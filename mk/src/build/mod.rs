@@ -29,6 +29,7 @@ mod netboot;
 mod newer_qemu;
 mod password;
 mod signed_loaders;
+mod toolchain;
 mod tools;
 mod vendor;
 mod workaround;
@@ -43,7 +44,7 @@ use std::process::{Command, Stdio};
 pub use archive::{Entry, newc, newc_archive};
 pub use disk::{command_line as disk_command_line, make as make_disk};
 pub use iso::{check_command_line, make as make_iso, make_for_linux as make_linux_iso};
-pub use kernel::{CheckedKernel, Kernel, Toolchain};
+pub use kernel::{CheckedKernel, Kernel};
 pub use kernels::Kernels;
 pub use linux::{Checker, Flavor, Linux, debian_config};
 pub use load::Load;
@@ -54,6 +55,7 @@ pub use netboot::{
 pub use newer_qemu::NewerQemu;
 pub use password::{Access, choose_password};
 pub use signed_loaders::SignedLoaders;
+pub use toolchain::Toolchain;
 pub use tools::{Manager, Tools};
 #[cfg(test)]
 pub use vendor::Headers;

@@ -1,5 +1,6 @@
 //! Programs that mk starts. Each leads a process group of its own; when mk ends, by a signal too, the groups end with it.
 
+use crate::support::cpu_time;
 use anyhow::{Context, Result, bail};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
@@ -72,10 +73,18 @@ impl Running {
         &mut self.child
     }
 
+    /// The exit status, if the program has ended. Its processor time then counts for this thread.
+    fn reap(&mut self, waits: bool) -> Result<Option<ExitStatus>> {
+        let has_ended = cpu_time::count_if_ended(self.child.id(), waits);
+        let status = has_ended.and_then(|has_ended| has_ended.then(|| self.child.wait()).transpose());
+        let status = status.with_context(|| format!("cannot wait for {}", self.what))?;
+        self.ended = status.is_some();
+        Ok(status)
+    }
+
     /// Waits for the end. An interrupt of mk is an error.
     pub fn wait(mut self) -> Result<ExitStatus> {
-        let status = self.child.wait().with_context(|| format!("cannot wait for {}", self.what))?;
-        self.ended = true;
+        let status = self.reap(true)?.context("a wait has ended early")?;
         if interrupted() {
             bail!("interrupted during {}", self.what);
         }
@@ -122,8 +131,7 @@ impl Running {
     pub fn wait_unless(mut self, is_overdue: impl Fn() -> bool, mut each: impl FnMut()) -> Result<Option<ExitStatus>> {
         let start = Instant::now();
         loop {
-            if let Some(status) = self.child.try_wait().with_context(|| format!("cannot wait for {}", self.what))? {
-                self.ended = true;
+            if let Some(status) = self.reap(false)? {
                 if interrupted() {
                     bail!("interrupted during {}", self.what);
                 }
@@ -148,8 +156,7 @@ impl Running {
             if interrupted() {
                 bail!("interrupted during {}", self.what);
             }
-            if self.child.try_wait().with_context(|| format!("cannot wait for {}", self.what))?.is_some() {
-                self.ended = true;
+            if self.reap(false)?.is_some() {
                 return Ok(());
             }
             std::thread::sleep(Duration::from_millis(100));
@@ -176,7 +183,7 @@ impl Drop for Running {
         // Processes that the program left behind in its group are killed too.
         let _ = killpg(self.group, Signal::SIGKILL);
         if !self.ended {
-            let _ = self.child.wait();
+            let _ = self.reap(true);
         }
         groups.retain(|group| *group != self.group);
     }

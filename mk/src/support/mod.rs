@@ -3,6 +3,7 @@
 
 pub mod cache;
 pub mod child;
+pub mod cpu_time;
 pub mod disk;
 pub mod distribution;
 pub mod doctor;
@@ -12,6 +13,7 @@ pub mod setup;
 pub mod starvation;
 pub mod tail;
 pub mod tree;
+pub mod warnings;
 
 /// The cores of this machine that mk may use.
 pub fn host_cores() -> usize {

@@ -6,7 +6,7 @@
 
 use crate::support::cache::Cache;
 use crate::support::child::{BUILD_LIMIT, Running};
-use crate::support::tail;
+use crate::support::{cpu_time, tail};
 use anyhow::{Context, Result, bail};
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use serde::{Deserialize, Serialize};
@@ -32,12 +32,17 @@ const LIVE_INTERVAL: Duration = Duration::from_secs(5);
 struct Past {
     seconds: f64,
     lines: u64,
+    /// Processor time. Earlier releases did not record it.
+    #[serde(default)]
+    cpu_seconds: f64,
 }
 
 /// A step in progress.
 pub struct Step {
     name: String,
     started: Instant,
+    /// The processor time of this thread's programs before the step.
+    cpu_before: Duration,
     expected: Past,
     bar: Option<ProgressBar>,
     told: Instant,
@@ -56,7 +61,11 @@ impl Step {
     /// run.
     pub fn begin(cache: &Cache, name: &str, guess: u32) -> Result<Self> {
         let history = cache.root_file("durations.json");
-        let expected = read_history(&history).get(name).copied().unwrap_or(Past { seconds: guess.into(), lines: 0 });
+        let expected = read_history(&history).get(name).copied().unwrap_or(Past {
+            seconds: guess.into(),
+            lines: 0,
+            cpu_seconds: 0.0,
+        });
         let file_name: String = name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
         let log = cache.work("logs")?.join(format!("{file_name}.log"));
         let bar = std::io::stderr().is_terminal().then(|| {
@@ -72,6 +81,7 @@ impl Step {
         let step = Self {
             name: name.to_owned(),
             started: Instant::now(),
+            cpu_before: cpu_time::of_this_thread(),
             expected,
             bar,
             told: Instant::now(),
@@ -159,10 +169,12 @@ impl Step {
     /// Ends a successful step, and records its time and log lines.
     pub fn done(mut self) {
         let seconds = self.started.elapsed().as_secs_f64();
+        let cpu_seconds = cpu_time::of_this_thread().saturating_sub(self.cpu_before).as_secs_f64();
         self.remove_bar();
-        BARS.suspend(|| eprintln!("mk: {}: done in {}", self.name, duration(seconds)));
+        let (time, cpu) = (duration(seconds), duration(cpu_seconds));
+        BARS.suspend(|| eprintln!("mk: {}: done in {time} ({cpu} of CPU)", self.name));
         let mut history = read_history(&self.history);
-        history.insert(self.name.clone(), Past { seconds, lines: self.lines() });
+        history.insert(self.name.clone(), Past { seconds, lines: self.lines(), cpu_seconds });
         // An error is ignored: without the record only the next estimate is worse.
         if let Ok(text) = serde_json::to_string_pretty(&history) {
             let new = self.history.with_extension("new");

@@ -5,21 +5,20 @@ use super::output::read_suite;
 use super::shortcuts::Shortcuts;
 use super::tally::Tally;
 use super::{configuration, giant, modes, smp};
-use crate::build::Builder;
 use crate::build::earlier::{self, NO_HISTORY, Part, RELEASES};
+use crate::build::{Builder, Flavor};
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::{Machine, System};
 use crate::machine::split::Service;
-use crate::support::cache::sorted_names;
-use crate::support::child::{BUILD_LIMIT, Running};
+use crate::support::cache::{Key, sorted_names};
 use crate::support::disk;
-use anyhow::{Context, Result, bail};
+use crate::support::progress::Step;
+use anyhow::{Context, Result};
 use fs_err as fs;
 use std::io::Write;
 use std::net::TcpListener;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::OnceLock;
 use std::time::Duration;
 
 /// Time limit of all suites together; each suite also has its own.
@@ -160,7 +159,7 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
 /// Runs the part of these tests for which the small configuration is enough.
 pub fn basic(builder: &Builder, shortcuts: Shortcuts, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let (groups, filter) = choose(basic_groups()?, filter);
-    boot_twice(builder, groups, Vec::new(), shortcuts, filter, tally)
+    boot_twice(&builder.with_flavor(Flavor::Small), groups, Vec::new(), shortcuts, filter, tally)
 }
 
 fn boot_twice(
@@ -291,56 +290,60 @@ fn programs_script(port: u16) -> String {
     script
 }
 
-/// Compiles the test programs, and returns a folder with them in its folder `bin`.
+/// The programs of linux-guest-patches/tests that all machines may ask for.
+const PROGRAMS_IN_C: &[&str] = &[
+    "os-test",
+    "decouple-test",
+    "decouple-guard",
+    "decouple-system",
+    "decouple-quiet",
+    "decouple-stress",
+    "decouple-fuzz",
+    "tables-test",
+    "turns-test",
+    "smp-test",
+    "giant-test",
+    "decouple-ends",
+    "node-test",
+    "module/module-test",
+    "module/rseq-test",
+    "module/fill-test",
+    "module/flush-test",
+    "module/wipe-test",
+    "module/futex-test",
+    "module/cycles",
+];
+
+/// Compiles the test programs, or finds them compiled. Returns a folder with them in its folder `bin`.
 pub fn compile(builder: &Builder) -> Result<PathBuf> {
-    // Most boots ask for the programs.
-    static COMPILED: OnceLock<PathBuf> = OnceLock::new();
-    if let Some(folder) = COMPILED.get() {
-        return Ok(folder.clone());
-    }
-    let root = builder.tree().root();
-    let folder = builder.cache().work_for(root, "guest-tests")?;
-    let bin = folder.join("bin");
-    fs::create_dir_all(&bin)?;
+    let (root, libraries) = (builder.tree().root(), builder.tools()?.folder);
+    // The name of the libraries' folder stands for their sources and headers.
+    let key = Key::new("test programs 1")
+        .text(&libraries.to_string_lossy())
+        .text(&PROGRAMS_IN_C.join(" "))
+        .path(&root.join("decouple/tests/guest"))?
+        .path(&root.join("linux-guest-patches/tests"))?
+        .path(&root.join("linux-guest-patches/files/include/uapi"))?;
+    builder.cache().stage("test-programs", &key.finish(), |out| {
+        let mut step = Step::begin(builder.cache(), "the tests' programs", 30)?;
+        compile_into(&mut step, root, &libraries, &out.join("bin"))?;
+        step.done();
+        Ok(())
+    })
+}
+
+fn compile_into(step: &mut Step, root: &Path, libraries: &Path, bin: &Path) -> Result<()> {
+    fs::create_dir(bin)?;
     let tests = root.join("linux-guest-patches/tests");
-    for name in [
-        "os-test",
-        "decouple-test",
-        "decouple-guard",
-        "decouple-system",
-        "decouple-quiet",
-        "decouple-stress",
-        "decouple-fuzz",
-        "tables-test",
-        "turns-test",
-        "smp-test",
-        "giant-test",
-        "decouple-ends",
-        "node-test",
-        "module/module-test",
-        "module/rseq-test",
-        "module/fill-test",
-        "module/flush-test",
-        "module/wipe-test",
-        "module/futex-test",
-        "module/cycles",
-    ] {
+    for name in PROGRAMS_IN_C {
         let mut command = Command::new("gcc");
         command.args(["-static", "-O2", "-pthread", "-I"]).arg(root.join("linux-guest-patches/files/include/uapi"));
         command.arg("-o").arg(bin.join(name.trim_start_matches("module/"))).arg(tests.join(format!("{name}.c")));
-        must(&mut command, &format!("the compilation of {name}.c"))?;
+        step.run(&mut command, &format!("the compilation of {name}.c"))?;
     }
     let mut command = Command::new("sh");
-    command.arg(root.join("decouple/tests/guest/build.sh")).arg(&bin).env("LIBDECOUPLE", &builder.tools()?.folder);
-    must(&mut command, "decouple/tests/guest/build.sh")?;
-    Ok(COMPILED.get_or_init(|| folder).clone())
-}
-
-fn must(command: &mut Command, what: &str) -> Result<()> {
-    if !Running::start(command, what)?.wait_within(BUILD_LIMIT)?.success() {
-        bail!("{what} failed; its messages are above");
-    }
-    Ok(())
+    command.arg(root.join("decouple/tests/guest/build.sh")).arg(bin).env("LIBDECOUPLE", libraries);
+    step.run(&mut command, "decouple/tests/guest/build.sh")
 }
 
 /// Sends the greeting to every program that connects to the returned port, as long as mk runs.

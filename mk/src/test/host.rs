@@ -4,9 +4,10 @@
 use super::tally::Tally;
 use super::workspace::Workspace;
 use crate::build::Builder;
-use crate::support::child::{BUILD_LIMIT, Running};
-use crate::support::tail;
+use crate::support::child::Running;
+use crate::support::progress::Step;
 use crate::support::tree::Tree;
+use crate::support::{tail, warnings};
 use anyhow::{Context, Result};
 use fs_err as fs;
 use std::io::{BufRead, BufReader};
@@ -70,19 +71,30 @@ impl Crates {
 /// Runs the crates' tests whose name contains `filter`, but for the `skipped` ones.
 pub fn run(builder: &Builder, crates: Crates, filter: Option<&str>, skipped: &[&str], tally: &mut Tally) -> Result<()> {
     let title = crates.title();
-    let mut command = cargo_test(builder, crates)?;
-    command.args(["--quiet", "--no-run"]);
-    let built = Running::start(&mut command, "the build of the tests")?.wait_within(BUILD_LIMIT)?;
-    if !built.success() {
-        tally.fail(&format!("{title}: build"), "cargo could not build the tests; its messages are above");
-        return Ok(());
+    let found = match warnings::of_build(cargo_test(builder, crates)?.arg("--no-run")) {
+        Ok(found) => found,
+        Err(error) => {
+            tally.fail(&format!("{title}: build"), &format!("{error:#}"));
+            return Ok(());
+        }
+    };
+    let name = format!("{title}: the compiler warns of nothing");
+    if filter.is_none_or(|filter| name.contains(filter)) {
+        tally.record(&name, warnings::expect_none(&found));
     }
-
     for name in skipped {
         tally.leave_out(&format!("{title}: {name}"), &format!("a long test; `mk test {title}` runs it"));
     }
     let skips = skipped.iter().flat_map(|name| ["--skip", name]);
     harness(cargo_test(builder, crates)?.args(filter).arg("--").args(skips), title, tally)
+}
+
+/// Compiles the crates' tests, or finds them compiled.
+pub fn compile(builder: &Builder, crates: Crates) -> Result<()> {
+    let mut step = Step::begin(builder.cache(), &format!("the tests of `{}`", crates.title()), 400)?;
+    step.run(cargo_test(builder, crates)?.arg("--no-run"), "the build of the tests")?;
+    step.done();
+    Ok(())
 }
 
 /// `cargo test` for the crates. With another choice of crates cargo would compile their dependencies anew.

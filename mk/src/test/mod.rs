@@ -36,6 +36,7 @@ mod links;
 mod lint;
 mod machine;
 mod make;
+pub mod manual;
 mod miri;
 mod modes;
 mod module;
@@ -43,10 +44,13 @@ mod monitor;
 mod output;
 mod packages;
 mod program;
+mod records;
 mod released;
 mod scale;
+mod schedule;
 mod serial;
 mod session;
+mod settings;
 mod shortcuts;
 mod site;
 #[cfg(test)]
@@ -55,38 +59,37 @@ mod smp;
 mod steps;
 mod suite;
 mod systemd;
+mod table;
 mod tally;
 mod torture;
 mod upgrade;
 mod workspace;
 
-use crate::build::{Builder, Checker, Flavor, Manager, Series};
-use crate::machine::split::Split;
-use crate::support::child::interrupted;
+use crate::build::Builder;
+use crate::support::cpu_time;
 use anyhow::{Result, bail};
-use host::Crates;
-use shortcuts::Shortcuts;
-use std::path::PathBuf;
+use clap::builder::{PossibleValue, PossibleValuesParser};
+use schedule::Task;
+use settings::Settings;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
-use suite::{Suite, Tier};
+use suite::{Run, Suite, Tier};
+use table::SUITES;
 use tally::Tally;
-
-const TILES: &str = "amx: a program that has asked for tiles has its own wherever it runs";
-
-/// The name of this suite's only test, for filters.
-const FUZZ: &str = "fuzz: random calls break nothing";
 
 #[derive(clap::Args)]
 #[command(mut_arg("cores", |cores| cores.default_value("4")), mut_arg("service", |service| service.default_value("4")))]
 #[command(after_help = "\
 Prints one line for each test, each suite's time, `N skipped`, and then `N passed, N failed` alone on a line. Exit status: 0 if none failed, 1 if one did, \
-2 if a suite could not be run. A tier goes on after such a suite.
+2 if a suite could not be run. A tier goes on after such a suite. A suite that has passed with the same sources and options is \
+shown as cached, and does not run again.
 
 Examples:
   mk test --quick         the suites that boot no Linux
-  mk test                 the suites that CI runs
-  mk test --all           every suite, for hours
+  mk test                 also the microkernel, and the module in both layouts
+  mk test --full          the suites that CI runs
+  mk test --all           every suite, for hours; after Ctrl-C the same command goes on
   mk test host            one suite
   mk test host acpi       the tests of a suite whose name contains `acpi`
   mk test fuzz --calls 100000000 --seed 7
@@ -102,17 +105,27 @@ Examples:
   mk test --programs FOLDER --only NAME   programs of any folder, in four modes
   mk test module --programs FOLDER        the same under Debian's kernels")]
 pub struct Arguments {
-    /// Only this suite
-    suite: Option<Suite>,
+    /// Only this suite, whole
+    #[arg(value_parser = suite_names())]
+    suite: Option<String>,
     /// Only tests whose name contains this (kernel: only the test of exactly this name, if there is
     /// one)
     name: Option<String>,
     /// Only the suites that boot no Linux
-    #[arg(long, conflicts_with_all = ["suite", "programs", "all"])]
+    #[arg(long, conflicts_with_all = ["suite", "programs", "full", "all"])]
     quick: bool,
+    /// The suites that CI runs
+    #[arg(long, conflicts_with_all = ["suite", "programs", "all"])]
+    full: bool,
+    /// With --full: leave out the suites that `mk test` runs without an option
+    #[arg(long, requires = "full")]
+    rest: bool,
     /// Every suite, and the module under two kernels and in both layouts
     #[arg(long, conflicts_with_all = ["suite", "programs"])]
     all: bool,
+    /// Also run the suites that have passed before. The variable CI=true does the same
+    #[arg(long)]
+    no_cache: bool,
     /// Instead of a suite: run every C and Python program and every shell script of this folder in
     /// the guest Linux, in four modes: undecoupled, decoupled, with all threads on one compute core,
     /// and moved to and fro. A C program that includes mpi.h runs as two ranks. Exit status 0 passes,
@@ -122,234 +135,174 @@ pub struct Arguments {
     /// With --programs: only those whose name and mode contain this
     #[arg(long, requires = "programs")]
     only: Option<String>,
-    /// Calls that the fuzzer makes
-    #[arg(long, default_value_t = 500_000, value_parser = clap::value_parser!(u64).range(1..))]
-    calls: u64,
-    /// Faults that each job must survive
-    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
-    faults: u64,
-    /// Time that each load of `torture` lasts
-    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=86_400))]
-    seconds: u64,
-    /// With guest or torture: a Linux that is built with this checker of its own (another 15 minutes, once)
-    #[arg(long, value_name = "CHECKER")]
-    checker: Option<Checker>,
-    /// With module, site, kernels, guard and broadcast: Debian's 6.1, 6.12 or 7.3; debug, which is 6.12 with KASAN and
-    /// lockdep (an hour of one core, once); or the directory of any built kernel
-    #[arg(long, value_name = "SERIES")]
-    kernel: Option<Series>,
-    /// With module: launches and withdrawals of the module, and as many moves of a core
-    #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u64).range(2..=100_000))]
-    launches: u64,
-    /// With module: random changes of cells
-    #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..=100_000))]
-    changes: u64,
-    /// With module and site: all of it under the guard
-    #[arg(long)]
-    guarded: bool,
-    /// With module: all of it with page table isolation
-    #[arg(long)]
-    pti: bool,
-    /// With module: in the sibling layout, the groups that need no particular cores
-    #[arg(long)]
-    siblings: bool,
-    /// With module, site and basic: random addresses and ERMS in all boots, as with --all. QEMU is much slower then
-    #[arg(long)]
-    no_shortcuts: bool,
     #[command(flatten)]
-    split: Split,
-    /// Seed of the fuzzer's calls and of the jobs' faults
-    #[arg(long, default_value_t = 1)]
-    seed: u64,
+    settings: Settings,
+}
+
+/// The first words of the table's names. The help of a suite with groups lists the groups.
+fn suite_names() -> PossibleValuesParser {
+    let mut values: Vec<PossibleValue> = Vec::new();
+    for family in SUITES.iter().map(Suite::family) {
+        let about = |row: &Suite| row.group().map_or(row.about.to_owned(), |group| format!("Group {group}: {}", row.about));
+        let rows: Vec<_> = SUITES.iter().filter(|row| row.family() == family).map(about).collect();
+        if values.iter().all(|value| value.get_name() != family) {
+            values.push(PossibleValue::new(family).help(rows.join(". ")));
+        }
+    }
+    PossibleValuesParser::new(values)
 }
 
 impl Arguments {
     /// Refuses options that are wrong, before anything is built.
     pub fn check(&self) -> Result<()> {
-        if self.checker.is_some() && !matches!(self.suite, Some(Suite::Guest | Suite::Torture)) {
+        let suite = self.suite.as_deref();
+        if self.settings.checker.is_some() && !matches!(suite, Some("guest" | "torture")) {
             bail!("--checker is for the suites `guest` and `torture`: mk test guest --checker lockdep");
         }
-        if self.programs.is_some() && self.suite.is_some_and(|suite| suite != Suite::Module) {
+        if self.programs.is_some() && suite.is_some_and(|suite| suite != "module") {
             bail!("--programs goes without a suite, or with the suite `module`: mk test module --programs FOLDER");
         }
-        self.split.check()
+        self.settings.split.check()
     }
 
-    /// A suite that is asked for by name runs whole, as in the last tier.
-    fn tier(&self) -> Tier {
-        match self {
-            Self { quick: true, .. } => Tier::Quick,
-            Self { all: false, suite: None, .. } => Tier::Default,
-            _ => Tier::All,
-        }
+    /// The rows of the table that are to run.
+    fn suites(&self) -> Vec<&'static Suite> {
+        let tiers = match self {
+            Self { quick: true, .. } => Tier::Quick..=Tier::Quick,
+            Self { rest: true, .. } => Tier::Full..=Tier::Full,
+            Self { full: true, .. } => Tier::Quick..=Tier::Full,
+            Self { all: true, .. } => Tier::Quick..=Tier::All,
+            _ => Tier::Quick..=Tier::Default,
+        };
+        let is_chosen = |suite: &&Suite| match (&self.suite, self.group()) {
+            (Some(family), group) => suite.family() == family && group.is_none_or(|group| suite.group() == Some(group)),
+            (None, _) => tiers.contains(&suite.tier),
+        };
+        SUITES.iter().filter(is_chosen).collect()
     }
 
-    fn suites(&self) -> Vec<Suite> {
-        self.suite.map_or_else(|| self.tier().suites(), |suite| vec![suite])
+    /// NAME, if it is a group that has a row of its own.
+    fn group(&self) -> Option<&str> {
+        let mut rows = SUITES.iter().filter(|suite| Some(suite.family()) == self.suite.as_deref());
+        self.name.as_deref().filter(|&name| rows.any(|suite| suite.group() == Some(name)))
     }
 
-    fn runs_any(&self, suites: &[Suite]) -> bool {
-        self.programs.is_none() && self.suites().iter().any(|suite| suites.contains(suite))
+    fn is_whole(&self) -> bool {
+        self.all || self.suite.is_some()
     }
 
-    /// A user's own programs may depend on random addresses.
-    fn shortcuts(&self) -> Shortcuts {
-        if self.all || self.no_shortcuts || self.programs.is_some() { Shortcuts::Off } else { Shortcuts::On }
+    fn trusts_records(&self) -> bool {
+        !self.no_cache && std::env::var_os("CI").is_none_or(|value| value.is_empty() || value == "false")
     }
 
-    fn flavor(&self) -> Flavor {
-        self.checker.map_or(Flavor::Full, Flavor::Checked)
+    /// The names of the lists of packages that the chosen suites need.
+    pub fn packages(&self) -> Vec<&'static str> {
+        let suites = match (&self.programs, &self.suite) {
+            (Some(_), None) => SUITES.iter().filter(|suite| suite.name == "guest").collect(),
+            _ => self.suites(),
+        };
+        // The short part of a suite builds neither Debian packages nor a QEMU.
+        let is_needed = |list: &&str| self.is_whole() || !["debian", "qemu"].contains(list);
+        let mut lists: Vec<_> = suites.iter().flat_map(|suite| suite.packages.concat()).filter(is_needed).collect();
+        lists.sort_unstable();
+        lists.dedup();
+        lists
     }
 
-    /// Whether an ISO is to be made.
-    pub fn wants_iso(&self) -> bool {
-        self.runs_any(&[Suite::Boot, Suite::Install, Suite::Amx, Suite::Guard])
-    }
-
-    /// Whether Debian packages are to be made.
-    pub fn wants_packages(&self) -> bool {
-        self.runs_any(&[Suite::Make, Suite::Package, Suite::Session])
-            || self.tier() == Tier::All && self.runs_any(&[Suite::Site])
-    }
-
-    /// Whether packages are to be linted, and installed under Secure Boot.
-    pub fn tests_packages(&self) -> bool {
-        self.runs_any(&[Suite::Package])
-    }
-
-    /// The kernels of Debian's that are to be tested.
-    fn kernels(&self) -> impl Iterator<Item = Series> {
-        match self.kernel {
-            None if self.tier() == Tier::All => vec![Series::Stock, Series::Newest].into_iter(),
-            one => vec![one.unwrap_or_default()].into_iter(),
-        }
-    }
-
-    /// Whether Coccinelle is to run.
-    pub fn wants_coccinelle(&self) -> bool {
-        self.runs_any(&[Suite::Coccinelle])
-    }
-
-    /// Whether a QEMU is to be built.
-    pub fn wants_own_qemu(&self) -> bool {
-        self.tier() == Tier::All && self.runs_any(&[Suite::Broadcast, Suite::Site, Suite::Scale])
+    fn task<'a>(&'a self, builder: &Builder<'a>, suite: &'static Suite) -> Task<'a> {
+        let is_thorough = self.all || suite.tier == Tier::All;
+        let run = Run {
+            builder: Run::builder_for(builder, is_thorough),
+            settings: &self.settings,
+            filter: self.name.as_deref().filter(|_| self.group().is_none()),
+            is_whole: self.is_whole(),
+            is_thorough,
+        };
+        Task { suite, run }
     }
 }
 
 /// Runs the chosen suites and prints the count.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
-    if options.tier() == Tier::Default && options.programs.is_none() {
-        let builder = &builder.with_manager(Manager::Unoptimised);
-        return ahead::build_during(builder, || run_suites(builder, options));
-    }
-    // These suites share the default tier's image.
-    let is_shared = matches!(options.suite, Some(Suite::Module | Suite::Basic | Suite::Input));
-    let manager = if is_shared { Manager::Unoptimised } else { Manager::Optimised };
-    run_suites(&builder.with_manager(manager), options)
-}
-
-fn run_suites(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
-    let mut tally = Tally::default();
+    let (mut tally, start) = (Tally::default(), Instant::now());
     if let Some(folder) = &options.programs {
-        let filter = options.only.as_deref();
-        if options.suite.is_none() {
-            modes::run(builder, folder, filter, &mut tally)?;
-        } else {
-            for series in options.kernels() {
-                module::Tests::new(builder, series, options, filter).folder(folder, &mut tally)?;
-            }
-        }
-        return Ok(tally.conclude(filter));
+        run_programs(builder, folder, options, &mut tally)?;
+        return Ok(tally.conclude(options.only.as_deref()));
     }
-    for suite in options.suites() {
-        let start = Instant::now();
-        match run_suite(builder, suite, options, &mut tally) {
-            // A tier takes up to hours, and its other suites may need nothing of what has failed here.
-            Err(error) if options.suite.is_none() && !interrupted() => tally.break_off(&suite.name(), &error),
-            outcome => outcome?,
-        }
-        tally.end_suite(&suite.name(), start.elapsed());
+    let tasks = options.suites().into_iter().map(|suite| options.task(builder, suite)).collect();
+    let open = schedule::open(tasks, options.trusts_records(), &mut tally)?;
+    if options.suite.is_some() {
+        open.iter().try_for_each(|suite| suite.run(false, &mut tally))?;
+    } else {
+        schedule::run_tier(&Run::builder_for(builder, options.all), &open, &mut tally)?;
+        tally.end_suite("all, with builds", start.elapsed(), cpu_time::of_all());
     }
     Ok(tally.conclude(options.name.as_deref()))
 }
 
-fn run_suite(builder: &Builder, suite: Suite, options: &Arguments, tally: &mut Tally) -> Result<()> {
-    let filter = options.name.as_deref();
-    match suite {
-        Suite::Lint => lint::run(builder, filter, tally)?,
-        Suite::Host => host::run(builder, Crates::Others, filter, &[], tally)?,
-        Suite::Gossip => {
-            let skipped = if options.tier() == Tier::All { &[] } else { host::LONG };
-            host::run(builder, Crates::NodeManager, filter, skipped, tally)?;
-            systemd::run(builder, filter, tally)?;
+fn run_programs(builder: &Builder, folder: &Path, options: &Arguments, tally: &mut Tally) -> Result<()> {
+    let filter = options.only.as_deref();
+    if options.suite.is_none() {
+        return modes::run(builder, folder, filter, tally);
+    }
+    // A user's own programs may depend on random addresses, so they get no shortcuts.
+    let (builder, settings) = (Run::builder_for(builder, false), &options.settings);
+    let run = Run { builder, settings, filter, is_whole: true, is_thorough: true };
+    module::Tests::each(&run, |tests| tests.folder(folder, tally))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        arguments: Arguments,
+    }
+
+    fn parse(line: &str) -> Arguments {
+        Line::try_parse_from(["test"].into_iter().chain(line.split_whitespace())).unwrap().arguments
+    }
+
+    fn names(line: &str) -> Vec<&'static str> {
+        parse(line).suites().iter().map(|suite| suite.name).collect()
+    }
+
+    #[test]
+    fn the_two_commands_of_ci_run_each_suite_of_the_full_tier_once() {
+        assert_eq!([names(""), names("--full --rest")].concat(), names("--full"));
+        for family in ["lint", "host", "gossip", "kernel", "input", "basic", "module", "site", "noise"] {
+            assert!(names(family).iter().all(|name| names("--full").contains(name)), "{family}");
         }
-        Suite::Miri => miri::run(builder, filter, tally)?,
-        Suite::Kernel => kernel::run(builder, filter, tally)?,
-        Suite::Boot => {
-            boot::run(builder, filter, tally)?;
-            devices::run(builder, filter, tally)?;
-            health::run(builder, filter, tally);
-            crash::run(builder, filter, tally);
-            install::stick(builder, filter, tally)?;
-        }
-        Suite::Install => install::run(builder, filter, tally)?,
-        Suite::Amx => tally.record(TILES, bochs::tiles(builder)),
-        Suite::Fuzz if filter.is_none_or(|filter| FUZZ.contains(filter)) => {
-            fuzz::run(builder, options.calls, options.seed, tally)?;
-        }
-        Suite::Fuzz => {}
-        Suite::Driver => driver::run(builder, options.calls, options.seed, tally)?,
-        Suite::Coccinelle => coccinelle::run(builder, filter, tally)?,
-        Suite::Jobs => jobs::run(builder, options.faults, options.seed, filter, tally)?,
-        Suite::Upgrade => upgrade::run(builder, filter, tally)?,
-        Suite::Cluster => cluster::run(builder, filter, tally)?,
-        Suite::Torture => {
-            let builder = builder.with_flavor(options.flavor());
-            torture::run(&builder, &options.split, options.seconds, filter, tally)?;
-        }
-        Suite::Input => {
-            program::bad_input(filter, tally)?;
-            released::options(builder, filter, tally)?;
-        }
-        Suite::Basic => guest::basic(&builder.with_flavor(Flavor::Small), options.shortcuts(), filter, tally)?,
-        Suite::Guest => guest::run(&builder.with_flavor(options.flavor()), filter, tally)?,
-        Suite::Module => {
-            for series in options.kernels() {
-                module::Tests::new(builder, series, options, filter).all_groups(options, tally)?;
-            }
-            if options.all {
-                let module = module::Tests::new(builder, Series::default(), options, filter);
-                module.on_siblings().all_groups(options, tally)?;
-            }
-        }
-        Suite::Site => {
-            let builder = builder.with_series(options.kernel.unwrap_or_default());
-            let is_whole = options.tier() == Tier::All;
-            site::Site { builder, guarded: options.guarded, is_whole, shortcuts: options.shortcuts(), filter }
-                .run(tally)?;
-        }
-        Suite::Kernels => kernels::run(builder, options.kernel, filter, tally)?,
-        Suite::Scale => scale::run(builder, tally)?,
-        Suite::Guard => options.kernels().try_for_each(|series| guard::run(builder, series, filter, tally))?,
-        Suite::Broadcast => {
-            options.kernels().try_for_each(|series| broadcast::run(builder, series, filter, tally))?;
-            program::noise_beside_unmaps(builder, filter, tally)?;
-        }
-        Suite::Package => packages::run(builder, filter, tally)?,
-        Suite::Make => make::run(builder, filter, tally)?,
-        Suite::Session => session::run(builder, tally)?,
-        Suite::Smp => {
-            let split = (options.split.cores, options.split.service.cores().count() as u32);
-            let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
-            smp::run(builder, &guest::compile(builder)?, &[split], &wanted, tally)?;
-        }
-        Suite::Noise => {
-            program::module_noise(filter, tally)?;
-            if options.tier() == Tier::All {
-                program::guest_noise(filter, tally)?;
-                program::compare(filter, tally)?;
-            }
+        assert_eq!(names("--all").len(), SUITES.len());
+    }
+
+    #[test]
+    fn a_name_chooses_a_group_or_filters_all_groups() {
+        assert_eq!(names("module kernel"), ["module kernel"]);
+        assert_eq!(names("module rseq"), names("module"));
+        assert_eq!(names("kernel threads"), ["kernel"]);
+    }
+
+    #[test]
+    fn a_run_installs_only_the_lists_of_its_suites() {
+        assert_eq!(parse("module").packages(), ["compiler", "machine", "rust", "tools"]);
+        assert!(!parse("").packages().contains(&"gossip") && !parse("--full").packages().contains(&"qemu"));
+        assert!(parse("site").packages().contains(&"qemu"));
+        for name in parse("--all").packages() {
+            assert!(!crate::support::setup::list(name).is_empty());
         }
     }
-    Ok(())
+
+    #[test]
+    fn a_run_with_other_options_has_another_record() {
+        let identity = |line| parse(line).settings.identity();
+        assert_eq!(identity("module"), identity("module --seed 1 --no-cache"));
+        for line in ["module --guarded", "module --kernel 6.1", "fuzz --seed 2", "smp --cores 8"] {
+            assert_ne!(identity("module"), identity(line), "{line}");
+        }
+        assert!(!parse("--no-cache").trusts_records());
+    }
 }

@@ -4,9 +4,11 @@ use super::emulator::Wrong;
 use super::guest::compile;
 use super::monitor::{self, Monitor, PROMPT};
 use super::output::{read_lines, read_suite};
+use super::settings::Settings;
 use super::shortcuts::Shortcuts;
+use super::suite::Run;
 use super::tally::Tally;
-use super::{Arguments, health, isolation, modes, smp};
+use super::{health, isolation, modes, smp};
 use crate::build::{Builder, Series};
 use crate::machine::job::{self, Job, JobFile, Outcome};
 use crate::machine::qemu::{CPU, Machine};
@@ -62,7 +64,7 @@ fn small() -> Machine {
     Machine::new(3, "1G")
 }
 
-/// The tests under one kernel. Each boot has a title, and runs if the filter names it or names none.
+/// The tests under one kernel. Each group is one boot.
 pub struct Tests<'a> {
     builder: Builder<'a>,
     series: Series,
@@ -75,37 +77,22 @@ pub struct Tests<'a> {
 }
 
 impl<'a> Tests<'a> {
-    const BOOTS: [&'static str; 8] =
-        ["threads", "life", "hardware", "isolation", "kernel", "programs", "tools", "cells"];
     /// The other boots need the compute cores 1 and 2, which no machine has as second hardware threads.
     const ON_SIBLINGS: [&'static str; 3] = ["threads", "kernel", "programs"];
 
-    pub fn new(builder: &Builder<'a>, series: Series, options: &Arguments, filter: Option<&'a str>) -> Self {
-        let Arguments { guarded, pti, siblings, .. } = *options;
-        Self {
-            builder: builder.with_series(series),
-            series,
-            guarded,
-            pti,
-            siblings,
-            shortcuts: options.shortcuts(),
-            filter,
-        }
+    pub fn new(run: &Run<'a>, series: Series) -> Self {
+        let Settings { guarded, pti, siblings, .. } = *run.settings;
+        let (builder, shortcuts) = (run.builder.with_series(series), run.shortcuts());
+        Self { builder, series, guarded, pti, siblings, shortcuts, filter: run.filter }
+    }
+
+    /// Calls `group` for each kernel that is to be tested.
+    pub fn each(run: &Run<'a>, mut group: impl FnMut(&Self) -> Result<()>) -> Result<()> {
+        run.kernels().try_for_each(|series| group(&Self::new(run, series)))
     }
 
     pub fn on_siblings(self) -> Self {
         Self { siblings: true, ..self }
-    }
-
-    pub fn all_groups(&self, options: &Arguments, tally: &mut Tally) -> Result<()> {
-        self.threads(tally)?;
-        self.life(options.launches, tally)?;
-        self.hardware(tally)?;
-        self.isolation(tally)?;
-        self.kernel(tally)?;
-        self.programs(tally)?;
-        self.tools(tally)?;
-        self.cells(options.changes, tally)
     }
 
     /// What only the module does for a thread: its states, rseq, fresh memory, flushes, its NUMA node, and
@@ -336,10 +323,9 @@ impl<'a> Tests<'a> {
         Ok(())
     }
 
-    /// The beginning of the names of a boot's tests; `None` if the filter names another boot.
+    /// The beginning of the names of a boot's tests; `None` if the layout lacks the boot.
     fn title(&self, boot: &str, tally: &mut Tally) -> Option<String> {
-        let other = self.filter.is_some_and(|filter| filter != boot && Self::BOOTS.contains(&filter));
-        let title = (!other).then(|| format!("{}, {boot}", self.system()))?;
+        let title = format!("{}, {boot}", self.system());
         if self.siblings && !Self::ON_SIBLINGS.contains(&boot) {
             tally.leave_out(&title, "the group needs whole cores; `mk test site` tests the tools on siblings");
             return None;

@@ -3,6 +3,7 @@
 
 use super::output::read_suite;
 use super::shortcuts::Shortcuts;
+use super::suite::Run;
 use super::tally::Tally;
 use super::{packages, session};
 use crate::build::Builder;
@@ -56,16 +57,22 @@ fn server() -> Machine {
 }
 
 pub struct Site<'a> {
-    pub builder: Builder<'a>,
-    pub guarded: bool,
+    builder: Builder<'a>,
+    guarded: bool,
     /// With AMD's SYSRET, in an emulator that is built for it, with Tacet's packages, and with the site's software.
-    pub is_whole: bool,
-    pub shortcuts: Shortcuts,
+    is_whole: bool,
+    shortcuts: Shortcuts,
     /// A part of the names of the wanted boots.
-    pub filter: Option<&'a str>,
+    filter: Option<&'a str>,
 }
 
-impl Site<'_> {
+impl<'a> Site<'a> {
+    pub fn new(run: &Run<'a>) -> Self {
+        let Run { settings, filter, is_whole, .. } = *run;
+        let builder = Run::builder_for(&run.builder, is_whole).with_series(settings.kernel.unwrap_or_default());
+        Self { builder, guarded: settings.guarded, is_whole, shortcuts: run.shortcuts(), filter }
+    }
+
     pub fn run(&self, tally: &mut Tally) -> Result<()> {
         let wants = |name: &str| self.filter.is_none_or(|filter| name.contains(filter));
         let mut files = self.files()?;

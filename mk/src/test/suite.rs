@@ -1,115 +1,115 @@
-//! The suites of `mk test`, and the tiers that run them.
+//! The columns of the table of suites.
 
-use clap::ValueEnum;
+use super::settings::Settings;
+use super::shortcuts::Shortcuts;
+use super::tally::Tally;
+use crate::build::{Builder, Manager, Series};
+use anyhow::Result;
 
 /// A choice of suites. Each tier includes the tiers before it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Tier {
     /// Boots no Linux.
     Quick,
-    /// CI runs this tier. Of the guest Linux it may build only the small configuration.
+    /// Compiles no guest Linux.
     Default,
+    /// CI runs this tier. Of the guest Linux it may build only the small configuration.
+    Full,
     All,
 }
 
-impl Tier {
-    pub fn suites(self) -> Vec<Suite> {
-        let mut suites: Vec<_> = Suite::value_variants().iter().copied().filter(|suite| suite.tier() <= self).collect();
-        suites.sort_by_key(|suite| suite.tier());
-        if self == Self::Default {
-            // The builds of these two run beside the other suites (ahead.rs).
-            suites.sort_by_key(|&suite| (suite == Suite::Lint, suite == Suite::Basic));
-        }
-        suites
-    }
+/// The place of a suite in the schedule of a tier.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Lane {
+    /// These suites run one after the other, in the order of the table.
+    Machines,
+    /// These suites run beside the machines, one after the other.
+    Beside,
+    /// In the lane of the machines, after the other lane has ended. The suite's own builds run in that other lane.
+    Alone,
+}
+
+/// A build that a tier begins before a suite asks for it. The builds run in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Build {
+    /// Debian's image with the tools, and the C programs that tests run in it.
+    Image,
+    Microkernel,
+    Module,
+    /// The microkernel's tests as a program of Linux.
+    LateTests,
+    HostTests,
+    Clippy,
+    GossipTests,
+    SmallLinux,
 }
 
 /// Tests of one kind.
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Suite {
-    /// Linters on the files that are new since release 0.2.0; tests that belong to no suite
-    Lint,
-    /// Unit and integration tests of the crates but gossip-mgr's, on this machine
-    Host,
-    /// Tests of the node manager: its protocols in the simulator, real daemons, and one that
-    /// systemd runs in QEMU. By name or with --all also the long tests of checkpoints
-    Gossip,
-    /// Tests of the kernel's pure parts under Miri (rustup's nightly with the component miri)
-    Miri,
-    /// The microkernel's tests, in QEMU with 1, 2 and 4 cores; its limits; bad boots
-    Kernel,
-    /// Other machines: GRUB by BIOS and UEFI, 80 cores, 64 GiB, x2APIC, disks and network cards of
-    /// real machines
-    Boot,
-    /// Random system calls; see --calls and --seed
-    Fuzz,
-    /// Random calls of an ordinary user to /dev/decouple and /dev/xpmem, beside another
-    /// user's ranks; see --calls and --seed
-    Driver,
-    /// Linux's semantic patches look for faults in the guest Linux and the module
-    Coccinelle,
-    /// Bad input of mk, and command lines of earlier releases
-    Input,
-    /// Programs on eight nodes survive random faults; see --faults and
-    /// --seed
-    Jobs,
-    /// Four nodes of an earlier release are upgraded one by one while a job runs on them
-    Upgrade,
-    /// Slurm on two nodes, which gives cores to jobs, and drains a hot node
-    Cluster,
-    /// An installation from a stick onto a disk, and an upgrade to a broken kernel
-    Install,
-    /// A program computes with AMX's tiles, in an emulator that is built for it
-    Amx,
-    /// Linux on many service cores under load; see --cores, --service and --seconds
-    Torture,
-    /// A guest Linux of a small configuration: system calls, unmodified programs, decoupling
-    Basic,
-    /// The guest Linux, unmodified programs in it, and decoupling
-    Guest,
-    /// Linux on --service of --cores cores, which `guest` has with 3 and 4 cores
-    Smp,
-    /// Tacet's module in Debian's own kernels: threads, launches, hotplug, KVM, suspend, kexec, SMT, machine checks,
-    /// the microkernel's tests of user mode, programs in all modes, the commands, and cells. See
-    /// --kernel, --launches, --changes, --guarded, --pti and --siblings
-    Module,
-    /// The module compiles and starts under the oldest and newest kernel of each series in Debian 12 and 13, or under --kernel
-    Kernels,
-    /// The module under systemd: limits, bindings, wrappers and both layouts. By name or with --all also real MPI
-    /// libraries, Apptainer and Slurm, and MPI-FWQ under the meter; all from the packages, on AMD's SYSRET. NAME is
-    /// limits, layouts, manual, software or fwq
-    Site,
-    /// The cost of a job of eight ranks in both layouts, in parallel virtual time
-    Scale,
-    /// Stray accesses of Linux and of a device meet the guard, by SVM and on Bochs by VMX. See
-    /// --kernel
-    Guard,
-    /// The module flushes by AMD's INVLPGB, in an emulator that is built for it. See --kernel
-    Broadcast,
-    /// The Debian packages, on a machine with Secure Boot that has nothing else of Tacet's; lintian and rpmlint
-    Package,
-    /// The installer of `make install` and of the archive, and the unit for `tacet on`, under systemd
-    Make,
-    /// A first session with the packages, under the meter; writes out/session.svg
-    Session,
-    /// Short measurements: decoupled ranks meet nothing, and a program is compared
-    Noise,
+pub struct Suite {
+    /// The name on the command line. A second word names a group of the suite.
+    pub name: &'static str,
+    /// The first tier that runs the suite.
+    pub tier: Tier,
+    /// A line for the help and the manual.
+    pub about: &'static str,
+    /// The entries of the checkout's root that can change the result, beside mk and cargo's files.
+    /// `None` for a suite that must run each time.
+    pub inputs: Option<&'static [&'static [&'static str]]>,
+    /// Names of lists of Debian's packages, for `setup::list`.
+    pub packages: &'static [&'static [&'static str]],
+    pub builds: &'static [Build],
+    pub lane: Lane,
+    pub run: fn(&Run, &mut Tally) -> Result<()>,
 }
 
 impl Suite {
-    /// The first tier that runs the suite.
-    fn tier(self) -> Tier {
-        match self {
-            Self::Lint | Self::Host => Tier::Quick,
-            Self::Gossip | Self::Kernel | Self::Input | Self::Basic | Self::Module | Self::Site | Self::Noise => {
-                Tier::Default
-            }
-            _ => Tier::All,
+    /// The name without the group.
+    pub fn family(&self) -> &'static str {
+        self.name.split_once(' ').map_or(self.name, |(family, _)| family)
+    }
+
+    pub fn group(&self) -> Option<&'static str> {
+        self.name.split_once(' ').map(|(_, group)| group)
+    }
+}
+
+/// All that a suite's function may depend on, beside its inputs.
+pub struct Run<'a> {
+    pub builder: Builder<'a>,
+    pub settings: &'a Settings,
+    /// A part of the names of the wanted tests.
+    pub filter: Option<&'a str>,
+    /// The suite was named, or all were asked for. Lower tiers run only the short part of some suites.
+    pub is_whole: bool,
+    /// An optimised gossip-mgr, and no shortcuts: the machines are those that users get.
+    pub is_thorough: bool,
+}
+
+impl<'a> Run<'a> {
+    /// The builder for an image with an optimised gossip-mgr, or else for the image that the lower tiers share.
+    pub fn builder_for(builder: &Builder<'a>, is_optimised: bool) -> Builder<'a> {
+        builder.with_manager(if is_optimised { Manager::Optimised } else { Manager::Unoptimised })
+    }
+
+    pub fn shortcuts(&self) -> Shortcuts {
+        if self.is_thorough || self.settings.no_shortcuts { Shortcuts::Off } else { Shortcuts::On }
+    }
+
+    /// The kernels of Debian's that are to be tested.
+    pub fn kernels(&self) -> impl Iterator<Item = Series> {
+        match self.settings.kernel {
+            None if self.is_whole => vec![Series::Stock, Series::Newest].into_iter(),
+            one => vec![one.unwrap_or_default()].into_iter(),
         }
     }
 
-    /// The name on the command line.
-    pub fn name(self) -> String {
-        self.to_possible_value().expect("no suite is hidden").get_name().to_owned()
+    pub fn wants(&self, name: &str) -> bool {
+        self.filter.is_none_or(|filter| name.contains(filter))
+    }
+
+    /// A text for a key; `None` for a run whose result says nothing about another run.
+    pub fn identity(&self) -> Option<String> {
+        let settings = self.settings.identity().filter(|_| self.filter.is_none())?;
+        Some(format!("{settings} {} {}", self.is_whole, self.is_thorough))
     }
 }

@@ -1,5 +1,6 @@
 //! Counts passed, failed and skipped tests.
 
+use serde::{Deserialize, Serialize};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -7,12 +8,22 @@ use std::time::Duration;
 #[derive(Default)]
 pub struct Tally {
     passed: u32,
+    /// So many of the passed tests come from records.
+    cached: u32,
     failed: Vec<String>,
-    left_out: u32,
+    /// The names of skipped tests, each with its reason.
+    left_out: Vec<(String, String)>,
     /// Whether a suite could not be run to its end.
     has_broken_off: bool,
     /// A line for each suite that has ended.
     times: Vec<String>,
+}
+
+/// The results of a suite in which no test has failed.
+#[derive(Serialize, Deserialize)]
+pub struct Passed {
+    pub tests: u32,
+    pub skipped: Vec<(String, String)>,
 }
 
 impl Tally {
@@ -25,16 +36,38 @@ impl Tally {
     /// A test that failed, and why (may have several lines).
     pub fn fail(&mut self, name: &str, reason: &str) {
         self.failed.push(name.to_owned());
-        println!("FAILED  {name}");
-        for line in reason.trim_end().lines() {
-            println!("        {line}");
-        }
+        // One call, so that no line of another suite comes between these.
+        let reason: String = reason.trim_end().lines().map(|line| format!("\n        {line}")).collect();
+        println!("FAILED  {name}{reason}");
     }
 
     /// A test that cannot be run here, and why.
     pub fn leave_out(&mut self, name: &str, reason: &str) {
-        self.left_out += 1;
+        self.left_out.push((name.to_owned(), reason.to_owned()));
         println!("skipped {name} ({reason})");
+    }
+
+    /// The results, if a test has passed and none has failed.
+    pub fn passed_all(&self) -> Option<Passed> {
+        (self.passed > 0 && self.failed.is_empty())
+            .then(|| Passed { tests: self.passed, skipped: self.left_out.clone() })
+    }
+
+    /// A suite that has passed in an earlier run.
+    pub fn recall(&mut self, suite: &str, Passed { tests, skipped }: &Passed) {
+        (self.passed, self.cached) = (self.passed + tests, self.cached + tests);
+        println!("cached  {suite}: {tests} passed");
+        skipped.iter().for_each(|(name, reason)| self.leave_out(name, reason));
+    }
+
+    /// Adds the results of other suites.
+    pub fn add(&mut self, other: Self) {
+        let Self { passed, cached, failed, left_out, has_broken_off, times } = other;
+        (self.passed, self.cached) = (self.passed + passed, self.cached + cached);
+        self.has_broken_off |= has_broken_off;
+        self.failed.extend(failed);
+        self.left_out.extend(left_out);
+        self.times.extend(times);
     }
 
     /// A test whose outcome is a result.
@@ -51,9 +84,9 @@ impl Tally {
         self.fail(&format!("{suite}: the suite runs to its end"), &format!("{error:#}"));
     }
 
-    /// Prints the time of a suite, builds included. The summary repeats the line.
-    pub fn end_suite(&mut self, name: &str, time: Duration) {
-        let line = format!("time    {name:10} {:5} s", time.as_secs());
+    /// Prints the time of a suite, and the processor time of the programs that it has started. The summary repeats the line.
+    pub fn end_suite(&mut self, name: &str, time: Duration, cpu: Duration) {
+        let line = format!("time    {name:16} {:5} s, {:5} s of CPU", time.as_secs(), cpu.as_secs());
         println!("{line}");
         self.times.push(line);
     }
@@ -61,7 +94,7 @@ impl Tally {
     /// The number of tests that were left out so far.
     #[cfg(test)]
     pub fn left_out(&self) -> u32 {
-        self.left_out
+        self.left_out.len() as u32
     }
 
     /// The number of tests that passed so far.
@@ -86,10 +119,13 @@ impl Tally {
         for name in &self.failed {
             println!("failed: {name}");
         }
+        if self.cached > 0 {
+            println!("{} of the passed tests are cached; --no-cache runs them again", self.cached);
+        }
         // Scripts match the last line whole, so this count has its own line.
-        println!("{} skipped", self.left_out);
+        println!("{} skipped", self.left_out.len());
         println!("{} passed, {} failed", self.passed, self.failed.len());
-        if self.passed == 0 && self.failed.is_empty() && self.left_out == 0 {
+        if self.passed == 0 && self.failed.is_empty() && self.left_out.is_empty() {
             match filter {
                 Some(filter) => eprintln!("mk: no test has `{filter}` in its name"),
                 None => eprintln!("mk: no test was found"),
@@ -103,6 +139,21 @@ impl Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_suite_with_a_pass_and_without_a_failure_is_remembered() {
+        let mut tally = Tally::default();
+        tally.leave_out("a", "no Miri");
+        assert!(tally.passed_all().is_none());
+        tally.pass("b");
+        let mut later = Tally::default();
+        later.recall("suite", &tally.passed_all().unwrap());
+        assert_eq!((later.passed(), later.left_out()), (1, 1));
+        tally.fail("c", "why");
+        assert!(tally.passed_all().is_none());
+        later.add(tally);
+        assert_eq!((later.passed(), later.conclude(None)), (2, ExitCode::from(1)));
+    }
 
     #[test]
     fn the_exit_status_tells_a_failed_test_from_a_suite_that_broke_off() {

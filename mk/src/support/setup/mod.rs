@@ -25,10 +25,37 @@ pub struct Package {
     pub purpose: &'static str,
 }
 
-/// The lines of a section of [`NEEDED`].
-pub fn section(name: &str) -> &'static str {
-    let (_, rest) = NEEDED.split_once(&format!("\n[{name}]\n")).expect("mk/packages has the section");
-    rest.split_once("\n[").map_or(rest, |(lines, _)| lines)
+/// The lines of a section of [`NEEDED`], or of the file `mk/packages-NAME`.
+pub fn list(name: &str) -> &'static str {
+    match name {
+        "iso" => FOR_ISO,
+        "debian" => FOR_PACKAGES,
+        "package-tests" => FOR_PACKAGE_TESTS,
+        "coccinelle" => FOR_COCCINELLE,
+        "qemu" => FOR_QEMU,
+        _ => {
+            let (_, rest) = NEEDED.split_once(&format!("\n[{name}]\n")).expect("mk/packages has the section");
+            rest.split_once("\n[").map_or(rest, |(lines, _)| lines)
+        }
+    }
+}
+
+/// The installed versions of the packages of some lists, as a text for a key.
+pub fn versions(names: &[&str]) -> Result<String> {
+    let lists: Vec<_> = names.iter().map(|name| list(name)).collect();
+    // An empty list would ask for all packages.
+    if lists.is_empty() { Ok(String::new()) } else { query("${Package} ${Version}\n", &lists) }
+}
+
+/// A line of this format for each package of the lists that dpkg knows.
+fn query(format: &str, lists: &[&'static str]) -> Result<String> {
+    let output = Command::new("dpkg-query")
+        .args(["-W", "-f", format])
+        .args(packages(lists).iter().map(|package| package.name))
+        .stderr(Stdio::null())
+        .output()
+        .context("cannot run dpkg-query: this verb needs Debian 12; `make` and `make rpm` work on any distribution")?;
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// The packages of some lists.
@@ -47,16 +74,11 @@ pub fn missing(cache: &Cache, lists: &[&'static str]) -> Result<Vec<Package>> {
     if lists.is_empty() {
         return Ok(Vec::new());
     }
-    let output = Command::new("dpkg-query")
-        .args(["-W", "-f", "${db:Status-Status} ${Package}\n"])
-        .args(packages(lists).iter().map(|package| package.name))
-        .stderr(Stdio::null())
-        .output()
-        .context("cannot run dpkg-query: this verb needs Debian 12; `make` and `make rpm` work on any distribution")?;
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    let text = query("${db:Status-Status} ${Package}\n", lists)?;
     let mut installed: BTreeSet<&str> = text.lines().filter_map(|line| line.strip_prefix("installed ")).collect();
     installed.extend(qemu::find(cache).map(|_| qemu::PACKAGES[0]));
-    Ok(packages(lists).into_iter().filter(|package| !installed.contains(package.name)).collect())
+    // Two lists may have the same package.
+    Ok(packages(lists).into_iter().filter(|package| installed.insert(package.name)).collect())
 }
 
 /// Installs what is missing, as root or through sudo, and says what and why. With `only_list` it fails where something is

@@ -21,9 +21,8 @@ pub fn run(builder: &Builder, files: &[&str]) -> Result<()> {
     host.args(["clippy", "--all-targets"]);
     let mut found = Vec::new();
     // The host's tests have compiled build scripts and macros into their directory already.
-    for (mut command, crates, target) in
-        [(host, crates, "host-tests"), (Toolchain::find()?.cargo("clippy"), bare, "clippy-bare")]
-    {
+    let for_bare = Toolchain::find()?.cargo(builder.tree(), builder.cache(), "clippy")?;
+    for (mut command, crates, target) in [(host, crates, "host-tests"), (for_bare, bare, "clippy-bare")] {
         if crates.is_empty() {
             continue;
         }

@@ -1,0 +1,71 @@
+//! Processor time. Steps and suites run side by side, so each thread sums the time of the programs that it has started.
+
+use std::cell::Cell;
+use std::mem::MaybeUninit;
+use std::time::Duration;
+
+thread_local! {
+    static OF_CHILDREN: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
+
+/// The processor time of all ended programs that this thread has started, with their children.
+pub fn of_this_thread() -> Duration {
+    OF_CHILDREN.get()
+}
+
+/// The processor time of mk and of all its ended programs.
+pub fn of_all() -> Duration {
+    let of = |who| {
+        let mut usage = MaybeUninit::<libc::rusage>::zeroed();
+        // SAFETY: getrusage writes one rusage at most, and zeros are a valid one.
+        sum(&unsafe {
+            libc::getrusage(who, usage.as_mut_ptr());
+            usage.assume_init()
+        })
+    };
+    of(libc::RUSAGE_SELF) + of(libc::RUSAGE_CHILDREN)
+}
+
+/// If the child has ended, adds its time to this thread's sum and returns true. The caller then reaps the child.
+/// Only Linux's own `waitid` gives the time without reaping; the C library's function lacks that argument.
+pub fn count_if_ended(pid: u32, waits: bool) -> std::io::Result<bool> {
+    let (mut info, mut usage) = (MaybeUninit::<libc::siginfo_t>::zeroed(), MaybeUninit::<libc::rusage>::zeroed());
+    let flags = libc::WEXITED | libc::WNOWAIT | if waits { 0 } else { libc::WNOHANG };
+    // SAFETY: the call writes one siginfo_t and one rusage at most.
+    while unsafe { libc::syscall(libc::SYS_waitid, libc::P_PID, pid, info.as_mut_ptr(), flags, usage.as_mut_ptr()) } < 0
+    {
+        let error = std::io::Error::last_os_error();
+        if error.kind() != std::io::ErrorKind::Interrupted {
+            return Err(error);
+        }
+    }
+    // SAFETY: zeros are valid values of both types. The field of the PID stays zero while the child runs.
+    let (has_ended, usage) = unsafe { (info.assume_init().si_pid() != 0, usage.assume_init()) };
+    if has_ended {
+        OF_CHILDREN.set(OF_CHILDREN.get() + sum(&usage));
+    }
+    Ok(has_ended)
+}
+
+fn sum(usage: &libc::rusage) -> Duration {
+    let duration = |time: libc::timeval| Duration::new(time.tv_sec as u64, time.tv_usec as u32 * 1000);
+    duration(usage.ru_utime) + duration(usage.ru_stime)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::process::Command;
+
+    #[test]
+    fn the_time_of_a_grandchild_counts_for_the_thread_that_started_the_child() {
+        let busy = || {
+            // The limit ends the inner shell after one second of processor time.
+            let mut child = Command::new("sh").args(["-c", "(ulimit -t 1; while :; do :; done); :"]).spawn().unwrap();
+            assert!(count_if_ended(child.id(), true).unwrap() && child.wait().unwrap().success());
+            of_this_thread()
+        };
+        assert!(std::thread::spawn(busy).join().unwrap() >= Duration::from_millis(900));
+        assert_eq!(of_this_thread(), Duration::ZERO);
+    }
+}

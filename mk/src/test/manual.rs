@@ -1,0 +1,38 @@
+//! The table of suites in docs/reference/mk.md.
+
+use super::suite::Tier;
+use super::table::SUITES;
+use anyhow::{Context, Result};
+use fs_err as fs;
+use std::path::{Path, PathBuf};
+
+const PAGE: &str = "docs/reference/mk.md";
+const HEAD: &str = "| suite | first tier | tests |\n|---|---|---|\n";
+
+/// Writes the table into its page again, and returns the page's path.
+pub fn write(root: &Path) -> Result<PathBuf> {
+    let path = root.join(PAGE);
+    fs::write(&path, with_table(&fs::read_to_string(&path)?)?)?;
+    Ok(path)
+}
+
+fn with_table(page: &str) -> Result<String> {
+    let parts = page.split_once(HEAD).and_then(|(before, rest)| Some((before, rest.split_once("\n\n")?.1)));
+    let (before, after) = parts.with_context(|| format!("{PAGE} has no table that begins with\n{HEAD}"))?;
+    let rows = SUITES.iter().map(|suite| {
+        let tier = match suite.tier {
+            Tier::Quick => "`--quick`",
+            Tier::Default => "default",
+            Tier::Full => "`--full`",
+            Tier::All => "`--all`",
+        };
+        format!("| `{}` | {tier} | {} |\n", suite.name, suite.about)
+    });
+    Ok(format!("{before}{HEAD}{}\n{after}", rows.collect::<String>()))
+}
+
+#[test]
+fn the_manual_has_the_table_of_suites() {
+    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(PAGE)).unwrap();
+    assert!(with_table(&page).unwrap() == page, "{PAGE} is out of date: run `mk doc suites`");
+}

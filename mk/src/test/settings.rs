@@ -1,0 +1,77 @@
+//! The options of `mk test` that change what a suite does.
+
+use crate::build::{Checker, Flavor, Series};
+use crate::machine::split::Split;
+
+#[derive(clap::Args)]
+pub struct Settings {
+    /// Calls that the fuzzer makes
+    #[arg(long, default_value_t = 500_000, value_parser = clap::value_parser!(u64).range(1..))]
+    pub calls: u64,
+    /// Faults that each job must survive
+    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
+    pub faults: u64,
+    /// Time that each load of `torture` lasts
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    pub seconds: u64,
+    /// With guest or torture: a Linux that is built with this checker of its own (another 15 minutes, once)
+    #[arg(long, value_name = "CHECKER")]
+    pub checker: Option<Checker>,
+    /// With module, site, kernels, guard and broadcast: Debian's 6.1, 6.12 or 7.3; debug, which is 6.12 with KASAN and
+    /// lockdep (an hour of one core, once); or the directory of any built kernel
+    #[arg(long, value_name = "SERIES")]
+    pub kernel: Option<Series>,
+    /// With module: launches and withdrawals of the module, and as many moves of a core
+    #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u64).range(2..=100_000))]
+    pub launches: u64,
+    /// With module: random changes of cells
+    #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..=100_000))]
+    pub changes: u64,
+    /// With module and site: all of it under the guard
+    #[arg(long)]
+    pub guarded: bool,
+    /// With module: all of it with page table isolation
+    #[arg(long)]
+    pub pti: bool,
+    /// With module: in the sibling layout, the groups that need no particular cores
+    #[arg(long)]
+    pub siblings: bool,
+    /// With module, site and basic: random addresses and ERMS in all boots, as with --all. QEMU is much slower then
+    #[arg(long)]
+    pub no_shortcuts: bool,
+    #[command(flatten)]
+    pub split: Split,
+    /// Seed of the fuzzer's calls and of the jobs' faults
+    #[arg(long, default_value_t = 1)]
+    pub seed: u64,
+}
+
+impl Settings {
+    pub fn flavor(&self) -> Flavor {
+        self.checker.map_or(Flavor::Full, Flavor::Checked)
+    }
+
+    /// All settings as a text for a key; `None` with a kernel's directory, whose content no key covers.
+    pub fn identity(&self) -> Option<String> {
+        // The pattern names every field, so that a new option cannot be forgotten here.
+        let Self {
+            calls,
+            faults,
+            seconds,
+            checker,
+            kernel,
+            launches,
+            changes,
+            guarded,
+            pti,
+            siblings,
+            no_shortcuts,
+            split,
+            seed,
+        } = self;
+        let numbers = [calls, faults, seconds, launches, changes, seed];
+        let rest =
+            (checker.map(|checker| checker as u8), kernel.map(Series::number), [guarded, pti, siblings, no_shortcuts]);
+        (!matches!(kernel, Some(Series::Tree(_)))).then(|| format!("{numbers:?} {rest:?} {split:?}"))
+    }
+}

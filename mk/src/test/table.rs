@@ -1,0 +1,388 @@
+//! The table of suites. The help, the tiers, the records of passed suites, the installed packages and the manual's
+//! table all come from it. After a change, `mk doc suites` writes the manual's table again.
+
+use super::host::{self, Crates};
+use super::module::Tests;
+use super::suite::{Build, Lane, Run, Suite, Tier};
+use super::tally::Tally;
+use super::{
+    bochs, boot, broadcast, cluster, coccinelle, crash, devices, driver, fuzz, guard, guest, health, install, jobs,
+    kernel, kernels, lint, make, miri, packages, program, released, scale, session, site, smp, systemd, torture,
+    upgrade,
+};
+use anyhow::Result;
+
+// Inputs.
+const MICROKERNEL: &[&str] = &["microkernel", "vcpu"];
+/// All that goes into a machine with the module or the guest Linux.
+const PRODUCT: &[&str] = &["microkernel", "vcpu", "linux-guest-patches", "decouple", "fwq", "gossip-mgr"];
+/// Debian's image with the tools, and a stock kernel without Tacet's module.
+const IMAGE: &[&str] = &["vcpu", "linux-guest-patches", "decouple", "fwq", "gossip-mgr"];
+const MANUAL: &[&str] = &["docs", "README.md", "CONTRIBUTING.md"];
+const REST: &[&str] =
+    &["ci", ".ci", ".gitignore", "Makefile", "LICENSE-APACHE", "LICENSE-MIT", "ruff.toml", "rustfmt.toml"];
+const EVERYTHING: Option<&[&[&str]]> = Some(&[PRODUCT, MANUAL, REST]);
+
+// Packages.
+const MACHINE: &[&str] = &["compiler", "rust", "tools", "machine"];
+const HOST: &[&str] = &["linux", "tests"];
+
+/// The values of most rows.
+const USUAL: Suite = Suite {
+    name: "",
+    tier: Tier::All,
+    about: "",
+    inputs: Some(&[PRODUCT]),
+    packages: &[MACHINE, HOST],
+    builds: &[],
+    lane: Lane::Machines,
+    run: |_, _| unreachable!("each row has its own function"),
+};
+/// A row that needs only Debian's kernel with the module.
+const MODULE: Suite = Suite { packages: &[MACHINE], builds: &[Build::Image, Build::Module], ..USUAL };
+
+/// In the order in which they run.
+pub const SUITES: &[Suite] = &[
+    Suite {
+        name: "host",
+        tier: Tier::Quick,
+        about: "the tests of all crates but gossip-mgr's, on this machine",
+        inputs: EVERYTHING,
+        builds: &[Build::HostTests],
+        lane: Lane::Beside,
+        run: |run, tally| host::run(&run.builder, Crates::Others, run.filter, &[], tally),
+        ..USUAL
+    },
+    Suite {
+        name: "lint",
+        tier: Tier::Quick,
+        about: "linters on the files that are new since release 0.2.0; tests that belong to no suite",
+        inputs: EVERYTHING,
+        builds: &[Build::Clippy],
+        lane: Lane::Beside,
+        run: |run, tally| lint::run(&run.builder, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "kernel",
+        tier: Tier::Default,
+        about: "the microkernel's tests on 1, 2 and 4 cores; its limits; bad boots. An unknown NAME prints the list",
+        inputs: Some(&[MICROKERNEL]),
+        packages: &[&["compiler", "rust", "machine"]],
+        builds: &[Build::Microkernel],
+        run: |run, tally| kernel::run(&run.builder, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "module threads",
+        tier: Tier::Default,
+        about: "a thread's states, rseq, first-touch pages, TLB flushes, its NUMA node, and its core's frequency",
+        run: |run, tally| Tests::each(run, |tests| tests.threads(tally)),
+        ..MODULE
+    },
+    Suite {
+        name: "module kernel",
+        tier: Tier::Default,
+        about: "the microkernel's own tests of user mode, on a core that the module has started",
+        builds: &[Build::Image, Build::Module, Build::LateTests],
+        run: |run, tally| Tests::each(run, |tests| tests.kernel(tally)),
+        ..MODULE
+    },
+    Suite {
+        name: "module programs",
+        tier: Tier::Default,
+        about: "the driver's tests, and programs in all modes",
+        run: |run, tally| Tests::each(run, |tests| tests.programs(tally)),
+        ..MODULE
+    },
+    Suite {
+        name: "module tools",
+        tier: Tier::Default,
+        about: "`decouple`, `recouple`, `corectl` and MPI jobs",
+        run: |run, tally| Tests::each(run, |tests| tests.tools(tally)),
+        ..MODULE
+    },
+    Suite {
+        name: "module cells",
+        tier: Tier::Default,
+        about: "`cell`, with random changes (`--changes`)",
+        run: |run, tally| Tests::each(run, |tests| tests.cells(run.settings.changes, tally)),
+        ..MODULE
+    },
+    Suite {
+        name: "siblings",
+        tier: Tier::Default,
+        about: "`module threads` in the sibling layout; when whole, also `module kernel` and `module programs`",
+        run: siblings,
+        ..MODULE
+    },
+    Suite {
+        name: "module life",
+        tier: Tier::Full,
+        about: "launches (`--launches`), hotplug, KVM, suspend, kexec, a crash",
+        run: |run, tally| Tests::each(run, |tests| tests.life(run.settings.launches, tally)),
+        ..MODULE
+    },
+    Suite {
+        name: "module hardware",
+        tier: Tier::Full,
+        about: "SMT, hibernation and machine checks",
+        run: |run, tally| Tests::each(run, |tests| tests.hardware(tally)),
+        ..MODULE
+    },
+    Suite {
+        name: "module isolation",
+        tier: Tier::Full,
+        about: "a short run with `pti=on`, and a walk through the compute cores' page tables",
+        run: |run, tally| Tests::each(run, |tests| tests.isolation(tally)),
+        ..MODULE
+    },
+    Suite {
+        name: "site",
+        tier: Tier::Full,
+        about: "the module under systemd: limits, bindings, wrappers and both layouts. When whole, also real MPI \
+                libraries, Apptainer, Slurm, the manual's commands and MPI-FWQ under the meter, from the packages and on \
+                AMD's SYSRET. NAME is limits, layouts, manual, software or fwq",
+        inputs: EVERYTHING,
+        packages: &[MACHINE, HOST, &["debian", "qemu"]],
+        run: |run, tally| site::Site::new(run).run(tally),
+        ..MODULE
+    },
+    Suite {
+        name: "input",
+        tier: Tier::Full,
+        about: "bad input of mk, and command lines of earlier releases",
+        builds: &[Build::Image],
+        run: |run, tally| {
+            program::bad_input(run.filter, tally)?;
+            released::options(&run.builder, run.filter, tally)
+        },
+        ..USUAL
+    },
+    Suite {
+        name: "noise",
+        tier: Tier::Full,
+        about: "decoupled ranks meet no noise under the module. When whole, also in the guest Linux, and a program is compared",
+        packages: &[MACHINE, HOST],
+        run: noise,
+        ..MODULE
+    },
+    Suite {
+        name: "gossip",
+        tier: Tier::Full,
+        about: "the node manager's protocols in the simulator, and real daemons. When whole, also the long tests of checkpoints",
+        inputs: Some(&[IMAGE, MANUAL]),
+        packages: &[MACHINE, HOST, &["gossip"]],
+        builds: &[Build::GossipTests],
+        lane: Lane::Alone,
+        run: |run, tally| {
+            let skipped = if run.is_whole { &[] } else { host::LONG };
+            host::run(&run.builder, Crates::NodeManager, run.filter, skipped, tally)
+        },
+    },
+    Suite {
+        name: "gossip systemd",
+        tier: Tier::Full,
+        about: "the node manager as a service of systemd, in QEMU",
+        inputs: Some(&[IMAGE]),
+        packages: &[MACHINE],
+        builds: &[Build::Image],
+        run: |run, tally| systemd::run(&run.builder, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "basic",
+        tier: Tier::Full,
+        about: "system calls, unmodified programs and decoupling in a guest Linux of a small configuration",
+        builds: &[Build::Image, Build::SmallLinux],
+        run: |run, tally| guest::basic(&run.builder, run.shortcuts(), run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "miri",
+        about: "the microkernel's pure parts under Miri; needs rustup's nightly with `miri` and `rust-src`",
+        inputs: Some(&[MICROKERNEL]),
+        packages: &[&["compiler"]],
+        run: |run, tally| miri::run(&run.builder, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "boot",
+        about: "other machines: GRUB by BIOS and UEFI, 80 cores, 64 GiB, x2APIC, IOMMUs, real disks and network cards",
+        packages: &[MACHINE, HOST, &["iso"]],
+        run: other_machines,
+        ..USUAL
+    },
+    Suite {
+        name: "fuzz",
+        about: "random system calls of the microkernel (`--calls`, `--seed`)",
+        inputs: Some(&[MICROKERNEL]),
+        packages: &[&["compiler", "rust", "machine"]],
+        run: |run, tally| match run.wants("fuzz: random calls break nothing") {
+            true => fuzz::run(&run.builder, run.settings.calls, run.settings.seed, tally),
+            false => Ok(()),
+        },
+        ..USUAL
+    },
+    Suite {
+        name: "driver",
+        about: "a user's random calls to /dev/decouple and /dev/xpmem, beside another user's ranks (`--calls`, `--seed`)",
+        run: |run, tally| driver::run(&run.builder, run.settings.calls, run.settings.seed, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "coccinelle",
+        about: "Linux's own semantic patches on the guest Linux and the module",
+        packages: &[MACHINE, HOST, &["coccinelle"]],
+        run: |run, tally| coccinelle::run(&run.builder, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "jobs",
+        about: "programs on eight nodes survive random faults (`--faults`, `--seed`)",
+        inputs: Some(&[IMAGE]),
+        packages: &[MACHINE, HOST, &["gossip"]],
+        run: |run, tally| jobs::run(&run.builder, run.settings.faults, run.settings.seed, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "upgrade",
+        about: "four nodes of an earlier release are upgraded one by one while a job runs on them",
+        inputs: Some(&[IMAGE]),
+        packages: &[MACHINE, HOST, &["gossip"]],
+        run: |run, tally| upgrade::run(&run.builder, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "cluster",
+        about: "Slurm and MPICH on two nodes, with faults",
+        run: |run, tally| cluster::run(&run.builder, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "install",
+        about: "an installation from a USB stick, an upgrade to a broken kernel and back, and starts over the network",
+        packages: &[MACHINE, HOST, &["iso"]],
+        run: |run, tally| install::run(&run.builder, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "amx",
+        about: "a program with AMX's tiles, on an emulator that mk builds for it",
+        packages: &[MACHINE, HOST, &["iso"]],
+        run: |run, tally| {
+            let name = "amx: a program that has asked for tiles has its own wherever it runs";
+            tally.record(name, bochs::tiles(&run.builder));
+            Ok(())
+        },
+        ..USUAL
+    },
+    Suite {
+        name: "torture",
+        about: "the guest Linux under load (`--cores`, `--service`, `--seconds`, `--checker`): its own torture tests, \
+                stress-ng, hackbench, a parallel build",
+        run: |run, tally| {
+            let (builder, settings) = (run.builder.with_flavor(run.settings.flavor()), run.settings);
+            torture::run(&builder, &settings.split, settings.seconds, run.filter, tally)
+        },
+        ..USUAL
+    },
+    Suite {
+        name: "guest",
+        about: "the guest Linux, unmodified programs, decoupling, and the commands of earlier releases (`--checker`)",
+        run: |run, tally| guest::run(&run.builder.with_flavor(run.settings.flavor()), run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "smp",
+        about: "the guest Linux on `--service` of `--cores` cores",
+        run: |run, tally| {
+            let split = (run.settings.split.cores, run.settings.split.service.cores().count() as u32);
+            smp::run(&run.builder, &guest::compile(&run.builder)?, &[split], &|name| run.wants(name), tally)
+        },
+        ..USUAL
+    },
+    Suite {
+        name: "kernels",
+        about: "the module compiles and runs a thread under the oldest and newest kernel of each series in Debian 12 \
+                and 13, or under `--kernel`",
+        run: |run, tally| kernels::run(&run.builder, run.settings.kernel, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "scale",
+        about: "upper limits for the figures of `mk bench scale`",
+        packages: &[MACHINE, &["qemu"]],
+        run: |run, tally| scale::run(&run.builder, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "guard",
+        about: "stray accesses of Linux and of a device meet the guard: SVM in QEMU, VMX on Bochs (`--kernel`)",
+        packages: &[MACHINE, HOST, &["iso"]],
+        run: |run, tally| run.kernels().try_for_each(|series| guard::run(&run.builder, series, run.filter, tally)),
+        ..USUAL
+    },
+    Suite {
+        name: "broadcast",
+        about: "the module flushes by AMD's INVLPGB, in a QEMU that mk builds for it (`--kernel`)",
+        packages: &[MACHINE, &["qemu"]],
+        run: |run, tally| {
+            run.kernels().try_for_each(|series| broadcast::run(&run.builder, series, run.filter, tally))?;
+            program::noise_beside_unmaps(&run.builder, run.filter, tally)
+        },
+        ..USUAL
+    },
+    Suite {
+        name: "package",
+        about: "the Debian packages on a machine with Secure Boot and nothing else of Tacet's; lintian and rpmlint",
+        inputs: EVERYTHING,
+        packages: &[MACHINE, HOST, &["debian", "package-tests"]],
+        run: |run, tally| packages::run(&run.builder, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "make",
+        about: "the installer of `make install` and of the archive, and the unit `tacet.service`",
+        inputs: EVERYTHING,
+        packages: &[MACHINE, HOST, &["debian"]],
+        run: |run, tally| make::run(&run.builder, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "session",
+        about: "a first session with the packages, open and guarded, under the meter; writes out/session.svg",
+        inputs: None,
+        packages: &[MACHINE, HOST, &["debian"]],
+        run: |run, tally| session::run(&run.builder, tally),
+        ..USUAL
+    },
+];
+
+fn siblings(run: &Run, tally: &mut Tally) -> Result<()> {
+    let tests = Tests::new(run, run.settings.kernel.unwrap_or_default()).on_siblings();
+    tests.threads(tally)?;
+    if run.is_whole {
+        tests.kernel(tally)?;
+        tests.programs(tally)?;
+    }
+    Ok(())
+}
+
+fn noise(run: &Run, tally: &mut Tally) -> Result<()> {
+    program::module_noise(run.filter, tally)?;
+    if run.is_whole {
+        program::guest_noise(run.filter, tally)?;
+        program::compare(run.filter, tally)?;
+    }
+    Ok(())
+}
+
+fn other_machines(run: &Run, tally: &mut Tally) -> Result<()> {
+    let Run { builder, filter, .. } = run;
+    boot::run(builder, *filter, tally)?;
+    devices::run(builder, *filter, tally)?;
+    health::run(builder, *filter, tally);
+    crash::run(builder, *filter, tally);
+    install::stick(builder, *filter, tally)
+}
