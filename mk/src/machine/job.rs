@@ -4,10 +4,11 @@
 //! writes the results as a tar to the disk `results`.
 
 use crate::machine::devices::Devices;
+use crate::machine::failure::Failure;
 use crate::machine::qemu::{self, Machine, System};
 use crate::support::child::{Running, interrupted};
 use crate::support::starvation;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, bail};
 use fs_err::{self as fs, File};
 use nix::sys::signal::Signal;
 use std::io::{BufRead, BufReader};
@@ -28,9 +29,6 @@ const SERIAL: &str = "log";
 /// Boots of Debian's kernel, at most, if they fail because of a bug in QEMU.
 pub const VENDOR_BOOTS: u32 = 5;
 
-/// A failed job's message has these words if that bug was the reason.
-const STALE_CODE: &str = "the kernel has met a breakpoint that it had removed, which is a bug of QEMU";
-
 /// The initramfs writes this line to the serial port when it has loaded its first module, and before Tacet's.
 const INITRAMFS_BEGUN: &str = "initramfs: begun";
 
@@ -38,14 +36,6 @@ const INITRAMFS_BEGUN: &str = "initramfs: begun";
 /// That takes seconds, but Linux 6.1 repeats a stale breakpoint for ever, and nothing helps it so early.
 pub fn early_boot_limit(cores: u32, timeout: Duration) -> Duration {
     Duration::from_secs(180 + 10 * u64::from(cores)).max(timeout / 10).min(timeout)
-}
-
-/// Whether a boot that has failed with this message may be repeated. Any panic of a Linux without Tacet counts as
-/// QEMU's. Where Tacet's code runs, a panic may be Tacet's fault, and a second boot must not hide that.
-pub fn is_qemus_fault(system: fwq::report::System, message: &str) -> bool {
-    use fwq::report::System::{Vendor, VendorPartition, VendorTuned};
-    message.contains(STALE_CODE)
-        || matches!(system, Vendor | VendorPartition | VendorTuned) && message.contains("Kernel panic")
 }
 
 /// A job prints this line first if its boot is to be timed.
@@ -110,8 +100,7 @@ impl Outcome {
     }
 
     fn met_stale_code(&self) -> bool {
-        // Early in a boot, as after a kexec, only the serial port has the text.
-        tells_of_stale_code(&self.console) || tells_of_stale_code(&self.log)
+        Failure::in_output(&[&self.console, &self.log]) == Some(Failure::StaleCode)
     }
 
     /// An error unless the script ended with status 0.
@@ -121,19 +110,11 @@ impl Outcome {
         }
         let reason = match self.status {
             Some(status) => format!("the job ended with status {status}"),
-            None if self.met_stale_code() => STALE_CODE.to_owned(),
             None => format!("the job did not end; {}", qemu::describe_exit(Some(self.exit))),
         };
-        bail!("{what}: {reason}\n{}", last_lines(&self.console, &self.log))
+        let error = anyhow!("{what}: {reason}\n{}", last_lines(&self.console, &self.log));
+        Err(if self.status.is_none() { Failure::explain(error, &[&self.console, &self.log]) } else { error })
     }
-}
-
-/// QEMU sometimes executes a stale translation of code that the kernel patches: the breakpoint that was there for a
-/// moment. A breakpoint that the kernel's dump shows in memory (`cc`) is real, as in the code of an unloaded module.
-fn tells_of_stale_code(text: &str) -> bool {
-    // Linux 6.12 puts "Oops: " before these words, and 6.1 does not.
-    let Some((_, dump)) = text.split_once("int3: 0000 [#1]") else { return false };
-    !dump.lines().find(|line| line.contains("Code: ")).is_some_and(|line| line.contains("cc <"))
 }
 
 fn last_lines(console: &str, log: &str) -> String {
@@ -286,7 +267,8 @@ fn attempt(job: &Job, qemu: &mut Command, folder: TempDir, mut each: impl FnMut(
         };
         if !is_early && Instant::now() > deadline && !live.is_some_and(may_go_on) {
             let (seconds, lines) = (job.timeout.as_secs(), last_lines(&text, &read_log()));
-            bail!("the job did not end within {seconds} s; the machine was stopped\n{lines}");
+            let error = anyhow!("the job did not end within {seconds} s; the machine was stopped\n{lines}");
+            return Err(Failure::explain(error, &[&text, &read_log()]));
         }
     }
     let Some(ended) = running.wait_until(Instant::now() + Duration::from_secs(20), || {})? else {
@@ -345,12 +327,6 @@ mod tests {
     }
 
     #[test]
-    fn a_breakpoint_that_is_in_memory_is_not_blamed_on_qemu() {
-        assert!(tells_of_stale_code("Oops: int3: 0000 [#1] SMP\nCode: 00 00 eb <3c> 4d 85\n"));
-        assert!(!tells_of_stale_code("Oops: int3: 0000 [#1] SMP\nCode: cc cc cc <cc> cc cc\n"));
-    }
-
-    #[test]
     fn a_boot_is_repeated_only_if_it_hangs_or_crashes_before_the_initramfs() {
         use crate::build::{Headers, Vendor};
         let (path, version) = (PathBuf::new, String::new());
@@ -400,14 +376,5 @@ mod tests {
         let shown = tail(&format!("boot\n[ 1.0] BUG: the cause\n{}end\n", "frame\n".repeat(500)));
         assert!(shown.starts_with("    [ 1.0] BUG: the cause\n") && shown.ends_with("    end\n"), "{shown}");
         assert!(shown.lines().count() < 130);
-    }
-
-    #[test]
-    fn a_panic_beside_tacets_code_is_not_blamed_on_qemu() {
-        use super::{STALE_CODE, is_qemus_fault};
-        use fwq::report::System::{TacetDecoupled, Vendor, VendorDecoupled};
-        let panic = "Kernel panic - not syncing: Fatal exception";
-        assert!(is_qemus_fault(Vendor, panic) && is_qemus_fault(VendorDecoupled, STALE_CODE));
-        assert!(!is_qemus_fault(VendorDecoupled, panic) && !is_qemus_fault(TacetDecoupled, panic));
     }
 }

@@ -1,6 +1,7 @@
 //! The emulated machine: its cores, memory and devices, the system that it boots, and a job on it.
 
 pub mod devices;
+pub mod failure;
 pub mod job;
 pub mod names;
 pub mod qemu;

@@ -143,7 +143,8 @@ pub struct Arguments {
 fn suite_names() -> PossibleValuesParser {
     let mut values: Vec<PossibleValue> = Vec::new();
     for family in SUITES.iter().map(Suite::family) {
-        let about = |row: &Suite| row.group().map_or(row.about.to_owned(), |group| format!("Group {group}: {}", row.about));
+        let about =
+            |row: &Suite| row.group().map_or(row.about.to_owned(), |group| format!("Group {group}: {}", row.about));
         let rows: Vec<_> = SUITES.iter().filter(|row| row.family() == family).map(about).collect();
         if values.iter().all(|value| value.get_name() != family) {
             values.push(PossibleValue::new(family).help(rows.join(". ")));

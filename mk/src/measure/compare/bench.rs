@@ -5,6 +5,7 @@ use super::counted::{Counted, Entries};
 use super::script::{self, Program, Site};
 use crate::build::Builder;
 use crate::cluster::nodes::Boot;
+use crate::machine::failure::Failure;
 use crate::machine::job::{self, Job, JobFile, VENDOR_BOOTS};
 use crate::machine::qemu::{self, Machine};
 use crate::machine::split::Split;
@@ -102,9 +103,10 @@ impl Bench<'_> {
             }
             let error = match ran {
                 Ok(ran) => return Ok(ran),
-                Err(error) => format!("{error:#}"),
+                Err(error) => error,
             };
-            if !job::is_qemus_fault(system, &error) || attempt == VENDOR_BOOTS {
+            if Failure::of_qemu(system, &error).is_none() || attempt == VENDOR_BOOTS {
+                let error = format!("{error:#}");
                 return Ok(self.programs.iter().map(|_| self.failed(system, &error)).collect());
             }
             eprintln!("mk: {name}: its kernel panicked under QEMU, booted again");

@@ -4,6 +4,7 @@
 use super::script::{NOW, Site};
 use crate::build::Builder;
 use crate::cluster::nodes::{self, Boot, Node};
+use crate::machine::failure::Failure;
 use crate::machine::job::{JobFile, pack};
 use crate::support::child::Running;
 use anyhow::{Context, Result, bail};
@@ -30,8 +31,8 @@ pub fn run(
     // end.
     nodes::stop(builder)?;
     for node in &booted {
-        if node.console(builder)?.contains("Kernel panic") {
-            bail!("Kernel panic on node {}", node.number);
+        if let Some(failure) = Failure::in_output(&[&node.console(builder)?]) {
+            return Err(anyhow::anyhow!("see node {}", node.number).context(failure));
         }
     }
     ran?;

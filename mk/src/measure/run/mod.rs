@@ -5,6 +5,7 @@ mod nodes;
 mod plan;
 
 use crate::build::{Builder, Flavor, Manager, Meter, Series};
+use crate::machine::failure::Failure;
 use crate::machine::job::{self, Job, VENDOR_BOOTS};
 use crate::machine::names;
 use crate::machine::qemu::{self, Accelerator, Machine};
@@ -37,9 +38,6 @@ const FIRST_LOOK: u32 = 1000;
 
 /// Time between two looks at the ranks while they run.
 const LOOK: Duration = Duration::from_secs(1);
-
-/// The error of a node that no longer answers.
-const STANDS_STILL: &str = "stands still";
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Disturbance {
@@ -663,11 +661,7 @@ fn boot_vendor(
         for attempt in 1..=VENDOR_BOOTS {
             fs::create_dir_all(&raw)?;
             let Err(error) = boot(&part, &raw, results) else { break };
-            let why = format!("{error:#}");
-            let what = if why.contains(STANDS_STILL) { STANDS_STILL } else { "Kernel panic" };
-            if interrupted() || what != STANDS_STILL && !job::is_qemus_fault(system, &why) {
-                return Err(error);
-            }
+            let Some(what) = Failure::of_qemu(system, &error).filter(|_| !interrupted()) else { return Err(error) };
             // The next boot would write over the console of this one.
             let kept = raw.with_file_name(format!("{}-failed-{attempt}", activity.title()));
             if kept.exists() {

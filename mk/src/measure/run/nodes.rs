@@ -2,9 +2,10 @@
 //! its own.
 
 use super::plan::{Plan, Single};
-use super::{Bench, Results, STANDS_STILL, boot_vendor, stalled, timeout};
+use super::{Bench, Results, boot_vendor, stalled, timeout};
 use crate::build::Builder;
 use crate::cluster::nodes::{self, Boot, Node};
+use crate::machine::failure::Failure;
 use crate::machine::qemu::{Accelerator, Machine};
 use crate::support::child::Running;
 use crate::support::progress::Step;
@@ -80,7 +81,7 @@ impl Cluster<'_> {
         if measured.is_err()
             && let Some(node) = booted.iter().find(|node| !node.comes_back())
         {
-            measured = measured.context(format!("node {} {STANDS_STILL}", node.number));
+            measured = measured.context(format!("node {}", node.number)).context(Failure::StandsStill);
         }
         // The nodes are stopped after a failure too. The meters write their counts when the
         // machines end.
@@ -88,8 +89,8 @@ impl Cluster<'_> {
         for node in &booted {
             let console = node.console(self.builder)?;
             fs::write(raw.join(format!("node{}.console", node.number)), &console)?;
-            if console.contains("Kernel panic") {
-                measured = measured.context(format!("Kernel panic on node {}", node.number));
+            if let Some(failure) = Failure::in_output(&[&console]) {
+                measured = measured.context(format!("node {}", node.number)).context(failure);
             }
         }
         measured?;
