@@ -20,6 +20,7 @@ fn messages_of_mpi_may_go_by_infiniband_where_there_is_some() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "tool-tests"), ignore = "needs OpenSSH")]
 fn a_clusters_folder_names_its_version_and_a_later_one_stays_as_it_is() {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("image/files/usr/local/sbin/tacet-cluster");
     let folder = tempfile::tempdir().unwrap();

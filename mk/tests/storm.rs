@@ -19,6 +19,7 @@ runpy.run_path(sys.argv[0])
 ";
 
 #[test]
+#[cfg_attr(not(feature = "tool-tests"), ignore = "needs Python")]
 fn the_storm_ends_wherever_the_signal_meets_an_activity() {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("image/files/usr/local/sbin/tacet-storm");
     let folder = tempfile::tempdir().unwrap();

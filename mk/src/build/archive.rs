@@ -101,6 +101,7 @@ mod tests {
     use std::process::{Command, Stdio};
 
     #[test]
+    #[cfg_attr(not(feature = "tool-tests"), ignore = "needs cpio")]
     fn cpio_reads_what_newc_writes() {
         let folder = tempfile::tempdir().unwrap();
         let archive = folder.path().join("a.cpio");

@@ -287,6 +287,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(feature = "tool-tests"), ignore = "needs patch and rsync")]
     fn a_changed_patch_changes_its_files_and_touches_no_other() {
         let port = Port::new();
         assert!(port.prepare());
@@ -303,6 +304,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(feature = "tool-tests"), ignore = "needs patch and rsync")]
     fn a_file_that_the_port_no_longer_has_leaves_the_kernel_tree_and_objects_stay() {
         let port = Port::new();
         assert!(port.prepare());
@@ -315,6 +317,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(feature = "tool-tests"), ignore = "needs patch and rsync")]
     fn a_patch_that_does_not_apply_leaves_the_tree_as_it_was() {
         let port = Port::new();
         assert!(port.prepare());

@@ -65,6 +65,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(feature = "tool-tests"), ignore = "needs OpenSSL")]
     fn root_alone_gets_the_password() {
         let shadow = set("root::19000:0:99999:7:::\ndaemon:*:19000::::::\n", "secret").unwrap();
         let (hash, rest) = shadow.strip_prefix("root:").unwrap().split_once(':').unwrap();

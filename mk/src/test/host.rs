@@ -20,7 +20,7 @@ use std::time::Duration;
 const SILENCE: Duration = Duration::from_secs(3600);
 
 /// The features that the tests are compiled with, beyond the default ones.
-pub const FEATURES: &[&str] = &["fwq/mpi", "fwq/emulator"];
+pub const FEATURES: &[&str] = &["fwq/mpi", "fwq/emulator", "decouple/site-tests", "mk/tool-tests"];
 
 /// These tests of checkpoints and restarts take nearly half of the time of the node manager's tests.
 pub const LONG: &[&str] = &[
@@ -33,12 +33,12 @@ pub const LONG: &[&str] = &[
     "lammps_ends_with_the_undisturbed_result_whatever_fails",
 ];
 
-/// A part of the workspace's default members.
+/// A part of the workspace.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Crates {
     /// The crates below gossip-mgr/.
     NodeManager,
-    /// All other crates.
+    /// The default members.
     Others,
 }
 
@@ -54,9 +54,9 @@ impl Crates {
     /// The options of cargo that choose the crates and their features.
     fn arguments(self, tree: &Tree) -> Result<Vec<String>> {
         let workspace = Workspace::read(tree.root())?;
-        let gossip = tree.root().join("gossip-mgr");
-        let chosen = workspace.packages.iter().filter(|package| {
-            workspace.is_tested(package) && package.manifest_path.starts_with(&gossip) == (self == Self::NodeManager)
+        let chosen = workspace.packages.iter().filter(|package| match self {
+            Self::NodeManager => workspace.is_of_manager(package),
+            Self::Others => workspace.is_default(package),
         });
         let mut arguments = Vec::new();
         for package in chosen {

@@ -11,6 +11,7 @@ use std::process::Command;
 pub struct Workspace {
     pub packages: Vec<Package>,
     workspace_default_members: Vec<String>,
+    workspace_root: PathBuf,
 }
 
 #[derive(Deserialize)]
@@ -32,7 +33,15 @@ impl Workspace {
 
     /// Whether the suite `host` or `gossip` runs the crate's tests.
     pub fn is_tested(&self, package: &Package) -> bool {
+        self.is_default(package) || self.is_of_manager(package)
+    }
+
+    pub fn is_default(&self, package: &Package) -> bool {
         self.workspace_default_members.contains(&package.id)
+    }
+
+    pub fn is_of_manager(&self, package: &Package) -> bool {
+        package.manifest_path.starts_with(self.workspace_root.join("gossip-mgr"))
     }
 
     /// The crate of the nearest manifest above a file, if that crate is a member.
