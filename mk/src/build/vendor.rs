@@ -6,9 +6,11 @@ use crate::support::progress::Step;
 use crate::support::tree::Tree;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::str::FromStr;
+use std::sync::{Mutex, PoisonError};
 
 /// The kernels under which the module can be tested.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -125,11 +127,16 @@ pub fn build(tree: &Tree, cache: &Cache, series: Series) -> Result<Vendor> {
 }
 
 /// Makes a kernel of Debian 12 ready to boot. The package `newest` names the newest one of its series.
-fn fetch(tree: &Tree, cache: &Cache, newest: &str) -> Result<PathBuf> {
+fn fetch(tree: &Tree, cache: &Cache, newest: &'static str) -> Result<PathBuf> {
     if let Some(folder) = tree.built("vendor") {
         return Ok(folder);
     }
-    let package = [dependency(newest, "linux-image-")?];
+    // Each boot asks for its kernel several times, and each answer of apt takes seconds.
+    static PACKAGES: Mutex<BTreeMap<&str, String>> = Mutex::new(BTreeMap::new());
+    let package = [match PACKAGES.lock().unwrap_or_else(PoisonError::into_inner).entry(newest) {
+        Entry::Occupied(known) => known.get().clone(),
+        Entry::Vacant(place) => place.insert(dependency(newest, "linux-image-")?).clone(),
+    }];
     make(tree, cache, &package[0], |step, into| unpack(step, &package, into))
 }
 
