@@ -92,7 +92,14 @@ mod tests {
     fn the_objects_of_a_killed_build_are_not_trusted() {
         let folder = tempfile::tempdir().unwrap();
         let (sources, copy) = built(folder.path());
-        assert!(std::panic::catch_unwind(|| build_in(&copy, &sources, || panic!("killed"))).is_err());
+        // A kill leaves the copy as it is during the build.
+        let killed = folder.path().join("killed");
+        build_in(&copy, &sources, || {
+            fs::rename(&copy, &killed)?;
+            Ok(fs::create_dir(&copy)?)
+        })
+        .unwrap();
+        let copy = killed;
         build_in(&copy, &sources, || Ok(())).unwrap();
         assert!(!copy.join("a.o").exists());
     }

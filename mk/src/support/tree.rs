@@ -46,6 +46,11 @@ impl Tree {
         Ok(Self { root: root.canonicalize()?, cache, built: built.is_dir().then_some(built) })
     }
 
+    #[cfg(test)]
+    pub fn at(root: &Path, cache: &Path) -> Self {
+        Self { root: root.to_owned(), cache: cache.to_owned(), built: None }
+    }
+
     /// Whether this mk came with a Debian package: then nothing is to be compiled, and apt has installed what mk needs.
     pub fn is_packaged(&self) -> bool {
         self.built.is_some()

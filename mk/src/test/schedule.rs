@@ -100,3 +100,110 @@ pub fn run_tier(builder: &Builder, suites: &[Open], tally: &mut Tally) -> Result
         join(tally)
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::support::tree::Tree;
+    use crate::test::settings::Settings;
+    use crate::test::suite::Tier;
+    use clap::{Args, FromArgMatches};
+    use std::fs;
+    use std::path::Path;
+    use std::sync::Barrier;
+    use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+
+    const PASSES: Suite = Suite {
+        name: "passes",
+        tier: Tier::Quick,
+        about: "",
+        inputs: None,
+        packages: &[],
+        builds: &[],
+        lane: Lane::Machines,
+        run: |_, tally| {
+            tally.pass("a test");
+            Ok(())
+        },
+    };
+
+    /// Runs suites as a tier, with `folder` as checkout and cache.
+    fn tier(folder: &Path, suites: &'static [Suite], trusts_records: bool) -> Tally {
+        let tree = Tree::at(folder, folder);
+        let matches = Settings::augment_args(clap::Command::new("test")).get_matches_from(["test"]);
+        let settings = &Settings::from_arg_matches(&matches).unwrap();
+        let run = || Run { builder: Builder::new(&tree), settings, filter: None, is_whole: false, is_thorough: false };
+        let (tasks, mut tally) = (suites.iter().map(|suite| Task { suite, run: run() }).collect(), Tally::default());
+        let open = open(tasks, trusts_records, &mut tally).unwrap();
+        run_tier(&Builder::new(&tree), &open, &mut tally).unwrap();
+        tally
+    }
+
+    #[test]
+    fn two_lanes_run_together_and_a_broken_suite_ends_no_other() {
+        static BOTH: Barrier = Barrier::new(2);
+        static HAS_ENDED: AtomicBool = AtomicBool::new(false);
+        static SUITES: [Suite; 4] = [
+            Suite {
+                name: "broken",
+                run: |_, _| {
+                    BOTH.wait();
+                    anyhow::bail!("no compiler")
+                },
+                ..PASSES
+            },
+            Suite {
+                lane: Lane::Alone,
+                run: |_, tally| {
+                    tally.record("alone", HAS_ENDED.load(SeqCst).then_some(()).ok_or(anyhow::anyhow!("too early")));
+                    Ok(())
+                },
+                ..PASSES
+            },
+            Suite {
+                lane: Lane::Beside,
+                run: |_, tally| {
+                    BOTH.wait();
+                    thread::sleep(std::time::Duration::from_millis(200));
+                    HAS_ENDED.store(true, SeqCst);
+                    tally.pass("beside");
+                    Ok(())
+                },
+                ..PASSES
+            },
+            PASSES,
+        ];
+        let tally = tier(tempfile::tempdir().unwrap().path(), &SUITES, true);
+        assert_eq!((tally.passed(), tally.failed()), (3, &["broken: the suite runs to its end".to_owned()][..]));
+    }
+
+    #[test]
+    #[cfg_attr(not(feature = "tool-tests"), ignore = "needs apt")]
+    fn a_suite_runs_again_only_after_an_edit_or_a_failure() {
+        // The suite counts its runs, and fails if a file asks for that.
+        static SUITES: [Suite; 1] = [Suite {
+            inputs: Some(&[&["source"]]),
+            run: |run, tally| {
+                let root = run.builder.tree().root();
+                fs::write(root.join("runs"), fs::read_to_string(root.join("runs"))? + "x")?;
+                tally.pass("a test");
+                anyhow::ensure!(!root.join("fail").exists());
+                Ok(())
+            },
+            ..PASSES
+        }];
+        let folder = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
+        let has_run = |trusts_records| {
+            write("runs", "");
+            assert_eq!(tier(folder.path(), &SUITES, trusts_records).passed(), 1);
+            fs::read_to_string(folder.path().join("runs")).unwrap() == "x"
+        };
+        write("source", "one");
+        assert!(has_run(true) && !has_run(true) && has_run(false));
+        write("source", "two");
+        assert!(has_run(true) && !has_run(true));
+        write("fail", "");
+        assert!(has_run(false) && has_run(true));
+    }
+}
