@@ -86,9 +86,13 @@ impl Trace {
         Trace::new(now, 1.0, delays)
     }
 
+    fn work(&self, step_ns: u64) -> u64 {
+        (step_ns as f64 * self.pace) as u64
+    }
+
     /// The time at which a step ends that begins at `now`. `next` skips the delays that are over.
     fn finish(&self, next: &mut usize, mut now: u64, step_ns: u64) -> u64 {
-        let mut left = (step_ns as f64 * self.pace) as u64;
+        let mut left = self.work(step_ns);
         while *next < self.delays.len() && self.delays[*next].begin < now + left {
             let Delay { begin, span, lost } = self.delays[*next];
             if begin + span > now {
@@ -186,25 +190,27 @@ impl Steps {
     fn replay_group(&mut self, traces: &[Trace]) {
         let end = traces.iter().map(|trace| trace.end).max().unwrap_or(0);
         let (mut next, mut now, mut previous) = (vec![0; traces.len()], 0, 0);
-        let mut silent = 0;
+        let plain = traces.iter().map(|trace| trace.work(self.step_ns)).fold(self.step_ns, u64::max);
         while now + self.step_ns / 2 < end {
-            let mut slowest = now + self.step_ns;
-            for (trace, next) in traces.iter().zip(&mut next) {
-                slowest = slowest.max(trace.finish(next, now, self.step_ns));
+            let upcoming = traces.iter().zip(&next).filter_map(|(trace, next)| trace.delays.get(*next));
+            let silent_until = upcoming.map(|delay| delay.begin).fold(end, u64::min);
+            // Most steps meet no delay, and are counted together.
+            let (count, time) = match silent_until.saturating_sub(now) / plain {
+                0 => {
+                    let ends = traces.iter().zip(&mut next).map(|(trace, next)| trace.finish(next, now, self.step_ns));
+                    (1, ends.fold(now + plain, u64::max) - now)
+                }
+                count => (count, plain),
+            };
+            let delay = time - self.step_ns;
+            self.delays.add(delay, count);
+            for (lesser, count) in [(delay.min(previous), 1), (delay, count - 1)] {
+                if lesser > 0 && count > 0 {
+                    self.repeated.add(lesser, count);
+                }
             }
-            let delay = slowest - now - self.step_ns;
-            match delay {
-                0 => silent += 1,
-                _ => self.delays.add(delay, 1),
-            }
-            if delay.min(previous) > 0 {
-                self.repeated.add(delay.min(previous), 1);
-            }
-            self.rank_steps += traces.len() as u64;
-            (now, previous) = (slowest, delay);
-        }
-        if silent > 0 {
-            self.delays.add(0, silent);
+            self.rank_steps += count * traces.len() as u64;
+            (now, previous) = (now + count * time, delay);
         }
     }
 
