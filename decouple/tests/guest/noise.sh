@@ -5,10 +5,27 @@
 json() { python3 -c "import json; r=json.load(open('$work/$1/report.json')); print($2)"; }
 
 run tacet noise --rounds 2 --duration 20ms --no-trace --out "$work/fwq"
-has 'the table has decoupled ranks' '1 ms, decoupled' "$said"
+is 'the forecast has measured decoupled ranks' "['whole-cores']" \
+	"$(json fwq '[row["set_up"] for row in r["forecast"]["set_ups"][2:] if row["basis"] == "measured"]')"
+is 'Linux is also measured with a rank on every core' "['0', '1', '2']" "$(json fwq 'sorted(r["nodes"][0]["full"])')"
 is 'both systems finish their rounds' '0 2 2' "$status $(json fwq 'len(r["linux"]["noise"]), len(r["other"]["noise"])')"
 is 'each rank is decoupled on its own CPU' '{True}' \
 	"$(json fwq '{int(cpu) == core["compute_core"] for cpu, core in r["nodes"][0]["cores"].items()}')"
 is 'Linux has its cores back' 1 "$(cat /sys/devices/system/cpu/cpu1/online)"
 run tacet noise --rounds 2 --out "$work/dd" -- dd if=/dev/zero of=/dev/null count=50 status=none
 is "a program's calls are counted in the timed runs" '0 100' "$status $(json dd 'r["program"]["waits"]["write"]["count"]')"
+
+# An isolated partition lies outside of every other cpuset, so the command must enter it.
+cgroup=/sys/fs/cgroup
+mountpoint -q $cgroup || mount -t cgroup2 none $cgroup
+controllers=$(cat $cgroup/cgroup.subtree_control)
+echo +cpuset >$cgroup/cgroup.subtree_control
+mkdir $cgroup/jobs
+echo 2 >$cgroup/jobs/cpuset.cpus
+echo isolated >$cgroup/jobs/cpuset.cpus.partition
+run tacet noise --rounds 1 --duration 20ms --no-trace --against none --out "$work/isolated"
+is 'an isolated partition is measured, and counts as tuned' "0 ['2'] True" \
+	"$status $(json isolated 'list(r["nodes"][0]["cores"]), r["nodes"][0]["settings"][0]["is_tuned"]')"
+echo member >$cgroup/jobs/cpuset.cpus.partition
+soon 'no process stays in the partition' rmdir $cgroup/jobs
+case $controllers in *cpuset*) ;; *) echo -cpuset >$cgroup/cgroup.subtree_control ;; esac

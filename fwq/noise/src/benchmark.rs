@@ -3,18 +3,23 @@
 use std::env;
 use std::io::{BufRead, BufReader};
 use std::process::{ChildStdout, Command, Stdio};
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
-use std::time::Instant;
+use std::sync::mpsc::{self, Sender};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::agent::placement::Topology;
-use crate::child::{Child, Orphans, POLL, interrupted};
-use crate::options::{Against, Options, Words};
-use crate::protocol::Message;
+use crate::child::{self, Child, Orphans, interrupted};
+use crate::folder::Folder;
+use crate::options::{Against, Options};
+use crate::protocol::{Message, Turn};
 use crate::report::Report;
-use crate::show::units::{counted, percent};
 use crate::tell;
+use crate::typed::Words;
+use crate::units::{counted, percent, progress};
+
+/// Time for the last lines of a child that has ended.
+const DRAIN: Duration = Duration::from_millis(250);
 
 /// Defaults for Open MPI. It would bind an agent to one core, and its barrier would make system calls.
 const OPEN_MPI: [(&str, &str); 4] = [
@@ -24,7 +29,7 @@ const OPEN_MPI: [(&str, &str); 4] = [
     ("OMPI_MCA_mpi_event_tick_rate", "100000"),
 ];
 
-fn agents(options: &Options) -> Result<Command> {
+fn agents(options: &Options, report: &Report, folder: &Folder) -> Result<Command> {
     let program = env::current_exe().context("cannot find this program's file; is /proc mounted?")?;
     let mut command = match &options.launcher {
         None => Command::new(program),
@@ -35,20 +40,33 @@ fn agents(options: &Options) -> Result<Command> {
             command
         }
     };
-    command.arg("--as-agent").args(env::args_os().skip(1)).stdout(Stdio::piped());
+    command.arg("--as-agent");
+    // The job can come from the report of --compare, which the other nodes need not have.
+    command.args(options.ranks.is_none().then(|| format!("--ranks={}", report.job.ranks)));
+    command.args(options.step.is_none().then(|| format!("--step={}ns", report.job.step_ns)));
+    if options.recordings || !options.format.is_empty() {
+        command.arg("--samples-into").arg(folder.samples()?);
+    }
+    command.args(env::args_os().skip(1)).stdout(Stdio::piped());
     Ok(command)
 }
 
-fn lines(output: ChildStdout) -> Receiver<String> {
-    let (sender, lines) = mpsc::channel();
-    std::thread::spawn(move || {
-        let mut lines = BufReader::new(output).split(b'\n').map_while(Result::ok);
-        lines.try_for_each(|line| sender.send(String::from_utf8_lossy(&line).into_owned()))
-    });
-    lines
+/// A reason for this process to wake. It never polls, because some runs have a rank on every core.
+enum News {
+    Line(String),
+    Closed,
+    Signal,
 }
 
-/// This thread wakes several times a second, and must not be the noise that it reports.
+fn forward_lines(output: ChildStdout, sender: Sender<News>) {
+    std::thread::spawn(move || {
+        let lines = BufReader::new(output).split(b'\n').map_while(Result::ok);
+        let news = lines.map(|line| News::Line(String::from_utf8_lossy(&line).into_owned()));
+        news.chain([News::Closed]).try_for_each(|news| sender.send(news))
+    });
+}
+
+/// This thread saves each round while the next begins, and must not be the noise that it reports.
 fn leave_measured_cores(report: &Report) -> Result<()> {
     let host = fwq::host::Machine::this().hostname;
     let here = report.cores().filter(|(node, ..)| node.machine.hostname == host);
@@ -58,27 +76,28 @@ fn leave_measured_cores(report: &Report) -> Result<()> {
 }
 
 /// After an error, `report` has the rounds that were finished.
-pub fn run(options: &Options, report: &mut Report) -> Result<()> {
+pub fn run(options: &Options, report: &mut Report, folder: &Folder) -> Result<()> {
     let _orphans = Orphans::adopt()?;
-    let mut child = Child::start(&mut agents(options)?)?;
-    let lines = lines(child.output().context("the agents' output is a pipe")?);
-    let (mut done, mut planned) = (0, 0);
+    let (sender, news) = mpsc::channel();
+    let signals = sender.clone();
+    child::on_signals(move || signals.send(News::Signal).is_ok())?;
+    let mut child = Child::start(&mut agents(options, report, folder)?, Stdio::null())?;
+    forward_lines(child.output().context("the agents' output is a pipe")?, sender);
+    let (mut done, mut is_complete) = (0, false);
     // The timeout begins with the first message, because a job may wait in a queue for hours.
-    let (mut last_message, mut timeout) = (None::<Instant>, options.timeout);
-    let mut has_ended = false;
+    let (mut began, mut last_message, mut timeout) = (None::<Instant>, None::<Instant>, options.timeout);
     loop {
         ensure!(!interrupted(), "interrupted");
-        let line = match lines.recv_timeout(POLL) {
-            Ok(line) => line,
-            Err(RecvTimeoutError::Disconnected) => break,
-            // A process that the launcher has left behind can keep the pipe open.
-            Err(RecvTimeoutError::Timeout) if has_ended => break,
-            Err(RecvTimeoutError::Timeout) if last_message.is_some_and(|last| last.elapsed() > timeout) => {
+        // A process that the launcher has left behind can keep the pipe open.
+        let has_ended = !child.is_running() && (is_complete || !child.wait()?.success());
+        let patience = last_message.map_or(Duration::MAX, |last| timeout.saturating_sub(last.elapsed()));
+        let line = match news.recv_timeout(if has_ended { DRAIN } else { patience }) {
+            Ok(News::Line(line)) => line,
+            Ok(News::Signal) => continue,
+            Ok(News::Closed) => break,
+            Err(_) if has_ended => break,
+            Err(_) => {
                 bail!("no round has ended for {} s: a node is lost, or needs a longer --timeout", timeout.as_secs())
-            }
-            Err(RecvTimeoutError::Timeout) => {
-                has_ended = !child.is_running() && (done == planned || !child.wait()?.success());
-                continue;
             }
         };
         match Message::parse(&line)? {
@@ -86,25 +105,25 @@ pub fn run(options: &Options, report: &mut Report) -> Result<()> {
                 tell(&line);
                 continue;
             }
-            Some(Message::Begin { nodes, against, rounds, step_iterations }) => {
+            Some(Message::Begin { nodes, against, step_iterations }) => {
                 ensure!(
-                    planned == 0,
+                    began.replace(Instant::now()).is_none(),
                     "the processes are not one MPI job; name the launcher's library with --mpi-library"
                 );
                 (report.nodes, report.against, report.step_iterations) = (nodes, against, step_iterations);
-                planned = rounds;
                 leave_measured_cores(report)?;
-                tell(&format!(
-                    "{} on {}",
-                    counted(report.cores().count(), "rank"),
-                    counted(report.nodes.len(), "node")
-                ));
+                let (ranks, nodes) = (counted(report.cores().count(), "rank"), counted(report.nodes.len(), "node"));
+                tell(&format!("{ranks} on {nodes}"));
             }
             Some(Message::Round { turn, parts }) => {
                 let lost = percent(report.add(turn, &parts)?.share());
+                folder.save_unfinished(report)?;
                 done += 1;
-                tell(&format!("round {done} of {planned}: {}: {lost} lost", turn.title(report.against)));
+                let planned = options.rounds * Turn::of_round(0, report.against).len() as u64;
+                let progress = progress(done, planned, began.map(|began| began.elapsed()).zip(options.total));
+                tell(&format!("round {progress}: {}: {lost} lost", turn.title(report.against)));
             }
+            Some(Message::End) => is_complete = true,
         }
         if let Some(last) = last_message.replace(Instant::now()) {
             timeout = timeout.max(10 * last.elapsed());
@@ -112,10 +131,7 @@ pub fn run(options: &Options, report: &mut Report) -> Result<()> {
     }
     let status = child.wait()?;
     let name = if options.launcher.is_some() { "the launcher" } else { "the measuring process" };
-    ensure!(
-        status.success() && done > 0 && done == planned,
-        "{name} ended after {} ({status})",
-        counted(done, "round")
-    );
+    let rounds = counted(done as usize, "round");
+    ensure!(status.success() && done > 0 && is_complete, "{name} ended after {rounds} ({status})");
     Ok(())
 }

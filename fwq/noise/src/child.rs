@@ -1,5 +1,7 @@
 //! Child processes that end with this one, and the signals that interrupt a measurement.
 
+use std::io::Read;
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::process::{self, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,17 +17,21 @@ use nix::unistd::Pid;
 use crate::proc;
 
 /// Time between two looks at [`interrupted`]. It is long, because each look is noise.
-pub const POLL: Duration = Duration::from_millis(250);
+const POLL: Duration = Duration::from_millis(250);
 
 /// Time in which a launcher can end its processes on other nodes.
 const GRACE: Duration = Duration::from_secs(5);
 
 static INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 
-pub fn catch_signals() -> Result<()> {
+fn interrupting() -> impl Iterator<Item = i32> {
     // nohup starts its command with SIGHUP ignored, and that must stay so.
     let hangup = (!proc::ignores(libc::SIGHUP)).then_some(libc::SIGHUP);
-    for signal in [libc::SIGINT, libc::SIGTERM].into_iter().chain(hangup) {
+    [libc::SIGINT, libc::SIGTERM].into_iter().chain(hangup)
+}
+
+pub fn catch_signals() -> Result<()> {
+    for signal in interrupting() {
         signal_hook::flag::register(signal, INTERRUPTED.clone())?;
     }
     Ok(())
@@ -35,14 +41,24 @@ pub fn interrupted() -> bool {
     INTERRUPTED.load(Ordering::Relaxed)
 }
 
+/// Calls `wake` after each signal that interrupts, and after the end of a child, until it returns false.
+pub fn on_signals(mut wake: impl FnMut() -> bool + Send + 'static) -> Result<()> {
+    let (mut reader, writer) = UnixStream::pair()?;
+    for signal in interrupting().chain([libc::SIGCHLD]) {
+        signal_hook::low_level::pipe::register(signal, writer.try_clone()?)?;
+    }
+    std::thread::spawn(move || while reader.read_exact(&mut [0]).is_ok() && wake() {});
+    Ok(())
+}
+
 /// The leader of a process group, which is ended when this value is dropped.
 pub struct Child(process::Child);
 
 impl Child {
-    pub fn start(command: &mut Command) -> Result<Self> {
+    pub fn start(command: &mut Command, input: Stdio) -> Result<Self> {
         // SAFETY: the closure makes one system call, and neither allocates nor locks.
         unsafe { command.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGTERM)?)) };
-        let child = command.process_group(0).stdin(Stdio::null()).spawn();
+        let child = command.process_group(0).stdin(input).spawn();
         Ok(Child(child.with_context(|| format!("cannot start {}", command.get_program().display()))?))
     }
 

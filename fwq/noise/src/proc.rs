@@ -1,12 +1,27 @@
-//! Readers of /proc. Containers hide files, and tasks end while they are read, so a missing file counts as empty.
+//! Readers of /proc and /sys. Containers hide files, and tasks end while they are read, so a missing file counts as empty.
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+use cores::CoreList;
+use procfs::FromRead;
 
 /// A task's name can have any bytes, so invalid UTF-8 is replaced.
 pub fn text(path: impl AsRef<Path>) -> String {
     String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
+}
+
+/// A file with a list of CPUs. Some such files hold `(null)` in place of the empty list.
+pub fn cpus(path: impl AsRef<Path>) -> Vec<u32> {
+    CoreList::from_sysfs(&text(path)).unwrap_or_default().as_slice().to_vec()
+}
+
+/// The entries of a directory.
+pub fn entries(directory: impl AsRef<Path>) -> Vec<PathBuf> {
+    let mut paths: Vec<_> = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
+    paths.sort();
+    paths
 }
 
 fn numbered(directory: &str) -> impl Iterator<Item = i32> + use<> {
@@ -15,12 +30,23 @@ fn numbered(directory: &str) -> impl Iterator<Item = i32> + use<> {
 
 /// Whether this process ignores a signal.
 pub fn ignores(signal: i32) -> bool {
-    let status = text("/proc/self/status");
-    let mask = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    mask.is_some_and(|mask| mask >> (signal - 1) & 1 == 1)
+    has_own_bit("SigIgn:", signal - 1)
 }
 
-/// Fields 2, 4 and 39 of proc_pid_stat(5).
+/// Whether this process has a capability that perf_event accepts for tracepoints.
+pub fn may_monitor() -> bool {
+    const CAP_SYS_ADMIN: i32 = 21;
+    const CAP_PERFMON: i32 = 38;
+    [CAP_SYS_ADMIN, CAP_PERFMON].into_iter().any(|capability| has_own_bit("CapEff:", capability))
+}
+
+fn has_own_bit(field: &str, bit: i32) -> bool {
+    let status = text("/proc/self/status");
+    let mask = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix(field)?.trim(), 16).ok());
+    mask.is_some_and(|mask| mask >> bit & 1 == 1)
+}
+
+/// The fields of proc_pid_stat(5) that this crate needs.
 pub struct Stat {
     pub name: String,
     parent: u32,
@@ -28,14 +54,9 @@ pub struct Stat {
 }
 
 impl Stat {
-    fn parse(text: &str) -> Option<Self> {
-        let (name, rest) = text.split_once('(')?.1.rsplit_once(')')?;
-        let field = |number: usize| rest.split_whitespace().nth(number - 3)?.parse().ok();
-        Some(Stat { name: name.into(), parent: field(4)?, last_cpu: field(39)? })
-    }
-
     pub fn of(tid: i32) -> Option<Self> {
-        Self::parse(&text(format!("/proc/{tid}/task/{tid}/stat")))
+        let stat = procfs::process::Stat::from_read(text(format!("/proc/{tid}/task/{tid}/stat")).as_bytes()).ok()?;
+        Some(Stat { name: stat.comm, parent: stat.ppid.try_into().ok()?, last_cpu: stat.processor?.try_into().ok()? })
     }
 }
 
@@ -101,8 +122,19 @@ pub fn interrupts(text: &str) -> BTreeMap<String, Interrupt> {
 }
 
 #[cfg(test)]
-mod tests {
+pub mod tests {
     use super::*;
+
+    /// A directory that stands for `/`, with these files.
+    pub fn tree(files: &[(&str, &str)]) -> tempfile::TempDir {
+        let root = tempfile::tempdir().unwrap();
+        for (name, content) in files {
+            let path = root.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, content).unwrap();
+        }
+        root
+    }
 
     #[test]
     fn columns_of_interrupts_skip_offline_cpus() {
@@ -112,8 +144,8 @@ mod tests {
 
     #[test]
     fn a_task_may_have_brackets_and_line_breaks_in_its_name() {
-        let fields: Vec<String> = (4..=52).map(|number| number.to_string()).collect();
-        let stat = Stat::parse(&format!("1 (a) (\nb) S {}", fields.join(" "))).unwrap();
-        assert_eq!((stat.name.as_str(), stat.parent, stat.last_cpu), ("a) (\nb", 4, 39));
+        let read = || Stat::of(nix::unistd::gettid().as_raw());
+        let stat = std::thread::Builder::new().name("a) (\nb".into()).spawn(read).unwrap().join().unwrap().unwrap();
+        assert_eq!((stat.name.as_str(), stat.parent), ("a) (\nb", std::os::unix::process::parent_id()));
     }
 }

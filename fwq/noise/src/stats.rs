@@ -1,9 +1,6 @@
-//! Distributions that can be merged, and confidence intervals of paired rounds.
+//! Confidence intervals of paired rounds, and lists of bounded length.
 
-use std::collections::BTreeMap;
-
-use fwq::report::{Curve, expected_maximum};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use statrs::distribution::{ContinuousCDF, StudentsT};
 use statrs::statistics::Statistics;
 
@@ -13,58 +10,22 @@ pub const CONFIDENCE: f64 = 0.995;
 /// Fewer pairs say too little of their own variance.
 pub const MIN_PAIRS: usize = 3;
 
-/// The slowest of N ranks meets a delay that is as rare as 1 in N. The samples must hold so many of these delays.
-const MIN_TAIL_SAMPLES: u64 = 10;
-
-/// Numbers of steps by the nanoseconds that they lost, rounded to two digits.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Histogram(BTreeMap<u64, u64>);
-
-impl FromIterator<u64> for Histogram {
-    fn from_iter<I: IntoIterator<Item = u64>>(values: I) -> Self {
-        let mut counts = BTreeMap::new();
-        for value in values {
-            let unit = 10u64.pow(value.max(10).ilog10() - 1);
-            *counts.entry((value + unit / 2) / unit * unit).or_default() += 1;
-        }
-        Histogram(counts)
+/// Appends to a list that has received `earlier` items, and never grows beyond an even `limit`. A full list merges its
+/// neighbours, and each entry then stands for twice as many items. `merge` also gets the weight of its second argument.
+pub fn fold<T: Copy>(entries: &mut Vec<T>, earlier: u64, limit: u64, item: T, merge: impl Fn(T, T, f64) -> T) {
+    let [before, size] = [earlier, earlier + 1].map(|items| items.div_ceil(limit).next_power_of_two());
+    if size > before {
+        *entries = entries.chunks_exact(2).map(|pair| merge(pair[0], pair[1], 0.5)).collect();
     }
-}
-
-impl Histogram {
-    pub fn merge(&mut self, other: &Self) {
-        other.0.iter().for_each(|(value, count)| *self.0.entry(*value).or_default() += count);
-    }
-
-    pub fn samples(&self) -> u64 {
-        self.0.values().sum()
-    }
-
-    pub fn curve(&self) -> Curve {
-        let all = self.samples();
-        let mut left = all;
-        let point = |(value, count): (&u64, &u64)| {
-            let share = left as f64 / all as f64;
-            left -= count;
-            (*value, share)
-        };
-        self.0.iter().filter(|(_, count)| **count > 0).map(point).collect()
-    }
-
-    /// The expected delay of a step on so many ranks, as a share of the step.
-    pub fn predict(&self, step_ns: u64, ranks: u64) -> f64 {
-        expected_maximum(&self.curve(), ranks as f64) / step_ns as f64
-    }
-
-    /// Whether the samples are enough for a prediction on so many ranks.
-    pub fn carries(&self, ranks: u64) -> bool {
-        self.samples() >= MIN_TAIL_SAMPLES * ranks
+    match (earlier % size, entries.last_mut()) {
+        (filled @ 1.., Some(last)) => *last = merge(*last, item, 1.0 / (filled + 1) as f64),
+        _ => entries.push(item),
     }
 }
 
 /// The geometric mean of the ratios in pairs of rounds, with Student's interval. The rounds of a pair are neighbours
 /// in time, so a slow drift of the machine cancels.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize)]
 pub struct Ratio {
     pub mean: f64,
     pub low: f64,
@@ -106,10 +67,12 @@ mod tests {
     }
 
     #[test]
-    fn a_rare_delay_hits_every_step_of_many_ranks() {
-        let losses: Histogram = (0..1000).map(|step| if step % 10 == 0 { 199_700 } else { 0 }).collect();
-        assert!((losses.predict(1_000_000, 1) - 0.02).abs() < 1e-9);
-        assert!((losses.predict(1_000_000, 1000) - 0.2).abs() < 1e-9);
-        assert!(losses.carries(100) && !losses.carries(1000));
+    fn a_folded_list_stays_short_and_keeps_its_means() {
+        let mut means = Vec::new();
+        for item in 0..1000 {
+            fold(&mut means, item, 4, item as f64, |old, new, weight| old + (new - old) * weight);
+            assert!(means.len() <= 4);
+        }
+        assert_eq!(means, [127.5, 383.5, 639.5, 883.5]);
     }
 }

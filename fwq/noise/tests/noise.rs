@@ -1,69 +1,20 @@
-//! `tacet noise` as its user runs it. No test asserts a time, because the host may be busy.
+//! The measurements of `tacet noise`. No test asserts a time, because the host may be busy.
 
-use std::fs;
-use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+mod common;
+
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::process::{Child, Stdio};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
+use common::Place;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use serde_json::{Value, json};
-use tempfile::TempDir;
+use serde_json::Value;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_tacet-noise");
 const SHORT: &str = "--duration 20ms --no-trace";
-
-/// A working directory. It also marks the processes that a test has started.
-struct Place(TempDir);
-
-impl Place {
-    fn new() -> Self {
-        Place(TempDir::new().unwrap())
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
-    }
-
-    fn command(&self, arguments: &str) -> Command {
-        let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../decouple/dist/tacet"));
-        let path = format!("{}:{}", Path::new(PROGRAM).parent().unwrap().display(), std::env::var("PATH").unwrap());
-        command.arg("noise").args(shlex::split(arguments).unwrap()).env("PATH", path).current_dir(&self.0);
-        command
-    }
-
-    /// Returns all that the command printed.
-    fn run(&self, arguments: &str, status: i32) -> String {
-        let output = self.command(arguments).output().unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert_eq!(output.status.code(), Some(status), "{arguments}: {text}");
-        self.assert_no_process();
-        text
-    }
-
-    fn assert_no_process(&self) {
-        let here = self.0.path().canonicalize().unwrap();
-        for process in fs::read_dir("/proc").unwrap().flatten() {
-            assert_ne!(fs::read_link(process.path().join("cwd")).ok().as_ref(), Some(&here), "{process:?} is left");
-        }
-    }
-
-    fn text(&self, name: &str) -> String {
-        fs::read_to_string(self.path(name)).unwrap()
-    }
-
-    fn report(&self, folder: &str) -> Value {
-        serde_json::from_str(&self.text(&format!("{folder}/report.json"))).unwrap()
-    }
-
-    /// Presents a generated report.
-    fn show(&self, report: &Value) -> String {
-        fs::write(self.path("generated.json"), report.to_string()).unwrap();
-        self.run("--from generated.json -o shown", 0)
-    }
-}
 
 fn cpus() -> Vec<u32> {
     decouple::place::affinity().unwrap().as_slice().to_vec()
@@ -101,21 +52,60 @@ fn a_planted_task_is_named_on_its_core_only_and_its_name_stays_text() {
     }
     drop(stop);
     plant.unwrap().join().unwrap();
-    assert!(printed.contains("The machine is busy") && printed.contains("Linux was measured alone"), "{printed}");
+    assert!(printed.contains("Linux was measured alone"), "{printed}");
+    let report = place.report(&planted.to_string());
+    assert_eq!((report["verdict"]["kind"].as_str(), &report["remedies"]), (Some("busy"), &Value::Array(Vec::new())));
     assert!(!printed.contains('\u{1b}') && !place.text(&format!("{planted}/report.html")).contains("<b>"));
+}
+
+/// Starts a long measurement, and returns after its second round.
+fn start(place: &Place, options: &str) -> Child {
+    let mut command = place.command(&format!("{} {options}", short()));
+    let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut progress = BufReader::new(child.stderr.take().unwrap()).lines();
+    assert!(progress.any(|line| line.unwrap().contains("round 2")));
+    child
 }
 
 #[test]
 fn an_interrupt_keeps_the_finished_rounds_and_ends_the_storm() {
     let place = Place::new();
-    let mut command = place.command(&format!("{} --rounds 100000 --storm --unmap -o r", short()));
-    let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-    let mut progress = BufReader::new(child.stderr.take().unwrap()).lines();
-    assert!(progress.any(|line| line.unwrap().contains("round 2 of")));
+    let mut child = start(&place, "--rounds 100000 --storm --unmap -o r");
     kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(130));
     place.assert_no_process();
     assert!(rounds(&place.report("r"), "linux") >= 2 && place.text("r/report.html").contains("incomplete"));
+}
+
+#[test]
+fn a_killed_command_keeps_its_rounds_and_blocks_no_later_one() {
+    let (place, other) = (Place::new(), Place::new());
+    let folder = other.path("r").display().to_string();
+    let mut child = start(&place, &format!("--for 1h -o {folder}"));
+    assert!(other.run(&format!("{} -o r", short()), 2).contains("another command holds"));
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert!(other.run("--from r -o shown", 0).contains("was killed"));
+    other.run(&format!("{} --for 20ms -o r", short()), 0);
+    assert!(rounds(&other.report("r/killed"), "linux") >= 2 && other.report("r")["incomplete"].is_null());
+}
+
+#[test]
+fn a_report_has_percentiles_a_time_line_and_the_raw_samples_on_request() {
+    let (place, cpu) = (Place::new(), cpus()[0]);
+    place.run(&format!("{} --rounds 2 --ranks 2k --step 250us --format fwq,netgauge --recordings -o r", short()), 0);
+    let report = place.report("r");
+    assert_eq!(report["job"], serde_json::json!({"ranks": 2000, "step_ns": 250_000}));
+    let (node, core) = (&report["nodes"][0], &report["nodes"][0]["cores"][cpu.to_string()]);
+    let lengths: u64 = core["lengths"].as_object().unwrap().values().map(|count| count.as_u64().unwrap()).sum();
+    assert_eq!((core["timeline"].as_array().unwrap().len(), &Value::from(lengths)), (16, &core["linux"]["detours"]));
+    let samples = format!("r/samples/{}/linux-2/cpu{cpu}", node["machine"]["hostname"].as_str().unwrap());
+    assert_eq!(place.text(&format!("{samples}/fwq_0_times.dat")).lines().count(), 4000);
+    assert!(place.path(&format!("{samples}/fwq_0_netgauge.dat")).exists());
+    assert_eq!(fwq::record::Recording::read(&place.path(&format!("{samples}/fwq.json"))).unwrap().samples, 4000);
+    place.run("--from r -o again", 0);
+    assert_eq!(place.text("again/report.html"), place.text("r/report.html"));
+    assert!(place.run("--from r --step 2ms -o other", 2).contains("100 µs, 250 µs, 1 ms, 10 ms"));
 }
 
 #[test]
@@ -153,12 +143,67 @@ fn a_program_runs_in_alternating_order_and_its_failure_keeps_the_runs() {
     assert_eq!(["linux", "other"].map(|system| rounds(&place.report("r"), system)), [2, 2]);
 }
 
+/// Puts a script into the path that stands for `decouple`. It runs `line`, and then the program.
+fn stand_in(place: &Place, line: &str) {
+    fs::create_dir(place.path("bin")).unwrap();
+    fs::write(place.path("script"), format!("#!/bin/sh\n{line}\nexec \"$@\"\n")).unwrap();
+    fs::set_permissions(place.path("script"), fs::Permissions::from_mode(0o755)).unwrap();
+    // Another test's child could inherit a file that this process writes, and Linux would then refuse to execute it.
+    assert!(
+        std::process::Command::new("cp")
+            .args(["script", "bin/decouple"])
+            .current_dir(place.path(""))
+            .status()
+            .unwrap()
+            .success()
+    );
+}
+
+#[test]
+fn each_run_of_a_program_gets_the_whole_input_of_a_file_or_a_pipe() {
+    let (place, input) = (Place::new(), "line\n".repeat(100_000));
+    fs::write(place.path("input"), &input).unwrap();
+    for (is_pipe, reader) in [(false, "wc -l"), (true, "wc -l"), (true, "head -100000 | wc -l")] {
+        let mut command = place.command(&format!("--against linux --rounds 1 -- sh -c '{reader} >>seen'"));
+        command.stdin(if is_pipe { Stdio::piped() } else { File::open(place.path("input")).unwrap().into() });
+        let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        let mut pipe = child.stdin.take();
+        pipe.iter_mut().for_each(|pipe| pipe.write_all(input.as_bytes()).unwrap());
+        // A pipe that stays open must not hold up a program that has read enough.
+        let _open = pipe.filter(|_| reader.starts_with("head"));
+        assert!(child.wait().unwrap().success());
+    }
+    assert_eq!(place.text("seen"), "100000\n".repeat(9));
+}
+
+#[test]
+fn a_programs_messages_are_shown_and_a_warning_of_decouple_forbids_a_verdict_against_tacet() {
+    let place = Place::new();
+    stand_in(&place, "echo \"[0] decouple: solver[$$]: warning: use --threads all\" >&2; sleep 0.05");
+    let text = place.run("--rounds 3 -o r -- sh -c 'echo result; echo note >&2'", 0);
+    assert!(text.contains("tacet noise: note") && !text.contains("gain you nothing"), "{text}");
+    assert_eq!(text.lines().filter(|line| line.starts_with("warning: decouple: solver")).count(), 1, "{text}");
+    assert_eq!([place.text("r/decoupled.stdout"), place.text("r/linux.stderr")], ["result\n", "note\n"]);
+    let text = place.run("-- sh -c 'echo no such mesh; exit 1'", 1);
+    assert!(text.contains("no such mesh"), "{text}");
+    let text = place.run("-- ./mistyped", 1);
+    assert!(text.contains("no such program") && !text.contains("tacet on"), "{text}");
+}
+
 #[test]
 fn bad_input_is_explained_and_leaves_nothing() {
     let place = Place::new();
     for (arguments, status, message) in [
         ("--cpus 1023", 1, "CPU 1023 is not online"),
         ("--duration 1h", 2, "20ms to 10s"),
+        ("--duration 0.05", 2, "such as 500ms"),
+        ("--for 5M", 2, "such as 10min"),
+        ("--for 1s --rounds 3", 2, "cannot be used with"),
+        ("--ranks 0", 2, "such as 4096"),
+        ("--step 1s --duration 1s", 2, "--duration 2s"),
+        ("--limit high", 2, "such as 2%"),
+        ("--cpus first", 2, "such as 1-3,5"),
+        ("--compare absent", 2, "absent"),
         ("--launcher ''", 2, "a command is needed"),
         ("--launcher ./absent", 1, "cannot start ./absent"),
         ("--launcher true", 1, "ended after 0 rounds"),
@@ -174,64 +219,4 @@ fn bad_input_is_explained_and_leaves_nothing() {
     fs::write(place.path("report.html"), "mine").unwrap();
     assert!(place.run("-o .", 2).contains("not overwritten"));
     assert!(place.text("report.html") == "mine" && !place.path("report.json").exists());
-}
-
-fn noise(lost_ns: u64) -> Value {
-    json!({"wall_ns": 1_000_000_000, "lost_ns": lost_ns, "detours": 100, "longest_ns": lost_ns / 100, "speed_spread": 1})
-}
-
-fn series(seconds: &[f64], lost_ns: u64) -> Value {
-    let losses = [9900, 900, 0].map(|quiet| json!({"0": quiet, (lost_ns / 100).to_string(): 100}));
-    json!({"seconds": seconds, "noise": vec![noise(lost_ns); seconds.len()], "losses": losses})
-}
-
-fn node(hostname: &str, cores: u32, cause: &Value, lost_ns: u64) -> Value {
-    let causes = json!({"wall_ns": 1_000_000_000, "costs": [{"cause": cause, "count": 100, "lost_ns": lost_ns}]});
-    let core = json!({"linux": noise(lost_ns), "other": noise(0), "estimated": causes, "traced": causes});
-    let cores: serde_json::Map<_, _> = (0..cores).map(|cpu| (cpu.to_string(), core.clone())).collect();
-    let machine = fwq::host::Machine { hostname: hostname.into(), cmdline: hostname.into(), ..Default::default() };
-    json!({"machine": machine, "warnings": [], "cores": cores})
-}
-
-fn generated(nodes: &[Value], linux: Value, other: Option<Value>) -> Value {
-    json!({"format": "tacet-noise", "version": 1, "date": "", "release": "", "storm": false, "unmap": false,
-        "against": if other.is_some() { "decoupled" } else { "none" }, "step_iterations": 1, "nodes": nodes,
-        "linux": linux, "other": other.unwrap_or(series(&[], 0))})
-}
-
-#[test]
-fn the_verdict_follows_the_rounds_and_the_causes() {
-    const NOISY: u64 = 20_000_000;
-    for (cause, lost_ns, decoupled, verdict) in [
-        ("tick", NOISY, None, "worth a try"),
-        ("tick", 200_000, None, "nothing here, with a barrier every 1 ms on up to 100 ranks"),
-        ("steal", NOISY, None, "nothing here: it cannot remove"),
-        ("unexplained", NOISY, None, "little of it is known"),
-        ("tick", NOISY, Some(([0.9, 0.901, 0.899], 0)), "10.0 % less time"),
-        ("tick", NOISY, Some(([1.1, 1.101, 1.099], 0)), "more time decoupled. Tacet would gain you nothing"),
-        ("tick", NOISY, Some(([1.0, 1.001, 0.999], 0)), "less noise"),
-        ("tick", NOISY, Some(([1.0, 1.001, 0.999], NOISY)), "No difference. Tacet would gain you nothing"),
-        ("tick", NOISY, Some(([0.8, 1.0, 0.9], NOISY)), "No difference. A gain of up to"),
-    ] {
-        let nodes = [node("a", 1, &json!({"kind": cause}), lost_ns)];
-        let other = decoupled.map(|(seconds, lost_ns)| series(&seconds, lost_ns));
-        let text = Place::new().show(&generated(&nodes, series(&[1.0; 3], lost_ns), other));
-        assert!(text.contains(verdict), "{verdict}: {text}");
-    }
-}
-
-#[test]
-fn one_bad_node_stands_out_among_ten_thousand_ranks_and_can_stay_anonymous() {
-    let place = Place::new();
-    let mut nodes = vec![node("secret", 100, &json!({"kind": "tick"}), 200_000); 100];
-    nodes[41] = node("<i>secret", 100, &json!({"kind": "task", "name": "<b>secret"}), 20_000_000);
-    let text = place.show(&generated(&nodes, series(&[1.0], 200_000), None));
-    assert!(text.contains("and 1 node over 3 times as much"), "{text}");
-    let page = place.text("shown/report.html");
-    assert!(page.contains("outlier\"><td>&lt;i&gt;secret</td>") && page.contains("task &lt;b&gt;secret"));
-    assert!(page.len() < 100_000 && !page.contains("<i>") && !page.contains("<b>"));
-    let text = place.run("--from shown --anonymous -o public", 0);
-    for text in [text, place.text("public/report.html"), place.text("public/report.json")] {
-        assert!(text.contains("node 42") && !text.contains("secret"));
-    }
 }

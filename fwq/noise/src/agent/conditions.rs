@@ -7,16 +7,25 @@ use decouple::mode::Mode;
 
 use crate::options::Against;
 use crate::proc::text;
+use crate::settings;
 
 pub fn for_benchmark(allowed: &BTreeSet<u32>, measured: &[u32], against: Against) -> Vec<String> {
     let root = Path::new("/");
     let crowded = allowed.iter().all(|cpu| measured.contains(cpu)).then(|| {
         let reason = if allowed.len() == 1 { "Only one CPU is allowed" } else { "All allowed CPUs are measured" };
-        format!("{reason}, so other work may have to interrupt a rank. Leave a CPU free.")
+        format!("{reason}, so this command's own work may interrupt a rank.")
+    });
+    let isolated = settings::isolated(root);
+    let skipped = (!isolated.is_empty() && !measured.iter().any(|cpu| isolated.contains(cpu))).then(|| {
+        format!(
+            "The isolated CPUs {} were not measured. If jobs run there, start this command as a job, or as root, and \
+             name them with --cpus.",
+            cores::list(&Vec::from_iter(isolated))
+        )
     });
     let booted = (against == Against::Decoupled && Mode::running() == Mode::Boot)
         .then(|| "In boot mode Linux is measured on its service cores, and decoupled ranks on other cores.".into());
-    [unstable_clock(root), quota(root), crowded, booted].into_iter().flatten().collect()
+    [unstable_clock(root), quota(root), crowded, skipped, booted].into_iter().flatten().collect()
 }
 
 pub fn for_program() -> Vec<String> {
@@ -55,13 +64,7 @@ mod tests {
     use super::*;
 
     fn with(files: &[(&str, &str)], check: fn(&Path) -> Option<String>) -> Option<String> {
-        let root = tempfile::tempdir().unwrap();
-        for (name, content) in files {
-            let path = root.path().join(name);
-            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-            std::fs::write(path, content).unwrap();
-        }
-        check(root.path())
+        check(crate::proc::tests::tree(files).path())
     }
 
     #[test]

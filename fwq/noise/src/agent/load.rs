@@ -15,7 +15,8 @@ pub struct Storm(Child);
 
 impl Storm {
     pub fn start() -> Result<Self> {
-        Child::start(Command::new(std::env::current_exe()?).arg("--as-storm").stdout(Stdio::null())).map(Storm)
+        let mut command = Command::new(std::env::current_exe()?);
+        Child::start(command.arg("--as-storm").stdout(Stdio::null()), Stdio::null()).map(Storm)
     }
 
     pub fn check(&mut self) -> Result<()> {

@@ -1,7 +1,8 @@
-//! One round on the ranks of an agent: StartSync, then StepSync.
+//! One round on the ranks of an agent: StartSync and StepSync on the chosen CPUs, then StartSync on every core.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU64;
-use std::sync::OnceLock;
+use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::thread::{Builder, scope};
 use std::time::{Duration, Instant};
 
@@ -12,74 +13,137 @@ use decouple::place::{Affinity, candidates};
 use decouple::rank::Launch;
 use decouple::{Device, Sysfs, Target};
 use fwq::engine::{Measured, Mode, Plan, SpinBarrier, measure};
+use fwq::host::{Hardware, Placement};
+use fwq::loss::Job;
 
 use super::abort;
 use super::mpi::World;
+use super::placement::Topology;
+use super::reduce::{Observed, Reducer};
+use super::samples::Samples;
 use crate::causes::counters::{Activity, Snapshot};
-use crate::causes::tracepoints::Tracepoints;
-use crate::causes::{Profile, estimate, rank_name, traced};
+use crate::causes::estimate::Counts;
+use crate::causes::tracepoints::{Tracepoints, Tracer};
+use crate::causes::{Account, Cause, estimate, rank_name, traced};
 use crate::detours::Run;
-use crate::measured::{Losses, MAIN_STEP, Noise, STEPS_NS};
+use crate::measured::{MAIN_STEP, STEPS_NS};
+use crate::options::Against;
 use crate::proc::Schedstat;
-use crate::protocol::{Part, RankRound, Turn};
+use crate::protocol::{Part, Phase, Turn};
 
 /// Quanta of StartSync in the work of one step. They are short, so that one quantum seldom has two interruptions.
 const QUANTA_PER_STEP: u64 = 200;
+
+/// The preparations for a run leave work to Linux, such as freeing /proc's files after a grace period of RCU. The
+/// ranks wait this long, so that they do not measure it.
+const SETTLE: Duration = Duration::from_millis(40);
 
 const WARMUP_QUANTA: u64 = 10;
 
 /// The ranks of an agent, and their work.
 pub struct Team<'a> {
     pub world: &'a World,
+    pub topology: &'a Topology,
     pub node: usize,
     pub cpus: Vec<u32>,
+    /// This agent's CPUs in the runs with a rank on every core, if there are such runs.
+    pub every_core: Option<Vec<u32>>,
+    pub decouples_every_core: bool,
     /// Present if the other system is the decoupled one.
     pub device: Option<Device>,
-    pub tracepoints: Option<Tracepoints>,
+    pub tracepoints: Option<&'a Tracepoints>,
+    /// By CPU. They stay open, because Linux frees a tracer's buffer later, in a long softirq on the rank's CPU.
+    pub tracers: Mutex<BTreeMap<u32, Tracer<'a>>>,
+    pub against: Against,
     pub step_iterations: NonZeroU64,
     pub duration: Duration,
+    pub job: Job,
+    pub price: f64,
+    pub samples: Option<Samples>,
+    /// CLOCK_MONOTONIC before the first round.
+    pub began_ns: u64,
+    /// The lowest [`Run::noiseless_ns`] of each CPU, on any system.
+    pub noiseless_ns: BTreeMap<u32, u64>,
 }
 
-impl Team<'_> {
-    pub fn round(&self, turn: Turn) -> Result<Part> {
+impl<'a> Team<'a> {
+    fn tracers(&self) -> MutexGuard<'_, BTreeMap<u32, Tracer<'a>>> {
+        self.tracers.lock().expect("no thread panics while it takes a tracer")
+    }
+
+    pub fn round(&mut self, turn: Turn, number: u64) -> Result<Part> {
+        let chosen = self.phase(turn, number, &self.cpus.clone(), false)?;
+        let every_core = self.every_core.clone().filter(|_| turn == Turn::Linux || self.decouples_every_core);
+        let full = every_core.map(|cpus| self.phase(turn, number, &cpus, true)).transpose()?;
+        Ok(Part { node: self.node, chosen, full })
+    }
+
+    fn phase(&mut self, turn: Turn, number: u64, cpus: &[u32], is_full: bool) -> Result<Phase> {
         let device = self.device.as_ref().filter(|_| turn == Turn::Other);
-        let driver = device.map(|device| Sysfs::default().machine().map(|machine| (device, machine))).transpose()?;
-        let barrier = SpinBarrier::new(self.cpus.len());
-        let round = &Round { team: self, turn, driver, barrier, activity: OnceLock::new() };
-        let mut part = Part { node: self.node, ranks: Vec::new(), losses: Losses::default() };
-        scope(|scope| {
+        if device.is_some() && decouple::mode::Mode::running() != decouple::mode::Mode::Siblings {
+            // A tracer does not survive its CPU's time offline.
+            self.tracers().clear();
+        }
+        let barrier = SpinBarrier::new(cpus.len());
+        let round = &Round { team: self, cpus, is_full, device, barrier, activity: OnceLock::new() };
+        let ranks: Vec<Observed> = scope(|scope| {
             let start = |index| {
                 let rank = move || round.rank(index).unwrap_or_else(|error| abort(&error));
                 let thread = Builder::new().name(rank_name()).spawn_scoped(scope, rank);
                 thread.context("cannot start a rank's thread").unwrap_or_else(|error| abort(&error))
             };
-            for thread in (0..self.cpus.len()).map(start).collect::<Vec<_>>() {
-                let (rank, losses) = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-                part.ranks.push(rank);
-                part.losses.merge(&losses);
-            }
+            let threads: Vec<_> = (0..cpus.len()).map(start).collect();
+            let results = threads.into_iter().map(|thread| thread.join());
+            results.map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
         });
         if let Some(device) = device {
             // A core comes back only when the ranks of the node's other agents have left its SMT siblings.
             self.world.barrier();
             device.give_back().context("Linux did not get its cores back")?;
         }
-        Ok(part)
+        if let Some(samples) = &self.samples {
+            let system = turn.file_name(self.against);
+            let name = format!("{system}{}-{number}", if is_full { "-every-core" } else { "" });
+            let iterations = quantum_iterations(self.step_iterations).get();
+            ranks.iter().try_for_each(|rank| samples.write(&name, rank, iterations))?;
+        }
+        self.noiseless_ns.extend(ranks.iter().map(|rank| (rank.cpu, rank.run.noiseless_ns)));
+        // A slow node sets the time of every step, just as a slow core does.
+        let fastest_ns = self.world.exchange(&self.noiseless_ns.values().copied().min())?.into_iter().flatten().min();
+        let (node, began_ns, job, price) = (self.node, self.began_ns, self.job, self.price);
+        Ok(Reducer { node, began_ns, fastest_ns: fastest_ns.unwrap_or(0), job, price }.phase(ranks))
     }
 }
 
-/// The state that the ranks of a round share.
-struct Round<'a> {
-    team: &'a Team<'a>,
-    turn: Turn,
+pub fn quantum_iterations(step_iterations: NonZeroU64) -> NonZeroU64 {
+    NonZeroU64::new(step_iterations.get() / QUANTA_PER_STEP).unwrap_or(NonZeroU64::MIN)
+}
+
+/// Moves the calling thread, which is bound to `cpu`, to the compute core that belongs to that CPU.
+pub fn decouple(device: &Device, cpu: u32) -> Result<u32> {
+    let sysfs = Sysfs::default();
+    // The thread is bound already, so the launcher's rank must not choose another core.
+    if let Some(placer) = Placer::new(device, &sysfs, Launch::default(), None) {
+        return Ok(placer.attach(Target::Caller, &CoreList::default())?.core);
+    }
+    let affinity = Affinity { cores: CoreList::new(vec![cpu])?, of_rank: true };
+    let cores = candidates(&sysfs.machine()?, None, None, Some(&affinity), None)?;
+    Ok(decouple::attach(device, &sysfs, Target::Caller, &cores, None)?)
+}
+
+/// The state that the ranks of a phase share.
+struct Round<'a, 'team> {
+    team: &'a Team<'team>,
+    cpus: &'a [u32],
+    is_full: bool,
     /// Present in a decoupled round.
-    driver: Option<(&'a Device, decouple::Machine)>,
+    device: Option<&'a Device>,
     barrier: SpinBarrier,
     /// The first rank reads /proc for all.
     activity: OnceLock<Activity>,
 }
 
-impl Round<'_> {
+impl Round<'_, '_> {
     /// The barrier of all ranks on all nodes.
     fn meet(&self, index: usize) {
         self.barrier.wait();
@@ -92,7 +156,10 @@ impl Round<'_> {
     }
 
     fn measure(&self, index: usize, mode: Mode) -> Measured {
-        let parts = if mode == Mode::Start { QUANTA_PER_STEP } else { 1 };
+        let (parts, iterations) = match mode {
+            Mode::Start => (QUANTA_PER_STEP, quantum_iterations(self.team.step_iterations)),
+            Mode::Step => (1, self.team.step_iterations),
+        };
         let plan = Plan {
             // Only an emulator's meter reads this number.
             rank: index as u8,
@@ -100,81 +167,101 @@ impl Round<'_> {
             mode,
             samples: (self.team.duration.as_nanos() as u64 / STEPS_NS[MAIN_STEP] * parts) as usize,
             warmup: WARMUP_QUANTA,
-            iterations: NonZeroU64::new(self.team.step_iterations.get() / parts).unwrap_or(NonZeroU64::MIN),
+            iterations,
         };
         measure(&plan, || self.meet(index))
     }
 
-    /// In a decoupled round, moves the calling thread to the compute core that belongs to its CPU.
-    fn decouple(&self, cpu: u32) -> Result<Option<u32>> {
-        let Some((device, machine)) = &self.driver else { return Ok(None) };
-        let sysfs = Sysfs::default();
-        // The thread is bound already, so the launcher's rank must not choose another core.
-        if let Some(placer) = Placer::new(*device, &sysfs, Launch::default(), None) {
-            return Ok(Some(placer.attach(Target::Caller, &CoreList::default())?.core));
+    fn trace(
+        &self,
+        index: usize,
+        mode: Mode,
+        tracer: Option<&mut Tracer>,
+    ) -> Result<(Measured, Option<traced::Trace>)> {
+        match tracer {
+            Some(tracer) => tracer.record(|| self.measure(index, mode)).map(|(run, trace)| (run, Some(trace))),
+            None => Ok((self.measure(index, mode), None)),
         }
-        let affinity = Affinity { cores: CoreList::new(vec![cpu])?, of_rank: true };
-        let cores = candidates(machine, None, None, Some(&affinity), None)?;
-        Ok(Some(decouple::attach(*device, &sysfs, Target::Caller, &cores, None)?))
     }
 
-    fn start_sync_counted(&self, index: usize) -> (Run, Profile) {
-        let before = (index == 0).then(Snapshot::take);
+    fn start_sync(&self, index: usize, tracer: Option<&mut Tracer>) -> Result<Observed> {
+        let (cpu, is_linux) = (self.cpus[index], self.device.is_none());
+        let before = (index == 0 && is_linux).then(Snapshot::take);
+        if let Some(began) = before.as_ref().map(|_| Instant::now()) {
+            while began.elapsed() < SETTLE {
+                std::hint::spin_loop();
+            }
+        }
         self.meet(index);
-        let (began, own) = (Instant::now(), Schedstat::of_this_thread());
-        let measured = self.measure(index, Mode::Start);
-        let waited = Schedstat::of_this_thread().since(own).waited_ns as f64 / began.elapsed().as_nanos() as f64;
+        let own = Schedstat::of_this_thread();
+        let (measured, trace) = self.trace(index, Mode::Start, tracer)?;
+        let waited_ns = Schedstat::of_this_thread().since(own).waited_ns;
         if let Some(before) = before {
             self.activity.get_or_init(|| before.until_now());
         }
         // The other ranks spin meanwhile: an idle CPU would attract tasks, which would then seem to have run there.
         self.meet(index);
-        let run = Run::of(&measured);
-        let counts = self.activity.wait().counts(self.team.cpus[index], run.wall_ns(), waited, &measured);
-        let causes = estimate::explain(&run, &counts);
-        (run, causes)
+        let run = Run::of(&measured, self.team.noiseless_ns.get(&cpu).copied());
+        let siblings = self.team.topology.siblings(cpu);
+        let count = |activity: &Activity| activity.counts(cpu, &siblings, run.wall_ns(), waited_ns, &measured);
+        let counts = self.activity.get().map_or_else(Counts::default, count);
+        let mut estimated = estimate::explain(&run, &counts);
+        let mut traced = trace.as_ref().map(|trace| traced::explain(&run, trace, &measured.hardware, &estimated));
+        for account in traced.iter_mut().chain([&mut estimated]) {
+            estimate::add_slowdowns(account, &run, &counts.beside);
+        }
+        let bound = counts.tasks.into_iter().chain(counts.beside).filter(|task| task.is_bound);
+        Ok(Observed {
+            cpu,
+            compute_core: None,
+            run,
+            estimated,
+            traced,
+            is_trace_cut: trace.is_some_and(|trace| trace.is_cut),
+            bound: bound.map(|task| Cause::Task(task.name)).collect(),
+            step_ns: None,
+            between_barriers: Account::default(),
+            samples: self.team.samples.as_ref().map(|_| fwq::record::Part::new(measured, Placement::of_this_thread())),
+        })
     }
 
-    fn start_sync_traced(&self, index: usize, tracepoints: &Tracepoints) -> Result<(Run, Profile)> {
-        let tracer = tracepoints.open(self.team.cpus[index]).context("cannot trace; --no-trace does without")?;
-        self.meet(index);
-        let (measured, trace) = tracer.record(|| self.measure(index, Mode::Start))?;
-        let run = Run::of(&measured);
-        let causes = traced::explain(&run, &trace, &measured.hardware);
-        Ok((run, causes))
+    fn step_sync(&self, index: usize, tracer: Option<&mut Tracer>, observed: &mut Observed) -> Result<()> {
+        let (steps, trace) = self.trace(index, Mode::Step, tracer)?;
+        let ns = |ticks: u64| ticks as f64 * 1e9 / steps.clock.rate();
+        let fastest = steps.times.iter().map(|times| times.end.saturating_sub(times.begin)).min().unwrap_or(0);
+        observed.step_ns = Some((ns(steps.end.saturating_sub(steps.begin)) / steps.times.len() as f64, ns(fastest)));
+        if let Some(trace) = trace {
+            let none = Account::default();
+            observed.between_barriers = traced::explain(&Run::of(&steps, None), &trace, &Hardware::default(), &none);
+            // The wait for another rank has no cause on this CPU.
+            observed.between_barriers.delays.remove(&Cause::Unexplained);
+        }
+        Ok(())
     }
 
-    fn rank(&self, index: usize) -> Result<(RankRound, Losses)> {
-        let cpu = self.team.cpus[index];
+    fn rank(&self, index: usize) -> Result<Observed> {
+        let cpu = self.cpus[index];
         fwq::host::pin(cpu as usize)?;
         // All ranks are bound before the first one takes its CPU's siblings offline.
         self.meet(index);
-        let compute_core =
-            self.decouple(cpu).context("cannot decouple a rank (--against none measures Linux alone)")?;
-        let (run, causes) = match (self.turn, &self.team.tracepoints) {
-            (Turn::Linux, _) => self.start_sync_counted(index),
-            (Turn::Traced, Some(tracepoints)) => self.start_sync_traced(index, tracepoints)?,
-            _ => {
-                // A node without tracepoints must meet the others as often as they do.
-                self.meet(index);
-                (Run::of(&self.measure(index, Mode::Start)), Profile::default())
-            }
-        };
-        let step_ns = (self.turn != Turn::Traced).then(|| {
-            let steps = self.measure(index, Mode::Step);
-            steps.end.saturating_sub(steps.begin) as f64 * 1e9 / steps.clock.rate() / steps.times.len() as f64
+        let compute_core = self.device.map(|device| decouple(device, cpu)).transpose();
+        let compute_core = compute_core.context("cannot decouple a rank (--against none measures Linux alone)")?;
+        let tracer = self.team.tracepoints.filter(|_| self.device.is_none()).map(|tracepoints| {
+            let open = self.team.tracers().remove(&cpu);
+            open.map_or_else(|| tracepoints.open(cpu), Ok)
         });
-        if let Some((device, _)) = self.driver {
+        let mut tracer = tracer.transpose().context("cannot trace; --no-trace does without")?;
+        let mut observed = Observed { compute_core, ..self.start_sync(index, tracer.as_mut())? };
+        if !self.is_full {
+            // Tracing would make Linux's steps longer, and so flatter the decoupled ones.
+            let tracer = tracer.as_mut().filter(|_| self.team.against != Against::Decoupled);
+            self.step_sync(index, tracer, &mut observed)?;
+        }
+        self.team.tracers().extend(tracer.map(|tracer| (cpu, tracer)));
+        if let Some(device) = self.device {
             // This fails if the rank was brought back meanwhile, so a round on Linux never counts as decoupled.
             decouple::detach(device, &Sysfs::default(), Target::Caller)?;
         }
-        let noise = Noise {
-            wall_ns: run.wall_ns(),
-            lost_ns: run.lost_ns(),
-            detours: run.detours.len() as u64,
-            longest_ns: run.detours.iter().map(|detour| detour.lost).max().unwrap_or(0),
-            speed_spread: run.speed_spread,
-        };
-        Ok((RankRound { cpu, compute_core, noise, causes, step_ns }, Losses(STEPS_NS.map(|step| run.losses(step)))))
+        Ok(observed)
     }
 }

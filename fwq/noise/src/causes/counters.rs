@@ -80,9 +80,9 @@ impl Snapshot {
 }
 
 impl Activity {
-    /// The counts of one rank. The snapshots lie further apart than its run of `wall_ns`, so they are scaled.
-    /// `waited` is the share of its time in which the rank waited for its CPU.
-    pub fn counts(&self, cpu: u32, wall_ns: u64, waited: f64, measured: &Measured) -> Counts {
+    /// The counts of one rank. The snapshots lie further apart than its run of `wall_ns`, so the numbers of interrupts
+    /// are scaled. The tasks' times are not: they only limit the detours that a task can get.
+    pub fn counts(&self, cpu: u32, siblings: &[u32], wall_ns: u64, waited_ns: u64, measured: &Measured) -> Counts {
         let scale = |count: u64| (count as f64 * wall_ns as f64 / self.span.as_nanos() as f64).round() as u64;
         let mut interrupts = self.interrupts.get(&cpu).cloned().unwrap_or_default();
         interrupts.values_mut().for_each(|count| *count = scale(*count));
@@ -90,14 +90,14 @@ impl Activity {
         let shootdowns = interrupts.get(&Cause::Shootdown).copied().unwrap_or(0);
         interrupts.entry(Cause::FunctionCall).and_modify(|calls| *calls = calls.saturating_sub(shootdowns));
         interrupts.insert(Cause::PageFault, (measured.usage.minor_faults + measured.usage.major_faults) as u64);
-        let mut tasks = self.tasks.get(&cpu).cloned().unwrap_or_default();
-        tasks.iter_mut().for_each(|task| (task.ran_ns, task.slices) = (scale(task.ran_ns), scale(task.slices)));
+        let tasks = |cpu: &u32| self.tasks.get(cpu).cloned().unwrap_or_default();
         // The coarse clock advances once in each tick.
         let tick = clock_getres(ClockId::CLOCK_MONOTONIC_COARSE).map(Duration::from).unwrap_or_default();
         Counts {
             interrupts,
-            tasks,
-            waited_ns: (waited * wall_ns as f64) as u64,
+            tasks: tasks(&cpu),
+            beside: siblings.iter().flat_map(tasks).collect(),
+            waited_ns,
             preemptions: measured.usage.involuntary_switches as u64,
             tick_ns: tick.as_nanos() as u64,
             hardware: measured.hardware,

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use fwq::host::Hardware;
+use fwq::loss::Delay;
 
-use super::{Cause, MAX_OVERHEAD_NS, Profile};
+use super::{Account, Cause, MAX_OVERHEAD_NS, stop};
 use crate::detours::{Detour, Run};
 
 /// The tick's period is cut into so many phases. Ticks fall into two adjacent ones.
@@ -28,6 +29,8 @@ pub struct Task {
 pub struct Counts {
     pub interrupts: BTreeMap<Cause, u64>,
     pub tasks: Vec<Task>,
+    /// The tasks of the CPU's SMT siblings.
+    pub beside: Vec<Task>,
     /// Time in which the rank waited for its CPU.
     pub waited_ns: u64,
     pub preemptions: u64,
@@ -35,19 +38,38 @@ pub struct Counts {
     pub hardware: Hardware,
 }
 
-pub fn explain(run: &Run, counts: &Counts) -> Profile {
-    let mut profile = Profile { wall_ns: run.wall_ns(), costs: Vec::new() };
+fn total(detours: &[Detour]) -> u64 {
+    detours.iter().map(|detour| detour.lost).sum()
+}
+
+/// Another task takes longer than an interrupt, so the preemptions are taken to be the longest of the sorted detours.
+/// A far longer detour has another cause, if the rank's waiting time is explained without it.
+fn preemptions(detours: &[Detour], counts: &Counts) -> std::ops::Range<usize> {
+    let count = detours.len().min(counts.preemptions as usize);
+    let is_foreign = |window: &&[Detour]| {
+        window[0].lost > 2 * window[count.div_ceil(2)].lost && total(&window[1..]) >= counts.waited_ns
+    };
+    let first = detours.windows(count + 1).take_while(is_foreign).count();
+    first..first + count
+}
+
+/// The causes of the detours. [`add_slowdowns`] explains the rest of a run.
+pub fn explain(run: &Run, counts: &Counts) -> Account {
+    let mut account = Account::default();
     let mut detours = run.detours.clone();
     detours.sort_unstable_by_key(|detour| std::cmp::Reverse(detour.lost));
 
-    // Another task takes longer than an interrupt, so the preemptions are taken to be the longest detours.
-    let preemptions = detours.len().min(counts.preemptions as usize);
-    let preempted: u64 = detours[..preemptions].iter().map(|detour| detour.lost).sum();
+    let range = preemptions(&detours, counts);
+    let preempted = total(&detours[range.clone()]);
     let waited = preempted.min(counts.waited_ns);
-    add_tasks(&mut profile, &counts.tasks, waited);
     // A preemption begins with an interrupt, often the tick. That part of the detour is still to be explained.
-    let entry = ((preempted - waited) / preemptions.max(1) as u64).min(MAX_OVERHEAD_NS);
-    detours[..preemptions].iter_mut().for_each(|detour| detour.lost = entry);
+    let entry = ((preempted - waited) / range.len().max(1) as u64).min(MAX_OVERHEAD_NS);
+    let slices = detours[range].iter_mut().map(|detour| {
+        let slice = detour.lost.saturating_sub(entry);
+        detour.lost -= slice;
+        stop(detour.begin, slice)
+    });
+    let mut rest = add_tasks(&mut account, slices.collect(), &counts.tasks, waited);
     detours.sort_unstable_by_key(|detour| std::cmp::Reverse(detour.lost));
 
     let mut interrupts = counts.interrupts.clone();
@@ -58,51 +80,69 @@ pub fn explain(run: &Run, counts: &Counts) -> Profile {
         && *timers > ticks / 2
         && let Some(lost) = take_periodic(&mut detours, counts.tick_ns, ticks as f64 * running)
     {
-        profile.add(&Cause::Tick, ticks.min(*timers), lost.iter().sum());
+        account.count(&Cause::Tick, ticks.min(*timers));
+        account.charge(&Cause::Tick, lost);
         *timers = timers.saturating_sub(ticks);
     }
 
     let all: u64 = interrupts.values().sum();
     let counted = (all as f64 * running) as usize;
-    let host_ticks = take_host_ticks(&mut detours, counted, run.wall_ns() as f64 * running);
+    rest.extend(take_host_ticks(&mut detours, counted, run.wall_ns() as f64 * running));
 
     // The other interrupts share the longest remaining detours by their numbers. An interrupt that met another task
     // has no detour of its own. A detour far above the median had some other cause.
     let visible = detours.len().min(counted);
     let limit = detours.get(visible / 2).map_or(0, |median| 3 * median.lost);
-    let mut rest: Vec<u64> = detours.iter().map(|detour| detour.lost).collect();
-    let mut shared = 0;
-    for delay in &mut rest[..visible] {
-        shared += limit.min(*delay);
-        *delay = delay.saturating_sub(limit);
+    let mut shared = Vec::new();
+    for (index, detour) in detours.iter().enumerate() {
+        let part = if index < visible { limit.min(detour.lost) } else { 0 };
+        shared.extend((part > 0).then(|| stop(detour.begin, part)));
+        rest.push(stop(detour.begin, detour.lost - part));
     }
-    for (cause, count) in &interrupts {
-        profile.add(cause, *count, shared * count / all.max(1));
-    }
-    rest.extend(host_ticks);
-    rest.push(preempted - waited - entry * preemptions as u64);
-    profile.add_rest(rest, &counts.hardware);
-    profile
+    let time: u64 = shared.iter().map(|delay| delay.lost).sum();
+    interrupts.iter().for_each(|(cause, count)| account.count(cause, *count));
+    let times = interrupts.into_iter().map(|(cause, count)| (cause, (time * count).div_ceil(all.max(1))));
+    rest.extend(account.divide(shared, times));
+    account.add_rest(rest, &counts.hardware);
+    account
 }
 
-/// Divides the time that the rank waited. Bound tasks come first, because the others may have run elsewhere.
-fn add_tasks(profile: &mut Profile, tasks: &[Task], mut waited: u64) {
+/// The tasks with their times, those with the longest time slices first.
+fn by_slice(mut times: Vec<(&Task, u64)>) -> impl Iterator<Item = (Cause, u64)> {
+    times.sort_by_key(|(task, _)| std::cmp::Reverse(task.ran_ns / task.slices.max(1)));
+    times.into_iter().map(|(task, time)| (Cause::Task(task.name.clone()), time))
+}
+
+/// Divides the time that the rank waited, and returns the slices that are left. Bound tasks come first, because the
+/// others may have run elsewhere.
+fn add_tasks(account: &mut Account, slices: Vec<Delay>, tasks: &[Task], waited: u64) -> Vec<Delay> {
+    let (mut times, mut unknown) = (Vec::new(), waited);
     for bound in [true, false] {
         let group = || tasks.iter().filter(|task| task.is_bound == bound);
         let ran: u64 = group().map(|task| task.ran_ns).sum();
-        let here = ran.min(waited) as f64 / ran.max(1) as f64;
-        for task in group() {
-            let slices = if bound { task.slices } else { (task.slices as f64 * here).ceil() as u64 };
-            profile.add(&Cause::Task(task.name.clone()), slices, (task.ran_ns as f64 * here) as u64);
-        }
-        waited = waited.saturating_sub(ran);
+        let here = ran.min(unknown) as f64 / ran.max(1) as f64;
+        times.extend(group().map(|task| (task, (task.ran_ns as f64 * here) as u64)));
+        unknown = unknown.saturating_sub(ran);
     }
-    profile.add(&Cause::UnknownTasks, 0, waited);
+    // The counters are not exact. A small remainder would blame a few of a known task's slices on another cause.
+    let unknown = if unknown < waited / 4 { 0 } else { unknown };
+    let explained = times.iter().map(|(_, time)| time).sum::<u64>() + unknown;
+    let all: u64 = slices.iter().map(|slice| slice.lost).sum();
+    let scale = if 2 * explained > all { all as f64 / explained as f64 } else { 1.0 };
+    let times = by_slice(times).chain([(Cause::UnknownTasks, unknown)]);
+    account.divide(slices, times.map(|(cause, time)| (cause, (time as f64 * scale).ceil() as u64)))
 }
 
-/// Removes the detours of a hypervisor's tick, and returns their times. No counter shows that tick, so it is sought
+/// The tasks on the CPU's SMT siblings get the worst slowdowns, for as long as they ran.
+pub fn add_slowdowns(account: &mut Account, run: &Run, beside: &[Task]) {
+    let times = by_slice(beside.iter().map(|task| (task, task.ran_ns)).collect());
+    let rest = account.divide(run.slowdowns.clone(), times);
+    account.charge(&Cause::Slowdown, rest);
+}
+
+/// Removes the detours of a hypervisor's tick, and returns them. No counter shows that tick, so it is sought
 /// only if the detours outnumber the `counted` interrupts.
-fn take_host_ticks(detours: &mut Vec<Detour>, counted: usize, running_ns: f64) -> Vec<u64> {
+fn take_host_ticks(detours: &mut Vec<Detour>, counted: usize, running_ns: f64) -> Vec<Delay> {
     let surplus = detours.len().saturating_sub(counted) as f64;
     let ticks = |period: u64| running_ns / period as f64;
     let periods = HOST_TICK_RATES.into_iter().map(|rate| 1_000_000_000 / rate);
@@ -110,9 +150,9 @@ fn take_host_ticks(detours: &mut Vec<Detour>, counted: usize, running_ns: f64) -
     possible.find_map(|period| take_periodic(detours, period, ticks(period))).unwrap_or_default()
 }
 
-/// Removes one detour for each period at the commonest phase, and returns their times. `None` if that phase has fewer
+/// Removes one detour for each period at the commonest phase, and returns them. `None` if that phase has fewer
 /// than a third of the `expected` detours.
-fn take_periodic(detours: &mut Vec<Detour>, period: u64, expected: f64) -> Option<Vec<u64>> {
+fn take_periodic(detours: &mut Vec<Detour>, period: u64, expected: f64) -> Option<Vec<Delay>> {
     let phase = |detour: &Detour| detour.begin % period * PHASES / period;
     let mut hits = [0u32; PHASES as usize];
     detours.iter().for_each(|detour| hits[phase(detour) as usize] += 1);
@@ -123,12 +163,21 @@ fn take_periodic(detours: &mut Vec<Detour>, period: u64, expected: f64) -> Optio
         let number = (detour.begin + period - first * period / PHASES) / period;
         (phase(detour) + PHASES - first) % PHASES < 2 && taken.insert(number)
     };
-    Some(detours.extract_if(.., is_periodic).map(|detour| detour.lost).collect())
+    Some(detours.extract_if(.., is_periodic).map(|detour| detour.delay()).collect())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::causes::Profile;
+
+    fn explain(run: &Run, counts: &Counts) -> Profile {
+        super::explain(run, counts).profile(run.wall_ns())
+    }
+
+    fn task(name: &str, ran_ns: u64, is_bound: bool) -> Task {
+        Task { name: name.into(), ran_ns, slices: 100, is_bound }
+    }
 
     /// One second with trains of detours, each given by offset, period and length in microseconds.
     fn run(trains: &[(u64, usize, u64)]) -> Run {
@@ -136,12 +185,11 @@ mod tests {
             let detour = move |at| Detour { begin: at * 1000, end: (at + lost + 5) * 1000, lost: lost * 1000 };
             (offset..1_000_000).step_by(period).map(detour)
         });
-        Run { begin: 0, end: 1_000_000_000, detours: detours.collect(), speed_spread: 1.0 }
+        Run { end: 1_000_000_000, detours: detours.collect(), ..Run::default() }
     }
 
     #[test]
     fn a_task_the_tick_and_a_device_are_told_apart() {
-        let task = |name: &str, ran_ns, is_bound| Task { name: name.into(), ran_ns, slices: 100, is_bound };
         let disk = Cause::Device("nvme0q1".into());
         let counts = Counts {
             interrupts: [(Cause::Timer, 350), (disk.clone(), 3003)].into(),
@@ -159,6 +207,23 @@ mod tests {
     }
 
     #[test]
+    fn a_long_stop_by_the_firmware_is_not_blamed_on_a_task() {
+        let tasks = vec![task("plant", 19_000_000, true)];
+        let counts = Counts { tasks, waited_ns: 19_500_000, preemptions: 100, ..Counts::default() };
+        let profile = explain(&run(&[(500, 10_000, 200), (3000, 1_000_000, 5000)]), &counts);
+        assert_eq!(profile.of(&Cause::Task("plant".into())), Some((100, 19_500_000)));
+    }
+
+    #[test]
+    fn a_task_on_the_sibling_gets_the_slowdowns_of_its_time() {
+        let slowdowns = [4000, 100, 4000].map(|span| Delay { begin: 0, span, lost: span / 2 }).into();
+        let mut account = Account::default();
+        add_slowdowns(&mut account, &Run { slowdowns, ..Run::default() }, &[task("exporter", 7900, false)]);
+        let costs = [Cause::Task("exporter".into()), Cause::Slowdown].map(|cause| account.profile(1).of(&cause));
+        assert_eq!(costs, [Some((2, 4000)), Some((1, 50))]);
+    }
+
+    #[test]
     fn a_tick_that_always_wakes_a_task_is_still_found() {
         let interrupts = [(Cause::Timer, 250)].into();
         let counts =
@@ -170,7 +235,7 @@ mod tests {
     fn the_tick_of_a_hypervisor_is_not_blamed_on_a_tickless_linux() {
         let counts = Counts { tick_ns: 4_000_000, ..Counts::default() };
         let profile = explain(&run(&[(0, 4000, 8)]), &counts);
-        assert_eq!((profile.costs.len(), profile.of(&Cause::Unexplained)), (1, Some((0, 2_000_000))));
+        assert_eq!((profile.costs.len(), profile.of(&Cause::Unexplained)), (1, Some((250, 2_000_000))));
     }
 
     #[test]
@@ -192,6 +257,6 @@ mod tests {
     fn firmware_and_hypervisor_get_no_more_than_the_samples_have_lost() {
         let hardware = Hardware { smis: Some(2), steal_ms: Some(10), ..Hardware::default() };
         let profile = explain(&run(&[(0, 500_000, 300), (900, 4000, 8)]), &Counts { hardware, ..Counts::default() });
-        assert_eq!((profile.of(&Cause::Smi), profile.of(&Cause::Steal)), (Some((2, 600_000)), Some((0, 2_000_000))));
+        assert_eq!((profile.of(&Cause::Smi), profile.of(&Cause::Steal)), (Some((2, 600_000)), Some((250, 2_000_000))));
     }
 }

@@ -2,7 +2,7 @@
 
 use fwq::host::Hardware;
 
-use super::{Cause, MAX_OVERHEAD_NS, Profile};
+use super::{Account, Cause, MAX_OVERHEAD_NS, stop};
 use crate::detours::Run;
 
 #[derive(Clone, Debug)]
@@ -79,37 +79,48 @@ fn visits(events: &[(u64, Event)]) -> Vec<Visit<'_>> {
     visits
 }
 
-pub fn explain(run: &Run, trace: &Trace, hardware: &Hardware) -> Profile {
+/// The causes of the detours. After a full buffer, the delays of `estimated` take the place of the trace's.
+pub fn explain(run: &Run, trace: &Trace, hardware: &Hardware, estimated: &Account) -> Account {
     let end = trace.events.last().filter(|_| trace.is_cut).map_or(run.end, |(time, _)| run.end.min(*time));
-    let mut profile = Profile { wall_ns: end.saturating_sub(run.begin), costs: Vec::new() };
+    let (known, later) = run.detours.split_at(run.detours.partition_point(|detour| detour.end <= end));
+    let mut account = Account::default();
+    for (cause, delays) in &estimated.delays {
+        let is_later = |begin| later.first().is_some_and(|first| begin >= first.begin);
+        account.charge(cause, delays.iter().copied().filter(|delay| is_later(delay.begin)));
+    }
     let position = |time: u64| trace.events.partition_point(|event| event.0 < time);
     let mut rest = Vec::new();
-    for detour in run.detours.iter().filter(|detour| detour.end <= end) {
+    for detour in known {
         let visits = visits(&trace.events[position(detour.begin)..position(detour.end)]);
         let inside: u64 = visits.iter().map(|visit| visit.ns).sum();
         let overhead = (detour.lost.saturating_sub(inside) / visits.len().max(1) as u64).min(MAX_OVERHEAD_NS);
         let mut left = detour.lost;
+        let rounding = visits.len() as u64;
         for visit in visits {
             let lost = left.min(visit.ns + overhead);
-            profile.add(visit.cause, 1, lost.saturating_sub(visit.records * trace.record_ns));
+            account.charge(visit.cause, [stop(detour.begin, lost.saturating_sub(visit.records * trace.record_ns))]);
             left -= lost;
         }
-        rest.push(left);
+        rest.extend((left > rounding).then(|| stop(detour.begin, left)));
     }
-    profile.add_rest(rest, hardware);
-    profile
+    account.add_rest(rest, hardware);
+    account
 }
 
 #[cfg(test)]
 mod tests {
     use super::Event::*;
     use super::*;
+    use crate::causes::Profile;
     use crate::detours::Detour;
 
     fn explained(lost: u64, events: &[(u64, Event)], is_cut: bool) -> Profile {
         let detours = vec![Detour { begin: 100, end: 105 + lost, lost }];
-        let run = Run { begin: 0, end: 1 << 30, detours, speed_spread: 1.0 };
-        explain(&run, &Trace { events: events.to_vec(), is_cut, record_ns: 1 }, &Hardware::default())
+        let run = Run { end: 1 << 30, detours, ..Run::default() };
+        let mut estimated = Account::default();
+        estimated.charge(&Cause::UnknownTasks, [stop(100, lost)]);
+        let trace = Trace { events: events.to_vec(), is_cut, record_ns: 1 };
+        explain(&run, &trace, &Hardware::default(), &estimated).profile(run.wall_ns())
     }
 
     #[test]
@@ -139,12 +150,12 @@ mod tests {
     #[test]
     fn a_timer_at_the_end_of_a_long_pause_is_not_its_cause() {
         let profile = explained(5_000_000, &[(4_999_000, Enter(Cause::Timer)), (5_000_000, Exit)], false);
-        assert_eq!(profile.of(&Cause::Unexplained), Some((0, 4_949_000)));
+        assert_eq!(profile.of(&Cause::Unexplained), Some((1, 4_949_000)));
     }
 
     #[test]
-    fn the_time_after_a_full_buffer_does_not_count() {
+    fn the_time_after_a_full_buffer_is_estimated() {
         let profile = explained(1000, &[(60, Exit)], true);
-        assert_eq!((profile.wall_ns, profile.costs.len()), (60, 0));
+        assert_eq!((profile.costs.len(), profile.of(&Cause::UnknownTasks)), (1, Some((1, 1000))));
     }
 }

@@ -46,6 +46,9 @@ pub struct Tracepoints {
     /// By the ID of the tracepoint.
     decoders: BTreeMap<u16, Decoder>,
     tick_functions: Vec<u64>,
+    /// Disabled counters, which keep the tracepoints registered. Linux takes most of a second to remove them all, which
+    /// would happen before each round with whole cores.
+    registered: Vec<Counter>,
 }
 
 fn offset(tracepoint: &str, field: &str) -> Option<usize> {
@@ -121,8 +124,8 @@ impl Tracepoints {
         // Each tracepoint on each CPU is a file descriptor.
         let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
         setrlimit(Resource::RLIMIT_NOFILE, hard, hard)?;
-        let tracepoints = Tracepoints { decoders, tick_functions };
-        tracepoints.open(sched_getcpu()? as u32).context("perf_event_open")?;
+        let mut tracepoints = Tracepoints { decoders, tick_functions, registered: Vec::new() };
+        tracepoints.registered = tracepoints.open(sched_getcpu()? as u32).context("perf_event_open")?.counters;
         Ok(tracepoints)
     }
 
@@ -181,7 +184,7 @@ pub struct Tracer<'a> {
 }
 
 impl Tracer<'_> {
-    pub fn record<T>(mut self, work: impl FnOnce() -> T) -> Result<(T, Trace)> {
+    pub fn record<T>(&mut self, work: impl FnOnce() -> T) -> Result<(T, Trace)> {
         // A page fault writes one record, so its two times give the price of a record.
         let untraced = page_fault_ns()?;
         self.counters.iter_mut().try_for_each(Counter::enable)?;

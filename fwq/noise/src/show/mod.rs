@@ -1,36 +1,57 @@
 //! Presents a report, in the terminal and as a page.
 
-mod remedies;
+mod predicted;
+mod table;
 mod tables;
-pub mod units;
-mod verdict;
+mod text;
+mod warnings;
 
 use anyhow::Result;
-use comfy_table::CellAlignment;
 use fwq::report::{Distribution, System, delay_by_ranks, fill, hex, table_number};
 use serde::Serialize;
 
-use crate::measured::{MAIN_STEP, STEPS_NS};
+use crate::advice::Advice;
+use crate::advice::remedies::title;
+use crate::advice::verdict::Kind;
+use crate::measured::{Layout, MAIN_STEP};
 use crate::options::Against;
 use crate::protocol::Turn;
 use crate::report::Report;
-use tables::Table;
-use units::{counted, printable};
-use verdict::Verdict;
+use crate::units::{chosen_time, counted};
+use predicted::RANKS;
+use table::Table;
 
-/// The sizes of jobs for which the loss is predicted.
-const RANKS: [u64; 6] = [1, 10, 100, 1000, 10_000, 100_000];
+/// The plot of predictions ends at this percentage. Higher ones would flatten all others.
+const MAX_PLOTTED: f64 = 800.0;
 
-const MAX_TERMINAL_ROWS: usize = 8;
+/// The verdict, or the result of a comparison.
+#[derive(Serialize)]
+struct Statement<'a> {
+    label: &'static str,
+    headline: &'a str,
+    details: &'a [String],
+    /// The class of its box on the page.
+    tone: &'static str,
+}
+
+#[derive(Serialize)]
+struct Remedy<'a> {
+    /// Prose and code in turns.
+    parts: Vec<&'a str>,
+    against: String,
+}
 
 /// The data of the page's template.
 #[derive(Serialize)]
-pub struct View {
-    verdict: Verdict,
+pub struct View<'a> {
+    host: String,
+    statements: Vec<Statement<'a>>,
+    remedies: Vec<Remedy<'a>>,
     warnings: Vec<String>,
+    /// The most important one first.
     tables: Vec<Table>,
     /// Captions with their SVG. No text of the report goes into a plot.
-    plots: Vec<(&'static str, String)>,
+    plots: Vec<(String, String)>,
     legend: Vec<(&'static str, String)>,
     facts: Vec<(&'static str, String)>,
 }
@@ -40,7 +61,7 @@ fn colour(turn: Turn) -> System {
     if turn == Turn::Other { System::TacetDecoupled } else { System::Vendor }
 }
 
-fn plots(report: &Report) -> Result<Vec<(&'static str, String)>> {
+fn plots(report: &Report) -> Result<Vec<(String, String)>> {
     let losses = || report.systems().map(|(turn, series)| (colour(turn), &series.losses.0[MAIN_STEP]));
     let delays = losses().map(|(system, losses)| {
         let points = losses.curve().into_iter().filter(|(ns, _)| *ns > 0);
@@ -54,83 +75,112 @@ fn plots(report: &Report) -> Result<Vec<(&'static str, String)>> {
         empty: "no step lost any time",
     };
     let max_ranks = RANKS[RANKS.len() - 1];
-    let predicted = losses().map(|(system, losses)| {
-        let sizes = RANKS.into_iter().flat_map(|decade| [1, 2, 3, 5, 7].map(|factor| decade * factor));
-        let carried = sizes.filter(|ranks| *ranks <= max_ranks && losses.carries(*ranks));
-        (system, carried.map(|ranks| (ranks as f64, 100.0 * losses.predict(STEPS_NS[MAIN_STEP], ranks))).collect())
+    let predicted = report.systems().filter_map(|(turn, series)| {
+        let steps = series.steps(series.full.is_some(), report.job.step_ns)?;
+        let sizes = [1].into_iter().chain(RANKS).flat_map(|decade| [1, 2, 5].map(|factor| decade * factor));
+        let carried = sizes.filter(|ranks| *ranks <= max_ranks && steps.carries(*ranks));
+        let points = carried.map(|ranks| (ranks as f64, 100.0 * steps.loss(ranks)));
+        Some((colour(turn), points.take_while(|(_, loss)| *loss <= MAX_PLOTTED).collect()))
     });
+    let caption = format!(
+        "The predicted loss with a barrier every {}. A line ends where the samples become too few, or at {MAX_PLOTTED} %.",
+        chosen_time(report.job.step_ns)
+    );
     Ok(vec![
-        ("The delays of all ranks. Rare, long delays decide the speed of a large job.", distribution.draw()?),
-        (
-            "The predicted loss with a barrier every 1 ms. A line ends where the samples become too few.",
-            delay_by_ranks(predicted.collect(), &[], max_ranks as f64, (560, 330))?,
-        ),
+        ("The delays of all ranks. Rare, long delays decide the speed of a large job.".into(), distribution.draw()?),
+        (caption, delay_by_ranks(predicted.collect(), &[], max_ranks as f64, (560, 330))?),
     ])
 }
 
 fn facts(report: &Report) -> Vec<(&'static str, String)> {
-    let mut facts = vec![("date", report.date.clone()), ("release", report.release.clone())];
+    let node = report.nodes.first().cloned().unwrap_or_default();
+    let mut facts = vec![
+        (if report.nodes.len() > 1 { "first node" } else { "host" }, node.machine.hostname.clone()),
+        ("kernel", node.machine.kernel.clone()),
+        ("date", report.date.clone()),
+        ("release", report.release.clone()),
+        ("processor", node.machine.cpu.clone()),
+        ("online CPUs", node.machine.cpus_online.clone()),
+    ];
     match &report.program {
         Some(program) => facts.push(("command", program.command.clone())),
-        None => facts.extend([
-            ("size", format!("{} on {}", counted(report.cores().count(), "rank"), counted(report.nodes.len(), "node"))),
-            ("work of a step", format!("{} iterations of FWQ's loop", table_number(report.step_iterations))),
-        ]),
+        None => {
+            let mut cpus = cores::list(&node.cpus());
+            if report.is_full() {
+                cpus += &format!(
+                    ", and with a rank on every core {}",
+                    cores::list(&Vec::from_iter(node.full.keys().copied()))
+                );
+            }
+            let layout = match node.shape().layout {
+                Layout::Off => "",
+                Layout::Boot => "boot mode",
+                Layout::WholeCores => "whole cores",
+                Layout::Siblings => "siblings",
+            };
+            let size =
+                format!("{} on {}", counted(report.cores().count(), "rank"), counted(report.nodes.len(), "node"));
+            let work = format!("{} iterations of FWQ's loop", table_number(report.step_iterations));
+            facts.extend([("measured CPUs", cpus), ("size", size), ("Tacet", layout.into()), ("work of a step", work)]);
+        }
     }
     let load = [report.storm.then_some("--storm"), report.unmap.then_some("--unmap")];
     facts.push(("added load", load.into_iter().flatten().collect::<Vec<_>>().join(" ")));
-    if let Some(machine) = report.nodes.first().map(|node| node.machine.clone()) {
-        facts.extend([
-            (if report.nodes.len() == 1 { "host" } else { "first node" }, machine.hostname),
-            ("processor", machine.cpu),
-            ("online CPUs", machine.cpus_online),
-            ("kernel", machine.kernel),
-            ("boot options", machine.cmdline),
-            ("clock source", machine.clocksource),
-        ]);
-    }
+    facts.extend([("clock source", node.machine.clocksource), ("boot options", node.machine.cmdline)]);
     facts.retain(|(_, value)| !value.is_empty());
     facts
 }
 
-fn table_text(table: &Table) -> String {
-    let mut text = format!("\n{}\n{}\n", table.title, table.note);
-    if !table.rows.is_empty() {
-        let mut grid = comfy_table::Table::new();
-        grid.load_style(comfy_table::presets::UTF8_BORDERS_ONLY).set_header(&table.heads);
-        for row in table.rows.iter().take(MAX_TERMINAL_ROWS) {
-            grid.add_row(row.cells.iter().map(|cell| printable(cell)));
-        }
-        grid.column_iter_mut().skip(1).for_each(|column| column.set_cell_alignment(CellAlignment::Right));
-        text += &format!("{grid}\n");
-    }
-    match table.more + table.rows.len().saturating_sub(MAX_TERMINAL_ROWS) {
-        0 => text,
-        more => format!("{text}The report has {}.\n", counted(more, "more row")),
-    }
+fn all_tables(report: &Report, advice: &Advice) -> Vec<Table> {
+    let Some(forecast) = &advice.forecast else {
+        let program = report.program.as_ref().filter(|_| report.against == Against::Decoupled);
+        let waits = program.map(|program| tables::waits(program, report.other.rounds()));
+        return [tables::runs(report)].into_iter().chain(waits).collect();
+    };
+    let compared = report.earlier.as_ref().zip(advice.comparison.as_ref());
+    let mut all =
+        Vec::from_iter(compared.map(|(earlier, result)| predicted::comparison(report, earlier, forecast, result)));
+    // A busy machine's figures would advise against that load, not against the machine's noise.
+    let is_busy = advice.verdict.kind == Kind::Busy;
+    all.extend((!is_busy).then(|| predicted::set_ups(report, forecast, advice.verdict.choice.as_ref())));
+    all.extend([predicted::causes(report, forecast), tables::events(report), tables::settings(report)]);
+    all.extend([tables::systems(report), tables::timelines(report)]);
+    all.extend([tables::nodes(report), tables::cores(report)].into_iter().filter(|table| table.rows.len() > 1));
+    all.extend((!is_busy).then(|| predicted::other_jobs(report)));
+    all.retain(|table| !table.rows.is_empty());
+    all
 }
 
-impl View {
-    pub fn of(report: &Report) -> Result<Self> {
-        let (tables, plots) = match &report.program {
-            Some(program) => {
-                let runs = report.other.seconds.len() as u64;
-                let waits = (report.against == Against::Decoupled).then(|| tables::waits(program, runs));
-                ([tables::runs(report)].into_iter().chain(waits).collect(), Vec::new())
-            }
-            None => {
-                let mut tables = vec![tables::systems(report), tables::causes(report), tables::prediction(report)];
-                tables.extend(
-                    [tables::nodes(report), tables::cores(report)].into_iter().filter(|all| all.rows.len() > 1),
-                );
-                (tables, plots(report)?)
-            }
+impl<'a> View<'a> {
+    pub fn of(report: &Report, advice: &'a Advice) -> Result<Self> {
+        let verdict = &advice.verdict;
+        let tone = match verdict.kind {
+            Kind::Busy | Kind::ControlDiffers => "bad",
+            Kind::Undecided | Kind::RemoveCause => "open",
+            Kind::NothingToGain | Kind::ChangeSetUp | Kind::ControlAgrees => "",
         };
+        let mut statements =
+            vec![Statement { label: "verdict", headline: &verdict.headline, details: &verdict.details, tone }];
+        statements.extend(advice.comparison.iter().map(|comparison| Statement {
+            label: "comparison",
+            headline: &comparison.headline,
+            details: &comparison.details,
+            tone: "open",
+        }));
+        let remedies = advice.remedies.iter().map(|remedy| Remedy {
+            parts: remedy.text.split('`').collect(),
+            against: remedy.against.iter().map(title).collect::<Vec<_>>().join(", "),
+        });
         Ok(View {
-            verdict: Verdict::of(report),
-            warnings: verdict::warnings(report),
-            tables,
-            plots,
+            host: match report.nodes.as_slice() {
+                [node] if !node.machine.hostname.is_empty() => node.machine.hostname.clone(),
+                nodes => counted(nodes.len(), "node"),
+            },
+            statements,
+            remedies: remedies.collect(),
+            warnings: warnings::all(report, advice),
+            tables: all_tables(report, advice),
+            plots: if report.program.is_some() { Vec::new() } else { plots(report)? },
             legend: report.systems().map(|(turn, _)| (turn.title(report.against), hex(colour(turn)))).collect(),
             facts: facts(report),
         })
@@ -141,10 +191,6 @@ impl View {
     }
 
     pub fn text(&self) -> String {
-        let mut lines = vec![self.tables.iter().map(table_text).collect::<String>()];
-        lines.extend(self.warnings.iter().map(|warning| format!("warning: {}", printable(warning))));
-        lines.push(format!("verdict: {}", self.verdict.headline));
-        lines.extend(self.verdict.details.iter().map(|detail| format!("  {detail}")));
-        lines.join("\n")
+        text::of(self)
     }
 }

@@ -1,69 +1,33 @@
-//! The tables, which terminal and page share.
-
-use std::collections::BTreeMap;
+//! The tables of measurements.
 
 use fwq::report::table_number;
-use serde::Serialize;
 use statrs::statistics::Statistics;
 
-use super::RANKS;
-use super::remedies::{Removed, remedy, title};
-use super::units::{counted, each, percent, time};
-use crate::causes::{Cause, Cost, Profile};
-use crate::measured::{Core, Node, Noise, STEPS_NS};
+use super::table::{Row, Table};
+use crate::advice::remedies::title;
+use crate::causes::Profile;
+use crate::measured::{Core, Noise};
 use crate::protocol::Turn;
 use crate::report::{Program, Report};
-
-/// Rows of a ranking on the page. `report.json` has all.
-const MAX_ROWS: usize = 25;
+use crate::units::{counted, each, percent, time};
 
 /// A node or core stands out if it has so many times the median's noise.
 const OUTLIER: f64 = 3.0;
 
-#[derive(Default, Serialize)]
-pub struct Row {
-    pub cells: Vec<String>,
-    /// In a ranking, the length of the row's bar, from 0 to 1.
-    bar: Option<f64>,
-    /// A line of text below the cells, on the page only.
-    remark: &'static str,
-    stands_out: bool,
-}
+/// The percentiles of the interruptions' lengths.
+const PERCENTILES: [f64; 3] = [0.5, 0.99, 0.999];
 
-impl From<Vec<String>> for Row {
-    fn from(cells: Vec<String>) -> Self {
-        Row { cells, ..Row::default() }
+pub fn place(report: &Report, node: usize, cpu: u32) -> String {
+    match report.nodes.get(node).filter(|_| report.nodes.len() > 1) {
+        Some(node) => format!("{}, CPU {cpu}", node.machine.hostname),
+        None => format!("CPU {cpu}"),
     }
 }
 
-#[derive(Serialize)]
-pub struct Table {
-    pub title: &'static str,
-    pub note: String,
-    pub heads: Vec<String>,
-    pub rows: Vec<Row>,
-    /// The number of rows that are left out.
-    pub more: usize,
-}
-
-impl Table {
-    fn new(title: &'static str, note: &str, heads: &[&str], rows: impl Iterator<Item = Row>) -> Self {
-        let heads = heads.iter().map(|head| head.to_string()).collect();
-        Table { title, note: note.into(), heads, rows: rows.collect(), more: 0 }
-    }
-
-    /// Keeps the rows with the highest figures.
-    fn ranking(title: &'static str, note: &str, heads: &[&str], mut rows: Vec<(f64, Row)>) -> Self {
-        rows.sort_by(|a, b| b.0.total_cmp(&a.0));
-        let highest = rows.first().map_or(0.0, |row| row.0).max(f64::MIN_POSITIVE);
-        let more = rows.len().saturating_sub(MAX_ROWS);
-        let rows = rows.into_iter().take(MAX_ROWS).map(|(figure, row)| Row { bar: Some(figure / highest), ..row });
-        Table { more, ..Self::new(title, note, heads, rows) }
-    }
-}
-
-fn place(report: &Report, node: &Node, cpu: u32) -> String {
-    if report.nodes.len() == 1 { format!("CPU {cpu}") } else { format!("{}, CPU {cpu}", node.machine.hostname) }
+/// All cores with their names.
+fn named_cores(report: &Report) -> impl Iterator<Item = (String, &Core)> {
+    let nodes = report.nodes.iter().enumerate();
+    nodes.flat_map(move |(index, node)| node.cores.iter().map(move |(cpu, core)| (place(report, index, *cpu), core)))
 }
 
 pub fn systems(report: &Report) -> Table {
@@ -71,77 +35,61 @@ pub fn systems(report: &Report) -> Table {
         let noise = Noise::total(series.noise.iter().copied());
         Row::from(vec![
             turn.title(report.against).into(),
-            series.seconds.len().to_string(),
+            table_number(series.rounds()),
             percent(noise.share()),
             each(noise.wall_ns, noise.detours),
             time(noise.longest_ns as f64),
             format!("{:.4} ms", series.seconds.iter().mean() * 1e3),
+            series.noiseless_seconds.map_or("–".into(), |seconds| format!("{:.4} ms", seconds * 1e3)),
         ])
     });
-    let note =
-        "StartSync finds detours: interruptions of 1 µs or more. StepSync has a barrier after about 1 ms of work.";
-    Table::new("Noise", note, &["system", "rounds", "time lost", "a detour every", "longest", "StepSync's step"], rows)
+    let note = "Ranks lose time by interruptions of 1 µs or more, and by slowdowns. A step is about 1 ms of work and a \
+                barrier.";
+    let heads = ["system", "rounds", "time lost", "interrupted every", "longest", "mean step", "noiseless"];
+    Table::new("Noise", note, &heads, rows)
 }
 
-pub fn causes(report: &Report) -> Table {
-    struct Hit<'a> {
-        share: f64,
-        cost: &'a Cost,
-        wall_ns: u64,
-        node: &'a Node,
-        cpu: u32,
-    }
-    let mut hits: BTreeMap<&Cause, Vec<Hit>> = BTreeMap::new();
-    for (node, cpu, core) in report.cores() {
-        let wall_ns = core.causes().wall_ns;
-        for cost in core.causes().costs.iter().filter(|cost| cost.lost_ns > 0) {
-            let share = cost.lost_ns as f64 / wall_ns.max(1) as f64;
-            hits.entry(&cost.cause).or_default().push(Hit { share, cost, wall_ns, node, cpu });
-        }
-    }
-    let cores = report.cores().count();
-    let rows = hits.into_iter().filter_map(|(cause, hits)| {
-        let worst = hits.iter().max_by(|a, b| a.share.total_cmp(&b.share))?;
-        let cells = vec![
-            title(cause),
-            place(report, worst.node, worst.cpu),
-            percent(worst.share),
-            each(worst.wall_ns, worst.cost.count),
-            each(worst.cost.lost_ns, worst.cost.count),
-            percent(hits.iter().map(|hit| hit.share).sum::<f64>() / cores as f64),
-            Removed::of(cause).title().into(),
-        ];
-        // A job waits for its slowest rank, so the worst core decides the order.
-        Some((worst.share, Row { remark: remedy(cause), ..cells.into() }))
+pub fn events(report: &Report) -> Table {
+    let rows = report.longest_events.iter().map(|event| {
+        let (length, at) = (time(event.lost_ns as f64), time(event.at_ms as f64 * 1e6));
+        Row::from(vec![title(&event.cause), length, place(report, event.node, event.cpu), at])
     });
-    let note = match report.cores().filter(|(_, _, core)| core.traced.wall_ns > 0).count() {
-        0 => "Estimated from /proc and the periods in the samples. As root, tracepoints give the time of each event.",
-        traced if traced == cores => {
-            "From tracepoints, in rounds of their own. Most of the time that tracing takes is subtracted."
-        }
-        _ => "From tracepoints on some nodes, and estimated from /proc on the others.",
-    };
-    let heads = ["cause", "worst core", "lost there", "every", "for", "all cores", "Tacet removes it"];
-    Table::ranking("Causes on Linux", note, &heads, rows.collect())
+    let note = "The longest stop of a rank on Linux by each cause, and its time since the begin.";
+    Table::new("Longest events", note, &["cause", "length", "core", "after"], rows)
 }
 
-pub fn prediction(report: &Report) -> Table {
-    let rows = STEPS_NS.into_iter().enumerate().flat_map(|(index, step)| {
-        report.systems().map(move |(turn, series)| {
-            let losses = &series.losses.0[index];
-            let mut cells = vec![format!("{} ms, {}", step as f64 / 1e6, turn.title(report.against))];
-            cells.extend(RANKS.map(|ranks| {
-                let loss = percent(losses.predict(step, ranks));
-                if losses.carries(ranks) { loss } else { format!("({loss})") }
-            }));
-            Row::from(cells)
-        })
+pub fn timelines(report: &Report) -> Table {
+    let slices = || report.cores().flat_map(|(_, _, core)| &core.timeline);
+    let highest = slices().map(|slice| slice.lost_ppm).fold(1, u32::max);
+    let rows = named_cores(report).filter(|(_, core)| !core.timeline.is_empty()).map(|(name, core)| {
+        let length = |share| core.lengths.percentile(share).map_or("–".into(), |ns| time(ns as f64));
+        let mut cells = vec![name, table_number(core.lengths.samples())];
+        cells.extend(PERCENTILES.map(length).into_iter().chain([time(core.linux.longest_ns as f64)]));
+        let strip = core.timeline.iter().map(|slice| f64::from(slice.lost_ppm) / f64::from(highest)).collect();
+        (core.linux.share(), Row { strip, ..cells.into() })
     });
-    let note =
-        "The predicted time that noise adds to a program. In brackets: too few samples, so the loss may be higher.";
-    let mut table = Table::new("Is it worth it?", note, &["a barrier every"], rows);
-    table.heads.extend(RANKS.map(|ranks| counted(ranks as usize, "rank")));
-    table
+    let note = format!(
+        "The lengths of the interruptions on Linux. The time line spans {}, and its full height is a loss of {}.",
+        time(slices().map(|slice| slice.at_ms).max().unwrap_or(0) as f64 * 1e6),
+        percent(f64::from(highest) / 1e6)
+    );
+    let heads = ["core", "count", "median", "99 %", "99.9 %", "longest", "time line"];
+    Table::ranking("Percentiles and time line", &note, &heads, rows.collect())
+}
+
+pub fn settings(report: &Report) -> Table {
+    let rows = report.nodes.iter().take(1).flat_map(|node| &node.settings).map(|setting| {
+        let all = report.nodes.iter().flat_map(|node| &node.settings);
+        let state = match all.filter(|other| other.knob == setting.knob && !other.is_tuned).count() {
+            0 => "fine".into(),
+            _ if report.nodes.len() == 1 => "not tuned".into(),
+            count => format!("not tuned on {}", counted(count, "node")),
+        };
+        Row::from(vec![setting.knob.title().into(), setting.value.clone(), state])
+    });
+    let value = if report.nodes.len() == 1 { "value" } else { "value on the first node" };
+    let note = "The settings that matter for the measured CPUs. The remedies name those that are worth a change.";
+    Table { has_words: true, ..Table::new("Settings", note, &["setting", value, "state"], rows) }
 }
 
 /// Ranks named groups of cores by their noise on Linux.
@@ -159,7 +107,7 @@ fn places(report: &Report, name: &'static str, noun: &str, groups: Vec<(String, 
         cells.extend(is_compared.then(|| percent(Noise::total(cores.iter().map(|core| core.other)).share())));
         (noise.share(), Row { stands_out: noise.share() > OUTLIER * median, ..cells.into() })
     });
-    let mut heads = vec![noun, "lost on Linux", "longest", "main cause"];
+    let mut heads = vec![noun, "lost on Linux", "longest", "most time lost to"];
     heads.extend(is_compared.then(|| Turn::Other.title(report.against)));
     let outliers = counted(shares.iter().filter(|share| **share > OUTLIER * median).count(), noun);
     let note = format!("The median {noun} lost {}, and {outliers} over {OUTLIER} times as much.", percent(median));
@@ -172,9 +120,9 @@ pub fn nodes(report: &Report) -> Table {
 }
 
 pub fn cores(report: &Report) -> Table {
-    let groups = report.cores().map(|(node, cpu, core)| {
+    let groups = named_cores(report).zip(report.cores()).map(|((name, core), (_, cpu, _))| {
         let moved = core.compute_core.filter(|other| *other != cpu).map(|other| format!(" (decoupled on {other})"));
-        (place(report, node, cpu) + &moved.unwrap_or_default(), vec![core])
+        (name + &moved.unwrap_or_default(), vec![core])
     });
     places(report, "Cores", "core", groups.collect())
 }
@@ -183,7 +131,7 @@ pub fn runs(report: &Report) -> Table {
     let rows = report.systems().map(|(turn, series)| {
         let all = &series.seconds;
         let figures = [all.mean(), all.std_dev(), Statistics::min(all), Statistics::max(all)];
-        let mut cells = vec![turn.title(report.against).into(), all.len().to_string()];
+        let mut cells = vec![turn.title(report.against).into(), table_number(series.rounds())];
         cells.extend(figures.map(|seconds| if seconds.is_nan() { "–".into() } else { time(seconds * 1e9) }));
         Row::from(cells)
     });

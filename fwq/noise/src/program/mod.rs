@@ -1,29 +1,32 @@
 //! Times the user's own program, in turns with and without decoupling.
 
+mod input;
+mod output;
+
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Instant;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use decouple::{Device, Machine, Sysfs};
 
 use crate::agent::{conditions, load::Storm};
 use crate::child::{Child, Orphans};
+use crate::folder::Folder;
 use crate::measured::Node;
-use crate::options::{Against, Options, words};
+use crate::options::{Against, Options};
 use crate::protocol::Turn;
 use crate::report::{Program, Report, Wait};
-use crate::show::units::time;
 use crate::tell;
+use crate::typed::words;
+use crate::units::{progress, time};
+use input::Input;
+use output::Output;
 
 /// A prefix before one of these programs would decouple the launcher, not the ranks.
 const LAUNCHERS: [&str; 6] = ["mpirun", "mpiexec", "orterun", "prterun", "srun", "aprun"];
-
-/// Bytes of a failed run's messages that are shown.
-const MAX_MESSAGES: u64 = 4096;
 
 /// Splits a word at its first placeholder: the text before, between and after the braces.
 fn placeholder(word: &str) -> Option<(&str, &str, &str)> {
@@ -73,23 +76,29 @@ pub fn check(options: &Options) -> Result<()> {
     Ok(())
 }
 
+/// Without this check, a mistyped program would appear as a failure of `decouple`.
+fn require_program(name: &Path) -> Result<()> {
+    let path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into());
+    let is_found = match name.as_os_str().as_encoded_bytes().contains(&b'/') {
+        true => name.is_file(),
+        false => std::env::split_paths(&path).any(|folder| folder.join(name).is_file()),
+    };
+    ensure!(is_found, "cannot start {}: there is no such program", name.display());
+    Ok(())
+}
+
 /// Runs a command, and returns its seconds.
-fn run_once(words: &[OsString]) -> Result<f64> {
+fn run_once(words: &[OsString], input: &Input, output: &Output) -> Result<f64> {
     let _orphans = Orphans::adopt()?;
-    let mut messages = tempfile::tempfile().context("cannot create a temporary file; set TMPDIR")?;
     let mut command = Command::new(&words[0]);
     // With a weaker policy from the environment, both halves could run on Linux.
-    command.args(&words[1..]).env("DECOUPLE", "require").stdout(Stdio::null()).stderr(messages.try_clone()?);
+    command.args(&words[1..]).env("DECOUPLE", "require");
+    command.stdout(output.standard.try_clone()?).stderr(output.errors.try_clone()?);
+    let input = input.for_run().context("cannot give the program its input again")?;
     let began = Instant::now();
-    let status = Child::start(&mut command)?.wait()?;
+    let status = Child::start(&mut command, input)?.wait()?;
     let seconds = began.elapsed().as_secs_f64();
-    if !status.success() {
-        let mut tail = Vec::new();
-        messages.seek(SeekFrom::Start(messages.metadata()?.len().saturating_sub(MAX_MESSAGES)))?;
-        messages.read_to_end(&mut tail)?;
-        String::from_utf8_lossy(&tail).lines().for_each(tell);
-        bail!("{} failed ({status})", words[0].display());
-    }
+    ensure!(status.success(), "{} failed ({status})", words[0].display());
     Ok(seconds)
 }
 
@@ -114,39 +123,86 @@ fn add_waits(waits: &mut BTreeMap<String, Wait>, before: &Machine, after: &Machi
     }
 }
 
+/// The state that all runs share.
+struct Runs<'a> {
+    options: &'a Options,
+    folder: &'a Folder,
+    /// A login node has no driver, and can still launch decoupled ranks on other nodes.
+    device: Option<Device>,
+    storm: Option<Storm>,
+    input: Input,
+}
+
+impl Runs<'_> {
+    fn cores(&self) -> Result<Machine> {
+        Ok(self.device.as_ref().map_or_else(|| Ok(Machine::default()), |_| Sysfs::default().machine())?)
+    }
+
+    /// Returns the run's seconds, and adds the new warnings of `decouple` to the program's.
+    fn run(&mut self, turn: Turn, against: Against, program: &mut Program) -> Result<(f64, Output)> {
+        let decoupled = turn == Turn::Other && against == Against::Decoupled;
+        let (words, output) = (expand(&self.options.command, decoupled)?, Output::new()?);
+        let seconds = run_once(&words, &self.input, &output);
+        // Each run must find all cores online.
+        self.device.iter().try_for_each(Device::give_back).context("Linux did not get its cores back")?;
+        self.storm.iter_mut().try_for_each(Storm::check)?;
+        let seconds = match seconds {
+            Ok(seconds) => seconds,
+            Err(error) => {
+                let last = [output::last_lines(&output.standard)?, output::last_lines(&output.errors)?].concat();
+                last.iter().for_each(|line| tell(line));
+                let is_missing = words[0] == "decouple" && require_program(Path::new("decouple")).is_err();
+                let blames_decouple = is_missing || last.iter().any(|line| line.contains("decouple"));
+                return Err(error.context(match decoupled && self.device.is_none() && blames_decouple {
+                    true => "the decoupled run needs `tacet on` on the nodes of its ranks",
+                    false => turn.title(against),
+                }));
+            }
+        };
+        output.add_warnings(&mut program.warnings)?;
+        Ok((seconds, output))
+    }
+
+    /// Each run replaces the files of its system's last run.
+    fn keep(&self, output: &Output, name: &str) -> Result<()> {
+        self.folder.keep_output(&format!("{name}.stdout"), &output.standard)?;
+        self.folder.keep_output(&format!("{name}.stderr"), &output.errors)
+    }
+}
+
 /// After an error, `report` has the runs that were finished.
-pub fn run(options: &Options, report: &mut Report) -> Result<()> {
+pub fn run(options: &Options, report: &mut Report, folder: &Folder) -> Result<()> {
     let against = report.against;
+    require_program(Path::new(&expand(&options.command, false)?[0]))?;
     let warnings = conditions::for_program();
     report.nodes = vec![Node { machine: fwq::host::Machine::this(), warnings, ..Node::default() }];
     let text: Vec<_> = options.command.iter().map(|word| word.to_string_lossy()).collect();
-    report.program = Some(Program { command: text.join(" "), waits: BTreeMap::new() });
-    // A login node has no driver, and can still launch decoupled ranks on other nodes.
-    let device = Device::open().ok();
-    let cores = || device.as_ref().map_or_else(|| Ok(Machine::default()), |_| Sysfs::default().machine());
-    let mut storm = options.storm.then(Storm::start).transpose()?;
-    let mut run = |turn: Turn| {
-        let decoupled = turn == Turn::Other && against == Against::Decoupled;
-        let seconds = run_once(&expand(&options.command, decoupled)?);
-        // Each run must find all cores online.
-        device.iter().try_for_each(Device::give_back).context("Linux did not get its cores back")?;
-        storm.iter_mut().try_for_each(Storm::check)?;
-        match decoupled && device.is_none() {
-            true => seconds.context("the decoupled run needs `tacet on` on the nodes of its ranks"),
-            false => seconds.context(turn.title(against)),
-        }
-    };
+    let mut program = Program { command: text.join(" "), ..Program::default() };
+    let storm = options.storm.then(Storm::start).transpose()?;
+    let mut runs = Runs { options, folder, device: Device::open().ok(), storm, input: Input::new()? };
     // The decoupled command is the one that is likely to fail, so it also fills the caches.
     tell("warm-up run");
-    run(Turn::Other)?;
-    for (index, turn) in Turn::alternating(options.rounds, against).enumerate() {
-        let before = cores()?;
-        let seconds = run(turn)?;
-        if let (Turn::Other, Some(program)) = (turn, &mut report.program) {
-            add_waits(&mut program.waits, &before, &cores()?);
+    let (_, output) = runs.run(Turn::Other, against, &mut program)?;
+    output::last_lines(&output.errors)?.iter().for_each(|line| tell(line));
+    let (began, mut done) = (Instant::now(), 0);
+    for round in 1.. {
+        for &turn in Turn::of_round(round - 1, against) {
+            let before = runs.cores()?;
+            let (seconds, output) = runs.run(turn, against, &mut program)?;
+            if turn == Turn::Other {
+                add_waits(&mut program.waits, &before, &runs.cores()?);
+            }
+            report.program = Some(program.clone());
+            report.add_time(turn, seconds, None);
+            folder.save_unfinished(report)?;
+            runs.keep(&output, &turn.file_name(against))?;
+            done += 1;
+            let progress = progress(done, 2 * options.rounds, Some(began.elapsed()).zip(options.total));
+            tell(&format!("run {progress}: {}: {}", turn.title(against), time(seconds * 1e9)));
         }
-        report.series_mut(turn).seconds.push(seconds);
-        tell(&format!("run {} of {}: {}: {}", index + 1, 2 * options.rounds, turn.title(against), time(seconds * 1e9)));
+        if options.total.map_or(round == options.rounds, |total| began.elapsed() >= total) {
+            break;
+        }
     }
     Ok(())
 }
