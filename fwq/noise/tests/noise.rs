@@ -122,6 +122,7 @@ fn a_launcher_that_fails_or_falls_silent_leaves_its_rounds_and_no_process() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "mpi"), ignore = "needs Open MPI")]
 fn the_processes_of_mpirun_share_a_nodes_cpus() {
     let (place, cpus) = (Place::new(), cpus());
     let count = cpus.len().min(2);
@@ -174,6 +175,18 @@ fn each_run_of_a_program_gets_the_whole_input_of_a_file_or_a_pipe() {
         assert!(child.wait().unwrap().success());
     }
     assert_eq!(place.text("seen"), "100000\n".repeat(9));
+}
+
+#[test]
+fn an_input_that_stays_silent_uses_up_no_descriptors() {
+    let place = Place::new();
+    let script =
+        format!("ulimit -n 40 && exec '{}' --against linux --rounds 25 -- true", env!("CARGO_BIN_EXE_tacet-noise"));
+    let mut command = std::process::Command::new("sh");
+    command.args(["-c", &script]).current_dir(place.path("")).stdout(Stdio::null()).stderr(Stdio::null());
+    let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
+    let _open = child.stdin.take();
+    assert!(child.wait().unwrap().success());
 }
 
 #[test]

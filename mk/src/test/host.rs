@@ -20,7 +20,7 @@ use std::time::Duration;
 const SILENCE: Duration = Duration::from_secs(3600);
 
 /// The features that the tests are compiled with, beyond the default ones.
-pub const FEATURES: &[&str] = &["fwq/mpi", "fwq/emulator", "decouple/site-tests", "mk/tool-tests"];
+pub const FEATURES: &[&str] = &["fwq/mpi", "fwq/emulator", "tacet-noise/mpi", "decouple/site-tests", "mk/tool-tests"];
 
 /// These tests of checkpoints and restarts take nearly half of the time of the node manager's tests.
 pub const LONG: &[&str] = &[

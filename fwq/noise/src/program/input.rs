@@ -1,13 +1,15 @@
 //! Gives each run of the user's program the same standard input.
 
 use std::fs::File;
-use std::io::{IsTerminal, Read, Seek, SeekFrom, Write};
+use std::io::{IsTerminal, PipeWriter, Read, Seek, SeekFrom, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::{FileExt, FileTypeExt};
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 
 use anyhow::{Context, Result};
+use nix::errno::Errno;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use crate::tell;
 
@@ -18,35 +20,36 @@ pub enum Input {
     File(File, u64),
     /// A device such as /dev/null or /dev/zero.
     Device(File),
-    Stream(Arc<Spool>),
+    Stream(Arc<Mutex<Spool>>),
 }
 
 /// A pipe or a socket, and a copy of all that has been read of it. It is read only on demand, because it may never end.
 pub struct Spool {
-    source: Mutex<File>,
+    source: File,
     copy: File,
 }
 
 impl Spool {
-    /// Returns 0 at the end of the source.
-    fn read_at(&self, buffer: &mut [u8], offset: u64) -> std::io::Result<usize> {
-        // The thread of an earlier run may hold the lock for ever, while it waits for more input.
-        if let count @ 1.. = self.copy.read_at(buffer, offset)? {
-            return Ok(count);
+    /// Waits for more input. Returns false if the run ends first.
+    fn has_more(&self, run: &PipeWriter) -> std::io::Result<bool> {
+        let mut ends =
+            [PollFd::new(self.source.as_fd(), PollFlags::POLLIN), PollFd::new(run.as_fd(), PollFlags::empty())];
+        while let Err(error) = poll(&mut ends, PollTimeout::NONE) {
+            if error != Errno::EINTR {
+                return Err(error.into());
+            }
         }
-        let mut source = self.source.lock().expect("no thread panics while it reads");
-        if let count @ 1.. = self.copy.read_at(buffer, offset)? {
-            return Ok(count);
-        }
-        let count = source.read(buffer)?;
-        self.copy.write_all_at(&buffer[..count], offset)?;
-        Ok(count)
+        Ok(ends[1].any() == Some(false))
     }
 
-    fn feed(&self, mut run: impl Write) -> std::io::Result<()> {
+    fn feed(&mut self, mut run: &PipeWriter) -> std::io::Result<()> {
         let (mut buffer, mut offset) = (vec![0; 64 << 10], 0);
         loop {
-            let count = self.read_at(&mut buffer, offset)?;
+            let mut count = self.copy.read_at(&mut buffer, offset)?;
+            if count == 0 && self.has_more(run)? {
+                count = self.source.read(&mut buffer)?;
+                self.copy.write_all_at(&buffer[..count], offset)?;
+            }
             // A program need not read all of its input.
             if count == 0 || run.write_all(&buffer[..count]).is_err() {
                 return Ok(());
@@ -67,7 +70,7 @@ impl Input {
             Input::File(file, position)
         } else if kind.is_fifo() || kind.is_socket() {
             let copy = tempfile::tempfile().context("cannot create a temporary file; set TMPDIR")?;
-            Input::Stream(Arc::new(Spool { source: Mutex::new(file), copy }))
+            Input::Stream(Arc::new(Mutex::new(Spool { source: file, copy })))
         } else {
             Input::Device(file)
         })
@@ -85,7 +88,7 @@ impl Input {
             Input::Stream(spool) => {
                 let ((reader, writer), spool) = (std::io::pipe()?, spool.clone());
                 std::thread::spawn(move || {
-                    if let Err(error) = spool.feed(&writer) {
+                    if let Err(error) = spool.lock().expect("no thread panics while it feeds").feed(&writer) {
                         // A run on a part of its input must not be timed. The finished runs are saved already.
                         tell(&format!("cannot keep the program's input: {error}; set TMPDIR, or read it from a file"));
                         std::process::exit(crate::FAILED.into());
