@@ -10,6 +10,8 @@
 
 /* An NMI may be lost. The first repetition comes after so many microseconds, later ones later. */
 #define REPEAT_US	100
+/* Without this bound on the pauses, a series of lost NMIs would keep Linux waiting for seconds. */
+#define MAX_REPEAT_US	1000
 
 /* Makes the core read Linux's requests now, even if its thread runs. */
 void decouple_kick(struct decouple_seat *seat)
@@ -59,16 +61,17 @@ void decouple_ask(struct decouple_seat *seat, u32 requests)
 void decouple_await(struct decouple_seat *seat)
 {
 	u32 asked = READ_ONCE(seat->link->asked);
-	u64 patience = (u64)tsc_khz * REPEAT_US / USEC_PER_MSEC, begin = rdtsc();
+	u64 pause_us = REPEAT_US, kicked = rdtsc();
 
 	/* The caller may free pages as soon as it has read this value. */
 	while ((s32)(smp_load_acquire(&seat->link->served) - asked) < 0 && !rests(seat)) {
 		relax();
-		if (rdtsc() - begin < patience)
+		if ((rdtsc() - kicked) * USEC_PER_MSEC < pause_us * tsc_khz)
 			continue;
-		patience *= 2;
+		pause_us = min_t(u64, 2 * pause_us, MAX_REPEAT_US);
 		decouple_check_life(seat);
 		decouple_kick(seat);
+		kicked = rdtsc();
 	}
 }
 

@@ -532,12 +532,15 @@ int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 cla
  * decouple_restart_sequences() - restart the rseq critical sections of decoupled threads
  * @is_wanted: chooses the address spaces of these threads
  *
- * On return, each of these threads has trapped since the call, as membarrier() requires.
+ * On return, each of these threads traps before its next instruction, or has trapped since the
+ * call, as membarrier() requires.
  */
 void decouple_restart_sequences(bool (*is_wanted)(struct mm_struct *mm))
 {
+	DECLARE_BITMAP(asked, MK_MAX_CORES) = { };
 	struct decouple_thread *t;
 	unsigned long flags;
+	unsigned int core;
 
 	if (!atomic_read(&thread_count))
 		return;
@@ -547,9 +550,17 @@ void decouple_restart_sequences(bool (*is_wanted)(struct mm_struct *mm))
 			continue;
 		decouple_count_interruption(t->seat, DECOUPLE_BY_MEMBARRIER);
 		WRITE_ONCE(t->restart, true);
-		decouple_interrupt(t->seat);
+		decouple_ask(t->seat, MK_LINK_STOP);
+		__set_bit(t->seat->core->number, asked);
 	}
 	spin_unlock_irqrestore(&decouple_lock, flags);
+	/* Each exit on the machine takes the lock, so the waits are outside of it. */
+	for_each_set_bit(core, asked, MK_MAX_CORES) {
+		/* A core that starts anew counts from 0, and none starts during this wait. */
+		preempt_disable();
+		decouple_await(decouple_cores[core].seats);
+		preempt_enable();
+	}
 }
 
 /*

@@ -47,6 +47,10 @@ extern "C" fn handle_user_syscall(core: &Core, thread: &Thread) -> ! {
         vcpu::upcall_from_user(core, thread, Trap::plain(abi::TRAP_SYSCALL));
     }
     if decoupled::is_local(core, thread) {
+        // An NMI that has met the kernel has only set this flag. A loop of local calls meets most NMIs so.
+        if core.reschedule.load(Ordering::Relaxed) {
+            dispatch::leave();
+        }
         arch::return_to_current();
     }
     forward::trap(core, thread, Trap::plain(abi::TRAP_SYSCALL));
