@@ -229,6 +229,13 @@ static ssize_t interruptions_show(struct kobject *kobj, struct kobj_attribute *a
 	return may_read_counters(core) ? decouple_show_interruptions(core->seats, buf) : 0;
 }
 
+static ssize_t sibling_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
+{
+	struct decouple_core *core = core_of(kobj);
+
+	return may_read_counters(core) ? decouple_show_sibling(core->number, buf) : 0;
+}
+
 static ssize_t layout_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
 {
 	return sysfs_emit(buf, "%s\n", decouple_layout());
@@ -246,6 +253,7 @@ static ssize_t steady_jobs_show(struct kobject *kobj, struct kobj_attribute *att
 
 READ_ONLY(steady_jobs);
 READ_ONLY(interruptions);
+READ_ONLY(sibling);
 READ_ONLY(layout);
 READ_ONLY(contexts);
 #endif
@@ -253,6 +261,7 @@ READ_ONLY(contexts);
 static struct attribute *core_attributes[] = {
 #ifdef MODULE
 	&interruptions_attribute.attr,
+	&sibling_attribute.attr,
 #endif
 	&state_attribute.attr,
 	&reserved_by_attribute.attr,

@@ -11,7 +11,8 @@ decouple-y := main.o core.o ioctl.o sysfs.o seat.o thread.o run.o answer.o accou
 	      bell.o broadcast.o cell.o channel.o fault.o fill.o hidden.o launch.o link.o own.o \
 	      place.o pool.o power.o rseq.o speed.o start.o trust.o window.o wipe.o \
 	      affinity.o btf.o calls.o events.o irqs.o job.o limits.o local.o monitor.o sample.o \
-	      futex.o ldt.o siblings.o stat.o steer.o survey.o topology.o wrapper.o \
+	      futex.o ldt.o siblings.o stat.o survey.o topology.o wrapper.o \
+	      quiet.o sleep.o spare.o steer.o steer_irqs.o \
 	      guard/guard.o guard/nested.o guard/svm.o guard/vmx.o
 decouple-$(CONFIG_NUMA) += node.o
 

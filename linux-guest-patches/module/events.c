@@ -32,16 +32,24 @@ static void compaction_ends(void *data)
 	atomic_dec_if_positive(&decouple_compactions);
 }
 
+static void switched(void *data, bool preempted, struct task_struct *previous,
+		     struct task_struct *next)
+{
+	decouple_note_switch(previous, next);
+}
+
 /* Each end is registered before its beginning, and removed after it. */
 static struct listener {
 	const char *name;
 	void *function;
+	bool only_for_siblings;
 	struct tracepoint *point;
 } listeners[] = {
 	{ "sched_process_exit", exited },
 	{ "sched_process_fork", forked },
 	{ "mm_compaction_end", compaction_ends },
 	{ "mm_compaction_begin", compaction_begins },
+	{ "sched_switch", switched, true },
 };
 
 static void try_tracepoint(struct tracepoint *point, void *data)
@@ -59,6 +67,8 @@ int decouple_events_init(void)
 	unsigned int i;
 
 	for (i = 0; i < ARRAY_SIZE(listeners); i++) {
+		if (listeners[i].only_for_siblings && !decouple_on_siblings)
+			continue;
 		for_each_kernel_tracepoint(try_tracepoint, &listeners[i]);
 		if (!listeners[i].point) {
 			pr_err("decouple: not started: this kernel lacks the tracepoint %s\n",

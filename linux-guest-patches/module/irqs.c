@@ -17,32 +17,41 @@ struct moved_irq {
 };
 
 static DEFINE_XARRAY(moved);
-static struct cpumask mask;
+static struct decouple_irq state;
 
-/* Reads the affinity into `mask`. Returns the interrupt's CPU, or -1 if users cannot move it. */
-static int read_irq(unsigned int irq)
+/* Returns false if @irq is not in use, or if Linux never moves it. */
+bool decouple_read_irq(unsigned int irq, struct decouple_irq *state)
 {
 	struct irq_data *data;
 	struct irq_desc *desc;
-	int cpu = -1;
+	bool is_movable;
 
 	/* Linux frees a descriptor after a grace period. */
 	rcu_read_lock();
 	data = irq_get_irq_data(irq);
-	if (data && irqd_is_started(data) && irqd_can_balance(data) &&
-	    !irqd_affinity_is_managed(data)) {
+	is_movable = data && irqd_is_started(data) && irqd_can_balance(data);
+	if (is_movable) {
 		desc = irq_data_to_desc(data);
 		raw_spin_lock_irq(&desc->lock);
+		state->is_managed = irqd_affinity_is_managed(data);
 		/* Without remapping, a new mask takes effect only at the next interrupt. */
-		cpumask_copy(&mask, irqd_is_setaffinity_pending(data) ?
-			     desc->pending_mask : irq_data_get_affinity_mask(data));
-		cpu = cpumask_first_and(&mask, irq_data_get_effective_affinity_mask(data));
-		if (cpu >= nr_cpu_ids)
-			cpu = cpumask_first(&mask);
+		state->is_pending = irqd_is_setaffinity_pending(data);
+		cpumask_copy(&state->mask, state->is_pending ? desc->pending_mask :
+							       irq_data_get_affinity_mask(data));
+		state->cpu = cpumask_first_and(&state->mask,
+					       irq_data_get_effective_affinity_mask(data));
+		if (state->cpu >= nr_cpu_ids)
+			state->cpu = cpumask_first(&state->mask);
 		raw_spin_unlock_irq(&desc->lock);
 	}
 	rcu_read_unlock();
-	return cpu;
+	return is_movable && state->cpu < nr_cpu_ids;
+}
+
+/* Fills `state`. Returns the interrupt's CPU, or -1 if users cannot move it. */
+static int read_irq(unsigned int irq)
+{
+	return decouple_read_irq(irq, &state) && !state.is_managed ? state.cpu : -1;
 }
 
 /* A mask that the administrator or irqbalance has set meanwhile replaces the saved one. */
@@ -52,7 +61,8 @@ static void forget_changed(void)
 	unsigned long irq;
 
 	xa_for_each(&moved, irq, entry)
-		if (read_irq(irq) < 0 || (entry->is_settled && !cpumask_equal(&mask, &entry->after)))
+		if (read_irq(irq) < 0 ||
+		    (entry->is_settled && !cpumask_equal(&state.mask, &entry->after)))
 			kfree(xa_erase(&moved, irq));
 }
 
@@ -74,7 +84,7 @@ int decouple_save_irqs(unsigned int cpu)
 				return -ENOMEM;
 			}
 			entry->cpu = cpu;
-			cpumask_copy(&entry->before, &mask);
+			cpumask_copy(&entry->before, &state.mask);
 		}
 		entry->is_settled = false;
 	}
@@ -95,7 +105,7 @@ void decouple_restore_irqs(bool for_good)
 			irq_set_affinity(irq, &entry->before);
 		} else if (!for_good) {
 			entry->is_settled = read_irq(irq) >= 0;
-			cpumask_copy(&entry->after, &mask);
+			cpumask_copy(&entry->after, &state.mask);
 			continue;
 		}
 		kfree(xa_erase(&moved, irq));

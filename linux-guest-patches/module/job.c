@@ -232,6 +232,15 @@ bool decouple_is_colleague(struct task_struct *task, struct decouple_file *file)
 	return same_job && ptrace_may_access(task, PTRACE_MODE_READ_REALCREDS);
 }
 
+/* The PID of the first process of @task's job, or of its own process. decouple_lock is held. */
+pid_t decouple_job_number(struct task_struct *task)
+{
+	struct decouple_job *job = job_of(task);
+
+	/* The watcher has the namespace of that process, whoever has moved the thread. */
+	return job ? pid_nr_ns(job->first, ns_of_pid(job->first)) : task_tgid_nr(task);
+}
+
 /* One round of the monitor. Returns whether there is a job. */
 bool decouple_review_jobs(void)
 {

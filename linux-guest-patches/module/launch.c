@@ -188,9 +188,6 @@ int decouple_launch(struct decouple_seat *seat)
 
 	memcpy(saved_page, page, PAGE_SIZE);
 	memcpy(page, launch_page, launch_page_end - launch_page);
-	fill_word(page, launch_speed_register, seat->speed_register);
-	fill_word(page, launch_speed, seat->speed);
-	decouple_log_speed(seat);
 	/* Without MCE, a machine check that goes to all cores would shut the machine down. */
 	fill_word(page, launch_cr4,
 		  X86_CR4_PAE | X86_CR4_MCE | (pgtable_l5_enabled() ? X86_CR4_LA57 : 0));
@@ -200,6 +197,7 @@ int decouple_launch(struct decouple_seat *seat)
 	/* The microkernel does not run on the core now, so nothing has to wait for the INIT. */
 	send_init(cpu);
 	memset(link, 0, seat->shared_bytes);
+	decouple_choose_sleep(seat);
 	seat->tiles = false;
 	/* A core misses a SIPI until its INIT is complete. All tries take some seconds. */
 	for (tries = 0; tries < 15 && !READ_ONCE(link->life); tries++) {
@@ -215,6 +213,8 @@ int decouple_launch(struct decouple_seat *seat)
 		pr_err("decouple: core %u does not start%s\n", cpu, link->text);
 	}
 	memcpy(page, saved_page, PAGE_SIZE);
+	if (seat->alive)
+		decouple_start_speed(seat);
 	return seat->alive ? 0 : -EIO;
 }
 

@@ -89,10 +89,8 @@ static int __init start(void)
 	decouple_keep_pages();
 	decouple_wipe_init();
 	decouple_futex_init();
-	if (decouple_on_siblings)
-		decouple_steer_wakes();
 	decouple_power_init();
-	err = decouple_sysfs_init() ?: decouple_make_device();
+	err = decouple_steer_init() ?: decouple_sysfs_init() ?: decouple_make_device();
 	if (err)
 		goto out_sysfs;
 	decouple_log_pool();
@@ -105,6 +103,7 @@ out_sysfs:
 	remove_probes();
 	synchronize_rcu_tasks();
 	decouple_monitor_exit();
+	decouple_steer_exit();
 	preempt_notifier_dec();
 out_pool:
 	decouple_pool_exit();
@@ -142,6 +141,7 @@ static void __exit decouple_end(void)
 	decouple_power_exit();
 	remove_probes();
 	decouple_monitor_exit();
+	decouple_steer_exit();
 	preempt_notifier_dec();
 	decouple_pool_exit();
 	decouple_release_smt_defences();

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The periodic work for all decoupled threads. It runs on the first CPU, so that the contexts on
- * all other CPUs can sleep for as long as their threads compute.
+ * The periodic work for all decoupled threads. It runs on one CPU, if possible beside no such
+ * thread. So the contexts on all other CPUs can sleep for as long as their threads compute.
  */
 #include <linux/module.h>
 #include <linux/pm_qos.h>
@@ -89,6 +89,7 @@ static void look(struct work_struct *work)
 	decouple_charge_all();
 	decouple_review_local_calls();
 	decouple_review_futexes();
+	decouple_review_steering();
 	wake_contexts();
 	round++;
 	for_each_decouple_seat(seat, core)
@@ -103,7 +104,7 @@ static DECLARE_DELAYED_WORK(monitor, look);
 /* Starts the rounds. They end by themselves when there is no decoupled thread and no job. */
 void decouple_monitor(void)
 {
-	queue_delayed_work_on(cpumask_first(cpu_online_mask), system_long_wq, &monitor,
+	queue_delayed_work_on(decouple_housekeeper(), system_long_wq, &monitor,
 			      msecs_to_jiffies(DECOUPLE_ROUND_MS));
 }
 

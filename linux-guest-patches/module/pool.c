@@ -182,6 +182,8 @@ int decouple_take_cpu(unsigned int cpu, struct task_struct *task)
 		decouple_cpuset_of(task, &cpuset);
 		err = start(cpu, seat_of(cpu)->granted ? NULL : &cpuset);
 	}
+	if (!err)
+		decouple_renew_speed(seat_of(cpu));
 	mutex_unlock(&pool_lock);
 	/* The claim may have ended before the core was borrowed. */
 	decouple_give_back_soon();

@@ -121,6 +121,7 @@ bool decouple_lend(struct decouple_seat *seat, u32 pcid, bool tiles, u64 spec_ct
 	if (seat->lent && !other_tiles && seat->spec_ctrl == spec_ctrl)
 		return true;
 	take_back(seat);
+	decouple_set_sibling_speed(seat, true);
 	/* Write `lent` before the core reads page tables: flush.c reads it after their change. */
 	smp_store_mb(seat->lent, seat->mm);
 	seat->spec_ctrl = spec_ctrl;
@@ -157,6 +158,7 @@ void decouple_seat_left(struct decouple_seat *seat)
 		memcpy(place, decouple_fetch_xstate(seat),
 		       seat->tiles ? MK_TILES_AREA : sizeof(seat->frame->xsave));
 	take_back(seat);
+	decouple_set_sibling_speed(seat, false);
 	seat->mm = NULL;
 	seat->entered = false;
 	WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);

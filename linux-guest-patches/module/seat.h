@@ -56,8 +56,8 @@ struct decouple_seat {
 	bool alive;		/* the microkernel runs on the core */
 	unsigned int irq;	/* the core wakes the Linux context of task by it */
 	struct rcuwait wait;
-	u32 speed_register;	/* the MSR that the core writes at its start (speed.c), or 0 */
-	u64 speed;		/* the value that it writes */
+	u32 speed_register;	/* the MSR by which the core sets its frequency (speed.c), or 0 */
+	u64 speed, idle_speed;	/* its values with a thread, and on a sibling without one */
 	bool had_policy;	/* speed.c has seen the CPU with a policy of cpufreq */
 
 	struct task_struct *task;	/* the thread that has the seat, or NULL */
@@ -227,6 +227,13 @@ void decouple_review_futexes(void);
 void decouple_futex_exit(void);
 
 /* irqs.c */
+struct decouple_irq {
+	unsigned int cpu;	/* that takes the interrupt, or will take it after a pending move */
+	bool is_managed, is_pending;
+	struct cpumask mask;
+};
+
+bool decouple_read_irq(unsigned int irq, struct decouple_irq *state);
 int decouple_save_irqs(unsigned int cpu);
 void decouple_restore_irqs(bool for_good);
 
@@ -240,6 +247,7 @@ void decouple_leave_job(void);
 void decouple_note_core(struct task_struct *task, int core);
 void decouple_note_detach(struct task_struct *task, u32 flags);
 bool decouple_is_colleague(struct task_struct *task, struct decouple_file *file);
+pid_t decouple_job_number(struct task_struct *task);
 bool decouple_review_jobs(void);
 ssize_t decouple_show_steady_jobs(char *buf);
 
@@ -267,11 +275,21 @@ void decouple_release_smt_defences(void);
 
 /* stat.c */
 void decouple_count_busy(struct task_struct *task, unsigned int core, u64 ns);
+u64 decouple_idle_ns(unsigned int cpu);
 void decouple_wrap_stat(void);
 
 /* steer.c */
-void decouple_steer_wakes(void);
+int decouple_steer_init(void);
 void decouple_note_neighbour(struct decouple_seat *seat, struct task_struct *task);
+void decouple_note_switch(struct task_struct *previous, struct task_struct *next);
+void decouple_review_steering(void);
+void decouple_steer_exit(void);
+
+/* quiet.c */
+ssize_t decouple_show_sibling(unsigned int core, char *buf);
+
+/* spare.c */
+unsigned int decouple_housekeeper(void);
 
 /* survey.c */
 long decouple_survey(struct decouple_file *file, struct decouple_survey __user *user);
@@ -317,8 +335,13 @@ void decouple_bells_exit(void);
 
 /* speed.c */
 int decouple_speed_init(void);
-void decouple_log_speed(struct decouple_seat *seat);
+void decouple_start_speed(struct decouple_seat *seat);
+void decouple_renew_speed(struct decouple_seat *seat);
+void decouple_set_sibling_speed(struct decouple_seat *seat, bool has_thread);
 void decouple_speed_exit(void);
+
+/* sleep.c */
+void decouple_choose_sleep(struct decouple_seat *seat);
 
 /* power.c */
 void decouple_power_init(void);

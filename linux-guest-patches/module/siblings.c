@@ -20,12 +20,9 @@ static bool was_smt_off, holds_defences;
 /* True for processors on which no mitigation keeps the data of one sibling from the other. */
 static bool leaks(void)
 {
+	/* Against TSA, and against MSBDS alone, both kernels clear the buffers before a halt. */
 	return (boot_cpu_has_bug(X86_BUG_MDS) && !boot_cpu_has_bug(X86_BUG_MSBDS_ONLY)) ||
 	       (boot_cpu_has_bug(X86_BUG_TAA) && boot_cpu_has(X86_FEATURE_RTM)) ||
-#ifdef X86_BUG_TSA
-	       /* Linux clears the buffers before a sibling halts. The microkernel does not. */
-	       boot_cpu_has_bug(X86_BUG_TSA) ||
-#endif
 	       boot_cpu_has_bug(X86_BUG_L1TF) || boot_cpu_has_bug(X86_BUG_MMIO_STALE_DATA) ||
 	       (boot_cpu_has_bug(X86_BUG_RETBLEED) && !boot_cpu_has(X86_FEATURE_STIBP));
 }

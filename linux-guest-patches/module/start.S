@@ -32,12 +32,6 @@ launch_32:
 	movw	$0x10, %ax
 	movw	%ax, %ds
 	movw	%ax, %ss
-	movl	AT(launch_speed_register), %ecx	/* see speed.c */
-	jecxz	launch_paging
-	movl	AT(launch_speed), %eax
-	movl	AT(launch_speed) + 4, %edx
-	wrmsr
-launch_paging:
 	movl	AT(launch_cr4), %eax
 	movl	%eax, %cr4
 	movl	AT(launch_cr3), %eax
@@ -61,8 +55,6 @@ launch_gdtr:
 	.word	31
 	.long	AT(launch_gdt)
 	.balign 8
-SYM_DATA(launch_speed_register, .quad 0)
-SYM_DATA(launch_speed, .quad 0)
 SYM_DATA(launch_cr4, .quad 0)
 SYM_DATA(launch_cr3, .quad 0)
 SYM_DATA(launch_boot, .quad 0)

@@ -11,7 +11,6 @@
 #ifndef __ASSEMBLY__
 extern const char microkernel[], microkernel_end[];
 extern const char launch_page[], launch_page_end[];
-extern const char launch_speed_register[], launch_speed[];
 extern const char launch_cr4[], launch_cr3[], launch_boot[], launch_entry[];
 #endif
 

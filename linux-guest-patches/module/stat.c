@@ -42,6 +42,15 @@ static u64 exact_or(u64 us, u64 by_ticks)
 	return us == U64_MAX ? by_ticks : us * NSEC_PER_USEC;
 }
 
+/* The time in which Linux's @cpu has executed nothing. */
+u64 decouple_idle_ns(unsigned int cpu)
+{
+	u64 *counters = kcpustat_cpu(cpu).cpustat;
+
+	return exact_or(get_cpu_idle_time_us(cpu, NULL), counters[CPUTIME_IDLE]) +
+	       exact_or(get_cpu_iowait_time_us(cpu, NULL), counters[CPUTIME_IOWAIT]);
+}
+
 /* No counter may fall: monitors take that for a restart of the machine. */
 static void update(unsigned int cpu)
 {
@@ -65,21 +74,42 @@ static void write_columns(struct seq_file *out, const u64 *ns)
 	seq_putc(out, '\n');
 }
 
+/* A whole compute core has a line of its own. A sibling's time is on the line of Linux's CPU. */
+static bool has_line(unsigned int cpu)
+{
+	return cpu_online(cpu) ||
+	       (cpumask_test_cpu(cpu, &decouple_absent) && decouple_places[cpu].linux_cpu == cpu);
+}
+
+/*
+ * The idle time of an offline CPU goes on growing, and must not make a full node look half idle.
+ * Its earlier times stay in the sum, which must not fall.
+ */
+static void skip_idle_time(unsigned int cpu)
+{
+	u64 idle = times[cpu].shown.cpustat[CPUTIME_IDLE];
+
+	update(cpu);
+	times[cpu].shown.cpustat[CPUTIME_IDLE] = idle;
+}
+
 static void write_lines(struct seq_file *out)
 {
 	u64 sum[NR_STATS] = { };
 	unsigned int cpu, i;
 
 	for_each_possible_cpu(cpu) {
-		update(cpu);
+		if (has_line(cpu))
+			update(cpu);
+		else
+			skip_idle_time(cpu);
 		for (i = 0; i < NR_STATS; i++)
 			sum[i] += times[cpu].shown.cpustat[i];
 	}
 	seq_puts(out, "cpu ");
 	write_columns(out, sum);
 	for_each_present_cpu(cpu) {
-		if (cpu_online(cpu) || (cpumask_test_cpu(cpu, &decouple_absent) &&
-					decouple_places[cpu].linux_cpu == cpu)) {
+		if (has_line(cpu)) {
 			seq_printf(out, "cpu%u", cpu);
 			write_columns(out, times[cpu].shown.cpustat);
 		}
@@ -108,5 +138,9 @@ static int show_times(struct seq_file *out, void *position)
 
 void decouple_wrap_stat(void)
 {
+	unsigned int cpu;
+
+	for_each_possible_cpu(cpu)
+		update(cpu);
 	wrap(show_times, "/proc/stat lacks the lines of compute cores");
 }

@@ -1,105 +1,190 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Keeps Linux's work off the siblings of decoupled threads. The scheduler takes such a CPU for an
- * idle core, and would prefer it for each task that wakes. No affinity changes, so the periodic
- * load balancer still uses these CPUs if tasks queue on all others.
+ * Keeps Linux's tasks off the quiet CPUs. The scheduler takes such a CPU for an idle core, and would
+ * prefer it for each task that wakes or waits. Timers follow their tasks. No affinity changes.
  */
-#include <linux/sched/idle.h>
-#include <linux/sched/isolation.h>
-#include "decouple.h"
+#include <linux/workqueue.h>
+#include "steer.h"
 #include "wrapper.h"
 
 typedef int cpu_choice(struct task_struct *task, int previous, int flags);
 typedef int task_search(void *run_queue, void *flags);
 typedef int domain_search(int cpu, void *run_queue, void *domain, int occasion, int *go_on);
+typedef void cpu_notice(int cpu);
+
+/* Linux declares this function in a private header. */
+void nohz_balance_exit_idle(void *run_queue);
 
 DEFINE_WRAPPER(choose_cpu, cpu_choice, "select_task_rq_fair");
+DEFINE_WRAPPER(choose_real_time_cpu, cpu_choice, "select_task_rq_rt");
 DEFINE_WRAPPER(pull_tasks, task_search, NULL);
-DEFINE_WRAPPER(pull_from_domain, domain_search, "sched_balance_rq");
-DEFINE_STATIC_CALL_NULL(hidden_idle_cpu, idle_cpu);
+DEFINE_WRAPPER(pull_from_domain, domain_search, NULL);
+DEFINE_WRAPPER(join_idle_balancing, cpu_notice, "nohz_balance_enter_idle");
+DEFINE_STATIC_CALL_NULL(hidden_nohz_balance_exit_idle, nohz_balance_exit_idle);
 
-/* For each CPU of Linux, the thread on its sibling. The pointers are only compared. */
-static struct task_struct *neighbours[MK_MAX_CORES];
-/* The CPUs that have no such thread. */
-static struct cpumask spare;
+/* A CPU joins or leaves the idle balancing on its way to idle. This work only sends it that way. */
+static DEFINE_PER_CPU(struct work_struct, nudges);
+/* The CPUs that were last told to leave. */
+static struct cpumask unbalanced;
 
-/* @task has got the core of @seat; NULL if the core is free again. */
+/* @task has got the core of @seat; NULL if the core is free again. decouple_lock is held. */
 void decouple_note_neighbour(struct decouple_seat *seat, struct task_struct *task)
 {
-	unsigned int cpu = decouple_places[seat->core->number].linux_cpu;
+	unsigned int core = seat->core->number, cpu = decouple_places[core].linux_cpu;
 
-	WRITE_ONCE(neighbours[cpu], task);
-	assign_bit(cpu, cpumask_bits(&spare), !task && cpu_online(cpu));
+	if (cpu == core)
+		return;
+	decouple_set_neighbour(cpu, task);
+	decouple_set_spare(cpu, !task);
+	if (!task)
+		decouple_return_irqs_soon();
 }
 
-static int choose_spare(struct task_struct *task, int otherwise)
+void decouple_note_switch(struct task_struct *previous, struct task_struct *next)
 {
-	unsigned int cpu;
+	decouple_count_switch(next);
+	if (task_is_running(previous))
+		decouple_note_preemption(previous);
+}
 
-	for_each_cpu_and(cpu, &spare, task->cpus_ptr)
-		if (cpu_active(cpu) && housekeeping_cpu(cpu, HK_TYPE_DOMAIN) &&
-		    call_hidden(idle_cpu)(cpu))
-			return cpu;
-	/* Another job may compute on any other CPU. The first one has the system's work anyway. */
-	if (task->flags & PF_KTHREAD && !READ_ONCE(neighbours[0]) && cpu_active(0) &&
-	    cpumask_test_cpu(0, task->cpus_ptr))
-		return 0;
-	return otherwise;
+static bool is_at_home(struct task_struct *task, int cpu)
+{
+	return decouple_neighbour(cpu) == task && cpumask_test_cpu(cpu, task->cpus_ptr);
+}
+
+/* Linux has chosen @cpu for a task that wakes, forks or executes a program. */
+static int correct(struct task_struct *task, int cpu)
+{
+	struct task_struct *neighbour = decouple_neighbour(cpu);
+	int spare = neighbour && neighbour != task ? decouple_choose_spare(task->cpus_ptr, cpu) : -1;
+
+	return spare < 0 ? cpu : spare;
 }
 
 static int choose_cpu(struct task_struct *task, int previous, int flags)
 {
-	struct task_struct *neighbour;
-	int cpu;
-
-	if (READ_ONCE(neighbours[previous]) == task && cpumask_test_cpu(previous, task->cpus_ptr))
+	if (is_at_home(task, previous))
 		return previous;
-	cpu = call_wrapped(choose_cpu)(task, previous, flags);
-	neighbour = READ_ONCE(neighbours[cpu]);
-	return neighbour && neighbour != task ? choose_spare(task, cpu) : cpu;
+	return correct(task, call_wrapped(choose_cpu)(task, previous, flags));
+}
+
+static int choose_real_time_cpu(struct task_struct *task, int previous, int flags)
+{
+	return correct(task, call_wrapped(choose_real_time_cpu)(task, previous, flags));
+}
+
+static bool shuns_balancing(unsigned int cpu)
+{
+	return decouple_neighbour(cpu) && !decouple_may_balance();
 }
 
 /*
- * Before a CPU goes idle it searches the queues of all others for a task. A sibling would do so
- * after each call of its thread. Returns the number of tasks that were pulled.
+ * Linux asks one idle CPU to balance for all others, some 30 times a second, and takes the first of
+ * those that have joined.
  */
-static int pull_tasks(void *run_queue, void *flags)
+static void join_idle_balancing(int cpu)
 {
-	if (READ_ONCE(neighbours[smp_processor_id()]))
-		return 0;
-	return call_wrapped(pull_tasks)(run_queue, flags);
+	if (!shuns_balancing(cpu))
+		call_wrapped(join_idle_balancing)(cpu);
 }
 
-/* One step of that search, for kernels whose compiler has inlined the whole, as in Debian's 7.3. */
+/*
+ * Before a CPU goes idle it searches the queues of all others for a task. A quiet CPU would do so
+ * after each call of its neighbour. Returns true if this CPU must not search.
+ */
+static bool goes_idle_at_once(void *run_queue)
+{
+	unsigned int cpu = smp_processor_id();
+
+	if (shuns_balancing(cpu) && has_hidden(nohz_balance_exit_idle))
+		call_hidden(nohz_balance_exit_idle)(run_queue);
+	return decouple_neighbour(cpu);
+}
+
+/* Returns the number of tasks that were pulled. */
+static int pull_tasks(void *run_queue, void *flags)
+{
+	return goes_idle_at_once(run_queue) ? 0 : call_wrapped(pull_tasks)(run_queue, flags);
+}
+
+/* One step of the periodic balancing, or of the search above, which Debian's 7.3 has inlined. */
 static int pull_from_domain(int cpu, void *run_queue, void *domain, int occasion, int *go_on)
 {
-	if (occasion == CPU_NEWLY_IDLE && READ_ONCE(neighbours[cpu]))
+	if (occasion == CPU_NEWLY_IDLE ? goes_idle_at_once(run_queue) : shuns_balancing(cpu))
 		return 0;
 	return call_wrapped(pull_from_domain)(cpu, run_queue, domain, occasion, go_on);
 }
 
-static void prevent_pulls(void)
+static void nudged(struct work_struct *work)
 {
-	const char *loss = "siblings take over waiting tasks whenever they go idle";
-	const char *search = decouple_either("sched_balance_newidle", "newidle_balance");
-
-	wrapper_pull_tasks.probe.symbol_name = search;
-	wrapper_pull_tasks.never_sleeps = true;
-	wrapper_pull_from_domain.never_sleeps = true;
-	if (decouple_address_of(search, NULL))
-		wrap(pull_tasks, loss);
-	else
-		wrap(pull_from_domain, loss);
 }
 
-void decouple_steer_wakes(void)
+/* One round of the monitor. */
+void decouple_review_steering(void)
+{
+	unsigned int cpu;
+
+	if (!decouple_on_siblings)
+		return;
+	decouple_review_spares();
+	decouple_steer_irqs();
+	for_each_online_cpu(cpu) {
+		if (shuns_balancing(cpu) != cpumask_test_cpu(cpu, &unbalanced)) {
+			change_bit(cpu, cpumask_bits(&unbalanced));
+			queue_work_on(cpu, system_long_wq, per_cpu_ptr(&nudges, cpu));
+		}
+	}
+}
+
+#define wrap_in_scheduler(name, loss)				\
+	do {							\
+		wrapper_##name.never_sleeps = true;		\
+		wrap(name, loss);				\
+	} while (0)
+
+static void prevent_pulls(void)
+{
+	const char *search = decouple_either("sched_balance_newidle", "newidle_balance");
+	const char *loss = "siblings take over waiting tasks";
+
+	wrapper_pull_tasks.probe.symbol_name = search;
+	if (decouple_address_of(search, NULL))
+		wrap_in_scheduler(pull_tasks, loss);
+	wrapper_pull_from_domain.probe.symbol_name =
+		decouple_either("sched_balance_rq", "load_balance");
+	wrap_in_scheduler(pull_from_domain, loss);
+	if (IS_ENABLED(CONFIG_NO_HZ_COMMON)) {
+		loss = "siblings balance the load for other idle CPUs";
+		find_hidden(nohz_balance_exit_idle, loss);
+		wrap_in_scheduler(join_idle_balancing, loss);
+	}
+}
+
+/* Returns 0 or a negative error. decouple_steer_exit() must follow in both cases. */
+int decouple_steer_init(void)
 {
 	const char *loss = "Linux's tasks prefer the siblings of decoupled threads";
+	unsigned int cpu;
 
-	cpumask_copy(&spare, cpu_online_mask);
-	wrapper_choose_cpu.never_sleeps = true;
-	find_hidden(idle_cpu, loss);
-	if (has_hidden(idle_cpu))
-		wrap(choose_cpu, loss);
+	if (!decouple_on_siblings)
+		return 0;
+	for_each_possible_cpu(cpu)
+		INIT_WORK(per_cpu_ptr(&nudges, cpu), nudged);
+	decouple_spare_init();
+	wrap_in_scheduler(choose_cpu, loss);
+	wrap_in_scheduler(choose_real_time_cpu, loss);
 	prevent_pulls();
+	return decouple_steer_irqs_init();
+}
+
+/* The monitor has ended. */
+void decouple_steer_exit(void)
+{
+	unsigned int cpu;
+
+	if (!decouple_on_siblings)
+		return;
+	decouple_steer_irqs_exit();
+	for_each_possible_cpu(cpu)
+		flush_work(per_cpu_ptr(&nudges, cpu));
 }

@@ -178,7 +178,7 @@ pub fn leave(core: &Core, thread: &Thread) {
     // `sleeping`, and sends no NMI for its requests then.
     shootdown::deactivate(core);
     if frame.may_halt(&core.reschedule) {
-        arch::halt();
+        crate::link::halt(core);
     }
     frame.awake();
     if core.link().is_some() {
@@ -245,9 +245,10 @@ fn selectors(thread: &Thread, page: Shared<DecoupledFrame>) -> *mut [u16; 2] {
 #[inline(never)]
 fn load_state(core: &Core, thread: &Thread, page: Shared<DecoupledFrame>) -> bool {
     if let Some(link) = core.link() {
+        let (table, entries) = (part!(link.ldt), get!(link.ldt_entries));
         // SAFETY: the link and the area stay mapped. Linux, which owns the machine, vouches for the table.
         unsafe {
-            core.tables.load_ldt(part!(link.ldt).as_ptr().cast(), get!(link.ldt_entries));
+            core.tables.load_ldt(table.as_ptr().cast(), entries);
             arch::late::set_data_selectors(selectors(thread, page).read_volatile());
         }
     }

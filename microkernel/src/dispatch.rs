@@ -54,7 +54,7 @@ pub fn leave() -> ! {
         let Some(thread) = current else {
             shootdown::deactivate(core);
             destroy::finish(core);
-            arch::halt();
+            link::halt(core);
             continue;
         };
         match thread.kind() {

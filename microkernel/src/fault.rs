@@ -122,6 +122,7 @@ extern "C" fn handle_kernel_trap(vector: u64, frame: *mut Regs) {
     unsafe extern "C" {
         static checked: u8;
         static refused: u8;
+        static sleeping: u8;
         static halted: u8;
     }
     // SAFETY: the frame that the entry code just built on this stack (up to and with `ss`).
@@ -133,7 +134,7 @@ extern "C" fn handle_kernel_trap(vector: u64, frame: *mut Regs) {
     } else if vector == NMI {
         if late::is_late() {
             percore::core().reschedule.store(true, Ordering::Relaxed);
-            if (arch::halt as *const () as u64..&raw const halted as u64).contains(rip) {
+            if (&raw const sleeping as u64..&raw const halted as u64).contains(rip) {
                 *rip = &raw const halted as u64;
             }
         }

@@ -1,13 +1,13 @@
 //! Serves the requests that a running Linux makes of a core after a late start. The protocol is in
 //! `abi::Link`.
 
-use abi::{Error, LATE_CAP_THREAD, LINK_CALL, LINK_FLUSH, LINK_STOP, Link};
+use abi::{Error, LATE_CAP_THREAD, LINK_CALL, LINK_FLUSH, LINK_SPEED, LINK_STOP, Link};
 use kcore::handshake;
 
 use crate::object::{Lender, Task, Thread};
 use crate::percore::Core;
 use crate::shared::Shared;
-use crate::{get, invoke, set, shootdown, word};
+use crate::{arch, get, invoke, set, shootdown, word};
 
 /// The lender of the guest thread's Task, which is the only Task of this core.
 #[inline]
@@ -28,8 +28,21 @@ pub fn serve(core: &Core) -> bool {
         if requests & LINK_FLUSH != 0 {
             flush(core, lender(guest));
         }
+        if requests & LINK_SPEED != 0 {
+            arch::late::set_speed(get!(link.speed_register), get!(link.speed));
+        }
     });
     requests & (LINK_CALL | LINK_STOP) == 0
+}
+
+/// Waits for an interrupt. A core sleeps no deeper than its lighter hardware thread, so a compute core without a thread
+/// takes the state that Linux has named.
+pub fn halt(core: &Core) {
+    match core.link() {
+        None => arch::halt(),
+        Some(link) if core.current.get().is_null() => arch::late::sleep(get!(link.sleep), get!(link.sleep_argument)),
+        Some(_) => arch::late::sleep(abi::LINK_SLEEP_HALT, 0),
+    }
 }
 
 #[inline(never)] // keeps the path of a flush short

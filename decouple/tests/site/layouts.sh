@@ -53,6 +53,54 @@ sibling_pulls_nothing() {
 	before=$(searches 2) && soon has_searched 4 $(($(searches 4) + 20)) && [ "$(searches 2)" = "$before" ]
 }
 
+# The CPUs on which some processes run or wait, ascending.
+cpus_of() { for pid; do cut -d ' ' -f 39 "/proc/$pid/stat"; done | sort -n | xargs; }
+are_on() { [ "$(cpus_of "${@:2}")" = "$1" ]; }
+
+# Two processes that never sleep may use the spare CPU 4, and CPU 2 beside the thread.
+overflows_and_returns() {
+	local busy=()
+	spin 3 || return
+	for _ in 1 2; do
+		taskset -c 4 sh -c 'while :; do :; done' &
+		busy+=($!)
+		soon are_on 4 $! && taskset -pc 2,4 $! || return
+	done
+	soon are_on '2 4' "${busy[@]}" || return
+	are_on 4 "${busy[0]}" || busy=("${busy[1]}" "${busy[0]}")
+	kill "${busy[0]}" && soon are_on 4 "${busy[1]}" && grep 'list:.2,4$' "/proc/${busy[1]}/status"
+}
+
+interrupt_leaves() {
+	local irq
+	irq=/proc/irq/$(sed -n '/virtio.*config/{s/^ *//;s/:.*//p;q}' /proc/interrupts)/smp_affinity_list
+	echo 2 >"$irq" && spin 3 && soon grep -x 0 "$irq" && kill $! && soon grep -x 2 "$irq"
+}
+
+loss_is_told() {
+	taskset -c 2 yes >/dev/null &
+	says 'SMT siblings has cost it up to .*(yes .*leave more cores free' decouple -c 3 bash -c 'while ((SECONDS < 4)); do :; done' &&
+		decouple status | grep 'core 3: its sibling, CPU 2, was busy for .*: yes '
+}
+
+# top and vmstat read only the first line. Each line is rounded by itself.
+sum_is_of_the_cpus() {
+	{ grep ^cpu /proc/stat && sleep 2 && grep ^cpu /proc/stat; } | awk '
+		$1 == "cpu" { sign = sign ? 1 : -1; sum += sign * $5; next } { cpus += sign * $5 }
+		END { print sum, cpus; exit !(cpus > 0 && sum - cpus < 10 && cpus - sum < 10) }'
+}
+
+last_request() { dmesg | grep 'core 3 writes MSR 0x774' | tail -n 1 | grep "= $1\$"; }
+
+# A model of intel_pstate and intel_idle gives CPU 2 the levels 1 to 0x23.
+rests_without_a_thread() {
+	insmod speeds.ko name=intel_pstate cpu=2 msr=0x774 value=0x2308 levels=0x1000023 idle_hint=0x20 &&
+		insmod decouple.ko siblings=1 cores=2 accept_smt_risk=1 dyndbg=+p || return
+	dmesg | grep 'idle siblings sleep by MWAIT 0x20' && last_request 0x101 &&
+		echo 0x2008 >/sys/module/speeds/parameters/value && spin 3 && soon last_request 0x2020 &&
+		kill $! && ! wait $! && soon last_request 0x101 && run decouple -c 3 true && tacet off && rmmod speeds
+}
+
 stays_offline() { spin 3 && ! echo 1 >$cpus/cpu3/online && has_thread 3; }
 
 shared_binding() {
@@ -87,10 +135,15 @@ check 'siblings: a program sees the CPU and the affinity that it had' sees_own_c
 check 'siblings: the context sleeps, and its CPU looks busy' context_sleeps
 check "siblings: a daemon wakes elsewhere, if there is room" daemon_leaves
 check 'siblings: a CPU that goes idle beside a thread pulls no task' sibling_pulls_nothing
+check 'siblings: work overflows from a full CPU, and returns' overflows_and_returns
+check "siblings: a device's interrupt leaves for the time of a job" interrupt_leaves
+check 'siblings: the last line and the status name the work on a sibling' loss_is_told
+check 'siblings: /proc/stat has no idle time of theirs' sum_is_of_the_cpus
 check 'siblings: as without SMT, an offline CPU is no affinity' is_refused 'Invalid argument' taskset -c 3 true
 check 'siblings: a CPU with a thread does not come online' stays_offline
 check 'siblings: of two ranks on one core none is lost' shared_binding
 ONLY='' check 'siblings: tacet off' tacet off
 check 'siblings: tacet off restores CPUs and masks' former_state
+check 'siblings: without a thread they ask for the lowest frequency, and sleep deeply' rests_without_a_thread
 check 'siblings: with SMT off the administrator must agree' without_smt
 check 'the log has no complaint' log_is_clean

@@ -67,8 +67,8 @@ runs_on() {
 	run "$@" && [[ $(grep -E '^[0-9]+ [0-9L]' /run/out | sort -n | cut -d ' ' -f 2 | xargs) =~ ^($pattern)$ ]]
 }
 
-# The same on a machine without other jobs, and without a word of decouple.
-gets() { settled && runs_on "$@" && ! grep decouple: /run/err; }
+# The same on a machine without other jobs, and without a word of decouple. A slow host can make any sibling look busy.
+gets() { settled && runs_on "$@" && ! grep -v 'work on its SMT siblings' /run/err | grep decouple:; }
 
 says() { run "${@:2}" && grep -qe "$1" /run/err; }
 

@@ -12,6 +12,8 @@ const IA32_FLUSH_CMD: u32 = 0x10b;
 
 unsafe extern "C" {
     fn wrmsr_checked(register: u32, value: u64) -> bool;
+    /// As [`super::halt`], in a manner LINK_SLEEP_*, and with Linux's defences for the other hardware thread of the core.
+    pub safe fn sleep(manner: u32, argument: u32);
 }
 
 static IS_LATE: AtomicBool = AtomicBool::new(false);
@@ -45,6 +47,12 @@ pub fn end_of_nmi() {
 pub fn clear_debug_controls() {
     // SAFETY: 0 is the value after a reset. `handle_kernel_trap` survives an emulator that lacks the register.
     unsafe { wrmsr_checked(x86::msr::IA32_DEBUGCTL, 0) };
+}
+
+/// Asks for a clock frequency.
+pub fn set_speed(register: u32, value: u64) {
+    // SAFETY: Linux, which owns the machine, has tried the register. `handle_kernel_trap` survives a refusal.
+    unsafe { wrmsr_checked(register, value) };
 }
 
 /// Drops the branch predictions of the last program, and sets the speculation controls of the next,

@@ -4,7 +4,7 @@
 
 .text
 .code64
-.global syscall_entry, trap_stubs, call_load_in_context, halt, halted, nmi_of_linux
+.global syscall_entry, trap_stubs, call_load_in_context, sleep, sleeping, halt, halted, nmi_of_linux
 .global return_to_current, return_from_current_syscall, return_from_other_syscall, return_to_upcall
 .global clac_of_trap, clac_of_paranoid
 .global checked, xrstor_checked, rdmsr_checked, wrmsr_checked, refused
@@ -346,6 +346,36 @@ call_load_in_context:
     lea rsp, [rbp - 72]
     POP_ALL r11, r10, r9, r8, rdi, rsi, rdx, rcx, rax
     pop rbp
+    ret
+
+# void sleep(u32 manner, u32 argument)
+# A hardware thread that stops leaves its return predictions to its sibling on Zen 1 and 2, and its
+# part of the store buffer on processors with MSBDS or TSA. So both are overwritten first.
+sleep:
+    mov ecx, 32
+1:  call 2f
+    int3
+2:  loop 1b
+    add rsp, 32 * 8
+    lfence
+    push {user_data}
+    verw [rsp]
+    pop rax
+# From here on the stack is as in `halt`, and an NMI skips to `halted`.
+sleeping:
+    cmp byte ptr gs:[{reschedule}], 0
+    jne halted
+    cmp edi, {sleep_mwait}
+    jb halt
+    mov edx, esi
+    ja 3f
+    mov rax, rsp
+    xor edx, edx
+    monitor
+    mov eax, esi
+    mwait
+    ret
+3:  in al, dx
     ret
 
 # Waits for an interrupt. The interrupt enters trap_from_kernel, and returns to the instruction

@@ -139,6 +139,7 @@ impl<'a> Site<'a> {
 
     fn files(&self) -> Result<Vec<JobFile>> {
         let mut files = vec![("decouple.ko".to_owned(), fs::read(self.builder.module()?)?)];
+        files.push(("speeds.ko".to_owned(), fs::read(self.builder.test_modules()?.join("speeds.ko"))?));
         let (folder, mut step) = (tempfile::tempdir()?, Step::begin(self.builder.cache(), "the site's tests", 5)?);
         step.run(Command::new("sh").arg(self.sources().join("build.sh")).arg(folder.path()), "build.sh")?;
         step.done();

@@ -67,6 +67,16 @@ pub const LINK_CALL: u32 = 1;
 pub const LINK_STOP: u32 = 2;
 /// Linux has removed or changed entries of the borrowed Task's page tables.
 pub const LINK_FLUSH: u32 = 4;
+/// The core writes `Link::speed` to the model-specific register `Link::speed_register`.
+pub const LINK_SPEED: u32 = 8;
+
+// Values of `Link::sleep`: the manner in which a core without a thread waits.
+/// By HLT.
+pub const LINK_SLEEP_HALT: u32 = 0;
+/// By MWAIT, with the hint `Link::sleep_argument`.
+pub const LINK_SLEEP_MWAIT: u32 = 1;
+/// By a read of the I/O port `Link::sleep_argument`, as ACPI defines it for AMD's processors.
+pub const LINK_SLEEP_PORT: u32 = 2;
 
 /// `DecoupledFrame::answer`, only after a late start: fill the [`LATE_WIPED_BYTES`] at `Link::wiped` with zeros. The
 /// thread does not run on: `state` becomes FRAME_TRAPPED again, the doorbell rings, and the frame is unchanged.
@@ -119,6 +129,12 @@ pub struct Link {
     pub ldt_entries: u64,
     /// Addresses at which no thread waits; 0 is no entry. Of the call `futex` the kernel answers only private wakes of these.
     pub idle_futexes: [u64; 4],
+    /// The core's request for a clock frequency, for [`LINK_SPEED`].
+    pub speed: u64,
+    pub speed_register: u32,
+    /// A value LINK_SLEEP_*. Linux writes it, and its argument, before the core starts.
+    pub sleep: u32,
+    pub sleep_argument: u32,
 }
 
 const _: () = assert!(core::mem::size_of::<Link>() <= 4096);

@@ -1,26 +1,29 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * A cpufreq driver with the name of a real one, and a model of its register: no emulator has
- * either. As the real drivers do, it slows a CPU down that goes offline. Only core 1 has the
+ * either. As the real drivers do, it slows a CPU down that goes offline. Only one CPU has the
  * register. The parameter "tried" is the value that was last written there and replaced again.
+ * With "idle_hint" there is also an intel_idle, which no CPU uses.
  */
 #include <linux/cpufreq.h>
+#include <linux/cpuidle.h>
 #include <linux/kprobes.h>
 #include <linux/module.h>
 #include <asm/cpufeature.h>
 #include <asm/msr.h>
 
-#define CORE	1
-
 static char *name, *feature = "";
-static unsigned int msr;
-static unsigned long value, tried;
+static unsigned int msr, modelled = 1, idle_hint;
+static unsigned long value, tried, levels;
 static bool read_only;
 module_param(name, charp, 0444);
 module_param(feature, charp, 0444);
 module_param(msr, uint, 0444);
 module_param(value, ulong, 0644);
 module_param(tried, ulong, 0644);
+module_param(levels, ulong, 0444);
+module_param_named(cpu, modelled, uint, 0444);
+module_param(idle_hint, uint, 0444);
 module_param(read_only, bool, 0444);
 
 static struct cpufreq_frequency_table states[] = {
@@ -45,14 +48,14 @@ static unsigned long value_online;
 
 static int go_offline(struct cpufreq_policy *policy)
 {
-	if (policy->cpu == CORE)
+	if (policy->cpu == modelled)
 		value_online = xchg(&value, 0);
 	return 0;
 }
 
 static int come_online(struct cpufreq_policy *policy)
 {
-	if (policy->cpu == CORE)
+	if (policy->cpu == modelled)
 		value = value_online;
 	return 0;
 }
@@ -72,9 +75,15 @@ static struct cpufreq_driver driver = {
 	.online		= come_online,
 };
 
+static struct cpuidle_driver idle_driver = { .name = "intel_idle", .state_count = 2 };
+
 static int read_register(unsigned int cpu, u32 number, u64 *read)
 {
-	*read = cpu == CORE ? value : 0;
+	if (levels && number == MSR_HWP_CAPABILITIES) {
+		*read = levels;
+		return 0;
+	}
+	*read = cpu == modelled ? value : 0;
 	return number == msr ? 0 : -EIO;
 }
 
@@ -82,7 +91,7 @@ static int write_register(unsigned int cpu, u32 number, u64 written)
 {
 	if (number != msr || read_only)
 		return -EIO;
-	if (cpu == CORE)
+	if (cpu == modelled)
 		tried = xchg(&value, written);
 	return 0;
 }
@@ -132,14 +141,20 @@ static int __init start(void)
 	if (!name)
 		return -EINVAL;
 	strscpy(driver.name, name, sizeof(driver.name));
-	err = register_kprobes(probes, ARRAY_SIZE(probes));
+	idle_driver.states[1].flags = idle_hint << 24;
+	err = idle_hint ? cpuidle_register_driver(&idle_driver) : 0;
 	if (err)
 		return err;
-	err = cpufreq_register_driver(&driver);
-	if (err)
-		unregister_kprobes(probes, ARRAY_SIZE(probes));
-	else
+	err = register_kprobes(probes, ARRAY_SIZE(probes));
+	if (!err) {
+		err = cpufreq_register_driver(&driver);
+		if (err)
+			unregister_kprobes(probes, ARRAY_SIZE(probes));
+	}
+	if (!err)
 		claim_feature(feature);
+	else if (idle_hint)
+		cpuidle_unregister_driver(&idle_driver);
 	return err;
 }
 module_init(start);
@@ -149,6 +164,8 @@ static void __exit end(void)
 	claim_feature("");
 	cpufreq_unregister_driver(&driver);
 	unregister_kprobes(probes, ARRAY_SIZE(probes));
+	if (idle_hint)
+		cpuidle_unregister_driver(&idle_driver);
 }
 module_exit(end);
 
