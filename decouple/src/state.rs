@@ -204,6 +204,12 @@ impl Sysfs {
         text.lines().filter_map(|line| parse(line.split_once(' ')?)).collect()
     }
 
+    /// The text about Linux's work on the sibling of a compute core. Only the module has it.
+    pub fn sibling(&self, core: u32) -> String {
+        let text = fs::read(self.decouple.join(format!("core{core}/sibling"))).unwrap_or_default();
+        String::from_utf8_lossy(&text).into_owned()
+    }
+
     /// The PID of each job under `--when steady`, and the percentage of its processor time that it was decoupled.
     pub fn steady_jobs(&self) -> Vec<(i32, u32)> {
         let text = fs::read_to_string(self.decouple.join("steady_jobs")).unwrap_or_default();

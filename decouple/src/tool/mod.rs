@@ -15,6 +15,7 @@ pub mod recouple;
 pub mod report;
 pub mod run;
 pub mod self_test;
+pub mod sibling;
 pub mod status;
 pub mod trace;
 pub mod turns;

@@ -1,6 +1,7 @@
 //! The state of the cores as tables for people and JSON for programs.
 
 use super::cells::{self, CellReport};
+use super::sibling::{self, Sibling};
 use crate::state::{ComputeCore, Counters, Machine, Sysfs};
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
 use nix::unistd::{Uid, User};
@@ -21,6 +22,8 @@ pub struct Report {
     pub layout: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub interruptions: Vec<Interruption>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub siblings: Vec<Sibling>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub steady_jobs: Vec<SteadyJob>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -125,6 +128,11 @@ fn user_name(uid: u32) -> String {
     }
 }
 
+/// The siblings of those compute cores whose present or last thread this user may see.
+pub fn siblings(sysfs: &Sysfs, cores: &[u32]) -> Vec<Sibling> {
+    cores.iter().filter_map(|&core| Sibling::parse(core, &sysfs.sibling(core), user_name)).collect()
+}
+
 impl Report {
     /// `now_ns`: see [`now_ns`].
     pub fn new(machine: &Machine, now_ns: u64) -> Self {
@@ -146,6 +154,7 @@ impl Report {
             trust: machine.trust.clone(),
             layout: None,
             interruptions: Vec::new(),
+            siblings: Vec::new(),
             steady_jobs: Vec::new(),
             cells: Vec::new(),
         }
@@ -309,7 +318,7 @@ pub fn status(report: &Report, before: Option<&Before>) -> String {
         + warning
 }
 
-/// Under the table: the causes of interruptions, the jobs under `--when steady`, and the layout.
+/// Under the table: the causes of interruptions, the work on siblings, the jobs under `--when steady`, and the layout.
 fn of_module(report: &Report) -> String {
     let causes = report
         .interruptions
@@ -317,7 +326,13 @@ fn of_module(report: &Report) -> String {
         .map(|one| format!("core {}: disturbed {} × by {}\n", one.core, one.count, one.cause));
     let share =
         |job: &SteadyJob| format!("PID {}: decoupled for {} % of its processor time\n", job.pid, job.decoupled_percent);
+    let busy = |one: &Sibling| {
+        let causes = if one.busy_ns > 0 { format!(": {}", sibling::causes(&[one])) } else { String::new() };
+        let (percent, time) = (100.0 * one.busy_share(), age(one.decoupled_ns as f64 / 1e9));
+        format!("core {}: its sibling, CPU {}, was busy for {percent:.3} % of {time}{causes}\n", one.core, one.cpu)
+    };
     causes
+        .chain(report.siblings.iter().map(busy))
         .chain(report.steady_jobs.iter().map(share))
         .chain(report.layout.iter().map(|layout| format!("layout: {layout}\n")))
         .collect()

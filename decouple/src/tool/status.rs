@@ -3,7 +3,7 @@
 use crate::error::Error;
 use crate::tool::Host;
 use crate::tool::cells::{self, CellReport};
-use crate::tool::report::{Before, Interruption, Report, SteadyJob, now_ns, status};
+use crate::tool::report::{Before, Interruption, Report, SteadyJob, now_ns, siblings, status};
 use clap::Parser;
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -59,7 +59,8 @@ fn read_report(sysfs: &crate::Sysfs) -> Result<Report, Error> {
     let interruptions = report.compute_cores.iter().flat_map(of_core).collect();
     let steady_jobs =
         sysfs.steady_jobs().into_iter().map(|(pid, decoupled_percent)| SteadyJob { pid, decoupled_percent }).collect();
-    Ok(Report { steady_jobs, cells: read_cells()?, layout: sysfs.layout(), interruptions, ..report })
+    let (layout, siblings) = (sysfs.layout(), siblings(sysfs, &report.compute_cores));
+    Ok(Report { steady_jobs, cells: read_cells()?, layout, interruptions, siblings, ..report })
 }
 
 fn read_cells() -> Result<Vec<CellReport>, Error> {

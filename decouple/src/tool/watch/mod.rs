@@ -14,9 +14,10 @@ use crate::error::Error;
 use crate::mode::Mode;
 use crate::place::{self, Target};
 use crate::plan::{Plan, Threads, When};
+use crate::rank::{Launch, LocalRank};
 use crate::state::Sysfs;
-use crate::tool::report::now_ns;
-use crate::tool::system;
+use crate::tool::report::{now_ns, siblings};
+use crate::tool::{sibling, system};
 use crate::{rank, reservation};
 use cores::CoreList;
 use nix::errno::Errno;
@@ -79,8 +80,9 @@ pub fn start(plan: &Plan, name: &str, sysfs: &Sysfs) -> Result<(), Error> {
         let mark = unsafe { File::from_raw_fd(plan.mark.fd) };
         let mut watcher =
             Watcher { device, plan, sysfs, mark, refusal: None, busiest: None, with_library: HashMap::new() };
+        let started_ns = now_ns();
         let line = watcher.run().unwrap_or_else(|error| Some(format!("warning: the watcher has failed: {error}")));
-        if let Some(line) = line {
+        for line in line.into_iter().chain(watcher.loss_to_siblings(started_ns)) {
             // One write, so that the lines of several ranks do not mix.
             let _ = std::io::stderr().write_all(format!("decouple: {name}: {line}\n").as_bytes());
         }
@@ -243,6 +245,21 @@ impl Watcher<'_> {
             );
         }
         Ok(())
+    }
+
+    /// The first rank of a node speaks for all.
+    fn loss_to_siblings(&self, started_ns: u64) -> Option<String> {
+        let Launch { local, mpi, .. } = launch();
+        let ranks = match local.filter(|_| mpi) {
+            Some(LocalRank { rank: 0, of: Some(ranks) }) => ranks as usize,
+            Some(LocalRank { of: Some(_), .. }) => return None,
+            _ => 1,
+        };
+        if now_ns() - started_ns < sibling::MIN_NS || self.sysfs.mode() != Mode::Siblings {
+            return None;
+        }
+        let (service, compute) = self.sysfs.split().ok()?;
+        sibling::loss(&siblings(self.sysfs, &compute), self.plan.pid, ranks, service.as_slice().len())
     }
 
     /// `start_ns`: the job's processor time before its first move.
