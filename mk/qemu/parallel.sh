@@ -1,5 +1,5 @@
 #!/bin/sh
-# Gives QEMU 7.2's sources, in the current folder, parallel virtual time. The folder above has parallel.c.
+# Gives QEMU 7.2's sources, in the current folder, parallel virtual time. The folder above has quanta.c and parallel.c.
 # The changes act only with `-accel tcg,thread=single -icount shift=0,sleep=off`.
 set -e
 
@@ -9,9 +9,11 @@ edit() {
 	sed -i "/$2/$3" "$1"
 }
 
-cat ../parallel.c >>accel/tcg/tcg-accel-ops-rr.c
+cat ../quanta.c ../parallel.c >>accel/tcg/tcg-accel-ops-rr.c
 edit include/hw/core/cpu.h '^void cpu_exit(' 'a int64_t parallel_control(uint32_t, uint32_t);\
-void parallel_run(void), parallel_pause(CPUState *), parallel_end_turn(CPUState *), parallel_wake(CPUState *);'
+void parallel_run(void), parallel_pause(CPUState *), parallel_end_turn(CPUState *), parallel_wake(CPUState *);\
+void parallel_interrupt(CPUState *, int), parallel_return(CPUState *);\
+extern uint64_t parallel_switch_address;'
 edit accel/tcg/tcg-accel-ops-rr.c 'cpu->exit_request = 1;' 'a if (icount_enabled()) { rr_stop_kick_timer(); parallel_run(); }'
 edit accel/tcg/tcg-accel-ops-icount.c 'int old_mask' 'a parallel_wake(cpu);'
 edit accel/tcg/cpu-exec.c 'cflags_next_tb = .*insns_left' 'c parallel_end_turn(cpu);'
@@ -26,6 +28,17 @@ echo 'DEF_HELPER_FLAGS_1(timed_pause, TCG_CALL_NO_RWG, void, env)' >>target/i386
 echo 'void helper_timed_pause(CPUX86State *env) { parallel_pause(env_cpu(env)); }' >>target/i386/tcg/misc_helper.c
 edit target/i386/tcg/translate.c 'gen_helper_pause(' \
 	'i if (tb_cflags(s->base.tb) \& CF_USE_ICOUNT) { gen_helper_timed_pause(cpu_env); s->base.is_jmp = DISAS_TOO_MANY; break; }'
+
+# The events that quanta.c follows. No marker crosses the end of a page.
+printf 'DEF_HELPER_FLAGS_%s\n' '2(marker, TCG_CALL_NO_RWG, void, env, i32)' '1(task_switch, TCG_CALL_NO_WG, void, env)' >>target/i386/helper.h
+edit target/i386/tcg/translate.c 'case 0x119: case 0x11c' \
+	'a if (tb_cflags(s->base.tb) \& CF_USE_ICOUNT \&\& (s->pc \& 0xfff) < 0xffc \&\& cpu_ldub_code(env, s->pc) == 0x80 \&\&\
+cpu_lduw_code(env, s->pc + 3) == 0x4e51) gen_helper_marker(cpu_env, tcg_constant_i32(cpu_lduw_code(env, s->pc + 1)));'
+edit target/i386/tcg/translate.c 'if (disas_insn(dc, cpu))' \
+	'i if (parallel_switch_address \&\& dc->base.pc_next == parallel_switch_address) gen_helper_task_switch(cpu_env);'
+edit target/i386/tcg/seg_helper.c 'qemu_loglevel_mask(CPU_LOG_INT)' 'i if (icount_enabled()) parallel_interrupt(CPU(cpu), intno);'
+edit target/i386/tcg/seg_helper.c 'helper_ret_protected(env, shift, 1, 0' 'a parallel_return(env_cpu(env));'
+edit target/i386/tcg/seg_helper.c '^#include "qemu.osdep.h"' 'a #include "sysemu/cpu-timers.h"'
 
 # A disk (with ioeventfd=off) answers within the instruction that asks it, so the host's speed does not show.
 edit hw/block/virtio-blk.c '^#include "qemu.osdep.h"' 'a #include "sysemu/cpu-timers.h"'

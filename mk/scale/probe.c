@@ -25,17 +25,13 @@
 
 #define BYTES (32L << 20)
 #define MAX_RANKS 126
-#define STEPS 3000
-#define STEP_NS 100000
-#define LONG_NS 10000000000L
 #define SAMPLE_NS 50000
 
 static struct {
-	_Atomic long arrived, on_siblings;
+	_Atomic long arrived;
 	long end[MAX_RANKS];
-	int step[MAX_RANKS][STEPS];
 } *shared;
-static int rank, ranks, sibling;
+static int rank, ranks;
 static char *const memory = (char *)(1L << 40);
 static char block[65536];
 
@@ -93,75 +89,6 @@ static void time_phase(const char *phase)
 		dprintf(1, "%s %f\n", phase, (end - begin) / 1e6);
 }
 
-/* A step takes as long as its slowest rank. The barrier's own time depends on the length of a round, and is left out. */
-static void print_noise(const char *phase, long length)
-{
-	long fastest = shared->step[0][0], slowest = 0, all = 0;
-
-	for (int step = 0; step < STEPS; step++) {
-		int longest = 0;
-
-		for (int other = 0; other < ranks; other++) {
-			int ns = shared->step[other][step];
-
-			longest = ns > longest ? ns : longest;
-			fastest = ns < fastest ? ns : fastest;
-			all += ns;
-		}
-		slowest += longest;
-	}
-	dprintf(1, "%s-slowdown %f\n", phase, 100.0 * (slowest - STEPS * fastest) / (STEPS * fastest));
-	dprintf(1, "%s-stolen %f\n", phase, 1e6 * (all - STEPS * fastest * ranks) / all);
-	dprintf(1, "%s-sibling %f\n", phase, 1e6 * shared->on_siblings / ranks / length);
-	shared->on_siblings = 0;
-}
-
-static void compute(long ns)
-{
-	asm volatile("1: .rept 198; nop; .endr; sub $200, %0; jg 1b" : "+r"(ns));
-}
-
-/* Some of Linux's timers have periods of seconds, which the steps are too short for. */
-static void watch_siblings(void)
-{
-	long executed;
-
-	barrier();
-	emulator(SET_QUANTUM, COARSE);
-	executed = emulator(GET_EXECUTED, sibling);
-	compute(LONG_NS);
-	shared->on_siblings += emulator(GET_EXECUTED, sibling) - executed;
-	barrier();
-	if (!rank)
-		dprintf(1, "long-sibling %f\n", 1e6 * shared->on_siblings / ranks / LONG_NS);
-}
-
-/* Fixed work quanta with a barrier after each, as in StepSync of MPI-FWQ. The first round of steps warms up. */
-static void measure_noise(const char *phase)
-{
-	long begin = 0, executed = 0;
-
-	barrier();
-	emulator(SET_QUANTUM, FOR_NOISE);
-	emulator(SET_COMPETITION, strstr(phase, "pessimistic") != NULL);
-	for (int steps = STEPS / 10; steps <= STEPS; steps *= 10) {
-		begin = __rdtsc();
-		executed = emulator(GET_EXECUTED, sibling);
-		for (int step = 0; step < steps; step++) {
-			long before = __rdtsc();
-
-			compute(STEP_NS);
-			shared->step[rank][step] = __rdtsc() - before;
-			barrier();
-		}
-	}
-	shared->on_siblings += emulator(GET_EXECUTED, sibling) - executed;
-	barrier();
-	emulator(SET_COMPETITION, 0);
-	if (!rank)
-		print_noise(phase, __rdtsc() - begin);
-}
-
 static void run_rank(int device, char **phases)
 {
 	struct decouple_attach request = { .core = DECOUPLE_CORE_ANY };
@@ -172,17 +99,10 @@ static void run_rank(int device, char **phases)
 	CPU_SET(cpu, &own);
 	need(!sched_setaffinity(0, sizeof own, &own), "affinity");
 	memset(block, 1, sizeof block);
-	memset(shared->step[rank], 0, sizeof shared->step[rank]);
 	barrier();
 	need(device < 0 || (!ioctl(device, DECOUPLE_ATTACH, &request) && request.core / 2 == cpu / 2), "decouple");
-	sibling = (device < 0 ? cpu : request.core) ^ 1;
 	for (; *phases; phases++)
-		if (strstr(*phases, "quiet") || strstr(*phases, "storm"))
-			measure_noise(*phases);
-		else if (!strcmp(*phases, "long"))
-			watch_siblings();
-		else
-			time_phase(*phases);
+		time_phase(*phases);
 	emulator(SET_QUANTUM, COARSE);
 	_exit(0);
 }

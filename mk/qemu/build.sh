@@ -1,0 +1,25 @@
+#!/bin/sh
+# Changes and compiles QEMU 7.2's sources, which are in the current folder: build.sh OUT. The folder above has the other
+# files of mk/qemu. The emulator takes its firmware from the installed QEMU.
+set -e
+sh ../broadcast.sh
+sh ../parallel.sh
+
+# Most of QEMU is devices, formats and the monitor. They compile in a third of the time without optimisation.
+cat >../cc <<'END'
+#!/bin/sh
+case "$*" in
+*/accel_tcg_* | */tcg_* | */target_i386_tcg_* | */target_i386_helper* | */fpu_* | */cpu* | */hw_core_cpu* | */qom_object.c* | \
+	*/softmmu_cpu* | */softmmu_icount* | */softmmu_physmem* | */softmmu_memory.c* | */plugins_* | */util_qemu-t* | */util_qht* | \
+	*/util_bit* | */util_host* | */util_cacheflush*) exec cc "$@" ;;
+*) exec cc "$@" -O0 -U_FORTIFY_SOURCE ;;
+esac
+END
+chmod +x ../cc
+
+printf 'CONFIG_%s=y\n' Q35 VIRTIO_PCI VIRTIO_BLK VIRTIO_NET VIRTIO_RNG VIRTIO_SERIAL HPET ISA_DEBUG >configs/devices/x86_64-softmmu/few.mak
+./configure --cc="$PWD/../cc" --cxx=false --target-list=x86_64-softmmu --without-default-features --enable-tcg --enable-plugins --enable-slirp \
+	--without-default-devices --with-devices-x86_64=few --disable-qom-cast-debug --enable-trace-backends=nop \
+	--disable-debug-info --disable-install-blobs --enable-fdt=system --firmwarepath=/usr/share/qemu:/usr/share/seabios:/usr/lib/ipxe/qemu
+ninja -C build -j"$(nproc)" qemu-system-x86_64
+cp build/qemu-system-x86_64 "$1"
