@@ -17,11 +17,14 @@ pub(crate) fn cpu_list(text: &str) -> std::result::Result<CoreList, String> {
     }
 }
 
+/// The most quanta of one rank.
+pub const MAX_SAMPLES: u64 = 10_000_000;
+
 /// Options of one measurement.
 #[derive(Args, Clone, Debug)]
 pub struct WorkArgs {
     /// Quanta to measure on each rank
-    #[arg(long, short = 'n', default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
+    #[arg(long, short = 'n', default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=MAX_SAMPLES))]
     pub samples: u64,
     /// Work of a quantum as a power of two of loop iterations (66 instructions each)
     #[arg(long, short = 'w', value_name = "BITS", group = "amount", value_parser = clap::value_parser!(u32).range(3..=30))]

@@ -27,10 +27,12 @@ pub const PROGRAMS: Format = Format { format: "tacet-programs", version: 1 };
 pub const IMBALANCE: Format = Format { format: "tacet-imbalance", version: 1 };
 pub const BENCH: Format = Format { format: "tacet-bench", version: 1 };
 pub const SCALE: Format = Format { format: "tacet-scale", version: 1 };
+pub const SLOWDOWN: Format = Format { format: "tacet-slowdown", version: 1 };
 pub const NODES: Format = Format { format: "tacet-nodes", version: 1 };
 pub const NOISE: Format = Format { format: "tacet-noise", version: 2 };
 
-const ALL: [Format; 10] = [RECORDING, OPCOST, STOPWATCH, REPORT, COMPARISON, PROGRAMS, IMBALANCE, BENCH, NODES, NOISE];
+const ALL: [Format; 12] =
+    [RECORDING, OPCOST, STOPWATCH, REPORT, COMPARISON, PROGRAMS, IMBALANCE, BENCH, SCALE, SLOWDOWN, NODES, NOISE];
 
 #[derive(Serialize)]
 struct Named<'a, T> {

@@ -1,6 +1,7 @@
 #!/bin/sh
 # The job of `mk bench scale`: guest.sh RANKS "PARTS" SYSTEM...
-# Core 0 has the launcher and the storm, and each further core a rank. Linux has booted without SMT.
+# Core 0 has the launcher, and each further core a rank. Linux has booted without SMT.
+# Each system's programs get the settings that decouple would make: those of malloc, in $HEAP, and OpenMP's.
 set -e
 ranks=$1 parts=$2
 shift 2
@@ -12,7 +13,7 @@ stencil() {
 	shift 2
 	# shellcheck disable=SC2016 # for the rank's shell
 	./probe time "$name" mpirun --bind-to none -n "$count" sh -c \
-		'exec taskset -c $((2 + 2 * OMPI_COMM_WORLD_LOCAL_RANK)) env LD_PRELOAD=/run/job/stamps.so "$@" mpi-stencil 64 20' - "$@"
+		'exec taskset -c $((2 + 2 * OMPI_COMM_WORLD_LOCAL_RANK)) env $HEAP LD_PRELOAD=/run/job/stamps.so "$@" mpi-stencil 64 20' - "$@"
 }
 
 # timed NAME RANKS THREADS COMMAND...: without ranks, the command runs alone. All output goes to $output.
@@ -20,12 +21,12 @@ output=/run/job/output
 timed() {
 	name=$1 launcher="mpirun --bind-to none -n $2" start=$prefix width=$3
 	[ "$2" != 0 ] || launcher=''
-	[ "$3" = 1 ] || start="env OMP_PROC_BIND=true ${prefix:+$prefix -t $3}"
+	[ "$3" = 1 ] || start="env OMP_PROC_BIND=true OMP_WAIT_POLICY=active ${prefix:+$prefix -t $3}"
 	shift 3
 	# shellcheck disable=SC2016,SC2086 # for the rank's shell; lists of words
 	OMP_NUM_THREADS=$width timeout "${seconds:-600}" /run/job/probe time "$name" $launcher sh -c '
 		first=$((2 + 2 * OMP_NUM_THREADS * ${OMPI_COMM_WORLD_LOCAL_RANK:-0}))
-		exec taskset -c $first-$((first + 2 * OMP_NUM_THREADS - 2)):2 "$@"' - $start "$@" >$output 2>&1 ||
+		exec taskset -c $first-$((first + 2 * OMP_NUM_THREADS - 2)):2 env $HEAP "$@"' - $start "$@" >$output 2>&1 ||
 		{ tail -n 30 $output >&2 && exit 1; }
 	tail -n 1 $output
 }
@@ -55,35 +56,18 @@ programs() (
 	done
 )
 
-# noise MODE
-noise() {
-	./probe "$1" "$ranks" quiet ${pessimistic:+quiet-pessimistic long}
-	for phase in storm ${pessimistic:+storm-pessimistic}; do
-		rm -f ready
-		taskset -c 0 tacet-storm --cpu 0 --ready ready >/dev/null &
-		until [ -e ready ]; do
-			kill -0 $!
-			sleep 0.1
-		done
-		sleep 0.5
-		./probe "$1" "$ranks" "$phase"
-		kill $!
-		wait $!
-	done
-}
-
-# Each system shall find all files in the page cache, which the storm empties. Two ranks load all parts of Open MPI.
+# Each system shall find all files in the page cache. Two ranks load all parts of Open MPI.
 warm_up() { (stencil warm $((ranks > 1 ? 2 : 1)) decouple --policy prefer && cat /usr/local/lib/libdecouple-preload.so) >/dev/null 2>&1; }
 
 for system; do
 	echo "progress: $system"
-	mode=decoupled prefix=decouple pessimistic=''
+	mode=decoupled prefix=decouple
 	[ ! -e /dev/decouple ] || tacet off
 	case $system in
 	linux | tuned) mode=linux prefix='' ;;
 	whole-cores) tacet on --module decouple.ko ;;
 	steady) tacet on --module decouple.ko && prefix='decouple --when steady' ;;
-	siblings) tacet on --module decouple.ko --siblings --accept-smt-risk && pessimistic=yes ;;
+	siblings) tacet on --module decouple.ko --siblings --accept-smt-risk ;;
 	esac
 	grep -i ' t ' /proc/kallsyms >"results/$system.symbols"
 	for part in $parts; do
@@ -95,7 +79,6 @@ for system; do
 		*,steady) ;;
 		phases,*) ./probe $mode "$ranks" calls yields write small unmap huge ;;
 		huge,*) ./probe $mode "$ranks" huge ;;
-		noise,*) sleep 2 && noise $mode ;;
 		esac
 	done >"results/$system"
 done

@@ -1,7 +1,7 @@
 //! The command line.
 
 use crate::build::{Builder, Toolchain};
-use crate::measure::{bench, compare, run};
+use crate::measure::{bench, compare, run, slowdown};
 use crate::support::tree::Tree;
 use crate::support::{doctor, setup};
 use crate::{cluster, doc, image, package, shell, test};
@@ -44,6 +44,8 @@ enum Verb {
         /// Only this part
         part: Option<Part>,
     },
+    /// Measure the time that noise costs an MPI job on Linux and on Tacet, exactly
+    Fwq(slowdown::Arguments),
     /// Compare the noise that MPI ranks suffer on vendor Linux and on Tacet
     Run(run::Arguments),
     /// Compare the time and instructions of your own program on vendor Linux and on Tacet
@@ -62,10 +64,10 @@ enum Verb {
     Bench(bench::Arguments),
     /// Run the tests
     Test(test::Arguments),
-    /// Write report.html and noise.svg anew from a report.json, and print its table
+    /// Write the page and the picture of `mk fwq` or `mk run` anew, and print the table
     #[command(after_help = "Example:\n  mk report out/run-20261121-060000")]
     Report {
-        /// Folder with report.json
+        /// Folder with slowdown.json or report.json
         folder: PathBuf,
     },
     /// Write a document again that is generated from the source
@@ -94,9 +96,11 @@ pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
     match &arguments.verb {
         Verb::Doctor => return doctor::run(&builder),
         Verb::Clean { all } => return clean(&tree, *all),
+        Verb::Report { folder } if slowdown::has_report(folder) => return slowdown::show_again(folder),
         Verb::Report { folder } => return report(folder),
         Verb::Doc { document } => return doc::run(&tree, *document).map(|()| ExitCode::SUCCESS),
         // Mistakes on the command line are reported before anything is installed.
+        Verb::Fwq(options) => options.check()?,
         Verb::Run(options) => run::check(options)?,
         Verb::Compare(options) => options.check()?,
         Verb::Cluster(options) => options.check()?,
@@ -122,6 +126,7 @@ pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
     let lists = [
         (iso, setup::FOR_ISO),
         (packages, setup::FOR_PACKAGES),
+        (matches!(&arguments.verb, Verb::Fwq(_)), setup::FOR_QEMU),
         (matches!(&arguments.verb, Verb::Bench(options) if options.wants_own_qemu()), setup::FOR_QEMU),
     ];
     let mut lists: Vec<_> = lists.into_iter().filter(|(wanted, _)| *wanted).map(|(_, list)| list).collect();
@@ -133,6 +138,7 @@ pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
     match arguments.verb {
         Verb::Setup => println!("everything that mk needs is installed"),
         Verb::Build { part } => build(&builder, part)?,
+        Verb::Fwq(options) => return slowdown::run(&builder, &options),
         Verb::Run(options) => return run::run(&builder, &options),
         Verb::Compare(options) => return compare::run(&builder, &options),
         Verb::Cluster(options) => return cluster::run(&builder, &options),
@@ -171,6 +177,7 @@ fn sections(verb: &Verb) -> Vec<&'static str> {
 
 fn compiles_linux(verb: &Verb) -> bool {
     match verb {
+        Verb::Fwq(options) => options.compiles_linux(),
         Verb::Run(options) => run::compiles_linux(options),
         Verb::Shell(options) | Verb::Boot(options) => options.compiles_linux(),
         Verb::Bench(options) => !options.wants_own_qemu(),

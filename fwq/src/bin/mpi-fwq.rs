@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use fwq::cli::WorkArgs;
+use fwq::cli::{MAX_SAMPLES, WorkArgs};
 use fwq::engine::{Mode, Plan, SpinBarrier, calibrate, measure};
 use fwq::error::{Error, Result};
 use fwq::host::{Hardware, Machine, Placement, Usage, pin};
@@ -50,6 +50,9 @@ struct Args {
     /// disturbance does not delay the job's start and end
     #[arg(long, value_name = "FOLDER")]
     meet: Option<PathBuf>,
+    /// Measure more quanta than --samples if those would take fewer seconds
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=3600))]
+    min_seconds: Option<u64>,
     #[command(flatten)]
     work: WorkArgs,
 }
@@ -232,12 +235,18 @@ fn run(args: &Args, world: &Mpi, unbound: CpuSet) -> Result<()> {
         }
         iterations = world.exchange(&iterations)?[0];
     }
+    let mut samples = work.samples;
+    if let Some(seconds) = args.min_seconds {
+        const PROBE_MS: u64 = 10;
+        let per_second = if rank == 0 { calibrate(Duration::from_millis(PROBE_MS)).get() * 1000 / PROBE_MS } else { 0 };
+        samples = samples.max((world.exchange(&per_second)?[0] * seconds / iterations).min(MAX_SAMPLES));
+    }
     agree(world, args.meet.as_deref().map_or(Ok(()), meet))?;
     let plan = Plan {
         rank: id,
         run: work.run_id,
         mode: args.mode,
-        samples: work.samples as usize,
+        samples: samples as usize,
         warmup: work.warmup,
         iterations: NonZeroU64::new(iterations).unwrap_or(NonZeroU64::MIN),
     };

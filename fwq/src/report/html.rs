@@ -81,6 +81,9 @@ fn explanation(system: System) -> &'static str {
         System::VendorDecoupled => {
             "Debian's kernel package with Tacet's module, each rank's thread alone on a compute core"
         }
+        System::VendorSiblings => {
+            "the same on SMT siblings; work on a rank's sibling slows it, which only mk fwq measures"
+        }
         System::Bare => "the same work loop with no operating system: what the emulator alone does to the clock",
     }
 }

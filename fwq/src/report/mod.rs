@@ -45,6 +45,8 @@ pub enum System {
     TacetDecoupled,
     /// Debian's kernel as shipped with Tacet's module, ranks decoupled onto compute cores.
     VendorDecoupled,
+    /// The same in the sibling layout. The meter does not count the work on a rank's sibling.
+    VendorSiblings,
     /// No system at all.
     Bare,
 }
@@ -52,7 +54,7 @@ pub enum System {
 impl System {
     /// Whether the ranks are decoupled, so that nothing may be taken from them.
     pub fn decouples(self) -> bool {
-        matches!(self, System::TacetDecoupled | System::VendorDecoupled)
+        matches!(self, System::TacetDecoupled | System::VendorDecoupled | System::VendorSiblings)
     }
 
     pub fn title(self) -> &'static str {
@@ -63,6 +65,7 @@ impl System {
             System::TacetStd => "Tacet, undecoupled",
             System::TacetDecoupled => "Tacet, decoupled",
             System::VendorDecoupled => "Tacet, vendor Linux",
+            System::VendorSiblings => "Tacet, siblings",
             System::Bare => "bare metal floor",
         }
     }
@@ -98,7 +101,7 @@ impl Activity {
 pub struct StormItem {
     pub name: String,
     pub ran: bool,
-    /// Operations completed.
+    /// Operations completed. On one node `mk run` counts those between the first quantum and the last.
     pub ops: u64,
     /// Why it did not run, or a remark.
     #[serde(default)]

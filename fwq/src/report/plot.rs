@@ -22,6 +22,7 @@ pub(crate) fn colour(system: System) -> RGBColor {
         System::TacetStd => RGBColor(0x56, 0xb4, 0xe9),
         System::TacetDecoupled => RGBColor(0x00, 0x9e, 0x73),
         System::VendorDecoupled => RGBColor(0xcc, 0x79, 0xa7),
+        System::VendorSiblings => RGBColor(0x88, 0x22, 0x55),
         System::Bare => RGBColor(0x5c, 0x64, 0x70),
     }
 }

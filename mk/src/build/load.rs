@@ -1,6 +1,6 @@
-//! The programs that put Linux under load in `mk test torture`: Debian's packages from the
+//! The programs that put Linux under load in `mk fwq` and `mk test torture`: Debian's packages from the
 //! machine's own apt sources, unpacked and not installed. They are not in the image, because they
-//! would make it a fifth larger and no other test needs them.
+//! would make it a fifth larger and nothing else needs them.
 
 use super::unpack;
 use crate::support::cache::{Cache, Key};
@@ -17,6 +17,8 @@ pub enum Load {
     Stress,
     /// gcc and make, and Lua's sources in `/usr/src/lua.tar.gz`.
     Compiler,
+    /// node_exporter, rsyslog and cron.
+    Daemons,
 }
 
 impl Load {
@@ -24,6 +26,7 @@ impl Load {
         match self {
             Self::Stress => "stress-ng and hackbench",
             Self::Compiler => "gcc and make for the guest",
+            Self::Daemons => "a node's daemons",
         }
     }
 
@@ -70,6 +73,7 @@ impl Load {
                 "libzstd1",
                 "linux-libc-dev",
             ],
+            Self::Daemons => &["prometheus-node-exporter", "rsyslog", "libestr0", "libfastjson4", "cron"],
         }
     }
 }

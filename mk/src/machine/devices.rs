@@ -37,6 +37,9 @@ pub enum Network {
     Igb,
     /// VMware's network card
     Vmxnet3,
+    /// No card
+    #[value(skip)]
+    None,
 }
 
 /// The disk and the network card of a machine.
@@ -103,9 +106,8 @@ impl Devices {
     /// Adds the network card. If `port` is given, this port of the host's loopback address leads to
     /// the guest's sshd.
     pub fn add_network(&self, command: &mut Command, port: Option<u16>) {
-        let forward = port.map(|port| format!(",hostfwd=tcp:127.0.0.1:{port}-:22")).unwrap_or_default();
-        command.args(["-netdev", &format!("user,id=n0{forward}")]);
         let card = match self.network {
+            Network::None => return,
             Network::Virtio => "virtio-net-pci,iommu_platform=on,disable-legacy=on",
             Network::VirtioLegacy => "virtio-net-pci,disable-modern=on,disable-legacy=off",
             Network::E1000 => "e1000",
@@ -113,6 +115,8 @@ impl Devices {
             Network::Igb => "igb",
             Network::Vmxnet3 => "vmxnet3",
         };
+        let forward = port.map(|port| format!(",hostfwd=tcp:127.0.0.1:{port}-:22")).unwrap_or_default();
+        command.args(["-netdev", &format!("user,id=n0{forward}")]);
         self.add(command, &format!("{card},netdev=n0,romfile="));
     }
 

@@ -4,6 +4,7 @@ pub mod devices;
 pub mod failure;
 pub mod job;
 pub mod names;
+pub mod parallel;
 pub mod qemu;
 pub mod split;
 pub mod systems;

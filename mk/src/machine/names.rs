@@ -3,18 +3,19 @@
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use fwq::report::System;
 
-const NAMES: [(System, &str, &str); 7] = [
+const NAMES: [(System, &str, &str); 8] = [
     (System::Vendor, "vendor", "Debian's kernel as shipped"),
     (System::VendorPartition, "vendor-partition", "Debian's kernel as shipped, ranks in an isolated cpuset partition"),
     (System::VendorTuned, "vendor-tuned", "Debian's kernel with isolated, tickless CPUs"),
     (System::TacetStd, "tacet-std", "Boot mode, the guest Linux on all cores, nothing decoupled"),
     (System::TacetDecoupled, "tacet-decoupled", "Boot mode, with compute cores"),
     (System::VendorDecoupled, "vendor-decoupled", "Debian's kernel as shipped with Tacet's module"),
+    (System::VendorSiblings, "vendor-siblings", "The same in the sibling layout"),
     (System::Bare, "bare", "No system at all"),
 ];
 
-/// The script of `mk run` makes the partition, so no other verb offers it.
-const RUN_ONLY: &[System] = &[System::VendorPartition];
+/// The script of `mk run` sets these systems up, so no other verb offers them.
+const RUN_ONLY: &[System] = &[System::VendorPartition, System::VendorSiblings];
 
 /// The first release called the undecoupled system `tacet`.
 fn with_old_name(system: System, name: &'static str) -> PossibleValue {

@@ -19,7 +19,7 @@ impl Systems {
     pub fn build(builder: &Builder, wanted: &[System]) -> Result<Self> {
         let any = |systems: &[System]| wanted.iter().any(|system| systems.contains(system));
         let (mut vendor, mut module, mut tacet) = (None, None, None);
-        if any(&[System::Vendor, System::VendorPartition, System::VendorTuned]) {
+        if any(&[System::Vendor, System::VendorPartition, System::VendorTuned, System::VendorSiblings]) {
             vendor = Some(builder.vendor_with_workaround()?);
         }
         if any(&[System::VendorDecoupled]) {
@@ -45,7 +45,11 @@ impl Systems {
         let kernel = if system == System::VendorDecoupled { &self.module } else { &self.vendor };
         Ok(match (system, kernel, &self.tacet) {
             (
-                System::Vendor | System::VendorPartition | System::VendorTuned | System::VendorDecoupled,
+                System::Vendor
+                | System::VendorPartition
+                | System::VendorTuned
+                | System::VendorDecoupled
+                | System::VendorSiblings,
                 Some(kernel),
                 _,
             ) => qemu::System::Vendor { kernel, arguments },
@@ -74,6 +78,7 @@ pub fn kernel_arguments(system: System, split: &Split, ranks: &[u32]) -> String 
     match system {
         System::VendorTuned => qemu::tuned(&cores::list(ranks), &cores::list(&service)),
         System::VendorDecoupled => format!("decouple.cores={} tsc=reliable", cores::list(&split.compute())),
+        System::VendorSiblings => "nosmt tsc=reliable".to_owned(),
         _ => "tsc=reliable".to_owned(),
     }
 }

@@ -1,10 +1,15 @@
-//! The measurements: `mk run` compares the noise of systems, `mk compare` whole programs, and
-//! `mk bench` the cost of single operations.
+//! The measurements: `mk fwq` compares the time that noise costs a job, `mk run` the instructions
+//! that it takes, `mk compare` whole programs, and `mk bench` the cost of single operations.
 
 pub mod bench;
 pub mod compare;
 mod levels;
 pub mod run;
+pub mod slowdown;
+
+/// The settings of malloc that `decouple` makes for a program (decouple/preload/src/memory.rs), as variables. A program on
+/// Linux gets them, too. Otherwise their gain would count as Tacet's.
+const HEAP: &str = "MALLOC_MMAP_MAX_=0 MALLOC_TRIM_THRESHOLD_=18446744073709551615 MALLOC_TOP_PAD_=67108864";
 
 /// The `mpirun` for runs under the storm. A rank waits only two seconds for `mpirun` to confirm its MPI_Finalize (PMIx 4.2),
 /// and then exits. The storm can delay `mpirun` for longer, and `mpirun` would then fail a job that has done all its work.

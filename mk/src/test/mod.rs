@@ -55,6 +55,7 @@ mod shortcuts;
 mod site;
 #[cfg(test)]
 mod size;
+mod slowdown;
 mod smp;
 mod steps;
 mod suite;

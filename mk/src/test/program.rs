@@ -59,7 +59,7 @@ pub fn noise_beside_unmaps(builder: &Builder, filter: Option<&str>, tally: &mut 
 
 /// A short measurement by this `mk run`, which fails unless the decoupled ranks were silent.
 fn is_silent(command: &mut Command, out: &Path) -> Result<()> {
-    command.args(["--samples", "200", "--work", "13", "--out"]).arg(out);
+    command.args(["--samples", "200", "--whole-storm", "--work", "15", "--out"]).arg(out);
     let table = tempfile::NamedTempFile::new()?;
     let status =
         Running::start(command.stdout(table.reopen()?), "the short measurement")?.wait_within(MEASUREMENT_LIMIT)?;
@@ -128,6 +128,7 @@ const PATIENCE: Duration = Duration::from_secs(600);
 /// status must be 2.
 const REFUSED: &[(&str, &[&str], &str)] = &[
     ("more ranks than compute cores", &["run", "--ranks", "3"], "compute cores"),
+    ("more ranks than the emulator has cores", &["fwq", "--ranks", "65"], "cores for 2 to 64"),
     ("no rank", &["run", "--ranks", "0"], "--ranks 0"),
     ("a machine without a compute core", &["run", "--cores", "1"], "--cores 1"),
     ("service cores that leave none", &["run", "--service", "3"], "--service 3"),

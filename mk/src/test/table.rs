@@ -7,8 +7,8 @@ use super::suite::{Build, Lane, Run, Suite, Tier};
 use super::tally::Tally;
 use super::{
     bochs, boot, broadcast, cluster, coccinelle, crash, devices, driver, fuzz, guard, guest, health, install, jobs,
-    kernel, kernels, lint, make, miri, packages, program, released, scale, session, site, smp, systemd, torture,
-    upgrade,
+    kernel, kernels, lint, make, miri, packages, program, released, scale, session, site, slowdown, smp, systemd,
+    torture, upgrade,
 };
 use anyhow::Result;
 
@@ -165,6 +165,14 @@ pub const SUITES: &[Suite] = &[
         about: "decoupled ranks meet no noise under the module. When whole, also in the guest Linux, and a program is compared",
         packages: &[MACHINE, HOST],
         run: noise,
+        ..MODULE
+    },
+    Suite {
+        name: "fwq",
+        tier: Tier::Full,
+        about: "the figures of `mk fwq` on eight ranks: siblings beat Linux beside daemons, and starve no other work",
+        packages: &[MACHINE, &["qemu"]],
+        run: |run, tally| slowdown::run(&run.builder, run.filter, tally),
         ..MODULE
     },
     Suite {

@@ -3,6 +3,7 @@
 use super::script::Program;
 use crate::build::Builder;
 use crate::machine::job::{JobFile, quoted};
+use crate::machine::parallel::MAX_RANKS;
 use crate::machine::split::Split;
 use crate::measure::bench::scale::{self, Setup, Work};
 use anyhow::{Result, ensure};
@@ -49,7 +50,7 @@ impl ParallelTime {
         out: &Path,
     ) -> Result<ExitCode> {
         let cores = split.compute().len() as u32;
-        ensure!(cores <= scale::MOST_RANKS, "--parallel-time takes --cores {} at most", scale::MOST_RANKS + 1);
+        ensure!(cores <= MAX_RANKS, "--parallel-time takes --cores {} at most", MAX_RANKS + 1);
         for (number, (_, program)) in programs.iter().enumerate() {
             files.push((format!("programs/{number}"), script(program).into()));
         }

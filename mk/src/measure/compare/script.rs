@@ -4,7 +4,7 @@
 use super::figure::Figure;
 use crate::machine::job::{JobFile, quoted};
 use crate::machine::split::Split;
-use crate::measure::MPIRUN_IN_STORM;
+use crate::measure::{HEAP, MPIRUN_IN_STORM};
 use fwq::report::{Activity, System};
 
 /// A program to run.
@@ -58,12 +58,13 @@ pub fn blocks(split: &Split, threads: u32) -> Vec<String> {
 
 /// Starts a rank on the same cores that it has when it is decoupled. mpirun's own binding would
 /// need a list of the isolated cores. OpenMP must bind its threads itself: vendor Linux moves no
-/// thread between isolated cores, so all would stay on the first one.
+/// thread between isolated cores, so all would stay on the first one. Linux also gets the
+/// settings that `decouple` makes for a program.
 fn place(blocks: &[String]) -> String {
     let cases = blocks.iter().enumerate().map(|(rank, cores)| format!("{rank}) cores={cores} ;;\n"));
     format!(
         "#!/bin/sh\ncase ${{OMPI_COMM_WORLD_LOCAL_RANK:-0}} in\n{}esac\n\
-         export OMP_PROC_BIND=${{OMP_PROC_BIND:-true}}\nexec taskset -c $cores \"$@\"\n",
+         export OMP_PROC_BIND=${{OMP_PROC_BIND:-true}} OMP_WAIT_POLICY=${{OMP_WAIT_POLICY:-active}} {HEAP}\nexec taskset -c $cores \"$@\"\n",
         cases.collect::<String>()
     )
 }

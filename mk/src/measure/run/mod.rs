@@ -3,6 +3,7 @@
 
 mod nodes;
 mod plan;
+mod storm;
 
 use crate::build::{Builder, Flavor, Manager, Meter, Series};
 use crate::machine::failure::Failure;
@@ -23,18 +24,15 @@ use fwq::meter::Meter as Counts;
 use fwq::ops::Operations;
 use fwq::quantum::own_instructions;
 use fwq::record::Recording;
-use fwq::report::{Activity, Measure, Report, Run, StormItem, System, Verdict};
+use fwq::report::{Activity, Measure, Report, Run, System, Verdict};
 use fwq::timeline::Timeline;
-use plan::{Mode, Plan};
+use plan::{Mode, Plan, Single};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 /// Greatest number of threads in all ranks of a run together.
 const RANKS_MAX: usize = 256;
-
-/// Quanta of the first look, at most.
-const FIRST_LOOK: u32 = 1000;
 
 /// Time between two looks at the ranks while they run.
 const LOOK: Duration = Duration::from_secs(1);
@@ -65,8 +63,8 @@ impl From<Disturbance> for Activity {
 #[derive(clap::Args)]
 #[command(after_help = "\
 Prints a table and writes report.json and report.html. Exit status: 0 if the decoupled ranks met no stolen instruction and \
-no kernel entry in any measured quantum, 1 if they did, 2 on any other error, 130 if interrupted. Where --systems names none, \
-Debian's kernel with Tacet's module is measured first, and judged before Linux for Tacet is compiled. With --measure time the clock \
+no kernel entry in any measured quantum, 1 if they did, 2 on any other error, 130 if interrupted. The systems of \
+the stock kernel are measured first, and shown before the guest Linux is compiled. With --measure time the clock \
 judges instead (docs/measuring.md has the rules), and the systems are booted in turn for each mode and activity.
 
 Examples:
@@ -90,9 +88,12 @@ pub struct Arguments {
     /// Threads of each rank, each on a core of its own
     #[arg(long, default_value_t = 1)]
     threads: u32,
-    /// Measured quanta of each rank [default: 10000, with --quick 1000]
+    /// Measured quanta of each rank [default: 2000 and --whole-storm; with --quick 1000]
     #[arg(long)]
     samples: Option<u32>,
+    /// Under the storm measure more quanta, until each of its activities has run within them. For one node
+    #[arg(long)]
+    whole_storm: bool,
     /// Length of a quantum: 2^WORK turns of the loop of 66 instructions
     #[arg(long, default_value_t = 16)]
     work: u32,
@@ -165,7 +166,9 @@ impl Arguments {
             split: self.split,
             ranks: self.ranks.unwrap_or(self.split.compute().len() as u32 / self.threads.max(1)),
             threads: self.threads,
-            samples: self.samples.unwrap_or(if self.quick { 1000 } else { 10_000 }),
+            samples: self.samples.unwrap_or(if self.quick { 1000 } else { 2000 }),
+            storm_seconds: (self.whole_storm || self.samples.is_none() && !self.quick && self.nodes == [1])
+                .then_some(storm::SECONDS),
             work: self.work,
             warmup: self.warmup,
             modes: or(&self.modes, if self.quick { &[Mode::Step] } else { &[Mode::Step, Mode::Start] }),
@@ -175,6 +178,14 @@ impl Arguments {
             guarded: self.guarded,
         };
         plan.check()?;
+        if self.whole_storm && self.nodes != [1] {
+            bail!("--whole-storm is for one node: leave out --nodes");
+        }
+        if self.systems.contains(&System::VendorSiblings) && !self.allows_siblings() {
+            bail!(
+                "--systems vendor-siblings is measured on one node, by the meter, and without --trace or --activity free"
+            );
+        }
         if self.shared_memory && self.nodes == [1] {
             bail!("--shared-memory is for ranks on several machines: --nodes 2");
         }
@@ -223,12 +234,17 @@ impl Arguments {
             System::VendorPartition,
             System::VendorTuned,
             System::VendorDecoupled,
+            System::VendorSiblings,
             System::TacetStd,
             System::TacetDecoupled,
         ];
         let quick = [System::Vendor, System::VendorDecoupled, System::TacetDecoupled];
         let default: &[System] = if self.quick { &quick } else { &all };
-        let possible = |system: &System| *system != System::VendorPartition || self.allows_partition();
+        let possible = |system: &System| match system {
+            System::VendorPartition => self.allows_partition(),
+            System::VendorSiblings => self.allows_siblings(),
+            _ => true,
+        };
         or(&self.systems, default).into_iter().filter(possible).collect()
     }
 
@@ -240,6 +256,11 @@ impl Arguments {
             || self.measure() == Measure::Time
             || self.activity.contains(&Disturbance::Gossip)
             || !self.qemu.is_empty()
+    }
+
+    /// This system has its own numbers of CPUs, and the clock would see the host's siblings instead of its own.
+    fn allows_siblings(&self) -> bool {
+        self.allows_partition() && self.trace.is_none() && self.measure() == Measure::Instructions
     }
 
     /// A partition holds whole processes, so a rank's freeing thread could not run on a service core.
@@ -262,7 +283,7 @@ pub fn compiles_linux(options: &Arguments) -> bool {
 /// Measures, prints a table, writes the report, and returns the verdict as exit status.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let (builder, plan) = (&builder.with_series(options.kernel), options.plan()?);
-    let mut systems = options.systems();
+    let systems = options.systems();
     let out = output_folder(builder.tree(), options.out.as_deref(), "run")?;
     if options.accel == Accelerator::Kvm
         && let Err(reason) = doctor::kvm(builder)?
@@ -279,17 +300,8 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         Machine { cores: plan.split.cores, memory: options.memory.clone(), accelerator, extra: options.qemu.clone() };
     let mut report = Report::new(describe(builder, &machine)?);
     report.machine.measure = options.measure();
-    let looks_first = options.systems.is_empty() && options.nodes == [1] && timeline.is_none();
-    if looks_first && report.machine.measure == Measure::Instructions {
-        let first = plan.first_look();
-        let looked = look_first(builder, &machine, &first, options.top, &out, report.clone())?;
-        // Where that was all that was wanted of the system, it is not measured again.
-        if first == plan {
-            systems.retain(|system| *system != System::VendorDecoupled);
-            report = looked;
-        }
-    }
-    let has_port = systems.iter().any(|system| matches!(system, System::TacetStd | System::TacetDecoupled));
+    let is_guest = |system: &System| matches!(system, System::TacetStd | System::TacetDecoupled);
+    let has_port = systems.iter().any(is_guest);
     // The packages bring the full kernel ready-built.
     let (flavor, configuration) = match options.needs_full_linux() || builder.tree().built("linux").is_some() {
         true => (Flavor::Full, "the full configuration"),
@@ -300,7 +312,6 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     }
     let builder =
         &builder.with_manager(Manager::if_needed(options.nodes != [1] || plan.needs_manager())).with_flavor(flavor);
-    let bench = Bench::prepare(builder, machine, &systems, options.measure(), options.top)?;
     let started = Instant::now();
     if options.nodes != [1] && accelerator == Accelerator::Tcg {
         report.machine.notes.push(format!(
@@ -316,23 +327,26 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     }
     report.operations = operations(&builder.cache().root_file(OPERATIONS));
     let mut results = Results { report, timeline };
-    let boots: Vec<(Plan, System)> = match bench.measure {
-        Measure::Instructions => systems.iter().map(|system| (plan.clone(), *system)).collect(),
-        // The systems take turns, so that a host that is busy for a while slows all of them. The
-        // floor knows no activity.
-        Measure::Time => {
-            let all = plan.parts().flat_map(|part| systems.iter().map(move |system| (part.clone(), *system)));
-            all.filter(|(part, system)| *system != System::Bare || part.activities[0] == plan.activities[0]).collect()
+    // By the clock all systems take turns, so all are built first.
+    let (later, first): (Vec<System>, Vec<System>) =
+        systems.iter().partition(|system| is_guest(system) && options.measure() == Measure::Instructions);
+    let ended = try_all(&[&first, &later], |group| {
+        if group.is_empty() {
+            return Ok(());
         }
-    };
-    let ended = try_all(&boots, |(plan, system)| {
-        match &options.nodes[..] {
-            [1] => bench.system(builder, plan, *system, &out, &mut results)?,
-            counts => counts
-                .iter()
-                .try_for_each(|nodes| nodes::system(&bench, builder, plan, *system, *nodes, &out, &mut results))?,
+        if !results.report.runs.is_empty() {
+            println!("{}\nreport: {}/report.html   Boot mode follows.", results.report.table(), out.display());
         }
-        write_interim(&results.report, &out)
+        let bench = Bench::prepare(builder, machine.clone(), group, options.measure(), options.top)?;
+        try_all(&boots(&plan, group, bench.measure), |(plan, system)| {
+            match &options.nodes[..] {
+                [1] => bench.system(builder, plan, *system, &out, &mut results)?,
+                counts => counts
+                    .iter()
+                    .try_for_each(|nodes| nodes::system(&bench, builder, plan, *system, *nodes, &out, &mut results))?,
+            }
+            write_interim(&results.report, &out)
+        })
     });
     let Results { mut report, timeline } = results;
     if let Err(error) = &ended {
@@ -358,6 +372,18 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     }
     tell(&report, &verdict);
     Ok(if verdict.failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
+}
+
+fn boots(plan: &Plan, systems: &[System], measure: Measure) -> Vec<(Plan, System)> {
+    match measure {
+        Measure::Instructions => systems.iter().map(|system| (plan.clone(), *system)).collect(),
+        // The systems take turns, so that a host that is busy for a while slows all of them. The
+        // floor knows no activity.
+        Measure::Time => {
+            let all = plan.parts().flat_map(|part| systems.iter().map(move |system| (part.clone(), *system)));
+            all.filter(|(part, system)| *system != System::Bare || part.activities[0] == plan.activities[0]).collect()
+        }
+    }
 }
 
 /// Goes on after a failure, so that one system does not cost the others. The error names all failures.
@@ -394,28 +420,6 @@ fn tell(report: &Report, verdict: &Verdict) {
     if verdict.failures.is_empty() {
         println!("{}", verdict.sentence(report));
     }
-}
-
-/// Measures and judges what a user can have without another Linux, before the long build of Linux for Tacet.
-fn look_first(
-    builder: &Builder,
-    machine: &Machine,
-    plan: &Plan,
-    top: bool,
-    out: &Path,
-    report: Report,
-) -> Result<Report> {
-    let (system, builder) = (System::VendorDecoupled, &builder.with_manager(Manager::if_needed(plan.needs_manager())));
-    let bench = Bench::prepare(builder, machine.clone(), &[system], Measure::Instructions, top)?;
-    let mut results = Results { report, timeline: None };
-    bench.system(builder, plan, system, out, &mut results)?;
-    let report = results.report;
-    println!("{}", report.table());
-    println!("First look: Debian's own kernel with Tacet's module.");
-    tell(&report, &report.verdict());
-    write_interim(&report, out)?;
-    println!("report: {}/report.html   The other systems follow.", out.display());
-    Ok(report)
 }
 
 /// The file in the cache with the figures of `mk bench linux` for the report.
@@ -521,14 +525,13 @@ impl Bench {
             raw = raw.join(format!("{}-{}", plan.modes[0].name(), plan.activities[0].title()));
         }
         fs::create_dir_all(&raw)?;
+        let boot = |plan: &Plan, raw: &Path, results: &mut Results| {
+            storm::until_whole(plan, |plan| self.boot(builder, plan, system, raw, results))
+        };
         match system {
             System::Bare => self.floor(builder, plan, &raw, results),
-            System::Vendor | System::VendorPartition | System::VendorTuned | System::VendorDecoupled => {
-                let boot =
-                    |plan: &Plan, raw: &Path, results: &mut Results| self.boot(builder, plan, system, raw, results);
-                boot_vendor(plan, system, &raw, results, boot)
-            }
-            System::TacetStd | System::TacetDecoupled => self.boot(builder, plan, system, &raw, results),
+            System::TacetStd | System::TacetDecoupled => boot(plan, &raw, results),
+            _ => boot_vendor(plan, system, &raw, results, boot),
         }
     }
 
@@ -590,9 +593,15 @@ impl Bench {
         let (counts, live) = (raw.join("meter.csv"), raw.join("live"));
         let files: &[(&str, &Path)] = &[("out", &counts), ("live", &live)];
         let arguments = plan.kernel_arguments(system);
-        let script = [("job.sh".to_owned(), plan.script(system).into_bytes())];
+        let mut script = vec![("job.sh".to_owned(), plan.script(system).into_bytes())];
+        let mut machine = self.machine.clone();
+        if system == System::VendorSiblings {
+            script.push(("decouple.ko".to_owned(), fs::read(builder.module()?)?));
+            machine.extra.extend(["-smp".to_owned(), format!("cores={},threads=2", machine.cores)]);
+            machine.cores *= 2;
+        }
         let job = Job {
-            machine: &self.machine,
+            machine: &machine,
             system: self.systems.booted(system, &plan.split, &arguments)?,
             image: self.image.as_deref().context("the image was not built")?,
             keep_image: false,
@@ -628,9 +637,15 @@ impl Bench {
         outcome.expect_success(system.title())?;
         let host = Hardware::of_all_cores().since(&host);
         let meter = self.counts(&counts)?;
-        for (position, single) in singles.iter().enumerate() {
+        // A boot that is repeated must have added no run.
+        let read = |single: &Single| {
             let recording = Recording::read(&raw.join(format!("run-{}.json", single.id)))?;
-            let storm = if single.activity == Activity::Storm { storm_items(raw, single.id)? } else { Vec::new() };
+            let is_storm = single.activity == Activity::Storm;
+            let storm = is_storm.then(|| storm::within_quanta(plan, raw, single.id, &recording)).transpose()?;
+            Ok((recording, storm.unwrap_or_default()))
+        };
+        let recorded = singles.iter().map(read).collect::<Result<Vec<_>>>()?;
+        for (position, (single, (recording, storm))) in singles.iter().zip(recorded).enumerate() {
             let mut run = Run::merge(system, single.activity, &recording, meter.as_ref(), storm)?;
             run.host = host;
             let end = begun.get(position + 1).copied().unwrap_or(ended);
@@ -668,8 +683,11 @@ fn boot_vendor(
                 fs::remove_dir_all(&kept)?;
             }
             fs::rename(&raw, &kept)?;
-            let end = if attempt == VENDOR_BOOTS { "not measured" } else { "booted again" };
-            let note = format!("{}, {}: under QEMU {what}, {end}", system.title(), activity.title());
+            let place = format!("{}, {}", system.title(), activity.title());
+            if attempt == VENDOR_BOOTS {
+                bail!("{place}: not measured: in each of {attempt} boots {what}; see {}", kept.display());
+            }
+            let note = format!("{place}: under QEMU {what}, booted again");
             eprintln!("mk: {note}; its files are in {}", kept.display());
             results.report.machine.notes.push(note);
         }
@@ -688,13 +706,8 @@ fn stalled(live: &Path, limit: Duration) -> impl Fn() -> bool {
 fn timeout(plan: &Plan, runs: usize) -> Duration {
     let quantum = 2f64.powi(plan.work as i32) * 66.0 / 2e9;
     let run = f64::from(plan.samples + plan.warmup) * plan.all_threads() as f64 * (quantum * 40.0 + 0.01);
-    Duration::from_secs_f64(240.0 + runs as f64 * (120.0 + run))
-}
-
-fn storm_items(raw: &Path, id: u8) -> Result<Vec<StormItem>> {
-    let path = raw.join(format!("storm-{id}.json"));
-    let text = fs::read_to_string(&path).with_context(|| format!("the storm left no {}", path.display()))?;
-    serde_json::from_str(&text).with_context(|| format!("{} is no list of activities", path.display()))
+    let storm = 10.0 * f64::from(plan.storm_seconds.unwrap_or(0));
+    Duration::from_secs_f64(240.0 + runs as f64 * (120.0 + run + storm))
 }
 
 fn copy_results(from: &Path, to: &Path) -> Result<()> {
@@ -725,6 +738,21 @@ mod tests {
         assert!(!["", "--quick", "--systems tacet-decoupled"].into_iter().any(needs_it));
         let full = ["--full-linux", "--nodes 2", "--trace t", "--accel kvm", "--activity gossip", "-- -device e1000"];
         assert!(full.into_iter().all(needs_it));
+    }
+
+    #[test]
+    fn an_activity_whose_every_boot_has_failed_is_an_error() {
+        let (raw, mut boots) = (tempfile::tempdir().unwrap(), std::cell::Cell::new(0));
+        let mut results = Results { report: Report::default(), timeline: None };
+        let boot = |plan: &Plan, _: &Path, _: &mut Results| match plan.activities[..] {
+            [Activity::Storm] => {
+                Err(anyhow::anyhow!("boot {}", boots.replace(boots.get() + 1)).context(Failure::StaleCode))
+            }
+            _ => Ok(()),
+        };
+        let error =
+            boot_vendor(&plan::tests::plan(), System::VendorDecoupled, raw.path(), &mut results, boot).unwrap_err();
+        assert!(error.to_string().contains("storm: not measured") && *boots.get_mut() == VENDOR_BOOTS, "{error}");
     }
 
     #[test]

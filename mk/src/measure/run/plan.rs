@@ -49,6 +49,8 @@ pub struct Plan {
     /// Threads of each rank.
     pub threads: u32,
     pub samples: u32,
+    /// The least length of a run under the storm, if each activity must run within the quanta.
+    pub storm_seconds: Option<u32>,
     pub work: u32,
     pub warmup: u32,
     pub modes: Vec<Mode>,
@@ -112,11 +114,6 @@ impl Plan {
         self.shared_memory || self.activities.contains(&Activity::Gossip)
     }
 
-    /// The part of the measurement by which a first verdict is soon there.
-    pub fn first_look(&self) -> Plan {
-        Plan { samples: self.samples.min(super::FIRST_LOOK), modes: vec![self.modes[0]], ..self.clone() }
-    }
-
     /// The same measurement in parts of one mode and one activity each.
     pub fn parts(&self) -> impl Iterator<Item = Plan> + '_ {
         self.singles().into_iter().map(|Single { mode, activity, .. }| Plan {
@@ -172,7 +169,7 @@ impl Plan {
                 self.ranks,
                 self.rank_cores()
             ),
-            System::TacetDecoupled | System::VendorDecoupled => {
+            System::TacetDecoupled | System::VendorDecoupled | System::VendorSiblings => {
                 format!("{mpirun} decouple -t {} mpi-fwq", self.threads)
             }
             System::Bare => unreachable!("the floor has no scripts"),
@@ -248,13 +245,19 @@ gossip() {{ # FILE; three node managers, and what the first says while all are t
         ! grep -q '3 alive' status || cat status >>"$OLDPWD/$1"
     done
 }}
+storm() {{ # ID; only during the quanta, because the start of mpirun would take ten times as long under it
+    taskset -c 0 sh -c 'until [ -e $0/computes ]; do sleep 0.2; done' /run/meet-$1
+    tacet-storm --cpu 0 {spare} --ready /run/meet-$1/ready --out results/storm-$1.json --times results/storm-$1.times &
+    taskset -c 0 sh -c 'until [ -e $0/measured ]; do sleep 0.5; done' /run/meet-$1
+    kill $! && wait $!
+}}
 measure() {{ # ID MODE ACTIVITY OPTIONS
     echo "tacet-run: $1 $2 $3"
     storm=
     if [ "$3" = storm ]; then
-        tacet-storm --cpu 0 {spare} --ready /run/ready-$1 --out results/storm-$1.json &
+        mkdir /run/meet-$1
+        storm $1 &
         storm=$!
-        until [ -e /run/ready-$1 ]; do sleep 0.1; kill -0 $storm || break; done
     fi
     if [ "$3" = gossip ]; then
         gossip results/gossip-$1 &
@@ -267,7 +270,7 @@ measure() {{ # ID MODE ACTIVITY OPTIONS
     status=$?
     {after}
     if [ -n "$storm" ]; then
-        kill $storm
+        if [ "$3" = storm ]; then touch /run/meet-$1/computes /run/meet-$1/measured; else kill $storm; fi
         wait $storm
     fi
     [ $status = 0 ] || {{ echo "tacet-run: $1 failed with status $status"; cat results/run-$1.log; failed=1; }}
@@ -277,9 +280,19 @@ measure() {{ # ID MODE ACTIVITY OPTIONS
         if system == System::VendorPartition {
             script.push_str(&self.isolation());
         }
+        if system == System::VendorSiblings {
+            let cpus = cores::list(&Vec::from_iter(self.split.compute().iter().map(|core| 2 * core)));
+            script.push_str(&format!(
+                "tacet on --module decouple.ko --siblings --accept-smt-risk --cores {cpus} || exit\n"
+            ));
+        }
         for single in self.singles() {
-            let Single { id, mode, activity } = &single;
-            script.push_str(&format!("measure {id} {} {} '{}'\n", mode.name(), activity.title(), single.options()));
+            let (Single { id, mode, activity }, mut options) = (&single, single.options());
+            if *activity == Activity::Storm {
+                options.push_str(&format!(" --meet /run/meet-{id}"));
+                options.extend(self.storm_seconds.map(|seconds| format!(" --min-seconds {seconds}")));
+            }
+            script.push_str(&format!("measure {id} {} {} '{options}'\n", mode.name(), activity.title()));
         }
         script.push_str("cat /proc/interrupts >results/interrupts\nuname -a >results/uname\nexit $failed\n");
         script
@@ -287,24 +300,17 @@ measure() {{ # ID MODE ACTIVITY OPTIONS
 }
 
 #[cfg(test)]
-mod tests {
+pub mod tests {
     use super::*;
     use crate::machine::split::Service;
 
-    #[test]
-    fn the_first_look_is_short_and_no_more_than_what_was_asked_for() {
-        let first = Plan { samples: 10_000, ..plan() }.first_look();
-        assert_eq!((first.samples, &first.modes[..], first.activities.len()), (1000, &[Mode::Step][..], 2));
-        let quick = Plan { modes: vec![Mode::Start], samples: 300, ..plan() };
-        assert_eq!(quick.first_look(), quick);
-    }
-
-    fn plan() -> Plan {
+    pub fn plan() -> Plan {
         Plan {
             split: Split { cores: 3, service: Service::first(1) },
             ranks: 2,
             threads: 1,
             samples: 1000,
+            storm_seconds: None,
             work: 16,
             warmup: 10,
             modes: vec![Mode::Step, Mode::Start],

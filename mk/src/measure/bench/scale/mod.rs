@@ -1,13 +1,16 @@
 //! `mk bench scale`: what a job costs and gains with a rank on each of many cores, in an emulator with parallel time.
 
+mod noise;
 mod profile;
 mod report;
 
 use crate::build::{Builder, Manager};
-use crate::machine::devices::Devices;
 use crate::machine::job::{self, Job, JobFile};
-use crate::machine::qemu::{self, Accelerator, Machine};
+use crate::machine::parallel::{self, MAX_RANKS};
+use crate::machine::qemu;
+use crate::measure::HEAP;
 use crate::measure::run::output_folder;
+use crate::measure::slowdown::System;
 use crate::support::progress::Step;
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
@@ -17,13 +20,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::Duration;
-
-/// QEMU's MWAIT spins, and it executes the string instructions of ERMS byte by byte. INVLPGB is not timed.
-const CPU: &str = "max,-cx16,-monitor,-erms,-la57,-pcid";
-/// These make a run repeat exactly, and spare the boot its calibrations.
-const WORDS: &str = "nosmt nokaslr norandmaps cryptomgr.notests tsc=reliable tsc_early_khz=1000000 lpj=4000000";
-
-pub const MOST_RANKS: u32 = 64;
 
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize, Serialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
@@ -40,6 +36,19 @@ pub enum Setup {
     Siblings,
 }
 
+impl Setup {
+    /// The same system in `mk fwq`.
+    fn with_noise(self) -> Option<System> {
+        match self {
+            Self::Linux => Some(System::Stock),
+            Self::Tuned => Some(System::Tuned),
+            Self::WholeCores => Some(System::WholeCores),
+            Self::Steady => None,
+            Self::Siblings => Some(System::Siblings),
+        }
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Part {
     /// A short MPI program, from mpirun's start to its end, with a profile of the kernels
@@ -50,7 +59,7 @@ pub enum Part {
     Huge,
     /// A job of 20 s that reads, computes, writes a checkpoint and computes again
     Checkpoints,
-    /// Steps of 100 µs with a barrier after each, quiet and under the storm
+    /// MPI-FWQ with steps of 100 µs, quiet and under the storm, as `mk fwq` measures it
     Noise,
 }
 
@@ -74,7 +83,7 @@ Each emulated core executes one instruction in a nanosecond, whatever the host d
 the latency of interrupts cost nothing. The machine has one core more than ranks, for the launcher and the storm.")]
 pub struct Arguments {
     /// Numbers of ranks
-    #[arg(long, value_delimiter = ',', default_value = "2,8,16,32,64", value_parser = clap::value_parser!(u32).range(1..=i64::from(MOST_RANKS)))]
+    #[arg(long, value_delimiter = ',', default_value = "2,8,16,32,64", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_RANKS)))]
     ranks: Vec<u32>,
     #[arg(long, value_delimiter = ',', default_value = "linux,tuned,whole-cores,steady,siblings")]
     systems: Vec<Setup>,
@@ -133,23 +142,31 @@ fn files(builder: &Builder) -> Result<Vec<JobFile>> {
     Ok(files)
 }
 
-/// One boot, for tuned Linux alone or for any of the others.
+/// Measures tuned Linux alone, or any of the others.
 pub fn measure(builder: &Builder, ranks: u32, systems: &[Setup], work: &Work) -> Result<Vec<Measured>> {
+    let is_noise = |part: &Part| *part == Part::Noise;
+    let mut runs = Vec::new();
+    if work.parts.iter().any(is_noise) {
+        let (setups, systems): (Vec<_>, Vec<_>) =
+            systems.iter().filter_map(|&one| Some((one, one.with_noise()?))).unzip();
+        let measured = |(system, figures)| Measured { system, ranks, figures, profile: Vec::new(), answer: None };
+        runs.push(setups.into_iter().zip(noise::measure(builder, ranks, &systems)?).map(measured).collect());
+    }
+    if !work.parts.iter().all(is_noise) || !work.programs.is_empty() {
+        runs.push(boot(builder, ranks, systems, work)?);
+    }
+    Ok(merge(runs))
+}
+
+/// One boot with all parts but the noise.
+fn boot(builder: &Builder, ranks: u32, systems: &[Setup], work: &Work) -> Result<Vec<Measured>> {
     let mut files = [files(builder)?, work.files.clone()].concat();
     let names: Vec<String> = systems.iter().copied().map(name).collect();
     let mut parts: Vec<String> = work.parts.iter().copied().map(name).collect();
     parts.extend((!work.programs.is_empty()).then(|| "programs".to_owned()));
-    files.push(("job.sh".into(), format!("sh guest.sh {ranks} '{}' {}\n", parts.join(" "), names.join(" ")).into()));
-    let extra = format!(
-        "-cpu {CPU} -smp cores={},threads=2 -seed 1 -rtc base=2030-01-01,clock=vm -global virtio-blk-pci.ioeventfd=off \
-         -global virtio-blk-pci.num-queues=1 -global virtio-serial-pci.ioeventfd=off",
-        ranks + 1
-    );
-    let machine = Machine {
-        accelerator: Accelerator::TcgRepeatable,
-        extra: extra.split_whitespace().map(String::from).collect(),
-        ..Machine::new(2 * (ranks + 1), &format!("{}M", 1024 + 64 * ranks))
-    };
+    let script = format!("HEAP='{HEAP}' sh guest.sh {ranks} '{}' {}\n", parts.join(" "), names.join(" "));
+    files.push(("job.sh".into(), script.into()));
+    let machine = parallel::machine(ranks + 1, 2, ranks, 1);
     let tuned = (systems == [Setup::Tuned]).then(|| qemu::tuned(&format!("2-{}", 2 * ranks + 1), "0"));
     let job = Job {
         machine: &machine,
@@ -157,14 +174,14 @@ pub fn measure(builder: &Builder, ranks: u32, systems: &[Setup], work: &Work) ->
         image: &builder.with_manager(Manager::Absent).vendor_image_with(&work.packages)?,
         keep_image: false,
         files: &files,
-        words: WORDS,
+        words: &format!("nosmt {}", parallel::WORDS),
         meter: None,
         timeout: Duration::from_secs((1800 + 200 * u64::from(ranks)) * work.programs.len().max(1) as u64),
     };
     let emulator = Command::new(builder.broadcast_qemu()?.join("qemu-system-x86_64"));
     let title = format!("{ranks} ranks, {}", names.join(", "));
     let mut step = Step::begin(builder.cache(), &title, (30 + 5 * ranks) * systems.len() as u32)?;
-    let outcome = job::run_on(&job, &Devices::default(), emulator, |line| {
+    let outcome = job::run_on(&job, &parallel::devices(), emulator, |line| {
         if let Some(system) = line.and_then(|line| line.strip_prefix("progress: ")) {
             step.tell(None, system);
         }
@@ -214,6 +231,7 @@ pub fn measure_all(builder: &Builder, sizes: &[u32], systems: &[Setup], work: &W
             all.extend(measure(builder, ranks, systems, work)?);
         }
         all[first..].sort_by_key(|one| one.system as u8);
+        ensure!(all.len() > first, "--systems steady has no part `noise`: choose another system or part");
         println!("{}", report::table(&all[first..]));
         save(&all, out)?;
     }

@@ -1,0 +1,107 @@
+# shellcheck shell=bash
+# The loads of `mk fwq`. Each operation adds a line "NAME UPTIME" to results/operations.
+# `settings` has set these. The storm and the second job run on the CPU without a rank.
+spare_cpu=${spare_cpu:?} seed=${seed:?} others_seconds=${others_seconds:?}
+operations=$PWD/results/operations
+touch "$operations"
+any_cpu=$(sed -n 's/^Cpus_allowed_list:\s*//p' /proc/self/status)
+
+note() { read -r uptime _ </proc/uptime && echo "$1 $uptime" >>"$operations"; }
+
+# Prometheus asks the exporter for the node's metrics.
+scrape() {
+	while sleep 1; do
+		exec 3<>/dev/tcp/127.0.0.1/9100
+		printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3
+		grep -c '^node_' <&3 && note scrape
+	done
+}
+
+check_health() {
+	while sleep 1.5; do
+		df && ps ax && cat /proc/cpuinfo /proc/meminfo && date >>/var/log/health && sync /var/log/health &&
+			note health-check && logger -t health "$uptime"
+	done
+}
+
+has_daemons() { [[ $1 = daemons || $1 = second-job ]]; }
+
+# None of these is bound to a CPU.
+start_daemons() {
+	cat >/run/rsyslog.conf <<-'END'
+		module(load="imuxsock")
+		template(name="operation" type="string" string="log-message%msg%\n")
+		*.* /var/log/syslog
+		if $programname == "health" then /var/log/health-messages;operation
+	END
+	mkdir -p /etc/cron.d /var/spool/cron/crontabs
+	echo "* * * * * root du -s /etc /var/log >/dev/null && echo cron-job \$(cut -d ' ' -f 1 /proc/uptime) >>$operations" >/etc/cron.d/usage
+	rsyslogd -f /run/rsyslog.conf -i /run/rsyslog.pid
+	prometheus-node-exporter --web.listen-address=127.0.0.1:9100 >/dev/null 2>&1 &
+	daemons="$! $(</run/rsyslog.pid)"
+	scrape >/dev/null 2>&1 &
+	daemons+=" $!"
+	# The seed shifts the daemons against each other, and against the ticks.
+	sleep "0.$((seed * 377 % 900 + 100))"
+	check_health >/dev/null 2>&1 &
+	daemons+=" $!"
+	# The first operations read their programs from the disk.
+	sleep 2
+}
+
+# cron acts once a minute, and a pass lasts seconds. So a minute ends in each pass, and cron waits for the first quantum.
+start_cron() {
+	date -s "$(date +%H:%M):59" >/dev/null
+	taskset -c "$any_cpu" cron -f &
+	cron=$!
+	sleep 0.3
+	kill -STOP $cron
+}
+
+# prepare_load LOAD RUN: before the quanta.
+prepare_load() {
+	if has_daemons "$1"; then
+		start_cron
+	elif [ -n "${daemons-}" ]; then
+		# shellcheck disable=SC2086 # a list of words
+		kill $daemons && daemons='' && sleep 2
+	fi
+	case $1 in
+	storm)
+		tacet-storm --cpu "$spare_cpu" --hold --ready "pass-$2/storm" --out "results/storm-$2.json" --times "$operations" &
+		storm=$!
+		./control await-file "pass-$2" storm
+		sleep "0.0$((seed * 37 % 90 + 10))"
+		;;
+	second-job)
+		echo +cpuset >/sys/fs/cgroup/cgroup.subtree_control
+		mkdir -p /sys/fs/cgroup/second
+		echo "$spare_cpu" >/sys/fs/cgroup/second/cpuset.cpus
+		;;
+	esac
+}
+
+# release_load LOAD RUN: at the first quantum.
+release_load() {
+	! has_daemons "$1" || kill -CONT "$cron"
+	others=()
+	case $1 in
+	storm) kill -USR1 "$storm" ;;
+	busy)
+		for _ in 1 2 3 4; do
+			taskset -c "$any_cpu" ./busy "$others_seconds" >>"results/speeds-$2" &
+			others+=($!)
+		done
+		;;
+	second-job)
+		(echo 0 >/sys/fs/cgroup/second/cgroup.procs && exec ./busy "$others_seconds") >"results/speeds-$2" &
+		others+=($!)
+		;;
+	esac
+}
+
+stop_load() {
+	! has_daemons "$1" || { kill "$cron" && wait "$cron" || :; }
+	[ "$1" != storm ] || { kill "$storm" && wait "$storm"; }
+	[ ${#others[@]} = 0 ] || wait "${others[@]}"
+}

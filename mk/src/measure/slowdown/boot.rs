@@ -1,0 +1,171 @@
+//! Builds the parts of the machines, and measures one boot.
+
+use super::plan::{Boot, Load, Pass, System};
+use super::row::{Evidence, Row};
+use crate::build::{self, Builder, Flavor, Kernel, Manager, Vendor};
+use crate::machine::job::{self, Job, JobFile};
+use crate::machine::split::Service;
+use crate::machine::{parallel, qemu};
+use crate::support::progress::Step;
+use anyhow::{Context, Result, ensure};
+use fs_err as fs;
+use fwq::record::Recording;
+use fwq::report::StormItem;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+const GUEST: &str = "mk/fwq-guest";
+/// The operations of mk/fwq-guest/loads.sh.
+const OF_DAEMONS: [&str; 4] = ["scrape", "health-check", "log-message", "cron-job"];
+
+/// All that the boots need, built.
+pub struct Parts<'a> {
+    /// Its cache keeps the parts from being removed.
+    builder: Builder<'a>,
+    emulator: PathBuf,
+    image: PathBuf,
+    stock: Vendor,
+    boot_mode: Option<(Kernel, PathBuf)>,
+    files: Vec<JobFile>,
+}
+
+fn guest_files(builder: &Builder) -> Result<Vec<JobFile>> {
+    let (sources, folder) = (builder.tree().root().join(GUEST), tempfile::tempdir()?);
+    let mut step = Step::begin(builder.cache(), "the loads", 2)?;
+    let mut files = vec![("daemons.tar".to_owned(), fs::read(builder.load(build::Load::Daemons)?)?)];
+    for script in ["job.sh", "loads.sh"] {
+        files.push((script.to_owned(), fs::read(sources.join(script))?));
+    }
+    for (name, options) in [
+        ("control", "control.c"),
+        ("rest.so", "-shared -fPIC rest.c"),
+        ("busy", "-z noexecstack busy.c ../../fwq/asm/quantum.s"),
+    ] {
+        let mut command = Command::new("gcc");
+        command.args(["-O2", "-Wall"]).args(options.split(' ')).arg("-o").arg(folder.path().join(name));
+        step.run(command.current_dir(&sources), "gcc")?;
+        files.push((name.to_owned(), fs::read(folder.path().join(name))?));
+    }
+    step.done();
+    Ok(files)
+}
+
+impl<'a> Parts<'a> {
+    /// The builds run side by side, because each leaves a core idle at times.
+    pub fn build(builder: &Builder<'a>, systems: &[System]) -> Result<Self> {
+        let builder = builder.with_manager(Manager::Absent).with_flavor(Flavor::SmallForStorm);
+        let wants_module = systems.iter().any(|system| system.decouples() && !system.is_boot_mode());
+        let wants_boot_mode = systems.iter().any(|system| system.is_boot_mode());
+        let (emulator, image, module, files) = std::thread::scope(|scope| {
+            let emulator = scope.spawn(|| builder.broadcast_qemu());
+            let image = scope.spawn(|| builder.vendor_image_with(&[]));
+            let files = guest_files(&builder);
+            let module = wants_module.then(|| builder.module()).transpose();
+            let [emulator, image] = [emulator, image].map(|build| build.join().expect("a build does not panic"));
+            (emulator, image, module, files)
+        });
+        let (emulator, image, mut files) = (emulator?.join("qemu-system-x86_64"), image?, files?);
+        if let Some(module) = module? {
+            files.push(("decouple.ko".to_owned(), fs::read(module)?));
+        }
+        let boot_mode = wants_boot_mode.then(|| builder.tacet_archive()).transpose()?;
+        Ok(Self { emulator, image, stock: builder.vendor()?, boot_mode, files, builder })
+    }
+
+    /// Returns a row for each pass. The console and the ranks' recordings stay in `raw`.
+    pub fn measure(&self, boot: &Boot, raw: &Path) -> Result<Vec<Row>> {
+        fs::create_dir_all(raw)?;
+        let own = [("settings", boot.settings()), ("rankfile", boot.rankfile())];
+        let files = [self.files.clone(), own.map(|(name, text)| (name.to_owned(), text.into_bytes())).into()].concat();
+        let arguments = boot.kernel_arguments();
+        let system = match &self.boot_mode {
+            Some((kernel, archive)) if boot.system.is_boot_mode() => {
+                let service = Service::first(if boot.system.decouples() { 1 } else { boot.cores() });
+                qemu::System::Tacet { kernel, archive, service }
+            }
+            _ => qemu::System::Vendor { kernel: &self.stock, arguments: &arguments },
+        };
+        let seconds = boot.passes.iter().map(|pass| pass.seconds).sum::<u64>();
+        let guess = 30 + 2 * boot.ranks + (4 + boot.ranks / 4) * seconds as u32;
+        let job = Job {
+            machine: &parallel::machine(boot.cores(), boot.threads(), boot.ranks, boot.seed),
+            system,
+            image: &self.image,
+            keep_image: false,
+            files: &files,
+            words: parallel::WORDS,
+            meter: None,
+            timeout: Duration::from_secs(30 * u64::from(guess)),
+        };
+        let mut emulator = Command::new(&self.emulator);
+        emulator.env("TACET_QUANTA", raw.join("causes"));
+        let mut step = Step::begin(self.builder.cache(), &boot.title(), guess)?;
+        let mut now = "boot".to_owned();
+        let outcome = job::run_on(&job, &parallel::devices(), emulator, |line| {
+            if let Some(pass) = line.and_then(|line| line.strip_prefix("progress: ")) {
+                now = pass.replace(':', ", ");
+            }
+            step.tell(None, &now);
+        })?;
+        fs::write(raw.join("console"), &outcome.console)?;
+        for file in fs::read_dir(outcome.results())?.flatten() {
+            fs::copy(file.path(), raw.join(file.file_name()))?;
+        }
+        outcome.expect_success(&now)?;
+        let rows = boot
+            .passes
+            .iter()
+            .enumerate()
+            .map(|(run, pass)| read_pass(boot, pass, run, raw).context(pass.load.title()));
+        let rows = rows.collect::<Result<_>>()?;
+        step.done();
+        Ok(rows)
+    }
+}
+
+/// A rank in another place would give a figure of another system.
+fn check_places(boot: &Boot, recording: &Recording) -> Result<()> {
+    for rank in &recording.ranks {
+        let (place, wanted) = (&rank.placement, boot.core_of(rank.rank.into()));
+        let cpu = if boot.system.decouples() { place.decoupled_core } else { place.cpu.map(|cpu| cpu as u32) };
+        let core = cpu.map(|cpu| cpu / boot.threads());
+        ensure!(core == Some(wanted), "rank {} was not on core {wanted}, or not decoupled: {place:?}", rank.rank);
+    }
+    Ok(())
+}
+
+fn read_pass(boot: &Boot, pass: &Pass, run: usize, raw: &Path) -> Result<Row> {
+    let recording = Recording::read(&raw.join(format!("{run}.json")))?;
+    check_places(boot, &recording)?;
+    let expected = match pass.load {
+        Load::Daemons | Load::SecondJob => OF_DAEMONS.map(String::from).into(),
+        Load::Storm => {
+            let items: Vec<StormItem> =
+                serde_json::from_str(&fs::read_to_string(raw.join(format!("storm-{run}.json")))?)?;
+            // The note of an activity says that the kernel lacks its facility, or that the activity has failed.
+            items
+                .into_iter()
+                .filter(|item| item.note.is_empty() || item.note.starts_with("ended"))
+                .map(|item| item.name)
+                .collect()
+        }
+        Load::Busy | Load::Quiet => Vec::new(),
+    };
+    let speeds = match pass.load.other_programs() {
+        0 => String::new(),
+        _ => fs::read_to_string(raw.join(format!("speeds-{run}")))?,
+    };
+    let begin = recording.monotonic_ns as f64 / 1e9;
+    let log = fs::read(raw.join("causes"))?;
+    let evidence = Evidence {
+        run,
+        log: &String::from_utf8_lossy(&log),
+        operations: &fs::read_to_string(raw.join("operations"))?,
+        window: (begin, begin + recording.wall_s()),
+        expected,
+        speeds: speeds.lines().map(str::parse).collect::<Result<_, _>>()?,
+        quanta_ns: recording.ranks.into_iter().map(|rank| rank.ticks).collect(),
+    };
+    Row::new(boot, pass, &evidence)
+}

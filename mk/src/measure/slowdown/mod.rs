@@ -1,0 +1,321 @@
+//! `mk fwq`: the time that noise costs MPI-FWQ on Linux and on Tacet, in the emulator with parallel time.
+//!
+//! `plan` says which boots there are, and `boot` runs one. `row` turns its files into figures. `report`, `picture` and
+//! `page` show them.
+
+mod boot;
+mod page;
+mod picture;
+mod plan;
+mod report;
+mod row;
+
+pub use boot::Parts;
+pub use plan::{Boot, Load, Pass, Spare, System};
+pub use row::Row;
+
+use crate::build::Builder;
+use crate::machine::parallel::{MAX_RANKS, memory_mib};
+use crate::measure::run::{date, output_folder, version};
+use crate::support::child::interrupted;
+use crate::support::host_cores;
+use anyhow::{Context, Result, bail, ensure};
+use fs_err as fs;
+use fwq::engine::Mode;
+use fwq::stored::SLOWDOWN;
+use report::Report;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::channel;
+
+/// The emulator's own memory beside the machine's, most of it for translated code.
+const EMULATOR_MIB: u64 = 768;
+/// The free space for the builds, and for the recordings of one boot.
+const CACHE_MIB: u64 = 4096;
+const RESULTS_MIB: u64 = 256;
+/// The recordings of one boot must fit into the machine's memory and onto its disk for results.
+const MAX_QUANTA: u64 = 12_000_000;
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Each emulated core executes one instruction in a nanosecond, whatever the host does, so a run repeats exactly. Prints tables, \
+and writes report.html, slowdown.svg and slowdown.json. Exit status: 0 if all was measured, 2 if not, 130 if interrupted.
+
+Examples:
+  mk fwq                              8 ranks on 9 cores: five systems, beside daemons and under the storm
+  mk fwq --full-node                  a rank on every core
+  mk fwq --ranks 2,8,32,64            the slowdown against the ranks
+  mk fwq --seeds 1,2,3                each figure with its range
+  mk fwq --systems stock,siblings --loads busy,second-job")]
+pub struct Arguments {
+    /// Numbers of ranks, up to 64
+    #[arg(long, value_delimiter = ',', default_value = "8")]
+    ranks: Vec<u32>,
+    /// [default: the first five; with --full-node those of them that need no free core]
+    #[arg(long, value_delimiter = ',')]
+    systems: Vec<System>,
+    /// Add the guest Linux, with and without decoupling. Its build takes about ten minutes, once
+    #[arg(long)]
+    boot_mode: bool,
+    /// Other work on the machine
+    #[arg(long, value_delimiter = ',', default_value = "daemons,storm")]
+    loads: Vec<Load>,
+    #[arg(long, value_delimiter = ',', default_value = "step,start")]
+    modes: Vec<Mode>,
+    /// The core without a rank. Tuned Linux and whole cores always keep the first
+    #[arg(long, default_value = "first")]
+    spare_core: Spare,
+    /// Put a rank on every core
+    #[arg(long, conflicts_with = "spare_core")]
+    full_node: bool,
+    /// The work of a step, in microseconds
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(20..=100_000))]
+    step_us: u64,
+    /// The work of all steps, for each load and mode
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(2..=600))]
+    seconds: u64,
+    /// A boot for each; a seed decides the machine's random numbers and the loads' phases
+    #[arg(long, value_delimiter = ',', default_value = "1", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    seeds: Vec<u32>,
+    /// Folder for the report [default: out/fwq-DATE]
+    #[arg(long)]
+    out: Option<PathBuf>,
+}
+
+fn distinct<T: Copy + Ord>(values: &[T]) -> Vec<T> {
+    BTreeSet::from_iter(values.iter().copied()).into_iter().collect()
+}
+
+impl Arguments {
+    /// The pair that answers the main question comes first.
+    fn systems(&self) -> Vec<System> {
+        use System::*;
+        let default =
+            if self.systems.is_empty() { &[Stock, IdleSiblings, Tuned, Siblings, WholeCores][..] } else { &[] };
+        let added = default.iter().chain(if self.boot_mode { &[Guest, GuestDecoupled][..] } else { &[] });
+        let possible = added.filter(|system| !(self.full_node && system.needs_first_core()));
+        let mut systems = distinct(&Vec::from_iter(possible.chain(&self.systems).copied()));
+        systems.sort_by_key(|system| !matches!(system, Stock | Siblings));
+        systems
+    }
+
+    fn passes(&self) -> Vec<Pass> {
+        let (step_us, seconds, modes) = (self.step_us, self.seconds, distinct(&self.modes));
+        let of_load = |load| modes.iter().map(move |&mode| Pass { load, mode, step_us, seconds });
+        distinct(&self.loads).into_iter().flat_map(of_load).collect()
+    }
+
+    fn boots(&self) -> Vec<Boot> {
+        let spare = if self.full_node { Spare::None } else { self.spare_core };
+        let mut boots = Vec::new();
+        for ranks in distinct(&self.ranks) {
+            for seed in distinct(&self.seeds) {
+                let boot = |system| Boot { system, ranks, spare, seed, passes: self.passes() };
+                boots.extend(self.systems().into_iter().map(boot));
+            }
+        }
+        boots
+    }
+
+    /// Refuses wrong options, before anything is installed or built.
+    pub fn check(&self) -> Result<()> {
+        for &ranks in &self.ranks {
+            ensure!(
+                (2..=MAX_RANKS).contains(&ranks),
+                "--ranks {ranks}: the emulator has cores for 2 to {MAX_RANKS} ranks"
+            );
+            let quanta = u64::from(ranks) * self.passes().iter().map(Pass::quanta).sum::<u64>();
+            ensure!(
+                quanta <= MAX_QUANTA,
+                "a boot would record {quanta} quanta, and {MAX_QUANTA} fit: choose fewer --seconds or --loads, or more --step-us"
+            );
+        }
+        if let Some(system) = self.systems.iter().find(|system| self.full_node && system.needs_first_core()) {
+            bail!("--full-node: the system {} needs a core without a rank", plan::name(*system));
+        }
+        ensure!(
+            !self.full_node || !self.loads.contains(&Load::SecondJob),
+            "--full-node leaves no core for --loads second-job"
+        );
+        if let Some(rows) = self
+            .out
+            .as_ref()
+            .and_then(|out| [page::ROWS, page::PAGE].map(|name| out.join(name)).into_iter().find(|file| file.exists()))
+        {
+            bail!("{} is there already: remove that report, or choose another --out", rows.display());
+        }
+        machines_at_once(&self.boots(), available_mib()?).map(drop)
+    }
+
+    pub fn compiles_linux(&self) -> bool {
+        self.systems().iter().any(|system| system.is_boot_mode())
+    }
+}
+
+fn available_mib() -> Result<u64> {
+    let text = fs::read_to_string("/proc/meminfo")?;
+    let kib = text
+        .lines()
+        .find_map(|line| line.strip_prefix("MemAvailable:")?.trim().strip_suffix(" kB")?.parse::<u64>().ok());
+    Ok(kib.context("/proc/meminfo does not tell the available memory")? / 1024)
+}
+
+/// An emulator uses one core of the host, and does not mind the host's load.
+fn machines_at_once(boots: &[Boot], available_mib: u64) -> Result<usize> {
+    let ranks = boots.iter().map(|boot| boot.ranks).max().unwrap_or(0);
+    let needed = memory_mib(ranks) + EMULATOR_MIB;
+    ensure!(
+        needed <= available_mib,
+        "{ranks} ranks need {needed} MiB of memory, and {available_mib} are available: choose fewer --ranks"
+    );
+    Ok(host_cores().min((available_mib / needed) as usize))
+}
+
+fn check_space(folder: &Path, needed_mib: u64, remedy: &str) -> Result<()> {
+    let space = nix::sys::statvfs::statvfs(folder).with_context(|| format!("cannot read {}", folder.display()))?;
+    let free_mib = (space.blocks_available() * space.fragment_size()) >> 20;
+    ensure!(
+        free_mib >= needed_mib,
+        "{} has {free_mib} MiB free, and needs {needed_mib}: free some, or {remedy}",
+        folder.display()
+    );
+    Ok(())
+}
+
+/// Measures boots side by side, and calls `each` when one has ended. Each boot gets a folder below `raw`.
+fn measure_all(
+    parts: &Parts,
+    boots: &[Boot],
+    raw: &Path,
+    mut each: impl FnMut(usize, Result<Vec<Row>>) -> Result<()>,
+) -> Result<()> {
+    let (next, (sender, results)) = (&AtomicUsize::new(0), channel());
+    let machines = machines_at_once(boots, available_mib()?)?;
+    std::thread::scope(|scope| {
+        for sender in vec![sender; machines] {
+            scope.spawn(move || {
+                let numbers = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+                for (number, boot) in numbers.map_while(|number| Some((number, boots.get(number)?))) {
+                    let folder = raw.join(format!("{}-{}-{}", number + 1, plan::name(boot.system), boot.ranks));
+                    let measure = || parts.measure(boot, &folder).map_err(|error| in_one_line(&error, &folder));
+                    if interrupted() || sender.send((number, measure())).is_err() {
+                        break;
+                    }
+                }
+            });
+        }
+        results
+            .into_iter()
+            .filter(|(_, rows)| rows.is_ok() || !interrupted())
+            .try_for_each(|(number, rows)| each(number, rows))
+    })?;
+    ensure!(!interrupted(), "interrupted");
+    Ok(())
+}
+
+/// The rows of each boot, for a caller without a report. The files of a failed boot stay in a temporary folder.
+pub fn measure_or_fail(parts: &Parts, boots: &[Boot]) -> Result<Vec<Vec<Row>>> {
+    let (raw, mut all) = (tempfile::Builder::new().prefix("tacet-fwq-").tempdir()?, vec![Vec::new(); boots.len()]);
+    let outcome = measure_all(parts, boots, raw.path(), |number, rows| {
+        all[number] = rows.context(boots[number].title())?;
+        Ok(())
+    });
+    outcome.inspect_err(|_| drop(raw.keep())).map(|()| all)
+}
+
+/// The whole text of the error, with the console's last lines, goes into the boot's folder.
+fn in_one_line(error: &anyhow::Error, folder: &Path) -> anyhow::Error {
+    let (text, file) = (format!("{error:#}"), folder.join("error"));
+    match fs::write(&file, format!("{text}\n")) {
+        Ok(()) => anyhow::anyhow!("{}; see {}", text.lines().next().unwrap_or_default(), file.display()),
+        Err(_) => anyhow::anyhow!(text),
+    }
+}
+
+pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
+    let (out, boots) = (output_folder(builder.tree(), options.out.as_deref(), "fwq")?, options.boots());
+    check_space(builder.tree().cache(), CACHE_MIB, "set TACET_CACHE")?;
+    check_space(&out, RESULTS_MIB, "choose another --out")?;
+    check_space(&std::env::temp_dir(), RESULTS_MIB, "set TMPDIR")?;
+    let parts = Parts::build(builder, &options.systems())?;
+    let command = Vec::from_iter(["mk".to_owned()].into_iter().chain(std::env::args().skip(1))).join(" ");
+    let mut report = Report { date: date("+%Y-%m-%d")?, version: version(builder), command, ..Report::default() };
+    // The files are complete after each boot, so that a failure or Ctrl-C loses no finished row.
+    let mut missing =
+        Vec::from_iter(boots.iter().map(|boot| Some(format!("{}: the run has ended before", boot.title()))));
+    let mut ended = 0;
+    let outcome = measure_all(&parts, &boots, &out.join("raw"), |number, rows| {
+        missing[number] =
+            rows.map(|rows| report.rows.extend(rows)).err().map(|error| format!("{}: {error}", boots[number].title()));
+        missing[number].iter().for_each(|line| eprintln!("mk: {line}"));
+        report.rows.sort_by_key(|row| (row.ranks, row.load, row.system, row.mode, row.seed));
+        ended += 1;
+        if ended == 2 && boots.len() > 2 && !report.rows.is_empty() {
+            report.missing.clear();
+            println!("{}The other systems follow.\n", report.text());
+        }
+        report.missing = missing.iter().flatten().cloned().collect();
+        SLOWDOWN.write(&out.join(page::ROWS), &report)?;
+        page::write(&report, &out)
+    });
+    if !report.rows.is_empty() {
+        println!("{}\n{}", report.text(), out.join(page::PAGE).display());
+    }
+    outcome?;
+    ensure!(report.missing.is_empty(), "{} of {} boots have failed", report.missing.len(), boots.len());
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Whether a folder has a report of this verb.
+pub fn has_report(folder: &Path) -> bool {
+    folder.join(page::ROWS).exists()
+}
+
+/// Writes the page anew from the rows, and prints the tables.
+pub fn show_again(folder: &Path) -> Result<ExitCode> {
+    let report: Report = SLOWDOWN.read(&folder.join(page::ROWS))?;
+    page::write(&report, folder)?;
+    println!("{}\n{}", report.text(), folder.join(page::PAGE).display());
+    Ok(ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::{Args, FromArgMatches};
+
+    fn parse(line: &str) -> Arguments {
+        let command = Arguments::augment_args(clap::Command::new("fwq").no_binary_name(true));
+        Arguments::from_arg_matches(&command.try_get_matches_from(line.split_whitespace()).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn a_full_node_has_only_the_systems_that_need_no_free_core() {
+        use System::*;
+        assert_eq!(parse("").systems(), [Stock, Siblings, IdleSiblings, Tuned, WholeCores]);
+        assert_eq!(parse("--full-node --boot-mode").systems(), [Stock, Siblings, IdleSiblings, Guest]);
+        assert_eq!(parse("--systems tuned,tuned --boot-mode").systems(), [Tuned, Guest, GuestDecoupled]);
+    }
+
+    #[test]
+    fn bad_input_is_refused_in_one_line_with_its_cause() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join(page::ROWS), "").unwrap();
+        for (line, cause) in [
+            ("--ranks 8,65", "cores for 2 to 64"),
+            ("--full-node --systems tuned", "needs a core without a rank"),
+            ("--full-node --loads second-job", "no core"),
+            ("--ranks 64 --seconds 600", "fewer --seconds"),
+            (&format!("--out {}", folder.path().display()), "is there already"),
+        ] {
+            let error = parse(line).check().unwrap_err().to_string();
+            assert!(error.contains(cause) && !error.contains('\n'), "{line}: {error}");
+        }
+        assert!(
+            machines_at_once(&parse("--ranks 2,64").boots(), 4000).unwrap_err().to_string().contains("64 ranks need")
+        );
+        assert!(check_space(folder.path(), u64::MAX, "do so").unwrap_err().to_string().contains("MiB free"));
+    }
+}

@@ -1,0 +1,247 @@
+//! The systems and loads of `mk fwq`, and the places of the ranks in one boot.
+
+use crate::machine::qemu;
+use clap::ValueEnum;
+use fwq::engine::Mode;
+use serde::{Deserialize, Serialize};
+
+/// The instructions of one turn of FWQ's loop, and so its nanoseconds.
+const TURN_NS: u64 = 66;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum System {
+    /// Debian's kernel, without SMT
+    Stock,
+    /// The same with SMT. The second hardware thread of each core has no rank
+    IdleSiblings,
+    /// Debian's kernel with isolcpus, nohz_full and rcu_nocbs
+    Tuned,
+    /// tacet on --siblings
+    Siblings,
+    /// tacet on
+    WholeCores,
+    /// Boot mode, with the guest Linux on all cores
+    Guest,
+    /// Boot mode, with decoupled ranks
+    GuestDecoupled,
+}
+
+impl System {
+    pub fn title(self) -> &'static str {
+        match self {
+            Self::Stock => "stock kernel",
+            Self::IdleSiblings => "stock, idle siblings",
+            Self::Tuned => "tuned Linux",
+            Self::Siblings => "Tacet, siblings",
+            Self::WholeCores => "Tacet, whole cores",
+            Self::Guest => "boot mode, on Linux",
+            Self::GuestDecoupled => "boot mode, decoupled",
+        }
+    }
+
+    pub fn decouples(self) -> bool {
+        matches!(self, Self::Siblings | Self::WholeCores | Self::GuestDecoupled)
+    }
+
+    pub fn is_boot_mode(self) -> bool {
+        matches!(self, Self::Guest | Self::GuestDecoupled)
+    }
+
+    /// Whether other work runs on the sibling of a rank, at a price that no emulator knows.
+    pub fn shares_cores(self) -> bool {
+        matches!(self, Self::IdleSiblings | Self::Siblings)
+    }
+
+    /// Whether the system keeps the core on which the machine has booted for itself.
+    pub fn needs_first_core(self) -> bool {
+        matches!(self, Self::Tuned | Self::WholeCores | Self::GuestDecoupled)
+    }
+}
+
+/// The daemons cannot be started again within a job, so the loads that have them come first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum Load {
+    /// node_exporter with a scraper, rsyslog, cron and a health check; none is bound to a CPU
+    Daemons,
+    /// The daemons, and a job of another user in a cpuset with the core that has no rank
+    SecondJob,
+    /// Four unbound processes that compute
+    Busy,
+    /// An administrator's tracing, profiling, memory controls and I/O, on the core that has no rank
+    Storm,
+    /// Nothing
+    Quiet,
+}
+
+impl Load {
+    pub fn title(self) -> &'static str {
+        match self {
+            Self::Daemons => "beside a node's daemons",
+            Self::SecondJob => "beside a second job",
+            Self::Busy => "beside four busy processes",
+            Self::Storm => "under the storm",
+            Self::Quiet => "on a quiet node",
+        }
+    }
+
+    /// The programs beside the job whose speed is measured, after their first two seconds.
+    pub fn other_programs(self) -> usize {
+        match self {
+            Self::SecondJob => 1,
+            Self::Busy => 4,
+            Self::Daemons | Self::Storm | Self::Quiet => 0,
+        }
+    }
+}
+
+/// The core without a rank.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum Spare {
+    First,
+    Last,
+    #[value(skip)]
+    None,
+}
+
+/// One measurement of MPI-FWQ.
+#[derive(Clone, Copy, Debug)]
+pub struct Pass {
+    pub load: Load,
+    pub mode: Mode,
+    pub step_us: u64,
+    /// The noiseless time of all quanta.
+    pub seconds: u64,
+}
+
+impl Pass {
+    pub fn iterations(&self) -> u64 {
+        self.step_us * 1000 / TURN_NS
+    }
+
+    pub fn quanta(&self) -> u64 {
+        let settling = if self.load.other_programs() > 0 { 2 } else { 0 };
+        (self.seconds + settling) * 1_000_000 / self.step_us
+    }
+}
+
+/// One machine with one job.
+#[derive(Clone, Debug)]
+pub struct Boot {
+    pub system: System,
+    pub ranks: u32,
+    pub spare: Spare,
+    pub seed: u32,
+    /// In the order of their loads.
+    pub passes: Vec<Pass>,
+}
+
+pub fn name(value: impl ValueEnum) -> String {
+    value.to_possible_value().expect("the value is on the command line").get_name().to_owned()
+}
+
+impl Boot {
+    pub fn title(&self) -> String {
+        let seed = if self.seed == 1 { String::new() } else { format!(", seed {}", self.seed) };
+        format!("{}, {} ranks{seed}", self.system.title(), self.ranks)
+    }
+
+    pub fn cores(&self) -> u32 {
+        self.ranks + u32::from(self.spare != Spare::None)
+    }
+
+    /// The hardware threads of a core.
+    pub fn threads(&self) -> u32 {
+        if self.system.is_boot_mode() { 1 } else { 2 }
+    }
+
+    fn is_first_core_spare(&self) -> bool {
+        self.spare == Spare::First || self.system.needs_first_core()
+    }
+
+    pub fn core_of(&self, rank: u32) -> u32 {
+        rank + u32::from(self.is_first_core_spare())
+    }
+
+    /// On a full node the loads that are bound share the first core with a rank.
+    fn spare_cpu(&self) -> u32 {
+        if self.spare == Spare::Last && !self.is_first_core_spare() { self.ranks * self.threads() } else { 0 }
+    }
+
+    pub fn kernel_arguments(&self) -> String {
+        match self.system {
+            System::Stock | System::WholeCores => "nosmt".into(),
+            System::Tuned => format!("nosmt {}", qemu::tuned(&format!("2-{}", 2 * self.ranks + 1), "0")),
+            System::IdleSiblings | System::Siblings | System::Guest | System::GuestDecoupled => String::new(),
+        }
+    }
+
+    /// Open MPI numbers the hardware threads that are online.
+    pub fn rankfile(&self) -> String {
+        let online_threads = if self.system == System::IdleSiblings { 2 } else { 1 };
+        let line = |rank| format!("rank {rank}=localhost slot={}\n", self.core_of(rank) * online_threads);
+        (0..self.ranks).map(line).collect()
+    }
+
+    /// The variables of mk/fwq-guest/job.sh.
+    pub fn settings(&self) -> String {
+        let word =
+            |pass: &Pass| format!("{}:{}:{}:{}", name(pass.load), name(pass.mode), pass.quanta(), pass.iterations());
+        let tacet_on = match self.system {
+            System::Siblings => "--siblings --accept-smt-risk".to_owned(),
+            System::WholeCores => {
+                format!("--cores {}", cores::list(&Vec::from_iter((1..=self.ranks).map(|core| 2 * core))))
+            }
+            _ => String::new(),
+        };
+        // The other programs must end before the job does.
+        let others_seconds = self.passes.iter().map(|pass| pass.seconds).min().unwrap_or(1) as f64 - 0.25;
+        format!(
+            "passes='{}'\nranks={}\ntacet_on='{tacet_on}'\ndecouple={}\nheap='{}'\nhas_siblings={}\nspare_cpu={}\nseed={}\n\
+             others_seconds={others_seconds}\n",
+            Vec::from_iter(self.passes.iter().map(word)).join(" "),
+            self.ranks,
+            if self.system.decouples() { "decouple" } else { "" },
+            crate::measure::HEAP,
+            if self.threads() == 2 { "yes" } else { "" },
+            self.spare_cpu(),
+            self.seed,
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn boot(system: System, spare: Spare) -> Boot {
+        Boot { system, ranks: 2, spare, seed: 1, passes: Vec::new() }
+    }
+
+    #[test]
+    fn the_spare_core_has_the_bound_loads_and_no_rank() {
+        for (system, spare, slots, spare_cpu) in [
+            (System::Stock, Spare::First, [1, 2], 0),
+            (System::IdleSiblings, Spare::First, [2, 4], 0),
+            (System::Siblings, Spare::Last, [0, 1], 4),
+            (System::WholeCores, Spare::Last, [1, 2], 0),
+            (System::Siblings, Spare::None, [0, 1], 0),
+        ] {
+            let boot = boot(system, spare);
+            let [first, second] = slots;
+            assert_eq!(boot.rankfile(), format!("rank 0=localhost slot={first}\nrank 1=localhost slot={second}\n"));
+            assert_eq!(boot.spare_cpu(), spare_cpu, "{boot:?}");
+        }
+    }
+
+    #[test]
+    fn linux_gets_the_same_heap_as_a_decoupled_program() {
+        let preload = include_str!("../../../../decouple/preload/src/memory.rs");
+        assert!(
+            ["M_MMAP_MAX, 0", "M_TRIM_THRESHOLD, -1", "STEP: i32 = 64 << 20"].iter().all(|text| preload.contains(text))
+        );
+        assert!(boot(System::Stock, Spare::First).settings().contains("MALLOC_TOP_PAD_=67108864"));
+    }
+}

@@ -1,0 +1,69 @@
+//! The figures of `mk fwq` on eight ranks. Parallel time counts instructions, so the host's load does not matter.
+
+use super::tally::Tally;
+use crate::build::Builder;
+use crate::measure::slowdown::{self, Boot, Load, Parts, Pass, Row, Spare, System};
+use anyhow::{Result, anyhow};
+use fwq::engine::Mode;
+
+/// The longest boots come first.
+const BOOTS: [(System, Spare, &[Load]); 6] = [
+    (System::Siblings, Spare::First, &[Load::Daemons, Load::SecondJob, Load::Busy, Load::Storm]),
+    (System::Stock, Spare::First, &[Load::Daemons, Load::SecondJob, Load::Busy]),
+    (System::WholeCores, Spare::First, &[Load::Daemons, Load::Storm]),
+    (System::Tuned, Spare::First, &[Load::Storm]),
+    (System::Siblings, Spare::None, &[Load::Daemons]),
+    (System::IdleSiblings, Spare::None, &[Load::Daemons]),
+];
+
+fn boot((system, spare, loads): (System, Spare, &[Load])) -> Boot {
+    // The speed of other programs does not depend on the job's barriers, which are slow to emulate.
+    let mode = |load: Load| if load.other_programs() > 0 { Mode::Start } else { Mode::Step };
+    let passes = loads.iter().map(|&load| Pass { load, mode: mode(load), step_us: 100, seconds: 2 });
+    Boot { system, ranks: 8, spare, seed: 1, passes: passes.collect() }
+}
+
+/// For each rule its name, and two figures of which the first must not be the greater.
+fn rules(rows: &[Row]) -> Vec<(&'static str, f64, f64)> {
+    use {Load::*, System::*};
+    let row = |system, spare, load| {
+        rows.iter().find(|row| (row.system, row.spare, row.load) == (system, spare, load)).expect("BOOTS has this pass")
+    };
+    let loss = |system, load| row(system, Spare::First, load).slowdown.half_speed;
+    let on_full_node = |system| row(system, Spare::None, Daemons).slowdown.half_speed;
+    let speed = |system, load| row(system, Spare::First, load).others_speed.expect("the load has programs");
+    let stolen = rows.iter().filter(|row| row.system == Siblings).map(|row| row.slowdown.free).sum();
+    vec![
+        ("beside daemons, siblings lose at most 0.02 %", loss(Siblings, Daemons), 0.0002),
+        (
+            "beside daemons, siblings lose at most a tenth of the stock kernel's",
+            loss(Siblings, Daemons),
+            loss(Stock, Daemons) / 10.0,
+        ),
+        ("under the storm, siblings lose no more than tuned Linux", loss(Siblings, Storm), loss(Tuned, Storm)),
+        ("no load stops a rank on a sibling", stolen, 0.0),
+        ("whole cores lose nothing", loss(WholeCores, Daemons) + loss(WholeCores, Storm), 0.0),
+        (
+            "on a full node, siblings lose no more than Linux with idle siblings",
+            on_full_node(Siblings),
+            on_full_node(IdleSiblings),
+        ),
+        ("busy processes keep 0.8 of their speed on Linux", 0.8 * speed(Stock, Busy), speed(Siblings, Busy)),
+        ("a second job keeps 0.98 of its speed on Linux", 0.98 * speed(Stock, SecondJob), speed(Siblings, SecondJob)),
+    ]
+}
+
+pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
+    let parts = Parts::build(builder, &BOOTS.map(|(system, ..)| system))?;
+    let rows = slowdown::measure_or_fail(&parts, &BOOTS.map(boot))?.concat();
+    for (name, lesser, greater) in rules(&rows) {
+        let name = format!("fwq: {name}");
+        if filter.is_none_or(|filter| name.contains(filter)) {
+            tally.record(
+                &name,
+                if lesser <= greater { Ok(()) } else { Err(anyhow!("{lesser} is more than {greater}")) },
+            );
+        }
+    }
+    Ok(())
+}
