@@ -98,6 +98,15 @@ impl Schedstat {
     }
 }
 
+/// For each CPU in the text of /proc/schedstat, the time for which it has run tasks.
+pub fn busy_ns(text: &str) -> BTreeMap<u32, u64> {
+    let row = |line: &str| {
+        let mut words = line.strip_prefix("cpu")?.split(' ');
+        Some((words.next()?.parse().ok()?, words.nth(6)?.parse().ok()?))
+    };
+    text.lines().filter_map(row).collect()
+}
+
 /// A row of /proc/interrupts.
 pub struct Interrupt {
     /// The handlers of a device's interrupt, or the description of another.
@@ -134,6 +143,11 @@ pub mod tests {
             fs::write(path, content).unwrap();
         }
         root
+    }
+
+    #[test]
+    fn the_busy_time_is_the_seventh_figure_of_a_cpu() {
+        assert_eq!(busy_ns("version 15\ncpu3 1 2 3 4 5 6 7 8 9\ndomain0 f 1 2 3 4 5 6 7\n"), [(3, 7)].into());
     }
 
     #[test]

@@ -158,9 +158,11 @@ fn measure(options: &Options, machine: Machine) -> Result<()> {
         load::unmap_for_ever()?;
     }
     let job = options.job(DEFAULT_JOB);
+    let idle_siblings =
+        |cpu| Vec::from_iter(topology.siblings(cpu).into_iter().filter(|other| !measured.contains(other)));
     let team = Team {
         world: &world,
-        topology: &topology,
+        siblings: every_core.iter().chain(&measured).map(|cpu| (*cpu, idle_siblings(*cpu))).collect(),
         node,
         cpus: own(&measured),
         every_core: abilities.iter().all(|(can_fill, _)| *can_fill).then_some(every_core),

@@ -18,13 +18,12 @@ use fwq::loss::Job;
 
 use super::abort;
 use super::mpi::World;
-use super::placement::Topology;
 use super::reduce::{Observed, Reducer};
 use super::samples::Samples;
 use crate::causes::counters::{Activity, Snapshot};
 use crate::causes::estimate::Counts;
-use crate::causes::tracepoints::{Tracepoints, Tracer};
-use crate::causes::{Account, Cause, estimate, rank_name, traced};
+use crate::causes::tracepoints::{Tracepoints, Tracer, record};
+use crate::causes::{Account, Cause, beside, estimate, rank_name, traced};
 use crate::detours::Run;
 use crate::measured::{MAIN_STEP, STEPS_NS};
 use crate::options::Against;
@@ -43,7 +42,8 @@ const WARMUP_QUANTA: u64 = 10;
 /// The ranks of an agent, and their work.
 pub struct Team<'a> {
     pub world: &'a World,
-    pub topology: &'a Topology,
+    /// For each CPU of a rank, its SMT siblings that have no rank.
+    pub siblings: BTreeMap<u32, Vec<u32>>,
     pub node: usize,
     pub cpus: Vec<u32>,
     /// This agent's CPUs in the runs with a rank on every core, if there are such runs.
@@ -172,19 +172,7 @@ impl Round<'_, '_> {
         measure(&plan, || self.meet(index))
     }
 
-    fn trace(
-        &self,
-        index: usize,
-        mode: Mode,
-        tracer: Option<&mut Tracer>,
-    ) -> Result<(Measured, Option<traced::Trace>)> {
-        match tracer {
-            Some(tracer) => tracer.record(|| self.measure(index, mode)).map(|(run, trace)| (run, Some(trace))),
-            None => Ok((self.measure(index, mode), None)),
-        }
-    }
-
-    fn start_sync(&self, index: usize, tracer: Option<&mut Tracer>) -> Result<Observed> {
+    fn start_sync(&self, index: usize, tracers: &mut [Tracer]) -> Result<Observed> {
         let (cpu, is_linux) = (self.cpus[index], self.device.is_none());
         let before = (index == 0 && is_linux).then(Snapshot::take);
         if let Some(began) = before.as_ref().map(|_| Instant::now()) {
@@ -194,7 +182,7 @@ impl Round<'_, '_> {
         }
         self.meet(index);
         let own = Schedstat::of_this_thread();
-        let (measured, trace) = self.trace(index, Mode::Start, tracer)?;
+        let (measured, traces) = record(tracers, || self.measure(index, Mode::Start))?;
         let waited_ns = Schedstat::of_this_thread().since(own).waited_ns;
         if let Some(before) = before {
             self.activity.get_or_init(|| before.until_now());
@@ -202,14 +190,16 @@ impl Round<'_, '_> {
         // The other ranks spin meanwhile: an idle CPU would attract tasks, which would then seem to have run there.
         self.meet(index);
         let run = Run::of(&measured, self.team.noiseless_ns.get(&cpu).copied());
-        let siblings = self.team.topology.siblings(cpu);
-        let count = |activity: &Activity| activity.counts(cpu, &siblings, run.wall_ns(), waited_ns, &measured);
+        let siblings = &self.team.siblings[&cpu];
+        let count = |activity: &Activity| activity.counts(cpu, siblings, run.wall_ns(), waited_ns, &measured);
         let counts = self.activity.get().map_or_else(Counts::default, count);
         let mut estimated = estimate::explain(&run, &counts);
-        let mut traced = trace.as_ref().map(|trace| traced::explain(&run, trace, &measured.hardware, &estimated));
-        for account in traced.iter_mut().chain([&mut estimated]) {
-            estimate::add_slowdowns(account, &run, &counts.beside);
-        }
+        let traced = traces.split_first().map(|(own, of_siblings)| {
+            let mut account = traced::explain(&run, own, &measured.hardware, &estimated);
+            beside::from_traces(&mut account, &run, of_siblings);
+            account
+        });
+        beside::from_counters(&mut estimated, &run, &counts);
         let bound = counts.tasks.into_iter().chain(counts.beside).filter(|task| task.is_bound);
         Ok(Observed {
             cpu,
@@ -217,7 +207,7 @@ impl Round<'_, '_> {
             run,
             estimated,
             traced,
-            is_trace_cut: trace.is_some_and(|trace| trace.is_cut),
+            is_trace_cut: traces.iter().any(|trace| trace.is_cut),
             bound: bound.map(|task| Cause::Task(task.name)).collect(),
             step_ns: None,
             between_barriers: Account::default(),
@@ -225,14 +215,14 @@ impl Round<'_, '_> {
         })
     }
 
-    fn step_sync(&self, index: usize, tracer: Option<&mut Tracer>, observed: &mut Observed) -> Result<()> {
-        let (steps, trace) = self.trace(index, Mode::Step, tracer)?;
+    fn step_sync(&self, index: usize, tracers: &mut [Tracer], observed: &mut Observed) -> Result<()> {
+        let (steps, traces) = record(tracers, || self.measure(index, Mode::Step))?;
         let ns = |ticks: u64| ticks as f64 * 1e9 / steps.clock.rate();
         let fastest = steps.times.iter().map(|times| times.end.saturating_sub(times.begin)).min().unwrap_or(0);
         observed.step_ns = Some((ns(steps.end.saturating_sub(steps.begin)) / steps.times.len() as f64, ns(fastest)));
-        if let Some(trace) = trace {
+        if let Some(trace) = traces.first() {
             let none = Account::default();
-            observed.between_barriers = traced::explain(&Run::of(&steps, None), &trace, &Hardware::default(), &none);
+            observed.between_barriers = traced::explain(&Run::of(&steps, None), trace, &Hardware::default(), &none);
             // The wait for another rank has no cause on this CPU.
             observed.between_barriers.delays.remove(&Cause::Unexplained);
         }
@@ -246,18 +236,22 @@ impl Round<'_, '_> {
         self.meet(index);
         let compute_core = self.device.map(|device| decouple(device, cpu)).transpose();
         let compute_core = compute_core.context("cannot decouple a rank (--against none measures Linux alone)")?;
-        let tracer = self.team.tracepoints.filter(|_| self.device.is_none()).map(|tracepoints| {
-            let open = self.team.tracers().remove(&cpu);
-            open.map_or_else(|| tracepoints.open(cpu), Ok)
-        });
-        let mut tracer = tracer.transpose().context("cannot trace; --no-trace does without")?;
-        let mut observed = Observed { compute_core, ..self.start_sync(index, tracer.as_mut())? };
+        let watched = Vec::from_iter([cpu].into_iter().chain(self.team.siblings[&cpu].iter().copied()));
+        let mut tracers = Vec::new();
+        if let Some(tracepoints) = self.team.tracepoints.filter(|_| self.device.is_none()) {
+            for cpu in &watched {
+                let open = self.team.tracers().remove(cpu);
+                let tracer = open.map_or_else(|| tracepoints.open(*cpu), Ok);
+                tracers.push(tracer.context("cannot trace; --no-trace does without")?);
+            }
+        }
+        let mut observed = Observed { compute_core, ..self.start_sync(index, &mut tracers)? };
         if !self.is_full {
             // Tracing would make Linux's steps longer, and so flatter the decoupled ones.
-            let tracer = tracer.as_mut().filter(|_| self.team.against != Against::Decoupled);
-            self.step_sync(index, tracer, &mut observed)?;
+            let traced = tracers.len().min(usize::from(self.team.against != Against::Decoupled));
+            self.step_sync(index, &mut tracers[..traced], &mut observed)?;
         }
-        self.team.tracers().extend(tracer.map(|tracer| (cpu, tracer)));
+        self.team.tracers().extend(watched.into_iter().zip(tracers));
         if let Some(device) = self.device {
             // This fails if the rank was brought back meanwhile, so a round on Linux never counts as decoupled.
             decouple::detach(device, &Sysfs::default(), Target::Caller)?;

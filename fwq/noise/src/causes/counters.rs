@@ -16,6 +16,7 @@ pub struct Snapshot {
     taken: Instant,
     tasks: BTreeMap<i32, Schedstat>,
     interrupts: BTreeMap<String, Interrupt>,
+    busy_ns: BTreeMap<u32, u64>,
 }
 
 /// The events between two snapshots, by CPU.
@@ -23,6 +24,7 @@ pub struct Activity {
     span: Duration,
     tasks: BTreeMap<u32, Vec<Task>>,
     interrupts: BTreeMap<u32, BTreeMap<Cause, u64>>,
+    busy_ns: BTreeMap<u32, u64>,
 }
 
 fn cause(label: &str, name: &str) -> Option<Cause> {
@@ -50,13 +52,16 @@ impl Snapshot {
             taken: Instant::now(),
             interrupts: proc::interrupts(&proc::text("/proc/interrupts")),
             tasks: Schedstat::of_all_tasks(),
+            busy_ns: proc::busy_ns(&proc::text("/proc/schedstat")),
         }
     }
 
     pub fn until_now(&self) -> Activity {
         let now = Self::take();
+        let more = |(cpu, ns): (&u32, &u64)| Some((*cpu, ns.saturating_sub(*self.busy_ns.get(cpu)?)));
+        let busy_ns = now.busy_ns.iter().filter_map(more).collect();
         let mut activity =
-            Activity { span: now.taken - self.taken, tasks: BTreeMap::new(), interrupts: BTreeMap::new() };
+            Activity { span: now.taken - self.taken, tasks: BTreeMap::new(), interrupts: BTreeMap::new(), busy_ns };
         for (tid, counters) in now.tasks {
             let Schedstat { ran_ns, slices, .. } = counters.since(self.tasks.get(&tid).copied().unwrap_or_default());
             if ran_ns > 0
@@ -97,6 +102,7 @@ impl Activity {
             interrupts,
             tasks: tasks(&cpu),
             beside: siblings.iter().flat_map(tasks).collect(),
+            beside_ns: siblings.iter().filter_map(|cpu| self.busy_ns.get(cpu)).sum(),
             waited_ns,
             preemptions: measured.usage.involuntary_switches as u64,
             tick_ns: tick.as_nanos() as u64,

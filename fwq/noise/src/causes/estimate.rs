@@ -31,6 +31,8 @@ pub struct Counts {
     pub tasks: Vec<Task>,
     /// The tasks of the CPU's SMT siblings.
     pub beside: Vec<Task>,
+    /// The time for which the siblings ran any task, including those that have ended. 0 if Linux does not count it.
+    pub beside_ns: u64,
     /// Time in which the rank waited for its CPU.
     pub waited_ns: u64,
     pub preemptions: u64,
@@ -53,7 +55,7 @@ fn preemptions(detours: &[Detour], counts: &Counts) -> std::ops::Range<usize> {
     first..first + count
 }
 
-/// The causes of the detours. [`add_slowdowns`] explains the rest of a run.
+/// The causes of the detours.
 pub fn explain(run: &Run, counts: &Counts) -> Account {
     let mut account = Account::default();
     let mut detours = run.detours.clone();
@@ -108,7 +110,7 @@ pub fn explain(run: &Run, counts: &Counts) -> Account {
 }
 
 /// The tasks with their times, those with the longest time slices first.
-fn by_slice(mut times: Vec<(&Task, u64)>) -> impl Iterator<Item = (Cause, u64)> {
+pub(super) fn by_slice(mut times: Vec<(&Task, u64)>) -> impl Iterator<Item = (Cause, u64)> {
     times.sort_by_key(|(task, _)| std::cmp::Reverse(task.ran_ns / task.slices.max(1)));
     times.into_iter().map(|(task, time)| (Cause::Task(task.name.clone()), time))
 }
@@ -131,13 +133,6 @@ fn add_tasks(account: &mut Account, slices: Vec<Delay>, tasks: &[Task], waited: 
     let scale = if 2 * explained > all { all as f64 / explained as f64 } else { 1.0 };
     let times = by_slice(times).chain([(Cause::UnknownTasks, unknown)]);
     account.divide(slices, times.map(|(cause, time)| (cause, (time as f64 * scale).ceil() as u64)))
-}
-
-/// The tasks on the CPU's SMT siblings get the worst slowdowns, for as long as they ran.
-pub fn add_slowdowns(account: &mut Account, run: &Run, beside: &[Task]) {
-    let times = by_slice(beside.iter().map(|task| (task, task.ran_ns)).collect());
-    let rest = account.divide(run.slowdowns.clone(), times);
-    account.charge(&Cause::Slowdown, rest);
 }
 
 /// Removes the detours of a hypervisor's tick, and returns them. No counter shows that tick, so it is sought
@@ -212,15 +207,6 @@ mod tests {
         let counts = Counts { tasks, waited_ns: 19_500_000, preemptions: 100, ..Counts::default() };
         let profile = explain(&run(&[(500, 10_000, 200), (3000, 1_000_000, 5000)]), &counts);
         assert_eq!(profile.of(&Cause::Task("plant".into())), Some((100, 19_500_000)));
-    }
-
-    #[test]
-    fn a_task_on_the_sibling_gets_the_slowdowns_of_its_time() {
-        let slowdowns = [4000, 100, 4000].map(|span| Delay { begin: 0, span, lost: span / 2 }).into();
-        let mut account = Account::default();
-        add_slowdowns(&mut account, &Run { slowdowns, ..Run::default() }, &[task("exporter", 7900, false)]);
-        let costs = [Cause::Task("exporter".into()), Cause::Slowdown].map(|cause| account.profile(1).of(&cause));
-        assert_eq!(costs, [Some((2, 4000)), Some((1, 50))]);
     }
 
     #[test]

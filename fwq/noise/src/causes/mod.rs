@@ -1,6 +1,7 @@
 //! The causes of detours. [`traced`] finds them in the events of [`tracepoints`]. Without privileges [`estimate`] infers
-//! them from [`counters`]. Both only divide the time that the samples have lost.
+//! them from [`counters`]. [`beside`] does both for SMT siblings. All only divide the time that the samples have lost.
 
+pub mod beside;
 pub mod counters;
 pub mod estimate;
 pub mod traced;

@@ -183,14 +183,22 @@ pub struct Tracer<'a> {
     buffer: Sampler,
 }
 
+/// Runs `work`, and returns a trace for each tracer. The first tracer is that of the calling thread's CPU.
+pub fn record<T>(tracers: &mut [Tracer], work: impl FnOnce() -> T) -> Result<(T, Vec<Trace>)> {
+    if tracers.is_empty() {
+        return Ok((work(), Vec::new()));
+    }
+    // A page fault writes one record, so its two times give the price of a record.
+    let untraced = page_fault_ns()?;
+    tracers.iter_mut().flat_map(|tracer| &mut tracer.counters).try_for_each(Counter::enable)?;
+    let record_ns = page_fault_ns()?.saturating_sub(untraced);
+    let result = work();
+    tracers.iter_mut().flat_map(|tracer| &mut tracer.counters).try_for_each(Counter::disable)?;
+    Ok((result, tracers.iter_mut().map(|tracer| tracer.drain(record_ns)).collect::<Result<_>>()?))
+}
+
 impl Tracer<'_> {
-    pub fn record<T>(&mut self, work: impl FnOnce() -> T) -> Result<(T, Trace)> {
-        // A page fault writes one record, so its two times give the price of a record.
-        let untraced = page_fault_ns()?;
-        self.counters.iter_mut().try_for_each(Counter::enable)?;
-        let record_ns = page_fault_ns()?.saturating_sub(untraced);
-        let result = work();
-        self.counters.iter_mut().try_for_each(Counter::disable)?;
+    fn drain(&mut self, record_ns: u64) -> Result<Trace> {
         let (mut events, mut used, rank) = (Vec::new(), 0, rank_name());
         while let Some(record) = self.buffer.next_record() {
             used += RECORD_HEADER_BYTES + record.len();
@@ -201,6 +209,6 @@ impl Tracer<'_> {
         }
         // An NMI can write its record before that of an earlier event.
         events.sort_by_key(|event| event.0);
-        Ok((result, Trace { events, is_cut: used + MAX_RECORD_BYTES > BUFFER_BYTES, record_ns }))
+        Ok(Trace { events, is_cut: used + MAX_RECORD_BYTES > BUFFER_BYTES, record_ns })
     }
 }
