@@ -46,11 +46,11 @@ run as_nobody cell run a -- python3 "$work/greedy.py"
 is 'a program sees one core, and gets no other core, cell or cgroup, nor more processes' '1 EBUSY EPERM EPERM EACCES EAGAIN' "$said"
 refused 'a cell that is in use' 'cell a is in use by 19 process(es)' cell delete a
 run cell delete a --force
-soon 'the manager ends with the last cell' no_manager
+becomes 'the manager ends with the last cell' no_manager
 
 cell create slow --cores 0 --cpu-share 5% >/dev/null
 cell run slow -- sh -c 'while :; do :; done' &
-soon 'a share of the service cores holds' grep -q '^nr_throttled [1-9]' /sys/fs/cgroup/tacet-cells/slow.cell/cpu.stat
+becomes 'a share of the service cores holds' grep -q '^nr_throttled [1-9]' /sys/fs/cgroup/tacet-cells/slow.cell/cpu.stat
 cell delete slow --force
 
 cell create large --cores 0 >/dev/null
@@ -62,9 +62,9 @@ swap=/var/tmp/swap
 [ -e /sys/module/decouple/refcnt ] || swap=$(losetup --find --show $swap)
 mkswap -q "$swap" && swapon "$swap"
 cell run large -- python3 -c 'import time; kept = b"x" * (24 << 20); print("ready", flush=True); time.sleep(1000)' >"$work/large" &
-soon 'a cell fills its memory' grep -q ready "$work/large"
+becomes 'a cell fills its memory' grep -q ready "$work/large"
 (fsfreeze --freeze / && : >/run/frozen && sleep 3 && fsfreeze --unfreeze /) &
-soon 'the file system is frozen' test -e /run/frozen
+becomes 'the file system is frozen' test -e /run/frozen
 run cell pause large --swap-out
 left=$(field large memory_bytes)
 wait $!
@@ -76,7 +76,7 @@ cell create solver --cores 1 >/dev/null
 refused 'a cell of another user' 'cell solver belongs to user 0' as_nobody cell pause solver
 worker solver
 solver=$pid
-soon 'a program is decoupled in its cell' thread_on 1 "$solver"
+becomes 'a program is decoupled in its cell' thread_on 1 "$solver"
 refused 'a core with a thread stays' 'threads of solver are on the cores 1' cell resize solver --cores 0
 [ ! -e /sys/module/decouple/refcnt ] || has 'the module stays under cells' 'there are cells' "$(tacet off --force 2>&1)"
 run cell pause solver
@@ -96,22 +96,22 @@ run corectl reserve 1
 run cell resume solver
 corectl release 1
 has 'it resumes on another core' 'solver: running, cores 2' "$said"
-soon 'its thread runs there' state_is 2 running
+becomes 'its thread runs there' state_is 2 running
 before=$(count)
 is 'and computes' true "$([ "$(count)" -gt "$before" ] && echo true)"
 
 kill -STOP "$solver"
-soon 'a signal that stops all processes frees the cores' state_is 2 idle
+becomes 'a signal that stops all processes frees the cores' state_is 2 idle
 cell resize urgent --cores 2 >/dev/null
 kill -CONT "$solver"
-soon 'a cell that is continued waits for cores' field_is solver state '"waiting"'
+becomes 'a cell that is continued waits for cores' field_is solver state '"waiting"'
 cell delete urgent
-soon 'and goes on when there are some' thread_on 2 "$solver"
+becomes 'and goes on when there are some' thread_on 2 "$solver"
 
 cell pause solver >/dev/null
 cell create idle --cores 1 >/dev/null
 kill -9 $(cat /sys/fs/cgroup/tacet-cells/manager/cgroup.procs)
-soon 'a killed manager leaves its cores' state_is 1 idle
+becomes 'a killed manager leaves its cores' state_is 1 idle
 cell resume solver >/dev/null
 is 'the next manager has all cells and paused threads' "reserved $solver" "$(value 1 state) $(value 2 tid)"
 cell delete idle
@@ -126,17 +126,17 @@ worker day
 day=$pid
 worker night
 for round in first second; do
-	soon "a gang has its $round turn" thread_on 1 "$day"
-	soon "the other gang has its $round turn" thread_on 1 "$pid"
+	becomes "a gang has its $round turn" thread_on 1 "$day"
+	becomes "the other gang has its $round turn" thread_on 1 "$pid"
 done
-soon 'the turns go on' at_least day switches $(($(field day switches) + 20))
+becomes 'the turns go on' at_least day switches $(($(field day switches) + 20))
 [ ! -e /sys/module/decouple/refcnt ] ||
 	is 'the module keeps nothing of past turns' true "$([ "$(cat /sys/module/decouple/refcnt)" -lt 12 ] && echo true)"
 is 'the dedicated thread beside them was never stopped' "$stops" "$(value 2 stops)"
 cell show day | sed 's/^/# /'
 has 'metrics' 'tacet_cell_cores{cell="night"} 1' "$(cell list --prometheus)"
 for name in day night solver; do cell delete $name --force; done
-soon 'all cores are free again' no_manager
+becomes 'all cores are free again' no_manager
 
 cell create one --cores 1 >/dev/null && cell create other --cores 1 >/dev/null
 mkfifo "$work/there" "$work/back"
@@ -155,28 +155,29 @@ cell create frames --cores 1 >/dev/null
 printf '[control]\nsocket = "%s"\n[broker]\ndry_run = false\ninterval_ms = 200\ncells = ["frames", "tasks"]\n' "$work/socket" >"$work/broker.toml"
 STATE_DIRECTORY=$work gossip-mgr run --config "$work/broker.toml" 2>"$work/broker.log" &
 broker=$!
-soon 'the broker starts' test -S "$work/socket"
+becomes 'the broker starts' test -S "$work/socket"
 export GOSSIP_MGR_SOCKET="$work/socket"
 cell run frames -- gossip-frames 1000 4 2 20 >"$work/frames" &
-soon 'the broker enlarges a cell, and the OpenMP program in it takes the core' field_is frames decoupled_threads 2
-soon 'the program hears that its target is out of reach' grep -q 'no number of cores reaches the target' "$work/frames" ||
+becomes 'the broker enlarges a cell, and the OpenMP program in it takes the core' field_is frames decoupled_threads 2
+becomes 'the program hears that its target is out of reach' grep -q 'no number of cores reaches the target' "$work/frames" ||
 	tail -n 5 "$work/frames" "$work/broker.log"
 has 'decouple status shows the cell' 'cell frames: cores 1-2' "$(decouple status)"
 cell delete frames --force
 cell create tasks --cores 1 >/dev/null
 GOSSIP_POOL_MALLEABLE=1 cell run tasks -- gossip-mgr tasks start -j 2 -- "$BIN/endless_tasks" >"$work/tasks" 2>&1 &
-soon 'the workers of a pool take the cores' field_is tasks decoupled_threads 2
+becomes 'the workers of a pool take the cores' field_is tasks decoupled_threads 2
 gossip-frames 1000 4 1 0.5 >"$work/frames" 2>&1 &
 frames=$!
-soon 'and give one back for another program' eval '[ "$(value 1 comm) $(value 2 comm)" = "endless_tasks gossip-frames" ] ||
+becomes 'and give one back for another program' eval '[ "$(value 1 comm) $(value 2 comm)" = "endless_tasks gossip-frames" ] ||
 	[ "$(value 2 comm) $(value 1 comm)" = "endless_tasks gossip-frames" ]'
 kill $frames
-soon 'and take it again' field_is tasks decoupled_threads 2
+becomes 'and take it again' field_is tasks decoupled_threads 2
 is 'the pool has gone on all the while' '' "$(grep 'has failed' "$work/tasks")"
 kill $broker
 cell delete tasks --force
-soon 'the broker leaves no core behind' no_manager
+becomes 'the broker leaves no core behind' no_manager
 
 run python3 "$(dirname "$0")/cells.py" "$work/worker" "${CELL_STEPS:-40}"
 is 'after each random change the cells, cgroups and the driver agree' "0 ${CELL_STEPS:-40} steps" "$status $said"
-soon 'and nothing is left' no_manager
+becomes 'and nothing is left' no_manager
+plan

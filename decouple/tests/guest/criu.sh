@@ -3,11 +3,13 @@
 
 if grep -q vvar_vclock /proc/self/maps && criu --version | grep -q 'Version: 3'; then
     ok "a decoupled process is saved and restored # SKIP Debian 12's CRIU does not know the vDSO of this Linux"
+    plan
     exit 0
 fi
 
 if ! is_port && criu check 2>&1 | grep -q 'Could not initialize kernel features'; then
     ok 'a decoupled process is saved and restored # SKIP this Linux lacks network options that CRIU needs'
+    plan
     exit 0
 fi
 
@@ -16,17 +18,18 @@ worker_program() { exec setsid "$BIN/worker" "$@" </dev/null; }
 
 worker
 run decouple -c 2 -p "$pid"
-soon 'a decoupled process' thread_on 2 "$pid"
+becomes 'a decoupled process' thread_on 2 "$pid"
 first=$(count)
 run decouple dump -p "$pid" "$work/saved"
 # A process that was not saved runs on, and nobody must wait for it.
-[ $status = 0 ] || { not_ok 'it is saved' "status $status: $said"; exit 0; }
+[ $status = 0 ] || { not_ok 'it is saved' "status $status: $said"; plan; exit 0; }
 ok 'it is saved'
 wait "$pid"
 is 'and ended' 137 $?
 run decouple restore "$work/saved"
 is 'it is restored' '0 ' "$status $said"
-soon 'it is on its core again' thread_on 2 "$pid"
+becomes 'it is on its core again' thread_on 2 "$pid"
 is 'and goes on where it was' yes "$([ "$(count)" -gt "$first" ] && echo yes)"
 kill -9 "$pid"
-for core in 1 2; do soon "core $core is free after all" state_is $core idle; done
+for core in 1 2; do becomes "core $core is free after all" state_is $core idle; done
+plan

@@ -1,12 +1,10 @@
 # What the guest tests share. Each prints `ok NAME` or `not ok NAME: reason` for everything that it checks.
 
+. "$(dirname "$0")/tap.sh"
 sysfs=/sys/kernel/decouple
 work=$(mktemp -d)
 workers=
 trap 'kill -9 $workers 2>/dev/null; rm -rf "$work"' EXIT
-
-ok() { echo "ok $1"; }
-not_ok() { echo "not ok $1: $(echo "$2" | tr '\n' ' ')"; }
 
 # is NAME EXPECTED ACTUAL
 is() { if [ "$2" = "$3" ]; then ok "$1"; else not_ok "$1" "expected '$2', got '$3'"; fi; }
@@ -14,19 +12,16 @@ is() { if [ "$2" = "$3" ]; then ok "$1"; else not_ok "$1" "expected '$2', got '$
 # has NAME PART TEXT
 has() { case $3 in *"$2"*) ok "$1" ;; *) not_ok "$1" "'$2' is not in '$3'" ;; esac; }
 
-# soon NAME COMMAND...: the command succeeds within half a minute
-soon() {
-	name=$1 tries=0
+# becomes NAME COMMAND...: the command succeeds soon
+becomes() {
+	name=$1
 	shift
-	until "$@"; do
-		tries=$((tries + 1))
-		if [ $tries -gt 300 ]; then
-			not_ok "$name" "did not become true: $*"
-			return 1
-		fi
-		sleep 0.1
-	done
-	ok "$name"
+	if soon "$@"; then
+		ok "$name"
+	else
+		not_ok "$name" "did not become true: $*"
+		return 1
+	fi
 }
 
 # run COMMAND...: sets $status and $said (standard output and error)

@@ -19,7 +19,7 @@ refused 'nobody is decoupled there' 'core 1 is a service core of Linux' decouple
 worker
 run decouple -p "$pid"
 is 'a thread goes to the core that is left' '0 ' "$status $said"
-soon 'and is there' thread_on 2 "$pid"
+becomes 'and is there' thread_on 2 "$pid"
 refused 'a core in use is not moved' "core 2 is taken by PID $pid (worker)" corectl move 2 --to service
 
 for turn in 1 2 3 4 5 6 7 8 9 10; do
@@ -38,9 +38,9 @@ run corectl move 1 --to compute
 is 'a core for decoupled threads' '0 service cores: 0; compute cores: 1-2' "$status $said"
 
 (corectl move 2 --to service --drain >"$work/drained" 2>&1) &
-soon 'a core that is drained is reserved' sh -c "[ \"\$(cat $sysfs/core2/reserved_by)\" != 0 ]"
+becomes 'a core that is drained is reserved' sh -c "[ \"\$(cat $sysfs/core2/reserved_by)\" != 0 ]"
 end_worker "$pid"
-soon 'and moved when its thread has ended' grep -q 'service cores: 0,2; compute cores: 1' "$work/drained"
+becomes 'and moved when its thread has ended' grep -q 'service cores: 0,2; compute cores: 1' "$work/drained"
 wait
 run corectl move 2 --to compute
 is 'it comes back' '0 service cores: 0; compute cores: 1-2' "$status $said"
@@ -48,4 +48,5 @@ is 'it comes back' '0 service cores: 0; compute cores: 1-2' "$status $said"
 refused 'the first core stays' 'core 0 stays a service core' corectl move 0 --to compute
 refused 'a core that does not exist' 'core 9 does not exist: this machine has 0-2' corectl move 9 --to service
 refused 'an ordinary user' 'only root may move cores' setpriv --reuid 65534 --clear-groups corectl move 1 --to service
-for core in 1 2; do soon "core $core is free after all" state_is $core idle; done
+for core in 1 2; do becomes "core $core is free after all" state_is $core idle; done
+plan

@@ -10,8 +10,8 @@ has 'rank 1 is decoupled after MPI_Init' "rank 1 of 2: before 0 after $second su
 has 'rank 0 is back on Linux after MPI_Finalize' 'rank 0 ends on 0' "$said"
 has 'and so is rank 1' 'rank 1 ends on 0' "$said"
 is_port || is 'Linux has the cores again when mpirun ends' 0-2 "$(cat /sys/devices/system/cpu/online)"
-soon 'core 1 is given back' state_is 1 idle
-soon 'core 2 is given back' state_is 2 idle
+becomes 'core 1 is given back' state_is 1 idle
+becomes 'core 2 is given back' state_is 2 idle
 
 run mpirun -n 2 decouple -c 2,1 "$BIN/mpi_hello"
 has 'the order of the list counts' 'rank 0 of 2: before 0 after 2 sum 2' "$said"
@@ -54,4 +54,5 @@ refused_job 'too many ranks' "local MPI rank $((ranks - 1)) of $ranks has no com
 run mpirun -n 1 decouple true
 is 'a rank without MPI_Init: status' 125 $status
 has 'a rank without MPI_Init: message' 'ended without calling MPI_Init' "$said"
-for core in 1 2; do soon "core $core is free after all" state_is $core idle; done
+for core in 1 2; do becomes "core $core is free after all" state_is $core idle; done
+plan

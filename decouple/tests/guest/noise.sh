@@ -27,5 +27,6 @@ run tacet noise --rounds 1 --duration 20ms --no-trace --against none --out "$wor
 is 'an isolated partition is measured, and counts as tuned' "0 ['2'] True" \
 	"$status $(json isolated 'list(r["nodes"][0]["cores"]), r["nodes"][0]["settings"][0]["is_tuned"]')"
 echo member >$cgroup/jobs/cpuset.cpus.partition
-soon 'no process stays in the partition' rmdir $cgroup/jobs
+becomes 'no process stays in the partition' rmdir $cgroup/jobs
 case $controllers in *cpuset*) ;; *) echo -cpuset >$cgroup/cgroup.subtree_control ;; esac
+plan

@@ -35,6 +35,7 @@ is 'off does not try' '0 ran' "$status $said"
 
 end_worker "$first"
 end_worker "$second"
-soon 'core 1 is free' state_is 1 idle
+becomes 'core 1 is free' state_is 1 idle
 refused 'a dead process' "there is no process with PID $second" decouple -p "$second"
 refused 'a dead process to bring back' "there is no process with PID $second" recouple -p "$second"
+plan

@@ -24,11 +24,12 @@ is "$release: a core is reserved" '0 reserved' "$status $said"
 
 worker
 run decouple -c 1 -p "$pid"
-soon "$release: a running process is decoupled" thread_on 1 "$pid"
+becomes "$release: a running process is decoupled" thread_on 1 "$pid"
 has "$release: the status names it" "\"pid\":$pid," "$(decouple status --json)"
 run setpriv --reuid 65534 --regid 65534 --clear-groups decouple true
 is "$release: another user gets the other core" '0 ' "$status $said"
 run recouple -p "$pid"
-soon "$release: the process comes back" state_is 1 idle
+becomes "$release: the process comes back" state_is 1 idle
 end_worker "$pid"
-soon "$release: all cores are free again" state_is 2 idle
+becomes "$release: all cores are free again" state_is 2 idle
+plan

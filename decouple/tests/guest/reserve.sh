@@ -4,7 +4,7 @@
 run corectl reserve 2 -- sh -c 'cat /sys/kernel/decouple/core2/state; decouple true && echo inside'
 is 'a command uses its reservation' "0 reserved
 inside" "$status $said"
-soon 'it ends with the command' state_is 2 idle
+becomes 'it ends with the command' state_is 2 idle
 
 run corectl reserve 1-2
 has 'reserve in the background' 'reserved cores 1-2' "$said"
@@ -18,7 +18,7 @@ is 'release one' '0 ' "$status $said"
 is 'the other one is kept' 'idle reserved' "$(value 1 state) $(value 2 state)"
 run corectl release all
 is 'release all' '0 ' "$status $said"
-soon 'the holder ends' test ! -e "/proc/$holder/exe"
+becomes 'the holder ends' test ! -e "/proc/$holder/exe"
 refused 'release what is not reserved' 'core 1 is not reserved' corectl release 1
 
 worker
@@ -26,10 +26,11 @@ run decouple -c 1 -p "$pid"
 run corectl reserve 2
 run corectl reset
 is 'reset' 0 $status
-soon 'reset brings the thread back' state_is 1 idle
-soon 'reset gives up the reservation' state_is 2 idle
+becomes 'reset brings the thread back' state_is 1 idle
+becomes 'reset gives up the reservation' state_is 2 idle
 end_worker "$pid"
 
 run "$BIN/libuser"
 is 'the C library' '0 ok libuser' "$status $said"
-for core in 1 2; do soon "core $core is free after all" state_is $core idle; done
+for core in 1 2; do becomes "core $core is free after all" state_is $core idle; done
+plan

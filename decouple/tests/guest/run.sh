@@ -16,4 +16,5 @@ for name; do
 	sh "$here/$name.sh" || echo "not ok $name: the script ended with status $?"
 done | tee "$log"
 echo "# $(grep -c '^ok ' "$log") ok, $(grep -c '^not ok ' "$log") not ok"
-! grep -q '^not ok ' "$log"
+# Each script ends with its plan.
+[ "$(grep -c '^1\.\.' "$log")" = $# ] && ! grep -q '^not ok ' "$log"

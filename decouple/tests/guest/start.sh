@@ -60,7 +60,7 @@ for turn in range(3):
 	run decouple sh -c "sh $work/weight; :"
 	is 'a child has its own weight' "$usual" "$said"
 	decouple dd if=/dev/zero of=/dev/null bs=1M status=none &
-	soon 'who keeps Linux busy is one among others' sh -c "grep load.weight /proc/$!/sched | grep -qw $usual"
+	becomes 'who keeps Linux busy is one among others' sh -c "grep load.weight /proc/$!/sched | grep -qw $usual"
 	kill $!
 fi
 
@@ -77,7 +77,7 @@ is 'memory is set aside' '0 ' "$status $said"
 has 'and shown' 'set aside from any node: 64 MiB, of which programs have 0 MiB' "$(corectl memory)"
 run decouple -c 1 -m 48M sh -c 'corectl memory; true'
 has 'a program has it' 'of which programs have 48 MiB' "$said"
-soon 'as long as it runs' sh -c 'corectl memory | grep -q "of which programs have 0 MiB"'
+becomes 'as long as it runs' sh -c 'corectl memory | grep -q "of which programs have 0 MiB"'
 run corectl memory 32M
 has 'it is made less while it is there' 'from any node: 32 MiB' "$(corectl memory)"
 refused 'more than there is cannot be set aside' 'in pieces of 2 MiB and more, the largest of' corectl memory 900G
@@ -87,5 +87,6 @@ run corectl memory 0
 is 'it is given up' '0 ' "$status $said"
 refused 'what is not there cannot be' 'no memory is set aside' corectl memory 0
 
-soon 'core 1 is given back' state_is 1 idle
-soon 'core 2 is given back' state_is 2 idle
+becomes 'core 1 is given back' state_is 1 idle
+becomes 'core 2 is given back' state_is 2 idle
+plan

@@ -8,7 +8,7 @@ is 'core 0 serves Linux' service "$(json 'c[0]["role"]')"
 worker
 run decouple -c 1 -p "$pid"
 kill -USR1 "$pid"
-soon 'it has made a system call' grep -q 'usr1 1' "$out"
+becomes 'it has made a system call' grep -q 'usr1 1' "$out"
 is 'JSON: the process' "$pid worker 0" "$(json 'c[1]["pid"], c[1]["comm"], c[1]["uid"]' | tr -d "(),'")"
 is 'JSON: somebody is there' True "$(json 'c[1]["state"] in ("running", "trapped")')"
 is 'JSON: writes are counted' True "$(json 'any(s["name"] == "write" and s["count"] >= 1 for s in c[1]["syscalls_by_number"])')"
@@ -28,10 +28,10 @@ run corectl show 1
 has 'show has the counters' 'system calls' "$said"
 decouple trace -p "$pid" >"$work/trace" 2>&1 &
 tracer=$!
-soon 'a trace has an instance of its own' test -d "/sys/kernel/tracing/instances/decouple-$tracer/events"
-soon 'it is asked for the events' grep -q '^[1*]' "/sys/kernel/tracing/instances/decouple-$tracer/events/decouple/enable"
+becomes 'a trace has an instance of its own' test -d "/sys/kernel/tracing/instances/decouple-$tracer/events"
+becomes 'it is asked for the events' grep -q '^[1*]' "/sys/kernel/tracing/instances/decouple-$tracer/events/decouple/enable"
 kill -USR1 "$pid"
-soon 'it shows a call with its arguments and its answer' grep -q "core 1 *$pid write(fd 0x1, buf 0x[0-9a-f]*, count 0x7) = 7 <.* µs>" "$work/trace"
+becomes 'it shows a call with its arguments and its answer' grep -q "core 1 *$pid write(fd 0x1, buf 0x[0-9a-f]*, count 0x7) = 7 <.* µs>" "$work/trace"
 kill -INT $tracer
 wait $tracer
 is 'Ctrl-C ends it' 0 $?
@@ -43,9 +43,10 @@ run as_nobody decouple status
 is 'but where it is' '0 yes' "$status $(echo "$said" | grep -q "^ *1 .* $pid .* worker .* - *- *- *- *-\$" && echo yes)"
 is 'JSON: zeros' 0 "$(as_nobody decouple status --json | python3 -c 'import json,sys; print(json.load(sys.stdin)["cores"][1]["syscalls"])')"
 end_worker "$pid"
-soon 'idle again' state_is 1 idle
+becomes 'idle again' state_is 1 idle
 
 if is_port; then
 	has "the microkernel's log can be read" '[tacet]' "$(cat /dev/mklog | tr -d '\0')"
 	is 'by root only' 400 "$(stat -c %a /dev/mklog)"
 fi
+plan

@@ -22,7 +22,7 @@ run decouple -t all python3 -c 'import os, ctypes; print(os.sysconf("SC_NPROCESS
 is 'and there are as many CPUs' '0 2 2' "$status $said"
 run decouple python3 -c 'import os; print(sorted(os.sched_getaffinity(0)))'
 is 'that of a program with one decoupled thread has its core' '0 [1]' "$status $said"
-for core in 1 2; do soon "core $core is given back by threads" state_is $core idle; done
+for core in 1 2; do becomes "core $core is given back by threads" state_is $core idle; done
 
 run env OMP_NUM_THREADS=3 decouple -t all "$BIN/omp"
 is 'more threads than cores: status' 125 $status
@@ -45,4 +45,5 @@ run env OMP_NUM_THREADS=1 mpirun --bind-to none -n 2 decouple -t all "$BIN/mpi_h
 has 'ranks share the cores' 'rank 1 of 2: before 0 after 2 sum 2' "$said"
 refused_job 'too few cores for the threads of all ranks' 'local MPI rank 1 of 2 needs 2 compute cores' \
 	env OMP_NUM_THREADS=2 mpirun -n 2 decouple -t all
-for core in 1 2; do soon "core $core is free again" state_is $core idle; done
+for core in 1 2; do becomes "core $core is free again" state_is $core idle; done
+plan

@@ -16,10 +16,10 @@ worker
 second=$pid
 has 'status names both' 'take turns' "$(decouple status)"
 before=$(count)
-soon 'the second goes on' sh -c "kill -ALRM $second; sleep 0.2; [ \"\$(sed -n 's/count //p' $out | tail -n 1)\" -gt $before ]"
+becomes 'the second goes on' sh -c "kill -ALRM $second; sleep 0.2; [ \"\$(sed -n 's/count //p' $out | tail -n 1)\" -gt $before ]"
 pid=$first out=$first_out
 before=$(count)
-soon 'and so does the first' sh -c "kill -ALRM $first; sleep 0.2; [ \"\$(sed -n 's/count //p' $out | tail -n 1)\" -gt $before ]"
+becomes 'and so does the first' sh -c "kill -ALRM $first; sleep 0.2; [ \"\$(sed -n 's/count //p' $out | tail -n 1)\" -gt $before ]"
 
 run corectl turns 1
 is 'at first there is no table of turns' '0 none' "$status $said"
@@ -33,7 +33,7 @@ refused 'who wants a core alone' "core 1 is taken by PID" decouple -c 1 true
 refused 'another user' "core 1 is taken by PID" setpriv --reuid 65534 --clear-groups decouple -c 1 --per-core 3 true
 run recouple -p "$first"
 is 'one goes back to Linux' '0 ' "$status $said"
-soon 'the other stays' thread_on 1 "$second"
+becomes 'the other stays' thread_on 1 "$second"
 is 'alone' "$second $second running" "$(value 1 threads)"
 run recouple -p "$second"
 is 'and may go, too' '0 ' "$status $said"
@@ -44,6 +44,7 @@ worker
 first=$pid
 worker
 end_worker "$first"
-soon 'who is killed leaves the core to the other' thread_on 1 "$pid"
+becomes 'who is killed leaves the core to the other' thread_on 1 "$pid"
 end_worker "$pid"
-for core in 1 2; do soon "core $core is free at the end" state_is $core idle; done
+for core in 1 2; do becomes "core $core is free at the end" state_is $core idle; done
+plan

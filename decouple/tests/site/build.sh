@@ -4,7 +4,7 @@ set -e
 out=$1
 cd "$(dirname "$0")"
 mkdir -p "$out/cases"
-cp lib.sh limits.sh layouts.sh software.sh fwq.sh manual.sh "$out"
+cp ../../../mk/tests/tap.sh lib.sh limits.sh layouts.sh software.sh fwq.sh manual.sh "$out"
 for source in cases/*.c bind-race.c stack-selector.c; do
 	gcc -O1 -pthread -o "$out/${source%.c}" "$source"
 done

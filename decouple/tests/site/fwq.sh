@@ -22,4 +22,5 @@ check 'the storm begins' soon test -e /run/stormy
 measure_all storm
 check 'the storm has lasted' systemctl is-active storm
 systemctl stop storm
-check 'the log has no complaint' log_is_clean
+check 'the module has found all functions of Linux' has_all_probes
+plan

@@ -146,4 +146,5 @@ ONLY='' check 'siblings: tacet off' tacet off
 check 'siblings: tacet off restores CPUs and masks' former_state
 check 'siblings: without a thread they ask for the lowest frequency, and sleep deeply' rests_without_a_thread
 check 'siblings: with SMT off the administrator must agree' without_smt
-check 'the log has no complaint' log_is_clean
+check 'the module has found all functions of Linux' has_all_probes
+plan

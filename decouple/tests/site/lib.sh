@@ -1,5 +1,8 @@
 # shellcheck shell=bash
-# Functions of the scripts that run on a machine like a site's. Each check prints `ok NAME` or `not ok NAME`.
+# Functions of the scripts that run on a machine like a site's.
+# shellcheck source=mk/tests/tap.sh
+. ./tap.sh
+announce=progress around=ending_its_jobs
 driver=/sys/kernel/decouple
 cpus=/sys/devices/system/cpu
 export HOME=/root OMP_NUM_THREADS=1 OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
@@ -21,33 +24,12 @@ mount_software() { mkdir -p $site && mount -o ro "/dev/$(grep -l software /sys/b
 # with PACKAGE COMMAND...
 with() { PATH=$site/$1/bin:$PATH LD_LIBRARY_PATH=$site/$1/lib I_MPI_FABRICS=shm "${@:2}"; }
 
-# check NAME COMMAND...: with ONLY set, only if the name matches that pattern.
-check() {
-	local name=$1
-	shift
-	[[ $name =~ ${ONLY-} ]] || return 0
-	echo "progress: $name" >/dev/console
-	if (trap 'jobs -p | xargs -r kill; wait' EXIT && "$@") >/run/said 2>&1; then
-		echo "ok $name"
-	else
-		tail -n 15 /run/said | sed 's/^/# /'
-		echo "not ok $name"
-	fi
-}
-
-# Repeats a command until it succeeds, for two minutes at most.
-soon() {
-	local end=$((SECONDS + 120))
-	until "$@"; do
-		((SECONDS < end)) || return
-		sleep 0.2
-	done
-}
+ending_its_jobs() { trap 'jobs -p | xargs -r kill; wait' EXIT && "$@"; }
 
 on() { tacet on --module decouple.ko ${GUARD:+"$GUARD"} "$@"; }
 online() { [ "$(<$cpus/online)" = "$1" ]; }
 has_thread() { [ "$(<"$driver/core$1/tid")" != 0 ]; }
-log_is_clean() { ! dmesg | grep -E -A 12 -m 1 'BUG|WARNING:.* at |Oops|no kprobe on'; }
+has_all_probes() { ! dmesg | grep 'no kprobe on'; }
 
 # Waits until Linux has all CPUs that it has between jobs.
 settled() { grep -q siblings $driver/layout || soon online "$(<$cpus/present)"; }

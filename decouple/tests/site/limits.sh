@@ -115,5 +115,6 @@ check '--when steady follows the phases, and tells the share' eval \
 check 'the status tells that share, too' share_in_status
 check '/proc/stat shows a busy core' busy_core
 check 'tacet off --force beside a sleeping thread' forced_off
-check 'the log has no complaint' log_is_clean
+check 'the module has found all functions of Linux' has_all_probes
 check 'a function with other arguments is not probed' other_arguments
+plan

@@ -45,4 +45,5 @@ for page; do
 	done
 done
 check 'the removal leaves Linux all CPUs' removal
-check 'the log has no complaint' log_is_clean
+check 'the module has found all functions of Linux' has_all_probes
+plan

@@ -138,4 +138,5 @@ for plugins in task/affinity task/cgroup,task/affinity; do
 	check "Slurm, $plugins: unbound, by the plug-in" runs_on '[0-9] [0-9]' srun -n 2 --cpu-bind=none --decouple ./where 1
 done
 check "Slurm: a job keeps its core beside a greedy user's job and a restart of slurmd" two_users
-check 'the log has no complaint' log_is_clean
+check 'the module has found all functions of Linux' has_all_probes
+plan

@@ -10,7 +10,7 @@ flushes() {
 	shift 2
 	check "$title: the module starts" insmod decouple.ko "$@"
 	./flush-test "$way" >flushed
-	sed "/^1\.\./d; s/ok [0-9]* -/ok $title:/" flushed
+	sed "s/ok [0-9]* -/ok $title:/" flushed
 	check "$title: flush-test has reached its end" grep '^1\.\.' flushed
 	check "$title: the module ends" rmmod decouple
 }
@@ -24,4 +24,5 @@ else
 	flushes guarded silent guarded=1
 fi
 check 'the log has no complaint' log_is_clean
+plan
 echo status 0

@@ -1,18 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0
 # Functions of the scripts that run on machines that have only BusyBox.
+# shellcheck source=mk/tests/tap.sh
+. ./tap.sh
 driver=/sys/kernel/decouple
-
-# check NAME COMMAND...
-check() {
-	name=$1
-	shift
-	if ("$@") >/said 2>&1; then
-		echo "ok $name"
-	else
-		tail -n 10 /said
-		echo "not ok $name"
-	fi
-}
+# These machines include other emulators and old kernels, of which Linux warns without the module, too.
+warnings='WARNING.*decouple'
 
 # is_refused WORDS OPTIONS...: the module does not start, and the log has these words.
 is_refused() {
@@ -20,5 +12,3 @@ is_refused() {
 	shift
 	! insmod decouple.ko "$@" && [ ! -e $driver ] && dmesg | grep "decouple: .*$words"
 }
-
-log_is_clean() { ! dmesg | grep -E -A 9 -m 1 'BUG|WARNING.*decouple|Oops|stall'; }

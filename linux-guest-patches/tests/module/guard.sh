@@ -6,15 +6,6 @@
 # the machine has no SVM that Linux may use.
 . ./busybox.sh
 
-# Repeats a command until it succeeds, for 20 seconds at most.
-soon() {
-	for _ in $(seq 100); do
-		"$@" && return
-		sleep 0.2
-	done
-	false
-}
-
 trust_is() { cat $driver/trust && [ "$(cat $driver/trust)" = "$1" ]; }
 decouples() { ./in-mode decoupled /bin/sh -c : 2>&1 | grep 'decoupled 1 times'; }
 hidden() { dmesg | sed -n 's/.*hides .mem \(.*\)-\(.*\)].*/first=\1 last=\2/p' | sed -n "$1p"; }
@@ -113,6 +104,7 @@ case ${1-} in
 lacking | switched-off)
 	check 'the module works without the guard' eval 'insmod decouple.ko && decouples'
 	check 'the log has no complaint' log_is_clean
+	plan
 	echo status 0
 	exit
 	;;
@@ -144,4 +136,5 @@ check 'the highest level is refused with a device that no IOMMU confines' \
 	is_refused 'no IOMMU confines the device' iommu=1
 check 'without the guard the level is open' eval 'insmod decouple.ko && trust_is open'
 check 'the log has no complaint' log_is_clean
+plan
 echo status 0

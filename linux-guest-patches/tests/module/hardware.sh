@@ -59,7 +59,7 @@ dmesg -n 1
 check 'the pool leaves Linux the sibling of its first CPU' siblings
 check 'Linux leaves both CPUs of a core while a thread has one' whole_core
 if uname -r | grep -q '^6\.1\.'; then
-	echo 'ok hibernation # SKIP the trial resume of Linux 6.1 finds the swap device busy' >$results
+	ok 'hibernation # SKIP the trial resume of Linux 6.1 finds the swap device busy'
 else
 	check 'the machine hibernates only without decoupled threads, and decouples afterwards' \
 		hibernation
@@ -72,9 +72,10 @@ if [ -e /proc/sys/vm/memory_failure_recovery ]; then
 	check 'memory that a compute core loses ends its program, and no other' \
 		loses decouple -c 2 ./lost-memory
 else
-	echo 'ok lost memory # SKIP this kernel is built without MEMORY_FAILURE' >$results
+	ok 'lost memory # SKIP this kernel is built without MEMORY_FAILURE'
 	spin_on 3
 fi
 check 'the log has no complaint' log_is_clean
+plan
 echo corrupt 3
 sleep 30

@@ -19,4 +19,5 @@ try_layout() {
 try_layout 'whole cores' cores=1-2
 try_layout siblings siblings=1 accept_smt_risk=1
 check 'the log has no complaint' log_is_clean
+plan
 echo status 0

@@ -5,7 +5,7 @@
 # The machine has the cores 0 to 2, and the module and stale.ko are loaded. The folder has
 # lib.sh, module-test, cycles, decouple-stress, decouple.ko, vmlinuz and initramfs. The script runs
 # three times: after the boot, after a kexec, and in the crash kernel.
-# It appends a line for each check to /root/life.
+# It appends a line for each check to /root/life, and prints that file at the end.
 launches=$1
 results=/root/life
 . ./lib.sh
@@ -155,10 +155,13 @@ case $(cat /proc/cmdline) in
 *life=crashed*)
 	check 'a crash beside a decoupled thread leaves a dump' test -s /proc/vmcore
 	check 'a kernel that wants signatures refuses it, and tacet says what to do' lockdown
+	plan
 	;;
 *life=again*)
 	check 'after a kexec beside a decoupled thread the next kernel has all cores' online 0-2
 	check 'the next kernel decouples, too' spin_on 2
+	check "the next kernel's log has no complaint" log_is_clean
+	plan
 	# After a crash on another CPU the crash kernel would do without CPU 0.
 	./module-test load-crash "$(echo "$words" | sed 's/crashkernel=[^ ]*//') life=crashed" &&
 		sync &&
@@ -193,8 +196,11 @@ case $(cat /proc/cmdline) in
 	on >/dev/null
 	check 'the machine sleeps only without decoupled threads, and decouples afterwards' suspend
 	check 'the log has no complaint' log_is_clean
+	plan
 	# The console is to show that the module stops its cores. A later notice of kexec would
 	# hang kernels that shut the virtio console down first.
 	spin_on 1 && sync && dmesg -n 5 && ./module-test kexec "$words life=again"
 	;;
 esac
+cat $results
+grep -q life=crashed /proc/cmdline

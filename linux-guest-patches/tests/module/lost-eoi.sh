@@ -8,4 +8,5 @@ is_logged() { dmesg | grep 'QEMU has lost an EOI on CPU 1'; }
 
 check 'the timer of the CPU works again' taskset -c 0 timeout 60 taskset -c 1 sleep 0.1
 check 'the log names the CPU' is_logged
+plan
 echo status 0

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0
 # The frequency for which a compute core asks at its start, under models of Linux's cpufreq drivers
-# (kernel/speeds.c). The script needs lib.sh, decouple.ko and speeds.ko in the current folder, and
-# appends a line for each check to results/speed.
-results=results/speed
+# (kernel/speeds.c). The script needs lib.sh, decouple.ko and speeds.ko in the current folder.
 . ./lib.sh
 model=/sys/module/speeds/parameters
 limit=$cpus/cpu1/cpufreq/scaling_max_freq
@@ -54,7 +52,6 @@ was_offline() {
 }
 reports() { tacet report | grep "^speed: .*$1"; }
 
-echo 1..13 >>$results
 check "a core asks HWP for its highest level" hwp
 check "tacet on does not warn then" test ! -s /tmp/warned
 check "tacet report knows the driver" reports 'highest frequency that intel_pstate'
@@ -67,4 +64,4 @@ check "the log warns of a core that was offline before tacet on" was_offline
 check "tacet on warns of an unknown driver" warns pcc-cpufreq
 check "tacet report warns of it, too" reports 'may be slow under pcc-cpufreq'
 check "tacet on warns of a register that cannot be written" warns intel_pstate msr=0x774 read_only=1
-check "the log has no complaint" log_is_clean
+plan

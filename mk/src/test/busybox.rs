@@ -1,8 +1,8 @@
 //! Debian's kernel with only BusyBox, Tacet's module and one script of tests. Such a machine boots in seconds.
 
-use super::bochs;
 use super::output::read_suite;
 use super::tally::Tally;
+use super::{bochs, script};
 use crate::build::{self, Builder, Entry};
 use crate::machine::job::{VENDOR_BOOTS, early_boot_limit};
 use crate::machine::qemu::Machine;
@@ -45,6 +45,7 @@ impl BusyBox {
         let init = INIT.replace("BEGIN", BEGIN).replace("END", bochs::END).replace("SCRIPT", script);
         let mut entries: Vec<Entry> = ["bin", "dev", "proc", "sys"].map(Entry::folder).into();
         entries.push(Entry::file("init", 0o755, init.into()));
+        entries.push(Entry::file("tap.sh", 0o644, script::LIBRARY.into()));
         let common = [
             ("bin/busybox", "/bin/busybox".into()),
             (script, tests.join(script)),
@@ -93,7 +94,7 @@ impl BusyBox {
         let begun = console.split_once(BEGIN).map_or(console, |(_, rest)| rest);
         let results = self.folder.path().join(self.script);
         fs::write(&results, begun.split(bochs::END).next().unwrap_or_default())?;
-        read_suite(&results, title, false, &|_| true, tally);
+        read_suite(&results, title, true, &|_| true, tally);
         Ok(())
     }
 }

@@ -135,11 +135,14 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     groups.extend([
         Group::program("turns-test", "decouple", "bin/turns-test"),
         Group::program("tables-test-crowd", "tables", "bin/tables-test crowd"),
-        Group::script("tools", "decouple", "timeout 2700 sh decouple/run.sh bin".into()),
+        Group { is_planned: true, ..Group::script("tools", "decouple", "timeout 2700 sh decouple/run.sh bin".into()) },
     ]);
     groups.extend(RELEASES.map(|release| {
         let script = format!("timeout 900 sh decouple/released.sh {release} $PWD/{release}");
-        Group::script(release, "released", format!("chmod -R a+rx . && BIN=$PWD/bin {script}"))
+        Group {
+            is_planned: true,
+            ..Group::script(release, "released", format!("chmod -R a+rx . && BIN=$PWD/bin {script}"))
+        }
     }));
     groups.push(Group::script("modes", "modes", modes));
     let (mut groups, filter) = choose(groups, filter);

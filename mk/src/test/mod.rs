@@ -48,6 +48,7 @@ mod records;
 mod released;
 mod scale;
 mod schedule;
+mod script;
 mod serial;
 mod session;
 mod settings;

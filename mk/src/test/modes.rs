@@ -18,8 +18,8 @@ pub const MODES: &[&str] = &["undecoupled", "decoupled", "shared", "moved"];
 /// Time limit of one program in one mode, seconds.
 const SECONDS: u64 = 300;
 
-/// The exit status of a program that cannot test anything here, as in Automake and Meson.
-const SKIPPED: u8 = 77;
+const RUN: &str = "OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1 sh modes/run.sh";
+const IN_MODE: &str = include_str!("../../tests/in-mode.sh");
 
 /// Compiles `source` into the folder `bin`. The program is linked statically, because this machine
 /// may have libraries that the image lacks. Open MPI has shared libraries only, and the image has
@@ -74,30 +74,14 @@ fn program(root: &Path, path: &Path, bin: &Path) -> Result<Option<Program>> {
     Ok(Some(Program { content, start }))
 }
 
-/// The shell function `in_mode NAME MODE START`. `timeout` leads a process group, in which the function kills all that
-/// the program has left: a decoupled child would keep its core from the next program.
-fn in_mode_function() -> String {
-    format!(
-        "in_mode() {{\n\
-         timeout -k 5 {SECONDS} $3 modes/in-mode $2 modes/programs/$1 >modes/output 2>&1 &\n\
-         wait $!; s=$?\n\
-         kill -9 -$! 2>/dev/null && sleep 1\n\
-         if [ $s = 0 ]; then echo \"ok $1 $2\"\n\
-         elif [ $s = {SKIPPED} ]; then echo \"ok $1 $2 # SKIP status $s: $(head -n 1 modes/output)\"\n\
-         else sed 's/^/# /' modes/output; echo \"not ok $1 $2: status $s\"; fi\n\
-         }}\n"
-    )
-}
-
-/// The files and the shell script of a job that runs the wanted programs of `folder`. The script
+/// The files and the command of a job that runs the wanted programs of `folder`. The command
 /// prints `ok` or `not ok` for each program in each mode, and the output of failed ones.
 pub fn job_parts(builder: &Builder, folder: &Path, wanted: &dyn Fn(&str) -> bool) -> Result<(Vec<JobFile>, String)> {
     let root = builder.tree().root();
     let bin = builder.cache().work_for(root, "guest-tests/modes")?;
     let in_mode = compile(root, &root.join("linux-guest-patches/tests/in-mode.c"), &bin)?;
     let mut files = vec![("modes/in-mode".to_owned(), fs::read(in_mode)?)];
-    let mut script =
-        format!("export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1\n{}", in_mode_function());
+    let mut calls = Vec::new();
     for file in crate::support::cache::sorted_names(folder)? {
         let path = folder.join(&file);
         let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
@@ -108,17 +92,19 @@ pub fn job_parts(builder: &Builder, folder: &Path, wanted: &dyn Fn(&str) -> bool
         match program(root, &path, &bin) {
             Ok(None) => {}
             Ok(Some(Program { content, start })) => {
-                script.extend(modes.iter().map(|mode| format!("in_mode '{name}' {mode} '{start}'\n")));
+                calls.extend(modes.iter().map(|mode| format!("in_mode {SECONDS} '{name}' {mode} '{start}'\n")));
                 files.push((format!("modes/programs/{name}"), content));
             }
             // The other programs of the folder still run.
             Err(error) => {
                 eprintln!("mk: {error:#}");
-                script.extend(modes.iter().map(|mode| format!("echo 'not ok {name} {mode}: it does not compile'\n")));
+                calls.extend(modes.iter().map(|mode| format!("echo 'not ok {name} {mode}: it does not compile'\n")));
             }
         }
     }
-    Ok((files, script))
+    let script = format!("{IN_MODE}echo 1..{}\n{}", calls.len(), calls.concat());
+    files.push(("modes/run.sh".to_owned(), script.into_bytes()));
+    Ok((files, RUN.to_owned()))
 }
 
 /// The time limit of a job with these programs.
@@ -130,7 +116,7 @@ pub fn time_limit(files: &[JobFile]) -> Duration {
 pub fn run(builder: &Builder, folder: &Path, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
     let (mut files, script) = job_parts(builder, folder, &wanted)?;
-    let script = format!("cd /run/job\n{{\n{script}echo status 0\n}} 2>&1 | tee results/modes\nsync\nexit 0\n");
+    let script = format!("cd /run/job\n{{\n{script}\necho status $?\n}} 2>&1 | tee results/modes\nsync\nexit 0\n");
     files.push(("job.sh".to_owned(), script.into_bytes()));
     let (kernel, archive) = builder.tacet_archive()?;
     let image = builder.image()?;
@@ -150,7 +136,7 @@ pub fn run(builder: &Builder, folder: &Path, filter: Option<&str>, tally: &mut T
         }
     })?;
     outcome.expect_success("the programs")?;
-    super::output::read_suite(&outcome.results().join("modes"), "modes", false, &wanted, tally);
+    super::output::read_suite(&outcome.results().join("modes"), "modes", true, &wanted, tally);
     Ok(())
 }
 
@@ -163,7 +149,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         fs::create_dir(folder.path().join("modes")).unwrap();
         fs::write(folder.path().join("modes/in-mode"), "echo no keys; exit 77\n").unwrap();
-        let script = format!("{}in_mode keys moved sh\n", in_mode_function());
+        let script = format!("{IN_MODE}in_mode 300 keys moved sh\n");
         let output = Command::new("sh").args(["-c", &script]).current_dir(&folder).output().unwrap();
         assert_eq!(String::from_utf8_lossy(&output.stdout), "ok keys moved # SKIP status 77: no keys\n");
     }
@@ -175,7 +161,7 @@ mod tests {
         fs::create_dir(folder.path().join("modes")).unwrap();
         // The lock stands for a core: the child has it until it is killed.
         fs::write(&in_mode, "exec 3>core; flock -w 30 3 || exit 1\nsleep 60 &\necho why; exit 7\n").unwrap();
-        let script = format!("{}in_mode first moved sh\nin_mode next moved sh\n", in_mode_function());
+        let script = format!("{IN_MODE}in_mode 300 first moved sh\nin_mode 300 next moved sh\n");
         let output = Command::new("sh").args(["-c", &script]).current_dir(&folder).output().unwrap();
         assert_eq!(
             String::from_utf8_lossy(&output.stdout),

@@ -3,7 +3,8 @@
 use super::emulator::Wrong;
 use super::guest::compile;
 use super::monitor::{self, Monitor, PROMPT};
-use super::output::{read_lines, read_suite};
+use super::output::{keeps_plan, read_lines};
+use super::script::{self, Script};
 use super::settings::Settings;
 use super::shortcuts::Shortcuts;
 use super::suite::Run;
@@ -33,10 +34,6 @@ const SKIPPED: &[(&str, &str)] = &[
     ("xpmem", "only the guest Linux has XPMEM"),
 ];
 const SKIPPED_ON_SIBLINGS: &[(&str, &str)] = &[("restartable", "rseq names the sibling; `threads` tests the restarts")];
-
-/// A test of the kernel's log, as a line of a script.
-const CLEAN_LOG: &str =
-    "dmesg | grep -E -A 9 -m 1 'BUG|WARNING|Oops|stall' && printf 'not '; echo 'ok the log has no complaint'\n";
 
 /// The module says this on the console before a kexec.
 const STOPPED: &str = "decouple: all compute cores are stopped";
@@ -102,45 +99,29 @@ impl<'a> Tests<'a> {
             ["module-test", "futex-test", "rseq-test", "fill-test", "flush-test", "wipe-test", "node-test"];
         let Some(title) = self.title("threads", tally) else { return Ok(()) };
         let programs = compile(&self.builder)?.join("bin");
-        let script = format!(
-            "sysctl -q kernel.randomize_va_space=2\n\
-             for test in {}; do (timeout 600 ./$test; echo status $?) >results/$test 2>&1; done\n\
-             grep -q siblings /sys/kernel/decouple/layout && exit\n\
-             sh speed.sh\n\
-             echo status $? >>results/speed\n",
-            TESTS.join(" ")
-        );
-        let mut files: Vec<JobFile> = vec![("job.sh".into(), script.into())];
-        files.extend(self.script("speed.sh")?);
+        let mut script = TESTS.iter().fold(Script::default(), |script, test| {
+            script.step(test, &format!("sysctl -q kernel.randomize_va_space=2 && timeout 600 ./{test}"))
+        });
+        if self.siblings {
+            tally.leave_out(&format!("{title}: frequencies"), "these tests load the module with whole cores");
+        } else {
+            // This script clears the kernel's log, and checks it before that.
+            script = script.step("speed", "sh speed.sh");
+        }
+        let mut files = self.script("speed.sh")?;
         files.push(("speeds.ko".into(), fs::read(self.builder.test_modules()?.join("speeds.ko"))?));
         for name in TESTS {
             files.push((name.to_owned(), fs::read(programs.join(name))?));
         }
-        let machine = smp::with_two_nodes(3);
-        if let Some(outcome) = self.boot(&title, &machine, "", &files, Duration::from_secs(900), tally)? {
-            self.read(&outcome, &title, &TESTS.map(|name| (name, true)), tally);
-            if self.siblings {
-                tally.leave_out(&format!("{title}: frequencies"), "these tests load the module with whole cores");
-            } else {
-                self.read(&outcome, &title, &[("speed", true)], tally);
-            }
-        }
-        Ok(())
+        self.boot(&title, &smp::with_two_nodes(3), "", (&script, &files), Duration::from_secs(900), tally).map(drop)
     }
 
     /// Launches, moves, hotplug, KVM, suspend, kexec, and a crash.
     pub fn life(&self, launches: u64, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("life", tally) else { return Ok(()) };
         let (programs, kernel) = (compile(&self.builder)?.join("bin"), self.builder.vendor_with_module()?);
-        let script = format!(
-            "sh life.sh {launches}\n\
-             status=$?\n\
-             cp /root/life results/\n\
-             grep -q life=crashed /proc/cmdline && echo status $status >>results/life\n\
-             exit 0\n"
-        );
-        let mut files: Vec<JobFile> = vec![("job.sh".into(), script.into())];
-        files.extend(self.script("life.sh")?);
+        let script = Script::default().step("life", &format!("sh life.sh {launches}"));
+        let mut files = self.script("life.sh")?;
         for (name, path) in [
             ("module-test", programs.join("module-test")),
             ("cycles", programs.join("cycles")),
@@ -153,10 +134,9 @@ impl<'a> Tests<'a> {
         let timeout = Duration::from_secs(1200 + 20 * launches);
         let words = &format!("crashkernel=384M {}", self.words_for_sleep());
         // As on every server, Linux's own pages lie above 4 GiB.
-        let Some(outcome) = self.boot(&title, &Machine::new(3, "5G"), words, &files, timeout, tally)? else {
+        let Some(outcome) = self.boot(&title, &Machine::new(3, "5G"), words, (&script, &files), timeout, tally)? else {
             return Ok(());
         };
-        self.read(&outcome, &title, &[("life", false)], tally);
         let name = format!("{title}: compute cores stop before a kexec");
         if self.wants(&name) {
             let stopped = outcome.console.contains(STOPPED).then_some(());
@@ -174,9 +154,8 @@ impl<'a> Tests<'a> {
     /// SMT, hibernation and machine checks. The last machine check must end the machine, so the results are on the console.
     pub fn hardware(&self, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("hardware", tally) else { return Ok(()) };
-        let mut files = vec![("job.sh".into(), "sh hardware.sh\n".into())];
+        let mut files = self.on_console("hardware.sh")?;
         files.push(health::lost_memory(&self.builder)?);
-        files.extend(self.script("hardware.sh")?);
         let extra = ["-smp", "cores=2,threads=2", "-cpu", &format!("{CPU},{}", health::INTEL)].map(Into::into).into();
         let machine = Machine { extra, ..Machine::new(4, "1G") };
         // This processor would get page table isolation, which is slow in QEMU.
@@ -186,10 +165,10 @@ impl<'a> Tests<'a> {
             job::despite_stale_code(&title, || monitor::run_job(job, raise_machine_check))
         })?;
         let ended = outcome.and_then(|Outcome { console, log, status, .. }| {
-            read_lines(&console, &title, &|name| self.wants(name), tally);
+            let lines = read_lines(&console, &title, &|name| self.wants(name), tally);
             let is_told = [&console, &log].iter().any(|text| text.contains(&format!("bank 0: status {FATAL}")));
             ensure!(status.is_none() && is_told, "console:\n{}", tail::lines(&console, 60));
-            Ok(())
+            keeps_plan(&console, lines, true)
         });
         tally.record(&format!("{title}: a compute core with a corrupt state stops Linux, which tells the bank"), ended);
         Ok(())
@@ -198,9 +177,8 @@ impl<'a> Tests<'a> {
     /// Page table isolation. Processors that need it have four levels of page tables.
     pub fn isolation(&self, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("isolation", tally) else { return Ok(()) };
-        let mut files = vec![("job.sh".into(), "sh isolation.sh\n".into())];
+        let mut files = self.on_console("isolation.sh")?;
         files.push(("flush-test".into(), fs::read(compile(&self.builder)?.join("bin/flush-test"))?));
-        files.extend(self.script("isolation.sh")?);
         let mut verdict = None;
         let mut walk = |monitor: &mut Monitor, line: &str| {
             if line == "walk" {
@@ -213,11 +191,18 @@ impl<'a> Tests<'a> {
             job::despite_stale_code(&title, || monitor::run_job(job, &mut walk))
         })?;
         let verdict = outcome.and_then(|Outcome { console, .. }| {
-            read_lines(&console, &title, &|name| self.wants(name), tally);
-            verdict.unwrap_or_else(|| Err(anyhow!("console:\n{}", tail::lines(&console, 60))))
+            let lines = read_lines(&console, &title, &|name| self.wants(name), tally);
+            verdict.unwrap_or_else(|| Err(anyhow!("console:\n{}", tail::lines(&console, 60))))?;
+            keeps_plan(&console, lines, true)
         });
         tally.record(&format!("{title}: a program's page tables have nothing of Linux or of another core"), verdict);
         Ok(())
+    }
+
+    /// The files of a job whose script does not return, and therefore reports on the console.
+    fn on_console(&self, name: &str) -> Result<Vec<JobFile>> {
+        let job = [("job.sh".into(), format!("sh {name}\n").into()), ("tap.sh".into(), script::LIBRARY.into())];
+        Ok([&job[..], &self.script(name)?].concat())
     }
 
     /// A script of tests/module, with the files that all of them need.
@@ -243,32 +228,20 @@ impl<'a> Tests<'a> {
         let folder = self.builder.tree().root().join("linux-guest-patches/tests/modes");
         let (mut files, modes) = modes::job_parts(&self.builder, &folder, &goes)?;
         files.push(("decouple-test".into(), fs::read(compile(&self.builder)?.join("bin/decouple-test"))?));
-        let script = format!(
-            "sysctl -qe kernel.io_uring_disabled=0\n\
-             (timeout 600 ./decouple-test; echo status $?) >results/decouple-test 2>&1\n\
-             {{\n{modes}{CLEAN_LOG}echo status 0\n}} >results/modes 2>&1\n\
-             exit 0\n"
-        );
-        files.push(("job.sh".into(), script.into()));
-        if let Some(outcome) = self.boot(&title, &small(), "", &files, Duration::from_secs(3600), tally)? {
-            self.read(&outcome, &title, &[("decouple-test", true), ("modes", false)], tally);
-        }
-        Ok(())
+        let script = Script::default()
+            .step("decouple-test", "sysctl -qe kernel.io_uring_disabled=0; timeout 600 ./decouple-test")
+            .step("modes", &modes);
+        self.boot(&title, &small(), "", (&script, &files), Duration::from_secs(3600), tally).map(drop)
     }
 
     /// The microkernel's own tests of the border of user mode, on a core that the module has started.
     pub fn kernel(&self, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("kernel", tally) else { return Ok(()) };
         let wrong = Wrong::of(Command::new("qemu-system-x86_64"))?;
-        let script = format!(
-            "mount -t tracefs tracefs /sys/kernel/tracing 2>/dev/null\n\
-             (./ktest {}; echo status $?) >results/ktest 2>&1\n\
-             exit 0\n",
-            wrong.skip()
-        );
-        let files = [("job.sh".into(), script.into()), ("ktest".into(), fs::read(self.builder.late_tests()?)?)];
-        if let Some(outcome) = self.boot(&title, &small(), "", &files, Duration::from_secs(900), tally)? {
-            self.read(&outcome, &title, &[("ktest", true)], tally);
+        let command = format!("mount -t tracefs tracefs /sys/kernel/tracing 2>/dev/null; ./ktest {}", wrong.skip());
+        let script = Script::default().step("ktest", &command);
+        let files = [("ktest".into(), fs::read(self.builder.late_tests()?)?)];
+        if self.boot(&title, &small(), "", (&script, &files), Duration::from_secs(900), tally)?.is_some() {
             wrong.tell(&title, |name| self.wants(&format!("{title}: {name}")), tally);
         }
         Ok(())
@@ -277,13 +250,11 @@ impl<'a> Tests<'a> {
     /// The programs of any folder.
     pub fn folder(&self, folder: &Path, tally: &mut Tally) -> Result<()> {
         let title = self.system();
-        let (mut files, modes) = modes::job_parts(&self.builder, folder, &|name| has_mode(name) && self.wants(name))?;
-        let script = format!("{{\n{modes}echo status 0\n}} >results/modes 2>&1\nexit 0\n");
-        files.push(("job.sh".into(), script.into()));
-        if let Some(outcome) = self.boot(&title, &small(), "", &files, modes::time_limit(&files), tally)? {
-            read_suite(&outcome.results().join("modes"), &title, false, &|_| true, tally);
-        }
-        Ok(())
+        let (files, modes) = modes::job_parts(&self.builder, folder, &|name| has_mode(name) && self.wants(name))?;
+        let script = Script::default().step("modes", &modes);
+        // The filter has chosen the programs, so all results count.
+        let all = Self { builder: self.builder.with_series(self.series), filter: None, ..*self };
+        all.boot(&title, &small(), "", (&script, &files), modes::time_limit(&files), tally).map(drop)
     }
 
     /// The tests of the commands and of the preload library that the port has, too.
@@ -305,22 +276,15 @@ impl<'a> Tests<'a> {
     /// Runs `command` among the scripts of decouple/tests/guest and their programs.
     fn commands(&self, boot: &str, command: &str, seconds: u64, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title(boot, tally) else { return Ok(()) };
-        let script = format!(
-            "export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1\n\
-             (timeout {seconds} {command}; echo status $?) >results/{boot} 2>&1\n\
-             exit 0\n"
-        );
-        let mut files: Vec<JobFile> = vec![("job.sh".into(), script.into())];
+        let script = Script::default().step(boot, &format!("timeout {seconds} {command}"));
+        let mut files = Vec::new();
         for folder in [self.builder.tree().root().join("decouple/tests/guest"), compile(&self.builder)?.join("bin")] {
             for name in sorted_names(&folder)?.into_iter().filter(|name| folder.join(name).is_file()) {
                 let content = fs::read(folder.join(&name))?;
                 files.push((name, content));
             }
         }
-        if let Some(outcome) = self.boot(&title, &small(), "", &files, Duration::from_secs(seconds + 300), tally)? {
-            self.read(&outcome, &title, &[(boot, false)], tally);
-        }
-        Ok(())
+        self.boot(&title, &small(), "", (&script, &files), Duration::from_secs(seconds + 300), tally).map(drop)
     }
 
     /// The beginning of the names of a boot's tests; `None` if the layout lacks the boot.
@@ -343,25 +307,25 @@ impl<'a> Tests<'a> {
         self.filter.is_none_or(|filter| name.contains(filter))
     }
 
-    fn read(&self, outcome: &Outcome, title: &str, suites: &[(&str, bool)], tally: &mut Tally) {
-        for (suite, planned) in suites {
-            read_suite(&outcome.results().join(suite), title, *planned, &|name| self.wants(name), tally);
-        }
-    }
-
-    /// Runs a job with one service core. A machine that does not end in order is a failed test, and gives `None`.
+    /// Runs a script with one service core, and counts its results. A machine that does not end in order is a failed
+    /// test, and gives `None`.
     fn boot(
         &self,
         title: &str,
         machine: &Machine,
         words: &str,
-        files: &[JobFile],
+        (script, files): (&Script, &[JobFile]),
         timeout: Duration,
         tally: &mut Tally,
     ) -> Result<Option<Outcome>> {
-        let outcome = self.with_job(machine, 1, words, files, timeout, |job| job::succeed(job, title))?;
+        let outcome =
+            self.with_job(machine, 1, words, &script.with_files(files), timeout, |job| job::succeed(job, title))?;
         let name = format!("{title}: the machine boots and powers off");
-        Ok(outcome.inspect_err(|error| tally.fail(&name, &format!("{error:#}"))).ok())
+        match &outcome {
+            Ok(outcome) => script.read(outcome, title, &|name| self.wants(name), tally),
+            Err(error) => tally.fail(&name, &format!("{error:#}")),
+        }
+        Ok(outcome.ok())
     }
 
     /// Builds what a job needs, and calls `run` with the job. Linux keeps the first `service` CPUs.

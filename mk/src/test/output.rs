@@ -74,9 +74,14 @@ fn ends_in_order(text: &str, lines: usize, planned: bool) -> Result<()> {
         }
         Some(_) => {}
     }
-    let plan = text.lines().find_map(|line| line.strip_prefix("1..")?.parse::<usize>().ok());
+    keeps_plan(text, lines, planned)
+}
+
+/// An error unless the lines `1..N` add up to the number of results. A job of several scripts or boots has several.
+pub fn keeps_plan(text: &str, lines: usize, planned: bool) -> Result<()> {
+    let plan = text.lines().filter_map(|line| line.strip_prefix("1..")?.parse::<usize>().ok()).reduce(|a, b| a + b);
     if (planned || plan.is_some()) && plan != Some(lines) {
-        bail!("it told of {lines} tests and planned {plan:?}");
+        bail!("it told of {lines} tests and planned {plan:?}; a script ends with `plan`");
     }
     if lines == 0 {
         bail!("it told of no test");
@@ -110,6 +115,8 @@ mod tests {
         assert!(ends("ok 1 - a\nok 2 - b\n1..2\nstatus 0\n", true));
         assert!(ends("ok 1 - a\nnot ok 2 - b\n1..2\nstatus 1\n", true));
         assert!(ends("ok a\nstatus 0\n", false));
+        assert!(ends("ok a\n1..1\nok b\n1..1\nstatus 0\n", true));
+        assert!(!ends("ok a\n1..1\nok b\nstatus 0\n", true), "the second script ended early");
         assert!(!ends("ok 1 - a\n1..2\nstatus 0\n", true), "a test is missing");
         assert!(!ends("ok 1 - a\nBail out!\nstatus 1\n", true), "no plan");
         assert!(!ends("ok 1 - a\n1..1\nSegmentation fault\nstatus 139\n", true), "a signal");

@@ -1,7 +1,7 @@
 //! The module on a machine like a site's: Debian with systemd and without the image's aids. The scripts are in
 //! decouple/tests/site.
 
-use super::output::read_suite;
+use super::script::Script;
 use super::shortcuts::Shortcuts;
 use super::suite::Run;
 use super::tally::Tally;
@@ -144,6 +144,7 @@ impl<'a> Site<'a> {
         step.run(Command::new("sh").arg(self.sources().join("build.sh")).arg(folder.path()), "build.sh")?;
         step.done();
         if self.is_whole {
+            files.push(("without-tacet.sh".into(), packages::WITHOUT_TACET.into()));
             package::build_as(&self.builder, Format::Deb, Extent::Module, folder.path())?;
         }
         for path in glob::glob(&format!("{}/**/*", folder.path().display()))?.flatten().filter(|path| path.is_file()) {
@@ -177,18 +178,16 @@ impl<'a> Site<'a> {
         let Boot { name, script, machine, packages, counts } = boot;
         let title = format!("site, {name}");
         let guard = if self.guarded { "--guarded" } else { "" };
-        let script = format!(
-            "{}export GUARD={guard} SAMPLES={SAMPLES} WORK={}\n(bash {script}; echo status $?) >results/site 2>&1\nexit 0\n",
-            if self.is_whole { packages::WITHOUT_TACET } else { "" },
-            session::WORK
-        );
+        let removal = if self.is_whole { "sh without-tacet.sh; " } else { "" };
+        let command = format!("{removal}GUARD={guard} SAMPLES={SAMPLES} WORK={} bash {script}", session::WORK);
+        let script = Script::default().step("site", &command);
         let (plugin, options) = (self.builder.meter()?.plugin, counts.map(|counts| [("out", counts)]));
         let job = Job {
             machine: &self.shortcuts.machine(machine),
             system: System::Vendor { kernel: &self.builder.vendor_with_workaround()?, arguments: "" },
             image: &self.builder.vendor_image_with(packages)?,
             keep_image: false,
-            files: &[files, &[("job.sh".into(), script.into())]].concat(),
+            files: &script.with_files(files),
             words: &self.shortcuts.words(WORDS),
             meter: options.as_ref().map(|options| (plugin.as_path(), &options[..])),
             timeout: Duration::from_secs(if self.is_whole { 3600 } else { 1200 }),
@@ -198,7 +197,7 @@ impl<'a> Site<'a> {
         let boot = || job::run_on(&job, &Devices::default(), qemu(), job::show_progress(&title));
         match job::despite_stale_code(&title, boot).and_then(|outcome| outcome.expect_success(&title).map(|()| outcome))
         {
-            Ok(outcome) => read_suite(&outcome.results().join("site"), &title, false, &|_| true, tally),
+            Ok(outcome) => script.read(&outcome, &title, &|_| true, tally),
             Err(error) => tally.fail(&format!("{title}: the machine boots and powers off"), &format!("{error:#}")),
         }
         Ok(())

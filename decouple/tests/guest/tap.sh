@@ -1,0 +1,1 @@
+../../../mk/tests/tap.sh

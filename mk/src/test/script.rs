@@ -1,0 +1,82 @@
+//! The job of a machine of tests: commands that each report tests and a plan, and then the check of the kernel's log.
+
+use super::output::read_suite;
+use super::tally::Tally;
+use crate::machine::job::{JobFile, Outcome};
+
+/// The library of the test scripts.
+pub const LIBRARY: &str = include_str!("../../tests/tap.sh");
+const JOB: &str = include_str!("../../tests/job.sh");
+
+/// The commands of a job, each with a name that is one word.
+#[derive(Default)]
+pub struct Script(Vec<(String, String)>);
+
+impl Script {
+    /// Adds a command of one line. Anything longer belongs in a file, where shellcheck reads it.
+    pub fn step(mut self, name: &str, command: &str) -> Self {
+        assert!(!command.contains('\n'), "the command of {name} has several lines");
+        self.0.push((name.to_owned(), command.to_owned()));
+        self
+    }
+
+    /// `job.sh` and the files that it needs, and then `others`.
+    pub fn with_files(&self, others: &[JobFile]) -> Vec<JobFile> {
+        let steps: String = self.0.iter().map(|(name, command)| format!("{name} {command}\n")).collect();
+        let own = [("job.sh", JOB), ("tap.sh", LIBRARY), ("steps", &steps)];
+        own.into_iter().map(|(name, text)| (name.to_owned(), text.into())).chain(others.iter().cloned()).collect()
+    }
+
+    /// Counts the results of all commands.
+    pub fn read(&self, outcome: &Outcome, title: &str, wanted: &dyn Fn(&str) -> bool, tally: &mut Tally) {
+        for name in self.0.iter().map(|(name, _)| name.as_str()).chain(["log"]) {
+            read_suite(&outcome.results().join(name), title, true, wanted, tally);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+    use std::os::unix::fs::PermissionsExt;
+    use std::process::Command;
+
+    /// Runs a test script as a job on this machine, with this text as the kernel's log. Returns the failed tests.
+    fn failures(text: &str, log: &str) -> Vec<String> {
+        let folder = tempfile::tempdir().unwrap();
+        let files = [("a.sh", format!(". ./tap.sh\n{text}")), ("dmesg", format!("#!/bin/sh\necho '{log}'\n"))];
+        let files = files.map(|(name, text)| (name.to_owned(), text.into()));
+        for (name, content) in Script::default().step("a", "sh a.sh").with_files(&files) {
+            fs::write(folder.path().join(&name), content).unwrap();
+            fs::set_permissions(folder.path().join(name), fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        let mut job = Command::new("sh");
+        job.args(["-c", "mkdir results; PATH=$PWD:$PATH tap_console=/dev/null sh job.sh"]).current_dir(&folder);
+        assert!(job.status().unwrap().success());
+        let mut tally = Tally::default();
+        for name in ["a", "log"] {
+            read_suite(&folder.path().join("results").join(name), "x", true, &|_| true, &mut tally);
+        }
+        tally.failed().to_vec()
+    }
+
+    #[test]
+    fn a_script_that_ends_early_with_status_0_fails() {
+        assert!(failures("check one true; check two soon 'true && true'; plan", "").is_empty());
+        assert_eq!(failures("check one true; exit 0; check two true; plan", ""), ["x: a ends in order"]);
+    }
+
+    #[test]
+    fn the_output_of_a_failed_check_is_no_result() {
+        assert_eq!(failures("check one eval 'echo ok fake; false'; plan", ""), ["x: one"]);
+    }
+
+    #[test]
+    fn a_complaint_of_the_kernel_fails_the_job() {
+        for log in ["WARNING: CPU: 0 PID: 1 at run.c:9", "rcu: INFO: rcu_preempt self-detected stall on CPU"] {
+            assert_eq!(failures("ok one; plan", log), ["x: the kernel's log is clean at the end"]);
+        }
+        assert!(failures("ok one; plan", "RETBleed: WARNING: Spectre v2; installing 9p").is_empty());
+    }
+}
