@@ -21,6 +21,8 @@ pub struct Kernel {
     pub ktest: PathBuf,
     /// Addresses and names of the microkernel's functions, in the form of `nm -n`.
     pub symbols: PathBuf,
+    /// The compiler's warnings, a line for each.
+    pub warnings: PathBuf,
 }
 
 /// Builds all, or finds it built.
@@ -35,6 +37,7 @@ pub fn build(tree: &Tree, cache: &Cache) -> Result<Kernel> {
         microkernel: folder.join("microkernel"),
         root: folder.join("root"),
         ktest: folder.join("ktest"),
+        warnings: folder.join("warnings"),
         symbols: folder.join("symbols"),
     })
 }

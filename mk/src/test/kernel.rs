@@ -5,6 +5,7 @@ use super::machine::{KERNEL_PANIC, archive, boot, boot_on};
 use super::tally::Tally;
 use crate::build::{Builder, Kernel, newc_archive};
 use crate::machine::qemu::{Accelerator, Machine};
+use crate::support::warnings;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use std::process::Command;
@@ -22,6 +23,7 @@ type Check = fn(&Kernel) -> Result<()>;
 /// Tests that look at the kernel from outside.
 pub const CHECKS: &[(&str, Check)] = &[
     ("the fast path does what the general one does", fast_path_agrees),
+    ("the compiler warns of nothing", |kernel| warnings::expect_none(&fs::read_to_string(&kernel.warnings)?)),
     ("no SSE or x87 instruction", no_floating_point),
     ("text and data are under 256 KiB", size),
     ("a refused call is traced with object, argument and reason", tracing),
