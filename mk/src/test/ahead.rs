@@ -35,6 +35,7 @@ fn build_one(builder: &Builder, build: Build) -> Result<()> {
         Build::HostTests => host::compile(builder, Crates::Others),
         Build::Clippy => lint::fill_clippys_cache(builder),
         Build::GossipTests => host::compile(builder, Crates::NodeManager),
+        Build::Qemu => builder.broadcast_qemu().map(drop),
         Build::SmallLinux => builder.with_flavor(Flavor::Small).linux().map(drop),
     }
 }

@@ -204,9 +204,7 @@ impl Arguments {
             (Some(_), None) => SUITES.iter().filter(|suite| suite.name == "guest").collect(),
             _ => self.suites(),
         };
-        // The short part of a suite builds neither Debian packages nor a QEMU.
-        let is_needed = |list: &&str| self.is_whole() || !["debian", "qemu"].contains(list);
-        let mut lists: Vec<_> = suites.iter().flat_map(|suite| suite.packages.concat()).filter(is_needed).collect();
+        let mut lists: Vec<_> = suites.iter().flat_map(|suite| suite.lists(self.is_whole())).collect();
         lists.sort_unstable();
         lists.dedup();
         lists
@@ -292,8 +290,8 @@ mod tests {
     #[test]
     fn a_run_installs_only_the_lists_of_its_suites() {
         assert_eq!(parse("module").packages(), ["compiler", "machine", "rust", "tools"]);
-        assert!(!parse("").packages().contains(&"gossip") && !parse("--full").packages().contains(&"qemu"));
-        assert!(parse("site").packages().contains(&"qemu"));
+        assert!(!parse("").packages().contains(&"gossip") && !parse("--full").packages().contains(&"debian"));
+        assert!(parse("site").packages().contains(&"debian") && parse("--full --rest").packages().contains(&"qemu"));
         for name in parse("--all").packages() {
             assert!(!crate::support::setup::list(name).is_empty());
         }

@@ -21,7 +21,7 @@ impl Record {
     /// The record for the checkout as it is now. `run` is the identity of the options. `None` if the suite keeps none.
     pub fn of(cache: &Cache, root: &Path, suite: &Suite, run: &str) -> Result<Option<Self>> {
         let Some(key) = key_of_inputs(root, suite)? else { return Ok(None) };
-        let key = key.text(run).text(host()?).text(&setup::versions(&suite.packages.concat())?);
+        let key = key.text(run).text(host()?).text(&setup::versions(&suite.lists(false))?);
         Ok(Some(Self(cache.work("passed")?.join(key.finish()))))
     }
 

@@ -41,6 +41,8 @@ pub enum Build {
     HostTests,
     Clippy,
     GossipTests,
+    /// The QEMU with parallel virtual time.
+    Qemu,
     SmallLinux,
 }
 
@@ -57,6 +59,8 @@ pub struct Suite {
     pub inputs: Option<&'static [&'static [&'static str]]>,
     /// Names of lists of Debian's packages, for `setup::list`.
     pub packages: &'static [&'static [&'static str]],
+    /// Further lists, which the short part of the suite does without.
+    pub packages_when_whole: &'static [&'static str],
     pub builds: &'static [Build],
     pub lane: Lane,
     pub run: fn(&Run, &mut Tally) -> Result<()>,
@@ -66,6 +70,11 @@ impl Suite {
     /// The name without the group.
     pub fn family(&self) -> &'static str {
         self.name.split_once(' ').map_or(self.name, |(family, _)| family)
+    }
+
+    /// The names of the lists of packages that a run needs.
+    pub fn lists(&self, is_whole: bool) -> Vec<&'static str> {
+        [self.packages.concat().as_slice(), if is_whole { self.packages_when_whole } else { &[] }].concat()
     }
 
     pub fn group(&self) -> Option<&'static str> {

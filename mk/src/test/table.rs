@@ -34,6 +34,7 @@ const USUAL: Suite = Suite {
     about: "",
     inputs: Some(&[PRODUCT]),
     packages: &[MACHINE, HOST],
+    packages_when_whole: &[],
     builds: &[],
     lane: Lane::Machines,
     run: |_, _| unreachable!("each row has its own function"),
@@ -144,7 +145,8 @@ pub const SUITES: &[Suite] = &[
                 libraries, Apptainer, Slurm, the manual's commands and MPI-FWQ under the meter, from the packages and on \
                 AMD's SYSRET. NAME is limits, layouts, manual, software or fwq",
         inputs: EVERYTHING,
-        packages: &[MACHINE, HOST, &["debian", "qemu"]],
+        packages: &[MACHINE, HOST],
+        packages_when_whole: &["debian", "qemu"],
         run: |run, tally| site::Site::new(run).run(tally),
         ..MODULE
     },
@@ -172,6 +174,7 @@ pub const SUITES: &[Suite] = &[
         tier: Tier::Full,
         about: "the figures of `mk fwq` on eight ranks: siblings beat Linux beside daemons, and starve no other work",
         packages: &[MACHINE, &["qemu"]],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
         run: |run, tally| slowdown::run(&run.builder, run.filter, tally),
         ..MODULE
     },
@@ -187,6 +190,7 @@ pub const SUITES: &[Suite] = &[
             let skipped = if run.is_whole { &[] } else { host::LONG };
             host::run(&run.builder, Crates::NodeManager, run.filter, skipped, tally)
         },
+        ..USUAL
     },
     Suite {
         name: "gossip systemd",
