@@ -62,10 +62,10 @@ soon() {
 	done
 }
 
-# Fails, and prints the first complaint, if Linux or one of its checkers has found a fault. RETBleed's warning is about
-# the emulated processor.
+# Fails, and prints the first complaint, if Linux or one of its checkers has found a fault. The warnings of
+# vulnerabilities are about the emulated processor.
 log_is_clean() {
 	tap_log=$(dmesg) || return
-	! printf '%s\n' "$tap_log" | grep -v 'RETBleed: ' |
+	! printf '%s\n' "$tap_log" | grep -v -e 'RETBleed: ' -e 'Spectre V2 : ' -e 'Return Stack Overflow: ' |
 		grep -E -A 12 -m 1 "BUG|${warnings:-WARNING}|Oops|[ _]stall|INFO: task|hard LOCKUP|UBSAN:"
 }
