@@ -24,7 +24,7 @@ pub fn percent(share: f64) -> String {
 pub fn time(ns: f64) -> String {
     match ns {
         ..1e6 => format!("{} µs", digits(ns / 1e3)),
-        ..1e9 => format!("{} ms", digits(ns / 1e6)),
+        ..999.5e6 => format!("{} ms", digits(ns / 1e6)),
         ..600e9 => format!("{} s", digits(ns / 1e9)),
         ..7200e9 => format!("{} min", digits(ns / 60e9)),
         _ => format!("{} h", digits(ns / 3600e9)),
