@@ -10,19 +10,22 @@ note() { read -r uptime _ </proc/uptime && echo "$1 $uptime" >>"$operations"; }
 
 # Prometheus asks the exporter for the node's metrics.
 scrape() {
-	while sleep 1; do
-		exec 3<>/dev/tcp/127.0.0.1/9100
-		printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3
-		grep -c '^node_' <&3 && note scrape
-	done
+	exec 3<>/dev/tcp/127.0.0.1/9100
+	printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3
+	grep -c '^node_' <&3 && note scrape
 }
 
 check_health() {
-	while sleep 1.5; do
-		df && ps ax && cat /proc/cpuinfo /proc/meminfo && date >>/var/log/health && sync /var/log/health &&
-			note health-check && logger -t health "$uptime"
-	done
+	df && ps ax && cat /proc/cpuinfo /proc/meminfo && date >>/var/log/health && sync /var/log/health &&
+		note health-check && logger -t health "$uptime"
 }
+
+# every SECONDS OFFSET COMMAND: runs on any CPU. The seed chooses the first time, which is the same on all systems.
+every() {
+	taskset -pc "$any_cpu" $BASHPID
+	sleep "0.$(((seed * 377 + $2) % 700 + 100))"
+	while "$3"; do sleep "$1"; done
+} >/dev/null 2>&1
 
 has_daemons() { [[ $1 = daemons || $1 = second-job ]]; }
 
@@ -39,24 +42,22 @@ start_daemons() {
 	rsyslogd -f /run/rsyslog.conf -i /run/rsyslog.pid
 	prometheus-node-exporter --web.listen-address=127.0.0.1:9100 >/dev/null 2>&1 &
 	daemons="$! $(</run/rsyslog.pid)"
-	scrape >/dev/null 2>&1 &
-	daemons+=" $!"
-	# The seed shifts the daemons against each other, and against the ticks.
-	sleep "0.$((seed * 377 % 900 + 100))"
-	check_health >/dev/null 2>&1 &
-	daemons+=" $!"
 	# The first operations read their programs from the disk.
-	sleep 2
+	until (scrape); do sleep 0.1; done >/dev/null 2>&1
+	check_health >/dev/null
 }
 
-# cron acts once a minute, and a pass lasts seconds. So a minute ends in each pass, and cron waits for the first quantum.
+# cron acts once a minute, and a pass lasts seconds. So a minute ends before each pass, and cron is held until the quanta.
 start_cron() {
 	date -s "$(date +%H:%M):59" >/dev/null
 	taskset -c "$any_cpu" cron -f &
 	cron=$!
 	sleep 0.3
 	kill -STOP $cron
+	sleep 2
 }
+
+release_cron() { kill -CONT "$cron"; }
 
 # prepare_load LOAD RUN: before the quanta.
 prepare_load() {
@@ -83,8 +84,15 @@ prepare_load() {
 
 # release_load LOAD RUN: at the first quantum.
 release_load() {
-	! has_daemons "$1" || kill -CONT "$cron"
-	others=()
+	others=() timers=()
+	if has_daemons "$1"; then
+		every 1 0 scrape &
+		timers+=($!)
+		every 2 230 check_health &
+		timers+=($!)
+		every 60 460 release_cron &
+		timers+=($!)
+	fi
 	case $1 in
 	storm) kill -USR1 "$storm" ;;
 	busy)
@@ -101,7 +109,10 @@ release_load() {
 }
 
 stop_load() {
-	! has_daemons "$1" || { kill "$cron" && wait "$cron" || :; }
+	if has_daemons "$1"; then
+		kill "$cron" "${timers[@]}"
+		wait "$cron" "${timers[@]}" || :
+	fi
 	[ "$1" != storm ] || { kill "$storm" && wait "$storm"; }
 	[ ${#others[@]} = 0 ] || wait "${others[@]}"
 }

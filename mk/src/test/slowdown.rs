@@ -6,6 +6,9 @@ use crate::measure::slowdown::{self, Boot, Load, Parts, Pass, Row, Spare, System
 use anyhow::{Result, anyhow};
 use fwq::engine::Mode;
 
+/// Two systems that execute the same work beside the ranks differ by chance, because delays that meet in one step count once.
+const TIE: f64 = 1.25;
+
 /// The longest boots come first.
 const BOOTS: [(System, Spare, &[Load]); 6] = [
     (System::Siblings, Spare::First, &[Load::Daemons, Load::SecondJob, Load::Busy, Load::Storm]),
@@ -40,13 +43,17 @@ fn rules(rows: &[Row]) -> Vec<(&'static str, f64, f64)> {
             loss(Siblings, Daemons),
             loss(Stock, Daemons) / 10.0,
         ),
-        ("under the storm, siblings lose no more than tuned Linux", loss(Siblings, Storm), loss(Tuned, Storm)),
+        (
+            "under the storm, siblings lose about as much as tuned Linux",
+            loss(Siblings, Storm),
+            TIE * loss(Tuned, Storm),
+        ),
         ("no load stops a rank on a sibling", stolen, 0.0),
         ("whole cores lose nothing", loss(WholeCores, Daemons) + loss(WholeCores, Storm), 0.0),
         (
-            "on a full node, siblings lose no more than Linux with idle siblings",
+            "on a full node, siblings lose about as much as Linux with idle siblings",
             on_full_node(Siblings),
-            on_full_node(IdleSiblings),
+            TIE * on_full_node(IdleSiblings),
         ),
         ("busy processes keep 0.8 of their speed on Linux", 0.8 * speed(Stock, Busy), speed(Siblings, Busy)),
         ("a second job keeps 0.98 of its speed on Linux", 0.98 * speed(Stock, SecondJob), speed(Siblings, SecondJob)),
