@@ -53,6 +53,7 @@ mod tests {
     use super::{may_mount, select_options, with_own_mounts};
 
     #[test]
+    #[cfg_attr(not(feature = "tool-tests"), ignore = "needs mount")]
     fn the_removal_of_a_killed_programs_folder_spares_the_files_that_it_had_mounted() {
         let [machine, unfinished] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let file = machine.path().join("somebody's");

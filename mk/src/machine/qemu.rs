@@ -340,6 +340,7 @@ mod tests {
 
     /// QEMU itself parses the options here: its error message contains the whole path.
     #[test]
+    #[cfg_attr(not(feature = "tool-tests"), ignore = "needs QEMU")]
     fn a_comma_in_a_plugins_path_is_part_of_the_path() {
         let folder = tempfile::Builder::new().prefix("a,b").tempdir().unwrap();
         let file = folder.path().join("no,such,plugin.so");
