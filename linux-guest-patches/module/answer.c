@@ -109,7 +109,7 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 	regs->ax = DECOUPLE_NO_RESULT;
 	regs->ax = unlikely(number == __NR_futex) ? decouple_futex(t, regs) :
 						    call_hidden(x64_sys_call)(regs, number);
-	ticks = rdtsc() - t->trap.tsc;
+	ticks = mk_ticks_between(t->trap.tsc, rdtsc());
 	stats->by_number[number].count++;
 	stats->by_number[number].ticks += ticks;
 	stats->answer_ticks += ticks;

@@ -122,7 +122,7 @@ bool decouple_page_fault(struct decouple_thread *t, struct pt_regs *regs)
 		result = map_under_mm_lock(t, regs, result);
 	if (result & VM_FAULT_ERROR)
 		return false;
-	stats->answer_ticks += rdtsc() - t->trap.tsc;
+	stats->answer_ticks += mk_ticks_between(t->trap.tsc, rdtsc());
 	return true;
 }
 

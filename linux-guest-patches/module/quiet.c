@@ -70,7 +70,7 @@ static bool is_intruder(struct task_struct *task, unsigned int cpu)
 static void charge(struct watch *watch, unsigned int cpu)
 {
 	struct task_struct *task = READ_ONCE(watch->running);
-	u64 now = rdtsc(), ticks = max_t(s64, 0, now - watch->charged_until);
+	u64 now = rdtsc(), ticks = mk_ticks_between(watch->charged_until, now);
 
 	lockdep_assert_held(&watch->lock);
 	watch->charged_until = now;

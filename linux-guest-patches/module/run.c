@@ -157,7 +157,7 @@ static void run_on_core(struct decouple_thread *t, struct pt_regs *regs)
 	BUILD_BUG_ON(offsetof(struct mk_regs, fs_base) != sizeof(*regs));
 	if (trace_decouple_answer_enabled() && t->trap.tsc)
 		trace_decouple_answer(seat->core->number, regs->ax,
-				      mk_ticks_to_ns(counted - t->trap.tsc));
+				      mk_ticks_to_ns(mk_ticks_between(t->trap.tsc, counted)));
 	*(struct pt_regs *)there = *regs;
 	if (unlikely(t->xstate_here)) {
 		decouple_xstate_to_core(t);

@@ -140,6 +140,12 @@ static inline u64 mk_ticks_to_ns(u64 ticks)
 	return mul_u64_u32_div(ticks, USEC_PER_SEC, tsc_khz);
 }
 
+/* Two cores' time stamp counters can differ a little, so `since` can lie after `now`. */
+static inline u64 mk_ticks_between(u64 since, u64 now)
+{
+	return max_t(s64, 0, now - since);
+}
+
 /* core.c. In the port, asm/decouple.h declares these two. */
 int decouple_give_core(unsigned int cpu);
 void decouple_take_core(unsigned int cpu);
