@@ -6,6 +6,8 @@ use gossip_core::collective::Rank;
 use nix::errno::Errno;
 use nix::sys::signal::kill;
 use nix::unistd::Pid;
+use procfs::FromRead;
+use procfs::process::Stat;
 
 /// Identifies a process among all others of its machine, as long as the machine is up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,13 +55,9 @@ impl Identity {
 
 /// Whether a process lives, and when it was started.
 fn state(pid: u32) -> Option<(bool, u64)> {
-    let text = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name, in brackets, may contain anything.
-    let mut fields = text.rsplit_once(") ")?.1.split(' ');
-    let is_over = matches!(fields.next()?, "Z" | "X");
+    let stat = Stat::from_file(format!("/proc/{pid}/stat")).ok()?;
     // The first thread may end, or be killed, before the others.
-    let threads: u32 = fields.nth(16)?.parse().ok()?;
-    Some((!is_over || threads > 1, fields.nth(1)?.parse().ok()?))
+    Some((!matches!(stat.state, 'Z' | 'X') || stat.num_threads > 1, stat.starttime))
 }
 
 /// All ranks' processes.

@@ -58,9 +58,9 @@ pub struct RunArgs {
     /// task.
     #[arg(long, value_name = "FILE", conflicts_with = "graph")]
     pub from: Option<PathBuf>,
-    /// Whether the table has a row with the names of its columns, if that is unclear.
-    #[arg(long, value_name = "yes|no", value_parser = BoolishValueParser::new(), hide_possible_values = true, requires = "from")]
-    pub header: Option<bool>,
+    /// How the values are read.
+    #[command(flatten)]
+    pub reading: Reading,
     /// The tasks and their order, in TOML or JSON.
     #[arg(long, value_name = "FILE")]
     pub graph: Option<PathBuf>,
@@ -76,6 +76,15 @@ pub struct RunArgs {
     /// End an attempt after this time, and count it as failed: seconds, or as in 90s, 15m, 2h.
     #[arg(long, value_name = "TIME", value_parser = timeout)]
     pub timeout: Option<Duration>,
+    /// End the other processes of a task when its program ends, instead of waiting for them.
+    #[arg(long)]
+    pub no_wait: bool,
+    /// Make a removed intermediate file of a graph again only if a task that is not done needs it.
+    #[arg(long)]
+    pub no_remake: bool,
+    /// Before a retry, remove the files that the failed attempt has created in its outputs.
+    #[arg(long)]
+    pub clean_retries: bool,
     /// Only say which tasks would run, and why.
     #[arg(long)]
     pub dry_run: bool,
@@ -92,6 +101,20 @@ pub struct RunArgs {
     /// The program and its arguments. {} stands for the value, {2} or {name} for a column of the table.
     #[arg(last = true, required_unless_present = "graph", conflicts_with = "graph")]
     pub command: Vec<String>,
+}
+
+/// The options for the reading of values.
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
+pub struct Reading {
+    /// Whether the table has a row with the names of its columns, if that is unclear.
+    #[arg(long, value_name = "yes|no", value_parser = BoolishValueParser::new(), hide_possible_values = true, requires = "from")]
+    pub header: Option<bool>,
+    /// Remove the blanks around each value.
+    #[arg(long)]
+    pub trim: bool,
+    /// In the text of sh -c, let the shell split a value into words, and expand its *, ~ and $NAME.
+    #[arg(long)]
+    pub shell_words: bool,
 }
 
 impl RunArgs {

@@ -17,6 +17,7 @@ mod digest;
 mod environment;
 mod failure;
 mod graph;
+mod literal;
 mod parameters;
 mod paths;
 mod place;
@@ -34,6 +35,7 @@ mod show;
 mod stamps;
 mod supervisor;
 mod template;
+mod warning;
 mod worker;
 
 use arguments::TasksCommand;

@@ -80,7 +80,7 @@ impl Plan {
     /// The program and the arguments of a task.
     pub fn command(&self, task: TaskId) -> Vec<String> {
         match &self.tasks {
-            Tasks::Parameters(parameters) => parameters.command.fill(&parameters.rows[task.0 as usize]),
+            Tasks::Parameters(parameters) => parameters.filled(task.0 as usize),
             Tasks::Graph(graph) => graph.tasks[task.0 as usize].command.clone(),
         }
     }

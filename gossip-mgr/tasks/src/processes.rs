@@ -5,6 +5,8 @@ use std::os::unix::fs::FileExt;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use procfs::FromRead;
+use procfs::process::Stat;
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, set_child_subreaper, waitpid};
 
 /// The time between SIGTERM and SIGKILL.
@@ -25,12 +27,9 @@ pub struct Status {
 
 /// The status of a process that has not ended.
 pub fn status(process: Pid) -> Option<Status> {
-    let bytes = fs::read(format!("/proc/{process}/stat")).ok()?;
-    let text = String::from_utf8_lossy(&bytes);
-    let fields: Vec<&str> = text.rsplit_once(") ")?.1.split(' ').collect();
-    let (state, threads) = (fields[0].chars().next()?, *fields.get(17)?);
-    let ticks = fields[11..15].iter().flat_map(|field| field.parse::<u64>()).sum();
-    (state != 'Z' || threads != "1").then_some(Status { state, group: fields[2].parse().ok()?, ticks })
+    let stat = Stat::from_file(format!("/proc/{process}/stat")).ok()?;
+    let ticks = (stat.utime + stat.stime).saturating_add_signed(stat.cutime + stat.cstime);
+    (stat.state != 'Z' || stat.num_threads > 1).then_some(Status { state: stat.state, group: stat.pgrp, ticks })
 }
 
 /// Whether a process was started with this variable.

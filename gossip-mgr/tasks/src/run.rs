@@ -17,6 +17,7 @@ use crate::paths;
 use crate::place::Place;
 use crate::plan::Plan;
 use crate::progress::say;
+use crate::results::done::Reason;
 use crate::results::history::{History, Latest};
 use crate::results::line::{FORMAT, Start, VERSION, now};
 use crate::results::{ResultsFile, done};
@@ -45,10 +46,10 @@ pub enum RunError {
 /// # Errors
 /// If not all tasks are done at the end.
 pub fn run(args: &RunArgs) -> Result<(), RunError> {
-    let (plan, summary) = plan(args).map_err(RunError::Usage)?;
+    let (plan, messages) = plan(args).map_err(RunError::Usage)?;
     let places = Place::all(&args.places).map_err(RunError::Usage)?;
     if args.since.is_none() {
-        say(&summary);
+        messages.iter().for_each(|message| say(message));
     }
     if args.dry_run {
         return Ok(dry_run(&plan, &history(args, &plan).map_err(RunError::Usage)?)?);
@@ -60,8 +61,9 @@ pub fn run(args: &RunArgs) -> Result<(), RunError> {
     let mut history = history(args, &plan).map_err(RunError::Usage)?;
     let (past, failures) = past(&history, args.since)?;
     let (start, owned) = (std::mem::take(&mut history.start), std::mem::take(&mut history.owned));
-    let &RunArgs { retries, jobs, decouple, timeout, .. } = args;
-    let manner = Manner { places, retries, jobs, decouple, timeout, results: start.results.clone() };
+    let &RunArgs { retries, jobs, decouple, timeout, no_wait, clean_retries, .. } = args;
+    let manner =
+        Manner { places, retries, jobs, decouple, timeout, no_wait, clean_retries, results: start.results.clone() };
     results.begin(history.length, start).context(file.clone()).map_err(RunError::Usage)?;
     drop(history);
     let done = past.iter().filter(|past| past.is_done).count();
@@ -114,14 +116,30 @@ fn history(args: &RunArgs, plan: &Plan) -> anyhow::Result<History> {
         results: paths::stored(&directory, &paths::resolve(&directory, &args.results, &|_| false)),
         directory: directory.to_string_lossy().into_owned(),
         listing: changed,
+        no_remake: args.no_remake,
     };
     Ok(history)
+}
+
+/// The reasons why tasks are to run. A warning tells of tasks that run only because of a removed intermediate file.
+fn judge_and_warn(history: &History) -> Vec<Option<Reason<'_>>> {
+    let reasons = done::judge(history, Path::new(""), history.start.no_remake);
+    if !history.start.no_remake && reasons.iter().any(|reason| matches!(reason, Some(Reason::Missing(_)))) {
+        let spared = done::count(&done::judge(history, Path::new(""), true)).saturating_sub(done::count(&reasons));
+        if spared > 0 {
+            say(&format!(
+                "warning: {spared} tasks run again, because an intermediate file was removed. With --no-remake they stay \
+                 done, as in release 0.2.0"
+            ));
+        }
+    }
+    reasons
 }
 
 /// The state of each task, and the failures under killed coordinators of the command that was typed at `since`.
 fn past(history: &History, since: Option<f64>) -> anyhow::Result<(Vec<Past>, Failures)> {
     let (mut past, mut failures) = (Vec::new(), Failures::default());
-    for (task, reason) in history.tasks.iter().zip(done::judge(history, Path::new(""))) {
+    for (task, reason) in history.tasks.iter().zip(judge_and_warn(history)) {
         let has_failed = task.latest == Latest::Failed && since.is_some_and(|since| task.ended >= since);
         if has_failed {
             failures.add(&history.end(task)?);
@@ -132,7 +150,7 @@ fn past(history: &History, since: Option<f64>) -> anyhow::Result<(Vec<Past>, Fai
 }
 
 fn dry_run(plan: &Plan, history: &History) -> anyhow::Result<()> {
-    let reasons = done::judge(history, Path::new(""));
+    let reasons = judge_and_warn(history);
     let mut out = BufWriter::new(std::io::stdout().lock());
     for (task, reason) in plan.ids().zip(&reasons).filter_map(|(task, reason)| Some((task, (*reason)?))) {
         let (name, command) = (plan.name(task), command_line(&plan.command(task)));
@@ -147,7 +165,7 @@ fn dry_run(plan: &Plan, history: &History) -> anyhow::Result<()> {
 fn conclude(path: &Path, stop: Stop, Counts { all, failed, blocked, .. }: Counts) -> Result<(), RunError> {
     let file = path.display();
     let history = if matches!(stop, Stop::ResultsLost) { History::default() } else { History::read(path, None)? };
-    let reasons = done::judge(&history, Path::new(""));
+    let reasons = done::judge(&history, Path::new(""), history.start.no_remake);
     let done = done::count(&reasons);
     let state = format!("{done} of {all} tasks are done");
     match stop {
@@ -178,24 +196,26 @@ fn conclude(path: &Path, stop: Stop, Counts { all, failed, blocked, .. }: Counts
     }
 }
 
-/// The tasks, and a line that says how they were read. The supervisor sends their file through standard input.
-fn plan(args: &RunArgs) -> anyhow::Result<(Plan, String)> {
+/// The tasks, and the lines that say how they were read. The supervisor sends their file through standard input.
+fn plan(args: &RunArgs) -> anyhow::Result<(Plan, Vec<String>)> {
     let (source, mut input) = (args.source(), Vec::new());
     std::io::stdin().read_to_end(&mut input)?;
     let text = decode(input);
-    let (plan, layout) = if args.graph.is_some() {
+    let (plan, layout, warnings) = if args.graph.is_some() {
         ensure!(text.is_certain, "{source}: the encoding is unknown: save the text in UTF-8");
-        (Plan::of_graph(source.clone(), Graph::read(&text.text).context(source.clone())?), None)
+        (Plan::of_graph(source.clone(), Graph::read(&text.text).context(source.clone())?), None, Vec::new())
     } else {
         let command = Template::parse(&args.command)?;
         let mut parameters = match args.from {
-            Some(_) => Parameters::table(&command, text, args.header).context(source.clone())?,
-            None if args.each.is_empty() => Parameters::lines(&command, text).context(source.clone())?,
-            None => Parameters::list(&command, args.each.iter().map(String::as_str))?,
+            Some(_) => Parameters::table(&command, text, args.reading).context(source.clone())?,
+            None if args.each.is_empty() => Parameters::lines(&command, text, args.reading).context(source.clone())?,
+            None => Parameters::list(&command, args.each.iter().map(String::as_str), args.reading)?,
         };
-        let layout = parameters.layout.take();
-        (Plan::of_parameters(command_line(&args.command), parameters), layout)
+        let (layout, warnings) = (parameters.layout.take(), std::mem::take(&mut parameters.warnings));
+        (Plan::of_parameters(command_line(&args.command), parameters), layout, warnings)
     };
     let tasks = if plan.len() == 1 { "1 task".into() } else { format!("{} tasks", plan.len()) };
-    Ok((plan, format!("{tasks} from {source}{}", layout.map_or(String::new(), |layout| format!("; {layout}")))))
+    let summary = format!("{tasks} from {source}{}", layout.map_or(String::new(), |layout| format!("; {layout}")));
+    let warnings = warnings.iter().map(|warning| format!("warning: {source}: {warning}"));
+    Ok((plan, std::iter::once(summary).chain(warnings).collect()))
 }

@@ -27,6 +27,8 @@ pub enum Language {
     Shell,
     /// Another kind of shell reads the word, or shells read it more than once.
     Unquotable,
+    /// The word is joined with others to the text of an unknown shell, as the arguments of `ssh` are.
+    Fragment,
     /// An interpreter such as Python reads the word.
     Other,
 }
@@ -55,7 +57,11 @@ pub fn languages(words: &[String]) -> Vec<Language> {
         } else if AWKS.contains(&name) && behind("f").is_none() {
             Some((operand(arguments, &["-v", "-F"]), Language::Other))
         } else if matches!(name, "ssh" | "rsh" | "pdsh") || name == "env" && behind("S") == Some(1) {
-            languages[at + 1..].fill(Language::Unquotable);
+            let is_whole = matches!(name, "ssh" | "rsh") && host(arguments) + 2 == arguments.len();
+            languages[at + 1..].fill(Language::Fragment);
+            if is_whole {
+                languages[words.len() - 1] = Language::Unquotable;
+            }
             break;
         } else {
             None
@@ -66,6 +72,15 @@ pub fn languages(words: &[String]) -> Vec<Language> {
         }
     }
     languages
+}
+
+/// The position of the host among the arguments of ssh.
+fn host(arguments: &[String]) -> usize {
+    let mut at = 0;
+    while let Some(option) = arguments.get(at).and_then(|word| word.strip_prefix('-')) {
+        at += 1 + usize::from(option.len() == 1 && "BbcDEeFIiJLlmOoPpQRSWw".contains(option));
+    }
+    at
 }
 
 /// The positions of the code among an interpreter's arguments. Perl and Ruby take several pieces.

@@ -3,7 +3,9 @@
 //! A plain value is written into the script. Any other value is assigned to a variable before the script, and the place
 //! gets a reference to the variable. A shell never reads the result of an expansion as code, so a mistake about the
 //! quoting of a place cannot run a value. At a place where a reference would not work, the value is refused.
+//! A value is code only where it is the whole script.
 
+use crate::literal;
 use crate::script::{self, Language};
 
 /// The quoting at a place of a shell's text.
@@ -24,11 +26,14 @@ pub enum Quoting {
 /// The surroundings of a value in its word.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Spot {
-    /// An ordinary argument.
+    /// An ordinary argument, or a whole script.
     Argument,
-    /// A shell's text. Next to `$name` or `>` even a plain value would become a part of the syntax.
-    /// `inner` is the spot in the code that the shell passes to an interpreter.
-    Shell { quoting: Quoting, touches_syntax: bool, inner: Option<Box<Spot>> },
+    /// A shell's text. Next to `$name` or `>` even a plain value would become a part of the syntax. In an assignment or
+    /// a redirection (`is_prefix`) a second word could become the command. `inner` is the spot in the code that the
+    /// shell passes to an interpreter.
+    Shell { quoting: Quoting, touches_syntax: bool, is_prefix: bool, inner: Option<Box<Spot>> },
+    /// Behind a `$` in a shell's text, as in awk's `${1}`.
+    Dollar,
     /// Code in another language.
     Code { is_quoted: bool },
 }
@@ -37,21 +42,72 @@ fn is_plain(character: char) -> bool {
     !character.is_ascii() || character.is_ascii_alphanumeric() || "_-+.,:/=@%".contains(character)
 }
 
+/// Whether a shell reads nothing but words in a value: no operator, no substitution of a command, no open quote.
+fn has_only_words(value: &str) -> bool {
+    let is_syntax =
+        |character: char| character.is_ascii_control() && character != '\t' || ";|&<>()`#".contains(character);
+    let opens = value.ends_with('$') || ["${", "$[", "$'", "$\""].iter().any(|start| value.contains(start));
+    !value.contains(is_syntax) && !opens && shlex::split(value).is_some()
+}
+
+/// Whether the last word of a shell's text begins an assignment or has a redirection.
+fn ends_in_prefix(text: &str) -> bool {
+    let word = text.rsplit([' ', '\t', '\n', ';', '|', '&', '(', '`']).next().unwrap_or_default();
+    let is_name = |name: &str| !name.starts_with('-');
+    word.split_once('=').is_some_and(|(name, _)| is_name(name))
+        || word.contains(['<', '>'])
+        || text.trim_end().ends_with(['<', '>'])
+}
+
 impl Spot {
     /// The spot between two parts of a word.
     pub fn new(language: Language, before: &str, after: &str) -> Self {
+        let is_whole = ["", "eval", "--wrap=", "--command="].contains(&before.trim()) && after.trim().is_empty();
         let quoting = match language {
             Language::Text => return Self::Argument,
-            Language::Other => {
-                return Self::Code { is_quoted: matches!(quoting(before), Quoting::Single | Quoting::Double) };
-            }
-            Language::Shell if !(before.trim().is_empty() && after.trim().is_empty()) => quoting(before),
-            Language::Shell | Language::Unquotable => Quoting::Unknown,
+            Language::Shell | Language::Unquotable | Language::Other if is_whole => return Self::Argument,
+            Language::Other => return Self::in_code(before),
+            Language::Shell => quoting(before),
+            Language::Unquotable | Language::Fragment => Quoting::Unknown,
         };
         let follows_name =
             before.trim_end_matches(|last: char| last.is_ascii_alphanumeric() || last == '_').ends_with('$');
-        let inner = script::inner_code(before).map(|code| Box::new(Self::new(Language::Other, &code, "")));
-        Self::Shell { quoting, touches_syntax: follows_name || after.starts_with(['<', '>']), inner }
+        let inner = script::inner_code(before).map(|code| Box::new(Self::in_code(&code)));
+        let touches_syntax = follows_name || after.starts_with(['<', '>']);
+        Self::Shell { quoting, touches_syntax, is_prefix: ends_in_prefix(before), inner }
+    }
+
+    fn in_code(before: &str) -> Self {
+        Self::Code { is_quoted: matches!(quoting(before), Quoting::Single | Quoting::Double) }
+    }
+
+    /// Whether the shell would split or expand a value that was written here, and would run no part of it.
+    pub fn could_expand(&self, value: &str) -> bool {
+        let Self::Shell { quoting, touches_syntax: false, is_prefix, inner: None } = self else { return false };
+        let would_change = match quoting {
+            Quoting::Bare if *is_prefix => value.contains(['$', '~']) && !value.contains([' ', '\t']),
+            Quoting::Bare => value.is_empty() || value.contains(|character| " \t'\"\\*?[~${".contains(character)),
+            Quoting::Double => value.contains('$') && !value.contains(['"', '\'', '\\']),
+            _ => false,
+        };
+        would_change && has_only_words(value)
+    }
+
+    /// Why a value that this spot takes may not arrive as its user expects.
+    pub fn doubt(&self, value: &str, expands: bool) -> Option<String> {
+        match self {
+            Self::Dollar => Some(format!(
+                "the command has `$` before a column, which gives ${value}. Double the braces of a shell's parameter"
+            )),
+            Self::Shell { quoting: Quoting::Unknown, .. } if value.is_empty() || !value.chars().all(is_plain) => {
+                Some(format!("the value {value:?} cannot be quoted at its place, so a shell may split it into words"))
+            }
+            _ if !expands && self.could_expand(value) => Some(format!(
+                "the value {value:?} stays one word of text in the script. With --shell-words the shell splits and \
+                 expands it, as in release 0.2.0"
+            )),
+            _ => None,
+        }
     }
 
     /// Whether a value can stay text here.
@@ -62,8 +118,12 @@ impl Spot {
             Self::Code { is_quoted: true } => !value.contains(['"', '\'', '\\', '`', '$', '{', '\n', '\r']),
             Self::Code { is_quoted: false } => {
                 value.chars().all(|character| is_plain(character) || "[]".contains(character))
+                    || literal::is_data(value)
             }
-            Self::Shell { quoting: Quoting::Unknown, .. } => !value.is_empty() && value.chars().all(is_plain),
+            Self::Dollar => !value.is_empty() && value.chars().all(is_plain),
+            Self::Shell { quoting: Quoting::Unknown, is_prefix, .. } => {
+                value.chars().all(|character| is_plain(character) || !is_prefix && " *?".contains(character))
+            }
             Self::Shell { quoting: Quoting::Verbatim(end), .. } => {
                 !value.contains(|character: char| character.is_ascii_control()) && value != end
             }

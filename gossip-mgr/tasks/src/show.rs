@@ -92,13 +92,13 @@ fn is_outdated(reason: &Reason) -> bool {
     !matches!(reason, Reason::Attempt(latest) if !matches!(latest, Latest::Damaged | Latest::Replaced))
 }
 
-fn judge<'a>(history: &'a History, path: &Path) -> anyhow::Result<Vec<Option<Reason<'a>>>> {
+fn judge<'a>(history: &'a History, path: &Path, no_remake: bool) -> anyhow::Result<Vec<Option<Reason<'a>>>> {
     ensure!(
         history.start.version > 0 && !history.is_listing_lost,
         "{}: the list of the tasks is damaged. The run's command repairs it",
         path.display()
     );
-    Ok(done::judge(history, &history.directory(path)?))
+    Ok(done::judge(history, &history.directory(path)?, no_remake))
 }
 
 /// Prints how far a run is.
@@ -107,7 +107,7 @@ fn judge<'a>(history: &'a History, path: &Path) -> anyhow::Result<Vec<Option<Rea
 /// If the file cannot be read, or nothing can be printed.
 pub fn show(args: &ShowArgs) -> anyhow::Result<()> {
     let history = History::read(&args.file, None)?;
-    let state = State::of(&history, &judge(&history, &args.file)?)?;
+    let state = State::of(&history, &judge(&history, &args.file, history.start.no_remake)?)?;
     let text = if args.json { serde_json::to_string(&state)? + "\n" } else { state.text() };
     io::stdout().write_all(text.as_bytes()).map_err(|error| OutputError::from(error).into())
 }
@@ -118,7 +118,8 @@ pub fn show(args: &ShowArgs) -> anyhow::Result<()> {
 /// If the file cannot be read or has no such task, if results are missing or outdated, or if nothing can be printed.
 pub fn output(args: &OutputArgs) -> anyhow::Result<()> {
     let history = History::read(&args.file, None)?;
-    let reasons = judge(&history, &args.file)?;
+    // The removal of an intermediate file makes no result wrong.
+    let reasons = judge(&history, &args.file, true)?;
     let mut out = BufWriter::new(io::stdout().lock());
     let write = |to: &mut dyn Write, bytes: &[u8]| to.write_all(bytes).map_err(OutputError::from);
     if args.tasks.is_empty() {

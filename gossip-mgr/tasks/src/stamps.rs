@@ -60,6 +60,12 @@ pub struct Stamper {
     known: Mutex<HashMap<Digest, Digest>>,
 }
 
+/// Whether a file has the name of a failed attempt's output: `.NAME.~1~`.
+fn is_set_aside(path: &Path) -> bool {
+    let name = path.file_name().and_then(|name| name.to_str()?.strip_prefix('.')?.strip_suffix('~'));
+    name.and_then(|name| name.rsplit_once(".~")).is_some_and(|(_, number)| number.parse::<u32>().is_ok())
+}
+
 impl Stamper {
     /// A stamper for paths that are relative to `base`.
     pub fn new<'a>(base: &Path, separate: impl IntoIterator<Item = &'a String>) -> Self {
@@ -112,7 +118,8 @@ impl Stamper {
 
     /// The file at `path`, or the reachable files below that directory, in a fixed order.
     pub fn files(&self, path: &str) -> impl Iterator<Item = PathBuf> {
-        let is_separate = |path: &Path| self.separate.contains(path.strip_prefix(".").unwrap_or(path));
+        let is_separate =
+            |path: &Path| self.separate.contains(path.strip_prefix(".").unwrap_or(path)) || is_set_aside(path);
         let entries = WalkDir::new(self.base.join(path)).follow_links(true).sort_by_file_name().into_iter();
         let entries = entries.filter_entry(move |entry| entry.depth() == 0 || !is_separate(entry.path())).flatten();
         entries.filter(|entry| !entry.file_type().is_dir()).map(walkdir::DirEntry::into_path)

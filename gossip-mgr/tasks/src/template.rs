@@ -47,11 +47,8 @@ pub enum TemplateError {
     /// Two columns with the name.
     #[error("{0} columns have the name {1}: use a number instead, as in {{1}}")]
     Twice(usize, String),
-    /// `${1}` where the shell would not expand it.
-    #[error(
-        "${{{0}}} could be a parameter of the shell or a column. Write ${{{{{0}}}}} for the shell's, or pass the column as \
-         an argument"
-    )]
+    /// A column within a parameter of the shell.
+    #[error("a column cannot be a part of ${{{0}}}}}: assign the column to a variable first")]
     Dollar(String),
     /// `${name}` with the name of a column, where the shell has no such variable.
     #[error(
@@ -64,9 +61,6 @@ pub enum TemplateError {
          sh -c './simulate \"$1\"' sh {{}}"
     )]
     Code(String),
-    /// A row that ends before a column of the command.
-    #[error("the row ends before column {0}. If that value is empty, end the row with separators")]
-    Short(usize),
 }
 
 impl Template<Place> {
@@ -145,30 +139,45 @@ impl Template<Place> {
 }
 
 impl Template {
-    /// Checks that a row has all values of the command, and that they stay text.
+    /// The values of a row at their spots. A row that ends early has empty values there.
+    fn spots<'a>(&'a self, row: &'a StringRecord) -> impl Iterator<Item = (&'a Spot, &'a str)> {
+        self.0.iter().flatten().filter_map(|piece| match piece {
+            Piece::Value(column, spot) => Some((spot, row.get(*column).unwrap_or_default())),
+            Piece::Text(_) => None,
+        })
+    }
+
+    /// Checks that the values of a row stay text.
     ///
     /// # Errors
-    /// If a value is missing, or would be read as code.
+    /// If a value would be read as code.
     pub fn check(&self, row: &StringRecord) -> Result<(), TemplateError> {
-        for piece in self.0.iter().flatten() {
-            let Piece::Value(column, spot) = piece else { continue };
-            let value = row.get(*column).ok_or(TemplateError::Short(column + 1))?;
-            if !spot.takes(value) {
-                return Err(TemplateError::Code(value.into()));
-            }
-        }
-        Ok(())
+        let refused = self.spots(row).find(|(spot, value)| !spot.takes(value));
+        refused.map_or(Ok(()), |(_, value)| Err(TemplateError::Code(value.into())))
+    }
+
+    /// Why the command of a checked row may not be the one that its user means.
+    pub fn doubt(&self, row: &StringRecord, expands: bool) -> Option<String> {
+        let missing = self.0.iter().flatten().find_map(|piece| match piece {
+            Piece::Value(column, _) if *column >= row.len() => Some(column + 1),
+            _ => None,
+        });
+        let short = missing.map(|column| format!("the row ends before column {column}, so that value is empty"));
+        short.or_else(|| self.spots(row).find_map(|(spot, value)| spot.doubt(value, expands)))
     }
 
     /// The command of the task with a checked row. Each word of the command stays one word, whatever the values
-    /// contain.
-    pub fn fill(&self, row: &StringRecord) -> Vec<String> {
+    /// contain. With `expands` a shell reads the values in its text as words.
+    pub fn fill(&self, row: &StringRecord, expands: bool) -> Vec<String> {
         let word = |word: &Vec<Piece<usize>>| {
             let mut filled = String::new();
             for (at, piece) in word.iter().enumerate() {
                 match piece {
                     Piece::Text(text) => filled.push_str(text),
-                    Piece::Value(column, spot) => spot.append(&row[*column], at, &mut filled),
+                    Piece::Value(column, spot) => match row.get(*column).unwrap_or_default() {
+                        value if expands && spot.could_expand(value) => filled.push_str(value),
+                        value => spot.append(value, at, &mut filled),
+                    },
                 }
             }
             filled
@@ -185,11 +194,8 @@ impl Template {
     }
 
     /// The values of a row that the command uses.
-    pub fn values<'a>(&self, row: &'a StringRecord) -> impl Iterator<Item = &'a str> {
-        self.0.iter().flatten().filter_map(|piece| match piece {
-            Piece::Value(column, _) => row.get(*column),
-            Piece::Text(_) => None,
-        })
+    pub fn values<'a>(&'a self, row: &'a StringRecord) -> impl Iterator<Item = &'a str> {
+        self.spots(row).map(|(_, value)| value)
     }
 }
 
@@ -214,14 +220,13 @@ fn pieces(word: &str, language: Language) -> Result<Vec<Piece<Place>>, TemplateE
         }
         let (name, after) = rest[1..].split_once('}').ok_or_else(|| TemplateError::Open(word.into()))?;
         let before = outline(&pieces, &text);
-        let is_shell = matches!(language, Language::Shell | Language::Unquotable);
-        if is_shell && let Some(before) = before.strip_suffix('$').filter(|before| !before.ends_with(['\\', '$'])) {
-            if name.is_empty()
-                || name.contains('{')
-                || matches!(shell::quoting(before), Quoting::Single | Quoting::Verbatim(_))
-            {
-                return Err(TemplateError::Dollar(name.into()));
-            }
+        let is_shell = matches!(language, Language::Shell | Language::Unquotable | Language::Fragment);
+        let dollar = before.strip_suffix('$').filter(|before| is_shell && !before.ends_with(['\\', '$']));
+        if dollar.is_some() && name.contains('{') {
+            return Err(TemplateError::Dollar(name.into()));
+        }
+        let is_expanded = |before| !matches!(shell::quoting(before), Quoting::Single | Quoting::Verbatim(_));
+        if !name.is_empty() && dollar.is_some_and(is_expanded) {
             // A piece of its own tells the shell's variable from `${{name}}`, which may be text for sed.
             text.pop();
             pieces.extend([std::mem::take(&mut text), format!("${{{name}}}")].map(Piece::Text));
@@ -236,7 +241,8 @@ fn pieces(word: &str, language: Language) -> Result<Vec<Piece<Place>>, TemplateE
             (_, Ok(number)) => Place::Number(number),
             (name, Err(_)) => Place::Name(name.into()),
         };
-        pieces.push(Piece::Value(place, Spot::new(language, &before, after)));
+        let spot = if dollar.is_some() { Spot::Dollar } else { Spot::new(language, &before, after) };
+        pieces.push(Piece::Value(place, spot));
         rest = after;
     }
     text.push_str(rest);
@@ -255,7 +261,7 @@ mod tests {
     }
 
     fn filled(words: &[&str], names: &[&str], row: &[&str]) -> Result<Vec<String>, TemplateError> {
-        Ok(parse(words)?.bind(names, row.len())?.fill(&row.to_vec().into()))
+        Ok(parse(words)?.bind(names, row.len())?.fill(&row.to_vec().into(), false))
     }
 
     #[test]

@@ -90,8 +90,8 @@ fn an_output_directory_loses_the_files_of_earlier_attempts_and_no_others() {
         mkdir data; echo mine >data/x; echo 3 >in
         split='mkdir -p d; ln -sfn ../data d/link; touch -c d/notes; for i in $(seq $(cat in)); do echo $i >>d/$i; done'
         { task split "$split; test -e good" in d; task join 'cat d/?' d; } >g
-        ends 1 run --retries 1 --graph g; echo mine >d/notes
-        touch good; run --graph g; same "$(output)" '1 2 3'
+        ends 1 run --clean-retries --retries 1 --graph g; echo mine >d/notes
+        touch good; run --clean-retries --graph g; same "$(output)" '1 2 3'
         echo 1 >in; echo edited >d/2; run --graph g; same "$(output)" 1
         same "$(cat data/x d/notes d/2.~1~)" 'mine mine edited'
         task fill 'touch data/$(cat in)' in data >g
@@ -171,7 +171,7 @@ fn a_run_without_its_results_file_fails() {
 }
 
 #[test]
-fn unfinished_runs_of_the_last_release_go_on() {
+fn unfinished_runs_of_release_3ebbf13_go_on() {
     Study::check(
         r#"
         tar xf "$SOURCE/tests/released/3ebbf13/tasks.tar.gz"; cd tasks-table
@@ -181,6 +181,20 @@ fn unfinished_runs_of_the_last_release_go_on() {
         run -j 1 --from study.csv -- sh task.sh {name} {kind}
         same "$(cat calls; output | cksum)" 'fails killed waits α-pinene 3219969586 1650113'
         cd ../tasks-graph; run --graph study.toml; called solve; same "$(output)" 42
+        "#,
+    );
+}
+
+#[test]
+fn unfinished_runs_of_release_f1f471f9_go_on() {
+    Study::check(
+        r#"
+        tar xf "$SOURCE/tests/released/f1f471f9/tasks.tar.gz"; cd tasks-table
+        keys() { grep -o '"[a-z_]*":' | sort -u; }
+        same "$(comm -23 <(keys <show.json) <(show --json | keys))" ''
+        run -j 1 --from study.csv -- sh task.sh {name} {kind}
+        same "$(wc -l <calls; output | cksum)" '4 303303489 1650112'
+        cd ../tasks-graph; run --graph study.toml; ends 1 grep mesh calls; same "$(output)" 42
         "#,
     );
 }

@@ -8,7 +8,8 @@ fn a_parameter_in_braces_belongs_to_the_shell() {
         r#"
         run --each water urea -- sh -c 'echo "${1}" ${{1}} ${2:-K} >"${1}.out"' sh {}
         same "$(cat water.out urea.out)" 'water water K urea urea K'
-        ends 2 run --each 1 -- sh -c "awk '{{ print \${1} }}'" sh {}; said 'a parameter of the shell or a column'
+        run --results awk --each 2 -- sh -c "echo a b | awk '{{ print \${1} }}'"; said '`$` before a column'
+        same "$(output awk)" b
         "#,
     );
 }
@@ -20,7 +21,7 @@ fn no_value_in_a_script_runs_as_a_command() {
         run --each 'a;touch made' "it's" 'C(=O)O' 2 -- sh -c 'echo {}>&1'
         same "$(output)" "a;touch made it's C(=O)O 2"
         refused() { ends 2 run --each 1 '";touch made;"' -- "$@"; said 'task 2: the value'; }
-        refused sh -c {}; refused sh -c 'eval echo {}'; refused sh -c 'echo echo {} | sh'; refused ssh n1 echo {}
+        refused sh -c 'eval echo {}'; refused sh -c 'echo echo {} | sh'; refused ssh n1 echo {}
         refused bash -c 'echo $(({} + 1))'; refused python3 -c 'print("{}")'; refused tcsh -c 'echo {}'
         test ! -e made
         "#,
@@ -35,13 +36,10 @@ fn an_ambiguous_table_is_refused_with_its_line() {
         refused 'name,t\r\n\r\nwater,300\r\n1,2-dichloroethane,310\r\n' 'line 4 has 3 cells' -- echo {name} {t}
         refused 'water,300\n1,2-dichloroethane,310\n' 'line 2 has 3 cells' --header no -- echo {1}
         refused 'name,t\n"a,1\nb,2\n"c",3\nd,4\n' 'line 2: a quotation mark' -- echo {name} {t}
-        refused 'sep=;\nname;t\na;1\nb\n' 'line 4: the row ends' -- echo {name} {t}
+        refused 't,p\n1,2\n3,4,5\n' 'line 3 has 3 cells' -- echo {t} {p}
         refused 'name,t\na,1\nname,t\nb,2\n' 'line 3 has the names' -- echo {name}
         refused 'name\na\nb,1\nc,2\nd,3\n' 'in line 1 or in line 3' --header yes -- echo {1}
-        refused 'name,t\n,K\na,1\n' 'line 2 (, K) looks like units' -- echo {t}
-        refused 'NAME,T\na,1\nTotal,1\n' 'line 3 (Total, 1) looks like' -- echo {t}
-        run --from table --header yes --dry-run -- echo {name} | grep -q 'echo Total'
-        for table in 'benzene.xyz\n1abc.xyz\n2xyz.xyz' 'water,auto\nethanol,300' 'sample,2theta\na,10' 'x,x\n1,2'; do
+        for table in 'benzene.xyz\n1abc.xyz\n2xyz.xyz' 'water,auto\nethanol,300' 'sample,2theta\na,10'; do
             refused "$table" '--header no' -- echo {1}
         done
         test ! -e tasks.jsonl
@@ -100,12 +98,13 @@ fn a_column_that_is_written_as_a_variable_of_the_shell_is_refused() {
 }
 
 #[test]
-fn edited_sorted_and_joined_tables_neither_gain_nor_lose_a_task() {
+fn edited_sorted_and_joined_tables_gain_or_lose_no_task_without_a_message() {
     Study::check(
         r#"
         study() { run --dry-run --from table "$@" -- echo {name}; }
         refused() { printf "$1" >table; ends 2 study; said "$2"; }
-        asks() { refused "$@"; study --header yes; }
+        asks() { printf "$1" >table; study; said "$2"; study --header yes 2>&1 | ends 1 grep warning; }
+        asks 'name,t\n,K\na,1\n' 'line 2 (, K) looks like units'; asks 'NAME,T\na,1\nTotal,1\n' 'line 3 (Total, 1)'
         refused 'name,t,note\n1,2-dichloroethane,310,\nwater,300,\n' 'line 2 has 4 cells'
         refused 'name,t\na,1\n\xef\xbb\xbfname,t\nb,2\n' 'line 3 has the names'
         asks 'name\na\nname\nb\n' 'line 3 (name)'; asks 'name,t\n#a,1\nb,2\n' 'line 2 (#a, 1)'

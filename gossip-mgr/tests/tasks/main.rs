@@ -8,6 +8,7 @@ mod input;
 mod processes;
 mod random_studies;
 mod random_values;
+mod released;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -46,7 +46,7 @@ fn processes_that_do_not_end_are_ended_with_a_message() {
     Study::check(
         r#"
         run --results hang --timeout 1s --each 999 -- sh -c 'trap "" TERM; env -i setsid sleep {}' 2>hang.log &
-        ends 1 run --each 999 -- sh -c 'setsid sleep {} &'; said 'has left processes behind'
+        run --each 999 -- sh -c 'setsid sleep {} &'; said 'has left idle processes behind'
         ends 1 wait $!; grep -q 'within the --timeout of 1s' hang.log
         "#,
     );

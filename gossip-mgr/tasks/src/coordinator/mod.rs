@@ -4,7 +4,7 @@ mod link;
 mod nodes;
 mod suspension;
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::{Duration, Instant};
 
@@ -16,8 +16,9 @@ use crate::plan::Plan;
 use crate::progress::Progress;
 use crate::results::ResultsFile;
 use crate::results::line::{Begin, End, Line, Outcome, Part, now};
-use crate::results::owned::Owned;
+use crate::results::owned::{self, Owned};
 use crate::schedule::{Attempt, Counts, Room, Schedule, Task, TaskId, Verdict, WorkerId};
+use crate::warning::Warning;
 use crate::worker::wire::{Ended, HEARTBEAT, Job, Order, Output, Report, Setup};
 use link::Event;
 use nodes::Nodes;
@@ -77,6 +78,10 @@ pub struct Manner {
     pub decouple: Option<bool>,
     /// The time that an attempt may take.
     pub timeout: Option<Duration>,
+    /// Whether a task's other processes end with its program.
+    pub no_wait: bool,
+    /// Whether a retry begins without the files of the failed attempt.
+    pub clean_retries: bool,
     /// The path of the results file, in the spelling of the graph's paths.
     pub results: String,
 }
@@ -94,6 +99,9 @@ pub struct Coordinator<'a> {
     failures: Failures,
     last_beat: Instant,
     owned: Owned,
+    clean_retries: bool,
+    /// The warnings that were shown. Each is shown for one task only.
+    warned: HashSet<Warning>,
     is_paused: bool,
     /// The successes within the last [`SIGNAL_SPREAD`].
     recent: VecDeque<(Instant, WorkerId, TaskId)>,
@@ -128,6 +136,7 @@ impl<'a> Coordinator<'a> {
             decouple: manner.decouple,
             patience: None,
             timeout: manner.timeout,
+            no_wait: manner.no_wait,
             separate,
         };
         let (sender, events) = sync_channel(MOST_EVENTS);
@@ -143,6 +152,8 @@ impl<'a> Coordinator<'a> {
             failures,
             last_beat: Instant::now(),
             owned,
+            clean_retries: manner.clean_retries,
+            warned: HashSet::new(),
             is_paused: false,
             recent: VecDeque::new(),
             settled: Instant::now(),
@@ -250,7 +261,12 @@ impl<'a> Coordinator<'a> {
     fn begin(&mut self, attempt: Attempt) -> Result<Job, String> {
         let (plan, task) = (self.plan, attempt.task);
         let (inputs, outputs) = (plan.inputs(task).to_vec(), plan.outputs(task).to_vec());
+        let is_retry = !self.clean_retries && outputs.iter().any(|output| self.owned.is_unfinished(output));
         let mut remove = self.owned.with_contents(&outputs);
+        if is_retry && remove.len() > outputs.len() {
+            self.warn(task, Warning::FilesStay);
+            remove.clone_from(&outputs);
+        }
         for output in &remove {
             let backup =
                 self.owned.back_up(output).map_err(|error| format!("cannot rename the changed {output}: {error}"))?;
@@ -259,11 +275,24 @@ impl<'a> Coordinator<'a> {
             }
         }
         remove.retain(|output| self.owned.may_replace(output));
+        for output in remove.iter().filter(|_| is_retry) {
+            let kept =
+                owned::set_aside(output).map_err(|error| format!("cannot rename the unfinished {output}: {error}"))?;
+            if let Some(kept) = kept {
+                self.progress.note(&format!("{output} is made again. The unfinished file is kept as {kept}"));
+            }
+        }
         self.owned.begin(&remove);
         let begin = Begin { task: plan.name(task), attempt: attempt.number, creates: remove.clone() };
         self.results.add(&Line::Begin { begin });
         self.write();
         Ok(Job { attempt, command: plan.command(task), cores: plan.need(task).cores, outputs, inputs, remove })
+    }
+
+    fn warn(&mut self, task: TaskId, warning: Warning) {
+        if self.warned.insert(warning) {
+            self.progress.note(&format!("warning: task {}: {warning}", self.plan.name(task)));
+        }
     }
 
     /// Writes what has become of tasks, and waits for something to happen.
@@ -313,6 +342,7 @@ impl<'a> Coordinator<'a> {
                     Report::Preview(attempt, output) => {
                         self.note_part(attempt, output, |preview| Line::Preview { preview })
                     }
+                    Report::Warning(attempt, warning) => self.warn(attempt.task, warning),
                     Report::Signalled => self.revoke_recent(worker),
                     Report::Ended(ended) => self.note_end(worker, ended),
                     Report::Alive => {}
@@ -385,7 +415,7 @@ impl<'a> Coordinator<'a> {
     fn note(&mut self, ended: Ended, node: String, verdict: Verdict) {
         let Ended { attempt: Attempt { task, number }, outcome, seconds, written, checksum, files, is_stopped } = ended;
         let Output { output, errors } = written;
-        self.owned.end(self.plan.outputs(task), &files);
+        self.owned.end(self.plan.outputs(task), &files, outcome.is_success());
         let end = End {
             task: self.plan.name(task),
             attempt: number,

@@ -6,6 +6,7 @@ mod text;
 use anyhow::{Context, bail, ensure};
 use csv::StringRecord;
 
+use crate::arguments::Reading;
 use crate::template::{Place, Template};
 use table::Table;
 use text::Text;
@@ -19,38 +20,62 @@ pub struct Parameters {
     pub rows: Vec<StringRecord>,
     /// How a table was read, for people.
     pub layout: Option<String>,
+    /// The places where the user may mean something else.
+    pub warnings: Vec<String>,
+    /// Whether a shell reads the values in its text as words.
+    expands: bool,
 }
 
 impl Parameters {
-    fn new(command: Template, rows: Vec<StringRecord>, layout: Option<String>) -> anyhow::Result<Self> {
+    fn new(command: Template, rows: Vec<StringRecord>, expands: bool) -> anyhow::Result<Self> {
+        let place = |number: usize, row: &StringRecord| {
+            row.position().map_or(format!("task {number}"), |at| format!("line {}", at.line()))
+        };
         for (number, row) in (1..).zip(&rows) {
-            let place = || row.position().map_or(format!("task {number}"), |at| format!("line {}", at.line()));
-            command.check(row).with_context(place)?;
+            command.check(row).with_context(|| place(number, row))?;
         }
-        Ok(Self { command, rows, layout })
+        let mut doubts = (1..).zip(&rows).filter_map(|(number, row)| Some((number, row, command.doubt(row, expands)?)));
+        let first = doubts.next().map(|(number, row, doubt)| match doubts.count() {
+            0 => format!("{}: {doubt}", place(number, row)),
+            more => format!("{} (and {more} more): {doubt}", place(number, row)),
+        });
+        Ok(Self { command, rows, layout: None, warnings: Vec::from_iter(first), expands })
+    }
+
+    /// The program and the arguments of a task.
+    pub fn filled(&self, task: usize) -> Vec<String> {
+        self.command.fill(&self.rows[task], self.expands)
     }
 
     /// A task for each value.
     ///
     /// # Errors
     /// If the values do not fit the command.
-    pub fn list<'a>(command: &Template<Place>, values: impl Iterator<Item = &'a str>) -> anyhow::Result<Self> {
-        let rows = values.map(|value| StringRecord::from(vec![value])).collect();
-        Self::new(command.bind(&[], 1)?, rows, None)
+    pub fn list<'a>(
+        command: &Template<Place>,
+        values: impl Iterator<Item = &'a str>,
+        reading: Reading,
+    ) -> anyhow::Result<Self> {
+        let rows = values.map(|value| StringRecord::from(vec![if reading.trim { value.trim() } else { value }]));
+        Self::new(command.bind(&[], 1)?, rows.collect(), reading.shell_words)
     }
 
     /// A task for each line that is not blank.
     ///
     /// # Errors
     /// If there are no such lines, or they do not fit the command.
-    pub fn lines(command: &Template<Place>, text: Text) -> anyhow::Result<Self> {
+    pub fn lines(command: &Template<Place>, text: Text, reading: Reading) -> anyhow::Result<Self> {
         ensure!(
             !text.text.contains('\0'),
             "a line has a zero byte, which no argument of a program can have: give one value in each line"
         );
         // Blanks stay, because they may belong to the name of a file.
         let lines = text.text.lines().filter(|line| !line.trim().is_empty());
-        let parameters = Self::list(command, lines)?.certain(&text)?;
+        let mut parameters = Self::list(command, lines, reading)?.certain(&text)?;
+        if let Some(row) = parameters.rows.iter().find(|row| row[0].trim() != &row[0]) {
+            let warning = format!("the line {:?} keeps its blanks. --trim removes them, as release 0.2.0 did", &row[0]);
+            parameters.warnings.push(warning);
+        }
         ensure!(!parameters.rows.is_empty(), "there are no tasks");
         Ok(parameters)
     }
@@ -59,12 +84,14 @@ impl Parameters {
     ///
     /// # Errors
     /// If the table is empty or ambiguous, or does not fit the command.
-    pub fn table(command: &Template<Place>, text: Text, header: Option<bool>) -> anyhow::Result<Self> {
-        let table = Table::read(&text.text, &command.names(), header)?;
+    pub fn table(command: &Template<Place>, text: Text, reading: Reading) -> anyhow::Result<Self> {
+        let table = Table::read(&text.text, &command.names(), reading.header)?;
         ensure!(!table.rows.is_empty(), "the table has no tasks");
         let command = command.bind(&table.names.iter().collect::<Vec<_>>(), table.width())?;
-        let layout = table.layout();
-        Self::new(command, table.rows, Some(layout))?.certain(&text)
+        let layout = Some(table.layout());
+        let mut parameters = Self::new(command, table.rows, reading.shell_words)?.certain(&text)?;
+        parameters.warnings.splice(..0, table.doubts.iter().map(ToString::to_string));
+        Ok(Self { layout, ..parameters })
     }
 
     /// Refuses values that may have been misread.
@@ -88,18 +115,21 @@ mod tests {
     }
 
     fn commands(parameters: &Parameters) -> Vec<String> {
-        parameters.rows.iter().map(|row| parameters.command.fill(row)[1].clone()).collect()
+        (0..parameters.rows.len()).map(|task| parameters.filled(task)[1].clone()).collect()
     }
 
     #[test]
     fn each_line_of_standard_input_is_a_value() {
-        let parameters = Parameters::lines(&command("{}"), decode(b"a b \r\n\n \"c\", d\n  \n".into())).unwrap();
+        let parameters =
+            Parameters::lines(&command("{}"), decode(b"a b \r\n\n \"c\", d\n  \n".into()), Reading::default()).unwrap();
         assert_eq!(commands(&parameters), ["a b ", " \"c\", d"]);
     }
 
     #[test]
     fn an_unknown_encoding_matters_only_where_a_task_would_see_it() {
-        let table = |word| Parameters::table(&command(word), decode(b"T in \xb0C;name\n300;M\xfcller\n".into()), None);
+        let table = |word| {
+            Parameters::table(&command(word), decode(b"T in \xb0C;name\n300;M\xfcller\n".into()), Reading::default())
+        };
         assert_eq!(commands(&table("{T in °C}").unwrap()), ["300"]);
         let error = table("{name}").err().unwrap().to_string();
         assert_eq!(error, "the encoding of 'Müller' is unknown: save the text in UTF-8");

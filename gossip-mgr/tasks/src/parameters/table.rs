@@ -17,6 +17,37 @@ pub struct Table {
     pub names: StringRecord,
     /// A row for each task.
     pub rows: Vec<StringRecord>,
+    /// The guesses that a person should check.
+    pub doubts: Vec<Doubt>,
+}
+
+/// A line that may mean something else than it was taken for.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Doubt {
+    /// One word above numbers may be a value.
+    #[error("line {0} ({1}) is taken for the names of the columns. Say `--header no` if it is a task")]
+    Names(u64, String),
+    /// A name may begin with a digit.
+    #[error("line {0} ({1}) is taken for a task. Say `--header yes` if it has the names of the columns")]
+    Task(u64, String),
+    /// The title may be the name of the only column.
+    #[error("line {0} is taken for a title, and line {1} for the names of the columns")]
+    Title(u64, u64),
+    /// The last value may have the delimiter in it.
+    #[error("line {0} has more cells than line {1}. Put a value that contains the separator in quotation marks")]
+    Cells(u64, u64),
+    /// A row that spreadsheets have beside the tasks.
+    #[error(
+        "line {0} ({1}) looks like units, totals or a note, but runs as a task. Remove the line, or confirm it with \
+         `--header yes`"
+    )]
+    NoTask(u64, String),
+    /// The names may have been sorted together with the tasks.
+    #[error(
+        "line {0} ({1}) looks like a task, but is above the names of the columns and does not run. Move the names up, or \
+         confirm it with `--header yes`"
+    )]
+    AboveNames(u64, String),
 }
 
 /// A file that cannot be read as a table.
@@ -51,18 +82,6 @@ pub enum TableError {
          quotation marks, or name the separator in a first line such as sep=;"
     )]
     Cells { line: u64, cells: usize, first: u64, expected: usize },
-    /// A row that spreadsheets have beside the tasks.
-    #[error(
-        "line {0} ({1}) looks like units, totals or a note. Remove the line, or say `--header yes` to run all rows \
-         below the names"
-    )]
-    NoTask(u64, String),
-    /// The names were sorted together with the tasks.
-    #[error(
-        "line {0} ({1}) looks like a task, but is above the names of the columns. Move the names up, or say \
-         `--header yes` to leave out all rows above them"
-    )]
-    AboveNames(u64, String),
     /// Two tables were joined.
     #[error("line {0} has the names of the columns again: remove that line")]
     NamesAgain(u64),
@@ -89,16 +108,19 @@ impl Table {
                 separated.find(|(rows, _)| is_divided(rows, used)).unwrap_or_else(|| rows(text, NO_DELIMITER))
             }
         };
-        let Some(first) = rows.first() else { return Ok(Self { names: StringRecord::new(), rows }) };
+        let mut doubts = Vec::new();
+        let Some(first) = rows.first() else { return Ok(Self { names: StringRecord::new(), rows, doubts }) };
         let names = match (used, header) {
             ([], Some(false)) => None,
-            ([], Some(true)) => Some(promised(&rows)?),
-            ([], None) => recognised(&rows)?,
+            ([], Some(true)) => Some(promised(&rows, &mut doubts)?),
+            ([], None) => recognised(&rows, &mut doubts)?,
             _ => {
                 let has_names = |row: &StringRecord| has_all(row, used);
+                let has_exact_names = |row: &StringRecord| used.iter().all(|name| row.iter().any(|cell| cell == *name));
                 Some(
                     rows.iter()
-                        .position(has_names)
+                        .position(has_exact_names)
+                        .or_else(|| rows.iter().position(has_names))
                         .ok_or_else(|| TableError::NoNames(format!("{{{}}}", used.join("}, {")), shown(first)))?,
                 )
             }
@@ -109,16 +131,19 @@ impl Table {
         }
         let mut rest = rows;
         let rows = rest.split_off(names.map_or(0, |at| at + 1));
-        let table = Self { names: rest.pop().unwrap_or_default(), rows };
-        let ends_empty = table.rows.iter().any(|row| row.len() == table.names.len() && width(row) < row.len());
-        table.rows.iter().try_for_each(|row| table.check(row, ends_empty))?;
-        if let Some(row) = rest.last().filter(|row| header.is_none() && table.is_stray_task(row)) {
-            return Err(TableError::AboveNames(line(row), shown(row)));
+        let table = Self { names: rest.pop().unwrap_or_default(), rows, doubts: Vec::new() };
+        doubts.extend(table.check_cells()?);
+        if let Some(row) = table.rows.iter().find(|row| width(row) > 1 && table.repeats_names(row)) {
+            return Err(TableError::NamesAgain(line(row)));
         }
-        match table.units().or(table.totals()).or(table.note()).filter(|_| header.is_none() && names.is_some()) {
-            Some(row) => Err(TableError::NoTask(line(row), shown(row))),
-            None => Ok(table),
+        if header.is_none() && names.is_some() {
+            let stray = rest.last().filter(|row| table.is_stray_task(row));
+            doubts.extend(stray.map(|row| Doubt::AboveNames(line(row), shown(row))));
+            doubts.extend(
+                table.units().or(table.totals()).or(table.note()).map(|row| Doubt::NoTask(line(row), shown(row))),
+            );
         }
+        Ok(Self { doubts, ..table })
     }
 
     /// The first row, if it has words above the numbers as a row of units has.
@@ -156,20 +181,30 @@ impl Table {
         row.iter().map(|cell| cell.trim_start_matches('\u{feff}').trim_matches('"')).eq(&self.names)
     }
 
-    /// `ends_empty` says that rows leave the last column empty. A further empty cell is then no mere trailing separator.
-    fn check(&self, row: &StringRecord, ends_empty: bool) -> Result<(), TableError> {
-        let is_wider = |one: &StringRecord, other: &StringRecord| one.len() > other.len() && width(one) > width(other);
-        let first = if self.names.is_empty() { &self.rows[0] } else { &self.names };
-        let is_shifted = ends_empty && row.len() > first.len() && width(row) == first.len();
-        if is_shifted || is_wider(row, first) || self.names.is_empty() && is_wider(first, row) {
-            return Err(TableError::Cells {
-                line: line(row),
-                cells: row.len(),
-                first: line(first),
-                expected: first.len(),
-            });
+    /// Refuses a row whose values a delimiter in one of them has moved. Other rows with further cells are doubtful.
+    fn check_cells(&self) -> Result<Option<Doubt>, TableError> {
+        let first =
+            if self.names.is_empty() { self.rows.iter().min_by_key(|row| row.len()) } else { Some(&self.names) };
+        let Some(first) = first else { return Ok(None) };
+        // Where rows leave the last column empty, a further empty cell is no mere trailing separator.
+        let ends_empty = self.rows.iter().any(|row| row.len() == self.names.len() && width(row) < row.len());
+        let is_wider = |row: &&StringRecord| {
+            row.len() > first.len() && (width(row) > width(first) || ends_empty && width(row) == first.len())
+        };
+        let regular = self.rows.iter().find(|row| !is_wider(row));
+        let is_shifted = |row: &&StringRecord| {
+            let differs = |(cell, usual): (&str, &str)| {
+                !cell.is_empty() && !usual.is_empty() && is_number(cell) != is_number(usual)
+            };
+            let has_decimal_comma = !self.names.is_empty() && row.iter().all(is_number);
+            has_decimal_comma || regular.is_some_and(|regular| row.iter().zip(regular).any(differs))
+        };
+        match self.rows.iter().filter(is_wider).find(is_shifted) {
+            Some(row) => {
+                Err(TableError::Cells { line: line(row), cells: row.len(), first: line(first), expected: first.len() })
+            }
+            None => Ok(self.rows.iter().find(is_wider).map(|row| Doubt::Cells(line(row), line(first)))),
         }
-        if width(row) > 1 && self.repeats_names(row) { Err(TableError::NamesAgain(line(row))) } else { Ok(()) }
     }
 
     /// Says which row was taken for the names.
@@ -307,30 +342,48 @@ fn headings(rows: &[StringRecord]) -> Vec<&str> {
         .collect()
 }
 
-/// Finds the row with the names after `--header yes`. Rows above it must clearly be titles.
-fn promised(rows: &[StringRecord]) -> Result<usize, TableError> {
+/// Finds the row with the names after `--header yes`. Rows above it are titles.
+fn promised(rows: &[StringRecord], doubts: &mut Vec<Doubt>) -> Result<usize, TableError> {
     let at = below_titles(rows);
     let Some(title) = rows[..at].last() else { return Ok(0) };
     let is_set_off = title.len() > 1 || line(title) + 1 < line(&rows[at]);
-    if !rows[at].iter().any(is_number) && (is_set_off || !headings(&rows[at..]).is_empty()) {
-        return Ok(at);
+    if rows[at].iter().any(is_number) && headings(&rows[at..]).is_empty() && !is_set_off {
+        return Err(TableError::Title(line(&rows[0]), line(&rows[at])));
     }
-    Err(TableError::Title(line(&rows[0]), line(&rows[at])))
+    if rows[at].iter().any(is_number) || !is_set_off && headings(&rows[at..]).is_empty() {
+        doubts.push(Doubt::Title(line(&rows[0]), line(&rows[at])));
+    }
+    Ok(at)
 }
 
-/// Finds the row with the names of the columns by its contents. One word above numbers proves nothing: `water,auto`
-/// above `ethanol,300` is a task. So names need two different words above columns of numbers.
-fn recognised(rows: &[StringRecord]) -> Result<Option<usize>, TableError> {
+/// Finds the row with the names of the columns by its contents. Two different words above columns of numbers are
+/// certain. One word is a guess, unless it is a usual value: `water,auto` above `ethanol,300` may well be a task.
+fn recognised(rows: &[StringRecord], doubts: &mut Vec<Doubt>) -> Result<Option<usize>, TableError> {
     let at = below_titles(rows);
-    let (first, headings) = (&rows[at], headings(&rows[at..]));
+    let (first, below, headings) = (&rows[at], &rows[at + 1..], headings(&rows[at..]));
     let is_like_the_rest = |(column, cell)| is_number(cell) || is_value(cell) && cells(rows, column).all(is_value);
     if at == 0 && headings.is_empty() && first.iter().enumerate().any(is_like_the_rest) {
         return Ok(None);
     }
-    let may_be_value = |cell: &str| is_value(cell) || is_number(cell) || PLACEHOLDERS.contains(&&*cell.to_lowercase());
-    let words: std::collections::BTreeSet<&str> = headings.into_iter().filter(|cell| !cell.is_empty()).collect();
-    if words.len() >= 2 && !first.iter().any(may_be_value) {
+    let is_placeholder = |cell: &str| is_number(cell) || PLACEHOLDERS.contains(&&*cell.to_lowercase());
+    let words: std::collections::BTreeSet<&str> = headings.iter().copied().filter(|cell| !cell.is_empty()).collect();
+    if words.len() >= 2 && !first.iter().any(|cell| is_value(cell) || is_placeholder(cell)) {
         return Ok(Some(at));
+    }
+    let is_name = |(column, cell): (usize, &str)| {
+        let extension = |name| std::path::Path::new(name).extension();
+        let is_alike = |other| extension(cell).is_some() && extension(cell) == extension(other);
+        let mut values = cells(below, column).peekable();
+        !is_placeholder(cell) && values.peek().is_some() && values.all(|value| is_value(value) && !is_alike(value))
+    };
+    if !first.iter().any(is_value) && first.iter().enumerate().any(is_name) {
+        doubts.push(Doubt::Names(line(first), shown(first)));
+        return Ok(Some(at));
+    }
+    // A cell such as `2theta` above numbers may be a name.
+    if at == 0 && first.iter().any(|cell| is_value(cell) && !headings.contains(&cell)) {
+        doubts.push(Doubt::Task(line(first), shown(first)));
+        return Ok(None);
     }
     Err(TableError::Unclear(line(&rows[0]), shown(&rows[0])))
 }

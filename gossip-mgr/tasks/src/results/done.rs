@@ -47,10 +47,11 @@ impl fmt::Display for Reason<'_> {
     }
 }
 
-/// For each task the reason why it is not done, or `None` if it is done. The tasks run in `directory`.
-pub fn judge<'a>(history: &'a History, directory: &Path) -> Vec<Option<Reason<'a>>> {
+/// For each task the reason why it is not done, or `None` if it is done. The tasks run in `directory`. With
+/// `no_remake`, a removed input of a finished task counts as consumed by that task.
+pub fn judge<'a>(history: &'a History, directory: &Path, no_remake: bool) -> Vec<Option<Reason<'a>>> {
     let graph = &history.listing.graph;
-    let mut check = Check::new(history, directory);
+    let mut check = Check::new(history, directory, no_remake);
     let reason = |at: usize| match history.tasks[at].latest {
         Latest::Succeeded if graph.is_empty() => None,
         Latest::Succeeded => check.inputs(at).and_then(|()| check.outputs(at)).err(),
@@ -104,13 +105,14 @@ struct Check<'a> {
 }
 
 impl<'a> Check<'a> {
-    fn new(history: &'a History, directory: &Path) -> Self {
+    fn new(history: &'a History, directory: &Path, no_remake: bool) -> Self {
         let graph = &history.listing.graph;
         let separate = graph.iter().flat_map(|task| &task.outputs).chain([&history.start.results]);
         let succeeded = history.tasks.iter().zip(graph).filter(|(record, _)| record.latest == Latest::Succeeded);
         // An attempt of version 1 may have removed any of its inputs.
-        let consumed =
-            succeeded.flat_map(|(record, task)| record.files.as_ref().map_or(&task.inputs, |files| &files.consumed));
+        let consumed = succeeded.flat_map(|(record, task)| {
+            record.files.as_ref().filter(|_| !no_remake).map_or(&task.inputs, |files| &files.consumed)
+        });
         let (stamper, consumed) = (Stamper::new(directory, separate), consumed.map(Path::new).collect());
         Self { history, stamper, compared: HashMap::new(), consumed, excused: HashMap::new() }
     }

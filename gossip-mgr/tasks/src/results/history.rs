@@ -245,7 +245,7 @@ impl History {
         };
         task.retried += u32::from(task.latest == Latest::Retried && since.is_some_and(|since| end.ended >= since));
         self.ended += usize::from(!end.again);
-        end.files.iter().for_each(|files| self.owned.end(self.listing.outputs(at), files));
+        end.files.iter().for_each(|files| self.owned.end(self.listing.outputs(at), files, end.outcome.is_success()));
         (task.command, task.end, task.ended, task.files) = (command, Some(place), end.ended, end.files);
     }
 

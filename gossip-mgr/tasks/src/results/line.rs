@@ -56,6 +56,9 @@ pub struct Start {
     /// The tasks, unless they are those of the start before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listing: Option<Listing>,
+    /// Whether tasks stay done without their intermediate files.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_remake: bool,
 }
 
 /// The tasks of a start, in their order.

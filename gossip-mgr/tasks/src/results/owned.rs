@@ -1,6 +1,6 @@
 //! The outputs that attempts of this run have created. No other file is ever removed.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io;
 use std::path::Path;
 
@@ -21,20 +21,26 @@ enum Made {
 #[derive(Default)]
 pub struct Owned {
     made: HashMap<String, Made>,
-    /// The files that the latest attempt has created in each output directory. Only a directory that the run has
+    /// The files that attempts have created in each output directory. Only a directory that the run has
     /// created has an entry, because other programs may write into any other one.
     contents: HashMap<String, Vec<String>>,
+    /// The outputs whose latest attempt has not succeeded.
+    unfinished: HashSet<String>,
 }
 
 impl Owned {
     /// An attempt begins, and creates these files.
     pub fn begin(&mut self, creates: &[String]) {
         self.made.extend(creates.iter().map(|path| (path.clone(), Made::Unfinished)));
+        self.unfinished.extend(creates.iter().cloned());
     }
 
     /// An attempt of a task with these outputs has ended.
-    pub fn end(&mut self, outputs: &[String], files: &Files) {
+    pub fn end(&mut self, outputs: &[String], files: &Files, has_succeeded: bool) {
         for output in outputs {
+            if has_succeeded {
+                self.unfinished.remove(output);
+            }
             match (self.made.get_mut(output), files.made.get(output)) {
                 (Some(known), Some(stamp)) => *known = Made::Content(*stamp),
                 // A symbolic link to a directory has no stamp.
@@ -42,7 +48,13 @@ impl Owned {
                 (None, _) => continue,
             }
             for file in self.contents.remove(output).unwrap_or_default() {
-                self.made.remove(&file);
+                // The attempt has begun with the removal of such a file. Other files have stayed for a retry.
+                if let Some(Made::Unfinished) | None = self.made.get(&file) {
+                    self.made.remove(&file);
+                    continue;
+                }
+                self.made.extend(files.made.get(&file).map(|stamp| (file.clone(), Made::Content(*stamp))));
+                self.contents.entry(output.clone()).or_default().push(file);
             }
             let created = files.created.iter().filter(|file| Path::new(file).starts_with(output));
             for (file, stamp) in created.filter_map(|file| files.made.get_key_value(file)) {
@@ -50,6 +62,11 @@ impl Owned {
                 self.contents.entry(output.clone()).or_default().push(file.clone());
             }
         }
+    }
+
+    /// Whether the latest attempt with this output has failed or was cut short.
+    pub fn is_unfinished(&self, output: &str) -> bool {
+        self.unfinished.contains(output)
     }
 
     /// The outputs, and the files that an earlier attempt has created in them.
@@ -85,7 +102,23 @@ impl Owned {
         if !is_changed {
             return Ok(None);
         }
-        let free = (1..u32::MAX).map(|number| format!("{path}.~{number}~")).find(|name| !Path::new(name).exists());
-        free.map(|name| std::fs::rename(path, &name).map(|()| name)).transpose()
+        rename_numbered(path, path).map(Some)
     }
+}
+
+/// Frees the name of a failed attempt's output file, and keeps the file. The new name is hidden, so that tasks which read
+/// the whole directory do not see the file.
+///
+/// # Errors
+/// If the file cannot be renamed.
+pub fn set_aside(path: &str) -> io::Result<Option<String>> {
+    let (directory, name) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
+    let has_content = Path::new(path).symlink_metadata().is_ok_and(|file| file.is_file() && file.len() > 0);
+    has_content.then(|| rename_numbered(path, &format!("{directory}.{name}"))).transpose()
+}
+
+fn rename_numbered(path: &str, stem: &str) -> io::Result<String> {
+    let mut names = (1..u32::MAX).map(|number| format!("{stem}.~{number}~"));
+    let name = names.find(|name| !Path::new(name).exists()).ok_or(io::ErrorKind::AlreadyExists)?;
+    std::fs::rename(path, &name).map(|()| name)
 }

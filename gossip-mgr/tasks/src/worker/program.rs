@@ -15,6 +15,7 @@ use super::wire::{Ended, Job, Report};
 use crate::processes::{self, GRACE};
 use crate::results::line::Outcome;
 use crate::stamps::Stamper;
+use crate::warning::Warning;
 
 /// How often a task's thread looks at the clock and at the worker's orders.
 const TICK: Duration = Duration::from_millis(200);
@@ -33,6 +34,8 @@ pub struct Context {
     pub stamper: Stamper,
     /// The time that an attempt may take.
     pub timeout: Option<Duration>,
+    /// Whether a task's other processes end with its program.
+    pub no_wait: bool,
     /// Starts the programs.
     pub launcher: Launcher,
 }
@@ -57,12 +60,15 @@ fn execute(job: &Job, context: &Context, say: impl Fn(&Report), ended: &mut Ende
     let (family, mut pipes, end) = Family::start(job, &context.launcher)?;
     let mut watch = Watch::default();
     let (mut last_look, mut next_preview) = (Instant::now(), PREVIEWS.0);
-    let mut program_end: Option<Instant> = None;
+    let (mut program_end, mut has_warned) = (None::<Instant>, false);
     loop {
         // No descriptor tells of the end of the other processes, which mostly follow the program at once.
         let timeout = program_end.map_or(TICK, |time| time.elapsed().clamp(Duration::from_millis(1), TICK));
         if pipes.read(program_end.is_none().then_some(&end), timeout)? {
             program_end = Some(Instant::now());
+            if context.no_wait && watch.stop.is_none() {
+                family.kill();
+            }
         }
         pipes.take_part().into_iter().for_each(|part| say(&Report::Part(job.attempt, part)));
         if program_end.is_some() && pipes.are_closed() && !family.has_orphans() {
@@ -73,6 +79,10 @@ fn execute(job: &Job, context: &Context, say: impl Fn(&Report), ended: &mut Ende
         }
         watch.advance(std::mem::replace(&mut last_look, Instant::now()).elapsed(), &family, &context.control);
         watch.stop_if_due(&family, context, program_end.is_some());
+        if !has_warned && program_end.is_some_and(|time| time.elapsed() > 2 * MAX_IDLE) && watch.stop.is_none() {
+            has_warned = true;
+            say(&Report::Warning(job.attempt, Warning::Waiting));
+        }
         if watch.stop.as_ref().is_some_and(|(since, _)| watch.age >= *since + GRACE) {
             family.kill();
             pipes.read(None, Duration::ZERO)?;
@@ -87,9 +97,12 @@ fn execute(job: &Job, context: &Context, say: impl Fn(&Report), ended: &mut Ende
     (ended.written, ended.checksum) = pipes.finish();
     // A signal to the worker may have reached the task directly.
     ended.is_stopped = gossip_process::interruption::requested() || watch.stop.is_some() && context.control.is_ending();
-    ended.outcome = match (watch.stop, status.code()) {
+    if let Some((_, None)) = watch.stop {
+        say(&Report::Warning(job.attempt, Warning::IdleEnded));
+    }
+    ended.outcome = match (watch.stop.and_then(|(_, failure)| failure), status.code()) {
         _ if ended.is_stopped => Outcome::Trouble(STOPPED.into()),
-        (Some((_, reason)), _) => Outcome::Trouble(reason),
+        (Some(reason), _) => Outcome::Trouble(reason),
         (None, Some(code)) => Outcome::Exit(code),
         (None, None) => Outcome::Signal(status.signal().unwrap_or_default()),
     };
@@ -106,8 +119,8 @@ struct Watch {
     is_paused: bool,
     /// The age at which the processes were last seen busy after the program's end, and their ticks then.
     busy: Option<(Duration, u64)>,
-    /// The age at which the processes got SIGTERM, and the reason.
-    stop: Option<(Duration, String)>,
+    /// The age at which the processes got SIGTERM, and the reason if the attempt has failed by that.
+    stop: Option<(Duration, Option<String>)>,
 }
 
 impl Watch {
@@ -124,15 +137,11 @@ impl Watch {
     fn stop_if_due(&mut self, family: &Family, context: &Context, has_program_ended: bool) {
         let reason = match context.timeout {
             _ if self.stop.is_some() || self.is_paused => return,
-            _ if context.control.is_ending() => STOPPED.into(),
+            _ if context.control.is_ending() => Some(STOPPED.into()),
             Some(timeout) if self.age >= timeout => {
-                format!("it has not ended within the --timeout of {}", humantime::format_duration(timeout))
+                Some(format!("it has not ended within the --timeout of {}", humantime::format_duration(timeout)))
             }
-            None if has_program_ended && self.is_idle(family) => format!(
-                "it has left processes behind, which were ended after {} idle seconds. Let the program `wait` for them \
-                 or `kill` them",
-                MAX_IDLE.as_secs()
-            ),
+            None if has_program_ended && self.is_idle(family) => None,
             _ => return,
         };
         self.stop = Some((self.age, reason));

@@ -43,7 +43,13 @@ pub fn run() -> anyhow::Result<()> {
     let launcher = Launcher::new(&setup.programs)?;
     say(&Report::Ready { cores, memory });
     let stamper = Stamper::new(Path::new(""), &setup.separate);
-    let context = Arc::new(Context { control: Control::default(), stamper, timeout: setup.timeout, launcher });
+    let context = Arc::new(Context {
+        control: Control::default(),
+        stamper,
+        timeout: setup.timeout,
+        no_wait: setup.no_wait,
+        launcher,
+    });
     let silence = Arc::new(AtomicU32::new(0));
     thread::spawn(heartbeat);
     if let Some(patience) = setup.patience {

@@ -10,6 +10,7 @@ use crate::environment::Environment;
 use crate::results::Bytes;
 use crate::results::line::{Files, Outcome};
 use crate::schedule::Attempt;
+use crate::warning::Warning;
 
 /// Of all messages. Coordinator and workers must have the same.
 pub const VERSION: u32 = 2;
@@ -42,6 +43,9 @@ pub struct Setup {
     pub patience: Option<u32>,
     /// The time that an attempt may take.
     pub timeout: Option<Duration>,
+    /// Whether a task's other processes end with its program.
+    #[serde(default)]
+    pub no_wait: bool,
     /// Paths that do not count as content of their directories.
     pub separate: Vec<String>,
 }
@@ -95,6 +99,8 @@ pub enum Report {
     Part(Attempt, Output),
     /// New output of a running task, which a later message has again.
     Preview(Attempt, Output),
+    /// A task goes on, but its user should know of an event.
+    Warning(Attempt, Warning),
     /// The worker has got a signal to end. The sender may have signalled the tasks a moment earlier.
     Signalled,
     /// A task has ended.
