@@ -14,6 +14,7 @@ decouple-y := main.o core.o ioctl.o sysfs.o seat.o thread.o run.o answer.o accou
 	      futex.o ldt.o siblings.o stat.o survey.o topology.o wrapper.o \
 	      quiet.o sleep.o spare.o steer.o steer_irqs.o \
 	      guard/guard.o guard/nested.o guard/svm.o guard/vmx.o
+decouple-y += warnings.o
 decouple-$(CONFIG_NUMA) += node.o
 
 # This code runs beneath Linux. The guard keeps Linux from writing to its pages, which begin in

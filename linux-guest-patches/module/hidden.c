@@ -6,6 +6,7 @@
 #include <linux/kprobes.h>
 #include <linux/module.h>
 #include "hidden.h"
+#include "warnings.h"
 
 DEFINE_STATIC_CALL_NULL(hidden_x64_sys_call, x64_sys_call);
 DEFINE_STATIC_CALL_NULL(hidden_kallsyms_lookup_name, kallsyms_lookup_name);
@@ -58,7 +59,7 @@ bool decouple_probe(struct kprobe *probe, const char *loss)
 	if (kprobes && !objection && !register_kprobe(probe))
 		return true;
 	if (loss)
-		pr_warn("decouple: no kprobe on %s%s: %s\n", probe->symbol_name, objection ?: "", loss);
+		decouple_warn("no kprobe on %s%s: %s\n", probe->symbol_name, objection ?: "", loss);
 	probe->addr = NULL;
 	return false;
 }
@@ -114,7 +115,7 @@ static void find_system_calls(void)
 	if (table_of_calls)
 		static_call_update(hidden_x64_sys_call, call_by_table);
 	else
-		pr_warn("decouple: no kprobe on x64_sys_call: system calls of decoupled threads take longer\n");
+		decouple_warn("no kprobe on x64_sys_call: system calls of decoupled threads take longer\n");
 }
 
 /* Returns 0, or -ENODEV after a line in the log. */

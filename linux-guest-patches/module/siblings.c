@@ -6,6 +6,7 @@
 #include <linux/module.h>
 #include <linux/sched/smt.h>
 #include "decouple.h"
+#include "warnings.h"
 
 bool decouple_on_siblings;
 module_param_named(siblings, decouple_on_siblings, bool, 0444);
@@ -75,8 +76,8 @@ int decouple_choose_siblings(struct cpumask *pool, bool named)
 		return -EPERM;
 	}
 	if (!cpumask_empty(&wanted))
-		pr_warn("decouple: warning: the CPUs %*pbl have no SMT sibling, so no thread is decoupled there\n",
-			cpumask_pr_args(&wanted));
+		decouple_warn("the CPUs %*pbl have no SMT sibling, so no thread is decoupled there\n",
+			      cpumask_pr_args(&wanted));
 	return 0;
 }
 

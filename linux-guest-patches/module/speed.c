@@ -13,6 +13,7 @@
 #include <linux/cpufreq.h>
 #include <asm/msr.h>
 #include "decouple.h"
+#include "warnings.h"
 
 /* The levels of performance in the requests of Intel's HWP and AMD's CPPC. */
 #define INTEL_MIN	GENMASK_ULL(7, 0)
@@ -136,8 +137,8 @@ static void take_speeds(struct decouple_seat *seat, unsigned int cpu)
 	}
 	WRITE_ONCE(seat->speed_register, msr);
 	if (!msr)
-		pr_warn_once("decouple: compute cores may be slow: the module cannot set their frequency under %s; boot with cpufreq.off=1\n",
-			     driver);
+		decouple_warn_once("compute cores may be slow: the module cannot set their frequency under %s; boot with cpufreq.off=1\n",
+				   driver);
 	cpufreq_cpu_put(policy);
 }
 
@@ -191,8 +192,8 @@ void decouple_start_speed(struct decouple_seat *seat)
 		pr_info_once("decouple: core %u sets its frequency by MSR %#x = %#llx\n",
 			     seat->core->number, seat->speed_register, seat->speed);
 	else if (!seat->had_policy && cpufreq_get_current_driver())
-		pr_warn_once("decouple: core %u may be slow: run tacet on while the core is online and cpufreq's driver is loaded\n",
-			     seat->core->number);
+		decouple_warn_once("core %u may be slow: run tacet on while the core is online and cpufreq's driver is loaded\n",
+				   seat->core->number);
 }
 
 /*

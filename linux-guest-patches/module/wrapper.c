@@ -5,6 +5,7 @@
 #include <linux/delay.h>
 #include <linux/ftrace.h>
 #include "hidden.h"
+#include "warnings.h"
 #include "wrapper.h"
 
 static LIST_HEAD(wrappers);
@@ -43,7 +44,7 @@ void decouple_wrap(struct decouple_wrapper *wrapper, const char *loss)
 		list_add(&wrapper->list, &wrappers);
 		return;
 	}
-	pr_warn("decouple: no kprobe on %s: %s\n", probe->symbol_name, loss);
+	decouple_warn("no kprobe on %s: %s\n", probe->symbol_name, loss);
 	unregister_kprobe(probe);
 	probe->addr = NULL;
 }
