@@ -8,7 +8,7 @@
  * batch job's script reserves them itself: its steps begin beside it, not below it, and may use what belongs to a process of their user.
  *
  * Under the module Slurm can bind and confine the tasks itself (task/affinity, task/cgroup). `decouple` then follows Slurm, and the
- * plug-in neither chooses nor reserves cores.
+ * plug-in neither binds tasks nor reserves cores. Slurm's numbers then count all physical cores.
  *
  * With --decouple the job becomes a cell on the node (docs/reference/cell.md), which takes the place of these reservations.
  *
@@ -308,13 +308,14 @@ static int begin_cell(spank_t spank)
 	uint64_t mebibytes = memory_of(spank);
 	uid_t uid = 0;
 
-	if (spank_get_item(spank, S_JOB_ALLOC_CORES, &cores) != ESPANK_SUCCESS || !cores || access("/dev/decouple", F_OK) ||
-	    slurm_places_tasks())
+	if (spank_get_item(spank, S_JOB_ALLOC_CORES, &cores) != ESPANK_SUCCESS || !cores || access("/dev/decouple", F_OK))
 		return 0;
 	spank_get_item(spank, S_JOB_UID, &uid);
 	snprintf(user, sizeof user, "%u", (unsigned)uid);
 	snprintf(memory, sizeof memory, "%" PRIu64 "M", mebibytes);
 	/* A node without RealMemory has 1 MiB for Slurm. */
+	if (slurm_places_tasks())
+		return run_cell((const char *[]){"begin", "--physical", job_of(spank), user, cores, mebibytes > 1 ? memory : NULL, NULL});
 	return run_cell((const char *[]){"begin", job_of(spank), user, cores, mebibytes > 1 ? memory : NULL, NULL});
 }
 

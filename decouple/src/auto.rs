@@ -8,7 +8,7 @@ use crate::driver::Driver;
 use crate::error::Error;
 use crate::place::{self, Target};
 use crate::plan::Threads;
-use crate::rank::{self, Launch, LocalRank};
+use crate::rank::{self, Binding, Launch, LocalRank};
 use crate::state::Sysfs;
 use crate::survey::Survey;
 use cores::CoreList;
@@ -181,6 +181,22 @@ impl<'a> Placer<'a> {
         // Each rank that Slurm binds knows only its own part of the job.
         let is_whole_job = !is_confined_by_affinity(&survey) || job != survey.bound();
         block_of_rank(&survey, &job, local, told, is_whole_job)
+    }
+
+    /// A warning if a binding that the user has not asked for leaves a rank fewer cores than its share of the job.
+    pub fn narrow_binding(&self, threads: Threads, block: &CoreList) -> Option<String> {
+        let ranks = self.launch.local.filter(|local| local.rank == 0)?.of?.max(1) as usize;
+        if threads != Threads::All || self.launch.threads.is_some() || self.launch.binding == Binding::Asked {
+            return None;
+        }
+        let survey = self.survey(Target::Caller, false).ok()?;
+        let (has, share) = (block.as_slice().len(), self.of_job(Target::Caller, &survey).len() / ranks);
+        (has < share).then(|| {
+            format!(
+                "the launcher's binding leaves each rank {has} of {share} compute cores for its threads: set \
+                 OMP_NUM_THREADS={share}, or use `mpirun --bind-to none`"
+            )
+        })
     }
 }
 

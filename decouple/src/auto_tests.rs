@@ -96,3 +96,20 @@ fn ranks_without_a_binding_or_with_more_threads_than_it_has_share_the_job() {
     assert_eq!(block("2-3", 1, Some(4)).unwrap(), "6-9");
     assert!(matches!(block("2-3", 1, Some(6)), Err(Error::TooManyRankThreads { .. })));
 }
+
+#[test]
+fn a_reservation_takes_whole_cores_first_wherever_its_maker_runs() {
+    let mut cpus = server("0-11", 7);
+    assert_eq!(Survey::new(cpus.clone()).best_to_reserve(&[2, 3, 4, 5, 6, 7], &[]), [2, 4, 6, 3, 5, 7]);
+    cpus[2].flags |= crate::abi::CPU_FOREIGN;
+    assert_eq!(Survey::new(cpus).best_to_reserve(&[3, 5, 6, 7], &[4]), [6, 3, 5, 7]);
+}
+
+#[test]
+fn slurm_counts_physical_cores_by_package() {
+    let mut cpus = server("0-11", 0);
+    assert_eq!(Survey::new(cpus.clone()).compute_cores_of(&[0, 1, 3]), Some(vec![2, 3, 6, 7]));
+    assert_eq!(Survey::new(cpus.clone()).compute_cores_of(&[6]), None);
+    cpus.iter_mut().for_each(|cpu| (cpu.package, cpu.node) = (cpu.first_sibling / 2 % 2, cpu.first_sibling / 2 % 2));
+    assert_eq!(Survey::new(cpus).compute_cores_of(&[1]), Some(vec![4, 5]));
+}

@@ -75,6 +75,11 @@ impl Device {
         Ok(Self { file, manner: Manner::default() })
     }
 
+    /// The CPUs from the view of the calling thread; `None` without a driver that describes them.
+    pub fn own_survey() -> Option<Survey> {
+        Self::open().ok()?.survey(0, false).ok()?
+    }
+
     /// Takes over a descriptor of the device, for instance one that holds a reservation.
     ///
     /// # Safety

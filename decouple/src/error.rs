@@ -7,6 +7,18 @@ use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
+/// A program in a cell sees only the cell's compute cores.
+fn no_compute_cores(service: usize) -> String {
+    let cgroup = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    match cgroup.lines().find_map(|line| line.strip_prefix("0::/tacet-cells/")?.strip_suffix(".cell")) {
+        Some(cell) => format!("cell {cell} has no compute cores: root gives it some by `cell resize {cell} --cores N`"),
+        None => {
+            let remedy = Mode::running().more_cores();
+            format!("this machine has no compute cores: all {service} cores are service cores; {remedy}")
+        }
+    }
+}
+
 /// A process as messages name it: `PID 12 (mpi-fwq)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Process {
@@ -72,7 +84,7 @@ pub enum Error {
     State { path: PathBuf, reason: String },
     #[error("'{text}' is not a list of cores: {reason}; lists look like 1-3,5 or 0x2e")]
     List { text: String, reason: ListError },
-    #[error("this machine has no compute cores: all {0} cores are service cores; {remedy}", remedy = Mode::running().more_cores())]
+    #[error("{}", no_compute_cores(*.0))]
     NoComputeCores(usize),
     #[error("core {core} does not exist: compute cores are {compute}")]
     NoSuchCore { core: u32, compute: CoreList },

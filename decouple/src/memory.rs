@@ -35,8 +35,13 @@ impl FromStr for Memory {
             Some('T' | 't') => (&size[..size.len() - 1], 40),
             _ => (size, 0),
         };
-        let number: u64 = digits.parse().map_err(|_| wrong())?;
-        let bytes = number.checked_mul(1 << shift).filter(|bytes| *bytes > 0).ok_or_else(wrong)?;
+        // A fraction needs a unit, and is rounded down to whole bytes.
+        let (whole, fraction) = digits.split_once('.').filter(|_| shift > 0).unwrap_or((digits, "0"));
+        let (whole, parts) = whole.parse::<u64>().ok().zip(fraction.parse::<u32>().ok()).ok_or_else(wrong)?;
+        let scale =
+            10u128.checked_pow(fraction.len() as u32).filter(|_| !fraction.starts_with('+')).ok_or_else(wrong)?;
+        let bytes = (u128::from(whole) << shift) + (u128::from(parts) << shift) / scale;
+        let bytes = u64::try_from(bytes).ok().filter(|bytes| *bytes > 0).ok_or_else(wrong)?;
         Ok(Self { bytes, node })
     }
 }
@@ -161,7 +166,7 @@ mod tests {
             assert_eq!(text.parse(), Ok(wanted), "{text}");
             assert_eq!(wanted.to_string().parse(), Ok(wanted));
         }
-        for text in ["", "0", "M", "-1G", "2G@", "2G@x", "99999999999T", "2Gi"] {
+        for text in ["", "0", "M", "-1G", "2G@", "2G@x", "99999999999T", "2Gi", "1.5", "1.G"] {
             assert!(text.parse::<Memory>().is_err(), "{text}");
         }
     }

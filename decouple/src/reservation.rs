@@ -32,8 +32,7 @@ pub fn open(sysfs: &Sysfs, holder: Option<i32>) -> Result<Device, Error> {
 /// below it.)
 pub fn inherited(sysfs: &Sysfs) -> Option<i32> {
     // One request spares each rank of a large node the files of all cores.
-    let survey = Device::open().ok().and_then(|device| device.survey(0, false).ok()?);
-    if survey.is_some_and(|survey| !survey.has_reservations()) {
+    if Device::own_survey().is_some_and(|survey| !survey.has_reservations()) {
         return None;
     }
     let job = std::env::var("SLURM_JOB_ID").ok().map(|id| format!("SLURM_JOB_ID={id}"));

@@ -152,7 +152,34 @@ impl Survey {
         judged.into_iter().map(|(_, core)| core).collect()
     }
 
-    /// The same for a rank that must leave its binding. Launchers fill a machine from its first CPU on.
+    /// `cores` with the best first, for a reservation beside the cores `held` and the reservations of others. Equal cores
+    /// keep their order. The asking thread's own place does not count, because other threads will run there.
+    pub fn best_to_reserve(&self, cores: &[u32], held: &[u32]) -> Vec<u32> {
+        let mut beside = self.clone();
+        let reserved = self.with(CPU_FOREIGN).into_iter().filter(|core| !cores.contains(core));
+        held.iter().copied().chain(reserved).for_each(|core| beside.cpus[core as usize].flags |= CPU_TAKEN);
+        let mut judged = beside.drawbacks(cores);
+        judged.sort_by_key(|&(drawbacks, _)| (drawbacks.is_shared, drawbacks.is_slow, drawbacks.is_last_of_package));
+        judged.into_iter().map(|(_, core)| core).collect()
+    }
+
+    /// The compute cores of the physical cores with these indexes. hwloc and Slurm count by package and NUMA node, from 0.
+    pub fn compute_cores_of(&self, indexes: &[u32]) -> Option<Vec<u32>> {
+        let mut physical = self.of_linux(0);
+        let first =
+            |is_alike: &dyn Fn(&abi::Cpu) -> bool| physical.iter().copied().find(|&cpu| is_alike(self.cpu(cpu)));
+        let place = |&number: &u32| {
+            let own = self.cpu(number);
+            (first(&|cpu| cpu.package == own.package), first(&|cpu| cpu.node == own.node), own.first_sibling)
+        };
+        let places = std::collections::BTreeSet::from_iter(physical.iter().map(place));
+        physical = places.into_iter().map(|(.., core)| core).collect();
+        let chosen: Vec<u32> =
+            indexes.iter().map(|&index| physical.get(index as usize).copied()).collect::<Option<_>>()?;
+        Some(self.with(CPU_COMPUTE).into_iter().filter(|&core| chosen.contains(&self.physical(core))).collect())
+    }
+
+    /// As [`Survey::best_first`] for a rank that must leave its binding. Launchers fill a machine from its first CPU on.
     pub fn best_from_end(&self, cores: &[u32]) -> Vec<u32> {
         let mut judged = self.drawbacks(cores);
         judged.sort_by_key(|&(drawbacks, core)| (drawbacks, Reverse(core)));

@@ -24,8 +24,9 @@ pub fn check_limits(cells: &Cells, name: &Name, node: &Node) -> Result<()> {
 
 /// Chooses `count` cores for the cell `name`, with all of `in_use` among them.
 ///
-/// A cell keeps the cores that it has or had, and prefers their NUMA nodes. Cores that a paused cell would like back
-/// come last. A gang joins other gangs if the table has room, so that free cores stay free.
+/// A cell keeps the cores that it has or had. A gang joins other gangs if the table has room, so that free cores stay
+/// free. Then the order of `decouple` decides, which avoids shared physical cores. Among equal cores the cell's NUMA nodes
+/// come first, and the cores that a paused cell would like back come last.
 pub fn choose_cores(cells: &Cells, name: &Name, count: usize, in_use: &[u32], node: &Node) -> Result<Vec<u32>> {
     let own = &cells[name];
     ensure!(
@@ -36,20 +37,29 @@ pub fn choose_cores(cells: &Cells, name: &Name, count: usize, in_use: &[u32], no
     let others = || cells.iter().filter(|(other, _)| *other != name).map(|(_, cell)| cell);
     let holders = |core: u32| others().filter(move |cell| cell.held().contains(&core));
     let can_share = |other: &Cell| own.time != Time::Dedicated && other.time != Time::Dedicated;
-    let mut usable: Vec<&Core> =
+    let usable: Vec<&Core> =
         node.cores.iter().filter(|core| core.stranger.is_none() && holders(core.number).all(can_share)).collect();
     if usable.len() < count {
         bail!("{name} needs {count} compute core(s), and {} are free{}", usable.len(), others_cores(cells, name, node));
     }
     let home: Vec<u32> = node.cores.iter().filter(|it| own.cores.contains(&it.number)).map(|it| it.numa_node).collect();
-    let mut choose = |partner: Option<&Cell>| {
+    let held: Vec<u32> = others().flat_map(Cell::held).copied().collect();
+    let choose = |partner: Option<&Cell>| {
+        let claim = |number: &u32| {
+            let joins = partner.map_or(holders(*number).count() == 0, |partner| partner.cores.contains(number));
+            (!in_use.contains(number), !own.cores.contains(number), !joins)
+        };
+        let mut usable = usable.clone();
         usable.sort_by_cached_key(|&&Core { number, numa_node, .. }| {
-            let joins = partner.map_or(holders(number).count() == 0, |partner| partner.cores.contains(&number));
             let is_missed = others().any(|cell| cell.pause.is_some() && cell.cores.contains(&number));
-            let is_own = own.cores.contains(&number);
-            (!in_use.contains(&number), !is_own, !joins, !home.contains(&numa_node), is_missed, number)
+            (claim(&number), !home.contains(&numa_node), is_missed, number)
         });
-        let mut cores: Vec<u32> = usable[..count].iter().map(|core| core.number).collect();
+        let mut cores: Vec<u32> = usable.iter().map(|core| core.number).collect();
+        if let Some(survey) = &node.survey {
+            cores = survey.best_to_reserve(&cores, &held);
+            cores.sort_by_cached_key(claim);
+        }
+        cores.truncate(count);
         cores.sort_unstable();
         cores
     };
@@ -105,7 +115,7 @@ mod tests {
         /// The cores 1 to 3 are on one NUMA node, and 4 to 6 on the other.
         fn new() -> Self {
             let cores = (1..=6).map(|number| Core { number, numa_node: number / 4, stranger: None }).collect();
-            Self(Cells::new(), Node { cores, service_cores: 1, memory: 8 << 30 })
+            Self(Cells::new(), Node { cores, survey: None, service_cores: 1, memory: 8 << 30 })
         }
 
         fn place(&mut self, text: &str, time: Time, count: usize) -> String {
@@ -143,6 +153,18 @@ mod tests {
         machine.1.cores[3].stranger = Some("PID 7".into());
         machine.0.remove(&name("a"));
         assert_eq!(machine.place("b", Time::Dedicated, 1), "6");
+    }
+
+    #[test]
+    fn cells_share_a_physical_core_only_if_no_other_is_free() {
+        use decouple::abi::{CPU_COMPUTE, CPU_SERVICE, Cpu};
+        let mut machine = Machine::new();
+        let cpu = |number: u32| {
+            let flags = if number == 0 { CPU_SERVICE } else { CPU_COMPUTE };
+            Cpu { flags, first_sibling: number.saturating_sub(1 - number % 2), linux_cpu: number, ..Cpu::default() }
+        };
+        machine.1.survey = Some(decouple::survey::Survey::new((0..=6).map(cpu).collect()));
+        assert_eq!(["a", "b", "c", "d"].map(|cell| machine.place(cell, Time::Dedicated, 1)), ["1", "3", "5", "2"]);
     }
 
     #[test]

@@ -71,6 +71,8 @@ pub enum Verb {
         #[arg(long)]
         force: bool,
     },
+    /// Remove all cells, and let their programs go on without limits (root)
+    Dissolve,
     /// For Tacet's plug-in for Slurm
     #[command(subcommand, hide = true)]
     Slurm(Slurm),
@@ -93,6 +95,10 @@ pub struct Begin {
     pub cores: std::vec::Vec<u32>,
     #[arg(value_parser = bytes)]
     pub memory: Option<u64>,
+    /// Slurm's numbers count all physical cores of the node
+    #[arg(long)]
+    #[serde(skip)]
+    pub physical: bool,
 }
 
 /// The values that are given. The other values stay as they are.
@@ -101,11 +107,11 @@ pub struct Size {
     /// Compute cores
     #[arg(long, value_name = "N")]
     pub cores: Option<u16>,
-    /// Memory that the cell is sure to get, and cannot exceed: 512M, 8G
-    #[arg(long, value_name = "SIZE", value_parser = bytes)]
+    /// Memory that the cell is sure to get, and cannot exceed: 512M, 1.5G, or none
+    #[arg(long, value_name = "SIZE", value_parser = |text: &str| or_none(text, bytes, u64::MAX))]
     memory: Option<u64>,
-    /// The most of the service cores' time that the cell's programs use, such as 50%
-    #[arg(long, value_name = "PERCENT", value_parser = percent)]
+    /// The most of the service cores' time that the cell's programs use, such as 50%, or none
+    #[arg(long, value_name = "PERCENT", value_parser = |text: &str| or_none(text, percent, u32::MAX))]
     cpu_share: Option<u32>,
     /// The cell's weight in the competition for disks; other cells have 100
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
@@ -118,8 +124,8 @@ pub struct Size {
 impl Size {
     pub fn applied_to(self, limits: Limits) -> Limits {
         Limits {
-            memory: self.memory.or(limits.memory),
-            cpu_share: self.cpu_share.or(limits.cpu_share),
+            memory: self.memory.or(limits.memory).filter(|bytes| *bytes != u64::MAX),
+            cpu_share: self.cpu_share.or(limits.cpu_share).filter(|share| *share != u32::MAX),
             io_weight: self.io_weight.or(limits.io_weight),
             processes: self.processes.unwrap_or(limits.processes),
         }
@@ -165,6 +171,11 @@ impl Create {
     }
 }
 
+/// `none` travels as the largest number, which a manager of an earlier release refuses instead of applying it.
+fn or_none<T>(text: &str, parse: fn(&str) -> Result<T, String>, largest: T) -> Result<T, String> {
+    if text == "none" { Ok(largest) } else { parse(text) }
+}
+
 fn bytes(text: &str) -> Result<u64, String> {
     match text.parse::<Memory>() {
         Ok(Memory { bytes, node: None }) if bytes >= 4 << 20 => Ok(bytes),
@@ -198,6 +209,18 @@ mod tests {
             Verb::Create(create) => create.user().and_then(|_| create.time()),
             other => panic!("{other:?}"),
         }
+    }
+
+    #[test]
+    fn a_limit_can_be_a_fraction_and_can_be_lifted() {
+        let resized = |words: &str| match Arguments::parse_from(format!("cell resize a {words}").split(' ')).verb {
+            Verb::Resize { size, .. } => {
+                size.applied_to(Limits { memory: Some(1), cpu_share: Some(5), ..Limits::default() })
+            }
+            other => panic!("{other:?}"),
+        };
+        assert_eq!(resized("--memory 1.5G").memory, Some(3 << 29));
+        assert_eq!(resized("--memory none --cpu-share none"), Limits::default());
     }
 
     #[test]

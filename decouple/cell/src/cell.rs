@@ -131,6 +131,9 @@ pub struct Cell {
     pub cores: Vec<u32>,
     pub pause: Option<Pause>,
     pub parked: Vec<Parked>,
+    /// The threads on the cores of a cell with a quota. The driver sends them back to Linux if the manager dies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub decoupled: Vec<Parked>,
     pub joules: f64,
 }
 

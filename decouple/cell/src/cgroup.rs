@@ -8,12 +8,17 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use decouple::memory::readable;
+use procfs::FromRead;
+use procfs::process::Stat;
 
 use crate::cell::{Cell, Cells, Limits, Name};
 
 const MOUNT: &str = "/sys/fs/cgroup";
 /// The parent of the cgroups of all cells and of the manager.
 const PARENT: &str = "tacet-cells";
+const MANAGER: &str = "manager";
+/// The name (comm) of the process that `decouple` starts beside a program.
+const WATCHER: &str = "decouple-watch";
 /// The default period of `cpu.max`, in microseconds.
 const PERIOD: usize = 100_000;
 
@@ -46,7 +51,7 @@ pub fn prepare() -> Result<()> {
     let root = Cgroup::at(MOUNT.into());
     let available = root.read("cgroup.controllers").context("cells need cgroup v2")?;
     let parent = root.child(PARENT);
-    let manager = parent.child("manager");
+    let manager = parent.child(MANAGER);
     manager.make()?;
     // A cell that needs a missing controller is refused when its limit is written.
     for controller in available.split_whitespace().filter(|name| ["cpu", "io", "memory", "pids"].contains(name)) {
@@ -62,6 +67,29 @@ pub fn prepare() -> Result<()> {
         }
     }
     manager.add(0)
+}
+
+pub fn kill_manager() -> Result<()> {
+    let manager = Cgroup::at(Path::new(MOUNT).join(PARENT).join(MANAGER));
+    if manager.folder.exists() { manager.kill() } else { Ok(()) }
+}
+
+/// Removes the parent and all cgroups below it. Their processes go on in the root cgroup.
+pub fn remove_all(timeout: Duration) -> Result<()> {
+    let (root, begin) = (Cgroup::at(MOUNT.into()), Instant::now());
+    let parent = root.child(PARENT);
+    parent.children().iter().try_for_each(Cgroup::thaw)?;
+    for cgroup in parent.children().into_iter().chain(parent.folder.exists().then_some(parent)) {
+        // Processes may fork or end meanwhile.
+        while let Err(error) = cgroup.remove() {
+            if begin.elapsed() > timeout {
+                return Err(error);
+            }
+            cgroup.processes()?.into_iter().for_each(|pid| drop(root.add(pid)));
+            std::thread::sleep(Duration::from_millis(5));
+        }
+    }
+    Ok(())
 }
 
 impl Cgroup {
@@ -182,19 +210,16 @@ impl Cgroup {
         self.processes().unwrap_or_default().into_iter().chain(below).collect()
     }
 
-    /// Whether there are processes, and a signal has stopped all of them, or Slurm has frozen them.
+    /// Whether there are processes, and a signal has stopped all of them, or Slurm has frozen them. The watchers of
+    /// `decouple` do not count: they are in no job of a shell, and are frozen with the cell.
     pub fn is_stopped(&self) -> Result<bool> {
-        let is_stopped = |pid: &i32| {
-            let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-            let is_frozen = || {
-                let own = path_of(*pid).map(|path| Self::at(Path::new(MOUNT).join(path)));
-                own.is_some_and(|own| matches!(own.number("cgroup.events", "frozen "), Ok(1)))
-            };
-            // The name, in brackets, may contain anything.
-            stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T')) || (self.is_slurms && is_frozen())
+        let is_frozen = |pid| {
+            let own = path_of(pid).map(|path| Self::at(Path::new(MOUNT).join(path)));
+            own.is_some_and(|own| matches!(own.number("cgroup.events", "frozen "), Ok(1)))
         };
-        let processes = self.processes()?;
-        Ok(!processes.is_empty() && processes.iter().all(is_stopped))
+        let stats = self.processes()?.into_iter().filter_map(|pid| Stat::from_file(format!("/proc/{pid}/stat")).ok());
+        let mut programs = stats.filter(|stat| stat.comm != WATCHER).peekable();
+        Ok(programs.peek().is_some() && programs.all(|stat| stat.state == 'T' || self.is_slurms && is_frozen(stat.pid)))
     }
 
     /// The processor time of all threads, decoupled or not, in microseconds.

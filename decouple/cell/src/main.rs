@@ -13,6 +13,7 @@ mod arguments;
 mod cell;
 mod cgroup;
 mod client;
+mod dissolve;
 mod energy;
 mod manager;
 mod node;
@@ -46,9 +47,12 @@ fn main() -> ExitCode {
 }
 
 fn run(Arguments { verb, json }: Arguments) -> Result<()> {
-    decouple::Device::open()?;
+    if !matches!(verb, Verb::Dissolve) {
+        decouple::Device::open()?;
+    }
     let (request, print): (_, fn(&[wire::Status]) -> String) = match verb {
         Verb::Run { name, command } => return become_command(name, command),
+        Verb::Dissolve => return dissolve::all(),
         Verb::Slurm(Slurm::Begin(begin)) => return slurm::begin(begin),
         Verb::Slurm(Slurm::Account { job }) => return slurm::account(job),
         Verb::List { prometheus: true } => (Request::List, show::prometheus),

@@ -1,7 +1,8 @@
 //! The resources of the machine, as far as cells can have them.
 
 use anyhow::{Context, Result};
-use decouple::Sysfs;
+use decouple::survey::Survey;
+use decouple::{Device, Sysfs};
 
 use crate::cell::Cells;
 use crate::cgroup;
@@ -18,6 +19,8 @@ pub struct Core {
 pub struct Node {
     /// The compute cores.
     pub cores: Vec<Core>,
+    /// Their topology; `None` in boot mode.
+    pub survey: Option<Survey>,
     pub service_cores: usize,
     /// Bytes.
     pub memory: u64,
@@ -36,7 +39,12 @@ impl Node {
             Ok(Core { number, numa_node: numa_node(number), stranger })
         };
         let cores = compute.into_iter().map(core).collect::<Result<_>>()?;
-        Ok(Self { cores, service_cores: service.as_slice().len(), memory: memory("MemTotal")? })
+        Ok(Self {
+            cores,
+            survey: Device::own_survey(),
+            service_cores: service.as_slice().len(),
+            memory: memory("MemTotal")?,
+        })
     }
 }
 

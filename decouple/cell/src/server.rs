@@ -26,8 +26,8 @@ const CALLS_OF_A_USER: usize = 8;
 
 type Call = (Caller, Request, UnixStream);
 
-/// Starts a manager. Returns false if another one has the lock.
-pub fn start() -> Result<bool> {
+/// The lock that a manager holds for its life; `None` if a manager has it.
+pub fn lock() -> Result<Option<File>> {
     let open = || {
         fs::create_dir_all(FOLDER)?;
         fs::set_permissions(FOLDER, Permissions::from_mode(0o755))?;
@@ -36,9 +36,14 @@ pub fn start() -> Result<bool> {
     };
     let lock = open().with_context(|| format!("cannot use {FOLDER}"))?;
     match lock.try_lock() {
-        Err(TryLockError::WouldBlock) => return Ok(false),
-        locked => locked.with_context(|| format!("cannot lock {FOLDER}"))?,
+        Err(TryLockError::WouldBlock) => Ok(None),
+        locked => locked.map(|()| Some(lock)).with_context(|| format!("cannot lock {FOLDER}")),
     }
+}
+
+/// Starts a manager. Returns false if another one has the lock.
+pub fn start() -> Result<bool> {
+    let Some(_lock) = lock()? else { return Ok(false) };
     // The manager inherits the lock, and must make the reservations itself: the driver notes the process.
     let begin = || match Manager::recover().and_then(|manager| Ok((manager, listen()?))) {
         Ok(begun) => Ok((begun, String::new())),

@@ -4,6 +4,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use decouple::{Device, Sysfs};
 
 use crate::arguments::Begin;
 use crate::cell::Name;
@@ -13,7 +14,24 @@ use crate::wire::Request;
 /// Slurm starts a job while the last one on its cores is still ending, or has only been told to stop.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-pub fn begin(begin: Begin) -> Result<()> {
+/// Slurm's numbers of physical cores as positions among the compute cores.
+fn positions(physical: &[u32]) -> Result<Vec<u32>> {
+    let survey =
+        Device::own_survey().context("the driver does not describe its cores; is it of an earlier release?")?;
+    let cores = survey.compute_cores_of(physical);
+    let cores = cores.context("Slurm counts more cores than this node has: describe the node as `slurmd -C` does")?;
+    ensure!(!cores.is_empty(), "the job has only service cores: keep them from jobs by CpuSpecList");
+    let (_, compute) = Sysfs::default().split()?;
+    Ok((0..).zip(compute).filter(|(_, core)| cores.contains(core)).map(|(position, _)| position).collect())
+}
+
+pub fn begin(mut begin: Begin) -> Result<()> {
+    // A later step is in the job's cell already, and sees only that cell's cores.
+    if begin.physical && client::ask(&Request::List)?.iter().any(|cell| cell.name == Name::of_job(begin.job)) {
+        begin.cores.clear();
+    } else if begin.physical {
+        begin.cores = positions(&begin.cores)?;
+    }
     let (request, start) = (Request::BeginJob(begin), Instant::now());
     loop {
         match client::ask(&request) {

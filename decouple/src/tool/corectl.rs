@@ -87,7 +87,7 @@ enum Verb {
     Memory(memory::Arguments),
     /// Try a system call, a page fault, a signal, a stop and an unmap on a free compute core
     SelfTest,
-    /// Recouple every decoupled thread and give up every reservation
+    /// Recouple every decoupled thread, also in cells, and give up every reservation but those of cells
     Reset {
         /// Say what would be done, and do nothing
         #[arg(long)]
@@ -141,9 +141,8 @@ fn list(sysfs: &Sysfs, json: bool, free: bool) -> Result<(), Error> {
 fn free_cores(machine: &Machine, sysfs: &Sysfs) -> CoreList {
     let free = machine.compute.iter().filter(|core| sysfs.busy(core, None).is_none()).map(|core| core.core);
     let free: Vec<u32> = free.collect();
-    let survey = crate::Device::open().ok().and_then(|device| device.survey(0, false).ok()?);
     // Root may reserve cores outside of its cpuset, and gets them if the cpuset has no compute core.
-    let allowed = survey
+    let allowed = Device::own_survey()
         .filter(|survey| !survey.usable().is_empty())
         .map(|survey| free.iter().copied().filter(|&core| survey.has(core, crate::abi::CPU_ALLOWED)).collect());
     CoreList::new(allowed.unwrap_or(free)).unwrap_or_default()
@@ -185,7 +184,12 @@ pub fn wanted(text: &str, machine: &Machine, sysfs: &Sysfs) -> Result<CoreList, 
     }
     match count {
         None => Ok(free),
-        Some(count) if count <= have => Ok(CoreList::new(free.as_slice()[..count].to_vec()).unwrap_or_default()),
+        Some(count) if count <= have => {
+            let best = Device::own_survey().map(|survey| survey.best_to_reserve(free.as_slice(), &[]));
+            let mut cores = best.as_deref().unwrap_or(free.as_slice())[..count].to_vec();
+            cores.sort_unstable();
+            Ok(CoreList::new(cores).unwrap_or_default())
+        }
         Some(count) => {
             let text = format!("{count} free compute cores are wanted, but only {have} ({free}) are free");
             Err(Error::Usage(text))

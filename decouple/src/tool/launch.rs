@@ -116,7 +116,7 @@ pub fn preloaded(command: &Command, order: &Order) -> Result<u8, Error> {
 /// Binds this process to the cores of its future threads. Otherwise gcc's OpenMP would see more
 /// threads than CPUs, and let threads sleep that should poll.
 fn bind(cores: &CoreList) -> Result<(), Error> {
-    let survey = Device::open().ok().and_then(|device| device.survey(0, false).ok()?);
+    let survey = Device::own_survey();
     let named = |survey: Survey| CoreList::new(cores.as_slice().iter().map(|&core| survey.linux_cpu(core)).collect());
     match place::set_affinity(survey.and_then(|survey| named(survey).ok()).as_ref().unwrap_or(cores)) {
         // Under the module the cores may all be offline. The preload library then shows them.

@@ -290,6 +290,9 @@ fn prepare(
         Some(placer) => placer.block(threads)?,
         None => choose(&host.sysfs().machine()?, host.sysfs(), threads, wish, &launch)?,
     };
+    if let Some(warning) = placer.as_ref().and_then(|placer| placer.narrow_binding(threads, &cores)) {
+        eprintln!("decouple: warning: {warning}");
+    }
     Ok(Prepared { kind, when, threads, cores, auto: placer.is_some() })
 }
 

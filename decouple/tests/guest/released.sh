@@ -3,10 +3,9 @@
 . "$(dirname "$0")/lib.sh"
 
 release=$1
-today=$(decouple --version)
 PATH=$2:$PATH
 run decouple --version
-is "$release: these are its commands" '0 another version' "$status $([ "$said" = "$today" ] || echo another version)"
+is "$release: these are its commands" "0 $2/decouple" "$status $(command -v decouple)"
 if [ "$release" = 9a6c987 ]; then
 	# Its commands accept only their own number of the interface (docs/releases.md).
 	abi=/sys/module/decouple/parameters/abi

@@ -7,6 +7,16 @@ whole_cores_first() { settled && spin 2 && runs_on 4 decouple ./where; }
 sibling_is_told() { spin 2 && says 'SMT sibling of core 2' taskset -c 2-3 decouple true; }
 last_core_is_told() { spin 4 && says 'last one in socket 1' taskset -c 6 decouple true; }
 
+cells_apart() {
+	settled && cell create one --cores 1 | grep 'cores 2' && cell create two --cores 1 | grep 'cores 4' && cell dissolve &&
+		soon corectl reserve auto:2 -- grep -q reserved $driver/core4/state
+}
+
+narrow_binding() {
+	says 'OMP_NUM_THREADS=4' env -u OMP_NUM_THREADS mpirun -n 1 decouple --now -t all nproc &&
+		run env -u OMP_NUM_THREADS mpirun -n 1 --bind-to none decouple --now -t all nproc && grep -x 4 /run/out
+}
+
 siblings_on() { on --siblings --accept-smt-risk && online 0,2,4,6 && [ "$(<$driver/cores)" = 1,3,5,7 ]; }
 
 sees_own_cpu() {
@@ -124,12 +134,14 @@ check 'whole cores: --map-by socket gives two sockets' gets '2 4' mpirun -n 2 --
 check 'whole cores: a free core comes before a sibling' whole_cores_first
 check 'whole cores: a sibling comes with a warning' sibling_is_told
 check "whole cores: so does a socket's last core" last_core_is_told
+check 'whole cores: cells and reservations get different physical cores' cells_apart
 ONLY='' check 'whole cores: tacet off' tacet off
 
 ONLY='' check 'siblings: Linux keeps the first CPU of each core' siblings_on
 check "siblings: Linux's defences for SMT stay on" grep 1 $cpus/smt/active
 check 'siblings: a rank on every core' gets '1 3 5 7' mpirun -n 4 --map-by core --bind-to core decouple ./where-mpi
 check 'siblings: -t all' gets '5 7' env -u OMP_NUM_THREADS taskset -c 4,6 decouple -t all ./where
+check 'siblings: a hybrid rank hears of a narrow binding' narrow_binding
 check "siblings: a cpuset has its CPUs' siblings" limited cpuset.cpus 6 gets 7 decouple ./where
 check 'siblings: a program sees the CPU and the affinity that it had' sees_own_cpu
 check 'siblings: the context sleeps, and its CPU looks busy' context_sleeps

@@ -136,6 +136,7 @@ for plugins in task/affinity task/cgroup,task/affinity; do
 	check "Slurm, $plugins: the node is ready" start_slurm $plugins
 	check "Slurm, $plugins: bound" with mpich two_cores srun --mpi=pmi2 -n 2 --ntasks-per-core 1 --cpu-bind=cores decouple ./where-mpich
 	check "Slurm, $plugins: unbound, by the plug-in" runs_on '[0-9] [0-9]' srun -n 2 --cpu-bind=none --decouple ./where 1
+	check "Slurm, $plugins: the plug-in makes a cell" eval 'srun -n 1 --decouple cell list | grep ^slurm-'
 done
 check "Slurm: a job keeps its core beside a greedy user's job and a restart of slurmd" two_users
 check 'the module has found all functions of Linux' has_all_probes

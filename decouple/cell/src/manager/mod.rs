@@ -14,7 +14,7 @@ use decouple::Sysfs;
 pub use requests::Caller;
 use stored::State;
 
-use crate::cell::{Cell, Name};
+use crate::cell::{Cell, Name, Parked};
 use crate::cgroup::{self, Cgroup};
 use crate::energy::{self, Meter};
 use crate::node::Node;
@@ -69,6 +69,13 @@ impl Manager {
             looked: Instant::now(),
         };
         manager.state.cells.retain(|name, cell| !slurm::is_over(name, cell));
+        for cell in manager.state.cells.values_mut() {
+            let is_lost = |thread: &Parked| {
+                cell.cores.contains(&thread.core) && cell.parked.iter().all(|parked| parked.tid != thread.tid)
+            };
+            let lost: Vec<Parked> = cell.decoupled.iter().copied().filter(is_lost).collect();
+            cell.parked.extend(lost);
+        }
         for (name, cell) in manager.state.cells.clone() {
             manager.open(&name, &cell)?;
         }
@@ -107,6 +114,8 @@ impl Manager {
             self.looked = Instant::now();
             self.end_finished_jobs();
             self.follow_signals();
+            // The next look tries again.
+            let _ = self.note_threads();
         }
         if self.counted.0.elapsed() >= ENERGY {
             // The counters keep their values, so the next count has this interval, too.
@@ -115,6 +124,17 @@ impl Manager {
         // Each cell has its own trouble, and is tried again at the next tick.
         let _ = self.switch();
         self.until_next_turn().min(LOOK)
+    }
+
+    /// Stores the threads that the next manager would have to put back on their cores.
+    fn note_threads(&mut self) -> Result<()> {
+        let mut has_changed = false;
+        for (cell, live) in self.state.cells.values_mut().zip(self.live.values()) {
+            let threads = if cell.limits.cpu_share.is_some() { live.seats.threads(cell.held())? } else { Vec::new() };
+            has_changed |= threads != cell.decoupled;
+            cell.decoupled = threads;
+        }
+        if has_changed { self.state.save() } else { Ok(()) }
     }
 
     fn count_energy(&mut self) -> Result<()> {

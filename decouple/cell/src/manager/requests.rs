@@ -27,6 +27,8 @@ impl Manager {
     pub fn answer(&mut self, caller: Caller, request: Request) -> Result<Vec<Status>> {
         self.end_finished_jobs();
         self.permit(caller, &request)?;
+        // A thread that an answer shows is stored. The next look tries again after an error.
+        let _ = self.note_threads();
         match &request {
             Request::List => return self.state.cells.keys().map(|name| self.status(name)).collect(),
             Request::Show(name) => return Ok(vec![self.status(name)?]),

@@ -64,6 +64,14 @@ mod tests {
         "cores":[1],"pause":"stopped","parked":[{"pid":5,"tid":6,"core":1}],"joules":2.5}}}}"#;
 
     #[test]
+    fn the_cells_of_release_f1f471f9_open_whole() {
+        let text = include_bytes!("../../tests/released/f1f471f9/cells-state.json");
+        let state = State::parse(text).unwrap();
+        assert_eq!(json!(state), serde_json::from_slice::<Value>(text).unwrap()["state"]);
+        assert_eq!(Vec::from_iter(state.cells.keys().map(ToString::to_string)), ["day", "night", "spare"]);
+    }
+
+    #[test]
     fn the_first_version_opens_whole_and_a_newer_one_is_refused() {
         let state = State::parse(FIRST.as_bytes()).unwrap();
         assert_eq!(json!(state), serde_json::from_str::<Value>(FIRST).unwrap()["state"]);
