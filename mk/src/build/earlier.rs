@@ -5,11 +5,11 @@ use crate::support::progress::Step;
 use crate::support::tree::Tree;
 use anyhow::Result;
 use fs_err as fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The commits of all releases, the oldest first.
-pub const RELEASES: [&str; 3] = ["9a6c987", "6faa96f", "3ebbf13"];
+pub const RELEASES: [&str; 4] = ["9a6c987", "6faa96f", "3ebbf13", "f1f471f9"];
 
 /// Why a test is left out if [`build`] returns `None`.
 pub const NO_HISTORY: &str = "the earlier release is not in this folder's history: git fetch --unshallow";
@@ -33,10 +33,41 @@ impl Part {
     }
 }
 
+pub fn is_in_history(tree: &Tree, release: &str) -> bool {
+    let known = Command::new("git").args(["cat-file", "-e", release]).current_dir(tree.root()).output();
+    known.is_ok_and(|output| output.status.success())
+}
+
+/// Writes the sources of a release into a directory, with today's times.
+pub fn unpack(step: &mut Step, tree: &Tree, release: &str, directory: &Path) -> Result<()> {
+    let archive = tempfile::NamedTempFile::new()?;
+    let mut command = Command::new("git");
+    command.args(["archive", "--format=tar", "--output"]).arg(archive.path()).arg(release).current_dir(tree.root());
+    step.run(&mut command, "git archive")?;
+    step.run(Command::new("tar").arg("-xmf").arg(archive.path()).arg("-C").arg(directory), "tar")
+}
+
+/// Has a release's own mk build its Debian packages without the node manager, or finds them built. Returns their folder.
+pub fn packages(tree: &Tree, cache: &Cache, release: &str) -> Result<Option<PathBuf>> {
+    if !is_in_history(tree, release) {
+        return Ok(None);
+    }
+    let built = cache.stage("earlier-packages", &Key::new("earlier packages 1").text(release).finish(), |out| {
+        let mut step = Step::begin(cache, &format!("the packages of the release {release}"), 480)?;
+        let sources = cache.work(&format!("sources-{release}"))?;
+        unpack(&mut step, tree, release, &sources)?;
+        let mut command = Command::new(sources.join("mk/mk"));
+        command.args(["--no-install", "package", "--no-boot-mode", "--no-manager", "--output"]).arg(out);
+        step.run(&mut command, "the build of the earlier release")?;
+        step.done();
+        Ok(())
+    })?;
+    Ok(Some(built))
+}
+
 /// Builds the part, or finds it built. Returns the folder with its files, or `None` for sources without that history.
 pub fn build(tree: &Tree, cache: &Cache, release: &str, part: Part) -> Result<Option<PathBuf>> {
-    let known = Command::new("git").args(["cat-file", "-e", release]).current_dir(tree.root()).output();
-    if !known.is_ok_and(|output| output.status.success()) {
+    if !is_in_history(tree, release) {
         return Ok(None);
     }
     let (crates, files) = part.crates_and_files();
@@ -44,12 +75,8 @@ pub fn build(tree: &Tree, cache: &Cache, release: &str, part: Part) -> Result<Op
     let built = cache.stage("earlier", &key.finish(), |out| {
         let mut step = Step::begin(cache, &format!("{} of the release {release}", crates[0]), 90)?;
         let sources = tempfile::tempdir_in(out)?;
-        let archive = sources.path().join("sources.tar");
-        let mut command = Command::new("git");
-        command.args(["archive", "--output"]).arg(&archive).arg(release).current_dir(tree.root());
-        step.run(&mut command, "git archive")?;
-        // The releases share cargo's folder for their dependencies. With today's times (-m) cargo compiles their own crates anew.
-        step.run(Command::new("tar").arg("-xmf").arg(&archive).arg("-C").arg(sources.path()), "tar")?;
+        // The releases share cargo's folder for their dependencies, which the new times of the sources allow.
+        unpack(&mut step, tree, release, sources.path())?;
         let target = cache.work("earlier-target")?;
         let mut command = Command::new("cargo");
         command.args(["build", "--locked", "--config", "profile.dev.debug=false", "-p", crates[0], "-p", crates[1]]);

@@ -4,6 +4,7 @@
 mod acceptance;
 mod ahead;
 mod attack;
+mod behaviour;
 mod bochs;
 mod boot;
 mod broadcast;

@@ -12,6 +12,7 @@ const RELEASES: &[(&str, &str)] = &[
     ("9a6c987", include_str!("../../tests/released/9a6c987.options")),
     ("6faa96f", include_str!("../../tests/released/6faa96f.options")),
     ("3ebbf13", include_str!("../../tests/released/3ebbf13.options")),
+    ("f1f471f9", include_str!("../../tests/released/f1f471f9.options")),
 ];
 
 /// Compares each release's options with what the programs say of themselves today.

@@ -1,14 +1,15 @@
-//! A cluster of an earlier release is upgraded to this one, node by node, while a job runs on it.
+//! Earlier releases meet this one: their tests of the commands run, and their cluster is upgraded while a job runs on it.
 
-use super::{host, tally::Tally};
+use super::{behaviour, host, tally::Tally};
 use crate::build::Builder;
 use crate::build::earlier::{self, NO_HISTORY, Part, RELEASES};
 use anyhow::Result;
 
 const NAME: &str = "upgrade: a_job_goes_on_while_its_nodes_are_upgraded_one_by_one";
 
-/// Runs the test of gossip-mgr that needs an earlier release's programs, if its name contains `filter`.
+/// Runs the tests whose name contains `filter`.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
+    behaviour::run(builder, filter, tally)?;
     if filter.is_some_and(|filter| !NAME.contains(filter)) {
         return Ok(());
     }
