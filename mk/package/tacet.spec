@@ -67,11 +67,13 @@ done
 %preun
 # Without this package no command could give the compute cores back. In a chroot they belong to the machine outside.
 [ "$1" = 0 ] || exit 0
+if [ /proc/1/root -ef / ]; then
+    if [ -w /sys/module/decouple/initstate ] || [ ! -e /sys/kernel/decouple ]; then
+        tacet off --if-needed >/dev/null || { echo "decouple: not removed, because the module is in use" >&2 && exit 1; }
+    fi
+    systemctl stop tacet.service || :
+fi
 systemctl disable tacet.service || :
-[ /proc/1/root -ef / ] || exit 0
-systemctl stop tacet.service || :
-[ ! -e /sys/module/decouple/initstate ] || tacet off --force ||
-    echo "decouple: the module stays loaded until rmmod decouple, or a restart" >&2
 
 %preun -n gossip-mgr
 [ "$1" != 0 ] || systemctl disable --now gossip-mgr.service || :

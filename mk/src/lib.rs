@@ -14,7 +14,6 @@ mod build;
 mod cli;
 mod cluster;
 mod doc;
-pub mod front_end;
 mod image;
 mod machine;
 mod measure;

@@ -85,7 +85,6 @@ fn own_files(tree: &Tree, tools: &Tools, modules: Option<&Path>) -> Result<Vec<(
     {
         files.push((tree.root().join("gossip-mgr/dist").join(name), format!("{folder}/{name}")));
     }
-    files.push((tree.root().join("decouple/dist/tacet"), "/usr/local/sbin/tacet".to_owned()));
     below(&tree.root().join("mk/image/files"), "", &mut files)?;
     if let Some(modules) = modules {
         below(modules, "/usr/lib/modules", &mut files)?;
@@ -195,7 +194,7 @@ mod tests {
         renew(&tree, &cache, &tools, None, &image).unwrap();
 
         assert_eq!(content(&image, "/usr/local/bin/decouple"), "this release's");
-        assert_eq!(content(&image, "/usr/local/sbin/tacet"), include_str!("../../../decouple/dist/tacet"));
+        assert_eq!(content(&image, "/usr/local/sbin/tacet"), "this release's");
         assert_eq!(content(&image, "/etc/hostname"), "the user's");
         assert_eq!(content(&image, "/root/data"), "the user's");
         let checked = Command::new("/sbin/e2fsck").args(["-fn"]).arg(&image).output().unwrap();

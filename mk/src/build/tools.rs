@@ -52,12 +52,13 @@ struct Part {
 /// All that decouples programs and measures them.
 const BASIC: Part = Part {
     sources: &["Cargo.toml", "Cargo.lock", "decouple", "fwq", "vcpu/cores", "linux-guest-patches/files/include/uapi"],
-    packages: &["decouple", "decouple-capi", "decouple-cell", "decouple-preload", "fwq", "tacet-noise"],
+    packages: &["decouple", "decouple-capi", "decouple-cell", "decouple-preload", "fwq", "tacet", "tacet-noise"],
     installed: &[
         ("decouple", "/usr/local/bin/decouple"),
         ("recouple", "/usr/local/bin/recouple"),
         ("corectl", "/usr/local/bin/corectl"),
         ("cell", "/usr/local/bin/cell"),
+        ("tacet", "/usr/local/sbin/tacet"),
         ("fwq", "/usr/local/bin/fwq"),
         ("mpi-fwq", "/usr/local/bin/mpi-fwq"),
         ("tacet-noise", "/usr/local/bin/tacet-noise"),

@@ -1,10 +1,11 @@
 //! `mk package`: collects the files that mk/package/debian lists, and has them packed in one of several formats.
 
+mod manuals;
 mod portable;
 
 use crate::build::{Builder, Manager};
 use crate::support::cache::sorted_names;
-use crate::support::distribution::{BINUTILS, GCC, HELP2MAN, PATCHELF, RPMBUILD};
+use crate::support::distribution::{BINUTILS, GCC, PATCHELF, RPMBUILD};
 use crate::support::progress::Step;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
@@ -28,20 +29,6 @@ const HEADERS: &[&str] = &[
     "gossip-mgr/scr/include/scr.h",
     "gossip-mgr/scr/include/scrf.h",
     "gossip-mgr/tasks/pool/include/gossip_pool.h",
-];
-
-/// Commands whose manual pages are made of what `--help` says.
-const MANUALS: &[(&str, &str)] = &[
-    ("decouple", "run threads of a program alone on compute cores"),
-    ("recouple", "bring decoupled threads back to Linux's cores"),
-    ("corectl", "reserve and manage compute cores"),
-    ("cell", "named shares of a machine: cores, memory and time"),
-    ("tacet", "switch compute cores on and off, and compare noise"),
-    ("tacet-noise", "measure this machine's noise and name its causes"),
-    ("fwq", "measure noise by fixed work quanta"),
-    ("mpi-fwq", "measure the noise that MPI ranks meet"),
-    ("opcost", "measure what single operations of the system cost"),
-    ("gossip-mgr", "node manager for clusters"),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -247,8 +234,6 @@ fn fill(builder: &Builder, sources: &Path) -> Result<()> {
     }
     // These name the image's places.
     for (from, to) in [
-        ("decouple/dist/tacet", "tools/tacet"),
-        ("decouple/dist/tacet.bash", "tacet"),
         ("gossip-mgr/dist/gossip-slurm-hook", "tools/gossip-slurm-hook"),
         ("gossip-mgr/dist/gossip-mgr.service", "debian/gossip-mgr.service"),
     ] {
@@ -257,9 +242,7 @@ fn fill(builder: &Builder, sources: &Path) -> Result<()> {
         fs::write(sources.join(to), text)?;
     }
     fs::write(sources.join("debian/changelog"), changelog(root, version)?)?;
-    if HELP2MAN.allows("the manual pages") {
-        manuals(&mut step, sources, version)?;
-    }
+    manuals::add(&mut step, root, sources)?;
     step.done();
     Ok(())
 }
@@ -292,17 +275,6 @@ fn changelog(root: &Path, version: &str) -> Result<String> {
     ))
 }
 
-fn manuals(step: &mut Step, sources: &Path, version: &str) -> Result<()> {
-    fs::create_dir(sources.join("man"))?;
-    for (name, purpose) in MANUALS.iter().filter(|(name, _)| sources.join("tools").join(name).exists()) {
-        let mut command = Command::new("help2man");
-        command.args(["--no-info", "--no-discard-stderr", "--version-string", version, "--name", purpose, "--output"]);
-        command.arg(sources.join(format!("man/{name}.1"))).arg(sources.join("tools").join(name));
-        step.run(&mut command, &format!("the manual page of {name}"))?;
-    }
-    Ok(())
-}
-
 /// Builds mk once more, with its sources in it.
 fn itself(step: &mut Step, builder: &Builder) -> Result<PathBuf> {
     let root = builder.tree().root();
@@ -318,19 +290,6 @@ fn itself(step: &mut Step, builder: &Builder) -> Result<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    #[test]
-    fn tacet_check_names_each_obstacle_that_the_module_names() {
-        let module = include_str!("../../../linux-guest-patches/module/main.c");
-        let obstacles: Vec<_> = module.lines().filter_map(|line| line.trim().strip_prefix("return \"")).collect();
-        assert!(!obstacles.is_empty());
-        for obstacle in obstacles {
-            assert!(
-                include_str!("../../../decouple/dist/tacet").contains(obstacle.trim_end_matches(';')),
-                "{obstacle}"
-            );
-        }
-    }
-
     /// dkms compares this version with the installed one.
     #[test]
     fn the_module_has_the_version_of_the_release() {

@@ -20,6 +20,7 @@ fn files(sources: &Path, package: &str, lib: &str) -> Result<Vec<Placed>> {
     let list = |kind| sources.join(format!("debian/{package}.{kind}"));
     let mut lines = fs::read_to_string(list("install"))?
         .replace("${env:DEB_VERSION_UPSTREAM}", VERSION)
+        .replace("zsh/vendor-completions", "zsh/site-functions")
         .replace("lib/x86_64-linux-gnu", lib);
     if list("manpages").exists() {
         lines.extend(fs::read_to_string(list("manpages"))?.lines().map(|page| format!("{page} usr/share/man/man1\n")));

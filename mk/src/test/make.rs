@@ -1,25 +1,50 @@
-//! The archive and its installer, which `make install` runs, on a machine with systemd and nothing else of Tacet's.
+//! Installations on a machine with systemd and nothing else of Tacet's: the archive and its installer, which
+//! `make install` runs, and the life of the Debian packages from the last release's to their removal.
 
 use super::output::read_suite;
 use super::packages::{BEGIN, TIMEOUT, WITHOUT_TACET, files_of, machine};
 use super::systemd::WORDS;
 use super::tally::Tally;
-use crate::build::Builder;
-use crate::machine::job::{self, Job};
+use crate::build::earlier::{self, NO_HISTORY, RELEASES};
+use crate::build::{Builder, Manager};
+use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::System;
 use crate::package::{self, Extent, Format};
 use anyhow::Result;
 use fs_err as fs;
 
-const TITLE: &str = "make";
+const INSTALLER: &str = "make, installer";
+const LIFE_CYCLE: &str = "make, life cycle";
 
+/// Runs the boots whose title contains `filter`.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
-    let directory = tempfile::tempdir()?;
-    package::build_as(builder, Format::Archive, Extent::Module, directory.path())?;
-    let mut files = files_of(directory.path())?;
-    let script = format!("{BEGIN}{WITHOUT_TACET}(sh installer.sh; echo status $?) >results/{TITLE} 2>&1\n");
-    files.push(("job.sh".into(), script.into()));
-    files.push(("installer.sh".into(), fs::read(builder.tree().root().join("mk/tests/installer.sh"))?));
+    let wanted = |title: &str| filter.is_none_or(|filter| title.contains(filter));
+    let built = |builder: &Builder, format| {
+        let directory = tempfile::tempdir()?;
+        package::build_as(builder, format, Extent::Module, directory.path())?;
+        files_of(directory.path())
+    };
+    if wanted(INSTALLER) {
+        boot(builder, INSTALLER, "installer.sh", built(builder, Format::Archive)?, tally)?;
+    }
+    if wanted(LIFE_CYCLE) {
+        let Some(earlier) = earlier::packages(builder.tree(), builder.cache(), RELEASES[RELEASES.len() - 1])? else {
+            tally.leave_out(LIFE_CYCLE, NO_HISTORY);
+            return Ok(());
+        };
+        let builder = &builder.with_manager(Manager::Unoptimised);
+        let mut files = built(builder, Format::Deb)?;
+        files.extend(files_of(&earlier)?.into_iter().map(|(name, bytes)| (format!("earlier/{name}"), bytes)));
+        boot(builder, LIFE_CYCLE, "life-cycle.sh", files, tally)?;
+    }
+    Ok(())
+}
+
+/// Runs a script of `mk/tests` beside these files and the module.
+fn boot(builder: &Builder, title: &str, script: &str, mut files: Vec<JobFile>, tally: &mut Tally) -> Result<()> {
+    let job = format!("{BEGIN}{WITHOUT_TACET}(bash {script}; echo status $?) >results/make 2>&1\n");
+    files.push(("job.sh".into(), job.into()));
+    files.push((script.into(), fs::read(builder.tree().root().join("mk/tests").join(script))?));
     files.push(("decouple.ko".into(), fs::read(builder.module()?)?));
     let job = Job {
         machine: &machine(),
@@ -31,10 +56,9 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         meter: None,
         timeout: TIMEOUT,
     };
-    let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
-    match job::succeed(&job, TITLE) {
-        Ok(outcome) => read_suite(&outcome.results().join(TITLE), TITLE, true, &wanted, tally),
-        Err(error) => tally.fail("make: the machine boots and powers off", &format!("{error:#}")),
+    match job::succeed(&job, title) {
+        Ok(outcome) => read_suite(&outcome.results().join("make"), title, true, &|_: &str| true, tally),
+        Err(error) => tally.fail(&format!("{title}: the machine boots and powers off"), &format!("{error:#}")),
     }
     Ok(())
 }

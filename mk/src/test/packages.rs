@@ -54,7 +54,7 @@ const INSTALLATION: &[(&str, &str)] = &[
     ),
     (
         "they also take Debian 13's Open MPI",
-        "for deb in fwq_ gossip-mgr_; do dpkg-deb -f $deb*.deb Depends | grep libopenmpi40 || exit 1; done",
+        "dpkg-deb -f gossip-mgr_*.deb Depends | grep libopenmpi40 && ! dpkg-deb -f fwq_*.deb Depends | grep -v libopenmpi40 | grep mpi",
     ),
     ("tacet report says how to enrol DKMS's key", "tacet report | grep '^signed: .*mokutil --import'"),
     (

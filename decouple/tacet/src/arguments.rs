@@ -1,0 +1,97 @@
+//! The command line of the verbs that this program has itself.
+
+use std::path::PathBuf;
+
+use clap::{Args, Parser, Subcommand, ValueEnum};
+
+const EXAMPLES: &str = "\
+Examples:
+  tacet noise                  measure this machine's noise, and name its causes
+  tacet check                  say whether compute cores can run here
+  sudo tacet on --siblings     with SMT: take the second thread of each core
+  sudo tacet off
+
+Exit status: 0 done, 1 it is not possible here or now, 2 wrong usage.";
+
+/// Compute cores under this machine's own kernel
+#[derive(Parser)]
+#[command(name = "tacet", version, after_help = EXAMPLES, args_override_self = true)]
+pub struct Arguments {
+    #[command(subcommand)]
+    pub verb: Verb,
+}
+
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Say whether compute cores can run here, and change nothing
+    Check {
+        /// Print all facts that a report of a fault needs, without host names
+        #[arg(long)]
+        json: bool,
+    },
+    /// Load the driver, so that threads can have compute cores (root)
+    On(On),
+    /// Unload the driver, and undo all that `on` has changed (root)
+    Off(Off),
+    /// Print completions for a shell: source <(tacet completions)
+    Completions {
+        #[arg(default_value = "bash")]
+        shell: Shell,
+        /// For another of Tacet's commands, such as cell
+        #[arg(long, value_name = "COMMAND")]
+        of: Option<String>,
+    },
+    /// Print the verbs and the examples of a command as sections for help2man
+    #[command(hide = true)]
+    ManualSections { program: String },
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+pub enum Shell {
+    Bash,
+    Zsh,
+}
+
+#[derive(Args, Default)]
+pub struct On {
+    /// The cores that threads may have [default: all but the first]
+    #[arg(long, value_name = "LIST", allow_hyphen_values = true)]
+    pub cores: Option<String>,
+    /// Load this file instead of the installed module
+    #[arg(long, value_name = "FILE")]
+    pub module: Option<PathBuf>,
+    /// With SMT: take the second thread of each core, so that Linux keeps all cores
+    #[arg(long)]
+    pub siblings: bool,
+    /// Use the siblings although SMT is switched off, or the processor leaks data between them
+    #[arg(long, requires = "siblings")]
+    pub accept_smt_risk: bool,
+    /// Hide the cores' memory from Linux
+    #[arg(long)]
+    pub guarded: bool,
+    /// Hide the cores' memory from Linux and from all devices
+    #[arg(long)]
+    pub iommu: bool,
+    /// Succeed if the driver is loaded already
+    #[arg(long)]
+    pub if_needed: bool,
+}
+
+impl On {
+    pub fn wants_guard(&self) -> bool {
+        self.guarded || self.iommu
+    }
+}
+
+#[derive(Args)]
+pub struct Off {
+    /// Bring decoupled threads back to Linux first
+    #[arg(long)]
+    pub force: bool,
+    /// End all cells first. Their programs go on under Linux, without limits
+    #[arg(long, requires = "force")]
+    pub dissolve_cells: bool,
+    /// Succeed if the driver is not loaded
+    #[arg(long)]
+    pub if_needed: bool,
+}

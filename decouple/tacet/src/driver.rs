@@ -1,0 +1,63 @@
+//! The loaded driver, as sysfs and /proc show it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+
+use crate::host::Loaded;
+
+const SYSFS: &str = "/sys/kernel/decouple";
+const MODULE: &str = "/sys/module/decouple";
+
+/// The text of a file, without the line end.
+pub fn read(path: impl AsRef<Path>) -> Option<String> {
+    fs::read(path).ok().map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned())
+}
+
+/// The text of each readable file in a directory, by the file's name.
+pub fn read_all(directory: impl AsRef<Path>) -> BTreeMap<String, String> {
+    let files = fs::read_dir(directory).into_iter().flatten().flatten();
+    files.filter_map(|file| Some((file.file_name().into_string().ok()?, read(file.path())?))).collect()
+}
+
+pub fn is_loaded() -> bool {
+    Path::new(SYSFS).exists()
+}
+
+pub fn state() -> Option<Loaded> {
+    let file = |name| read(Path::new(SYSFS).join(name));
+    let mut parameters = read_all(Path::new(MODULE).join("parameters"));
+    let warnings = parameters.remove("warnings").map(|text| text.lines().map(String::from).collect());
+    let trust = file("trust").unwrap_or_default();
+    Some(Loaded { cores: file("cores")?, layout: file("layout"), trust, parameters, warnings })
+}
+
+/// The process and the thread in each line of a file of the driver.
+fn threads_in(file: &Path) -> Vec<(i32, i32)> {
+    let thread = |line: &str| {
+        let mut numbers = line.split(' ').map(str::parse);
+        Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+    };
+    read(file).unwrap_or_default().lines().filter_map(thread).collect()
+}
+
+/// The process and the thread of each decoupled thread.
+pub fn threads() -> Vec<(i32, i32)> {
+    let cores = fs::read_dir(SYSFS).into_iter().flatten().flatten();
+    cores.flat_map(|core| threads_in(&core.path().join("threads"))).collect()
+}
+
+/// The processes that have one of the driver's files open or mapped, or sleep in a call that began on a compute core.
+pub fn holders() -> BTreeSet<i32> {
+    const ANONYMOUS: &str = "anon_inode:[decouple-";
+    let holds = |pid: &i32| {
+        let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+        let mut files = descriptors.filter_map(|descriptor| fs::read_link(descriptor.path()).ok());
+        files.any(|file| file == Path::new(decouple::abi::DEVICE) || file.to_string_lossy().starts_with(ANONYMOUS))
+            || read(format!("/proc/{pid}/maps")).is_some_and(|maps| maps.contains(ANONYMOUS))
+    };
+    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let processes = processes.filter_map(|process| process.file_name().to_str()?.parse().ok());
+    let sleepers = threads_in(&Path::new(SYSFS).join("contexts")).into_iter().map(|(pid, _)| pid);
+    processes.filter(holds).chain(sleepers).collect()
+}

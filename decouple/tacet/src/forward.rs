@@ -1,0 +1,128 @@
+//! The verbs that other programs have.
+
+use std::ffi::OsString;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Context, Result, bail};
+
+use crate::programs;
+
+/// The name of mk in this table.
+const MK: &str = "mk";
+const IMAGE: &str = "Tacet's image";
+
+/// A verb of another program.
+pub struct Foreign {
+    pub verb: &'static [&'static str],
+    /// The program, and the words before the user's.
+    command: &'static [&'static str],
+    /// Where the program comes from.
+    origin: &'static str,
+    /// The line in the help; empty for a verb that the help leaves out.
+    about: &'static str,
+}
+
+const fn foreign(
+    verb: &'static [&'static str],
+    command: &'static [&'static str],
+    origin: &'static str,
+    about: &'static str,
+) -> Foreign {
+    Foreign { verb, command, origin, about }
+}
+
+const fn of_mk(command: &'static [&'static str], about: &'static str) -> Foreign {
+    Foreign { verb: command.split_at(1).1, command, origin: "the package tacet", about }
+}
+
+pub const VERBS: &[Foreign] = &[
+    foreign(&["noise"], &["tacet-noise"], "the package fwq", "Measure this machine's noise and name its causes"),
+    foreign(&["status"], &["decouple", "status"], "the package decouple", "Show the compute cores and their threads"),
+    foreign(&["cores"], &["corectl"], "the package decouple", "Reserve and manage compute cores (also: corectl)"),
+    foreign(&["cell"], &["cell"], "the package decouple", "Named shares of the machine (also: cell)"),
+    foreign(&["node", "install"], &["tacet-install"], IMAGE, "Set this machine up"),
+    foreign(&["node", "upgrade"], &["tacet-upgrade"], IMAGE, "Renew its kernels"),
+    foreign(&["node", "cluster"], &["tacet-cluster"], IMAGE, "Join a cluster"),
+    foreign(&["node", "report"], &["tacet-report"], IMAGE, "Describe it"),
+    of_mk(&[MK, "run"], "Compare the noise in emulated machines"),
+    of_mk(&[MK, "compare"], "Compare your own program in emulated machines"),
+    of_mk(&[MK, "bench"], "Measure single operations in emulated machines"),
+    of_mk(&[MK, "report"], "Write the table and the page of a comparison; without a directory the same as check"),
+    of_mk(&[MK, "shell"], "Try Tacet in an emulated machine"),
+    of_mk(&[MK, "cluster"], "Try Tacet on several emulated machines"),
+    of_mk(&[MK, "image"], "Make a disk for real machines"),
+    of_mk(&[MK, "doctor"], "Check what the emulated machines need"),
+    foreign(&["lab"], &[MK], "the package tacet", "These and all other verbs of mk"),
+    // The `tacet` that cargo installed for release 0.3.0 had these, too.
+    of_mk(&[MK, "setup"], ""),
+    of_mk(&[MK, "build"], ""),
+    of_mk(&[MK, "boot"], ""),
+    of_mk(&[MK, "package"], ""),
+    of_mk(&[MK, "test"], ""),
+    of_mk(&[MK, "doc"], ""),
+    of_mk(&[MK, "clean"], ""),
+    of_mk(&[MK, "--no-install"], ""),
+];
+
+/// The script of the checkout that has started this program.
+fn checkout() -> Option<PathBuf> {
+    std::env::var_os("TACET_TREE").map(|tree| PathBuf::from(tree).join("mk/mk"))
+}
+
+impl Foreign {
+    /// The command without the user's words; `None` if its program is not installed.
+    pub fn command(&self) -> Option<Command> {
+        let (program, words) = self.command.split_first()?;
+        let mut command = if *program == MK {
+            // PATH is not searched, because other programs have this name, too.
+            let places = programs::own_directories().into_iter().take(1).chain(["/usr/lib/tacet".into()]);
+            Command::new(checkout().into_iter().chain(places.map(|place| place.join(MK))).find(|mk| mk.is_file())?)
+        } else if programs::is_installed(program) {
+            programs::command(program)
+        } else {
+            let mut command = Command::new(checkout().filter(|_| self.verb == ["noise"])?);
+            command.arg("noise");
+            command
+        };
+        command.args(words);
+        Some(command)
+    }
+
+    pub fn is_listed(&self) -> bool {
+        !self.about.is_empty()
+    }
+}
+
+/// Becomes the program that has the verb of these words. Returns if the verb is this program's own.
+pub fn exec_if_foreign(words: &[OsString]) -> Result<()> {
+    let (words, help) = match words {
+        [first, rest @ ..] if first == "help" => (rest, Some("--help")),
+        _ => (words, None),
+    };
+    let fits = |foreign: &&Foreign| words.iter().take(foreign.verb.len()).eq(foreign.verb);
+    let Some(foreign) = VERBS.iter().find(fits) else { return Ok(()) };
+    let mut command = match foreign.command() {
+        _ if words == ["report"] && help.is_none() => {
+            let mut own = Command::new(std::env::current_exe().context("cannot find this program")?);
+            own.arg("check");
+            own
+        }
+        Some(command) => command,
+        None if foreign.command[0] == MK => bail!("{}: this needs {}", foreign.verb[0], foreign.origin),
+        None => bail!("{} is not installed; it comes with {}", foreign.command[0], foreign.origin),
+    };
+    let error = command.args(&words[foreign.verb.len()..]).args(help).exec();
+    Err(error).with_context(|| format!("cannot run {}", command.get_program().display()))
+}
+
+/// Adds these verbs to the help of the program's own.
+pub fn with_verbs(own: clap::Command) -> clap::Command {
+    let listed = |words: usize| {
+        let verbs = VERBS.iter().filter(move |foreign| foreign.is_listed() && foreign.verb.len() == words);
+        verbs.map(move |foreign| clap::Command::new(foreign.verb[words - 1]).about(foreign.about))
+    };
+    let node = clap::Command::new("node").about("For a machine that has booted Tacet's image");
+    own.subcommands(listed(1)).subcommand(node.subcommands(listed(2)).subcommand_required(true))
+}

@@ -1,0 +1,198 @@
+//! What the facts of a machine mean for compute cores.
+
+use crate::arguments::On;
+use crate::host::{Host, Loaded, numbers};
+
+/// The register sets that the microkernel saves: `LATE_XCR0` of its interface.
+const KNOWN_REGISTERS: u64 = 0x6_02ff;
+const MAX_CPUS: u32 = 1024;
+/// AMD's processors have INVLPGB since Zen 3. Linux does not show that flag.
+const FAMILY_OF_ZEN_3: u32 = 25;
+
+fn those_that_apply<const N: usize>(cases: [(bool, &str); N]) -> Vec<String> {
+    cases.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.into()).collect()
+}
+
+fn has_encrypted_memory(Host { processor, kernel, .. }: &Host) -> bool {
+    // Linux hides the flag of SME unless it uses SME. A host shows the flag of SEV for the sake of its guests.
+    let by_flags = processor.has("sme") || processor.has("sev") && processor.has("hypervisor");
+    processor.has("tdx_guest") || kernel.logs_encryption.unwrap_or(by_flags)
+}
+
+/// The reasons for which the driver would not start, in the driver's own words.
+pub fn obstacles(host: &Host) -> Vec<String> {
+    let Host { processor, cpus, kernel, driver, .. } = host;
+    let highest = cpus.possible.rsplit(['-', ',']).next().and_then(|cpu| cpu.parse::<u32>().ok());
+    let mut found = those_that_apply([
+        (!processor.has("fsgsbase") || !processor.has("xsave"), "this processor lacks FSGSBASE or XSAVE"),
+        (has_encrypted_memory(host), "compute cores cannot use encrypted memory (SME, SEV, TDX)"),
+        (kernel.version.contains("PREEMPT_RT"), "the module is not tested with PREEMPT_RT: boot the ordinary kernel"),
+        (processor.has("fred"), "the module is not tested with FRED: boot with fred=off"),
+        (highest >= Some(MAX_CPUS), "this machine may have more than 1024 CPUs: boot with nr_cpus=1024"),
+        (processor.xcr0 & !KNOWN_REGISTERS != 0, "this processor has registers that the microkernel does not know"),
+        (numbers(&cpus.present).len() == 1, "there is one core, and Linux needs it"),
+    ]);
+    found.extend(driver.obstacle.clone());
+    found
+}
+
+/// The reason for which there can be no guard.
+pub fn guard_obstacle(Host { processor, kernel, .. }: &Host) -> Option<&'static str> {
+    let has_invlpgb = processor.vendor == "AuthenticAMD" && processor.family >= FAMILY_OF_ZEN_3;
+    if !processor.has("svm") && !processor.has("vmx") {
+        Some("the processor has neither SVM nor VMX, or they are switched off in the firmware's settings")
+    } else if !processor.has("npt") && !processor.has("ept") {
+        Some("the processor lacks nested paging")
+    } else if has_invlpgb && kernel.can_broadcast_flushes && !kernel.has_option("tlbi=ipi") {
+        Some("Linux flushes its TLBs by INVLPGB: boot with tlbi=ipi")
+    } else {
+        None
+    }
+}
+
+/// The settings by which an idle Linux would slow the rank on its sibling.
+pub fn sibling_warnings(Host { processor, cpus, kernel, .. }: &Host) -> Vec<String> {
+    // Enhanced and automatic IBRS have other words, and cost a sibling nothing.
+    let has_ibrs = processor.vulnerabilities.get("spectre_v2").is_some_and(|text| text.starts_with("Mitigation: IBRS"));
+    those_that_apply([
+        (
+            kernel.has_option("idle=poll"),
+            "an idle Linux polls, which slows the rank on its sibling: boot without idle=poll",
+        ),
+        (
+            cpus.wake_latency_us == Some(0),
+            "a program holds /dev/cpu_dma_latency at 0, so an idle Linux polls and slows the rank on its sibling: \
+             end that program, or change the profile of tuned",
+        ),
+        (
+            has_ibrs && !cpus.idles_without_ibrs,
+            "an idle Linux keeps IBRS on, which slows the rank on its sibling: boot with intel_idle.ibrs_off=1",
+        ),
+    ])
+}
+
+/// The warnings for `tacet on` with these options.
+pub fn warnings(host: &Host, options: &On) -> Vec<String> {
+    if options.siblings {
+        return sibling_warnings(host);
+    }
+    let wanted = numbers(options.cores.as_deref().unwrap_or_default());
+    let is_split = |core: &&String| {
+        let taken = numbers(core).into_iter().filter(|cpu| wanted.contains(cpu)).count();
+        taken > 0 && taken < numbers(core).len()
+    };
+    let warning = |core| {
+        format!(
+            "--cores has only a part of the physical core with the CPUs {core}. Linux then works beside a rank, and \
+             mpirun may fail while that part is taken: name whole cores, or use --siblings"
+        )
+    };
+    Vec::from_iter(host.cpus.cores.iter().find(is_split).map(warning))
+}
+
+/// Whether a loaded driver has the layout, the cores and the guard of these options.
+pub fn is_as_wanted(loaded: &Loaded, options: &On) -> bool {
+    let has_siblings = loaded.layout.as_ref().is_some_and(|layout| layout.starts_with("siblings"));
+    let has_cores = options.cores.as_ref().is_none_or(|cores| has_siblings || numbers(cores) == numbers(&loaded.cores));
+    has_siblings == options.siblings && has_cores && (loaded.trust != "open") == options.wants_guard()
+}
+
+/// Whether the module's speed.c can undo that Linux slows offline CPUs down under this driver of cpufreq.
+pub fn can_set_speed(host: &Host, driver: &str) -> bool {
+    ["intel_pstate", "intel_cpufreq", "acpi-cpufreq"].contains(&driver)
+        || driver.starts_with("amd-pstate") && host.processor.has("cppc")
+}
+
+pub fn command_for_headers(host: &Host) -> String {
+    match host.package_manager.as_str() {
+        "dnf" => format!("dnf install kernel-devel-{}", host.kernel.release),
+        "zypper" => "zypper install kernel-default-devel".into(),
+        _ => format!("apt install linux-headers-{}", host.kernel.release),
+    }
+}
+
+pub fn advice_on_signing(host: &Host) -> String {
+    let certificate = &host.signing.certificate;
+    format!("the kernel takes only signed modules; enrol DKMS's key once, and restart: mokutil --import {certificate}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn changed(name: &str, change: impl FnOnce(&mut Host)) -> Host {
+        let mut host = Host::recorded(name);
+        change(&mut host);
+        host
+    }
+
+    #[test]
+    fn the_usual_machines_have_no_obstacle() {
+        for name in ["xeon", "epyc", "hybrid", "cloud", "secure-boot"] {
+            assert_eq!(obstacles(&Host::recorded(name)), [""; 0], "{name}");
+        }
+    }
+
+    #[test]
+    fn each_refusal_of_the_module_is_foreseen_in_its_words() {
+        let hosts = [
+            changed("xeon", |host| host.processor.flags = "xsave".into()),
+            changed("epyc", |host| host.kernel.logs_encryption = Some(true)),
+            changed("xeon", |host| host.kernel.version = "#1 SMP PREEMPT_RT Debian".into()),
+            changed("hybrid", |host| host.processor.flags += " fred"),
+            changed("epyc", |host| host.cpus.possible = "0-1024".into()),
+            changed("xeon", |host| host.processor.xcr0 |= 1 << 19),
+        ];
+        let found: Vec<String> = hosts.iter().flat_map(obstacles).collect();
+        let main = include_str!("../../../linux-guest-patches/module/main.c");
+        let refusals = main.lines().filter_map(|line| line.trim().strip_prefix("return \"")?.strip_suffix("\";"));
+        assert_eq!(found[..found.len() - 1], refusals.collect::<Vec<_>>());
+        assert!(include_str!("../../../linux-guest-patches/module/launch.c").contains(&found[found.len() - 1]));
+        assert!(include_str!("../../../vcpu/abi/src/late.rs").contains("LATE_XCR0: u64 = 0x6_02ff;"));
+    }
+
+    #[test]
+    fn without_the_log_the_flags_tell_of_encryption() {
+        let is_refused = |name, flag| {
+            let host = changed(name, |host| {
+                host.kernel.logs_encryption = None;
+                host.processor.flags += flag;
+            });
+            !obstacles(&host).is_empty()
+        };
+        assert_eq!(
+            [is_refused("epyc", " sme"), is_refused("cloud", " sev"), is_refused("epyc", " sev")],
+            [true, true, false]
+        );
+    }
+
+    #[test]
+    fn the_guard_needs_virtualisation_and_flushes_by_interrupt() {
+        assert_eq!(guard_obstacle(&Host::recorded("xeon")), None);
+        assert!(
+            guard_obstacle(&changed("cloud", |host| host.processor.flags.clear())).unwrap().contains("neither SVM")
+        );
+        assert!(guard_obstacle(&Host::recorded("epyc")).unwrap().contains("tlbi=ipi"));
+        assert_eq!(guard_obstacle(&changed("epyc", |host| host.kernel.options.push("tlbi=ipi".into()))), None);
+    }
+
+    #[test]
+    fn siblings_are_warned_of_a_linux_that_polls_or_keeps_ibrs() {
+        let says = |host: Host, text| matches!(&sibling_warnings(&host)[..], [only] if only.contains(text));
+        assert!(says(Host::recorded("xeon"), "intel_idle.ibrs_off=1"));
+        assert!(says(changed("epyc", |host| host.kernel.options.push("idle=poll".into())), "without idle=poll"));
+        assert!(says(changed("epyc", |host| host.cpus.wake_latency_us = Some(0)), "cpu_dma_latency"));
+        for host in [changed("xeon", |host| host.cpus.idles_without_ibrs = true), Host::recorded("hybrid")] {
+            assert_eq!(sibling_warnings(&host), [""; 0]);
+        }
+        assert_eq!(warnings(&Host::recorded("xeon"), &On::default()), [""; 0]);
+    }
+
+    #[test]
+    fn half_a_core_gets_a_warning() {
+        let with =
+            |cores: &str| warnings(&Host::recorded("hybrid"), &On { cores: Some(cores.into()), ..On::default() });
+        assert!(with("3-5")[0].contains("the CPUs 2-3"));
+        assert_eq!(with("2-5,13"), [""; 0]);
+    }
+}

@@ -1,0 +1,43 @@
+//! The kernel's log. A module that refuses to start has no other place for its reason.
+
+use std::fs::File;
+use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
+use std::os::unix::fs::OpenOptionsExt;
+
+/// A position in the log. The kernel keeps the position right when the log wraps.
+pub struct Log(File);
+
+impl Log {
+    pub fn from_start() -> io::Result<Self> {
+        File::options().read(true).custom_flags(libc::O_NONBLOCK).open("/dev/kmsg").map(Self)
+    }
+
+    pub fn from_now() -> io::Result<Self> {
+        let mut log = Self::from_start()?;
+        log.0.seek(SeekFrom::End(0))?;
+        Ok(log)
+    }
+
+    /// The messages from this position to the end.
+    pub fn read(&mut self) -> Vec<String> {
+        // A read returns one record, and fails if the buffer is too small for that record.
+        let (mut messages, mut record) = (Vec::new(), [0; 8192]);
+        loop {
+            match self.0.read(&mut record) {
+                Ok(length @ 1..) => messages.extend(message(&String::from_utf8_lossy(&record[..length]))),
+                // The next read continues behind the records that were overwritten.
+                Err(error) if error.kind() == ErrorKind::BrokenPipe => {}
+                _ => return messages,
+            }
+        }
+    }
+}
+
+fn message(record: &str) -> Option<String> {
+    Some(record.lines().next()?.split_once(';')?.1.to_owned())
+}
+
+/// The driver's messages among all, without its name.
+pub fn of_driver(messages: &[String]) -> Vec<String> {
+    messages.iter().filter_map(|message| message.strip_prefix("decouple: ")).map(String::from).collect()
+}

@@ -1,0 +1,85 @@
+//! `tacet off`.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use decouple::{Device, Driver};
+
+use crate::arguments::Off;
+use crate::lock::Lock;
+use crate::{changes, driver, programs};
+
+/// The directory of the manager of cells, and its file that exists while there are cells.
+const MANAGER: &str = "/run/tacet-cells";
+const CELLS: &str = "/run/tacet-cells/state.json";
+/// A thread that has just left its core is on its last instructions in the driver.
+const TRIES: u32 = 50;
+const PAUSE: Duration = Duration::from_millis(100);
+
+fn listed(processes: impl IntoIterator<Item = i32>) -> String {
+    Vec::from_iter(BTreeSet::from_iter(processes).iter().map(i32::to_string)).join(" ")
+}
+
+/// Returns the text for the user. Without `--force` nothing changes unless the driver is unloaded.
+pub fn run(options: &Off) -> Result<String> {
+    let lock = Lock::take()?;
+    let has_cells = Path::new(CELLS).exists();
+    let has_work = driver::is_loaded() || changes::any() || has_cells;
+    ensure!(has_work || options.if_needed, "it is off already");
+    ensure!(
+        !has_cells || options.dissolve_cells,
+        "there are cells: `cell list` shows them, and `cell delete` removes one; tacet off --force --dissolve-cells \
+         lets their programs go on under Linux"
+    );
+    let threads = driver::threads();
+    ensure!(
+        threads.is_empty() || options.force,
+        "decoupled processes run: {}; tacet off --force brings them back to Linux",
+        listed(threads.into_iter().map(|(pid, _)| pid))
+    );
+    if has_cells {
+        dissolve_cells()?;
+    }
+    if driver::is_loaded() {
+        unload(&lock, options.force)?;
+    }
+    // The manager of the last cell has left its files and its cgroup.
+    if Path::new(MANAGER).exists() && programs::is_installed("cell") {
+        dissolve_cells().unwrap_or_else(|error| eprintln!("tacet: warning: {error:#}"));
+    }
+    changes::undo(&lock)?;
+    Ok("off: all cores are Linux's\n".into())
+}
+
+fn dissolve_cells() -> Result<()> {
+    programs::run(programs::command("cell").arg("dissolve")).map(drop).context("the cells stay")
+}
+
+/// Unloads the driver. With `force`, decoupled threads go back to Linux before each try.
+pub fn unload(lock: &Lock, force: bool) -> Result<()> {
+    let mut refusal = None;
+    for _ in 0..TRIES {
+        let threads = if force { driver::threads() } else { Vec::new() };
+        if !threads.is_empty() {
+            let device = Device::open()?;
+            for (pid, tid) in threads {
+                // The thread may have ended. A thread that stays is named below.
+                let _ = device.detach(pid, tid);
+            }
+        }
+        match programs::run(lock.command("rmmod")?.arg("decouple")) {
+            Ok(_) => return Ok(()),
+            Err(error) => refusal = Some(error),
+        }
+        std::thread::sleep(PAUSE);
+    }
+    match (driver::holders(), refusal) {
+        (holders, Some(error)) if holders.is_empty() => Err(error.context("the driver stays loaded")),
+        (holders, _) => bail!(
+            "the driver stays loaded, because processes still use it: {}; run tacet off when they have ended",
+            listed(holders)
+        ),
+    }
+}

@@ -1,0 +1,127 @@
+//! `tacet on`.
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+
+use crate::arguments::On;
+use crate::host::{Host, Loaded};
+use crate::lock::Lock;
+use crate::log::{self, Log};
+use crate::{changes, driver, judge, off, probe, programs};
+
+/// Returns the text for the user.
+pub fn run(options: &On) -> Result<String> {
+    let lock = Lock::take()?;
+    if let Some(loaded) = driver::state() {
+        ensure!(!changes::are_unfinished(), "an earlier tacet on was cut short: run tacet off, and then tacet on");
+        ensure!(options.if_needed, "it is on already: cores {}", loaded.cores);
+        if !judge::is_as_wanted(&loaded, options) {
+            eprintln!("tacet: warning: it is on already, but with other options: tacet off lets these options apply");
+        }
+        return Ok(summary(&loaded));
+    }
+    let host = probe::host(options.module.as_deref());
+    if let Some(obstacle) = judge::obstacles(&host).first() {
+        bail!("{obstacle}");
+    }
+    if let Some(obstacle) = judge::guard_obstacle(&host).filter(|_| options.wants_guard()) {
+        bail!("no guard: {obstacle}");
+    }
+    if changes::any() {
+        changes::undo(&lock)?;
+    }
+    changes::begin()?;
+    let loaded = switch_on(&host, options, &lock).inspect_err(|_| {
+        if !driver::is_loaded()
+            && let Err(error) = changes::undo(&lock)
+        {
+            eprintln!("tacet: warning: {error:#}; tacet off tries again");
+        }
+    })?;
+    changes::finish()?;
+    for warning in judge::warnings(&host, options) {
+        eprintln!("tacet: warning: {warning}");
+    }
+    Ok(summary(&loaded))
+}
+
+fn switch_on(host: &Host, options: &On, lock: &Lock) -> Result<Loaded> {
+    if options.wants_guard() {
+        changes::displace_kvm(lock)?;
+    }
+    changes::move_channels()?;
+    if !options.siblings {
+        changes::keep_topology(lock)?;
+    }
+    let logged = load(host, options, lock)?;
+    let loaded = driver::state().context("the module is loaded, but is not Tacet's driver")?;
+    // Nothing else would tell the administrator of slow cores and of features that are off.
+    for warning in loaded.warnings.clone().unwrap_or_else(|| warnings_among(logged)) {
+        eprintln!("tacet: warning: {warning}");
+    }
+    self_test(lock)?;
+    Ok(loaded)
+}
+
+/// The warnings of a module that has no file for them.
+fn warnings_among(logged: Vec<String>) -> Vec<String> {
+    let is_warning = |line: &String| ["may be slow", "no kprobe", "warning: "].iter().any(|mark| line.contains(mark));
+    logged.into_iter().filter(is_warning).map(|line| line.replace("warning: ", "")).collect()
+}
+
+fn parameters(options: &On) -> Vec<String> {
+    let switches = [
+        (options.iommu, "iommu=1"),
+        (options.guarded && !options.iommu, "guarded=1"),
+        (options.siblings, "siblings=1"),
+        (options.accept_smt_risk, "accept_smt_risk=1"),
+    ];
+    let switches = switches.into_iter().filter(|(is_set, _)| *is_set).map(|(_, parameter)| parameter.into());
+    options.cores.iter().map(|cores| format!("cores={cores}")).chain(switches).collect()
+}
+
+/// Returns the lines that the driver has logged.
+fn load(host: &Host, options: &On, lock: &Lock) -> Result<Vec<String>> {
+    let mut command = lock.command(if options.module.is_some() { "insmod" } else { "modprobe" })?;
+    command.arg(options.module.as_deref().unwrap_or("decouple".as_ref())).args(parameters(options));
+    let log = Log::from_now();
+    let loaded = programs::run(&mut command);
+    let logged = log.map(|mut log| log::of_driver(&log.read())).unwrap_or_default();
+    let Err(said) = loaded.map_err(|error| format!("{error:#}")) else { return Ok(logged) };
+    Err(if said.contains("not found") && options.module.is_none() {
+        anyhow!("this kernel has no driver: {} decouple-dkms", judge::command_for_headers(host))
+    } else if host.signing.is_required && ["Key was rejected", "not permitted"].iter().any(|text| said.contains(text)) {
+        // The driver has not run if it has logged nothing.
+        anyhow!("{}", logged.last().map_or(judge::advice_on_signing(host), |why| refusal(why)))
+    } else {
+        anyhow!("{}", refusal(logged.last().unwrap_or(&said)))
+    })
+}
+
+fn refusal(reason: &str) -> String {
+    format!("the kernel refused the driver: {reason}")
+}
+
+fn self_test(lock: &Lock) -> Result<()> {
+    if !programs::is_installed("corectl") {
+        eprintln!("tacet: warning: no self-test, because corectl is not installed");
+        return Ok(());
+    }
+    let Err(error) = programs::run(lock.command("corectl")?.arg("self-test")) else { return Ok(()) };
+    let said = format!("{error:#}");
+    let said = said.lines().next().unwrap_or_default().trim_start_matches("corectl: ");
+    match off::unload(lock, false) {
+        Ok(()) => bail!("{said}; the driver is unloaded again"),
+        Err(_) => bail!("{said}; the driver cannot be unloaded: do not use it, and restart the machine"),
+    }
+}
+
+fn summary(Loaded { cores, layout, trust, .. }: &Loaded) -> String {
+    let harm = match trust.as_str() {
+        "open" => "Linux could harm them",
+        "guarded" => "a device could harm them",
+        _ => "their memory is hidden",
+    };
+    let layout = layout.as_ref().filter(|layout| layout.starts_with("siblings"));
+    let layout = layout.map(|layout| format!("layout: {layout}\n")).unwrap_or_default();
+    format!("on: threads can have the cores {cores}; {harm} ({trust})\n{layout}")
+}

@@ -1,0 +1,137 @@
+//! The output of `tacet check`.
+
+use crate::host::Host;
+use crate::judge;
+
+fn layout(host: &Host) -> String {
+    match host.driver.loaded.as_ref().and_then(|loaded| loaded.layout.as_deref()) {
+        Some(layout) => layout,
+        None if host.cpus.has_smt() => "this machine has SMT: use tacet on --siblings, which costs no core",
+        None if host.cpus.smt.contains("off") => {
+            "whole cores; SMT is switched off, so tacet on --siblings needs --accept-smt-risk"
+        }
+        None => "whole cores, because this machine has no SMT",
+    }
+    .into()
+}
+
+fn driver(host: &Host) -> String {
+    match &host.driver.loaded {
+        Some(loaded) => format!("loaded, {}", loaded.trust),
+        None if host.driver.is_installed => "installed; tacet on loads it".into(),
+        None if host.kernel.has_headers => "not installed; the kernel's headers are there to build it".into(),
+        None => format!("not installed, and the headers are missing: {}", judge::command_for_headers(host)),
+    }
+}
+
+fn signed(host: &Host) -> String {
+    match host.signing.is_enrolled {
+        true => "the kernel takes only signed modules, and DKMS's key is enrolled".into(),
+        false => judge::advice_on_signing(host),
+    }
+}
+
+fn speed(host: &Host, driver: &str) -> String {
+    match judge::can_set_speed(host, driver) {
+        true => format!("compute cores ask for the highest frequency that {driver} allows"),
+        false => format!("compute cores may be slow under {driver}: boot with cpufreq.off=1"),
+    }
+}
+
+fn guard(host: &Host) -> String {
+    match judge::guard_obstacle(host) {
+        _ if host.driver.loaded.as_ref().is_some_and(|loaded| loaded.trust.contains("guarded")) => "it runs".into(),
+        Some(obstacle) => format!("none: {obstacle}"),
+        None if host.processor.has("hypervisor") => {
+            "none if this machine is another hypervisor's guest, as it seems to be".into()
+        }
+        None => "possible; KVM's guests cannot run beside it".into(),
+    }
+}
+
+/// The warnings of the loaded driver, and those for the sibling layout where that is in use or possible.
+fn warnings(host: &Host) -> Vec<String> {
+    let loaded = host.driver.loaded.as_ref();
+    let is_for_siblings = loaded.map_or(host.cpus.has_smt() || host.cpus.smt == "off", |loaded| {
+        loaded.layout.as_ref().is_some_and(|layout| layout.starts_with("siblings"))
+    });
+    let mut warnings = loaded.and_then(|loaded| loaded.warnings.clone()).unwrap_or_default();
+    warnings.extend(judge::sibling_warnings(host).into_iter().filter(|_| is_for_siblings));
+    warnings
+}
+
+pub fn text(host: &Host) -> String {
+    let Host { kernel, cpus, .. } = host;
+    let (first, obstacles) = (cpus.cores.first().map_or("0", String::as_str), judge::obstacles(host));
+    let when = |applies: bool, text: &str| applies.then(|| text.to_owned());
+    let lines = [
+        ("kernel", Some(kernel.release.clone())),
+        ("layout", Some(layout(host))),
+        (
+            "Hyper-V",
+            when(host.is_hyper_v, "tacet on moves the channels of its devices to CPU 0, and tacet off moves them back"),
+        ),
+        ("cores", Some(format!("{} are online; threads could have all but {first}", cpus.online))),
+        ("driver", Some(driver(host))),
+        ("signed", host.signing.is_required.then(|| signed(host))),
+        (
+            "types",
+            when(
+                !kernel.has_btf,
+                "this kernel has no BTF, so features may stay off: tacet on names them; see CONFIG_DEBUG_INFO_BTF",
+            ),
+        ),
+        ("kprobes", when(!kernel.has_kprobes, "none, so features stay off: tacet on names them; see CONFIG_KPROBES")),
+        ("speed", cpus.frequency_driver.as_ref().map(|driver| speed(host, driver))),
+        ("guard", Some(guard(host))),
+    ];
+    let verdict = "decoupled threads can run here; without the guard Linux could harm their cores (open)";
+    let lines = lines.into_iter().filter_map(|(label, text)| Some((label, text?)));
+    let lines = lines
+        .chain(warnings(host).into_iter().map(|warning| ("warning", warning)))
+        .chain(obstacles.is_empty().then(|| ("verdict", verdict.into())))
+        .chain(obstacles.iter().map(|obstacle| ("obstacle", obstacle.clone())));
+    lines.map(|(label, text)| format!("{:9} {text}\n", format!("{label}:"))).collect()
+}
+
+pub fn json(host: &Host) -> String {
+    let report = serde_json::json!({
+        "format": "tacet-check",
+        "version": 1,
+        "release": env!("CARGO_PKG_VERSION"),
+        "obstacles": judge::obstacles(host),
+        "guard_obstacle": judge::guard_obstacle(host),
+        "warnings": warnings(host),
+        "host": host,
+    });
+    format!("{report:#}\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_machine_gets_its_advice() {
+        for (name, line) in [
+            ("xeon", "layout:   this machine has SMT: use tacet on --siblings"),
+            ("xeon", "warning:  an idle Linux keeps IBRS on"),
+            ("xeon", "driver:   not installed, and the headers are missing: dnf install kernel-devel-5.14.0-570"),
+            ("epyc", "speed:    compute cores ask for the highest frequency that amd-pstate-epp allows"),
+            ("hybrid", "cores:    0-19 are online; threads could have all but 0-1"),
+            ("cloud", "verdict:  decoupled threads can run here"),
+            ("secure-boot", "signed:   the kernel takes only signed modules; enrol DKMS's key once"),
+        ] {
+            let report = text(&Host::recorded(name));
+            assert!(report.lines().any(|other| other.starts_with(line)), "{name}: {report}");
+        }
+    }
+
+    #[test]
+    fn an_obstacle_takes_the_place_of_the_verdict() {
+        let mut host = Host::recorded("xeon");
+        host.cpus.present = "0".into();
+        let report = text(&host);
+        assert!(report.ends_with("\nobstacle: there is one core, and Linux needs it\n") && !report.contains("verdict"));
+    }
+}

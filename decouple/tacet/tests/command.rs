@@ -1,0 +1,100 @@
+//! The verbs that need neither root nor the driver.
+
+use std::fs;
+use std::process::{Command, Output};
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_tacet");
+
+/// Stands for another program: prints a help as clap does, or else its arguments.
+const STAND_IN: &str = r#"#!/bin/sh
+case $* in
+-h) printf 'Cells\n\nUsage: cell <COMMAND>\n\nCommands:\n  create  Make\n  help    Print\n\nExamples:\n  a\n  b\n' ;;
+'create -h') printf 'Make\n\nUsage: cell create\n\nOptions:\n      --memory <SIZE>  Memory\n  -f, --fill  Fill\n' ;;
+*-h) ;;
+*) printf '[%s]' "${0##*/}" "$@" && exit 7 ;;
+esac
+"#;
+
+/// Runs a script of bash beside a copy of the program, and stand-ins for some of the others.
+fn run(script: &str) -> Output {
+    let directory = tempfile::tempdir().unwrap();
+    for name in ["cell", "tacet-noise", "decouple", "mk", "tacet-install"] {
+        fs::write(directory.path().join(name), STAND_IN).unwrap();
+    }
+    // Another thread's child could inherit a file that is open for writing here, so bash makes the executable copies.
+    let script = format!("mkdir bin; install -t bin \"$0\" cell tacet-* decouple mk; PATH=$PWD/bin:$PATH\n{script}");
+    Command::new("bash")
+        .args(["-c", &script, PROGRAM])
+        .env_remove("TACET_TREE")
+        .current_dir(&directory)
+        .output()
+        .unwrap()
+}
+
+fn printed(script: &str) -> String {
+    String::from_utf8(run(script).stdout).unwrap()
+}
+
+#[test]
+fn other_programs_get_their_words_unchanged_and_decide_the_status() {
+    for (words, expected) in [
+        ("noise -- 'a b' --help", "[tacet-noise][--][a b][--help]"),
+        ("status --json", "[decouple][status][--json]"),
+        ("node install -x", "[tacet-install][-x]"),
+        ("report out", "[mk][report][out]"),
+        ("lab test", "[mk][test]"),
+        ("--no-install run", "[mk][--no-install][run]"),
+        ("help cell", "[cell][--help]"),
+    ] {
+        assert_eq!(printed(&format!("tacet {words}; echo $?")), format!("{expected}7\n"));
+    }
+}
+
+#[test]
+fn wrong_usage_has_status_2_and_help_has_0() {
+    for words in
+        ["", "frobnicate", "on --accept-smt-risk", "on --cores", "off --now", "check x", "node", "completions csh"]
+    {
+        assert_eq!(run(&format!("tacet {words}")).status.code(), Some(2), "{words}");
+    }
+    for words in ["help", "--help", "on --help", "node --help", "--version"] {
+        assert!(run(&format!("tacet {words}")).status.success(), "{words}");
+    }
+    let missing = run("tacet node upgrade");
+    assert!(missing.status.code() == Some(1) && missing.stderr.ends_with(b"it comes with Tacet's image\n"));
+}
+
+#[test]
+fn a_report_without_a_directory_is_the_check() {
+    let report = printed("tacet report");
+    assert!(report.starts_with("kernel:   ") && report == printed("tacet check"), "{report}");
+}
+
+#[test]
+fn the_json_has_the_facts_of_this_machine() {
+    let report: serde_json::Value = serde_json::from_str(&printed("tacet check --json")).unwrap();
+    assert_eq!(report["host"]["kernel"]["release"], printed("uname -r").trim());
+    assert!(report["host"]["processor"]["flags"].as_str().unwrap().contains("sse2"));
+}
+
+#[test]
+fn bash_completes_the_options_of_other_programs() {
+    let complete = |of: &str, line: &str| {
+        printed(&format!(
+            "source <(tacet completions {of}); COMP_WORDS=({line}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1))
+             _$COMP_WORDS $COMP_WORDS ${{COMP_WORDS[-1]}} ${{COMP_WORDS[-2]}}; echo ${{COMPREPLY[@]}}"
+        ))
+    };
+    assert_eq!(complete("", "tacet cell create x --"), "--memory --fill\n");
+    assert_eq!(complete("", "tacet on --sib"), "--siblings\n");
+    assert_eq!(complete("--of cell", "cell cr"), "create\n");
+    assert!(printed("tacet completions zsh --of cell").contains("'--memory=[Memory]"));
+}
+
+#[test]
+fn a_manual_page_has_the_options_of_each_verb_and_its_examples_in_lines() {
+    let page = printed("tacet manual-sections cell");
+    assert!(page.contains(".SS cell create\n") && page.contains("\\-\\-memory <SIZE>"), "{page}");
+    assert!(page.ends_with("[=EXAMPLES]\n.nf\n\\&  a\n\\&  b\n.fi\n"), "{page}");
+    assert!(printed("tacet manual-sections tacet").contains("\\-\\-siblings  "));
+}
