@@ -109,3 +109,20 @@ pub fn prometheus(cells: &[Status]) -> String {
     ]
     .concat()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_keys_and_metrics_of_release_f1f471f9_stay() {
+        let old: serde_json::Value =
+            serde_json::from_str(include_str!("../tests/released/f1f471f9/cells.json")).unwrap();
+        let cells: Vec<Status> = serde_json::from_value(old["cells"].clone()).unwrap();
+        assert_eq!(serde_json::json!(cells), old["cells"]);
+        let metrics = prometheus(&cells);
+        for line in include_str!("../tests/released/f1f471f9/cells-metrics.txt").lines() {
+            assert!(metrics.contains(line.rsplit_once(' ').unwrap().0), "{line}");
+        }
+    }
+}
