@@ -118,19 +118,19 @@ cell delete idle
 
 cell create shell --cores 1 --cpu-share 90% >/dev/null
 worker shell
-soon 'a program with a quota is decoupled' field_is shell decoupled_threads 1
+becomes 'a program with a quota is decoupled' field_is shell decoupled_threads 1
 kill -9 $(cat /sys/fs/cgroup/tacet-cells/manager/cgroup.procs)
-is_port || soon 'a quota without a manager sends it back' state_is 1 idle
-soon 'the next manager brings it back' eval 'cell list >/dev/null && thread_on 1 "$pid"'
+is_port || becomes 'a quota without a manager sends it back' state_is 1 idle
+becomes 'the next manager brings it back' eval 'cell list >/dev/null && thread_on 1 "$pid"'
 cell delete shell --force
 
 cell create shell --cores 1 >/dev/null
 worker shell
-soon 'a program has a watcher beside it' thread_on 1 "$pid"
+becomes 'a program has a watcher beside it' thread_on 1 "$pid"
 kill -STOP "$pid"
-soon 'the watcher does not keep the cores of a stopped program' field_is shell state '"stopped"'
+becomes 'the watcher does not keep the cores of a stopped program' field_is shell state '"stopped"'
 kill -CONT "$pid"
-soon 'which gets them back' thread_on 1 "$pid"
+becomes 'which gets them back' thread_on 1 "$pid"
 cell delete shell --force
 
 cell create day --cores 1 --period 200ms --active 100ms >/dev/null
