@@ -5,7 +5,6 @@
 install -D decouple.ko "/lib/modules/$(uname -r)/updates/decouple.ko"
 depmod
 driver=/sys/kernel/decouple
-drop_in=/run/systemd/system/slurmd.service.d
 
 check() {
     echo "progress: $1" >/dev/console
@@ -20,13 +19,13 @@ soon() {
     done
 }
 
-files() { find /etc /usr /run/tacet* /sys/fs/cgroup/tacet* ! -type d 2>/dev/null | grep -v ^/run/tacet-on/root | sort; }
+files() { find /etc /usr /run/tacet-* /sys/fs/cgroup/tacet* ! -type d 2>/dev/null | grep -v ^/run/tacet-on/root | sort; }
 add() { dpkg --force-unsafe-io -i "$@"; }
 shows() { cell show job --json | grep -q "$1"; }
 ticks() { cut -d ' ' -f 14 "/proc/$(<job)/stat"; }
 has_computed() { (($(ticks) > $1)); }
 computes() { soon has_computed $(($(ticks) + 10)); }
-is_off() { [ ! -e /sys/module/decouple ] && [ ! -e $drop_in ] && [ "$(nproc)" = 3 ]; }
+is_off() { [ ! -e /sys/module/decouple ] && [ "$(nproc)" = 3 ]; }
 
 # A cell with a decoupled program, whose number is in the file `job`.
 start_job() {
@@ -59,24 +58,6 @@ unit_stops() {
         [ "$(systemctl is-active tacet)" = inactive ] && is_off && computes && kill "$(<job)"
 }
 
-# killed_at PROGRAM before|after: `tacet on` is killed when it runs the program.
-killed_at() {
-    local real kill="kill -KILL \$PPID"
-    real="$(command -v "$1") \"\$@\"" && rm -rf killers && mkdir killers || return
-    if [ "$2" = before ]; then echo "$kill"; else echo "$real; $kill"; fi | sed '1i#!/bin/sh' >"killers/$1"
-    chmod +x "killers/$1"
-    PATH=$PWD/killers:$PATH tacet on
-    [ $? = 137 ] && tacet off && is_off && ! systemctl show slurmd | grep HWLOC_FSROOT
-}
-
-# The killed command leaves modprobe running, which must not load the module after `tacet off`.
-killed_during_load() {
-    rm -rf killers && mkdir killers || return
-    printf '#!/bin/sh\nkill -KILL %s; sleep 2; %s "$@"; touch loaded\n' "\$PPID" "$(command -v modprobe)" >killers/modprobe
-    chmod +x killers/modprobe
-    ! PATH=$PWD/killers:$PATH tacet on && tacet off && [ -e loaded ] && is_off
-}
-
 has_documents() {
     dpkg-deb -x decouple_*.deb unpacked && cd unpacked/usr/share && ls doc/decouple/docs/install.md zsh/*/_corectl &&
         zcat man/man1/cell.1.gz | grep 'swap\\-out' && bash -n bash-completion/completions/decouple
@@ -89,18 +70,12 @@ purge() {
 }
 
 files >files-before
-echo 1..15
+echo 1..8
 check 'the packages are upgraded while a cell is paused' upgrade
 check "tacet off undoes the last release's tacet on" off_after_upgrade
 check 'two ranks run decoupled' ranks_run
 check 'the unit starts after tacet on' unit_takes_over
 check 'the removal is refused beside a cell, and changes nothing' refused_removal
 check 'the unit stops beside a paused cell without a manager, and the job goes on' unit_stops
-for program in systemctl modprobe corectl; do
-    for moment in before after; do
-        check "tacet off restores the machine after a kill $moment $program" killed_at $program $moment
-    done
-done
-check 'tacet off waits for the load that a killed tacet on has begun' killed_during_load
 check 'the packages have the manual, the options of verbs, and completions' has_documents
 check 'a purge leaves no module and no file' purge

@@ -58,6 +58,16 @@ names_key() {
 			mount --bind /run/etc-$BASHPID /etc && tacet check | grep 'mokutil --import $1\$'"
 }
 
+# killed_at PROGRAM: `tacet on` is killed while it runs the program, which goes on. A stand-in makes this a node of Slurm.
+killed_at() {
+	local bin=/run/killer-$1 drop_in=/run/systemd/system/slurmd.service.d
+	mkdir "$bin" && printf '#!/bin/sh\nkill -KILL %s; %s "$@" >/dev/null 2>&1\n' "\$PPID" "$(command -v "$1")" >"$bin/$1" &&
+		chmod +x "$bin/$1" && touch "$bin/slurmd" && ! PATH=$bin:$PATH tacet on --module decouple.ko &&
+		grep HWLOC_FSROOT $drop_in/tacet.conf &&
+		cmp /run/tacet-on/root$cpus/cpu2/topology/core_id $cpus/cpu2/topology/core_id &&
+		tacet off && [ ! -e $driver ] && [ ! -e $drop_in ] && online 0-2 && is_refused 'off already' tacet off
+}
+
 failed_self_test() {
 	limited cpu.max '90000 100000' is_refused 'quota.*unloaded again' tacet on --module decouple.ko &&
 		[ ! -e $driver ] && online 0-2
@@ -68,6 +78,9 @@ check "under Secure Boot tacet names Ubuntu's key" names_key /var/lib/shim-signe
 check "under Secure Boot tacet names a site's own key" names_key /root/own.der dkms/framework.conf 'mok_certificate="/root/own.der"'
 check 'the sibling layout needs SMT' is_refused 'no SMT sibling' tacet on --module decouple.ko --siblings
 check 'a self-test that fails leaves the machine as it was' failed_self_test
+for program in systemctl insmod corectl; do
+	check "tacet off restores the machine after tacet on was killed in $program" killed_at $program
+done
 ONLY='' check 'tacet on passes its self-test' on
 check 'signals, stops, moves and a growing stack after a system call' stops_and_moves
 for program in cases/*; do
