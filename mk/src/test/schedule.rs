@@ -119,6 +119,7 @@ mod tests {
         about: "",
         inputs: None,
         packages: &[],
+        packages_when_whole: &[],
         builds: &[],
         lane: Lane::Machines,
         run: |_, tally| {
