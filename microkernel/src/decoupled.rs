@@ -178,7 +178,7 @@ pub fn leave(core: &Core, thread: &Thread) {
     // `sleeping`, and sends no NMI for its requests then.
     shootdown::deactivate(core);
     if frame.may_halt(&core.reschedule) {
-        crate::link::halt(core);
+        crate::idle::halt(core);
     }
     frame.awake();
     if core.link().is_some() {

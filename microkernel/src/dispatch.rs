@@ -12,7 +12,7 @@ use crate::object::{Ref, State, Thread, ThreadKind};
 use crate::percore::{self, Core};
 use crate::sched::{bury, retire};
 use crate::timer::{arm, slice_end};
-use crate::{decoupled, destroy, link, log, shootdown, vcpu};
+use crate::{decoupled, destroy, idle, link, log, shootdown, vcpu};
 
 /// Ends every entry into the kernel, and a core's start: runs the thread that should run now.
 pub fn leave() -> ! {
@@ -54,7 +54,7 @@ pub fn leave() -> ! {
         let Some(thread) = current else {
             shootdown::deactivate(core);
             destroy::finish(core);
-            link::halt(core);
+            idle::halt(core);
             continue;
         };
         match thread.kind() {

@@ -35,16 +35,6 @@ pub fn serve(core: &Core) -> bool {
     requests & (LINK_CALL | LINK_STOP) == 0
 }
 
-/// Waits for an interrupt. A core sleeps no deeper than its lighter hardware thread, so a compute core without a thread
-/// takes the state that Linux has named.
-pub fn halt(core: &Core) {
-    match core.link() {
-        None => arch::halt(),
-        Some(link) if core.current.get().is_null() => arch::late::sleep(get!(link.sleep), get!(link.sleep_argument)),
-        Some(_) => arch::late::sleep(abi::LINK_SLEEP_HALT, 0),
-    }
-}
-
 #[inline(never)] // keeps the path of a flush short
 fn direct_thread(guest: &Thread, link: Shared<Link>, requests: u32) {
     if requests & LINK_CALL != 0 {

@@ -39,6 +39,7 @@ cfg_if::cfg_if! {
         mod fault;
         mod forward;
         mod guest;
+        mod idle;
         mod invoke;
         mod ipc;
         mod late;

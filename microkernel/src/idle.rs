@@ -1,0 +1,14 @@
+//! The sleep of a core that has nothing to do.
+
+use crate::percore::Core;
+use crate::{arch, get};
+
+/// Waits for an interrupt. A core sleeps no deeper than its lighter hardware thread, so a compute core without a thread
+/// takes the state that Linux has named.
+pub fn halt(core: &Core) {
+    match core.link() {
+        None => arch::halt(),
+        Some(link) if core.current.get().is_null() => arch::late::sleep(get!(link.sleep), get!(link.sleep_argument)),
+        Some(_) => arch::late::sleep(abi::LINK_SLEEP_HALT, 0),
+    }
+}
