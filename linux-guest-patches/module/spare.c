@@ -15,9 +15,6 @@
 /* A task that computes returns to a spare CPU below this load. */
 #define VACANT_PERCENT		50
 
-/* Linux declares this function in a private header, and has it only with NUMA balancing. */
-int migrate_task_to(struct task_struct *task, int cpu);
-
 DEFINE_STATIC_CALL_NULL(hidden_idle_cpu, idle_cpu);
 DEFINE_STATIC_CALL_NULL(hidden_migrate_task_to, migrate_task_to);
 

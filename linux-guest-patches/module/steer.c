@@ -12,9 +12,6 @@ typedef int task_search(void *run_queue, void *flags);
 typedef int domain_search(int cpu, void *run_queue, void *domain, int occasion, int *go_on);
 typedef void cpu_notice(int cpu);
 
-/* Linux declares this function in a private header. */
-void nohz_balance_exit_idle(void *run_queue);
-
 DEFINE_WRAPPER(choose_cpu, cpu_choice, "select_task_rq_fair");
 DEFINE_WRAPPER(choose_real_time_cpu, cpu_choice, "select_task_rq_rt");
 DEFINE_WRAPPER(pull_tasks, task_search, NULL);

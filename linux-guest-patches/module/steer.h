@@ -11,6 +11,10 @@
 #include <linux/cpumask.h>
 #include "decouple.h"
 
+/* Linux declares these functions in a private header. The second needs NUMA balancing. */
+void nohz_balance_exit_idle(void *run_queue);
+int migrate_task_to(struct task_struct *task, int cpu);
+
 /* quiet.c: the quiet CPUs, and the time that Linux spends on them */
 extern struct cpumask decouple_quiet;
 extern struct task_struct *decouple_neighbours[MK_MAX_CORES];
