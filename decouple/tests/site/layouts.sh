@@ -81,10 +81,15 @@ overflows_and_returns() {
 	kill "${busy[0]}" && soon are_on 4 "${busy[1]}" && grep 'list:.2,4$' "/proc/${busy[1]}/status"
 }
 
+# Without interrupt remapping Linux moves an interrupt only when it next fires.
+fires_with_mask() { echo >/dev/ttyS0 && grep -x "$1" "$irq/smp_affinity_list" && grep -x "$1" "$irq/effective_affinity_list"; }
+
 interrupt_leaves() {
 	local irq
-	irq=/proc/irq/$(sed -n '/virtio.*config/{s/^ *//;s/:.*//p;q}' /proc/interrupts)/smp_affinity_list
-	echo 2 >"$irq" && spin 3 && soon grep -x 0 "$irq" && kill $! && soon grep -x 2 "$irq"
+	exec 5>/dev/ttyS0
+	irq=/proc/irq/$(</sys/class/tty/ttyS0/irq)
+	echo 2 >"$irq/smp_affinity_list" && soon fires_with_mask 2 && spin 3 && soon fires_with_mask '[046]' &&
+		kill $! && soon fires_with_mask 2
 }
 
 loss_is_told() {
