@@ -4,7 +4,7 @@
  *
  * fwq/asm/quantum.s has the markers and the loop. The file that $TACET_QUANTA names gets a line for each cause in each
  * delayed quantum: RUN RANK QUANTUM STOLEN BESIDE CAUSE. STOLEN counts the instructions on the rank's own CPU, and BESIDE
- * those on its sibling. CAUSE is "vector NUMBER" or "task NAME".
+ * the instructions on its sibling. CAUSE is "vector NUMBER" or "task NAME".
  */
 #include "exec/helper-proto.h"
 

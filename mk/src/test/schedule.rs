@@ -1,4 +1,4 @@
-//! Runs suites: those that have passed before are shown, and the others share the machine with their builds.
+//! Runs suites. A suite that has passed before is only shown, and the other suites share the machine with their builds.
 
 use super::ahead;
 use super::records::Record;

@@ -173,7 +173,7 @@ impl<'a> Base<'a> {
         }
     }
 
-    /// Keeps the causes that can matter: those of the replay, or the largest and the longest.
+    /// Keeps the causes that can matter: the causes of the replay, or the largest and the longest.
     fn select(&self, culprits: &mut Vec<Culprit>) {
         let mut chosen = Vec::new();
         let length = |culprit: &Culprit| culprit.lost_ns as f64 / culprit.count.max(1) as f64;

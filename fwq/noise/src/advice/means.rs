@@ -1,6 +1,6 @@
 //! Predicts a change from each cause's rate and mean length alone.
 //!
-//! This serves the reports whose job was not replayed: those of release 0.3.0, and any report with another step.
+//! This model serves the reports whose job was not replayed: reports of release 0.3.0, and reports with another step.
 
 use std::collections::BTreeMap;
 
