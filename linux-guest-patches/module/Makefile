@@ -7,28 +7,31 @@
 # include/mk_abi.h.
 
 obj-m := decouple.o
-decouple-y := main.o core.o ioctl.o sysfs.o seat.o thread.o run.o answer.o account.o flush.o keep.o \
-	      bell.o broadcast.o cell.o channel.o fault.o fill.o hidden.o launch.o link.o own.o \
-	      place.o pool.o power.o rseq.o speed.o start.o trust.o window.o wipe.o \
-	      affinity.o btf.o calls.o events.o irqs.o job.o limits.o local.o monitor.o sample.o \
-	      futex.o ldt.o siblings.o stat.o survey.o topology.o wrapper.o \
-	      quiet.o sleep.o spare.o steer.o steer_irqs.o \
-	      guard/guard.o guard/nested.o guard/svm.o guard/vmx.o
-decouple-y += warnings.o
-decouple-$(CONFIG_NUMA) += node.o
+# From ../common
+decouple-y := cell.o channel.o core.o ioctl.o place.o sysfs.o window.o
+# A folder uses only the folders of the lines above its own. `mk test host borders` checks that.
+decouple-y += $(addprefix compat/, btf.o hidden.o warnings.o wrapper.o)
+decouple-y += $(addprefix core/, bell.o launch.o lend.o link.o own.o siblings.o \
+		sleep.o speed.o start.o topology.o)
+decouple-y += $(addprefix guard/, guard.o nested.o svm.o trust.o vmx.o)
+decouple-y += $(addprefix memory/, broadcast.o flush.o keep.o wipe.o)
+decouple-y += $(addprefix placement/, affinity.o irqs.o limits.o pool.o power.o survey.o)
+decouple-y += $(addprefix usage/, job.o stat.o)
+decouple-y += $(addprefix steer/, quiet.o spare.o steer.o steer_irqs.o)
+decouple-y += $(addprefix thread/, account.o answer.o fault.o fill.o futex.o ldt.o \
+		local.o rseq.o run.o sample.o thread.o)
+decouple-$(CONFIG_NUMA) += thread/node.o
+decouple-y += calls.o events.o main.o monitor.o seat.o
 
 # This code runs beneath Linux. The guard keeps Linux from writing to its pages, which begin in
 # guard/first.S and end in guard/enter.S.
 without-linux := guard/svm-exit.o guard/vmx-exit.o
 decouple-y += guard/first.o $(without-linux) guard/enter.o
 
-AFLAGS_start.o := -Wa,-I$(src)
-$(obj)/start.o: $(src)/microkernel.bin
+AFLAGS_core/start.o := -Wa,-I$(src)
+$(obj)/core/start.o: $(src)/microkernel.bin
 
-# define_trace.h includes trace.h again, and must find it.
-CFLAGS_run.o := -I$(src)
-
-ccflags-y := -I$(src)/include
+ccflags-y := -I$(src) -I$(src)/include
 # Before Linux 6.6 this notifier was called invalidate_range.
 ifeq ($(shell grep arch_invalidate_secondary_tlbs $(srctree)/include/linux/mmu_notifier.h),)
 ccflags-y += -Darch_invalidate_secondary_tlbs=invalidate_range

@@ -6,8 +6,11 @@
 #include <linux/membarrier.h>
 #include <linux/sched/signal.h>
 #include <linux/uaccess.h>
-#include "decouple.h"
-#include "wrapper.h"
+#include "compat/wrapper.h"
+#include "core/core.h"
+#include "placement/placement.h"
+#include "thread/thread.h"
+#include "main.h"
 
 typedef long system_call(const struct pt_regs *regs);
 
@@ -17,19 +20,6 @@ DEFINE_WRAPPER(set_affinity, system_call, "__x64_sys_sched_setaffinity");
 DEFINE_WRAPPER(filter_calls, system_call, "__x64_sys_seccomp");
 DEFINE_WRAPPER(order_memory, system_call, "__x64_sys_membarrier");
 DEFINE_WRAPPER(change_ldt, system_call, "__x64_sys_modify_ldt");
-
-/* The thread with this number, or current for 0, with a reference; or NULL. */
-struct task_struct *decouple_get_thread(pid_t tid)
-{
-	struct task_struct *task;
-
-	if (!tid)
-		return get_task_struct(current);
-	rcu_read_lock();
-	task = get_pid_task(find_vpid(tid), PIDTYPE_PID);
-	rcu_read_unlock();
-	return task;
-}
 
 /* A thread has its seat from the claim on, but runs on Linux until the core is ready. */
 static struct decouple_seat *entered_seat(struct task_struct *task)
@@ -225,16 +215,6 @@ void decouple_wrap_calls(void)
 	wrap(set_affinity, "threads cannot bind themselves to compute cores");
 	wrap(filter_calls, "all system calls go to Linux");
 	wrap(order_memory, "membarrier() does not reach decoupled threads");
-}
-
-/* True if the module learns of each new filter of seccomp. */
-bool decouple_sees_filters(void)
-{
-	return wrapper_filter_calls.probe.addr;
-}
-
-/* True if the module learns of each new affinity. */
-bool decouple_sees_bindings(void)
-{
-	return wrapper_set_affinity.probe.addr;
+	decouple_sees_filters = wrapper_filter_calls.probe.addr;
+	decouple_sees_bindings = wrapper_set_affinity.probe.addr;
 }

@@ -3,10 +3,13 @@
  * Linux's tracepoints that the module listens to.
  */
 #include <linux/tracepoint.h>
-#include "decouple.h"
-
-/* The compactions that run now. One that began before the module's start is missing. */
-atomic_t decouple_compactions;
+#include "core/core.h"
+#include "memory/memory.h"
+#include "placement/placement.h"
+#include "steer/steer.h"
+#include "thread/thread.h"
+#include "usage/usage.h"
+#include "main.h"
 
 static void forked(void *data, struct task_struct *parent, struct task_struct *child)
 {

@@ -7,9 +7,16 @@
 #include <linux/module.h>
 #include <linux/slab.h>
 #include <asm/cpufeature.h>
-#include "decouple.h"
-#include "own.h"
-#include "wrapper.h"
+#include "compat/wrapper.h"
+#include "core/core.h"
+#include "core/own.h"
+#include "guard/trust.h"
+#include "memory/memory.h"
+#include "placement/placement.h"
+#include "steer/steer.h"
+#include "thread/thread.h"
+#include "usage/usage.h"
+#include "main.h"
 
 static const char *obstacle(void)
 {
@@ -85,7 +92,7 @@ static int __init start(void)
 	preempt_notifier_inc();
 	decouple_monitor_init();
 	decouple_wrap_calls();
-	decouple_wrap_stat();
+	decouple_wrap_stat(decouple_charge_all);
 	decouple_keep_pages();
 	decouple_wipe_init();
 	decouple_futex_init();

@@ -6,7 +6,12 @@
 #include <linux/module.h>
 #include <linux/pm_qos.h>
 #include <linux/workqueue.h>
-#include "thread.h"
+#include "core/core.h"
+#include "placement/placement.h"
+#include "steer/steer.h"
+#include "thread/thread.h"
+#include "usage/usage.h"
+#include "main.h"
 
 /* The limits of a thread are read again in one of so many rounds. */
 #define ROUNDS_PER_REVIEW	10

@@ -147,7 +147,7 @@ mod tests {
         let main = include_str!("../../../linux-guest-patches/module/main.c");
         let refusals = main.lines().filter_map(|line| line.trim().strip_prefix("return \"")?.strip_suffix("\";"));
         assert_eq!(found[..found.len() - 1], refusals.collect::<Vec<_>>());
-        assert!(include_str!("../../../linux-guest-patches/module/launch.c").contains(&found[found.len() - 1]));
+        assert!(include_str!("../../../linux-guest-patches/module/core/launch.c").contains(&found[found.len() - 1]));
         assert!(include_str!("../../../vcpu/abi/src/late.rs").contains("LATE_XCR0: u64 = 0x6_02ff;"));
     }
 

@@ -12,9 +12,9 @@
 #include <asm/hypervisor.h>
 #include <asm/msr.h>
 #include <asm/trapnr.h>
-#include "../decouple.h"
-#include "../own.h"
+#include "core/own.h"
 #include "guard.h"
+#include "trust.h"
 
 #define CPUID_VMX	BIT(5)
 #define CPUID_SVM	BIT(2)

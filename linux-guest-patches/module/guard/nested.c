@@ -5,8 +5,8 @@
  */
 #include <linux/mm.h>
 #include <linux/sizes.h>
-#include "../decouple.h"
-#include "../own.h"
+#include "decouple.h"
+#include "core/own.h"
 #include "guard.h"
 
 #define ALL_RIGHTS	7

@@ -9,7 +9,7 @@
 #include <asm/page.h>
 #include <asm/svm.h>
 #include <asm/trapnr.h>
-#include "../broadcast.h"
+#include "core/broadcast.h"
 #include "guard.h"
 
 static_assert(offsetof(struct guard_registers, ax) == GUARD_AX);

@@ -11,7 +11,7 @@
 #include <asm/desc.h>
 #include <asm/msr.h>
 #include <asm/svm.h>
-#include "../older.h"
+#include "compat/older.h"
 #include "guard.h"
 
 /* Linux 6 has other names for this field of the VMCB and its bit. */

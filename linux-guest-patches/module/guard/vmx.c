@@ -9,7 +9,7 @@
 #include <asm/desc.h>
 #include <asm/msr.h>
 #include <asm/tlbflush.h>
-#include "../decouple.h"
+#include "core/core.h"
 #include "guard.h"
 #include "vmcs.h"
 

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Requests to the microkernel on a compute core, and the waits for them.
+ * docs/reference/abi-reference.md has the protocols of the link and of the frame.
+ * No function here sleeps.
+ */
+#include <linux/panic.h>
+#include <asm/apic.h>
+#include "core.h"
+
+/* An NMI may be lost. The first repetition comes after so many microseconds, later ones later. */
+#define REPEAT_US	100
+/* Without this bound on the pauses, a series of lost NMIs would keep Linux waiting for seconds. */
+#define MAX_REPEAT_US	1000
+
+/* Makes the core read Linux's requests now, even if its thread runs. */
+void decouple_kick(struct decouple_seat *seat)
+{
+	decouple_send(APIC_DM_NMI, seat->core->number);
+}
+
+/* The microkernel runs with all privileges. After a fault of its own, no memory can be trusted. */
+void decouple_check_life(struct decouple_seat *seat)
+{
+	/* The core writes its text before this value. */
+	if (smp_load_acquire(&seat->link->life) == MK_LINK_FAILED)
+		panic("decouple: the microkernel has failed on core %u: %.*s", seat->core->number,
+		      (int)sizeof(seat->link->text), seat->link->text);
+}
+
+/* Waits between two looks: each takes the cache line from the core, which is about to write it. */
+static void relax(void)
+{
+	asm volatile(".rept 8; pause; .endr" : : : "memory");
+}
+
+/* True if the core has no translations, and will serve all requests before it runs a thread. */
+static bool rests(struct decouple_seat *seat)
+{
+	return !READ_ONCE(seat->lent) || READ_ONCE(seat->frame->sleeping);
+}
+
+/**
+ * decouple_ask() - make requests of a core
+ * @seat: the core's seat
+ * @requests: bits of the link's field of that name
+ *
+ * Any number of CPUs may ask at once.
+ */
+void decouple_ask(struct decouple_seat *seat, u32 requests)
+{
+	atomic_or(requests, (atomic_t *)&seat->link->requests);
+	atomic_inc((atomic_t *)&seat->link->asked);
+	/* The core clears `sleeping` before it reads the requests: one notices the other. */
+	smp_mb__after_atomic();
+	if (!rests(seat))
+		decouple_kick(seat);
+}
+
+/* Waits until the core has served all requests so far, or rests. */
+void decouple_await(struct decouple_seat *seat)
+{
+	u32 asked = READ_ONCE(seat->link->asked);
+	u64 pause_us = REPEAT_US, kicked = rdtsc();
+
+	/* The caller may free pages as soon as it has read this value. */
+	while ((s32)(smp_load_acquire(&seat->link->served) - asked) < 0 && !rests(seat)) {
+		relax();
+		if ((rdtsc() - kicked) * USEC_PER_MSEC < pause_us * tsc_khz)
+			continue;
+		pause_us = min_t(u64, 2 * pause_us, MAX_REPEAT_US);
+		decouple_check_life(seat);
+		decouple_kick(seat);
+		kicked = rdtsc();
+	}
+}
+
+/**
+ * decouple_call() - call a method of the microkernel on an idle core
+ * @seat: the core's seat, with an address space in `lent`. Only its thread may call.
+ * @slot: the capability
+ * @method: the method
+ * @first: its first argument
+ * @second: its second argument
+ *
+ * A thread that the call starts is stopped before its first instruction.
+ *
+ * Return: true, or false after a line in the log.
+ */
+bool decouple_call(struct decouple_seat *seat, u64 slot, u64 method, u64 first, u64 second)
+{
+	const u64 call[] = { slot, method, first, second };
+	struct mk_link *link = seat->link;
+
+	memcpy(link->call, call, sizeof(call));
+	decouple_ask(seat, MK_LINK_CALL | MK_LINK_STOP);
+	decouple_await(seat);
+	if (link->status)
+		pr_err_ratelimited("decouple: core %u refuses method %llu (error %lld)\n",
+				   seat->core->number, method, link->status);
+	return !link->status;
+}
+
+/* Waits until Linux has the frame. The core has been told to give it. */
+void decouple_await_frame(struct decouple_seat *seat)
+{
+	while (decouple_has_core(seat)) {
+		decouple_check_life(seat);
+		relax();
+	}
+}
+
+/**
+ * decouple_interrupt() - have the thread of a seat trap
+ * @seat: the seat. On return its thread does not run on the core, or traps before it does.
+ */
+void decouple_interrupt(struct decouple_seat *seat)
+{
+	decouple_ask(seat, MK_LINK_STOP);
+	decouple_await(seat);
+	decouple_await_frame(seat);
+}

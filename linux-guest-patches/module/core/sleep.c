@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * The sleep of a sibling that has no thread. A core sleeps no deeper than its lighter hardware
+ * thread, so HLT there would keep the core and its package out of their deep states. The sibling
+ * takes the deepest state that Linux's driver knows, as an offline CPU does.
+ */
+#include <linux/acpi.h>
+#include <linux/cpuidle.h>
+#include <linux/module.h>
+#include <acpi/processor.h>
+#include "core.h"
+
+/* intel_idle keeps the hint for MWAIT in these bits of a state's flags. */
+#define INTEL_HINT_SHIFT	24
+
+static bool deep_sleep = true;
+module_param(deep_sleep, bool, 0444);
+MODULE_PARM_DESC(deep_sleep, "a sibling without a thread takes the deepest idle state; 0: HLT");
+
+static void follow_intel_idle(struct cpuidle_driver *driver, struct mk_link *link)
+{
+	int i;
+
+	/* State 0 polls. */
+	for (i = 1; i < driver->state_count; i++) {
+		if (driver->states[i].flags & (CPUIDLE_FLAG_UNUSABLE | CPUIDLE_FLAG_OFF))
+			continue;
+		link->sleep = MK_LINK_SLEEP_MWAIT;
+		link->sleep_argument = driver->states[i].flags >> INTEL_HINT_SHIFT;
+	}
+}
+
+static void follow_acpi(struct cpuidle_driver *driver, unsigned int cpu, struct mk_link *link)
+{
+#ifdef CONFIG_ACPI
+	struct acpi_processor *processor = per_cpu(processors, cpu);
+	struct acpi_processor_cx *state;
+	int i;
+
+	/* The driver has left out the states beyond processor.max_cstate. */
+	for (i = 1; processor && i <= processor->power.count && i < driver->state_count; i++) {
+		state = &processor->power.states[i];
+		if (!state->valid)
+			continue;
+		if (state->entry_method == ACPI_CSTATE_FFH)
+			link->sleep = MK_LINK_SLEEP_MWAIT;
+		/* By a port, a deeper type would need flushed caches or a stopped bus master. */
+		else if (state->entry_method == ACPI_CSTATE_SYSTEMIO && state->type <= ACPI_STATE_C2)
+			link->sleep = MK_LINK_SLEEP_PORT;
+		else
+			continue;
+		link->sleep_argument = state->address;
+	}
+#endif
+}
+
+/* To call before the core of @seat starts. Without a known driver the core waits by HLT. */
+void decouple_choose_sleep(struct decouple_seat *seat)
+{
+	unsigned int core = seat->core->number, cpu = decouple_places[core].linux_cpu;
+	struct cpuidle_driver *driver = cpuidle_get_driver();
+	struct mk_link *link = seat->link;
+
+	if (cpu == core || !deep_sleep || !driver)
+		return;
+	if (!strcmp(driver->name, "intel_idle"))
+		follow_intel_idle(driver, link);
+	else if (!strcmp(driver->name, "acpi_idle"))
+		follow_acpi(driver, cpu, link);
+	if (link->sleep != MK_LINK_SLEEP_HALT)
+		pr_info_once("decouple: idle siblings sleep by %s %#x\n",
+			     link->sleep == MK_LINK_SLEEP_MWAIT ? "MWAIT" : "the port",
+			     link->sleep_argument);
+}

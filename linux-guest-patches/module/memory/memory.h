@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+/*
+ * The pages of decoupled processes: flushes, reclaim and zeroing.
+ */
+#ifndef __DECOUPLE_MEMORY_H
+#define __DECOUPLE_MEMORY_H
+
+#include "decouple.h"
+
+/* flush.c */
+struct mmu_notifier *decouple_watch(struct mm_struct *mm);
+u32 decouple_pcid(struct mmu_notifier *notifier);
+void decouple_flush_exit(void);
+
+/* broadcast.c */
+void decouple_broadcast_init(void);
+void decouple_broadcast(u32 pcid, unsigned long start, unsigned long end);
+
+/* wipe.c */
+void decouple_wipe_init(void);
+void decouple_wipe_exit(void);
+
+/* keep.c */
+void decouple_keep_pages(void);
+void decouple_keep_pages_no_more(void);
+extern atomic_t decouple_compactions;
+
+#endif /* __DECOUPLE_MEMORY_H */

@@ -1,0 +1,414 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Affinities while compute cores are offline. Linux refuses a mask that has only offline CPUs, and
+ * replaces such a mask for good. So the module keeps a binding for each thread that would lose its
+ * mask. Children inherit the binding. A thread whose CPUs are all absent runs on CPUs that no job
+ * is bound to, and gets its own mask again when its CPUs return.
+ */
+#include <linux/hashtable.h>
+#include <linux/sched/signal.h>
+#include <linux/slab.h>
+#include "core/core.h"
+#include "placement.h"
+
+struct binding {
+	struct hlist_node node;
+	struct task_struct *task;	/* decouple_forget_binding() is called at its exit */
+	unsigned int pass;		/* the last pass that has applied the binding */
+	bool is_new;			/* `cpus` may merely be the thread's cpuset */
+	bool follows_cpuset;		/* the thread has asked for no mask of its own */
+	unsigned long cpus[];
+};
+
+/* The CPUs that have left Linux for the microkernel, or are about to. */
+struct cpumask decouple_absent;
+/* The module learns of each new affinity. */
+bool decouple_sees_bindings;
+
+/* Each thread that has asked for a mask has a binding. Other masks only mirror cpusets. */
+static bool is_complete;
+static DEFINE_HASHTABLE(bindings, 10);
+/* Guards the table and its entries. Callers may hold decouple_lock. */
+static DEFINE_SPINLOCK(table_lock);
+/* Held while masks are computed and set. It guards the variables below. */
+static DEFINE_MUTEX(applying);
+static unsigned int pass;
+/* `claimed` has the CPUs of all bindings that leave out the service cores. */
+static struct cpumask wanted, target, present, claimed, cpuset;
+static struct cgroup_subsys_state *cpuset_owner;
+
+static struct binding *find(struct task_struct *task)
+{
+	struct binding *binding;
+
+	hash_for_each_possible(bindings, binding, node, (unsigned long)task)
+		if (binding->task == task)
+			return binding;
+	return NULL;
+}
+
+/* table_lock is held. Without memory the thread gets Linux's own treatment of offline CPUs. */
+static struct binding *add(struct task_struct *task, const struct cpumask *cpus)
+{
+	struct binding *binding = find(task);
+
+	/* A thread sets this flag before its exit takes the lock. */
+	if (!binding && !(READ_ONCE(task->flags) & PF_EXITING)) {
+		binding = kzalloc(sizeof(*binding) + cpumask_size(), GFP_ATOMIC);
+		if (!binding)
+			return NULL;
+		binding->task = task;
+		hash_add(bindings, &binding->node, (unsigned long)task);
+	}
+	if (binding) {
+		cpumask_copy(to_cpumask(binding->cpus), cpus);
+		binding->is_new = false;
+		binding->follows_cpuset = false;
+	}
+	return binding;
+}
+
+static void remove(struct binding *binding)
+{
+	if (binding)
+		hash_del(&binding->node);
+	kfree(binding);
+}
+
+void decouple_forget_binding(struct task_struct *task)
+{
+	unsigned long flags;
+
+	spin_lock_irqsave(&table_lock, flags);
+	remove(find(task));
+	spin_unlock_irqrestore(&table_lock, flags);
+}
+
+void decouple_inherit_binding(struct task_struct *parent, struct task_struct *child)
+{
+	struct binding *old, *new;
+	unsigned long flags;
+
+	spin_lock_irqsave(&table_lock, flags);
+	old = find(parent);
+	new = old ? add(child, to_cpumask(old->cpus)) : NULL;
+	if (new) {
+		new->is_new = old->is_new;
+		new->follows_cpuset = old->follows_cpuset;
+	}
+	spin_unlock_irqrestore(&table_lock, flags);
+}
+
+static const struct cpumask *cpus_of(struct task_struct *task)
+{
+	struct binding *binding = find(task);
+
+	if (!binding)
+		return READ_ONCE(is_complete) ? cpu_possible_mask : &task->cpus_mask;
+	return binding->follows_cpuset ? cpu_possible_mask : to_cpumask(binding->cpus);
+}
+
+/* The affinity that @task would have if all CPUs were online. Its cpuset may allow less. */
+void decouple_affinity_of(struct task_struct *task, struct cpumask *cpus)
+{
+	unsigned long flags;
+
+	spin_lock_irqsave(&table_lock, flags);
+	cpumask_and(cpus, cpus_of(task), cpu_present_mask);
+	spin_unlock_irqrestore(&table_lock, flags);
+}
+
+unsigned int decouple_last_pass(void)
+{
+	/* The caller's new mask follows all masks that earlier passes have set. */
+	return smp_load_acquire(&pass);
+}
+
+/*
+ * True if @task has had no binding since that pass. Otherwise one pass may have replaced the
+ * thread's new mask by its old binding, and the next pass may have forgotten that binding.
+ */
+bool decouple_has_left_alone(struct task_struct *task, unsigned int since)
+{
+	bool is_alone;
+
+	spin_lock_irq(&table_lock);
+	is_alone = !find(task) && READ_ONCE(pass) == since;
+	spin_unlock_irq(&table_lock);
+	return is_alone;
+}
+
+bool decouple_is_bound_to(struct task_struct *task, unsigned int cpu)
+{
+	unsigned long flags;
+	bool is_bound;
+
+	spin_lock_irqsave(&table_lock, flags);
+	is_bound = cpumask_test_cpu(cpu, cpus_of(task));
+	spin_unlock_irqrestore(&table_lock, flags);
+	return is_bound;
+}
+
+/* ---- Passes over the bindings */
+
+static void begin(void)
+{
+	unsigned int cpu;
+
+	mutex_lock(&applying);
+	cpumask_andnot(&present, cpu_active_mask, &decouple_absent);
+	/* The administrator has just brought these CPUs online. */
+	for_each_cpu_and(cpu, cpu_active_mask, &decouple_absent)
+		if (READ_ONCE(decouple_cores[cpu].service))
+			__cpumask_set_cpu(cpu, &present);
+}
+
+static void finish(void)
+{
+	if (cpuset_owner)
+		css_put(cpuset_owner);
+	cpuset_owner = NULL;
+	mutex_unlock(&applying);
+}
+
+/* Most threads of a pass have the same cpuset, so the last one is kept. */
+static void load_cpuset(struct task_struct *task)
+{
+	struct cgroup_subsys_state *css = task_get_css(task, cpuset_cgrp_id);
+
+	if (css != cpuset_owner)
+		decouple_read_cpuset(css, &cpuset);
+	if (cpuset_owner)
+		css_put(cpuset_owner);
+	cpuset_owner = css;
+}
+
+/* The next thread that this pass has not seen, with a reference and its cpuset loaded; or NULL. */
+static struct task_struct *next_of_pass(unsigned int *bucket)
+{
+	struct task_struct *task = NULL;
+	struct binding *binding;
+
+	spin_lock_irq(&table_lock);
+	while (!task && *bucket < HASH_SIZE(bindings)) {
+		hlist_for_each_entry(binding, &bindings[*bucket], node)
+			if (!task && binding->pass != pass) {
+				binding->pass = pass;
+				task = get_task_struct(binding->task);
+			}
+		*bucket += !task;
+	}
+	spin_unlock_irq(&table_lock);
+	if (task)
+		load_cpuset(task);
+	return task;
+}
+
+/* Calls @visit for each thread that has a binding. Returns whether all calls returned true. */
+static bool visit_all(bool (*visit)(struct task_struct *task))
+{
+	struct task_struct *task;
+	unsigned int bucket = 0;
+	bool all = true;
+
+	/* See decouple_last_pass(). */
+	smp_store_release(&pass, pass + 1);
+	while ((task = next_of_pass(&bucket))) {
+		all &= visit(task);
+		put_task_struct(task);
+	}
+	return all;
+}
+
+/* Leaves in `wanted` the CPUs of the binding of @task within its cpuset. */
+static void load_wanted(struct task_struct *task)
+{
+	decouple_affinity_of(task, &wanted);
+	if (!cpumask_and(&wanted, &wanted, &cpuset))
+		cpumask_copy(&wanted, &cpuset);
+}
+
+static void narrow_target(const struct cpumask *better)
+{
+	if (cpumask_intersects(&target, better))
+		cpumask_and(&target, &target, better);
+}
+
+/* Chooses CPUs for a thread whose `wanted` ones are all absent. */
+static void choose_refuge(void)
+{
+	unsigned int cpu, first = cpumask_first(&wanted);
+
+	cpumask_clear(&target);
+	for_each_cpu(cpu, &wanted)
+		__cpumask_set_cpu(decouple_places[cpu].linux_cpu, &target);
+	if (cpumask_and(&target, &target, &present))
+		return;
+	if (!cpumask_and(&target, &present, &cpuset)) {
+		for_each_cpu(cpu, &present)
+			if (READ_ONCE(decouple_cores[cpu].service))
+				__cpumask_set_cpu(cpu, &target);
+	}
+	cpumask_andnot(&wanted, &present, &claimed);
+	narrow_target(&wanted);
+	if (first < nr_cpu_ids)
+		narrow_target(cpumask_of_node(decouple_places[first].node));
+}
+
+/* Gives @task the mask that comes closest to its binding. */
+static bool apply(struct task_struct *task)
+{
+	unsigned long flags;
+
+	load_wanted(task);
+	if (cpumask_intersects(&wanted, &present)) {
+		cpumask_copy(&target, &wanted);
+		decouple_affinity_of(task, &wanted);
+	} else {
+		choose_refuge();
+		cpumask_copy(&wanted, &target);
+	}
+	/* Since 6.2 Linux intersects each later mask with the one that the user has set. */
+	raw_spin_lock_irqsave(&task->pi_lock, flags);
+	if (task->user_cpus_ptr)
+		cpumask_copy(task->user_cpus_ptr, &wanted);
+	raw_spin_unlock_irqrestore(&task->pi_lock, flags);
+	/* The admission of a deadline task rests on its mask. */
+	return task->policy == SCHED_DEADLINE || !set_cpus_allowed_ptr(task, &target);
+}
+
+static bool has_service_core(const struct cpumask *cpus)
+{
+	unsigned int cpu;
+
+	for_each_cpu_and(cpu, cpus, cpu_online_mask)
+		if (READ_ONCE(decouple_cores[cpu].service))
+			return true;
+	return false;
+}
+
+/* For classify(): the CPU that is to leave, and the cpuset of the thread that wants it, or NULL. */
+static unsigned int leaving;
+static const struct cpumask *takers_cpuset;
+
+/* Completes a new binding. Returns false if the cpuset of @task cannot do without `leaving`. */
+static bool classify(struct task_struct *task)
+{
+	struct binding *binding;
+
+	cpumask_and(&target, &cpuset, &present);
+	spin_lock_irq(&table_lock);
+	binding = find(task);
+	if (binding && binding->is_new) {
+		binding->is_new = false;
+		binding->follows_cpuset = cpumask_subset(&target, to_cpumask(binding->cpus));
+	}
+	spin_unlock_irq(&table_lock);
+	load_wanted(task);
+	if (!has_service_core(&wanted))
+		cpumask_or(&claimed, &claimed, &wanted);
+	return !takers_cpuset || !cpumask_equal(&target, cpumask_of(leaving)) ||
+	       cpumask_subset(takers_cpuset, &cpuset);
+}
+
+static void note_masks(void)
+{
+	struct task_struct *process, *task;
+	struct binding *binding;
+
+	rcu_read_lock();
+	for_each_process_thread(process, task) {
+		if (task->flags & (PF_KTHREAD | PF_NO_SETAFFINITY) ||
+		    cpumask_subset(cpu_present_mask, &task->cpus_mask))
+			continue;
+		spin_lock_irq(&table_lock);
+		binding = find(task) ? NULL : add(task, cpus_of(task));
+		if (binding)
+			binding->is_new = true;
+		spin_unlock_irq(&table_lock);
+	}
+	rcu_read_unlock();
+}
+
+/**
+ * decouple_before_leaving() - save all affinities, and move bound threads off a CPU
+ * @cpu: an online CPU that the caller is about to take offline
+ * @cpus: the cpuset of the thread that wants the CPU; NULL if the administrator wants it
+ *
+ * The caller must call decouple_restore_affinities() afterwards, also after an error.
+ *
+ * Return: 0, or -EADDRINUSE: the CPU is the last one of another job's cpuset.
+ */
+int decouple_before_leaving(unsigned int cpu, const struct cpumask *cpus)
+{
+	bool may_leave;
+
+	begin();
+	cpumask_set_cpu(cpu, &decouple_absent);
+	leaving = cpu;
+	takers_cpuset = cpus;
+	note_masks();
+	WRITE_ONCE(is_complete, !decouple_on_siblings && decouple_sees_bindings);
+	cpumask_clear(&claimed);
+	may_leave = visit_all(classify);
+	cpumask_clear_cpu(cpu, &present);
+	if (may_leave)
+		visit_all(apply);
+	finish();
+	return may_leave ? 0 : -EADDRINUSE;
+}
+
+static bool forget(struct task_struct *task)
+{
+	decouple_forget_binding(task);
+	return true;
+}
+
+/* To call after a CPU has come or gone. @for_good: the module ends. */
+void decouple_restore_affinities(bool for_good)
+{
+	cpumask_andnot(&decouple_absent, &decouple_absent, cpu_online_mask);
+	begin();
+	visit_all(apply);
+	if (for_good || cpumask_empty(&decouple_absent)) {
+		WRITE_ONCE(is_complete, false);
+		visit_all(forget);
+	}
+	finish();
+}
+
+/**
+ * decouple_bind() - complete sched_setaffinity() while CPUs are absent
+ * @task: the thread; Linux has checked the caller's rights
+ * @cpus: the mask of the call; this function changes it
+ * @refused: Linux has found no online CPU in the mask
+ *
+ * Return: 0, or -EINVAL: the cpuset of @task has no absent CPU of the mask, either.
+ */
+int decouple_bind(struct task_struct *task, struct cpumask *cpus, bool refused)
+{
+	int err = 0;
+
+	begin();
+	load_cpuset(task);
+	cpumask_and(&target, &cpuset, &present);
+	/* A program restores the mask that it has read, which lacked the absent CPUs. */
+	if (cpumask_weight(&target) > 1 && cpumask_subset(&target, cpus))
+		cpumask_or(cpus, cpus, &decouple_absent);
+	if (refused) {
+		decouple_allowed_cores(task, &target);
+		cpumask_or(&wanted, &decouple_absent, cpu_online_mask);
+		cpumask_and(&target, &target, &wanted);
+		err = cpumask_intersects(cpus, &target) ? 0 : -EINVAL;
+	}
+	if (!err) {
+		spin_lock_irq(&table_lock);
+		add(task, cpus);
+		spin_unlock_irq(&table_lock);
+		apply(task);
+		if (cpumask_empty(&decouple_absent))
+			forget(task);
+	}
+	finish();
+	return err;
+}

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+/*
+ * The cores that a thread may have, and their way from Linux to the microkernel and back.
+ */
+#ifndef __DECOUPLE_PLACEMENT_H
+#define __DECOUPLE_PLACEMENT_H
+
+#include "decouple.h"
+
+/* affinity.c */
+extern struct cpumask decouple_absent;
+void decouple_affinity_of(struct task_struct *task, struct cpumask *cpus);
+unsigned int decouple_last_pass(void);
+bool decouple_has_left_alone(struct task_struct *task, unsigned int since);
+bool decouple_is_bound_to(struct task_struct *task, unsigned int cpu);
+int decouple_bind(struct task_struct *task, struct cpumask *cpus, bool refused);
+void decouple_inherit_binding(struct task_struct *parent, struct task_struct *child);
+void decouple_forget_binding(struct task_struct *task);
+int decouple_before_leaving(unsigned int cpu, const struct cpumask *cpus);
+void decouple_restore_affinities(bool for_good);
+extern bool decouple_sees_bindings;
+
+/* irqs.c */
+struct decouple_irq {
+	unsigned int cpu;	/* that takes the interrupt, or will take it after a pending move */
+	bool is_managed, is_pending;
+	struct cpumask mask;
+};
+
+bool decouple_read_irq(unsigned int irq, struct decouple_irq *state);
+int decouple_save_irqs(unsigned int cpu);
+void decouple_restore_irqs(bool for_good);
+
+/* limits.c */
+void decouple_read_cpuset(struct cgroup_subsys_state *own, struct cpumask *cpus);
+void decouple_cpuset_of(struct task_struct *task, struct cpumask *cpus);
+int decouple_check_limits(struct task_struct *task);
+
+/* survey.c */
+long decouple_survey(struct decouple_file *file, struct decouple_survey __user *user);
+struct task_struct *decouple_get_thread(pid_t tid);
+
+/* pool.c */
+int decouple_pool_init(void);
+void decouple_log_pool(void);
+void decouple_pool_exit(void);
+int decouple_take_siblings(void);
+int decouple_take_cpu(unsigned int cpu, struct task_struct *task);
+void decouple_give_back_after_job(void);
+void decouple_give_back_soon(void);
+unsigned int decouple_close_pool(bool for_good);
+void decouple_give_all_back(void);
+void decouple_open_pool(void);
+
+/* power.c */
+void decouple_power_init(void);
+void decouple_power_exit(void);
+
+#endif /* __DECOUPLE_PLACEMENT_H */

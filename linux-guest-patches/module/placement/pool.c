@@ -1,0 +1,394 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * The pool of cores that programs see as compute cores. Linux uses such a core itself until a
+ * thread is decoupled onto it. Then the pool borrows the core: Linux takes it offline, and gets it
+ * back some time after the thread has left. In the sibling layout the pool keeps all its CPUs.
+ *
+ * The administrator moves cores as on the port. A CPU that is taken offline becomes a compute
+ * core, and stays offline. A CPU that is brought online becomes a service core.
+ */
+#include <linux/cpu.h>
+#include <linux/cpumask.h>
+#include <linux/module.h>
+#include <linux/topology.h>
+#include <linux/workqueue.h>
+#include "core/core.h"
+#include "placement.h"
+
+static char *cores;
+module_param(cores, charp, 0444);
+MODULE_PARM_DESC(cores, "the pool, such as 1-3,5 (default: all cores but the first and its siblings)");
+
+#define USUAL_KEEP_MS	2000
+
+static unsigned int keep_ms = USUAL_KEEP_MS;
+module_param(keep_ms, uint, 0644);
+MODULE_PARM_DESC(keep_ms, "milliseconds for which a core that a thread has left waits for the next one");
+
+static struct cpumask pool, borrowed;
+/* Held while a core changes hands. The callbacks of CPU hotplug must not take it. */
+static DEFINE_MUTEX(pool_lock);
+/* The machine is about to sleep or to end: no core may start. */
+static bool closed;
+/* The task that is giving a borrowed core back. */
+static struct task_struct *returner;
+static int hotplug;
+
+static struct decouple_seat *seat_of(unsigned int cpu)
+{
+	return decouple_cores[cpu].seats;
+}
+
+/* To call under pool_lock after a CPU has come or gone. */
+static void restore_masks(bool for_good)
+{
+	decouple_restore_affinities(for_good);
+	decouple_restore_irqs(for_good);
+}
+
+/* Lets programs ask for the core, or not. */
+static void offer(unsigned int cpu, bool offered)
+{
+	unsigned long flags;
+
+	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_cores[cpu].service = !offered;
+	spin_unlock_irqrestore(&decouple_lock, flags);
+}
+
+/* A CPU is about to come online. Linux starts it by INIT, which ends the microkernel there. */
+static int coming(unsigned int cpu)
+{
+	int err;
+
+	/* Linux stops and starts its own CPUs when the machine sleeps: the cores stay its own. */
+	if (cpuhp_tasks_frozen)
+		return 0;
+	/* A borrowed core stays a compute core, and stays reserved. */
+	if (current == returner)
+		err = READ_ONCE(decouple_cores[cpu].taken) ? -EBUSY : 0;
+	else
+		err = decouple_give_core(cpu);
+	if (err)
+		return err;
+	if (seat_of(cpu)) {
+		/* No thread waits for an idle core, so its machine check is noticed only now. */
+		decouple_check_life(seat_of(cpu));
+		seat_of(cpu)->alive = false;
+	}
+	cpumask_clear_cpu(cpu, &borrowed);
+	if (current != returner) {
+		cpumask_clear_cpu(cpu, &pool);
+		decouple_give_back_soon();
+	}
+	return 0;
+}
+
+static int gone(unsigned int cpu)
+{
+	if (cpuhp_tasks_frozen)
+		return 0;
+	if (decouple_cores[cpu].service)
+		decouple_renew_bells();
+	cpumask_set_cpu(cpu, &decouple_absent);
+	decouple_take_core(cpu);
+	return 0;
+}
+
+static int take_offline(unsigned int cpu)
+{
+	int result;
+
+	/*
+	 * Linux waits for several grace periods of RCU, and the ranks of a job come one after the
+	 * other. The interrupts that shorten these waits reach no compute core.
+	 */
+	rcu_expedite_gp();
+	/* This also waits for an administrator who changes the CPU's state. 1: it was offline. */
+	result = remove_cpu(cpu);
+	rcu_unexpedite_gp();
+	if (!result)
+		cpumask_set_cpu(cpu, &borrowed);
+	if (result < 0)
+		pr_err_ratelimited("decouple: Linux does not leave core %u (error %d)\n",
+				   cpu, result);
+	/* EBUSY would say that another thread has the core. */
+	return result == -EBUSY ? -EADDRNOTAVAIL : min(result, 0);
+}
+
+/* @cpuset: see decouple_before_leaving(). */
+static int borrow(unsigned int cpu, const struct cpumask *cpuset)
+{
+	int err;
+
+	if (!cpu_online(cpu))
+		return take_offline(cpu);
+	err = decouple_before_leaving(cpu, cpuset) ?: decouple_save_irqs(cpu) ?: take_offline(cpu);
+	restore_masks(false);
+	return err;
+}
+
+static int give(unsigned int cpu)
+{
+	int result;
+
+	returner = current;
+	rcu_expedite_gp();
+	result = add_cpu(cpu);
+	rcu_unexpedite_gp();
+	returner = NULL;
+	return min(result, 0);
+}
+
+static int start(unsigned int cpu, const struct cpumask *cpuset)
+{
+	unsigned int sibling;
+	int err = borrow(cpu, cpuset);
+
+	/* Linux's work on a sibling would slow the thread down. But another job keeps its CPU. */
+	for_each_cpu_and(sibling, &pool, cpuset ?: &pool)
+		if (!err && decouple_are_siblings(sibling, cpu) && cpu_online(sibling)) {
+			err = borrow(sibling, cpuset);
+			if (err == -EADDRINUSE)
+				err = 0;
+		}
+	if (err)
+		return err;
+	cpus_read_lock();
+	/* The claim may have ended meanwhile, and Linux may have the core again. */
+	if (cpu_online(cpu))
+		err = -EBUSY;
+	else if (!seat_of(cpu)->alive)
+		err = decouple_launch(seat_of(cpu));
+	cpus_read_unlock();
+	return err;
+}
+
+/**
+ * decouple_take_cpu() - make a core ready for the thread that has claimed it
+ * @cpu: the core's number
+ * @task: the thread
+ *
+ * Return: 0 or a negative error.
+ */
+int decouple_take_cpu(unsigned int cpu, struct task_struct *task)
+{
+	static struct cpumask cpuset;
+	int err = 0;
+
+	mutex_lock(&pool_lock);
+	if (closed) {
+		err = -EBUSY;
+	} else if (!decouple_on_siblings || !seat_of(cpu)->alive) {
+		decouple_cpuset_of(task, &cpuset);
+		err = start(cpu, seat_of(cpu)->granted ? NULL : &cpuset);
+	}
+	if (!err)
+		decouple_renew_speed(seat_of(cpu));
+	mutex_unlock(&pool_lock);
+	/* The claim may have ended before the core was borrowed. */
+	decouple_give_back_soon();
+	return err;
+}
+
+/* Starts the microkernel on all CPUs of the sibling layout. Returns 0 or a negative error. */
+int decouple_take_siblings(void)
+{
+	unsigned int cpu;
+	int err = 0;
+
+	mutex_lock(&pool_lock);
+	for_each_cpu(cpu, &pool)
+		err = err ?: start(cpu, NULL);
+	mutex_unlock(&pool_lock);
+	return err;
+}
+
+/* A cell keeps its cores offline, because its threads leave and return with each gang's turn. */
+static bool is_in_cell(unsigned int cpu)
+{
+	bool is_in;
+
+	spin_lock_irq(&decouple_lock);
+	is_in = decouple_cores[cpu].reserved && decouple_cores[cpu].reserved->cgroup;
+	spin_unlock_irq(&decouple_lock);
+	return is_in;
+}
+
+static void give_back_now(struct work_struct *work);
+static DECLARE_DELAYED_WORK(give_back_work, give_back_now);
+/* The numbers of the last runs of that work that have begun and ended. */
+static atomic_t begun, ended;
+
+/* Gives Linux the borrowed cores that no thread has. */
+static void give_back_now(struct work_struct *work)
+{
+	int number = atomic_inc_return(&begun);
+	bool again = false;
+	unsigned int cpu;
+
+	mutex_lock(&pool_lock);
+	for_each_cpu(cpu, &borrowed)
+		/* Nothing tells the end of a cell, or of another reason for a failure. */
+		if (!closed && !decouple_on_siblings && !decouple_has_busy_sibling(cpu))
+			again |= is_in_cell(cpu) || give(cpu);
+	if (cpumask_intersects(&decouple_absent, cpu_online_mask))
+		restore_masks(false);
+	mutex_unlock(&pool_lock);
+	atomic_xchg(&ended, number);
+	wake_up_var(&ended);
+	if (again)
+		queue_delayed_work(system_long_wq, &give_back_work, HZ);
+}
+
+/* A worker holds the lock of CPU hotplug, because the caller might be throttled or frozen. */
+void decouple_give_back(void)
+{
+	int before = atomic_read(&begun);
+
+	/* A thread that leaves meanwhile delays the work again. */
+	while (!decouple_on_siblings && atomic_read(&ended) - before <= 0 &&
+	       !fatal_signal_pending(current)) {
+		mod_delayed_work(system_long_wq, &give_back_work, 0);
+		wait_var_event_timeout(&ended, atomic_read(&ended) - before > 0, HZ / 50);
+	}
+}
+
+/*
+ * The next command of a script counts the CPUs that are online, and binds itself to them. An
+ * administrator who has raised keep_ms prefers fast starts.
+ */
+void decouple_give_back_after_job(void)
+{
+	if (READ_ONCE(keep_ms) <= USUAL_KEEP_MS && !cpumask_empty(&borrowed))
+		decouple_give_back();
+}
+
+/* Called when a thread has left its core. */
+void decouple_give_back_soon(void)
+{
+	if (!decouple_on_siblings)
+		mod_delayed_work(system_long_wq, &give_back_work,
+				 msecs_to_jiffies(READ_ONCE(keep_ms)));
+}
+
+/**
+ * decouple_close_pool() - stop all compute cores, and start none until decouple_open_pool()
+ * @for_good: admit no more threads even if some still have a core
+ *
+ * Return: 0, or the number of a core that a thread has. Then no core was stopped.
+ */
+unsigned int decouple_close_pool(bool for_good)
+{
+	struct decouple_core *core;
+	unsigned int busy = 0;
+
+	/* A thread that claims a core after the check finds the pool closed before it runs. */
+	mutex_lock(&pool_lock);
+	for_each_decouple_core(core)
+		if (READ_ONCE(core->taken))
+			busy = core->number;
+	closed |= for_good || !busy;
+	if (!busy) {
+		cpus_read_lock();
+		for_each_decouple_core(core)
+			decouple_park(core->seats);
+		cpus_read_unlock();
+	}
+	mutex_unlock(&pool_lock);
+	return busy;
+}
+
+/* Gives Linux all borrowed cores. The pool is closed, and no thread is decoupled. */
+void decouple_give_all_back(void)
+{
+	unsigned int cpu;
+
+	mutex_lock(&pool_lock);
+	for_each_cpu(cpu, &borrowed)
+		if (!is_in_cell(cpu) && give(cpu))
+			pr_err("decouple: Linux does not take core %u back\n", cpu);
+	restore_masks(false);
+	mutex_unlock(&pool_lock);
+}
+
+void decouple_open_pool(void)
+{
+	mutex_lock(&pool_lock);
+	closed = false;
+	mutex_unlock(&pool_lock);
+	/* The log names a core that fails here, and its next thread tries again. */
+	if (decouple_on_siblings)
+		decouple_take_siblings();
+	decouple_give_back_soon();
+}
+
+static int choose_pool(void)
+{
+	struct decouple_core *core;
+	unsigned int cpu;
+
+	if (decouple_on_siblings) {
+		cpumask_copy(&pool, cpu_online_mask);
+		if (cores && (cpulist_parse(cores, &pool) || !cpumask_subset(&pool, cpu_present_mask)))
+			goto wrong;
+		return decouple_choose_siblings(&pool, cores);
+	}
+	if (!cores) {
+		/* A CPU that is offline now is so for a reason, such as "nosmt". */
+		for_each_decouple_core(core)
+			if (cpu_online(core->number) && !decouple_are_siblings(core->number, 0))
+				cpumask_set_cpu(core->number, &pool);
+		if (!cpumask_empty(&pool))
+			return 0;
+		pr_err("decouple: not started: one core is online, and Linux needs it\n");
+		return -ENODEV;
+	}
+	if (cpulist_parse(cores, &pool) || cpumask_empty(&pool))
+		goto wrong;
+	for_each_cpu(cpu, &pool)
+		if (!decouple_cores[cpu].present)
+			goto wrong;
+	return 0;
+wrong:
+	pr_err("decouple: cores=%s: name cores of this machine (%*pbl), and not core 0, which Linux needs\n",
+	       cores, cpumask_pr_args(cpu_present_mask));
+	return -EINVAL;
+}
+
+int decouple_pool_init(void)
+{
+	struct decouple_core *core;
+	int err;
+
+	cpus_read_lock();
+	err = choose_pool();
+	if (!err) {
+		for_each_decouple_core(core) {
+			offer(core->number, cpumask_test_cpu(core->number, &pool));
+			decouple_set_number(core->number);
+		}
+		cpumask_andnot(&decouple_absent, &pool, cpu_online_mask);
+		hotplug = cpuhp_setup_state_nocalls_cpuslocked(CPUHP_BP_PREPARE_DYN, "decouple",
+							       coming, gone);
+		err = min(hotplug, 0);
+	}
+	cpus_read_unlock();
+	return err;
+}
+
+void decouple_log_pool(void)
+{
+	pr_info("decouple: compute cores %s: %*pbl\n",
+		decouple_on_siblings ? "on SMT siblings" : "on demand", cpumask_pr_args(&pool));
+}
+
+/* Gives all borrowed cores back to Linux, and stops the others. No thread is decoupled any more. */
+void decouple_pool_exit(void)
+{
+	decouple_close_pool(true);
+	decouple_give_all_back();
+	cpuhp_remove_state_nocalls(hotplug);
+	cancel_delayed_work_sync(&give_back_work);
+	restore_masks(true);
+}

@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * The quiet CPUs, and the time that Linux's other work takes on each. `decouple status` and a job's
+ * last line tell that time, with the tasks that have caused it.
+ */
+#include <linux/cred.h>
+#include <linux/sched/task.h>
+#include <linux/sysfs.h>
+#include "core/core.h"
+#include "usage/usage.h"
+#include "steer.h"
+
+/* The number of names that a CPU remembers. */
+#define NAMES	8
+
+struct cpumask decouple_quiet;
+struct task_struct *decouple_neighbours[MK_MAX_CORES];
+
+/* The time of all tasks that have one name and one user. */
+struct tally {
+	char name[TASK_COMM_LEN];
+	kuid_t uid;
+	u64 ticks;
+};
+
+/* The figures of one job on one CPU. They stay until another job comes. */
+struct account {
+	pid_t job;
+	u64 first_ns;		/* CLOCK_MONOTONIC of the job's arrival */
+	u64 quiet_ns, idle_ns;
+	u64 own_ticks;		/* of the neighbour's own calls and faults */
+	struct tally tallies[NAMES];
+};
+
+struct watch {
+	raw_spinlock_t lock;	/* the scheduler's lock and decouple_lock come before it */
+	struct task_struct *running;	/* Linux frees it after a grace period */
+	u64 charged_until;	/* TSC */
+	u64 read_at_ns, idle_at_ns;	/* the two clocks at the last update() */
+	u64 movable_ticks;
+	struct account account;
+};
+
+static DEFINE_PER_CPU(struct watch, watches) = {
+	.lock = __RAW_SPIN_LOCK_UNLOCKED(watches.lock),
+};
+
+/* A new name replaces the one with the least time, so the large consumers stay. */
+static struct tally *tally_of(struct account *account, struct task_struct *task)
+{
+	struct tally *tally, *least = account->tallies;
+	kuid_t uid = task_uid(task);
+
+	for (tally = account->tallies; tally < account->tallies + NAMES; tally++) {
+		if (uid_eq(tally->uid, uid) && !strncmp(tally->name, task->comm, TASK_COMM_LEN))
+			return tally;
+		if (tally->ticks < least->ticks)
+			least = tally;
+	}
+	memcpy(least->name, task->comm, TASK_COMM_LEN - 1);
+	least->uid = uid;
+	least->ticks = 0;
+	return least;
+}
+
+static bool is_intruder(struct task_struct *task, unsigned int cpu)
+{
+	return task && !is_idle_task(task) && task != decouple_neighbour(cpu);
+}
+
+/* Charges the task that runs on a quiet CPU. Interrupts are off, which is a read lock of RCU. */
+static void charge(struct watch *watch, unsigned int cpu)
+{
+	struct task_struct *task = READ_ONCE(watch->running);
+	u64 now = rdtsc(), ticks = mk_ticks_between(watch->charged_until, now);
+
+	lockdep_assert_held(&watch->lock);
+	watch->charged_until = now;
+	if (task == decouple_neighbour(cpu)) {
+		watch->account.own_ticks += ticks;
+	} else if (is_intruder(task, cpu)) {
+		tally_of(&watch->account, task)->ticks += ticks;
+		if (task->nr_cpus_allowed > 1)
+			watch->movable_ticks += ticks;
+	}
+}
+
+/* Brings the account up to date if the CPU is quiet. Otherwise only the clocks are read. */
+static void update(struct watch *watch, unsigned int cpu)
+{
+	u64 now = ktime_get_ns(), idle = decouple_idle_ns(cpu);
+
+	if (decouple_neighbour(cpu)) {
+		charge(watch, cpu);
+		watch->account.quiet_ns += now - watch->read_at_ns;
+		watch->account.idle_ns += idle - watch->idle_at_ns;
+	}
+	watch->charged_until = rdtsc();
+	watch->read_at_ns = now;
+	watch->idle_at_ns = idle;
+}
+
+/* @task is the new neighbour of @cpu; NULL if there is none any more. decouple_lock is held. */
+void decouple_set_neighbour(unsigned int cpu, struct task_struct *task)
+{
+	struct watch *watch = per_cpu_ptr(&watches, cpu);
+	pid_t job = task ? decouple_job_number(task) : 0;
+
+	lockdep_assert_held(&decouple_lock);
+	raw_spin_lock(&watch->lock);
+	update(watch, cpu);
+	if (task && job != watch->account.job)
+		watch->account = (struct account) { .job = job, .first_ns = watch->read_at_ns };
+	WRITE_ONCE(decouple_neighbours[cpu], task);
+	assign_bit(cpu, cpumask_bits(&decouple_quiet), task);
+	raw_spin_unlock(&watch->lock);
+}
+
+/* The scheduler of this CPU switches to @next. */
+void decouple_count_switch(struct task_struct *next)
+{
+	struct watch *watch = this_cpu_ptr(&watches);
+	unsigned int cpu = smp_processor_id();
+
+	if (decouple_neighbour(cpu)) {
+		raw_spin_lock(&watch->lock);
+		if (decouple_neighbour(cpu))
+			charge(watch, cpu);
+		raw_spin_unlock(&watch->lock);
+	}
+	WRITE_ONCE(watch->running, next);
+}
+
+/* The time since the last call in which @cpu has run tasks that could have run elsewhere. */
+u64 decouple_take_movable_ns(unsigned int cpu)
+{
+	struct watch *watch = per_cpu_ptr(&watches, cpu);
+	u64 ticks;
+
+	raw_spin_lock_irq(&watch->lock);
+	if (decouple_neighbour(cpu))
+		charge(watch, cpu);
+	ticks = watch->movable_ticks;
+	watch->movable_ticks = 0;
+	raw_spin_unlock_irq(&watch->lock);
+	return mk_ticks_to_ns(ticks);
+}
+
+/* The task that runs on @cpu beside its neighbour, with a reference; or NULL. */
+struct task_struct *decouple_get_intruder(unsigned int cpu)
+{
+	struct task_struct *task;
+
+	rcu_read_lock();
+	task = READ_ONCE(per_cpu(watches, cpu).running);
+	task = is_intruder(task, cpu) ? get_task_struct(task) : NULL;
+	rcu_read_unlock();
+	return task;
+}
+
+/* A site may hide the processes of other users (hidepid), so their names are only for root. */
+static ssize_t show_tally(struct tally *tally, char *buf, ssize_t at)
+{
+	u64 ns = mk_ticks_to_ns(tally->ticks);
+
+	if (uid_eq(tally->uid, GLOBAL_ROOT_UID) || uid_eq(tally->uid, current_fsuid()) ||
+	    uid_eq(current_fsuid(), GLOBAL_ROOT_UID))
+		return sysfs_emit_at(buf, at, "%llu task %*pE\n", ns, (int)strlen(tally->name),
+				     tally->name);
+	return sysfs_emit_at(buf, at, "%llu user %u\n", ns,
+			     from_kuid_munged(current_user_ns(), tally->uid));
+}
+
+/* The file "sibling" of a core; see docs/reference/decouple-abi.md. */
+ssize_t decouple_show_sibling(unsigned int core, char *buf)
+{
+	unsigned int i, cpu = decouple_places[core].linux_cpu;
+	struct watch *watch = per_cpu_ptr(&watches, cpu);
+	struct account account;
+	ssize_t len;
+	s64 busy;
+
+	raw_spin_lock_irq(&watch->lock);
+	update(watch, cpu);
+	account = watch->account;
+	raw_spin_unlock_irq(&watch->lock);
+	if (cpu == core || !account.job)
+		return 0;
+	busy = account.quiet_ns - account.idle_ns - mk_ticks_to_ns(account.own_ticks);
+	len = sysfs_emit(buf, "%u %d %llu %llu %lld\n", cpu, account.job, account.first_ns,
+			 account.quiet_ns, max_t(s64, busy, 0));
+	for (i = 0; i < NAMES; i++)
+		if (account.tallies[i].ticks)
+			len += show_tally(&account.tallies[i], buf, len);
+	return len;
+}

@@ -1,0 +1,188 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Keeps Linux's tasks off the quiet CPUs. The scheduler takes such a CPU for an idle core, and would
+ * prefer it for each task that wakes or waits. Timers follow their tasks. No affinity changes.
+ */
+#include <linux/workqueue.h>
+#include "compat/wrapper.h"
+#include "core/core.h"
+#include "steer.h"
+
+typedef int cpu_choice(struct task_struct *task, int previous, int flags);
+typedef int task_search(void *run_queue, void *flags);
+typedef int domain_search(int cpu, void *run_queue, void *domain, int occasion, int *go_on);
+typedef void cpu_notice(int cpu);
+
+DEFINE_WRAPPER(choose_cpu, cpu_choice, "select_task_rq_fair");
+DEFINE_WRAPPER(choose_real_time_cpu, cpu_choice, "select_task_rq_rt");
+DEFINE_WRAPPER(pull_tasks, task_search, NULL);
+DEFINE_WRAPPER(pull_from_domain, domain_search, NULL);
+DEFINE_WRAPPER(join_idle_balancing, cpu_notice, "nohz_balance_enter_idle");
+DEFINE_STATIC_CALL_NULL(hidden_nohz_balance_exit_idle, nohz_balance_exit_idle);
+
+/* A CPU joins or leaves the idle balancing on its way to idle. This work only sends it that way. */
+static DEFINE_PER_CPU(struct work_struct, nudges);
+/* The CPUs that were last told to leave. */
+static struct cpumask unbalanced;
+
+/* @task has got the core of @seat; NULL if the core is free again. decouple_lock is held. */
+void decouple_note_neighbour(struct decouple_seat *seat, struct task_struct *task)
+{
+	unsigned int core = seat->core->number, cpu = decouple_places[core].linux_cpu;
+
+	if (cpu == core)
+		return;
+	decouple_set_neighbour(cpu, task);
+	decouple_set_spare(cpu, !task);
+	if (!task)
+		decouple_return_irqs_soon();
+}
+
+void decouple_note_switch(struct task_struct *previous, struct task_struct *next)
+{
+	decouple_count_switch(next);
+	if (task_is_running(previous))
+		decouple_note_preemption(previous);
+}
+
+static bool is_at_home(struct task_struct *task, int cpu)
+{
+	return decouple_neighbour(cpu) == task && cpumask_test_cpu(cpu, task->cpus_ptr);
+}
+
+/* Linux has chosen @cpu for a task that wakes, forks or executes a program. */
+static int correct(struct task_struct *task, int cpu)
+{
+	struct task_struct *neighbour = decouple_neighbour(cpu);
+	int spare = neighbour && neighbour != task ? decouple_choose_spare(task->cpus_ptr, cpu) : -1;
+
+	return spare < 0 ? cpu : spare;
+}
+
+static int choose_cpu(struct task_struct *task, int previous, int flags)
+{
+	if (is_at_home(task, previous))
+		return previous;
+	return correct(task, call_wrapped(choose_cpu)(task, previous, flags));
+}
+
+static int choose_real_time_cpu(struct task_struct *task, int previous, int flags)
+{
+	return correct(task, call_wrapped(choose_real_time_cpu)(task, previous, flags));
+}
+
+static bool shuns_balancing(unsigned int cpu)
+{
+	return decouple_neighbour(cpu) && !decouple_may_balance();
+}
+
+/*
+ * Linux asks one idle CPU to balance for all others, some 30 times a second, and takes the first of
+ * those that have joined.
+ */
+static void join_idle_balancing(int cpu)
+{
+	if (!shuns_balancing(cpu))
+		call_wrapped(join_idle_balancing)(cpu);
+}
+
+/*
+ * Before a CPU goes idle it searches the queues of all others for a task. A quiet CPU would do so
+ * after each call of its neighbour. Returns true if this CPU must not search.
+ */
+static bool goes_idle_at_once(void *run_queue)
+{
+	unsigned int cpu = smp_processor_id();
+
+	if (shuns_balancing(cpu) && has_hidden(nohz_balance_exit_idle))
+		call_hidden(nohz_balance_exit_idle)(run_queue);
+	return decouple_neighbour(cpu);
+}
+
+/* Returns the number of tasks that were pulled. */
+static int pull_tasks(void *run_queue, void *flags)
+{
+	return goes_idle_at_once(run_queue) ? 0 : call_wrapped(pull_tasks)(run_queue, flags);
+}
+
+/* One step of the periodic balancing, or of the search above, which Debian's 7.3 has inlined. */
+static int pull_from_domain(int cpu, void *run_queue, void *domain, int occasion, int *go_on)
+{
+	if (occasion == CPU_NEWLY_IDLE ? goes_idle_at_once(run_queue) : shuns_balancing(cpu))
+		return 0;
+	return call_wrapped(pull_from_domain)(cpu, run_queue, domain, occasion, go_on);
+}
+
+static void nudged(struct work_struct *work)
+{
+}
+
+/* One round of the monitor. */
+void decouple_review_steering(void)
+{
+	unsigned int cpu;
+
+	if (!decouple_on_siblings)
+		return;
+	decouple_review_spares();
+	decouple_steer_irqs();
+	for_each_online_cpu(cpu) {
+		if (shuns_balancing(cpu) != cpumask_test_cpu(cpu, &unbalanced)) {
+			change_bit(cpu, cpumask_bits(&unbalanced));
+			queue_work_on(cpu, system_long_wq, per_cpu_ptr(&nudges, cpu));
+		}
+	}
+}
+
+#define wrap_in_scheduler(name, loss)				\
+	do {							\
+		wrapper_##name.never_sleeps = true;		\
+		wrap(name, loss);				\
+	} while (0)
+
+static void prevent_pulls(void)
+{
+	const char *search = decouple_either("sched_balance_newidle", "newidle_balance");
+	const char *loss = "siblings take over waiting tasks";
+
+	wrapper_pull_tasks.probe.symbol_name = search;
+	if (decouple_address_of(search, NULL))
+		wrap_in_scheduler(pull_tasks, loss);
+	wrapper_pull_from_domain.probe.symbol_name =
+		decouple_either("sched_balance_rq", "load_balance");
+	wrap_in_scheduler(pull_from_domain, loss);
+	if (IS_ENABLED(CONFIG_NO_HZ_COMMON)) {
+		loss = "siblings balance the load for other idle CPUs";
+		find_hidden(nohz_balance_exit_idle, loss);
+		wrap_in_scheduler(join_idle_balancing, loss);
+	}
+}
+
+/* Returns 0 or a negative error. decouple_steer_exit() must follow in both cases. */
+int decouple_steer_init(void)
+{
+	const char *loss = "Linux's tasks prefer the siblings of decoupled threads";
+	unsigned int cpu;
+
+	if (!decouple_on_siblings)
+		return 0;
+	for_each_possible_cpu(cpu)
+		INIT_WORK(per_cpu_ptr(&nudges, cpu), nudged);
+	decouple_spare_init();
+	wrap_in_scheduler(choose_cpu, loss);
+	wrap_in_scheduler(choose_real_time_cpu, loss);
+	prevent_pulls();
+	return decouple_steer_irqs_init();
+}
+
+/* The monitor has ended. */
+void decouple_steer_exit(void)
+{
+	unsigned int cpu;
+
+	if (!decouple_on_siblings)
+		return;
+	decouple_steer_irqs_exit();
+	for_each_possible_cpu(cpu)
+		flush_work(per_cpu_ptr(&nudges, cpu));
+}

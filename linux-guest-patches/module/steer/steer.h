@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+/*
+ * In the sibling layout, Linux's work on a CPU slows the decoupled thread on the same core. Such a
+ * CPU is "quiet", and that thread is its "neighbour". All other CPUs of Linux are "spare".
+ *
+ * Each of these files uses only the files above it. steer.c uses all three.
+ */
+#ifndef __DECOUPLE_STEER_H
+#define __DECOUPLE_STEER_H
+
+#include <linux/cpumask.h>
+#include "decouple.h"
+
+/* Linux declares these functions in a private header. The second needs NUMA balancing. */
+void nohz_balance_exit_idle(void *run_queue);
+int migrate_task_to(struct task_struct *task, int cpu);
+
+/* quiet.c: the quiet CPUs, and the time that Linux spends on them */
+extern struct cpumask decouple_quiet;
+extern struct task_struct *decouple_neighbours[MK_MAX_CORES];
+
+/* The pointer is only for comparisons. It is NULL for a spare CPU. */
+static inline struct task_struct *decouple_neighbour(unsigned int cpu)
+{
+	return READ_ONCE(decouple_neighbours[cpu]);
+}
+
+void decouple_set_neighbour(unsigned int cpu, struct task_struct *task);
+void decouple_count_switch(struct task_struct *next);
+u64 decouple_take_movable_ns(unsigned int cpu);
+struct task_struct *decouple_get_intruder(unsigned int cpu);
+
+/* spare.c: the spare CPUs, their load, and the overflow to quiet CPUs */
+void decouple_spare_init(void);
+void decouple_set_spare(unsigned int cpu, bool is_spare);
+bool decouple_is_open(unsigned int cpu);
+int decouple_choose_spare(const struct cpumask *allowed, unsigned int near);
+void decouple_note_preemption(struct task_struct *task);
+bool decouple_may_balance(void);
+void decouple_review_spares(void);
+unsigned int decouple_housekeeper(void);
+
+/* steer_irqs.c: the interrupts of devices */
+int decouple_steer_irqs_init(void);
+void decouple_steer_irqs(void);
+void decouple_return_irqs_soon(void);
+void decouple_steer_irqs_exit(void);
+
+/* steer.c */
+int decouple_steer_init(void);
+void decouple_note_neighbour(struct decouple_seat *seat, struct task_struct *task);
+void decouple_note_switch(struct task_struct *previous, struct task_struct *next);
+void decouple_review_steering(void);
+void decouple_steer_exit(void);
+
+#endif /* __DECOUPLE_STEER_H */

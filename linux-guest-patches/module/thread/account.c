@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * The processor time of decoupled threads. No tick sees a thread on its core, so the thread's
+ * context does the tick's work: it charges the time, and lets Linux check the CPU timers.
+ * While the context sleeps, the monitor charges the time.
+ */
+#include <linux/kernel_stat.h>
+#include <linux/sched/cputime.h>
+#include <linux/sched/signal.h>
+#include "core/core.h"
+#include "usage/usage.h"
+#include "thread.h"
+
+/* These functions write to the present CPU's counters, as the tick does. */
+static void charge_cgroup(struct task_struct *task, u64 ns)
+{
+	struct cgroup *group;
+
+	if (!has_hidden(__cgroup_account_cputime) || !has_hidden(__cgroup_account_cputime_field))
+		return;
+	rcu_read_lock();
+	group = task_dfl_cgroup(task);
+	if (cgroup_parent(group)) {
+		call_hidden(__cgroup_account_cputime)(group, ns);
+		call_hidden(__cgroup_account_cputime_field)(group, CPUTIME_USER, ns);
+	}
+	rcu_read_unlock();
+}
+
+/* The tick adds to the same fields. So interrupts are off, and @task is current or cannot wake. */
+static void charge(struct task_struct *task, struct decouple_seat *seat, u64 ticks)
+{
+	u64 ns = mk_ticks_to_ns(ticks);
+
+	task->utime += ns;
+	task->se.sum_exec_runtime += ns;
+	account_group_user_time(task, ns);
+	account_group_exec_runtime(task, ns);
+	charge_cgroup(task, ns);
+	decouple_count_busy(task, seat->core->number, ns);
+}
+
+/*
+ * Linux has charged the time in which the context polled, but as system time, and by whole ticks.
+ * The thread computed meanwhile, so that time becomes user time.
+ */
+static void convert_polled(struct decouple_thread *t)
+{
+	u64 ns = mk_ticks_to_ns(t->polled);
+
+	if (!decouple_on_siblings)
+		decouple_count_busy(current, t->seat->core->number, ns);
+	t->polled = 0;
+	t->polled_ns += ns;
+	ns = min(t->polled_ns, current->stime - t->system_ns);
+	t->polled_ns = min_t(u64, t->polled_ns - ns, 2 * TICK_NSEC);
+	current->stime -= ns;
+	current->utime += ns;
+	account_group_system_time(current, -ns);
+	account_group_user_time(current, ns);
+	t->system_ns = current->stime;
+}
+
+/* Charges current for the time that it has spent on its core since the last call. */
+void decouple_charge(struct decouple_thread *t)
+{
+	local_irq_disable();
+	if (t->uncharged)
+		charge(current, t->seat, t->uncharged);
+	convert_polled(t);
+	local_irq_enable();
+	t->uncharged = 0;
+}
+
+/* Charges all threads whose contexts sleep. */
+void decouple_charge_all(void)
+{
+	struct decouple_core *core;
+	struct decouple_seat *seat;
+	u64 until, now;
+
+	spin_lock_irq(&decouple_lock);
+	for_each_decouple_seat(seat, core) {
+		until = READ_ONCE(seat->charged_until);
+		now = rdtsc();
+		if (!until || (s64)(now - until) <= 0 || !decouple_has_core(seat))
+			continue;
+		raw_spin_lock(&seat->task->pi_lock);
+		if (!task_is_running(seat->task) && !READ_ONCE(seat->task->on_cpu) &&
+		    try_cmpxchg(&seat->charged_until, &until, now))
+			charge(seat->task, seat, now - until);
+		raw_spin_unlock(&seat->task->pi_lock);
+	}
+	spin_unlock_irq(&decouple_lock);
+}
+
+/* True if the context of @task must wake at every tick. */
+bool decouple_has_cpu_timer(struct task_struct *task)
+{
+	unsigned int i;
+
+	for (i = 0; i < CPUCLOCK_MAX; i++)
+		if (READ_ONCE(task->posix_cputimers.bases[i].nextevt) != U64_MAX)
+			return true;
+	return READ_ONCE(task->signal->posix_cputimers.timers_active);
+}
+
+/* True if a CPU timer is due. Linux sends its signal on the thread's way to user mode. */
+bool decouple_cpu_timer_due(void)
+{
+	if (!has_hidden(run_posix_cpu_timers))
+		return false;
+	local_irq_disable();
+	call_hidden(run_posix_cpu_timers)();
+	local_irq_enable();
+	return current->posix_cputimers_work.scheduled;
+}

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * System calls that a compute core answers itself, because their results never change for a
+ * thread. sched_yield() is one of them: no other thread waits for the core.
+ */
+#include <asm/unistd.h>
+#include "thread.h"
+
+/* The module learns of each new filter of seccomp. */
+bool decouple_sees_filters;
+
+/* True if a filter, a tracer or the audit wants to see the calls of @task. */
+static bool is_observed(struct task_struct *task)
+{
+	return READ_ONCE(task_thread_info(task)->syscall_work);
+}
+
+static void answer_on_core(struct decouple_seat *seat, unsigned int number, u32 result)
+{
+	seat->link->constants[number] = result;
+	set_bit(number, (unsigned long *)seat->frame->local.numbers);
+}
+
+static void forward_all(struct decouple_seat *seat)
+{
+	memset(seat->frame->local.numbers, 0, sizeof(seat->frame->local.numbers));
+}
+
+/* To call when current comes to its core from Linux's own code. */
+void decouple_choose_local_calls(struct decouple_seat *seat)
+{
+	answer_on_core(seat, __NR_sched_yield, 0);
+	answer_on_core(seat, __NR_getpid, task_tgid_vnr(current));
+	answer_on_core(seat, __NR_gettid, task_pid_vnr(current));
+	/* The core answers only wakes of the addresses that futex.c will add. */
+	memset(seat->link->idle_futexes, 0, sizeof(seat->link->idle_futexes));
+	answer_on_core(seat, __NR_futex, 0);
+	/* Either this thread sees a new filter, or the review after that filter sees the bits. */
+	smp_mb__after_atomic();
+	if (seat->all_calls || is_observed(current) || !decouple_sees_filters)
+		forward_all(seat);
+}
+
+/* Ends the local calls of all threads that have got an observer while they were on their cores. */
+void decouple_review_local_calls(void)
+{
+	struct decouple_core *core;
+	struct decouple_seat *seat;
+	unsigned long flags;
+
+	spin_lock_irqsave(&decouple_lock, flags);
+	for_each_decouple_seat(seat, core)
+		if (seat->task && is_observed(seat->task))
+			forward_all(seat);
+	spin_unlock_irqrestore(&decouple_lock, flags);
+}

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Programs place their memory by touching it first, and Linux then takes pages from the NUMA node
+ * of the CPU that handles the fault. For a decoupled thread that CPU is a service core. So the
+ * thread's memory policy names the node of its compute core while its context answers for it.
+ * Calls that read, replace or copy the policy run natively, and see the thread's own policy.
+ */
+#include <linux/mempolicy.h>
+#include <linux/sched/task.h>
+#include "core/core.h"
+#include "thread.h"
+
+/**
+ * decouple_make_policy() - allocate the policy that stands in if a thread has none
+ * @t: a new context
+ *
+ * Linux allocates and frees the policy, because a reader of /proc/PID/numa_maps may hold it last.
+ *
+ * Return: 0 or -ENOMEM.
+ */
+int decouple_make_policy(struct decouple_thread *t)
+{
+	static struct mempolicy pattern = { .mode = MPOL_PREFERRED, .home_node = NUMA_NO_NODE };
+	struct mempolicy *policy;
+
+	if (nr_node_ids == 1 || !has_hidden(__mpol_dup) || !has_hidden(__mpol_put))
+		return 0;
+	policy = call_hidden(__mpol_dup)(&pattern);
+	if (IS_ERR(policy))
+		return PTR_ERR(policy);
+	t->policy = policy;
+	return 0;
+}
+
+void decouple_free_policy(struct decouple_thread *t)
+{
+	if (t->policy)
+		call_hidden(__mpol_put)(t->policy);
+}
+
+/* Makes the node of its core the local node of current. No task shares its policy with another. */
+void decouple_prefer_node(struct decouple_thread *t)
+{
+	int node = decouple_places[t->seat->core->number].node;
+	struct mempolicy *own = current->mempolicy;
+
+	if (!t->policy)
+		return;
+	task_lock(current);
+	t->was_local = own && own->mode == MPOL_LOCAL;
+	if (!own) {
+		t->policy->nodes = nodemask_of_node(node);
+		mpol_get(t->policy);
+		current->mempolicy = t->policy;
+	} else if (t->was_local) {
+		own->nodes = nodemask_of_node(node);
+		own->mode = MPOL_PREFERRED;
+	} else {
+		/* Of several allowed nodes Linux takes the nearest to this one. */
+		own->home_node = node;
+	}
+	task_unlock(current);
+}
+
+/* Undoes decouple_prefer_node(). */
+void decouple_restore_policy(struct decouple_thread *t)
+{
+	struct mempolicy *now = current->mempolicy;
+
+	if (!t->policy)
+		return;
+	task_lock(current);
+	if (now == t->policy) {
+		current->mempolicy = NULL;
+	} else if (t->was_local) {
+		now->mode = MPOL_LOCAL;
+		nodes_clear(now->nodes);
+	} else {
+		/* Programs can give a home node only to the policies of mappings. */
+		now->home_node = NUMA_NO_NODE;
+	}
+	task_unlock(current);
+	if (now == t->policy)
+		call_hidden(__mpol_put)(now);
+}

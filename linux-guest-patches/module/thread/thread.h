@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+/*
+ * The Linux context of a decoupled thread. It stays in a task_work, on the thread's way to user
+ * mode. There Linux may sleep, and task_pt_regs() has the thread's true registers, for signals,
+ * ptrace and /proc.
+ *
+ * Some events need Linux's own code: signals, fork, exec, a stack that grows. For these the thread
+ * returns to user mode on a CPU of Linux, and executes the instruction there. A notifier catches
+ * its next return to user mode, and moves it to the core again.
+ */
+#ifndef __DECOUPLE_THREAD_H
+#define __DECOUPLE_THREAD_H
+
+#include <linux/irq_work.h>
+#include <linux/list.h>
+#include <linux/mm.h>
+#include <linux/preempt.h>
+#include <linux/sched.h>
+#include <linux/task_work.h>
+#include <linux/user-return-notifier.h>
+#include "decouple.h"
+
+/* The reason why a thread has stopped, as its frame tells it. */
+struct decouple_trap {
+	u64 number, error, address, tsc;
+};
+
+/* A block of memory in which a thread has had faults lately, with a bit for each page (fill.c). */
+struct decouple_block {
+	unsigned long start;
+	u16 faulted;
+};
+
+/* A thread remembers 2^this blocks, because one loop often fills several arrays. */
+#define DECOUPLE_BLOCK_BITS	4
+
+/* With these results of a fault Linux has released the lock under which it was called. */
+#define DECOUPLE_UNLOCKED	(VM_FAULT_RETRY | VM_FAULT_COMPLETED)
+
+/* Linux keeps this value in the place of the result until a system call ends. */
+#define DECOUPLE_NO_RESULT	(-ENOSYS)
+
+struct decouple_thread {
+	struct callback_head work;
+	bool queued;			/* work is queued */
+	bool asked_itself;		/* work was queued by the thread's own system call */
+	bool knocked;			/* work was queued at a return to user mode */
+	bool has_run;			/* the thread has been on its core */
+	struct list_head list;
+	struct task_struct *task;
+	struct mm_struct *mm;
+	struct mmu_notifier *notifier;	/* of mm */
+	struct decouple_seat *seat;	/* valid as long as seat->claim is this claim: */
+	s64 claim;
+
+	/* These notify of each return to user mode, on whichever CPU the thread runs. */
+	struct preempt_notifier preempt;
+	struct user_return_notifier returns;
+	struct irq_work knock;
+	bool armed;
+	bool armed_here;
+
+	void *xstate;
+	u64 xstate_mask;		/* the components that go to the core and back */
+	unsigned int xstate_order;
+	bool xstate_here;		/* the extended state is Linux's, and not in xstate */
+	u64 native_at;			/* address of the instruction to execute natively */
+	struct decouple_trap trap;	/* the last one; the core may have another thread by now */
+	u64 last_fault, last_error;	/* address and error code of the last page fault */
+	struct vm_area_struct *vma;	/* of the last page fault, while it is locked; or NULL */
+	u64 uncharged;			/* ticks on the core that Linux does not know yet */
+	bool restart;			/* restart the thread's rseq critical section */
+	unsigned int concurrency_id;	/* the mm_cid of its rseq area */
+	u64 polled;			/* ticks on the core during which the context polled */
+	u64 polled_ns;			/* such time that no tick has charged yet */
+	u64 system_ns;			/* the thread's system time at the last charge */
+	u64 unsampled;			/* ticks on the core since perf's last sample */
+	unsigned int idle_wakes;	/* futex wakes in a row that have woken nobody */
+	unsigned int next_futex;	/* the entry of the link that futex.c fills next */
+	bool fills_blocks;		/* fill.c may map pages that the thread has not touched */
+	struct mempolicy *policy;	/* stands in if the thread has none; NULL with one node */
+	bool was_local;			/* the thread's own policy is MPOL_LOCAL */
+	struct decouple_block blocks[1 << DECOUPLE_BLOCK_BITS];
+};
+
+/* thread.c */
+bool decouple_enter(struct decouple_thread *t);
+void decouple_go_natively(struct decouple_thread *t, u64 at);
+void decouple_xstate_to_core(struct decouple_thread *t);
+void decouple_xstate_to_linux(struct decouple_thread *t);
+void decouple_restart_sequences(bool (*is_wanted)(struct mm_struct *mm));
+void decouple_thread_exits(struct task_struct *task);
+
+/* ldt.c */
+bool decouple_copy_ldt(struct mm_struct *mm, struct mk_link *link);
+
+/* rseq.c */
+void decouple_rseq_to_core(struct decouple_thread *t);
+void decouple_rseq_to_linux(void);
+void decouple_rseq_restart(void);
+bool decouple_rseq_is_open(void);
+
+/* run.c */
+void decouple_run(struct decouple_thread *t);
+
+/* answer.c */
+bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs);
+void decouple_restart_wait(struct task_struct *task);
+
+/* fault.c */
+bool decouple_page_fault(struct decouple_thread *t, struct pt_regs *regs);
+void decouple_lost_page(struct decouple_thread *t);
+
+/*
+ * After a page fault the context polls for the next one with the VMA locked. It must call this
+ * before it does anything else: before it sleeps, touches user memory, or leaves decouple_run().
+ */
+static inline void decouple_unlock_vma(struct decouple_thread *t)
+{
+#ifdef CONFIG_PER_VMA_LOCK
+	if (unlikely(t->vma)) {
+		vma_end_read(t->vma);
+		t->vma = NULL;
+	}
+#endif
+}
+
+/* sample.c */
+u64 decouple_sample_period(struct task_struct *task);
+void decouple_take_sample(struct decouple_thread *t);
+
+/* fill.c */
+bool decouple_may_fill_blocks(void);
+vm_fault_t decouple_fill_block(struct decouple_thread *t, struct vm_area_struct *vma,
+			       unsigned int flags, struct pt_regs *regs);
+
+/* node.c */
+#ifdef CONFIG_NUMA
+int decouple_make_policy(struct decouple_thread *t);
+void decouple_free_policy(struct decouple_thread *t);
+void decouple_prefer_node(struct decouple_thread *t);
+void decouple_restore_policy(struct decouple_thread *t);
+#else
+static inline int decouple_make_policy(struct decouple_thread *t) { return 0; }
+static inline void decouple_free_policy(struct decouple_thread *t) { }
+static inline void decouple_prefer_node(struct decouple_thread *t) { }
+static inline void decouple_restore_policy(struct decouple_thread *t) { }
+#endif
+
+/* account.c */
+void decouple_charge(struct decouple_thread *t);
+bool decouple_has_cpu_timer(struct task_struct *task);
+bool decouple_cpu_timer_due(void);
+void decouple_charge_all(void);
+
+/* futex.c */
+void decouple_futex_init(void);
+long decouple_futex(struct decouple_thread *t, struct pt_regs *regs);
+void decouple_review_futexes(void);
+void decouple_futex_exit(void);
+
+/* local.c */
+void decouple_choose_local_calls(struct decouple_seat *seat);
+void decouple_review_local_calls(void);
+extern bool decouple_sees_filters;
+
+#endif /* __DECOUPLE_THREAD_H */

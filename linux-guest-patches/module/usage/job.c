@@ -1,0 +1,418 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Jobs. A job is a thread that `decouple` has started, with all its descendants. The module counts
+ * where they spend their processor time, which no wrapper script and no container can hide. The
+ * policy is in user mode: a watcher sleeps here until its job computes on Linux, or ends.
+ *
+ * decouple_lock guards all jobs and members.
+ */
+#include <linux/hashtable.h>
+#include <linux/mmu_notifier.h>
+#include <linux/module.h>
+#include <linux/sched/cputime.h>
+#include <linux/sched/signal.h>
+#include <linux/slab.h>
+#include <linux/task_work.h>
+#include <linux/uaccess.h>
+#include "memory/memory.h"
+#include "placement/placement.h"
+#include "usage.h"
+
+/* A job that computes for so long on Linux within one round wakes its watcher. */
+#define BUSY_NS		(DECOUPLE_ROUND_MS * NSEC_PER_MSEC / 10)
+/* The most threads that one request describes. */
+#define MAX_LISTED	4096U
+/* The end of the first process waits so long for the watcher's last words. */
+#define FAREWELL_MS	2000
+
+struct decouple_job {
+	struct list_head list, members;
+	refcount_t users;	/* the file, and the first process while it waits */
+	struct pid *first;
+	struct mmu_notifier *notifier;	/* see decouple_prepare_job(); or NULL */
+	wait_queue_head_t changed;
+	struct callback_head farewell;
+	bool has_news, wants_each_round, is_closed;
+	u32 events;
+	int status;
+	u64 linux_ns, decoupled_ns, linux_ns_of_round;
+	u64 all_ns;		/* with the time before the first move */
+};
+
+struct member {
+	struct hlist_node node;
+	struct list_head list;
+	struct decouple_job *job;
+	struct task_struct *task;	/* decouple_leave_job() is called at its exit */
+	int core;			/* or -1 */
+	u64 counted_ns;			/* the part of its run time that the job has */
+};
+
+static LIST_HEAD(jobs);
+static DEFINE_HASHTABLE(members, 8);
+
+static struct member *find(struct task_struct *task)
+{
+	struct member *member;
+
+	hash_for_each_possible(members, member, node, (unsigned long)task)
+		if (member->task == task)
+			return member;
+	return NULL;
+}
+
+static struct decouple_job *job_of(struct task_struct *task)
+{
+	struct member *member = find(task);
+
+	return member ? member->job : NULL;
+}
+
+static void count_time(struct member *member)
+{
+	s64 ns = READ_ONCE(member->task->se.sum_exec_runtime) - member->counted_ns;
+
+	if (ns <= 0)
+		return;
+	member->counted_ns += ns;
+	member->job->all_ns += ns;
+	if (member->core >= 0) {
+		member->job->decoupled_ns += ns;
+	} else {
+		member->job->linux_ns += ns;
+		member->job->linux_ns_of_round += ns;
+	}
+}
+
+static void count_all(struct decouple_job *job)
+{
+	struct member *member;
+
+	list_for_each_entry(member, &job->members, list)
+		count_time(member);
+}
+
+static void tell(struct decouple_job *job, u32 events)
+{
+	job->events |= events;
+	WRITE_ONCE(job->has_news, true);
+	wake_up_all(&job->changed);
+}
+
+static bool join(struct decouple_job *job, struct task_struct *task)
+{
+	struct member *member = kmalloc(sizeof(*member), GFP_ATOMIC | __GFP_ACCOUNT);
+	struct decouple_seat *seat = decouple_seat_of(task);
+
+	if (!member)
+		return false;
+	*member = (struct member) {
+		.job = job, .task = task, .core = seat ? seat->core->number : -1,
+		.counted_ns = task->se.sum_exec_runtime,
+	};
+	hash_add(members, &member->node, (unsigned long)task);
+	list_add_tail(&member->list, &job->members);
+	return true;
+}
+
+static void leave(struct member *member)
+{
+	count_time(member);
+	hash_del(&member->node);
+	list_del(&member->list);
+	kfree(member);
+}
+
+static void put_job(struct decouple_job *job)
+{
+	if (refcount_dec_and_test(&job->users)) {
+		put_pid(job->first);
+		kfree(job);
+	}
+}
+
+/* ---- Events of threads */
+
+void decouple_inherit_job(struct task_struct *parent, struct task_struct *child)
+{
+	unsigned long flags;
+
+	if (list_empty(&jobs))
+		return;
+	spin_lock_irqsave(&decouple_lock, flags);
+	if (job_of(parent))
+		join(job_of(parent), child);
+	spin_unlock_irqrestore(&decouple_lock, flags);
+}
+
+/* Runs before the parent learns of the exit. A launcher may end the watcher from then on. */
+static void await_watcher(struct callback_head *work)
+{
+	struct decouple_job *job = container_of(work, struct decouple_job, farewell);
+
+	wait_event_idle_timeout(job->changed, READ_ONCE(job->is_closed),
+				msecs_to_jiffies(FAREWELL_MS));
+	decouple_give_back_after_job();
+	put_job(job);
+	module_put(THIS_MODULE);
+}
+
+static void end(struct decouple_job *job)
+{
+	job->status = current->exit_code ?: current->signal->group_exit_code;
+	tell(job, DECOUPLE_JOB_ENDED);
+	init_task_work(&job->farewell, await_watcher);
+	if (!call_hidden(task_work_add)(current, &job->farewell, TWA_NONE)) {
+		refcount_inc(&job->users);
+		__module_get(THIS_MODULE);
+	}
+}
+
+/* current exits. */
+void decouple_leave_job(void)
+{
+	struct decouple_job *job;
+	struct member *member;
+	unsigned long flags;
+
+	if (list_empty(&jobs))
+		return;
+	spin_lock_irqsave(&decouple_lock, flags);
+	member = find(current);
+	if (member) {
+		job = member->job;
+		if (task_tgid(current) == job->first && !atomic_read(&current->signal->live) &&
+		    !(job->events & DECOUPLE_JOB_ENDED))
+			end(job);
+		leave(member);
+	}
+	spin_unlock_irqrestore(&decouple_lock, flags);
+}
+
+/* @task has got a core, or has lost it (-1). decouple_lock is held. */
+void decouple_note_core(struct task_struct *task, int core)
+{
+	struct member *member = find(task);
+
+	if (!member)
+		return;
+	count_time(member);
+	/* The start of a program, such as MPI_Init, is meant to run on Linux. */
+	if (core >= 0 && !(member->job->events & DECOUPLE_JOB_DECOUPLED)) {
+		count_all(member->job);
+		member->job->events |= DECOUPLE_JOB_DECOUPLED;
+		member->job->linux_ns = 0;
+		member->job->linux_ns_of_round = 0;
+	}
+	member->core = core;
+}
+
+/* The watcher must not undo what a user or the program has asked for. */
+void decouple_note_detach(struct task_struct *task, u32 flags)
+{
+	bool is_own = same_thread_group(task, current);
+	struct member *member;
+
+	spin_lock_irq(&decouple_lock);
+	member = find(task);
+	if (member && !(flags & DECOUPLE_HAND_OVER) && (is_own || member->core >= 0))
+		tell(member->job, is_own ? DECOUPLE_JOB_RETURNED : DECOUPLE_JOB_RECOUPLED);
+	spin_unlock_irq(&decouple_lock);
+}
+
+/*
+ * True if current watches the job of @task or belongs to it, and has the same rights. Yama lets
+ * only ancestors trace a thread, but the job has agreed to be moved by its own processes.
+ */
+bool decouple_is_colleague(struct task_struct *task, struct decouple_file *file)
+{
+	bool same_job;
+
+	spin_lock_irq(&decouple_lock);
+	same_job = job_of(task) && job_of(task) == (file->job ?: job_of(current));
+	spin_unlock_irq(&decouple_lock);
+	return same_job && ptrace_may_access(task, PTRACE_MODE_READ_REALCREDS);
+}
+
+/* The PID of the first process of @task's job, or of its own process. decouple_lock is held. */
+pid_t decouple_job_number(struct task_struct *task)
+{
+	struct decouple_job *job = job_of(task);
+
+	/* The watcher has the namespace of that process, whoever has moved the thread. */
+	return job ? pid_nr_ns(job->first, ns_of_pid(job->first)) : task_tgid_nr(task);
+}
+
+/* One round of the monitor. Returns whether there is a job. */
+bool decouple_review_jobs(void)
+{
+	struct decouple_job *job;
+
+	spin_lock_irq(&decouple_lock);
+	list_for_each_entry(job, &jobs, list) {
+		count_all(job);
+		if (job->linux_ns_of_round >= BUSY_NS || job->wants_each_round)
+			tell(job, 0);
+		job->linux_ns_of_round = 0;
+	}
+	spin_unlock_irq(&decouple_lock);
+	return !list_empty(&jobs);
+}
+
+/* A line for each job whose watcher decides in each round: its PID, and the percentage decoupled. */
+ssize_t decouple_show_steady_jobs(char *buf)
+{
+	struct decouple_job *job;
+	ssize_t len = 0;
+
+	spin_lock_irq(&decouple_lock);
+	list_for_each_entry(job, &jobs, list)
+		if (job->wants_each_round && pid_vnr(job->first) && len < PAGE_SIZE - 32)
+			len += sysfs_emit_at(buf, len, "%d %llu\n", pid_vnr(job->first),
+					     mul_u64_u64_div_u64(job->decoupled_ns, 100, job->all_ns + 1));
+	spin_unlock_irq(&decouple_lock);
+	return len;
+}
+
+/* ---- Requests */
+
+long decouple_follow(struct decouple_file *file)
+{
+	struct decouple_job *job = kzalloc(sizeof(*job), GFP_KERNEL_ACCOUNT);
+	struct member *earlier;
+	long err;
+
+	if (!job)
+		return -ENOMEM;
+	INIT_LIST_HEAD(&job->members);
+	init_waitqueue_head(&job->changed);
+	refcount_set(&job->users, 1);
+	job->first = get_pid(task_tgid(current));
+
+	spin_lock_irq(&decouple_lock);
+	earlier = find(current);
+	err = file->job ? -EBUSY : join(job, current) ? 0 : -ENOMEM;
+	if (!err) {
+		if (earlier) {
+			tell(earlier->job, DECOUPLE_JOB_RECOUPLED);
+			leave(earlier);
+		}
+		list_add(&job->list, &jobs);
+		file->job = job;
+	}
+	spin_unlock_irq(&decouple_lock);
+	if (err)
+		put_job(job);
+	return err;
+}
+
+/*
+ * To register a notifier Linux locks all mappings of the process, under one lock for the whole
+ * machine. After MPI_Init each rank has mappings of all others, and all ranks come at once. So a
+ * rank has its notifiers for flushes and for windows registered before, and its job keeps them.
+ */
+long decouple_prepare_job(void)
+{
+	struct mmu_notifier *notifier = decouple_watch(current->mm);
+	struct decouple_job *job;
+
+	if (IS_ERR(notifier))
+		return PTR_ERR(notifier);
+	spin_lock_irq(&decouple_lock);
+	job = job_of(current);
+	if (job)
+		swap(job->notifier, notifier);
+	spin_unlock_irq(&decouple_lock);
+	if (notifier)
+		mmu_notifier_put(notifier);
+	return job ? mmu_notifier_register(NULL, current->mm) : -ENOENT;
+}
+
+/* Called at the last close of @file. */
+void decouple_end_job(struct decouple_file *file)
+{
+	struct decouple_job *job = file->job;
+	struct member *member, *next;
+
+	if (!job)
+		return;
+	spin_lock_irq(&decouple_lock);
+	list_for_each_entry_safe(member, next, &job->members, list)
+		leave(member);
+	list_del(&job->list);
+	WRITE_ONCE(job->is_closed, true);
+	tell(job, 0);
+	spin_unlock_irq(&decouple_lock);
+	if (job->notifier)
+		mmu_notifier_put(job->notifier);
+	put_job(job);
+}
+
+static int await_news(struct decouple_file *file, u32 flags)
+{
+	struct decouple_job *job;
+
+	spin_lock_irq(&decouple_lock);
+	job = file->job;
+	if (job) {
+		job->wants_each_round = flags & DECOUPLE_JOB_EACH;
+		if (job_of(current) == job)
+			leave(find(current));
+	}
+	spin_unlock_irq(&decouple_lock);
+	return job ? wait_event_interruptible(job->changed, xchg(&job->has_news, false)) : -ENOENT;
+}
+
+static void describe(struct decouple_job *job, struct decouple_job_state *state,
+		     struct decouple_member *listed, unsigned int capacity)
+{
+	struct member *member;
+
+	count_all(job);
+	state->count = 0;
+	list_for_each_entry(member, &job->members, list)
+		if (state->count++ < capacity)
+			*listed++ = (struct decouple_member) {
+				.pid = task_tgid_vnr(member->task), .tid = task_pid_vnr(member->task),
+				.core = member->core, .run_ns = member->counted_ns,
+				.system_ns = READ_ONCE(member->task->stime),
+			};
+	state->events = job->events;
+	state->status = job->status;
+	state->linux_ns = job->linux_ns;
+	state->decoupled_ns = job->decoupled_ns;
+}
+
+long decouple_job_state(struct decouple_file *file, struct decouple_job_state __user *user)
+{
+	struct decouple_job_state state;
+	struct decouple_member *listed;
+	struct decouple_job *job;
+	unsigned int capacity;
+	long err;
+
+	if (copy_from_user(&state, user, sizeof(state)))
+		return -EFAULT;
+	capacity = state.count;
+	if (state.flags & ~(DECOUPLE_JOB_WAIT | DECOUPLE_JOB_EACH) || capacity > MAX_LISTED)
+		return -EINVAL;
+	err = state.flags & DECOUPLE_JOB_WAIT ? await_news(file, state.flags) : 0;
+	if (err)
+		return err;
+	listed = kvmalloc_array(capacity, sizeof(*listed), GFP_KERNEL_ACCOUNT);
+	if (!listed)
+		return -ENOMEM;
+	spin_lock_irq(&decouple_lock);
+	job = file->job ?: job_of(current);
+	if (job)
+		describe(job, &state, listed, capacity);
+	spin_unlock_irq(&decouple_lock);
+	if (!job)
+		err = -ENOENT;
+	else if (copy_to_user(user, &state, sizeof(state)) ||
+		 copy_to_user(u64_to_user_ptr(state.members), listed,
+			      min(capacity, state.count) * sizeof(*listed)))
+		err = -EFAULT;
+	kvfree(listed);
+	return err;
+}

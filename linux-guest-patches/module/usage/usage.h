@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+/*
+ * Where processor time is spent: by each job, and in /proc/stat.
+ */
+#ifndef __DECOUPLE_USAGE_H
+#define __DECOUPLE_USAGE_H
+
+#include "decouple.h"
+
+/* job.c */
+long decouple_follow(struct decouple_file *file);
+long decouple_prepare_job(void);
+long decouple_job_state(struct decouple_file *file, struct decouple_job_state __user *user);
+void decouple_inherit_job(struct task_struct *parent, struct task_struct *child);
+void decouple_leave_job(void);
+void decouple_note_core(struct task_struct *task, int core);
+pid_t decouple_job_number(struct task_struct *task);
+bool decouple_review_jobs(void);
+
+/* stat.c */
+void decouple_count_busy(struct task_struct *task, unsigned int core, u64 ns);
+u64 decouple_idle_ns(unsigned int cpu);
+void decouple_wrap_stat(void (*charge_all)(void));
+
+#endif /* __DECOUPLE_USAGE_H */
