@@ -37,10 +37,10 @@ bool decouple_is_visible(struct decouple_core *core)
 	unsigned long flags;
 	bool visible;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	cell = decouple_cell_of(current);
 	visible = !core->service && (!cell || core->reserved == cell);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	return visible;
 }
 
@@ -73,14 +73,14 @@ long decouple_make_cell(struct decouple_file *file, struct decouple_cell __user 
 	if (IS_ERR(cgroup))
 		return PTR_ERR(cgroup);
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	if (file->cgroup || overlaps_a_cell(cgroup)) {
 		err = -EBUSY;
 	} else {
 		file->cgroup = cgroup;
 		list_add(&file->cells, &cells);
 	}
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	if (err)
 		cgroup_put(cgroup);
 	return err;
@@ -93,8 +93,8 @@ void decouple_end_cell(struct decouple_file *file)
 
 	if (!file->cgroup)
 		return;
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	list_del(&file->cells);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	cgroup_put(file->cgroup);
 }

@@ -173,7 +173,7 @@ s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
 	unsigned long flags;
 	s64 err;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 
 	core = request->core < 0 ? pick_core(task, file, allowed) :
 				   decouple_named_core(request->core);
@@ -219,7 +219,7 @@ s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
 	request->core = core->number;
 	err = seat->claim;
 out:
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	return err;
 }
 
@@ -293,12 +293,12 @@ int decouple_give_core(unsigned int cpu)
 
 	if (!core)
 		return 0;
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	if (core->taken || decouple_reserved_for_others(core, current, NULL))
 		err = -EBUSY;
 	else
 		core->service = true;
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	return err;
 }
 
@@ -310,9 +310,9 @@ void decouple_take_core(unsigned int cpu)
 
 	if (!core)
 		return;
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	core->service = false;
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	wake_up_all(&decouple_changed);
 }
 

@@ -68,10 +68,10 @@ static bool still_claimed(struct task_struct *task, s64 claim, bool *entered)
 	struct decouple_seat *seat;
 	unsigned long flags;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	seat = find_seat(task, claim);
 	*entered = seat && seat->entered;
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	return seat;
 }
 
@@ -108,10 +108,10 @@ static bool must_be_awaited(struct task_struct *task, s64 claim)
 	unsigned long flags;
 	bool away;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	seat = find_seat(task, claim);
 	away = seat && decouple_send_back(seat);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	return away;
 }
 
@@ -144,9 +144,9 @@ static int add_seat(unsigned int number)
 	struct decouple_core *core;
 	unsigned long flags;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	core = decouple_named_core(number);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	return IS_ERR(core) ? PTR_ERR(core) : decouple_add_seat(core);
 }
 
@@ -253,10 +253,10 @@ static int bring_back(struct task_struct *task)
 	unsigned long flags;
 	s64 claim;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	seat = decouple_seat_of(task);
 	claim = seat ? seat->claim : 0;
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	return claim ? take_back(task, claim) : -ENOENT;
 }
 
@@ -365,7 +365,7 @@ static int reserve(struct decouple_file *file,
 	unsigned long flags;
 	int err = check_cpuset(request);
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	err = decouple_cell_of(current) ? -EPERM : check_cores(request) ?: err;
 	if (err)
 		goto out;
@@ -386,7 +386,7 @@ static int reserve(struct decouple_file *file,
 	swap(file->owner, owner);
 	file->by_root = is_root();
 out:
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	put_pid(owner);
 	return err;
 }
@@ -399,7 +399,7 @@ static int unreserve(struct decouple_file *file,
 	unsigned long flags;
 	int err;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	err = request ? check_cores(request) : 0;
 	if (!err) {
 		for_each_decouple_core(core) {
@@ -408,7 +408,7 @@ static int unreserve(struct decouple_file *file,
 				core->reserved = NULL;
 		}
 	}
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	return err;
 }
 

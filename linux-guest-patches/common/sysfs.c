@@ -26,11 +26,11 @@ static struct task_struct *get_occupant(struct decouple_core *core)
 	struct task_struct *task;
 	unsigned long flags;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	task = decouple_occupant(core);
 	if (task)
 		get_task_struct(task);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	return task;
 }
 
@@ -60,9 +60,9 @@ static ssize_t state_show(struct kobject *kobj, struct kobj_attribute *attr,
 	const char *state;
 	unsigned long flags;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	state = state_of(core_of(kobj));
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	return sysfs_emit(buf, "%s\n", state);
 }
 
@@ -73,10 +73,10 @@ static ssize_t reserved_by_show(struct kobject *kobj,
 	unsigned long flags;
 	pid_t pid = 0;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	if (looks_reserved(core))
 		pid = pid_vnr(core->reserved->owner);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	return sysfs_emit(buf, "%d\n", pid);
 }
 
@@ -110,14 +110,14 @@ static ssize_t threads_show(struct kobject *kobj, struct kobj_attribute *attr,
 	unsigned long flags;
 	ssize_t len = 0;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	for_each_decouple_seat_of(seat, core)
 		if (seat->task)
 			len += sysfs_emit_at(buf, len, "%d %d %s\n",
 					     task_tgid_vnr(seat->task),
 					     task_pid_vnr(seat->task),
 					     decouple_runs(seat) ? "running" : "trapped");
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	return len;
 }
 
@@ -130,12 +130,12 @@ static ssize_t turns_show(struct kobject *kobj, struct kobj_attribute *attr,
 	unsigned int i;
 	ssize_t len = 0;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	decouple_lock_table(flags);
 	for (i = 0; i < core->turn_count; i++)
 		if (core->turns[i])
 			len += sysfs_emit_at(buf, len, "%d\n",
 					     task_pid_vnr(core->turns[i]->task));
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_unlock_table(flags);
 	return len;
 }
 

@@ -28,7 +28,7 @@ static void wake_contexts(void)
 	struct decouple_core *core;
 	struct decouple_seat *seat;
 
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	for_each_decouple_seat(seat, core) {
 		if (!decouple_runs(seat))
 			continue;
@@ -37,7 +37,7 @@ static void wake_contexts(void)
 		    decouple_sample_period(seat->task))
 			rcuwait_wake_up(&seat->wait);
 	}
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 }
 
 static const char *broken_limit(struct task_struct *task, struct decouple_seat *seat)
@@ -64,19 +64,19 @@ static void review_limits(struct decouple_seat *seat)
 	struct task_struct *task;
 	const char *reason;
 
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	task = seat->entered ? get_task_struct(seat->task) : NULL;
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 	if (!task)
 		return;
 	reason = broken_limit(task, seat);
 	if (reason) {
 		pr_info_ratelimited("decouple: %s[%d] leaves its core: %s\n", task->comm,
 				    task_pid_nr(task), reason);
-		spin_lock_irq(&decouple_lock);
+		spin_lock(&decouple_lock);
 		if (seat->task == task)
 			decouple_send_back(seat);
-		spin_unlock_irq(&decouple_lock);
+		spin_unlock(&decouple_lock);
 	}
 	put_task_struct(task);
 }

@@ -45,6 +45,7 @@ int decouple_add_seat(struct decouple_core *core)
 
 void decouple_seat_taken(struct decouple_seat *seat)
 {
+	lockdep_assert_held(&decouple_lock);
 	seat->entered = false;
 	seat->rebound = false;
 	seat->granted = seat->core->reserved && seat->core->reserved->by_root;
@@ -94,6 +95,7 @@ bool decouple_is_dumpable(struct decouple_seat *seat)
 
 void decouple_seat_left(struct decouple_seat *seat)
 {
+	lockdep_assert_held(&decouple_lock);
 	decouple_end_loan(seat);
 	seat->mm = NULL;
 	seat->entered = false;

@@ -15,6 +15,13 @@
 #include "compat/older.h"
 
 /*
+ * A holder of decouple_lock may wait for a core. So interrupts stay on, and no interrupt handler
+ * takes the lock. The common files use these macros, because the port switches interrupts off.
+ */
+#define decouple_lock_table(flags)	((flags) = 0, spin_lock(&decouple_lock))
+#define decouple_unlock_table(flags)	((void)(flags), spin_unlock(&decouple_lock))
+
+/*
  * Values of decouple_seat.place. Any other value is the claim of a thread that is in Linux for a
  * trap. That thread may return to its core without decouple_lock, which all cores share.
  */

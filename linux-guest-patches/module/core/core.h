@@ -10,6 +10,7 @@
 /* link.c */
 void decouple_kick(struct decouple_seat *seat);
 void decouple_check_life(struct decouple_seat *seat);
+void decouple_remind(struct decouple_seat *seat, unsigned int late_ms);
 void decouple_ask(struct decouple_seat *seat, u32 requests);
 void decouple_await(struct decouple_seat *seat);
 bool decouple_call(struct decouple_seat *seat, u64 slot, u64 method, u64 first, u64 second);

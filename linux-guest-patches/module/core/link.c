@@ -12,6 +12,14 @@
 #define REPEAT_US	100
 /* Without this bound on the pauses, a series of lost NMIs would keep Linux waiting for seconds. */
 #define MAX_REPEAT_US	1000
+/* A core that ignores all NMIs for so long is dead. */
+#define TIMEOUT_MS	30000
+
+/* The state of one wait for a core. */
+struct wait {
+	u64 kicked;
+	unsigned int repeats;
+};
 
 /* Makes the core read Linux's requests now, even if its thread runs. */
 void decouple_kick(struct decouple_seat *seat)
@@ -28,10 +36,33 @@ void decouple_check_life(struct decouple_seat *seat)
 		      (int)sizeof(seat->link->text), seat->link->text);
 }
 
-/* Waits between two looks: each takes the cache line from the core, which is about to write it. */
-static void relax(void)
+/**
+ * decouple_remind() - repeat the NMI for a core that is late
+ * @seat: the core's seat
+ * @late_ms: the sum of this wait's pauses. A clock would also count a virtual machine's stop.
+ *
+ * A dead core may still use pages that Linux is about to free, so Linux cannot go on without it.
+ */
+void decouple_remind(struct decouple_seat *seat, unsigned int late_ms)
 {
+	decouple_check_life(seat);
+	if (late_ms >= TIMEOUT_MS)
+		panic("decouple: core %u does not answer", seat->core->number);
+	decouple_kick(seat);
+}
+
+/* Waits between two looks: each takes the cache line from the core, which is about to write it. */
+static void relax(struct decouple_seat *seat, struct wait *wait)
+{
+	u64 pause_us = min(REPEAT_US << min(wait->repeats, 4U), MAX_REPEAT_US);
+
 	asm volatile(".rept 8; pause; .endr" : : : "memory");
+	if ((rdtsc() - wait->kicked) * USEC_PER_MSEC < pause_us * tsc_khz)
+		return;
+	/* Other CPUs of Linux would wait for this one. */
+	WARN_ON_ONCE(irqs_disabled());
+	decouple_remind(seat, wait->repeats++ * MAX_REPEAT_US / USEC_PER_MSEC);
+	wait->kicked = rdtsc();
 }
 
 /* True if the core has no translations, and will serve all requests before it runs a thread. */
@@ -61,18 +92,11 @@ void decouple_ask(struct decouple_seat *seat, u32 requests)
 void decouple_await(struct decouple_seat *seat)
 {
 	u32 asked = READ_ONCE(seat->link->asked);
-	u64 pause_us = REPEAT_US, kicked = rdtsc();
+	struct wait wait = { rdtsc() };
 
 	/* The caller may free pages as soon as it has read this value. */
-	while ((s32)(smp_load_acquire(&seat->link->served) - asked) < 0 && !rests(seat)) {
-		relax();
-		if ((rdtsc() - kicked) * USEC_PER_MSEC < pause_us * tsc_khz)
-			continue;
-		pause_us = min_t(u64, 2 * pause_us, MAX_REPEAT_US);
-		decouple_check_life(seat);
-		decouple_kick(seat);
-		kicked = rdtsc();
-	}
+	while ((s32)(smp_load_acquire(&seat->link->served) - asked) < 0 && !rests(seat))
+		relax(seat, &wait);
 }
 
 /**
@@ -104,10 +128,10 @@ bool decouple_call(struct decouple_seat *seat, u64 slot, u64 method, u64 first, 
 /* Waits until Linux has the frame. The core has been told to give it. */
 void decouple_await_frame(struct decouple_seat *seat)
 {
-	while (decouple_has_core(seat)) {
-		decouple_check_life(seat);
-		relax();
-	}
+	struct wait wait = { rdtsc() };
+
+	while (decouple_has_core(seat))
+		relax(seat, &wait);
 }
 
 /**

@@ -13,13 +13,15 @@
 
 static void wait_for_core(struct decouple_seat *seat)
 {
+	unsigned int seconds = 0;
+
 	prepare_to_rcuwait(&seat->wait);
 	while (decouple_has_core(seat)) {
 		decouple_check_life(seat);
 		set_current_state(TASK_UNINTERRUPTIBLE);
 		decouple_set_bell(seat);
-		if (decouple_has_core(seat))
-			schedule();
+		if (decouple_has_core(seat) && !schedule_timeout(HZ))
+			decouple_remind(seat, ++seconds * MSEC_PER_SEC);
 	}
 	finish_rcuwait(&seat->wait);
 	WRITE_ONCE(seat->link->bell, 0);

@@ -41,6 +41,7 @@ static struct binding *find(struct task_struct *task)
 {
 	struct binding *binding;
 
+	lockdep_assert_held(&table_lock);
 	hash_for_each_possible(bindings, binding, node, (unsigned long)task)
 		if (binding->task == task)
 			return binding;
@@ -176,6 +177,7 @@ static void load_cpuset(struct task_struct *task)
 {
 	struct cgroup_subsys_state *css = task_get_css(task, cpuset_cgrp_id);
 
+	lockdep_assert_held(&applying);
 	if (css != cpuset_owner)
 		decouple_read_cpuset(css, &cpuset);
 	if (cpuset_owner)
@@ -260,6 +262,7 @@ static bool apply(struct task_struct *task)
 {
 	unsigned long flags;
 
+	lockdep_assert_held(&applying);
 	load_wanted(task);
 	if (cpumask_intersects(&wanted, &present)) {
 		cpumask_copy(&target, &wanted);

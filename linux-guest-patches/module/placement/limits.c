@@ -97,15 +97,14 @@ void decouple_cpuset_of(struct task_struct *task, struct cpumask *cpus)
 void decouple_allowed_cores(struct task_struct *task, struct cpumask *allowed)
 {
 	struct decouple_core *core;
-	unsigned long flags;
 
 	decouple_cpuset_of(task, allowed);
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	for_each_decouple_core(core)
 		if (cpumask_test_cpu(decouple_places[core->number].linux_cpu, allowed) ||
 		    (core->reserved && core->reserved->by_root))
 			__cpumask_set_cpu(core->number, allowed);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 }
 
 /* The whole CPUs that the quota of a group pays for, in either version of cgroups. */
@@ -123,12 +122,11 @@ static u64 paid_cpus(struct reader *r, struct cgroup_subsys_state *css)
 
 static bool is_in_cell(struct task_struct *task)
 {
-	unsigned long flags;
 	bool is_in;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	is_in = decouple_cell_of(task);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 	return is_in;
 }
 

@@ -49,11 +49,9 @@ static void restore_masks(bool for_good)
 /* Lets programs ask for the core, or not. */
 static void offer(unsigned int cpu, bool offered)
 {
-	unsigned long flags;
-
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	decouple_cores[cpu].service = !offered;
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 }
 
 /* A CPU is about to come online. Linux starts it by INIT, which ends the microkernel there. */
@@ -121,6 +119,7 @@ static int borrow(unsigned int cpu, const struct cpumask *cpuset)
 {
 	int err;
 
+	lockdep_assert_held(&pool_lock);
 	if (!cpu_online(cpu))
 		return take_offline(cpu);
 	err = decouple_before_leaving(cpu, cpuset) ?: decouple_save_irqs(cpu) ?: take_offline(cpu);
@@ -132,6 +131,7 @@ static int give(unsigned int cpu)
 {
 	int result;
 
+	lockdep_assert_held(&pool_lock);
 	returner = current;
 	rcu_expedite_gp();
 	result = add_cpu(cpu);
@@ -209,9 +209,9 @@ static bool is_in_cell(unsigned int cpu)
 {
 	bool is_in;
 
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	is_in = decouple_cores[cpu].reserved && decouple_cores[cpu].reserved->cgroup;
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 	return is_in;
 }
 

@@ -48,13 +48,12 @@ static void send_threads_back(void)
 {
 	struct decouple_seat *seat;
 	struct decouple_core *core;
-	unsigned long flags;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	for_each_decouple_seat(seat, core)
 		if (seat->task)
 			decouple_send_back(seat);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 }
 
 static int on_end(struct notifier_block *block, unsigned long event, void *unused)

@@ -20,6 +20,7 @@ static u32 state_of(struct decouple_core *core, struct task_struct *task,
 	struct task_struct *occupant = decouple_occupant(core);
 	u32 flags = 0;
 
+	lockdep_assert_held(&decouple_lock);
 	if (core->service)
 		return cpu_online(core->number) ? DECOUPLE_CPU_SERVICE : 0;
 	if (core->present && (!cell || core->reserved == cell))
@@ -57,11 +58,11 @@ static void describe(struct survey *survey, struct task_struct *task, struct dec
 		if (place->linux_cpu == task_cpu(task))
 			out->flags |= DECOUPLE_CPU_LAST;
 	}
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	cell = decouple_cell_of(task);
 	for_each_present_cpu(cpu)
 		survey->cpus[cpu].flags |= state_of(&decouple_cores[cpu], task, cell, file);
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 }
 
 static void find_others(struct survey *survey, struct task_struct *own)

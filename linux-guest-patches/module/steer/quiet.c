@@ -107,13 +107,13 @@ void decouple_set_neighbour(unsigned int cpu, struct task_struct *task)
 	pid_t job = task ? decouple_job_number(task) : 0;
 
 	lockdep_assert_held(&decouple_lock);
-	raw_spin_lock(&watch->lock);
+	raw_spin_lock_irq(&watch->lock);
 	update(watch, cpu);
 	if (task && job != watch->account.job)
 		watch->account = (struct account) { .job = job, .first_ns = watch->read_at_ns };
 	WRITE_ONCE(decouple_neighbours[cpu], task);
 	assign_bit(cpu, cpumask_bits(&decouple_quiet), task);
-	raw_spin_unlock(&watch->lock);
+	raw_spin_unlock_irq(&watch->lock);
 }
 
 /* The scheduler of this CPU switches to @next. */

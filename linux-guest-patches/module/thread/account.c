@@ -79,19 +79,19 @@ void decouple_charge_all(void)
 	struct decouple_seat *seat;
 	u64 until, now;
 
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	for_each_decouple_seat(seat, core) {
 		until = READ_ONCE(seat->charged_until);
 		now = rdtsc();
 		if (!until || (s64)(now - until) <= 0 || !decouple_has_core(seat))
 			continue;
-		raw_spin_lock(&seat->task->pi_lock);
+		raw_spin_lock_irq(&seat->task->pi_lock);
 		if (!task_is_running(seat->task) && !READ_ONCE(seat->task->on_cpu) &&
 		    try_cmpxchg(&seat->charged_until, &until, now))
 			charge(seat->task, seat, now - until);
-		raw_spin_unlock(&seat->task->pi_lock);
+		raw_spin_unlock_irq(&seat->task->pi_lock);
 	}
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 }
 
 /* True if the context of @task must wake at every tick. */

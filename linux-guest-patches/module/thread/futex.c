@@ -122,11 +122,11 @@ static void offer(struct decouple_thread *t, unsigned long address)
 		WRITE_ONCE(is_wanted, true);
 		return;
 	}
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	if (is_armed && seat->task == current)
 		/* See note_use(). */
 		smp_store_mb(seat->link->idle_futexes[slot], address);
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 	if (!is_unused(address)) {
 		forget(seat, address);
 		t->idle_wakes = 0;
@@ -157,9 +157,9 @@ void decouple_review_futexes(void)
 	if (probe.addr) {
 		if (xchg(&is_wanted, false) && !cpumask_empty(&decouple_occupied))
 			enable_kprobe(&probe);
-		spin_lock_irq(&decouple_lock);
+		spin_lock(&decouple_lock);
 		WRITE_ONCE(is_armed, !kprobe_disabled(&probe) && !cpumask_empty(&decouple_occupied));
-		spin_unlock_irq(&decouple_lock);
+		spin_unlock(&decouple_lock);
 		if (!is_armed && !kprobe_disabled(&probe))
 			disable_kprobe(&probe);
 	}

@@ -46,11 +46,10 @@ void decouple_review_local_calls(void)
 {
 	struct decouple_core *core;
 	struct decouple_seat *seat;
-	unsigned long flags;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	for_each_decouple_seat(seat, core)
 		if (seat->task && is_observed(seat->task))
 			forward_all(seat);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 }

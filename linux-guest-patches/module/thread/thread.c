@@ -117,6 +117,7 @@ static struct decouple_seat *own_seat(struct decouple_thread *t)
 {
 	struct decouple_seat *seat = t->seat;
 
+	lockdep_assert_held(&decouple_lock);
 	return seat->task == t->task && seat->claim == t->claim ? seat : NULL;
 }
 
@@ -159,7 +160,6 @@ void decouple_xstate_to_core(struct decouple_thread *t)
 void decouple_xstate_to_linux(struct decouple_thread *t)
 {
 	u64 mask = t->xstate_mask;
-	unsigned long flags;
 	u16 *selectors;
 	void *area;
 
@@ -168,7 +168,7 @@ void decouple_xstate_to_linux(struct decouple_thread *t)
 	fpregs_lock();
 	if (test_thread_flag(TIF_NEED_FPU_LOAD))
 		call_hidden(switch_fpu_return)();
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	/* A seat that the thread has lost has left the state in t->xstate. */
 	area = own_seat(t) ? decouple_fetch_xstate(t->seat) : t->xstate;
 	asm volatile("xrstor64 (%0)" : : "r" (area), "a" ((u32)mask), "d" ((u32)(mask >> 32))
@@ -176,7 +176,7 @@ void decouple_xstate_to_linux(struct decouple_thread *t)
 	selectors = area + MK_LATE_SELECTORS;
 	loadsegment(ds, selectors[0]);
 	loadsegment(es, selectors[1]);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 	fpregs_unlock();
 	t->xstate_here = true;
 }
@@ -204,10 +204,9 @@ static bool is_unfit(struct task_struct *task)
 bool decouple_enter(struct decouple_thread *t)
 {
 	struct decouple_seat *seat;
-	unsigned long flags;
 	bool first = false;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	seat = own_seat(t);
 	if (seat && seat->leave) {
 		decouple_take_away(current);
@@ -218,7 +217,7 @@ bool decouple_enter(struct decouple_thread *t)
 		seat->entered = true;
 		WRITE_ONCE(seat->place, DECOUPLE_AWAY);
 	}
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 	if (first)
 		wake_up_all(&decouple_changed);
 	return seat;
@@ -243,13 +242,11 @@ void decouple_take_away(struct task_struct *task)
 /* Ends the decoupling of current, or of a thread whose work has never run. */
 static void end(struct decouple_thread *t)
 {
-	unsigned long flags;
-
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	if (own_seat(t))
 		decouple_release(t->seat);
 	list_del(&t->list);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 	/* Another thread may get the core, and with it the data of an open critical section. */
 	if (t->has_run)
 		decouple_rseq_restart();
@@ -267,15 +264,14 @@ static void end(struct decouple_thread *t)
 static void end_earlier(void)
 {
 	struct decouple_thread *t, *found;
-	unsigned long flags;
 
 	do {
 		found = NULL;
-		spin_lock_irqsave(&decouple_lock, flags);
+		spin_lock(&decouple_lock);
 		list_for_each_entry(t, &threads, list)
 			if (t->task == current && t->armed && !t->queued && !own_seat(t))
 				found = t;
-		spin_unlock_irqrestore(&decouple_lock, flags);
+		spin_unlock(&decouple_lock);
 		if (found)
 			end(found);
 	} while (found);
@@ -288,15 +284,14 @@ static void end_earlier(void)
 void decouple_go_natively(struct decouple_thread *t, u64 at)
 {
 	struct decouple_seat *seat;
-	unsigned long flags;
 
 	decouple_unlock_vma(t);
 	/* From here on, other threads may take the core away. */
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	seat = own_seat(t);
 	if (seat)
 		WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 	decouple_xstate_to_linux(t);
 	decouple_rseq_to_linux();
 	t->native_at = at;
@@ -385,9 +380,9 @@ void decouple_drop_contexts(struct task_struct *task)
 	struct callback_head *work;
 
 	while (has_hidden(task_work_cancel_match)) {
-		spin_lock_irq(&decouple_lock);
+		spin_lock(&decouple_lock);
 		work = call_hidden(task_work_cancel_match)(task, is_stale, NULL);
-		spin_unlock_irq(&decouple_lock);
+		spin_unlock(&decouple_lock);
 		if (!work)
 			break;
 		end(container_of(work, struct decouple_thread, work));
@@ -400,11 +395,11 @@ ssize_t decouple_show_contexts(char *buf)
 	struct decouple_thread *t;
 	ssize_t len = 0;
 
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	list_for_each_entry(t, &threads, list)
 		len += sysfs_emit_at(buf, len, "%d %d\n", task_tgid_vnr(t->task),
 				     task_pid_vnr(t->task));
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 	return len;
 }
 
@@ -472,6 +467,7 @@ static unsigned int free_concurrency_id(struct mm_struct *mm)
 	unsigned int highest = nr_cpu_ids - 1;
 	struct decouple_thread *t;
 
+	lockdep_assert_held(&decouple_lock);
 	list_for_each_entry(t, &threads, list)
 		if (t->mm == mm && own_seat(t))
 			__set_bit(highest - t->concurrency_id, taken);
@@ -489,7 +485,6 @@ static unsigned int free_concurrency_id(struct mm_struct *mm)
  */
 int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 claim)
 {
-	unsigned long flags;
 	int err = -ESRCH;
 
 	t->task = task;
@@ -501,14 +496,14 @@ int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 cla
 	init_irq_work(&t->knock, knocked);
 	preempt_notifier_init(&t->preempt, &preempt_operations);
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	t->seat = decouple_seat_of(task);
 	if (t->seat && own_seat(t) && t->mm) {
 		/* t->notifier holds a reference to the mm. */
 		t->seat->mm = t->mm;
 		err = 0;
 	}
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 	if (!err)
 		err = decouple_take_cpu(t->seat->core->number, task);
 	if (err) {
@@ -520,10 +515,10 @@ int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 cla
 	atomic_inc(&thread_count);
 	/* Once @t is in the list, an exit can find it. The work must be queued only here. */
 	t->queued = true;
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	t->concurrency_id = free_concurrency_id(t->mm);
 	list_add(&t->list, &threads);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 	err = call_hidden(task_work_add)(task, &t->work, TWA_RESUME);
 	/* The task has ended, and its work will not run: free the context here. */
 	if (err)
@@ -542,12 +537,11 @@ void decouple_restart_sequences(bool (*is_wanted)(struct mm_struct *mm))
 {
 	DECLARE_BITMAP(asked, MK_MAX_CORES) = { };
 	struct decouple_thread *t;
-	unsigned long flags;
 	unsigned int core;
 
 	if (!atomic_read(&thread_count))
 		return;
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	list_for_each_entry(t, &threads, list) {
 		if (t->task == current || !own_seat(t) || !is_wanted(t->mm))
 			continue;
@@ -556,7 +550,7 @@ void decouple_restart_sequences(bool (*is_wanted)(struct mm_struct *mm))
 		decouple_ask(t->seat, MK_LINK_STOP);
 		__set_bit(t->seat->core->number, asked);
 	}
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 	/* Each exit on the machine takes the lock, so the waits are outside of it. */
 	for_each_set_bit(core, asked, MK_MAX_CORES) {
 		/* A core that starts anew counts from 0, and none starts during this wait. */
@@ -574,11 +568,10 @@ void decouple_restart_sequences(bool (*is_wanted)(struct mm_struct *mm))
 void decouple_thread_exits(struct task_struct *task)
 {
 	struct decouple_thread *t;
-	unsigned long flags;
 
 	if (!atomic_read(&thread_count))
 		return;
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	/* The task may have contexts of earlier claims, too. */
 	list_for_each_entry(t, &threads, list) {
 		if (t->task != task)
@@ -587,5 +580,5 @@ void decouple_thread_exits(struct task_struct *task)
 		/* The task still runs its work: go_over() sees PF_EXITING and calls end(). */
 		queue(t);
 	}
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 }

@@ -55,6 +55,7 @@ static struct member *find(struct task_struct *task)
 {
 	struct member *member;
 
+	lockdep_assert_held(&decouple_lock);
 	hash_for_each_possible(members, member, node, (unsigned long)task)
 		if (member->task == task)
 			return member;
@@ -72,6 +73,7 @@ static void count_time(struct member *member)
 {
 	s64 ns = READ_ONCE(member->task->se.sum_exec_runtime) - member->counted_ns;
 
+	lockdep_assert_held(&decouple_lock);
 	if (ns <= 0)
 		return;
 	member->counted_ns += ns;
@@ -94,6 +96,7 @@ static void count_all(struct decouple_job *job)
 
 static void tell(struct decouple_job *job, u32 events)
 {
+	lockdep_assert_held(&decouple_lock);
 	job->events |= events;
 	WRITE_ONCE(job->has_news, true);
 	wake_up_all(&job->changed);
@@ -135,14 +138,12 @@ static void put_job(struct decouple_job *job)
 
 void decouple_inherit_job(struct task_struct *parent, struct task_struct *child)
 {
-	unsigned long flags;
-
 	if (list_empty(&jobs))
 		return;
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	if (job_of(parent))
 		join(job_of(parent), child);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 }
 
 /* Runs before the parent learns of the exit. A launcher may end the watcher from then on. */
@@ -173,11 +174,10 @@ void decouple_leave_job(void)
 {
 	struct decouple_job *job;
 	struct member *member;
-	unsigned long flags;
 
 	if (list_empty(&jobs))
 		return;
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	member = find(current);
 	if (member) {
 		job = member->job;
@@ -186,7 +186,7 @@ void decouple_leave_job(void)
 			end(job);
 		leave(member);
 	}
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 }
 
 /* @task has got a core, or has lost it (-1). decouple_lock is held. */
@@ -213,11 +213,11 @@ void decouple_note_detach(struct task_struct *task, u32 flags)
 	bool is_own = same_thread_group(task, current);
 	struct member *member;
 
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	member = find(task);
 	if (member && !(flags & DECOUPLE_HAND_OVER) && (is_own || member->core >= 0))
 		tell(member->job, is_own ? DECOUPLE_JOB_RETURNED : DECOUPLE_JOB_RECOUPLED);
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 }
 
 /*
@@ -228,9 +228,9 @@ bool decouple_is_colleague(struct task_struct *task, struct decouple_file *file)
 {
 	bool same_job;
 
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	same_job = job_of(task) && job_of(task) == (file->job ?: job_of(current));
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 	return same_job && ptrace_may_access(task, PTRACE_MODE_READ_REALCREDS);
 }
 
@@ -248,14 +248,14 @@ bool decouple_review_jobs(void)
 {
 	struct decouple_job *job;
 
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	list_for_each_entry(job, &jobs, list) {
 		count_all(job);
 		if (job->linux_ns_of_round >= BUSY_NS || job->wants_each_round)
 			tell(job, 0);
 		job->linux_ns_of_round = 0;
 	}
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 	return !list_empty(&jobs);
 }
 
@@ -265,12 +265,12 @@ ssize_t decouple_show_steady_jobs(char *buf)
 	struct decouple_job *job;
 	ssize_t len = 0;
 
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	list_for_each_entry(job, &jobs, list)
 		if (job->wants_each_round && pid_vnr(job->first) && len < PAGE_SIZE - 32)
 			len += sysfs_emit_at(buf, len, "%d %llu\n", pid_vnr(job->first),
 					     mul_u64_u64_div_u64(job->decoupled_ns, 100, job->all_ns + 1));
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 	return len;
 }
 
@@ -289,7 +289,7 @@ long decouple_follow(struct decouple_file *file)
 	refcount_set(&job->users, 1);
 	job->first = get_pid(task_tgid(current));
 
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	earlier = find(current);
 	err = file->job ? -EBUSY : join(job, current) ? 0 : -ENOMEM;
 	if (!err) {
@@ -300,7 +300,7 @@ long decouple_follow(struct decouple_file *file)
 		list_add(&job->list, &jobs);
 		file->job = job;
 	}
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 	if (err)
 		put_job(job);
 	return err;
@@ -318,11 +318,11 @@ long decouple_prepare_job(void)
 
 	if (IS_ERR(notifier))
 		return PTR_ERR(notifier);
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	job = job_of(current);
 	if (job)
 		swap(job->notifier, notifier);
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 	if (notifier)
 		mmu_notifier_put(notifier);
 	return job ? mmu_notifier_register(NULL, current->mm) : -ENOENT;
@@ -336,13 +336,13 @@ void decouple_end_job(struct decouple_file *file)
 
 	if (!job)
 		return;
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	list_for_each_entry_safe(member, next, &job->members, list)
 		leave(member);
 	list_del(&job->list);
 	WRITE_ONCE(job->is_closed, true);
 	tell(job, 0);
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 	if (job->notifier)
 		mmu_notifier_put(job->notifier);
 	put_job(job);
@@ -352,14 +352,14 @@ static int await_news(struct decouple_file *file, u32 flags)
 {
 	struct decouple_job *job;
 
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	job = file->job;
 	if (job) {
 		job->wants_each_round = flags & DECOUPLE_JOB_EACH;
 		if (job_of(current) == job)
 			leave(find(current));
 	}
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 	return job ? wait_event_interruptible(job->changed, xchg(&job->has_news, false)) : -ENOENT;
 }
 
@@ -402,11 +402,11 @@ long decouple_job_state(struct decouple_file *file, struct decouple_job_state __
 	listed = kvmalloc_array(capacity, sizeof(*listed), GFP_KERNEL_ACCOUNT);
 	if (!listed)
 		return -ENOMEM;
-	spin_lock_irq(&decouple_lock);
+	spin_lock(&decouple_lock);
 	job = file->job ?: job_of(current);
 	if (job)
 		describe(job, &state, listed, capacity);
-	spin_unlock_irq(&decouple_lock);
+	spin_unlock(&decouple_lock);
 	if (!job)
 		err = -ENOENT;
 	else if (copy_to_user(user, &state, sizeof(state)) ||

@@ -11,6 +11,9 @@
 #include <asm/unistd.h>
 #include "../os-mk.h"
 
+#define decouple_lock_table(flags)	spin_lock_irqsave(&decouple_lock, flags)
+#define decouple_unlock_table(flags)	spin_unlock_irqrestore(&decouple_lock, flags)
+
 /* A thread's signal mask in its own memory, written by the thread (mask.c, local-page.S). */
 struct decouple_mask {
 	u64 blocked;	/* signals */
