@@ -1,9 +1,19 @@
 #!/bin/sh
-# Changes and compiles QEMU 7.2's sources, which are in the current folder: build.sh OUT. The folder above has the other
-# files of mk/qemu. The emulator takes its firmware from the installed QEMU.
+# Changes and compiles QEMU 7.2: build.sh OUT. The current folder has the files of mk/qemu, and QEMU's sources in `built`.
+# The emulator takes its firmware from the installed QEMU.
 set -e
-sh ../broadcast.sh
-sh ../parallel.sh
+
+# The scripts edit a fresh copy of these folders. Only the files that differ then get a new time, and are compiled again.
+if [ ! -f original.tar ]; then
+	tar -C built -cf unfinished.tar accel hw/block hw/intc include qom target/i386 util
+	mv unfinished.tar original.tar
+fi
+rm -rf edited
+mkdir edited
+tar -C edited -xf original.tar
+(cd edited && sh ../broadcast.sh && sh ../parallel.sh && sh ../counters.sh)
+rsync --recursive --links --checksum edited/ built/
+cd built
 
 # Most of QEMU is devices, formats and the monitor. They compile in a third of the time without optimisation.
 cat >../cc <<'END'
@@ -17,9 +27,12 @@ esac
 END
 chmod +x ../cc
 
-printf 'CONFIG_%s=y\n' Q35 VIRTIO_PCI VIRTIO_BLK VIRTIO_NET VIRTIO_RNG VIRTIO_SERIAL HPET ISA_DEBUG >configs/devices/x86_64-softmmu/few.mak
-./configure --cc="$PWD/../cc" --cxx=false --target-list=x86_64-softmmu --without-default-features --enable-tcg --enable-plugins --enable-slirp \
-	--without-default-devices --with-devices-x86_64=few --disable-qom-cast-debug --enable-trace-backends=nop \
-	--disable-debug-info --disable-install-blobs --enable-fdt=system --firmwarepath=/usr/share/qemu:/usr/share/seabios:/usr/lib/ipxe/qemu
+if [ ! -f ../configured ]; then
+	printf 'CONFIG_%s=y\n' Q35 VIRTIO_PCI VIRTIO_BLK VIRTIO_NET VIRTIO_RNG VIRTIO_SERIAL HPET ISA_DEBUG >configs/devices/x86_64-softmmu/few.mak
+	./configure --cc="$PWD/../cc" --cxx=false --target-list=x86_64-softmmu --without-default-features --enable-tcg --enable-plugins --enable-slirp \
+		--without-default-devices --with-devices-x86_64=few --disable-qom-cast-debug --enable-trace-backends=nop \
+		--disable-debug-info --disable-install-blobs --enable-fdt=system --firmwarepath=/usr/share/qemu:/usr/share/seabios:/usr/lib/ipxe/qemu
+	touch ../configured
+fi
 ninja -C build -j"$(nproc)" qemu-system-x86_64
 cp build/qemu-system-x86_64 "$1"

@@ -2,12 +2,8 @@
 # Gives QEMU 7.2's sources, in the current folder, parallel virtual time. The folder above has quanta.c and parallel.c.
 # The changes act only with `-accel tcg,thread=single -icount shift=0,sleep=off`.
 set -e
-
-# edit FILE PATTERN COMMAND: applies a command of sed to the only line that has the pattern.
-edit() {
-	[ "$(grep -c "$2" "$1")" = 1 ] || { echo "$1 of this QEMU does not have exactly one line with: $2" >&2 && exit 1; }
-	sed -i "/$2/$3" "$1"
-}
+# shellcheck source=mk/qemu/edit.sh
+. ../edit.sh
 
 cat ../quanta.c ../parallel.c >>accel/tcg/tcg-accel-ops-rr.c
 edit include/hw/core/cpu.h '^void cpu_exit(' 'a int64_t parallel_control(uint32_t, uint32_t);\

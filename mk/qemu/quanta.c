@@ -249,6 +249,7 @@ static int64_t skip_loop(CPUState *cpu, int64_t budget)
         return -1;
     }
     env->regs[R_ECX] -= turns;
+    env->retired[1] += turns * LOOP_INSTRUCTIONS;
     return turns * LOOP_INSTRUCTIONS;
 }
 

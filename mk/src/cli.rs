@@ -32,6 +32,8 @@ enum Part {
     /// The sources of the module for DKMS, with the microkernel; prints their folder
     Module,
     Meter,
+    /// The QEMU of `mk fwq`; prints its folder
+    Emulator,
 }
 
 #[derive(Subcommand)]
@@ -160,6 +162,7 @@ fn sections(verb: &Verb) -> Vec<&'static str> {
         Verb::Package(options) if !options.is_for_debian() => Vec::new(),
         Verb::Package(options) if !options.has_boot_mode() => vec!["compiler", "rust", "tools"],
         Verb::Build { part: Some(Part::Meter) } => vec!["compiler"],
+        Verb::Build { part: Some(Part::Emulator) } => vec!["compiler", "qemu"],
         Verb::Build { part: Some(Part::Kernel | Part::Module) } => vec!["compiler", "rust"],
         Verb::Build { part: Some(Part::Tools) } => vec!["compiler", "tools"],
         Verb::Build { part: Some(Part::Vendor) } => vec!["machine"],
@@ -227,6 +230,7 @@ fn build(builder: &Builder, part: Option<Part>) -> Result<()> {
             return Ok(());
         }
         Some(Part::Meter) => drop(builder.meter()?),
+        Some(Part::Emulator) => println!("{}", builder.broadcast_qemu()?.display()),
     }
     println!("up to date in {}", builder.tree().cache().display());
     Ok(())

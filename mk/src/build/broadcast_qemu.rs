@@ -1,16 +1,21 @@
-//! A QEMU with AMD's INVLPGB and SYSRET, and with parallel virtual time. No packaged emulator has these, so this one is
-//! built from Debian 12's sources with the changes of mk/qemu.
+//! A QEMU with AMD's INVLPGB and SYSRET, parallel virtual time, counters and resctrl. No packaged emulator has these,
+//! so this one is built from Debian 12's sources with the changes of mk/qemu.
 
 use super::apt::{Apt, KEYS, mirror};
 use crate::support::cache::{Cache, Key};
 use crate::support::progress::Step;
 use anyhow::Result;
 use fs_err as fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const FILES: [(&str, &str); 6] = [
-    ("build.sh", include_str!("../../qemu/build.sh")),
+const BUILD: &str = include_str!("../../qemu/build.sh");
+const FILES: [(&str, &str); 10] = [
+    ("build.sh", BUILD),
+    ("edit.sh", include_str!("../../qemu/edit.sh")),
+    ("counters.sh", include_str!("../../qemu/counters.sh")),
+    ("counters.c", include_str!("../../qemu/counters.c")),
+    ("resctrl.c", include_str!("../../qemu/resctrl.c")),
     ("broadcast.sh", include_str!("../../qemu/broadcast.sh")),
     ("broadcast.c", include_str!("../../qemu/broadcast.c")),
     ("parallel.sh", include_str!("../../qemu/parallel.sh")),
@@ -23,15 +28,21 @@ pub fn build(cache: &Cache) -> Result<PathBuf> {
     let key = FILES.iter().fold(Key::new("broadcast-qemu 2"), |key, (_, text)| key.text(text));
     cache.stage("broadcast-qemu", &key.finish(), |out| {
         let mut step = Step::begin(cache, "QEMU with AMD's behaviour and parallel time", 300)?;
-        let apt = Apt::new(out, &format!("deb-src [signed-by={KEYS}] {} bookworm main", mirror()?), &mut step)?;
-        step.run(apt.get().args(["source", "qemu"]), "the download of QEMU's sources")?;
+        // The tree keeps its objects until build.sh changes. The lock of the outer stage keeps other builds out.
+        let tree = cache.stage("qemu-tree", &Key::new(BUILD).finish(), |tree| download(tree, &mut step))?;
         for (name, text) in FILES {
-            fs::write(apt.downloads().join(name), text)?;
+            fs::write(tree.join(name), text)?;
         }
-        let mut command = Command::new("sh");
-        command.args(["-c", r#"cd qemu-*/ && exec sh ../build.sh "$0""#]).arg(out).current_dir(apt.downloads());
-        step.run(&mut command, "the build of QEMU")?;
+        step.run(Command::new("sh").arg("build.sh").arg(out).current_dir(tree), "the build of QEMU")?;
         step.done();
         Ok(())
     })
+}
+
+fn download(tree: &Path, step: &mut Step) -> Result<()> {
+    let apt = Apt::new(tree, &format!("deb-src [signed-by={KEYS}] {} bookworm main", mirror()?), step)?;
+    step.run(apt.get().args(["source", "qemu"]), "the download of QEMU's sources")?;
+    let mut command = Command::new("sh");
+    command.args(["-c", r#"mv qemu-*/ "$0"/built"#]).arg(tree).current_dir(apt.downloads());
+    step.run(&mut command, "the unpacking of QEMU's sources")
 }
