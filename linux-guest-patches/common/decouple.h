@@ -137,6 +137,7 @@ struct decouple_core *decouple_named_core(unsigned int number);
 int decouple_make_cores(void);
 
 /* ioctl.c */
+int decouple_bring_back(struct task_struct *task);
 int decouple_make_device(void);
 void decouple_remove_device(void);
 

@@ -247,7 +247,8 @@ static long attach(struct decouple_file *file,
 	return err;
 }
 
-static int bring_back(struct task_struct *task)
+/* Returns 0 when @task has lost its core, -ENOENT if it had none, or -EINTR. */
+int decouple_bring_back(struct task_struct *task)
 {
 	struct decouple_seat *seat;
 	unsigned long flags;
@@ -278,7 +279,7 @@ static long detach(struct decouple_file *file, struct decouple_detach __user *us
 	err = may_move(task, file);
 	if (!err) {
 		decouple_note_detach(task, request.flags);
-		err = bring_back(task);
+		err = decouple_bring_back(task);
 		decouple_drop_contexts(task);
 	}
 	put_task_struct(task);

@@ -15,12 +15,13 @@ decouple-y += $(addprefix core/, bell.o launch.o lend.o link.o own.o siblings.o 
 		sleep.o speed.o start.o topology.o)
 decouple-y += $(addprefix guard/, guard.o nested.o svm.o trust.o vmx.o)
 decouple-y += $(addprefix memory/, broadcast.o flush.o keep.o wipe.o)
-decouple-y += $(addprefix placement/, affinity.o irqs.o limits.o pool.o power.o survey.o)
+decouple-y += $(addprefix placement/, affinity.o cpuinfo.o irqs.o limits.o pool.o power.o survey.o)
 decouple-y += $(addprefix usage/, job.o stat.o)
 decouple-y += $(addprefix steer/, quiet.o spare.o steer.o steer_irqs.o)
 decouple-y += $(addprefix thread/, account.o answer.o fault.o fill.o futex.o ldt.o \
 		local.o rseq.o run.o sample.o thread.o)
 decouple-$(CONFIG_NUMA) += thread/node.o
+decouple-y += $(addprefix team/, members.o move.o team.o)
 decouple-y += calls.o events.o main.o monitor.o seat.o
 
 # This code runs beneath Linux. The guard keeps Linux from writing to its pages, which begin in

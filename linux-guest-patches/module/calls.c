@@ -6,10 +6,13 @@
 #include <linux/membarrier.h>
 #include <linux/sched/signal.h>
 #include <linux/uaccess.h>
+#include <uapi/linux/sched/types.h>
 #include "compat/wrapper.h"
 #include "core/core.h"
 #include "placement/placement.h"
+#include "team/team.h"
 #include "thread/thread.h"
+#include "usage/usage.h"
 #include "main.h"
 
 typedef long system_call(const struct pt_regs *regs);
@@ -17,6 +20,7 @@ typedef long system_call(const struct pt_regs *regs);
 DEFINE_WRAPPER(get_cpu_number, system_call, "__x64_sys_getcpu");
 DEFINE_WRAPPER(get_affinity, system_call, "__x64_sys_sched_getaffinity");
 DEFINE_WRAPPER(set_affinity, system_call, "__x64_sys_sched_setaffinity");
+DEFINE_WRAPPER(set_policy, system_call, "__x64_sys_sched_setattr");
 DEFINE_WRAPPER(filter_calls, system_call, "__x64_sys_seccomp");
 DEFINE_WRAPPER(order_memory, system_call, "__x64_sys_membarrier");
 DEFINE_WRAPPER(change_ldt, system_call, "__x64_sys_modify_ldt");
@@ -64,21 +68,43 @@ static bool has_compute_core(const struct cpumask *cpus)
 	return false;
 }
 
+/* Takes the CPUs out of @cpus that @task could not use even if the pool had borrowed none. */
+static void keep_usable(struct task_struct *task, struct cpumask *cpus)
+{
+	cpumask_var_t allowed;
+	unsigned int cpu;
+
+	for_each_cpu(cpu, cpus)
+		if (!cpu_online(cpu) && READ_ONCE(decouple_cores[cpu].service))
+			__cpumask_clear_cpu(cpu, cpus);
+	if (alloc_cpumask_var(&allowed, GFP_KERNEL)) {
+		decouple_allowed_cores(task, allowed);
+		cpumask_and(cpus, cpus, allowed);
+		free_cpumask_var(allowed);
+	}
+}
+
 /*
- * As in boot mode, a decoupled thread has only its own core, unless it has since asked for compute
- * cores only. Another thread has its binding if all of that is absent. False: Linux's mask is right.
+ * As in boot mode, a decoupled thread has only its own core until it gets another mask. A thread on
+ * Linux has its binding if that names only compute cores, or if the thread belongs to a job.
+ * False: Linux's mask is right.
  */
 static bool correct_mask(struct task_struct *task, struct cpumask *cpus)
 {
 	struct decouple_seat *seat = entered_seat(task);
 
 	decouple_affinity_of(task, cpus);
-	if (!seat)
-		return cpumask_subset(cpus, &decouple_absent);
-	if (!READ_ONCE(seat->rebound) || !cpumask_test_cpu(seat->core->number, cpus) ||
-	    !has_compute_cores_only(cpus))
+	if (seat && (!READ_ONCE(seat->rebound) || !cpumask_test_cpu(seat->core->number, cpus))) {
 		cpumask_copy(cpus, cpumask_of(seat->core->number));
-	return true;
+		return true;
+	}
+	if (!seat && !has_compute_cores_only(cpus) && !decouple_is_in_job(task)) {
+		if (same_thread_group(task, current))
+			decouple_note_reading(task);
+		return false;
+	}
+	keep_usable(task, cpus);
+	return !cpumask_empty(cpus);
 }
 
 static long get_affinity(const struct pt_regs *regs)
@@ -136,6 +162,7 @@ static long bind(struct task_struct *task, const struct pt_regs *regs, bool refu
 static long set_affinity(const struct pt_regs *regs)
 {
 	struct task_struct *task = decouple_get_thread(regs->di);
+	struct team *team = task ? decouple_before_binding(task) : NULL;
 	unsigned int pass = decouple_last_pass();
 	long err = call_wrapped(set_affinity)(regs);
 
@@ -148,6 +175,42 @@ static long set_affinity(const struct pt_regs *regs)
 	if ((!err || err == -EINVAL) && !(task->flags & (PF_KTHREAD | PF_NO_SETAFFINITY)) &&
 	    (task == current || task_pid_vnr(task) == (pid_t)regs->di))
 		err = bind(task, regs, err, pass);
+	decouple_after_binding(team, task, !err);
+	put_task_struct(task);
+	return leave_wrapper(err);
+}
+
+/* True for the mask that `decouple --threads all` gives a program which had all CPUs. */
+static bool has_all_compute_cores(struct task_struct *task)
+{
+	struct decouple_core *core;
+
+	for_each_decouple_core(core)
+		if (!READ_ONCE(core->service) && !decouple_is_bound_to(task, core->number))
+			return false;
+	return decouple_is_in_job(task);
+}
+
+/* Linux admits a thread to SCHED_DEADLINE only with all CPUs, so such a thread gets them back. */
+static long set_policy(const struct pt_regs *regs)
+{
+	struct sched_attr __user *wish = (void __user *)regs->si;
+	long err = call_wrapped(set_policy)(regs);
+	struct task_struct *task;
+	cpumask_var_t all;
+	u32 policy;
+
+	if (err != -EPERM || get_user(policy, &wish->sched_policy) || policy != SCHED_DEADLINE ||
+	    !capable(CAP_SYS_NICE))
+		return leave_wrapper(err);
+	task = decouple_get_thread(regs->di);
+	if (!task)
+		return leave_wrapper(err);
+	if (has_all_compute_cores(task) && alloc_cpumask_var(&all, GFP_KERNEL)) {
+		cpumask_copy(all, cpu_possible_mask);
+		err = decouple_bind(task, all, false) ?: call_wrapped(set_policy)(regs);
+		free_cpumask_var(all);
+	}
 	put_task_struct(task);
 	return leave_wrapper(err);
 }
@@ -210,9 +273,11 @@ void decouple_wrap_calls(void)
 	if (IS_ENABLED(CONFIG_MODIFY_LDT_SYSCALL))
 		wrap(change_ldt, "decoupled threads miss changes of the LDT by other threads");
 	wrap(get_cpu_number, "getcpu() names a service core");
-	if (!decouple_on_siblings)
+	if (!decouple_on_siblings) {
 		wrap(get_affinity, "affinities lack compute cores");
-	wrap(set_affinity, "threads cannot bind themselves to compute cores");
+		wrap(set_policy, "programs with --threads get no SCHED_DEADLINE");
+	}
+	wrap(set_affinity, "decoupled threads do not follow their affinity");
 	wrap(filter_calls, "all system calls go to Linux");
 	wrap(order_memory, "membarrier() does not reach decoupled threads");
 	decouple_sees_filters = wrapper_filter_calls.probe.addr;

@@ -7,6 +7,7 @@
 #include "memory/memory.h"
 #include "placement/placement.h"
 #include "steer/steer.h"
+#include "team/team.h"
 #include "thread/thread.h"
 #include "usage/usage.h"
 #include "main.h"
@@ -15,10 +16,12 @@ static void forked(void *data, struct task_struct *parent, struct task_struct *c
 {
 	decouple_inherit_binding(parent, child);
 	decouple_inherit_job(parent, child);
+	decouple_join_team(child);
 }
 
 static void exited(void *data, struct task_struct *task)
 {
+	decouple_leave_team();
 	decouple_forget_binding(task);
 	/* Work that is queued later runs earlier: the core is free before the job's end waits. */
 	decouple_leave_job();

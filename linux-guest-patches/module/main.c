@@ -14,6 +14,7 @@
 #include "memory/memory.h"
 #include "placement/placement.h"
 #include "steer/steer.h"
+#include "team/team.h"
 #include "thread/thread.h"
 #include "usage/usage.h"
 #include "main.h"
@@ -97,7 +98,8 @@ static int __init start(void)
 	decouple_wipe_init();
 	decouple_futex_init();
 	decouple_power_init();
-	err = decouple_steer_init() ?: decouple_sysfs_init() ?: decouple_make_device();
+	err = decouple_steer_init() ?: decouple_cpuinfo_init() ?: decouple_sysfs_init() ?:
+	      decouple_make_device();
 	if (err)
 		goto out_sysfs;
 	decouple_log_pool();
@@ -106,6 +108,7 @@ static int __init start(void)
 
 out_sysfs:
 	decouple_sysfs_exit();
+	decouple_cpuinfo_exit();
 	decouple_power_exit();
 	remove_probes();
 	synchronize_rcu_tasks();
@@ -145,6 +148,7 @@ static void __exit decouple_end(void)
 	rcu_expedite_gp();
 	decouple_remove_device();
 	decouple_sysfs_exit();
+	decouple_cpuinfo_exit();
 	decouple_power_exit();
 	remove_probes();
 	decouple_monitor_exit();
@@ -153,6 +157,7 @@ static void __exit decouple_end(void)
 	decouple_pool_exit();
 	decouple_release_smt_defences();
 	decouple_events_exit();
+	decouple_end_teams(NULL);
 	decouple_speed_exit();
 	decouple_guard_exit();
 	decouple_flush_exit();

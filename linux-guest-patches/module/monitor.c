@@ -9,6 +9,7 @@
 #include "core/core.h"
 #include "placement/placement.h"
 #include "steer/steer.h"
+#include "team/team.h"
 #include "thread/thread.h"
 #include "usage/usage.h"
 #include "main.h"
@@ -83,7 +84,7 @@ static void review_limits(struct decouple_seat *seat)
 
 static void look(struct work_struct *work)
 {
-	bool is_occupied = !cpumask_empty(&decouple_occupied);
+	bool is_occupied = !cpumask_empty(&decouple_occupied), any_waits;
 	struct decouple_core *core;
 	struct decouple_seat *seat;
 	static unsigned int round;
@@ -100,13 +101,14 @@ static void look(struct work_struct *work)
 	for_each_decouple_seat(seat, core)
 		if ((round + core->number) % ROUNDS_PER_REVIEW == 0)
 			review_limits(seat);
-	if (decouple_review_jobs() || is_occupied)
+	any_waits = decouple_review_teams();
+	if (decouple_review_jobs() || is_occupied || any_waits)
 		decouple_monitor();
 }
 
 static DECLARE_DELAYED_WORK(monitor, look);
 
-/* Starts the rounds. They end by themselves when there is no decoupled thread and no job. */
+/* Starts the rounds. They end when no thread has or wants a core, and no job runs. */
 void decouple_monitor(void)
 {
 	queue_delayed_work_on(decouple_housekeeper(), system_long_wq, &monitor,

@@ -11,6 +11,7 @@
 #include "core/core.h"
 #include "placement/placement.h"
 #include "steer/steer.h"
+#include "team/team.h"
 #include "usage/usage.h"
 #include "main.h"
 
@@ -52,6 +53,7 @@ void decouple_seat_taken(struct decouple_seat *seat)
 	memset(seat->interruptions, 0, sizeof(seat->interruptions));
 	WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
 	decouple_note_core(seat->task, seat->core->number);
+	decouple_note_seated(seat);
 	decouple_note_neighbour(seat, seat->task);
 	decouple_monitor();
 }
@@ -105,6 +107,22 @@ void decouple_seat_left(struct decouple_seat *seat)
 	decouple_give_back_soon();
 }
 
+/* The module must not undo what a user or the program has asked for. */
+void decouple_note_detach(struct task_struct *task, u32 flags)
+{
+	if (flags & DECOUPLE_HAND_OVER)
+		return;
+	decouple_stop_waiting(task);
+	decouple_note_return(task);
+}
+
+/* Called at the last close of @file. */
+void decouple_end_job(struct decouple_file *file)
+{
+	decouple_forget_reservation(file);
+	decouple_close_job(file);
+}
+
 /* The requests that only the module has. */
 long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd, void __user *user)
 {
@@ -121,6 +139,8 @@ long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd, void __use
 		return decouple_prepare_job();
 	case DECOUPLE_JOB:
 		return decouple_job_state(file, user);
+	case DECOUPLE_TEAM:
+		return decouple_set_team(user);
 	default:
 		return -ENOTTY;
 	}

@@ -150,6 +150,8 @@ void decouple_seat_taken(struct decouple_seat *seat);
 bool decouple_is_dumpable(struct decouple_seat *seat);
 void decouple_seat_left(struct decouple_seat *seat);
 ssize_t decouple_show_interruptions(struct decouple_seat *seat, char *buf);
+void decouple_end_job(struct decouple_file *file);
+void decouple_note_detach(struct task_struct *task, u32 flags);
 long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd, void __user *user);
 
 /* core/ */
@@ -165,8 +167,6 @@ unsigned int decouple_fit(struct decouple_core *core, struct task_struct *task);
 void decouple_give_back(void);
 
 /* usage/ */
-void decouple_end_job(struct decouple_file *file);
-void decouple_note_detach(struct task_struct *task, u32 flags);
 bool decouple_is_colleague(struct task_struct *task, struct decouple_file *file);
 ssize_t decouple_show_steady_jobs(char *buf);
 

@@ -17,6 +17,7 @@ struct binding {
 	unsigned int pass;		/* the last pass that has applied the binding */
 	bool is_new;			/* `cpus` may merely be the thread's cpuset */
 	bool follows_cpuset;		/* the thread has asked for no mask of its own */
+	bool has_read_less;		/* it has read its mask without the absent CPUs */
 	unsigned long cpus[];
 };
 
@@ -96,6 +97,7 @@ void decouple_inherit_binding(struct task_struct *parent, struct task_struct *ch
 	if (new) {
 		new->is_new = old->is_new;
 		new->follows_cpuset = old->follows_cpuset;
+		new->has_read_less = old->has_read_less;
 	}
 	spin_unlock_irqrestore(&table_lock, flags);
 }
@@ -148,6 +150,30 @@ bool decouple_is_bound_to(struct task_struct *task, unsigned int cpu)
 	is_bound = cpumask_test_cpu(cpu, cpus_of(task));
 	spin_unlock_irqrestore(&table_lock, flags);
 	return is_bound;
+}
+
+/* The program of @task has read Linux's mask of the thread, which lacks the absent CPUs. */
+void decouple_note_reading(struct task_struct *task)
+{
+	struct binding *binding;
+
+	spin_lock_irq(&table_lock);
+	if (cpumask_intersects(cpus_of(task), &decouple_absent)) {
+		binding = find(task) ?: add(task, cpus_of(task));
+		if (binding)
+			binding->has_read_less = true;
+	}
+	spin_unlock_irq(&table_lock);
+}
+
+static bool has_read_less(struct task_struct *task)
+{
+	bool has;
+
+	spin_lock_irq(&table_lock);
+	has = find(task) && find(task)->has_read_less;
+	spin_unlock_irq(&table_lock);
+	return has;
 }
 
 /* ---- Passes over the bindings */
@@ -396,7 +422,7 @@ int decouple_bind(struct task_struct *task, struct cpumask *cpus, bool refused)
 	load_cpuset(task);
 	cpumask_and(&target, &cpuset, &present);
 	/* A program restores the mask that it has read, which lacked the absent CPUs. */
-	if (cpumask_weight(&target) > 1 && cpumask_subset(&target, cpus))
+	if (cpumask_weight(&target) > 1 && cpumask_subset(&target, cpus) && has_read_less(task))
 		cpumask_or(cpus, cpus, &decouple_absent);
 	if (refused) {
 		decouple_allowed_cores(task, &target);

@@ -13,12 +13,17 @@ void decouple_affinity_of(struct task_struct *task, struct cpumask *cpus);
 unsigned int decouple_last_pass(void);
 bool decouple_has_left_alone(struct task_struct *task, unsigned int since);
 bool decouple_is_bound_to(struct task_struct *task, unsigned int cpu);
+void decouple_note_reading(struct task_struct *task);
 int decouple_bind(struct task_struct *task, struct cpumask *cpus, bool refused);
 void decouple_inherit_binding(struct task_struct *parent, struct task_struct *child);
 void decouple_forget_binding(struct task_struct *task);
 int decouple_before_leaving(unsigned int cpu, const struct cpumask *cpus);
 void decouple_restore_affinities(bool for_good);
 extern bool decouple_sees_bindings;
+
+/* cpuinfo.c */
+int decouple_cpuinfo_init(void);
+void decouple_cpuinfo_exit(void);
 
 /* irqs.c */
 struct decouple_irq {

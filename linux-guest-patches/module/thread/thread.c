@@ -403,6 +403,20 @@ ssize_t decouple_show_contexts(char *buf)
 	return len;
 }
 
+/* pthread_join() returns before a thread's exit frees the core, which the next thread may need. */
+void decouple_release_exiting(void)
+{
+	struct decouple_core *core;
+	struct decouple_seat *seat;
+
+	spin_lock(&decouple_lock);
+	for_each_decouple_seat(seat, core)
+		if (seat->task && READ_ONCE(seat->task->flags) & PF_EXITING &&
+		    decouple_keep_in_linux(seat))
+			decouple_release(seat);
+	spin_unlock(&decouple_lock);
+}
+
 /**
  * decouple_prepare() - allocate the context that a thread needs to be decoupled
  * @task: the thread
@@ -419,6 +433,7 @@ struct decouple_thread *decouple_prepare(struct task_struct *task)
 
 	if (err)
 		return ERR_PTR(err);
+	decouple_release_exiting();
 	decouple_drop_contexts(task);
 	err = -ENOMEM;
 	t = kzalloc(sizeof(*t), GFP_KERNEL_ACCOUNT);

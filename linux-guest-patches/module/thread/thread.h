@@ -84,6 +84,7 @@ struct decouple_thread {
 };
 
 /* thread.c */
+void decouple_release_exiting(void);
 bool decouple_enter(struct decouple_thread *t);
 void decouple_go_natively(struct decouple_thread *t, u64 at);
 void decouple_xstate_to_core(struct decouple_thread *t);

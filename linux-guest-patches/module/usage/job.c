@@ -24,6 +24,10 @@
 #define MAX_LISTED	4096U
 /* The end of the first process waits so long for the watcher's last words. */
 #define FAREWELL_MS	2000
+/* A shorter stay on Linux is only a visit, as in a search for the topology. */
+#define STAY_NS		(200 * NSEC_PER_MSEC)
+/* The sleeps of a thread that raise DECOUPLE_JOB_SLEEPER. */
+#define MANY_SLEEPS	50
 
 struct decouple_job {
 	struct list_head list, members;
@@ -46,6 +50,9 @@ struct member {
 	struct task_struct *task;	/* decouple_leave_job() is called at its exit */
 	int core;			/* or -1 */
 	u64 counted_ns;			/* the part of its run time that the job has */
+	bool has_had_core;
+	u32 stay;			/* the event that tells why it is on Linux, or 0 */
+	u64 stay_since_ns;		/* its run time when that stay began */
 };
 
 static LIST_HEAD(jobs);
@@ -83,6 +90,11 @@ static void count_time(struct member *member)
 	} else {
 		member->job->linux_ns += ns;
 		member->job->linux_ns_of_round += ns;
+		if (member->counted_ns >= member->stay_since_ns + STAY_NS)
+			member->job->events |= member->stay;
+		if (!member->has_had_core && !thread_group_leader(member->task) &&
+		    READ_ONCE(member->task->nvcsw) >= MANY_SLEEPS)
+			member->job->events |= DECOUPLE_JOB_SLEEPER;
 	}
 }
 
@@ -121,6 +133,7 @@ static bool join(struct decouple_job *job, struct task_struct *task)
 static void leave(struct member *member)
 {
 	count_time(member);
+	member->job->events |= member->stay;
 	hash_del(&member->node);
 	list_del(&member->list);
 	kfree(member);
@@ -178,14 +191,14 @@ void decouple_leave_job(void)
 	if (list_empty(&jobs))
 		return;
 	spin_lock(&decouple_lock);
+	/* The last thread can be one that Linux has added, as for io_uring, and so no member. */
+	if (!atomic_read(&current->signal->live))
+		list_for_each_entry(job, &jobs, list)
+			if (task_tgid(current) == job->first && !(job->events & DECOUPLE_JOB_ENDED))
+				end(job);
 	member = find(current);
-	if (member) {
-		job = member->job;
-		if (task_tgid(current) == job->first && !atomic_read(&current->signal->live) &&
-		    !(job->events & DECOUPLE_JOB_ENDED))
-			end(job);
+	if (member)
 		leave(member);
-	}
 	spin_unlock(&decouple_lock);
 }
 
@@ -205,17 +218,41 @@ void decouple_note_core(struct task_struct *task, int core)
 		member->job->linux_ns_of_round = 0;
 	}
 	member->core = core;
+	member->has_had_core = true;
+	member->stay = 0;
+}
+
+/* @task is to have a core, but stays on Linux for @cause; or no longer (0). */
+void decouple_note_stay(struct task_struct *task, u32 cause)
+{
+	struct member *member = find(task);
+
+	if (member && member->stay != cause) {
+		count_time(member);
+		member->stay = cause;
+		member->stay_since_ns = member->counted_ns;
+	}
+}
+
+bool decouple_is_in_job(struct task_struct *task)
+{
+	bool is_in;
+
+	spin_lock(&decouple_lock);
+	is_in = job_of(task);
+	spin_unlock(&decouple_lock);
+	return is_in;
 }
 
 /* The watcher must not undo what a user or the program has asked for. */
-void decouple_note_detach(struct task_struct *task, u32 flags)
+void decouple_note_return(struct task_struct *task)
 {
 	bool is_own = same_thread_group(task, current);
 	struct member *member;
 
 	spin_lock(&decouple_lock);
 	member = find(task);
-	if (member && !(flags & DECOUPLE_HAND_OVER) && (is_own || member->core >= 0))
+	if (member && (is_own || member->core >= 0))
 		tell(member->job, is_own ? DECOUPLE_JOB_RETURNED : DECOUPLE_JOB_RECOUPLED);
 	spin_unlock(&decouple_lock);
 }
@@ -329,7 +366,7 @@ long decouple_prepare_job(void)
 }
 
 /* Called at the last close of @file. */
-void decouple_end_job(struct decouple_file *file)
+void decouple_close_job(struct decouple_file *file)
 {
 	struct decouple_job *job = file->job;
 	struct member *member, *next;
@@ -378,6 +415,8 @@ static void describe(struct decouple_job *job, struct decouple_job_state *state,
 				.system_ns = READ_ONCE(member->task->stime),
 			};
 	state->events = job->events;
+	list_for_each_entry(member, &job->members, list)
+		state->events |= member->stay;
 	state->status = job->status;
 	state->linux_ns = job->linux_ns;
 	state->decoupled_ns = job->decoupled_ns;
@@ -394,7 +433,8 @@ long decouple_job_state(struct decouple_file *file, struct decouple_job_state __
 	if (copy_from_user(&state, user, sizeof(state)))
 		return -EFAULT;
 	capacity = state.count;
-	if (state.flags & ~(DECOUPLE_JOB_WAIT | DECOUPLE_JOB_EACH) || capacity > MAX_LISTED)
+	if (state.flags & ~(DECOUPLE_JOB_WAIT | DECOUPLE_JOB_EACH | DECOUPLE_JOB_MARK) ||
+	    capacity > MAX_LISTED)
 		return -EINVAL;
 	err = state.flags & DECOUPLE_JOB_WAIT ? await_news(file, state.flags) : 0;
 	if (err)
@@ -404,6 +444,8 @@ long decouple_job_state(struct decouple_file *file, struct decouple_job_state __
 		return -ENOMEM;
 	spin_lock(&decouple_lock);
 	job = file->job ?: job_of(current);
+	if (job && state.flags & DECOUPLE_JOB_MARK)
+		job->events |= DECOUPLE_JOB_MARKED;
 	if (job)
 		describe(job, &state, listed, capacity);
 	spin_unlock(&decouple_lock);

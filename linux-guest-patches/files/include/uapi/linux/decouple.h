@@ -238,7 +238,7 @@ struct decouple_member {
 
 /**
  * struct decouple_job_state - the job that this file follows, or else the caller's
- * @flags: 0, or DECOUPLE_JOB_WAIT, or that and DECOUPLE_JOB_EACH
+ * @flags: 0, or DECOUPLE_JOB_WAIT, or that and DECOUPLE_JOB_EACH; or DECOUPLE_JOB_MARK
  * @count: the capacity of @members; on return the number of threads, which may be greater
  * @events: on return, all DECOUPLE_JOB_* events so far
  * @status: on return, the wait status of the first process, once that has ended
@@ -260,11 +260,45 @@ struct decouple_job_state {
 #define DECOUPLE_JOB_WAIT	1
 /* Wait for a tenth of a second at most. */
 #define DECOUPLE_JOB_EACH	2
+/* Raise the event DECOUPLE_JOB_MARKED. */
+#define DECOUPLE_JOB_MARK	4
 
 #define DECOUPLE_JOB_DECOUPLED	1	/* a thread has had a core */
 #define DECOUPLE_JOB_RETURNED	2	/* a process has brought its own thread back */
 #define DECOUPLE_JOB_RECOUPLED	4	/* another process has, or a new job has taken over */
 #define DECOUPLE_JOB_ENDED	8	/* the first process has ended */
+#define DECOUPLE_JOB_MARKED	0x10	/* a process has reached the moment of its move */
+/* A thread of a team is on Linux, has ended there, or has computed there for a while, because */
+#define DECOUPLE_JOB_CROWDED	0x20	/* no core was free for it */
+#define DECOUPLE_JOB_BOUND_AWAY	0x40	/* its affinity had no compute core */
+#define DECOUPLE_JOB_REFUSED	0x80	/* DECOUPLE_ATTACH would have failed otherwise */
+/* A further thread of a process has slept many times, and has never had a core. */
+#define DECOUPLE_JOB_SLEEPER	0x100
+
+/**
+ * struct decouple_team - how the threads of the calling process get cores, until its exec
+ * @flags: DECOUPLE_TEAM_*
+ * @limit: the most threads with a core. New threads that wait while this is 0 give way
+ *	to later ones
+ * @count: the number of @cores
+ * @helper: 0, or the offset of a __u32 from each thread's FS base. A thread whose word is
+ *	DECOUPLE_HELPER starts threads that stay on Linux
+ * @cores: address of an array of __u32: the cores to try first. A thread with the caller's
+ *	affinity gets them even if that affinity lacks them
+ */
+struct decouple_team {
+	__u32 flags;
+	__u32 limit;
+	__u32 count;
+	__s32 helper;
+	__u64 cores;
+};
+
+/* Each new thread gets a core before its first instruction, or as soon as one is free. */
+#define DECOUPLE_TEAM_NEW	1
+/* A thread gets only its first core or one of the list, whatever its affinity. */
+#define DECOUPLE_TEAM_STAY	2
+#define DECOUPLE_HELPER		0x706c6568
 
 #define DECOUPLE_ATTACH		_IOWR('D', 1, struct decouple_attach)
 #define DECOUPLE_DETACH		_IOW('D', 2, struct decouple_detach)
@@ -286,5 +320,6 @@ struct decouple_job_state {
 #define DECOUPLE_JOB		_IOWR('D', 13, struct decouple_job_state)
 /* Makes later moves and windows of the calling process, which belongs to a job, cheaper. */
 #define DECOUPLE_PREPARE	_IO('D', 14)
+#define DECOUPLE_TEAM		_IOW('D', 15, struct decouple_team)
 
 #endif /* _UAPI_LINUX_DECOUPLE_H */

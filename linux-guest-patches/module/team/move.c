@@ -1,0 +1,307 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Chooses the core of a team's member, and moves the member there. The team's mutex is held.
+ */
+#include <linux/module.h>
+#include <linux/sched/signal.h>
+#include "core/core.h"
+#include "placement/placement.h"
+#include "thread/thread.h"
+#include "usage/usage.h"
+#include "team.h"
+
+static bool is_of(struct team *team, struct decouple_seat *seat)
+{
+	return seat->task && seat->task->signal == team->process;
+}
+
+static unsigned int count_seated(struct team *team)
+{
+	struct decouple_core *core;
+	struct decouple_seat *seat;
+	unsigned int count = 0;
+
+	for_each_decouple_seat(seat, core)
+		count += is_of(team, seat);
+	return count;
+}
+
+static bool is_in(const struct cpumask *mask, unsigned int core)
+{
+	return cpumask_test_cpu(decouple_places[core].linux_cpu, mask);
+}
+
+/* Loads the mask of @member, and the compute cores on which the member may run. */
+static void load_fitting(struct team *team, struct team_member *member)
+{
+	struct cpumask *own = &team->scratch;
+	struct decouple_core *core;
+	bool is_unchanged, is_own;
+	unsigned int i;
+
+	lockdep_assert_held(&team->moving);
+	cpumask_clear(own);
+	for (i = 0; i < team->wish.count; i++)
+		__cpumask_set_cpu(team->cores[i], own);
+	if (member->home >= 0)
+		__cpumask_set_cpu(member->home, own);
+	decouple_affinity_of(member->task, &team->mask);
+	/* The user or the launcher may have placed the team outside of its first mask. */
+	is_unchanged = cpumask_equal(&team->mask, &team->first_mask);
+	cpumask_clear(&team->fitting);
+	for_each_decouple_core(core) {
+		is_own = cpumask_test_cpu(core->number, own);
+		if (core->service || (!is_own && team->wish.flags & DECOUPLE_TEAM_STAY))
+			continue;
+		if (is_in(&team->mask, core->number) || (is_own && is_unchanged))
+			__cpumask_set_cpu(core->number, &team->fitting);
+	}
+}
+
+static bool is_open(struct team *team, struct task_struct *task, int core)
+{
+	return core >= 0 && cpumask_test_cpu(core, &team->fitting) && !decouple_cores[core].taken &&
+	       !decouple_reserved_for_others(&decouple_cores[core], task, team->reservation);
+}
+
+/* Loads the free cores that @task may try. Returns whether there is one. */
+static bool load_candidates(struct team *team, struct task_struct *task)
+{
+	unsigned int core;
+
+	cpumask_clear(&team->candidates);
+	if (count_seated(team) >= team->wish.limit)
+		return false;
+	for_each_cpu(core, &team->fitting)
+		if (is_open(team, task, core))
+			__cpumask_set_cpu(core, &team->candidates);
+	return !cpumask_empty(&team->candidates);
+}
+
+/* The best of the candidates, or DECOUPLE_CORE_ANY. */
+static int favourite(struct team *team, int home)
+{
+	unsigned int i;
+
+	if (home >= 0 && cpumask_test_cpu(home, &team->candidates))
+		return home;
+	for (i = 0; i < team->wish.count; i++)
+		if (cpumask_test_cpu(team->cores[i], &team->candidates))
+			return team->cores[i];
+	return DECOUPLE_CORE_ANY;
+}
+
+static int try_core(struct team *team, struct task_struct *task, struct decouple_attach *request)
+{
+	struct decouple_thread *t = decouple_prepare(task);
+	s64 claim = -ESRCH;
+	int err;
+
+	if (IS_ERR(t))
+		return PTR_ERR(t);
+	/* A thread that has executed another program has no right to the team's cores. */
+	if (t->mm == team->mm)
+		claim = decouple_claim(task, request, team->reservation, &team->candidates);
+	if (claim < 0) {
+		decouple_discard(t);
+		return claim;
+	}
+	err = decouple_summon(t, task, claim);
+	if (err)
+		decouple_bring_back(task);
+	return err;
+}
+
+static bool concerns_one_core(int err)
+{
+	return err == -EBUSY || err == -EINVAL || err == -EADDRINUSE || err == -EADDRNOTAVAIL;
+}
+
+/* Moves @task to one of the candidates. Returns 0 or a negative error. */
+static int try_candidates(struct team *team, struct task_struct *task, int home)
+{
+	struct decouple_attach request = { .flags = team->all_calls ? DECOUPLE_ALL_CALLS : 0 };
+	int err = -EBUSY;
+
+	/* No open file keeps the module loaded here. */
+	if (!try_module_get(THIS_MODULE))
+		return -ENODEV;
+	decouple_allowed_cores(task, &team->scratch);
+	cpumask_and(&team->candidates, &team->candidates, &team->scratch);
+	while (concerns_one_core(err) && !cpumask_empty(&team->candidates)) {
+		request.core = favourite(team, home);
+		err = try_core(team, task, &request);
+		if (request.core < 0)
+			break;
+		cpumask_clear_cpu(request.core, &team->candidates);
+	}
+	module_put(THIS_MODULE);
+	return err;
+}
+
+/* The record of @task if the thread waits for a core of @team; otherwise NULL. */
+static struct team_member *waiter(struct team *team, struct task_struct *task)
+{
+	struct team_member *member = decouple_member_of(task);
+
+	return member && member->team == team && !list_empty(&member->waiting) ? member : NULL;
+}
+
+/* Tells the job the result of a try. */
+static void report(struct team *team, struct team_member *member, int err)
+{
+	struct decouple_seat *seat = decouple_seat_of(member->task);
+	u32 cause = cpumask_empty(&team->fitting) ? DECOUPLE_JOB_BOUND_AWAY : DECOUPLE_JOB_CROWDED;
+
+	if (seat) {
+		WRITE_ONCE(seat->rebound, true);
+		return;
+	}
+	if (err != -EBUSY && err != -ERESTARTNOINTR) {
+		cause = err == -ESRCH ? 0 : DECOUPLE_JOB_REFUSED;
+		list_del_init(&member->waiting);
+	}
+	/* A pool of threads that has given way to later threads may never compute. */
+	if (!member->is_early || member->home < 0)
+		decouple_note_stay(member->task, cause);
+}
+
+/* Gives a waiting thread a free core, if there is one. */
+static void take_free_core(struct team *team, struct task_struct *task)
+{
+	struct team_member *member;
+	int home, err = -EBUSY;
+
+	decouple_release_exiting();
+	spin_lock(&decouple_lock);
+	member = waiter(team, task);
+	if (member)
+		load_fitting(team, member);
+	if (member && load_candidates(team, task)) {
+		home = member->home;
+		spin_unlock(&decouple_lock);
+		err = try_candidates(team, task, home);
+		spin_lock(&decouple_lock);
+		member = decouple_member_of(task);
+	}
+	if (member)
+		report(team, member, err);
+	spin_unlock(&decouple_lock);
+}
+
+/* Makes a decoupled member the first that waits. The caller must then bring the thread back. */
+static void unseat(struct team *team, struct team_member *member)
+{
+	/* The program itself may have decoupled more threads than the team's limit. */
+	team->wish.limit = max(team->wish.limit, count_seated(team));
+	list_move(&member->waiting, &team->waiting);
+}
+
+/*
+ * The member that must give its core to @claimant, or NULL. Best is a member that can take the core
+ * @vacated in exchange. The other rules are a strict order, so no two members displace each other.
+ */
+static struct team_member *find_yielder(struct team *team, struct team_member *claimant,
+					int vacated)
+{
+	unsigned int width = cpumask_weight(&team->mask), theirs;
+	struct team_member *other, *found = NULL;
+	struct decouple_core *core;
+	struct decouple_seat *seat;
+
+	for_each_decouple_seat(seat, core) {
+		if (!is_of(team, seat) || !cpumask_test_cpu(core->number, &team->fitting))
+			continue;
+		other = decouple_member_of(seat->task) ?: decouple_enrol(team, seat->task);
+		if (!other)
+			continue;
+		decouple_affinity_of(seat->task, &team->scratch);
+		if (vacated >= 0 && is_in(&team->scratch, vacated))
+			return other;
+		theirs = cpumask_weight(&team->scratch);
+		if (theirs > width || (theirs == width && other->is_early && !claimant->is_early))
+			found = other;
+	}
+	return found;
+}
+
+/* Gives a waiting thread a free core, or that of another member. */
+static void seat_one(struct team *team, struct task_struct *task, int vacated)
+{
+	struct team_member *member, *yielder = NULL;
+	struct task_struct *other = NULL;
+
+	take_free_core(team, task);
+	spin_lock(&decouple_lock);
+	member = waiter(team, task);
+	if (member)
+		yielder = find_yielder(team, member, vacated);
+	if (yielder) {
+		unseat(team, yielder);
+		other = get_task_struct(yielder->task);
+	}
+	spin_unlock(&decouple_lock);
+	if (!other)
+		return;
+	decouple_bring_back(other);
+	take_free_core(team, task);
+	take_free_core(team, other);
+	put_task_struct(other);
+}
+
+/**
+ * decouple_follow_mask() - move a thread to where its affinity says
+ * @team: the team of the thread's process
+ * @task: the thread. Nothing happens unless the thread is decoupled, or waits for a core.
+ *
+ * Return: true if the thread has left a core.
+ */
+bool decouple_follow_mask(struct team *team, struct task_struct *task)
+{
+	struct team_member *member;
+	struct decouple_seat *seat;
+	int vacated = -1;
+
+	spin_lock(&decouple_lock);
+	decouple_note_stay(task, 0);
+	seat = decouple_seat_of(task);
+	member = seat ? decouple_enrol(team, task) : NULL;
+	if (member) {
+		load_fitting(team, member);
+		/* Libraries visit each CPU and then restore the mask. The placement must survive. */
+		if (!cpumask_test_cpu(seat->core->number, &team->fitting) ||
+		    is_open(team, task, member->home)) {
+			vacated = seat->core->number;
+			unseat(team, member);
+		}
+	}
+	spin_unlock(&decouple_lock);
+	if (vacated >= 0)
+		decouple_bring_back(task);
+	if (team->wish.limit)
+		seat_one(team, task, vacated);
+	return vacated >= 0;
+}
+
+/* Tries the first @most waiting members. Unsuccessful ones go to the end of the queue. */
+void decouple_seat_waiting(struct team *team, unsigned int most)
+{
+	struct team_member *member;
+	struct task_struct *task;
+	unsigned int count = 0;
+
+	spin_lock(&decouple_lock);
+	list_for_each_entry(member, &team->waiting, waiting)
+		if (++count == most)
+			break;
+	while (count-- && team->wish.limit && !list_empty(&team->waiting)) {
+		member = list_first_entry(&team->waiting, struct team_member, waiting);
+		list_move_tail(&member->waiting, &team->waiting);
+		task = get_task_struct(member->task);
+		spin_unlock(&decouple_lock);
+		seat_one(team, task, -1);
+		put_task_struct(task);
+		spin_lock(&decouple_lock);
+	}
+	spin_unlock(&decouple_lock);
+}

@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+/*
+ * Teams. A team has the threads of one process that are to have compute cores. Each member runs
+ * where its affinity says: on a compute core of its mask, or else on Linux, where it waits for one.
+ * A process gets its team by DECOUPLE_TEAM, or when the mask of a decoupled thread changes.
+ *
+ * decouple_lock guards the lists and the members. A team's mutex is held for each move.
+ */
+#ifndef __DECOUPLE_TEAM_H
+#define __DECOUPLE_TEAM_H
+
+#include <linux/mutex.h>
+#include <linux/refcount.h>
+#include <linux/workqueue.h>
+#include "decouple.h"
+
+struct team {
+	struct list_head list;
+	struct list_head waiting;	/* members without a core, the next one first */
+	refcount_t users;
+	struct signal_struct *process;	/* only for comparisons */
+	struct mm_struct *mm;		/* the team ends with this program */
+	struct decouple_file *reservation;	/* only for comparisons; or NULL */
+	bool all_calls;			/* as in struct decouple_seat */
+	struct work_struct retry;
+
+	struct mutex moving;		/* guards the fields below */
+	struct decouple_team wish;	/* changes need decouple_lock, too */
+	u32 *cores;			/* the list of the wish */
+	struct cpumask first_mask;	/* the affinity with which the team has begun */
+	struct cpumask mask, fitting, candidates, scratch;	/* for the member that moves */
+};
+
+struct team_member {
+	struct hlist_node node;
+	struct list_head waiting;	/* empty unless the member waits for a core */
+	struct team *team;
+	struct task_struct *task;	/* decouple_leave_team() is called at its exit */
+	int home;			/* its first core, or -1 */
+	bool is_early;			/* it began before the team had cores */
+};
+
+/* members.c */
+extern struct list_head decouple_teams;
+struct team *decouple_get_team(struct task_struct *task);
+struct team *decouple_make_team(struct task_struct *task, work_func_t retry);
+void decouple_put_team(struct team *team);
+struct team_member *decouple_member_of(struct task_struct *task);
+struct team_member *decouple_enrol(struct team *team, struct task_struct *task);
+void decouple_remove_member(struct team_member *member);
+void decouple_note_seated(struct decouple_seat *seat);
+void decouple_stop_waiting(struct task_struct *task);
+void decouple_forget_reservation(struct decouple_file *file);
+void decouple_end_teams(struct signal_struct *process);
+
+/* move.c */
+bool decouple_follow_mask(struct team *team, struct task_struct *task);
+void decouple_seat_waiting(struct team *team, unsigned int most);
+
+/* team.c */
+long decouple_set_team(struct decouple_team __user *user);
+struct team *decouple_before_binding(struct task_struct *task);
+void decouple_after_binding(struct team *team, struct task_struct *task, bool has_changed);
+void decouple_join_team(struct task_struct *child);
+void decouple_leave_team(void);
+bool decouple_review_teams(void);
+
+#endif /* __DECOUPLE_TEAM_H */
