@@ -3,10 +3,11 @@
 set -e
 out=$1
 cd "$(dirname "$0")"
-mkdir -p "$out/cases"
-cp ../../../mk/tests/tap.sh lib.sh limits.sh layouts.sh software.sh fwq.sh manual.sh "$out"
-for source in cases/*.c bind-race.c stack-selector.c; do
+mkdir -p "$out/cases" "$out/world"
+cp ../../../mk/tests/tap.sh lib.sh limits.sh layouts.sh software.sh fwq.sh manual.sh world.sh "$out"
+for source in cases/*.c bind-race.c stack-selector.c world/habits.c world/observer.c; do
 	gcc -O1 -pthread -o "$out/${source%.c}" "$source"
 done
 gcc -O1 -fopenmp -o "$out/where" where.c
 mpicc -O1 -fopenmp -DWITH_MPI -o "$out/where-mpi" where.c
+oshcc -O1 -o "$out/world/shmem" world/shmem.c

@@ -2,6 +2,8 @@
 # Both layouts on two sockets with two cores each. The CPUs 2n and 2n + 1 are siblings.
 # shellcheck source=decouple/tests/site/lib.sh
 . ./lib.sh
+# shellcheck source=decouple/tests/site/world.sh
+. ./world.sh
 
 whole_cores_first() { settled && spin 2 && runs_on 4 decouple ./where; }
 sibling_is_told() { spin 2 && says 'SMT sibling of core 2' taskset -c 2-3 decouple true; }
@@ -17,10 +19,22 @@ narrow_binding() {
 		run env -u OMP_NUM_THREADS mpirun -n 1 --bind-to none decouple --now -t all nproc && grep -x 4 /run/out
 }
 
+sees_sockets() {
+	settled && run env LD_PRELOAD=libomp.so.5 KMP_AFFINITY=verbose taskset -c 2,4,6 decouple -t all ./where &&
+		grep ' 2 sockets x 2 cores' /run/err
+}
+
+daemon_keeps_mask() {
+	settled && spin 2 && soon online 0-1,4-7 || return
+	local job=$!
+	python3 -c 'import os; os.sched_setaffinity(0, {0, 1, 4, 5, 6, 7}); os.execlp("sleep", "sleep", "600")' &
+	soon grep -q sleep /proc/$!/comm && kill "$job" && ! wait "$job" && settled && grep 'list:.0-1,4-7$' /proc/$!/status
+}
+
 siblings_on() { on --siblings --accept-smt-risk && online 0,2,4,6 && [ "$(<$driver/cores)" = 1,3,5,7 ]; }
 
 sees_own_cpu() {
-	gets 5 taskset -c 4 decouple ./where && grep -x '0 5 4' /run/out &&
+	gets 5 taskset -c 4 decouple ./where && grep '^0 5 4 ' /run/out &&
 		run taskset -c 2,4 decouple python3 -c 'import os; assert os.sched_getaffinity(0) == {2, 4}'
 }
 
@@ -140,6 +154,8 @@ check 'whole cores: a free core comes before a sibling' whole_cores_first
 check 'whole cores: a sibling comes with a warning' sibling_is_told
 check "whole cores: so does a socket's last core" last_core_is_told
 check 'whole cores: cells and reservations get different physical cores' cells_apart
+check "whole cores: LLVM's OpenMP sees the sockets" sees_sockets
+check "whole cores: a daemon's mask of all online CPUs stays as it is" daemon_keeps_mask
 ONLY='' check 'whole cores: tacet off' tacet off
 
 ONLY='' check 'siblings: Linux keeps the first CPU of each core' siblings_on
@@ -159,6 +175,9 @@ check 'siblings: /proc/stat has no idle time of theirs' sum_is_of_the_cpus
 check 'siblings: as without SMT, an offline CPU is no affinity' is_refused 'Invalid argument' taskset -c 3 true
 check 'siblings: a CPU with a thread does not come online' stays_offline
 check 'siblings: of two ranks on one core none is lost' shared_binding
+SIBLINGS=yes check_world siblings 2,4
+SIBLINGS=yes check 'siblings: random programs with one decoupled thread observe the same as on Linux' agrees 0,2,4,6
+check "siblings: LLVM's OpenMP sees the sockets" sees_sockets
 ONLY='' check 'siblings: tacet off' tacet off
 check 'siblings: tacet off restores CPUs and masks' former_state
 check 'siblings: without a thread they ask for the lowest frequency, and sleep deeply' rests_without_a_thread

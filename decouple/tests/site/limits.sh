@@ -2,6 +2,8 @@
 # Limits, masks, wrappers and the node's tools, on three cores without SMT.
 # shellcheck source=decouple/tests/site/lib.sh
 . ./lib.sh
+# shellcheck source=decouple/tests/site/world.sh
+. ./world.sh
 
 in_root() { settled && cd /root && run "$OLDPWD/$1"; }
 
@@ -113,6 +115,10 @@ check 'a mask can be set while its CPU goes offline' eval 'settled && run decoup
 check 'a daemon and an interrupt get their masks back' masks_return
 check "LLVM's OpenMP runs without --threads" runs_on '1 Linux' env OMP_NUM_THREADS=2 LD_PRELOAD=libomp.so.5 decouple ./where
 check 'threads from before MPI_Init are decoupled' gets '1 2' env EARLY=1 OMP_NUM_THREADS=2 mpirun -n 1 decouple -t all ./where-mpi
+
+check_world 'whole cores' 1,2
+check 'a mask without a compute core is followed, and told' one_line 'had no compute core' decouple world/habits service-core
+check 'OpenSHMEM is decoupled as MPI is' silent mpirun -n 1 --mca memory ^patcher decouple world/shmem
 
 check 'fwq measures a compute core' eval 'run decouple fwq -n 10 -w 10 -o /tmp && ! grep " on CPU " /run/out'
 check 'a program behind timeout' runs_on 1 decouple timeout 100 ./where

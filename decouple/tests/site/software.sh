@@ -29,6 +29,52 @@ lammps() {
 	run mpirun -n 2 "$@" decouple lmp -in in.melt -log none && [ -e seen ]
 }
 
+# The CPUs to which the decoupled threads are bound, each beside the first CPU of its core.
+pinned() {
+	python3 -c "
+import os
+tids = {core: int(open(f'$driver/core{core}/tid').read()) for core in range(2, 8)}
+print(*(f'{core & ~1}:{os.sched_getaffinity(tid)}' for core, tid in tids.items() if tid))" | grep -xE "$1"
+}
+
+# 64 atoms of argon. decouple's own choice begins on the first socket, and GROMACS pins both threads to the second.
+gromacs() {
+	local stride=2
+	! grep -q siblings $driver/layout || stride=1
+	printf '%s\n' '[ defaults ]' '1 2' '[ atomtypes ]' 'Ar 40 0 A 0.34 1' '[ moleculetype ]' 'Ar 1' '[ atoms ]' '1 Ar 1 Ar Ar 1' \
+		'[ system ]' argon '[ molecules ]' 'Ar 64' >topol.top
+	awk 'BEGIN { print "argon\n64"; for (i = 0; i < 64; i++)
+		printf "%5dAr      Ar%5d%8.3f%8.3f%8.3f\n", i + 1, i + 1, i % 4, int(i / 4) % 4, int(i / 16); print "4 4 4" }' >conf.gro
+	printf '%s\n' nsteps=-1 verlet-buffer-tolerance=-1 >grompp.mdp
+	run $site/gromacs/bin.SSE2/gmx -quiet grompp && settled || return
+	OMP_NUM_THREADS=2 decouple -t all $site/gromacs/bin.SSE2/gmx -quiet mdrun -ntmpi 1 -pin on -pinoffset $((2 * stride)) -pinstride $stride &
+	soon pinned '4:\{4\} 6:\{6\}'
+}
+
+# MKL counts the physical cores by visiting each CPU.
+mkl() {
+	settled && run env -u OMP_NUM_THREADS taskset -c 2,4 decouple -t all /usr/bin/python3 -c "
+import ctypes, glob
+mkl, n, one = ctypes.CDLL('libmkl_rt.so'), 200, ctypes.c_double(1)
+ones, product = (ctypes.c_double * n**2)(*[1] * n**2), (ctypes.c_double * n**2)()
+mkl.cblas_dgemm(101, 111, 111, n, n, n, one, ones, n, ones, n, one, product, n)
+assert sum(product) == n**3 and mkl.MKL_Get_Max_Threads() == 2
+assert sum(open(name).read() != '0\n' for name in glob.glob('$driver/core*/tid')) == 2"
+}
+
+# The main thread and the writer begin first, and then mostly wait.
+has_two_compressors() {
+	local threads
+	threads=$(printf '%s\n' /proc/"$1"/task/* | cut -d / -f 5 | sort -n | tail -n +3)
+	[ "$(cat $driver/core*/tid | grep -cxF "$threads")" = 2 ]
+}
+
+compressors() {
+	head -c 1M /usr/bin/python3 >input && settled && taskset -c 2,4 decouple -t all pigz <input | gunzip | cmp - input || return
+	taskset -c 2,4 decouple -t all pigz -11 -p 2 </usr/bin/python3 >/dev/null &
+	soon has_two_compressors $!
+}
+
 # The container has the program and its libraries, and nothing of Tacet.
 container() {
 	mkdir -p box/{dev,proc,sys,tmp,etc} && cp where box/ && cp /bin/sh --parents box/ &&
@@ -120,6 +166,9 @@ for binding in core none; do
 done
 check 'LAMMPS, bound' lammps
 check 'LAMMPS, unbound' lammps --bind-to none
+check 'GROMACS pins its threads' with gromacs gromacs
+check 'MKL uses all its cores' with mkl mkl
+check 'pigz has more threads than cores, and its compressors get them' with pigz compressors
 check 'Apptainer, unbound' container
 check 'Apptainer, as a bound rank' container mpirun -n 1
 check "a JVM's launcher" java

@@ -1,5 +1,5 @@
 /*
- * Each thread prints "RANK CORE CPU": the compute core whose file names the thread or "Linux", and sched_getcpu().
+ * Each thread prints "RANK CORE CPU TID": the compute core whose file names the thread or "Linux", and sched_getcpu().
  *
  *	where		at once
  *	where wait	a second thread computes until it is decoupled, as behind a JVM's launcher
@@ -44,9 +44,9 @@ static int own_core(void)
 static void tell(int core)
 {
 	if (core)
-		dprintf(1, "%d %d %d\n", rank, core, sched_getcpu());
+		dprintf(1, "%d %d %d %d\n", rank, core, sched_getcpu(), gettid());
 	else
-		dprintf(1, "%d Linux %d\n", rank, sched_getcpu());
+		dprintf(1, "%d Linux %d %d\n", rank, sched_getcpu(), gettid());
 }
 
 __attribute__((noinline)) static void hot_function(void)

@@ -156,7 +156,7 @@ impl<'a> Site<'a> {
     fn software(&self) -> Result<PathBuf> {
         let (cache, script) = (self.builder.cache(), self.sources().join("install.sh"));
         cache.stage("site-software", &Key::new("site software 1").path(&script)?.finish(), |out| {
-            let mut step = Step::begin(cache, "Open MPI 5, MPICH, Intel MPI and Apptainer", 120)?;
+            let mut step = Step::begin(cache, "MPI libraries, Apptainer, GROMACS and MKL", 120)?;
             step.run(Command::new("sh").arg(&script).current_dir(out), "micromamba")?;
             step.done();
             Ok(())
