@@ -169,10 +169,31 @@ pub struct JobState {
 
 pub const JOB_WAIT: u32 = 1;
 pub const JOB_EACH: u32 = 2;
+pub const JOB_MARK: u32 = 4;
 pub const JOB_DECOUPLED: u32 = 1;
 pub const JOB_RETURNED: u32 = 2;
 pub const JOB_RECOUPLED: u32 = 4;
 pub const JOB_ENDED: u32 = 8;
+pub const JOB_MARKED: u32 = 0x10;
+pub const JOB_CROWDED: u32 = 0x20;
+pub const JOB_BOUND_AWAY: u32 = 0x40;
+pub const JOB_REFUSED: u32 = 0x80;
+pub const JOB_SLEEPER: u32 = 0x100;
+
+/// How the threads of the calling process get cores. `linux/decouple.h` explains the fields and flags.
+#[repr(C)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Team {
+    pub flags: u32,
+    pub limit: u32,
+    pub count: u32,
+    pub helper: i32,
+    pub cores: u64,
+}
+
+pub const TEAM_NEW: u32 = 1;
+pub const TEAM_STAY: u32 = 2;
+pub const HELPER: u32 = 0x706c_6568;
 
 const WRITE: u32 = 1;
 const READ: u32 = 2;
@@ -197,3 +218,4 @@ pub const SURVEY: u32 = request::<Survey>(READ | WRITE, 11);
 pub const FOLLOW: u32 = request::<()>(0, 12);
 pub const JOB: u32 = request::<JobState>(READ | WRITE, 13);
 pub const PREPARE: u32 = request::<()>(0, 14);
+pub const TEAM: u32 = request::<Team>(WRITE, 15);

@@ -1,9 +1,8 @@
 //! Placement without a list of cores, under the module: the launcher places, and Tacet follows.
-//!
-//! A thread gets a core of its affinity. Only a rank, or a thread that is bound to service cores alone, may get another
-//! one, and never one outside of its job.
+//! [`crate::choice`] has the rules.
 
 use crate::abi::{CPU_ALLOWED, CPU_BOUND, CPU_COMPUTE, CPU_SERVICE};
+use crate::choice::{Facts, list};
 use crate::driver::Driver;
 use crate::error::Error;
 use crate::place::{self, Target};
@@ -28,10 +27,6 @@ pub struct Placed {
     pub warning: Option<String>,
 }
 
-fn list(cores: Vec<u32>) -> CoreList {
-    CoreList::new(cores).unwrap_or_default()
-}
-
 fn no_core_in_job(survey: &Survey, flags: u32) -> Error {
     let [own, compute, service] =
         [survey.of_linux(flags), survey.with(CPU_COMPUTE), survey.with(CPU_SERVICE)].map(list);
@@ -39,12 +34,6 @@ fn no_core_in_job(survey: &Survey, flags: u32) -> Error {
         true => Error::NoComputeCores(service.as_slice().len()),
         false => Error::NoCoreInJob { own, compute, service },
     }
-}
-
-/// Whether Slurm has given other CPUs of this node to other jobs, and nothing but the affinity tells which.
-fn is_confined_by_affinity(survey: &Survey) -> bool {
-    let own = std::env::var("SLURM_CPUS_ON_NODE").ok().and_then(|count| count.parse::<usize>().ok());
-    own.is_some_and(|own| own < survey.usable().len())
 }
 
 impl<'a> Placer<'a> {
@@ -68,35 +57,33 @@ impl<'a> Placer<'a> {
         self.launch.local.map_or(0, |local| local.rank)
     }
 
-    /// The usable cores that belong to the job of `target`: those to which its launcher is bound.
-    fn of_job(&self, target: Target, survey: &Survey) -> Vec<u32> {
+    /// `others`: see [`Driver::survey`].
+    fn facts(&self, target: Target, others: bool) -> Result<Facts, Error> {
         let launcher = self.launch.local.and_then(|_| rank::launcher(self.sysfs, target.names().0));
         let theirs = launcher.and_then(|pid| self.driver.survey(pid, false).ok()?);
-        let (usable, bound) = (survey.usable(), survey.bound());
-        let is_inside = |core: &u32| theirs.as_ref().is_some_and(|theirs| theirs.has(*core, CPU_BOUND));
-        let inside: Vec<u32> = usable.iter().copied().filter(is_inside).collect();
-        if !inside.is_empty() && inside != usable && bound.iter().all(is_inside) {
-            inside
-        } else if is_confined_by_affinity(survey) || (self.launch.local.is_none() && !bound.is_empty()) {
-            bound
-        } else {
-            usable
-        }
+        Ok(Facts {
+            survey: self.survey(target, others)?,
+            local: self.launch.local,
+            of_launcher: theirs.map(|theirs| theirs.with(CPU_BOUND)).unwrap_or_default(),
+            slurm_cpus: std::env::var("SLURM_CPUS_ON_NODE").ok().and_then(|count| count.parse().ok()),
+        })
     }
 
-    /// All cores that `target` may get, the best first. The cores of `block` count as if it were bound to them.
     fn all_candidates(&self, target: Target, block: &CoreList) -> Result<CoreList, Error> {
-        let survey = self.survey(target, true)?;
-        let mut cores = survey.best_first(&survey.bound(), self.rank());
-        cores.extend(block.as_slice().iter().filter(|core| !survey.has(**core, CPU_BOUND)));
-        let mut rest = self.of_job(target, &survey);
-        rest.retain(|core| !cores.contains(core));
-        cores.extend(if self.launch.local.is_some() {
-            survey.best_from_end(&rest)
-        } else {
-            survey.best_first(&rest, 0)
-        });
-        if cores.is_empty() { Err(no_core_in_job(&survey, CPU_BOUND | CPU_ALLOWED)) } else { Ok(list(cores)) }
+        let facts = self.facts(target, true)?;
+        let cores = list(facts.candidates(block.as_slice()));
+        if cores.is_empty() { Err(no_core_in_job(&facts.survey, CPU_BOUND | CPU_ALLOWED)) } else { Ok(cores) }
+    }
+
+    /// The cores for the threads that inherit the caller's affinity, the best first. A rank may share its `block` with
+    /// another rank. With `may_evade` the rest of its job then follows, unless the program has chosen a mask.
+    pub fn for_further_threads(&self, block: &CoreList, may_evade: bool) -> Result<Vec<u32>, Error> {
+        let (mut cores, own) = (self.survey(Target::Caller, false)?.bound(), block.as_slice());
+        cores.sort_by_cached_key(|core| own.iter().position(|own| own == core).unwrap_or(usize::MAX));
+        if cores == own && may_evade && self.launch.local.is_some() {
+            cores.extend(self.facts(Target::Caller, false)?.candidates(own).iter().filter(|core| !own.contains(core)));
+        }
+        Ok(if cores.is_empty() { own.to_vec() } else { cores })
     }
 
     /// The free cores that `target` would try now. The common case, a free core in its affinity, takes one request.
@@ -168,19 +155,16 @@ impl<'a> Placer<'a> {
     /// The cores for all threads of the calling process.
     pub fn block(&self, threads: Threads) -> Result<CoreList, Error> {
         let free = self.candidates(Target::Caller)?;
-        let survey = self.survey(Target::Caller, false)?;
+        let facts = self.facts(Target::Caller, false)?;
         let count = if let Threads::Count(count) = threads { Some(count as usize) } else { None };
-        let job = self.of_job(Target::Caller, &survey);
         let Some(local) = self.launch.local else {
             let free = free.as_slice();
             let threads = count.unwrap_or(free.len());
-            let cores = free.get(..threads).ok_or(Error::TooFewFree { threads, free: free.len(), pool: list(job) })?;
+            let cores =
+                free.get(..threads).ok_or(Error::TooFewFree { threads, free: free.len(), pool: list(facts.job()) })?;
             return Ok(list(cores.to_vec()));
         };
-        let told = count.or(self.launch.threads.map(|count| count as usize));
-        // Each rank that Slurm binds knows only its own part of the job.
-        let is_whole_job = !is_confined_by_affinity(&survey) || job != survey.bound();
-        block_of_rank(&survey, &job, local, told, is_whole_job)
+        facts.block(local, count.or(self.launch.threads.map(|count| count as usize)))
     }
 
     /// A warning if a binding that the user has not asked for leaves a rank fewer cores than its share of the job.
@@ -189,8 +173,7 @@ impl<'a> Placer<'a> {
         if threads != Threads::All || self.launch.threads.is_some() || self.launch.binding == Binding::Asked {
             return None;
         }
-        let survey = self.survey(Target::Caller, false).ok()?;
-        let (has, share) = (block.as_slice().len(), self.of_job(Target::Caller, &survey).len() / ranks);
+        let (has, share) = (block.as_slice().len(), self.facts(Target::Caller, false).ok()?.job().len() / ranks);
         (has < share).then(|| {
             format!(
                 "the launcher's binding leaves each rank {has} of {share} compute cores for its threads: set \
@@ -208,58 +191,3 @@ pub fn nearest_first(driver: &dyn Driver, sysfs: &Sysfs, target: Target, pool: &
     cores.sort_by_cached_key(|core| best.as_slice().iter().position(|best| best == core).unwrap_or(usize::MAX));
     list(cores)
 }
-
-/// `cores` in pieces of `length`, of which `wanted` are needed. SMT siblings are used only if the physical cores are too
-/// few, and then a piece has both CPUs of its cores.
-fn pieces(survey: &Survey, cores: &[u32], length: usize, wanted: usize) -> Vec<Vec<u32>> {
-    let mut all = cores.to_vec();
-    if all.iter().filter(|&&core| survey.is_free(core)).count() >= length * wanted {
-        all.retain(|&core| survey.is_free(core));
-    }
-    all.sort_by_key(|&core| survey.physical(core));
-    let mut whole = all.clone();
-    whole.dedup_by_key(|core| survey.physical(*core));
-    let chosen = if whole.len() >= length * wanted { whole } else { all };
-    chosen.chunks_exact(length).map(<[u32]>::to_vec).collect()
-}
-
-/// The cores for the threads of a rank, of which it may have `told` the number. Two ranks with one binding may get the
-/// same piece of it; the threads that come second then take free cores.
-fn block_of_rank(
-    survey: &Survey,
-    job: &[u32],
-    local: LocalRank,
-    told: Option<usize>,
-    is_whole_job: bool,
-) -> Result<CoreList, Error> {
-    let (rank, bound) = (local.rank as usize, survey.bound());
-    let width = survey.of_linux(CPU_BOUND | CPU_ALLOWED).len().max(bound.len());
-    let is_bound = (bound != job || !is_whole_job) && width > 0;
-    let share = local.of.filter(|_| is_whole_job).map(|of| (job.len() / of.max(1) as usize).max(1));
-    let length = match (told, is_bound) {
-        (Some(told), _) => told,
-        (None, true) => share.unwrap_or(job.len()).min(width),
-        (None, false) => share.ok_or(Error::UnknownShare)?,
-    };
-    let block = if !is_bound || length > width {
-        pieces(survey, job, length, local.of.map_or(rank + 1, |of| of as usize)).into_iter().nth(rank)
-    } else if length <= bound.len() {
-        let pieces = pieces(survey, &bound, length, 1);
-        pieces.get(rank % pieces.len()).cloned()
-    } else {
-        // Other cores stand in for the service cores of the binding.
-        let rest: Vec<u32> = job.iter().copied().filter(|core| !bound.contains(core)).collect();
-        [bound, survey.best_from_end(&rest)].concat().get(..length).map(<[u32]>::to_vec)
-    };
-    block.map(list).ok_or_else(|| Error::TooManyRankThreads {
-        rank: local.rank,
-        ranks: local.of,
-        threads: length,
-        have: job.len(),
-        pool: list(job.to_vec()),
-    })
-}
-
-#[cfg(test)]
-#[path = "auto_tests.rs"]
-mod tests;

@@ -1,5 +1,5 @@
 use super::*;
-use crate::abi::{CPU_LAST, CPU_TAKEN, Cpu};
+use crate::abi::{CPU_COMPUTE, CPU_LAST, CPU_SERVICE, CPU_TAKEN, Cpu};
 
 /// Two sockets with three cores of two CPUs each. The CPUs 0 and 1 are Linux's, and the thread ran on `last`.
 fn server(bound: &str, last: u32) -> Vec<Cpu> {
@@ -27,7 +27,9 @@ fn order(cpus: Vec<Cpu>) -> Vec<u32> {
 fn block(bound: &str, rank: u32, told: Option<usize>) -> Result<String, Error> {
     let survey = Survey::new(server(bound, 0));
     let local = LocalRank { rank, of: Some(2) };
-    block_of_rank(&survey, &survey.usable(), local, told, true).map(|cores| cores.to_string())
+    Facts { survey, local: Some(local), of_launcher: Vec::new(), slurm_cpus: None }
+        .block(local, told)
+        .map(|cores| cores.to_string())
 }
 
 #[test]
@@ -112,4 +114,72 @@ fn slurm_counts_physical_cores_by_package() {
     assert_eq!(Survey::new(cpus.clone()).compute_cores_of(&[6]), None);
     cpus.iter_mut().for_each(|cpu| (cpu.package, cpu.node) = (cpu.first_sibling / 2 % 2, cpu.first_sibling / 2 % 2));
     assert_eq!(Survey::new(cpus).compute_cores_of(&[1]), Some(vec![4, 5]));
+}
+
+/// A machine of up to 16 CPUs with random roles, masks and occupants.
+fn random_facts(random: &mut fastrand::Rng) -> Facts {
+    let (count, smt) = (random.u32(2..=16), random.u32(1..=2));
+    let [service, forbidden, unbound, taken, outside] =
+        [(); 5].map(|()| random.u32(..) & random.u32(..) & [0, !0][random.usize(..2)]);
+    let has = |mask: u32, number: u32| mask >> number & 1 == 1;
+    let cpu = |number: u32| Cpu {
+        flags: if has(service | 1, number) { CPU_SERVICE } else { CPU_COMPUTE }
+            | if has(forbidden, number) { 0 } else { CPU_ALLOWED }
+            | if has(unbound, number) { 0 } else { CPU_BOUND }
+            | if has(taken, number) { CPU_TAKEN } else { 0 },
+        first_sibling: number / smt * smt,
+        linux_cpu: number,
+        package: number / 8,
+        ..Cpu::default()
+    };
+    let ranks = random.u32(1..5);
+    let local = random.bool().then(|| LocalRank { rank: random.u32(..ranks), of: Some(ranks) });
+    Facts {
+        survey: Survey::new((0..count).map(cpu).collect()),
+        local,
+        of_launcher: (0..count).filter(|&number| local.is_some() && !has(outside, number)).collect(),
+        slurm_cpus: random.bool().then(|| random.usize(1..16)),
+    }
+}
+
+fn is_within(part: &[u32], all: &[u32]) -> bool {
+    part.iter().all(|core| all.contains(core))
+}
+
+#[test]
+fn a_thread_tries_its_affinity_first_and_never_leaves_its_cpuset() {
+    for seed in 0..2000 {
+        let facts = random_facts(&mut fastrand::Rng::with_seed(seed));
+        let (cores, bound) = (facts.candidates(&[]), facts.survey.bound());
+        assert!(is_within(&bound, &cores[..bound.len()]) && is_within(&cores, &facts.survey.usable()), "seed {seed}");
+        assert!(facts.local.is_some() || bound.is_empty() || cores.len() == bound.len(), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_block_has_a_core_of_the_job_for_each_thread_and_keeps_a_binding_that_fits() {
+    let mut seen = [0; 4];
+    for seed in 0..4000 {
+        let random = &mut fastrand::Rng::with_seed(seed);
+        let (facts, told) = (random_facts(random), random.bool().then(|| random.usize(1..8)));
+        let Some((local, Ok(block))) = facts.local.map(|local| (local, facts.block(local, told))) else { continue };
+        let ((case, threads), block, bound) =
+            (facts.case(local, told).unwrap(), block.as_slice(), facts.survey.bound());
+        assert!(block.len() == told.unwrap_or(threads) && is_within(block, &facts.job()), "seed {seed}");
+        assert!(block.len() > bound.len() || is_within(block, &bound), "seed {seed}");
+        seen[case as usize] += 1;
+    }
+    assert!(!seen.contains(&0), "{seen:?}");
+}
+
+#[test]
+fn ranks_that_share_a_socket_get_different_cores_in_both_orders_of_launchers() {
+    for (pieces, sockets) in (1..=12).flat_map(|pieces| (1..=8).map(move |sockets| (pieces, sockets))) {
+        for is_in_turn in [false, true] {
+            let place =
+                |rank| (if is_in_turn { rank % sockets } else { rank / pieces }, piece_of(rank, pieces, sockets));
+            let places = std::collections::HashSet::<_>::from_iter((0..pieces * sockets).map(place));
+            assert_eq!(places.len(), pieces * sockets, "{sockets} sockets of {pieces} pieces");
+        }
+    }
 }

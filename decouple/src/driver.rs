@@ -136,6 +136,12 @@ impl Device {
         self.call(abi::PREPARE, &mut ())
     }
 
+    /// Tells the module how the threads of the calling process get cores; see [`abi::Team`].
+    pub fn set_team(&self, flags: u32, limit: u32, cores: &[u32], helper: i32) -> io::Result<()> {
+        let (count, cores) = (cores.len() as u32, cores.as_ptr() as u64);
+        self.call(abi::TEAM, &mut abi::Team { flags, limit, count, helper, cores })
+    }
+
     /// The job that this file follows, or else the caller's, with its first threads. `flags`: [`abi::JOB_WAIT`].
     pub fn job(&self, flags: u32) -> io::Result<(abi::JobState, Vec<abi::Member>)> {
         const MAX_MEMBERS: u32 = 4096;

@@ -11,6 +11,7 @@
 pub mod abi;
 pub mod auto;
 pub mod block;
+pub mod choice;
 pub mod driver;
 pub mod error;
 pub mod loan;

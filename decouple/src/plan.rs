@@ -30,7 +30,7 @@ pub enum Threads {
     #[default]
     Main,
     /// All: the main thread, and the threads that it starts after it was decoupled. If there are
-    /// more threads than cores, that is an error.
+    /// more threads than cores, some run on Linux.
     All,
     /// So many, including the main thread. All others run on Linux.
     Count(u32),
@@ -45,12 +45,17 @@ pub enum When {
     AfterInit,
 }
 
-/// The shared word in which the preload library notes that a thread was decoupled: an inherited memory file.
+/// The place where the preload library notes that one of the command's processes has reached the moment of the move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Mark {
-    pub fd: i32,
-    /// Identifies the file, since the descriptor may have been closed and reused.
-    pub inode: u64,
+pub enum Mark {
+    Unneeded,
+    /// An event of the module's job.
+    Job,
+    /// An inherited memory file. The inode identifies the file, since the descriptor may have been closed and reused.
+    File {
+        fd: i32,
+        inode: u64,
+    },
 }
 
 /// The instructions of one `decouple COMMAND`.
@@ -75,6 +80,10 @@ pub struct Plan {
     pub follows_work: bool,
     /// The job's watcher moves the threads, when they have become calm.
     pub steady: bool,
+    /// The heap keeps freed memory.
+    pub keeps_heap: bool,
+    /// With whole cores: the number of CPUs that are online between jobs.
+    pub cpus: Option<usize>,
 }
 
 impl FromStr for Policy {
@@ -132,7 +141,13 @@ impl fmt::Display for Plan {
         write!(f, "pid={} when={when} policy={} threads={}", self.pid, self.policy, self.threads)?;
         let Manner { local_calls, per_core, slice_us } = self.manner;
         write!(f, " cores={} local={local_calls} per-core={per_core} slice={slice_us}", self.cores)?;
-        write!(f, " mark={}:{} verbose={}", self.mark.fd, self.mark.inode, u8::from(self.verbose))?;
+        match self.mark {
+            Mark::Unneeded => {}
+            Mark::Job => f.write_str(" mark=job")?,
+            Mark::File { fd, inode } => write!(f, " mark={fd}:{inode}")?,
+        }
+        write!(f, " verbose={} heap={}", u8::from(self.verbose), self.keeps_heap)?;
+        self.cpus.map_or(Ok(()), |cpus| write!(f, " cpus={cpus}"))?;
         write!(f, " auto={} follow={} steady={}", self.auto, self.follows_work, self.steady)?;
         self.reservation.map_or(Ok(()), |holder| write!(f, " reservation={holder}"))?;
         self.memory.map_or(Ok(()), |memory| write!(f, " memory={memory}"))
@@ -150,8 +165,14 @@ impl FromStr for Plan {
         let get = |key: &str| {
             text.split(' ').filter_map(|item| item.split_once('=')).find(|(k, _)| *k == key).map(|(_, value)| value)
         };
-        let mark = get("mark").ok_or("mark is missing")?;
-        let (fd, inode) = mark.split_once(':').ok_or_else(|| format!("mark={mark} is wrong"))?;
+        let mark = match get("mark") {
+            None => Mark::Unneeded,
+            Some("job") => Mark::Job,
+            Some(mark) => {
+                let (fd, inode) = mark.split_once(':').ok_or_else(|| format!("mark={mark} is wrong"))?;
+                Mark::File { fd: parse(Some(fd), "mark")?, inode: parse(Some(inode), "mark")? }
+            }
+        };
         Ok(Plan {
             pid: parse(get("pid"), "pid")?,
             when: match get("when") {
@@ -169,7 +190,9 @@ impl FromStr for Plan {
                 per_core: parse(get("per-core"), "per-core")?,
                 slice_us: parse(get("slice"), "slice")?,
             },
-            mark: Mark { fd: parse(Some(fd), "mark")?, inode: parse(Some(inode), "mark")? },
+            mark,
+            keeps_heap: get("heap") == Some("true"),
+            cpus: get("cpus").map(|cpus| parse(Some(cpus), "cpus")).transpose()?,
             verbose: get("verbose") == Some("1"),
             auto: get("auto") == Some("true"),
             follows_work: get("follow") == Some("true"),
@@ -192,7 +215,9 @@ mod tests {
             reservation: Some(9),
             memory: Some(Memory { bytes: 1 << 30, node: Some(1) }),
             manner: Manner { local_calls: false, per_core: 4, slice_us: 500 },
-            mark: Mark { fd: 5, inode: 1234 },
+            mark: Mark::File { fd: 5, inode: 1234 },
+            keeps_heap: true,
+            cpus: Some(8),
             verbose: true,
             auto: true,
             follows_work: false,
@@ -208,10 +233,12 @@ mod tests {
             memory: None,
             manner: Manner::default(),
             verbose: false,
+            mark: Mark::Unneeded,
+            cpus: None,
             threads: Threads::All,
             ..plan()
         };
-        for plan in [plan(), other] {
+        for plan in [plan(), other, Plan { mark: Mark::Job, ..plan() }] {
             assert_eq!(plan.to_string().parse::<Plan>().unwrap(), plan);
         }
     }

@@ -28,6 +28,7 @@ int main(void)
 	printf("%lu\n", (unsigned long)DECOUPLE_GIVE_BACK);
 	printf("%lu\n%lu\n%lu\n", (unsigned long)DECOUPLE_SURVEY, (unsigned long)DECOUPLE_FOLLOW, (unsigned long)DECOUPLE_JOB);
 	printf("%zu\n%zu\n%d\n", sizeof(struct decouple_cpu), sizeof(struct decouple_member), DECOUPLE_HAND_OVER);
+	printf("%lu\n%zu\n%d\n", (unsigned long)DECOUPLE_TEAM, offsetof(struct decouple_team, helper), DECOUPLE_HELPER);
 	return 0;
 }
 "#;
@@ -81,6 +82,9 @@ fn rust_and_the_linux_header_agree() {
         size_of::<abi::Cpu>() as i64,
         size_of::<abi::Member>() as i64,
         i64::from(abi::HAND_OVER),
+        i64::from(abi::TEAM),
+        offset_of!(abi::Team, helper) as i64,
+        i64::from(abi::HELPER),
     ];
     assert_eq!(numbers, ours);
 }

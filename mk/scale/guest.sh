@@ -1,7 +1,7 @@
 #!/bin/sh
 # The job of `mk bench scale`: guest.sh RANKS "PARTS" SYSTEM...
 # Core 0 has the launcher, and each further core a rank. Linux has booted without SMT.
-# Each system's programs get the settings that decouple would make: those of malloc, in $HEAP, and OpenMP's.
+# Each system's programs get the settings that decouple --keep-heap would make: those of malloc, in $HEAP, and OpenMP's.
 set -e
 ranks=$1 parts=$2
 shift 2

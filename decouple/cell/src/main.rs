@@ -35,6 +35,8 @@ use decouple::tool::command::{Command, exec};
 use decouple::tool::{OWN_ERROR, parse, program};
 use wire::Request;
 
+decouple::note_inherited_state!();
+
 fn main() -> ExitCode {
     let arguments = match parse::<Arguments>(std::env::args_os()) {
         Ok(arguments) => arguments,

@@ -1,8 +1,9 @@
 //! The end of a program: was it decoupled as the plan said?
 
-use crate::{FAILED, STATE, real, say};
+use crate::{FAILED, STATE, TRIED, real, say};
 use decouple::plan::{Policy, When};
 use libc::{c_int, c_void};
+use std::sync::atomic::Ordering;
 
 unsafe extern "C" {
     /// glibc's atexit that tells the exit status.
@@ -21,7 +22,10 @@ pub fn watch() {
 fn forgotten(status: c_int) -> bool {
     status == 0
         && STATE.get().is_some_and(|state| {
-            state.plan.when == When::AfterInit && state.plan.pid == crate::getpid() && !state.mark.is_set()
+            state.plan.when == When::AfterInit
+                && !TRIED.load(Ordering::Relaxed)
+                && state.plan.pid == crate::getpid()
+                && !state.mark.is_set()
         })
 }
 

@@ -42,9 +42,3 @@ pub fn keep_core() -> bool {
     let Ok(device) = Device::open() else { return true };
     other_holders(&device).is_none_or(|holders| holders.is_empty()) || device.hand_over(0, 0).is_err()
 }
-
-/// Takes a core from another process of the job, to which the watcher has lent it. Returns whether there was one.
-pub fn take_back_core() -> bool {
-    let Ok(device) = Device::open() else { return false };
-    other_holders(&device).unwrap_or_default().iter().any(|thread| device.hand_over(thread.pid, thread.tid).is_ok())
-}

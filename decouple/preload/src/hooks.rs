@@ -51,6 +51,31 @@ pub extern "C" fn MPI_Session_init(info: Pointer, handler: Pointer, session: Poi
     after(initialise(|| next(info, handler, session)))
 }
 
+/// OpenSHMEM starts its MPI library past the hooks above.
+#[unsafe(no_mangle)]
+pub extern "C" fn shmem_init() {
+    // SAFETY: the type of shmem_init in the OpenSHMEM standard.
+    let next: extern "C" fn() = unsafe { real::next(c"shmem_init", c"pshmem_init") };
+    initialise(|| next());
+    initialised();
+}
+
+#[unsafe(no_mangle)]
+pub extern "C" fn shmem_init_thread(required: c_int, provided: Pointer) -> c_int {
+    // SAFETY: the type of shmem_init_thread in the OpenSHMEM standard.
+    let next: extern "C" fn(c_int, Pointer) -> c_int =
+        unsafe { real::next(c"shmem_init_thread", c"pshmem_init_thread") };
+    after(initialise(|| next(required, provided)))
+}
+
+#[unsafe(no_mangle)]
+pub extern "C" fn shmem_finalize() {
+    finalise();
+    // SAFETY: the type of shmem_finalize in the OpenSHMEM standard.
+    let next: extern "C" fn() = unsafe { real::next(c"shmem_finalize", c"pshmem_finalize") };
+    next();
+}
+
 /// A Fortran MPI_INIT(ierror): the error is an optional argument of `use mpi_f08`, where it may be null.
 macro_rules! fortran_init {
     ($($name:ident $c_name:literal $profiled:literal),*) => {$(

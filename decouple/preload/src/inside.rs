@@ -1,10 +1,12 @@
-//! Decouples the threads that a decoupled program starts, each before its first instruction, as
-//! long as the program has free cores. Threads from before the main thread's move follow it at once.
+//! In boot mode each new thread decouples itself before its first function, as long as the program has free cores.
+//! Threads from before the main thread's move follow it at once.
 
-use crate::{STATE, State, affinity, attach, getpid, give_up, heir, helpers, real, say};
+use crate::threads::Routine;
+use crate::{STATE, State, attach, getpid, give_up, keeping_errno, say};
+use decouple::error::Busy;
 use decouple::plan::{Plan, Policy, Threads};
-use decouple::{CoreList, Device, Driver, Error, Sysfs, Target, abi, place};
-use libc::{c_int, c_long, c_void};
+use decouple::{CoreList, Device, Driver, Error, Sysfs, Target, place};
+use libc::{c_int, c_void};
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -15,23 +17,11 @@ static FOLLOWED: AtomicI32 = AtomicI32::new(0);
 static EARLY: Mutex<Vec<i32>> = Mutex::new(Vec::new());
 /// The process to which these belong. A forked child must not take the lock, which another thread may have held.
 static EARLY_OF: AtomicI32 = AtomicI32::new(0);
-/// MPI_Init runs, so new threads are MPI's.
-static IN_MPI_INIT: AtomicBool = AtomicBool::new(false);
 
 fn early() -> Option<MutexGuard<'static, Vec<i32>>> {
     let owner = EARLY_OF.compare_exchange(0, getpid(), Ordering::Relaxed, Ordering::Relaxed).err();
     owner.is_none_or(|owner| owner == getpid()).then(|| EARLY.lock().unwrap_or_else(PoisonError::into_inner))
 }
-
-/// Runs MPI_Init.
-pub fn as_helpers<R>(init: impl FnOnce() -> R) -> R {
-    let before = IN_MPI_INIT.swap(true, Ordering::Relaxed);
-    let result = init();
-    IN_MPI_INIT.store(before, Ordering::Relaxed);
-    result
-}
-
-type Routine = unsafe extern "C" fn(*mut c_void) -> *mut c_void;
 
 unsafe extern "C" {
     fn pthread_setcancelstate(state: c_int, old: *mut c_int) -> c_int;
@@ -43,10 +33,6 @@ const CANCEL_DISABLE: c_int = 1;
 /// Called when the main thread was decoupled: the program's other threads are decoupled, too, now and later.
 pub fn follow(state: &State, sysfs: &Sysfs) {
     let (plan, pid) = (&state.plan, getpid());
-    if plan.threads == Threads::Main {
-        return;
-    }
-    affinity::show(plan, sysfs);
     let early = early();
     FOLLOWED.store(pid, Ordering::Relaxed);
     let Some(mut early) = early else { return };
@@ -61,22 +47,12 @@ pub fn follow(state: &State, sysfs: &Sysfs) {
     }
 }
 
-/// Fails if the process has as many decoupled threads as `--threads N` allows.
-pub fn check_count(plan: &Plan, driver: &dyn Driver) -> Result<(), Error> {
-    let Threads::Count(count) = plan.threads else { return Ok(()) };
-    let have = driver.survey(0, false).ok().flatten().map_or(0, |survey| survey.with(abi::CPU_OWN).len());
-    match have < count as usize {
-        true => Ok(()),
-        false => Err(Error::TooManyThreads { threads: have + 1, have, pool: plan.cores.clone() }),
-    }
-}
-
 /// Frees a core for a new thread, which the program has started for its present work. Returns whether there was one.
 fn make_room() -> bool {
-    let Some(tid) = early().and_then(|mut early| early.pop()) else { return heir::take_back_core() };
+    let Some(tid) = early().and_then(|mut early| early.pop()) else { return false };
     if let Ok(device) = Device::open() {
-        // Only the module knows the first request. A thread that has ended needs neither.
-        let _ = if Sysfs::default().mode().follows_jobs() { device.hand_over(0, tid) } else { device.detach(0, tid) };
+        // This fails only for a thread that has ended.
+        let _ = device.detach(0, tid);
     }
     true
 }
@@ -87,43 +63,14 @@ pub fn follow_no_more() {
 }
 
 /// Whether new threads of this process are decoupled.
-fn is_followed() -> bool {
+pub fn is_followed() -> bool {
     let followed = FOLLOWED.load(Ordering::Relaxed);
     followed != 0 && followed == getpid()
 }
 
-/// Whether a thread with this first function belongs on a compute core.
-fn follows(routine: Routine) -> bool {
-    let is_planned = || crate::plan().is_some_and(|plan| plan.threads != Threads::Main && !plan.steady);
-    let is_early = || !crate::TRIED.load(Ordering::Relaxed) && !IN_MPI_INIT.load(Ordering::Relaxed) && is_planned();
-    (is_followed() || is_early()) && !helpers::contain(routine as *const c_void)
-}
-
-unsafe extern "C" {
-    /// glibc's other name for `sysconf`. A search for the next `sysconf` could call malloc, and
-    /// some programs have a malloc that calls `sysconf`.
-    fn __sysconf(name: c_int) -> c_long;
-}
-
-/// Run-times start as many threads as there are CPUs online (Intel's TBB, C++'s
-/// `hardware_concurrency`). If these threads are decoupled, the right number is that of the
-/// program's compute cores, which Linux does not count.
-#[unsafe(no_mangle)]
-pub extern "C" fn sysconf(name: c_int) -> c_long {
-    match STATE.get() {
-        Some(state) if name == libc::_SC_NPROCESSORS_ONLN && is_followed() => {
-            let cores = state.plan.cores.as_slice().len();
-            let threads = if let Threads::Count(count) = state.plan.threads { count as usize } else { cores };
-            cores.min(threads) as c_long
-        }
-        // SAFETY: any number may be asked for.
-        _ => unsafe { __sysconf(name) },
-    }
-}
-
-#[unsafe(no_mangle)]
-pub extern "C" fn get_nprocs() -> c_int {
-    sysconf(libc::_SC_NPROCESSORS_ONLN) as c_int
+/// Whether a new thread is decoupled now, or with the main thread.
+pub fn wants_new_threads() -> bool {
+    is_followed() || !crate::TRIED.load(Ordering::Relaxed)
 }
 
 /// The work of a new thread, in the registers in which C returns it: RAX and RDX.
@@ -133,34 +80,20 @@ pub struct Start {
     argument: *mut c_void,
 }
 
-/// The work of a new thread, and the CPUs to which its attributes bind it.
 struct NewThread {
+    first: fn(),
     start: Start,
-    bound: Option<CoreList>,
 }
 
-/// # Safety
-/// As of glibc's function of this name.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn pthread_create(
-    thread: *mut libc::pthread_t,
-    attributes: *const libc::pthread_attr_t,
+/// Has `create` start a thread that calls `first` before its `routine`.
+pub fn start(
+    create: impl Fn(Routine, *mut c_void) -> c_int,
     routine: Routine,
     argument: *mut c_void,
+    first: fn(),
 ) -> c_int {
-    type Create =
-        unsafe extern "C" fn(*mut libc::pthread_t, *const libc::pthread_attr_t, Routine, *mut c_void) -> c_int;
-    // SAFETY: the type of pthread_create in POSIX.
-    let next: Create = unsafe { real::next(c"pthread_create", c"pthread_create") };
-    if !follows(routine) {
-        // SAFETY: the caller's own arguments.
-        return unsafe { next(thread, attributes, routine, argument) };
-    }
-    // SAFETY: pthread_create asks the same of the attributes.
-    let bound = unsafe { affinity::asked_by(attributes) };
-    let start = Box::into_raw(Box::new(NewThread { start: Start { routine, argument }, bound }));
-    // SAFETY: `begin` takes such a box, and the caller vouches for the rest.
-    let result = unsafe { next(thread, attributes, begin, start.cast()) };
+    let start = Box::into_raw(Box::new(NewThread { first, start: Start { routine, argument } }));
+    let result = create(begin, start.cast());
     if result != 0 {
         // SAFETY: no thread was made that could have taken it.
         drop(unsafe { Box::from_raw(start) });
@@ -187,11 +120,11 @@ unsafe extern "C" fn begin(start: *mut c_void) -> *mut c_void {
 /// `thread` is a box that only the caller owns.
 unsafe extern "C" fn prepare(thread: *mut NewThread) -> Start {
     // SAFETY: the caller gives up the box.
-    let NewThread { start, bound } = *unsafe { Box::from_raw(thread) };
+    let NewThread { first, start } = *unsafe { Box::from_raw(thread) };
     let mut before = 0;
     // SAFETY: only changes whether this thread may be cancelled, which it may again below.
     unsafe { pthread_setcancelstate(CANCEL_DISABLE, &raw mut before) };
-    decouple_this(bound);
+    keeping_errno(first);
     // SAFETY: as above.
     unsafe { pthread_setcancelstate(before, std::ptr::null_mut()) };
     start
@@ -205,7 +138,16 @@ fn note_early(early: &mut Vec<i32>, tid: i32) {
     early.push(tid);
 }
 
-fn decouple_this(bound: Option<CoreList>) {
+/// The line of `--verbose` for the calling thread.
+pub fn tell_core() {
+    // SAFETY: only returns a number.
+    let (tid, sysfs) = (unsafe { libc::gettid() }, Sysfs::default());
+    if let Some(core) = sysfs.machine().ok().and_then(|machine| Some(machine.core_of(tid)?.core)) {
+        say(&format!("thread {tid} of {} decoupled onto core {core}", sysfs.process(getpid())));
+    }
+}
+
+pub fn decouple_this() {
     // SAFETY: only returns a number.
     let tid = unsafe { libc::gettid() };
     let early = early();
@@ -214,40 +156,49 @@ fn decouple_this(bound: Option<CoreList>) {
     };
     drop(early);
     let (plan, sysfs) = (&state.plan, Sysfs::default());
-    let cores = preferred(&plan.cores, bound.as_ref());
+    let cores = preferred(&plan.cores);
     let attached = loop {
         match attach(state, Target::Caller, &cores, &sysfs) {
-            Err(Error::Busy { .. } | Error::AllBusy(_) | Error::Full { .. } | Error::TooManyThreads { .. })
-                if make_room() => {}
+            Err(Error::Busy { .. } | Error::AllBusy(_) | Error::Full { .. }) if make_room() => {}
             result => break result,
         }
     };
-    match attached {
-        Ok(core) => {
-            affinity::show(plan, &sysfs);
-            if plan.verbose {
-                say(&format!("thread {tid} of {} decoupled onto core {core}", sysfs.process(getpid())));
+    static WARNED: AtomicBool = AtomicBool::new(false);
+    match attached.map_err(|error| explain(plan, &sysfs, error)) {
+        Ok(_) if plan.verbose => tell_core(),
+        Ok(_) => {}
+        Err(error @ Error::TooManyThreads { .. }) => {
+            if plan.threads == Threads::All && !WARNED.swap(true, Ordering::Relaxed) {
+                say(&format!("warning: {error}, so some threads run on Linux"));
             }
         }
+        Err(error) if plan.policy == Policy::Prefer || !is_taken_by_others(&error) => {
+            say(&format!("warning: thread {tid} runs undecoupled: {error}"));
+        }
         Err(error) => {
-            let error = explain(plan, &sysfs, error);
-            // The plan limits the number of decoupled threads; the others run on Linux.
-            if matches!((&error, plan.threads), (Error::TooManyThreads { .. }, Threads::Count(_))) {
-                return;
-            }
-            if plan.policy == Policy::Prefer {
-                return say(&format!("warning: thread {tid} runs undecoupled: {error}"));
-            }
-            say(&format!("{error} (--threads {} leaves further ones on Linux)", plan.cores.as_slice().len()));
+            say(&error.to_string());
             give_up();
         }
     }
 }
 
+/// Whether another process has taken a core that the program was promised at its start.
+fn is_taken_by_others(error: &Error) -> bool {
+    let is_other = |busy: &Busy| match busy {
+        Busy::Taken(process) => process.pid != getpid(),
+        other => !matches!(other, Busy::JustNow),
+    };
+    match error {
+        Error::Busy { busy, .. } => is_other(busy),
+        Error::AllBusy(all) => all.iter().any(|(_, busy)| is_other(busy)),
+        _ => false,
+    }
+}
+
 /// If the program has bound this thread to some of its cores (OMP_PLACES, GOMP_CPU_AFFINITY), these
 /// are tried first.
-fn preferred(cores: &CoreList, bound: Option<&CoreList>) -> CoreList {
-    let Some(bound) = bound.cloned().or_else(place::affinity) else { return cores.clone() };
+fn preferred(cores: &CoreList) -> CoreList {
+    let Some(bound) = place::affinity() else { return cores.clone() };
     let (mut first, others): (Vec<u32>, Vec<u32>) =
         cores.as_slice().iter().copied().partition(|core| bound.contains(*core));
     first.extend(others);

@@ -6,13 +6,15 @@
 //!    threads follow, if the plan has cores for them. MPI's helper threads stay on Linux.
 //! 3. Never silently undecoupled: a failure ends the program with status 125 (policy require) or is told on standard
 //!    error (prefer); a program that was to call MPI_Init and never did is found out when it ends.
+//! 4. Under the module the library makes no system call once `main` has begun, except inside MPI and for `--verbose`.
 
-mod affinity;
 mod copy;
+mod cpus;
 mod exit;
 mod heir;
 mod helpers;
 mod hooks;
+mod inside;
 mod mark;
 mod memory;
 mod real;
@@ -23,7 +25,7 @@ mod windows;
 use decouple::auto::Placer;
 use decouple::plan::{self, Plan, Policy, Threads, When};
 use decouple::rank::{self, Launch};
-use decouple::{CoreList, Device, Driver, Error, Sysfs, Target, place};
+use decouple::{CoreList, Device, Driver, Error, Sysfs, Target, abi, place};
 use mark::Mark;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, OnceLock};
@@ -41,6 +43,8 @@ static STATE: OnceLock<State> = OnceLock::new();
 /// Whether this process image has already tried. (MPI_Init_thread may call MPI_Init, and the
 /// Fortran functions call those of C.)
 static TRIED: AtomicBool = AtomicBool::new(false);
+/// The try has succeeded.
+static SETTLED: AtomicBool = AtomicBool::new(false);
 /// MPI_Finalize was called: Fortran's calls C's.
 static ENDED: AtomicBool = AtomicBool::new(false);
 
@@ -72,8 +76,22 @@ fn give_up() -> ! {
     }
 }
 
+fn keeping_errno<R>(work: impl FnOnce() -> R) -> R {
+    // SAFETY: the address of the calling thread's own variable.
+    let before = unsafe { *libc::__errno_location() };
+    let result = work();
+    // SAFETY: as above.
+    unsafe { *libc::__errno_location() = before };
+    result
+}
+
 /// Runs when the dynamic linker has loaded the program, before its constructors and `main`.
 extern "C" fn start() {
+    keeping_errno(follow_plan);
+}
+
+fn follow_plan() {
+    threads::mover();
     let Ok(text) = std::env::var(plan::VARIABLE) else { return };
     let plan: Plan = match text.parse() {
         Ok(plan) => plan,
@@ -113,7 +131,7 @@ fn initialise<R>(init: impl FnOnce() -> R) -> R {
         // Without this step the move only takes longer.
         let _ = Device::open().map(|device| device.prepare());
     }
-    threads::as_helpers(init)
+    threads::in_mpi_init(STATE.get().filter(|_| SETTLED.load(Ordering::Relaxed)), init)
 }
 
 /// MPI_Init has returned.
@@ -162,7 +180,9 @@ fn decouple_caller(when: &str) {
     let sysfs = Sysfs::default();
     let plan = &state.plan;
     if plan.steady {
-        state.mark.set();
+        if !state.mark.set() {
+            say("warning: --when steady needs this release's module: run `tacet off` and `tacet on`");
+        }
         return set_memory(plan);
     }
     match attach(state, Target::Caller, &first_choice(plan, Vec::new()), &sysfs) {
@@ -195,7 +215,13 @@ fn decouple_heir(state: &State) {
 fn first_choice(plan: &Plan, vacated: Vec<u32>) -> CoreList {
     match plan.auto && plan.threads == Threads::Main {
         true => CoreList::new(vacated).unwrap_or_default(),
-        false => plan.cores.clone(),
+        false if plan.auto || plan.threads == Threads::Main => plan.cores.clone(),
+        // A run-time may have bound the thread to one of the named cores.
+        false => {
+            let (mut cores, survey) = (plan.cores.as_slice().to_vec(), Device::own_survey());
+            cores.sort_by_key(|&core| survey.as_ref().is_some_and(|survey| !survey.has(core, abi::CPU_BOUND)));
+            CoreList::new(cores).unwrap_or_default()
+        }
     }
 }
 
@@ -203,13 +229,14 @@ fn first_choice(plan: &Plan, vacated: Vec<u32>) -> CoreList {
 fn settle(state: &State, core: u32, when: &str, sysfs: &Sysfs) {
     let plan = &state.plan;
     state.mark.set();
+    SETTLED.store(true, Ordering::Relaxed);
     threads::follow(state, sysfs);
     copy::begin();
     // A wrapper holds the memory of --memory already, so its heir must not take as much again.
     if plan.when == When::AfterInit || plan.pid == getpid() {
         set_memory(plan)
     } else {
-        memory::keep_freed()
+        memory::keep_freed(plan)
     }
     if plan.verbose {
         say(&format!("{} decoupled onto core {core} {when}", sysfs.process(getpid())));
@@ -217,7 +244,8 @@ fn settle(state: &State, core: u32, when: &str, sysfs: &Sysfs) {
 }
 
 fn set_memory(plan: &Plan) {
-    let Some(memory) = &plan.memory else { return memory::keep_freed() };
+    memory::keep_freed(plan);
+    let Some(memory) = &plan.memory else { return };
     match memory::set_aside(memory) {
         Ok(()) => memory::fragmented(memory).iter().for_each(|text| say(&format!("warning: --memory: {text}"))),
         Err(error) => {
@@ -243,7 +271,6 @@ fn attach(state: &State, target: Target, cores: &CoreList, sysfs: &Sysfs) -> Res
         per_core => &place::with_room(&sysfs.machine()?, cores, per_core)?,
     };
     let attached = if plan.auto {
-        threads::check_count(plan, driver)?;
         let placed =
             Placer { driver, sysfs, launch: state.launch, reservation: plan.reservation }.attach(target, cores);
         placed.map(|placed| {

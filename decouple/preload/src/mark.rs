@@ -1,9 +1,10 @@
 //! A word shared by all processes of one `decouple COMMAND`: whether any of them was decoupled.
 //!
-//! It is mapped at the start, so that setting it costs no system call, and works even if the
-//! program closes its descriptors.
+//! The module keeps the word with the job. Elsewhere a file has the word, and is mapped at the start, so the
+//! program may close its descriptors.
 
-use decouple::plan::Plan;
+use decouple::plan::{self, Plan};
+use decouple::{Device, abi};
 use std::fs::{File, OpenOptions};
 use std::mem::ManuallyDrop;
 use std::os::fd::{AsRawFd, FromRawFd};
@@ -15,6 +16,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 pub enum Mark {
     Shared(NonNull<AtomicU32>),
     Own(AtomicU32),
+    Job,
 }
 
 // SAFETY: the word is accessed only by atomic operations, and never unmapped.
@@ -26,35 +28,56 @@ impl Mark {
     /// Maps the plan's word: through the inherited descriptor, or, if that was closed, through the
     /// descriptor of the process that `decouple` became.
     pub fn open(plan: &Plan) -> Self {
+        let (fd, inode) = match plan.mark {
+            plan::Mark::Unneeded => return Mark::Own(AtomicU32::new(0)),
+            plan::Mark::Job => return Mark::Job,
+            plan::Mark::File { fd, inode } => (fd, inode),
+        };
         // SAFETY: the file is only checked and mapped. The number may belong to another file by
         // now, so ManuallyDrop keeps it from being closed.
-        let inherited = ManuallyDrop::new(unsafe { File::from_raw_fd(plan.mark.fd) });
-        if let Some(word) = map(&inherited, plan.mark.inode) {
+        let inherited = ManuallyDrop::new(unsafe { File::from_raw_fd(fd) });
+        if let Some(word) = map(&inherited, inode) {
             return Mark::Shared(word);
         }
-        let path = format!("/proc/{}/fd/{}", plan.pid, plan.mark.fd);
+        let path = format!("/proc/{}/fd/{}", plan.pid, fd);
         let reopened = OpenOptions::new().read(true).write(true).open(path).ok();
-        match reopened.and_then(|file| map(&file, plan.mark.inode)) {
+        match reopened.and_then(|file| map(&file, inode)) {
             Some(word) => Mark::Shared(word),
             None => Mark::Own(AtomicU32::new(0)),
         }
     }
 
-    fn word(&self) -> &AtomicU32 {
+    fn word(&self) -> Option<&AtomicU32> {
         match self {
             // SAFETY: mapped for the life of the process, aligned to a page.
-            Mark::Shared(word) => unsafe { word.as_ref() },
-            Mark::Own(word) => word,
+            Mark::Shared(word) => Some(unsafe { word.as_ref() }),
+            Mark::Own(word) => Some(word),
+            Mark::Job => None,
         }
     }
 
-    pub fn set(&self) {
-        self.word().store(1, Ordering::Relaxed);
+    /// Returns false if the module is too old to have the mark.
+    pub fn set(&self) -> bool {
+        match self.word() {
+            Some(word) => word.store(1, Ordering::Relaxed),
+            None => return !events(abi::JOB_MARK).is_err_and(|errno| errno == libc::EINVAL),
+        }
+        true
     }
 
     pub fn is_set(&self) -> bool {
-        self.word().load(Ordering::Relaxed) != 0
+        match self.word() {
+            Some(word) => word.load(Ordering::Relaxed) != 0,
+            // The watcher ends the job when a decoupled process has returned to Linux.
+            None => events(0).map_or(true, |events| events & (abi::JOB_MARKED | abi::JOB_DECOUPLED) != 0),
+        }
     }
+}
+
+/// The events of the caller's job, or an errno.
+fn events(flags: u32) -> Result<u32, i32> {
+    let job = Device::open().map_err(|error| error.errno())?.job(flags);
+    job.map(|(state, _)| state.events).map_err(|error| error.raw_os_error().unwrap_or(0))
 }
 
 fn map(file: &File, inode: u64) -> Option<NonNull<AtomicU32>> {

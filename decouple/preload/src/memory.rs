@@ -1,29 +1,22 @@
-//! The heap of a decoupled program. It keeps freed memory, and has the memory of `--memory` before
-//! the program begins.
+//! The heap with `--keep-heap` or `--memory`. The heap then keeps freed memory, and has the memory of
+//! `--memory` before the program begins.
 //!
 //! Each page that is given back to Linux costs a system call, a fault when it is needed again, and
 //! an interrupt on the cores of all other threads.
 
 use decouple::loan;
 use decouple::memory::{Memory, populate, readable};
-use std::{env, fs, io};
+use decouple::plan::Plan;
+use std::{fs, io};
 
 /// Least number of bytes by which the heap grows. This is address space, not memory.
 const STEP: i32 = 64 << 20;
 const PAGE: usize = 4096;
 
-/// Sets glibc's malloc accordingly, unless the user has set it.
-pub fn keep_freed() {
-    let set = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
-        let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
-        name.starts_with("MALLOC_") || (name == "GLIBC_TUNABLES" && value.contains("glibc.malloc."))
-    };
-    if !env::vars_os().any(set) {
-        keep();
+pub fn keep_freed(plan: &Plan) {
+    if !plan.keeps_heap {
+        return;
     }
-}
-
-fn keep() {
     // SAFETY: parameters of malloc, which takes its own locks for them.
     unsafe {
         libc::mallopt(libc::M_MMAP_MAX, 0);
@@ -41,7 +34,6 @@ pub fn share_heap() {
 
 /// Puts that much free memory into the heap. The core that will use it touches every page once.
 pub fn set_aside(memory: &Memory) -> io::Result<()> {
-    keep();
     let size = memory.bytes as usize;
     // Borrow from the memory that is set aside for decoupled programs, until this program ends.
     if let Some(loan) = loan::take(memory.node, memory.bytes) {

@@ -3,6 +3,8 @@ use decouple::tool::{Host, ThisMachine, criu, finish, parse, run, status, trace}
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+decouple::note_inherited_state!();
+
 fn main() -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().collect();
     // A command that is named `status` can be started as ./status or after --.

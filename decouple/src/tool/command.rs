@@ -15,6 +15,7 @@ pub struct Command {
 /// Becomes the command, with `changes` to the environment. Returns only if that fails, with the
 /// reason.
 pub fn exec(command: &Command, changes: Vec<(&str, OsString)>) -> Error {
+    super::inherited::restore();
     let error = match arguments_of(command, changes) {
         Ok((path, arguments, environment)) => match nix::unistd::execve(&path, &arguments, &environment) {
             Err(errno) => io::Error::from(errno),

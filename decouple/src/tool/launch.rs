@@ -13,6 +13,7 @@ use crate::survey::Survey;
 use crate::tool::command::{Command, exec};
 use crate::tool::{outside, system, watch};
 use cores::CoreList;
+use nix::fcntl::{FcntlArg, fcntl};
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -28,6 +29,9 @@ const SANITIZER: &str = "ASAN_OPTIONS";
 const LIBRARY: [&str; 2] = ["libdecouple-preload.so", "libdecouple_preload.so"];
 /// The library that takes pipes and Unix sockets past Linux.
 const CHANNELS: [&str; 1] = ["libdecouple-channels.so"];
+const CPUINFO: &str = "/proc/driver/decouple-cpuinfo";
+/// The descriptor of the mark lies above those that programs expect to get.
+const MARK_FROM: i32 = 200;
 
 /// How the command is to be decoupled.
 pub struct Order {
@@ -44,11 +48,13 @@ pub struct Order {
     pub auto: bool,
     pub follows_work: bool,
     pub steady: bool,
+    pub keeps_heap: bool,
 }
 
 /// Makes the plan, and starts the job's watcher where the driver can follow jobs.
 fn begin(command: &Command, order: &Order, mode: Mode) -> Result<Plan, Error> {
-    let plan = Plan {
+    let survey = (mode == Mode::WholeCores).then(Device::own_survey).flatten();
+    let mut plan = Plan {
         pid: nix::unistd::getpid().as_raw(),
         when: order.when,
         policy: order.policy,
@@ -57,14 +63,19 @@ fn begin(command: &Command, order: &Order, mode: Mode) -> Result<Plan, Error> {
         reservation: order.reservation,
         memory: order.memory,
         manner: order.manner,
-        mark: mark()?,
+        mark: Mark::Unneeded,
+        keeps_heap: order.keeps_heap,
+        cpus: survey.map(|survey| survey.of_linux(0).len()),
         verbose: order.verbose,
         auto: order.auto,
         follows_work: order.follows_work,
         steady: order.steady,
     };
-    if mode.follows_jobs() {
-        watch::start(&plan, &command.path.file_name().unwrap_or_default().to_string_lossy(), &Sysfs::default())?;
+    let name = command.path.file_name().unwrap_or_default().to_string_lossy();
+    if mode.follows_jobs() && watch::start(&plan, &name, &Sysfs::default())? {
+        plan.mark = Mark::Job;
+    } else if plan.when == When::AfterInit {
+        plan.mark = mark()?;
     }
     Ok(plan)
 }
@@ -80,10 +91,12 @@ fn defaults(order: &Order, mode: Mode) -> Vec<(&'static str, String)> {
             defaults.push(("OMP_NUM_THREADS", threads.to_string()));
         }
     }
-    // LLVM's OpenMP binds itself to each CPU to learn the topology, but a decoupled thread stays where it is. The
-    // run-time then reads /proc/cpuinfo, and aborts if its CPUs are offline.
-    if mode.is_module() {
-        defaults.push(("KMP_TOPOLOGY_METHOD", "flat".into()));
+    // LLVM's OpenMP binds itself to each CPU to learn the topology, which fails for a core that another thread has. The
+    // run-time then reads /proc/cpuinfo, and aborts if its CPUs are offline. An older module lacks the complete file.
+    match mode {
+        Mode::WholeCores if Path::new(CPUINFO).exists() => defaults.push(("KMP_CPUINFO_FILE", CPUINFO.into())),
+        Mode::WholeCores => defaults.push(("KMP_TOPOLOGY_METHOD", "flat".into())),
+        _ => {}
     }
     defaults
 }
@@ -119,7 +132,7 @@ fn bind(cores: &CoreList) -> Result<(), Error> {
     let survey = Device::own_survey();
     let named = |survey: Survey| CoreList::new(cores.as_slice().iter().map(|&core| survey.linux_cpu(core)).collect());
     match place::set_affinity(survey.and_then(|survey| named(survey).ok()).as_ref().unwrap_or(cores)) {
-        // Under the module the cores may all be offline. The preload library then shows them.
+        // Under the module the cores may all be offline, and without its probes Linux refuses them.
         Err(error) if error.raw_os_error() == Some(libc::EINVAL) => Ok(()),
         bound => bound.map_err(|source| Error::System { what: "cannot set the affinity".into(), source }),
     }
@@ -155,7 +168,9 @@ fn mark() -> Result<Mark, Error> {
     let file = File::from(fd);
     file.set_len(size_of::<u32>() as u64).map_err(failed)?;
     let inode = file.metadata().map_err(failed)?.ino();
-    Ok(Mark { fd: file.into_raw_fd(), inode })
+    // A low limit of open files leaves the descriptor where it is.
+    let fd = fcntl(&file, FcntlArg::F_DUPFD(MARK_FROM)).unwrap_or_else(|_| file.into_raw_fd());
+    Ok(Mark::File { fd, inode })
 }
 
 /// Starts the command as a child and decouples it before its first instruction, for programs in which the preload
@@ -165,8 +180,10 @@ pub fn from_outside(command: &Command, order: &Order, driver: &dyn Driver, sysfs
     if order.channels {
         return Err(Error::Usage(format!("--channels needs a program that loads libraries, and {name} loads none")));
     }
-    // Only the watcher needs the mark.
-    let _ = nix::unistd::close(begin(command, order, sysfs.mode())?.mark.fd);
+    if order.keeps_heap {
+        return Err(Error::Usage(format!("--keep-heap needs a program that loads libraries, and {name} loads none")));
+    }
+    begin(command, order, sysfs.mode())?;
     let child = outside::Child::start(command)?;
     if order.steady {
         child.go_on()?;

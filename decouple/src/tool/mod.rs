@@ -5,6 +5,7 @@ pub mod command;
 pub mod corectl;
 pub mod criu;
 pub mod holder;
+pub mod inherited;
 pub mod launch;
 pub mod memory;
 pub mod outside;

@@ -26,6 +26,9 @@ const PASSED_ON: [Signal; 7] = [
     Signal::SIGCONT,
 ];
 
+const TRACED: &str = "decouple must trace the start of a static program, and may not: put a tracer such as strace \
+                      after decouple, or attach it later";
+
 /// The running command.
 pub struct Child(Pid);
 
@@ -49,6 +52,7 @@ impl Child {
             ForkResult::Child => {
                 let _ = sigprocmask(SigmaskHow::SIG_SETMASK, Some(&before), None);
                 let _ = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
+                super::inherited::restore();
                 let errno = match ptrace::traceme().and_then(|()| execve(&path, &arguments, &environment)) {
                     Err(errno) => errno,
                     Ok(never) => match never {},
@@ -62,6 +66,7 @@ impl Child {
                 Self::stopped(child)?.ok_or_else(|| {
                     let mut errno = [0; 4];
                     let reason = match File::from(told).read_exact(&mut errno) {
+                        Ok(()) if i32::from_ne_bytes(errno) == libc::EPERM => io::Error::other(TRACED),
                         Ok(()) => io::Error::from_raw_os_error(i32::from_ne_bytes(errno)),
                         Err(_) => io::Error::other("ended before it began"),
                     };

@@ -77,6 +77,9 @@ pub struct Arguments {
     /// Memory that the program has from the start, free of faults: 512M, 2G, or 2G@1 from NUMA node 1
     #[arg(short, long, value_name = "SIZE[@NODE]", conflicts_with = "pid")]
     memory: Option<Memory>,
+    /// Let malloc keep freed memory: fewer system calls and faults, but more memory in use. --memory implies it
+    #[arg(long, conflicts_with = "pid")]
+    keep_heap: bool,
     /// Whether the thread answers getpid, sched_yield and futex wakes without waiters itself, on its core: on or off
     #[arg(long, value_name = "on|off", default_value = "on", action = clap::ArgAction::Set, value_parser = PossibleValuesParser::new(["on", "off"]).map(|word| word == "on"))]
     local: bool,
@@ -221,6 +224,7 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
         cores: prepared.cores,
         reservation: wish.reservation,
         memory: arguments.memory,
+        keeps_heap: arguments.keep_heap || arguments.memory.is_some(),
         manner: arguments.manner(),
         channels: arguments.channels,
         verbose: arguments.verbose,

@@ -35,7 +35,7 @@ print(results[0], os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))'
 is 'Python computes, starts threads, forks' '4999950000 9' "$said"
 is 'Python ends well' 0 $status
 
-run decouple -c 1 python3 -c 'for more in range(0, 1000 * 4096, 4096): bytearray(2000000 + more)'
+run decouple -c 1 --keep-heap python3 -c 'for more in range(0, 1000 * 4096, 4096): bytearray(2000000 + more)'
 calls=$(value 1 syscalls_by_number | awk '$1 == 9 || $1 == 11 || $1 == 12 { sum += $2 } END { print sum + 0 }')
 is 'memory that is freed and needed again costs no system calls' '0 yes' "$status $([ "$calls" -lt 500 ] && echo yes || echo "$calls calls")"
 

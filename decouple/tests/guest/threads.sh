@@ -19,14 +19,15 @@ has "OpenMP's start sees all cores of the program" "OMP_PLACES = '{1},{2}'" "$sa
 run decouple -t all python3 -c 'import os; print(sorted(os.sched_getaffinity(0)))'
 is 'the affinity has all cores of the program' '0 [1, 2]' "$status $said"
 run decouple -t all python3 -c 'import os, ctypes; print(os.sysconf("SC_NPROCESSORS_ONLN"), ctypes.CDLL(None).get_nprocs())'
-is 'and there are as many CPUs' '0 2 2' "$status $said"
+if is_port; then online=2; else online=3; fi
+is 'the count of CPUs includes the compute cores' "0 $online $online" "$status $said"
 run decouple python3 -c 'import os; print(sorted(os.sched_getaffinity(0)))'
 is 'that of a program with one decoupled thread has its core' '0 [1]' "$status $said"
 for core in 1 2; do becomes "core $core is given back by threads" state_is $core idle; done
 
 run env OMP_NUM_THREADS=3 decouple -t all "$BIN/omp"
-is 'more threads than cores: status' 125 $status
-has 'more threads than cores: message' '3 threads but only 2 compute core(s) (1-2)' "$said"
+is 'more threads than cores: status' 0 $status
+is 'more threads than cores: one line' 1 "$(echo "$said" | grep -c 'some threads r.n on Linux')"
 run env OMP_NUM_THREADS=3 decouple --policy=prefer -t all "$BIN/omp"
 has 'more threads than cores, with prefer: one runs on Linux' '3 threads on 1' "$said"
 refused 'more threads asked for than cores' '3 threads, but of the compute cores 1-2 only 2 are free' decouple -t 3 true

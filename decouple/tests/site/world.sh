@@ -41,7 +41,7 @@ check_world() {
 	check "$1: a joined thread's core is free for the next thread" silent "${habit[@]}" restart
 	check "$1: a new thread gets its core under seccomp, chroot and a limit of files" silent "${habit[@]}" confined
 	check "$1: a thousand threads run, and one line tells it" one_line 'some threads ran on Linux' "${habit[@]}" crowd
-	check "$1: a waiting thread gives its core to a worker" run "${habit[@]}" workers
+	check "$1: a waiting thread gives its core to a worker" one_line 'some threads ran on Linux' "${habit[@]}" workers
 	check "$1: a meter of latency on Linux is told" one_line 'use --threads all' decouple world/habits sleeper
 	check "$1: the threads of LLVM's OpenMP run in their places" in_places "$2"
 	check "$1: a job with a polling io_uring ends" run sh -c 'for _ in 1 2 3; do decouple world/habits ring 2>&1 | cat; done'

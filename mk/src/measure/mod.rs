@@ -7,8 +7,8 @@ mod levels;
 pub mod run;
 pub mod slowdown;
 
-/// The settings of malloc that `decouple` makes for a program (decouple/preload/src/memory.rs), as variables. A program on
-/// Linux gets them, too. Otherwise their gain would count as Tacet's.
+/// The settings of `decouple --keep-heap` (decouple/preload/src/memory.rs), as variables. A benchmark gives them to all its
+/// systems, or to none.
 const HEAP: &str = "MALLOC_MMAP_MAX_=0 MALLOC_TRIM_THRESHOLD_=18446744073709551615 MALLOC_TOP_PAD_=67108864";
 
 /// The `mpirun` for runs under the storm. A rank waits only two seconds for `mpirun` to confirm its MPI_Finalize (PMIx 4.2),

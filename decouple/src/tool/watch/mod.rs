@@ -6,6 +6,7 @@
 mod follow;
 mod round;
 mod steady;
+mod verdict;
 
 use crate::abi::{self, JobState, Member};
 use crate::auto::Placer;
@@ -26,20 +27,13 @@ use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, fork};
 use round::{Move, Rounds};
 use std::collections::{HashMap, HashSet};
-use std::fs::File;
 use std::io::Write;
-use std::os::fd::{AsRawFd, FromRawFd};
-use std::os::unix::fs::FileExt;
+use std::os::fd::AsRawFd;
 use std::path::PathBuf;
+use verdict::{Outcome, percent};
 
-/// Less processor time on Linux is not worth a line.
-const WORTH_TELLING_NS: u64 = 500_000_000;
-/// Values of the plan's mark: the preload library has reached the moment of the move; the watcher has moved a thread.
-const BY_LIBRARY: u8 = 1;
-const BY_WATCHER: u8 = 2;
-
-/// Makes the caller and all that it starts a job, and starts its watcher. Does nothing where no watcher can run.
-pub fn start(plan: &Plan, name: &str, sysfs: &Sysfs) -> Result<(), Error> {
+/// Makes the caller and all that it starts a job, and starts its watcher. Returns false where no watcher can run.
+pub fn start(plan: &Plan, name: &str, sysfs: &Sysfs) -> Result<bool, Error> {
     // The watcher would become a child of the command, which may wait for all its children.
     let adopts_orphans = plan.pid == 1 || nix::sys::prctl::get_child_subreaper().unwrap_or(false);
     let mut device = Device::open()?;
@@ -53,7 +47,7 @@ pub fn start(plan: &Plan, name: &str, sysfs: &Sysfs) -> Result<(), Error> {
             let text = "--when steady needs this release's module, and a parent process: in a container, start an init";
             return Err(Error::Usage(text.into()));
         }
-        Err(_) => return Ok(()),
+        Err(_) => return Ok(false),
     }
     let failed = |errno: Errno| {
         let error = system("cannot start the job's watcher (see ulimit -u and pids.max)")(errno);
@@ -61,28 +55,35 @@ pub fn start(plan: &Plan, name: &str, sysfs: &Sysfs) -> Result<(), Error> {
             return Err(error);
         }
         eprintln!("decouple: {name}: warning: {error}");
-        Ok(())
+        Ok(false)
     };
     // SAFETY: this program has one thread, so its children may do everything.
     match unsafe { fork() } {
         Ok(ForkResult::Child) => {}
         Ok(ForkResult::Parent { child }) => match waitpid(child, None) {
             Ok(WaitStatus::Exited(_, errno @ 1..)) => return failed(Errno::from_raw(errno)),
-            _ => return Ok(()),
+            _ => return Ok(true),
         },
         Err(errno) => return failed(errno),
     }
     // SAFETY: as above.
     let forked = unsafe { fork() };
     if let Ok(ForkResult::Child) = forked {
-        leave_command([device.as_raw_fd(), plan.mark.fd]);
-        // SAFETY: the plan's descriptor is open, and nothing else in this process uses it.
-        let mark = unsafe { File::from_raw_fd(plan.mark.fd) };
-        let mut watcher =
-            Watcher { device, plan, sysfs, mark, refusal: None, busiest: None, with_library: HashMap::new() };
-        let started_ns = now_ns();
+        leave_command(device.as_raw_fd());
+        let (started_ns, with_library) = (now_ns(), HashMap::new());
+        let mut watcher = Watcher {
+            device,
+            plan,
+            sysfs,
+            started_ns,
+            is_bound_away: false,
+            is_crowded: false,
+            refusal: None,
+            busiest: None,
+            with_library,
+        };
         let line = watcher.run().unwrap_or_else(|error| Some(format!("warning: the watcher has failed: {error}")));
-        for line in line.into_iter().chain(watcher.loss_to_siblings(started_ns)) {
+        for line in line.into_iter().chain(watcher.loss_to_siblings()) {
             // One write, so that the lines of several ranks do not mix.
             let _ = std::io::stderr().write_all(format!("decouple: {name}: {line}\n").as_bytes());
         }
@@ -91,8 +92,8 @@ pub fn start(plan: &Plan, name: &str, sysfs: &Sysfs) -> Result<(), Error> {
     unsafe { libc::_exit(forked.map_or_else(|errno| errno as i32, |_| 0)) }
 }
 
-/// Gives up the command's pipes, directory and signals. Standard error and the descriptors `kept` stay.
-fn leave_command(kept: [i32; 2]) {
+/// Gives up the command's pipes, directory and signals. Standard error and the descriptor `kept` stay.
+fn leave_command(kept: i32) {
     let _ = nix::sys::prctl::set_name(c"decouple-watch");
     let _ = nix::unistd::setpgid(Pid::from_raw(0), Pid::from_raw(0));
     let _ = std::env::set_current_dir("/");
@@ -100,7 +101,7 @@ fn leave_command(kept: [i32; 2]) {
         // SAFETY: no handler is installed.
         let _ = unsafe { signal(ignored, SigHandler::SigIgn) };
     }
-    let mut kept = [libc::STDERR_FILENO, kept[0], kept[1], i32::MAX];
+    let mut kept = [libc::STDERR_FILENO, kept, i32::MAX];
     kept.sort_unstable();
     let mut first = 0;
     for fd in kept {
@@ -116,7 +117,11 @@ struct Watcher<'a> {
     device: Device,
     plan: &'a Plan,
     sysfs: &'a Sysfs,
-    mark: File,
+    started_ns: u64,
+    /// A decoupled thread has bound itself to service cores.
+    is_bound_away: bool,
+    /// With `--threads all` a thread has had to give its core to another one.
+    is_crowded: bool,
     /// The reason why the last move failed.
     refusal: Option<Error>,
     /// The name and time of the thread that has computed longest on Linux.
@@ -144,12 +149,15 @@ impl Watcher<'_> {
             if state.events & abi::JOB_DECOUPLED == 0 {
                 start_ns = state.linux_ns;
             }
+            self.is_bound_away = state.events & abi::JOB_BOUND_AWAY != 0;
             self.keep_movable(&state, &mut members);
             self.note_busiest(&members);
             let round = rounds.next(now_ns(), &members);
             match &mut steady {
                 Some(steady) => self.perform(&steady.decide(&round)),
-                None if self.plan.follows_work => self.perform(&follow.decide(&round)),
+                None if self.plan.follows_work => {
+                    self.perform(&follow.decide(&round, |thread, core| self.fits(thread, core)))
+                }
                 None => {}
             }
         }
@@ -167,14 +175,27 @@ impl Watcher<'_> {
         HOTPLUG_NS * cores as u64
     }
 
-    fn mark(&self) -> u8 {
-        let mut byte = [0];
-        self.mark.read_at(&mut byte, 0).map_or(0, |_| byte[0])
+    /// The free and the taken cores of a thread's affinity, if the program itself has set that affinity.
+    fn own_binding(&self, thread: &Member) -> Option<(Vec<u32>, Vec<u32>)> {
+        let [survey, launchers] = [thread.tid, 0].map(|tid| self.device.survey(tid, false).ok().flatten());
+        let (survey, launchers) = (survey?, launchers?);
+        // A wrapper binds rank 0 to a service core as a launcher does.
+        let is_wrappers = thread.tid == thread.pid && survey.bound().is_empty() && !self.is_bound_away;
+        (!is_wrappers && survey.with(abi::CPU_BOUND) != launchers.with(abi::CPU_BOUND))
+            .then(|| survey.best_first(&survey.bound(), 0).into_iter().partition(|&core| survey.is_free(core)))
+    }
+
+    /// Whether a thread would find a core after the core `vacated` has become free.
+    fn fits(&self, thread: &Member, vacated: Option<u32>) -> bool {
+        self.own_binding(thread)
+            .is_none_or(|(free, taken)| !free.is_empty() || vacated.is_some_and(|core| taken.contains(&core)))
     }
 
     /// Before the moment of the move, only processes that have lost the preload library are the watcher's business.
     fn keep_movable(&mut self, state: &JobState, members: &mut Vec<Member>) {
-        if self.mark() == BY_LIBRARY || (self.plan.when == When::Now && state.events & abi::JOB_DECOUPLED != 0) {
+        if state.events & abi::JOB_MARKED != 0
+            || (self.plan.when == When::Now && state.events & abi::JOB_DECOUPLED != 0)
+        {
             return;
         }
         // The mappings of a rank are long, and the watcher reads them on the rank's own CPU. So it does that once.
@@ -208,6 +229,8 @@ impl Watcher<'_> {
                 Move::ToCore(thread) => {
                     let former = vacated.take();
                     let core = former.map(|former| former.core as u32);
+                    self.is_crowded |=
+                        self.plan.threads == Threads::All && former.is_some_and(|former| former.pid == thread.pid);
                     self.refusal = self.attach(thread, core).err();
                     if let (Some(former), Some(_)) = (former, &self.refusal) {
                         let _ = self.attach(former, core);
@@ -227,16 +250,18 @@ impl Watcher<'_> {
         let foreign = plan.reservation.filter(|&holder| !sysfs.descends(thread.pid, holder));
         let adopted = foreign.map(|holder| reservation::adopt(sysfs, holder)).transpose()?;
         let driver = adopted.as_ref().unwrap_or(&self.device);
-        let core = if plan.auto {
+        let core = if let Some((mut free, _)) = self.own_binding(&thread) {
+            free.sort_by_key(|&core| (Some(core) != vacated, !plan.cores.contains(core)));
+            let cores = CoreList::new(free).ok().filter(|cores| !cores.is_empty());
+            let cores = cores.ok_or_else(|| Error::Usage("a thread's affinity had no free compute core".into()))?;
+            place::attach(driver, sysfs, target, &cores, plan.reservation)?
+        } else if plan.auto {
             let near = CoreList::new(vacated.into_iter().collect()).unwrap_or_default();
             let block = if plan.threads == Threads::Main { &near } else { &plan.cores };
             Placer { driver, sysfs, launch: launch(), reservation: plan.reservation }.attach(target, block)?.core
         } else {
             place::attach(driver, sysfs, target, &plan.cores, plan.reservation)?
         };
-        if self.mark() == 0 {
-            let _ = self.mark.write_at(&[BY_WATCHER], 0);
-        }
         if plan.verbose {
             let (tid, process) = (thread.tid, sysfs.process(thread.pid));
             let _ = writeln!(
@@ -248,14 +273,14 @@ impl Watcher<'_> {
     }
 
     /// The first rank of a node speaks for all.
-    fn loss_to_siblings(&self, started_ns: u64) -> Option<String> {
+    fn loss_to_siblings(&self) -> Option<String> {
         let Launch { local, mpi, .. } = launch();
         let ranks = match local.filter(|_| mpi) {
             Some(LocalRank { rank: 0, of: Some(ranks) }) => ranks as usize,
             Some(LocalRank { of: Some(_), .. }) => return None,
             _ => 1,
         };
-        if now_ns() - started_ns < sibling::MIN_NS || self.sysfs.mode() != Mode::Siblings {
+        if now_ns() - self.started_ns < sibling::MIN_NS || self.sysfs.mode() != Mode::Siblings {
             return None;
         }
         let (service, compute) = self.sysfs.split().ok()?;
@@ -264,7 +289,6 @@ impl Watcher<'_> {
 
     /// `start_ns`: the job's processor time before its first move.
     fn verdict(&self, state: &JobState, start_ns: u64) -> Option<String> {
-        let percent = |part: u64, rest: u64| u128::from(part) * 100 / u128::from(part + rest).max(1);
         let refusal = self.refusal.as_ref().filter(|error| error.errno() != libc::ESRCH).map(Error::to_string);
         if self.plan.steady {
             let share = percent(state.decoupled_ns, state.linux_ns + start_ns);
@@ -276,21 +300,16 @@ impl Watcher<'_> {
                         enough to be moved; put decouple right before the program";
             let cause = refusal.unwrap_or_else(|| lost.into());
             // The library and a program that fails have said their reasons.
-            let is_silent = self.plan.when == When::AfterInit && self.mark() == 0 && state.status == 0;
+            let is_silent =
+                self.plan.when == When::AfterInit && state.events & abi::JOB_MARKED == 0 && state.status == 0;
             return is_silent.then(|| format!("warning: it ran on Linux: {cause}"));
         }
-        if state.linux_ns <= state.decoupled_ns || state.linux_ns < WORTH_TELLING_NS {
-            return None;
-        }
-        let name = self.busiest.as_ref().map(|(name, _)| format!(", such as {name:?},")).unwrap_or_default();
-        let cause = refusal.unwrap_or_else(|| match self.plan.threads {
-            Threads::Main => format!("other threads or processes{name} did the work; use --threads all, or put decouple before each program"),
-            _ => format!("further threads or processes{name} got none of the cores {}; start fewer, or put decouple before each program", self.plan.cores),
-        });
-        Some(format!(
-            "warning: {} % of its processor time was spent on Linux: {cause}",
-            percent(state.linux_ns, state.decoupled_ns)
-        ))
+        let Plan { threads, ref cores, follows_work, .. } = *self.plan;
+        let is_plain = threads == Threads::Main && follows_work && !launch().mpi;
+        let plain_age_ns = is_plain.then(|| now_ns() - self.started_ns);
+        let busiest = self.busiest.as_ref().map(|(name, _)| name.as_str());
+        let events = state.events | if self.is_crowded { abi::JOB_CROWDED } else { 0 };
+        Outcome { state: JobState { events, ..*state }, threads, cores, plain_age_ns, busiest, refusal }.line()
     }
 }
 

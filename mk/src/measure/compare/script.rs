@@ -4,7 +4,7 @@
 use super::figure::Figure;
 use crate::machine::job::{JobFile, quoted};
 use crate::machine::split::Split;
-use crate::measure::{HEAP, MPIRUN_IN_STORM};
+use crate::measure::MPIRUN_IN_STORM;
 use fwq::report::{Activity, System};
 
 /// A program to run.
@@ -64,7 +64,7 @@ fn place(blocks: &[String]) -> String {
     let cases = blocks.iter().enumerate().map(|(rank, cores)| format!("{rank}) cores={cores} ;;\n"));
     format!(
         "#!/bin/sh\ncase ${{OMPI_COMM_WORLD_LOCAL_RANK:-0}} in\n{}esac\n\
-         export OMP_PROC_BIND=${{OMP_PROC_BIND:-true}} OMP_WAIT_POLICY=${{OMP_WAIT_POLICY:-active}} {HEAP}\nexec taskset -c $cores \"$@\"\n",
+         export OMP_PROC_BIND=${{OMP_PROC_BIND:-true}} OMP_WAIT_POLICY=${{OMP_WAIT_POLICY:-active}}\nexec taskset -c $cores \"$@\"\n",
         cases.collect::<String>()
     )
 }

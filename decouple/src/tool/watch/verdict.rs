@@ -1,0 +1,109 @@
+//! The last line of a job that was decoupled, but of which a part ran on Linux.
+
+use crate::abi::{self, JobState};
+use crate::plan::Threads;
+use cores::CoreList;
+
+/// Less processor time on Linux is not worth a line.
+const WORTH_TELLING_NS: u64 = 500_000_000;
+
+pub struct Outcome<'a> {
+    pub state: JobState,
+    pub threads: Threads,
+    pub cores: &'a CoreList,
+    /// The age of a job whose user has not named its threads, and that has no threads of MPI.
+    pub plain_age_ns: Option<u64>,
+    /// The name of the thread that has computed longest on Linux.
+    pub busiest: Option<&'a str>,
+    /// The reason why the watcher's last move failed.
+    pub refusal: Option<String>,
+}
+
+pub fn percent(part: u64, rest: u64) -> u128 {
+    u128::from(part) * 100 / u128::from(part + rest).max(1)
+}
+
+impl Outcome<'_> {
+    /// The reason why a thread that was to have a core had none.
+    fn stay(&self) -> Option<String> {
+        let has = |event| self.state.events & event != 0;
+        Some(match self.threads {
+            _ if has(abi::JOB_BOUND_AWAY) => {
+                "a thread ran on Linux, because its affinity had no compute core: see `corectl list`".into()
+            }
+            _ if has(abi::JOB_REFUSED) => {
+                "a thread ran on Linux, because the driver refused it: `decouple -p` tells why".into()
+            }
+            Threads::All if has(abi::JOB_CROWDED) => format!(
+                "some threads ran on Linux, because no core was free for them; the busiest threads got the cores {}",
+                self.cores
+            ),
+            Threads::Main if has(abi::JOB_CROWDED) => {
+                "a thread ran on Linux, because the cores of its affinity were taken: see `decouple status`".into()
+            }
+            _ => return None,
+        })
+    }
+
+    /// Meters of latency, such as cyclictest, sleep in a second thread. Processor time does not show them.
+    fn sleeper(&self) -> Option<String> {
+        let was_idle = self.plain_age_ns.is_some_and(|age_ns| self.state.decoupled_ns < age_ns / 2);
+        (was_idle && self.state.events & abi::JOB_SLEEPER != 0)
+            .then(|| "a thread that mostly sleeps ran on Linux, and not on the compute core; use --threads all".into())
+    }
+
+    fn other_work(&self) -> String {
+        let name = self.busiest.map(|name| format!(", such as {name:?},")).unwrap_or_default();
+        let cause = match self.threads {
+            Threads::Main => format!("other threads or processes{name} did the work; use --threads all"),
+            _ => format!("further threads or processes{name} got none of the cores {}; start fewer", self.cores),
+        };
+        format!("{cause}, or put decouple before each program")
+    }
+
+    pub fn line(&self) -> Option<String> {
+        let JobState { linux_ns, decoupled_ns, .. } = self.state;
+        if linux_ns <= decoupled_ns || linux_ns < WORTH_TELLING_NS {
+            return self.stay().or_else(|| self.sleeper()).map(|cause| format!("warning: {cause}"));
+        }
+        let cause = self.stay().or_else(|| self.refusal.clone()).unwrap_or_else(|| self.other_work());
+        Some(format!(
+            "warning: {} % of its processor time was spent on Linux: {cause}",
+            percent(linux_ns, decoupled_ns)
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The line of a job of ten seconds.
+    fn line(threads: Threads, events: u32, [linux, decoupled]: [u64; 2]) -> String {
+        let [linux_ns, decoupled_ns, age_ns] = [linux, decoupled, 10].map(|seconds| seconds * 1_000_000_000);
+        let state = JobState { events, linux_ns, decoupled_ns, ..Default::default() };
+        let cores = &"1-2".parse().unwrap();
+        Outcome { state, threads, cores, plain_age_ns: Some(age_ns), busiest: None, refusal: None }
+            .line()
+            .unwrap_or_default()
+    }
+
+    #[test]
+    fn threads_beyond_the_cores_are_told_unless_the_user_has_given_a_number() {
+        assert!(line(Threads::All, abi::JOB_CROWDED, [0, 9]).contains("no core was free"));
+        assert_eq!(line(Threads::Count(2), abi::JOB_CROWDED, [0, 9]), "");
+        assert_eq!(line(Threads::All, 0, [0, 9]), "");
+    }
+
+    #[test]
+    fn much_time_on_linux_comes_with_its_cause() {
+        let line = line(Threads::Main, abi::JOB_BOUND_AWAY, [9, 1]);
+        assert!(line.contains("90 %") && line.contains("no compute core"), "{line}");
+    }
+
+    #[test]
+    fn a_sleeping_thread_is_told_only_if_the_compute_core_was_idle() {
+        assert!(line(Threads::Main, abi::JOB_SLEEPER, [0, 1]).contains("mostly sleeps"));
+        assert_eq!(line(Threads::Main, abi::JOB_SLEEPER, [0, 9]), "");
+    }
+}
