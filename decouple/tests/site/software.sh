@@ -37,18 +37,19 @@ tids = {core: int(open(f'$driver/core{core}/tid').read()) for core in range(2, 8
 print(*(f'{core & ~1}:{os.sched_getaffinity(tid)}' for core, tid in tids.items() if tid))" | grep -xE "$1"
 }
 
-# 64 atoms of argon. decouple's own choice begins on the first socket, and GROMACS pins both threads to the second.
+# 64 atoms of argon. With siblings GROMACS pins both threads to the second socket. With whole cores it counts only the
+# online cores, so the main thread must leave the core that it has had.
 gromacs() {
-	local stride=2
-	! grep -q siblings $driver/layout || stride=1
+	local pinning=(-pinstride 2) expected='([246]):\{\1\} ([246]):\{\2\}'
+	! grep -q siblings $driver/layout || pinning=(-pinoffset 2 -pinstride 1) expected='4:\{4\} 6:\{6\}'
 	printf '%s\n' '[ defaults ]' '1 2' '[ atomtypes ]' 'Ar 40 0 A 0.34 1' '[ moleculetype ]' 'Ar 1' '[ atoms ]' '1 Ar 1 Ar Ar 1' \
 		'[ system ]' argon '[ molecules ]' 'Ar 64' >topol.top
 	awk 'BEGIN { print "argon\n64"; for (i = 0; i < 64; i++)
 		printf "%5dAr      Ar%5d%8.3f%8.3f%8.3f\n", i + 1, i + 1, i % 4, int(i / 4) % 4, int(i / 16); print "4 4 4" }' >conf.gro
 	printf '%s\n' nsteps=-1 verlet-buffer-tolerance=-1 >grompp.mdp
 	run $site/gromacs/bin.SSE2/gmx -quiet grompp && settled || return
-	OMP_NUM_THREADS=2 decouple -t all $site/gromacs/bin.SSE2/gmx -quiet mdrun -ntmpi 1 -pin on -pinoffset $((2 * stride)) -pinstride $stride &
-	soon pinned '4:\{4\} 6:\{6\}'
+	OMP_NUM_THREADS=2 decouple -t all $site/gromacs/bin.SSE2/gmx -quiet mdrun -ntmpi 1 -pin on "${pinning[@]}" &
+	soon pinned "$expected"
 }
 
 # MKL counts the physical cores by visiting each CPU.
