@@ -40,12 +40,12 @@ static long get_cpu_number(const struct pt_regs *regs)
 	struct decouple_place *place;
 
 	if (!seat)
-		return leave_wrapper(call_wrapped(get_cpu_number)(regs));
+		return call_wrapped(get_cpu_number)(regs);
 	place = &decouple_places[seat->core->number];
 	if ((regs->di && put_user(place->linux_cpu, (u32 __user *)regs->di)) ||
 	    (regs->si && put_user(place->node, (u32 __user *)regs->si)))
-		return leave_wrapper(-EFAULT);
-	return leave_wrapper(0);
+		return -EFAULT;
+	return 0;
 }
 
 static bool has_compute_cores_only(const struct cpumask *cpus)
@@ -114,9 +114,9 @@ static long get_affinity(const struct pt_regs *regs)
 	cpumask_var_t cpus;
 
 	if (size < 0 || cpumask_empty(&decouple_absent))
-		return leave_wrapper(size);
+		return size;
 	if (!zalloc_cpumask_var(&cpus, GFP_KERNEL))
-		return leave_wrapper(-ENOMEM);
+		return -ENOMEM;
 	task = decouple_get_thread(regs->di);
 	if (task) {
 		if (correct_mask(task, cpus) && copy_to_user((void __user *)regs->dx, cpus, size))
@@ -124,7 +124,7 @@ static long get_affinity(const struct pt_regs *regs)
 		put_task_struct(task);
 	}
 	free_cpumask_var(cpus);
-	return leave_wrapper(size);
+	return size;
 }
 
 /* @pass: the result of decouple_last_pass() before Linux's own call */
@@ -167,7 +167,7 @@ static long set_affinity(const struct pt_regs *regs)
 	long err = call_wrapped(set_affinity)(regs);
 
 	if (!task)
-		return leave_wrapper(err);
+		return err;
 	/*
 	 * But for the threads excluded here, Linux checks the rights before the mask. A thread that
 	 * has its number before and after the call is the one that Linux has checked.
@@ -177,7 +177,7 @@ static long set_affinity(const struct pt_regs *regs)
 		err = bind(task, regs, err, pass);
 	decouple_after_binding(team, task, !err);
 	put_task_struct(task);
-	return leave_wrapper(err);
+	return err;
 }
 
 /* True for the mask that `decouple --threads all` gives a program which had all CPUs. */
@@ -202,17 +202,17 @@ static long set_policy(const struct pt_regs *regs)
 
 	if (err != -EPERM || get_user(policy, &wish->sched_policy) || policy != SCHED_DEADLINE ||
 	    !capable(CAP_SYS_NICE))
-		return leave_wrapper(err);
+		return err;
 	task = decouple_get_thread(regs->di);
 	if (!task)
-		return leave_wrapper(err);
+		return err;
 	if (has_all_compute_cores(task) && alloc_cpumask_var(&all, GFP_KERNEL)) {
 		cpumask_copy(all, cpu_possible_mask);
 		err = decouple_bind(task, all, false) ?: call_wrapped(set_policy)(regs);
 		free_cpumask_var(all);
 	}
 	put_task_struct(task);
-	return leave_wrapper(err);
+	return err;
 }
 
 /* A thread can give all threads of its process a filter, which must see each of their calls. */
@@ -221,7 +221,7 @@ static long filter_calls(const struct pt_regs *regs)
 	long result = call_wrapped(filter_calls)(regs);
 
 	decouple_review_local_calls();
-	return leave_wrapper(result);
+	return result;
 }
 
 static bool is_any(struct mm_struct *mm)
@@ -255,7 +255,7 @@ static long order_memory(const struct pt_regs *regs)
 		decouple_restart_sequences(is_own);
 		break;
 	}
-	return leave_wrapper(call_wrapped(order_memory)(regs));
+	return call_wrapped(order_memory)(regs);
 }
 
 /* Threads that restart take a new copy of the table to their cores. Odd functions write. */
@@ -265,7 +265,7 @@ static long change_ldt(const struct pt_regs *regs)
 
 	if (regs->di & 1)
 		decouple_restart_sequences(is_own);
-	return leave_wrapper(result);
+	return result;
 }
 
 void decouple_wrap_calls(void)

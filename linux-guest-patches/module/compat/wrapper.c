@@ -12,20 +12,26 @@ static LIST_HEAD(wrappers);
 /* The threads that are in a wrapper. References to the module would make rmmod fail at random. */
 static atomic_t inside;
 
+static long run_counted(long a, long b, long c, long d, long e, struct decouple_wrapper *wrapper)
+{
+	long result = wrapper->function(a, b, c, d, e);
+
+	atomic_dec(&inside);
+	return result;
+}
+
 static int enter_wrapper(struct kprobe *probe, struct pt_regs *regs)
 {
 	struct decouple_wrapper *wrapper = container_of(probe, struct decouple_wrapper, probe);
 
-	if (!wrapper->never_sleeps)
+	if (wrapper->never_sleeps) {
+		regs->ip = (unsigned long)wrapper->function;
+	} else {
 		atomic_inc(&inside);
-	regs->ip = (unsigned long)wrapper->function;
+		regs->ip = (unsigned long)run_counted;
+		regs->r9 = (unsigned long)wrapper;
+	}
 	return 1;
-}
-
-long leave_wrapper(long result)
-{
-	atomic_dec(&inside);
-	return result;
 }
 
 /* If the function cannot be wrapped, the log names the @loss, and the probe's addr is NULL. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0 */
 /*
  * A wrapper runs in the place of a function of Linux, with the same arguments, and may sleep. It
- * calls Linux's function by call_wrapped(), and must return through leave_wrapper().
+ * calls Linux's function by call_wrapped(). The function may have five arguments at most.
  */
 #ifndef __DECOUPLE_WRAPPER_H
 #define __DECOUPLE_WRAPPER_H
@@ -9,10 +9,13 @@
 #include <linux/kprobes.h>
 #include <linux/static_call.h>
 
+/* Arguments and results are integers and pointers, so this type stands for all of them. */
+typedef long wrapped_function(long a, long b, long c, long d, long e);
+
 struct decouple_wrapper {
 	struct kprobe probe;
-	void *function;
-	bool never_sleeps;	/* such a wrapper returns without leave_wrapper() */
+	wrapped_function *function;
+	bool never_sleeps;	/* a grace period waits for such a wrapper, so no count must */
 	void (*set_wrapped)(void *address);
 	struct list_head list;
 };
@@ -26,7 +29,7 @@ struct decouple_wrapper {
 	}								\
 	static struct decouple_wrapper wrapper_##name = {		\
 		.probe.symbol_name = symbol,				\
-		.function = name,					\
+		.function = (void *)name,				\
 		.set_wrapped = set_wrapped_##name,			\
 	}
 
@@ -34,7 +37,6 @@ struct decouple_wrapper {
 #define wrap(name, loss)	decouple_wrap(&wrapper_##name, loss)
 
 void decouple_wrap(struct decouple_wrapper *wrapper, const char *loss);
-long leave_wrapper(long result);
 void decouple_unwrap_all(void);
 
 #endif /* __DECOUPLE_WRAPPER_H */

@@ -137,7 +137,7 @@ static int show_times(struct seq_file *out, void *position)
 		memmove(theirs, rest, out->buf + out->count - rest);
 		out->count -= rest - theirs;
 	}
-	return leave_wrapper(err);
+	return err;
 }
 
 /* @charge_all brings the times of all decoupled threads up to date. */
