@@ -10,7 +10,7 @@ obj-m := decouple.o
 # From ../common
 decouple-y := cell.o channel.o core.o ioctl.o place.o sysfs.o window.o
 # A folder uses only the folders of the lines above its own. `mk test host borders` checks that.
-decouple-y += $(addprefix compat/, btf.o hidden.o warnings.o wrapper.o)
+decouple-y += $(addprefix compat/, btf.o hidden.o proof.o warnings.o wrapper.o)
 decouple-y += $(addprefix core/, bell.o launch.o lend.o link.o own.o siblings.o \
 		sleep.o speed.o start.o topology.o)
 decouple-y += $(addprefix guard/, guard.o nested.o svm.o trust.o vmx.o)

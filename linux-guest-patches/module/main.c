@@ -71,6 +71,7 @@ static int __init start(void)
 	err = decouple_make_cores();
 	if (err)
 		goto out_own;
+	decouple_hold_probes();
 	decouple_broadcast_init();
 	err = decouple_speed_init();
 	if (err)
@@ -124,6 +125,7 @@ out_events:
 out_speed:
 	decouple_speed_exit();
 out_cores:
+	decouple_release_probes();
 	free_cores();
 out_own:
 	decouple_own_exit();
@@ -161,9 +163,8 @@ static void __exit decouple_end(void)
 	decouple_speed_exit();
 	decouple_guard_exit();
 	decouple_flush_exit();
+	decouple_release_probes();
 	rcu_unexpedite_gp();
-	/* Wait until the last thread has left the module's code. */
-	synchronize_rcu_tasks();
 	free_cores();
 	decouple_own_exit();
 }

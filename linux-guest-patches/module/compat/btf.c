@@ -30,6 +30,7 @@ static const struct {
 	{ "nohz_balance_exit_idle", { "rq" } },
 	{ "migrate_task_to", { "task_struct", INTEGER } },
 	{ "show_stat", { "seq_file", POINTER } },
+	{ "write_enabled_file_bool", { "file", POINTER, INTEGER } },
 	{ "try_to_unmap_one", { "folio", "vm_area_struct", INTEGER, POINTER } },
 	{ "try_to_migrate_one", { "folio", "vm_area_struct", INTEGER, POINTER } },
 	{ "hpage_collapse_scan_pmd", { ANY, "vm_area_struct" } },

@@ -5,6 +5,8 @@
 #include <linux/kallsyms.h>
 #include <linux/kprobes.h>
 #include <linux/module.h>
+#include <asm/nops.h>
+#include <asm/text-patching.h>
 #include "hidden.h"
 #include "warnings.h"
 
@@ -45,8 +47,73 @@ static void after(struct kprobe *probe, struct pt_regs *regs, unsigned long flag
 {
 }
 
+enum decouple_probing decouple_probing;
+
+static bool give_up(struct kprobe *probe, const char *reason, const char *loss)
+{
+	if (loss)
+		decouple_warn("no kprobe on %s%s: %s\n", probe->symbol_name, reason, loss);
+	probe->addr = NULL;
+	return false;
+}
+
+/* A disabled probe changes no code, which matters in a function that all system calls pass. */
+static bool register_disabled(struct kprobe *probe, const char *loss)
+{
+	const char *objection = decouple_objection_to(probe->symbol_name);
+
+	probe->flags = KPROBE_FLAG_DISABLED;
+	return (kprobes && !objection && !register_kprobe(probe)) ||
+	       give_up(probe, objection ?: "", loss);
+}
+
+static void *behind_nop(void *code)
+{
+	static const u8 narrow[] = { BYTES_NOP2 }, wide[] = { BYTES_NOP5 };
+
+	if (!memcmp(code, narrow, sizeof(narrow)))
+		return code + sizeof(narrow);
+	return memcmp(code, wide, sizeof(wide)) ? code : code + sizeof(wide);
+}
+
+/* Behind the call of ftrace a probe is a breakpoint, and sees the same registers and stack. */
+static bool move_behind_ftrace(struct kprobe *probe, const char *loss)
+{
+	const char *name = probe->symbol_name;
+	void *body = probe->addr + MCOUNT_INSN_SIZE;
+	int err;
+
+	unregister_kprobe(probe);
+	/* A static branch takes no breakpoint. This function begins with one that only a boot sets. */
+	probe->addr = strcmp(name, "vmpressure") ? body : behind_nop(body);
+	probe->symbol_name = NULL;
+	err = register_kprobe(probe);
+	probe->symbol_name = name;
+	return !err || give_up(probe, " (it needs kernel.ftrace_enabled=1)", loss);
+}
+
+/* Linux also reports success for a probe that it has not put into the code. */
+static bool is_in_code(struct kprobe *probe)
+{
+	u8 opcode = READ_ONCE(*probe->addr);
+
+	return kprobe_ftrace(probe) ? opcode == CALL_INSN_OPCODE :
+				      opcode == INT3_INSN_OPCODE || opcode == JMP32_INSN_OPCODE;
+}
+
+/* True if a registered probe runs from now on. Otherwise it is unregistered, and its addr is NULL. */
+bool decouple_enable_probe(struct kprobe *probe, const char *loss)
+{
+	int err = enable_kprobe(probe);
+
+	if (!err && is_in_code(probe))
+		return true;
+	unregister_kprobe(probe);
+	return give_up(probe, err == -EBUSY ? " (a live patch has it)" : " (it does not run)", loss);
+}
+
 /**
- * decouple_probe() - register a kprobe
+ * decouple_probe() - register a kprobe at the entry of a function
  * @probe: the probe. Its addr is NULL if it could not be registered.
  * @loss: the consequence of that, for the log; or NULL
  *
@@ -54,14 +121,16 @@ static void after(struct kprobe *probe, struct pt_regs *regs, unsigned long flag
  */
 bool decouple_probe(struct kprobe *probe, const char *loss)
 {
-	const char *objection = decouple_objection_to(probe->symbol_name);
+	bool stays_disabled = kprobe_disabled(probe);
 
-	if (kprobes && !objection && !register_kprobe(probe))
-		return true;
-	if (loss)
-		decouple_warn("no kprobe on %s%s: %s\n", probe->symbol_name, objection ?: "", loss);
-	probe->addr = NULL;
-	return false;
+	if (decouple_probing == DECOUPLE_NO_PROBES)
+		return give_up(probe, "", loss);
+	if (!register_disabled(probe, loss))
+		return false;
+	if (decouple_probing == DECOUPLE_BY_BREAKPOINTS && kprobe_ftrace(probe) &&
+	    !move_behind_ftrace(probe, loss))
+		return false;
+	return stays_disabled || decouple_enable_probe(probe, loss);
 }
 
 /* The same for a probe that changes the instruction pointer. */
@@ -78,11 +147,10 @@ void decouple_divert(struct kprobe *probe, const char *loss)
  */
 void *decouple_address_of(const char *name, const char *loss)
 {
-	/* A disabled probe changes no code, which matters in a function that all system calls pass. */
-	struct kprobe probe = { .symbol_name = name, .flags = KPROBE_FLAG_DISABLED };
+	struct kprobe probe = { .symbol_name = name };
 	void *found;
 
-	if (!decouple_probe(&probe, loss))
+	if (!register_disabled(&probe, loss))
 		return NULL;
 	found = probe.addr;
 	unregister_kprobe(&probe);

@@ -55,12 +55,22 @@ DECLARE_STATIC_CALL(hidden_cr4_update_irqsoff, cr4_update_irqsoff);
 #define call_hidden(name)	static_call(hidden_##name)
 #define find_hidden(name, loss)	static_call_update(hidden_##name, decouple_address_of(#name, loss))
 
+/* The way in which probes run on this machine. proof.c finds it out. */
+enum decouple_probing { DECOUPLE_NO_PROBES, DECOUPLE_BY_FTRACE, DECOUPLE_BY_BREAKPOINTS };
+extern enum decouple_probing decouple_probing;
+
 struct kprobe;
 void *decouple_address_of(const char *name, const char *loss);
 const char *decouple_either(const char *one, const char *other);
 bool decouple_probe(struct kprobe *probe, const char *loss);
+bool decouple_enable_probe(struct kprobe *probe, const char *loss);
 void decouple_divert(struct kprobe *probe, const char *loss);
 int decouple_find_hidden(void);
+
+/* proof.c */
+bool decouple_canary(void);
+void decouple_hold_probes(void);
+void decouple_release_probes(void);
 
 /* btf.c */
 void decouple_find_btf(void);

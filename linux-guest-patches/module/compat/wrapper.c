@@ -5,7 +5,6 @@
 #include <linux/delay.h>
 #include <linux/ftrace.h>
 #include "hidden.h"
-#include "warnings.h"
 #include "wrapper.h"
 
 static LIST_HEAD(wrappers);
@@ -24,6 +23,8 @@ static int enter_wrapper(struct kprobe *probe, struct pt_regs *regs)
 {
 	struct decouple_wrapper *wrapper = container_of(probe, struct decouple_wrapper, probe);
 
+	if (*(unsigned long *)regs->sp == wrapper->passed_from)
+		return 0;
 	if (wrapper->never_sleeps) {
 		regs->ip = (unsigned long)wrapper->function;
 	} else {
@@ -32,6 +33,11 @@ static int enter_wrapper(struct kprobe *probe, struct pt_regs *regs)
 		regs->r9 = (unsigned long)wrapper;
 	}
 	return 1;
+}
+
+static notrace long return_address(long a, long b, long c, long d, long e)
+{
+	return _RET_IP_;
 }
 
 /* If the function cannot be wrapped, the log names the @loss, and the probe's addr is NULL. */
@@ -44,15 +50,16 @@ void decouple_wrap(struct decouple_wrapper *wrapper, const char *loss)
 	decouple_divert(probe, loss);
 	if (!probe->addr)
 		return;
-	/* The probe takes the place of the function's call of ftrace. The real code follows. */
-	wrapper->set_wrapped(probe->addr + MCOUNT_INSN_SIZE);
-	if (kprobe_ftrace(probe) && !enable_kprobe(probe)) {
-		list_add(&wrapper->list, &wrappers);
-		return;
+	if (kprobe_ftrace(probe)) {
+		/* The probe is the function's call of ftrace. The real code follows. */
+		wrapper->set_calls(probe->addr + MCOUNT_INSN_SIZE, NULL);
+	} else {
+		wrapper->set_calls(wrapper->pass, return_address);
+		wrapper->passed_from = wrapper->pass(0, 0, 0, 0, 0);
+		wrapper->set_calls(wrapper->pass, probe->addr);
 	}
-	decouple_warn("no kprobe on %s: %s\n", probe->symbol_name, loss);
-	unregister_kprobe(probe);
-	probe->addr = NULL;
+	if (decouple_enable_probe(probe, loss))
+		list_add(&wrapper->list, &wrappers);
 }
 
 /* The caller must wait for a grace period of tasks before the module's code goes. */
@@ -62,6 +69,7 @@ void decouple_unwrap_all(void)
 
 	list_for_each_entry(wrapper, &wrappers, list)
 		unregister_kprobe(&wrapper->probe);
+	INIT_LIST_HEAD(&wrappers);
 	while (atomic_read(&inside))
 		msleep(20);
 }

@@ -16,21 +16,34 @@ struct decouple_wrapper {
 	struct kprobe probe;
 	wrapped_function *function;
 	bool never_sleeps;	/* a grace period waits for such a wrapper, so no count must */
-	void (*set_wrapped)(void *address);
+	/* A breakpoint also meets the wrapper's own call, and knows it by its return address. */
+	wrapped_function *pass;
+	unsigned long passed_from;
+	void (*set_calls)(void *wrapped, void *body);
 	struct list_head list;
 };
 
 #define DEFINE_WRAPPER(name, type, symbol)				\
 	static type name;						\
 	DEFINE_STATIC_CALL_NULL(wrapped_##name, name);			\
-	static void set_wrapped_##name(void *address)			\
+	DEFINE_STATIC_CALL_NULL(body_##name, wrapped_function);		\
+	static long pass_##name(long a, long b, long c, long d, long e)	\
 	{								\
-		static_call_update(wrapped_##name, address);		\
+		long result = static_call(body_##name)(a, b, c, d, e);	\
+									\
+		prevent_tail_call_optimization();			\
+		return result;						\
+	}								\
+	static void set_calls_##name(void *wrapped, void *body)		\
+	{								\
+		static_call_update(body_##name, body);			\
+		static_call_update(wrapped_##name, wrapped);		\
 	}								\
 	static struct decouple_wrapper wrapper_##name = {		\
 		.probe.symbol_name = symbol,				\
 		.function = (void *)name,				\
-		.set_wrapped = set_wrapped_##name,			\
+		.pass = pass_##name,					\
+		.set_calls = set_calls_##name,				\
 	}
 
 #define call_wrapped(name)	static_call(wrapped_##name)

@@ -17,6 +17,8 @@
 /* The probe slows all futexes of the machine. So a thread must first make so many idle wakes. */
 #define IDLE_WAKES	16
 
+#define LOSS	"all futex wakes go to Linux"
+
 /* Older kernels lack the names of these calls. */
 enum { CALL_WAITV = 449, CALL_WAIT = 455, CALL_REQUEUE = 456 };
 
@@ -154,9 +156,9 @@ long decouple_futex(struct decouple_thread *t, struct pt_regs *regs)
 void decouple_review_futexes(void)
 {
 	mutex_lock(&arming);
+	if (probe.addr && xchg(&is_wanted, false) && !is_armed && !cpumask_empty(&decouple_occupied))
+		decouple_enable_probe(&probe, LOSS);
 	if (probe.addr) {
-		if (xchg(&is_wanted, false) && !cpumask_empty(&decouple_occupied))
-			enable_kprobe(&probe);
 		spin_lock(&decouple_lock);
 		WRITE_ONCE(is_armed, !kprobe_disabled(&probe) && !cpumask_empty(&decouple_occupied));
 		spin_unlock(&decouple_lock);
@@ -170,7 +172,7 @@ void decouple_futex_init(void)
 {
 	/* The linker may have copied the function into its callers, where no probe sees it. */
 	if (!IS_ENABLED(CONFIG_LTO))
-		decouple_probe(&probe, "all futex wakes go to Linux");
+		decouple_probe(&probe, LOSS);
 }
 
 void decouple_futex_exit(void)
