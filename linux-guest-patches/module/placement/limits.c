@@ -37,6 +37,11 @@ static bool read_file(struct reader *r, struct cgroup_subsys_state *css, const c
 
 	if (!file.kn)
 		return false;
+	/* A user can give a child group the name of a file that only the other version has. */
+	if (kernfs_type(file.kn) != KERNFS_FILE) {
+		kernfs_put(file.kn);
+		return false;
+	}
 	type = file.kn->priv;
 	/* A group that is online now stays so for a grace period. These files' code never sleeps. */
 	rcu_read_lock();
@@ -70,6 +75,7 @@ void decouple_read_cpuset(struct cgroup_subsys_state *own, struct cpumask *cpus)
 {
 	struct cgroup_subsys_state *css;
 	struct reader *r = new_reader();
+	unsigned int cpu;
 
 	cpumask_copy(cpus, cpu_possible_mask);
 	/* A group that asks only for CPUs which its parent lacks gets those of the parent. */
@@ -80,7 +86,10 @@ void decouple_read_cpuset(struct cgroup_subsys_state *own, struct cpumask *cpus)
 	if (read_list(r, own, "cpuset.cpus.effective")) {
 		cpumask_andnot(&r->listed, cpu_active_mask, &r->listed);
 		cpumask_andnot(&r->listed, &r->listed, &decouple_absent);
-		cpumask_andnot(cpus, cpus, &r->listed);
+		/* A sibling is offline, so no partition lists it. It goes with Linux's CPU. */
+		for_each_present_cpu(cpu)
+			if (cpumask_test_cpu(decouple_places[cpu].linux_cpu, &r->listed))
+				__cpumask_clear_cpu(cpu, cpus);
 	}
 	kfree(r);
 }
@@ -130,6 +139,20 @@ static bool is_in_cell(struct task_struct *task)
 	return is_in;
 }
 
+/* The number of threads that can compute at once in a cpuset. Changes @cpus. */
+static unsigned int width_of(struct cpumask *cpus)
+{
+	unsigned int cpu, width = 0;
+
+	/* To a job, both hardware threads of a core of the sibling layout are one CPU. */
+	for_each_present_cpu(cpu)
+		if (cpumask_test_and_clear_cpu(cpu, cpus))
+			__cpumask_set_cpu(decouple_places[cpu].linux_cpu, cpus);
+	for_each_cpu_and(cpu, cpus, cpu_present_mask)
+		width += cpu_online(cpu) || !READ_ONCE(decouple_cores[cpu].service);
+	return width;
+}
+
 /* A quota that pays for all CPUs of the cpuset limits nothing. A cell's is for service cores. */
 static int check_quota(struct task_struct *task)
 {
@@ -148,8 +171,7 @@ static int check_quota(struct task_struct *task)
 	if (!alloc_cpumask_var(&cpus, GFP_KERNEL))
 		return -ENOMEM;
 	decouple_cpuset_of(task, cpus);
-	cpumask_and(cpus, cpus, cpu_present_mask);
-	err = paid < cpumask_weight(cpus) ? -EDQUOT : 0;
+	err = paid < width_of(cpus) ? -EDQUOT : 0;
 	free_cpumask_var(cpus);
 	return err;
 }
