@@ -21,6 +21,7 @@ decouple-y += $(addprefix steer/, quiet.o spare.o steer.o steer_irqs.o)
 decouple-y += $(addprefix thread/, account.o answer.o fault.o fill.o futex.o ldt.o \
 		local.o rseq.o run.o sample.o thread.o)
 decouple-$(CONFIG_NUMA) += thread/node.o
+decouple-$(CONFIG_AUDITSYSCALL) += thread/audit.o
 decouple-y += $(addprefix team/, members.o move.o team.o)
 decouple-y += calls.o events.o main.o monitor.o seat.o
 

@@ -98,6 +98,7 @@ static int __init start(void)
 	decouple_keep_pages();
 	decouple_wipe_init();
 	decouple_futex_init();
+	decouple_audit_init();
 	decouple_power_init();
 	err = decouple_steer_init() ?: decouple_cpuinfo_init() ?: decouple_sysfs_init() ?:
 	      decouple_make_device();

@@ -163,6 +163,14 @@ const char *decouple_either(const char *one, const char *other)
 	return decouple_address_of(one, NULL) ? one : other;
 }
 
+/* The address of a variable, which takes no kprobe; or NULL. */
+void *decouple_find_variable(const char *name)
+{
+	if (!has_hidden(kallsyms_lookup_name))
+		find_hidden(kallsyms_lookup_name, NULL);
+	return has_hidden(kallsyms_lookup_name) ? (void *)call_hidden(kallsyms_lookup_name)(name) : NULL;
+}
+
 static const sys_call_ptr_t *table_of_calls __ro_after_init;
 
 /* The caller has bounded @number, also against speculation. */
@@ -171,15 +179,13 @@ static long call_by_table(const struct pt_regs *regs, unsigned int number)
 	return table_of_calls[number](regs);
 }
 
-/* A kernel without the function calls through a table, which is data and takes no kprobe. */
+/* A kernel without the function calls through a table. */
 static void find_system_calls(void)
 {
 	find_hidden(x64_sys_call, NULL);
 	if (has_hidden(x64_sys_call))
 		return;
-	find_hidden(kallsyms_lookup_name, NULL);
-	if (has_hidden(kallsyms_lookup_name))
-		table_of_calls = (void *)call_hidden(kallsyms_lookup_name)("sys_call_table");
+	table_of_calls = decouple_find_variable("sys_call_table");
 	if (table_of_calls)
 		static_call_update(hidden_x64_sys_call, call_by_table);
 	else

@@ -61,6 +61,7 @@ extern enum decouple_probing decouple_probing;
 
 struct kprobe;
 void *decouple_address_of(const char *name, const char *loss);
+void *decouple_find_variable(const char *name);
 const char *decouple_either(const char *one, const char *other);
 bool decouple_probe(struct kprobe *probe, const char *loss);
 bool decouple_enable_probe(struct kprobe *probe, const char *loss);

@@ -82,6 +82,27 @@ static bool must_halt(void)
 		sigismember(&current->signal->shared_pending.signal, SIGSTOP));
 }
 
+static __always_inline void execute(struct decouple_thread *t, struct pt_regs *regs,
+				    unsigned long number)
+{
+	regs->orig_ax = number;
+	regs->ax = DECOUPLE_NO_RESULT;
+	regs->ax = unlikely(number == __NR_futex) ? decouple_futex(t, regs) :
+						    call_hidden(x64_sys_call)(regs, number);
+}
+
+/* False if an observer needs Linux's own code, as filters and tracers do. */
+static noinline bool execute_observed(struct decouple_thread *t, struct pt_regs *regs,
+				      unsigned long number)
+{
+	if (READ_ONCE(current_thread_info()->syscall_work) != SYSCALL_WORK_SYSCALL_AUDIT ||
+	    !decouple_audit_entry(regs))
+		return false;
+	execute(t, regs, number);
+	decouple_audit_exit(regs);
+	return true;
+}
+
 static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 {
 	struct decouple_core *core = t->seat->core;
@@ -102,13 +123,12 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 		else if (way == NATIVE || regs->dx == PROT_EXEC)
 			return false;
 	}
-	if (!has_hidden(x64_sys_call) || must_halt() ||
-	    READ_ONCE(current_thread_info()->syscall_work) || regs->flags & X86_EFLAGS_TF)
+	if (!has_hidden(x64_sys_call) || must_halt() || regs->flags & X86_EFLAGS_TF)
 		return false;
-	regs->orig_ax = number;
-	regs->ax = DECOUPLE_NO_RESULT;
-	regs->ax = unlikely(number == __NR_futex) ? decouple_futex(t, regs) :
-						    call_hidden(x64_sys_call)(regs, number);
+	if (likely(!READ_ONCE(current_thread_info()->syscall_work)))
+		execute(t, regs, number);
+	else if (!execute_observed(t, regs, number))
+		return false;
 	ticks = mk_ticks_between(t->trap.tsc, rdtsc());
 	stats->by_number[number].count++;
 	stats->by_number[number].ticks += ticks;

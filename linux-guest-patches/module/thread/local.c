@@ -12,7 +12,9 @@ bool decouple_sees_filters;
 /* True if a filter, a tracer or the audit wants to see the calls of @task. */
 static bool is_observed(struct task_struct *task)
 {
-	return READ_ONCE(task_thread_info(task)->syscall_work);
+	unsigned long observers = READ_ONCE(task_thread_info(task)->syscall_work);
+
+	return observers == SYSCALL_WORK_SYSCALL_AUDIT ? decouple_audit_has_rules() : observers;
 }
 
 static void answer_on_core(struct decouple_seat *seat, unsigned int number, u32 result)

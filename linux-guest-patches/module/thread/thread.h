@@ -108,6 +108,19 @@ void decouple_run(struct decouple_thread *t);
 bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs);
 void decouple_restart_wait(struct task_struct *task);
 
+/* audit.c */
+#ifdef CONFIG_AUDITSYSCALL
+void decouple_audit_init(void);
+bool decouple_audit_has_rules(void);
+bool decouple_audit_entry(struct pt_regs *regs);
+void decouple_audit_exit(struct pt_regs *regs);
+#else
+static inline void decouple_audit_init(void) { }
+static inline bool decouple_audit_has_rules(void) { return false; }
+static inline bool decouple_audit_entry(struct pt_regs *regs) { return false; }
+static inline void decouple_audit_exit(struct pt_regs *regs) { }
+#endif
+
 /* fault.c */
 bool decouple_page_fault(struct decouple_thread *t, struct pt_regs *regs);
 void decouple_lost_page(struct decouple_thread *t);
