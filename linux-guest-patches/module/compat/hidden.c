@@ -18,6 +18,7 @@ DEFINE_STATIC_CALL_NULL(hidden_run_posix_cpu_timers, run_posix_cpu_timers);
 DEFINE_STATIC_CALL_NULL(hidden___cgroup_account_cputime, __cgroup_account_cputime);
 DEFINE_STATIC_CALL_NULL(hidden___cgroup_account_cputime_field, __cgroup_account_cputime_field);
 DEFINE_STATIC_CALL_NULL(hidden_arch_smt_update, arch_smt_update);
+DEFINE_STATIC_CALL_NULL(hidden_perf_event_overflow, perf_event_overflow);
 DEFINE_STATIC_CALL_NULL(hidden_task_work_cancel_match, task_work_cancel_match);
 #ifdef EXPORTS_TASK_WORK_ADD
 DEFINE_STATIC_CALL(hidden_task_work_add, task_work_add);
@@ -212,6 +213,7 @@ int decouple_find_hidden(void)
 	find_system_calls();
 	find_hidden(ptrace_may_access, "only root can move threads of other processes");
 	find_hidden(mm_access, "Linux copies all long messages of MPI");
+	find_hidden(perf_event_overflow, "perf gets no samples of decoupled threads");
 	find_hidden(run_posix_cpu_timers, "CPU timers do not see the time of compute cores");
 	find_hidden(__cgroup_account_cputime, "cgroups do not see the time of compute cores");
 	find_hidden(__cgroup_account_cputime_field, "cgroups do not see the time of compute cores");

@@ -11,6 +11,7 @@
 #include <linux/cgroup.h>
 #include <linux/mempolicy.h>
 #include <linux/mm.h>
+#include <linux/perf_event.h>
 #include <linux/posix-timers.h>
 #include <linux/ptrace.h>
 #include <linux/sched/mm.h>
@@ -37,6 +38,7 @@ DECLARE_STATIC_CALL(hidden_run_posix_cpu_timers, run_posix_cpu_timers);
 DECLARE_STATIC_CALL(hidden___cgroup_account_cputime, __cgroup_account_cputime);
 DECLARE_STATIC_CALL(hidden___cgroup_account_cputime_field, __cgroup_account_cputime_field);
 DECLARE_STATIC_CALL(hidden_arch_smt_update, arch_smt_update);
+DECLARE_STATIC_CALL(hidden_perf_event_overflow, perf_event_overflow);
 DECLARE_STATIC_CALL(hidden_task_work_add, task_work_add);
 DECLARE_STATIC_CALL(hidden_task_work_cancel_match, task_work_cancel_match);
 #ifdef CONFIG_PER_VMA_LOCK

@@ -75,6 +75,7 @@ struct decouple_thread {
 	u64 polled_ns;			/* such time that no tick has charged yet */
 	u64 system_ns;			/* the thread's system time at the last charge */
 	u64 unsampled;			/* ticks on the core since perf's last sample */
+	u64 sampled_ns;			/* the time on the core up to that sample */
 	unsigned int idle_wakes;	/* futex wakes in a row that have woken nobody */
 	unsigned int next_futex;	/* the entry of the link that futex.c fills next */
 	bool fills_blocks;		/* fill.c may map pages that the thread has not touched */
