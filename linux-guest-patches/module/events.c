@@ -28,16 +28,6 @@ static void exited(void *data, struct task_struct *task)
 	decouple_thread_exits(task);
 }
 
-static void compaction_begins(void *data)
-{
-	atomic_inc(&decouple_compactions);
-}
-
-static void compaction_ends(void *data)
-{
-	atomic_dec_if_positive(&decouple_compactions);
-}
-
 static void switched(void *data, bool preempted, struct task_struct *previous,
 		     struct task_struct *next)
 {
@@ -53,8 +43,8 @@ static struct listener {
 } listeners[] = {
 	{ "sched_process_exit", exited },
 	{ "sched_process_fork", forked },
-	{ "mm_compaction_end", compaction_ends },
-	{ "mm_compaction_begin", compaction_begins },
+	{ "mm_compaction_end", decouple_compaction_ends },
+	{ "mm_compaction_begin", decouple_compaction_begins },
 	{ "sched_switch", switched, true },
 };
 

@@ -14,8 +14,40 @@
 #include <linux/sched/signal.h>
 #include "memory.h"
 
-/* The compactions that run now. One that began before the module's start is missing. */
-atomic_t decouple_compactions;
+/*
+ * The tasks that compact now. A task that finds no room here, or that began before the module's
+ * start, gets its pages.
+ */
+static struct task_struct *compactors[MK_MAX_CORES];
+
+static void replace_compactor(struct task_struct *old, struct task_struct *new)
+{
+	unsigned int i;
+
+	for (i = 0; i < ARRAY_SIZE(compactors); i++)
+		if (READ_ONCE(compactors[i]) == old && cmpxchg(&compactors[i], old, new) == old)
+			return;
+}
+
+void decouple_compaction_begins(void *data)
+{
+	replace_compactor(NULL, current);
+}
+
+void decouple_compaction_ends(void *data)
+{
+	replace_compactor(current, NULL);
+}
+
+static bool is_compacting(void)
+{
+	unsigned int i;
+
+	for (i = 0; i < ARRAY_SIZE(compactors); i++)
+		if (READ_ONCE(compactors[i]) == current)
+			return true;
+	return false;
+}
 
 /* Until this time in jiffies, reclaim may take any page. */
 static u64 pressure_ends;
@@ -119,10 +151,12 @@ static int unmap_wanted(struct kprobe *probe, struct pt_regs *regs)
 				 (current->flags & PF_KTHREAD && !(regs->cx & TTU_SYNC)));
 }
 
-/* Other callers than compaction try again if they meet a refusal that was meant for it. */
 static int migration_wanted(struct kprobe *probe, struct pt_regs *regs)
 {
-	return page_wanted(regs, current->reclaim_state || atomic_read(&decouple_compactions));
+	/* Spare the pages of other processes the search among the compactors. */
+	if (!live_seat(((struct vm_area_struct *)regs->si)->vm_mm))
+		return 0;
+	return page_wanted(regs, current->reclaim_state || is_compacting());
 }
 
 /* khugepaged's scan of one page table has the VMA second, and returns 0 if it fails. */

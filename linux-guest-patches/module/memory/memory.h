@@ -23,6 +23,7 @@ void decouple_wipe_exit(void);
 /* keep.c */
 void decouple_keep_pages(void);
 void decouple_keep_pages_no_more(void);
-extern atomic_t decouple_compactions;
+void decouple_compaction_begins(void *data);
+void decouple_compaction_ends(void *data);
 
 #endif /* __DECOUPLE_MEMORY_H */
