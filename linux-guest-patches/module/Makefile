@@ -62,6 +62,9 @@ ifeq ($(shell grep -w x64_sys_call $(srctree)/arch/x86/include/asm/syscall.h),)
 ccflags-y += -DLACKS_X64_SYS_CALL
 endif
 # The rest has changed between Linux 6.12 and 7.3.
+ifneq ($(shell grep -w user_alloc_needs_zeroing $(srctree)/include/linux/mm.h),)
+ccflags-y += -DTRUSTS_INIT_ON_ALLOC
+endif
 ifneq ($(shell grep -sw switch_fpu_return $(objtree)/Module.symvers | grep module:),)
 ccflags-y += -DEXPORTS_TO_KVM_ONLY
 endif

@@ -66,10 +66,7 @@ DEFINE_WRAPPER(huge_page_flags, flags_for, "vma_thp_gfp_mask");
 /* Linux has been seen to clear a transparent huge page that init_on_alloc had cleared already. */
 static bool clears_twice;
 
-/*
- * With __GFP_ZEROTAGS the allocator leaves the clearing to a function that is empty on x86. Linux
- * 6.13 and later rely on the allocator's zeros, but never set clears_twice.
- */
+/* With __GFP_ZEROTAGS the allocator leaves the clearing to a function that is empty on x86. */
 static gfp_t huge_page_flags(struct vm_area_struct *vma)
 {
 	gfp_t flags = call_wrapped(huge_page_flags)(vma);
@@ -100,7 +97,9 @@ void decouple_wipe_init(void)
 {
 	decouple_divert(&probe, "service cores clear the huge pages of decoupled threads");
 	wrapper_huge_page_flags.never_sleeps = true;
-	if (IS_ENABLED(CONFIG_TRANSPARENT_HUGEPAGE) && want_init_on_alloc(0))
+	/* Under a kernel that relies on the allocator's zeros, the wrapper would leak old data. */
+	if (IS_ENABLED(CONFIG_TRANSPARENT_HUGEPAGE) && !__is_defined(TRUSTS_INIT_ON_ALLOC) &&
+	    want_init_on_alloc(0))
 		wrap(huge_page_flags, "service cores clear transparent huge pages (init_on_alloc)");
 }
 
