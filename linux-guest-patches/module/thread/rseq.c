@@ -43,10 +43,37 @@ static void write_numbers(unsigned int cpu, unsigned int id)
 		decouple_rseq_restart();
 }
 
+/* To call before current runs user code on Linux, and when its context @t ends. */
+void decouple_rseq_reveal(struct decouple_thread *t)
+{
+	if (t->hidden_rseq)
+		area_of(current) = t->hidden_rseq;
+	t->hidden_rseq = NULL;
+}
+
+/*
+ * To call when Linux has got the PKRU of current. Linux writes the area after each task_work, and
+ * ends a thread that has denied itself protection key 0. Undecoupled, only a preemption has that
+ * effect. So the area of such a thread is hidden from Linux. Linux 7 does not allow that.
+ */
+void decouple_rseq_obey_keys(struct decouple_thread *t)
+{
+	decouple_rseq_reveal(t);
+	if (!__is_defined(HAS_RSEQ_DATA) && read_pkru() & DECOUPLE_KEY_0)
+		swap(t->hidden_rseq, area_of(current));
+}
+
 /* Writes the numbers of the core to the area of current, whose context is @t. */
 void decouple_rseq_to_core(struct decouple_thread *t)
 {
+	u32 pkru = read_pkru();
+
+	decouple_rseq_reveal(t);
+	/* The thread may allow itself the key again on its core, and then read the area. */
+	write_pkru(pkru & ~DECOUPLE_KEY_0);
 	write_numbers(t->seat->core->number, t->concurrency_id);
+	write_pkru(pkru);
+	decouple_rseq_obey_keys(t);
 }
 
 /* To call before Linux runs the user code of current, which keeps its core. */

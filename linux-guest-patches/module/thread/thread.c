@@ -103,6 +103,7 @@ static void on_return(struct user_return_notifier *notifier)
 
 	if (current != t->task)
 		return;
+	decouple_rseq_reveal(t);
 	native = t->native_at && task_pt_regs(current)->ip == t->native_at;
 	t->native_at = 0;
 	if (native)
@@ -150,6 +151,9 @@ void decouple_xstate_to_core(struct decouple_thread *t)
 	asm volatile("xsave64 (%0)" : : "r" (area), "a" ((u32)mask), "d" ((u32)(mask >> 32))
 		     : "memory");
 	fpregs_unlock();
+	/* The thread can allow itself this key again on its core, and Linux would not know. */
+	write_pkru(read_pkru() & ~DECOUPLE_KEY_0);
+	decouple_rseq_reveal(t);
 	savesegment(ds, selectors[0]);
 	savesegment(es, selectors[1]);
 	t->xstate_here = false;
@@ -179,6 +183,7 @@ void decouple_xstate_to_linux(struct decouple_thread *t)
 	spin_unlock(&decouple_lock);
 	fpregs_unlock();
 	t->xstate_here = true;
+	decouple_rseq_obey_keys(t);
 }
 
 /* ---- Moves to the core and back */
@@ -247,6 +252,7 @@ static void end(struct decouple_thread *t)
 		decouple_release(t->seat);
 	list_del(&t->list);
 	spin_unlock(&decouple_lock);
+	decouple_rseq_reveal(t);
 	/* Another thread may get the core, and with it the data of an open critical section. */
 	if (t->has_run)
 		decouple_rseq_restart();

@@ -18,6 +18,7 @@
 #include <linux/sched.h>
 #include <linux/task_work.h>
 #include <linux/user-return-notifier.h>
+#include <asm/pkru.h>
 #include "decouple.h"
 
 /* The reason why a thread has stopped, as its frame tells it. */
@@ -39,6 +40,9 @@ struct decouple_block {
 
 /* Linux keeps this value in the place of the result until a system call ends. */
 #define DECOUPLE_NO_RESULT	(-ENOSYS)
+
+/* The bits of PKRU that deny protection key 0. */
+#define DECOUPLE_KEY_0	(PKRU_AD_BIT | PKRU_WD_BIT)
 
 struct decouple_thread {
 	struct callback_head work;
@@ -71,6 +75,7 @@ struct decouple_thread {
 	u64 uncharged;			/* ticks on the core that Linux does not know yet */
 	bool restart;			/* restart the thread's rseq critical section */
 	unsigned int concurrency_id;	/* the mm_cid of its rseq area */
+	struct rseq __user *hidden_rseq;	/* that area while Linux must not see it */
 	u64 polled;			/* ticks on the core during which the context polled */
 	u64 polled_ns;			/* such time that no tick has charged yet */
 	u64 system_ns;			/* the thread's system time at the last charge */
@@ -97,6 +102,8 @@ void decouple_thread_exits(struct task_struct *task);
 bool decouple_copy_ldt(struct mm_struct *mm, struct mk_link *link);
 
 /* rseq.c */
+void decouple_rseq_reveal(struct decouple_thread *t);
+void decouple_rseq_obey_keys(struct decouple_thread *t);
 void decouple_rseq_to_core(struct decouple_thread *t);
 void decouple_rseq_to_linux(void);
 void decouple_rseq_restart(void);
