@@ -17,3 +17,8 @@ spin_on() {
 	spinner=$!
 	soon "runs_on $1"
 }
+
+start_auditd() {
+	tar -xf audit.tar -C / --keep-directory-symlink && auditd &&
+		soon "auditctl -s | grep -q '^pid [1-9]'"
+}

@@ -19,6 +19,10 @@ pub enum Load {
     Compiler,
     /// node_exporter, rsyslog and cron.
     Daemons,
+    /// auditd and auditctl.
+    Audit,
+    /// h5import and h5dump.
+    Hdf5,
 }
 
 impl Load {
@@ -27,6 +31,8 @@ impl Load {
             Self::Stress => "stress-ng and hackbench",
             Self::Compiler => "gcc and make for the guest",
             Self::Daemons => "a node's daemons",
+            Self::Audit => "auditd",
+            Self::Hdf5 => "HDF5's tools",
         }
     }
 
@@ -74,6 +80,8 @@ impl Load {
                 "linux-libc-dev",
             ],
             Self::Daemons => &["prometheus-node-exporter", "rsyslog", "libestr0", "libfastjson4", "cron"],
+            Self::Audit => &["auditd", "libauparse0"],
+            Self::Hdf5 => &["hdf5-tools", "libhdf5-103-1", "libsz2", "libaec0", "libcurl4"],
         }
     }
 }

@@ -313,6 +313,9 @@ const PROGRAMS_IN_C: &[&str] = &[
     "module/fill-test",
     "module/flush-test",
     "module/wipe-test",
+    "module/keep-test",
+    "module/key-test",
+    "module/sample-test",
     "module/futex-test",
     "module/cycles",
 ];

@@ -10,7 +10,7 @@ use super::shortcuts::Shortcuts;
 use super::suite::Run;
 use super::tally::Tally;
 use super::{health, isolation, modes, smp};
-use crate::build::{Builder, Series};
+use crate::build::{Builder, Load, Series};
 use crate::machine::job::{self, Job, JobFile, Outcome};
 use crate::machine::qemu::{CPU, Machine};
 use crate::machine::split::{Service, Split};
@@ -69,6 +69,7 @@ pub struct Tests<'a> {
     /// Linux isolates its page tables.
     pti: bool,
     siblings: bool,
+    site_settings: bool,
     shortcuts: Shortcuts,
     filter: Option<&'a str>,
 }
@@ -78,9 +79,9 @@ impl<'a> Tests<'a> {
     const ON_SIBLINGS: [&'static str; 3] = ["threads", "kernel", "programs"];
 
     pub fn new(run: &Run<'a>, series: Series) -> Self {
-        let Settings { guarded, pti, siblings, .. } = *run.settings;
+        let Settings { guarded, pti, siblings, site_settings, .. } = *run.settings;
         let (builder, shortcuts) = (run.builder.with_series(series), run.shortcuts());
-        Self { builder, series, guarded, pti, siblings, shortcuts, filter: run.filter }
+        Self { builder, series, guarded, pti, siblings, site_settings, shortcuts, filter: run.filter }
     }
 
     /// Calls `group` for each kernel that is to be tested.
@@ -104,6 +105,8 @@ impl<'a> Tests<'a> {
         });
         if self.siblings {
             tally.leave_out(&format!("{title}: frequencies"), "these tests load the module with whole cores");
+        } else if self.site_settings {
+            tally.leave_out(&format!("{title}: frequencies"), "the model of cpufreq's drivers needs ftrace");
         } else {
             // This script clears the kernel's log, and checks it before that.
             script = script.step("speed", "sh speed.sh");
@@ -114,6 +117,26 @@ impl<'a> Tests<'a> {
             files.push((name.to_owned(), fs::read(programs.join(name))?));
         }
         self.boot(&title, &smp::with_two_nodes(3), "", (&script, &files), Duration::from_secs(900), tally).map(drop)
+    }
+
+    /// Profilers, protection keys, migrations, cgroups, the audit, and the switches of probes.
+    pub fn controls(&self, tally: &mut Tally) -> Result<()> {
+        // The script needs siblings, and makes its own settings.
+        let tests =
+            Self { builder: self.builder.with_series(self.series), siblings: true, site_settings: false, ..*self };
+        let script = Script::default()
+            .step("sample-test", "insmod precise.ko && ./sample-test")
+            .step("key-test", "./key-test")
+            .step("keep-test", "./keep-test")
+            .step("controls", "sh controls.sh");
+        let (mut files, programs) = (self.script("controls.sh")?, compile(&self.builder)?.join("bin"));
+        files.push(("precise.ko".into(), fs::read(self.builder.test_modules()?.join("precise.ko"))?));
+        files.push(("audit.tar".into(), fs::read(self.builder.load(Load::Audit)?)?));
+        for name in ["sample-test", "key-test", "keep-test", "futex-test"] {
+            files.push((name.to_owned(), fs::read(programs.join(name))?));
+        }
+        let title = format!("{}, controls", tests.system());
+        tests.boot(&title, &small(), "", (&script, &files), Duration::from_secs(1200), tally).map(drop)
     }
 
     /// Launches, moves, hotplug, KVM, suspend, kexec, and a crash.
@@ -300,7 +323,12 @@ impl<'a> Tests<'a> {
     fn system(&self) -> String {
         let pti = if self.pti { ", pti=on" } else { "" };
         let layout = if self.siblings { ", siblings" } else { "" };
-        format!("module, Linux {}{layout}{pti}{}", self.series.number(), if self.guarded { ", guarded" } else { "" })
+        let site = if self.site_settings { ", a site's settings" } else { "" };
+        format!(
+            "module, Linux {}{layout}{pti}{site}{}",
+            self.series.number(),
+            if self.guarded { ", guarded" } else { "" }
+        )
     }
 
     fn wants(&self, name: &str) -> bool {
@@ -326,6 +354,17 @@ impl<'a> Tests<'a> {
             Err(error) => tally.fail(&name, &format!("{error:#}")),
         }
         Ok(outcome.ok())
+    }
+
+    /// Makes site-settings.sh the job. That script runs the former job as tests.sh.
+    fn add_site_settings(&self, files: &mut Vec<JobFile>) -> Result<()> {
+        files.iter_mut().filter(|(name, _)| name == "job.sh").for_each(|(name, _)| *name = "tests.sh".into());
+        let folder = self.builder.tree().root().join("linux-guest-patches/tests/module");
+        files.push(("job.sh".into(), fs::read(folder.join("site-settings.sh"))?));
+        // The tests of the tools have a lib.sh of their own.
+        files.push(("module-lib.sh".into(), fs::read(folder.join("lib.sh"))?));
+        files.push(("audit.tar".into(), fs::read(self.builder.load(Load::Audit)?)?));
+        Ok(())
     }
 
     /// Builds what a job needs, and calls `run` with the job. Linux keeps the first `service` CPUs.
@@ -355,6 +394,11 @@ impl<'a> Tests<'a> {
         if self.pti {
             arguments += " pti=on";
         }
+        let mut files = files.to_vec();
+        if self.site_settings {
+            arguments += " sysctl.kernel.ftrace_enabled=0";
+            self.add_site_settings(&mut files)?;
+        }
         if self.guarded {
             arguments = format!("{arguments} {}", systems::GUARDED);
         }
@@ -372,7 +416,7 @@ impl<'a> Tests<'a> {
             system: built.booted(System::VendorDecoupled, &split, &arguments)?,
             image: &built.image(&self.builder, &[])?,
             keep_image: false,
-            files,
+            files: &files,
             words: &self.shortcuts.words(words),
             meter: None,
             timeout,

@@ -36,6 +36,9 @@ pub struct Settings {
     /// With module: in the sibling layout, the groups that need no particular cores
     #[arg(long)]
     pub siblings: bool,
+    /// With module: all of it under auditd, with kernel.ftrace_enabled=0, and with low limits of memory, locked memory and files
+    #[arg(long)]
+    pub site_settings: bool,
     /// With module, site and basic: random addresses and ERMS in all boots, as with --all. QEMU is much slower then
     #[arg(long)]
     pub no_shortcuts: bool,
@@ -65,13 +68,17 @@ impl Settings {
             guarded,
             pti,
             siblings,
+            site_settings,
             no_shortcuts,
             split,
             seed,
         } = self;
         let numbers = [calls, faults, seconds, launches, changes, seed];
-        let rest =
-            (checker.map(|checker| checker as u8), kernel.map(Series::number), [guarded, pti, siblings, no_shortcuts]);
+        let rest = (
+            checker.map(|checker| checker as u8),
+            kernel.map(Series::number),
+            [guarded, pti, siblings, site_settings, no_shortcuts],
+        );
         (!matches!(kernel, Some(Series::Tree(_)))).then(|| format!("{numbers:?} {rest:?} {split:?}"))
     }
 }

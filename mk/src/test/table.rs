@@ -125,6 +125,13 @@ pub const SUITES: &[Suite] = &[
         ..MODULE
     },
     Suite {
+        name: "module controls",
+        tier: Tier::Full,
+        about: "profilers, partitions and quotas with siblings, auditd, and the switches of ftrace and kprobes",
+        run: |run, tally| Tests::each(run, |tests| tests.controls(tally)),
+        ..MODULE
+    },
+    Suite {
         name: "module hardware",
         tier: Tier::Full,
         about: "SMT, hibernation and machine checks",
