@@ -93,6 +93,15 @@ void decouple_end_teams(struct signal_struct *process)
 	spin_unlock(&decouple_lock);
 }
 
+/* The present place of @task is the one that the user or the launcher has chosen for @team. */
+void decouple_note_beginning(struct team *team, struct task_struct *task)
+{
+	struct decouple_seat *seat = decouple_seat_of(task);
+
+	decouple_affinity_of(task, &team->first_mask);
+	team->first_core = seat ? seat->core->number : -1;
+}
+
 /* Puts @team into the place of an earlier program's. False if another thread was faster. */
 static bool publish(struct team *team, struct task_struct *task)
 {
@@ -130,7 +139,7 @@ struct team *decouple_make_team(struct task_struct *task, work_func_t retry)
 	INIT_WORK(&team->retry, retry);
 	mutex_init(&team->moving);
 	refcount_set(&team->users, 1);
-	decouple_affinity_of(task, &team->first_mask);
+	decouple_note_beginning(team, task);
 	spin_lock(&decouple_lock);
 	if (!publish(team, task))
 		decouple_put_team(team);
@@ -144,7 +153,7 @@ void decouple_note_seated(struct decouple_seat *seat)
 	struct team_member *member = decouple_member_of(seat->task);
 	struct team *team = member ? member->team : NULL;
 
-	if (!team || team->mm != READ_ONCE(seat->task->mm))
+	if (!team)
 		return;
 	list_del_init(&member->waiting);
 	if (member->home < 0)

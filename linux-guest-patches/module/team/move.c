@@ -43,8 +43,8 @@ static void load_fitting(struct team *team, struct team_member *member)
 	cpumask_clear(own);
 	for (i = 0; i < team->wish.count; i++)
 		__cpumask_set_cpu(team->cores[i], own);
-	if (member->home >= 0)
-		__cpumask_set_cpu(member->home, own);
+	if (team->first_core >= 0)
+		__cpumask_set_cpu(team->first_core, own);
 	decouple_affinity_of(member->task, &team->mask);
 	/* The user or the launcher may have placed the team outside of its first mask. */
 	is_unchanged = cpumask_equal(&team->mask, &team->first_mask);
@@ -99,7 +99,7 @@ static int try_core(struct team *team, struct task_struct *task, struct decouple
 
 	if (IS_ERR(t))
 		return PTR_ERR(t);
-	/* A thread that has executed another program has no right to the team's cores. */
+	/* The thread may have executed another program since the caller's check. */
 	if (t->mm == team->mm)
 		claim = decouple_claim(task, request, team->reservation, &team->candidates);
 	if (claim < 0) {
@@ -144,6 +144,9 @@ static struct team_member *waiter(struct team *team, struct task_struct *task)
 {
 	struct team_member *member = decouple_member_of(task);
 
+	/* A thread that has executed another program waits no longer. */
+	if (member && member->team->mm != READ_ONCE(task->mm))
+		list_del_init(&member->waiting);
 	return member && member->team == team && !list_empty(&member->waiting) ? member : NULL;
 }
 

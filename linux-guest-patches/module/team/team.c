@@ -8,7 +8,6 @@
 #include <linux/slab.h>
 #include <linux/uaccess.h>
 #include <asm/fsgsbase.h>
-#include "placement/placement.h"
 #include "steer/steer.h"
 #include "team.h"
 
@@ -94,7 +93,7 @@ long decouple_set_team(struct decouple_team __user *user)
 		swap(team->cores, cores);
 		spin_lock(&decouple_lock);
 		if (!team->wish.limit)
-			decouple_affinity_of(current, &team->first_mask);
+			decouple_note_beginning(team, current);
 		team->wish = wish;
 		decouple_enrol(team, current);
 		spin_unlock(&decouple_lock);

@@ -28,6 +28,7 @@ struct team {
 	struct decouple_team wish;	/* changes need decouple_lock, too */
 	u32 *cores;			/* the list of the wish */
 	struct cpumask first_mask;	/* the affinity with which the team has begun */
+	int first_core;			/* of the thread that had this affinity, or -1 */
 	struct cpumask mask, fitting, candidates, scratch;	/* for the member that moves */
 };
 
@@ -44,6 +45,7 @@ struct team_member {
 extern struct list_head decouple_teams;
 struct team *decouple_get_team(struct task_struct *task);
 struct team *decouple_make_team(struct task_struct *task, work_func_t retry);
+void decouple_note_beginning(struct team *team, struct task_struct *task);
 void decouple_put_team(struct team *team);
 struct team_member *decouple_member_of(struct task_struct *task);
 struct team_member *decouple_enrol(struct team *team, struct task_struct *task);

@@ -296,7 +296,7 @@ struct decouple_team {
 
 /* Each new thread gets a core before its first instruction, or as soon as one is free. */
 #define DECOUPLE_TEAM_NEW	1
-/* A thread gets only its first core or one of the list, whatever its affinity. */
+/* A thread gets only the caller's core or one of the list, whatever its affinity. */
 #define DECOUPLE_TEAM_STAY	2
 #define DECOUPLE_HELPER		0x706c6568
 
