@@ -2,6 +2,7 @@
 
 pub mod fault;
 pub mod nodes;
+pub mod role;
 pub mod slurm;
 pub mod torture;
 
@@ -35,6 +36,7 @@ Examples:
   mk cluster run -- srun --decouple -n 4 mpi-fwq --mode step --samples 1000
   mk cluster up 2 --shared-memory
   mk cluster run -- mpirun -n 4 -x LD_PRELOAD=libftcoll.so decouple mpi-fwq --mode step --samples 1000
+  mk cluster up 4 --cores 2 --io-node
   mk cluster ssh 2
   mk cluster web
   mk cluster fault partition 2
@@ -103,7 +105,7 @@ struct Up {
     #[arg(long, default_value = "768M")]
     memory: String,
     /// System that the nodes run
-    #[arg(long, default_value = "tacet", value_parser = names::booted(&[System::Bare]))]
+    #[arg(long, default_value = "tacet", default_value_if("io_node", "true", "vendor-decoupled"), value_parser = names::booted(&[System::Bare]))]
     system: System,
     /// Packages of Debian 12 that the nodes have in addition
     #[arg(long, value_delimiter = ',', value_name = "PACKAGE")]
@@ -111,6 +113,9 @@ struct Up {
     /// Slurm on all nodes: srun, sbatch, squeue
     #[arg(long)]
     slurm: bool,
+    /// Two more machines: the nodes reach /scratch of a file server through an I/O node. The default system is then vendor-decoupled
+    #[arg(long)]
+    io_node: bool,
     /// Memory that all nodes see as a PCI device, in which libftcoll has collectives without messages; 64M if no SIZE is given
     #[arg(long, value_name = "SIZE", num_args = 0..=1, default_missing_value = nodes::SHARED_MEMORY, value_parser = power_of_two)]
     shared_memory: Option<String>,
@@ -140,14 +145,17 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         Action::Status => {
             for node in booted(builder)? {
                 if !node.is_up() {
-                    println!("node{} is off: mk cluster fault heal {0}", node.number);
+                    println!("node{}{} is off: mk cluster fault heal {0}", node.number, node.role.label());
                     continue;
                 }
                 let trouble = node.trouble()?;
                 let state = if trouble.is_some() { "up" } else { "does not answer" };
                 println!(
-                    "node{} {state}, ssh -p {} root@127.0.0.1, QEMU is process {}",
-                    node.number, node.port, node.pid
+                    "node{}{} {state}, ssh -p {} root@127.0.0.1, QEMU is process {}",
+                    node.number,
+                    node.role.label(),
+                    node.port,
+                    node.pid
                 );
                 trouble.iter().flat_map(|trouble| trouble.lines()).for_each(|line| println!("    {line}"));
             }
@@ -205,6 +213,7 @@ impl Up {
         };
         let boot = Boot {
             nodes: self.nodes,
+            io_node: self.io_node,
             machine: &Machine::new(self.split.cores, &self.memory),
             system: systems.booted(system, &self.split, &arguments)?,
             image: &systems.image(builder, &packages)?,
@@ -227,6 +236,13 @@ impl Up {
             self.nodes,
             self.nodes as usize * slots
         );
+        if self.io_node {
+            println!(
+                "/scratch: the nodes -> node{} (I/O node) -> node{} (file server)",
+                self.nodes + 1,
+                self.nodes + 2
+            );
+        }
         Ok(())
     }
 }

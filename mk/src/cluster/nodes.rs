@@ -1,5 +1,6 @@
 //! Boots, reaches and switches off the machines of a cluster. One cluster is up at a time.
 
+use super::role::{Role, address};
 use crate::build::Builder;
 use crate::machine::devices::Devices;
 use crate::machine::qemu::{self, Machine, System};
@@ -30,23 +31,18 @@ const END: Duration = Duration::from_secs(120);
 /// Default size of the shared memory: enough for the collectives of a hundred ranks.
 pub const SHARED_MEMORY: &str = "64M";
 
-/// Prints a node's troubles; NOW stands for this machine's time, with which the node compares its
-/// clock.
+/// Prints the troubles that a node of any role can have.
 const TROUBLE: &str = r#"
-/usr/local/sbin/tacet-cluster check NOW 2>&1
+[ ! -x /usr/local/sbin/tacet-io ] || /usr/local/sbin/tacet-io check 2>&1
 [ ! -e /run/clock-fault ] || echo "its clock was set wrong: mk cluster fault heal"
 [ ! -e /run/slow ] || echo "it is slow: mk cluster fault slow"
 "#;
 
-/// Unpacks the cluster's configuration from standard input, and gives the machine the address of
-/// node NUMBER, which makes it that node.
-const JOIN: &str = "exec 2>&1
-mkdir -p /etc/tacet/cluster && tar -x --no-same-owner -C /etc/tacet/cluster &&
-ip addr add 10.1.0.NUMBER/24 dev eth1 && ip link set eth1 up && exec /usr/local/sbin/tacet-cluster join";
-
 /// The properties that all nodes share.
 pub struct Boot<'a> {
     pub nodes: u32,
+    /// Whether an I/O node and a file server come in addition.
+    pub io_node: bool,
     pub machine: &'a Machine,
     pub system: System<'a>,
     pub image: &'a Path,
@@ -74,6 +70,8 @@ pub struct Node {
     /// Emulated cores that get the host's time only when the others do not need it.
     #[serde(default)]
     patient: Vec<u32>,
+    #[serde(default)]
+    pub role: Role,
 }
 
 impl Node {
@@ -120,7 +118,7 @@ impl Node {
         self.tell_with(script, Stdio::null())
     }
 
-    fn tell_with(&self, script: &str, input: Stdio) -> Result<String> {
+    pub fn tell_with(&self, script: &str, input: Stdio) -> Result<String> {
         let output = Running::output(self.ssh().arg(script).stdin(input), "ssh", SCRIPT_LIMIT)?;
         let said = String::from_utf8_lossy(&output.stdout).into_owned();
         if !output.status.success() {
@@ -136,7 +134,8 @@ impl Node {
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
         // A node that stands still accepts a connection but never answers, so the command has a
         // time limit.
-        let script = TROUBLE.replace("NOW", &now.to_string());
+        let of_member = self.role.computes().then(|| format!("/usr/local/sbin/tacet-cluster check {now} 2>&1"));
+        let script = of_member.unwrap_or_default() + TROUBLE;
         let output = Running::output_until(self.ssh().arg(script), "ssh", Instant::now() + Duration::from_secs(60))?;
         let output = output.filter(|output| output.status.success());
         Ok(output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()))
@@ -196,8 +195,8 @@ impl Node {
     /// starts services that need the others.
     fn join(&self, builder: &Builder) -> Result<()> {
         let configuration = fs::File::open(configuration(builder)?)?.into_parts().0;
-        let script = JOIN.replace("NUMBER", &self.number.to_string());
-        self.tell_with(&script, configuration.into()).map(drop).context("tacet-cluster join failed")
+        let script = self.role.start(self.number);
+        self.tell_with(&script, configuration.into()).map(drop).context("the node's services have not started")
     }
 }
 
@@ -227,7 +226,7 @@ pub fn configure(builder: &Builder, nodes: &str, folder: &Path) -> Result<()> {
 fn pack_configuration(builder: &Builder, boot: &Boot) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let folder = folder.path();
-    let lines = (1..=boot.nodes).map(|number| format!("node{number} 10.1.0.{number}/24 {}\n", boot.slots));
+    let lines = (1..=boot.nodes).map(|number| format!("node{number} {}/24 {}\n", address(number), boot.slots));
     configure(builder, &lines.collect::<String>(), folder)?;
     if !boot.manager {
         fs::remove_file(folder.join("gossip-mgr.toml"))?;
@@ -253,6 +252,11 @@ pub fn booted(builder: &Builder) -> Result<Vec<Node>> {
     }
     let nodes: Vec<Node> = NODES.read(&path)?;
     Ok(if nodes.iter().any(Node::is_up) { nodes } else { Vec::new() })
+}
+
+/// The booted nodes that run jobs.
+pub fn compute_nodes(builder: &Builder) -> Result<Vec<Node>> {
+    Ok(booted(builder)?.into_iter().filter(|node| node.role.computes()).collect())
 }
 
 /// The nodes that are up.
@@ -283,18 +287,17 @@ fn mebibytes(size: &str) -> Option<f64> {
 
 /// Refuses nodes with more memory than the host has free: once they use it all, the host's kernel
 /// would kill one of them or another program.
-fn check_memory(boot: &Boot) -> Result<()> {
+fn check_memory(boot: &Boot, count: u32) -> Result<()> {
     let text = fs::read_to_string("/proc/meminfo")?;
     let free =
         text.lines().find_map(|line| line.strip_prefix("MemAvailable:")?.trim().strip_suffix(" kB")?.parse().ok());
     let (Some(free), Some(each)) = (free.map(|kib: f64| kib / 1024.0), mebibytes(&boot.machine.memory)) else {
         return Ok(());
     };
-    let needed = each * f64::from(boot.nodes);
+    let needed = each * f64::from(count);
     ensure!(
         needed <= free,
-        "{} nodes of {} need {needed:.0} MiB, and this machine has {free:.0} MiB left: fewer nodes, or less --memory",
-        boot.nodes,
+        "{count} nodes of {} need {needed:.0} MiB, and this machine has {free:.0} MiB left: fewer nodes, or less --memory",
         boot.machine.memory
     );
     Ok(())
@@ -307,21 +310,27 @@ pub fn boot(builder: &Builder, boot: &Boot) -> Result<Vec<Node>> {
     if !there.is_empty() {
         bail!("a cluster of {} nodes is up already: mk cluster down", there.len());
     }
-    check_memory(boot)?;
+    let roles = Role::all(boot.nodes, boot.io_node);
+    let count = roles.len() as u32;
+    check_memory(boot, count)?;
     // An old file of the shared memory is removed, so that the memory begins with zeros.
     forget(builder)?;
     pack_configuration(builder, boot)?;
     // A free port makes the multicast group of this cluster's network unique on this machine.
     let network = UdpSocket::bind("127.0.0.1:0").and_then(|socket| socket.local_addr())?.port();
-    let mut step = Step::begin(builder.cache(), &format!("boot of {} nodes", boot.nodes), 20 + 10 * boot.nodes)?;
+    let mut step = Step::begin(builder.cache(), &format!("boot of {count} nodes"), 20 + 10 * count)?;
     let mut started = Vec::new();
-    let up = (1..=boot.nodes).try_for_each(|number| -> Result<()> {
-        started.push(start(builder, boot, number, network)?);
+    let up = (1..).zip(roles).try_for_each(|(number, role)| -> Result<()> {
+        started.push(start(builder, boot, number, role, network)?);
         Ok(NODES.write_list(&list(builder)?, &started)?)
     });
     let answered = up
         .and_then(|()| wait(&started, |up| step.tell(Some(up as f64 / started.len() as f64), &format!("{up} answer"))))
-        .and_then(|()| started.iter().try_for_each(|node| node.join(builder)));
+        .and_then(|()| {
+            // Each server starts before its clients.
+            let (compute, servers) = started.split_at(boot.nodes as usize);
+            servers.iter().rev().chain(compute).try_for_each(|node| node.join(builder))
+        });
     if let Err(error) = answered {
         started.iter().for_each(Node::stop);
         return Err(error.context(format!("the consoles are in {}", builder.cache().work("cluster")?.display())));
@@ -331,7 +340,7 @@ pub fn boot(builder: &Builder, boot: &Boot) -> Result<Vec<Node>> {
 }
 
 /// Starts one node.
-fn start(builder: &Builder, boot: &Boot, number: u32, network: u16) -> Result<Node> {
+fn start(builder: &Builder, boot: &Boot, number: u32, role: Role, network: u16) -> Result<Node> {
     let folder = builder.cache().work("cluster")?;
     let port = TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr())?.port();
     let mut command = boot.machine.command(&folder.join(format!("node{number}.log")));
@@ -344,7 +353,7 @@ fn start(builder: &Builder, boot: &Boot, number: u32, network: u16) -> Result<No
         qemu::shared_memory(&mut command, &shared_memory(builder)?, size);
     }
     boot.system.boot(&mut command, "tacet_ssh", &folder)?;
-    if let Some((plugin, counts)) = boot.meter {
+    if let Some((plugin, counts)) = boot.meter.filter(|_| role.computes()) {
         qemu::plugin(
             &mut command,
             plugin,
@@ -365,7 +374,7 @@ fn start(builder: &Builder, boot: &Boot, number: u32, network: u16) -> Result<No
         }
         _ => Vec::new(),
     };
-    let mut node = Node { number, pid: 0, port, arguments, patient };
+    let mut node = Node { number, pid: 0, port, arguments, patient, role };
     node.switch_on(builder)?;
     Ok(node)
 }
@@ -380,6 +389,9 @@ pub fn restart(builder: &Builder, number: u32, mut tell: impl FnMut()) -> Result
     };
     if number == 1 {
         bail!("node 1 had /home and what Slurm knows, and they went with it: mk cluster down, then up");
+    }
+    if node.role == Role::FileServer {
+        bail!("node {number} had /scratch, which went with its disk: mk cluster down, then up");
     }
     // A QEMU that was killed a moment ago still has its port.
     while node.is_up() && !interrupted() {

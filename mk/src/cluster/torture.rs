@@ -224,13 +224,14 @@ pub fn run(builder: &Builder, options: &Torture) -> Result<ExitCode> {
 /// is, to be examined.
 pub fn torture(builder: &Builder, options: &Torture, outcome: &mut Outcome) -> Result<()> {
     let first = nodes::node(builder, 1)?;
-    let others: Vec<Node> = nodes::nodes(builder)?.into_iter().filter(|node| *node != first).collect();
+    let others: Vec<Node> =
+        nodes::compute_nodes(builder)?.into_iter().filter(|node| node.is_up() && *node != first).collect();
     let Ok(text) = first.login("decouple status >/dev/null && sinfo -h -o %C") else {
         bail!("this is for a cluster of Tacet with Slurm: mk cluster up 2 --slurm");
     };
     // sinfo prints the numbers of allocated, idle, other and all cores, with slashes between.
     let cores = text.trim().rsplit('/').next().and_then(|all| all.parse().ok()).context("sinfo tells no cores")?;
-    slurm::settle(&nodes::booted(builder)?, 0)?;
+    slurm::settle(&nodes::compute_nodes(builder)?, 0)?;
     let jobs: Vec<Job> = (options.from - 1..options.jobs).map(|index| job(options, index, cores)).collect();
     let mut step = Step::begin(builder.cache(), &format!("{} jobs", options.jobs), options.jobs.saturating_mul(10))?;
     for (lot, jobs) in jobs.chunks(options.at_once as usize).enumerate() {
@@ -248,7 +249,7 @@ pub fn torture(builder: &Builder, options: &Torture, outcome: &mut Outcome) -> R
             let _ = first.login("scancel --me");
         }
         ran?;
-        slurm::settle(&nodes::booted(builder)?, 0)
+        slurm::settle(&nodes::compute_nodes(builder)?, 0)
             .with_context(|| format!("after job {}", before + jobs.len() as u32))?;
     }
     step.done();

@@ -197,7 +197,8 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
     let (slots, image) = (SLOTS as usize, image.as_path());
     let (machine, shared_memory) = (&machine, Some(nodes::SHARED_MEMORY));
-    let boot = Boot { nodes: NODES, machine, system, image, slots, manager: true, shared_memory, meter: None };
+    let boot =
+        Boot { nodes: NODES, io_node: false, machine, system, image, slots, manager: true, shared_memory, meter: None };
     nodes::boot(builder, &boot)?;
     for (name, case) in wanted {
         tally.record(name, case(builder));

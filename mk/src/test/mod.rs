@@ -26,6 +26,7 @@ mod handover;
 mod health;
 mod host;
 mod install;
+mod io_node;
 mod iommu;
 mod isolation;
 mod jobs;

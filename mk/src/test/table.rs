@@ -279,6 +279,12 @@ pub const SUITES: &[Suite] = &[
         ..USUAL
     },
     Suite {
+        name: "io-node",
+        about: "four nodes write by MPI-IO and HDF5 through an I/O node, which restarts during the job",
+        run: |run, tally| super::io_node::run(&Run::builder_for(&run.builder, false), tally),
+        ..MODULE
+    },
+    Suite {
         name: "install",
         about: "an installation from a USB stick, an upgrade to a broken kernel and back, and starts over the network",
         packages: &[MACHINE, HOST, &["iso"]],

@@ -187,6 +187,7 @@ impl Bench<'_> {
         let folder = tempfile::tempdir()?;
         let boot = Boot {
             nodes: self.site.nodes,
+            io_node: false,
             machine: self.machine,
             system: booted,
             image: &self.image,

@@ -68,6 +68,7 @@ impl Cluster<'_> {
         let arguments = self.plan.kernel_arguments(self.system);
         let boot = Boot {
             nodes: self.count,
+            io_node: false,
             machine: self.machine,
             system: self.bench.systems.booted(self.system, &self.plan.split, &arguments)?,
             image: self.bench.image.as_deref().context("the image was not built")?,

@@ -1,0 +1,67 @@
+//! The tiers of a cluster. The compute nodes come first, then the I/O node, and then the file server.
+
+use serde::{Deserialize, Serialize};
+
+const IO: &str = "/usr/local/sbin/tacet-io";
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub enum Role {
+    /// A compute node of a cluster without an I/O node.
+    #[default]
+    Compute,
+    /// A compute node that has /scratch from the node with this number.
+    ComputeBehind(u32),
+    IoNode,
+    FileServer,
+}
+
+/// A node's address in the private network.
+pub fn address(number: u32) -> String {
+    format!("10.1.0.{number}")
+}
+
+impl Role {
+    /// The roles of the nodes 1, 2 and so on.
+    pub fn all(compute_nodes: u32, has_io_node: bool) -> Vec<Self> {
+        let (compute, servers): (_, &[Self]) = match has_io_node {
+            true => (Self::ComputeBehind(compute_nodes + 1), &[Self::IoNode, Self::FileServer]),
+            false => (Self::Compute, &[]),
+        };
+        [&vec![compute; compute_nodes as usize], servers].concat()
+    }
+
+    pub fn computes(self) -> bool {
+        matches!(self, Self::Compute | Self::ComputeBehind(_))
+    }
+
+    /// Words that follow the node's name in a list.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Compute | Self::ComputeBehind(_) => "",
+            Self::IoNode => " (I/O node)",
+            Self::FileServer => " (file server)",
+        }
+    }
+
+    /// The command that starts the services of node `number`. A compute node reads the cluster's configuration from
+    /// its standard input.
+    pub fn start(self, number: u32) -> String {
+        const JOIN: &str = "mkdir -p /etc/tacet/cluster && tar -x --no-same-owner -C /etc/tacet/cluster && \
+                            /usr/local/sbin/tacet-cluster join";
+        let services = match self {
+            Self::Compute => JOIN.to_owned(),
+            // Slurm may start a job as soon as the node has joined.
+            Self::ComputeBehind(io_node) => format!("{IO} mount {} && {JOIN}", address(io_node)),
+            Self::IoNode => {
+                let clients: Vec<String> = (1..number).map(address).collect();
+                format!("{IO} forward {} {}", address(number + 1), clients.join(" "))
+            }
+            Self::FileServer => format!("{IO} serve {}", address(number - 1)),
+        };
+        // NFS tells its clients apart by their names.
+        let own = address(number);
+        format!(
+            "exec 2>&1; hostname node{number} && ip addr add {own}/24 dev eth1 && ip link set eth1 up && {services}"
+        )
+    }
+}
