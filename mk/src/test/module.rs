@@ -101,7 +101,10 @@ impl<'a> Tests<'a> {
         let Some(title) = self.title("threads", tally) else { return Ok(()) };
         let programs = compile(&self.builder)?.join("bin");
         let mut script = TESTS.iter().fold(Script::default(), |script, test| {
-            script.step(test, &format!("sysctl -q kernel.randomize_va_space=2 && timeout 600 ./{test}"))
+            // Two tests watch the module by ftrace. The module's own probes stay breakpoints meanwhile.
+            let ftrace = u8::from(!self.site_settings || ["module-test", "wipe-test"].contains(test));
+            let settings = format!("kernel.randomize_va_space=2 kernel.ftrace_enabled={ftrace}");
+            script.step(test, &format!("sysctl -qe {settings} && timeout 600 ./{test}"))
         });
         if self.siblings {
             tally.leave_out(&format!("{title}: frequencies"), "these tests load the module with whole cores");
