@@ -11,13 +11,14 @@ obj-m := decouple.o
 decouple-y := cell.o channel.o core.o ioctl.o place.o sysfs.o window.o
 # A folder uses only the folders of the lines above its own. `mk test host borders` checks that.
 decouple-y += $(addprefix compat/, btf.o hidden.o proof.o warnings.o wrapper.o)
-decouple-y += $(addprefix core/, bell.o launch.o lend.o link.o own.o siblings.o \
+decouple-y += $(addprefix core/, bell.o launch.o lend.o link.o own.o registers.o siblings.o \
 		sleep.o speed.o start.o topology.o)
 decouple-y += $(addprefix guard/, guard.o nested.o svm.o trust.o vmx.o)
 decouple-y += $(addprefix memory/, broadcast.o flush.o keep.o wipe.o)
 decouple-y += $(addprefix placement/, affinity.o cpuinfo.o irqs.o limits.o pool.o power.o survey.o)
 decouple-y += $(addprefix usage/, job.o stat.o)
 decouple-y += $(addprefix steer/, quiet.o spare.o steer.o steer_irqs.o)
+decouple-y += $(addprefix counters/, class.o events.o hardware.o readers.o refuse.o stay.o)
 decouple-y += $(addprefix thread/, account.o answer.o fault.o fill.o futex.o ldt.o \
 		local.o rseq.o run.o sample.o thread.o)
 decouple-$(CONFIG_NUMA) += thread/node.o

@@ -9,6 +9,7 @@
 #include <asm/cpufeature.h>
 #include "compat/wrapper.h"
 #include "core/core.h"
+#include "counters/counters.h"
 #include "core/own.h"
 #include "guard/trust.h"
 #include "memory/memory.h"
@@ -95,6 +96,7 @@ static int __init start(void)
 	decouple_monitor_init();
 	decouple_wrap_calls();
 	decouple_wrap_stat(decouple_charge_all);
+	decouple_counters_init();
 	decouple_keep_pages();
 	decouple_wipe_init();
 	decouple_futex_init();

@@ -7,6 +7,7 @@
 #include <linux/pm_qos.h>
 #include <linux/workqueue.h>
 #include "core/core.h"
+#include "counters/counters.h"
 #include "placement/placement.h"
 #include "steer/steer.h"
 #include "team/team.h"
@@ -97,6 +98,8 @@ static void look(struct work_struct *work)
 	decouple_review_futexes();
 	decouple_review_steering();
 	wake_contexts();
+	for_each_decouple_seat(seat, core)
+		decouple_review_registers(seat);
 	round++;
 	for_each_decouple_seat(seat, core)
 		if ((round + core->number) % ROUNDS_PER_REVIEW == 0)

@@ -9,6 +9,7 @@
 #include <linux/sched/exec_state.h>
 #endif
 #include "core/core.h"
+#include "counters/counters.h"
 #include "placement/placement.h"
 #include "steer/steer.h"
 #include "team/team.h"
@@ -98,6 +99,8 @@ bool decouple_is_dumpable(struct decouple_seat *seat)
 void decouple_seat_left(struct decouple_seat *seat)
 {
 	lockdep_assert_held(&decouple_lock);
+	decouple_set_counters(seat, NULL, 0);
+	decouple_set_class(seat, NULL);
 	decouple_end_loan(seat);
 	seat->mm = NULL;
 	seat->entered = false;

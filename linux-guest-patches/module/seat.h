@@ -41,6 +41,25 @@ enum decouple_cause {
 	DECOUPLE_CAUSES
 };
 
+/* A hardware counter, as Linux's driver has chosen it. Without padding, for memcmp(). */
+struct decouple_counter {
+	u64 select, index;
+	u32 select_register, value_register;
+};
+
+/* The stay on its core of a thread that has events of perf (counters/). */
+struct decouple_stay {
+	u64 began;		/* TSC, or 0 between stays */
+	u64 asleep_since;	/* TSC from which on the thread's context has slept, or 0 */
+	u64 newest;		/* the highest id of an event at the beginning */
+	unsigned long pinned;	/* a bit for each context of perf */
+	bool has_failed;	/* the core has refused a register */
+	unsigned int count;
+	struct decouple_counter counters[MK_LINK_REGISTERS];
+	/* For each counter: its event, its last value, and its increase in the last stay. */
+	u64 ids[MK_LINK_REGISTERS], values[MK_LINK_REGISTERS], gains[MK_LINK_REGISTERS];
+};
+
 struct decouple_seat {
 	struct decouple_seat *next;	/* always NULL: threads cannot share a core */
 	struct decouple_core *core;
@@ -74,6 +93,8 @@ struct decouple_seat {
 	bool tiles;
 	/* The place for the extended state of task while the core's registers hold it, or NULL. */
 	void *xstate;
+	u64 association;	/* the core's class and monitoring id of resctrl */
+	struct decouple_stay stay;
 };
 
 static inline struct decouple_seat *decouple_seat_of(struct task_struct *task)

@@ -7,7 +7,7 @@ use core::sync::atomic::Ordering;
 
 use abi::{
     ANSWER_DETACH, ANSWER_SAVE, ANSWER_XSTATE, DecoupledFrame, Error, FRAME_ANSWERED, FRAME_IDLE, FRAME_RUNNING,
-    LATE_ANSWER_WIPE,
+    LATE_ANSWER_READ, LATE_ANSWER_WIPE, LATE_ANSWER_WRITE,
 };
 use kcore::handshake::{self, Frame, Next};
 
@@ -201,13 +201,13 @@ fn answer(core: &Core, thread: &Thread, page: Shared<DecoupledFrame>) {
             return words(page).give_again();
         }
     }
-    if answer & (ANSWER_DETACH | LATE_ANSWER_WIPE) != 0 {
+    if answer & (ANSWER_DETACH | LATE_ANSWER_WIPE | LATE_ANSWER_WRITE | LATE_ANSWER_READ) != 0 {
         if answer & ANSWER_DETACH != 0 {
             return detach(core, thread, State::Inactive);
         }
-        // Only a Linux that has started the kernel may name physical memory.
+        // Only a Linux that has started the kernel may name physical memory and registers.
         if let Some(link) = core.link() {
-            return wipe(core, page, link);
+            return if answer & LATE_ANSWER_WIPE != 0 { wipe(core, page, link) } else { access(page, link, answer) };
         }
     }
     // SAFETY: on the home core, and nothing here sets another.
@@ -264,6 +264,22 @@ fn wipe(core: &Core, page: Shared<DecoupledFrame>, link: Shared<abi::Link>) {
     arch::late::clear_buffers();
     words(page).give_again();
     signal::ring(link);
+}
+
+/// Writes or reads the registers that the link names.
+#[cold]
+#[inline(never)]
+fn access(page: Shared<DecoupledFrame>, link: Shared<abi::Link>, answer: u32) {
+    let is_refused = |&index: &usize| {
+        let register = get!(link.registers[index]);
+        match answer & LATE_ANSWER_WRITE {
+            0 => arch::read_register(register).map(|value| set!(link.register_values[index] = value)).is_none(),
+            _ => !arch::late::write_register(register, get!(link.register_values[index])),
+        }
+    };
+    let count = (get!(link.register_count) as usize).min(abi::LINK_REGISTERS);
+    set!(link.status = (0..count).filter(is_refused).count() as u64);
+    words(page).give_again();
 }
 
 /// Apply the frame's map items.

@@ -29,7 +29,7 @@ pub fn serve(core: &Core) -> bool {
             flush(core, lender(guest));
         }
         if requests & LINK_SPEED != 0 {
-            arch::late::set_speed(get!(link.speed_register), get!(link.speed));
+            arch::late::write_register(get!(link.speed_register), get!(link.speed));
         }
     });
     requests & (LINK_CALL | LINK_STOP) == 0

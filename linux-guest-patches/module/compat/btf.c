@@ -29,6 +29,8 @@ static const struct {
 	{ "nohz_balance_enter_idle", { INTEGER } },
 	{ "nohz_balance_exit_idle", { "rq" } },
 	{ "migrate_task_to", { "task_struct", INTEGER } },
+	{ "perf_read", { "file", POINTER, INTEGER, POINTER } },
+	{ "perf_ioctl", { "file", INTEGER, INTEGER } },
 	{ "show_stat", { "seq_file", POINTER } },
 	{ "write_enabled_file_bool", { "file", POINTER, INTEGER } },
 	{ "try_to_unmap_one", { "folio", "vm_area_struct", INTEGER, POINTER } },

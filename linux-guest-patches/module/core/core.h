@@ -29,6 +29,19 @@ static inline void decouple_give_frame(struct decouple_seat *seat, u32 answer)
 		decouple_kick(seat);
 }
 
+/* registers.c */
+
+/* A series of writes, which goes to the core in one piece if the link has room. */
+struct decouple_writes {
+	struct decouple_seat *seat;
+	unsigned int count;
+	bool has_failed;
+};
+
+bool decouple_access_registers(struct decouple_seat *seat, u32 answer, unsigned int count);
+void decouple_write(struct decouple_writes *writes, u32 number, u64 value);
+bool decouple_finish_writes(struct decouple_writes *writes);
+
 /* launch.c */
 int decouple_launch_init(void);
 int decouple_prepare_core(struct decouple_seat *seat);

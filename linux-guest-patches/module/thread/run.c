@@ -16,6 +16,7 @@
 #include <asm/fsgsbase.h>
 #include <asm/trapnr.h>
 #include "core/core.h"
+#include "counters/counters.h"
 #include "thread.h"
 #define CREATE_TRACE_POINTS
 #include "trace.h"
@@ -65,7 +66,7 @@ found:
 }
 
 /* Adds the time that current has spent on its core since *@until to one of its sums. */
-static void count_time(struct decouple_thread *t, u64 *sum, u64 now, u64 *until)
+static __always_inline void count_time(struct decouple_thread *t, u64 *sum, u64 now, u64 *until)
 {
 	if ((s64)(now - *until) <= 0)
 		return;
@@ -77,7 +78,7 @@ static void count_time(struct decouple_thread *t, u64 *sum, u64 now, u64 *until)
 }
 
 /* Polls for a trap as long as no other task needs this CPU, and for spin_us at most. */
-static bool spin(struct mk_decoupled_frame *frame, u64 begin)
+static __always_inline bool spin(struct mk_decoupled_frame *frame, u64 begin)
 {
 	if (poll_briefly(frame))
 		return true;
@@ -101,7 +102,7 @@ static ktime_t longest_sleep(struct decouple_thread *t)
 	return ns;
 }
 
-static void sleep_for(struct decouple_thread *t, ktime_t ns, u64 *counted)
+static __always_inline void sleep_for(struct decouple_thread *t, ktime_t ns, u64 *counted)
 {
 	struct decouple_seat *seat = t->seat;
 	unsigned int sibling = decouple_places[seat->core->number].linux_cpu;
@@ -118,13 +119,14 @@ static void sleep_for(struct decouple_thread *t, ktime_t ns, u64 *counted)
 	*counted = xchg(&seat->charged_until, 0);
 }
 
-static void sleep_until_trap(struct decouple_thread *t, u64 *counted)
+static __always_inline void sleep_until_trap(struct decouple_thread *t, u64 *counted)
 {
 	struct decouple_seat *seat = t->seat;
 	ktime_t ns;
 
 	decouple_unlock_vma(t);
 	count_time(t, &t->polled, rdtsc(), counted);
+	seat->stay.asleep_since = *counted;
 	prepare_to_rcuwait(&seat->wait);
 	while (!trapped(seat->frame)) {
 		decouple_check_life(seat);
@@ -147,7 +149,7 @@ static void sleep_until_trap(struct decouple_thread *t, u64 *counted)
 }
 
 /* Gives the registers to the core, and takes them back when the thread has trapped. */
-static void run_on_core(struct decouple_thread *t, struct pt_regs *regs)
+static __always_inline void run_on_core(struct decouple_thread *t, struct pt_regs *regs)
 {
 	struct decouple_seat *seat = t->seat;
 	struct mk_decoupled_frame *frame = seat->frame;
@@ -204,13 +206,58 @@ static bool is_debugged(struct pt_regs *regs)
 }
 
 /* decouple_enter() after a trap. The lock is needed only if current is to lose its core. */
-static bool enter_again(struct decouple_thread *t)
+static __always_inline bool enter_again(struct decouple_thread *t)
 {
 	struct decouple_seat *seat = t->seat;
 	s64 claim = t->claim;
 
 	return (!READ_ONCE(seat->leave) && try_cmpxchg(&seat->place, &claim, DECOUPLE_AWAY)) ||
 	       decouple_enter(t);
+}
+
+/* The compiler makes two loops of this one, so a thread without events pays nothing for them. */
+static __always_inline void answer_traps(struct decouple_thread *t, struct pt_regs *regs,
+					 bool has_events)
+{
+	struct decouple_seat *seat = t->seat;
+
+	do {
+		/* A request that comes after this read stops the thread before it runs. */
+		if (READ_ONCE(t->restart)) {
+			WRITE_ONCE(t->restart, false);
+			decouple_rseq_restart();
+			return decouple_go_natively(t, 0);
+		}
+		if (__xfer_to_guest_mode_work_pending()) {
+			decouple_unlock_vma(t);
+			if (xfer_to_guest_mode_handle_work())
+				return decouple_go_natively(t, 0);
+			decouple_rseq_to_core(t);
+			if (!has_events && decouple_has_events(current))
+				return decouple_go_natively(t, 0);
+			decouple_set_class(seat, current);
+		}
+		if (has_events)
+			decouple_begin_stay(seat);
+		run_on_core(t, regs);
+		if (has_events)
+			decouple_end_stay(seat);
+		/* From this store on, other threads may take the core. So it follows the reads. */
+		smp_store_release(&seat->place, t->claim);
+		if (unlikely(has_protection_keys(t->mm)))
+			decouple_xstate_to_linux(t);
+		if (!(t->trap.number == X86_TRAP_PF ? decouple_page_fault(t, regs) :
+						      decouple_answer(t, regs)))
+			return decouple_go_natively(t, regs->ip);
+		if (has_events && t->trap.number == X86_TRAP_PF)
+			decouple_count_fault();
+	} while (enter_again(t));
+	decouple_unlock_vma(t);
+}
+
+static noinline void answer_traps_and_count(struct decouple_thread *t, struct pt_regs *regs)
+{
+	answer_traps(t, regs, true);
 }
 
 /**
@@ -231,27 +278,9 @@ void decouple_run(struct decouple_thread *t)
 	/* Only user code and natively executed calls change these two. */
 	seat->frame->frame.regs.fs_base = rdfsbase();
 	rdmsrq(MSR_KERNEL_GS_BASE, seat->frame->frame.regs.gs_base);
-	do {
-		/* A request that comes after this read stops the thread before it runs. */
-		if (READ_ONCE(t->restart)) {
-			WRITE_ONCE(t->restart, false);
-			decouple_rseq_restart();
-			return decouple_go_natively(t, 0);
-		}
-		if (__xfer_to_guest_mode_work_pending()) {
-			decouple_unlock_vma(t);
-			if (xfer_to_guest_mode_handle_work())
-				return decouple_go_natively(t, 0);
-			decouple_rseq_to_core(t);
-		}
-		run_on_core(t, regs);
-		/* From this store on, other threads may take the core. So it follows the reads. */
-		smp_store_release(&seat->place, t->claim);
-		if (unlikely(has_protection_keys(t->mm)))
-			decouple_xstate_to_linux(t);
-		if (!(t->trap.number == X86_TRAP_PF ? decouple_page_fault(t, regs) :
-						      decouple_answer(t, regs)))
-			return decouple_go_natively(t, regs->ip);
-	} while (enter_again(t));
-	decouple_unlock_vma(t);
+	decouple_set_class(seat, current);
+	if (decouple_has_events(current))
+		answer_traps_and_count(t, regs);
+	else
+		answer_traps(t, regs, false);
 }

@@ -5,30 +5,16 @@
  */
 #include <linux/perf_event.h>
 #include <linux/perf_regs.h>
+#include "counters/counters.h"
 #include "thread.h"
 
 /* A stop costs some microseconds, so the module takes 1,000 samples a second at most. */
 #define MIN_PERIOD_NS	NSEC_PER_MSEC
 
-/* Before Linux 6.2 a thread had one context for hardware events, and one for software events. */
-#define CONTEXTS	(sizeof_field(struct task_struct, perf_event_ctxp) / sizeof(void *))
-
 static bool counts_cycles(struct perf_event *event)
 {
 	return event->attr.type == PERF_TYPE_HARDWARE &&
 	       (event->attr.config & PERF_HW_EVENT_MASK) == PERF_COUNT_HW_CPU_CYCLES;
-}
-
-static bool counts_time(struct perf_event *event)
-{
-	const char *name = event->pmu->name;
-
-	/* Newer kernels hand these two events to units of their own, and change the type. */
-	if (name && (!strcmp(name, "cpu_clock") || !strcmp(name, "task_clock")))
-		return true;
-	return event->attr.type == PERF_TYPE_SOFTWARE &&
-	       (event->attr.config == PERF_COUNT_SW_CPU_CLOCK ||
-		event->attr.config == PERF_COUNT_SW_TASK_CLOCK);
 }
 
 /* Calls @visit for each enabled event that samples the user time of @task. */
@@ -41,14 +27,14 @@ static void visit_events(struct task_struct *task, void (*visit)(struct perf_eve
 	unsigned int i;
 
 	rcu_read_lock();
-	for (i = 0; i < CONTEXTS; i++) {
+	for (i = 0; i < DECOUPLE_CONTEXTS; i++) {
 		context = rcu_dereference(contexts[i]);
 		if (!context)
 			continue;
 		list_for_each_entry_rcu(event, &context->event_list, event_entry)
 			if (is_sampling_event(event) && !event->attr.exclude_user &&
 			    READ_ONCE(event->state) >= PERF_EVENT_STATE_INACTIVE &&
-			    (counts_time(event) || counts_cycles(event)))
+			    (decouple_counts_time(event) || counts_cycles(event)))
 				visit(event, data);
 	}
 	rcu_read_unlock();

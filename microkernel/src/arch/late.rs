@@ -49,10 +49,10 @@ pub fn clear_debug_controls() {
     unsafe { wrmsr_checked(x86::msr::IA32_DEBUGCTL, 0) };
 }
 
-/// Asks for a clock frequency.
-pub fn set_speed(register: u32, value: u64) {
+/// Writes a model-specific register that Linux has named. False: the processor refuses.
+pub fn write_register(register: u32, value: u64) -> bool {
     // SAFETY: Linux, which owns the machine, has tried the register. `handle_kernel_trap` survives a refusal.
-    unsafe { wrmsr_checked(register, value) };
+    unsafe { wrmsr_checked(register, value) }
 }
 
 /// Drops the branch predictions of the last program, and sets the speculation controls of the next,

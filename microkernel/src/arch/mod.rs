@@ -214,15 +214,20 @@ pub fn set_clock_back(ticks: i64) {
 /// volume 4; PPR of AMD's family 17h). `None`: it is another register, or the processor does not
 /// have it.
 pub fn sensor(register: u64) -> Option<u64> {
-    unsafe extern "C" {
-        fn rdmsr_checked(register: u32, value: &mut u64) -> bool;
-    }
     let known = matches!(
         register,
         0x19c | 0x1a2 | 0x1b1 | 0x606 | 0x611 | 0x619 | 0x639 | 0x641 | 0x64d | 0xc001_0299..=0xc001_029b
     );
+    known.then(|| read_register(register as u32))?
+}
+
+/// Reads a model-specific register. `None`: the processor does not have it.
+pub fn read_register(register: u32) -> Option<u64> {
+    unsafe extern "C" {
+        fn rdmsr_checked(register: u32, value: &mut u64) -> bool;
+    }
     let mut value = 0;
-    // SAFETY: reading these registers changes nothing. If one is missing, `handle_kernel_trap`
+    // SAFETY: reading a register changes nothing. If it is missing, `handle_kernel_trap`
     // turns the #GP into the result 0.
-    (known && unsafe { rdmsr_checked(register as u32, &mut value) }).then_some(value)
+    unsafe { rdmsr_checked(register, &mut value) }.then_some(value)
 }

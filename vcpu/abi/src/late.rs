@@ -83,6 +83,13 @@ pub const LINK_SLEEP_PORT: u32 = 2;
 pub const LATE_ANSWER_WIPE: u32 = 8;
 pub const LATE_WIPED_BYTES: u64 = 0x20_0000;
 
+/// `DecoupledFrame::answer`, only after a late start: write or read the model-specific registers of `Link::registers`, in
+/// their order. `Link::status` becomes the number that the processor has refused. The thread does not run on: `state`
+/// becomes FRAME_TRAPPED again, and the frame is unchanged.
+pub const LATE_ANSWER_WRITE: u32 = 16;
+pub const LATE_ANSWER_READ: u32 = 32;
+pub const LINK_REGISTERS: usize = 16;
+
 /// Offset of the selectors in DS and ES, 16 bits each, in the area of the extended state. XSAVE leaves these bytes to
 /// software. After a late start ANSWER_XSTATE loads the selectors, and ANSWER_SAVE stores them.
 pub const LATE_SELECTORS: u64 = 464;
@@ -135,6 +142,10 @@ pub struct Link {
     /// A value LINK_SLEEP_*. Linux writes it, and its argument, before the core starts.
     pub sleep: u32,
     pub sleep_argument: u32,
+    /// The list for [`LATE_ANSWER_WRITE`] and [`LATE_ANSWER_READ`].
+    pub register_count: u32,
+    pub registers: [u32; LINK_REGISTERS],
+    pub register_values: [u64; LINK_REGISTERS],
 }
 
 const _: () = assert!(core::mem::size_of::<Link>() <= 4096);

@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Stops a thread that computes when another thread reads or changes its events or its class.
+ */
+#include <linux/file.h>
+#include <linux/module.h>
+#include "compat/wrapper.h"
+#include "core/core.h"
+#include "counters.h"
+
+/* At 100 events in each cycle of 5 GHz, a counter wraps after 563 s. */
+static unsigned int wrap_ms = 500 * MSEC_PER_SEC;
+module_param(wrap_ms, uint, 0644);
+MODULE_PARM_DESC(wrap_ms, "milliseconds after which the counters of a thread without traps are read");
+
+typedef ssize_t reader(struct file *file, char __user *buffer, size_t size, loff_t *position);
+typedef long controller(struct file *file, unsigned int request, unsigned long argument);
+typedef long opener(const struct pt_regs *regs);
+typedef int switcher(void);
+
+DEFINE_WRAPPER(read_event, reader, "perf_read");
+DEFINE_WRAPPER(control_event, controller, "perf_ioctl");
+DEFINE_WRAPPER(open_event, opener, "__x64_sys_perf_event_open");
+DEFINE_WRAPPER(enable_events, switcher, "perf_event_task_enable");
+DEFINE_WRAPPER(disable_events, switcher, "perf_event_task_disable");
+
+/*
+ * Makes the seat's thread look at its events and its class before its next instruction. Releases
+ * decouple_lock. Returns the beginning of the stay that ends by this, or 0.
+ */
+static u64 disturb_and_unlock(struct decouple_seat *seat, enum decouple_cause cause)
+	__releases(&decouple_lock)
+{
+	bool runs;
+	u64 began;
+
+	set_tsk_thread_flag(seat->task, TIF_NOTIFY_RESUME);
+	/* The thread writes its place before it reads its flags: one notices the other. */
+	smp_mb__after_atomic();
+	began = READ_ONCE(seat->stay.began);
+	runs = began || decouple_runs(seat);
+	if (runs) {
+		decouple_count_interruption(seat, cause);
+		decouple_ask(seat, MK_LINK_STOP);
+	}
+	/* A core that starts anew counts its requests from 0, and none starts during this wait. */
+	preempt_disable();
+	spin_unlock(&decouple_lock);
+	if (runs)
+		decouple_await(seat);
+	preempt_enable();
+	return began;
+}
+
+/* Ends the stays of all threads that have an event which passes the test. */
+static void collect(decouple_event_test *test, void *data)
+{
+	unsigned int core;
+	u64 began;
+
+	for_each_cpu(core, &decouple_occupied) {
+		struct decouple_seat *seat = decouple_cores[core].seats;
+
+		spin_lock(&decouple_lock);
+		if (!seat->task || !decouple_find_event(seat->task, test, data)) {
+			spin_unlock(&decouple_lock);
+			continue;
+		}
+		began = disturb_and_unlock(seat, DECOUPLE_BY_PROFILER);
+		if (began)
+			decouple_await_stay(seat, began);
+	}
+}
+
+static bool belongs_to(struct perf_event *event, void *original)
+{
+	return decouple_original(event) == original;
+}
+
+static bool is_owned_by(struct perf_event *event, void *task)
+{
+	return READ_ONCE(decouple_original(event)->owner) == task;
+}
+
+/* A thread that reads its own counts has trapped, and must not need the lock of all cores. */
+static void collect_for(struct perf_event *event)
+{
+	if (event->hw.target && (event->hw.target != current || event->attr.inherit))
+		collect(belongs_to, event);
+}
+
+static ssize_t read_event(struct file *file, char __user *buffer, size_t size, loff_t *position)
+{
+	struct perf_event *event = file->private_data;
+
+	collect_for(event);
+	return decouple_is_refused(event) ? 0 : call_wrapped(read_event)(file, buffer, size, position);
+}
+
+static long control_event(struct file *file, unsigned int request, unsigned long argument)
+{
+	bool enables = request == PERF_EVENT_IOC_ENABLE || request == PERF_EVENT_IOC_REFRESH;
+	long result;
+
+	if (enables || request == PERF_EVENT_IOC_DISABLE || request == PERF_EVENT_IOC_RESET)
+		collect_for(file->private_data);
+	result = call_wrapped(control_event)(file, request, argument);
+	if (enables)
+		collect_for(file->private_data);
+	return result;
+}
+
+static long open_event(const struct pt_regs *regs)
+{
+	long descriptor = call_wrapped(open_event)(regs);
+	struct file *file = descriptor < 0 ? NULL : fget(descriptor);
+
+	/* The descriptor may name another file by now, so the pointer is only compared. */
+	if (file) {
+		collect(belongs_to, file->private_data);
+		fput(file);
+	}
+	return descriptor;
+}
+
+static int enable_events(void)
+{
+	int result;
+
+	collect(is_owned_by, current);
+	result = call_wrapped(enable_events)();
+	collect(is_owned_by, current);
+	return result;
+}
+
+static int disable_events(void)
+{
+	collect(is_owned_by, current);
+	return call_wrapped(disable_events)();
+}
+
+/* For each round of the monitor. */
+void decouple_review_registers(struct decouple_seat *seat)
+{
+	u64 began = READ_ONCE(seat->stay.began);
+	bool may_wrap = began && READ_ONCE(seat->stay.count) &&
+			mk_ticks_between(began, rdtsc()) > (u64)READ_ONCE(wrap_ms) * tsc_khz;
+
+	spin_lock(&decouple_lock);
+	if (seat->entered && (may_wrap || decouple_has_new_class(seat)))
+		disturb_and_unlock(seat, may_wrap ? DECOUPLE_BY_PROFILER : DECOUPLE_BY_OTHER_PROCESS);
+	else
+		spin_unlock(&decouple_lock);
+}
+
+void decouple_counters_init(void)
+{
+	const char *loss = "perf's counts of decoupled threads can be too low";
+
+	decouple_hardware_init();
+	decouple_refusals_init();
+	wrap(read_event, loss);
+	wrap(control_event, loss);
+	wrap(open_event, loss);
+	wrap(enable_events, loss);
+	wrap(disable_events, loss);
+}
