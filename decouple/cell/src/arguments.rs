@@ -8,6 +8,7 @@ use decouple::memory::Memory;
 use serde::{Deserialize, Serialize};
 
 use crate::cell::{Limits, Name, Time};
+use crate::class::{Bandwidth, Shares};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -150,9 +151,20 @@ pub struct Create {
     /// Share the cores in time: the cell takes the time that the others leave
     #[arg(long, conflicts_with = "period")]
     fill: bool,
+    /// The most of each L3 cache that the cell's programs fill, such as 50% (needs resctrl)
+    #[arg(long, value_name = "PERCENT", value_parser = percent)]
+    cache: Option<u32>,
+    /// The most memory bandwidth: such as 30% on Intel's processors, or 20GB/s on AMD's (needs resctrl)
+    #[arg(long, value_name = "PERCENT|RATE", value_parser = bandwidth)]
+    bandwidth: Option<Bandwidth>,
 }
 
 impl Create {
+    pub fn shares(&self) -> Option<Shares> {
+        let Self { cache, bandwidth, .. } = *self;
+        (cache.is_some() || bandwidth.is_some()).then_some(Shares { cache, bandwidth })
+    }
+
     pub fn user(&self) -> Result<u32> {
         let Some(user) = &self.user else { return Ok(0) };
         let known = nix::unistd::User::from_name(user).ok().flatten().map(|user| user.uid.as_raw());
@@ -190,6 +202,12 @@ fn core_list(text: &str) -> Result<Vec<u32>, cores::ListError> {
 fn percent(text: &str) -> Result<u32, String> {
     let number = text.strip_suffix('%').unwrap_or(text).parse().ok();
     number.filter(|number| (1..=100).contains(number)).ok_or_else(|| "a share is from 1% to 100%".into())
+}
+
+fn bandwidth(text: &str) -> Result<Bandwidth, &'static str> {
+    let rate = text.strip_suffix("GB/s").and_then(|rate| rate.parse().ok()).filter(|rate| *rate > 0);
+    let either = rate.map(Bandwidth::GigabytesPerSecond).or(percent(text).ok().map(Bandwidth::Percent));
+    either.ok_or("a bandwidth is from 1% to 100%, or a whole rate like 20GB/s")
 }
 
 fn milliseconds(text: &str) -> Result<u32, String> {
@@ -234,6 +252,8 @@ mod tests {
             ("../a --cores 1", "a name has"),
             ("a --cores 1 --memory 8", "looks like 512M"),
             ("a --cores 1 --cpu-share 101%", "from 1% to 100%"),
+            ("a --cores 1 --cache 0%", "from 1% to 100%"),
+            ("a --cores 1 --bandwidth 0GB/s", "like 20GB/s"),
             ("a --cores 1 --period 200 --active 100ms", "whole milliseconds"),
             ("a --cores 1 --period 200ms", "--active"),
             ("a --cores 1 --period 20ms --active 30ms", "longer than the period"),

@@ -7,6 +7,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::class::Class;
+
 pub type Cells = BTreeMap<Name, Cell>;
 
 /// A name that is safe in a path, in a table and in a label of Prometheus.
@@ -126,6 +128,8 @@ pub struct Cell {
     pub job: Option<Job>,
     pub user: u32,
     pub limits: Limits,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub class: Option<Class>,
     pub time: Time,
     /// Ascending. A paused cell has the cores here that it had last, and would like to get again.
     pub cores: Vec<u32>,

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 
 use crate::wire::FOLDER;
-use crate::{cgroup, server};
+use crate::{cgroup, class, server};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -26,6 +26,7 @@ pub fn all() -> Result<()> {
     };
     // The file of the cells goes last, so that a second call finishes the work of one that was killed.
     cgroup::remove_all(TIMEOUT)?;
+    class::remove_all()?;
     match fs::remove_dir_all(FOLDER) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         removed => removed.with_context(|| format!("cannot remove {FOLDER}")),

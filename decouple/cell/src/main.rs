@@ -12,6 +12,7 @@ mod admission;
 mod arguments;
 mod cell;
 mod cgroup;
+mod class;
 mod client;
 mod dissolve;
 mod energy;
@@ -61,8 +62,11 @@ fn run(Arguments { verb, json }: Arguments) -> Result<()> {
         Verb::List { prometheus: false } => (Request::List, show::list),
         Verb::Show { name } => (Request::Show(name), show::details),
         Verb::Create(create) => {
-            let (user, time) = (create.user()?, create.time()?);
-            (Request::Create { name: create.name, size: create.size, user, time }, show::summary)
+            let (name, size, user, time) = (create.name.clone(), create.size, create.user()?, create.time()?);
+            match create.shares() {
+                Some(shares) => (Request::CreateWithClass { name, size, user, time, shares }, show::summary),
+                None => (Request::Create { name, size, user, time }, show::summary),
+            }
         }
         Verb::Resize { name, size } => (Request::Resize(name, size), show::summary),
         Verb::Pause { name, swap_out: false } => (Request::Pause(name), show::summary),

@@ -89,6 +89,8 @@ pub fn details(cells: &[Status]) -> String {
             ("switches", format!("{}, {each:.2} ms each", cell.switches)),
             ("energy", energy),
         ]
+        .into_iter()
+        .chain(cell.class.as_ref().map(|class| ("class", class.to_string())))
     });
     lines.map(|(key, value)| format!("{key:14}{value}\n")).collect::<String>() + &troubles(cells)
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::arguments::{Begin, Size};
 use crate::cell::{Limits, Name, Time};
+use crate::class::{Class, Shares};
 
 /// The manager's files. They end with the boot, as cells do.
 pub const FOLDER: &str = "/run/tacet-cells";
@@ -22,6 +23,14 @@ pub enum Request {
         size: Size,
         user: u32,
         time: Time,
+    },
+    /// A request of its own, so that a manager of an earlier release refuses it instead of ignoring the shares.
+    CreateWithClass {
+        name: Name,
+        size: Size,
+        user: u32,
+        time: Time,
+        shares: Shares,
     },
     Resize(Name, Size),
     /// Moves the asking process into the cell.
@@ -51,6 +60,8 @@ pub struct Status {
     pub cores: Vec<u32>,
     pub time: Time,
     pub limits: Limits,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub class: Option<Class>,
     pub processes: usize,
     pub decoupled_threads: usize,
     pub memory_bytes: Option<u64>,

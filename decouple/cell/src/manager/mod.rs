@@ -16,6 +16,7 @@ use stored::State;
 
 use crate::cell::{Cell, Name, Parked};
 use crate::cgroup::{self, Cgroup};
+use crate::class::Class;
 use crate::energy::{self, Meter};
 use crate::node::Node;
 use crate::seats::Seats;
@@ -104,6 +105,10 @@ impl Manager {
         Node::read(&self.sysfs, &self.state.cells)
     }
 
+    fn classes(&self) -> impl Iterator<Item = &Class> {
+        self.state.cells.values().filter_map(|cell| cell.class.as_ref())
+    }
+
     pub fn is_empty(&self) -> bool {
         self.state.cells.is_empty()
     }
@@ -116,6 +121,7 @@ impl Manager {
             self.follow_signals();
             // The next look tries again.
             let _ = self.note_threads();
+            self.classes().for_each(|class| _ = class.renew());
         }
         if self.counted.0.elapsed() >= ENERGY {
             // The counters keep their values, so the next count has this interval, too.

@@ -9,6 +9,7 @@ use crate::admission;
 use crate::arguments::Size;
 use crate::cell::{Cell, Name, Pause};
 use crate::cgroup;
+use crate::class::Class;
 use crate::wire::{Request, Status};
 
 /// The list of so many cells fits into the buffer of a socket.
@@ -39,6 +40,11 @@ impl Manager {
             &Request::Create { ref name, size, user, time } => {
                 self.add(name, Cell { user, time, ..Cell::default() }, |it| it.resize(name, size)).map(|()| name)
             }
+            &Request::CreateWithClass { ref name, size, user, time, shares } => {
+                let class = Class::plan(&name.to_string(), shares, self.classes())?;
+                let cell = Cell { user, time, class: Some(class.clone()), ..Cell::default() };
+                self.add(name, cell, |it| class.make().and_then(|()| it.resize(name, size))).map(|()| name)
+            }
             Request::Resize(name, size) => self.resize(name, *size).map(|()| name),
             Request::Pause(name) => self.pause(name, Pause::Asked).map(|()| name),
             Request::Resume(name) => self.resume(name).map(|()| name),
@@ -50,6 +56,7 @@ impl Manager {
         match request {
             Request::List | Request::Show(_) => {}
             Request::Create { .. }
+            | Request::CreateWithClass { .. }
             | Request::Resize(..)
             | Request::Delete { .. }
             | Request::BeginJob(_)
@@ -165,6 +172,7 @@ impl Manager {
         if let Some(other) = cgroup::cell_of(&self.state.cells, caller.pid).filter(|other| *other != name) {
             bail!("this command runs in cell {other}, and cannot leave it");
         }
+        self.cell(name)?.class.iter().try_for_each(|class| class.add(caller.pid))?;
         self.live[name].cgroup.add(caller.pid)
     }
 
@@ -184,6 +192,7 @@ impl Manager {
     }
 
     pub(super) fn remove(&mut self, name: &Name) -> Result<()> {
+        self.cell(name)?.class.iter().try_for_each(Class::remove)?;
         let removed = cgroup::Cgroup::of(name, self.cell(name)?).remove();
         // A cell whose opening has failed may have no cgroup.
         if self.live.contains_key(name) {
@@ -213,6 +222,7 @@ impl Manager {
             cores: cell.held().to_vec(),
             time: cell.time,
             limits: cell.limits,
+            class: cell.class.clone(),
             processes,
             decoupled_threads: live.seats.threads(cell.held())?.len() + cell.parked.len(),
             memory_bytes: cgroup.memory(),
