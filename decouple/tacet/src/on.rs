@@ -106,7 +106,11 @@ fn self_test(lock: &Lock) -> Result<()> {
         eprintln!("tacet: warning: no self-test, because corectl is not installed");
         return Ok(());
     }
-    let Err(error) = programs::run(lock.command("corectl")?.arg("self-test")) else { return Ok(()) };
+    let result = programs::run(lock.command("corectl")?.arg("self-test"));
+    for warning in result.iter().flat_map(|said| said.lines()).filter(|line| line.starts_with("warning: ")) {
+        eprintln!("tacet: {warning}");
+    }
+    let Err(error) = result else { return Ok(()) };
     let said = format!("{error:#}");
     let said = said.lines().next().unwrap_or_default().trim_start_matches("corectl: ");
     match off::unload(lock, false) {

@@ -3,6 +3,7 @@
 //! Processors and hypervisors differ where emulators do not. Each step begins with a system call, so that the thread has
 //! the state that SYSRET leaves.
 
+mod counters;
 mod probes;
 mod traps;
 mod vectors;
@@ -44,7 +45,11 @@ const ON_EACH_CORE: [Step; 8] = [
     ("a local call", |_, core| probes::local_call(core)),
 ];
 /// These steps try Linux's side, which all cores share.
-const ON_ONE_CORE: [Step; 2] = [("a futex wake", |_, core| probes::futex(core)), ("a barrier", probes::barrier)];
+const ON_ONE_CORE: [Step; 3] = [
+    ("a futex wake", |_, core| probes::futex(core)),
+    ("a barrier", probes::barrier),
+    ("a count of instructions", |_, _| counters::check()),
+];
 
 /// Waits for a step's process, and continues it if it stops. Returns its status, or what went wrong.
 fn supervise(child: Pid) -> Result<Result<i32, String>, Error> {
