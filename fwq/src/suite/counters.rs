@@ -27,7 +27,8 @@ impl Counters {
     }
 
     fn add(&mut self, name: &'static str, event: impl Event) {
-        let opened = Builder::new(event).build().and_then(|mut counter| {
+        // A pinned counter fails rather than take turns with others, which would give a part of the count.
+        let opened = Builder::new(event).pinned(true).build().and_then(|mut counter| {
             counter.enable()?;
             counter.read()?;
             Ok(counter)
@@ -47,10 +48,9 @@ impl Counters {
         &self.missing
     }
 
-    /// The counts so far, in the order of the names.
-    pub fn read(&mut self) -> Vec<u64> {
-        // Each could be read when it was opened, so it can be now.
-        self.open.iter_mut().map(|(_, counter)| counter.read().unwrap_or_default()).collect()
+    /// The counts so far, in the order of the names. A counter that has lost its register has no count.
+    pub fn read(&mut self) -> Vec<Option<u64>> {
+        self.open.iter_mut().map(|(_, counter)| counter.read().ok()).collect()
     }
 }
 

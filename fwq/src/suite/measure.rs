@@ -36,6 +36,10 @@ impl Row {
     pub fn nanoseconds(&self) -> &[u64] {
         &self.figures[0].1
     }
+
+    pub fn figure(&self, name: &str) -> Option<&[u64]> {
+        self.figures.iter().find(|figure| figure.0 == name).map(|figure| &figure.1[..])
+    }
 }
 
 /// One kernel on all cores.
@@ -169,19 +173,22 @@ impl Core<'_> {
             meet();
             let before = counters.read();
             let times = framed(rank, || (0..rounds).for_each(|_| kernel.round()));
-            let counts = counters.read().into_iter().zip(before).map(|(after, before)| after - before);
-            std::iter::once(times.end - times.begin).chain(counts).collect::<Vec<u64>>()
+            let counts = counters.read().into_iter().zip(before).map(|(after, before)| Some(after? - before?));
+            std::iter::once(Some(times.end - times.begin)).chain(counts).collect()
         };
         repetition();
         meet();
         mark_run_begin(run);
-        let repetitions: Vec<Vec<u64>> = (0..self.plan.repetitions).map(|_| repetition()).collect();
+        let repetitions: Vec<Vec<Option<u64>>> = (0..self.plan.repetitions).map(|_| repetition()).collect();
         meet();
         mark_run_end(run);
         let names = std::iter::once("ns").chain(counters.names());
-        let figure = |(i, name)| (name, repetitions.iter().map(|figures| figures[i]).collect());
+        let figure = |(i, name)| Some((name, repetitions.iter().map(|figures| figures[i]).collect::<Option<_>>()?));
         let placement = Placement::of_this_thread();
         let core = placement.decoupled_core.map(|core| core as usize).or(placement.cpu);
-        Row { core: core.unwrap_or(self.plan.cpus[self.index]), figures: names.enumerate().map(figure).collect() }
+        Row {
+            core: core.unwrap_or(self.plan.cpus[self.index]),
+            figures: names.enumerate().filter_map(figure).collect(),
+        }
     }
 }

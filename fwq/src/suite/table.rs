@@ -19,6 +19,11 @@ pub fn median(times: &[u64]) -> u64 {
     percentile(&sorted, 0.5)
 }
 
+/// The fewest and the most events of a repetition.
+fn range(counts: &[u64]) -> String {
+    counts.iter().min().zip(counts.iter().max()).map_or("not counted".into(), |(least, most)| format!("{least}-{most}"))
+}
+
 impl Block {
     /// The variation of the cores' medians: the difference between cores, without disturbances of
     /// single repetitions.
@@ -48,6 +53,10 @@ pub fn text(measured: &Measured, room: Room) -> String {
     for (index, row) in blocks.first().map_or(&[][..], |block| &block.rows).iter().enumerate() {
         let cells = blocks.iter().map(|block| format!("{:.3}", variation(block.rows[index].nanoseconds())));
         table.add_row(std::iter::once(format!("core {}", row.core)).chain(cells));
+        for (name, _) in row.figures.iter().filter(|(name, _)| name.ends_with("misses")) {
+            let cells = blocks.iter().map(|block| range(block.rows[index].figure(name).unwrap_or_default()));
+            table.add_row(std::iter::once(format!("  {name}, count")).chain(cells));
+        }
     }
     let between = blocks.iter().map(|block| format!("{:.3}", block.between_cores()));
     table.add_row(std::iter::once("between cores".to_owned()).chain(between));
@@ -75,9 +84,9 @@ pub fn csv(measured: &Measured) -> String {
     let mut text = String::from("kernel,figure,core");
     text.extend((1..=repetitions).map(|repetition| format!(",{repetition}")));
     for block in &measured.blocks {
-        for figure in 0..first.map_or(0, |row| row.figures.len()) {
+        for (name, _) in first.iter().flat_map(|row| &row.figures) {
             for row in &block.rows {
-                let (name, values) = &row.figures[figure];
+                let Some(values) = row.figure(name) else { continue };
                 text += &format!("\n{},{name},{}", block.kernel.name(), row.core);
                 text.extend(values.iter().map(|value| format!(",{value}")));
             }
@@ -109,6 +118,16 @@ mod tests {
         assert!(row("core 1").contains(" 1.000") && row("core 3").contains(" 0.000"), "{text}");
         assert!(row("between cores").contains(" 100.000"), "{text}");
         assert!(text.contains("--rounds dgemm=40") && text.contains("here for: L1d misses"), "{text}");
+    }
+
+    #[test]
+    fn misses_stand_below_the_variation_of_the_core_that_has_counted_them() {
+        let mut measured = measured();
+        measured.blocks[0].rows[0].figures.push(("L1i misses", vec![31, 17]));
+        let text = text(&measured, Room { data: 9, cache: 10 });
+        let below = text.lines().skip_while(|line| !line.contains("core 1")).nth(1).unwrap();
+        assert!(below.contains("L1i misses") && below.contains(" 17-31"), "{text}");
+        assert!(csv(&measured).ends_with("\ndgemm,L1i misses,1,31,17\n"));
     }
 
     #[test]
