@@ -48,6 +48,7 @@ mod packages;
 mod program;
 mod records;
 mod released;
+mod rigged;
 mod scale;
 mod schedule;
 mod script;

@@ -186,6 +186,15 @@ pub const SUITES: &[Suite] = &[
         ..MODULE
     },
     Suite {
+        name: "counters",
+        tier: Tier::Full,
+        about: "perf, PAPI and resctrl in both layouts, on AMD's registers. When whole, also on Intel's, faulty ones and none",
+        packages: &[MACHINE, &["qemu", "counters"]],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        run: super::rigged::counters,
+        ..MODULE
+    },
+    Suite {
         name: "gossip",
         tier: Tier::Full,
         about: "the node manager's protocols in the simulator, and real daemons. When whole, also the long tests of checkpoints",

@@ -8,6 +8,7 @@ mod earlier;
 mod imbalance;
 pub mod kernel;
 mod linux;
+pub mod rig;
 pub mod scale;
 mod trace;
 

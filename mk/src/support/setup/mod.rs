@@ -17,6 +17,7 @@ pub const FOR_PACKAGES: &str = include_str!("../../../packages-debian");
 pub const FOR_PACKAGE_TESTS: &str = include_str!("../../../packages-package-tests");
 pub const FOR_COCCINELLE: &str = include_str!("../../../packages-coccinelle");
 pub const FOR_QEMU: &str = include_str!("../../../packages-qemu");
+pub const FOR_COUNTERS: &str = include_str!("../../../packages-counters");
 
 /// A package and what it is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -33,6 +34,7 @@ pub fn list(name: &str) -> &'static str {
         "package-tests" => FOR_PACKAGE_TESTS,
         "coccinelle" => FOR_COCCINELLE,
         "qemu" => FOR_QEMU,
+        "counters" => FOR_COUNTERS,
         _ => {
             let (_, rest) = NEEDED.split_once(&format!("\n[{name}]\n")).expect("mk/packages has the section");
             rest.split_once("\n[").map_or(rest, |(lines, _)| lines)

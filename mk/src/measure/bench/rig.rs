@@ -1,0 +1,58 @@
+//! Debian's kernel in parallel time, with the module's file and the programs of one folder of tests.
+
+use crate::build::Builder;
+use crate::machine::job::{self, Job, JobFile, Outcome};
+use crate::machine::parallel;
+use crate::machine::qemu::{Machine, System};
+use crate::support::cache::sorted_names;
+use crate::support::progress::Step;
+use anyhow::Result;
+use fs_err as fs;
+use std::process::Command;
+use std::time::Duration;
+
+const TIMEOUT: Duration = Duration::from_secs(3600);
+
+pub struct Rig<'a> {
+    builder: Builder<'a>,
+    files: Vec<JobFile>,
+}
+
+impl<'a> Rig<'a> {
+    /// `folder` lies in mk/tests. Its build.sh gets a folder for its results, and the folder of Tacet's libraries.
+    pub fn build(builder: Builder<'a>, folder: &str) -> Result<Self> {
+        let (out, tools) = (tempfile::tempdir()?, builder.tools()?);
+        let mut files = vec![("decouple.ko".to_owned(), fs::read(builder.module()?)?)];
+        let mut step = Step::begin(builder.cache(), &format!("the programs of {folder}"), 3)?;
+        let sources = builder.tree().root().join("mk/tests").join(folder);
+        step.run(
+            Command::new("sh").arg("build.sh").args([out.path(), &tools.folder]).current_dir(sources),
+            "build.sh",
+        )?;
+        step.done();
+        for name in sorted_names(out.path())? {
+            files.push((name.clone(), fs::read(out.path().join(name))?));
+        }
+        Ok(Self { builder, files })
+    }
+
+    /// Runs the job.sh among `files`. Also returns the emulator's lines about delayed quanta (mk/qemu/quanta.c).
+    pub fn run(&self, title: &str, machine: &Machine, files: &[JobFile]) -> Result<(Outcome, String)> {
+        let job = Job {
+            machine,
+            system: System::Vendor { kernel: &self.builder.vendor()?, arguments: "" },
+            image: &self.builder.vendor_image_with(&[])?,
+            keep_image: false,
+            files: &[files, &self.files].concat(),
+            words: &format!("{} oops=panic", parallel::WORDS),
+            meter: None,
+            timeout: TIMEOUT,
+        };
+        let quanta = tempfile::NamedTempFile::new()?;
+        let mut emulator = Command::new(self.builder.broadcast_qemu()?.join("qemu-system-x86_64"));
+        emulator.env("TACET_QUANTA", quanta.path());
+        let outcome = job::run_on(&job, &parallel::devices(), emulator, job::show_progress(title))?;
+        outcome.expect_success(title)?;
+        Ok((outcome, fs::read_to_string(quanta.path())?))
+    }
+}

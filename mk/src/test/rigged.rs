@@ -1,0 +1,71 @@
+//! Suites whose scripts run in parallel time, so that their counts do not depend on the host.
+
+use super::script::Script;
+use super::suite::Run;
+use super::tally::Tally;
+use crate::build::Manager;
+use crate::machine::parallel;
+use crate::measure::bench::rig::Rig;
+use anyhow::{Result, ensure};
+
+struct Boot {
+    name: &'static str,
+    /// Properties of QEMU's processor.
+    processor: &'static str,
+    script: &'static str,
+    /// The script's runs of FWQ, from number 1 on, that must lose nothing. Run 0 is on Linux, and proves that losses show.
+    silent_runs: u64,
+}
+
+const COUNTERS: [Boot; 4] = [
+    Boot {
+        name: "AMD",
+        processor: "counters=1,resctrl=on,level=0x10,xlevel=0x80000022,model=1",
+        script: "counters.sh amd",
+        silent_runs: 2,
+    },
+    Boot {
+        name: "Intel",
+        // Linux does not divide the cache of this model's early steppings.
+        processor: "counters=1,resctrl=on,level=0x10,vendor=GenuineIntel,family=6,model=85,stepping=7",
+        script: "counters.sh intel",
+        silent_runs: 2,
+    },
+    Boot { name: "faulty", processor: "counters=2,xlevel=0x80000022", script: "counters.sh faulty", silent_runs: 0 },
+    Boot { name: "none", processor: "counters=0", script: "counters.sh none", silent_runs: 0 },
+];
+
+pub fn counters(run: &Run, tally: &mut Tally) -> Result<()> {
+    boot_all(run, "counters", &COUNTERS[..if run.is_whole { COUNTERS.len() } else { 1 }], tally)
+}
+
+fn boot_all(run: &Run, suite: &str, boots: &[Boot], tally: &mut Tally) -> Result<()> {
+    let builder = run.builder.with_manager(Manager::Absent).with_series(run.settings.kernel.unwrap_or_default());
+    let rig = Rig::build(builder, suite)?;
+    for boot in boots.iter().filter(|boot| run.wants(boot.name)) {
+        let title = format!("{suite}, {}", boot.name);
+        let mut machine = parallel::machine(3, 2, 2, 1);
+        let option = machine.extra.iter().position(|word| word == "-cpu").expect("the machine names its processor");
+        machine.extra[option + 1] += &format!(",{}", boot.processor);
+        let script = Script::default().step(suite, &format!("bash {}", boot.script));
+        let (outcome, quanta) = rig.run(&title, &machine, &script.with_files(&[]))?;
+        script.read(&outcome, &title, &|_| true, tally);
+        if boot.silent_runs > 0 {
+            tally.record(
+                &format!("{title}: no decoupled quantum loses an instruction"),
+                judge(&quanta, boot.silent_runs),
+            );
+        }
+    }
+    Ok(())
+}
+
+fn judge(quanta: &str, silent_runs: u64) -> Result<()> {
+    for run in 0..=silent_runs {
+        let lines = Vec::from_iter(quanta.lines().filter(|line| line.starts_with(&format!("{run} "))));
+        ensure!(lines.iter().any(|line| line.ends_with(" end")), "the emulator has not seen the end of run {run}");
+        let loss = lines.iter().find(|line| line.split(' ').nth(3) != Some("0"));
+        ensure!(loss.is_some() == (run == 0), "the first loss of run {run} is {loss:?}");
+    }
+    Ok(())
+}
