@@ -19,6 +19,7 @@ decouple-y += $(addprefix placement/, affinity.o cpuinfo.o irqs.o limits.o pool.
 decouple-y += $(addprefix usage/, job.o stat.o)
 decouple-y += $(addprefix steer/, quiet.o spare.o steer.o steer_irqs.o)
 decouple-y += $(addprefix counters/, class.o events.o hardware.o readers.o refuse.o stay.o)
+decouple-y += $(addprefix upcalls/, block.o doorbell.o receiver.o shield.o)
 decouple-y += $(addprefix thread/, account.o answer.o fault.o fill.o futex.o ldt.o \
 		local.o rseq.o run.o sample.o thread.o)
 decouple-$(CONFIG_NUMA) += thread/node.o

@@ -10,6 +10,7 @@
 #endif
 #include "core/core.h"
 #include "counters/counters.h"
+#include "upcalls/upcalls.h"
 #include "placement/placement.h"
 #include "steer/steer.h"
 #include "team/team.h"
@@ -35,6 +36,7 @@ int decouple_add_seat(struct decouple_core *core)
 	if (!seat)
 		return -ENOMEM;
 	seat->core = core;
+	spin_lock_init(&seat->slots_lock);
 	rcuwait_init(&seat->wait);
 	err = decouple_prepare_core(seat);
 	if (err) {
@@ -99,12 +101,14 @@ bool decouple_is_dumpable(struct decouple_seat *seat)
 void decouple_seat_left(struct decouple_seat *seat)
 {
 	lockdep_assert_held(&decouple_lock);
+	decouple_disconnect_receiver(seat);
 	decouple_set_counters(seat, NULL, 0);
 	decouple_set_class(seat, NULL);
 	decouple_end_loan(seat);
 	seat->mm = NULL;
 	seat->entered = false;
 	WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
+	decouple_empty_slots(seat);
 	decouple_note_core(seat->task, -1);
 	decouple_note_neighbour(seat, NULL);
 	decouple_give_back_soon();
@@ -144,6 +148,10 @@ long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd, void __use
 		return decouple_job_state(file, user);
 	case DECOUPLE_TEAM:
 		return decouple_set_team(user);
+	case DECOUPLE_UPCALLS:
+		return decouple_start_upcalls(user);
+	case DECOUPLE_BLOCK:
+		return decouple_add_block(user);
 	default:
 		return -ENOTTY;
 	}

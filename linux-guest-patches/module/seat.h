@@ -95,6 +95,8 @@ struct decouple_seat {
 	void *xstate;
 	u64 association;	/* the core's class and monitoring id of resctrl */
 	struct decouple_stay stay;
+	struct decouple_receiver *receiver;	/* if task takes upcalls */
+	spinlock_t slots_lock;	/* keeps a right of task from reaching the next thread */
 };
 
 static inline struct decouple_seat *decouple_seat_of(struct task_struct *task)

@@ -13,7 +13,7 @@ use crate::panic::MACHINE_CHECK;
 use crate::percore::{self, Core};
 use crate::shared::Shared;
 use crate::vcpu;
-use crate::{decoupled, fastpath, forward, get, ipc, link, panic, set, shootdown, storm, thread_end, timer};
+use crate::{decoupled, fastpath, forward, get, ipc, link, panic, set, shootdown, storm, thread_end, timer, upcall};
 
 const DEBUG: u64 = 1;
 /// Non-maskable interrupt: ignored, except after a late start, when it announces requests of Linux.
@@ -32,13 +32,16 @@ extern "C" fn handle_trap(vector: u64, frame: *mut Regs) -> ! {
         core.reschedule.fetch_or(!link::serve(core), Ordering::Relaxed);
         dispatch::leave();
     }
-    if apic::is_interrupt(vector) {
-        interrupt(core, vector as u8);
-        dispatch::leave();
-    }
     // SAFETY: the frame of the thread that this core interrupted; it may lie in a page shared with
     // Linux.
     let regs = unsafe { Shared::new(frame) };
+    if apic::is_interrupt(vector) {
+        match core.link() {
+            Some(link) => upcall::interrupt(core, link, regs),
+            None => interrupt(core, vector as u8),
+        }
+        dispatch::leave();
+    }
     let error = get!(regs.orig_rax);
     set!(regs.orig_rax = u64::MAX);
     let (error, address) = match vector {
@@ -128,7 +131,8 @@ extern "C" fn handle_kernel_trap(vector: u64, frame: *mut Regs) {
     // SAFETY: the frame that the entry code just built on this stack (up to and with `ss`).
     let rip = unsafe { &mut *(&raw mut (*frame).rip) };
     if apic::is_interrupt(vector) {
-        interrupt(percore::core(), vector as u8);
+        // After a late start only a broadcast of Linux comes here, or the last interrupt of a thread that leaves.
+        if late::is_late() { apic::end_of_interrupt() } else { interrupt(percore::core(), vector as u8) }
     } else if vector == GENERAL_PROTECTION && (&raw const checked as u64..&raw const refused as u64).contains(rip) {
         *rip = &raw const refused as u64;
     } else if vector == NMI {

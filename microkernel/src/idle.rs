@@ -8,6 +8,12 @@ use crate::{arch, get};
 pub fn halt(core: &Core) {
     match core.link() {
         None => arch::halt(),
+        Some(link) if get!(link.upcalls.entry) != 0 => {
+            // An upcall waits in the APIC until the thread runs again.
+            arch::apic::hold_devices(true);
+            arch::late::sleep(abi::LINK_SLEEP_HALT, 0);
+            arch::apic::hold_devices(false);
+        }
         Some(link) if core.current.get().is_null() => arch::late::sleep(get!(link.sleep), get!(link.sleep_argument)),
         Some(_) => arch::late::sleep(abi::LINK_SLEEP_HALT, 0),
     }

@@ -1,13 +1,13 @@
 //! Serves the requests that a running Linux makes of a core after a late start. The protocol is in
 //! `abi::Link`.
 
-use abi::{Error, LATE_CAP_THREAD, LINK_CALL, LINK_FLUSH, LINK_SPEED, LINK_STOP, Link};
+use abi::{Error, LATE_CAP_THREAD, LINK_CALL, LINK_FLUSH, LINK_SPEED, LINK_STOP, LINK_UPCALLS, Link};
 use kcore::handshake;
 
 use crate::object::{Lender, Task, Thread};
 use crate::percore::Core;
 use crate::shared::Shared;
-use crate::{arch, get, invoke, set, shootdown, word};
+use crate::{arch, get, invoke, set, shootdown, upcall, word};
 
 /// The lender of the guest thread's Task, which is the only Task of this core.
 #[inline]
@@ -28,8 +28,8 @@ pub fn serve(core: &Core) -> bool {
         if requests & LINK_FLUSH != 0 {
             flush(core, lender(guest));
         }
-        if requests & LINK_SPEED != 0 {
-            arch::late::write_register(get!(link.speed_register), get!(link.speed));
+        if requests & (LINK_SPEED | LINK_UPCALLS) != 0 {
+            adjust(core, link, requests);
         }
     });
     requests & (LINK_CALL | LINK_STOP) == 0
@@ -43,6 +43,16 @@ fn direct_thread(guest: &Thread, link: Shared<Link>, requests: u32) {
     if requests & LINK_STOP != 0 {
         let thread = guest.cspace().and_then(|space| space.hold().take::<Thread>(LATE_CAP_THREAD, abi::RIGHT_WRITE));
         handshake::request_stop(thread.expect("a guest thread cannot delete it").object.requests());
+    }
+}
+
+#[inline(never)] // keeps the path of a flush short
+fn adjust(core: &Core, link: Shared<Link>, requests: u32) {
+    if requests & LINK_SPEED != 0 {
+        arch::late::write_register(get!(link.speed_register), get!(link.speed));
+    }
+    if requests & LINK_UPCALLS != 0 {
+        upcall::renew(core, link);
     }
 }
 

@@ -61,7 +61,8 @@ cfg_if::cfg_if! {
         mod thread_end;
         mod timer;
         mod trace;
-        mod vcpu;
+        mod upcall;
+mod vcpu;
 
         #[cfg(feature = "check")]
         use kobj::holds;

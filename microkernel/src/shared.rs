@@ -112,9 +112,9 @@ macro_rules! part {
 
 /// An atomic field of a [`Shared`] page: `word!(page.state)`.
 macro_rules! word {
-    ($page:ident.$field:ident) => {
+    ($page:ident.$field:ident $([$index:expr])?) => {
         // SAFETY: the field lies in the page.
-        unsafe { $page.word(&raw const (*$page.as_ptr()).$field) }
+        unsafe { $page.word(&raw const (*$page.as_ptr()).$field $([$index])?) }
     };
 }
 

@@ -15,6 +15,7 @@ void decouple_ask(struct decouple_seat *seat, u32 requests);
 void decouple_await(struct decouple_seat *seat);
 bool decouple_call(struct decouple_seat *seat, u64 slot, u64 method, u64 first, u64 second);
 void decouple_await_frame(struct decouple_seat *seat);
+void decouple_await_ring(struct decouple_seat *seat);
 void decouple_interrupt(struct decouple_seat *seat);
 
 /* Gives the frame to the core, with MK_ANSWER_* flags. */

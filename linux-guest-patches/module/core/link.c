@@ -144,3 +144,13 @@ void decouple_interrupt(struct decouple_seat *seat)
 	decouple_await(seat);
 	decouple_await_frame(seat);
 }
+
+/* Waits for the end of a ring of a doorbell, if the core is in one. */
+void decouple_await_ring(struct decouple_seat *seat)
+{
+	u32 rings = READ_ONCE(seat->link->upcalls.rings);
+	struct wait wait = { rdtsc() };
+
+	while (rings % 2 && READ_ONCE(seat->link->upcalls.rings) == rings)
+		relax(seat, &wait);
+}

@@ -7,6 +7,7 @@
 #include <linux/topology.h>
 #include <linux/uaccess.h>
 #include "thread.h"
+#include "upcalls/upcalls.h"
 
 #ifdef HAS_RSEQ_DATA
 #define area_of(task)	((task)->rseq.usrptr)
@@ -109,4 +110,25 @@ bool decouple_rseq_is_open(void)
 	u64 section;
 
 	return area && !get_user(section, (u64 __user *)&area->rseq_cs) && section;
+}
+
+/*
+ * At the entry of an upcall the interrupted address is in the GS base. Linux would forget the
+ * critical section there without aborting it, so this must run first. Returns the GS base.
+ */
+u64 decouple_rseq_abort_for_upcall(void)
+{
+	struct rseq __user *area = area_of(current);
+	struct rseq_cs section;
+	u64 base, address;
+
+	rdmsrq(MSR_KERNEL_GS_BASE, base);
+	if (!base || !area || get_user(address, (u64 __user *)&area->rseq_cs) || !address ||
+	    copy_from_user(&section, u64_to_user_ptr(address), sizeof(section)) ||
+	    base - section.start_ip >= section.post_commit_offset ||
+	    section.abort_ip >= TASK_SIZE_MAX || !decouple_takes_upcalls())
+		return base;
+	wrmsrq(MSR_KERNEL_GS_BASE, section.abort_ip);
+	current->thread.gsbase = section.abort_ip;
+	return section.abort_ip;
 }

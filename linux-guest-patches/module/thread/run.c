@@ -17,6 +17,7 @@
 #include <asm/trapnr.h>
 #include "core/core.h"
 #include "counters/counters.h"
+#include "upcalls/upcalls.h"
 #include "thread.h"
 #define CREATE_TRACE_POINTS
 #include "trace.h"
@@ -230,6 +231,7 @@ static __always_inline void answer_traps(struct decouple_thread *t, struct pt_re
 		}
 		if (__xfer_to_guest_mode_work_pending()) {
 			decouple_unlock_vma(t);
+			seat->frame->frame.regs.gs_base = decouple_rseq_abort_for_upcall();
 			if (xfer_to_guest_mode_handle_work())
 				return decouple_go_natively(t, 0);
 			decouple_rseq_to_core(t);
@@ -279,8 +281,11 @@ void decouple_run(struct decouple_thread *t)
 	seat->frame->frame.regs.fs_base = rdfsbase();
 	rdmsrq(MSR_KERNEL_GS_BASE, seat->frame->frame.regs.gs_base);
 	decouple_set_class(seat, current);
+	decouple_connect_receiver(seat);
+	decouple_connect_block(seat);
 	if (decouple_has_events(current))
 		answer_traps_and_count(t, regs);
 	else
 		answer_traps(t, regs, false);
+	decouple_rseq_abort_for_upcall();
 }

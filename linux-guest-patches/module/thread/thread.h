@@ -108,6 +108,7 @@ void decouple_rseq_to_core(struct decouple_thread *t);
 void decouple_rseq_to_linux(void);
 void decouple_rseq_restart(void);
 bool decouple_rseq_is_open(void);
+u64 decouple_rseq_abort_for_upcall(void);
 
 /* run.c */
 void decouple_run(struct decouple_thread *t);

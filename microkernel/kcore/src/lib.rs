@@ -15,6 +15,7 @@ pub mod clock;
 pub mod contexts;
 pub mod cpio;
 pub mod debug;
+pub mod doorbell;
 pub mod handshake;
 pub mod machine_check;
 pub mod memory_map;
@@ -24,7 +25,7 @@ pub mod presence;
 pub mod program;
 pub mod symbols;
 
-/// The atomics of `handshake` and `presence`. The model replaces them by loom's.
+/// The atomics of `doorbell`, `handshake` and `presence`. The model replaces them by loom's.
 mod atomic {
     pub use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
 }

@@ -11,6 +11,8 @@
 #![allow(unexpected_cfgs, reason = "the included files have features that the models do without")]
 
 mod atomic;
+#[path = "../../kcore/src/doorbell.rs"]
+mod doorbell;
 #[allow(dead_code, reason = "each model uses its part")]
 #[path = "../../kcore/src/handshake.rs"]
 mod handshake;
@@ -47,6 +49,7 @@ mod decoupled;
 mod derivation;
 mod link;
 mod revocation;
+mod rings;
 mod shootdown;
 mod stop;
 mod vcpu;

@@ -99,10 +99,43 @@ pub fn init(acpi_timer: Option<u16>) {
 }
 
 /// Uses the APICs in the mode that Linux has chosen, after a late start. They stay disabled, as INIT
-/// has left them: they send interrupts, but receive only NMIs.
+/// has left them: they send interrupts, but receive only NMIs until [`listen`].
 pub fn adopt() {
     // SAFETY: reads the register.
     note_mode(unsafe { rdmsr(IA32_APIC_BASE) });
+}
+
+/// Enables this core's APIC after a late start, with `vector` for its timer.
+pub fn listen(vector: u8) {
+    write(SPURIOUS, 1 << 8 | u32::from(VECTOR_SPURIOUS));
+    write(TIMER_DIVIDE, 0b1011); // by 1
+    if TIMER_RATE.load(Ordering::Acquire) == 0 {
+        let features = x86::cpuid::CpuId::new().get_feature_info();
+        DEADLINE.store(features.is_some_and(|f| f.has_tsc_deadline()), Ordering::Relaxed);
+        TIMER_RATE.store((0..4).map(|_| measure_rate()).fold(1, u64::max), Ordering::Release);
+    }
+    write(LVT_TIMER, u32::from(DEADLINE.load(Ordering::Relaxed)) << 18 | u32::from(vector));
+    // The mode must be written before the first deadline (11.5.4.1).
+    fence(Ordering::SeqCst);
+    set_timer(None);
+}
+
+/// A delay can only lower the result. The timer then comes early, and is set again.
+fn measure_rate() -> u64 {
+    write(LVT_TIMER, 1 << 16 | u32::from(VECTOR_TIMER));
+    let begin = time::tsc();
+    write(TIMER_INITIAL, u32::MAX);
+    while time::tsc() - begin < 1 << 19 {
+        core::hint::spin_loop();
+    }
+    (u64::from(u32::MAX - read(TIMER_CURRENT)) << 32) / (time::tsc() - begin)
+}
+
+/// Disables the APIC again. A disabled APIC keeps its pending interrupts (11.4.7.2), so they are taken here.
+pub fn stop_listening() {
+    set_timer(None);
+    super::admit_interrupts();
+    write(SPURIOUS, VECTOR_SPURIOUS.into());
 }
 
 /// Notes the mode and the address that a value of IA32_APIC_BASE has.

@@ -82,6 +82,21 @@ pub fn clear_buffers() {
     unsafe { asm!("verw [{}]", in(reg) &(super::USER_DATA as u16), options(nostack, readonly)) };
 }
 
+/// Makes `address` the GS base of user mode if that is 0. False: the base stays.
+#[inline(always)]
+pub fn fill_empty_gs_base(address: u64) -> bool {
+    let base: u64;
+    if address >= super::memory::user_end() {
+        return false;
+    }
+    // SAFETY: as for `set_user_bases`.
+    unsafe {
+        asm!("swapgs", "rdgsbase {0}", "test {0}, {0}", "jnz 2f", "wrgsbase {1}", "2: swapgs",
+            out(reg) base, in(reg) address, options(nomem, nostack));
+    }
+    base == 0
+}
+
 /// The selectors in DS and ES.
 pub fn data_selectors() -> [u16; 2] {
     [x86::segmentation::ds().bits(), x86::segmentation::es().bits()]

@@ -69,6 +69,41 @@ pub const LINK_STOP: u32 = 2;
 pub const LINK_FLUSH: u32 = 4;
 /// The core writes `Link::speed` to the model-specific register `Link::speed_register`.
 pub const LINK_SPEED: u32 = 8;
+/// Linux has changed `Upcalls::entry` or the timer. With an entry the core enables its APIC and raises one upcall.
+pub const LINK_UPCALLS: u32 = 16;
+
+// Values of `Link::constants` that are no results.
+/// The call is `ioctl`. The core answers [`UPCALL_RING`] and [`UPCALL_ALARM`], whatever the descriptor is.
+pub const LINK_FOR_UPCALLS: u32 = 0xffff_fffe;
+/// The thread continues at `Upcalls::block_entry`.
+pub const LINK_FOR_BLOCK: u32 = 0xffff_ffff;
+
+// Upcalls.
+/// (key) interrupts the core in the key's slot. Without that key in the slot, the call goes to Linux.
+pub const UPCALL_RING: u64 = 0x4411;
+/// (deadline, period) sets the timer.
+pub const UPCALL_ALARM: u64 = 0x4412;
+/// The vector of the timer and of rings. A task priority can hold it back.
+pub const UPCALL_VECTOR: u8 = 0xc0;
+pub const UPCALL_SLOTS: usize = 128;
+
+/// The part of the [`Link`] for upcalls. An interrupt that finds the thread's GS base 0 stores the thread's address there, and
+/// continues at `entry`. Any other interrupt is dropped. While the thread is in Linux, the APIC keeps the interrupt.
+#[repr(C)]
+pub struct Upcalls {
+    /// 0: the thread takes no upcalls.
+    pub entry: u64,
+    /// In ticks of the TSC; 0: none.
+    pub deadline: u64,
+    pub period: u64,
+    pub block_entry: u64,
+    /// A system call that returns to this address goes to Linux.
+    pub block_exit: u64,
+    /// The thread's rights, by key modulo their number: the key in the upper half, an APIC id in the lower.
+    pub slots: [AtomicU64; UPCALL_SLOTS],
+    /// Odd while the core uses a slot. Linux revokes a right by emptying the slot and waiting for the end of that use.
+    pub rings: AtomicU32,
+}
 
 // Values of `Link::sleep`: the manner in which a core without a thread waits.
 /// By HLT.
@@ -103,7 +138,7 @@ pub const LINK_FAILED: u32 = 2;
 ///
 /// - Request: Linux ORs bits into `requests`, adds 1 to `asked`, and sends an NMI. The request is
 ///   served when `served` has reached that value of `asked`.
-/// - The core's APIC stays disabled, because Linux's broadcasts reach offline cores, too. So only
+/// - Without upcalls the core's APIC stays disabled, because Linux's broadcasts reach offline cores, too. So only
 ///   NMIs arrive. An NMI that meets the kernel's last instructions before user mode is lost: Linux
 ///   repeats it until the request is served. An NMI always ends a halt, also as THREAD_WAKE.
 /// - While the decoupled frame is idle or `sleeping`, the core has no translations of the Task, and
@@ -122,7 +157,7 @@ pub struct Link {
     /// 0: Linux polls, and gets no interrupt. Linux writes it before it reads the frame's state.
     pub bell: AtomicU64,
     /// The kernel's last words, zero terminated.
-    pub text: [u8; 2048],
+    pub text: [u8; 1024],
     /// A bit for each entry of the borrowed top-level table of which the core may have a copy. The core sets it before it
     /// reads the entry. If such an entry is empty, a broadcast is not enough.
     pub copied: [u64; 4],
@@ -146,6 +181,7 @@ pub struct Link {
     pub register_count: u32,
     pub registers: [u32; LINK_REGISTERS],
     pub register_values: [u64; LINK_REGISTERS],
+    pub upcalls: Upcalls,
 }
 
 const _: () = assert!(core::mem::size_of::<Link>() <= 4096);

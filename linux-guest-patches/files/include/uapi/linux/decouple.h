@@ -300,6 +300,37 @@ struct decouple_team {
 #define DECOUPLE_TEAM_STAY	2
 #define DECOUPLE_HELPER		0x706c6568
 
+/**
+ * struct decouple_upcalls - let compute cores interrupt the calling thread
+ * @entry: an interrupt that finds the GS base 0 stores the thread's address there, and
+ *	continues here. Any other interrupt is dropped
+ * @tsc_khz: on return, the rate of the time stamp counter
+ * @flags: 0
+ *
+ * The request returns a descriptor. When the thread loses its core, it also loses its
+ * alarm, and gets SIGURG.
+ */
+struct decouple_upcalls {
+	__u64 entry;
+	__u32 tsc_khz;
+	__u32 flags;
+};
+
+/**
+ * struct decouple_block_calls - hand system calls of decoupled threads to their process
+ * @entry: the thread continues here instead, with the registers as SYSCALL leaves them
+ * @exit: the address after the one SYSCALL instruction that still goes to Linux
+ * @numbers: bit n of word n / 64 stands for system call n
+ *
+ * The request returns a descriptor. Threads that come to a core get the process's newest
+ * block that is open or mapped. A thread keeps its blocks until it leaves the core.
+ */
+struct decouple_block_calls {
+	__u64 entry;
+	__u64 exit;
+	__u64 numbers[4];
+};
+
 #define DECOUPLE_ATTACH		_IOWR('D', 1, struct decouple_attach)
 #define DECOUPLE_DETACH		_IOW('D', 2, struct decouple_detach)
 #define DECOUPLE_RESERVE	_IOW('D', 3, struct decouple_reserve)
@@ -321,5 +352,19 @@ struct decouple_team {
 /* Makes later moves and windows of the calling process, which belongs to a job, cheaper. */
 #define DECOUPLE_PREPARE	_IO('D', 14)
 #define DECOUPLE_TEAM		_IOW('D', 15, struct decouple_team)
+#define DECOUPLE_UPCALLS	_IOWR('D', 16, struct decouple_upcalls)
+#define DECOUPLE_BLOCK		_IOW('D', 22, struct decouple_block_calls)
+
+/* Of a doorbell; the argument is its key. ENOTCONN: the receiver has no core. EPIPE: revoked. */
+#define DECOUPLE_RING		_IO('D', 17)
+/*
+ * Of the descriptor of DECOUPLE_UPCALLS, by its thread. The alarm takes a value of the time
+ * stamp counter or 0, and a period or 0 as the system call's fourth argument.
+ */
+#define DECOUPLE_ALARM		_IO('D', 18)
+/* Revokes the last doorbell, returns the descriptor of a new one, and stores its key. */
+#define DECOUPLE_DOORBELL	_IOR('D', 19, __u32)
+#define DECOUPLE_REVOKE		_IO('D', 20)
+#define DECOUPLE_END_UPCALLS	_IO('D', 21)
 
 #endif /* _UAPI_LINUX_DECOUPLE_H */

@@ -1,0 +1,197 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * A doorbell is a file: the right to interrupt one receiver. The first ring of a decoupled thread
+ * comes here, and leaves the right in a slot of that thread's core. The core's own kernel answers
+ * the later rings. microkernel/model/src/rings.rs has the interleavings with a revocation.
+ */
+#include <linux/anon_inodes.h>
+#include <linux/idr.h>
+#include <linux/module.h>
+#include <linux/sched/task.h>
+#include <linux/slab.h>
+#include <asm/apic.h>
+#include <asm/unistd.h>
+#include "core/core.h"
+#include "upcalls.h"
+
+struct decouple_doorbell {
+	struct decouple_receiver *receiver;
+};
+
+static DEFINE_IDA(numbers);
+
+/* A receiver for current, or NULL. */
+struct decouple_receiver *decouple_new_receiver(u64 entry)
+{
+	struct decouple_receiver *receiver = kzalloc(sizeof(*receiver), GFP_KERNEL_ACCOUNT);
+
+	if (!receiver)
+		return NULL;
+	receiver->number = ida_alloc(&numbers, GFP_KERNEL);
+	if (receiver->number < 0) {
+		kfree(receiver);
+		return NULL;
+	}
+	kref_init(&receiver->references);
+	INIT_LIST_HEAD(&receiver->list);
+	spin_lock_init(&receiver->lock);
+	receiver->task = get_task_struct(current);
+	receiver->program = current->self_exec_id;
+	receiver->entry = entry;
+	return receiver;
+}
+
+static void free_receiver(struct kref *references)
+{
+	struct decouple_receiver *receiver = container_of(references, typeof(*receiver), references);
+
+	ida_free(&numbers, receiver->number);
+	put_task_struct(receiver->task);
+	kfree(receiver);
+}
+
+void decouple_put_receiver(struct decouple_receiver *receiver)
+{
+	kref_put(&receiver->references, free_receiver);
+}
+
+static u64 right_of(struct decouple_receiver *receiver)
+{
+	return (u64)receiver->key << 32 | per_cpu(x86_cpu_to_apicid, receiver->seat->core->number);
+}
+
+/* On return no core sends to the receiver's core, and none was interrupted. Its lock is held. */
+void decouple_recall_slots(struct decouple_receiver *receiver)
+{
+	unsigned int core;
+
+	for_each_set_bit(core, receiver->senders, MK_MAX_CORES) {
+		struct decouple_seat *sender = decouple_cores[core].seats;
+		struct mk_upcalls *upcalls = &sender->link->upcalls;
+
+		cmpxchg(&upcalls->slots[receiver->key % MK_UPCALL_SLOTS], right_of(receiver), 0);
+		decouple_await_ring(sender);
+	}
+	bitmap_zero(receiver->senders, MK_MAX_CORES);
+}
+
+/* Lets the core answer DECOUPLE_RING and DECOUPLE_ALARM, unless an observer has ended local calls. */
+void decouple_answer_requests(struct decouple_seat *seat)
+{
+	u64 *numbers = &seat->frame->local.numbers[0], old = READ_ONCE(*numbers);
+
+	BUILD_BUG_ON(DECOUPLE_RING != MK_UPCALL_RING || DECOUPLE_ALARM != MK_UPCALL_ALARM);
+	seat->link->constants[__NR_ioctl] = MK_LINK_FOR_UPCALLS;
+	if (old & BIT(__NR_getpid))
+		cmpxchg(numbers, old, old | BIT(__NR_ioctl));
+}
+
+/* The seat's thread has left, and takes its rights and its block along. */
+void decouple_empty_slots(struct decouple_seat *seat)
+{
+	spin_lock(&seat->slots_lock);
+	memset(seat->link->upcalls.slots, 0, sizeof(seat->link->upcalls.slots));
+	memset(seat->frame->local.numbers, 0, sizeof(seat->frame->local.numbers));
+	spin_unlock(&seat->slots_lock);
+}
+
+static void fill_slot(struct decouple_receiver *receiver)
+{
+	struct decouple_seat *seat = decouple_seat_of(current);
+
+	if (!seat)
+		return;
+	spin_lock(&seat->slots_lock);
+	if (READ_ONCE(seat->entered) && READ_ONCE(seat->task) == current) {
+		__set_bit(seat->core->number, receiver->senders);
+		WRITE_ONCE(seat->link->upcalls.slots[receiver->key % MK_UPCALL_SLOTS],
+			   right_of(receiver));
+		decouple_answer_requests(seat);
+	}
+	spin_unlock(&seat->slots_lock);
+}
+
+static long ring(struct file *file, unsigned int request, unsigned long key)
+{
+	struct decouple_doorbell *doorbell = file->private_data;
+	struct decouple_receiver *receiver = doorbell->receiver;
+	long err = 0;
+
+	if (request != DECOUPLE_RING)
+		return -ENOTTY;
+	spin_lock(&receiver->lock);
+	if (receiver->doorbell != doorbell || !decouple_receiver_lives(receiver)) {
+		err = -EPIPE;
+	} else if (!receiver->seat) {
+		err = -ENOTCONN;
+	} else {
+		fill_slot(receiver);
+		decouple_send(APIC_DM_FIXED | MK_UPCALL_VECTOR, receiver->seat->core->number);
+	}
+	spin_unlock(&receiver->lock);
+	return err;
+}
+
+/* The receiver's lock is held. */
+static void replace(struct decouple_receiver *receiver, struct decouple_doorbell *doorbell, u32 key)
+{
+	decouple_recall_slots(receiver);
+	receiver->doorbell = doorbell;
+	receiver->key = key;
+}
+
+void decouple_revoke(struct decouple_receiver *receiver)
+{
+	spin_lock(&receiver->lock);
+	replace(receiver, NULL, 0);
+	spin_unlock(&receiver->lock);
+}
+
+static void free_doorbell(struct decouple_doorbell *doorbell)
+{
+	struct decouple_receiver *receiver = doorbell->receiver;
+
+	spin_lock(&receiver->lock);
+	if (receiver->doorbell == doorbell)
+		replace(receiver, NULL, 0);
+	spin_unlock(&receiver->lock);
+	decouple_put_receiver(receiver);
+	kfree(doorbell);
+}
+
+static int release(struct inode *inode, struct file *file)
+{
+	free_doorbell(file->private_data);
+	return 0;
+}
+
+static const struct file_operations operations = {
+	.owner		= THIS_MODULE,
+	.unlocked_ioctl	= ring,
+	.release	= release,
+};
+
+/* A key only names one of the rights that a core has, so it need not be secret. It is never 0. */
+long decouple_open_doorbell(struct decouple_receiver *receiver, u32 __user *user)
+{
+	static atomic_t opened;
+	u32 key = BIT(31) | (u32)atomic_inc_return(&opened) * MK_UPCALL_SLOTS |
+		  receiver->number % MK_UPCALL_SLOTS;
+	struct decouple_doorbell *doorbell;
+	int result;
+
+	if (put_user(key, user))
+		return -EFAULT;
+	doorbell = kmalloc(sizeof(*doorbell), GFP_KERNEL_ACCOUNT);
+	if (!doorbell)
+		return -ENOMEM;
+	kref_get(&receiver->references);
+	doorbell->receiver = receiver;
+	spin_lock(&receiver->lock);
+	replace(receiver, doorbell, key);
+	spin_unlock(&receiver->lock);
+	result = anon_inode_getfd("[decouple-doorbell]", &operations, doorbell, O_CLOEXEC);
+	if (result < 0)
+		free_doorbell(doorbell);
+	return result;
+}

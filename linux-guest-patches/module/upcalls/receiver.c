@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Threads that take upcalls. The core of such a thread listens for as long as it has the thread.
+ */
+#include <linux/anon_inodes.h>
+#include <linux/module.h>
+#include <linux/sched/signal.h>
+#include <linux/sched/task_stack.h>
+#include "core/core.h"
+#include "upcalls.h"
+
+static LIST_HEAD(receivers);
+
+/* decouple_lock is held. */
+static struct decouple_receiver *own_receiver(void)
+{
+	struct decouple_receiver *receiver;
+
+	list_for_each_entry(receiver, &receivers, list)
+		if (receiver->task == current && decouple_receiver_lives(receiver))
+			return receiver;
+	return NULL;
+}
+
+bool decouple_takes_upcalls(void)
+{
+	bool found;
+
+	if (list_empty(&receivers))
+		return false;
+	spin_lock(&decouple_lock);
+	found = own_receiver();
+	spin_unlock(&decouple_lock);
+	return found;
+}
+
+static void tell_core(struct decouple_seat *seat, u64 entry, u64 deadline, u64 period)
+{
+	struct mk_upcalls *upcalls = &seat->link->upcalls;
+
+	WRITE_ONCE(upcalls->entry, entry);
+	WRITE_ONCE(upcalls->deadline, deadline);
+	WRITE_ONCE(upcalls->period, period);
+	decouple_ask(seat, MK_LINK_UPCALLS);
+	decouple_await(seat);
+}
+
+/* Lets the core listen if current takes upcalls, and is decoupled there. */
+void decouple_connect_receiver(struct decouple_seat *seat)
+{
+	struct decouple_receiver *receiver;
+
+	if (list_empty(&receivers) || READ_ONCE(seat->receiver))
+		return;
+	spin_lock(&decouple_lock);
+	receiver = seat->task == current && seat->lent ? own_receiver() : NULL;
+	if (receiver) {
+		decouple_shield();
+		spin_lock(&receiver->lock);
+		tell_core(seat, receiver->entry, 0, 0);
+		receiver->seat = seat;
+		spin_unlock(&receiver->lock);
+		seat->receiver = receiver;
+	}
+	spin_unlock(&decouple_lock);
+}
+
+/* decouple_lock is held. The signal stands for the timer and the interrupts that the core drops. */
+void decouple_disconnect_receiver(struct decouple_seat *seat)
+{
+	struct decouple_receiver *receiver = seat->receiver;
+
+	if (!receiver)
+		return;
+	seat->receiver = NULL;
+	spin_lock(&receiver->lock);
+	decouple_recall_slots(receiver);
+	receiver->seat = NULL;
+	spin_unlock(&receiver->lock);
+	tell_core(seat, 0, 0, 0);
+	decouple_unshield();
+	if (decouple_receiver_lives(receiver))
+		send_sig(SIGURG, receiver->task, 1);
+}
+
+static void end(struct decouple_receiver *receiver)
+{
+	decouple_revoke(receiver);
+	spin_lock(&decouple_lock);
+	list_del_init(&receiver->list);
+	if (receiver->seat)
+		decouple_disconnect_receiver(receiver->seat);
+	spin_unlock(&decouple_lock);
+}
+
+static long set_alarm(struct decouple_receiver *receiver, u64 deadline, u64 period)
+{
+	struct decouple_seat *seat;
+
+	spin_lock(&receiver->lock);
+	seat = receiver->seat;
+	if (seat) {
+		tell_core(seat, receiver->entry, deadline, period);
+		decouple_answer_requests(seat);
+	}
+	spin_unlock(&receiver->lock);
+	return seat ? 0 : -ENOTCONN;
+}
+
+static long control(struct file *file, unsigned int request, unsigned long argument)
+{
+	struct decouple_receiver *receiver = file->private_data;
+
+	if (receiver->task != current)
+		return -EPERM;
+	switch (request) {
+	case DECOUPLE_ALARM:
+		/* A core reads no memory of its thread, so the period is the call's fourth argument. */
+		return set_alarm(receiver, argument, task_pt_regs(current)->r10);
+	case DECOUPLE_DOORBELL:
+		return decouple_open_doorbell(receiver, (u32 __user *)argument);
+	case DECOUPLE_REVOKE:
+		decouple_revoke(receiver);
+		return 0;
+	case DECOUPLE_END_UPCALLS:
+		end(receiver);
+		return 0;
+	default:
+		return -ENOTTY;
+	}
+}
+
+static int release(struct inode *inode, struct file *file)
+{
+	end(file->private_data);
+	decouple_put_receiver(file->private_data);
+	return 0;
+}
+
+static const struct file_operations operations = {
+	.owner		= THIS_MODULE,
+	.unlocked_ioctl	= control,
+	.release	= release,
+};
+
+/* DECOUPLE_UPCALLS */
+long decouple_start_upcalls(struct decouple_upcalls __user *user)
+{
+	struct decouple_seat *seat = decouple_seat_of(current);
+	struct decouple_receiver *receiver;
+	struct decouple_upcalls request;
+	int result;
+
+	if (copy_from_user(&request, user, sizeof(request)) || put_user(tsc_khz, &user->tsc_khz))
+		return -EFAULT;
+	if (request.flags || !request.entry || request.entry >= TASK_SIZE_MAX)
+		return -EINVAL;
+	if (decouple_takes_upcalls())
+		return -EALREADY;
+	receiver = decouple_new_receiver(request.entry);
+	if (!receiver)
+		return -ENOMEM;
+	spin_lock(&decouple_lock);
+	list_add(&receiver->list, &receivers);
+	spin_unlock(&decouple_lock);
+	result = anon_inode_getfd("[decouple-upcalls]", &operations, receiver, O_CLOEXEC);
+	if (result < 0) {
+		end(receiver);
+		decouple_put_receiver(receiver);
+	} else if (seat) {
+		decouple_connect_receiver(seat);
+	}
+	return result;
+}
