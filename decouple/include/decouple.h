@@ -76,6 +76,61 @@ int decouple_attach_reserved(const struct decouple_reservation *reservation, int
 /* Gives the cores back; threads that run there stay. */
 void decouple_release(struct decouple_reservation *reservation);
 
+/*
+ * Upcalls: a timer and messages interrupt the calling thread, on a compute core without Linux, and elsewhere by SIGURG.
+ * A handler runs on the thread's stack with upcalls masked, and may switch to another stack. The rules of signal handlers
+ * hold. Handlers may call decouple_mask, decouple_unmask, decouple_tick_* and decouple_send.
+ */
+struct decouple_message {
+	uint64_t words[7];
+};
+
+struct decouple_handlers {
+	void (*tick)(void *argument);
+	void (*message)(const struct decouple_message *message, void *argument);
+	void *argument;
+};
+
+struct decouple_sender;
+
+/* EBUSY: the thread uses GS, or the program handles SIGURG. Before this call, timers and inboxes fail with ENOENT. */
+int decouple_upcalls_start(const struct decouple_handlers *handlers);
+int decouple_upcalls_stop(void);
+
+/* Holds upcalls back until decouple_unmask. Returns 1 if they were masked before, or 0. */
+int decouple_mask(void);
+void decouple_unmask(void);
+
+/* Each replaces the thread's timer. Missed ticks count as one. EINVAL: a period below 2,000 ns. */
+int decouple_tick_after(uint64_t nanoseconds);
+int decouple_tick_every(uint64_t nanoseconds);
+int decouple_tick_never(void);
+
+/* Opens the thread's inbox, and returns a descriptor with FD_CLOEXEC: the right to send. EEXIST: the thread has an inbox. */
+int decouple_inbox(void);
+
+/* Ends the inbox and all copies of its right. The handler gets the accepted messages first. */
+int decouple_revoke(void);
+
+/* Checks a right, which the caller may then close. All threads and children can use the sender. EBADF: no right. */
+int decouple_bind(int right, struct decouple_sender **sender);
+void decouple_unbind(struct decouple_sender *sender);
+
+/* Never waits. EAGAIN: the inbox has 1,024 messages. EPIPE: the right is revoked, or the receiver has ended. */
+int decouple_send(struct decouple_sender *sender, const struct decouple_message *message);
+
+struct decouple_call {
+	long number;
+	long arguments[6];
+};
+
+/*
+ * Makes `answer` the block for these system calls of the process's decoupled threads; NULL gives them back to Linux. The
+ * block returns 1 with the result or a negative errno, or 0 to hand the call to Linux. Its own calls go to Linux.
+ * EINVAL: getpid, gettid, sched_yield, futex, ioctl, clone, vfork, rt_sigreturn, or a number above 255. ENOSYS: no module.
+ */
+int decouple_block(const int *numbers, size_t length, int (*answer)(const struct decouple_call *call, long *result));
+
 /* The message of the calling thread's last failure; valid until its next call. */
 const char *decouple_error(void);
 

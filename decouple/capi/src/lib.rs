@@ -2,6 +2,8 @@
 //!
 //! Every function returns 0 (or a core) on success and -errno on failure; [`decouple_error`] has the message.
 
+mod upcalls;
+
 use libc::{c_char, c_int};
 use std::cell::RefCell;
 use std::ffi::CString;
@@ -36,6 +38,7 @@ pub struct Core {
 
 fn fail(error: &Error) -> c_int {
     MESSAGE.with_borrow_mut(|message| *message = CString::new(error.to_string().replace('\0', "")).unwrap_or_default());
+    upcalls::MESSAGE.set(None);
     -error.errno()
 }
 
@@ -202,5 +205,5 @@ pub unsafe extern "C" fn decouple_release(reservation: *mut Reservation) {
 
 #[unsafe(no_mangle)]
 pub extern "C" fn decouple_error() -> *const c_char {
-    MESSAGE.with_borrow(|message| message.as_ptr())
+    upcalls::MESSAGE.get().unwrap_or_else(|| MESSAGE.with_borrow(|message| message.as_ptr()))
 }

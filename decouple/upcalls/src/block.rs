@@ -1,0 +1,79 @@
+//! Blocks: functions that answer system calls of the process's decoupled threads, on their cores.
+
+use std::ffi::c_void;
+use std::os::fd::AsRawFd;
+use std::ptr::null_mut;
+use std::sync::atomic::{AtomicPtr, Ordering::SeqCst};
+use std::sync::{Mutex, Once, PoisonError};
+
+use nix::errno::Errno;
+
+use crate::error::{Error, Result, because};
+use crate::{driver, processor};
+
+#[repr(C)]
+pub struct Call {
+    pub number: i64,
+    pub arguments: [i64; 6],
+}
+
+/// Returns 1 after it has stored the result or a negative errno, and 0 to hand the call to Linux.
+pub type Answer = unsafe extern "C" fn(&Call, &mut i64) -> i32;
+
+const NO_MODULE: Error = Error { errno: Errno::ENOSYS, text: c"blocks need Tacet's module: Linux answers all calls" };
+
+static ANSWERS: [AtomicPtr<()>; 256] = [const { AtomicPtr::new(null_mut()) }; 256];
+/// The mapping that keeps the module's file open.
+static ANCHOR: AtomicPtr<c_void> = AtomicPtr::new(null_mut());
+
+std::arch::global_asm!(include_str!("block.s"), answers = sym ANSWERS);
+
+unsafe extern "C" {
+    fn decouple_block_entry();
+    fn decouple_block_exit();
+}
+
+/// Tells the module of all calls that have an answer, and of `more`.
+fn register(more: &[u8]) -> Result<()> {
+    let mut numbers = [0; 4];
+    let known = (0..=u8::MAX).filter(|&number| !ANSWERS[usize::from(number)].load(SeqCst).is_null());
+    known.chain(more.iter().copied()).for_each(|number| numbers[usize::from(number / 64)] |= 1 << (number % 64));
+    let [entry, exit] = [decouple_block_entry, decouple_block_exit].map(|code| code as *const () as u64);
+    let file = driver::add_block(entry, exit, numbers);
+    let file =
+        file.map_err(because(c"the driver refuses the block: decouple.h lists the calls that it cannot have"))?;
+    let file = file.ok_or(NO_MODULE)?;
+    // SAFETY: nothing accesses these mappings.
+    unsafe {
+        let anchor = Errno::result(libc::mmap(null_mut(), 1, libc::PROT_NONE, libc::MAP_PRIVATE, file.as_raw_fd(), 0));
+        let earlier = ANCHOR.swap(anchor.map_err(because(c"cannot map the block's file"))?, SeqCst);
+        if !earlier.is_null() {
+            libc::munmap(earlier, 1);
+        }
+    }
+    Ok(())
+}
+
+/// After an error Linux answers the child's calls, which each block must allow.
+extern "C" fn register_child() {
+    ANCHOR.store(null_mut(), SeqCst);
+    let _ = register(&[]);
+}
+
+/// Gives these system calls to `answer`, in the place of their earlier block. `None` gives them back to Linux.
+///
+/// # Safety
+/// The function runs inside the C library, so the rules of signal handlers hold for it. It must do what the calls promise.
+pub unsafe fn set_block(numbers: &[u8], answer: Option<Answer>) -> Result<()> {
+    static CHANGE: Mutex<()> = Mutex::new(());
+    static FORKS: Once = Once::new();
+    let _alone = CHANGE.lock().unwrap_or_else(PoisonError::into_inner);
+    processor::prepare()?;
+    register(numbers)?;
+    // SAFETY: the handler makes only system calls.
+    FORKS.call_once(|| _ = unsafe { libc::pthread_atfork(None, None, Some(register_child)) });
+    for &number in numbers {
+        ANSWERS[usize::from(number)].store(answer.map_or(null_mut(), |function| function as *mut ()), SeqCst);
+    }
+    Ok(())
+}

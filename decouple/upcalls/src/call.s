@@ -1,0 +1,48 @@
+# Calls the function in rcx with two arguments, returns its result, and keeps errno and the extended state. The function
+# gets the state that the calling convention promises, whatever the stack's alignment and the interrupted code were.
+.text
+.globl decouple_call_saving
+.hidden decouple_call_saving, {xsave_bytes}, {errno_offset}
+.type decouple_call_saving, @function
+decouple_call_saving:
+    .cfi_startproc
+    push rbp
+    .cfi_def_cfa_offset 16
+    .cfi_offset rbp, -16
+    mov rbp, rsp
+    .cfi_def_cfa_register rbp
+    mov rax, [rip + {errno_offset}]
+    push qword ptr fs:[rax]
+    sub rsp, [rip + {xsave_bytes}]
+    and rsp, -64
+    # XRSTOR refuses a header whose unused bits are not 0, and XSAVE writes only some bits of the header's first word.
+    mov qword ptr [rsp + 512], 0
+    mov eax, -1
+    mov edx, eax
+    xsave64 [rsp]
+    xorps xmm0, xmm0
+    .irp offset, 520, 528, 544, 560
+    movups [rsp + \offset], xmm0
+    .endr
+    emms
+    ldmxcsr [rip + .Lfirst_mxcsr]
+    cld
+    call rcx
+    mov esi, eax
+    mov rax, [rip + {errno_offset}]
+    mov edx, [rbp - 8]
+    mov fs:[rax], edx
+    mov eax, -1
+    mov edx, eax
+    xrstor64 [rsp]
+    mov eax, esi
+    leave
+    .cfi_def_cfa rsp, 8
+    ret
+    .cfi_endproc
+.size decouple_call_saving, . - decouple_call_saving
+
+.section .rodata
+.Lfirst_mxcsr:
+    .long 0x1f80
+.text

@@ -1,0 +1,22 @@
+//! Interrupts at user level: a timer, active messages, and blocks that answer system calls. The manual is docs/upcalls.md.
+//!
+//! 1. An interrupt carries nothing. The deadline and the messages lie in memory, and each upcall looks at both.
+//! 2. The GS base is the mask. An interrupt that finds it 0 stores the interrupted address there, and goes to the entry.
+//!    Any other interrupt is dropped, so the code that clears the base looks once more.
+//! 3. Without a compute core SIGURG makes the same two changes.
+//! 4. A handler may switch to another stack. So all state is up to date before a handler is called.
+
+mod block;
+mod driver;
+mod error;
+mod inbox;
+mod processor;
+mod queue;
+mod receiver;
+mod timer;
+
+pub use block::{Answer, Call, set_block};
+pub use error::{Error, Result};
+pub use inbox::Sender;
+pub use queue::Message;
+pub use receiver::{Handlers, cancel_timer, mask, open_inbox, revoke, set_timer, start, stop, unmask};
