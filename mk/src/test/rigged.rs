@@ -36,15 +36,21 @@ const COUNTERS: [Boot; 4] = [
 ];
 
 pub fn counters(run: &Run, tally: &mut Tally) -> Result<()> {
-    boot_all(run, "counters", &COUNTERS[..if run.is_whole { COUNTERS.len() } else { 1 }], tally)
+    boot_all(run, "counters", &COUNTERS[..if run.is_whole { COUNTERS.len() } else { 1 }], &[], tally)
 }
 
-fn boot_all(run: &Run, suite: &str, boots: &[Boot], tally: &mut Tally) -> Result<()> {
+pub fn upcalls(run: &Run, tally: &mut Tally) -> Result<()> {
+    let boot = |name, script, silent_runs| Boot { name, processor: "counters=0", script, silent_runs };
+    let boots = [boot("rules", "upcalls.sh rules", 0), boot("load", "upcalls.sh load", 4)];
+    boot_all(run, "upcalls", &boots[..if run.is_whole { boots.len() } else { 1 }], &[1, 3], tally)
+}
+
+fn boot_all(run: &Run, suite: &str, boots: &[Boot], timed_runs: &[u64], tally: &mut Tally) -> Result<()> {
     let builder = run.builder.with_manager(Manager::Absent).with_series(run.settings.kernel.unwrap_or_default());
     let rig = Rig::build(builder, suite)?;
     for boot in boots.iter().filter(|boot| run.wants(boot.name)) {
         let title = format!("{suite}, {}", boot.name);
-        let mut machine = parallel::machine(3, 2, 2, 1);
+        let mut machine = parallel::machine(4, 2, 2, 1);
         let option = machine.extra.iter().position(|word| word == "-cpu").expect("the machine names its processor");
         machine.extra[option + 1] += &format!(",{}", boot.processor);
         let script = Script::default().step(suite, &format!("bash {}", boot.script));
@@ -53,18 +59,22 @@ fn boot_all(run: &Run, suite: &str, boots: &[Boot], tally: &mut Tally) -> Result
         if boot.silent_runs > 0 {
             tally.record(
                 &format!("{title}: no decoupled quantum loses an instruction"),
-                judge(&quanta, boot.silent_runs),
+                judge(&quanta, boot.silent_runs, timed_runs),
             );
         }
     }
     Ok(())
 }
 
-fn judge(quanta: &str, silent_runs: u64) -> Result<()> {
+/// In `timed_runs` the thread has asked for a timer, whose interrupts prove that the core listens.
+fn judge(quanta: &str, silent_runs: u64, timed_runs: &[u64]) -> Result<()> {
+    let timer = format!(" vector {}", abi::UPCALL_VECTOR);
     for run in 0..=silent_runs {
         let lines = Vec::from_iter(quanta.lines().filter(|line| line.starts_with(&format!("{run} "))));
         ensure!(lines.iter().any(|line| line.ends_with(" end")), "the emulator has not seen the end of run {run}");
-        let loss = lines.iter().find(|line| line.split(' ').nth(3) != Some("0"));
+        let (ticks, others): (Vec<_>, Vec<_>) = lines.into_iter().partition(|line| line.ends_with(&timer));
+        ensure!(ticks.is_empty() != timed_runs.contains(&run), "the timer's interrupts in run {run} are {ticks:?}");
+        let loss = others.iter().find(|line| line.split(' ').nth(3) != Some("0"));
         ensure!(loss.is_some() == (run == 0), "the first loss of run {run} is {loss:?}");
     }
     Ok(())

@@ -195,6 +195,15 @@ pub const SUITES: &[Suite] = &[
         ..MODULE
     },
     Suite {
+        name: "upcalls",
+        tier: Tier::Full,
+        about: "timers, messages and blocks, on plain Linux and in both layouts. When whole, also the storm and a million messages",
+        packages: &[MACHINE, &["qemu"]],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        run: super::rigged::upcalls,
+        ..MODULE
+    },
+    Suite {
         name: "gossip",
         tier: Tier::Full,
         about: "the node manager's protocols in the simulator, and real daemons. When whole, also the long tests of checkpoints",

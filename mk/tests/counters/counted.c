@@ -16,7 +16,7 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
-#include <x86intrin.h>
+#include <x86gprintrin.h>
 
 #define MUST(condition) ((condition) ? (void)0 : err(1, "line %d: %s (%s)", __LINE__, #condition, decouple_error()))
 #define NEAR(count, wanted) near(__LINE__, count, wanted)

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Hardware counters and resctrl on three cores with two hardware threads each: counters.sh amd|intel|faulty|none
+# Hardware counters and resctrl on four cores with two hardware threads each: counters.sh amd|intel|faulty|none
 # shellcheck source=mk/tests/tap.sh
 . ./tap.sh
 announce=progress

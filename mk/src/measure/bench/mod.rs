@@ -11,6 +11,7 @@ mod linux;
 pub mod rig;
 pub mod scale;
 mod trace;
+mod upcalls;
 
 use crate::build::Builder;
 use crate::machine::job::{self, BEGIN, Job, Outcome};
@@ -81,6 +82,8 @@ pub enum Suite {
     Cores(cores::Arguments),
     /// A rank on each of 2 to 64 cores, in parallel virtual time: Linux, tuned Linux and both layouts of the module
     Scale(scale::Arguments),
+    /// Upcalls beside Linux's signals: their instructions, and a server's latency with preemption
+    Upcalls(upcalls::Arguments),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -130,7 +133,7 @@ const SYSTEMS: [System; 3] = [System::Vendor, System::TacetDecoupled, System::Ve
 impl Arguments {
     /// Whether a QEMU is to be built.
     pub fn wants_own_qemu(&self) -> bool {
-        matches!(self.suite, Some(Suite::Scale(_)))
+        matches!(self.suite, Some(Suite::Scale(_) | Suite::Upcalls(_)))
     }
 
     /// Refuses options that are wrong, before anything is built.
@@ -138,7 +141,7 @@ impl Arguments {
         match &self.suite {
             Some(Suite::Apps(options)) => return options.check(),
             Some(Suite::Imbalance(options)) => return options.check(),
-            Some(Suite::Cells(_) | Suite::Cores(_) | Suite::Scale(_)) => return Ok(()),
+            Some(Suite::Cells(_) | Suite::Cores(_) | Suite::Scale(_) | Suite::Upcalls(_)) => return Ok(()),
             None => {}
         }
         if self.part == Some(Part::Kernel) && self.split != (Split { cores: 2, service: Service::first(1) }) {
@@ -159,6 +162,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         Some(Suite::Imbalance(options)) => return imbalance::run(builder, options),
         Some(Suite::Cells(options)) => return cells::run(builder, options),
         Some(Suite::Scale(options)) => return scale::run(builder, options),
+        Some(Suite::Upcalls(options)) => return upcalls::run(builder, options),
         Some(Suite::Cores(options)) => return cores::run(builder, options),
         None => {}
     }

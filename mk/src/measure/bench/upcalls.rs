@@ -1,0 +1,107 @@
+//! `mk bench upcalls`: upcalls beside Linux's signals, in parallel time. mk/tests/upcalls has the programs.
+
+use super::rig::Rig;
+use crate::build::{Builder, Manager};
+use crate::machine::parallel;
+use anyhow::{Context, Result};
+use fs_err as fs;
+use plotters::prelude::*;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+#[derive(clap::Args)]
+pub struct Arguments {
+    /// The pairs of ranks that bind, send and revoke at the same time
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=32))]
+    pairs: u32,
+    /// The picture of the server's latencies
+    #[arg(long, value_name = "FILE", default_value = "out/upcalls.svg")]
+    plot: PathBuf,
+}
+
+const COSTS: [(&str, &str); 4] = [
+    ("tick", "a tick with an empty handler"),
+    ("send", "a send"),
+    ("ping-pong", "a ping-pong of two threads that compute"),
+    ("block", "a call that the program answers"),
+];
+const SLICES_US: [u32; 5] = [5, 10, 20, 50, 100];
+
+/// The programs' lines. Each has a key of three words, and a number.
+struct Figures(String);
+
+impl Figures {
+    fn get(&self, key: &str) -> Result<f64> {
+        let value = self.0.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(' ')?.parse().ok());
+        value.with_context(|| format!("the machine has not measured `{key}`"))
+    }
+
+    fn tail_us(&self, way: &str, slice: u32) -> Result<f64> {
+        Ok(self.get(&format!("tail {way} {}", if way == "none" { 0 } else { slice }))? / 1e3)
+    }
+
+    fn print(&self, ranks: u32) -> Result<()> {
+        println!("{:40}{:>10}{:>10}", "instructions", "upcalls", "signals");
+        for (key, title) in COSTS {
+            let cost = |way| self.get(&format!("cost {way} {key}"));
+            println!("{title:40}{:>10}{:>10}", cost("upcalls")?, cost("signals")?);
+        }
+        println!(
+            "An interrupt, IRETQ and XSAVE count as one instruction each. Expect a factor of 3 to 4 on hardware.\n"
+        );
+        println!(
+            "99th percentile of a server's short requests, µs; without preemption {:.0}",
+            self.tail_us("none", 0)?
+        );
+        for slice in SLICES_US {
+            let (upcalls, signals) = (self.tail_us("upcalls", slice)?, self.tail_us("signals", slice)?);
+            println!("{:40}{upcalls:>10.1}{signals:>10.1}", format!("slices of {slice} µs"));
+        }
+        let (two, all) = (self.get("rights upcalls 2")? / 1e3, self.get(&format!("rights upcalls {ranks}"))? / 1e3);
+        let speed = 100.0 * two / all;
+        println!(
+            "\nOpen, bind, 100 sends, revoke: {two:.0} µs on 2 ranks, {all:.0} µs on {ranks} ({speed:.0} % of the speed)"
+        );
+        Ok(())
+    }
+
+    fn plot(&self, path: &Path) -> Result<()> {
+        let area = SVGBackend::new(path, (640, 340)).into_drawing_area();
+        area.fill(&WHITE)?;
+        let mut chart = ChartBuilder::on(&area)
+            .margin(12)
+            .x_label_area_size(40)
+            .y_label_area_size(70)
+            .build_cartesian_2d(0..105u32, (1.0..2e5).log_scale())?;
+        let mut mesh = chart.configure_mesh();
+        mesh.light_line_style(TRANSPARENT).label_style(("sans-serif", 14)).y_label_formatter(&|us| format!("{us:.0}"));
+        mesh.x_desc("slice, µs").y_desc("99th percentile of short requests, µs").draw()?;
+        for (way, label, colour) in
+            [("none", "no preemption", BLACK), ("signals", "signals", RED), ("upcalls", "upcalls", BLUE)]
+        {
+            let points: Result<Vec<_>> =
+                SLICES_US.iter().map(|&slice| Ok((slice, self.tail_us(way, slice)?))).collect();
+            let style = colour.filled().stroke_width(2);
+            let series = chart.draw_series(LineSeries::new(points?, style).point_size(3))?;
+            series.label(label).legend(move |(x, y)| PathElement::new([(x, y), (x + 18, y)], style));
+        }
+        chart
+            .configure_series_labels()
+            .position(SeriesLabelPosition::LowerRight)
+            .label_font(("sans-serif", 14))
+            .draw()?;
+        Ok(area.present()?)
+    }
+}
+
+pub fn run(builder: &Builder, Arguments { pairs, plot }: &Arguments) -> Result<ExitCode> {
+    plot.parent().map_or(Ok(()), fs::create_dir_all)?;
+    let (rig, ranks) = (Rig::build(builder.with_manager(Manager::Absent), "upcalls")?, 2 * pairs);
+    let job = ("job.sh".to_owned(), format!("exec sh bench.sh {ranks}\n").into_bytes());
+    let (outcome, _) = rig.run("upcalls", &parallel::machine(ranks + 1, 2, ranks, 1), &[job])?;
+    let figures = Figures(fs::read_to_string(outcome.results().join("figures"))?);
+    figures.print(ranks)?;
+    figures.plot(plot).with_context(|| format!("cannot write {}", plot.display()))?;
+    println!("{}", plot.display());
+    Ok(ExitCode::SUCCESS)
+}
