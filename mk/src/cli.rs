@@ -48,6 +48,12 @@ enum Verb {
     },
     /// Measure the time that noise costs an MPI job on Linux and on Tacet, exactly
     Fwq(slowdown::Arguments),
+    /// Build `tacet noise`, and measure this machine with it
+    #[command(hide = true, disable_help_flag = true, disable_version_flag = true)]
+    Noise {
+        #[arg(allow_hyphen_values = true)]
+        words: Vec<std::ffi::OsString>,
+    },
     /// Compare the noise that MPI ranks suffer on vendor Linux and on Tacet
     Run(run::Arguments),
     /// Compare the time and instructions of your own program on vendor Linux and on Tacet
@@ -96,6 +102,7 @@ pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
     let builder = Builder::new(&tree);
     setup::qemu::add_to_path(builder.cache())?;
     match &arguments.verb {
+        Verb::Noise { .. } => return noise(&tree),
         Verb::Doctor => return doctor::run(&builder),
         Verb::Clean { all } => return clean(&tree, *all),
         Verb::Report { folder } if slowdown::has_report(folder) => return slowdown::show_again(folder),
@@ -149,7 +156,7 @@ pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
         Verb::Package(options) => package::run(&builder, &options)?,
         Verb::Bench(options) => return bench::run(&builder, &options),
         Verb::Test(options) => return test::run(&builder, &options),
-        Verb::Doctor | Verb::Clean { .. } | Verb::Report { .. } | Verb::Doc { .. } => {}
+        Verb::Noise { .. } | Verb::Doctor | Verb::Clean { .. } | Verb::Report { .. } | Verb::Doc { .. } => {}
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -186,6 +193,16 @@ fn compiles_linux(verb: &Verb) -> bool {
         Verb::Bench(options) => !options.wants_own_qemu(),
         _ => true,
     }
+}
+
+/// Only an installed mk gets here, because the script in a checkout knows this verb itself.
+fn noise(tree: &Tree) -> Result<ExitCode> {
+    use std::os::unix::process::CommandExt;
+    // clap would take a `--` away.
+    let words = std::env::args_os().skip_while(|word| word != "noise").skip(1);
+    let script = tree.root().join("mk/noise");
+    let error = std::process::Command::new(&script).args(words).exec();
+    Err(error).with_context(|| format!("cannot run {}", script.display()))
 }
 
 fn report(folder: &std::path::Path) -> Result<ExitCode> {

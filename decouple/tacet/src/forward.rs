@@ -46,6 +46,7 @@ pub const VERBS: &[Foreign] = &[
     foreign(&["node", "upgrade"], &["tacet-upgrade"], IMAGE, "Renew its kernels"),
     foreign(&["node", "cluster"], &["tacet-cluster"], IMAGE, "Join a cluster"),
     foreign(&["node", "report"], &["tacet-report"], IMAGE, "Describe it"),
+    of_mk(&[MK, "fwq"], "Measure the time that noise costs an MPI job, in emulated machines"),
     of_mk(&[MK, "run"], "Compare the noise in emulated machines"),
     of_mk(&[MK, "compare"], "Compare your own program in emulated machines"),
     of_mk(&[MK, "bench"], "Measure single operations in emulated machines"),
@@ -66,25 +67,21 @@ pub const VERBS: &[Foreign] = &[
     of_mk(&[MK, "--no-install"], ""),
 ];
 
-/// The script of the checkout that has started this program.
-fn checkout() -> Option<PathBuf> {
-    std::env::var_os("TACET_TREE").map(|tree| PathBuf::from(tree).join("mk/mk"))
+/// The script of the checkout that has started this program, or an installed mk.
+fn mk() -> Option<Command> {
+    let checkout = std::env::var_os("TACET_TREE").map(|tree| PathBuf::from(tree).join("mk"));
+    // PATH is not searched, because other programs have this name, too.
+    let installed = programs::own_directories().into_iter().take(1).chain(["/usr/lib/tacet".into()]);
+    checkout.into_iter().chain(installed).map(|place| place.join(MK)).find(|mk| mk.is_file()).map(Command::new)
 }
 
 impl Foreign {
     /// The command without the user's words; `None` if its program is not installed.
     pub fn command(&self) -> Option<Command> {
         let (program, words) = self.command.split_first()?;
-        let mut command = if *program == MK {
-            // PATH is not searched, because other programs have this name, too.
-            let places = programs::own_directories().into_iter().take(1).chain(["/usr/lib/tacet".into()]);
-            Command::new(checkout().into_iter().chain(places.map(|place| place.join(MK))).find(|mk| mk.is_file())?)
-        } else if programs::is_installed(program) {
-            programs::command(program)
-        } else {
-            let mut command = Command::new(checkout().filter(|_| self.verb == ["noise"])?);
-            command.arg("noise");
-            command
+        let mut command = match *program {
+            MK => mk()?,
+            _ => programs::is_installed(program).then(|| programs::command(program))?,
         };
         command.args(words);
         Some(command)
@@ -110,6 +107,13 @@ pub fn exec_if_foreign(words: &[OsString]) -> Result<()> {
             own
         }
         Some(command) => command,
+        // mk builds this program from its sources.
+        None if foreign.verb == ["noise"]
+            && let Some(mut mk) = mk() =>
+        {
+            mk.arg("noise");
+            mk
+        }
         None if foreign.command[0] == MK => bail!("{}: this needs {}", foreign.verb[0], foreign.origin),
         None => bail!("{} is not installed; it comes with {}", foreign.command[0], foreign.origin),
     };

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Command, Output};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_tacet");
+const PROGRAM: &str = env!("CARGO_BIN_EXE_tacet-standalone");
 
 /// Stands for another program: prints a help as clap does, or else its arguments.
 const STAND_IN: &str = r#"#!/bin/sh
@@ -22,7 +22,8 @@ fn run(script: &str) -> Output {
         fs::write(directory.path().join(name), STAND_IN).unwrap();
     }
     // Another thread's child could inherit a file that is open for writing here, so bash makes the executable copies.
-    let script = format!("mkdir bin; install -t bin \"$0\" cell tacet-* decouple mk; PATH=$PWD/bin:$PATH\n{script}");
+    let script =
+        format!("install -D \"$0\" bin/tacet; install -t bin cell tacet-* decouple mk; PATH=$PWD/bin:$PATH\n{script}");
     Command::new("bash")
         .args(["-c", &script, PROGRAM])
         .env_remove("TACET_TREE")
@@ -42,12 +43,18 @@ fn other_programs_get_their_words_unchanged_and_decide_the_status() {
         ("status --json", "[decouple][status][--json]"),
         ("node install -x", "[tacet-install][-x]"),
         ("report out", "[mk][report][out]"),
+        ("fwq --full-node", "[mk][fwq][--full-node]"),
         ("lab test", "[mk][test]"),
         ("--no-install run", "[mk][--no-install][run]"),
         ("help cell", "[cell][--help]"),
     ] {
         assert_eq!(printed(&format!("tacet {words}; echo $?")), format!("{expected}7\n"));
     }
+}
+
+#[test]
+fn mk_stands_in_for_a_noise_meter_that_is_not_installed() {
+    assert_eq!(printed("rm bin/tacet-noise; PATH=$PWD/bin tacet noise --storm"), "[mk][noise][--storm]");
 }
 
 #[test]

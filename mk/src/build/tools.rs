@@ -242,7 +242,7 @@ fn key(tree: &Tree, manager: Manager, left_out: &[&str]) -> Result<String> {
 /// Puts the files of a part into `out`. cargo has left its own in `built`.
 fn collect(step: &mut Step, part: &Part, left_out: &[&str], root: &Path, built: &Path, out: &Path) -> Result<()> {
     for (name, _) in part.installed.iter().filter(|(name, _)| !left_out.contains(name)) {
-        let from = built.join(name);
+        let from = built.join(if *name == "tacet" { "tacet-standalone" } else { name });
         fs::copy(&from, out.join(name)).with_context(|| format!("cargo did not make {}", from.display()))?;
     }
     for (source, _) in part.headers {

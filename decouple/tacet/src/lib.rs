@@ -1,0 +1,61 @@
+//! `tacet`: switches compute cores on and off, and hands all other verbs to their programs.
+//!
+//! 1. `probe` reads the facts of the machine into a `host::Host`. `judge` and `report` are pure functions of these facts,
+//!    so their tests need no such machine.
+//! 2. `changes` records each change of the machine before it is made, so `off` can undo an `on` that was killed.
+//! 3. A refusal comes before the first change.
+
+mod arguments;
+mod changes;
+mod driver;
+mod forward;
+mod help;
+mod host;
+mod judge;
+mod lock;
+mod log;
+mod off;
+mod on;
+mod probe;
+mod programs;
+mod report;
+
+use std::io::{ErrorKind, Write};
+use std::process::ExitCode;
+
+use anyhow::Result;
+use arguments::{Arguments, Verb};
+use clap::FromArgMatches;
+
+/// The whole program.
+pub fn main() -> ExitCode {
+    run().unwrap_or_else(|error| {
+        eprintln!("tacet: {error:#}");
+        ExitCode::FAILURE
+    })
+}
+
+fn run() -> Result<ExitCode> {
+    // clap would take a `--` away from the other programs.
+    forward::exec_if_foreign(&Vec::from_iter(std::env::args_os().skip(1)))?;
+    let mut status = ExitCode::SUCCESS;
+    let matches = forward::with_verbs(<Arguments as clap::CommandFactory>::command()).get_matches();
+    let text = match Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()).verb {
+        Verb::On(options) => on::run(&options)?,
+        Verb::Off(options) => off::run(&options)?,
+        Verb::Check { json } => {
+            let host = probe::host(None);
+            if !judge::obstacles(&host).is_empty() {
+                status = ExitCode::FAILURE;
+            }
+            if json { report::json(&host) } else { report::text(&host) }
+        }
+        Verb::Completions { shell, of } => help::completions(shell, of.as_deref())?,
+        Verb::ManualSections { program } => help::manual_sections(&program)?,
+    };
+    match std::io::stdout().write_all(text.as_bytes()) {
+        // The reader, such as `head`, has all that it wants.
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error.into()),
+        _ => Ok(status),
+    }
+}
