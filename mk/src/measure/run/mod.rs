@@ -88,7 +88,7 @@ pub struct Arguments {
     /// Threads of each rank, each on a core of its own
     #[arg(long, default_value_t = 1)]
     threads: u32,
-    /// Measured quanta of each rank [default: 2000 and --whole-storm; with --quick 1000]
+    /// Measured quanta of each rank [default: 10000 and --whole-storm; with --quick 1000]
     #[arg(long)]
     samples: Option<u32>,
     /// Under the storm measure more quanta, until each of its activities has run within them. For one node
@@ -166,7 +166,7 @@ impl Arguments {
             split: self.split,
             ranks: self.ranks.unwrap_or(self.split.compute().len() as u32 / self.threads.max(1)),
             threads: self.threads,
-            samples: self.samples.unwrap_or(if self.quick { 1000 } else { 2000 }),
+            samples: self.samples.unwrap_or(if self.quick { 1000 } else { 10_000 }),
             storm_seconds: (self.whole_storm || self.samples.is_none() && !self.quick && self.nodes == [1])
                 .then_some(storm::SECONDS),
             work: self.work,
