@@ -3,6 +3,7 @@
  * Keeps Linux's tasks off the quiet CPUs. The scheduler takes such a CPU for an idle core, and would
  * prefer it for each task that wakes or waits. Timers follow their tasks. No affinity changes.
  */
+#include <linux/tick.h>
 #include <linux/workqueue.h>
 #include "compat/wrapper.h"
 #include "core/core.h"
@@ -12,18 +13,23 @@ typedef int cpu_choice(struct task_struct *task, int previous, int flags);
 typedef int task_search(void *run_queue, void *flags);
 typedef int domain_search(int cpu, void *run_queue, void *domain, int occasion, int *go_on);
 typedef void cpu_notice(int cpu);
+typedef void tick_choice(void);
 
 DEFINE_WRAPPER(choose_cpu, cpu_choice, "select_task_rq_fair");
 DEFINE_WRAPPER(choose_real_time_cpu, cpu_choice, "select_task_rq_rt");
 DEFINE_WRAPPER(pull_tasks, task_search, NULL);
 DEFINE_WRAPPER(pull_from_domain, domain_search, NULL);
 DEFINE_WRAPPER(join_idle_balancing, cpu_notice, "nohz_balance_enter_idle");
+DEFINE_WRAPPER(retain_tick, tick_choice, "tick_nohz_idle_retain_tick");
+DEFINE_STATIC_CALL_NULL(hidden_tick_nohz_idle_stop_tick, tick_nohz_idle_stop_tick);
 DEFINE_STATIC_CALL_NULL(hidden_nohz_balance_exit_idle, nohz_balance_exit_idle);
 
 /* A CPU joins or leaves the idle balancing on its way to idle. This work only sends it that way. */
 static DEFINE_PER_CPU(struct work_struct, nudges);
 /* The CPUs that were last told to leave. */
 static struct cpumask unbalanced;
+/* The task that has left this CPU last. The pointer is only for comparisons. */
+static DEFINE_PER_CPU(struct task_struct *, last_task);
 
 /* @task has got the core of @seat; NULL if the core is free again. decouple_lock is held. */
 void decouple_note_neighbour(struct decouple_seat *seat, struct task_struct *task)
@@ -41,6 +47,7 @@ void decouple_note_neighbour(struct decouple_seat *seat, struct task_struct *tas
 void decouple_note_switch(struct task_struct *previous, struct task_struct *next)
 {
 	decouple_count_switch(next);
+	__this_cpu_write(last_task, previous);
 	if (task_is_running(previous))
 		decouple_note_preemption(previous);
 }
@@ -113,6 +120,20 @@ static int pull_from_domain(int cpu, void *run_queue, void *domain, int occasion
 	return call_wrapped(pull_from_domain)(cpu, run_queue, domain, occasion, go_on);
 }
 
+/*
+ * An idle CPU keeps its tick while Linux expects more work, and without a cpuidle driver for one
+ * period after every task. Only the neighbour's next call is likely to come so soon.
+ */
+static void retain_tick(void)
+{
+	struct task_struct *neighbour = decouple_neighbour(smp_processor_id());
+
+	if (neighbour && neighbour != __this_cpu_read(last_task))
+		call_hidden(tick_nohz_idle_stop_tick)();
+	else
+		call_wrapped(retain_tick)();
+}
+
 static void nudged(struct work_struct *work)
 {
 }
@@ -158,6 +179,15 @@ static void prevent_pulls(void)
 	}
 }
 
+static void prevent_idle_ticks(void)
+{
+	const char *loss = "a sibling has one more tick after each task";
+
+	find_hidden(tick_nohz_idle_stop_tick, loss);
+	if (has_hidden(tick_nohz_idle_stop_tick))
+		wrap_in_scheduler(retain_tick, loss);
+}
+
 /* Returns 0 or a negative error. decouple_steer_exit() must follow in both cases. */
 int decouple_steer_init(void)
 {
@@ -172,6 +202,8 @@ int decouple_steer_init(void)
 	wrap_in_scheduler(choose_cpu, loss);
 	wrap_in_scheduler(choose_real_time_cpu, loss);
 	prevent_pulls();
+	if (IS_ENABLED(CONFIG_NO_HZ_COMMON))
+		prevent_idle_ticks();
 	return decouple_steer_irqs_init();
 }
 
