@@ -87,7 +87,7 @@ impl<'a> Parts<'a> {
             _ => qemu::System::Vendor { kernel: &self.stock, arguments: &arguments },
         };
         let seconds = boot.passes.iter().map(|pass| pass.seconds).sum::<u64>();
-        let guess = 30 + 2 * boot.ranks + (4 + boot.ranks / 4) * seconds as u32;
+        let guess = 30 + 2 * boot.ranks + (4 + boot.ranks) * seconds as u32;
         let job = Job {
             machine: &parallel::machine(boot.cores(), boot.threads(), boot.ranks, boot.seed),
             system,
