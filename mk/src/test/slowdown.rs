@@ -8,6 +8,8 @@ use fwq::engine::Mode;
 
 /// Two systems that execute the same work beside the ranks differ by chance, because delays that meet in one step count once.
 const TIE: f64 = 1.25;
+/// Under the storm a sibling executes a tenth less than a tuned core, so chance needs less room.
+const STORM_TIE: f64 = 1.15;
 
 /// The longest boots come first.
 const BOOTS: [(System, Spare, &[Load]); 6] = [
@@ -46,7 +48,7 @@ fn rules(rows: &[Row]) -> Vec<(&'static str, f64, f64)> {
         (
             "under the storm, siblings lose about as much as tuned Linux",
             loss(Siblings, Storm),
-            TIE * loss(Tuned, Storm),
+            STORM_TIE * loss(Tuned, Storm),
         ),
         ("no load stops a rank on a sibling", stolen, 0.0),
         ("whole cores lose nothing", loss(WholeCores, Daemons) + loss(WholeCores, Storm), 0.0),
