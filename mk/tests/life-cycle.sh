@@ -5,19 +5,8 @@
 install -D decouple.ko "/lib/modules/$(uname -r)/updates/decouple.ko"
 depmod
 driver=/sys/kernel/decouple
-
-check() {
-    echo "progress: $1" >/dev/console
-    if ("${@:2}") >said 2>&1; then echo "ok $1"; else tail -n 12 said && echo "not ok $1"; fi
-}
-
-soon() {
-    local end=$((SECONDS + 120))
-    until "$@"; do
-        ((SECONDS < end)) || return
-        sleep 0.2
-    done
-}
+# shellcheck source=mk/tests/tap.sh
+. ./tap.sh
 
 files() { find /etc /usr /run/tacet-* /sys/fs/cgroup/tacet* ! -type d 2>/dev/null | grep -v ^/run/tacet-on/root | sort; }
 add() { dpkg --force-unsafe-io -i "$@"; }
@@ -70,7 +59,6 @@ purge() {
 }
 
 files >files-before
-echo 1..8
 check 'the packages are upgraded while a cell is paused' upgrade
 check "tacet off undoes the last release's tacet on" off_after_upgrade
 check 'two ranks run decoupled' ranks_run
@@ -79,3 +67,4 @@ check 'the removal is refused beside a cell, and changes nothing' refused_remova
 check 'the unit stops beside a paused cell without a manager, and the job goes on' unit_stops
 check 'the packages have the manual, the options of verbs, and completions' has_documents
 check 'a purge leaves no module and no file' purge
+plan

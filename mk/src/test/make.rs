@@ -3,6 +3,7 @@
 
 use super::output::read_suite;
 use super::packages::{BEGIN, TIMEOUT, WITHOUT_TACET, files_of, machine};
+use super::script::LIBRARY;
 use super::systemd::WORDS;
 use super::tally::Tally;
 use crate::build::earlier::{self, NO_HISTORY, RELEASES};
@@ -10,11 +11,16 @@ use crate::build::{Builder, Manager};
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::System;
 use crate::package::{self, Extent, Format};
+use crate::support::progress::Step;
 use anyhow::Result;
 use fs_err as fs;
+use std::process::Command;
 
 const INSTALLER: &str = "make, installer";
+const KILLED: &str = "make, killed";
 const LIFE_CYCLE: &str = "make, life cycle";
+/// Linux would give up the TSC, and panic if the first ticks came late.
+const ON_A_BUSY_HOST: &str = "tsc=reliable no_timer_check";
 
 /// Runs the boots whose title contains `filter`.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
@@ -27,12 +33,15 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     if wanted(INSTALLER) {
         boot(builder, INSTALLER, "installer.sh", built(builder, Format::Archive)?, tally)?;
     }
+    let builder = &builder.with_manager(Manager::Unoptimised);
+    if wanted(KILLED) {
+        boot(builder, KILLED, "killed-on.sh", vec![killer(builder)?], tally)?;
+    }
     if wanted(LIFE_CYCLE) {
         let Some(earlier) = earlier::packages(builder.tree(), builder.cache(), RELEASES[RELEASES.len() - 1])? else {
             tally.leave_out(LIFE_CYCLE, NO_HISTORY);
             return Ok(());
         };
-        let builder = &builder.with_manager(Manager::Unoptimised);
         let mut files = built(builder, Format::Deb)?;
         files.extend(files_of(&earlier)?.into_iter().map(|(name, bytes)| (format!("earlier/{name}"), bytes)));
         boot(builder, LIFE_CYCLE, "life-cycle.sh", files, tally)?;
@@ -40,15 +49,26 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     Ok(())
 }
 
+fn killer(builder: &Builder) -> Result<JobFile> {
+    let (mut step, library) = (Step::begin(builder.cache(), "killer.so", 1)?, tempfile::NamedTempFile::new()?);
+    let mut command = Command::new("gcc");
+    command.args(["-Wall", "-shared", "-fPIC", "mk/tests/killer.c", "-o"]).arg(library.path());
+    step.run(command.current_dir(builder.tree().root()), "gcc")?;
+    step.done();
+    Ok(("killer.so".into(), fs::read(library.path())?))
+}
+
 /// Runs a script of `mk/tests` beside these files and the module.
 fn boot(builder: &Builder, title: &str, script: &str, mut files: Vec<JobFile>, tally: &mut Tally) -> Result<()> {
-    let job = format!("{BEGIN}{WITHOUT_TACET}(bash {script}; echo status $?) >results/make 2>&1\n");
+    let removal = if title == KILLED { "" } else { WITHOUT_TACET };
+    let job = format!("{BEGIN}{removal}(bash {script}; echo status $?) >results/make 2>&1\n");
     files.push(("job.sh".into(), job.into()));
+    files.push(("tap.sh".into(), LIBRARY.into()));
     files.push((script.into(), fs::read(builder.tree().root().join("mk/tests").join(script))?));
     files.push(("decouple.ko".into(), fs::read(builder.module()?)?));
     let job = Job {
         machine: &machine(),
-        system: System::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: "tsc=reliable" },
+        system: System::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: ON_A_BUSY_HOST },
         image: &builder.vendor_image_with(&[])?,
         keep_image: false,
         files: &files,

@@ -386,7 +386,8 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "make",
-        about: "the installer of `make install` and of the archive, and the unit `tacet.service`",
+        about: "the installer of `make install` and of the archive, the unit `tacet.service`, a killed `tacet on`, and \
+                the life of the Debian packages. NAME is installer, killed or life",
         inputs: EVERYTHING,
         packages: &[MACHINE, HOST, &["debian"]],
         run: |run, tally| make::run(&run.builder, run.filter, tally),
