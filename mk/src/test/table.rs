@@ -389,7 +389,7 @@ pub const SUITES: &[Suite] = &[
         about: "the installer of `make install` and of the archive, the unit `tacet.service`, a killed `tacet on`, and \
                 the life of the Debian packages. NAME is installer, killed or life",
         inputs: EVERYTHING,
-        packages: &[MACHINE, HOST, &["debian"]],
+        packages: &[MACHINE, HOST, &["debian", "earlier"]],
         run: |run, tally| make::run(&run.builder, run.filter, tally),
         ..USUAL
     },
