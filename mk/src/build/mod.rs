@@ -28,6 +28,7 @@ mod module;
 mod netboot;
 mod newer_qemu;
 mod password;
+pub mod selftests;
 mod signed_loaders;
 mod toolchain;
 mod tools;

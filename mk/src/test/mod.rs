@@ -52,6 +52,7 @@ mod rigged;
 mod scale;
 mod schedule;
 mod script;
+mod selftests;
 mod serial;
 mod session;
 mod settings;

@@ -158,6 +158,15 @@ pub const SUITES: &[Suite] = &[
         ..MODULE
     },
     Suite {
+        name: "selftests",
+        tier: Tier::Full,
+        about: "Linux's own self-tests of seccomp, signals and barriers, plain and decoupled in both layouts. When whole, \
+                also those of x86, rseq, futexes, the vDSO, memory and clone3. NAME is `quick` or a part of a program's path",
+        packages: &[MACHINE, HOST],
+        run: super::selftests::run,
+        ..MODULE
+    },
+    Suite {
         name: "input",
         tier: Tier::Full,
         about: "bad input of mk, and command lines of earlier releases",

@@ -1,0 +1,98 @@
+//! Linux's own self-tests must give the same results decoupled as without the module.
+
+use super::script::Script;
+use super::suite::Run;
+use super::tally::Tally;
+use crate::build::{Builder, selftests};
+use crate::machine::job::{self, Job, JobFile};
+use crate::machine::qemu::{CPU, Machine, System};
+use crate::support::cache::sorted_names;
+use crate::support::progress::Step;
+use anyhow::Result;
+use fs_err as fs;
+use std::process::Command;
+use std::time::Duration;
+
+const FOLDER: &str = "linux-guest-patches/tests/selftests";
+
+fn rows(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().filter(|line| !line.starts_with('#'))
+}
+
+/// The library that decouples a test's children.
+fn children(builder: &Builder) -> Result<Vec<u8>> {
+    let (root, library) = (builder.tree().root(), tempfile::NamedTempFile::new()?);
+    let (mut step, mut command) = (Step::begin(builder.cache(), "the self-tests' library", 1)?, Command::new("gcc"));
+    command.args(["-O2", "-shared", "-fPIC", "-I"]).arg(root.join("linux-guest-patches/files/include/uapi"));
+    command.arg("-o").arg(library.path()).arg(root.join(FOLDER).join("children.c"));
+    step.run(&mut command, "the compilation of children.c")?;
+    step.done();
+    Ok(fs::read(library.path())?)
+}
+
+/// The job's files; `None` if the filter leaves no test.
+fn files(run: &Run) -> Result<Option<Vec<JobFile>>> {
+    let (builder, folder) = (&run.builder, run.builder.tree().root().join(FOLDER));
+    let list = fs::read_to_string(folder.join("list"))?;
+    let tests = rows(&list).filter_map(|row| row.split_once(' ')).filter(|(tier, _)| run.is_whole || *tier == "quick");
+    let tests: Vec<_> = tests.collect();
+    let chosen = tests.iter().filter(|(tier, test)| run.wants(test) || run.filter == Some(tier));
+    let chosen: String = chosen.map(|(_, test)| format!("{test}\n")).collect();
+    if chosen.is_empty() {
+        return Ok(None);
+    }
+    let mut programs: Vec<&str> = tests.iter().filter_map(|(_, test)| test.split(' ').nth(1)).collect();
+    programs.sort_unstable();
+    programs.dedup();
+    let built = selftests::build(builder.cache(), &folder.join("build.sh"), &programs)?;
+    let mut files = vec![
+        ("chosen".to_owned(), chosen.into_bytes()),
+        ("children.so".to_owned(), children(builder)?),
+        ("decouple.ko".to_owned(), fs::read(builder.module()?)?),
+    ];
+    for name in ["compare.sh", "differences"] {
+        files.push((name.to_owned(), fs::read(folder.join(name))?));
+    }
+    for name in sorted_names(&built)? {
+        files.push((name.clone(), fs::read(built.join(name))?));
+    }
+    Ok(Some(files))
+}
+
+pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
+    let Some(files) = files(run)? else { return Ok(()) };
+    let script = Script::default().step("compare", "sh compare.sh");
+    // With SMAP a far return of sysret_ss_attrs ends in an oops in QEMU, also without the module.
+    let extra = ["-smp", "cores=3,threads=2", "-cpu", &format!("{CPU},-smap,{}", super::health::INTEL)];
+    let machine = Machine { extra: extra.map(Into::into).into(), ..Machine::new(6, "1G") };
+    let kernel = &run.builder.vendor_with_workaround()?;
+    let job = Job {
+        machine: &run.shortcuts().machine(&machine),
+        system: System::Vendor { kernel, arguments: "tsc=reliable mitigations=off oops=panic" },
+        image: &run.builder.vendor_image_with(&[])?,
+        keep_image: false,
+        files: &script.with_files(&files),
+        words: &run.shortcuts().words(""),
+        meter: None,
+        timeout: Duration::from_secs(3600),
+    };
+    script.read(&job::succeed(&job, "selftests")?, "selftests", &|_| true, tally);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::support::tree::Tree;
+
+    #[test]
+    fn the_manual_names_each_allowed_difference() {
+        let root = Tree::find().unwrap().root().to_owned();
+        for row in rows(&fs::read_to_string(root.join(FOLDER).join("differences")).unwrap()) {
+            let [_, _, page, words] = row.split('\t').collect::<Vec<_>>()[..] else {
+                panic!("not four columns: {row}")
+            };
+            assert!(fs::read_to_string(root.join("docs").join(page)).unwrap().contains(words), "{page} lacks: {words}");
+        }
+    }
+}
