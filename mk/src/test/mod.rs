@@ -129,6 +129,9 @@ pub struct Arguments {
     /// Every suite, and the module under two kernels and in both layouts
     #[arg(long, conflicts_with_all = ["suite", "programs"])]
     all: bool,
+    /// With SUITE: only the part that the tiers run, and with their builds, which take less time
+    #[arg(long, requires = "suite")]
+    short: bool,
     /// Also run the suites that have passed before. The variable CI=true does the same
     #[arg(long)]
     no_cache: bool,
@@ -195,7 +198,7 @@ impl Arguments {
     }
 
     fn is_whole(&self) -> bool {
-        self.all || self.suite.is_some()
+        self.all || (self.suite.is_some() && !self.short)
     }
 
     fn trusts_records(&self) -> bool {
@@ -215,7 +218,7 @@ impl Arguments {
     }
 
     fn task<'a>(&'a self, builder: &Builder<'a>, suite: &'static Suite) -> Task<'a> {
-        let is_thorough = self.all || suite.tier == Tier::All;
+        let is_thorough = self.all || (suite.tier == Tier::All && !self.short);
         let run = Run {
             builder: Run::builder_for(builder, is_thorough),
             settings: &self.settings,
@@ -296,6 +299,7 @@ mod tests {
         assert_eq!(parse("module").packages(), ["compiler", "machine", "rust", "tools"]);
         assert!(!parse("").packages().contains(&"gossip") && !parse("--full").packages().contains(&"debian"));
         assert!(parse("site").packages().contains(&"debian") && parse("--full --rest").packages().contains(&"qemu"));
+        assert!(!parse("site --short").packages().contains(&"debian"));
         for name in parse("--all").packages() {
             assert!(!crate::support::setup::list(name).is_empty());
         }
