@@ -10,10 +10,11 @@ pub enum Shortcuts {
 
 impl Shortcuts {
     /// Adds to a kernel's command line. QEMU 7.2 translates code again for each address at which it runs, so with
-    /// random addresses it translates the C library for each process.
+    /// random addresses it translates the C library for each process. On a busy host the timer can miss Linux's check
+    /// at the boot, which ends in a panic.
     pub fn words(self, words: &str) -> String {
         match self {
-            Self::On => format!("{words} norandmaps cryptomgr.notests"),
+            Self::On => format!("{words} norandmaps cryptomgr.notests no_timer_check"),
             Self::Off => words.to_owned(),
         }
     }
