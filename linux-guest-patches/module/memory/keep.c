@@ -91,7 +91,7 @@ static struct kprobe pressure = { .symbol_name = "vmpressure", .pre_handler = re
 static bool is_in_need(void)
 {
 	return current->flags & PF_MEMALLOC &&
-	       (!pressure.addr || get_jiffies_64() < READ_ONCE(pressure_ends));
+	       (!pressure.addr || time_before64(get_jiffies_64(), READ_ONCE(pressure_ends)));
 }
 
 /*
