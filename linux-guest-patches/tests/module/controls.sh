@@ -66,7 +66,7 @@ audit_without_rules() {
 
 has_all_records() { grep -ac "syscall=$YIELD .*success=yes.*perl" /var/log/audit/audit.log | awk '{ print; exit $1 != 20 }'; }
 audit_with_rule() {
-	auditctl -a always,exit -F arch=b64 -S sched_yield &&
+	auditctl -b 8192 && auditctl -a always,exit -F arch=b64 -S sched_yield &&
 		[ "$(calls_to_linux $YIELD)" = 20 ] && soon has_all_records
 }
 
