@@ -10,7 +10,10 @@ pub fn of_build(cargo: &mut Command) -> Result<String> {
     let output = Running::output(cargo.args(["--message-format=short", "--color=never"]), "cargo", BUILD_LIMIT)?;
     let messages = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "cargo could not build:\n{}", tail::lines(&messages, 40));
-    Ok(messages.lines().filter(|line| line.contains(": warning")).map(|line| format!("{line}\n")).collect())
+    // The repeated warnings have the format of the build that found them, but cargo's count for a crate has only one.
+    let is_warning =
+        |line: &&str| line.contains(": warning") || (line.starts_with("warning: `") && line.contains(") generated "));
+    Ok(messages.lines().filter(is_warning).map(|line| format!("{line}\n")).collect())
 }
 
 /// An error with the warnings, if there are any.
@@ -34,5 +37,8 @@ mod tests {
             let found = of_build(cargo.args(["check", "--target-dir", "target"]).current_dir(&folder)).unwrap();
             assert!(found.starts_with("a.rs:1:4: warning") && expect_none(&found).is_err(), "{found}");
         }
+        let mut cargo = Command::new("cargo");
+        cargo.args(["check", "--target-dir", "long"]).current_dir(&folder).output().unwrap();
+        assert!(of_build(&mut cargo).unwrap().contains("generated 1 warning"), "after a build with long messages");
     }
 }

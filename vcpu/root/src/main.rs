@@ -6,6 +6,8 @@
 //! 2. When Linux ends, the run ends, with a status that tells how. After a crash, Linux's memory is
 //!    saved first.
 #![cfg_attr(target_os = "none", no_std, no_main)]
+// The host compiles only the pure modules, without their callers. The build for the machine finds dead code.
+#![cfg_attr(not(target_os = "none"), allow(dead_code))]
 
 #[cfg(target_os = "none")]
 mod acpi;
