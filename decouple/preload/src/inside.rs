@@ -1,7 +1,6 @@
 //! In boot mode each new thread decouples itself before its first function, as long as the program has free cores.
 //! Threads from before the main thread's move follow it at once.
 
-use crate::threads::Routine;
 use crate::{STATE, State, attach, getpid, give_up, keeping_errno, say};
 use decouple::error::Busy;
 use decouple::plan::{Plan, Policy, Threads};
@@ -22,6 +21,8 @@ fn early() -> Option<MutexGuard<'static, Vec<i32>>> {
     let owner = EARLY_OF.compare_exchange(0, getpid(), Ordering::Relaxed, Ordering::Relaxed).err();
     owner.is_none_or(|owner| owner == getpid()).then(|| EARLY.lock().unwrap_or_else(PoisonError::into_inner))
 }
+
+pub type Routine = unsafe extern "C" fn(*mut c_void) -> *mut c_void;
 
 unsafe extern "C" {
     fn pthread_setcancelstate(state: c_int, old: *mut c_int) -> c_int;

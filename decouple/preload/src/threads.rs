@@ -1,7 +1,8 @@
 //! The further threads of a program with `--threads`. The module moves each before its first instruction, without a system
 //! call of the program. This library only tells the module which threads are MPI's helpers.
 
-use crate::{State, helpers, inside, keeping_errno, real};
+use crate::inside::{self, Routine};
+use crate::{State, helpers, keeping_errno, real};
 use decouple::auto::Placer;
 use decouple::plan::{Plan, Threads};
 use decouple::{Device, Sysfs, abi};
@@ -9,7 +10,6 @@ use libc::{c_int, c_void, pthread_attr_t, pthread_t};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-pub type Routine = unsafe extern "C" fn(*mut c_void) -> *mut c_void;
 type Create = unsafe extern "C" fn(*mut pthread_t, *const pthread_attr_t, Routine, *mut c_void) -> c_int;
 
 /// MPI_Init runs, so new threads are MPI's.

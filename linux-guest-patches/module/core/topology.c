@@ -6,6 +6,7 @@
 #include <linux/cpufreq.h>
 #include <linux/topology.h>
 #include <asm/smp.h>
+#include "broadcast.h"
 #include "core.h"
 
 #define TOPOLOGY_LEAF	0xb
@@ -13,6 +14,7 @@
 #define AMD_CORE_LEAF	0x8000001e
 
 struct decouple_place decouple_places[MK_MAX_CORES];
+unsigned int decouple_broadcast_pages;
 
 /* The number of low bits of an APIC ID that tell the hardware threads of one core apart. */
 static unsigned int thread_bits(void)

@@ -21,8 +21,6 @@ static bool broadcast = true;
 module_param(broadcast, bool, 0444);
 MODULE_PARM_DESC(broadcast, "flush by INVLPGB if the processor has it (default: yes)");
 
-unsigned int decouple_broadcast_pages;
-
 void decouple_broadcast_init(void)
 {
 	if (!broadcast || boot_cpu_data.x86_vendor != X86_VENDOR_AMD ||
