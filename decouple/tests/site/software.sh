@@ -71,7 +71,7 @@ has_two_compressors() {
 }
 
 compressors() {
-	head -c 1M /usr/bin/python3 >input && settled && taskset -c 2,4 decouple -t all pigz <input | gunzip | cmp - input || return
+	head -c 1M /usr/bin/python3 >input && settled && taskset -c 2,4 decouple -t all pigz -c input | gunzip | cmp - input || return
 	taskset -c 2,4 decouple -t all pigz -11 -p 2 </usr/bin/python3 >/dev/null &
 	soon has_two_compressors $!
 }
