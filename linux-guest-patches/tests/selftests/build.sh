@@ -10,8 +10,8 @@ tests=$tree/tools/testing/selftests
 mkdir "$tree"
 tar -xf "$tarball" -C "$tree" --strip-components=1 --wildcards --no-wildcards-match-slash \
 	'*/Makefile' '*/scripts' '*/include' '*/arch/x86' '*/tools'
-# Only these tests need newer headers than Debian 12 has.
-case $* in *mm/*) make -s -C "$tree" headers ;; esac
+# The tests need newer headers than Debian 12 has.
+make -s -C "$tree" headers
 for program; do
 	make -s -C "$tests/${program%/*}" OUTPUT="$tests/${program%/*}" "$tests/$program"
 	strip -o "$out/${program##*/}" "$tests/$program"

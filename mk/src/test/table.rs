@@ -160,8 +160,8 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "selftests",
         tier: Tier::Full,
-        about: "Linux's own self-tests of seccomp, signals and barriers, plain and decoupled in both layouts. When whole, \
-                also those of x86, rseq, futexes, the vDSO, memory and clone3. NAME is `quick` or a part of a program's path",
+        about: "Linux's own self-tests of signals, breakpoints and barriers, plain and decoupled in both layouts. When whole, \
+                also those of seccomp, x86, rseq, futexes, the vDSO, memory and clone3. NAME is `quick` or a part of a program's path",
         packages: &[MACHINE, HOST],
         run: super::selftests::run,
         ..MODULE
