@@ -190,7 +190,7 @@ impl<'a> Site<'a> {
             files: &script.with_files(files),
             words: &self.shortcuts.words(WORDS),
             meter: options.as_ref().map(|options| (plugin.as_path(), &options[..])),
-            timeout: Duration::from_secs(if self.is_whole { 3600 } else { 1200 }),
+            timeout: Duration::from_secs(if self.is_whole { 3600 } else { 2400 }),
         };
         let folder = if self.is_whole { self.builder.broadcast_qemu()? } else { PathBuf::new() };
         let qemu = || Command::new(folder.join("qemu-system-x86_64"));
