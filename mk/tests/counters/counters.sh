@@ -53,7 +53,7 @@ paranoia() {
 }
 measure() { stat instructions:u,cycles "${@:2}" fwq --run-id "$1" --samples 300 --iterations 15000 --out /tmp; }
 suite() {
-	prints '.*L1d misses, count.*' on_core fwq suite --kernels sha256 --duration 1 --csv suite.csv &&
+	prints '.*L1d misses, count.*' on_core fwq suite --cpus 2 --kernels sha256 --duration 1 --csv suite.csv &&
 		grep -E '^sha256,instructions,3(,[0-9]{6,})+$' suite.csv
 }
 
