@@ -9,7 +9,7 @@ tests=$tree/tools/testing/selftests
 
 mkdir "$tree"
 tar -xf "$tarball" -C "$tree" --strip-components=1 --wildcards --no-wildcards-match-slash \
-	'*/Makefile' '*/scripts' '*/include' '*/arch/x86' '*/tools'
+	'*/Makefile' '*/scripts' '*/include' '*/arch/x86' '*/mm' '*/tools'
 # The tests need newer headers than Debian 12 has.
 make -s -C "$tree" headers
 for program; do
