@@ -43,8 +43,6 @@ pub enum Flavor {
     Full,
     /// A kernel for QEMU's virtio devices alone, which is quick to build.
     Small,
-    /// The small kernel with the tracepoints and the module that the storm uses.
-    SmallForStorm,
     /// The full kernel without modules, and with a checker.
     Checked(Checker),
 }
@@ -58,7 +56,6 @@ impl Flavor {
         Ok(match self {
             Self::Full => debian_config()? + &read("config")? + &release,
             Self::Small => read("config-small")? + &release,
-            Self::SmallForStorm => Self::Small.config(patches)? + &read("config-storm")?,
             Self::Checked(checker) => without_modules(&Self::Full.config(patches)?) + &read(checker.config())?,
         })
     }
@@ -67,7 +64,6 @@ impl Flavor {
         Key::new(match self {
             Self::Full => "linux tree 3",
             Self::Small => "config-small",
-            Self::SmallForStorm => "config-storm",
             Self::Checked(checker) => checker.config(),
         })
     }
@@ -151,9 +147,7 @@ fn make(tree: &Tree, cache: &Cache, flavor: Flavor, config: &str, source: &Path,
     // The step's name leads to the time that it took the last time.
     let mut step = match source.join("vmlinux").exists() {
         true => Step::begin(cache, "changes of the guest Linux", 60)?,
-        false if matches!(flavor, Flavor::Small | Flavor::SmallForStorm) => {
-            Step::begin(cache, "a small guest Linux", 400)?.guess_lines(1100)
-        }
+        false if flavor == Flavor::Small => Step::begin(cache, "a small guest Linux", 400)?.guess_lines(1100),
         false => Step::begin(cache, "the guest Linux", 1500)?.guess_lines(5100),
     };
     let patches = tree.root().join("linux-guest-patches");

@@ -227,9 +227,7 @@ impl<'a> Builder<'a> {
 
     /// The root file system with additional packages of Debian's.
     pub fn image_with(&self, packages: &[String]) -> Result<PathBuf> {
-        let linux = self.linux()?;
-        // The small kernel loads no modules, so it shares the image of Debian's kernel.
-        self.image_of(packages, (self.flavor != Flavor::Small).then_some(&linux.modules))
+        self.image_of(packages, Some(&self.linux()?.modules))
     }
 
     /// The root file system for Debian's own kernel alone. It does not need Linux for Tacet, which

@@ -305,7 +305,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     // The packages bring the full kernel ready-built.
     let (flavor, configuration) = match options.needs_full_linux() || builder.tree().built("linux").is_some() {
         true => (Flavor::Full, "the full configuration"),
-        false => (Flavor::SmallForStorm, "the small configuration; --full-linux measures the one that users install"),
+        false => (Flavor::Small, "the small configuration; --full-linux measures the one that users install"),
     };
     if has_port {
         report.machine.notes.push(format!("Boot mode's guest Linux has {configuration}."));

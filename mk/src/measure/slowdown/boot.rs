@@ -54,7 +54,7 @@ fn guest_files(builder: &Builder) -> Result<Vec<JobFile>> {
 impl<'a> Parts<'a> {
     /// The builds run side by side, because each leaves a core idle at times.
     pub fn build(builder: &Builder<'a>, systems: &[System]) -> Result<Self> {
-        let builder = builder.with_manager(Manager::Absent).with_flavor(Flavor::SmallForStorm);
+        let builder = builder.with_manager(Manager::Absent).with_flavor(Flavor::Small);
         let wants_module = systems.iter().any(|system| system.decouples() && !system.is_boot_mode());
         let wants_boot_mode = systems.iter().any(|system| system.is_boot_mode());
         let (emulator, image, module, files) = std::thread::scope(|scope| {
