@@ -21,7 +21,7 @@ const BOOTS: [(System, Spare, &[Load]); 6] = [
     (System::IdleSiblings, Spare::None, &[Load::Daemons]),
 ];
 
-fn boot((system, spare, loads): (System, Spare, &[Load])) -> Boot {
+pub fn boot((system, spare, loads): (System, Spare, &[Load])) -> Boot {
     // The speed of other programs does not depend on the job's barriers, which are slow to emulate.
     let mode = |load: Load| if load.other_programs() > 0 { Mode::Start } else { Mode::Step };
     let passes = loads.iter().map(|&load| Pass { load, mode: mode(load), step_us: 100, seconds: 2 });

@@ -362,6 +362,13 @@ pub const SUITES: &[Suite] = &[
         ..USUAL
     },
     Suite {
+        name: "advice",
+        about: "`tacet noise` beside the daemons of `mk fwq` names the exporter, and orders the set-ups as they are measured",
+        packages: &[MACHINE, &["qemu"]],
+        run: super::advice::run,
+        ..USUAL
+    },
+    Suite {
         name: "scale",
         about: "upper limits for the figures of `mk bench scale`",
         packages: &[MACHINE, &["qemu"]],

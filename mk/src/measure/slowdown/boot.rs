@@ -34,9 +34,7 @@ fn guest_files(builder: &Builder) -> Result<Vec<JobFile>> {
     let (sources, folder) = (builder.tree().root().join(GUEST), tempfile::tempdir()?);
     let mut step = Step::begin(builder.cache(), "the loads", 2)?;
     let mut files = vec![("daemons.tar".to_owned(), fs::read(builder.load(build::Load::Daemons)?)?)];
-    for script in ["job.sh", "loads.sh"] {
-        files.push((script.to_owned(), fs::read(sources.join(script))?));
-    }
+    files.push(("loads.sh".to_owned(), fs::read(sources.join("loads.sh"))?));
     for (name, options) in [
         ("control", "control.c"),
         ("rest.so", "-shared -fPIC rest.c"),
@@ -75,8 +73,23 @@ impl<'a> Parts<'a> {
 
     /// Returns a row for each pass. The console and the ranks' recordings stay in `raw`.
     pub fn measure(&self, boot: &Boot, raw: &Path) -> Result<Vec<Row>> {
+        self.run(boot, "job.sh", raw)?;
+        let passes = boot.passes.iter().enumerate();
+        passes.map(|(run, pass)| read_pass(boot, pass, run, raw).context(pass.load.title())).collect()
+    }
+
+    /// Runs `tacet noise` beside the daemons, in the place of the boot's passes. Returns the text of its report.json.
+    pub fn advise(&self, boot: &Boot) -> Result<String> {
+        let raw = tempfile::tempdir()?;
+        self.run(boot, "advice.sh", raw.path())?;
+        Ok(fs::read_to_string(raw.path().join("report.json"))?)
+    }
+
+    /// Boots with a script of [`GUEST`], and copies its results to `raw`.
+    fn run(&self, boot: &Boot, script: &str, raw: &Path) -> Result<()> {
         fs::create_dir_all(raw)?;
-        let own = [("settings", boot.settings()), ("rankfile", boot.rankfile())];
+        let script = fs::read_to_string(self.builder.tree().root().join(GUEST).join(script))?;
+        let own = [("job.sh", script), ("settings", boot.settings()), ("rankfile", boot.rankfile())];
         let files = [self.files.clone(), own.map(|(name, text)| (name.to_owned(), text.into_bytes())).into()].concat();
         let arguments = boot.kernel_arguments();
         let system = match &self.boot_mode {
@@ -113,14 +126,8 @@ impl<'a> Parts<'a> {
             fs::copy(file.path(), raw.join(file.file_name()))?;
         }
         outcome.expect_success(&now)?;
-        let rows = boot
-            .passes
-            .iter()
-            .enumerate()
-            .map(|(run, pass)| read_pass(boot, pass, run, raw).context(pass.load.title()));
-        let rows = rows.collect::<Result<_>>()?;
         step.done();
-        Ok(rows)
+        Ok(())
     }
 }
 

@@ -1,0 +1,16 @@
+#!/bin/bash
+# One boot in which `tacet noise` meets the daemons of `mk fwq`. mk writes the file `settings`.
+[ -n "$BASH" ] || exec bash "$0"
+set -eu
+ranks=''
+# shellcheck source=/dev/null
+. ./settings
+# shellcheck source=mk/fwq-guest/loads.sh
+. ./loads.sh
+
+tar -xf daemons.tar -C / --keep-directory-symlink
+start_daemons
+prepare_load daemons 0
+release_load daemons 0
+tacet noise --ranks "$ranks" --step 100us --rounds 1 --duration 2s --out results >results/output
+stop_load daemons
