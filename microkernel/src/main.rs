@@ -62,7 +62,7 @@ cfg_if::cfg_if! {
         mod timer;
         mod trace;
         mod upcall;
-mod vcpu;
+        mod vcpu;
 
         #[cfg(feature = "check")]
         use kobj::holds;

@@ -52,6 +52,7 @@ pub fn exit(status: u32, off: [u64; 3]) -> ! {
 fn tell_linux() -> ! {
     if let Some(link) = percore::core().link() {
         let mut text = [0; 2047];
+        crate::log::take_back();
         crate::log::read(0, &mut text);
         text.iter().enumerate().for_each(|(at, &byte)| set!(link.text[at] = byte));
         word!(link.life).store(abi::LINK_FAILED, Ordering::SeqCst);
@@ -77,7 +78,8 @@ pub fn halt() -> ! {
 
 fn begin() {
     if ENDS.swap(true, Ordering::SeqCst) {
-        halt(); // another core, or the panic itself, panicked
+        // Another core, or the panic itself, panicked. A Linux that is not told would wait for this core.
+        if late::is_late() { tell_linux() } else { halt() }
     }
     halt_others();
     // A machine check can interrupt this core at any instruction, also while it writes a line of
@@ -98,7 +100,8 @@ pub fn exception(vector: u64, frame: *mut Regs) -> ! {
         tell_machine_check();
     }
     print_registers(r);
-    backtrace(r.rbp, r.rip);
+    // A machine check can come from user mode, where rbp has any value.
+    backtrace(if r.cs & 3 == 0 { r.rbp } else { 0 }, r.rip);
     exit(STATUS_PANIC, [0; 3])
 }
 

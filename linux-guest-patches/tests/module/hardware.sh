@@ -55,6 +55,17 @@ assert page[:64] == first' $file &
 		touch /run/lost && wait $!
 }
 
+# The loop sets rbp to an unmapped address of the kernel's half, which no backtrace may follow.
+spin_without_frame() {
+	decouple -c 3 python3 -c '
+import ctypes, mmap
+code = mmap.mmap(-1, 4096, prot=7)
+code.write(bytes.fromhex("48c7c578ffffff ebfe"))
+open("/run/spins", "w")
+ctypes.CFUNCTYPE(None)(ctypes.addressof(ctypes.c_char.from_buffer(code)))()' </dev/null &
+	soon '[ -e /run/spins ]'
+}
+
 dmesg -n 1
 check 'the pool leaves Linux the sibling of its first CPU' siblings
 check 'Linux leaves both CPUs of a core while a thread has one' whole_core
@@ -66,14 +77,14 @@ else
 fi
 if [ -e /proc/sys/vm/memory_failure_recovery ]; then
 	check 'a lost page of a file is read again for all decoupled processes' loses_shared_page
-	spin_on 3
+	spin_without_frame
 	check "memory that a CPU of Linux loses does not disturb a compute core" \
 		loses taskset -c 0 ./lost-memory
 	check 'memory that a compute core loses ends its program, and no other' \
 		loses decouple -c 2 ./lost-memory
 else
 	ok 'lost memory # SKIP this kernel is built without MEMORY_FAILURE'
-	spin_on 3
+	spin_without_frame
 fi
 check 'the log has no complaint' log_is_clean
 plan
