@@ -6,6 +6,9 @@ use crate::measure::MPIRUN_IN_STORM;
 use anyhow::{Result, bail};
 use fwq::report::{Activity, System};
 
+/// Lets the held storm begin when the ranks have warmed up.
+const RELEASE_STORM: &str = "taskset -c 0 sh -c 'until [ -e $0/ready ]; do sleep 0.5; kill -0 $1 || exit; done; sleep 2; kill -USR1 $1' /run/meet-$1 $!";
+
 /// A mode of MPI-FWQ.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub enum Mode {
@@ -202,6 +205,11 @@ taskset -c {service} sed -n 's/^Cpus_allowed:.//p' /proc/self/status >/sys/devic
             Some([.., last]) if system == System::TacetDecoupled => format!("--spare {last}"),
             _ => String::new(),
         };
+        // A slow activity may end only one operation, so that one must begin within the quanta.
+        let (hold, release) = match self.storm_seconds {
+            Some(_) => ("--hold --hurry", RELEASE_STORM),
+            None => ("", ""),
+        };
         // The events go to a separate buffer in tracefs, with the same clock as the recording.
         // Events of decoupled threads come from Linux's CPUs.
         let (before, after) = if self.events {
@@ -247,7 +255,8 @@ gossip() {{ # FILE; three node managers, and what the first says while all are t
 }}
 storm() {{ # ID; only during the quanta, because the start of mpirun would take ten times as long under it
     taskset -c 0 sh -c 'until [ -e $0/computes ]; do sleep 0.2; done' /run/meet-$1
-    tacet-storm --cpu 0 {spare} --ready /run/meet-$1/ready --out results/storm-$1.json --times results/storm-$1.times &
+    tacet-storm --cpu 0 {spare} {hold} --ready /run/meet-$1/ready --out results/storm-$1.json --times results/storm-$1.times &
+    {release}
     taskset -c 0 sh -c 'until [ -e $0/measured ]; do sleep 0.5; done' /run/meet-$1
     kill $! && wait $!
 }}
