@@ -17,6 +17,9 @@ const MIN_TAIL_SAMPLES: f64 = 10.0;
 /// A sure prediction differs from both ends of its range by at most this share of them.
 const TOLERANCE: f64 = 0.25;
 
+/// If more ranks than these are delayed alike in one step, or all ranks are, their noise has a common source.
+const MOST_BY_CHANCE: usize = 3;
+
 /// The chain's states are waiting times. Each is so much shorter than the next.
 const STATE_RATIO: f64 = 0.75;
 const STATES: usize = 28;
@@ -174,6 +177,10 @@ pub struct Steps {
     pub delays: Histogram,
     /// The lesser delay of each two consecutive steps. One burst delays many steps, but is one observation.
     repeated: Histogram,
+    /// Delays that another rank's delay has hidden by chance. Periodic events that meet once meet always, but only on
+    /// the measured node.
+    #[serde(default)]
+    hidden: Histogram,
 }
 
 impl Steps {
@@ -198,7 +205,8 @@ impl Steps {
             let (count, time) = match silent_until.saturating_sub(now) / plain {
                 0 => {
                     let ends = traces.iter().zip(&mut next).map(|(trace, next)| trace.finish(next, now, self.step_ns));
-                    (1, ends.fold(now + plain, u64::max) - now)
+                    let delays = Vec::from_iter(ends.map(|end| end.saturating_sub(now + plain)));
+                    (1, plain + self.longest_of(delays))
                 }
                 count => (count, plain),
             };
@@ -214,9 +222,20 @@ impl Steps {
         }
     }
 
+    /// The longest of the ranks' delays in one step. Notes the similar delays that it hides.
+    fn longest_of(&mut self, mut delays: Vec<u64>) -> u64 {
+        let (ranks, longest) = (delays.len(), delays.iter().copied().max().unwrap_or(0));
+        delays.retain(|&delay| delay > longest / 2);
+        if delays.len() <= MOST_BY_CHANCE && delays.len() < ranks {
+            delays.sort_unstable();
+            delays.iter().rev().skip(1).for_each(|&delay| self.hidden.add(delay, 1));
+        }
+        longest
+    }
+
     /// Steps of single ranks, of which only the distribution is known.
     pub fn of_single_ranks(step_ns: u64, delays: Histogram) -> Self {
-        Steps { step_ns, rank_steps: delays.samples(), delays, repeated: Histogram::default() }
+        Steps { step_ns, rank_steps: delays.samples(), delays, ..Steps::default() }
     }
 
     /// Adds steps of the same length, from another time or another node.
@@ -225,6 +244,7 @@ impl Steps {
         self.rank_steps += other.rank_steps;
         self.delays.merge(&other.delays);
         self.repeated.merge(&other.repeated);
+        self.hidden.merge(&other.hidden);
     }
 
     /// The number of nodes that so many ranks need.
@@ -244,9 +264,14 @@ impl Steps {
 
     pub fn predict(&self, ranks: u64) -> Prediction {
         // The score interval of a Poisson count, with two standard deviations.
-        let bound = |side: f64| self.loss_if(ranks, |events| ((events + 1.0).sqrt() + side).powi(2) / events);
+        let bound =
+            |steps: &Self, side: f64| steps.loss_if(ranks, |events| ((events + 1.0).sqrt() + side).powi(2) / events);
+        let mut apart = self.clone();
+        if self.nodes(ranks) > 1.0 + TOLERANCE {
+            apart.delays.merge(&self.hidden);
+        }
         let loss = self.loss(ranks);
-        let (low, high) = (bound(-1.0).min(loss), bound(1.0).max(loss));
+        let (low, high) = (bound(self, -1.0).min(loss), bound(&apart, 1.0).max(loss));
         let is_wide = loss > low * (1.0 + TOLERANCE) || loss < high * (1.0 - TOLERANCE);
         // The samples do not tell which ranks of a node were hit together.
         let is_part_of_a_node = self.nodes(ranks) < 1.0 - TOLERANCE;
@@ -409,6 +434,16 @@ mod tests {
         assert_near(Steps::replay(&node(0), job(8)).loss(8), 1.0 / 99.0, 0.01);
         assert_near(Steps::replay(&node(12 * MS), job(8)).loss(8), 8.0 / 92.0, 0.01);
         assert_near(Steps::replay(&node(12 * MS), job(2)).loss(2), 2.0 / 98.0, 0.01);
+    }
+
+    #[test]
+    fn periodic_events_that_meet_by_chance_make_only_other_nodes_unsure() {
+        let unsure = |phases: [u64; 4], ranks| {
+            let node = phases.map(|phase| periodic(100, phase * MS, 200 * MS, MS / 10, MS / 10));
+            Steps::replay(&node, job(ranks)).predict(ranks).unsure
+        };
+        assert!(unsure([0, 0, 50, 100], 16));
+        assert!(!unsure([0, 0, 50, 100], 4) && !unsure([0, 20, 50, 100], 16) && !unsure([0; 4], 16));
     }
 
     #[test]
