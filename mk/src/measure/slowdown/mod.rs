@@ -27,7 +27,6 @@ use report::Report;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
 
 /// The emulator's own memory beside the machine's, most of it for translated code.
@@ -162,7 +161,7 @@ fn available_mib() -> Result<u64> {
     Ok(kib.context("/proc/meminfo does not tell the available memory")? / 1024)
 }
 
-/// An emulator uses one core of the host, and does not mind the host's load.
+/// The machines for which the host has memory.
 fn machines_at_once(boots: &[Boot], available_mib: u64) -> Result<usize> {
     let ranks = boots.iter().map(|boot| boot.ranks).max().unwrap_or(0);
     let needed = memory_mib(ranks) + EMULATOR_MIB;
@@ -170,7 +169,13 @@ fn machines_at_once(boots: &[Boot], available_mib: u64) -> Result<usize> {
         needed <= available_mib,
         "{ranks} ranks need {needed} MiB of memory, and {available_mib} are available: choose fewer --ranks"
     );
-    Ok(host_cores().min((available_mib / needed) as usize))
+    Ok((available_mib / needed) as usize)
+}
+
+/// An emulator uses one core of the host, and does not mind the host's load. So the last boots share all cores, and no
+/// core waits for a single one.
+fn side_by_side(unfinished: usize, cores: usize) -> usize {
+    if unfinished < 2 * cores { unfinished } else { cores }
 }
 
 fn check_space(folder: &Path, needed_mib: u64, remedy: &str) -> Result<()> {
@@ -191,25 +196,24 @@ fn measure_all(
     raw: &Path,
     mut each: impl FnMut(usize, Result<Vec<Row>>) -> Result<()>,
 ) -> Result<()> {
-    let (next, (sender, results)) = (&AtomicUsize::new(0), channel());
-    let machines = machines_at_once(boots, available_mib()?)?;
-    std::thread::scope(|scope| {
-        for sender in vec![sender; machines] {
-            scope.spawn(move || {
-                let numbers = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
-                for (number, boot) in numbers.map_while(|number| Some((number, boots.get(number)?))) {
-                    let folder = raw.join(format!("{}-{}-{}", number + 1, plan::name(boot.system), boot.ranks));
-                    let measure = || parts.measure(boot, &folder).map_err(|error| in_one_line(&error, &folder));
-                    if interrupted() || sender.send((number, measure())).is_err() {
-                        break;
-                    }
-                }
-            });
+    let (sender, results) = channel();
+    let most = machines_at_once(boots, available_mib()?)?;
+    std::thread::scope(|scope| -> Result<()> {
+        let mut begun = 0;
+        for ended in 0..boots.len() {
+            while begun - ended < side_by_side(boots.len() - ended, host_cores()).min(most) {
+                let (number, boot, sender) = (begun, &boots[begun], sender.clone());
+                let folder = raw.join(format!("{}-{}-{}", number + 1, plan::name(boot.system), boot.ranks));
+                let measure = move || parts.measure(boot, &folder).map_err(|error| in_one_line(&error, &folder));
+                scope.spawn(move || drop(sender.send((number, measure()))));
+                begun += 1;
+            }
+            match results.recv()? {
+                (_, Err(_)) if interrupted() => break,
+                (number, rows) => each(number, rows)?,
+            }
         }
-        results
-            .into_iter()
-            .filter(|(_, rows)| rows.is_ok() || !interrupted())
-            .try_for_each(|(number, rows)| each(number, rows))
+        Ok(())
     })?;
     ensure!(!interrupted(), "interrupted");
     Ok(())
