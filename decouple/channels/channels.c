@@ -2,8 +2,8 @@
  * libdecouple-channels.so: read() and write() of pipes and Unix sockets without Linux. SPDX-License-Identifier: MIT OR Apache-2.0
  *
  * A reader whose pipe is empty polls a shared page for a while. A writer offers its bytes there, and waits until the reader has
- * taken them. Otherwise both make their system calls. So no byte stays outside of Linux's buffer, and poll(), stdio, fork() and
- * exec() need not know of channels.
+ * taken them. Otherwise both make their system calls. So no byte stays outside of Linux's buffer, and poll(), fork() and exec()
+ * need not know of channels. This file replaces functions of the C library, and block.c gets the calls from inside it.
  *
  * The library is in C, because a thread may be cancelled in read(), and that unwinds through these functions.
  */
@@ -26,6 +26,7 @@
 #include <unistd.h>
 #include <x86intrin.h>
 #include "../../linux-guest-patches/files/include/uapi/linux/decouple.h"
+#include "channels.h"
 
 enum {
 	DESCRIPTORS = 1024,
@@ -56,7 +57,7 @@ struct page {
 struct end {
 	atomic_flag is_in_use; /* by a thread, or by the code that a signal has interrupted */
 	atomic_bool is_closed;
-	struct page *page;
+	struct page *_Atomic page;
 	unsigned calls;
 	/* A reader's: Linux's buffer was empty when the page had this count of news. */
 	bool is_empty;
@@ -229,27 +230,29 @@ static bool hand_over(struct page *page, const void *bytes, size_t length)
 	return true;
 }
 
-ssize_t read(int fd, void *into, size_t room)
+size_t try_read(int fd, void *into, size_t room)
 {
 	struct end *end = room && into ? acquire(readers, fd) : NULL;
-	ssize_t length;
+	size_t length = 0;
 
-	if (!end)
-		return REAL(read)(fd, into, room);
-	length = receive(end, fd, into, room);
-	release(end);
-	if (length)
-		return length;
-	/* The end is not held meanwhile, because the thread may never return from here. */
-	length = REAL(read)(fd, into, room);
-	if (length > 0 && (end = acquire(readers, fd))) {
-		expect_more(end, fd);
+	if (end) {
+		length = receive(end, fd, into, room);
 		release(end);
 	}
 	return length;
 }
 
-ssize_t write(int fd, const void *bytes, size_t length)
+void note_read_by_linux(int fd)
+{
+	struct end *end = (unsigned)fd < DESCRIPTORS && readers[fd].page ? acquire(readers, fd) : NULL;
+
+	if (end) {
+		expect_more(end, fd);
+		release(end);
+	}
+}
+
+size_t try_write(int fd, const void *bytes, size_t length)
 {
 	struct end *end = length && length <= sizeof writers->page->bytes && bytes ? acquire(writers, fd) : NULL;
 	bool is_taken = false;
@@ -258,7 +261,36 @@ ssize_t write(int fd, const void *bytes, size_t length)
 		is_taken = hand_over(end->page, bytes, length);
 		release(end);
 	}
-	return is_taken ? (ssize_t)length : REAL(write)(fd, bytes, length);
+	return is_taken ? length : 0;
+}
+
+PER_THREAD bool has_tried;
+
+ssize_t read(int fd, void *into, size_t room)
+{
+	ssize_t length = try_read(fd, into, room);
+
+	if (length)
+		return length;
+	/* The end is not held meanwhile, because the thread may never return from here. */
+	has_tried = true;
+	length = REAL(read)(fd, into, room);
+	has_tried = false;
+	if (length > 0)
+		note_read_by_linux(fd);
+	return length;
+}
+
+ssize_t write(int fd, const void *bytes, size_t length)
+{
+	ssize_t written = try_write(fd, bytes, length);
+
+	if (written)
+		return written;
+	has_tried = true;
+	written = REAL(write)(fd, bytes, length);
+	has_tried = false;
+	return written;
 }
 
 /* Programs that were compiled with _FORTIFY_SOURCE call this in place of read(). */
@@ -270,7 +302,7 @@ ssize_t __read_chk(int fd, void *into, size_t room, size_t size)
 
 /* ---- A descriptor's number may soon be that of another file. */
 
-static void forget(unsigned first, unsigned last)
+void forget(unsigned first, unsigned last)
 {
 	for (unsigned fd = first; fd <= last && fd < DESCRIPTORS; fd++)
 		readers[fd].is_closed = writers[fd].is_closed = true;

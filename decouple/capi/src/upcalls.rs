@@ -100,9 +100,17 @@ pub extern "C" fn decouple_unbind(sender: Option<Box<Sender>>) {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn decouple_block(numbers: *const c_int, length: usize, answer: Option<Answer>) -> c_int {
     // SAFETY: by the caller's promise.
+    unsafe { decouple_block_within(0, usize::MAX, numbers, length, answer) }
+}
+
+/// # Safety
+/// As for [`decouple_block`].
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn decouple_block_within(begin: usize, end: usize, numbers: *const c_int, length: usize, answer: Option<Answer>) -> c_int {
+    // SAFETY: by the caller's promise.
     unsafe {
         match (0..length).map(|index| u8::try_from(*numbers.add(index))).collect::<Result<Vec<_>, _>>() {
-            Ok(numbers) => status(upcalls::set_block(&numbers, answer)),
+            Ok(numbers) => status(upcalls::set_block_within(begin..end, &numbers, answer)),
             Err(_) => fail(libc::EINVAL, c"a block can have only the system calls 0 to 255"),
         }
     }

@@ -1,9 +1,11 @@
 //! Blocks: functions that answer system calls of the process's decoupled threads, on their cores.
 
 use std::ffi::c_void;
+use std::mem::offset_of;
+use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::ptr::null_mut;
-use std::sync::atomic::{AtomicPtr, Ordering::SeqCst};
+use std::sync::atomic::{AtomicPtr, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Mutex, Once, PoisonError};
 
 use nix::errno::Errno;
@@ -22,11 +24,23 @@ pub type Answer = unsafe extern "C" fn(&Call, &mut i64) -> i32;
 
 const NO_MODULE: Error = Error { errno: Errno::ENOSYS, text: c"blocks need Tacet's module: Linux answers all calls" };
 
-static ANSWERS: [AtomicPtr<()>; 256] = [const { AtomicPtr::new(null_mut()) }; 256];
+/// For each system call its block, and the code whose calls that block gets.
+#[repr(C)]
+struct Answers {
+    functions: [AtomicPtr<()>; 256],
+    begins: [AtomicUsize; 256],
+    lengths: [AtomicUsize; 256],
+}
+
+static ANSWERS: Answers = Answers {
+    functions: [const { AtomicPtr::new(null_mut()) }; 256],
+    begins: [const { AtomicUsize::new(0) }; 256],
+    lengths: [const { AtomicUsize::new(0) }; 256],
+};
 /// The mapping that keeps the module's file open.
 static ANCHOR: AtomicPtr<c_void> = AtomicPtr::new(null_mut());
 
-std::arch::global_asm!(include_str!("block.s"), answers = sym ANSWERS);
+std::arch::global_asm!(include_str!("block.s"), answers = sym ANSWERS, begins = const offset_of!(Answers, begins), lengths = const offset_of!(Answers, lengths));
 
 unsafe extern "C" {
     fn decouple_block_entry();
@@ -36,7 +50,7 @@ unsafe extern "C" {
 /// Tells the module of all calls that have an answer, and of `more`.
 fn register(more: &[u8]) -> Result<()> {
     let mut numbers = [0; 4];
-    let known = (0..=u8::MAX).filter(|&number| !ANSWERS[usize::from(number)].load(SeqCst).is_null());
+    let known = (0..=u8::MAX).filter(|&number| !ANSWERS.functions[usize::from(number)].load(SeqCst).is_null());
     known.chain(more.iter().copied()).for_each(|number| numbers[usize::from(number / 64)] |= 1 << (number % 64));
     let [entry, exit] = [decouple_block_entry, decouple_block_exit].map(|code| code as *const () as u64);
     let file = driver::add_block(entry, exit, numbers);
@@ -65,6 +79,15 @@ extern "C" fn register_child() {
 /// # Safety
 /// The function runs inside the C library, so the rules of signal handlers hold for it. It must do what the calls promise.
 pub unsafe fn set_block(numbers: &[u8], answer: Option<Answer>) -> Result<()> {
+    // SAFETY: by the caller's promise.
+    unsafe { set_block_within(0..usize::MAX, numbers, answer) }
+}
+
+/// [`set_block`] for the calls of the code at these addresses. Linux answers the others.
+///
+/// # Safety
+/// As for [`set_block`].
+pub unsafe fn set_block_within(code: Range<usize>, numbers: &[u8], answer: Option<Answer>) -> Result<()> {
     static CHANGE: Mutex<()> = Mutex::new(());
     static FORKS: Once = Once::new();
     let _alone = CHANGE.lock().unwrap_or_else(PoisonError::into_inner);
@@ -72,8 +95,10 @@ pub unsafe fn set_block(numbers: &[u8], answer: Option<Answer>) -> Result<()> {
     register(numbers)?;
     // SAFETY: the handler makes only system calls.
     FORKS.call_once(|| _ = unsafe { libc::pthread_atfork(None, None, Some(register_child)) });
-    for &number in numbers {
-        ANSWERS[usize::from(number)].store(answer.map_or(null_mut(), |function| function as *mut ()), SeqCst);
+    for number in numbers.iter().copied().map(usize::from) {
+        ANSWERS.begins[number].store(code.start, SeqCst);
+        ANSWERS.lengths[number].store(code.len(), SeqCst);
+        ANSWERS.functions[number].store(answer.map_or(null_mut(), |function| function as *mut ()), SeqCst);
     }
     Ok(())
 }

@@ -23,22 +23,25 @@ decouple_block_entry:
     push \register
     .cfi_adjust_cfa_offset 8
     .endr
-    lea rcx, [rip + {answers}]
-    mov rcx, [rcx + 8 * rax]
+    lea rdx, [rip + {answers}]
+    sub rcx, [rdx + 8 * rax + {begins}]
+    cmp rcx, [rdx + 8 * rax + {lengths}]
+    jae 4f
+    mov rcx, [rdx + 8 * rax]
     jrcxz 2f
     # The calls of a block itself go to Linux.
     mov rdx, [rip + decouple_is_in_block@GOTTPOFF]
-    xor eax, eax
-    cmp fs:[rdx], al
+    cmp byte ptr fs:[rdx], 0
     jne 4f
     mov byte ptr fs:[rdx], 1
     mov rdi, rsp
     lea rsi, [rsp + 56]
-    call decouple_call_saving
+    call decouple_call_saving_vectors
     mov rcx, [rip + decouple_is_in_block@GOTTPOFF]
     mov byte ptr fs:[rcx], 0
-4:  mov ecx, eax
+    mov ecx, eax
 2:
+    .cfi_remember_state
     .irp register, rax, rdi, rsi, rdx, r10, r8, r9, r11
     pop \register
     .cfi_adjust_cfa_offset -8
@@ -51,5 +54,8 @@ decouple_block_entry:
 3:  syscall
 decouple_block_exit:
     ret 128
+    .cfi_restore_state
+4:  xor ecx, ecx
+    jmp 2b
     .cfi_endproc
 .size decouple_block_entry, . - decouple_block_entry

@@ -1,10 +1,12 @@
 # Calls the function in rcx with two arguments, returns its result, and keeps errno and the extended state. The function
 # gets the state that the calling convention promises, whatever the stack's alignment and the interrupted code were.
 .text
-.globl decouple_call_saving
-.hidden decouple_call_saving, {xsave_bytes}, {errno_offset}
-.type decouple_call_saving, @function
-decouple_call_saving:
+.hidden {xsave_bytes}, {errno_offset}
+.macro call_saving name, components, bytes
+.globl \name
+.hidden \name
+.type \name, @function
+\name:
     .cfi_startproc
     push rbp
     .cfi_def_cfa_offset 16
@@ -13,11 +15,11 @@ decouple_call_saving:
     .cfi_def_cfa_register rbp
     mov rax, [rip + {errno_offset}]
     push qword ptr fs:[rax]
-    sub rsp, [rip + {xsave_bytes}]
+    sub rsp, \bytes
     and rsp, -64
     # XRSTOR refuses a header whose unused bits are not 0, and XSAVE writes only some bits of the header's first word.
     mov qword ptr [rsp + 512], 0
-    mov eax, -1
+    mov eax, \components
     mov edx, eax
     xsave64 [rsp]
     xorps xmm0, xmm0
@@ -32,7 +34,7 @@ decouple_call_saving:
     mov rax, [rip + {errno_offset}]
     mov edx, [rbp - 8]
     mov fs:[rax], edx
-    mov eax, -1
+    mov eax, \components
     mov edx, eax
     xrstor64 [rsp]
     mov eax, esi
@@ -40,7 +42,13 @@ decouple_call_saving:
     .cfi_def_cfa rsp, 8
     ret
     .cfi_endproc
-.size decouple_call_saving, . - decouple_call_saving
+.size \name, . - \name
+.endm
+
+call_saving decouple_call_saving, -1, "[rip + {xsave_bytes}]"
+# A block switches no context, and may meet a signal's small stack. So this form keeps only the state that compilers use:
+# all up to AVX-512, and APX, which lies in MPX's place.
+call_saving decouple_call_saving_vectors, 0x800ff, 2688
 
 .section .rodata
 .Lfirst_mxcsr:

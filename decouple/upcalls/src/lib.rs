@@ -15,7 +15,7 @@ mod queue;
 mod receiver;
 mod timer;
 
-pub use block::{Answer, Call, set_block};
+pub use block::{Answer, Call, set_block, set_block_within};
 pub use error::{Error, Result};
 pub use inbox::Sender;
 pub use queue::Message;

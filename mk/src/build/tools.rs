@@ -145,7 +145,7 @@ const COMPILED: &[Compiled] = &[
     },
     Compiled {
         command: &["gcc", "-shared", "-fPIC", "-U_FORTIFY_SOURCE"],
-        sources: &["decouple/channels/channels.c"],
+        sources: &["decouple/channels/channels.c", "decouple/channels/block.c"],
         name: "libdecouple-channels.so",
         place: "/usr/local/lib/libdecouple-channels.so",
     },

@@ -49,6 +49,17 @@ static inline void go_to(int core, bool decouples)
 	MUST(!decouples || decouple_attach(0, 0, core) == core);
 }
 
+/* The time that a thread loses is the work of all cores only if Linux has done nothing for the thread meanwhile. */
+static inline long calls_of(int core)
+{
+	struct decouple_core cores[256];
+	int i = decouple_status(cores, 256);
+
+	while (cores[--i].core != core)
+		;
+	return cores[i].syscalls + cores[i].stops;
+}
+
 static inline void start(void (*tick)(void *), void (*message)(const struct decouple_message *, void *))
 {
 	MUST(!decouple_upcalls_start(&(struct decouple_handlers){tick, message}));

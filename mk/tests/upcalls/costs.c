@@ -10,17 +10,6 @@ static struct decouple_sender *sender;
 static int partner;
 static volatile char selector;
 
-/* The time that a thread loses is the work of all cores only if Linux has done nothing for the thread meanwhile. */
-static long calls_of(int core)
-{
-	struct decouple_core cores[256];
-	int i = decouple_status(cores, 256);
-
-	while (cores[--i].core != core)
-		;
-	return cores[i].syscalls + cores[i].stops;
-}
-
 static void report(const char *operation, long instructions, long times)
 {
 	MUST(times >= TIMES / 2);

@@ -267,6 +267,8 @@ static void blocks(void)
 	MUST(getppid() == 1 && getppid() == 2);
 	MUST(!pthread_create(&thread, NULL, call_block, NULL) && !pthread_join(thread, NULL));
 	MUST(!decouple_detach(0, 0) && getppid() == parent && decouple_attach(0, 0, CORE) == CORE && getppid() == 3);
+	MUST(!decouple_block_within((uintptr_t)getppid, (uintptr_t)getppid + 16, (int[]){SYS_getppid}, 1, count_calls));
+	MUST(syscall(SYS_getppid) == parent && getppid() == 4);
 	MUST(!decouple_block((int[]){SYS_getppid}, 1, NULL) && getppid() == parent);
 }
 

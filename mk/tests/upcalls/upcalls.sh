@@ -3,7 +3,7 @@
 # shellcheck source=mk/tests/tap.sh
 . ./tap.sh
 announce=progress
-chmod +x rules million costs server deadlines
+chmod +x rules million costs server deadlines dialogue
 
 on() { tacet on --module decouple.ko --cores 3,5,7 "$@"; }
 # measure RUN MILLISECONDS COMMAND...
@@ -42,11 +42,26 @@ load() {
 	check "$1: $3 messages and all registers survive moves, signals and forks" beside_a_rank $(($2 + 1)) "$3" "$2"
 }
 
+# The calls that reach Linux while an unmodified sed echoes 1,000 lines: forwarded OPTIONS-OF-DECOUPLE...
+forwarded() (
+	set -o pipefail
+	rm -f answers && mkfifo answers
+	# shellcheck disable=SC2094 # a FIFO
+	decouple -c 3 "$@" ./dialogue <answers 2>calls | stdbuf -oL decouple -c 5 "$@" sed '' >answers && head -n 1 calls
+)
+serves_stdio() {
+	local with without
+	with=$(forwarded --channels) && without=$(forwarded) || ! cat calls || return
+	echo "progress: $with calls with channels, $without without" >/dev/console
+	((with < 100 && without >= 4000))
+}
+
 decoupled() {
 	rules "$1" decoupled
 	check "$1: a timer survives moves" ./rules moves decoupled
 	check "$1: no interrupt comes without the right, or after a revocation" ./rules revocation decoupled
 	check "$1: blocks answer, pass calls on, and can be replaced" ./rules blocks decoupled
+	check "$1: channels serve stdio as a block" serves_stdio
 	check "$1: upcalls work under seccomp, and the filter sees a block's calls" ./rules filter decoupled
 	check "$1: the example's tasks meet their deadlines" meets_deadlines decouple -c 3
 }
