@@ -17,6 +17,8 @@ struct Boot {
     silent_runs: u64,
 }
 
+const BOOT_MODE: &str = "boot mode";
+
 const COUNTERS: [Boot; 4] = [
     Boot {
         name: "AMD",
@@ -41,7 +43,7 @@ pub fn counters(run: &Run, tally: &mut Tally) -> Result<()> {
 
 pub fn upcalls(run: &Run, tally: &mut Tally) -> Result<()> {
     let boot = |name, script, silent_runs| Boot { name, processor: "counters=0", script, silent_runs };
-    let boots = [boot("rules", "upcalls.sh rules", 0), boot("load", "upcalls.sh load", 4)];
+    let boots = [boot("rules", "upcalls.sh rules", 0), boot("load", "upcalls.sh load", 4), boot(BOOT_MODE, "upcalls.sh boot", 0)];
     boot_all(run, "upcalls", &boots[..if run.is_whole { boots.len() } else { 1 }], &[1, 3], tally)
 }
 
@@ -54,7 +56,8 @@ fn boot_all(run: &Run, suite: &str, boots: &[Boot], timed_runs: &[u64], tally: &
         let option = machine.extra.iter().position(|word| word == "-cpu").expect("the machine names its processor");
         machine.extra[option + 1] += &format!(",{}", boot.processor);
         let script = Script::default().step(suite, &format!("bash {}", boot.script));
-        let (outcome, quanta) = rig.run(&title, &machine, &script.with_files(&[]))?;
+        let start = if boot.name == BOOT_MODE { Rig::run_in_boot_mode } else { Rig::run };
+        let (outcome, quanta) = start(&rig, &title, &machine, &script.with_files(&[]))?;
         script.read(&outcome, &title, &|_| true, tally);
         if boot.silent_runs > 0 {
             tally.record(

@@ -206,8 +206,9 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "upcalls",
         tier: Tier::Full,
-        about: "timers, messages and blocks, on plain Linux and in both layouts. When whole, also the storm and a million messages",
+        about: "timers, messages and blocks, on plain Linux and in both layouts. When whole, also the storm, a million messages and boot mode",
         packages: &[MACHINE, &["qemu"]],
+        packages_when_whole: &["linux"],
         builds: &[Build::Image, Build::Module, Build::Qemu],
         run: super::rigged::upcalls,
         ..MODULE

@@ -1,11 +1,12 @@
-/* The rules of upcalls: rules CASE linux|decoupled */
+/* The rules of upcalls: rules CASE linux|decoupled|boot */
 #include "common.h"
 #include <execinfo.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <sys/rseq.h>
 
-static bool decouples;
+/* In boot mode a decoupled thread gets its upcalls by signals. */
+static bool decouples, by_interrupts;
 static volatile long ticks, messages;
 static char *volatile deepest = (char *)-1;
 
@@ -44,7 +45,7 @@ static void timer(void)
 	ticks = 0;
 	work(3000000);
 	MUST(!ticks && !decouple_tick_after(1000000));
-	MUST(!usleep(5000) == decouples && ticks == 1);
+	MUST(!usleep(5000) == by_interrupts && ticks == 1);
 	MUST(!decouple_tick_every(500000) && !decouple_upcalls_stop());
 	ticks = 0;
 	work(3000000);
@@ -120,7 +121,7 @@ static void flood(void)
 		go_to(OTHER_CORE, decouples);
 		MUST(!setuid(1000));
 		sender = bound(right);
-		set_round(decouples ? 30 : NORMAL);
+		set_round(by_interrupts ? 30 : NORMAL);
 		for (; (result = send_word(sender, *accepted)) != -EPIPE; work(*accepted / 16))
 			*accepted += !result;
 		exit(0);
@@ -183,7 +184,7 @@ static void fork_and_exec(void)
 	reap();
 	ticks = 0;
 	AWAIT(ticks > 3);
-	MUST(!execl("/proc/self/exe", "rules", "timer", decouples ? "decoupled" : "linux", NULL));
+	MUST(!execl("/proc/self/exe", "rules", "timer", by_interrupts ? "decoupled" : decouples ? "boot" : "linux", NULL));
 }
 
 static void ignore(int signal)
@@ -199,7 +200,7 @@ static void sequences(void)
 	start(tick, NULL);
 	signal(SIGALRM, ignore);
 	signal_every(310);
-	MUST(__rseq_size && !decouple_tick_every(decouples ? 3000 : 50000));
+	MUST(__rseq_size && !decouple_tick_every(by_interrupts ? 3000 : 50000));
 	while (ticks < 2000) {
 		asm volatile(".pushsection .data; .p2align 5; 9: .quad 0, 1f, 2f - 1f, 3f; .popsection;"
 			     "jmp 3f; .long 0x53053053; 3: lea 9b(%%rip), %0; mov %0, %1;"
@@ -295,7 +296,8 @@ int main(int argc, char **argv)
 
 	set_round(COARSE);
 	MUST(argc == 3);
-	go_to(CORE, decouples = !strcmp(argv[2], "decoupled"));
+	by_interrupts = !strcmp(argv[2], "decoupled");
+	go_to(CORE, decouples = strcmp(argv[2], "linux"));
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
 		if (!strcmp(argv[1], cases[i].name))
 			return cases[i].run(), 0;

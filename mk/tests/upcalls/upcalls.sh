@@ -1,5 +1,5 @@
 #!/bin/bash
-# Upcalls on four cores with two hardware threads each, without the module, and in both layouts: upcalls.sh rules|load
+# Upcalls on four cores with two hardware threads each, without the module, and in both layouts: upcalls.sh rules|load|boot
 # shellcheck source=mk/tests/tap.sh
 . ./tap.sh
 announce=progress
@@ -10,7 +10,7 @@ on() { tacet on --module decouple.ko --cores 3,5,7 "$@"; }
 measure() { "${@:3}" fwq --run-id "$1" --samples "$2" --iterations 15000 --out /tmp; }
 meets_deadlines() { "$@" ./deadlines >lines && cat lines && [ "$(grep -c '0 jobs, 0 late' lines)" = 3 ]; }
 
-# rules TITLE linux|decoupled
+# rules TITLE linux|decoupled|boot
 rules() {
 	check "$1: a timer ticks once or periodically, and waits while it is masked" ./rules timer "$2"
 	check "$1: bad input gets an error, or the program's own signal" ./rules bad_input "$2"
@@ -77,6 +77,13 @@ is_debugged() {
 	cat lines && grep -A 9 'signal handler called' lines | grep -q 'in main' && grep -q 'exited normally' lines
 }
 
+if [ "$1" = boot ]; then
+	rules decoupled boot
+	check 'a timer survives moves' ./rules moves boot
+	check "the example's tasks meet their deadlines" meets_deadlines decouple -c 3
+	plan
+	exit
+fi
 if [ "$1" = load ]; then
 	check 'FWQ runs on Linux' measure 0 50 taskset -c 2
 	check 'tacet on' on

@@ -1,9 +1,10 @@
 //! Debian's kernel in parallel time, with the module's file and the programs of one folder of tests.
 
-use crate::build::Builder;
+use crate::build::{Builder, Flavor};
 use crate::machine::job::{self, Job, JobFile, Outcome};
 use crate::machine::parallel;
 use crate::machine::qemu::{Machine, System};
+use crate::machine::split::Service;
 use crate::support::cache::sorted_names;
 use crate::support::progress::Step;
 use anyhow::Result;
@@ -38,9 +39,19 @@ impl<'a> Rig<'a> {
 
     /// Runs the job.sh among `files`. Also returns the emulator's lines about delayed quanta (mk/qemu/quanta.c).
     pub fn run(&self, title: &str, machine: &Machine, files: &[JobFile]) -> Result<(Outcome, String)> {
+        self.run_on(System::Vendor { kernel: &self.builder.vendor()?, arguments: "" }, title, machine, files)
+    }
+
+    /// The same with the small guest Linux, on the machine's first core.
+    pub fn run_in_boot_mode(&self, title: &str, machine: &Machine, files: &[JobFile]) -> Result<(Outcome, String)> {
+        let (kernel, archive) = &self.builder.with_flavor(Flavor::Small).tacet_archive()?;
+        self.run_on(System::Tacet { kernel, archive, service: Service::first(1) }, title, machine, files)
+    }
+
+    fn run_on(&self, system: System, title: &str, machine: &Machine, files: &[JobFile]) -> Result<(Outcome, String)> {
         let job = Job {
             machine,
-            system: System::Vendor { kernel: &self.builder.vendor()?, arguments: "" },
+            system,
             image: &self.builder.vendor_image_with(&[])?,
             keep_image: false,
             files: &[files, &self.files].concat(),
