@@ -106,7 +106,13 @@ pub unsafe extern "C" fn decouple_block(numbers: *const c_int, length: usize, an
 /// # Safety
 /// As for [`decouple_block`].
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn decouple_block_within(begin: usize, end: usize, numbers: *const c_int, length: usize, answer: Option<Answer>) -> c_int {
+pub unsafe extern "C" fn decouple_block_within(
+    begin: usize,
+    end: usize,
+    numbers: *const c_int,
+    length: usize,
+    answer: Option<Answer>,
+) -> c_int {
     // SAFETY: by the caller's promise.
     unsafe {
         match (0..length).map(|index| u8::try_from(*numbers.add(index))).collect::<Result<Vec<_>, _>>() {

@@ -43,7 +43,11 @@ pub fn counters(run: &Run, tally: &mut Tally) -> Result<()> {
 
 pub fn upcalls(run: &Run, tally: &mut Tally) -> Result<()> {
     let boot = |name, script, silent_runs| Boot { name, processor: "counters=0", script, silent_runs };
-    let boots = [boot("rules", "upcalls.sh rules", 0), boot("load", "upcalls.sh load", 4), boot(BOOT_MODE, "upcalls.sh boot", 0)];
+    let boots = [
+        boot("rules", "upcalls.sh rules", 0),
+        boot("load", "upcalls.sh load", 4),
+        boot(BOOT_MODE, "upcalls.sh boot", 0),
+    ];
     boot_all(run, "upcalls", &boots[..if run.is_whole { boots.len() } else { 1 }], &[1, 3], tally)
 }
 

@@ -6,8 +6,9 @@ use crate::measure::MPIRUN_IN_STORM;
 use anyhow::{Result, bail};
 use fwq::report::{Activity, System};
 
-/// Lets the held storm begin when the ranks have warmed up.
-const RELEASE_STORM: &str = "taskset -c 0 sh -c 'until [ -e $0/ready ]; do sleep 0.5; kill -0 $1 || exit; done; sleep 2; kill -USR1 $1' /run/meet-$1 $!";
+/// Lets the held storm begin with the quanta.
+const RELEASE_STORM: &str =
+    "taskset -c 0 sh -c 'until [ -e $0/ready ]; do sleep 0.5; kill -0 $1 || exit; done; kill -USR1 $1' /run/meet-$1 $!";
 
 /// A mode of MPI-FWQ.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
