@@ -67,7 +67,9 @@ fn least_shared(ways: u32, count: u32, taken: &[u64]) -> u64 {
 fn choose_cache(percent: u32, taken: &[u64]) -> Result<Cache> {
     let read = |file, radix| {
         let value = ["L3", "L3DATA"].iter().find_map(|cache| info(&format!("{cache}/{file}"), radix));
-        value.context("this processor cannot divide its L3 cache: leave out --cache")
+        value.context(
+            "Linux cannot divide this L3 cache: leave out --cache, or boot a Skylake or Cascade Lake with rdt=l3cat",
+        )
     };
     let ways = read("cbm_mask", 16)?.count_ones();
     let count = (ways * percent).div_ceil(100).max(read("min_cbm_bits", 10)? as u32).min(ways);

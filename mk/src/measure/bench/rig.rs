@@ -39,7 +39,8 @@ impl<'a> Rig<'a> {
 
     /// Runs the job.sh among `files`. Also returns the emulator's lines about delayed quanta (mk/qemu/quanta.c).
     pub fn run(&self, title: &str, machine: &Machine, files: &[JobFile]) -> Result<(Outcome, String)> {
-        self.run_on(System::Vendor { kernel: &self.builder.vendor()?, arguments: "" }, title, machine, files)
+        // Linux divides the cache of the emulated Cascade Lake only on request.
+        self.run_on(System::Vendor { kernel: &self.builder.vendor()?, arguments: "rdt=l3cat" }, title, machine, files)
     }
 
     /// The same with the small guest Linux, on the machine's first core.
