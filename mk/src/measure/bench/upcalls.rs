@@ -25,6 +25,13 @@ const COSTS: [(&str, &str); 4] = [
     ("ping-pong", "a ping-pong of two threads that compute"),
     ("block", "a call that the program answers"),
 ];
+const RIGHTS: [(&str, &[&str]); 5] = [
+    ("bind", &["bind"]),
+    ("100 sends", &["send"]),
+    ("revoke", &["revoke"]),
+    ("these three", &["bind", "send", "revoke"]),
+    ("open an inbox, pass it on, close it", &["open", "close"]),
+];
 const SLICES_US: [u32; 5] = [5, 10, 20, 50, 100];
 
 /// The programs' lines. Each has a key of three words, and a number.
@@ -57,11 +64,14 @@ impl Figures {
             let (upcalls, signals) = (self.tail_us("upcalls", slice)?, self.tail_us("signals", slice)?);
             println!("{:40}{upcalls:>10.1}{signals:>10.1}", format!("slices of {slice} µs"));
         }
-        let (two, all) = (self.get("rights upcalls 2")? / 1e3, self.get(&format!("rights upcalls {ranks}"))? / 1e3);
-        let speed = 100.0 * two / all;
-        println!(
-            "\nOpen, bind, 100 sends, revoke: {two:.0} µs on 2 ranks, {all:.0} µs on {ranks} ({speed:.0} % of the speed)"
-        );
+        println!("\n{:40}{:>10}{:>10}{:>10}", "all ranks at once, µs", "2 ranks", ranks, "speed");
+        for (title, phases) in RIGHTS {
+            let time = |ranks| -> Result<f64> {
+                phases.iter().map(|phase| Ok(self.get(&format!("{phase} upcalls {ranks}"))? / 1e3)).sum()
+            };
+            let (two, all) = (time(2)?, time(ranks)?);
+            println!("{title:40}{two:>10.0}{all:>10.0}{:>8.0} %", 100.0 * two / all);
+        }
         Ok(())
     }
 
