@@ -9,7 +9,7 @@ use kcore::symbols;
 
 use crate::arch::{self, apic, late, machine_check};
 use crate::sync::SpinLock;
-use crate::{percore, set, signal, word};
+use crate::{get, percore, set, signal, word};
 
 /// QEMU's exit status after a kernel panic is 2 * this + 1.
 const STATUS_PANIC: u32 = 100;
@@ -51,9 +51,11 @@ pub fn exit(status: u32, off: [u64; 3]) -> ! {
 /// Leaves the log in this core's link, and stops the core. Linux decides what becomes of the machine.
 fn tell_linux() -> ! {
     if let Some(link) = percore::core().link() {
-        let mut text = [0; 2047];
+        let mut text = get!(link.text);
+        let room = text.len() - 1;
         crate::log::take_back();
-        crate::log::read(0, &mut text);
+        let (end, _) = crate::log::read(0, &mut text[..room]);
+        text[end] = 0;
         text.iter().enumerate().for_each(|(at, &byte)| set!(link.text[at] = byte));
         word!(link.life).store(abi::LINK_FAILED, Ordering::SeqCst);
         signal::ring(link);

@@ -57,8 +57,8 @@ unsafe impl Plain for u8 {}
 unsafe impl Plain for u32 {}
 // SAFETY: integers.
 unsafe impl Plain for u64 {}
-// SAFETY: integers.
-unsafe impl Plain for [u64; 4] {}
+// SAFETY: an array has no bits but those of its elements.
+unsafe impl<T: Plain, const N: usize> Plain for [T; N] {}
 // SAFETY: repr(C), four integers.
 unsafe impl Plain for abi::MapItem {}
 // SAFETY: repr(C), integers and Regs, which are integers.
