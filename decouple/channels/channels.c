@@ -83,7 +83,8 @@ static bool is_decoupled(void)
 	char path[64], threads[64] = "";
 	int file, tid = 0, end = 0;
 
-	snprintf(path, sizeof path, "/sys/kernel/decouple/core%d/threads", sched_getcpu());
+	/* With siblings the preload library's function names Linux's CPU, and the C library's the compute core. */
+	snprintf(path, sizeof path, "/sys/kernel/decouple/core%d/threads", REAL(sched_getcpu)());
 	file = syscall(SYS_openat, AT_FDCWD, path, O_RDONLY | O_CLOEXEC);
 	syscall(SYS_read, file, threads, sizeof threads - 1);
 	syscall(SYS_close, file);
@@ -379,5 +380,6 @@ static void find_functions(void)
 	(void)!write(-1, NULL, 0);
 	close(-1);
 	dup2(-1, -1);
+	REAL(sched_getcpu)();
 	errno = error;
 }

@@ -3,7 +3,6 @@
 use super::script::Script;
 use super::suite::Run;
 use super::tally::Tally;
-use crate::build::Manager;
 use crate::machine::parallel;
 use crate::measure::bench::rig::Rig;
 use anyhow::{Result, ensure};
@@ -52,7 +51,7 @@ pub fn upcalls(run: &Run, tally: &mut Tally) -> Result<()> {
 }
 
 fn boot_all(run: &Run, suite: &str, boots: &[Boot], timed_runs: &[u64], tally: &mut Tally) -> Result<()> {
-    let builder = run.builder.with_manager(Manager::Absent).with_series(run.settings.kernel.unwrap_or_default());
+    let builder = run.builder.with_series(run.settings.kernel.unwrap_or_default());
     let rig = Rig::build(builder, suite)?;
     for boot in boots.iter().filter(|boot| run.wants(boot.name)) {
         let title = format!("{suite}, {}", boot.name);

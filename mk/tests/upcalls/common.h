@@ -49,7 +49,7 @@ static inline void go_to(int core, bool decouples)
 	MUST(!decouples || decouple_attach(0, 0, core) == core);
 }
 
-/* The time that a thread loses is the work of all cores only if Linux has done nothing for the thread meanwhile. */
+/* The times that Linux has worked for the core's thread. */
 static inline long calls_of(int core)
 {
 	struct decouple_core cores[256];

@@ -111,6 +111,7 @@ int main(int argc, char **argv)
 	if (spawn()) {
 		reap();
 		set_round(COARSE);
+		/* The time that a thread loses is the work of all cores only if Linux has done nothing for it. */
 		MUST(!by_upcalls || calls_of(CORE) + calls_of(OTHER_CORE) < TIMES / 2);
 		return 0;
 	}

@@ -14,15 +14,23 @@ static void converse(int lines)
 		MUST(printf("%d\n", i) > 0 && !fflush(stdout) && fgets(answer, sizeof answer, stdin) && atoi(answer) == i);
 }
 
+/* The count includes the calls that read it. */
+static long calls_for(int lines)
+{
+	long before = calls_of(CORE) + calls_of(OTHER_CORE);
+
+	converse(lines);
+	return calls_of(CORE) + calls_of(OTHER_CORE) - before;
+}
+
 int main(void)
 {
-	long before;
+	long first;
 
 	set_round(NORMAL);
-	converse(FIRST);
-	before = calls_of(CORE) + calls_of(OTHER_CORE);
-	converse(LINES);
-	fprintf(stderr, "%ld\n", calls_of(CORE) + calls_of(OTHER_CORE) - before);
+	calls_for(FIRST);
+	first = calls_for(FIRST);
+	fprintf(stderr, "%ld\n", calls_for(FIRST + LINES) - first);
 	set_round(COARSE);
 	/* The descriptor's number is a file's now, and the filter still waits for the channel. */
 	MUST(dup(1) >= 0 && freopen("/tmp/dialogue", "w", stdout) && puts("end") >= 0 && !fflush(stdout));

@@ -53,7 +53,7 @@ serves_stdio() {
 	local with without
 	with=$(forwarded --channels) && without=$(forwarded) || ! cat calls || return
 	echo "progress: $with calls with channels, $without without" >/dev/console
-	((with < 100 && without >= 4000))
+	((with < 100 && without > 3900))
 }
 
 decoupled() {
