@@ -3,6 +3,7 @@
 # Runs the self-tests of the file `chosen` without the module, and decoupled in both layouts.
 # shellcheck source=mk/tests/tap.sh
 . ./tap.sh
+announce=progress
 traps=/sys/kernel/tracing/events/decouple/decouple_trap
 
 # Runs a command, and prints its results without addresses and PIDs.
@@ -24,7 +25,8 @@ plain() {
 # agrees PROGRAM FILE: each result is the one of the plain run, or `differences` names it.
 agrees() {
 	diff "$2" decoupled >changes && return
-	known=$(awk -F '\t' -v program="$1" '"./" $1 == program { print $2 }' differences)
+	known=$(awk -F '\t' -v name="${1#./}" -v layout="$title" \
+		'$1 == name || $1 == layout ": " name { print $2 }' differences)
 	tail -n 5 output
 	cat changes
 	[ -n "$known" ] && [ "$(wc -l <decoupled)" -ge "$(wc -l <"$2")" ] &&
@@ -36,7 +38,9 @@ decoupled() {
 	kept=plain.$1 wanted=$2
 	shift 2
 	echo hist:keys=common_pid:clear >>$traps/trigger || return
-	results_of env LD_PRELOAD="$PWD/children.so" decouple --now -t all --policy prefer "$@" >decoupled
+	# --threads needs a program that loads libraries.
+	all=$(! ldd "$1" >/dev/null 2>&1 || echo --threads=all)
+	results_of env LD_PRELOAD="$PWD/children.so" decouple --now ${all:+"$all"} --policy prefer "$@" >decoupled
 	threads=$(awk '/Entries:/ { print $2 }' $traps/hist)
 	echo "$threads threads have run on compute cores, and $wanted must"
 	agrees "$1" "$kept" && [ "$threads" -ge "$wanted" ]
