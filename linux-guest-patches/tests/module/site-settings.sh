@@ -5,9 +5,10 @@
 . ./module-lib.sh
 group=/sys/fs/cgroup/site
 
+# The test of compaction fills three quarters of the machine, so the limit lies just above that.
 grep -qx 0 /proc/sys/kernel/ftrace_enabled && start_auditd &&
 	echo +memory >/sys/fs/cgroup/cgroup.subtree_control && mkdir $group &&
-	echo 600M >$group/memory.max && echo 0 >$group/cgroup.procs &&
+	echo 720M >$group/memory.max && echo 0 >$group/cgroup.procs &&
 	exec prlimit --memlock=65536 --nofile=256 setpriv --bounding-set -ipc_lock sh tests.sh
 echo "the site's settings cannot be made" >&2
 exit 1
