@@ -24,15 +24,24 @@ static u32 global_control __ro_after_init;
 static bool is_amd __ro_after_init;
 static const char *obstacle __ro_after_init;
 
+#ifdef EXPORTS_TO_KVM_ONLY
+DEFINE_STATIC_CALL_NULL(hidden_perf_get_x86_pmu_capability, perf_get_x86_pmu_capability);
+#else
+DEFINE_STATIC_CALL(hidden_perf_get_x86_pmu_capability, perf_get_x86_pmu_capability);
+#endif
+
 void decouple_hardware_init(void)
 {
-	struct x86_pmu_capability found;
+	struct x86_pmu_capability found = { };
 
 	if (boot_cpu_has(X86_FEATURE_HYBRID_CPU)) {
 		obstacle = "this processor has two kinds of cores";
 		return;
 	}
-	perf_get_x86_pmu_capability(&found);
+	if (!has_hidden(perf_get_x86_pmu_capability))
+		find_hidden(perf_get_x86_pmu_capability, "hardware events are not counted");
+	if (has_hidden(perf_get_x86_pmu_capability))
+		call_hidden(perf_get_x86_pmu_capability)(&found);
 	is_amd = boot_cpu_data.x86_vendor == X86_VENDOR_AMD ||
 		 boot_cpu_data.x86_vendor == X86_VENDOR_HYGON;
 	if (found.bit_width_gp < COUNTER_BITS ||
