@@ -31,11 +31,18 @@ run mpirun -n 2 decouple -c 1-2 "$BIN/mpi_long"
 has 'long messages arrive as they were sent' 'rank 0: 200 of 200' "$said"
 has 'long messages arrive at the other rank, too' 'rank 1: 200 of 200' "$said"
 copies=$(value 1 syscalls_by_number | sed -n 's/^310 \([0-9]*\) .*/\1/p')
-is 'most of them are copied without Linux' yes "$([ "${copies:-0}" -lt 40 ] && echo yes || echo "$copies copies")"
+# Another rank's pages count as locked memory, and `--site-settings` allows only 64 KiB of that.
+if grep -q 'locked memory  *65536 ' /proc/self/limits; then
+	is 'without locked memory Linux copies them' 200 "$copies"
+	by_linux=20
+else
+	is 'most of them are copied without Linux' yes "$([ "${copies:-0}" -lt 40 ] && echo yes || echo "$copies copies")"
+	by_linux=1
+fi
 
 run env DECOUPLE_HELPERS=mpi_write mpirun -n 2 decouple -t main -c 1-2 "$BIN/mpi_write"
 has 'a rank writes into another' 'rank 0: 20 of 20' "$said"
-is 'Linux makes only the first of these copies' 1 "$(value 1 syscalls_by_number | sed -n 's/^311 \([0-9]*\) .*/\1/p')"
+is "Linux makes $by_linux of these copies" $by_linux "$(value 1 syscalls_by_number | sed -n 's/^311 \([0-9]*\) .*/\1/p')"
 
 run timeout 120 mpirun -n 2 decouple "$BIN/mpi_remap"
 has 'a rank maps anew where it has unmapped' 'rank 0: 140 of 140' "$said"
