@@ -96,6 +96,7 @@ static int __init start(void)
 	decouple_monitor_init();
 	decouple_wrap_calls();
 	decouple_wrap_stat(decouple_charge_all);
+	decouple_wrap_nodes();
 	decouple_counters_init();
 	decouple_keep_pages();
 	decouple_wipe_init();

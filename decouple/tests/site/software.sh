@@ -40,7 +40,7 @@ print(*(f'{core & ~1}:{os.sched_getaffinity(tid)}' for core, tid in tids.items()
 # 64 atoms of argon. With siblings GROMACS pins both threads to the second socket. With whole cores it counts only the
 # online cores, so the main thread must leave the core that it has had.
 gromacs() {
-	local pinning=(-pinstride 2) expected='([246]):\{\1\} ([246]):\{\2\}'
+	local pinning=(-pinoffset 2 -pinstride 2) expected='([246]):\{\1\} ([246]):\{\2\}'
 	! grep -q siblings $driver/layout || pinning=(-pinoffset 2 -pinstride 1) expected='4:\{4\} 6:\{6\}'
 	printf '%s\n' '[ defaults ]' '1 2' '[ atomtypes ]' 'Ar 40 0 A 0.34 1' '[ moleculetype ]' 'Ar 1' '[ atoms ]' '1 Ar 1 Ar Ar 1' \
 		'[ system ]' argon '[ molecules ]' 'Ar 64' >topol.top

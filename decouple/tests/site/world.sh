@@ -29,6 +29,12 @@ in_places() {
 			END { for (tid in cpu) right += cpu[tid] == place[tid]; exit right != 2 }' /run/out /run/err
 }
 
+# libnuma reads these files, and cyclictest ends if its CPU is in none.
+has_its_node() {
+	local files=(/sys/devices/system/node/node*/cpu{map,list})
+	settled && cat "${files[@]}" >/run/plain && silent decouple cat "${files[@]}" && diff /run/plain /run/out
+}
+
 pipe_ends_writer() { decouple yes | head -n 1 && [ "${PIPESTATUS[0]}" = 141 ]; }
 
 # check_world LAYOUT CPU,CPU
@@ -44,6 +50,7 @@ check_world() {
 	check "$1: a waiting thread gives its core to a worker" one_line 'some threads ran on Linux' "${habit[@]}" workers
 	check "$1: a meter of latency on Linux is told" one_line 'use --threads all' decouple world/habits sleeper
 	check "$1: the threads of LLVM's OpenMP run in their places" in_places "$2"
+	check "$1: a NUMA node keeps the CPU of a decoupled thread" has_its_node
 	check "$1: a job with a polling io_uring ends" run sh -c 'for _ in 1 2 3; do decouple world/habits ring 2>&1 | cat; done'
 	check "$1: SIGPIPE ends a writer" env --default-signal=PIPE bash -c "$(declare -f pipe_ends_writer); pipe_ends_writer"
 	check "$1: SCHED_DEADLINE is admitted" silent decouple -t all sh -c 'chrt -d -T 50000000 -P 100000000 -p 0 $$ && :'

@@ -32,6 +32,7 @@ static const struct {
 	{ "perf_read", { "file", POINTER, INTEGER, POINTER } },
 	{ "perf_ioctl", { "file", INTEGER, INTEGER } },
 	{ "show_stat", { "seq_file", POINTER } },
+	{ "sysfs_kf_bin_read", { "kernfs_open_file", POINTER, INTEGER, INTEGER } },
 	{ "write_enabled_file_bool", { "file", POINTER, INTEGER } },
 	{ "try_to_unmap_one", { "folio", "vm_area_struct", INTEGER, POINTER } },
 	{ "try_to_migrate_one", { "folio", "vm_area_struct", INTEGER, POINTER } },

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
 /*
- * Where processor time is spent: by each job, and in /proc/stat.
+ * The processor time of each job, and the compute cores in Linux's own files.
  */
 #ifndef __DECOUPLE_USAGE_H
 #define __DECOUPLE_USAGE_H
@@ -20,6 +20,9 @@ void decouple_close_job(struct decouple_file *file);
 bool decouple_is_in_job(struct task_struct *task);
 pid_t decouple_job_number(struct task_struct *task);
 bool decouple_review_jobs(void);
+
+/* nodes.c */
+void decouple_wrap_nodes(void);
 
 /* stat.c */
 void decouple_count_busy(struct task_struct *task, unsigned int core, u64 ns);
