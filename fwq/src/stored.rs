@@ -129,6 +129,8 @@ impl Format {
 
 fn replace(path: &Path, json: serde_json::Result<String>) -> Result<()> {
     may_replace(path)?;
+    // A content with a key of the head's would give a file that no release can open.
+    let json = json.and_then(|json| Head::of(&json).map(|_| json));
     let json = json.map_err(|e| Error::format(path, e.line(), e.to_string()))?;
     fs::write(path, json + "\n").map_err(|e| Error::file(path, e))
 }
@@ -159,6 +161,13 @@ mod tests {
         assert_eq!(REPORT.read::<Content>(file.path()).unwrap(), CONTENT);
         let other = OPCOST.read::<Content>(file.path()).unwrap_err().to_string();
         assert!(other.contains("format tacet-report where tacet-opcost is needed"), "{other}");
+    }
+
+    #[test]
+    fn a_content_cannot_have_a_key_of_the_head() {
+        let file = file("");
+        let error = REPORT.write(file.path(), &serde_json::json!({ "version": "abc" })).unwrap_err().to_string();
+        assert!(error.contains("duplicate field `version`"), "{error}");
     }
 
     #[test]

@@ -245,7 +245,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     check_space(&std::env::temp_dir(), RESULTS_MIB, "set TMPDIR")?;
     let parts = Parts::build(builder, &options.systems())?;
     let command = Vec::from_iter(["mk".to_owned()].into_iter().chain(std::env::args().skip(1))).join(" ");
-    let mut report = Report { date: date("+%Y-%m-%d")?, version: version(builder), command, ..Report::default() };
+    let mut report = Report { date: date("+%Y-%m-%d")?, commit: version(builder), command, ..Report::default() };
     // The files are complete after each boot, so that a failure or Ctrl-C loses no finished row.
     let mut missing =
         Vec::from_iter(boots.iter().map(|boot| Some(format!("{}: the run has ended before", boot.title()))));
@@ -301,6 +301,14 @@ mod tests {
         assert_eq!(parse("").systems(), [Stock, Siblings, IdleSiblings, Tuned, WholeCores]);
         assert_eq!(parse("--full-node --boot-mode").systems(), [Stock, Siblings, IdleSiblings, Guest]);
         assert_eq!(parse("--systems tuned,tuned --boot-mode").systems(), [Tuned, Guest, GuestDecoupled]);
+    }
+
+    #[test]
+    fn a_stored_report_gives_its_page_again() {
+        let (folder, report) = (tempfile::tempdir().unwrap(), report::tests::report(&[System::Stock]));
+        SLOWDOWN.write(&folder.path().join(page::ROWS), &report).unwrap();
+        show_again(folder.path()).unwrap();
+        assert!(fs::read_to_string(folder.path().join(page::PAGE)).unwrap().contains("% on the stock kernel"));
     }
 
     #[test]

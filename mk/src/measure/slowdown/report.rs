@@ -11,8 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Default, Deserialize, Serialize)]
 pub struct Report {
     pub date: String,
-    /// The commit.
-    pub version: String,
+    pub commit: String,
     pub command: String,
     pub rows: Vec<Row>,
     /// A line for each boot that has given no rows.
