@@ -11,6 +11,7 @@ ranks=''
 tar -xf daemons.tar -C / --keep-directory-symlink
 start_daemons
 prepare_load daemons 0
+./control true-pauses
 release_load daemons 0
 tacet noise --ranks "$ranks" --step 100us --rounds 1 --duration 2s --out results >results/output
 stop_load daemons

@@ -1,7 +1,7 @@
 /*
  * Controls the emulator with parallel time for job.sh, and waits without polling beside the quanta.
  *
- *	control fine-rounds|coarse-rounds|compete|await-quanta
+ *	control fine-rounds|coarse-rounds|true-pauses|compete|await-quanta
  *	control follow-tasks ADDRESS		the address of __switch_to(), as in /proc/kallsyms
  *	control await-file FOLDER NAME
  */
@@ -24,14 +24,22 @@ static void await_file(const char *folder, const char *name)
 			err(1, "inotify");
 }
 
+static void set_pace(long round_ns, long pause_ns)
+{
+	emulator(SET_QUANTUM, round_ns);
+	emulator(SET_PAUSE, pause_ns);
+}
+
 int main(int count, char **words)
 {
 	const char *verb = count > 1 ? words[1] : "";
 
 	if (!strcmp(verb, "fine-rounds"))
-		emulator(SET_QUANTUM, FOR_NOISE);
+		set_pace(FOR_NOISE, PAUSE_NS);
 	else if (!strcmp(verb, "coarse-rounds"))
-		emulator(SET_QUANTUM, COARSE);
+		set_pace(COARSE, LONG_PAUSE_NS);
+	else if (!strcmp(verb, "true-pauses"))
+		set_pace(COARSE, PAUSE_NS);
 	else if (!strcmp(verb, "compete"))
 		emulator(SET_COMPETITION, 1);
 	else if (!strcmp(verb, "follow-tasks") && count == 3)

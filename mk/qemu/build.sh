@@ -32,6 +32,10 @@ if [ ! -f ../configured ]; then
 	./configure --cc="$PWD/../cc" --cxx=false --target-list=x86_64-softmmu --without-default-features --enable-tcg --enable-plugins --enable-slirp \
 		--without-default-devices --with-devices-x86_64=few --disable-qom-cast-debug --enable-trace-backends=nop \
 		--disable-debug-info --disable-install-blobs --enable-fdt=system --firmwarepath=/usr/share/qemu:/usr/share/seabios:/usr/lib/ipxe/qemu
+	# Every file begins with one header, which takes half of its time. gcc ignores the precompiled one where options differ.
+	sample=libqemuutil.a.p/util_cutils.c.o
+	ninja -C build -j"$(nproc)" $sample
+	(cd build && sh -c "$(ninja -t commands -s $sample | sed 's/ -MD .*//') -x c-header -c ../include/qemu/osdep.h")
 	touch ../configured
 fi
 ninja -C build -j"$(nproc)" qemu-system-x86_64

@@ -12,7 +12,6 @@
 #define STEPS 200
 /* The work of a step is a series of long PAUSEs, which cost the host little. */
 #define STEP_NS 50000000
-#define LONG_PAUSE_NS 2000
 
 static char state[16 << 20];
 

@@ -184,7 +184,7 @@ mod tests {
         let mut command = Command::new("/sbin/mke2fs");
         command.args(["-q", "-t", "ext4", "-d"]).arg(&root).arg(&image).arg("64M");
         assert!(command.status().unwrap().success());
-        let tools = Tools { folder: folder.path().join("tools"), has_manager: true };
+        let tools = Tools { folder: folder.path().join("tools"), has_manager: true, left_out: &[] };
         fs::create_dir(&tools.folder).unwrap();
         for (path, _) in tools.files() {
             fs::write(path, "this release's").unwrap();

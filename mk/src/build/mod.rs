@@ -91,6 +91,7 @@ pub struct Builder<'a> {
     flavor: Flavor,
     series: Series,
     manager: Manager,
+    left_out_tools: &'static [&'static str],
 }
 
 impl<'a> Builder<'a> {
@@ -102,12 +103,13 @@ impl<'a> Builder<'a> {
             flavor: Flavor::Full,
             series: Series::default(),
             manager: Manager::Optimised,
+            left_out_tools: &[],
         }
     }
 
     /// A builder whose Linux, and everything that contains it, is of this flavor.
     pub fn with_flavor(&self, flavor: Flavor) -> Self {
-        Self { flavor, series: self.series, manager: self.manager, ..Self::new(self.tree) }
+        Self { flavor, cache: Cache::new(self.tree.cache()), ..*self }
     }
 
     /// Whether Linux for Tacet has a checker built in.
@@ -123,6 +125,11 @@ impl<'a> Builder<'a> {
     /// A builder whose image has gossip-mgr and its libraries, or lacks them.
     pub fn with_manager(&self, manager: Manager) -> Self {
         Self { manager, series: self.series, ..Self::new(self.tree) }
+    }
+
+    /// A builder whose image has only the tools for a decoupled MPI-FWQ.
+    pub fn for_fwq(&self) -> Self {
+        Self { left_out_tools: tools::BEYOND_FWQ, ..self.with_manager(Manager::Absent) }
     }
 
     /// The cache.
@@ -147,7 +154,7 @@ impl<'a> Builder<'a> {
 
     /// The programs for the inside of the image.
     pub fn tools(&self) -> Result<Tools> {
-        tools::build(self.tree, &self.cache, self.manager)
+        tools::build(self.tree, &self.cache, self.manager, self.left_out_tools)
     }
 
     /// The folder with those of the programs for which this machine has MPI, Slurm and so on.

@@ -14,7 +14,12 @@ pub struct Tools {
     pub folder: PathBuf,
     /// Whether gossip-mgr and its libraries are among them.
     pub has_manager: bool,
+    /// The names of the files that the image does without.
+    pub left_out: &'static [&'static str],
 }
+
+/// The crates and files that MPI-FWQ does not need. They take a fifth of the build.
+pub const BEYOND_FWQ: &[&str] = &["decouple-cell", "cell", "tacet-noise"];
 
 /// Whether and how gossip-mgr and its libraries are built. Each value takes minutes longer than the one before.
 #[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
@@ -172,7 +177,7 @@ impl Tools {
             let headers = part.headers.iter().map(|(source, place)| (file_name(source), *place));
             part.installed.iter().copied().chain(compiled).chain(headers)
         });
-        files.map(|(name, place)| (self.folder.join(name), place))
+        files.filter(|(name, _)| !self.left_out.contains(name)).map(|(name, place)| (self.folder.join(name), place))
     }
 }
 
@@ -181,31 +186,33 @@ fn file_name(path: &str) -> &str {
 }
 
 /// Builds them, or finds them built. They are for Debian 12, which this machine must be: the image has its C library.
-pub fn build(tree: &Tree, cache: &Cache, manager: Manager) -> Result<Tools> {
-    let has_manager = manager != Manager::Absent;
+pub fn build(tree: &Tree, cache: &Cache, manager: Manager, left_out: &'static [&str]) -> Result<Tools> {
+    let tools = |folder| Tools { folder, has_manager: manager != Manager::Absent, left_out };
     if let Some(folder) = tree.built("tools") {
-        return Ok(Tools { folder, has_manager });
+        return Ok(tools(folder));
     }
     // With fewer crates cargo chooses other features, and would compile the same programs again.
-    for better in [Manager::Optimised, Manager::Unoptimised].into_iter().filter(|&other| other > manager) {
-        if let Some(folder) = cache.find("tools", &key(tree, better, &[])?) {
-            return Ok(Tools { folder, has_manager });
+    for enough in
+        [Manager::Optimised, Manager::Unoptimised, Manager::Absent].into_iter().filter(|&other| other >= manager)
+    {
+        if let Some(folder) = cache.find("tools", &key(tree, enough, &[])?) {
+            return Ok(tools(folder));
         }
     }
-    compile(tree, cache, manager, &[])
+    compile(tree, cache, manager, left_out).map(tools)
 }
 
 /// Builds the files for which this machine has the prerequisites, and names the others. Returns their folder.
 pub fn build_possible(tree: &Tree, cache: &Cache, manager: Manager) -> Result<PathBuf> {
     let missing = OPTIONAL.iter().filter(|(prerequisite, files, _)| !prerequisite.allows(&files.join(", ")));
     let left_out: Vec<_> = missing.flat_map(|(_, files, crates)| [*files, *crates].concat()).collect();
-    Ok(compile(tree, cache, manager, &left_out)?.folder)
+    compile(tree, cache, manager, &left_out)
 }
 
-fn compile(tree: &Tree, cache: &Cache, manager: Manager, left_out: &[&str]) -> Result<Tools> {
+fn compile(tree: &Tree, cache: &Cache, manager: Manager, left_out: &[&str]) -> Result<PathBuf> {
     let has_manager = manager != Manager::Absent;
     let parts = parts(has_manager);
-    let folder = cache.stage("tools", &key(tree, manager, left_out)?, |out| {
+    cache.stage("tools", &key(tree, manager, left_out)?, |out| {
         let mut step = match has_manager {
             true => Step::begin(cache, "decouple, fwq, mpi-fwq and gossip-mgr", 250)?,
             false => Step::begin(cache, "decouple, fwq and mpi-fwq", 150)?,
@@ -225,8 +232,7 @@ fn compile(tree: &Tree, cache: &Cache, manager: Manager, left_out: &[&str]) -> R
         }
         step.done();
         Ok(())
-    })?;
-    Ok(Tools { folder, has_manager })
+    })
 }
 
 fn key(tree: &Tree, manager: Manager, left_out: &[&str]) -> Result<String> {

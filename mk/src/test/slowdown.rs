@@ -63,7 +63,7 @@ fn rules(rows: &[Row]) -> Vec<(&'static str, f64, f64)> {
 }
 
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
-    let parts = Parts::build(builder, &BOOTS.map(|(system, ..)| system))?;
+    let parts = Parts::build(&builder.for_fwq(), &BOOTS.map(|(system, ..)| system))?;
     let rows = slowdown::measure_or_fail(&parts, &BOOTS.map(boot))?.concat();
     for (name, lesser, greater) in rules(&rows) {
         let name = format!("fwq: {name}");

@@ -2,7 +2,7 @@
 
 use super::plan::{Boot, Load, Pass, System};
 use super::row::{Evidence, Row};
-use crate::build::{self, Builder, Flavor, Kernel, Manager, Vendor};
+use crate::build::{self, Builder, Flavor, Kernel, Vendor};
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::split::Service;
 use crate::machine::{parallel, qemu};
@@ -18,6 +18,8 @@ use std::time::Duration;
 const GUEST: &str = "mk/fwq-guest";
 /// The operations of mk/fwq-guest/loads.sh.
 const OF_DAEMONS: [&str; 4] = ["scrape", "health-check", "log-message", "cron-job"];
+/// All other CPUs spin while one goes offline. The job sets the true price of PAUSE before it measures.
+const PAUSE_OF_BOOT_NS: u32 = 2000;
 
 /// All that the boots need, built.
 pub struct Parts<'a> {
@@ -52,7 +54,7 @@ fn guest_files(builder: &Builder) -> Result<Vec<JobFile>> {
 impl<'a> Parts<'a> {
     /// The builds run side by side, because each leaves a core idle at times.
     pub fn build(builder: &Builder<'a>, systems: &[System]) -> Result<Self> {
-        let builder = builder.with_manager(Manager::Absent).with_flavor(Flavor::Small);
+        let builder = builder.with_flavor(Flavor::Small);
         let wants_module = systems.iter().any(|system| system.decouples() && !system.is_boot_mode());
         let wants_boot_mode = systems.iter().any(|system| system.is_boot_mode());
         let (emulator, image, module, files) = std::thread::scope(|scope| {
@@ -112,7 +114,7 @@ impl<'a> Parts<'a> {
             timeout: Duration::from_secs(30 * u64::from(guess)),
         };
         let mut emulator = Command::new(&self.emulator);
-        emulator.env("TACET_QUANTA", raw.join("causes"));
+        emulator.env("TACET_QUANTA", raw.join("causes")).env("TACET_PAUSE_NS", PAUSE_OF_BOOT_NS.to_string());
         let mut step = Step::begin(self.builder.cache(), &boot.title(), guess)?;
         let mut now = "boot".to_owned();
         let outcome = job::run_on(&job, &parallel::devices(), emulator, |line| {

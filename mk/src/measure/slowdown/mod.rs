@@ -243,7 +243,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     check_space(builder.tree().cache(), CACHE_MIB, "set TACET_CACHE")?;
     check_space(&out, RESULTS_MIB, "choose another --out")?;
     check_space(&std::env::temp_dir(), RESULTS_MIB, "set TMPDIR")?;
-    let parts = Parts::build(builder, &options.systems())?;
+    let parts = Parts::build(&builder.for_fwq(), &options.systems())?;
     let command = Vec::from_iter(["mk".to_owned()].into_iter().chain(std::env::args().skip(1))).join(" ");
     let mut report = Report { date: date("+%Y-%m-%d")?, commit: version(builder), command, ..Report::default() };
     // The files are complete after each boot, so that a failure or Ctrl-C loses no finished row.

@@ -37,6 +37,9 @@ pub fn measure(builder: &Builder, ranks: u32, systems: &[System]) -> Result<Vec<
             [STEPS, Pass { load: Load::Quiet, ..STEPS }].into_iter().chain(system.shares_cores().then_some(LONG));
         Boot { system, ranks, spare: Spare::First, seed: 1, passes: passes.collect() }
     };
-    let all = slowdown::measure_or_fail(&Parts::build(builder, systems)?, &Vec::from_iter(systems.iter().map(boot)))?;
+    let all = slowdown::measure_or_fail(
+        &Parts::build(&builder.for_fwq(), systems)?,
+        &Vec::from_iter(systems.iter().map(boot)),
+    )?;
     Ok(all.iter().map(|rows| figures(rows)).collect())
 }
