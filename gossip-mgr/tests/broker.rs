@@ -1,6 +1,6 @@
 //! The broker of a real daemon sizes programs and cells. The programs report made-up times, so no test depends on a clock.
 
-mod common;
+use crate::common;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

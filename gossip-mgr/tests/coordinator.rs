@@ -1,6 +1,6 @@
 //! The coordinator: jobs write to shared storage one after the other, and without it as if there had never been one.
 
-mod common;
+use crate::common;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
 //! Real daemons on loopback: killed, stopped, fed garbage, given wrong keys and wrong configurations.
 
-mod common;
+use crate::common;
 
 use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt;

@@ -1,6 +1,6 @@
 //! Jobs as a user starts them: `gossip-mgr job run`, mpirun and a program with libscr, on nodes of this machine.
 
-mod common;
+use crate::common;
 
 use std::fs::{self, File};
 use std::process::Child;

@@ -1,7 +1,7 @@
 //! Mishaps of the daemons of an ordinary cluster: somebody stops a terminal, a sensor hangs, the scheduler boots late,
 //! an address is not there yet, a clock is wrong.
 
-mod common;
+use crate::common;
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};

@@ -1,7 +1,7 @@
 //! Real daemons on a network that is partitioned, loses datagrams and replays them, through a proxy in
 //! this process; and with a clock that jumps.
 
-mod common;
+use crate::common;
 
 use common::proxy::Proxy;
 use common::{BINARY, Cluster, PERIOD, alive, incarnation_of, mortal, state_of, wait_for};

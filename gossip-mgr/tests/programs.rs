@@ -1,6 +1,6 @@
 //! Programs talk with real daemons by libgossip, in Rust and in C.
 
-mod common;
+use crate::common;
 
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! Users of earlier releases have configurations, scripts with options, and programs that read JSON and metrics. All of
 //! these go on working. Their checkpoints: gossip-checkpoint's tests/released.rs.
 
-mod common;
+use crate::common;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,7 +1,7 @@
 //! `gossip-mgr job run --launcher srun` with a program in srun's place: it takes what Slurm's takes, refuses all else, and
 //! starts the ranks without MPI. And the hook that acts on advice, with programs in the places of `scontrol` and `corectl`. Slurm itself is not here.
 
-mod common;
+use crate::common;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

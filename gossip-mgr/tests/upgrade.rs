@@ -1,6 +1,6 @@
 //! The nodes of a running cluster get a newer release, one after the other.
 
-mod common;
+use crate::common;
 
 use std::env;
 use std::fs::{self, File, Permissions};

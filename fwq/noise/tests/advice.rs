@@ -1,6 +1,6 @@
 //! The advice of `tacet noise` on stored reports, whose noise is known.
 
-mod common;
+use crate::common;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,6 +1,6 @@
 //! The measurements of `tacet noise`. No test asserts a time, because the host may be busy.
 
-mod common;
+use crate::common;
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};

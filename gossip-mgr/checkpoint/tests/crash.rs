@@ -1,6 +1,6 @@
 //! A crash or a full disk at any moment: each object is complete or absent, and what was there before is untouched.
 
-mod common;
+use crate::common;
 
 use common::{Cluster, content, id, is_as_written, job, write_piece};
 use gossip_checkpoint::files::{Files, faulty::Memory};

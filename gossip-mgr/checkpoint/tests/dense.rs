@@ -12,8 +12,7 @@ use gossip_checkpoint::policy::{Facts, Policy};
 use gossip_checkpoint::session::{Belongs, Options, Session};
 use gossip_checkpoint::topology::Host;
 
-#[path = "../../tests/common/addresses.rs"]
-mod addresses;
+use crate::addresses;
 
 struct Always(Level);
 

@@ -1,7 +1,6 @@
 //! The number and the names of a rank's files do not keep a checkpoint from its level, or a job from its restart.
 
-#[path = "common/agents.rs"]
-mod agents;
+use crate::agents;
 
 use std::fs;
 

@@ -1,8 +1,7 @@
 //! Files and agents of other releases: a newer file is named and left alone, and an older agent gets no request that it
 //! would misread.
 
-#[path = "common/agents.rs"]
-mod agents;
+use crate::agents;
 
 use std::fs;
 use std::io::{Read, Write};

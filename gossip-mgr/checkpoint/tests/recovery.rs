@@ -1,6 +1,6 @@
 //! Losses up to the strength of the code are rebuilt as they were, and nothing is rebuilt from damaged data.
 
-mod common;
+use crate::common;
 
 use common::{Cluster, content, id, is_as_written, job, node};
 use gossip_checkpoint::files::faulty::Memory;

@@ -15,8 +15,7 @@ use gossip_checkpoint::run::Origin;
 use gossip_checkpoint::session::{Belongs, Kind, Options, Session};
 use gossip_checkpoint::topology::Host;
 
-#[path = "../../tests/common/addresses.rs"]
-mod addresses;
+use crate::addresses;
 
 const NODES: usize = 4;
 

@@ -1,7 +1,6 @@
 //! A checkpoint belongs to a run: which runs are continued, which are waited for, and which are never offered.
 
-#[path = "common/agents.rs"]
-mod agents;
+use crate::agents;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

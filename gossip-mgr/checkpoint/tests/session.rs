@@ -1,7 +1,6 @@
 //! Ranks as threads, nodes as agents with a folder each: checkpoints at each level, and restarts after losses.
 
-#[path = "common/agents.rs"]
-mod agents;
+use crate::agents;
 
 use std::collections::BTreeSet;
 use std::fs;

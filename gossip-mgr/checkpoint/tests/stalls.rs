@@ -1,7 +1,6 @@
 //! A daemon that stands still holds no program up for long.
 
-#[path = "common/agents.rs"]
-mod agents;
+use crate::agents;
 
 use std::io::{Read, Write};
 use std::net::Shutdown;

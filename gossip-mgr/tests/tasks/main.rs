@@ -1,8 +1,7 @@
 //! `gossip-mgr tasks` as its users see it: real programs, of which some are killed. A script in the place of ssh starts
 //! the workers of other nodes on this machine.
 
-#[path = "../common/mod.rs"]
-mod common;
+use crate::common;
 mod done;
 mod input;
 mod processes;

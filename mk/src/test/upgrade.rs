@@ -21,7 +21,7 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
             continue;
         };
         let mut command = host::cargo_test(builder, host::Crates::NodeManager)?;
-        command.args(["--test", "upgrade", "--", "--ignored"]).env("EARLIER_RELEASE", earlier);
+        command.args(["--test", "main", "upgrade::", "--", "--ignored"]).env("EARLIER_RELEASE", earlier);
         host::harness(&mut command, &title, tally)?;
     }
     Ok(())

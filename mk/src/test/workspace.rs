@@ -20,6 +20,14 @@ pub struct Package {
     pub name: String,
     pub manifest_path: PathBuf,
     pub features: BTreeMap<String, Vec<String>>,
+    pub targets: Vec<Target>,
+}
+
+#[derive(Deserialize)]
+pub struct Target {
+    pub src_path: PathBuf,
+    /// Whether `cargo test` runs its tests.
+    pub test: bool,
 }
 
 impl Workspace {

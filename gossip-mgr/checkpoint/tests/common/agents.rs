@@ -19,8 +19,7 @@ use gossip_checkpoint::recovery::{Keeper, Place};
 use gossip_checkpoint::session::{Belongs, Kind, Options, Session, Trouble};
 use gossip_checkpoint::topology::Host;
 
-#[path = "../../../tests/common/addresses.rs"]
-mod addresses;
+use crate::addresses;
 use addresses::free_addrs;
 
 pub const PATIENCE: Duration = Duration::from_secs(60);

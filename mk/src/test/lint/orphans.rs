@@ -2,7 +2,7 @@
 
 use super::sources::Source;
 use crate::test::host::FEATURES;
-use crate::test::workspace::Workspace;
+use crate::test::workspace::{Package, Workspace};
 use anyhow::{Result, ensure};
 use std::path::Path;
 
@@ -29,7 +29,11 @@ pub fn check(root: &Path, workspace: &Workspace, sources: &[Source]) -> Result<(
         let is_rust = source.name().1 == "rs";
         if is_rust && owner.is_none() {
             found.push(format!("no suite runs {path}: add its crate to default-members in Cargo.toml"));
-        } else if !(is_rust && cargo_finds(&file) || is_named(source, sources)) {
+        } else if is_rust && owner.is_some_and(|package| cargo_finds(package, &file)) {
+            continue;
+        } else if is_rust && is_left_out_of_main(source, sources) {
+            found.push(format!("no suite runs {path}: add a `mod` to the main.rs beside it"));
+        } else if !is_named(source, sources) {
             found.push(format!("no suite runs {path}: no other source file names it"));
         }
     }
@@ -45,12 +49,19 @@ fn is_test(source: &Source) -> bool {
     }
 }
 
-/// Whether a Rust file is compiled without a `mod` of its own name.
-fn cargo_finds(file: &Path) -> bool {
-    let directory = file.parent().unwrap_or(file);
-    ["main.rs", "lib.rs", "mod.rs"].iter().any(|name| file.ends_with(name))
-        || directory.ends_with("src/bin")
-        || directory.ends_with("tests") && directory.with_file_name("Cargo.toml").is_file()
+/// Whether the tests of a Rust file are compiled without a `mod` of its own name.
+fn cargo_finds(package: &Package, file: &Path) -> bool {
+    match package.targets.iter().find(|target| target.src_path == file) {
+        Some(target) => target.test,
+        None => file.ends_with("main.rs") || file.ends_with("mod.rs"),
+    }
+}
+
+/// A file beside a crate's tests/main.rs has a usual name, so a `mod` of another crate must not count.
+fn is_left_out_of_main(test: &Source, sources: &[Source]) -> bool {
+    let main = Path::new(&test.path).with_file_name("main.rs");
+    let lacks_it = |other: &Source| other.path == main && !other.text.contains(&format!("mod {};", test.name().0));
+    main.ends_with("tests/main.rs") && sources.iter().any(lacks_it)
 }
 
 /// Whether another file's code names the test, as a file, a module, an object, or an item of a list.
@@ -86,6 +97,18 @@ mod tests {
         let named_by = |path, text| is_named(&source("a/tests/lonely.sh", ""), &[source(path, text)]);
         assert!(named_by("a/suite.rs", "run(\"lonely.sh\");") && named_by("a/tests/run.sh", "set -- first lonely"));
         assert!(!named_by("a/suite.rs", "// lonely.sh") && !named_by("README.md", "lonely.sh"));
+    }
+
+    #[test]
+    fn a_file_that_the_crates_test_program_lacks_is_found() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+        let workspace = Workspace::read(root).unwrap();
+        let with_main = |text| {
+            let others = [source("fwq/tests/report.rs", ""), source("fwq/src/lib.rs", "mod report;")];
+            check(root, &workspace, &Vec::from_iter(others.into_iter().chain([source("fwq/tests/main.rs", text)])))
+        };
+        assert!(with_main("mod report;").is_ok());
+        assert!(with_main("").unwrap_err().to_string().contains("fwq/tests/report.rs: add a `mod`"));
     }
 
     #[test]

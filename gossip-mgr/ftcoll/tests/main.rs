@@ -1,0 +1,5 @@
+//! The tests of this folder are one program, so their common code is compiled and linked once.
+
+mod deaths;
+mod programs;
+mod silence;

@@ -1,0 +1,7 @@
+//! The tests of this folder are one program, so their common code is compiled and linked once.
+
+mod cluster_files;
+mod fuzz_targets;
+mod module_borders;
+mod port_models;
+mod storm;
