@@ -278,7 +278,7 @@ fn attempt(job: &Job, qemu: &mut Command, folder: TempDir, mut each: impl FnMut(
     if ended.code() == Some(1) && text.is_empty() && !messages.trim().is_empty() {
         bail!("QEMU could not start: {}", messages.trim());
     }
-    // QEMU 7.2 rarely follows a null pointer in memory_region_dispatch_write while Linux boots.
+    // While Linux sizes the BARs of PCI devices, another core can meet a stale memory map of QEMU 7.2 (CAVEATS).
     if is_early && ended.signal() == Some(Signal::SIGSEGV as i32) && !read_log().contains(INITRAMFS_BEGUN) {
         return Ok(Attempt::FailedEarly { reason: "QEMU crashed", folder, log: read_log() });
     }
