@@ -27,7 +27,7 @@ const FILES: [(&str, &str); 10] = [
 pub fn build(cache: &Cache) -> Result<PathBuf> {
     let key = FILES.iter().fold(Key::new("broadcast-qemu 2"), |key, (_, text)| key.text(text));
     cache.stage("broadcast-qemu", &key.finish(), |out| {
-        let mut step = Step::begin(cache, "QEMU with AMD's behaviour and parallel time", 300)?;
+        let mut step = Step::begin(cache, "QEMU with AMD's behaviour and parallel time", 450)?;
         // The tree keeps its objects until build.sh changes. The lock of the outer stage keeps other builds out.
         let tree = cache.stage("qemu-tree", &Key::new(BUILD).finish(), |tree| download(tree, &mut step))?;
         for (name, text) in FILES {

@@ -114,7 +114,7 @@ fn compile(
     }
     cache.stage(stage, &key.finish(), |out| {
         let mut command = toolchain.cargo(tree, cache, "build")?;
-        let mut step = Step::begin(cache, title, 40)?;
+        let mut step = Step::begin(cache, title, 100)?;
         let target = cache.work_for(tree.root(), stage)?;
         command.arg("--release").args(programs.iter().flat_map(|program| ["-p", program])).args(options);
         command

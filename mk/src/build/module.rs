@@ -61,7 +61,7 @@ fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
     let workaround = workaround::file(&workaround::build(tree, cache, vendor)?);
     let key = Key::new("module 6").text(&vendor.identity()).path(&sources)?.path(&workaround)?.path(&init)?;
     cache.stage("module", &key.finish(), |out| {
-        let mut step = Step::begin(cache, "Tacet's module for Debian's kernel", 60)?;
+        let mut step = Step::begin(cache, "Tacet's module for Debian's kernel", 130)?;
         compile(tree, cache, &mut step, &sources, &[MODULE], vendor, out)?;
         let own = [workaround.as_path(), &out.join(FILE)];
         let initramfs = initramfs::make(&vendor.modules, NEEDED_MODULES, &own, &init, Vec::new())?;

@@ -92,7 +92,7 @@ impl Toolchain {
     fn sysroot(&self, tree: &Tree, cache: &Cache) -> Result<PathBuf> {
         let key = Key::new("sysroot 1").text(&self.describe()).text(EMPTY_CRATE).path(&tree.root().join(".cargo"))?;
         cache.stage("sysroot", &key.finish(), |out| {
-            let (mut step, work) = (Step::begin(cache, "Rust's core library", 70)?, tempfile::tempdir_in(out)?);
+            let (mut step, work) = (Step::begin(cache, "Rust's core library", 160)?, tempfile::tempdir_in(out)?);
             let (manifest, target) = (work.path().join("Cargo.toml"), work.path().join("target"));
             fs::write(&manifest, EMPTY_CRATE)?;
             fs::write(work.path().join("empty.rs"), "#![no_std]\n")?;

@@ -214,8 +214,8 @@ fn compile(tree: &Tree, cache: &Cache, manager: Manager, left_out: &[&str]) -> R
     let parts = parts(has_manager);
     cache.stage("tools", &key(tree, manager, left_out)?, |out| {
         let mut step = match has_manager {
-            true => Step::begin(cache, "decouple, fwq, mpi-fwq and gossip-mgr", 250)?,
-            false => Step::begin(cache, "decouple, fwq and mpi-fwq", 150)?,
+            true => Step::begin(cache, "decouple, fwq, mpi-fwq and gossip-mgr", 600)?,
+            false => Step::begin(cache, "decouple, fwq and mpi-fwq", 450)?,
         };
         let target = cache.work_for(tree.root(), "tools")?;
         let mut command = Command::new("cargo");

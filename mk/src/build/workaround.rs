@@ -35,7 +35,7 @@ fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
         (tree.root().join("linux-guest-patches").join(MODULE), tree.root().join("mk/image/initramfs"));
     let key = Key::new("workaround 2").text(&vendor.identity()).path(&sources)?.path(&init)?;
     cache.stage("workaround", &key.finish(), |out| {
-        let mut step = Step::begin(cache, "the workaround for QEMU", 10)?;
+        let mut step = Step::begin(cache, "the workaround for QEMU", 35)?;
         kbuild::compile(tree, cache, &mut step, &sources, &[MODULE], vendor, out)?;
         let path = out.join("initramfs");
         fs::write(&path, initramfs::make(&vendor.modules, NEEDED_MODULES, &[&file_beside(&path)], &init, Vec::new())?)?;

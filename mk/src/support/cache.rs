@@ -205,7 +205,7 @@ impl Cache {
                 bail!("interrupted");
             }
             if !told {
-                eprintln!("mk: waiting for another mk that works on {name}");
+                eprintln!("mk: waiting for other work on {name}");
                 told = true;
             }
             std::thread::sleep(Duration::from_millis(200));
