@@ -47,9 +47,9 @@ sleeps_for_a_second() {
 
 context_sleeps() { spin 3 && soon sleeps_for_a_second $! && looks_busy 2; }
 
-# Linux by itself would leave the sleeper on CPU 2, which is idle at each wake.
+# Linux by itself would leave the sleeper on CPU 2, which is idle at each wake. The arguments are a wrapper.
 daemon_leaves() {
-	spin 3 && run taskset -c 2 python3 -c '
+	spin 3 && run "$@" taskset -c 2 python3 -c '
 import ctypes, os, time
 os.sched_setaffinity(0, {2, 4})
 cpus = [time.sleep(0.02) or ctypes.CDLL(None).sched_getcpu() for _ in range(50)]
@@ -95,8 +95,10 @@ overflows_and_returns() {
 	kill "${busy[0]}" && soon are_on 4 "${busy[1]}" && grep 'list:.2,4$' "/proc/${busy[1]}/status"
 }
 
-# Without interrupt remapping Linux moves an interrupt only when it next fires.
-fires_with_mask() { echo >/dev/ttyS0 && grep -x "$1" "$irq/smp_affinity_list" && grep -x "$1" "$irq/effective_affinity_list"; }
+# fires_with_mask MASK [CPU]. Without interrupt remapping Linux moves an interrupt only when it next fires.
+fires_with_mask() {
+	echo >/dev/ttyS0 && grep -x "$1" "$irq/smp_affinity_list" && grep -x "${2:-$1}" "$irq/effective_affinity_list"
+}
 
 interrupt_leaves() {
 	local irq
@@ -104,6 +106,15 @@ interrupt_leaves() {
 	irq=/proc/irq/$(</sys/class/tty/ttyS0/irq)
 	echo 2 >"$irq/smp_affinity_list" && soon fires_with_mask 2 && spin 3 && soon fires_with_mask '[046]' &&
 		kill $! && soon fires_with_mask 2
+}
+
+# Linux leaves an interrupt on its CPU as long as a new mask has that CPU.
+wide_mask_returns() {
+	local irq
+	exec 5>/dev/ttyS0
+	irq=/proc/irq/$(</sys/class/tty/ttyS0/irq)
+	echo 2 >"$irq/smp_affinity_list" && soon fires_with_mask 2 && echo 2,6 >"$irq/smp_affinity_list" &&
+		soon fires_with_mask 2,6 2 && spin 3 && soon fires_with_mask 6 && kill $! && soon fires_with_mask 2,6 '[26]'
 }
 
 loss_is_told() {
@@ -166,10 +177,12 @@ check 'siblings: a hybrid rank hears of a narrow binding' narrow_binding
 check "siblings: a cpuset has its CPUs' siblings" limited cpuset.cpus 6 gets 7 decouple ./where
 check 'siblings: a program sees the CPU and the affinity that it had' sees_own_cpu
 check 'siblings: the context sleeps, and its CPU looks busy' context_sleeps
-check "siblings: a daemon wakes elsewhere, if there is room" daemon_leaves
+check "siblings: a daemon wakes elsewhere, if there is room" daemon_leaves env
+check "siblings: a real-time daemon wakes elsewhere, too" daemon_leaves chrt --fifo 1
 check 'siblings: a CPU that goes idle beside a thread pulls no task' sibling_pulls_nothing
 check 'siblings: work overflows from a full CPU, and returns' overflows_and_returns
 check "siblings: a device's interrupt leaves for the time of a job" interrupt_leaves
+check "siblings: a device's interrupt gets a mask of several CPUs back" wide_mask_returns
 check 'siblings: the last line and the status name the work on a sibling' loss_is_told
 check 'siblings: /proc/stat has no idle time of theirs' sum_is_of_the_cpus
 check 'siblings: as without SMT, an offline CPU is no affinity' is_refused 'Invalid argument' taskset -c 3 true

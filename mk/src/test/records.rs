@@ -133,6 +133,15 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(feature = "tool-tests"), ignore = "needs apt")]
+    fn a_pass_with_other_options_is_no_record() {
+        let folder = tempfile::tempdir().unwrap();
+        let record = |run| Record::of(&Cache::new(folder.path()), folder.path(), &SUITES[0], run).unwrap().unwrap();
+        record("short").write(Some(&Passed { tests: 3, skipped: Vec::new() })).unwrap();
+        assert!(record("short").read().is_some() && record("whole").read().is_none());
+    }
+
+    #[test]
     fn a_failure_removes_the_record_of_an_earlier_pass() {
         let folder = tempfile::tempdir().unwrap();
         let record = Record(folder.path().join("key"));
