@@ -95,6 +95,18 @@ overflows_and_returns() {
 	kill "${busy[0]}" && soon are_on 4 "${busy[1]}" && grep 'list:.2,4$' "/proc/${busy[1]}/status"
 }
 
+commits_on() { echo >>/var/tmp/journaled && sync /var/tmp/journaled && are_on "$1" "$journal"; }
+
+# A sleeper that wakes on CPU 2 shows that CPU 4 is full. Linux by itself would leave the journal's thread on CPU 2.
+light_thread_stays() {
+	local journal
+	journal=$(pgrep -o jbd2) && spin 3 || return
+	taskset -c 4 sh -c 'while :; do :; done' &
+	taskset -c 4 bash -c 'while read -rt 0.05 || :; do :; done' <> <(:) &
+	soon grep -q 'list:.4$' /proc/$!/status && taskset -pc 2,4 $! && soon are_on 2 $! && taskset -pc 2 "$journal" &&
+		soon commits_on 2 && taskset -pc 2,4 "$journal" && soon commits_on 4 && taskset -pc 0-7 "$journal"
+}
+
 # fires_with_mask MASK [CPU]. Without interrupt remapping Linux moves an interrupt only when it next fires.
 fires_with_mask() {
 	echo >/dev/ttyS0 && grep -x "$1" "$irq/smp_affinity_list" && grep -x "${2:-$1}" "$irq/effective_affinity_list"
@@ -181,6 +193,7 @@ check "siblings: a daemon wakes elsewhere, if there is room" daemon_leaves env
 check "siblings: a real-time daemon wakes elsewhere, too" daemon_leaves chrt --fifo 1
 check 'siblings: a CPU that goes idle beside a thread pulls no task' sibling_pulls_nothing
 check 'siblings: work overflows from a full CPU, and returns' overflows_and_returns
+check 'siblings: a kernel thread that mostly sleeps stays on a full CPU' light_thread_stays
 check "siblings: a device's interrupt leaves for the time of a job" interrupt_leaves
 check "siblings: a device's interrupt gets a mask of several CPUs back" wide_mask_returns
 check 'siblings: the last line and the status name the work on a sibling' loss_is_told

@@ -4,6 +4,7 @@
  * last line tell that time, with the tasks that have caused it.
  */
 #include <linux/cred.h>
+#include <linux/sched/rt.h>
 #include <linux/sched/task.h>
 #include <linux/sysfs.h>
 #include "core/core.h"
@@ -156,6 +157,18 @@ struct task_struct *decouple_get_intruder(unsigned int cpu)
 	task = is_intruder(task, cpu) ? get_task_struct(task) : NULL;
 	rcu_read_unlock();
 	return task;
+}
+
+bool decouple_runs_real_time(unsigned int cpu)
+{
+	struct task_struct *task;
+	bool result;
+
+	rcu_read_lock();
+	task = READ_ONCE(per_cpu(watches, cpu).running);
+	result = task && rt_prio(task->prio);
+	rcu_read_unlock();
+	return result;
 }
 
 /* A site may hide the processes of other users (hidepid), so their names are only for root. */

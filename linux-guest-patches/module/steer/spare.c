@@ -69,10 +69,11 @@ static unsigned int cost_of(unsigned int cpu, unsigned int near)
  * decouple_choose_spare() - find a spare CPU for work that would run on a quiet one
  * @allowed: the CPUs that the work may use
  * @near: that quiet CPU
+ * @is_light: a full CPU will do, unless a real-time task has it
  *
  * Return: an idle CPU before a busy one; or -1 if all are full, or if there is none.
  */
-int decouple_choose_spare(const struct cpumask *allowed, unsigned int near)
+int decouple_choose_spare(const struct cpumask *allowed, unsigned int near, bool is_light)
 {
 	unsigned int cpu, cost, least = UINT_MAX;
 	int chosen = -1;
@@ -83,12 +84,23 @@ int decouple_choose_spare(const struct cpumask *allowed, unsigned int near)
 			continue;
 		is_idle = has_hidden(idle_cpu) && call_hidden(idle_cpu)(cpu);
 		cost = !is_idle << 16 | cost_of(cpu, near);
-		if (cost < least && (is_idle || !cpumask_test_cpu(cpu, &full))) {
+		if (cost < least && (is_idle || !cpumask_test_cpu(cpu, &full) ||
+				     (is_light && !decouple_runs_real_time(cpu)))) {
 			least = cost;
 			chosen = cpu;
 		}
 	}
 	return chosen;
+}
+
+/*
+ * A kernel thread that mostly sleeps, such as RCU's or a journal's, gets its time on a full CPU, too.
+ * The average also counts the time in a queue, so a thread that starves is not light for long.
+ */
+bool decouple_is_light(struct task_struct *task)
+{
+	return task->flags & PF_KTHREAD && !rt_prio(task->prio) &&
+	       READ_ONCE(task->se.avg.runnable_avg) < SCHED_CAPACITY_SCALE / 2;
 }
 
 /* The CPU for the module's own periodic work. */
@@ -109,7 +121,8 @@ void decouple_note_preemption(struct task_struct *task)
 
 	if (task->nr_cpus_allowed > 1 && task != decouple_neighbour(cpu) &&
 	    (decouple_neighbour(cpu) || cpumask_test_cpu(cpu, &full)) && !READ_ONCE(has_queue) &&
-	    cpumask_intersects(task->cpus_ptr, &decouple_quiet))
+	    cpumask_intersects(task->cpus_ptr, &decouple_quiet) &&
+	    (!decouple_is_light(task) || decouple_runs_real_time(cpu)))
 		WRITE_ONCE(has_queue, true);
 }
 

@@ -61,8 +61,11 @@ static bool is_at_home(struct task_struct *task, int cpu)
 static int correct(struct task_struct *task, int cpu)
 {
 	struct task_struct *neighbour = decouple_neighbour(cpu);
-	int spare = neighbour && neighbour != task ? decouple_choose_spare(task->cpus_ptr, cpu) : -1;
+	int spare;
 
+	if (!neighbour || neighbour == task)
+		return cpu;
+	spare = decouple_choose_spare(task->cpus_ptr, cpu, decouple_is_light(task));
 	return spare < 0 ? cpu : spare;
 }
 

@@ -29,12 +29,14 @@ void decouple_set_neighbour(unsigned int cpu, struct task_struct *task);
 void decouple_count_switch(struct task_struct *next);
 u64 decouple_take_movable_ns(unsigned int cpu);
 struct task_struct *decouple_get_intruder(unsigned int cpu);
+bool decouple_runs_real_time(unsigned int cpu);
 
 /* spare.c: the spare CPUs, their load, and the overflow to quiet CPUs */
 void decouple_spare_init(void);
 void decouple_set_spare(unsigned int cpu, bool is_spare);
 bool decouple_is_open(unsigned int cpu);
-int decouple_choose_spare(const struct cpumask *allowed, unsigned int near);
+int decouple_choose_spare(const struct cpumask *allowed, unsigned int near, bool is_light);
+bool decouple_is_light(struct task_struct *task);
 void decouple_note_preemption(struct task_struct *task);
 bool decouple_may_balance(void);
 void decouple_review_spares(void);

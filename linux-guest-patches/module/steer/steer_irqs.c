@@ -69,12 +69,12 @@ static bool review(bool all_go_back)
 
 static void move(unsigned int irq)
 {
-	int target = decouple_choose_spare(&state.mask, state.cpu);
+	int target = decouple_choose_spare(&state.mask, state.cpu, false);
 	struct steered_irq *entry;
 
 	/* A managed interrupt belongs to a queue that only the CPUs of its mask use. */
 	if (target < 0 && !state.is_managed)
-		target = decouple_choose_spare(cpu_online_mask, state.cpu);
+		target = decouple_choose_spare(cpu_online_mask, state.cpu, false);
 	if (target < 0 || !decouple_is_open(target))
 		return;
 	entry = kmalloc(sizeof(*entry), GFP_KERNEL);
