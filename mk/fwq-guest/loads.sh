@@ -69,6 +69,8 @@ prepare_load() {
 	fi
 	case $1 in
 	storm)
+		# The profiler starts its timers by calls to one CPU after the other. Coarse rounds would decide their phases.
+		./control fine-rounds
 		tacet-storm --cpu "$spare_cpu" --hold --ready "pass-$2/storm" --out "results/storm-$2.json" --times "$operations" &
 		storm=$!
 		./control await-file "pass-$2" storm

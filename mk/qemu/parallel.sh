@@ -42,3 +42,8 @@ edit hw/block/virtio-blk.c '^    virtio_blk_handle_vq(s, vq);' 'a if (icount_ena
 
 # Each turn casts the CPU's class several times, which would take an eighth of the host's time.
 edit qom/object.c 'class || !class->interfaces' 'i if (!strcmp(typename, "cpu")) return class;'
+
+# QEMU empties the jump caches of all CPUs for each block that becomes invalid, which would take most of the storm's time.
+# tb_lookup() refuses such a block anyway, by its flag CF_INVALID.
+edit accel/tcg/tb-maint.c '^#include "qemu.osdep.h"' 'a #include "sysemu/cpu-timers.h"'
+edit accel/tcg/tb-maint.c 'tb_jmp_cache_inval_tb(tb);' 'i if (!icount_enabled())'
