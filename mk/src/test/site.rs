@@ -20,8 +20,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+/// With CMPXCHG16B QEMU 7.2 now and then corrupts the flags, and Linux's allocator uses that instruction all the time.
 const WORDS: &str = "init=/usr/lib/systemd/systemd systemd.wants=tacet-job.service systemd.mask=ssh.service \
-                     systemd.mask=serial-getty@hvc0.service tsc=reliable oops=panic maxcpus=1 pti=off";
+                     systemd.mask=serial-getty@hvc0.service tsc=reliable oops=panic maxcpus=1 pti=off clearcpuid=cx16";
 
 /// Debian's part of the site's software.
 const PACKAGES: &str =
@@ -30,7 +31,7 @@ const PACKAGES: &str =
 /// The pages whose commands manual.sh runs.
 const PAGES: [&str; 4] = ["README.md", "docs/running.md", "docs/sharing.md", "docs/noise.md"];
 
-/// Two sockets, each a NUMA node of two cores with two hardware threads. No plugin runs, so CMPXCHG16B works.
+/// Two sockets, each a NUMA node of two cores with two hardware threads. MPI libraries need CMPXCHG16B.
 const SERVER: &str = "-cpu max -smp sockets=2,cores=2,threads=2 \
                       -object memory-backend-ram,id=near,size=2G -object memory-backend-ram,id=far,size=2G \
                       -numa node,memdev=near,cpus=0-3 -numa node,memdev=far,cpus=4-7";
