@@ -119,6 +119,16 @@ fn a_core_that_is_given_up_counts_as_a_loss() {
 }
 
 #[test]
+fn one_warning_of_decouple_leaves_a_slower_program_undecided() {
+    let mut report = compared(&[TICK], &[], [1.5, 1.501, 1.499]);
+    for (warnings, is_undecided) in [(json!([]), false), (json!(["decouple: solver: warning: a text"]), true)] {
+        report["program"] = json!({"command": "solver", "waits": {}, "warnings": warnings});
+        let (text, shown) = show(&Place::new(), &report, "");
+        assert_eq!(shown["verdict"]["kind"] == "undecided", is_undecided, "{text}");
+    }
+}
+
+#[test]
 fn a_loss_over_the_limit_sets_the_exit_status() {
     let place = Place::new();
     show(&place, &alone(&[TICK]), "--limit 0,3%");
