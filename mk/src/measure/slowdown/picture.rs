@@ -50,7 +50,7 @@ fn lines(area: &Area, report: &Report, load: Load, mode: Mode, longest: f64) -> 
         .margin_right(200)
         .x_label_area_size(40)
         .y_label_area_size(70)
-        .build_cartesian_2d(0..sizes[sizes.len() - 1] + 1, (FLOOR..(200.0 * longest).max(1.0)).log_scale())?;
+        .build_cartesian_2d(0..sizes[sizes.len() - 1] + 1, (FLOOR / 2.0..(200.0 * longest).max(1.0)).log_scale())?;
     let label = |value: &f64| if *value <= FLOOR * 1.01 { format!("≤{FLOOR}") } else { format!("{}", *value as f32) };
     let mut mesh = chart.configure_mesh();
     mesh.light_line_style(TRANSPARENT).label_style((FONT, 15)).x_labels(8).y_label_formatter(&label);
@@ -64,7 +64,8 @@ fn lines(area: &Area, report: &Report, load: Load, mode: Mode, longest: f64) -> 
         let outline = Vec::from_iter(high.iter().chain(low.iter().rev()).copied());
         chart.draw_series([Polygon::new(outline, colour(system).mix(0.12))])?;
         let style = colour(system).filled().stroke_width(2);
-        chart.draw_series(LineSeries::new(high, style).point_size(3))?;
+        // Tuned Linux often has the same figure as Tacet, whose points are drawn later.
+        chart.draw_series(LineSeries::new(high, style).point_size(if system.decouples() { 3 } else { 6 }))?;
         let x = WIDTH as i32 - 190;
         area.draw(&PathElement::new([(x, y), (x + 18, y)], style))?;
         area.draw_text(
