@@ -97,14 +97,21 @@ overflows_and_returns() {
 
 commits_on() { echo >>/var/tmp/journaled && sync /var/tmp/journaled && are_on "$1" "$journal"; }
 
+# journal_leaves SLEEPER. A single move could be chance.
+journal_leaves() {
+	for _ in 1 2 3 4; do
+		taskset -pc 2 "$journal" && commits_on 2 && taskset -pc 2,4 "$journal" && commits_on 4 && are_on 2 "$1" || return
+	done
+}
+
 # A sleeper that wakes on CPU 2 shows that CPU 4 is full. Linux by itself would leave the journal's thread on CPU 2.
 light_thread_stays() {
 	local journal
 	journal=$(pgrep -o jbd2) && spin 3 || return
 	taskset -c 4 sh -c 'while :; do :; done' &
 	taskset -c 4 bash -c 'while read -rt 0.05 || :; do :; done' <> <(:) &
-	soon grep -q 'list:.4$' /proc/$!/status && taskset -pc 2,4 $! && soon are_on 2 $! && taskset -pc 2 "$journal" &&
-		soon commits_on 2 && taskset -pc 2,4 "$journal" && soon commits_on 4 && taskset -pc 0-7 "$journal"
+	soon grep -q 'list:.4$' /proc/$!/status && taskset -pc 2,4 $! && soon are_on 2 $! &&
+		soon journal_leaves $! && taskset -pc 0-7 "$journal"
 }
 
 # fires_with_mask MASK [CPU]. Without interrupt remapping Linux moves an interrupt only when it next fires.
