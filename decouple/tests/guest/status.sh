@@ -13,7 +13,10 @@ is 'JSON: the process' "$pid worker 0" "$(json 'c[1]["pid"], c[1]["comm"], c[1][
 is 'JSON: somebody is there' True "$(json 'c[1]["state"] in ("running", "trapped")')"
 is 'JSON: writes are counted' True "$(json 'any(s["name"] == "write" and s["count"] >= 1 for s in c[1]["syscalls_by_number"])')"
 is 'JSON: system calls add up' True "$(json 'sum(s["count"] for s in c[1]["syscalls_by_number"]) <= c[1]["syscalls"]')"
-is 'JSON: the signal stopped it' True "$(json 'c[1]["stops"] >= 1')"
+# A signal needs no stop while Linux handles one of the thread's first page faults.
+signal_stops() { count >/dev/null && [ "$(value 1 stops)" -ge 1 ]; }
+soon signal_stops
+is 'JSON: a signal stopped it' True "$(json 'c[1]["stops"] >= 1')"
 is 'JSON: answers take time' True "$(json 'c[1]["answer_us"] > 0')"
 before=$(value 1 syscalls)
 sleep 0.5
