@@ -8,6 +8,11 @@
 //! 3. Decisions (the choice of a core, the policy, the message) are plain functions over a
 //!    [`state::Machine`] and a [`driver::Driver`], so they are tested on any machine.
 
+// The macros of `std` panic at a closed pipe, so `corectl ... | head` would leave its work half done.
+#[cfg(feature = "tools")]
+#[macro_use(print, println)]
+extern crate anstream;
+
 pub mod abi;
 pub mod auto;
 pub mod block;

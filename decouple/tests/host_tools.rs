@@ -526,3 +526,13 @@ fn criu_finds_a_process_on_linux_and_afterwards_it_is_decoupled_again() {
     assert_eq!(said.status, 125);
     assert!(said.err.contains("cannot read /nowhere/decoupled.json"), "{}", said.err);
 }
+
+#[test]
+fn a_closed_pipe_is_no_error() {
+    let machine = Machine::new();
+    for line in [&["corectl", "list"][..], &["corectl", "list", "--json"], &["decouple", "--dry-run", "true"]] {
+        let (_, writer) = std::io::pipe().unwrap();
+        let said = Said::of(machine.command(line).stdout(writer).output().unwrap());
+        assert_eq!((said.status, said.err.as_str()), (0, ""), "{line:?}");
+    }
+}

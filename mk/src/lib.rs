@@ -29,6 +29,7 @@ use std::process::ExitCode;
 pub fn main() -> ExitCode {
     let arguments = cli::Arguments::parse();
     support::child::die_cleanly_on_signals();
+    support::child::die_quietly_without_reader();
     match cli::dispatch(arguments) {
         Ok(code) => code,
         Err(_) if support::child::interrupted() => {

@@ -1,5 +1,6 @@
 //! The tests of this folder are one program, so their common code is compiled and linked once.
 
+mod closed_pipe;
 mod cluster_files;
 mod fuzz_targets;
 mod module_borders;

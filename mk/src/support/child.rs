@@ -2,9 +2,11 @@
 
 use crate::support::cpu_time;
 use anyhow::{Context, Result, bail};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use std::io::Read;
+use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::Mutex;
@@ -23,14 +25,30 @@ pub fn interrupted() -> bool {
 /// From now on these signals end all started programs. The functions that wait for the programs
 /// then return an error, so mk cleans up and ends.
 pub fn die_cleanly_on_signals() {
-    let handler = || {
-        INTERRUPTED.store(true, Ordering::SeqCst);
-        for group in GROUPS.lock().unwrap_or_else(|e| e.into_inner()).iter() {
-            // The group may be gone already.
-            let _ = killpg(*group, Signal::SIGKILL);
+    ctrlc::set_handler(end_all).expect("no other handler is set");
+}
+
+/// `println!` panics at a closed pipe, as in `mk test | head`. From now on mk then ends quietly, with SIGPIPE's status.
+/// The signal itself stays ignored, because mk also writes to programs that may have ended.
+pub fn die_quietly_without_reader() {
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        let output = std::io::stdout();
+        let mut polled = [PollFd::new(output.as_fd(), PollFlags::empty())];
+        if poll(&mut polled, PollTimeout::ZERO).is_ok() && polled[0].revents() == Some(PollFlags::POLLERR) {
+            end_all();
+            std::process::exit(128 + libc::SIGPIPE);
         }
-    };
-    ctrlc::set_handler(handler).expect("no other handler is set");
+        report(panic);
+    }));
+}
+
+fn end_all() {
+    INTERRUPTED.store(true, Ordering::SeqCst);
+    for group in GROUPS.lock().unwrap_or_else(|e| e.into_inner()).iter() {
+        // The group may be gone already.
+        let _ = killpg(*group, Signal::SIGKILL);
+    }
 }
 
 /// Time limit of a compiler or a copy. It is far more than any machine needs.
