@@ -13,6 +13,8 @@ use std::time::{Duration, SystemTime};
 
 /// The number of results that stay for each stage; older ones are removed when a new one is made.
 const KEEP: usize = 3;
+/// Older results also stay while they fit into this size. `mk test --all` needs a dozen kernels and seven earlier builds.
+const KEEP_BYTES: u64 = 512 << 20;
 
 /// A key under construction.
 pub struct Key(Sha256);
@@ -228,8 +230,13 @@ fn prune(folder: &Path) -> Result<()> {
         }
     }
     results.sort();
-    let surplus = results.len().saturating_sub(KEEP);
-    for (_, path) in &results[..surplus] {
+    let mut bytes = 0;
+    for (_, path) in results.iter().rev().skip(KEEP) {
+        // The lower limit bounds the number of tiny results.
+        bytes += size(path).with_context(|| format!("cannot read {}", path.display()))?.max(KEEP_BYTES / 16);
+        if bytes <= KEEP_BYTES {
+            continue;
+        }
         let held = File::open(path).and_then(|folder| folder.try_lock().map_err(Into::into).map(|()| Held(folder)));
         // The lock is released after the removal, so a process that waits for it then sees that the
         // folder is gone.
@@ -237,6 +244,14 @@ fn prune(folder: &Path) -> Result<()> {
         fs::remove_dir_all(path).with_context(|| format!("cannot remove {}", path.display()))?;
     }
     Ok(())
+}
+
+/// The length of a file, or of all files below a folder.
+fn size(path: &Path) -> std::io::Result<u64> {
+    match fs::symlink_metadata(path)? {
+        metadata if metadata.is_dir() => fs::read_dir(path)?.map(|entry| size(&entry?.path())).sum(),
+        metadata => Ok(metadata.len()),
+    }
 }
 
 #[cfg(test)]
@@ -302,10 +317,16 @@ mod tests {
         assert!(!first.exists() && second.is_dir());
     }
 
-    fn results_after(folder: &Path, keys: &[&str]) -> Vec<String> {
+    const LARGE: u64 = KEEP_BYTES + 1;
+
+    fn fill(out: &Path, bytes: u64) -> Result<()> {
+        Ok(File::create(out.join("sparse"))?.set_len(bytes)?)
+    }
+
+    fn results_after(folder: &Path, bytes: u64, keys: &[&str]) -> Vec<String> {
         for key in keys {
             // Each result is made by a cache of its own, as by an mk that has ended.
-            Cache::new(folder).stage("s", key, |_| Ok(())).unwrap();
+            Cache::new(folder).stage("s", key, |out| fill(out, bytes)).unwrap();
             std::thread::sleep(std::time::Duration::from_millis(15));
         }
         sorted_names(&folder.join("s")).unwrap()
@@ -314,16 +335,23 @@ mod tests {
     #[test]
     fn old_results_go() {
         let folder = tempfile::tempdir().unwrap();
-        assert_eq!(results_after(folder.path(), &["1", "2", "3", "4", "5"]), ["3", "4", "5"]);
+        assert_eq!(results_after(folder.path(), LARGE, &["1", "2", "3", "4", "5"]), ["3", "4", "5"]);
+    }
+
+    #[test]
+    fn more_of_the_small_results_stay() {
+        let folder = tempfile::tempdir().unwrap();
+        let keys = ["1", "2", "3", "4", "5", "6"];
+        assert_eq!(results_after(folder.path(), KEEP_BYTES / 2, &keys), keys[1..]);
     }
 
     #[test]
     fn a_result_in_use_stays() {
         let folder = tempfile::tempdir().unwrap();
         let user = Cache::new(folder.path());
-        user.stage("s", "1", |_| Ok(())).unwrap();
-        assert_eq!(results_after(folder.path(), &["2", "3", "4", "5"]), ["1", "3", "4", "5"]);
+        user.stage("s", "1", |out| fill(out, LARGE)).unwrap();
+        assert_eq!(results_after(folder.path(), LARGE, &["2", "3", "4", "5"]), ["1", "3", "4", "5"]);
         drop(user);
-        assert_eq!(results_after(folder.path(), &["6"]), ["4", "5", "6"]);
+        assert_eq!(results_after(folder.path(), LARGE, &["6"]), ["4", "5", "6"]);
     }
 }

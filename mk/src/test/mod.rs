@@ -97,6 +97,7 @@ Examples:
   mk test                 also the microkernel, and the module in both layouts
   mk test --full          the suites that CI runs
   mk test --all           every suite, for hours; after Ctrl-C the same command goes on
+  mk test --all site      one piece of that tier; several pieces can run at once
   mk test host            one suite
   mk test host acpi       the tests of a suite whose name contains `acpi`
   mk test fuzz --calls 100000000 --seed 7
@@ -127,8 +128,8 @@ pub struct Arguments {
     /// With --full: leave out the suites that `mk test` runs without an option
     #[arg(long, requires = "full")]
     rest: bool,
-    /// Every suite, and the module under two kernels and in both layouts
-    #[arg(long, conflicts_with_all = ["suite", "programs"])]
+    /// Every suite, and the module under two kernels and in both layouts. With SUITE: that piece of the tier
+    #[arg(long, conflicts_with_all = ["short", "programs"])]
     all: bool,
     /// With SUITE: only the part that the tiers run, and with their builds, which take less time
     #[arg(long, requires = "suite")]
@@ -303,6 +304,16 @@ mod tests {
         assert!(!parse("site --short").packages().contains(&"debian"));
         for name in parse("--all").packages() {
             assert!(!crate::support::setup::list(name).is_empty());
+        }
+    }
+
+    #[test]
+    fn a_piece_of_the_last_tier_has_the_record_that_the_tier_looks_for() {
+        let tree = crate::support::tree::Tree::at(Path::new("none"), Path::new("none"));
+        for suite in SUITES {
+            let identity = |line: &str| parse(line).task(&Builder::new(&tree), suite).run.identity().unwrap();
+            assert_eq!(identity(&format!("--all {}", suite.name)), identity("--all"));
+            assert_ne!(identity(&format!("--short {}", suite.name)), identity("--all"));
         }
     }
 
