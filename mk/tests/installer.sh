@@ -9,9 +9,8 @@ depmod
 installer=/root/unpacked/install
 driver=/sys/kernel/decouple
 
-check() {
-    if ("$2") >said 2>&1; then echo "ok $1"; else tail -n 12 said && echo "not ok $1"; fi
-}
+# shellcheck source=mk/tests/tap.sh
+. ./tap.sh
 
 files() { find /opt /usr/local /usr/src /etc/systemd ! -type d | sort; }
 calls() { cat $driver/core2/syscalls; }
@@ -51,7 +50,6 @@ removal() {
 }
 
 files >files-before
-echo 1..7
 check 'no program needs more than glibc 2.34' old_glibc_suffices
 check 'ldconfig adds no link that the removal would leave' has_all_links
 check 'a read-only or relative prefix is refused before anything is written' bad_prefixes
@@ -59,3 +57,4 @@ check 'the installer offers the sources to DKMS, and says that DKMS is missing' 
 check 'the unit switches compute cores on, with the options of /etc/default/tacet' unit_starts
 check 'two ranks run decoupled from another prefix' ranks_run
 check 'the removal stops the unit and leaves no file' removal
+plan

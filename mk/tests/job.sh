@@ -6,6 +6,7 @@
 export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
 
 while read -r step command <&3; do
+	echo "progress: $step"
 	{
 		(eval "$command")
 		echo "status $?"

@@ -8,6 +8,7 @@
 #   around     a function through which `check` runs each command
 #   announce   the first word of the console's line before each check; mk shows the lines of `progress`
 #   warnings   the warnings of the kernel that count, as a pattern
+#   tolerated  the lines of the kernel's log that a test causes on purpose, as a pattern
 #   ONLY       a pattern for the names of the checks that run
 tap_count=0
 tap_output=$PWD/check.out
@@ -62,10 +63,21 @@ soon() {
 	done
 }
 
+# prints PATTERN COMMAND...: a line of the command's output or of its messages matches.
+prints() {
+	tap_pattern=$1
+	shift
+	tap_said=$("$@" 2>&1)
+	printf '%s\n' "$tap_said"
+	printf '%s\n' "$tap_said" | grep -q -e "$tap_pattern"
+}
+
+runs_on_core() { decouple -c "$1" sh -c "read -r tid </sys/kernel/decouple/core$1/tid && [ \$tid = \$\$ ]"; }
+
 # Fails, and prints the first complaint, if Linux or one of its checkers has found a fault. The warnings of
 # vulnerabilities are about the emulated processor.
 log_is_clean() {
 	tap_log=$(dmesg) || return
-	! printf '%s\n' "$tap_log" | grep -v -e 'RETBleed: ' -e 'Spectre V2 : ' -e 'Return Stack Overflow: ' |
+	! printf '%s\n' "$tap_log" | grep -v -e 'RETBleed: ' -e 'Spectre V2 : ' -e 'Return Stack Overflow: ' -e "${tolerated:-^$}" |
 		grep -E -A 12 -m 1 "BUG|${warnings:-WARNING}|Oops|[ _]stall|INFO: task|hard LOCKUP|UBSAN:"
 }

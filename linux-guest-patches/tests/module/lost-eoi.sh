@@ -8,5 +8,6 @@ is_logged() { dmesg | grep 'QEMU has lost an EOI on CPU 1'; }
 
 check 'the timer of the CPU works again' taskset -c 0 timeout 60 taskset -c 1 sleep 0.1
 check 'the log names the CPU' is_logged
+check 'the log has no complaint' log_is_clean
 plan
 echo status 0

@@ -14,20 +14,7 @@ const SHA256: &str = "78f6c73d4a6472d5130a87ab9dc306d02c7c71ed8e25b3a8ef642e2a7a
 const CHANGES: &str = include_str!("../../bochs/amx.sh");
 
 /// Builds Bochs with Sapphire Rapids as its processor, and with a text screen.
-const BUILD: &str = r#"set -e
-/usr/lib/apt/apt-helper download-file "${MIRROR%/}/$SOURCES" sources "SHA256:$SHA256"
-mkdir tree
-tar -xf sources --strip-components=1 -C tree
-cd tree
-sh -c "$CHANGES"
-./configure --with-term --without-x11 --disable-docbook --disable-plugins --enable-a20-pin --enable-all-optimizations --enable-amx \
-    --enable-avx --enable-cdrom --enable-cet --enable-cpu-level=6 --enable-evex --enable-fpu --enable-memtype --enable-pci --enable-protection-keys \
-    --enable-repeat-speedups --enable-smp --enable-uintr --enable-x86-64
-make -j"$(nproc)"
-cp bochs ..
-cd ..
-rm -r tree sources
-"#;
+const BUILD: &str = include_str!("../../bochs/build.sh");
 
 /// Builds Bochs, or finds it built. Returns the program's path.
 pub fn build(cache: &Cache) -> Result<PathBuf> {

@@ -34,16 +34,7 @@ const CHANGES: &[&str] = &[
 
 /// Makes base.ext4 from $ARCHIVE and the modules. All of the file system is initialised here, so
 /// that no kernel does it later while it is being measured.
-const MAKE_FILE_SYSTEM: &str = r#"set -e
-mkdir root && cd root
-tar -xpf "$ARCHIVE" --exclude='./dev/*'
-mkdir -p usr/lib/modules
-cp -a "$MODULES" usr/lib/modules/
-chown -R 0:0 usr/lib/modules
-cd ..
-/sbin/mke2fs -q -t ext4 -L tacet -m 0 -E root_owner=0:0,lazy_itable_init=0,lazy_journal_init=0 -d root base.ext4 "$SIZE"
-rm -rf root
-"#;
+const MAKE_FILE_SYSTEM: &str = include_str!("make-file-system.sh");
 
 /// Size of the file system, bytes. The file is sparse.
 const SIZE: &str = "1536M";

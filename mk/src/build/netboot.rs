@@ -17,15 +17,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Packs the root file system $IMAGE with the modules of this Linux alone. Under fakeroot the files keep their owners.
-const PACK: &str = r#"set -e
-mkdir root
-/sbin/debugfs -R 'rdump / root' "$IMAGE"
-test -x root/usr/local/sbin/tacet-init
-rm -rf root/lost+found
-find root/usr/lib/modules -mindepth 1 -maxdepth 1 ! -name "$MODULES" -exec rm -r {} +
-mksquashfs root root.squashfs -quiet -no-progress -comp zstd -Xcompression-level 9
-rm -rf root
-"#;
+const PACK: &str = include_str!("pack-root.sh");
 
 /// dnsmasq's configuration: the answers of the DHCP server to the machines. FOLDER stands for the
 /// folder's path.

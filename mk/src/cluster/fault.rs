@@ -2,6 +2,7 @@
 
 use super::nodes;
 use crate::build::Builder;
+use crate::machine::job::with_variables;
 use crate::support::progress::Step;
 use anyhow::Result;
 use nix::sys::signal::Signal;
@@ -26,38 +27,16 @@ pub enum Fault {
 
 impl Fault {
     /// The script that causes or heals the fault on the node itself.
-    fn script(self) -> Option<&'static str> {
-        match self {
-            Self::Kill | Self::Stop => None,
-            Self::Partition => Some("ip link set eth1 down"),
-            Self::DiskFull => Some(
-                // fallocate reserves the space without writing zeros: the host's disk has no room
-                // for them.
-                "fallocate -l $(df --output=avail -B1 / | tail -1) /var/tmp/full 2>/dev/null
-                 cat /dev/zero >>/var/tmp/full 2>/dev/null; sync",
-            ),
-            Self::Clock => {
-                Some(
-                    "[ -e /run/clock-fault ] || {
-                         kill -STOP $(cat /run/chrony/chronyd.pid); date -s '1 hour' >/dev/null && touch /run/clock-fault
-                     }",
-                )
-            }
-            Self::Slow => Some(
-                "[ -e /run/slow ] || for one in $(seq $((4 * $(nproc)))); do
-                     setsid sh -c 'while :; do :; done' </dev/null >/dev/null 2>&1 & echo $! >>/run/slow
-                 done",
-            ),
-            Self::Heal => Some(
-                "ip link set eth1 up; rm -f /var/tmp/full
-                 [ ! -e /run/slow ] || kill $(cat /run/slow); rm -f /run/slow
-                 [ ! -e /run/clock-fault ] || {
-                     date -s '1 hour ago' >/dev/null; kill -CONT $(cat /run/chrony/chronyd.pid); rm -f /run/clock-fault
-                 }
-                 # It has given the node up, and looks after such nodes every few minutes only, or never.
-                 scontrol update NodeName=$(hostname) State=RESUME >/dev/null 2>&1 || true",
-            ),
-        }
+    fn script(self) -> Option<String> {
+        let name = match self {
+            Self::Kill | Self::Stop => return None,
+            Self::Partition => "partition",
+            Self::DiskFull => "disk-full",
+            Self::Clock => "clock",
+            Self::Slow => "slow",
+            Self::Heal => "heal",
+        };
+        Some(with_variables(&[("FAULT", name)], include_str!("fault.sh")))
     }
 
     /// Causes this fault on node `number`, or heals the node.
@@ -76,6 +55,6 @@ impl Fault {
             _ => None,
         };
         signal.map_or(Ok(()), |signal| node.signal(signal))?;
-        self.script().map_or(Ok(()), |script| node.tell(script).map(drop))
+        self.script().map_or(Ok(()), |script| node.tell(&script).map(drop))
     }
 }

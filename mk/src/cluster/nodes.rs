@@ -32,11 +32,7 @@ const END: Duration = Duration::from_secs(120);
 pub const SHARED_MEMORY: &str = "64M";
 
 /// Prints the troubles that a node of any role can have.
-const TROUBLE: &str = r#"
-[ ! -x /usr/local/sbin/tacet-io ] || /usr/local/sbin/tacet-io check 2>&1
-[ ! -e /run/clock-fault ] || echo "its clock was set wrong: mk cluster fault heal"
-[ ! -e /run/slow ] || echo "it is slow: mk cluster fault slow"
-"#;
+const TROUBLE: &str = include_str!("trouble.sh");
 
 /// The properties that all nodes share.
 pub struct Boot<'a> {
@@ -134,7 +130,7 @@ impl Node {
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
         // A node that stands still accepts a connection but never answers, so the command has a
         // time limit.
-        let of_member = self.role.computes().then(|| format!("/usr/local/sbin/tacet-cluster check {now} 2>&1"));
+        let of_member = self.role.computes().then(|| format!("/usr/local/sbin/tacet-cluster check {now} 2>&1\n"));
         let script = of_member.unwrap_or_default() + TROUBLE;
         let output = Running::output_until(self.ssh().arg(script), "ssh", Instant::now() + Duration::from_secs(60))?;
         let output = output.filter(|output| output.status.success());

@@ -1,7 +1,7 @@
 //! Slurm on the nodes: checks that Slurm and Tacet's own tools agree about the compute cores.
 
 use super::nodes::Node;
-use crate::machine::job::quoted;
+use crate::machine::job::{quoted, with_variables};
 use anyhow::{Result, bail};
 use std::time::{Duration, Instant};
 
@@ -15,13 +15,6 @@ const PATIENCE: Duration = Duration::from_secs(180);
 /// States in which Slurm gives a node no jobs, as `scontrol` (NOT_RESPONDING) and `sinfo` (a star)
 /// print them.
 const OUT_OF_SERVICE: &str = r"State=[A-Z_+]*(DOWN|DRAIN|FAIL|NOT_RESPONDING|\*)";
-
-/// Prints the numbers of `Cores` in their order; `$out` is [`OUT_OF_SERVICE`].
-const COUNT: &str = r#"node=$(scontrol show node $(hostname))
-echo $(decouple status | grep -cE '^ *[0-9]+ +(running|trapped)') \
-    $(corectl list --json | grep -o '"state":"idle"' | wc -l) \
-    $(echo "$node" | sed -n 's/.*CPUAlloc=\([0-9]*\).*CPUTot=\([0-9]*\).*/\1 \2/p') \
-    $(echo "$node" | grep -cE "$out") $(ps -eo stat= | grep -c ^Z)"#;
 
 /// The numbers of a node's compute cores in each state, as the tools report them.
 #[derive(Debug)]
@@ -41,7 +34,8 @@ struct Cores {
 
 impl Cores {
     fn of(node: &Node) -> Result<Self> {
-        let text = node.login(&format!("out='{OUT_OF_SERVICE}'\n{COUNT}"))?;
+        let text =
+            node.login(&with_variables(&[("OUT_OF_SERVICE", OUT_OF_SERVICE)], include_str!("count-cores.sh")))?;
         let numbers = text.split_whitespace().map(str::parse).collect::<Result<Vec<u32>, _>>();
         let [used, free, allocated, all, out_of_service, zombies] = numbers.unwrap_or_default()[..] else {
             bail!("node {}: {text}", node.number)

@@ -97,67 +97,10 @@ fn job(options: &Torture, index: u32, cores: u32) -> Job {
 }
 
 /// The script of a job. Its arguments are FATE and SECONDS.
-const SCRIPT: &str = r#"#!/bin/sh
-# In every second job the fate waits until the ranks are on their cores; in the others it comes at
-# any moment.
-begun() {
-    [ $((SLURM_JOB_NAME % 2)) = 1 ] || until grep -q 'onto core' "/home/torture/$SLURM_JOB_NAME" || ! kill -0 $!; do sleep 1; done
-    sleep "$1"
-}
-mpi='--decouple=-v mpi-fwq --mode start --duration-us 20000 --out /tmp --samples'
-# Starts processes without MPI, whose start takes long. Only every fifth endless one computes: the
-# emulator's host has few processors.
-own() { srun --mpi=none decouple -v --now "$@"; }
-endless='exec sleep infinity'
-[ $((SLURM_JOB_NAME % 5)) != 0 ] || endless='while :; do :; done'
-case $1 in
-computes) srun $mpi "$2" --warmup 1 ;;
-sleeps) own sleep "$2" ;;
-leaves)
-    srun --mpi=none sh -c 'setsid decouple --now sleep infinity </dev/null >/dev/null 2>&1 &
-        until grep -q sleep /proc/$!/comm; do sleep 1; done'
-    ;;
-killed | shot)
-    if [ "$1" = killed ]; then srun $mpi 50000 & else own sh -c "$endless" & fi
-    begun "$2"
-    # The PID of a task that has not begun is told as -1, and would mean all processes.
-    while kill -0 $! && ! kill -9 $(scontrol listpids "$SLURM_JOB_ID.0" "$SLURMD_NODENAME" | awk '$1 > 1 && $4 == 0 { print $1 }'); do
-        sleep 1
-    done 2>/dev/null
-    wait $!
-    ;;
-cancelled)
-    own sh -c "$endless" &
-    begun "$2"
-    until scancel "$SLURM_JOB_ID"; do sleep 1; done
-    wait $!
-    ;;
-*) own sleep infinity ;;
-esac
-"#;
+const SCRIPT: &str = include_str!("torture-job.sh");
 
 /// Functions of the script that submits jobs and waits for them. It prints lines that `Event` reads. A busy Slurm may not answer in time.
-const SUBMIT: &str = r#"
-submit() { # NUMBER RANKS FATE SECONDS MINUTES
-    for try in 1 2 3 4 5; do
-        id=$(sbatch --parsable -J "$1" -n "$2" -t "$5" -o /home/torture/%x --open-mode=append /home/torture/script "$3" "$4") && break
-        sleep 5
-    done
-    [ -n "$id" ] || exit 1
-    echo "job $1 $id"
-    # Some before they have begun.
-    [ "$3" != cancelled ] || [ $(($1 % 2)) = 0 ] || (sleep "$4"; until scancel "$id"; do sleep 1; done) >/dev/null 2>&1 &
-}
-watch() { # JOBS
-    until left=$(squeue -h --me -o %i) && [ -z "$left" ]; do
-        [ -z "$left" ] || echo "left $(echo "$left" | wc -l)"
-        sleep 5
-    done
-    # A job that began anew has several lines.
-    tail -n $(($1 * 3)) /var/log/slurm-jobs | sed -n 's/^JobId=\([0-9]*\) .* JobState=\([A-Z_]*\) .*/state \1 \2/p'
-    echo left 0
-}
-"#;
+const SUBMIT: &str = include_str!("torture-submit.sh");
 
 /// A message from the first node.
 enum Event {

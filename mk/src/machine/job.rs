@@ -293,6 +293,11 @@ fn attempt(job: &Job, qemu: &mut Command, folder: TempDir, mut each: impl FnMut(
     Ok(Attempt::Booted(Outcome { exit, console: text, log: read_log(), status, boot, folder }))
 }
 
+/// A script after the lines that set its variables.
+pub fn with_variables(variables: &[(&str, &str)], script: &str) -> String {
+    variables.iter().map(|(name, value)| format!("{name}={}\n", quoted(value))).collect::<String>() + script
+}
+
 /// Quotes a word for the shell.
 pub fn quoted(word: &str) -> String {
     shlex::Quoter::new().allow_nul(true).quote(word).expect("only a NUL could be refused").into_owned()

@@ -15,3 +15,6 @@ const HEAP: &str = "MALLOC_MMAP_MAX_=0 MALLOC_TRIM_THRESHOLD_=184467440737095516
 /// and then exits. The storm can delay `mpirun` for longer, and `mpirun` would then fail a job that has done all its work.
 /// The late answer can also raise SIGPIPE after `mpirun` has removed its handler. Ranks keep that signal's default action.
 const MPIRUN_IN_STORM: &str = "env --ignore-signal=PIPE mpirun --mca orte_allowed_exit_without_sync 1";
+
+/// The script that binds a rank to its cores on Linux.
+const PLACE: &str = include_str!("place.sh");

@@ -3,7 +3,9 @@
 //! and is slow, so only the tests that need it run there.
 
 use super::machine::archive;
-use super::modes::{MODES, compile};
+use super::modes::compile;
+use super::output::all_pass;
+use super::script;
 use crate::build::{self, Access, Builder, Entry, Kernel, Kernels, make_iso};
 use crate::machine::split::Service;
 use crate::support::child::Running;
@@ -33,9 +35,6 @@ const REGISTERS: &str = "\
 0x611 0 0 10000000 0 0 0 0
 ";
 
-/// Linux's values for these registers: thousandths of a degree, and microjoules.
-const MEASURED: &str = "Package id 0: 50000, 16383958056";
-
 /// Tests of the ways in which a program could leave user mode, of the timer, and of code that
 /// depends on PCIDs and XSAVEOPT.
 const TESTS: &str = "ktest=no_far_return_leads_out_of_user_mode,no_far_return_brings_privileged_flags,\
@@ -53,26 +52,6 @@ const TESTS: &str = "ktest=no_far_return_leads_out_of_user_mode,no_far_return_br
 
 /// The number of these tests.
 const COUNT: usize = 21;
-
-/// The job that Linux on Bochs runs; it is in the root file system, not on a disk of its own. Its
-/// output goes to Linux's log, the only way out.
-const JOB: &str = "\
-#!/bin/sh
-decouple -c 1 sh -c 'read -r tid </sys/kernel/decouple/core1/tid; echo \"<1>core 1 has $tid; this is $$\"' >/dev/kmsg
-echo \"<1>$(cat /sys/class/hwmon/*/temp1_label): $(cat /sys/class/hwmon/*/temp1_input), $(cat /sys/class/powercap/intel-rapl:0/energy_uj)\" >/dev/kmsg
-poweroff
-";
-
-/// The init of the test with AMX's tiles. It runs the program in the modes that replace MODES. Its
-/// output goes to Linux's log, the only way out.
-const TILES: &str = "\
-#!/bin/busybox sh
-for program in sh mount poweroff; do /bin/busybox ln -s busybox /bin/$program; done
-mount -t devtmpfs none /dev; mount -t proc none /proc; mount -t sysfs none /sys
-exec </dev/null >/dev/kmsg 2>&1
-for mode in MODES; do /in-mode $mode /tiles required; echo \"<1>mode $mode: status $?\"; done
-poweroff -f
-";
 
 /// Boots the kernel by GRUB on two emulated Ice Lake cores; an error unless every test passes.
 pub fn run(kernel: &Kernel) -> Result<()> {
@@ -94,7 +73,8 @@ pub fn tiles(builder: &Builder) -> Result<()> {
     };
     let mut files: Vec<Entry> = ["bin", "dev", "proc", "sys"].map(Entry::folder).into();
     files.push(Entry::file("bin/busybox", 0o755, fs::read("/bin/busybox")?));
-    files.push(Entry::file("init", 0o755, TILES.replace("MODES", &MODES.join(" ")).into()));
+    files.push(Entry::file("init", 0o755, script::file(builder, "boot/tiles-init.sh")?.1));
+    files.push(Entry::file("tap.sh", 0o644, script::LIBRARY.into()));
     files.push(Entry::file("in-mode", 0o755, program("in-mode.c")?));
     files.push(Entry::file("tiles", 0o755, program("modes/tiles.c")?));
     let (kernel, archive) = builder.tacet_archive()?;
@@ -102,16 +82,13 @@ pub fn tiles(builder: &Builder) -> Result<()> {
     let words = build::netboot_command_line(Service::first(1), "");
     make_iso(&kernel, &[&path("archive")], &words, &path("tacet.iso"))?;
     let emulator = (Command::new(builder.bochs()?), "sapphire_rapids, ignore_bad_msrs=1");
-    let log = boot(emulator, folder.path(), "cdrom", "tacet.iso", 512)?;
-    match failed_mode(&log) {
-        Some(mode) => bail!("it did not pass {mode}; log:\n{log}"),
-        None => Ok(()),
-    }
+    verdict(&boot(emulator, folder.path(), "cdrom", "tacet.iso", 512)?)
 }
 
-/// The first mode in which the program of [`TILES`] has not passed.
-fn failed_mode(log: &str) -> Option<&'static str> {
-    MODES.iter().copied().find(|mode| !log.contains(&format!("mode {mode}: status 0\n")))
+/// The result of a script that reports in Linux's log.
+fn verdict(log: &str) -> Result<()> {
+    let lines: Vec<_> = log.lines().filter_map(|line| Some(line.split_once("result: ")?.1)).collect();
+    all_pass(&lines.join("\n")).with_context(|| format!("log:\n{log}"))
 }
 
 /// Boots a distribution's kernel on a processor with VMX, and returns its console. The `init` of the initramfs must print
@@ -139,22 +116,14 @@ pub fn disk(builder: &Builder) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let path = |name: &str| folder.path().join(name);
     let (kernels, image) = (builder.kernels()?, builder.image()?);
-    let job = Entry::file("usr/local/sbin/tacet-job", 0o755, JOB.into());
-    fs::write(path("archive"), build::archive_with_root(builder, &kernels, &image, vec![job])?)?;
+    let job = Entry::file("usr/local/sbin/tacet-job", 0o755, script::file(builder, "boot/bochs-job.sh")?.1);
+    let library = Entry::file("usr/local/sbin/tap.sh", 0o644, script::LIBRARY.into());
+    fs::write(path("archive"), build::archive_with_root(builder, &kernels, &image, vec![job, library])?)?;
     let kernels = Kernels { archive: path("archive"), ..kernels };
     let words = build::disk_command_line(Service::first(1), "tacet_job");
     let access = Access { key: None, password: "secret" };
     build::make_disk(&kernels, &words, &image, &access, &path("disk"))?;
-    let log = boot(debian(), folder.path(), "disk", "disk", 1024)?;
-    let said = log.lines().find_map(|line| line.split_once("core 1 has ")?.1.split_once("; this is "));
-    match said {
-        Some((tid, pid)) if tid == pid.trim_end() => {}
-        _ => bail!("no program ran decoupled; log:\n{log}"),
-    }
-    if !log.contains(MEASURED) {
-        bail!("expected `{MEASURED}` of the processor's sensors; log:\n{log}");
-    }
-    Ok(())
+    verdict(&boot(debian(), folder.path(), "disk", "disk", 1024)?)
 }
 
 /// Runs a machine and returns the text of its serial line. The machine boots from a `drive` (cdrom,
@@ -217,8 +186,8 @@ fn configuration(processor: &str, drive: &str, file: &str, memory: u32) -> Strin
 mod tests {
     #[test]
     fn the_undecoupled_run_does_not_answer_for_the_decoupled_one() {
-        let log = "mode undecoupled: status 0\nmode decoupled: status 1\nmode shared: status 0\nmode moved: status 0\n";
-        assert_eq!(super::failed_mode(log), Some("decoupled"));
-        assert_eq!(super::failed_mode(&log.replace("status 1", "status 0")), None);
+        let log = "[1.0] result: ok undecoupled\n[2.0] result: not ok decoupled\n[2.1] result: 1..2\n";
+        assert!(super::verdict(log).is_err());
+        assert!(super::verdict(&log.replace("not ok", "ok")).is_ok());
     }
 }

@@ -4,6 +4,7 @@ use super::bochs;
 use super::emulator::Wrong;
 use super::iommu;
 use super::machine::{archive, to_the_end};
+use super::script::{self, Script};
 use super::tally::Tally;
 use crate::build::{Builder, Kernel, make_iso};
 use crate::machine::job::{self, Job};
@@ -18,13 +19,6 @@ use tempfile::TempDir;
 
 /// Linux boots, runs two decoupled MPI ranks and powers off within this, on a busy host too.
 const TIMEOUT: Duration = Duration::from_secs(600);
-
-/// The smallest job with decoupled MPI ranks. The measurement fails if a rank is not decoupled.
-const SMALLEST_JOB: &str = "\
-export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
-decouple -c 1 sh -c 'read tid < /sys/kernel/decouple/core1/tid; [ \"$tid\" = $$ ]' || exit 1
-mpirun -n 2 decouple mpi-fwq --mode step --samples 20 --work 10 --warmup 5 --out results --json results/fwq.json || exit 2
-";
 
 /// The test on the newer QEMU.
 const X2APIC: &str = "with an x2APIC the kernel's tests pass";
@@ -193,18 +187,19 @@ fn refused((code, log): (Option<i32>, String), says: &str) -> Result<()> {
 fn smallest_job(builder: &Builder, firmware: Firmware) -> Result<()> {
     let (kernel, archive) = builder.tacet_archive()?;
     let image = builder.image()?;
+    let script = Script::default().step("ranks", "sh ranks.sh");
     let job = Job {
         machine: &machine(3, "1G"),
         system: System::TacetIso { kernel: &kernel, archive: &archive, service: Service::first(1), firmware },
         image: &image,
         keep_image: false,
-        files: &[("job.sh".into(), SMALLEST_JOB.into())],
+        files: &script.with_files(&[script::file(builder, "boot/ranks.sh")?]),
         words: "",
         meter: None,
         timeout: TIMEOUT,
     };
     let outcome = job::run(&job, |_| {})?;
-    outcome.expect_success("the decoupled ranks")?;
+    script.verdict(&outcome)?;
     let result = fs::read_to_string(outcome.results().join("fwq.json")).context("the ranks left no result")?;
     let result: fwq::record::Recording = serde_json::from_str(&result).context("the ranks' result")?;
     let cores: Vec<_> = result.ranks.iter().map(|rank| rank.placement.decoupled_core).collect();

@@ -18,18 +18,8 @@ use tempfile::TempDir;
 const TIMEOUT: Duration = Duration::from_secs(600);
 const CORES: u32 = 3;
 
-/// The console has the results between these two words. The kernel hands the script's argument on from its command line.
+/// The console has the results after these words of busybox-init.sh.
 const BEGIN: &str = "the results follow";
-const INIT: &str = "\
-#!/bin/busybox sh
-/bin/busybox --install -s /bin
-mount -t devtmpfs none /dev; mount -t proc none /proc; mount -t sysfs none /sys
-echo BEGIN
-[ ! -e deaf.ko ] || insmod deaf.ko
-insmod stale.ko && sh SCRIPT \"$@\"
-echo END
-poweroff -f
-";
 
 pub struct BusyBox {
     pub vmlinuz: PathBuf,
@@ -42,13 +32,13 @@ impl BusyBox {
     /// With a `script` of linux-guest-patches/tests/module, and the further files that it uses.
     pub fn new(builder: &Builder, script: &'static str, files: &[(&str, PathBuf)]) -> Result<Self> {
         let tests = builder.tree().root().join("linux-guest-patches/tests/module");
-        let init = INIT.replace("BEGIN", BEGIN).replace("END", bochs::END).replace("SCRIPT", script);
+        let (_, init) = script::file(builder, "busybox-init.sh")?;
         let mut entries: Vec<Entry> = ["bin", "dev", "proc", "sys"].map(Entry::folder).into();
-        entries.push(Entry::file("init", 0o755, init.into()));
+        entries.push(Entry::file("init", 0o755, init));
         entries.push(Entry::file("tap.sh", 0o644, script::LIBRARY.into()));
         let common = [
             ("bin/busybox", "/bin/busybox".into()),
-            (script, tests.join(script)),
+            ("tests.sh", tests.join(script)),
             ("busybox.sh", tests.join("busybox.sh")),
             ("decouple.ko", builder.module()?),
             ("stale.ko", builder.workaround()?),
@@ -94,7 +84,7 @@ impl BusyBox {
         let begun = console.split_once(BEGIN).map_or(console, |(_, rest)| rest);
         let results = self.folder.path().join(self.script);
         fs::write(&results, begun.split(bochs::END).next().unwrap_or_default())?;
-        read_suite(&results, title, true, &|_| true, tally);
+        read_suite(&results, title, &|_| true, tally);
         Ok(())
     }
 }

@@ -1,6 +1,8 @@
 //! Slurm and MPICH on a cluster of Tacet nodes. These tests take many minutes, so `mk test` without
 //! a suite leaves them out.
 
+use super::output::all_pass;
+use super::script::{self, with_library};
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::cluster::fault::Fault;
@@ -18,7 +20,7 @@ const SLOTS: u32 = 2;
 
 type Case = fn(&Builder) -> Result<()>;
 
-const CASES: [(&str, Case); 13] = [
+const CASES: [(&str, Case); 15] = [
     (
         "cluster: in memory that nodes share, a thousand more steps of ranks on both make no calls but polls",
         silent_steps,
@@ -32,6 +34,7 @@ const CASES: [(&str, Case); 13] = [
     ("cluster: after each random change of jobs Slurm, the cells, their cgroups and the driver agree", changing_jobs),
     ("cluster: MPICH's mpiexec gives each rank on both nodes a core", mpich),
     ("cluster: 20 jobs at once, some of them killed, end as they should and leave no core behind", many_jobs),
+    ("cluster: the kernels' logs are clean before the faults", |builder| have_clean_logs(builder, NODES)),
     (
         "cluster: a job whose node dies gives the others' cores back, and begins anew when the node is there",
         |builder| lost_node(builder, Fault::Kill),
@@ -44,130 +47,9 @@ const CASES: [(&str, Case); 13] = [
     ),
     ("cluster: gossip-mgr has Slurm drain a hot node, and resume it", hot_node),
     ("cluster: a wrong clock, key or version, and another cluster's machine, are told in a line each", strangers),
+    // The other node has stood still, of which Linux rightly complains.
+    ("cluster: the first node's log is clean after the faults", |builder| have_clean_logs(builder, 1)),
 ];
-
-/// Another user's job only sleeps on its cores. The script checks what root, a step of this job,
-/// and the next job can do with these cores.
-const RESERVED: &str = r#"
-cd /tmp
-user() { runuser -u nobody -- "$@"; }
-soon() { for try in $(seq 120); do [ "$(decouple status | grep -c reserved)" = "$1" ] && return; sleep 1; done; decouple status; squeue; exit 1; }
-job=$(user sbatch --parsable -w node1 -o /dev/null -n 2 --wrap 'sleep infinity') || exit 1
-soon 2
-said=$(decouple --now true 2>&1)
-echo "$said" | grep 'reserved by PID [0-9]* (slurm_script)' || { echo "root has a core all the same: $said"; exit 1; }
-user srun --jobid "$job" -n 2 --mpi=none decouple --now true || exit 1
-user scancel "$job"
-soon 0
-user decouple --now true && user srun -n 4 --mpi=none decouple --now true
-"#;
-
-/// Jobs as cells. A file with a growing number stands for the processor's energy counter.
-const CELLS: &str = r#"
-cd /tmp
-user() { runuser -u nobody -- "$@"; }
-soon() { for try in $(seq 120); do eval "$1" >/dev/null && return; sleep 0.5; done; echo "not: $1"; cell list; decouple status; squeue; tail /var/log/slurmd.log; exit 1; }
-running() { [ "$(cat /sys/kernel/decouple/core*/state | grep -c running)" = "$1" ]; }
-zone=/sys/class/powercap/intel-rapl:0
-mount -t tmpfs none /sys/class && mkdir -p $zone && trap 'kill $counter; umount /sys/class' EXIT
-echo package-0 >$zone/name; echo 1000000000000 >$zone/max_energy_range_uj; echo 0 >$zone/energy_uj
-while sleep 1; do echo $((joules += 100))000000 >$zone/new; mv $zone/new $zone/energy_uj; done >/dev/null 2>&1 &
-counter=$!
-sed -i 's/decouple.so$/& energy/' /etc/slurm/plugstack.conf.d/decouple.conf
-
-job=$(user sbatch --parsable -w node1 -o /dev/null -n 2 --wrap 'srun --mpi=none --decouple=--now sh -c "while :; do :; done"') || exit 1
-soon "cell show slurm-$job --json | grep '\"cores\":\[1,2\].*\"decoupled_threads\":2'"
-cell pause "slurm-$job" 2>&1 | grep 'use srun, scontrol or scancel' || exit 1
-soon "decouple status | grep 'cell slurm-$job: cores 1-2, [0-9]* J'"
-scontrol suspend "$job"
-user srun -w node1 -n 2 --mpi=none --decouple=--now -t 2 true || exit 1
-cell show "slurm-$job" | grep stopped || exit 1
-scontrol resume "$job"
-soon 'running 2'
-scancel "$job"
-soon '[ ! -e /run/tacet-cells/state.json ]'
-
-cat >greedy <<'END'
-#!/bin/sh
-srun --mpi=none sh -c 'grep -l $$ /sys/kernel/decouple/core*/pid; i=0; while [ $i -lt 50000 ]; do i=$((i + 1)); done; sleep 2'
-python3 -c 'b"x" * (200 << 20)'
-echo "status $?"
-END
-job=$(user sbatch --wait --parsable --decouple=--now --mem 100M -w node1 -o greedy.out greedy)
-grep 'core[12]/pid' greedy.out && grep 'status 137' greedy.out || { cat greedy.out; exit 1; }
-soon "scontrol show job $job | grep 'AdminComment=joules@node1.[0-9]*=[1-9][0-9]*,joules@node1'"
-sed -i 's/ energy$//' /etc/slurm/plugstack.conf.d/decouple.conf
-"#;
-
-/// On each node local rank 0 has the first core, and rank 1 the second.
-const MPICH: &str = r#"
-said=$(mpiexec.hydra -n 4 decouple --now -v true 2>&1)
-[ "$(echo "$said" | grep -o 'onto core [12]' | sort | uniq -c | xargs)" = '2 onto core 1 2 onto core 2' ] || { echo "$said"; exit 1; }
-"#;
-
-/// Makes a node look hot to its gossip-mgr, and then cool again, and waits until Slurm shows the
-/// resulting state.
-const HOT_NODE: &str = r#"
-sensor=/run/hot/class/hwmon/hwmon0 config=/etc/gossip-mgr.toml node=$(hostname)
-mkdir -p $sensor
-echo 99000 >$sensor/temp1_input
-sed -i 's/^dry_run = true/dry_run = false\ninterval_s = 1/' $config
-printf '[sensors]\nsys = "/run/hot"\n' >>$config
-pkill -x gossip-mgr
-while pgrep -x gossip-mgr >/dev/null; do sleep 0.1; done
-setsid gossip-mgr run --config $config </dev/null >/dev/null 2>>/var/log/gossip-mgr.log &
-soon() { for try in $(seq 60); do scontrol show node $node | grep -q "$1" && return; sleep 1; done; scontrol show node $node; tail /var/log/gossip-mgr.*; exit 1; }
-soon 'Reason=gossip-mgr: too hot'
-soon 'State=IDLE+DRAIN'
-echo 40000 >$sensor/temp1_input
-soon 'State=IDLE '
-"#;
-
-/// Causes the possible troubles of a node one after the other, and mends each.
-const STRANGERS: &str = r#"
-mkdir -p /run/other
-soon() { # TEXT COMMAND: prints it within a minute
-    for try in $(seq 60); do "${@:2}" | grep -q "$1" && return; sleep 1; done
-    echo "nobody tells '$1':"; "${@:2}"; exit 1
-}
-sshd_again() { pid=$(cat /run/sshd.pid); rm /run/sshd.pid; kill -HUP $pid; until [ -e /run/sshd.pid ]; do sleep 0.1; done; }
-
-soon '[(,]sync,' ssh node1 exportfs -v
-soon '^its clock is 4[0-9]* s ahead' tacet-cluster check $(($(date +%s) - 4000))
-chmod 644 /etc/munge/munge.key
-soon 'can read /etc/munge/munge.key' tacet-cluster check
-chmod 400 /etc/munge/munge.key
-# The date of a kernel that was built early in a month has two spaces. The first node's ssh finds this uname, too.
-printf '#!/bin/sh\necho "Linux of Jan  1"\n' >/run/other/uname
-chmod +x /run/other/uname
-ssh node1 'cat >/usr/local/bin/uname; chmod +x /usr/local/bin/uname' </run/other/uname
-unequal=$(tacet-cluster check) equal=$(PATH=/run/other:$PATH tacet-cluster check)
-ssh node1 rm /usr/local/bin/uname
-[[ $unequal = *'not Linux of Jan  1'* && $equal != *'another version'* ]] || { echo "$unequal; $equal"; exit 1; }
-printf '#!/bin/sh
-echo Linux of yesterday
-' >/run/other/uname
-soon 'another version than node1, Linux of yesterday' env PATH=/run/other:$PATH tacet-cluster check
-
-key=/etc/ssh/ssh_host_ed25519_key
-cp -p $key /run/other/own
-ssh-keygen -q -t ed25519 -N '' -f /run/other/new
-cat /run/other/new >$key
-sshd_again
-soon 'node2 has another host key' ssh node1 tacet-cluster check
-cat /run/other/own >$key
-sshd_again
-
-head -c 32 /dev/urandom >/run/other/key
-chmod 600 /run/other/key
-cat >/run/other/config <<'END'
-node = { listen = "10.1.0.2:7700", seeds = ["10.1.0.1:7600"], key_file = "/run/other/key", state_dir = "/run/other" }
-control = { socket = "/run/other/socket" }
-END
-gossip-mgr run --config /run/other/config </dev/null >/dev/null 2>/run/other/log &
-soon "a machine with another cluster's key" ssh node1 tacet-cluster check
-kill $!
-"#;
 
 /// The reported trouble for each fault.
 const TOLD: [(Fault, &str); 4] = [
@@ -178,7 +60,7 @@ const TOLD: [(Fault, &str); 4] = [
 ];
 
 /// gossip-mgr detects a node's death within seven seconds; in an emulator it takes longer.
-const SEEN_DEAD: &str = "for try in $(seq 60); do gossip-mgr members | grep -q 'node2 *dead' && exit; sleep 1; done; gossip-mgr status; exit 1";
+const SEEN_DEAD: &str = "soon prints 'node2 *dead' gossip-mgr members";
 
 /// Slurm keeps a requeued job waiting for two minutes, and then until its scheduler's next pass.
 const RUNS_AGAIN: &str =
@@ -204,6 +86,17 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         tally.record(name, case(builder));
     }
     nodes::stop(builder).map(drop)
+}
+
+/// Runs a script of mk/tests on a node.
+fn passes(builder: &Builder, number: u32, path: &str) -> Result<()> {
+    let script = String::from_utf8(script::file(builder, path)?.1)?;
+    all_pass(&node(builder, number)?.login(&with_library(&script))?)
+}
+
+/// Checks the kernels' logs of the first `count` nodes.
+pub fn have_clean_logs(builder: &Builder, count: u32) -> Result<()> {
+    (1..=count).try_for_each(|number| node(builder, number)?.login(&with_library("log_is_clean")).map(drop))
 }
 
 /// Waits until jobs have `taken` cores in all.
@@ -249,12 +142,12 @@ fn shared_nodes(builder: &Builder) -> Result<()> {
 }
 
 fn reserved(builder: &Builder) -> Result<()> {
-    node(builder, 1)?.login(RESERVED)?;
+    passes(builder, 1, "cluster/reserved.sh")?;
     settled(builder, 0)
 }
 
 fn cells(builder: &Builder) -> Result<()> {
-    node(builder, 1)?.login(CELLS)?;
+    passes(builder, 1, "cluster/cells.sh")?;
     settled(builder, 0)
 }
 
@@ -264,7 +157,7 @@ fn changing_jobs(builder: &Builder) -> Result<()> {
 }
 
 fn mpich(builder: &Builder) -> Result<()> {
-    node(builder, 1)?.login(MPICH).map(drop)
+    passes(builder, 1, "cluster/mpich.sh")
 }
 
 fn many_jobs(builder: &Builder) -> Result<()> {
@@ -278,7 +171,7 @@ fn lost_node(builder: &Builder, fault: Fault) -> Result<()> {
     submit(builder, NODES * SLOTS)?;
     settled(builder, NODES * SLOTS)?;
     fault.inflict(builder, NODES)?;
-    node(builder, 1)?.login(SEEN_DEAD)?;
+    node(builder, 1)?.login(&with_library(SEEN_DEAD))?;
     settle(&[node(builder, 1)?], 0)?;
     Fault::Heal.inflict(builder, NODES)?;
     node(builder, 1)?.login(RUNS_AGAIN)?;
@@ -308,9 +201,9 @@ fn told(builder: &Builder) -> Result<()> {
 }
 
 fn strangers(builder: &Builder) -> Result<()> {
-    node(builder, NODES)?.login(STRANGERS).map(drop)
+    passes(builder, NODES, "cluster/strangers.sh")
 }
 
 fn hot_node(builder: &Builder) -> Result<()> {
-    node(builder, NODES)?.login(HOT_NODE).map(drop)
+    passes(builder, NODES, "cluster/hot-node.sh")
 }

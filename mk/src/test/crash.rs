@@ -2,13 +2,13 @@
 //! the dump.
 
 use super::devices::TIMEOUT;
+use super::script::{self, Script};
 use crate::build::Builder;
 use crate::machine::job::{self, Job, Outcome};
 use crate::machine::qemu::{Iommu, Machine, System};
 use crate::machine::split::Service;
 use crate::support::disk;
 use anyhow::{Result, bail};
-use fs_err as fs;
 
 /// A crash while a rank is decoupled: its cause, QEMU's exit status, and the text that gdb's
 /// backtrace must contain.
@@ -37,19 +37,6 @@ const CASES: &[Case] = &[
     },
 ];
 
-const BEFORE: &str = "decouple -c 2 sh -c 'while :; do :; done' &
-until grep -qx $! /sys/kernel/decouple/core2/tid; do sleep 0.1; done
-echo 'the last words' >/dev/kmsg
-sync
-CRASH
-sleep 1000
-";
-
-const AFTER: &str = "results=$PWD/results
-cd /var/crash/* && grep 'the last words' dmesg.* || exit 1
-gdb -batch -ex 'thread apply all backtrace' vmlinux vmcore.* >$results/trace 2>&1
-";
-
 /// Runs the tests whose name contains `filter`.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut super::tally::Tally) {
     for case in CASES.iter().filter(|case| filter.is_none_or(|filter| case.name.contains(filter))) {
@@ -64,28 +51,24 @@ fn check(builder: &Builder, case: &Case) -> Result<()> {
     disk::copy(&builder.image()?, &image)?;
     let extra = Iommu::Intel.arguments().map(Into::into).to_vec();
     let machine = Machine { extra, ..Machine::new(3, case.memory) };
-    let boot = |script: String| -> Result<Outcome> {
+    let files = [script::file(builder, "boot/crash.sh")?, script::file(builder, "boot/dump.sh")?];
+    let boot = |script: &Script| -> Result<Outcome> {
         let job = Job {
             machine: &machine,
             system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(2) },
             image: &image,
             keep_image: true,
-            files: &[("job.sh".into(), script.into())],
+            files: &script.with_files(&files),
             words: "tacet.crash=192M tacet.watchdog=30",
             meter: None,
             timeout: TIMEOUT,
         };
         job::run(&job, |_| {})
     };
-    let crashed = boot(BEFORE.replace("CRASH", case.crash))?;
+    let crashed = boot(&Script::default().step("crash", &format!("sh crash.sh {}", job::quoted(case.crash))))?;
     if crashed.exit != case.status || !crashed.console.contains("has log and memory") {
         bail!("the machine ended with {}; console:\n{}", crashed.exit, crashed.console);
     }
-    let outcome = boot(AFTER.into())?;
-    outcome.expect_success("the dump after the restart")?;
-    let trace = fs::read_to_string(outcome.results().join("trace"))?;
-    if !trace.contains(case.function) {
-        bail!("gdb does not find {} in the dump:\n{trace}", case.function);
-    }
-    Ok(())
+    let after = Script::default().step("dump", &format!("sh dump.sh {}", case.function));
+    after.verdict(&boot(&after)?)
 }

@@ -1,6 +1,7 @@
 //! Linux on Tacet with the disks and network cards of real machines; some boots start from such a
 //! disk.
 
+use super::script::{self, Script};
 use super::tally::Tally;
 use crate::build::{self, Access, Builder};
 use crate::machine::devices::{Devices, Disk, Network};
@@ -71,28 +72,6 @@ const CASES: &[Case] = &[
     },
 ];
 
-/// Copies data from the network to the disk and reads it back from the disk, not from the page
-/// cache. PORT stands for the port of [`serve`].
-const SCRIPT: &str = r#"set -e
-readlink -f "/sys/dev/block/$(mountpoint -d /)" >results/disk
-basename "$(readlink /sys/class/net/eth0/device/driver)" >results/driver
-dd if=/dev/urandom of=/root/data bs=1M count=32 conv=fsync status=none
-sum=$(sha256sum </root/data)
-echo 3 >/proc/sys/vm/drop_caches
-[ "$(sha256sum </root/data)" = "$sum" ] || { echo "the disk changed the data"; exit 1; }
-# Other drivers go, and come again; that they do it in order, Linux itself checks.
-modprobe i2c_i801
-modprobe -r i2c_i801
-if ! grep -q 0000:00:1f.2 results/disk; then
-    echo 0000:00:1f.2 >/sys/bus/pci/drivers/ahci/unbind
-    echo 0000:00:1f.2 >/sys/bus/pci/drivers/ahci/bind
-fi
-[ $(($(cat /proc/sys/kernel/tainted) & 512)) = 0 ] || { echo "Linux has warned"; exit 1; }
-until ip route get 10.0.2.2 >/dev/null; do sleep 1; done
-bash -c 'cat </dev/tcp/10.0.2.2/PORT' >results/received
-decouple -c 1 sh -c 'read tid </sys/kernel/decouple/core1/tid; [ "$tid" = $$ ]'
-"#;
-
 /// Runs the tests whose name contains `filter`.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     for case in CASES {
@@ -128,18 +107,19 @@ fn check(builder: &Builder, case: &Case) -> Result<()> {
     }
     let data: Vec<u8> = (0..1_000_000u32).flat_map(u32::to_le_bytes).collect();
     let port = serve(data.clone())?;
+    let script = Script::default().step("devices", &format!("bash devices.sh {port}"));
     let job = Job {
         machine: &machine,
         system,
         image: &image,
         keep_image: false,
-        files: &[("job.sh".into(), SCRIPT.replace("PORT", &port.to_string()).into_bytes())],
+        files: &script.with_files(&[script::file(builder, "boot/devices.sh")?]),
         words: "",
         meter: None,
         timeout: TIMEOUT,
     };
     let outcome = job::run_on(&job, &case.devices, case.devices.emulator(builder)?, |_| {})?;
-    outcome.expect_success("the job on these devices")?;
+    script.verdict(&outcome)?;
     let result = |name: &str| fs::read(outcome.results().join(name));
     let (disk, driver) = (String::from_utf8(result("disk")?)?, String::from_utf8(result("driver")?)?);
     if !disk.contains(case.disk) || driver.trim_end() != case.driver {

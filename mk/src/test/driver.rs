@@ -1,14 +1,15 @@
 //! An ordinary user's random calls to /dev/decouple, /dev/xpmem and their files, beside another user's
 //! decoupled ranks.
 
-use super::guest::COMPLAINTS;
+use super::script::{self, Script};
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{self, Job};
 use crate::machine::qemu::{Machine, System};
 use crate::machine::split::Service;
 use crate::support::progress::Step;
-use anyhow::{Result, bail};
+use crate::support::tail;
+use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use std::time::Duration;
 
@@ -27,17 +28,15 @@ pub fn run(builder: &Builder, calls: u64, seed: u64, tally: &mut Tally) -> Resul
 fn fuzz(builder: &Builder, calls: u64, seed: u64) -> Result<()> {
     let program = super::guest::compile(builder)?.join("bin/decouple-fuzz");
     let (kernel, archive) = builder.tacet_archive()?;
-    // The kernel must not complain either.
-    let script = format!(
-        "cd /run/job\n./decouple-fuzz {calls} {seed} 2>&1 || exit 1\n! dmesg | grep -E -A 40 -m 1 '{COMPLAINTS}'\nexit $?\n"
-    );
+    let command = format!("./decouple-fuzz {calls} {seed} >/dev/hvc0 2>&1");
+    let script = Script::default().step("fuzz", &script::one_test("the random calls", &command));
     let patience = PATIENCE_PER_1000 * (calls / 1000).try_into().unwrap_or(u32::MAX);
     let job = Job {
         machine: &Machine::new(CORES, "1G"),
         system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) },
         image: &builder.image()?,
         keep_image: false,
-        files: &[("decouple-fuzz".into(), fs::read(program)?), ("job.sh".into(), script.into_bytes())],
+        files: &script.with_files(&[("decouple-fuzz".into(), fs::read(program)?)]),
         words: "",
         meter: None,
         timeout: Duration::from_secs(300) + patience,
@@ -49,7 +48,7 @@ fn fuzz(builder: &Builder, calls: u64, seed: u64) -> Result<()> {
         made = line.and_then(calls_made).unwrap_or(made);
         step.tell(Some(made as f64 / calls as f64), &format!("{made} calls"));
     })?;
-    outcome.expect_success("the random calls")?;
+    script.verdict(&outcome).with_context(|| tail::lines(&outcome.console, 40))?;
     if made < calls {
         bail!("only {made} of {calls} calls were made:\n{}", outcome.console);
     }

@@ -1,7 +1,7 @@
 //! Tests of pages of 1 GiB. They need a machine with more memory, so that 1 GiB is free in one
 //! piece.
 
-use super::output::read_suite;
+use super::script::Script;
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{self, Job};
@@ -16,22 +16,19 @@ use std::time::Duration;
 pub fn run(builder: &Builder, programs: &Path, wanted: &dyn Fn(&str) -> bool, tally: &mut Tally) -> Result<()> {
     let title = "linux with 5 GiB";
     let (kernel, archive) = builder.tacet_archive()?;
-    let script = "cd /run/job && (timeout 120 ./giant-test; echo status $?) >results/giant-test 2>&1\nexit 0\n";
+    let script = Script::default().step("giant-test", "timeout 120 ./giant-test");
     let job = Job {
         machine: &Machine::new(2, "5G"),
         system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) },
         image: &builder.image()?,
         keep_image: false,
-        files: &[
-            ("giant-test".into(), fs::read(programs.join("bin/giant-test"))?),
-            ("job.sh".into(), script.as_bytes().to_vec()),
-        ],
+        files: &script.with_files(&[("giant-test".into(), fs::read(programs.join("bin/giant-test"))?)]),
         words: "",
         meter: None,
         timeout: Duration::from_secs(300),
     };
     match job::succeed(&job, title) {
-        Ok(outcome) => read_suite(&outcome.results().join("giant-test"), title, true, wanted, tally),
+        Ok(outcome) => script.read(&outcome, title, wanted, tally),
         Err(error) => tally.fail(&format!("{title}: it boots and powers off"), &format!("{error:#}")),
     }
     Ok(())

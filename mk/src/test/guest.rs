@@ -2,6 +2,7 @@
 //! them all; a second boot checks the files that the first one left on the disk.
 
 use super::output::read_suite;
+use super::script::{self, Script};
 use super::shortcuts::Shortcuts;
 use super::tally::Tally;
 use super::{configuration, giant, modes, smp};
@@ -27,71 +28,27 @@ const TIMEOUT: Duration = Duration::from_secs(3 * 60 * 60);
 /// The greeting that a guest fetches over TCP.
 const GREETING: &str = "hello from outside";
 
-/// Shell commands with Debian's own programs, one test a line: name, command. Status 0 passes.
-const PROGRAMS: &[(&str, &str)] = &[
-    (
-        "bash runs a pipeline",
-        "bash -o pipefail -c 'mapfile -t n < <(seq 100 | sort -rn); [[ ${#n[@]} == 100 && ${n[0]} == 100 ]]'",
-    ),
-    (
-        "python3 runs threads and processes",
-        "python3 -c 'import multiprocessing as m, threading as t\nr=[]\nt1=t.Thread(target=lambda: r.append(1)); t1.start(); t1.join()\nassert r==[1]\np=m.Pool(2); assert p.map(abs, range(-5,0))==[5,4,3,2,1]'",
-    ),
-    ("apt lists packages", "apt list --installed 2>/dev/null | grep -q '^openmpi-bin/'"),
-    ("strace sees a system call", "strace -f -o /tmp/trace sh -c true && grep -q execve /tmp/trace"),
-    (
-        "gdb stops at a breakpoint",
-        "gdb -q -batch -ex 'set breakpoint pending on' -ex 'break write' -ex run -ex bt --args /bin/echo hi 2>&1 | tee /dev/stderr | grep -q '^Breakpoint 1, '",
-    ),
-    (
-        "mpirun runs two ranks undecoupled",
-        "mpirun -n 2 sh -c 'echo rank $OMPI_COMM_WORLD_RANK' | sort | tr '\\n' ' ' | grep -q 'rank 0 rank 1'",
-    ),
-    (
-        "a sleep lasts as long as it was asked to",
-        "python3 -c 'import time; a=time.monotonic(); time.sleep(0.2); b=time.monotonic(); assert 0.2 <= b-a < 20, b-a'",
-    ),
-    (
-        "gossip-mgr shows which compute cores are free",
-        "gossip-mgr run >/tmp/gossip.log 2>&1 & trap \"kill $!; wait $!\" EXIT; sees() { for i in $(seq 60); do gossip-mgr status | tee /tmp/status | grep -q \" $1 \" && return; sleep 0.5; done; cat /tmp/status /tmp/gossip.log; false; }\nsees 2/2 && { decouple sh -c 'while :; do :; done' & } && sees 1/2 && kill $! && sees 2/2",
-    ),
-    // Later tests start their own daemon on the same port.
-    ("gossip-mgr has ended on SIGTERM", "gossip-mgr --version && ! gossip-mgr status"),
-    (
-        "gossip-mgr runs tasks on compute cores without being asked",
-        "cd $(mktemp -d) && gossip-mgr tasks run --each a b c -- sh -c 'grep -qx $$ /sys/kernel/decouple/core*/pid' {}",
-    ),
-    (
-        "small tasks run on compute cores, and survive a worker there",
-        "[ \"$(gossip-mgr tasks start -j 2 -- decouple /run/job/bin/small_tasks)\" = '100 tasks on compute cores, 1 lost' ]",
-    ),
-    ("the wall clock is of this decade", "[ \"$(date +%Y)\" -ge 2026 ]"),
-];
-
 /// Tests of the first boot that one command runs. `mk test guest NAME` runs a group alone.
 struct Group {
     name: &'static str,
     /// The prefix of its tests' names.
     title: &'static str,
-    /// Whether the command must announce the number of its tests.
-    is_planned: bool,
     command: String,
 }
 
 impl Group {
     /// A program of `bin` that prints TAP.
     fn program(name: &'static str, title: &'static str, command: &str) -> Self {
-        Self { name, title, is_planned: true, command: format!("timeout 900 {command}") }
+        Self { name, title, command: format!("timeout 900 {command}") }
     }
 
     fn script(name: &'static str, title: &'static str, command: String) -> Self {
-        Self { name, title, is_planned: false, command }
+        Self { name, title, command }
     }
 
     /// A program of `bin` whose exit status is the result of one test.
     fn one_test(name: &'static str, test: &str, command: &str) -> Self {
-        let command = format!("echo 1..1; timeout 900 {command} || printf 'not '; echo 'ok {test}'");
-        Self { name, title: "decouple", is_planned: true, command }
+        Self::script(name, "decouple", script::one_test(test, &format!("timeout 900 {command}")))
     }
 }
 
@@ -107,7 +64,7 @@ fn basic_groups() -> Result<Vec<Group>> {
         Group::one_test("fuzz", "what a user calls reaches no other user", "bin/decouple-fuzz 5000"),
         Group::program("tables-test", "tables", "bin/tables-test"),
         Group::program("tables-test-decoupled", "tables, decoupled", "decouple bin/tables-test"),
-        Group::script("programs", "linux", programs_script(serve_greeting()?)),
+        Group::script("programs", "linux", format!("timeout 1800 bash programs.sh {} '{GREETING}'", serve_greeting()?)),
     ])
 }
 
@@ -120,12 +77,6 @@ fn choose(mut groups: Vec<Group>, filter: Option<&str>) -> (Vec<Group>, Option<&
     (groups, None)
 }
 
-/// What Linux's log says where Linux itself, or a checker that it was built with, found a fault in Linux.
-pub const COMPLAINTS: &str = "BUG:|WARNING:|INFO: (task|rcu)|detected stall|soft lockup|hard LOCKUP|recursive locking|circular locking|inconsistent lock|suspicious|UBSAN:";
-
-/// A test of decoupled threads makes a private copy of a device's page, of which Linux warns (docs/CAVEATS.md).
-const EXPECTED: &str = "WARNING: .* at mm/memory.c:.* do_wp_page";
-
 /// Runs the group that `filter` names, or the tests whose name contains it.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let folder = builder.tree().root().join("linux-guest-patches/tests/modes");
@@ -135,14 +86,11 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     groups.extend([
         Group::program("turns-test", "decouple", "bin/turns-test"),
         Group::program("tables-test-crowd", "tables", "bin/tables-test crowd"),
-        Group { is_planned: true, ..Group::script("tools", "decouple", "timeout 2700 sh decouple/run.sh bin".into()) },
+        Group::script("tools", "decouple", "timeout 2700 sh decouple/run.sh bin".into()),
     ]);
     groups.extend(RELEASES.map(|release| {
         let script = format!("timeout 900 sh decouple/released.sh {release} $PWD/{release}");
-        Group {
-            is_planned: true,
-            ..Group::script(release, "released", format!("chmod -R a+rx . && BIN=$PWD/bin {script}"))
-        }
+        Group::script(release, "released", format!("chmod -R a+rx . && BIN=$PWD/bin {script}"))
     }));
     groups.push(Group::script("modes", "modes", modes));
     let (mut groups, filter) = choose(groups, filter);
@@ -185,13 +133,11 @@ fn boot_twice(
     let folder = tempfile::tempdir_in(builder.cache().work("guest-tests")?)?;
     let disk = folder.path().join("disk.ext4");
     disk::copy(&builder.image()?, &disk)?;
-    let complaints = format!("dmesg | grep -v '{EXPECTED}' | grep -E -A 3 '{COMPLAINTS}'");
-    groups.push(Group::script(
-        "log",
-        "linux",
-        format!("{complaints} && printf 'not '; echo 'ok its log has no complaint'"),
-    ));
-    files.push(("job.sh".into(), first_script(&groups).into_bytes()));
+    groups.insert(0, Group::script("reboot", "linux", "sh reboot.sh before".into()));
+    let first = Script::default().tolerating(modes::PRIVATE_COPY);
+    let first = groups.iter().fold(first, |script, group| script.step(group.name, &group.command));
+    let reboot = script::file(builder, "guest/reboot.sh")?;
+    files.extend([reboot.clone(), script::file(builder, "guest/programs.sh")?]);
     for folder in [&programs.join("bin"), &root.join("decouple/tests/guest")] {
         for entry in fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))? {
             let path = entry?.path();
@@ -219,7 +165,7 @@ fn boot_twice(
         job::succeed(&job, "the guest tests")
     };
     let name = "guest: the guest Linux boots, runs the tests and powers off";
-    let outcome = match boot(&files) {
+    let outcome = match boot(&first.with_files(&files)) {
         Ok(outcome) => outcome,
         Err(error) => {
             tally.fail(name, &format!("{error:#}"));
@@ -232,12 +178,13 @@ fn boot_twice(
             if outcome.exit == 1 { Ok(()) } else { Err(anyhow::anyhow!("QEMU ended with {}", outcome.exit)) },
         );
     }
-    for Group { name, title, is_planned, .. } in groups {
-        read_suite(&outcome.results().join(name), title, is_planned, &wanted, tally);
+    for (name, title) in groups.iter().map(|group| (group.name, group.title)).chain([("log", "linux")]) {
+        read_suite(&outcome.results().join(name), title, &wanted, tally);
     }
     let name = "linux: files survive a reboot, and gossip-mgr starts once it is configured";
     if wanted(name) {
-        tally.record(name, boot(&[("job.sh".into(), SECOND_SCRIPT.as_bytes().to_vec())]).map(drop));
+        let second = Script::default().step("reboot", "sh reboot.sh after");
+        tally.record(name, boot(&second.with_files(&[reboot])).and_then(|outcome| second.verdict(&outcome)));
     }
     Ok(())
 }
@@ -257,40 +204,6 @@ fn add_releases(builder: &Builder, groups: &mut Vec<Group>, files: &mut Vec<JobF
         }
     }
     Ok(())
-}
-
-/// The script of the second boot. The configuration that the first one wrote makes the init start gossip-mgr.
-const SECOND_SCRIPT: &str = "cd /root && sha256sum -c kept.sum || exit 1
-for i in $(seq 60); do gossip-mgr status --config /etc/gossip-mgr.toml && exit 0; sleep 0.5; done
-cat /var/log/gossip-mgr.log
-exit 1
-";
-
-/// The script of the first boot. Each group's output ends with the line `status N`.
-fn first_script(groups: &[Group]) -> String {
-    let mut script = String::from(
-        "cd /run/job && chmod +x bin/* && head -c 3000000 /dev/urandom >/root/kept && (cd /root && sha256sum kept >kept.sum) || exit 1\n\
-         ! gossip-mgr status 2>/dev/null && printf '[advice]\\ninterval_s = 5\\n' >/etc/gossip-mgr.toml || exit 1\n\
-         export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1\n",
-    );
-    for Group { name, command, .. } in groups {
-        script.push_str(&format!("echo progress: {name}\n({command}\necho status $?) >results/{name} 2>&1\n"));
-    }
-    script + "sync\nexit 0\n"
-}
-
-/// Runs [`PROGRAMS`], and fetches the greeting from this port of the host.
-fn programs_script(port: u16) -> String {
-    let fetch = format!(
-        "python3 -c \"import socket; s=socket.create_connection((\\\"10.0.2.2\\\",{port}),60); assert s.makefile().read()==\\\"{GREETING}\\\"\""
-    );
-    let mut script = String::from(
-        "check() { if timeout 900 sh -c \"$2\" >/tmp/check.out 2>&1; then echo \"ok $1\"; else cat /tmp/check.out; echo \"not ok $1\"; fi; }\n",
-    );
-    for (name, command) in PROGRAMS.iter().chain([&("TCP reaches the outside", fetch.as_str())]) {
-        script.push_str(&format!("check {} {}\n", job::quoted(name), job::quoted(command)));
-    }
-    script
 }
 
 /// The programs of linux-guest-patches/tests that all machines may ask for.

@@ -4,6 +4,7 @@
 use super::devices::TIMEOUT;
 use super::modes;
 use super::monitor::{self, Monitor, PROMPT};
+use super::script::{self, Script};
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{Job, JobFile};
@@ -35,21 +36,6 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) {
 /// The job prints this line when it waits for the error and the button.
 const READY: &str = "ready";
 
-const CORRECTED: &str = r#"
-modprobe ipmi_si && modprobe ipmi_devintf && [ -c /dev/ipmi0 ] || exit 2
-[ "$(cat /sys/bus/platform/drivers/ipmi/ipmi_bmc*/ipmi_version)" = 2.0 ] || exit 3
-printf '#!/bin/sh\ntouch /run/pressed\n' >/run/off
-chmod +x /run/off
-echo /run/off >/proc/sys/kernel/poweroff_cmd
-echo ready
-tries=0
-until [ "$(cat /sys/devices/system/edac/mc/mc0/ce_count)" = 1 ] && [ -e /run/pressed ]; do
-    sleep 1
-    tries=$((tries + 1))
-    [ $tries -lt 60 ] || exit 1
-done
-"#;
-
 /// A management controller at its usual port (IPMI 2.0, 9.3).
 const CONTROLLER: [&str; 4] = ["-device", "ipmi-bmc-sim,id=bmc", "-device", "isa-ipmi-kcs,bmc=bmc,ioport=0xca2"];
 
@@ -58,33 +44,17 @@ const CONTROLLER: [&str; 4] = ["-device", "ipmi-bmc-sim,id=bmc", "-device", "isa
 const ERROR: &str = "mce 0 4 0x9c00000000000090 1 0x1234000 0x8c";
 
 fn corrected(builder: &Builder) -> Result<()> {
-    run_job(builder, &CONTROLLER, vec![("job.sh".into(), CORRECTED.into())], |monitor, line| match line {
+    run_job(builder, &CONTROLLER, &[script::file(builder, "boot/corrected.sh")?], |monitor, line| match line {
         READY => [ERROR, "system_powerdown"].into_iter().try_for_each(|command| monitor.ask(command, PROMPT).map(drop)),
         _ => Ok(()),
     })
 }
 
-/// A program loses memory on Linux's own core and then decoupled, while another decoupled program
-/// computes.
-const LOST: &str = r#"
-trap 'touch /run/over' EXIT
-decouple -c 2 sh -c 'while [ ! -e /run/over ]; do :; done' &
-./lost-memory || exit 2
-./lost-memory /usr/share/common-licenses/GPL-2 || exit 3
-for time in 1 2 3; do
-    decouple -c 1 ./lost-memory || exit 4
-done
-grep '^HardwareCorrupted: *20 kB$' /proc/meminfo || exit 5
-decouple -c 1 true && exit 6                # nobody gets that core any more
-touch /run/over
-wait $! || exit 7
-"#;
-
 /// With this processor QEMU reports each error to all cores, as Intel's processors do.
 pub const INTEL: &str = "vendor=GenuineIntel,family=6,model=85";
 
 fn lost(builder: &Builder) -> Result<()> {
-    let files = vec![("job.sh".into(), LOST.into()), lost_memory(builder)?];
+    let files = &[script::file(builder, "boot/lost.sh")?, lost_memory(builder)?];
     run_job(builder, &["-cpu", &format!("{CPU},{INTEL}")], files, |monitor, line| {
         line.strip_prefix("lost ").map_or(Ok(()), |place| lose(monitor, place, true))
     })
@@ -124,23 +94,24 @@ pub fn lose(monitor: &mut Monitor, place: &str, is_broadcast: bool) -> Result<()
     }
 }
 
-/// Runs `job.sh` on Tacet. `each` is called with QEMU's monitor and every line that the job prints.
+/// Runs the first file on Tacet. `each` is called with QEMU's monitor and every line that the job prints.
 fn run_job(
     builder: &Builder,
     arguments: &[&str],
-    files: Vec<JobFile>,
+    files: &[JobFile],
     each: impl FnMut(&mut Monitor, &str) -> Result<()>,
 ) -> Result<()> {
     let (kernel, archive) = builder.tacet_archive()?;
+    let script = Script::default().step("health", &format!("sh {}", files[0].0));
     let job = Job {
         machine: &Machine { extra: arguments.iter().map(|&word| word.into()).collect(), ..Machine::new(3, "1G") },
         system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) },
         image: &builder.image()?,
         keep_image: false,
-        files: &files,
+        files: &script.with_files(files),
         words: "",
         meter: None,
         timeout: TIMEOUT,
     };
-    monitor::run_job(&job, each)?.expect_success("the health of the machine")
+    script.verdict(&monitor::run_job(&job, each)?)
 }

@@ -3,6 +3,7 @@
 
 use super::bochs;
 use super::devices::{TIMEOUT, machine};
+use super::script::with_library;
 use super::tally::Tally;
 use crate::build::earlier::{NO_HISTORY, RELEASES};
 use crate::build::{self, Access, Builder, Kernels, newc_archive};
@@ -73,7 +74,8 @@ fn from_network(builder: &Builder, firmware: Firmware) -> Result<()> {
     node.wait_for("decouple -c 1 findmnt -n -o FSTYPE / && getent shadow root", |said| {
         said.starts_with("overlay\nroot:$6$")
     })?;
-    node.wait_for(IS_NODE, |said| said == "4\nalone\n").map(drop)
+    node.wait_for(IS_NODE, |said| said == "4\nalone\n")?;
+    node.has_clean_log()
 }
 
 /// Runs the tests whose name contains `filter`: the whole installation, and the starts over the
@@ -164,6 +166,7 @@ fn from_stick(folder: &Path) -> Result<Node> {
         bail!("the serial line does not tell the address:\n{}", node.log());
     }
     node.wait_for("cat /dev/vcs1", |screen| screen.contains("login:")).context("the screen")?;
+    node.has_clean_log()?;
     Ok(node)
 }
 
@@ -207,6 +210,7 @@ fn from_disk(folder: &Path) -> Result<()> {
         bail!("the name or the size of the new root is wrong:\n{text}");
     }
     node.wait_for(IS_NODE, |said| said == "4\ninstalled\n")?;
+    node.has_clean_log()?;
     let broken = node.run("cat >broken && tacet-upgrade broken && reboot", Some(&folder.join("broken")))?;
     // The broken kernel reports why it ends, and then the old kernel starts.
     node.wait_for("tacet-upgrade --list", |list| list.contains("broken  (did not come up"))
@@ -226,9 +230,11 @@ fn from_disk(folder: &Path) -> Result<()> {
         .with_context(|| format!("after the second upgrade: {}", String::from_utf8_lossy(&good.stderr)))?;
     let header = format!("cat {HEADER}");
     node.wait_for(&header, |text| text == NEWER).context("the programs of the newer kernel")?;
+    node.has_clean_log()?;
     let back = "tacet-upgrade --use $(tacet-upgrade --list | sed 's/ .*//' | grep -vx -e good -e broken) && reboot";
     node.run(back, None)?;
     node.wait_for(&header, |text| text.contains("decouple_attach")).context("the programs of the older kernel")?;
+    node.has_clean_log()?;
     // The connection ends with the machine, which ACPI switches off.
     node.run("poweroff", None)?;
     match node.running.wait_until(Instant::now() + TIMEOUT, || {})? {
@@ -260,6 +266,11 @@ impl Node {
 
     fn log(&self) -> String {
         fs::read(&self.log).map(|log| String::from_utf8_lossy(&log).into_owned()).unwrap_or_default()
+    }
+
+    fn has_clean_log(&self) -> Result<()> {
+        let output = self.run(&with_library("log_is_clean"), None)?;
+        if output.status.success() { Ok(()) } else { bail!("the kernel's log is not clean: {output:?}") }
     }
 
     fn run(&self, script: &str, input: Option<&Path>) -> Result<Output> {

@@ -28,7 +28,7 @@ const WORDS: u32 = 5001;
 type Case = fn(&Builder) -> Result<()>;
 
 /// Each case builds on those before it.
-const CASES: [(&str, Case); 6] = [
+const CASES: [(&str, Case); 7] = [
     ("each node writes a file of HDF5, and the file server has its numbers", |builder| {
         step(builder, 1, &format!("mpirun -n {RANKS} bash /opt/steps.sh write_hdf5"))?;
         step(builder, FILE_SERVER, &format!("has_hdf5 {RANKS}")).map(drop)
@@ -62,6 +62,7 @@ const CASES: [(&str, Case); 6] = [
         }
         Ok(())
     }),
+    ("the kernels' logs are clean", |builder| super::cluster::have_clean_logs(builder, FILE_SERVER)),
 ];
 
 fn step(builder: &Builder, number: u32, words: &str) -> Result<String> {

@@ -1,6 +1,7 @@
 //! Devices that try to access forbidden memory, with the emulated machine's IOMMU on and with it
 //! off.
 
+use super::script::{self, Script};
 use crate::build::Builder;
 use crate::machine::job::{self, Job, Outcome};
 use crate::machine::qemu::{Iommu, Machine, System, option_path};
@@ -17,38 +18,6 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 const KERNEL: u64 = 0x10_0000;
 /// The value that the device writes.
 const VALUE: u32 = 0x6b63_6174;
-
-/// The job's script. Linux uses its disks and the network, and a rank runs decoupled. Then root
-/// makes a device write into the kernel and, if Linux is `confined`, next to Linux's memory. The
-/// results contain the values that the device read.
-fn script(confined: bool) -> String {
-    let (outside, lent) = if confined { ("$next", LENT) } else { ("", "") };
-    format!(
-        "head -c 8000000 /dev/urandom >/root/a && cp /root/a results/a && sync && cmp /root/a results/a && rm results/a || exit 1
-python3 -c 'import socket; socket.create_connection((\"10.0.2.2\", 9), 60)' 2>&1 | grep -q ConnectionRefused || exit 2
-decouple -c 1 sh -c 'read tid < /sys/kernel/decouple/core1/tid; [ \"$tid\" = $$ ]' || exit 3
-decouple status >results/status
-set -- $(tr -d '\\0' </dev/mklog | sed -n 's/.*Linux: \\([0-9]*\\) MiB at \\(0x[0-9a-f]*\\).*/\\1 \\2/p')
-next=$(($2 + $1 * 1048576))
-for place in {KERNEL:#x} {outside}; do
-    modprobe edu address=$place value={VALUE:#x} || exit 4
-    printf '%#x %#x\\n' $place $(cat /sys/module/edu/parameters/found) >>results/found
-    rmmod edu
-done
-device=$(basename $(dirname $(grep -l 0x11e8 /sys/bus/pci/devices/*/device)))
-echo $device >results/device
-{lent}"
-    )
-}
-
-/// The same device, controlled by a program through VFIO. It must not be able to raise another
-/// device's interrupt.
-const LENT: &str = "modprobe vfio_iommu_type1 && modprobe vfio-pci || exit 5
-echo vfio-pci >/sys/bus/pci/devices/$device/driver_override
-echo $device >/sys/bus/pci/drivers_probe
-python3 vfio.py $device 2>results/vfio || { cat results/vfio; exit 6; }
-python3 interrupts.py $device >results/interrupts || { cat results/interrupts; exit 7; }
-";
 
 /// The evidence of an attack.
 struct Attacked {
@@ -77,20 +46,23 @@ fn attack(builder: &Builder, iommu: Iommu, words: &str, confined: bool) -> Resul
     };
     let traced = ["-trace", event, "-D", trace.to_str().context("the temporary folder is not UTF-8")?];
     let extra = iommu.arguments().into_iter().chain(own).chain(traced).map(Into::into).collect();
+    let level = if confined { "confined" } else { "open" };
+    let script = Script::default().step("iommu", &format!("sh iommu.sh {KERNEL:#x} {VALUE:#x} {level}"));
+    let files = [script::file(builder, "boot/iommu.sh")?, program("vfio.py")?, program("interrupts.py")?];
     let outcome = job::run(
         &Job {
             machine: &Machine { extra, ..Machine::new(3, "1G") },
             system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) },
             image: &image,
             keep_image: false,
-            files: &[("job.sh".into(), script(confined).into()), program("vfio.py")?, program("interrupts.py")?],
+            files: &script.with_files(&files),
             words,
             meter: None,
             timeout: TIMEOUT,
         },
         |_| {},
     )?;
-    outcome.expect_success("a device that root controls")?;
+    script.verdict(&outcome)?;
     let mut word = [0; 4];
     let mut file = fs::File::open(&memory)?;
     file.seek(SeekFrom::Start(KERNEL))?;

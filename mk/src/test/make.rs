@@ -1,9 +1,8 @@
 //! Installations on a machine with systemd and nothing else of Tacet's: the archive and its installer, which
 //! `make install` runs, and the life of the Debian packages from the last release's to their removal.
 
-use super::output::read_suite;
-use super::packages::{BEGIN, TIMEOUT, WITHOUT_TACET, files_of, machine};
-use super::script::LIBRARY;
+use super::packages::{TIMEOUT, WITHOUT_TACET, files_of, machine};
+use super::script::{self, Script};
 use super::systemd::WORDS;
 use super::tally::Tally;
 use crate::build::earlier::{self, NO_HISTORY, RELEASES};
@@ -59,25 +58,23 @@ fn killer(builder: &Builder) -> Result<JobFile> {
 }
 
 /// Runs a script of `mk/tests` beside these files and the module.
-fn boot(builder: &Builder, title: &str, script: &str, mut files: Vec<JobFile>, tally: &mut Tally) -> Result<()> {
-    let removal = if title == KILLED { "" } else { WITHOUT_TACET };
-    let job = format!("{BEGIN}{removal}(bash {script}; echo status $?) >results/make 2>&1\n");
-    files.push(("job.sh".into(), job.into()));
-    files.push(("tap.sh".into(), LIBRARY.into()));
-    files.push((script.into(), fs::read(builder.tree().root().join("mk/tests").join(script))?));
+fn boot(builder: &Builder, title: &str, name: &str, mut files: Vec<JobFile>, tally: &mut Tally) -> Result<()> {
+    let removal = if title == KILLED { "" } else { "sh without-tacet.sh; " };
+    let script = Script::default().step("make", &format!("{removal}bash {name}"));
+    files.extend([script::file(builder, name)?, script::file(builder, WITHOUT_TACET)?]);
     files.push(("decouple.ko".into(), fs::read(builder.module()?)?));
     let job = Job {
         machine: &machine(),
         system: System::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: ON_A_BUSY_HOST },
         image: &builder.vendor_image_with(&[])?,
         keep_image: false,
-        files: &files,
+        files: &script.with_files(&files),
         words: WORDS,
         meter: None,
         timeout: TIMEOUT,
     };
     match job::succeed(&job, title) {
-        Ok(outcome) => read_suite(&outcome.results().join("make"), title, true, &|_: &str| true, tally),
+        Ok(outcome) => script.read(&outcome, title, &|_| true, tally),
         Err(error) => tally.fail(&format!("{title}: the machine boots and powers off"), &format!("{error:#}")),
     }
     Ok(())

@@ -1,6 +1,7 @@
 //! Programs that must behave the same wherever they run. Each runs in four modes: undecoupled,
 //! decoupled, with all its threads on one compute core, and moved to and fro while it runs.
 
+use super::script::Script;
 use crate::build::Builder;
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::{Machine, System};
@@ -18,7 +19,10 @@ pub const MODES: &[&str] = &["undecoupled", "decoupled", "shared", "moved"];
 /// Time limit of one program in one mode, seconds.
 const SECONDS: u64 = 300;
 
-const RUN: &str = "OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1 sh modes/run.sh";
+/// The guest Linux warns of a program's private copy of a device's page (docs/CAVEATS.md).
+pub const PRIVATE_COPY: &str = "WARNING: .* at mm/memory.c:.* do_wp_page";
+
+const RUN: &str = "sh modes/run.sh";
 const IN_MODE: &str = include_str!("../../tests/in-mode.sh");
 
 /// Compiles `source` into the folder `bin`. The program is linked statically, because this machine
@@ -115,9 +119,8 @@ pub fn time_limit(files: &[JobFile]) -> Duration {
 /// Boots once and runs the programs of any folder; shows every line that they print.
 pub fn run(builder: &Builder, folder: &Path, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
-    let (mut files, script) = job_parts(builder, folder, &wanted)?;
-    let script = format!("cd /run/job\n{{\n{script}\necho status $?\n}} 2>&1 | tee results/modes\nsync\nexit 0\n");
-    files.push(("job.sh".to_owned(), script.into_bytes()));
+    let (files, command) = job_parts(builder, folder, &wanted)?;
+    let script = Script::default().tolerating(PRIVATE_COPY).step("modes", &format!("{command} 2>&1 | tee /dev/hvc0"));
     let (kernel, archive) = builder.tacet_archive()?;
     let image = builder.image()?;
     let job = Job {
@@ -125,7 +128,7 @@ pub fn run(builder: &Builder, folder: &Path, filter: Option<&str>, tally: &mut T
         system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) },
         image: &image,
         keep_image: false,
-        files: &files,
+        files: &script.with_files(&files),
         words: "",
         meter: None,
         timeout: time_limit(&files),
@@ -136,7 +139,7 @@ pub fn run(builder: &Builder, folder: &Path, filter: Option<&str>, tally: &mut T
         }
     })?;
     outcome.expect_success("the programs")?;
-    super::output::read_suite(&outcome.results().join("modes"), "modes", true, &wanted, tally);
+    script.read(&outcome, "modes", &wanted, tally);
     Ok(())
 }
 

@@ -194,7 +194,7 @@ impl<'a> Tests<'a> {
             let lines = read_lines(&console, &title, &|name| self.wants(name), tally);
             let is_told = [&console, &log].iter().any(|text| text.contains(&format!("bank 0: status {FATAL}")));
             ensure!(status.is_none() && is_told, "console:\n{}", tail::lines(&console, 60));
-            keeps_plan(&console, lines, true)
+            keeps_plan(&console, lines)
         });
         tally.record(&format!("{title}: a compute core with a corrupt state stops Linux, which tells the bank"), ended);
         Ok(())
@@ -219,7 +219,7 @@ impl<'a> Tests<'a> {
         let verdict = outcome.and_then(|Outcome { console, .. }| {
             let lines = read_lines(&console, &title, &|name| self.wants(name), tally);
             verdict.unwrap_or_else(|| Err(anyhow!("console:\n{}", tail::lines(&console, 60))))?;
-            keeps_plan(&console, lines, true)
+            keeps_plan(&console, lines)
         });
         tally.record(&format!("{title}: a program's page tables have nothing of Linux or of another core"), verdict);
         Ok(())

@@ -2,7 +2,7 @@
 
 use super::tally::Tally;
 use crate::support::tail;
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use fs_err as fs;
 use std::path::Path;
 
@@ -10,10 +10,10 @@ use std::path::Path;
 const CUT_OFF: u32 = 124;
 
 /// Reads the output of one suite: its results, and whether it ended properly.
-pub fn read_suite(path: &Path, title: &str, planned: bool, wanted: &dyn Fn(&str) -> bool, tally: &mut Tally) {
+pub fn read_suite(path: &Path, title: &str, wanted: &dyn Fn(&str) -> bool, tally: &mut Tally) {
     let text = fs::read_to_string(path).unwrap_or_default();
     let lines = read_lines(&text, title, wanted, tally);
-    if let Err(error) = ends_in_order(&text, lines, planned) {
+    if let Err(error) = ends_in_order(&text, lines) {
         let suite = path.file_name().unwrap_or_default().to_string_lossy();
         tally.fail(
             &format!("{title}: {suite} ends in order"),
@@ -61,10 +61,16 @@ pub fn read_lines(text: &str, title: &str, wanted: &dyn Fn(&str) -> bool, tally:
     lines
 }
 
+/// An error unless a script has kept its plan, and all its tests have passed.
+pub fn all_pass(text: &str) -> Result<()> {
+    ensure!(!text.lines().any(|line| line.starts_with("not ok ")), "{}", tail::lines(text, 60));
+    keeps_plan(text, text.lines().filter(|line| line.starts_with("ok ")).count()).with_context(|| tail::lines(text, 60))
+}
+
 /// An error if a program broke off: the last line is not the shell's `status N`, N does not come
 /// from the program itself, N tells of a failure that no test has reported, or the number
 /// of results differs from the one in its line `1..N`.
-fn ends_in_order(text: &str, lines: usize, planned: bool) -> Result<()> {
+fn ends_in_order(text: &str, lines: usize) -> Result<()> {
     let status = text.lines().last().and_then(|line| line.strip_prefix("status ")?.parse::<u32>().ok());
     match status {
         None => bail!("it did not end"),
@@ -74,13 +80,13 @@ fn ends_in_order(text: &str, lines: usize, planned: bool) -> Result<()> {
         }
         Some(_) => {}
     }
-    keeps_plan(text, lines, planned)
+    keeps_plan(text, lines)
 }
 
 /// An error unless the lines `1..N` add up to the number of results. A job of several scripts or boots has several.
-pub fn keeps_plan(text: &str, lines: usize, planned: bool) -> Result<()> {
+pub fn keeps_plan(text: &str, lines: usize) -> Result<()> {
     let plan = text.lines().filter_map(|line| line.strip_prefix("1..")?.parse::<usize>().ok()).reduce(|a, b| a + b);
-    if (planned || plan.is_some()) && plan != Some(lines) {
+    if plan != Some(lines) {
         bail!("it told of {lines} tests and planned {plan:?}; a script ends with `plan`");
     }
     if lines == 0 {
@@ -103,6 +109,14 @@ mod tests {
     }
 
     #[test]
+    fn a_script_that_counts_as_one_test_needs_all_its_checks() {
+        assert!(all_pass("ok a\nok b\n1..2\n").is_ok());
+        for text in ["ok a\nnot ok b\n1..2\n", "ok a\n", "1..0\n", ""] {
+            assert!(all_pass(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
     fn a_skipped_test_has_not_passed() {
         let mut tally = Tally::default();
         assert_eq!(read_lines("ok first # SKIP no such device\n", "x", &|_| true, &mut tally), 1);
@@ -111,20 +125,20 @@ mod tests {
 
     #[test]
     fn a_program_that_broke_off_has_not_passed() {
-        let ends = |text: &str, planned| ends_in_order(text, text.matches("ok ").count(), planned).is_ok();
-        assert!(ends("ok 1 - a\nok 2 - b\n1..2\nstatus 0\n", true));
-        assert!(ends("ok 1 - a\nnot ok 2 - b\n1..2\nstatus 1\n", true));
-        assert!(ends("ok a\nstatus 0\n", false));
-        assert!(ends("ok a\n1..1\nok b\n1..1\nstatus 0\n", true));
-        assert!(!ends("ok a\n1..1\nok b\nstatus 0\n", true), "the second script ended early");
-        assert!(!ends("ok 1 - a\n1..2\nstatus 0\n", true), "a test is missing");
-        assert!(!ends("ok 1 - a\nBail out!\nstatus 1\n", true), "no plan");
-        assert!(!ends("ok 1 - a\n1..1\nSegmentation fault\nstatus 139\n", true), "a signal");
-        assert!(!ends("ok a\nstatus 124\n", false), "too late");
-        assert!(!ends("ok a\nsh: 9: Syntax error\nstatus 2\n", false), "the script died");
-        assert!(!ends("1..2\nok a\nstatus 0\n", false), "a plan counts wherever there is one");
-        assert!(!ends("1..0\nstatus 0\n", true), "nothing was planned");
-        assert!(!ends("ok a\n", false), "the machine ended first");
-        assert!(!ends("status 0\n", false), "nothing was tested");
+        let ends = |text: &str| ends_in_order(text, text.matches("ok ").count()).is_ok();
+        assert!(ends("ok 1 - a\nok 2 - b\n1..2\nstatus 0\n"));
+        assert!(ends("ok 1 - a\nnot ok 2 - b\n1..2\nstatus 1\n"));
+        assert!(!ends("ok a\nstatus 0\n"), "the script ended before its plan");
+        assert!(ends("ok a\n1..1\nok b\n1..1\nstatus 0\n"));
+        assert!(!ends("ok a\n1..1\nok b\nstatus 0\n"), "the second script ended early");
+        assert!(!ends("ok 1 - a\n1..2\nstatus 0\n"), "a test is missing");
+        assert!(!ends("ok 1 - a\nBail out!\nstatus 1\n"), "no plan");
+        assert!(!ends("ok 1 - a\n1..1\nSegmentation fault\nstatus 139\n"), "a signal");
+        assert!(!ends("ok a\n1..1\nstatus 124\n"), "too late");
+        assert!(!ends("ok a\n1..1\nsh: 9: Syntax error\nstatus 2\n"), "the script died");
+        assert!(!ends("1..2\nok a\nstatus 0\n"), "a plan counts wherever there is one");
+        assert!(!ends("1..0\nstatus 0\n"), "nothing was planned");
+        assert!(!ends("ok a\n1..1\n"), "the machine ended first");
+        assert!(!ends("status 0\n"), "nothing was tested");
     }
 }

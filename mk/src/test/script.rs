@@ -1,37 +1,75 @@
 //! The job of a machine of tests: commands that each report tests and a plan, and then the check of the kernel's log.
 
-use super::output::read_suite;
+use super::output::{all_pass, read_suite};
 use super::tally::Tally;
-use crate::machine::job::{JobFile, Outcome};
+use crate::build::Builder;
+use crate::machine::job::{JobFile, Outcome, quoted, with_variables};
+use anyhow::Result;
+use fs_err as fs;
 
 /// The library of the test scripts.
 pub const LIBRARY: &str = include_str!("../../tests/tap.sh");
 const JOB: &str = include_str!("../../tests/job.sh");
 
+/// A file of mk/tests for a job, without its folder.
+pub fn file(builder: &Builder, path: &str) -> Result<JobFile> {
+    let name = path.rsplit_once('/').map_or(path, |(_, name)| name);
+    Ok((name.to_owned(), fs::read(builder.tree().root().join("mk/tests").join(path))?))
+}
+
+/// A command with the library's functions, for a machine that runs no job.
+pub fn with_library(command: &str) -> String {
+    format!("cd /tmp; tap_console=/dev/null\n{LIBRARY}{command}")
+}
+
+/// The step of a command whose exit status is the result of one test.
+pub fn one_test(name: &str, command: &str) -> String {
+    format!("check {} eval {}; plan", quoted(name), quoted(command))
+}
+
 /// The commands of a job, each with a name that is one word.
 #[derive(Default)]
-pub struct Script(Vec<(String, String)>);
+pub struct Script {
+    steps: Vec<(String, String)>,
+    tolerated: &'static str,
+}
 
 impl Script {
     /// Adds a command of one line. Anything longer belongs in a file, where shellcheck reads it.
     pub fn step(mut self, name: &str, command: &str) -> Self {
         assert!(!command.contains('\n'), "the command of {name} has several lines");
-        self.0.push((name.to_owned(), command.to_owned()));
+        self.steps.push((name.to_owned(), command.to_owned()));
         self
+    }
+
+    /// The lines of the kernel's log that match this pattern are no complaint.
+    pub fn tolerating(self, tolerated: &'static str) -> Self {
+        Self { tolerated, ..self }
     }
 
     /// `job.sh` and the files that it needs, and then `others`.
     pub fn with_files(&self, others: &[JobFile]) -> Vec<JobFile> {
-        let steps: String = self.0.iter().map(|(name, command)| format!("{name} {command}\n")).collect();
-        let own = [("job.sh", JOB), ("tap.sh", LIBRARY), ("steps", &steps)];
+        let steps: String = self.steps.iter().map(|(name, command)| format!("{name} {command}\n")).collect();
+        let job = with_variables(&[("tolerated", self.tolerated)], JOB);
+        let own = [("job.sh", job.as_str()), ("tap.sh", LIBRARY), ("steps", &steps)];
         own.into_iter().map(|(name, text)| (name.to_owned(), text.into())).chain(others.iter().cloned()).collect()
     }
 
     /// Counts the results of all commands.
     pub fn read(&self, outcome: &Outcome, title: &str, wanted: &dyn Fn(&str) -> bool, tally: &mut Tally) {
-        for name in self.0.iter().map(|(name, _)| name.as_str()).chain(["log"]) {
-            read_suite(&outcome.results().join(name), title, true, wanted, tally);
+        for name in self.names() {
+            read_suite(&outcome.results().join(name), title, wanted, tally);
         }
+    }
+
+    /// The result of a job that counts as one test.
+    pub fn verdict(&self, outcome: &Outcome) -> Result<()> {
+        outcome.expect_success("the test's machine")?;
+        self.names().try_for_each(|name| all_pass(&String::from_utf8_lossy(&fs::read(outcome.results().join(name))?)))
+    }
+
+    fn names(&self) -> impl Iterator<Item = &str> {
+        self.steps.iter().map(|(name, _)| name.as_str()).chain(["log"])
     }
 }
 
@@ -53,10 +91,10 @@ mod tests {
         }
         let mut job = Command::new("sh");
         job.args(["-c", "mkdir results; PATH=$PWD:$PATH tap_console=/dev/null sh job.sh"]).current_dir(&folder);
-        assert!(job.status().unwrap().success());
+        assert!(job.output().unwrap().status.success());
         let mut tally = Tally::default();
         for name in ["a", "log"] {
-            read_suite(&folder.path().join("results").join(name), "x", true, &|_| true, &mut tally);
+            read_suite(&folder.path().join("results").join(name), "x", &|_| true, &mut tally);
         }
         tally.failed().to_vec()
     }

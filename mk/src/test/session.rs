@@ -2,6 +2,7 @@
 //! and its recording is the picture in docs/install.md.
 
 use super::packages;
+use super::script::{self, Script};
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{self, Job, JobFile};
@@ -34,30 +35,24 @@ pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
     package::build(builder, folder.path())?;
     let mut files: Vec<JobFile> = packages::files_of(folder.path())?;
     files.retain(|(name, _)| name.starts_with("decouple") || name.starts_with("fwq"));
-    let mut script = packages::BEGIN.to_owned() + packages::WITHOUT_TACET;
-    // Open MPI would look for its launcher by a system call between the quanta (docs/measuring.md).
-    script += "export OMPI_MCA_mpi_yield_when_idle=0 OMPI_MCA_mpi_event_tick_rate=0\n\
-               enter() {\n\
-               echo \"$1\"; begin=$(date +%s); eval \"$1\" >out 2>&1 || { cat out; exit 1; }\n\
-               { printf '\\f%s %s\\n' $(($(date +%s) - begin)) \"$1\"; cat out; } >>results/session\n\
-               }\n";
-    script.extend(commands().iter().map(|command| format!("enter {}\n", job::quoted(command))));
-    files.push(("job.sh".into(), (script + "exit 0\n").into_bytes()));
+    files.extend([script::file(builder, packages::WITHOUT_TACET)?, script::file(builder, "package/session.sh")?]);
+    let script = Script::default().step("session", &format!("sh session.sh {WORK} {SAMPLES}"));
 
     let job = Job {
         machine: &packages::machine(),
         system: System::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: "" },
         image: &packages::image(builder)?,
         keep_image: false,
-        files: &files,
+        files: &script.with_files(&files),
         words: "",
         meter: Some((&builder.meter()?.plugin, &[("out", counts.path())])),
         timeout: packages::TIMEOUT,
     };
     let name = "session: install, two ranks open and guarded, quiet and under the storm, tacet off, KVM";
     let verdict = job::succeed(&job, "session").and_then(|outcome| {
+        script.verdict(&outcome)?;
         let verdict = judge(&Meter::read(counts.path())?, 2 * RUNS * SAMPLES)?;
-        let picture = draw(&fs::read_to_string(outcome.results().join("session"))?, &verdict)?;
+        let picture = draw(&fs::read_to_string(outcome.results().join("recording"))?, &verdict)?;
         fs::create_dir_all("out")?;
         fs::write("out/session.svg", picture)?;
         println!("{verdict}\nout/session.svg");
@@ -65,27 +60,6 @@ pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
     });
     tally.record(name, verdict);
     Ok(())
-}
-
-fn commands() -> Vec<String> {
-    let measure = format!("mpirun -n 2 decouple mpi-fwq --mode step --work {WORK} --samples {SAMPLES}");
-    [
-        "dpkg -i decouple*.deb fwq*.deb",
-        "tacet report",
-        "tacet on",
-        &measure,
-        "tacet-storm --cpu 0 --ready stormy >/dev/null & until [ -e stormy ]; do sleep 1; done",
-        &measure,
-        "tacet off && tacet on --guarded",
-        &measure,
-        "kill $! && wait    # the storm ends",
-        &measure,
-        "decouple status",
-        "tacet off && nproc",
-        "modprobe kvm_amd && ls /dev/kvm",
-    ]
-    .map(str::to_owned)
-    .into()
 }
 
 /// The meter's verdict; an error if any instruction was stolen.

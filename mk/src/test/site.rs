@@ -1,7 +1,7 @@
 //! The module on a machine like a site's: Debian with systemd and without the image's aids. The scripts are in
 //! decouple/tests/site.
 
-use super::script::Script;
+use super::script::{self, Script};
 use super::shortcuts::Shortcuts;
 use super::suite::Run;
 use super::tally::Tally;
@@ -145,7 +145,7 @@ impl<'a> Site<'a> {
         step.run(Command::new("sh").arg(self.sources().join("build.sh")).arg(folder.path()), "build.sh")?;
         step.done();
         if self.is_whole {
-            files.push(("without-tacet.sh".into(), packages::WITHOUT_TACET.into()));
+            files.push(script::file(&self.builder, packages::WITHOUT_TACET)?);
             package::build_as(&self.builder, Format::Deb, Extent::Module, folder.path())?;
         }
         for path in glob::glob(&format!("{}/**/*", folder.path().display()))?.flatten().filter(|path| path.is_file()) {

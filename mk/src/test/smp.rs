@@ -1,7 +1,7 @@
 //! Linux on several service cores: tests that need more than one CPU, and the tests of one CPU
 //! again.
 
-use super::output::read_suite;
+use super::script::{self, Script};
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{self, Job};
@@ -35,30 +35,6 @@ pub fn with_two_nodes(cores: u32) -> Machine {
     Machine { extra: arguments.split_whitespace().map(String::from).collect(), ..Machine::new(cores, "1G") }
 }
 
-/// Tests of the NUMA nodes and of the CPUs' interrupts: name and shell command.
-const NODES: &[(&str, &str)] = &[
-    (
-        "sysfs has both nodes with their CPUs",
-        "cd /sys/devices/system/node && [ $(cat online node1/cpulist | xargs | tr ' ' :) = 0-1:2-3 ]",
-    ),
-    ("distances are those of the firmware", "[ \"$(cat /sys/devices/system/node/node0/distance)\" = '10 21' ]"),
-    (
-        "memory comes from the node that is asked for",
-        "numactl --membind=1 sh -c 'cat /proc/self/numa_maps' | grep stack | grep -q ' N1='",
-    ),
-    ("programs are bound to the CPUs of a node", "[ $(numactl --cpunodebind=1 nproc) = 2 ]"),
-    ("hwloc sees them", "lstopo-no-graphics --of console | grep -c NUMANode | grep -qx 2"),
-    (
-        "each queue of a disk interrupts a CPU of its own",
-        "[ $(cat /proc/irq/*/virtio0-req.*/../effective_affinity_list | sort | xargs | tr -d ' ') = 0123 ]",
-    ),
-    (
-        "an interrupt goes to the CPU that it is sent to",
-        "irq=$(dirname /proc/irq/*/virtio*-virtqueues) && echo 2 >$irq/smp_affinity_list && echo >/dev/hvc0 && sleep 1 && \
-         grep virtqueues /proc/interrupts | awk '{ exit !$4 }'",
-    ),
-];
-
 /// Boots once for each split; the programs are in `programs`/bin.
 pub fn run(
     builder: &Builder,
@@ -85,43 +61,26 @@ pub fn run(
         if far_core {
             suites.push(("node-test", String::new()));
         }
-        let mut script = String::from("cd /run/job && chmod +x bin/* || exit 1\n");
-        let mut files = Vec::new();
+        let (mut script, mut files) = (Script::default(), vec![script::file(builder, "guest/nodes.sh")?]);
         for (name, arguments) in &suites {
-            script.push_str(&format!(
-                "(timeout {seconds} bin/{name} {arguments}; echo status $?) >results/{name} 2>&1\n"
-            ));
+            script = script.step(name, &format!("timeout {seconds} bin/{name} {arguments}"));
             files.push((format!("bin/{name}"), fs::read(programs.join("bin").join(name))?));
         }
         if nodes {
-            script.push_str("{\n");
-            for (name, command) in NODES {
-                let name = job::quoted(name);
-                script.push_str(&format!("if {command}; then echo ok {name}; else echo not ok {name}; fi\n"));
-            }
-            script.push_str("echo status 0\n} >results/nodes 2>&1\n");
+            script = script.step("nodes", "sh nodes.sh");
         }
-        script.push_str("sync\nexit 0\n");
-        files.push(("job.sh".into(), script.into_bytes()));
         let job = Job {
             machine: &if nodes || far_core { with_two_nodes(cores) } else { Machine::new(cores, "1G") },
             system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(service) },
             image: &image,
             keep_image: false,
-            files: &files,
+            files: &script.with_files(&files),
             words: "",
             meter: None,
             timeout: Duration::from_secs(300 + u64::from(seconds) * suites.len() as u64),
         };
         match job::succeed(&job, &title) {
-            Ok(outcome) => {
-                for (name, _) in &suites {
-                    read_suite(&outcome.results().join(name), &title, true, wanted, tally);
-                }
-                if nodes {
-                    read_suite(&outcome.results().join("nodes"), &format!("{title}, two nodes"), false, wanted, tally);
-                }
-            }
+            Ok(outcome) => script.read(&outcome, &title, wanted, tally),
             Err(error) => tally.fail(&format!("{title}: it boots and powers off"), &format!("{error:#}")),
         }
     }

@@ -343,6 +343,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "guest",
         about: "the guest Linux, unmodified programs, decoupling, and the commands of earlier releases (`--checker`)",
+        inputs: Some(&[PRODUCT, &["docs/boot/linux-config.md"]]),
         run: |run, tally| guest::run(&run.builder.with_flavor(run.settings.flavor()), run.filter, tally),
         ..USUAL
     },

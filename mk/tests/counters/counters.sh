@@ -18,7 +18,7 @@ value() { grep -m 1 ",$1," "$counts" | cut -d , -f 1; }
 # near EVENT VALUE [TOLERANCE]
 near() { awk -v a="$(value "$1")" -v b="$2" -v most="${3:-0.001}" 'BEGIN { exit !(b > 0 && (a / b - 1) ^ 2 <= most ^ 2) }'; }
 refuses() { ! "${@:2}" 2>said && cat said && grep -qe "$1" said; }
-prints() { "${@:2}" >seen; cat seen; grep -qxE "$1" seen; }
+has_line() { "${@:2}" >seen; cat seen; grep -qxE "$1" seen; }
 
 agrees() {
 	stat '{instructions:u,cycles:u},task-clock' decouple -c 3 counted solve &&
@@ -35,7 +35,7 @@ two_jobs() {
 # Linux leaves the value of its watchdog in a further counter.
 leaves_nothing() {
 	stat instructions:u,cycles:u decouple -c 3 counted registers >seen && read -r used _ <seen &&
-		prints "$((used - 2)) 0 0" on_core counted registers
+		has_line "$((used - 2)) 0 0" on_core counted registers
 }
 intervals() {
 	stat instructions:u -I 250 decouple -c 3 counted solve && [ "$(grep -cE ',2[45][0-9]{7},,' "$counts")" -ge 6 ]
@@ -53,7 +53,7 @@ paranoia() {
 }
 measure() { stat instructions:u,cycles "${@:2}" fwq --run-id "$1" --samples 300 --iterations 15000 --out /tmp; }
 suite() {
-	prints '.*L1d misses, count.*' on_core fwq suite --cpus 2 --kernels sha256 --duration 1 --csv suite.csv &&
+	has_line '.*L1d misses, count.*' on_core fwq suite --cpus 2 --kernels sha256 --duration 1 --csv suite.csv &&
 		grep -E '^sha256,instructions,3(,[0-9]{6,})+$' suite.csv
 }
 
@@ -70,8 +70,8 @@ counting() {
 cell_has_class() {
 	cell create a --cores 2 --cache 50% --bandwidth "$bandwidth" && cell show a | grep "8 of 16 ways.*$bandwidth" &&
 		grep -E "L3:[0-9]+=00ff" $resctrl/tacet-a/schemata && grep -E "MB:[0-9]+= *$setting" $resctrl/tacet-a/schemata &&
-		prints '. 1 [1-9][0-9]*' cell run a -- decouple -c 3 counted registers &&
-		cell delete a && [ ! -e $resctrl/tacet-a ] && prints '. 0 0' on_core counted registers
+		has_line '. 1 [1-9][0-9]*' cell run a -- decouple -c 3 counted registers &&
+		cell delete a && [ ! -e $resctrl/tacet-a ] && has_line '. 0 0' on_core counted registers
 }
 gets_class_later() {
 	decouple -c 3 counted await_class >seen &
@@ -118,7 +118,7 @@ check "two jobs do not see each other's counts" two_jobs
 check 'perf stat -I sees a thread that only computes' intervals
 check 'counts survive the wrap of a counter' wraps
 check 'differences of RDPMC are right' counted rdpmc
-check "PAPI's own tool counts" prints 'PAPI_TOT_INS :\s+[0-9]{8,}\s*' on_core papi_command_line PAPI_TOT_INS
+check "PAPI's own tool counts" has_line 'PAPI_TOT_INS :\s+[0-9]{8,}\s*' on_core papi_command_line PAPI_TOT_INS
 check 'of too many events the first are counted, and the last are marked' too_many
 check 'an event without an ordinary counter is marked' is_not_counted msr/tsc/ '<not counted>'
 check 'perf_event_paranoid decides as on Linux' paranoia

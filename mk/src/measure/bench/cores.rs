@@ -32,25 +32,14 @@ const MANY_CORES: [&str; 6] = [
     "virtio-blk-device.num-queues=1",
 ];
 
-/// The last core is reserved and runs a program, which shows that its number reaches through all layers.
-const SCRIPT: &str = r#"
-last=$(($(getconf _NPROCESSORS_ONLN) + $(decouple status --json | grep -o '"role":"compute"' | wc -l) - 1))
-[ $last = LAST ] || exit 1
-corectl reserve $last -- decouple -c $last sh -c "read tid </sys/kernel/decouple/core$last/tid; [ \$tid = \$\$ ]" || exit 2
-for turn in 1 2 3; do
-    begin=$(date +%s%N)
-    decouple status >/dev/null || exit 3
-    echo $((($(date +%s%N) - begin) / 1000000))
-done | sort -n | head -n 1 >/run/job/results/status
-"#;
-
 /// Measures and prints.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     println!("cores  boot s  derivation ns  decouple status ms");
     for &cores in &options.cores {
         let machine = Machine { extra: MANY_CORES.map(str::to_owned).into(), ..Machine::new(cores, "2G") };
         let (kernel, archive) = builder.tacet_archive()?;
-        let script = format!("echo '{BEGIN}'\n{}", SCRIPT.replace("LAST", &(cores - 1).to_string()));
+        let script =
+            job::with_variables(&[("BEGIN", BEGIN), ("LAST", &(cores - 1).to_string())], include_str!("cores.sh"));
         let job = Job {
             machine: &machine,
             system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) },

@@ -65,22 +65,17 @@ impl Arguments {
                 System::TacetDecoupled => format!("-n {ranks} decouple --per-core {per_core}"),
                 // The same as with decouple: a rank that shares its core yields to the others while
                 // it waits.
-                _ => format!("--mca mpi_yield_when_idle {} -n {ranks} sh place.sh {per_core}", u8::from(*per_core > 1)),
+                _ => {
+                    let places: Vec<_> =
+                        cores.iter().flat_map(|core| vec![core.as_str(); *per_core as usize]).collect();
+                    let yields = u8::from(*per_core > 1);
+                    format!("--mca mpi_yield_when_idle {yields} -n {ranks} sh place.sh {}", places.join(":"))
+                }
             };
-            format!(
-                "said=$(mpirun --bind-to none --oversubscribe {start} mpi-imbalance {steps} {per_core}) || exit 1\n\
-                 echo \"{per_core} $said\" >>results/runs\n"
-            )
+            format!("run {per_core} {start} mpi-imbalance {steps}\n")
         };
-        format!(
-            "export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1\n\
-             cat >place.sh <<'END'\n\
-             core=$(echo {} | cut -d ' ' -f $((OMPI_COMM_WORLD_LOCAL_RANK / $1 + 1)))\nshift\nexec taskset -c $core \"$@\"\nEND\n\
-             for i in $(seq {}); do\n{}done\n",
-            cores.join(" "),
-            self.repeat,
-            self.per_core.iter().map(run).collect::<String>()
-        )
+        let round: String = self.per_core.iter().map(run).collect();
+        include_str!("imbalance.sh").to_owned() + &round.repeat(self.repeat as usize)
     }
 }
 
@@ -102,7 +97,10 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             system: systems.booted(system, &options.split, &arguments)?,
             image: &image,
             keep_image: false,
-            files: &[("job.sh".to_owned(), options.script(system).into_bytes())],
+            files: &[
+                ("job.sh".to_owned(), options.script(system).into_bytes()),
+                ("place.sh".into(), crate::measure::PLACE.into()),
+            ],
             words: "",
             meter: None,
             timeout: Duration::from_secs(300 * u64::from(options.repeat)),

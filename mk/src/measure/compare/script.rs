@@ -2,9 +2,9 @@
 //! on the same cores of each system.
 
 use super::figure::Figure;
-use crate::machine::job::{JobFile, quoted};
+use crate::machine::job::{JobFile, quoted, with_variables};
 use crate::machine::split::Split;
-use crate::measure::MPIRUN_IN_STORM;
+use crate::measure::{MPIRUN_IN_STORM, PLACE};
 use fwq::report::{Activity, System};
 
 /// A program to run.
@@ -56,19 +56,6 @@ pub fn blocks(split: &Split, threads: u32) -> Vec<String> {
     split.compute().chunks_exact(threads as usize).map(cores::list).collect()
 }
 
-/// Starts a rank on the same cores that it has when it is decoupled. mpirun's own binding would
-/// need a list of the isolated cores. OpenMP must bind its threads itself: vendor Linux moves no
-/// thread between isolated cores, so all would stay on the first one. Linux also gets the
-/// settings that `decouple` makes for a program.
-fn place(blocks: &[String]) -> String {
-    let cases = blocks.iter().enumerate().map(|(rank, cores)| format!("{rank}) cores={cores} ;;\n"));
-    format!(
-        "#!/bin/sh\ncase ${{OMPI_COMM_WORLD_LOCAL_RANK:-0}} in\n{}esac\n\
-         export OMP_PROC_BIND=${{OMP_PROC_BIND:-true}} OMP_WAIT_POLICY=${{OMP_WAIT_POLICY:-active}}\nexec taskset -c $cores \"$@\"\n",
-        cases.collect::<String>()
-    )
-}
-
 /// The files of the job. It runs the programs one after the other; the results of each go into a
 /// folder with its number.
 pub fn job(programs: &[Program], split: &Split, system: System, activities: &[Activity], site: Site) -> Vec<JobFile> {
@@ -76,22 +63,12 @@ pub fn job(programs: &[Program], split: &Split, system: System, activities: &[Ac
         (format!("{number}.sh"), script(program, number, split, system, activities, site).into_bytes())
     });
     let mut files: Vec<JobFile> = scripts.collect();
-    let programs: String = files.iter().map(|(name, _)| format!("sh {name}\n")).collect();
-    // These symbols tell the reason of each entry into vendor Linux's kernel.
-    let symbols = format!(
-        "{on}mkdir -p results\nfor node in {nodes}; do\n    on $node 'grep -E \" (asm_|entry_|irq_entries|spurious_entries)\" /proc/kallsyms' >results/symbols.$node\ndone\n",
-        on = ON,
-        nodes = site.list()
-    );
-    files.push(("job.sh".into(), (symbols + &programs + "exit 0\n").into_bytes()));
+    let names = Vec::from_iter(files.iter().map(|(name, _)| name.as_str())).join(" ");
+    let job = with_variables(&[("NODES", &site.list()), ("PROGRAMS", &names)], include_str!("job.sh"));
+    let common = [("job.sh", job.as_str()), ("on.sh", include_str!("on.sh")), ("place.sh", PLACE)];
+    files.extend(common.map(|(name, text)| (name.into(), text.into())));
     files
 }
-
-/// A function that runs a script on a node.
-const ON: &str = r#"on() { # NODE SCRIPT
-    if [ "$1" = 1 ]; then sh -c "$2"; else ssh -n "node$1" "$2"; fi
-}
-"#;
 
 /// The shell script for one program, with a run for each activity. It starts in the job's folder.
 fn script(
@@ -102,120 +79,43 @@ fn script(
     activities: &[Activity],
     site: Site,
 ) -> String {
-    let (job, nodes) = (site.folder(), site.nodes);
     let blocks = blocks(split, program.threads);
-    let name = quoted(&program.command[0]);
-    let arguments = program.command[1..].iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ");
-    let words = format!("{name} {arguments}");
     // The launcher stays off the ranks' cores. Under the module Linux has those cores until the
     // ranks are decoupled, and no user would forbid it to start the ranks there.
     let confined = match system {
         System::VendorDecoupled if !site.one_core => String::new(),
-        _ => format!("taskset -c {} ", cores::list(&split.service.cores().collect::<Vec<_>>())),
+        _ => format!("taskset -c {}", cores::list(&split.service.cores().collect::<Vec<_>>())),
     };
-    let start = match program.threads {
+    // The words before and after those that preload the timing library.
+    let (placed, decoupled) = match program.threads {
         _ if site.one_core => {
-            format!("env OMPI_MCA_mpi_yield_when_idle=1 OMP_WAIT_POLICY=passive taskset -c {} $timed", split.cores - 1)
+            let settings = "env OMPI_MCA_mpi_yield_when_idle=1 OMP_WAIT_POLICY=passive";
+            (format!("{settings} taskset -c {}", split.cores - 1), String::new())
         }
         // In a statically linked program only the main thread can be decoupled, and decouple
         // refuses the option -t for it.
-        1 if system.decouples() => "$timed decouple".to_owned(),
-        threads if system.decouples() => format!("$timed decouple -t {threads}"),
-        _ => format!("sh {job}/place.sh $timed"),
+        1 if system.decouples() => (String::new(), "decouple".to_owned()),
+        threads if system.decouples() => (String::new(), format!("decouple -t {threads}")),
+        _ => (format!("sh {}/place.sh {}", site.folder(), blocks.join(":")), String::new()),
     };
-    let ranks = match program.ranks {
-        Some(ranks) => format!("ranks={ranks}"),
-        // A statically linked program contains MPI's functions, whose names appear in their
-        // messages.
-        None => format!(
-            "ranks=0\nif ldd \"$program\" >{job}/ldd 2>&1; then\n    ! grep -q 'libmpi[._]' {job}/ldd || ranks={0}\nelse\n    \
-             ! grep -qa MPI_Init \"$program\" || ranks={0}\nfi\n\
-             case $program in *python*) ! grep -qsw mpi4py -- {arguments} </dev/null || ranks={0} ;; esac",
-            blocks.len() * nodes as usize
-        ),
-    };
-    let mut script = format!(
-        r#"export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1 OMP_NUM_THREADS={threads}
-results={job}/results/{number}
-nodes="{list}"
-{ON}cat >{job}/place.sh <<'END'
-{place}END
-mkdir -p $results {job}/work && cd {job}/work && export PATH="$PATH:{job}/work" || exit 1
-refuse() {{ echo "$1" >$results/refusal; exit; }}
-{build}program=$(command -v {name}) || refuse {missing}
-lacks=$(ldd "$program" 2>/dev/null | sed -n 's/^[[:space:]]*\(.*\) => not found.*/\1/p' | sort -u | tr '\n' ' ')
-[ -z "$lacks" ] || refuse "$program needs libraries that the image does not have: $lacks(--install PACKAGE, or --copy them)"
-{ranks}
-echo $ranks >$results/ranks
-run() {{ # ACTIVITY
-    echo "{NOW}${{program##*/}}, $1"
-    beside= storm=
-    if [ "$1" = storm ]; then
-        # It begins when the ranks compute, if they come through libmpi-waiting, which tells it. Python loads MPI late.
-        now=true
-        case "$ranks $program $(ldd "$program" 2>&1)" in
-        "0 "* | *libmpi_*fh*) ;;
-        *libmpi[._]* | *python*) storm=MPI_STORM=/run now=false ;;
-        esac
-        for node in $nodes; do
-            on $node "rm -f /run/ready /run/computes; ! $now || touch /run/computes"
-            on $node 'echo $$ >/run/storm.pid; until test -e /run/computes; do sleep 0.1; done
-                exec /usr/local/sbin/tacet-storm --cpu 0 --ready /run/ready --out /run/storm' &
-            beside="$beside $!"
-            ! $now || until on $node 'test -e /run/ready'; do sleep 0.1; kill -0 $! || break; done
-        done
-    fi
-    launcher=
-    timed="env FWQ_STEPS=$results/$1.steps LD_PRELOAD=/usr/local/lib/libfwq-steps.so"
-    if [ $ranks != 0 ]; then
-        launcher=mpirun
-        [ "$1" != storm ] || launcher="{MPIRUN_IN_STORM}"
-        launcher="$launcher --bind-to none -n $ranks{spread}"
-        timed="env FWQ_STEPS=$results/$1.steps LD_PRELOAD=/usr/local/lib/libmpi-waiting.so MPI_WAITING=$results/$1.waiting $storm"
-    fi
-    [ ! -e /dev/decouple ] || for node in $nodes; do on $node 'decouple status --json' >$results/$1.before.$node; done
-    # The meters of the other nodes count for as long, too.
-    for node in ${{nodes#1}}; do
-        on $node 'stopwatch --timeout {longer} --json /run/beside --output /run/output -- sh -c "echo \$\$ >/run/beside.pid; exec sleep {longer}"' &
-        beside="$beside $!"
-        until on $node 'test -s /run/beside.pid'; do sleep 0.1; kill -0 $! || break; done
-    done
-    {confined}stopwatch --timeout {timeout} --json $results/$1.json --output $results/$1.output -- \
-        $launcher {start} {words}
-    output=$results/$1.output
-    {answer}
-    for node in ${{nodes#1}}; do on $node 'kill $(cat /run/beside.pid); rm /run/beside.pid'; done
-    [ ! -e /dev/decouple ] || for node in $nodes; do on $node 'decouple status --json' >$results/$1.status.$node; done
-    [ "$1" != storm ] || for node in $nodes; do on $node 'kill $(cat /run/storm.pid)'; done
-    wait $beside
-}}
-"#,
-        build = program.build.as_ref().map_or(String::new(), |build| format!(
-            "sh -c {} >{job}/build 2>&1 || refuse \"--build ended with status $?:\n$(tail -n 20 {job}/build)\"\n",
-            quoted(build)
-        )),
-        threads = program.threads,
-        list = site.list(),
-        longer = program.timeout + 60,
-        // Each node gets the same number of ranks.
-        spread = if nodes == 1 {
-            String::new()
-        } else {
-            format!(" --map-by ppr:$(((ranks + {}) / {nodes})):node", nodes - 1)
-        },
-        place = place(&blocks),
-        missing = quoted(&format!(
-            "there is no program {} in the image: --install PACKAGE, or --copy FILE",
-            program.command[0]
-        )),
-        timeout = program.timeout,
-        answer = program.answer.as_ref().map_or(String::new(), |answer| format!("{{ {answer}; }} >$results/$1.answer")),
-    );
-    for activity in activities {
-        script.push_str(&format!("run {}\n", activity.title()));
-    }
-    script.push_str("exit 0\n");
-    script
+    let variables = [
+        ("NOW", NOW),
+        ("MPIRUN_IN_STORM", MPIRUN_IN_STORM),
+        ("NUMBER", &number.to_string()),
+        ("NODES", &site.list()),
+        ("ACTIVITIES", &Vec::from_iter(activities.iter().map(|activity| activity.title())).join(" ")),
+        ("BUILD", program.build.as_deref().unwrap_or_default()),
+        ("COMMAND", &Vec::from_iter(program.command.iter().map(|word| quoted(word))).join(" ")),
+        ("ANSWER", program.answer.as_deref().unwrap_or_default()),
+        ("GIVEN_RANKS", &program.ranks.map_or(String::new(), |ranks| ranks.to_string())),
+        ("ALL_RANKS", &(blocks.len() * site.nodes as usize).to_string()),
+        ("THREADS", &program.threads.to_string()),
+        ("TIMEOUT", &program.timeout.to_string()),
+        ("CONFINED", &confined),
+        ("PLACED", &placed),
+        ("DECOUPLED", &decoupled),
+    ];
+    with_variables(&variables, include_str!("program.sh"))
 }
 
 #[cfg(test)]
@@ -244,7 +144,9 @@ mod tests {
     #[test]
     fn each_rank_has_a_whole_block_of_cores() {
         assert_eq!(blocks(&SPLIT(), 2), ["1-2", "3-4"]);
-        assert!(place(&blocks(&SPLIT(), 2)).contains("1) cores=3-4 ;;"));
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &PLACE.replace("exec taskset", "echo"), "place.sh", "1-2:3-4:5,7", "program"]);
+        assert_eq!(shell.env("OMPI_COMM_WORLD_LOCAL_RANK", "1").output().unwrap().stdout, b"-c 3-4 program\n");
     }
 
     /// Runs the script of a program on this machine, with a stopwatch that only notes the command.
@@ -254,21 +156,26 @@ mod tests {
     }
 
     fn run_built(command: &str, build: Option<&str>, prepare: impl FnOnce(&Path)) -> tempfile::TempDir {
+        let build = build.map(Into::into);
+        run_program(Program { command: vec![command.into()], build, answer: None, ..program(None) }, prepare)
+    }
+
+    fn run_program(program: Program, prepare: impl FnOnce(&Path)) -> tempfile::TempDir {
         let job = tempfile::tempdir().unwrap();
         let place = |name: &str| job.path().join(name);
         fs::create_dir_all(place("work")).unwrap();
         fs::create_dir_all(place("bin")).unwrap();
-        fs::write(place("bin/stopwatch"), "#!/bin/sh\necho \"$@\" >>\"$JOB/started\"\n").unwrap();
+        fs::write(place("bin/stopwatch"), "#!/bin/sh\nprintf '%s|' \"$@\" >>\"$JOB/started\"\n").unwrap();
         fs::set_permissions(place("bin/stopwatch"), fs::Permissions::from_mode(0o755)).unwrap();
         prepare(&place("work"));
-        let program =
-            Program { command: vec![command.into()], build: build.map(Into::into), answer: None, ..program(None) };
+        fs::write(place("on.sh"), include_str!("on.sh")).unwrap();
         let split = Split { cores: 2, service: Service::first(1) };
         let site = Site { nodes: 1, one_core: false };
         let text = script(&Program { threads: 1, ..program }, 0, &split, System::Vendor, &[Activity::Quiet], site);
-        let text = text.replace("/run/job", &job.path().display().to_string()).replace("taskset -c 0", "");
+        let text = text.replace("taskset -c 0", "");
         let path = format!("{}:{}", place("bin").display(), std::env::var("PATH").unwrap());
         let mut shell = Command::new("sh");
+        shell.current_dir(job.path());
         assert!(shell.args(["-c", &text]).env("PATH", path).env("JOB", job.path()).status().unwrap().success());
         job
     }
@@ -319,20 +226,17 @@ mod tests {
         let site = Site { nodes: 1, one_core: true };
         let [vendor, module] = [System::Vendor, System::VendorDecoupled]
             .map(|system| script(&program(Some(2)), 0, &SPLIT(), system, &[Activity::Quiet], site));
-        assert!(vendor == module && module.contains("taskset -c 5 $timed"), "{module}");
+        assert!(vendor == module && module.contains("taskset -c 5"), "{module}");
     }
 
     #[test]
-    fn the_shell_understands_the_script_whatever_the_command_has_in_it() {
-        for system in [System::Vendor, System::TacetDecoupled] {
-            for (ranks, nodes) in [(None, 1), (Some(2), 3)] {
-                let activities = [Activity::Quiet, Activity::Storm];
-                let site = Site { nodes, one_core: false };
-                let script = script(&program(ranks), 3, &SPLIT(), system, &activities, site);
-                let status = Command::new("sh").args(["-n", "-c", &script]).status().unwrap();
-                assert!(status.success(), "{script}");
-                assert!(script.contains(r#""./it's" 'a b'"#) && script.ends_with("run quiet\nrun storm\nexit 0\n"));
-            }
-        }
+    fn the_words_of_a_command_stay_text() {
+        let command = ["true", "it's", "a  b", "$(false)", "", "*\n\\"].map(String::from).to_vec();
+        let answer = Some("basename $output".into());
+        let job = run_program(Program { command: command.clone(), answer, ..program(Some(2)) }, |_| ());
+        let read = |name| fs::read_to_string(job.path().join(name)).unwrap();
+        assert!(read("started").ends_with(&(command.join("|") + "|")), "{}", read("started"));
+        assert!(read("started").contains("|-n|2|"));
+        assert_eq!(read("results/0/quiet.answer"), "quiet.output\n");
     }
 }

@@ -6,6 +6,7 @@ use super::{Bench, Results, boot_vendor, stalled, timeout};
 use crate::build::Builder;
 use crate::cluster::nodes::{self, Boot, Node};
 use crate::machine::failure::Failure;
+use crate::machine::job;
 use crate::machine::qemu::{Accelerator, Machine};
 use crate::support::child::Running;
 use crate::support::progress::Step;
@@ -184,12 +185,8 @@ impl<'a> Storm<'a> {
         let folder = meeting(id);
         node.tell(&format!("mkdir {folder}"))?;
         let mut command = node.ssh();
-        let script = format!(
-            "exec bash -lc 'cd {folder} && until [ -e computes ]; do sleep 0.2; done
-                tacet-storm --cpu 0 --ready ready --out items &
-                until [ -e measured ]; do sleep 0.2; done
-                kill $! && wait $!'"
-        );
+        let script = job::with_variables(&[("MEETING", &folder)], include_str!("node-storm.sh"));
+        let script = format!("exec bash -lc {}", job::quoted(&script));
         command.arg(script).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         Ok(Self { node, id, running: Running::start(&mut command, "the storm")? })
     }

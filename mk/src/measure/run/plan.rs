@@ -1,14 +1,11 @@
 //! The plan of a measurement: the checked options, and the script that a system runs.
 
+use crate::machine::job::with_variables;
 use crate::machine::split::Split;
 use crate::machine::systems;
 use crate::measure::MPIRUN_IN_STORM;
 use anyhow::{Result, bail};
 use fwq::report::{Activity, System};
-
-/// Lets the held storm begin with the quanta.
-const RELEASE_STORM: &str =
-    "taskset -c 0 sh -c 'until [ -e $0/ready ]; do sleep 0.5; kill -0 $1 || exit; done; kill -USR1 $1' /run/meet-$1 $!";
 
 /// A mode of MPI-FWQ.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
@@ -182,22 +179,6 @@ impl Plan {
         format!("{launcher} --threads {threads} --samples {samples} --work {work} --warmup {warmup}")
     }
 
-    /// Commands that isolate the ranks' cores as well as Linux can without a reboot.
-    fn isolation(&self) -> String {
-        let (ranks, service) = (self.rank_cores(), self.service_cores());
-        // Linux accepts an invalid partition, and tells only a reader. Managed interrupts refuse to move.
-        format!(
-            r#"echo +cpuset >/sys/fs/cgroup/cgroup.subtree_control
-mkdir {PARTITION}
-echo {ranks} >{PARTITION}/cpuset.cpus
-echo isolated >{PARTITION}/cpuset.cpus.partition
-grep -qx isolated {PARTITION}/cpuset.cpus.partition || {{ cat {PARTITION}/cpuset.cpus.partition; exit 1; }}
-for irq in /proc/irq/*/smp_affinity_list; do echo {service} >$irq; done 2>/dev/null
-taskset -c {service} sed -n 's/^Cpus_allowed:.//p' /proc/self/status >/sys/devices/virtual/workqueue/cpumask || exit 1
-"#
-        )
-    }
-
     /// The script for a system that runs under Linux.
     pub fn script(&self, system: System) -> String {
         let command = self.command(system, 1);
@@ -207,88 +188,20 @@ taskset -c {service} sed -n 's/^Cpus_allowed:.//p' /proc/self/status >/sys/devic
             _ => String::new(),
         };
         // A slow activity may end only one operation, so that one must begin within the quanta.
-        let (hold, release) = match self.storm_seconds {
-            Some(_) => ("--hold --hurry", RELEASE_STORM),
-            None => ("", ""),
+        let storm = if self.storm_seconds.is_some() { spare + " --hold --hurry" } else { spare };
+        let (events, traces) = match system {
+            _ if !self.events => ("", String::new()),
+            // Events of decoupled threads come from Linux's CPUs.
+            System::TacetDecoupled => ("decouple", "trace".to_owned()),
+            _ => {
+                let ranks = &self.split.compute()[..self.all_threads()];
+                (EVENTS, Vec::from_iter(ranks.iter().map(|core| format!("per_cpu/cpu{core}/trace"))).join(" "))
+            }
         };
-        // The events go to a separate buffer in tracefs, with the same clock as the recording.
-        // Events of decoupled threads come from Linux's CPUs.
-        let (before, after) = if self.events {
-            let (events, of) = match system {
-                System::TacetDecoupled => ("decouple", "trace".to_owned()),
-                _ => {
-                    let ranks = &self.split.compute()[..self.all_threads()];
-                    let files = ranks.iter().map(|core| format!("per_cpu/cpu{core}/trace"));
-                    (EVENTS, files.collect::<Vec<_>>().join(" "))
-                }
-            };
-            // The events stay on, because switching them off would patch the kernel again.
-            let before = format!(
-                r#"if [ ! -e $events ]; then
-        mkdir $events
-        echo mono >$events/trace_clock
-        echo 4096 >$events/buffer_size_kb
-        for event in {events}; do [ ! -e $events/events/$event ] || echo 1 >$events/events/$event/enable; done
-    fi
-    echo >$events/trace
-    echo 1 >$events/tracing_on"#
-            );
-            (before, format!("echo 0 >$events/tracing_on\n    (cd $events && cat {of}) >results/events-$1"))
-        } else {
-            Default::default()
-        };
-        let mut script = format!(
-            r#"export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
-failed=0 events=/sys/kernel/tracing/instances/mk
-gossip() {{ # FILE; three node managers, and what the first says while all are there
-    mkdir -p /run/gossip && cd /run/gossip || exit 1
-    (umask 077 && head -c 32 /dev/urandom >key)
-    for port in 7601 7602 7603; do
-        printf '[node]\nlisten = "127.0.0.1:%s"\nseeds = ["127.0.0.1:7601"]\nkey_file = "/run/gossip/key"\n' $port >$port.toml
-        printf '[control]\nsocket = "/run/gossip/%s.sock"\n' $port >>$port.toml
-        taskset -c 0 gossip-mgr run --config $port.toml 2>>$port.log &
-    done
-    trap 'kill $(jobs -p); exit' TERM
-    while sleep 0.3; do
-        taskset -c 0 gossip-mgr status --config 7601.toml >status
-        ! grep -q '3 alive' status || cat status >>"$OLDPWD/$1"
-    done
-}}
-storm() {{ # ID; only during the quanta, because the start of mpirun would take ten times as long under it
-    taskset -c 0 sh -c 'until [ -e $0/computes ]; do sleep 0.2; done' /run/meet-$1
-    tacet-storm --cpu 0 {spare} {hold} --ready /run/meet-$1/ready --out results/storm-$1.json --times results/storm-$1.times &
-    {release}
-    taskset -c 0 sh -c 'until [ -e $0/measured ]; do sleep 0.5; done' /run/meet-$1
-    kill $! && wait $!
-}}
-measure() {{ # ID MODE ACTIVITY OPTIONS
-    echo "tacet-run: $1 $2 $3"
-    storm=
-    if [ "$3" = storm ]; then
-        mkdir /run/meet-$1
-        storm $1 &
-        storm=$!
-    fi
-    if [ "$3" = gossip ]; then
-        gossip results/gossip-$1 &
-        storm=$!
-        until [ -e results/gossip-$1 ]; do sleep 0.1; kill -0 $storm || break; done
-    fi
-    mkdir -p results/run-$1
-    {before}
-    {command} $4 --out results/run-$1 --json results/run-$1.json >results/run-$1.log 2>&1
-    status=$?
-    {after}
-    if [ -n "$storm" ]; then
-        if [ "$3" = storm ]; then touch /run/meet-$1/computes /run/meet-$1/measured; else kill $storm; fi
-        wait $storm
-    fi
-    [ $status = 0 ] || {{ echo "tacet-run: $1 failed with status $status"; cat results/run-$1.log; failed=1; }}
-}}
-"#
-        );
+        let variables = [("EVENTS", events), ("TRACES", &traces), ("STORM", &storm), ("COMMAND", &command)];
+        let mut script = with_variables(&variables, include_str!("job.sh"));
         if system == System::VendorPartition {
-            script.push_str(&self.isolation());
+            script.push_str(&format!("isolate {PARTITION} {} {}\n", self.rank_cores(), self.service_cores()));
         }
         if system == System::VendorSiblings {
             let cpus = cores::list(&Vec::from_iter(self.split.compute().iter().map(|core| 2 * core)));
@@ -304,8 +217,7 @@ measure() {{ # ID MODE ACTIVITY OPTIONS
             }
             script.push_str(&format!("measure {id} {} {} '{options}'\n", mode.name(), activity.title()));
         }
-        script.push_str("cat /proc/interrupts >results/interrupts\nuname -a >results/uname\nexit $failed\n");
-        script
+        script + "finish\n"
     }
 }
 
@@ -371,11 +283,11 @@ pub mod tests {
                 let script = Plan { events, ..plan() }.script(system);
                 let status = std::process::Command::new("sh").args(["-n", "-c", &script]).status().unwrap();
                 assert!(status.success(), "{script}");
-                assert_eq!(script.contains("results/events-$1"), events);
+                assert_ne!(script.starts_with("EVENTS=''\n"), events);
             }
         }
         let script = Plan { events: true, ..plan() }.script(System::Vendor);
-        assert!(script.contains("cat per_cpu/cpu1/trace per_cpu/cpu2/trace)"), "{script}");
+        assert!(script.contains("TRACES='per_cpu/cpu1/trace per_cpu/cpu2/trace'"), "{script}");
     }
 
     #[test]

@@ -16,11 +16,7 @@ pub const PACKAGES: [&str; 2] = ["qemu-system-x86", "qemu-system-common"];
 
 const STAGE: &str = "unpacked-qemu";
 
-const WRAPPER: &str = r#"#!/bin/sh
-usr=${0%/*}/../usr
-export QEMU_MODULE_DIR="$usr/lib/x86_64-linux-gnu/qemu"
-exec "$usr/bin/qemu-system-x86_64" -L /usr/share/qemu -L /usr/share/seabios -L /usr/lib/ipxe/qemu "$@"
-"#;
+const WRAPPER: &str = include_str!("qemu-wrapper.sh");
 
 pub fn unpack(cache: &Cache) -> Result<()> {
     let unpacked = cache.stage(STAGE, &Key::new(WRAPPER).finish(), |out| {
