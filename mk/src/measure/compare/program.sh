@@ -9,17 +9,23 @@ refuse() {
 	exit
 }
 
+# Prints the program's libraries, and Open MPI's if the program loads that one at run time, as mpi-fwq does.
+libraries() {
+	ldd "$program" 2>&1 || return
+	grep -ao 'libmpi\.so\.40' "$program" || true
+}
+
 # uses_mpi NAME ARGUMENTS. A statically linked program contains MPI's functions, whose names appear in their messages.
 uses_mpi() {
 	shift
 	case $program in *python*) ! grep -qsw mpi4py -- "$@" </dev/null || return 0 ;; esac
-	if ldd "$program" >"$job/ldd" 2>&1; then grep -q 'libmpi[._]' "$job/ldd"; else grep -qa MPI_Init "$program"; fi
+	if libraries >"$job/ldd"; then grep -q 'libmpi[._]' "$job/ldd"; else grep -qa MPI_Init "$program"; fi
 }
 
 # The storm begins when the ranks compute, if they come through libmpi-waiting, which tells that. Python loads MPI late.
 begin_storm() {
 	now=true
-	case "$ranks $program $(ldd "$program" 2>&1)" in
+	case "$ranks $program $(libraries)" in
 	"0 "* | *libmpi_*fh*) ;;
 	*libmpi[._]* | *python*) storm=MPI_STORM=/run now=false ;;
 	esac

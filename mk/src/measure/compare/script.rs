@@ -209,11 +209,16 @@ mod tests {
     }
 
     #[test]
-    fn a_statically_linked_program_is_started_with_ranks_if_it_is_an_mpi_program() {
-        for (text, ranks) in [("MPI_Init failed", "1"), ("hello", "0")] {
-            let job = run("./static", |work| {
+    fn a_program_that_contains_mpi_or_loads_it_is_started_with_ranks() {
+        for (linking, text, ranks) in [
+            ("-static", "MPI_Init failed", "1"),
+            ("-static", "hello", "0"),
+            ("-pie", "libmpi.so.40", "1"),
+            ("-pie", "MPI_Init failed", "0"),
+        ] {
+            let job = run("./program", |work| {
                 let source = format!("#include <stdio.h>\nint main(void) {{ puts(\"{text}\"); return 0; }}");
-                compile(work, &["-static", "-o", "static"], &source);
+                compile(work, &[linking, "-o", "program"], &source);
             });
             assert_eq!(fs::read_to_string(job.path().join("results/0/ranks")).unwrap().trim(), ranks);
             let started = fs::read_to_string(job.path().join("started")).unwrap();
