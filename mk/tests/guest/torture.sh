@@ -33,7 +33,12 @@ build_lua() {
 		./lua -e 'print(6 * 7)' | grep -x 42
 }
 
-without_complaint() { "$@" && log_is_clean; }
+# A failed load also shows the log's complaint, because the log is cleared for the next load.
+without_complaint() {
+	"$@"
+	status=$?
+	log_is_clean && return $status
+}
 
 check "$name" without_complaint "$@"
 dmesg -C
