@@ -142,6 +142,16 @@ fn opcost_measures_only_what_it_is_asked_for() {
 }
 
 #[test]
+fn opcost_keeps_its_recording_when_the_table_cannot_be_written() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, mut command) = (folder.path().join("costs.json"), Command::new(env!("CARGO_BIN_EXE_opcost")));
+    command.args(["-n", "10", "--only", "getppid", "--json"]).arg(&path);
+    let out = command.stdout(std::fs::File::create("/dev/full").unwrap()).output().unwrap();
+    assert!(String::from_utf8_lossy(&out.stderr).starts_with("opcost: standard output"), "{out:?}");
+    assert_eq!(fwq::ops::OpRecording::read(&path).unwrap().samples, 10);
+}
+
+#[test]
 fn opcost_refuses_bad_numbers_and_places() {
     for (args, what) in [
         (["-n", "0"], "0 is not in 1.."),

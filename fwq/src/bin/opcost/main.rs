@@ -128,13 +128,14 @@ fn run(args: Args) -> Result<()> {
     }
     let tsc_hz = (ticks() - clock.1) as f64 / clock.0.elapsed().as_secs_f64();
     let nanoseconds = |ticks: u64| ticks as f64 * 1e9 / tsc_hz;
-    println!("{:<34} {:>8} {:>12} {:>12}", "operation", "samples", "min ns", "median ns");
+    let mut table = format!("{:<34} {:>8} {:>12} {:>12}\n", "operation", "samples", "min ns", "median ns");
     for Timed { name, ticks, .. } in &bench.ops {
         let (min, median) = (nanoseconds(ticks.min), nanoseconds(ticks.median));
-        println!("{name:<34} {:>8} {min:>12.0} {median:>12.0}", ticks.samples);
+        table += &format!("{name:<34} {:>8} {min:>12.0} {median:>12.0}\n", ticks.samples);
     }
     let recording = OpRecording::new(bench.samples, tsc_hz, Placement::of_this_thread(), bench.ops);
-    args.json.as_deref().map_or(Ok(()), |path| recording.write(path))
+    // A failure of one output must not lose the other.
+    fwq::formats::print(&table).and(args.json.as_deref().map_or(Ok(()), |path| recording.write(path)))
 }
 
 fn main() -> ExitCode {
