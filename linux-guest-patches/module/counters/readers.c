@@ -52,24 +52,27 @@ static u64 disturb_and_unlock(struct decouple_seat *seat, enum decouple_cause ca
 	return began;
 }
 
+static void collect_from(struct decouple_seat *seat, decouple_event_test *test, void *data)
+{
+	u64 began;
+
+	spin_lock(&decouple_lock);
+	if (!seat->task || !decouple_find_event(seat->task, test, data)) {
+		spin_unlock(&decouple_lock);
+		return;
+	}
+	began = disturb_and_unlock(seat, DECOUPLE_BY_PROFILER);
+	if (began)
+		decouple_await_stay(seat, began);
+}
+
 /* Ends the stays of all threads that have an event which passes the test. */
 static void collect(decouple_event_test *test, void *data)
 {
 	unsigned int core;
-	u64 began;
 
-	for_each_cpu(core, &decouple_occupied) {
-		struct decouple_seat *seat = decouple_cores[core].seats;
-
-		spin_lock(&decouple_lock);
-		if (!seat->task || !decouple_find_event(seat->task, test, data)) {
-			spin_unlock(&decouple_lock);
-			continue;
-		}
-		began = disturb_and_unlock(seat, DECOUPLE_BY_PROFILER);
-		if (began)
-			decouple_await_stay(seat, began);
-	}
+	for_each_cpu(core, &decouple_occupied)
+		collect_from(decouple_cores[core].seats, test, data);
 }
 
 static bool belongs_to(struct perf_event *event, void *original)
