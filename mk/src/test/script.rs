@@ -6,6 +6,7 @@ use crate::build::Builder;
 use crate::machine::job::{JobFile, Outcome, quoted, with_variables};
 use anyhow::Result;
 use fs_err as fs;
+use std::path::Path;
 
 /// The library of the test scripts.
 pub const LIBRARY: &str = include_str!("../../tests/tap.sh");
@@ -57,8 +58,15 @@ impl Script {
 
     /// Counts the results of all commands.
     pub fn read(&self, outcome: &Outcome, title: &str, wanted: &dyn Fn(&str) -> bool, tally: &mut Tally) {
+        self.read_folder(&outcome.results(), title, wanted, tally);
+    }
+
+    fn read_folder(&self, results: &Path, title: &str, wanted: &dyn Fn(&str) -> bool, tally: &mut Tally) {
         for name in self.names() {
-            read_suite(&outcome.results().join(name), title, wanted, tally);
+            // A wanted test may have caused the kernel's complaint, so no filter hides one.
+            let path = results.join(name);
+            let is_complaint = name == "log" && fs::read_to_string(&path).is_ok_and(|text| all_pass(&text).is_err());
+            read_suite(&path, title, &|test| is_complaint || wanted(test), tally);
         }
     }
 
@@ -81,11 +89,13 @@ mod tests {
     use std::process::Command;
 
     /// Runs a test script as a job on this machine, with this text as the kernel's log. Returns the failed tests.
+    /// A filter asks for the tests `one` and `two`.
     fn failures(text: &str, log: &str) -> Vec<String> {
         let folder = tempfile::tempdir().unwrap();
         let files = [("a.sh", format!(". ./tap.sh\n{text}")), ("dmesg", format!("#!/bin/sh\necho '{log}'\n"))];
         let files = files.map(|(name, text)| (name.to_owned(), text.into()));
-        for (name, content) in Script::default().step("a", "sh a.sh").with_files(&files) {
+        let script = Script::default().step("a", "sh a.sh");
+        for (name, content) in script.with_files(&files) {
             fs::write(folder.path().join(&name), content).unwrap();
             fs::set_permissions(folder.path().join(name), fs::Permissions::from_mode(0o755)).unwrap();
         }
@@ -93,9 +103,8 @@ mod tests {
         job.args(["-c", "mkdir results; PATH=$PWD:$PATH tap_console=/dev/null sh job.sh"]).current_dir(&folder);
         assert!(job.output().unwrap().status.success());
         let mut tally = Tally::default();
-        for name in ["a", "log"] {
-            read_suite(&folder.path().join("results").join(name), "x", &|_| true, &mut tally);
-        }
+        let wanted = |name: &str| ["x: one", "x: two"].contains(&name);
+        script.read_folder(&folder.path().join("results"), "x", &wanted, &mut tally);
         tally.failed().to_vec()
     }
 
@@ -111,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_complaint_of_the_kernel_fails_the_job() {
+    fn a_complaint_of_the_kernel_fails_the_job_despite_a_filter() {
         for log in ["WARNING: CPU: 0 PID: 1 at run.c:9", "rcu: INFO: rcu_preempt self-detected stall on CPU"] {
             assert_eq!(failures("ok one; plan", log), ["x: the kernel's log is clean at the end"]);
         }
