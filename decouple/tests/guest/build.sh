@@ -14,6 +14,8 @@ gcc -O2 -Wall -static -o "$out/hello_static" "$here/src/hello_static.c"
 gcc -O2 -Wall -I "$here/../../include" -L "$libraries" -Wl,-rpath,/usr/local/lib \
 	-o "$out/libuser" "$here/src/libuser.c" -ldecouple
 for tasks in small_tasks endless_tasks; do
+	# The first tier of tests builds no gossip-mgr, and runs neither program.
+	[ -e "$libraries/libgossip_pool.so" ] || break
 	gcc -O2 -Wall -I "$here/../../../gossip-mgr/tasks/pool/include" -L "$libraries" \
 		-o "$out/$tasks" "$here/src/$tasks.c" -lgossip_pool
 done

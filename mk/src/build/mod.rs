@@ -8,6 +8,7 @@ mod broadcast_qemu;
 mod debian;
 pub mod debian_kernels;
 mod debug_kernel;
+pub mod debug_tools;
 mod debugfs;
 mod disk;
 pub mod earlier;
@@ -92,6 +93,7 @@ pub struct Builder<'a> {
     series: Series,
     manager: Manager,
     left_out_tools: &'static [&'static str],
+    has_debug_tools: bool,
 }
 
 impl<'a> Builder<'a> {
@@ -104,6 +106,7 @@ impl<'a> Builder<'a> {
             series: Series::default(),
             manager: Manager::Optimised,
             left_out_tools: &[],
+            has_debug_tools: false,
         }
     }
 
@@ -119,7 +122,7 @@ impl<'a> Builder<'a> {
 
     /// A builder whose vendor Linux, and everything that contains it, is of this series.
     pub fn with_series(&self, series: Series) -> Self {
-        Self { series, manager: self.manager, ..Self::new(self.tree) }
+        Self { series, manager: self.manager, has_debug_tools: self.has_debug_tools, ..Self::new(self.tree) }
     }
 
     /// A builder whose image has gossip-mgr and its libraries, or lacks them.
@@ -130,6 +133,11 @@ impl<'a> Builder<'a> {
     /// A builder whose image has only the tools for a decoupled MPI-FWQ.
     pub fn for_fwq(&self) -> Self {
         Self { left_out_tools: tools::BEYOND_FWQ, ..self.with_manager(Manager::Absent) }
+    }
+
+    /// A builder whose image has the commands of the host's tests, and no gossip-mgr.
+    pub fn with_debug_tools(&self) -> Self {
+        Self { has_debug_tools: true, ..self.with_manager(Manager::Absent) }
     }
 
     /// The cache.
@@ -154,6 +162,9 @@ impl<'a> Builder<'a> {
 
     /// The programs for the inside of the image.
     pub fn tools(&self) -> Result<Tools> {
+        if self.has_debug_tools {
+            return tools::build_debug(self.tree, &self.cache);
+        }
         tools::build(self.tree, &self.cache, self.manager, self.left_out_tools)
     }
 

@@ -1,5 +1,6 @@
 //! The programs and libraries that the image gets from this project.
 
+use super::debug_tools;
 use crate::support::cache::{Cache, Key};
 use crate::support::distribution::{MPI, OPEN_MPI, Prerequisite, SLURM};
 use crate::support::progress::Step;
@@ -202,6 +203,27 @@ pub fn build(tree: &Tree, cache: &Cache, manager: Manager, left_out: &'static [&
     compile(tree, cache, manager, left_out).map(tools)
 }
 
+/// Builds the commands with debug assertions and without gossip-mgr, or finds them built. The libraries run inside the
+/// tested programs, so they are optimised as always.
+pub fn build_debug(tree: &Tree, cache: &Cache) -> Result<Tools> {
+    let key = Key::new("debug tools 1").text(&key(tree, Manager::Absent, &[])?).finish();
+    let folder = cache.stage("debug-tools", &key, |out| {
+        let mut step = Step::begin(cache, "decouple, fwq and mpi-fwq for tests", 240)?;
+        let is_library = |name: &str| name.ends_with(".so");
+        let names = BASIC.installed.iter().map(|(name, _)| built_name(name)).filter(|name| !is_library(name));
+        let commands = debug_tools::compile(tree, cache, &mut step, &Vec::from_iter(names))?;
+        // In the directory of the optimised tools, this build could replace a file that another mk is about to copy.
+        let (target, mut command) = (cache.work_for(tree.root(), "libraries")?, Command::new("cargo"));
+        command.args(["build", "--release", "-p", "decouple-capi", "-p", "decouple-preload", "--target-dir"]);
+        step.run(command.arg(&target).current_dir(tree.root()), "the build of the libraries")?;
+        let built = |name: &str| if is_library(name) { target.join("release").join(name) } else { commands.join(name) };
+        collect(&mut step, &BASIC, &[], tree.root(), built, out)?;
+        step.done();
+        Ok(())
+    })?;
+    Ok(Tools { folder, has_manager: false, left_out: &[] })
+}
+
 /// Builds the files for which this machine has the prerequisites, and names the others. Returns their folder.
 pub fn build_possible(tree: &Tree, cache: &Cache, manager: Manager) -> Result<PathBuf> {
     let missing = OPTIONAL.iter().filter(|(prerequisite, files, _)| !prerequisite.allows(&files.join(", ")));
@@ -228,7 +250,7 @@ fn compile(tree: &Tree, cache: &Cache, manager: Manager, left_out: &[&str]) -> R
         command.args(packages.flat_map(|package| ["-p", package]));
         step.run(command.current_dir(tree.root()), "the build of the tools")?;
         for part in parts {
-            collect(&mut step, part, left_out, tree.root(), &target.join("release"), out)?;
+            collect(&mut step, part, left_out, tree.root(), |name| target.join("release").join(name), out)?;
         }
         step.done();
         Ok(())
@@ -245,10 +267,22 @@ fn key(tree: &Tree, manager: Manager, left_out: &[&str]) -> Result<String> {
     Ok(key.finish())
 }
 
-/// Puts the files of a part into `out`. cargo has left its own in `built`.
-fn collect(step: &mut Step, part: &Part, left_out: &[&str], root: &Path, built: &Path, out: &Path) -> Result<()> {
+/// The name that cargo gives an installed file.
+fn built_name(name: &str) -> &str {
+    if name == "tacet" { "tacet-standalone" } else { name }
+}
+
+/// Puts the files of a part into `out`. `built` gives the path of each file that cargo has made.
+fn collect(
+    step: &mut Step,
+    part: &Part,
+    left_out: &[&str],
+    root: &Path,
+    built: impl Fn(&str) -> PathBuf,
+    out: &Path,
+) -> Result<()> {
     for (name, _) in part.installed.iter().filter(|(name, _)| !left_out.contains(name)) {
-        let from = built.join(if *name == "tacet" { "tacet-standalone" } else { name });
+        let from = built(built_name(name));
         fs::copy(&from, out.join(name)).with_context(|| format!("cargo did not make {}", from.display()))?;
     }
     for (source, _) in part.headers {

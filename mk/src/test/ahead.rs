@@ -2,23 +2,24 @@
 //! Errors are dropped here: the suite that needs a failed build repeats it, and reports the error.
 
 use super::host::{self, Crates};
-use super::suite::Build;
+use super::suite::{Build, Suite};
 use super::{guest, lint};
 use crate::build::{Builder, Flavor};
 use anyhow::Result;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::thread;
 
 /// Runs the builds at a low priority, and returns when all have ended. A suite that needs one waits for its lock.
-pub fn build(builder: &Builder, builds: &BTreeSet<Build>) {
+pub fn build<'a>(suites: impl Iterator<Item = (&'a Suite, &'a Builder<'a>)>) {
+    // The suites of one tier share an image, and the lower tier runs first.
+    let builds =
+        suites.flat_map(|(suite, builder)| suite.builds.iter().map(move |&build| ((suite.tier, build), builder)));
+    // An image often waits for the network, so the other builds run beside it.
+    let (images, others): (BTreeMap<_, _>, _) = builds.partition(|((_, build), _)| *build == Build::Image);
     thread::scope(|scope| {
-        // The image often waits for the network, so the other builds run beside it.
-        if builds.contains(&Build::Image) {
-            scope.spawn(|| drop(build_one(builder, Build::Image)));
+        for lane in [images, others] {
+            scope.spawn(|| lane.into_iter().for_each(|((_, build), builder)| drop(build_one(builder, build))));
         }
-        scope.spawn(|| {
-            builds.iter().filter(|&&build| build != Build::Image).for_each(|&build| drop(build_one(builder, build)))
-        });
     });
 }
 

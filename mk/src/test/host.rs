@@ -4,6 +4,7 @@
 use super::tally::Tally;
 use super::workspace::Workspace;
 use crate::build::Builder;
+use crate::build::debug_tools::{self, FEATURES};
 use crate::support::child::Running;
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
@@ -18,9 +19,6 @@ use std::time::Duration;
 /// If no test ends for this long, all are stopped. The slowest test takes some minutes, and on a
 /// busy machine ten times as long.
 const SILENCE: Duration = Duration::from_secs(3600);
-
-/// The features that the tests are compiled with, beyond the default ones.
-pub const FEATURES: &[&str] = &["fwq/mpi", "fwq/emulator", "tacet-noise/mpi", "decouple/site-tests", "mk/tool-tests"];
 
 /// These tests of checkpoints and restarts take nearly half of the time of the node manager's tests.
 pub const LONG: &[&str] = &[
@@ -102,7 +100,7 @@ pub fn cargo_test(builder: &Builder, crates: Crates) -> Result<Command> {
     let tree = builder.tree();
     let mut command = Command::new("cargo");
     command.args(["test", "--no-fail-fast"]).args(crates.arguments(tree)?).current_dir(tree.root());
-    command.env("CARGO_TARGET_DIR", builder.cache().work_for(tree.root(), "host-tests")?);
+    command.env("CARGO_TARGET_DIR", debug_tools::target(tree, builder.cache())?);
     Ok(command)
 }
 

@@ -222,7 +222,10 @@ impl Arguments {
     fn task<'a>(&'a self, builder: &Builder<'a>, suite: &'static Suite) -> Task<'a> {
         let is_thorough = self.all || (suite.tier == Tier::All && !self.short);
         let run = Run {
-            builder: Run::builder_for(builder, is_thorough),
+            builder: match suite.tier {
+                Tier::Default if !is_thorough => builder.with_debug_tools(),
+                _ => Run::builder_for(builder, is_thorough),
+            },
             settings: &self.settings,
             filter: self.name.as_deref().filter(|_| self.group().is_none()),
             is_whole: self.is_whole(),
@@ -244,7 +247,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     if options.suite.is_some() {
         open.iter().try_for_each(|suite| suite.run(false, &mut tally))?;
     } else {
-        schedule::run_tier(&Run::builder_for(builder, options.all), &open, &mut tally)?;
+        schedule::run_tier(&open, &mut tally)?;
         tally.end_suite("all, with builds", start.elapsed(), cpu_time::of_all());
     }
     Ok(tally.conclude(options.name.as_deref()))

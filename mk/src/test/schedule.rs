@@ -4,7 +4,6 @@ use super::ahead;
 use super::records::Record;
 use super::suite::{Lane, Run, Suite};
 use super::tally::Tally;
-use crate::build::Builder;
 use crate::support::child::interrupted;
 use crate::support::cpu_time;
 use anyhow::Result;
@@ -69,10 +68,10 @@ impl Open<'_> {
 
 /// Runs a tier in two lanes, beside its builds. A tier goes on after a broken suite, because the others may need nothing
 /// of what has failed.
-pub fn run_tier(builder: &Builder, suites: &[Open], tally: &mut Tally) -> Result<()> {
+pub fn run_tier(suites: &[Open], tally: &mut Tally) -> Result<()> {
     let in_lane = |lane| suites.iter().filter(move |open| open.task.suite.lane == lane);
     let build_for = |suites: &mut dyn Iterator<Item = &Open>| {
-        ahead::build(builder, &suites.flat_map(|open| open.task.suite.builds).copied().collect())
+        ahead::build(suites.map(|open| (open.task.suite, &open.task.run.builder)))
     };
     // The builds of this lane share one directory of cargo's, and some of its tests call cargo. So they take turns.
     let second_lane = || -> Result<Tally> {
@@ -104,6 +103,7 @@ pub fn run_tier(builder: &Builder, suites: &[Open], tally: &mut Tally) -> Result
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::build::Builder;
     use crate::support::tree::Tree;
     use crate::test::settings::Settings;
     use crate::test::suite::Tier;
@@ -136,7 +136,7 @@ mod tests {
         let run = || Run { builder: Builder::new(&tree), settings, filter: None, is_whole: false, is_thorough: false };
         let (tasks, mut tally) = (suites.iter().map(|suite| Task { suite, run: run() }).collect(), Tally::default());
         let open = open(tasks, trusts_records, &mut tally).unwrap();
-        run_tier(&Builder::new(&tree), &open, &mut tally).unwrap();
+        run_tier(&open, &mut tally).unwrap();
         tally
     }
 

@@ -11,7 +11,7 @@ use anyhow::Result;
 pub enum Tier {
     /// Boots no Linux.
     Quick,
-    /// Compiles no guest Linux.
+    /// Compiles no guest Linux, no gossip-mgr and no optimised command.
     Default,
     /// CI runs this tier. Of the guest Linux it may build only the small configuration.
     Full,
@@ -95,7 +95,7 @@ pub struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    /// The builder for an image with an optimised gossip-mgr, or else for the image that the lower tiers share.
+    /// The builder for an image with an optimised gossip-mgr, or else for the image of `--full`.
     pub fn builder_for(builder: &Builder<'a>, is_optimised: bool) -> Builder<'a> {
         builder.with_manager(if is_optimised { Manager::Optimised } else { Manager::Unoptimised })
     }

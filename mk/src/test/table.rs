@@ -104,17 +104,17 @@ pub const SUITES: &[Suite] = &[
         ..MODULE
     },
     Suite {
-        name: "module cells",
-        tier: Tier::Default,
-        about: "`cell`, with random changes (`--changes`)",
-        run: |run, tally| Tests::each(run, |tests| tests.cells(run.settings.changes, tally)),
-        ..MODULE
-    },
-    Suite {
         name: "siblings",
         tier: Tier::Default,
         about: "`module threads` in the sibling layout; when whole, also `module kernel` and `module programs`",
         run: siblings,
+        ..MODULE
+    },
+    Suite {
+        name: "module cells",
+        tier: Tier::Full,
+        about: "`cell` and the node manager's broker, with random changes (`--changes`)",
+        run: |run, tally| Tests::each(run, |tests| tests.cells(run.settings.changes, tally)),
         ..MODULE
     },
     Suite {

@@ -1,6 +1,6 @@
 //! Clippy reads whole crates. Only its findings in the given files count.
 
-use crate::build::{Builder, Toolchain};
+use crate::build::{Builder, Toolchain, debug_tools};
 use crate::support::child::{BUILD_LIMIT, Running};
 use crate::support::tail;
 use crate::test::workspace::Workspace;
@@ -21,13 +21,14 @@ pub fn run(builder: &Builder, files: &[&str]) -> Result<()> {
     host.args(["clippy", "--all-targets"]);
     let mut found = Vec::new();
     // The host's tests have compiled build scripts and macros into their directory already.
-    let for_bare = Toolchain::find()?.cargo(builder.tree(), builder.cache(), "clippy")?;
-    for (mut command, crates, target) in [(host, crates, "host-tests"), (for_bare, bare, "clippy-bare")] {
+    host.arg("--target-dir").arg(debug_tools::target(builder.tree(), builder.cache())?);
+    let mut for_bare = Toolchain::find()?.cargo(builder.tree(), builder.cache(), "clippy")?;
+    for_bare.arg("--target-dir").arg(builder.cache().work_for(root, "clippy-bare")?);
+    for (mut command, crates) in [(host, crates), (for_bare, bare)] {
         if crates.is_empty() {
             continue;
         }
         command.args(crates.iter().flat_map(|name| ["-p", name])).current_dir(root);
-        command.arg("--target-dir").arg(builder.cache().work_for(root, target)?);
         // A denied lint in an older file must not end the run.
         command.args(["--all-features", "--message-format=short", "--color=never", "--", "--cap-lints=warn"]);
         let output = Running::output(&mut command, "clippy", BUILD_LIMIT)?;

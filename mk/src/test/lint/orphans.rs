@@ -1,7 +1,7 @@
 //! Finds tests that no suite runs.
 
 use super::sources::Source;
-use crate::test::host::FEATURES;
+use crate::build::debug_tools::FEATURES;
 use crate::test::workspace::{Package, Workspace};
 use anyhow::{Result, ensure};
 use std::path::Path;
@@ -19,7 +19,9 @@ pub fn check(root: &Path, workspace: &Workspace, sources: &[Source]) -> Result<(
         for feature in package.features.keys().filter(|name| *name != "default" && !defaults.contains(name)) {
             let name = format!("{}/{feature}", package.name);
             if !FEATURES.iter().chain(BOOTED_FEATURES).any(|known| *known == name) {
-                found.push(format!("no suite sets the feature {name}: add it to FEATURES in mk/src/test/host.rs"));
+                found.push(format!(
+                    "no suite sets the feature {name}: add it to FEATURES in mk/src/build/debug_tools.rs"
+                ));
             }
         }
     }
