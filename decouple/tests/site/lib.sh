@@ -24,6 +24,9 @@ mount_software() { mkdir -p $site && mount -o ro "/dev/$(grep -l software /sys/b
 # with PACKAGE COMMAND...
 with() { PATH=$site/$1/bin:$PATH LD_LIBRARY_PATH=$site/$1/lib I_MPI_FABRICS=shm "${@:2}"; }
 
+# LLVM's OpenMP must replace gcc's. Beside a preloaded run-time, gcc's would bind the first thread to one CPU.
+with_llvm() { mkdir -p llvm && ln -sf /usr/lib/x86_64-linux-gnu/libomp.so.5 llvm/libgomp.so.1 && LD_LIBRARY_PATH=llvm "$@"; }
+
 ending_its_jobs() { trap 'jobs -p | xargs -r kill; wait' EXIT && "$@"; }
 
 on() { tacet on --module decouple.ko ${GUARD:+"$GUARD"} "$@"; }

@@ -157,10 +157,11 @@ for package in mpich impi_rt; do
 	check "$package: a refused rank ends the job" with $package is_refused 'rank 1 of 2 has no' mpiexec -n 2 decouple -c 3 ./where-mpich
 done
 check 'Intel MPI with OpenMP' with impi_rt runs_on '[0-9]( [0-9]){3}' env OMP_NUM_THREADS=2 mpiexec -n 2 decouple -t all ./where-mpich
-for library in '' libomp.so.5; do
-	check "${library:-libgomp}, unbound" threads LD_PRELOAD=$library
-	check "${library:-libgomp}, bound" threads LD_PRELOAD=$library OMP_PLACES=threads OMP_PROC_BIND=spread taskset -c 2,4
-done
+bound=(OMP_PLACES=threads OMP_PROC_BIND=spread taskset -c '2,4')
+check 'libgomp, unbound' threads
+check 'libgomp, bound' threads "${bound[@]}"
+check 'libomp, unbound' with_llvm threads
+check 'libomp, bound' with_llvm threads "${bound[@]}"
 for binding in core none; do
 	check "NumPy before mpi4py, bound to $binding" numpy 'import numpy; from mpi4py import MPI' $binding
 	check "NumPy after mpi4py, bound to $binding" numpy 'from mpi4py import MPI; import numpy' $binding

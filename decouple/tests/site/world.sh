@@ -21,9 +21,7 @@ agrees() {
 
 # Each thread of `where` prints its core and its CPU. The first place is not the core that decouple has chosen.
 in_places() {
-	# LLVM's run-time must replace gcc's, which would bind the first thread.
-	mkdir -p llvm && ln -sf /usr/lib/x86_64-linux-gnu/libomp.so.5 llvm/libgomp.so.1 || return
-	gets '[0-9] [0-9]' env LD_LIBRARY_PATH=llvm OMP_NUM_THREADS=2 OMP_PROC_BIND=close "OMP_PLACES={${1#*,}},{${1%,*}}" \
+	with_llvm gets '[0-9] [0-9]' env OMP_NUM_THREADS=2 OMP_PROC_BIND=close "OMP_PLACES={${1#*,}},{${1%,*}}" \
 		OMP_DISPLAY_AFFINITY=true OMP_AFFINITY_FORMAT='thread %i on %A' taskset -c "$1" decouple -t all ./where &&
 		awk '$1 == "thread" { place[$2] = $4 } $1 == 0 { cpu[$4] = $3 }
 			END { for (tid in cpu) right += cpu[tid] == place[tid]; exit right != 2 }' /run/out /run/err
@@ -35,6 +33,16 @@ has_its_node() {
 	settled && cat "${files[@]}" >/run/plain && silent decouple cat "${files[@]}" && diff /run/plain /run/out
 }
 
+# GROMACS tries each CPU, and then reads the topology. Only the thread's own core may be missing there.
+sees_visited_cpus() {
+	silent taskset -c "$1" decouple -t all python3 -Sc "
+import os
+cpus = os.sched_getaffinity(0)
+for mask in *([cpu] for cpu in cpus), cpus:
+    os.sched_setaffinity(0, mask)
+assert len(cpus) == 2 and any(os.path.isdir(f'/sys/devices/system/cpu/cpu{cpu}/topology') for cpu in cpus)"
+}
+
 pipe_ends_writer() { decouple yes | head -n 1 && [ "${PIPESTATUS[0]}" = 141 ]; }
 
 # check_world LAYOUT CPU,CPU
@@ -42,6 +50,7 @@ check_world() {
 	local habit=(taskset -c "$2" decouple -t all world/habits)
 	check "$1: random programs observe the same as on Linux" agrees "$2" -t all
 	check "$1: a thread visits each CPU, and returns to its core" silent "${habit[@]}" visit
+	check "$1: sysfs has the CPUs that a thread has visited" sees_visited_cpus "$2"
 	check "$1: two threads swap their cores for a new mask" silent "${habit[@]}" swap
 	check "$1: a thread changes its mask without a pause" silent "${habit[@]}" restless
 	check "$1: a joined thread's core is free for the next thread" silent "${habit[@]}" restart

@@ -51,7 +51,7 @@ void decouple_log_pool(void);
 void decouple_pool_exit(void);
 int decouple_take_siblings(void);
 int decouple_take_cpu(unsigned int cpu, struct task_struct *task);
-void decouple_give_back_after_job(void);
+void decouple_give_back_for_count(void);
 void decouple_give_back_soon(void);
 unsigned int decouple_close_pool(bool for_good);
 void decouple_give_all_back(void);

@@ -255,10 +255,10 @@ void decouple_give_back(void)
 }
 
 /*
- * The next command of a script counts the CPUs that are online, and binds itself to them. An
- * administrator who has raised keep_ms prefers fast starts.
+ * A program is about to count the CPUs that are online and to bind itself to them, as the next
+ * command after a job does. An administrator who has raised keep_ms prefers fast starts.
  */
-void decouple_give_back_after_job(void)
+void decouple_give_back_for_count(void)
 {
 	if (READ_ONCE(keep_ms) <= USUAL_KEEP_MS && !cpumask_empty(&borrowed))
 		decouple_give_back();

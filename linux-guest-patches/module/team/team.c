@@ -8,6 +8,7 @@
 #include <linux/slab.h>
 #include <linux/uaccess.h>
 #include <asm/fsgsbase.h>
+#include "placement/placement.h"
 #include "steer/steer.h"
 #include "team.h"
 
@@ -111,14 +112,33 @@ struct team *decouple_before_binding(struct task_struct *task)
 	return decouple_seat_of(task) ? decouple_make_team(task, retry) : decouple_get_team(task);
 }
 
+/*
+ * True if @task has restored its mask after a visit to several CPUs. GROMACS then reads the
+ * topology from sysfs, where each visited core is missing for as long as the pool keeps it.
+ */
+static bool has_ended_tour(struct team *team, struct task_struct *task)
+{
+	unsigned int visits = team->visits;
+
+	decouple_affinity_of(task, &team->scratch);
+	team->visits = cpumask_weight(&team->scratch) == 1 ? visits + 1 : 0;
+	return visits > 1 && !team->visits &&
+	       team->wish.limit && !(team->wish.flags & DECOUPLE_TEAM_STAY);
+}
+
 /* Moves @task, and drops the reference to its @team, which may be NULL. */
 void decouple_after_binding(struct team *team, struct task_struct *task, bool has_changed)
 {
+	bool has_toured;
+
 	if (team && has_changed && !mutex_lock_killable(&team->moving)) {
 		/* Two ranks may want each other's cores. */
 		if (decouple_follow_mask(team, task))
 			retry_all_but(team);
+		has_toured = has_ended_tour(team, task);
 		mutex_unlock(&team->moving);
+		if (has_toured)
+			decouple_give_back_for_count();
 	}
 	decouple_put_team(team);
 }

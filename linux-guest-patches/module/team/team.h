@@ -29,6 +29,7 @@ struct team {
 	u32 *cores;			/* the list of the wish */
 	struct cpumask first_mask;	/* the affinity with which the team has begun */
 	int first_core;			/* of the thread that had this affinity, or -1 */
+	unsigned int visits;		/* the number of masks of one CPU since the last wider mask */
 	struct cpumask mask, fitting, candidates, scratch;	/* for the member that moves */
 };
 

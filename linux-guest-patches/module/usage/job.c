@@ -166,7 +166,7 @@ static void await_watcher(struct callback_head *work)
 
 	wait_event_idle_timeout(job->changed, READ_ONCE(job->is_closed),
 				msecs_to_jiffies(FAREWELL_MS));
-	decouple_give_back_after_job();
+	decouple_give_back_for_count();
 	put_job(job);
 	module_put(THIS_MODULE);
 }
