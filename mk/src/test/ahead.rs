@@ -1,9 +1,9 @@
 //! Builds for later suites. Tests often wait or use one core only, and these builds take the rest of the machine.
 //! Errors are dropped here: the suite that needs a failed build repeats it, and reports the error.
 
+use super::guest;
 use super::host::{self, Crates};
 use super::suite::{Build, Suite};
-use super::{guest, lint};
 use crate::build::{Builder, Flavor};
 use anyhow::Result;
 use std::collections::BTreeMap;
@@ -31,10 +31,9 @@ fn build_one(builder: &Builder, build: Build) -> Result<()> {
     match build {
         Build::Image => builder.vendor_image_with(&[]).and_then(|_| guest::compile(builder)).map(drop),
         Build::Microkernel => builder.kernel().and_then(|_| builder.checked_kernel()).map(drop),
-        Build::Module => builder.module().and_then(|_| builder.test_modules()).map(drop),
+        Build::Module => builder.module().map(drop),
         Build::LateTests => builder.late_tests().map(drop),
         Build::HostTests => host::compile(builder, Crates::Others),
-        Build::Clippy => lint::fill_clippys_cache(builder),
         Build::GossipTests => host::compile(builder, Crates::NodeManager),
         Build::Qemu => builder.broadcast_qemu().map(drop),
         Build::SmallLinux => builder.with_flavor(Flavor::Small).linux().map(drop),

@@ -93,32 +93,36 @@ impl<'a> Tests<'a> {
         Self { siblings: true, ..self }
     }
 
-    /// What only the module does for a thread: its states, rseq, fresh memory, flushes, its NUMA node, and
-    /// the frequency of its core. These few programs always get random addresses.
+    /// What only the module does for a thread: its states, rseq, fresh memory, flushes, and its NUMA node.
+    /// These few programs always get random addresses.
     pub fn threads(&self, tally: &mut Tally) -> Result<()> {
         const TESTS: [&str; 7] =
             ["module-test", "futex-test", "rseq-test", "fill-test", "flush-test", "wipe-test", "node-test"];
         let Some(title) = self.title("threads", tally) else { return Ok(()) };
         let programs = compile(&self.builder)?.join("bin");
-        let mut script = TESTS.iter().fold(Script::default(), |script, test| {
+        let script = TESTS.iter().fold(Script::default(), |script, test| {
             // Two tests watch the module by ftrace. The module's own probes stay breakpoints meanwhile.
             let ftrace = u8::from(!self.site_settings || ["module-test", "wipe-test"].contains(test));
             let settings = format!("kernel.randomize_va_space=2 kernel.ftrace_enabled={ftrace}");
             script.step(test, &format!("sysctl -qe {settings} && timeout 600 ./{test}"))
         });
-        if self.siblings {
-            tally.leave_out(&format!("{title}: frequencies"), "these tests load the module with whole cores");
-        } else if self.site_settings {
-            tally.leave_out(&format!("{title}: frequencies"), "the model of cpufreq's drivers needs ftrace");
-        } else {
-            // This script clears the kernel's log, and checks it before that.
-            script = script.step("speed", "sh speed.sh");
-        }
-        let mut files = self.script("speed.sh")?;
-        files.push(("speeds.ko".into(), fs::read(self.builder.test_modules()?.join("speeds.ko"))?));
+        let mut files = Vec::new();
         for name in TESTS {
             files.push((name.to_owned(), fs::read(programs.join(name))?));
         }
+        self.boot(&title, &smp::with_two_nodes(3), "", (&script, &files), Duration::from_secs(900), tally).map(drop)
+    }
+
+    /// The frequency of compute cores.
+    pub fn speed(&self, tally: &mut Tally) -> Result<()> {
+        let Some(title) = self.title("speed", tally) else { return Ok(()) };
+        if self.site_settings {
+            tally.leave_out(&title, "the model of cpufreq's drivers needs ftrace");
+            return Ok(());
+        }
+        // This script clears the kernel's log, and checks it before that.
+        let (script, mut files) = (Script::default().step("speed", "sh speed.sh"), self.script("speed.sh")?);
+        files.push(("speeds.ko".into(), fs::read(self.builder.test_modules()?.join("speeds.ko"))?));
         self.boot(&title, &smp::with_two_nodes(3), "", (&script, &files), Duration::from_secs(900), tally).map(drop)
     }
 

@@ -80,7 +80,7 @@ mod tests {
         ("mk", &[]),
         (".cargo", &[]),
         ("vcpu", &[]),
-        ("microkernel", &["gossip", "gossip systemd"]),
+        ("microkernel", &["lint gossip", "gossip", "gossip systemd"]),
         ("linux-guest-patches", &["kernel"]),
         ("decouple", &["kernel"]),
         ("fwq", &["kernel"]),

@@ -2,7 +2,7 @@
 
 use super::ahead;
 use super::records::Record;
-use super::suite::{Lane, Run, Suite};
+use super::suite::{Build, Lane, Run, Suite, Tier};
 use super::tally::Tally;
 use crate::support::child::interrupted;
 use crate::support::cpu_time;
@@ -76,6 +76,11 @@ pub fn run_tier(suites: &[Open], tally: &mut Tally) -> Result<()> {
     // The builds of this lane share one directory of cargo's, and some of its tests call cargo. So they take turns.
     let second_lane = || -> Result<Tally> {
         let mut tally = Tally::default();
+        // The machines wait for their commands, so these get the first turn. Their suite reports an error.
+        let needs_commands = |suite: &Suite| suite.tier == Tier::Default && suite.builds.contains(&Build::Image);
+        if let Some(open) = suites.iter().find(|open| needs_commands(open.task.suite)) {
+            drop(open.task.run.builder.tools());
+        }
         for open in in_lane(Lane::Beside) {
             build_for(&mut [open].into_iter());
             open.run(true, &mut tally)?;
@@ -106,7 +111,6 @@ mod tests {
     use crate::build::Builder;
     use crate::support::tree::Tree;
     use crate::test::settings::Settings;
-    use crate::test::suite::Tier;
     use clap::{Args, FromArgMatches};
     use std::fs;
     use std::path::Path;

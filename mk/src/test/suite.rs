@@ -39,7 +39,6 @@ pub enum Build {
     /// The microkernel's tests as a program of Linux.
     LateTests,
     HostTests,
-    Clippy,
     GossipTests,
     /// The QEMU with parallel virtual time.
     Qemu,

@@ -59,7 +59,6 @@ pub const SUITES: &[Suite] = &[
         tier: Tier::Quick,
         about: "linters on the files that are new since release 0.2.0; tests that belong to no suite",
         inputs: EVERYTHING,
-        builds: &[Build::Clippy],
         lane: Lane::Beside,
         run: |run, tally| lint::run(&run.builder, run.filter, tally),
         ..USUAL
@@ -77,7 +76,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "module threads",
         tier: Tier::Default,
-        about: "a thread's states, rseq, first-touch pages, TLB flushes, its NUMA node, and its core's frequency",
+        about: "a thread's states, rseq, first-touch pages, TLB flushes, and its NUMA node",
         run: |run, tally| Tests::each(run, |tests| tests.threads(tally)),
         ..MODULE
     },
@@ -108,6 +107,22 @@ pub const SUITES: &[Suite] = &[
         tier: Tier::Default,
         about: "`module threads` in the sibling layout; when whole, also `module kernel` and `module programs`",
         run: siblings,
+        ..MODULE
+    },
+    Suite {
+        name: "lint gossip",
+        tier: Tier::Full,
+        about: "clippy on gossip-mgr's crates, which the first tiers do not compile",
+        inputs: Some(&[IMAGE]),
+        lane: Lane::Beside,
+        run: |run, tally| lint::of_manager(&run.builder, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "module speed",
+        tier: Tier::Full,
+        about: "the frequency of compute cores, with models of cpufreq's drivers",
+        run: |run, tally| Tests::each(run, |tests| tests.speed(tally)),
         ..MODULE
     },
     Suite {

@@ -3,6 +3,7 @@
 use crate::build::{Builder, Toolchain, debug_tools};
 use crate::support::child::{BUILD_LIMIT, Running};
 use crate::support::tail;
+use crate::test::host::Crates;
 use crate::test::workspace::Workspace;
 use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
@@ -11,10 +12,21 @@ use std::process::Command;
 /// Crates with code that is compiled only for a machine without an operating system.
 const BARE: &[&str] = &["microkernel", "root", "rt", "ktest", "kfuzz"];
 
-pub fn run(builder: &Builder, files: &[&str]) -> Result<()> {
+/// Checks those of the files that belong to `part`.
+pub fn run(builder: &Builder, part: Crates, files: &[&str]) -> Result<()> {
+    // Tests with time limits run beside clippy. A thread of its own keeps the low priority from later suites.
+    let politely = || {
+        rustix::process::setpriority_process(None, 19)?;
+        check(builder, part, files)
+    };
+    std::thread::scope(|scope| scope.spawn(politely).join().expect("a linter does not panic"))
+}
+
+fn check(builder: &Builder, part: Crates, files: &[&str]) -> Result<()> {
     let root = builder.tree().root();
     let workspace = Workspace::read(root)?;
     let owners = files.iter().filter_map(|file| workspace.owner(&root.join(file)));
+    let owners = owners.filter(|package| workspace.is_of_manager(package) == (part == Crates::NodeManager));
     let crates: BTreeSet<_> = owners.map(|package| package.name.as_str()).collect();
     let bare = crates.iter().copied().filter(|name| BARE.contains(name)).collect();
     let mut host = Command::new("cargo");

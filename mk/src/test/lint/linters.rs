@@ -7,7 +7,7 @@ use fs_err as fs;
 use std::process::Command;
 use std::time::Duration;
 
-/// The time limit of one run of a linter, which takes seconds.
+/// The time limit of one run of a linter, which takes a minute at most.
 const LIMIT: Duration = Duration::from_secs(600);
 
 /// Rules of checkpatch that ask for the kernel's own types and helpers, which a test program lacks.
@@ -32,13 +32,18 @@ pub fn shellcheck(builder: &Builder, files: &[&str]) -> Result<()> {
 
 pub fn checkpatch(builder: &Builder, files: &[&str]) -> Result<()> {
     let program = linters::checkpatch(builder.cache())?;
-    each(files, |file| {
-        let mut command = Command::new(&program);
-        command.args(["--no-tree", "--terse", "--show-types", "--file"]);
-        if file.contains("/tests/") && !file.contains("/kernel/") {
-            command.args(["--ignore", KERNEL_ONLY]);
+    let (programs, of_kernel): (Vec<_>, _) =
+        files.iter().partition(|file| file.contains("/tests/") && !file.contains("/kernel/"));
+    each(&[(&[][..], &of_kernel), (&["--ignore", KERNEL_ONLY], &programs)], |(options, files)| {
+        // Without a file checkpatch would read its standard input.
+        if files.is_empty() {
+            return Ok(());
         }
-        run(builder, &mut command, &[file])
+        run(
+            builder,
+            Command::new(&program).args(["--no-tree", "--terse", "--show-types", "--file"]).args(options),
+            files,
+        )
     })
 }
 
@@ -56,10 +61,10 @@ pub fn mypy(builder: &Builder, files: &[&str]) -> Result<()> {
     })
 }
 
-/// Checks every file, and fails with the findings of all.
-fn each(files: &[&str], check: impl Fn(&str) -> Result<()>) -> Result<()> {
+/// Checks every item, and fails with the findings of all.
+fn each<T: Copy>(items: &[T], check: impl Fn(T) -> Result<()>) -> Result<()> {
     let findings: Vec<_> =
-        files.iter().filter_map(|file| check(file).err()).map(|error| format!("{error:#}")).collect();
+        items.iter().filter_map(|&item| check(item).err()).map(|error| format!("{error:#}")).collect();
     ensure!(findings.is_empty(), "{}", findings.join("\n"));
     Ok(())
 }

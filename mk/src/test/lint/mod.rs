@@ -5,6 +5,7 @@ mod linters;
 mod orphans;
 mod sources;
 
+use super::host::Crates;
 use super::tally::Tally;
 use super::workspace::Workspace;
 use crate::build::Builder;
@@ -21,7 +22,7 @@ const LINTERS: &[(&str, Language, Linter)] = &[
     ("checkpatch", Language::KernelC, linters::checkpatch),
     ("ruff", Language::Python, linters::ruff),
     ("mypy", Language::Python, linters::mypy),
-    ("clippy", Language::Rust, clippy::run),
+    ("clippy", Language::Rust, |builder, files| clippy::run(builder, Crates::Others, files)),
 ];
 
 fn new_files(sources: &[Source], language: Language) -> Vec<&str> {
@@ -29,10 +30,18 @@ fn new_files(sources: &[Source], language: Language) -> Vec<&str> {
     files.map(|source| source.path.as_str()).collect()
 }
 
-/// After this, cargo only repeats clippy's messages.
-pub fn fill_clippys_cache(builder: &Builder) -> Result<()> {
-    let sources = Source::all(builder.tree().root())?.unwrap_or_default();
-    clippy::run(builder, &new_files(&sources, Language::Rust))
+/// Clippy on the node manager's crates. Their dependencies take minutes, so this check goes with their tests.
+pub fn of_manager(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
+    let name = "lint: clippy finds nothing in gossip-mgr's new files";
+    if filter.is_none_or(|filter| name.contains(filter)) {
+        match Source::all(builder.tree().root())? {
+            Some(sources) => {
+                tally.record(name, clippy::run(builder, Crates::NodeManager, &new_files(&sources, Language::Rust)))
+            }
+            None => tally.leave_out(name, NO_HISTORY),
+        }
+    }
+    Ok(())
 }
 
 /// Runs the checks whose name contains `filter`.
