@@ -13,6 +13,14 @@ pub fn of_this_thread() -> Duration {
     OF_CHILDREN.get()
 }
 
+/// Runs `work` on a thread of its own, and adds the time of that thread's programs to this thread's sum.
+pub fn on_own_thread<R: Send>(work: impl FnOnce() -> R + Send) -> R {
+    let outcome = std::thread::scope(|scope| scope.spawn(|| (work(), of_this_thread())).join());
+    let (result, time) = outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    OF_CHILDREN.set(OF_CHILDREN.get() + time);
+    result
+}
+
 /// The processor time of mk and of all its ended programs.
 pub fn of_all() -> Duration {
     let of = |who| {

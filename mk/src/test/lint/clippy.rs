@@ -2,7 +2,7 @@
 
 use crate::build::{Builder, Toolchain, debug_tools};
 use crate::support::child::{BUILD_LIMIT, Running};
-use crate::support::tail;
+use crate::support::{cpu_time, tail};
 use crate::test::host::Crates;
 use crate::test::workspace::Workspace;
 use anyhow::{Result, ensure};
@@ -15,11 +15,10 @@ const BARE: &[&str] = &["microkernel", "root", "rt", "ktest", "kfuzz"];
 /// Checks those of the files that belong to `part`.
 pub fn run(builder: &Builder, part: Crates, files: &[&str]) -> Result<()> {
     // Tests with time limits run beside clippy. A thread of its own keeps the low priority from later suites.
-    let politely = || {
+    cpu_time::on_own_thread(|| {
         rustix::process::setpriority_process(None, 19)?;
         check(builder, part, files)
-    };
-    std::thread::scope(|scope| scope.spawn(politely).join().expect("a linter does not panic"))
+    })
 }
 
 fn check(builder: &Builder, part: Crates, files: &[&str]) -> Result<()> {
