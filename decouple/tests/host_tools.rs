@@ -16,17 +16,14 @@ fn source(name: &str) -> PathBuf {
 
 /// Builds what the tests need, once: the libraries by Cargo, the rest by the C compilers.
 static BUILD: LazyLock<()> = LazyLock::new(|| {
-    let libraries = ["capi", "preload"].map(|name| Path::new(env!("CARGO_MANIFEST_DIR")).join(name).join("Cargo.toml"));
-    for manifest in libraries {
-        // The tools look for the preload library beside themselves.
-        let target = Path::new(env!("CARGO_BIN_EXE_decouple")).parent().unwrap().parent().unwrap();
-        let mut cargo = Command::new(env!("CARGO"));
-        cargo.args(["build", "--quiet", "--manifest-path"]).arg(manifest).arg("--target-dir").arg(target);
-        if !cfg!(debug_assertions) {
-            cargo.arg("--release");
-        }
-        assert!(cargo.status().unwrap().success());
+    // The tools look for the preload library beside themselves.
+    let target = Path::new(env!("CARGO_BIN_EXE_decouple")).parent().unwrap().parent().unwrap();
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["build", "--quiet", "-p", "decouple-capi", "-p", "decouple-preload", "--target-dir"]).arg(target);
+    if !cfg!(debug_assertions) {
+        cargo.arg("--release");
     }
+    assert!(cargo.current_dir(env!("CARGO_MANIFEST_DIR")).status().unwrap().success());
     let uapi = source("../../linux-guest-patches/files/include/uapi/linux");
     let uapi = uapi.to_str().unwrap();
     compile("cc", "host/fakedev.c", "fakedev.so", &["-shared", "-fPIC", "-I", uapi]);
