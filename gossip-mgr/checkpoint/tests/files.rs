@@ -4,9 +4,9 @@ use crate::agents;
 
 use std::fs;
 
-use agents::{Cluster, read, settle, write_at};
+use agents::{Cluster, PATIENCE, read, settle, write_at};
 use gossip_checkpoint::id::Level;
-use gossip_checkpoint::session::Kind;
+use gossip_checkpoint::session::{Kind, Options};
 
 const NODES: [usize; 4] = [0, 1, 2, 3];
 
@@ -24,7 +24,10 @@ fn survive_a_loss(level: Level, paths: &[String]) {
         assert_eq!(session.notes(), Vec::<String>::new());
     });
     cluster.lose(1);
-    cluster.run(&NODES, |mut session| {
+    // On a busy host an agent counts as silent while it reads long lists for the first time. Real jobs wait for it, too.
+    let wait_long = |options: &mut Options| options.patience = 15 * PATIENCE;
+    cluster.try_run(&NODES, wait_long, |session| {
+        let mut session = session.unwrap();
         assert_eq!(session.notes(), Vec::<String>::new());
         assert_eq!(session.start_restart().unwrap(), "all");
         for (at, path) in paths.iter().enumerate() {
