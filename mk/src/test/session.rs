@@ -3,17 +3,21 @@
 
 use super::packages;
 use super::script::{self, Script};
+use super::shortcuts::Shortcuts;
 use super::tally::Tally;
 use crate::build::Builder;
-use crate::machine::job::{self, Job, JobFile};
+use crate::machine::job::{self, Job, JobFile, Outcome};
 use crate::machine::qemu::System;
-use crate::package;
+use crate::package::{self, Extent, Format};
+use crate::support::disk;
 use anyhow::{Context, Result, ensure};
 use fs_err as fs;
 use fwq::meter::Meter;
 use fwq::quantum::own_instructions;
 use std::fmt::Write;
+use std::path::Path;
 
+const TITLE: &str = "session";
 pub const WORK: u32 = 13;
 /// Quanta of each of the two ranks, in each run.
 const SAMPLES: usize = 20_000;
@@ -32,34 +36,60 @@ const ROWS: usize = 18;
 /// Runs the session, and writes `out/session.svg`.
 pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
     let (folder, counts) = (tempfile::tempdir()?, tempfile::NamedTempFile::new()?);
-    package::build(builder, folder.path())?;
+    package::build_as(builder, Format::Deb, Extent::Module, folder.path())?;
     let mut files: Vec<JobFile> = packages::files_of(folder.path())?;
     files.retain(|(name, _)| name.starts_with("decouple") || name.starts_with("fwq"));
     files.extend([script::file(builder, packages::WITHOUT_TACET)?, script::file(builder, "package/session.sh")?]);
-    let script = Script::default().step("session", &format!("sh session.sh {WORK} {SAMPLES}"));
 
+    let (image, disk) = (packages::image(builder)?, folder.path().join("disk"));
     let job = Job {
         machine: &packages::machine(),
         system: System::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: "" },
-        image: &packages::image(builder)?,
+        image: &disk,
         keep_image: false,
-        files: &script.with_files(&files),
+        files: &files,
         words: "",
         meter: Some((&builder.meter()?.plugin, &[("out", counts.path())])),
         timeout: packages::TIMEOUT,
     };
     let name = "session: install, two ranks open and guarded, quiet and under the storm, tacet off, KVM";
-    let verdict = job::succeed(&job, "session").and_then(|outcome| {
-        script.verdict(&outcome)?;
+    let verdict = install(&job, &image).and_then(|installation| {
+        let script = Script::default().step("use", &format!("sh session.sh use {WORK} {SAMPLES}"));
+        let outcome = job::succeed(&Job { files: &script.with_files(&files), ..job }, TITLE)?;
+        let recording = installation + &recording(&script, &outcome)?;
         let verdict = judge(&Meter::read(counts.path())?, 2 * RUNS * SAMPLES)?;
-        let picture = draw(&fs::read_to_string(outcome.results().join("recording"))?, &verdict)?;
         fs::create_dir_all("out")?;
-        fs::write("out/session.svg", picture)?;
+        fs::write("out/session.svg", draw(&recording, &verdict)?)?;
         println!("{verdict}\nout/session.svg");
         Ok(())
     });
     tally.record(name, verdict);
     Ok(())
+}
+
+/// Makes the job's disk from `image` and the packages, and returns the recording. The installation has a boot of its
+/// own, because the meter slows DKMS's compiler down to the time limit.
+fn install(job: &Job, image: &Path) -> Result<String> {
+    let script = Script::default().step("install", "sh session.sh install");
+    let job = Job {
+        machine: &Shortcuts::On.machine(job.machine),
+        keep_image: true,
+        files: &script.with_files(job.files),
+        words: &Shortcuts::On.words(job.words),
+        meter: None,
+        ..*job
+    };
+    let outcome = job::despite_stale_code(TITLE, || {
+        disk::copy(image, job.image)?;
+        job::run(&job, job::show_progress(TITLE))
+    })?;
+    recording(&script, &outcome)
+}
+
+/// The recording of a boot; an error if one of its commands has failed.
+fn recording(script: &Script, outcome: &Outcome) -> Result<String> {
+    script.verdict(outcome)?;
+    Ok(fs::read_to_string(outcome.results().join("recording"))?)
 }
 
 /// The meter's verdict; an error if any instruction was stolen.

@@ -1,8 +1,8 @@
 #!/bin/sh
-# A first session with the packages: session.sh WORK SAMPLES. mk draws results/recording.
+# A first session with the packages: session.sh install, and in the next boot session.sh use WORK SAMPLES.
+# mk draws results/recording.
 # shellcheck source=mk/tests/tap.sh
 . ./tap.sh
-sh without-tacet.sh
 # Open MPI would look for its launcher by a system call between the quanta (docs/measuring.md).
 export OMPI_MCA_mpi_yield_when_idle=0 OMPI_MCA_mpi_event_tick_rate=0
 
@@ -15,8 +15,16 @@ enter() {
 	ok "$1"
 }
 
-measure="mpirun -n 2 decouple mpi-fwq --mode step --work $1 --samples $2"
-enter 'dpkg -i decouple*.deb fwq*.deb'
+if [ "$1" = install ]; then
+	sh without-tacet.sh
+	enter 'dpkg -i decouple*.deb fwq*.deb'
+	# The module must load without a restart. The next boot cannot show that.
+	check 'tacet on works right after the installation' eval 'tacet on && tacet off'
+	plan
+	exit
+fi
+
+measure="mpirun -n 2 decouple mpi-fwq --mode step --work $2 --samples $3"
 enter 'tacet report'
 enter 'tacet on'
 enter "$measure"
