@@ -36,19 +36,20 @@ static void call(void)
 }
 
 /* Linux itself ends such a thread if it preempts it, so one good try is enough. */
-static bool succeeds(void (*work)(void))
+static int wait_status(void (*work)(void), bool is_decoupled)
 {
 	int status = 1;
 
 	for (int tries = 0; tries < 20 && status; tries++) {
 		if (!fork()) {
-			if (becomes_idle(CORE) && attach(open_device(), 0, 0, CORE) == CORE)
+			if (!is_decoupled ||
+			    (becomes_idle(CORE) && attach(open_device(), 0, 0, CORE) == CORE))
 				work();
 			_exit(1);
 		}
 		wait(&status);
 	}
-	return !status;
+	return status;
 }
 
 int main(void)
@@ -58,8 +59,15 @@ int main(void)
 	if (!uname(&system) && atoi(system.release) >= 7) {
 		check(true, "protection key 0 # SKIP Linux 7 cannot do without a thread's rseq area");
 	} else {
-		check(succeeds(fault), "without protection key 0 a fault has its address");
-		check(succeeds(call), "without protection key 0 a thread survives a step on Linux");
+		/* Before 6.12, Linux cannot write a signal frame without the key. */
+		if (WTERMSIG(wait_status(fault, false)) == SIGSEGV)
+			check(WTERMSIG(wait_status(fault, true)) == SIGSEGV,
+			      "without protection key 0 a fault is fatal, as on Linux");
+		else
+			check(!wait_status(fault, true),
+			      "without protection key 0 a fault has its address");
+		check(!wait_status(call, true),
+		      "without protection key 0 a thread survives a step on Linux");
 	}
 	printf("1..%d\n", tests);
 	return failures != 0;
