@@ -13,5 +13,6 @@ start_daemons
 prepare_load daemons 0
 ./control true-pauses
 release_load daemons 0
-tacet noise --ranks "$ranks" --step 100us --rounds 1 --duration 2s --out results >results/output
+# The order of the causes needs several scrapes and health checks.
+tacet noise --ranks "$ranks" --step 100us --rounds 1 --duration 8s --out results >results/output
 stop_load daemons

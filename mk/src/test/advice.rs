@@ -23,10 +23,12 @@ fn is_clearly_lower(loss: f64, other: f64) -> bool {
     2.0 * loss + 0.000_5 < other
 }
 
-/// `report` is the content of report.json. Linux keeps 15 letters of a task's name.
+/// `report` is the content of report.json. Linux keeps 15 letters of a task's name. The health check's `ps` costs about
+/// as much as the exporter, so the scheduler's choice of CPUs decides their order.
 fn names_the_exporter(report: &Value) -> Result<()> {
-    let first = &report["forecast"]["causes"][0];
-    ensure!(first["cause"]["name"] == "prometheus-node", "the first cause is {first}");
+    let causes = &report["forecast"]["causes"];
+    let first = [0, 1, 2].map(|place| causes[place]["cause"]["name"].as_str().unwrap_or_default());
+    ensure!(first.contains(&"prometheus-node") && first.contains(&"ps"), "the causes are {causes}");
     Ok(())
 }
 
@@ -56,7 +58,7 @@ pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     let parts = Parts::build(&run.builder.with_manager(Manager::Absent), &SET_UPS.map(|(_, system, _)| system))?;
     let beside_daemons = |system, spare| boot((system, spare, &[Load::Daemons]));
     let report = serde_json::from_str(&parts.advise(&beside_daemons(System::Stock, Spare::First))?)?;
-    tally.record("advice: beside daemons, tacet noise names the exporter first", names_the_exporter(&report));
+    tally.record("advice: the exporter and ps are among the first three causes", names_the_exporter(&report));
     let rows = slowdown::measure_or_fail(&parts, &SET_UPS.map(|(_, system, spare)| beside_daemons(system, spare)))?;
     tally.record("advice: the set-ups have the order that mk fwq measures", ranks_as_measured(&report, &rows.concat()));
     Ok(())
