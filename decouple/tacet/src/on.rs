@@ -41,7 +41,21 @@ pub fn run(options: &On) -> Result<String> {
     for warning in judge::warnings(&host, options) {
         eprintln!("tacet: warning: {warning}");
     }
+    if options.siblings {
+        warn_of_gaps_for_slurm();
+    }
     Ok(summary(&loaded))
+}
+
+/// Slurm ignores each CPU whose number is beyond its count of CPUs, and binds that core's tasks to a wrong one.
+fn warn_of_gaps_for_slurm() {
+    let online = driver::read("/sys/devices/system/cpu/online").unwrap_or_default();
+    if online.contains(',') && programs::is_installed("slurmd") {
+        eprintln!(
+            "tacet: warning: Slurm binds tasks wrongly, because the numbers of Linux's CPUs have gaps ({online}): use \
+             TaskPlugin=task/none with Tacet's plug-in, or do without --siblings"
+        );
+    }
 }
 
 fn switch_on(host: &Host, options: &On, lock: &Lock) -> Result<Loaded> {

@@ -127,6 +127,8 @@ on_xfs() {
 		run "$OLDPWD/cases/truncate-large-folio"
 }
 
+warns_of_gaps() { settled && soon tacet off && says 'gaps (0,2,4,6): use TaskPlugin=task/none' tacet on --module decouple.ko "$@"; }
+
 as_user() { setpriv --reuid "$1" --regid "$1" --clear-groups "${@:2}"; }
 job_computes() { grep -qx sh $driver/core*/comm; }
 
@@ -183,12 +185,21 @@ check 'a file on XFS is truncated beside a decoupled reader' on_xfs
 prepare_slurm
 useradd -u 1001 modest
 useradd -u 1002 greedy
+# With siblings Linux has the CPUs 0, 2, 4 and 6, and Slurm's own binding is right only in the first socket.
+packed=()
+! grep -q siblings $driver/layout || packed=(--distribution block:block)
 for plugins in task/affinity task/cgroup,task/affinity; do
 	check "Slurm, $plugins: the node is ready" start_slurm $plugins
 	check "Slurm, $plugins: bound" with mpich two_cores srun --mpi=pmi2 -n 2 --ntasks-per-core 1 --cpu-bind=cores decouple ./where-mpich
-	check "Slurm, $plugins: unbound, by the plug-in" runs_on '[0-9] [0-9]' srun -n 2 --cpu-bind=none --decouple ./where 1
+	check "Slurm, $plugins: unbound, by the plug-in" runs_on '[0-9] [0-9]' srun -n 2 "${packed[@]}" --cpu-bind=none --decouple ./where 1
 	check "Slurm, $plugins: the plug-in makes a cell" eval 'srun -n 1 --decouple cell list | grep ^slurm-'
 done
 check "Slurm: a job keeps its core beside a greedy user's job and a restart of slurmd" two_users
 check 'the module has found all functions of Linux' has_all_probes
+if grep -q siblings $driver/layout; then
+	check "Slurm: tacet on warns of gaps in the CPUs' numbers" warns_of_gaps "$@"
+	check 'Slurm, task/none: the node is ready' start_slurm task/none
+	check 'Slurm, task/none: four tasks get four cores' gets '1 3 5 7' srun -n 4 decouple ./where 3
+	check 'Slurm, task/none: four tasks of a cell get four cores' gets '1 3 5 7' srun -n 4 --decouple ./where 3
+fi
 plan
