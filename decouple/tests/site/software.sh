@@ -127,7 +127,7 @@ on_xfs() {
 		run "$OLDPWD/cases/truncate-large-folio"
 }
 
-warns_of_gaps() { settled && soon tacet off && says 'gaps (0,2,4,6): use TaskPlugin=task/none' tacet on --module decouple.ko "$@"; }
+warns_of_gaps() { soon tacet off && on "$@" 2>/run/err && grep 'gaps (0,2,4,6): use TaskPlugin=task/none' /run/err; }
 
 as_user() { setpriv --reuid "$1" --regid "$1" --clear-groups "${@:2}"; }
 job_computes() { grep -qx sh $driver/core*/comm; }
