@@ -21,6 +21,7 @@ for tasks in small_tasks endless_tasks; do
 done
 mpicc -O2 -Wall -o "$out/mpi_hello" "$here/src/mpi_hello.c"
 mpicc -O2 -Wall -shared -fPIC -o "$out/mpi_plugin.so" "$here/src/mpi_plugin.c"
+gcc -O2 -Wall -shared -fPIC -o "$out/slow_linker.so" "$here/src/slow_linker.c"
 mpicc -O2 -Wall -o "$out/mpi_long" "$here/src/mpi_long.c"
 mpicc -O2 -Wall -o "$out/mpi_write" "$here/src/mpi_write.c"
 mpicc -O2 -Wall -o "$out/mpi_remap" "$here/src/mpi_remap.c"

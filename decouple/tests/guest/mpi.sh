@@ -26,6 +26,8 @@ has 'MPI in a child of a script' 'rank 0 of 1: before 0 after 1 sum 1' "$said"
 is 'MPI in a child of a script: status' 0 $status
 run mpirun -n 1 decouple python3 -c "import ctypes; print(ctypes.CDLL('$BIN/mpi_plugin.so').run())"
 is 'MPI loaded late, as by Python' '0 42' "$status $said"
+run mpirun --bind-to none -n 1 decouple env LD_AUDIT="$BIN/slow_linker.so" "$BIN/mpi_hello"
+has 'a rank whose dynamic linker is slow waits for MPI_Init' 'rank 0 of 1: before 0 after 1 sum 1' "$said"
 
 run mpirun -n 2 decouple -c 1-2 "$BIN/mpi_long"
 has 'long messages arrive as they were sent' 'rank 0: 200 of 200' "$said"

@@ -4,6 +4,7 @@
 //! library. It moves the thread that does the work, and says at the end if the work ran on Linux all the same.
 
 mod follow;
+mod library;
 mod round;
 mod steady;
 mod verdict;
@@ -200,12 +201,11 @@ impl Watcher<'_> {
         }
         // The mappings of a rank are long, and the watcher reads them on the rank's own CPU. So it does that once.
         let earlier = std::mem::take(&mut self.with_library);
-        let has_library = |maps: Vec<u8>| String::from_utf8_lossy(&maps).contains("/libdecouple");
         for pid in members.iter().map(|thread| thread.pid).collect::<HashSet<_>>() {
             let program = self.sysfs.executable(pid);
             if earlier.get(&pid) == Some(&program)
                 || program == std::env::current_exe().ok()
-                || std::fs::read(format!("/proc/{pid}/maps")).map_or(true, has_library)
+                || library::is_in(format!("/proc/{pid}").as_ref())
             {
                 self.with_library.insert(pid, program);
             }
