@@ -48,7 +48,8 @@ const DISK_BYTES: u64 = 4 << 30;
 pub fn stick(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     if filter.is_none_or(|filter| STICK.contains(filter)) {
         let folder = tempfile::tempdir()?;
-        tally.record(STICK, make_stick(builder, folder.path()).and_then(|()| from_stick(folder.path()).map(drop)));
+        let made = make_stick(builder, folder.path(), "tacet_ssh=key");
+        tally.record(STICK, made.and_then(|()| from_stick(folder.path()).map(drop)));
     }
     Ok(())
 }
@@ -101,11 +102,11 @@ fn make_key(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Makes the stick, an ssh key that may log in, and an empty disk.
-fn make_stick(builder: &Builder, folder: &Path) -> Result<()> {
+/// Makes the stick, an ssh key that may log in, and an empty disk. `words` are for Linux's command line.
+fn make_stick(builder: &Builder, folder: &Path, words: &str) -> Result<()> {
     let place = |name: &str| folder.join(name);
     make_key(folder)?;
-    let words = build::disk_command_line(Service::first(1), "tacet_ssh=key");
+    let words = build::disk_command_line(Service::first(1), words);
     let kernels = builder.kernels()?;
     let access = Access { key: Some(&place("key.pub")), password: "secret" };
     build::make_disk(&kernels, &words, &builder.image()?, &access, &place("stick"))?;
@@ -115,7 +116,9 @@ fn make_stick(builder: &Builder, folder: &Path) -> Result<()> {
 fn check(builder: &Builder) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let place = |name: &str| folder.path().join(name);
-    make_stick(builder, folder.path())?;
+    // With random addresses QEMU 7.2 translates the C library for each process, and keeps all copies over a reboot.
+    // Clearing those pages then takes minutes, and Linux logs a soft lockup.
+    make_stick(builder, folder.path(), "tacet_ssh=key norandmaps")?;
     install(from_stick(folder.path())?).context("started from the stick")?;
 
     let nothing = place("modules");
