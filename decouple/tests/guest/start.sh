@@ -14,8 +14,12 @@ is 'a command that cannot be executed' 126 $status
 here='for c in 1 2; do read tid < /sys/kernel/decouple/core$c/tid; if [ $tid = $$ ]; then echo on $c; fi; done'
 run decouple -c 2 sh -c "$here"
 is 'the shell runs on the core that was asked for' 'on 2' "$said"
-run decouple -c 2 sh -c "sh -c '$here'; :"
+# Without `-t main` the watcher moves a child that computes, and on a slow emulator a shell's start is long enough.
+run decouple -t main -c 2 sh -c "sh -c '$here'; :"
 is 'a child starts on Linux' '0 ' "$status $said"
+heirs() { decouple -v -c 2 "$@" 2>&1 | grep -c 'in the place of its wrapper'; }
+is_port || is "a wrapper's child takes the core at its start, and a script's small command does not" '1 0' \
+	"$(heirs timeout 60 sh -c :) $(heirs sh -c 'sh -c :; :')"
 run decouple -c 2 sh -c "exec sh -c '$here'"
 is 'after an exec it is decoupled again' 'on 2' "$said"
 
@@ -57,7 +61,7 @@ for turn in range(3):
 		[ "$said" -le $((usual * 5)) ] || break
 	done
 	is "what Linux does for a compute core comes before others' work" yes "$([ "$said" -gt $((usual * 5)) ] && echo yes || echo "$said, usually $usual")"
-	run decouple sh -c "sh $work/weight; :"
+	run decouple -t main sh -c "sh $work/weight; :"
 	is 'a child has its own weight' "$usual" "$said"
 	decouple dd if=/dev/zero of=/dev/null bs=1M status=none &
 	becomes 'who keeps Linux busy is one among others' sh -c "grep load.weight /proc/$!/sched | grep -qw $usual"
