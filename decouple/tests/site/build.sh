@@ -10,4 +10,5 @@ for source in cases/*.c bind-race.c stack-selector.c world/habits.c world/observ
 done
 gcc -O1 -fopenmp -o "$out/where" where.c
 mpicc -O1 -fopenmp -DWITH_MPI -o "$out/where-mpi" where.c
+gcc -O1 -shared -fPIC -o "$out/slow_linker.so" ../guest/src/slow_linker.c
 oshcc -O1 -o "$out/world/shmem" world/shmem.c

@@ -17,6 +17,12 @@ long_polling() {
 
 reclaim_is_shown() { in_root cases/mapped-file && decouple status | grep 'disturbed .* by reclaim'; }
 
+unloadable_library() {
+	echo 'no ELF file' >/run/libdecouple-preload.so
+	runs_on '[12]' mpirun -n 1 decouple \
+		env LD_AUDIT="$PWD/slow_linker.so" LD_PRELOAD=/run/libdecouple-preload.so ./where-mpi wait
+}
+
 stops_and_moves() {
 	for step in show stack signal; do run decouple ./stack-selector "$step" || return; done
 	spin 1 && kill -STOP $! && soon grep -q '^State:.T' /proc/$!/status && kill -CONT $! &&
@@ -126,6 +132,7 @@ check 'the programs of a script' runs_on '1 1' decouple bash -c './where; ./wher
 check 'a second thread that does the work' runs_on 1 decouple ./where wait
 check 'a program that has lost the preload library' runs_on 1 decouple sh -c 'LD_PRELOAD= ./where wait; true'
 check 'a rank that has lost it' runs_on '[12]' mpirun -n 1 decouple env -u LD_PRELOAD ./where-mpi wait
+check 'a rank whose slow linker cannot load it' unloadable_library
 check 'such a rank that is not moved is told' says 'ran on Linux' decouple -t main --after-init env -u LD_PRELOAD true
 check 'work on Linux is told, with the option that helps' says 'spent on Linux.*--threads all' \
 	decouple -t main sh -c './where 2; true'

@@ -6,21 +6,45 @@ use std::path::Path;
 
 const NAME: &str = "/libdecouple";
 
-/// `process` is a folder of /proc. A process whose mappings cannot be read is left alone, as if it had the library.
-pub fn is_in(process: &Path) -> bool {
-    fs::read(process.join("maps")).map_or(true, |maps| String::from_utf8_lossy(&maps).contains(NAME))
-        || will_be_mapped(process)
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Library {
+    Mapped,
+    /// The dynamic linker has yet to try the library. That takes long with LD_AUDIT, or in a starved virtual machine.
+    Expected,
+    Lost,
 }
 
-/// The dynamic linker may take long before it maps the library: with LD_AUDIT, or in a virtual machine on a busy host.
-fn will_be_mapped(process: &Path) -> bool {
+impl Library {
+    /// `process` is a folder of /proc. A process whose mappings cannot be read is left alone, as if it had the library.
+    pub fn of(process: &Path) -> Self {
+        let Ok(maps) = fs::read(process.join("maps")) else { return Self::Mapped };
+        match String::from_utf8_lossy(&maps) {
+            maps if maps.contains(NAME) => Self::Mapped,
+            maps if is_expected(process, &maps) => Self::Expected,
+            _ => Self::Lost,
+        }
+    }
+}
+
+fn is_expected(process: &Path, maps: &str) -> bool {
     let environment = fs::read(process.join("environ")).unwrap_or_default();
     let environment = String::from_utf8_lossy(&environment);
-    let preloads = environment.split('\0').find_map(|entry| entry.strip_prefix("LD_PRELOAD=")).unwrap_or_default();
+    let paths = |prefix| {
+        let list = environment.split('\0').find_map(|entry| entry.strip_prefix(prefix)).unwrap_or_default();
+        list.split([':', ' ']).filter(|path| !path.is_empty())
+    };
     // A container may have the variable without the file.
     let is_readable = |path: &str| File::open(process.join("root").join(path.trim_start_matches('/'))).is_ok();
-    preloads.split([':', ' ']).any(|path| path.contains(NAME) && is_readable(path))
+    // The linker maps a libc for each audit library, then the preloaded libraries, and then the program's libc.
+    copies_of_libc(maps) <= paths("LD_AUDIT=").count()
+        && paths("LD_PRELOAD=").any(|path| path.contains(NAME) && is_readable(path))
         && matches!(program::inspect(&process.join("exe"), None), Ok(Kind::Preload))
+}
+
+fn copies_of_libc(maps: &str) -> usize {
+    // Before glibc 2.34 the file's name has the version.
+    let is_libc = |line: &str| line.contains("/libc.so.6") || line.contains("/libc-2.");
+    maps.lines().filter(|line| line.contains(" r-xp ") && is_libc(line)).count()
 }
 
 #[cfg(test)]
@@ -40,18 +64,27 @@ mod tests {
     }
 
     #[test]
-    fn a_library_that_the_linker_has_yet_to_map_counts() {
-        assert!(is_in(starting().path()));
+    fn a_library_is_expected_until_the_program_has_its_libc() {
+        let process = starting();
+        let after = |file, text: &str| {
+            fs::write(process.path().join(file), text).unwrap();
+            Library::of(process.path())
+        };
+        let with_libc = fs::read_to_string("/proc/self/maps").unwrap();
+        assert_eq!(Library::of(process.path()), Library::Expected);
+        assert_eq!(after("maps", &with_libc), Library::Lost);
+        assert_eq!(after("environ", "LD_PRELOAD=/libdecouple-preload.so\0LD_AUDIT=audit.so:\0"), Library::Expected);
+        assert_eq!(after("maps", &with_libc.repeat(2)), Library::Lost);
     }
 
     #[test]
-    fn the_linker_needs_the_variable_the_file_and_a_program_of_glibc() {
+    fn the_linker_needs_the_variable_the_file_and_a_program() {
         for missing in ["environ", "root/libdecouple-preload.so", "exe"] {
             let process = starting();
             fs::remove_file(process.path().join(missing)).unwrap();
-            assert!(!is_in(process.path()), "without {missing}");
+            assert_eq!(Library::of(process.path()), Library::Lost, "without {missing}");
             fs::write(process.path().join("maps"), "/lib/libdecouple-preload.so\n").unwrap();
-            assert!(is_in(process.path()), "mapped, without {missing}");
+            assert_eq!(Library::of(process.path()), Library::Mapped, "mapped, without {missing}");
         }
     }
 }

@@ -22,6 +22,7 @@ use crate::tool::report::{now_ns, siblings};
 use crate::tool::{sibling, system};
 use crate::{rank, reservation};
 use cores::CoreList;
+use library::Library;
 use nix::errno::Errno;
 use nix::sys::signal::{SigHandler, Signal, signal};
 use nix::sys::wait::{WaitStatus, waitpid};
@@ -203,14 +204,15 @@ impl Watcher<'_> {
         let earlier = std::mem::take(&mut self.with_library);
         for pid in members.iter().map(|thread| thread.pid).collect::<HashSet<_>>() {
             let program = self.sysfs.executable(pid);
-            if earlier.get(&pid) == Some(&program)
-                || program == std::env::current_exe().ok()
-                || library::is_in(format!("/proc/{pid}").as_ref())
-            {
+            let is_known = earlier.get(&pid) == Some(&program) || program == std::env::current_exe().ok();
+            let library = if is_known { Library::Mapped } else { Library::of(format!("/proc/{pid}").as_ref()) };
+            if library == Library::Mapped {
                 self.with_library.insert(pid, program);
             }
+            if library != Library::Lost {
+                members.retain(|thread| thread.core >= 0 || thread.pid != pid);
+            }
         }
-        members.retain(|thread| thread.core >= 0 || !self.with_library.contains_key(&thread.pid));
     }
 
     fn note_busiest(&mut self, members: &[Member]) {
