@@ -138,7 +138,7 @@ impl Step {
     }
 
     /// Runs a program and writes its output to the step's log. The number of lines measures the
-    /// progress. After a failure the error contains the log's end.
+    /// progress. After a failure the error contains the log's end, and the first error before that end.
     pub fn run(&mut self, command: &mut Command, what: &str) -> Result<()> {
         let mut log = File::options()
             .create(true)
@@ -149,6 +149,7 @@ impl Step {
             log.set_len(0)?;
         }
         writeln!(log, "$ {command:?}")?;
+        let start = log.metadata()?.len();
         command.stdin(std::process::Stdio::null()).stdout(log.try_clone()?).stderr(log);
         let running = Running::start(command, what)?;
         let mut reader = File::open(&self.log)?;
@@ -161,7 +162,9 @@ impl Step {
         })?;
         match status {
             Some(status) if status.success() => Ok(()),
-            Some(status) => bail!("{what} failed ({status}); the end of {}:\n{}", self.log.display(), self.tail()),
+            Some(status) => {
+                bail!("{what} failed ({status}); the end of {}:\n{}", self.log.display(), self.excerpt(start))
+            }
             None => bail!("{what} took more than four hours and was ended; see {}", self.log.display()),
         }
     }
@@ -193,8 +196,21 @@ impl Step {
         File::open(&self.log).map(|mut log| new_lines(&mut log)).unwrap_or(0)
     }
 
-    fn tail(&self) -> String {
-        tail::lines(&tail::of_file(&self.log, 8000).unwrap_or_default(), 25)
+    /// A parallel make finishes its other directories after an error, so the end alone may lack the cause.
+    /// The failed program's output begins at the byte `start`.
+    fn excerpt(&self, start: u64) -> String {
+        let end = tail::lines(&tail::of_file(&self.log, 8000).unwrap_or_default(), 25);
+        let log = fs::read(&self.log).unwrap_or_default();
+        let output = String::from_utf8_lossy(log.get(start as usize..).unwrap_or_default());
+        let lines: Vec<&str> = output.lines().collect();
+        let before_end = &lines[..lines.len().saturating_sub(end.lines().count())];
+        match before_end.iter().position(|line| line.contains("error: ") || line.contains(": *** ")) {
+            Some(at) => {
+                let around = &lines[at.saturating_sub(5)..lines.len().min(at + 10)];
+                format!("{end}\nthe first error in that log:\n{}", around.join("\n"))
+            }
+            None => end,
+        }
     }
 }
 
@@ -264,7 +280,22 @@ pub fn duration(seconds: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{duration, in_words, outlook, state};
+    use super::*;
+
+    #[test]
+    fn a_failed_step_shows_its_first_error_once_wherever_it_is() {
+        for error in ["a.c:1:2: error: no such type", "make[3]: *** [a.o] Killed"] {
+            for later_lines in ["0", "24", "25", "200"] {
+                let folder = tempfile::tempdir().unwrap();
+                let mut step = Step::begin(&Cache::new(folder.path()), "a build", 1).unwrap();
+                let mut command = Command::new("sh");
+                command.args(["-c", r#"seq 99; echo "$0"; seq "$1"; false"#, error, later_lines]);
+                let message = step.run(&mut command, "make").unwrap_err().to_string();
+                assert_eq!(message.matches(error).count(), 1, "{message}");
+                assert!(message.lines().count() < 50, "{message}");
+            }
+        }
+    }
 
     #[test]
     fn a_late_step_shows_its_time_instead_of_99_percent() {

@@ -1,10 +1,11 @@
 //! Builds for later suites. Tests often wait or use one core only, and these builds take the rest of the machine.
-//! Errors are dropped here: the suite that needs a failed build repeats it, and reports the error.
+//! An error fails no test here: the suite that needs a failed build repeats it.
 
 use super::guest;
 use super::host::{self, Crates};
 use super::suite::{Build, Suite};
 use crate::build::{Builder, Flavor};
+use crate::support::child::interrupted;
 use anyhow::Result;
 use std::collections::BTreeMap;
 use std::thread;
@@ -18,9 +19,16 @@ pub fn build<'a>(suites: impl Iterator<Item = (&'a Suite, &'a Builder<'a>)>) {
     let (images, others): (BTreeMap<_, _>, _) = builds.partition(|((_, build), _)| *build == Build::Image);
     thread::scope(|scope| {
         for lane in [images, others] {
-            scope.spawn(|| lane.into_iter().for_each(|((_, build), builder)| drop(build_one(builder, build))));
+            scope.spawn(|| lane.into_iter().for_each(|((_, build), builder)| warn(build_one(builder, build))));
         }
     });
+}
+
+/// The second attempt overwrites the log, and may succeed or fail for another reason.
+fn warn(outcome: Result<()>) {
+    if let Some(error) = outcome.err().filter(|_| !interrupted()) {
+        eprintln!("mk: warning: a build has failed, and its suite will repeat it: {error:#}");
+    }
 }
 
 /// Lowers the priority of the calling thread and of its children.
