@@ -36,6 +36,10 @@ impl Tally {
     /// A test that failed, and why (may have several lines).
     pub fn fail(&mut self, name: &str, reason: &str) {
         self.failed.push(name.to_owned());
+        // After Ctrl-C no machine starts, which says nothing about the remaining tests.
+        if crate::support::child::interrupted() {
+            return;
+        }
         // One call, so that no line of another suite comes between these.
         let reason: String = reason.trim_end().lines().map(|line| format!("\n        {line}")).collect();
         println!("FAILED  {name}{reason}");
