@@ -6,11 +6,12 @@
 announce=progress
 traps=/sys/kernel/tracing/events/decouple/decouple_trap
 
-# Runs a command, and prints its results without addresses and PIDs.
+# Runs a command, and prints its results without addresses, PIDs and sizes. mrelease_test doubles its
+# size until it wins a race.
 results_of() {
 	timeout -k 10 300 "$@" </dev/null >output 2>&1
 	echo "status $?"
-	grep -aE '^(not )?ok |^\[FAIL\]' output | sed -E 's/0x[0-9a-f]+|[0-9]{4,}/N/g'
+	grep -aE '^(not )?ok |^\[FAIL\]' output | sed -E 's/0x[0-9a-f]+|[0-9]{4,}|[0-9]+MB/N/g'
 }
 
 # plain NUMBER THREADS COMMAND...: some results are wrong in an emulator, and are compared all the same.
