@@ -4,6 +4,7 @@
 use super::bochs;
 use super::devices::{TIMEOUT, machine};
 use super::script::with_library;
+use super::shortcuts::FOR_A_SECOND_KERNEL;
 use super::tally::Tally;
 use crate::build::earlier::{NO_HISTORY, RELEASES};
 use crate::build::{self, Access, Builder, Kernels, newc_archive};
@@ -116,9 +117,7 @@ fn make_stick(builder: &Builder, folder: &Path, words: &str) -> Result<()> {
 fn check(builder: &Builder) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let place = |name: &str| folder.path().join(name);
-    // With random addresses QEMU 7.2 translates the C library for each process, and keeps all copies over a reboot.
-    // Clearing those pages then takes minutes, and Linux logs a soft lockup.
-    make_stick(builder, folder.path(), "tacet_ssh=key norandmaps")?;
+    make_stick(builder, folder.path(), &format!("tacet_ssh=key {FOR_A_SECOND_KERNEL}"))?;
     install(from_stick(folder.path())?).context("started from the stick")?;
 
     let nothing = place("modules");

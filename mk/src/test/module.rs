@@ -6,7 +6,7 @@ use super::monitor::{self, Monitor, PROMPT};
 use super::output::{keeps_plan, read_lines};
 use super::script::{self, Script};
 use super::settings::Settings;
-use super::shortcuts::Shortcuts;
+use super::shortcuts::{FOR_A_SECOND_KERNEL, Shortcuts};
 use super::suite::Run;
 use super::tally::Tally;
 use super::{health, isolation, modes, smp};
@@ -162,7 +162,7 @@ impl<'a> Tests<'a> {
             files.push((name.to_owned(), fs::read(path)?));
         }
         let timeout = Duration::from_secs(1200 + 20 * launches);
-        let words = &format!("crashkernel=384M {}", self.words_for_sleep());
+        let words = &format!("crashkernel=384M {FOR_A_SECOND_KERNEL} {}", self.words_for_sleep());
         // As on every server, Linux's own pages lie above 4 GiB.
         let Some(outcome) = self.boot(&title, &Machine::new(3, "5G"), words, (&script, &files), timeout, tally)? else {
             return Ok(());

@@ -2,6 +2,10 @@
 
 use crate::machine::qemu::Machine;
 
+/// For the command line of a machine that reboots or calls kexec, also without shortcuts. QEMU 7.2 keeps a translation
+/// of the C library for each random address. The next kernel stalls for up to minutes when it clears those pages.
+pub const FOR_A_SECOND_KERNEL: &str = "norandmaps";
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Shortcuts {
     On,
