@@ -1,7 +1,7 @@
 //! Linux's own semantic patches (scripts/coccinelle) look for known kinds of faults in the port and in the module.
 
 use super::tally::Tally;
-use crate::build::Builder;
+use crate::build::{Builder, Flavor};
 use crate::support::child::Running;
 use crate::support::progress::Step;
 use anyhow::{Context, Result, bail, ensure};
@@ -18,7 +18,8 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     for (part, folder) in [("guest Linux", Path::new("arch/um/os-mk")), ("module", &module)] {
         let name = format!("coccinelle: Linux's semantic patches find nothing in the {part}");
         if filter.is_none_or(|filter| name.contains(filter)) {
-            let command = builder.linux()?.make()?;
+            // Coccinelle reads all sources of a folder, whatever the configuration.
+            let command = builder.with_flavor(Flavor::Small).linux()?.make()?;
             let step = Step::begin(builder.cache(), &format!("Coccinelle on the {part}"), 90)?;
             let checked = check(command, folder);
             step.done();
