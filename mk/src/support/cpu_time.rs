@@ -13,11 +13,16 @@ pub fn of_this_thread() -> Duration {
     OF_CHILDREN.get()
 }
 
+/// Adds another thread's time to this thread's sum.
+pub fn add(time: Duration) {
+    OF_CHILDREN.set(OF_CHILDREN.get() + time);
+}
+
 /// Runs `work` on a thread of its own, and adds the time of that thread's programs to this thread's sum.
 pub fn on_own_thread<R: Send>(work: impl FnOnce() -> R + Send) -> R {
     let outcome = std::thread::scope(|scope| scope.spawn(|| (work(), of_this_thread())).join());
     let (result, time) = outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-    OF_CHILDREN.set(OF_CHILDREN.get() + time);
+    add(time);
     result
 }
 
@@ -50,7 +55,7 @@ pub fn count_if_ended(pid: u32, waits: bool) -> std::io::Result<bool> {
     // SAFETY: zeros are valid values of both types. The field of the PID stays zero while the child runs.
     let (has_ended, usage) = unsafe { (info.assume_init().si_pid() != 0, usage.assume_init()) };
     if has_ended {
-        OF_CHILDREN.set(OF_CHILDREN.get() + sum(&usage));
+        add(sum(&usage));
     }
     Ok(has_ended)
 }

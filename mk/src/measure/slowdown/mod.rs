@@ -18,7 +18,7 @@ use crate::build::Builder;
 use crate::machine::parallel::{MAX_RANKS, memory_mib};
 use crate::measure::run::{date, output_folder, version};
 use crate::support::child::interrupted;
-use crate::support::host_cores;
+use crate::support::{cpu_time, host_cores};
 use anyhow::{Context, Result, bail, ensure};
 use fs_err as fs;
 use fwq::engine::Mode;
@@ -205,13 +205,15 @@ fn measure_all(
                 let (number, boot, sender) = (begun, &boots[begun], sender.clone());
                 let folder = raw.join(format!("{}-{}-{}", number + 1, plan::name(boot.system), boot.ranks));
                 let measure = move || parts.measure(boot, &folder).map_err(|error| in_one_line(&error, &folder));
-                scope.spawn(move || drop(sender.send((number, measure()))));
+                scope.spawn(move || drop(sender.send((number, measure(), cpu_time::of_this_thread()))));
                 begun += 1;
             }
-            match results.recv()? {
-                (_, Err(_)) if interrupted() => break,
-                (number, rows) => each(number, rows)?,
+            let (number, rows, time) = results.recv()?;
+            cpu_time::add(time);
+            if rows.is_err() && interrupted() {
+                break;
             }
+            each(number, rows)?;
         }
         Ok(())
     })?;
