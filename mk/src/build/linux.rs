@@ -3,9 +3,9 @@
 
 use crate::support::cache::{Cache, Key};
 use crate::support::child::{BUILD_LIMIT, Running};
-use crate::support::host_cores;
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
+use crate::support::{host_cores, unfinished};
 use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
 use fs_err as fs;
@@ -151,6 +151,7 @@ fn make(tree: &Tree, cache: &Cache, flavor: Flavor, config: &str, source: &Path,
         false => Step::begin(cache, "the guest Linux", 1500)?.guess_lines(5100),
     };
     let patches = tree.root().join("linux-guest-patches");
+    unfinished::clean_up(source)?;
     // The tree may have been used for other patches and files since it was made.
     prepare(&mut step, &patches, source)?;
     write_if_new(&source.join("arch/um/include/asm/mk_abi.h"), &super::header::for_port(tree)?)?;
@@ -160,10 +161,12 @@ fn make(tree: &Tree, cache: &Cache, flavor: Flavor, config: &str, source: &Path,
         fs::copy(source.join(".config.port"), source.join(".config"))?;
         fs::copy(source.join(".config.port"), source.join(".config.applied"))?;
     }
-    // Options that are new in the port's Kconfig have their defaults; where there are none, .config is not touched.
-    step.run(gnu_make(source).arg("olddefconfig"), "the configuration of Linux")?;
-    let cores = host_cores();
-    step.run(gnu_make(source).arg(format!("-j{cores}")).args(["vmlinux", "modules"]), "the build of Linux")?;
+    unfinished::watch(source, || {
+        // Options that are new in the port's Kconfig have their defaults; where there are none, .config is not touched.
+        step.run(gnu_make(source).arg("olddefconfig"), "the configuration of Linux")?;
+        let cores = host_cores();
+        step.run(gnu_make(source).arg(format!("-j{cores}")).args(["vmlinux", "modules"]), "the build of Linux")
+    })?;
     let mut command = gnu_make(source);
     command.arg(format!("INSTALL_MOD_PATH={}", out.display())).arg("INSTALL_MOD_STRIP=1").arg("modules_install");
     step.run(&mut command, "the installation of Linux's modules")?;

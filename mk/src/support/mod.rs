@@ -13,6 +13,7 @@ pub mod setup;
 pub mod starvation;
 pub mod tail;
 pub mod tree;
+pub mod unfinished;
 pub mod warnings;
 
 /// The cores of this machine that mk may use.
