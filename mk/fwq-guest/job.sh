@@ -56,4 +56,3 @@ mpirun -n "$ranks" --use-hwthread-cpus --rankfile rankfile --mca mpi_yield_when_
 	env $heap LD_PRELOAD="$PWD/rest.so" $decouple mpi-fwq "${options[@]:1}" >results/output
 wait $!
 [ ! -e /var/log/health-messages ] || cat /var/log/health-messages >>results/operations
-dmesg >results/kernel-log

@@ -3,6 +3,7 @@
 pub mod devices;
 pub mod failure;
 pub mod job;
+pub mod kernel_log;
 pub mod names;
 pub mod parallel;
 pub mod qemu;

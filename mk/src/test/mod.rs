@@ -73,6 +73,7 @@ mod upgrade;
 mod workspace;
 
 use crate::build::Builder;
+use crate::machine::kernel_log;
 use crate::support::cpu_time;
 use anyhow::{Result, bail};
 use clap::builder::{PossibleValue, PossibleValuesParser};
@@ -238,6 +239,7 @@ impl Arguments {
 /// Runs the chosen suites and prints the count.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let (mut tally, start) = (Tally::default(), Instant::now());
+    kernel_log::be_strict();
     if let Some(folder) = &options.programs {
         run_programs(builder, folder, options, &mut tally)?;
         return Ok(tally.conclude(options.only.as_deref()));

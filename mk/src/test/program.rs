@@ -3,6 +3,7 @@
 
 use super::tally::Tally;
 use crate::build::Builder;
+use crate::machine::kernel_log;
 use crate::support::child::Running;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
@@ -184,5 +185,7 @@ fn refused(arguments: &[&str], says: &str) -> Result<()> {
 
 /// The command of this program itself.
 fn own() -> Result<Command> {
-    Ok(Command::new(env::current_exe().context("cannot tell where mk is")?))
+    let mut command = Command::new(env::current_exe().context("cannot tell where mk is")?);
+    command.env(kernel_log::STRICT, "1");
+    Ok(command)
 }

@@ -4,12 +4,11 @@ use super::output::{all_pass, read_suite};
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{JobFile, Outcome, quoted, with_variables};
+pub use crate::machine::kernel_log::LIBRARY;
 use anyhow::Result;
 use fs_err as fs;
 use std::path::Path;
 
-/// The library of the test scripts.
-pub const LIBRARY: &str = include_str!("../../tests/tap.sh");
 const JOB: &str = include_str!("../../tests/job.sh");
 
 /// A file of mk/tests for a job, without its folder.

@@ -2,6 +2,7 @@
 
 use crate::build::Builder;
 use crate::machine::job::{self, Job};
+use crate::machine::kernel_log;
 use crate::machine::qemu::Machine;
 use crate::machine::split::{Service, Split};
 use crate::machine::systems::{self, Systems};
@@ -51,6 +52,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     };
     let step = Step::begin(builder.cache(), "cells", 240)?;
     let results = job::succeed(&job, "the jobs in cells")?;
+    kernel_log::check(&results, "the jobs in cells")?;
     step.done();
     let read = |name| fs::read_to_string(results.results().join(name));
     let (figures, Meter { quanta, windows, .. }) = (read("figures")?, Meter::read(&counts)?);

@@ -3,6 +3,7 @@
 use crate::build::{Builder, newc_archive};
 use crate::machine::devices::Devices;
 use crate::machine::job::{self, BEGIN, Job};
+use crate::machine::kernel_log;
 use crate::machine::qemu::{Machine, System};
 use crate::machine::split::Service;
 use crate::support::child::Running;
@@ -54,6 +55,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         let step = Step::begin(builder.cache(), &title, 20 + cores / 2)?;
         let outcome = job::run_on(&job, &Devices::default(), emulator, |_| {})?;
         outcome.expect_success(&title)?;
+        kernel_log::check(&outcome, &title)?;
         let boot = outcome.boot.context("the job's first line is missing")?.as_secs_f64();
         let status = fs::read_to_string(outcome.results().join("status"))?;
         let derivation = derivation(builder, &machine)?;

@@ -3,6 +3,7 @@
 
 use crate::build::Builder;
 use crate::machine::job::{self, Job};
+use crate::machine::kernel_log;
 use crate::machine::qemu::Machine;
 use crate::machine::split::Split;
 use crate::machine::systems::{self, Systems};
@@ -107,6 +108,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         };
         let outcome = job::run(&job, |_| {})?;
         outcome.expect_success(system.title())?;
+        kernel_log::check(&outcome, system.title())?;
         let text = fs::read_to_string(outcome.results().join("runs"))?;
         measured.push(Measured { system, sharing: read(&text, &options.per_core)? });
         step.done();

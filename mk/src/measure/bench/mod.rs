@@ -15,6 +15,7 @@ mod upcalls;
 
 use crate::build::Builder;
 use crate::machine::job::{self, BEGIN, Job, Outcome};
+use crate::machine::kernel_log;
 use crate::machine::qemu::Machine;
 use crate::machine::split::{Service, Split};
 use crate::machine::systems::{self, Systems};
@@ -256,7 +257,9 @@ impl Bench<'_> {
             meter: meter.map(|files| (self.plugin.as_path(), files)),
             timeout: Duration::from_secs(600),
         };
-        job::succeed(&job, name)
+        let outcome = job::succeed(&job, name)?;
+        kernel_log::check(&outcome, name)?;
+        Ok(outcome)
     }
 
     /// Times boots. They run without the meter, which would slow them.

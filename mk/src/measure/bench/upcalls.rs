@@ -2,7 +2,7 @@
 
 use super::rig::Rig;
 use crate::build::{Builder, Manager};
-use crate::machine::parallel;
+use crate::machine::{kernel_log, parallel};
 use anyhow::{Context, Result};
 use fs_err as fs;
 use plotters::prelude::*;
@@ -109,6 +109,7 @@ pub fn run(builder: &Builder, Arguments { pairs, plot }: &Arguments) -> Result<E
     let (rig, ranks) = (Rig::build(builder.with_manager(Manager::Absent), "upcalls")?, 2 * pairs);
     let job = ("job.sh".to_owned(), format!("exec sh bench.sh {ranks}\n").into_bytes());
     let (outcome, _) = rig.run("upcalls", &parallel::machine(ranks + 1, 2, ranks, 1), &[job])?;
+    kernel_log::check(&outcome, "upcalls")?;
     let figures = Figures(fs::read_to_string(outcome.results().join("figures"))?);
     figures.print(ranks)?;
     figures.plot(plot).with_context(|| format!("cannot write {}", plot.display()))?;

@@ -7,6 +7,7 @@ use crate::build::Builder;
 use crate::cluster::nodes::Boot;
 use crate::machine::failure::Failure;
 use crate::machine::job::{self, Job, JobFile, VENDOR_BOOTS};
+use crate::machine::kernel_log;
 use crate::machine::qemu::{self, Machine};
 use crate::machine::split::Split;
 use crate::machine::systems::{self, Systems};
@@ -173,6 +174,7 @@ impl Bench<'_> {
             tell(&now);
         })?;
         outcome.expect_success(system.title())?;
+        kernel_log::check(&outcome, system.title())?;
         Ok(Left { folder: outcome.into_folder(), meters: vec![Meter::read(counts.path())?] })
     }
 

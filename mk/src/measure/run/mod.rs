@@ -8,6 +8,7 @@ mod storm;
 use crate::build::{Builder, Flavor, Manager, Meter, Series};
 use crate::machine::failure::Failure;
 use crate::machine::job::{self, Job, VENDOR_BOOTS};
+use crate::machine::kernel_log;
 use crate::machine::names;
 use crate::machine::qemu::{self, Accelerator, Machine};
 use crate::machine::split::Split;
@@ -635,6 +636,7 @@ impl Bench {
         fs::write(raw.join("log"), &outcome.log)?;
         copy_results(&outcome.results(), raw)?;
         outcome.expect_success(system.title())?;
+        kernel_log::check(&outcome, system.title())?;
         let host = Hardware::of_all_cores().since(&host);
         let meter = self.counts(&counts)?;
         // A boot that is repeated must have added no run.

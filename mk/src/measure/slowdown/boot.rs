@@ -4,6 +4,7 @@ use super::plan::{Boot, Load, Pass, System};
 use super::row::{Evidence, Row};
 use crate::build::{self, Builder, Flavor, Kernel, Vendor};
 use crate::machine::job::{self, Job, JobFile};
+use crate::machine::kernel_log;
 use crate::machine::split::Service;
 use crate::machine::{parallel, qemu};
 use crate::support::progress::Step;
@@ -128,6 +129,7 @@ impl<'a> Parts<'a> {
             fs::copy(file.path(), raw.join(file.file_name()))?;
         }
         outcome.expect_success(&now)?;
+        kernel_log::check(&outcome, &boot.title())?;
         step.done();
         Ok(())
     }

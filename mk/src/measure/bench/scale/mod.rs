@@ -6,6 +6,7 @@ mod report;
 
 use crate::build::{Builder, Manager};
 use crate::machine::job::{self, Job, JobFile};
+use crate::machine::kernel_log;
 use crate::machine::parallel::{self, MAX_RANKS};
 use crate::machine::qemu;
 use crate::measure::HEAP;
@@ -187,6 +188,7 @@ fn boot(builder: &Builder, ranks: u32, systems: &[Setup], work: &Work) -> Result
         }
     })?;
     outcome.expect_success(&title)?;
+    kernel_log::check(&outcome, &title)?;
     step.done();
     let mut samples = profile::samples(&outcome.console).into_iter();
     let read = |(&system, name): (&Setup, &String)| {
