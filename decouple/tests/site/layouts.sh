@@ -14,6 +14,11 @@ cells_apart() {
 		soon corectl reserve auto:2 -- grep -q reserved $driver/core4/state
 }
 
+cells_survive_force() {
+	settled && cell create kept --cores 1 && is_refused 'there are cells' tacet off --force && cell list | grep kept &&
+		cell dissolve
+}
+
 narrow_binding() {
 	says 'OMP_NUM_THREADS=4' env -u OMP_NUM_THREADS mpirun -n 1 decouple --now -t all nproc &&
 		run env -u OMP_NUM_THREADS mpirun -n 1 --bind-to none decouple --now -t all nproc && grep -x 4 /run/out
@@ -81,6 +86,14 @@ sibling_pulls_nothing() {
 cpus_of() { for pid; do cut -d ' ' -f 39 "/proc/$pid/stat"; done | sort -n | xargs; }
 are_on() { [ "$(cpus_of "${@:2}")" = "$1" ]; }
 
+migrations() { for pid; do grep '^se.nr_migrations ' "/proc/$pid/sched" || return; done; }
+
+# rest_on CPUS PID...: none of the processes moves for a second.
+rest_on() {
+	local before
+	before=$(migrations "${@:2}") && are_on "$@" && sleep 1 && [ "$(migrations "${@:2}")" = "$before" ]
+}
+
 # Two processes that never sleep may use the spare CPU 4, and CPU 2 beside the thread.
 overflows_and_returns() {
 	local busy=()
@@ -90,7 +103,7 @@ overflows_and_returns() {
 		busy+=($!)
 		soon are_on 4 $! && taskset -pc 2,4 $! || return
 	done
-	soon are_on '2 4' "${busy[@]}" || return
+	soon rest_on '2 4' "${busy[@]}" || return
 	are_on 4 "${busy[0]}" || busy=("${busy[1]}" "${busy[0]}")
 	kill "${busy[0]}" && soon are_on 4 "${busy[1]}" && grep 'list:.2,4$' "/proc/${busy[1]}/status"
 }
@@ -142,6 +155,15 @@ loss_is_told() {
 		decouple status | grep 'core 3: its sibling, CPU 2, was busy for .*: yes '
 }
 
+# A site may hide the processes of other users, so the job's owner learns only the number of that user.
+hides_names() {
+	local owner=(setpriv --reuid 1001 --regid 1001 --clear-groups) file=$driver/core3/sibling
+	setpriv --reuid 1000 taskset -c 2 yes >/dev/null &
+	"${owner[@]}" decouple -c 3 sh -c 'while :; do :; done' &
+	soon has_thread 3 && soon grep ' task yes$' $file && run "${owner[@]}" cat $file &&
+		grep ' user 1000$' /run/out && ! grep yes /run/out
+}
+
 # top and vmstat read only the first line. Each line is rounded by itself.
 sum_is_of_the_cpus() {
 	{ grep ^cpu /proc/stat && sleep 2 && grep ^cpu /proc/stat; } | awk '
@@ -184,6 +206,8 @@ check 'whole cores: a free core comes before a sibling' whole_cores_first
 check 'whole cores: a sibling comes with a warning' sibling_is_told
 check "whole cores: so does a socket's last core" last_core_is_told
 check 'whole cores: cells and reservations get different physical cores' cells_apart
+check 'whole cores: tacet off --force alone dissolves no cell' cells_survive_force
+check 'whole cores: a core of the second NUMA node is in no other node' has_its_node -c 4
 check "whole cores: LLVM's OpenMP sees the sockets" sees_sockets
 check "whole cores: a daemon's mask of all online CPUs stays as it is" daemon_keeps_mask
 ONLY='' check 'whole cores: tacet off' tacet off
@@ -204,6 +228,7 @@ check 'siblings: a kernel thread that mostly sleeps stays on a full CPU' light_t
 check "siblings: a device's interrupt leaves for the time of a job" interrupt_leaves
 check "siblings: a device's interrupt gets a mask of several CPUs back" wide_mask_returns
 check 'siblings: the last line and the status name the work on a sibling' loss_is_told
+check "siblings: a user does not learn the names of another user's tasks" hides_names
 check 'siblings: /proc/stat has no idle time of theirs' sum_is_of_the_cpus
 check 'siblings: as without SMT, an offline CPU is no affinity' is_refused 'Invalid argument' taskset -c 3 true
 check 'siblings: a CPU with a thread does not come online' stays_offline

@@ -120,6 +120,8 @@ check 'a second job gets the free core' second_job
 check 'a mask can be set while its CPU goes offline' eval 'settled && run decouple -t 2 ./bind-race'
 check 'a daemon and an interrupt get their masks back' masks_return
 check "LLVM's OpenMP runs without --threads" runs_on '1 Linux' env OMP_NUM_THREADS=2 LD_PRELOAD=libomp.so.5 decouple ./where
+check "a rank's thread beyond --threads N stays on Linux, although a core is free" runs_on '[12] Linux' \
+	env OMP_NUM_THREADS=2 mpirun -n 1 --bind-to none decouple -t 1 ./where-mpi
 check 'threads from before MPI_Init are decoupled' gets '1 2' env EARLY=1 OMP_NUM_THREADS=2 mpirun -n 1 decouple -t all ./where-mpi
 
 check_world 'whole cores' 1,2

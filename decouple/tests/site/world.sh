@@ -27,10 +27,10 @@ in_places() {
 			END { for (tid in cpu) right += cpu[tid] == place[tid]; exit right != 2 }' /run/out /run/err
 }
 
-# libnuma reads these files, and cyclictest ends if its CPU is in none.
+# libnuma reads these files, and cyclictest ends if its CPU is in none. The arguments are options of decouple.
 has_its_node() {
 	local files=(/sys/devices/system/node/node*/cpu{map,list})
-	settled && cat "${files[@]}" >/run/plain && silent decouple cat "${files[@]}" && diff /run/plain /run/out
+	settled && cat "${files[@]}" >/run/plain && silent decouple "$@" cat "${files[@]}" && diff /run/plain /run/out
 }
 
 # GROMACS tries each CPU, and then reads the topology. Only the thread's own core may be missing there.

@@ -171,6 +171,38 @@ static void revocation(void)
 	reap();
 }
 
+/* The library's descriptor of DECOUPLE_UPCALLS. */
+static long receiver(void)
+{
+	for (long file = 3;; file++) {
+		char name[32], target[64] = "";
+
+		snprintf(name, sizeof name, "/proc/self/fd/%ld", file);
+		MUST(file < 64);
+		if (readlink(name, target, sizeof target - 1) > 0 && strstr(target, "[decouple-upcalls]"))
+			return file;
+	}
+}
+
+static void *make_requests(void *file)
+{
+	enum { ALARM = 0x4412, END_UPCALLS = 0x4415 };
+
+	for (long request = ALARM; request <= END_UPCALLS; request++)
+		MUST(syscall(SYS_ioctl, file, request, 0L, 0L) < 0 && errno == EPERM);
+	return NULL;
+}
+
+static void other_thread(void)
+{
+	pthread_t thread;
+
+	start(tick, NULL);
+	MUST(!pthread_create(&thread, NULL, make_requests, (void *)receiver()) && !pthread_join(thread, NULL));
+	MUST(!decouple_tick_after(1000000));
+	AWAIT(ticks);
+}
+
 static void fork_and_exec(void)
 {
 	start(tick, count);
@@ -292,7 +324,8 @@ int main(int argc, char **argv)
 		const char *name;
 		void (*run)(void);
 	} cases[] = {CASE(timer),	  CASE(moves),	   CASE(bad_input), CASE(flood),  CASE(revocation),
-		     CASE(fork_and_exec), CASE(sequences), CASE(unwinding), CASE(blocks), CASE(filter)};
+		     CASE(fork_and_exec), CASE(sequences), CASE(unwinding), CASE(blocks), CASE(filter),
+		     CASE(other_thread)};
 
 	set_round(COARSE);
 	MUST(argc == 3);

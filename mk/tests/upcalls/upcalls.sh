@@ -60,6 +60,7 @@ decoupled() {
 	rules "$1" decoupled
 	check "$1: a timer survives moves" ./rules moves decoupled
 	check "$1: no interrupt comes without the right, or after a revocation" ./rules revocation decoupled
+	check "$1: another thread cannot set, revoke or end a thread's upcalls" ./rules other_thread decoupled
 	check "$1: blocks answer, pass calls on, and can be replaced" ./rules blocks decoupled
 	check "$1: channels serve stdio as a block" serves_stdio
 	check "$1: upcalls work under seccomp, and the filter sees a block's calls" ./rules filter decoupled

@@ -102,6 +102,11 @@ mod tests {
     }
 
     #[test]
+    fn the_smaller_part_of_the_time_on_linux_is_not_told() {
+        assert_eq!(line(Threads::Main, 0, [4, 6]), "");
+    }
+
+    #[test]
     fn a_sleeping_thread_is_told_only_if_the_compute_core_was_idle() {
         assert!(line(Threads::Main, abi::JOB_SLEEPER, [0, 1]).contains("mostly sleeps"));
         assert_eq!(line(Threads::Main, abi::JOB_SLEEPER, [0, 9]), "");
