@@ -296,12 +296,17 @@ static void for_whom(void)
 static void traced(void)
 {
 	struct user_regs_struct regs;
+	volatile int *is_calling = mmap(NULL, sizeof(int), PROT_READ | PROT_WRITE,
+					MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	int status, seen = 0, i;
 	pid_t pid = fork();
 
 	if (!pid)
-		for (;;)
+		for (*is_calling = 1;;)
 			syscall(SYS_gettid);
+	/* The C library's fork() calls set_robust_list() in the child, which may start late. */
+	while (!*is_calling)
+		usleep(1000);
 	usleep(20000);
 	ptrace(PTRACE_SEIZE, pid, 0, PTRACE_O_TRACESYSGOOD);
 	ptrace(PTRACE_INTERRUPT, pid, 0, 0);
