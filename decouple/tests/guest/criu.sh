@@ -17,8 +17,8 @@ fi
 worker_program() { exec setsid "$BIN/worker" "$@" </dev/null; }
 
 worker
-run decouple -c 2 -p "$pid"
-becomes 'a decoupled process' thread_on 2 "$pid"
+run decouple -c $core2 -p "$pid"
+becomes 'a decoupled process' thread_on $core2 "$pid"
 first=$(count)
 run decouple dump -p "$pid" "$work/saved"
 # A process that was not saved runs on, and nobody must wait for it.
@@ -28,8 +28,8 @@ wait "$pid"
 is 'and ended' 137 $?
 run decouple restore "$work/saved"
 is 'it is restored' '0 ' "$status $said"
-becomes 'it is on its core again' thread_on 2 "$pid"
+becomes 'it is on its core again' thread_on $core2 "$pid"
 is 'and goes on where it was' yes "$([ "$(count)" -gt "$first" ] && echo yes)"
 kill -9 "$pid"
-for core in 1 2; do becomes "core $core is free after all" state_is $core idle; done
+for core in 1 $core2; do becomes "core $core is free after all" state_is $core idle; done
 plan

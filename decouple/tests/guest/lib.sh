@@ -47,6 +47,10 @@ refused_job() {
 # True under Tacet's own Linux. docs/reference/decouple-abi.md lists the differences of the module.
 is_port() { [ ! -e /sys/module/decouple/initstate ]; }
 
+# The compute cores are 1 and $core2. In an affinity mask the CPUs $cpu1 and $cpu2 stand for them.
+on_siblings() { grep -qs '^siblings' "$sysfs/layout"; }
+if on_siblings; then core2=3 both=1,3 cpu1=0 cpu2=2; else core2=2 both=1-2 cpu1=1 cpu2=2; fi
+
 value() { cat "$sysfs/core$1/$2"; }
 state_is() { [ "$(value "$1" state)" = "$2" ]; }
 occupied() { case $(value "$1" state) in running | trapped) true ;; *) false ;; esac; }

@@ -3,21 +3,25 @@
 
 run mpirun -n 2 decouple "$BIN/mpi_hello"
 is 'two ranks: status' 0 $status
-# Open MPI binds the ranks to the CPUs 0 and 1. The module follows every binding, and boot mode only one that was asked for.
-if is_port; then first=1 second=2; else first=2 second=1; fi
+# Open MPI binds the ranks to Linux's first two CPUs. The module follows every binding, and boot mode only one that was asked for.
+if is_port || on_siblings; then first=1 second=$core2; else first=2 second=1; fi
 has 'rank 0 is decoupled after MPI_Init' "rank 0 of 2: before 0 after $first sum 2" "$said"
 has 'rank 1 is decoupled after MPI_Init' "rank 1 of 2: before 0 after $second sum 2" "$said"
 has 'rank 0 is back on Linux after MPI_Finalize' 'rank 0 ends on 0' "$said"
 has 'and so is rank 1' 'rank 1 ends on 0' "$said"
-is_port || is 'Linux has the cores again when mpirun ends' 0-2 "$(cat /sys/devices/system/cpu/online)"
+is_port || on_siblings || is 'Linux has the cores again when mpirun ends' 0-2 "$(cat /sys/devices/system/cpu/online)"
 becomes 'core 1 is given back' state_is 1 idle
-becomes 'core 2 is given back' state_is 2 idle
+becomes 'core 2 is given back' state_is $core2 idle
 
-run mpirun -n 2 decouple -c 2,1 "$BIN/mpi_hello"
-has 'the order of the list counts' 'rank 0 of 2: before 0 after 2 sum 2' "$said"
+run mpirun -n 2 decouple -c $core2,1 "$BIN/mpi_hello"
+has 'the order of the list counts' "rank 0 of 2: before 0 after $core2 sum 2" "$said"
 run mpirun -n 2 --map-by core --bind-to core decouple "$BIN/mpi_hello"
-has 'a binding that was asked for is followed' 'rank 1 of 2: before 0 after 1 sum 2' "$said"
-has 'who is bound to a service core takes the last one' 'rank 0 of 2: before 0 after 2 sum 2' "$said"
+if on_siblings; then
+	has 'a binding that was asked for is followed' 'rank 1 of 2: before 0 after 3 sum 2' "$said"
+else
+	has 'a binding that was asked for is followed' 'rank 1 of 2: before 0 after 1 sum 2' "$said"
+	has 'who is bound to a service core takes the last one' 'rank 0 of 2: before 0 after 2 sum 2' "$said"
+fi
 run mpirun --bind-to none -n 1 decouple --now "$BIN/mpi_hello"
 has 'decoupled at once' 'rank 0 of 1: before 1 after 1 sum 1' "$said"
 has 'and to the end' 'rank 0 ends on 1' "$said"
@@ -29,7 +33,7 @@ is 'MPI loaded late, as by Python' '0 42' "$status $said"
 run mpirun --bind-to none -n 1 decouple env LD_AUDIT="$BIN/slow_linker.so" "$BIN/mpi_hello"
 has 'a rank whose dynamic linker is slow waits for MPI_Init' 'rank 0 of 1: before 0 after 1 sum 1' "$said"
 
-run mpirun -n 2 decouple -c 1-2 "$BIN/mpi_long"
+run mpirun -n 2 decouple -c $both "$BIN/mpi_long"
 has 'long messages arrive as they were sent' 'rank 0: 200 of 200' "$said"
 has 'long messages arrive at the other rank, too' 'rank 1: 200 of 200' "$said"
 copies=$(value 1 syscalls_by_number | sed -n 's/^310 \([0-9]*\) .*/\1/p')
@@ -42,7 +46,7 @@ else
 	by_linux=1
 fi
 
-run env DECOUPLE_HELPERS=mpi_write mpirun -n 2 decouple -t main -c 1-2 "$BIN/mpi_write"
+run env DECOUPLE_HELPERS=mpi_write mpirun -n 2 decouple -t main -c $both "$BIN/mpi_write"
 has 'a rank writes into another' 'rank 0: 20 of 20' "$said"
 is "Linux makes $by_linux of these copies" $by_linux "$(value 1 syscalls_by_number | sed -n 's/^311 \([0-9]*\) .*/\1/p')"
 
@@ -63,5 +67,5 @@ refused_job 'too many ranks' "local MPI rank $((ranks - 1)) of $ranks has no com
 run mpirun -n 1 decouple true
 is 'a rank without MPI_Init: status' 125 $status
 has 'a rank without MPI_Init: message' 'ended without calling MPI_Init' "$said"
-for core in 1 2; do becomes "core $core is free after all" state_is $core idle; done
+for core in 1 $core2; do becomes "core $core is free after all" state_is $core idle; done
 plan

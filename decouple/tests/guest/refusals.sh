@@ -22,9 +22,9 @@ refused 'an unknown policy' "'maybe' is not a policy" env DECOUPLE=maybe decoupl
 nobody() { setpriv --reuid=65534 --regid=65534 --clear-groups "$@"; }
 refused "somebody else's process" "not permitted to act on PID $second (worker), which belongs to user 0" nobody decouple -p "$second"
 refused "somebody else's decoupled process" "not permitted to act on PID $first (worker)" nobody recouple -p "$first"
-run nobody decouple -c 2 sh -c 'exit 6'
+run nobody decouple -c $core2 sh -c 'exit 6'
 is 'nobody may decouple its own' 6 $status
-is 'all this left the second one alone' '0 0' "$(value 2 pid) $(value 2 tid)"
+is 'all this left the second one alone' '0 0' "$(value $core2 pid) $(value $core2 tid)"
 is 'and the first one where it was' "$first" "$(value 1 tid)"
 
 run decouple --policy=prefer -c 1 sh -c 'echo ran'

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the guest tests with these names, or all, on two free compute cores, 1 and 2: run.sh BINDIR [NAME...]
+# Runs the guest tests with these names, or all, on two free compute cores, 1 and 2, or the siblings 1 and 3: run.sh BINDIR [NAME...]
 # BINDIR has the programs that build.sh made. Prints a line for every check; exits 0 if all are ok.
 here=$(cd "$(dirname "$0")" && pwd)
 BIN=$(cd "$1" && pwd) || exit 125

@@ -24,9 +24,9 @@ first=$(count)
 sleep 0.2
 second=$(count)
 is 'it goes on computing on Linux' yes "$([ "$second" -gt "$first" ] && echo yes)"
-run decouple -c 2 -p "$pid"
+run decouple -c $core2 -p "$pid"
 is 'decouple it again, elsewhere' '0 ' "$status $said"
-becomes 'it is on the other core' thread_on 2 "$pid"
+becomes 'it is on the other core' thread_on $core2 "$pid"
 kill -STOP "$pid"
 sleep 0.2
 kill -CONT "$pid"
@@ -34,7 +34,7 @@ kill -CONT "$pid"
 kill -USR1 "$pid"
 becomes 'it lives on after stop and continue' grep -q 'usr1 3' "$out"
 end_worker "$pid"
-becomes 'kill -9 gives the core back' state_is 2 idle
+becomes 'kill -9 gives the core back' state_is $core2 idle
 
 worker
 run decouple -c 1 -p "$pid"
@@ -54,13 +54,13 @@ worker 2
 run decouple -p "$pid" -t all
 is 'decouple all threads' '0 ' "$status $said"
 is 'core 1 has a thread of it' "$pid" "$(value 1 pid)"
-is 'core 2 has a thread of it' "$pid" "$(value 2 pid)"
+is 'core 2 has a thread of it' "$pid" "$(value $core2 pid)"
 run recouple -p "$pid"
 is 'recouple all threads' '0 ' "$status $said"
 becomes 'core 1 is free' state_is 1 idle
-becomes 'core 2 is free' state_is 2 idle
+becomes 'core 2 is free' state_is $core2 idle
 run decouple -p "$pid" -t all
 end_worker "$pid"
 becomes 'kill -9 of all threads: core 1' state_is 1 idle
-becomes 'kill -9 of all threads: core 2' state_is 2 idle
+becomes 'kill -9 of all threads: core 2' state_is $core2 idle
 plan

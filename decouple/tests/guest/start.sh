@@ -11,17 +11,17 @@ is 'a command that is not there' 127 $status
 run decouple /etc/passwd
 is 'a command that cannot be executed' 126 $status
 
-here='for c in 1 2; do read tid < /sys/kernel/decouple/core$c/tid; if [ $tid = $$ ]; then echo on $c; fi; done'
-run decouple -c 2 sh -c "$here"
-is 'the shell runs on the core that was asked for' 'on 2' "$said"
+here='for c in 1 '$core2'; do read tid < /sys/kernel/decouple/core$c/tid; if [ $tid = $$ ]; then echo on $c; fi; done'
+run decouple -c $core2 sh -c "$here"
+is 'the shell runs on the core that was asked for' "on $core2" "$said"
 # Without `-t main` the watcher moves a child that computes, and on a slow emulator a shell's start is long enough.
-run decouple -t main -c 2 sh -c "sh -c '$here'; :"
+run decouple -t main -c $core2 sh -c "sh -c '$here'; :"
 is 'a child starts on Linux' '0 ' "$status $said"
-heirs() { decouple -v -c 2 "$@" 2>&1 | grep -c 'in the place of its wrapper'; }
+heirs() { decouple -v -c $core2 "$@" 2>&1 | grep -c 'in the place of its wrapper'; }
 is_port || is "a wrapper's child takes the core at its start, and a script's small command does not" '1 0' \
 	"$(heirs timeout 60 sh -c :) $(heirs sh -c 'sh -c :; :')"
-run decouple -c 2 sh -c "exec sh -c '$here'"
-is 'after an exec it is decoupled again' 'on 2' "$said"
+run decouple -c $core2 sh -c "exec sh -c '$here'"
+is 'after an exec it is decoupled again' "on $core2" "$said"
 
 run decouple "$BIN/hello_static" 5
 is 'a static program runs decoupled: output' hello "$said"
@@ -92,5 +92,5 @@ is 'it is given up' '0 ' "$status $said"
 refused 'what is not there cannot be' 'no memory is set aside' corectl memory 0
 
 becomes 'core 1 is given back' state_is 1 idle
-becomes 'core 2 is given back' state_is 2 idle
+becomes 'core 2 is given back' state_is $core2 idle
 plan

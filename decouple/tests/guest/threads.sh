@@ -2,39 +2,43 @@
 . "$(dirname "$0")/lib.sh"
 
 run decouple -t all "$BIN/omp"
-is "OpenMP's threads: as many as cores, each on its own" '0 2 threads on 1 2' "$status $said"
+is "OpenMP's threads: as many as cores, each on its own" "0 2 threads on 1 $core2" "$status $said"
 run env LD_PRELOAD=libomp.so.5 decouple -t all "$BIN/omp"
-is "the same with LLVM's run-time" '0 2 threads on 1 2' "$status $said"
+is "the same with LLVM's run-time" "0 2 threads on 1 $core2" "$status $said"
 run env OMP_NUM_THREADS=2 decouple -t 1 "$BIN/omp"
 is 'so many threads, the others on Linux' '0 2 threads on 1 0' "$status $said"
 run env OMP_NUM_THREADS=2 decouple "$BIN/omp"
 is 'the main thread alone, without --threads' '0 2 threads on 1 0' "$status $said"
 run env OMP_NUM_THREADS=2 DECOUPLE_HELPERS=libgomp decouple -t all "$BIN/omp"
 is 'helper threads stay on Linux' '0 2 threads on 1 0' "$status $said"
-run env OMP_NUM_THREADS=2 OMP_PROC_BIND=close 'OMP_PLACES={1},{2}' decouple -t all "$BIN/omp"
-is 'places are followed' '0 2 threads on 1 2' "$status $said"
-run env OMP_NUM_THREADS=2 GOMP_CPU_AFFINITY=1,2 OMP_DISPLAY_ENV=true decouple -t all "$BIN/omp"
-has "OpenMP's start sees all cores of the program" "OMP_PLACES = '{1},{2}'" "$said"
+run env OMP_NUM_THREADS=2 OMP_PROC_BIND=close "OMP_PLACES={$cpu1},{$cpu2}" decouple -t all "$BIN/omp"
+is 'places are followed' "0 2 threads on 1 $core2" "$status $said"
+run env OMP_NUM_THREADS=2 GOMP_CPU_AFFINITY=$cpu1,$cpu2 OMP_DISPLAY_ENV=true decouple -t all "$BIN/omp"
+has "OpenMP's start sees all cores of the program" "OMP_PLACES = '{$cpu1},{$cpu2}'" "$said"
 # Intel's TBB, C++ and Rust start as many threads as that has CPUs.
 run decouple -t all python3 -c 'import os; print(sorted(os.sched_getaffinity(0)))'
-is 'the affinity has all cores of the program' '0 [1, 2]' "$status $said"
+is 'the affinity has all cores of the program' "0 [$cpu1, $cpu2]" "$status $said"
 run decouple -t all python3 -c 'import os, ctypes; print(os.sysconf("SC_NPROCESSORS_ONLN"), ctypes.CDLL(None).get_nprocs())'
-if is_port; then online=2; else online=3; fi
+if is_port || on_siblings; then online=2; else online=3; fi
 is 'the count of CPUs includes the compute cores' "0 $online $online" "$status $said"
 run decouple python3 -c 'import os; print(sorted(os.sched_getaffinity(0)))'
-is 'that of a program with one decoupled thread has its core' '0 [1]' "$status $said"
-for core in 1 2; do becomes "core $core is given back by threads" state_is $core idle; done
+if on_siblings; then
+	is 'with siblings a program with one decoupled thread keeps its affinity' '0 [0, 2]' "$status $said"
+else
+	is 'that of a program with one decoupled thread has its core' '0 [1]' "$status $said"
+fi
+for core in 1 $core2; do becomes "core $core is given back by threads" state_is $core idle; done
 
 run env OMP_NUM_THREADS=3 decouple -t all "$BIN/omp"
 is 'more threads than cores: status' 0 $status
 is 'more threads than cores: one line' 1 "$(echo "$said" | grep -c 'some threads r.n on Linux')"
 run env OMP_NUM_THREADS=3 decouple --policy=prefer -t all "$BIN/omp"
 has 'more threads than cores, with prefer: one runs on Linux' '3 threads on 1' "$said"
-refused 'more threads asked for than cores' '3 threads, but of the compute cores 1-2 only 2 are free' decouple -t 3 true
+refused 'more threads asked for than cores' "3 threads, but of the compute cores $both only 2 are free" decouple -t 3 true
 refused 'threads of a static program' 'only the main thread' decouple -t all "$BIN/hello_static"
 
 run decouple -t all "$BIN/pthreads"
-for what in 'exit of a thread on core 2' cancellation 'robust mutex' 'inheriting mutex'; do
+for what in "exit of a thread on core $core2" cancellation 'robust mutex' 'inheriting mutex'; do
 	has "threads on two cores: $what" "$what" "$said"
 done
 run decouple "$BIN/pthreads"
@@ -46,5 +50,5 @@ run env OMP_NUM_THREADS=1 mpirun --bind-to none -n 2 decouple -t all "$BIN/mpi_h
 has 'ranks share the cores' 'rank 1 of 2: before 0 after 2 sum 2' "$said"
 refused_job 'too few cores for the threads of all ranks' 'local MPI rank 1 of 2 needs 2 compute cores' \
 	env OMP_NUM_THREADS=2 mpirun -n 2 decouple -t all
-for core in 1 2; do becomes "core $core is free again" state_is $core idle; done
+for core in 1 $core2; do becomes "core $core is free again" state_is $core idle; done
 plan

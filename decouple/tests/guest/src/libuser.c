@@ -20,6 +20,7 @@ int main(void)
 	struct decouple_reservation *reservation;
 	struct decouple_core cores[64];
 	int count, core, i, found = 0;
+	char list[16];
 
 	count = decouple_status(cores, 64);
 	EXPECT(count >= 2);
@@ -44,8 +45,9 @@ int main(void)
 	EXPECT(decouple_attach(999999999, 0, DECOUPLE_ANY_CORE) == -ESRCH);
 
 	EXPECT(decouple_reserve("1,x", &reservation) == -EINVAL);
-	EXPECT(decouple_reserve("2", &reservation) == 0);
-	EXPECT(decouple_attach_reserved(reservation, 0, 0, DECOUPLE_ANY_CORE) == 2);
+	snprintf(list, sizeof list, "%d", cores[1].core);
+	EXPECT(decouple_reserve(list, &reservation) == 0);
+	EXPECT(decouple_attach_reserved(reservation, 0, 0, DECOUPLE_ANY_CORE) == cores[1].core);
 	EXPECT(decouple_detach(0, 0) == 0);
 	decouple_release(reservation);
 	puts("ok libuser");
