@@ -1,5 +1,5 @@
-//! The commands as the host's tests compile them. The first tier of `mk test` puts these into its machines, which
-//! spares a new machine the optimised build.
+//! The commands as the host's tests compile them. Suites that measure no speed put these into their machines,
+//! which spares a new machine the optimised build.
 
 use crate::support::cache::Cache;
 use crate::support::progress::Step;
@@ -23,5 +23,14 @@ pub fn compile(tree: &Tree, cache: &Cache, step: &mut Step, programs: &[&str]) -
     command.args(["build", "--examples", "--features", &FEATURES.join(","), "--target-dir"]).arg(&target);
     command.args(programs.iter().flat_map(|program| ["--bin", program]));
     step.run(command.current_dir(tree.root()), "the build of the commands")?;
+    Ok(target.join("debug"))
+}
+
+/// Compiles the programs and libraries of the node manager. Returns their folder.
+pub fn compile_manager(tree: &Tree, cache: &Cache, step: &mut Step) -> Result<PathBuf> {
+    let (target, mut command) = (target(tree, cache)?, Command::new("cargo"));
+    // The suite `gossip` chooses the same crates, so its tests find their dependencies compiled.
+    command.args(["build", "--package", "gossip-*", "--lib", "--bins", "--examples", "--target-dir"]).arg(&target);
+    step.run(command.current_dir(tree.root()), "the build of gossip-mgr")?;
     Ok(target.join("debug"))
 }

@@ -122,12 +122,12 @@ impl<'a> Builder<'a> {
 
     /// A builder whose vendor Linux, and everything that contains it, is of this series.
     pub fn with_series(&self, series: Series) -> Self {
-        Self { series, manager: self.manager, has_debug_tools: self.has_debug_tools, ..Self::new(self.tree) }
+        Self { series, cache: Cache::new(self.tree.cache()), ..*self }
     }
 
-    /// A builder whose image has gossip-mgr and its libraries, or lacks them.
+    /// A builder whose image has all optimised commands, with or without gossip-mgr and its libraries.
     pub fn with_manager(&self, manager: Manager) -> Self {
-        Self { manager, series: self.series, ..Self::new(self.tree) }
+        Self { manager, left_out_tools: &[], has_debug_tools: false, cache: Cache::new(self.tree.cache()), ..*self }
     }
 
     /// A builder whose image has only the tools for a decoupled MPI-FWQ.
@@ -135,9 +135,18 @@ impl<'a> Builder<'a> {
         Self { left_out_tools: tools::BEYOND_FWQ, ..self.with_manager(Manager::Absent) }
     }
 
-    /// A builder whose image has the commands of the host's tests, and no gossip-mgr.
-    pub fn with_debug_tools(&self) -> Self {
-        Self { has_debug_tools: true, ..self.with_manager(Manager::Absent) }
+    /// A builder whose image has the commands as the host's tests compile them.
+    pub fn with_debug_tools(&self, has_manager: bool) -> Self {
+        let manager = if has_manager { Manager::Unoptimised } else { Manager::Absent };
+        Self { has_debug_tools: true, ..self.with_manager(manager) }
+    }
+
+    pub fn has_manager(&self) -> bool {
+        self.manager != Manager::Absent
+    }
+
+    pub fn has_debug_tools(&self) -> bool {
+        self.has_debug_tools
     }
 
     /// The cache.
@@ -163,7 +172,7 @@ impl<'a> Builder<'a> {
     /// The programs for the inside of the image.
     pub fn tools(&self) -> Result<Tools> {
         if self.has_debug_tools {
-            return tools::build_debug(self.tree, &self.cache);
+            return tools::build_debug(self.tree, &self.cache, self.has_manager());
         }
         tools::build(self.tree, &self.cache, self.manager, self.left_out_tools)
     }

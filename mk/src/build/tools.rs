@@ -1,7 +1,7 @@
 //! The programs and libraries that the image gets from this project.
 
 use super::debug_tools;
-use crate::support::cache::{Cache, Key};
+use crate::support::cache::{Cache, Key, sorted_names};
 use crate::support::distribution::{MPI, OPEN_MPI, Prerequisite, SLURM};
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
@@ -203,11 +203,17 @@ pub fn build(tree: &Tree, cache: &Cache, manager: Manager, left_out: &'static [&
     compile(tree, cache, manager, left_out).map(tools)
 }
 
-/// Builds the commands with debug assertions and without gossip-mgr, or finds them built. The libraries run inside the
-/// tested programs, so they are optimised as always.
-pub fn build_debug(tree: &Tree, cache: &Cache) -> Result<Tools> {
+/// Builds the commands with debug assertions, or finds them built.
+pub fn build_debug(tree: &Tree, cache: &Cache, has_manager: bool) -> Result<Tools> {
+    let basic = debug_basic(tree, cache)?;
+    let folder = if has_manager { with_debug_manager(tree, cache, &basic)? } else { basic };
+    Ok(Tools { folder, has_manager, left_out: &[] })
+}
+
+/// The libraries run inside the tested programs, so they are optimised as always.
+fn debug_basic(tree: &Tree, cache: &Cache) -> Result<PathBuf> {
     let key = Key::new("debug tools 1").text(&key(tree, Manager::Absent, &[])?).finish();
-    let folder = cache.stage("debug-tools", &key, |out| {
+    cache.stage("debug-tools", &key, |out| {
         let mut step = Step::begin(cache, "decouple, fwq and mpi-fwq for tests", 240)?;
         let is_library = |name: &str| name.ends_with(".so");
         let names = BASIC.installed.iter().map(|(name, _)| built_name(name)).filter(|name| !is_library(name));
@@ -220,8 +226,22 @@ pub fn build_debug(tree: &Tree, cache: &Cache) -> Result<Tools> {
         collect(&mut step, &BASIC, &[], tree.root(), built, out)?;
         step.done();
         Ok(())
-    })?;
-    Ok(Tools { folder, has_manager: false, left_out: &[] })
+    })
+}
+
+/// The files of `basic`, and the node manager as its tests compile it.
+fn with_debug_manager(tree: &Tree, cache: &Cache, basic: &Path) -> Result<PathBuf> {
+    let key = Key::new("debug manager 1").text(&key(tree, Manager::Unoptimised, &[])?).finish();
+    cache.stage("debug-manager", &key, |out| {
+        let mut step = Step::begin(cache, "gossip-mgr for tests", 300)?;
+        let programs = debug_tools::compile_manager(tree, cache, &mut step)?;
+        for name in sorted_names(basic)? {
+            fs::copy(basic.join(&name), out.join(&name)).with_context(|| format!("cannot copy {name}"))?;
+        }
+        collect(&mut step, &MANAGER, &[], tree.root(), |name| programs.join(name), out)?;
+        step.done();
+        Ok(())
+    })
 }
 
 /// Builds the files for which this machine has the prerequisites, and names the others. Returns their folder.

@@ -3,7 +3,6 @@
 use super::slowdown::boot;
 use super::suite::Run;
 use super::tally::Tally;
-use crate::build::Manager;
 use crate::measure::slowdown::{self, Load, Parts, Row, Spare, System};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
@@ -55,7 +54,7 @@ fn ranks_as_measured(report: &Value, rows: &[Row]) -> Result<()> {
 }
 
 pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
-    let parts = Parts::build(&run.builder.with_manager(Manager::Absent), &SET_UPS.map(|(_, system, _)| system))?;
+    let parts = Parts::build(&run.builder, &SET_UPS.map(|(_, system, _)| system))?;
     let beside_daemons = |system, spare| boot((system, spare, &[Load::Daemons]));
     let report = serde_json::from_str(&parts.advise(&beside_daemons(System::Stock, Spare::First))?)?;
     tally.record("advice: the exporter and ps are among the first three causes", names_the_exporter(&report));

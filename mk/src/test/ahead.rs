@@ -12,14 +12,16 @@ use std::thread;
 
 /// Runs the builds at a low priority, and returns when all have ended. A suite that needs one waits for its lock.
 pub fn build<'a>(suites: impl Iterator<Item = (&'a Suite, &'a Builder<'a>)>) {
-    // The suites of one tier share an image, and the lower tier runs first.
-    let builds =
-        suites.flat_map(|(suite, builder)| suite.builds.iter().map(move |&build| ((suite.tier, build), builder)));
+    // Suites with the same programs share their builds. The earlier tier and slice run first.
+    let builds = suites.flat_map(|(suite, builder)| {
+        let programs = (!builder.has_debug_tools(), builder.has_manager());
+        suite.builds.iter().map(move |&build| ((suite.tier, build, programs), builder))
+    });
     // An image often waits for the network, so the other builds run beside it.
-    let (images, others): (BTreeMap<_, _>, _) = builds.partition(|((_, build), _)| *build == Build::Image);
+    let (images, others): (BTreeMap<_, _>, _) = builds.partition(|((_, build, _), _)| *build == Build::Image);
     thread::scope(|scope| {
         for lane in [images, others] {
-            scope.spawn(|| lane.into_iter().for_each(|((_, build), builder)| warn(build_one(builder, build))));
+            scope.spawn(|| lane.into_iter().for_each(|((_, build, _), builder)| warn(build_one(builder, build))));
         }
     });
 }

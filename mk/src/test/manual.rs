@@ -7,7 +7,7 @@ use fs_err as fs;
 use std::path::{Path, PathBuf};
 
 const PAGE: &str = "docs/reference/mk.md";
-const HEAD: &str = "| suite | first tier | tests |\n|---|---|---|\n";
+const HEAD: &str = "| suite | first tier | CPU, s | tests |\n|---|---|---|---|\n";
 
 /// Writes the table into its page again, and returns the page's path.
 pub fn write(root: &Path) -> Result<PathBuf> {
@@ -21,12 +21,13 @@ fn with_table(page: &str) -> Result<String> {
     let (before, after) = parts.with_context(|| format!("{PAGE} has no table that begins with\n{HEAD}"))?;
     let rows = SUITES.iter().map(|suite| {
         let tier = match suite.tier {
-            Tier::Quick => "`--quick`",
-            Tier::Default => "default",
-            Tier::Full => "`--full`",
-            Tier::All => "`--all`",
+            Tier::Quick => "`--quick`".to_owned(),
+            Tier::Default => "default".to_owned(),
+            Tier::Full(slice) => format!("`--slice {}`", slice.name()),
+            Tier::All => "`--all`".to_owned(),
         };
-        format!("| `{}` | {tier} | {} |\n", suite.name, suite.about)
+        let time = suite.cpu_seconds.map_or("unknown".to_owned(), |seconds| seconds.to_string());
+        format!("| `{}` | {tier} | {time} | {} |\n", suite.name, suite.about)
     });
     Ok(format!("{before}{HEAD}{}\n{after}", rows.collect::<String>()))
 }

@@ -15,6 +15,7 @@ mod circles;
 mod cluster;
 mod coccinelle;
 mod configuration;
+mod costs;
 mod crash;
 mod devices;
 mod driver;
@@ -61,6 +62,8 @@ mod shortcuts;
 mod site;
 #[cfg(test)]
 mod size;
+mod skips;
+mod slices;
 mod slowdown;
 mod smp;
 mod steps;
@@ -72,7 +75,7 @@ mod torture;
 mod upgrade;
 mod workspace;
 
-use crate::build::Builder;
+use crate::build::{Builder, Manager};
 use crate::machine::kernel_log;
 use crate::support::cpu_time;
 use anyhow::{Result, bail};
@@ -82,7 +85,7 @@ use settings::Settings;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
-use suite::{Run, Suite, Tier};
+use suite::{Run, Slice, Suite, Tier};
 use table::SUITES;
 use tally::Tally;
 
@@ -96,7 +99,8 @@ shown as cached, and does not run again.
 Examples:
   mk test --quick         the suites that boot no Linux
   mk test                 also the microkernel, and the module in both layouts
-  mk test --full          the suites that CI runs
+  mk test --slice module  one slice of the next tier; CI runs `mk test` and one slice
+  mk test --full          `mk test` and all slices
   mk test --all           every suite, for hours; after Ctrl-C the same command goes on
   mk test --all site      one piece of that tier; several pieces can run at once
   mk test host            one suite
@@ -123,12 +127,18 @@ pub struct Arguments {
     /// Only the suites that boot no Linux
     #[arg(long, conflicts_with_all = ["suite", "programs", "full", "all"])]
     quick: bool,
-    /// The suites that CI runs
+    /// The suites of `mk test`, and all slices
     #[arg(long, conflicts_with_all = ["suite", "programs", "all"])]
     full: bool,
     /// With --full: leave out the suites that `mk test` runs without an option
     #[arg(long, requires = "full")]
     rest: bool,
+    /// Only this slice of --full
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["suite", "programs", "quick", "full", "all"])]
+    slice: Option<Slice>,
+    /// Run nothing, and print the slice whose turn it is. A slice that has not passed with these sources comes first
+    #[arg(long, conflicts_with_all = ["suite", "programs", "quick", "full", "all", "slice"])]
+    due_slice: bool,
     /// Every suite, and the module under two kernels and in both layouts. With SUITE: that piece of the tier
     #[arg(long, conflicts_with_all = ["short", "programs"])]
     all: bool,
@@ -180,16 +190,17 @@ impl Arguments {
 
     /// The rows of the table that are to run.
     fn suites(&self) -> Vec<&'static Suite> {
-        let tiers = match self {
-            Self { quick: true, .. } => Tier::Quick..=Tier::Quick,
-            Self { rest: true, .. } => Tier::Full..=Tier::Full,
-            Self { full: true, .. } => Tier::Quick..=Tier::Full,
-            Self { all: true, .. } => Tier::Quick..=Tier::All,
-            _ => Tier::Quick..=Tier::Default,
+        let has_tier = |tier: Tier| match self {
+            Self { quick: true, .. } => tier == Tier::Quick,
+            Self { slice: Some(slice), .. } => tier == Tier::Full(*slice),
+            Self { rest: true, .. } => matches!(tier, Tier::Full(_)),
+            Self { full: true, .. } => tier < Tier::All,
+            Self { all: true, .. } => true,
+            _ => tier <= Tier::Default,
         };
         let is_chosen = |suite: &&Suite| match (&self.suite, self.group()) {
             (Some(family), group) => suite.family() == family && group.is_none_or(|group| suite.group() == Some(group)),
-            (None, _) => tiers.contains(&suite.tier),
+            (None, _) => has_tier(suite.tier),
         };
         SUITES.iter().filter(is_chosen).collect()
     }
@@ -223,10 +234,7 @@ impl Arguments {
     fn task<'a>(&'a self, builder: &Builder<'a>, suite: &'static Suite) -> Task<'a> {
         let is_thorough = self.all || (suite.tier == Tier::All && !self.short);
         let run = Run {
-            builder: match suite.tier {
-                Tier::Default if !is_thorough => builder.with_debug_tools(),
-                _ => Run::builder_for(builder, is_thorough),
-            },
+            builder: suite.builder(builder, is_thorough),
             settings: &self.settings,
             filter: self.name.as_deref().filter(|_| self.group().is_none()),
             is_whole: self.is_whole(),
@@ -244,6 +252,11 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         run_programs(builder, folder, options, &mut tally)?;
         return Ok(tally.conclude(options.only.as_deref()));
     }
+    if options.due_slice {
+        let has_passed = |suite| options.task(builder, suite).has_passed();
+        println!("{}", slices::due(slices::commits(builder.tree().root()), has_passed)?.name());
+        return Ok(ExitCode::SUCCESS);
+    }
     let tasks = options.suites().into_iter().map(|suite| options.task(builder, suite)).collect();
     let open = schedule::open(tasks, options.trusts_records(), &mut tally)?;
     if options.suite.is_some() {
@@ -251,6 +264,9 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     } else {
         schedule::run_tier(&open, &mut tally)?;
         tally.end_suite("all, with builds", start.elapsed(), cpu_time::of_all());
+    }
+    if let Some(slice) = options.slice {
+        print!("\n{}", slice.left_out());
     }
     Ok(tally.conclude(options.name.as_deref()))
 }
@@ -261,7 +277,7 @@ fn run_programs(builder: &Builder, folder: &Path, options: &Arguments, tally: &m
         return modes::run(builder, folder, filter, tally);
     }
     // A user's own programs may depend on random addresses, so they get no shortcuts.
-    let (builder, settings) = (Run::builder_for(builder, false), &options.settings);
+    let (builder, settings) = (builder.with_manager(Manager::Unoptimised), &options.settings);
     let run = Run { builder, settings, filter, is_whole: true, is_thorough: true };
     module::Tests::each(&run, |tests| tests.folder(folder, tally))
 }
@@ -269,7 +285,7 @@ fn run_programs(builder: &Builder, folder: &Path, options: &Arguments, tally: &m
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::Parser;
+    use clap::{Parser, ValueEnum};
 
     #[derive(Parser)]
     struct Line {
@@ -286,12 +302,33 @@ mod tests {
     }
 
     #[test]
-    fn the_two_commands_of_ci_run_each_suite_of_the_full_tier_once() {
+    fn the_default_tier_and_the_slices_run_each_suite_of_the_full_tier_once() {
         assert_eq!([names(""), names("--full --rest")].concat(), names("--full"));
+        let slices = Slice::value_variants().iter().flat_map(|slice| names(&format!("--slice {}", slice.name())));
+        assert_eq!(Vec::from_iter(slices), names("--full --rest"));
         for family in ["lint", "host", "gossip", "kernel", "input", "basic", "module", "site", "noise"] {
             assert!(names(family).iter().all(|name| names("--full").contains(name)), "{family}");
         }
         assert_eq!(names("--all").len(), SUITES.len());
+    }
+
+    #[test]
+    fn a_slice_compiles_only_the_programs_that_its_suites_use() {
+        let tree = crate::support::tree::Tree::at(Path::new("none"), Path::new("none"));
+        for (line, is_debug, has_manager) in
+            [("", true, false), ("--slice module", true, false), ("--slice figures", false, false)]
+        {
+            let options = parse(line);
+            for suite in options.suites() {
+                let builder = options.task(&Builder::new(&tree), suite).run.builder;
+                assert_eq!(
+                    (builder.has_debug_tools(), builder.has_manager()),
+                    (is_debug, has_manager),
+                    "{}",
+                    suite.name
+                );
+            }
+        }
     }
 
     #[test]

@@ -76,7 +76,7 @@ pub struct Tests<'a> {
 
 impl<'a> Tests<'a> {
     /// The other boots need the compute cores 1 and 2, which no machine has as second hardware threads.
-    const ON_SIBLINGS: [&'static str; 3] = ["threads", "kernel", "programs"];
+    const ON_SIBLINGS: [&'static str; 4] = ["threads", "kernel", "programs", "tools"];
 
     pub fn new(run: &Run<'a>, series: Series) -> Self {
         let Settings { guarded, pti, siblings, site_settings, .. } = *run.settings;
@@ -91,6 +91,19 @@ impl<'a> Tests<'a> {
 
     pub fn on_siblings(self) -> Self {
         Self { siblings: true, ..self }
+    }
+
+    pub fn guarded(self) -> Self {
+        Self { guarded: true, ..self }
+    }
+
+    pub fn with_site_settings(self) -> Self {
+        Self { site_settings: true, ..self }
+    }
+
+    /// The groups of the default tier.
+    pub fn usual_groups(&self, tally: &mut Tally) -> Result<()> {
+        [Self::threads, Self::kernel, Self::programs, Self::tools].iter().try_for_each(|group| group(self, tally))
     }
 
     /// What only the module does for a thread: its states, rseq, fresh memory, flushes, and its NUMA node.
@@ -289,10 +302,11 @@ impl<'a> Tests<'a> {
 
     /// The tests of the commands and of the preload library that the port has, too.
     pub fn tools(&self, tally: &mut Tally) -> Result<()> {
-        // Threads take no turns under the module, and cells have a boot of their own.
+        // Threads take no turns under the module, and cells have a boot of their own. Only whole cores change hands.
+        let scripts = "start running threads criu mpi refusals status noise reserve";
         self.commands(
             "tools",
-            "sh run.sh . start running threads criu mpi refusals status noise reserve move",
+            &format!("sh run.sh . {scripts} {}", if self.siblings { "" } else { "move" }),
             2700,
             tally,
         )
@@ -321,7 +335,7 @@ impl<'a> Tests<'a> {
     fn title(&self, boot: &str, tally: &mut Tally) -> Option<String> {
         let title = format!("{}, {boot}", self.system());
         if self.siblings && !Self::ON_SIBLINGS.contains(&boot) {
-            tally.leave_out(&title, "the group needs whole cores; `mk test site` tests the tools on siblings");
+            tally.leave_out(&title, "the group needs whole cores");
             return None;
         }
         Some(title)

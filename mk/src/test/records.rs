@@ -1,6 +1,6 @@
 //! A suite that has passed is remembered under the hash of all that its result depends on.
 
-use super::suite::Suite;
+use super::suite::{Suite, Tools};
 use super::tally::Passed;
 use crate::support::cache::{Cache, Key};
 use crate::support::setup;
@@ -44,7 +44,8 @@ impl Record {
 fn key_of_inputs(root: &Path, suite: &Suite) -> Result<Option<Key>> {
     let Some(inputs) = suite.inputs else { return Ok(None) };
     let mut key = Key::new("passed 1").text(suite.name);
-    for name in COMMON.iter().chain(&inputs.concat()) {
+    let manager = (suite.tools == Tools::DebugManager).then_some(&"gossip-mgr");
+    for name in COMMON.iter().chain(&inputs.concat()).chain(manager) {
         // An archive of the sources lacks some entries, such as CI's.
         if root.join(name).exists() {
             key = key.text(name).path(&root.join(name))?;
@@ -80,14 +81,14 @@ mod tests {
         ("mk", &[]),
         (".cargo", &[]),
         ("vcpu", &[]),
-        ("microkernel", &["lint gossip", "gossip", "gossip systemd"]),
-        ("linux-guest-patches", &["kernel"]),
-        ("decouple", &["kernel"]),
-        ("fwq", &["kernel"]),
-        ("gossip-mgr", &["kernel"]),
+        ("microkernel", &["lint gossip", "gossip systemd", "gossip"]),
+        ("linux-guest-patches", &["kernel", "costs"]),
+        ("decouple", &["kernel", "costs"]),
+        ("fwq", &["kernel", "costs"]),
     ];
-    /// No machine has these folders, so here the list names the suites that run again.
+    /// Few machines have these folders, so here the list names the suites that run again.
     const TOUCHED: &[(&str, &[&str])] = &[
+        ("gossip-mgr", &["host", "lint", "lint gossip", "module cells", "input", "gossip systemd", "gossip", "basic"]),
         ("docs", &["host", "lint", "site", "gossip"]),
         ("ci", &["host", "lint", "site"]),
         (".ci", &["host", "lint", "site"]),
@@ -98,7 +99,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let file = root.path().join(folder).join("deep/file");
         fs::create_dir_all(file.parent().unwrap()).unwrap();
-        let suites = || SUITES.iter().filter(|suite| suite.tier <= Tier::Full);
+        let suites = || SUITES.iter().filter(|suite| suite.tier < Tier::All);
         let keys_with = |text: &str| {
             fs::write(&file, text).unwrap();
             Vec::from_iter(suites().map(|suite| key_of_inputs(root.path(), suite).unwrap().map(Key::finish)))

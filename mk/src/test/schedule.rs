@@ -2,7 +2,7 @@
 
 use super::ahead;
 use super::records::Record;
-use super::suite::{Build, Lane, Run, Suite, Tier};
+use super::suite::{Build, Lane, Run, Suite};
 use super::tally::Tally;
 use crate::support::child::interrupted;
 use crate::support::cpu_time;
@@ -17,6 +17,11 @@ pub struct Task<'a> {
 }
 
 impl Task<'_> {
+    /// Whether the suite has passed on this machine, with these sources and options.
+    pub fn has_passed(&self) -> Result<bool> {
+        Ok(self.record()?.is_some_and(|record| record.read().is_some()))
+    }
+
     fn record(&self) -> Result<Option<Record>> {
         let (builder, Some(identity)) = (&self.run.builder, self.run.identity()) else { return Ok(None) };
         Record::of(builder.cache(), builder.tree().root(), self.suite, &identity)
@@ -48,6 +53,9 @@ impl Open<'_> {
         let Task { suite, run } = &self.task;
         let (mut tally, start, cpu) = (Tally::default(), Instant::now(), cpu_time::of_this_thread());
         let outcome = (suite.run)(run, &mut tally);
+        if run.settings.listed_skips {
+            tally.fail_unlisted_skips();
+        }
         // An interrupt says nothing about the suite, and leaves the record as it is.
         anyhow::ensure!(!interrupted(), "interrupted");
         // After an edit during the run, the result belongs to neither version of the sources.
@@ -77,8 +85,9 @@ pub fn run_tier(suites: &[Open], tally: &mut Tally) -> Result<()> {
     let second_lane = || -> Result<Tally> {
         let mut tally = Tally::default();
         // The machines wait for their commands, so these get the first turn. Their suite reports an error.
-        let needs_commands = |suite: &Suite| suite.tier == Tier::Default && suite.builds.contains(&Build::Image);
-        if let Some(open) = suites.iter().find(|open| needs_commands(open.task.suite)) {
+        let needs_commands =
+            |task: &Task| task.run.builder.has_debug_tools() && task.suite.builds.contains(&Build::Image);
+        if let Some(open) = suites.iter().find(|open| needs_commands(&open.task)) {
             drop(open.task.run.builder.tools());
         }
         for open in in_lane(Lane::Beside) {
@@ -111,6 +120,7 @@ mod tests {
     use crate::build::Builder;
     use crate::support::tree::Tree;
     use crate::test::settings::Settings;
+    use crate::test::suite::{Tier, Tools};
     use clap::{Args, FromArgMatches};
     use std::fs;
     use std::path::Path;
@@ -121,9 +131,11 @@ mod tests {
         name: "passes",
         tier: Tier::Quick,
         about: "",
+        cpu_seconds: None,
         inputs: None,
         packages: &[],
         packages_when_whole: &[],
+        tools: Tools::Debug,
         builds: &[],
         lane: Lane::Machines,
         run: |_, tally| {

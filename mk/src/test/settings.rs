@@ -42,6 +42,9 @@ pub struct Settings {
     /// With module, site and basic: random addresses and ERMS in all boots, as with --all. QEMU is much slower then
     #[arg(long)]
     pub no_shortcuts: bool,
+    /// Fail each skipped test that mk/tests/allowed-skips does not list with its reason. CI does that
+    #[arg(long)]
+    pub listed_skips: bool,
     #[command(flatten)]
     pub split: Split,
     /// Seed of the fuzzer's calls and of the jobs' faults
@@ -70,6 +73,8 @@ impl Settings {
             siblings,
             site_settings,
             no_shortcuts,
+            // The same tests run with and without this option.
+            listed_skips: _,
             split,
             seed,
         } = self;

@@ -6,7 +6,7 @@ use super::shortcuts::Shortcuts;
 use super::suite::Run;
 use super::tally::Tally;
 use super::{packages, session};
-use crate::build::Builder;
+use crate::build::{Builder, Manager};
 use crate::machine::devices::Devices;
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::{CPU, Machine, System, option_path};
@@ -70,7 +70,9 @@ pub struct Site<'a> {
 impl<'a> Site<'a> {
     pub fn new(run: &Run<'a>) -> Self {
         let Run { settings, filter, is_whole, .. } = *run;
-        let builder = Run::builder_for(&run.builder, is_whole).with_series(settings.kernel.unwrap_or_default());
+        let builder = run.builder.with_series(settings.kernel.unwrap_or_default());
+        // The whole suite installs all packages, as users get them.
+        let builder = if is_whole { builder.with_manager(Manager::Optimised) } else { builder };
         Self { builder, guarded: settings.guarded, is_whole, shortcuts: run.shortcuts(), filter }
     }
 

@@ -8,7 +8,7 @@ use fwq::engine::Mode;
 
 /// Two systems that execute the same work beside the ranks differ by chance, because delays that meet in one step count once.
 const TIE: f64 = 1.25;
-/// Under the storm a sibling executes a tenth less than a tuned core, so chance needs less room.
+/// Under the storm siblings run 10 % less foreign work than tuned cores, so a margin of 15 % covers random variation.
 const STORM_TIE: f64 = 1.15;
 
 /// The longest boots come first.
@@ -39,6 +39,9 @@ fn rules(rows: &[Row]) -> Vec<(&'static str, f64, f64)> {
     let speed = |system, load| row(system, Spare::First, load).others_speed.expect("the load has programs");
     let stolen = rows.iter().filter(|row| row.system == Siblings).map(|row| row.slowdown.free).sum();
     vec![
+        // This control fails if the load or the clock is broken. All rules below hold if every system loses nothing.
+        ("beside daemons, the stock kernel loses at least 0.3 %", 0.003, loss(Stock, Daemons)),
+        ("under the storm, tuned Linux loses at least 0.1 %", 0.001, loss(Tuned, Storm)),
         ("beside daemons, siblings lose at most 0.02 %", loss(Siblings, Daemons), 0.0002),
         (
             "beside daemons, siblings lose at most a tenth of the stock kernel's",
@@ -63,7 +66,7 @@ fn rules(rows: &[Row]) -> Vec<(&'static str, f64, f64)> {
 }
 
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
-    let parts = Parts::build(&builder.for_fwq(), &BOOTS.map(|(system, ..)| system))?;
+    let parts = Parts::build(builder, &BOOTS.map(|(system, ..)| system))?;
     let rows = slowdown::measure_or_fail(&parts, &BOOTS.map(boot))?.concat();
     for (name, lesser, greater) in rules(&rows) {
         let name = format!("fwq: {name}");

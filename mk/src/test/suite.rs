@@ -13,9 +13,33 @@ pub enum Tier {
     Quick,
     /// Compiles no guest Linux, no gossip-mgr and no optimised command.
     Default,
-    /// CI runs this tier. Of the guest Linux it may build only the small configuration.
-    Full,
+    /// Each run of CI takes one slice of this tier. Of the guest Linux it may build only the small configuration.
+    Full(Slice),
     All,
+}
+
+/// Suites of `--full` that share their builds.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, clap::ValueEnum)]
+pub enum Slice {
+    /// The module's life and controls, the guard, and sites; needs no further build
+    Module,
+    /// Noise, counters and upcalls; builds the optimised commands and the emulator with parallel time
+    Figures,
+    /// The node manager, cells, and the command lines of all releases; builds gossip-mgr
+    Manager,
+    /// Builds the small guest Linux
+    BootMode,
+}
+
+/// The least that a suite's machines need of the project's programs. Under `--all` they are always optimised.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Tools {
+    /// The commands as the host's tests compile them.
+    Debug,
+    /// The same, with gossip-mgr.
+    DebugManager,
+    /// For figures.
+    Optimised,
 }
 
 /// The place of a suite in the schedule of a tier.
@@ -53,13 +77,17 @@ pub struct Suite {
     pub tier: Tier,
     /// A line for the help and the manual.
     pub about: &'static str,
-    /// The entries of the checkout's root that can change the result, beside mk and cargo's files.
+    /// The processor time that `mk test` has printed for the suite's first tier, on a Xeon of 2 GHz. The time of a suite
+    /// of `--all` includes some builds. `None` if no time was recorded.
+    pub cpu_seconds: Option<u32>,
+    /// The entries of the checkout's root that can change the result, beside mk, cargo's files and the image's gossip-mgr.
     /// `None` for a suite that must run each time.
     pub inputs: Option<&'static [&'static [&'static str]]>,
     /// Names of lists of Debian's packages, for `setup::list`.
     pub packages: &'static [&'static [&'static str]],
     /// Further lists, which the short part of the suite does without.
     pub packages_when_whole: &'static [&'static str],
+    pub tools: Tools,
     pub builds: &'static [Build],
     pub lane: Lane,
     pub run: fn(&Run, &mut Tally) -> Result<()>,
@@ -76,6 +104,15 @@ impl Suite {
         [self.packages.concat().as_slice(), if is_whole { self.packages_when_whole } else { &[] }].concat()
     }
 
+    /// The builder for the suite's image.
+    pub fn builder<'a>(&self, builder: &Builder<'a>, is_thorough: bool) -> Builder<'a> {
+        let has_manager = self.tools == Tools::DebugManager;
+        match is_thorough || self.tools == Tools::Optimised {
+            true => builder.with_manager(Manager::if_needed(has_manager)),
+            false => builder.with_debug_tools(has_manager),
+        }
+    }
+
     pub fn group(&self) -> Option<&'static str> {
         self.name.split_once(' ').map(|(_, group)| group)
     }
@@ -89,16 +126,11 @@ pub struct Run<'a> {
     pub filter: Option<&'a str>,
     /// The suite was named, or all were asked for. Lower tiers run only the short part of some suites.
     pub is_whole: bool,
-    /// An optimised gossip-mgr, and no shortcuts: the machines are those that users get.
+    /// Optimised programs, and no shortcuts: the machines are those that users get.
     pub is_thorough: bool,
 }
 
-impl<'a> Run<'a> {
-    /// The builder for an image with an optimised gossip-mgr, or else for the image of `--full`.
-    pub fn builder_for(builder: &Builder<'a>, is_optimised: bool) -> Builder<'a> {
-        builder.with_manager(if is_optimised { Manager::Optimised } else { Manager::Unoptimised })
-    }
-
+impl Run<'_> {
     pub fn shortcuts(&self) -> Shortcuts {
         if self.is_thorough || self.settings.no_shortcuts { Shortcuts::Off } else { Shortcuts::On }
     }

@@ -3,25 +3,26 @@
 
 use super::host::{self, Crates};
 use super::module::Tests;
-use super::suite::{Build, Lane, Run, Suite, Tier};
+use super::suite::{Build, Lane, Run, Slice, Suite, Tier, Tools};
 use super::tally::Tally;
 use super::{
-    bochs, boot, broadcast, cluster, coccinelle, crash, devices, driver, fuzz, guard, guest, health, install, jobs,
-    kernel, kernels, lint, make, miri, packages, program, released, scale, session, site, slowdown, smp, systemd,
+    bochs, boot, broadcast, cluster, coccinelle, costs, crash, devices, driver, fuzz, guard, guest, health, install,
+    jobs, kernel, kernels, lint, make, miri, packages, program, released, scale, session, site, slowdown, smp, systemd,
     torture, upgrade,
 };
+use crate::build::{Checker, Flavor, Series};
 use anyhow::Result;
 
 // Inputs.
 const MICROKERNEL: &[&str] = &["microkernel", "vcpu"];
-/// All that goes into a machine with the module or the guest Linux.
-const PRODUCT: &[&str] = &["microkernel", "vcpu", "linux-guest-patches", "decouple", "fwq", "gossip-mgr"];
+/// All that goes into a machine with the module or the guest Linux. A row's `tools` may add gossip-mgr.
+const PRODUCT: &[&str] = &["microkernel", "vcpu", "linux-guest-patches", "decouple", "fwq"];
 /// Debian's image with the tools, and a stock kernel without Tacet's module.
-const IMAGE: &[&str] = &["vcpu", "linux-guest-patches", "decouple", "fwq", "gossip-mgr"];
+const IMAGE: &[&str] = &["vcpu", "linux-guest-patches", "decouple", "fwq"];
 const MANUAL: &[&str] = &["docs", "README.md", "CONTRIBUTING.md"];
 const REST: &[&str] =
     &["ci", ".ci", ".gitignore", "Makefile", "LICENSE-APACHE", "LICENSE-MIT", "ruff.toml", "rustfmt.toml"];
-const EVERYTHING: Option<&[&[&str]]> = Some(&[PRODUCT, MANUAL, REST]);
+const EVERYTHING: Option<&[&[&str]]> = Some(&[PRODUCT, &["gossip-mgr"], MANUAL, REST]);
 
 // Packages.
 const MACHINE: &[&str] = &["compiler", "rust", "tools", "machine"];
@@ -32,15 +33,18 @@ const USUAL: Suite = Suite {
     name: "",
     tier: Tier::All,
     about: "",
+    cpu_seconds: None,
     inputs: Some(&[PRODUCT]),
     packages: &[MACHINE, HOST],
     packages_when_whole: &[],
+    tools: Tools::DebugManager,
     builds: &[],
     lane: Lane::Machines,
     run: |_, _| unreachable!("each row has its own function"),
 };
 /// A row that needs only Debian's kernel with the module.
-const MODULE: Suite = Suite { packages: &[MACHINE], builds: &[Build::Image, Build::Module], ..USUAL };
+const MODULE: Suite =
+    Suite { packages: &[MACHINE], tools: Tools::Debug, builds: &[Build::Image, Build::Module], ..USUAL };
 
 /// In the order in which they run.
 pub const SUITES: &[Suite] = &[
@@ -48,7 +52,9 @@ pub const SUITES: &[Suite] = &[
         name: "host",
         tier: Tier::Quick,
         about: "the tests of all crates but gossip-mgr's, on this machine",
+        cpu_seconds: Some(0),
         inputs: EVERYTHING,
+        tools: Tools::Debug,
         builds: &[Build::HostTests],
         lane: Lane::Beside,
         run: |run, tally| host::run(&run.builder, Crates::Others, run.filter, &[], tally),
@@ -58,7 +64,9 @@ pub const SUITES: &[Suite] = &[
         name: "lint",
         tier: Tier::Quick,
         about: "linters on the files that are new since release 0.2.0; tests that belong to no suite",
+        cpu_seconds: Some(0),
         inputs: EVERYTHING,
+        tools: Tools::Debug,
         lane: Lane::Beside,
         run: |run, tally| lint::run(&run.builder, run.filter, tally),
         ..USUAL
@@ -67,8 +75,10 @@ pub const SUITES: &[Suite] = &[
         name: "kernel",
         tier: Tier::Default,
         about: "the microkernel's tests on 1, 2 and 4 cores; its limits; bad boots. An unknown NAME prints the list",
+        cpu_seconds: Some(0),
         inputs: Some(&[MICROKERNEL]),
         packages: &[&["compiler", "rust", "machine"]],
+        tools: Tools::Debug,
         builds: &[Build::Microkernel],
         run: |run, tally| kernel::run(&run.builder, run.filter, tally),
         ..USUAL
@@ -77,6 +87,7 @@ pub const SUITES: &[Suite] = &[
         name: "module threads",
         tier: Tier::Default,
         about: "a thread's states, rseq, first-touch pages, TLB flushes, and its NUMA node",
+        cpu_seconds: Some(0),
         run: |run, tally| Tests::each(run, |tests| tests.threads(tally)),
         ..MODULE
     },
@@ -84,6 +95,7 @@ pub const SUITES: &[Suite] = &[
         name: "module kernel",
         tier: Tier::Default,
         about: "the microkernel's own tests of user mode, on a core that the module has started",
+        cpu_seconds: Some(0),
         builds: &[Build::Image, Build::Module, Build::LateTests],
         run: |run, tally| Tests::each(run, |tests| tests.kernel(tally)),
         ..MODULE
@@ -92,6 +104,7 @@ pub const SUITES: &[Suite] = &[
         name: "module programs",
         tier: Tier::Default,
         about: "the driver's tests, and programs in all modes",
+        cpu_seconds: Some(0),
         run: |run, tally| Tests::each(run, |tests| tests.programs(tally)),
         ..MODULE
     },
@@ -99,6 +112,7 @@ pub const SUITES: &[Suite] = &[
         name: "module tools",
         tier: Tier::Default,
         about: "`decouple`, `recouple`, `corectl` and MPI jobs",
+        cpu_seconds: Some(0),
         run: |run, tally| Tests::each(run, |tests| tests.tools(tally)),
         ..MODULE
     },
@@ -106,67 +120,86 @@ pub const SUITES: &[Suite] = &[
         name: "siblings",
         tier: Tier::Default,
         about: "`module threads` in the sibling layout; when whole, also `module kernel` and `module programs`",
+        cpu_seconds: Some(0),
         run: siblings,
         ..MODULE
     },
     Suite {
-        name: "lint gossip",
-        tier: Tier::Full,
-        about: "clippy on gossip-mgr's crates, which the first tiers do not compile",
-        inputs: Some(&[IMAGE]),
-        lane: Lane::Beside,
-        run: |run, tally| lint::of_manager(&run.builder, run.filter, tally),
-        ..USUAL
+        name: "costs",
+        tier: Tier::Full(Slice::Module),
+        about: "the instructions of the microkernel's operations keep the limits of `mk bench kernel`",
+        cpu_seconds: Some(0),
+        inputs: Some(&[MICROKERNEL]),
+        packages: &[&["compiler", "rust", "machine"]],
+        builds: &[Build::Microkernel],
+        run: costs::run,
+        ..MODULE
     },
     Suite {
         name: "module speed",
-        tier: Tier::Full,
+        tier: Tier::Full(Slice::Module),
         about: "the frequency of compute cores, with models of cpufreq's drivers",
+        cpu_seconds: Some(0),
         run: |run, tally| Tests::each(run, |tests| tests.speed(tally)),
         ..MODULE
     },
     Suite {
-        name: "module cells",
-        tier: Tier::Full,
-        about: "`cell` and the node manager's broker, with random changes (`--changes`)",
-        run: |run, tally| Tests::each(run, |tests| tests.cells(run.settings.changes, tally)),
-        ..MODULE
-    },
-    Suite {
         name: "module life",
-        tier: Tier::Full,
+        tier: Tier::Full(Slice::Module),
         about: "launches (`--launches`), hotplug, KVM, suspend, kexec, a crash",
+        cpu_seconds: Some(0),
         run: |run, tally| Tests::each(run, |tests| tests.life(run.settings.launches, tally)),
         ..MODULE
     },
     Suite {
         name: "module controls",
-        tier: Tier::Full,
+        tier: Tier::Full(Slice::Module),
         about: "profilers, partitions and quotas with siblings, auditd, and the switches of ftrace and kprobes",
+        cpu_seconds: Some(0),
         run: |run, tally| Tests::each(run, |tests| tests.controls(tally)),
         ..MODULE
     },
     Suite {
         name: "module hardware",
-        tier: Tier::Full,
+        tier: Tier::Full(Slice::Module),
         about: "SMT, hibernation and machine checks",
+        cpu_seconds: Some(0),
         run: |run, tally| Tests::each(run, |tests| tests.hardware(tally)),
         ..MODULE
     },
     Suite {
         name: "module isolation",
-        tier: Tier::Full,
+        tier: Tier::Full(Slice::Module),
         about: "a short run with `pti=on`, and a walk through the compute cores' page tables",
+        cpu_seconds: Some(0),
         run: |run, tally| Tests::each(run, |tests| tests.isolation(tally)),
         ..MODULE
     },
     Suite {
+        name: "guard threads",
+        tier: Tier::Full(Slice::Module),
+        about: "`module threads` under the guard; when whole, also the groups `kernel`, `programs` and `tools`",
+        cpu_seconds: Some(0),
+        run: guarded,
+        ..MODULE
+    },
+    Suite {
+        name: "siblings tools",
+        tier: Tier::Full(Slice::Module),
+        about: "`module tools` in the sibling layout",
+        cpu_seconds: Some(0),
+        lane: Lane::Beside,
+        run: |run, tally| Tests::new(run, run.settings.kernel.unwrap_or_default()).on_siblings().tools(tally),
+        ..MODULE
+    },
+    Suite {
         name: "site",
-        tier: Tier::Full,
+        tier: Tier::Full(Slice::Module),
         about: "the module under systemd: limits, bindings, wrappers and both layouts. When whole, also real MPI \
                 libraries, Apptainer, Slurm, the manual's commands and MPI-FWQ under the meter, from the packages and on \
                 AMD's SYSRET. NAME is limits, layouts, manual, software or fwq",
-        inputs: EVERYTHING,
+        cpu_seconds: Some(0),
+        inputs: Some(&[PRODUCT, MANUAL, REST]),
         packages: &[MACHINE, HOST],
         packages_when_whole: &["debian", "qemu"],
         run: |run, tally| site::Site::new(run).run(tally),
@@ -174,17 +207,84 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "selftests",
-        tier: Tier::Full,
+        tier: Tier::Full(Slice::Module),
         about: "Linux's own self-tests of signals, breakpoints and barriers, plain and decoupled in both layouts. When whole, \
                 also those of seccomp, x86, rseq, futexes, the vDSO, memory and clone3. NAME is `quick` or a part of a program's path",
+        cpu_seconds: Some(0),
         packages: &[MACHINE, HOST],
         run: super::selftests::run,
         ..MODULE
     },
     Suite {
+        name: "fwq",
+        tier: Tier::Full(Slice::Figures),
+        about: "the figures of `mk fwq` on eight ranks: siblings beat Linux beside daemons, and starve no other work",
+        cpu_seconds: Some(0),
+        packages: &[MACHINE, &["qemu"]],
+        tools: Tools::Optimised,
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        run: |run, tally| slowdown::run(&run.builder, run.filter, tally),
+        ..MODULE
+    },
+    Suite {
+        name: "noise",
+        tier: Tier::Full(Slice::Figures),
+        about: "decoupled ranks meet no noise under the module. When whole, also in the guest Linux, and a program is compared",
+        cpu_seconds: Some(0),
+        packages: &[MACHINE, HOST],
+        tools: Tools::Optimised,
+        run: noise,
+        ..MODULE
+    },
+    Suite {
+        name: "counters",
+        tier: Tier::Full(Slice::Figures),
+        about: "perf, PAPI and resctrl in both layouts, on AMD's registers. When whole, also on Intel's, faulty ones and none",
+        cpu_seconds: Some(0),
+        packages: &[MACHINE, &["qemu", "counters"]],
+        tools: Tools::Optimised,
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        lane: Lane::Beside,
+        run: super::rigged::counters,
+        ..MODULE
+    },
+    Suite {
+        name: "upcalls",
+        tier: Tier::Full(Slice::Figures),
+        about: "timers, messages and blocks, on plain Linux and in both layouts. When whole, also the storm, a million messages and boot mode",
+        cpu_seconds: Some(0),
+        packages: &[MACHINE, &["qemu"]],
+        packages_when_whole: &["linux"],
+        tools: Tools::Optimised,
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        lane: Lane::Beside,
+        run: super::rigged::upcalls,
+        ..MODULE
+    },
+    Suite {
+        name: "lint gossip",
+        tier: Tier::Full(Slice::Manager),
+        about: "clippy on gossip-mgr's crates, which the first tiers do not compile",
+        cpu_seconds: Some(0),
+        inputs: Some(&[IMAGE]),
+        lane: Lane::Beside,
+        run: |run, tally| lint::of_manager(&run.builder, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "module cells",
+        tier: Tier::Full(Slice::Manager),
+        about: "`cell` and the node manager's broker, with random changes (`--changes`)",
+        cpu_seconds: Some(0),
+        tools: Tools::DebugManager,
+        run: |run, tally| Tests::each(run, |tests| tests.cells(run.settings.changes, tally)),
+        ..MODULE
+    },
+    Suite {
         name: "input",
-        tier: Tier::Full,
+        tier: Tier::Full(Slice::Manager),
         about: "bad input of mk, and command lines of earlier releases",
+        cpu_seconds: Some(0),
         builds: &[Build::Image],
         run: |run, tally| {
             program::bad_input(run.filter, tally)?;
@@ -193,45 +293,21 @@ pub const SUITES: &[Suite] = &[
         ..USUAL
     },
     Suite {
-        name: "noise",
-        tier: Tier::Full,
-        about: "decoupled ranks meet no noise under the module. When whole, also in the guest Linux, and a program is compared",
-        packages: &[MACHINE, HOST],
-        run: noise,
-        ..MODULE
-    },
-    Suite {
-        name: "fwq",
-        tier: Tier::Full,
-        about: "the figures of `mk fwq` on eight ranks: siblings beat Linux beside daemons, and starve no other work",
-        packages: &[MACHINE, &["qemu"]],
-        builds: &[Build::Image, Build::Module, Build::Qemu],
-        run: |run, tally| slowdown::run(&run.builder, run.filter, tally),
-        ..MODULE
-    },
-    Suite {
-        name: "counters",
-        tier: Tier::Full,
-        about: "perf, PAPI and resctrl in both layouts, on AMD's registers. When whole, also on Intel's, faulty ones and none",
-        packages: &[MACHINE, &["qemu", "counters"]],
-        builds: &[Build::Image, Build::Module, Build::Qemu],
-        run: super::rigged::counters,
-        ..MODULE
-    },
-    Suite {
-        name: "upcalls",
-        tier: Tier::Full,
-        about: "timers, messages and blocks, on plain Linux and in both layouts. When whole, also the storm, a million messages and boot mode",
-        packages: &[MACHINE, &["qemu"]],
-        packages_when_whole: &["linux"],
-        builds: &[Build::Image, Build::Module, Build::Qemu],
-        run: super::rigged::upcalls,
-        ..MODULE
+        name: "gossip systemd",
+        tier: Tier::Full(Slice::Manager),
+        about: "the node manager as a service of systemd, in QEMU",
+        cpu_seconds: Some(0),
+        inputs: Some(&[IMAGE]),
+        packages: &[MACHINE],
+        builds: &[Build::Image],
+        run: |run, tally| systemd::run(&run.builder, run.filter, tally),
+        ..USUAL
     },
     Suite {
         name: "gossip",
-        tier: Tier::Full,
+        tier: Tier::Full(Slice::Manager),
         about: "the node manager's protocols in the simulator, and real daemons. When whole, also the long tests of checkpoints",
+        cpu_seconds: Some(0),
         inputs: Some(&[IMAGE, MANUAL]),
         packages: &[MACHINE, HOST, &["gossip"]],
         builds: &[Build::GossipTests],
@@ -243,19 +319,10 @@ pub const SUITES: &[Suite] = &[
         ..USUAL
     },
     Suite {
-        name: "gossip systemd",
-        tier: Tier::Full,
-        about: "the node manager as a service of systemd, in QEMU",
-        inputs: Some(&[IMAGE]),
-        packages: &[MACHINE],
-        builds: &[Build::Image],
-        run: |run, tally| systemd::run(&run.builder, run.filter, tally),
-        ..USUAL
-    },
-    Suite {
         name: "basic",
-        tier: Tier::Full,
+        tier: Tier::Full(Slice::BootMode),
         about: "system calls, unmodified programs and decoupling in a guest Linux of a small configuration",
+        cpu_seconds: Some(0),
         builds: &[Build::Image, Build::SmallLinux],
         run: |run, tally| guest::basic(&run.builder, run.shortcuts(), run.filter, tally),
         ..USUAL
@@ -265,12 +332,14 @@ pub const SUITES: &[Suite] = &[
         about: "the microkernel's pure parts under Miri; needs rustup's nightly with `miri` and `rust-src`",
         inputs: Some(&[MICROKERNEL]),
         packages: &[&["compiler"]],
+        tools: Tools::Debug,
         run: |run, tally| miri::run(&run.builder, run.filter, tally),
         ..USUAL
     },
     Suite {
         name: "boot",
         about: "other machines: GRUB by BIOS and UEFI, 80 cores, 64 GiB, x2APIC, IOMMUs, real disks and network cards",
+        cpu_seconds: Some(960),
         packages: &[MACHINE, HOST, &["iso"]],
         run: other_machines,
         ..USUAL
@@ -278,8 +347,10 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "fuzz",
         about: "random system calls of the microkernel (`--calls`, `--seed`)",
+        cpu_seconds: Some(60),
         inputs: Some(&[MICROKERNEL]),
         packages: &[&["compiler", "rust", "machine"]],
+        tools: Tools::Debug,
         run: |run, tally| match run.wants("fuzz: random calls break nothing") {
             true => fuzz::run(&run.builder, run.settings.calls, run.settings.seed, tally),
             false => Ok(()),
@@ -296,12 +367,14 @@ pub const SUITES: &[Suite] = &[
         name: "coccinelle",
         about: "Linux's own semantic patches on the guest Linux and the module",
         packages: &[MACHINE, HOST, &["coccinelle"]],
+        tools: Tools::Debug,
         run: |run, tally| coccinelle::run(&run.builder, run.filter, tally),
         ..USUAL
     },
     Suite {
         name: "jobs",
         about: "programs on eight nodes survive random faults (`--faults`, `--seed`)",
+        cpu_seconds: Some(5220),
         inputs: Some(&[IMAGE]),
         packages: &[MACHINE, HOST, &["gossip"]],
         run: |run, tally| jobs::run(&run.builder, run.settings.faults, run.settings.seed, run.filter, tally),
@@ -310,6 +383,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "upgrade",
         about: "four nodes of an earlier release are upgraded one by one while a job runs on them",
+        cpu_seconds: Some(840),
         inputs: Some(&[IMAGE]),
         packages: &[MACHINE, HOST, &["gossip"]],
         run: |run, tally| upgrade::run(&run.builder, run.filter, tally),
@@ -318,18 +392,21 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "cluster",
         about: "Slurm and MPICH on two nodes, with faults",
+        cpu_seconds: Some(2160),
         run: |run, tally| cluster::run(&run.builder, run.filter, tally),
         ..USUAL
     },
     Suite {
         name: "io-node",
         about: "four nodes write by MPI-IO and HDF5 through an I/O node, which restarts during the job",
-        run: |run, tally| super::io_node::run(&Run::builder_for(&run.builder, false), tally),
+        cpu_seconds: Some(360),
+        run: |run, tally| super::io_node::run(&run.builder, tally),
         ..MODULE
     },
     Suite {
         name: "install",
         about: "an installation from a USB stick, an upgrade to a broken kernel and back, and starts over the network",
+        cpu_seconds: Some(1200),
         packages: &[MACHINE, HOST, &["iso"]],
         run: |run, tally| install::run(&run.builder, run.filter, tally),
         ..USUAL
@@ -337,6 +414,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "amx",
         about: "a program with AMX's tiles, on an emulator that mk builds for it",
+        cpu_seconds: Some(300),
         packages: &[MACHINE, HOST, &["iso"]],
         run: |run, tally| {
             let name = "amx: a program that has asked for tiles has its own wherever it runs";
@@ -358,6 +436,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "guest",
         about: "the guest Linux, unmodified programs, decoupling, and the commands of earlier releases (`--checker`)",
+        cpu_seconds: Some(1260),
         inputs: Some(&[PRODUCT, &["docs/boot/linux-config.md"]]),
         run: |run, tally| guest::run(&run.builder.with_flavor(run.settings.flavor()), run.filter, tally),
         ..USUAL
@@ -365,6 +444,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "smp",
         about: "the guest Linux on `--service` of `--cores` cores",
+        cpu_seconds: Some(60),
         run: |run, tally| {
             let split = (run.settings.split.cores, run.settings.split.service.cores().count() as u32);
             smp::run(&run.builder, &guest::compile(&run.builder)?, &[split], &|name| run.wants(name), tally)
@@ -375,34 +455,44 @@ pub const SUITES: &[Suite] = &[
         name: "kernels",
         about: "the module compiles and runs a thread under the oldest and newest kernel of each series in Debian 12 \
                 and 13, or under `--kernel`",
+        cpu_seconds: Some(1260),
+        tools: Tools::Debug,
         run: |run, tally| kernels::run(&run.builder, run.settings.kernel, run.filter, tally),
         ..USUAL
     },
     Suite {
         name: "advice",
         about: "`tacet noise` beside the daemons of `mk fwq` names the exporter, and orders the set-ups as they are measured",
+        cpu_seconds: Some(240),
         packages: &[MACHINE, &["qemu"]],
+        tools: Tools::Optimised,
         run: super::advice::run,
         ..USUAL
     },
     Suite {
         name: "scale",
         about: "upper limits for the figures of `mk bench scale`",
+        cpu_seconds: Some(480),
         packages: &[MACHINE, &["qemu"]],
+        tools: Tools::Optimised,
         run: |run, tally| scale::run(&run.builder, tally),
         ..USUAL
     },
     Suite {
         name: "guard",
         about: "stray accesses of Linux and of a device meet the guard: SVM in QEMU, VMX on Bochs (`--kernel`)",
+        cpu_seconds: Some(480),
         packages: &[MACHINE, HOST, &["iso"]],
+        tools: Tools::Debug,
         run: |run, tally| run.kernels().try_for_each(|series| guard::run(&run.builder, series, run.filter, tally)),
         ..USUAL
     },
     Suite {
         name: "broadcast",
         about: "the module flushes by AMD's INVLPGB, in a QEMU that mk builds for it (`--kernel`)",
+        cpu_seconds: Some(240),
         packages: &[MACHINE, &["qemu"]],
+        tools: Tools::Debug,
         run: |run, tally| {
             run.kernels().try_for_each(|series| broadcast::run(&run.builder, series, run.filter, tally))?;
             program::noise_beside_unmaps(&run.builder, run.filter, tally)
@@ -412,6 +502,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "package",
         about: "the Debian packages on a machine with Secure Boot and nothing else of Tacet's; lintian and rpmlint",
+        cpu_seconds: Some(2640),
         inputs: EVERYTHING,
         packages: &[MACHINE, HOST, &["debian", "package-tests"]],
         run: |run, tally| packages::run(&run.builder, run.filter, tally),
@@ -421,14 +512,38 @@ pub const SUITES: &[Suite] = &[
         name: "make",
         about: "the installer of `make install` and of the archive, the unit `tacet.service`, a killed `tacet on`, and \
                 the life of the Debian packages. NAME is installer, killed or life",
+        cpu_seconds: Some(1200),
         inputs: EVERYTHING,
         packages: &[MACHINE, HOST, &["debian", "earlier"]],
         run: |run, tally| make::run(&run.builder, run.filter, tally),
         ..USUAL
     },
     Suite {
+        name: "site-settings",
+        about: "the module's groups of the default tier with `--site-settings`",
+        run: |run, tally| {
+            Tests::new(run, run.settings.kernel.unwrap_or_default()).with_site_settings().usual_groups(tally)
+        },
+        ..MODULE
+    },
+    Suite {
+        name: "checkers module",
+        about: "the module's groups of the default tier, `controls` and `life`, in a Linux with KASAN and lockdep",
+        packages: &[MACHINE, HOST],
+        builds: &[],
+        run: checked_module,
+        ..MODULE
+    },
+    Suite {
+        name: "checkers guest",
+        about: "`guest` in a guest Linux with lockdep",
+        run: |run, tally| guest::run(&run.builder.with_flavor(Flavor::Checked(Checker::Lockdep)), run.filter, tally),
+        ..USUAL
+    },
+    Suite {
         name: "session",
         about: "a first session with the packages, open and guarded, under the meter; writes out/session.svg",
+        cpu_seconds: Some(2940),
         inputs: None,
         packages: &[MACHINE, HOST, &["debian"]],
         run: |run, tally| session::run(&run.builder, tally),
@@ -444,6 +559,18 @@ fn siblings(run: &Run, tally: &mut Tally) -> Result<()> {
         tests.programs(tally)?;
     }
     Ok(())
+}
+
+fn guarded(run: &Run, tally: &mut Tally) -> Result<()> {
+    let tests = Tests::new(run, run.settings.kernel.unwrap_or_default()).guarded();
+    if run.is_whole { tests.usual_groups(tally) } else { tests.threads(tally) }
+}
+
+fn checked_module(run: &Run, tally: &mut Tally) -> Result<()> {
+    let tests = Tests::new(run, Series::Debug);
+    tests.usual_groups(tally)?;
+    tests.controls(tally)?;
+    tests.life(run.settings.launches, tally)
 }
 
 fn noise(run: &Run, tally: &mut Tally) -> Result<()> {

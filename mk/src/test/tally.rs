@@ -1,5 +1,6 @@
 //! Counts passed, failed and skipped tests.
 
+use super::skips;
 use serde::{Deserialize, Serialize};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -49,6 +50,14 @@ impl Tally {
     pub fn leave_out(&mut self, name: &str, reason: &str) {
         self.left_out.push((name.to_owned(), reason.to_owned()));
         println!("skipped {name} ({reason})");
+    }
+
+    /// Turns each skip that is not allowed into a failure.
+    pub fn fail_unlisted_skips(&mut self) {
+        let unlisted = Vec::from_iter(self.left_out.extract_if(.., |(name, reason)| !skips::is_allowed(name, reason)));
+        for (name, reason) in unlisted {
+            self.fail(&name, &format!("skipped: {reason}\nremove that cause, or add the test to {}", skips::FILE));
+        }
     }
 
     /// The results, if a test has passed and none has failed.
@@ -157,6 +166,15 @@ mod tests {
         assert!(tally.passed_all().is_none());
         later.add(tally);
         assert_eq!((later.passed(), later.conclude(None)), (2, ExitCode::from(1)));
+    }
+
+    #[test]
+    fn a_skip_that_is_not_listed_fails() {
+        let mut tally = Tally::default();
+        tally.leave_out("kernel: icebp_is_a_debug_exception_of_the_program", "QEMU before 10 has no INT1");
+        tally.leave_out("lint", crate::build::earlier::NO_HISTORY);
+        tally.fail_unlisted_skips();
+        assert_eq!((tally.left_out(), tally.failed()), (1, &["lint".to_owned()][..]));
     }
 
     #[test]

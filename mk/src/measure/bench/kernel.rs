@@ -186,6 +186,12 @@ impl Measured {
         Ok(())
     }
 
+    /// For each operation that has a limit: its name, its instructions if it was measured, and the limit.
+    pub fn against_limits(&self) -> impl Iterator<Item = (&'static str, Option<u64>, u64)> {
+        let of = |name| self.figures.iter().find(|figure| figure.operation == name).map(KernelFigure::all);
+        REFERENCES.iter().map(move |&(name, _, limit)| (name, of(name), limit))
+    }
+
     /// Whether all operations keep their limits.
     pub fn all_met(&self) -> bool {
         !self.figures.iter().any(KernelFigure::missed)
