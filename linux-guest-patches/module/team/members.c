@@ -186,7 +186,10 @@ struct team_member *decouple_enrol(struct team *team, struct task_struct *task)
 	return member;
 }
 
-/* @task is recoupled on request. No other thread of its process may move up into its place. */
+/*
+ * @task is recoupled on request. No other thread of its process may move up into its place. If the
+ * request comes from another process, later threads stay on Linux, too.
+ */
 void decouple_stop_waiting(struct task_struct *task)
 {
 	struct team_member *member;
@@ -194,6 +197,8 @@ void decouple_stop_waiting(struct task_struct *task)
 
 	spin_lock(&decouple_lock);
 	team = team_of(task->signal);
+	if (team && !same_thread_group(task, current))
+		team->wish.flags &= ~DECOUPLE_TEAM_NEW;
 	while (team && !list_empty(&team->waiting))
 		list_del_init(team->waiting.next);
 	member = decouple_member_of(task);
