@@ -4,6 +4,7 @@
  * vectors, and Linux leaves a core only if its other CPUs can take all vectors of that core. So the
  * cores of a large machine share bells. In the sibling layout each core rings its own sibling.
  */
+#include <linux/cpuhotplug.h>
 #include <linux/interrupt.h>
 #include <linux/irq.h>
 #include <linux/irqdomain.h>
@@ -21,6 +22,7 @@ MODULE_PARM_DESC(bells, "the most interrupt vectors that the cores take from Lin
 
 /* Linux's number of each bell; 0 until a core needs the bell. */
 static int irqs[MK_MAX_CORES];
+static int hotplug;
 
 /* Returns 0, or -EINVAL after a line in the log. */
 int decouple_check_bells(void)
@@ -94,6 +96,17 @@ static int add_bell(struct decouple_seat *seat)
 	return result;
 }
 
+/* Linux has moved the bell of a sibling away when @cpu went offline, and does not move it back. */
+static int bring_bell_home(unsigned int cpu)
+{
+	unsigned int core;
+
+	for_each_present_cpu(core)
+		if (core != cpu && decouple_places[core].linux_cpu == cpu && irqs[core])
+			irq_set_affinity(irqs[core], cpumask_of(cpu));
+	return 0;
+}
+
 /* To call once the pool is chosen. Returns 0 or a negative error. */
 int decouple_add_bells(void)
 {
@@ -102,7 +115,10 @@ int decouple_add_bells(void)
 
 	for_each_decouple_core(core)
 		err = err ?: add_bell(core->seats);
-	return err;
+	if (!err && decouple_on_siblings)
+		hotplug = cpuhp_setup_state_nocalls(CPUHP_AP_ONLINE_DYN, "decouple/bells",
+						    bring_bell_home, NULL);
+	return err ?: min(hotplug, 0);
 }
 
 /* A service core has gone offline. Each context that wakes tells its core where to ring now. */
@@ -126,6 +142,8 @@ void decouple_bells_exit(void)
 {
 	unsigned int i;
 
+	if (hotplug > 0)
+		cpuhp_remove_state_nocalls(hotplug);
 	for (i = 0; i < ARRAY_SIZE(irqs); i++)
 		if (irqs[i])
 			irq_dispose_mapping(irqs[i]);
