@@ -10,14 +10,15 @@ obj-m := decouple.o
 # From ../common
 decouple-y := cell.o channel.o core.o ioctl.o place.o sysfs.o window.o
 # A folder uses only the folders of the lines above its own. `mk test host borders` checks that.
-decouple-y += $(addprefix compat/, btf.o hidden.o proof.o warnings.o wrapper.o)
+decouple-y += $(addprefix compat/, btf.o hidden.o hook.o private.o switches.o warnings.o wrapper.o)
 decouple-y += $(addprefix core/, bell.o launch.o lend.o link.o own.o registers.o siblings.o \
 		sleep.o speed.o start.o topology.o)
 decouple-y += $(addprefix guard/, guard.o nested.o svm.o trust.o vmx.o)
 decouple-y += $(addprefix memory/, broadcast.o flush.o keep.o wipe.o)
-decouple-y += $(addprefix placement/, affinity.o cpuinfo.o irqs.o limits.o pool.o power.o survey.o)
+decouple-y += $(addprefix placement/, affinity.o cpuinfo.o irqs.o limits.o pool.o power.o \
+		resctrl.o survey.o)
 decouple-y += $(addprefix usage/, job.o nodes.o stat.o)
-decouple-y += $(addprefix steer/, quiet.o spare.o steer.o steer_irqs.o)
+decouple-y += $(addprefix steer/, managed.o quiet.o spare.o steer.o steer_irqs.o)
 decouple-y += $(addprefix counters/, class.o events.o hardware.o readers.o refuse.o stay.o)
 decouple-y += $(addprefix upcalls/, block.o doorbell.o receiver.o shield.o)
 decouple-y += $(addprefix thread/, account.o answer.o fault.o fill.o futex.o ldt.o \
@@ -47,10 +48,6 @@ endif
 # Before Linux 6.5 this function had one more argument.
 ifneq ($(shell grep -A 3 '^long pin_user_pages_remote' $(srctree)/include/linux/mm.h | grep vmas),)
 ccflags-y += -DPIN_TAKES_VMAS
-endif
-# Linux 6.11 has renamed clear_huge_page().
-ifeq ($(shell grep -w folio_zero_user $(srctree)/include/linux/mm.h),)
-ccflags-y += -DLACKS_FOLIO_ZERO_USER
 endif
 # Before Linux 6.12 a device behind an IOMMU had operations of its own instead of a flag.
 ifneq ($(wildcard $(srctree)/include/linux/iommu-dma.h),)

@@ -271,15 +271,20 @@ static long change_ldt(const struct pt_regs *regs)
 void decouple_wrap_calls(void)
 {
 	if (IS_ENABLED(CONFIG_MODIFY_LDT_SYSCALL))
-		wrap(change_ldt, "decoupled threads miss changes of the LDT by other threads");
-	wrap(get_cpu_number, "getcpu() names a service core");
+		wrap(change_ldt);
+	wrap(get_cpu_number);
 	if (!decouple_on_siblings) {
-		wrap(get_affinity, "affinities lack compute cores");
-		wrap(set_policy, "programs with --threads get no SCHED_DEADLINE");
+		wrap(get_affinity);
+		wrap(set_policy);
 	}
-	wrap(set_affinity, "decoupled threads do not follow their affinity");
-	wrap(filter_calls, "all system calls go to Linux");
-	wrap(order_memory, "membarrier() does not reach decoupled threads");
-	decouple_sees_filters = wrapper_filter_calls.probe.addr;
-	decouple_sees_bindings = wrapper_set_affinity.probe.addr;
+	wrap(set_affinity);
+	wrap(filter_calls);
+	wrap(order_memory);
+}
+
+/* To call when the wrappers have begun to run. */
+void decouple_note_wrapped_calls(void)
+{
+	decouple_sees_filters = is_wrapped(filter_calls);
+	decouple_sees_bindings = is_wrapped(set_affinity);
 }

@@ -7,6 +7,7 @@
 #include <linux/module.h>
 #include <linux/slab.h>
 #include <asm/cpufeature.h>
+#include "compat/btf.h"
 #include "compat/wrapper.h"
 #include "core/core.h"
 #include "counters/counters.h"
@@ -48,14 +49,6 @@ static void free_cores(void)
 	kvfree(decouple_cores);
 }
 
-static void remove_probes(void)
-{
-	decouple_keep_pages_no_more();
-	decouple_wipe_exit();
-	decouple_futex_exit();
-	decouple_unwrap_all();
-}
-
 static int __init start(void)
 {
 	const char *reason = obstacle();
@@ -72,7 +65,7 @@ static int __init start(void)
 	err = decouple_make_cores();
 	if (err)
 		goto out_own;
-	decouple_hold_probes();
+	decouple_hold_switches();
 	decouple_broadcast_init();
 	err = decouple_speed_init();
 	if (err)
@@ -93,18 +86,21 @@ static int __init start(void)
 	if (err)
 		goto out_pool;
 	preempt_notifier_inc();
-	decouple_monitor_init();
 	decouple_wrap_calls();
 	decouple_wrap_stat(decouple_charge_all);
 	decouple_wrap_nodes();
 	decouple_counters_init();
 	decouple_keep_pages();
 	decouple_wipe_init();
+	decouple_fault_init();
 	decouple_futex_init();
 	decouple_audit_init();
 	decouple_power_init();
-	err = decouple_steer_init() ?: decouple_cpuinfo_init() ?: decouple_sysfs_init() ?:
-	      decouple_make_device();
+	err = decouple_steer_init();
+	err = decouple_monitor_init() ?: err;
+	decouple_start_diverting();
+	decouple_note_wrapped_calls();
+	err = err ?: decouple_cpuinfo_init() ?: decouple_sysfs_init() ?: decouple_make_device();
 	if (err)
 		goto out_sysfs;
 	decouple_log_pool();
@@ -115,21 +111,21 @@ out_sysfs:
 	decouple_sysfs_exit();
 	decouple_cpuinfo_exit();
 	decouple_power_exit();
-	remove_probes();
-	synchronize_rcu_tasks();
+	decouple_unwrap_all();
 	decouple_monitor_exit();
 	decouple_steer_exit();
 	preempt_notifier_dec();
 out_pool:
 	decouple_pool_exit();
 	decouple_release_smt_defences();
-	decouple_guard_exit();
+	decouple_guard_withdraw();
 out_events:
 	decouple_events_exit();
 out_speed:
 	decouple_speed_exit();
 out_cores:
-	decouple_release_probes();
+	decouple_unwrap_all();
+	decouple_remove_hooks();
 	free_cores();
 out_own:
 	decouple_own_exit();
@@ -142,7 +138,9 @@ static int __init decouple_begin(void)
 	int err;
 
 	rcu_expedite_gp();
+	decouple_read_btf();
 	err = start();
+	decouple_forget_btf();
 	rcu_unexpedite_gp();
 	return err;
 }
@@ -156,7 +154,8 @@ static void __exit decouple_end(void)
 	decouple_sysfs_exit();
 	decouple_cpuinfo_exit();
 	decouple_power_exit();
-	remove_probes();
+	decouple_refuse_for_good();
+	decouple_unwrap_all();
 	decouple_monitor_exit();
 	decouple_steer_exit();
 	preempt_notifier_dec();
@@ -165,9 +164,9 @@ static void __exit decouple_end(void)
 	decouple_events_exit();
 	decouple_end_teams(NULL);
 	decouple_speed_exit();
-	decouple_guard_exit();
+	decouple_guard_withdraw();
 	decouple_flush_exit();
-	decouple_release_probes();
+	decouple_remove_hooks();
 	rcu_unexpedite_gp();
 	free_cores();
 	decouple_own_exit();

@@ -12,13 +12,14 @@ void decouple_free_seat(struct decouple_seat *seat);
 
 /* calls.c */
 void decouple_wrap_calls(void);
+void decouple_note_wrapped_calls(void);
 
 /* events.c */
 int decouple_events_init(void);
 void decouple_events_exit(void);
 
 /* monitor.c */
-void decouple_monitor_init(void);
+int decouple_monitor_init(void);
 void decouple_monitor(void);
 void decouple_monitor_exit(void);
 

@@ -8,6 +8,7 @@
 #include <linux/workqueue.h>
 #include "core/core.h"
 #include "counters/counters.h"
+#include "memory/memory.h"
 #include "placement/placement.h"
 #include "steer/steer.h"
 #include "team/team.h"
@@ -24,6 +25,16 @@ MODULE_PARM_DESC(latency_us, "longest wake-up of an idle CPU while threads are d
 
 static struct pm_qos_request latency;
 
+/* With siblings, a monitor that has not begun a round for so many periods is late. */
+#define LATE_ROUNDS	3
+
+static void look(struct work_struct *work);
+static void rescue(struct work_struct *work);
+static DECLARE_DELAYED_WORK(monitor, look);
+static DECLARE_DELAYED_WORK(watchdog, rescue);
+/* The watchdog is bound to no CPU, so it does not wait where the monitor waits. NULL: no watchdog. */
+static struct workqueue_struct *unbound;
+
 /* Wakes each context that has got a reason to look at its core since it went to sleep. */
 static void wake_contexts(void)
 {
@@ -32,6 +43,7 @@ static void wake_contexts(void)
 
 	spin_lock(&decouple_lock);
 	for_each_decouple_seat(seat, core) {
+		decouple_put_off_numa_scan(seat);
 		if (!decouple_runs(seat))
 			continue;
 		decouple_check_life(seat);
@@ -109,22 +121,43 @@ static void look(struct work_struct *work)
 		decouple_monitor();
 }
 
-static DECLARE_DELAYED_WORK(monitor, look);
+/* A real-time task may have taken the CPU on which the monitor waits. */
+static void rescue(struct work_struct *work)
+{
+	if (cpumask_empty(&decouple_occupied))
+		return;
+	decouple_open_quiet_cpus();
+	mod_delayed_work_on(decouple_housekeeper(), system_long_wq, &monitor, 0);
+	queue_delayed_work(unbound, &watchdog, msecs_to_jiffies(LATE_ROUNDS * DECOUPLE_ROUND_MS));
+}
 
 /* Starts the rounds. They end when no thread has or wants a core, and no job runs. */
 void decouple_monitor(void)
 {
-	queue_delayed_work_on(decouple_housekeeper(), system_long_wq, &monitor,
-			      msecs_to_jiffies(DECOUPLE_ROUND_MS));
+	unsigned long period = msecs_to_jiffies(DECOUPLE_ROUND_MS);
+
+	if (queue_delayed_work_on(decouple_housekeeper(), system_long_wq, &monitor, period) && unbound)
+		mod_delayed_work(unbound, &watchdog, LATE_ROUNDS * period);
 }
 
-void decouple_monitor_init(void)
+/* Returns 0 or -ENOMEM. decouple_monitor_exit() must follow in both cases. */
+int decouple_monitor_init(void)
 {
 	cpu_latency_qos_add_request(&latency, PM_QOS_DEFAULT_VALUE);
+	if (!decouple_on_siblings)
+		return 0;
+	unbound = alloc_workqueue("decouple", WQ_UNBOUND, 1);
+	return unbound ? 0 : -ENOMEM;
 }
 
+/* No core is occupied, so the watchdog starts no round any more. */
 void decouple_monitor_exit(void)
 {
+	cancel_delayed_work_sync(&watchdog);
 	cancel_delayed_work_sync(&monitor);
+	/* The last round may have started the watchdog again. */
+	cancel_delayed_work_sync(&watchdog);
+	if (unbound)
+		destroy_workqueue(unbound);
 	cpu_latency_qos_remove_request(&latency);
 }

@@ -8,6 +8,7 @@
 
 #include <linux/errno.h>
 #include <linux/math64.h>
+#include <linux/sched/signal.h>
 #include <asm/tsc.h>
 #include <mk_abi.h>
 #include "compat/hidden.h"
@@ -54,47 +55,62 @@ struct decouple_stay {
 	u64 newest;		/* the highest id of an event at the beginning */
 	unsigned long pinned;	/* a bit for each context of perf */
 	bool has_failed;	/* the core has refused a register */
+	bool keeps_counters, is_short;	/* see decouple_settle_shortage() */
+	unsigned int retries;	/* stays that the monitor has ended for the same shortage */
 	unsigned int count;
 	struct decouple_counter counters[MK_LINK_REGISTERS];
 	/* For each counter: its event, its last value, and its increase in the last stay. */
 	u64 ids[MK_LINK_REGISTERS], values[MK_LINK_REGISTERS], gains[MK_LINK_REGISTERS];
 };
 
+/* The fields are grouped by their owner. Each group names the rule for its writers. */
 struct decouple_seat {
+	/* Constant after the module's start. */
 	struct decouple_seat *next;	/* always NULL: threads cannot share a core */
 	struct decouple_core *core;
 	struct mk_link *link;	/* the first of the pages that Linux and the core share */
 	struct mk_decoupled_frame *frame;
 	size_t shared_bytes;
-	bool alive;		/* the microkernel runs on the core */
 	unsigned int irq;	/* the core wakes the Linux context of task by it */
-	struct rcuwait wait;
-	u32 speed_register;	/* the MSR by which the core sets its frequency (speed.c), or 0 */
-	u64 speed, idle_speed;	/* its values with a thread, and on a sibling without one */
-	bool had_policy;	/* speed.c has seen the CPU with a policy of cpufreq */
 
+	/* core/launch.c and speed.c, under the pool's lock or in a callback of hotplug. */
+	bool alive;		/* the microkernel runs on the core */
+	bool had_policy;	/* speed.c has seen the CPU with a policy of cpufreq */
+	u32 speed_register;	/* the MSR by which the core sets its frequency, or 0 */
+	u64 speed, idle_speed;	/* its values with a thread, and on a sibling without one */
+
+	/* The claim: the common files and seat.c, under decouple_lock. */
 	struct task_struct *task;	/* the thread that has the seat, or NULL */
 	struct mm_struct *mm;	/* of task, even while task exits; or NULL */
 	s64 claim;		/* number of the claim that gave task the seat */
-	s64 place;		/* where task is */
 	bool all_calls;
 	bool shares;
 	unsigned int slice_us;
 	bool entered;		/* task has been on the core */
 	bool leave;		/* task was asked to leave */
-	bool rebound;		/* task has set its affinity since the claim */
 	bool granted;		/* root has given task the core, whatever its cpuset says */
+
+	/* Any folder, without a lock. */
+	s64 place;		/* where task is */
+	struct rcuwait wait;
+	bool rebound;		/* task has set its affinity since the claim */
 	u64 charged_until;	/* TSC up to which task has paid while its context sleeps; or 0 */
 	atomic64_t interruptions[DECOUPLE_CAUSES];
 
-	/* The address space that the core has borrowed, and the settings of the thread there. */
+	/*
+	 * The state of the core. The context of task writes it, or a holder of decouple_lock who keeps
+	 * task in Linux. core/lend.c has the borrowed address space, and the thread's settings there.
+	 */
 	struct mm_struct *lent;
 	u64 spec_ctrl;
 	bool tiles;
 	/* The place for the extended state of task while the core's registers hold it, or NULL. */
 	void *xstate;
+	/* counters/, by the same rule. */
 	u64 association;	/* the core's class and monitoring id of resctrl */
 	struct decouple_stay stay;
+
+	/* upcalls/ */
 	struct decouple_receiver *receiver;	/* if task takes upcalls */
 	spinlock_t slots_lock;	/* keeps a right of task from reaching the next thread */
 };
@@ -220,9 +236,24 @@ static inline long decouple_set_turns(struct decouple_turns __user *user)
 	(has_hidden(ptrace_may_access) ? call_hidden(ptrace_may_access)(task, mode) :	\
 					 capable(CAP_SYS_PTRACE))
 
-/* Without Linux's function there are no windows. It returns NULL for a process that has ended. */
-#define mm_access(task, mode)							\
-	(has_hidden(mm_access) ? call_hidden(mm_access)(task, mode) ?: ERR_PTR(-ESRCH) :	\
-				 ERR_PTR(-ENOTTY))
+/* The address space of @task, if current may trace it. Without that check there are no windows. */
+static inline struct mm_struct *decouple_mm_access(struct task_struct *task, unsigned int mode)
+{
+	struct mm_struct *mm = ERR_PTR(-EACCES);
+
+	if (!has_hidden(ptrace_may_access))
+		return ERR_PTR(-ENOTTY);
+	/* The lock keeps an exec from changing the address space after the check. */
+	if (down_read_killable(&task->signal->exec_update_lock))
+		return ERR_PTR(-EINTR);
+	if (READ_ONCE(task->mm) == current->mm || ptrace_may_access(task, mode))
+		mm = get_task_mm(task) ?: ERR_PTR(-ESRCH);
+	else if (!READ_ONCE(task->mm))
+		mm = ERR_PTR(-ESRCH);
+	up_read(&task->signal->exec_update_lock);
+	return mm;
+}
+
+#define mm_access decouple_mm_access
 
 #endif /* __DECOUPLE_SEAT_H */

@@ -5,4 +5,5 @@ mod cluster_files;
 mod fuzz_targets;
 mod module_borders;
 mod port_models;
+mod private_functions;
 mod storm;

@@ -21,6 +21,7 @@
 #include <asm/fpu/api.h>
 #include <asm/syscall.h>
 #include <asm/tlbflush.h>
+#include "private.h"
 
 #ifdef LACKS_X64_SYS_CALL
 /* Where this function exists all the same it is static, and may rely on a number below NR_syscalls. */
@@ -33,7 +34,6 @@ void rcu_unexpedite_gp(void);
 
 DECLARE_STATIC_CALL(hidden_x64_sys_call, x64_sys_call);
 DECLARE_STATIC_CALL(hidden_ptrace_may_access, ptrace_may_access);
-DECLARE_STATIC_CALL(hidden_mm_access, mm_access);
 DECLARE_STATIC_CALL(hidden_run_posix_cpu_timers, run_posix_cpu_timers);
 DECLARE_STATIC_CALL(hidden___cgroup_account_cputime, __cgroup_account_cputime);
 DECLARE_STATIC_CALL(hidden___cgroup_account_cputime_field, __cgroup_account_cputime_field);
@@ -46,7 +46,6 @@ DECLARE_STATIC_CALL(hidden_lock_vma_under_rcu, lock_vma_under_rcu);
 #endif
 #ifdef CONFIG_NUMA
 DECLARE_STATIC_CALL(hidden___mpol_dup, __mpol_dup);
-DECLARE_STATIC_CALL(hidden___mpol_put, __mpol_put);
 #endif
 /* Linux 6 exports these two, and Linux 7 only to KVM. The module cannot do without them. */
 DECLARE_STATIC_CALL(hidden_switch_fpu_return, switch_fpu_return);
@@ -55,28 +54,11 @@ DECLARE_STATIC_CALL(hidden_cr4_update_irqsoff, cr4_update_irqsoff);
 /* True if the function was found. Without kprobes none is. */
 #define has_hidden(name)	(static_call_query(hidden_##name) != NULL)
 #define call_hidden(name)	static_call(hidden_##name)
-#define find_hidden(name, loss)	static_call_update(hidden_##name, decouple_address_of(#name, loss))
+#define find_hidden(name)	\
+	static_call_update(hidden_##name, decouple_entry_of(decouple_private_row(#name), NULL))
 
-/* The way in which probes run on this machine. proof.c finds it out. */
-enum decouple_probing { DECOUPLE_NO_PROBES, DECOUPLE_BY_FTRACE, DECOUPLE_BY_BREAKPOINTS };
-extern enum decouple_probing decouple_probing;
-
-struct kprobe;
-void *decouple_address_of(const char *name, const char *loss);
+void *decouple_entry_of(const struct decouple_private *row, bool *calls_ftrace);
 void *decouple_find_variable(const char *name);
-const char *decouple_either(const char *one, const char *other);
-bool decouple_probe(struct kprobe *probe, const char *loss);
-bool decouple_enable_probe(struct kprobe *probe, const char *loss);
-void decouple_divert(struct kprobe *probe, const char *loss);
 int decouple_find_hidden(void);
-
-/* proof.c */
-bool decouple_canary(void);
-void decouple_hold_probes(void);
-void decouple_release_probes(void);
-
-/* btf.c */
-void decouple_find_btf(void);
-const char *decouple_objection_to(const char *name);
 
 #endif /* __DECOUPLE_HIDDEN_H */

@@ -4,35 +4,28 @@
  */
 #include <linux/delay.h>
 #include <linux/ftrace.h>
-#include "hidden.h"
 #include "wrapper.h"
 
-static LIST_HEAD(wrappers);
 /* The threads that are in a wrapper. References to the module would make rmmod fail at random. */
 static atomic_t inside;
 
-static long run_counted(long a, long b, long c, long d, long e, struct decouple_wrapper *wrapper)
+long decouple_run_counted(long a, long b, long c, long d, long e, struct decouple_wrapper *wrapper)
 {
-	long result = wrapper->function(a, b, c, d, e);
+	long result;
 
+	atomic_inc(&inside);
+	result = wrapper->function(a, b, c, d, e);
 	atomic_dec(&inside);
 	return result;
 }
 
-static int enter_wrapper(struct kprobe *probe, struct pt_regs *regs)
+static void *enter_wrapper(struct decouple_hook *hook, const struct pt_regs *regs)
 {
-	struct decouple_wrapper *wrapper = container_of(probe, struct decouple_wrapper, probe);
+	struct decouple_wrapper *wrapper = container_of(hook, struct decouple_wrapper, hook);
 
 	if (*(unsigned long *)regs->sp == wrapper->passed_from)
-		return 0;
-	if (wrapper->never_sleeps) {
-		regs->ip = (unsigned long)wrapper->function;
-	} else {
-		atomic_inc(&inside);
-		regs->ip = (unsigned long)run_counted;
-		regs->r9 = (unsigned long)wrapper;
-	}
-	return 1;
+		return NULL;
+	return wrapper->counted ?: wrapper->function;
 }
 
 static notrace long return_address(long a, long b, long c, long d, long e)
@@ -40,36 +33,31 @@ static notrace long return_address(long a, long b, long c, long d, long e)
 	return _RET_IP_;
 }
 
-/* If the function cannot be wrapped, the log names the @loss, and the probe's addr is NULL. */
-void decouple_wrap(struct decouple_wrapper *wrapper, const char *loss)
+/* Returns false if the function cannot be wrapped. The log then names the loss. */
+bool decouple_wrap(struct decouple_wrapper *wrapper, bool may_sleep)
 {
-	struct kprobe *probe = &wrapper->probe;
+	struct decouple_hook *hook = &wrapper->hook;
 
-	probe->pre_handler = enter_wrapper;
-	probe->flags = KPROBE_FLAG_DISABLED;
-	decouple_divert(probe, loss);
-	if (!probe->addr)
-		return;
-	if (kprobe_ftrace(probe)) {
-		/* The probe is the function's call of ftrace. The real code follows. */
-		wrapper->set_calls(probe->addr + MCOUNT_INSN_SIZE, NULL);
+	hook->handler = enter_wrapper;
+	if (!may_sleep)
+		wrapper->counted = NULL;
+	if (!decouple_add_hook(hook))
+		return false;
+	if (hook->site) {
+		/* The real code follows the function's call of ftrace. */
+		wrapper->set_calls((void *)hook->site + MCOUNT_INSN_SIZE, NULL);
 	} else {
 		wrapper->set_calls(wrapper->pass, return_address);
 		wrapper->passed_from = wrapper->pass(0, 0, 0, 0, 0);
-		wrapper->set_calls(wrapper->pass, probe->addr);
+		wrapper->set_calls(wrapper->pass, hook->breakpoint.addr);
 	}
-	if (decouple_enable_probe(probe, loss))
-		list_add(&wrapper->list, &wrappers);
+	return decouple_enable_hook(hook);
 }
 
-/* The caller must wait for a grace period of tasks before the module's code goes. */
+/* Ends all diversions. decouple_remove_hooks() must follow before the module's code goes. */
 void decouple_unwrap_all(void)
 {
-	struct decouple_wrapper *wrapper;
-
-	list_for_each_entry(wrapper, &wrappers, list)
-		unregister_kprobe(&wrapper->probe);
-	INIT_LIST_HEAD(&wrappers);
+	decouple_stop_diverting();
 	while (atomic_read(&inside))
 		msleep(20);
 }

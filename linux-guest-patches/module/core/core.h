@@ -8,6 +8,7 @@
 #include "decouple.h"
 
 /* link.c */
+void decouple_send(u32 what, unsigned int cpu);
 void decouple_kick(struct decouple_seat *seat);
 void decouple_check_life(struct decouple_seat *seat);
 void decouple_remind(struct decouple_seat *seat, unsigned int late_ms);
@@ -49,7 +50,6 @@ int decouple_prepare_core(struct decouple_seat *seat);
 void decouple_set_number(unsigned int cpu);
 int decouple_launch(struct decouple_seat *seat);
 void decouple_park(struct decouple_seat *seat);
-void decouple_send(u32 what, unsigned int cpu);
 
 /* siblings.c */
 extern bool decouple_on_siblings;

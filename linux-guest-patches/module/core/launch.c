@@ -99,25 +99,6 @@ int decouple_prepare_core(struct decouple_seat *seat)
 	return 0;
 }
 
-/**
- * decouple_send() - send an interrupt to a core
- * @what: the lower half of the APIC's command register
- * @cpu: the core's number
- */
-void decouple_send(u32 what, unsigned int cpu)
-{
-	unsigned long flags;
-
-	/* Interrupt handlers must not send between the wait and the command. */
-	local_irq_save(flags);
-	/* The x2APIC's command does not wait for earlier stores, which the core must see. */
-	weak_wrmsr_fence();
-	if (apic->wait_icr_idle)
-		apic->wait_icr_idle();
-	apic->icr_write(what, per_cpu(x86_cpu_to_apicid, cpu));
-	local_irq_restore(flags);
-}
-
 static void send_init(unsigned int cpu)
 {
 	decouple_send(APIC_INT_LEVELTRIG | APIC_INT_ASSERT | APIC_DM_INIT, cpu);

@@ -5,6 +5,7 @@
  * No function here sleeps.
  */
 #include <linux/panic.h>
+#include <linux/smp.h>
 #include <asm/apic.h>
 #include "core.h"
 
@@ -20,6 +21,25 @@ struct wait {
 	u64 kicked;
 	unsigned int repeats;
 };
+
+/**
+ * decouple_send() - send an interrupt to a core
+ * @what: the lower half of the APIC's command register
+ * @cpu: the core's number
+ */
+void decouple_send(u32 what, unsigned int cpu)
+{
+	unsigned long flags;
+
+	/* Interrupt handlers must not send between the wait and the command. */
+	local_irq_save(flags);
+	/* The x2APIC's command does not wait for earlier stores, which the core must see. */
+	weak_wrmsr_fence();
+	if (apic->wait_icr_idle)
+		apic->wait_icr_idle();
+	apic->icr_write(what, per_cpu(x86_cpu_to_apicid, cpu));
+	local_irq_restore(flags);
+}
 
 /* Makes the core read Linux's requests now, even if its thread runs. */
 void decouple_kick(struct decouple_seat *seat)

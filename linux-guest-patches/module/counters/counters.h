@@ -43,6 +43,7 @@ bool decouple_counts_time(struct perf_event *event);
 bool decouple_is_software(struct perf_event *event, u64 config);
 
 /* hardware.c */
+extern unsigned int decouple_general_counters;
 void decouple_hardware_init(void);
 bool decouple_has_counter(struct perf_event *event);
 bool decouple_counts_user(struct perf_event *event);
@@ -53,9 +54,10 @@ void decouple_read_counters(struct decouple_seat *seat);
 
 /* refuse.c */
 void decouple_refusals_init(void);
-void decouple_refuse_uncountable(void);
+void decouple_settle_shortage(struct decouple_stay *stay);
 void decouple_refuse(struct perf_event *event, const char *reason);
 bool decouple_is_refused(struct perf_event *event);
+void decouple_refuse_for_good(void);
 
 /* stay.c */
 void decouple_begin_stay(struct decouple_seat *seat);

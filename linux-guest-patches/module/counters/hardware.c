@@ -14,6 +14,8 @@
 #define AMD_FLOATS	0x003
 #define AMD_MERGE	(AMD64_EVENTSEL_EVENT | ARCH_PERFMON_EVENTSEL_ENABLE)
 #define AMD_NEXT	2
+/* Skylake's transactions overwrite this counter, unless they are made to abort (Intel's 604224). */
+#define TSX_COUNTER	3
 
 static bool counters = true;
 module_param(counters, bool, 0644);
@@ -24,31 +26,51 @@ static u32 global_control __ro_after_init;
 static bool is_amd __ro_after_init;
 static const char *obstacle __ro_after_init;
 
-#ifdef EXPORTS_TO_KVM_ONLY
-DEFINE_STATIC_CALL_NULL(hidden_perf_get_x86_pmu_capability, perf_get_x86_pmu_capability);
-#else
-DEFINE_STATIC_CALL(hidden_perf_get_x86_pmu_capability, perf_get_x86_pmu_capability);
-#endif
+/* The number of the counters that take any event. */
+unsigned int decouple_general_counters __ro_after_init;
+static bool must_abort_tsx __ro_after_init;
+
+/* Returns the number of all counters. APM volume 2, 13.2. */
+static unsigned int find_amd_counters(void)
+{
+	decouple_general_counters = boot_cpu_has(X86_FEATURE_PERFCTR_CORE) ? AMD64_NUM_COUNTERS_CORE :
+									     AMD64_NUM_COUNTERS;
+	if (boot_cpu_has(X86_FEATURE_PERFMON_V2)) {
+		union cpuid_0x80000022_ebx ebx = { .full = cpuid_ebx(EXT_PERFMON_DEBUG_FEATURES) };
+
+		decouple_general_counters = ebx.split.num_core_pmc;
+		global_control = MSR_AMD64_PERF_CNTR_GLOBAL_CTL;
+	}
+	return decouple_general_counters;
+}
+
+/* The same, or 0 for narrow counters. SDM volume 3, "Architectural Performance Monitoring". */
+static unsigned int find_intel_counters(void)
+{
+	union cpuid10_eax eax = { .full = boot_cpu_data.cpuid_level < 10 ? 0 : cpuid_eax(10) };
+	union cpuid10_edx edx = { .full = eax.split.version_id < 2 ? 0 : cpuid_edx(10) };
+
+	decouple_general_counters = eax.split.num_counters;
+	if (eax.split.version_id >= 2)
+		global_control = MSR_CORE_PERF_GLOBAL_CTRL;
+	must_abort_tsx = boot_cpu_has(X86_FEATURE_TSX_FORCE_ABORT) &&
+			 !boot_cpu_has(X86_FEATURE_RTM_ALWAYS_ABORT);
+	if (eax.split.bit_width < COUNTER_BITS)
+		return 0;
+	return decouple_general_counters + min_t(unsigned int, edx.split.num_counters_fixed, 3);
+}
 
 void decouple_hardware_init(void)
 {
-	struct x86_pmu_capability found = { };
+	unsigned int count;
 
-	if (boot_cpu_has(X86_FEATURE_HYBRID_CPU)) {
-		obstacle = "this processor has two kinds of cores";
-		return;
-	}
-	if (!has_hidden(perf_get_x86_pmu_capability))
-		find_hidden(perf_get_x86_pmu_capability, "hardware events are not counted");
-	if (has_hidden(perf_get_x86_pmu_capability))
-		call_hidden(perf_get_x86_pmu_capability)(&found);
 	is_amd = boot_cpu_data.x86_vendor == X86_VENDOR_AMD ||
 		 boot_cpu_data.x86_vendor == X86_VENDOR_HYGON;
-	if (found.bit_width_gp < COUNTER_BITS ||
-	    found.num_counters_gp + min(found.num_counters_fixed, 3) > MK_LINK_REGISTERS)
+	count = is_amd ? find_amd_counters() : find_intel_counters();
+	if (boot_cpu_has(X86_FEATURE_HYBRID_CPU))
+		obstacle = "this processor has two kinds of cores";
+	else if (!count || count > MK_LINK_REGISTERS)
 		obstacle = "this processor's counters are of an unknown kind";
-	if (found.version >= 2)
-		global_control = is_amd ? MSR_AMD64_PERF_CNTR_GLOBAL_CTL : MSR_CORE_PERF_GLOBAL_CTRL;
 }
 
 /* True for an event that takes one of the processor's ordinary counters. */
@@ -94,6 +116,8 @@ static bool switch_counters(struct decouple_seat *seat, bool on)
 
 		stay->values[i] = 0;
 		used |= BIT_ULL(counter->index);
+		if (must_abort_tsx && counter->index == TSX_COUNTER)
+			decouple_write(&writes, MSR_TSX_FORCE_ABORT, on ? MSR_TFA_RTM_FORCE_ABORT : 0);
 		decouple_write(&writes, counter->value_register, 0);
 		if (counter->index >= INTEL_PMC_IDX_FIXED) {
 			fixed |= FIXED_USER << FIXED_BITS * (counter->index - INTEL_PMC_IDX_FIXED);

@@ -4,6 +4,7 @@
  */
 #include <linux/file.h>
 #include <linux/module.h>
+#include <linux/prctl.h>
 #include "compat/wrapper.h"
 #include "core/core.h"
 #include "counters.h"
@@ -15,14 +16,12 @@ MODULE_PARM_DESC(wrap_ms, "milliseconds after which the counters of a thread wit
 
 typedef ssize_t reader(struct file *file, char __user *buffer, size_t size, loff_t *position);
 typedef long controller(struct file *file, unsigned int request, unsigned long argument);
-typedef long opener(const struct pt_regs *regs);
-typedef int switcher(void);
+typedef long system_call(const struct pt_regs *regs);
 
 DEFINE_WRAPPER(read_event, reader, "perf_read");
 DEFINE_WRAPPER(control_event, controller, "perf_ioctl");
-DEFINE_WRAPPER(open_event, opener, "__x64_sys_perf_event_open");
-DEFINE_WRAPPER(enable_events, switcher, "perf_event_task_enable");
-DEFINE_WRAPPER(disable_events, switcher, "perf_event_task_disable");
+DEFINE_WRAPPER(open_event, system_call, "__x64_sys_perf_event_open");
+DEFINE_WRAPPER(control_task, system_call, "__x64_sys_prctl");
 
 /*
  * Makes the seat's thread look at its events and its class before its next instruction. Releases
@@ -126,45 +125,51 @@ static long open_event(const struct pt_regs *regs)
 	return descriptor;
 }
 
-static int enable_events(void)
+static long control_task(const struct pt_regs *regs)
 {
-	int result;
+	int option = regs->di;
+	long result;
 
-	collect(is_owned_by, current);
-	result = call_wrapped(enable_events)();
-	collect(is_owned_by, current);
+	if (option == PR_TASK_PERF_EVENTS_ENABLE || option == PR_TASK_PERF_EVENTS_DISABLE)
+		collect(is_owned_by, current);
+	result = call_wrapped(control_task)(regs);
+	if (option == PR_TASK_PERF_EVENTS_ENABLE)
+		collect(is_owned_by, current);
 	return result;
 }
 
-static int disable_events(void)
+/* True if a long stay must end, so that its events can ask for counters again. Each wait doubles. */
+static bool wants_retry(struct decouple_stay *stay, u64 age_ms)
 {
-	collect(is_owned_by, current);
-	return call_wrapped(disable_events)();
+	unsigned int retries = READ_ONCE(stay->retries);
+
+	if (!READ_ONCE(stay->is_short) || age_ms < (u64)DECOUPLE_ROUND_MS / 2 << retries)
+		return false;
+	WRITE_ONCE(stay->retries, retries + 1);
+	return true;
 }
 
 /* For each round of the monitor. */
 void decouple_review_registers(struct decouple_seat *seat)
 {
 	u64 began = READ_ONCE(seat->stay.began);
-	bool may_wrap = began && READ_ONCE(seat->stay.count) &&
-			mk_ticks_between(began, rdtsc()) > (u64)READ_ONCE(wrap_ms) * tsc_khz;
+	u64 age_ms = began ? mk_ticks_between(began, rdtsc()) / tsc_khz : 0;
+	bool is_due = (READ_ONCE(seat->stay.count) && age_ms > READ_ONCE(wrap_ms)) ||
+		      wants_retry(&seat->stay, age_ms);
 
 	spin_lock(&decouple_lock);
-	if (seat->entered && (may_wrap || decouple_has_new_class(seat)))
-		disturb_and_unlock(seat, may_wrap ? DECOUPLE_BY_PROFILER : DECOUPLE_BY_OTHER_PROCESS);
+	if (seat->entered && (is_due || decouple_has_new_class(seat)))
+		disturb_and_unlock(seat, is_due ? DECOUPLE_BY_PROFILER : DECOUPLE_BY_OTHER_PROCESS);
 	else
 		spin_unlock(&decouple_lock);
 }
 
 void decouple_counters_init(void)
 {
-	const char *loss = "perf's counts of decoupled threads can be too low";
-
 	decouple_hardware_init();
 	decouple_refusals_init();
-	wrap(read_event, loss);
-	wrap(control_event, loss);
-	wrap(open_event, loss);
-	wrap(enable_events, loss);
-	wrap(disable_events, loss);
+	wrap(read_event);
+	wrap(control_event);
+	wrap(open_event);
+	wrap(control_task);
 }

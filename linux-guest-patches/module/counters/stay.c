@@ -84,8 +84,9 @@ static void add_to_plan(struct perf_event *event, void *data)
 	struct plan *plan = data;
 
 	plan->stay->newest = max(plan->stay->newest, event->id);
-	if (event->state != PERF_EVENT_STATE_ACTIVE || !decouple_counts_user(event) ||
-	    decouple_obstacle_to(event) || WARN_ON_ONCE(plan->count == MK_LINK_REGISTERS))
+	if (plan->stay->keeps_counters || event->state != PERF_EVENT_STATE_ACTIVE ||
+	    !decouple_counts_user(event) || decouple_obstacle_to(event) ||
+	    WARN_ON_ONCE(plan->count == MK_LINK_REGISTERS))
 		return;
 	plan->stay->ids[plan->count] = event->id;
 	plan->counters[plan->count++] = (struct decouple_counter) {
@@ -107,11 +108,12 @@ void decouple_begin_stay(struct decouple_seat *seat)
 	smp_store_mb(stay->began, rdtsc());
 	local_irq_disable();
 	pin_contexts(stay, 1);
-	decouple_refuse_uncountable();
+	decouple_settle_shortage(stay);
 	decouple_visit_events(add_to_plan, &plan);
 	change_counters(stop_counter);
 	local_irq_enable();
-	decouple_set_counters(seat, plan.counters, plan.count);
+	if (!stay->keeps_counters)
+		decouple_set_counters(seat, plan.counters, plan.count);
 }
 
 /* Linux itself has counted the time in which the context was awake. */
@@ -124,6 +126,16 @@ static void add_time(struct perf_event *event, u64 ns, bool was_counted)
 	raw_spin_unlock(&event->ctx->lock);
 	if (was_counted && decouple_counts_time(event))
 		local64_add(ns, &event->count);
+}
+
+/* The core has counted while the context was awake, and while Linux had no counter for @event. */
+static void add_awake_time(struct perf_event *event, struct decouple_seat *seat)
+{
+	u64 until = seat->stay.asleep_since ?: seat->frame->trap_tsc;
+
+	raw_spin_lock(&event->ctx->lock);
+	event->total_time_running += mk_ticks_to_ns(mk_ticks_between(seat->stay.began, until));
+	raw_spin_unlock(&event->ctx->lock);
 }
 
 static void credit(struct perf_event *event, void *data)
@@ -142,6 +154,8 @@ static void credit(struct perf_event *event, void *data)
 		/* Linux loads its counter from this value, so differences of RDPMC stay right. */
 		if (!is_sampling_event(event) && must_rest(event))
 			local64_sub(stay->gains[i], &event->hw.period_left);
+		if (stay->keeps_counters && event->state == PERF_EVENT_STATE_INACTIVE)
+			add_awake_time(event, seat);
 		was_counted = true;
 	}
 	if (stay->asleep_since && event->id <= stay->newest)

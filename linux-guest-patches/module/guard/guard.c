@@ -5,13 +5,13 @@
  */
 #include <linux/cpu.h>
 #include <linux/cpuhotplug.h>
-#include <linux/kprobes.h>
 #include <linux/workqueue.h>
 #include <asm/debugreg.h>
 #include <asm/desc.h>
 #include <asm/hypervisor.h>
 #include <asm/msr.h>
 #include <asm/trapnr.h>
+#include "compat/hook.h"
 #include "core/own.h"
 #include "guard.h"
 #include "trust.h"
@@ -138,12 +138,15 @@ bool decouple_guard_broadcast(u32 pcid, u64 address, u32 pages)
 }
 
 /* After a crash Linux calls this function on each CPU, before the crash kernel starts. */
-static int crashed(struct kprobe *probe, struct pt_regs *regs)
+static void *crashed(struct decouple_hook *hook, const struct pt_regs *regs)
 {
-	return withdraw_here(raw_smp_processor_id());
+	withdraw_here(raw_smp_processor_id());
+	return NULL;
 }
 
-static struct kprobe crash = { .pre_handler = crashed };
+static struct decouple_hook crash = {
+	"x86_virt_emergency_disable_virtualization_cpu", crashed, .only_watches = true
+};
 
 /* ---- The log. The guard cannot call Linux, so Linux looks. */
 
@@ -279,18 +282,10 @@ int decouple_guard_init(void)
 	err = decouple_guard_launch();
 	if (err)
 		return err;
-	crash.symbol_name = decouple_either("x86_virt_emergency_disable_virtualization_cpu",
-					    "cpu_emergency_disable_virtualization");
-	decouple_probe(&crash, "a crash kernel cannot work while there is a guard");
+	if (decouple_add_hook(&crash))
+		decouple_enable_hook(&crash);
 	list_for_each_entry(chunk, &decouple_chunks, list)
 		pr_info("decouple: %s hides [mem %#llx-%#llx], but for the shared pages of each core\n",
 			ops->name, chunk->first, chunk->end - 1);
 	return 0;
-}
-
-void decouple_guard_exit(void)
-{
-	decouple_guard_withdraw();
-	if (crash.addr)
-		unregister_kprobe(&crash);
 }

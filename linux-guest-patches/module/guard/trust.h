@@ -12,7 +12,6 @@ int decouple_trust_init(void);
 
 /* guard.c */
 int decouple_guard_init(void);
-void decouple_guard_exit(void);
 int decouple_guard_launch(void);
 void decouple_guard_withdraw(void);
 bool decouple_is_guarded(void);

@@ -8,11 +8,14 @@
  * Survival comes before silence. Reclaim gets its pages as soon as it finds too few others, and
  * all other callers always do: the program's own calls, truncation, the unplugging of memory.
  */
-#include <linux/kprobes.h>
 #include <linux/mm.h>
 #include <linux/rmap.h>
 #include <linux/sched/signal.h>
+#include "compat/hook.h"
 #include "memory.h"
+
+/* NUMA balancing returns so long after the last round of the monitor. */
+#define NUMA_DELAY	(2 * HZ)
 
 /*
  * The tasks that compact now. A task that finds no room here, or that began before the module's
@@ -72,7 +75,7 @@ static struct decouple_seat *live_seat(struct mm_struct *mm)
  * void vmpressure(gfp_t, struct mem_cgroup *, bool tree, unsigned long scanned, reclaimed) gets
  * the yield of each pass of reclaim, except of one that an administrator has asked for.
  */
-static int reclaim_passed(struct kprobe *probe, struct pt_regs *regs)
+static void *reclaim_passed(struct decouple_hook *hook, const struct pt_regs *regs)
 {
 #ifdef VMPRESSURE_TAKES_ORDER
 	unsigned long scanned = regs->r8, reclaimed = regs->r9;
@@ -82,16 +85,16 @@ static int reclaim_passed(struct kprobe *probe, struct pt_regs *regs)
 
 	if (reclaimed * 2 < scanned)
 		WRITE_ONCE(pressure_ends, get_jiffies_64() + HZ);
-	return 0;
+	return NULL;
 }
 
-static struct kprobe pressure = { .symbol_name = "vmpressure", .pre_handler = reclaim_passed };
+static struct decouple_hook pressure = { "vmpressure", reclaim_passed, .only_watches = true };
 
 /* True if current reclaims or compacts for an allocation, and memory is short. */
 static bool is_in_need(void)
 {
 	return current->flags & PF_MEMALLOC &&
-	       (!pressure.addr || time_before64(get_jiffies_64(), READ_ONCE(pressure_ends)));
+	       (!pressure.is_enabled || time_before64(get_jiffies_64(), READ_ONCE(pressure_ends)));
 }
 
 /*
@@ -103,16 +106,10 @@ static bool is_own_wish(struct mm_struct *mm)
 	return current->mm == mm && !(current->flags & PF_MEMALLOC);
 }
 
+/* Runs in the place of a function that is refused. */
 static unsigned long return_zero(void)
 {
 	return 0;
-}
-
-/* Skips the probed function, which is about to begin: it returns 0. */
-static int refuse(struct pt_regs *regs)
-{
-	regs->ip = (unsigned long)return_zero;
-	return 1;
 }
 
 /*
@@ -130,47 +127,41 @@ static bool is_lost(struct folio *folio)
  * @is_optional: the caller can do without the page. The split of a huge page (TTU_RMAP_LOCKED) is
  * never refused, because it frees the parts that the program has given back.
  */
-static int page_wanted(struct pt_regs *regs, bool is_optional)
+static void *page_wanted(const struct pt_regs *regs, bool is_optional)
 {
 	struct mm_struct *mm = ((struct vm_area_struct *)regs->si)->vm_mm;
 	struct decouple_seat *seat = live_seat(mm);
 
 	if (!seat || is_own_wish(mm) || is_lost((struct folio *)regs->di))
-		return 0;
+		return NULL;
 	if (is_optional && !(regs->cx & TTU_RMAP_LOCKED) && !is_in_need())
-		return refuse(regs);
+		return return_zero;
 	if (current->reclaim_state)
 		decouple_count_interruption(seat, DECOUPLE_BY_RECLAIM);
-	return 0;
+	return NULL;
 }
 
 /* Beside reclaim, khugepaged and DAMON can do without. Truncation, which cannot, sets TTU_SYNC. */
-static int unmap_wanted(struct kprobe *probe, struct pt_regs *regs)
+static void *unmap_wanted(struct decouple_hook *hook, const struct pt_regs *regs)
 {
 	return page_wanted(regs, current->reclaim_state ||
 				 (current->flags & PF_KTHREAD && !(regs->cx & TTU_SYNC)));
 }
 
-static int migration_wanted(struct kprobe *probe, struct pt_regs *regs)
+static void *migration_wanted(struct decouple_hook *hook, const struct pt_regs *regs)
 {
 	/* Spare the pages of other processes the search among the compactors. */
 	if (!live_seat(((struct vm_area_struct *)regs->si)->vm_mm))
-		return 0;
+		return NULL;
 	return page_wanted(regs, current->reclaim_state || is_compacting());
 }
 
 /* khugepaged's scan of one page table has the VMA second, and returns 0 if it fails. */
-static int huge_page_wanted(struct kprobe *probe, struct pt_regs *regs)
+static void *huge_page_wanted(struct decouple_hook *hook, const struct pt_regs *regs)
 {
 	struct mm_struct *mm = ((struct vm_area_struct *)regs->si)->vm_mm;
 
-	return live_seat(mm) && !is_own_wish(mm) ? refuse(regs) : 0;
-}
-
-/* unsigned long change_prot_numa(struct vm_area_struct *, ...): returns the changed pages */
-static int faults_wanted(struct kprobe *probe, struct pt_regs *regs)
-{
-	return live_seat(((struct vm_area_struct *)regs->di)->vm_mm) ? refuse(regs) : 0;
+	return live_seat(mm) && !is_own_wish(mm) ? return_zero : NULL;
 }
 
 static unsigned long return_one(void)
@@ -182,40 +173,39 @@ static unsigned long return_one(void)
  * int pmdp_clear_flush_young(struct vm_area_struct *, ...) tells reclaim whether a huge page was
  * used. Its flush takes no right away. A page that stays in any case may count as used.
  */
-static int mark_wanted(struct kprobe *probe, struct pt_regs *regs)
+static void *mark_wanted(struct decouple_hook *hook, const struct pt_regs *regs)
 {
 	if (!live_seat(((struct vm_area_struct *)regs->di)->vm_mm) || is_in_need())
-		return 0;
-	regs->ip = (unsigned long)return_one;
-	return 1;
+		return NULL;
+	return return_one;
 }
 
-static struct kprobe probes[] = {
-	{ .pre_handler = huge_page_wanted },
-	{ .symbol_name = "try_to_unmap_one", .pre_handler = unmap_wanted },
-	{ .symbol_name = "try_to_migrate_one", .pre_handler = migration_wanted },
-	{ .symbol_name = "change_prot_numa", .pre_handler = faults_wanted },
-	{ .symbol_name = "pmdp_clear_flush_young", .pre_handler = mark_wanted },
+static struct decouple_hook hooks[] = {
+	{ "collapse_single_pmd", huge_page_wanted },
+	{ "try_to_unmap_one", unmap_wanted },
+	{ "try_to_migrate_one", migration_wanted },
+	{ "pmdp_clear_flush_young", mark_wanted },
 };
 
-/* Installs the probes. Each works on its own, so the others help even if Linux lacks a function. */
+/* Installs the hooks. Each works on its own, so the others help even if Linux lacks a function. */
 void decouple_keep_pages(void)
 {
 	unsigned int i;
 
-	probes[0].symbol_name = decouple_either("collapse_single_pmd", "hpage_collapse_scan_pmd");
-	decouple_probe(&pressure, "reclaim interrupts compute cores even if it has other pages");
-	for (i = 0; i < ARRAY_SIZE(probes); i++)
-		decouple_divert(&probes[i], "Linux may interrupt compute cores for pages");
+	if (decouple_add_hook(&pressure))
+		decouple_enable_hook(&pressure);
+	for (i = 0; i < ARRAY_SIZE(hooks); i++)
+		if (decouple_add_hook(&hooks[i]))
+			decouple_enable_hook(&hooks[i]);
 }
 
-void decouple_keep_pages_no_more(void)
+/* Keeps NUMA balancing off the address space of @seat for the next rounds. decouple_lock is held. */
+void decouple_put_off_numa_scan(struct decouple_seat *seat)
 {
-	unsigned int i;
+#ifdef CONFIG_NUMA_BALANCING
+	unsigned long earliest = jiffies + NUMA_DELAY;
 
-	for (i = 0; i < ARRAY_SIZE(probes); i++)
-		if (probes[i].addr)
-			unregister_kprobe(&probes[i]);
-	if (pressure.addr)
-		unregister_kprobe(&pressure);
+	if (seat->mm && time_before(READ_ONCE(seat->mm->numa_next_scan), earliest))
+		WRITE_ONCE(seat->mm->numa_next_scan, earliest);
+#endif
 }

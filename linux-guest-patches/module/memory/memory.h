@@ -18,11 +18,10 @@ void decouple_broadcast(u32 pcid, unsigned long start, unsigned long end);
 
 /* wipe.c */
 void decouple_wipe_init(void);
-void decouple_wipe_exit(void);
 
 /* keep.c */
 void decouple_keep_pages(void);
-void decouple_keep_pages_no_more(void);
+void decouple_put_off_numa_scan(struct decouple_seat *seat);
 void decouple_compaction_begins(void *data);
 void decouple_compaction_ends(void *data);
 

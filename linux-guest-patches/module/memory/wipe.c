@@ -4,7 +4,6 @@
  * cores would fill the pages of all ranks, one after the other, while the compute cores wait. A
  * probe lets the thread's own core do that work.
  */
-#include <linux/kprobes.h>
 #include "compat/wrapper.h"
 #include "core/core.h"
 #include "memory.h"
@@ -27,20 +26,6 @@ static void wait_for_core(struct decouple_seat *seat)
 	WRITE_ONCE(seat->link->bell, 0);
 }
 
-/* Runs in the place of Linux's function. The thread counts as away, so nobody takes its core. */
-static void wipe_on_core(struct page *first, struct decouple_seat *seat, unsigned long pages)
-{
-	unsigned long done;
-
-	for (done = 0; done < pages; done += PAGES_AT_ONCE) {
-		seat->link->wiped = PFN_PHYS(page_to_pfn(first) + done);
-		decouple_give_frame(seat, MK_LATE_ANSWER_WIPE);
-		wait_for_core(seat);
-	}
-	/* From this store on, other threads may take the core. */
-	smp_store_release(&seat->place, seat->claim);
-}
-
 /* True if current is in Linux for a trap, and now keeps its core as if it were away. */
 static bool keep_core(struct decouple_seat *seat)
 {
@@ -52,12 +37,23 @@ static bool keep_core(struct decouple_seat *seat)
 	       try_cmpxchg(&seat->place, &claim, DECOUPLE_AWAY);
 }
 
-/* void WIPE(struct page *first or its folio, ...) */
-#ifdef LACKS_FOLIO_ZERO_USER
-#define WIPE	"clear_huge_page"
-#else
-#define WIPE	"folio_zero_user"
-#endif
+/*
+ * Runs in the place of Linux's function, after keep_core(). The thread counts as away, so nobody
+ * takes its core.
+ */
+static void wipe_on_core(struct page *first)
+{
+	struct decouple_seat *seat = decouple_seat_of(current);
+	unsigned long done;
+
+	for (done = 0; done < compound_nr(first); done += PAGES_AT_ONCE) {
+		seat->link->wiped = PFN_PHYS(page_to_pfn(first) + done);
+		decouple_give_frame(seat, MK_LATE_ANSWER_WIPE);
+		wait_for_core(seat);
+	}
+	/* From this store on, other threads may take the core. */
+	smp_store_release(&seat->place, seat->claim);
+}
 
 typedef gfp_t flags_for(struct vm_area_struct *vma);
 
@@ -76,35 +72,25 @@ static gfp_t huge_page_flags(struct vm_area_struct *vma)
 	return flags;
 }
 
-static int wipe_wanted(struct kprobe *probe, struct pt_regs *regs)
+/* void folio_zero_user(struct page *first or its folio, ...) */
+static void *wipe_wanted(struct decouple_hook *hook, const struct pt_regs *regs)
 {
 	struct decouple_seat *seat = decouple_seat_of(current);
 	unsigned long pages = compound_nr((struct page *)regs->di);
 
 	if (!READ_ONCE(clears_twice) && !PageHuge((struct page *)regs->di))
 		WRITE_ONCE(clears_twice, true);
-	if (!seat || pages % PAGES_AT_ONCE || !keep_core(seat))
-		return 0;
-	regs->ip = (unsigned long)wipe_on_core;
-	regs->si = (unsigned long)seat;
-	regs->dx = pages;
-	return 1;
+	return seat && pages % PAGES_AT_ONCE == 0 && keep_core(seat) ? wipe_on_core : NULL;
 }
 
-static struct kprobe probe = { .symbol_name = WIPE, .pre_handler = wipe_wanted };
+static struct decouple_hook wipe = { "folio_zero_user", wipe_wanted };
 
 void decouple_wipe_init(void)
 {
-	decouple_divert(&probe, "service cores clear the huge pages of decoupled threads");
-	wrapper_huge_page_flags.never_sleeps = true;
+	if (decouple_add_hook(&wipe))
+		decouple_enable_hook(&wipe);
 	/* Under a kernel that relies on the allocator's zeros, the wrapper would leak old data. */
 	if (IS_ENABLED(CONFIG_TRANSPARENT_HUGEPAGE) && !__is_defined(TRUSTS_INIT_ON_ALLOC) &&
 	    want_init_on_alloc(0))
-		wrap(huge_page_flags, "service cores clear transparent huge pages (init_on_alloc)");
-}
-
-void decouple_wipe_exit(void)
-{
-	if (probe.addr)
-		unregister_kprobe(&probe);
+		wrap_without_sleep(huge_page_flags);
 }

@@ -31,12 +31,20 @@ static bool is_complete;
 static DEFINE_HASHTABLE(bindings, 10);
 /* Guards the table and its entries. Callers may hold decouple_lock. */
 static DEFINE_SPINLOCK(table_lock);
-/* Held while masks are computed and set. It guards the variables below. */
-static DEFINE_MUTEX(applying);
+/* The number of the last pass over the bindings. Only the holder of `applying` changes it. */
 static unsigned int pass;
-/* `claimed` has the CPUs of all bindings that leave out the service cores. */
-static struct cpumask wanted, target, present, claimed, cpuset;
-static struct cgroup_subsys_state *cpuset_owner;
+/* Held while masks are computed and set. */
+static DEFINE_MUTEX(applying);
+
+/* The masks of one change, from begin() to finish(). They are too large for the stack. */
+struct change {
+	struct cpumask present;		/* the CPUs on which threads can run */
+	struct cpumask claimed;		/* the CPUs of all bindings that leave out the service cores */
+	struct cpumask cpuset, wanted, target;	/* of the thread that is visited */
+	struct cgroup_subsys_state *cpuset_owner;
+	unsigned int leaving;		/* the CPU that is to leave */
+	const struct cpumask *takers_cpuset;	/* of the thread that wants that CPU, or NULL */
+};
 
 static struct binding *find(struct task_struct *task)
 {
@@ -178,41 +186,44 @@ static bool has_read_less(struct task_struct *task)
 
 /* ---- Passes over the bindings */
 
-static void begin(void)
+static struct change *begin(void)
 {
+	static struct change change;
+	struct change *c = &change;
 	unsigned int cpu;
 
 	mutex_lock(&applying);
-	cpumask_andnot(&present, cpu_active_mask, &decouple_absent);
+	cpumask_andnot(&c->present, cpu_active_mask, &decouple_absent);
 	/* The administrator has just brought these CPUs online. */
 	for_each_cpu_and(cpu, cpu_active_mask, &decouple_absent)
 		if (READ_ONCE(decouple_cores[cpu].service))
-			__cpumask_set_cpu(cpu, &present);
+			__cpumask_set_cpu(cpu, &c->present);
+	return c;
 }
 
-static void finish(void)
+static void finish(struct change *c)
 {
-	if (cpuset_owner)
-		css_put(cpuset_owner);
-	cpuset_owner = NULL;
+	if (c->cpuset_owner)
+		css_put(c->cpuset_owner);
+	c->cpuset_owner = NULL;
 	mutex_unlock(&applying);
 }
 
 /* Most threads of a pass have the same cpuset, so the last one is kept. */
-static void load_cpuset(struct task_struct *task)
+static void load_cpuset(struct change *c, struct task_struct *task)
 {
 	struct cgroup_subsys_state *css = task_get_css(task, cpuset_cgrp_id);
 
 	lockdep_assert_held(&applying);
-	if (css != cpuset_owner)
-		decouple_read_cpuset(css, &cpuset);
-	if (cpuset_owner)
-		css_put(cpuset_owner);
-	cpuset_owner = css;
+	if (css != c->cpuset_owner)
+		decouple_read_cpuset(css, &c->cpuset);
+	if (c->cpuset_owner)
+		css_put(c->cpuset_owner);
+	c->cpuset_owner = css;
 }
 
 /* The next thread that this pass has not seen, with a reference and its cpuset loaded; or NULL. */
-static struct task_struct *next_of_pass(unsigned int *bucket)
+static struct task_struct *next_of_pass(struct change *c, unsigned int *bucket)
 {
 	struct task_struct *task = NULL;
 	struct binding *binding;
@@ -228,12 +239,12 @@ static struct task_struct *next_of_pass(unsigned int *bucket)
 	}
 	spin_unlock_irq(&table_lock);
 	if (task)
-		load_cpuset(task);
+		load_cpuset(c, task);
 	return task;
 }
 
 /* Calls @visit for each thread that has a binding. Returns whether all calls returned true. */
-static bool visit_all(bool (*visit)(struct task_struct *task))
+static bool visit_all(struct change *c, bool (*visit)(struct change *, struct task_struct *))
 {
 	struct task_struct *task;
 	unsigned int bucket = 0;
@@ -241,69 +252,69 @@ static bool visit_all(bool (*visit)(struct task_struct *task))
 
 	/* See decouple_last_pass(). */
 	smp_store_release(&pass, pass + 1);
-	while ((task = next_of_pass(&bucket))) {
-		all &= visit(task);
+	while ((task = next_of_pass(c, &bucket))) {
+		all &= visit(c, task);
 		put_task_struct(task);
 	}
 	return all;
 }
 
 /* Leaves in `wanted` the CPUs of the binding of @task within its cpuset. */
-static void load_wanted(struct task_struct *task)
+static void load_wanted(struct change *c, struct task_struct *task)
 {
-	decouple_affinity_of(task, &wanted);
-	if (!cpumask_and(&wanted, &wanted, &cpuset))
-		cpumask_copy(&wanted, &cpuset);
+	decouple_affinity_of(task, &c->wanted);
+	if (!cpumask_and(&c->wanted, &c->wanted, &c->cpuset))
+		cpumask_copy(&c->wanted, &c->cpuset);
 }
 
-static void narrow_target(const struct cpumask *better)
+static void narrow_target(struct change *c, const struct cpumask *better)
 {
-	if (cpumask_intersects(&target, better))
-		cpumask_and(&target, &target, better);
+	if (cpumask_intersects(&c->target, better))
+		cpumask_and(&c->target, &c->target, better);
 }
 
 /* Chooses CPUs for a thread whose `wanted` ones are all absent. */
-static void choose_refuge(void)
+static void choose_refuge(struct change *c)
 {
-	unsigned int cpu, first = cpumask_first(&wanted);
+	unsigned int cpu, first = cpumask_first(&c->wanted);
 
-	cpumask_clear(&target);
-	for_each_cpu(cpu, &wanted)
-		__cpumask_set_cpu(decouple_places[cpu].linux_cpu, &target);
-	if (cpumask_and(&target, &target, &present))
+	cpumask_clear(&c->target);
+	for_each_cpu(cpu, &c->wanted)
+		__cpumask_set_cpu(decouple_places[cpu].linux_cpu, &c->target);
+	if (cpumask_and(&c->target, &c->target, &c->present))
 		return;
-	if (!cpumask_and(&target, &present, &cpuset)) {
-		for_each_cpu(cpu, &present)
+	if (!cpumask_and(&c->target, &c->present, &c->cpuset)) {
+		for_each_cpu(cpu, &c->present)
 			if (READ_ONCE(decouple_cores[cpu].service))
-				__cpumask_set_cpu(cpu, &target);
+				__cpumask_set_cpu(cpu, &c->target);
 	}
-	cpumask_andnot(&wanted, &present, &claimed);
-	narrow_target(&wanted);
+	cpumask_andnot(&c->wanted, &c->present, &c->claimed);
+	narrow_target(c, &c->wanted);
 	if (first < nr_cpu_ids)
-		narrow_target(cpumask_of_node(decouple_places[first].node));
+		narrow_target(c, cpumask_of_node(decouple_places[first].node));
 }
 
 /* Gives @task the mask that comes closest to its binding. */
-static bool apply(struct task_struct *task)
+static bool apply(struct change *c, struct task_struct *task)
 {
 	unsigned long flags;
 
 	lockdep_assert_held(&applying);
-	load_wanted(task);
-	if (cpumask_intersects(&wanted, &present)) {
-		cpumask_copy(&target, &wanted);
-		decouple_affinity_of(task, &wanted);
+	load_wanted(c, task);
+	if (cpumask_intersects(&c->wanted, &c->present)) {
+		cpumask_copy(&c->target, &c->wanted);
+		decouple_affinity_of(task, &c->wanted);
 	} else {
-		choose_refuge();
-		cpumask_copy(&wanted, &target);
+		choose_refuge(c);
+		cpumask_copy(&c->wanted, &c->target);
 	}
 	/* Since 6.2 Linux intersects each later mask with the one that the user has set. */
 	raw_spin_lock_irqsave(&task->pi_lock, flags);
 	if (task->user_cpus_ptr)
-		cpumask_copy(task->user_cpus_ptr, &wanted);
+		cpumask_copy(task->user_cpus_ptr, &c->wanted);
 	raw_spin_unlock_irqrestore(&task->pi_lock, flags);
 	/* The admission of a deadline task rests on its mask. */
-	return task->policy == SCHED_DEADLINE || !set_cpus_allowed_ptr(task, &target);
+	return task->policy == SCHED_DEADLINE || !set_cpus_allowed_ptr(task, &c->target);
 }
 
 static bool has_service_core(const struct cpumask *cpus)
@@ -316,28 +327,24 @@ static bool has_service_core(const struct cpumask *cpus)
 	return false;
 }
 
-/* For classify(): the CPU that is to leave, and the cpuset of the thread that wants it, or NULL. */
-static unsigned int leaving;
-static const struct cpumask *takers_cpuset;
-
 /* Completes a new binding. Returns false if the cpuset of @task cannot do without `leaving`. */
-static bool classify(struct task_struct *task)
+static bool classify(struct change *c, struct task_struct *task)
 {
 	struct binding *binding;
 
-	cpumask_and(&target, &cpuset, &present);
+	cpumask_and(&c->target, &c->cpuset, &c->present);
 	spin_lock_irq(&table_lock);
 	binding = find(task);
 	if (binding && binding->is_new) {
 		binding->is_new = false;
-		binding->follows_cpuset = cpumask_subset(&target, to_cpumask(binding->cpus));
+		binding->follows_cpuset = cpumask_subset(&c->target, to_cpumask(binding->cpus));
 	}
 	spin_unlock_irq(&table_lock);
-	load_wanted(task);
-	if (!has_service_core(&wanted))
-		cpumask_or(&claimed, &claimed, &wanted);
-	return !takers_cpuset || !cpumask_equal(&target, cpumask_of(leaving)) ||
-	       cpumask_subset(takers_cpuset, &cpuset);
+	load_wanted(c, task);
+	if (!has_service_core(&c->wanted))
+		cpumask_or(&c->claimed, &c->claimed, &c->wanted);
+	return !c->takers_cpuset || !cpumask_equal(&c->target, cpumask_of(c->leaving)) ||
+	       cpumask_subset(c->takers_cpuset, &c->cpuset);
 }
 
 static void note_masks(void)
@@ -370,24 +377,24 @@ static void note_masks(void)
  */
 int decouple_before_leaving(unsigned int cpu, const struct cpumask *cpus)
 {
+	struct change *c = begin();
 	bool may_leave;
 
-	begin();
 	cpumask_set_cpu(cpu, &decouple_absent);
-	leaving = cpu;
-	takers_cpuset = cpus;
+	c->leaving = cpu;
+	c->takers_cpuset = cpus;
 	note_masks();
 	WRITE_ONCE(is_complete, !decouple_on_siblings && decouple_sees_bindings);
-	cpumask_clear(&claimed);
-	may_leave = visit_all(classify);
-	cpumask_clear_cpu(cpu, &present);
+	cpumask_clear(&c->claimed);
+	may_leave = visit_all(c, classify);
+	cpumask_clear_cpu(cpu, &c->present);
 	if (may_leave)
-		visit_all(apply);
-	finish();
+		visit_all(c, apply);
+	finish(c);
 	return may_leave ? 0 : -EADDRINUSE;
 }
 
-static bool forget(struct task_struct *task)
+static bool forget(struct change *c, struct task_struct *task)
 {
 	decouple_forget_binding(task);
 	return true;
@@ -396,14 +403,16 @@ static bool forget(struct task_struct *task)
 /* To call after a CPU has come or gone. @for_good: the module ends. */
 void decouple_restore_affinities(bool for_good)
 {
+	struct change *c;
+
 	cpumask_andnot(&decouple_absent, &decouple_absent, cpu_online_mask);
-	begin();
-	visit_all(apply);
+	c = begin();
+	visit_all(c, apply);
 	if (for_good || cpumask_empty(&decouple_absent)) {
 		WRITE_ONCE(is_complete, false);
-		visit_all(forget);
+		visit_all(c, forget);
 	}
-	finish();
+	finish(c);
 }
 
 /**
@@ -416,28 +425,28 @@ void decouple_restore_affinities(bool for_good)
  */
 int decouple_bind(struct task_struct *task, struct cpumask *cpus, bool refused)
 {
+	struct change *c = begin();
 	int err = 0;
 
-	begin();
-	load_cpuset(task);
-	cpumask_and(&target, &cpuset, &present);
+	load_cpuset(c, task);
+	cpumask_and(&c->target, &c->cpuset, &c->present);
 	/* A program restores the mask that it has read, which lacked the absent CPUs. */
-	if (cpumask_weight(&target) > 1 && cpumask_subset(&target, cpus) && has_read_less(task))
+	if (cpumask_weight(&c->target) > 1 && cpumask_subset(&c->target, cpus) && has_read_less(task))
 		cpumask_or(cpus, cpus, &decouple_absent);
 	if (refused) {
-		decouple_allowed_cores(task, &target);
-		cpumask_or(&wanted, &decouple_absent, cpu_online_mask);
-		cpumask_and(&target, &target, &wanted);
-		err = cpumask_intersects(cpus, &target) ? 0 : -EINVAL;
+		decouple_allowed_cores(task, &c->target);
+		cpumask_or(&c->wanted, &decouple_absent, cpu_online_mask);
+		cpumask_and(&c->target, &c->target, &c->wanted);
+		err = cpumask_intersects(cpus, &c->target) ? 0 : -EINVAL;
 	}
 	if (!err) {
 		spin_lock_irq(&table_lock);
 		add(task, cpus);
 		spin_unlock_irq(&table_lock);
-		apply(task);
+		apply(c, task);
 		if (cpumask_empty(&decouple_absent))
-			forget(task);
+			forget(c, task);
 	}
-	finish();
+	finish(c);
 	return err;
 }

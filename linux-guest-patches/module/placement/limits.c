@@ -6,6 +6,7 @@
 #include <linux/cgroup.h>
 #include <linux/kernfs.h>
 #include <linux/sched/signal.h>
+#include <linux/sched/task.h>
 #include <linux/seq_file.h>
 #include <linux/slab.h>
 #include "core/core.h"
@@ -100,6 +101,19 @@ void decouple_cpuset_of(struct task_struct *task, struct cpumask *cpus)
 
 	decouple_read_cpuset(css, cpus);
 	css_put(css);
+}
+
+/* The online CPUs that belong to partitions. Version 1 of cgroups has none. */
+void decouple_read_partitions(struct cpumask *cpus)
+{
+	struct cgroup_subsys_state *top = task_get_css(&init_task, cpuset_cgrp_id);
+	struct reader *r = new_reader();
+
+	cpumask_clear(cpus);
+	if (read_list(r, top, "cpuset.cpus.effective"))
+		cpumask_andnot(cpus, cpu_active_mask, &r->listed);
+	kfree(r);
+	css_put(top);
 }
 
 /* The cores that @task may have: those of its cpuset, and those that root has set aside. */

@@ -5,6 +5,7 @@
 #ifndef __DECOUPLE_PLACEMENT_H
 #define __DECOUPLE_PLACEMENT_H
 
+#include <linux/xarray.h>
 #include "decouple.h"
 
 /* affinity.c */
@@ -28,18 +29,39 @@ void decouple_cpuinfo_exit(void);
 /* irqs.c */
 struct decouple_irq {
 	unsigned int cpu;	/* that takes the interrupt, or will take it after a pending move */
-	bool is_managed, is_pending;
+	bool is_started, was_set;
 	struct cpumask mask;
 };
 
+struct decouple_moved_irq {
+	unsigned int irq, home;
+	unsigned int target;	/* the CPU that steer/ has chosen */
+	struct irq_desc *desc;	/* with a reference, so that a later owner of the number differs */
+	bool was_set;		/* somebody had asked for the mask `before` */
+	bool is_watched;	/* see decouple_watch_for_writes() */
+	bool is_leaving;	/* the pool is taking the interrupt's CPU offline */
+	struct cpumask before;
+};
+
 bool decouple_read_irq(unsigned int irq, struct decouple_irq *state);
+struct decouple_moved_irq *decouple_record_irq(struct xarray *records, unsigned int irq,
+					       const struct decouple_irq *state);
+void decouple_drop_record(struct xarray *records, struct decouple_moved_irq *record);
+void decouple_watch_for_writes(struct decouple_moved_irq *record, const struct cpumask *mask);
+bool decouple_is_valid_record(struct decouple_moved_irq *record);
+void decouple_return_irq(struct decouple_moved_irq *record);
 int decouple_save_irqs(unsigned int cpu);
 void decouple_restore_irqs(bool for_good);
 
 /* limits.c */
 void decouple_read_cpuset(struct cgroup_subsys_state *own, struct cpumask *cpus);
 void decouple_cpuset_of(struct task_struct *task, struct cpumask *cpus);
+void decouple_read_partitions(struct cpumask *cpus);
 int decouple_check_limits(struct task_struct *task);
+
+/* resctrl.c */
+void decouple_save_groups(unsigned int cpu);
+void decouple_restore_groups(bool for_good);
 
 /* survey.c */
 long decouple_survey(struct decouple_file *file, struct decouple_survey __user *user);

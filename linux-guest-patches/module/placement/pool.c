@@ -4,11 +4,16 @@
  * thread is decoupled onto it. Then the pool borrows the core: Linux takes it offline, and gets it
  * back some time after the thread has left. In the sibling layout the pool keeps all its CPUs.
  *
- * The administrator moves cores as on the port. A CPU that is taken offline becomes a compute
- * core, and stays offline. A CPU that is brought online becomes a service core.
+ * A CPU that the administrator brings online becomes a service core. A compute core that the
+ * administrator takes offline stays a compute core, and stays offline. A service core that goes
+ * offline is not taken, unless `corectl move` has named it in the parameter `adopt`.
+ *
+ * While SMT is switched off, a pool of whole cores does without its second hardware threads.
  */
 #include <linux/cpu.h>
+#include <linux/cpufreq.h>
 #include <linux/cpumask.h>
+#include <linux/device.h>
 #include <linux/module.h>
 #include <linux/topology.h>
 #include <linux/workqueue.h>
@@ -25,7 +30,15 @@ static unsigned int keep_ms = USUAL_KEEP_MS;
 module_param(keep_ms, uint, 0644);
 MODULE_PARM_DESC(keep_ms, "milliseconds for which a core that a thread has left waits for the next one");
 
+static int adopt = -1;
+module_param(adopt, int, 0644);
+MODULE_PARM_DESC(adopt, "a service core that becomes a compute core when it next goes offline");
+
 static struct cpumask pool, borrowed;
+/* Compute cores that programs cannot have until SMT is on again. */
+static struct cpumask withdrawn;
+/* The microkernel has run on these CPUs since Linux last had them. */
+static struct cpumask launched;
 /* Held while a core changes hands. The callbacks of CPU hotplug must not take it. */
 static DEFINE_MUTEX(pool_lock);
 /* The machine is about to sleep or to end: no core may start. */
@@ -44,6 +57,7 @@ static void restore_masks(bool for_good)
 {
 	decouple_restore_affinities(for_good);
 	decouple_restore_irqs(for_good);
+	decouple_restore_groups(for_good);
 }
 
 /* Lets programs ask for the core, or not. */
@@ -54,16 +68,30 @@ static void offer(unsigned int cpu, bool offered)
 	spin_unlock(&decouple_lock);
 }
 
+/* For the callbacks of hotplug. Only the switch of SMT moves a CPU without its device's lock. */
+static bool is_switch_of_smt(unsigned int cpu)
+{
+	return !decouple_on_siblings && !mutex_is_locked(&get_cpu_device(cpu)->mutex);
+}
+
+static void withdraw(unsigned int cpu)
+{
+	offer(cpu, false);
+	cpumask_set_cpu(cpu, &withdrawn);
+	cpumask_clear_cpu(cpu, &decouple_absent);
+}
+
 /* A CPU is about to come online. Linux starts it by INIT, which ends the microkernel there. */
 static int coming(unsigned int cpu)
 {
+	bool keeps_role = current == returner || is_switch_of_smt(cpu);
 	int err;
 
 	/* Linux stops and starts its own CPUs when the machine sleeps: the cores stay its own. */
 	if (cpuhp_tasks_frozen)
 		return 0;
 	/* A borrowed core stays a compute core, and stays reserved. */
-	if (current == returner)
+	if (keeps_role)
 		err = READ_ONCE(decouple_cores[cpu].taken) ? -EBUSY : 0;
 	else
 		err = decouple_give_core(cpu);
@@ -75,10 +103,14 @@ static int coming(unsigned int cpu)
 		seat_of(cpu)->alive = false;
 	}
 	cpumask_clear_cpu(cpu, &borrowed);
-	if (current != returner) {
+	cpumask_clear_cpu(cpu, &launched);
+	cmpxchg(&adopt, cpu, -1);
+	if (cpumask_test_and_clear_cpu(cpu, &withdrawn) && keeps_role)
+		offer(cpu, true);
+	if (!keeps_role)
 		cpumask_clear_cpu(cpu, &pool);
+	if (current != returner)
 		decouple_give_back_soon();
-	}
 	return 0;
 }
 
@@ -86,8 +118,14 @@ static int gone(unsigned int cpu)
 {
 	if (cpuhp_tasks_frozen)
 		return 0;
-	if (decouple_cores[cpu].service)
+	if (decouple_cores[cpu].service) {
 		decouple_renew_bells();
+		if (cmpxchg(&adopt, cpu, -1) != cpu)
+			return 0;
+	} else if (is_switch_of_smt(cpu)) {
+		withdraw(cpu);
+		return 0;
+	}
 	cpumask_set_cpu(cpu, &decouple_absent);
 	decouple_take_core(cpu);
 	return 0;
@@ -122,6 +160,7 @@ static int borrow(unsigned int cpu, const struct cpumask *cpuset)
 	lockdep_assert_held(&pool_lock);
 	if (!cpu_online(cpu))
 		return take_offline(cpu);
+	decouple_save_groups(cpu);
 	err = decouple_before_leaving(cpu, cpuset) ?: decouple_save_irqs(cpu) ?: take_offline(cpu);
 	restore_masks(false);
 	return err;
@@ -137,7 +176,36 @@ static int give(unsigned int cpu)
 	result = add_cpu(cpu);
 	rcu_unexpedite_gp();
 	returner = NULL;
-	return min(result, 0);
+	/* EPERM: SMT has been switched off meanwhile, so the CPU is to stay offline. */
+	if (result == -EPERM && !decouple_on_siblings) {
+		cpumask_clear_cpu(cpu, &borrowed);
+		withdraw(cpu);
+		restore_masks(false);
+	}
+	return result == -EPERM ? 0 : min(result, 0);
+}
+
+/*
+ * Lets Linux start an offline CPU and stop it again. The pool's callbacks of hotplug do not run.
+ *
+ * After an INIT a core takes no machine check, and one that goes to all cores would shut the
+ * machine down. That is why Linux also starts each sibling once while SMT is off.
+ */
+static int let_linux_park(unsigned int cpu, bool despite_smt)
+{
+	struct cpumask *booted;
+	int result = add_cpu(cpu);
+
+	if (!result)
+		return min(remove_cpu(cpu), 0);
+	booted = result == -EPERM && despite_smt ? decouple_find_variable("cpus_booted_once_mask") :
+						   NULL;
+	if (!booted)
+		return min(result, 0);
+	cpumask_clear_cpu(cpu, booted);
+	result = add_cpu(cpu);
+	cpumask_set_cpu(cpu, booted);
+	return result == -ECANCELED ? 0 : min(result, 0);
 }
 
 static int start(unsigned int cpu, const struct cpumask *cpuset)
@@ -156,10 +224,14 @@ static int start(unsigned int cpu, const struct cpumask *cpuset)
 		return err;
 	cpus_read_lock();
 	/* The claim may have ended meanwhile, and Linux may have the core again. */
-	if (cpu_online(cpu))
+	if (cpu_online(cpu)) {
 		err = -EBUSY;
-	else if (!seat_of(cpu)->alive)
+	} else if (READ_ONCE(decouple_cores[cpu].service)) {
+		err = -EADDRNOTAVAIL;
+	} else if (!seat_of(cpu)->alive) {
+		cpumask_set_cpu(cpu, &launched);
 		err = decouple_launch(seat_of(cpu));
+	}
 	cpus_read_unlock();
 	return err;
 }
@@ -359,22 +431,27 @@ wrong:
 int decouple_pool_init(void)
 {
 	struct decouple_core *core;
+	unsigned int cpu;
 	int err;
 
 	cpus_read_lock();
 	err = choose_pool();
-	if (!err) {
-		for_each_decouple_core(core) {
-			offer(core->number, cpumask_test_cpu(core->number, &pool));
-			decouple_set_number(core->number);
-		}
-		cpumask_andnot(&decouple_absent, &pool, cpu_online_mask);
-		hotplug = cpuhp_setup_state_nocalls_cpuslocked(CPUHP_BP_PREPARE_DYN, "decouple",
-							       coming, gone);
-		err = min(hotplug, 0);
-	}
 	cpus_read_unlock();
-	return err;
+	if (err)
+		return err;
+	/* speed.c learns the frequencies of a whole core only while Linux has it. */
+	for_each_cpu(cpu, &pool)
+		if (!decouple_on_siblings && !cpu_online(cpu) && cpufreq_get_current_driver())
+			let_linux_park(cpu, false);
+	cpus_read_lock();
+	for_each_decouple_core(core) {
+		offer(core->number, cpumask_test_cpu(core->number, &pool));
+		decouple_set_number(core->number);
+	}
+	cpumask_andnot(&decouple_absent, &pool, cpu_online_mask);
+	hotplug = cpuhp_setup_state_nocalls_cpuslocked(CPUHP_BP_PREPARE_DYN, "decouple", coming, gone);
+	cpus_read_unlock();
+	return min(hotplug, 0);
 }
 
 void decouple_log_pool(void)
@@ -386,9 +463,14 @@ void decouple_log_pool(void)
 /* Gives all borrowed cores back to Linux, and stops the others. No thread is decoupled any more. */
 void decouple_pool_exit(void)
 {
+	unsigned int cpu;
+
 	decouple_close_pool(true);
 	decouple_give_all_back();
 	cpuhp_remove_state_nocalls(hotplug);
 	cancel_delayed_work_sync(&give_back_work);
+	for_each_cpu(cpu, &launched)
+		if (let_linux_park(cpu, true))
+			pr_err("decouple: CPU %u cannot take a machine check: bring it online once\n", cpu);
 	restore_masks(true);
 }

@@ -13,6 +13,8 @@
 
 /* The number of names that a CPU remembers. */
 #define NAMES	8
+/* A shorter sleep may be a step of the job, such as a wait for a file. */
+#define LONG_SLEEP_ROUNDS	5
 
 struct cpumask decouple_quiet;
 struct task_struct *decouple_neighbours[MK_MAX_CORES];
@@ -39,6 +41,7 @@ struct watch {
 	u64 charged_until;	/* TSC */
 	u64 read_at_ns, idle_at_ns;	/* the two clocks at the last update() */
 	u64 movable_ticks;
+	unsigned int rounds_asleep;	/* of the neighbour, in a call of its own */
 	struct account account;
 };
 
@@ -64,9 +67,10 @@ static struct tally *tally_of(struct account *account, struct task_struct *task)
 	return least;
 }
 
+/* A CPU that goes offline passes no tracepoint on its way to idle. */
 static bool is_intruder(struct task_struct *task, unsigned int cpu)
 {
-	return task && !is_idle_task(task) && task != decouple_neighbour(cpu);
+	return task && !is_idle_task(task) && task != decouple_neighbour(cpu) && cpu_active(cpu);
 }
 
 /* Charges the task that runs on a quiet CPU. Interrupts are off, which is a read lock of RCU. */
@@ -112,6 +116,7 @@ void decouple_set_neighbour(unsigned int cpu, struct task_struct *task)
 	update(watch, cpu);
 	if (task && job != watch->account.job)
 		watch->account = (struct account) { .job = job, .first_ns = watch->read_at_ns };
+	WRITE_ONCE(watch->rounds_asleep, 0);
 	WRITE_ONCE(decouple_neighbours[cpu], task);
 	assign_bit(cpu, cpumask_bits(&decouple_quiet), task);
 	raw_spin_unlock_irq(&watch->lock);
@@ -127,9 +132,33 @@ void decouple_count_switch(struct task_struct *next)
 		raw_spin_lock(&watch->lock);
 		if (decouple_neighbour(cpu))
 			charge(watch, cpu);
+		if (next == decouple_neighbour(cpu))
+			WRITE_ONCE(watch->rounds_asleep, 0);
 		raw_spin_unlock(&watch->lock);
 	}
 	WRITE_ONCE(watch->running, next);
+}
+
+/* One round of the monitor, for the quiet CPU of @seat. */
+void decouple_review_sleep(struct decouple_seat *seat)
+{
+	unsigned int cpu = decouple_places[seat->core->number].linux_cpu;
+	struct watch *watch = per_cpu_ptr(&watches, cpu);
+	struct task_struct *task = decouple_neighbour(cpu);
+
+	if (!task || decouple_runs(seat) || READ_ONCE(watch->running) == task)
+		return;
+	raw_spin_lock_irq(&watch->lock);
+	task = decouple_neighbour(cpu);
+	if (task && !task_is_running(task) && !decouple_runs(seat))
+		WRITE_ONCE(watch->rounds_asleep, watch->rounds_asleep + 1);
+	raw_spin_unlock_irq(&watch->lock);
+}
+
+/* True if the neighbour of @cpu has long been asleep or stopped, so that no work there slows it. */
+bool decouple_is_vacant(unsigned int cpu)
+{
+	return READ_ONCE(per_cpu(watches, cpu).rounds_asleep) >= LONG_SLEEP_ROUNDS;
 }
 
 /* The time since the last call in which @cpu has run tasks that could have run elsewhere. */
@@ -159,14 +188,35 @@ struct task_struct *decouple_get_intruder(unsigned int cpu)
 	return task;
 }
 
+/* The task that runs on @cpu. The caller holds a read lock of RCU. */
+static struct task_struct *running_on(unsigned int cpu)
+{
+	return READ_ONCE(per_cpu(watches, cpu).running);
+}
+
+/* Deadline tasks count, too. */
 bool decouple_runs_real_time(unsigned int cpu)
 {
 	struct task_struct *task;
 	bool result;
 
 	rcu_read_lock();
-	task = READ_ONCE(per_cpu(watches, cpu).running);
+	task = running_on(cpu);
 	result = task && rt_prio(task->prio);
+	rcu_read_unlock();
+	return result;
+}
+
+/* True if @cpu runs no task, and has not been told of one. */
+bool decouple_is_idle(unsigned int cpu)
+{
+	struct task_struct *task;
+	bool result;
+
+	rcu_read_lock();
+	task = running_on(cpu);
+	/* A CPU that has not switched since the module's start is most likely idle. */
+	result = !task || (is_idle_task(task) && !test_tsk_need_resched(task));
 	rcu_read_unlock();
 	return result;
 }

@@ -17,8 +17,8 @@ typedef void tick_choice(void);
 
 DEFINE_WRAPPER(choose_cpu, cpu_choice, "select_task_rq_fair");
 DEFINE_WRAPPER(choose_real_time_cpu, cpu_choice, "select_task_rq_rt");
-DEFINE_WRAPPER(pull_tasks, task_search, NULL);
-DEFINE_WRAPPER(pull_from_domain, domain_search, NULL);
+DEFINE_WRAPPER(pull_tasks, task_search, "sched_balance_newidle");
+DEFINE_WRAPPER(pull_from_domain, domain_search, "sched_balance_rq");
 DEFINE_WRAPPER(join_idle_balancing, cpu_notice, "nohz_balance_enter_idle");
 DEFINE_WRAPPER(retain_tick, tick_choice, "tick_nohz_idle_retain_tick");
 DEFINE_STATIC_CALL_NULL(hidden_tick_nohz_idle_stop_tick, tick_nohz_idle_stop_tick);
@@ -47,6 +47,7 @@ void decouple_note_neighbour(struct decouple_seat *seat, struct task_struct *tas
 void decouple_note_switch(struct task_struct *previous, struct task_struct *next)
 {
 	decouple_count_switch(next);
+	decouple_note_arrival(next);
 	__this_cpu_write(last_task, previous);
 	if (task_is_running(previous))
 		decouple_note_preemption(previous);
@@ -81,9 +82,14 @@ static int choose_real_time_cpu(struct task_struct *task, int previous, int flag
 	return correct(task, call_wrapped(choose_real_time_cpu)(task, previous, flags));
 }
 
+static bool is_kept_quiet(unsigned int cpu)
+{
+	return decouple_neighbour(cpu) && !decouple_is_vacant(cpu);
+}
+
 static bool shuns_balancing(unsigned int cpu)
 {
-	return decouple_neighbour(cpu) && !decouple_may_balance();
+	return is_kept_quiet(cpu) && !decouple_may_balance();
 }
 
 /*
@@ -106,7 +112,7 @@ static bool goes_idle_at_once(void *run_queue)
 
 	if (shuns_balancing(cpu) && has_hidden(nohz_balance_exit_idle))
 		call_hidden(nohz_balance_exit_idle)(run_queue);
-	return decouple_neighbour(cpu);
+	return is_kept_quiet(cpu);
 }
 
 /* Returns the number of tasks that were pulled. */
@@ -141,60 +147,53 @@ static void nudged(struct work_struct *work)
 {
 }
 
-/* One round of the monitor. */
-void decouple_review_steering(void)
+static void nudge_changed_cpus(void)
 {
 	unsigned int cpu;
 
-	if (!decouple_on_siblings)
-		return;
-	decouple_review_spares();
-	decouple_steer_irqs();
 	for_each_online_cpu(cpu) {
-		if (shuns_balancing(cpu) != cpumask_test_cpu(cpu, &unbalanced)) {
-			change_bit(cpu, cpumask_bits(&unbalanced));
+		bool shuns = shuns_balancing(cpu);
+
+		if (shuns != cpumask_test_cpu(cpu, &unbalanced)) {
+			assign_bit(cpu, cpumask_bits(&unbalanced), shuns);
 			queue_work_on(cpu, system_long_wq, per_cpu_ptr(&nudges, cpu));
 		}
 	}
 }
 
-#define wrap_in_scheduler(name, loss)				\
-	do {							\
-		wrapper_##name.never_sleeps = true;		\
-		wrap(name, loss);				\
-	} while (0)
-
-static void prevent_pulls(void)
+/* One round of the monitor. */
+void decouple_review_steering(void)
 {
-	const char *search = decouple_either("sched_balance_newidle", "newidle_balance");
-	const char *loss = "siblings take over waiting tasks";
+	unsigned int core;
 
-	wrapper_pull_tasks.probe.symbol_name = search;
-	if (decouple_address_of(search, NULL))
-		wrap_in_scheduler(pull_tasks, loss);
-	wrapper_pull_from_domain.probe.symbol_name =
-		decouple_either("sched_balance_rq", "load_balance");
-	wrap_in_scheduler(pull_from_domain, loss);
-	if (IS_ENABLED(CONFIG_NO_HZ_COMMON)) {
-		loss = "siblings balance the load for other idle CPUs";
-		find_hidden(nohz_balance_exit_idle, loss);
-		wrap_in_scheduler(join_idle_balancing, loss);
-	}
+	if (!decouple_on_siblings)
+		return;
+	for_each_cpu(core, &decouple_occupied)
+		decouple_review_sleep(decouple_cores[core].seats);
+	decouple_review_spares();
+	decouple_steer_irqs();
+	nudge_changed_cpus();
 }
 
-static void prevent_idle_ticks(void)
+/* Lets work overflow to the quiet CPUs until the monitor's next rounds decide otherwise. */
+void decouple_open_quiet_cpus(void)
 {
-	const char *loss = "a sibling has one more tick after each task";
+	decouple_distrust_spares();
+	nudge_changed_cpus();
+}
 
-	find_hidden(tick_nohz_idle_stop_tick, loss);
+static void prevent_idle_work(void)
+{
+	find_hidden(nohz_balance_exit_idle);
+	wrap_without_sleep(join_idle_balancing);
+	find_hidden(tick_nohz_idle_stop_tick);
 	if (has_hidden(tick_nohz_idle_stop_tick))
-		wrap_in_scheduler(retain_tick, loss);
+		wrap_without_sleep(retain_tick);
 }
 
 /* Returns 0 or a negative error. decouple_steer_exit() must follow in both cases. */
 int decouple_steer_init(void)
 {
-	const char *loss = "Linux's tasks prefer the siblings of decoupled threads";
 	unsigned int cpu;
 
 	if (!decouple_on_siblings)
@@ -202,11 +201,12 @@ int decouple_steer_init(void)
 	for_each_possible_cpu(cpu)
 		INIT_WORK(per_cpu_ptr(&nudges, cpu), nudged);
 	decouple_spare_init();
-	wrap_in_scheduler(choose_cpu, loss);
-	wrap_in_scheduler(choose_real_time_cpu, loss);
-	prevent_pulls();
+	wrap_without_sleep(choose_cpu);
+	wrap_without_sleep(choose_real_time_cpu);
+	wrap_without_sleep(pull_tasks);
+	wrap_without_sleep(pull_from_domain);
 	if (IS_ENABLED(CONFIG_NO_HZ_COMMON))
-		prevent_idle_ticks();
+		prevent_idle_work();
 	return decouple_steer_irqs_init();
 }
 

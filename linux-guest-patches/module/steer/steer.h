@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0 */
 /*
  * In the sibling layout, Linux's work on a CPU slows the decoupled thread on the same core. Such a
- * CPU is "quiet", and that thread is its "neighbour". All other CPUs of Linux are "spare".
+ * CPU is "quiet", and that thread is its "neighbour". All other CPUs of Linux are "spare",
+ * unless the administrator has set them aside by isolcpus, nohz_full or a partition.
  *
- * Each of these files uses only the files above it. steer.c uses all three.
+ * Each of these files uses only the files above it. steer.c uses them all.
  */
 #ifndef __DECOUPLE_STEER_H
 #define __DECOUPLE_STEER_H
@@ -27,22 +28,31 @@ static inline struct task_struct *decouple_neighbour(unsigned int cpu)
 
 void decouple_set_neighbour(unsigned int cpu, struct task_struct *task);
 void decouple_count_switch(struct task_struct *next);
+void decouple_review_sleep(struct decouple_seat *seat);
+bool decouple_is_vacant(unsigned int cpu);
 u64 decouple_take_movable_ns(unsigned int cpu);
 struct task_struct *decouple_get_intruder(unsigned int cpu);
 bool decouple_runs_real_time(unsigned int cpu);
+bool decouple_is_idle(unsigned int cpu);
 
 /* spare.c: the spare CPUs, their load, and the overflow to quiet CPUs */
 void decouple_spare_init(void);
 void decouple_set_spare(unsigned int cpu, bool is_spare);
 bool decouple_is_open(unsigned int cpu);
+int decouple_nearest_open(const struct cpumask *allowed, unsigned int near);
 int decouple_choose_spare(const struct cpumask *allowed, unsigned int near, bool is_light);
 bool decouple_is_light(struct task_struct *task);
+void decouple_note_arrival(struct task_struct *task);
 void decouple_note_preemption(struct task_struct *task);
 bool decouple_may_balance(void);
+void decouple_distrust_spares(void);
 void decouple_review_spares(void);
 unsigned int decouple_housekeeper(void);
 
-/* steer_irqs.c: the interrupts of devices */
+/* managed.c: the interrupts whose masks Linux has chosen for good */
+void decouple_steer_managed_irqs(void);
+
+/* steer_irqs.c: the other interrupts of devices */
 int decouple_steer_irqs_init(void);
 void decouple_steer_irqs(void);
 void decouple_return_irqs_soon(void);
@@ -53,6 +63,7 @@ int decouple_steer_init(void);
 void decouple_note_neighbour(struct decouple_seat *seat, struct task_struct *task);
 void decouple_note_switch(struct task_struct *previous, struct task_struct *next);
 void decouple_review_steering(void);
+void decouple_open_quiet_cpus(void);
 void decouple_steer_exit(void);
 
 #endif /* __DECOUPLE_STEER_H */

@@ -5,8 +5,8 @@
 #include <linux/cpuhotplug.h>
 #include <linux/interrupt.h>
 #include <linux/module.h>
-#include <linux/slab.h>
-#include <linux/xarray.h>
+#include <linux/topology.h>
+#include "compat/warnings.h"
 #include "placement/placement.h"
 #include "steer.h"
 
@@ -17,78 +17,109 @@ static bool move_irqs = true;
 module_param(move_irqs, bool, 0644);
 MODULE_PARM_DESC(move_irqs, "move the interrupts of devices off the siblings of decoupled threads");
 
-struct steered_irq {
-	unsigned int home, target;
-	struct cpumask before;		/* the mask that the administrator or the driver has set */
-	struct cpumask expected;	/* any other mask is theirs, too, and replaces that one */
-};
-
-/* The lock guards the array, and the buffer for one interrupt's state. */
+/* The lock guards all variables below. */
 static DEFINE_MUTEX(lock);
 static DEFINE_XARRAY(steered);
 static struct decouple_irq state;
+/* The number of records that have each CPU as their target. */
+static unsigned int taken[MK_MAX_CORES];
+/* /proc/irq/default_smp_affinity, which the boot option irqaffinity sets, too; or NULL. */
+static cpumask_var_t *usual_cpus;
 static int hotplug;
 
-static void give_back(unsigned int irq, struct steered_irq *entry)
+static void drop(struct decouple_moved_irq *record)
 {
-	/* Linux leaves an interrupt where it is if the new mask has that CPU. */
-	if (cpu_online(entry->home))
-		irq_set_affinity(irq, cpumask_of(entry->home));
-	irq_set_affinity(irq, &entry->before);
+	taken[record->target]--;
+	decouple_drop_record(&steered, record);
 }
 
-static bool is_needed(struct steered_irq *entry)
+/* An interrupt that its driver has freed, or has requested again, has left its target. */
+static bool is_needed(struct decouple_moved_irq *record)
 {
-	return READ_ONCE(move_irqs) && decouple_neighbour(entry->home) &&
-	       decouple_is_open(entry->target);
+	return READ_ONCE(move_irqs) && decouple_neighbour(record->home) &&
+	       decouple_is_open(record->target) && decouple_read_irq(record->irq, &state) &&
+	       state.is_started && cpumask_equal(&state.mask, cpumask_of(record->target));
 }
 
 /* Returns true if an interrupt has gone back. */
 static bool review(bool all_go_back)
 {
-	struct steered_irq *entry;
+	struct decouple_moved_irq *record;
 	bool has_returned = false;
 	unsigned long irq;
 
-	xa_for_each(&steered, irq, entry) {
-		if (!decouple_read_irq(irq, &state) || !cpumask_equal(&state.mask, &entry->expected)) {
-			kfree(xa_erase(&steered, irq));
-		} else if (all_go_back || !is_needed(entry)) {
-			give_back(irq, entry);
-			kfree(xa_erase(&steered, irq));
+	xa_for_each(&steered, irq, record) {
+		if (!decouple_is_valid_record(record)) {
+			drop(record);
+		} else if (all_go_back || !is_needed(record)) {
+			decouple_return_irq(record);
+			drop(record);
 			has_returned = true;
-		} else if (state.is_managed && !state.is_pending &&
-			   !cpumask_equal(&state.mask, &entry->before)) {
-			/* Linux frees the vectors of such an interrupt by its mask. The CPU stays. */
-			irq_set_affinity(irq, &entry->before);
-			cpumask_copy(&entry->expected, &entry->before);
 		}
 	}
 	return has_returned;
 }
 
+/* The nearest open CPU of @allowed that has got the fewest interrupts; or -1. */
+static int choose_target(const struct cpumask *allowed, const struct cpumask *tried)
+{
+	unsigned int cpu, cost, least = UINT_MAX;
+	int chosen = -1;
+
+	for_each_cpu_and(cpu, allowed, cpu_online_mask) {
+		cost = node_distance(cpu_to_node(state.cpu), cpu_to_node(cpu)) << 16 | taken[cpu];
+		if (cost < least && decouple_is_open(cpu) && !cpumask_test_cpu(cpu, tried)) {
+			least = cost;
+			chosen = cpu;
+		}
+	}
+	return chosen;
+}
+
+static int next_target(struct cpumask *tried)
+{
+	int target = choose_target(&state.mask, tried);
+
+	if (target < 0 && usual_cpus)
+		target = choose_target(*usual_cpus, tried);
+	if (target >= 0)
+		__cpumask_set_cpu(target, tried);
+	return target;
+}
+
+/* Moves the interrupt that has the present `state`. */
 static void move(unsigned int irq)
 {
-	int target = decouple_choose_spare(&state.mask, state.cpu, false);
-	struct steered_irq *entry;
+	struct decouple_moved_irq *record;
+	static struct cpumask tried;
+	int target;
 
-	/* A managed interrupt belongs to a queue that only the CPUs of its mask use. */
-	if (target < 0 && !state.is_managed)
-		target = decouple_choose_spare(cpu_online_mask, state.cpu, false);
-	if (target < 0 || !decouple_is_open(target))
+	cpumask_clear(&tried);
+	target = next_target(&tried);
+	record = target < 0 ? NULL : decouple_record_irq(&steered, irq, &state);
+	if (!record)
 		return;
-	entry = kmalloc(sizeof(*entry), GFP_KERNEL);
-	if (!entry || xa_insert(&steered, irq, entry, GFP_KERNEL)) {
-		kfree(entry);
+	/* A CPU may have no vector left. */
+	while (target >= 0 && irq_set_affinity(irq, cpumask_of(target)))
+		target = next_target(&tried);
+	if (target < 0) {
+		decouple_drop_record(&steered, record);
 		return;
 	}
-	entry->home = state.cpu;
-	entry->target = target;
-	cpumask_copy(&entry->before, &state.mask);
-	cpumask_copy(&entry->expected, cpumask_of(target));
-	/* The target may have no vector left. */
-	if (irq_set_affinity(irq, &entry->expected))
-		kfree(xa_erase(&steered, irq));
+	record->target = target;
+	taken[target]++;
+	decouple_watch_for_writes(record, cpumask_of(target));
+}
+
+static void search(void)
+{
+	unsigned int irq;
+
+	for (irq = 0; irq < irq_get_nr_irqs(); irq++)
+		if (decouple_read_irq(irq, &state) && state.is_started &&
+		    decouple_neighbour(state.cpu) && cpu_active(state.cpu))
+			move(irq);
+	decouple_steer_managed_irqs();
 }
 
 /* One round of the monitor. */
@@ -96,7 +127,6 @@ void decouple_steer_irqs(void)
 {
 	static struct cpumask searched_for;
 	static unsigned long searched_at;
-	unsigned int irq;
 
 	mutex_lock(&lock);
 	if (review(false) || !cpumask_equal(&searched_for, &decouple_quiet) ||
@@ -104,10 +134,8 @@ void decouple_steer_irqs(void)
 		cpumask_copy(&searched_for, &decouple_quiet);
 		searched_at = jiffies;
 		/* On a full node the search would only slow a rank. */
-		if (READ_ONCE(move_irqs) && !decouple_neighbour(decouple_housekeeper()))
-			for (irq = 0; irq < irq_get_nr_irqs(); irq++)
-				if (decouple_read_irq(irq, &state) && decouple_neighbour(state.cpu))
-					move(irq);
+		if (READ_ONCE(move_irqs) && decouple_is_open(decouple_housekeeper()))
+			search();
 	}
 	mutex_unlock(&lock);
 }
@@ -128,7 +156,7 @@ void decouple_return_irqs_soon(void)
 		queue_work(system_long_wq, &return_work);
 }
 
-/* Linux would switch a managed interrupt off if the only CPU of its mask went offline. */
+/* Linux must find the administrator's masks when it moves interrupts off a CPU. */
 static int cpu_leaves(unsigned int cpu)
 {
 	mutex_lock(&lock);
@@ -139,6 +167,9 @@ static int cpu_leaves(unsigned int cpu)
 
 int decouple_steer_irqs_init(void)
 {
+	usual_cpus = decouple_find_variable("irq_default_affinity");
+	if (!usual_cpus)
+		decouple_warn("default_smp_affinity cannot be read: no interrupt leaves its own mask\n");
 	hotplug = cpuhp_setup_state_nocalls(CPUHP_AP_ONLINE_DYN, "decouple/irqs", NULL, cpu_leaves);
 	return min(hotplug, 0);
 }

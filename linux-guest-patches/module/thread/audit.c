@@ -15,10 +15,8 @@ static const int *rules __ro_after_init;
 
 void decouple_audit_init(void)
 {
-	const char *loss = "audited system calls take longer";
-
-	find_hidden(__audit_syscall_entry, loss);
-	find_hidden(__audit_syscall_exit, loss);
+	find_hidden(__audit_syscall_entry);
+	find_hidden(__audit_syscall_exit);
 	rules = decouple_find_variable("audit_n_rules");
 	if (!rules && audit_enabled)
 		decouple_warn("the rules of the audit cannot be read: all audited calls go to Linux\n");

@@ -4,6 +4,7 @@
  */
 #include <linux/mm.h>
 #include <linux/sched/signal.h>
+#include <linux/tracepoint.h>
 #include <asm/trap_pf.h>
 #include "thread.h"
 
@@ -94,6 +95,33 @@ static noinline vm_fault_t map_under_mm_lock(struct decouple_thread *t, struct p
 	return result;
 }
 
+/* exceptions:page_fault_user. Only Linux's own handler passes that tracepoint. */
+static struct tracepoint no_point;
+static struct tracepoint *fault_point __ro_after_init = &no_point;
+
+static void try_tracepoint(struct tracepoint *point, void *unused)
+{
+	if (!strcmp(point->name, "page_fault_user"))
+		fault_point = point;
+}
+
+void decouple_fault_init(void)
+{
+	for_each_kernel_tracepoint(try_tracepoint, NULL);
+}
+
+static noinline void tell_tracers(struct decouple_trap *trap, struct pt_regs *regs)
+{
+	void (*tell)(void *data, unsigned long address, struct pt_regs *regs, unsigned long error);
+	struct tracepoint_func *tracer;
+
+	preempt_disable();
+	tracer = rcu_dereference_raw(fault_point->funcs);
+	for (; tracer && (tell = READ_ONCE(tracer->func)); tracer++)
+		tell(tracer->data, trap->address, regs, trap->error);
+	preempt_enable();
+}
+
 /**
  * decouple_page_fault() - handle a page fault of current
  * @t: the context of current
@@ -122,6 +150,8 @@ bool decouple_page_fault(struct decouple_thread *t, struct pt_regs *regs)
 		result = map_under_mm_lock(t, regs, result);
 	if (result & VM_FAULT_ERROR)
 		return false;
+	if (unlikely(rcu_access_pointer(fault_point->funcs)))
+		tell_tracers(&t->trap, regs);
 	stats->answer_ticks += mk_ticks_between(t->trap.tsc, rdtsc());
 	return true;
 }

@@ -7,24 +7,21 @@
  * threads that wait already, a look at all threads finds those on their way, and a probe removes
  * the address before any later thread reads the futex.
  */
-#include <linux/kprobes.h>
 #include <linux/sched/signal.h>
 #include <linux/sched/task_stack.h>
 #include <uapi/linux/futex.h>
 #include <asm/unistd.h>
+#include "compat/hook.h"
 #include "thread.h"
 
 /* The probe slows all futexes of the machine. So a thread must first make so many idle wakes. */
 #define IDLE_WAKES	16
-
-#define LOSS	"all futex wakes go to Linux"
 
 /* Older kernels lack the names of these calls. */
 enum { CALL_WAITV = 449, CALL_WAIT = 455, CALL_REQUEUE = 456 };
 
 /* To switch the probe takes milliseconds, so the monitor does it. decouple_lock guards is_armed. */
 static bool is_wanted, is_armed;
-static DEFINE_MUTEX(arming);
 
 static bool is_in_call(const struct pt_regs *regs)
 {
@@ -46,24 +43,22 @@ static void forget(struct decouple_seat *seat, unsigned long address)
 }
 
 /* int get_futex_key(u32 __user *address, ...) begins each kind of wait and of requeue. */
-static int note_use(struct kprobe *probe, struct pt_regs *regs)
+static void *note_use(struct decouple_hook *hook, const struct pt_regs *regs)
 {
 	struct decouple_core *core;
 	struct decouple_seat *seat;
 
 	if (is_wake(current_pt_regs()))
-		return 0;
+		return NULL;
 	/* Either this thread sees the address, or offer() sees this thread's call. */
 	smp_mb();
 	for_each_decouple_seat(seat, core)
 		if (READ_ONCE(seat->mm) == current->mm)
 			forget(seat, regs->di);
-	return 0;
+	return NULL;
 }
 
-static struct kprobe probe = {
-	.symbol_name = "get_futex_key", .pre_handler = note_use, .flags = KPROBE_FLAG_DISABLED,
-};
+static struct decouple_hook probe = { "get_futex_key", note_use, .only_watches = true };
 
 /* True if @task may have passed the probe for @address. The task's stack exists. */
 static bool may_use(struct task_struct *task, unsigned long address)
@@ -140,7 +135,7 @@ long decouple_futex(struct decouple_thread *t, struct pt_regs *regs)
 {
 	long woken;
 
-	if (!is_wake(regs) || !probe.addr || t->seat->all_calls)
+	if (!is_wake(regs) || !probe.is_usable || t->seat->all_calls)
 		return call_hidden(x64_sys_call)(regs, __NR_futex);
 	if (t->idle_wakes++ >= IDLE_WAKES)
 		offer(t, regs->di);
@@ -155,31 +150,18 @@ long decouple_futex(struct decouple_thread *t, struct pt_regs *regs)
 /* Switches the probe on if a thread wants it, and off if no thread is decoupled. */
 void decouple_review_futexes(void)
 {
-	mutex_lock(&arming);
-	if (probe.addr && xchg(&is_wanted, false) && !is_armed && !cpumask_empty(&decouple_occupied))
-		decouple_enable_probe(&probe, LOSS);
-	if (probe.addr) {
-		spin_lock(&decouple_lock);
-		WRITE_ONCE(is_armed, !kprobe_disabled(&probe) && !cpumask_empty(&decouple_occupied));
-		spin_unlock(&decouple_lock);
-		if (!is_armed && !kprobe_disabled(&probe))
-			disable_kprobe(&probe);
-	}
-	mutex_unlock(&arming);
+	if (xchg(&is_wanted, false) && !is_armed && !cpumask_empty(&decouple_occupied))
+		decouple_enable_hook(&probe);
+	spin_lock(&decouple_lock);
+	WRITE_ONCE(is_armed, probe.is_enabled && !cpumask_empty(&decouple_occupied));
+	spin_unlock(&decouple_lock);
+	if (!is_armed && probe.is_enabled)
+		decouple_disable_hook(&probe);
 }
 
 void decouple_futex_init(void)
 {
 	/* The linker may have copied the function into its callers, where no probe sees it. */
 	if (!IS_ENABLED(CONFIG_LTO))
-		decouple_probe(&probe, LOSS);
-}
-
-void decouple_futex_exit(void)
-{
-	mutex_lock(&arming);
-	if (probe.addr)
-		unregister_kprobe(&probe);
-	probe.addr = NULL;
-	mutex_unlock(&arming);
+		decouple_add_hook(&probe);
 }

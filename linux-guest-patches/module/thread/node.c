@@ -7,6 +7,7 @@
  */
 #include <linux/mempolicy.h>
 #include <linux/sched/task.h>
+#include <linux/slab.h>
 #include "core/core.h"
 #include "thread.h"
 
@@ -14,7 +15,7 @@
  * decouple_make_policy() - allocate the policy that stands in if a thread has none
  * @t: a new context
  *
- * Linux allocates and frees the policy, because a reader of /proc/PID/numa_maps may hold it last.
+ * Linux allocates the policy, because a reader of /proc/PID/numa_maps may hold it last, and free it.
  *
  * Return: 0 or -ENOMEM.
  */
@@ -23,7 +24,7 @@ int decouple_make_policy(struct decouple_thread *t)
 	static struct mempolicy pattern = { .mode = MPOL_PREFERRED, .home_node = NUMA_NO_NODE };
 	struct mempolicy *policy;
 
-	if (nr_node_ids == 1 || !has_hidden(__mpol_dup) || !has_hidden(__mpol_put))
+	if (nr_node_ids == 1 || !has_hidden(__mpol_dup))
 		return 0;
 	policy = call_hidden(__mpol_dup)(&pattern);
 	if (IS_ERR(policy))
@@ -32,10 +33,17 @@ int decouple_make_policy(struct decouple_thread *t)
 	return 0;
 }
 
+/* kfree() takes the objects of any cache. Only the policies of mappings need a grace period. */
+static void put_policy(struct mempolicy *policy)
+{
+	if (atomic_dec_and_test(&policy->refcnt))
+		kfree(policy);
+}
+
 void decouple_free_policy(struct decouple_thread *t)
 {
 	if (t->policy)
-		call_hidden(__mpol_put)(t->policy);
+		put_policy(t->policy);
 }
 
 /* Makes the node of its core the local node of current. No task shares its policy with another. */
@@ -81,5 +89,5 @@ void decouple_restore_policy(struct decouple_thread *t)
 	}
 	task_unlock(current);
 	if (now == t->policy)
-		call_hidden(__mpol_put)(now);
+		put_policy(now);
 }

@@ -131,6 +131,7 @@ static inline void decouple_audit_exit(struct pt_regs *regs) { }
 #endif
 
 /* fault.c */
+void decouple_fault_init(void);
 bool decouple_page_fault(struct decouple_thread *t, struct pt_regs *regs);
 void decouple_lost_page(struct decouple_thread *t);
 
@@ -180,7 +181,6 @@ void decouple_charge_all(void);
 void decouple_futex_init(void);
 long decouple_futex(struct decouple_thread *t, struct pt_regs *regs);
 void decouple_review_futexes(void);
-void decouple_futex_exit(void);
 
 /* local.c */
 void decouple_choose_local_calls(struct decouple_seat *seat);

@@ -55,5 +55,5 @@ static ssize_t read_binary_file(struct kernfs_open_file *open, char *into, size_
 void decouple_wrap_nodes(void)
 {
 	if (!decouple_on_siblings)
-		wrap(read_binary_file, "libnuma knows no node of a compute core");
+		wrap(read_binary_file);
 }

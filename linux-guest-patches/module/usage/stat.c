@@ -148,5 +148,5 @@ void decouple_wrap_stat(void (*charge_all)(void))
 
 	for_each_possible_cpu(cpu)
 		update(cpu);
-	wrap(show_times, "/proc/stat lacks the lines of compute cores");
+	wrap(show_times);
 }

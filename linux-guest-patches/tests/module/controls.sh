@@ -33,6 +33,21 @@ partition() {
 		within $groups/job decouple --now -c 3 true
 }
 
+scans_of() { awk '/numa_scan_seq/ { print $3 }' "/proc/$1/sched"; }
+has_scans() { [ "$(scans_of "$1")" -ge "$2" ]; }
+
+# The second thread of each process computes on Linux, whose ticks begin the scans.
+numa_balancing() {
+	program='use threads; async { 1 while 1 }; sleep'
+	echo 1 >/proc/sys/kernel/numa_balancing || return
+	decouple --now -c 1 perl -e "$program" &
+	decoupled=$!
+	soon 'runs_on 1' && before=$(scans_of $decoupled) || return
+	perl -e "$program" &
+	trap 'kill $decoupled $!' EXIT
+	soon has_scans $! 3 && [ "$(scans_of $decoupled)" = "$before" ]
+}
+
 passes_all_steps() {
 	corectl self-test >/tmp/steps
 	cat /tmp/steps && grep -x 'tried cores: 1,3' /tmp/steps &&
@@ -42,13 +57,15 @@ passes_all_steps() {
 stays_on() { ! echo 0 >"$1" && grep -x 1 "$1" && echo 1 >"$1"; }
 load() { insmod decouple.ko siblings=1 accept_smt_risk=1 ${guarded:+"$guarded"}; }
 
+needs_no_kprobes() { echo 0 >$kprobes && passes_all_steps; }
+
 without_kprobes() {
-	tacet off && echo 0 >$kprobes && on --siblings --accept-smt-risk 2>/tmp/warned &&
+	tacet off && echo 0 >$ftrace && on --siblings --accept-smt-risk 2>/tmp/warned &&
 		grep 'kprobes do not run' /tmp/warned && [ "$(calls_to_linux $YIELD)" = 20 ]
 }
 
 without_ftrace() {
-	tacet off && echo 1 >$kprobes && echo 0 >$ftrace && load && cat $warned &&
+	tacet off && echo 1 >$kprobes && load && cat $warned &&
 		grep -q breakpoints $warned && ! grep 'no kprobe' $warned && passes_all_steps
 }
 
@@ -74,13 +91,14 @@ check "a child group named cpu.max is not taken for a quota" child_with_name_of_
 check "a quota need not pay for siblings" full_quota
 check "the sibling of an exclusive partition is only for its owner" partition
 check "kernel.ftrace_enabled stays on" stays_on $ftrace
-check "kprobes stay on" stays_on $kprobes
+check "NUMA balancing leaves a decoupled process alone" numa_balancing
 check "under auditd calls stay fast, and the self-test passes each step on each core" audit_without_rules
 check "a rule of the audit records each call" audit_with_rule
 auditctl -D >/dev/null
-check "without kprobes tacet on warns, and all calls go to Linux" without_kprobes
+check "with ftrace the module needs no kprobes" needs_no_kprobes
+check "without ftrace and kprobes tacet on warns, and all calls go to Linux" without_kprobes
 check "without ftrace all probes run" without_ftrace
 check "without ftrace no futex wake is lost" ./futex-test
-check "without ftrace kprobes stay on, too" stays_on $kprobes
+check "without ftrace kprobes stay on" stays_on $kprobes
 check "the breakpoints go with the module" eval "tacet off && ! grep . ${kprobes%/*}/list"
 plan

@@ -55,6 +55,13 @@ assert page[:64] == first' $file &
 		touch /run/lost && wait $!
 }
 
+# The CPUs 2 and 3 stay offline after the microkernel has had them. Linux would not start the second one.
+loses_after_off() {
+	corectl move 2-3 --to compute && decouple -c 2 true && decouple -c 3 true &&
+		echo off >$cpus/smt/control && tacet off && online 0 && timeout 60 taskset -c 0 ./lost-memory >&4 &&
+		echo on >$cpus/smt/control && echo 1 >$cpus/cpu2/online && echo 1 >$cpus/cpu3/online && on
+}
+
 # The loop sets rbp to an unmapped address of the kernel's half, which no backtrace may follow.
 spin_without_frame() {
 	decouple -c 3 python3 -c '
@@ -76,6 +83,7 @@ else
 		hibernation
 fi
 if [ -e /proc/sys/vm/memory_failure_recovery ]; then
+	check 'after tacet off, CPUs that stay offline take a machine check' loses_after_off
 	check 'a lost page of a file is read again for all decoupled processes' loses_shared_page
 	spin_without_frame
 	check "memory that a CPU of Linux loses does not disturb a compute core" \

@@ -52,7 +52,7 @@ launches() {
 moves() {
 	start_load
 	corectl move 2 --to service && corectl move 2 --to compute && ./cycles move "$launches" &&
-		echo 0 >$cpus/cpu2/online && soon '! runs_on 1' && kill "$load"
+		corectl move 2 --to compute && soon '! runs_on 1' && kill "$load"
 }
 
 hotplug() {

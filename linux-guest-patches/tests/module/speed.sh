@@ -47,8 +47,7 @@ warns() {
 }
 was_offline() {
 	with_driver intel_pstate msr=0x774 value=0x2308 && tacet off && echo 0 >$cpus/cpu1/online &&
-		on --cores 1,2 && decouple -c 1 true && dmesg | grep 'core 1 may be slow' &&
-		echo 1 >$cpus/cpu1/online
+		insmod decouple.ko cores=1,2 && online 0,2 && asks_for 0x774 0x2323 && echo 1 >$cpus/cpu1/online
 }
 reports() { tacet report | grep "^speed: .*$1"; }
 
@@ -60,7 +59,7 @@ check "without HWP a core asks for the highest ratio" ratio
 check "a core at a turbo frequency keeps it" turbo
 check "a core obeys a limit that was set after the module's start" later_limit
 check "a core that the administrator has taken offline is fast, too" moved
-check "the log warns of a core that was offline before tacet on" was_offline
+check "a core that was offline before tacet on is fast, too" was_offline
 check "tacet on warns of an unknown driver" warns pcc-cpufreq
 check "tacet report warns of it, too" reports 'may be slow under pcc-cpufreq'
 check "tacet on warns of a register that cannot be written" warns intel_pstate msr=0x774 read_only=1

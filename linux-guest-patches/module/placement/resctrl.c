@@ -1,0 +1,226 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * resctrl takes a CPU that goes offline out of its group, and later gives it to the default group.
+ * This file puts a borrowed CPU back. resctrl has no interface but its files, so a worker uses
+ * them, with the kernel's rights. The pool's lock serialises all calls.
+ */
+#include <linux/file.h>
+#include <linux/fs.h>
+#include <linux/fs_struct.h>
+#include <linux/magic.h>
+#include <linux/pid_namespace.h>
+#include <linux/sched/task.h>
+#include <linux/slab.h>
+#include <linux/workqueue.h>
+#include "placement.h"
+
+struct group {
+	struct list_head list;
+	struct cpumask before;	/* the group's CPUs without the module */
+	struct cpumask lost;	/* those of them that the pool has taken */
+	char name[];		/* the folder below the mount point, with its last slash */
+};
+
+/* The groups that have lost CPUs. A group comes before its groups for monitoring. */
+static LIST_HEAD(losers);
+
+struct errand {
+	struct work_struct work;
+	void (*run)(struct errand *errand);
+	unsigned int cpu;
+	bool for_good;
+	struct file *top;	/* the mount point; NULL if resctrl is not mounted */
+};
+
+/* The first process has the machine's own root. */
+static struct file *open_top(void)
+{
+	struct task_struct *first = init_pid_ns.child_reaper;
+	struct path root = { };
+	struct file *top;
+
+	task_lock(first);
+	if (first->fs)
+		get_fs_root(first->fs, &root);
+	task_unlock(first);
+	if (!root.mnt)
+		return NULL;
+	top = file_open_root(&root, "sys/fs/resctrl", O_RDONLY | O_DIRECTORY, 0);
+	path_put(&root);
+	if (IS_ERR(top))
+		return NULL;
+	if (file_inode(top)->i_sb->s_magic == RDTGROUP_SUPER_MAGIC)
+		return top;
+	fput(top);
+	return NULL;
+}
+
+static void do_errand(struct work_struct *work)
+{
+	struct errand *errand = container_of(work, struct errand, work);
+
+	errand->top = open_top();
+	errand->run(errand);
+	if (errand->top)
+		fput(errand->top);
+}
+
+static void send_worker(struct errand *errand)
+{
+	INIT_WORK_ONSTACK(&errand->work, do_errand);
+	queue_work(system_long_wq, &errand->work);
+	flush_work(&errand->work);
+	destroy_work_on_stack(&errand->work);
+}
+
+static struct file *open_in(struct file *top, const char *folder, const char *name, int flags)
+{
+	char *path = kasprintf(GFP_KERNEL, "./%s%s", folder, name);
+	struct file *file = path ? file_open_root(&top->f_path, path, flags, 0) : ERR_PTR(-ENOMEM);
+
+	kfree(path);
+	return file;
+}
+
+/* Reads or writes the CPUs of a group. Returns false after an error. */
+static bool transfer(struct file *top, const char *folder, struct cpumask *cpus, int mode)
+{
+	/* A digit for four CPUs, and a comma after eight digits. */
+	static char text[MK_MAX_CORES / 4 + MK_MAX_CORES / 32 + 2];
+	struct file *file = open_in(top, folder, "cpus", mode);
+	ssize_t length;
+	loff_t at = 0;
+
+	if (IS_ERR(file))
+		return false;
+	if (mode == O_WRONLY) {
+		length = scnprintf(text, sizeof(text), "%*pb\n", cpumask_pr_args(cpus));
+		length = kernel_write(file, text, length, &at);
+	} else {
+		length = kernel_read(file, text, sizeof(text) - 1, &at);
+		text[max_t(ssize_t, length, 0)] = 0;
+	}
+	fput(file);
+	return length > 0 && !cpumask_parse(text, cpus);
+}
+
+struct listing {
+	struct dir_context context;
+	const char *parent, *folder;
+	struct list_head *groups;
+};
+
+static bool add_group(struct dir_context *context, const char *name, int length, loff_t at,
+		      u64 inode, unsigned int type)
+{
+	struct listing *listing = container_of(context, struct listing, context);
+	size_t size = strlen(listing->parent) + strlen(listing->folder) + length + 2;
+	struct group *group;
+
+	if (type != DT_DIR || (name[0] == '.' && (length == 1 || (length == 2 && name[1] == '.'))))
+		return true;
+	group = kzalloc(struct_size(group, name, size), GFP_KERNEL);
+	if (group) {
+		snprintf(group->name, size, "%s%s%.*s/", listing->parent, listing->folder, length, name);
+		list_add_tail(&group->list, listing->groups);
+	}
+	return group;
+}
+
+/* Appends each folder in @parent's @folder to @groups. */
+static void list_folders(struct file *top, const char *parent, const char *folder,
+			 struct list_head *groups)
+{
+	struct listing listing = { { add_group }, parent, folder, groups };
+	struct file *file = open_in(top, parent, folder, O_RDONLY | O_DIRECTORY);
+
+	if (IS_ERR(file))
+		return;
+	iterate_dir(file, &listing.context);
+	fput(file);
+}
+
+static struct group *loser_named(const char *name)
+{
+	struct group *group;
+
+	list_for_each_entry(group, &losers, list)
+		if (!strcmp(group->name, name))
+			return group;
+	return NULL;
+}
+
+/* Without memory a group gets Linux's own treatment. */
+static void save(struct errand *errand)
+{
+	unsigned int cpu = errand->cpu;
+	struct file *top = errand->top;
+	struct group *group, *known;
+	LIST_HEAD(groups);
+
+	if (!top)
+		return;
+	list_folders(top, "", "", &groups);
+	list_folders(top, "", "mon_groups/", &groups);
+	while ((group = list_first_entry_or_null(&groups, struct group, list))) {
+		list_del(&group->list);
+		if (!transfer(top, group->name, &group->before, O_RDONLY) ||
+		    !cpumask_test_cpu(cpu, &group->before)) {
+			kfree(group);
+			continue;
+		}
+		list_folders(top, group->name, "mon_groups/", &groups);
+		known = loser_named(group->name) ?: group;
+		cpumask_or(&known->before, &known->before, &group->before);
+		cpumask_set_cpu(cpu, &known->lost);
+		if (known == group)
+			list_add_tail(&group->list, &losers);
+		else
+			kfree(group);
+	}
+}
+
+/* Returns false if the group has gone, or if the administrator has given it other CPUs. */
+static bool restore(struct file *top, struct group *group)
+{
+	static struct cpumask cpus, returned;
+
+	if (!cpumask_and(&returned, &group->lost, cpu_online_mask))
+		return true;
+	cpumask_andnot(&group->lost, &group->lost, &returned);
+	if (!transfer(top, group->name, &cpus, O_RDONLY) || !cpumask_subset(&cpus, &group->before))
+		return false;
+	cpumask_or(&cpus, &cpus, &returned);
+	return transfer(top, group->name, &cpus, O_WRONLY);
+}
+
+static void restore_all(struct errand *errand)
+{
+	struct group *group, *next;
+
+	list_for_each_entry_safe(group, next, &losers, list) {
+		if (!errand->top || !restore(errand->top, group) || errand->for_good ||
+		    cpumask_empty(&group->lost)) {
+			list_del(&group->list);
+			kfree(group);
+		}
+	}
+}
+
+/* To call before @cpu goes offline. */
+void decouple_save_groups(unsigned int cpu)
+{
+	struct errand errand = { .run = save, .cpu = cpu };
+
+	if (boot_cpu_has(X86_FEATURE_RDT_A) || boot_cpu_has(X86_FEATURE_CQM_LLC))
+		send_worker(&errand);
+}
+
+/* To call after a CPU has come or gone. @for_good: the module ends. */
+void decouple_restore_groups(bool for_good)
+{
+	struct errand errand = { .run = restore_all, .for_good = for_good };
+
+	if (!list_empty(&losers))
+		send_worker(&errand);
+}
