@@ -81,6 +81,8 @@ pub struct Kernel {
     pub has_headers: bool,
     pub has_btf: bool,
     pub has_kprobes: bool,
+    /// Whether a scheduler of sched_ext is loaded.
+    pub has_other_scheduler: bool,
     /// CONFIG_BROADCAST_TLB_FLUSH.
     pub can_broadcast_flushes: bool,
     /// Whether the log says that memory is encrypted; `None` without the right to read the log.

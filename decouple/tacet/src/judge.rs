@@ -50,7 +50,7 @@ pub fn guard_obstacle(Host { processor, kernel, .. }: &Host) -> Option<&'static 
     }
 }
 
-/// The settings by which an idle Linux would slow the rank on its sibling.
+/// The settings by which Linux would slow the rank on its sibling.
 pub fn sibling_warnings(Host { processor, cpus, kernel, .. }: &Host) -> Vec<String> {
     // Enhanced and automatic IBRS have other words, and cost a sibling nothing.
     let has_ibrs = processor.vulnerabilities.get("spectre_v2").is_some_and(|text| text.starts_with("Mitigation: IBRS"));
@@ -67,6 +67,10 @@ pub fn sibling_warnings(Host { processor, cpus, kernel, .. }: &Host) -> Vec<Stri
         (
             has_ibrs && !cpus.idles_without_ibrs,
             "an idle Linux keeps IBRS on, which slows the rank on its sibling: boot with intel_idle.ibrs_off=1",
+        ),
+        (
+            kernel.has_other_scheduler,
+            "the module does not steer the tasks of sched_ext, so they run beside ranks: stop that scheduler",
         ),
     ])
 }
@@ -182,6 +186,7 @@ mod tests {
         assert!(says(Host::recorded("xeon"), "intel_idle.ibrs_off=1"));
         assert!(says(changed("epyc", |host| host.kernel.options.push("idle=poll".into())), "without idle=poll"));
         assert!(says(changed("epyc", |host| host.cpus.wake_latency_us = Some(0)), "cpu_dma_latency"));
+        assert!(says(changed("epyc", |host| host.kernel.has_other_scheduler = true), "sched_ext"));
         for host in [changed("xeon", |host| host.cpus.idles_without_ibrs = true), Host::recorded("hybrid")] {
             assert_eq!(sibling_warnings(&host), [""; 0]);
         }

@@ -104,6 +104,7 @@ fn kernel(messages: Option<&[String]>) -> Kernel {
         // This file needs kprobes, and spares the search through all symbols.
         has_kprobes: Path::new("/proc/sys/debug/kprobes-optimization").exists()
             || text("/proc/kallsyms").contains(" register_kprobe\n"),
+        has_other_scheduler: text("/sys/kernel/sched_ext/state") == "enabled",
         can_broadcast_flushes: text(format!("/boot/config-{release}")).contains("\nCONFIG_BROADCAST_TLB_FLUSH=y"),
         logs_encryption: messages.map(|messages| messages.iter().any(tells_encryption)),
         release,

@@ -49,14 +49,21 @@ fn guard(host: &Host) -> String {
     }
 }
 
-/// The warnings of the loaded driver, and those for the sibling layout where that is in use or possible.
+const UNSTEERED: &str = "with siblings, interrupts that a driver has tied to a CPU stay beside its rank; CPUs of \
+                         partitions, isolcpus and nohz_full get no work from the module";
+
+/// Whether the sibling layout is in use, or possible.
+fn is_for_siblings(host: &Host) -> bool {
+    host.driver.loaded.as_ref().map_or(host.cpus.has_smt() || host.cpus.smt == "off", |loaded| {
+        loaded.layout.as_ref().is_some_and(|layout| layout.starts_with("siblings"))
+    })
+}
+
+/// The warnings of the loaded driver, and those for the sibling layout.
 fn warnings(host: &Host) -> Vec<String> {
     let loaded = host.driver.loaded.as_ref();
-    let is_for_siblings = loaded.map_or(host.cpus.has_smt() || host.cpus.smt == "off", |loaded| {
-        loaded.layout.as_ref().is_some_and(|layout| layout.starts_with("siblings"))
-    });
     let mut warnings = loaded.and_then(|loaded| loaded.warnings.clone()).unwrap_or_default();
-    warnings.extend(judge::sibling_warnings(host).into_iter().filter(|_| is_for_siblings));
+    warnings.extend(judge::sibling_warnings(host).into_iter().filter(|_| is_for_siblings(host)));
     warnings
 }
 
@@ -83,6 +90,7 @@ pub fn text(host: &Host) -> String {
         ),
         ("kprobes", when(!kernel.has_kprobes, "none, so features stay off: tacet on names them; see CONFIG_KPROBES")),
         ("speed", cpus.frequency_driver.as_ref().map(|driver| speed(host, driver))),
+        ("steering", when(is_for_siblings(host), UNSTEERED)),
         ("guard", Some(guard(host))),
     ];
     let verdict = "decoupled threads can run here; without the guard Linux could harm their cores (open)";
@@ -115,6 +123,7 @@ mod tests {
     fn each_machine_gets_its_advice() {
         for (name, line) in [
             ("xeon", "layout:   this machine has SMT: use tacet on --siblings"),
+            ("xeon", "steering: with siblings, interrupts that a driver has tied"),
             ("xeon", "warning:  an idle Linux keeps IBRS on"),
             ("xeon", "driver:   not installed, and the headers are missing: dnf install kernel-devel-5.14.0-570"),
             ("epyc", "speed:    compute cores ask for the highest frequency that amd-pstate-epp allows"),
