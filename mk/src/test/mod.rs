@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod acceptance;
+mod actors;
 mod advice;
 mod ahead;
 mod attack;

@@ -17,7 +17,7 @@ pub struct Settings {
     /// With guest or torture: a Linux that is built with this checker of its own (another 15 minutes, once)
     #[arg(long, value_name = "CHECKER")]
     pub checker: Option<Checker>,
-    /// With module, site, kernels, guard and broadcast: Debian's 6.1, 6.12 or 7.3; debug, which is 6.12 with KASAN and
+    /// With module, site, actors, kernels, guard and broadcast: Debian's 6.1, 6.12 or 7.3; debug, which is 6.12 with KASAN and
     /// lockdep (an hour of one core, once); or the directory of any built kernel
     #[arg(long, value_name = "SERIES")]
     pub kernel: Option<Series>,
@@ -27,6 +27,9 @@ pub struct Settings {
     /// With module: random changes of cells
     #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub changes: u64,
+    /// With actors: random actions; about 4 in 10 make no sense in their place, and are skipped
+    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    pub actions: u64,
     /// With module and site: all of it under the guard
     #[arg(long)]
     pub guarded: bool,
@@ -47,7 +50,7 @@ pub struct Settings {
     pub listed_skips: bool,
     #[command(flatten)]
     pub split: Split,
-    /// Seed of the fuzzer's calls and of the jobs' faults
+    /// Seed of the fuzzer's calls, of the jobs' faults and of the actors
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
 }
@@ -68,6 +71,7 @@ impl Settings {
             kernel,
             launches,
             changes,
+            actions,
             guarded,
             pti,
             siblings,
@@ -78,7 +82,7 @@ impl Settings {
             split,
             seed,
         } = self;
-        let numbers = [calls, faults, seconds, launches, changes, seed];
+        let numbers = [calls, faults, seconds, launches, changes, actions, seed];
         let rest = (
             checker.map(|checker| checker as u8),
             kernel.map(Series::number),

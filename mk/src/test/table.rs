@@ -249,6 +249,17 @@ pub const SUITES: &[Suite] = &[
         ..MODULE
     },
     Suite {
+        name: "actors",
+        tier: Tier::Full(Slice::Figures),
+        about: "the module beside hotplug, cgroups, interrupts, real-time tasks and tracers: fixed scenes, and random \
+                lists (`--actions`, `--seed`). A failure names the shortest list that repeats it",
+        cpu_seconds: Some(0),
+        packages: &[MACHINE, &["qemu"]],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        run: super::actors::run,
+        ..MODULE
+    },
+    Suite {
         name: "upcalls",
         tier: Tier::Full(Slice::Figures),
         about: "timers, messages and blocks, on plain Linux and in both layouts. When whole, also the storm, a million messages and boot mode",
