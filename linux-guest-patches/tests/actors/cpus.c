@@ -60,6 +60,9 @@ static bool switch_smt(int unused, int unused_too)
 	unsigned int before = online_cpus();
 	bool is_done = put(CPUS "smt/control", has_smt ? "off" : "on");
 
+	/* Linux 6.1 has no such switch on the emulator's processor. */
+	if (!is_done && errno == ENODEV)
+		return false;
 	has_smt = !strcmp(get(CPUS "smt/control"), "on");
 	if (!is_done)
 		unsure |= has_smt ? ALL_CPUS & ~wanted_cpus : 0;
@@ -160,7 +163,7 @@ static void compare(void)
 static void reset(void)
 {
 	end(&sleeper);
-	MUST(put(CPUS "smt/control", "on"));
+	MUST(put(CPUS "smt/control", "on") || errno == ENODEV);
 	for (int cpu = 1; cpu < CPU_COUNT; cpu++)
 		MUST(set_online(cpu, true));
 }
