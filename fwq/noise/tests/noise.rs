@@ -178,6 +178,26 @@ fn each_run_of_a_program_gets_the_whole_input_of_a_file_or_a_pipe() {
 }
 
 #[test]
+fn the_caller_keeps_the_input_that_the_program_does_not_read() {
+    use std::io::Read;
+    use std::os::fd::OwnedFd;
+    let place = Place::new();
+    for (program, left) in [("true", "a\nb\n"), ("read line; echo $line >>seen", "b\n"), ("cat >>seen", "")] {
+        let pipe: (OwnedFd, OwnedFd) = std::io::pipe().map(|(from, to)| (from.into(), to.into())).unwrap();
+        let socket = std::os::unix::net::UnixStream::pair().map(|(from, to)| (from.into(), to.into())).unwrap();
+        for (from, to) in [pipe, socket] {
+            File::from(to).write_all(b"a\nb\n").unwrap();
+            let mut command = place.command(&format!("--against linux --rounds 1 -- sh -c '{program}'"));
+            assert!(command.stdin(from.try_clone().unwrap()).output().unwrap().status.success());
+            let mut rest = String::new();
+            File::from(from).read_to_string(&mut rest).unwrap();
+            assert_eq!(rest, left, "{program}");
+        }
+    }
+    assert_eq!(place.text("seen"), "a\n".repeat(6) + &"a\nb\n".repeat(6));
+}
+
+#[test]
 fn an_input_that_stays_silent_uses_up_no_descriptors() {
     let place = Place::new();
     let script =
