@@ -58,6 +58,11 @@ fn info(file: &str, radix: u32) -> Option<u64> {
     u64::from_str_radix(fs::read_to_string(format!("{ROOT}/info/{file}")).ok()?.trim(), radix).ok()
 }
 
+fn require_mount() -> Result<()> {
+    ensure!(Path::new(ROOT).join("info").exists(), "resctrl is not mounted: run `mount -t resctrl resctrl {ROOT}`");
+    Ok(())
+}
+
 /// Intel's masks must have no gap. Of all such masks, this one shares the fewest ways with `taken`.
 fn least_shared(ways: u32, count: u32, taken: &[u64]) -> u64 {
     let shared = |mask: &u64| taken.iter().map(|other| (other & mask).count_ones()).sum::<u32>();
@@ -121,7 +126,7 @@ impl Class {
     pub fn plan<'a>(name: &str, shares: Shares, others: impl Iterator<Item = &'a Self>) -> Result<Self> {
         let root = Path::new(ROOT);
         ensure!(root.exists(), "this processor or kernel has no resctrl: leave out --cache and --bandwidth");
-        ensure!(root.join("info").exists(), "resctrl is not mounted: run `mount -t resctrl resctrl {ROOT}`");
+        require_mount()?;
         let taken = Vec::from_iter(others.filter_map(|other| Some(other.cache?.mask)));
         let cache = shares.cache.map(|percent| choose_cache(percent, &taken)).transpose()?;
         let (bandwidth, bandwidth_setting) = shares.bandwidth.map(choose_bandwidth).transpose()?.unzip();
@@ -130,6 +135,7 @@ impl Class {
 
     /// Makes the group if it is missing, and gives it the class's settings.
     pub fn make(&self) -> Result<()> {
+        require_mount()?;
         match fs::create_dir(&self.group) {
             Err(error) if error.kind() == ErrorKind::StorageFull => {
                 bail!(
@@ -139,6 +145,12 @@ impl Class {
             Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(refusal(&self.group, &error)),
             _ => self.renew(),
         }
+    }
+
+    /// The reason why the class is not in force. An unmount of resctrl removes all groups.
+    pub fn lapse(&self) -> Option<String> {
+        let gone = || format!("{} is gone: only programs that start from now on get the class", self.group.display());
+        require_mount().err().map(|error| error.to_string()).or_else(|| (!self.group.exists()).then(gone))
     }
 
     /// Writes the settings that differ. resctrl forgets those of an L3 cache whose CPUs have all been compute cores.

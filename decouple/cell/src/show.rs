@@ -90,7 +90,10 @@ pub fn details(cells: &[Status]) -> String {
             ("energy", energy),
         ]
         .into_iter()
-        .chain(cell.class.as_ref().map(|class| ("class", class.to_string())))
+        .chain(cell.class.as_ref().map(|class| match &cell.class_lapse {
+            Some(reason) => ("class", format!("not in force, because {reason}")),
+            None => ("class", class.to_string()),
+        }))
     });
     lines.map(|(key, value)| format!("{key:14}{value}\n")).collect::<String>() + &troubles(cells)
 }

@@ -62,6 +62,9 @@ pub struct Status {
     pub limits: Limits,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub class: Option<Class>,
+    /// The reason why the class is not in force.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub class_lapse: Option<String>,
     pub processes: usize,
     pub decoupled_threads: usize,
     pub memory_bytes: Option<u64>,

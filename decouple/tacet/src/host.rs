@@ -78,6 +78,8 @@ pub struct Kernel {
     pub version: String,
     /// The boot options that concern compute cores. Others may name hosts.
     pub options: Vec<String>,
+    /// The kernel was built without CONFIG_MODULES.
+    pub lacks_modules: bool,
     pub has_headers: bool,
     pub has_btf: bool,
     pub has_kprobes: bool,
@@ -112,6 +114,8 @@ pub struct Driver {
     /// The message of the stand-in that DKMS installs if the module does not compile.
     pub obstacle: Option<String>,
     pub loaded: Option<Loaded>,
+    /// `tacet on` or `tacet off` is at work, or was killed.
+    pub is_unfinished: bool,
     /// The driver's lines in the kernel's log.
     pub log: Vec<String>,
 }

@@ -1,5 +1,7 @@
 //! What the facts of a machine mean for compute cores.
 
+use std::collections::BTreeSet;
+
 use crate::arguments::On;
 use crate::host::{Host, Loaded, numbers};
 
@@ -8,6 +10,8 @@ const KNOWN_REGISTERS: u64 = 0x6_02ff;
 const MAX_CPUS: u32 = 1024;
 /// AMD's processors have INVLPGB since Zen 3. Linux does not show that flag.
 const FAMILY_OF_ZEN_3: u32 = 25;
+
+pub const CUT_SHORT: &str = "an earlier tacet on was cut short: run tacet off, and then tacet on";
 
 fn those_that_apply<const N: usize>(cases: [(bool, &str); N]) -> Vec<String> {
     cases.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.into()).collect()
@@ -31,6 +35,11 @@ pub fn obstacles(host: &Host) -> Vec<String> {
         (highest >= Some(MAX_CPUS), "this machine may have more than 1024 CPUs: boot with nr_cpus=1024"),
         (processor.xcr0 & !KNOWN_REGISTERS != 0, "this processor has registers that the microkernel does not know"),
         (numbers(&cpus.present).len() == 1, "there is one core, and Linux needs it"),
+        (
+            kernel.lacks_modules && driver.loaded.is_none(),
+            "this kernel cannot load modules: boot one with CONFIG_MODULES",
+        ),
+        (driver.is_unfinished && driver.loaded.is_some(), CUT_SHORT),
     ]);
     found.extend(driver.obstacle.clone());
     found
@@ -94,10 +103,12 @@ pub fn warnings(host: &Host, options: &On) -> Vec<String> {
     Vec::from_iter(host.cpus.cores.iter().find(is_split).map(warning))
 }
 
-/// Whether a loaded driver has the layout, the cores and the guard of these options.
-pub fn is_as_wanted(loaded: &Loaded, options: &On) -> bool {
+/// Whether a loaded driver has the layout, the cores and the guard of these options. `linux_cpu` names the CPU that
+/// stands for another one: in the sibling layout `--cores` may name either CPU of a core.
+pub fn is_as_wanted(loaded: &Loaded, options: &On, linux_cpu: impl Fn(u32) -> u32) -> bool {
+    let cores_of = |list: &str| BTreeSet::from_iter(numbers(list).into_iter().map(&linux_cpu));
     let has_siblings = loaded.layout.as_ref().is_some_and(|layout| layout.starts_with("siblings"));
-    let has_cores = options.cores.as_ref().is_none_or(|cores| has_siblings || numbers(cores) == numbers(&loaded.cores));
+    let has_cores = options.cores.as_ref().is_none_or(|cores| cores_of(cores) == cores_of(&loaded.cores));
     has_siblings == options.siblings && has_cores && (loaded.trust != "open") == options.wants_guard()
 }
 
@@ -153,6 +164,27 @@ mod tests {
         assert_eq!(found[..found.len() - 1], refusals.collect::<Vec<_>>());
         assert!(include_str!("../../../linux-guest-patches/module/core/launch.c").contains(&found[found.len() - 1]));
         assert!(include_str!("../../../vcpu/abi/src/late.rs").contains("LATE_XCR0: u64 = 0x6_02ff;"));
+    }
+
+    #[test]
+    fn a_kernel_without_modules_and_a_killed_start_are_obstacles() {
+        let mut host = changed("cloud", |host| host.kernel.lacks_modules = true);
+        assert!(obstacles(&host)[0].contains("CONFIG_MODULES"));
+        // Boot mode's driver is a part of its kernel.
+        host.driver.loaded = Some(Loaded::default());
+        assert_eq!(obstacles(&host), [""; 0]);
+        host.driver.is_unfinished = true;
+        assert_eq!(obstacles(&host), [CUT_SHORT]);
+    }
+
+    #[test]
+    fn siblings_are_as_wanted_only_on_the_same_physical_cores() {
+        let layout = Some("siblings".into());
+        let loaded = Loaded { cores: "3,5".into(), layout, trust: "open".into(), ..Loaded::default() };
+        let is_same = |cores: &str| {
+            is_as_wanted(&loaded, &On { siblings: true, cores: Some(cores.into()), ..On::default() }, |cpu| cpu & !1)
+        };
+        assert_eq!(["3,5", "2,4", "2-5", "1,3,5", "3"].map(is_same), [true, true, true, false, false]);
     }
 
     #[test]

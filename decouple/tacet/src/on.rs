@@ -12,12 +12,16 @@ use crate::{changes, driver, judge, off, probe, programs};
 pub fn run(options: &On) -> Result<String> {
     let lock = Lock::take()?;
     if let Some(loaded) = driver::state() {
-        ensure!(!changes::are_unfinished(), "an earlier tacet on was cut short: run tacet off, and then tacet on");
+        ensure!(!changes::are_unfinished(), judge::CUT_SHORT);
         ensure!(options.if_needed, "it is on already: cores {}", loaded.cores);
-        if !judge::is_as_wanted(&loaded, options) {
+        let survey = decouple::Device::own_survey();
+        if !judge::is_as_wanted(&loaded, options, |cpu| survey.as_ref().map_or(cpu, |survey| survey.linux_cpu(cpu))) {
             eprintln!("tacet: warning: it is on already, but with other options: tacet off lets these options apply");
         }
         return Ok(summary(&loaded));
+    }
+    if let Some(file) = &options.module {
+        std::fs::File::open(file).with_context(|| format!("--module: cannot read {}", file.display()))?;
     }
     let host = probe::host(options.module.as_deref());
     if let Some(obstacle) = judge::obstacles(&host).first() {

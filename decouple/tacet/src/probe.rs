@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::driver::{self, read, read_all};
 use crate::host::{Cpus, Driver, Host, Kernel, Processor, Signing, numbers};
 use crate::log::{self, Log};
-use crate::programs;
+use crate::{changes, programs};
 
 const CPUS: &str = "/sys/devices/system/cpu";
 /// The beginnings of the boot options that a report has.
@@ -99,6 +99,7 @@ fn kernel(messages: Option<&[String]>) -> Kernel {
     Kernel {
         version: text("/proc/sys/kernel/version"),
         options: relevant_options(&text("/proc/cmdline")),
+        lacks_modules: Path::new("/proc/self").exists() && !Path::new("/proc/modules").exists(),
         has_headers: Path::new(&format!("/lib/modules/{release}/build")).exists(),
         has_btf: Path::new("/sys/kernel/btf/vmlinux").exists(),
         // This file needs kprobes, and spares the search through all symbols.
@@ -144,6 +145,7 @@ fn driver(module: Option<&Path>, messages: &[String]) -> Driver {
         is_installed: obstacle.is_some(),
         obstacle: obstacle.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty()),
         loaded: driver::state(),
+        is_unfinished: changes::are_unfinished(),
         log: log::of_driver(messages),
     }
 }

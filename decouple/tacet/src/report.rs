@@ -15,9 +15,18 @@ fn layout(host: &Host) -> String {
     .into()
 }
 
+fn cores(Host { cpus, driver, .. }: &Host) -> String {
+    let (online, first) = (&cpus.online, cpus.cores.first().map_or("0", String::as_str));
+    match &driver.loaded {
+        Some(loaded) => format!("{online} are online; threads can have {}", loaded.cores),
+        None => format!("{online} are online; threads could have all but {first}"),
+    }
+}
+
 fn driver(host: &Host) -> String {
     match &host.driver.loaded {
         Some(loaded) => format!("loaded, {}", loaded.trust),
+        None if host.kernel.lacks_modules => "not loaded".into(),
         None if host.driver.is_installed => "installed; tacet on loads it".into(),
         None if host.kernel.has_headers => "not installed; the kernel's headers are there to build it".into(),
         None => format!("not installed, and the headers are missing: {}", judge::command_for_headers(host)),
@@ -69,7 +78,7 @@ fn warnings(host: &Host) -> Vec<String> {
 
 pub fn text(host: &Host) -> String {
     let Host { kernel, cpus, .. } = host;
-    let (first, obstacles) = (cpus.cores.first().map_or("0", String::as_str), judge::obstacles(host));
+    let obstacles = judge::obstacles(host);
     let when = |applies: bool, text: &str| applies.then(|| text.to_owned());
     let lines = [
         ("kernel", Some(kernel.release.clone())),
@@ -78,7 +87,7 @@ pub fn text(host: &Host) -> String {
             "Hyper-V",
             when(host.is_hyper_v, "tacet on moves the channels of its devices to CPU 0, and tacet off moves them back"),
         ),
-        ("cores", Some(format!("{} are online; threads could have all but {first}", cpus.online))),
+        ("cores", Some(cores(host))),
         ("driver", Some(driver(host))),
         ("signed", host.signing.is_required.then(|| signed(host))),
         (
@@ -134,6 +143,13 @@ mod tests {
             let report = text(&Host::recorded(name));
             assert!(report.lines().any(|other| other.starts_with(line)), "{name}: {report}");
         }
+    }
+
+    #[test]
+    fn a_loaded_driver_names_its_own_cores() {
+        let mut host = Host::recorded("hybrid");
+        host.driver.loaded = Some(crate::host::Loaded { cores: "3,5".into(), ..Default::default() });
+        assert!(text(&host).contains("are online; threads can have 3,5\n"));
     }
 
     #[test]

@@ -84,6 +84,7 @@ failed_self_test() {
 check 'without the module the message names tacet on' is_refused 'sudo tacet on' decouple true
 check "under Secure Boot tacet names Ubuntu's key" names_key /var/lib/shim-signed/mok/MOK.der os-release ID=ubuntu
 check "under Secure Boot tacet names a site's own key" names_key /root/own.der dkms/framework.conf 'mok_certificate="/root/own.der"'
+check 'a missing file of the module is named' is_refused 'cannot read /missing.ko' tacet on --module /missing.ko
 check 'the sibling layout needs SMT' is_refused 'no SMT sibling' tacet on --module decouple.ko --siblings
 check 'a self-test that fails leaves the machine as it was' failed_self_test
 for program in systemctl insmod corectl; do

@@ -78,6 +78,12 @@ gets_class_later() {
 	mkdir $resctrl/site && soon grep -qx $! /sys/kernel/decouple/core3/tid && echo $! >$resctrl/site/tasks &&
 		wait $! && rmdir $resctrl/site && grep '^. 1 ' seen
 }
+class_lapses() {
+	cell create a --cores 1 --cache 25% && umount $resctrl && cell show a | grep 'not in force.*mount -t resctrl' &&
+		refuses 'mount -t resctrl' cell run a -- true && mount -t resctrl resctrl $resctrl && cell run a -- true &&
+		cell show a | grep '4 of 16 ways' && cell delete a
+}
+
 no_class_left() {
 	mkdir $resctrl/{one,two} && cell create a --cores 1 --cache 25% &&
 		refuses 'no class left' cell create b --cores 1 --cache 25% && ! cell show b &&
@@ -127,5 +133,6 @@ check "siblings: the core has the cell's class, and the default one after the jo
 check 'a thread that computes gets a new class' gets_class_later
 check "another processor's unit of bandwidth is refused" refuses "bandwidth $bandwidth" cell create a --cores 1 --bandwidth "$wrong"
 check 'a cell for which no class is left is not made' no_class_left
+check 'a cell tells that resctrl was unmounted, and gets its class again' class_lapses
 check 'tacet off' tacet off
 plan

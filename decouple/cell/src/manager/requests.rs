@@ -223,6 +223,7 @@ impl Manager {
             time: cell.time,
             limits: cell.limits,
             class: cell.class.clone(),
+            class_lapse: cell.class.as_ref().and_then(Class::lapse),
             processes,
             decoupled_threads: live.seats.threads(cell.held())?.len() + cell.parked.len(),
             memory_bytes: cgroup.memory(),

@@ -71,6 +71,11 @@ fn against(cause: &Cause) -> (&'static [Knob], &'static str) {
         (Cause::Task(name), _) if name == "khugepaged" || name.starts_with("kcompactd") => {
             (&[Knob::HugePages], "Set `vm.compaction_proactiveness=0`.")
         }
+        (Cause::Task(name), _) if name.starts_with("kdamond") => (
+            &[],
+            "Switch off DAMON, whose kernel thread samples the use of memory: see `enabled` in \
+             `/sys/module/damon_*/parameters`, and `/sys/kernel/mm/damon`.",
+        ),
         (Cause::Task(_), _) => (
             &[],
             "Stop the task, run it less often, or bind it to a core without a rank (`taskset`, `CPUAffinity=` of \
@@ -144,4 +149,16 @@ pub fn list(report: &Report, forecast: &Forecast, choice: Option<&Choice>) -> Ve
         add(of_cause(report, &culprit.cause), Some(&culprit.cause));
     }
     remedies
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kernel_thread_gets_no_remedy_for_programs() {
+        for name in ["kdamond.0", "kcompactd0", "khugepaged", "kworker/1:2"] {
+            assert!(!against(&Cause::Task(name.into())).1.contains("taskset"), "{name}");
+        }
+    }
 }

@@ -54,7 +54,8 @@ pub fn events(report: &Report) -> Table {
         let (length, at) = (time(event.lost_ns as f64), time(event.at_ms as f64 * 1e6));
         Row::from(vec![title(&event.cause), length, place(report, event.node, event.cpu), at])
     });
-    let note = "The longest stop of a rank on Linux by each cause, and its time since the begin.";
+    let note = "The longest stop of a rank on Linux by each cause, and its time since the begin. Stops in the steps with \
+                barriers count here, too, so these can exceed the longest one of the table Noise.";
     Table::new("Longest events", note, &["cause", "length", "core", "after"], rows)
 }
 
