@@ -65,6 +65,8 @@ pub struct Version {
 
 /// [`Window::flags`]: memory that the caller may write, too.
 pub const WINDOW_WRITE: u32 = 1;
+/// [`Window::flags`]: the window gives up memory that its owner has unmapped.
+pub const WINDOW_BRIEF: u32 = 0x100;
 
 /// Another process's memory in the caller's. `address` and `size` are multiples of the page size;
 /// on return `window` is the address in the caller. It begins with a page that holds the mark,
@@ -127,6 +129,7 @@ pub const CPU_OWN: u32 = 0x20;
 pub const CPU_RESERVED: u32 = 0x40;
 pub const CPU_FOREIGN: u32 = 0x80;
 pub const CPU_LAST: u32 = 0x100;
+pub const CPU_LENDS: u32 = 0x200;
 
 /// Describe all CPUs for thread `tid`, into the `count` entries of [`Cpu`] at the address `cpus`.
 #[repr(C)]
@@ -170,6 +173,7 @@ pub struct JobState {
 pub const JOB_WAIT: u32 = 1;
 pub const JOB_EACH: u32 = 2;
 pub const JOB_MARK: u32 = 4;
+pub const JOB_OUTLIVE: u32 = 8;
 pub const JOB_DECOUPLED: u32 = 1;
 pub const JOB_RETURNED: u32 = 2;
 pub const JOB_RECOUPLED: u32 = 4;
@@ -219,3 +223,4 @@ pub const FOLLOW: u32 = request::<()>(0, 12);
 pub const JOB: u32 = request::<JobState>(READ | WRITE, 13);
 pub const PREPARE: u32 = request::<()>(0, 14);
 pub const TEAM: u32 = request::<Team>(WRITE, 15);
+pub const DISMISS: u32 = request::<()>(0, 24);

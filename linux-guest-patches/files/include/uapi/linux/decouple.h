@@ -99,7 +99,7 @@ struct decouple_version {
 /**
  * struct decouple_window - another process's memory in the caller's
  * @pid: that process
- * @flags: 0, or DECOUPLE_WINDOW_WRITE
+ * @flags: DECOUPLE_WINDOW_*
  * @address: address of the memory in that process; a multiple of the page size
  * @size: bytes, a multiple of the page size, at most DECOUPLE_WINDOW_MAX
  * @window: on return the address of the window: a page that begins with a __u32,
@@ -117,6 +117,12 @@ struct decouple_window {
 };
 
 #define DECOUPLE_WINDOW_WRITE	1
+/*
+ * Only under the module: the window gives its pages up soon after the process has unmapped one, and
+ * shows a scratch page from then on. So check the mark after each use, too. Such windows have an
+ * allowance of their own, as large as the limit on locked memory.
+ */
+#define DECOUPLE_WINDOW_BRIEF	0x100
 #define DECOUPLE_WINDOW_MAX	(1ULL << 30)
 
 #define DECOUPLE_TURNS_MAX	64
@@ -155,7 +161,7 @@ struct decouple_cell {
  * @fd: the pipe or socket
  * @epoll: -1 for the page of the bytes that @fd writes. For the page of the bytes
  *	that @fd reads: an epoll file that watches @fd
- * @flags: 0
+ * @flags: 0, or under the module DECOUPLE_CHANNEL_LOOSE
  * @reserved: 0
  *
  * The request returns a descriptor, whose one page can be mapped with MAP_SHARED.
@@ -168,6 +174,12 @@ struct decouple_channel {
 	__u32 flags;
 	__u32 reserved;
 };
+
+/*
+ * A mapping of the page does not keep the module loaded. The module's removal sets the highest bit
+ * of the page's first __u32, and no event is counted afterwards.
+ */
+#define DECOUPLE_CHANNEL_LOOSE	0x100
 
 /**
  * struct decouple_cpu - a CPU, from the view of one thread
@@ -199,6 +211,7 @@ struct decouple_cpu {
 #define DECOUPLE_CPU_RESERVED	0x40	/* reserved, and open to the thread */
 #define DECOUPLE_CPU_FOREIGN	0x80	/* reserved for others */
 #define DECOUPLE_CPU_LAST	0x100	/* the thread ran there last */
+#define DECOUPLE_CPU_LENDS	0x200	/* taken by a stopped or frozen thread, which gives way */
 
 /**
  * struct decouple_survey - describe all CPUs, for the choice of a thread's core
@@ -238,7 +251,7 @@ struct decouple_member {
 
 /**
  * struct decouple_job_state - the job that this file follows, or else the caller's
- * @flags: 0, or DECOUPLE_JOB_WAIT, or that and DECOUPLE_JOB_EACH; or DECOUPLE_JOB_MARK
+ * @flags: 0, or DECOUPLE_JOB_WAIT, alone or with DECOUPLE_JOB_EACH; or one of the other flags
  * @count: the capacity of @members; on return the number of threads, which may be greater
  * @events: on return, all DECOUPLE_JOB_* events so far
  * @status: on return, the wait status of the first process, once that has ended
@@ -262,6 +275,8 @@ struct decouple_job_state {
 #define DECOUPLE_JOB_EACH	2
 /* Raise the event DECOUPLE_JOB_MARKED. */
 #define DECOUPLE_JOB_MARK	4
+/* The file stays open for the remaining threads, so the first process need not wait for its close. */
+#define DECOUPLE_JOB_OUTLIVE	8
 
 #define DECOUPLE_JOB_DECOUPLED	1	/* a thread has had a core */
 #define DECOUPLE_JOB_RETURNED	2	/* a process has brought its own thread back */
@@ -322,8 +337,10 @@ struct decouple_upcalls {
  * @exit: the address after the one SYSCALL instruction that still goes to Linux
  * @numbers: bit n of word n / 64 stands for system call n
  *
- * The request returns a descriptor. Threads that come to a core get the process's newest
- * block that is open or mapped. A thread keeps its blocks until it leaves the core.
+ * A process has one block, which its threads get when they come to a core. A thread keeps its
+ * blocks until it leaves the core. DECOUPLE_BLOCK returns a descriptor, and the block lasts while
+ * that is open or mapped. The block of DECOUPLE_KEEP_BLOCK lasts until exec or the module's removal.
+ * A call whose number has a bit in the upper half of RAX, which Linux ignores, goes to Linux, too.
  */
 struct decouple_block_calls {
 	__u64 entry;
@@ -354,9 +371,17 @@ struct decouple_block_calls {
 #define DECOUPLE_TEAM		_IOW('D', 15, struct decouple_team)
 #define DECOUPLE_UPCALLS	_IOWR('D', 16, struct decouple_upcalls)
 #define DECOUPLE_BLOCK		_IOW('D', 22, struct decouple_block_calls)
+#define DECOUPLE_KEEP_BLOCK	_IOW('D', 23, struct decouple_block_calls)
+/*
+ * Raises DECOUPLE_JOB_RECOUPLED, so that watchers close the device: with the argument 0 for the jobs
+ * whose first process has ended, and with 1 for all. Needs CAP_SYS_MODULE.
+ */
+#define DECOUPLE_DISMISS	_IO('D', 24)
 
 /* Of a doorbell; the argument is its key. ENOTCONN: the receiver has no core. EPIPE: revoked. */
 #define DECOUPLE_RING		_IO('D', 17)
+/* The same without the interrupt. */
+#define DECOUPLE_PROBE		_IO('D', 25)
 /*
  * Of the descriptor of DECOUPLE_UPCALLS, by its thread. The alarm takes a value of the time
  * stamp counter or 0, and a period or 0 as the system call's fourth argument.
