@@ -12,6 +12,7 @@
 #include <linux/module.h>
 #include <linux/poll.h>
 #include <linux/slab.h>
+#include <linux/workqueue.h>
 #include <net/af_unix.h>
 #include <net/sock.h>
 #include "decouple.h"
@@ -30,6 +31,9 @@ struct end {
 	struct channel *channel;
 	struct path pipe;
 	struct sock *socket;
+	/* Only a loose end has these. Its mappings hold the stand-in, which has no code of the driver. */
+	struct file *stand_in;
+	struct list_head list;
 	/* Only a reader has these. */
 	struct file *epoll;
 	poll_table table;
@@ -39,6 +43,12 @@ struct end {
 
 static DEFINE_HASHTABLE(channels, 8);
 static DEFINE_MUTEX(channels_lock);
+
+/* The loose ends whose own files are closed. */
+static LIST_HEAD(loose_ends);
+static DEFINE_MUTEX(loose_lock);
+static void reap(struct work_struct *work);
+static DECLARE_DEFERRABLE_WORK(reaper, reap);
 
 /* Linux calls this before a write to the pipe or socket returns, and when the last writer goes. */
 static int has_news(wait_queue_entry_t *entry, unsigned int mode, int sync, void *key)
@@ -147,23 +157,78 @@ static void free_end(struct end *end)
 	mutex_unlock(&channels_lock);
 	if (end->socket)
 		sock_put(end->socket);
+	if (end->stand_in)
+		fput(end->stand_in);
 	path_put(&end->pipe);
 	kfree(end);
 }
 
+/* Nothing tells the driver that the last mapping of a loose end is gone. */
+static void reap(struct work_struct *work)
+{
+	struct end *end, *next;
+
+	mutex_lock(&loose_lock);
+	list_for_each_entry_safe(end, next, &loose_ends, list) {
+		if (file_count(end->stand_in) == 1) {
+			list_del(&end->list);
+			free_end(end);
+		}
+	}
+	if (!list_empty(&loose_ends))
+		queue_delayed_work(system_long_wq, &reaper, HZ);
+	mutex_unlock(&loose_lock);
+}
+
+#ifdef MODULE
+/* The module ends. The programs keep their pages, and learn that no news is counted any more. */
+void decouple_end_channels(void)
+{
+	struct end *end, *next;
+
+	cancel_delayed_work_sync(&reaper);
+	list_for_each_entry_safe(end, next, &loose_ends, list) {
+		atomic_or(BIT(31), page_address(end->channel->page));
+		free_end(end);
+	}
+}
+#endif
+
 static int close_end(struct inode *inode, struct file *file)
 {
-	free_end(file->private_data);
+	struct end *end = file->private_data;
+
+	if (!end->stand_in) {
+		free_end(end);
+		return 0;
+	}
+	mutex_lock(&loose_lock);
+	list_add(&end->list, &loose_ends);
+	queue_delayed_work(system_long_wq, &reaper, HZ);
+	mutex_unlock(&loose_lock);
 	return 0;
+}
+
+/* Any operations will do that belong to Linux itself, and have nothing to release. */
+static int loosen(struct end *end)
+{
+	struct file *file = anon_inode_getfile("[tacet-channel]", &simple_dir_operations, NULL, O_RDWR);
+
+	end->stand_in = IS_ERR(file) ? NULL : file;
+	return PTR_ERR_OR_ZERO(file);
 }
 
 static int map_end(struct file *file, struct vm_area_struct *vma)
 {
 	struct end *end = file->private_data;
+	int err;
 
 	if (vma->vm_pgoff || vma_pages(vma) != 1 || !(vma->vm_flags & VM_SHARED))
 		return -EINVAL;
-	return vm_insert_page(vma, vma->vm_start, end->channel->page);
+	err = vm_insert_page(vma, vma->vm_start, end->channel->page);
+	if (!err && end->stand_in)
+		vma_set_file(vma, end->stand_in);
+	return err;
 }
 
 static const struct file_operations end_operations = {
@@ -186,7 +251,7 @@ long decouple_open_channel(struct decouple_channel __user *user)
 
 	if (copy_from_user(&request, user, sizeof(request)))
 		return -EFAULT;
-	if (request.flags || request.reserved)
+	if (request.flags & ~(__is_defined(MODULE) ? DECOUPLE_CHANNEL_LOOSE : 0) || request.reserved)
 		return -EINVAL;
 	end = kzalloc(sizeof(*end), GFP_KERNEL_ACCOUNT);
 	if (!end)
@@ -194,6 +259,8 @@ long decouple_open_channel(struct decouple_channel __user *user)
 	result = join(end, request.fd, request.epoll >= 0);
 	if (!result && request.epoll >= 0)
 		result = watch(end, request.epoll);
+	if (!result && request.flags)
+		result = loosen(end);
 	if (!result)
 		result = anon_inode_getfd("[decouple-channel]", &end_operations, end,
 					  O_RDWR | O_CLOEXEC);

@@ -124,6 +124,7 @@ void decouple_end_cell(struct decouple_file *file);
 
 /* channel.c */
 long decouple_open_channel(struct decouple_channel __user *user);
+void decouple_end_channels(void);
 
 /* core.c */
 s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,

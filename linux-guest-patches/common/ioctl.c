@@ -183,6 +183,7 @@ static long move(struct task_struct *task, struct decouple_attach *request,
 
 	if (IS_ERR(prepared))
 		return PTR_ERR(prepared);
+	decouple_borrow(task, request->core, file, allowed);
 	claim = claim_core(task, request, file, allowed);
 	err = min_t(s64, claim, 0);
 	/* If the core's number cannot be returned to the caller, undo the claim. */

@@ -236,6 +236,16 @@ static ssize_t sibling_show(struct kobject *kobj, struct kobj_attribute *attr, c
 	return may_read_counters(core) ? decouple_show_sibling(core->number, buf) : 0;
 }
 
+static ssize_t lends_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
+{
+	bool lends;
+
+	spin_lock(&decouple_lock);
+	lends = decouple_lends(core_of(kobj), current);
+	spin_unlock(&decouple_lock);
+	return sysfs_emit(buf, "%d\n", lends);
+}
+
 static ssize_t layout_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
 {
 	return sysfs_emit(buf, "%s\n", decouple_layout());
@@ -254,6 +264,7 @@ static ssize_t steady_jobs_show(struct kobject *kobj, struct kobj_attribute *att
 READ_ONLY(steady_jobs);
 READ_ONLY(interruptions);
 READ_ONLY(sibling);
+READ_ONLY(lends);
 READ_ONLY(layout);
 READ_ONLY(contexts);
 #endif
@@ -262,6 +273,7 @@ static struct attribute *core_attributes[] = {
 #ifdef MODULE
 	&interruptions_attribute.attr,
 	&sibling_attribute.attr,
+	&lends_attribute.attr,
 #endif
 	&state_attribute.attr,
 	&reserved_by_attribute.attr,

@@ -6,6 +6,9 @@
  * The pages are pinned. So when their owner unmaps them, the window can keep its mapping,
  * and the caller's core is not interrupted. Instead, a mark in the window's first page is
  * set before the owner's change is done. The caller checks the mark before each copy.
+ *
+ * A brief window does not keep memory that its owner has given back: a work unmaps and unpins
+ * its pages. Only then is the caller's core interrupted.
  */
 #include <linux/anon_inodes.h>
 #include <linux/file.h>
@@ -19,21 +22,82 @@
 #include <linux/sched/task.h>
 #include <linux/slab.h>
 #include <linux/uaccess.h>
+#include <linux/workqueue.h>
+#include <linux/xarray.h>
 #include <uapi/linux/decouple.h>
 #include "decouple.h"
 
 /* Give up after so many tries if the owner keeps changing its memory. */
 #define TRIES	8
 
+/* Only the module has brief windows. */
+#define FLAGS	(DECOUPLE_WINDOW_WRITE | (__is_defined(MODULE) ? DECOUPLE_WINDOW_BRIEF : 0))
+
+/* A smaller brief window waits a second. Mostly its user closes it before, without an interrupt. */
+#define URGENT_PAGES	256
+
 struct window {
 	struct mmu_interval_notifier notifier;
-	spinlock_t lock;	/* guards the mark and the notifier's sequence */
-	u32 *mark;
+	spinlock_t lock;	/* guards the mark, the notifier's sequence, and the next two fields */
+	bool is_mapped;		/* from then on the pages may go */
+	bool is_abandoned;	/* the owner has unmapped a page */
+	u32 *mark;		/* a brief window has its scratch page behind this one */
 	struct mm_struct *user;	/* the pages count against its limit on locked memory */
 	unsigned long count;
-	bool write;
+	bool write, is_brief;
+	bool has_pages;		/* they are pinned, and count against the user's limit */
+	struct address_space mapping;	/* of this window alone */
+	struct delayed_work emptying;
 	struct page *pages[];
 };
+
+/* The pages in the brief windows of each address space, by the address of its mm_struct. */
+static DEFINE_XARRAY(brief_pages);
+static DEFINE_MUTEX(brief_lock);
+
+/* Adds the pages of @window to those of its user, or takes them away. Returns 0 or -ENOMEM. */
+static int account(struct window *window, bool adds)
+{
+	unsigned long key = (unsigned long)window->user / sizeof(*window->user), sum;
+	int err = 0;
+
+	if (!window->is_brief)
+		return account_locked_vm(window->user, window->count, adds);
+	mutex_lock(&brief_lock);
+	sum = xa_to_value(xa_load(&brief_pages, key)) + (adds ? window->count : -window->count);
+	if (adds && sum > rlimit(RLIMIT_MEMLOCK) >> PAGE_SHIFT && !capable(CAP_IPC_LOCK))
+		err = -ENOMEM;
+	else
+		err = xa_err(xa_store(&brief_pages, key, sum ? xa_mk_value(sum) : NULL, GFP_KERNEL));
+	mutex_unlock(&brief_lock);
+	return err;
+}
+
+/* No mapping has the pages any more. */
+static void give_pages_up(struct window *window)
+{
+	if (!window->has_pages)
+		return;
+	window->has_pages = false;
+	unpin_user_pages_dirty_lock(window->pages, window->count, window->write);
+	account(window, false);
+}
+
+static void empty(struct work_struct *work)
+{
+	struct window *window = container_of(to_delayed_work(work), struct window, emptying);
+
+	unmap_mapping_range(&window->mapping, PAGE_SIZE, 0, true);
+	give_pages_up(window);
+}
+
+static void empty_if_due(struct window *window)
+{
+	lockdep_assert_held(&window->lock);
+	if (window->is_brief && window->is_mapped && window->is_abandoned)
+		queue_delayed_work(system_long_wq, &window->emptying,
+				   window->count < URGENT_PAGES ? HZ : 0);
+}
 
 /* The owner is about to change the window's memory, or to end. */
 static bool owner_changes(struct mmu_interval_notifier *notifier,
@@ -44,6 +108,11 @@ static bool owner_changes(struct mmu_interval_notifier *notifier,
 	spin_lock(&window->lock);
 	mmu_interval_set_seq(notifier, seq);
 	WRITE_ONCE(*window->mark, 1);
+	if (range->event == MMU_NOTIFY_UNMAP || range->event == MMU_NOTIFY_CLEAR ||
+	    range->event == MMU_NOTIFY_RELEASE) {
+		window->is_abandoned = true;
+		empty_if_due(window);
+	}
 	spin_unlock(&window->lock);
 	return true;
 }
@@ -82,6 +151,7 @@ static long pin(struct window *window, struct mm_struct *mm, unsigned long addre
 		spin_lock(&window->lock);
 		if (!mmu_interval_read_retry(&window->notifier, seq)) {
 			WRITE_ONCE(*window->mark, 0);
+			window->is_abandoned = false;
 			spin_unlock(&window->lock);
 			return 0;
 		}
@@ -93,14 +163,13 @@ static long pin(struct window *window, struct mm_struct *mm, unsigned long addre
 
 static void free_window(struct window *window)
 {
-	account_locked_vm(window->user, window->count, false);
 	mmdrop(window->user);
-	free_page((unsigned long)window->mark);
+	free_pages((unsigned long)window->mark, window->is_brief);
 	kvfree(window);
 }
 
 static struct window *make_window(struct mm_struct *mm, unsigned long address,
-				  unsigned long count, bool write)
+				  unsigned long count, u32 flags)
 {
 	struct window *window;
 	long err;
@@ -108,31 +177,53 @@ static struct window *make_window(struct mm_struct *mm, unsigned long address,
 	window = kvzalloc(struct_size(window, pages, count), GFP_KERNEL_ACCOUNT);
 	if (!window)
 		return ERR_PTR(-ENOMEM);
-	window->mark = (u32 *)get_zeroed_page(GFP_KERNEL_ACCOUNT);
-	err = window->mark ? account_locked_vm(current->mm, count, true) : -ENOMEM;
-	if (err) {
-		free_page((unsigned long)window->mark);
-		kvfree(window);
-		return ERR_PTR(err);
-	}
 	window->user = current->mm;
 	mmgrab(window->user);
 	spin_lock_init(&window->lock);
+	address_space_init_once(&window->mapping);
+	INIT_DELAYED_WORK(&window->emptying, empty);
 	window->count = count;
-	window->write = write;
+	window->write = flags & DECOUPLE_WINDOW_WRITE;
+	window->is_brief = flags & DECOUPLE_WINDOW_BRIEF;
+	window->mark = (u32 *)__get_free_pages(GFP_KERNEL_ACCOUNT | __GFP_ZERO, window->is_brief);
+	err = window->mark ? account(window, true) : -ENOMEM;
+	if (err)
+		goto out;
 
 	err = mmu_interval_notifier_insert(&window->notifier, mm, address,
 					   count << PAGE_SHIFT, &notifier_ops);
 	if (err)
-		goto out;
+		goto out_account;
 	err = pin(window, mm, address);
+	window->has_pages = !err;
 	if (!err)
 		return window;
 	mmu_interval_notifier_remove(&window->notifier);
+out_account:
+	account(window, false);
 out:
 	free_window(window);
 	return ERR_PTR(err);
 }
+
+static void close_window(struct window *window)
+{
+	mmu_interval_notifier_remove(&window->notifier);
+	cancel_delayed_work_sync(&window->emptying);
+	give_pages_up(window);
+	free_window(window);
+}
+
+/* A copy that began before the mark was set ends in the scratch page. */
+static vm_fault_t show_scratch(struct vm_fault *fault)
+{
+	struct window *window = fault->vma->vm_file->private_data;
+
+	return vmf_insert_pfn(fault->vma, fault->address,
+			      page_to_pfn(virt_to_page(window->mark)) + (fault->pgoff > 0));
+}
+
+static const struct vm_operations_struct brief_operations = { .fault = show_scratch };
 
 static int window_mmap(struct file *file, struct vm_area_struct *vma)
 {
@@ -150,6 +241,8 @@ static int window_mmap(struct file *file, struct vm_area_struct *vma)
 		return -EINVAL;
 	/* A child must not inherit the window: it might use it after the owner's changes. */
 	vm_flags_set(vma, VM_DONTCOPY);
+	if (window->is_brief)
+		vma->vm_ops = &brief_operations;
 	err = remap_pfn_range(vma, address, page_to_pfn(virt_to_page(window->mark)),
 			      PAGE_SIZE, prot);
 	address += PAGE_SIZE;
@@ -168,11 +261,7 @@ static int window_mmap(struct file *file, struct vm_area_struct *vma)
 /* Called when the last mapping of the window is gone. */
 static int window_release(struct inode *inode, struct file *file)
 {
-	struct window *window = file->private_data;
-
-	mmu_interval_notifier_remove(&window->notifier);
-	unpin_user_pages_dirty_lock(window->pages, window->count, window->write);
-	free_window(window);
+	close_window(file->private_data);
 	return 0;
 }
 
@@ -209,12 +298,20 @@ static unsigned long map_window(struct window *window)
 	struct file *file = anon_inode_getfile("[decouple-window]", &window_fops, window, mode);
 
 	if (IS_ERR(file)) {
-		mmu_interval_notifier_remove(&window->notifier);
-		unpin_user_pages(window->pages, window->count);
-		free_window(window);
+		close_window(window);
 		return PTR_ERR(file);
 	}
+	if (window->is_brief) {
+		/* All anonymous files share one inode, whose mapping cannot be emptied for one. */
+		window->mapping.host = file_inode(file);
+		window->mapping.a_ops = file->f_mapping->a_ops;
+		file->f_mapping = &window->mapping;
+	}
 	address = decouple_map_aside(file, 0, size, prot);
+	spin_lock(&window->lock);
+	window->is_mapped = true;
+	empty_if_due(window);
+	spin_unlock(&window->lock);
 	fput(file);
 	return address;
 }
@@ -234,7 +331,7 @@ long decouple_window(struct decouple_window __user *user)
 
 	if (copy_from_user(&request, user, sizeof(request)))
 		return -EFAULT;
-	if (request.flags & ~DECOUPLE_WINDOW_WRITE || request.pid <= 0 ||
+	if (request.flags & ~FLAGS || request.pid <= 0 ||
 	    !request.size || request.size > DECOUPLE_WINDOW_MAX ||
 	    (request.address | request.size) & ~PAGE_MASK)
 		return -EINVAL;
@@ -244,8 +341,7 @@ long decouple_window(struct decouple_window __user *user)
 	mm = memory_of(request.pid);
 	if (IS_ERR(mm))
 		return PTR_ERR(mm);
-	window = make_window(mm, request.address, request.size >> PAGE_SHIFT,
-			     request.flags & DECOUPLE_WINDOW_WRITE);
+	window = make_window(mm, request.address, request.size >> PAGE_SHIFT, request.flags);
 	mmput(mm);
 	if (IS_ERR(window))
 		return PTR_ERR(window);

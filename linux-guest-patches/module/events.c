@@ -9,6 +9,7 @@
 #include "steer/steer.h"
 #include "team/team.h"
 #include "thread/thread.h"
+#include "upcalls/upcalls.h"
 #include "usage/usage.h"
 #include "main.h"
 
@@ -22,6 +23,8 @@ static void forked(void *data, struct task_struct *parent, struct task_struct *c
 static void exited(void *data, struct task_struct *task)
 {
 	decouple_leave_team();
+	decouple_forget_receiver();
+	decouple_forget_block();
 	decouple_forget_binding(task);
 	/* Work that is queued later runs earlier: the core is free before the job's end waits. */
 	decouple_leave_job();

@@ -18,6 +18,7 @@
 #include "steer/steer.h"
 #include "team/team.h"
 #include "thread/thread.h"
+#include "upcalls/upcalls.h"
 #include "usage/usage.h"
 #include "main.h"
 
@@ -95,6 +96,7 @@ static int __init start(void)
 	decouple_fault_init();
 	decouple_futex_init();
 	decouple_audit_init();
+	decouple_account_init();
 	decouple_power_init();
 	err = decouple_steer_init();
 	err = decouple_monitor_init() ?: err;
@@ -163,6 +165,8 @@ static void __exit decouple_end(void)
 	decouple_release_smt_defences();
 	decouple_events_exit();
 	decouple_end_teams(NULL);
+	decouple_end_blocks();
+	decouple_end_channels();
 	decouple_speed_exit();
 	decouple_guard_withdraw();
 	decouple_flush_exit();

@@ -87,10 +87,7 @@ static void review_limits(struct decouple_seat *seat)
 	if (reason) {
 		pr_info_ratelimited("decouple: %s[%d] leaves its core: %s\n", task->comm,
 				    task_pid_nr(task), reason);
-		spin_lock(&decouple_lock);
-		if (seat->task == task)
-			decouple_send_back(seat);
-		spin_unlock(&decouple_lock);
+		decouple_displace(task, seat);
 	}
 	put_task_struct(task);
 }

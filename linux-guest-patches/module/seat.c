@@ -54,6 +54,7 @@ void decouple_seat_taken(struct decouple_seat *seat)
 	seat->rebound = false;
 	seat->granted = seat->core->reserved && seat->core->reserved->by_root;
 	memset(seat->interruptions, 0, sizeof(seat->interruptions));
+	memset(seat->to_merge, 0, sizeof(seat->to_merge));
 	WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
 	decouple_note_core(seat->task, seat->core->number);
 	decouple_note_seated(seat);
@@ -151,7 +152,10 @@ long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd, void __use
 	case DECOUPLE_UPCALLS:
 		return decouple_start_upcalls(user);
 	case DECOUPLE_BLOCK:
-		return decouple_add_block(user);
+	case DECOUPLE_KEEP_BLOCK:
+		return decouple_add_block(user, cmd == DECOUPLE_BLOCK);
+	case DECOUPLE_DISMISS:
+		return decouple_dismiss_watchers((unsigned long)user);
 	default:
 		return -ENOTTY;
 	}

@@ -96,6 +96,7 @@ struct decouple_seat {
 	bool rebound;		/* task has set its affinity since the claim */
 	u64 charged_until;	/* TSC up to which task has paid while its context sleeps; or 0 */
 	atomic64_t interruptions[DECOUPLE_CAUSES];
+	unsigned long to_merge[16];	/* addresses of future huge pages (merge.c), or 0 */
 
 	/*
 	 * The state of the core. The context of task writes it, or a holder of decouple_lock who keeps
@@ -159,6 +160,13 @@ static inline bool decouple_keep_in_linux(struct decouple_seat *seat)
 	return place != DECOUPLE_AWAY && try_cmpxchg(&seat->place, &place, DECOUPLE_IN_LINUX);
 }
 
+/* True for a thread that is stopped or frozen. A tracer's stops are short, and do not count. */
+static inline bool decouple_is_halted(struct task_struct *task)
+{
+	return task_is_stopped(task) || is_frozen_by_version_1(task) ||
+	       (cgroup_task_frozen(task) && READ_ONCE(task->jobctl) & JOBCTL_TRAP_FREEZE);
+}
+
 static inline void decouple_count_interruption(struct decouple_seat *seat,
 					       enum decouple_cause cause)
 {
@@ -204,6 +212,11 @@ const char *decouple_trust(void);
 void decouple_allowed_cores(struct task_struct *task, struct cpumask *allowed);
 unsigned int decouple_fit(struct decouple_core *core, struct task_struct *task);
 void decouple_give_back(void);
+bool decouple_lends(struct decouple_core *core, struct task_struct *task);
+
+/* team/ */
+void decouple_borrow(struct task_struct *task, int wanted, struct decouple_file *file,
+		     const struct cpumask *allowed);
 
 /* usage/ */
 bool decouple_is_colleague(struct task_struct *task, struct decouple_file *file);

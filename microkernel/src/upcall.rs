@@ -3,7 +3,7 @@
 
 use core::sync::atomic::Ordering;
 
-use abi::{DecoupledFrame, Link, Regs, UPCALL_ALARM, UPCALL_RING, UPCALL_SLOTS, UPCALL_VECTOR, Upcalls};
+use abi::{DecoupledFrame, Link, Regs, UPCALL_ALARM, UPCALL_PROBE, UPCALL_RING, UPCALL_SLOTS, UPCALL_VECTOR, Upcalls};
 use kcore::doorbell;
 
 use crate::arch::{self, apic, time};
@@ -17,7 +17,7 @@ pub fn renew(core: &Core, link: Shared<Link>) {
     if get!(link.upcalls.entry) == 0 {
         return apic::stop_listening();
     }
-    apic::listen(UPCALL_VECTOR);
+    apic::listen(UPCALL_VECTOR, get!(link.upcalls.has_tsc_deadline) != 0);
     apic::send(core.apic_id(), UPCALL_VECTOR);
 }
 
@@ -44,16 +44,32 @@ fn set_alarm(upcalls: Shared<Upcalls>, deadline: u64) {
     apic::set_timer((deadline != 0).then_some(deadline));
 }
 
+#[inline(always)]
+fn ring(upcalls: Shared<Upcalls>, slot: usize, key: u64) -> bool {
+    doorbell::ring(word!(upcalls.rings), word!(upcalls.slots[slot]), key, |target| apic::send(target, UPCALL_VECTOR))
+}
+
+/// Another right may have had the key's own slot when Linux stored this one.
+#[inline(never)]
+fn find_slot(upcalls: Shared<Upcalls>, key: u64) -> Option<usize> {
+    let mut slots = (0..UPCALL_SLOTS).map(|step| (key as usize).wrapping_add(step) % UPCALL_SLOTS);
+    slots.find(|&slot| key != 0 && word!(upcalls.slots[slot]).load(Ordering::Relaxed) >> 32 == key)
+}
+
+#[cold]
+#[inline(never)]
+fn ring_elsewhere(upcalls: Shared<Upcalls>, key: u64) -> bool {
+    find_slot(upcalls, key).is_some_and(|slot| ring(upcalls, slot, key))
+}
+
 /// The system call `ioctl`. False: the call is for Linux.
 #[inline(always)]
 pub fn request(page: Shared<DecoupledFrame>, upcalls: Shared<Upcalls>) -> bool {
     let regs = part!(page.frame.regs);
     let argument = get!(regs.rdx);
     let is_answered = match get!(regs.rsi) {
-        UPCALL_RING => {
-            let slot = word!(upcalls.slots[argument as usize % UPCALL_SLOTS]);
-            doorbell::ring(word!(upcalls.rings), slot, argument, |target| apic::send(target, UPCALL_VECTOR))
-        }
+        UPCALL_RING => ring(upcalls, argument as usize % UPCALL_SLOTS, argument) || ring_elsewhere(upcalls, argument),
+        UPCALL_PROBE => find_slot(upcalls, argument).is_some(),
         UPCALL_ALARM if get!(upcalls.entry) != 0 => {
             set!(upcalls.period = get!(regs.r10));
             set_alarm(upcalls, argument);

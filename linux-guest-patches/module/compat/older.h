@@ -40,4 +40,11 @@ static inline void vm_flags_set(struct vm_area_struct *vma, vm_flags_t flags)
 #define x86_task_fpu(task)	(&(task)->thread.fpu)
 #endif
 
+/* Before Linux 6.1 the freezer of version 1 of cgroups set a flag instead of a state. */
+#ifdef TASK_FROZEN
+#define is_frozen_by_version_1(task)	(READ_ONCE((task)->__state) & TASK_FROZEN)
+#else
+#define is_frozen_by_version_1(task)	(READ_ONCE((task)->flags) & PF_FROZEN)
+#endif
+
 #endif /* __DECOUPLE_OLDER_H */

@@ -156,12 +156,19 @@ static void *migration_wanted(struct decouple_hook *hook, const struct pt_regs *
 	return page_wanted(regs, current->reclaim_state || is_compacting());
 }
 
-/* khugepaged's scan of one page table has the VMA second, and returns 0 if it fails. */
+/*
+ * khugepaged's scan of one page table has the VMA second, and returns 0 if it fails. The address
+ * comes third, or first in the kernels that pass no mm.
+ */
 static void *huge_page_wanted(struct decouple_hook *hook, const struct pt_regs *regs)
 {
-	struct mm_struct *mm = ((struct vm_area_struct *)regs->si)->vm_mm;
+	struct vm_area_struct *vma = (struct vm_area_struct *)regs->si;
+	struct decouple_seat *seat = live_seat(vma->vm_mm);
 
-	return live_seat(mm) && !is_own_wish(mm) ? return_zero : NULL;
+	if (!seat || is_own_wish(vma->vm_mm))
+		return NULL;
+	decouple_merge_later(seat, vma, regs->di == (unsigned long)vma->vm_mm ? regs->dx : regs->di);
+	return return_zero;
 }
 
 static unsigned long return_one(void)

@@ -19,6 +19,11 @@ void decouple_broadcast(u32 pcid, unsigned long start, unsigned long end);
 /* wipe.c */
 void decouple_wipe_init(void);
 
+/* merge.c */
+void decouple_merge_later(struct decouple_seat *seat, struct vm_area_struct *vma,
+			  unsigned long address);
+void decouple_merge_now(struct decouple_seat *seat);
+
 /* keep.c */
 void decouple_keep_pages(void);
 void decouple_put_off_numa_scan(struct decouple_seat *seat);

@@ -344,7 +344,7 @@ static bool classify(struct change *c, struct task_struct *task)
 	if (!has_service_core(&c->wanted))
 		cpumask_or(&c->claimed, &c->claimed, &c->wanted);
 	return !c->takers_cpuset || !cpumask_equal(&c->target, cpumask_of(c->leaving)) ||
-	       cpumask_subset(c->takers_cpuset, &c->cpuset);
+	       cpumask_subset(c->takers_cpuset, &c->cpuset) || decouple_is_halted(task);
 }
 
 static void note_masks(void)

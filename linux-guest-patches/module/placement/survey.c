@@ -13,6 +13,18 @@ struct survey {
 	struct decouple_cpu cpus[];
 };
 
+/*
+ * True if the thread of @core cannot run, and so would give way to @task. The manager of cells
+ * moves their threads itself. decouple_lock is held.
+ */
+bool decouple_lends(struct decouple_core *core, struct task_struct *task)
+{
+	struct task_struct *occupant = decouple_occupant(core);
+
+	return occupant && decouple_is_halted(occupant) && !decouple_is_halted(task) &&
+	       !decouple_cell_of(occupant);
+}
+
 /* decouple_lock is held. */
 static u32 state_of(struct decouple_core *core, struct task_struct *task,
 		    struct decouple_file *cell, struct decouple_file *file)
@@ -28,6 +40,8 @@ static u32 state_of(struct decouple_core *core, struct task_struct *task,
 	if (occupant && occupant != task)
 		flags |= DECOUPLE_CPU_TAKEN |
 			 (same_thread_group(occupant, task) ? DECOUPLE_CPU_OWN : 0);
+	if (decouple_lends(core, task))
+		flags |= DECOUPLE_CPU_LENDS;
 	if (core->reserved)
 		flags |= decouple_reserved_for_others(core, task, file) ? DECOUPLE_CPU_FOREIGN :
 									  DECOUPLE_CPU_RESERVED;

@@ -156,6 +156,7 @@ void decouple_note_seated(struct decouple_seat *seat)
 	if (!team)
 		return;
 	list_del_init(&member->waiting);
+	member->is_displaced = false;
 	if (member->home < 0)
 		member->home = seat->core->number;
 	/* The team's further cores are claimed as this one was. */

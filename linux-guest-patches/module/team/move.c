@@ -10,6 +10,9 @@
 #include "usage/usage.h"
 #include "team.h"
 
+/* A process may have thousands of threads, so one retry looks at only so many. */
+#define RETRIED_AT_ONCE	16
+
 static bool is_of(struct team *team, struct decouple_seat *seat)
 {
 	return seat->task && seat->task->signal == team->process;
@@ -60,7 +63,8 @@ static void load_fitting(struct team *team, struct team_member *member)
 
 static bool is_open(struct team *team, struct task_struct *task, int core)
 {
-	return core >= 0 && cpumask_test_cpu(core, &team->fitting) && !decouple_cores[core].taken &&
+	return core >= 0 && cpumask_test_cpu(core, &team->fitting) &&
+	       (!decouple_cores[core].taken || decouple_lends(&decouple_cores[core], task)) &&
 	       !decouple_reserved_for_others(&decouple_cores[core], task, team->reservation);
 }
 
@@ -100,8 +104,10 @@ static int try_core(struct team *team, struct task_struct *task, struct decouple
 	if (IS_ERR(t))
 		return PTR_ERR(t);
 	/* The thread may have executed another program since the caller's check. */
-	if (t->mm == team->mm)
+	if (t->mm == team->mm) {
+		decouple_borrow(task, request->core, team->reservation, &team->candidates);
 		claim = decouple_claim(task, request, team->reservation, &team->candidates);
+	}
 	if (claim < 0) {
 		decouple_discard(t);
 		return claim;
@@ -139,11 +145,13 @@ static int try_candidates(struct team *team, struct task_struct *task, int home)
 	return err;
 }
 
-/* The record of @task if the thread waits for a core of @team; otherwise NULL. */
+/* The record of @task if the thread waits for a core of @team, and could use one; otherwise NULL. */
 static struct team_member *waiter(struct team *team, struct task_struct *task)
 {
 	struct team_member *member = decouple_member_of(task);
 
+	if (decouple_is_halted(task))
+		return NULL;
 	/* A thread that has executed another program waits no longer. */
 	if (member && member->team->mm != READ_ONCE(task->mm))
 		list_del_init(&member->waiting);
@@ -160,7 +168,11 @@ static void report(struct team *team, struct team_member *member, int err)
 		WRITE_ONCE(seat->rebound, true);
 		return;
 	}
-	if (err != -EBUSY && err != -ERESTARTNOINTR) {
+	if (err == -EDQUOT || err == -ETIME) {
+		/* The limit may be lifted again. */
+		cause = DECOUPLE_JOB_REFUSED;
+		member->is_displaced = true;
+	} else if (err != -EBUSY && err != -ERESTARTNOINTR) {
 		cause = err == -ESRCH ? 0 : DECOUPLE_JOB_REFUSED;
 		list_del_init(&member->waiting);
 	}
@@ -237,7 +249,7 @@ static void seat_one(struct team *team, struct task_struct *task, int vacated)
 	take_free_core(team, task);
 	spin_lock(&decouple_lock);
 	member = waiter(team, task);
-	if (member)
+	if (member && !member->is_displaced)
 		yielder = find_yielder(team, member, vacated);
 	if (yielder) {
 		unseat(team, yielder);
@@ -307,4 +319,80 @@ void decouple_seat_waiting(struct team *team, unsigned int most)
 		spin_lock(&decouple_lock);
 	}
 	spin_unlock(&decouple_lock);
+}
+
+/* The work of a team whose members wait. It has a reference to the team and to the module. */
+void decouple_retry(struct work_struct *work)
+{
+	struct team *team = container_of(work, struct team, retry);
+
+	mutex_lock(&team->moving);
+	decouple_seat_waiting(team, RETRIED_AT_ONCE);
+	mutex_unlock(&team->moving);
+	decouple_put_team(team);
+	module_put(THIS_MODULE);
+}
+
+/*
+ * Takes @seat from @task, which has not asked for that. The thread then waits for the next free core
+ * that fits. The team's mutex is not needed, because its holder may be stopped.
+ */
+void decouple_displace(struct task_struct *task, struct decouple_seat *seat)
+{
+	struct team *team = decouple_make_team(task, decouple_retry);
+	struct team_member *member;
+
+	spin_lock(&decouple_lock);
+	if (seat->task == task) {
+		member = team ? decouple_enrol(team, task) : NULL;
+		if (member) {
+			unseat(team, member);
+			member->is_displaced = true;
+		}
+		decouple_send_back(seat);
+	}
+	spin_unlock(&decouple_lock);
+	decouple_put_team(team);
+}
+
+/* The core that must be lent before @task can have one, or NULL. */
+static struct decouple_core *find_lender(struct task_struct *task, int wanted,
+					 struct decouple_file *file, const struct cpumask *allowed)
+{
+	struct decouple_core *core, *found = NULL;
+
+	for_each_decouple_core(core) {
+		if (core->service || (wanted >= 0 && core->number != wanted) ||
+		    !cpumask_test_cpu(core->number, allowed) ||
+		    decouple_reserved_for_others(core, task, file))
+			continue;
+		if (!core->taken)
+			return NULL;
+		if (decouple_lends(core, task))
+			found = core;
+	}
+	return found;
+}
+
+/**
+ * decouple_borrow() - to call before a claim: a stopped or frozen thread gives way if necessary
+ * @task: the thread that wants a core
+ * @wanted: the core, or DECOUPLE_CORE_ANY
+ * @file: as for decouple_claim()
+ * @allowed: as for decouple_claim()
+ */
+void decouple_borrow(struct task_struct *task, int wanted, struct decouple_file *file,
+		     const struct cpumask *allowed)
+{
+	struct task_struct *lender;
+	struct decouple_core *core;
+
+	spin_lock(&decouple_lock);
+	core = decouple_seat_of(task) ? NULL : find_lender(task, wanted, file, allowed);
+	lender = core ? get_task_struct(core->seats->task) : NULL;
+	spin_unlock(&decouple_lock);
+	if (lender) {
+		decouple_displace(lender, core->seats);
+		put_task_struct(lender);
+	}
 }

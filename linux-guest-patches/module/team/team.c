@@ -12,20 +12,6 @@
 #include "steer/steer.h"
 #include "team.h"
 
-/* A process may have thousands of threads, so one retry looks at only so many. */
-#define RETRIED_AT_ONCE	16
-
-static void retry(struct work_struct *work)
-{
-	struct team *team = container_of(work, struct team, retry);
-
-	mutex_lock(&team->moving);
-	decouple_seat_waiting(team, RETRIED_AT_ONCE);
-	mutex_unlock(&team->moving);
-	decouple_put_team(team);
-	module_put(THIS_MODULE);
-}
-
 /* A move takes locks of the process, so each team has a work of its own. False: no member waits. */
 static bool retry_soon(struct team *team)
 {
@@ -88,7 +74,7 @@ long decouple_set_team(struct decouple_team __user *user)
 	cores = read_cores(&wish);
 	if (IS_ERR(cores))
 		return PTR_ERR(cores);
-	team = decouple_make_team(current, retry);
+	team = decouple_make_team(current, decouple_retry);
 	if (team) {
 		mutex_lock(&team->moving);
 		swap(team->cores, cores);
@@ -109,7 +95,8 @@ long decouple_set_team(struct decouple_team __user *user)
 /* To call before the mask of @task changes. The result is for decouple_after_binding(). */
 struct team *decouple_before_binding(struct task_struct *task)
 {
-	return decouple_seat_of(task) ? decouple_make_team(task, retry) : decouple_get_team(task);
+	return decouple_seat_of(task) ? decouple_make_team(task, decouple_retry) :
+					decouple_get_team(task);
 }
 
 /*

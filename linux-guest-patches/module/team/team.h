@@ -2,7 +2,8 @@
 /*
  * Teams. A team has the threads of one process that are to have compute cores. Each member runs
  * where its affinity says: on a compute core of its mask, or else on Linux, where it waits for one.
- * A process gets its team by DECOUPLE_TEAM, or when the mask of a decoupled thread changes.
+ * A process gets its team by DECOUPLE_TEAM, when the mask of a decoupled thread changes, or when
+ * such a thread loses its core to a limit or to another job.
  *
  * decouple_lock guards the lists and the members. A team's mutex is held for each move.
  */
@@ -25,7 +26,7 @@ struct team {
 	struct work_struct retry;
 
 	struct mutex moving;		/* guards the fields below */
-	struct decouple_team wish;	/* changes need decouple_lock, too */
+	struct decouple_team wish;	/* changes need decouple_lock, which alone can raise limit */
 	u32 *cores;			/* the list of the wish */
 	struct cpumask first_mask;	/* the affinity with which the team has begun */
 	int first_core;			/* of the thread that had this affinity, or -1 */
@@ -40,6 +41,7 @@ struct team_member {
 	struct task_struct *task;	/* decouple_leave_team() is called at its exit */
 	int home;			/* its first core, or -1 */
 	bool is_early;			/* it began before the team had cores */
+	bool is_displaced;		/* it waits for a free core, and takes no member's */
 };
 
 /* members.c */
@@ -57,6 +59,8 @@ void decouple_forget_reservation(struct decouple_file *file);
 void decouple_end_teams(struct signal_struct *process);
 
 /* move.c */
+void decouple_retry(struct work_struct *work);
+void decouple_displace(struct task_struct *task, struct decouple_seat *seat);
 bool decouple_follow_mask(struct team *team, struct task_struct *task);
 void decouple_seat_waiting(struct team *team, unsigned int most);
 

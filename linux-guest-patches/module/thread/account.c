@@ -7,6 +7,7 @@
 #include <linux/kernel_stat.h>
 #include <linux/sched/cputime.h>
 #include <linux/sched/signal.h>
+#include "compat/warnings.h"
 #include "core/core.h"
 #include "usage/usage.h"
 #include "thread.h"
@@ -27,6 +28,53 @@ static void charge_cgroup(struct task_struct *task, u64 ns)
 	rcu_read_unlock();
 }
 
+#ifdef CONFIG_CGROUP_CPUACCT
+/* A group of the controller cpuacct, which only version 1 has. Linux has no header for it. */
+struct accounted {
+	struct cgroup_subsys_state css;
+	u64 __percpu *usage;
+	struct kernel_cpustat __percpu *times;
+};
+
+static bool knows_cpuacct;
+
+/* The root group shares its times with /proc/stat. That proves the layout, whatever the kernel. */
+void decouple_account_init(void)
+{
+	struct accounted *root;
+
+	rcu_read_lock();
+	root = container_of(task_css(&init_task, cpuacct_cgrp_id), struct accounted, css);
+	knows_cpuacct = root->times == &kernel_cpustat;
+	rcu_read_unlock();
+	if (!knows_cpuacct)
+		decouple_warn("cpuacct has an unknown layout, and misses decoupled time\n");
+}
+
+static void charge_cpuacct(struct task_struct *task, u64 ns)
+{
+	struct cgroup_subsys_state *css;
+	struct accounted *group;
+
+	rcu_read_lock();
+	for (css = task_css(task, cpuacct_cgrp_id); css && knows_cpuacct; css = css->parent) {
+		group = container_of(css, struct accounted, css);
+		__this_cpu_add(*group->usage, ns);
+		if (css->parent)
+			__this_cpu_add(group->times->cpustat[CPUTIME_USER], ns);
+	}
+	rcu_read_unlock();
+}
+#else
+void decouple_account_init(void)
+{
+}
+
+static void charge_cpuacct(struct task_struct *task, u64 ns)
+{
+}
+#endif
+
 /* The tick adds to the same fields. So interrupts are off, and @task is current or cannot wake. */
 static void charge(struct task_struct *task, struct decouple_seat *seat, u64 ticks)
 {
@@ -37,6 +85,7 @@ static void charge(struct task_struct *task, struct decouple_seat *seat, u64 tic
 	account_group_user_time(task, ns);
 	account_group_exec_runtime(task, ns);
 	charge_cgroup(task, ns);
+	charge_cpuacct(task, ns);
 	decouple_count_busy(task, seat->core->number, ns);
 }
 

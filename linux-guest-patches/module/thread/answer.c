@@ -10,12 +10,13 @@
 #include <asm/debugreg.h>
 #include <asm/trapnr.h>
 #include <asm/unistd.h>
+#include "memory/memory.h"
 #include "thread.h"
 
 #define SYSCALL_BYTES	2
 
 /* The calls that Linux's function for system calls cannot simply execute. */
-enum way { PLAIN, NATIVE, PROTECT, USERFAULT };
+enum way { PLAIN, NATIVE, PROTECT, USERFAULT, OPEN };
 
 static const u8 ways[DECOUPLE_SYSCALLS] = {
 	/* These replace or copy the whole context. */
@@ -45,6 +46,8 @@ static const u8 ways[DECOUPLE_SYSCALLS] = {
 	[__NR_pkey_mprotect]	= PROTECT,
 	/* See decouple_may_fill_blocks(). */
 	[__NR_userfaultfd]	= USERFAULT,
+	/* See memory/merge.c. */
+	[__NR_openat]		= OPEN,
 };
 
 /*
@@ -107,7 +110,8 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 {
 	struct decouple_core *core = t->seat->core;
 	struct decouple_stats *stats = &core->stats;
-	unsigned long number = regs->ax;
+	/* Linux ignores the upper half, too. */
+	unsigned long number = (u32)regs->ax;
 	enum way way;
 	u64 ticks;
 
@@ -120,6 +124,8 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 	if (unlikely(way != PLAIN)) {
 		if (way == USERFAULT)
 			t->fills_blocks = false;
+		else if (way == OPEN)
+			decouple_merge_now(t->seat);
 		else if (way == NATIVE || regs->dx == PROT_EXEC)
 			return false;
 	}

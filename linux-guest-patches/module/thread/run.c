@@ -281,11 +281,12 @@ void decouple_run(struct decouple_thread *t)
 	seat->frame->frame.regs.fs_base = rdfsbase();
 	rdmsrq(MSR_KERNEL_GS_BASE, seat->frame->frame.regs.gs_base);
 	decouple_set_class(seat, current);
-	decouple_connect_receiver(seat);
+	decouple_connect_receiver(seat, t->admitted_sigurg);
 	decouple_connect_block(seat);
 	if (decouple_has_events(current))
 		answer_traps_and_count(t, regs);
 	else
 		answer_traps(t, regs, false);
+	t->admitted_sigurg = decouple_admits_sigurg();
 	decouple_rseq_abort_for_upcall();
 }

@@ -50,6 +50,7 @@ struct decouple_thread {
 	bool asked_itself;		/* work was queued by the thread's own system call */
 	bool knocked;			/* work was queued at a return to user mode */
 	bool has_run;			/* the thread has been on its core */
+	bool admitted_sigurg;		/* when the thread last went to Linux's own code */
 	struct list_head list;
 	struct task_struct *task;
 	struct mm_struct *mm;
@@ -172,6 +173,7 @@ static inline void decouple_restore_policy(struct decouple_thread *t) { }
 #endif
 
 /* account.c */
+void decouple_account_init(void);
 void decouple_charge(struct decouple_thread *t);
 bool decouple_has_cpu_timer(struct task_struct *task);
 bool decouple_cpu_timer_due(void);

@@ -3,19 +3,25 @@
  * Blocks: a compute core hands chosen system calls of a process to a library of that process.
  */
 #include <linux/anon_inodes.h>
+#include <linux/file.h>
+#include <linux/hashtable.h>
 #include <linux/module.h>
+#include <linux/sched/mm.h>
 #include <linux/slab.h>
 #include <asm/unistd.h>
 #include "upcalls.h"
 
+/* The block of a process. */
 struct block {
-	struct list_head list;
-	struct mm_struct *mm;
+	struct hlist_node node;		/* unhashed after the block's end */
+	struct signal_struct *process;	/* only for comparisons */
+	struct mm_struct *mm;		/* the block ends with this program */
+	bool has_file;			/* whose last close frees the block */
 	struct decouple_block_calls calls;
 };
 
-/* The newest comes first. decouple_lock guards the list. */
-static LIST_HEAD(blocks);
+/* At most one for each process, so that no user can lengthen another's search. Under decouple_lock. */
+static DEFINE_HASHTABLE(blocks, 10);
 
 /* The core answers the first five itself. The others depend on the caller's stack pointer. */
 static const u8 forbidden[] = {
@@ -39,39 +45,85 @@ static void install(struct decouple_seat *seat, const struct decouple_block_call
 	}
 }
 
+/* Spares most processes the lock. */
+static bool may_have_block(void)
+{
+	return !hlist_empty(&blocks[hash_min((unsigned long)current->signal, HASH_BITS(blocks))]);
+}
+
+static struct block *own_block(void)
+{
+	struct block *block;
+
+	lockdep_assert_held(&decouple_lock);
+	hash_for_each_possible(blocks, block, node, (unsigned long)current->signal)
+		if (block->process == current->signal)
+			return block;
+	return NULL;
+}
+
 /* To call when current comes to its core from Linux's own code. */
 void decouple_connect_block(struct decouple_seat *seat)
 {
 	struct block *block;
 
-	if (list_empty(&blocks))
+	if (!may_have_block())
 		return;
 	spin_lock(&decouple_lock);
-	list_for_each_entry(block, &blocks, list) {
-		if (block->mm == current->mm) {
-			install(seat, &block->calls);
-			break;
-		}
-	}
+	block = own_block();
+	if (block && block->mm == current->mm)
+		install(seat, &block->calls);
 	spin_unlock(&decouple_lock);
 }
 
-static void free_block(struct block *block)
+/* @block may be NULL. */
+static void end(struct block *block)
 {
+	lockdep_assert_held(&decouple_lock);
+	if (!block)
+		return;
+	hash_del(&block->node);
+	if (!block->has_file) {
+		mmdrop(block->mm);
+		kfree(block);
+	}
+}
+
+/* current exits. */
+void decouple_forget_block(void)
+{
+	if (atomic_read(&current->signal->live) || !may_have_block())
+		return;
 	spin_lock(&decouple_lock);
-	list_del(&block->list);
+	end(own_block());
 	spin_unlock(&decouple_lock);
-	mmdrop(block->mm);
-	kfree(block);
+}
+
+/* The module ends. */
+void decouple_end_blocks(void)
+{
+	struct hlist_node *next;
+	struct block *block;
+	unsigned int bucket;
+
+	spin_lock(&decouple_lock);
+	hash_for_each_safe(blocks, bucket, next, block, node)
+		end(block);
+	spin_unlock(&decouple_lock);
 }
 
 static int release(struct inode *inode, struct file *file)
 {
-	free_block(file->private_data);
+	struct block *block = file->private_data;
+
+	spin_lock(&decouple_lock);
+	block->has_file = false;
+	end(block);
+	spin_unlock(&decouple_lock);
 	return 0;
 }
 
-/* A mapping keeps the file open, so that an unmodified program sees no descriptor. */
+/* A mapping keeps the file open. */
 static int map(struct file *file, struct vm_area_struct *vma)
 {
 	static const struct vm_operations_struct no_pages;
@@ -87,14 +139,15 @@ static const struct file_operations operations = {
 	.release	= release,
 };
 
-/* DECOUPLE_BLOCK */
-long decouple_add_block(struct decouple_block_calls __user *user)
+/* DECOUPLE_BLOCK, or without a file DECOUPLE_KEEP_BLOCK, which does not keep the module loaded */
+long decouple_add_block(struct decouple_block_calls __user *user, bool has_file)
 {
 	struct decouple_block_calls calls;
 	struct decouple_core *core;
 	struct decouple_seat *seat;
 	struct block *block;
-	int result, i;
+	struct file *file = NULL;
+	int result = 0, i;
 
 	if (copy_from_user(&calls, user, sizeof(calls)))
 		return -EFAULT;
@@ -104,20 +157,29 @@ long decouple_add_block(struct decouple_block_calls __user *user)
 	block = kmalloc(sizeof(*block), GFP_KERNEL_ACCOUNT);
 	if (!block)
 		return -ENOMEM;
-	*block = (struct block) { .mm = current->mm, .calls = calls };
+	*block = (struct block) {
+		.process = current->signal, .mm = current->mm, .has_file = has_file, .calls = calls
+	};
+	if (has_file) {
+		result = get_unused_fd_flags(O_CLOEXEC);
+		file = result < 0 ? ERR_PTR(result) :
+				    anon_inode_getfile("[decouple-block]", &operations, block, 0);
+	}
+	if (IS_ERR(file)) {
+		if (result >= 0)
+			put_unused_fd(result);
+		kfree(block);
+		return PTR_ERR(file);
+	}
 	mmgrab(block->mm);
 	spin_lock(&decouple_lock);
-	list_add(&block->list, &blocks);
-	spin_unlock(&decouple_lock);
-	result = anon_inode_getfd("[decouple-block]", &operations, block, O_CLOEXEC);
-	if (result < 0) {
-		free_block(block);
-		return result;
-	}
-	spin_lock(&decouple_lock);
+	end(own_block());
+	hash_add(blocks, &block->node, (unsigned long)current->signal);
 	for_each_decouple_seat(seat, core)
 		if (seat->lent == current->mm)
 			install(seat, &calls);
 	spin_unlock(&decouple_lock);
+	if (file)
+		fd_install(result, file);
 	return result;
 }

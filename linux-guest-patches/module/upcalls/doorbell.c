@@ -33,7 +33,6 @@ struct decouple_receiver *decouple_new_receiver(u64 entry)
 		return NULL;
 	}
 	kref_init(&receiver->references);
-	INIT_LIST_HEAD(&receiver->list);
 	spin_lock_init(&receiver->lock);
 	receiver->task = get_task_struct(current);
 	receiver->program = current->self_exec_id;
@@ -63,24 +62,27 @@ static u64 right_of(struct decouple_receiver *receiver)
 /* On return no core sends to the receiver's core, and none was interrupted. Its lock is held. */
 void decouple_recall_slots(struct decouple_receiver *receiver)
 {
-	unsigned int core;
+	unsigned int core, i;
 
 	for_each_set_bit(core, receiver->senders, MK_MAX_CORES) {
 		struct decouple_seat *sender = decouple_cores[core].seats;
 		struct mk_upcalls *upcalls = &sender->link->upcalls;
 
-		cmpxchg(&upcalls->slots[receiver->key % MK_UPCALL_SLOTS], right_of(receiver), 0);
+		for (i = 0; i < MK_UPCALL_SLOTS; i++)
+			if (READ_ONCE(upcalls->slots[i]) == right_of(receiver))
+				cmpxchg(&upcalls->slots[i], right_of(receiver), 0);
 		decouple_await_ring(sender);
 	}
 	bitmap_zero(receiver->senders, MK_MAX_CORES);
 }
 
-/* Lets the core answer DECOUPLE_RING and DECOUPLE_ALARM, unless an observer has ended local calls. */
+/* Lets the core answer rings, probes and alarms, unless an observer has ended local calls. */
 void decouple_answer_requests(struct decouple_seat *seat)
 {
 	u64 *numbers = &seat->frame->local.numbers[0], old = READ_ONCE(*numbers);
 
-	BUILD_BUG_ON(DECOUPLE_RING != MK_UPCALL_RING || DECOUPLE_ALARM != MK_UPCALL_ALARM);
+	BUILD_BUG_ON(DECOUPLE_RING != MK_UPCALL_RING || DECOUPLE_PROBE != MK_UPCALL_PROBE ||
+		     DECOUPLE_ALARM != MK_UPCALL_ALARM);
 	seat->link->constants[__NR_ioctl] = MK_LINK_FOR_UPCALLS;
 	if (old & BIT(__NR_getpid))
 		cmpxchg(numbers, old, old | BIT(__NR_ioctl));
@@ -95,17 +97,34 @@ void decouple_empty_slots(struct decouple_seat *seat)
 	spin_unlock(&seat->slots_lock);
 }
 
+/* The core looks at the key's own slot first, and then at all others. */
+static u64 *slot_for(struct mk_upcalls *upcalls, u32 key)
+{
+	u64 *slot, *empty = NULL;
+	unsigned int i;
+
+	for (i = 0; i < MK_UPCALL_SLOTS; i++) {
+		slot = &upcalls->slots[(key + i) % MK_UPCALL_SLOTS];
+		if (READ_ONCE(*slot) >> 32 == key)
+			return slot;
+		if (!empty && !READ_ONCE(*slot))
+			empty = slot;
+	}
+	return empty ?: &upcalls->slots[key % MK_UPCALL_SLOTS];
+}
+
 static void fill_slot(struct decouple_receiver *receiver)
 {
 	struct decouple_seat *seat = decouple_seat_of(current);
+	u64 *slot;
 
 	if (!seat)
 		return;
 	spin_lock(&seat->slots_lock);
 	if (READ_ONCE(seat->entered) && READ_ONCE(seat->task) == current) {
 		__set_bit(seat->core->number, receiver->senders);
-		WRITE_ONCE(seat->link->upcalls.slots[receiver->key % MK_UPCALL_SLOTS],
-			   right_of(receiver));
+		slot = slot_for(&seat->link->upcalls, receiver->key);
+		WRITE_ONCE(*slot, right_of(receiver));
 		decouple_answer_requests(seat);
 	}
 	spin_unlock(&seat->slots_lock);
@@ -117,7 +136,7 @@ static long ring(struct file *file, unsigned int request, unsigned long key)
 	struct decouple_receiver *receiver = doorbell->receiver;
 	long err = 0;
 
-	if (request != DECOUPLE_RING)
+	if (request != DECOUPLE_RING && request != DECOUPLE_PROBE)
 		return -ENOTTY;
 	spin_lock(&receiver->lock);
 	if (receiver->doorbell != doorbell || !decouple_receiver_lives(receiver)) {
@@ -126,7 +145,9 @@ static long ring(struct file *file, unsigned int request, unsigned long key)
 		err = -ENOTCONN;
 	} else {
 		fill_slot(receiver);
-		decouple_send(APIC_DM_FIXED | MK_UPCALL_VECTOR, receiver->seat->core->number);
+		if (request == DECOUPLE_RING)
+			decouple_send(APIC_DM_FIXED | MK_UPCALL_VECTOR,
+				      receiver->seat->core->number);
 	}
 	spin_unlock(&receiver->lock);
 	return err;

@@ -3,22 +3,36 @@
  * Threads that take upcalls. The core of such a thread listens for as long as it has the thread.
  */
 #include <linux/anon_inodes.h>
+#include <linux/hashtable.h>
 #include <linux/module.h>
 #include <linux/sched/signal.h>
 #include <linux/sched/task_stack.h>
 #include "core/core.h"
 #include "upcalls.h"
 
-static LIST_HEAD(receivers);
+/* At most one for each thread, so that no user can lengthen another's search. Under decouple_lock. */
+static DEFINE_HASHTABLE(receivers, 10);
 
-/* decouple_lock is held. */
+/* Spares most threads the lock. */
+static bool may_be_receiver(void)
+{
+	return !hlist_empty(&receivers[hash_min((unsigned long)current, HASH_BITS(receivers))]);
+}
+
+/* Takes a receiver out of the table whose thread exits, or has executed another program. */
 static struct decouple_receiver *own_receiver(void)
 {
 	struct decouple_receiver *receiver;
 
-	list_for_each_entry(receiver, &receivers, list)
-		if (receiver->task == current && decouple_receiver_lives(receiver))
+	lockdep_assert_held(&decouple_lock);
+	hash_for_each_possible(receivers, receiver, node, (unsigned long)current) {
+		if (receiver->task != current)
+			continue;
+		if (decouple_receiver_lives(receiver))
 			return receiver;
+		hash_del(&receiver->node);
+		break;
+	}
 	return NULL;
 }
 
@@ -26,12 +40,18 @@ bool decouple_takes_upcalls(void)
 {
 	bool found;
 
-	if (list_empty(&receivers))
+	if (!may_be_receiver())
 		return false;
 	spin_lock(&decouple_lock);
 	found = own_receiver();
 	spin_unlock(&decouple_lock);
 	return found;
+}
+
+/* current exits. Its descriptor may stay open for long. */
+void decouple_forget_receiver(void)
+{
+	decouple_takes_upcalls();
 }
 
 static void tell_core(struct decouple_seat *seat, u64 entry, u64 deadline, u64 period)
@@ -41,20 +61,34 @@ static void tell_core(struct decouple_seat *seat, u64 entry, u64 deadline, u64 p
 	WRITE_ONCE(upcalls->entry, entry);
 	WRITE_ONCE(upcalls->deadline, deadline);
 	WRITE_ONCE(upcalls->period, period);
+	/* Linux clears this feature for microcode whose timer is wrong. */
+	WRITE_ONCE(upcalls->has_tsc_deadline, boot_cpu_has(X86_FEATURE_TSC_DEADLINE_TIMER));
 	decouple_ask(seat, MK_LINK_UPCALLS);
 	decouple_await(seat);
 }
 
-/* Lets the core listen if current takes upcalls, and is decoupled there. */
-void decouple_connect_receiver(struct decouple_seat *seat)
+/**
+ * decouple_connect_receiver() - let the core listen if current takes upcalls, and is decoupled there
+ * @seat: the thread's seat
+ * @admitted_sigurg: SIGURG was not blocked when the thread last went to Linux's own code
+ *
+ * A signal's handler that blocks SIGURG gets no upcall, as on Linux. The core does not listen
+ * meanwhile, so a SIGURG is pending, whose delivery brings the thread here again.
+ */
+void decouple_connect_receiver(struct decouple_seat *seat, bool admitted_sigurg)
 {
 	struct decouple_receiver *receiver;
 
-	if (list_empty(&receivers) || READ_ONCE(seat->receiver))
+	if (!may_be_receiver())
 		return;
 	spin_lock(&decouple_lock);
 	receiver = seat->task == current && seat->lent ? own_receiver() : NULL;
-	if (receiver) {
+	if (receiver)
+		receiver->is_held = !decouple_admits_sigurg() && (receiver->is_held || admitted_sigurg);
+	/* The handler of SIGURG itself, which has the number in RDI, must not raise the next one. */
+	if (receiver && receiver->is_held && admitted_sigurg && task_pt_regs(current)->di != SIGURG)
+		decouple_disconnect_receiver(seat);
+	if (receiver && !receiver->is_held && !seat->receiver) {
 		decouple_shield();
 		spin_lock(&receiver->lock);
 		tell_core(seat, receiver->entry, 0, 0);
@@ -87,7 +121,7 @@ static void end(struct decouple_receiver *receiver)
 {
 	decouple_revoke(receiver);
 	spin_lock(&decouple_lock);
-	list_del_init(&receiver->list);
+	hash_del(&receiver->node);
 	if (receiver->seat)
 		decouple_disconnect_receiver(receiver->seat);
 	spin_unlock(&decouple_lock);
@@ -161,14 +195,14 @@ long decouple_start_upcalls(struct decouple_upcalls __user *user)
 	if (!receiver)
 		return -ENOMEM;
 	spin_lock(&decouple_lock);
-	list_add(&receiver->list, &receivers);
+	hash_add(receivers, &receiver->node, (unsigned long)current);
 	spin_unlock(&decouple_lock);
 	result = anon_inode_getfd("[decouple-upcalls]", &operations, receiver, O_CLOEXEC);
 	if (result < 0) {
 		end(receiver);
 		decouple_put_receiver(receiver);
 	} else if (seat) {
-		decouple_connect_receiver(seat);
+		decouple_connect_receiver(seat, false);
 	}
 	return result;
 }

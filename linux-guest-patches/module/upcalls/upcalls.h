@@ -15,11 +15,12 @@
 /* A thread that takes upcalls. */
 struct decouple_receiver {
 	struct kref references;		/* of its own file, and of each doorbell */
-	struct list_head list;		/* empty after the end; decouple_lock guards it */
+	struct hlist_node node;		/* unhashed after the end; decouple_lock guards it */
+	bool is_held;			/* the thread is in a handler that blocks SIGURG */
 	struct task_struct *task;
 	u64 program;			/* the task's self_exec_id */
 	u64 entry;
-	int number;			/* small, so that receivers take different slots */
+	int number;			/* small, so that receivers prefer different slots */
 
 	spinlock_t lock;		/* guards the rest */
 	struct decouple_seat *seat;	/* whose core listens, or NULL; also under decouple_lock */
@@ -34,11 +35,17 @@ static inline bool decouple_receiver_lives(struct decouple_receiver *receiver)
 	       READ_ONCE(receiver->task->self_exec_id) == receiver->program;
 }
 
+static inline bool decouple_admits_sigurg(void)
+{
+	return !sigismember(&current->blocked, SIGURG);
+}
+
 /* receiver.c */
 long decouple_start_upcalls(struct decouple_upcalls __user *user);
-void decouple_connect_receiver(struct decouple_seat *seat);
+void decouple_connect_receiver(struct decouple_seat *seat, bool admitted_sigurg);
 void decouple_disconnect_receiver(struct decouple_seat *seat);
 bool decouple_takes_upcalls(void);
+void decouple_forget_receiver(void);
 
 /* doorbell.c */
 void decouple_put_receiver(struct decouple_receiver *receiver);
@@ -50,7 +57,9 @@ void decouple_answer_requests(struct decouple_seat *seat);
 void decouple_empty_slots(struct decouple_seat *seat);
 
 /* block.c */
-long decouple_add_block(struct decouple_block_calls __user *user);
+long decouple_add_block(struct decouple_block_calls __user *user, bool has_file);
+void decouple_forget_block(void);
+void decouple_end_blocks(void);
 void decouple_connect_block(struct decouple_seat *seat);
 
 /* shield.c */

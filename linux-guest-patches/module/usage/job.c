@@ -36,10 +36,11 @@ struct decouple_job {
 	struct mmu_notifier *notifier;	/* see decouple_prepare_job(); or NULL */
 	wait_queue_head_t changed;
 	struct callback_head farewell;
-	bool has_news, wants_each_round, is_closed;
+	bool has_news, wants_each_round;
+	bool has_spoken;	/* the first process need not wait for the watcher */
 	u32 events;
 	int status;
-	u64 linux_ns, decoupled_ns, linux_ns_of_round;
+	u64 linux_ns, decoupled_ns, linux_ns_of_round, decoupled_ns_before_round;
 	u64 all_ns;		/* with the time before the first move */
 };
 
@@ -136,6 +137,8 @@ static void leave(struct member *member)
 	member->job->events |= member->stay;
 	hash_del(&member->node);
 	list_del(&member->list);
+	if (list_empty(&member->job->members))
+		tell(member->job, 0);
 	kfree(member);
 }
 
@@ -164,7 +167,7 @@ static void await_watcher(struct callback_head *work)
 {
 	struct decouple_job *job = container_of(work, struct decouple_job, farewell);
 
-	wait_event_idle_timeout(job->changed, READ_ONCE(job->is_closed),
+	wait_event_idle_timeout(job->changed, READ_ONCE(job->has_spoken),
 				msecs_to_jiffies(FAREWELL_MS));
 	decouple_give_back_for_count();
 	put_job(job);
@@ -280,6 +283,18 @@ pid_t decouple_job_number(struct task_struct *task)
 	return job ? pid_nr_ns(job->first, ns_of_pid(job->first)) : task_tgid_nr(task);
 }
 
+/* True if processes that have outlived the first one have a core, and leave it idle. */
+static bool wastes_core(struct decouple_job *job)
+{
+	struct member *member;
+
+	if (job->has_spoken && job->decoupled_ns - job->decoupled_ns_before_round < BUSY_NS)
+		list_for_each_entry(member, &job->members, list)
+			if (member->core >= 0)
+				return true;
+	return false;
+}
+
 /* One round of the monitor. Returns whether there is a job. */
 bool decouple_review_jobs(void)
 {
@@ -288,8 +303,9 @@ bool decouple_review_jobs(void)
 	spin_lock(&decouple_lock);
 	list_for_each_entry(job, &jobs, list) {
 		count_all(job);
-		if (job->linux_ns_of_round >= BUSY_NS || job->wants_each_round)
+		if (job->linux_ns_of_round >= BUSY_NS || job->wants_each_round || wastes_core(job))
 			tell(job, 0);
+		job->decoupled_ns_before_round = job->decoupled_ns;
 		job->linux_ns_of_round = 0;
 	}
 	spin_unlock(&decouple_lock);
@@ -365,6 +381,23 @@ long decouple_prepare_job(void)
 	return job ? mmu_notifier_register(NULL, current->mm) : -ENOENT;
 }
 
+/* DECOUPLE_DISMISS */
+long decouple_dismiss_watchers(unsigned long all)
+{
+	struct decouple_job *job;
+
+	if (!capable(CAP_SYS_MODULE))
+		return -EPERM;
+	if (all > 1)
+		return -EINVAL;
+	spin_lock(&decouple_lock);
+	list_for_each_entry(job, &jobs, list)
+		if (all || job->events & DECOUPLE_JOB_ENDED)
+			tell(job, DECOUPLE_JOB_RECOUPLED);
+	spin_unlock(&decouple_lock);
+	return 0;
+}
+
 /* Called at the last close of @file. */
 void decouple_close_job(struct decouple_file *file)
 {
@@ -377,7 +410,7 @@ void decouple_close_job(struct decouple_file *file)
 	list_for_each_entry_safe(member, next, &job->members, list)
 		leave(member);
 	list_del(&job->list);
-	WRITE_ONCE(job->is_closed, true);
+	WRITE_ONCE(job->has_spoken, true);
 	tell(job, 0);
 	spin_unlock(&decouple_lock);
 	if (job->notifier)
@@ -433,8 +466,8 @@ long decouple_job_state(struct decouple_file *file, struct decouple_job_state __
 	if (copy_from_user(&state, user, sizeof(state)))
 		return -EFAULT;
 	capacity = state.count;
-	if (state.flags & ~(DECOUPLE_JOB_WAIT | DECOUPLE_JOB_EACH | DECOUPLE_JOB_MARK) ||
-	    capacity > MAX_LISTED)
+	if (state.flags & ~(DECOUPLE_JOB_WAIT | DECOUPLE_JOB_EACH | DECOUPLE_JOB_MARK |
+			    DECOUPLE_JOB_OUTLIVE) || capacity > MAX_LISTED)
 		return -EINVAL;
 	err = state.flags & DECOUPLE_JOB_WAIT ? await_news(file, state.flags) : 0;
 	if (err)
@@ -446,6 +479,10 @@ long decouple_job_state(struct decouple_file *file, struct decouple_job_state __
 	job = file->job ?: job_of(current);
 	if (job && state.flags & DECOUPLE_JOB_MARK)
 		job->events |= DECOUPLE_JOB_MARKED;
+	if (file->job && state.flags & DECOUPLE_JOB_OUTLIVE) {
+		WRITE_ONCE(job->has_spoken, true);
+		wake_up_all(&job->changed);
+	}
 	if (job)
 		describe(job, &state, listed, capacity);
 	spin_unlock(&decouple_lock);

@@ -10,6 +10,7 @@
 /* job.c */
 long decouple_follow(struct decouple_file *file);
 long decouple_prepare_job(void);
+long decouple_dismiss_watchers(unsigned long all);
 long decouple_job_state(struct decouple_file *file, struct decouple_job_state __user *user);
 void decouple_inherit_job(struct task_struct *parent, struct task_struct *child);
 void decouple_leave_job(void);

@@ -1,6 +1,6 @@
 //! The local interrupt controller (SDM vol. 3, chapter 11), xAPIC or x2APIC.
 
-use core::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
+use core::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use x86::msr::{IA32_APIC_BASE, rdmsr, wrmsr};
 
@@ -95,7 +95,14 @@ pub fn init(acpi_timer: Option<u16>) {
     let mode = if DEADLINE.load(Ordering::Relaxed) { 2 << 17 } else { 0 };
     write(LVT_TIMER, mode | u32::from(VECTOR_TIMER));
     // The page's write must be done before the first write of the deadline MSR (11.5.4.1).
-    fence(Ordering::SeqCst);
+    mfence();
+}
+
+/// The manual names this instruction for the APIC (11.5.4.1, 11.12.3). Rust's own fence is a locked instruction.
+#[inline(always)]
+fn mfence() {
+    // SAFETY: only orders memory accesses.
+    unsafe { core::arch::asm!("mfence", options(nostack, preserves_flags)) };
 }
 
 /// Uses the APICs in the mode that Linux has chosen, after a late start. They stay disabled, as INIT
@@ -106,17 +113,16 @@ pub fn adopt() {
 }
 
 /// Enables this core's APIC after a late start, with `vector` for its timer.
-pub fn listen(vector: u8) {
+pub fn listen(vector: u8, has_tsc_deadline: bool) {
     write(SPURIOUS, 1 << 8 | u32::from(VECTOR_SPURIOUS));
     write(TIMER_DIVIDE, 0b1011); // by 1
     if TIMER_RATE.load(Ordering::Acquire) == 0 {
-        let features = x86::cpuid::CpuId::new().get_feature_info();
-        DEADLINE.store(features.is_some_and(|f| f.has_tsc_deadline()), Ordering::Relaxed);
+        DEADLINE.store(has_tsc_deadline, Ordering::Relaxed);
         TIMER_RATE.store((0..4).map(|_| measure_rate()).fold(1, u64::max), Ordering::Release);
     }
     write(LVT_TIMER, u32::from(DEADLINE.load(Ordering::Relaxed)) << 18 | u32::from(vector));
     // The mode must be written before the first deadline (11.5.4.1).
-    fence(Ordering::SeqCst);
+    mfence();
     set_timer(None);
 }
 
@@ -235,7 +241,7 @@ pub fn delay_us(us: u64) {
 /// Sends an interrupt. `low` is the lower half of the command register.
 pub fn command(apic_id: u32, low: u32) {
     // Data written for the target core must be visible before the interrupt arrives.
-    fence(Ordering::SeqCst);
+    mfence();
     if X2.load(Ordering::Relaxed) {
         // SAFETY: this core's ICR. WRMSR to the x2APIC does not serialise, and MFENCE alone does
         // not delay it (11.12.3).

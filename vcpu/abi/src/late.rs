@@ -73,14 +73,16 @@ pub const LINK_SPEED: u32 = 8;
 pub const LINK_UPCALLS: u32 = 16;
 
 // Values of `Link::constants` that are no results.
-/// The call is `ioctl`. The core answers [`UPCALL_RING`] and [`UPCALL_ALARM`], whatever the descriptor is.
+/// The call is `ioctl`. The core answers [`UPCALL_RING`], [`UPCALL_PROBE`] and [`UPCALL_ALARM`], whatever the descriptor is.
 pub const LINK_FOR_UPCALLS: u32 = 0xffff_fffe;
 /// The thread continues at `Upcalls::block_entry`.
 pub const LINK_FOR_BLOCK: u32 = 0xffff_ffff;
 
 // Upcalls.
-/// (key) interrupts the core in the key's slot. Without that key in the slot, the call goes to Linux.
+/// (key) interrupts the core in the key's slot. Without a slot for that key, the call goes to Linux.
 pub const UPCALL_RING: u64 = 0x4411;
+/// (key) is the same without the interrupt.
+pub const UPCALL_PROBE: u64 = 0x4419;
 /// (deadline, period) sets the timer.
 pub const UPCALL_ALARM: u64 = 0x4412;
 /// The vector of the timer and of rings. A task priority can hold it back.
@@ -99,10 +101,12 @@ pub struct Upcalls {
     pub block_entry: u64,
     /// A system call that returns to this address goes to Linux.
     pub block_exit: u64,
-    /// The thread's rights, by key modulo their number: the key in the upper half, an APIC id in the lower.
+    /// The thread's rights, mostly by key modulo their number: the key in the upper half, an APIC id in the lower.
     pub slots: [AtomicU64; UPCALL_SLOTS],
     /// Odd while the core uses a slot. Linux revokes a right by emptying the slot and waiting for the end of that use.
     pub rings: AtomicU32,
+    /// Whether Linux trusts the timer's mode with TSC deadlines.
+    pub has_tsc_deadline: u32,
 }
 
 // Values of `Link::sleep`: the manner in which a core without a thread waits.
