@@ -36,6 +36,9 @@ static int answer(const struct decouple_call *call, long *result)
 	else
 		*result = try_write(fd, (void *)arguments[1], arguments[2]);
 	handed_on = call->number == SYS_read && !*result ? fd : -1;
+	/* glibc 2.41 only notes a cancellation that comes while the thread polls here, and the read would wait on. */
+	if (reads_by_channel(handed_on))
+		pthread_testcancel();
 	return *result != 0;
 }
 

@@ -67,11 +67,21 @@ struct end {
 
 static struct end readers[DESCRIPTORS], writers[DESCRIPTORS];
 
+/* Checkpointers wrap dlsym(), and RTLD_NEXT would then mean "behind the wrapper", which can be this library again. */
+static void *next_function(const char *name)
+{
+	__typeof__(dlsym) *own_dlsym = dlvsym(RTLD_DEFAULT, "dlsym", "GLIBC_2.2.5");
+	/* A tail call would make the caller's library the one that asks. */
+	void *volatile found = (own_dlsym ?: dlsym)(RTLD_NEXT, name);
+
+	return found;
+}
+
 /* The C library's function of a name. */
 #define REAL(name) \
 	({ \
 		static _Atomic(__typeof__(name) *) found; \
-		found ? found : (found = (__typeof__(name) *)dlsym(RTLD_NEXT, #name)); \
+		found ? found : (found = (__typeof__(name) *)next_function(#name)); \
 	})
 
 /* dlsym() must not be called in a signal's handler. */
@@ -96,14 +106,19 @@ static bool is_decoupled(void)
 static struct page *open_page(int fd, bool reads)
 {
 	struct epoll_event event = {.events = EPOLLIN | EPOLLET};
-	struct decouple_channel request = {.fd = fd, .epoll = reads ? epoll_create1(EPOLL_CLOEXEC) : -1};
+	struct decouple_channel request = {fd, reads ? epoll_create1(EPOLL_CLOEXEC) : -1, DECOUPLE_CHANNEL_LOOSE};
 	int device = syscall(SYS_openat, AT_FDCWD, "/dev/decouple", O_RDWR | O_CLOEXEC), channel = -1;
 	/* O_DIRECT makes a pipe one of packets. A reader with O_NONBLOCK does not want to wait. */
 	bool suits = !(fcntl(fd, F_GETFL) & (O_DIRECT | (reads ? O_NONBLOCK : 0)));
 	void *page;
 
-	if (suits && (!reads || !epoll_ctl(request.epoll, EPOLL_CTL_ADD, fd, &event)))
+	if (suits && (!reads || !epoll_ctl(request.epoll, EPOLL_CTL_ADD, fd, &event))) {
 		channel = ioctl(device, DECOUPLE_CHANNEL, &request);
+		/* Boot mode and earlier modules lack the flag. */
+		request.flags = 0;
+		if (channel < 0 && errno == EINVAL)
+			channel = ioctl(device, DECOUPLE_CHANNEL, &request);
+	}
 	page = mmap(NULL, sizeof(struct page), PROT_READ | PROT_WRITE, MAP_SHARED, channel, 0);
 	syscall(SYS_close, channel);
 	syscall(SYS_close, device);
@@ -154,6 +169,9 @@ static bool is_empty(struct end *end, int fd)
 	uint32_t news = end->page->news;
 	int error = errno;
 
+	/* The module is unloaded, so the count tells nothing any more. */
+	if (news >> 31)
+		return false;
 	if (!end->is_empty || news != end->news) {
 		end->is_empty = syscall(SYS_poll, &ask, 1, 0) == 0;
 		end->news = news;
@@ -243,9 +261,14 @@ size_t try_read(int fd, void *into, size_t room)
 	return length;
 }
 
+bool reads_by_channel(int fd)
+{
+	return (unsigned)fd < DESCRIPTORS && readers[fd].page;
+}
+
 void note_read_by_linux(int fd)
 {
-	struct end *end = (unsigned)fd < DESCRIPTORS && readers[fd].page ? acquire(readers, fd) : NULL;
+	struct end *end = reads_by_channel(fd) ? acquire(readers, fd) : NULL;
 
 	if (end) {
 		expect_more(end, fd);

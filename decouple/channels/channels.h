@@ -10,6 +10,7 @@
 /* Both return the bytes that have gone through the channel, or 0 if the call is for Linux. */
 size_t try_read(int fd, void *into, size_t room);
 size_t try_write(int fd, const void *bytes, size_t length);
+bool reads_by_channel(int fd);
 void note_read_by_linux(int fd);
 
 /* Ends the channels of these descriptors. */

@@ -49,6 +49,21 @@ pub extern "C" fn decouple_unmask() {
 }
 
 #[unsafe(no_mangle)]
+pub extern "C" fn decouple_poll() -> c_int {
+    upcalls::poll().map_or_else(|error| status(Err(error)), |count| count as c_int)
+}
+
+#[unsafe(no_mangle)]
+pub extern "C" fn decouple_wait(nanoseconds: u64) -> c_int {
+    upcalls::wait(Duration::from_nanos(nanoseconds)).map_or_else(|error| status(Err(error)), |count| count as c_int)
+}
+
+#[unsafe(no_mangle)]
+pub extern "C" fn decouple_interrupted_address() -> usize {
+    upcalls::interrupted_address()
+}
+
+#[unsafe(no_mangle)]
 pub extern "C" fn decouple_tick_after(nanoseconds: u64) -> c_int {
     status(upcalls::set_timer(Duration::from_nanos(nanoseconds), None))
 }

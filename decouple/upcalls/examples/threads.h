@@ -22,11 +22,13 @@ static const struct scheduler *scheduler;
 static struct thread *running;
 static void *callers_stack;
 
-/* An upcall has saved all other registers on the stack that it has interrupted. */
+/* Keeps the registers that a function must keep, with the floating-point modes. An upcall has saved all others. */
 void switch_stacks(void **from, void *to);
 __asm__(".pushsection .text; switch_stacks:"
 	"push %rbx; push %rbp; push %r12; push %r13; push %r14; push %r15;"
+	"push %rax; stmxcsr (%rsp); fnstcw 4(%rsp);"
 	"mov %rsp, (%rdi); mov %rsi, %rsp;"
+	"ldmxcsr (%rsp); fldcw 4(%rsp); pop %rax;"
 	"pop %r15; pop %r14; pop %r13; pop %r12; pop %rbp; pop %rbx; ret; .popsection");
 
 static void switch_to(struct thread *next)
@@ -51,7 +53,9 @@ static void thread_create(struct thread *thread, void (*function)(struct thread 
 	void **address = &thread->stack[sizeof thread->stack / sizeof(void *) - 2];
 
 	*address = (void *)thread_begins;
-	thread->stack_pointer = address - 6;
+	thread->stack_pointer = address - 7;
+	/* A new thread has its creator's modes. */
+	__asm__ volatile("stmxcsr (%0); fnstcw 4(%0)" : : "r"(thread->stack_pointer) : "memory");
 	thread->function = function;
 }
 

@@ -1,9 +1,7 @@
 //! Blocks: functions that answer system calls of the process's decoupled threads, on their cores.
 
-use std::ffi::c_void;
 use std::mem::offset_of;
 use std::ops::Range;
-use std::os::fd::AsRawFd;
 use std::ptr::null_mut;
 use std::sync::atomic::{AtomicPtr, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Mutex, Once, PoisonError};
@@ -22,7 +20,8 @@ pub struct Call {
 /// Returns 1 after it has stored the result or a negative errno, and 0 to hand the call to Linux.
 pub type Answer = unsafe extern "C" fn(&Call, &mut i64) -> i32;
 
-const NO_MODULE: Error = Error { errno: Errno::ENOSYS, text: c"blocks need Tacet's module: Linux answers all calls" };
+const NO_MODULE: Error =
+    Error { errno: Errno::ENOSYS, text: c"blocks need this release's module: Linux answers all calls" };
 
 /// For each system call its block, and the code whose calls that block gets.
 #[repr(C)]
@@ -37,14 +36,11 @@ static ANSWERS: Answers = Answers {
     begins: [const { AtomicUsize::new(0) }; 256],
     lengths: [const { AtomicUsize::new(0) }; 256],
 };
-/// The mapping that keeps the module's file open.
-static ANCHOR: AtomicPtr<c_void> = AtomicPtr::new(null_mut());
 
 std::arch::global_asm!(include_str!("block.s"), answers = sym ANSWERS, begins = const offset_of!(Answers, begins), lengths = const offset_of!(Answers, lengths));
 
 unsafe extern "C" {
     fn decouple_block_entry();
-    fn decouple_block_exit();
 }
 
 /// Tells the module of all calls that have an answer, and of `more`.
@@ -52,25 +48,13 @@ fn register(more: &[u8]) -> Result<()> {
     let mut numbers = [0; 4];
     let known = (0..=u8::MAX).filter(|&number| !ANSWERS.functions[usize::from(number)].load(SeqCst).is_null());
     known.chain(more.iter().copied()).for_each(|number| numbers[usize::from(number / 64)] |= 1 << (number % 64));
-    let [entry, exit] = [decouple_block_entry, decouple_block_exit].map(|code| code as *const () as u64);
-    let file = driver::add_block(entry, exit, numbers);
-    let file =
-        file.map_err(because(c"the driver refuses the block: decouple.h lists the calls that it cannot have"))?;
-    let file = file.ok_or(NO_MODULE)?;
-    // SAFETY: nothing accesses these mappings.
-    unsafe {
-        let anchor = Errno::result(libc::mmap(null_mut(), 1, libc::PROT_NONE, libc::MAP_PRIVATE, file.as_raw_fd(), 0));
-        let earlier = ANCHOR.swap(anchor.map_err(because(c"cannot map the block's file"))?, SeqCst);
-        if !earlier.is_null() {
-            libc::munmap(earlier, 1);
-        }
-    }
-    Ok(())
+    let is_kept = driver::keep_block(decouple_block_entry as *const () as u64, numbers);
+    let refusal = because(c"the driver refuses the block: decouple.h lists the calls that it cannot have");
+    is_kept.map_err(refusal)?.then_some(()).ok_or(NO_MODULE)
 }
 
 /// After an error Linux answers the child's calls, which each block must allow.
 extern "C" fn register_child() {
-    ANCHOR.store(null_mut(), SeqCst);
     let _ = register(&[]);
 }
 

@@ -1,12 +1,14 @@
 # A core continues here instead of making a system call. rcx has the address after that call, and r11 its flags.
 
 .section .tbss, "awT", @nobits
-decouple_is_in_block:
-    .zero 1
+# The stack pointer of the block that runs, or 0. A flag would stay set after a longjmp out of the block.
+.p2align 3
+decouple_running_block:
+    .zero 8
 
 .text
-.globl decouple_block_entry, decouple_block_exit
-.hidden decouple_block_entry, decouple_block_exit, {answers}
+.globl decouple_block_entry
+.hidden decouple_block_entry, {answers}
 .type decouple_block_entry, @function
 decouple_block_entry:
     .cfi_startproc
@@ -30,15 +32,15 @@ decouple_block_entry:
     mov rcx, [rdx + 8 * rax]
     jrcxz 2f
     # The calls of a block itself go to Linux.
-    mov rdx, [rip + decouple_is_in_block@GOTTPOFF]
-    cmp byte ptr fs:[rdx], 0
-    jne 4f
-    mov byte ptr fs:[rdx], 1
+    mov rdx, [rip + decouple_running_block@GOTTPOFF]
+    cmp rsp, fs:[rdx]
+    jb 4f
+    mov fs:[rdx], rsp
     mov rdi, rsp
     lea rsi, [rsp + 56]
     call decouple_call_saving_vectors
-    mov rcx, [rip + decouple_is_in_block@GOTTPOFF]
-    mov byte ptr fs:[rcx], 0
+    mov rcx, [rip + decouple_running_block@GOTTPOFF]
+    mov qword ptr fs:[rcx], 0
     mov ecx, eax
 2:
     .cfi_remember_state
@@ -51,9 +53,17 @@ decouple_block_entry:
     jrcxz 3f
     mov rax, r11
     ret 128
-3:  syscall
-decouple_block_exit:
-    ret 128
+    # The caller's own SYSCALL hands the call on, because glibc cancels a thread only if it waits there. The core lets a
+    # number with a bit in its upper half pass, and Linux ignores that half.
+3:  movabs r11, 1 << 32
+    lea rax, [rax + r11]
+    pop rcx
+    .cfi_adjust_cfa_offset -8
+    .cfi_register rip, rcx
+    lea rsp, [rsp + 128]
+    .cfi_adjust_cfa_offset -128
+    lea r11, [rcx - 2]
+    notrack jmp r11
     .cfi_restore_state
 4:  xor ecx, ecx
     jmp 2b

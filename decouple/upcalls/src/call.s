@@ -1,7 +1,7 @@
 # Calls the function in rcx with two arguments, returns its result, and keeps errno and the extended state. The function
 # gets the state that the calling convention promises, whatever the stack's alignment and the interrupted code were.
 .text
-.hidden {xsave_bytes}, {errno_offset}
+.hidden {xsave_bytes}, {bytes_without_tiles}, {errno_offset}
 .macro call_saving name, components, bytes
 .globl \name
 .hidden \name
@@ -46,6 +46,24 @@
 .endm
 
 call_saving decouple_call_saving, -1, "[rip + {xsave_bytes}]"
+call_saving decouple_call_saving_no_tiles, ~{tiles}, "[rip + {bytes_without_tiles}]"
+
+# AMX's tiles take 8 KB, which a small stack lacks. XGETBV tells whether they are in use (SDM volume 1, 13.6).
+.globl decouple_call_saving_used
+.hidden decouple_call_saving_used
+.type decouple_call_saving_used, @function
+decouple_call_saving_used:
+    .cfi_startproc
+    mov r11, rcx
+    mov ecx, 1
+    xgetbv
+    mov rcx, r11
+    test eax, {tiles}
+    jnz decouple_call_saving
+    jmp decouple_call_saving_no_tiles
+    .cfi_endproc
+.size decouple_call_saving_used, . - decouple_call_saving_used
+
 # A block switches no context, and may meet a signal's small stack. So this form keeps only the state that compilers use:
 # all up to AVX-512, and APX, which lies in MPX's place.
 call_saving decouple_call_saving_vectors, 0x800ff, 2688

@@ -12,7 +12,8 @@ const ALARM: u64 = 0x4412;
 const DOORBELL: u64 = 0x8004_4413;
 const REVOKE: u64 = 0x4414;
 const END_UPCALLS: u64 = 0x4415;
-const BLOCK: u64 = 0x4030_4416;
+const KEEP_BLOCK: u64 = 0x4030_4417;
+const PROBE: u64 = 0x4419;
 
 /// Returns a negative errno after a failure. The C library's `ioctl` has no fourth argument.
 #[inline(always)]
@@ -35,9 +36,9 @@ fn new_file<T>(file: &OwnedFd, number: u64, argument: &mut T) -> nix::Result<Own
 }
 
 /// `None`: the machine has no module, or none for this user.
-fn ask_device<T>(number: u64, argument: &mut T) -> nix::Result<Option<OwnedFd>> {
+fn ask_device<T>(ask: impl FnOnce(&OwnedFd) -> nix::Result<T>) -> nix::Result<Option<T>> {
     let device = open(c"/dev/decouple", OFlag::O_RDWR | OFlag::O_CLOEXEC, Mode::empty());
-    match device.and_then(|device| new_file(&device, number, argument)) {
+    match device.and_then(|device| ask(&device)) {
         Err(Errno::ENOENT | Errno::ENODEV | Errno::ENOTTY | Errno::EACCES | Errno::EPERM) => Ok(None),
         other => other.map(Some),
     }
@@ -52,7 +53,8 @@ pub struct Registration {
 impl Registration {
     pub fn new(entry: u64) -> nix::Result<Option<Self>> {
         let mut words = [entry, 0];
-        Ok(ask_device(UPCALLS, &mut words)?.map(|file| Self { file, tsc_khz: words[1] as u32 }))
+        Ok(ask_device(|device| new_file(device, UPCALLS, &mut words))?
+            .map(|file| Self { file, tsc_khz: words[1] as u32 }))
     }
 
     /// False: the thread has no core.
@@ -83,13 +85,19 @@ pub struct Doorbell {
 }
 
 impl Doorbell {
-    /// Returns 0, or a negative errno.
+    /// Returns 0 if the receiver is on a core, or else a negative errno.
     #[inline(always)]
-    pub fn ring(&self) -> i32 {
-        request(&self.file, RING, self.key.into(), 0)
+    pub fn ring(&self, interrupts: bool) -> i32 {
+        request(&self.file, if interrupts { RING } else { PROBE }, self.key.into(), 0)
     }
 }
 
-pub fn add_block(entry: u64, exit: u64, [a, b, c, d]: [u64; 4]) -> nix::Result<Option<OwnedFd>> {
-    ask_device(BLOCK, &mut [entry, exit, a, b, c, d])
+/// Replaces the process's block. Returns false without a module that has this request.
+pub fn keep_block(entry: u64, [a, b, c, d]: [u64; 4]) -> nix::Result<bool> {
+    let words = [entry, 0, a, b, c, d];
+    let ask = |device: &OwnedFd| match request(device, KEEP_BLOCK, words.as_ptr() as u64, 0) {
+        0 => Ok(()),
+        error => Err(Errno::from_raw(-error)),
+    };
+    Ok(ask_device(ask)?.is_some())
 }

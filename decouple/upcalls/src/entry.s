@@ -10,8 +10,8 @@ decouple_receiver:
     .zero {receiver_bytes}
 
 .text
-.globl decouple_upcall_entry, decouple_upcall_unmask
-.hidden decouple_upcall_entry, decouple_upcall_unmask, {dispatch}
+.globl decouple_upcall_entry, decouple_upcall_unmask, decouple_upcall_unmasked
+.hidden decouple_upcall_entry, decouple_upcall_unmask, decouple_upcall_unmasked, {dispatch}, {call_saving}
 .type decouple_upcall_entry, @function
 decouple_upcall_entry:
     .cfi_startproc
@@ -53,10 +53,14 @@ decouple_upcall_entry:
     .set .Lplace, .Lplace + 8
     .cfi_offset \register, -.Lplace
     .endr
+    # A new thread inherits the base, and only this value is known to be no other use of the register.
+    mov eax, {masked}
+    wrgsbase rax
+    mov rdi, [rsp + 8]
     sub rsp, 72
     .cfi_adjust_cfa_offset 72
     lea rcx, [rip + {dispatch}]
-    call decouple_call_saving
+    call [rip + {call_saving}]
     add rsp, 72
     .cfi_adjust_cfa_offset -72
 .Lway_back:
@@ -74,7 +78,7 @@ decouple_upcall_entry:
     or rax, rdx
     cmp rax, fs:[rdi + {due}]
     jb 4f
-3:  mov eax, 1
+3:  mov eax, {masked}
     wrgsbase rax
     jmp .Lagain
 4:  .set .Lplace, 0
@@ -95,6 +99,7 @@ decouple_upcall_unmask:
     add rsp, -128
     .cfi_adjust_cfa_offset 128
     call 5f
+decouple_upcall_unmasked:
     .cfi_adjust_cfa_offset -128
     ret
 5:  .cfi_adjust_cfa_offset 136

@@ -15,12 +15,16 @@ use nix::sys::socket::{self, AddressFamily, ControlMessage, ControlMessageOwned,
 use crate::driver::Doorbell;
 use crate::error::{Error, Result, because};
 use crate::queue::{Message, Queue, Refusal};
+use crate::uninherited::Uninherited;
 
 /// The doorbell's key follows these bytes. Another layout of the queue needs another greeting.
 const GREETING: &[u8; 12] = b"tacet inbox1";
 const F_SETSIG: i32 = 10;
 const F_SETOWN_EX: i32 = 15;
 const F_OWNER_TID: i32 = 0;
+
+/// In the place of the result of a ring.
+const NO_DOORBELL: i32 = -libc::ENOTTY;
 
 const NO_RIGHT: Error = Error { errno: Errno::EBADF, text: c"the descriptor is not one of decouple_inbox()" };
 const GONE: Error = Error { errno: Errno::EPIPE, text: c"the receiver has revoked the right, or has ended" };
@@ -59,7 +63,7 @@ impl Drop for Mapped {
 
 pub struct Inbox {
     pub queue: Mapped,
-    socket: OwnedFd,
+    socket: Uninherited,
 }
 
 impl Inbox {
@@ -68,7 +72,8 @@ impl Inbox {
         let memory = memfd_create(c"decouple-inbox", MFdFlags::MFD_CLOEXEC | MFdFlags::MFD_ALLOW_SEALING)?;
         nix::unistd::ftruncate(&memory, size_of::<Queue>() as i64)?;
         fcntl(&memory, FcntlArg::F_ADD_SEALS(SealFlag::F_SEAL_SHRINK | SealFlag::F_SEAL_GROW | SealFlag::F_SEAL_SEAL))?;
-        let (socket, right) = socket::socketpair(AddressFamily::Unix, SockType::Stream, None, SockFlag::SOCK_CLOEXEC)?;
+        let pair = || socket::socketpair(AddressFamily::Unix, SockType::Stream, None, SockFlag::SOCK_CLOEXEC);
+        let (socket, right) = Uninherited::open(pair)?;
         let key = doorbell.as_ref().map_or(0, |doorbell| doorbell.key).to_ne_bytes();
         let files = [&memory].into_iter().chain(doorbell.as_ref().map(|doorbell| &doorbell.file));
         let (own, files) = (socket.as_raw_fd(), Vec::from_iter(files.map(AsRawFd::as_raw_fd)));
@@ -140,23 +145,31 @@ impl Sender {
     /// Never waits. After `Ok` the receiver's handler gets the message once, unless the receiver ends first.
     #[inline(always)]
     pub fn send(&self, message: &Message) -> Result<()> {
-        let ring = || self.doorbell.as_ref().map_or(-libc::ENOTCONN, Doorbell::ring);
-        let error = match self.queue.push(message).map(|()| ring()) {
-            Ok(0) => return Ok(()),
-            Ok(rung) => self.finish(Ok(()), rung),
-            // The ring at a full queue tells whether the receiver lives.
-            Err(refusal) => self.finish(Err(refusal), ring()),
+        // A ring without an interrupt tells whether the receiver lives.
+        let ring = |interrupts| self.doorbell.as_ref().map_or(NO_DOORBELL, |doorbell| doorbell.ring(interrupts));
+        let error = match self.queue.push(message) {
+            Ok(true) => match ring(true) {
+                0 => return Ok(()),
+                rung => self.finish(Ok(true), rung),
+            },
+            pushed => self.finish(pushed, ring(false)),
         };
         error.copied().map_or(Ok(()), Err)
     }
 
-    /// Returns the error of a send that needs a signal, or has failed.
-    #[cold]
-    fn finish(&self, pushed: std::result::Result<(), Refusal>, rung: i32) -> Option<&'static Error> {
-        let lives = rung == 0 || rung != -libc::EPIPE && self.signal();
+    /// Returns the error of a send, unless that has only had to interrupt a core.
+    #[inline(never)]
+    fn finish(&self, pushed: std::result::Result<bool, Refusal>, rung: i32) -> Option<&'static Error> {
+        let lives = match -rung {
+            0 => true,
+            libc::EPIPE => false,
+            _ if pushed == Ok(true) => self.signal(),
+            libc::ENOTCONN => true,
+            _ => self.is_connected(),
+        };
         match pushed {
             // A revocation still delivers the messages that the queue has accepted.
-            Ok(()) if lives || self.queue.is_closed() => None,
+            Ok(_) if lives || self.queue.is_closed() => None,
             Err(Refusal::Full) if lives => Some(&FULL),
             _ => Some(&GONE),
         }
@@ -164,7 +177,15 @@ impl Sender {
 
     /// A full socket means that the receiver has yet to answer an earlier signal.
     fn signal(&self) -> bool {
+        self.write(&[0])
+    }
+
+    fn is_connected(&self) -> bool {
+        self.write(&[])
+    }
+
+    fn write(&self, bytes: &[u8]) -> bool {
         let flags = MsgFlags::MSG_DONTWAIT | MsgFlags::MSG_NOSIGNAL;
-        matches!(socket::send(self.socket.as_raw_fd(), &[0], flags), Ok(_) | Err(Errno::EAGAIN))
+        matches!(socket::send(self.socket.as_raw_fd(), bytes, flags), Ok(_) | Err(Errno::EAGAIN))
     }
 }

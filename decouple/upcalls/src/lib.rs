@@ -4,7 +4,8 @@
 //! 2. The GS base is the mask. An interrupt that finds it 0 stores the interrupted address there, and goes to the entry.
 //!    Any other interrupt is dropped, so the code that clears the base looks once more.
 //! 3. Without a compute core SIGURG makes the same two changes.
-//! 4. A handler may switch to another stack. So all state is up to date before a handler is called.
+//! 4. A handler may switch to another stack, and another thread may resume that stack. So all state is up to date before
+//!    a handler is called, and is looked up again afterwards.
 
 mod block;
 mod driver;
@@ -13,10 +14,14 @@ mod inbox;
 mod processor;
 mod queue;
 mod receiver;
+mod signal;
 mod timer;
+mod uninherited;
 
 pub use block::{Answer, Call, set_block, set_block_within};
 pub use error::{Error, Result};
 pub use inbox::Sender;
 pub use queue::Message;
-pub use receiver::{Handlers, cancel_timer, mask, open_inbox, revoke, set_timer, start, stop, unmask};
+pub use receiver::{
+    Handlers, cancel_timer, interrupted_address, mask, open_inbox, poll, revoke, set_timer, start, stop, unmask, wait,
+};

@@ -2,7 +2,7 @@
 
 use std::cell::UnsafeCell;
 use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::{Acquire, Release, SeqCst};
+use std::sync::atomic::Ordering::{Acquire, SeqCst};
 
 /// With its stamp a message fills one cache line.
 pub type Message = [u64; 7];
@@ -43,16 +43,19 @@ impl Queue {
         &self.slots[(position % CAPACITY) as usize]
     }
 
+    /// Returns whether the receiver must be interrupted. A receiver that has yet to take an earlier message looks at this
+    /// one afterwards. So no flood raises more interrupts than the receiver has taken messages.
     #[inline(always)]
-    pub fn push(&self, message: &Message) -> Result<(), Refusal> {
+    pub fn push(&self, message: &Message) -> Result<bool, Refusal> {
         let has_room = |position: u64| position < self.taken.0.load(Acquire).wrapping_add(CAPACITY);
         let claim = self.claimed.0.try_update(SeqCst, SeqCst, |position| has_room(position).then(|| position + 1));
         let position = claim.map_err(|found| if found >= CLOSED { Refusal::Closed } else { Refusal::Full })?;
         let slot = self.slot(position);
         // SAFETY: the claim gives this sender the slot until it sets the stamp.
         unsafe { slot.words.get().write(*message) };
-        slot.stamp.store(position + 1, Release);
-        Ok(())
+        // Either this sender sees the receiver's last step, or the receiver then sees this stamp.
+        slot.stamp.store(position + 1, SeqCst);
+        Ok(self.taken.0.load(SeqCst) == position)
     }
 
     pub fn stamp(&self, position: u64) -> &AtomicU64 {
@@ -64,7 +67,7 @@ impl Queue {
         let slot = Some(self.slot(position)).filter(|slot| slot.stamp.load(Acquire) == position + 1)?;
         // SAFETY: any bytes are a message. The read is volatile, because a wrong sender may still write.
         let message = unsafe { slot.words.get().read_volatile() };
-        self.taken.0.store(position + 1, Release);
+        self.taken.0.store(position + 1, SeqCst);
         Some(message)
     }
 

@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::ffi::c_void;
 use std::mem::offset_of;
 use std::os::fd::OwnedFd;
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::sync::Once;
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
@@ -16,10 +16,15 @@ use crate::inbox::Inbox;
 use crate::processor::{self, gs_base, set_gs_base};
 use crate::queue::{CAPACITY, Message};
 use crate::timer::{NEVER, Timer};
+use crate::{signal, uninherited};
 
 const SHORTEST_PERIOD: Duration = Duration::from_micros(2);
 /// A revocation waits so long for senders that stand still in the middle of a message.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// A thread that gets a core just before its sleep is woken by no signal. So no sleep is longer.
+const LONGEST_SLEEP_NS: u64 = 100_000_000;
+/// The GS base of a thread whose upcalls are masked.
+const MASKED: u64 = 1;
 const NOT_STARTED: Error = Error { errno: Errno::ENOENT, text: c"this thread takes no upcalls: start them first" };
 
 /// Each handler gets `argument` last, and runs with upcalls masked.
@@ -48,7 +53,10 @@ struct Receiver {
     next_stamp: Cell<*const AtomicU64>,
     awaited_stamp: Cell<u64>,
     due: Cell<u64>,
-    is_signalled: AtomicBool,
+    /// 0 or 1, and a futex.
+    is_signalled: AtomicU32,
+    /// Of the running handler, or 0.
+    interrupted: Cell<usize>,
 }
 
 /// Stands for a missing sequence or queue.
@@ -62,30 +70,53 @@ std::arch::global_asm!(
     awaited_stamp = const offset_of!(Receiver, awaited_stamp),
     due = const offset_of!(Receiver, due),
     is_signalled = const offset_of!(Receiver, is_signalled),
+    masked = const MASKED,
     dispatch = sym dispatch,
+    call_saving = sym processor::CALL_SAVING,
 );
 
 unsafe extern "C" {
     fn decouple_upcall_entry();
     fn decouple_upcall_unmask();
+    fn decouple_upcall_unmasked();
 }
 
+/// The result is valid until the next call of a handler, which may return in another thread.
 #[inline(always)]
 fn receiver() -> &'static Receiver {
     let address: *const Receiver;
     // SAFETY: the calling thread's variable. The reference cannot go to another thread.
     unsafe {
         std::arch::asm!("mov {0}, fs:[0]", "add {0}, [rip + decouple_receiver@GOTTPOFF]", out(reg) address,
-            options(pure, nomem, nostack));
+            options(nostack));
         &*address
     }
 }
 
-/// Upcalls are masked, and `work` calls no handler.
+impl Receiver {
+    /// Upcalls are masked, and `work` calls no handler.
+    #[inline(always)]
+    fn with_state<T>(&self, work: impl FnOnce(&mut State) -> T) -> Option<T> {
+        // SAFETY: by these two rules there is no second reference.
+        unsafe { self.state.get().as_mut() }.map(work)
+    }
+
+    /// The thread has started upcalls at some time.
+    #[inline(always)]
+    fn has_message(&self) -> bool {
+        // SAFETY: the stamp is `ZERO`, or lies in the open inbox.
+        unsafe { &*self.next_stamp.get() }.load(SeqCst) == self.awaited_stamp.get()
+    }
+
+    #[inline(always)]
+    fn may_have_tick(&self) -> bool {
+        self.is_signalled.load(SeqCst) != 0 || processor::tsc() >= self.due.get()
+    }
+}
+
 #[inline(always)]
 fn with_state<T>(work: impl FnOnce(&mut State) -> T) -> Option<T> {
-    // SAFETY: by these two rules there is no second reference.
-    unsafe { receiver().state.get().as_mut() }.map(work)
+    receiver().with_state(work)
 }
 
 fn masked<T>(work: impl FnOnce() -> T) -> T {
@@ -102,21 +133,24 @@ fn change<T>(work: impl FnOnce(&mut State) -> Result<T>) -> Result<T> {
 }
 
 impl State {
-    fn watch_inbox(&self) {
-        receiver().next_stamp.set(self.inbox.as_ref().map_or(&ZERO, |inbox| inbox.queue.stamp(self.position)));
-        receiver().awaited_stamp.set(self.position + 1);
+    #[inline(always)]
+    fn watch_inbox(&self, own: &Receiver) {
+        own.next_stamp.set(self.inbox.as_ref().map_or(&ZERO, |inbox| inbox.queue.stamp(self.position)));
+        own.awaited_stamp.set(self.position + 1);
     }
 
-    fn arm(&mut self) {
-        self.timer.arm(self.module.as_ref());
+    /// Returns whether the thread has a core.
+    fn arm(&mut self) -> bool {
+        let is_on_core = self.timer.arm(self.module.as_ref());
         receiver().due.set(self.timer.due_on_core());
+        is_on_core
     }
 
     /// Returns whether a tick is due.
     #[cold]
     #[inline(never)]
     fn answer_signal(&mut self) -> bool {
-        receiver().is_signalled.store(false, SeqCst);
+        receiver().is_signalled.store(0, SeqCst);
         self.inbox.iter().for_each(Inbox::drain_socket);
         let is_due = self.timer.take_tick();
         self.arm();
@@ -124,42 +158,57 @@ impl State {
     }
 
     #[inline(always)]
-    fn take_tick(&mut self) -> Option<Handlers> {
-        if receiver().is_signalled.load(SeqCst) {
+    fn take_tick(&mut self, own: &Receiver) -> Option<Handlers> {
+        if own.is_signalled.load(SeqCst) != 0 {
             return self.answer_signal().then_some(self.handlers);
         }
-        let now = Some(processor::tsc()).filter(|&now| now >= receiver().due.get())?;
-        receiver().due.set(self.timer.advance(now));
+        let now = Some(processor::tsc()).filter(|&now| now >= own.due.get())?;
+        own.due.set(self.timer.advance(now));
         Some(self.handlers)
     }
 
     #[inline(always)]
-    fn take_message(&mut self) -> Option<(Handlers, Message)> {
+    fn take_message(&mut self, own: &Receiver) -> Option<(Handlers, Message)> {
         let message = self.inbox.as_ref()?.queue.pop(self.position)?;
         self.position += 1;
-        self.watch_inbox();
+        self.watch_inbox(own);
         Some((self.handlers, message))
     }
 }
 
 /// False: no message is ready.
-#[inline(never)]
-fn deliver_message() -> bool {
-    let Some((handlers, message)) = with_state(State::take_message).flatten() else { return false };
+#[inline(always)]
+fn deliver_message(own: &Receiver, interrupted: usize) -> bool {
+    let Some((handlers, message)) = own.with_state(|state| state.take_message(own)).flatten() else { return false };
+    own.interrupted.set(interrupted);
     // SAFETY: by the promise of the caller of `start`.
     handlers.message.inspect(|handler| unsafe { handler(&message, handlers.argument) });
     true
 }
 
-/// entry.s calls this until nothing is left.
-extern "C" fn dispatch() {
-    if let Some(Handlers { tick: Some(handler), argument, .. }) = with_state(State::take_tick).flatten() {
+/// Runs the handlers for the ready messages, until a tick is due, and then that tick. Returns the number of handlers.
+#[inline(always)]
+fn deliver(interrupted: usize) -> u32 {
+    let (mut own, mut count) = (receiver(), 0);
+    while own.has_message()
+        && (count == 0 || count < CAPACITY as u32 && !own.may_have_tick())
+        && deliver_message(own, interrupted)
+    {
+        (own, count) = (receiver(), count + 1);
+    }
+    if let Some(Handlers { tick: Some(handler), argument, .. }) = own.with_state(|state| state.take_tick(own)).flatten()
+    {
+        own.interrupted.set(interrupted);
         // SAFETY: by the promise of the caller of `start`.
         unsafe { handler(argument) };
+        count += 1;
     }
-    if with_state(|state| state.inbox.is_some()) == Some(true) {
-        deliver_message();
-    }
+    count
+}
+
+/// entry.s calls this until nothing is left.
+extern "C" fn dispatch(interrupted: usize) {
+    deliver(interrupted);
 }
 
 /// Does what a compute core does at an interrupt. The handlers run after the signal's return.
@@ -167,30 +216,11 @@ extern "C" fn on_signal(_: i32, _: *mut libc::siginfo_t, context: &mut libc::uco
     if receiver().state.get().is_null() {
         return;
     }
-    receiver().is_signalled.store(true, SeqCst);
+    receiver().is_signalled.store(1, SeqCst);
     if gs_base() == 0 {
         let address = &mut context.uc_mcontext.gregs[libc::REG_RIP as usize];
         set_gs_base(std::mem::replace(address, decouple_upcall_entry as *const () as i64) as u64);
     }
-}
-
-fn take_signal() -> Result<()> {
-    static TAKEN: OnceLock<()> = OnceLock::new();
-    let own = on_signal as *const () as usize;
-    // SAFETY: zeros are a valid action. Both handlers touch only the calling thread's state.
-    unsafe {
-        let mut action: libc::sigaction = std::mem::zeroed();
-        libc::sigaction(libc::SIGURG, std::ptr::null(), &mut action);
-        let is_free = [libc::SIG_DFL, libc::SIG_IGN, own].contains(&action.sa_sigaction);
-        ensure(is_free, Errno::EBUSY, c"the program handles SIGURG, which upcalls need")?;
-        (action.sa_sigaction, action.sa_flags) = (own, libc::SA_SIGINFO | libc::SA_RESTART);
-        libc::sigemptyset(&mut action.sa_mask);
-        libc::sigaction(libc::SIGURG, &action, std::ptr::null_mut());
-        libc::sigaddset(&mut action.sa_mask, libc::SIGURG);
-        libc::pthread_sigmask(libc::SIG_UNBLOCK, &action.sa_mask, std::ptr::null_mut());
-        TAKEN.get_or_init(|| _ = libc::pthread_atfork(None, None, Some(forget_in_child)));
-    }
-    Ok(())
 }
 
 /// The C library registers an area of rseq from release 2.35 on.
@@ -207,7 +237,7 @@ fn own_sequence() -> *const AtomicU64 {
 fn retire(finish: impl FnOnce(State)) {
     let state = receiver().state.replace(std::ptr::null_mut());
     if !state.is_null() {
-        receiver().is_signalled.store(false, SeqCst);
+        receiver().is_signalled.store(0, SeqCst);
         receiver().next_stamp.set(&ZERO);
         receiver().due.set(NEVER);
         // SAFETY: the box of `start`.
@@ -242,10 +272,15 @@ impl Drop for EndsWithThread {
 /// The handlers interrupt any unmasked code of the thread, so the rules of signal handlers hold for them.
 pub unsafe fn start(handlers: Handlers) -> Result<()> {
     thread_local!(static END: EndsWithThread = const { EndsWithThread });
+    static FORKS: Once = Once::new();
     processor::prepare()?;
     ensure(receiver().state.get().is_null(), Errno::EALREADY, c"this thread takes upcalls already")?;
-    ensure(gs_base() == 0, Errno::EBUSY, c"the thread uses the GS register, which upcalls need")?;
-    take_signal()?;
+    // A thread inherits its creator's mask.
+    ensure(gs_base() <= MASKED, Errno::EBUSY, c"the thread uses the GS register, which upcalls need")?;
+    signal::take(on_signal)?;
+    uninherited::watch_forks();
+    // SAFETY: the handler touches only the calling thread's state.
+    FORKS.call_once(|| _ = unsafe { libc::pthread_atfork(None, None, Some(forget_in_child)) });
     END.with(|_| ());
     // A core raises one upcall as soon as it listens.
     receiver().sequence.set(own_sequence());
@@ -255,7 +290,7 @@ pub unsafe fn start(handlers: Handlers) -> Result<()> {
     let module = Registration::new(decouple_upcall_entry as *const () as u64);
     let module = module.map_err(because(c"the driver refuses upcalls"))?;
     let timer = Timer::new(module.as_ref()).map_err(because(c"cannot create a timer: see ulimit -i"))?;
-    set_gs_base(1);
+    set_gs_base(MASKED);
     receiver().state.set(Box::into_raw(Box::new(State { handlers, module, timer, inbox: None, position: 0 })));
     unmask();
     Ok(())
@@ -275,7 +310,7 @@ pub fn mask() -> bool {
     }
     let was_masked = gs_base() != 0;
     if !was_masked {
-        set_gs_base(1);
+        set_gs_base(MASKED);
     }
     was_masked
 }
@@ -288,15 +323,64 @@ pub fn unmask() {
     }
 }
 
+/// In a handler: the address at which the interrupted code goes on. 0 if a function of this library runs the handler.
+pub fn interrupted_address() -> usize {
+    Some(receiver().interrupted.get())
+        .filter(|&address| address != decouple_upcall_unmasked as *const () as usize)
+        .unwrap_or(0)
+}
+
+/// Runs the handlers that are due, even while upcalls are masked. Returns their number.
+pub fn poll() -> Result<u32> {
+    let own = receiver();
+    ensure(!own.state.get().is_null(), NOT_STARTED.errno, NOT_STARTED.text)?;
+    Ok(if own.has_message() || own.may_have_tick() { masked(|| deliver(0)) } else { 0 })
+}
+
+/// As [`poll`], but first waits until a handler is due. Returns 0 after the time limit. A thread on a core waits there,
+/// and any other sleeps.
+pub fn wait(limit: Duration) -> Result<u32> {
+    masked(|| {
+        let end = change(|state| Ok(state.timer.after(nanoseconds(limit))))?;
+        loop {
+            let count = deliver(0);
+            let left = change(|state| Ok(state.timer.until(end)))?;
+            if count > 0 || left == 0 {
+                return Ok(count);
+            }
+            let own = receiver();
+            if change(|state| Ok(state.arm()))? {
+                // The loss of the core raises the signal.
+                while !own.has_message() && !own.may_have_tick() && processor::tsc() < end {
+                    std::hint::spin_loop();
+                }
+            } else if !own.has_message() {
+                sleep_until_signal(own, left.min(LONGEST_SLEEP_NS));
+            }
+        }
+    })
+}
+
+/// `nanoseconds` is less than a second.
+fn sleep_until_signal(own: &Receiver, nanoseconds: u64) {
+    let limit = libc::timespec { tv_sec: 0, tv_nsec: nanoseconds as i64 };
+    let operation = libc::FUTEX_WAIT | libc::FUTEX_PRIVATE_FLAG;
+    // SAFETY: the call only reads the word and the limit. Each result leads to another look.
+    unsafe { libc::syscall(libc::SYS_futex, own.is_signalled.as_ptr(), operation, 0, &raw const limit) };
+}
+
+fn nanoseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos()).unwrap_or(NEVER)
+}
+
 /// Replaces the thread's timer. It ticks after `delay`, and then after each `period`.
 pub fn set_timer(delay: Duration, period: Option<Duration>) -> Result<()> {
     ensure(period.is_none_or(|period| period >= SHORTEST_PERIOD), Errno::EINVAL, c"a period is at least 2,000 ns")?;
-    let nanoseconds = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(NEVER);
     change(|state| {
         ensure(state.handlers.tick.is_some(), Errno::EINVAL, c"the thread has no handler for ticks")?;
         state.timer.set(Some(nanoseconds(delay)), period.map_or(0, nanoseconds));
-        state.arm();
-        Ok(())
+        // A thread on a core makes no call of Linux here.
+        if state.arm() { Ok(()) } else { signal::check(on_signal) }
     })
 }
 
@@ -313,10 +397,11 @@ pub fn open_inbox() -> Result<OwnedFd> {
     change(|state| {
         ensure(state.handlers.message.is_some(), Errno::EINVAL, c"the thread has no handler for messages")?;
         ensure(state.inbox.is_none(), Errno::EEXIST, c"the thread has an inbox: copy its descriptor, or revoke it")?;
+        signal::check(on_signal)?;
         let doorbell = state.module.as_ref().map(Registration::open_doorbell).transpose();
         let (inbox, right) = doorbell.and_then(Inbox::open).map_err(because(c"cannot open an inbox"))?;
         (state.inbox, state.position) = (Some(inbox), 0);
-        state.watch_inbox();
+        state.watch_inbox(receiver());
         Ok(right)
     })
 }
@@ -331,7 +416,7 @@ pub fn revoke() -> Result<()> {
         })?;
         let (begin, mut is_whole) = (Instant::now(), true);
         while change(|state| Ok(state.inbox.is_some() && state.position < end))? {
-            if deliver_message() {
+            if deliver_message(receiver(), 0) {
                 continue;
             }
             if begin.elapsed() < PATIENCE {
@@ -343,7 +428,7 @@ pub fn revoke() -> Result<()> {
         }
         with_state(|state| {
             state.inbox = None;
-            state.watch_inbox();
+            state.watch_inbox(receiver());
         });
         ensure(is_whole, Errno::ETIMEDOUT, c"the right is revoked, but a sender has not finished its message")
     })

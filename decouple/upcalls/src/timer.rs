@@ -53,11 +53,20 @@ impl Timer {
         if self.tsc_khz.is_some() { processor::tsc() } else { self.origin.elapsed().as_nanos() as u64 }
     }
 
+    /// The time after so many nanoseconds.
+    pub fn after(&self, nanoseconds: u64) -> u64 {
+        self.now().saturating_add(scale(nanoseconds, self.khz(), NANOSECONDS_KHZ))
+    }
+
+    /// The nanoseconds until a time, or 0.
+    pub fn until(&self, time: u64) -> u64 {
+        scale(time.saturating_sub(self.now()), NANOSECONDS_KHZ, self.khz())
+    }
+
     /// Takes nanoseconds. `arm` must follow.
     pub fn set(&mut self, delay: Option<u64>, period: u64) {
-        let ticks = |time| scale(time, self.khz(), NANOSECONDS_KHZ);
-        (self.deadline, self.period) =
-            (delay.map_or(NEVER, |delay| self.now().saturating_add(ticks(delay))), ticks(period));
+        self.deadline = delay.map_or(NEVER, |delay| self.after(delay));
+        self.period = scale(period, self.khz(), NANOSECONDS_KHZ);
     }
 
     /// Whether a tick is due.
@@ -82,18 +91,20 @@ impl Timer {
         if self.is_on_linux || self.tsc_khz.is_none() { NEVER } else { self.deadline }
     }
 
-    /// Linux's timer ticks once, so that each of its signals asks anew whether the thread has a core.
-    pub fn arm(&mut self, module: Option<&Registration>) {
+    /// Linux's timer ticks once, so that each of its signals asks anew whether the thread has a core. Returns
+    /// whether it has one.
+    pub fn arm(&mut self, module: Option<&Registration>) -> bool {
         let is_set = self.deadline != NEVER;
         let is_on_core =
             module.is_some_and(|module| module.set_alarm(if is_set { self.deadline } else { 0 }, self.period));
         let was_on_linux = std::mem::replace(&mut self.is_on_linux, is_set && !is_on_core);
         if self.is_on_linux {
             // A shorter time would be over before the signal's handling, and the program would stand still.
-            self.arm_linux(scale(self.deadline.saturating_sub(self.now()), NANOSECONDS_KHZ, self.khz()).max(20_000));
+            self.arm_linux(self.until(self.deadline).max(20_000));
         } else if was_on_linux {
             self.arm_linux(0);
         }
+        is_on_core
     }
 
     fn arm_linux(&self, nanoseconds: u64) {

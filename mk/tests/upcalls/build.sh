@@ -5,7 +5,8 @@ out=$1 libraries=$2
 cp upcalls.sh bench.sh "$out"
 # Lazy binding would add to the measured stack and instructions.
 compile() { gcc -O2 -z now -Wall -Werror -pthread -I../../../decouple/include -o "$out/$(basename "$1" .c)" "$@" -L"$libraries" -ldecouple -lm; }
-for source in rules.c million.c costs.c server.c rights.c dialogue.c ../../../decouple/upcalls/examples/deadlines.c; do
+for source in rules.c runtime.c million.c costs.c server.c rights.c dialogue.c ../../../decouple/upcalls/examples/deadlines.c; do
 	compile $source
 done
+mpicc -O2 -Wall -Werror -I../../../decouple/include -o "$out/ranks" ../../../decouple/upcalls/examples/ranks.c -L"$libraries" -ldecouple
 compile preloaded.c -shared -fPIC

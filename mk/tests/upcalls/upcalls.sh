@@ -3,7 +3,7 @@
 # shellcheck source=mk/tests/tap.sh
 . ./tap.sh
 announce=progress
-chmod +x rules million costs server deadlines dialogue
+chmod +x rules runtime ranks million costs server deadlines dialogue
 
 on() { tacet on --module decouple.ko --cores 3,5,7 "$@"; }
 # measure RUN MILLISECONDS COMMAND...
@@ -18,6 +18,21 @@ rules() {
 	check "$1: a child and a new program take no upcalls" ./rules fork_and_exec "$2"
 	check "$1: an upcall aborts a sequence of rseq" ./rules sequences "$2"
 	check "$1: a handler's backtrace reaches the interrupted code" ./rules unwinding "$2"
+}
+
+# for_run_times TITLE linux|decoupled
+for_run_times() {
+	check "$1: a thread waits and polls, and a handler learns the interrupted address" ./runtime wait_and_poll "$2"
+	check "$1: a killed receiver takes no message, although a child lives on" ./runtime dead_receiver "$2"
+	check "$1: another thread resumes the context of a handler" ./runtime stolen_context "$2"
+	check "$1: a signal's handler that blocks SIGURG gets no tick" ./runtime signal_handler "$2"
+	check "$1: the example's threads keep their floating-point modes" ./runtime rounding "$2"
+	check "$1: a sanitizer's handler loses no tick, and the program's own is refused" ./runtime foreign_handlers "$2"
+}
+
+ranks_reply() {
+	OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1 mpirun -n 3 --bind-to none decouple ./ranks >lines &&
+		[ "$(grep -c 'replies are right' lines)" = 3 ]
 }
 
 # Linux calls all its CPUs for each change of its own code.
@@ -58,6 +73,9 @@ serves_stdio() {
 
 decoupled() {
 	rules "$1" decoupled
+	for_run_times "$1" decoupled
+	check "$1: a flood interrupts a busy receiver once" ./runtime incast decoupled
+	check "$1: a call that a block hands on waits at the caller's own instruction" ./runtime handed_on decoupled
 	check "$1: a timer survives moves" ./rules moves decoupled
 	check "$1: no interrupt comes without the right, or after a revocation" ./rules revocation decoupled
 	check "$1: another thread cannot set, revoke or end a thread's upcalls" ./rules other_thread decoupled
@@ -92,11 +110,13 @@ if [ "$1" = load ]; then
 	check 'tacet off' tacet off
 	check 'tacet on --siblings' on --siblings --accept-smt-risk
 	load siblings 3 1000000
+	check "the example's ranks get their replies" ranks_reply
 	check 'gdb stops in a handler, shows the interrupted code, and steps' is_debugged
 	plan
 	exit
 fi
 rules 'plain Linux' linux
+for_run_times 'plain Linux' linux
 check "plain Linux: the example's tasks meet their deadlines" meets_deadlines taskset -c 2
 check 'tacet on' on
 decoupled 'whole cores'
@@ -105,6 +125,8 @@ check 'tacet on --siblings' on --siblings --accept-smt-risk
 decoupled siblings
 check 'a thread without a core has its timer under the module' ./rules timer linux
 check 'a block serves an unmodified program, and not the next one on its core' is_renamed
+check "one user's blocks cost other users nothing" ./runtime many_blocks decoupled
+check 'a core has the rights of two receivers that prefer one slot' ./runtime many_receivers decoupled
 check 'upcalls keep their limits of instructions and of latency' is_cheap
 check 'the module can be unloaded' tacet off
 plan
