@@ -43,7 +43,7 @@ impl<'a> Placer<'a> {
     }
 
     fn survey(&self, target: Target, others: bool) -> Result<Survey, Error> {
-        let found = self.driver.survey(target.names().1, others);
+        let found = self.driver.survey(target.tid(), others);
         let found = found.and_then(|survey| survey.ok_or_else(|| std::io::Error::from_raw_os_error(libc::ENOTTY)));
         let survey = found.map_err(|error| place::explain("describe its cores", error, self.sysfs, target, None))?;
         match self.reservation {
@@ -132,7 +132,7 @@ impl<'a> Placer<'a> {
     }
 
     fn warning(&self, target: Target, core: u32, is_displaced: bool) -> Option<String> {
-        let survey = self.driver.survey(target.names().1, false).ok()??;
+        let survey = self.driver.survey(target.tid(), false).ok()??;
         if let Some(other) = survey.neighbour(core) {
             return Some(format!(
                 "core {core} is the SMT sibling of core {other}, so both run slower: start one thread for each physical core"

@@ -31,7 +31,8 @@ pub fn block(
             .or(launch.threads.map(|count| count as usize)),
     };
     let Some(LocalRank { rank, of }) = launch.local else {
-        let is_free = |core: &u32| machine.core(*core).is_some_and(|core| sysfs.busy(core, reservation).is_none());
+        let is_free =
+            |core: &u32| machine.core(*core).is_some_and(|core| sysfs.busy_for_thread(core, reservation).is_none());
         let free: Vec<u32> = pool.as_slice().iter().copied().filter(is_free).collect();
         let length = match threads {
             Threads::Count(count) if count as usize > free.len() => {

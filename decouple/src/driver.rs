@@ -101,11 +101,18 @@ impl Device {
         }
     }
 
-    /// Maps memory of process `pid` into the caller's; returns where. See [`abi::Window`].
+    /// Maps memory of process `pid` into the caller's; returns where. Check the mark before and after each use; see [`abi::Window`].
     pub fn window(&self, pid: i32, address: u64, size: u64, write: bool) -> io::Result<u64> {
         let flags = if write { abi::WINDOW_WRITE } else { 0 };
-        let mut request = abi::Window { pid, flags, address, size, window: 0 };
-        self.call(abi::WINDOW, &mut request)?;
+        let mut request = abi::Window { pid, flags: flags | abi::WINDOW_BRIEF, address, size, window: 0 };
+        match self.call(abi::WINDOW, &mut request) {
+            // Boot mode and earlier modules have no brief windows.
+            Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {
+                request.flags = flags;
+                self.call(abi::WINDOW, &mut request)?;
+            }
+            result => result?,
+        }
         Ok(request.window)
     }
 
@@ -129,6 +136,15 @@ impl Device {
     /// Makes the calling thread and all that it starts a job, as long as this file is open.
     pub fn follow(&self) -> io::Result<()> {
         self.call(abi::FOLLOW, &mut ())
+    }
+
+    /// Ends the watchers of all jobs, or else those of the jobs whose first process has ended.
+    pub fn dismiss_watchers(&self, all: bool) -> io::Result<()> {
+        // SAFETY: the request takes a number.
+        match unsafe { libc::ioctl(self.file.as_raw_fd(), abi::DISMISS.into(), libc::c_ulong::from(all)) } {
+            0 => Ok(()),
+            _ => Err(io::Error::last_os_error()),
+        }
     }
 
     /// Makes later moves of the calling process cheaper. Call it while the process has few mappings.

@@ -30,6 +30,11 @@ impl Target {
         }
     }
 
+    /// The thread for [`Driver::survey`]. A checkpointer may give the caller other numbers than Linux has for it.
+    pub(crate) fn tid(self) -> i32 {
+        if self == Target::Caller { 0 } else { self.names().1 }
+    }
+
     /// The real PID and TID, for messages.
     pub(crate) fn names(self) -> (i32, i32) {
         match self {
@@ -164,7 +169,7 @@ pub fn with_room(machine: &Machine, cores: &CoreList, per_core: u32) -> Result<C
 pub fn require_free(machine: &Machine, sysfs: &Sysfs, cores: &CoreList, reservation: Option<i32>) -> Result<(), Error> {
     let mut busy = Vec::new();
     for core in cores.as_slice().iter().filter_map(|core| machine.core(*core)) {
-        match sysfs.busy(core, reservation) {
+        match sysfs.busy_for_thread(core, reservation) {
             None => return Ok(()),
             Some(why) => busy.push((core.core, why)),
         }

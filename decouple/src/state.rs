@@ -424,6 +424,18 @@ impl Sysfs {
             let process = Process { pid: core.pid.unwrap_or(0), comm: core.comm.clone() };
             return Some(Busy::Taken(process));
         }
+        self.reserved_for_others(core, reservation)
+    }
+
+    /// As [`Sysfs::busy`] for a thread that wants the core. A stopped or frozen thread gives way to that thread.
+    pub fn busy_for_thread(&self, core: &ComputeCore, reservation: Option<i32>) -> Option<Busy> {
+        match fs::read(self.decouple.join(format!("core{}/lends", core.core))) {
+            Ok(text) if text.starts_with(b"1") => self.reserved_for_others(core, reservation),
+            _ => self.busy(core, reservation),
+        }
+    }
+
+    fn reserved_for_others(&self, core: &ComputeCore, reservation: Option<i32>) -> Option<Busy> {
         let holder = core.reserved_by.filter(|holder| Some(*holder) != reservation)?;
         // SAFETY: only returns a number.
         if self.descends(unsafe { libc::getpid() }, holder) {

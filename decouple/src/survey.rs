@@ -16,6 +16,8 @@ pub struct Survey {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Drawbacks {
     is_taken: bool,
+    /// A stopped or frozen thread would have to give way.
+    is_lent: bool,
     /// Another process is bound to the core at least as narrowly as this thread is bound.
     is_claimed: bool,
     /// A thread has the core's SMT sibling, or an earlier candidate is that sibling.
@@ -62,8 +64,13 @@ impl Survey {
         self.usable().into_iter().filter(|&core| self.has(core, CPU_BOUND)).collect()
     }
 
+    /// Whether a thread that can run has the core. A stopped or frozen one gives way.
+    fn is_used(&self, core: u32) -> bool {
+        self.has(core, CPU_TAKEN) && !self.has(core, abi::CPU_LENDS)
+    }
+
     pub fn is_free(&self, core: u32) -> bool {
-        !self.has(core, CPU_TAKEN) && !self.has(core, CPU_FOREIGN)
+        !self.is_used(core) && !self.has(core, CPU_FOREIGN)
     }
 
     /// The CPUs with these flags that launchers and cpusets count. The microkernel's siblings are not among them.
@@ -86,14 +93,15 @@ impl Survey {
     /// For each physical core, whether another thread is decoupled on one of its CPUs.
     fn busy_cores(&self) -> Vec<bool> {
         let mut busy = vec![false; self.cpus.len()];
-        self.with(CPU_TAKEN).into_iter().for_each(|cpu| busy[self.physical(cpu) as usize] = true);
+        let used = self.with(CPU_TAKEN).into_iter().filter(|&cpu| self.is_used(cpu));
+        used.for_each(|cpu| busy[self.physical(cpu) as usize] = true);
         busy
     }
 
     /// The SMT sibling of `core` on which another process is decoupled.
     pub fn neighbour(&self, core: u32) -> Option<u32> {
         let is_neighbour = |cpu: &u32| self.physical(*cpu) == self.physical(core) && !self.has(*cpu, abi::CPU_OWN);
-        self.with(CPU_TAKEN).into_iter().find(|cpu| *cpu != core && is_neighbour(cpu))
+        self.with(CPU_TAKEN).into_iter().find(|cpu| *cpu != core && self.is_used(*cpu) && is_neighbour(cpu))
     }
 
     /// The package of `core`, if Linux has no other physical core there.
@@ -132,6 +140,7 @@ impl Survey {
             let cpu = self.cpu(core);
             let drawbacks = Drawbacks {
                 is_taken: !self.is_free(core),
+                is_lent: self.has(core, abi::CPU_LENDS),
                 is_claimed: !self.has(core, CPU_BOUND) && (1..=width).contains(&cpu.others),
                 is_shared: std::mem::replace(&mut busy[cpu.first_sibling as usize], true),
                 is_slow: u64::from(cpu.max_khz) * 100 < fastest * SLOW_PERCENT,

@@ -277,7 +277,11 @@ fn static_programs_are_decoupled_from_outside() {
     let said = machine.run(&["decouple", "-v", program, "5"]);
     assert_eq!((said.status, said.out.as_str()), (5, "hello\n"));
     assert!(said.err.contains("(hello_static) decoupled onto core 1 at its start"), "{}", said.err);
-    assert_eq!(machine.run(&["decouple", program, "signal"]).status, 128 + 15);
+    let mut child = machine.command(&["decouple", "-v", program, "signal"]);
+    let child = child.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::piped()).spawn().unwrap();
+    let (own_pid, output) = (format!("PID {} (hello_static)", child.id()), child.wait_with_output().unwrap());
+    assert_eq!(std::os::unix::process::ExitStatusExt::signal(&output.status), Some(libc::SIGTERM));
+    assert!(String::from_utf8_lossy(&output.stderr).contains(&own_pid), "{output:?}");
     let said = machine.run(&["decouple", "--after-init", program]);
     assert_eq!(said.status, 125);
     assert!(said.err.contains("cannot wait for MPI_Init") && said.err.contains("linked statically"), "{}", said.err);

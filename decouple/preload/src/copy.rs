@@ -11,7 +11,7 @@ use crate::windows::{self, PAGE, Wanted, Windows};
 use decouple::Device;
 use libc::{c_long, c_ulong, c_void, iovec, pid_t};
 use std::ptr::NonNull;
-use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU32, Ordering, fence};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::{io, slice};
 
@@ -25,7 +25,11 @@ static HELPER: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
 
 /// Makes this process copy by itself from now on.
 pub fn begin() {
-    if !ACTIVE.swap(true, Ordering::Relaxed) {
+    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: the call writes one such structure.
+    unsafe { libc::getrlimit(libc::RLIMIT_AS, &mut limit) };
+    // Windows would use up addresses that the program may need itself.
+    if limit.rlim_cur == libc::RLIM_INFINITY && !ACTIVE.swap(true, Ordering::Relaxed) {
         // SAFETY: the handler stays loaded: a preloaded library is never unloaded.
         unsafe { libc::pthread_atfork(None, None, Some(end)) };
     }
@@ -113,7 +117,9 @@ impl Call {
             theirs = theirs.wrapping_add(size);
             left -= size;
         }
-        Some(total as isize)
+        // The driver may have emptied the window meanwhile. The copy comes before this look at the mark.
+        fence(Ordering::SeqCst);
+        windows::Window::is_current(&*window).then_some(total as isize)
     }
 
     fn by_linux(&self, number: c_long) -> isize {

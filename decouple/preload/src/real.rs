@@ -1,8 +1,20 @@
 //! The functions behind the hooks.
 
 use crate::{give_up, say};
-use libc::{c_int, c_void};
+use libc::{c_char, c_int, c_void};
 use std::ffi::{CStr, CString};
+
+type Dlsym = unsafe extern "C" fn(*mut c_void, *const c_char) -> *mut c_void;
+
+/// glibc's own `dlsym`. Checkpointers wrap that function, and RTLD_NEXT would then mean "behind the wrapper", which can
+/// be this library again.
+fn own_dlsym() -> Dlsym {
+    // SAFETY: valid strings, and the type of that function. A wrapper has no such version.
+    unsafe {
+        let address = libc::dlvsym(libc::RTLD_DEFAULT, c"dlsym".as_ptr(), c"GLIBC_2.2.5".as_ptr());
+        if address.is_null() { libc::dlsym } else { std::mem::transmute::<*mut c_void, Dlsym>(address) }
+    }
+}
 
 /// The next definition of `name` behind this library, as a function pointer of type `F`. Ends the program if there is
 /// none: the caller could not go on.
@@ -12,7 +24,7 @@ use std::ffi::{CStr, CString};
 pub unsafe fn next<F: Copy>(name: &CStr, profiled: &CStr) -> F {
     const { assert!(size_of::<F>() == size_of::<*mut c_void>()) };
     // SAFETY: dlsym with valid strings.
-    let mut address = unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) };
+    let mut address = unsafe { own_dlsym()(libc::RTLD_NEXT, name.as_ptr()) };
     if address.is_null() {
         // Programs that load their MPI library late, as Python does, keep it out of the global scope.
         address = in_loaded_objects(profiled);

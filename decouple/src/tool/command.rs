@@ -26,14 +26,14 @@ pub fn exec(command: &Command, changes: Vec<(&str, OsString)>) -> Error {
     not_executable(command, &error)
 }
 
-pub fn not_executable(command: &Command, error: &io::Error) -> Error {
+fn not_executable(command: &Command, error: &io::Error) -> Error {
     Error::CommandNotExecutable { program: command.path.display().to_string(), reason: error.to_string() }
 }
 
 type ExecArguments = (CString, Vec<CString>, Vec<CString>);
 
 /// The arguments of execve.
-pub fn arguments_of(command: &Command, changes: Vec<(&str, OsString)>) -> io::Result<ExecArguments> {
+fn arguments_of(command: &Command, changes: Vec<(&str, OsString)>) -> io::Result<ExecArguments> {
     let string = |bytes: &[u8]| CString::new(bytes).map_err(|_| io::Error::other("an argument contains a zero byte"));
     let path = string(command.path.as_os_str().as_bytes())?;
     let arguments = command.arguments.iter().map(|word| string(word.as_bytes())).collect::<io::Result<_>>()?;

@@ -1,17 +1,17 @@
-//! Starts the command: either with the preload library, which decouples it from inside, or as a
-//! child that is decoupled from outside.
+//! Starts the command: either with the preload library, which decouples it from inside, or beside a helper
+//! that decouples it from outside.
 
 use crate::driver::{Device, Driver, Manner};
 use crate::error::Error;
 use crate::memory::Memory;
 use crate::mode::Mode;
-use crate::place;
+use crate::place::{self, Target};
 use crate::plan::{self, Mark, Plan, Policy, Threads, When};
 use crate::reservation;
 use crate::state::Sysfs;
 use crate::survey::Survey;
 use crate::tool::command::{Command, exec};
-use crate::tool::{outside, system, watch};
+use crate::tool::{OWN_ERROR, outside, system, watch};
 use cores::CoreList;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::sys::memfd::{MFdFlags, memfd_create};
@@ -173,8 +173,7 @@ fn mark() -> Result<Mark, Error> {
     Ok(Mark::File { fd, inode })
 }
 
-/// Starts the command as a child and decouples it before its first instruction, for programs in which the preload
-/// library does not work. Returns the command's status.
+/// Becomes a command in which the preload library does not work, and has it decoupled before its first instruction.
 pub fn from_outside(command: &Command, order: &Order, driver: &dyn Driver, sysfs: &Sysfs) -> Result<u8, Error> {
     let name = command.arguments.first().map(|word| word.as_os_str()).unwrap_or(OsStr::new("")).to_string_lossy();
     if order.channels {
@@ -184,24 +183,25 @@ pub fn from_outside(command: &Command, order: &Order, driver: &dyn Driver, sysfs
         return Err(Error::Usage(format!("--keep-heap needs a program that loads libraries, and {name} loads none")));
     }
     begin(command, order, sysfs.mode())?;
-    let child = outside::Child::start(command)?;
-    if order.steady {
-        child.go_on()?;
-        return child.wait();
+    let may_run = |error: Error| {
+        match order.policy {
+            Policy::Prefer => eprintln!("decouple: warning: {name} runs undecoupled: {error}"),
+            _ => {
+                eprintln!("decouple: {error}");
+                crate::rank::abort_job(error.status());
+            }
+        }
+        order.policy == Policy::Prefer
+    };
+    let decouple = |pid| {
+        let attached = place::attach(driver, sysfs, Target::Main(pid), &order.cores, order.reservation);
+        if let (Ok(core), true) = (&attached, order.verbose) {
+            eprintln!("decouple: {} decoupled onto core {core} at its start", sysfs.process(pid));
+        }
+        attached.err().is_none_or(may_run)
+    };
+    if order.steady || outside::after_exec(decouple).err().is_none_or(may_run) {
+        return Err(exec(command, Vec::new()));
     }
-    match child.decouple(driver, sysfs, &order.cores, order.reservation) {
-        Ok(core) if order.verbose => {
-            eprintln!("decouple: {} decoupled onto core {core} at its start", sysfs.process(child.pid()));
-        }
-        Ok(_) => {}
-        Err(error) if order.policy == Policy::Prefer => {
-            eprintln!("decouple: warning: {name} runs undecoupled: {error}");
-        }
-        Err(error) => {
-            child.kill()?;
-            return Err(error);
-        }
-    }
-    child.go_on()?;
-    child.wait()
+    Ok(OWN_ERROR)
 }

@@ -1,146 +1,95 @@
-//! A command that is decoupled from outside: started as a child, signals passed on, its status handed back.
+//! A command that cannot load the preload library. `decouple` becomes the command all the same, and a short-lived
+//! helper traces that exec, to decouple the command before its first instruction.
 
-use crate::driver::Driver;
 use crate::error::Error;
-use crate::place::{self, Target};
-use crate::state::Sysfs;
-use crate::tool::command::{Command, arguments_of, not_executable};
-use crate::tool::system;
-use cores::CoreList;
+use crate::tool::{OWN_ERROR, system};
 use nix::errno::Errno;
-use nix::sys::ptrace;
-use nix::sys::signal::{SigSet, SigmaskHow, Signal, kill, sigprocmask};
-use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
-use nix::unistd::{ForkResult, Pid, execve, fork};
-use std::fs::File;
-use std::io::{self, Read};
-
-/// Signals to this process that are passed on to the command.
-const PASSED_ON: [Signal; 7] = [
-    Signal::SIGHUP,
-    Signal::SIGINT,
-    Signal::SIGQUIT,
-    Signal::SIGTERM,
-    Signal::SIGUSR1,
-    Signal::SIGUSR2,
-    Signal::SIGCONT,
-];
+use nix::sys::ptrace::{self, Options};
+use nix::sys::signal::SigSet;
+use nix::sys::wait::waitpid;
+use nix::unistd::{ForkResult, Pid, fork, getpid};
+use std::io::{self, Read, Write};
+use std::os::unix::net::UnixStream;
 
 const TRACED: &str = "decouple must trace the start of a static program, and may not: put a tracer such as strace \
                       after decouple, or attach it later";
 
-/// The running command.
-pub struct Child(Pid);
-
-fn waited_for() -> SigSet {
-    let mut set: SigSet = PASSED_ON.into_iter().collect();
-    set.add(Signal::SIGCHLD);
-    set
+fn send(mut socket: &UnixStream, number: i32) -> io::Result<()> {
+    socket.write_all(&number.to_ne_bytes())
 }
 
-impl Child {
-    /// Starts the command and stops it when its exec is done, before its first instruction.
-    pub fn start(command: &Command) -> Result<Self, Error> {
-        let (path, arguments, environment) =
-            arguments_of(command, Vec::new()).map_err(|error| not_executable(command, &error))?;
-        let (told, tell) = nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(system("cannot make a pipe"))?;
-        let mut before = SigSet::empty();
-        sigprocmask(SigmaskHow::SIG_BLOCK, Some(&waited_for()), Some(&mut before))
-            .map_err(system("cannot block signals"))?;
-        // SAFETY: this program has one thread, so the child may do everything.
-        match unsafe { fork() }.map_err(system("cannot start a process"))? {
-            ForkResult::Child => {
-                let _ = sigprocmask(SigmaskHow::SIG_SETMASK, Some(&before), None);
-                let _ = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
-                super::inherited::restore();
-                let errno = match ptrace::traceme().and_then(|()| execve(&path, &arguments, &environment)) {
-                    Err(errno) => errno,
-                    Ok(never) => match never {},
-                };
-                let _ = nix::unistd::write(&tell, &(errno as i32).to_ne_bytes());
-                // SAFETY: ends the child without the parent's exit handlers.
-                unsafe { libc::_exit(126) }
-            }
-            ForkResult::Parent { child } => {
-                drop(tell);
-                Self::stopped(child)?.ok_or_else(|| {
-                    let mut errno = [0; 4];
-                    let reason = match File::from(told).read_exact(&mut errno) {
-                        Ok(()) if i32::from_ne_bytes(errno) == libc::EPERM => io::Error::other(TRACED),
-                        Ok(()) => io::Error::from_raw_os_error(i32::from_ne_bytes(errno)),
-                        Err(_) => io::Error::other("ended before it began"),
-                    };
-                    not_executable(command, &reason)
-                })
-            }
+fn receive(mut socket: &UnixStream) -> io::Result<i32> {
+    let mut bytes = [0; 4];
+    socket.read_exact(&mut bytes).map(|()| i32::from_ne_bytes(bytes))
+}
+
+/// Starts a helper that calls `work` with the caller's PID as soon as the caller's next exec is done. The new program
+/// stands still meanwhile. If `work` returns false, that program ends with the status [`OWN_ERROR`] before it begins.
+pub fn after_exec(work: impl FnOnce(i32) -> bool) -> Result<(), Error> {
+    let failed = |source| Error::System { what: "cannot start a helper (see ulimit -u and pids.max)".into(), source };
+    let (command, (own, helpers)) = (getpid(), UnixStream::pair().map_err(failed)?);
+    // SAFETY: this program has one thread, so its children may do everything.
+    let ForkResult::Parent { child } = unsafe { fork() }.map_err(system("cannot start a helper"))? else {
+        drop(own);
+        // Signals to the whole job are for the command.
+        let _ = SigSet::all().thread_block();
+        // SAFETY: as above. The helper is a grandchild, because the command may wait for all its children.
+        if let Ok(ForkResult::Child) = unsafe { fork() } {
+            // After an error the command finds the socket closed, or has ended.
+            let _ = help(command, &helpers, work);
         }
+        // SAFETY: ends the child without the parent's exit handlers.
+        unsafe { libc::_exit(0) }
+    };
+    drop(helpers);
+    let _ = waitpid(child, None);
+    let helper = receive(&own).map_err(failed)?;
+    // SAFETY: takes only numbers. A kernel without Yama refuses the call, and needs none.
+    unsafe { libc::prctl(libc::PR_SET_PTRACER, helper as libc::c_ulong) };
+    match send(&own, 0).and_then(|()| receive(&own)).map_err(failed)? {
+        0 => Ok(()),
+        libc::EPERM => Err(Error::Usage(TRACED.into())),
+        errno => Err(system("cannot trace the command's start")(Errno::from_raw(errno))),
     }
+}
 
-    /// Waits for the stop that an exec under tracing makes. `None`: it ended instead.
-    fn stopped(child: Pid) -> Result<Option<Self>, Error> {
-        loop {
-            match waitpid(child, None).map_err(system("cannot wait for the command"))? {
-                WaitStatus::Stopped(_, Signal::SIGTRAP) => return Ok(Some(Child(child))),
-                WaitStatus::Stopped(_, signal) => {
-                    ptrace::cont(child, signal).map_err(system("cannot continue the command"))?;
-                }
-                WaitStatus::Exited(..) | WaitStatus::Signaled(..) => return Ok(None),
-                _ => {}
-            }
-        }
+fn help(command: Pid, socket: &UnixStream, work: impl FnOnce(i32) -> bool) -> io::Result<()> {
+    send(socket, getpid().as_raw())?;
+    receive(socket)?;
+    // The command must not run undecoupled because its helper was killed.
+    let seized = ptrace::seize(command, Options::PTRACE_O_TRACEEXEC | Options::PTRACE_O_EXITKILL);
+    send(socket, seized.err().map_or(0, |errno| errno as i32))?;
+    seized?;
+    await_exec(command)?;
+    if !work(command.as_raw()) {
+        make_exit(command)?;
     }
+    Ok(ptrace::detach(command, None)?)
+}
 
-    /// Lets the stopped command run.
-    pub fn go_on(&self) -> Result<(), Error> {
-        ptrace::detach(self.0, None).map_err(system("cannot continue the command"))
+/// Passes signals and stops on until the exec. nix's functions do not know the real-time signals.
+fn await_exec(command: Pid) -> nix::Result<()> {
+    loop {
+        let mut status = 0;
+        // SAFETY: the call writes one integer.
+        Errno::result(unsafe { libc::waitpid(command.as_raw(), &mut status, libc::__WALL) })?;
+        let (request, signal) = match (status >> 16, libc::WSTOPSIG(status)) {
+            _ if !libc::WIFSTOPPED(status) => return Err(Errno::ESRCH),
+            (libc::PTRACE_EVENT_EXEC, _) => return Ok(()),
+            (libc::PTRACE_EVENT_STOP, libc::SIGTRAP) => (libc::PTRACE_CONT, 0),
+            (libc::PTRACE_EVENT_STOP, _) => (libc::PTRACE_LISTEN, 0),
+            (_, signal) => (libc::PTRACE_CONT, signal),
+        };
+        // SAFETY: these requests take no memory.
+        Errno::result(unsafe { libc::ptrace(request, command.as_raw(), 0usize, signal as usize) })?;
     }
+}
 
-    pub fn pid(&self) -> i32 {
-        self.0.as_raw()
-    }
-
-    /// Decouples the command's main thread.
-    pub fn decouple(
-        &self,
-        driver: &dyn Driver,
-        sysfs: &Sysfs,
-        cores: &CoreList,
-        reservation: Option<i32>,
-    ) -> Result<u32, Error> {
-        place::attach(driver, sysfs, Target::Main(self.pid()), cores, reservation)
-    }
-
-    /// Ends the command.
-    pub fn kill(self) -> Result<(), Error> {
-        let _ = kill(self.0, Signal::SIGKILL);
-        waitpid(self.0, None).map_err(system("cannot wait for the command"))?;
-        Ok(())
-    }
-
-    /// Waits for the end of the command and passes signals on meanwhile. Returns its exit status, or 128 + its signal.
-    pub fn wait(self) -> Result<u8, Error> {
-        loop {
-            match waitpid(self.0, Some(WaitPidFlag::WNOHANG)).map_err(system("cannot wait for the command"))? {
-                WaitStatus::Exited(_, status) => return Ok(status as u8),
-                WaitStatus::Signaled(_, signal, _) => return Ok(128 + signal as u8),
-                _ => {}
-            }
-            // SAFETY: all zero is a valid siginfo_t.
-            let mut info: libc::siginfo_t = unsafe { std::mem::zeroed() };
-            let set = waited_for();
-            // SAFETY: both point to valid values.
-            let signal = unsafe { libc::sigwaitinfo(set.as_ref(), &mut info) };
-            // A signal from the terminal (SI_KERNEL) reaches the command anyway, since it is in the
-            // same process group.
-            if let Ok(signal) = Signal::try_from(signal)
-                && signal != Signal::SIGCHLD
-                && info.si_code != libc::SI_KERNEL
-            {
-                match kill(self.0, signal) {
-                    Ok(()) | Err(Errno::ESRCH) => {}
-                    Err(errno) => return Err(system("cannot pass a signal on")(errno)),
-                }
-            }
-        }
-    }
+/// Replaces the program's first instructions by a call of `exit_group`. The page is a private copy from then on.
+fn make_exit(command: Pid) -> nix::Result<()> {
+    // mov eax, 231; syscall; nop
+    const CODE: [u8; 8] = [0xb8, libc::SYS_exit_group as u8, 0, 0, 0, 0x0f, 0x05, 0x90];
+    let registers = libc::user_regs_struct { rdi: OWN_ERROR.into(), ..ptrace::getregs(command)? };
+    ptrace::write(command, registers.rip as ptrace::AddressType, i64::from_ne_bytes(CODE))?;
+    ptrace::setregs(command, registers)
 }

@@ -17,6 +17,7 @@ use clap::{Args, Parser};
 use cores::CoreList;
 use std::ffi::OsString;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -202,7 +203,7 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
     let name = arguments.command[0].to_string_lossy().into_owned();
     let prepared = match policy {
         Policy::Off => None,
-        _ => match prepare(arguments, kind, &name, wish, host) {
+        _ => match patiently(|| prepare(arguments, kind.clone(), &name, wish, host)) {
             Ok(prepared) => Some(prepared),
             Err(error) if policy == Policy::Prefer => {
                 warn(&name, &error);
@@ -246,6 +247,20 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
         program::Kind::Outside(_) | program::Kind::Never(_) => {
             let driver = driver(arguments, wish, host)?;
             launch::from_outside(&command, &order, driver.as_ref(), host.sysfs())
+        }
+    }
+}
+
+/// Slurm starts an urgent job at once, but gives the job that it suspends two seconds between SIGTSTP and SIGSTOP.
+fn patiently(prepare: impl Fn() -> Result<Prepared, Error>) -> Result<Prepared, Error> {
+    let patience = Duration::from_secs(if std::env::var_os("SLURM_JOB_ID").is_some() { 5 } else { 0 });
+    let begin = Instant::now();
+    loop {
+        match prepare() {
+            Err(Error::Busy { .. } | Error::AllBusy(_)) if begin.elapsed() < patience => {
+                std::thread::sleep(Duration::from_millis(100));
+            }
+            result => return result,
         }
     }
 }

@@ -75,13 +75,17 @@ fn of_job(all: &[Sibling], job: i32, ranks: usize) -> Vec<&Sibling> {
 }
 
 /// The last line of a job with so many ranks on this node, if work on its siblings may have slowed it.
-pub fn loss(all: &[Sibling], job: i32, ranks: usize, online_cpus: usize) -> Option<String> {
+/// `computed_ns` is the processor time of the job's own threads on their cores.
+pub fn loss(all: &[Sibling], job: i32, ranks: usize, online_cpus: usize, computed_ns: u64) -> Option<String> {
     let mut siblings = of_job(all, job, ranks);
     let arrival = siblings.first()?.since_ns;
     let is_node_full = all.iter().filter(|other| other.since_ns + other.decoupled_ns > arrival).count() >= online_cpus;
+    // A thread loses nothing while it sleeps.
+    let held_ns: u64 = siblings.iter().filter(|sibling| sibling.job == job).map(|sibling| sibling.decoupled_ns).sum();
+    let awake = (computed_ns as f64 / held_ns.max(1) as f64).min(1.0);
     siblings.retain(|sibling| sibling.decoupled_ns >= MIN_NS);
     // At a barrier all ranks wait for the one whose sibling is busy, and that rank runs at half speed or faster.
-    let loss = siblings.iter().map(|sibling| sibling.busy_share()).sum::<f64>().min(1.0) / 2.0;
+    let loss = siblings.iter().map(|sibling| sibling.busy_share()).sum::<f64>().min(1.0) / 2.0 * awake;
     let remedy = match is_node_full {
         true => "leave one core free",
         false => "leave more cores free, or bind that work to them",
@@ -98,6 +102,15 @@ pub fn loss(all: &[Sibling], job: i32, ranks: usize, online_cpus: usize) -> Opti
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn loss(all: &[Sibling], job: i32, ranks: usize, online_cpus: usize) -> Option<String> {
+        super::loss(all, job, ranks, online_cpus, 10_000_000_000)
+    }
+
+    #[test]
+    fn a_job_that_sleeps_loses_nothing() {
+        assert_eq!(super::loss(&[rank(10, 5, 5000)], 10, 1, 2, 1_000_000), None);
+    }
 
     /// A rank that has computed for 10 s.
     fn rank(job: i32, since_s: u64, busy_ms: u64) -> Sibling {

@@ -61,6 +61,8 @@ fn dissolve_cells() -> Result<()> {
 pub fn unload(lock: &Lock, force: bool) -> Result<()> {
     let mut refusal = None;
     for _ in 0..TRIES {
+        // A job's watcher lasts as long as the job's background processes. An earlier module has no such watchers.
+        let _ = Device::open().map(|device| device.dismiss_watchers(force));
         let threads = if force { driver::threads() } else { Vec::new() };
         if !threads.is_empty() {
             let device = Device::open()?;

@@ -4,6 +4,8 @@
 . ./lib.sh
 # shellcheck source=decouple/tests/site/world.sh
 . ./world.sh
+# shellcheck source=decouple/tests/site/day.sh
+. ./day.sh
 
 in_root() { settled && cd /root && run "$OLDPWD/$1"; }
 
@@ -143,6 +145,7 @@ check '--when steady follows the phases, and tells the share' eval \
 	'runs_on "[12] [12] Linux" decouple --when steady ./where phases && grep "decoupled for" /run/err'
 check 'the status tells that share, too' share_in_status
 check '/proc/stat shows a busy core' busy_core
+check_day 'whole cores' 1,2 2
 check 'tacet off --force beside a sleeping thread' forced_off
 check 'the module has found all functions of Linux' has_all_probes
 check 'a function with other arguments is not probed' other_arguments

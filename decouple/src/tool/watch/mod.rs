@@ -3,9 +3,9 @@
 //! The watcher needs nothing inside the command, so it also works behind scripts and containers that lose the preload
 //! library. It moves the thread that does the work, and says at the end if the work ran on Linux all the same.
 
-mod follow;
 mod library;
 mod round;
+mod rule;
 mod steady;
 mod verdict;
 
@@ -24,7 +24,7 @@ use crate::{rank, reservation};
 use cores::CoreList;
 use library::Library;
 use nix::errno::Errno;
-use nix::sys::signal::{SigHandler, Signal, signal};
+use nix::sys::signal::SigSet;
 use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, fork};
 use round::{Move, Rounds};
@@ -68,6 +68,8 @@ pub fn start(plan: &Plan, name: &str, sysfs: &Sysfs) -> Result<bool, Error> {
         },
         Err(errno) => return failed(errno),
     }
+    // The watcher ends with its job, and not by a signal that the job may survive. The command waits meanwhile.
+    let _ = SigSet::all().thread_block();
     // SAFETY: as above.
     let forked = unsafe { fork() };
     if let Ok(ForkResult::Child) = forked {
@@ -75,6 +77,7 @@ pub fn start(plan: &Plan, name: &str, sysfs: &Sysfs) -> Result<bool, Error> {
         let (started_ns, with_library) = (now_ns(), HashMap::new());
         let mut watcher = Watcher {
             device,
+            name,
             plan,
             sysfs,
             started_ns,
@@ -84,25 +87,19 @@ pub fn start(plan: &Plan, name: &str, sysfs: &Sysfs) -> Result<bool, Error> {
             busiest: None,
             with_library,
         };
-        let line = watcher.run().unwrap_or_else(|error| Some(format!("warning: the watcher has failed: {error}")));
-        for line in line.into_iter().chain(watcher.loss_to_siblings()) {
-            // One write, so that the lines of several ranks do not mix.
-            let _ = std::io::stderr().write_all(format!("decouple: {name}: {line}\n").as_bytes());
+        if let Err(error) = watcher.run() {
+            watcher.say(Some(format!("warning: the watcher has failed: {error}")));
         }
     }
     // SAFETY: ends the child without the parent's exit handlers.
     unsafe { libc::_exit(forked.map_or_else(|errno| errno as i32, |_| 0)) }
 }
 
-/// Gives up the command's pipes, directory and signals. Standard error and the descriptor `kept` stay.
+/// Gives up the command's pipes, directory and process group. Standard error and the descriptor `kept` stay.
 fn leave_command(kept: i32) {
     let _ = nix::sys::prctl::set_name(c"decouple-watch");
     let _ = nix::unistd::setpgid(Pid::from_raw(0), Pid::from_raw(0));
     let _ = std::env::set_current_dir("/");
-    for ignored in [Signal::SIGTTOU, Signal::SIGUSR1, Signal::SIGUSR2] {
-        // SAFETY: no handler is installed.
-        let _ = unsafe { signal(ignored, SigHandler::SigIgn) };
-    }
     let mut kept = [libc::STDERR_FILENO, kept, i32::MAX];
     kept.sort_unstable();
     let mut first = 0;
@@ -117,6 +114,7 @@ fn leave_command(kept: i32) {
 
 struct Watcher<'a> {
     device: Device,
+    name: &'a str,
     plan: &'a Plan,
     sysfs: &'a Sysfs,
     started_ns: u64,
@@ -133,20 +131,54 @@ struct Watcher<'a> {
 }
 
 impl Watcher<'_> {
-    /// Returns the line for the end of the job, if there is one.
-    fn run(&mut self) -> std::io::Result<Option<String>> {
+    fn say(&self, line: Option<String>) {
+        if let Some(line) = line {
+            // One write, so that the lines of several ranks do not mix.
+            let _ = std::io::stderr().write_all(format!("decouple: {}: {line}\n", self.name).as_bytes());
+        }
+    }
+
+    /// Goes on after the end of the job's first process. Returns false if the module is too old for that.
+    fn outlive(&self) -> bool {
+        // The reader of a pipe would wait for the watcher, even if no process of the job has that pipe any more.
+        let is_stream = |mode| [libc::S_IFIFO, libc::S_IFSOCK].contains(&(mode & libc::S_IFMT));
+        if nix::sys::stat::fstat(std::io::stderr()).is_ok_and(|file| is_stream(file.st_mode)) {
+            let null = std::fs::File::options().write(true).open("/dev/null");
+            if !null.is_ok_and(|null| nix::unistd::dup2_stderr(null).is_ok()) {
+                return false;
+            }
+        }
+        self.device.job(abi::JOB_OUTLIVE).is_ok()
+    }
+
+    fn run(&mut self) -> std::io::Result<()> {
         let capacity = if self.plan.threads == Threads::Main { 1 } else { self.plan.cores.as_slice().len() };
-        let (mut rounds, mut follow) = (Rounds::new(now_ns()), follow::Follow::new(capacity));
+        let (mut rounds, mut rule) = (Rounds::new(now_ns()), rule::Rule::new(capacity));
         let mut steady = self.plan.steady.then(|| steady::Steady::new(capacity, self.price_ns(capacity)));
         let flags = if self.plan.steady { abi::JOB_WAIT | abi::JOB_EACH } else { abi::JOB_WAIT };
-        let mut start_ns = 0;
+        let (mut start_ns, mut at_first_end) = (0, None);
         loop {
             let (state, mut members) = self.device.job(flags)?;
             if state.events & abi::JOB_RECOUPLED != 0 {
-                return Ok(None);
+                self.say(at_first_end.is_none().then(|| self.loss_to_siblings(&state)).flatten());
+                return Ok(());
             }
-            if state.events & (abi::JOB_RETURNED | abi::JOB_ENDED) != 0 {
-                return Ok(self.verdict(&state, start_ns));
+            let is_over = state.events & abi::JOB_RETURNED != 0 || members.is_empty();
+            match &at_first_end {
+                None if state.events & (abi::JOB_RETURNED | abi::JOB_ENDED) != 0 => {
+                    self.say(self.verdict(&state, start_ns));
+                    self.say(self.loss_to_siblings(&state));
+                    if is_over || !self.outlive() {
+                        return Ok(());
+                    }
+                    at_first_end = Some(state);
+                    rule.outlive();
+                }
+                Some(earlier) if is_over => {
+                    self.say(verdict::of_remainder(earlier, &state).and_then(|rest| self.verdict(&rest, 0)));
+                    return Ok(());
+                }
+                _ => {}
             }
             if state.events & abi::JOB_DECOUPLED == 0 {
                 start_ns = state.linux_ns;
@@ -158,7 +190,7 @@ impl Watcher<'_> {
             match &mut steady {
                 Some(steady) => self.perform(&steady.decide(&round)),
                 None if self.plan.follows_work => {
-                    self.perform(&follow.decide(&round, |thread, core| self.fits(thread, core)))
+                    self.perform(&rule.decide(&round, |thread, core| self.fits(thread, core)))
                 }
                 None => {}
             }
@@ -233,7 +265,8 @@ impl Watcher<'_> {
                     let core = former.map(|former| former.core as u32);
                     self.is_crowded |=
                         self.plan.threads == Threads::All && former.is_some_and(|former| former.pid == thread.pid);
-                    self.refusal = self.attach(thread, core).err();
+                    // The module may have been faster.
+                    self.refusal = self.attach(thread, core).err().filter(|error| error.errno() != libc::EALREADY);
                     if let (Some(former), Some(_)) = (former, &self.refusal) {
                         let _ = self.attach(former, core);
                     }
@@ -275,7 +308,7 @@ impl Watcher<'_> {
     }
 
     /// The first rank of a node speaks for all.
-    fn loss_to_siblings(&self) -> Option<String> {
+    fn loss_to_siblings(&self, state: &JobState) -> Option<String> {
         let Launch { local, mpi, .. } = launch();
         let ranks = match local.filter(|_| mpi) {
             Some(LocalRank { rank: 0, of: Some(ranks) }) => ranks as usize,
@@ -286,11 +319,20 @@ impl Watcher<'_> {
             return None;
         }
         let (service, compute) = self.sysfs.split().ok()?;
-        sibling::loss(&siblings(self.sysfs, &compute), self.plan.pid, ranks, service.as_slice().len())
+        sibling::loss(
+            &siblings(self.sysfs, &compute),
+            self.plan.pid,
+            ranks,
+            service.as_slice().len(),
+            state.decoupled_ns,
+        )
     }
 
     /// `start_ns`: the job's processor time before its first move.
     fn verdict(&self, state: &JobState, start_ns: u64) -> Option<String> {
+        if let Some(line) = verdict::of_client(self.name, &Vec::from_iter(std::env::args_os())) {
+            return Some(line);
+        }
         let refusal = self.refusal.as_ref().filter(|error| error.errno() != libc::ESRCH).map(Error::to_string);
         if self.plan.steady {
             let share = percent(state.decoupled_ns, state.linux_ns + start_ns);

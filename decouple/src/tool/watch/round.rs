@@ -24,10 +24,11 @@ impl Round {
         self.threads.iter().copied().filter(|thread| thread.core < 0)
     }
 
-    /// A round of 100 ms. Each thread has its core, and its milliseconds in all and in Linux's code.
+    /// A round of 100 ms of one process. Each thread has its core, and its milliseconds in all and in Linux's code.
     #[cfg(test)]
     pub fn of(threads: &[(i32, u64, u64)]) -> Self {
         let thread = |(tid, &(core, run, system)): (i32, &(i32, u64, u64))| Member {
+            pid: 1,
             tid,
             core,
             run_ns: run * 1_000_000,

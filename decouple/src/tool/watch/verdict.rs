@@ -3,6 +3,7 @@
 use crate::abi::{self, JobState};
 use crate::plan::Threads;
 use cores::CoreList;
+use std::ffi::OsString;
 
 /// Less processor time on Linux is not worth a line.
 const WORTH_TELLING_NS: u64 = 500_000_000;
@@ -21,6 +22,23 @@ pub struct Outcome<'a> {
 
 pub fn percent(part: u64, rest: u64) -> u128 {
     u128::from(part) * 100 / u128::from(part + rest).max(1)
+}
+
+/// The time of a job since `earlier`, if enough of it was spent on Linux to be worth a line.
+pub fn of_remainder(earlier: &JobState, now: &JobState) -> Option<JobState> {
+    let linux_ns = now.linux_ns.saturating_sub(earlier.linux_ns);
+    let rest = JobState { linux_ns, decoupled_ns: now.decoupled_ns - earlier.decoupled_ns, ..*now };
+    (linux_ns >= WORTH_TELLING_NS).then_some(rest)
+}
+
+/// The line for a command that only asks a daemon to start a container's program. That program is not in the job.
+pub fn of_client(name: &str, words: &[OsString]) -> Option<String> {
+    let starts = words.iter().any(|word| ["run", "exec", "start", "up"].iter().any(|verb| word == verb));
+    (starts && ["docker", "docker-compose", "nerdctl", "ctr", "crictl", "kubectl"].contains(&name)).then(|| {
+        "warning: the container's program ran on Linux, because a daemon has started it: put decouple inside the \
+         container, and pass /dev/decouple in"
+            .into()
+    })
 }
 
 impl Outcome<'_> {
@@ -93,6 +111,12 @@ mod tests {
         assert!(line(Threads::All, abi::JOB_CROWDED, [0, 9]).contains("no core was free"));
         assert_eq!(line(Threads::Count(2), abi::JOB_CROWDED, [0, 9]), "");
         assert_eq!(line(Threads::All, 0, [0, 9]), "");
+    }
+
+    #[test]
+    fn the_client_of_a_daemon_is_told_only_if_it_starts_a_program() {
+        let says = |name, verb: &str| of_client(name, &[verb.into()]).is_some();
+        assert_eq!([says("docker", "run"), says("docker", "ps"), says("podman", "run")], [true, false, false]);
     }
 
     #[test]
