@@ -25,6 +25,15 @@ echo 'void helper_timed_pause(CPUX86State *env) { parallel_pause(env_cpu(env)); 
 edit target/i386/tcg/translate.c 'gen_helper_pause(' \
 	'i if (tb_cflags(s->base.tb) \& CF_USE_ICOUNT) { gen_helper_timed_pause(cpu_env); s->base.is_jmp = DISAS_TOO_MANY; break; }'
 
+# MWAIT halts until the line changes. CPUID names the line's size, but no idle state, so an idle Linux still takes HLT.
+edit target/i386/tcg/misc_helper.c '^#include "qemu.osdep.h"' 'a #include "sysemu/cpu-timers.h"'
+edit target/i386/tcg/misc_helper.c 'R_EAX. = eax;' 'i if (icount_enabled() \&\& (uint32_t)env->regs[R_EAX] == 5) eax = ebx = 64;'
+edit target/i386/tcg/sysemu/misc_helper.c '^#include "qemu.osdep.h"' 'a #include "sysemu/cpu-timers.h"\
+void parallel_monitor(CPUState *, const void *), parallel_mwait(CPUState *);'
+edit target/i386/tcg/sysemu/misc_helper.c 'SVM_EXIT_MONITOR' \
+	'a if (icount_enabled()) parallel_monitor(env_cpu(env), probe_read(env, ptr \& -64, 64, cpu_mmu_index(env, false), GETPC()));'
+edit target/i386/tcg/sysemu/misc_helper.c 'cs->cpu_index != 0' 'i if (icount_enabled()) { parallel_mwait(cs); do_hlt(env); }'
+
 # The events that quanta.c follows. No marker crosses the end of a page.
 printf 'DEF_HELPER_FLAGS_%s\n' '2(marker, TCG_CALL_NO_RWG, void, env, i32)' '1(task_switch, TCG_CALL_NO_WG, void, env)' >>target/i386/helper.h
 edit target/i386/tcg/translate.c 'case 0x119: case 0x11c' \

@@ -4,8 +4,8 @@
 use super::devices::{Devices, Network};
 use super::qemu::{Accelerator, Machine};
 
-/// QEMU's MWAIT spins, and it executes the string instructions of ERMS byte by byte. INVLPGB is not timed.
-const CPU: &str = "max,-cx16,-monitor,-erms,-la57,-pcid";
+/// QEMU executes the string instructions of ERMS byte by byte. INVLPGB is not timed.
+const CPU: &str = "max,-cx16,-erms,-la57,-pcid";
 
 /// These words for Linux make a run repeat exactly, and spare the boot its calibrations.
 pub const WORDS: &str = "nokaslr norandmaps cryptomgr.notests tsc=reliable tsc_early_khz=1000000 lpj=4000000";
