@@ -21,8 +21,8 @@ decouple-y += $(addprefix usage/, job.o nodes.o stat.o)
 decouple-y += $(addprefix steer/, managed.o quiet.o spare.o steer.o steer_irqs.o)
 decouple-y += $(addprefix counters/, class.o events.o hardware.o readers.o refuse.o stay.o)
 decouple-y += $(addprefix upcalls/, block.o doorbell.o receiver.o shield.o)
-decouple-y += $(addprefix thread/, account.o answer.o fault.o fill.o futex.o ldt.o \
-		local.o rseq.o run.o sample.o thread.o)
+decouple-y += $(addprefix thread/, account.o answer.o answers.o clock.o fault.o fill.o futex.o \
+		ldt.o linger.o local.o mask.o peers.o poll.o rseq.o run.o sample.o thread.o turn.o)
 decouple-$(CONFIG_NUMA) += thread/node.o
 decouple-$(CONFIG_AUDITSYSCALL) += thread/audit.o
 decouple-y += $(addprefix team/, members.o move.o team.o)

@@ -34,21 +34,22 @@ static void exited(void *data, struct task_struct *task)
 static void switched(void *data, bool preempted, struct task_struct *previous,
 		     struct task_struct *next)
 {
-	decouple_note_switch(previous, next);
+	decouple_note_peer(next);
+	if (decouple_on_siblings)
+		decouple_note_switch(previous, next);
 }
 
 /* Each end is registered before its beginning, and removed after it. */
 static struct listener {
 	const char *name;
 	void *function;
-	bool only_for_siblings;
 	struct tracepoint *point;
 } listeners[] = {
 	{ "sched_process_exit", exited },
 	{ "sched_process_fork", forked },
 	{ "mm_compaction_end", decouple_compaction_ends },
 	{ "mm_compaction_begin", decouple_compaction_begins },
-	{ "sched_switch", switched, true },
+	{ "sched_switch", switched },
 };
 
 static void try_tracepoint(struct tracepoint *point, void *data)
@@ -60,13 +61,34 @@ static void try_tracepoint(struct tracepoint *point, void *data)
 		listener->point = point;
 }
 
+/* One round of the monitor. With whole cores a machine without a job pays nothing for a switch. */
+void decouple_review_events(bool has_job)
+{
+	struct listener *switches = &listeners[ARRAY_SIZE(listeners) - 1];
+
+	if (decouple_on_siblings || has_job == decouple_sees_peers)
+		return;
+	if (has_job && !switches->point)
+		for_each_kernel_tracepoint(try_tracepoint, switches);
+	spin_lock(&decouple_lock);
+	WRITE_ONCE(decouple_sees_peers,
+		   switches->point && (has_job || !cpumask_empty(&decouple_occupied)));
+	spin_unlock(&decouple_lock);
+	if (!decouple_sees_peers && switches->point) {
+		tracepoint_probe_unregister(switches->point, switches->function, NULL);
+		switches->point = NULL;
+	}
+}
+
 /* Returns 0, or -ENODEV after a line in the log. */
 int decouple_events_init(void)
 {
 	unsigned int i;
 
+	decouple_peers_init();
+	decouple_sees_peers = decouple_on_siblings;
 	for (i = 0; i < ARRAY_SIZE(listeners); i++) {
-		if (listeners[i].only_for_siblings && !decouple_on_siblings)
+		if (listeners[i].function == switched && !decouple_on_siblings)
 			continue;
 		for_each_kernel_tracepoint(try_tracepoint, &listeners[i]);
 		if (!listeners[i].point) {
@@ -87,4 +109,5 @@ void decouple_events_exit(void)
 		if (listeners[i].point)
 			tracepoint_probe_unregister(listeners[i].point, listeners[i].function, NULL);
 	tracepoint_synchronize_unregister();
+	decouple_peers_exit();
 }

@@ -16,6 +16,7 @@ void decouple_note_wrapped_calls(void);
 
 /* events.c */
 int decouple_events_init(void);
+void decouple_review_events(bool has_job);
 void decouple_events_exit(void);
 
 /* monitor.c */

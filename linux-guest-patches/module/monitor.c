@@ -94,7 +94,7 @@ static void review_limits(struct decouple_seat *seat)
 
 static void look(struct work_struct *work)
 {
-	bool is_occupied = !cpumask_empty(&decouple_occupied), any_waits;
+	bool is_occupied = !cpumask_empty(&decouple_occupied), any_waits, has_job;
 	struct decouple_core *core;
 	struct decouple_seat *seat;
 	static unsigned int round;
@@ -104,6 +104,7 @@ static void look(struct work_struct *work)
 							       PM_QOS_DEFAULT_VALUE);
 	decouple_charge_all();
 	decouple_review_local_calls();
+	decouple_review_answers();
 	decouple_review_futexes();
 	decouple_review_steering();
 	wake_contexts();
@@ -114,7 +115,9 @@ static void look(struct work_struct *work)
 		if ((round + core->number) % ROUNDS_PER_REVIEW == 0)
 			review_limits(seat);
 	any_waits = decouple_review_teams();
-	if (decouple_review_jobs() || is_occupied || any_waits)
+	has_job = decouple_review_jobs() || is_occupied || any_waits;
+	decouple_review_events(has_job);
+	if (has_job)
 		decouple_monitor();
 }
 

@@ -133,7 +133,9 @@ extern "C" fn handle_kernel_trap(vector: u64, frame: *mut Regs) {
     if apic::is_interrupt(vector) {
         // After a late start only a broadcast of Linux comes here, or the last interrupt of a thread that leaves.
         if late::is_late() { apic::end_of_interrupt() } else { interrupt(percore::core(), vector as u8) }
-    } else if vector == GENERAL_PROTECTION && (&raw const checked as u64..&raw const refused as u64).contains(rip) {
+    } else if vector == GENERAL_PROTECTION && (&raw const checked as u64..&raw const refused as u64).contains(rip)
+        || vector == PAGE_FAULT && (arch::user::first_access()..&raw const refused as u64).contains(rip)
+    {
         *rip = &raw const refused as u64;
     } else if vector == NMI {
         if late::is_late() {

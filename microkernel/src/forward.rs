@@ -38,7 +38,7 @@ fn exchange(core: &Core, thread: &Thread, link: Shared<Link>, trap: Trap) -> ! {
     thread.in_user.set(false);
     words(page).publish(thread.requests());
     signal::ring(link);
-    let is_plain = watch(core, words(page)) == Seen::Answer
+    let is_plain = watch(core, link, words(page), get!(page.trap_tsc)) == Seen::Answer
         && u64::from(get!(page.answer)) | get!(page.item_count) | get!(page.debug.control) == 0
         && !core.reschedule.load(Ordering::Relaxed)
         && handshake::next(thread.requests(), true) == Next::Run;

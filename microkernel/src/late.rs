@@ -68,7 +68,8 @@ fn make_objects(core: &Core, boot: &LateBoot) -> Result<(), Error> {
     let space = CSpace::create(payer, LATE_CAP_RANGE + 1)?;
     let task = Task::create_borrowed(payer, core.index, core.link().expect("set by late_main"))?;
     isolation::fill(task.root, boot);
-    let range = create(payer, |h| Range::new_borrowed(h, boot.shared + 4096, boot.shared_bytes - 4096, false))?;
+    let (frame, bytes) = (boot.shared + abi::LINK_BYTES, boot.shared_bytes - abi::LINK_BYTES);
+    let range = create(payer, |h| Range::new_borrowed(h, frame, bytes, false))?;
     let thread = create(payer, Thread::new)?;
     space.insert_new(LATE_CAP_THREAD, thread.clone().any(), None)?;
     space.insert_new(LATE_CAP_TASK, task.clone().any(), None)?;

@@ -25,6 +25,7 @@
 
 cfg_if::cfg_if! {
     if #[cfg(target_os = "none")] {
+        mod answers;
         mod arch;
         #[cfg(feature = "check")]
         mod attack;

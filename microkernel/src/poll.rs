@@ -3,11 +3,13 @@
 use core::hint::spin_loop;
 use core::sync::atomic::Ordering;
 
+use abi::{FRAME_TRAPPED, Link};
 use kcore::handshake::Frame;
 
-use crate::arch::time;
+use crate::arch::{late, time};
 use crate::percore::Core;
-use crate::shootdown;
+use crate::shared::Shared;
+use crate::{get, shootdown};
 
 /// Looks before the core halts. An answer takes Linux some microseconds; a look some tens of cycles.
 const POLLS: u32 = 1000;
@@ -28,9 +30,9 @@ pub enum Seen {
 /// Polls for a limited time. (A separate function, so that `mk bench kernel` can tell waiting from
 /// working.)
 #[inline(never)]
-pub fn poll(core: &Core, frame: Frame) -> Seen {
-    if core.link().is_some() {
-        return watch(core, frame);
+pub fn poll(core: &Core, frame: Frame, trap_tsc: u64) -> Seen {
+    if let Some(link) = core.link() {
+        return watch(core, link, frame, trap_tsc);
     }
     for _ in 0..POLLS {
         if frame.is_answered() {
@@ -49,7 +51,10 @@ pub fn poll(core: &Core, frame: Frame) -> Seen {
 /// quick succession, and then with more time between the looks: each look takes the cache line from
 /// Linux, which is about to write it.
 #[inline(always)]
-pub fn watch(core: &Core, frame: Frame) -> Seen {
+pub fn watch(core: &Core, link: Shared<Link>, frame: Frame, trap_tsc: u64) -> Seen {
+    if get!(link.waits_by_mwait) != 0 {
+        return rest(core, frame, trap_tsc);
+    }
     let is_answered_after = |pauses| {
         (0..pauses).for_each(|_| spin_loop());
         frame.is_answered()
@@ -69,4 +74,20 @@ pub fn watch(core: &Core, frame: Frame) -> Seen {
             return Seen::Nothing;
         }
     }
+}
+
+/// The wait of a core whose sibling executes the call. MWAIT leaves the core's resources to that sibling. It has no time
+/// limit, so the core learns only at Linux's next request that the call is a long one.
+#[inline(always)]
+fn rest(core: &Core, frame: Frame, trap_tsc: u64) -> Seen {
+    while time::tsc().wrapping_sub(trap_tsc) < 2 * LATE_TICKS {
+        late::await_change(frame.state, FRAME_TRAPPED);
+        if frame.is_answered() {
+            return Seen::Answer;
+        }
+        if core.reschedule.load(Ordering::Relaxed) {
+            return Seen::Request;
+        }
+    }
+    if frame.is_answered() { Seen::Answer } else { Seen::Nothing }
 }

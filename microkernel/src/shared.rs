@@ -104,9 +104,9 @@ macro_rules! set {
 
 /// A part of a [`Shared`] page, shared likewise: `part!(page.frame.regs)`.
 macro_rules! part {
-    ($page:ident.$($field:ident).+) => {
+    ($page:ident.$($field:ident).+ $([$index:expr])?) => {
         // SAFETY: the maker of the Shared promised that the page lives.
-        unsafe { $page.part(&raw mut (*$page.as_ptr()).$($field).+) }
+        unsafe { $page.part(&raw mut (*$page.as_ptr()).$($field).+ $([$index])?) }
     };
 }
 

@@ -351,7 +351,7 @@ mod tests {
             )* };
         }
         same!(CoreSet Regs TrapFrame DebugRegs MapItem VcpuState LocalCalls DecoupledFrame MessagePage RootBoot LinuxBoot NodeMemory
-              Window Ecam LateBoot Upcalls Link);
+              Window Ecam LateBoot Upcalls IdleSet Answers Link);
         assert_eq!(count, abi.structures.len(), "a structure is not compared: {:?}", abi.structures.keys());
     }
 

@@ -91,6 +91,7 @@ void decouple_set_sibling_speed(struct decouple_seat *seat, bool has_thread);
 void decouple_speed_exit(void);
 
 /* sleep.c */
+bool decouple_has_mwait(void);
 void decouple_choose_sleep(struct decouple_seat *seat);
 
 /* lend.c */

@@ -81,13 +81,13 @@ int decouple_prepare_core(struct decouple_seat *seat)
 	void *memory = decouple_own_pages(MK_LATE_CORE_BYTES);
 
 	boot->xcr0 = xgetbv(XCR_XFEATURE_ENABLED_MASK);
-	seat->shared_bytes = 2 * PAGE_SIZE;
+	seat->shared_bytes = MK_LINK_BYTES + PAGE_SIZE;
 	if (boot->xcr0 & XFEATURE_MASK_XTILE_DATA)
 		seat->shared_bytes += PAGE_ALIGN(MK_TILES_AREA);
 	seat->link = memory ? decouple_own_pages(seat->shared_bytes) : NULL;
 	if (!seat->link)
 		return -ENOMEM;
-	seat->frame = (void *)seat->link + PAGE_SIZE;
+	seat->frame = (void *)seat->link + MK_LINK_BYTES;
 
 	boot->image = __pa(image);
 	boot->core = cpu;

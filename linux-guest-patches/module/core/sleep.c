@@ -17,6 +17,25 @@ static bool deep_sleep = true;
 module_param(deep_sleep, bool, 0444);
 MODULE_PARM_DESC(deep_sleep, "a sibling without a thread takes the deepest idle state; 0: HLT");
 
+static bool mwait = true;
+module_param(mwait, bool, 0444);
+MODULE_PARM_DESC(mwait, "a thread and its Linux context wait for each other by MWAIT; 0: by PAUSE");
+
+/* The leaf of CPUID that describes MONITOR. */
+#define MONITOR_LEAF	5
+
+/* True if a store ends an MWAIT. An emulator whose MWAIT only spins names no size of the line. */
+bool decouple_has_mwait(void)
+{
+	static int line_bytes = -1;
+
+	if (READ_ONCE(line_bytes) < 0)
+		WRITE_ONCE(line_bytes, boot_cpu_has(X86_FEATURE_MWAIT) ?
+				       (u16)cpuid_eax(MONITOR_LEAF) : 0);
+	return mwait && READ_ONCE(line_bytes) && boot_option_idle_override == IDLE_NO_OVERRIDE &&
+	       !boot_cpu_has_bug(X86_BUG_MONITOR) && !boot_cpu_has_bug(X86_BUG_CLFLUSH_MONITOR);
+}
+
 static void follow_intel_idle(struct cpuidle_driver *driver, struct mk_link *link)
 {
 	int i;
@@ -61,6 +80,7 @@ void decouple_choose_sleep(struct decouple_seat *seat)
 	struct cpuidle_driver *driver = cpuidle_get_driver();
 	struct mk_link *link = seat->link;
 
+	link->waits_by_mwait = cpu != core && decouple_has_mwait();
 	if (cpu == core || !deep_sleep || !driver)
 		return;
 	if (!strcmp(driver->name, "intel_idle"))

@@ -121,25 +121,58 @@ void decouple_charge(struct decouple_thread *t)
 	t->uncharged = 0;
 }
 
+/*
+ * Ticks have met the lingering context of current, and have raised its system time from @since_ns
+ * on. The thread computed meanwhile, so that time becomes user time. Returns the system time.
+ */
+u64 decouple_convert_ticks(struct decouple_thread *t, u64 since_ns)
+{
+	struct cgroup *group;
+	u64 ns;
+
+	local_irq_disable();
+	ns = current->stime - since_ns;
+	current->stime = since_ns;
+	current->utime += ns;
+	account_group_system_time(current, -ns);
+	account_group_user_time(current, ns);
+	rcu_read_lock();
+	group = task_dfl_cgroup(current);
+	if (has_hidden(__cgroup_account_cputime_field) && cgroup_parent(group)) {
+		call_hidden(__cgroup_account_cputime_field)(group, CPUTIME_SYSTEM, -ns);
+		call_hidden(__cgroup_account_cputime_field)(group, CPUTIME_USER, ns);
+	}
+	rcu_read_unlock();
+	decouple_count_idle(ns);
+	decouple_count_busy(current, t->seat->core->number, ns);
+	local_irq_enable();
+	return since_ns;
+}
+
+/* Charges the thread of @seat if its context sleeps. The thread keeps the seat meanwhile. */
+void decouple_charge_sleeper(struct decouple_seat *seat)
+{
+	u64 until = READ_ONCE(seat->charged_until), now = rdtsc();
+	unsigned long flags;
+
+	if (!until || (s64)(now - until) <= 0 || !decouple_has_core(seat))
+		return;
+	raw_spin_lock_irqsave(&seat->task->pi_lock, flags);
+	if (!task_is_running(seat->task) && !READ_ONCE(seat->task->on_cpu) &&
+	    try_cmpxchg(&seat->charged_until, &until, now))
+		charge(seat->task, seat, now - until);
+	raw_spin_unlock_irqrestore(&seat->task->pi_lock, flags);
+}
+
 /* Charges all threads whose contexts sleep. */
 void decouple_charge_all(void)
 {
 	struct decouple_core *core;
 	struct decouple_seat *seat;
-	u64 until, now;
 
 	spin_lock(&decouple_lock);
-	for_each_decouple_seat(seat, core) {
-		until = READ_ONCE(seat->charged_until);
-		now = rdtsc();
-		if (!until || (s64)(now - until) <= 0 || !decouple_has_core(seat))
-			continue;
-		raw_spin_lock_irq(&seat->task->pi_lock);
-		if (!task_is_running(seat->task) && !READ_ONCE(seat->task->on_cpu) &&
-		    try_cmpxchg(&seat->charged_until, &until, now))
-			charge(seat->task, seat, now - until);
-		raw_spin_unlock_irq(&seat->task->pi_lock);
-	}
+	for_each_decouple_seat(seat, core)
+		decouple_charge_sleeper(seat);
 	spin_unlock(&decouple_lock);
 }
 

@@ -16,7 +16,7 @@
 #define SYSCALL_BYTES	2
 
 /* The calls that Linux's function for system calls cannot simply execute. */
-enum way { PLAIN, NATIVE, PROTECT, USERFAULT, OPEN };
+enum way { PLAIN, NATIVE, PROTECT, USERFAULT, OPEN, ANSWERS, CLOSE_FIRST, CLOSE_SECOND, CLOSE_ANY };
 
 static const u8 ways[DECOUPLE_SYSCALLS] = {
 	/* These replace or copy the whole context. */
@@ -48,6 +48,24 @@ static const u8 ways[DECOUPLE_SYSCALLS] = {
 	[__NR_userfaultfd]	= USERFAULT,
 	/* See memory/merge.c. */
 	[__NR_openat]		= OPEN,
+	/* The core may answer the next such call (answers.h). */
+	[__NR_poll]		= ANSWERS,
+	[__NR_ppoll]		= ANSWERS,
+	[__NR_epoll_wait]	= ANSWERS,
+	[__NR_epoll_pwait]	= ANSWERS,
+	[__NR_clock_gettime]	= ANSWERS,
+	[__NR_getrusage]	= ANSWERS,
+	[__NR_rt_sigprocmask]	= ANSWERS,
+	/* These may end the descriptor in an argument, or change the result of any poll. */
+	[__NR_close]		= CLOSE_FIRST,
+	[__NR_dup2]		= CLOSE_SECOND,
+	[__NR_dup3]		= CLOSE_SECOND,
+	[__NR_close_range]	= CLOSE_ANY,
+	[__NR_unshare]		= CLOSE_ANY,
+	[__NR_setrlimit]	= CLOSE_ANY,
+	[__NR_prlimit64]	= CLOSE_ANY,
+	[__NR_io_uring_setup]	= CLOSE_ANY,
+	[__NR_io_uring_enter]	= CLOSE_ANY,
 };
 
 /*
@@ -90,8 +108,37 @@ static __always_inline void execute(struct decouple_thread *t, struct pt_regs *r
 {
 	regs->orig_ax = number;
 	regs->ax = DECOUPLE_NO_RESULT;
-	regs->ax = unlikely(number == __NR_futex) ? decouple_futex(t, regs) :
-						    call_hidden(x64_sys_call)(regs, number);
+	if (unlikely(number == __NR_futex))
+		regs->ax = decouple_futex(t, regs);
+	else if (unlikely(ways[number] == ANSWERS))
+		regs->ax = decouple_wait_or_time(t, regs);
+	else
+		regs->ax = call_hidden(x64_sys_call)(regs, number);
+}
+
+/* Prepares a call that is not plain. False if only Linux's own code can execute it. */
+static bool prepare(struct decouple_thread *t, struct pt_regs *regs, enum way way)
+{
+	switch (way) {
+	case NATIVE:
+		return false;
+	case PROTECT:
+		return regs->dx != PROT_EXEC;
+	case USERFAULT:
+		t->fills_blocks = false;
+		return true;
+	case OPEN:
+		decouple_merge_now(t->seat);
+		return true;
+	case CLOSE_FIRST:
+	case CLOSE_SECOND:
+	case CLOSE_ANY:
+		decouple_before_close(way == CLOSE_ANY ? DECOUPLE_ANY_FD :
+				      way == CLOSE_FIRST ? regs->di : regs->si);
+		return true;
+	default:
+		return true;
+	}
 }
 
 /* False if an observer needs Linux's own code, as filters and tracers do. */
@@ -121,14 +168,8 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 		return false;
 	number = array_index_nospec(number, NR_syscalls);
 	way = ways[number];
-	if (unlikely(way != PLAIN)) {
-		if (way == USERFAULT)
-			t->fills_blocks = false;
-		else if (way == OPEN)
-			decouple_merge_now(t->seat);
-		else if (way == NATIVE || regs->dx == PROT_EXEC)
-			return false;
-	}
+	if (unlikely(way != PLAIN) && !prepare(t, regs, way))
+		return false;
 	if (!has_hidden(x64_sys_call) || must_halt() || regs->flags & X86_EFLAGS_TF)
 		return false;
 	if (likely(!READ_ONCE(current_thread_info()->syscall_work)))

@@ -22,7 +22,7 @@
 #define CREATE_TRACE_POINTS
 #include "trace.h"
 
-/* On a sibling the polling slows the thread down, so there it lasts a fifth of this time. */
+/* On a sibling the polling slows the thread down. There it lasts a fifth, and only without MWAIT. */
 static unsigned int spin_us = 50;
 module_param(spin_us, uint, 0644);
 MODULE_PARM_DESC(spin_us, "microseconds to wait for a trap before sleeping");
@@ -36,12 +36,6 @@ static struct kvm_run nobodys_run;
 static struct kvm_vcpu nobody = { .run = &nobodys_run };
 #define xfer_to_guest_mode_handle_work()	xfer_to_guest_mode_handle_work(&nobody)
 #endif
-
-static bool trapped(struct mk_decoupled_frame *frame)
-{
-	/* The core writes the state after the rest of the frame. */
-	return smp_load_acquire(&frame->state) == MK_FRAME_TRAPPED;
-}
 
 /* Looks at the state a few times in quick succession. True as soon as the thread has trapped. */
 static __always_inline bool poll_briefly(struct mk_decoupled_frame *frame)
@@ -129,7 +123,7 @@ static __always_inline void sleep_until_trap(struct decouple_thread *t, u64 *cou
 	count_time(t, &t->polled, rdtsc(), counted);
 	seat->stay.asleep_since = *counted;
 	prepare_to_rcuwait(&seat->wait);
-	while (!trapped(seat->frame)) {
+	while (!decouple_has_trapped(seat->frame)) {
 		decouple_check_life(seat);
 		count_time(t, &t->uncharged, rdtsc(), counted);
 		ns = longest_sleep(t);
@@ -141,12 +135,39 @@ static __always_inline void sleep_until_trap(struct decouple_thread *t, u64 *cou
 			decouple_interrupt(seat);
 			break;
 		}
-		if (!trapped(seat->frame))
+		if (!decouple_has_trapped(seat->frame))
 			sleep_for(t, ns, counted);
 	}
 	finish_rcuwait(&seat->wait);
 	WRITE_ONCE(seat->link->bell, 0);
 	count_time(t, &t->uncharged, seat->frame->trap_tsc, counted);
+	decouple_begin_turn(t, rdtsc());
+	decouple_review_lingering(t);
+}
+
+/* The core has got the frame at @begin. */
+static __always_inline void await_trap(struct decouple_thread *t, struct pt_regs *regs, u64 begin)
+{
+	struct mk_decoupled_frame *frame = t->seat->frame;
+	u64 counted = begin;
+
+	if (unlikely((s64)(begin - t->turn_review) > 0) && decouple_give_way(t, regs, begin)) {
+		count_time(t, &t->uncharged, decouple_has_trapped(frame) ? frame->trap_tsc : rdtsc(),
+			   &counted);
+		counted = rdtsc();
+	} else if (!(decouple_on_siblings && t->may_linger) && spin(frame, begin)) {
+		return count_time(t, &t->polled, frame->trap_tsc, &counted);
+	} else if (t->may_linger) {
+		if (!decouple_on_siblings)
+			count_time(t, &t->polled, rdtsc(), &counted);
+		if (decouple_linger(t, begin))
+			goto trapped;
+		counted = rdtsc();
+	}
+	sleep_until_trap(t, &counted);
+trapped:
+	if ((s64)(frame->trap_tsc - begin) >= CHARGED_TOGETHER)
+		decouple_note_pause(t, frame->trap_tsc - begin);
 }
 
 /* Gives the registers to the core, and takes them back when the thread has trapped. */
@@ -168,10 +189,9 @@ static __always_inline void run_on_core(struct decouple_thread *t, struct pt_reg
 		answer = MK_ANSWER_XSTATE;
 	}
 	decouple_give_frame(seat, answer);
-	if (spin(frame, counted))
-		count_time(t, &t->polled, frame->trap_tsc, &counted);
-	else
-		sleep_until_trap(t, &counted);
+	await_trap(t, regs, counted);
+	if (t->answers)
+		decouple_recall_answers(t->answers, frame->trap_tsc);
 
 	t->trap = (struct decouple_trap) {
 		frame->frame.trapno, frame->frame.error, frame->frame.address, frame->trap_tsc
@@ -239,6 +259,8 @@ static __always_inline void answer_traps(struct decouple_thread *t, struct pt_re
 				return decouple_go_natively(t, 0);
 			decouple_set_class(seat, current);
 		}
+		if (t->answers)
+			decouple_offer_answers(t->answers, regs);
 		if (has_events)
 			decouple_begin_stay(seat);
 		run_on_core(t, regs);
@@ -283,10 +305,13 @@ void decouple_run(struct decouple_thread *t)
 	decouple_set_class(seat, current);
 	decouple_connect_receiver(seat, t->admitted_sigurg);
 	decouple_connect_block(seat);
+	decouple_begin_turn(t, rdtsc());
+	decouple_review_lingering(t);
 	if (decouple_has_events(current))
 		answer_traps_and_count(t, regs);
 	else
 		answer_traps(t, regs, false);
 	t->admitted_sigurg = decouple_admits_sigurg();
+	decouple_end_answers(t);
 	decouple_rseq_abort_for_upcall();
 }

@@ -252,6 +252,7 @@ static void end(struct decouple_thread *t)
 		decouple_release(t->seat);
 	list_del(&t->list);
 	spin_unlock(&decouple_lock);
+	decouple_before_close(DECOUPLE_ANY_FD);
 	decouple_rseq_reveal(t);
 	/* Another thread may get the core, and with it the data of an open critical section. */
 	if (t->has_run)
@@ -298,6 +299,8 @@ void decouple_go_natively(struct decouple_thread *t, u64 at)
 	if (seat)
 		WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
 	spin_unlock(&decouple_lock);
+	/* The module does not see the calls that Linux's own code executes. */
+	decouple_before_close(DECOUPLE_ANY_FD);
 	decouple_xstate_to_linux(t);
 	decouple_rseq_to_linux();
 	t->native_at = at;

@@ -84,6 +84,11 @@ struct decouple_thread {
 	u64 sampled_ns;			/* the time on the core up to that sample */
 	unsigned int idle_wakes;	/* futex wakes in a row that have woken nobody */
 	unsigned int next_futex;	/* the entry of the link that futex.c fills next */
+	struct decouple_answers *answers;	/* or NULL */
+	bool may_linger;
+	u64 long_pause, patience;	/* ticks between two traps lately, and for lingering */
+	u64 turn_began, turn_review;	/* TSC */
+	long reviewed_call;		/* the thread's call at the last review of its turn */
 	bool fills_blocks;		/* fill.c may map pages that the thread has not touched */
 	struct mempolicy *policy;	/* stands in if the thread has none; NULL with one node */
 	bool was_local;			/* the thread's own policy is MPOL_LOCAL */
@@ -113,6 +118,36 @@ u64 decouple_rseq_abort_for_upcall(void);
 
 /* run.c */
 void decouple_run(struct decouple_thread *t);
+
+static inline bool decouple_has_trapped(struct mk_decoupled_frame *frame)
+{
+	/* The core writes the state after the rest of the frame. */
+	return smp_load_acquire(&frame->state) == MK_FRAME_TRAPPED;
+}
+
+/* linger.c */
+void decouple_review_lingering(struct decouple_thread *t);
+void decouple_note_pause(struct decouple_thread *t, u64 ticks);
+bool decouple_linger(struct decouple_thread *t, u64 begin);
+
+/* turn.c */
+void decouple_begin_turn(struct decouple_thread *t, u64 now);
+bool decouple_give_way(struct decouple_thread *t, const struct pt_regs *regs, u64 now);
+
+/* answers.c */
+long decouple_wait_or_time(struct decouple_thread *t, struct pt_regs *regs);
+void decouple_offer_answers(struct decouple_answers *a, const struct pt_regs *regs);
+void decouple_recall_answers(struct decouple_answers *a, u64 tsc);
+void decouple_end_answers(struct decouple_thread *t);
+
+/* peers.c */
+#define DECOUPLE_ANY_FD	(-1)
+extern bool decouple_sees_peers;
+void decouple_note_peer(struct task_struct *next);
+void decouple_before_close(int fd);
+void decouple_review_answers(void);
+void decouple_peers_init(void);
+void decouple_peers_exit(void);
 
 /* answer.c */
 bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs);
@@ -177,6 +212,8 @@ void decouple_account_init(void);
 void decouple_charge(struct decouple_thread *t);
 bool decouple_has_cpu_timer(struct task_struct *task);
 bool decouple_cpu_timer_due(void);
+u64 decouple_convert_ticks(struct decouple_thread *t, u64 since_ns);
+void decouple_charge_sleeper(struct decouple_seat *seat);
 void decouple_charge_all(void);
 
 /* futex.c */

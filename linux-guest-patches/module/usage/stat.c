@@ -40,6 +40,13 @@ void decouple_count_busy(struct task_struct *task, unsigned int core, u64 ns)
 	atomic64_add(ns, &times[cpu].computed);
 }
 
+/* This CPU has only waited for so much of its system time. Interrupts are off. */
+void decouple_count_idle(u64 ns)
+{
+	kcpustat_this_cpu->cpustat[CPUTIME_SYSTEM] -= ns;
+	atomic64_sub(ns, &times[smp_processor_id()].computed);
+}
+
 /* A tickless Linux has exact times of idle CPUs. Otherwise @us is -1. */
 static u64 exact_or(u64 us, u64 by_ticks)
 {
@@ -60,8 +67,10 @@ static void update(unsigned int cpu)
 {
 	struct cpu_times *own = &times[cpu];
 	u64 *shown = own->shown.cpustat, idle = shown[CPUTIME_IDLE], now;
+	u64 system = shown[CPUTIME_SYSTEM];
 
 	kcpustat_cpu_fetch(&own->shown, cpu);
+	shown[CPUTIME_SYSTEM] = max(shown[CPUTIME_SYSTEM], system);
 	now = exact_or(get_cpu_idle_time_us(cpu, NULL), shown[CPUTIME_IDLE]);
 	idle += max_t(s64, 0, now - own->linux_idle - atomic64_xchg(&own->computed, 0));
 	own->linux_idle = now;

@@ -27,6 +27,7 @@ void decouple_wrap_nodes(void);
 
 /* stat.c */
 void decouple_count_busy(struct task_struct *task, unsigned int core, u64 ns);
+void decouple_count_idle(u64 ns);
 u64 decouple_idle_ns(unsigned int cpu);
 void decouple_wrap_stat(void (*charge_all)(void));
 

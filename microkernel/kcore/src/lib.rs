@@ -7,6 +7,7 @@
 #![allow(clippy::new_without_default, reason = "nobody asks for defaults here")]
 
 pub mod acpi;
+pub mod answers;
 pub mod borrowed;
 pub mod bytes;
 #[cfg(feature = "check")]

@@ -132,6 +132,7 @@ pub fn init_idt() {
         static clac_of_paranoid: u8;
     }
     if x86::cpuid::CpuId::new().get_extended_feature_info().is_some_and(|features| features.has_smap()) {
+        super::user::HAS_SMAP.store(true, core::sync::atomic::Ordering::Relaxed);
         const CLAC: [u8; 3] = [0x0f, 0x01, 0xca];
         // SAFETY: both places hold a NOP of the same length, and no exception has come yet.
         unsafe {

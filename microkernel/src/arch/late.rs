@@ -1,7 +1,7 @@
 //! The processor after a late start, when a running Linux owns the machine.
 
 use core::arch::asm;
-use core::sync::atomic::{AtomicBool, Ordering};
+use core::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use x86::cpuid::cpuid;
 use x86::msr::wrmsr;
@@ -14,6 +14,8 @@ unsafe extern "C" {
     fn wrmsr_checked(register: u32, value: u64) -> bool;
     /// As [`super::halt`], in a manner LINK_SLEEP_*, and with Linux's defences for the other hardware thread of the core.
     pub safe fn sleep(manner: u32, argument: u32);
+    /// Waits by MWAIT while `word` has `value`, with the same defences. May return early.
+    pub safe fn await_change(word: &AtomicU32, value: u32);
 }
 
 static IS_LATE: AtomicBool = AtomicBool::new(false);

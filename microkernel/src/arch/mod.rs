@@ -13,6 +13,7 @@ pub mod ports;
 mod registers;
 pub mod serial;
 pub mod time;
+pub mod user;
 
 use core::arch::{asm, global_asm};
 use core::sync::atomic::{AtomicU64, Ordering};

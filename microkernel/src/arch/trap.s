@@ -7,7 +7,7 @@
 .global syscall_entry, trap_stubs, call_load_in_context, sleep, sleeping, halt, halted, nmi_of_linux
 .global return_to_current, return_from_current_syscall, return_from_other_syscall, return_to_upcall
 .global clac_of_trap, clac_of_paranoid
-.global checked, xrstor_checked, rdmsr_checked, wrmsr_checked, refused
+.global await_change, checked, xrstor_checked, rdmsr_checked, wrmsr_checked, read_user, write_user, write_user_16, refused
 
 .set THIS, 0             # Core::this
 .set CURRENT, 32         # Core::current
@@ -348,10 +348,9 @@ call_load_in_context:
     pop rbp
     ret
 
-# void sleep(u32 manner, u32 argument)
 # A hardware thread that stops leaves its return predictions to its sibling on Zen 1 and 2, and its
 # part of the store buffer on processors with MSBDS or TSA. So both are overwritten first.
-sleep:
+.macro LEAVE_NOTHING
     mov ecx, 32
 1:  call 2f
     int3
@@ -361,6 +360,16 @@ sleep:
     push {user_data}
     verw [rsp]
     pop rax
+.endm
+
+# void await_change(const u32 *word, u32 value)
+await_change:
+    LEAVE_NOTHING
+    jmp 4f
+
+# void sleep(u32 manner, u32 argument)
+sleep:
+    LEAVE_NOTHING
 # From here on the stack is as in `halt`, and an NMI skips to `halted`.
 sleeping:
     cmp byte ptr gs:[{reschedule}], 0
@@ -376,6 +385,16 @@ sleeping:
     mwait
     ret
 3:  in al, dx
+    ret
+4:  mov rax, rdi
+    xor edx, edx
+    monitor
+    cmp [rdi], esi
+    jne halted
+    cmp byte ptr gs:[{reschedule}], 0
+    jne halted
+    xor eax, eax
+    mwait
     ret
 
 # Waits for an interrupt. The interrupt enters trap_from_kernel, and returns to the instruction
@@ -414,6 +433,28 @@ rdmsr_checked:
     mov [rsi + 4], edx
 1:  mov eax, 1
     ret
+# These three also return 0 after a page fault. An address beyond the user half becomes one that faults, without a
+# branch that the processor could mispredict.
+.macro INTO_USER_HALF
+    cmp rdi, [rip + {user_end}]
+    cmovae rdi, [rip + {user_end}]
+.endm
+# (bool, u64) read_user(u64 address)
+read_user:
+    INTO_USER_HALF
+    mov rdx, [rdi]
+    mov eax, 1
+    ret
+# bool write_user(u64 address, u64 value)
+write_user:
+    INTO_USER_HALF
+    mov [rdi], rsi
+    jmp 1b
+# bool write_user_16(u64 address, u16 value)
+write_user_16:
+    INTO_USER_HALF
+    mov [rdi], si
+    jmp 1b
 refused:
     xor eax, eax
     ret

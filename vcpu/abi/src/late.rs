@@ -73,6 +73,8 @@ pub const LINK_SPEED: u32 = 8;
 pub const LINK_UPCALLS: u32 = 16;
 
 // Values of `Link::constants` that are no results.
+/// The core answers the call from [`Answers`], if it can.
+pub const LINK_FOR_ANSWERS: u32 = 0xffff_fffd;
 /// The call is `ioctl`. The core answers [`UPCALL_RING`], [`UPCALL_PROBE`] and [`UPCALL_ALARM`], whatever the descriptor is.
 pub const LINK_FOR_UPCALLS: u32 = 0xffff_fffe;
 /// The thread continues at `Upcalls::block_entry`.
@@ -109,6 +111,62 @@ pub struct Upcalls {
     pub has_tsc_deadline: u32,
 }
 
+// Values of `IdleSet::kind`.
+/// Linux answers all calls with this set.
+pub const IDLE_UNKNOWN: u32 = 0;
+/// `poll` and `ppoll` find nothing.
+pub const IDLE_POLL: u32 = 1;
+/// `epoll_wait` and `epoll_pwait` find nothing. The only entry has the epoll file's descriptor, and no events.
+pub const IDLE_EPOLL: u32 = 2;
+pub const IDLE_SETS: usize = 4;
+pub const IDLE_ENTRIES: usize = 112;
+
+/// Descriptors of which none is ready.
+#[repr(C)]
+pub struct IdleSet {
+    /// A value IDLE_*. Linux may write IDLE_UNKNOWN at any time. It writes all else only while the thread is trapped.
+    pub kind: AtomicU32,
+    pub count: u32,
+    /// Each is a `struct pollfd` whose `revents` is 0.
+    pub entries: [u64; IDLE_ENTRIES],
+}
+
+// Bits of `Answers::mask`. They are those of SIGKILL and SIGSTOP, which no thread can block.
+/// The other bits are the thread's signal mask.
+pub const MASK_IS_KNOWN: u64 = 0x100;
+/// The core may change the mask within `Answers::mask_limit`. Linux may clear this bit at any time.
+pub const MASK_MAY_CHANGE: u64 = 0x4_0000;
+
+// Bits of `Answers::clocks`.
+/// `getrusage` of the process.
+pub const CLOCK_OF_USAGE: u64 = 1;
+/// `clock_gettime` of CLOCK_PROCESS_CPUTIME_ID.
+pub const CLOCK_OF_PROCESS: u64 = 4;
+/// `clock_gettime` of CLOCK_THREAD_CPUTIME_ID.
+pub const CLOCK_OF_THREAD: u64 = 8;
+
+/// The part of the [`Link`] from which the core answers the calls of waiting and timing. Linux gives an answer while the
+/// thread is trapped, and withdraws it before it becomes wrong. A call without an answer, or with memory that the core
+/// cannot reach, goes to Linux.
+#[repr(C)]
+pub struct Answers {
+    pub mask: AtomicU64,
+    /// The signals that the core may block.
+    pub mask_limit: u64,
+    /// The clocks that run with the TSC. Linux may clear bits at any time.
+    pub clocks: AtomicU64,
+    /// The TSC at which the clocks had the next three values.
+    pub clock_tsc: u64,
+    pub thread_ns: u64,
+    pub process_ns: u64,
+    pub user_ns: u64,
+    /// Nanoseconds in 2^32 ticks of the TSC.
+    pub clock_rate: u64,
+    /// A `struct rusage` from `ru_stime` on.
+    pub usage: [u64; 16],
+    pub sets: [IdleSet; IDLE_SETS],
+}
+
 // Values of `Link::sleep`: the manner in which a core without a thread waits.
 /// By HLT.
 pub const LINK_SLEEP_HALT: u32 = 0;
@@ -138,7 +196,10 @@ pub const LINK_ALIVE: u32 = 1;
 /// The kernel has panicked on this core, which now stands still. `Link::text` has the reason.
 pub const LINK_FAILED: u32 = 2;
 
-/// The page through which Linux asks a core.
+/// The bytes from the [`Link`] to the frame.
+pub const LINK_BYTES: u64 = 0x2000;
+
+/// The pages through which Linux asks a core.
 ///
 /// - Request: Linux ORs bits into `requests`, adds 1 to `asked`, and sends an NMI. The request is
 ///   served when `served` has reached that value of `asked`.
@@ -186,6 +247,9 @@ pub struct Link {
     pub registers: [u32; LINK_REGISTERS],
     pub register_values: [u64; LINK_REGISTERS],
     pub upcalls: Upcalls,
+    /// Not 0: the core waits for Linux's answer by MWAIT. Linux writes it before the core starts.
+    pub waits_by_mwait: u64,
+    pub answers: Answers,
 }
 
-const _: () = assert!(core::mem::size_of::<Link>() <= 4096);
+const _: () = assert!(core::mem::size_of::<Link>() <= LINK_BYTES as usize);

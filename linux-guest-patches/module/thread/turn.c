@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Contexts that share a CPU take turns. A thread whose traps follow each other closely never lets
+ * its context sleep, and Linux would leave that context the CPU for a time slice of milliseconds.
+ * A rank that polls would so keep the CPU from the rank that it waits for.
+ */
+#include <linux/hrtimer.h>
+#include <linux/sched/stat.h>
+#include "thread.h"
+
+/* The turn of a thread that repeats a call without a result, and the turn of any other thread. */
+#define POLLING_TURN_US	25
+#define WORKING_TURN_US	400
+/* The context sleeps for so long. yield() would give a whole time slice to any busy task. */
+#define PAUSE_US	50
+
+static u64 ticks_of(unsigned int us)
+{
+	return (u64)us * (tsc_khz / USEC_PER_MSEC);
+}
+
+/* current has got its CPU at @now. */
+void decouple_begin_turn(struct decouple_thread *t, u64 now)
+{
+	t->turn_began = now;
+	t->turn_review = now + ticks_of(POLLING_TURN_US);
+	t->reviewed_call = -1;
+}
+
+static bool has_waiting_context(void)
+{
+	struct decouple_core *core;
+	struct decouple_seat *seat;
+	bool waits = false;
+
+	if (single_task_running())
+		return false;
+	spin_lock(&decouple_lock);
+	for_each_decouple_seat(seat, core)
+		waits |= seat->task && seat->task != current && task_is_running(seat->task) &&
+			 task_cpu(seat->task) == smp_processor_id();
+	spin_unlock(&decouple_lock);
+	return waits;
+}
+
+/**
+ * decouple_give_way() - sleep for a moment if the turn of current is over
+ * @t: the context of current, whose t->turn_review has passed
+ * @regs: the result of the thread's last trap
+ * @now: the TSC
+ *
+ * Return: true if current has slept.
+ */
+bool decouple_give_way(struct decouple_thread *t, const struct pt_regs *regs, u64 now)
+{
+	long call = regs->orig_ax;
+	bool polls = call >= 0 && call == t->reviewed_call && (long)regs->ax <= 0;
+	ktime_t pause = PAUSE_US * NSEC_PER_USEC;
+
+	t->reviewed_call = call;
+	t->turn_review = now + ticks_of(POLLING_TURN_US);
+	if ((!polls && now - t->turn_began < ticks_of(WORKING_TURN_US)) || !has_waiting_context())
+		return false;
+	decouple_unlock_vma(t);
+	set_current_state(TASK_INTERRUPTIBLE);
+	schedule_hrtimeout(&pause, HRTIMER_MODE_REL);
+	return true;
+}
