@@ -152,10 +152,31 @@ pub struct Member {
     pub pid: i32,
     pub tid: i32,
     pub core: i32,
-    pub reserved: u32,
+    /// The time of its traps' ways to Linux and back. The sum wraps.
+    pub delay_us: u32,
     pub run_ns: u64,
     pub system_ns: u64,
 }
+
+/// The forwarded traps of a job, and the time of their ways to Linux and back.
+#[repr(C)]
+#[derive(Clone, Copy, Debug)]
+pub struct Costs {
+    pub flags: u32,
+    pub reserved: u32,
+    pub delay_ns: u64,
+    pub faults: u64,
+    pub calls: [u64; 512],
+}
+
+impl Default for Costs {
+    fn default() -> Self {
+        Self { flags: 0, reserved: 0, delay_ns: 0, faults: 0, calls: [0; 512] }
+    }
+}
+
+/// Fails with EALREADY if another rank of the same launcher has asked so.
+pub const COSTS_SPEAK: u32 = 1;
 
 /// The times and events of a job, and its threads in the `count` entries of [`Member`] at the address `members`.
 #[repr(C)]
@@ -221,6 +242,7 @@ pub const GIVE_BACK: u32 = request::<()>(0, 10);
 pub const SURVEY: u32 = request::<Survey>(READ | WRITE, 11);
 pub const FOLLOW: u32 = request::<()>(0, 12);
 pub const JOB: u32 = request::<JobState>(READ | WRITE, 13);
+pub const COSTS: u32 = request::<Costs>(READ | WRITE, 32);
 pub const PREPARE: u32 = request::<()>(0, 14);
 pub const TEAM: u32 = request::<Team>(WRITE, 15);
 pub const DISMISS: u32 = request::<()>(0, 24);

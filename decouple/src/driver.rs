@@ -175,6 +175,12 @@ impl Device {
         }
     }
 
+    /// The forwarded traps of the job that this file follows. `flags`: [`abi::COSTS_SPEAK`].
+    pub fn costs(&self, flags: u32) -> io::Result<abi::Costs> {
+        let mut costs = abi::Costs { flags, ..Default::default() };
+        self.call(abi::COSTS, &mut costs).map(|()| costs)
+    }
+
     /// Brings a thread of the caller's job back to Linux, so that another one can have its core.
     pub fn hand_over(&self, pid: i32, tid: i32) -> io::Result<()> {
         self.call(abi::DETACH, &mut abi::Detach { pid, tid, flags: abi::HAND_OVER, reserved: 0 })

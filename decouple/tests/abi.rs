@@ -27,6 +27,7 @@ int main(void)
 	       offsetof(struct decouple_reserve_1024, flags));
 	printf("%lu\n", (unsigned long)DECOUPLE_GIVE_BACK);
 	printf("%lu\n%lu\n%lu\n", (unsigned long)DECOUPLE_SURVEY, (unsigned long)DECOUPLE_FOLLOW, (unsigned long)DECOUPLE_JOB);
+	printf("%lu\n%d\n", (unsigned long)DECOUPLE_COSTS, DECOUPLE_COSTS_SPEAK);
 	printf("%zu\n%zu\n%d\n", sizeof(struct decouple_cpu), sizeof(struct decouple_member), DECOUPLE_HAND_OVER);
 	printf("%lu\n%zu\n%d\n", (unsigned long)DECOUPLE_TEAM, offsetof(struct decouple_team, helper), DECOUPLE_HELPER);
 	return 0;
@@ -79,6 +80,8 @@ fn rust_and_the_linux_header_agree() {
         i64::from(abi::SURVEY),
         i64::from(abi::FOLLOW),
         i64::from(abi::JOB),
+        i64::from(abi::COSTS),
+        i64::from(abi::COSTS_SPEAK),
         size_of::<abi::Cpu>() as i64,
         size_of::<abi::Member>() as i64,
         i64::from(abi::HAND_OVER),

@@ -17,7 +17,7 @@ decouple-y += $(addprefix guard/, guard.o nested.o svm.o trust.o vmx.o)
 decouple-y += $(addprefix memory/, broadcast.o flush.o keep.o merge.o wipe.o)
 decouple-y += $(addprefix placement/, affinity.o cpuinfo.o irqs.o limits.o pool.o power.o \
 		resctrl.o survey.o)
-decouple-y += $(addprefix usage/, job.o nodes.o stat.o)
+decouple-y += $(addprefix usage/, costs.o job.o nodes.o stat.o)
 decouple-y += $(addprefix steer/, managed.o quiet.o spare.o steer.o steer_irqs.o)
 decouple-y += $(addprefix counters/, class.o events.o hardware.o readers.o refuse.o stay.o)
 decouple-y += $(addprefix upcalls/, block.o doorbell.o receiver.o shield.o)

@@ -52,6 +52,7 @@ void decouple_seat_taken(struct decouple_seat *seat)
 	lockdep_assert_held(&decouple_lock);
 	seat->entered = false;
 	seat->rebound = false;
+	seat->delay_ticks = 0;
 	seat->granted = seat->core->reserved && seat->core->reserved->by_root;
 	memset(seat->interruptions, 0, sizeof(seat->interruptions));
 	memset(seat->to_merge, 0, sizeof(seat->to_merge));
@@ -147,6 +148,8 @@ long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd, void __use
 		return decouple_prepare_job();
 	case DECOUPLE_JOB:
 		return decouple_job_state(file, user);
+	case DECOUPLE_COSTS:
+		return decouple_job_costs(file, user);
 	case DECOUPLE_TEAM:
 		return decouple_set_team(user);
 	case DECOUPLE_UPCALLS:

@@ -95,6 +95,7 @@ struct decouple_seat {
 	struct rcuwait wait;
 	bool rebound;		/* task has set its affinity since the claim */
 	u64 charged_until;	/* TSC up to which task has paid while its context sleeps; or 0 */
+	u64 delay_ticks;	/* of the ways of task's traps to Linux and back */
 	atomic64_t interruptions[DECOUPLE_CAUSES];
 	unsigned long to_merge[16];	/* addresses of future huge pages (merge.c), or 0 */
 

@@ -190,6 +190,7 @@ static __always_inline void run_on_core(struct decouple_thread *t, struct pt_reg
 	}
 	decouple_give_frame(seat, answer);
 	await_trap(t, regs, counted);
+	seat->delay_ticks += mk_ticks_between(frame->trap_tsc - frame->run_tsc, rdtsc() - counted);
 	if (t->answers)
 		decouple_recall_answers(t->answers, frame->trap_tsc);
 

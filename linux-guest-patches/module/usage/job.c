@@ -42,6 +42,8 @@ struct decouple_job {
 	int status;
 	u64 linux_ns, decoupled_ns, linux_ns_of_round, decoupled_ns_before_round;
 	u64 all_ns;		/* with the time before the first move */
+	pid_t launcher;
+	struct decouple_costs costs;	/* of the stays on cores that have ended */
 };
 
 struct member {
@@ -51,6 +53,7 @@ struct member {
 	struct task_struct *task;	/* decouple_leave_job() is called at its exit */
 	int core;			/* or -1 */
 	u64 counted_ns;			/* the part of its run time that the job has */
+	u64 delay_ns;			/* of its earlier stays on cores */
 	bool has_had_core;
 	u32 stay;			/* the event that tells why it is on Linux, or 0 */
 	u64 stay_since_ns;		/* its run time when that stay began */
@@ -134,6 +137,7 @@ static bool join(struct decouple_job *job, struct task_struct *task)
 static void leave(struct member *member)
 {
 	count_time(member);
+	decouple_add_costs(&member->job->costs, member->core);
 	member->job->events |= member->stay;
 	hash_del(&member->node);
 	list_del(&member->list);
@@ -220,6 +224,8 @@ void decouple_note_core(struct task_struct *task, int core)
 		member->job->linux_ns = 0;
 		member->job->linux_ns_of_round = 0;
 	}
+	decouple_add_costs(&member->job->costs, member->core);
+	member->delay_ns += decouple_delay_ns(member->core);
 	member->core = core;
 	member->has_had_core = true;
 	member->stay = 0;
@@ -341,6 +347,7 @@ long decouple_follow(struct decouple_file *file)
 	init_waitqueue_head(&job->changed);
 	refcount_set(&job->users, 1);
 	job->first = get_pid(task_tgid(current));
+	job->launcher = task_ppid_nr(current);
 
 	spin_lock(&decouple_lock);
 	earlier = find(current);
@@ -446,6 +453,8 @@ static void describe(struct decouple_job *job, struct decouple_job_state *state,
 				.pid = task_tgid_vnr(member->task), .tid = task_pid_vnr(member->task),
 				.core = member->core, .run_ns = member->counted_ns,
 				.system_ns = READ_ONCE(member->task->stime),
+				.reserved = (member->delay_ns + decouple_delay_ns(member->core)) /
+					    NSEC_PER_USEC,
 			};
 	state->events = job->events;
 	list_for_each_entry(member, &job->members, list)
@@ -493,5 +502,36 @@ long decouple_job_state(struct decouple_file *file, struct decouple_job_state __
 			      min(capacity, state.count) * sizeof(*listed)))
 		err = -EFAULT;
 	kvfree(listed);
+	return err;
+}
+
+long decouple_job_costs(struct decouple_file *file, struct decouple_costs __user *user)
+{
+	struct decouple_job *job = file->job;
+	struct decouple_costs *costs;
+	struct member *member;
+	long err = 0;
+	u64 flags;
+
+	/* The word after the flags is reserved. */
+	if (get_user(flags, (u64 __user *)user))
+		return -EFAULT;
+	if (flags & ~DECOUPLE_COSTS_SPEAK)
+		return -EINVAL;
+	if (!job)
+		return -ENOENT;
+	costs = kmalloc(sizeof(*costs), GFP_KERNEL_ACCOUNT);
+	if (!costs)
+		return -ENOMEM;
+	spin_lock(&decouple_lock);
+	*costs = job->costs;
+	list_for_each_entry(member, &job->members, list)
+		decouple_add_costs(costs, member->core);
+	if (flags && !decouple_speaks_first(job->launcher))
+		err = -EALREADY;
+	spin_unlock(&decouple_lock);
+	if (!err && copy_to_user(user, costs, sizeof(*costs)))
+		err = -EFAULT;
+	kfree(costs);
 	return err;
 }

@@ -7,7 +7,13 @@
 
 #include "decouple.h"
 
+/* costs.c */
+u64 decouple_delay_ns(int core);
+void decouple_add_costs(struct decouple_costs *costs, int core);
+bool decouple_speaks_first(pid_t launcher);
+
 /* job.c */
+long decouple_job_costs(struct decouple_file *file, struct decouple_costs __user *user);
 long decouple_follow(struct decouple_file *file);
 long decouple_prepare_job(void);
 long decouple_dismiss_watchers(unsigned long all);

@@ -3,6 +3,7 @@
 //! The watcher needs nothing inside the command, so it also works behind scripts and containers that lose the preload
 //! library. It moves the thread that does the work, and says at the end if the work ran on Linux all the same.
 
+mod costs;
 mod library;
 mod round;
 mod rule;
@@ -154,7 +155,8 @@ impl Watcher<'_> {
     fn run(&mut self) -> std::io::Result<()> {
         let capacity = if self.plan.threads == Threads::Main { 1 } else { self.plan.cores.as_slice().len() };
         let (mut rounds, mut rule) = (Rounds::new(now_ns()), rule::Rule::new(capacity));
-        let mut steady = self.plan.steady.then(|| steady::Steady::new(capacity, self.price_ns(capacity)));
+        let on_siblings = self.sysfs.mode() == Mode::Siblings;
+        let mut steady = self.plan.steady.then(|| steady::Steady::new(capacity, self.price_ns(capacity), on_siblings));
         let flags = if self.plan.steady { abi::JOB_WAIT | abi::JOB_EACH } else { abi::JOB_WAIT };
         let (mut start_ns, mut at_first_end) = (0, None);
         loop {
@@ -307,6 +309,14 @@ impl Watcher<'_> {
         Ok(())
     }
 
+    /// The first rank that has such a loss speaks for all. `--when steady` is the remedy, and has its own line.
+    fn loss_to_calls(&self, state: &JobState) -> Option<String> {
+        let costs = self.device.costs(0).ok().filter(|_| !self.plan.steady)?;
+        let time_ns = (state.decoupled_ns + state.linux_ns).max(now_ns() - self.started_ns);
+        let line = costs::line(&costs, &costs::Job { time_ns, on_siblings: self.sysfs.mode() == Mode::Siblings })?;
+        (!launch().mpi || self.device.costs(abi::COSTS_SPEAK).is_ok()).then_some(line)
+    }
+
     /// The first rank of a node speaks for all.
     fn loss_to_siblings(&self, state: &JobState) -> Option<String> {
         let Launch { local, mpi, .. } = launch();
@@ -353,7 +363,9 @@ impl Watcher<'_> {
         let plain_age_ns = is_plain.then(|| now_ns() - self.started_ns);
         let busiest = self.busiest.as_ref().map(|(name, _)| name.as_str());
         let events = state.events | if self.is_crowded { abi::JOB_CROWDED } else { 0 };
-        Outcome { state: JobState { events, ..*state }, threads, cores, plain_age_ns, busiest, refusal }.line()
+        Outcome { state: JobState { events, ..*state }, threads, cores, plain_age_ns, busiest, refusal }
+            .line()
+            .or_else(|| self.loss_to_calls(state))
     }
 }
 

@@ -54,7 +54,8 @@ impl Rounds {
         let since = |now: &Member| {
             let before = self.before.get(&now.tid).unwrap_or(now);
             let system_ns = now.system_ns.saturating_sub(before.system_ns);
-            Member { run_ns: now.run_ns.saturating_sub(before.run_ns), system_ns, ..*now }
+            let delay_us = now.delay_us.wrapping_sub(before.delay_us);
+            Member { run_ns: now.run_ns.saturating_sub(before.run_ns), system_ns, delay_us, ..*now }
         };
         let mut threads: Vec<Member> = members.iter().map(since).collect();
         threads.sort_by_key(|thread| std::cmp::Reverse(thread.run_ns));

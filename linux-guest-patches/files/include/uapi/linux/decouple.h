@@ -236,7 +236,7 @@ struct decouple_survey {
  * @pid: its process; 0 outside of the caller's PID namespace
  * @tid: the thread
  * @core: its compute core, or -1
- * @reserved: 0
+ * @reserved: the microseconds of its traps' ways to Linux and back, modulo 2^32
  * @run_ns: its processor time, on Linux and decoupled
  * @system_ns: the part of that time which Linux's own code has taken
  */
@@ -268,6 +268,25 @@ struct decouple_job_state {
 	__u64 decoupled_ns;
 	__u64 members;
 };
+
+/**
+ * struct decouple_costs - the forwarded traps of the job that this file follows
+ * @flags: 0, or DECOUPLE_COSTS_SPEAK
+ * @reserved: 0
+ * @delay_ns: on return, the time of their ways to Linux and back, without Linux's own work
+ * @faults: on return, the page faults
+ * @calls: on return, the system calls by their numbers
+ */
+struct decouple_costs {
+	__u32 flags;
+	__u32 reserved;
+	__u64 delay_ns;
+	__u64 faults;
+	__u64 calls[512];
+};
+
+/* EALREADY if a job with the same parent has asked with this flag in the last seconds. */
+#define DECOUPLE_COSTS_SPEAK	1
 
 /* Leave the job, and wait until it computes on Linux, or has another event than the first. */
 #define DECOUPLE_JOB_WAIT	1
@@ -366,6 +385,7 @@ struct decouple_block_calls {
 /* The calling thread and all that it starts are a job, as long as this file is open. */
 #define DECOUPLE_FOLLOW		_IO('D', 12)
 #define DECOUPLE_JOB		_IOWR('D', 13, struct decouple_job_state)
+#define DECOUPLE_COSTS		_IOWR('D', 32, struct decouple_costs)
 /* Makes later moves and windows of the calling process, which belongs to a job, cheaper. */
 #define DECOUPLE_PREPARE	_IO('D', 14)
 #define DECOUPLE_TEAM		_IOW('D', 15, struct decouple_team)

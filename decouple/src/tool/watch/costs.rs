@@ -1,0 +1,71 @@
+//! The last line of a job that has lost time to forwarded calls and faults. No I/O.
+
+use crate::abi::Costs;
+use crate::tool::report::syscall_name;
+
+/// A job that has lost more than one part in so many is told so.
+pub const TIME_PER_LOSS: u64 = 100;
+/// Fewer traps are a program's start, or a host that has stopped its virtual machine.
+const MANY_TRAPS: u64 = 10_000;
+/// The number of causes that the line names.
+const NAMED: usize = 3;
+
+pub struct Job {
+    /// The processor time of all threads, or the job's age if that is more.
+    pub time_ns: u64,
+    pub on_siblings: bool,
+}
+
+pub fn line(costs: &Costs, job: &Job) -> Option<String> {
+    let calls = (0..).zip(costs.calls).filter(|&(_, count)| count > 0);
+    let mut causes = Vec::from_iter(calls.map(|(number, count)| (count, syscall_name(number))));
+    causes.push((costs.faults, "page faults".into()));
+    causes.sort_by_key(|&(count, _)| std::cmp::Reverse(count));
+    let traps: u64 = causes.iter().map(|(count, _)| count).sum();
+    if traps < MANY_TRAPS || costs.delay_ns <= job.time_ns / TIME_PER_LOSS {
+        return None;
+    }
+    let named = causes.iter().take(NAMED).filter(|(count, _)| count * 20 >= traps || *count == causes[0].0);
+    let remedy = match (costs.faults == causes[0].0, job.on_siblings) {
+        (true, _) => "use --keep-heap or --memory, or --when steady",
+        (false, true) => "use --when steady, which leaves such phases on Linux",
+        (false, false) => "use --when steady, or ask for more service cores or for `tacet on --siblings`",
+    };
+    Some(format!(
+        "warning: it lost {:.1} % of its time on the way to Linux and back ({}): {remedy}",
+        100.0 * costs.delay_ns as f64 / job.time_ns.max(costs.delay_ns) as f64,
+        Vec::from_iter(named.map(|(count, name)| format!("{count} {name}"))).join(", ")
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The line of a job of ten seconds on siblings.
+    fn line_of(delay_ms: u64, faults: u64, writes: u64) -> String {
+        let mut costs = Costs { delay_ns: delay_ms * 1_000_000, faults, ..Costs::default() };
+        (costs.calls[0], costs.calls[1]) = (3, writes);
+        line(&costs, &Job { time_ns: 10_000_000_000, on_siblings: true }).unwrap_or_default()
+    }
+
+    #[test]
+    fn a_loss_of_over_one_percent_is_told_with_its_frequent_calls() {
+        let line = line_of(250, 9_000, 70_000);
+        assert!(
+            line.contains("2.5 %") && line.contains("(70000 write, 9000 page faults): use --when steady"),
+            "{line}"
+        );
+        assert_eq!(line_of(100, 9_000, 70_000), "");
+    }
+
+    #[test]
+    fn page_faults_have_their_own_remedy() {
+        assert!(line_of(250, 70_000, 5).contains("(70000 page faults): use --keep-heap"));
+    }
+
+    #[test]
+    fn a_few_slow_calls_are_not_blamed() {
+        assert_eq!(line_of(5_000, 100, 100), "");
+    }
+}

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * The calls and faults that a job's threads have forwarded, and the time that their way has taken.
+ * decouple_lock is held in each function.
+ */
+#include <linux/jiffies.h>
+#include "usage.h"
+
+/* The ranks of one launcher end within so many seconds. */
+#define QUIET_S	5
+
+/* The time that the present thread of @core has lost. */
+u64 decouple_delay_ns(int core)
+{
+	return core < 0 ? 0 : mk_ticks_to_ns(READ_ONCE(decouple_cores[core].seats->delay_ticks));
+}
+
+/* Adds the figures of the present thread of @core, if @core is not -1. */
+void decouple_add_costs(struct decouple_costs *costs, int core)
+{
+	struct decouple_stats *stats;
+	unsigned int i;
+
+	if (core < 0)
+		return;
+	stats = &decouple_cores[core].stats;
+	costs->delay_ns += decouple_delay_ns(core);
+	costs->faults += stats->faults;
+	BUILD_BUG_ON(ARRAY_SIZE(costs->calls) != DECOUPLE_SYSCALLS);
+	for (i = 0; i < DECOUPLE_SYSCALLS; i++)
+		costs->calls[i] += stats->by_number[i].count;
+}
+
+/* Each rank is a job of its own, and one line is enough. True for the first rank of @launcher. */
+bool decouple_speaks_first(pid_t launcher)
+{
+	static unsigned long quiet_until;
+	static pid_t last;
+	bool is_first = launcher != last || time_after(jiffies, quiet_until);
+
+	last = launcher;
+	quiet_until = jiffies + QUIET_S * HZ;
+	return is_first;
+}
