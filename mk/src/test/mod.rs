@@ -11,6 +11,7 @@ mod bochs;
 mod boot;
 mod broadcast;
 mod busybox;
+mod calls;
 #[cfg(test)]
 mod circles;
 mod cluster;

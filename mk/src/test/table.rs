@@ -260,6 +260,17 @@ pub const SUITES: &[Suite] = &[
         ..MODULE
     },
     Suite {
+        name: "calls",
+        tier: Tier::Full(Slice::Figures),
+        about: "the calls that a core answers, in seeded races; the time of calls and of 8 ranks beside confined Linux. When whole, longer races",
+        cpu_seconds: Some(120),
+        packages: &[MACHINE, &["qemu"]],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        lane: Lane::Beside,
+        run: super::calls::run,
+        ..MODULE
+    },
+    Suite {
         name: "upcalls",
         tier: Tier::Full(Slice::Figures),
         about: "timers, messages and blocks, on plain Linux and in both layouts. When whole, also the storm, a million messages and boot mode",

@@ -2,6 +2,7 @@
 //!
 //! Instructions come from the noise meter.
 
+mod calls;
 mod cells;
 mod cores;
 mod earlier;
@@ -83,6 +84,8 @@ pub enum Suite {
     Cores(cores::Arguments),
     /// A rank on each of 2 to 64 cores, in parallel virtual time: Linux, tuned Linux and both layouts of the module
     Scale(scale::Arguments),
+    /// System calls and faults under the module: alone, after a pause, in the steps of a job, and over TCP
+    Calls(calls::Arguments),
     /// Upcalls beside Linux's signals: their instructions, and a server's latency with preemption
     Upcalls(upcalls::Arguments),
 }
@@ -134,7 +137,7 @@ const SYSTEMS: [System; 3] = [System::Vendor, System::TacetDecoupled, System::Ve
 impl Arguments {
     /// Whether a QEMU is to be built.
     pub fn wants_own_qemu(&self) -> bool {
-        matches!(self.suite, Some(Suite::Scale(_) | Suite::Upcalls(_)))
+        matches!(self.suite, Some(Suite::Calls(_) | Suite::Scale(_) | Suite::Upcalls(_)))
     }
 
     /// Refuses options that are wrong, before anything is built.
@@ -142,7 +145,7 @@ impl Arguments {
         match &self.suite {
             Some(Suite::Apps(options)) => return options.check(),
             Some(Suite::Imbalance(options)) => return options.check(),
-            Some(Suite::Cells(_) | Suite::Cores(_) | Suite::Scale(_) | Suite::Upcalls(_)) => return Ok(()),
+            Some(_) => return Ok(()),
             None => {}
         }
         if self.part == Some(Part::Kernel) && self.split != (Split { cores: 2, service: Service::first(1) }) {
@@ -163,6 +166,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         Some(Suite::Imbalance(options)) => return imbalance::run(builder, options),
         Some(Suite::Cells(options)) => return cells::run(builder, options),
         Some(Suite::Scale(options)) => return scale::run(builder, options),
+        Some(Suite::Calls(options)) => return calls::run(builder, options),
         Some(Suite::Upcalls(options)) => return upcalls::run(builder, options),
         Some(Suite::Cores(options)) => return cores::run(builder, options),
         None => {}

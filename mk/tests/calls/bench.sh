@@ -1,0 +1,27 @@
+#!/bin/bash
+# The figures of `mk bench calls`: bench.sh RANKS PART...
+set -e
+# shellcheck source=mk/tests/calls/systems.sh
+. ./systems.sh
+export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
+ranks=$1 parts=${*:2}
+
+# measure SYSTEM [DECOUPLE...]
+measure() {
+	for part in $parts; do
+		echo "progress: $1, $part" >/dev/console
+		case $part in
+		single) taskset -c 2 "${@:2}" ./single "$1" 0 1000 100000 ;;
+		steps) job "$ranks" "${@:2}" ./stepper "$1" 100 400 none clock line ;;
+		tcp) over_tcp "$ranks" "${@:2}" ./stepper "$1" 800 20 halo ;;
+		esac
+	done >>results/figures
+}
+
+confine
+measure linux
+siblings
+measure siblings decouple
+tacet off
+whole_cores "$ranks"
+measure cores decouple

@@ -1,0 +1,86 @@
+#!/bin/bash
+# The system calls of decoupled threads on nine cores, beside confined Linux: calls.sh ACTIONS SEEDS
+# shellcheck source=mk/tests/tap.sh
+. ./tap.sh
+# shellcheck source=mk/tests/calls/systems.sh
+. ./systems.sh
+announce=progress
+actions=$1 seeds=$2
+
+figure() { awk -v key="$1 $2" '$1 " " $2 == key { print $3; found = 1 } END { exit !found }' figures; }
+
+# at_most SYSTEM FIGURE PER-MILLE [NANOSECONDS]: of Linux's figure, and beyond it
+at_most() {
+	local own linux
+	own=$(figure "$1" "$2") && linux=$(figure linux "$2") || return
+	echo "$2 takes $own ns, and $linux on Linux"
+	((own * 1000 <= linux * $3 + ${4:-0} * 1000))
+}
+
+# each_at_most SYSTEM NANOSECONDS CALL...
+each_at_most() { for call in "${@:3}"; do at_most "$1" "$call-1000" 1000 "$2" || return; done; }
+
+# The core must have answered most calls itself, or the race would prove nothing.
+races() {
+	local seed calls forwarded
+	for seed in $(seq "$seeds"); do
+		calls=$("${@:2}" ./race "$1" "$seed" "$actions") || return
+		[ $# != 1 ] || continue
+		forwarded=$(cat /sys/kernel/decouple/core"$core"/syscalls)
+		echo "seed $seed: $forwarded of $calls calls have reached Linux"
+		((forwarded > 0 && 3 * forwarded < 2 * calls)) || return
+	done
+}
+
+# The line names the calls and the remedy. A program with few calls gets none.
+tells_costs() {
+	local copy=(dd if=/dev/zero of=/dev/null bs=1 count=6000 status=none)
+	prints 'lost .* (.*600. write.*): use --when steady' decouple -c "$core" "${copy[@]}" &&
+		[ -z "$(decouple -c "$core" dd if=/dev/zero of=/dev/null count=9 status=none 2>&1)" ]
+}
+
+has_linuxs_answers() { decouple -c "$core" ./cases >answers && diff answers.linux answers; }
+
+takes_turns() {
+	local us
+	us=$(decouple --threads all -c 2,4 ./turns 100) && echo "a round takes $us us" && ((us < 500))
+}
+
+# decoupled SYSTEM TITLE CORE SECOND-CORE
+decoupled() {
+	core=$3
+	decouple -c "$core" ./single "$1" 1000 >>figures
+	check "$2: polls, clocks and masks take at most Linux's time after 1 ms" \
+		each_at_most "$1" 0 poll ppoll epoll_wait clock getrusage sigprocmask
+	check "$2: other calls and faults take at most 2.5 us more after 1 ms" each_at_most "$1" 2500 getppid write fault
+	check "$2: bad input, other threads and processes, a tracer and a filter get Linux's answers" has_linuxs_answers
+	for actor in itself process thread; do
+		check "$2: no call misses an action of $actor" races $actor decouple -c "$core"
+	done
+	check "$2: no call misses an action of a decoupled thread" races spinner decouple --threads all -c "$3,$4"
+}
+
+confine
+./single linux 1000 >figures
+./cases >answers.linux
+job 8 ./stepper linux 100 300 none clock >>figures
+over_tcp 8 ./stepper linux 800 8 halo >>figures
+for actor in itself process thread spinner; do check "Linux: no call misses an action of $actor" races $actor; done
+
+siblings
+decoupled siblings siblings 3 5
+job 8 decouple ./stepper siblings 100 300 none clock >>figures
+# With 50 ns more the ratio is still 1.000.
+check "siblings: 8 ranks without a call are as fast as on confined Linux" at_most siblings none 1000 50
+check "siblings: 8 ranks that read the clock are as fast as on confined Linux" at_most siblings clock 1000 50
+check "siblings: a job that has lost time to its calls is told so" tells_costs
+tacet off
+
+whole_cores 8
+decoupled cores "whole cores" 2 4
+over_tcp 8 decouple ./stepper cores 800 8 halo >>figures
+check "whole cores: 8 ranks over TCP with one service core take at most 3 times Linux's time" at_most cores halo 3000
+for cpu in $(seq 6 2 16); do echo 0 >/sys/devices/system/cpu/cpu"$cpu"/online; done
+check "whole cores: a thread that polls leaves the service core to the thread that it waits for" takes_turns
+sed 's/^/# /' figures
+plan

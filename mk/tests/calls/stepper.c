@@ -1,0 +1,70 @@
+/*
+ * mpirun stepper SYSTEM STEP-US STEPS HABIT...: the mean nanoseconds of a step with each habit, by the job's own clock.
+ *
+ * A step is a fixed piece of work and an MPI_Allreduce. With the habits `clock` and `line` each rank makes that call in
+ * every 100th step, each rank in another one. With `halo` it exchanges as many messages as LAMMPS does in a step.
+ */
+#include "common.h"
+#include <mpi.h>
+
+enum { WARM_STEPS = 3, MESSAGES = 12, MESSAGE_BYTES = 1024 };
+
+static int rank, ranks, file;
+
+static void exchange(void)
+{
+	static char out[MESSAGE_BYTES], in[MESSAGE_BYTES];
+
+	for (int i = 0; i < MESSAGES; i++) {
+		int distance = (1 << i / 2 % 3) % ranks, to = (rank + (i % 2 ? distance : ranks - distance)) % ranks;
+		int from = (2 * rank + ranks - to) % ranks;
+
+		MPI_Sendrecv(out, sizeof out, MPI_CHAR, to, 0, in, sizeof in, MPI_CHAR, from, 0, MPI_COMM_WORLD, MPI_STATUS_IGNORE);
+	}
+}
+
+static void step(const char *habit, long work_ns, bool is_due)
+{
+	double one = 1, sum;
+
+	compute(work_ns);
+	if (!strcmp(habit, "halo"))
+		exchange();
+	else if (is_due && !strcmp(habit, "clock"))
+		clock();
+	else if (is_due && !strcmp(habit, "line"))
+		dprintf(file, "a step is done\n");
+	MPI_Allreduce(&one, &sum, 1, MPI_DOUBLE, MPI_SUM, MPI_COMM_WORLD);
+	EXPECT(sum == ranks, "the sum is %g", sum);
+}
+
+int main(int count, char **words)
+{
+	long work_ns = atol(words[2]) * 1000, steps = atol(words[3]), begin = 0;
+
+	MPI_Init(&count, &words);
+	MPI_Comm_rank(MPI_COMM_WORLD, &rank);
+	MPI_Comm_size(MPI_COMM_WORLD, &ranks);
+	file = fileno(tmpfile());
+	for (int word = 4; word < count; word++) {
+		const char *habit = words[word];
+		bool is_halo = !strcmp(habit, "halo");
+
+		/* The first uses of Open MPI's buffers and of a call are page faults. */
+		for (int i = 0; i < (is_halo ? WARM_STEPS : 300); i++)
+			step(habit, 1000, i % 100 == 0);
+		if (!rank)
+			be_exact(is_halo ? 500 : 1000, true);
+		/* Open MPI polls in every 10 ms, and a context learns the rhythm of its thread's calls. */
+		for (long i = is_halo ? -1 : strcmp(habit, "line") ? -120 : -300; i < steps; i++) {
+			if (!i)
+				begin = __rdtsc();
+			step(habit, work_ns, (i + 300 + rank * 7) % 100 == 0);
+		}
+		if (!rank) {
+			printf("%s %s %lld\n", words[1], habit, (__rdtsc() - begin) / steps);
+			be_quick();
+		}
+	}
+	return MPI_Finalize();
+}
