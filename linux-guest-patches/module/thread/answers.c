@@ -59,11 +59,11 @@ static bool is_for_core(const struct pt_regs *regs)
 	}
 }
 
-/* Executes a call of current that decouple_choose_local_calls() has left to the answers. */
+/* Executes current's call of waiting or timing. */
 long decouple_wait_or_time(struct decouple_thread *t, struct pt_regs *regs)
 {
 	struct decouple_answers *a = is_for_core(regs) ? answers_of(t) : NULL;
-	long number = regs->orig_ax;
+	long number = regs->orig_ax, ready = -1;
 
 	if (!a)
 		return call_hidden(x64_sys_call)(regs, number);
@@ -72,7 +72,9 @@ long decouple_wait_or_time(struct decouple_thread *t, struct pt_regs *regs)
 		return decouple_read_clock(t, regs);
 	if (number == __NR_epoll_wait || number == __NR_epoll_pwait)
 		decouple_before_epoll(a, regs->di);
-	return call_hidden(x64_sys_call)(regs, number);
+	else if (number == __NR_poll || number == __NR_ppoll)
+		ready = decouple_poll_news(a, (void __user *)regs->di, regs->si);
+	return ready < 0 ? call_hidden(x64_sys_call)(regs, number) : ready;
 }
 
 /* To call before current runs on its core, with the result of its last call in @regs. */

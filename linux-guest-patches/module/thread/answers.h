@@ -10,6 +10,7 @@
 #ifndef __DECOUPLE_ANSWERS_H
 #define __DECOUPLE_ANSWERS_H
 
+#include <linux/poll.h>
 #include <linux/spinlock.h>
 #include <linux/wait.h>
 #include "thread.h"
@@ -55,6 +56,7 @@ unsigned int decouple_watch_peers(struct decouple_answers *a);
 
 /* poll.c */
 void decouple_before_epoll(struct decouple_answers *a, int fd);
+int decouple_poll_news(struct decouple_answers *a, struct pollfd __user *array, unsigned int count);
 void decouple_offer_poll(struct decouple_answers *a, void __user *array, unsigned int count);
 void decouple_offer_epoll(struct decouple_answers *a, int fd);
 void decouple_renew_polls(struct decouple_answers *a);

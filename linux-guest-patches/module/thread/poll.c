@@ -37,6 +37,7 @@ struct decouple_idle_set {
 	u32 kind;
 	bool has_news;		/* one of the files has */
 	unsigned int count;
+	struct pollfd wishes[MK_IDLE_ENTRIES];
 	struct polled polled[];
 };
 
@@ -173,15 +174,16 @@ static void join_queue(struct file *file, struct wait_queue_head *queue, poll_ta
 }
 
 /* Calls the file's poll function. With @join the context enters the file's queues. */
-static bool is_ready(struct polled *polled, poll_queue_proc join)
+static __poll_t ready_events(struct polled *polled, poll_queue_proc join)
 {
 	struct joiner joiner = { { ._qproc = join, ._key = polled->events }, polled };
+	__poll_t events = vfs_poll(polled->file, &joiner.table) & polled->events;
 
-	if (!(vfs_poll(polled->file, &joiner.table) & polled->events))
-		return false;
-	WRITE_ONCE(polled->has_news, true);
-	WRITE_ONCE(polled->set->has_news, true);
-	return true;
+	if (events) {
+		WRITE_ONCE(polled->has_news, true);
+		WRITE_ONCE(polled->set->has_news, true);
+	}
+	return events;
 }
 
 /* False if only Linux can answer for the descriptor. */
@@ -199,7 +201,7 @@ static bool add_descriptor(struct decouple_idle_set *set, const struct pollfd *w
 		return false;
 	polled->events = set->kind == MK_IDLE_EPOLL ? EPOLLIN :
 			 demangle_poll(wish->events) | EPOLLERR | EPOLLHUP;
-	is_ready(polled, join_queue);
+	ready_events(polled, join_queue);
 	return polled->queue_count && polled->queue_count <= ARRAY_SIZE(polled->queues);
 }
 
@@ -248,6 +250,7 @@ static unsigned long add_set(struct decouple_answers *a, u32 kind, const struct 
 			return 0;
 		}
 	}
+	memcpy(set->wishes, wishes, count * sizeof(*wishes));
 	set->shared->count = count;
 	memcpy(set->shared->entries, wishes, count * sizeof(*wishes));
 	/* A peer reads the set only after end_use(), or under the lock to withdraw it. */
@@ -257,6 +260,20 @@ static unsigned long add_set(struct decouple_answers *a, u32 kind, const struct 
 
 /* ---- Offers */
 
+/* False for a poll that can have no set. */
+static bool copy_wishes(struct pollfd *wishes, const void __user *array, unsigned int count)
+{
+	unsigned int i;
+
+	/* Another process may lower the limit, and the monitor then withdraws the sets. */
+	if (count > MK_IDLE_ENTRIES || rlimit(RLIMIT_NOFILE) < MK_IDLE_ENTRIES ||
+	    copy_from_user(wishes, array, count * sizeof(*wishes)))
+		return false;
+	for (i = 0; i < count; i++)
+		wishes[i].revents = 0;
+	return true;
+}
+
 /* The place of a set, or -1. */
 static int find_set(struct decouple_answers *a, u32 kind, const struct pollfd *wishes,
 		    unsigned int count)
@@ -265,7 +282,7 @@ static int find_set(struct decouple_answers *a, u32 kind, const struct pollfd *w
 
 	for (i = 0; i < MK_IDLE_SETS; i++)
 		if (a->sets[i] && a->sets[i]->kind == kind && a->sets[i]->count == count &&
-		    !memcmp(a->sets[i]->shared->entries, wishes, count * sizeof(*wishes)))
+		    !memcmp(a->sets[i]->wishes, wishes, count * sizeof(*wishes)))
 			return i;
 	return -1;
 }
@@ -279,9 +296,48 @@ static bool is_idle_again(struct decouple_idle_set *set)
 	smp_store_mb(set->has_news, false);
 	for (polled = set->polled; polled < set->polled + set->count; polled++)
 		if (READ_ONCE(polled->has_news) && xchg(&polled->has_news, false) &&
-		    is_ready(polled, NULL))
+		    ready_events(polled, NULL))
 			return false;
 	return true;
+}
+
+/**
+ * decouple_poll_news() - execute a poll of current that does not wait, if its set is known
+ * @a: the answers of current
+ * @array: the poll's descriptors
+ * @count: their number
+ *
+ * A file without news is not ready. So the time of this poll hardly grows with its set.
+ *
+ * Return: the number of ready descriptors, or -1 if Linux must execute the call.
+ */
+int decouple_poll_news(struct decouple_answers *a, struct pollfd __user *array, unsigned int count)
+{
+	struct pollfd wishes[MK_IDLE_ENTRIES];
+	struct polled *polled;
+	int place, ready = 0;
+	unsigned int i;
+
+	if (!READ_ONCE(a->peers) || signal_pending(current) || !copy_wishes(wishes, array, count))
+		return -1;
+	begin_use(a);
+	place = find_set(a, MK_IDLE_POLL, wishes, count);
+	for (i = 0; place >= 0 && i < count; i++) {
+		polled = &a->sets[place]->polled[i];
+		if (READ_ONCE(polled->has_news))
+			wishes[i].revents = mangle_poll(ready_events(polled, NULL));
+		ready += !!wishes[i].revents;
+	}
+	end_use(a, 0);
+	if (place < 0 || !user_write_access_begin(array, count * sizeof(*array)))
+		return -1;
+	for (i = 0; i < count; i++)
+		unsafe_put_user(wishes[i].revents, &array[i].revents, failed);
+	user_write_access_end();
+	return ready;
+failed:
+	user_write_access_end();
+	return -1;
 }
 
 /* A poll of current has found nothing. */
@@ -290,9 +346,7 @@ void decouple_offer_poll(struct decouple_answers *a, void __user *array, unsigne
 	struct pollfd wishes[MK_IDLE_ENTRIES];
 	int place;
 
-	/* Another process may lower the limit, and the monitor then withdraws the sets. */
-	if (count > MK_IDLE_ENTRIES || rlimit(RLIMIT_NOFILE) < MK_IDLE_ENTRIES ||
-	    copy_from_user(wishes, array, count * sizeof(*wishes)))
+	if (!copy_wishes(wishes, array, count))
 		return;
 	begin_use(a);
 	place = find_set(a, MK_IDLE_POLL, wishes, count);
