@@ -5,7 +5,8 @@
 use core::sync::atomic::Ordering;
 
 use abi::{
-    Answers, CLOCK_OF_PROCESS, CLOCK_OF_THREAD, CLOCK_OF_USAGE, IDLE_EPOLL, IDLE_POLL, IDLE_SETS, IdleSet, Regs,
+    Answers, CLOCK_OF_PROCESS, CLOCK_OF_THREAD, CLOCK_OF_USAGE, DecoupledFrame, IDLE_EPOLL, IDLE_POLL, IDLE_SETS,
+    IdleSet, Regs,
 };
 use kcore::answers::{changed_mask, elapsed_ns, known_mask, takes_events};
 
@@ -15,8 +16,9 @@ use crate::shared::Shared;
 use crate::{get, part, set, word};
 
 // Linux's numbers of the calls.
-pub const POLL: u64 = 7;
+const POLL: u64 = 7;
 const SIGPROCMASK: u64 = 14;
+const GETPID: u64 = 39;
 const GETRUSAGE: u64 = 98;
 const CLOCK_GETTIME: u64 = 228;
 const EPOLL_WAIT: u64 = 232;
@@ -25,9 +27,17 @@ const EPOLL_PWAIT: u64 = 281;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// False: the call is for Linux.
+/// False: the call is for Linux. If `getpid` is not local, an observer must see all calls.
+#[inline(always)]
+pub fn answer(page: Shared<DecoupledFrame>, answers: Shared<Answers>) -> bool {
+    let call = get!(page.frame.regs.rax);
+    matches!(call, POLL | SIGPROCMASK | GETRUSAGE | CLOCK_GETTIME | EPOLL_WAIT | PPOLL | EPOLL_PWAIT)
+        && get!(page.local.numbers[0]) >> GETPID & 1 != 0
+        && try_call(part!(page.frame.regs), answers)
+}
+
 #[inline(never)] // keeps the path of the other calls short
-pub fn answer(regs: Shared<Regs>, answers: Shared<Answers>) -> bool {
+fn try_call(regs: Shared<Regs>, answers: Shared<Answers>) -> bool {
     let (first, second, third, fourth) = (get!(regs.rdi), get!(regs.rsi), get!(regs.rdx), get!(regs.r10));
     let user = &Memory::open();
     let is_zero = |time: u64| user.read(time) == Some(0) && user.read(time + 8) == Some(0);

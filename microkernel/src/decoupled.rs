@@ -9,28 +9,22 @@ use abi::{
     ANSWER_DETACH, ANSWER_SAVE, ANSWER_XSTATE, DecoupledFrame, Error, FRAME_ANSWERED, FRAME_IDLE, FRAME_RUNNING,
     LATE_ANSWER_READ, LATE_ANSWER_WIPE, LATE_ANSWER_WRITE,
 };
-use kcore::handshake::{self, Frame, Next};
+use kcore::handshake::{self, Next};
 
 use crate::arch::{self, fpu, time};
 use crate::context;
 use crate::guest::{Trap, apply, drop_breakpoints, load_breakpoints, load_regs, save_bases};
 use crate::object::{Ref, State, Task, Thread, ThreadKind};
 use crate::percore::Core;
-use crate::poll::{Seen, poll};
+use crate::poll::{Seen, poll, words};
 use crate::shared::Shared;
-use crate::{answers, get, part, sched, set, shootdown, signal, upcall, word};
+use crate::{get, part, sched, set, shootdown, signal, upcall, word};
 
 #[inline(always)]
 pub fn page(thread: &Thread) -> Shared<'_, DecoupledFrame> {
     // SAFETY: only running decoupled threads and those being started come here. A thread keeps its
     // frame until it has left the core (see `lease_ended`).
     unsafe { Shared::new(thread.shared_page().cast()) }
-}
-
-/// The words of the frame that both sides write.
-#[inline(always)]
-pub fn words(page: Shared<'_, DecoupledFrame>) -> Frame<'_> {
-    Frame { state: word!(page.state), sleeping: word!(page.sleeping) }
 }
 
 /// Place and components of the extended state. It lies in the frame, or for a thread with tiles in
@@ -51,27 +45,16 @@ fn wakes_nobody(page: Shared<DecoupledFrame>, link: Shared<abi::Link>) -> bool {
     operation == WAKE_PRIVATE && address != 0 && get!(link.idle_futexes).contains(&address)
 }
 
-/// `ppoll` and `epoll_pwait` have numbers beyond `LocalCalls`. They may be local if `poll` may.
-#[cold]
-fn is_local_without_bit(core: &Core, page: Shared<DecoupledFrame>) -> bool {
-    let link = core.link().filter(|_| get!(page.local.numbers[0]) >> answers::POLL & 1 != 0);
-    link.is_some_and(|link| answers::answer(part!(page.frame.regs), part!(link.answers)))
-}
-
 /// Whether the system call in the frame needs no Linux. If so, the frame then continues at the
 /// program's code for the call, or has the result that Linux has left in the link.
 pub fn is_local(core: &Core, thread: &Thread) -> bool {
     let page = page(thread);
     let number = get!(page.frame.regs.rax);
-    if number >= 256 {
-        return is_local_without_bit(core, page);
-    }
-    let local = get!(page.local.numbers[(number / 64) as usize]) >> (number % 64) & 1 != 0;
+    let local = number < 256 && get!(page.local.numbers[(number / 64) as usize]) >> (number % 64) & 1 != 0;
     if local {
         match (get!(page.local.code), core.link()) {
             (0, Some(link)) if number == FUTEX && !wakes_nobody(page, link) => return false,
             (0, Some(link)) => match get!(link.constants[number as usize]) {
-                abi::LINK_FOR_ANSWERS => return answers::answer(part!(page.frame.regs), part!(link.answers)),
                 abi::LINK_FOR_UPCALLS => return upcall::request(page, part!(link.upcalls)),
                 abi::LINK_FOR_BLOCK => return upcall::enter_block(page, part!(link.upcalls)),
                 result => set!(page.frame.regs.rax = result.into()),
@@ -184,7 +167,7 @@ pub fn leave(core: &Core, thread: &Thread) {
     }
     let page = page(thread);
     let frame = words(page);
-    match poll(core, frame, get!(page.trap_tsc)) {
+    match poll(core, page) {
         Seen::Answer => return answer(core, thread, page),
         Seen::Request => return,
         Seen::Nothing => {}

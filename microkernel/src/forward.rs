@@ -11,13 +11,13 @@ use abi::{FRAME_RUNNING, Link};
 use kcore::handshake::{self, Next};
 
 use crate::arch::{self, time};
-use crate::decoupled::{page, tell, words};
+use crate::decoupled::{page, tell};
 use crate::guest::{Trap, load_regs};
 use crate::object::Thread;
 use crate::percore::Core;
-use crate::poll::{Seen, watch};
+use crate::poll::{Seen, watch, words};
 use crate::shared::Shared;
-use crate::{dispatch, get, part, set, signal, word};
+use crate::{answers, dispatch, get, part, set, signal, word};
 
 /// Hands a trap to Linux, and leaves the kernel. Returns if the fast path does not apply: then
 /// nothing has changed.
@@ -26,9 +26,25 @@ pub fn trap(core: &Core, thread: &Thread, trap: Trap) {
     if let Some(link) = core.link() {
         let page = page(thread);
         if get!(page.shares) == 0 && !core.has_breakpoints.get() {
-            exchange(core, thread, link, trap)
+            match trap.number {
+                abi::TRAP_SYSCALL => call(core, thread, link),
+                _ => exchange(core, thread, link, trap),
+            }
         }
     }
+}
+
+/// A system call, which the core may answer itself.
+#[inline(never)] // keeps the path of boot mode short
+fn call(core: &Core, thread: &Thread, link: Shared<Link>) -> ! {
+    if !answers::answer(page(thread), part!(link.answers)) {
+        exchange(core, thread, link, Trap::plain(abi::TRAP_SYSCALL))
+    }
+    // An NMI that has met the kernel has only set this flag.
+    if core.reschedule.load(Ordering::Relaxed) {
+        dispatch::leave();
+    }
+    arch::return_to_current()
 }
 
 #[inline(always)]
@@ -38,7 +54,7 @@ fn exchange(core: &Core, thread: &Thread, link: Shared<Link>, trap: Trap) -> ! {
     thread.in_user.set(false);
     words(page).publish(thread.requests());
     signal::ring(link);
-    let is_plain = watch(core, link, words(page), get!(page.trap_tsc)) == Seen::Answer
+    let is_plain = watch(core, page, link) == Seen::Answer
         && u64::from(get!(page.answer)) | get!(page.item_count) | get!(page.debug.control) == 0
         && !core.reschedule.load(Ordering::Relaxed)
         && handshake::next(thread.requests(), true) == Next::Run;

@@ -3,13 +3,13 @@
 use core::hint::spin_loop;
 use core::sync::atomic::Ordering;
 
-use abi::{FRAME_TRAPPED, Link};
+use abi::{DecoupledFrame, FRAME_TRAPPED, Link};
 use kcore::handshake::Frame;
 
 use crate::arch::{late, time};
 use crate::percore::Core;
 use crate::shared::Shared;
-use crate::{get, shootdown};
+use crate::{get, shootdown, word};
 
 /// Looks before the core halts. An answer takes Linux some microseconds; a look some tens of cycles.
 const POLLS: u32 = 1000;
@@ -27,13 +27,20 @@ pub enum Seen {
     Nothing,
 }
 
+/// The words of the frame that both sides write.
+#[inline(always)]
+pub fn words(page: Shared<'_, DecoupledFrame>) -> Frame<'_> {
+    Frame { state: word!(page.state), sleeping: word!(page.sleeping) }
+}
+
 /// Polls for a limited time. (A separate function, so that `mk bench kernel` can tell waiting from
 /// working.)
 #[inline(never)]
-pub fn poll(core: &Core, frame: Frame, trap_tsc: u64) -> Seen {
+pub fn poll(core: &Core, page: Shared<DecoupledFrame>) -> Seen {
     if let Some(link) = core.link() {
-        return watch(core, link, frame, trap_tsc);
+        return watch_apart(core, page, link);
     }
+    let frame = words(page);
     for _ in 0..POLLS {
         if frame.is_answered() {
             return Seen::Answer;
@@ -47,13 +54,19 @@ pub fn poll(core: &Core, frame: Frame, trap_tsc: u64) -> Seen {
     Seen::Nothing
 }
 
+#[inline(never)] // keeps the path of boot mode short
+fn watch_apart(core: &Core, page: Shared<DecoupledFrame>, link: Shared<Link>) -> Seen {
+    watch(core, page, link)
+}
+
 /// The long wait after a late start, when no other core asks for shootdowns. It looks a few times in
 /// quick succession, and then with more time between the looks: each look takes the cache line from
 /// Linux, which is about to write it.
 #[inline(always)]
-pub fn watch(core: &Core, link: Shared<Link>, frame: Frame, trap_tsc: u64) -> Seen {
+pub fn watch(core: &Core, page: Shared<DecoupledFrame>, link: Shared<Link>) -> Seen {
+    let frame = words(page);
     if get!(link.waits_by_mwait) != 0 {
-        return rest(core, frame, trap_tsc);
+        return rest(core, frame, get!(page.trap_tsc));
     }
     let is_answered_after = |pauses| {
         (0..pauses).for_each(|_| spin_loop());

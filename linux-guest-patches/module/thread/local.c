@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * System calls that a compute core answers itself, because their results never change for a
- * thread. sched_yield() is one of them: no other thread waits for the core. For the calls of waiting
- * and timing the core needs the answers of answers.h.
+ * thread. sched_yield() is one of them: no other thread waits for the core. While
+ * getpid() is local, the core also uses the answers of answers.h.
  */
 #include <asm/unistd.h>
 #include "thread.h"
@@ -32,17 +32,12 @@ static void forward_all(struct decouple_seat *seat)
 /* To call when current comes to its core from Linux's own code. */
 void decouple_choose_local_calls(struct decouple_seat *seat)
 {
-	static const u16 with_answers[] = {
-		__NR_poll, __NR_epoll_wait, __NR_clock_gettime, __NR_getrusage, __NR_rt_sigprocmask,
-	};
 	struct mk_answers *answers = &seat->link->answers;
 	unsigned int i;
 
 	WRITE_ONCE(answers->mask, 0);
 	for (i = 0; i < MK_IDLE_SETS; i++)
 		WRITE_ONCE(answers->sets[i].kind, MK_IDLE_UNKNOWN);
-	for (i = 0; i < ARRAY_SIZE(with_answers); i++)
-		answer_on_core(seat, with_answers[i], MK_LINK_FOR_ANSWERS);
 	answer_on_core(seat, __NR_sched_yield, 0);
 	answer_on_core(seat, __NR_getpid, task_tgid_vnr(current));
 	answer_on_core(seat, __NR_gettid, task_pid_vnr(current));

@@ -73,8 +73,6 @@ pub const LINK_SPEED: u32 = 8;
 pub const LINK_UPCALLS: u32 = 16;
 
 // Values of `Link::constants` that are no results.
-/// The core answers the call from [`Answers`], if it can.
-pub const LINK_FOR_ANSWERS: u32 = 0xffff_fffd;
 /// The call is `ioctl`. The core answers [`UPCALL_RING`], [`UPCALL_PROBE`] and [`UPCALL_ALARM`], whatever the descriptor is.
 pub const LINK_FOR_UPCALLS: u32 = 0xffff_fffe;
 /// The thread continues at `Upcalls::block_entry`.
