@@ -46,6 +46,9 @@ int main(int count, char **words)
 	MPI_Comm_rank(MPI_COMM_WORLD, &rank);
 	MPI_Comm_size(MPI_COMM_WORLD, &ranks);
 	file = fileno(tmpfile());
+	/* Open MPI polls ten times a second, and a rank's first poll goes to Linux. */
+	for (int i = 0; i < 30 && strcmp(words[4], "halo"); i++)
+		step("none", 8000000, false);
 	for (int word = 4; word < count; word++) {
 		const char *habit = words[word];
 		bool is_halo = !strcmp(habit, "halo");
@@ -55,8 +58,8 @@ int main(int count, char **words)
 			step(habit, 1000, i % 100 == 0);
 		if (!rank)
 			be_exact(is_halo ? 500 : 1000, true);
-		/* Open MPI polls in every 10 ms, and a context learns the rhythm of its thread's calls. */
-		for (long i = is_halo ? -1 : strcmp(habit, "line") ? -120 : -300; i < steps; i++) {
+		/* A context learns the rhythm of its thread's calls. */
+		for (long i = is_halo ? -1 : strcmp(habit, "line") ? -20 : -300; i < steps; i++) {
 			if (!i)
 				begin = __rdtsc();
 			step(habit, work_ns, (i + 300 + rank * 7) % 100 == 0);
