@@ -20,6 +20,7 @@ const MAX_CAUSES: usize = 32;
 pub enum SetUp {
     AsItIs,
     FreeCore,
+    Confined,
     Tuned,
     Siblings,
     SiblingsAndFreeCore,
@@ -36,13 +37,20 @@ pub enum Fate {
 }
 
 impl SetUp {
-    pub const CHANGES: [SetUp; 5] =
-        [SetUp::FreeCore, SetUp::Tuned, SetUp::Siblings, SetUp::SiblingsAndFreeCore, SetUp::WholeCores];
+    pub const CHANGES: [SetUp; 6] = [
+        SetUp::FreeCore,
+        SetUp::Confined,
+        SetUp::Tuned,
+        SetUp::Siblings,
+        SetUp::SiblingsAndFreeCore,
+        SetUp::WholeCores,
+    ];
 
     pub fn title(self) -> &'static str {
         match self {
             SetUp::AsItIs => "this machine as it is",
             SetUp::FreeCore => "one core left free",
+            SetUp::Confined => "confined Linux",
             SetUp::Tuned => "tuned Linux",
             SetUp::Siblings => "Tacet, siblings",
             SetUp::SiblingsAndFreeCore => "Tacet, siblings, a core free",
@@ -56,13 +64,14 @@ impl SetUp {
         let is_bound = is_bound || cause.kernel_thread().is_some_and(|name| name != "kworker/u");
         // In the order of `CHANGES`.
         let fates = match cause {
-            Cause::Tick => [Stays, Gone, Gone, Gone, Gone],
-            Cause::Task(_) | Cause::UnknownTasks if !is_bound => [Gone, Gone, Beside, Gone, Gone],
+            Cause::Tick => [Stays, Stays, Gone, Gone, Gone, Gone],
+            Cause::Task(_) | Cause::UnknownTasks if !is_bound => [Gone, Gone, Gone, Beside, Gone, Gone],
             // These interrupts serve tasks, and leave with them.
-            Cause::Timer | Cause::Reschedule => [Stays, Gone, Beside, Gone, Gone],
-            Cause::Task(_) | Cause::UnknownTasks | Cause::Device(_) | Cause::Nmi => [Stays, Gone, Beside, Beside, Gone],
+            Cause::Timer | Cause::Reschedule => [Stays, Gone, Gone, Beside, Gone, Gone],
+            Cause::Device(_) | Cause::Nmi => [Stays, Gone, Gone, Beside, Beside, Gone],
+            Cause::Task(_) | Cause::UnknownTasks => [Stays, Stays, Gone, Beside, Beside, Gone],
             // Linux sends these to a CPU by its number, isolated or not.
-            Cause::FunctionCall | Cause::IrqWork => [Stays, Stays, Beside, Beside, Gone],
+            Cause::FunctionCall | Cause::IrqWork => [Stays, Stays, Stays, Beside, Beside, Gone],
             Cause::Shootdown
             | Cause::Paused
             | Cause::PageFault
@@ -70,7 +79,7 @@ impl SetUp {
             | Cause::Smi
             | Cause::Slowdown
             | Cause::SlowCore
-            | Cause::Unexplained => [Stays; 5],
+            | Cause::Unexplained => [Stays; 6],
         };
         Self::CHANGES.iter().position(|set_up| *set_up == self).map_or(Stays, |index| fates[index])
     }
@@ -190,8 +199,9 @@ impl Outlook {
         self.other_steps.iter().chain([&self.as_measured]).find(|steps| steps.step_ns == step_ns)
     }
 
-    pub fn with(&self, set_up: SetUp) -> &Steps {
-        self.set_ups.get(&set_up).unwrap_or(&self.as_measured)
+    /// `None` for a set-up that the report's release did not know.
+    pub fn with(&self, set_up: SetUp) -> Option<&Steps> {
+        self.set_ups.get(&set_up)
     }
 
     pub fn without(&self, family: &Cause) -> &Steps {

@@ -75,9 +75,10 @@ fn show(place: &Place, report: &Value, options: &str) -> (String, Value) {
 #[test]
 fn the_verdict_follows_the_predicted_loss_and_not_the_mean() {
     let (tuned, tacet) = (json!({"set-up": "tuned"}), json!({"set-up": "whole-cores"}));
+    let confined = json!({"set-up": "confined"});
     let remove = |kind| json!({"remove": {"kind": kind}});
     for (report, options, kind, choice) in [
-        (alone(&[("steal", 1000, 5), DAEMON]), "", "change-set-up", &tuned),
+        (alone(&[("steal", 1000, 5), DAEMON]), "", "change-set-up", &confined),
         (alone(&[TICK, ("smi", WALL_US, 5000)]), "", "remove-cause", &remove("smi")),
         (alone(&[("unexplained", 10_000, 200)]), "", "remove-cause", &remove("unexplained")),
         (alone(&[TICK]), "", "nothing-to-gain", &Value::Null),
@@ -86,7 +87,7 @@ fn the_verdict_follows_the_predicted_loss_and_not_the_mean() {
         (alone(&[TICK, DAEMON]), "--ranks 2", "nothing-to-gain", &Value::Null),
         (alone(&[("cc1", 8000, 4000)]), "", "busy", &Value::Null),
         (compared(&[TICK, DAEMON], &[], [1.0005; 3]), "", "change-set-up", &tacet),
-        (compared(&[TICK, DAEMON], &[], [1.1, 1.101, 1.099]), "", "change-set-up", &tuned),
+        (compared(&[TICK, DAEMON], &[], [1.1, 1.101, 1.099]), "", "change-set-up", &confined),
         (compared(&[TICK], &[TICK], [0.5, 1.0, 2.0]), "", "undecided", &Value::Null),
     ] {
         let (text, shown) = show(&Place::new(), &report, options);
@@ -112,10 +113,30 @@ fn a_core_that_is_given_up_counts_as_a_loss() {
     let mut report = alone(&[("tick", 1000, 50)]);
     report["nodes"][0]["machine"]["cpus_online"] = "1-8".into();
     let (text, shown) = show(&Place::new(), &report, "");
-    let tuned = &shown["forecast"]["set_ups"][2];
+    let tuned = &shown["forecast"]["set_ups"][3];
     assert_eq!((tuned["set_up"].as_str(), tuned["noise"]["loss"].as_f64()), (Some("tuned"), Some(0.0)));
     assert!((tuned["total"]["loss"].as_f64().unwrap() - 1.0 / 7.0).abs() < 1e-9);
     assert_eq!(shown["verdict"]["choice"], json!({"set-up": "siblings"}), "{text}");
+}
+
+#[test]
+fn confinement_comes_with_the_commands_for_the_free_cpu() {
+    let mut report = alone(&[TICK, DAEMON]);
+    report["nodes"][0]["machine"]["cpus_online"] = "1-8,33".into();
+    let (text, shown) = show(&Place::new(), &report, "");
+    assert!(text.contains("Confine Linux's other work") && text.contains("confined Linux"), "{text}");
+    for command in ["taskset -apc 33", "echo 33 | tee /proc/irq/", "echo 2,00000000 >/sys/", "watchdog_cpumask=33"] {
+        assert!(shown["remedies"].to_string().contains(command), "{text}");
+    }
+}
+
+#[test]
+fn the_verdict_on_a_program_tells_the_price_of_its_calls() {
+    let mut report = compared(&[TICK], &[], [2.0, 2.001, 1.999]);
+    let waits = json!({"poll": {"count": 3000, "ns": 240_000_000}, "write": {"count": 30, "ns": 60_000_000}});
+    report["program"] = json!({"command": "solver", "waits": waits, "warnings": []});
+    let details = show(&Place::new(), &report, "").1["verdict"]["details"].to_string();
+    assert!(details.contains("1,010 requests to Linux, the longest for poll. That is up to 5.00 %"), "{details}");
 }
 
 #[test]

@@ -159,10 +159,10 @@ impl<'a> Base<'a> {
         }
     }
 
-    fn with(&self, set_up: SetUp, ranks: u64) -> Prediction {
+    fn with(&self, set_up: SetUp, ranks: u64) -> Option<Prediction> {
         match self {
-            Base::Replayed(outlook) => outlook.with(set_up).predict(ranks),
-            Base::Means(means) => means.predict(&|cause| set_up.fate(cause, false)),
+            Base::Replayed(outlook) => Some(outlook.with(set_up)?.predict(ranks)),
+            Base::Means(means) => Some(means.predict(&|cause| set_up.fate(cause, false))),
         }
     }
 
@@ -224,23 +224,23 @@ fn rows(report: &Report, as_it_is: &(Base, Prediction)) -> Vec<Row> {
         let is_sibling = matches!(set_up, SetUp::Siblings | SetUp::SiblingsAndFreeCore);
         let (base, cores) = if set_up == SetUp::Siblings { (&as_it_is.0, 0.0) } else { (main, cores) };
         if let Some(noise) = decoupled(report, set_up) {
-            return Row::new(set_up, Basis::Measured, noise, cores);
+            return Some(Row::new(set_up, Basis::Measured, noise, cores));
         }
-        match set_up {
+        Some(match set_up {
             _ if is_sibling && !shapes().all(|shape| shape.has_smt) => Row::impossible(set_up, Basis::NeedsSmt),
-            SetUp::Siblings => Row::new(set_up, Basis::Modelled, base.with(set_up, ranks), cores),
+            SetUp::Siblings => Row::new(set_up, Basis::Modelled, base.with(set_up, ranks)?, cores),
             _ if shapes().any(|shape| shape.cores < 2) => Row::impossible(set_up, Basis::NeedsTwoCores),
             SetUp::FreeCore if is_free => Row::new(set_up, Basis::AlreadySo, *main_loss, cores),
             SetUp::FreeCore if is_full => Row::new(set_up, Basis::Measured, *main_loss, cores),
             SetUp::Tuned if is_free && tuning::missing(report).is_empty() => {
                 Row::new(set_up, Basis::AlreadySo, *main_loss, cores)
             }
-            _ => Row::new(set_up, Basis::Modelled, base.with(set_up, ranks), cores),
-        }
+            _ => Row::new(set_up, Basis::Modelled, base.with(set_up, ranks)?, cores),
+        })
     };
     // A machine with a free core keeps it in the sibling layout.
     let changes = SetUp::CHANGES.into_iter().filter(|set_up| *set_up != SetUp::Siblings || !is_free);
-    [Row::new(SetUp::AsItIs, Basis::Measured, as_it_is.1, 0.0)].into_iter().chain(changes.map(row)).collect()
+    [Row::new(SetUp::AsItIs, Basis::Measured, as_it_is.1, 0.0)].into_iter().chain(changes.filter_map(row)).collect()
 }
 
 /// The causes on the machine as it is, with the highest gain first.

@@ -2,9 +2,9 @@
 
 use super::{NEGLIGIBLE, NOTHING};
 use crate::protocol::Turn;
-use crate::report::{Report, Series};
+use crate::report::{Program, Report, Series};
 use crate::stats::{MIN_PAIRS, Ratio};
-use crate::units::{counted, percent, ratio};
+use crate::units::{counted, each, percent, ratio};
 
 /// Added to each round's share of lost time, so that a silent round has a logarithm.
 const NOISE_FLOOR: f64 = 1e-6;
@@ -24,6 +24,19 @@ pub struct Paired {
 
 pub fn too_few() -> String {
     format!("No verdict: a comparison needs {MIN_PAIRS} rounds on each system.")
+}
+
+/// The time for which decoupled threads have waited for Linux. At a barrier one rank's wait delays all, so the waits add up.
+fn price_of_calls(program: &Program, seconds: &[f64]) -> Option<String> {
+    let (name, _) = program.waits.iter().filter(|(_, wait)| wait.count > 0).max_by_key(|(_, wait)| wait.ns)?;
+    let (count, ns) = program.waits.values().fold((0, 0), |(count, ns), wait| (count + wait.count, ns + wait.ns));
+    let (runs, share) = (seconds.len() as u64, ns as f64 / 1e9 / seconds.iter().sum::<f64>());
+    Some(format!(
+        "In each run, decoupled threads waited {} for {} to Linux, the longest for {name}. That is up to {} of the run.",
+        each(ns, runs),
+        counted(count.div_ceil(runs) as usize, "request"),
+        percent(share.min(1.0))
+    ))
 }
 
 impl Paired {
@@ -50,7 +63,8 @@ impl Paired {
             true => format!("Single ranks, {other}: no rank lost any time."),
             false => format!("Single ranks, {other}: the noise is {}.", ratio(noise)),
         }));
-        if report.program.is_some() {
+        if let Some(program) = &report.program {
+            details.extend(price_of_calls(program, &report.other.seconds));
             // With a probability of 95 %, a delay of one run in N shows within 3 N runs.
             let runs = report.linux.rounds();
             let (all, rare) = (counted(runs as usize, "run"), (runs / 3).max(2));

@@ -107,6 +107,7 @@ fn of_set_up(report: &Report, forecast: &Forecast, set_up: SetUp) -> Vec<String>
     let mut texts = Vec::from_iter(row.filter(|row| row.cores > 0.0).map(|_| free.to_owned()));
     let tacet = match set_up {
         SetUp::AsItIs | SetUp::FreeCore => return texts,
+        SetUp::Confined => return [texts, tuning::confinement(report)].concat(),
         SetUp::Tuned => {
             texts.extend(tuning::missing(report).into_iter().map(|knob| tuning::advice(report, knob)));
             return texts;

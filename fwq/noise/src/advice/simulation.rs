@@ -28,8 +28,9 @@ const ROUND: f64 = 3000.0 * MS;
 const SIMULATED: f64 = 20_000.0 * MS;
 
 /// The effort that removes a source.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
 enum Cure {
+    Confinement,
     Tuning,
     Tacet,
     None,
@@ -163,10 +164,11 @@ fn measure(sources: &[Source], job: Job, random: &mut Rng) -> Report {
 
 /// The first remedy by the true losses: the least effort that comes within 1 % of the best time. A cause that no set-up
 /// removes comes first if its removal gains more.
-fn right_choice(as_it_is: f64, set_ups: [f64; 2], main: &Source, without_main: f64) -> Option<Choice> {
+fn right_choice(as_it_is: f64, set_ups: [f64; 3], main: &Source, without_main: f64) -> Option<Choice> {
     let is_near = |loss: f64, best: f64| (1.0 + best) / (1.0 + loss) > 0.99;
-    let options = [(SetUp::AsItIs, as_it_is), (SetUp::Tuned, set_ups[0]), (SetUp::WholeCores, set_ups[1])];
-    let (set_up, loss) = options.into_iter().find(|(_, loss)| is_near(*loss, set_ups[1]))?;
+    let changes = [SetUp::Confined, SetUp::Tuned, SetUp::WholeCores].into_iter().zip(set_ups);
+    let mut options = [(SetUp::AsItIs, as_it_is)].into_iter().chain(changes);
+    let (set_up, loss) = options.find(|(_, loss)| is_near(*loss, set_ups[2]))?;
     let is_removal = set_up == SetUp::AsItIs || (main.cure == Cure::None && !is_near(loss, without_main));
     (as_it_is >= 0.01).then(|| if is_removal { Choice::Remove(main.cause.clone()) } else { Choice::SetUp(set_up) })
 }
@@ -179,8 +181,9 @@ fn predictions_and_first_remedies_agree_with_a_simulated_job() {
     for seed in first..first + MIXTURES {
         let random = &mut Rng::with_seed(seed);
         let mut causes = [
-            (Cause::Task("daemon".into()), Cure::Tuning),
-            (Cause::Device("disk".into()), Cure::Tuning),
+            (Cause::Task("daemon".into()), Cure::Confinement),
+            (Cause::Device("disk".into()), Cure::Confinement),
+            (Cause::Tick, Cure::Tuning),
             (Cause::FunctionCall, Cure::Tacet),
             (Cause::Smi, Cure::None),
             (Cause::Steal, Cure::None),
@@ -198,22 +201,22 @@ fn predictions_and_first_remedies_agree_with_a_simulated_job() {
         assert!(is_near || predicted.unsure, "seed {seed}: {predicted:?}, but {truth} on {ranks} ranks: {sources:?}");
         (sure, near) = (sure + u64::from(!predicted.unsure), near + u64::from(is_near));
 
-        let tuned = simulate(&sources, &job, |source| source.cure != Cure::Tuning);
-        let decoupled = simulate(&sources, &job, |source| source.cure == Cure::None);
+        let after = |effort| simulate(&sources, &job, |source| source.cure > effort);
+        let set_ups = [Cure::Confinement, Cure::Tuning, Cure::Tacet].map(after);
         let without = sources.iter().map(|gone| (gone, simulate(&sources, &job, |source| source.cause != gone.cause)));
         let (main, without_main) = without.min_by(|a, b| a.1.total_cmp(&b.1)).unwrap();
-        let expected = right_choice(truth, [tuned, decoupled], main, without_main);
+        let expected = right_choice(truth, set_ups, main, without_main);
         match advice.verdict.choice == expected {
             true => right += 1,
-            false => println!("seed {seed}: {:?} for {expected:?}: {truth} {tuned} {decoupled}", advice.verdict.choice),
+            false => println!("seed {seed}: {:?} for {expected:?}: {truth} {set_ups:?}", advice.verdict.choice),
         }
         choices.push(expected);
     }
     println!("of {MIXTURES} predictions {sure} are sure and {near} within 25 %; {right} first remedies are right");
     // A model that marks everything as unsure must not pass.
     assert!(right >= 95 && near >= 80 && sure >= 25);
-    let tacet = Some(Choice::SetUp(SetUp::WholeCores));
-    for choice in [None, Some(Choice::SetUp(SetUp::Tuned)), tacet, Some(Choice::Remove(Cause::Smi))] {
+    let set_ups = [SetUp::Confined, SetUp::Tuned, SetUp::WholeCores].map(|set_up| Some(Choice::SetUp(set_up)));
+    for choice in set_ups.into_iter().chain([None, Some(Choice::Remove(Cause::Smi))]) {
         assert!(choices.contains(&choice), "no mixture needs {choice:?}");
     }
 }

@@ -32,6 +32,32 @@ pub fn missing(report: &Report) -> Vec<Knob> {
     TUNING.into_iter().filter(|knob| is_missing(report, *knob)).collect()
 }
 
+/// The first node's CPU without a rank, or else its first CPU.
+fn spare_cpu(report: &Report) -> u32 {
+    let Some(node) = report.nodes.first() else { return 0 };
+    let online = cores::CoreList::from_sysfs(&node.machine.cpus_online).unwrap_or_default();
+    let free = online.as_slice().iter().find(|cpu| !node.cores.contains_key(cpu));
+    // On a full node the free CPUs are the ranks' siblings.
+    free.filter(|_| node.shape().used < node.shape().cores).or(online.as_slice().first()).copied().unwrap_or(0)
+}
+
+/// Root's commands that keep Linux's other work on one CPU until the next boot.
+pub fn confinement(report: &Report) -> Vec<String> {
+    let cpu = spare_cpu(report);
+    let mask = format!("{:x}{}", 1u32 << (cpu % 32), ",00000000".repeat(cpu as usize / 32));
+    let commands = [
+        (Knob::Interrupts, format!("Stop irqbalance, and run `echo {cpu} | tee /proc/irq/*/smp_affinity_list`.")),
+        (Knob::Workqueues, format!("Run `echo {mask} >/sys/devices/virtual/workqueue/cpumask`.")),
+        (Knob::Watchdog, format!("Run `sysctl kernel.watchdog_cpumask={cpu}`.")),
+    ];
+    let tasks = format!(
+        "Between jobs, bind all tasks to CPU {cpu}: `ps -eo pid= | xargs -n 1 taskset -apc {cpu}`. New tasks inherit that, \
+         so the launcher must bind each rank. Under Slurm, give the node `CpuSpecList={cpu}`."
+    );
+    let missing = commands.into_iter().filter(|(knob, _)| is_missing(report, *knob)).map(|(_, text)| text);
+    [tasks].into_iter().chain(missing).collect()
+}
+
 pub fn advice(report: &Report, knob: Knob) -> String {
     let of_jobs = |node: &Node| {
         // Linux needs one core for itself.

@@ -67,14 +67,15 @@ fn cheapest(rows: &[Row]) -> &Row {
     let loss = |row: &Row| row.total.map_or(f64::INFINITY, |total| total.loss);
     let best = rows.iter().map(loss).fold(f64::INFINITY, f64::min);
     let sufficient = rows.iter().filter(|row| row.total.is_some() && saving(loss(row), best) < NEGLIGIBLE);
-    // A layout of Tacet that was measured is installed, so it costs less than a reboot.
-    let effort = |row: &&Row| (row.set_up >= SetUp::Tuned && row.basis != Basis::Measured, row.set_up);
+    // A layout of Tacet that was measured is installed, so it costs less than other settings or a reboot.
+    let effort = |row: &&Row| (row.set_up >= SetUp::Confined && row.basis != Basis::Measured, row.set_up);
     sufficient.min_by_key(effort).unwrap_or(&rows[0])
 }
 
 fn change(row: &Row, before: f64, after: f64) -> String {
     let action = match row.set_up {
         SetUp::AsItIs | SetUp::FreeCore => "Leave one core free",
+        SetUp::Confined => "Confine Linux's other work",
         SetUp::Tuned => "Tune Linux",
         _ if row.basis != Basis::Measured => "Tacet is worth a try",
         _ => "Use Tacet",
