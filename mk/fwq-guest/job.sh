@@ -3,8 +3,8 @@
 # mk writes the file `settings`, and `rankfile`, by which the launcher binds the ranks.
 [ -n "$BASH" ] || exec bash "$0"
 set -eu
-# `passes` has a word LOAD:MODE:QUANTA:ITERATIONS for each pass. `tacet_on` is empty for Linux.
-passes='' ranks='' tacet_on='' decouple='' heap='' has_siblings=''
+# `passes` has a word LOAD:MODE:QUANTA:ITERATIONS for each pass. `tacet_on` is a command, and empty for Linux.
+passes='' ranks='' tacet_on='' decouple='' heap='' has_siblings='' is_confined=''
 # shellcheck source=/dev/null
 . ./settings
 # shellcheck source=mk/fwq-guest/loads.sh
@@ -17,7 +17,8 @@ conduct() {
 	taskset -pc "$spare_cpu" $BASHPID >/dev/null
 	for pass in $passes; do
 		./control await-file "pass-$run" computes
-		echo "progress: ${pass%:*:*}"
+		echo "progress: ${pass%:*:*}" | sed 's/:\([a-z]\)/, \1/'
+		[ -z "$is_confined" ] || taskset -apc "$spare_cpu" "$(pgrep -x mpirun)" >/dev/null
 		prepare_load "${pass%%:*}" $run
 		./control fine-rounds
 		touch "pass-$run/ready"
@@ -31,8 +32,8 @@ conduct() {
 }
 
 tar -xf daemons.tar -C / --keep-directory-symlink
-# shellcheck disable=SC2086 # a list of words
-[ -z "$tacet_on" ] || tacet on --module decouple.ko $tacet_on
+$tacet_on
+[ -z "$is_confined" ] || confine
 if [ -n "$has_siblings" ]; then
 	./control follow-tasks "$(grep -m 1 ' __switch_to$' /proc/kallsyms)"
 	./control compete
@@ -50,9 +51,8 @@ done
 # A node's daemons are older than its jobs.
 ! has_daemons "${passes%%:*}" || start_daemons
 { conduct & wait $! || pkill mpirun; } &
-# With Open MPI's two settings no rank makes a system call at a barrier, where the figures would miss its time.
 # shellcheck disable=SC2086 # lists of words
-mpirun -n "$ranks" --use-hwthread-cpus --rankfile rankfile --mca mpi_yield_when_idle 0 --mca mpi_event_tick_rate 0 \
+mpirun -n "$ranks" --use-hwthread-cpus --rankfile rankfile \
 	env $heap LD_PRELOAD="$PWD/rest.so" $decouple mpi-fwq "${options[@]:1}" >results/output
 wait $!
 [ ! -e /var/log/health-messages ] || cat /var/log/health-messages >>results/operations

@@ -6,6 +6,19 @@ operations=$PWD/results/operations
 touch "$operations"
 any_cpu=$(sed -n 's/^Cpus_allowed_list:\s*//p' /proc/self/status)
 
+# Keeps Linux's other work on the CPU without a rank, as far as a site can without a reboot. The loads then start there.
+confine() {
+	local mask irq task word
+	mask=$(printf %x $((1 << spare_cpu % 32)))
+	for ((word = 0; word < spare_cpu / 32; word++)); do mask+=,00000000; done
+	echo "$mask" | tee /proc/irq/default_smp_affinity >/sys/devices/virtual/workqueue/cpumask
+	sysctl -q kernel.watchdog_cpumask="$spare_cpu" vm.stat_interval=120
+	# Linux refuses the interrupts and kernel threads that belong to one CPU.
+	for irq in /proc/irq/[0-9]*; do echo "$mask" 2>/dev/null >"$irq/smp_affinity" || :; done
+	for task in 1 2 $(pgrep -P 2); do taskset -pc "$spare_cpu" "$task" >/dev/null 2>&1 || :; done
+	any_cpu=$spare_cpu
+}
+
 note() { read -r uptime _ </proc/uptime && echo "$1 $uptime" >>"$operations"; }
 
 # Prometheus asks the exporter for the node's metrics.
@@ -20,7 +33,7 @@ check_health() {
 		note health-check && logger -t health "$uptime"
 }
 
-# every SECONDS OFFSET COMMAND: runs on any CPU. The seed chooses the first time, which is the same on all systems.
+# every SECONDS OFFSET COMMAND: runs where the daemons may. The seed chooses the first time, which is the same on all systems.
 every() {
 	taskset -pc "$any_cpu" $BASHPID
 	sleep "0.$(((seed * 377 + $2) % 700 + 100))"
@@ -29,7 +42,7 @@ every() {
 
 has_daemons() { [[ $1 = daemons || $1 = second-job ]]; }
 
-# None of these is bound to a CPU.
+# Only `confine` binds these to a CPU.
 start_daemons() {
 	cat >/run/rsyslog.conf <<-'END'
 		module(load="imuxsock")
@@ -39,8 +52,8 @@ start_daemons() {
 	END
 	mkdir -p /etc/cron.d /var/spool/cron/crontabs
 	echo "* * * * * root du -s /etc /var/log >/dev/null && echo cron-job \$(cut -d ' ' -f 1 /proc/uptime) >>$operations" >/etc/cron.d/usage
-	rsyslogd -f /run/rsyslog.conf -i /run/rsyslog.pid
-	prometheus-node-exporter --web.listen-address=127.0.0.1:9100 >/dev/null 2>&1 &
+	taskset -c "$any_cpu" rsyslogd -f /run/rsyslog.conf -i /run/rsyslog.pid
+	taskset -c "$any_cpu" prometheus-node-exporter --web.listen-address=127.0.0.1:9100 >/dev/null 2>&1 &
 	daemons="$! $(</run/rsyslog.pid)"
 	# The first operations read their programs from the disk.
 	until (scrape); do sleep 0.1; done >/dev/null 2>&1

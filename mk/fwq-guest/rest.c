@@ -1,6 +1,6 @@
 /*
  * A library to preload into the ranks. Open MPI waits by polling, which is slow to emulate. So a rank that has polled
- * for long lets time pass between two looks. That delays the end of a long wait by an eighth at most, and no quantum.
+ * for long lets time pass between two looks. That delays the end of a long wait by a 64th at most, and no quantum.
  */
 #define _GNU_SOURCE
 #include "../scale/emulator.h"
@@ -20,7 +20,7 @@ void opal_progress(void)
 		look = dlsym(RTLD_NEXT, "opal_progress");
 	if (now - returned > NEW_WAIT)
 		began = now;
-	rest = (now - began) / 8;
+	rest = (now - began) / 64;
 	if (rest)
 		emulator(REST, rest < MAX_REST ? rest : MAX_REST);
 	look();

@@ -1,5 +1,5 @@
 #!/bin/sh
-# The job of `mk bench scale`: guest.sh RANKS "PARTS" SYSTEM...
+# The job of `mk bench scale`: guest.sh RANKS "PARTS" SYSTEM:TACET-ON:DECOUPLE...
 # Core 0 has the launcher, and each further core a rank. Linux has booted without SMT.
 # Each system's programs get the settings that decouple --keep-heap would make: those of malloc, in $HEAP, and OpenMP's.
 set -e
@@ -59,16 +59,12 @@ programs() (
 # Each system shall find all files in the page cache. Two ranks load all parts of Open MPI.
 warm_up() { (stencil warm $((ranks > 1 ? 2 : 1)) decouple --policy prefer && cat /usr/local/lib/libdecouple-preload.so) >/dev/null 2>&1; }
 
-for system; do
+for word; do
+	system=${word%%:*} tacet_on=${word#*:} prefix=${word##*:} mode=linux
 	echo "progress: $system"
-	mode=decoupled prefix=decouple
 	[ ! -e /dev/decouple ] || tacet off
-	case $system in
-	linux | tuned) mode=linux prefix='' ;;
-	whole-cores) tacet on --module decouple.ko ;;
-	steady) tacet on --module decouple.ko && prefix='decouple --when steady' ;;
-	siblings) tacet on --module decouple.ko --siblings --accept-smt-risk ;;
-	esac
+	${tacet_on%:*}
+	[ -z "$prefix" ] || mode=decoupled
 	grep -i ' t ' /proc/kallsyms >"results/$system.symbols"
 	for part in $parts; do
 		# shellcheck disable=SC2086 # the prefix is a list of words

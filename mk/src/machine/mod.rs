@@ -8,4 +8,5 @@ pub mod names;
 pub mod parallel;
 pub mod qemu;
 pub mod split;
+pub mod system_table;
 pub mod systems;

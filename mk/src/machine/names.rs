@@ -1,53 +1,52 @@
-//! The names of the systems on the command line.
+//! The names of the systems on the command line. A verb shows the names of its release, and takes those of all verbs.
 
+use super::system_table::{SYSTEMS, System};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use fwq::report::System;
+use fwq::report::System as Metered;
 
-const NAMES: [(System, &str, &str); 8] = [
-    (System::Vendor, "vendor", "Debian's kernel as shipped"),
-    (System::VendorPartition, "vendor-partition", "Debian's kernel as shipped, ranks in an isolated cpuset partition"),
-    (System::VendorTuned, "vendor-tuned", "Debian's kernel with isolated, tickless CPUs"),
-    (System::TacetStd, "tacet-std", "Boot mode, the guest Linux on all cores, nothing decoupled"),
-    (System::TacetDecoupled, "tacet-decoupled", "Boot mode, with compute cores"),
-    (System::VendorDecoupled, "vendor-decoupled", "Debian's kernel as shipped with Tacet's module"),
-    (System::VendorSiblings, "vendor-siblings", "The same in the sibling layout"),
-    (System::Bare, "bare", "No system at all"),
-];
-
-/// The script of `mk run` sets these systems up, so no other verb offers them.
-const RUN_ONLY: &[System] = &[System::VendorPartition, System::VendorSiblings];
-
-/// The first release called the undecoupled system `tacet`.
-fn with_old_name(system: System, name: &'static str) -> PossibleValue {
-    PossibleValue::new(name).aliases((system == System::TacetStd).then_some("tacet"))
-}
+/// The script of `mk run` sets these systems up, so no other verb with the meter offers them.
+const RUN_ONLY: &[Metered] = &[Metered::VendorPartition, Metered::VendorSiblings];
 
 /// The values of `mk run --systems`.
-pub fn all() -> impl TypedValueParser<Value = System> {
-    parser(&[], with_old_name)
+pub fn all() -> impl TypedValueParser<Value = Metered> {
+    metered(&[], System::Guest)
 }
 
 /// The values of the other verbs' `--systems`.
-pub fn measured() -> impl TypedValueParser<Value = System> {
-    parser(RUN_ONLY, with_old_name)
+pub fn measured() -> impl TypedValueParser<Value = Metered> {
+    metered(RUN_ONLY, System::Guest)
 }
 
 /// The values of `--system`, where `tacet` has compute cores.
-pub fn booted(except: &[System]) -> impl TypedValueParser<Value = System> + use<> {
-    parser(&[except, RUN_ONLY].concat(), |system, name| {
-        PossibleValue::new(if system == System::TacetDecoupled { "tacet" } else { name })
-    })
+pub fn booted(except: &[Metered]) -> impl TypedValueParser<Value = Metered> + use<> {
+    metered(&[except, RUN_ONLY].concat(), System::GuestDecoupled)
 }
 
-fn parser(
-    except: &[System],
-    value: fn(System, &'static str) -> PossibleValue,
-) -> impl TypedValueParser<Value = System> + use<> {
-    let offered = NAMES.into_iter().filter(|(system, ..)| !except.contains(system));
-    PossibleValuesParser::new(offered.map(|(system, name, help)| value(system, name).help(help))).map(move |word| {
-        let found = NAMES.into_iter().find(|(system, name, _)| value(*system, name).matches(&word, false));
-        found.expect("clap has checked the word").0
-    })
+/// The values of a verb with parallel time.
+pub fn offered(systems: &[System], name: fn(System) -> &'static str) -> impl TypedValueParser<Value = System> + use<> {
+    parser(systems.iter().map(|&system| (system, value(system, name(system)))).collect())
+}
+
+/// `tacet` is the system that the first release called so in this verb.
+fn metered(except: &[Metered], tacet: System) -> impl TypedValueParser<Value = Metered> + use<> {
+    let offered = SYSTEMS.iter().filter_map(|row| {
+        let (name, metered) = row.metered.filter(|(_, metered)| !except.contains(metered))?;
+        let value = match row.system {
+            System::GuestDecoupled if row.system == tacet => value(row.system, "tacet"),
+            system => value(system, name).aliases((system == tacet).then_some("tacet")),
+        };
+        Some((metered, value))
+    });
+    parser(offered.collect())
+}
+
+fn value(system: System, shown: &'static str) -> PossibleValue {
+    PossibleValue::new(shown).aliases(system.names().filter(|&name| name != shown)).help(system.row().about)
+}
+
+fn parser<T: Copy + Send + Sync + 'static>(values: Vec<(T, PossibleValue)>) -> impl TypedValueParser<Value = T> {
+    PossibleValuesParser::new(values.iter().map(|(_, value)| value.clone()))
+        .map(move |word| values.iter().find(|(_, value)| value.matches(&word, false)).expect("clap has checked").0)
 }
 
 #[cfg(test)]
@@ -57,8 +56,18 @@ mod tests {
     #[test]
     fn the_name_tacet_keeps_both_of_its_released_meanings() {
         let command = clap::Command::new("mk");
-        assert_eq!(measured().parse_ref(&command, None, "tacet".as_ref()).unwrap(), System::TacetStd);
-        assert_eq!(booted(&[]).parse_ref(&command, None, "tacet".as_ref()).unwrap(), System::TacetDecoupled);
-        assert!(booted(&[System::Bare]).parse_ref(&command, None, "bare".as_ref()).is_err());
+        assert_eq!(measured().parse_ref(&command, None, "tacet".as_ref()).unwrap(), Metered::TacetStd);
+        assert_eq!(booted(&[]).parse_ref(&command, None, "tacet".as_ref()).unwrap(), Metered::TacetDecoupled);
+        assert!(booted(&[Metered::Bare]).parse_ref(&command, None, "bare".as_ref()).is_err());
+    }
+
+    #[test]
+    fn each_verb_takes_the_names_of_the_other_verbs() {
+        let (command, parallel) = (clap::Command::new("mk"), offered(&[System::Stock], System::name_in_scale));
+        for name in ["stock", "linux", "vendor"] {
+            assert_eq!(all().parse_ref(&command, None, name.as_ref()).unwrap(), Metered::Vendor);
+            assert_eq!(parallel.parse_ref(&command, None, name.as_ref()).unwrap(), System::Stock);
+        }
+        assert!(parallel.parse_ref(&command, None, "tuned".as_ref()).is_err());
     }
 }

@@ -3,14 +3,16 @@
 use super::slowdown::boot;
 use super::suite::Run;
 use super::tally::Tally;
-use crate::measure::slowdown::{self, Load, Parts, Row, Spare, System};
+use crate::machine::system_table::System;
+use crate::measure::slowdown::{self, Load, Parts, Row, Spare};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 /// The rows of the table "What should I do?", and the boots that measure them.
-const SET_UPS: [(&str, System, Spare); 6] = [
+const SET_UPS: [(&str, System, Spare); 7] = [
     ("as-it-is", System::Stock, Spare::None),
     ("free-core", System::Stock, Spare::First),
+    ("confined", System::Confined, Spare::First),
     ("tuned", System::Tuned, Spare::First),
     ("siblings", System::Siblings, Spare::None),
     ("siblings-and-free-core", System::Siblings, Spare::First),

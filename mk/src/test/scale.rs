@@ -2,24 +2,25 @@
 
 use super::tally::Tally;
 use crate::build::Builder;
-use crate::measure::bench::scale::{self, Part, Setup, Work};
+use crate::machine::system_table::System;
+use crate::measure::bench::scale::{self, Part, Work};
 use anyhow::{Result, anyhow};
 
-const SYSTEMS: [Setup; 4] = [Setup::Linux, Setup::WholeCores, Setup::Steady, Setup::Siblings];
+const SYSTEMS: [System; 4] = [System::Stock, System::WholeCores, System::Steady, System::Siblings];
 
 /// A figure of a system, and the greatest ratio to Linux's that it may have.
-const LIMITS: [(&str, Setup, &str, f64); 11] = [
-    ("siblings, the whole stencil", Setup::Siblings, "whole", 1.05),
-    ("siblings, huge pages", Setup::Siblings, "huge", 0.6),
-    ("siblings, small pages", Setup::Siblings, "small", 1.05),
-    ("siblings, writes", Setup::Siblings, "write", 1.05),
-    ("siblings, sched_yield", Setup::Siblings, "yields", 0.5),
-    ("siblings, instructions that the storm steals", Setup::Siblings, "storm-stolen", 0.0),
-    ("whole cores, the whole stencil", Setup::WholeCores, "whole", 1.2),
-    ("whole cores, huge pages", Setup::WholeCores, "huge", 1.0),
-    ("whole cores, instructions that the storm steals", Setup::WholeCores, "storm-stolen", 0.0),
-    ("--when steady, the whole stencil", Setup::Steady, "whole", 1.05),
-    ("--when steady, a job with a checkpoint", Setup::Steady, "checkpoints", 1.05),
+const LIMITS: [(&str, System, &str, f64); 11] = [
+    ("siblings, the whole stencil", System::Siblings, "whole", 1.05),
+    ("siblings, huge pages", System::Siblings, "huge", 0.6),
+    ("siblings, small pages", System::Siblings, "small", 1.05),
+    ("siblings, writes", System::Siblings, "write", 1.05),
+    ("siblings, sched_yield", System::Siblings, "yields", 0.5),
+    ("siblings, instructions that the storm steals", System::Siblings, "storm-stolen", 0.0),
+    ("whole cores, the whole stencil", System::WholeCores, "whole", 1.2),
+    ("whole cores, huge pages", System::WholeCores, "huge", 1.0),
+    ("whole cores, instructions that the storm steals", System::WholeCores, "storm-stolen", 0.0),
+    ("--when steady, the whole stencil", System::Steady, "whole", 1.05),
+    ("--when steady, a job with a checkpoint", System::Steady, "checkpoints", 1.05),
 ];
 
 pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
@@ -27,7 +28,7 @@ pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
     let all = scale::measure(builder, 8, &SYSTEMS, &Work { parts, ..Work::default() })?;
     for (name, system, key, limit) in LIMITS {
         let figure = |system| all.iter().find(|one| one.system == system).and_then(|one| one.figures.get(key));
-        let ratio = figure(system).zip(figure(Setup::Linux)).map(|(own, linux)| own / linux);
+        let ratio = figure(system).zip(figure(System::Stock)).map(|(own, linux)| own / linux);
         let verdict = ratio.filter(|&ratio| ratio <= limit).map(drop).ok_or_else(|| anyhow!("the ratio is {ratio:?}"));
         tally.record(&format!("scale: {name}: at most {limit} times Linux's"), verdict);
     }

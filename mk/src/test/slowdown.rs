@@ -2,7 +2,8 @@
 
 use super::tally::Tally;
 use crate::build::Builder;
-use crate::measure::slowdown::{self, Boot, Load, Parts, Pass, Row, Spare, System};
+use crate::machine::system_table::System;
+use crate::measure::slowdown::{self, Boot, Load, Parts, Pass, Row, Spare};
 use anyhow::{Result, anyhow};
 use fwq::engine::Mode;
 

@@ -1,8 +1,8 @@
 //! Debian's kernel in parallel time, with the module's file and the programs of one folder of tests.
 
 use crate::build::{Builder, Flavor};
-use crate::machine::job::{self, Job, JobFile, Outcome};
-use crate::machine::parallel;
+use crate::machine::job::{JobFile, Outcome};
+use crate::machine::parallel::{Ended, Launch, TRUE_PAUSE_NS};
 use crate::machine::qemu::{Machine, System};
 use crate::machine::split::Service;
 use crate::support::cache::sorted_names;
@@ -10,9 +10,6 @@ use crate::support::progress::Step;
 use anyhow::Result;
 use fs_err as fs;
 use std::process::Command;
-use std::time::Duration;
-
-const TIMEOUT: Duration = Duration::from_secs(3600);
 
 pub struct Rig<'a> {
     builder: Builder<'a>,
@@ -50,21 +47,10 @@ impl<'a> Rig<'a> {
     }
 
     fn run_on(&self, system: System, title: &str, machine: &Machine, files: &[JobFile]) -> Result<(Outcome, String)> {
-        let job = Job {
-            machine,
-            system,
-            image: &self.builder.vendor_image_with(&[])?,
-            keep_image: false,
-            files: &[files, &self.files].concat(),
-            words: &format!("{} oops=panic", parallel::WORDS),
-            meter: None,
-            timeout: TIMEOUT,
-        };
-        let quanta = tempfile::NamedTempFile::new()?;
-        let mut emulator = Command::new(self.builder.broadcast_qemu()?.join("qemu-system-x86_64"));
-        emulator.env("TACET_QUANTA", quanta.path());
-        let outcome = job::run_on(&job, &parallel::devices(), emulator, job::show_progress(title))?;
-        outcome.expect_success(title)?;
-        Ok((outcome, fs::read_to_string(quanta.path())?))
+        let (image, files) = (&self.builder.vendor_image_with(&[])?, &[files, &self.files].concat());
+        let launch = Launch { title, machine, system, image, files, pause_ns: TRUE_PAUSE_NS, guess_seconds: 120 };
+        let Ended { outcome, quanta, progress } = launch.run(&self.builder)?;
+        outcome.expect_success(&format!("{title}, {progress}"))?;
+        Ok((outcome, quanta))
     }
 }

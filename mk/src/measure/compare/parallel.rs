@@ -5,7 +5,8 @@ use crate::build::Builder;
 use crate::machine::job::{JobFile, quoted};
 use crate::machine::parallel::MAX_RANKS;
 use crate::machine::split::Split;
-use crate::measure::bench::scale::{self, Setup, Work};
+use crate::machine::system_table::System;
+use crate::measure::bench::scale::{self, Work};
 use anyhow::{Result, ensure};
 use std::path::Path;
 use std::process::ExitCode;
@@ -15,9 +16,9 @@ pub struct ParallelTime {
     /// Instead print whole times in the emulator of `mk bench scale`, which do not depend on the host.
     /// Takes that command's systems [default: all]
     #[arg(long, value_name = "SYSTEMS", value_delimiter = ',', num_args = 0..=1, require_equals = true)]
-    #[arg(default_missing_value = "linux,tuned,whole-cores,steady,siblings")]
+    #[arg(default_missing_value = "linux,tuned,whole-cores,steady,siblings", value_parser = scale::system_names())]
     #[arg(conflicts_with_all = ["systems", "activity", "repeat", "service"])]
-    parallel_time: Vec<Setup>,
+    parallel_time: Vec<System>,
 }
 
 /// The lines with which mk/scale/guest.sh learns of a program.

@@ -1,12 +1,14 @@
 //! Builds the parts of the machines, and measures one boot.
 
-use super::plan::{Boot, Load, Pass, System};
+use super::plan::{Boot, Load, Pass};
 use super::row::{Evidence, Row};
 use crate::build::{self, Builder, Flavor, Kernel, Vendor};
-use crate::machine::job::{self, Job, JobFile};
+use crate::machine::job::JobFile;
 use crate::machine::kernel_log;
+use crate::machine::parallel::{self, Ended, LONG_PAUSE_NS, Launch};
+use crate::machine::qemu;
 use crate::machine::split::Service;
-use crate::machine::{parallel, qemu};
+use crate::machine::system_table::System;
 use crate::support::progress::Step;
 use anyhow::{Context, Result, ensure};
 use fs_err as fs;
@@ -14,23 +16,21 @@ use fwq::record::Recording;
 use fwq::report::StormItem;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 const GUEST: &str = "mk/fwq-guest";
 /// The operations of mk/fwq-guest/loads.sh.
 const OF_DAEMONS: [&str; 4] = ["scrape", "health-check", "log-message", "cron-job"];
-/// All other CPUs spin while one goes offline. The job sets the true price of PAUSE before it measures.
-const PAUSE_OF_BOOT_NS: u32 = 2000;
 
 /// All that the boots need, built.
 pub struct Parts<'a> {
     /// Its cache keeps the parts from being removed.
     builder: Builder<'a>,
-    emulator: PathBuf,
     image: PathBuf,
     stock: Vendor,
     boot_mode: Option<(Kernel, PathBuf)>,
+    /// The files of all boots. A boot has no file for another system, so that its figures do not depend on the others.
     files: Vec<JobFile>,
+    module: Option<JobFile>,
 }
 
 fn guest_files(builder: &Builder) -> Result<Vec<JobFile>> {
@@ -44,7 +44,8 @@ fn guest_files(builder: &Builder) -> Result<Vec<JobFile>> {
         ("busy", "-z noexecstack busy.c ../../fwq/asm/quantum.s"),
     ] {
         let mut command = Command::new("gcc");
-        command.args(["-O2", "-Wall"]).args(options.split(' ')).arg("-o").arg(folder.path().join(name));
+        // The symbols would have the name of one of gcc's temporary files, so that no two builds would be the same.
+        command.args(["-O2", "-Wall", "-s"]).args(options.split(' ')).arg("-o").arg(folder.path().join(name));
         step.run(command.current_dir(&sources), "gcc")?;
         files.push((name.to_owned(), fs::read(folder.path().join(name))?));
     }
@@ -56,7 +57,7 @@ impl<'a> Parts<'a> {
     /// The builds run side by side, because each leaves a core idle at times.
     pub fn build(builder: &Builder<'a>, systems: &[System]) -> Result<Self> {
         let builder = builder.with_flavor(Flavor::Small);
-        let wants_module = systems.iter().any(|system| system.decouples() && !system.is_boot_mode());
+        let wants_module = systems.iter().any(|system| system.row().tacet_on.is_some());
         let wants_boot_mode = systems.iter().any(|system| system.is_boot_mode());
         let (emulator, image, module, files) = std::thread::scope(|scope| {
             let emulator = scope.spawn(|| builder.broadcast_qemu());
@@ -66,12 +67,10 @@ impl<'a> Parts<'a> {
             let [emulator, image] = [emulator, image].map(|build| build.join().expect("a build does not panic"));
             (emulator, image, module, files)
         });
-        let (emulator, image, mut files) = (emulator?.join("qemu-system-x86_64"), image?, files?);
-        if let Some(module) = module? {
-            files.push(("decouple.ko".to_owned(), fs::read(module)?));
-        }
+        let (_, image, files) = (emulator?, image?, files?);
+        let module = module?.map(fs::read).transpose()?.map(|module| ("decouple.ko".to_owned(), module));
         let boot_mode = wants_boot_mode.then(|| builder.tacet_archive()).transpose()?;
-        Ok(Self { emulator, image, stock: builder.vendor()?, boot_mode, files, builder })
+        Ok(Self { image, stock: builder.vendor()?, boot_mode, files, module, builder })
     }
 
     /// Returns a row for each pass. The console and the ranks' recordings stay in `raw`.
@@ -93,8 +92,10 @@ impl<'a> Parts<'a> {
         fs::create_dir_all(raw)?;
         let script = fs::read_to_string(self.builder.tree().root().join(GUEST).join(script))?;
         let own = [("job.sh", script), ("settings", boot.settings()), ("rankfile", boot.rankfile())];
-        let files = [self.files.clone(), own.map(|(name, text)| (name.to_owned(), text.into_bytes())).into()].concat();
-        let arguments = boot.kernel_arguments();
+        let mut files =
+            [self.files.clone(), own.map(|(name, text)| (name.to_owned(), text.into_bytes())).into()].concat();
+        files.extend(boot.system.row().tacet_on.and(self.module.clone()));
+        let arguments = boot.system.kernel_arguments(boot.ranks);
         let system = match &self.boot_mode {
             Some((kernel, archive)) if boot.system.is_boot_mode() => {
                 let service = Service::first(if boot.system.decouples() { 1 } else { boot.cores() });
@@ -103,35 +104,24 @@ impl<'a> Parts<'a> {
             _ => qemu::System::Vendor { kernel: &self.stock, arguments: &arguments },
         };
         let seconds = boot.passes.iter().map(|pass| pass.seconds).sum::<u64>();
-        let guess = 30 + 2 * boot.ranks + (4 + boot.ranks) * seconds as u32;
-        let job = Job {
+        let launch = Launch {
+            title: &boot.title(),
             machine: &parallel::machine(boot.cores(), boot.threads(), boot.ranks, boot.seed),
             system,
             image: &self.image,
-            keep_image: false,
             files: &files,
-            words: parallel::WORDS,
-            meter: None,
-            timeout: Duration::from_secs(30 * u64::from(guess)),
+            // All other CPUs spin while one goes offline. The job sets the true price before it measures.
+            pause_ns: LONG_PAUSE_NS,
+            guess_seconds: 30 + 2 * boot.ranks + (4 + boot.ranks) * seconds as u32,
         };
-        let mut emulator = Command::new(&self.emulator);
-        emulator.env("TACET_QUANTA", raw.join("causes")).env("TACET_PAUSE_NS", PAUSE_OF_BOOT_NS.to_string());
-        let mut step = Step::begin(self.builder.cache(), &boot.title(), guess)?;
-        let mut now = "boot".to_owned();
-        let outcome = job::run_on(&job, &parallel::devices(), emulator, |line| {
-            if let Some(pass) = line.and_then(|line| line.strip_prefix("progress: ")) {
-                now = pass.replace(':', ", ");
-            }
-            step.tell(None, &now);
-        })?;
+        let Ended { outcome, quanta, progress } = launch.run(&self.builder)?;
+        fs::write(raw.join("causes"), quanta)?;
         fs::write(raw.join("console"), &outcome.console)?;
         for file in fs::read_dir(outcome.results())?.flatten() {
             fs::copy(file.path(), raw.join(file.file_name()))?;
         }
-        outcome.expect_success(&now)?;
-        kernel_log::check(&outcome, &boot.title())?;
-        step.done();
-        Ok(())
+        outcome.expect_success(&progress)?;
+        kernel_log::check(&outcome, &boot.title())
     }
 }
 
@@ -168,14 +158,15 @@ fn read_pass(boot: &Boot, pass: &Pass, run: usize, raw: &Path) -> Result<Row> {
         _ => fs::read_to_string(raw.join(format!("speeds-{run}")))?,
     };
     let begin = recording.monotonic_ns as f64 / 1e9;
-    let log = fs::read(raw.join("causes"))?;
     let evidence = Evidence {
         run,
-        log: &String::from_utf8_lossy(&log),
+        log: &fs::read_to_string(raw.join("causes"))?,
         operations: &fs::read_to_string(raw.join("operations"))?,
         window: (begin, begin + recording.wall_s()),
         expected,
         speeds: speeds.lines().map(str::parse).collect::<Result<_, _>>()?,
+        job_ns: recording.ranks.iter().map(|rank| rank.end).max().unwrap_or(0),
+        starts_ns: recording.ranks.first().map(|rank| rank.starts.clone()).unwrap_or_default(),
         quanta_ns: recording.ranks.into_iter().map(|rank| rank.ticks).collect(),
     };
     Row::new(boot, pass, &evidence)

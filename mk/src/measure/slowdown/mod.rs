@@ -11,11 +11,13 @@ mod report;
 mod row;
 
 pub use boot::Parts;
-pub use plan::{Boot, Load, Pass, Spare, System};
+pub use plan::{Boot, Load, Pass, Spare};
 pub use row::Row;
 
 use crate::build::Builder;
+use crate::machine::names;
 use crate::machine::parallel::{MAX_RANKS, memory_mib};
+use crate::machine::system_table::System;
 use crate::measure::run::{date, output_folder, version};
 use crate::support::child::interrupted;
 use crate::support::{cpu_time, host_cores};
@@ -37,13 +39,17 @@ const RESULTS_MIB: u64 = 256;
 /// The recordings of one boot must fit into the machine's memory and onto its disk for results.
 const MAX_QUANTA: u64 = 12_000_000;
 
+const MODULE_MODE: &[System] =
+    &[System::Stock, System::Confined, System::IdleSiblings, System::Tuned, System::Siblings, System::WholeCores];
+const BOOT_MODE: &[System] = &[System::Guest, System::GuestDecoupled];
+
 #[derive(clap::Args)]
 #[command(after_help = "\
 Each emulated core executes one instruction in a nanosecond, whatever the host does, so a run repeats exactly. Prints tables, \
 and writes report.html, slowdown.svg and slowdown.json. Exit status: 0 if all was measured, 2 if not, 130 if interrupted.
 
 Examples:
-  mk fwq                              8 ranks on 9 cores: five systems, beside daemons and under the storm
+  mk fwq                              8 ranks on 9 cores: six systems, beside daemons and under the storm
   mk fwq --full-node                  a rank on every core
   mk fwq --ranks 2,8,32,64            the slowdown against the ranks
   mk fwq --seeds 1,2,3                each figure with its range
@@ -52,8 +58,8 @@ pub struct Arguments {
     /// Numbers of ranks, up to 64
     #[arg(long, value_delimiter = ',', default_value = "8")]
     ranks: Vec<u32>,
-    /// [default: the first five; with --full-node those of them that need no free core]
-    #[arg(long, value_delimiter = ',')]
+    /// [default: the first six; with --full-node those of them that need no free core]
+    #[arg(long, value_delimiter = ',', value_parser = names::offered(&[MODULE_MODE, BOOT_MODE].concat(), |system| system.row().name))]
     systems: Vec<System>,
     /// Add the guest Linux, with and without decoupling. Its build takes about ten minutes, once
     #[arg(long)]
@@ -90,13 +96,11 @@ fn distinct<T: Copy + Ord>(values: &[T]) -> Vec<T> {
 impl Arguments {
     /// The pair that answers the main question comes first.
     fn systems(&self) -> Vec<System> {
-        use System::*;
-        let default =
-            if self.systems.is_empty() { &[Stock, IdleSiblings, Tuned, Siblings, WholeCores][..] } else { &[] };
-        let added = default.iter().chain(if self.boot_mode { &[Guest, GuestDecoupled][..] } else { &[] });
-        let possible = added.filter(|system| !(self.full_node && system.needs_first_core()));
+        let default = if self.systems.is_empty() { MODULE_MODE } else { &[] };
+        let added = default.iter().chain(if self.boot_mode { BOOT_MODE } else { &[] });
+        let possible = added.filter(|system| !(self.full_node && system.needs_spare_core()));
         let mut systems = distinct(&Vec::from_iter(possible.chain(&self.systems).copied()));
-        systems.sort_by_key(|system| !matches!(system, Stock | Siblings));
+        systems.sort_by_key(|system| !matches!(system, System::Confined | System::Siblings));
         systems
     }
 
@@ -131,8 +135,8 @@ impl Arguments {
                 "a boot would record {quanta} quanta, and {MAX_QUANTA} fit: choose fewer --seconds or --loads, or more --step-us"
             );
         }
-        if let Some(system) = self.systems.iter().find(|system| self.full_node && system.needs_first_core()) {
-            bail!("--full-node: the system {} needs a core without a rank", plan::name(*system));
+        if let Some(system) = self.systems.iter().find(|system| self.full_node && system.needs_spare_core()) {
+            bail!("--full-node: the system {} needs a core without a rank", system.row().name);
         }
         ensure!(
             !self.full_node || !self.loads.contains(&Load::SecondJob),
@@ -203,7 +207,7 @@ fn measure_all(
         for ended in 0..boots.len() {
             while begun - ended < side_by_side(boots.len() - ended, host_cores()).min(most) {
                 let (number, boot, sender) = (begun, &boots[begun], sender.clone());
-                let folder = raw.join(format!("{}-{}-{}", number + 1, plan::name(boot.system), boot.ranks));
+                let folder = raw.join(format!("{}-{}-{}", number + 1, boot.system.row().name, boot.ranks));
                 let measure = move || parts.measure(boot, &folder).map_err(|error| in_one_line(&error, &folder));
                 scope.spawn(move || drop(sender.send((number, measure(), cpu_time::of_this_thread()))));
                 begun += 1;
@@ -300,8 +304,8 @@ mod tests {
     #[test]
     fn a_full_node_has_only_the_systems_that_need_no_free_core() {
         use System::*;
-        assert_eq!(parse("").systems(), [Stock, Siblings, IdleSiblings, Tuned, WholeCores]);
-        assert_eq!(parse("--full-node --boot-mode").systems(), [Stock, Siblings, IdleSiblings, Guest]);
+        assert_eq!(parse("").systems(), [Confined, Siblings, Stock, IdleSiblings, Tuned, WholeCores]);
+        assert_eq!(parse("--full-node --boot-mode").systems(), [Siblings, Stock, IdleSiblings, Guest]);
         assert_eq!(parse("--systems tuned,tuned --boot-mode").systems(), [Tuned, Guest, GuestDecoupled]);
     }
 
@@ -314,12 +318,25 @@ mod tests {
     }
 
     #[test]
+    fn a_released_report_opens_with_the_figures_of_its_quanta() {
+        let (folder, released) =
+            (tempfile::tempdir().unwrap(), include_str!("../../../tests/released/ecfa5d44.slowdown.json"));
+        fs::write(folder.path().join(page::ROWS), released).unwrap();
+        show_again(folder.path()).unwrap();
+        let page = fs::read_to_string(folder.path().join(page::PAGE)).unwrap();
+        assert!(page.contains("1.7 % on the stock kernel") && page.contains("0 to 0.0014 % with Tacet on siblings"));
+        assert!(!page.contains("own clock"), "the report has no such figure");
+        assert_eq!(fs::read_to_string(folder.path().join(page::ROWS)).unwrap(), released);
+    }
+
+    #[test]
     fn bad_input_is_refused_in_one_line_with_its_cause() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join(page::ROWS), "").unwrap();
         for (line, cause) in [
             ("--ranks 8,65", "cores for 2 to 64"),
             ("--full-node --systems tuned", "needs a core without a rank"),
+            ("--full-node --systems confined", "needs a core without a rank"),
             ("--full-node --loads second-job", "no core"),
             ("--ranks 64 --seconds 600", "fewer --seconds"),
             (&format!("--out {}", folder.path().display()), "is there already"),

@@ -1,8 +1,9 @@
 //! The files of `mk fwq`: the rows, the page, and its first picture.
 
 use super::picture;
-use super::plan::{Load, System};
+use super::plan::Load;
 use super::report::{Report, Table};
+use crate::machine::system_table::System;
 use anyhow::Result;
 use fs_err as fs;
 use serde::Serialize;
@@ -48,8 +49,9 @@ fn in_words(report: &Report, head: &str, text: fn(&Report, u32, Load, System) ->
             .values(|row| row.system)
             .into_iter()
             .filter(|&system| report.rows_of(ranks, load, system).count() > 0);
-        let lines =
-            Vec::from_iter(measured.map(|system| vec![system.title().to_owned(), text(report, ranks, load, system)]));
+        let lines = Vec::from_iter(
+            measured.map(|system| vec![system.row().title.to_owned(), text(report, ranks, load, system)]),
+        );
         let (title, heads) = (format!("{ranks} ranks {}", load.title()), vec!["system".into(), head.into()]);
         lines.iter().any(|line| !line[1].is_empty()).then_some(Table { title, heads, lines })
     };

@@ -1,7 +1,8 @@
 //! The picture of `mk fwq`: bars for one number of ranks, lines for several.
 
-use super::plan::{Load, System};
-use super::report::{Report, Span};
+use super::plan::Load;
+use super::report::{Clock, Report, Span};
+use crate::machine::system_table::System;
 use anyhow::Result;
 use fwq::engine::Mode;
 use plotters::coord::Shift;
@@ -15,17 +16,9 @@ const FLOOR: f64 = 0.001;
 
 type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 
-/// Okabe and Ito's palette, as in the reports of `mk run`.
 fn colour(system: System) -> RGBColor {
-    match system {
-        System::Stock => RGBColor(0xd5, 0x5e, 0x00),
-        System::IdleSiblings => RGBColor(0xcc, 0x79, 0xa7),
-        System::Tuned => RGBColor(0xe6, 0x9f, 0x00),
-        System::Siblings => RGBColor(0x00, 0x9e, 0x73),
-        System::WholeCores => RGBColor(0x00, 0x72, 0xb2),
-        System::Guest => RGBColor(0x77, 0x77, 0x77),
-        System::GuestDecoupled => RGBColor(0x56, 0xb4, 0xe9),
-    }
+    let [red, green, blue] = system.row().colour;
+    RGBColor(red, green, blue)
 }
 
 /// A bar is solid up to the low end of its range, and pale up to the high end.
@@ -33,18 +26,18 @@ fn bars(area: &Area, spans: &[(System, Span)], longest: f64) -> Result<()> {
     let text = |anchor| TextStyle::from((FONT, 17)).pos(Pos::new(anchor, VPos::Center));
     let x = |share: f64| 175 + (share / longest * f64::from(WIDTH - 340)).ceil() as i32;
     for (&(system, span), y) in spans.iter().zip((14..).step_by(26)) {
-        area.draw_text(system.title(), &text(HPos::Right), (x(0.0) - 10, y))?;
+        area.draw_text(system.row().title, &text(HPos::Right), (x(0.0) - 10, y))?;
         area.draw(&Rectangle::new([(x(0.0), y - 9), (x(span.high), y + 9)], colour(system).mix(0.4).filled()))?;
         area.draw(&Rectangle::new([(x(0.0), y - 9), (x(span.low), y + 9)], colour(system).filled()))?;
         area.draw(&PathElement::new([(x(0.0), y - 13), (x(0.0), y + 13)], BLACK))?;
-        area.draw_text(&format!("{} %", span.text(system)), &text(HPos::Left), (x(span.high) + 8, y))?;
+        area.draw_text(&format!("{} %", span.text()), &text(HPos::Left), (x(span.high) + 8, y))?;
     }
     Ok(())
 }
 
 /// A band covers the range of each system, and the line follows its high end.
 fn lines(area: &Area, report: &Report, load: Load, mode: Mode, longest: f64) -> Result<()> {
-    let sizes = report.values(|row| row.ranks);
+    let (sizes, clock) = (report.values(|row| row.ranks), report.leading_clock());
     let mut chart = ChartBuilder::on(area)
         .margin(10)
         .margin_right(200)
@@ -57,7 +50,8 @@ fn lines(area: &Area, report: &Report, load: Load, mode: Mode, longest: f64) -> 
     mesh.x_desc("ranks").y_desc("slowdown, %").draw()?;
     for (system, y) in report.values(|row| row.system).into_iter().zip((30..).step_by(24)) {
         let ends = |end: fn(Span) -> f64| {
-            let point = |&ranks| Some((ranks, (100.0 * end(report.slowdown(ranks, load, system, mode)?)).max(FLOOR)));
+            let point =
+                |&ranks| Some((ranks, (100.0 * end(report.slowdown(clock, ranks, load, system, mode)?)).max(FLOOR)));
             Vec::from_iter(sizes.iter().filter_map(point))
         };
         let (high, low) = (ends(|span| span.high), ends(|span| span.low));
@@ -69,7 +63,7 @@ fn lines(area: &Area, report: &Report, load: Load, mode: Mode, longest: f64) -> 
         let x = WIDTH as i32 - 190;
         area.draw(&PathElement::new([(x, y), (x + 18, y)], style))?;
         area.draw_text(
-            system.title(),
+            system.row().title,
             &TextStyle::from((FONT, 16)).pos(Pos::new(HPos::Left, VPos::Center)),
             (x + 24, y),
         )?;
@@ -81,8 +75,9 @@ fn lines(area: &Area, report: &Report, load: Load, mode: Mode, longest: f64) -> 
 pub fn draw(report: &Report, mode: Mode) -> Result<String> {
     let (sizes, loads, systems) =
         (report.values(|row| row.ranks), report.values(|row| row.load), report.values(|row| row.system));
-    let rows = report.rows.iter().filter(|row| row.mode == mode);
-    let longest = rows.map(|row| row.slowdown.half_speed).fold(1e-4, f64::max);
+    let clock = report.leading_clock();
+    let spans = report.rows.iter().filter_map(|row| report.slowdown(clock, row.ranks, row.load, row.system, mode));
+    let longest = spans.map(|span| span.high).fold(1e-4, f64::max);
     let height = if sizes.len() == 1 { 50 + 26 * systems.len() as u32 } else { 300 };
     let mut svg = String::new();
     {
@@ -91,10 +86,11 @@ pub fn draw(report: &Report, mode: Mode) -> Result<String> {
         for (panel, &load) in whole.split_evenly((loads.len(), 1)).iter().zip(&loads) {
             let job = if let [ranks] = sizes[..] { format!("a job of {ranks} ranks") } else { "a job".into() };
             let (head, body) = panel.split_vertically(36);
-            let title = format!("Time that {job} loses {} ({})", load.title(), mode.title());
-            head.draw_text(&title, &TextStyle::from((FONT, 19, FontStyle::Bold)), (10, 12))?;
+            let by = if clock == Clock::Job { ", by its own clock" } else { "" };
+            let title = format!("Time that {job} loses {}{by} ({})", load.title(), mode.title());
+            head.draw_text(&title, &TextStyle::from((FONT, 18, FontStyle::Bold)), (10, 12))?;
             if let [ranks] = sizes[..] {
-                let span = |&system| Some((system, report.slowdown(ranks, load, system, mode)?));
+                let span = |&system| Some((system, report.slowdown(clock, ranks, load, system, mode)?));
                 bars(&body, &Vec::from_iter(systems.iter().filter_map(span)), longest)?;
             } else {
                 lines(&body, report, load, mode, longest)?;

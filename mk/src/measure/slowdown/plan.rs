@@ -1,63 +1,12 @@
-//! The systems and loads of `mk fwq`, and the places of the ranks in one boot.
+//! The loads of `mk fwq`, and the places of the ranks in one boot.
 
-use crate::machine::qemu;
+use crate::machine::system_table::System;
 use clap::ValueEnum;
 use fwq::engine::Mode;
 use serde::{Deserialize, Serialize};
 
 /// The instructions of one turn of FWQ's loop, and so its nanoseconds.
 const TURN_NS: u64 = 66;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, ValueEnum)]
-#[serde(rename_all = "kebab-case")]
-pub enum System {
-    /// Debian's kernel, without SMT
-    Stock,
-    /// The same with SMT. The second hardware thread of each core has no rank
-    IdleSiblings,
-    /// Debian's kernel with isolcpus, nohz_full and rcu_nocbs
-    Tuned,
-    /// tacet on --siblings
-    Siblings,
-    /// tacet on
-    WholeCores,
-    /// Boot mode, with the guest Linux on all cores
-    Guest,
-    /// Boot mode, with decoupled ranks
-    GuestDecoupled,
-}
-
-impl System {
-    pub fn title(self) -> &'static str {
-        match self {
-            Self::Stock => "stock kernel",
-            Self::IdleSiblings => "stock, idle siblings",
-            Self::Tuned => "tuned Linux",
-            Self::Siblings => "Tacet, siblings",
-            Self::WholeCores => "Tacet, whole cores",
-            Self::Guest => "boot mode, on Linux",
-            Self::GuestDecoupled => "boot mode, decoupled",
-        }
-    }
-
-    pub fn decouples(self) -> bool {
-        matches!(self, Self::Siblings | Self::WholeCores | Self::GuestDecoupled)
-    }
-
-    pub fn is_boot_mode(self) -> bool {
-        matches!(self, Self::Guest | Self::GuestDecoupled)
-    }
-
-    /// Whether other work runs on the sibling of a rank, at a price that no emulator knows.
-    pub fn shares_cores(self) -> bool {
-        matches!(self, Self::IdleSiblings | Self::Siblings)
-    }
-
-    /// Whether the system keeps the core on which the machine has booted for itself.
-    pub fn needs_first_core(self) -> bool {
-        matches!(self, Self::Tuned | Self::WholeCores | Self::GuestDecoupled)
-    }
-}
 
 /// The daemons cannot be started again within a job, so the loads that have them come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, ValueEnum)]
@@ -145,7 +94,7 @@ pub fn name(value: impl ValueEnum) -> String {
 impl Boot {
     pub fn title(&self) -> String {
         let seed = if self.seed == 1 { String::new() } else { format!(", seed {}", self.seed) };
-        format!("{}, {} ranks{seed}", self.system.title(), self.ranks)
+        format!("{}, {} ranks{seed}", self.system.row().title, self.ranks)
     }
 
     pub fn cores(&self) -> u32 {
@@ -158,7 +107,7 @@ impl Boot {
     }
 
     fn is_first_core_spare(&self) -> bool {
-        self.spare == Spare::First || self.system.needs_first_core()
+        self.spare == Spare::First || self.system.row().needs_first_core
     }
 
     pub fn core_of(&self, rank: u32) -> u32 {
@@ -168,14 +117,6 @@ impl Boot {
     /// On a full node the loads that are bound share the first core with a rank.
     fn spare_cpu(&self) -> u32 {
         if self.spare == Spare::Last && !self.is_first_core_spare() { self.ranks * self.threads() } else { 0 }
-    }
-
-    pub fn kernel_arguments(&self) -> String {
-        match self.system {
-            System::Stock | System::WholeCores => "nosmt".into(),
-            System::Tuned => format!("nosmt {}", qemu::tuned(&format!("2-{}", 2 * self.ranks + 1), "0")),
-            System::IdleSiblings | System::Siblings | System::Guest | System::GuestDecoupled => String::new(),
-        }
     }
 
     /// Open MPI numbers the hardware threads that are online.
@@ -189,21 +130,18 @@ impl Boot {
     pub fn settings(&self) -> String {
         let word =
             |pass: &Pass| format!("{}:{}:{}:{}", name(pass.load), name(pass.mode), pass.quanta(), pass.iterations());
-        let tacet_on = match self.system {
-            System::Siblings => "--siblings --accept-smt-risk".to_owned(),
-            System::WholeCores => {
-                format!("--cores {}", cores::list(&Vec::from_iter((1..=self.ranks).map(|core| 2 * core))))
-            }
-            _ => String::new(),
-        };
+        let row = self.system.row();
+        let tacet_on = row.tacet_on.map(|options| format!("tacet on --module decouple.ko {options}"));
         // The other programs must end before the job does.
         let others_seconds = self.passes.iter().map(|pass| pass.seconds).min().unwrap_or(1) as f64 - 0.25;
         format!(
-            "passes='{}'\nranks={}\ntacet_on='{tacet_on}'\ndecouple={}\nheap='{}'\nhas_siblings={}\nspare_cpu={}\nseed={}\n\
-             others_seconds={others_seconds}\n",
+            "passes='{}'\nranks={}\ntacet_on='{}'\ndecouple='{}'\nis_confined={}\nheap='{}'\nhas_siblings={}\nspare_cpu={}\n\
+             seed={}\nothers_seconds={others_seconds}\n",
             Vec::from_iter(self.passes.iter().map(word)).join(" "),
             self.ranks,
-            if self.system.decouples() { "decouple" } else { "" },
+            tacet_on.unwrap_or_default(),
+            row.decouple,
+            if self.system == System::Confined { "yes" } else { "" },
             crate::measure::HEAP,
             if self.threads() == 2 { "yes" } else { "" },
             self.spare_cpu(),

@@ -1,7 +1,8 @@
 //! The rows of `mk fwq` in words and tables, which the terminal and the page share.
 
-use super::plan::{Load, Spare, System};
+use super::plan::{Load, Spare};
 use super::row::{PREDICTED_RANKS, Row};
+use crate::machine::system_table::System;
 use fwq::engine::Mode;
 use fwq::report::table_number;
 use serde::{Deserialize, Serialize};
@@ -18,23 +19,37 @@ pub struct Report {
     pub missing: Vec<String>,
 }
 
-/// The least and the greatest value of a figure, over the prices of SMT and all seeds.
+/// The time that a slowdown is a share of.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Clock {
+    /// All of the job's time.
+    Job,
+    /// The ranks' work, without the barriers.
+    Quanta,
+}
+
+/// The least and the greatest value of a figure, over all seeds, and for the quanta also over the prices of SMT.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Span {
     pub low: f64,
     pub high: f64,
+    /// Such a span always shows both ends, because the zero of free SMT alone would claim too much.
+    has_free_smt: bool,
 }
 
 impl Span {
-    fn of(values: impl IntoIterator<Item = f64>) -> Option<Self> {
-        let spans = values.into_iter().map(|value| Self { low: value, high: value });
-        spans.reduce(|a, b| Self { low: a.low.min(b.low), high: a.high.max(b.high) })
+    fn of(values: impl IntoIterator<Item = f64>, has_free_smt: bool) -> Option<Self> {
+        let spans = values.into_iter().map(|value| Self { low: value, high: value, has_free_smt });
+        spans.reduce(|a, b| Self { low: a.low.min(b.low), high: a.high.max(b.high), has_free_smt })
     }
 
-    /// A system that shares cores always shows both ends, because its zero alone would claim too much.
-    pub fn text(self, system: System) -> String {
-        let [low, high] = [self.low, self.high].map(percent);
-        if low == high && !system.shares_cores() { low } else { format!("{low} to {high}") }
+    pub fn text(self) -> String {
+        self.text_by(percent)
+    }
+
+    fn text_by(self, number: fn(f64) -> String) -> String {
+        let [low, high] = [self.low, self.high].map(number);
+        if low == high && !self.has_free_smt { low } else { format!("{low} to {high}") }
     }
 }
 
@@ -63,9 +78,19 @@ impl Report {
         self.rows.iter().filter(move |row| (row.ranks, row.load, row.system) == (ranks, load, system))
     }
 
-    pub fn slowdown(&self, ranks: u32, load: Load, system: System, mode: Mode) -> Option<Span> {
+    /// The clock of the picture and the sentence. Reports of release ecfa5d44 have only the quanta.
+    pub fn leading_clock(&self) -> Clock {
+        if self.rows.iter().all(|row| row.job.is_some()) { Clock::Job } else { Clock::Quanta }
+    }
+
+    pub fn slowdown(&self, clock: Clock, ranks: u32, load: Load, system: System, mode: Mode) -> Option<Span> {
         let rows = self.rows_of(ranks, load, system).filter(|row| row.mode == mode);
-        Span::of(rows.flat_map(|row| [row.slowdown.free, row.slowdown.half_speed]))
+        match clock {
+            Clock::Job => Span::of(rows.filter_map(|row| Some(row.job?.slowdown)), false),
+            Clock::Quanta => {
+                Span::of(rows.flat_map(|row| [row.slowdown.free, row.slowdown.half_speed]), system.row().shares_cores)
+            }
+        }
     }
 
     /// The causes of all modes and seeds with their shares of the lost time, the largest first.
@@ -83,68 +108,90 @@ impl Report {
     fn predicted(&self, ranks: u32, load: Load, system: System, size: usize) -> Option<String> {
         let ranges = self.rows_of(ranks, load, system).filter_map(|row| row.predicted.get(size));
         let ends = ranges.flat_map(|range| [range.free, range.half_speed]);
-        let text = Span::of(ends.clone().map(|end| end.loss))?.text(system);
+        let text = Span::of(ends.clone().map(|end| end.loss), system.row().shares_cores)?.text();
         Some(if ends.clone().any(|end| end.unsure) { format!("({text})") } else { text })
     }
 
-    fn table(&self, ranks: u32, load: Load) -> Option<Table> {
-        let modes = self.values(|row| row.mode);
-        let sizes = if modes.contains(&Mode::Start) && load.other_programs() == 0 { &PREDICTED_RANKS[..] } else { &[] };
-        let mut heads = vec!["system".to_owned()];
-        heads.extend(modes.iter().map(|mode| mode.title().to_owned()));
-        heads.extend(sizes.iter().map(|size| format!("{} ranks", table_number(*size))));
-        heads.extend((load.other_programs() > 0).then(|| "their speed".to_owned()));
+    /// A line for each measured system. `cells` gives the figures below `heads`.
+    fn table(
+        &self,
+        (ranks, load): (u32, Load),
+        subject: &str,
+        heads: Vec<String>,
+        cells: impl Fn(System) -> Vec<Option<String>>,
+    ) -> Table {
+        let systems = self.values(|row| row.system).into_iter();
         let line = |system: System| {
-            self.rows_of(ranks, load, system).next()?;
-            let mut cells = vec![Some(system.title().to_owned())];
-            cells.extend(modes.iter().map(|&mode| Some(self.slowdown(ranks, load, system, mode)?.text(system))));
-            cells.extend((0..sizes.len()).map(|size| self.predicted(ranks, load, system, size)));
-            let speeds = Span::of(self.rows_of(ranks, load, system).filter_map(|row| row.others_speed));
-            cells.extend(speeds.map(|speeds| Some(format!("{:.1}", 100.0 * speeds.low))));
-            Some(cells.into_iter().map(|cell| cell.unwrap_or_else(|| "-".into())).collect())
+            let cells = cells(system).into_iter().map(|cell| cell.unwrap_or_else(|| "-".into()));
+            [system.row().title.to_owned()].into_iter().chain(cells).collect()
         };
-        let lines = Vec::from_iter(self.values(|row| row.system).into_iter().filter_map(line));
-        (!lines.is_empty()).then(|| Table {
-            title: format!("{ranks} ranks {}: slowdown in %", load.title()),
-            heads,
-            lines,
+        Table {
+            title: format!("{ranks} ranks {}: {subject}", load.title()),
+            heads: [vec!["system".to_owned()], heads].concat(),
+            lines: systems.filter(|&system| self.rows_of(ranks, load, system).count() > 0).map(line).collect(),
+        }
+    }
+
+    /// A cell for each mode.
+    fn slowdowns(&self, clock: Clock, (ranks, load): (u32, Load), system: System) -> Vec<Option<String>> {
+        let cell = |mode| Some(self.slowdown(clock, ranks, load, system, mode)?.text());
+        self.values(|row| row.mode).into_iter().map(cell).collect()
+    }
+
+    fn table_of_job(&self, (ranks, load): (u32, Load)) -> Table {
+        let modes = self.values(|row| row.mode);
+        let heads = modes.iter().map(|mode| mode.title().to_owned()).chain([format!("{} step, µs", modes[0].title())]);
+        self.table((ranks, load), "slowdown by the job's own clock, in %", heads.collect(), |system| {
+            let rows = self.rows_of(ranks, load, system).filter(|row| row.mode == modes[0]);
+            let step = Span::of(rows.filter_map(|row| Some(row.job?.step_ns / 1e3)), false);
+            let mut cells = self.slowdowns(Clock::Job, (ranks, load), system);
+            cells.push(step.map(|step| step.text_by(|us| format!("{us:.2}"))));
+            cells
         })
     }
 
-    /// One for each number of ranks and each load.
+    fn table_of_quanta(&self, (ranks, load): (u32, Load)) -> Table {
+        let modes = self.values(|row| row.mode);
+        let sizes = if modes.contains(&Mode::Start) && load.other_programs() == 0 { &PREDICTED_RANKS[..] } else { &[] };
+        let mut heads = Vec::from_iter(modes.iter().map(|mode| mode.title().to_owned()));
+        heads.extend(sizes.iter().map(|size| format!("{} ranks", table_number(*size))));
+        heads.extend((load.other_programs() > 0).then(|| "their speed".to_owned()));
+        self.table((ranks, load), "slowdown of the quanta, in %", heads, |system| {
+            let mut cells = self.slowdowns(Clock::Quanta, (ranks, load), system);
+            cells.extend((0..sizes.len()).map(|size| self.predicted(ranks, load, system, size)));
+            let speeds = Span::of(self.rows_of(ranks, load, system).filter_map(|row| row.others_speed), false);
+            cells.extend(speeds.map(|speeds| Some(format!("{:.1}", 100.0 * speeds.low))));
+            cells
+        })
+    }
+
+    /// For each number of ranks and each load a table by the job's clock, and then the same for the quanta.
     pub fn tables(&self) -> Vec<Table> {
-        let loads = self.values(|row| row.load);
-        let of_size = |ranks| loads.iter().filter_map(move |&load| self.table(ranks, load));
-        self.values(|row| row.ranks).into_iter().flat_map(of_size).collect()
+        let cases = self.values(|row| (row.ranks, row.load));
+        let by_job = cases.iter().filter(|_| self.leading_clock() == Clock::Job).map(|&case| self.table_of_job(case));
+        by_job.chain(cases.iter().map(|&case| self.table_of_quanta(case))).collect()
     }
 
     /// The result for a stranger. It names only systems that were measured.
     pub fn sentence(&self) -> Option<String> {
         let first = self.rows.iter().min_by_key(|row| (row.load, std::cmp::Reverse(row.ranks), row.mode))?;
-        let part = |(system, place): (System, &str)| {
-            let span = self.slowdown(first.ranks, first.load, system, first.mode)?;
-            let amount = if span.text(system) == "0" { "nothing".into() } else { format!("{} %", span.text(system)) };
-            Some(format!("{amount} {place}"))
+        let clock = self.leading_clock();
+        let part = |system: System| {
+            let amount = self.slowdown(clock, first.ranks, first.load, system, first.mode)?.text();
+            let amount = if amount == "0" { "nothing".into() } else { format!("{amount} %") };
+            Some(format!("{amount} {}", system.row().place))
         };
-        let places = [
-            (System::Stock, "on the stock kernel"),
-            (System::IdleSiblings, "with idle SMT siblings"),
-            (System::Tuned, "on a tuned Linux"),
-            (System::Siblings, "with Tacet on siblings"),
-            (System::WholeCores, "with Tacet on whole cores"),
-            (System::Guest, "on boot mode's Linux"),
-            (System::GuestDecoupled, "decoupled in boot mode"),
-        ];
         // Idle siblings are the rival only where no other Linux was measured, or where no core is free.
-        let is_told = |(system, _): &(System, &str)| {
+        let is_told = |system: &System| {
             *system != System::IdleSiblings
                 || first.spare == Spare::None
                 || self.rows.iter().all(|row| row.system != System::Stock)
         };
-        let mut parts = Vec::from_iter(places.into_iter().filter(is_told).filter_map(part));
+        let mut parts = Vec::from_iter(self.values(|row| row.system).into_iter().filter(is_told).filter_map(part));
         let last = parts.pop()?;
         let all = if parts.is_empty() { last } else { format!("{}, and {last}", parts.join(", ")) };
-        Some(format!("A job of {} ranks {} loses {all}.", first.ranks, first.load.title()))
+        let subject = if clock == Clock::Job { "By its own clock, a job" } else { "A job" };
+        Some(format!("{subject} of {} ranks {} loses {all}.", first.ranks, first.load.title()))
     }
 
     /// The terms of the tables, as far as these need them.
@@ -153,7 +200,7 @@ impl Report {
         let any = |is: fn(&Row) -> bool| self.rows.iter().any(is);
         let spare = match first.spare {
             Spare::First => "The first core has no rank.",
-            Spare::Last if any(|row| row.system.needs_first_core()) => {
+            Spare::Last if any(|row| row.system.row().needs_first_core) => {
                 "The last core has no rank; for tuned Linux and whole cores the first."
             }
             Spare::Last => "The last core has no rank.",
@@ -163,8 +210,12 @@ impl Report {
         let notes = [
             Some(format!("A step has {} µs of work. {spare}", first.step_us)),
             Some("StepSync has a barrier after each step, and StartSync only one at the start.".into()),
-            any(|row| row.system.shares_cores()).then(|| {
-                "With siblings a range goes from SMT that costs nothing to half speed for both threads.".into()
+            any(|row| row.job.is_some())
+                .then(|| "The job's own clock includes the barriers and Open MPI's system calls. The quanta are the work alone.".into()),
+            any(|row| row.job.is_some() && row.system.row().shares_cores)
+                .then(|| "By the job's clock, two siblings run at half speed while both are awake.".into()),
+            any(|row| row.system.row().shares_cores).then(|| {
+                "With siblings a range of the quanta goes from SMT that costs nothing to half speed for both threads.".into()
             }),
             (seeds > 1).then(|| format!("Each range covers {seeds} seeds.")),
             any(|row| !row.predicted.is_empty()).then(|| {
@@ -212,7 +263,7 @@ fn wrapped(text: &str) -> String {
 pub mod tests {
     use super::super::row::tests::example;
     use super::*;
-    use clap::ValueEnum;
+    use crate::machine::system_table::SYSTEMS;
 
     pub fn report(systems: &[System]) -> Report {
         let rows = systems.iter().flat_map(|&system| [Mode::Step, Mode::Start].map(|mode| example(system, mode)));
@@ -225,20 +276,19 @@ pub mod tests {
             [0.0, 1e-9, 0.000_083, 0.0017, 0.033, 1.25].map(percent),
             ["0", "<0.0001", "0.0083", "0.17", "3.3", "125"]
         );
-        let zero = Span { low: 0.0, high: 0.0 };
-        assert_eq!([System::WholeCores, System::Siblings].map(|system| zero.text(system)), ["0", "0 to 0"]);
+        assert_eq!([false, true].map(|has_free_smt| Span::of([0.0], has_free_smt).unwrap().text()), ["0", "0 to 0"]);
     }
 
     #[test]
     fn the_sentence_names_only_systems_that_were_measured() {
         let sentence = report(&[System::Siblings]).sentence().unwrap();
-        assert!(sentence.contains("3.0 % with Tacet on siblings") && !sentence.contains("stock"), "{sentence}");
+        assert!(sentence.contains("5.0 % with Tacet on siblings") && !sentence.contains("stock"), "{sentence}");
         assert_eq!(report(&[]).sentence(), None);
     }
 
     #[test]
     fn the_text_fits_100_columns() {
-        let mut all = report(System::value_variants());
+        let mut all = report(&SYSTEMS.map(|row| row.system));
         all.missing.push("a boot: a cause ".repeat(20));
         assert!(all.text().lines().all(|line| line.chars().count() <= 100), "{}", all.text());
     }
@@ -248,6 +298,7 @@ pub mod tests {
         let mut two = report(&[System::Stock]);
         two.rows.push(Row { seed: 2, ..two.rows[0].clone() });
         two.rows[2].slowdown.half_speed = 0.5;
-        assert_eq!(two.tables()[0].lines[0][1], "1.00 to 50");
+        two.rows[2].job.as_mut().unwrap().slowdown = 0.6;
+        assert_eq!(Vec::from_iter(two.tables().iter().map(|table| &table.lines[0][1])), ["5.0 to 60", "1.00 to 50"]);
     }
 }

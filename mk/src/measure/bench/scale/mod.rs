@@ -5,48 +5,46 @@ mod profile;
 mod report;
 
 use crate::build::{Builder, Manager};
-use crate::machine::job::{self, Job, JobFile};
-use crate::machine::kernel_log;
-use crate::machine::parallel::{self, MAX_RANKS};
-use crate::machine::qemu;
+use crate::machine::job::JobFile;
+use crate::machine::parallel::{self, Ended, Launch, MAX_RANKS, TRUE_PAUSE_NS};
+use crate::machine::system_table::System;
+use crate::machine::{kernel_log, names, qemu};
 use crate::measure::HEAP;
 use crate::measure::run::output_folder;
-use crate::measure::slowdown::System;
 use crate::support::progress::Step;
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
+use clap::builder::TypedValueParser;
 use fs_err as fs;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
-use std::time::Duration;
 
-#[derive(Clone, Copy, PartialEq, Eq, Deserialize, Serialize, ValueEnum)]
-#[serde(rename_all = "kebab-case")]
-pub enum Setup {
-    /// Debian's kernel, with pinned ranks
-    Linux,
-    /// The same with isolcpus, nohz_full and rcu_nocbs
-    Tuned,
-    /// tacet on
-    WholeCores,
-    /// The same with decouple --when steady
-    Steady,
-    /// tacet on --siblings
-    Siblings,
+/// In the order of the tables' columns.
+const SYSTEMS: [System; 5] = [System::Stock, System::Tuned, System::WholeCores, System::Steady, System::Siblings];
+
+pub fn system_names() -> impl TypedValueParser<Value = System> {
+    names::offered(&SYSTEMS, System::name_in_scale)
 }
 
-impl Setup {
-    /// The same system in `mk fwq`.
-    fn with_noise(self) -> Option<System> {
-        match self {
-            Self::Linux => Some(System::Stock),
-            Self::Tuned => Some(System::Tuned),
-            Self::WholeCores => Some(System::WholeCores),
-            Self::Steady => None,
-            Self::Siblings => Some(System::Siblings),
-        }
+fn column(system: System) -> Option<usize> {
+    SYSTEMS.iter().position(|&other| other == system)
+}
+
+/// scale.json has this verb's names of the systems.
+mod stored_name {
+    use super::{SYSTEMS, System};
+    use serde::{Deserialize, Deserializer, Serializer, de::Error};
+
+    pub fn serialize<S: Serializer>(system: &System, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(system.name_in_scale())
+    }
+
+    pub fn deserialize<'a, D: Deserializer<'a>>(deserializer: D) -> Result<System, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        let system = SYSTEMS.into_iter().find(|system| system.name_in_scale() == name);
+        system.ok_or_else(|| D::Error::custom(format!("unknown system `{name}`")))
     }
 }
 
@@ -86,8 +84,8 @@ pub struct Arguments {
     /// Numbers of ranks
     #[arg(long, value_delimiter = ',', default_value = "2,8,16,32,64", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_RANKS)))]
     ranks: Vec<u32>,
-    #[arg(long, value_delimiter = ',', default_value = "linux,tuned,whole-cores,steady,siblings")]
-    systems: Vec<Setup>,
+    #[arg(long, value_delimiter = ',', default_value = "linux,tuned,whole-cores,steady,siblings", value_parser = system_names())]
+    systems: Vec<System>,
     #[arg(long, value_delimiter = ',', default_value = "stencil,phases,noise")]
     parts: Vec<Part>,
     /// Measure nothing, and make one report of the scale.json of several runs. A later file's figure replaces an earlier one's
@@ -101,7 +99,8 @@ pub struct Arguments {
 /// The results of one system with one number of ranks.
 #[derive(Deserialize, Serialize)]
 pub struct Measured {
-    pub system: Setup,
+    #[serde(with = "stored_name")]
+    pub system: System,
     pub ranks: u32,
     /// By the names that the programs in mk/scale print.
     pub figures: BTreeMap<String, f64>,
@@ -144,14 +143,14 @@ fn files(builder: &Builder) -> Result<Vec<JobFile>> {
 }
 
 /// Measures tuned Linux alone, or any of the others.
-pub fn measure(builder: &Builder, ranks: u32, systems: &[Setup], work: &Work) -> Result<Vec<Measured>> {
+pub fn measure(builder: &Builder, ranks: u32, systems: &[System], work: &Work) -> Result<Vec<Measured>> {
     let is_noise = |part: &Part| *part == Part::Noise;
     let mut runs = Vec::new();
     if work.parts.iter().any(is_noise) {
-        let (setups, systems): (Vec<_>, Vec<_>) =
-            systems.iter().filter_map(|&one| Some((one, one.with_noise()?))).unzip();
-        let measured = |(system, figures)| Measured { system, ranks, figures, profile: Vec::new(), answer: None };
-        runs.push(setups.into_iter().zip(noise::measure(builder, ranks, &systems)?).map(measured).collect());
+        // The steps of MPI-FWQ end before they count as steady.
+        let systems = Vec::from_iter(systems.iter().copied().filter(|&system| system != System::Steady));
+        let measured = |(&system, figures)| Measured { system, ranks, figures, profile: Vec::new(), answer: None };
+        runs.push(systems.iter().zip(noise::measure(builder, ranks, &systems)?).map(measured).collect());
     }
     if !work.parts.iter().all(is_noise) || !work.programs.is_empty() {
         runs.push(boot(builder, ranks, systems, work)?);
@@ -160,38 +159,35 @@ pub fn measure(builder: &Builder, ranks: u32, systems: &[Setup], work: &Work) ->
 }
 
 /// One boot with all parts but the noise.
-fn boot(builder: &Builder, ranks: u32, systems: &[Setup], work: &Work) -> Result<Vec<Measured>> {
+fn boot(builder: &Builder, ranks: u32, systems: &[System], work: &Work) -> Result<Vec<Measured>> {
     let mut files = [files(builder)?, work.files.clone()].concat();
-    let names: Vec<String> = systems.iter().copied().map(name).collect();
+    let names = Vec::from_iter(systems.iter().map(|system| system.name_in_scale()));
     let mut parts: Vec<String> = work.parts.iter().copied().map(name).collect();
     parts.extend((!work.programs.is_empty()).then(|| "programs".to_owned()));
-    let script = format!("HEAP='{HEAP}' sh guest.sh {ranks} '{}' {}\n", parts.join(" "), names.join(" "));
-    files.push(("job.sh".into(), script.into()));
-    let machine = parallel::machine(ranks + 1, 2, ranks, 1);
-    let tuned = (systems == [Setup::Tuned]).then(|| qemu::tuned(&format!("2-{}", 2 * ranks + 1), "0"));
-    let job = Job {
-        machine: &machine,
-        system: qemu::System::Vendor { kernel: &builder.vendor()?, arguments: &tuned.unwrap_or_default() },
-        image: &builder.with_manager(Manager::Absent).vendor_image_with(&work.packages)?,
-        keep_image: false,
-        files: &files,
-        words: &format!("nosmt {}", parallel::WORDS),
-        meter: None,
-        timeout: Duration::from_secs((1800 + 200 * u64::from(ranks)) * work.programs.len().max(1) as u64),
+    // The systems take turns in one boot, so the script gets a word NAME:TACET-ON:DECOUPLE for each.
+    let word = |system: &System| {
+        let tacet_on = system.row().tacet_on.map(|options| format!("tacet on --module decouple.ko {options}"));
+        format!("'{}:{}:{}'", system.name_in_scale(), tacet_on.unwrap_or_default(), system.row().decouple)
     };
-    let emulator = Command::new(builder.broadcast_qemu()?.join("qemu-system-x86_64"));
+    let words = Vec::from_iter(systems.iter().map(word)).join(" ");
+    files.push(("job.sh".into(), format!("HEAP='{HEAP}' sh guest.sh {ranks} '{}' {words}\n", parts.join(" ")).into()));
+    // `tacet on --siblings` takes the hardware threads that the stock kernel's arguments have switched off.
+    let booted = if systems == [System::Tuned] { System::Tuned } else { System::Stock };
     let title = format!("{ranks} ranks, {}", names.join(", "));
-    let mut step = Step::begin(builder.cache(), &title, (30 + 5 * ranks) * systems.len() as u32)?;
-    let outcome = job::run_on(&job, &parallel::devices(), emulator, |line| {
-        if let Some(system) = line.and_then(|line| line.strip_prefix("progress: ")) {
-            step.tell(None, system);
-        }
-    })?;
-    outcome.expect_success(&title)?;
+    let launch = Launch {
+        title: &title,
+        machine: &parallel::machine(ranks + 1, 2, ranks, 1),
+        system: qemu::System::Vendor { kernel: &builder.vendor()?, arguments: &booted.kernel_arguments(ranks) },
+        image: &builder.vendor_image_with(&work.packages)?,
+        files: &files,
+        pause_ns: TRUE_PAUSE_NS,
+        guess_seconds: (60 + 7 * ranks) * systems.len().max(work.programs.len()) as u32,
+    };
+    let Ended { outcome, progress, .. } = launch.run(builder)?;
+    outcome.expect_success(&format!("{ranks} ranks, {progress}"))?;
     kernel_log::check(&outcome, &title)?;
-    step.done();
     let mut samples = profile::samples(&outcome.console).into_iter();
-    let read = |(&system, name): (&Setup, &String)| {
+    let read = |(&system, name): (&System, &&str)| {
         let text = fs::read_to_string(outcome.results().join(name))?;
         let symbols = fs::read_to_string(outcome.results().join(format!("{name}.symbols")))?;
         let answers = text.lines().filter_map(|line| line.strip_prefix("answer: "));
@@ -223,16 +219,17 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
 }
 
 /// Measures, prints a table for each number of ranks, and writes the files after each.
-pub fn measure_all(builder: &Builder, sizes: &[u32], systems: &[Setup], work: &Work, out: &Path) -> Result<ExitCode> {
-    let wanted = Setup::value_variants().iter().copied().filter(|system| systems.contains(system));
-    let (tuned, others): (Vec<Setup>, Vec<Setup>) = wanted.partition(|&system| system == Setup::Tuned);
+pub fn measure_all(builder: &Builder, sizes: &[u32], systems: &[System], work: &Work, out: &Path) -> Result<ExitCode> {
+    let builder = &builder.with_manager(Manager::Absent);
+    let wanted = SYSTEMS.into_iter().filter(|system| systems.contains(system));
+    let (tuned, others): (Vec<System>, Vec<System>) = wanted.partition(|&system| system == System::Tuned);
     let mut all: Vec<Measured> = Vec::new();
     for &ranks in sizes {
         let first = all.len();
         for systems in [&others, &tuned].into_iter().filter(|systems| !systems.is_empty()) {
             all.extend(measure(builder, ranks, systems, work)?);
         }
-        all[first..].sort_by_key(|one| one.system as u8);
+        all[first..].sort_by_key(|one| column(one.system));
         ensure!(all.len() > first, "--systems steady has no part `noise`: choose another system or part");
         println!("{}", report::table(&all[first..]));
         save(&all, out)?;
@@ -245,7 +242,7 @@ pub fn measure_all(builder: &Builder, sizes: &[u32], systems: &[Setup], work: &W
 fn merge(runs: Vec<Vec<Measured>>) -> Vec<Measured> {
     let mut all: BTreeMap<_, Measured> = BTreeMap::new();
     for mut later in runs.into_iter().flatten() {
-        let key = (later.ranks, later.system as u8);
+        let key = (later.ranks, column(later.system));
         if let Some(earlier) = all.remove(&key) {
             later.figures = earlier.figures.into_iter().chain(later.figures).collect();
             if later.answer.is_none() {
@@ -269,16 +266,29 @@ fn save(all: &[Measured], out: &Path) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Measured, Setup};
+    use super::{Measured, System};
 
     #[test]
     fn merged_runs_keep_all_figures_and_the_later_value_of_each() {
         let run = |ranks, text| {
-            vec![Measured { system: Setup::Linux, ranks, figures: super::figures(text), profile: vec![], answer: None }]
+            vec![Measured {
+                system: System::Stock,
+                ranks,
+                figures: super::figures(text),
+                profile: vec![],
+                answer: None,
+            }]
         };
         let all = super::merge(vec![run(8, "whole 1\nhuge 2"), run(2, "whole 3"), run(8, "huge 4")]);
         let found = Vec::from_iter(all.into_iter().map(|one| (one.ranks, one.figures)));
         assert_eq!(found, [(2, super::figures("whole 3")), (8, super::figures("whole 1\nhuge 4"))]);
+    }
+
+    #[test]
+    fn the_stock_kernel_keeps_its_released_name_in_the_file() {
+        let text = r#"{"system":"linux","ranks":8,"figures":{},"profile":[],"answer":null}"#;
+        let measured: Measured = serde_json::from_str(text).unwrap();
+        assert_eq!((measured.system, serde_json::to_string(&measured).unwrap().as_str()), (System::Stock, text));
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! The part `noise`, which the code of `mk fwq` measures.
 
 use crate::build::Builder;
-use crate::measure::slowdown::{self, Boot, Load, Parts, Pass, Row, Spare, System};
+use crate::machine::system_table::System;
+use crate::measure::slowdown::{self, Boot, Load, Parts, Pass, Row, Spare};
 use anyhow::Result;
 use fwq::engine::Mode;
 use std::collections::BTreeMap;
@@ -23,7 +24,7 @@ fn figures(rows: &[Row]) -> BTreeMap<String, f64> {
         figures.insert(format!("{load}-stolen"), stolen);
         figures.insert(format!("{load}-sibling"), sibling);
         figures.insert(format!("{load}-slowdown"), 100.0 * row.slowdown.free);
-        if row.system.shares_cores() {
+        if row.system.row().shares_cores {
             figures.insert(format!("{load}-pessimistic-slowdown"), 100.0 * row.slowdown.half_speed);
         }
     }
@@ -34,12 +35,9 @@ fn figures(rows: &[Row]) -> BTreeMap<String, f64> {
 pub fn measure(builder: &Builder, ranks: u32, systems: &[System]) -> Result<Vec<BTreeMap<String, f64>>> {
     let boot = |&system: &System| {
         let passes =
-            [STEPS, Pass { load: Load::Quiet, ..STEPS }].into_iter().chain(system.shares_cores().then_some(LONG));
+            [STEPS, Pass { load: Load::Quiet, ..STEPS }].into_iter().chain(system.row().shares_cores.then_some(LONG));
         Boot { system, ranks, spare: Spare::First, seed: 1, passes: passes.collect() }
     };
-    let all = slowdown::measure_or_fail(
-        &Parts::build(&builder.for_fwq(), systems)?,
-        &Vec::from_iter(systems.iter().map(boot)),
-    )?;
+    let all = slowdown::measure_or_fail(&Parts::build(builder, systems)?, &Vec::from_iter(systems.iter().map(boot)))?;
     Ok(all.iter().map(|rows| figures(rows)).collect())
 }

@@ -1,6 +1,7 @@
 //! The table and the plot of `mk bench scale`.
 
-use super::{Measured, Setup, name};
+use super::Measured;
+use crate::machine::system_table::System;
 use anyhow::Result;
 use plotters::prelude::*;
 use std::path::Path;
@@ -30,12 +31,12 @@ const ROWS: [(&str, &str); 20] = [
 ];
 
 /// Colours of Okabe and Ito's palette, as in the reports of `mk run`.
-const LINES: [(Setup, &str, &str, RGBColor); 5] = [
-    (Setup::Linux, "", "Linux", RGBColor(0xd5, 0x5e, 0x00)),
-    (Setup::Tuned, "", "tuned Linux", RGBColor(0xe6, 0x9f, 0x00)),
-    (Setup::Siblings, "-pessimistic", "Tacet, siblings at half speed", RGBColor(0x56, 0xb4, 0xe9)),
-    (Setup::WholeCores, "", "Tacet, whole cores", RGBColor(0xcc, 0x79, 0xa7)),
-    (Setup::Siblings, "", "Tacet, siblings", RGBColor(0x00, 0x9e, 0x73)),
+const LINES: [(System, &str, &str, RGBColor); 5] = [
+    (System::Stock, "", "Linux", RGBColor(0xd5, 0x5e, 0x00)),
+    (System::Tuned, "", "tuned Linux", RGBColor(0xe6, 0x9f, 0x00)),
+    (System::Siblings, "-pessimistic", "Tacet, siblings at half speed", RGBColor(0x56, 0xb4, 0xe9)),
+    (System::WholeCores, "", "Tacet, whole cores", RGBColor(0xcc, 0x79, 0xa7)),
+    (System::Siblings, "", "Tacet, siblings", RGBColor(0x00, 0x9e, 0x73)),
 ];
 
 /// The systems with one number of ranks. Ratios are to the faster of Linux and tuned Linux.
@@ -43,13 +44,16 @@ pub fn table(systems: &[Measured]) -> String {
     let line = |title: &str, cells: Vec<String>| {
         cells.iter().fold(format!("{title:<34}"), |line, cell| format!("{line}{cell:>18}")) + "\n"
     };
-    let mut text = line(&format!("{} ranks", systems[0].ranks), systems.iter().map(|one| name(one.system)).collect());
+    let mut text = line(
+        &format!("{} ranks", systems[0].ranks),
+        systems.iter().map(|one| one.system.name_in_scale().to_owned()).collect(),
+    );
     // The figure of a program has its title as its name.
     let programs = systems[0].figures.keys().filter(|key| key.ends_with(", ms")).map(|key| (&key[..], &key[..]));
     for (key, title) in
         ROWS.into_iter().chain(programs).filter(|(key, _)| systems.iter().any(|one| one.figures.contains_key(*key)))
     {
-        let rivals = systems.iter().filter(|one| matches!(one.system, Setup::Linux | Setup::Tuned));
+        let rivals = systems.iter().filter(|one| matches!(one.system, System::Stock | System::Tuned));
         let best = rivals.filter_map(|one| one.figures.get(key).copied()).reduce(f64::min);
         let cell = |one: &Measured| match (one.figures.get(key), best.filter(|_| title.ends_with("ms"))) {
             (Some(value), Some(best)) => format!("{value:.2} ({:.2})", value / best),
@@ -60,7 +64,7 @@ pub fn table(systems: &[Measured]) -> String {
     }
     for one in systems.iter().filter(|one| !one.profile.is_empty()) {
         let first: Vec<_> = one.profile.iter().take(4).map(|(name, ms)| format!("{name} {ms:.0}")).collect();
-        text += &format!("{}, ms of all CPUs: {}\n", name(one.system), first.join(", "));
+        text += &format!("{}, ms of all CPUs: {}\n", one.system.name_in_scale(), first.join(", "));
     }
     text
 }
@@ -89,7 +93,7 @@ pub fn plot(all: &[Measured], path: &Path) -> Result<()> {
             let mut points: Vec<_> = all.iter().filter(|one| one.system == system).filter_map(point).collect();
             points.sort_by_key(|point| point.0);
             // Both layouts may lie on zero, so the lower line is wider.
-            let style = colour.filled().stroke_width(if system == Setup::WholeCores { 6 } else { 2 });
+            let style = colour.filled().stroke_width(if system == System::WholeCores { 6 } else { 2 });
             let series = chart.draw_series(LineSeries::new(points, style).point_size(3))?;
             series.label(label).legend(move |(x, y)| PathElement::new([(x, y), (x + 18, y)], style));
         }
