@@ -25,7 +25,11 @@ becomes() {
 }
 
 # run COMMAND...: sets $status and $said (standard output and error)
-run() { said=$("$@" 2>&1) && status=0 || status=$?; }
+run() {
+	said=$("$@" 2>&1) && status=0 || status=$?
+	# This warning depends on the host's load. `mk test site` checks it.
+	case $said in *'work on its SMT siblings'*) said=$(printf '%s\n' "$said" | grep -v 'work on its SMT siblings') ;; esac
+}
 
 # refused NAME MESSAGE COMMAND...: the command fails with status 125 and this message
 refused() {

@@ -4,14 +4,19 @@
 
 json() { python3 -c "import json; r=json.load(open('$work/$1/report.json')); print($2)"; }
 
+if on_siblings; then
+	set_ups="['siblings', 'siblings-and-free-core']" full="['0', '2']" offset=1 online=0,2
+else
+	set_ups="['whole-cores']" full="['0', '1', '2']" offset=0 online=0-2
+fi
 run tacet noise --rounds 2 --duration 20ms --no-trace --out "$work/fwq"
-is 'the forecast has measured decoupled ranks' "['whole-cores']" \
+is 'the forecast has measured decoupled ranks' "$set_ups" \
 	"$(json fwq '[row["set_up"] for row in r["forecast"]["set_ups"][2:] if row["basis"] == "measured"]')"
-is 'Linux is also measured with a rank on every core' "['0', '1', '2']" "$(json fwq 'sorted(r["nodes"][0]["full"])')"
+is 'Linux is also measured with a rank on every core' "$full" "$(json fwq 'sorted(r["nodes"][0]["full"])')"
 is 'both systems finish their rounds' '0 2 2' "$status $(json fwq 'len(r["linux"]["noise"]), len(r["other"]["noise"])')"
-is 'each rank is decoupled on its own CPU' '{True}' \
-	"$(json fwq '{int(cpu) == core["compute_core"] for cpu, core in r["nodes"][0]["cores"].items()}')"
-is 'Linux has its cores back' 1 "$(cat /sys/devices/system/cpu/cpu1/online)"
+is 'each rank is decoupled on its own core' "{$offset}" \
+	"$(json fwq '{core["compute_core"] - int(cpu) for cpu, core in r["nodes"][0]["cores"].items()}')"
+is 'Linux has its cores back' $online "$(cat /sys/devices/system/cpu/online)"
 run tacet noise --rounds 2 --out "$work/dd" -- dd if=/dev/zero of=/dev/null count=50 status=none
 is "a program's calls are counted in the timed runs" '0 100' "$status $(json dd 'r["program"]["waits"]["write"]["count"]')"
 

@@ -61,6 +61,13 @@ fn small() -> Machine {
     Machine::new(3, "1G")
 }
 
+const SMT: &str = "threads=2";
+
+fn with_smt(mut machine: Machine, sockets: u32) -> Machine {
+    machine.extra.extend(["-smp".to_owned(), format!("sockets={sockets},{SMT}")]);
+    machine
+}
+
 /// The tests under one kernel. Each group is one boot.
 pub struct Tests<'a> {
     builder: Builder<'a>,
@@ -328,7 +335,9 @@ impl<'a> Tests<'a> {
                 files.push((name, content));
             }
         }
-        self.boot(&title, &small(), "", (&script, &files), Duration::from_secs(seconds + 300), tally).map(drop)
+        // With two NUMA nodes the caller's present CPU would decide which core a command gets.
+        let machine = if self.siblings { with_smt(Machine::new(4, "1G"), 1) } else { small() };
+        self.boot(&title, &machine, "", (&script, &files), Duration::from_secs(seconds + 300), tally).map(drop)
     }
 
     /// The beginning of the names of a boot's tests; `None` if the layout lacks the boot.
@@ -399,10 +408,11 @@ impl<'a> Tests<'a> {
         run: impl FnOnce(&Job) -> R,
     ) -> Result<R> {
         let built = Systems::build(&self.builder, &[System::VendorDecoupled])?;
-        let mut with_smt = smp::with_two_nodes(4);
-        with_smt.extra.extend(["-smp", "sockets=2,threads=2"].map(String::from));
+        // In the sibling layout two sockets of one core replace a machine without SMT.
+        let (has_smt, two_sockets) =
+            (machine.extra.iter().any(|word| word.contains(SMT)), with_smt(smp::with_two_nodes(4), 2));
         let (machine, service) = match self.siblings {
-            true => (&with_smt, "0,2".parse().map_err(anyhow::Error::msg)?),
+            true => (if has_smt { machine } else { &two_sockets }, "0,2".parse().map_err(anyhow::Error::msg)?),
             false => (machine, Service::first(service)),
         };
         let split = Split { cores: machine.cores, service };
