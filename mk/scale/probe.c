@@ -31,7 +31,7 @@ static struct {
 	_Atomic long arrived;
 	long end[MAX_RANKS];
 } *shared;
-static int rank, ranks;
+static int rank, ranks, file;
 static char *const memory = (char *)(1L << 40);
 static char block[65536];
 
@@ -63,8 +63,7 @@ static void work(const char *phase)
 		for (int i = 0; i < 2000; i++)
 			*phase == 'c' ? getppid() : sched_yield();
 	} else if (!strcmp(phase, "write")) {
-		int file = open("/tmp", O_TMPFILE | O_WRONLY, 0600);
-
+		file = open("/tmp", O_TMPFILE | O_WRONLY, 0600);
 		for (int i = 0; i < 64; i++)
 			need(write(file, block, sizeof block) == sizeof block, phase);
 	} else {
@@ -72,10 +71,26 @@ static void work(const char *phase)
 	}
 }
 
+/*
+ * The first writes after a boot or after `tacet on` take about a tenth longer, on ranks that chance picks. Writes to
+ * pages that the same CPU has just freed repeat within 1 %.
+ */
+static void warm_up(const char *phase)
+{
+	if (strcmp(phase, "write"))
+		return;
+	emulator(SET_QUANTUM, NORMAL);
+	barrier();
+	work(phase);
+	barrier();
+	close(file);
+}
+
 static void time_phase(const char *phase)
 {
 	long begin, end = 0;
 
+	warm_up(phase);
 	barrier();
 	emulator(SET_QUANTUM, strcmp(phase, "calls") ? NORMAL : FINE);
 	barrier();

@@ -9,22 +9,21 @@ use anyhow::{Result, anyhow};
 const SYSTEMS: [System; 4] = [System::Stock, System::WholeCores, System::Steady, System::Siblings];
 
 /// A figure of a system, and the greatest ratio to Linux's that it may have.
-const LIMITS: [(&str, System, &str, f64); 11] = [
+const LIMITS: [(&str, System, &str, f64); 9] = [
     ("siblings, the whole stencil", System::Siblings, "whole", 1.05),
     ("siblings, huge pages", System::Siblings, "huge", 0.6),
     ("siblings, small pages", System::Siblings, "small", 1.05),
     ("siblings, writes", System::Siblings, "write", 1.05),
     ("siblings, sched_yield", System::Siblings, "yields", 0.5),
-    ("siblings, instructions that the storm steals", System::Siblings, "storm-stolen", 0.0),
     ("whole cores, the whole stencil", System::WholeCores, "whole", 1.2),
     ("whole cores, huge pages", System::WholeCores, "huge", 1.0),
-    ("whole cores, instructions that the storm steals", System::WholeCores, "storm-stolen", 0.0),
     ("--when steady, the whole stencil", System::Steady, "whole", 1.05),
     ("--when steady, a job with a checkpoint", System::Steady, "checkpoints", 1.05),
 ];
 
 pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
-    let parts = vec![Part::Stencil, Part::Phases, Part::Checkpoints, Part::Noise];
+    // The suite `fwq` checks that the storm steals nothing in either layout.
+    let parts = vec![Part::Stencil, Part::Phases, Part::Checkpoints];
     let all = scale::measure(builder, 8, &SYSTEMS, &Work { parts, ..Work::default() })?;
     for (name, system, key, limit) in LIMITS {
         let figure = |system| all.iter().find(|one| one.system == system).and_then(|one| one.figures.get(key));
