@@ -4,7 +4,7 @@
 [ -n "$BASH" ] || exec bash "$0"
 set -eu
 # `passes` has a word LOAD:MODE:QUANTA:ITERATIONS for each pass. `tacet_on` is a command, and empty for Linux.
-passes='' ranks='' tacet_on='' decouple='' heap='' has_siblings='' is_confined=''
+passes='' ranks='' tacet_on='' decouple='' heap='' has_siblings='' is_confined='' mpi_options=''
 # shellcheck source=/dev/null
 . ./settings
 # shellcheck source=mk/fwq-guest/loads.sh
@@ -52,7 +52,7 @@ done
 ! has_daemons "${passes%%:*}" || start_daemons
 { conduct & wait $! || pkill mpirun; } &
 # shellcheck disable=SC2086 # lists of words
-mpirun -n "$ranks" --use-hwthread-cpus --rankfile rankfile \
+mpirun -n "$ranks" --use-hwthread-cpus --rankfile rankfile $mpi_options \
 	env $heap LD_PRELOAD="$PWD/rest.so" $decouple mpi-fwq "${options[@]:1}" >results/output
 wait $!
 [ ! -e /var/log/health-messages ] || cat /var/log/health-messages >>results/operations

@@ -1,10 +1,11 @@
 //! The figures of `mk fwq` on eight ranks. Parallel time counts instructions, so the host's load does not matter.
 
+use super::suite::Run;
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::system_table::System;
 use crate::measure::slowdown::{self, Boot, Load, Parts, Pass, Row, Spare};
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, ensure};
 use fwq::engine::Mode;
 
 /// Two systems that execute the same work beside the ranks differ by chance, because delays that meet in one step count once.
@@ -13,11 +14,12 @@ const TIE: f64 = 1.25;
 const STORM_TIE: f64 = 1.15;
 
 /// The longest boots come first.
-const BOOTS: [(System, Spare, &[Load]); 6] = [
+const BOOTS: [(System, Spare, &[Load]); 7] = [
     (System::Siblings, Spare::First, &[Load::Daemons, Load::SecondJob, Load::Busy, Load::Storm]),
     (System::Stock, Spare::First, &[Load::Daemons, Load::SecondJob, Load::Busy]),
     (System::WholeCores, Spare::First, &[Load::Daemons, Load::Storm]),
     (System::Tuned, Spare::First, &[Load::Storm]),
+    (System::Confined, Spare::First, &[Load::Daemons]),
     (System::Siblings, Spare::None, &[Load::Daemons]),
     (System::IdleSiblings, Spare::None, &[Load::Daemons]),
 ];
@@ -26,7 +28,7 @@ pub fn boot((system, spare, loads): (System, Spare, &[Load])) -> Boot {
     // The speed of other programs does not depend on the job's barriers, which are slow to emulate.
     let mode = |load: Load| if load.other_programs() > 0 { Mode::Start } else { Mode::Step };
     let passes = loads.iter().map(|&load| Pass { load, mode: mode(load), step_us: 100, seconds: 2 });
-    Boot { system, ranks: 8, spare, seed: 1, passes: passes.collect() }
+    Boot { system, ranks: 8, spare, seed: 1, passes: passes.collect(), is_noiseless: false }
 }
 
 /// For each rule its name, and two figures of which the first must not be the greater.
@@ -38,6 +40,7 @@ fn rules(rows: &[Row]) -> Vec<(&'static str, f64, f64)> {
     let loss = |system, load| row(system, Spare::First, load).slowdown.half_speed;
     let on_full_node = |system| row(system, Spare::None, Daemons).slowdown.half_speed;
     let speed = |system, load| row(system, Spare::First, load).others_speed.expect("the load has programs");
+    let step = |system| row(system, Spare::First, Daemons).step_ns.expect("a new row has the job's time");
     let stolen = rows.iter().filter(|row| row.system == Siblings).map(|row| row.slowdown.free).sum();
     vec![
         // This control fails if the load or the clock is broken. All rules below hold if every system loses nothing.
@@ -54,6 +57,12 @@ fn rules(rows: &[Row]) -> Vec<(&'static str, f64, f64)> {
             loss(Siblings, Storm),
             STORM_TIE * loss(Tuned, Storm),
         ),
+        (
+            "beside daemons, confinement halves the stock kernel's loss",
+            2.0 * loss(Confined, Daemons),
+            loss(Stock, Daemons),
+        ),
+        ("by the job's own clock, siblings are no slower than confined Linux", step(Siblings), step(Confined)),
         ("no load stops a rank on a sibling", stolen, 0.0),
         ("whole cores lose nothing", loss(WholeCores, Daemons) + loss(WholeCores, Storm), 0.0),
         (
@@ -66,17 +75,32 @@ fn rules(rows: &[Row]) -> Vec<(&'static str, f64, f64)> {
     ]
 }
 
-pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
-    let parts = Parts::build(builder, &BOOTS.map(|(system, ..)| system))?;
+/// Boots the confined system again, in a run that has no other system, and with loads that are built anew.
+fn repeats(builder: &Builder, rows: &[Row]) -> Result<()> {
+    let parts = Parts::build(builder, &[System::Confined])?;
+    let again =
+        slowdown::measure_or_fail(&parts, &[boot((System::Confined, Spare::First, &[Load::Daemons]))])?.concat();
+    let first = Vec::from_iter(rows.iter().filter(|row| row.system == System::Confined));
+    let (first, again) = (serde_json::to_string(&first)?, serde_json::to_string(&again)?);
+    ensure!(first == again, "the rows differ:\n{first}\n{again}");
+    Ok(())
+}
+
+pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
+    let parts = Parts::build(&run.builder, &BOOTS.map(|(system, ..)| system))?;
     let rows = slowdown::measure_or_fail(&parts, &BOOTS.map(boot))?.concat();
     for (name, lesser, greater) in rules(&rows) {
         let name = format!("fwq: {name}");
-        if filter.is_none_or(|filter| name.contains(filter)) {
+        if run.wants(&name) {
             tally.record(
                 &name,
                 if lesser <= greater { Ok(()) } else { Err(anyhow!("{lesser} is more than {greater}")) },
             );
         }
+    }
+    let name = "fwq: a second run with fewer systems gives exactly the same figures";
+    if run.wants(name) {
+        tally.record(name, repeats(&run.builder, &rows));
     }
     Ok(())
 }

@@ -223,7 +223,7 @@ pub const SUITES: &[Suite] = &[
         packages: &[MACHINE, &["qemu"]],
         tools: Tools::Optimised,
         builds: &[Build::Image, Build::Module, Build::Qemu],
-        run: |run, tally| slowdown::run(&run.builder, run.filter, tally),
+        run: slowdown::run,
         ..MODULE
     },
     Suite {

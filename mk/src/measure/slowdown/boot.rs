@@ -166,7 +166,6 @@ fn read_pass(boot: &Boot, pass: &Pass, run: usize, raw: &Path) -> Result<Row> {
         expected,
         speeds: speeds.lines().map(str::parse).collect::<Result<_, _>>()?,
         job_ns: recording.ranks.iter().map(|rank| rank.end).max().unwrap_or(0),
-        starts_ns: recording.ranks.first().map(|rank| rank.starts.clone()).unwrap_or_default(),
         quanta_ns: recording.ranks.into_iter().map(|rank| rank.ticks).collect(),
     };
     Row::new(boot, pass, &evidence)

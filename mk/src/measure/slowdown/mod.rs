@@ -114,8 +114,9 @@ impl Arguments {
         let spare = if self.full_node { Spare::None } else { self.spare_core };
         let mut boots = Vec::new();
         for ranks in distinct(&self.ranks) {
+            boots.push(Boot::noiseless(ranks, &distinct(&self.modes), self.step_us));
             for seed in distinct(&self.seeds) {
-                let boot = |system| Boot { system, ranks, spare, seed, passes: self.passes() };
+                let boot = |system| Boot { system, ranks, spare, seed, passes: self.passes(), is_noiseless: false };
                 boots.extend(self.systems().into_iter().map(boot));
             }
         }
@@ -257,12 +258,11 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         Vec::from_iter(boots.iter().map(|boot| Some(format!("{}: the run has ended before", boot.title()))));
     let mut ended = 0;
     let outcome = measure_all(&parts, &boots, &out.join("raw"), |number, rows| {
-        missing[number] =
-            rows.map(|rows| report.rows.extend(rows)).err().map(|error| format!("{}: {error}", boots[number].title()));
+        let added = rows.map(|rows| report.add(&boots[number], rows));
+        missing[number] = added.err().map(|error| format!("{}: {error}", boots[number].title()));
         missing[number].iter().for_each(|line| eprintln!("mk: {line}"));
-        report.rows.sort_by_key(|row| (row.ranks, row.load, row.system, row.mode, row.seed));
         ended += 1;
-        if ended == 2 && boots.len() > 2 && !report.rows.is_empty() {
+        if ended == 3 && boots.len() > 3 && !report.rows.is_empty() {
             report.missing.clear();
             println!("{}The other systems follow.\n", report.text());
         }

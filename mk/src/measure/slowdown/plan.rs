@@ -85,6 +85,8 @@ pub struct Boot {
     pub seed: u32,
     /// In the order of their loads.
     pub passes: Vec<Pass>,
+    /// Whether this is the boot of [`Boot::noiseless`].
+    pub is_noiseless: bool,
 }
 
 pub fn name(value: impl ValueEnum) -> String {
@@ -92,7 +94,17 @@ pub fn name(value: impl ValueEnum) -> String {
 }
 
 impl Boot {
+    /// The job against which all systems' slowdowns count: on a quiet, tuned Linux, and without Open MPI's system calls.
+    /// A barrier's time varies from step to step, so no system with a tick has a stretch that could serve instead.
+    pub fn noiseless(ranks: u32, modes: &[Mode], step_us: u64) -> Self {
+        let passes = modes.iter().map(|&mode| Pass { load: Load::Quiet, mode, step_us, seconds: 1 }).collect();
+        Self { system: System::Tuned, ranks, spare: Spare::First, seed: 1, passes, is_noiseless: true }
+    }
+
     pub fn title(&self) -> String {
+        if self.is_noiseless {
+            return format!("the noiseless job, {} ranks", self.ranks);
+        }
         let seed = if self.seed == 1 { String::new() } else { format!(", seed {}", self.seed) };
         format!("{}, {} ranks{seed}", self.system.row().title, self.ranks)
     }
@@ -135,13 +147,14 @@ impl Boot {
         // The other programs must end before the job does.
         let others_seconds = self.passes.iter().map(|pass| pass.seconds).min().unwrap_or(1) as f64 - 0.25;
         format!(
-            "passes='{}'\nranks={}\ntacet_on='{}'\ndecouple='{}'\nis_confined={}\nheap='{}'\nhas_siblings={}\nspare_cpu={}\n\
+            "passes='{}'\nranks={}\ntacet_on='{}'\ndecouple='{}'\nis_confined={}\nmpi_options='{}'\nheap='{}'\nhas_siblings={}\nspare_cpu={}\n\
              seed={}\nothers_seconds={others_seconds}\n",
             Vec::from_iter(self.passes.iter().map(word)).join(" "),
             self.ranks,
             tacet_on.unwrap_or_default(),
             row.decouple,
             if self.system == System::Confined { "yes" } else { "" },
+            if self.is_noiseless { "--mca mpi_event_tick_rate 0" } else { "" },
             crate::measure::HEAP,
             if self.threads() == 2 { "yes" } else { "" },
             self.spare_cpu(),
@@ -155,7 +168,7 @@ mod tests {
     use super::*;
 
     fn boot(system: System, spare: Spare) -> Boot {
-        Boot { system, ranks: 2, spare, seed: 1, passes: Vec::new() }
+        Boot { system, ranks: 2, spare, seed: 1, passes: Vec::new(), is_noiseless: false }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The rows of `mk fwq` in words and tables, which the terminal and the page share.
 
-use super::plan::{Load, Spare};
+use super::plan::{Boot, Load, Spare};
 use super::row::{PREDICTED_RANKS, Row};
 use crate::machine::system_table::System;
 use fwq::engine::Mode;
@@ -15,6 +15,9 @@ pub struct Report {
     pub commit: String,
     pub command: String,
     pub rows: Vec<Row>,
+    /// The passes of [`Boot::noiseless`].
+    #[serde(default)]
+    pub noiseless: Vec<Row>,
     /// A line for each boot that has given no rows.
     pub missing: Vec<String>,
 }
@@ -57,6 +60,8 @@ impl Span {
 pub fn percent(share: f64) -> String {
     match share * 100.0 {
         0.0 => "0".into(),
+        // By the job's clock a system can come out a trace faster than the noiseless job.
+        value if value <= -0.000_1 => format!("-{}", percent(-share)),
         value if value < 0.000_1 => "<0.0001".into(),
         value => format!("{value:.*}", (1.0 - value.log10().floor()).clamp(0.0, 4.0) as usize),
     }
@@ -70,6 +75,17 @@ pub struct Table {
 }
 
 impl Report {
+    /// Adds the rows of a boot. The boots may end in any order.
+    pub fn add(&mut self, boot: &Boot, rows: Vec<Row>) {
+        if boot.is_noiseless { &mut self.noiseless } else { &mut self.rows }.extend(rows);
+        self.rows.sort_by_key(|row| (row.ranks, row.load, row.system, row.mode, row.seed));
+        self.noiseless.sort_by_key(|row| (row.ranks, row.mode));
+        for row in &mut self.rows {
+            let noiseless = self.noiseless.iter().find(|other| (other.ranks, other.mode) == (row.ranks, row.mode));
+            row.job_slowdown = noiseless.and_then(|noiseless| Some(row.step_ns? / noiseless.step_ns? - 1.0));
+        }
+    }
+
     pub fn values<T: Ord>(&self, of: impl Fn(&Row) -> T) -> Vec<T> {
         BTreeSet::from_iter(self.rows.iter().map(of)).into_iter().collect()
     }
@@ -78,15 +94,15 @@ impl Report {
         self.rows.iter().filter(move |row| (row.ranks, row.load, row.system) == (ranks, load, system))
     }
 
-    /// The clock of the picture and the sentence. Reports of release ecfa5d44 have only the quanta.
+    /// The clock of the picture and the sentence. Without the noiseless job only the quanta have a slowdown.
     pub fn leading_clock(&self) -> Clock {
-        if self.rows.iter().all(|row| row.job.is_some()) { Clock::Job } else { Clock::Quanta }
+        if self.rows.iter().all(|row| row.job_slowdown.is_some()) { Clock::Job } else { Clock::Quanta }
     }
 
     pub fn slowdown(&self, clock: Clock, ranks: u32, load: Load, system: System, mode: Mode) -> Option<Span> {
         let rows = self.rows_of(ranks, load, system).filter(|row| row.mode == mode);
         match clock {
-            Clock::Job => Span::of(rows.filter_map(|row| Some(row.job?.slowdown)), false),
+            Clock::Job => Span::of(rows.filter_map(|row| row.job_slowdown), false),
             Clock::Quanta => {
                 Span::of(rows.flat_map(|row| [row.slowdown.free, row.slowdown.half_speed]), system.row().shares_cores)
             }
@@ -143,7 +159,7 @@ impl Report {
         let heads = modes.iter().map(|mode| mode.title().to_owned()).chain([format!("{} step, µs", modes[0].title())]);
         self.table((ranks, load), "slowdown by the job's own clock, in %", heads.collect(), |system| {
             let rows = self.rows_of(ranks, load, system).filter(|row| row.mode == modes[0]);
-            let step = Span::of(rows.filter_map(|row| Some(row.job?.step_ns / 1e3)), false);
+            let step = Span::of(rows.filter_map(|row| Some(row.step_ns? / 1e3)), false);
             let mut cells = self.slowdowns(Clock::Job, (ranks, load), system);
             cells.push(step.map(|step| step.text_by(|us| format!("{us:.2}"))));
             cells
@@ -168,7 +184,10 @@ impl Report {
     /// For each number of ranks and each load a table by the job's clock, and then the same for the quanta.
     pub fn tables(&self) -> Vec<Table> {
         let cases = self.values(|row| (row.ranks, row.load));
-        let by_job = cases.iter().filter(|_| self.leading_clock() == Clock::Job).map(|&case| self.table_of_job(case));
+        let by_job = cases
+            .iter()
+            .filter(|_| self.rows.iter().any(|row| row.step_ns.is_some()))
+            .map(|&case| self.table_of_job(case));
         by_job.chain(cases.iter().map(|&case| self.table_of_quanta(case))).collect()
     }
 
@@ -210,12 +229,15 @@ impl Report {
         let notes = [
             Some(format!("A step has {} µs of work. {spare}", first.step_us)),
             Some("StepSync has a barrier after each step, and StartSync only one at the start.".into()),
-            any(|row| row.job.is_some())
+            any(|row| row.step_ns.is_some())
                 .then(|| "The job's own clock includes the barriers and Open MPI's system calls. The quanta are the work alone.".into()),
-            any(|row| row.job.is_some() && row.system.row().shares_cores)
+            any(|row| row.step_ns.is_some() && row.system.row().shares_cores)
                 .then(|| "By the job's clock, two siblings run at half speed while both are awake.".into()),
             any(|row| row.system.row().shares_cores).then(|| {
                 "With siblings a range of the quanta goes from SMT that costs nothing to half speed for both threads.".into()
+            }),
+            (!self.noiseless.is_empty()).then(|| {
+                "The job's slowdown counts against the same job on a quiet, tuned Linux, without Open MPI's calls.".into()
             }),
             (seeds > 1).then(|| format!("Each range covers {seeds} seeds.")),
             any(|row| !row.predicted.is_empty()).then(|| {
@@ -261,20 +283,31 @@ fn wrapped(text: &str) -> String {
 
 #[cfg(test)]
 pub mod tests {
-    use super::super::row::tests::example;
+    use super::super::row::tests::{STEP, example};
     use super::*;
     use crate::machine::system_table::SYSTEMS;
 
     pub fn report(systems: &[System]) -> Report {
-        let rows = systems.iter().flat_map(|&system| [Mode::Step, Mode::Start].map(|mode| example(system, mode)));
-        Report { rows: rows.collect(), ..Report::default() }
+        let (mut report, modes) = (Report::default(), [Mode::Step, Mode::Start]);
+        let noiseless = Boot::noiseless(2, &modes, 250_000);
+        for &system in systems {
+            report.add(
+                &Boot { is_noiseless: false, ..noiseless.clone() },
+                modes.map(|mode| example(system, mode)).into(),
+            );
+        }
+        report.add(
+            &noiseless,
+            modes.map(|mode| Row { step_ns: Some(STEP as f64), ..example(System::Tuned, mode) }).into(),
+        );
+        report
     }
 
     #[test]
     fn only_an_exact_zero_reads_as_zero_and_siblings_never_show_it_alone() {
         assert_eq!(
-            [0.0, 1e-9, 0.000_083, 0.0017, 0.033, 1.25].map(percent),
-            ["0", "<0.0001", "0.0083", "0.17", "3.3", "125"]
+            [0.0, 1e-9, 0.000_083, 0.0017, 0.033, 1.25, -0.0017].map(percent),
+            ["0", "<0.0001", "0.0083", "0.17", "3.3", "125", "-0.17"]
         );
         assert_eq!([false, true].map(|has_free_smt| Span::of([0.0], has_free_smt).unwrap().text()), ["0", "0 to 0"]);
     }
@@ -284,6 +317,14 @@ pub mod tests {
         let sentence = report(&[System::Siblings]).sentence().unwrap();
         assert!(sentence.contains("5.0 % with Tacet on siblings") && !sentence.contains("stock"), "{sentence}");
         assert_eq!(report(&[]).sentence(), None);
+    }
+
+    #[test]
+    fn without_the_noiseless_job_no_slowdown_by_the_jobs_clock_is_claimed() {
+        let (mut report, noiseless) = (Report::default(), Boot::noiseless(2, &[], 1));
+        report.add(&Boot { is_noiseless: false, ..noiseless }, vec![example(System::Stock, Mode::Step)]);
+        assert_eq!(report.tables()[0].lines[0][1..], ["-", "273000.00"]);
+        assert!(report.sentence().unwrap().starts_with("A job of 2 ranks"));
     }
 
     #[test]
@@ -298,7 +339,7 @@ pub mod tests {
         let mut two = report(&[System::Stock]);
         two.rows.push(Row { seed: 2, ..two.rows[0].clone() });
         two.rows[2].slowdown.half_speed = 0.5;
-        two.rows[2].job.as_mut().unwrap().slowdown = 0.6;
+        two.rows[2].job_slowdown = Some(0.6);
         assert_eq!(Vec::from_iter(two.tables().iter().map(|table| &table.lines[0][1])), ["5.0 to 60", "1.00 to 50"]);
     }
 }

@@ -30,28 +30,6 @@ pub struct Cause {
     pub beside_ns: u64,
 }
 
-/// A pass by the job's own clock, with its barriers and system calls. Busy siblings run at half speed.
-#[derive(Clone, Copy, Debug, PartialEq, Deserialize, Serialize)]
-pub struct JobClock {
-    /// The time from the first rank's begin to the last rank's end, divided by the steps.
-    pub step_ns: f64,
-    /// The time of a step that nothing has delayed.
-    pub usual_step_ns: f64,
-    /// The share by which the first time exceeds the second.
-    pub slowdown: f64,
-}
-
-impl JobClock {
-    fn new(evidence: &Evidence) -> Result<Self> {
-        let step_ns = evidence.job_ns as f64 / evidence.starts_ns.len() as f64;
-        let steps = evidence.starts_ns.windows(2).map(|pair| pair[1] - pair[0]);
-        let mut steps = Vec::from_iter(steps);
-        steps.sort_unstable();
-        let usual_step_ns = *steps.get(steps.len() / 2).context("the job has no two steps")? as f64;
-        Ok(Self { step_ns, usual_step_ns, slowdown: step_ns / usual_step_ns - 1.0 })
-    }
-}
-
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Row {
     pub system: System,
@@ -63,8 +41,11 @@ pub struct Row {
     pub step_us: u64,
     /// Of each rank.
     pub quanta: u64,
+    /// The mean time of a step by the job's own clock, with barriers and system calls. Busy siblings run at half speed.
     /// Reports of release ecfa5d44 lack this figure.
-    pub job: Option<JobClock>,
+    pub step_ns: Option<f64>,
+    /// The share by which that time exceeds the noiseless job's, if the report has that job.
+    pub job_slowdown: Option<f64>,
     /// The time that noise has added to the quanta, as a share of their noiseless time.
     pub slowdown: Range<f64>,
     /// The same for each of [`PREDICTED_RANKS`]. Only StartSync has the unbroken traces that the model needs.
@@ -85,8 +66,6 @@ pub struct Evidence<'a> {
     pub quanta_ns: Vec<Vec<u64>>,
     /// The time from the first rank's begin to the last rank's end.
     pub job_ns: u64,
-    /// The begin of each quantum of the first rank.
-    pub starts_ns: Vec<u64>,
     /// The lines that mk/qemu/quanta.c has written.
     pub log: &'a str,
     /// Lines `NAME SECONDS`.
@@ -196,7 +175,8 @@ impl Row {
             seed: boot.seed,
             step_us: pass.step_us,
             quanta: pass.quanta(),
-            job: Some(JobClock::new(evidence)?),
+            step_ns: Some(evidence.job_ns as f64 / pass.quanta() as f64),
+            job_slowdown: None,
             slowdown: Range {
                 free: slowdown(&free, pass.mode, noiseless_ns),
                 half_speed: slowdown(measured, pass.mode, noiseless_ns),
@@ -222,7 +202,8 @@ pub mod tests {
 
     /// The quantum of a step of 250 ms.
     const NOISELESS: u64 = 249_999_955;
-    const STEP: u64 = 260_000_000;
+    /// The same with its barrier.
+    pub const STEP: u64 = 260_000_000;
     const ENDS: &str = "0 0 4 0 0 end\n0 1 4 0 0 end\n";
 
     /// Rank 0 loses 1 % of the job to the tick. Later, rank 1 loses 2 % to a daemon on its sibling.
@@ -231,15 +212,18 @@ pub mod tests {
         quanta_ns[0][1] += NOISELESS / 25;
         quanta_ns[1][2] += NOISELESS / 25 * 2;
         let (operations, expected) = ("scrape 9.5\nscrape 10.5\nftrace 10.6\nscrape 12\n", vec!["scrape".into()]);
-        // A system call in the last barrier costs the job another 2 %.
-        let (starts_ns, job_ns) = ([0, 1, 2, 3].map(|step| step * STEP).into(), 4 * STEP + STEP / 5);
-        let (window, speeds) = ((10.0, 11.0), Vec::new());
-        Evidence { run: 0, quanta_ns, job_ns, starts_ns, log, operations, window, expected, speeds }
+        // A system call in a barrier costs the job another 2 %.
+        let (job_ns, window) = (4 * STEP + STEP / 5, (10.0, 11.0));
+        Evidence { run: 0, quanta_ns, job_ns, log, operations, window, expected, speeds: Vec::new() }
     }
 
     fn judge(system: System, mode: Mode, evidence: &Evidence) -> Result<Row> {
         let pass = Pass { load: Load::Daemons, mode, step_us: 250_000, seconds: 1 };
-        Row::new(&Boot { system, ranks: 2, spare: Spare::First, seed: 1, passes: vec![pass] }, &pass, evidence)
+        Row::new(
+            &Boot { system, ranks: 2, spare: Spare::First, seed: 1, passes: vec![pass], is_noiseless: false },
+            &pass,
+            evidence,
+        )
     }
 
     pub fn example(system: System, mode: Mode) -> Row {

@@ -36,7 +36,7 @@ pub fn measure(builder: &Builder, ranks: u32, systems: &[System]) -> Result<Vec<
     let boot = |&system: &System| {
         let passes =
             [STEPS, Pass { load: Load::Quiet, ..STEPS }].into_iter().chain(system.row().shares_cores.then_some(LONG));
-        Boot { system, ranks, spare: Spare::First, seed: 1, passes: passes.collect() }
+        Boot { system, ranks, spare: Spare::First, seed: 1, passes: passes.collect(), is_noiseless: false }
     };
     let all = slowdown::measure_or_fail(&Parts::build(builder, systems)?, &Vec::from_iter(systems.iter().map(boot)))?;
     Ok(all.iter().map(|rows| figures(rows)).collect())
