@@ -4,15 +4,14 @@
 use super::suite::Run;
 use super::tally::Tally;
 use crate::build::Builder;
-use crate::machine::job::{self, Job, JobFile};
-use crate::machine::parallel;
+use crate::machine::job::JobFile;
+use crate::machine::parallel::{self, Launch, TRUE_PAUSE_NS};
 use crate::machine::qemu::{Machine, System};
 use crate::support::progress::Step;
 use crate::support::tail;
 use anyhow::{Result, anyhow, ensure};
 use fs_err as fs;
 use std::process::Command;
-use std::time::Duration;
 
 const FOLDER: &str = "linux-guest-patches/tests/actors";
 const SOURCES: &str = "main.c support.c canaries.c counters.c cpus.c groups.c irqs.c jobs.c loads.c tracers.c";
@@ -123,18 +122,16 @@ impl<'a> Stage<'a> {
     }
 
     fn play(&self, lists: &[String]) -> Result<Played> {
-        let job = Job {
+        let launch = Launch {
+            title: "actors",
             machine: &machine(),
             system: System::Vendor { kernel: &self.builder.vendor()?, arguments: "" },
             image: &self.builder.vendor_image_with(&[])?,
-            keep_image: false,
             files: &[&self.files[..], &[("lists".into(), (lists.join("\n") + "\n").into())]].concat(),
-            words: &format!("{} oops=panic", parallel::WORDS),
-            meter: None,
-            timeout: Duration::from_secs(1200 * (1 + lists.len() as u64)),
+            pause_ns: TRUE_PAUSE_NS,
+            guess_seconds: 40 * (1 + lists.len() as u32),
         };
-        let emulator = Command::new(self.builder.broadcast_qemu()?.join("qemu-system-x86_64"));
-        let outcome = job::run_on(&job, &parallel::devices(), emulator, |_| {})?;
+        let outcome = launch.run(&self.builder)?.outcome;
         let played = read_console(&outcome.console);
         if played.fault.is_none() {
             outcome.expect_success("actors")?;
