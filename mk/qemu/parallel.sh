@@ -48,6 +48,9 @@ edit target/i386/tcg/seg_helper.c '^#include "qemu.osdep.h"' 'a #include "sysemu
 # A disk (with ioeventfd=off) answers within the instruction that asks it, so the host's speed does not show.
 edit hw/block/virtio-blk.c '^#include "qemu.osdep.h"' 'a #include "sysemu/cpu-timers.h"'
 edit hw/block/virtio-blk.c '^    virtio_blk_handle_vq(s, vq);' 'a if (icount_enabled()) blk_drain(s->blk);'
+# Each request ends before the next one begins. The host's threads would end them in an order of their own.
+edit hw/block/virtio-blk.c 'while ((req = virtio_blk_get_request' \
+	'a if (icount_enabled()) { if (mrb.num_reqs) virtio_blk_submit_multireq(s, \&mrb); blk_drain(s->blk); }'
 
 # Each turn casts the CPU's class several times, which would take an eighth of the host's time.
 edit qom/object.c 'class || !class->interfaces' 'i if (!strcmp(typename, "cpu")) return class;'
