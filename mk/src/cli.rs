@@ -108,6 +108,7 @@ pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
         Verb::Report { folder } if slowdown::has_report(folder) => return slowdown::show_again(folder),
         Verb::Report { folder } => return report(folder),
         Verb::Doc { document } => return doc::run(&tree, *document).map(|()| ExitCode::SUCCESS),
+        Verb::Bench(options) if options.only_merges() => return bench::run(&builder, options),
         // Mistakes on the command line are reported before anything is installed.
         Verb::Fwq(options) => options.check()?,
         Verb::Run(options) => run::check(options)?,

@@ -135,6 +135,11 @@ pub struct Bench<'a> {
 const SYSTEMS: [System; 3] = [System::Vendor, System::TacetDecoupled, System::VendorDecoupled];
 
 impl Arguments {
+    /// Whether the command only reads earlier results, and so needs no package.
+    pub fn only_merges(&self) -> bool {
+        matches!(&self.suite, Some(Suite::Scale(options)) if !options.merge.is_empty())
+    }
+
     /// Whether a QEMU is to be built.
     pub fn wants_own_qemu(&self) -> bool {
         matches!(self.suite, Some(Suite::Calls(_) | Suite::Scale(_) | Suite::Upcalls(_)))

@@ -90,7 +90,7 @@ pub struct Arguments {
     parts: Vec<Part>,
     /// Measure nothing, and make one report of the scale.json of several runs. A later file's figure replaces an earlier one's
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["ranks", "systems", "parts"])]
-    merge: Vec<PathBuf>,
+    pub(super) merge: Vec<PathBuf>,
     /// Directory for scale.json and scale.svg [default: out/scale-DATE]
     #[arg(long)]
     out: Option<PathBuf>,
