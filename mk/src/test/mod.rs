@@ -317,9 +317,12 @@ mod tests {
     #[test]
     fn a_slice_compiles_only_the_programs_that_its_suites_use() {
         let tree = crate::support::tree::Tree::at(Path::new("none"), Path::new("none"));
-        for (line, is_debug, has_manager) in
-            [("", true, false), ("--slice module", true, false), ("--slice figures", false, false)]
-        {
+        for (line, is_debug, has_manager) in [
+            ("", true, false),
+            ("--slice module", true, false),
+            ("--slice parallel-time", true, false),
+            ("--slice figures", false, false),
+        ] {
             let options = parse(line);
             for suite in options.suites() {
                 let builder = options.task(&Builder::new(&tree), suite).run.builder;

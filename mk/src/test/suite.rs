@@ -23,7 +23,9 @@ pub enum Tier {
 pub enum Slice {
     /// The module's life and controls, the guard, and sites; needs no further build
     Module,
-    /// Noise, counters and upcalls; builds the optimised commands and the emulator with parallel time
+    /// A node's other actors, upcalls, system calls and counters; builds the emulator with parallel time
+    ParallelTime,
+    /// Noise and the figures of `mk fwq`; builds that emulator and the optimised commands
     Figures,
     /// The node manager, cells, and the command lines of all releases; builds gossip-mgr
     Manager,

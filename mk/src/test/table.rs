@@ -216,6 +216,50 @@ pub const SUITES: &[Suite] = &[
         ..MODULE
     },
     Suite {
+        name: "actors",
+        tier: Tier::Full(Slice::ParallelTime),
+        about: "the module beside hotplug, cgroups, interrupts, real-time tasks and tracers: fixed scenes, and random \
+                lists (`--actions`, `--seed`). A failure names the shortest list that repeats it",
+        cpu_seconds: Some(0),
+        packages: &[MACHINE, &["qemu"]],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        run: super::actors::run,
+        ..MODULE
+    },
+    Suite {
+        name: "upcalls",
+        tier: Tier::Full(Slice::ParallelTime),
+        about: "timers, messages and blocks, on plain Linux and in both layouts. When whole, also the storm, a million messages and boot mode",
+        cpu_seconds: Some(0),
+        packages: &[MACHINE, &["qemu"]],
+        packages_when_whole: &["linux"],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        run: super::rigged::upcalls,
+        ..MODULE
+    },
+    Suite {
+        name: "calls",
+        tier: Tier::Full(Slice::ParallelTime),
+        about: "the calls that a core answers, in seeded races; the time of calls and of 8 ranks beside confined Linux. When whole, longer races",
+        cpu_seconds: Some(120),
+        packages: &[MACHINE, &["qemu"]],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        lane: Lane::Beside,
+        run: super::calls::run,
+        ..MODULE
+    },
+    Suite {
+        name: "counters",
+        tier: Tier::Full(Slice::ParallelTime),
+        about: "perf, PAPI and resctrl in both layouts, on AMD's registers. When whole, also on Intel's, faulty ones and none",
+        cpu_seconds: Some(0),
+        packages: &[MACHINE, &["qemu", "counters"]],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        lane: Lane::Beside,
+        run: super::rigged::counters,
+        ..MODULE
+    },
+    Suite {
         name: "fwq",
         tier: Tier::Full(Slice::Figures),
         about: "the figures of `mk fwq` on eight ranks: siblings beat Linux beside daemons, and starve no other work",
@@ -234,53 +278,6 @@ pub const SUITES: &[Suite] = &[
         packages: &[MACHINE, HOST],
         tools: Tools::Optimised,
         run: noise,
-        ..MODULE
-    },
-    Suite {
-        name: "counters",
-        tier: Tier::Full(Slice::Figures),
-        about: "perf, PAPI and resctrl in both layouts, on AMD's registers. When whole, also on Intel's, faulty ones and none",
-        cpu_seconds: Some(0),
-        packages: &[MACHINE, &["qemu", "counters"]],
-        tools: Tools::Optimised,
-        builds: &[Build::Image, Build::Module, Build::Qemu],
-        lane: Lane::Beside,
-        run: super::rigged::counters,
-        ..MODULE
-    },
-    Suite {
-        name: "actors",
-        tier: Tier::Full(Slice::Figures),
-        about: "the module beside hotplug, cgroups, interrupts, real-time tasks and tracers: fixed scenes, and random \
-                lists (`--actions`, `--seed`). A failure names the shortest list that repeats it",
-        cpu_seconds: Some(0),
-        packages: &[MACHINE, &["qemu"]],
-        builds: &[Build::Image, Build::Module, Build::Qemu],
-        run: super::actors::run,
-        ..MODULE
-    },
-    Suite {
-        name: "calls",
-        tier: Tier::Full(Slice::Figures),
-        about: "the calls that a core answers, in seeded races; the time of calls and of 8 ranks beside confined Linux. When whole, longer races",
-        cpu_seconds: Some(120),
-        packages: &[MACHINE, &["qemu"]],
-        builds: &[Build::Image, Build::Module, Build::Qemu],
-        lane: Lane::Beside,
-        run: super::calls::run,
-        ..MODULE
-    },
-    Suite {
-        name: "upcalls",
-        tier: Tier::Full(Slice::Figures),
-        about: "timers, messages and blocks, on plain Linux and in both layouts. When whole, also the storm, a million messages and boot mode",
-        cpu_seconds: Some(0),
-        packages: &[MACHINE, &["qemu"]],
-        packages_when_whole: &["linux"],
-        tools: Tools::Optimised,
-        builds: &[Build::Image, Build::Module, Build::Qemu],
-        lane: Lane::Beside,
-        run: super::rigged::upcalls,
         ..MODULE
     },
     Suite {
