@@ -142,7 +142,10 @@ fn the_verdict_on_a_program_tells_the_price_of_its_calls() {
 #[test]
 fn one_warning_of_decouple_leaves_a_slower_program_undecided() {
     let mut report = compared(&[TICK], &[], [1.5, 1.501, 1.499]);
-    for (warnings, is_undecided) in [(json!([]), false), (json!(["decouple: solver: warning: a text"]), true)] {
+    let of_calls = "decouple: solver: warning: it lost 9.0 % of its time on the way to Linux and back (20000 write)";
+    for (warnings, is_undecided) in
+        [(json!([]), false), (json!([of_calls]), false), (json!(["decouple: solver: warning: a text"]), true)]
+    {
         report["program"] = json!({"command": "solver", "waits": {}, "warnings": warnings});
         let (text, shown) = show(&Place::new(), &report, "");
         assert_eq!(shown["verdict"]["kind"] == "undecided", is_undecided, "{text}");

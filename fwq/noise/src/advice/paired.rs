@@ -9,6 +9,9 @@ use crate::units::{counted, each, percent, ratio};
 /// Added to each round's share of lost time, so that a silent round has a logarithm.
 const NOISE_FLOOR: f64 = 1e-6;
 
+/// A part of the warning that forwarded calls have cost time. That cost is Tacet's, so the run counts.
+const OF_CALLS: &str = "on the way to Linux and back";
+
 /// The result of timing the user's program.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Timed {
@@ -75,7 +78,8 @@ impl Paired {
 
     pub fn of_program(&self, report: &Report) -> (Timed, String) {
         let (time, change) = (self.time, percent((self.time.mean - 1.0).abs()));
-        let has_warnings = report.program.as_ref().is_some_and(|program| !program.warnings.is_empty());
+        let has_warnings =
+            report.program.iter().flat_map(|program| &program.warnings).any(|line| !line.contains(OF_CALLS));
         let runs = counted(report.linux.rounds() as usize, "run");
         if time.is_lower() && time.mean <= 1.0 - NEGLIGIBLE {
             (Timed::Faster, format!("The program takes {change} less time decoupled."))
