@@ -27,8 +27,11 @@ becomes() {
 # run COMMAND...: sets $status and $said (standard output and error)
 run() {
 	said=$("$@" 2>&1) && status=0 || status=$?
-	# This warning depends on the host's load. `mk test site` checks it.
-	case $said in *'work on its SMT siblings'*) said=$(printf '%s\n' "$said" | grep -v 'work on its SMT siblings') ;; esac
+	# These two warnings depend on the host's load. The suites `site` and `calls` check them.
+	case $said in *'its SMT siblings'* | *'way to Linux and back'*)
+		said=$(printf '%s\n' "$said" | grep -v -e 'work on its SMT siblings' -e 'on the way to Linux and back')
+		;;
+	esac
 }
 
 # refused NAME MESSAGE COMMAND...: the command fails with status 125 and this message

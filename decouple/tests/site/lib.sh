@@ -53,7 +53,7 @@ runs_on() {
 }
 
 # The same on a machine without other jobs, and without a word of decouple. A slow host can make any sibling look busy.
-gets() { settled && runs_on "$@" && ! grep -v 'work on its SMT siblings' /run/err | grep decouple:; }
+gets() { settled && runs_on "$@" && ! grep -v -e 'work on its SMT siblings' -e 'on the way to Linux and back' /run/err | grep decouple:; }
 
 says() { run "${@:2}" && grep -qe "$1" /run/err; }
 

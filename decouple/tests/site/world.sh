@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # A decoupled program sees Linux. limits.sh runs these checks with whole cores, and layouts.sh with siblings.
 
-silent() { settled && run "$@" && ! grep -v 'work on its SMT siblings' /run/err | grep decouple:; }
+silent() { settled && run "$@" && ! grep -v -e 'work on its SMT siblings' -e 'on the way to Linux and back' /run/err | grep decouple:; }
 one_line() { settled && says "$@" && [ "$(grep -v 'work on its SMT siblings' /run/err | grep -c decouple:)" = 1 ]; }
 
 # The caller's state varies with the seed, too. observe SEED COMMAND...
