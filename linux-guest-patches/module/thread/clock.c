@@ -67,6 +67,7 @@ static u64 process_ns(void)
 /* current has read a clock, or has got its @usage. */
 void decouple_offer_clocks(struct decouple_answers *a, void __user *usage)
 {
+	struct prev_cputime *last = &current->signal->prev_cputime;
 	struct mk_answers *shared = a->shared;
 	u64 clocks = MK_CLOCK_OF_THREAD | MK_CLOCK_OF_PROCESS;
 
@@ -88,7 +89,9 @@ void decouple_offer_clocks(struct decouple_answers *a, void __user *usage)
 	else
 		clocks = MK_CLOCK_OF_THREAD;
 	a->peak_pages = clocks & MK_CLOCK_OF_USAGE ? get_mm_hiwater_rss(current->mm) + 1 : 0;
-	shared->user_ns = READ_ONCE(current->signal->prev_cputime.utime);
+	/* A tick since the call has added to the clocks, and the usage must not fall behind them. */
+	shared->user_ns = max_t(s64, READ_ONCE(last->utime),
+				shared->process_ns - READ_ONCE(last->stime));
 	shared->thread_ns = current->se.sum_exec_runtime;
 	shared->clock_rate = mk_ticks_to_ns(BIT_ULL(32));
 	shared->clock_tsc = rdtsc_ordered();
