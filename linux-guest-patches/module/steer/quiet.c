@@ -221,6 +221,18 @@ bool decouple_is_idle(unsigned int cpu)
 	return result;
 }
 
+/* A quiet CPU of @allowed on which only its neighbour's context runs; or -1. */
+int decouple_find_lingering(const struct cpumask *allowed)
+{
+	unsigned int cpu;
+
+	for_each_cpu_and(cpu, &decouple_quiet, allowed)
+		if (cpu_active(cpu) &&
+		    READ_ONCE(per_cpu(watches, cpu).running) == decouple_neighbour(cpu))
+			return cpu;
+	return -1;
+}
+
 /* A site may hide the processes of other users (hidepid), so their names are only for root. */
 static ssize_t show_tally(struct tally *tally, char *buf, ssize_t at)
 {

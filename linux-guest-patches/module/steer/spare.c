@@ -177,6 +177,12 @@ bool decouple_may_balance(void)
 	return READ_ONCE(balanced_rounds);
 }
 
+/* The same, except on a full node, where the load balancer always may. */
+bool decouple_has_overflow(void)
+{
+	return decouple_may_balance() && cpumask_intersects(&spare, cpu_online_mask);
+}
+
 /* The monitor is late, perhaps because it waits on a spare CPU. Other work may wait there, too. */
 void decouple_distrust_spares(void)
 {

@@ -3,6 +3,7 @@
  * Keeps Linux's tasks off the quiet CPUs. The scheduler takes such a CPU for an idle core, and would
  * prefer it for each task that wakes or waits. Timers follow their tasks. No affinity changes.
  */
+#include <linux/sched/rt.h>
 #include <linux/tick.h>
 #include <linux/workqueue.h>
 #include "compat/wrapper.h"
@@ -58,13 +59,32 @@ static bool is_at_home(struct task_struct *task, int cpu)
 	return decouple_neighbour(cpu) == task && cpumask_test_cpu(cpu, task->cpus_ptr);
 }
 
+/*
+ * A task must not wait behind a real-time task while another CPU only waits for a trap. Linux takes
+ * the CPU of a lingering context for busy, and so may have found no idle one.
+ */
+static int evade_real_time(struct task_struct *task, int cpu)
+{
+	int lingering, spare;
+
+	if (rt_prio(task->prio) || cpumask_empty(&decouple_quiet) || !decouple_runs_real_time(cpu))
+		return cpu;
+	lingering = decouple_find_lingering(task->cpus_ptr);
+	if (lingering < 0)
+		return cpu;
+	spare = decouple_choose_spare(task->cpus_ptr, lingering, true);
+	return spare < 0 ? lingering : spare;
+}
+
 /* Linux has chosen @cpu for a task that wakes, forks or executes a program. */
 static int correct(struct task_struct *task, int cpu)
 {
 	struct task_struct *neighbour = decouple_neighbour(cpu);
 	int spare;
 
-	if (!neighbour || neighbour == task)
+	if (!neighbour)
+		return evade_real_time(task, cpu);
+	if (neighbour == task)
 		return cpu;
 	spare = decouple_choose_spare(task->cpus_ptr, cpu, decouple_is_light(task));
 	return spare < 0 ? cpu : spare;

@@ -34,6 +34,7 @@ u64 decouple_take_movable_ns(unsigned int cpu);
 struct task_struct *decouple_get_intruder(unsigned int cpu);
 bool decouple_runs_real_time(unsigned int cpu);
 bool decouple_is_idle(unsigned int cpu);
+int decouple_find_lingering(const struct cpumask *allowed);
 
 /* spare.c: the spare CPUs, their load, and the overflow to quiet CPUs */
 void decouple_spare_init(void);
@@ -45,6 +46,7 @@ bool decouple_is_light(struct task_struct *task);
 void decouple_note_arrival(struct task_struct *task);
 void decouple_note_preemption(struct task_struct *task);
 bool decouple_may_balance(void);
+bool decouple_has_overflow(void);
 void decouple_distrust_spares(void);
 void decouple_review_spares(void);
 unsigned int decouple_housekeeper(void);

@@ -14,6 +14,7 @@
 #include <asm/segment.h>
 #include "core/core.h"
 #include "counters/counters.h"
+#include "steer/steer.h"
 #include "thread.h"
 
 /* The ticks of a longer pause would take more time from the thread than a wake does. */
@@ -28,9 +29,10 @@ void decouple_review_lingering(struct decouple_thread *t)
 	t->may_linger = decouple_has_mwait() && housekeeping_cpu(cpu, HK_TYPE_TICK) &&
 			current->prio >= MAX_RT_PRIO && !decouple_has_cpu_timer(current) &&
 			!decouple_has_events(current);
-	/* The scheduler takes the CPU for busy, so the CPU must be this context's alone. */
+	/* The scheduler takes the CPU for busy, so no other work may need the CPU. */
 	if (decouple_on_siblings)
-		t->may_linger &= cpu == decouple_places[t->seat->core->number].linux_cpu;
+		t->may_linger &= cpu == decouple_places[t->seat->core->number].linux_cpu &&
+				 !decouple_has_overflow();
 	else
 		t->may_linger &= cpumask_weight(&decouple_occupied) <= num_online_cpus();
 }
