@@ -58,6 +58,13 @@ is_port() { [ ! -e /sys/module/decouple/initstate ]; }
 on_siblings() { grep -qs '^siblings' "$sysfs/layout"; }
 if on_siblings; then core2=3 both=1,3 cpu1=0 cpu2=2; else core2=2 both=1-2 cpu1=1 cpu2=2; fi
 
+# took WORDS: sets $one to the core that a command got without -c, and $other to the other core. That is core 1, but with
+# siblings the command's present CPU decides. $said has the core's number after WORDS.
+took() {
+	one=1 other=$core2
+	if on_siblings; then case $said in *"$1 3"*) one=3 other=1 ;; esac; fi
+}
+
 value() { cat "$sysfs/core$1/$2"; }
 state_is() { [ "$(value "$1" state)" = "$2" ]; }
 occupied() { case $(value "$1" state) in running | trapped) true ;; *) false ;; esac; }

@@ -23,15 +23,18 @@ else
 	has 'who is bound to a service core takes the last one' 'rank 0 of 2: before 0 after 2 sum 2' "$said"
 fi
 run mpirun --bind-to none -n 1 decouple --now "$BIN/mpi_hello"
-has 'decoupled at once' 'rank 0 of 1: before 1 after 1 sum 1' "$said"
-has 'and to the end' 'rank 0 ends on 1' "$said"
+took 'after'
+has 'decoupled at once' "rank 0 of 1: before $one after $one sum 1" "$said"
+has 'and to the end' "rank 0 ends on $one" "$said"
 run mpirun --bind-to none -n 1 decouple sh -c "'$BIN/mpi_hello'; exit \$?"
-has 'MPI in a child of a script' 'rank 0 of 1: before 0 after 1 sum 1' "$said"
+took 'after'
+has 'MPI in a child of a script' "rank 0 of 1: before 0 after $one sum 1" "$said"
 is 'MPI in a child of a script: status' 0 $status
 run mpirun -n 1 decouple python3 -c "import ctypes; print(ctypes.CDLL('$BIN/mpi_plugin.so').run())"
 is 'MPI loaded late, as by Python' '0 42' "$status $said"
 run mpirun --bind-to none -n 1 decouple env LD_AUDIT="$BIN/slow_linker.so" "$BIN/mpi_hello"
-has 'a rank whose dynamic linker is slow waits for MPI_Init' 'rank 0 of 1: before 0 after 1 sum 1' "$said"
+took 'after'
+has 'a rank whose dynamic linker is slow waits for MPI_Init' "rank 0 of 1: before 0 after $one sum 1" "$said"
 
 run mpirun -n 2 decouple -c $both "$BIN/mpi_long"
 has 'long messages arrive as they were sent' 'rank 0: 200 of 200' "$said"

@@ -12,7 +12,8 @@ holder=$(value 1 reserved_by)
 refused 'a reserved core names the holder' "core 1 is reserved by PID $holder (corectl-hold)" decouple -c 1 true
 refused 'reserve it again' 'is reserved by PID' corectl reserve 1
 run decouple --reservation "$holder" -v true
-has 'who names the holder may' 'decoupled onto core 1' "$said"
+took 'onto core'
+has 'who names the holder may' "decoupled onto core $one" "$said"
 run corectl release 1
 is 'release one' '0 ' "$status $said"
 is 'the other one is kept' 'idle reserved' "$(value 1 state) $(value $core2 state)"
@@ -30,7 +31,7 @@ becomes 'reset brings the thread back' state_is 1 idle
 becomes 'reset gives up the reservation' state_is $core2 idle
 end_worker "$pid"
 
-run "$BIN/libuser"
+if on_siblings; then run "$BIN/libuser" siblings; else run "$BIN/libuser"; fi
 is 'the C library' '0 ok libuser' "$status $said"
 for core in 1 $core2; do becomes "core $core is free after all" state_is $core idle; done
 plan

@@ -2,15 +2,20 @@
 . "$(dirname "$0")/lib.sh"
 
 run decouple -t all "$BIN/omp"
-is "OpenMP's threads: as many as cores, each on its own" "0 2 threads on 1 $core2" "$status $said"
+took 'threads on'
+is "OpenMP's threads: as many as cores, each on its own" "0 2 threads on $one $other" "$status $said"
 run env LD_PRELOAD=libomp.so.5 decouple -t all "$BIN/omp"
-is "the same with LLVM's run-time" "0 2 threads on 1 $core2" "$status $said"
+took 'threads on'
+is "the same with LLVM's run-time" "0 2 threads on $one $other" "$status $said"
 run env OMP_NUM_THREADS=2 decouple -t 1 "$BIN/omp"
-is 'so many threads, the others on Linux' '0 2 threads on 1 0' "$status $said"
+took 'threads on'
+is 'so many threads, the others on Linux' "0 2 threads on $one 0" "$status $said"
 run env OMP_NUM_THREADS=2 decouple "$BIN/omp"
-is 'the main thread alone, without --threads' '0 2 threads on 1 0' "$status $said"
+took 'threads on'
+is 'the main thread alone, without --threads' "0 2 threads on $one 0" "$status $said"
 run env OMP_NUM_THREADS=2 DECOUPLE_HELPERS=libgomp decouple -t all "$BIN/omp"
-is 'helper threads stay on Linux' '0 2 threads on 1 0' "$status $said"
+took 'threads on'
+is 'helper threads stay on Linux' "0 2 threads on $one 0" "$status $said"
 run env OMP_NUM_THREADS=2 OMP_PROC_BIND=close "OMP_PLACES={$cpu1},{$cpu2}" decouple -t all "$BIN/omp"
 is 'places are followed' "0 2 threads on 1 $core2" "$status $said"
 run env OMP_NUM_THREADS=2 GOMP_CPU_AFFINITY=$cpu1,$cpu2 OMP_DISPLAY_ENV=true decouple -t all "$BIN/omp"
@@ -33,13 +38,17 @@ run env OMP_NUM_THREADS=3 decouple -t all "$BIN/omp"
 is 'more threads than cores: status' 0 $status
 is 'more threads than cores: one line' 1 "$(echo "$said" | grep -c 'some threads r.n on Linux')"
 run env OMP_NUM_THREADS=3 decouple --policy=prefer -t all "$BIN/omp"
-has 'more threads than cores, with prefer: one runs on Linux' '3 threads on 1' "$said"
+took 'threads on'
+has 'more threads than cores, with prefer: one runs on Linux' "3 threads on $one" "$said"
 refused 'more threads asked for than cores' "3 threads, but of the compute cores $both only 2 are free" decouple -t 3 true
 refused 'threads of a static program' 'only the main thread' decouple -t all "$BIN/hello_static"
 
 run decouple -t all "$BIN/pthreads"
-for what in "exit of a thread on core $core2" cancellation 'robust mutex' 'inheriting mutex'; do
-	has "threads on two cores: $what" "$what" "$said"
+# With siblings the main thread may have either core.
+other=$core2
+if on_siblings; then case $said in *'on core 1'*) other=1 ;; esac; fi
+for what in "exit of a thread on core $other" cancellation 'robust mutex' 'inheriting mutex'; do
+	has "threads on two cores: ${what% on core*}" "$what" "$said"
 done
 run decouple "$BIN/pthreads"
 for what in 'exit of a thread on core 0' cancellation 'robust mutex' 'inheriting mutex'; do

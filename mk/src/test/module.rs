@@ -335,7 +335,7 @@ impl<'a> Tests<'a> {
                 files.push((name, content));
             }
         }
-        // With two NUMA nodes the caller's present CPU would decide which core a command gets.
+        // The scripts expect one NUMA node.
         let machine = if self.siblings { with_smt(Machine::new(4, "1G"), 1) } else { small() };
         self.boot(&title, &machine, "", (&script, &files), Duration::from_secs(seconds + 300), tally).map(drop)
     }

@@ -15,7 +15,8 @@
 		}											\
 	} while (0)
 
-int main(void)
+/* With an argument: the sibling layout, where the present CPU decides which core a thread gets. */
+int main(int argc, char **argv)
 {
 	struct decouple_reservation *reservation;
 	struct decouple_core cores[64];
@@ -27,12 +28,12 @@ int main(void)
 	EXPECT(cores[0].state == DECOUPLE_IDLE && cores[0].pid == 0 && cores[0].uid == -1);
 
 	core = decouple_attach(0, 0, DECOUPLE_ANY_CORE);
-	EXPECT(core == cores[0].core);
+	EXPECT(core == cores[0].core || (argc > 1 && core == cores[1].core));
 	EXPECT(decouple_status(cores, 64) == count);
 	for (i = 0; i < count; i++)
 		found += cores[i].core == core && cores[i].pid == getpid() && cores[i].tid == getpid();
 	EXPECT(found == 1);
-	EXPECT(strcmp(cores[0].comm, "libuser") == 0);
+	EXPECT(strcmp(cores[core != cores[0].core].comm, "libuser") == 0);
 	EXPECT(decouple_attach(0, 0, DECOUPLE_ANY_CORE) == -EALREADY);
 	EXPECT(decouple_detach(0, 0) == 0);
 	EXPECT(decouple_detach(0, 0) == -ENOENT);
