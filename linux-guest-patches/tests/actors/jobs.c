@@ -291,7 +291,7 @@ static long rings_at(int cpu)
 	return sum;
 }
 
-/* The job in @slot is the only one, and rings at the end of each step. */
+/* The job in @slot is the only one. It counts events, so its context sleeps, and each step rings. */
 static bool expect_own_bell(int slot, int unused)
 {
 	long rings = rings_at(2 * slot), steps = board[slot].steps;
