@@ -37,7 +37,7 @@ const REFERENCES: &[(&str, Option<u64>, u64)] = &[
     ("retype+delete of an endpoint", Some(1739), 805),
     ("vCPU: system call of the user context to Linux's entry", None, 176),
     ("vCPU: resume to the user context", None, 218),
-    (TRAPPED, None, 240),
+    (TRAPPED, None, 243),
     // 138 instructions while the core polls. On a busy host the core may have halted; then it loads
     // the page tables again.
     (ANSWERED, None, 142),
