@@ -45,7 +45,7 @@ int main(int argc, char **argv)
 
 	/*
 	 * Only the first thread speaks MPI. To ask for that by MPI_Init_thread has Open MPI use cmpxchg16b, which the emulated machine
-	 * lacks (docs/CAVEATS.md).
+	 * lacks (docs/testing.md).
 	 */
 	MPI_Init(&argc, &argv);
 	MPI_Comm_rank(MPI_COMM_WORLD, &rank);

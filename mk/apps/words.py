@@ -4,7 +4,7 @@ from collections import Counter
 
 import mpi4py
 
-# With threads Open MPI uses cmpxchg16b, which the emulated machine lacks (docs/CAVEATS.md).
+# With threads Open MPI uses cmpxchg16b, which the emulated machine lacks (docs/testing.md).
 mpi4py.rc.threads = False
 
 # This import calls MPI_Init, so the setting above comes first.

@@ -278,7 +278,7 @@ fn attempt(job: &Job, qemu: &mut Command, folder: TempDir, mut each: impl FnMut(
     if ended.code() == Some(1) && text.is_empty() && !messages.trim().is_empty() {
         bail!("QEMU could not start: {}", messages.trim());
     }
-    // While Linux sizes the BARs of PCI devices, another core can meet a stale memory map of QEMU 7.2 (CAVEATS).
+    // While Linux sizes PCI BARs, another core can meet a stale memory map of QEMU 7.2 (docs/testing.md).
     if is_early && ended.signal() == Some(Signal::SIGSEGV as i32) && !read_log().contains(INITRAMFS_BEGUN) {
         return Ok(Attempt::FailedEarly { reason: "QEMU crashed", folder, log: read_log() });
     }

@@ -19,7 +19,7 @@ pub const MODES: &[&str] = &["undecoupled", "decoupled", "shared", "moved"];
 /// Time limit of one program in one mode, seconds.
 const SECONDS: u64 = 300;
 
-/// The guest Linux warns of a program's private copy of a device's page (docs/CAVEATS.md).
+/// The guest Linux warns of a program's private copy of a device's page (docs/boot/limits.md).
 pub const PRIVATE_COPY: &str = "WARNING: .* at mm/memory.c:.* do_wp_page";
 
 const RUN: &str = "sh modes/run.sh";

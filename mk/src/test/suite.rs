@@ -23,9 +23,9 @@ pub enum Tier {
 pub enum Slice {
     /// The module's life and controls, the guard, and sites; needs no further build
     Module,
-    /// A node's other actors, upcalls, system calls and counters; builds the emulator with parallel time
+    /// A node's other actors, upcalls and system calls; builds the emulator with parallel time
     ParallelTime,
-    /// Noise and the figures of `mk fwq`; builds that emulator and the optimised commands
+    /// Counters, noise and the figures of `mk fwq`; builds that emulator and the optimised commands
     Figures,
     /// The node manager, cells, and the command lines of all releases; builds gossip-mgr
     Manager,
