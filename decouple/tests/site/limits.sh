@@ -57,8 +57,8 @@ forced_off() {
 
 # The module expects another structure, which is the same to it as a kernel that passes another one.
 other_arguments() {
-	sed 's/\x00seq_file\x00/\x00seq_fill\x00/' decouple.ko >other.ko &&
-		says 'show_stat (it has other arguments)' tacet on --module other.ko && grep cpu0 /proc/stat
+	sed 's/int(seq_file, \*)/int(seq_fill, *)/' decouple.ko >other.ko &&
+		says 'show_stat (it has another prototype)' tacet on --module other.ko && grep cpu0 /proc/stat
 }
 
 # names_key CERTIFICATE FILE LINE: on a locked-down machine whose /etc has only this line, tacet check names the certificate.
