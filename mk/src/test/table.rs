@@ -147,7 +147,7 @@ pub const SUITES: &[Suite] = &[
         name: "module life",
         tier: Tier::Full(Slice::Module),
         about: "launches (`--launches`), hotplug, KVM, suspend, kexec, a crash",
-        cpu_seconds: Some(0),
+        cpu_seconds: Some(232),
         run: |run, tally| Tests::each(run, |tests| tests.life(run.settings.launches, tally)),
         ..MODULE
     },
@@ -155,7 +155,7 @@ pub const SUITES: &[Suite] = &[
         name: "module controls",
         tier: Tier::Full(Slice::Module),
         about: "profilers, partitions and quotas with siblings, auditd, and the switches of ftrace and kprobes",
-        cpu_seconds: Some(0),
+        cpu_seconds: Some(82),
         run: |run, tally| Tests::each(run, |tests| tests.controls(tally)),
         ..MODULE
     },
@@ -163,7 +163,7 @@ pub const SUITES: &[Suite] = &[
         name: "module hardware",
         tier: Tier::Full(Slice::Module),
         about: "SMT, hibernation and machine checks",
-        cpu_seconds: Some(0),
+        cpu_seconds: Some(90),
         run: |run, tally| Tests::each(run, |tests| tests.hardware(tally)),
         ..MODULE
     },
@@ -171,7 +171,7 @@ pub const SUITES: &[Suite] = &[
         name: "module isolation",
         tier: Tier::Full(Slice::Module),
         about: "a short run with `pti=on`, and a walk through the compute cores' page tables",
-        cpu_seconds: Some(0),
+        cpu_seconds: Some(47),
         run: |run, tally| Tests::each(run, |tests| tests.isolation(tally)),
         ..MODULE
     },
@@ -179,7 +179,7 @@ pub const SUITES: &[Suite] = &[
         name: "guard threads",
         tier: Tier::Full(Slice::Module),
         about: "`module threads` under the guard; when whole, also the groups `kernel`, `programs` and `tools`",
-        cpu_seconds: Some(0),
+        cpu_seconds: Some(78),
         run: guarded,
         ..MODULE
     },
@@ -187,7 +187,7 @@ pub const SUITES: &[Suite] = &[
         name: "siblings tools",
         tier: Tier::Full(Slice::Module),
         about: "`module tools` in the sibling layout",
-        cpu_seconds: Some(276),
+        cpu_seconds: Some(148),
         lane: Lane::Beside,
         run: |run, tally| Tests::new(run, run.settings.kernel.unwrap_or_default()).on_siblings().tools(tally),
         ..MODULE
@@ -198,7 +198,7 @@ pub const SUITES: &[Suite] = &[
         about: "the module under systemd: limits, bindings, wrappers and both layouts. When whole, also real MPI \
                 libraries, Apptainer, Slurm, the manual's commands and MPI-FWQ under the meter, from the packages and on \
                 AMD's SYSRET. NAME is limits, layouts, manual, software or fwq",
-        cpu_seconds: Some(0),
+        cpu_seconds: Some(592),
         inputs: Some(&[PRODUCT, MANUAL, REST]),
         packages: &[MACHINE, HOST],
         packages_when_whole: &["debian", "qemu"],
@@ -210,7 +210,7 @@ pub const SUITES: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "Linux's own self-tests of signals, breakpoints and barriers, plain and decoupled in both layouts. When whole, \
                 also those of seccomp, x86, rseq, futexes, the vDSO, memory and clone3. NAME is `quick` or a part of a program's path",
-        cpu_seconds: Some(0),
+        cpu_seconds: Some(101),
         packages: &[MACHINE, HOST],
         run: super::selftests::run,
         ..MODULE
@@ -265,6 +265,7 @@ pub const SUITES: &[Suite] = &[
         name: "fwq",
         tier: Tier::Full(Slice::Figures),
         about: "the figures of `mk fwq` on eight ranks: siblings beat Linux beside daemons, and starve no other work",
+        // A measured 386 s, and two further boots of 55 s.
         cpu_seconds: Some(496),
         packages: &[MACHINE, &["qemu"]],
         tools: Tools::Optimised,
@@ -286,7 +287,7 @@ pub const SUITES: &[Suite] = &[
         name: "lint gossip",
         tier: Tier::Full(Slice::Manager),
         about: "clippy on gossip-mgr's crates, which the first tiers do not compile",
-        cpu_seconds: Some(0),
+        cpu_seconds: Some(130),
         inputs: Some(&[IMAGE]),
         lane: Lane::Beside,
         run: |run, tally| lint::of_manager(&run.builder, run.filter, tally),
@@ -296,7 +297,7 @@ pub const SUITES: &[Suite] = &[
         name: "module cells",
         tier: Tier::Full(Slice::Manager),
         about: "`cell` and the node manager's broker, with random changes (`--changes`)",
-        cpu_seconds: Some(0),
+        cpu_seconds: Some(189),
         tools: Tools::DebugManager,
         run: |run, tally| Tests::each(run, |tests| tests.cells(run.settings.changes, tally)),
         ..MODULE
@@ -305,7 +306,7 @@ pub const SUITES: &[Suite] = &[
         name: "input",
         tier: Tier::Full(Slice::Manager),
         about: "bad input of mk, and command lines of earlier releases",
-        cpu_seconds: Some(0),
+        cpu_seconds: Some(1),
         builds: &[Build::Image],
         run: |run, tally| {
             program::bad_input(run.filter, tally)?;
@@ -328,7 +329,8 @@ pub const SUITES: &[Suite] = &[
         name: "gossip",
         tier: Tier::Full(Slice::Manager),
         about: "the node manager's protocols in the simulator, and real daemons. When whole, also the long tests of checkpoints",
-        cpu_seconds: Some(0),
+        // The minutes of a whole run. The short run and the build of its tests are not timed.
+        cpu_seconds: Some(1200),
         inputs: Some(&[IMAGE, MANUAL]),
         packages: &[MACHINE, HOST, &["gossip"]],
         builds: &[Build::GossipTests],
@@ -343,7 +345,7 @@ pub const SUITES: &[Suite] = &[
         name: "basic",
         tier: Tier::Full(Slice::BootMode),
         about: "system calls, unmodified programs and decoupling in a guest Linux of a small configuration",
-        cpu_seconds: Some(0),
+        cpu_seconds: Some(396),
         builds: &[Build::Image, Build::SmallLinux],
         run: |run, tally| guest::basic(&run.builder, run.shortcuts(), run.filter, tally),
         ..USUAL
@@ -427,6 +429,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "install",
         about: "an installation from a USB stick, an upgrade to a broken kernel and back, and starts over the network",
+        // The minutes of a whole run. The short run and the build of its tests are not timed.
         cpu_seconds: Some(1200),
         packages: &[MACHINE, HOST, &["iso"]],
         run: |run, tally| install::run(&run.builder, run.filter, tally),
@@ -533,6 +536,7 @@ pub const SUITES: &[Suite] = &[
         name: "make",
         about: "the installer of `make install` and of the archive, the unit `tacet.service`, a killed `tacet on`, and \
                 the life of the Debian packages. NAME is installer, killed or life",
+        // The minutes of a whole run. The short run and the build of its tests are not timed.
         cpu_seconds: Some(1200),
         inputs: EVERYTHING,
         packages: &[MACHINE, HOST, &["debian", "earlier"]],
