@@ -146,7 +146,7 @@ void decouple_refuse_for_good(void)
 struct shortage {
 	struct decouple_stay *stay;
 	unsigned int demand;		/* the thread's events that need a counter */
-	unsigned int served;		/* those of them that have one of the core's */
+	unsigned int served;		/* the events that have a counter of the core */
 	struct perf_event *waiting;	/* an event that has no counter */
 	struct perf_event *last;	/* of the group that was opened last */
 };

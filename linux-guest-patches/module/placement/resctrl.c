@@ -17,7 +17,7 @@
 struct group {
 	struct list_head list;
 	struct cpumask before;	/* the group's CPUs without the module */
-	struct cpumask lost;	/* those of them that the pool has taken */
+	struct cpumask lost;	/* the CPUs of @before that the pool has taken */
 	char name[];		/* the folder below the mount point, with its last slash */
 };
 
