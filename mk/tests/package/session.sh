@@ -3,7 +3,7 @@
 # mk draws results/recording.
 # shellcheck source=mk/tests/tap.sh
 . ./tap.sh
-# Open MPI would look for its launcher by a system call between the quanta (docs/measuring.md).
+# Open MPI would look for its launcher by a system call between the quanta (docs/meter.md).
 export OMPI_MCA_mpi_yield_when_idle=0 OMPI_MCA_mpi_event_tick_rate=0
 
 # The command runs in this shell, because a later one ends its background job.

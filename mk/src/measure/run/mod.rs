@@ -66,7 +66,7 @@ impl From<Disturbance> for Activity {
 Prints a table and writes report.json and report.html. Exit status: 0 if the decoupled ranks met no stolen instruction and \
 no kernel entry in any measured quantum, 1 if they did, 2 on any other error, 130 if interrupted. The systems of \
 the stock kernel are measured first, and shown before the guest Linux is compiled. With --measure time the clock \
-judges instead (docs/measuring.md has the rules), and the systems are booted in turn for each mode and activity.
+judges instead (docs/meter.md has the rules), and the systems are booted in turn for each mode and activity.
 
 Examples:
   mk run                              the whole comparison

@@ -147,7 +147,7 @@ impl Plan {
 
     /// The command that measures with the ranks on `nodes` machines; options that say which run it is follow.
     pub fn command(&self, system: System, nodes: u32) -> String {
-        // 0 avoids system calls between the quanta (docs/measuring.md). But a rank that waits for
+        // 0 avoids system calls between the quanta (docs/meter.md). But a rank that waits for
         // another node must look for its connection, and with 0 it does so only once a minute.
         let tick = if nodes > 1 { 100_000 } else { 0 };
         let mpirun = if self.activities.contains(&Activity::Storm) { MPIRUN_IN_STORM } else { "mpirun" };
