@@ -2,7 +2,7 @@
 /*
  * actors FILE: plays each line of the file, until one finds a fault. A line is a list of actions with
  * commas, `random SEED LENGTH`, or the same without the module: `control SEED LENGTH`.
- * mk/src/test/actors.rs reads the output:
+ * mk/src/test/suites/actors.rs reads the output:
  *
  *	actors: list ACTIONS	before each list
  *	actors: step NUMBER	before each action, from 0 on

@@ -2,10 +2,10 @@
 //! and the only available one whose APIC timer has TSC deadlines. It interprets each instruction
 //! and is slow, so only the tests that need it run there.
 
+use super::harness::script;
 use super::machine::archive;
 use super::modes::compile;
 use super::output::all_pass;
-use super::script;
 use crate::build::{self, Access, Builder, Entry, Kernel, Kernels, make_iso};
 use crate::machine::split::Service;
 use crate::support::child::Running;

@@ -2,9 +2,9 @@
 
 use super::bochs;
 use super::emulator::Wrong;
+use super::harness::script::{self, Script};
 use super::iommu;
 use super::machine::{archive, to_the_end};
-use super::script::{self, Script};
 use super::tally::Tally;
 use crate::build::{Builder, Kernel, make_iso};
 use crate::machine::job::{self, Job};

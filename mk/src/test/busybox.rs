@@ -1,8 +1,9 @@
 //! Debian's kernel with only BusyBox, Tacet's module and one script of tests. Such a machine boots in seconds.
 
+use super::bochs;
+use super::harness::script;
 use super::output::read_suite;
 use super::tally::Tally;
-use super::{bochs, script};
 use crate::build::{self, Builder, Entry};
 use crate::machine::job::{VENDOR_BOOTS, early_boot_limit};
 use crate::machine::qemu::Machine;

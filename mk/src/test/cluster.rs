@@ -1,8 +1,8 @@
 //! Slurm and MPICH on a cluster of Tacet nodes. These tests take many minutes, so `mk test` without
 //! a suite leaves them out.
 
+use super::harness::script::{self, with_library};
 use super::output::all_pass;
-use super::script::{self, with_library};
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::cluster::fault::Fault;

@@ -2,7 +2,7 @@
 //! the dump.
 
 use super::devices::TIMEOUT;
-use super::script::{self, Script};
+use super::harness::script::{self, Script};
 use crate::build::Builder;
 use crate::machine::job::{self, Job, Outcome};
 use crate::machine::qemu::{Iommu, Machine, System};

@@ -1,7 +1,7 @@
 //! Linux on Tacet with the disks and network cards of real machines; some boots start from such a
 //! disk.
 
-use super::script::{self, Script};
+use super::harness::script::{self, Script};
 use super::tally::Tally;
 use crate::build::{self, Access, Builder};
 use crate::machine::devices::{Devices, Disk, Network};

@@ -1,7 +1,7 @@
 //! An ordinary user's random calls to /dev/decouple, /dev/xpmem and their files, beside another user's
 //! decoupled ranks.
 
-use super::script::{self, Script};
+use super::harness::script::{self, Script};
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{self, Job};

@@ -1,7 +1,7 @@
 //! Tests of pages of 1 GiB. They need a machine with more memory, so that 1 GiB is free in one
 //! piece.
 
-use super::script::Script;
+use super::harness::script::Script;
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{self, Job};

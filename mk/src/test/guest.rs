@@ -1,9 +1,9 @@
 //! Tests inside Linux on Tacet: Linux's behaviour towards programs, and decoupling. One boot runs
 //! them all; a second boot checks the files that the first one left on the disk.
 
+use super::harness::script::{self, Script};
+use super::harness::shortcuts::Shortcuts;
 use super::output::read_suite;
-use super::script::{self, Script};
-use super::shortcuts::Shortcuts;
 use super::tally::Tally;
 use super::{configuration, giant, modes, smp};
 use crate::build::earlier::{self, NO_HISTORY, Part, RELEASES};

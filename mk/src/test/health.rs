@@ -2,9 +2,9 @@
 //! management controller, and the power button.
 
 use super::devices::TIMEOUT;
+use super::harness::script::{self, Script};
 use super::modes;
 use super::monitor::{self, Monitor, PROMPT};
-use super::script::{self, Script};
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{Job, JobFile};

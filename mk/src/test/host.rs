@@ -1,8 +1,8 @@
 //! The crates' own tests, by `cargo test`, in two suites: the node manager's crates, and all
 //! others.
 
+use super::harness::workspace::Workspace;
 use super::tally::Tally;
-use super::workspace::Workspace;
 use crate::build::Builder;
 use crate::build::debug_tools::{self, FEATURES};
 use crate::support::child::Running;

@@ -3,8 +3,8 @@
 
 use super::bochs;
 use super::devices::{TIMEOUT, machine};
-use super::script::with_library;
-use super::shortcuts::FOR_A_SECOND_KERNEL;
+use super::harness::script::with_library;
+use super::harness::shortcuts::FOR_A_SECOND_KERNEL;
 use super::tally::Tally;
 use crate::build::earlier::{NO_HISTORY, RELEASES};
 use crate::build::{self, Access, Builder, Kernels, newc_archive};

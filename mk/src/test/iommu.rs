@@ -1,7 +1,7 @@
 //! Devices that try to access forbidden memory, with the emulated machine's IOMMU on and with it
 //! off.
 
-use super::script::{self, Script};
+use super::harness::script::{self, Script};
 use crate::build::Builder;
 use crate::machine::job::{self, Job, Outcome};
 use crate::machine::qemu::{Iommu, Machine, System, option_path};

@@ -2,22 +2,16 @@
 
 #[cfg(test)]
 mod acceptance;
-mod actors;
-mod advice;
-mod ahead;
 mod attack;
-mod behaviour;
 mod bochs;
 mod boot;
 mod broadcast;
 mod busybox;
-mod calls;
 #[cfg(test)]
 mod circles;
 mod cluster;
 mod coccinelle;
 mod configuration;
-mod costs;
 mod crash;
 mod devices;
 mod driver;
@@ -27,22 +21,17 @@ mod giant;
 mod guard;
 mod guest;
 mod handover;
+mod harness;
 mod health;
 mod host;
 mod install;
-mod io_node;
 mod iommu;
-mod isolation;
 mod jobs;
 mod kernel;
-mod kernels;
 mod key_manager;
 #[cfg(test)]
 mod links;
-mod lint;
 mod machine;
-mod make;
-pub mod manual;
 mod miri;
 mod modes;
 mod module;
@@ -50,44 +39,34 @@ mod monitor;
 mod output;
 mod packages;
 mod program;
-mod records;
 mod released;
-mod rigged;
-mod scale;
-mod schedule;
-mod script;
-mod selftests;
 mod serial;
 mod session;
-mod settings;
-mod shortcuts;
-mod site;
 #[cfg(test)]
 mod size;
-mod skips;
-mod slices;
-mod slowdown;
 mod smp;
 mod steps;
-mod suite;
+mod suites;
 mod systemd;
 mod table;
 mod tally;
 mod torture;
 mod upgrade;
-mod workspace;
+
+pub use harness::manual;
 
 use crate::build::{Builder, Manager};
 use crate::machine::kernel_log;
 use crate::support::cpu_time;
 use anyhow::{Result, bail};
 use clap::builder::{PossibleValue, PossibleValuesParser};
-use schedule::Task;
-use settings::Settings;
+use harness::schedule::Task;
+use harness::settings::Settings;
+use harness::suite::{Run, Slice, Suite, Tier};
+use harness::{schedule, slices};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
-use suite::{Run, Slice, Suite, Tier};
 use table::SUITES;
 use tally::Tally;
 

@@ -1,7 +1,7 @@
 //! Programs that must behave the same wherever they run. Each runs in four modes: undecoupled,
 //! decoupled, with all its threads on one compute core, and moved to and fro while it runs.
 
-use super::script::Script;
+use super::harness::script::Script;
 use crate::build::Builder;
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::{Machine, System};

@@ -2,14 +2,15 @@
 
 use super::emulator::Wrong;
 use super::guest::compile;
+use super::harness::script::{self, Script};
+use super::harness::settings::Settings;
+use super::harness::shortcuts::{FOR_A_SECOND_KERNEL, Shortcuts};
+use super::harness::suite::Run;
 use super::monitor::{self, Monitor, PROMPT};
 use super::output::{keeps_plan, read_lines};
-use super::script::{self, Script};
-use super::settings::Settings;
-use super::shortcuts::{FOR_A_SECOND_KERNEL, Shortcuts};
-use super::suite::Run;
+use super::suites::isolation;
 use super::tally::Tally;
-use super::{health, isolation, modes, smp};
+use super::{health, modes, smp};
 use crate::build::{Builder, Load, Series};
 use crate::machine::job::{self, Job, JobFile, Outcome};
 use crate::machine::qemu::{CPU, Machine};

@@ -1,8 +1,8 @@
 //! The Debian packages on a Debian 12 that has nothing of Tacet's: installed under Secure Boot, used for a decoupled job
 //! under Debian's own kernel, and removed without a trace.
 
+use super::harness::script::{self, Script};
 use super::key_manager;
-use super::script::{self, Script};
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{self, Job, JobFile};

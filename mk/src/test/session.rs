@@ -1,9 +1,9 @@
 //! A first session with the packages on a Debian 12 that has nothing of Tacet's. The meter watches it,
 //! and its recording is the picture in docs/install.md.
 
+use super::harness::script::{self, Script};
+use super::harness::shortcuts::Shortcuts;
 use super::packages;
-use super::script::{self, Script};
-use super::shortcuts::Shortcuts;
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{self, Job, JobFile, Outcome};

@@ -1,7 +1,7 @@
 //! Linux on several service cores: tests that need more than one CPU, and the tests of one CPU
 //! again.
 
-use super::script::{self, Script};
+use super::harness::script::{self, Script};
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{self, Job};

@@ -1,6 +1,6 @@
 //! gossip-mgr as a service: Debian with its own kernel and systemd as the first process, in QEMU.
 
-use super::script::Script;
+use super::harness::script::Script;
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{self, Job};

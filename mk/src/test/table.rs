@@ -1,14 +1,16 @@
 //! The table of suites. The help, the tiers, the records of passed suites, the installed packages and the manual's
 //! table all come from it. After a change, `mk doc suites` writes the manual's table again.
 
+use super::harness::suite::{Build, Lane, Run, Slice, Suite, Tier, Tools};
 use super::host::{self, Crates};
 use super::module::Tests;
-use super::suite::{Build, Lane, Run, Slice, Suite, Tier, Tools};
+use super::suites::{
+    actors, advice, calls, costs, io_node, kernels, lint, make, rigged, scale, selftests, site, slowdown,
+};
 use super::tally::Tally;
 use super::{
-    bochs, boot, broadcast, cluster, coccinelle, costs, crash, devices, driver, fuzz, guard, guest, health, install,
-    jobs, kernel, kernels, lint, make, miri, packages, program, released, scale, session, site, slowdown, smp, systemd,
-    torture, upgrade,
+    bochs, boot, broadcast, cluster, coccinelle, crash, devices, driver, fuzz, guard, guest, health, install, jobs,
+    kernel, miri, packages, program, released, session, smp, systemd, torture, upgrade,
 };
 use crate::build::{Checker, Flavor, Series};
 use anyhow::Result;
@@ -212,7 +214,7 @@ pub const SUITES: &[Suite] = &[
                 also those of seccomp, x86, rseq, futexes, the vDSO, memory and clone3. NAME is `quick` or a part of a program's path",
         cpu_seconds: Some(101),
         packages: &[MACHINE, HOST],
-        run: super::selftests::run,
+        run: selftests::run,
         ..MODULE
     },
     Suite {
@@ -223,7 +225,7 @@ pub const SUITES: &[Suite] = &[
         cpu_seconds: Some(115),
         packages: &[MACHINE, &["qemu"]],
         builds: &[Build::Image, Build::Module, Build::Qemu],
-        run: super::actors::run,
+        run: actors::run,
         ..MODULE
     },
     Suite {
@@ -234,7 +236,7 @@ pub const SUITES: &[Suite] = &[
         packages: &[MACHINE, &["qemu"]],
         packages_when_whole: &["linux"],
         builds: &[Build::Image, Build::Module, Build::Qemu],
-        run: super::rigged::upcalls,
+        run: rigged::upcalls,
         ..MODULE
     },
     Suite {
@@ -245,7 +247,7 @@ pub const SUITES: &[Suite] = &[
         packages: &[MACHINE, &["qemu"]],
         builds: &[Build::Image, Build::Module, Build::Qemu],
         lane: Lane::Beside,
-        run: super::calls::run,
+        run: calls::run,
         ..MODULE
     },
     Suite {
@@ -258,7 +260,7 @@ pub const SUITES: &[Suite] = &[
         tools: Tools::Optimised,
         builds: &[Build::Image, Build::Module, Build::Qemu],
         lane: Lane::Beside,
-        run: super::rigged::counters,
+        run: rigged::counters,
         ..MODULE
     },
     Suite {
@@ -423,7 +425,7 @@ pub const SUITES: &[Suite] = &[
         name: "io-node",
         about: "four nodes write by MPI-IO and HDF5 through an I/O node, which restarts during the job",
         cpu_seconds: Some(360),
-        run: |run, tally| super::io_node::run(&run.builder, tally),
+        run: |run, tally| io_node::run(&run.builder, tally),
         ..MODULE
     },
     Suite {
@@ -490,7 +492,7 @@ pub const SUITES: &[Suite] = &[
         cpu_seconds: Some(240),
         packages: &[MACHINE, &["qemu"]],
         tools: Tools::Optimised,
-        run: super::advice::run,
+        run: advice::run,
         ..USUAL
     },
     Suite {

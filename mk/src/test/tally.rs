@@ -1,6 +1,6 @@
 //! Counts passed, failed and skipped tests.
 
-use super::skips;
+use super::harness::skips;
 use serde::{Deserialize, Serialize};
 use std::process::ExitCode;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 //! loads are the kernel's own torture tests of RCU and of locks, stress-ng, which verifies its
 //! results, hackbench, and a parallel build, whose result is compared with vendor Linux's.
 
-use super::script::{self, Script};
+use super::harness::script::{self, Script};
 use super::tally::Tally;
 use crate::build::{Builder, Load};
 use crate::machine::job::{self, Job, JobFile};

@@ -1,6 +1,7 @@
 //! Earlier releases meet this one: their tests of the commands run, and their cluster is upgraded while a job runs on it.
 
-use super::{behaviour, host, tally::Tally};
+use super::suites::behaviour;
+use super::{host, tally::Tally};
 use crate::build::Builder;
 use crate::build::earlier::{self, NO_HISTORY, Part, RELEASES};
 use anyhow::Result;

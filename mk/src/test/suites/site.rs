@@ -1,11 +1,6 @@
 //! The module on a machine like a site's: Debian with systemd and without the image's aids. The scripts are in
 //! decouple/tests/site.
 
-use super::script::{self, Script};
-use super::shortcuts::Shortcuts;
-use super::suite::Run;
-use super::tally::Tally;
-use super::{packages, session};
 use crate::build::{Builder, Manager};
 use crate::machine::devices::Devices;
 use crate::machine::job::{self, Job, JobFile};
@@ -13,6 +8,11 @@ use crate::machine::qemu::{CPU, Machine, System, option_path};
 use crate::package::{self, Extent, Format};
 use crate::support::cache::Key;
 use crate::support::progress::Step;
+use crate::test::harness::script::{self, Script};
+use crate::test::harness::shortcuts::Shortcuts;
+use crate::test::harness::suite::Run;
+use crate::test::tally::Tally;
+use crate::test::{packages, session};
 use anyhow::Result;
 use fs_err as fs;
 use fwq::meter::Meter;
@@ -130,7 +130,7 @@ impl<'a> Site<'a> {
         }
         for (name, script) in with_software {
             // Intel's launcher divides by zero on QEMU's AMD processor, whose siblings share no cache. SYSRET stays AMD's.
-            let machine = with_cpu(&format!("max,{}", super::health::INTEL));
+            let machine = with_cpu(&format!("max,{}", crate::test::health::INTEL));
             self.boot(&Boot { name, script, machine, packages, counts: None }, &files, tally)?;
         }
         Ok(())

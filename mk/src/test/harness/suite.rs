@@ -2,8 +2,8 @@
 
 use super::settings::Settings;
 use super::shortcuts::Shortcuts;
-use super::tally::Tally;
 use crate::build::{Builder, Manager, Series};
+use crate::test::tally::Tally;
 use anyhow::Result;
 
 /// A choice of suites. Each tier includes the tiers before it.

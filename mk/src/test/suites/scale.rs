@@ -1,9 +1,9 @@
 //! The ratios of a node with eight ranks. Parallel virtual time counts instructions, so the host's load does not matter.
 
-use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::system_table::System;
 use crate::measure::bench::scale::{self, Part, Work};
+use crate::test::tally::Tally;
 use anyhow::{Result, anyhow};
 
 const SYSTEMS: [System; 4] = [System::Stock, System::WholeCores, System::Steady, System::Siblings];

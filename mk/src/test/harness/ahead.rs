@@ -1,11 +1,11 @@
 //! Builds for later suites. Tests often wait or use one core only, and these builds take the rest of the machine.
 //! An error fails no test here: the suite that needs a failed build repeats it.
 
-use super::guest;
-use super::host::{self, Crates};
 use super::suite::{Build, Suite};
 use crate::build::{Builder, Flavor};
 use crate::support::child::interrupted;
+use crate::test::guest;
+use crate::test::host::{self, Crates};
 use anyhow::Result;
 use std::collections::BTreeMap;
 use std::thread;

@@ -1,10 +1,10 @@
 //! The system calls of decoupled threads in parallel time: their results in races, and their time beside confined Linux.
 
-use super::script::Script;
-use super::suite::Run;
-use super::tally::Tally;
 use crate::machine::parallel;
 use crate::measure::bench::rig::Rig;
+use crate::test::harness::script::Script;
+use crate::test::harness::suite::Run;
+use crate::test::tally::Tally;
 use anyhow::Result;
 
 const RANKS: u32 = 8;

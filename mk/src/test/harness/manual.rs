@@ -1,7 +1,7 @@
 //! The table of suites in docs/reference/mk.md.
 
 use super::suite::Tier;
-use super::table::SUITES;
+use crate::test::table::SUITES;
 use anyhow::{Context, Result};
 use fs_err as fs;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,5 @@
 //! Four compute nodes write through an I/O node, under the module and the meter.
 
-use super::script;
-use super::shortcuts::Shortcuts;
-use super::tally::Tally;
 use crate::build::{Builder, Load};
 use crate::cluster::fault::Fault;
 use crate::cluster::nodes::{self, Boot, node};
@@ -11,6 +8,9 @@ use crate::machine::qemu::Machine;
 use crate::machine::split::{Service, Split};
 use crate::machine::systems::{self, Systems};
 use crate::support::progress::Step;
+use crate::test::harness::script;
+use crate::test::harness::shortcuts::Shortcuts;
+use crate::test::tally::Tally;
 use anyhow::{Result, ensure};
 use fs_err as fs;
 use fwq::meter::{Meter, Window};
@@ -62,7 +62,7 @@ const CASES: [(&str, Case); 7] = [
         }
         Ok(())
     }),
-    ("the kernels' logs are clean", |builder| super::cluster::have_clean_logs(builder, FILE_SERVER)),
+    ("the kernels' logs are clean", |builder| crate::test::cluster::have_clean_logs(builder, FILE_SERVER)),
 ];
 
 fn step(builder: &Builder, number: u32, words: &str) -> Result<String> {

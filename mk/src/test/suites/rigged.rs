@@ -1,10 +1,10 @@
 //! Suites whose scripts run in parallel time, so that their counts do not depend on the host.
 
-use super::script::Script;
-use super::suite::Run;
-use super::tally::Tally;
 use crate::machine::parallel;
 use crate::measure::bench::rig::Rig;
+use crate::test::harness::script::Script;
+use crate::test::harness::suite::Run;
+use crate::test::tally::Tally;
 use anyhow::{Result, ensure};
 
 struct Boot {

@@ -1,6 +1,6 @@
 //! Reads the page tables of compute cores by QEMU's monitor. With Meltdown a program could read each page in them.
 
-use super::monitor::Monitor;
+use crate::test::monitor::Monitor;
 use abi::{LATE_CORE_BYTES, LATE_ENTRY, LATE_IMAGE, LATE_IMAGE_BYTES};
 use anyhow::{Result, bail, ensure};
 use std::collections::BTreeSet;

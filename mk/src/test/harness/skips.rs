@@ -1,7 +1,7 @@
 //! The tests that CI may skip. Any other skip could hide a suite that no longer tests anything.
 
 pub const FILE: &str = "mk/tests/allowed-skips";
-const LIST: &str = include_str!("../../tests/allowed-skips");
+const LIST: &str = include_str!("../../../tests/allowed-skips");
 
 /// Each row's pattern of names, and its reason.
 fn rows() -> impl Iterator<Item = (glob::Pattern, &'static str)> {

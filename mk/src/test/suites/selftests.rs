@@ -1,13 +1,13 @@
 //! Linux's own self-tests must give the same results decoupled as without the module.
 
-use super::script::Script;
-use super::suite::Run;
-use super::tally::Tally;
 use crate::build::{Builder, selftests};
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::{CPU, Machine, System};
 use crate::support::cache::sorted_names;
 use crate::support::progress::Step;
+use crate::test::harness::script::Script;
+use crate::test::harness::suite::Run;
+use crate::test::tally::Tally;
 use anyhow::Result;
 use fs_err as fs;
 use std::process::Command;
@@ -63,7 +63,7 @@ pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     let Some(files) = files(run)? else { return Ok(()) };
     let script = Script::default().step("compare", "sh compare.sh");
     // With SMAP a far return of sysret_ss_attrs ends in an oops in QEMU, also without the module.
-    let extra = ["-smp", "cores=3,threads=2", "-cpu", &format!("{CPU},-smap,{}", super::health::INTEL)];
+    let extra = ["-smp", "cores=3,threads=2", "-cpu", &format!("{CPU},-smap,{}", crate::test::health::INTEL)];
     let machine = Machine { extra: extra.map(Into::into).into(), ..Machine::new(6, "1G") };
     let kernel = &run.builder.vendor_with_workaround()?;
     let job = Job {

@@ -1,10 +1,10 @@
 //! The module under each series of Debian's kernels: it compiles, finds all its functions, and runs a thread in
 //! both layouts.
 
-use super::busybox::BusyBox;
-use super::modes;
-use super::tally::Tally;
 use crate::build::{Builder, Series, debian_kernels};
+use crate::test::busybox::BusyBox;
+use crate::test::modes;
+use crate::test::tally::Tally;
 use anyhow::{Context, Result, ensure};
 use fs_err as fs;
 use std::process::Command;

@@ -1,9 +1,9 @@
 //! A suite that has passed is remembered under the hash of all that its result depends on.
 
 use super::suite::{Suite, Tools};
-use super::tally::Passed;
 use crate::support::cache::{Cache, Key};
 use crate::support::setup;
+use crate::test::tally::Passed;
 use anyhow::{Context, Result};
 use fs_err as fs;
 use std::path::{Path, PathBuf};
@@ -73,7 +73,7 @@ fn host() -> Result<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::test::suite::Tier;
+    use crate::test::harness::suite::Tier;
     use crate::test::table::SUITES;
 
     /// For each folder of the checkout's root, the suites of `--full` that stay cached after an edit in it.

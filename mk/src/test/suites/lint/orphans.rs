@@ -2,7 +2,7 @@
 
 use super::sources::Source;
 use crate::build::debug_tools::FEATURES;
-use crate::test::workspace::{Package, Workspace};
+use crate::test::harness::workspace::{Package, Workspace};
 use anyhow::{Result, ensure};
 use std::path::Path;
 

@@ -5,11 +5,11 @@ mod linters;
 mod orphans;
 mod sources;
 
-use super::host::Crates;
-use super::tally::Tally;
-use super::workspace::Workspace;
 use crate::build::Builder;
 use crate::build::earlier::NO_HISTORY;
+use crate::test::harness::workspace::Workspace;
+use crate::test::host::Crates;
+use crate::test::tally::Tally;
 use anyhow::Result;
 use sources::{Language, Source};
 

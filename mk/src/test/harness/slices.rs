@@ -1,7 +1,7 @@
 //! The slices of `--full`: their suites, the slice that CI runs next, and the time that each may take.
 
 use super::suite::{Slice, Suite, Tier};
-use super::table::SUITES;
+use crate::test::table::SUITES;
 use anyhow::Result;
 use clap::ValueEnum;
 use std::path::Path;
@@ -49,7 +49,7 @@ pub fn due(commits: usize, has_passed: impl Fn(&'static Suite) -> Result<bool>) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::test::suite::{Build, Tools};
+    use crate::test::harness::suite::{Build, Tools};
 
     /// CI has 45 minutes on two cores, and the default tier takes 20. A slice keeps four fifths of both cores busy.
     const SHARE_SECONDS: u32 = (45 - 20) * 60 * 2 * 4 / 5;

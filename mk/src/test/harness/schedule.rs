@@ -3,9 +3,9 @@
 use super::ahead;
 use super::records::Record;
 use super::suite::{Build, Lane, Run, Suite};
-use super::tally::Tally;
 use crate::support::child::interrupted;
 use crate::support::cpu_time;
+use crate::test::tally::Tally;
 use anyhow::Result;
 use std::thread;
 use std::time::Instant;
@@ -119,8 +119,8 @@ mod tests {
     use super::*;
     use crate::build::Builder;
     use crate::support::tree::Tree;
-    use crate::test::settings::Settings;
-    use crate::test::suite::{Tier, Tools};
+    use crate::test::harness::settings::Settings;
+    use crate::test::harness::suite::{Tier, Tools};
     use clap::{Args, FromArgMatches};
     use std::fs;
     use std::path::Path;

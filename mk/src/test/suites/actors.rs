@@ -1,14 +1,14 @@
 //! The module beside a node's other actors: hotplug, cgroups, interrupts, real-time tasks, tracers and jobs. The
 //! program in linux-guest-patches/tests/actors plays lists of their actions. Parallel time makes each run repeat.
 
-use super::suite::Run;
-use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::JobFile;
 use crate::machine::parallel::{self, Launch, TRUE_PAUSE_NS};
 use crate::machine::qemu::{Machine, System};
 use crate::support::progress::Step;
 use crate::support::tail;
+use crate::test::harness::suite::Run;
+use crate::test::tally::Tally;
 use anyhow::{Result, anyhow, ensure};
 use fs_err as fs;
 use std::process::Command;

@@ -1,10 +1,10 @@
 //! Compares the advice of `tacet noise` on the stock kernel with the slowdowns that `mk fwq` measures in each set-up.
 
 use super::slowdown::boot;
-use super::suite::Run;
-use super::tally::Tally;
 use crate::machine::system_table::System;
 use crate::measure::slowdown::{self, Load, Parts, Row, Spare};
+use crate::test::harness::suite::Run;
+use crate::test::tally::Tally;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 

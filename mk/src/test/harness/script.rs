@@ -1,15 +1,15 @@
 //! The job of a machine of tests: commands that each report tests and a plan, and then the check of the kernel's log.
 
-use super::output::{all_pass, read_suite};
-use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{JobFile, Outcome, quoted, with_variables};
 pub use crate::machine::kernel_log::LIBRARY;
+use crate::test::output::{all_pass, read_suite};
+use crate::test::tally::Tally;
 use anyhow::Result;
 use fs_err as fs;
 use std::path::Path;
 
-const JOB: &str = include_str!("../../tests/job.sh");
+const JOB: &str = include_str!("../../../tests/job.sh");
 
 /// A file of mk/tests for a job, without its folder.
 pub fn file(builder: &Builder, path: &str) -> Result<JobFile> {

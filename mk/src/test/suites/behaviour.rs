@@ -3,10 +3,10 @@
 //! Such a test is compiled without the rest of its crate. It fails at each difference that `differences.json` does not
 //! name. An entry there replaces one passage of the test, so that the rest of the test still counts.
 
-use super::{host, tally::Tally};
 use crate::build::earlier::{self, NO_HISTORY};
 use crate::build::{Builder, Manager};
 use crate::support::progress::Step;
+use crate::test::{host, tally::Tally};
 use anyhow::{Result, ensure};
 use fs_err as fs;
 use serde::Deserialize;
@@ -78,7 +78,7 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
 }
 
 fn apply_differences(release: &str, sources: &Path) -> Result<()> {
-    let differences: Vec<Difference> = serde_json::from_str(include_str!("../../tests/released/differences.json"))?;
+    let differences: Vec<Difference> = serde_json::from_str(include_str!("../../../tests/released/differences.json"))?;
     for Difference { file, old, new, reason, .. } in
         differences.iter().filter(|difference| difference.releases.iter().any(|other| other == release))
     {
@@ -99,7 +99,7 @@ fn separate(package: &Path, test: &str, root: &Path) -> Result<()> {
     let common = package.join("tests/common/mod.rs");
     if common.exists() {
         // The release's own file would need the node manager's library.
-        fs::write(common, include_str!("../../tests/released/common.rs.in"))?;
+        fs::write(common, include_str!("../../../tests/released/common.rs.in"))?;
     }
     Ok(())
 }

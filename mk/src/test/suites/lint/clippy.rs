@@ -3,8 +3,8 @@
 use crate::build::{Builder, Toolchain, debug_tools};
 use crate::support::child::{BUILD_LIMIT, Running};
 use crate::support::{cpu_time, tail};
+use crate::test::harness::workspace::Workspace;
 use crate::test::host::Crates;
-use crate::test::workspace::Workspace;
 use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
 use std::process::Command;

@@ -1,16 +1,16 @@
 //! Installations on a machine with systemd and nothing else of Tacet's: the archive and its installer, which
 //! `make install` runs, and the life of the Debian packages from the last release's to their removal.
 
-use super::packages::{TIMEOUT, WITHOUT_TACET, files_of, machine};
-use super::script::{self, Script};
-use super::systemd::WORDS;
-use super::tally::Tally;
 use crate::build::earlier::{self, NO_HISTORY, RELEASES};
 use crate::build::{Builder, Manager};
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::System;
 use crate::package::{self, Extent, Format};
 use crate::support::progress::Step;
+use crate::test::harness::script::{self, Script};
+use crate::test::packages::{TIMEOUT, WITHOUT_TACET, files_of, machine};
+use crate::test::systemd::WORDS;
+use crate::test::tally::Tally;
 use anyhow::Result;
 use fs_err as fs;
 use std::process::Command;

@@ -1,8 +1,8 @@
 //! The limits of `mk bench kernel`, as tests.
 
-use super::suite::Run;
-use super::tally::Tally;
 use crate::measure::bench::kernel;
+use crate::test::harness::suite::Run;
+use crate::test::tally::Tally;
 use anyhow::Result;
 
 pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {

@@ -1,10 +1,10 @@
 //! The figures of `mk fwq` on eight ranks. Parallel time counts instructions, so the host's load does not matter.
 
-use super::suite::Run;
-use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::system_table::System;
 use crate::measure::slowdown::{self, Boot, Load, Parts, Pass, Row, Spare};
+use crate::test::harness::suite::Run;
+use crate::test::tally::Tally;
 use anyhow::{Result, anyhow, ensure};
 use fwq::engine::Mode;
 

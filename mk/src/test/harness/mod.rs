@@ -1,0 +1,13 @@
+//! The machinery that all suites share: their order, builds, records and scripts.
+
+mod ahead;
+pub mod manual;
+mod records;
+pub mod schedule;
+pub mod script;
+pub mod settings;
+pub mod shortcuts;
+pub mod skips;
+pub mod slices;
+pub mod suite;
+pub mod workspace;

@@ -1,0 +1,17 @@
+//! Suites, and parts of suites. `table` has the row of each suite. The suites of release 0.2.0 are in the folder above.
+
+pub mod actors;
+pub mod advice;
+pub mod behaviour;
+pub mod calls;
+pub mod costs;
+pub mod io_node;
+pub mod isolation;
+pub mod kernels;
+pub mod lint;
+pub mod make;
+pub mod rigged;
+pub mod scale;
+pub mod selftests;
+pub mod site;
+pub mod slowdown;
