@@ -13,6 +13,7 @@ mod debugfs;
 mod disk;
 pub mod earlier;
 mod header;
+mod helper;
 mod image;
 mod initramfs;
 mod iso;

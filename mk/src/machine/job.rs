@@ -61,6 +61,19 @@ pub struct Job<'a> {
     pub timeout: Duration,
 }
 
+impl<'a> Job<'a> {
+    /// A job that discards its changes to the image, adds no words to the kernel's command line, and has no meter.
+    pub fn new(
+        machine: &'a Machine,
+        system: System<'a>,
+        image: &'a Path,
+        files: &'a [JobFile],
+        timeout: Duration,
+    ) -> Self {
+        Self { machine, system, image, keep_image: false, files, words: "", meter: None, timeout }
+    }
+}
+
 /// The results of a job.
 pub struct Outcome {
     folder: TempDir,
@@ -338,16 +351,9 @@ mod tests {
         let kernel =
             Vendor { version, vmlinuz: path(), initramfs: path(), modules: path(), headers: Headers::Packages };
         let boot = |log: &str, end: &str, seconds: u64| {
-            let job = Job {
-                machine: &Machine::new(3, "1G"),
-                system: System::Vendor { kernel: &kernel, arguments: "" },
-                image: Path::new("image"),
-                keep_image: false,
-                files: &[],
-                words: "",
-                meter: None,
-                timeout: Duration::from_secs(seconds),
-            };
+            let machine = Machine::new(3, "1G");
+            let system = System::Vendor { kernel: &kernel, arguments: "" };
+            let job = Job::new(&machine, system, Path::new("image"), &[], Duration::from_secs(seconds));
             // This emulator writes to its serial port, counts its starts, and meets its `end`.
             let serial = "for word; do case $word in file:*) echo \"$0\" >${word#file:}; esac; done";
             let script = format!("ulimit -c 0; {serial}; echo >>$MARK; {end}");

@@ -188,16 +188,10 @@ fn smallest_job(builder: &Builder, firmware: Firmware) -> Result<()> {
     let (kernel, archive) = builder.tacet_archive()?;
     let image = builder.image()?;
     let script = Script::default().step("ranks", "sh ranks.sh");
-    let job = Job {
-        machine: &machine(3, "1G"),
-        system: System::TacetIso { kernel: &kernel, archive: &archive, service: Service::first(1), firmware },
-        image: &image,
-        keep_image: false,
-        files: &script.with_files(&[script::file(builder, "boot/ranks.sh")?]),
-        words: "",
-        meter: None,
-        timeout: TIMEOUT,
-    };
+    let machine = machine(3, "1G");
+    let system = System::TacetIso { kernel: &kernel, archive: &archive, service: Service::first(1), firmware };
+    let files = script.with_files(&[script::file(builder, "boot/ranks.sh")?]);
+    let job = Job::new(&machine, system, &image, &files, TIMEOUT);
     let outcome = job::run(&job, |_| {})?;
     script.verdict(&outcome)?;
     let result = fs::read_to_string(outcome.results().join("fwq.json")).context("the ranks left no result")?;

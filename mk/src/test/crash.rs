@@ -53,15 +53,12 @@ fn check(builder: &Builder, case: &Case) -> Result<()> {
     let machine = Machine { extra, ..Machine::new(3, case.memory) };
     let files = [script::file(builder, "boot/crash.sh")?, script::file(builder, "boot/dump.sh")?];
     let boot = |script: &Script| -> Result<Outcome> {
+        let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(2) };
+        let files = script.with_files(&files);
         let job = Job {
-            machine: &machine,
-            system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(2) },
-            image: &image,
             keep_image: true,
-            files: &script.with_files(&files),
             words: "tacet.crash=192M tacet.watchdog=30",
-            meter: None,
-            timeout: TIMEOUT,
+            ..Job::new(&machine, system, &image, &files, TIMEOUT)
         };
         job::run(&job, |_| {})
     };

@@ -108,16 +108,8 @@ fn check(builder: &Builder, case: &Case) -> Result<()> {
     let data: Vec<u8> = (0..1_000_000u32).flat_map(u32::to_le_bytes).collect();
     let port = serve(data.clone())?;
     let script = Script::default().step("devices", &format!("bash devices.sh {port}"));
-    let job = Job {
-        machine: &machine,
-        system,
-        image: &image,
-        keep_image: false,
-        files: &script.with_files(&[script::file(builder, "boot/devices.sh")?]),
-        words: "",
-        meter: None,
-        timeout: TIMEOUT,
-    };
+    let files = script.with_files(&[script::file(builder, "boot/devices.sh")?]);
+    let job = Job::new(&machine, system, &image, &files, TIMEOUT);
     let outcome = job::run_on(&job, &case.devices, case.devices.emulator(builder)?, |_| {})?;
     script.verdict(&outcome)?;
     let result = |name: &str| fs::read(outcome.results().join(name));

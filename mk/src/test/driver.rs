@@ -31,16 +31,12 @@ fn fuzz(builder: &Builder, calls: u64, seed: u64) -> Result<()> {
     let command = format!("./decouple-fuzz {calls} {seed} >/dev/hvc0 2>&1");
     let script = Script::default().step("fuzz", &script::one_test("the random calls", &command));
     let patience = PATIENCE_PER_1000 * (calls / 1000).try_into().unwrap_or(u32::MAX);
-    let job = Job {
-        machine: &Machine::new(CORES, "1G"),
-        system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) },
-        image: &builder.image()?,
-        keep_image: false,
-        files: &script.with_files(&[("decouple-fuzz".into(), fs::read(program)?)]),
-        words: "",
-        meter: None,
-        timeout: Duration::from_secs(300) + patience,
-    };
+    let machine = Machine::new(CORES, "1G");
+    let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
+    let image = builder.image()?;
+    let files = script.with_files(&[("decouple-fuzz".into(), fs::read(program)?)]);
+    let timeout = Duration::from_secs(300) + patience;
+    let job = Job::new(&machine, system, &image, &files, timeout);
     let title = format!("fuzzing /dev/decouple, {calls} calls");
     let mut step = Step::begin(builder.cache(), &title, (calls / 4_000) as u32 + 20)?;
     let mut made = 0;

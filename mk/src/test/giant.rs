@@ -17,16 +17,11 @@ pub fn run(builder: &Builder, programs: &Path, wanted: &dyn Fn(&str) -> bool, ta
     let title = "linux with 5 GiB";
     let (kernel, archive) = builder.tacet_archive()?;
     let script = Script::default().step("giant-test", "timeout 120 ./giant-test");
-    let job = Job {
-        machine: &Machine::new(2, "5G"),
-        system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) },
-        image: &builder.image()?,
-        keep_image: false,
-        files: &script.with_files(&[("giant-test".into(), fs::read(programs.join("bin/giant-test"))?)]),
-        words: "",
-        meter: None,
-        timeout: Duration::from_secs(300),
-    };
+    let machine = Machine::new(2, "5G");
+    let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
+    let image = builder.image()?;
+    let files = script.with_files(&[("giant-test".into(), fs::read(programs.join("bin/giant-test"))?)]);
+    let job = Job::new(&machine, system, &image, &files, Duration::from_secs(300));
     match job::succeed(&job, title) {
         Ok(outcome) => script.read(&outcome, title, wanted, tally),
         Err(error) => tally.fail(&format!("{title}: it boots and powers off"), &format!("{error:#}")),

@@ -152,16 +152,8 @@ fn boot_twice(
     let machine = shortcuts.machine(&Machine::new(3, "1G"));
     let boot = |files: &[JobFile]| {
         let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
-        let job = Job {
-            machine: &machine,
-            system,
-            image: &disk,
-            keep_image: true,
-            files,
-            words: &shortcuts.words(""),
-            meter: None,
-            timeout: TIMEOUT,
-        };
+        let job =
+            Job { keep_image: true, words: &shortcuts.words(""), ..Job::new(&machine, system, &disk, files, TIMEOUT) };
         job::succeed(&job, "the guest tests")
     };
     let name = "guest: the guest Linux boots, runs the tests and powers off";

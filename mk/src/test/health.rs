@@ -103,15 +103,10 @@ fn run_job(
 ) -> Result<()> {
     let (kernel, archive) = builder.tacet_archive()?;
     let script = Script::default().step("health", &format!("sh {}", files[0].0));
-    let job = Job {
-        machine: &Machine { extra: arguments.iter().map(|&word| word.into()).collect(), ..Machine::new(3, "1G") },
-        system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) },
-        image: &builder.image()?,
-        keep_image: false,
-        files: &script.with_files(files),
-        words: "",
-        meter: None,
-        timeout: TIMEOUT,
-    };
+    let machine = Machine { extra: arguments.iter().map(|&word| word.into()).collect(), ..Machine::new(3, "1G") };
+    let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
+    let image = builder.image()?;
+    let files = script.with_files(files);
+    let job = Job::new(&machine, system, &image, &files, TIMEOUT);
     script.verdict(&monitor::run_job(&job, each)?)
 }

@@ -49,19 +49,10 @@ fn attack(builder: &Builder, iommu: Iommu, words: &str, confined: bool) -> Resul
     let level = if confined { "confined" } else { "open" };
     let script = Script::default().step("iommu", &format!("sh iommu.sh {KERNEL:#x} {VALUE:#x} {level}"));
     let files = [script::file(builder, "boot/iommu.sh")?, program("vfio.py")?, program("interrupts.py")?];
-    let outcome = job::run(
-        &Job {
-            machine: &Machine { extra, ..Machine::new(3, "1G") },
-            system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) },
-            image: &image,
-            keep_image: false,
-            files: &script.with_files(&files),
-            words,
-            meter: None,
-            timeout: TIMEOUT,
-        },
-        |_| {},
-    )?;
+    let machine = Machine { extra, ..Machine::new(3, "1G") };
+    let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
+    let files = script.with_files(&files);
+    let outcome = job::run(&Job { words, ..Job::new(&machine, system, &image, &files, TIMEOUT) }, |_| {})?;
     script.verdict(&outcome)?;
     let mut word = [0; 4];
     let mut file = fs::File::open(&memory)?;

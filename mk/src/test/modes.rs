@@ -123,16 +123,11 @@ pub fn run(builder: &Builder, folder: &Path, filter: Option<&str>, tally: &mut T
     let script = Script::default().tolerating(PRIVATE_COPY).step("modes", &format!("{command} 2>&1 | tee /dev/hvc0"));
     let (kernel, archive) = builder.tacet_archive()?;
     let image = builder.image()?;
-    let job = Job {
-        machine: &Machine::new(3, "1G"),
-        system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) },
-        image: &image,
-        keep_image: false,
-        files: &script.with_files(&files),
-        words: "",
-        meter: None,
-        timeout: time_limit(&files),
-    };
+    let machine = Machine::new(3, "1G");
+    let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
+    let (timeout, files) = (time_limit(&files), script.with_files(&files));
+
+    let job = Job::new(&machine, system, &image, &files, timeout);
     let outcome = job::run(&job, |line| {
         if let Some(note) = line.and_then(|line| line.strip_prefix("# ")) {
             println!("  {note}");

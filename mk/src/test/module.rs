@@ -443,15 +443,9 @@ impl<'a> Tests<'a> {
         } else {
             timeout
         };
-        Ok(run(&Job {
-            machine: &self.shortcuts.machine(machine),
-            system: built.booted(System::VendorDecoupled, &split, &arguments)?,
-            image: &built.image(&self.builder, &[])?,
-            keep_image: false,
-            files: &files,
-            words: &self.shortcuts.words(words),
-            meter: None,
-            timeout,
-        }))
+        let machine = self.shortcuts.machine(machine);
+        let system = built.booted(System::VendorDecoupled, &split, &arguments)?;
+        let image = built.image(&self.builder, &[])?;
+        Ok(run(&Job { words: &self.shortcuts.words(words), ..Job::new(&machine, system, &image, &files, timeout) }))
     }
 }

@@ -42,15 +42,12 @@ pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
     files.extend([script::file(builder, packages::WITHOUT_TACET)?, script::file(builder, "package/session.sh")?]);
 
     let (image, disk) = (packages::image(builder)?, folder.path().join("disk"));
+    let machine = packages::machine();
+    let system = System::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: "" };
+    let timeout = packages::TIMEOUT;
     let job = Job {
-        machine: &packages::machine(),
-        system: System::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: "" },
-        image: &disk,
-        keep_image: false,
-        files: &files,
-        words: "",
         meter: Some((&builder.meter()?.plugin, &[("out", counts.path())])),
-        timeout: packages::TIMEOUT,
+        ..Job::new(&machine, system, &disk, &files, timeout)
     };
     let name = "session: install, two ranks open and guarded, quiet and under the storm, tacet off, KVM";
     let verdict = install(&job, &image).and_then(|installation| {

@@ -69,16 +69,11 @@ pub fn run(
         if nodes {
             script = script.step("nodes", "sh nodes.sh");
         }
-        let job = Job {
-            machine: &if nodes || far_core { with_two_nodes(cores) } else { Machine::new(cores, "1G") },
-            system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(service) },
-            image: &image,
-            keep_image: false,
-            files: &script.with_files(&files),
-            words: "",
-            meter: None,
-            timeout: Duration::from_secs(300 + u64::from(seconds) * suites.len() as u64),
-        };
+        let machine = if nodes || far_core { with_two_nodes(cores) } else { Machine::new(cores, "1G") };
+        let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(service) };
+        let files = script.with_files(&files);
+        let timeout = Duration::from_secs(300 + u64::from(seconds) * suites.len() as u64);
+        let job = Job::new(&machine, system, &image, &files, timeout);
         match job::succeed(&job, &title) {
             Ok(outcome) => script.read(&outcome, &title, wanted, tally),
             Err(error) => tally.fail(&format!("{title}: it boots and powers off"), &format!("{error:#}")),

@@ -29,16 +29,10 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     }
     let (vendor, image) = (builder.vendor_with_workaround()?, builder.vendor_image_with(&[])?);
     let script = Script::default().step("service", "sh service.sh");
-    let job = Job {
-        machine: &Machine::new(2, "1G"),
-        system: System::Vendor { kernel: &vendor, arguments: "" },
-        image: &image,
-        keep_image: false,
-        files: &script.with_files(&[("service.sh".into(), SERVICE.into())]),
-        words: WORDS,
-        meter: None,
-        timeout: TIMEOUT,
-    };
+    let machine = Machine::new(2, "1G");
+    let system = System::Vendor { kernel: &vendor, arguments: "" };
+    let files = script.with_files(&[("service.sh".into(), SERVICE.into())]);
+    let job = Job { words: WORDS, ..Job::new(&machine, system, &image, &files, TIMEOUT) };
     match job::succeed(&job, "the service") {
         Ok(outcome) => script.read(&outcome, TITLE, &wanted, tally),
         Err(error) => tally.fail(&title("Debian boots with systemd"), &format!("{error:#}")),

@@ -55,7 +55,7 @@ fn compile(builder: &Builder, split: &Split) -> Result<()> {
         eprintln!("mk: a parallel build on {what}");
         let (image, files) = (image.as_path(), &files);
         let timeout = Duration::from_secs(1800);
-        let job = Job { machine: &machine, system, image, keep_image: false, files, words: "", meter: None, timeout };
+        let job = Job::new(&machine, system, image, files, timeout);
         let outcome = job::succeed(&job, what)?;
         script.verdict(&outcome)?;
         Ok(fs::read_to_string(outcome.results().join("sums"))?)
@@ -82,16 +82,12 @@ fn loads(builder: &Builder, split: &Split, seconds: u64, filter: Option<&str>, t
         script.step(&format!("load-{number}"), &format!("sh torture.sh {seconds} {cpus} '{name}' {command}"))
     });
     let (kernel, archive) = builder.tacet_archive()?;
-    let job = Job {
-        machine: &Machine::new(split.cores, "2G"),
-        system: System::Tacet { kernel: &kernel, archive: &archive, service: split.service },
-        image: &builder.image()?,
-        keep_image: false,
-        files: &script.with_files(&files(builder, Load::Stress)?),
-        words: "",
-        meter: None,
-        timeout: Duration::from_secs(300 + wanted.len() as u64 * (4 * seconds + 120)),
-    };
+    let machine = Machine::new(split.cores, "2G");
+    let system = System::Tacet { kernel: &kernel, archive: &archive, service: split.service };
+    let image = builder.image()?;
+    let files = script.with_files(&files(builder, Load::Stress)?);
+    let timeout = Duration::from_secs(300 + wanted.len() as u64 * (4 * seconds + 120));
+    let job = Job::new(&machine, system, &image, &files, timeout);
     match job::succeed(&job, TITLE) {
         Ok(outcome) => script.read(&outcome, TITLE, &|_| true, tally),
         Err(error) => tally.fail("torture: Linux survives it", &format!("{error:#}")),

@@ -5,13 +5,11 @@ use crate::build::Builder;
 use crate::machine::job::JobFile;
 use crate::machine::parallel::{self, Launch, TRUE_PAUSE_NS};
 use crate::machine::qemu::{Machine, System};
-use crate::support::progress::Step;
 use crate::support::tail;
 use crate::test::harness::suite::Run;
 use crate::test::tally::Tally;
 use anyhow::{Result, anyhow, ensure};
 use fs_err as fs;
-use std::process::Command;
 
 const FOLDER: &str = "linux-guest-patches/tests/actors";
 const SOURCES: &str = "main.c support.c canaries.c counters.c cpus.c groups.c irqs.c jobs.c loads.c tracers.c";
@@ -105,17 +103,11 @@ struct Stage<'a> {
 
 impl<'a> Stage<'a> {
     fn build(builder: Builder<'a>) -> Result<Self> {
-        let (root, program) = (builder.tree().root(), tempfile::NamedTempFile::new()?.into_temp_path());
-        let mut command = Command::new("gcc");
-        command.current_dir(root.join(FOLDER)).args(SOURCES.split(' '));
-        command.args(["-O1", "-Wall", "-Werror", "-pthread", "-ldecouple", "-o"]).arg(&program);
-        command.arg("-I").arg(root.join("decouple/include")).arg("-L").arg(builder.tools()?.folder);
-        let mut step = Step::begin(builder.cache(), "the program of the actors", 3)?;
-        step.run(&mut command, "gcc")?;
-        step.done();
+        let libraries = format!("-L{}", builder.tools()?.folder.display());
+        let words = SOURCES.split(' ').chain(["-O1", "-Werror", "-pthread", "-ldecouple", &libraries]);
         let files = vec![
             ("job.sh".into(), "exec ./actors lists\n".into()),
-            ("actors".into(), fs::read(program)?),
+            builder.compile_c("actors", FOLDER, words)?,
             ("decouple.ko".into(), fs::read(builder.module()?)?),
         ];
         Ok(Self { builder, files })

@@ -6,14 +6,12 @@ use crate::build::{Builder, Manager};
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::System;
 use crate::package::{self, Extent, Format};
-use crate::support::progress::Step;
 use crate::test::harness::script::{self, Script};
 use crate::test::packages::{TIMEOUT, WITHOUT_TACET, files_of, machine};
 use crate::test::systemd::WORDS;
 use crate::test::tally::Tally;
 use anyhow::Result;
 use fs_err as fs;
-use std::process::Command;
 
 const INSTALLER: &str = "make, installer";
 const KILLED: &str = "make, killed";
@@ -34,7 +32,8 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     }
     let builder = &builder.with_manager(Manager::Unoptimised);
     if wanted(KILLED) {
-        boot(builder, KILLED, "killed-on.sh", vec![killer(builder)?], tally)?;
+        let killer = builder.compile_c("killer.so", "mk/tests", ["-shared", "-fPIC", "killer.c"])?;
+        boot(builder, KILLED, "killed-on.sh", vec![killer], tally)?;
     }
     if wanted(LIFE_CYCLE) {
         let Some(earlier) = earlier::packages(builder.tree(), builder.cache(), RELEASES[RELEASES.len() - 1])? else {
@@ -48,31 +47,17 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     Ok(())
 }
 
-fn killer(builder: &Builder) -> Result<JobFile> {
-    let (mut step, library) = (Step::begin(builder.cache(), "killer.so", 1)?, tempfile::NamedTempFile::new()?);
-    let mut command = Command::new("gcc");
-    command.args(["-Wall", "-shared", "-fPIC", "mk/tests/killer.c", "-o"]).arg(library.path());
-    step.run(command.current_dir(builder.tree().root()), "gcc")?;
-    step.done();
-    Ok(("killer.so".into(), fs::read(library.path())?))
-}
-
 /// Runs a script of `mk/tests` beside these files and the module.
 fn boot(builder: &Builder, title: &str, name: &str, mut files: Vec<JobFile>, tally: &mut Tally) -> Result<()> {
     let removal = if title == KILLED { "" } else { "sh without-tacet.sh; " };
     let script = Script::default().step("make", &format!("{removal}bash {name}"));
     files.extend([script::file(builder, name)?, script::file(builder, WITHOUT_TACET)?]);
     files.push(("decouple.ko".into(), fs::read(builder.module()?)?));
-    let job = Job {
-        machine: &machine(),
-        system: System::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: ON_A_BUSY_HOST },
-        image: &builder.vendor_image_with(&[])?,
-        keep_image: false,
-        files: &script.with_files(&files),
-        words: WORDS,
-        meter: None,
-        timeout: TIMEOUT,
-    };
+    let machine = machine();
+    let system = System::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: ON_A_BUSY_HOST };
+    let image = builder.vendor_image_with(&[])?;
+    let files = script.with_files(&files);
+    let job = Job { words: WORDS, ..Job::new(&machine, system, &image, &files, TIMEOUT) };
     match job::succeed(&job, title) {
         Ok(outcome) => script.read(&outcome, title, &|_| true, tally),
         Err(error) => tally.fail(&format!("{title}: the machine boots and powers off"), &format!("{error:#}")),

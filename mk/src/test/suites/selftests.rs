@@ -1,33 +1,20 @@
 //! Linux's own self-tests must give the same results decoupled as without the module.
 
-use crate::build::{Builder, selftests};
+use crate::build::selftests;
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::{CPU, Machine, System};
 use crate::support::cache::sorted_names;
-use crate::support::progress::Step;
 use crate::test::harness::script::Script;
 use crate::test::harness::suite::Run;
 use crate::test::tally::Tally;
 use anyhow::Result;
 use fs_err as fs;
-use std::process::Command;
 use std::time::Duration;
 
 const FOLDER: &str = "linux-guest-patches/tests/selftests";
 
 fn rows(text: &str) -> impl Iterator<Item = &str> {
     text.lines().filter(|line| !line.starts_with('#'))
-}
-
-/// The library that decouples a test's children.
-fn children(builder: &Builder) -> Result<Vec<u8>> {
-    let (root, library) = (builder.tree().root(), tempfile::NamedTempFile::new()?);
-    let (mut step, mut command) = (Step::begin(builder.cache(), "the self-tests' library", 1)?, Command::new("gcc"));
-    command.args(["-O2", "-shared", "-fPIC", "-I"]).arg(root.join("linux-guest-patches/files/include/uapi"));
-    command.arg("-o").arg(library.path()).arg(root.join(FOLDER).join("children.c"));
-    step.run(&mut command, "the compilation of children.c")?;
-    step.done();
-    Ok(fs::read(library.path())?)
 }
 
 /// The job's files; `None` if the filter leaves no test.
@@ -47,7 +34,7 @@ fn files(run: &Run) -> Result<Option<Vec<JobFile>>> {
     let built = selftests::build(builder.cache(), &folder.join("build.sh"), &programs)?;
     let mut files = vec![
         ("chosen".to_owned(), chosen.into_bytes()),
-        ("children.so".to_owned(), children(builder)?),
+        builder.compile_c("children.so", FOLDER, ["-shared", "-fPIC", "children.c"])?,
         ("decouple.ko".to_owned(), fs::read(builder.module()?)?),
     ];
     for name in ["compare.sh", "differences"] {
@@ -66,15 +53,13 @@ pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     let extra = ["-smp", "cores=3,threads=2", "-cpu", &format!("{CPU},-smap,{}", crate::test::health::INTEL)];
     let machine = Machine { extra: extra.map(Into::into).into(), ..Machine::new(6, "1G") };
     let kernel = &run.builder.vendor_with_workaround()?;
+    let machine = run.shortcuts().machine(&machine);
+    let system = System::Vendor { kernel, arguments: "tsc=reliable mitigations=off oops=panic" };
+    let image = run.builder.vendor_image_with(&[])?;
+    let files = script.with_files(&files);
     let job = Job {
-        machine: &run.shortcuts().machine(&machine),
-        system: System::Vendor { kernel, arguments: "tsc=reliable mitigations=off oops=panic" },
-        image: &run.builder.vendor_image_with(&[])?,
-        keep_image: false,
-        files: &script.with_files(&files),
         words: &run.shortcuts().words(""),
-        meter: None,
-        timeout: Duration::from_secs(3600),
+        ..Job::new(&machine, system, &image, &files, Duration::from_secs(3600))
     };
     script.read(&job::succeed(&job, "selftests")?, "selftests", &|_| true, tally);
     Ok(())

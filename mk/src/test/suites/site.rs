@@ -185,15 +185,15 @@ impl<'a> Site<'a> {
         let command = format!("{removal}GUARD={guard} SAMPLES={SAMPLES} WORK={} bash {script}", session::WORK);
         let script = Script::default().step("site", &command);
         let (plugin, options) = (self.builder.meter()?.plugin, counts.map(|counts| [("out", counts)]));
+        let machine = self.shortcuts.machine(machine);
+        let system = System::Vendor { kernel: &self.builder.vendor_with_workaround()?, arguments: "" };
+        let image = self.builder.vendor_image_with(packages)?;
+        let files = script.with_files(files);
+        let timeout = Duration::from_secs(if self.is_whole { 3600 } else { 2400 });
         let job = Job {
-            machine: &self.shortcuts.machine(machine),
-            system: System::Vendor { kernel: &self.builder.vendor_with_workaround()?, arguments: "" },
-            image: &self.builder.vendor_image_with(packages)?,
-            keep_image: false,
-            files: &script.with_files(files),
             words: &self.shortcuts.words(WORDS),
             meter: options.as_ref().map(|options| (plugin.as_path(), &options[..])),
-            timeout: Duration::from_secs(if self.is_whole { 3600 } else { 2400 }),
+            ..Job::new(&machine, system, &image, &files, timeout)
         };
         let folder = if self.is_whole { self.builder.broadcast_qemu()? } else { PathBuf::new() };
         let qemu = || Command::new(folder.join("qemu-system-x86_64"));
