@@ -11,7 +11,7 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 /// Every suite depends on these entries of the checkout's root.
-const COMMON: &[&str] = &["mk", "Cargo.toml", "Cargo.lock", ".cargo"];
+const COMMON: &[&str] = &["mk", "Cargo.toml", "Cargo.lock", ".cargo", "rust-toolchain.toml"];
 
 /// The place of a suite's record, whether the record exists or not.
 #[derive(PartialEq, Eq)]
