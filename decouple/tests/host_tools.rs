@@ -37,6 +37,10 @@ static BUILD: LazyLock<()> = LazyLock::new(|| {
     let include = source("../include");
     let link = ["-I", include.to_str().unwrap(), "-L", library, "-ldecouple", "-Wl,-rpath", library];
     compile("cc", "guest/src/libuser.c", "libuser", &link);
+    // This program finds its release's header beside it. The linker demands each function of that release.
+    let symbols = include_str!("released/ecfa5d44/libdecouple.symbols").lines();
+    let demands = format!("-Wl{}", String::from_iter(symbols.map(|name| format!(",--require-defined={name}"))));
+    compile("cc", "released/ecfa5d44/upcalls.c", "released_upcalls", &[&link[..], &[&demands]].concat());
     let plugin = source("../slurm/decouple.c");
     compile("cc", "host/slurmstepd.c", "slurmstepd", &[plugin.to_str().unwrap()]);
 });
@@ -479,6 +483,13 @@ fn the_c_library_does_what_the_tools_do() {
     let machine = Machine::new();
     let said = machine.run(&[built("libuser").to_str().unwrap()]);
     assert_eq!((said.status, said.out.as_str()), (0, "ok libuser\n"), "{}", said.err);
+}
+
+#[test]
+fn a_program_of_release_ecfa5d44_takes_upcalls_from_this_library() {
+    let output = Command::new(built("released_upcalls")).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "timers: ok\nmessages: 1024, sum 1047552, out of order 0\n");
 }
 
 /// Stands for CRIU: logs its arguments and the thread on core 2, and leaves the process alone.

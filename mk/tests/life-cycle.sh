@@ -1,6 +1,6 @@
 #!/bin/bash
 # The life of the Debian packages under systemd, inside the test machine. The current directory has decouple.ko, this
-# release's packages, and the last release's in `earlier`. The machine has no compiler, so the built module is put where
+# release's packages, and an earlier release's in `earlier`. The machine has no compiler, so the built module is put where
 # DKMS would put it.
 install -D decouple.ko "/lib/modules/$(uname -r)/updates/decouple.ko"
 depmod
@@ -60,7 +60,7 @@ purge() {
 
 files >files-before
 check 'the packages are upgraded while a cell is paused' upgrade
-check "tacet off undoes the last release's tacet on" off_after_upgrade
+check "tacet off undoes the earlier release's tacet on" off_after_upgrade
 check 'two ranks run decoupled' ranks_run
 check 'the unit starts after tacet on' unit_takes_over
 check 'the removal is refused beside a cell, and changes nothing' refused_removal

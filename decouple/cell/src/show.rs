@@ -120,6 +120,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_keys_of_release_ecfa5d44_stay() {
+        let old: serde_json::Value =
+            serde_json::from_str(include_str!("../tests/released/ecfa5d44/cells.json")).unwrap();
+        let cells: Vec<Status> = serde_json::from_value(old["cells"].clone()).unwrap();
+        assert_eq!(serde_json::json!(cells), old["cells"]);
+    }
+
+    #[test]
     fn the_keys_and_metrics_of_release_f1f471f9_stay() {
         let old: serde_json::Value =
             serde_json::from_str(include_str!("../tests/released/f1f471f9/cells.json")).unwrap();

@@ -129,6 +129,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_keys_of_release_ecfa5d44_stay_with_their_types() {
+        use serde_json::Value;
+        fn assert_kept(old: &Value, new: &Value) {
+            for (key, old) in old.as_object().into_iter().flatten() {
+                assert_eq!(new.get(key).map(std::mem::discriminant), Some(std::mem::discriminant(old)), "{key}");
+                assert_kept(old, &new[key]);
+            }
+        }
+        let old: Value = serde_json::from_str(include_str!("../tests/released/ecfa5d44/check.json")).unwrap();
+        let new: Value = serde_json::from_str(&json(&serde_json::from_value(old["host"].clone()).unwrap())).unwrap();
+        assert_kept(&old, &new);
+        assert_eq!((&new["format"], &new["obstacles"]), (&old["format"], &old["obstacles"]));
+    }
+
+    #[test]
     fn each_machine_gets_its_advice() {
         for (name, line) in [
             ("xeon", "layout:   this machine has SMT: use tacet on --siblings"),

@@ -201,6 +201,19 @@ fn a_report_of_release_0_3_0_opens_whole() {
 }
 
 #[test]
+fn a_report_of_release_ecfa5d44_keeps_its_figures_and_its_verdict() {
+    let (place, stored) = (Place::new(), include_str!("released/ecfa5d44/report.json"));
+    fs::write(place.path("given.json"), stored).unwrap();
+    let text = place.run("--from given.json -o r", 0).replace("\n  ", " ");
+    for figure in ["1.082 times", "0.083 to 14.111", "5,419", "5,281"] {
+        assert!(text.contains(figure), "{figure}: {text}");
+    }
+    assert_eq!(place.report("r")["verdict"]["kind"], "undecided");
+    place.run("--from given.json -o limited --limit 100", 3);
+    assert_eq!(fs::read_to_string(place.path("given.json")).unwrap(), stored);
+}
+
+#[test]
 fn sixteen_commands_in_one_folder_get_a_directory_each() {
     let place = Place::new();
     fs::write(place.path("given.json"), alone(&[TICK]).to_string()).unwrap();

@@ -3,7 +3,7 @@
 # shellcheck source=mk/tests/tap.sh
 . ./tap.sh
 announce=progress
-chmod +x rules runtime ranks million costs server deadlines dialogue
+chmod +x rules runtime ranks million costs server deadlines dialogue upcalls
 
 on() { tacet on --module decouple.ko --cores 3,5,7 "$@"; }
 # measure RUN MILLISECONDS COMMAND...
@@ -80,6 +80,7 @@ decoupled() {
 	check "$1: no interrupt comes without the right, or after a revocation" ./rules revocation decoupled
 	check "$1: another thread cannot set, revoke or end a thread's upcalls" ./rules other_thread decoupled
 	check "$1: blocks answer, pass calls on, and can be replaced" ./rules blocks decoupled
+	check "$1: a program of release ecfa5d44 has its timers, messages and blocks" ./upcalls core
 	check "$1: channels serve stdio as a block" serves_stdio
 	check "$1: upcalls work under seccomp, and the filter sees a block's calls" ./rules filter decoupled
 	check "$1: the example's tasks meet their deadlines" meets_deadlines decouple -c 3

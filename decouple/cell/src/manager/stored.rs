@@ -72,6 +72,12 @@ mod tests {
     }
 
     #[test]
+    fn the_cells_of_release_ecfa5d44_open_whole() {
+        let text = include_bytes!("../../tests/released/ecfa5d44/cells-state.json");
+        assert_eq!(json!(State::parse(text).unwrap()), serde_json::from_slice::<Value>(text).unwrap()["state"]);
+    }
+
+    #[test]
     fn the_first_version_opens_whole_and_a_newer_one_is_refused() {
         let state = State::parse(FIRST.as_bytes()).unwrap();
         assert_eq!(json!(state), serde_json::from_str::<Value>(FIRST).unwrap()["state"]);

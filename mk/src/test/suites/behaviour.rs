@@ -19,6 +19,7 @@ const TESTS: &[(&str, &str, &str)] = &[
     ("3ebbf13", "gossip-mgr", "tasks.rs"),
     ("f1f471f9", "decouple", "host_tools.rs"),
     ("f1f471f9", "gossip-mgr", "tasks/main.rs"),
+    ("ecfa5d44", "decouple", "host_tools.rs"),
 ];
 
 const PROGRAMS: [&str; 4] = ["decouple", "recouple", "corectl", "gossip-mgr"];

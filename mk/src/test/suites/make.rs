@@ -1,5 +1,5 @@
 //! Installations on a machine with systemd and nothing else of Tacet's: the archive and its installer, which
-//! `make install` runs, and the life of the Debian packages from the last release's to their removal.
+//! `make install` runs, and the life of the Debian packages from an earlier release's to their removal.
 
 use crate::build::earlier::{self, NO_HISTORY, RELEASES};
 use crate::build::{Builder, Manager};
@@ -35,14 +35,19 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         let killer = builder.compile_c("killer.so", "mk/tests", ["-shared", "-fPIC", "killer.c"])?;
         boot(builder, KILLED, "killed-on.sh", vec![killer], tally)?;
     }
-    if wanted(LIFE_CYCLE) {
-        let Some(earlier) = earlier::packages(builder.tree(), builder.cache(), RELEASES[RELEASES.len() - 1])? else {
-            tally.leave_out(LIFE_CYCLE, NO_HISTORY);
-            return Ok(());
+    // Upgrades are tested from each release since 0.3.0.
+    for release in &RELEASES[3..] {
+        let title = format!("{LIFE_CYCLE} from {release}");
+        if !wanted(&title) {
+            continue;
+        }
+        let Some(earlier) = earlier::packages(builder.tree(), builder.cache(), release)? else {
+            tally.leave_out(&title, NO_HISTORY);
+            continue;
         };
         let mut files = built(builder, Format::Deb)?;
         files.extend(files_of(&earlier)?.into_iter().map(|(name, bytes)| (format!("earlier/{name}"), bytes)));
-        boot(builder, LIFE_CYCLE, "life-cycle.sh", files, tally)?;
+        boot(builder, &title, "life-cycle.sh", files, tally)?;
     }
     Ok(())
 }
