@@ -31,12 +31,12 @@ pub fn make(tree: &Path) -> Command {
 /// Creates `package` with the kernel and its modules, where a package of Debian 12 has them.
 pub fn install(step: &mut Step, tree: &Path, package: &Path) -> Result<()> {
     let mut command = make(tree);
-    // The initramfs takes only xz.
+    // Switch gzip and zstd off, because the initramfs can unpack only xz.
     command.args(["CONFIG_MODULE_COMPRESS_GZIP=", "CONFIG_MODULE_COMPRESS_ZSTD=", "INSTALL_MOD_STRIP=1"]);
     command.arg(format!("INSTALL_MOD_PATH={}", package.display())).arg("modules_install");
     step.run(&mut command, "the installation of Linux's modules")?;
     let version = fs::read_to_string(tree.join("include/config/kernel.release"))?;
-    // The link would lead nowhere in a machine.
+    // Remove the link to the build directory, which a machine does not have.
     fs::remove_file(package.join("lib/modules").join(version.trim()).join("build"))?;
     fs::create_dir(package.join("boot"))?;
     fs::copy(tree.join(IMAGE), package.join(format!("boot/vmlinuz-{}", version.trim())))?;

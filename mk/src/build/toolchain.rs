@@ -82,7 +82,7 @@ impl Toolchain {
             // nor a rust-toolchain file interferes.
             command.env("CARGO", "/usr/bin/cargo").env("RUSTC", "/usr/bin/rustc");
         }
-        // The user's RUSTFLAGS would replace the flags in .cargo/config.toml.
+        // Drop the user's RUSTFLAGS, which would replace the flags in .cargo/config.toml.
         command.env_remove("RUSTFLAGS").env_remove("CARGO_ENCODED_RUSTFLAGS");
         command.args([verb, "--target", TARGET]).current_dir(tree.root());
         command

@@ -27,7 +27,7 @@ heal)
 		kill -CONT "$(cat /run/chrony/chronyd.pid)"
 	fi
 	rm -f /var/tmp/full /run/slow /run/clock-fault
-	# Slurm has given the node up, and looks after such nodes every few minutes only, or never.
+	# Resume the node now. Slurm looks at a node that it has given up only every few minutes, or never.
 	scontrol update NodeName="$(hostname)" State=RESUME >/dev/null 2>&1 || true
 	;;
 esac

@@ -50,7 +50,7 @@ impl Role {
                             /usr/local/sbin/tacet-cluster join";
         let services = match self {
             Self::Compute => JOIN.to_owned(),
-            // Slurm may start a job as soon as the node has joined.
+            // Mount first, because Slurm may start a job as soon as the node has joined.
             Self::ComputeBehind(io_node) => format!("{IO} mount {} && {JOIN}", address(io_node)),
             Self::IoNode => {
                 let clients: Vec<String> = (1..number).map(address).collect();
@@ -58,7 +58,7 @@ impl Role {
             }
             Self::FileServer => format!("{IO} serve {}", address(number - 1)),
         };
-        // NFS tells its clients apart by their names.
+        // Set the host name before any mount, because NFS tells its clients apart by their names.
         let own = address(number);
         format!(
             "exec 2>&1; hostname node{number} && ip addr add {own}/24 dev eth1 && ip link set eth1 up && {services}"

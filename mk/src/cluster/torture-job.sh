@@ -1,5 +1,5 @@
 #!/bin/sh
-# In every second job the fate waits until the ranks are on their cores; in the others it comes at
+# Every second job waits with its fate until the ranks are on their cores. The other jobs meet theirs at
 # any moment.
 begun() {
     [ $((SLURM_JOB_NAME % 2)) = 1 ] || until grep -q 'onto core' "/home/torture/$SLURM_JOB_NAME" || ! kill -0 $!; do sleep 1; done
@@ -22,7 +22,7 @@ leaves)
 killed | shot)
     if [ "$1" = killed ]; then srun $mpi 50000 & else own sh -c "$endless" & fi
     begun "$2"
-    # The PID of a task that has not begun is told as -1, and would mean all processes.
+    # Leave out the PID -1 of a task that has not begun, because kill takes it for all processes.
     while kill -0 $! && ! kill -9 $(scontrol listpids "$SLURM_JOB_ID.0" "$SLURMD_NODENAME" | awk '$1 > 1 && $4 == 0 { print $1 }'); do
         sleep 1
     done 2>/dev/null

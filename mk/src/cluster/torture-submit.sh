@@ -6,7 +6,7 @@ submit() { # NUMBER RANKS FATE SECONDS MINUTES
     done
     [ -n "$id" ] || exit 1
     echo "job $1 $id"
-    # Some before they have begun.
+    # Cancel every second such job from outside, so that some jobs end before they have begun.
     [ "$3" != cancelled ] || [ $(($1 % 2)) = 0 ] || (sleep "$4"; until scancel "$id"; do sleep 1; done) >/dev/null 2>&1 &
 }
 watch() { # JOBS
@@ -14,7 +14,7 @@ watch() { # JOBS
         [ -z "$left" ] || echo "left $(echo "$left" | wc -l)"
         sleep 5
     done
-    # A job that began anew has several lines.
+    # Read three lines for each job, because a job that began anew has several.
     tail -n $(($1 * 3)) /var/log/slurm-jobs | sed -n 's/^JobId=\([0-9]*\) .* JobState=\([A-Z_]*\) .*/state \1 \2/p'
     echo left 0
 }

@@ -47,7 +47,7 @@ pub fn add(step: &mut Step, root: &Path, sources: &Path) -> Result<()> {
             fs::write(&sections, ask_tacet(&tools, &["manual-sections", name])?)?;
             let mut command = Command::new("help2man");
             command.args(["--no-info", "--no-discard-stderr", "--version-string", env!("CARGO_PKG_VERSION")]);
-            // help2man refuses an empty file.
+            // Include the sections only if there are any, because help2man refuses an empty file.
             if fs::metadata(&sections)?.len() > 0 {
                 command.arg("--include").arg(&sections);
             }
@@ -55,7 +55,7 @@ pub fn add(step: &mut Step, root: &Path, sources: &Path) -> Result<()> {
             step.run(&mut command, &format!("the manual page of {name}"))?;
         }
     }
-    // Only the installed tacet knows which of the other packages are there.
+    // Let tacet's completion ask the installed program, which alone knows the other installed packages.
     fs::copy(root.join("decouple/dist/tacet.bash"), sources.join("bash/tacet"))?;
     Ok(())
 }

@@ -21,7 +21,7 @@ fn of_threads(folder: &Path) -> Duration {
 mod tests {
     use super::*;
 
-    /// A sum could grow faster than the clock, and a machine that hangs would then never meet its limit.
+    /// Take the maximum. A sum could grow faster than the clock, and a machine that hangs would never meet its limit.
     #[test]
     fn only_the_thread_that_waited_longest_counts() {
         let folder = tempfile::tempdir().unwrap();

@@ -10,7 +10,8 @@ pub fn of_build(cargo: &mut Command) -> Result<String> {
     let output = Running::output(cargo.args(["--message-format=short", "--color=never"]), "cargo", BUILD_LIMIT)?;
     let messages = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "cargo could not build:\n{}", tail::lines(&messages, 40));
-    // The repeated warnings have the format of the build that found them, but cargo's count for a crate has only one.
+    // Also match cargo's count for a crate. A repeated warning keeps the format of the build that found it,
+    // but that count has only one format.
     let is_warning =
         |line: &&str| line.contains(": warning") || (line.starts_with("warning: `") && line.contains(") generated "));
     Ok(messages.lines().filter(is_warning).map(|line| format!("{line}\n")).collect())

@@ -256,7 +256,7 @@ pub const SUITES: &[Suite] = &[
         about: "perf, PAPI and resctrl in both layouts, on AMD's registers. When whole, also on Intel's, faulty ones and none",
         cpu_seconds: Some(87),
         packages: &[MACHINE, &["qemu", "counters"]],
-        // A debug build of `decouple` adds millions of instructions to a job's counts.
+        // The tools are optimised, because a debug build of `decouple` adds millions of instructions to a job's counts.
         tools: Tools::Optimised,
         builds: &[Build::Image, Build::Module, Build::Qemu],
         lane: Lane::Beside,

@@ -70,7 +70,7 @@ impl Plan {
 
 fn is_confirmed() -> Result<bool> {
     eprint!("mk: continue? [Y/n] ");
-    // mk's handler of Ctrl-C does not interrupt a read.
+    // Read in a thread, because mk's handler of Ctrl-C does not interrupt a read.
     let reader = std::thread::spawn(|| io::stdin().lines().next());
     while !reader.is_finished() {
         ensure!(!child::interrupted(), "interrupted");
@@ -84,7 +84,7 @@ fn is_confirmed() -> Result<bool> {
 pub fn as_root(words: &[&str]) -> Result<()> {
     let is_root = nix::unistd::geteuid().is_root();
     let mut command = Command::new(if is_root { "env" } else { "sudo" });
-    // Another mk may hold apt's lock, or a machine that has just booted and updates itself.
+    // Wait for apt's lock. Another mk may hold it, or the updates of a machine that has just booted.
     command.args(["flock", "/run/lock/tacet-packages", "env", "DEBIAN_FRONTEND=noninteractive"]);
     command.args(["apt-get", "-o", "DPkg::Lock::Timeout=600"]).args(words);
     if !command.status().is_ok_and(|status| status.success()) {

@@ -9,8 +9,8 @@ use apt::Plan;
 use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 
-/// The lists, one package and its purpose a line: what most verbs need, what only an ISO or a disk does, what Debian
-/// packages do, and what `mk test coccinelle` and `mk test broadcast` do.
+/// The lists of packages. Each line has a package and its purpose.
+/// `NEEDED` serves most verbs, and each other list one kind of build or test.
 pub const NEEDED: &str = include_str!("../../../packages");
 pub const FOR_ISO: &str = include_str!("../../../packages-iso");
 pub const FOR_PACKAGES: &str = include_str!("../../../packages-debian");
@@ -19,7 +19,7 @@ pub const FOR_COCCINELLE: &str = include_str!("../../../packages-coccinelle");
 pub const FOR_QEMU: &str = include_str!("../../../packages-qemu");
 pub const FOR_COUNTERS: &str = include_str!("../../../packages-counters");
 
-/// A package and what it is for.
+/// A package and its purpose.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Package {
     pub name: &'static str,
@@ -45,7 +45,7 @@ pub fn list(name: &str) -> &'static str {
 /// The installed versions of the packages of some lists, as a text for a key.
 pub fn versions(names: &[&str]) -> Result<String> {
     let lists: Vec<_> = names.iter().map(|name| list(name)).collect();
-    // An empty list would ask for all packages.
+    // Do not query an empty list: dpkg would answer with all packages.
     if lists.is_empty() { Ok(String::new()) } else { query("${Package} ${Version}\n", &lists) }
 }
 
@@ -79,12 +79,12 @@ pub fn missing(cache: &Cache, lists: &[&'static str]) -> Result<Vec<Package>> {
     let text = query("${db:Status-Status} ${Package}\n", lists)?;
     let mut installed: BTreeSet<&str> = text.lines().filter_map(|line| line.strip_prefix("installed ")).collect();
     installed.extend(qemu::find(cache).map(|_| qemu::PACKAGES[0]));
-    // Two lists may have the same package.
+    // Return each package once, although two lists may have it.
     Ok(packages(lists).into_iter().filter(|package| installed.insert(package.name)).collect())
 }
 
-/// Installs what is missing, as root or through sudo, and says what and why. With `only_list` it fails where something is
-/// missing.
+/// Names the missing packages with their purposes, and installs them, as root or through sudo.
+/// With `only_list` a missing package is an error instead.
 pub fn ensure(cache: &Cache, only_list: bool, lists: &[&'static str]) -> Result<()> {
     let missing = missing(cache, lists)?;
     if missing.is_empty() {

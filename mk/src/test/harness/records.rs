@@ -46,7 +46,7 @@ fn key_of_inputs(root: &Path, suite: &Suite) -> Result<Option<Key>> {
     let mut key = Key::new("passed 1").text(suite.name);
     let manager = (suite.tools == Tools::DebugManager).then_some(&"gossip-mgr");
     for name in COMMON.iter().chain(&inputs.concat()).chain(manager) {
-        // An archive of the sources lacks some entries, such as CI's.
+        // Skip missing entries: an archive of the sources lacks some, such as CI's.
         if root.join(name).exists() {
             key = key.text(name).path(&root.join(name))?;
         }

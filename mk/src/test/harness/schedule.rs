@@ -58,7 +58,7 @@ impl Open<'_> {
         }
         // An interrupt says nothing about the suite, and leaves the record as it is.
         anyhow::ensure!(!interrupted(), "interrupted");
-        // After an edit during the run, the result belongs to neither version of the sources.
+        // Store the result only if the sources are unchanged. After an edit it belongs to neither version.
         if let Some(record) = &self.record
             && self.task.record()?.as_ref() == Some(record)
         {
@@ -74,17 +74,17 @@ impl Open<'_> {
     }
 }
 
-/// Runs a tier in two lanes, beside its builds. A tier goes on after a broken suite, because the others may need nothing
-/// of what has failed.
+/// Runs a tier in two lanes, beside its builds. A tier goes on after a broken suite, because the other suites may
+/// not need the broken part.
 pub fn run_tier(suites: &[Open], tally: &mut Tally) -> Result<()> {
     let in_lane = |lane| suites.iter().filter(move |open| open.task.suite.lane == lane);
     let build_for = |suites: &mut dyn Iterator<Item = &Open>| {
         ahead::build(suites.map(|open| (open.task.suite, &open.task.run.builder)))
     };
-    // The builds of this lane share one directory of cargo's, and some of its tests call cargo. So they take turns.
+    // This lane's builds and tests take turns, because both use one directory of cargo's.
     let second_lane = || -> Result<Tally> {
         let mut tally = Tally::default();
-        // The machines wait for their commands, so these get the first turn. Their suite reports an error.
+        // Build the machines' commands first, because the other lane waits for them. Their suite reports an error.
         let needs_commands =
             |task: &Task| task.run.builder.has_debug_tools() && task.suite.builds.contains(&Build::Image);
         if let Some(open) = suites.iter().find(|open| needs_commands(&open.task)) {

@@ -62,7 +62,7 @@ impl Script {
 
     fn read_folder(&self, results: &Path, title: &str, wanted: &dyn Fn(&str) -> bool, tally: &mut Tally) {
         for name in self.names() {
-            // A wanted test may have caused the kernel's complaint, so no filter hides one.
+            // No filter hides a complaint of the kernel, because a wanted test may have caused it.
             let path = results.join(name);
             let is_complaint = name == "log" && fs::read_to_string(&path).is_ok_and(|text| all_pass(&text).is_err());
             read_suite(&path, title, &|test| is_complaint || wanted(test), tally);

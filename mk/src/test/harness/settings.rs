@@ -77,7 +77,7 @@ impl Settings {
             siblings,
             site_settings,
             no_shortcuts,
-            // The same tests run with and without this option.
+            // Leave this option out of the key: the same tests run with and without it.
             listed_skips: _,
             split,
             seed,

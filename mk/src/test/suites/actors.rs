@@ -173,7 +173,7 @@ pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
             fault = shorten(fault, if run.is_whole { usize::MAX } else { SHORT_BOOTS }, |lists| stage.play(lists))?;
         }
         tally.fail(&format!("{title}: {name}"), &format!("{}\nafter: {}", fault.reason, fault.actions.join(", ")));
-        // Later random lists would mostly find the same fault, and each search takes minutes.
+        // Stop after a failed random list. Later lists would mostly find the same fault, and each search takes minutes.
         rest = if is_random { &[] } else { &rest[played.passed.len() + 1..] };
     }
     eprintln!("mk: {title}: {done} random actions have passed, not counting the skipped ones");

@@ -19,7 +19,7 @@ const SET_UPS: [(&str, System, Spare); 7] = [
     ("whole-cores", System::WholeCores, Spare::First),
 ];
 
-/// Two boots meet the daemons at other moments. So a loss counts as the lower one only by a clear margin.
+/// A loss counts as the lower one only by a clear margin, because two boots meet the daemons at other moments.
 fn is_clearly_lower(loss: f64, other: f64) -> bool {
     2.0 * loss + 0.000_5 < other
 }

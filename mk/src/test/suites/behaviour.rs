@@ -99,7 +99,7 @@ fn separate(package: &Path, test: &str, root: &Path) -> Result<()> {
     fs::copy(root.join("Cargo.lock"), package.join("Cargo.lock"))?;
     let common = package.join("tests/common/mod.rs");
     if common.exists() {
-        // The release's own file would need the node manager's library.
+        // Replace the release's helpers, which would need the node manager's library.
         fs::write(common, include_str!("../../../tests/released/common.rs.in"))?;
     }
     Ok(())

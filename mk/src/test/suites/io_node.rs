@@ -54,7 +54,7 @@ const CASES: [(&str, Case); 7] = [
     }),
     ("the I/O node has four clients, and the file server one", |builder| {
         for (server, clients) in [(IO_NODE, 1..=RANKS), (FILE_SERVER, IO_NODE..=IO_NODE)] {
-            // A server also remembers a client from before its restart, so addresses count.
+            // Count addresses, not entries: a server also remembers a client from before its restart.
             let seen = node(builder, server)?
                 .tell("grep -h ^address /proc/fs/nfsd/clients/*/info | cut -d: -f1,2 | sort -u")?;
             let addresses = seen.lines().filter_map(|line| line.split(['"', ':']).nth(2));
@@ -108,7 +108,7 @@ fn is_silent(counts: &Path, number: u32) -> Result<()> {
 }
 
 pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
-    // Six machines share the host.
+    // Always take the shortcuts, because six machines share the host.
     let shortcuts = Shortcuts::On;
     let (system, split) = (System::VendorDecoupled, Split { cores: 2, service: Service::first(1) });
     let (built, meter, folder) = (Systems::build(builder, &[system])?, builder.meter()?, tempfile::tempdir()?);

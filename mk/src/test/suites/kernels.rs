@@ -46,7 +46,7 @@ fn boot(builder: &Builder, title: &str, tally: &mut Tally) -> Result<()> {
 
 fn lose_eoi(builder: &Builder, tally: &mut Tally) -> Result<()> {
     let system = BusyBox::new(builder, "lost-eoi.sh", &[("deaf.ko", builder.test_modules()?.join("deaf.ko"))])?;
-    // Until the repair, no task and no grace period may depend on that CPU's timer.
+    // Keep tasks and grace periods off CPU 1, whose timer stands still until the lost EOI is repeated.
     let words = "cryptomgr.notests isolcpus=1 rcupdate.rcu_expedited=1";
     system.read(&system.boot(Command::new("qemu-system-x86_64"), &[], words)?, LOST_EOI, tally)
 }

@@ -16,7 +16,7 @@ use fs_err as fs;
 const INSTALLER: &str = "make, installer";
 const KILLED: &str = "make, killed";
 const LIFE_CYCLE: &str = "make, life cycle";
-/// Linux would give up the TSC, and panic if the first ticks came late.
+/// These words switch off two checks of time. On a busy host Linux would give up the TSC, and panic at late first ticks.
 const ON_A_BUSY_HOST: &str = "tsc=reliable no_timer_check";
 
 /// Runs the boots whose title contains `filter`.

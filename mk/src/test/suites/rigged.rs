@@ -27,7 +27,7 @@ const COUNTERS: [Boot; 4] = [
     },
     Boot {
         name: "Intel",
-        // Linux does not monitor the cache of this model's early steppings.
+        // The stepping is 7, because Linux does not monitor the cache of this model's early steppings.
         processor: "counters=1,resctrl=on,level=0x10,vendor=GenuineIntel,family=6,model=85,stepping=7",
         script: "counters.sh intel",
         silent_runs: 2,

@@ -49,7 +49,7 @@ fn files(run: &Run) -> Result<Option<Vec<JobFile>>> {
 pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     let Some(files) = files(run)? else { return Ok(()) };
     let script = Script::default().step("compare", "sh compare.sh");
-    // With SMAP a far return of sysret_ss_attrs ends in an oops in QEMU, also without the module.
+    // Switch SMAP off. With it a far return of sysret_ss_attrs ends in an oops in QEMU, also without the module.
     let extra = ["-smp", "cores=3,threads=2", "-cpu", &format!("{CPU},-smap,{}", crate::test::health::INTEL)];
     let machine = Machine { extra: extra.map(Into::into).into(), ..Machine::new(6, "1G") };
     let kernel = &run.builder.vendor_with_workaround()?;

@@ -20,7 +20,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-/// With CMPXCHG16B QEMU 7.2 now and then corrupts the flags, and Linux's allocator uses that instruction all the time.
+/// `clearcpuid` hides CMPXCHG16B from Linux, whose allocator uses it all the time. QEMU 7.2 now and then corrupts the
+/// flags at that instruction.
 const WORDS: &str = "init=/usr/lib/systemd/systemd systemd.wants=tacet-job.service systemd.mask=ssh.service \
                      systemd.mask=serial-getty@hvc0.service tsc=reliable oops=panic maxcpus=1 pti=off clearcpuid=cx16";
 
@@ -129,7 +130,8 @@ impl<'a> Site<'a> {
             tally.record(&title, judge().map(drop));
         }
         for (name, script) in with_software {
-            // Intel's launcher divides by zero on QEMU's AMD processor, whose siblings share no cache. SYSRET stays AMD's.
+            // Emulate Intel's processor, but with AMD's SYSRET. Intel's launcher divides by zero on QEMU's AMD processor,
+            // whose siblings share no cache.
             let machine = with_cpu(&format!("max,{}", crate::test::health::INTEL));
             self.boot(&Boot { name, script, machine, packages, counts: None }, &files, tally)?;
         }

@@ -8,7 +8,8 @@ use crate::test::tally::Tally;
 use anyhow::{Result, anyhow, ensure};
 use fwq::engine::Mode;
 
-/// Two systems that execute the same work beside the ranks differ by chance, because delays that meet in one step count once.
+/// Losses within this factor count as equal. The same work beside the ranks costs more or less by chance, because
+/// delays that meet in one step count once.
 const TIE: f64 = 1.25;
 /// Under the storm siblings run 10 % less foreign work than tuned cores, so a margin of 15 % covers random variation.
 const STORM_TIE: f64 = 1.15;
@@ -25,7 +26,7 @@ const BOOTS: [(System, Spare, &[Load]); 7] = [
 ];
 
 pub fn boot((system, spare, loads): (System, Spare, &[Load])) -> Boot {
-    // The speed of other programs does not depend on the job's barriers, which are slow to emulate.
+    // Measure other programs beside StartSync. Their speed does not depend on barriers, which are slow to emulate.
     let mode = |load: Load| if load.other_programs() > 0 { Mode::Start } else { Mode::Step };
     let passes = loads.iter().map(|&load| Pass { load, mode: mode(load), step_us: 100, seconds: 2 });
     Boot { system, ranks: 8, spare, seed: 1, passes: passes.collect(), is_noiseless: false }

@@ -35,7 +35,7 @@ pub fn checkpatch(builder: &Builder, files: &[&str]) -> Result<()> {
     let (programs, of_kernel): (Vec<_>, _) =
         files.iter().partition(|file| file.contains("/tests/") && !file.contains("/kernel/"));
     each(&[(&[][..], &of_kernel), (&["--ignore", KERNEL_ONLY], &programs)], |(options, files)| {
-        // Without a file checkpatch would read its standard input.
+        // Do not start checkpatch without a file: it would read its standard input.
         if files.is_empty() {
             return Ok(());
         }
