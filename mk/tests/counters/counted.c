@@ -17,8 +17,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 #include <x86gprintrin.h>
+#include "../must.h"
 
-#define MUST(condition) ((condition) ? (void)0 : err(1, "line %d: %s (%s)", __LINE__, #condition, decouple_error()))
 #define NEAR(count, wanted) near(__LINE__, count, wanted)
 
 /* mk/qemu/counters.c and resctrl.c have these events and leaves. */

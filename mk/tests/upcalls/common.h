@@ -20,8 +20,8 @@
 #include <unistd.h>
 #include <x86gprintrin.h>
 #include "../../scale/emulator.h"
+#include "../must.h"
 
-#define MUST(condition) ((condition) ? (void)0 : err(1, "line %d: %s (%s)", __LINE__, #condition, decouple_error()))
 /* Waits without a system call, for 3,000 million ticks at most. */
 #define AWAIT(condition) \
 	for (uint64_t since = __rdtsc(); !(condition); work(1000)) \

@@ -4,7 +4,6 @@
 #include "world.h"
 #include <sys/uio.h>
 
-#define EXPECT(x) do { if (!(x)) { dprintf(1, "WRONG in line %d: %s\n", __LINE__, #x); exit(1); } } while (0)
 #define COMPUTE_UNTIL(x) for (double end = now() + 100; !(x); compute(0.05)) EXPECT(now() < end && #x)
 #define SLEEP_UNTIL(x) for (double end = now() + 100; !(x); usleep(100000)) EXPECT(now() < end && #x)
 

@@ -8,8 +8,6 @@
 #include <linux/mempolicy.h>
 #include <linux/seccomp.h>
 
-#define EXPECT(x) do { if (!(x)) { dprintf(1, "WRONG in line %d: %s\n", __LINE__, #x); exit(1); } } while (0)
-
 static int cpus[MOST_CPUS];
 static cpu_set_t all;
 static sem_t ready, go;
