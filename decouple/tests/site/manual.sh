@@ -13,22 +13,37 @@ ln -s where-mpi hybrid
 ln -s where serial
 export SLURM_MPI_TYPE=pmix
 
-# An indented line has a command, and behind two spaces its comment.
-commands_of() { sed -nE '/^    (\w+=\S+ )*(sudo )?(tacet|decouple|corectl|mpirun|srun) /{s/^ +//;s/  .*//;p}' "$1"; }
+# The machine has no compiler, so the built module goes where DKMS would put it.
+install -D decouple.ko "/lib/modules/$(uname -r)/updates/decouple.ko" && depmod
+# The administrator's page adds the plug-in itself.
+rm /etc/slurm/plugstack.conf.d/decouple.conf
 
-# This machine has four slow cores, no sudo and no DKMS.
+# An indented line has a command, and behind two spaces its comment. Each such line of the administrator's page counts.
+commands_of() {
+	local start='(\w+=\S+ )*(sudo )?(tacet|decouple|corectl|mpirun|srun) '
+	[ "$1" != docs/administration.md ] || start=''
+	sed -nE "/^    $start/{s/^ +//;s/  .*//;p}" "$1"
+}
+
+# This machine has four slow cores, no sudo and no terminal.
 for_this_machine() {
-	sed -E "s/sudo //g; s/(-n |auto:)(8|63|64)/\\12/g; s/(-[nN]) 16/\\1 1/; s/=4/=2/g; s/8-63/4-7/
-		s/tacet on/& --module decouple.ko $GUARD/; s/--siblings/& --accept-smt-risk/
+	sed -E "s/sudo //g; s/(-n |auto:)(8|63|64)/\\12/g; s/(-[nN]) 1[56]/\\1 1/; s/=4/=2/g; s/8-63/4-7/
+		s/tacet on/& $GUARD/; /tacet trial/!s/--siblings/& --accept-smt-risk/; s/tacet trial/& --yes --stress 1/
 		s/tacet noise/& --rounds 3/; / -- /!s/tacet noise/& --duration 200ms/"
 }
 
+is_off() { [ ! -e $driver ] && online 0-7; }
+
 works() {
-	rm -rf out
+	rm -rf out tacet-trial.*
 	[[ $1 != *'tacet on'* || ! -e $driver ]] || tacet off || return
-	[[ $1 != *srun* ]] || start_slurm task/cgroup,task/affinity || return
+	# start_slurm writes the line of `slurmd -C` into slurm.conf, as the page asks.
+	[[ $1 != *srun* && $1 != 'slurmd -C' ]] || start_slurm task/cgroup,task/affinity || return
 	run bash -c "$1" || return
 	case $1 in
+	'tacet trial'*) test -s tacet-trial.txt && is_off ;;
+	'tacet off' | 'systemctl disable'*) is_off ;;
+	'systemctl enable'*) systemctl is-active tacet && grep -q siblings $driver/layout ;;
 	*'tacet noise'*) grep -q decoupled /run/out && ls out/noise-*/report.html ;;
 	*'--when steady'*) grep -q '^1 Linux' /run/out ;;
 	*' ./'*) grep -qE '^0 [0-9]' /run/out && ! grep Linux /run/out ;;

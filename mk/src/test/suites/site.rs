@@ -29,8 +29,8 @@ const WORDS: &str = "init=/usr/lib/systemd/systemd systemd.wants=tacet-job.servi
 const PACKAGES: &str =
     "dbus,lammps,libopenblas0-pthread,linux-perf,python3-mpi4py,python3-numpy,slurmctld,slurmd,time,xfsprogs";
 
-/// The pages whose commands manual.sh runs.
-const PAGES: [&str; 4] = ["README.md", "docs/running.md", "docs/sharing.md", "docs/noise.md"];
+/// The pages whose commands manual.sh runs. Each page finds the machine as the page before has left it.
+const PAGES: [&str; 5] = ["docs/administration.md", "README.md", "docs/running.md", "docs/sharing.md", "docs/noise.md"];
 
 /// Two sockets, each a NUMA node of two cores with two hardware threads. MPI libraries need CMPXCHG16B.
 const SERVER: &str = "-cpu max -smp sockets=2,cores=2,threads=2 \
