@@ -21,7 +21,7 @@ const MICROKERNEL: &[&str] = &["microkernel", "vcpu"];
 const PRODUCT: &[&str] = &["microkernel", "vcpu", "linux-guest-patches", "decouple", "fwq"];
 /// Debian's image with the tools, and a stock kernel without Tacet's module.
 const IMAGE: &[&str] = &["vcpu", "linux-guest-patches", "decouple", "fwq"];
-const MANUAL: &[&str] = &["docs", "README.md", "CONTRIBUTING.md"];
+const MANUAL: &[&str] = &["docs", "README.md", "CONTRIBUTING.md", "SECURITY.md"];
 const REST: &[&str] =
     &["ci", ".ci", ".gitignore", "Makefile", "LICENSE-APACHE", "LICENSE-MIT", "ruff.toml", "rustfmt.toml"];
 const EVERYTHING: Option<&[&[&str]]> = Some(&[PRODUCT, &["gossip-mgr"], MANUAL, REST]);
