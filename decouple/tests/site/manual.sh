@@ -28,7 +28,7 @@ commands_of() {
 # This machine has four slow cores, no sudo and no terminal.
 for_this_machine() {
 	sed -E "s/sudo //g; s/(-n |auto:)(8|63|64)/\\12/g; s/(-[nN]) 1[56]/\\1 1/; s/=4/=2/g; s/8-63/4-7/
-		s/tacet on/& $GUARD/; /tacet trial/!s/--siblings/& --accept-smt-risk/; s/tacet trial/& --yes --stress 1/
+		s/tacet on/& $GUARD/; s/--siblings/& --accept-smt-risk/; s/tacet trial/& --yes --stress 1/
 		s/tacet noise/& --rounds 3/; / -- /!s/tacet noise/& --duration 200ms/"
 }
 
