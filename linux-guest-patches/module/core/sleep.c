@@ -81,6 +81,8 @@ void decouple_choose_sleep(struct decouple_seat *seat)
 	struct mk_link *link = seat->link;
 
 	link->waits_by_mwait = cpu != core && decouple_has_mwait();
+	if (decouple_has_mwait())
+		pr_info_once("decouple: contexts wait by MWAIT\n");
 	if (cpu == core || !deep_sleep || !driver)
 		return;
 	if (!strcmp(driver->name, "intel_idle"))

@@ -11,6 +11,7 @@
 #include <linux/bitfield.h>
 #include <linux/cpu.h>
 #include <linux/cpufreq.h>
+#include <linux/module.h>
 #include <asm/msr.h>
 #include "compat/warnings.h"
 #include "core.h"
@@ -29,6 +30,10 @@
 /* Without HWP, Intel's processors take a multiple of their base clock. */
 #define INTEL_RATIO	GENMASK_ULL(15, 8)
 #define INTEL_BASE_KHZ	100000
+
+static bool frequency = true;
+module_param(frequency, bool, 0444);
+MODULE_PARM_DESC(frequency, "compute cores set their clock frequency; 0: they may be slow");
 
 static int hotplug;
 
@@ -115,7 +120,7 @@ static bool is_accepted(unsigned int cpu, u32 msr, u64 value, u64 before)
 /* Takes the speeds of @seat from @cpu. Without a policy Linux does not change that CPU's speed. */
 static void take_speeds(struct decouple_seat *seat, unsigned int cpu)
 {
-	struct cpufreq_policy *policy = cpufreq_cpu_get(cpu);
+	struct cpufreq_policy *policy = frequency ? cpufreq_cpu_get(cpu) : NULL;
 	u32 msr, tried = seat->speed_register;
 	const char *driver;
 	u64 now;
@@ -191,7 +196,7 @@ void decouple_start_speed(struct decouple_seat *seat)
 	if (seat->speed_register)
 		pr_info_once("decouple: core %u sets its frequency by MSR %#x = %#llx\n",
 			     seat->core->number, seat->speed_register, seat->speed);
-	else if (!seat->had_policy && cpufreq_get_current_driver())
+	else if (frequency && !seat->had_policy && cpufreq_get_current_driver())
 		decouple_warn_once("core %u may be slow: run tacet on while the core is online and cpufreq's driver is loaded\n",
 				   seat->core->number);
 }

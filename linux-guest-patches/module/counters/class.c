@@ -3,16 +3,21 @@
  * A thread keeps its class and its monitoring id of resctrl on a compute core. The masks and limits
  * of a class belong to a cache, so Linux writes them from its own CPUs.
  */
+#include <linux/module.h>
 #include "core/core.h"
 #include "counters.h"
 
 #define PQR_ASSOC	0xc8f
 
+static bool resctrl = true;
+module_param(resctrl, bool, 0444);
+MODULE_PARM_DESC(resctrl, "a thread keeps its class of resctrl; 0: compute cores have the default");
+
 /* Both numbers are 0 unless resctrl is mounted. A CPU that Linux has left has these values, too. */
 static u64 association_of(struct task_struct *task)
 {
 #ifdef CONFIG_X86_CPU_RESCTRL
-	if (task)
+	if (task && resctrl)
 		return (u64)READ_ONCE(task->closid) << 32 | READ_ONCE(task->rmid);
 #endif
 	return 0;

@@ -3,6 +3,7 @@
  * Keeps Linux's tasks off the quiet CPUs. The scheduler takes such a CPU for an idle core, and would
  * prefer it for each task that wakes or waits. Timers follow their tasks. No affinity changes.
  */
+#include <linux/module.h>
 #include <linux/sched/rt.h>
 #include <linux/tick.h>
 #include <linux/workqueue.h>
@@ -24,6 +25,10 @@ DEFINE_WRAPPER(join_idle_balancing, cpu_notice, "nohz_balance_enter_idle");
 DEFINE_WRAPPER(retain_tick, tick_choice, "tick_nohz_idle_retain_tick");
 DEFINE_STATIC_CALL_NULL(hidden_tick_nohz_idle_stop_tick, tick_nohz_idle_stop_tick);
 DEFINE_STATIC_CALL_NULL(hidden_nohz_balance_exit_idle, nohz_balance_exit_idle);
+
+static bool steering = true;
+module_param(steering, bool, 0444);
+MODULE_PARM_DESC(steering, "keep tasks and interrupts off the siblings of decoupled threads");
 
 /* A CPU joins or leaves the idle balancing on its way to idle. This work only sends it that way. */
 static DEFINE_PER_CPU(struct work_struct, nudges);
@@ -190,6 +195,8 @@ void decouple_review_steering(void)
 		return;
 	for_each_cpu(core, &decouple_occupied)
 		decouple_review_sleep(decouple_cores[core].seats);
+	if (!steering)
+		return;
 	decouple_review_spares();
 	decouple_steer_irqs();
 	nudge_changed_cpus();
@@ -221,6 +228,8 @@ int decouple_steer_init(void)
 	for_each_possible_cpu(cpu)
 		INIT_WORK(per_cpu_ptr(&nudges, cpu), nudged);
 	decouple_spare_init();
+	if (!steering)
+		return 0;
 	wrap_without_sleep(choose_cpu);
 	wrap_without_sleep(choose_real_time_cpu);
 	wrap_without_sleep(pull_tasks);

@@ -10,6 +10,10 @@
 #include "core/core.h"
 #include "upcalls.h"
 
+static bool has_upcalls = true;
+module_param_named(upcalls, has_upcalls, bool, 0444);
+MODULE_PARM_DESC(upcalls, "compute cores deliver upcalls; 0: Linux does, by signals");
+
 /* At most one for each thread, so that no user can lengthen another's search. Under decouple_lock. */
 static DEFINE_HASHTABLE(receivers, 10);
 
@@ -185,6 +189,8 @@ long decouple_start_upcalls(struct decouple_upcalls __user *user)
 	struct decouple_upcalls request;
 	int result;
 
+	if (!has_upcalls)
+		return -ENOTTY;
 	if (copy_from_user(&request, user, sizeof(request)) || put_user(tsc_khz, &user->tsc_khz))
 		return -EFAULT;
 	if (request.flags || !request.entry || request.entry >= TASK_SIZE_MAX)
