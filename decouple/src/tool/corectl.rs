@@ -86,7 +86,7 @@ enum Verb {
     /// Set memory aside for decoupled programs (decouple --memory), or show how much there is
     Memory(memory::Arguments),
     /// Try a system call, a page fault, a signal, a stop and an unmap on a free compute core
-    SelfTest,
+    SelfTest(super::self_test::Arguments),
     /// Recouple every decoupled thread, also in cells, and give up every reservation but those of cells
     Reset {
         /// Say what would be done, and do nothing
@@ -121,7 +121,9 @@ pub fn run(arguments: Arguments, host: &dyn Host) -> Result<u8, Error> {
         Verb::Move(arguments) => partition::run(&arguments, host)?,
         Verb::Turns(arguments) => turns::run(&arguments, sysfs)?,
         Verb::Memory(arguments) => memory::run(&arguments)?,
-        Verb::SelfTest => super::self_test::run(sysfs, &wanted("auto", &sysfs.machine()?, sysfs)?)?,
+        Verb::SelfTest(arguments) => {
+            super::self_test::run(&arguments, sysfs, &wanted(&arguments.cores, &sysfs.machine()?, sysfs)?)?
+        }
         Verb::Reset { dry_run } => reset(host, dry_run)?,
     }
     Ok(0)

@@ -5,7 +5,9 @@
 
 mod counters;
 mod probes;
+mod times;
 mod traps;
+mod upcalls;
 mod vectors;
 
 use crate::driver::{Device, Driver};
@@ -30,26 +32,61 @@ const FEATURE_IS_OFF: i32 = 2;
 const CORE_IS_BUSY: i32 = 3;
 const REFUSED: i32 = 4;
 
-/// A name for messages, and the work of the thread on a core. The work tells whether all was right, or returns `None`
-/// if the machine lacks the feature.
-type Step = (&'static str, fn(&Sysfs, u32) -> Option<bool>);
+#[derive(Debug, clap::Args)]
+pub struct Arguments {
+    /// A list 1-3,5, or auto (all free ones)
+    #[arg(long, default_value = "auto", value_name = "LIST")]
+    pub cores: String,
+    /// Only these steps; pause, steering and upcalls run only if they are named
+    #[arg(long, value_name = "STEPS", value_delimiter = ',', value_parser = Vec::from_iter(all_steps().map(|step| step.0)))]
+    only: Vec<String>,
+    /// Repeat the steps on each core for this long
+    #[arg(long, default_value_t = 0)]
+    seconds: u16,
+    /// Test nothing, and print the time of a system call and of an upcall as JSON, on Linux and decoupled
+    #[arg(long, conflicts_with_all = ["only", "seconds"])]
+    times: bool,
+}
+
+/// The word for `--only`, a name for messages, and the work of the thread on a core. The work tells whether all was
+/// right, or returns `None` if the machine lacks the feature.
+type Step = (&'static str, &'static str, fn(&Sysfs, u32) -> Option<bool>);
 
 const ON_EACH_CORE: [Step; 8] = [
-    ("a system call", |_, _| Some(traps::call())),
-    ("a page fault", |_, _| Some(traps::fault())),
-    ("a signal", |_, _| Some(traps::catch())),
-    ("a stop", |_, _| Some(traps::stop())),
-    ("an unmap", |_, _| Some(traps::unmap())),
-    ("vector registers", |_, _| Some(vectors::travel())),
-    ("a cleared huge page", |_, _| traps::huge_page()),
-    ("a local call", |_, core| probes::local_call(core)),
+    ("call", "a system call", |_, _| Some(traps::call())),
+    ("fault", "a page fault", |_, _| Some(traps::fault())),
+    ("signal", "a signal", |_, _| Some(traps::catch())),
+    ("stop", "a stop", |_, _| Some(traps::stop())),
+    ("unmap", "an unmap", |_, _| Some(traps::unmap())),
+    ("vectors", "vector registers", |_, _| Some(vectors::travel())),
+    ("huge-page", "a cleared huge page", |_, _| traps::huge_page()),
+    ("local-call", "a local call", |_, core| probes::local_call(core)),
 ];
 /// These steps try Linux's side, which all cores share.
 const ON_ONE_CORE: [Step; 3] = [
-    ("a futex wake", |_, core| probes::futex(core)),
-    ("a barrier", probes::barrier),
-    ("a count of instructions", |_, _| counters::check()),
+    ("futex", "a futex wake", |_, core| probes::futex(core)),
+    ("barrier", "a barrier", probes::barrier),
+    ("counters", "a count of instructions", |_, _| counters::check()),
 ];
+/// These steps would make each `tacet on` a second longer, so only `tacet trial` asks for them.
+const ON_REQUEST: [Step; 3] = [
+    ("pause", "a call after a pause", |_, _| Some(times::calls_after_pauses())),
+    ("steering", "the steering of other work", probes::steering),
+    ("upcalls", "an upcall", |_, core| upcalls::check(core)),
+];
+
+fn all_steps() -> impl Iterator<Item = Step> {
+    ON_EACH_CORE.into_iter().chain(ON_ONE_CORE).chain(ON_REQUEST)
+}
+
+impl Arguments {
+    fn steps(&self, is_first_core: bool) -> Vec<Step> {
+        match self.only.is_empty() {
+            true => ON_EACH_CORE.into_iter().chain(ON_ONE_CORE.into_iter().filter(|_| is_first_core)).collect(),
+            false => all_steps().filter(|(word, ..)| self.only.iter().any(|only| only == word)).collect(),
+        }
+    }
+}
 
 /// Waits for a step's process, and continues it if it stops. Returns its status, or what went wrong.
 fn supervise(child: Pid) -> Result<Result<i32, String>, Error> {
@@ -74,6 +111,7 @@ fn list_of(core: u32) -> CoreList {
 }
 
 struct Test<'a> {
+    arguments: &'a Arguments,
     device: Device,
     sysfs: &'a Sysfs,
     /// The cores that have passed all steps.
@@ -84,7 +122,7 @@ struct Test<'a> {
 
 impl Test<'_> {
     /// The work of a step's process. Returns its status.
-    fn work(&self, (_, work): Step, core: u32, may_be_busy: bool) -> i32 {
+    fn work(&self, (.., work): Step, core: u32, may_be_busy: bool) -> i32 {
         let _ = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
         match place::attach(&self.device, self.sysfs, Target::Caller, &list_of(core), None) {
             // The detach fails if the thread has lost its core on the way.
@@ -104,7 +142,9 @@ impl Test<'_> {
     /// Leaves out a core that Linux or a job needs, unless no other core can pass.
     fn try_core(&mut self, core: u32, is_last: bool) -> Result<(), Error> {
         let is_first = self.passed.is_empty();
-        for step @ (name, _) in ON_EACH_CORE.into_iter().chain(ON_ONE_CORE.into_iter().filter(|_| is_first)) {
+        let (steps, began) = (self.arguments.steps(is_first), Instant::now());
+        let repeats = steps.iter().cycle().take_while(|_| began.elapsed().as_secs() < self.arguments.seconds.into());
+        for &step @ (_, name, _) in steps.iter().chain(repeats) {
             // SAFETY: this program has one thread, so the child may do everything.
             let ForkResult::Parent { child } = unsafe { fork() }.map_err(system("cannot start the test"))? else {
                 let status = self.work(step, core, !(is_first && is_last));
@@ -129,18 +169,22 @@ impl Test<'_> {
         if !others.is_empty() {
             println!("not tried, because they are in use or outside of the cpuset: cores {}", cores::list(&others));
         }
-        for (name, _) in ON_EACH_CORE.iter().chain(&ON_ONE_CORE).filter(|(name, _)| !self.right.contains(name)) {
+        for (_, name, _) in self.arguments.steps(true).iter().filter(|(_, name, _)| !self.right.contains(name)) {
             println!("not tried, because the feature is off here: {name}");
         }
     }
 }
 
 /// Runs the steps on each of the `free` cores.
-pub fn run(sysfs: &Sysfs, free: &CoreList) -> Result<(), Error> {
-    let mut test = Test { device: Device::open()?, sysfs, passed: Vec::new(), right: Vec::new() };
+pub fn run(arguments: &Arguments, sysfs: &Sysfs, free: &CoreList) -> Result<(), Error> {
+    sysfs.machine()?.check(free)?;
+    let mut test = Test { arguments, device: Device::open()?, sysfs, passed: Vec::new(), right: Vec::new() };
     // A reservation of root's counts even if root's shell is confined to the service cores.
     if test.device.survey(0, false).is_ok_and(|survey| survey.is_some_and(|survey| survey.usable().is_empty())) {
         reservation::reserve(&test.device, sysfs, free, false)?;
+    }
+    if arguments.times {
+        return times::print(&test.device, sysfs, free);
     }
     for core in free.as_slice() {
         let result = test.try_core(*core, free.as_slice().last() == Some(core));
@@ -148,6 +192,7 @@ pub fn run(sysfs: &Sysfs, free: &CoreList) -> Result<(), Error> {
         let _ = test.device.give_back();
         result?;
     }
-    test.report(sysfs.machine()?.compute_list().as_slice());
+    let all = sysfs.machine()?.compute_list();
+    test.report(if arguments.cores == "auto" { &all } else { free }.as_slice());
     Ok(())
 }

@@ -1,5 +1,8 @@
 //! The steps that depend on the module's probes in Linux. Each returns `None` where its feature is off.
 
+use crate::driver::Device;
+use crate::mode::Mode;
+use crate::place;
 use crate::state::Sysfs;
 use std::fs;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
@@ -10,7 +13,7 @@ const CALLS: u64 = 50;
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// Repeats a call. True if `core` has answered it without Linux.
-fn is_local(core: u32, mut call: impl FnMut()) -> Option<bool> {
+pub fn is_local(core: u32, mut call: impl FnMut()) -> Option<bool> {
     let path = format!("/sys/kernel/decouple/core{core}/syscalls");
     let forwarded = || fs::read_to_string(&path).ok()?.trim().parse::<u64>().ok();
     let before = forwarded()?;
@@ -64,4 +67,24 @@ pub fn barrier(sysfs: &Sysfs, core: u32) -> Option<bool> {
     order(libc::MEMBARRIER_CMD_REGISTER_PRIVATE_EXPEDITED).then_some(())?;
     let is_ordered = spawn(move || order(libc::MEMBARRIER_CMD_PRIVATE_EXPEDITED)).join().unwrap_or(false);
     Some(is_ordered && count() != before)
+}
+
+/// Linux alone would wake a thread on its last CPU, which is idle. The module must send it to a core without a rank.
+pub fn steering(sysfs: &Sysfs, core: u32) -> Option<bool> {
+    fs::read_to_string("/sys/module/decouple/parameters/steering").ok().filter(|value| value.trim() == "Y")?;
+    (sysfs.mode() == Mode::Siblings).then_some(())?;
+    let quiet = Device::own_survey()?.linux_cpu(core);
+    let sleeper = spawn(move || {
+        let all = place::affinity().filter(|all| all.as_slice().len() > 1)?;
+        place::set_affinity(&super::list_of(quiet)).and_then(|()| place::set_affinity(&all)).ok()?;
+        Some((0..250).any(|_| {
+            sleep(PAUSE);
+            nix::sched::sched_getcpu() != Ok(quiet as usize)
+        }))
+    });
+    // The module leaves the sibling of a sleeping thread to Linux.
+    while !sleeper.is_finished() {
+        std::hint::spin_loop();
+    }
+    sleeper.join().unwrap_or(Some(false))
 }
