@@ -8,6 +8,7 @@ const EXAMPLES: &str = "\
 Examples:
   tacet noise                  measure this machine's noise, and name its causes
   tacet check                  say whether compute cores can run here
+  sudo tacet trial --siblings  try each feature on this machine, and write a report
   sudo tacet on --siblings     with SMT: take the second thread of each core
   sudo tacet off
 
@@ -29,6 +30,8 @@ pub enum Verb {
         #[arg(long)]
         json: bool,
     },
+    /// Try compute cores stage by stage, measure them, and write a report (root)
+    Trial(Trial),
     /// Load the driver, so that threads can have compute cores (root)
     On(On),
     /// Unload the driver, and undo all that `on` has changed (root)
@@ -44,6 +47,9 @@ pub enum Verb {
     /// Print the verbs and the examples of a command as sections for help2man
     #[command(hide = true)]
     ManualSections { program: String },
+    /// The timer of `on --probation`
+    #[command(hide = true)]
+    EndProbation { seconds: u16 },
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -75,11 +81,46 @@ pub struct On {
     /// Succeed if the driver is loaded already
     #[arg(long)]
     pub if_needed: bool,
+    /// For a start at each boot: refuse after two boots in a row that have stopped within this time
+    #[arg(long, value_name = "SECONDS")]
+    pub probation: Option<u16>,
 }
 
 impl On {
     pub fn wants_guard(&self) -> bool {
         self.guarded || self.iommu
+    }
+}
+
+#[derive(Args)]
+pub struct Trial {
+    /// Try the layout of `tacet on --siblings`, and not whole cores
+    #[arg(long)]
+    pub siblings: bool,
+    /// Use the siblings although SMT is switched off, or the processor leaks data between them
+    #[arg(long, requires = "siblings")]
+    pub accept_smt_risk: bool,
+    /// Do not ask
+    #[arg(long, short)]
+    pub yes: bool,
+    /// The directory for tacet-trial.txt and tacet-trial.json
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    pub out: PathBuf,
+    /// The time of the stage stress
+    #[arg(long, value_name = "SECONDS", default_value_t = 30)]
+    pub stress: u16,
+    /// Load this file instead of the installed module
+    #[arg(long, value_name = "FILE")]
+    pub module: Option<PathBuf>,
+    /// Try nothing, and forget all stages that have failed or stopped the machine
+    #[arg(long, conflicts_with_all = ["siblings", "out", "stress", "module"])]
+    pub forget: bool,
+}
+
+impl Trial {
+    pub fn as_on(&self) -> On {
+        let Self { siblings, accept_smt_risk, .. } = *self;
+        On { siblings, accept_smt_risk, module: self.module.clone(), ..On::default() }
     }
 }
 

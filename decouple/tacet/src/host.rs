@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::journal::Journal;
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Host {
@@ -18,6 +20,11 @@ pub struct Host {
     pub kernel: Kernel,
     pub signing: Signing,
     pub driver: Driver,
+    pub journal: Journal,
+    /// The reason for which the journal cannot be read.
+    pub journal_error: Option<String>,
+    /// The kernel's report of the last crash in the journal.
+    pub last_words: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

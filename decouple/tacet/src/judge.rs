@@ -23,8 +23,13 @@ fn has_encrypted_memory(Host { processor, kernel, .. }: &Host) -> bool {
     processor.has("tdx_guest") || kernel.logs_encryption.unwrap_or(by_flags)
 }
 
-/// The reasons for which the driver would not start, in the driver's own words.
+/// The reasons for which `tacet on` refuses.
 pub fn obstacles(host: &Host) -> Vec<String> {
+    obstacles_of_machine(host).into_iter().chain(host.journal_error.clone()).chain(host.journal.obstacles()).collect()
+}
+
+/// The reasons for which the driver would not start, in the driver's own words.
+pub fn obstacles_of_machine(host: &Host) -> Vec<String> {
     let Host { processor, cpus, kernel, driver, .. } = host;
     let highest = cpus.possible.rsplit(['-', ',']).next().and_then(|cpu| cpu.parse::<u32>().ok());
     let mut found = those_that_apply([

@@ -4,6 +4,7 @@
 //!    so their tests need no such machine.
 //! 2. `changes` records each change of the machine before it is made, so `off` can undo an `on` that was killed.
 //! 3. A refusal comes before the first change.
+//! 4. `journal` has each stage that can stop the machine before that stage begins, so no crash repeats unasked.
 
 mod arguments;
 mod changes;
@@ -11,14 +12,19 @@ mod driver;
 mod forward;
 mod help;
 mod host;
+mod journal;
 mod judge;
 mod lock;
 mod log;
 mod off;
 mod on;
+mod probation;
 mod probe;
 mod programs;
+mod pstore;
 mod report;
+mod stage;
+mod trial;
 
 use std::io::{ErrorKind, Write};
 use std::process::ExitCode;
@@ -43,6 +49,14 @@ fn run() -> Result<ExitCode> {
     let text = match Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()).verb {
         Verb::On(options) => on::run(&options)?,
         Verb::Off(options) => off::run(&options)?,
+        Verb::Trial(options) => {
+            let (text, has_passed) = trial::run(&options)?;
+            if !has_passed {
+                status = ExitCode::FAILURE;
+            }
+            text
+        }
+        Verb::EndProbation { seconds } => return probation::end_after(seconds).map(|()| status),
         Verb::Check { json } => {
             let host = probe::host(None);
             if !judge::obstacles(&host).is_empty() {

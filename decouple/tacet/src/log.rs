@@ -41,3 +41,23 @@ fn message(record: &str) -> Option<String> {
 pub fn of_driver(messages: &[String]) -> Vec<String> {
     messages.iter().filter_map(|message| message.strip_prefix("decouple: ")).map(String::from).collect()
 }
+
+/// Whether this message begins the kernel's report of a fault.
+pub fn is_complaint(message: &str) -> bool {
+    const STARTS: &str = "BUG: |kernel BUG |Oops|general protection|WARNING: |Kernel panic|watchdog: BUG|rcu: INFO: |\
+        unchecked MSR|mce: [Hardware Error]: CPU";
+    STARTS.split('|').any(|start| message.starts_with(start))
+        || message.starts_with("decouple: core") && message.contains(" refuses ")
+}
+
+/// The first report of a fault, with its backtrace. Other messages may name hosts or users, and are left out.
+pub fn complaint(messages: &[String]) -> Vec<String> {
+    const MAX_LINES: usize = 20;
+    let is_frame = |line: &str| line.contains("+0x") && line.contains("/0x") && !line.starts_with(" ? ");
+    let report = messages.iter().skip_while(|line| !is_complaint(line));
+    let kept = report.filter(|line| is_complaint(line) || is_frame(line) || line.starts_with("decouple: "));
+    // The name of a source file may begin with its builder's home.
+    let without_path =
+        |word| if str::starts_with(word, '/') { str::rsplit(word, '/').next().unwrap_or(word) } else { word };
+    kept.take(MAX_LINES).map(|line| Vec::from_iter(line.split(' ').map(without_path)).join(" ")).collect()
+}

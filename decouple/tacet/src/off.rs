@@ -8,6 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use decouple::{Device, Driver};
 
 use crate::arguments::Off;
+use crate::journal::Journal;
 use crate::lock::Lock;
 use crate::{changes, driver, programs};
 
@@ -26,7 +27,9 @@ fn listed(processes: impl IntoIterator<Item = i32>) -> String {
 pub fn run(options: &Off) -> Result<String> {
     let lock = Lock::take()?;
     let has_cells = Path::new(CELLS).exists();
-    let has_work = driver::is_loaded() || changes::any() || has_cells;
+    // A damaged journal must not keep the driver loaded. `tacet on` names the damage.
+    let mut journal = Journal::read().unwrap_or_default();
+    let has_work = driver::is_loaded() || changes::any() || has_cells || journal.open.is_some();
     ensure!(has_work || options.if_needed, "it is off already");
     ensure!(
         !has_cells || options.dissolve_cells,
@@ -50,6 +53,7 @@ pub fn run(options: &Off) -> Result<String> {
         dissolve_cells().unwrap_or_else(|error| eprintln!("tacet: warning: {error:#}"));
     }
     changes::undo(&lock)?;
+    journal.end(None, &lock).unwrap_or_else(|error| eprintln!("tacet: warning: {error:#}"));
     Ok("off: all cores are Linux's\n".into())
 }
 

@@ -6,7 +6,8 @@ use crate::arguments::On;
 use crate::host::{Host, Loaded};
 use crate::lock::Lock;
 use crate::log::{self, Log};
-use crate::{changes, driver, judge, off, probe, programs};
+use crate::stage::Stage;
+use crate::{changes, driver, judge, off, probation, probe, programs};
 
 /// Returns the text for the user.
 pub fn run(options: &On) -> Result<String> {
@@ -30,11 +31,7 @@ pub fn run(options: &On) -> Result<String> {
     if let Some(obstacle) = judge::guard_obstacle(&host).filter(|_| options.wants_guard()) {
         bail!("no guard: {obstacle}");
     }
-    if changes::any() {
-        changes::undo(&lock)?;
-    }
-    changes::begin()?;
-    let loaded = switch_on(&host, options, &lock).inspect_err(|_| {
+    let loaded = prepare(options, &lock).and_then(|()| with_journal(&host, options, &lock)).inspect_err(|_| {
         if !driver::is_loaded()
             && let Err(error) = changes::undo(&lock)
         {
@@ -62,7 +59,12 @@ fn warn_of_gaps_for_slurm() {
     }
 }
 
-fn switch_on(host: &Host, options: &On, lock: &Lock) -> Result<Loaded> {
+/// Makes the changes that the driver needs. `changes::undo` undoes them, also after an error.
+pub fn prepare(options: &On, lock: &Lock) -> Result<()> {
+    if changes::any() {
+        changes::undo(lock)?;
+    }
+    changes::begin()?;
     if options.wants_guard() {
         changes::displace_kvm(lock)?;
     }
@@ -70,7 +72,29 @@ fn switch_on(host: &Host, options: &On, lock: &Lock) -> Result<Loaded> {
     if !options.siblings {
         changes::keep_topology(lock)?;
     }
-    let logged = load(host, options, lock)?;
+    Ok(())
+}
+
+/// Nodes with a read-only root must start, too, so a journal that cannot be written is only a warning.
+fn with_journal(host: &Host, options: &On, lock: &Lock) -> Result<Loaded> {
+    let mut journal = host.journal.clone();
+    if let Err(error) = journal.begin(Stage::On, lock) {
+        eprintln!("tacet: warning: {error:#}; a crash of this start would leave no trace");
+        return switch_on(host, options, lock);
+    }
+    let loaded = switch_on(host, options, lock);
+    let ended = journal.end(None, lock).and_then(|()| match options.probation {
+        Some(seconds) if loaded.is_ok() => probation::begin(seconds, &mut journal, lock),
+        _ => Ok(()),
+    });
+    ended.unwrap_or_else(|error| eprintln!("tacet: warning: {error:#}"));
+    loaded
+}
+
+fn switch_on(host: &Host, options: &On, lock: &Lock) -> Result<Loaded> {
+    host.journal.lost_features().for_each(|failure| eprintln!("tacet: warning: {}", failure.message()));
+    let left_off = Vec::from_iter(host.journal.lost_features().map(|failure| failure.attempt.stage));
+    let logged = load(host, options, &left_off, lock)?;
     let loaded = driver::state().context("the module is loaded, but is not Tacet's driver")?;
     // Nothing else would tell the administrator of slow cores and of features that are off.
     for warning in loaded.warnings.clone().unwrap_or_else(|| warnings_among(logged)) {
@@ -97,10 +121,11 @@ fn parameters(options: &On) -> Vec<String> {
     options.cores.iter().map(|cores| format!("cores={cores}")).chain(switches).collect()
 }
 
-/// Returns the lines that the driver has logged.
-fn load(host: &Host, options: &On, lock: &Lock) -> Result<Vec<String>> {
+/// Loads the driver without the features of some stages. Returns the lines that the driver has logged.
+pub fn load(host: &Host, options: &On, left_off: &[Stage], lock: &Lock) -> Result<Vec<String>> {
     let mut command = lock.command(if options.module.is_some() { "insmod" } else { "modprobe" })?;
     command.arg(options.module.as_deref().unwrap_or("decouple".as_ref())).args(parameters(options));
+    command.args(left_off.iter().filter_map(|stage| stage.switch()).map(|switch| format!("{switch}=0")));
     let log = Log::from_now();
     let loaded = programs::run(&mut command);
     let logged = log.map(|mut log| log::of_driver(&log.read())).unwrap_or_default();

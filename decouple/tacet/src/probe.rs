@@ -6,8 +6,9 @@ use std::path::Path;
 
 use crate::driver::{self, read, read_all};
 use crate::host::{Cpus, Driver, Host, Kernel, Processor, Signing, numbers};
+use crate::journal::Journal;
 use crate::log::{self, Log};
-use crate::{changes, programs};
+use crate::{changes, programs, pstore};
 
 const CPUS: &str = "/sys/devices/system/cpu";
 /// The beginnings of the boot options that a report has.
@@ -30,6 +31,8 @@ pub fn host(module: Option<&Path>) -> Host {
     let messages = Log::from_start().ok().map(|mut log| log.read());
     let system = text("/etc/os-release");
     let product = ["sys_vendor", "product_name", "bios_version"].map(|name| text(format!("/sys/class/dmi/id/{name}")));
+    let journal = Journal::read();
+    let crash = journal.iter().flat_map(|journal| &journal.failures).rfind(|failure| failure.fault.is_none());
     Host {
         distribution: setting(&system, "PRETTY_NAME").unwrap_or_default(),
         package_manager: ["dnf", "zypper"]
@@ -44,6 +47,9 @@ pub fn host(module: Option<&Path>) -> Host {
         kernel: kernel(messages.as_deref()),
         signing: signing(&system),
         driver: driver(module, messages.as_deref().unwrap_or_default()),
+        last_words: crash.map(pstore::last_words).unwrap_or_default(),
+        journal_error: journal.as_ref().err().map(|error| format!("{error:#}")),
+        journal: journal.unwrap_or_default(),
     }
 }
 

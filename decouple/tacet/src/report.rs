@@ -1,7 +1,9 @@
 //! The output of `tacet check`.
 
 use crate::host::Host;
+use crate::journal::Failure;
 use crate::judge;
+use crate::stage::Stage;
 
 fn layout(host: &Host) -> String {
     match host.driver.loaded.as_ref().and_then(|loaded| loaded.layout.as_deref()) {
@@ -68,11 +70,14 @@ fn is_for_siblings(host: &Host) -> bool {
     })
 }
 
-/// The warnings of the loaded driver, and those for the sibling layout.
+/// The warnings of the loaded driver, of the journal, and for the sibling layout.
 fn warnings(host: &Host) -> Vec<String> {
     let loaded = host.driver.loaded.as_ref();
     let mut warnings = loaded.and_then(|loaded| loaded.warnings.clone()).unwrap_or_default();
     warnings.extend(judge::sibling_warnings(host).into_iter().filter(|_| is_for_siblings(host)));
+    warnings.extend(host.journal.lost_features().map(Failure::message));
+    let open = host.journal.open.as_ref().map(|open| open.stage).filter(|stage| *stage != Stage::Probation);
+    warnings.extend(open.map(|stage| format!("the stage {stage} runs, hangs or was killed: tacet off ends it")));
     warnings
 }
 
@@ -105,6 +110,7 @@ pub fn text(host: &Host) -> String {
     let verdict = "decoupled threads can run here; without the guard Linux could harm their cores (open)";
     let lines = lines.into_iter().filter_map(|(label, text)| Some((label, text?)));
     let lines = lines
+        .chain(host.last_words.iter().map(|line| ("pstore", line.clone())))
         .chain(warnings(host).into_iter().map(|warning| ("warning", warning)))
         .chain(obstacles.is_empty().then(|| ("verdict", verdict.into())))
         .chain(obstacles.iter().map(|obstacle| ("obstacle", obstacle.clone())));

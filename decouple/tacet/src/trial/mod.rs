@@ -1,0 +1,120 @@
+//! `tacet trial`: the first contact with a real machine.
+//!
+//! Each stage loads the module, tries one thing more than the stages before, and unloads the module. So a crash names
+//! its feature. The tests are those of `corectl self-test`, and the meters those of `tacet noise`.
+
+mod consent;
+mod figures;
+mod report;
+mod stages;
+
+use std::io::Write;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
+
+use anyhow::{Context, Result, bail, ensure};
+
+use crate::arguments::Trial;
+use crate::journal::Journal;
+use crate::lock::Lock;
+use crate::log::{self, Log};
+use crate::stage::Stage;
+use crate::{changes, driver, off, on, probe};
+use report::{Outcome, Report, Row};
+use stages::Stages;
+
+/// A closed terminal must not keep the trial from undoing its changes.
+fn tell(text: &str) {
+    let _ = writeln!(std::io::stderr(), "{text}");
+}
+
+/// Returns the text for the user, and whether no stage has failed.
+pub fn run(options: &Trial) -> Result<(String, bool)> {
+    if options.forget {
+        Journal::default().write(&Lock::take()?)?;
+        return Ok(("forgotten: the next tacet trial or tacet on tries all features again\n".into(), true));
+    }
+    if !options.yes {
+        consent::check(options, &Lock::take()?)?;
+        consent::ask(options)?;
+    }
+    let is_interrupted = Arc::new(AtomicBool::new(false));
+    let lock = Lock::take()?;
+    for signal in [libc::SIGINT, libc::SIGTERM, libc::SIGHUP] {
+        signal_hook::flag::register(signal, is_interrupted.clone()).context("cannot catch signals")?;
+    }
+    // The question may have waited for long.
+    let journal = consent::check(options, &lock)?;
+    let host = probe::host(options.module.as_deref());
+    let mut course = Course { stages: Stages::new(&host, options, &lock), journal, lock: &lock, is_interrupted };
+    // SAFETY: the call has no arguments. A crash shall cost other programs as little as possible.
+    unsafe { libc::sync() };
+    let rows = on::prepare(&options.as_on(), &lock).and_then(|()| course.all());
+    if !driver::is_loaded() {
+        // Ctrl-C may have ended a command of the first try.
+        changes::undo(&lock).or_else(|_| changes::undo(&lock))?;
+    }
+    let report = Report::new(options, &host, rows?, course.stages.figures);
+    let (text, files) = (report.text(), report.write(&options.out));
+    // The figures are not lost if the disk has run full meanwhile.
+    let files = files.inspect_err(|_| tell(&text))?;
+    Ok((format!("{text}\nThe report is in {files}.\n"), report.has_passed()))
+}
+
+struct Course<'a> {
+    stages: Stages<'a>,
+    journal: Journal,
+    lock: &'a Lock,
+    is_interrupted: Arc<AtomicBool>,
+}
+
+impl Course<'_> {
+    fn all(&mut self) -> Result<Vec<Row>> {
+        let (mut rows, mut goes_on) = (Vec::new(), true);
+        for stage in Stage::OF_TRIAL {
+            let began = Instant::now();
+            let outcome = match self.journal.failures.iter().find(|failure| failure.attempt.stage == stage) {
+                Some(earlier) => Outcome::Failed(format!("in an earlier trial {}", earlier.cause())),
+                None if goes_on => self.one(stage)?,
+                None => Outcome::NotTried("an earlier stage has failed".into()),
+            };
+            let has_failed = matches!(outcome, Outcome::Failed(_));
+            // `tacet on` uses each feature that has not failed, so the later stages do, too.
+            self.stages.left_off.retain(|other| *other != stage || has_failed);
+            goes_on &= !driver::is_loaded() && (!has_failed || stage.switch().is_some());
+            rows.push(Row { stage, outcome, seconds: began.elapsed().as_secs_f64() });
+        }
+        if goes_on {
+            self.journal.forgive_on(self.lock)?;
+        }
+        Ok(rows)
+    }
+
+    /// An error is a refusal or an interruption. It says nothing about the processor, and leaves no record.
+    fn one(&mut self, stage: Stage) -> Result<Outcome> {
+        let mut log = Log::from_now().context("cannot read the kernel's log")?;
+        self.journal.begin(stage, self.lock)?;
+        tell(&format!("stage {stage}"));
+        let mut outcome = self.stages.run(stage);
+        let unloaded = if driver::is_loaded() { off::unload(self.lock, true) } else { Ok(()) };
+        let is_interrupted = self.is_interrupted.load(Ordering::Relaxed);
+        if is_interrupted {
+            outcome = Ok(Outcome::NotTried("interrupted".into()));
+        }
+        let mut faults = Vec::from_iter(outcome.iter().filter_map(Outcome::fault));
+        if unloaded.is_err() {
+            faults.push("the driver cannot be unloaded: restart the machine".into());
+        }
+        faults.extend(log::complaint(&log.read()));
+        self.journal.end(faults.first().cloned(), self.lock)?;
+        if is_interrupted {
+            ensure!(unloaded.is_ok(), "interrupted in the stage {stage}; the driver stays loaded: restart the machine");
+            bail!("interrupted in the stage {stage}; the machine is as before");
+        }
+        match faults.is_empty() {
+            true => outcome.with_context(|| format!("the stage {stage} cannot run")),
+            false => Ok(Outcome::Failed(faults.join("\n"))),
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! The trial's report, as text and as JSON. It names no host and no user.
+
+use std::fs::File;
+use std::io::Write;
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use serde::Serialize;
+
+use super::figures::Figure;
+use crate::arguments::Trial;
+use crate::host::Host;
+use crate::stage::Stage;
+
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case", tag = "result", content = "note")]
+pub enum Outcome {
+    Passed(String),
+    NotTried(String),
+    Failed(String),
+}
+
+impl Outcome {
+    pub fn fault(&self) -> Option<String> {
+        if let Self::Failed(fault) = self { Some(fault.clone()) } else { None }
+    }
+}
+
+#[derive(Serialize)]
+pub struct Row {
+    pub stage: Stage,
+    #[serde(flatten)]
+    pub outcome: Outcome,
+    pub seconds: f64,
+}
+
+#[derive(Serialize)]
+pub struct Report {
+    format: &'static str,
+    version: u32,
+    release: &'static str,
+    layout: &'static str,
+    stages: Vec<Row>,
+    figures: Vec<Figure>,
+    /// As in `tacet check --json`, before the trial.
+    host: Host,
+}
+
+impl Report {
+    pub fn new(options: &Trial, host: &Host, stages: Vec<Row>, figures: Vec<Figure>) -> Self {
+        let layout = if options.siblings { "siblings" } else { "whole cores" };
+        let mut host = host.clone();
+        // The path may be in a user's home, and the log may name the programs of earlier jobs.
+        host.signing.certificate.clear();
+        host.driver.log.clear();
+        Self { format: "tacet-trial", version: 1, release: env!("CARGO_PKG_VERSION"), layout, stages, figures, host }
+    }
+
+    fn failed(&self) -> Vec<Stage> {
+        self.stages.iter().filter(|row| row.outcome.fault().is_some()).map(|row| row.stage).collect()
+    }
+
+    pub fn has_passed(&self) -> bool {
+        self.failed().is_empty()
+    }
+
+    fn machine(&self) -> String {
+        let Host { processor, cpus, kernel, product, distribution, .. } = &self.host;
+        let guest = if processor.has("hypervisor") { ", a hypervisor's guest" } else { "" };
+        let lines = [
+            format!("tacet trial {}, {}", self.release, self.layout),
+            format!("machine:   {product}{guest}"),
+            format!(
+                "processor: {} (family {}, model {}, microcode {})",
+                processor.name, processor.family, processor.model, processor.microcode
+            ),
+            format!("cores:     {}, CPUs {}, SMT {}", cpus.cores.len(), cpus.online, cpus.smt),
+            format!("system:    {distribution}, Linux {} {}", kernel.release, kernel.options.join(" ")),
+        ];
+        lines.join("\n")
+    }
+
+    fn verdict(&self) -> String {
+        let failed = self.failed();
+        let names = Vec::from_iter(failed.iter().map(Stage::to_string)).join(", ");
+        if failed.is_empty() {
+            "no stage has failed".into()
+        } else if failed.iter().all(|stage| stage.switch().is_some()) {
+            format!("tacet on leaves these features off, until tacet trial --forget: {names}")
+        } else {
+            format!("tacet on refuses to start, until tacet trial --forget; failed: {names}")
+        }
+    }
+
+    pub fn text(&self) -> String {
+        let mut text = format!("{}\n\n", self.machine());
+        for Row { stage, outcome, seconds } in &self.stages {
+            let (result, note) = match outcome {
+                Outcome::Passed(note) => ("passed", note),
+                Outcome::NotTried(note) => ("not tried", note),
+                Outcome::Failed(note) => ("FAILED", note),
+            };
+            text += &format!("{stage:11} {result:9} {seconds:5.1} s  {}\n", note.replace('\n', "\n    "));
+        }
+        if !self.figures.is_empty() {
+            text += &format!("\n{:40} {:>10} {:>10}\n", "", "Linux", "Tacet");
+        }
+        for Figure { title, linux, tacet, contradicts, .. } in &self.figures {
+            let [linux, tacet] = [linux, tacet].map(|value| value.map_or("-".into(), |value| format!("{value:.2}")));
+            text += &format!("{title:40} {linux:>10} {tacet:>10}\n");
+            text.extend(contradicts.map(|claim| format!("    contradicts the manual: {claim}\n")));
+        }
+        text.push('\n');
+        let starts =
+            self.host.journal.failures.iter().filter(|failure| !Stage::OF_TRIAL.contains(&failure.attempt.stage));
+        text.extend(starts.map(|failure| format!("earlier:   {}\n", failure.cause())));
+        text.extend(self.host.last_words.iter().map(|line| format!("pstore:    {line}\n")));
+        text += &format!("verdict:   {}\n", self.verdict());
+        text.lines().map(|line| format!("{}\n", line.trim_end())).collect()
+    }
+
+    /// Writes both files beside those of earlier trials. Returns their names.
+    pub fn write(&self, directory: &Path) -> Result<String> {
+        let stem = |number| if number == 1 { "tacet-trial".into() } else { format!("tacet-trial-{number}") };
+        let mut pairs = (1..).map(|number| ["txt", "json"].map(|end| directory.join(stem(number)).with_extension(end)));
+        let paths =
+            pairs.find(|pair| pair.iter().all(|path| path.symlink_metadata().is_err())).expect("a number is free");
+        for (path, content) in paths.iter().zip([self.text(), serde_json::to_string_pretty(self)? + "\n"]) {
+            let written =
+                File::create_new(path).and_then(|mut file| file.write_all(content.as_bytes()).and(file.sync_all()));
+            written.with_context(|| format!("cannot write {}", path.display()))?;
+        }
+        Ok(format!("{} and {}", paths[0].display(), paths[1].display()))
+    }
+}
