@@ -135,12 +135,16 @@ static void repeat_lost_eoi(void *unused)
 		}
 }
 
-/* True if QEMU translates this machine's code: the hypervisor's name is then "TCGTCGTCGTCG". */
+/*
+ * True if QEMU translates this machine's code: the hypervisor's name is then "TCGTCGTCGTCG".
+ * A guest of KVM inside such a machine sees QEMU only in the processor's name.
+ */
 static bool is_translated(void)
 {
 	u32 name = cpuid_ebx(HYPERVISOR_LEAF);
 
-	return !memcmp(&name, "TCGT", sizeof(name));
+	return !memcmp(&name, "TCGT", sizeof(name)) ||
+	       str_has_prefix(boot_cpu_data.x86_model_id, "QEMU TCG");
 }
 
 static int __init stale_init(void)

@@ -2,13 +2,13 @@
 
 use crate::build::Builder;
 use crate::machine::devices::Devices;
-use crate::machine::names;
 use crate::machine::qemu::{self, Accelerator, Firmware, Iommu, Machine};
 use crate::machine::split::Split;
 use crate::machine::systems::{self, Systems};
+use crate::machine::{kvm, names};
 use crate::support::cache::Held;
 use crate::support::child::{Running, interrupted};
-use crate::support::disk;
+use crate::support::{disk, doctor};
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use fwq::report::System;
@@ -83,6 +83,9 @@ impl Arguments {
     /// Refuses options that are wrong, before anything is built.
     pub fn check(&self) -> Result<()> {
         self.split.check()?;
+        if self.accel == Accelerator::Kvm {
+            kvm::check_access()?;
+        }
         crate::build::check_packages(&self.install)?;
         if self.system != System::TacetDecoupled && self.wants_iso() {
             bail!("--loader is for Tacet: vendor Linux is loaded by QEMU");
@@ -107,6 +110,9 @@ impl Arguments {
 /// Boots and gives the console until the machine ends.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     options.check()?;
+    if options.accel == Accelerator::Kvm {
+        doctor::require_kvm(builder)?;
+    }
     // Linux for Tacet, whose modules are in Tacet's image, takes long to build.
     let image = match options.system {
         System::TacetDecoupled => builder.image_with(&options.install)?,

@@ -26,3 +26,4 @@ mpicc -O2 -Wall -o "$out/mpi_long" "$here/src/mpi_long.c"
 mpicc -O2 -Wall -o "$out/mpi_write" "$here/src/mpi_write.c"
 mpicc -O2 -Wall -o "$out/mpi_remap" "$here/src/mpi_remap.c"
 mpicc -O2 -Wall -o "$out/mpi_spawn" "$here/src/mpi_spawn.c"
+mpicc -O2 -Wall -I "$here/../../include" -L "$libraries" -o "$out/mpi_upcalls" "$here/../../upcalls/examples/ranks.c" -ldecouple

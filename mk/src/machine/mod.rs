@@ -4,6 +4,7 @@ pub mod devices;
 pub mod failure;
 pub mod job;
 pub mod kernel_log;
+pub mod kvm;
 pub mod names;
 pub mod parallel;
 pub mod qemu;

@@ -1,6 +1,7 @@
 //! The emulated machine: QEMU's command line, the same for every system that is compared.
 
 use crate::build::{self, Kernel, SignedLoaders, Vendor};
+use crate::machine::kvm;
 use crate::machine::split::Service;
 use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
@@ -69,9 +70,10 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// A machine whose instructions are translated, as most tests want it.
+    /// A machine whose instructions are translated, unless `mk test` has `--accel kvm`.
     pub fn new(cores: u32, memory: &str) -> Self {
-        Self { cores, memory: memory.to_owned(), accelerator: Accelerator::Tcg, extra: Vec::new() }
+        let accelerator = if kvm::is_chosen() { Accelerator::Kvm } else { Accelerator::Tcg };
+        Self { cores, memory: memory.to_owned(), accelerator, extra: Vec::new() }
     }
 
     /// This machine with a clock that counts its instructions, if the meter bears that. By the host's
@@ -100,7 +102,7 @@ impl Machine {
             Accelerator::Tcg if self.cores > 256 => ("tcg,thread=multi,tb-size=2048", CPU),
             Accelerator::Tcg => ("tcg,thread=multi", CPU),
             Accelerator::TcgRepeatable | Accelerator::TcgOwnTime => ("tcg,thread=single", CPU),
-            Accelerator::Kvm => ("kvm", "host"),
+            Accelerator::Kvm => ("kvm", kvm::cpu()),
         };
         match self.accelerator {
             Accelerator::TcgRepeatable => command.args(["-icount", "shift=0,sleep=off"]),

@@ -1,10 +1,11 @@
 //! `mk doctor`: checks whether this machine has everything that mk needs.
 
 use crate::build::{Builder, Toolchain};
+use crate::machine::kvm::is_inside_emulator;
 use crate::machine::qemu::{self, Accelerator, Machine};
 use crate::support::child::Running;
 use crate::support::{host_cores, setup};
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
@@ -79,6 +80,11 @@ fn size(builder: &Builder) -> String {
     text.split_whitespace().next().unwrap_or("empty").to_owned()
 }
 
+/// Refuses a KVM in which a machine would take hours to boot.
+pub fn require_kvm(builder: &Builder) -> Result<()> {
+    kvm(builder)?.map(drop).map_err(|reason| anyhow!("--accel kvm: {reason}; without that option mk uses the emulator"))
+}
+
 /// Tests whether KVM can be used, by running ring-0 code in it: on some machines /dev/kvm exists
 /// but emulates such code. Returns the time that the code took, or the reason against KVM.
 pub fn kvm(builder: &Builder) -> Result<Result<Duration, String>> {
@@ -93,11 +99,12 @@ pub fn kvm(builder: &Builder) -> Result<Result<Duration, String>> {
     command.stdout(Stdio::null()).stderr(Stdio::null());
     let started = Instant::now();
     let running = Running::start(&mut command, "QEMU with KVM")?;
-    Ok(match running.wait_until(started + KVM_PATIENCE, || {})? {
+    let patience = if is_inside_emulator() { 30 * KVM_PATIENCE } else { KVM_PATIENCE };
+    Ok(match running.wait_until(started + patience, || {})? {
         Some(status) if status.code() == Some(1) => Ok(started.elapsed()),
         Some(status) => Err(format!("not usable: QEMU with KVM ended with {status}")),
         None => {
-            let seconds = KVM_PATIENCE.as_secs();
+            let seconds = patience.as_secs();
             Err(format!("not usable: the probe took more than {seconds} s, so this KVM emulates ring 0"))
         }
     })

@@ -2,6 +2,7 @@
 //! and `mk test` reports them.
 
 use super::tally::Tally;
+use crate::machine::kvm;
 use anyhow::{Context, Result};
 use std::process::Command;
 
@@ -27,6 +28,10 @@ const NEWER: Wrong = Wrong(&[
 impl Wrong {
     /// The tests that this emulator gets wrong. The command must have nothing to boot yet.
     pub fn of(mut qemu: Command) -> Result<Self> {
+        if kvm::is_chosen() {
+            // Only QEMU 10 can run KVM.
+            return Ok(if kvm::is_real() { Self(&[]) } else { NEWER });
+        }
         let output = qemu.arg("--version").output().context("cannot run QEMU")?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         let version = major(&text).with_context(|| format!("QEMU tells no version: {text}"))?;

@@ -1,6 +1,7 @@
 //! The microkernel's own tests, run on it in QEMU; its limits; and boots that must fail with one clear line.
 
 use super::emulator::Wrong;
+use super::harness::accelerator;
 use super::machine::{KERNEL_PANIC, archive, boot, boot_on};
 use super::tally::Tally;
 use crate::build::{Builder, Kernel, newc_archive};
@@ -35,6 +36,14 @@ pub const CHECKS: &[(&str, Check)] = &[
     ("a program's flag AC does not switch SMAP off", super::steps::alignment_check),
 ];
 
+/// The beginnings of the names of [`CHECKS`] that KVM cannot run, each with the part of the emulator that they need.
+const IN_EMULATOR: [(&str, &str); 4] = [
+    ("the fast path", "its count of instructions"),
+    ("a machine check", "its machine checks"),
+    ("devices reach nothing", "its IOMMUs"),
+    ("a program's flag AC", "its debugger"),
+];
+
 /// The test in which the checked kernel tries forbidden accesses.
 pub const ATTACKS: &str =
     "the kernel cannot change its code, run data, touch user memory, or fill a stack beyond its end";
@@ -62,7 +71,11 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     }
     wrong.tell("kernel", wanted, tally);
     for (name, check) in CHECKS.iter().filter(|(name, _)| wanted(name)) {
-        tally.record(&format!("kernel: {name}"), check(&kernel));
+        let part = IN_EMULATOR.iter().find(|(start, _)| name.starts_with(start));
+        match part.and_then(|(_, part)| accelerator::lack_of(part)) {
+            Some(reason) => tally.leave_out(&format!("kernel: {name}"), &reason),
+            None => tally.record(&format!("kernel: {name}"), check(&kernel)),
+        }
     }
     if wanted(ATTACKS) {
         tally.record(&format!("kernel: {ATTACKS}"), super::attack::all(builder));

@@ -56,8 +56,9 @@ mod upgrade;
 pub use harness::manual;
 
 use crate::build::{Builder, Manager};
-use crate::machine::kernel_log;
-use crate::support::cpu_time;
+use crate::machine::qemu::Accelerator;
+use crate::machine::{kernel_log, kvm};
+use crate::support::{cpu_time, doctor};
 use anyhow::{Result, bail};
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use harness::schedule::Task;
@@ -80,6 +81,7 @@ shown as cached, and does not run again.
 Examples:
   mk test --quick         the suites that boot no Linux
   mk test                 also the microkernel, and the module in both layouts
+  mk test --accel kvm     the same on this machine's processor, in virtual machines
   mk test --slice module  one slice of the next tier; CI runs `mk test` and one slice
   mk test --full          `mk test` and all slices
   mk test --all           every suite, for hours; after Ctrl-C the same command goes on
@@ -166,6 +168,12 @@ impl Arguments {
         if self.programs.is_some() && suite.is_some_and(|suite| suite != "module") {
             bail!("--programs goes without a suite, or with the suite `module`: mk test module --programs FOLDER");
         }
+        if self.settings.accel == Accelerator::Kvm {
+            if self.settings.guarded {
+                bail!("--guarded needs the emulator, because the guard does not start under KVM");
+            }
+            kvm::check_access()?;
+        }
         self.settings.split.check()
     }
 
@@ -229,6 +237,10 @@ impl Arguments {
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let (mut tally, start) = (Tally::default(), Instant::now());
     kernel_log::be_strict();
+    if options.settings.accel == Accelerator::Kvm {
+        doctor::require_kvm(builder)?;
+        kvm::choose();
+    }
     if let Some(folder) = &options.programs {
         run_programs(builder, folder, options, &mut tally)?;
         return Ok(tally.conclude(options.only.as_deref()));

@@ -13,6 +13,7 @@ use super::tally::Tally;
 use super::{health, modes, smp};
 use crate::build::{Builder, Load, Series};
 use crate::machine::job::{self, Job, JobFile, Outcome};
+use crate::machine::kvm;
 use crate::machine::qemu::{CPU, Machine};
 use crate::machine::split::{Service, Split};
 use crate::machine::systems::{self, Systems};
@@ -28,11 +29,13 @@ use std::time::Duration;
 /// Programs of tests/modes that cannot pass under the module. docs/reference/decouple-abi.md lists the differences.
 const SKIPPED: &[(&str, &str)] = &[
     ("cpu-number", "/proc/PID/stat names the CPU of the thread's system calls"),
-    ("signal-frames", "QEMU accepts a wrong MXCSR, also without the module"),
     ("states", "a decoupled thread counts as sleeping"),
     ("time-namespace", "perf's page-faults miss decoupled threads"),
-    ("watchpoints", "Debian's kernel hangs at these in QEMU, also without the module"),
     ("xpmem", "only the guest Linux has XPMEM"),
+];
+const SKIPPED_IN_EMULATOR: &[(&str, &str)] = &[
+    ("signal-frames", "QEMU accepts a wrong MXCSR, also without the module"),
+    ("watchpoints", "Debian's kernel hangs at these in QEMU, also without the module"),
 ];
 const SKIPPED_ON_SIBLINGS: &[(&str, &str)] = &[("restartable", "rseq names the sibling; `threads` tests the restarts")];
 
@@ -267,7 +270,8 @@ impl<'a> Tests<'a> {
     /// The driver's tests that the port has, too, and programs that must behave the same wherever they run.
     pub fn programs(&self, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("programs", tally) else { return Ok(()) };
-        let skipped = [SKIPPED, if self.siblings { SKIPPED_ON_SIBLINGS } else { &[] }].concat();
+        let in_emulator = if kvm::is_real() { &[] } else { SKIPPED_IN_EMULATOR };
+        let skipped = [SKIPPED, in_emulator, if self.siblings { SKIPPED_ON_SIBLINGS } else { &[] }].concat();
         for (program, reason) in &skipped {
             let name = format!("{title}: {program}");
             if self.wants(&name) {

@@ -5,7 +5,8 @@ use super::harness::suite::{Build, Lane, Run, Slice, Suite, Tier, Tools};
 use super::host::{self, Crates};
 use super::module::Tests;
 use super::suites::{
-    actors, advice, calls, costs, io_node, kernels, lint, make, rigged, scale, selftests, site, slowdown,
+    actors, advice, calls, costs, hypervisors, io_node, kernels, lint, make, rigged, scale, selftests, site, slowdown,
+    trial,
 };
 use super::tally::Tally;
 use super::{
@@ -251,6 +252,25 @@ pub const SUITES: &[Suite] = &[
         ..MODULE
     },
     Suite {
+        name: "trial",
+        tier: Tier::Full(Slice::ParallelTime),
+        about: "`tacet trial` in both layouts, with bad input and planted faults. When whole, also Ctrl-C in each stage",
+        cpu_seconds: Some(300),
+        packages: &[MACHINE, &["qemu"]],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        lane: Lane::Beside,
+        run: trial::run,
+        ..MODULE
+    },
+    Suite {
+        name: "x2apic",
+        tier: Tier::Full(Slice::ParallelTime),
+        about: "upcalls on the x2APIC of QEMU 10",
+        cpu_seconds: Some(60),
+        run: hypervisors::x2apic,
+        ..MODULE
+    },
+    Suite {
         name: "counters",
         tier: Tier::Full(Slice::Figures),
         about: "perf, PAPI and resctrl in both layouts, on AMD's registers. When whole, also on Intel's, faulty ones and none",
@@ -485,6 +505,13 @@ pub const SUITES: &[Suite] = &[
         tools: Tools::Debug,
         run: |run, tally| kernels::run(&run.builder, run.settings.kernel, run.filter, tally),
         ..USUAL
+    },
+    Suite {
+        name: "hypervisors",
+        about: "the module as a guest of KVM, which runs inside the emulator unless `--accel kvm` is given. NAME is kvm, \
+                hyper-v, plain, or another suite to run there",
+        run: hypervisors::run,
+        ..MODULE
     },
     Suite {
         name: "advice",

@@ -1,6 +1,6 @@
 //! Counts passed, failed and skipped tests.
 
-use super::harness::skips;
+use super::harness::{accelerator, skips};
 use serde::{Deserialize, Serialize};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -129,6 +129,7 @@ impl Tally {
         if self.times.len() > 1 {
             println!("{}", self.times.join("\n"));
         }
+        println!("{}", accelerator::describe());
         for name in &self.failed {
             println!("failed: {name}");
         }

@@ -1,6 +1,7 @@
 //! The machinery that all suites share: their order, builds, records and scripts.
 
-mod ahead;
+pub mod accelerator;
+pub mod ahead;
 pub mod manual;
 mod records;
 pub mod schedule;

@@ -1,8 +1,8 @@
 //! Runs suites. A suite that has passed before is only shown, and the other suites share the machine with their builds.
 
-use super::ahead;
 use super::records::Record;
 use super::suite::{Build, Lane, Run, Suite};
+use super::{accelerator, ahead};
 use crate::support::child::interrupted;
 use crate::support::cpu_time;
 use crate::test::tally::Tally;
@@ -38,6 +38,10 @@ pub struct Open<'a> {
 pub fn open<'a>(tasks: Vec<Task<'a>>, trusts_records: bool, tally: &mut Tally) -> Result<Vec<Open<'a>>> {
     let mut open = Vec::new();
     for task in tasks {
+        if let Some(reason) = accelerator::reason_to_skip(task.suite) {
+            tally.leave_out(task.suite.name, &reason);
+            continue;
+        }
         let record = task.record()?;
         match record.as_ref().filter(|_| trusts_records).and_then(Record::read) {
             Some(passed) => tally.recall(task.suite.name, &passed),

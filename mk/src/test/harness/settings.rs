@@ -1,10 +1,14 @@
 //! The options of `mk test` that change what a suite does.
 
 use crate::build::{Checker, Flavor, Series};
+use crate::machine::qemu::Accelerator;
 use crate::machine::split::Split;
 
 #[derive(clap::Args)]
 pub struct Settings {
+    /// With kvm the machines run on this host's processor. Tests that need the emulator are skipped
+    #[arg(long, value_enum, default_value_t = Accelerator::Tcg)]
+    pub accel: Accelerator,
     /// Calls that the fuzzer makes
     #[arg(long, default_value_t = 500_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub calls: u64,
@@ -64,6 +68,7 @@ impl Settings {
     pub fn identity(&self) -> Option<String> {
         // The pattern names every field, so that a new option cannot be forgotten here.
         let Self {
+            accel,
             calls,
             faults,
             seconds,
@@ -88,6 +93,6 @@ impl Settings {
             kernel.map(Series::number),
             [guarded, pti, siblings, site_settings, no_shortcuts],
         );
-        (!matches!(kernel, Some(Series::Tree(_)))).then(|| format!("{numbers:?} {rest:?} {split:?}"))
+        (!matches!(kernel, Some(Series::Tree(_)))).then(|| format!("{numbers:?} {rest:?} {split:?} {accel:?}"))
     }
 }

@@ -3,6 +3,7 @@
 use super::settings::Settings;
 use super::shortcuts::Shortcuts;
 use crate::build::{Builder, Manager, Series};
+use crate::machine::kvm;
 use crate::test::tally::Tally;
 use anyhow::Result;
 
@@ -134,7 +135,7 @@ pub struct Run<'a> {
 
 impl Run<'_> {
     pub fn shortcuts(&self) -> Shortcuts {
-        if self.is_thorough || self.settings.no_shortcuts { Shortcuts::Off } else { Shortcuts::On }
+        if self.is_thorough || self.settings.no_shortcuts || kvm::is_real() { Shortcuts::Off } else { Shortcuts::On }
     }
 
     /// The kernels of Debian's that are to be tested.

@@ -2,6 +2,7 @@
 
 use crate::build::selftests;
 use crate::machine::job::{self, Job, JobFile};
+use crate::machine::kvm;
 use crate::machine::qemu::{CPU, Machine, System};
 use crate::support::cache::sorted_names;
 use crate::test::harness::script::Script;
@@ -50,7 +51,8 @@ pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     let Some(files) = files(run)? else { return Ok(()) };
     let script = Script::default().step("compare", "sh compare.sh");
     // Switch SMAP off. With it a far return of sysret_ss_attrs ends in an oops in QEMU, also without the module.
-    let extra = ["-smp", "cores=3,threads=2", "-cpu", &format!("{CPU},-smap,{}", crate::test::health::INTEL)];
+    let emulated = format!("{CPU},-smap,{}", crate::test::health::INTEL);
+    let extra = ["-smp", "cores=3,threads=2", "-cpu", if kvm::is_chosen() { kvm::cpu() } else { &emulated }];
     let machine = Machine { extra: extra.map(Into::into).into(), ..Machine::new(6, "1G") };
     let kernel = &run.builder.vendor_with_workaround()?;
     let machine = run.shortcuts().machine(&machine);

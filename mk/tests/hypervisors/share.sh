@@ -1,0 +1,16 @@
+#!/bin/sh
+# Offers folders of this machine to an emulated one, only for reading: share.sh WORK FOLDER...
+# The script runs in a mount namespace of its own.
+set -e
+work=$1
+shift
+for folder; do
+	mkdir -p "$work/root$folder"
+	mount --bind -o ro "$folder" "$work/root$folder"
+done
+# Without this index each question to apt takes the emulator half a minute.
+apt-cache -qq -o Dir::Cache::pkgcache="$work/root/apt.bin" gencaches
+echo 'Dir::Cache::pkgcache "/apt.bin";' >"$work/root/apt.conf"
+echo 'Dir::Etc::main "/apt.conf";' >"$work/root/apt-start.conf"
+exec /usr/lib/qemu/virtiofsd --socket-path="$work/socket" --rlimit-nofile=0 \
+	-o source="$work/root",cache=always,sandbox=chroot,log_level=err
