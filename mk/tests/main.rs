@@ -3,6 +3,7 @@
 mod closed_pipe;
 mod cluster_files;
 mod fuzz_targets;
+mod manual;
 mod module_borders;
 mod port_models;
 mod private_functions;
