@@ -144,7 +144,8 @@ fn measure(options: &Options, machine: Machine) -> Result<()> {
     // All nodes must run the same phases, because their ranks meet at barriers.
     let every_core = own(&[&measured[..], &spared].concat());
     let can_fill = !spared.is_empty() && every_core.iter().all(|cpu| placement::can_bind(*cpu));
-    let abilities = world.exchange(&(can_fill, shape.layout == Layout::Siblings))?;
+    let has_siblings = shape.layout == Layout::Siblings && every_core.iter().all(|cpu| topology.can_measure(*cpu));
+    let abilities = world.exchange(&(can_fill, has_siblings))?;
     let samples = options.samples_into.as_deref().map(|folder| Samples::new(folder, options, &machine)).transpose()?;
     let cores = measured.iter().map(|cpu| (*cpu, Default::default())).collect();
     let settings = settings::read(Path::new("/"), &measured);

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use anyhow::{Result, bail, ensure};
 use cores::CoreList;
-use decouple::Sysfs;
+use decouple::mode::Mode;
+use decouple::{Device, Sysfs};
 
 use crate::options::Against;
 use crate::{proc, settings};
@@ -17,7 +18,7 @@ pub struct Topology {
     pub isolated: BTreeSet<u32>,
     /// Each online CPU, with the first CPU of its physical core.
     online: BTreeMap<u32, u32>,
-    /// The online CPUs that can become compute cores. Empty if nothing is decoupled, or if compute cores stay offline.
+    /// The online CPUs whose ranks can be decoupled. Empty if nothing is decoupled, or if each CPU's rank can be.
     pool: Vec<u32>,
 }
 
@@ -60,6 +61,14 @@ impl Topology {
         let known = cpus("online").into_iter().chain(allowed.iter().copied());
         let online: BTreeMap<u32, u32> = known.map(|cpu| (cpu, first(cpu))).collect();
         let mut pool = if against == Against::Decoupled { Sysfs::default().split()?.1 } else { Vec::new() };
+        if Mode::running() == Mode::Siblings
+            && let Some(survey) = Device::own_survey()
+        {
+            pool.iter_mut().for_each(|core| *core = survey.linux_cpu(*core));
+            if online.keys().all(|cpu| pool.contains(cpu)) {
+                pool.clear();
+            }
+        }
         pool.retain(|cpu| online.contains_key(cpu));
         Ok(Topology { allowed, isolated: BTreeSet::new(), online, pool })
     }
@@ -91,7 +100,7 @@ impl Topology {
         if self.isolated.is_empty() && taken.len() == self.cores() { spared } else { Vec::new() }
     }
 
-    fn can_measure(&self, cpu: u32) -> bool {
+    pub fn can_measure(&self, cpu: u32) -> bool {
         self.pool.is_empty() || self.pool.contains(&cpu)
     }
 
