@@ -84,7 +84,9 @@ impl Report {
         let failed = self.failed();
         let names = Vec::from_iter(failed.iter().map(Stage::to_string)).join(", ");
         if failed.is_empty() {
-            "no stage has failed".into()
+            let wrong = self.figures.iter().filter(|figure| figure.contradicts.is_some()).count();
+            let untried = self.stages.iter().filter(|row| matches!(row.outcome, Outcome::NotTried(_))).count();
+            format!("no stage has failed; stages not tried: {untried}; figures against the manual: {wrong}")
         } else if failed.iter().all(|stage| stage.switch().is_some()) {
             format!("tacet on leaves these features off, until tacet trial --forget: {names}")
         } else {
