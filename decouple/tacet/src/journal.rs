@@ -10,7 +10,6 @@ use std::time::SystemTime;
 use anyhow::{Context, Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
 
-use crate::driver::read;
 use crate::lock::Lock;
 use crate::stage::Stage;
 
@@ -62,8 +61,12 @@ fn now() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
 }
 
+fn of_kernel(name: &str) -> String {
+    fs::read_to_string(format!("/proc/sys/kernel/{name}")).unwrap_or_default().trim().into()
+}
+
 fn this_boot() -> String {
-    read("/proc/sys/kernel/random/boot_id").unwrap_or_default()
+    of_kernel("random/boot_id")
 }
 
 impl Failure {
@@ -126,8 +129,7 @@ impl Journal {
     }
 
     pub fn begin(&mut self, stage: Stage, lock: &Lock) -> Result<()> {
-        let kernel = read("/proc/sys/kernel/osrelease").unwrap_or_default();
-        self.open = Some(Attempt { stage, kernel, began: now(), boot: this_boot() });
+        self.open = Some(Attempt { stage, kernel: of_kernel("osrelease"), began: now(), boot: this_boot() });
         self.write(lock).inspect_err(|_| self.open = None)
     }
 

@@ -22,7 +22,7 @@ fn of_processor(key: &str) -> String {
 }
 
 /// The host's processor.
-pub fn processor() -> String {
+fn processor() -> String {
     let [name, family, model] = ["model name", "cpu family", "model"].map(of_processor);
     format!("{name} (family {family}, model {model})")
 }
@@ -35,6 +35,16 @@ pub fn is_inside_emulator() -> bool {
 /// Whether a real processor executes the machines of `Machine::new`.
 pub fn is_real() -> bool {
     is_chosen() && !is_inside_emulator()
+}
+
+/// A line for the summary of the tests.
+pub fn describe() -> String {
+    let accelerator = match (is_chosen(), is_real()) {
+        (false, _) => "tcg, an emulator",
+        (true, false) => "kvm inside an emulator",
+        (true, true) => "kvm",
+    };
+    format!("processor: {}; accelerator: {accelerator}", processor())
 }
 
 /// The value of QEMU's `-cpu`. A guest on AMD's processors learns its hardware threads only from TOPOEXT.

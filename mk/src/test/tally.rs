@@ -1,6 +1,7 @@
 //! Counts passed, failed and skipped tests.
 
-use super::harness::{accelerator, skips};
+use super::harness::skips;
+use crate::machine::kvm;
 use serde::{Deserialize, Serialize};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -129,7 +130,7 @@ impl Tally {
         if self.times.len() > 1 {
             println!("{}", self.times.join("\n"));
         }
-        println!("{}", accelerator::describe());
+        println!("{}", kvm::describe());
         for name in &self.failed {
             println!("failed: {name}");
         }

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::report::Outcome;
+use super::outcome::Outcome;
 use crate::host::Host;
 use crate::lock::Lock;
 use crate::programs;

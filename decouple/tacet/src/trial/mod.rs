@@ -5,6 +5,7 @@
 
 mod consent;
 mod figures;
+mod outcome;
 mod report;
 mod stages;
 
@@ -21,7 +22,8 @@ use crate::lock::Lock;
 use crate::log::{self, Log};
 use crate::stage::Stage;
 use crate::{changes, driver, off, on, probe};
-use report::{Outcome, Report, Row};
+use outcome::Outcome;
+use report::{Report, Row};
 use stages::Stages;
 
 /// A closed terminal must not keep the trial from undoing its changes.

@@ -8,23 +8,10 @@ use anyhow::{Context, Result};
 use serde::Serialize;
 
 use super::figures::Figure;
+use super::outcome::Outcome;
 use crate::arguments::Trial;
 use crate::host::Host;
 use crate::stage::Stage;
-
-#[derive(Serialize)]
-#[serde(rename_all = "kebab-case", tag = "result", content = "note")]
-pub enum Outcome {
-    Passed(String),
-    NotTried(String),
-    Failed(String),
-}
-
-impl Outcome {
-    pub fn fault(&self) -> Option<String> {
-        if let Self::Failed(fault) = self { Some(fault.clone()) } else { None }
-    }
-}
 
 #[derive(Serialize)]
 pub struct Row {

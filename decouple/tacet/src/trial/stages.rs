@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 
 use super::figures::{self, Figure};
-use super::report::Outcome;
+use super::outcome::Outcome;
 use crate::arguments::{On, Trial};
 use crate::driver::{self, read};
 use crate::host::{Host, numbers};

@@ -24,16 +24,6 @@ pub fn reason_to_skip(suite: &Suite) -> Option<String> {
     lack_of(NEEDS.iter().find(|(_, names)| names.contains(&suite.name))?.0)
 }
 
-/// A line for the summary.
-pub fn describe() -> String {
-    let accelerator = match (kvm::is_chosen(), kvm::is_real()) {
-        (false, _) => "tcg, an emulator",
-        (true, false) => "kvm inside an emulator",
-        (true, true) => "kvm",
-    };
-    format!("processor: {}; accelerator: {accelerator}", kvm::processor())
-}
-
 #[cfg(test)]
 mod tests {
     use crate::test::table::SUITES;

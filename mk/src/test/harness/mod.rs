@@ -1,7 +1,7 @@
 //! The machinery that all suites share: their order, builds, records and scripts.
 
 pub mod accelerator;
-pub mod ahead;
+mod ahead;
 pub mod manual;
 mod records;
 pub mod schedule;

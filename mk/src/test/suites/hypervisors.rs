@@ -29,7 +29,12 @@ const REMAPPING: &str = "-machine kernel-irqchip=split -device intel-iommu,intre
 
 pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     if !kvm::is_chosen() {
-        return nested::run(run, tally);
+        let lines: &[&str] = match run.filter {
+            None => &["module kernel", "hypervisors"],
+            Some(name) if GUESTS.iter().any(|(guest, _)| *guest == name) => &[&format!("hypervisors {name}")],
+            Some(suite) => &[suite],
+        };
+        return nested::run(&run.builder, lines, tally);
     }
     for (guest, properties) in GUESTS.into_iter().filter(|(guest, _)| run.wants(guest)) {
         let options = format!("-cpu {},pmu=off,{properties}", kvm::cpu());

@@ -1,15 +1,14 @@
 //! `mk test --accel kvm` on a host without KVM. QEMU 10 emulates AMD's SVM, so Linux's own KVM runs inside it. That
 //! machine reads this host's programs, checkout and cache, and runs this mk.
 
+use crate::build::Builder;
 use crate::machine::devices::{Devices, Network};
 use crate::machine::job::{self, Job, quoted, with_variables};
 use crate::machine::kernel_log;
 use crate::machine::qemu::{Machine, System, option_path};
 use crate::support::child::Running;
 use crate::support::tree::Tree;
-use crate::test::harness::ahead;
-use crate::test::harness::suite::Run;
-use crate::test::table::SUITES;
+use crate::test::guest;
 use crate::test::tally::Tally;
 use anyhow::{Result, ensure};
 use std::env;
@@ -48,7 +47,7 @@ fn share(tree: &Tree, work: &Path) -> Result<Running> {
 }
 
 /// The script that runs `mk test` with each of these lists of words.
-fn script(tree: &Tree, lines: &[String]) -> Result<String> {
+fn script(tree: &Tree, lines: &[&str]) -> Result<String> {
     let inherited = ["PATH", "HOME", "CARGO_HOME", "RUSTUP_HOME"].map(|name| Some((name, env::var(name).ok()?)));
     let own = [("TACET_TREE", tree.root()), ("TACET_CACHE", tree.cache())];
     let variables = inherited.into_iter().flatten().chain(own.map(|(name, path)| (name, path.display().to_string())));
@@ -73,22 +72,19 @@ fn count(line: &str, tally: &mut Tally) {
     }
 }
 
-/// Runs `hypervisors` and `module kernel` there. A filter names one of the guests, or any other suite.
-pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
+/// Runs a suite there for each of the `lines`, which have the words of `mk test`.
+pub fn run(builder: &Builder, lines: &[&str], tally: &mut Tally) -> Result<()> {
     if !nix::unistd::geteuid().is_root() {
         tally.leave_out(TITLE, "QEMU's virtiofsd needs root; --accel kvm does not");
         return Ok(());
     }
-    let lines = match run.filter {
-        None => vec!["module kernel".to_owned(), "hypervisors".to_owned()],
-        Some(name) if SUITES.iter().any(|suite| name.starts_with(suite.name)) => vec![name.to_owned()],
-        Some(guest) => vec![format!("hypervisors {}", quoted(guest))],
-    };
     // The inner mk runs with `--short`, and must find its builds in the cache.
-    for suite in SUITES.iter().filter(|suite| lines.iter().any(|line| line.starts_with(suite.name))) {
-        ahead::build([(suite, &suite.builder(&run.builder, false))].into_iter());
-    }
-    let builder = run.builder.with_debug_tools(false);
+    let builder = builder.with_debug_tools(false);
+    guest::compile(&builder)?;
+    builder.module()?;
+    builder.late_tests()?;
+    builder.checked_kernel()?;
+    builder.test_modules()?;
     builder.meter()?;
     let (qemu, kernel, image) =
         (builder.newer_qemu()?, &builder.vendor_with_workaround()?, builder.vendor_image_with(&[])?);
@@ -102,7 +98,7 @@ pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     let extra = options.split_whitespace().map(String::from).chain([socket]).collect();
     let machine = Machine { extra, ..Machine::new(CORES, MEMORY) };
     let system = System::Vendor { kernel, arguments: "tsc=reliable mitigations=off cryptomgr.notests no_timer_check" };
-    let files = [("job.sh".to_owned(), script(builder.tree(), &lines)?.into())];
+    let files = [("job.sh".to_owned(), script(builder.tree(), lines)?.into())];
     let job = Job::new(&machine, system, &image, &files, Duration::from_secs(3 * 3600));
     let devices = Devices { network: Network::None, ..Devices::default() };
     let outcome =

@@ -1,22 +1,25 @@
 //! `tacet trial` on right and faulty processors, and on a machine that crashes.
 
-use crate::machine::job::{self, Job, JobFile};
+use crate::machine::job::JobFile;
 use crate::machine::parallel::{self, LONG_PAUSE_NS, Launch};
-use crate::machine::qemu::{Machine, System};
+use crate::machine::qemu::System;
 use crate::test::harness::script::{self, Script};
-use crate::test::harness::shortcuts::Shortcuts;
 use crate::test::harness::suite::Run;
 use crate::test::tally::Tally;
 use anyhow::Result;
 use fs_err as fs;
-use std::time::Duration;
 
-/// A function of trial.sh, and the model of the counters (mk/qemu/counters.c).
-const BOOTS: [(&str, u8); 3] = [("right", 1), ("faulty", 2), ("interrupts", 1)];
+/// A name, the script with its argument, and the model of the counters (mk/qemu/counters.c). Only a whole run has the last.
+const BOOTS: [(&str, &str, u8); 4] = [
+    ("right", "trial.sh right", 1),
+    ("faulty", "trial.sh faulty", 2),
+    ("crashes", "crashes.sh", 0),
+    ("interrupts", "trial.sh interrupts", 1),
+];
 
 /// The machine starts again after a crash, and its firmware keeps the entries of pstore.
-const CRASHING: &str = "-smp cores=2,threads=2 -action reboot=reset \
-    -object memory-backend-ram,id=errors,size=256K -device acpi-erst,memdev=errors";
+const CRASHING: &str =
+    "-action reboot=reset -object memory-backend-ram,id=errors,size=256K -device acpi-erst,memdev=errors";
 
 /// A script of mk/tests, with the library of the trial's tests and the module.
 pub fn files(run: &Run, path: &str) -> Result<Vec<JobFile>> {
@@ -25,23 +28,24 @@ pub fn files(run: &Run, path: &str) -> Result<Vec<JobFile>> {
 }
 
 pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
-    for (name, counters) in BOOTS.into_iter().take(if run.is_whole { 3 } else { 2 }).filter(|(name, _)| run.wants(name))
-    {
-        in_parallel_time(run, name, counters, tally)?;
-    }
-    if run.wants("crashes") { crashes(run, tally) } else { Ok(()) }
+    let boots = BOOTS.into_iter().take(BOOTS.len() - usize::from(!run.is_whole));
+    boots.filter(|(name, ..)| run.wants(name)).try_for_each(|row| boot(run, row, tally))
 }
 
-fn in_parallel_time(run: &Run, name: &str, counters: u8, tally: &mut Tally) -> Result<()> {
+fn boot(run: &Run, (name, command, counters): (&str, &str, u8), tally: &mut Tally) -> Result<()> {
     let (builder, title) = (&run.builder, &format!("trial, {name}"));
     let mut machine = parallel::machine(2, 2, 1, 1);
     let processor =
         format!("max,-cx16,-erms,-la57,counters={counters},resctrl=on,level=0x10,xlevel=0x80000022,model=1");
     machine.extra.extend(["-cpu".into(), processor]);
+    if name == "crashes" {
+        machine.extra.extend(CRASHING.split(' ').map(String::from));
+    }
     let mut files = files(run, "trial/trial.sh")?;
+    files.push(script::file(builder, "trial/crashes.sh")?);
     files.push(builder.compile_c("control", "mk/fwq-guest", ["control.c"])?);
     files.push(("speeds.ko".into(), fs::read(builder.test_modules()?.join("speeds.ko"))?));
-    let script = Script::default().step("trial", &format!("bash trial.sh {name}"));
+    let script = Script::default().step("trial", &format!("bash {command}"));
     let launch = Launch {
         title,
         machine: &machine,
@@ -54,18 +58,5 @@ fn in_parallel_time(run: &Run, name: &str, counters: u8, tally: &mut Tally) -> R
     let outcome = launch.run(builder)?.outcome;
     outcome.expect_success(title)?;
     script.read(&outcome, title, &|_| true, tally);
-    Ok(())
-}
-
-fn crashes(run: &Run, tally: &mut Tally) -> Result<()> {
-    const TITLE: &str = "trial, crashes";
-    let machine = Machine { extra: CRASHING.split_whitespace().map(String::from).collect(), ..Machine::new(4, "1G") };
-    // Each of the seven boots would pay for random addresses.
-    let (machine, arguments) = (Shortcuts::On.machine(&machine), &Shortcuts::On.words("tsc=reliable nokaslr"));
-    let script = Script::default().step("crashes", "bash crashes.sh");
-    let system = System::Vendor { kernel: &run.builder.vendor_with_workaround()?, arguments };
-    let (image, files) = (run.builder.vendor_image_with(&[])?, script.with_files(&files(run, "trial/crashes.sh")?));
-    let job = Job::new(&machine, system, &image, &files, Duration::from_secs(1800));
-    script.read(&job::succeed(&job, TITLE)?, TITLE, &|_| true, tally);
     Ok(())
 }

@@ -1,0 +1,17 @@
+//! The result of a stage, with a note for the report.
+
+use serde::Serialize;
+
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case", tag = "result", content = "note")]
+pub enum Outcome {
+    Passed(String),
+    NotTried(String),
+    Failed(String),
+}
+
+impl Outcome {
+    pub fn fault(&self) -> Option<String> {
+        if let Self::Failed(fault) = self { Some(fault.clone()) } else { None }
+    }
+}
