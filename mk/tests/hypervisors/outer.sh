@@ -2,6 +2,8 @@
 # The job of the machine that has KVM. It runs `mk` among the folders of share.sh, once for each of the `lines`.
 # All changes of these folders stay in memory.
 set -e
+# Keep guests off CPU 0: an FXRSTOR of any other CPU can corrupt that CPU's state of SVM (docs/testing.md).
+taskset -pc "1-$(($(nproc) - 1))" $$ >/dev/null
 modprobe overlay
 mkdir -p shared written/files written/work host
 mount -o remount,size=50% /run

@@ -19,8 +19,9 @@ use std::time::{Duration, Instant};
 /// The processor of QEMU 10, without the string instructions that QEMU executes byte by byte.
 pub const CPU: &str = "max,-cx16,-erms,-fsrm,-fzrm,-fsrs,-fsrc,-la57,-mpx";
 const MEMORY: &str = "4G";
-/// As many as the largest guest has. A guest's CPU that waits for another would else hold it up for a time slice.
-const CORES: u32 = 6;
+/// CPU 0 runs no guest, and each CPU of a guest has one of the others. Otherwise a CPU that spins would hold up its
+/// partner for a time slice.
+const CORES: u32 = 7;
 const TITLE: &str = "KVM in the emulator";
 
 /// The folders that mk reads when all is built. The keys of the cache ask the compiler and apt.
