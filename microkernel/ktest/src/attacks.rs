@@ -22,6 +22,11 @@ pub const TESTS: &[Test] = &[
         cores: 1,
         run: || all_fault(&[&[0xce], &[0xf3, 0x0f, 0xc7, 0x30]], INVALID_OPCODE),
     },
+    Test {
+        name: "vmcall_and_vmrun_are_undefined",
+        cores: 1,
+        run: || all_fault(&[&[0x0f, 0x01, 0xc1], &[0x0f, 0x01, 0xd8]], INVALID_OPCODE),
+    },
     Test { name: "instructions_of_other_modes_are_undefined", cores: 1, run: undefined },
     Test { name: "sysenter_leads_nowhere", cores: 1, run: sysenter },
     Test { name: "icebp_is_a_debug_exception_of_the_program", cores: 1, run: icebp },
@@ -90,9 +95,7 @@ fn undefined() -> Outcome {
             &[0x0f, 0x01, 0xcb], // stac
             &[0x0f, 0x01, 0xc8], // monitor
             &[0x0f, 0x01, 0xc9], // mwait
-            &[0x0f, 0x01, 0xc1], // vmcall
             &[0x0f, 0x01, 0xc2], // vmlaunch
-            &[0x0f, 0x01, 0xd8], // vmrun
             &[0x0f, 0x37],       // getsec
             &[0x0f, 0xaa],       // rsm
         ],

@@ -47,6 +47,10 @@ pub fn end_of_nmi() {
 
 /// Ends Linux's traps of bus locks, which would look like a debugger's. An INIT keeps the register.
 pub fn clear_debug_controls() {
+    // Write only if a bit is set, because KVM logs each write on its host.
+    if super::read_register(x86::msr::IA32_DEBUGCTL) == Some(0) {
+        return;
+    }
     // SAFETY: 0 is the value after a reset. `handle_kernel_trap` survives an emulator that lacks the register.
     unsafe { wrmsr_checked(x86::msr::IA32_DEBUGCTL, 0) };
 }

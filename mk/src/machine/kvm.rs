@@ -21,6 +21,10 @@ fn of_processor(key: &str) -> String {
     field.map_or("unknown", |(_, value)| value.trim()).to_owned()
 }
 
+pub fn has_flag(flag: &str) -> bool {
+    of_processor("flags").split(' ').any(|other| other == flag)
+}
+
 /// The host's processor.
 fn processor() -> String {
     let [name, family, model] = ["model name", "cpu family", "model"].map(of_processor);

@@ -39,7 +39,8 @@ const REGISTERS: &str = "\
 /// depends on PCIDs and XSAVEOPT.
 const TESTS: &str = "ktest=no_far_return_leads_out_of_user_mode,no_far_return_brings_privileged_flags,\
                      popf_brings_no_privileged_flags,icebp_is_a_debug_exception_of_the_program,sysenter_leads_nowhere,\
-                     into_and_vmxon_are_undefined,invd_and_wbinvd_fault,privileged_instructions_fault,\
+                     into_and_vmxon_are_undefined,vmcall_and_vmrun_are_undefined,\
+                     invd_and_wbinvd_fault,privileged_instructions_fault,\
                      instructions_of_other_modes_are_undefined,software_interrupts_reach_no_handler_but_the_breakpoint,\
                      a_wait_ends_with_the_timer,equal_priorities_share_a_core,\
                      signals_from_another_core_interrupt_the_user_context,\

@@ -7,35 +7,42 @@ use anyhow::{Context, Result};
 use std::process::Command;
 
 /// Names of tests, each with the emulator's bug.
-pub struct Wrong(&'static [(&'static str, &'static str)]);
+pub struct Wrong(Vec<Skip>);
+
+type Skip = (&'static str, &'static str);
 
 const FAR_RETURNS: &str =
     "QEMU before 10 makes the accesses of a user's IRETQ and RETFQ as the supervisor, which SMAP forbids";
 
 /// Seen with 7.2.
-const OLDER: Wrong = Wrong(&[
+const OLDER: &[Skip] = &[
     ("no_far_return_leads_out_of_user_mode", FAR_RETURNS),
     ("no_far_return_brings_privileged_flags", FAR_RETURNS),
     ("icebp_is_a_debug_exception_of_the_program", "QEMU before 10 has no INT1"),
-]);
+];
 
 /// Seen with 10.0.
-const NEWER: Wrong = Wrong(&[
+const NEWER: &[Skip] = &[
     ("invd_and_wbinvd_fault", "QEMU 10 executes INVD and WBINVD in user mode"),
     ("into_and_vmxon_are_undefined", "QEMU 10 executes INTO in 64-bit mode, and VMXON"),
-]);
+];
+
+const UNDER_KVM: Skip = ("vmcall_and_vmrun_are_undefined", "KVM answers these instructions itself");
+const WITHOUT_UMIP: Skip = ("descriptor_tables_cannot_be_read", "this processor lacks UMIP");
 
 impl Wrong {
     /// The tests that this emulator gets wrong. The command must have nothing to boot yet.
     pub fn of(mut qemu: Command) -> Result<Self> {
         if kvm::is_chosen() {
             // Only QEMU 10 can run KVM.
-            return Ok(if kvm::is_real() { Self(&[]) } else { NEWER });
+            let of_emulator = if kvm::is_real() { &[] } else { NEWER };
+            let of_processor: &[Skip] = if kvm::has_flag("umip") { &[] } else { &[WITHOUT_UMIP] };
+            return Ok(Self([&[UNDER_KVM], of_emulator, of_processor].concat()));
         }
         let output = qemu.arg("--version").output().context("cannot run QEMU")?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         let version = major(&text).with_context(|| format!("QEMU tells no version: {text}"))?;
-        Ok(if version < 10 { OLDER } else { NEWER })
+        Ok(Self(if version < 10 { OLDER } else { NEWER }.into()))
     }
 
     /// The word for the kernel tests' command line that leaves these tests out.
