@@ -43,6 +43,7 @@ pub struct Failure {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Journal {
+    format: String,
     version: u32,
     /// The stage that has begun in this boot, and has not ended.
     pub open: Option<Attempt>,
@@ -53,7 +54,7 @@ pub struct Journal {
 
 impl Default for Journal {
     fn default() -> Self {
-        Self { version: VERSION, open: None, failures: Vec::new(), early_stops: 0 }
+        Self { format: "tacet-stages".into(), version: VERSION, open: None, failures: Vec::new(), early_stops: 0 }
     }
 }
 
@@ -189,7 +190,8 @@ mod tests {
     /// The text is that of version 1, which all later releases must read.
     fn stored(stage: &str, early_stops: u32, boot: &str) -> Journal {
         let open = format!(r#"{{"stage": "{stage}", "kernel": "6.12", "began": 1, "boot": "first"}}"#);
-        let text = format!(r#"{{"version": 1, "open": {open}, "failures": [], "early_stops": {early_stops}}}"#);
+        let head = r#""format": "tacet-stages", "version": 1"#;
+        let text = format!(r#"{{{head}, "open": {open}, "failures": [], "early_stops": {early_stops}}}"#);
         Journal::parse(text.as_bytes(), boot).unwrap()
     }
 

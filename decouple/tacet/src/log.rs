@@ -56,8 +56,14 @@ pub fn complaint(messages: &[String]) -> Vec<String> {
     let is_frame = |line: &str| line.contains("+0x") && line.contains("/0x") && !line.starts_with(" ? ");
     let report = messages.iter().skip_while(|line| !is_complaint(line));
     let kept = report.filter(|line| is_complaint(line) || is_frame(line) || line.starts_with("decouple: "));
-    // The name of a source file may begin with its builder's home.
-    let without_path =
-        |word| if str::starts_with(word, '/') { str::rsplit(word, '/').next().unwrap_or(word) } else { word };
-    kept.take(MAX_LINES).map(|line| Vec::from_iter(line.split(' ').map(without_path)).join(" ")).collect()
+    kept.take(MAX_LINES).map(|line| without_directories(line)).collect()
+}
+
+/// The path of a source file or of a module may begin with a user's home.
+pub fn without_directories(line: &str) -> String {
+    let words = line.split(' ').map(|word| match word.rsplit_once('/') {
+        Some((_, name)) if word.starts_with('/') || name.contains(".ko") => name,
+        _ => word,
+    });
+    Vec::from_iter(words).join(" ")
 }

@@ -23,6 +23,10 @@ with_damaged_record() {
 	mkdir /var/lib/tacet && echo '{"version": 1, "op' >$journal && refuses 'is damaged' "${trial[@]}" --yes &&
 		refuses 'is damaged' tacet on --module decouple.ko && prints 'obstacle.*damaged' tacet check && tacet trial --forget
 }
+without_a_module() {
+	mkdir /root/secret-home && echo >/root/secret-home/empty.ko &&
+		reports 1 --module /root/secret-home/empty.ko && grep '^load  *REFUSED' tacet-trial.txt && ! grep secret tacet-trial.*
+}
 # The signal goes to the whole group of processes, as from a terminal.
 is_interrupted() {
 	is_refused "interrupted in the stage $1; the machine is as before" \
@@ -52,6 +56,7 @@ right() {
 	check 'a running job is refused' beside_a_job
 	check 'a damaged record is refused until root forgets it' keeps_state with_damaged_record
 	check 'Ctrl-C leaves the machine as it was' is_interrupted one-core
+	check 'a module that does not start gets a report, and leaves no record' keeps_state without_a_module
 	hostname secret-node
 	check 'whole cores: the trial passes, and leaves the machine as it was' keeps_state reports 0
 	check 'whole cores: each feature of the machine is tried' has_passed all-cores mwait counters resctrl upcalls invlpgb stress
@@ -70,7 +75,13 @@ with_slow_core() {
 		reports 1 "${siblings[@]}"
 }
 
+ends_at_a_warning() {
+	in_stage frequency 'echo "WARNING: planted" >/dev/kmsg' reports 1 && grep '^frequency  *FAILED.*planted' tacet-trial.txt &&
+		grep '^stress  *not tried' tacet-trial.txt && starts_without frequency && tacet trial --forget
+}
+
 faulty() {
+	check "a warning of the kernel fails its stage, and ends the trial" ends_at_a_warning
 	check 'a trial with a wrong count and a slow core fails' with_slow_core
 	check 'the report has the wrong count' grep '^counters  *FAILED.*10000000 instructions counted as' tacet-trial.txt
 	check 'the report has the slow core' holds '"(3)" in slowest_core_percent["title"] and slowest_core_percent["contradicts"]'

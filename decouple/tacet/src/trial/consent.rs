@@ -37,7 +37,15 @@ pub fn check(options: &Trial, lock: &Lock) -> Result<Journal> {
     if let Some(file) = &options.module {
         fs::File::open(file).with_context(|| format!("--module: cannot read {}", file.display()))?;
     }
-    if let Some(obstacle) = judge::obstacles_of_machine(&probe::host(options.module.as_deref())).first() {
+    let host = probe::host(options.module.as_deref());
+    ensure!(
+        host.driver.is_installed || options.module.is_some(),
+        "this kernel has no driver: {} decouple-dkms",
+        judge::command_for_headers(&host)
+    );
+    let may_have_siblings = host.cpus.has_smt() || host.cpus.online != host.cpus.present;
+    ensure!(may_have_siblings || !options.siblings, "this machine has no SMT: leave --siblings out");
+    if let Some(obstacle) = judge::obstacles_of_machine(&host).first() {
         bail!("{obstacle}");
     }
     let room = tempfile::tempfile_in(&options.out).and_then(|mut file| file.write_all(&[0; REPORT_BYTES]));

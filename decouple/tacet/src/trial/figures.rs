@@ -11,8 +11,11 @@ use serde_json::Value;
 use super::outcome::Outcome;
 use crate::host::Host;
 use crate::lock::Lock;
+use crate::log::Log;
 use crate::programs;
 
+/// The driver logs these words.
+pub const USES_MWAIT: &str = "wait by MWAIT";
 const MSR_DEVICE: &str = "/dev/cpu/0/msr";
 const MSR_SMI_COUNT: u64 = 0x34;
 
@@ -71,6 +74,7 @@ pub fn measure(
     // Linux's own price of SMT needs the siblings that the module takes.
     let alone =
         (siblings && host.cpus.has_smt()).then(|| noise("--against none --rounds 1 --duration 20ms --no-trace"));
+    let mut log = Log::from_now()?;
     load()?;
     // Only Intel's processors count SMIs, and `tacet noise` reads that count through the module msr.
     let is_intel = host.processor.vendor == "GenuineIntel";
@@ -93,7 +97,8 @@ pub fn measure(
     let prices = prices.map(|report| Some(100.0 * report["nodes"][0]["shape"]["sibling_price"].as_f64()?));
     let smt = Figure::new("smt_percent", "work beside a busy sibling, % longer", prices)
         .claiming("a busy sibling halves a rank's speed at worst", |_, tacet| tacet <= MAX_SMT_PERCENT);
-    let figures = of_speed(&both).into_iter().chain([smt]).chain(of_calls(&times, siblings));
+    let has_mwait = log.read().iter().any(|line| line.contains(USES_MWAIT));
+    let figures = of_speed(&both).into_iter().chain([smt]).chain(of_calls(&times, has_mwait));
     Ok((figures.chain(of_interruptions(&both, counts_smis)).collect(), outcome))
 }
 
@@ -122,7 +127,7 @@ fn of_speed(report: &Value) -> [Figure; 2] {
     ]
 }
 
-fn of_calls(times: &Value, siblings: bool) -> [Figure; 4] {
+fn of_calls(times: &Value, has_mwait: bool) -> [Figure; 4] {
     let figure = |key: &'static str, title| {
         let of = |system| Some(times[system][key.replace("_us", "_ns")].as_f64()? / 1e3);
         Figure::new(key, title, ["linux", "decoupled"].map(of))
@@ -135,11 +140,11 @@ fn of_calls(times: &Value, siblings: bool) -> [Figure; 4] {
         figure
             .claiming("a call that wakes Linux costs at most 30 µs more", |linux, tacet| tacet <= linux + MAX_WAKE_US)
     };
-    let late = figure("call_after_100_ms_us", "a system call after 100 ms, µs");
+    let after_pause = |figure| if has_mwait { quick(figure) } else { woken(figure) };
     [
         quick(figure("call_in_series_us", "a system call in a series, µs")),
-        quick(figure("call_after_1_ms_us", "a system call after 1 ms, µs")),
-        if siblings { quick(late) } else { woken(late) },
+        after_pause(figure("call_after_1_ms_us", "a system call after 1 ms, µs")),
+        after_pause(figure("call_after_100_ms_us", "a system call after 100 ms, µs")),
         figure("upcall_tick_us", "a tick of a program's own timer, µs")
             .claiming("an upcall is cheaper than a signal", |linux, tacet| tacet < linux),
     ]

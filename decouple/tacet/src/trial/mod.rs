@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 
 use crate::arguments::Trial;
 use crate::journal::Journal;
@@ -49,7 +49,8 @@ pub fn run(options: &Trial) -> Result<(String, bool)> {
     // The question may have waited for long.
     let journal = consent::check(options, &lock)?;
     let host = probe::host(options.module.as_deref());
-    let mut course = Course { stages: Stages::new(&host, options, &lock), journal, lock: &lock, is_interrupted };
+    let mut course =
+        Course { stages: Stages::new(&host, options, &lock), journal, lock: &lock, is_interrupted, goes_on: true };
     // SAFETY: the call has no arguments. A crash shall cost other programs as little as possible.
     unsafe { libc::sync() };
     let rows = on::prepare(&options.as_on(), &lock).and_then(|()| course.all());
@@ -69,54 +70,56 @@ struct Course<'a> {
     journal: Journal,
     lock: &'a Lock,
     is_interrupted: Arc<AtomicBool>,
+    /// False after a failure that makes later stages useless or unsafe.
+    goes_on: bool,
 }
 
 impl Course<'_> {
     fn all(&mut self) -> Result<Vec<Row>> {
-        let (mut rows, mut goes_on) = (Vec::new(), true);
+        let mut rows = Vec::new();
         for stage in Stage::OF_TRIAL {
             let began = Instant::now();
             let outcome = match self.journal.failures.iter().find(|failure| failure.attempt.stage == stage) {
                 Some(earlier) => Outcome::Failed(format!("in an earlier trial {}", earlier.cause())),
-                None if goes_on => self.one(stage)?,
-                None => Outcome::NotTried("an earlier stage has failed".into()),
+                None if self.goes_on => self.one(stage)?,
+                None => Outcome::NotTried("an earlier stage has ended the trial".into()),
             };
-            let has_failed = matches!(outcome, Outcome::Failed(_));
-            // `tacet on` uses each feature that has not failed, so the later stages do, too.
-            self.stages.left_off.retain(|other| *other != stage || has_failed);
-            goes_on &= !driver::is_loaded() && (!has_failed || stage.switch().is_some());
+            match outcome {
+                Outcome::Refused(_) => self.goes_on = false,
+                Outcome::Failed(_) => self.goes_on &= stage.switch().is_some(),
+                // `tacet on` uses each feature that has not failed, so the later stages do, too.
+                Outcome::Passed(_) | Outcome::NotTried(_) => self.stages.left_off.retain(|other| *other != stage),
+            }
             rows.push(Row { stage, outcome, seconds: began.elapsed().as_secs_f64() });
         }
-        if goes_on {
+        if self.goes_on {
             self.journal.forgive_on(self.lock)?;
         }
         Ok(rows)
     }
 
-    /// An error is a refusal or an interruption. It says nothing about the processor, and leaves no record.
     fn one(&mut self, stage: Stage) -> Result<Outcome> {
         let mut log = Log::from_now().context("cannot read the kernel's log")?;
         self.journal.begin(stage, self.lock)?;
         tell(&format!("stage {stage}"));
-        let mut outcome = self.stages.run(stage);
-        let unloaded = if driver::is_loaded() { off::unload(self.lock, true) } else { Ok(()) };
-        let is_interrupted = self.is_interrupted.load(Ordering::Relaxed);
-        if is_interrupted {
-            outcome = Ok(Outcome::NotTried("interrupted".into()));
-        }
-        let mut faults = Vec::from_iter(outcome.iter().filter_map(Outcome::fault));
-        if unloaded.is_err() {
-            faults.push("the driver cannot be unloaded: restart the machine".into());
-        }
-        faults.extend(log::complaint(&log.read()));
+        let outcome = self.stages.run(stage);
+        let is_unloaded = !driver::is_loaded() || off::unload(self.lock, true).is_ok();
+        let (is_interrupted, messages) = (self.is_interrupted.load(Ordering::Relaxed), log.read());
+        let mut harm = log::complaint(&messages);
+        harm.extend((!is_unloaded).then(|| "the driver cannot be unloaded: restart the machine".into()));
+        self.goes_on = harm.is_empty();
+        // Ctrl-C also ends the self-test's threads, which is no fault of the machine.
+        let wrong = outcome.iter().filter_map(Outcome::fault).filter(|_| !is_interrupted);
+        let faults = Vec::from_iter(wrong.chain(harm));
         self.journal.end(faults.first().cloned(), self.lock)?;
-        if is_interrupted {
-            ensure!(unloaded.is_ok(), "interrupted in the stage {stage}; the driver stays loaded: restart the machine");
-            bail!("interrupted in the stage {stage}; the machine is as before");
+        if !faults.is_empty() {
+            return Ok(Outcome::Failed(faults.join("\n")));
         }
-        match faults.is_empty() {
-            true => outcome.with_context(|| format!("the stage {stage} cannot run")),
-            false => Ok(Outcome::Failed(faults.join("\n"))),
-        }
+        ensure!(!is_interrupted, "interrupted in the stage {stage}; the machine is as before");
+        Ok(outcome.unwrap_or_else(|error| {
+            let reason = log::without_directories(&format!("{error:#}"));
+            let logged = log::of_driver(&messages).into_iter().filter(|line| !reason.contains(line));
+            Outcome::Refused(Vec::from_iter([reason.clone()].into_iter().chain(logged)).join("\n"))
+        }))
     }
 }

@@ -7,6 +7,8 @@ use serde::Serialize;
 pub enum Outcome {
     Passed(String),
     NotTried(String),
+    /// The module or a core has not started. A setting may be the cause, so the journal has no failure.
+    Refused(String),
     Failed(String),
 }
 

@@ -48,7 +48,14 @@ impl Report {
     }
 
     pub fn has_passed(&self) -> bool {
-        self.failed().is_empty()
+        self.failed().is_empty() && self.refusal().is_none()
+    }
+
+    fn refusal(&self) -> Option<String> {
+        self.stages.iter().find_map(|Row { stage, outcome, .. }| match outcome {
+            Outcome::Refused(reason) => Some(format!("the stage {stage} cannot run: {}", reason.lines().next()?)),
+            _ => None,
+        })
     }
 
     fn machine(&self) -> String {
@@ -70,7 +77,9 @@ impl Report {
     fn verdict(&self) -> String {
         let failed = self.failed();
         let names = Vec::from_iter(failed.iter().map(Stage::to_string)).join(", ");
-        if failed.is_empty() {
+        if let Some(refusal) = self.refusal() {
+            refusal
+        } else if failed.is_empty() {
             let wrong = self.figures.iter().filter(|figure| figure.contradicts.is_some()).count();
             let untried = self.stages.iter().filter(|row| matches!(row.outcome, Outcome::NotTried(_))).count();
             format!("no stage has failed; stages not tried: {untried}; figures against the manual: {wrong}")
@@ -87,6 +96,7 @@ impl Report {
             let (result, note) = match outcome {
                 Outcome::Passed(note) => ("passed", note),
                 Outcome::NotTried(note) => ("not tried", note),
+                Outcome::Refused(note) => ("REFUSED", note),
                 Outcome::Failed(note) => ("FAILED", note),
             };
             text += &format!("{stage:11} {result:9} {seconds:5.1} s  {}\n", note.replace('\n', "\n    "));

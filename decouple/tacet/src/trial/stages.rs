@@ -111,7 +111,7 @@ impl<'a> Stages<'a> {
             }
             Stage::DeepSleep => if_logged(self.wake_from_rests()?, "siblings sleep by", "no known driver of cpuidle"),
             Stage::Mwait => {
-                if_logged(self.test("--only signal,stop,unmap,pause", "")?, "wait by MWAIT", "MWAIT is not usable")
+                if_logged(self.test("--only signal,stop,unmap,pause", "")?, figures::USES_MWAIT, "MWAIT is not usable")
             }
             Stage::Steering => self.test("--only steering", "no other core is allowed"),
             Stage::Counters => self.test("--only counters", "no known hardware counters"),

@@ -45,7 +45,7 @@ fn boot(run: &Run, (name, command, counters): (&str, &str, u8), tally: &mut Tall
     files.push(script::file(builder, "trial/crashes.sh")?);
     files.push(builder.compile_c("control", "mk/fwq-guest", ["control.c"])?);
     files.push(("speeds.ko".into(), fs::read(builder.test_modules()?.join("speeds.ko"))?));
-    let script = Script::default().step("trial", &format!("bash {command}"));
+    let script = Script::default().step("trial", &format!("bash {command}")).tolerating("WARNING: planted");
     let launch = Launch {
         title,
         machine: &machine,
