@@ -28,6 +28,20 @@ const NEWER: &[Skip] = &[
 ];
 
 const UNDER_KVM: Skip = ("vmcall_and_vmrun_are_undefined", "KVM answers these instructions itself");
+const MESSAGES: &str = "needs the emulator: its APIC, which takes a core's write for a device's message";
+const KEPT_TLB: &str = "needs the emulator: its TLB, which no exit to a hypervisor empties";
+/// These tests exist only for a kernel that has booted the machine.
+const BOOTED_UNDER_KVM: &[Skip] = &[
+    ("a_message_interrupt_signals_its_target_with_its_badge", MESSAGES),
+    ("vectors_without_a_handler_are_ignored", MESSAGES),
+    ("a_storm_of_messages_neither_stops_a_core_nor_floods_its_target", MESSAGES),
+    ("interrupts_in_a_row_are_held_back_and_none_is_lost", MESSAGES),
+    ("pokes_are_no_storm", MESSAGES),
+    ("nmis_at_any_instruction_and_with_any_gs_base_are_harmless", MESSAGES),
+    ("an_unmap_for_later_leaves_a_running_thread_alone_until_it_traps", KEPT_TLB),
+    ("what_was_unmapped_for_later_goes_with_the_next_unmap_or_its_memory", KEPT_TLB),
+    ("of_its_own_cores_registers_one_reads_those_that_measure", "needs the emulator: its register of the temperature"),
+];
 const WITHOUT_UMIP: Skip = ("descriptor_tables_cannot_be_read", "this processor lacks UMIP");
 
 impl Wrong {
@@ -43,6 +57,12 @@ impl Wrong {
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         let version = major(&text).with_context(|| format!("QEMU tells no version: {text}"))?;
         Ok(Self(if version < 10 { OLDER } else { NEWER }.into()))
+    }
+
+    /// Adds the tests that a late start lacks.
+    pub fn after_a_boot(mut self) -> Self {
+        self.0.extend(BOOTED_UNDER_KVM.iter().filter(|_| kvm::is_chosen()));
+        self
     }
 
     /// The word for the kernel tests' command line that leaves these tests out.

@@ -63,7 +63,7 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         let list: String = names().map(|name| format!("\n  {name}")).collect();
         bail!("no test of the kernel has `{filter}` in its name; there are{list}");
     }
-    let wrong = Wrong::of(Command::new("qemu-system-x86_64"))?;
+    let wrong = Wrong::of(Command::new("qemu-system-x86_64"))?.after_a_boot();
     for &cores in CORES {
         if inside.iter().any(|(name, needed)| wanted(name) && !wrong.has(name) && *needed <= cores) {
             on_the_kernel(&kernel, cores, filter, &wrong, tally)?;
