@@ -178,13 +178,9 @@ impl Sysfs {
         Sysfs { decouple: decouple.into(), cpus: cpus.into(), proc: proc.into() }
     }
 
-    /// Linux's CPU hotplug: the core becomes a service core, or a compute core.
+    /// Linux's CPU hotplug: the core becomes a service core, or a compute core. The module takes a service core only
+    /// from a caller that has the device open.
     pub fn set_online(&self, core: u32, online: bool) -> io::Result<()> {
-        // The module takes only a service core that is named here. Boot mode and earlier modules take each.
-        let adopt = self.decouple.join("../../module/decouple/parameters/adopt");
-        if !online && adopt.exists() {
-            fs::write(adopt, core.to_string())?;
-        }
         fs::write(self.cpus.join(format!("cpu{core}")).join("online"), if online { "1" } else { "0" })
     }
 

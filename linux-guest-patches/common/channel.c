@@ -17,6 +17,8 @@
 #include <net/sock.h>
 #include "decouple.h"
 
+#define FILE_NAME	"[decouple-channel]"
+
 /* One direction of a pipe or socket, for the programs of one user. */
 struct channel {
 	struct hlist_node node;
@@ -212,7 +214,7 @@ static int close_end(struct inode *inode, struct file *file)
 /* Any operations will do that belong to Linux itself, and have nothing to release. */
 static int loosen(struct end *end)
 {
-	struct file *file = anon_inode_getfile("[tacet-channel]", &simple_dir_operations, NULL, O_RDWR);
+	struct file *file = anon_inode_getfile(FILE_NAME, &simple_dir_operations, NULL, O_RDWR);
 
 	end->stand_in = IS_ERR(file) ? NULL : file;
 	return PTR_ERR_OR_ZERO(file);
@@ -262,8 +264,7 @@ long decouple_open_channel(struct decouple_channel __user *user)
 	if (!result && request.flags)
 		result = loosen(end);
 	if (!result)
-		result = anon_inode_getfd("[decouple-channel]", &end_operations, end,
-					  O_RDWR | O_CLOEXEC);
+		result = anon_inode_getfd(FILE_NAME, &end_operations, end, O_RDWR | O_CLOEXEC);
 	if (result < 0)
 		free_end(end);
 	return result;

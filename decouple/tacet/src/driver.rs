@@ -47,17 +47,23 @@ pub fn threads() -> Vec<(i32, i32)> {
     cores.flat_map(|core| threads_in(&core.path().join("threads"))).collect()
 }
 
-/// The processes that have one of the driver's files open or mapped, or sleep in a call that began on a compute core.
-pub fn holders() -> BTreeSet<i32> {
-    const ANONYMOUS: &str = "anon_inode:[decouple-";
-    let holds = |pid: &i32| {
+/// The processes that have a file open or mapped whose name contains one of `names`.
+fn users_of(names: &[&str]) -> BTreeSet<i32> {
+    let has_name = |text: &str| names.iter().any(|name| text.contains(name));
+    let uses = |pid: &i32| {
         let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
         let mut files = descriptors.filter_map(|descriptor| fs::read_link(descriptor.path()).ok());
-        files.any(|file| file == Path::new(decouple::abi::DEVICE) || file.to_string_lossy().starts_with(ANONYMOUS))
-            || read(format!("/proc/{pid}/maps")).is_some_and(|maps| maps.contains(ANONYMOUS))
+        files.any(|file| has_name(&file.to_string_lossy()))
+            || read(format!("/proc/{pid}/maps")).is_some_and(|maps| has_name(&maps))
     };
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let processes = processes.filter_map(|process| process.file_name().to_str()?.parse().ok());
-    let sleepers = threads_in(&Path::new(SYSFS).join("contexts")).into_iter().map(|(pid, _)| pid);
-    processes.filter(holds).chain(sleepers).collect()
+    processes.filter_map(|process| process.file_name().to_str()?.parse().ok()).filter(uses).collect()
+}
+
+/// The processes that keep the driver loaded by one of its files, or sleep in a call that began on a compute core.
+pub fn holders() -> BTreeSet<i32> {
+    let mut holders = users_of(&[decouple::abi::DEVICE, "anon_inode:[decouple-window]", "anon_inode:[decouple-block]"]);
+    holders.extend(threads_in(&Path::new(SYSFS).join("contexts")).into_iter().map(|(pid, _)| pid));
+    // Channels and upcalls hold the driver only if the library or the module is of an earlier release.
+    if holders.is_empty() { users_of(&["anon_inode:[decouple-"]) } else { holders }
 }

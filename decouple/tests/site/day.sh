@@ -100,7 +100,7 @@ off_beside_channels() {
 	# shellcheck disable=SC2016 # the scripts of the two programs
 	decouple --channels sh -c 'i=0; while echo $((i += 1)) && [ ! -e /run/enough ]; do sleep 0.01; done' |
 		decouple --channels awk -W interactive '$1 != NR { exit 1 }' &
-	soon grep -q tacet-channel /proc/$!/maps && tacet off --force && touch /run/enough && wait $! && on "$@"
+	soon grep -q decouple-channel /proc/$!/maps && tacet off --force && touch /run/enough && wait $! && on "$@"
 }
 
 # check_day LAYOUT CPU,CPU CORE OPTIONS-OF-TACET-ON...: the core is that of the second CPU.

@@ -6,7 +6,7 @@
  *
  * A CPU that the administrator brings online becomes a service core. A compute core that the
  * administrator takes offline stays a compute core, and stays offline. A service core that goes
- * offline is not taken, unless `corectl move` has named it in the parameter `adopt`.
+ * offline is not taken, unless the process that asks has the device open, as `corectl move` has.
  *
  * While SMT is switched off, a pool of whole cores does without its second hardware threads.
  */
@@ -14,6 +14,7 @@
 #include <linux/cpufreq.h>
 #include <linux/cpumask.h>
 #include <linux/device.h>
+#include <linux/fdtable.h>
 #include <linux/module.h>
 #include <linux/topology.h>
 #include <linux/workqueue.h>
@@ -29,10 +30,6 @@ MODULE_PARM_DESC(cores, "the pool, such as 1-3,5 (default: all cores but the fir
 static unsigned int keep_ms = USUAL_KEEP_MS;
 module_param(keep_ms, uint, 0644);
 MODULE_PARM_DESC(keep_ms, "milliseconds for which a core that a thread has left waits for the next one");
-
-static int adopt = -1;
-module_param(adopt, int, 0644);
-MODULE_PARM_DESC(adopt, "a service core that becomes a compute core when it next goes offline");
 
 static struct cpumask pool, borrowed;
 /* Compute cores that programs cannot have until SMT is on again. */
@@ -104,7 +101,6 @@ static int coming(unsigned int cpu)
 	}
 	cpumask_clear_cpu(cpu, &borrowed);
 	cpumask_clear_cpu(cpu, &launched);
-	cmpxchg(&adopt, cpu, -1);
 	if (cpumask_test_and_clear_cpu(cpu, &withdrawn) && keeps_role)
 		offer(cpu, true);
 	if (!keeps_role)
@@ -114,13 +110,41 @@ static int coming(unsigned int cpu)
 	return 0;
 }
 
+static int __maybe_unused is_own_file(const void *unused, struct file *file, unsigned int number)
+{
+	return file->f_op->owner == THIS_MODULE;
+}
+
+/*
+ * True if the task that takes @cpu offline has the device open. Some kernels run the callbacks of
+ * hotplug in a worker. The task waits meanwhile, and owns the lock of the CPU's device.
+ */
+static bool is_handed_over(unsigned int cpu)
+{
+	bool has_device = false;
+#ifndef CONFIG_PREEMPT_RT
+	struct task_struct *task;
+
+	rcu_read_lock();
+	/* The lowest bits of a mutex's owner are flags. */
+	task = (void *)ALIGN_DOWN(atomic_long_read(&get_cpu_device(cpu)->mutex.owner), sizeof(long));
+	if (task) {
+		task_lock(task);
+		has_device = iterate_fd(task->files, 0, is_own_file, NULL);
+		task_unlock(task);
+	}
+	rcu_read_unlock();
+#endif
+	return has_device;
+}
+
 static int gone(unsigned int cpu)
 {
 	if (cpuhp_tasks_frozen)
 		return 0;
 	if (decouple_cores[cpu].service) {
 		decouple_renew_bells();
-		if (cmpxchg(&adopt, cpu, -1) != cpu)
+		if (!is_handed_over(cpu))
 			return 0;
 	} else if (is_switch_of_smt(cpu)) {
 		withdraw(cpu);

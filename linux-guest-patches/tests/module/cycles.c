@@ -116,23 +116,13 @@ static bool sets_online(const char *value)
 	return done;
 }
 
-/* As `corectl move` does. */
-static bool names_for_adoption(void)
-{
-	int file = open("/sys/module/decouple/parameters/adopt", O_WRONLY);
-	bool done = write(file, "2", 1) == 1;
-
-	close(file);
-	return done;
-}
-
 static void move(int device, struct rank rank)
 {
 	if (turn % 2) {
 		EXPECT(sets_online("1"));
 		EXPECT(attach(device, rank.pid, 0, 2) == -EINVAL);
 	} else {
-		EXPECT(names_for_adoption() && sets_online("0"));
+		EXPECT(sets_online("0"));
 		decouple(device, rank, 2);
 		EXPECT(!sets_online("1") && !detach(device, rank.pid, 0));
 	}

@@ -116,7 +116,7 @@ static int channels(void)
 
 	need(!!file, "maps");
 	while (fgets(line, sizeof line, file))
-		count += strstr(line, "[decouple-channel]") || strstr(line, "[tacet-channel]");
+		count += !!strstr(line, "[decouple-channel]");
 	fclose(file);
 	return count;
 }
