@@ -166,6 +166,7 @@ static void __exit decouple_end(void)
 	decouple_events_exit();
 	decouple_end_teams(NULL);
 	decouple_end_blocks();
+	decouple_orphan_files();
 	decouple_end_channels();
 	decouple_speed_exit();
 	decouple_guard_withdraw();

@@ -14,6 +14,7 @@
 #include "placement/placement.h"
 #include "steer/steer.h"
 #include "team/team.h"
+#include "thread/thread.h"
 #include "usage/usage.h"
 #include "main.h"
 
@@ -158,7 +159,10 @@ long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd, void __use
 	case DECOUPLE_KEEP_BLOCK:
 		return decouple_add_block(user, cmd == DECOUPLE_BLOCK);
 	case DECOUPLE_DISMISS:
-		return decouple_dismiss_watchers((unsigned long)user);
+		err = decouple_dismiss_watchers((unsigned long)user);
+		if (!err)
+			decouple_evict_contexts(!!user);
+		return err;
 	default:
 		return -ENOTTY;
 	}

@@ -17,6 +17,8 @@ const MANAGER: &str = "/run/tacet-cells";
 const CELLS: &str = "/run/tacet-cells/state.json";
 /// A thread that has just left its core is on its last instructions in the driver.
 const TRIES: u32 = 50;
+/// A watcher that can run has ended after so many tries.
+const WATCHERS_TRIES: u32 = 10;
 const PAUSE: Duration = Duration::from_millis(100);
 
 fn listed(processes: impl IntoIterator<Item = i32>) -> String {
@@ -61,10 +63,19 @@ fn dissolve_cells() -> Result<()> {
     programs::run(programs::command("cell").arg("dissolve")).map(drop).context("the cells stay")
 }
 
+/// A watcher that is stopped or frozen with its job cannot obey its dismissal. The job goes on without it.
+fn kill_watchers() {
+    let is_watcher = |pid: &i32| driver::read(format!("/proc/{pid}/comm")).is_some_and(|name| name == "decouple-watch");
+    for pid in driver::holders().into_iter().filter(is_watcher) {
+        // SAFETY: the call takes no memory. It fails only if the watcher has ended meanwhile.
+        unsafe { libc::kill(pid, libc::SIGKILL) };
+    }
+}
+
 /// Unloads the driver. With `force`, decoupled threads go back to Linux before each try.
 pub fn unload(lock: &Lock, force: bool) -> Result<()> {
     let mut refusal = None;
-    for _ in 0..TRIES {
+    for attempt in 0..TRIES {
         // A job's watcher lasts as long as the job's background processes. An earlier module has no such watchers.
         let _ = Device::open().map(|device| device.dismiss_watchers(force));
         let threads = if force { driver::threads() } else { Vec::new() };
@@ -74,6 +85,9 @@ pub fn unload(lock: &Lock, force: bool) -> Result<()> {
                 // The thread may have ended. A thread that stays is named below.
                 let _ = device.detach(pid, tid);
             }
+        }
+        if force && attempt == WATCHERS_TRIES {
+            kill_watchers();
         }
         match programs::run(lock.command("rmmod")?.arg("decouple")) {
             Ok(_) => return Ok(()),

@@ -62,9 +62,13 @@ impl Registration {
         request(&self.file, ALARM, deadline, period) == 0
     }
 
-    pub fn open_doorbell(&self) -> nix::Result<Doorbell> {
+    /// `None`: the module has been removed.
+    pub fn open_doorbell(&self) -> nix::Result<Option<Doorbell>> {
         let mut key = 0;
-        Ok(Doorbell { file: new_file(&self.file, DOORBELL, &mut key)?, key })
+        match new_file(&self.file, DOORBELL, &mut key) {
+            Err(Errno::ENOTTY) => Ok(None),
+            file => Ok(Some(Doorbell { file: file?, key })),
+        }
     }
 
     /// The module refuses this and the next request only in a child, which must not change its parent's state.

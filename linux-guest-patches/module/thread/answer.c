@@ -68,15 +68,22 @@ static const u8 ways[DECOUPLE_SYSCALLS] = {
 	[__NR_io_uring_enter]	= CLOSE_ANY,
 };
 
+/* Ends the sleep of @task in a call, as a stop and a continuation do. Linux restarts most calls. */
+void decouple_interrupt_call(struct task_struct *task)
+{
+	/* Such a thread has left its call already, and older kernels would spin in the freezer. */
+	if (cgroup_task_frozen(task) || task_is_stopped_or_traced(task))
+		return;
+	set_tsk_thread_flag(task, TIF_NOTIFY_SIGNAL);
+	wake_up_process(task);
+}
+
 /*
  * @task has lost its core, and may sleep in a call that began inside the module. If the program
  * cannot notice a restart of that call, Linux restarts it, and the module can be removed.
  */
 void decouple_restart_wait(struct task_struct *task)
 {
-	/* Such a thread has left its call already, and older kernels would spin in the freezer. */
-	if (cgroup_task_frozen(task) || task_is_stopped_or_traced(task))
-		return;
 	switch (READ_ONCE(task_pt_regs(task)->orig_ax)) {
 	case __NR_pause:
 	case __NR_rt_sigsuspend:
@@ -89,8 +96,7 @@ void decouple_restart_wait(struct task_struct *task)
 	case __NR_ppoll:
 	case __NR_select:
 	case __NR_pselect6:
-		set_tsk_thread_flag(task, TIF_NOTIFY_SIGNAL);
-		wake_up_process(task);
+		decouple_interrupt_call(task);
 	}
 }
 

@@ -44,11 +44,11 @@ static void write_numbers(unsigned int cpu, unsigned int id)
 		decouple_rseq_restart();
 }
 
-/* To call before current runs user code on Linux, and when its context @t ends. */
+/* To call before a thread runs user code on Linux, and when its context @t ends. */
 void decouple_rseq_reveal(struct decouple_thread *t)
 {
 	if (t->hidden_rseq)
-		area_of(current) = t->hidden_rseq;
+		area_of(t->task) = t->hidden_rseq;
 	t->hidden_rseq = NULL;
 }
 

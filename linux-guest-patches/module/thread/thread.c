@@ -244,6 +244,15 @@ void decouple_take_away(struct task_struct *task)
 	decouple_release(seat);
 }
 
+/* @t is in no list, and has neither a notifier nor a work. */
+static void free_summoned(struct decouple_thread *t)
+{
+	irq_work_sync(&t->knock);
+	decouple_discard(t);
+	atomic_dec(&thread_count);
+	module_put(THIS_MODULE);
+}
+
 /* Ends the decoupling of current, or of a thread whose work has never run. */
 static void end(struct decouple_thread *t)
 {
@@ -258,10 +267,7 @@ static void end(struct decouple_thread *t)
 	if (t->has_run)
 		decouple_rseq_restart();
 	disarm(t);
-	irq_work_sync(&t->knock);
-	decouple_discard(t);
-	atomic_dec(&thread_count);
-	module_put(THIS_MODULE);
+	free_summoned(t);
 }
 
 /*
@@ -361,6 +367,7 @@ static void go_over(struct callback_head *work)
 	t->system_ns = current->stime;
 	decouple_choose_local_calls(t->seat);
 	t->has_run = true;
+	WRITE_ONCE(t->is_inside, true);
 	/* A critical section that has begun on a CPU of Linux must not end on the core. */
 	if (decouple_rseq_is_open())
 		WRITE_ONCE(t->restart, true);
@@ -369,6 +376,7 @@ static void go_over(struct callback_head *work)
 	decouple_run(t);
 	decouple_restore_policy(t);
 	decouple_charge(t);
+	WRITE_ONCE(t->is_inside, false);
 	/* An armed thread runs natively now, and comes back. Otherwise it has left its core. */
 	if (!t->armed) {
 		decouple_xstate_to_linux(t);
@@ -396,6 +404,73 @@ void decouple_drop_contexts(struct task_struct *task)
 			break;
 		end(container_of(work, struct decouple_thread, work));
 	}
+}
+
+/* True if @task cannot run until the caller releases its pi_lock. */
+static bool is_asleep(struct task_struct *task)
+{
+	unsigned int state = READ_ONCE(task->__state);
+
+	if (state == TASK_RUNNING || state == TASK_WAKING)
+		return false;
+	/* The scheduler writes the state, on_rq and on_cpu in this order. */
+	smp_rmb();
+	if (READ_ONCE(task->on_rq))
+		return false;
+	/* The same. */
+	smp_rmb();
+	/* The task's notifiers have run when this flag is clear. */
+	return !smp_load_acquire(&task->on_cpu);
+}
+
+/*
+ * Takes the notifiers from a thread that sleeps in Linux's own code, as a stopped or frozen thread
+ * does. Linux has all its registers, and restarts its rseq critical section as after any sleep.
+ */
+static bool disarm_sleeper(struct decouple_thread *t)
+{
+	bool can_disarm;
+
+	raw_spin_lock_irq(&t->task->pi_lock);
+	can_disarm = is_asleep(t->task) && t->armed && !t->queued && !t->is_inside;
+	if (can_disarm) {
+		disarm(t);
+		decouple_rseq_reveal(t);
+	}
+	raw_spin_unlock_irq(&t->task->pi_lock);
+	return can_disarm;
+}
+
+static bool is_stale_work_of(struct callback_head *work, void *context)
+{
+	struct decouple_thread *t = context;
+
+	return work == &t->work && is_stale(work, NULL);
+}
+
+/**
+ * decouple_evict_contexts() - end the contexts of sleeping threads that have lost their cores
+ * @by_force: also interrupt each call that began on a core. That thread ends its context itself.
+ */
+void decouple_evict_contexts(bool by_force)
+{
+	struct decouple_thread *t, *next;
+	LIST_HEAD(evicted);
+
+	spin_lock(&decouple_lock);
+	list_for_each_entry_safe(t, next, &threads, list) {
+		if (own_seat(t))
+			continue;
+		if (disarm_sleeper(t) ||
+		    (has_hidden(task_work_cancel_match) &&
+		     call_hidden(task_work_cancel_match)(t->task, is_stale_work_of, t)))
+			list_move(&t->list, &evicted);
+		else if (by_force && READ_ONCE(t->is_inside))
+			decouple_interrupt_call(t->task);
+	}
+	spin_unlock(&decouple_lock);
+	list_for_each_entry_safe(t, next, &evicted, list)
+		free_summoned(t);
 }
 
 /* A line "PID TID" for each thread that has a context, and so keeps the module loaded. */

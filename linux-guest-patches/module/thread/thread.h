@@ -47,6 +47,7 @@ struct decouple_block {
 struct decouple_thread {
 	struct callback_head work;
 	bool queued;			/* work is queued */
+	bool is_inside;			/* work runs, so the thread is in the module's code */
 	bool asked_itself;		/* work was queued by the thread's own system call */
 	bool knocked;			/* work was queued at a return to user mode */
 	bool has_run;			/* the thread has been on its core */
@@ -102,6 +103,7 @@ void decouple_go_natively(struct decouple_thread *t, u64 at);
 void decouple_xstate_to_core(struct decouple_thread *t);
 void decouple_xstate_to_linux(struct decouple_thread *t);
 void decouple_restart_sequences(bool (*is_wanted)(struct mm_struct *mm));
+void decouple_evict_contexts(bool by_force);
 void decouple_thread_exits(struct task_struct *task);
 
 /* ldt.c */
@@ -151,6 +153,7 @@ void decouple_peers_exit(void);
 
 /* answer.c */
 bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs);
+void decouple_interrupt_call(struct task_struct *task);
 void decouple_restart_wait(struct task_struct *task);
 
 /* audit.c */

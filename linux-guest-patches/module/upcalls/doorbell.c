@@ -4,9 +4,8 @@
  * comes here, and leaves the right in a slot of that thread's core. The core's own kernel answers
  * the later rings. microkernel/model/src/rings.rs has the interleavings with a revocation.
  */
-#include <linux/anon_inodes.h>
 #include <linux/idr.h>
-#include <linux/module.h>
+#include <linux/random.h>
 #include <linux/sched/task.h>
 #include <linux/slab.h>
 #include <asm/apic.h>
@@ -130,9 +129,9 @@ static void fill_slot(struct decouple_receiver *receiver)
 	spin_unlock(&seat->slots_lock);
 }
 
-static long ring(struct file *file, unsigned int request, unsigned long key)
+static long ring(void *object, unsigned int request, unsigned long key)
 {
-	struct decouple_doorbell *doorbell = file->private_data;
+	struct decouple_doorbell *doorbell = object;
 	struct decouple_receiver *receiver = doorbell->receiver;
 	long err = 0;
 
@@ -168,8 +167,9 @@ void decouple_revoke(struct decouple_receiver *receiver)
 	spin_unlock(&receiver->lock);
 }
 
-static void free_doorbell(struct decouple_doorbell *doorbell)
+static void free_doorbell(void *object)
 {
+	struct decouple_doorbell *doorbell = object;
 	struct decouple_receiver *receiver = doorbell->receiver;
 
 	spin_lock(&receiver->lock);
@@ -180,26 +180,23 @@ static void free_doorbell(struct decouple_doorbell *doorbell)
 	kfree(doorbell);
 }
 
-static int release(struct inode *inode, struct file *file)
-{
-	free_doorbell(file->private_data);
-	return 0;
-}
-
-static const struct file_operations operations = {
-	.owner		= THIS_MODULE,
-	.unlocked_ioctl	= ring,
-	.release	= release,
-};
+static const struct decouple_file_kind kind = { "[decouple-doorbell]", ring, free_doorbell };
 
 /* A key only names one of the rights that a core has, so it need not be secret. It is never 0. */
-long decouple_open_doorbell(struct decouple_receiver *receiver, u32 __user *user)
+static u32 new_key(struct decouple_receiver *receiver)
 {
 	static atomic_t opened;
-	u32 key = BIT(31) | (u32)atomic_inc_return(&opened) * MK_UPCALL_SLOTS |
-		  receiver->number % MK_UPCALL_SLOTS;
+
+	/* A sender may still have keys from before `tacet off`, so the count begins anywhere. */
+	atomic_cmpxchg(&opened, 0, get_random_u32());
+	return BIT(31) | (u32)atomic_inc_return(&opened) * MK_UPCALL_SLOTS |
+	       receiver->number % MK_UPCALL_SLOTS;
+}
+
+long decouple_open_doorbell(struct decouple_receiver *receiver, u32 __user *user)
+{
 	struct decouple_doorbell *doorbell;
-	int result;
+	u32 key = new_key(receiver);
 
 	if (put_user(key, user))
 		return -EFAULT;
@@ -211,8 +208,5 @@ long decouple_open_doorbell(struct decouple_receiver *receiver, u32 __user *user
 	spin_lock(&receiver->lock);
 	replace(receiver, doorbell, key);
 	spin_unlock(&receiver->lock);
-	result = anon_inode_getfd("[decouple-doorbell]", &operations, doorbell, O_CLOEXEC);
-	if (result < 0)
-		free_doorbell(doorbell);
-	return result;
+	return decouple_open_file(&kind, doorbell);
 }

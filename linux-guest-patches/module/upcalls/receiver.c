@@ -2,9 +2,7 @@
 /*
  * Threads that take upcalls. The core of such a thread listens for as long as it has the thread.
  */
-#include <linux/anon_inodes.h>
 #include <linux/hashtable.h>
-#include <linux/module.h>
 #include <linux/sched/signal.h>
 #include <linux/sched/task_stack.h>
 #include "core/core.h"
@@ -145,9 +143,9 @@ static long set_alarm(struct decouple_receiver *receiver, u64 deadline, u64 peri
 	return seat ? 0 : -ENOTCONN;
 }
 
-static long control(struct file *file, unsigned int request, unsigned long argument)
+static long control(void *object, unsigned int request, unsigned long argument)
 {
-	struct decouple_receiver *receiver = file->private_data;
+	struct decouple_receiver *receiver = object;
 
 	if (receiver->task != current)
 		return -EPERM;
@@ -168,18 +166,13 @@ static long control(struct file *file, unsigned int request, unsigned long argum
 	}
 }
 
-static int release(struct inode *inode, struct file *file)
+static void release(void *receiver)
 {
-	end(file->private_data);
-	decouple_put_receiver(file->private_data);
-	return 0;
+	end(receiver);
+	decouple_put_receiver(receiver);
 }
 
-static const struct file_operations operations = {
-	.owner		= THIS_MODULE,
-	.unlocked_ioctl	= control,
-	.release	= release,
-};
+static const struct decouple_file_kind kind = { "[decouple-upcalls]", control, release };
 
 /* DECOUPLE_UPCALLS */
 long decouple_start_upcalls(struct decouple_upcalls __user *user)
@@ -203,12 +196,8 @@ long decouple_start_upcalls(struct decouple_upcalls __user *user)
 	spin_lock(&decouple_lock);
 	hash_add(receivers, &receiver->node, (unsigned long)current);
 	spin_unlock(&decouple_lock);
-	result = anon_inode_getfd("[decouple-upcalls]", &operations, receiver, O_CLOEXEC);
-	if (result < 0) {
-		end(receiver);
-		decouple_put_receiver(receiver);
-	} else if (seat) {
+	result = decouple_open_file(&kind, receiver);
+	if (result >= 0 && seat)
 		decouple_connect_receiver(seat, false);
-	}
 	return result;
 }

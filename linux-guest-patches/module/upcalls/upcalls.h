@@ -40,6 +40,16 @@ static inline bool decouple_admits_sigurg(void)
 	return !sigismember(&current->blocked, SIGURG);
 }
 
+/* files.c */
+struct decouple_file_kind {
+	const char *name;
+	long (*control)(void *object, unsigned int request, unsigned long argument);
+	void (*close)(void *object);	/* must not sleep */
+};
+
+int decouple_open_file(const struct decouple_file_kind *kind, void *object);
+void decouple_orphan_files(void);
+
 /* receiver.c */
 long decouple_start_upcalls(struct decouple_upcalls __user *user);
 void decouple_connect_receiver(struct decouple_seat *seat, bool admitted_sigurg);

@@ -98,7 +98,6 @@ bool switch_off(int by_force, int unused);
 /* groups.c */
 extern unsigned int partitioned_cpus;
 bool is_frozen(int user);
-bool thaw(int user, int unused);
 const char *group_of(int user);
 
 /* loads.c */
@@ -110,7 +109,6 @@ int run_job(int slot, int kind);
 pid_t job_in(int slot);
 unsigned int quiet_cpus(void);
 bool has_restless_job(void);
-void release_module(void);
 void decouple_self(void);
 
 /* counters.c */

@@ -101,7 +101,6 @@ bool switch_off(int by_force, int unused)
 {
 	if (layout == OFF)
 		return false;
-	release_module();
 	if (!succeeds(by_force ? "tacet off --force" : "tacet off")) {
 		EXPECT(!by_force, "tacet off --force fails: %s", get("said"));
 		return false;

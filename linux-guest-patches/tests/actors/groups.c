@@ -69,7 +69,7 @@ static bool set_frozen(int user, int is_wanted)
 	return true;
 }
 
-bool thaw(int user, int unused)
+static bool thaw(int user, int unused)
 {
 	return set_frozen(user, false);
 }

@@ -204,21 +204,6 @@ static bool kill_job(int slot, int unused)
 	return true;
 }
 
-/*
- * tacet off refuses to unload the module while a thread has upcalls, or was stopped or frozen on its
- * core. The manual names these limits.
- */
-void release_module(void)
-{
-	for (int slot = 0; slot < CORE_COUNT; slot++) {
-		thaw(user_of(slot), 0);
-		if (board[slot].kind == TAKES_UPCALLS)
-			kill_job(slot, 0);
-		if (board[slot].pid && board[slot].is_stopped)
-			stop_job(slot, 0);
-	}
-}
-
 static bool finish_job(int slot, int unused)
 {
 	volatile struct job *job = &board[slot];
