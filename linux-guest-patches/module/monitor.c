@@ -87,7 +87,7 @@ static void review_limits(struct decouple_seat *seat)
 	if (reason) {
 		pr_info_ratelimited("decouple: %s[%d] leaves its core: %s\n", task->comm,
 				    task_pid_nr(task), reason);
-		decouple_displace(task, seat);
+		decouple_displace(task, seat, false);
 	}
 	put_task_struct(task);
 }

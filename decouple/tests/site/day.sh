@@ -29,6 +29,19 @@ lends() {
 	"resume_by_$2" && soon has_cores $! 1 && return $status
 }
 
+# The borrower goes on under Linux, and gets the core again after the lender's end.
+takes_back() {
+	local lender
+	settled && new_group low "$1" && new_group high "$1" || return
+	in_group low decouple world/day one-thread &
+	lender=$!
+	soon has_cores $lender 1 && suspend_by_signal $lender || return
+	in_group high decouple world/day one-thread &
+	soon has_cores $! 1
+	local status=$?
+	resume_by_signal && soon has_cores $lender 1 && has_cores $! 0 && kill $lender && soon has_cores $! 1 && return $status
+}
+
 prefers_a_free_core() {
 	settled || return
 	taskset -c "$1" decouple world/day one-thread &
@@ -108,6 +121,7 @@ check_day() {
 	check "$1: the main thread gets its core back from a helper that polls" run decouple world/day poller
 	check "$1: a stopped job lends its core, and gets it back" lends "${2#*,}" signal
 	check "$1: so does a frozen job with a named core" lends "${2#*,}" freezer -t main -c "$3"
+	check "$1: a resumed job takes its core back from the borrower" takes_back "${2#*,}"
 	check "$1: a stopped job keeps its core while another one is free" prefers_a_free_core "$2"
 	check "$1: threads return to their cores after a narrow cpuset and a quota" limits_pass "$2"
 	check "$1: the core follows the work after warning signals" survives_warnings "$2"

@@ -157,6 +157,8 @@ void decouple_note_seated(struct decouple_seat *seat)
 		return;
 	list_del_init(&member->waiting);
 	member->is_displaced = false;
+	if (member->lent_core != seat->core->number)
+		member->lent_core = -1;
 	if (member->home < 0)
 		member->home = seat->core->number;
 	/* The team's further cores are claimed as this one was. */
@@ -178,7 +180,9 @@ struct team_member *decouple_enrol(struct team *team, struct task_struct *task)
 		member = kmalloc(sizeof(*member), GFP_ATOMIC | __GFP_ACCOUNT);
 		if (!member)
 			return NULL;
-		*member = (struct team_member) { .team = team, .task = task, .home = -1 };
+		*member = (struct team_member) {
+			.team = team, .task = task, .home = -1, .lent_core = -1
+		};
 		INIT_LIST_HEAD(&member->waiting);
 		hash_add(members, &member->node, (unsigned long)task);
 	}

@@ -210,6 +210,56 @@ static void unseat(struct team *team, struct team_member *member)
 	/* The program itself may have decoupled more threads than the team's limit. */
 	team->wish.limit = max(team->wish.limit, count_seated(team));
 	list_move(&member->waiting, &team->waiting);
+	member->lent_core = -1;
+}
+
+/* The claim by which the thread of @seat first had its core. A loan does not change that. */
+static s64 first_claim(struct decouple_seat *seat)
+{
+	struct team_member *member = decouple_member_of(seat->task);
+
+	return member && member->lent_core >= 0 ? member->lent_claim : seat->claim;
+}
+
+/*
+ * The seat that @member has lent, if a later thread has it now; or NULL. The order of the claims is
+ * strict, so no two threads displace each other. A reservation or a cell protects the later thread.
+ */
+static struct decouple_seat *find_borrower(struct team *team, struct team_member *member)
+{
+	struct decouple_seat *seat;
+
+	if (!member || member->lent_core < 0 || count_seated(team) >= team->wish.limit ||
+	    !cpumask_test_cpu(member->lent_core, &team->fitting))
+		return NULL;
+	seat = decouple_cores[member->lent_core].seats;
+	if (!seat->task || first_claim(seat) < member->lent_claim ||
+	    decouple_reserved_for_others(seat->core, member->task, team->reservation))
+		return NULL;
+	return seat;
+}
+
+/* A thread that has resumed, and has found no free core, takes back the core that it has lent. */
+static void take_lent_core(struct team *team, struct task_struct *task)
+{
+	struct task_struct *borrower;
+	struct decouple_seat *seat;
+
+	spin_lock(&decouple_lock);
+	seat = find_borrower(team, waiter(team, task));
+	borrower = seat ? get_task_struct(seat->task) : NULL;
+	spin_unlock(&decouple_lock);
+	if (!borrower)
+		return;
+	decouple_allowed_cores(task, &team->scratch);
+	if (cpumask_test_cpu(seat->core->number, &team->scratch) && !decouple_check_limits(task)) {
+		decouple_displace(borrower, seat, false);
+		/* The monitor's next round tries again if the borrower is slow. */
+		wait_event_idle_timeout(decouple_changed, READ_ONCE(seat->task) != borrower,
+					msecs_to_jiffies(DECOUPLE_ROUND_MS));
+		take_free_core(team, task);
+	}
+	put_task_struct(borrower);
 }
 
 /*
@@ -240,13 +290,14 @@ static struct team_member *find_yielder(struct team *team, struct team_member *c
 	return found;
 }
 
-/* Gives a waiting thread a free core, or that of another member. */
+/* Gives a waiting thread a free core, the core that it has lent, or that of another member. */
 static void seat_one(struct team *team, struct task_struct *task, int vacated)
 {
 	struct team_member *member, *yielder = NULL;
 	struct task_struct *other = NULL;
 
 	take_free_core(team, task);
+	take_lent_core(team, task);
 	spin_lock(&decouple_lock);
 	member = waiter(team, task);
 	if (member && !member->is_displaced)
@@ -335,9 +386,10 @@ void decouple_retry(struct work_struct *work)
 
 /*
  * Takes @seat from @task, which has not asked for that. The thread then waits for the next free core
- * that fits. The team's mutex is not needed, because its holder may be stopped.
+ * that fits. If it @lends the core, it may also take that one back. The team's mutex is not needed,
+ * because its holder may be stopped.
  */
-void decouple_displace(struct task_struct *task, struct decouple_seat *seat)
+void decouple_displace(struct task_struct *task, struct decouple_seat *seat, bool lends)
 {
 	struct team *team = decouple_make_team(task, decouple_retry);
 	struct team_member *member;
@@ -346,7 +398,9 @@ void decouple_displace(struct task_struct *task, struct decouple_seat *seat)
 	if (seat->task == task) {
 		member = team ? decouple_enrol(team, task) : NULL;
 		if (member) {
+			member->lent_claim = first_claim(seat);
 			unseat(team, member);
+			member->lent_core = lends ? seat->core->number : -1;
 			member->is_displaced = true;
 		}
 		decouple_send_back(seat);
@@ -392,7 +446,7 @@ void decouple_borrow(struct task_struct *task, int wanted, struct decouple_file 
 	lender = core ? get_task_struct(core->seats->task) : NULL;
 	spin_unlock(&decouple_lock);
 	if (lender) {
-		decouple_displace(lender, core->seats);
+		decouple_displace(lender, core->seats, true);
 		put_task_struct(lender);
 	}
 }

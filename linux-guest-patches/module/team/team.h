@@ -40,6 +40,8 @@ struct team_member {
 	struct team *team;
 	struct task_struct *task;	/* decouple_leave_team() is called at its exit */
 	int home;			/* its first core, or -1 */
+	int lent_core;			/* which it takes back when it resumes, or -1 */
+	s64 lent_claim;			/* by which it first had that core */
 	bool is_early;			/* it began before the team had cores */
 	bool is_displaced;		/* it waits for a free core, and takes no member's */
 };
@@ -60,7 +62,7 @@ void decouple_end_teams(struct signal_struct *process);
 
 /* move.c */
 void decouple_retry(struct work_struct *work);
-void decouple_displace(struct task_struct *task, struct decouple_seat *seat);
+void decouple_displace(struct task_struct *task, struct decouple_seat *seat, bool lends);
 bool decouple_follow_mask(struct team *team, struct task_struct *task);
 void decouple_seat_waiting(struct team *team, unsigned int most);
 

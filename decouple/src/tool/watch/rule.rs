@@ -8,8 +8,9 @@
 //!
 //! A guest is a thread that has a core only by this rule. After the end of the job's first process no user waits for the
 //! job, so a guest then has a core only while it computes. The order of step 3 is strict, so no two threads displace
-//! each other. A core counts as free while its thread is stopped or frozen. The module carries that out, and returns a
-//! free core to a thread that has lost its own to another job or to a limit, also without a watcher.
+//! each other. A core counts as free while its thread is stopped or frozen, and that thread takes it back on resuming.
+//! The module carries that out, and returns a free core to a thread that has lost its own to another job or to a limit,
+//! also without a watcher.
 
 use super::round::{Move, Round};
 use crate::abi::Member;
