@@ -6,6 +6,9 @@
 #include <linux/cred.h>
 #include <linux/init.h>
 #include <linux/kobject.h>
+#include <linux/magic.h>
+#include <linux/namei.h>
+#include <linux/proc_fs.h>
 #include <linux/ptrace.h>
 #include <linux/sched.h>
 #include <linux/sysfs.h>
@@ -80,6 +83,26 @@ static ssize_t reserved_by_show(struct kobject *kobj,
 	return sysfs_emit(buf, "%d\n", pid);
 }
 
+/* True if the reader's /proc shows @task. The option hidepid hides other users' processes. */
+static bool is_shown(struct task_struct *task)
+{
+	struct proc_fs_info *options;
+	struct path proc;
+	bool shown;
+
+	if (ptrace_may_access(task, PTRACE_MODE_READ_FSCREDS | PTRACE_MODE_NOAUDIT))
+		return true;
+	if (kern_path("/proc", 0, &proc))
+		return false;
+	options = proc_sb_info(proc.mnt->mnt_sb);
+	shown = proc.mnt->mnt_sb->s_magic == PROC_SUPER_MAGIC &&
+		task_pid_nr_ns(task, options->pid_ns) &&
+		(options->hide_pid == HIDEPID_OFF ||
+		 (options->hide_pid != HIDEPID_NOT_PTRACEABLE && in_group_p(options->pid_gid)));
+	path_put(&proc);
+	return shown;
+}
+
 /* A file about the core's occupant. On an idle core it contains @none. */
 #define OCCUPANT(name, format, value, none)				\
 static ssize_t name##_show(struct kobject *kobj,			\
@@ -100,7 +123,7 @@ static ssize_t name##_show(struct kobject *kobj,			\
  */
 OCCUPANT(pid, "%d", task_tgid_vnr(task), "0")
 OCCUPANT(tid, "%d", task_pid_vnr(task), "0")
-OCCUPANT(comm, "%s", task_pid_vnr(task) ? task->comm : "", "")
+OCCUPANT(comm, "%s", task_pid_vnr(task) && is_shown(task) ? task->comm : "", "")
 /* One line for each thread of the core: "running" on the core, or "trapped" in Linux. */
 static ssize_t threads_show(struct kobject *kobj, struct kobj_attribute *attr,
 			    char *buf)
@@ -139,7 +162,8 @@ static ssize_t turns_show(struct kobject *kobj, struct kobj_attribute *attr,
 	return len;
 }
 
-OCCUPANT(uid, "%u", from_kuid_munged(current_user_ns(), task_uid(task)), "0")
+OCCUPANT(uid, "%u", from_kuid_munged(current_user_ns(), is_shown(task) ? task_uid(task) : INVALID_UID),
+	 "0")
 
 /* Only readers who may trace a thread see its counters. For others they are zero. */
 static bool may_read_counters(struct decouple_core *core)

@@ -116,6 +116,16 @@ off_beside_channels() {
 	soon grep -q decouple-channel /proc/$!/maps && tacet off --force && touch /run/enough && wait $! && on "$@"
 }
 
+seen_by_stranger() { setpriv --reuid 1000 --regid 1000 --clear-groups cat "/sys/kernel/decouple/core$1"/{comm,uid} | xargs; }
+
+obeys_hidepid() {
+	settled && spin "$1" && soon grep -x sh "/sys/kernel/decouple/core$1/comm" && [ "$(seen_by_stranger "$1")" = 'sh 0' ] &&
+		mount -o remount,hidepid=invisible /proc && [ "$(seen_by_stranger "$1")" = 65534 ] &&
+		mount -o remount,gid=1000 /proc && [ "$(seen_by_stranger "$1")" = 'sh 0' ]
+	local status=$?
+	mount -o remount,hidepid=off,gid=0 /proc && return $status
+}
+
 # check_day LAYOUT CPU,CPU CORE OPTIONS-OF-TACET-ON...: the core is that of the second CPU.
 check_day() {
 	check "$1: the main thread gets its core back from a helper that polls" run decouple world/day poller
@@ -133,5 +143,6 @@ check_day() {
 	check "$1: a checkpointer may wrap dlsym, and give virtual PIDs" runs_under_checkpointer
 	check "$1: version 1 of cgroups counts decoupled time" counts_in_version_1
 	check "$1: a heap of small objects gets huge pages" gets_huge_pages
+	check "$1: hidepid hides the name and the user of a decoupled program" obeys_hidepid "$3"
 	check "$1: tacet off succeeds beside programs with --channels" off_beside_channels "${@:4}"
 }
