@@ -5,6 +5,7 @@
  */
 #include <linux/mman.h>
 #include <linux/nospec.h>
+#include <linux/randomize_kstack.h>
 #include <linux/sched/signal.h>
 #include <linux/sched/task_stack.h>
 #include <asm/debugreg.h>
@@ -14,6 +15,16 @@
 #include "thread.h"
 
 #define SYSCALL_BYTES	2
+
+/*
+ * Linux gives each system call a random offset of the kernel's stack, with six bits from the TSC.
+ * This macro does the same until its caller returns.
+ */
+#ifdef CONFIG_RANDOMIZE_KSTACK_OFFSET
+#define shift_stack(tsc)	barrier_data(__kstack_alloca((tsc) & GENMASK(9, 4)))
+#else
+#define shift_stack(tsc)	((void)(tsc))
+#endif
 
 /* The calls that Linux's function for system calls cannot simply execute. */
 enum way { PLAIN, NATIVE, PROTECT, USERFAULT, OPEN, ANSWERS, CLOSE_FIRST, CLOSE_SECOND, CLOSE_ANY };
@@ -178,6 +189,7 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 		return false;
 	if (!has_hidden(x64_sys_call) || must_halt() || regs->flags & X86_EFLAGS_TF)
 		return false;
+	shift_stack(t->trap.tsc);
 	if (likely(!READ_ONCE(current_thread_info()->syscall_work)))
 		execute(t, regs, number);
 	else if (!execute_observed(t, regs, number))

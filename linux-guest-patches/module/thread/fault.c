@@ -5,7 +5,9 @@
 #include <linux/mm.h>
 #include <linux/sched/signal.h>
 #include <linux/tracepoint.h>
+#include <asm/futex.h>
 #include <asm/trap_pf.h>
+#include "counters/counters.h"
 #include "thread.h"
 
 /* The error code of a write to a page that is not present. */
@@ -122,6 +124,29 @@ static noinline void tell_tracers(struct decouple_trap *trap, struct pt_regs *re
 	preempt_enable();
 }
 
+/*
+ * Only Linux's own handler lets a stack grow, but it does so for the kernel's accesses, too. So the
+ * context adds 0 to the word. perf and tracers would take that for a fault of the kernel.
+ */
+static noinline bool grow_stack(struct decouple_thread *t)
+{
+	unsigned long address = ALIGN_DOWN(t->trap.address, sizeof(u32));
+	struct vm_area_struct *above;
+	bool is_below_stack;
+	int old;
+
+	if (t->trap.error != FRESH_WRITE || decouple_has_events(current) ||
+	    rcu_access_pointer(fault_point->funcs))
+		return false;
+	decouple_unlock_vma(t);
+	mmap_read_lock(t->mm);
+	above = find_vma(t->mm, address);
+	is_below_stack = above && above->vm_start > address && above->vm_flags & VM_GROWSDOWN;
+	mmap_read_unlock(t->mm);
+	return is_below_stack &&
+	       !arch_futex_atomic_op_inuser(FUTEX_OP_ADD, 0, &old, (u32 __user *)address);
+}
+
 /**
  * decouple_page_fault() - handle a page fault of current
  * @t: the context of current
@@ -148,7 +173,7 @@ bool decouple_page_fault(struct decouple_thread *t, struct pt_regs *regs)
 	result = map_under_vma_lock(t, regs);
 	if (result & VM_FAULT_RETRY)
 		result = map_under_mm_lock(t, regs, result);
-	if (result & VM_FAULT_ERROR)
+	if (result & VM_FAULT_ERROR && !grow_stack(t))
 		return false;
 	if (unlikely(rcu_access_pointer(fault_point->funcs)))
 		tell_tracers(&t->trap, regs);

@@ -4,7 +4,7 @@
  * mode. There Linux may sleep, and task_pt_regs() has the thread's true registers, for signals,
  * ptrace and /proc.
  *
- * Some events need Linux's own code: signals, fork, exec, a stack that grows. For these the thread
+ * Some events need Linux's own code: signals, fork and exec. For these the thread
  * returns to user mode on a CPU of Linux, and executes the instruction there. A notifier catches
  * its next return to user mode, and moves it to the core again.
  */

@@ -65,7 +65,7 @@ struct actor {
 	void (*reset)(void);		/* gives the machine its first state */
 };
 
-extern const struct actor canaries, counters, cpus, groups, irqs, jobs, loads, tracers;
+extern const struct actor canaries, counters, cpus, groups, irqs, jobs, loads, stacks, tracers;
 
 /* support.c */
 void fail(const char *format, ...) __attribute__((format(printf, 1, 2), noreturn));
@@ -82,6 +82,7 @@ char *list_of(unsigned int set);
 int size_of(unsigned int set);
 bool bind_to(pid_t pid, unsigned int set);
 pid_t child(void);
+bool in_child(void (*test)(int), int argument);
 void end(pid_t *pid);
 bool succeeds(const char *command);
 

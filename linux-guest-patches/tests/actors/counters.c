@@ -68,19 +68,6 @@ static bool count_job(int slot, int unused)
 	return on_job >= 0;
 }
 
-static bool in_child(void (*test)(int), int argument)
-{
-	pid_t pid = child();
-	int status;
-
-	if (!pid) {
-		test(argument);
-		_exit(0);
-	}
-	MUST(waitpid(pid, &status, 0) == pid && !status);
-	return true;
-}
-
 static void execute(long instructions)
 {
 	asm volatile("1: .rept 98; nop; .endr; sub $100, %0; jg 1b" : "+r" (instructions));

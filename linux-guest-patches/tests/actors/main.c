@@ -16,7 +16,7 @@ enum { MOST_STEPS = 1000, LONGEST_ACTION_S = 120, READ_AND_CLEAR_LOG = 4 };
 
 /* They begin and stop in this order. `cpus` switches the module off, so it is the last. */
 static const struct actor *const actors[] = {
-	&loads, &groups, &jobs, &counters, &irqs, &tracers, &canaries, &cpus
+	&loads, &groups, &jobs, &counters, &irqs, &stacks, &tracers, &canaries, &cpus
 };
 
 struct step {

@@ -153,6 +153,19 @@ pid_t child(void)
 	return pid;
 }
 
+bool in_child(void (*test)(int), int argument)
+{
+	pid_t pid = child();
+	int status;
+
+	if (!pid) {
+		test(argument);
+		_exit(0);
+	}
+	MUST(waitpid(pid, &status, 0) == pid && !status);
+	return true;
+}
+
 void end(pid_t *pid)
 {
 	if (*pid) {

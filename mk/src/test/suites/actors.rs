@@ -12,7 +12,7 @@ use anyhow::{Result, anyhow, ensure};
 use fs_err as fs;
 
 const FOLDER: &str = "linux-guest-patches/tests/actors";
-const SOURCES: &str = "main.c support.c canaries.c counters.c cpus.c groups.c irqs.c jobs.c loads.c tracers.c";
+const SOURCES: &str = "main.c support.c canaries.c counters.c cpus.c groups.c irqs.c jobs.c loads.c stacks.c tracers.c";
 /// The actions of one random list. The machine returns to its first state after each list.
 const LIST_LENGTH: u64 = 150;
 /// The random actions of a tier that runs only the suite's short part.
