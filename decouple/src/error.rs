@@ -7,11 +7,18 @@ use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
+fn is_smt_off() -> bool {
+    std::fs::read_to_string("/sys/devices/system/cpu/smt/control").is_ok_and(|state| state.contains("off"))
+}
+
 /// A program in a cell sees only the cell's compute cores.
 fn no_compute_cores(service: usize) -> String {
     let cgroup = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     match cgroup.lines().find_map(|line| line.strip_prefix("0::/tacet-cells/")?.strip_suffix(".cell")) {
         Some(cell) => format!("cell {cell} has no compute cores: root gives it some by `cell resize {cell} --cores N`"),
+        None if Mode::running() == Mode::Siblings && is_smt_off() => {
+            "this machine has no compute cores, because SMT was switched off: run `tacet off`, and `tacet on`".into()
+        }
         None => {
             let remedy = Mode::running().more_cores();
             format!("this machine has no compute cores: all {service} cores are service cores; {remedy}")

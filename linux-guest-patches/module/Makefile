@@ -10,9 +10,10 @@ obj-m := decouple.o
 # From ../common
 decouple-y := cell.o channel.o core.o ioctl.o place.o sysfs.o window.o
 # A folder uses only the folders of the lines above its own. `mk test host borders` checks that.
-decouple-y += $(addprefix compat/, btf.o hidden.o hook.o private.o switches.o warnings.o wrapper.o)
-decouple-y += $(addprefix core/, bell.o launch.o lend.o link.o own.o registers.o siblings.o \
-		sleep.o speed.o start.o topology.o)
+decouple-y += $(addprefix compat/, btf.o hidden.o hook.o private.o settings.o switches.o \
+		warnings.o wrapper.o)
+decouple-y += $(addprefix core/, bell.o boost.o launch.o lend.o link.o own.o registers.o \
+		siblings.o sleep.o speed.o start.o topology.o)
 decouple-y += $(addprefix guard/, guard.o nested.o svm.o trust.o vmx.o)
 decouple-y += $(addprefix memory/, broadcast.o flush.o keep.o merge.o wipe.o)
 decouple-y += $(addprefix placement/, affinity.o cpuinfo.o irqs.o limits.o pool.o power.o \

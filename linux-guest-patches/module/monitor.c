@@ -59,6 +59,8 @@ static const char *broken_limit(struct task_struct *task, struct decouple_seat *
 	static struct cpumask cpuset;
 	unsigned int cpu = seat->core->number;
 
+	if (READ_ONCE(seat->core->service))
+		return "SMT is switched off";
 	switch (decouple_check_limits(task)) {
 	case -EDQUOT:
 		return "it has a quota (cpu.max)";
@@ -110,9 +112,10 @@ static void look(struct work_struct *work)
 	wake_contexts();
 	for_each_decouple_seat(seat, core)
 		decouple_review_registers(seat);
-	round++;
+	if (++round % ROUNDS_PER_REVIEW == 0)
+		decouple_obey_smt();
 	for_each_decouple_seat(seat, core)
-		if ((round + core->number) % ROUNDS_PER_REVIEW == 0)
+		if ((round + core->number) % ROUNDS_PER_REVIEW == 0 || READ_ONCE(core->service))
 			review_limits(seat);
 	any_waits = decouple_review_teams();
 	has_job = decouple_review_jobs() || is_occupied || any_waits;

@@ -73,9 +73,10 @@ struct decouple_seat {
 	size_t shared_bytes;
 	unsigned int irq;	/* the core wakes the Linux context of task by it */
 
-	/* core/launch.c and speed.c, under the pool's lock or in a callback of hotplug. */
+	/* core/launch.c, boost.c and speed.c, under the pool's lock or in a callback of hotplug. */
 	bool alive;		/* the microkernel runs on the core */
 	bool had_policy;	/* speed.c has seen the CPU with a policy of cpufreq */
+	bool forbids_boost;	/* the administrator's setting at the last claim */
 	u32 speed_register;	/* the MSR by which the core sets its frequency, or 0 */
 	u64 speed, idle_speed;	/* its values with a thread, and on a sibling without one */
 
@@ -105,7 +106,7 @@ struct decouple_seat {
 	 */
 	struct mm_struct *lent;
 	u64 spec_ctrl;
-	bool tiles;
+	bool tiles, has_forbidden_boost;
 	/* The place for the extended state of task while the core's registers hold it, or NULL. */
 	void *xstate;
 	/* counters/, by the same rule. */

@@ -54,6 +54,7 @@ void decouple_park(struct decouple_seat *seat);
 /* siblings.c */
 extern bool decouple_on_siblings;
 int decouple_choose_siblings(struct cpumask *pool, bool named);
+bool decouple_has_lost_smt(void);
 int decouple_hold_smt_defences(void);
 void decouple_release_smt_defences(void);
 
@@ -85,10 +86,15 @@ void decouple_bells_exit(void);
 
 /* speed.c */
 int decouple_speed_init(void);
+int decouple_note_speed(unsigned int cpu);
 void decouple_start_speed(struct decouple_seat *seat);
 void decouple_renew_speed(struct decouple_seat *seat);
 void decouple_set_sibling_speed(struct decouple_seat *seat, bool has_thread);
 void decouple_speed_exit(void);
+
+/* boost.c */
+void decouple_note_boost(struct decouple_seat *seat);
+void decouple_set_boost(struct decouple_seat *seat);
 
 /* sleep.c */
 bool decouple_has_mwait(void);

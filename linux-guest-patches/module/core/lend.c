@@ -49,6 +49,7 @@ bool decouple_lend(struct decouple_seat *seat, u32 pcid, bool tiles, u64 spec_ct
 	    !decouple_call(seat, MK_LATE_CAP_THREAD, MK_THREAD_RUN, MK_LATE_CAP_TASK, 0))
 		return false;
 	decouple_await_frame(seat);
+	decouple_set_boost(seat);
 	return true;
 }
 

@@ -5,6 +5,7 @@
  */
 #include <linux/module.h>
 #include <linux/sched/smt.h>
+#include "compat/settings.h"
 #include "compat/warnings.h"
 #include "core.h"
 
@@ -17,6 +18,26 @@ module_param(accept_smt_risk, bool, 0444);
 MODULE_PARM_DESC(accept_smt_risk, "use siblings although SMT is off, or data leaks between them");
 
 static bool was_smt_off, holds_defences;
+/* The state of Linux's switch for SMT at the module's start, and whether it has gone off since. */
+static bool was_switch_off, has_lost_smt;
+
+static bool is_switch_off(void)
+{
+	return decouple_setting_has("sys/devices/system/cpu/smt/control", "off");
+}
+
+/*
+ * True if the administrator has switched SMT off in the sibling layout. The siblings are offline
+ * already, so no callback of hotplug tells of that. This function sleeps.
+ */
+bool decouple_has_lost_smt(void)
+{
+	if (decouple_on_siblings && !was_switch_off && !READ_ONCE(has_lost_smt) && is_switch_off()) {
+		WRITE_ONCE(has_lost_smt, true);
+		decouple_warn_once("SMT was switched off, so the siblings take no threads any more: run tacet off, and tacet on\n");
+	}
+	return READ_ONCE(has_lost_smt);
+}
 
 /* True for processors on which no mitigation keeps the data of one sibling from the other. */
 static bool leaks(void)
@@ -51,6 +72,7 @@ int decouple_choose_siblings(struct cpumask *pool, bool named)
 	struct decouple_core *core;
 	unsigned int cpu, first;
 
+	was_switch_off = is_switch_off();
 	for_each_cpu(cpu, pool)
 		cpumask_set_cpu(decouple_places[cpu].first_sibling, &wanted);
 	cpumask_clear(pool);

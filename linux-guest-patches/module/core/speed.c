@@ -148,7 +148,7 @@ static void take_speeds(struct decouple_seat *seat, unsigned int cpu)
 }
 
 /* Notes the speed of a CPU that is online. */
-static int note_speed(unsigned int cpu)
+int decouple_note_speed(unsigned int cpu)
 {
 	if (decouple_cores[cpu].seats)
 		take_speeds(decouple_cores[cpu].seats, cpu);
@@ -177,8 +177,14 @@ static void ask_for(struct decouple_seat *seat, u64 value)
 /* To call when a thread has claimed the core of @seat. This function sleeps. */
 void decouple_renew_speed(struct decouple_seat *seat)
 {
-	if (is_sibling(seat))
+	if (is_sibling(seat)) {
 		take_speeds(seat, decouple_places[seat->core->number].linux_cpu);
+	} else if (!seat->had_policy) {
+		/* The CPU was offline whenever cpufreq had a driver, so Linux's first CPU stands in. */
+		take_speeds(seat, cpumask_first(cpu_online_mask));
+		ask_for(seat, seat->speed);
+	}
+	decouple_note_boost(seat);
 }
 
 /* To call when a thread arrives on the core of @seat, or has left it. */
@@ -197,13 +203,13 @@ void decouple_start_speed(struct decouple_seat *seat)
 		pr_info_once("decouple: core %u sets its frequency by MSR %#x = %#llx\n",
 			     seat->core->number, seat->speed_register, seat->speed);
 	else if (frequency && !seat->had_policy && cpufreq_get_current_driver())
-		decouple_warn_once("core %u may be slow: run tacet on while the core is online and cpufreq's driver is loaded\n",
+		decouple_warn_once("core %u may be slow: cpufreq's driver has no policy for it\n",
 				   seat->core->number);
 }
 
 /*
- * Linux calls note_speed() before cpufreq lets go of a CPU, unless cpufreq's driver has registered
- * later. Then a core has the speed that was allowed at the module's start.
+ * Linux calls decouple_note_speed() before cpufreq lets go of a CPU, unless cpufreq's driver has
+ * registered later. So the pool calls it, too, before it borrows a CPU.
  */
 int decouple_speed_init(void)
 {
@@ -211,9 +217,9 @@ int decouple_speed_init(void)
 
 	cpus_read_lock();
 	for_each_online_cpu(cpu)
-		note_speed(cpu);
+		decouple_note_speed(cpu);
 	hotplug = cpuhp_setup_state_nocalls_cpuslocked(CPUHP_AP_ONLINE_DYN, "decouple/speed",
-						       NULL, note_speed);
+						       NULL, decouple_note_speed);
 	cpus_read_unlock();
 	return min(hotplug, 0);
 }

@@ -71,6 +71,7 @@ struct task_struct *decouple_get_thread(pid_t tid);
 int decouple_pool_init(void);
 void decouple_log_pool(void);
 void decouple_pool_exit(void);
+void decouple_obey_smt(void);
 int decouple_take_siblings(void);
 int decouple_take_cpu(unsigned int cpu, struct task_struct *task);
 void decouple_give_back_for_count(void);

@@ -8,7 +8,8 @@
  * administrator takes offline stays a compute core, and stays offline. A service core that goes
  * offline is not taken, unless the process that asks has the device open, as `corectl move` has.
  *
- * While SMT is switched off, a pool of whole cores does without its second hardware threads.
+ * While SMT is switched off, a pool of whole cores does without its second hardware threads. The
+ * sibling layout loses all its cores by that switch.
  */
 #include <linux/cpu.h>
 #include <linux/cpufreq.h>
@@ -76,6 +77,16 @@ static void withdraw(unsigned int cpu)
 	offer(cpu, false);
 	cpumask_set_cpu(cpu, &withdrawn);
 	cpumask_clear_cpu(cpu, &decouple_absent);
+}
+
+/* Takes the siblings from programs if SMT has been switched off. The monitor sends their threads back. */
+void decouple_obey_smt(void)
+{
+	unsigned int cpu;
+
+	if (decouple_has_lost_smt())
+		for_each_cpu(cpu, &pool)
+			offer(cpu, false);
 }
 
 /* A CPU is about to come online. Linux starts it by INIT, which ends the microkernel there. */
@@ -184,6 +195,7 @@ static int borrow(unsigned int cpu, const struct cpumask *cpuset)
 	lockdep_assert_held(&pool_lock);
 	if (!cpu_online(cpu))
 		return take_offline(cpu);
+	decouple_note_speed(cpu);
 	decouple_save_groups(cpu);
 	err = decouple_before_leaving(cpu, cpuset) ?: decouple_save_irqs(cpu) ?: take_offline(cpu);
 	restore_masks(false);
@@ -272,9 +284,12 @@ int decouple_take_cpu(unsigned int cpu, struct task_struct *task)
 	static struct cpumask cpuset;
 	int err = 0;
 
+	decouple_obey_smt();
 	mutex_lock(&pool_lock);
 	if (closed) {
 		err = -EBUSY;
+	} else if (decouple_on_siblings && READ_ONCE(decouple_cores[cpu].service)) {
+		err = -EADDRNOTAVAIL;
 	} else if (!decouple_on_siblings || !seat_of(cpu)->alive) {
 		decouple_cpuset_of(task, &cpuset);
 		err = start(cpu, seat_of(cpu)->granted ? NULL : &cpuset);

@@ -6,12 +6,10 @@
  */
 #include <linux/file.h>
 #include <linux/fs.h>
-#include <linux/fs_struct.h>
 #include <linux/magic.h>
-#include <linux/pid_namespace.h>
-#include <linux/sched/task.h>
 #include <linux/slab.h>
 #include <linux/workqueue.h>
+#include "compat/settings.h"
 #include "placement.h"
 
 struct group {
@@ -32,21 +30,10 @@ struct errand {
 	struct file *top;	/* the mount point; NULL if resctrl is not mounted */
 };
 
-/* The first process has the machine's own root. */
 static struct file *open_top(void)
 {
-	struct task_struct *first = init_pid_ns.child_reaper;
-	struct path root = { };
-	struct file *top;
+	struct file *top = decouple_open_in_root("sys/fs/resctrl", O_RDONLY | O_DIRECTORY);
 
-	task_lock(first);
-	if (first->fs)
-		get_fs_root(first->fs, &root);
-	task_unlock(first);
-	if (!root.mnt)
-		return NULL;
-	top = file_open_root(&root, "sys/fs/resctrl", O_RDONLY | O_DIRECTORY, 0);
-	path_put(&root);
 	if (IS_ERR(top))
 		return NULL;
 	if (file_inode(top)->i_sb->s_magic == RDTGROUP_SUPER_MAGIC)

@@ -133,6 +133,7 @@ long decouple_survey(struct decouple_file *file, struct decouple_survey __user *
 		return -ESRCH;
 	survey = kvzalloc(struct_size(survey, cpus, nr_cpu_ids), GFP_KERNEL_ACCOUNT);
 	if (survey) {
+		decouple_obey_smt();
 		describe(survey, task, file);
 		if (request.flags)
 			find_others(survey, task);

@@ -120,6 +120,15 @@ static bool switch_off_and_on(int wants_siblings, int unused)
 	return switch_on(wants_siblings, 0) || was_on;
 }
 
+static bool expect_no_sibling(int unused, int unused_too)
+{
+	if (has_smt)
+		return false;
+	EXPECT(WITHIN(1.5, !quiet_cpus()), "SMT is off, and threads run beside the CPUs %s", list_of(quiet_cpus()));
+	EXPECT(!succeeds("decouple true") && strstr(get("said"), "SMT"), "SMT is off, and decouple says: %s", get("said"));
+	return true;
+}
+
 static bool bind_sleeper(int cpu, int unused)
 {
 	if (!(online_cpus() & BIT(cpu)) || !bind_to(sleeper, BIT(cpu)))
@@ -175,6 +184,7 @@ static const struct action actions[] = {
 	{ "online", bring_online, CPU_COUNT, 1, 12 },
 	{ "smt", switch_smt, 1, 1, 1 },
 	{ "bind-sleeper", bind_sleeper, CPU_COUNT, 1, 3 },
+	{ "expect-no-sibling", expect_no_sibling, 1, 1, 0 },
 	{ }
 };
 

@@ -49,6 +49,17 @@ was_offline() {
 	with_driver intel_pstate msr=0x774 value=0x2308 && tacet off && echo 0 >$cpus/cpu1/online &&
 		insmod decouple.ko cores=1,2 && online 0,2 && asks_for 0x774 0x2323 && echo 1 >$cpus/cpu1/online
 }
+module_first() { load_model intel_pstate && rmmod speeds && insmod decouple.ko; }
+late_driver() { module_first && insmod speeds.ko name=intel_pstate msr=0x774 value=0x2308 && asks_for 0x774 0x2323; }
+never_had_policy() {
+	module_first && echo 0 >$cpus/cpu1/online && insmod speeds.ko name=intel_pstate cpu=0 msr=0x774 value=0x2108 &&
+		asks_for 0x774 0x2121 && soon "echo 1 >$cpus/cpu1/online"
+}
+# The model begins with boost off. Bit 38 forbids boost.
+no_boost() {
+	without_self_test acpi-cpufreq feature=est msr=0x199 value=0x800 has_boost=1 && decouple -c 1 true &&
+		dmesg | grep -E 'core 1 switches boost off by MSR 0x1a0 = 0x40.{8}$'
+}
 reports() { tacet report | grep "^speed: .*$1"; }
 
 check "a core asks HWP for its highest level" hwp
@@ -60,6 +71,9 @@ check "a core at a turbo frequency keeps it" turbo
 check "a core obeys a limit that was set after the module's start" later_limit
 check "a core that the administrator has taken offline is fast, too" moved
 check "a core that was offline before tacet on is fast, too" was_offline
+check "a core is fast although cpufreq's driver came after tacet on" late_driver
+check "a core that cpufreq has never seen is as fast as Linux's first CPU" never_had_policy
+check "under acpi-cpufreq a core does not boost while boost is off" no_boost
 check "tacet on warns of an unknown driver" warns pcc-cpufreq
 check "tacet report warns of it, too" reports 'may be slow under pcc-cpufreq'
 check "tacet on warns of a register that cannot be written" warns intel_pstate msr=0x774 read_only=1

@@ -15,7 +15,7 @@
 static char *name, *feature = "";
 static unsigned int msr, modelled = 1, idle_hint;
 static unsigned long value, tried, levels;
-static bool read_only;
+static bool read_only, has_boost;
 module_param(name, charp, 0444);
 module_param(feature, charp, 0444);
 module_param(msr, uint, 0444);
@@ -25,6 +25,7 @@ module_param(levels, ulong, 0444);
 module_param_named(cpu, modelled, uint, 0444);
 module_param(idle_hint, uint, 0444);
 module_param(read_only, bool, 0444);
+module_param(has_boost, bool, 0444);
 
 static struct cpufreq_frequency_table states[] = {
 	{ .driver_data = 0, .frequency = 3000000 },
@@ -40,6 +41,11 @@ static int begin(struct cpufreq_policy *policy)
 }
 
 static int set_state(struct cpufreq_policy *policy, unsigned int index)
+{
+	return 0;
+}
+
+static int set_boost(struct cpufreq_policy *policy, int state)
 {
 	return 0;
 }
@@ -141,6 +147,7 @@ static int __init start(void)
 	if (!name)
 		return -EINVAL;
 	strscpy(driver.name, name, sizeof(driver.name));
+	driver.set_boost = has_boost ? set_boost : NULL;
 	idle_driver.states[1].flags = idle_hint << 24;
 	err = idle_hint ? cpuidle_register_driver(&idle_driver) : 0;
 	if (err)

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Settings that Linux tells only by files. The caller may be in a container, so each path begins at
+ * the root of the machine's first process.
+ */
+#include <linux/file.h>
+#include <linux/fs_struct.h>
+#include <linux/pid_namespace.h>
+#include <linux/sched/task.h>
+#include "settings.h"
+
+/* Returns the file or an error pointer. */
+struct file *decouple_open_in_root(const char *path, int flags)
+{
+	struct task_struct *first = init_pid_ns.child_reaper;
+	struct path root = { };
+	struct file *file;
+
+	task_lock(first);
+	if (first->fs)
+		get_fs_root(first->fs, &root);
+	task_unlock(first);
+	if (!root.mnt)
+		return ERR_PTR(-ENOENT);
+	file = file_open_root(&root, path, flags, 0);
+	path_put(&root);
+	return file;
+}
+
+/* True if the short file at @path can be read, and contains @text. */
+bool decouple_setting_has(const char *path, const char *text)
+{
+	struct file *file = decouple_open_in_root(path, O_RDONLY);
+	char content[16] = "";
+	loff_t at = 0;
+
+	if (IS_ERR(file))
+		return false;
+	kernel_read(file, content, sizeof(content) - 1, &at);
+	fput(file);
+	return strstr(content, text);
+}
