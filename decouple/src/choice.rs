@@ -125,7 +125,8 @@ impl Facts {
 }
 
 /// A rank's piece of a binding that it shares with other ranks. Launchers either fill one of the job's `bindings` after the
-/// other, or deal the ranks out in turn. The shift after each common multiple keeps the ranks apart in both orders.
+/// other, or deal the ranks out in turn. In the second order `rank % pieces` can give two ranks of one binding the same
+/// piece. So 1 is added after every lcm(pieces, bindings) ranks.
 fn piece_of(rank: usize, pieces: usize, bindings: usize) -> usize {
     let period = (1..=bindings).map(|factor| factor * pieces).find(|period| period % bindings == 0).unwrap_or(pieces);
     (rank + rank / period) % pieces

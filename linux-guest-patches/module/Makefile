@@ -21,7 +21,7 @@ decouple-y += $(addprefix placement/, affinity.o cpuinfo.o irqs.o limits.o pool.
 decouple-y += $(addprefix usage/, costs.o job.o nodes.o stat.o)
 decouple-y += $(addprefix steer/, managed.o quiet.o spare.o steer.o steer_irqs.o)
 decouple-y += $(addprefix counters/, class.o events.o hardware.o readers.o refuse.o stay.o)
-decouple-y += $(addprefix upcalls/, block.o doorbell.o files.o receiver.o shield.o)
+decouple-y += $(addprefix upcalls/, files.o interceptor.o permit.o receiver.o shield.o)
 decouple-y += $(addprefix thread/, account.o answer.o answers.o clock.o fault.o fill.o futex.o \
 		ldt.o linger.o local.o mask.o peers.o poll.o rseq.o run.o sample.o thread.o turn.o)
 decouple-$(CONFIG_NUMA) += thread/node.o

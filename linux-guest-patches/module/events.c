@@ -24,7 +24,7 @@ static void exited(void *data, struct task_struct *task)
 {
 	decouple_leave_team();
 	decouple_forget_receiver();
-	decouple_forget_block();
+	decouple_forget_interceptor();
 	decouple_forget_binding(task);
 	/* Work that is queued later runs earlier: the core is free before the job's end waits. */
 	decouple_leave_job();

@@ -165,7 +165,7 @@ static void __exit decouple_end(void)
 	decouple_release_smt_defences();
 	decouple_events_exit();
 	decouple_end_teams(NULL);
-	decouple_end_blocks();
+	decouple_end_interceptors();
 	decouple_orphan_files();
 	decouple_end_channels();
 	decouple_speed_exit();

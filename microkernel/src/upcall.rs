@@ -4,7 +4,7 @@
 use core::sync::atomic::Ordering;
 
 use abi::{DecoupledFrame, Link, Regs, UPCALL_ALARM, UPCALL_PROBE, UPCALL_RING, UPCALL_SLOTS, UPCALL_VECTOR, Upcalls};
-use kcore::doorbell;
+use kcore::permit;
 
 use crate::arch::{self, apic, time};
 use crate::percore::Core;
@@ -28,7 +28,7 @@ pub fn interrupt(core: &Core, link: Shared<Link>, regs: Shared<Regs>) {
     let (entry, deadline) = (get!(upcalls.entry), get!(upcalls.deadline));
     apic::end_of_interrupt();
     if deadline != 0 {
-        set_alarm(upcalls, doorbell::next_deadline(deadline, get!(upcalls.period), time::tsc()));
+        set_alarm(upcalls, permit::next_deadline(deadline, get!(upcalls.period), time::tsc()));
     }
     if entry != 0 && arch::late::fill_empty_gs_base(get!(regs.rip)) {
         set!(regs.rip = entry);
@@ -46,7 +46,7 @@ fn set_alarm(upcalls: Shared<Upcalls>, deadline: u64) {
 
 #[inline(always)]
 fn ring(upcalls: Shared<Upcalls>, slot: usize, key: u64) -> bool {
-    doorbell::ring(word!(upcalls.rings), word!(upcalls.slots[slot]), key, |target| apic::send(target, UPCALL_VECTOR))
+    permit::ring(word!(upcalls.rings), word!(upcalls.slots[slot]), key, |target| apic::send(target, UPCALL_VECTOR))
 }
 
 /// Another right may have had the key's own slot when Linux stored this one.

@@ -63,11 +63,11 @@ impl Registration {
     }
 
     /// `None`: the module has been removed.
-    pub fn open_doorbell(&self) -> nix::Result<Option<Doorbell>> {
+    pub fn open_permit(&self) -> nix::Result<Option<Permit>> {
         let mut key = 0;
         match new_file(&self.file, DOORBELL, &mut key) {
             Err(Errno::ENOTTY) => Ok(None),
-            file => Ok(Some(Doorbell { file: file?, key })),
+            file => Ok(Some(Permit { file: file?, key })),
         }
     }
 
@@ -83,12 +83,12 @@ impl Drop for Registration {
     }
 }
 
-pub struct Doorbell {
+pub struct Permit {
     pub file: OwnedFd,
     pub key: u32,
 }
 
-impl Doorbell {
+impl Permit {
     /// Returns 0 if the receiver is on a core, or else a negative errno.
     #[inline(always)]
     pub fn ring(&self, interrupts: bool) -> i32 {

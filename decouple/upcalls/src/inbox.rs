@@ -1,7 +1,8 @@
 //! An inbox, and the right to send to it.
 //!
-//! The right is one end of a Unix socket, so it works without the module, too. A greeting waits in that end for ever, with
-//! the queue's memory and the module's doorbell. A byte in the other direction raises SIGURG in the receiver.
+//! The right is one end of a Unix socket, so it works without the module, too. That end holds one message, the
+//! greeting, which senders peek at and never remove. The greeting carries the descriptors of the queue and of the module's
+//! permit to interrupt the receiver. A byte in the other direction raises SIGURG in the receiver.
 
 use std::io::{IoSlice, IoSliceMut};
 use std::ops::Deref;
@@ -12,19 +13,19 @@ use nix::fcntl::{FcntlArg, SealFlag, fcntl};
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::socket::{self, AddressFamily, ControlMessage, ControlMessageOwned, MsgFlags, SockFlag, SockType};
 
-use crate::driver::Doorbell;
+use crate::driver::Permit;
 use crate::error::{Error, Result, because};
 use crate::queue::{Message, Queue, Refusal};
 use crate::uninherited::Uninherited;
 
-/// The doorbell's key follows these bytes. Another layout of the queue needs another greeting.
+/// The permit's key follows these bytes. Another layout of the queue needs another greeting.
 const GREETING: &[u8; 12] = b"tacet inbox1";
 const F_SETSIG: i32 = 10;
 const F_SETOWN_EX: i32 = 15;
 const F_OWNER_TID: i32 = 0;
 
 /// In the place of the result of a ring.
-const NO_DOORBELL: i32 = -libc::ENOTTY;
+const NO_PERMIT: i32 = -libc::ENOTTY;
 
 const NO_RIGHT: Error = Error { errno: Errno::EBADF, text: c"the descriptor is not one of decouple_inbox()" };
 const GONE: Error = Error { errno: Errno::EPIPE, text: c"the receiver has revoked the right, or has ended" };
@@ -68,14 +69,14 @@ pub struct Inbox {
 
 impl Inbox {
     /// An inbox of the calling thread, and the right.
-    pub fn open(doorbell: Option<Doorbell>) -> nix::Result<(Self, OwnedFd)> {
+    pub fn open(permit: Option<Permit>) -> nix::Result<(Self, OwnedFd)> {
         let memory = memfd_create(c"decouple-inbox", MFdFlags::MFD_CLOEXEC | MFdFlags::MFD_ALLOW_SEALING)?;
         nix::unistd::ftruncate(&memory, size_of::<Queue>() as i64)?;
         fcntl(&memory, FcntlArg::F_ADD_SEALS(SealFlag::F_SEAL_SHRINK | SealFlag::F_SEAL_GROW | SealFlag::F_SEAL_SEAL))?;
         let pair = || socket::socketpair(AddressFamily::Unix, SockType::Stream, None, SockFlag::SOCK_CLOEXEC);
         let (socket, right) = Uninherited::open(pair)?;
-        let key = doorbell.as_ref().map_or(0, |doorbell| doorbell.key).to_ne_bytes();
-        let files = [&memory].into_iter().chain(doorbell.as_ref().map(|doorbell| &doorbell.file));
+        let key = permit.as_ref().map_or(0, |permit| permit.key).to_ne_bytes();
+        let files = [&memory].into_iter().chain(permit.as_ref().map(|permit| &permit.file));
         let (own, files) = (socket.as_raw_fd(), Vec::from_iter(files.map(AsRawFd::as_raw_fd)));
         let parts = [IoSlice::new(GREETING), IoSlice::new(&key)];
         socket::sendmsg::<()>(own, &parts, &[ControlMessage::ScmRights(&files)], MsgFlags::empty(), None)?;
@@ -114,39 +115,39 @@ impl Inbox {
 /// A right that was checked. All threads and children of the process can send by it, also in handlers.
 pub struct Sender {
     queue: Mapped,
-    doorbell: Option<Doorbell>,
+    permit: Option<Permit>,
     socket: OwnedFd,
 }
 
-fn read_greeting(right: BorrowedFd) -> Option<(OwnedFd, Option<Doorbell>)> {
+fn read_greeting(right: BorrowedFd) -> Option<(OwnedFd, Option<Permit>)> {
     let (mut greeting, mut key, mut room) = ([0; GREETING.len()], [0; 4], nix::cmsg_space!([RawFd; 2]));
     let mut parts = [IoSliceMut::new(&mut greeting), IoSliceMut::new(&mut key)];
     let flags = MsgFlags::MSG_PEEK | MsgFlags::MSG_DONTWAIT | MsgFlags::MSG_CMSG_CLOEXEC;
     let received = socket::recvmsg::<()>(right.as_raw_fd(), &mut parts, Some(&mut room), flags).ok()?;
     let ControlMessageOwned::ScmRights(files) = received.cmsgs().ok()?.next()? else { return None };
     // SAFETY: the descriptors are new. The room holds two at most.
-    let [memory, doorbell] = [0, 1].map(|index| files.get(index).map(|&file| unsafe { OwnedFd::from_raw_fd(file) }));
+    let [memory, permit] = [0, 1].map(|index| files.get(index).map(|&file| unsafe { OwnedFd::from_raw_fd(file) }));
     let memory = memory?;
     // The receiver must not be able to end a sender by SIGBUS.
     let is_sealed = fcntl(&memory, FcntlArg::F_GET_SEALS).ok()? & libc::F_SEAL_SHRINK != 0;
     let is_queue = is_sealed && nix::sys::stat::fstat(&memory).ok()?.st_size == size_of::<Queue>() as i64;
-    let doorbell = doorbell.map(|file| Doorbell { file, key: u32::from_ne_bytes(key) });
-    (is_queue && &greeting == GREETING).then_some((memory, doorbell))
+    let permit = permit.map(|file| Permit { file, key: u32::from_ne_bytes(key) });
+    (is_queue && &greeting == GREETING).then_some((memory, permit))
 }
 
 impl Sender {
     pub fn bind(right: BorrowedFd) -> Result<Self> {
-        let (memory, doorbell) = read_greeting(right).ok_or(NO_RIGHT)?;
+        let (memory, permit) = read_greeting(right).ok_or(NO_RIGHT)?;
         let queue = Mapped::new(&memory).map_err(because(c"cannot map the receiver's queue"))?;
         let socket = right.try_clone_to_owned().map_err(|_| because(c"cannot keep the right")(Errno::last()))?;
-        if queue.is_closed() { Err(GONE) } else { Ok(Self { queue, doorbell, socket }) }
+        if queue.is_closed() { Err(GONE) } else { Ok(Self { queue, permit, socket }) }
     }
 
     /// Never waits. After `Ok` the receiver's handler gets the message once, unless the receiver ends first.
     #[inline(always)]
     pub fn send(&self, message: &Message) -> Result<()> {
         // A ring without an interrupt tells whether the receiver lives.
-        let ring = |interrupts| self.doorbell.as_ref().map_or(NO_DOORBELL, |doorbell| doorbell.ring(interrupts));
+        let ring = |interrupts| self.permit.as_ref().map_or(NO_PERMIT, |permit| permit.ring(interrupts));
         let error = match self.queue.push(message) {
             Ok(true) => match ring(true) {
                 0 => return Ok(()),

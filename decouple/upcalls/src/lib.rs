@@ -7,10 +7,10 @@
 //! 4. A handler may switch to another stack, and another thread may resume that stack. So all state is up to date before
 //!    a handler is called, and is looked up again afterwards.
 
-mod block;
 mod driver;
 mod error;
 mod inbox;
+mod interceptor;
 mod processor;
 mod queue;
 mod receiver;
@@ -18,9 +18,9 @@ mod signal;
 mod timer;
 mod uninherited;
 
-pub use block::{Answer, Call, set_block, set_block_within};
 pub use error::{Error, Result};
 pub use inbox::Sender;
+pub use interceptor::{Answer, Call, set_block, set_block_within};
 pub use queue::Message;
 pub use receiver::{
     Handlers, cancel_timer, interrupted_address, mask, open_inbox, poll, revoke, set_timer, start, stop, unmask, wait,

@@ -398,8 +398,8 @@ pub fn open_inbox() -> Result<OwnedFd> {
         ensure(state.handlers.message.is_some(), Errno::EINVAL, c"the thread has no handler for messages")?;
         ensure(state.inbox.is_none(), Errno::EEXIST, c"the thread has an inbox: copy its descriptor, or revoke it")?;
         signal::check(on_signal)?;
-        let doorbell = state.module.as_ref().map_or(Ok(None), Registration::open_doorbell);
-        let (inbox, right) = doorbell.and_then(Inbox::open).map_err(because(c"cannot open an inbox"))?;
+        let permit = state.module.as_ref().map_or(Ok(None), Registration::open_permit);
+        let (inbox, right) = permit.and_then(Inbox::open).map_err(because(c"cannot open an inbox"))?;
         (state.inbox, state.position) = (Some(inbox), 0);
         state.watch_inbox(receiver());
         Ok(right)

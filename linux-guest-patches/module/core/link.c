@@ -165,7 +165,7 @@ void decouple_interrupt(struct decouple_seat *seat)
 	decouple_await_frame(seat);
 }
 
-/* Waits for the end of a ring of a doorbell, if the core is in one. */
+/* Waits until the core has sent the interrupt of an upcall, if it is sending one. */
 void decouple_await_ring(struct decouple_seat *seat)
 {
 	u32 rings = READ_ONCE(seat->link->upcalls.rings);

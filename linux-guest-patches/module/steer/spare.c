@@ -69,7 +69,7 @@ static bool takes_work(unsigned int cpu)
 }
 
 /* True for a spare CPU that is not full. */
-bool decouple_is_open(unsigned int cpu)
+bool decouple_is_open_spare(unsigned int cpu)
 {
 	return takes_work(cpu) && !cpumask_test_cpu(cpu, &full);
 }
@@ -88,7 +88,7 @@ int decouple_nearest_open(const struct cpumask *allowed, unsigned int near)
 	int chosen = -1;
 
 	for_each_cpu_and(cpu, &spare, allowed)
-		if (decouple_is_open(cpu) && (chosen < 0 || cost_of(cpu, near) < cost_of(chosen, near)))
+		if (decouple_is_open_spare(cpu) && (chosen < 0 || cost_of(cpu, near) < cost_of(chosen, near)))
 			chosen = cpu;
 	return chosen;
 }
@@ -165,7 +165,7 @@ void decouple_note_preemption(struct task_struct *task)
 	unsigned int cpu = smp_processor_id();
 
 	if (READ_ONCE(has_quiet_cpus) && task->nr_cpus_allowed > 1 && task != decouple_neighbour(cpu) &&
-	    !decouple_is_open(cpu) && !READ_ONCE(has_queue) &&
+	    !decouple_is_open_spare(cpu) && !READ_ONCE(has_queue) &&
 	    cpumask_intersects(task->cpus_ptr, &decouple_quiet) &&
 	    (!decouple_is_light(task) || decouple_runs_real_time(cpu)))
 		WRITE_ONCE(has_queue, true);
@@ -207,7 +207,7 @@ static bool was_busy(unsigned int cpu, u64 elapsed_ns, unsigned int overflow)
 	WRITE_ONCE(load->percent, 100 - clamp_t(s64, idle, 0, 100));
 	/*
 	 * A full CPU stays full while its overflow runs on siblings. Otherwise a short pause would
-	 * call that work back.
+	 * call that work back, to queue for a second.
 	 */
 	if (!cpumask_test_cpu(cpu, &full))
 		overflow = 0;
@@ -223,12 +223,12 @@ static void measure(unsigned int cpu, s64 elapsed_ns, unsigned int overflow)
 	load->busy_ns += was_busy(cpu, elapsed_ns, overflow) ? elapsed_ns : -elapsed_ns / 2;
 	load->busy_ns = clamp_t(s64, load->busy_ns, 0, NSEC_PER_SEC);
 	assign_bit(cpu, cpumask_bits(&full), is_blocked || load->busy_ns == NSEC_PER_SEC);
-	/* No switch tells of the tasks that wait behind a real-time task. */
+	/* Assume that tasks wait behind a real-time task, because no switch tells of them. */
 	if (is_blocked)
 		WRITE_ONCE(has_queue, true);
 }
 
-/* Linux sees one task on a core of its own, and would never move it. */
+/* Moves a task from a quiet CPU to a spare one. Linux would not: it sees a core with one task. */
 static void push_away(unsigned int quiet)
 {
 	struct task_struct *task = decouple_get_intruder(quiet);

@@ -39,7 +39,7 @@ int decouple_find_lingering(const struct cpumask *allowed);
 /* spare.c: the spare CPUs, their load, and the overflow to quiet CPUs */
 void decouple_spare_init(void);
 void decouple_set_spare(unsigned int cpu, bool is_spare);
-bool decouple_is_open(unsigned int cpu);
+bool decouple_is_open_spare(unsigned int cpu);
 int decouple_nearest_open(const struct cpumask *allowed, unsigned int near);
 int decouple_choose_spare(const struct cpumask *allowed, unsigned int near, bool is_light);
 bool decouple_is_light(struct task_struct *task);

@@ -37,7 +37,7 @@ static void drop(struct decouple_moved_irq *record)
 static bool is_needed(struct decouple_moved_irq *record)
 {
 	return READ_ONCE(move_irqs) && decouple_neighbour(record->home) &&
-	       decouple_is_open(record->target) && decouple_read_irq(record->irq, &state) &&
+	       decouple_is_open_spare(record->target) && decouple_read_irq(record->irq, &state) &&
 	       state.is_started && cpumask_equal(&state.mask, cpumask_of(record->target));
 }
 
@@ -68,7 +68,7 @@ static int choose_target(const struct cpumask *allowed, const struct cpumask *tr
 
 	for_each_cpu_and(cpu, allowed, cpu_online_mask) {
 		cost = node_distance(cpu_to_node(state.cpu), cpu_to_node(cpu)) << 16 | taken[cpu];
-		if (cost < least && decouple_is_open(cpu) && !cpumask_test_cpu(cpu, tried)) {
+		if (cost < least && decouple_is_open_spare(cpu) && !cpumask_test_cpu(cpu, tried)) {
 			least = cost;
 			chosen = cpu;
 		}
@@ -134,7 +134,7 @@ void decouple_steer_irqs(void)
 		cpumask_copy(&searched_for, &decouple_quiet);
 		searched_at = jiffies;
 		/* On a full node the search would only slow a rank. */
-		if (READ_ONCE(move_irqs) && decouple_is_open(decouple_housekeeper()))
+		if (READ_ONCE(move_irqs) && decouple_is_open_spare(decouple_housekeeper()))
 			search();
 	}
 	mutex_unlock(&lock);

@@ -35,7 +35,7 @@ static bool is_in(const struct cpumask *mask, unsigned int core)
 }
 
 /* Loads the mask of @member, and the compute cores on which the member may run. */
-static void load_fitting(struct team *team, struct team_member *member)
+static void find_fitting_cores(struct team *team, struct team_member *member)
 {
 	struct cpumask *own = &team->scratch;
 	struct decouple_core *core;
@@ -49,7 +49,10 @@ static void load_fitting(struct team *team, struct team_member *member)
 	if (team->first_core >= 0)
 		__cpumask_set_cpu(team->first_core, own);
 	decouple_affinity_of(member->task, &team->mask);
-	/* The user or the launcher may have placed the team outside of its first mask. */
+	/*
+	 * While the mask is unchanged, the team's own cores fit even outside of it: the user or the
+	 * launcher has chosen them.
+	 */
 	is_unchanged = cpumask_equal(&team->mask, &team->first_mask);
 	cpumask_clear(&team->fitting);
 	for_each_decouple_core(core) {
@@ -83,7 +86,7 @@ static bool load_candidates(struct team *team, struct task_struct *task)
 }
 
 /* The best of the candidates, or DECOUPLE_CORE_ANY. */
-static int favourite(struct team *team, int home)
+static int best_candidate(struct team *team, int home)
 {
 	unsigned int i;
 
@@ -135,7 +138,7 @@ static int try_candidates(struct team *team, struct task_struct *task, int home)
 	decouple_allowed_cores(task, &team->scratch);
 	cpumask_and(&team->candidates, &team->candidates, &team->scratch);
 	while (concerns_one_core(err) && !cpumask_empty(&team->candidates)) {
-		request.core = favourite(team, home);
+		request.core = best_candidate(team, home);
 		err = try_core(team, task, &request);
 		if (request.core < 0)
 			break;
@@ -169,16 +172,16 @@ static void report(struct team *team, struct team_member *member, int err)
 		return;
 	}
 	if (err == -EDQUOT || err == -ETIME) {
-		/* The limit may be lifted again. */
+		/* The thread goes on waiting, because the limit may be lifted again. */
 		cause = DECOUPLE_JOB_REFUSED;
 		member->is_displaced = true;
 	} else if (err != -EBUSY && err != -ERESTARTNOINTR) {
 		cause = err == -ESRCH ? 0 : DECOUPLE_JOB_REFUSED;
 		list_del_init(&member->waiting);
 	}
-	/* A pool of threads that has given way to later threads may never compute. */
+	/* Do not warn of an early thread that lost its core: it may belong to an idle thread pool. */
 	if (!member->is_early || member->home < 0)
-		decouple_note_stay(member->task, cause);
+		decouple_note_hindrance(member->task, cause);
 }
 
 /* Gives a waiting thread a free core, if there is one. */
@@ -191,7 +194,7 @@ static void take_free_core(struct team *team, struct task_struct *task)
 	spin_lock(&decouple_lock);
 	member = waiter(team, task);
 	if (member)
-		load_fitting(team, member);
+		find_fitting_cores(team, member);
 	if (member && load_candidates(team, task)) {
 		home = member->home;
 		spin_unlock(&decouple_lock);
@@ -207,7 +210,7 @@ static void take_free_core(struct team *team, struct task_struct *task)
 /* Makes a decoupled member the first that waits. The caller must then bring the thread back. */
 static void unseat(struct team *team, struct team_member *member)
 {
-	/* The program itself may have decoupled more threads than the team's limit. */
+	/* The limit must let the member return, even if the program has decoupled more threads. */
 	team->wish.limit = max(team->wish.limit, count_seated(team));
 	list_move(&member->waiting, &team->waiting);
 	member->lent_core = -1;
@@ -329,12 +332,15 @@ bool decouple_follow_mask(struct team *team, struct task_struct *task)
 	int vacated = -1;
 
 	spin_lock(&decouple_lock);
-	decouple_note_stay(task, 0);
+	decouple_note_hindrance(task, 0);
 	seat = decouple_seat_of(task);
 	member = seat ? decouple_enrol(team, task) : NULL;
 	if (member) {
-		load_fitting(team, member);
-		/* Libraries visit each CPU and then restore the mask. The placement must survive. */
+		find_fitting_cores(team, member);
+		/*
+		 * A thread returns to its first core as soon as its mask allows. Otherwise a library
+		 * that visits each CPU and then restores the mask would change the placement.
+		 */
 		if (!cpumask_test_cpu(seat->core->number, &team->fitting) ||
 		    is_open(team, task, member->home)) {
 			vacated = seat->core->number;

@@ -119,7 +119,7 @@ void decouple_after_binding(struct team *team, struct task_struct *task, bool ha
 	bool has_toured;
 
 	if (team && has_changed && !mutex_lock_killable(&team->moving)) {
-		/* Two ranks may want each other's cores. */
+		/* Other teams try the vacated core at once: two ranks may want each other's cores. */
 		if (decouple_follow_mask(team, task))
 			retry_all_but(team);
 		has_toured = has_ended_tour(team, task);

@@ -305,7 +305,7 @@ void decouple_run(struct decouple_thread *t)
 	rdmsrq(MSR_KERNEL_GS_BASE, seat->frame->frame.regs.gs_base);
 	decouple_set_class(seat, current);
 	decouple_connect_receiver(seat, t->admitted_sigurg);
-	decouple_connect_block(seat);
+	decouple_connect_interceptor(seat);
 	decouple_begin_turn(t, rdtsc());
 	decouple_review_lingering(t);
 	if (decouple_has_events(current))

@@ -3,6 +3,7 @@
  * Threads that take upcalls. The core of such a thread listens for as long as it has the thread.
  */
 #include <linux/hashtable.h>
+#include <linux/moduleparam.h>
 #include <linux/sched/signal.h>
 #include <linux/sched/task_stack.h>
 #include "core/core.h"
@@ -15,7 +16,7 @@ MODULE_PARM_DESC(upcalls, "compute cores deliver upcalls; 0: Linux does, by sign
 /* At most one for each thread, so that no user can lengthen another's search. Under decouple_lock. */
 static DEFINE_HASHTABLE(receivers, 10);
 
-/* Spares most threads the lock. */
+/* An empty bucket shows without the lock that current has none. */
 static bool may_be_receiver(void)
 {
 	return !hlist_empty(&receivers[hash_min((unsigned long)current, HASH_BITS(receivers))]);
@@ -154,7 +155,7 @@ static long control(void *object, unsigned int request, unsigned long argument)
 		/* A core reads no memory of its thread, so the period is the call's fourth argument. */
 		return set_alarm(receiver, argument, task_pt_regs(current)->r10);
 	case DECOUPLE_DOORBELL:
-		return decouple_open_doorbell(receiver, (u32 __user *)argument);
+		return decouple_open_permit(receiver, (u32 __user *)argument);
 	case DECOUPLE_REVOKE:
 		decouple_revoke(receiver);
 		return 0;

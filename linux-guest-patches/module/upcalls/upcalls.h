@@ -14,7 +14,7 @@
 
 /* A thread that takes upcalls. */
 struct decouple_receiver {
-	struct kref references;		/* of its own file, and of each doorbell */
+	struct kref references;		/* of its own file, and of each permit */
 	struct hlist_node node;		/* unhashed after the end; decouple_lock guards it */
 	bool is_held;			/* the thread is in a handler that blocks SIGURG */
 	struct task_struct *task;
@@ -24,8 +24,8 @@ struct decouple_receiver {
 
 	spinlock_t lock;		/* guards the rest */
 	struct decouple_seat *seat;	/* whose core listens, or NULL; also under decouple_lock */
-	struct decouple_doorbell *doorbell;	/* the one that is not revoked, or NULL */
-	u32 key;			/* of that doorbell */
+	struct decouple_permit *permit;	/* the one that is not revoked, or NULL */
+	u32 key;			/* of that permit */
 	DECLARE_BITMAP(senders, MK_MAX_CORES);	/* the cores that may have it in a slot */
 };
 
@@ -57,20 +57,20 @@ void decouple_disconnect_receiver(struct decouple_seat *seat);
 bool decouple_takes_upcalls(void);
 void decouple_forget_receiver(void);
 
-/* doorbell.c */
+/* permit.c */
 void decouple_put_receiver(struct decouple_receiver *receiver);
 struct decouple_receiver *decouple_new_receiver(u64 entry);
-long decouple_open_doorbell(struct decouple_receiver *receiver, u32 __user *user);
+long decouple_open_permit(struct decouple_receiver *receiver, u32 __user *user);
 void decouple_revoke(struct decouple_receiver *receiver);
 void decouple_recall_slots(struct decouple_receiver *receiver);
 void decouple_answer_requests(struct decouple_seat *seat);
 void decouple_empty_slots(struct decouple_seat *seat);
 
-/* block.c */
-long decouple_add_block(struct decouple_block_calls __user *user, bool has_file);
-void decouple_forget_block(void);
-void decouple_end_blocks(void);
-void decouple_connect_block(struct decouple_seat *seat);
+/* interceptor.c */
+long decouple_add_interceptor(struct decouple_block_calls __user *user, bool has_file);
+void decouple_forget_interceptor(void);
+void decouple_end_interceptors(void);
+void decouple_connect_interceptor(struct decouple_seat *seat);
 
 /* shield.c */
 void decouple_shield(void);

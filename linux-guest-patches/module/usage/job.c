@@ -24,8 +24,8 @@
 #define MAX_LISTED	4096U
 /* The end of the first process waits so long for the watcher's last words. */
 #define FAREWELL_MS	2000
-/* A shorter stay on Linux is only a visit, as in a search for the topology. */
-#define STAY_NS		(200 * NSEC_PER_MSEC)
+/* A shorter time on Linux is only a visit, as in a search for the topology. */
+#define VISIT_NS	(200 * NSEC_PER_MSEC)
 /* The sleeps of a thread that raise DECOUPLE_JOB_SLEEPER. */
 #define MANY_SLEEPS	50
 
@@ -55,8 +55,8 @@ struct member {
 	u64 counted_ns;			/* the part of its run time that the job has */
 	u64 delay_ns;			/* of its earlier stays on cores */
 	bool has_had_core;
-	u32 stay;			/* the event that tells why it is on Linux, or 0 */
-	u64 stay_since_ns;		/* its run time when that stay began */
+	u32 hindrance;			/* the event that tells why it is on Linux, or 0 */
+	u64 hindered_since_ns;		/* its run time when that hindrance began */
 };
 
 static LIST_HEAD(jobs);
@@ -94,8 +94,8 @@ static void count_time(struct member *member)
 	} else {
 		member->job->linux_ns += ns;
 		member->job->linux_ns_of_round += ns;
-		if (member->counted_ns >= member->stay_since_ns + STAY_NS)
-			member->job->events |= member->stay;
+		if (member->counted_ns >= member->hindered_since_ns + VISIT_NS)
+			member->job->events |= member->hindrance;
 		if (!member->has_had_core && !thread_group_leader(member->task) &&
 		    READ_ONCE(member->task->nvcsw) >= MANY_SLEEPS)
 			member->job->events |= DECOUPLE_JOB_SLEEPER;
@@ -138,7 +138,7 @@ static void leave(struct member *member)
 {
 	count_time(member);
 	decouple_add_costs(&member->job->costs, member->core);
-	member->job->events |= member->stay;
+	member->job->events |= member->hindrance;
 	hash_del(&member->node);
 	list_del(&member->list);
 	if (list_empty(&member->job->members))
@@ -228,18 +228,18 @@ void decouple_note_core(struct task_struct *task, int core)
 	member->delay_ns += decouple_delay_ns(member->core);
 	member->core = core;
 	member->has_had_core = true;
-	member->stay = 0;
+	member->hindrance = 0;
 }
 
-/* @task is to have a core, but stays on Linux for @cause; or no longer (0). */
-void decouple_note_stay(struct task_struct *task, u32 cause)
+/* @task is to have a core, but remains on Linux for @cause; or no longer (0). */
+void decouple_note_hindrance(struct task_struct *task, u32 cause)
 {
 	struct member *member = find(task);
 
-	if (member && member->stay != cause) {
+	if (member && member->hindrance != cause) {
 		count_time(member);
-		member->stay = cause;
-		member->stay_since_ns = member->counted_ns;
+		member->hindrance = cause;
+		member->hindered_since_ns = member->counted_ns;
 	}
 }
 
@@ -458,7 +458,7 @@ static void describe(struct decouple_job *job, struct decouple_job_state *state,
 			};
 	state->events = job->events;
 	list_for_each_entry(member, &job->members, list)
-		state->events |= member->stay;
+		state->events |= member->hindrance;
 	state->status = job->status;
 	state->linux_ns = job->linux_ns;
 	state->decoupled_ns = job->decoupled_ns;

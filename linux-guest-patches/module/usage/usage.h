@@ -21,7 +21,7 @@ long decouple_job_state(struct decouple_file *file, struct decouple_job_state __
 void decouple_inherit_job(struct task_struct *parent, struct task_struct *child);
 void decouple_leave_job(void);
 void decouple_note_core(struct task_struct *task, int core);
-void decouple_note_stay(struct task_struct *task, u32 cause);
+void decouple_note_hindrance(struct task_struct *task, u32 cause);
 void decouple_note_return(struct task_struct *task);
 void decouple_close_job(struct decouple_file *file);
 bool decouple_is_in_job(struct task_struct *task);

@@ -16,17 +16,17 @@ pub mod clock;
 pub mod contexts;
 pub mod cpio;
 pub mod debug;
-pub mod doorbell;
 pub mod handshake;
 pub mod machine_check;
 pub mod memory_map;
 pub mod multiboot2;
 pub mod paging;
+pub mod permit;
 pub mod presence;
 pub mod program;
 pub mod symbols;
 
-/// The atomics of `doorbell`, `handshake` and `presence`. The model replaces them by loom's.
+/// The atomics of `permit`, `handshake` and `presence`. The model replaces them by loom's.
 mod atomic {
     pub use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
 }

@@ -11,11 +11,11 @@
 #![allow(unexpected_cfgs, reason = "the included files have features that the models do without")]
 
 mod atomic;
-#[path = "../../kcore/src/doorbell.rs"]
-mod doorbell;
 #[allow(dead_code, reason = "each model uses its part")]
 #[path = "../../kcore/src/handshake.rs"]
 mod handshake;
+#[path = "../../kcore/src/permit.rs"]
+mod permit;
 #[allow(dead_code, reason = "each model uses its part")]
 #[path = "../../kcore/src/presence.rs"]
 mod presence;

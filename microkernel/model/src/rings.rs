@@ -1,10 +1,10 @@
-//! Cores ring a doorbell while Linux passes its right on and revokes it. (Linux's real side is upcalls/doorbell.c.)
+//! Cores ring a receiver while Linux passes its permit on and revokes it. (Linux's real side is upcalls/permit.c.)
 
 use loom::sync::{Arc, Mutex};
 use loom::thread;
 
 use crate::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::SeqCst};
-use crate::doorbell::ring;
+use crate::permit::ring;
 use crate::{fails, until, with_few_preemptions};
 
 const KEY: u64 = 7;

@@ -43,7 +43,7 @@ pub fn of_client(name: &str, words: &[OsString]) -> Option<String> {
 
 impl Outcome<'_> {
     /// The reason why a thread that was to have a core had none.
-    fn stay(&self) -> Option<String> {
+    fn hindrance(&self) -> Option<String> {
         let has = |event| self.state.events & event != 0;
         Some(match self.threads {
             _ if has(abi::JOB_BOUND_AWAY) => {
@@ -82,9 +82,9 @@ impl Outcome<'_> {
     pub fn line(&self) -> Option<String> {
         let JobState { linux_ns, decoupled_ns, .. } = self.state;
         if linux_ns <= decoupled_ns || linux_ns < WORTH_TELLING_NS {
-            return self.stay().or_else(|| self.sleeper()).map(|cause| format!("warning: {cause}"));
+            return self.hindrance().or_else(|| self.sleeper()).map(|cause| format!("warning: {cause}"));
         }
-        let cause = self.stay().or_else(|| self.refusal.clone()).unwrap_or_else(|| self.other_work());
+        let cause = self.hindrance().or_else(|| self.refusal.clone()).unwrap_or_else(|| self.other_work());
         Some(format!(
             "warning: {} % of its processor time was spent on Linux: {cause}",
             percent(linux_ns, decoupled_ns)

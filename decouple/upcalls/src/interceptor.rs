@@ -1,4 +1,5 @@
-//! Blocks: functions that answer system calls of the process's decoupled threads, on their cores.
+//! Interceptors: functions that answer system calls of the process's decoupled threads, on their cores. The released
+//! interface calls an interceptor a "block".
 
 use std::mem::offset_of;
 use std::ops::Range;
@@ -23,7 +24,7 @@ pub type Answer = unsafe extern "C" fn(&Call, &mut i64) -> i32;
 const NO_MODULE: Error =
     Error { errno: Errno::ENOSYS, text: c"blocks need this release's module: Linux answers all calls" };
 
-/// For each system call its block, and the code whose calls that block gets.
+/// For each system call its interceptor, and the code whose calls that interceptor gets.
 #[repr(C)]
 struct Answers {
     functions: [AtomicPtr<()>; 256],
@@ -37,7 +38,7 @@ static ANSWERS: Answers = Answers {
     lengths: [const { AtomicUsize::new(0) }; 256],
 };
 
-std::arch::global_asm!(include_str!("block.s"), answers = sym ANSWERS, begins = const offset_of!(Answers, begins), lengths = const offset_of!(Answers, lengths));
+std::arch::global_asm!(include_str!("interceptor.s"), answers = sym ANSWERS, begins = const offset_of!(Answers, begins), lengths = const offset_of!(Answers, lengths));
 
 unsafe extern "C" {
     fn decouple_block_entry();
@@ -53,12 +54,12 @@ fn register(more: &[u8]) -> Result<()> {
     is_kept.map_err(refusal)?.then_some(()).ok_or(NO_MODULE)
 }
 
-/// After an error Linux answers the child's calls, which each block must allow.
+/// After an error Linux answers the child's calls, which each interceptor must allow.
 extern "C" fn register_child() {
     let _ = register(&[]);
 }
 
-/// Gives these system calls to `answer`, in the place of their earlier block. `None` gives them back to Linux.
+/// Gives these system calls to `answer`, in the place of their earlier interceptor. `None` gives them back to Linux.
 ///
 /// # Safety
 /// The function runs inside the C library, so the rules of signal handlers hold for it. It must do what the calls promise.

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * A doorbell is a file: the right to interrupt one receiver. The first ring of a decoupled thread
+ * A permit is a file: the right to interrupt one receiver. The first ring of a decoupled thread
  * comes here, and leaves the right in a slot of that thread's core. The core's own kernel answers
  * the later rings. microkernel/model/src/rings.rs has the interleavings with a revocation.
+ * The released interface calls a permit a "doorbell".
  */
 #include <linux/idr.h>
 #include <linux/random.h>
@@ -13,7 +14,7 @@
 #include "core/core.h"
 #include "upcalls.h"
 
-struct decouple_doorbell {
+struct decouple_permit {
 	struct decouple_receiver *receiver;
 };
 
@@ -87,7 +88,7 @@ void decouple_answer_requests(struct decouple_seat *seat)
 		cmpxchg(numbers, old, old | BIT(__NR_ioctl));
 }
 
-/* The seat's thread has left, and takes its rights and its block along. */
+/* The seat's thread has left, and takes its rights and its interceptor along. */
 void decouple_empty_slots(struct decouple_seat *seat)
 {
 	spin_lock(&seat->slots_lock);
@@ -131,14 +132,14 @@ static void fill_slot(struct decouple_receiver *receiver)
 
 static long ring(void *object, unsigned int request, unsigned long key)
 {
-	struct decouple_doorbell *doorbell = object;
-	struct decouple_receiver *receiver = doorbell->receiver;
+	struct decouple_permit *permit = object;
+	struct decouple_receiver *receiver = permit->receiver;
 	long err = 0;
 
 	if (request != DECOUPLE_RING && request != DECOUPLE_PROBE)
 		return -ENOTTY;
 	spin_lock(&receiver->lock);
-	if (receiver->doorbell != doorbell || !decouple_receiver_lives(receiver)) {
+	if (receiver->permit != permit || !decouple_receiver_lives(receiver)) {
 		err = -EPIPE;
 	} else if (!receiver->seat) {
 		err = -ENOTCONN;
@@ -153,10 +154,10 @@ static long ring(void *object, unsigned int request, unsigned long key)
 }
 
 /* The receiver's lock is held. */
-static void replace(struct decouple_receiver *receiver, struct decouple_doorbell *doorbell, u32 key)
+static void replace(struct decouple_receiver *receiver, struct decouple_permit *permit, u32 key)
 {
 	decouple_recall_slots(receiver);
-	receiver->doorbell = doorbell;
+	receiver->permit = permit;
 	receiver->key = key;
 }
 
@@ -167,20 +168,20 @@ void decouple_revoke(struct decouple_receiver *receiver)
 	spin_unlock(&receiver->lock);
 }
 
-static void free_doorbell(void *object)
+static void free_permit(void *object)
 {
-	struct decouple_doorbell *doorbell = object;
-	struct decouple_receiver *receiver = doorbell->receiver;
+	struct decouple_permit *permit = object;
+	struct decouple_receiver *receiver = permit->receiver;
 
 	spin_lock(&receiver->lock);
-	if (receiver->doorbell == doorbell)
+	if (receiver->permit == permit)
 		replace(receiver, NULL, 0);
 	spin_unlock(&receiver->lock);
 	decouple_put_receiver(receiver);
-	kfree(doorbell);
+	kfree(permit);
 }
 
-static const struct decouple_file_kind kind = { "[decouple-doorbell]", ring, free_doorbell };
+static const struct decouple_file_kind kind = { "[decouple-doorbell]", ring, free_permit };
 
 /* A key only names one of the rights that a core has, so it need not be secret. It is never 0. */
 static u32 new_key(struct decouple_receiver *receiver)
@@ -193,20 +194,20 @@ static u32 new_key(struct decouple_receiver *receiver)
 	       receiver->number % MK_UPCALL_SLOTS;
 }
 
-long decouple_open_doorbell(struct decouple_receiver *receiver, u32 __user *user)
+long decouple_open_permit(struct decouple_receiver *receiver, u32 __user *user)
 {
-	struct decouple_doorbell *doorbell;
+	struct decouple_permit *permit;
 	u32 key = new_key(receiver);
 
 	if (put_user(key, user))
 		return -EFAULT;
-	doorbell = kmalloc(sizeof(*doorbell), GFP_KERNEL_ACCOUNT);
-	if (!doorbell)
+	permit = kmalloc(sizeof(*permit), GFP_KERNEL_ACCOUNT);
+	if (!permit)
 		return -ENOMEM;
 	kref_get(&receiver->references);
-	doorbell->receiver = receiver;
+	permit->receiver = receiver;
 	spin_lock(&receiver->lock);
-	replace(receiver, doorbell, key);
+	replace(receiver, permit, key);
 	spin_unlock(&receiver->lock);
-	return decouple_open_file(&kind, doorbell);
+	return decouple_open_file(&kind, permit);
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Blocks: a compute core hands chosen system calls of a process to a library of that process.
+ * Interceptors: a compute core hands chosen system calls of a process to a library of that process.
+ * The released interface calls an interceptor a "block".
  */
 #include <linux/anon_inodes.h>
 #include <linux/file.h>
@@ -11,17 +12,17 @@
 #include <asm/unistd.h>
 #include "upcalls.h"
 
-/* The block of a process. */
-struct block {
-	struct hlist_node node;		/* unhashed after the block's end */
+/* The interceptor of a process. */
+struct interceptor {
+	struct hlist_node node;		/* unhashed after the interceptor's end */
 	struct signal_struct *process;	/* only for comparisons */
-	struct mm_struct *mm;		/* the block ends with this program */
-	bool has_file;			/* whose last close frees the block */
+	struct mm_struct *mm;		/* the interceptor ends with this program */
+	bool has_file;			/* whose last close frees the interceptor */
 	struct decouple_block_calls calls;
 };
 
 /* At most one for each process, so that no user can lengthen another's search. Under decouple_lock. */
-static DEFINE_HASHTABLE(blocks, 10);
+static DEFINE_HASHTABLE(interceptors, 10);
 
 /* The core answers the first five itself. The others depend on the caller's stack pointer. */
 static const u8 forbidden[] = {
@@ -45,80 +46,80 @@ static void install(struct decouple_seat *seat, const struct decouple_block_call
 	}
 }
 
-/* Spares most processes the lock. */
-static bool may_have_block(void)
+/* An empty bucket shows without the lock that current has none. */
+static bool may_have_interceptor(void)
 {
-	return !hlist_empty(&blocks[hash_min((unsigned long)current->signal, HASH_BITS(blocks))]);
+	return !hlist_empty(&interceptors[hash_min((unsigned long)current->signal, HASH_BITS(interceptors))]);
 }
 
-static struct block *own_block(void)
+static struct interceptor *own_interceptor(void)
 {
-	struct block *block;
+	struct interceptor *interceptor;
 
 	lockdep_assert_held(&decouple_lock);
-	hash_for_each_possible(blocks, block, node, (unsigned long)current->signal)
-		if (block->process == current->signal)
-			return block;
+	hash_for_each_possible(interceptors, interceptor, node, (unsigned long)current->signal)
+		if (interceptor->process == current->signal)
+			return interceptor;
 	return NULL;
 }
 
 /* To call when current comes to its core from Linux's own code. */
-void decouple_connect_block(struct decouple_seat *seat)
+void decouple_connect_interceptor(struct decouple_seat *seat)
 {
-	struct block *block;
+	struct interceptor *interceptor;
 
-	if (!may_have_block())
+	if (!may_have_interceptor())
 		return;
 	spin_lock(&decouple_lock);
-	block = own_block();
-	if (block && block->mm == current->mm)
-		install(seat, &block->calls);
+	interceptor = own_interceptor();
+	if (interceptor && interceptor->mm == current->mm)
+		install(seat, &interceptor->calls);
 	spin_unlock(&decouple_lock);
 }
 
-/* @block may be NULL. */
-static void end(struct block *block)
+/* @interceptor may be NULL. */
+static void end(struct interceptor *interceptor)
 {
 	lockdep_assert_held(&decouple_lock);
-	if (!block)
+	if (!interceptor)
 		return;
-	hash_del(&block->node);
-	if (!block->has_file) {
-		mmdrop(block->mm);
-		kfree(block);
+	hash_del(&interceptor->node);
+	if (!interceptor->has_file) {
+		mmdrop(interceptor->mm);
+		kfree(interceptor);
 	}
 }
 
 /* current exits. */
-void decouple_forget_block(void)
+void decouple_forget_interceptor(void)
 {
-	if (atomic_read(&current->signal->live) || !may_have_block())
+	if (atomic_read(&current->signal->live) || !may_have_interceptor())
 		return;
 	spin_lock(&decouple_lock);
-	end(own_block());
+	end(own_interceptor());
 	spin_unlock(&decouple_lock);
 }
 
 /* The module ends. */
-void decouple_end_blocks(void)
+void decouple_end_interceptors(void)
 {
 	struct hlist_node *next;
-	struct block *block;
+	struct interceptor *interceptor;
 	unsigned int bucket;
 
 	spin_lock(&decouple_lock);
-	hash_for_each_safe(blocks, bucket, next, block, node)
-		end(block);
+	hash_for_each_safe(interceptors, bucket, next, interceptor, node)
+		end(interceptor);
 	spin_unlock(&decouple_lock);
 }
 
 static int release(struct inode *inode, struct file *file)
 {
-	struct block *block = file->private_data;
+	struct interceptor *interceptor = file->private_data;
 
 	spin_lock(&decouple_lock);
-	block->has_file = false;
-	end(block);
+	interceptor->has_file = false;
+	end(interceptor);
 	spin_unlock(&decouple_lock);
 	return 0;
 }
@@ -140,12 +141,12 @@ static const struct file_operations operations = {
 };
 
 /* DECOUPLE_BLOCK, or without a file DECOUPLE_KEEP_BLOCK, which does not keep the module loaded */
-long decouple_add_block(struct decouple_block_calls __user *user, bool has_file)
+long decouple_add_interceptor(struct decouple_block_calls __user *user, bool has_file)
 {
 	struct decouple_block_calls calls;
 	struct decouple_core *core;
 	struct decouple_seat *seat;
-	struct block *block;
+	struct interceptor *interceptor;
 	struct file *file = NULL;
 	int result = 0, i;
 
@@ -154,27 +155,27 @@ long decouple_add_block(struct decouple_block_calls __user *user, bool has_file)
 	for (i = 0; i < ARRAY_SIZE(forbidden); i++)
 		if (test_bit(forbidden[i], (unsigned long *)calls.numbers))
 			return -EINVAL;
-	block = kmalloc(sizeof(*block), GFP_KERNEL_ACCOUNT);
-	if (!block)
+	interceptor = kmalloc(sizeof(*interceptor), GFP_KERNEL_ACCOUNT);
+	if (!interceptor)
 		return -ENOMEM;
-	*block = (struct block) {
+	*interceptor = (struct interceptor) {
 		.process = current->signal, .mm = current->mm, .has_file = has_file, .calls = calls
 	};
 	if (has_file) {
 		result = get_unused_fd_flags(O_CLOEXEC);
 		file = result < 0 ? ERR_PTR(result) :
-				    anon_inode_getfile("[decouple-block]", &operations, block, 0);
+				    anon_inode_getfile("[decouple-block]", &operations, interceptor, 0);
 	}
 	if (IS_ERR(file)) {
 		if (result >= 0)
 			put_unused_fd(result);
-		kfree(block);
+		kfree(interceptor);
 		return PTR_ERR(file);
 	}
-	mmgrab(block->mm);
+	mmgrab(interceptor->mm);
 	spin_lock(&decouple_lock);
-	end(own_block());
-	hash_add(blocks, &block->node, (unsigned long)current->signal);
+	end(own_interceptor());
+	hash_add(interceptors, &interceptor->node, (unsigned long)current->signal);
 	for_each_decouple_seat(seat, core)
 		if (seat->lent == current->mm)
 			install(seat, &calls);
