@@ -88,6 +88,11 @@ impl<'a> Site<'a> {
             }
         }
         let packages = &Vec::from_iter(PACKAGES.split(',').map(String::from));
+        // By its name this boot also runs with --short, which spares the build of the packages.
+        if (self.is_whole || self.filter.is_some()) && wants("preemption") {
+            let (name, script) = ("preemption".into(), "preemption.sh".into());
+            self.boot(&Boot { name, script, machine: server(), packages, counts: None }, &files, tally)?;
+        }
         if self.is_whole && wants("manual") {
             for page in PAGES {
                 files.push((page.to_owned(), fs::read(self.builder.tree().root().join(page))?));
