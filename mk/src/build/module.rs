@@ -77,7 +77,15 @@ pub fn for_tests(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf>
     let key = Key::new("test modules 1").text(&vendor.identity()).path(&sources)?;
     cache.stage("test-modules", &key.finish(), |out| {
         let mut step = Step::begin(cache, "the modules that tests load", 20)?;
-        compile(tree, cache, &mut step, &sources, &["stray", "edu", "speeds", "deaf", "precise"], vendor, out)?;
+        compile(
+            tree,
+            cache,
+            &mut step,
+            &sources,
+            &["stray", "edu", "speeds", "deaf", "precise", "skylake"],
+            vendor,
+            out,
+        )?;
         step.done();
         Ok(())
     })

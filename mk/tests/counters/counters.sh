@@ -3,7 +3,7 @@
 # shellcheck source=mk/tests/tap.sh
 . ./tap.sh
 announce=progress
-processor=$1 resctrl=/sys/fs/resctrl parameters=/sys/module/decouple/parameters
+processor=$1 tracing=/sys/kernel/tracing resctrl=/sys/fs/resctrl parameters=/sys/module/decouple/parameters
 cp -n lib*.so* /usr/lib/x86_64-linux-gnu/
 install perf papi_command_line counted /usr/local/bin/
 # PAPI refuses Debian's default even to root.
@@ -90,6 +90,18 @@ no_class_left() {
 		cell dissolve && [ ! -e $resctrl/tacet-a ] && rmdir $resctrl/{one,two}
 }
 
+# aborts_with EVENTS VALUES: the core gets these values for TSX_FORCE_ABORT. QEMU ignores that register, so a probe looks.
+aborts_with() {
+	: >$tracing/trace && stat "$1" decouple -c 3 counted briefly &&
+		[ "$(sed -n 's/.* number=0x10f value=//p' $tracing/trace | xargs)" = "$2" ]
+}
+aborts_transactions() {
+	insmod skylake.ko && insmod decouple.ko &&
+		echo 'p:write decouple:decouple_write number=%si:x32 value=%dx:u8' >$tracing/kprobe_events &&
+		echo 1 >$tracing/events/kprobes/write/enable &&
+		aborts_with rc1:u,rc2:u,rc3:u '' && aborts_with rc1:u,rc2:u,rc3:u,rc4:u '1 0'
+}
+
 check 'tacet on' on --cores 3,5
 case $processor in
 amd) bandwidth=20GB/s setting=160 wrong=30% ;;
@@ -135,4 +147,5 @@ check "another processor's unit of bandwidth is refused" refuses "bandwidth $ban
 check 'a cell for which no class is left is not made' no_class_left
 check 'a cell tells that resctrl was unmounted, and gets its class again' class_lapses
 check 'tacet off' tacet off
+[ "$processor" != intel ] || check "a core aborts Skylake's transactions while it uses the fourth counter" aborts_transactions
 plan

@@ -1,5 +1,6 @@
 //! Suites whose scripts run in parallel time, so that their counts do not depend on the host.
 
+use crate::machine::job::JobFile;
 use crate::machine::parallel;
 use crate::measure::bench::rig::Rig;
 use crate::test::harness::script::Script;
@@ -37,7 +38,9 @@ const COUNTERS: [Boot; 4] = [
 ];
 
 pub fn counters(run: &Run, tally: &mut Tally) -> Result<()> {
-    boot_all(run, "counters", &COUNTERS[..if run.is_whole { COUNTERS.len() } else { 1 }], &[], tally)
+    let modules = run.builder.with_series(run.settings.kernel.unwrap_or_default()).test_modules()?;
+    let files = [("skylake.ko".to_owned(), fs_err::read(modules.join("skylake.ko"))?)];
+    boot_all(run, "counters", &COUNTERS[..if run.is_whole { COUNTERS.len() } else { 1 }], &files, &[], tally)
 }
 
 pub fn upcalls(run: &Run, tally: &mut Tally) -> Result<()> {
@@ -47,10 +50,17 @@ pub fn upcalls(run: &Run, tally: &mut Tally) -> Result<()> {
         boot("load", "upcalls.sh load", 4),
         boot(BOOT_MODE, "upcalls.sh boot", 0),
     ];
-    boot_all(run, "upcalls", &boots[..if run.is_whole { boots.len() } else { 1 }], &[1, 3], tally)
+    boot_all(run, "upcalls", &boots[..if run.is_whole { boots.len() } else { 1 }], &[], &[1, 3], tally)
 }
 
-fn boot_all(run: &Run, suite: &str, boots: &[Boot], timed_runs: &[u64], tally: &mut Tally) -> Result<()> {
+fn boot_all(
+    run: &Run,
+    suite: &str,
+    boots: &[Boot],
+    files: &[JobFile],
+    timed_runs: &[u64],
+    tally: &mut Tally,
+) -> Result<()> {
     let builder = run.builder.with_series(run.settings.kernel.unwrap_or_default());
     let rig = Rig::build(builder, suite)?;
     for boot in boots.iter().filter(|boot| run.wants(boot.name)) {
@@ -60,7 +70,7 @@ fn boot_all(run: &Run, suite: &str, boots: &[Boot], timed_runs: &[u64], tally: &
         machine.extra[option + 1] += &format!(",{}", boot.processor);
         let script = Script::default().step(suite, &format!("bash {}", boot.script));
         let start = if boot.name == BOOT_MODE { Rig::run_in_boot_mode } else { Rig::run };
-        let (outcome, quanta) = start(&rig, &title, &machine, &script.with_files(&[]))?;
+        let (outcome, quanta) = start(&rig, &title, &machine, &script.with_files(files))?;
         script.read(&outcome, &title, &|_| true, tally);
         if boot.silent_runs > 0 {
             tally.record(
