@@ -83,6 +83,12 @@ static bool read_disks(int unused, int unused_too)
 	return true;
 }
 
+static bool wait_a_while(int tenths, int unused)
+{
+	rest(0.02 + tenths / 10.0);
+	return true;
+}
+
 static void sing(struct canary *canary)
 {
 	for (;;) {
@@ -147,6 +153,11 @@ static void compare(void)
 	}
 }
 
-static const struct action actions[] = { { "disks", read_disks, 1, 1, 4 }, { } };
+static const struct action actions[] = {
+	{ "disks", read_disks, 1, 1, 4 },
+	{ "wait", wait_a_while, 16, 1, 2 },
+	{ "short-wait", wait_a_while, 3, 1, 10 },
+	{ }
+};
 
 const struct actor canaries = { actions, begin, check, NULL, compare, NULL };

@@ -50,6 +50,43 @@ static void tick(void *job)
 	((volatile struct job *)job)->ticks++;
 }
 
+static volatile long messages;
+
+static void receive(const struct decouple_message *message, void *job)
+{
+	messages++;
+}
+
+/* The module may come and go between the opening of an inbox and a message. */
+static void send_to_self(bool opens_anew)
+{
+	static struct decouple_sender *sender;
+	long before = messages;
+
+	if (opens_anew) {
+		int right;
+
+		if (sender)
+			decouple_unbind(sender);
+		EXPECT(!decouple_revoke() && (right = decouple_inbox()) >= 0 && !decouple_bind(right, &sender) &&
+		       !close(right), "a job cannot open an inbox: %s", decouple_error());
+	}
+	MUST(!decouple_send(sender, &(struct decouple_message) { }));
+	/* The player notices a job that stands still. */
+	while (messages == before)
+		compute(0.0001);
+}
+
+/* An event that has run must not lose its count. */
+static void expect_count(int event)
+{
+	static bool has_run;
+	double count = read_event(event);
+
+	EXPECT(count > 0 || (!count && !has_run), "a job's only event is not counted");
+	has_run = count > 0;
+}
+
 static void *run_briefly(void *result)
 {
 	rest(0.01);
@@ -83,7 +120,7 @@ int run_job(int slot, int kind)
 	if (kind == COUNTS)
 		MUST((event = open_event(PERF_TYPE_HARDWARE, PERF_COUNT_HW_INSTRUCTIONS, 0, -1)) >= 0);
 	if (kind == TAKES_UPCALLS)
-		MUST(!decouple_upcalls_start(&(struct decouple_handlers) { tick, NULL, (void *)job }) &&
+		MUST(!decouple_upcalls_start(&(struct decouple_handlers) { tick, receive, (void *)job }) &&
 		     !decouple_tick_every(20000000));
 	for (int i = 0; kind == STARTS_THREADS && i < 2; i++)
 		MUST(!pthread_create(&thread, NULL, start_threads, (void *)job));
@@ -96,7 +133,10 @@ int run_job(int slot, int kind)
 		/* The CPU may be offline, or outside of the job's cpuset. */
 		if (kind == BINDS_ITSELF && job->steps % 8 == 0)
 			bind_to(0, BIT((slot + job->steps / 8) % CORE_COUNT * 2));
-		EXPECT(kind != COUNTS || read_event(event) != -1, "a job's only event is not counted");
+		if (kind == COUNTS)
+			expect_count(event);
+		if (kind == TAKES_UPCALLS)
+			send_to_self(job->steps % 4 == 1);
 	}
 	_exit(0);
 }
@@ -174,16 +214,6 @@ static bool start_job(int slot, int kind)
 	return !is_refused;
 }
 
-/* Starts a job on each core but one. */
-static bool fill_node(int spare, int kind)
-{
-	bool has_started = false;
-
-	for (int slot = 0; slot < CORE_COUNT; slot++)
-		has_started |= slot != spare && start_job(slot, kind);
-	return has_started;
-}
-
 static bool stop_job(int slot, int unused)
 {
 	if (!board[slot].pid)
@@ -202,6 +232,16 @@ static bool kill_job(int slot, int unused)
 	board[slot].pid = 0;
 	end(&pid);
 	return true;
+}
+
+/* Starts a job on each core but one, and ends the job there. */
+static bool fill_node(int spare, int kind)
+{
+	bool has_changed = kill_job(spare, 0);
+
+	for (int slot = 0; slot < CORE_COUNT; slot++)
+		has_changed |= slot != spare && start_job(slot, kind);
+	return has_changed;
 }
 
 static bool finish_job(int slot, int unused)

@@ -16,12 +16,6 @@ static unsigned int usable_cpus(void)
 	return online_cpus() & ~partitioned_cpus;
 }
 
-static bool wait_a_while(int tenths, int unused)
-{
-	rest(0.02 + tenths / 10.0);
-	return true;
-}
-
 /* A real-time task computes on a CPU for some time. Linux leaves other tasks 5 % of that CPU. */
 static bool hog(int cpu, int tenths)
 {
@@ -174,8 +168,6 @@ static void reset(void)
 }
 
 static const struct action actions[] = {
-	{ "wait", wait_a_while, 16, 1, 2 },
-	{ "short-wait", wait_a_while, 3, 1, 10 },
 	{ "hog", hog, CPU_COUNT, 10, 1 },
 	{ "hog-spare", hog_spare_cpu, 25, 1, 1 },
 	{ "deadline", switch_deadline_task, 1, 1, 2 },

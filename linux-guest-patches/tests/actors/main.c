@@ -12,7 +12,7 @@
 #include "actors.h"
 #include <sys/klog.h>
 
-enum { MOST_STEPS = 1000, LONGEST_ACTION_S = 120, READ_AND_CLEAR_LOG = 4 };
+enum { MOST_STEPS = 1000, BEFORE_MODULE = 8, LONGEST_ACTION_S = 120, READ_AND_CLEAR_LOG = 4 };
 
 /* They begin and stop in this order. `cpus` switches the module off, so it is the last. */
 static const struct actor *const actors[] = {
@@ -30,35 +30,52 @@ struct step {
 			actors[i_]->function();			\
 })
 
-/* The action of all actors that has this index, or NULL. */
-static const struct action *action_at(int index)
+static const struct action *action_named(const char *name)
 {
 	for (int i = 0; i < COUNT(actors); i++)
 		for (const struct action *action = actors[i]->actions; action->name; action++)
-			if (!index--)
+			if (!strcmp(name, action->name))
 				return action;
-	return NULL;
-}
-
-static const struct action *action_named(const char *name)
-{
-	for (int i = 0; action_at(i); i++)
-		if (!strcmp(name, action_at(i)->name))
-			return action_at(i);
 	fail("no action has the name %s", name);
 }
 
-static const struct action *random_action(void)
+/* The weights of each actor's actions count @zeal times. */
+static struct step random_step(const int *zeal)
 {
-	long ticket = 0;
-	int i;
+	struct step step = { };
+	long sum = 0;
 
-	for (i = 0; action_at(i); i++)
-		ticket += action_at(i)->weight;
-	ticket = lrand48() % ticket;
-	for (i = 0; ticket >= action_at(i)->weight; i++)
-		ticket -= action_at(i)->weight;
-	return action_at(i);
+	for (int i = 0; i < COUNT(actors); i++) {
+		for (const struct action *action = actors[i]->actions; action->name; action++) {
+			sum += zeal[i] * action->weight;
+			if (sum && lrand48() % sum < zeal[i] * action->weight)
+				step.action = action;
+		}
+	}
+	step.first = lrand48() % step.action->firsts;
+	step.second = lrand48() % step.action->seconds;
+	return step;
+}
+
+/*
+ * In each list some actors rest, and others are three times as busy. With equal shares each actor
+ * would undo the states that the others need: hotplug alone leaves the module few cores.
+ */
+static void make_random_list(long seed, struct step *steps, int length)
+{
+	static const int choices[] = { 0, 1, 3 };
+	int zeal[COUNT(actors)], early_zeal[COUNT(actors)];
+
+	srand48(seed * 2654435761);
+	for (int i = 0; i < COUNT(actors); i++) {
+		zeal[i] = actors[i] == &jobs || actors[i] == &canaries ? 1 : choices[lrand48() % COUNT(choices)];
+		early_zeal[i] = actors[i] == &jobs ? 0 : zeal[i];
+	}
+	for (int i = 0; i < length; i++)
+		steps[i] = random_step(i < BEFORE_MODULE ? early_zeal : zeal);
+	/* The layouts take turns. */
+	steps[BEFORE_MODULE] = (struct step) { action_named("on"), seed % 2 };
+	steps[BEFORE_MODULE + 1] = (struct step) { action_named("fill"), lrand48() % CORE_COUNT };
 }
 
 /* Returns the number of steps. */
@@ -71,17 +88,8 @@ static int read_list(char *line, struct step *steps)
 	is_control = sscanf(line, "control %ld %d", &seed, &length) == 2;
 	if (is_control || sscanf(line, "random %ld %d", &seed, &length) == 2) {
 		MUST(length <= MOST_STEPS);
-		srand48(seed * 2654435761);
-		for (; count < length; count++) {
-			/* The module comes early, and the layouts take turns. */
-			const struct action *action = count == 5 ? action_named("on") : random_action();
-
-			steps[count] = (struct step) { action, lrand48() % action->firsts };
-			steps[count].second = lrand48() % action->seconds;
-			if (count == 5)
-				steps[count].first = seed % 2;
-		}
-		return count;
+		make_random_list(seed, steps, length);
+		return length;
 	}
 	for (char *part = strtok(line, ",\n"); part; part = strtok(NULL, ",\n"), count++) {
 		struct step *step = &steps[count];

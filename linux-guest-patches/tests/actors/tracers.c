@@ -5,6 +5,9 @@
 #include <linux/membarrier.h>
 #include "../../module/compat/prototype.h"
 
+/* The kernel with KASAN lacks this file. */
+#define TYPES	"/sys/kernel/btf/vmlinux"
+
 static void set_own_mask(void)
 {
 	/* Linux refuses this call, so it changes nothing. */
@@ -85,7 +88,7 @@ static bool switch_tracer(int with_graph, int unused)
 
 static void read_types(void)
 {
-	int file = open("/sys/kernel/btf/vmlinux", O_RDONLY);
+	int file = open(TYPES, O_RDONLY);
 	size_t size = lseek(file, 0, SEEK_END), done = 0;
 	char *content = malloc(size);
 	ssize_t count;
@@ -116,6 +119,8 @@ static bool switch_program(int index, int at_return)
 	union bpf_attr request = { };
 	int program;
 
+	if (!exists(TYPES))
+		return false;
 	if (target->link) {
 		MUST(!close(target->link));
 		target->link = 0;
@@ -155,6 +160,8 @@ static bool expect_exact_prototypes(int unused, int unused_too)
 		{ "int(task, int, int)", false }, { "int(task_struct, *, int)", false },
 	};
 
+	if (!exists(TYPES))
+		return false;
 	id_of("select_task_rq_fair");
 	for (int i = 0; i < COUNT(cases); i++)
 		EXPECT(fits_prototype(&types, find_prototype(&types, "select_task_rq_fair"), cases[i].words) ==
