@@ -89,7 +89,7 @@ pub fn start(plan: &Plan, name: &str, sysfs: &Sysfs) -> Result<bool, Error> {
             with_library,
         };
         if let Err(error) = watcher.run() {
-            watcher.say(Some(format!("warning: the watcher has failed: {error}")));
+            watcher.say(verdict::of_failure(&error, watcher.device.job(0).is_ok()));
         }
     }
     // SAFETY: ends the child without the parent's exit handlers.

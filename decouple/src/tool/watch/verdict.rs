@@ -92,6 +92,17 @@ impl Outcome<'_> {
     }
 }
 
+/// The last line of a watcher that cannot go on. A checkpointer restores a watcher with a new file, which has no job
+/// (ENOENT). If `decouple` has started the restart, the watcher `is_in_job`, and that job's own watcher takes over.
+pub fn of_failure(error: &std::io::Error, is_in_job: bool) -> Option<String> {
+    if error.raw_os_error() != Some(libc::ENOENT) {
+        return Some(format!("warning: the watcher has failed: {error}"));
+    }
+    let line =
+        "warning: it runs on Linux since its restart from a checkpoint: put decouple before the restart's command";
+    (!is_in_job).then(|| line.into())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -134,5 +145,13 @@ mod tests {
     fn a_sleeping_thread_is_told_only_if_the_compute_core_was_idle() {
         assert!(line(Threads::Main, abi::JOB_SLEEPER, [0, 1]).contains("mostly sleeps"));
         assert_eq!(line(Threads::Main, abi::JOB_SLEEPER, [0, 9]), "");
+    }
+
+    #[test]
+    fn a_restored_watcher_names_the_remedy_unless_another_job_has_the_program() {
+        let line = |errno, is_in_job| of_failure(&std::io::Error::from_raw_os_error(errno), is_in_job);
+        assert!(line(libc::ENOENT, false).unwrap().contains("put decouple before"));
+        assert_eq!(line(libc::ENOENT, true), None);
+        assert!(line(libc::ENOMEM, true).unwrap().contains("has failed"));
     }
 }
