@@ -394,7 +394,8 @@ struct decouple_block_calls {
 #define DECOUPLE_KEEP_BLOCK	_IOW('D', 23, struct decouple_block_calls)
 /*
  * Raises DECOUPLE_JOB_RECOUPLED, so that watchers close the device: with the argument 0 for the jobs
- * whose first process has ended, and with 1 for all. Needs CAP_SYS_MODULE.
+ * whose first process has ended, and with 1 for all. Sleeping threads without a core stop holding
+ * the module; 1 also interrupts their calls. Needs CAP_SYS_MODULE.
  */
 #define DECOUPLE_DISMISS	_IO('D', 24)
 
