@@ -1,10 +1,14 @@
 //! The measurements: `mk fwq` compares the time that noise costs a job, `mk run` the instructions
 //! that it takes, `mk compare` whole programs, and `mk bench` the cost of single operations.
+//!
+//! Each folder uses only later ones of this list: `bench`, `compare`, `scale`, `slowdown`, `run`.
 
 pub mod bench;
 pub mod compare;
 mod levels;
+mod reports;
 pub mod run;
+pub mod scale;
 pub mod slowdown;
 
 /// The settings of `decouple --keep-heap` (decouple/preload/src/memory.rs), as variables. A benchmark gives them to all its

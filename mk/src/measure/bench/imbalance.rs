@@ -7,7 +7,7 @@ use crate::machine::kernel_log;
 use crate::machine::qemu::Machine;
 use crate::machine::split::Split;
 use crate::machine::systems::{self, Systems};
-use crate::measure::run::output_folder;
+use crate::measure::reports::output_folder;
 use crate::support::progress::Step;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;

@@ -10,7 +10,6 @@ mod imbalance;
 pub mod kernel;
 mod linux;
 pub mod rig;
-pub mod scale;
 mod trace;
 mod upcalls;
 
@@ -21,7 +20,9 @@ use crate::machine::qemu::Machine;
 use crate::machine::split::{Service, Split};
 use crate::machine::systems::{self, Systems};
 use crate::measure::compare::apps;
-use crate::measure::run::{OPERATIONS, date, version};
+use crate::measure::reports::{date, version};
+use crate::measure::run::OPERATIONS;
+use crate::measure::scale;
 use crate::support::progress::Step;
 use anyhow::{Context, Result, bail};
 use fwq::ops::{OpFigure, Operations};

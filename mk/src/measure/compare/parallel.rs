@@ -6,7 +6,7 @@ use crate::machine::job::{JobFile, quoted};
 use crate::machine::parallel::MAX_RANKS;
 use crate::machine::split::Split;
 use crate::machine::system_table::System;
-use crate::measure::bench::scale::{self, Work};
+use crate::measure::scale::{self, Work};
 use anyhow::{Result, ensure};
 use std::path::Path;
 use std::process::ExitCode;

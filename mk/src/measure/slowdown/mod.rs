@@ -18,7 +18,7 @@ use crate::build::Builder;
 use crate::machine::names;
 use crate::machine::parallel::{MAX_RANKS, memory_mib};
 use crate::machine::system_table::System;
-use crate::measure::run::{date, output_folder, version};
+use crate::measure::reports::{date, output_folder, version};
 use crate::support::child::interrupted;
 use crate::support::{cpu_time, host_cores};
 use anyhow::{Context, Result, bail, ensure};

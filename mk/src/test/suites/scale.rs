@@ -2,7 +2,7 @@
 
 use crate::build::Builder;
 use crate::machine::system_table::System;
-use crate::measure::bench::scale::{self, Part, Work};
+use crate::measure::scale::{self, Part, Work};
 use crate::test::tally::Tally;
 use anyhow::{Result, anyhow};
 

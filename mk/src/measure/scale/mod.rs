@@ -10,7 +10,7 @@ use crate::machine::parallel::{self, Ended, Launch, MAX_RANKS, TRUE_PAUSE_NS};
 use crate::machine::system_table::System;
 use crate::machine::{kernel_log, names, qemu};
 use crate::measure::HEAP;
-use crate::measure::run::output_folder;
+use crate::measure::reports::output_folder;
 use crate::support::progress::Step;
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
