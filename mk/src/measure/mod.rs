@@ -4,6 +4,7 @@
 //! Each folder uses only later ones of this list: `bench`, `compare`, `scale`, `slowdown`, `run`.
 
 pub mod bench;
+mod chart;
 pub mod compare;
 mod levels;
 mod reports;

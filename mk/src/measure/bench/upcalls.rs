@@ -3,6 +3,7 @@
 use super::rig::Rig;
 use crate::build::{Builder, Manager};
 use crate::machine::{kernel_log, parallel};
+use crate::measure::chart::{self, Line, WIDTH};
 use anyhow::{Context, Result};
 use fs_err as fs;
 use plotters::prelude::*;
@@ -76,30 +77,18 @@ impl Figures {
     }
 
     fn plot(&self, path: &Path) -> Result<()> {
-        let area = SVGBackend::new(path, (640, 340)).into_drawing_area();
+        let area = SVGBackend::new(path, (WIDTH, 340)).into_drawing_area();
         area.fill(&WHITE)?;
-        let mut chart = ChartBuilder::on(&area)
-            .margin(12)
-            .x_label_area_size(40)
-            .y_label_area_size(70)
-            .build_cartesian_2d(0..105u32, (1.0..2e5).log_scale())?;
-        let mut mesh = chart.configure_mesh();
-        mesh.light_line_style(TRANSPARENT).label_style(("sans-serif", 14)).y_label_formatter(&|us| format!("{us:.0}"));
-        mesh.x_desc("slice, µs").y_desc("99th percentile of short requests, µs").draw()?;
+        let mut lines = Vec::new();
         for (way, label, colour) in
             [("none", "no preemption", BLACK), ("signals", "signals", RED), ("upcalls", "upcalls", BLUE)]
         {
             let points: Result<Vec<_>> =
                 SLICES_US.iter().map(|&slice| Ok((slice, self.tail_us(way, slice)?))).collect();
-            let style = colour.filled().stroke_width(2);
-            let series = chart.draw_series(LineSeries::new(points?, style).point_size(3))?;
-            series.label(label).legend(move |(x, y)| PathElement::new([(x, y), (x + 18, y)], style));
+            lines.push(Line { label, colour, points: points?, band: Vec::new() });
         }
-        chart
-            .configure_series_labels()
-            .position(SeriesLabelPosition::LowerRight)
-            .label_font(("sans-serif", 14))
-            .draw()?;
+        let titles = ["slice, µs", "99th percentile of short requests, µs"];
+        chart::draw(&area, titles, (1.0..2e5).log_scale(), |us| format!("{us:.0}"), &lines)?;
         Ok(area.present()?)
     }
 }

@@ -2,6 +2,7 @@
 
 use super::Measured;
 use crate::machine::system_table::System;
+use crate::measure::chart::{self, FONT, Line, WIDTH};
 use anyhow::Result;
 use plotters::prelude::*;
 use std::path::Path;
@@ -34,7 +35,7 @@ const ROWS: [(&str, &str); 20] = [
 const LINES: [(System, &str, &str, RGBColor); 5] = [
     (System::Stock, "", "Linux", RGBColor(0xd5, 0x5e, 0x00)),
     (System::Tuned, "", "tuned Linux", RGBColor(0xe6, 0x9f, 0x00)),
-    (System::Siblings, "-pessimistic", "Tacet, siblings at half speed", RGBColor(0x56, 0xb4, 0xe9)),
+    (System::Siblings, "-pessimistic", "siblings at half speed", RGBColor(0x56, 0xb4, 0xe9)),
     (System::WholeCores, "", "Tacet, whole cores", RGBColor(0xcc, 0x79, 0xa7)),
     (System::Siblings, "", "Tacet, siblings", RGBColor(0x00, 0x9e, 0x73)),
 ];
@@ -71,36 +72,21 @@ pub fn table(systems: &[Measured]) -> String {
 
 /// The slowdown against the ranks, quiet and under the storm.
 pub fn plot(all: &[Measured], path: &Path) -> Result<()> {
-    let area = SVGBackend::new(path, (860, 320)).into_drawing_area();
+    let area = SVGBackend::new(path, (WIDTH, 600)).into_drawing_area();
     area.fill(&WHITE)?;
     let slowdowns = all.iter().flat_map(|one| &one.figures).filter(|(key, _)| key.ends_with("slowdown"));
     let most = slowdowns.map(|(_, value)| *value).fold(0.1, f64::max);
-    let widest = all.iter().map(|one| one.ranks).max().unwrap_or(1);
     for (half, (load, title)) in
-        area.split_evenly((1, 2)).iter().zip([("quiet", "quiet"), ("storm", "with background load")])
+        area.split_evenly((2, 1)).iter().zip([("quiet", "quiet"), ("storm", "with background load")])
     {
-        let mut chart = ChartBuilder::on(half)
-            .caption(title, ("sans-serif", 17))
-            .margin(10)
-            .x_label_area_size(40)
-            .y_label_area_size(55)
-            .build_cartesian_2d(0..widest + 1, -0.03 * most..1.1 * most)?;
-        let mut mesh = chart.configure_mesh();
-        mesh.light_line_style(TRANSPARENT).label_style(("sans-serif", 14)).x_labels(8).y_labels(6);
-        mesh.x_desc("ranks").y_desc("slowdown of 100 µs steps, %").draw()?;
-        for (system, variant, label, colour) in LINES {
+        let lines = LINES.map(|(system, variant, label, colour)| {
             let point = |one: &Measured| Some((one.ranks, *one.figures.get(&format!("{load}{variant}-slowdown"))?));
             let mut points: Vec<_> = all.iter().filter(|one| one.system == system).filter_map(point).collect();
             points.sort_by_key(|point| point.0);
-            // Both layouts may lie on zero, so the lower line is wider.
-            let style = colour.filled().stroke_width(if system == System::WholeCores { 6 } else { 2 });
-            let series = chart.draw_series(LineSeries::new(points, style).point_size(3))?;
-            series.label(label).legend(move |(x, y)| PathElement::new([(x, y), (x + 18, y)], style));
-        }
-        if load == "quiet" {
-            let mut legend = chart.configure_series_labels();
-            legend.position(SeriesLabelPosition::UpperLeft).label_font(("sans-serif", 14)).draw()?;
-        }
+            Line { label, colour, points, band: Vec::new() }
+        });
+        let (half, titles) = (half.titled(title, (FONT, 17))?, ["ranks", "slowdown of 100 µs steps, %"]);
+        chart::draw(&half, titles, -0.03 * most..1.1 * most, |percent| format!("{percent:.2}"), &lines)?;
     }
     Ok(area.present()?)
 }

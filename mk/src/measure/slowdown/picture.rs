@@ -3,18 +3,14 @@
 use super::plan::Load;
 use super::report::{Clock, Report, Span};
 use crate::machine::system_table::System;
+use crate::measure::chart::{self, Area, FONT, Line, WIDTH};
 use anyhow::Result;
 use fwq::engine::Mode;
-use plotters::coord::Shift;
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
-const WIDTH: u32 = 760;
-const FONT: &str = "sans-serif";
 /// The lines have a logarithmic axis, which shows all lower values, and 0, at this percentage.
 const FLOOR: f64 = 0.001;
-
-type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 
 fn colour(system: System) -> RGBColor {
     let [red, green, blue] = system.row().colour;
@@ -38,37 +34,22 @@ fn bars(area: &Area, spans: &[(System, Span)], longest: f64) -> Result<()> {
 /// A band covers the range of each system, and the line follows its high end.
 fn lines(area: &Area, report: &Report, load: Load, mode: Mode, longest: f64) -> Result<()> {
     let (sizes, clock) = (report.values(|row| row.ranks), report.leading_clock());
-    let mut chart = ChartBuilder::on(area)
-        .margin(10)
-        .margin_right(200)
-        .x_label_area_size(40)
-        .y_label_area_size(70)
-        .build_cartesian_2d(0..sizes[sizes.len() - 1] + 1, (FLOOR / 2.0..(200.0 * longest).max(1.0)).log_scale())?;
     let label = |value: &f64| if *value <= FLOOR * 1.01 { format!("≤{FLOOR}") } else { format!("{}", *value as f32) };
-    let mut mesh = chart.configure_mesh();
-    mesh.light_line_style(TRANSPARENT).label_style((FONT, 15)).x_labels(8).y_label_formatter(&label);
-    mesh.x_desc("ranks").y_desc("slowdown, %").draw()?;
-    for (system, y) in report.values(|row| row.system).into_iter().zip((30..).step_by(24)) {
+    let line = |system: System| {
         let ends = |end: fn(Span) -> f64| {
             let point =
                 |&ranks| Some((ranks, (100.0 * end(report.slowdown(clock, ranks, load, system, mode)?)).max(FLOOR)));
             Vec::from_iter(sizes.iter().filter_map(point))
         };
-        let (high, low) = (ends(|span| span.high), ends(|span| span.low));
-        let outline = Vec::from_iter(high.iter().chain(low.iter().rev()).copied());
-        chart.draw_series([Polygon::new(outline, colour(system).mix(0.12))])?;
-        let style = colour(system).filled().stroke_width(2);
-        // Tuned Linux often has the same figure as Tacet, whose points are drawn later.
-        chart.draw_series(LineSeries::new(high, style).point_size(if system.decouples() { 3 } else { 6 }))?;
-        let x = WIDTH as i32 - 190;
-        area.draw(&PathElement::new([(x, y), (x + 18, y)], style))?;
-        area.draw_text(
-            system.row().title,
-            &TextStyle::from((FONT, 16)).pos(Pos::new(HPos::Left, VPos::Center)),
-            (x + 24, y),
-        )?;
-    }
-    Ok(())
+        Line {
+            label: system.row().title,
+            colour: colour(system),
+            points: ends(|span| span.high),
+            band: ends(|span| span.low),
+        }
+    };
+    let lines = Vec::from_iter(report.values(|row| row.system).into_iter().map(line));
+    chart::draw(area, ["ranks", "slowdown, %"], (FLOOR / 2.0..(200.0 * longest).max(1.0)).log_scale(), label, &lines)
 }
 
 /// One panel for each load, all with the same scale. The report has rows of this mode.
