@@ -16,10 +16,15 @@ ROUNDS = 10
 world = MPI.COMM_WORLD
 total = Counter()
 for turn in range(ROUNDS):
+    # The first round warms up.
+    if turn == 1:
+        begun = MPI.Wtime()
     share = range(world.rank, WORDS // ROUNDS, world.size)
     counts = Counter(f"word{(i * i + turn) % 997}" for i in share)
     for other in world.allgather(counts):
         total.update(other)
+seconds = MPI.Wtime() - begun
 assert world.allreduce(sum(total.values())) == world.size * WORDS
 if world.rank == 0:
+    print("loop:", seconds, "s")
     print("answer:", len(total), total.most_common(1)[0][1], sum(int(word[4:]) * n for word, n in total.items()))

@@ -9,6 +9,8 @@ passes='' ranks='' tacet_on='' decouple='' heap='' has_siblings='' is_confined='
 . ./settings
 # shellcheck source=mk/fwq-guest/loads.sh
 . ./loads.sh
+# shellcheck source=mk/fwq-guest/confine.sh
+. ./confine.sh
 export OMPI_MCA_rmaps_base_oversubscribe=0
 
 # Starts and stops the load of each pass. This work is no part of a load, so it keeps off the ranks' cores.
@@ -33,7 +35,7 @@ conduct() {
 
 tar -xf daemons.tar -C / --keep-directory-symlink
 $tacet_on
-[ -z "$is_confined" ] || confine
+[ -z "$is_confined" ] || { confine "$spare_cpu" && any_cpu=$spare_cpu; }
 if [ -n "$has_siblings" ]; then
 	./control follow-tasks "$(grep -m 1 ' __switch_to$' /proc/kallsyms)"
 	./control compete

@@ -6,19 +6,6 @@ operations=$PWD/results/operations
 touch "$operations"
 any_cpu=$(sed -n 's/^Cpus_allowed_list:\s*//p' /proc/self/status)
 
-# Keeps Linux's other work on the CPU without a rank, as far as a site can without a reboot. The loads then start there.
-confine() {
-	local mask irq task word
-	mask=$(printf %x $((1 << spare_cpu % 32)))
-	for ((word = 0; word < spare_cpu / 32; word++)); do mask+=,00000000; done
-	echo "$mask" | tee /proc/irq/default_smp_affinity >/sys/devices/virtual/workqueue/cpumask
-	sysctl -q kernel.watchdog_cpumask="$spare_cpu" vm.stat_interval=120
-	# Linux refuses the interrupts and kernel threads that belong to one CPU.
-	for irq in /proc/irq/[0-9]*; do echo "$mask" 2>/dev/null >"$irq/smp_affinity" || :; done
-	for task in 1 2 $(pgrep -P 2); do taskset -pc "$spare_cpu" "$task" >/dev/null 2>&1 || :; done
-	any_cpu=$spare_cpu
-}
-
 note() { read -r uptime _ </proc/uptime && echo "$1 $uptime" >>"$operations"; }
 
 # Prometheus asks the exporter for the node's metrics.
@@ -42,7 +29,7 @@ every() {
 
 has_daemons() { [[ $1 = daemons || $1 = second-job ]]; }
 
-# Only `confine` binds these to a CPU.
+# Only confined Linux binds these to a CPU.
 start_daemons() {
 	cat >/run/rsyslog.conf <<-'END'
 		module(load="imuxsock")

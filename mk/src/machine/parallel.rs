@@ -13,7 +13,7 @@ use std::process::Command;
 use std::time::Duration;
 
 /// QEMU executes the string instructions of ERMS byte by byte. INVLPGB is not timed.
-const CPU: &str = "max,-cx16,-erms,-la57,-pcid";
+pub const CPU: &str = "max,-cx16,-erms,-la57,-pcid";
 
 /// These words for Linux make a run repeat exactly, spare the boot its calibrations, and end the machine at an oops.
 const WORDS: &str = "nokaslr norandmaps cryptomgr.notests tsc=reliable tsc_early_khz=1000000 lpj=4000000 oops=panic";

@@ -18,7 +18,7 @@ measure() {
 	done >>results/figures
 }
 
-confine
+confined_linux
 measure linux
 siblings
 measure siblings decouple

@@ -60,7 +60,7 @@ decoupled() {
 	check "$2: no call misses an action of a decoupled thread" races spinner decouple --threads all -c "$3,$4"
 }
 
-confine
+confined_linux
 ./single linux 1000 >figures
 ./cases >answers.linux
 job 8 ./stepper linux 100 300 none clock >>figures

@@ -1,18 +1,9 @@
 # shellcheck shell=bash
-# The systems of calls.sh and bench.sh. The machine has two hardware threads in each core, and Linux uses the first.
-chmod +x single race cases turns stepper
+# The systems of calls.sh, bench.sh and loops.sh. The machine has two hardware threads in each core, and Linux uses the first.
+# shellcheck source=mk/fwq-guest/confine.sh
+. ./confine.sh
 
-# Moves interrupts, unbound work and kernel threads to CPU 0, as a site can without a reboot.
-confine() {
-	local irq task
-	echo off >/sys/devices/system/cpu/smt/control
-	# Linux refuses to move an interrupt or a thread that belongs to one CPU.
-	for irq in /proc/irq/[0-9]*; do echo 0 2>/dev/null >"$irq/smp_affinity_list" || true; done
-	echo 1 >/sys/devices/virtual/workqueue/cpumask
-	echo 0 >/proc/sys/kernel/watchdog_cpumask
-	for task in 2 $(ps -o pid= --ppid 2); do taskset -pc 0 "$task" >/dev/null 2>&1 || true; done
-}
-
+confined_linux() { echo off >/sys/devices/system/cpu/smt/control && confine 0; }
 siblings() { tacet on --module decouple.ko --siblings --accept-smt-risk >/dev/null; }
 whole_cores() { tacet on --module decouple.ko --cores "$(seq -s , 2 2 $((2 * $1)))" >/dev/null; }
 

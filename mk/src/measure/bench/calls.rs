@@ -77,7 +77,9 @@ impl Figures {
 }
 
 pub fn run(builder: &Builder, &Arguments { ranks, ref parts }: &Arguments) -> Result<ExitCode> {
-    let rig = Rig::build(builder.with_manager(Manager::Absent), "calls")?;
+    let mut rig = Rig::build(builder.with_manager(Manager::Absent), "calls")?;
+    rig.pause_ns = parallel::LONG_PAUSE_NS;
+    rig.guess_seconds = 15 * ranks.max(8);
     let names = Vec::from_iter(parts.iter().filter_map(Part::to_possible_value).map(|part| part.get_name().to_owned()));
     let job = ("job.sh".to_owned(), format!("exec bash bench.sh {ranks} {}\n", names.join(" ")).into_bytes());
     let (outcome, _) = rig.run("calls", &parallel::machine(ranks + 1, 2, ranks, 1), &[job])?;

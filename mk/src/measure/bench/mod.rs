@@ -9,6 +9,7 @@ mod earlier;
 mod imbalance;
 pub mod kernel;
 mod linux;
+mod loops;
 pub mod rig;
 mod trace;
 mod upcalls;
@@ -29,6 +30,7 @@ use fwq::ops::{OpFigure, Operations};
 use fwq::report::System;
 use fwq::stored::BENCH;
 use kernel::{KernelFigure, Measured};
+use loops::MainLoops;
 use serde::Serialize;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -75,7 +77,12 @@ pub struct Arguments {
 #[derive(clap::Subcommand)]
 pub enum Suite {
     /// Real programs: the time that each takes on vendor Linux and on Tacet
-    Apps(apps::Arguments),
+    Apps {
+        #[command(flatten)]
+        options: apps::Arguments,
+        #[command(flatten)]
+        loops: MainLoops,
+    },
     /// A job of uneven work: with one rank per core, and with several ranks that take turns on a
     /// core
     Imbalance(imbalance::Arguments),
@@ -144,12 +151,14 @@ impl Arguments {
     /// Whether a QEMU is to be built.
     pub fn wants_own_qemu(&self) -> bool {
         matches!(self.suite, Some(Suite::Calls(_) | Suite::Scale(_) | Suite::Upcalls(_)))
+            || matches!(&self.suite, Some(Suite::Apps { options, loops }) if loops.is_wanted() || options.parallel.is_wanted())
     }
 
     /// Refuses options that are wrong, before anything is built.
     pub fn check(&self) -> Result<()> {
         match &self.suite {
-            Some(Suite::Apps(options)) => return options.check(),
+            Some(Suite::Apps { options, loops }) if loops.is_wanted() => return MainLoops::check(options),
+            Some(Suite::Apps { options, .. }) => return options.check(),
             Some(Suite::Imbalance(options)) => return options.check(),
             Some(_) => return Ok(()),
             None => {}
@@ -168,7 +177,8 @@ impl Arguments {
 /// Measures and prints.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     match &options.suite {
-        Some(Suite::Apps(options)) => return apps::run(builder, options),
+        Some(Suite::Apps { options, loops }) if loops.is_wanted() => return loops.run(builder, options),
+        Some(Suite::Apps { options, .. }) => return apps::run(builder, options),
         Some(Suite::Imbalance(options)) => return imbalance::run(builder, options),
         Some(Suite::Cells(options)) => return cells::run(builder, options),
         Some(Suite::Scale(options)) => return scale::run(builder, options),

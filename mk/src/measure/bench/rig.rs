@@ -14,6 +14,13 @@ use std::process::Command;
 pub struct Rig<'a> {
     builder: Builder<'a>,
     files: Vec<JobFile>,
+    /// Further packages of Debian's for the image.
+    pub packages: Vec<String>,
+    pub kernel_arguments: &'static str,
+    /// The price of PAUSE until a program sets another.
+    pub pause_ns: u32,
+    /// The expected time of a boot on the host.
+    pub guess_seconds: u32,
 }
 
 impl<'a> Rig<'a> {
@@ -31,13 +38,25 @@ impl<'a> Rig<'a> {
         for name in sorted_names(out.path())? {
             files.push((name.clone(), fs::read(out.path().join(name))?));
         }
-        Ok(Self { builder, files })
+        // Linux divides the cache of the emulated Cascade Lake only on request.
+        Ok(Self {
+            builder,
+            files,
+            packages: Vec::new(),
+            kernel_arguments: "rdt=l3cat",
+            pause_ns: TRUE_PAUSE_NS,
+            guess_seconds: 120,
+        })
     }
 
     /// Runs the job.sh among `files`. Also returns the emulator's lines about delayed quanta (mk/qemu/quanta.c).
     pub fn run(&self, title: &str, machine: &Machine, files: &[JobFile]) -> Result<(Outcome, String)> {
-        // Linux divides the cache of the emulated Cascade Lake only on request.
-        self.run_on(System::Vendor { kernel: &self.builder.vendor()?, arguments: "rdt=l3cat" }, title, machine, files)
+        self.run_on(
+            System::Vendor { kernel: &self.builder.vendor()?, arguments: self.kernel_arguments },
+            title,
+            machine,
+            files,
+        )
     }
 
     /// The same with the small guest Linux, on the machine's first core.
@@ -47,8 +66,9 @@ impl<'a> Rig<'a> {
     }
 
     fn run_on(&self, system: System, title: &str, machine: &Machine, files: &[JobFile]) -> Result<(Outcome, String)> {
-        let (image, files) = (&self.builder.vendor_image_with(&[])?, &[files, &self.files].concat());
-        let launch = Launch { title, machine, system, image, files, pause_ns: TRUE_PAUSE_NS, guess_seconds: 120 };
+        let (image, files) = (&self.builder.vendor_image_with(&self.packages)?, &[files, &self.files].concat());
+        let Self { pause_ns, guess_seconds, .. } = *self;
+        let launch = Launch { title, machine, system, image, files, pause_ns, guess_seconds };
         let Ended { outcome, quanta, progress } = launch.run(&self.builder)?;
         outcome.expect_success(&format!("{title}, {progress}"))?;
         Ok((outcome, quanta))

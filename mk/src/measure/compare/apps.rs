@@ -30,18 +30,19 @@ has one for each emulated core, and the storm disturbs no program by taking its 
 
 Examples:
   mk bench apps
+  mk bench apps --cores 9 --main-loops
   mk bench apps --only stencil,hpcc --repeat 3
   mk bench apps --cores 2 --activity quiet,storm
   mk bench apps --cores 17 --parallel-time
   mk bench apps --undecoupled")]
 pub struct Arguments {
     #[command(flatten)]
-    split: Split,
+    pub split: Split,
     #[command(flatten)]
-    parallel: ParallelTime,
+    pub parallel: ParallelTime,
     /// Only programs whose name contains one of these
     #[arg(long, value_delimiter = ',', value_name = "WORD")]
-    only: Vec<String>,
+    pub only: Vec<String>,
     /// Systems to compare [default: vendor,vendor-tuned,tacet-decoupled]
     #[arg(long, value_delimiter = ',', value_parser = names::measured())]
     systems: Vec<System>,
@@ -53,7 +54,7 @@ pub struct Arguments {
     repeat: u32,
     /// Where the report goes [default: out/apps-DATE in the checkout; without one, in the current folder]
     #[arg(long)]
-    out: Option<PathBuf>,
+    pub out: Option<PathBuf>,
     /// Instead print the instructions of the programs, undecoupled: on vendor Linux, with the module, and under its guard
     #[arg(long, conflicts_with_all = ["systems", "activity", "out", "parallel_time"])]
     undecoupled: bool,
@@ -100,7 +101,7 @@ const ALL: [(&str, &str, Cores, &str); 8] = [
 ];
 
 /// The programs' input files.
-fn files(ranks: usize) -> Vec<JobFile> {
+pub fn files(ranks: usize) -> Vec<JobFile> {
     // The process grid is as square as possible: the number of rows is the greatest divisor up to
     // the square root.
     let rows = (1..=ranks.isqrt()).rev().find(|rows| ranks.is_multiple_of(*rows)).unwrap_or(1);
@@ -132,11 +133,15 @@ impl Arguments {
         Ok(())
     }
 
+    pub fn wants(&self, program: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|word| program.contains(word))
+    }
+
     fn programs(&self) -> Vec<(&'static str, Program)> {
         let compute = self.split.compute().len() as u32;
         let wanted = |name: &str, cores| {
             let fits = compute > 1 || !matches!(cores, Cores::Pair);
-            fits && (self.only.is_empty() || self.only.iter().any(|word| name.contains(word)))
+            fits && self.wants(name)
         };
         let program = |(name, command, cores, answer): (&'static str, &str, Cores, &str)| {
             let (ranks, threads) = match cores {

@@ -37,7 +37,9 @@ fn guest_files(builder: &Builder) -> Result<Vec<JobFile>> {
     let (sources, folder) = (builder.tree().root().join(GUEST), tempfile::tempdir()?);
     let mut step = Step::begin(builder.cache(), "the loads", 2)?;
     let mut files = vec![("daemons.tar".to_owned(), fs::read(builder.load(build::Load::Daemons)?)?)];
-    files.push(("loads.sh".to_owned(), fs::read(sources.join("loads.sh"))?));
+    for name in ["confine.sh", "loads.sh"] {
+        files.push((name.to_owned(), fs::read(sources.join(name))?));
+    }
     for (name, options) in [
         ("control", "control.c"),
         ("rest.so", "-shared -fPIC rest.c"),

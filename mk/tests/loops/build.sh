@@ -1,0 +1,5 @@
+#!/bin/sh
+# The files of `mk bench apps --main-loops`: build.sh OUT
+set -e
+cp loops.sh water.mdp ../calls/systems.sh ../../fwq-guest/confine.sh "$1"
+mpicc -O2 -Wall -Werror -shared -fPIC -o "$1/pace.so" pace.c

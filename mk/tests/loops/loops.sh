@@ -1,0 +1,61 @@
+# shellcheck shell=bash
+# The programs of `mk bench apps --main-loops`. mk writes a job that sets `ranks`, and then calls `measure` for each figure.
+# shellcheck source=mk/tests/calls/systems.sh
+. ./systems.sh
+ranks=${ranks:?}
+export OMP_NUM_THREADS=1 OPENBLAS_NUM_THREADS=1 GMX_MAXBACKUP=-1
+mv work/* .
+# In the shorter runs the first touches of Open MPI's buffers would decide.
+sed -i 's/^200$/400/' hpccinf.txt
+sed -i 's/^ROUNDS = .*/ROUNDS = 30/' words.py
+
+# Each program's function gets the launcher's words. It prints the main loop's milliseconds, and then the program's answer.
+
+lammps() {
+	{ sed 's/^run .*/run 20/' in.melt && echo 'run 100'; } >in.longer
+	"$@" lmp -in in.longer -log none >output || return
+	awk '/^Loop time/ { ms = 1000 * $4 } $1 == 120 { answer = $0 } END { print ms, answer }' output
+}
+
+make_water() {
+	printf '#include "oplsaa.ff/%s.itp"\n' forcefield spce >topol.top
+	printf '[ system ]\nwater\n[ molecules ]\nSOL 216\n' >>topol.top
+	gmx grompp -f water.mdp -c /usr/share/gromacs/top/spc216.gro
+}
+
+# GROMACS prints seconds with too few digits. So the time of 31 steps of 1 fs comes from its nanoseconds per day.
+gromacs() {
+	[ -e topol.tpr ] || make_water >output || return
+	"$@" gmx_mpi mdrun -reprod -pin off -npme 0 -resetstep 50 -noconfout >output || return
+	awk '/^Performance:/ { ms = 31e-6 * 86400e3 / $2 } / Potential / { getline answer } END { print ms, answer }' md.log
+}
+
+# hpcc has no main loop, so the figure is the time of HPL and both parallel RandomAccess. It has no warm-up either, so cat reads its code.
+hpcc() {
+	rm -f hpccoutf.txt
+	ldd /usr/bin/hpcc | grep -o '/[^ ]*' | xargs cat /usr/bin/hpcc >/dev/null
+	"$@" hpcc >output || return
+	awk -F = '/^(HPL|MPIRandomAccess|MPIRandomAccess_LCG)_time=/ { ms += 1000 * $2 }
+		/^(Success|HPL_RnormI)=/ { answer = answer $0 } END { print ms, answer }' hpccoutf.txt
+}
+
+words() {
+	"$@" python3 words.py >output || return
+	awk '/^loop:/ { ms = 1000 * $2 } /^answer:/ { answer = $0 } END { print ms, answer }' output
+}
+
+# with_threads CORES COMMAND...: one rank, with a thread on each core from the second on.
+with_threads() {
+	echo "rank 0=localhost slot=1-$1" >rankfile
+	OMP_NUM_THREADS=$1 OMP_PROC_BIND=true mpirun -n 1 --rankfile rankfile "${@:2}"
+}
+
+# measure TITLE NAME PROGRAM LAUNCHER WORDS...: a run that fails leaves only results/NAME.log.
+measure() {
+	local line
+	echo "progress: $1"
+	: >output
+	line=$(MPIEXEC_TIMEOUT=60 "$3" "$4" "$ranks" env LD_PRELOAD="$PWD/pace.so" "${@:5}" 2>"results/$2.log") &&
+		echo "$line" >"results/$2"
+	cat output >>"results/$2.log"
+}
