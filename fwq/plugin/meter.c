@@ -1,7 +1,7 @@
 /*
  * The noise meter: a QEMU TCG plugin that counts, for each work quantum and each vCPU, the instructions that the core
  * executed, split into user and kernel mode, the entries into kernel mode, the system calls, the times the core
- * went idle, and the part of the user mode that lay inside of MPI's calls. A quantum is what lies between the markers of fwq/asm/quantum.s. docs/measuring.md says what the counts
+ * went idle, and the part of the user mode that lay inside of MPI's calls. A quantum is what lies between the markers of fwq/asm/quantum.s. docs/meter.md says what the counts
  * mean and where they end.
  *
  *   build   gcc -shared -fPIC -O2 -Wall -o libtacet-meter.so meter.c

@@ -23,9 +23,7 @@ pub struct Sharing {
 
 impl Sharing {
     fn median(&self) -> f64 {
-        let mut sorted = self.seconds.clone();
-        sorted.sort_by(f64::total_cmp);
-        sorted.get(sorted.len() / 2).copied().unwrap_or(f64::NAN)
+        crate::stats::median(self.seconds.iter().copied()).unwrap_or(f64::NAN)
     }
 }
 

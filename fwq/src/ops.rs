@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Error, Result};
 use crate::host::{Machine, Placement};
 use crate::meter::{Counts, Meter, Window};
-use crate::stats::{Summary, percentile};
+use crate::stats::Summary;
 use crate::stored;
 
 /// The first release stored no names. These are the names of its operations, by their number.
@@ -169,9 +169,7 @@ fn windows<'a>(op: &Timed, meter: &'a Meter) -> Result<Vec<&'a [Window]>> {
 }
 
 fn median(samples: &[&[Window]], f: &dyn Fn(&[Window]) -> u64) -> u64 {
-    let mut values: Vec<u64> = samples.iter().map(|w| f(w)).collect();
-    values.sort_unstable();
-    percentile(&values, 0.5)
+    crate::stats::median(samples.iter().map(|w| f(w))).expect("an operation has samples")
 }
 
 #[cfg(test)]

@@ -28,6 +28,15 @@ pub fn percentile(sorted: &[u64], q: f64) -> u64 {
     sorted[rank.clamp(1, sorted.len()) - 1]
 }
 
+/// The middle value, and of two middle values the lower one. None without values.
+pub fn median<T: Copy + PartialOrd>(values: impl IntoIterator<Item = T>) -> Option<T> {
+    let mut sorted = Vec::from_iter(values);
+    // NaN counts as the greatest value.
+    let is_nan = |value: &T| value.partial_cmp(value).is_none();
+    sorted.sort_by(|a, b| a.partial_cmp(b).unwrap_or_else(|| is_nan(a).cmp(&is_nan(b))));
+    sorted.get(sorted.len().checked_sub(1)? / 2).copied()
+}
+
 impl Summary {
     /// None without samples.
     pub fn of(values: &[u64]) -> Option<Self> {
@@ -111,6 +120,12 @@ impl StepCost {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_median_of_an_even_count_is_the_lower_middle_value() {
+        assert_eq!([median([4, 1, 3, 2]), median([3, 1, 2]), median([])], [Some(2), Some(2), None]);
+        assert_eq!(median([f64::NAN, 2.0, 1.0]), Some(2.0));
+    }
 
     #[test]
     fn figures_of_a_known_vector() {

@@ -128,9 +128,7 @@ pub(crate) struct Group<'a> {
 impl Group<'_> {
     /// The median of a figure; of two middle values the lower one.
     pub fn median(&self, figure: impl Fn(&ProgramRun) -> f64) -> Option<f64> {
-        let mut values: Vec<f64> = self.good.iter().map(|run| figure(run)).collect();
-        values.sort_by(f64::total_cmp);
-        values.get(values.len().checked_sub(1)? / 2).copied()
+        crate::stats::median(self.good.iter().map(|run| figure(run)))
     }
 
     pub fn seconds(&self, part: Part) -> Option<f64> {

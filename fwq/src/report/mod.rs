@@ -1,7 +1,7 @@
 //! The report: recordings and counts joined, judged, printed, drawn.
 //!
 //! `report.json` holds all that `report.html` shows; field by field it is described at [`Report`] and in
-//! docs/measuring.md.
+//! docs/meter.md.
 
 pub(crate) mod html;
 pub(crate) mod plot;

@@ -5,7 +5,6 @@ use comfy_table::{CellAlignment, Table};
 
 use super::kernels::Room;
 use super::measure::{Block, Measured};
-use crate::stats::percentile;
 
 /// Extra time of the slowest over the fastest, in percent.
 pub fn variation(times: &[u64]) -> f64 {
@@ -14,9 +13,7 @@ pub fn variation(times: &[u64]) -> f64 {
 }
 
 pub fn median(times: &[u64]) -> u64 {
-    let mut sorted = times.to_vec();
-    sorted.sort_unstable();
-    percentile(&sorted, 0.5)
+    crate::stats::median(times.iter().copied()).expect("a core has repetitions")
 }
 
 /// The fewest and the most events of a repetition.

@@ -8,6 +8,7 @@ use crate::support::progress::Step;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use fwq::meter::Meter;
+use fwq::stats::median;
 use serde::Serialize;
 use std::path::Path;
 use std::process::Stdio;
@@ -128,12 +129,7 @@ pub fn measure(builder: &Builder, kernel: &Kernel, plugin: &Path) -> Result<Meas
 /// Median user and kernel instructions of a window's operation, on the core that executed it.
 fn medians(meter: &Meter, id: u8) -> Option<(u64, u64)> {
     let windows = || meter.windows.iter().filter(|window| window.id == id && window.vcpu == window.vcpu_begin);
-    Some((median(windows().map(|w| w.counts.user).collect())?, median(windows().map(|w| w.counts.kernel).collect())?))
-}
-
-fn median(mut values: Vec<u64>) -> Option<u64> {
-    values.sort_unstable();
-    values.get(values.len() / 2).copied()
+    Some((median(windows().map(|w| w.counts.user))?, median(windows().map(|w| w.counts.kernel))?))
 }
 
 impl Measured {
@@ -172,7 +168,7 @@ impl Measured {
         // One instruction belongs to the closing marker, or in the first half to the system call
         // itself.
         let count = |parts: &[&[u64]], own: fn(u64) -> bool| {
-            median(parts.iter().map(|part| part.iter().filter(|&&a| own(a)).count() as u64).collect()).unwrap_or(0)
+            median(parts.iter().map(|part| part.iter().filter(|&&a| own(a)).count() as u64)).unwrap_or(0)
         };
         let user = |a: u64| a & KERNEL == 0;
         let kernel = |a: u64| a & KERNEL != 0;

@@ -301,7 +301,7 @@ fn print_boots(boots: &[Boots]) {
     println!("\nboot to the first command, s: fastest, median, slowest");
     for boots in boots {
         let (fastest, slowest) = (boots.seconds[0], boots.seconds[boots.seconds.len() - 1]);
-        let median = boots.seconds[boots.seconds.len() / 2];
+        let median = fwq::stats::median(&boots.seconds).expect("--boots is 1 at least");
         println!("{:20} {fastest:6.2} {median:6.2} {slowest:6.2}", boots.system);
     }
 }

@@ -6,7 +6,7 @@ use crate::measure::levels;
 use anyhow::Result;
 use fwq::comparison::ProgramRun;
 use fwq::report::System;
-use fwq::stats::percentile;
+use fwq::stats::median;
 use std::process::ExitCode;
 
 /// The boots that are compared: name, system, and words for the kernel.
@@ -49,11 +49,7 @@ fn medians(runs: &[Vec<ProgramRun>; 3]) -> Result<[u64; 3], String> {
     }
     let all =
         |run: &ProgramRun| run.program_insns + run.mpi_insns + run.kernel_insns + run.stolen_insns + run.service_insns;
-    Ok(runs.each_ref().map(|own| {
-        let mut counts: Vec<u64> = own.iter().map(all).collect();
-        counts.sort_unstable();
-        percentile(&counts, 0.5)
-    }))
+    Ok(runs.each_ref().map(|own| median(own.iter().map(all)).expect("--repeat is 1 at least")))
 }
 
 #[cfg(test)]
