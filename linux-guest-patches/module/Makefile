@@ -61,6 +61,9 @@ endif
 ifeq ($(shell grep -w x64_sys_call $(srctree)/arch/x86/include/asm/syscall.h),)
 ccflags-y += -DLACKS_X64_SYS_CALL
 endif
+ifneq ($(shell grep -w mm_cid_next_scan $(srctree)/include/linux/mm_types.h),)
+ccflags-y += -DHAS_MM_CID_SCAN
+endif
 # The rest has changed between Linux 6.12 and 7.3.
 ifneq ($(shell grep -w user_alloc_needs_zeroing $(srctree)/include/linux/mm.h),)
 ccflags-y += -DTRUSTS_INIT_ON_ALLOC

@@ -43,7 +43,7 @@ static void wake_contexts(void)
 
 	spin_lock(&decouple_lock);
 	for_each_decouple_seat(seat, core) {
-		decouple_put_off_numa_scan(seat);
+		decouple_put_off_scans(seat);
 		if (!decouple_runs(seat))
 			continue;
 		decouple_check_life(seat);
@@ -160,6 +160,7 @@ void decouple_monitor_exit(void)
 	cancel_delayed_work_sync(&monitor);
 	/* The last round may have started the watchdog again. */
 	cancel_delayed_work_sync(&watchdog);
+	decouple_futex_exit();
 	if (unbound)
 		destroy_workqueue(unbound);
 	cpu_latency_qos_remove_request(&latency);

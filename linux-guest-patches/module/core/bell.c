@@ -22,6 +22,8 @@ MODULE_PARM_DESC(bells, "the most interrupt vectors that the cores take from Lin
 
 /* Linux's number of each bell; 0 until a core needs the bell. */
 static int irqs[MK_MAX_CORES];
+/* The vector and the CPU of each core's bell. To look them up would slow each sleep of a context. */
+static struct irq_cfg *targets[MK_MAX_CORES];
 static int hotplug;
 
 /* Returns 0, or -EINVAL after a line in the log. */
@@ -88,6 +90,7 @@ static int add_bell(struct decouple_seat *seat)
 	if (result < 0)
 		return result;
 	*irq = result;
+	targets[core] = irqd_cfg(irq_get_irq_data(*irq));
 	/* A core would go on ringing the old vector if irqbalance moved the interrupt. */
 	result = request_irq(*irq, rung, IRQF_SHARED | IRQF_NO_THREAD | IRQF_NOBALANCING,
 			     "decouple", seat);
@@ -152,7 +155,7 @@ void decouple_bells_exit(void)
 /* Has the core of @seat ring when it gives the frame. Linux may have moved the interrupt. */
 void decouple_set_bell(struct decouple_seat *seat)
 {
-	struct irq_cfg *cfg = irqd_cfg(irq_get_irq_data(seat->irq));
+	struct irq_cfg *cfg = targets[seat->core->number];
 
 	/* The core writes its state before it reads the bell: one notices the other. */
 	smp_store_mb(seat->link->bell, (u64)cfg->dest_apicid << 32 | cfg->vector |

@@ -14,8 +14,8 @@
 #include "compat/hook.h"
 #include "memory.h"
 
-/* NUMA balancing returns so long after the last round of the monitor. */
-#define NUMA_DELAY	(2 * HZ)
+/* Linux's scans return so long after the last round of the monitor. */
+#define SCAN_DELAY	(2 * HZ)
 
 /*
  * The tasks that compact now. A task that finds no room here, or that began before the module's
@@ -206,13 +206,24 @@ void decouple_keep_pages(void)
 			decouple_enable_hook(&hooks[i]);
 }
 
-/* Keeps NUMA balancing off the address space of @seat for the next rounds. decouple_lock is held. */
-void decouple_put_off_numa_scan(struct decouple_seat *seat)
+static void __maybe_unused put_off(unsigned long *next_scan)
 {
-#ifdef CONFIG_NUMA_BALANCING
-	unsigned long earliest = jiffies + NUMA_DELAY;
+	unsigned long earliest = jiffies + SCAN_DELAY;
 
-	if (seat->mm && time_before(READ_ONCE(seat->mm->numa_next_scan), earliest))
-		WRITE_ONCE(seat->mm->numa_next_scan, earliest);
+	if (time_before(READ_ONCE(*next_scan), earliest))
+		WRITE_ONCE(*next_scan, earliest);
+}
+
+/* Keeps Linux's periodic scans off the address space of @seat for now. decouple_lock is held. */
+void decouple_put_off_scans(struct decouple_seat *seat)
+{
+	if (!seat->mm)
+		return;
+#ifdef CONFIG_NUMA_BALANCING
+	put_off(&seat->mm->numa_next_scan);
+#endif
+#if defined(CONFIG_SCHED_MM_CID) && defined(HAS_MM_CID_SCAN)
+	/* This scan of all CPUs only compacts rseq's ids, and would delay the thread's next call. */
+	put_off(&seat->mm->mm_cid_next_scan);
 #endif
 }

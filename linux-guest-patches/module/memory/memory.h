@@ -26,7 +26,7 @@ void decouple_merge_now(struct decouple_seat *seat);
 
 /* keep.c */
 void decouple_keep_pages(void);
-void decouple_put_off_numa_scan(struct decouple_seat *seat);
+void decouple_put_off_scans(struct decouple_seat *seat);
 void decouple_compaction_begins(void *data);
 void decouple_compaction_ends(void *data);
 

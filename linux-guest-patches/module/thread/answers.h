@@ -47,6 +47,7 @@ struct decouple_answers {
 	bool hears_signals;	/* signals is in its queue */
 	struct wait_queue_entry signals;
 	unsigned int mask_changes;
+	u64 mask_tsc;		/* when Linux last learned the mask */
 };
 
 /* peers.c */
@@ -59,6 +60,7 @@ void decouple_before_epoll(struct decouple_answers *a, int fd);
 int decouple_poll_news(struct decouple_answers *a, struct pollfd __user *array, unsigned int count);
 void decouple_offer_poll(struct decouple_answers *a, void __user *array, unsigned int count);
 void decouple_offer_epoll(struct decouple_answers *a, int fd);
+unsigned long decouple_withdrawn_polls(struct decouple_answers *a);
 void decouple_renew_polls(struct decouple_answers *a);
 void decouple_drop_polls(struct decouple_answers *a, int fd);
 

@@ -9,9 +9,11 @@
  */
 #include <linux/sched/signal.h>
 #include <linux/sched/task_stack.h>
+#include <linux/workqueue.h>
 #include <uapi/linux/futex.h>
 #include <asm/unistd.h>
 #include "compat/hook.h"
+#include "steer/steer.h"
 #include "thread.h"
 
 /* The probe slows all futexes of the machine. So a thread must first make so many idle wakes. */
@@ -20,8 +22,16 @@
 /* Older kernels lack the names of these calls. */
 enum { CALL_WAITV = 449, CALL_WAIT = 455, CALL_REQUEUE = 456 };
 
-/* To switch the probe takes milliseconds, so the monitor does it. decouple_lock guards is_armed. */
+/* To switch the probe takes milliseconds, so a worker does it. decouple_lock guards is_armed. */
 static bool is_wanted, is_armed;
+static DEFINE_MUTEX(switching);
+
+static void arm(struct work_struct *work)
+{
+	decouple_review_futexes();
+}
+
+static DECLARE_WORK(arming, arm);
 
 static bool is_in_call(const struct pt_regs *regs)
 {
@@ -116,7 +126,8 @@ static void offer(struct decouple_thread *t, unsigned long address)
 	unsigned int slot = t->next_futex++ % ARRAY_SIZE(seat->link->idle_futexes);
 
 	if (!READ_ONCE(is_armed)) {
-		WRITE_ONCE(is_wanted, true);
+		if (!xchg(&is_wanted, true))
+			queue_work_on(decouple_housekeeper(), system_long_wq, &arming);
 		return;
 	}
 	spin_lock(&decouple_lock);
@@ -150,6 +161,7 @@ long decouple_futex(struct decouple_thread *t, struct pt_regs *regs)
 /* Switches the probe on if a thread wants it, and off if no thread is decoupled. */
 void decouple_review_futexes(void)
 {
+	mutex_lock(&switching);
 	if (xchg(&is_wanted, false) && !is_armed && !cpumask_empty(&decouple_occupied))
 		decouple_enable_hook(&probe);
 	spin_lock(&decouple_lock);
@@ -157,6 +169,7 @@ void decouple_review_futexes(void)
 	spin_unlock(&decouple_lock);
 	if (!is_armed && probe.is_enabled)
 		decouple_disable_hook(&probe);
+	mutex_unlock(&switching);
 }
 
 void decouple_futex_init(void)
@@ -164,4 +177,10 @@ void decouple_futex_init(void)
 	/* The linker may have copied the function into its callers, where no probe sees it. */
 	if (!IS_ENABLED(CONFIG_LTO))
 		decouple_add_hook(&probe);
+}
+
+/* No thread is decoupled any more. */
+void decouple_futex_exit(void)
+{
+	cancel_work_sync(&arming);
 }

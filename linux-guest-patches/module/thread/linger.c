@@ -24,17 +24,18 @@
 void decouple_review_lingering(struct decouple_thread *t)
 {
 	unsigned int cpu = raw_smp_processor_id();
+	bool is_free;
 
-	/* Only the tick ends a wait for which another CPU has no interrupt. */
-	t->may_linger = decouple_has_mwait() && housekeeping_cpu(cpu, HK_TYPE_TICK) &&
-			current->prio >= MAX_RT_PRIO && !decouple_has_cpu_timer(current) &&
-			!decouple_has_events(current);
 	/* The scheduler takes the CPU for busy, so no other work may need the CPU. */
 	if (decouple_on_siblings)
-		t->may_linger &= cpu == decouple_places[t->seat->core->number].linux_cpu &&
-				 !decouple_has_overflow();
+		is_free = cpu == decouple_places[t->seat->core->number].linux_cpu &&
+			  !decouple_has_overflow();
 	else
-		t->may_linger &= cpumask_weight(&decouple_occupied) <= num_online_cpus();
+		is_free = cpumask_weight(&decouple_occupied) <= num_online_cpus();
+	/* Only the tick ends a wait for which another CPU has no interrupt. */
+	t->may_linger = is_free && decouple_has_mwait() && housekeeping_cpu(cpu, HK_TYPE_TICK) &&
+			current->prio >= MAX_RT_PRIO && !decouple_has_cpu_timer(current) &&
+			!decouple_has_events(current);
 }
 
 /* The thread has computed for so many ticks of the TSC. One long pause does not make a habit. */

@@ -10,8 +10,13 @@
 #include <linux/sched/signal.h>
 #include "answers.h"
 
-/* /proc shows the core's changes late. So a thread must first make so many calls with a set. */
+/*
+ * The core gets the mask only after so many calls with a set, and without a longer pause between
+ * them. /proc shows the core's changes late, and the monitor takes the mask back to mend that. So
+ * half of a thread's rare changes would reach Linux anyway, and would find its context asleep.
+ */
 #define FORWARDED_CHANGES	4
+#define LONGEST_PAUSE_MS	20
 
 #define FLAGS	(MK_MASK_IS_KNOWN | MK_MASK_MAY_CHANGE)
 
@@ -22,8 +27,10 @@ static void collect(struct decouple_answers *a)
 	unsigned long flags;
 
 	raw_spin_lock_irqsave(&a->mask_lock, flags);
-	if (a->core_has_mask)
+	if (a->core_has_mask) {
 		a->task->blocked.sig[0] = atomic64_fetch_andnot(MK_MASK_MAY_CHANGE, mask) & ~FLAGS;
+		a->mask_tsc = rdtsc();
+	}
 	a->core_has_mask = false;
 	raw_spin_unlock_irqrestore(&a->mask_lock, flags);
 }
@@ -34,13 +41,23 @@ static int signalled(struct wait_queue_entry *entry, unsigned int mode, int sync
 	return 0;
 }
 
+static bool changes_often(struct decouple_answers *a)
+{
+	u64 now = rdtsc();
+
+	if (mk_ticks_between(a->mask_tsc, now) > (u64)LONGEST_PAUSE_MS * tsc_khz)
+		a->mask_changes = 0;
+	a->mask_tsc = now;
+	return ++a->mask_changes >= FORWARDED_CHANGES;
+}
+
 /* current has called sigprocmask(). */
 void decouple_offer_mask(struct decouple_answers *a)
 {
 	struct sighand_struct *sighand = current->sighand;
 
-	if (!IS_ENABLED(CONFIG_SIGNALFD) || !task_pt_regs(current)->si ||
-	    ++a->mask_changes < FORWARDED_CHANGES || sigisemptyset(&current->blocked))
+	if (!IS_ENABLED(CONFIG_SIGNALFD) || !task_pt_regs(current)->si || !changes_often(a) ||
+	    sigisemptyset(&current->blocked))
 		return;
 	init_waitqueue_func_entry(&a->signals, signalled);
 	spin_lock_irq(&sighand->siglock);

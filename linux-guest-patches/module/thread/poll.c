@@ -356,8 +356,8 @@ void decouple_offer_poll(struct decouple_answers *a, void __user *array, unsigne
 		end_use(a, is_idle_again(a->sets[place]) ? BIT(place) : 0);
 }
 
-/* current has read from a file. That may have been the only ready file of a set. */
-void decouple_renew_polls(struct decouple_answers *a)
+/* A bit for each set whose next poll will come to Linux. */
+unsigned long decouple_withdrawn_polls(struct decouple_answers *a)
 {
 	unsigned long withdrawn = 0;
 	unsigned int i;
@@ -365,6 +365,15 @@ void decouple_renew_polls(struct decouple_answers *a)
 	for (i = 0; i < MK_IDLE_SETS; i++)
 		if (READ_ONCE(a->sets[i]) && READ_ONCE(a->shared->sets[i].kind) == MK_IDLE_UNKNOWN)
 			withdrawn |= BIT(i);
+	return withdrawn;
+}
+
+/* current has read from a file. That may have been the only ready file of a set. */
+void decouple_renew_polls(struct decouple_answers *a)
+{
+	unsigned long withdrawn = decouple_withdrawn_polls(a);
+	unsigned int i;
+
 	if (!withdrawn)
 		return;
 	begin_use(a);

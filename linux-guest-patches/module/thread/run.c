@@ -130,7 +130,7 @@ static __always_inline void sleep_until_trap(struct decouple_thread *t, u64 *cou
 		set_current_state(TASK_INTERRUPTIBLE);
 		decouple_set_bell(seat);
 		if (!ns || signal_pending(current) || READ_ONCE(seat->leave) ||
-		    decouple_cpu_timer_due()) {
+		    (ns != KTIME_MAX && decouple_cpu_timer_due())) {
 			__set_current_state(TASK_RUNNING);
 			decouple_interrupt(seat);
 			break;
@@ -150,11 +150,18 @@ static __always_inline void await_trap(struct decouple_thread *t, struct pt_regs
 {
 	struct mk_decoupled_frame *frame = t->seat->frame;
 	u64 counted = begin;
+	u8 *habit = NULL;
 
 	if (unlikely((s64)(begin - t->turn_review) > 0) && decouple_give_way(t, regs, begin)) {
 		count_time(t, &t->uncharged, decouple_has_trapped(frame) ? frame->trap_tsc : rdtsc(),
 			   &counted);
 		counted = rdtsc();
+	} else if (!decouple_on_siblings && !single_task_running() && READ_ONCE(spin_us)) {
+		habit = decouple_habit_after(t, regs);
+		if (decouple_await_quick_trap(t, habit, begin)) {
+			count_time(t, &t->polled, frame->trap_tsc, &counted);
+			goto trapped;
+		}
 	} else if (!(decouple_on_siblings && t->may_linger) && spin(frame, begin)) {
 		return count_time(t, &t->polled, frame->trap_tsc, &counted);
 	} else if (t->may_linger) {
@@ -166,6 +173,8 @@ static __always_inline void await_trap(struct decouple_thread *t, struct pt_regs
 	}
 	sleep_until_trap(t, &counted);
 trapped:
+	if (habit)
+		decouple_note_habit(habit, mk_ticks_between(begin, frame->trap_tsc));
 	if ((s64)(frame->trap_tsc - begin) >= CHARGED_TOGETHER)
 		decouple_note_pause(t, frame->trap_tsc - begin);
 }

@@ -600,7 +600,7 @@ int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 cla
 	if (t->seat && own_seat(t) && t->mm) {
 		/* t->notifier holds a reference to the mm. */
 		t->seat->mm = t->mm;
-		decouple_put_off_numa_scan(t->seat);
+		decouple_put_off_scans(t->seat);
 		err = 0;
 	}
 	spin_unlock(&decouple_lock);

@@ -90,6 +90,7 @@ struct decouple_thread {
 	u64 long_pause, patience;	/* ticks between two traps lately, and for lingering */
 	u64 turn_began, turn_review;	/* TSC */
 	long reviewed_call;		/* the thread's call at the last review of its turn */
+	u8 slow_returns[32];		/* for each kind of trap; see turn.c */
 	bool fills_blocks;		/* fill.c may map pages that the thread has not touched */
 	struct mempolicy *policy;	/* stands in if the thread has none; NULL with one node */
 	bool was_local;			/* the thread's own policy is MPOL_LOCAL */
@@ -135,6 +136,9 @@ bool decouple_linger(struct decouple_thread *t, u64 begin);
 /* turn.c */
 void decouple_begin_turn(struct decouple_thread *t, u64 now);
 bool decouple_give_way(struct decouple_thread *t, const struct pt_regs *regs, u64 now);
+u8 *decouple_habit_after(struct decouple_thread *t, const struct pt_regs *regs);
+bool decouple_await_quick_trap(struct decouple_thread *t, const u8 *habit, u64 begin);
+void decouple_note_habit(u8 *habit, u64 ticks);
 
 /* answers.c */
 long decouple_wait_or_time(struct decouple_thread *t, struct pt_regs *regs);
@@ -223,6 +227,7 @@ void decouple_charge_all(void);
 void decouple_futex_init(void);
 long decouple_futex(struct decouple_thread *t, struct pt_regs *regs);
 void decouple_review_futexes(void);
+void decouple_futex_exit(void);
 
 /* local.c */
 void decouple_choose_local_calls(struct decouple_seat *seat);

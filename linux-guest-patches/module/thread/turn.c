@@ -3,16 +3,23 @@
  * Contexts that share a CPU take turns. A thread whose traps follow each other closely never lets
  * its context sleep, and Linux would leave that context the CPU for a time slice of milliseconds.
  * A rank that polls would so keep the CPU from the rank that it waits for.
+ *
+ * Within its turn a context waits on the CPU only for a trap that it expects sooner than a sleep
+ * and a wake would take. The thread's habit after the same kind of trap decides.
  */
 #include <linux/hrtimer.h>
 #include <linux/sched/stat.h>
-#include "thread.h"
+#include "answers.h"
 
 /* The turn of a thread that repeats a call without a result, and the turn of any other thread. */
 #define POLLING_TURN_US	25
 #define WORKING_TURN_US	400
 /* The context sleeps for so long. yield() would give a whole time slice to any busy task. */
 #define PAUSE_US	50
+/* The time that a sleep and a wake take from the CPU. */
+#define QUICK_US	4
+/* A habit counts slow returns up, and quick ones down. Its upper half means a slow return. */
+#define MAX_SLOW_RETURNS	3
 
 static u64 ticks_of(unsigned int us)
 {
@@ -65,4 +72,34 @@ bool decouple_give_way(struct decouple_thread *t, const struct pt_regs *regs, u6
 	set_current_state(TASK_INTERRUPTIBLE);
 	schedule_hrtimeout(&pause, HRTIMER_MODE_REL);
 	return true;
+}
+
+/* A rank that has sent a message returns at once if its own message has arrived meanwhile. */
+u8 *decouple_habit_after(struct decouple_thread *t, const struct pt_regs *regs)
+{
+	bool has_news = t->answers && decouple_withdrawn_polls(t->answers);
+
+	return &t->slow_returns[(2 * regs->orig_ax + has_news) % ARRAY_SIZE(t->slow_returns)];
+}
+
+/* The core has got the frame at @begin. True if the thread has trapped again. */
+bool decouple_await_quick_trap(struct decouple_thread *t, const u8 *habit, u64 begin)
+{
+	if (*habit > MAX_SLOW_RETURNS / 2)
+		return false;
+	while (!decouple_has_trapped(t->seat->frame)) {
+		if (need_resched() || rdtsc() - begin > ticks_of(QUICK_US))
+			return false;
+		cpu_relax();
+	}
+	return true;
+}
+
+/* The thread has trapped again after so many ticks of the TSC. */
+void decouple_note_habit(u8 *habit, u64 ticks)
+{
+	if (ticks > ticks_of(QUICK_US))
+		*habit += *habit < MAX_SLOW_RETURNS;
+	else
+		*habit -= *habit > 0;
 }

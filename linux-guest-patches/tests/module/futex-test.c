@@ -13,7 +13,7 @@
 #define WAKES	1000
 #define ROUNDS	200
 
-static atomic_int word, other_word, rounds;
+static atomic_int word, other_word, many[12], rounds;
 static int device;
 
 static long wake(void)
@@ -32,14 +32,14 @@ static long forwarded(void)
 	return count;
 }
 
-/* The module needs a round of its monitor to begin. */
-static bool wakes_are_local(void)
+/* The module must first switch its probe on. */
+static bool wakes_are_local(atomic_int *futexes, int count)
 {
 	for (int tries = 0; tries < 100; tries++) {
 		long before = forwarded();
 
 		for (int i = 0; i < WAKES; i++)
-			if (wake())
+			if (syscall(SYS_futex, &futexes[i % count], FUTEX_WAKE_PRIVATE, 1))
 				return false;
 		if (forwarded() - before < WAKES / 10)
 			return true;
@@ -89,13 +89,14 @@ int main(void)
 	alarm(240);
 	device = open_device();
 	check(attach(device, 0, 0, CORE) == CORE, "the thread of the futexes is decoupled");
-	check(wakes_are_local(), "the core answers wakes of nobody");
+	check(wakes_are_local(many, 12), "the core answers wakes of twelve futexes in turn");
+	check(wakes_are_local(&word, 1), "the core answers wakes of nobody");
 	check(syscall(SYS_futex, &word, FUTEX_WAIT_PRIVATE, 1, NULL) == -1 && errno == EAGAIN,
 	      "Linux answers other operations on that futex");
 	check(loses_no_wake(NULL), "each wait of a thread on Linux is woken");
 	check(loses_no_wake(&word), "each futex_waitv is woken");
 	pthread_create(&waiter, NULL, wait_elsewhere, NULL);
-	check(wakes_are_local(), "a wait for another futex does not matter");
+	check(wakes_are_local(&word, 1), "a wait for another futex does not matter");
 	while (!syscall(SYS_futex, &other_word, FUTEX_CMP_REQUEUE_PRIVATE, 0, 1, &word, 0))
 		usleep(1000);
 	check(wake() == 1, "a requeued thread is woken");

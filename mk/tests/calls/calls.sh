@@ -17,8 +17,8 @@ at_most() {
 	((own * 1000 <= linux * $3 + ${4:-0} * 1000))
 }
 
-# each_at_most SYSTEM NANOSECONDS CALL...
-each_at_most() { for call in "${@:3}"; do at_most "$1" "$call-1000" 1000 "$2" || return; done; }
+# each_at_most SYSTEM PAUSE-US NANOSECONDS CALL...
+each_at_most() { for call in "${@:4}"; do at_most "$1" "$call-$2" 1000 "$3" || return; done; }
 
 # The core must have answered most calls itself, or the race would prove nothing.
 races() {
@@ -51,8 +51,8 @@ decoupled() {
 	core=$3
 	decouple -c "$core" ./single "$1" 1000 >>figures
 	check "$2: polls, clocks and masks take at most Linux's time after 1 ms" \
-		each_at_most "$1" 0 poll ppoll epoll_wait clock getrusage sigprocmask
-	check "$2: other calls and faults take at most 2.5 us more after 1 ms" each_at_most "$1" 2500 getppid write fault
+		each_at_most "$1" 1000 0 poll ppoll epoll_wait clock getrusage sigprocmask
+	check "$2: other calls and faults take at most 2.5 us more after 1 ms" each_at_most "$1" 1000 2500 getppid write fault
 	check "$2: bad input, other threads and processes, a tracer and a filter get Linux's answers" has_linuxs_answers
 	for actor in itself process thread; do
 		check "$2: no call misses an action of $actor" races $actor decouple -c "$core"
@@ -61,7 +61,7 @@ decoupled() {
 }
 
 confined_linux
-./single linux 1000 >figures
+./single linux 1000 100000 >figures
 ./cases >answers.linux
 job 8 ./stepper linux 100 300 none clock >>figures
 over_tcp 8 ./stepper linux 800 8 halo >>figures
@@ -69,6 +69,10 @@ for actor in itself process thread spinner; do check "Linux: no call misses an a
 
 siblings
 decoupled siblings siblings 3 5
+# With whole cores any other task on the context's CPU sends the context to sleep, so that layout has no such bound.
+decouple -c 3 ./single siblings 100000 >>figures
+check "siblings: calls, faults and masks take at most 2.5 us more after 100 ms" \
+	each_at_most siblings 100000 2500 getppid write fault sigprocmask
 job 8 decouple ./stepper siblings 100 300 none clock >>figures
 # With 50 ns more the ratio is still 1.000.
 check "siblings: 8 ranks without a call are as fast as on confined Linux" at_most siblings none 1000 50
@@ -79,7 +83,7 @@ tacet off
 whole_cores 8
 decoupled cores "whole cores" 2 4
 over_tcp 8 decouple ./stepper cores 800 8 halo >>figures
-check "whole cores: 8 ranks over TCP with one service core take at most 4.5 times Linux's time" at_most cores halo 4500
+check "whole cores: 8 ranks over TCP with one service core take at most 3.4 times Linux's time" at_most cores halo 3400
 for cpu in $(seq 6 2 16); do echo 0 >/sys/devices/system/cpu/cpu"$cpu"/online; done
 check "whole cores: a thread that polls leaves the service core to the thread that it waits for" takes_turns
 sed 's/^/# /' figures

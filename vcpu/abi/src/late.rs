@@ -233,7 +233,7 @@ pub struct Link {
     pub ldt: [u64; 64],
     pub ldt_entries: u64,
     /// Addresses at which no thread waits; 0 is no entry. Of the call `futex` the kernel answers only private wakes of these.
-    pub idle_futexes: [u64; 4],
+    pub idle_futexes: [u64; 16],
     /// The core's request for a clock frequency, for [`LINK_SPEED`].
     pub speed: u64,
     pub speed_register: u32,
