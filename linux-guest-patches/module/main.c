@@ -7,6 +7,7 @@
 #include <linux/module.h>
 #include <linux/slab.h>
 #include <asm/cpufeature.h>
+#include <asm/tsc.h>
 #include "compat/btf.h"
 #include "compat/wrapper.h"
 #include "core/core.h"
@@ -37,6 +38,8 @@ static const char *obstacle(void)
 #endif
 	if (nr_cpu_ids > MK_MAX_CORES)
 		return "this machine may have more than 1024 CPUs: boot with nr_cpus=1024";
+	if (!tsc_khz)
+		return "Linux could not measure the rate of the TSC: boot with tsc_early_khz=RATE";
 	return NULL;
 }
 

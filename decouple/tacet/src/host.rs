@@ -96,6 +96,8 @@ pub struct Kernel {
     pub can_broadcast_flushes: bool,
     /// Whether the log says that memory is encrypted; `None` without the right to read the log.
     pub logs_encryption: Option<bool>,
+    /// The log says that the calibration of the time-stamp counter has failed.
+    pub lacks_tsc_rate: bool,
 }
 
 impl Kernel {

@@ -38,6 +38,7 @@ pub fn obstacles_of_machine(host: &Host) -> Vec<String> {
         (kernel.version.contains("PREEMPT_RT"), "the module is not tested with PREEMPT_RT: boot the ordinary kernel"),
         (processor.has("fred"), "the module is not tested with FRED: boot with fred=off"),
         (highest >= Some(MAX_CPUS), "this machine may have more than 1024 CPUs: boot with nr_cpus=1024"),
+        (kernel.lacks_tsc_rate, "Linux could not measure the rate of the TSC: boot with tsc_early_khz=RATE"),
         (processor.xcr0 & !KNOWN_REGISTERS != 0, "this processor has registers that the microkernel does not know"),
         (numbers(&cpus.present).len() == 1, "there is one core, and Linux needs it"),
         (
@@ -161,6 +162,7 @@ mod tests {
             changed("xeon", |host| host.kernel.version = "#1 SMP PREEMPT_RT Debian".into()),
             changed("hybrid", |host| host.processor.flags += " fred"),
             changed("epyc", |host| host.cpus.possible = "0-1024".into()),
+            changed("cloud", |host| host.kernel.lacks_tsc_rate = true),
             changed("xeon", |host| host.processor.xcr0 |= 1 << 19),
         ];
         let found: Vec<String> = hosts.iter().flat_map(obstacles).collect();

@@ -114,6 +114,7 @@ fn kernel(messages: Option<&[String]>) -> Kernel {
         has_other_scheduler: text("/sys/kernel/sched_ext/state") == "enabled",
         can_broadcast_flushes: text(format!("/boot/config-{release}")).contains("\nCONFIG_BROADCAST_TLB_FLUSH=y"),
         logs_encryption: messages.map(|messages| messages.iter().any(tells_encryption)),
+        lacks_tsc_rate: messages.unwrap_or_default().iter().any(|line| line.contains("could not calculate TSC khz")),
         release,
     }
 }

@@ -82,7 +82,7 @@ pub fn for_tests(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf>
             cache,
             &mut step,
             &sources,
-            &["stray", "edu", "speeds", "deaf", "precise", "skylake"],
+            &["stray", "edu", "speeds", "deaf", "precise", "rateless", "skylake"],
             vendor,
             out,
         )?;

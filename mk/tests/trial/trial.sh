@@ -80,7 +80,12 @@ ends_at_a_warning() {
 		grep '^stress  *not tried' tacet-trial.txt && starts_without frequency && tacet trial --forget
 }
 
+without_a_rate() {
+	insmod rateless.ko && trap 'rmmod rateless' EXIT && refuses tsc_early_khz tacet on --module decouple.ko
+}
+
 faulty() {
+	check 'the module refuses a Linux that knows no rate of its TSC' without_a_rate
 	check "a warning of the kernel fails its stage, and ends the trial" ends_at_a_warning
 	check 'a trial with a wrong count and a slow core fails' with_slow_core
 	check 'the report has the wrong count' grep '^counters  *FAILED.*10000000 instructions counted as' tacet-trial.txt

@@ -3,7 +3,7 @@
 # speeds.c is a model of cpufreq's drivers, and precise.c of a counter. deaf.c imitates a bug of QEMU.
 # skylake.c claims a feature of the processor.
 
-obj-m := stray.o edu.o speeds.o deaf.o precise.o skylake.o
+obj-m := stray.o edu.o speeds.o deaf.o precise.o rateless.o skylake.o
 
 ifeq ($(shell grep -w rdmsrq $(srctree)/arch/x86/include/asm/msr.h),)
 ccflags-y += -DLACKS_RDMSRQ

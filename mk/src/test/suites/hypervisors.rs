@@ -11,6 +11,7 @@ use crate::test::harness::suite::Run;
 use crate::test::tally::Tally;
 use anyhow::Result;
 use fs_err as fs;
+use fwq::engine::Moment;
 use std::process::Command;
 use std::time::Duration;
 
@@ -48,6 +49,14 @@ pub fn x2apic(run: &Run, tally: &mut Tally) -> Result<()> {
     boot(run, "x2apic", &format!("-cpu {} {REMAPPING}", nested::CPU), &|| qemu.command(), tally)
 }
 
+/// The rate of the host's time-stamp counter, which a guest of KVM shares.
+fn tsc_khz() -> u64 {
+    let begin = Moment::now();
+    std::thread::sleep(Duration::from_secs(1));
+    let end = Moment::now();
+    (end.ticks - begin.ticks) * 1000 / ((end.nanoseconds - begin.nanoseconds) / 1000)
+}
+
 fn boot(run: &Run, guest: &str, options: &str, qemu: &dyn Fn() -> Command, tally: &mut Tally) -> Result<()> {
     let title = &format!("hypervisors, {guest}");
     let extra = format!("-smp cores=3,threads=2 {options}").split(' ').map(String::from).collect();
@@ -55,7 +64,9 @@ fn boot(run: &Run, guest: &str, options: &str, qemu: &dyn Fn() -> Command, tally
     let mut files = trial::files(run, "hypervisors/guest.sh")?;
     files.push(("mpi_upcalls".into(), fs::read(guest::compile(&run.builder)?.join("bin/mpi_upcalls"))?));
     let script = Script::default().step("guest", &format!("bash guest.sh {guest}"));
-    let arguments = &run.shortcuts().words("oops=panic");
+    // Tell the rate to the guest that no hypervisor tells it. Linux's own calibration fails if exits are slow.
+    let rate = if guest == "plain" { format!("tsc_early_khz={}", tsc_khz()) } else { String::new() };
+    let arguments = &run.shortcuts().words(&format!("oops=panic {rate}"));
     let system = System::Vendor { kernel: &run.builder.vendor_with_workaround()?, arguments };
     let (image, files) = (run.builder.vendor_image_with(&[])?, script.with_files(&files));
     let job = Job::new(&machine, system, &image, &files, Duration::from_secs(3600));

@@ -44,7 +44,9 @@ fn boot(run: &Run, (name, command, counters): (&str, &str, u8), tally: &mut Tall
     let mut files = files(run, "trial/trial.sh")?;
     files.push(script::file(builder, "trial/crashes.sh")?);
     files.push(builder.compile_c("control", "mk/fwq-guest", ["control.c"])?);
-    files.push(("speeds.ko".into(), fs::read(builder.test_modules()?.join("speeds.ko"))?));
+    for module in ["speeds.ko", "rateless.ko"] {
+        files.push((module.into(), fs::read(builder.test_modules()?.join(module))?));
+    }
     let script = Script::default().step("trial", &format!("bash {command}")).tolerating("WARNING: planted");
     let launch = Launch {
         title,
