@@ -94,6 +94,7 @@ extern bool is_control;
 /* The CPUs that Linux alone would have, and a count of the administrator's hotplugs. */
 extern unsigned int wanted_cpus, hotplugs;
 unsigned int online_cpus(void);
+void note_change_of_partition(void);
 bool switch_off(int by_force, int unused);
 
 /* groups.c */

@@ -25,10 +25,19 @@ static bool set_online(int cpu, bool is_online)
 	return put(text(CPUS "cpu%d/online", cpu), is_online ? "1" : "0");
 }
 
+/* Before 6.2, Linux gives each process of the top cgroup all CPUs again when a partition changes. */
+void note_change_of_partition(void)
+{
+	if (strverscmp(get("/proc/sys/kernel/osrelease"), "6.2") < 0)
+		sleepers_cpus = 0;
+}
+
 static void note_loss(unsigned int lost)
 {
 	if (layout == WHOLE_CORES && has_restless_job())
 		unsure |= lost;
+	if (lost & partitioned_cpus)
+		note_change_of_partition();
 	wanted_cpus &= ~lost;
 	hotplugs++;
 	expect_disks();
@@ -48,6 +57,8 @@ static bool bring_online(int cpu, int unused)
 {
 	if (online_cpus() & BIT(cpu) || !set_online(cpu, true))
 		return false;
+	if (BIT(cpu) & partitioned_cpus)
+		note_change_of_partition();
 	wanted_cpus |= BIT(cpu);
 	pool &= ~BIT(cpu);
 	hotplugs++;

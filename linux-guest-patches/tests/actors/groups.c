@@ -88,6 +88,7 @@ static bool end_partition(int unused, int unused_too)
 		return false;
 	MUST(put(PARTITION "cpuset.cpus.partition", "member") && put(PARTITION "cpuset.cpus", ""));
 	partitioned_cpus = 0;
+	note_change_of_partition();
 	return true;
 }
 
@@ -98,6 +99,7 @@ static bool make_partition(int core, int is_isolated)
 	if (!core || partitioned_cpus || wanted & (cpusets[0] | cpusets[1]) || !(wanted & online_cpus()))
 		return false;
 	partitioned_cpus = wanted;
+	note_change_of_partition();
 	partition_kind = is_isolated ? "isolated" : "root";
 	was_partition_hit = false;
 	MUST(put(PARTITION "cpuset.cpus", list_of(wanted)));
