@@ -146,6 +146,9 @@ static void play(const struct step *steps, int count, volatile long *progress)
 {
 	int done = 0;
 
+	/* Linux 6.1 narrows each mask for good if a partition changes while CPUs are offline. */
+	if (strverscmp(get("/proc/sys/kernel/osrelease"), "6.2") < 0)
+		MUST(bind_to(0, ALL_CPUS));
 	CALL_ALL(begin);
 	for (int i = 0; i < count; i++, ++*progress) {
 		dprintf(1, "actors: step %d\n", i);
