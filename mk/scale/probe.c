@@ -73,17 +73,20 @@ static void work(const char *phase)
 
 /*
  * The first writes after a boot or after `tacet on` take about a tenth longer, on ranks that chance picks. Writes to
- * pages that the same CPU has just freed repeat within 1 %.
+ * pages that the same CPU has just freed repeat within 1 %. Small pages come from the same lists.
  */
 static void warm_up(const char *phase)
 {
-	if (strcmp(phase, "write"))
+	if (strcmp(phase, "write") && strcmp(phase, "small"))
 		return;
 	emulator(SET_QUANTUM, NORMAL);
 	barrier();
 	work(phase);
 	barrier();
-	close(file);
+	if (strcmp(phase, "write"))
+		work("unmap");
+	else
+		close(file);
 }
 
 static void time_phase(const char *phase)
