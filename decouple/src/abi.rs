@@ -67,6 +67,8 @@ pub struct Version {
 pub const WINDOW_WRITE: u32 = 1;
 /// [`Window::flags`]: the window gives up memory that its owner has unmapped.
 pub const WINDOW_BRIEF: u32 = 0x100;
+/// The mark of a brief window after `tacet off --force`.
+pub const WINDOW_ENDED: u32 = 2;
 
 /// Another process's memory in the caller's. `address` and `size` are multiples of the page size;
 /// on return `window` is the address in the caller. It begins with a page that holds the mark,

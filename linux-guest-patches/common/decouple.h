@@ -152,6 +152,10 @@ int decouple_sysfs_init(void);
 void decouple_sysfs_exit(void);
 
 /* window.c */
+#define DECOUPLE_WINDOW_NAME	"[decouple-window]"
 long decouple_window(struct decouple_window __user *user);
+bool decouple_is_brief_window(struct vm_area_struct *vma);
+void decouple_each_brief_window(void (*visit)(struct mm_struct *user, unsigned long address,
+					      unsigned long size));
 
 #endif /* __DECOUPLE_H */

@@ -48,11 +48,14 @@ struct window {
 	bool has_pages;		/* they are pinned, and count against the user's limit */
 	struct address_space mapping;	/* of this window alone */
 	struct delayed_work emptying;
+	struct list_head list;	/* in brief_windows, with the address in the user's memory */
+	unsigned long address;
 	struct page *pages[];
 };
 
 /* The pages in the brief windows of each address space, by the address of its mm_struct. */
 static DEFINE_XARRAY(brief_pages);
+static LIST_HEAD(brief_windows);
 static DEFINE_MUTEX(brief_lock);
 
 /* Adds the pages of @window to those of its user, or takes them away. Returns 0 or -ENOMEM. */
@@ -182,6 +185,7 @@ static struct window *make_window(struct mm_struct *mm, unsigned long address,
 	spin_lock_init(&window->lock);
 	address_space_init_once(&window->mapping);
 	INIT_DELAYED_WORK(&window->emptying, empty);
+	INIT_LIST_HEAD(&window->list);
 	window->count = count;
 	window->write = flags & DECOUPLE_WINDOW_WRITE;
 	window->is_brief = flags & DECOUPLE_WINDOW_BRIEF;
@@ -208,6 +212,11 @@ out:
 
 static void close_window(struct window *window)
 {
+	if (window->is_brief) {
+		mutex_lock(&brief_lock);
+		list_del(&window->list);
+		mutex_unlock(&brief_lock);
+	}
 	mmu_interval_notifier_remove(&window->notifier);
 	cancel_delayed_work_sync(&window->emptying);
 	give_pages_up(window);
@@ -295,7 +304,7 @@ static unsigned long map_window(struct window *window)
 	int mode = window->write ? O_RDWR : O_RDONLY;
 	int prot = PROT_READ | (window->write ? PROT_WRITE : 0);
 	unsigned long size = (window->count + 1) << PAGE_SHIFT, address;
-	struct file *file = anon_inode_getfile("[decouple-window]", &window_fops, window, mode);
+	struct file *file = anon_inode_getfile(DECOUPLE_WINDOW_NAME, &window_fops, window, mode);
 
 	if (IS_ERR(file)) {
 		close_window(window);
@@ -308,6 +317,12 @@ static unsigned long map_window(struct window *window)
 		file->f_mapping = &window->mapping;
 	}
 	address = decouple_map_aside(file, 0, size, prot);
+	if (window->is_brief && !IS_ERR_VALUE(address)) {
+		mutex_lock(&brief_lock);
+		window->address = address;
+		list_add(&window->list, &brief_windows);
+		mutex_unlock(&brief_lock);
+	}
 	spin_lock(&window->lock);
 	window->is_mapped = true;
 	empty_if_due(window);
@@ -315,6 +330,36 @@ static unsigned long map_window(struct window *window)
 	fput(file);
 	return address;
 }
+
+#ifdef MODULE
+bool decouple_is_brief_window(struct vm_area_struct *vma)
+{
+	return vma->vm_ops == &brief_operations;
+}
+
+/* @visit runs without a lock, so the window may be gone by then. */
+void decouple_each_brief_window(void (*visit)(struct mm_struct *user, unsigned long address,
+					      unsigned long size))
+{
+	LIST_HEAD(rest);
+
+	mutex_lock(&brief_lock);
+	list_splice_init(&brief_windows, &rest);
+	while (!list_empty(&rest)) {
+		struct window *window = list_first_entry(&rest, struct window, list);
+		unsigned long address = window->address, size = (window->count + 1) << PAGE_SHIFT;
+		struct mm_struct *user = window->user;
+
+		list_move(&window->list, &brief_windows);
+		mmgrab(user);
+		mutex_unlock(&brief_lock);
+		visit(user, address, size);
+		mmdrop(user);
+		mutex_lock(&brief_lock);
+	}
+	mutex_unlock(&brief_lock);
+}
+#endif
 
 /**
  * decouple_window() - the ioctl DECOUPLE_WINDOW

@@ -15,7 +15,7 @@ decouple-y += $(addprefix compat/, btf.o hidden.o hook.o private.o settings.o sw
 decouple-y += $(addprefix core/, bell.o boost.o launch.o lend.o link.o own.o registers.o \
 		siblings.o sleep.o speed.o start.o topology.o)
 decouple-y += $(addprefix guard/, guard.o nested.o svm.o trust.o vmx.o)
-decouple-y += $(addprefix memory/, broadcast.o flush.o keep.o merge.o wipe.o)
+decouple-y += $(addprefix memory/, blind.o broadcast.o flush.o keep.o merge.o wipe.o)
 decouple-y += $(addprefix placement/, affinity.o cpuinfo.o irqs.o limits.o pool.o power.o \
 		resctrl.o survey.o)
 decouple-y += $(addprefix usage/, costs.o job.o nodes.o stat.o)

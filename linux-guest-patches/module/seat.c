@@ -10,6 +10,7 @@
 #endif
 #include "core/core.h"
 #include "counters/counters.h"
+#include "memory/memory.h"
 #include "upcalls/upcalls.h"
 #include "placement/placement.h"
 #include "steer/steer.h"
@@ -162,6 +163,8 @@ long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd, void __use
 		err = decouple_dismiss_watchers((unsigned long)user);
 		if (!err)
 			decouple_evict_contexts(!!user);
+		if (!err && user)
+			decouple_blind_windows();
 		return err;
 	default:
 		return -ENOTTY;

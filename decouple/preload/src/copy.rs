@@ -8,17 +8,16 @@
 
 use crate::helpers;
 use crate::windows::{self, PAGE, Wanted, Windows};
-use decouple::Device;
+use decouple::{Device, abi};
 use libc::{c_long, c_ulong, c_void, iovec, pid_t};
 use std::ptr::NonNull;
 use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU32, Ordering, fence};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::{io, slice};
 
 /// Whether this process copies by itself. Its children do not: they have no windows.
 static ACTIVE: AtomicBool = AtomicBool::new(false);
 static WINDOWS: Mutex<Windows<Mapped>> = Mutex::new(Windows::new());
-static DEVICE: OnceLock<Option<Device>> = OnceLock::new();
 /// Address of the last caller that was found in an MPI library. (A program has two or three
 /// callers, and one makes most calls.)
 static HELPER: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
@@ -54,7 +53,8 @@ unsafe impl Sync for Mapped {}
 
 impl Mapped {
     fn open(wanted: &Wanted) -> io::Result<Self> {
-        let device = DEVICE.get_or_init(|| Device::open().ok()).as_ref().ok_or(io::ErrorKind::NotFound)?;
+        // Open the device for each window, because an open device keeps the module loaded.
+        let device = Device::open().inspect_err(|_| end()).map_err(|_| io::ErrorKind::NotFound)?;
         let size = wanted.pages.end - wanted.pages.start;
         let address = device.window(wanted.pid, wanted.pages.start, size, wanted.write)?;
         let mark = NonNull::new(address as *mut AtomicU32).ok_or(io::ErrorKind::InvalidData)?;
@@ -70,7 +70,11 @@ impl Mapped {
 impl windows::Window for Mapped {
     fn is_current(&self) -> bool {
         // SAFETY: mapped until this is dropped; Linux writes it from another core.
-        unsafe { self.mark.as_ref() }.load(Ordering::Acquire) == 0
+        let mark = unsafe { self.mark.as_ref() }.load(Ordering::Acquire);
+        if mark == abi::WINDOW_ENDED {
+            end();
+        }
+        mark == 0
     }
 }
 

@@ -116,6 +116,15 @@ off_beside_channels() {
 	soon grep -q decouple-channel /proc/$!/maps && tacet off --force && touch /run/enough && wait $! && on "$@"
 }
 
+# off_beside_windows SIGNAL OPTIONS-OF-TACET-ON...: the receiver of long messages first gets the signal.
+off_beside_windows() {
+	settled && rm -f /run/enough || return
+	DECOUPLE_HELPERS=day decouple -t main world/day messages &
+	local job=$!
+	soon grep -q decouple-window /proc/$job/maps && kill -"$1" $job && tacet off --force &&
+		touch /run/enough && kill -CONT $job && wait $job && on "${@:2}"
+}
+
 seen_by_stranger() { setpriv --reuid 1000 --regid 1000 --clear-groups cat "/sys/kernel/decouple/core$1"/{comm,uid} | xargs; }
 
 obeys_hidepid() {
@@ -145,4 +154,6 @@ check_day() {
 	check "$1: a heap of small objects gets huge pages" gets_huge_pages
 	check "$1: hidepid hides the name and the user of a decoupled program" obeys_hidepid "$3"
 	check "$1: tacet off succeeds beside programs with --channels" off_beside_channels "${@:4}"
+	check "$1: tacet off --force succeeds while a rank copies long messages" off_beside_windows CONT "${@:4}"
+	check "$1: and beside a stopped rank that has windows" off_beside_windows STOP "${@:4}"
 }

@@ -12,6 +12,9 @@ struct mmu_notifier *decouple_watch(struct mm_struct *mm);
 u32 decouple_pcid(struct mmu_notifier *notifier);
 void decouple_flush_exit(void);
 
+/* blind.c */
+void decouple_blind_windows(void);
+
 /* broadcast.c */
 void decouple_broadcast_init(void);
 void decouple_broadcast(u32 pcid, unsigned long start, unsigned long end);

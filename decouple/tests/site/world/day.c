@@ -129,6 +129,23 @@ static void windows(void)
 	EXPECT(process_vm_readv(owner, &local, 1, &remote, 1, 0) < 0 && errno == EFAULT);
 }
 
+/* Receives ever new long messages, until /run/enough exists. */
+static void messages(void)
+{
+	enum { SIZE = MIB };
+	char *theirs = map(SIZE, MAP_SHARED), *ours = map(SIZE, MAP_PRIVATE);
+	struct iovec local = { ours, SIZE }, remote = { theirs, SIZE };
+	pid_t owner = child();
+
+	if (!owner)
+		pause();
+	for (char round = 0, is_last = 0; !is_last; round++) {
+		is_last = !access("/run/enough", F_OK);
+		memset(theirs, round, SIZE);
+		EXPECT(process_vm_readv(owner, &local, 1, &remote, 1, 0) == SIZE && !memcmp(ours, theirs, SIZE));
+	}
+}
+
 int main(int count, char **arguments)
 {
 	static const struct {
@@ -136,7 +153,7 @@ int main(int count, char **arguments)
 		void (*run)(void);
 	} programs[] = { { "one-thread", one_thread }, { "two-threads", two_threads }, { "poller", poller },
 			 { "warned", warned }, { "server", server }, { "small-objects", small_objects },
-			 { "windows", windows } };
+			 { "windows", windows }, { "messages", messages } };
 
 	for (size_t i = 0; count == 2 && i < sizeof(programs) / sizeof(*programs); i++) {
 		if (!strcmp(arguments[1], programs[i].name)) {

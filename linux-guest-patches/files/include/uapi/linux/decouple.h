@@ -123,6 +123,8 @@ struct decouple_window {
  * allowance of their own, as large as the limit on locked memory.
  */
 #define DECOUPLE_WINDOW_BRIEF	0x100
+/* The mark of a brief window after `tacet off --force`. Open no further window then. */
+#define DECOUPLE_WINDOW_ENDED	2
 #define DECOUPLE_WINDOW_MAX	(1ULL << 30)
 
 #define DECOUPLE_TURNS_MAX	64
@@ -395,7 +397,8 @@ struct decouple_block_calls {
 /*
  * Raises DECOUPLE_JOB_RECOUPLED, so that watchers close the device: with the argument 0 for the jobs
  * whose first process has ended, and with 1 for all. Sleeping threads without a core stop holding
- * the module; 1 also interrupts their calls. Needs CAP_SYS_MODULE.
+ * the module; 1 also interrupts their calls, and ends brief windows.
+ * Needs CAP_SYS_MODULE.
  */
 #define DECOUPLE_DISMISS	_IO('D', 24)
 
