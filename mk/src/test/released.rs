@@ -5,6 +5,7 @@ use super::tally::Tally;
 use crate::build::Builder;
 use anyhow::{Context, Result, bail};
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::process::{Command, Output};
 use std::{env, fmt};
 
@@ -50,6 +51,7 @@ fn verbs(release: &str) -> BTreeMap<String, Vec<[&str; 2]>> {
 
 /// Compares each release's options with what the programs say of themselves today.
 pub fn options(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
+    let tools = builder.tools()?.folder;
     for (release, text) in RELEASES {
         let verbs = verbs(text);
         let programs: BTreeSet<_> = verbs.keys().filter_map(|verb| verb.split(' ').next()).collect();
@@ -57,17 +59,17 @@ pub fn options(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Re
             let name = format!("input: {program} takes the options that release {release} had");
             if filter.is_none_or(|filter| name.contains(filter)) {
                 let own = verbs.iter().filter(|(verb, _)| verb.split(' ').next() == Some(program));
-                tally.record(&name, all_there(builder, own));
+                tally.record(&name, all_there(&tools, own));
             }
         }
     }
     Ok(())
 }
 
-fn all_there<'a>(builder: &Builder, verbs: impl Iterator<Item = (&'a String, &'a Vec<[&'a str; 2]>)>) -> Result<()> {
+fn all_there<'a>(tools: &Path, verbs: impl Iterator<Item = (&'a String, &'a Vec<[&'a str; 2]>)>) -> Result<()> {
     let mut missing = Vec::new();
     for (verb, options) in verbs {
-        let Output { status, stdout, stderr } = ask(builder, verb, &[])?;
+        let Output { status, stdout, stderr } = ask(tools, verb, &[])?;
         let [help, error] = [stdout, stderr].map(|text| String::from_utf8_lossy(&text).into_owned());
         // `tacet node` hands its verbs to programs that only the image has.
         if !status.success() && !error.contains("it comes with Tacet's image") {
@@ -77,7 +79,7 @@ fn all_there<'a>(builder: &Builder, verbs: impl Iterator<Item = (&'a String, &'a
         for what in options.iter().flat_map(|[option, values]| what_is_missing(&help, option, values)) {
             match what {
                 // A former name of a value is taken, but not shown.
-                Missing::Value(option, value) if ask(builder, verb, &[&option, &value])?.status.success() => {}
+                Missing::Value(option, value) if ask(tools, verb, &[&option, &value])?.status.success() => {}
                 what => missing.push(format!("{verb}: {what}")),
             }
         }
@@ -86,12 +88,12 @@ fn all_there<'a>(builder: &Builder, verbs: impl Iterator<Item = (&'a String, &'a
 }
 
 /// Runs a verb with some arguments and then `--help`.
-fn ask(builder: &Builder, verb: &str, arguments: &[&str]) -> Result<Output> {
+fn ask(tools: &Path, verb: &str, arguments: &[&str]) -> Result<Output> {
     let mut words = verb.split(' ');
     let program = words.next().context("a line without a program")?;
     let path = match program {
         "mk" => env::current_exe()?,
-        _ => builder.tools()?.folder.join(program),
+        _ => tools.join(program),
     };
     let output = Command::new(&path).args(words).args(arguments).arg("--help").output();
     output.with_context(|| format!("cannot run {}", path.display()))

@@ -55,7 +55,7 @@ pub const SUITES: &[Suite] = &[
         name: "host",
         tier: Tier::Quick,
         about: "the tests of all crates but gossip-mgr's, on this machine",
-        cpu_seconds: Some(140),
+        cpu_seconds: Some(158),
         inputs: EVERYTHING,
         tools: Tools::Debug,
         builds: &[Build::HostTests],
@@ -67,7 +67,7 @@ pub const SUITES: &[Suite] = &[
         name: "lint",
         tier: Tier::Quick,
         about: "linters on the files that are new since release 0.2.0; tests that belong to no suite",
-        cpu_seconds: Some(219),
+        cpu_seconds: Some(233),
         inputs: EVERYTHING,
         tools: Tools::Debug,
         lane: Lane::Beside,
@@ -78,7 +78,7 @@ pub const SUITES: &[Suite] = &[
         name: "kernel",
         tier: Tier::Default,
         about: "the microkernel's tests on 1, 2 and 4 cores; its limits; bad boots. An unknown NAME prints the list",
-        cpu_seconds: Some(254),
+        cpu_seconds: Some(274),
         inputs: Some(&[MICROKERNEL]),
         packages: &[&["compiler", "rust", "machine"]],
         tools: Tools::Debug,
@@ -90,7 +90,7 @@ pub const SUITES: &[Suite] = &[
         name: "module threads",
         tier: Tier::Default,
         about: "a thread's states, rseq, first-touch pages, TLB flushes, and its NUMA node",
-        cpu_seconds: Some(67),
+        cpu_seconds: Some(61),
         run: |run, tally| Tests::each(run, |tests| tests.threads(tally)),
         ..MODULE
     },
@@ -98,7 +98,7 @@ pub const SUITES: &[Suite] = &[
         name: "module kernel",
         tier: Tier::Default,
         about: "the microkernel's own tests of user mode, on a core that the module has started",
-        cpu_seconds: Some(39),
+        cpu_seconds: Some(37),
         builds: &[Build::Image, Build::Module, Build::LateTests],
         run: |run, tally| Tests::each(run, |tests| tests.kernel(tally)),
         ..MODULE
@@ -107,7 +107,7 @@ pub const SUITES: &[Suite] = &[
         name: "module programs",
         tier: Tier::Default,
         about: "the driver's tests, and programs in all modes",
-        cpu_seconds: Some(247),
+        cpu_seconds: Some(198),
         run: |run, tally| Tests::each(run, |tests| tests.programs(tally)),
         ..MODULE
     },
@@ -115,7 +115,7 @@ pub const SUITES: &[Suite] = &[
         name: "module tools",
         tier: Tier::Default,
         about: "`decouple`, `recouple`, `corectl` and MPI jobs",
-        cpu_seconds: Some(166),
+        cpu_seconds: Some(165),
         run: |run, tally| Tests::each(run, |tests| tests.tools(tally)),
         ..MODULE
     },
@@ -123,7 +123,7 @@ pub const SUITES: &[Suite] = &[
         name: "siblings",
         tier: Tier::Default,
         about: "`module threads` in the sibling layout; when whole, also `module kernel` and `module programs`",
-        cpu_seconds: Some(67),
+        cpu_seconds: Some(61),
         run: siblings,
         ..MODULE
     },
@@ -309,7 +309,7 @@ pub const SUITES: &[Suite] = &[
         name: "lint gossip",
         tier: Tier::Full(Slice::Manager),
         about: "clippy on gossip-mgr's crates, which the first tiers do not compile",
-        cpu_seconds: Some(130),
+        cpu_seconds: Some(105),
         inputs: Some(&[IMAGE]),
         lane: Lane::Beside,
         run: |run, tally| lint::of_manager(&run.builder, run.filter, tally),
@@ -319,7 +319,7 @@ pub const SUITES: &[Suite] = &[
         name: "module cells",
         tier: Tier::Full(Slice::Manager),
         about: "`cell` and the node manager's broker, with random changes (`--changes`)",
-        cpu_seconds: Some(189),
+        cpu_seconds: Some(316),
         tools: Tools::DebugManager,
         run: |run, tally| Tests::each(run, |tests| tests.cells(run.settings.changes, tally)),
         ..MODULE
@@ -340,7 +340,7 @@ pub const SUITES: &[Suite] = &[
         name: "gossip systemd",
         tier: Tier::Full(Slice::Manager),
         about: "the node manager as a service of systemd, in QEMU",
-        cpu_seconds: Some(122),
+        cpu_seconds: Some(50),
         inputs: Some(&[IMAGE]),
         packages: &[MACHINE],
         builds: &[Build::Image],
@@ -351,8 +351,7 @@ pub const SUITES: &[Suite] = &[
         name: "gossip",
         tier: Tier::Full(Slice::Manager),
         about: "the node manager's protocols in the simulator, and real daemons. When whole, also the long tests of checkpoints",
-        // The minutes of a whole run. The short run and the build of its tests are not timed.
-        cpu_seconds: Some(1200),
+        cpu_seconds: Some(399),
         inputs: Some(&[IMAGE, MANUAL]),
         packages: &[MACHINE, HOST, &["gossip"]],
         builds: &[Build::GossipTests],
@@ -451,7 +450,6 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "install",
         about: "an installation from a USB stick, an upgrade to a broken kernel and back, and starts over the network",
-        // The minutes of a whole run. The short run and the build of its tests are not timed.
         cpu_seconds: Some(1200),
         packages: &[MACHINE, HOST, &["iso"]],
         run: |run, tally| install::run(&run.builder, run.filter, tally),
@@ -565,7 +563,6 @@ pub const SUITES: &[Suite] = &[
         name: "make",
         about: "the installer of `make install` and of the archive, the unit `tacet.service`, a killed `tacet on`, and \
                 the life of the Debian packages. NAME is installer, killed or life",
-        // The minutes of a whole run. The short run and the build of its tests are not timed.
         cpu_seconds: Some(1200),
         inputs: EVERYTHING,
         packages: &[MACHINE, HOST, &["debian", "earlier"]],
