@@ -82,13 +82,16 @@ u8 *decouple_habit_after(struct decouple_thread *t, const struct pt_regs *regs)
 	return &t->slow_returns[(2 * regs->orig_ax + has_news) % ARRAY_SIZE(t->slow_returns)];
 }
 
-/* The core has got the frame at @begin. True if the thread has trapped again. */
+/*
+ * The core has got the frame at @begin. True if the thread has trapped again. A task that wakes
+ * meanwhile waits for these few microseconds, because giving way would cost as much.
+ */
 bool decouple_await_quick_trap(struct decouple_thread *t, const u8 *habit, u64 begin)
 {
 	if (*habit > MAX_SLOW_RETURNS / 2)
 		return false;
 	while (!decouple_has_trapped(t->seat->frame)) {
-		if (need_resched() || rdtsc() - begin > ticks_of(QUICK_US))
+		if (rdtsc() - begin > ticks_of(QUICK_US))
 			return false;
 		cpu_relax();
 	}

@@ -64,7 +64,7 @@ confined_linux
 ./single linux 1000 100000 >figures
 ./cases >answers.linux
 job 8 ./stepper linux 100 300 none clock >>figures
-over_tcp 8 ./stepper linux 800 8 halo >>figures
+over_tcp 8 ./stepper linux 800 16 halo >>figures
 for actor in itself process thread spinner; do check "Linux: no call misses an action of $actor" races $actor; done
 
 siblings
@@ -82,7 +82,7 @@ tacet off
 
 whole_cores 8
 decoupled cores "whole cores" 2 4
-over_tcp 8 decouple ./stepper cores 800 8 halo >>figures
+over_tcp 8 decouple ./stepper cores 800 16 halo >>figures
 check "whole cores: 8 ranks over TCP with one service core take at most 3.4 times Linux's time" at_most cores halo 3400
 for cpu in $(seq 6 2 16); do echo 0 >/sys/devices/system/cpu/cpu"$cpu"/online; done
 check "whole cores: a thread that polls leaves the service core to the thread that it waits for" takes_turns
