@@ -59,10 +59,10 @@ mod tests {
 
     /// The processor seconds of each build that the default tier lacks, as mk has printed them with empty caches.
     const BUILDS: [(Needs, u32); 5] = [
-        (|suite| suite.tools == Tools::Optimised, 540),
+        (|suite| suite.tools == Tools::Optimised, 451),
         (|suite| suite.tools == Tools::DebugManager, 227),
         (|suite| suite.builds.contains(&Build::GossipTests), 138),
-        (|suite| suite.builds.contains(&Build::Qemu), 397),
+        (|suite| suite.builds.contains(&Build::Qemu), 290),
         (|suite| suite.builds.contains(&Build::SmallLinux), 1167),
     ];
 
