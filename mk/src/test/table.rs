@@ -507,6 +507,7 @@ pub const SUITES: &[Suite] = &[
         name: "hypervisors",
         about: "the module as a guest of KVM, which runs inside the emulator unless `--accel kvm` is given. NAME is kvm, \
                 hyper-v, plain, or another suite to run there",
+        cpu_seconds: Some(2783),
         run: hypervisors::run,
         ..MODULE
     },
