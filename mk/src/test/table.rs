@@ -131,7 +131,7 @@ pub const SUITES: &[Suite] = &[
         name: "costs",
         tier: Tier::Full(Slice::Module),
         about: "the instructions of the microkernel's operations keep the limits of `mk bench kernel`",
-        cpu_seconds: Some(3),
+        cpu_seconds: Some(1),
         inputs: Some(&[MICROKERNEL]),
         packages: &[&["compiler", "rust", "machine"]],
         builds: &[Build::Microkernel],
@@ -142,7 +142,7 @@ pub const SUITES: &[Suite] = &[
         name: "module speed",
         tier: Tier::Full(Slice::Module),
         about: "the frequency of compute cores, with models of cpufreq's drivers",
-        cpu_seconds: Some(52),
+        cpu_seconds: Some(76),
         run: |run, tally| Tests::each(run, |tests| tests.speed(tally)),
         ..MODULE
     },
@@ -150,7 +150,7 @@ pub const SUITES: &[Suite] = &[
         name: "module life",
         tier: Tier::Full(Slice::Module),
         about: "launches (`--launches`), hotplug, KVM, suspend, kexec, a crash",
-        cpu_seconds: Some(232),
+        cpu_seconds: Some(205),
         run: |run, tally| Tests::each(run, |tests| tests.life(run.settings.launches, tally)),
         ..MODULE
     },
@@ -158,7 +158,7 @@ pub const SUITES: &[Suite] = &[
         name: "module controls",
         tier: Tier::Full(Slice::Module),
         about: "profilers, partitions and quotas with siblings, auditd, and the switches of ftrace and kprobes",
-        cpu_seconds: Some(82),
+        cpu_seconds: Some(94),
         run: |run, tally| Tests::each(run, |tests| tests.controls(tally)),
         ..MODULE
     },
@@ -166,7 +166,7 @@ pub const SUITES: &[Suite] = &[
         name: "module hardware",
         tier: Tier::Full(Slice::Module),
         about: "SMT, hibernation and machine checks",
-        cpu_seconds: Some(90),
+        cpu_seconds: Some(63),
         run: |run, tally| Tests::each(run, |tests| tests.hardware(tally)),
         ..MODULE
     },
@@ -174,7 +174,7 @@ pub const SUITES: &[Suite] = &[
         name: "module isolation",
         tier: Tier::Full(Slice::Module),
         about: "a short run with `pti=on`, and a walk through the compute cores' page tables",
-        cpu_seconds: Some(47),
+        cpu_seconds: Some(21),
         run: |run, tally| Tests::each(run, |tests| tests.isolation(tally)),
         ..MODULE
     },
@@ -182,7 +182,7 @@ pub const SUITES: &[Suite] = &[
         name: "guard threads",
         tier: Tier::Full(Slice::Module),
         about: "`module threads` under the guard; when whole, also the groups `kernel`, `programs` and `tools`",
-        cpu_seconds: Some(78),
+        cpu_seconds: Some(58),
         run: guarded,
         ..MODULE
     },
@@ -190,7 +190,7 @@ pub const SUITES: &[Suite] = &[
         name: "siblings tools",
         tier: Tier::Full(Slice::Module),
         about: "`module tools` in the sibling layout",
-        cpu_seconds: Some(148),
+        cpu_seconds: Some(187),
         lane: Lane::Beside,
         run: |run, tally| Tests::new(run, run.settings.kernel.unwrap_or_default()).on_siblings().tools(tally),
         ..MODULE
@@ -201,7 +201,7 @@ pub const SUITES: &[Suite] = &[
         about: "the module under systemd: limits, bindings, wrappers and both layouts. When whole, also real MPI \
                 libraries, Apptainer, Slurm, the manual's commands and MPI-FWQ under the meter, from the packages and on \
                 AMD's SYSRET. NAME is limits, layouts, preemption, manual, software or fwq",
-        cpu_seconds: Some(592),
+        cpu_seconds: Some(847),
         inputs: Some(&[PRODUCT, MANUAL, REST]),
         packages: &[MACHINE, HOST],
         packages_when_whole: &["debian", "qemu"],
@@ -213,7 +213,7 @@ pub const SUITES: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "Linux's own self-tests of signals, breakpoints and barriers, plain and decoupled in both layouts. When whole, \
                 also those of seccomp, x86, rseq, futexes, the vDSO, memory and clone3. NAME is `quick` or a part of a program's path",
-        cpu_seconds: Some(101),
+        cpu_seconds: Some(71),
         packages: &[MACHINE, HOST],
         run: selftests::run,
         ..MODULE
