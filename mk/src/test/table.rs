@@ -523,7 +523,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "scale",
         about: "upper limits for the figures of `mk bench scale`",
-        cpu_seconds: Some(480),
+        cpu_seconds: Some(201),
         packages: &[MACHINE, &["qemu"]],
         tools: Tools::Optimised,
         run: |run, tally| scale::run(&run.builder, tally),
