@@ -16,6 +16,9 @@ use std::path::Path;
 /// Environment variable with the PID of the process whose reservation is to be used.
 pub const VARIABLE: &str = "DECOUPLE_RESERVATION";
 
+/// The name (comm) of the process that holds a reservation of `corectl reserve` without a command.
+pub const HOLDER: &str = "corectl-hold";
+
 /// Opens the device, for use with the reservation of `holder` if one is named.
 pub fn open(sysfs: &Sysfs, holder: Option<i32>) -> Result<Device, Error> {
     match holder {

@@ -95,9 +95,6 @@ enum Verb {
     },
 }
 
-/// The name (comm) of a process that holds a reservation without a command.
-const HOLDER: &str = "corectl-hold";
-
 /// How often a waiting `reserve` tries again.
 const RETRY: Duration = Duration::from_millis(100);
 
@@ -236,7 +233,7 @@ fn reserve_in_background(sysfs: &Sysfs, text: &str, deadline: Instant, sh: bool)
             nix::unistd::pause();
         }
     };
-    let (holder, cores) = holder::start(HOLDER, begin, hold)?;
+    let (holder, cores) = holder::start(reservation::HOLDER, begin, hold)?;
     match sh {
         true => println!("{0}={holder}; export {0}", reservation::VARIABLE),
         false => println!(
@@ -260,7 +257,7 @@ fn release(sysfs: &Sysfs, text: &str, force: bool) -> Result<(), Error> {
             .iter()
             .filter(|core| {
                 core.reserved_by.is_some_and(|holder| {
-                    !is_of_cells(sysfs, holder) && (force || sysfs.process(holder).comm == HOLDER)
+                    !is_of_cells(sysfs, holder) && (force || sysfs.process(holder).comm == reservation::HOLDER)
                 })
             })
             .map(|core| core.core)
@@ -279,7 +276,7 @@ fn release(sysfs: &Sysfs, text: &str, force: bool) -> Result<(), Error> {
         if is_of_cells(sysfs, holder) {
             return Err(Error::Usage(format!("core {core} belongs to a cell: see `cell list`")));
         }
-        if owner.comm != HOLDER && !force {
+        if owner.comm != reservation::HOLDER && !force {
             return Err(Error::ForeignReservation { core, owner });
         }
         match holders.iter_mut().find(|(pid, _)| *pid == holder) {
@@ -300,7 +297,7 @@ fn release_of(sysfs: &Sysfs, holder: i32, cores: Vec<u32>) -> Result<(), Error> 
     reservation::release(&device, sysfs, &CoreList::new(cores).unwrap_or_default())?;
     drop(device);
     let left = sysfs.machine()?.compute.iter().any(|core| core.reserved_by == Some(holder));
-    if !left && sysfs.process(holder).comm == HOLDER {
+    if !left && sysfs.process(holder).comm == reservation::HOLDER {
         kill(Pid::from_raw(holder), Signal::SIGTERM).map_err(system(format!("cannot end the holder, PID {holder}")))?;
     }
     Ok(())

@@ -126,7 +126,7 @@ impl Trial {
 
 #[derive(Args)]
 pub struct Off {
-    /// Bring decoupled threads back to Linux first
+    /// Bring decoupled threads back to Linux first, and end the reservations that corectl holds
     #[arg(long)]
     pub force: bool,
     /// End all cells first. Their programs go on under Linux, without limits

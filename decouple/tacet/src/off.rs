@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use decouple::{Device, Driver};
+use decouple::{Device, Driver, reservation};
 
 use crate::arguments::Off;
 use crate::journal::Journal;
@@ -63,11 +63,13 @@ fn dissolve_cells() -> Result<()> {
     programs::run(programs::command("cell").arg("dissolve")).map(drop).context("the cells stay")
 }
 
-/// A watcher that is stopped or frozen with its job cannot obey its dismissal. The job goes on without it.
-fn kill_watchers() {
-    let is_watcher = |pid: &i32| driver::read(format!("/proc/{pid}/comm")).is_some_and(|name| name == "decouple-watch");
-    for pid in driver::holders().into_iter().filter(is_watcher) {
-        // SAFETY: the call takes no memory. It fails only if the watcher has ended meanwhile.
+/// Ends Tacet's own processes that keep the driver loaded. A watcher that is stopped or frozen with its job cannot obey
+/// its dismissal, and the job goes on without it. The holder of a reservation never ends by itself.
+fn kill_helpers() {
+    let names = ["decouple-watch", reservation::HOLDER];
+    let is_helper = |pid: &i32| driver::read(format!("/proc/{pid}/comm")).is_some_and(|name| names.contains(&&*name));
+    for pid in driver::holders().into_iter().filter(is_helper) {
+        // SAFETY: the call takes no memory. It fails only if the process has ended meanwhile.
         unsafe { libc::kill(pid, libc::SIGKILL) };
     }
 }
@@ -87,7 +89,7 @@ pub fn unload(lock: &Lock, force: bool) -> Result<()> {
             }
         }
         if force && attempt == WATCHERS_TRIES {
-            kill_watchers();
+            kill_helpers();
         }
         match programs::run(lock.command("rmmod")?.arg("decouple")) {
             Ok(_) => return Ok(()),

@@ -125,6 +125,9 @@ off_beside_windows() {
 		touch /run/enough && kill -CONT $job && wait $job && on "${@:2}"
 }
 
+# off_beside_reservation CORE OPTIONS-OF-TACET-ON...
+off_beside_reservation() { settled && corectl reserve "$1" && tacet off --force && on "${@:2}"; }
+
 seen_by_stranger() { setpriv --reuid 1000 --regid 1000 --clear-groups cat "/sys/kernel/decouple/core$1"/{comm,uid} | xargs; }
 
 obeys_hidepid() {
@@ -156,4 +159,5 @@ check_day() {
 	check "$1: tacet off succeeds beside programs with --channels" off_beside_channels "${@:4}"
 	check "$1: tacet off --force succeeds while a rank copies long messages" off_beside_windows CONT "${@:4}"
 	check "$1: and beside a stopped rank that has windows" off_beside_windows STOP "${@:4}"
+	check "$1: and beside a reservation" off_beside_reservation "${@:3}"
 }
