@@ -4,6 +4,7 @@
  * commas, `random SEED LENGTH`, or the same without the module: `control SEED LENGTH`.
  * mk/src/test/suites/actors.rs reads the output:
  *
+ *	progress: list NUMBER	before each list, from 1 on
  *	actors: list ACTIONS	before each list
  *	actors: step NUMBER	before each action, from 0 on
  *	actors: passed COUNT	after a list, with the number of the actions that were not skipped
@@ -177,11 +178,11 @@ int main(int argc, char **argv)
 	if (argc == 4 && !strcmp(argv[1], "job"))
 		return run_job(atoi(argv[2]), atoi(argv[3]));
 	MUST(argc == 2 && (lists = fopen(argv[1], "re")));
-	while (getline(&line, &size, lists) > 0) {
+	for (int number = 1; getline(&line, &size, lists) > 0; number++) {
 		int count = read_list(line, steps);
 		pid_t player;
 
-		dprintf(1, "actors: list ");
+		dprintf(1, "progress: list %d\nactors: list ", number);
 		for (int i = 0; i < count; i++)
 			dprintf(1, "%s%s %d %d", i ? ", " : "", steps[i].action->name, steps[i].first,
 				steps[i].second);

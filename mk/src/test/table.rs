@@ -222,7 +222,7 @@ pub const SUITES: &[Suite] = &[
         name: "actors",
         tier: Tier::Full(Slice::ParallelTime),
         about: "the module beside hotplug, cgroups, interrupts, real-time tasks and tracers: fixed scenes, and random \
-                lists (`--actions`, `--seed`). A failure names the shortest list that repeats it",
+                lists (`--actions`, `--seed`, `--module-file`). A failure names the shortest list that repeats it",
         cpu_seconds: Some(99),
         packages: &[MACHINE, &["qemu"]],
         builds: &[Build::Image, Build::Module, Build::Qemu],

@@ -3,6 +3,7 @@
 use crate::build::{Checker, Flavor, Series};
 use crate::machine::qemu::Accelerator;
 use crate::machine::split::Split;
+use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct Settings {
@@ -34,6 +35,9 @@ pub struct Settings {
     /// With actors: random actions; about 4 in 10 make no sense in their place, and are skipped
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     pub actions: u64,
+    /// With actors: this decouple.ko instead of the tree's, such as an earlier release's
+    #[arg(long, value_name = "FILE")]
+    pub module_file: Option<PathBuf>,
     /// With module and site: all of it under the guard
     #[arg(long)]
     pub guarded: bool,
@@ -64,7 +68,7 @@ impl Settings {
         self.checker.map_or(Flavor::Full, Flavor::Checked)
     }
 
-    /// All settings as a text for a key; `None` with a kernel's directory, whose content no key covers.
+    /// All settings as a text for a key; `None` with a kernel's directory or a module's file, whose content no key covers.
     pub fn identity(&self) -> Option<String> {
         // The pattern names every field, so that a new option cannot be forgotten here.
         let Self {
@@ -77,6 +81,7 @@ impl Settings {
             launches,
             changes,
             actions,
+            module_file,
             guarded,
             pti,
             siblings,
@@ -93,6 +98,7 @@ impl Settings {
             kernel.map(Series::number),
             [guarded, pti, siblings, site_settings, no_shortcuts],
         );
-        (!matches!(kernel, Some(Series::Tree(_)))).then(|| format!("{numbers:?} {rest:?} {split:?} {accel:?}"))
+        let is_covered = module_file.is_none() && !matches!(kernel, Some(Series::Tree(_)));
+        is_covered.then(|| format!("{numbers:?} {rest:?} {split:?} {accel:?}"))
     }
 }

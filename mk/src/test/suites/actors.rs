@@ -8,8 +8,9 @@ use crate::machine::qemu::{Machine, System};
 use crate::support::tail;
 use crate::test::harness::suite::Run;
 use crate::test::tally::Tally;
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use fs_err as fs;
+use std::path::Path;
 
 const FOLDER: &str = "linux-guest-patches/tests/actors";
 const SOURCES: &str = "main.c support.c canaries.c counters.c cpus.c groups.c irqs.c jobs.c loads.c stacks.c tracers.c";
@@ -102,20 +103,26 @@ struct Stage<'a> {
 }
 
 impl<'a> Stage<'a> {
-    fn build(builder: Builder<'a>) -> Result<Self> {
+    fn build(builder: Builder<'a>, module: Option<&Path>) -> Result<Self> {
+        let module = match module {
+            Some(file) => fs::read(file).context("--module-file")?,
+            None => fs::read(builder.module()?)?,
+        };
         let libraries = format!("-L{}", builder.tools()?.folder.display());
         let words = SOURCES.split(' ').chain(["-O1", "-Werror", "-pthread", "-ldecouple", &libraries]);
         let files = vec![
             ("job.sh".into(), "exec ./actors lists\n".into()),
             builder.compile_c("actors", FOLDER, words)?,
-            ("decouple.ko".into(), fs::read(builder.module()?)?),
+            ("decouple.ko".into(), module),
         ];
         Ok(Self { builder, files })
     }
 
     fn play(&self, lists: &[String]) -> Result<Played> {
+        // The title leads to the time that the boot took the last time.
+        let title = format!("{} lists of actions", lists.len());
         let launch = Launch {
-            title: "actors",
+            title: &title,
             machine: &machine(),
             system: System::Vendor { kernel: &self.builder.vendor()?, arguments: "" },
             image: &self.builder.vendor_image_with(&[])?,
@@ -149,7 +156,7 @@ fn random_lists(seed: u64, actions: u64) -> Vec<(String, String)> {
 
 pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     let series = run.settings.kernel.unwrap_or_default();
-    let stage = Stage::build(run.builder.with_series(series))?;
+    let stage = Stage::build(run.builder.with_series(series), run.settings.module_file.as_deref())?;
     let title = format!("actors, Linux {}", series.number());
     let mut lists = scenes(&fs::read_to_string(run.builder.tree().root().join(FOLDER).join("scenes"))?);
     lists.extend(random_lists(run.settings.seed, if run.is_whole { run.settings.actions } else { SHORT_ACTIONS }));
