@@ -49,6 +49,9 @@ int main(int count, char **words)
 	/* Open MPI polls ten times a second, and a rank's first poll goes to Linux. */
 	for (int i = 0; i < 30 && strcmp(words[4], "halo"); i++)
 		step("none", 8000000, false);
+	/* Open MPI enlarges a list once, when a late rank finds more than four messages. That takes as long as half a step. */
+	for (int late = 0; late < ranks && strcmp(words[4], "halo"); late++)
+		step("none", rank == late ? 1000000 : 1000, false);
 	for (int word = 4; word < count; word++) {
 		const char *habit = words[word];
 		bool is_halo = !strcmp(habit, "halo");
