@@ -34,11 +34,14 @@ for_this_machine() {
 
 is_off() { [ ! -e $driver ] && online 0-7; }
 
+# The siblings of this machine have adjacent numbers, for which the administrator's page asks for task/none.
+task_plugins() { if grep -q siblings $driver/layout; then echo task/none; else echo task/cgroup,task/affinity; fi; }
+
 works() {
 	rm -rf out tacet-trial.*
 	[[ $1 != *'tacet on'* || ! -e $driver ]] || tacet off || return
 	# start_slurm writes the line of `slurmd -C` into slurm.conf, as the page asks.
-	[[ $1 != *srun* && $1 != 'slurmd -C' ]] || start_slurm task/cgroup,task/affinity || return
+	[[ $1 != *srun* && $1 != 'slurmd -C' ]] || start_slurm "$(task_plugins)" || return
 	run bash -c "$1" || return
 	case $1 in
 	'tacet trial'*) test -s tacet-trial.txt && is_off ;;
