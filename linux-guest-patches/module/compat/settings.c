@@ -3,19 +3,28 @@
  * Settings that Linux tells only by files. The caller may be in a container, so each path begins at
  * the root of the machine's first process.
  */
+#include <linux/cpu.h>
 #include <linux/file.h>
 #include <linux/fs_struct.h>
 #include <linux/pid_namespace.h>
 #include <linux/sched/task.h>
 #include "settings.h"
 
-/* Returns the file or an error pointer. */
+/*
+ * Returns the file or an error pointer. The caller must not hold the lock of CPU hotplug, because
+ * readers of such files take that lock inside of the file's own locks.
+ */
 struct file *decouple_open_in_root(const char *path, int flags)
 {
 	struct task_struct *first = init_pid_ns.child_reaper;
 	struct path root = { };
 	struct file *file;
 
+	/* So lockdep finds a wrong caller on any machine, and not only beside resctrl. */
+	if (IS_ENABLED(CONFIG_LOCKDEP)) {
+		cpus_read_lock();
+		cpus_read_unlock();
+	}
 	task_lock(first);
 	if (first->fs)
 		get_fs_root(first->fs, &root);

@@ -54,6 +54,7 @@ void decouple_park(struct decouple_seat *seat);
 /* siblings.c */
 extern bool decouple_on_siblings;
 int decouple_choose_siblings(struct cpumask *pool, bool named);
+void decouple_note_smt_switch(void);
 bool decouple_has_lost_smt(void);
 int decouple_hold_smt_defences(void);
 void decouple_release_smt_defences(void);

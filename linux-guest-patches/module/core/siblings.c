@@ -26,6 +26,12 @@ static bool is_switch_off(void)
 	return decouple_setting_has("sys/devices/system/cpu/smt/control", "off");
 }
 
+/* To call once, before the pool is chosen. */
+void decouple_note_smt_switch(void)
+{
+	was_switch_off = decouple_on_siblings && is_switch_off();
+}
+
 /*
  * True if the administrator has switched SMT off in the sibling layout. The siblings are offline
  * already, so no callback of hotplug tells of that. This function sleeps.
@@ -72,7 +78,6 @@ int decouple_choose_siblings(struct cpumask *pool, bool named)
 	struct decouple_core *core;
 	unsigned int cpu, first;
 
-	was_switch_off = is_switch_off();
 	for_each_cpu(cpu, pool)
 		cpumask_set_cpu(decouple_places[cpu].first_sibling, &wanted);
 	cpumask_clear(pool);

@@ -184,7 +184,6 @@ void decouple_renew_speed(struct decouple_seat *seat)
 		take_speeds(seat, cpumask_first(cpu_online_mask));
 		ask_for(seat, seat->speed);
 	}
-	decouple_note_boost(seat);
 }
 
 /* To call when a thread arrives on the core of @seat, or has left it. */

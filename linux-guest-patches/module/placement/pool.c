@@ -294,8 +294,10 @@ int decouple_take_cpu(unsigned int cpu, struct task_struct *task)
 		decouple_cpuset_of(task, &cpuset);
 		err = start(cpu, seat_of(cpu)->granted ? NULL : &cpuset);
 	}
-	if (!err)
+	if (!err) {
 		decouple_renew_speed(seat_of(cpu));
+		decouple_note_boost(seat_of(cpu));
+	}
 	mutex_unlock(&pool_lock);
 	/* The claim may have ended before the core was borrowed. */
 	decouple_give_back_soon();
@@ -473,6 +475,7 @@ int decouple_pool_init(void)
 	unsigned int cpu;
 	int err;
 
+	decouple_note_smt_switch();
 	cpus_read_lock();
 	err = choose_pool();
 	cpus_read_unlock();
