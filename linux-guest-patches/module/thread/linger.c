@@ -55,7 +55,8 @@ static __always_inline void await_store(struct mk_decoupled_frame *frame)
 {
 	static const u16 selector = __KERNEL_DS;
 
-	local_irq_disable();
+	/* Linux's tracing of the interrupt flag would not see the STI, so it must see neither change. */
+	raw_local_irq_disable();
 	asm volatile("monitor" : : "a" (&frame->state), "c" (0), "d" (0) : "memory");
 	/*
 	 * As in Linux's idle loop, VERW keeps the store buffer's content from the sibling (MSBDS,
@@ -64,7 +65,7 @@ static __always_inline void await_store(struct mk_decoupled_frame *frame)
 	if (!decouple_has_trapped(frame) && !need_resched())
 		asm volatile("verw %0; sti; mwait" : : "m" (selector), "a" (0), "c" (0)
 			     : "cc", "memory");
-	local_irq_enable();
+	raw_local_irq_enable();
 }
 
 static __always_inline bool is_wanted_elsewhere(struct decouple_thread *t)
