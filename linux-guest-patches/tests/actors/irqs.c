@@ -159,7 +159,7 @@ static bool expect_targets(int targets, int unused)
 	return true;
 }
 
-static bool expect_disks_on(int cpu, int unused)
+static int disks_on(int cpu)
 {
 	char *table = strdup(get("/proc/interrupts"));
 	int count = 0;
@@ -167,7 +167,14 @@ static bool expect_disks_on(int cpu, int unused)
 	for (char *line = strtok(table, "\n"); line; line = strtok(NULL, "\n"))
 		count += strstr(line, "-req.") &&
 			 set_of(get(text("/proc/irq/%d/effective_affinity_list", atoi(line)))) == BIT(cpu);
-	EXPECT(count == 3, "CPU %d has the interrupts of %d disks, not of all three", cpu, count);
+	return count;
+}
+
+/* The module waits a second after a move of such an interrupt, and searches once a second. */
+static bool expect_disks_on(int cpu, int unused)
+{
+	EXPECT(WITHIN(2.5, disks_on(cpu) == 3), "CPU %d has the interrupts of %d disks, not of all three", cpu,
+	       disks_on(cpu));
 	return true;
 }
 

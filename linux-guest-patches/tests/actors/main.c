@@ -121,7 +121,7 @@ static void expect_clean_log(void)
 	for (int i = 0; i < COUNT(complaints); i++) {
 		const char *found = strstr(log, complaints[i]);
 
-		EXPECT(!found, "the kernel's log has: %.1500s", found);
+		EXPECT(!found, "the kernel's log has: %.6000s", found);
 	}
 }
 

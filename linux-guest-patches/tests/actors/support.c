@@ -10,7 +10,7 @@
 /* The machine may be damaged, so any process that finds a fault ends it at once. */
 void fail(const char *format, ...)
 {
-	char reason[2000];
+	char reason[7000];
 	va_list arguments;
 
 	va_start(arguments, format);

@@ -4,7 +4,8 @@
 # shellcheck source=linux-guest-patches/tests/module/busybox.sh
 . ./busybox.sh
 
-has_all_functions() { ls /sys/kernel/btf/vmlinux && ! dmesg | grep 'no kprobe on'; }
+# The kernel with KASAN is built without BTF, so its arguments are not checked.
+has_all_functions() { { uname -r | grep -e -debug || ls /sys/kernel/btf/vmlinux; } && ! dmesg | grep 'no kprobe on'; }
 
 # try_layout NAME OPTIONS...: each layout probes functions of its own.
 try_layout() {
