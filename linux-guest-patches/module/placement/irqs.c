@@ -85,7 +85,7 @@ void decouple_drop_record(struct xarray *records, struct decouple_moved_irq *rec
 	kfree(record);
 }
 
-/* The module or a hotplug has given the interrupt this @mask. From now on each write shows. */
+/* The interrupt should have this @mask. From now on each write shows. */
 void decouple_watch_for_writes(struct decouple_moved_irq *record, const struct cpumask *mask)
 {
 	raw_spin_lock_irq(&record->desc->lock);
@@ -137,15 +137,29 @@ void decouple_return_irq(struct decouple_moved_irq *record)
 static DEFINE_XARRAY(moved);
 static struct decouple_irq state;
 
+/* An interrupt whose mask has outlasted the hotplug gets its flag back, which a new request reads. */
+static void end_watch_if_unchanged(struct decouple_moved_irq *record)
+{
+	struct irq_desc *desc = record->desc;
+
+	raw_spin_lock_irq(&desc->lock);
+	if (!irqd_affinity_was_set(&desc->irq_data) &&
+	    cpumask_equal(newest_mask(desc), &record->before)) {
+		record->is_watched = false;
+		if (record->was_set)
+			irqd_mark_affinity_was_set(&desc->irq_data);
+	}
+	raw_spin_unlock_irq(&desc->lock);
+}
+
 static void drop_invalid_records(void)
 {
 	struct decouple_moved_irq *record;
 	unsigned long irq;
 
 	xa_for_each(&moved, irq, record) {
-		if (record->is_leaving && decouple_read_irq(irq, &state) &&
-		    !cpumask_equal(&state.mask, &record->before))
-			decouple_watch_for_writes(record, &state.mask);
+		if (record->is_leaving)
+			end_watch_if_unchanged(record);
 		record->is_leaving = false;
 		if (!decouple_is_valid_record(record))
 			decouple_drop_record(&moved, record);
@@ -163,10 +177,13 @@ int decouple_save_irqs(unsigned int cpu)
 		if (!decouple_read_irq(irq, &state) || state.cpu != cpu)
 			continue;
 		record = xa_load(&moved, irq) ?: decouple_record_irq(&moved, irq, &state);
-		if (record)
-			record->is_leaving = true;
-		else if (irq_get_irq_data(irq))
+		if (!record && irq_get_irq_data(irq))
 			return -ENOMEM;
+		/* The watch begins now, because somebody may write a mask during the hotplug. */
+		if (record && !record->is_watched) {
+			decouple_watch_for_writes(record, &record->before);
+			record->is_leaving = true;
+		}
 	}
 	return 0;
 }

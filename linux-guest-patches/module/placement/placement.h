@@ -39,7 +39,7 @@ struct decouple_moved_irq {
 	struct irq_desc *desc;	/* with a reference, so that a later owner of the number differs */
 	bool was_set;		/* somebody had asked for the mask `before` */
 	bool is_watched;	/* see decouple_watch_for_writes() */
-	bool is_leaving;	/* the pool is taking the interrupt's CPU offline */
+	bool is_leaving;	/* the watch has begun for the present hotplug of the pool */
 	struct cpumask before;
 };
 

@@ -95,6 +95,25 @@ static bool bind_all(int cpu, int unused)
 	return is_done;
 }
 
+/* Binds all interrupts to @target while the module takes @cpu offline for a thread. */
+static bool bind_during_hotplug(int cpu, int target)
+{
+	char *path = strdup(text(CPUS "cpu%d/hotplug/state", cpu));
+	int online = atoi(get(path));
+	pid_t pid = child();
+
+	if (!pid) {
+		MUST(bind_to(0, BIT(cpu)));
+		decouple_self();
+		_exit(0);
+	}
+	while (atoi(get(path)) == online)
+		rest(0.0001);
+	EXPECT(atoi(get(path)), "the hotplug has ended before the writes");
+	MUST(bind_all(target, 0) && waitpid(pid, NULL, 0) == pid);
+	return true;
+}
+
 /* As irqbalance does: writes the mask that each interrupt has now. */
 static bool confirm_all(int unused, int unused_too)
 {
@@ -227,6 +246,7 @@ static const struct action actions[] = {
 	{ "bind-irq", bind_irq, MOST_IRQS, CPU_COUNT, 5 },
 	{ "mask-irq", mask_irq, MOST_IRQS, ALL_CPUS + 1, 4 },
 	{ "bind-irqs", bind_all, CPU_COUNT, 1, 4 },
+	{ "bind-during-hotplug", bind_during_hotplug, CPU_COUNT, CPU_COUNT, 0 },
 	{ "confirm-irqs", confirm_all, 1, 1, 2 },
 	{ "default-mask", set_default, ALL_CPUS + 1, 1, 1 },
 	{ "port", switch_port, 1, 1, 6 },
