@@ -20,6 +20,7 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
+#include <sys/utsname.h>
 
 static void keys(void)
 {
@@ -183,8 +184,12 @@ static void accounting(void)
 
 int main(void)
 {
+	struct utsname linux_here;
+
 	keys();
-	bpf_map();
+	/* config-debug leaves BPF out. */
+	if (uname(&linux_here) || !strstr(linux_here.release, "-debug"))
+		bpf_map();
 	user_faults();
 	same_file();
 	landlock();
