@@ -82,6 +82,9 @@ static bool switch_smt(int unused, int unused_too)
 	/* With whole cores SMT's switch also brings back the cores that the pool has borrowed. */
 	if (has_smt && !is_done)
 		unsure |= ALL_CPUS & ~online_cpus();
+	/* Linux 7.3 instead skips the siblings of those cores. docs/limits.md names that fault. */
+	if (has_smt && layout == WHOLE_CORES)
+		unsure |= ALL_CPUS & ~FIRST_THREADS & ~online_cpus();
 	return true;
 }
 
