@@ -43,6 +43,8 @@ static DEFINE_MUTEX(pool_lock);
 static bool closed;
 /* The task that is giving a borrowed core back. */
 static struct task_struct *returner;
+/* The CPU that the pool is taking offline, or 0. */
+static unsigned int leaving;
 static int hotplug;
 
 static struct decouple_seat *seat_of(unsigned int cpu)
@@ -89,15 +91,40 @@ void decouple_obey_smt(void)
 			offer(cpu, false);
 }
 
+/*
+ * SMT is being switched on, and Linux is about to start @started. The sibling of an offline CPU
+ * comes online later if the pool has borrowed that CPU, and otherwise stays offline. Linux 7.3
+ * skips such siblings, and older kernels end the switch at the first CPU with a thread.
+ */
+static void postpone_siblings(unsigned int started)
+{
+	unsigned int cpu, first;
+
+	for_each_present_cpu(cpu) {
+		first = decouple_places[cpu].first_sibling;
+		if (cpu == first || cpu_online(cpu) || cpu_online(first))
+			continue;
+		/* The pool notes a CPU as borrowed before it clears leaving. */
+		if (first == smp_load_acquire(&leaving) || cpumask_test_cpu(first, &borrowed))
+			cpumask_set_cpu(cpu, &borrowed);
+		else
+			cpumask_clear_cpu(cpu, &borrowed);
+	}
+	/* If a thread has this CPU, Linux gets the CPU after that thread. */
+	cpumask_set_cpu(started, &borrowed);
+}
+
 /* A CPU is about to come online. Linux starts it by INIT, which ends the microkernel there. */
 static int coming(unsigned int cpu)
 {
-	bool keeps_role = current == returner || is_switch_of_smt(cpu);
+	bool is_switch = is_switch_of_smt(cpu), keeps_role = current == returner || is_switch;
 	int err;
 
 	/* Linux stops and starts its own CPUs when the machine sleeps: the cores stay its own. */
 	if (cpuhp_tasks_frozen)
 		return 0;
+	if (is_switch)
+		postpone_siblings(cpu);
 	/* A borrowed core stays a compute core, and stays reserved. */
 	if (keeps_role)
 		err = READ_ONCE(decouple_cores[cpu].taken) ? -EBUSY : 0;
@@ -175,11 +202,13 @@ static int take_offline(unsigned int cpu)
 	 * other. The interrupts that shorten these waits reach no compute core.
 	 */
 	rcu_expedite_gp();
+	WRITE_ONCE(leaving, cpu);
 	/* This also waits for an administrator who changes the CPU's state. 1: it was offline. */
 	result = remove_cpu(cpu);
 	rcu_unexpedite_gp();
 	if (!result)
 		cpumask_set_cpu(cpu, &borrowed);
+	smp_store_release(&leaving, 0);	/* after borrowed, for postpone_siblings() */
 	if (result < 0)
 		pr_err_ratelimited("decouple: Linux does not leave core %u (error %d)\n",
 				   cpu, result);
@@ -215,7 +244,8 @@ static int give(unsigned int cpu)
 	/* EPERM: SMT has been switched off meanwhile, so the CPU is to stay offline. */
 	if (result == -EPERM && !decouple_on_siblings) {
 		cpumask_clear_cpu(cpu, &borrowed);
-		withdraw(cpu);
+		if (!READ_ONCE(decouple_cores[cpu].service))
+			withdraw(cpu);
 		restore_masks(false);
 	}
 	return result == -EPERM ? 0 : min(result, 0);

@@ -11,6 +11,8 @@ static unsigned int unsure;
 /* The compute cores right after tacet on. */
 static unsigned int pool;
 static bool has_smt = true;
+/* The first hardware threads that the pool had borrowed at the last switch of SMT. */
+static unsigned int borrowed_at_switch;
 /* A process that is bound to one CPU and only sleeps; and its CPU, unless Linux has changed that. */
 static pid_t sleeper;
 static unsigned int sleepers_cpus;
@@ -75,6 +77,7 @@ static bool switch_smt(int unused, int unused_too)
 	if (!is_done && errno == ENODEV)
 		return false;
 	has_smt = !strcmp(get(CPUS "smt/control"), "on");
+	borrowed_at_switch = wanted_cpus & FIRST_THREADS & ~before;
 	if (!is_done)
 		unsure |= has_smt ? ALL_CPUS & ~wanted_cpus : 0;
 	wanted_cpus |= online_cpus() & ~before;
@@ -82,9 +85,11 @@ static bool switch_smt(int unused, int unused_too)
 	/* With whole cores SMT's switch also brings back the cores that the pool has borrowed. */
 	if (has_smt && !is_done)
 		unsure |= ALL_CPUS & ~online_cpus();
-	/* Linux 7.3 instead skips the siblings of those cores. docs/limits.md names that fault. */
-	if (has_smt && layout == WHOLE_CORES)
-		unsure |= ALL_CPUS & ~FIRST_THREADS & ~online_cpus();
+	/* Linux 7.3 skips those cores. Their siblings are due when the pool gives the cores back. */
+	if (has_smt && is_done) {
+		wanted_cpus |= (wanted_cpus & FIRST_THREADS) << 1;
+		unsure |= (unsure & FIRST_THREADS) << 1;
+	}
 	return true;
 }
 
@@ -140,6 +145,17 @@ static bool expect_no_sibling(int unused, int unused_too)
 		return false;
 	EXPECT(WITHIN(1.5, !quiet_cpus()), "SMT is off, and threads run beside the CPUs %s", list_of(quiet_cpus()));
 	EXPECT(!succeeds("decouple true") && strstr(get("said"), "SMT"), "SMT is off, and decouple says: %s", get("said"));
+	return true;
+}
+
+static bool expect_whole_return(int unused, int unused_too)
+{
+	unsigned int due = borrowed_at_switch | borrowed_at_switch << 1;
+
+	if (!has_smt || !due)
+		return false;
+	EXPECT(WITHIN(10, !(due & ~online_cpus())), "SMT is on, and the CPUs %s stay offline",
+	       list_of(due & ~online_cpus()));
 	return true;
 }
 
@@ -199,6 +215,7 @@ static const struct action actions[] = {
 	{ "smt", switch_smt, 1, 1, 1 },
 	{ "bind-sleeper", bind_sleeper, CPU_COUNT, 1, 3 },
 	{ "expect-no-sibling", expect_no_sibling, 1, 1, 0 },
+	{ "expect-whole-return", expect_whole_return, 1, 1, 0 },
 	{ }
 };
 
