@@ -46,9 +46,18 @@ static struct irq *add_irq(int number)
 	return &irqs_seen[irq_count++];
 }
 
+/*
+ * Sends until a new interrupt has come, because a handler that still runs can send without one. A new
+ * mask is pending until then. After a close Linux would show that mask in place of each later one.
+ */
 static void use_port(void)
 {
-	MUST(write(port, "\n", 1) == 1 && !tcdrain(port));
+	char *path = strdup(text("/sys/kernel/irq/%d/per_cpu_count", serial_irq->number));
+	char *counts = strdup(get(path));
+
+	do
+		MUST(write(port, "\n", 1) == 1 && !tcdrain(port));
+	while (!strcmp(get(path), counts));
 }
 
 /* A request narrows the interrupt's mask to the CPUs that are online. */

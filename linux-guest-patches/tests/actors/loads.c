@@ -70,9 +70,12 @@ static bool switch_deadline_task(int unused, int unused_too)
 	return has_deadline_task;
 }
 
+/* A pause takes back half its length. So the longest pauses let a CPU become full only after 2.2 s. */
+enum { SETTLED_S = 3 };
+
 static void burst(double begin, double pause, volatile long *steps)
 {
-	static const double period = 0.5, settled = 2;
+	static const double period = 0.5;
 
 	for (;;) {
 		double phase = now() - begin - period * (long)((now() - begin) / period);
@@ -80,7 +83,7 @@ static void burst(double begin, double pause, volatile long *steps)
 		if (phase > period - pause)
 			rest(period - phase);
 		compute(0.001);
-		if (now() > begin + settled)
+		if (now() > begin + SETTLED_S)
 			__sync_fetch_and_add(&steps[sched_getcpu()], 1);
 	}
 }
@@ -98,7 +101,7 @@ static bool run_bursts(int twentieths, int unused)
 		if (!pids[i])
 			burst(begin, (twentieths + 1) / 20.0, steps);
 	}
-	rest(3);
+	rest(SETTLED_S + 1);
 	for (int i = 0; i < BURSTERS; i++)
 		kill(pids[i], SIGKILL);
 	for (int i = 0; i < BURSTERS; i++)
