@@ -51,9 +51,6 @@ const TESTS: &str = "ktest=no_far_return_leads_out_of_user_mode,no_far_return_br
                      vcpus_of_one_core_keep_their_extended_registers_apart,\
                      of_its_own_cores_registers_one_reads_those_that_measure";
 
-/// The number of these tests.
-const COUNT: usize = 21;
-
 /// Boots the kernel by GRUB on two emulated Ice Lake cores; an error unless every test passes.
 pub fn run(kernel: &Kernel) -> Result<()> {
     let folder = tempfile::tempdir()?;
@@ -155,7 +152,7 @@ fn boot(
 
 fn judge(log: &str) -> Result<()> {
     let banner = "2 cores (x2APIC, TSC-deadline, PCID)";
-    let passed = format!("ktest: {COUNT} run, 0 failed");
+    let passed = format!("ktest: {} run, 0 failed", TESTS.split(',').count());
     if !log.contains(banner) || !log.contains(&passed) {
         bail!("expected `{banner}` and `{passed}`; log:\n{log}");
     }
