@@ -19,10 +19,10 @@ strays() {
 	rmmod stray && echo "$found" && [ "$found" = "$expected" ]
 }
 
-# Linux reaches two pages of each compute core, through which the two talk. The first chunk is the
+# Linux reaches three pages of each compute core: two of the link, and the frame. The first chunk is the
 # image of the microkernel.
 memory_is_hidden() {
-	shared=$((2 * ($(grep -c '^processor' /proc/cpuinfo) - 1)))
+	shared=$((3 * ($(grep -c '^processor' /proc/cpuinfo) - 1)))
 	# shellcheck disable=SC2046 # two words
 	strays '511 0 0' $(hidden 1) && strays "511 $shared $shared" $(hidden 2)
 }
