@@ -47,8 +47,8 @@ static struct irq *add_irq(int number)
 }
 
 /*
- * Sends until a new interrupt has come, because a handler that still runs can send without one. A new
- * mask is pending until then. After a close Linux would show that mask in place of each later one.
+ * Sends until a new interrupt has come, because a new mask is pending until then. If the port is
+ * closed earlier, Linux shows that mask in place of each later one.
  */
 static void use_port(void)
 {
