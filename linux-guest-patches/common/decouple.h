@@ -37,6 +37,7 @@
 struct cgroup;
 struct file;
 struct kobject;
+struct vm_area_struct;
 
 /* System calls with lower numbers are counted by number. */
 #define DECOUPLE_SYSCALLS	512
@@ -142,10 +143,22 @@ int decouple_bring_back(struct task_struct *task);
 int decouple_make_device(void);
 void decouple_remove_device(void);
 
+/* mapping.c */
+struct decouple_extent {
+	unsigned long address, offset, size, prot, flags;
+};
+
+typedef int decouple_filler(struct file *file, struct vm_area_struct *vma);
+int decouple_fill_mapping(struct file *file, struct vm_area_struct *vma);
+unsigned long decouple_keep_address(struct file *file, unsigned long address, unsigned long size,
+				    unsigned long offset, unsigned long flags);
+unsigned long decouple_map(struct file *file, const struct decouple_extent *place,
+			   decouple_filler *fill);
+
 /* place.c */
 unsigned long decouple_free_aside(unsigned long size);
-unsigned long decouple_map_aside(struct file *file, unsigned long offset,
-				 unsigned long size, unsigned long prot);
+unsigned long decouple_map_aside(struct file *file, struct decouple_extent place,
+				 decouple_filler *fill);
 
 /* sysfs.c */
 int decouple_sysfs_init(void);

@@ -41,27 +41,25 @@ unsigned long decouple_free_aside(unsigned long size)
 /**
  * decouple_map_aside() - map a file for current
  * @file: the file
- * @offset: offset in the file, in bytes
- * @size: bytes, whole pages
- * @prot: PROT_* flags
+ * @place: the offset in the file, the size and the rights
+ * @fill: as for decouple_map()
  *
  * Return: the address of the mapping, or a negative error.
  */
-unsigned long decouple_map_aside(struct file *file, unsigned long offset,
-				 unsigned long size, unsigned long prot)
+unsigned long decouple_map_aside(struct file *file, struct decouple_extent place,
+				 decouple_filler *fill)
 {
 	struct mm_struct *mm = current->mm;
 	unsigned long at;
 
+	place.flags = MAP_FIXED_NOREPLACE;
 	/* Another thread may map something there first: then search again. */
 	do {
 		if (mmap_read_lock_killable(mm))
 			return -EINTR;
-		at = decouple_free_aside(size);
+		place.address = decouple_free_aside(place.size);
 		mmap_read_unlock(mm);
-		if (!IS_ERR_VALUE(at))
-			at = vm_mmap(file, at, size, prot,
-				     MAP_SHARED | MAP_FIXED_NOREPLACE, offset);
+		at = IS_ERR_VALUE(place.address) ? place.address : decouple_map(file, &place, fill);
 	} while (at == -EEXIST);
 	return at;
 }

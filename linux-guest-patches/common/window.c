@@ -9,6 +9,10 @@
  *
  * A brief window does not keep memory that its owner has given back: a work unmaps and unpins
  * its pages. Only then is the caller's core interrupted.
+ *
+ * A page is in the caller's page tables only while it is pinned. The pages are entered once, right
+ * after the pin (mapping.c). They are unpinned after the work has unmapped them, or after the last
+ * mapping has gone. A later fault finds only the window's own scratch page.
  */
 #include <linux/anon_inodes.h>
 #include <linux/file.h>
@@ -234,7 +238,8 @@ static vm_fault_t show_scratch(struct vm_fault *fault)
 
 static const struct vm_operations_struct brief_operations = { .fault = show_scratch };
 
-static int window_mmap(struct file *file, struct vm_area_struct *vma)
+/* map_window() has the only call, before the window can give its pages up. */
+static int enter_pages(struct file *file, struct vm_area_struct *vma)
 {
 	struct window *window = file->private_data;
 	unsigned long address = vma->vm_start, i, n;
@@ -246,10 +251,6 @@ static int window_mmap(struct file *file, struct vm_area_struct *vma)
 				 (window->write ? _PAGE_DIRTY : 0));
 	int err;
 
-	if (vma->vm_pgoff || vma_pages(vma) != window->count + 1)
-		return -EINVAL;
-	/* A child must not inherit the window: it might use it after the owner's changes. */
-	vm_flags_set(vma, VM_DONTCOPY);
 	if (window->is_brief)
 		vma->vm_ops = &brief_operations;
 	err = remap_pfn_range(vma, address, page_to_pfn(virt_to_page(window->mark)),
@@ -275,10 +276,11 @@ static int window_release(struct inode *inode, struct file *file)
 }
 
 static const struct file_operations window_fops = {
-	.owner		= THIS_MODULE,
-	.mmap		= window_mmap,
-	.release	= window_release,
-	.llseek		= noop_llseek,
+	.owner			= THIS_MODULE,
+	.mmap			= decouple_fill_mapping,
+	.get_unmapped_area	= decouple_keep_address,
+	.release		= window_release,
+	.llseek			= noop_llseek,
 };
 
 /* The memory of process @pid, with the access rights and errors of process_vm_readv(). */
@@ -302,9 +304,12 @@ static unsigned long map_window(struct window *window)
 {
 	/* Read-only windows must not be made writable later: files may be behind them. */
 	int mode = window->write ? O_RDWR : O_RDONLY;
-	int prot = PROT_READ | (window->write ? PROT_WRITE : 0);
-	unsigned long size = (window->count + 1) << PAGE_SHIFT, address;
+	struct decouple_extent place = {
+		.size = (window->count + 1) << PAGE_SHIFT,
+		.prot = PROT_READ | (window->write ? PROT_WRITE : 0),
+	};
 	struct file *file = anon_inode_getfile(DECOUPLE_WINDOW_NAME, &window_fops, window, mode);
+	unsigned long address;
 
 	if (IS_ERR(file)) {
 		close_window(window);
@@ -316,7 +321,7 @@ static unsigned long map_window(struct window *window)
 		window->mapping.a_ops = file->f_mapping->a_ops;
 		file->f_mapping = &window->mapping;
 	}
-	address = decouple_map_aside(file, 0, size, prot);
+	address = decouple_map_aside(file, place, enter_pages);
 	if (window->is_brief && !IS_ERR_VALUE(address)) {
 		mutex_lock(&brief_lock);
 		window->address = address;

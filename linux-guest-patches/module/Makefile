@@ -8,7 +8,7 @@
 
 obj-m := decouple.o
 # From ../common
-decouple-y := cell.o channel.o core.o ioctl.o place.o sysfs.o window.o
+decouple-y := cell.o channel.o core.o ioctl.o mapping.o place.o sysfs.o window.o
 # A folder uses only the folders of the lines above its own. `mk test host borders` checks that.
 decouple-y += $(addprefix compat/, btf.o hidden.o hook.o private.o settings.o switches.o \
 		warnings.o wrapper.o)

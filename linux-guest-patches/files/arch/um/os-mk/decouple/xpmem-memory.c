@@ -197,9 +197,9 @@ static const struct vm_operations_struct memory_ops = {
 	.pfn_mkwrite	= memory_written,
 };
 
-static int memory_mmap(struct file *file, struct vm_area_struct *vma)
+/* xpmem_map() has checked that the mapping lies within the segment. */
+static int attach_memory(struct file *file, struct vm_area_struct *vma)
 {
-	vm_flags_set(vma, VM_PFNMAP | VM_DONTCOPY | VM_DONTEXPAND | VM_DONTDUMP);
 	vma->vm_ops = &memory_ops;
 	return 0;
 }
@@ -220,7 +220,7 @@ static int memory_release(struct inode *inode, struct file *file)
 
 static const struct file_operations memory_fops = {
 	.owner		= THIS_MODULE,
-	.mmap		= memory_mmap,
+	.mmap		= decouple_fill_mapping,
 	.release	= memory_release,
 	.llseek		= noop_llseek,
 };
@@ -277,7 +277,10 @@ unsigned long xpmem_map(struct file *memory, unsigned long offset, unsigned long
 			unsigned long address)
 {
 	struct segment *segment = memory->private_data;
-	unsigned long prot = PROT_READ | (memory->f_mode & FMODE_WRITE ? PROT_WRITE : 0);
+	struct decouple_extent place = {
+		.address = address, .offset = offset, .size = size, .flags = address ? MAP_FIXED : 0,
+		.prot = PROT_READ | (memory->f_mode & FMODE_WRITE ? PROT_WRITE : 0),
+	};
 	unsigned long length = segment->notifier.interval_tree.last + 1 -
 			       segment->notifier.interval_tree.start;
 
@@ -286,10 +289,10 @@ unsigned long xpmem_map(struct file *memory, unsigned long offset, unsigned long
 	if (READ_ONCE(segment->gone))
 		return -ESRCH;
 	if (address)
-		return vm_mmap(memory, address, size, prot, MAP_SHARED | MAP_FIXED, offset);
-	address = decouple_map_aside(memory, offset, size, prot);
+		return decouple_map(memory, &place, attach_memory);
+	address = decouple_map_aside(memory, place, attach_memory);
 	/* A segment with all of a process's memory may be too large for the driver's area. */
-	return address == -ENOMEM ? vm_mmap(memory, 0, size, prot, MAP_SHARED, offset) : address;
+	return address == -ENOMEM ? decouple_map(memory, &place, attach_memory) : address;
 }
 
 /*
