@@ -22,6 +22,36 @@ const WORDS: &str = "nokaslr norandmaps cryptomgr.notests tsc=reliable tsc_early
 pub const TRUE_PAUSE_NS: u32 = 40;
 pub const LONG_PAUSE_NS: u32 = 2000;
 
+/// The price of a wake without `--wake-ns`. The published figures and the tests' limits are measured with it.
+pub const WAKE_NS: u32 = 0;
+
+/// The option of each verb that measures in parallel time.
+#[derive(Clone, Copy, clap::Args)]
+pub struct Wake {
+    /// Nanoseconds until a halted CPU goes on after an interrupt or a store, in parallel time and on all systems. Linux's
+    /// tables give 1000 to 2000 for the shallowest idle state [default: 0]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100_000))]
+    wake_ns: Option<u32>,
+}
+
+impl Wake {
+    pub fn ns(self) -> u32 {
+        self.wake_ns.unwrap_or(WAKE_NS)
+    }
+
+    pub fn is_given(self) -> bool {
+        self.wake_ns.is_some()
+    }
+}
+
+/// The line below a table that was measured with this price.
+pub fn wake_note(wake_ns: u32) -> String {
+    match wake_ns {
+        0 => "A halted CPU wakes at once.".into(),
+        _ => format!("A halted CPU takes {wake_ns} ns to wake."),
+    }
+}
+
 /// Two hardware threads for each rank, and two more, must have APIC ids below 255.
 pub const MAX_RANKS: u32 = 64;
 
@@ -53,6 +83,8 @@ pub struct Launch<'a> {
     pub files: &'a [JobFile],
     /// The price of PAUSE until the job sets another.
     pub pause_ns: u32,
+    /// The time from an interrupt or a store to the first instruction of the halted CPU that it wakes.
+    pub wake_ns: u32,
     /// The expected time on the host. The boot may take thirty times as long.
     pub guess_seconds: u32,
 }
@@ -68,12 +100,13 @@ pub struct Ended {
 
 impl Launch<'_> {
     pub fn run(self, builder: &Builder) -> Result<Ended> {
-        let Self { title, machine, system, image, files, pause_ns, guess_seconds } = self;
+        let Self { title, machine, system, image, files, pause_ns, wake_ns, guess_seconds } = self;
         let timeout = Duration::from_secs(30 * u64::from(guess_seconds));
         let job = Job { machine, system, image, keep_image: false, files, words: WORDS, meter: None, timeout };
         let log = tempfile::NamedTempFile::new()?;
         let mut emulator = Command::new(builder.broadcast_qemu()?.join("qemu-system-x86_64"));
         emulator.env("TACET_QUANTA", log.path()).env("TACET_PAUSE_NS", pause_ns.to_string());
+        emulator.env("TACET_WAKE_NS", wake_ns.to_string());
         // A network card would answer in the host's time, so that no two runs would be the same.
         let devices = Devices { network: Network::None, ..Devices::default() };
         let (mut step, mut progress) = (Step::begin(builder.cache(), title, guess_seconds)?, "boot".to_owned());

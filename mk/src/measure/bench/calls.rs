@@ -16,6 +16,8 @@ pub struct Arguments {
     /// The parts to measure
     #[arg(long, value_delimiter = ',', default_value = "single,steps,tcp")]
     parts: Vec<Part>,
+    #[command(flatten)]
+    wake: parallel::Wake,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -76,9 +78,10 @@ impl Figures {
     }
 }
 
-pub fn run(builder: &Builder, &Arguments { ranks, ref parts }: &Arguments) -> Result<ExitCode> {
+pub fn run(builder: &Builder, &Arguments { ranks, ref parts, wake }: &Arguments) -> Result<ExitCode> {
     let mut rig = Rig::build(builder.with_manager(Manager::Absent), "calls")?;
     rig.pause_ns = parallel::LONG_PAUSE_NS;
+    rig.wake_ns = wake.ns();
     rig.guess_seconds = 15 * ranks.max(8);
     let names = Vec::from_iter(parts.iter().filter_map(Part::to_possible_value).map(|part| part.get_name().to_owned()));
     let job = ("job.sh".to_owned(), format!("exec bash bench.sh {ranks} {}\n", names.join(" ")).into_bytes());
@@ -97,5 +100,6 @@ pub fn run(builder: &Builder, &Arguments { ranks, ref parts }: &Arguments) -> Re
             Part::Tcp => figures.print_steps(ranks, &[("halo", "12 messages over TCP")])?,
         }
     }
+    println!("\n{}", parallel::wake_note(wake.ns()));
     Ok(ExitCode::SUCCESS)
 }

@@ -149,6 +149,7 @@ impl MainLoops {
         let mut rig = Rig::build(builder.with_manager(Manager::Absent), "loops")?;
         rig.packages = PACKAGES.map(String::from).into();
         rig.pause_ns = parallel::LONG_PAUSE_NS;
+        rig.wake_ns = options.parallel.wake.ns();
         rig.guess_seconds = 2 * ranks * (programs.len() * columns.len()) as u32;
         let mut machine = parallel::machine(ranks + 1, 2, ranks, 1);
         // GROMACS asks Open MPI for threads, and Open MPI then needs CMPXCHG16B. Debian's kernel must not see it in QEMU 7.2.
@@ -169,6 +170,7 @@ impl MainLoops {
             println!("{line}");
             are_all_well &= is_well;
         }
+        println!("{}", parallel::wake_note(rig.wake_ns));
         println!("Two siblings run at half speed while both are awake. The programs' output: {}", out.display());
         Ok(ExitCode::from(u8::from(!are_all_well)))
     }

@@ -2,7 +2,7 @@
 
 use crate::build::{Builder, Flavor};
 use crate::machine::job::{JobFile, Outcome};
-use crate::machine::parallel::{Ended, Launch, TRUE_PAUSE_NS};
+use crate::machine::parallel::{Ended, Launch, TRUE_PAUSE_NS, WAKE_NS};
 use crate::machine::qemu::{Machine, System};
 use crate::machine::split::Service;
 use crate::support::cache::sorted_names;
@@ -19,6 +19,8 @@ pub struct Rig<'a> {
     pub kernel_arguments: &'static str,
     /// The price of PAUSE until a program sets another.
     pub pause_ns: u32,
+    /// The price of a wake.
+    pub wake_ns: u32,
     /// The expected time of a boot on the host.
     pub guess_seconds: u32,
 }
@@ -45,6 +47,7 @@ impl<'a> Rig<'a> {
             packages: Vec::new(),
             kernel_arguments: "rdt=l3cat",
             pause_ns: TRUE_PAUSE_NS,
+            wake_ns: WAKE_NS,
             guess_seconds: 120,
         })
     }
@@ -67,8 +70,8 @@ impl<'a> Rig<'a> {
 
     fn run_on(&self, system: System, title: &str, machine: &Machine, files: &[JobFile]) -> Result<(Outcome, String)> {
         let (image, files) = (&self.builder.vendor_image_with(&self.packages)?, &[files, &self.files].concat());
-        let Self { pause_ns, guess_seconds, .. } = *self;
-        let launch = Launch { title, machine, system, image, files, pause_ns, guess_seconds };
+        let Self { pause_ns, wake_ns, guess_seconds, .. } = *self;
+        let launch = Launch { title, machine, system, image, files, pause_ns, wake_ns, guess_seconds };
         let Ended { outcome, quanta, progress } = launch.run(&self.builder)?;
         outcome.expect_success(&format!("{title}, {progress}"))?;
         Ok((outcome, quanta))

@@ -18,6 +18,8 @@ pub struct Arguments {
     /// The picture of the server's latencies
     #[arg(long, value_name = "FILE", default_value = "out/upcalls.svg")]
     plot: PathBuf,
+    #[command(flatten)]
+    wake: parallel::Wake,
 }
 
 const COSTS: [(&str, &str); 4] = [
@@ -93,14 +95,16 @@ impl Figures {
     }
 }
 
-pub fn run(builder: &Builder, Arguments { pairs, plot }: &Arguments) -> Result<ExitCode> {
+pub fn run(builder: &Builder, Arguments { pairs, plot, wake }: &Arguments) -> Result<ExitCode> {
     plot.parent().map_or(Ok(()), fs::create_dir_all)?;
-    let (rig, ranks) = (Rig::build(builder.with_manager(Manager::Absent), "upcalls")?, 2 * pairs);
+    let (mut rig, ranks) = (Rig::build(builder.with_manager(Manager::Absent), "upcalls")?, 2 * pairs);
+    rig.wake_ns = wake.ns();
     let job = ("job.sh".to_owned(), format!("exec sh bench.sh {ranks}\n").into_bytes());
     let (outcome, _) = rig.run("upcalls", &parallel::machine(ranks + 1, 2, ranks, 1), &[job])?;
     kernel_log::check(&outcome, "upcalls")?;
     let figures = Figures(fs::read_to_string(outcome.results().join("figures"))?);
     figures.print(ranks)?;
+    println!("{}", parallel::wake_note(wake.ns()));
     figures.plot(plot).with_context(|| format!("cannot write {}", plot.display()))?;
     println!("{}", plot.display());
     Ok(ExitCode::SUCCESS)

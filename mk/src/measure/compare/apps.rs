@@ -119,6 +119,7 @@ pub fn files(ranks: usize) -> Vec<JobFile> {
 impl Arguments {
     /// Refuses options that are wrong, before anything is built.
     pub fn check(&self) -> Result<()> {
+        self.parallel.check()?;
         self.split.check_compute()?;
         if self.systems.contains(&System::Bare) {
             bail!("--systems bare: a program needs a system");

@@ -126,6 +126,7 @@ impl Arguments {
                 cores::list(&compute)
             );
         }
+        self.parallel.check()?;
         if self.parallel.is_wanted() && self.ranks.is_none() {
             bail!("--parallel-time needs --ranks N; 0 is for a program without MPI");
         }

@@ -3,7 +3,7 @@
 use super::script::Program;
 use crate::build::Builder;
 use crate::machine::job::{JobFile, quoted};
-use crate::machine::parallel::MAX_RANKS;
+use crate::machine::parallel::{MAX_RANKS, Wake};
 use crate::machine::split::Split;
 use crate::machine::system_table::System;
 use crate::measure::scale::{self, Work};
@@ -19,6 +19,8 @@ pub struct ParallelTime {
     #[arg(default_missing_value = "linux,tuned,whole-cores,steady,siblings", value_parser = scale::system_names())]
     #[arg(conflicts_with_all = ["systems", "activity", "repeat", "service"])]
     parallel_time: Vec<System>,
+    #[command(flatten)]
+    pub wake: Wake,
 }
 
 /// The lines with which mk/scale/guest.sh learns of a program.
@@ -40,6 +42,15 @@ impl ParallelTime {
         !self.parallel_time.is_empty()
     }
 
+    /// Refuses a price that the ordinary emulator would ignore.
+    pub fn check(&self) -> Result<()> {
+        ensure!(
+            self.is_wanted() || !self.wake.is_given(),
+            "--wake-ns is a price in parallel time: add --parallel-time"
+        );
+        Ok(())
+    }
+
     /// `files` lie below `work/`, and the programs need Debian's `packages`.
     pub fn run(
         &self,
@@ -56,7 +67,7 @@ impl ParallelTime {
             files.push((format!("programs/{number}"), script(program).into()));
         }
         let programs = programs.iter().map(|(name, _)| (*name).to_owned()).collect();
-        let work = Work { parts: Vec::new(), programs, files, packages: packages.to_vec() };
+        let work = Work { parts: Vec::new(), programs, files, packages: packages.to_vec(), wake_ns: self.wake.ns() };
         scale::measure_all(builder, &[cores], &self.parallel_time, &work, out)
     }
 }

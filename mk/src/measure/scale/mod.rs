@@ -6,7 +6,7 @@ mod report;
 
 use crate::build::{Builder, Manager};
 use crate::machine::job::JobFile;
-use crate::machine::parallel::{self, Ended, Launch, MAX_RANKS, TRUE_PAUSE_NS};
+use crate::machine::parallel::{self, Ended, Launch, MAX_RANKS, TRUE_PAUSE_NS, Wake};
 use crate::machine::system_table::System;
 use crate::machine::{kernel_log, names, qemu};
 use crate::measure::HEAP;
@@ -63,13 +63,21 @@ pub enum Part {
 }
 
 /// All that each system runs.
-#[derive(Default)]
 pub struct Work {
     pub parts: Vec<Part>,
     /// The names of further programs. `files` describes each as `programs/NUMBER`.
     pub programs: Vec<String>,
     pub files: Vec<JobFile>,
     pub packages: Vec<String>,
+    /// The price of a wake.
+    pub wake_ns: u32,
+}
+
+impl Work {
+    /// Work without further programs.
+    pub fn of_parts(parts: Vec<Part>, wake_ns: u32) -> Self {
+        Self { parts, programs: Vec::new(), files: Vec::new(), packages: Vec::new(), wake_ns }
+    }
 }
 
 fn name(value: impl ValueEnum) -> String {
@@ -78,8 +86,8 @@ fn name(value: impl ValueEnum) -> String {
 
 #[derive(clap::Args)]
 #[command(after_help = "\
-Each emulated core executes one instruction in a nanosecond, whatever the host does. Caches, TLBs, memory bandwidth and \
-the latency of interrupts cost nothing. The machine has one core more than ranks, for the launcher and the storm.")]
+Each emulated core executes one instruction in a nanosecond, whatever the host does. Caches, TLBs and memory bandwidth \
+cost nothing, and a wake costs --wake-ns. The machine has one core more than ranks, for the launcher and the storm.")]
 pub struct Arguments {
     /// Numbers of ranks
     #[arg(long, value_delimiter = ',', default_value = "2,8,16,32,64", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_RANKS)))]
@@ -88,8 +96,10 @@ pub struct Arguments {
     systems: Vec<System>,
     #[arg(long, value_delimiter = ',', default_value = "stencil,phases,noise")]
     parts: Vec<Part>,
+    #[command(flatten)]
+    wake: Wake,
     /// Measure nothing, and make one report of the scale.json of several runs. A later file's figure replaces an earlier one's
-    #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["ranks", "systems", "parts"])]
+    #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["ranks", "systems", "parts", "wake_ns"])]
     pub(super) merge: Vec<PathBuf>,
     /// Directory for scale.json and scale.svg [default: out/scale-DATE]
     #[arg(long)]
@@ -102,6 +112,9 @@ pub struct Measured {
     #[serde(with = "stored_name")]
     pub system: System,
     pub ranks: u32,
+    /// The price of a wake. Files without this key were measured with free wakes.
+    #[serde(default)]
+    wake_ns: u32,
     /// By the names that the programs in mk/scale print.
     pub figures: BTreeMap<String, f64>,
     /// The kernels' functions in which the stencil's CPUs spent the most milliseconds.
@@ -145,17 +158,18 @@ fn files(builder: &Builder) -> Result<Vec<JobFile>> {
 /// Measures tuned Linux alone, or any of the others.
 pub fn measure(builder: &Builder, ranks: u32, systems: &[System], work: &Work) -> Result<Vec<Measured>> {
     let is_noise = |part: &Part| *part == Part::Noise;
-    let mut runs = Vec::new();
+    let (mut runs, wake_ns) = (Vec::new(), work.wake_ns);
     if work.parts.iter().any(is_noise) {
         // The steps of MPI-FWQ end before they count as steady.
         let systems = Vec::from_iter(systems.iter().copied().filter(|&system| system != System::Steady));
-        let measured = |(&system, figures)| Measured { system, ranks, figures, profile: Vec::new(), answer: None };
-        runs.push(systems.iter().zip(noise::measure(builder, ranks, &systems)?).map(measured).collect());
+        let measured =
+            |(&system, figures)| Measured { system, ranks, wake_ns, figures, profile: Vec::new(), answer: None };
+        runs.push(systems.iter().zip(noise::measure(builder, ranks, &systems, wake_ns)?).map(measured).collect());
     }
     if !work.parts.iter().all(is_noise) || !work.programs.is_empty() {
         runs.push(boot(builder, ranks, systems, work)?);
     }
-    Ok(merge(runs))
+    merge(runs)
 }
 
 /// One boot with all parts but the noise.
@@ -181,6 +195,7 @@ fn boot(builder: &Builder, ranks: u32, systems: &[System], work: &Work) -> Resul
         image: &builder.vendor_image_with(&work.packages)?,
         files: &files,
         pause_ns: TRUE_PAUSE_NS,
+        wake_ns: work.wake_ns,
         guess_seconds: (60 + 7 * ranks) * systems.len().max(work.programs.len()) as u32,
     };
     let Ended { outcome, progress, .. } = launch.run(builder)?;
@@ -199,7 +214,7 @@ fn boot(builder: &Builder, ranks: u32, systems: &[System], work: &Work) -> Resul
             figures.insert(format!("{program}, ms"), ms);
         }
         let profile = samples.next().map(|samples| samples.busiest(&symbols)).unwrap_or_default();
-        Ok(Measured { system, ranks, figures, profile, answer })
+        Ok(Measured { system, ranks, wake_ns: work.wake_ns, figures, profile, answer })
     };
     systems.iter().zip(&names).map(read).collect()
 }
@@ -208,14 +223,14 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let runs = options.merge.iter().map(|file| fwq::stored::SCALE.read(file)).collect::<Result<Vec<_>, _>>()?;
     let out = output_folder(builder.tree(), options.out.as_deref(), "scale")?;
     if !runs.is_empty() {
-        let all = merge(runs);
+        let all = merge(runs)?;
         all.chunk_by(|a, b| a.ranks == b.ranks).for_each(|systems| println!("{}", report::table(systems)));
         save(&all, &out)?;
         println!("{}", out.display());
         return Ok(ExitCode::SUCCESS);
     }
     let parts = Part::value_variants().iter().copied().filter(|part| options.parts.contains(part)).collect();
-    measure_all(builder, &options.ranks, &options.systems, &Work { parts, ..Work::default() }, &out)
+    measure_all(builder, &options.ranks, &options.systems, &Work::of_parts(parts, options.wake.ns()), &out)
 }
 
 /// Measures, prints a table for each number of ranks, and writes the files after each.
@@ -239,7 +254,12 @@ pub fn measure_all(builder: &Builder, sizes: &[u32], systems: &[System], work: &
 }
 
 /// One entry for each number of ranks and each system, in that order.
-fn merge(runs: Vec<Vec<Measured>>) -> Vec<Measured> {
+fn merge(runs: Vec<Vec<Measured>>) -> Result<Vec<Measured>> {
+    let prices = BTreeSet::from_iter(runs.iter().flatten().map(|one| one.wake_ns));
+    ensure!(
+        prices.len() <= 1,
+        "--merge: the runs have different prices of a wake, {prices:?} ns; measure all with one --wake-ns"
+    );
     let mut all: BTreeMap<_, Measured> = BTreeMap::new();
     for mut later in runs.into_iter().flatten() {
         let key = (later.ranks, column(later.system));
@@ -251,7 +271,7 @@ fn merge(runs: Vec<Vec<Measured>>) -> Vec<Measured> {
         }
         all.insert(key, later);
     }
-    all.into_values().collect()
+    Ok(all.into_values().collect())
 }
 
 fn save(all: &[Measured], out: &Path) -> Result<()> {
@@ -274,12 +294,13 @@ mod tests {
             vec![Measured {
                 system: System::Stock,
                 ranks,
+                wake_ns: 0,
                 figures: super::figures(text),
                 profile: vec![],
                 answer: None,
             }]
         };
-        let all = super::merge(vec![run(8, "whole 1\nhuge 2"), run(2, "whole 3"), run(8, "huge 4")]);
+        let all = super::merge(vec![run(8, "whole 1\nhuge 2"), run(2, "whole 3"), run(8, "huge 4")]).unwrap();
         let found = Vec::from_iter(all.into_iter().map(|one| (one.ranks, one.figures)));
         assert_eq!(found, [(2, super::figures("whole 3")), (8, super::figures("whole 1\nhuge 4"))]);
     }
@@ -288,7 +309,19 @@ mod tests {
     fn the_stock_kernel_keeps_its_released_name_in_the_file() {
         let text = r#"{"system":"linux","ranks":8,"figures":{},"profile":[],"answer":null}"#;
         let measured: Measured = serde_json::from_str(text).unwrap();
-        assert_eq!((measured.system, serde_json::to_string(&measured).unwrap().as_str()), (System::Stock, text));
+        let again = serde_json::to_string(&measured).unwrap();
+        assert_eq!((measured.system, again.replace(r#""wake_ns":0,"#, "").as_str()), (System::Stock, text));
+    }
+
+    #[test]
+    fn runs_with_different_prices_of_a_wake_are_not_merged() {
+        let run = |key: &str| {
+            let text = format!(r#"[{{"system":"linux","ranks":8,{key}"figures":{{}},"profile":[],"answer":null}}]"#);
+            serde_json::from_str(&text).unwrap()
+        };
+        assert!(super::merge(vec![run(""), run(r#""wake_ns":0,"#)]).is_ok());
+        let error = super::merge(vec![run(""), run(r#""wake_ns":1000,"#)]).err().unwrap().to_string();
+        assert!(error.contains("{0, 1000} ns"), "{error}");
     }
 
     #[test]

@@ -32,12 +32,13 @@ fn figures(rows: &[Row]) -> BTreeMap<String, f64> {
 }
 
 /// The figures of each system, in the same order.
-pub fn measure(builder: &Builder, ranks: u32, systems: &[System]) -> Result<Vec<BTreeMap<String, f64>>> {
+pub fn measure(builder: &Builder, ranks: u32, systems: &[System], wake_ns: u32) -> Result<Vec<BTreeMap<String, f64>>> {
     let boot = |&system: &System| {
         let passes =
             [STEPS, Pass { load: Load::Quiet, ..STEPS }].into_iter().chain(system.row().shares_cores.then_some(LONG));
         Boot { system, ranks, spare: Spare::First, seed: 1, passes: passes.collect(), is_noiseless: false }
     };
-    let all = slowdown::measure_or_fail(&Parts::build(builder, systems)?, &Vec::from_iter(systems.iter().map(boot)))?;
+    let parts = Parts::build(builder, systems)?.with_wake_ns(wake_ns);
+    let all = slowdown::measure_or_fail(&parts, &Vec::from_iter(systems.iter().map(boot)))?;
     Ok(all.iter().map(|rows| figures(rows)).collect())
 }

@@ -1,6 +1,7 @@
 //! The table and the plot of `mk bench scale`.
 
 use super::Measured;
+use crate::machine::parallel::wake_note;
 use crate::machine::system_table::System;
 use crate::measure::chart::{self, FONT, Line, WIDTH};
 use anyhow::Result;
@@ -67,7 +68,7 @@ pub fn table(systems: &[Measured]) -> String {
         let first: Vec<_> = one.profile.iter().take(4).map(|(name, ms)| format!("{name} {ms:.0}")).collect();
         text += &format!("{}, ms of all CPUs: {}\n", one.system.name_in_scale(), first.join(", "));
     }
-    text
+    text + &wake_note(systems[0].wake_ns) + "\n"
 }
 
 /// The slowdown against the ranks, quiet and under the storm.

@@ -31,6 +31,7 @@ pub struct Parts<'a> {
     /// The files of all boots. A boot has no file for another system, so that its figures do not depend on the others.
     files: Vec<JobFile>,
     module: Option<JobFile>,
+    wake_ns: u32,
 }
 
 fn guest_files(builder: &Builder) -> Result<Vec<JobFile>> {
@@ -72,7 +73,12 @@ impl<'a> Parts<'a> {
         let (_, image, files) = (emulator?, image?, files?);
         let module = module?.map(fs::read).transpose()?.map(|module| ("decouple.ko".to_owned(), module));
         let boot_mode = wants_boot_mode.then(|| builder.tacet_archive()).transpose()?;
-        Ok(Self { image, stock: builder.vendor()?, boot_mode, files, module, builder })
+        Ok(Self { image, stock: builder.vendor()?, boot_mode, files, module, wake_ns: parallel::WAKE_NS, builder })
+    }
+
+    /// The same parts, whose boots have this price of a wake.
+    pub fn with_wake_ns(self, wake_ns: u32) -> Self {
+        Self { wake_ns, ..self }
     }
 
     /// Returns a row for each pass. The console and the ranks' recordings stay in `raw`.
@@ -114,6 +120,7 @@ impl<'a> Parts<'a> {
             files: &files,
             // All other CPUs spin while one goes offline. The job sets the true price before it measures.
             pause_ns: LONG_PAUSE_NS,
+            wake_ns: self.wake_ns,
             guess_seconds: 30 + 2 * boot.ranks + (4 + boot.ranks) * seconds as u32,
         };
         let Ended { outcome, quanta, progress } = launch.run(&self.builder)?;

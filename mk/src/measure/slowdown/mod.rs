@@ -16,7 +16,7 @@ pub use row::Row;
 
 use crate::build::Builder;
 use crate::machine::names;
-use crate::machine::parallel::{MAX_RANKS, memory_mib};
+use crate::machine::parallel::{MAX_RANKS, Wake, memory_mib};
 use crate::machine::system_table::System;
 use crate::measure::reports::{date, output_folder, version};
 use crate::support::child::interrupted;
@@ -84,6 +84,8 @@ pub struct Arguments {
     /// A boot for each; a seed decides the machine's random numbers and the loads' phases
     #[arg(long, value_delimiter = ',', default_value = "1", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     seeds: Vec<u32>,
+    #[command(flatten)]
+    wake: Wake,
     /// Folder for the report [default: out/fwq-DATE]
     #[arg(long)]
     out: Option<PathBuf>,
@@ -250,9 +252,11 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     check_space(builder.tree().cache(), CACHE_MIB, "set TACET_CACHE")?;
     check_space(&out, RESULTS_MIB, "choose another --out")?;
     check_space(&std::env::temp_dir(), RESULTS_MIB, "set TMPDIR")?;
-    let parts = Parts::build(&builder.for_fwq(), &options.systems())?;
+    let wake_ns = options.wake.ns();
+    let parts = Parts::build(&builder.for_fwq(), &options.systems())?.with_wake_ns(wake_ns);
     let command = Vec::from_iter(["mk".to_owned()].into_iter().chain(std::env::args().skip(1))).join(" ");
-    let mut report = Report { date: date("+%Y-%m-%d")?, commit: version(builder), command, ..Report::default() };
+    let mut report =
+        Report { date: date("+%Y-%m-%d")?, commit: version(builder), command, wake_ns, ..Report::default() };
     // The files are complete after each boot, so that a failure or Ctrl-C loses no finished row.
     let mut missing =
         Vec::from_iter(boots.iter().map(|boot| Some(format!("{}: the run has ended before", boot.title()))));
@@ -310,11 +314,21 @@ mod tests {
     }
 
     #[test]
+    fn a_price_of_a_wake_outside_its_range_is_refused_with_that_range() {
+        assert_eq!(parse("--wake-ns 1000").wake.ns(), 1000);
+        for word in ["--wake-ns=100001", "--wake-ns=-1"] {
+            let command = Arguments::augment_args(clap::Command::new("fwq").no_binary_name(true));
+            assert!(command.try_get_matches_from([word]).unwrap_err().to_string().contains("0..=100000"));
+        }
+    }
+
+    #[test]
     fn a_stored_report_gives_its_page_again() {
         let (folder, report) = (tempfile::tempdir().unwrap(), report::tests::report(&[System::Stock]));
-        SLOWDOWN.write(&folder.path().join(page::ROWS), &report).unwrap();
+        SLOWDOWN.write(&folder.path().join(page::ROWS), &Report { wake_ns: 1500, ..report }).unwrap();
         show_again(folder.path()).unwrap();
-        assert!(fs::read_to_string(folder.path().join(page::PAGE)).unwrap().contains("% on the stock kernel"));
+        let page = fs::read_to_string(folder.path().join(page::PAGE)).unwrap();
+        assert!(page.contains("% on the stock kernel") && page.contains("takes 1500 ns to wake"));
     }
 
     #[test]
@@ -326,6 +340,7 @@ mod tests {
         let page = fs::read_to_string(folder.path().join(page::PAGE)).unwrap();
         assert!(page.contains("1.7 % on the stock kernel") && page.contains("0 to 0.0014 % with Tacet on siblings"));
         assert!(!page.contains("own clock"), "the report has no such figure");
+        assert!(page.contains("wakes at once"));
         assert_eq!(fs::read_to_string(folder.path().join(page::ROWS)).unwrap(), released);
     }
 

@@ -2,6 +2,7 @@
 
 use super::plan::{Boot, Load, Spare};
 use super::row::{PREDICTED_RANKS, Row};
+use crate::machine::parallel::wake_note;
 use crate::machine::system_table::System;
 use fwq::engine::Mode;
 use fwq::report::table_number;
@@ -14,6 +15,9 @@ pub struct Report {
     pub date: String,
     pub commit: String,
     pub command: String,
+    /// The price of a wake. Files without this key were measured with free wakes.
+    #[serde(default)]
+    pub wake_ns: u32,
     pub rows: Vec<Row>,
     /// The passes of [`Boot::noiseless`].
     #[serde(default)]
@@ -227,7 +231,7 @@ impl Report {
         };
         let seeds = self.values(|row| row.seed).len();
         let notes = [
-            Some(format!("A step has {} µs of work. {spare}", first.step_us)),
+            Some(format!("A step has {} µs of work. {spare} {}", first.step_us, wake_note(self.wake_ns))),
             Some("StepSync has a barrier after each step, and StartSync only one at the start.".into()),
             any(|row| row.step_ns.is_some())
                 .then(|| "The job's own clock includes the barriers and Open MPI's system calls. The quanta are the work alone.".into()),
