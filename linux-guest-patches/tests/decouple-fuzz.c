@@ -4,6 +4,9 @@
  * another user's ranks run. The ranks must continue, find their memory unchanged, and get right
  * results. No call may have an effect on them.
  *
+ * The user also enters the driver's mappings again in each way that Linux has, and reads them. No
+ * mapping may show a page of another user, or a free one: boot with page_poison=1 to see those.
+ *
  * decouple-fuzz [CALLS [SEED]]; exits 0 if all is well. Needs root, for two users.
  *
  * cc -static -O2 -pthread -I../files/include/uapi -o decouple-fuzz decouple-fuzz.c
@@ -15,6 +18,7 @@
 #include <sys/epoll.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <linux/xpmem.h>
 
@@ -27,11 +31,19 @@
 #define SECONDS_OF_ONE	300
 /* Only the fuzzer's own requests map memory from this address on. */
 #define ZONE		0x100000000000UL
+/* Only root's processes write this word. Linux fills a free page with the other one. */
+#define SECRET		0x5ec2e75ec2e75ec2ULL
+#define POISON		0xaaaaaaaaaaaaaaaaULL
+/* A brief window of this size gives its pages up at once. */
+#define LARGE		(256 * PAGE)
+/* A copy of this program that runs as root. */
+#define SETUID_COPY	"/tmp/decouple-fuzz-setuid"
 
 struct shared {
 	volatile long rounds[RANKS];
 	volatile long wrong;
 	volatile long reached;	/* calls that had an effect on a rank */
+	volatile long foreign;	/* reads that found a free page or a secret */
 	volatile long made;	/* calls */
 	volatile long done;	/* calls that succeeded */
 };
@@ -55,6 +67,18 @@ static int64_t pick(int64_t below)
 	return (state * 0x2545f4914f6cdd1dULL >> 17) % below;
 }
 
+/* Fills fresh memory with secrets, at @address or anywhere. */
+static void *keep_secrets(void *address)
+{
+	uint64_t *words = mmap(address, LARGE, PROT_READ | PROT_WRITE,
+			       MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	long i;
+
+	for (i = 0; i < LARGE / sizeof(*words); i += PAGE / sizeof(*words))
+		words[i] = words[i + 1] = SECRET;
+	return words;
+}
+
 /* Computes on its own core, and shares all of its memory, as MPI libraries do. */
 static void rank(int index)
 {
@@ -67,7 +91,8 @@ static void rank(int index)
 	double x;
 
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
-	if (ioctl(fd, XPMEM_MAKE, &all) || attach(open_device(), 0, 0, -1) < 0)
+	/* Only boot mode has XPMEM. */
+	if ((fd >= 0 && ioctl(fd, XPMEM_MAKE, &all)) || attach(open_device(), 0, 0, -1) < 0)
 		_exit(99);
 	for (;; shared->rounds[index]++) {
 		for (i = 0; i < WORDS; i++)
@@ -79,7 +104,8 @@ static void rank(int index)
 		}
 		if (x != WORDS / 2 || getppid() <= 1)
 			shared->wrong++;
-		word++;
+		if (word++ % 16 == 0)
+			munmap(keep_secrets(NULL), LARGE);
 		/* Emulated cores share the host's, and the fuzzer needs most of that. */
 		usleep(5000);
 	}
@@ -185,6 +211,21 @@ static void open_channel(int fd)
 		close(own[i]);
 }
 
+/* A window onto the whole of one of the fuzzer's mappings, in the process @pid. */
+static bool open_window(int fd, pid_t pid, int i)
+{
+	struct decouple_window window = {
+		.pid = pid, .flags = pick(2) | (pick(3) ? DECOUPLE_WINDOW_BRIEF : 0),
+		.address = (uintptr_t)mapped[i], .size = mapped_size[i],
+	};
+
+	if (ioctl(fd, DECOUPLE_WINDOW, &window))
+		return false;
+	shared->done++;
+	keep_mapping((char *)window.window, window.size + PAGE);
+	return true;
+}
+
 static void call_decouple(int fd)
 {
 	struct decouple_attach attach = {
@@ -206,7 +247,7 @@ static void call_decouple(int fd)
 	/* The first three structures begin with a PID. */
 	const pid_t *whom;
 
-	switch (pick(10)) {
+	switch (pick(12)) {
 	case 0:
 	case 1:
 		whom = place(&attach, sizeof(attach));
@@ -241,6 +282,10 @@ static void call_decouple(int fd)
 		break;
 	case 7:
 		open_channel(fd);
+		break;
+	case 8:
+	case 9:
+		open_window(fd, getpid(), pick(KEPT));
 		break;
 	default:
 		shared->done += !ioctl(fd, _IOC(pick(4), 'D', pick(10), pick(300)),
@@ -308,6 +353,14 @@ static void on_fault(int sig)
 	siglongjmp(back, sig);
 }
 
+/* @words is the beginning of a page. */
+static void check_words(const volatile uint64_t *words)
+{
+	uint64_t first = words[0];
+
+	shared->foreign += (first == SECRET || first == POISON) && words[1] == first;
+}
+
 /* Accesses a mapping. If it is gone or read-only, the access ends in a signal. */
 static void use_mapping(void)
 {
@@ -319,6 +372,7 @@ static void use_mapping(void)
 	at += pick(mapped_size[i]);
 	if (!sigsetjmp(back, 1)) {
 		uses = true;
+		check_words((uint64_t *)((uintptr_t)at & -PAGE));
 		if (pick(2))
 			(*at)++;
 		else
@@ -329,7 +383,7 @@ static void use_mapping(void)
 
 static void change_memory(void)
 {
-	size_t size = (1 + pick(64)) * PAGE;
+	size_t size = pick(3) ? (1 + pick(64)) * PAGE : LARGE;
 	int i = pick(KEPT);
 
 	switch (pick(5)) {
@@ -352,6 +406,116 @@ static void change_memory(void)
 	}
 }
 
+/* Has Linux enter a mapping again, mostly as a whole. Some of the mappings are the driver's. */
+static void enter_again(void)
+{
+	static const int advice[] = {
+		MADV_DONTNEED, MADV_FREE, MADV_REMOVE, MADV_DOFORK, MADV_DONTFORK, MADV_WILLNEED,
+		MADV_MERGEABLE, MADV_HUGEPAGE, MADV_PAGEOUT, MADV_POPULATE_READ, MADV_POPULATE_WRITE,
+	};
+	int i = pick(KEPT), fd;
+	size_t offset = pick(4) ? 0 : pick(4) * PAGE, size = mapped_size[i];
+	char *at = mapped[i], *moved, path[64];
+	uint64_t words[2];
+
+	if (!at || at == MAP_FAILED || size <= offset)
+		return;
+	at += offset;
+	size = pick(4) ? size - offset : PAGE;
+	switch (pick(8)) {
+	case 0:
+	case 1:
+	case 2:
+		remap_file_pages(at, size, 0, pick(4) ? 0 : pick(300), 0);
+		break;
+	case 3:
+		/* An old size of 0 asks for a second mapping of the same pages. */
+		moved = mremap(at, pick(3) ? size : 0, size + pick(2) * PAGE,
+			       MREMAP_MAYMOVE | (pick(3) ? 0 : MREMAP_DONTUNMAP), NULL);
+		if (moved != MAP_FAILED && moved != at)
+			keep_mapping(moved, size);
+		break;
+	case 4:
+		/* These split the mapping. */
+		if (pick(2))
+			mprotect(at, PAGE, pick(8));
+		else
+			mmap(at, PAGE, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0);
+		break;
+	case 5:
+		madvise(at, size, advice[pick(sizeof(advice) / sizeof(advice[0]))]);
+		break;
+	case 6:
+		fd = open("/proc/self/mem", O_RDWR);
+		if (pread(fd, words, sizeof(words), (uintptr_t)at) == sizeof(words))
+			check_words(words);
+		close(fd);
+		break;
+	default:
+		snprintf(path, sizeof(path), "/proc/self/map_files/%lx-%lx", (long)at, (long)(at + size));
+		fd = open(path, O_RDONLY);
+		if (fd >= 0)
+			keep_mapping(mmap(NULL, size, PROT_READ, MAP_SHARED, fd, 0), size);
+		close(fd);
+	}
+}
+
+/* The requests that only the module has. Some wait, or send the caller's calls astray. */
+static void call_module(int fd)
+{
+	static const unsigned long requests[] = {
+		DECOUPLE_SURVEY, DECOUPLE_FOLLOW, DECOUPLE_PREPARE, DECOUPLE_JOB, DECOUPLE_COSTS,
+		DECOUPLE_TEAM, DECOUPLE_UPCALLS, DECOUPLE_BLOCK, DECOUPLE_KEEP_BLOCK, DECOUPLE_DISMISS,
+		DECOUPLE_GIVE_BACK, DECOUPLE_CELL, DECOUPLE_VERSION,
+	};
+	int64_t words[64];
+	int i, result;
+
+	for (i = 0; i < 64; i++)
+		words[i] = pick(2) ? 0 : pick(2) ? any_address() : number();
+	result = ioctl(fd, requests[pick(sizeof(requests) / sizeof(requests[0]))],
+		       place(words, sizeof(words)));
+	/* The result may be a new descriptor. */
+	if (result > 0)
+		keep_mapping(mmap(NULL, PAGE, PROT_READ, MAP_SHARED, result, 0), PAGE);
+}
+
+/*
+ * A child uses the descriptors and mappings that it has inherited, while the parent has a window onto
+ * its memory. The child then ends, or becomes root's program with secrets at the same address.
+ */
+static void share_with_child(int fd)
+{
+	int i = pick(KEPT), executes = !pick(4), pair[2], count;
+	char address[32], byte = 0;
+	pid_t pid;
+
+	if (socketpair(AF_UNIX, SOCK_STREAM, 0, pair))
+		return;
+	snprintf(address, sizeof(address), "%lu", (unsigned long)mapped[i]);
+	pid = fork();
+	if (!pid) {
+		dup2(pair[1], 0);
+		close(pair[0]);
+		fcntl(fd, F_SETFD, 0);
+		if (read(0, &byte, 1) == 1 && executes)
+			execl(SETUID_COPY, "decouple-fuzz", "--secrets", address, NULL);
+		ualarm(200000, 0);
+		for (count = 0; count < 8; count++) {
+			enter_again();
+			use_mapping();
+			call_module(fd);
+		}
+		_exit(0);
+	}
+	close(pair[1]);
+	open_window(fd, pid, i);
+	if (send(pair[0], &byte, 1, MSG_NOSIGNAL) == 1 && read(pair[0], &byte, 1) == 1 && byte == 'r')
+		shared->reached += open_window(fd, pid, i);
+	close(pair[0]);
+	waitpid(pid, NULL, 0);
+}
+
 /* The process of the ordinary user. At its end the kernel frees everything that it had. */
 static void fuzz(long calls)
 {
@@ -361,6 +525,7 @@ static void fuzz(long calls)
 	if (setgid(65534) || setuid(65534))
 		_exit(99);
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	prctl(PR_SET_DUMPABLE, 1);
 	alarm(SECONDS_OF_ONE);
 	sigaction(SIGSEGV, &fault, NULL);
 	sigaction(SIGBUS, &fault, NULL);
@@ -368,7 +533,7 @@ static void fuzz(long calls)
 		devices[i] = open_device();
 	xpmem = open("/dev/xpmem", O_RDWR | O_CLOEXEC);
 	for (; calls--; shared->made++) {
-		switch (pick(16)) {
+		switch (pick(22)) {
 		case 0:
 			read_sysfs();
 			break;
@@ -385,7 +550,20 @@ static void fuzz(long calls)
 			devices[i] = open_device();
 			break;
 		case 5 ... 10:
-			call_xpmem(xpmem);
+			if (xpmem >= 0)
+				call_xpmem(xpmem);
+			else
+				use_mapping();
+			break;
+		case 11 ... 14:
+			enter_again();
+			break;
+		case 15:
+			change_memory();
+			break;
+		case 16:
+			if (!pick(16))
+				share_with_child(devices[pick(3)]);
 			break;
 		default:
 			call_decouple(devices[pick(3)]);
@@ -397,8 +575,8 @@ static void fuzz(long calls)
 /* Says how far the fuzzer is. */
 static void tell(uint64_t seed, long processes)
 {
-	printf("%ld calls of seed %ld by %ld processes, %ld had an effect, %ld on a rank; %ld rounds of the ranks, %ld wrong\n",
-	       shared->made, (long)seed, processes, shared->done, shared->reached,
+	printf("%ld calls of seed %ld by %ld processes, %ld had an effect, %ld on a rank, %ld reads of foreign pages; %ld rounds of the ranks, %ld wrong\n",
+	       shared->made, (long)seed, processes, shared->done, shared->reached, shared->foreign,
 	       shared->rounds[0] + shared->rounds[1], shared->wrong);
 	fflush(stdout);
 }
@@ -438,7 +616,7 @@ static int run(long calls, uint64_t seed)
 		for (i = 0; i < rank_count; i++)
 			while (shared->rounds[i] < before[i] + 2)
 				usleep(1000);
-		if (shared->wrong || shared->reached)
+		if (shared->wrong || shared->reached || shared->foreign)
 			break;
 		if (shared->made - told >= CALLS_OF_ONE) {
 			told = shared->made;
@@ -446,17 +624,33 @@ static int run(long calls, uint64_t seed)
 		}
 	}
 	tell(seed, processes);
-	return shared->wrong || shared->reached || !shared->done;
+	return shared->wrong || shared->reached || shared->foreign || !shared->done;
+}
+
+/* The setuid program. It tells when it has its secrets as root, and ends with its input. */
+static int be_setuid_program(const char *address)
+{
+	char byte = geteuid() ? 'u' : 'r';
+
+	keep_secrets((void *)strtoul(address, NULL, 0));
+	return write(0, &byte, 1) != 1 || read(0, &byte, 1) < 0;
 }
 
 int main(int argc, char **argv)
 {
 	long calls = argc > 1 ? atol(argv[1]) : 100000;
 	int result, i;
+	char command[128];
 
+	if (argc == 3 && !strcmp(argv[1], "--secrets"))
+		return be_setuid_program(argv[2]);
+	snprintf(command, sizeof(command), "install -m 4755 /proc/%d/exe " SETUID_COPY, getpid());
+	if (getuid() || system(command))
+		return !!printf("root is needed, and a copy in " SETUID_COPY "\n");
 	shared = mmap(NULL, sizeof(*shared), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	result = run(calls, argc > 2 ? atol(argv[2]) : 1);
 	for (i = 0; i < rank_count; i++)
 		kill(ranks[i], SIGKILL);
+	unlink(SETUID_COPY);
 	return result != 0;
 }

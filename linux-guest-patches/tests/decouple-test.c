@@ -607,6 +607,11 @@ static void test_window(int fd)
 	}
 	check(reads[4096] == 1 && reads[SHOWN + 4095] == 1 && !is_stale(reads),
 	      "a window shows another process's memory");
+	check(remap_file_pages(writes, 4096 + SHOWN, 0, 0, 0) && errno == EINVAL && writes[4096] == 1,
+	      "a window cannot be mapped again, and stays");
+	check(mremap(writes, 4096 + SHOWN, 4096 + SHOWN, MREMAP_MAYMOVE | MREMAP_FIXED,
+		     touched(1 + SHOWN / 4096)) == MAP_FAILED &&
+	      madvise(writes, 4096 + SHOWN, MADV_DOFORK), "it can neither move nor go to a child");
 	step(shared, 2);
 	check(reads[2 * 4096] == 2, "and what is written there");
 	check(mprotect(reads, 4096 + SHOWN, PROT_READ | PROT_WRITE) && errno == EACCES,

@@ -2,6 +2,7 @@
 
 mod closed_pipe;
 mod cluster_files;
+mod driver_files;
 mod fuzz_targets;
 mod manual;
 mod module_borders;

@@ -180,6 +180,8 @@ static void shared(void)
 	/* A single instruction reads and writes a page that was only read so far. */
 	asm volatile("incq %0" : "+m" (there[COUNTER]));
 	at = attach(fd, permit, 0, PAGE);
+	EXPECT(remap_file_pages((void *)at, PAGE, 0, SIZE / PAGE, 0), "a page behind the segment was mapped");
+	at = attach(fd, permit, 0, PAGE);
 	there = (long *)at;
 	there[9] = 99;
 	done(2);
