@@ -14,6 +14,9 @@ unsafe extern "C" {
     fn wrmsr_checked(register: u32, value: u64) -> bool;
     /// As [`super::halt`], in a manner LINK_SLEEP_*, and with Linux's defences for the other hardware thread of the core.
     pub safe fn sleep(manner: u32, argument: u32);
+    /// Overwrites the predictions of returns, which IBPB keeps on some processors, and executes VERW. Microcode against
+    /// MDS, RFDS and TSA lets that instruction clear the processor's buffers.
+    pub safe fn clear_buffers();
     /// Waits by MWAIT while `word` has `value`, with the same defences. May return early.
     pub safe fn await_change(word: &AtomicU32, value: u32);
 }
@@ -80,12 +83,6 @@ pub fn separate_programs(controls: u64) -> bool {
     // SAFETY: the register affects only speculation. `handle_kernel_trap` turns a refusal (#GP)
     // into the result false. (0 is the only value for a processor without the register.)
     unsafe { wrmsr_checked(IA32_SPEC_CTRL, controls) || controls == 0 }
-}
-
-/// Microcode against MDS, RFDS and TSA lets VERW clear the processor's buffers.
-pub fn clear_buffers() {
-    // SAFETY: reads a selector from the stack, and changes only flags.
-    unsafe { asm!("verw [{}]", in(reg) &(super::USER_DATA as u16), options(nostack, readonly)) };
 }
 
 /// Makes `address` the GS base of user mode if that is 0. False: the base stays.

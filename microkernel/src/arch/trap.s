@@ -7,7 +7,7 @@
 .global syscall_entry, trap_stubs, call_load_in_context, sleep, sleeping, halt, halted, nmi_of_linux
 .global return_to_current, return_from_current_syscall, return_from_other_syscall, return_to_upcall
 .global clac_of_trap, clac_of_paranoid
-.global await_change, checked, xrstor_checked, rdmsr_checked, wrmsr_checked, read_user, write_user, write_user_16, refused
+.global clear_buffers, await_change, checked, xrstor_checked, rdmsr_checked, wrmsr_checked, read_user, write_user, write_user_16, refused
 
 .set THIS, 0             # Core::this
 .set CURRENT, 32         # Core::current
@@ -362,6 +362,11 @@ call_load_in_context:
     pop rax
 .endm
 
+# void clear_buffers()
+clear_buffers:
+    LEAVE_NOTHING
+    ret
+
 # void await_change(const u32 *word, u32 value)
 await_change:
     LEAVE_NOTHING
@@ -434,10 +439,13 @@ rdmsr_checked:
 1:  mov eax, 1
     ret
 # These three also return 0 after a page fault. An address beyond the user half becomes one that faults, without a
-# branch that the processor could mispredict.
+# branch that the processor could mispredict. As in Linux, that is the half's last page, which no program has. AMD's
+# processors may speculate with the low bits of an address that is not canonical, and those would be the kernel's.
 .macro INTO_USER_HALF
-    cmp rdi, [rip + {user_end}]
-    cmovae rdi, [rip + {user_end}]
+    mov rax, [rip + {user_end}]
+    sub rax, 4096
+    cmp rdi, rax
+    cmova rdi, rax
 .endm
 # (bool, u64) read_user(u64 address)
 read_user:
