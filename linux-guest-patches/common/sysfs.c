@@ -285,6 +285,15 @@ static ssize_t steady_jobs_show(struct kobject *kobj, struct kobj_attribute *att
 	return decouple_show_steady_jobs(buf);
 }
 
+static ssize_t local_checks_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
+{
+	return decouple_show_checks(buf);
+}
+
+COUNTER(linger_rounds, READ_ONCE(core->seats->linger_rounds))
+
+READ_ONLY(local_checks);
+READ_ONLY(linger_rounds);
 READ_ONLY(steady_jobs);
 READ_ONLY(interruptions);
 READ_ONLY(sibling);
@@ -298,6 +307,7 @@ static struct attribute *core_attributes[] = {
 	&interruptions_attribute.attr,
 	&sibling_attribute.attr,
 	&lends_attribute.attr,
+	&linger_rounds_attribute.attr,
 #endif
 	&state_attribute.attr,
 	&reserved_by_attribute.attr,
@@ -382,6 +392,7 @@ static struct attribute *root_attributes[] = {
 	&layout_attribute.attr,
 	&contexts_attribute.attr,
 	&steady_jobs_attribute.attr,
+	&local_checks_attribute.attr,
 #endif
 	&cores_attribute.attr,
 	&service_cores_attribute.attr,

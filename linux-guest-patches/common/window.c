@@ -37,6 +37,14 @@
 /* Only the module has brief windows. */
 #define FLAGS	(DECOUPLE_WINDOW_WRITE | (__is_defined(MODULE) ? DECOUPLE_WINDOW_BRIEF : 0))
 
+#ifdef MODULE
+static bool windows = true;
+module_param(windows, bool, 0644);
+MODULE_PARM_DESC(windows, "programs may open windows; 0: Linux copies all long messages of MPI");
+#else
+#define windows	true
+#endif
+
 /* A smaller brief window waits a second. Mostly its user closes it before, without an interrupt. */
 #define URGENT_PAGES	256
 
@@ -379,6 +387,8 @@ long decouple_window(struct decouple_window __user *user)
 	struct window *window;
 	struct mm_struct *mm;
 
+	if (!windows)
+		return -ENOTTY;
 	if (copy_from_user(&request, user, sizeof(request)))
 		return -EFAULT;
 	if (request.flags & ~FLAGS || request.pid <= 0 ||

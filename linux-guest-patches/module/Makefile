@@ -22,8 +22,8 @@ decouple-y += $(addprefix usage/, costs.o job.o nodes.o stat.o)
 decouple-y += $(addprefix steer/, managed.o quiet.o spare.o steer.o steer_irqs.o)
 decouple-y += $(addprefix counters/, class.o events.o hardware.o readers.o refuse.o stay.o)
 decouple-y += $(addprefix upcalls/, files.o interceptor.o permit.o receiver.o shield.o)
-decouple-y += $(addprefix thread/, account.o answer.o answers.o clock.o fault.o fill.o futex.o \
-		ldt.o linger.o local.o mask.o peers.o poll.o rseq.o run.o sample.o thread.o turn.o)
+decouple-y += $(addprefix thread/, account.o answer.o answers.o check.o clock.o fault.o fill.o \
+		futex.o ldt.o linger.o local.o peers.o poll.o rseq.o run.o sample.o thread.o turn.o)
 decouple-$(CONFIG_NUMA) += thread/node.o
 decouple-$(CONFIG_AUDITSYSCALL) += thread/audit.o
 decouple-y += $(addprefix team/, members.o move.o team.o)
@@ -65,9 +65,6 @@ ifneq ($(shell grep -w mm_cid_next_scan $(srctree)/include/linux/mm_types.h),)
 ccflags-y += -DHAS_MM_CID_SCAN
 endif
 # The rest has changed between Linux 6.12 and 7.3.
-ifneq ($(shell grep -w user_alloc_needs_zeroing $(srctree)/include/linux/mm.h),)
-ccflags-y += -DTRUSTS_INIT_ON_ALLOC
-endif
 ifneq ($(shell grep -sw switch_fpu_return $(objtree)/Module.symvers | grep module:),)
 ccflags-y += -DEXPORTS_TO_KVM_ONLY
 endif

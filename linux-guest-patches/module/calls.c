@@ -16,12 +16,14 @@
 #include "main.h"
 
 typedef long system_call(const struct pt_regs *regs);
+typedef int tracepoint_start(void);
 
 DEFINE_WRAPPER(get_cpu_number, system_call, "__x64_sys_getcpu");
 DEFINE_WRAPPER(get_affinity, system_call, "__x64_sys_sched_getaffinity");
 DEFINE_WRAPPER(set_affinity, system_call, "__x64_sys_sched_setaffinity");
 DEFINE_WRAPPER(set_policy, system_call, "__x64_sys_sched_setattr");
 DEFINE_WRAPPER(filter_calls, system_call, "__x64_sys_seccomp");
+DEFINE_WRAPPER(trace_calls, tracepoint_start, "syscall_regfunc");
 DEFINE_WRAPPER(order_memory, system_call, "__x64_sys_membarrier");
 DEFINE_WRAPPER(change_ldt, system_call, "__x64_sys_modify_ldt");
 
@@ -224,6 +226,15 @@ static long filter_calls(const struct pt_regs *regs)
 	return result;
 }
 
+/* A tracepoint of system calls is switched on, and must see each later call of each thread. */
+static int trace_calls(void)
+{
+	int err = call_wrapped(trace_calls)();
+
+	decouple_review_local_calls();
+	return err;
+}
+
 static bool is_any(struct mm_struct *mm)
 {
 	return true;
@@ -279,6 +290,7 @@ void decouple_wrap_calls(void)
 	}
 	wrap(set_affinity);
 	wrap(filter_calls);
+	wrap(trace_calls);
 	wrap(order_memory);
 }
 

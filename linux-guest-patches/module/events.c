@@ -39,17 +39,25 @@ static void switched(void *data, bool preempted, struct task_struct *previous,
 		decouple_note_switch(previous, next);
 }
 
+static void woken(void *data, struct task_struct *task)
+{
+	decouple_note_wakeup(task);
+}
+
 /* Each end is registered before its beginning, and removed after it. */
 static struct listener {
 	const char *name;
 	void *function;
+	bool is_frequent;	/* with whole cores, a machine without a job does not pay for it */
 	struct tracepoint *point;
 } listeners[] = {
 	{ "sched_process_exit", exited },
 	{ "sched_process_fork", forked },
 	{ "mm_compaction_end", decouple_compaction_ends },
 	{ "mm_compaction_begin", decouple_compaction_begins },
-	{ "sched_switch", switched },
+	{ "sched_wakeup", woken, true },
+	{ "sched_wakeup_new", woken, true },
+	{ "sched_switch", switched, true },
 };
 
 static void try_tracepoint(struct tracepoint *point, void *data)
@@ -61,23 +69,26 @@ static void try_tracepoint(struct tracepoint *point, void *data)
 		listener->point = point;
 }
 
-/* One round of the monitor. With whole cores a machine without a job pays nothing for a switch. */
+/* One round of the monitor. */
 void decouple_review_events(bool has_job)
 {
-	struct listener *switches = &listeners[ARRAY_SIZE(listeners) - 1];
+	struct listener *listener;
+	bool has_all = true;
 
 	if (decouple_on_siblings || has_job == decouple_sees_peers)
 		return;
-	if (has_job && !switches->point)
-		for_each_kernel_tracepoint(try_tracepoint, switches);
-	spin_lock(&decouple_lock);
-	WRITE_ONCE(decouple_sees_peers,
-		   switches->point && (has_job || !cpumask_empty(&decouple_occupied)));
-	spin_unlock(&decouple_lock);
-	if (!decouple_sees_peers && switches->point) {
-		tracepoint_probe_unregister(switches->point, switches->function, NULL);
-		switches->point = NULL;
+	if (!has_job)
+		decouple_lose_sight_of_peers();
+	for (listener = listeners; listener < listeners + ARRAY_SIZE(listeners); listener++) {
+		if (listener->is_frequent && has_job && !listener->point) {
+			for_each_kernel_tracepoint(try_tracepoint, listener);
+		} else if (listener->is_frequent && !has_job && listener->point) {
+			tracepoint_probe_unregister(listener->point, listener->function, NULL);
+			listener->point = NULL;
+		}
+		has_all &= !!listener->point;
 	}
+	WRITE_ONCE(decouple_sees_peers, has_all);
 }
 
 /* Returns 0, or -ENODEV after a line in the log. */
@@ -88,7 +99,7 @@ int decouple_events_init(void)
 	decouple_peers_init();
 	decouple_sees_peers = decouple_on_siblings;
 	for (i = 0; i < ARRAY_SIZE(listeners); i++) {
-		if (listeners[i].function == switched && !decouple_on_siblings)
+		if (listeners[i].is_frequent && !decouple_on_siblings)
 			continue;
 		for_each_kernel_tracepoint(try_tracepoint, &listeners[i]);
 		if (!listeners[i].point) {

@@ -98,6 +98,7 @@ static int __init start(void)
 	decouple_wipe_init();
 	decouple_fault_init();
 	decouple_futex_init();
+	decouple_clock_init();
 	decouple_audit_init();
 	decouple_account_init();
 	decouple_power_init();

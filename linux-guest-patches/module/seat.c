@@ -55,6 +55,7 @@ void decouple_seat_taken(struct decouple_seat *seat)
 	seat->entered = false;
 	seat->rebound = false;
 	seat->delay_ticks = 0;
+	seat->linger_rounds = 0;
 	seat->granted = seat->core->reserved && seat->core->reserved->by_root;
 	memset(seat->interruptions, 0, sizeof(seat->interruptions));
 	memset(seat->to_merge, 0, sizeof(seat->to_merge));

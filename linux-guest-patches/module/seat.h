@@ -97,6 +97,7 @@ struct decouple_seat {
 	bool rebound;		/* task has set its affinity since the claim */
 	u64 charged_until;	/* TSC up to which task has paid while its context sleeps; or 0 */
 	u64 delay_ticks;	/* of the ways of task's traps to Linux and back */
+	u64 linger_rounds;	/* returns from MWAIT of the lingering context of task */
 	atomic64_t interruptions[DECOUPLE_CAUSES];
 	unsigned long to_merge[16];	/* addresses of future huge pages (merge.c), or 0 */
 
@@ -183,6 +184,11 @@ static inline u64 mk_ticks_to_ns(u64 ticks)
 	return mul_u64_u32_div(ticks, USEC_PER_SEC, tsc_khz);
 }
 
+static inline u64 mk_ns_to_ticks(u64 ns)
+{
+	return mul_u64_u32_div(ns, tsc_khz, USEC_PER_SEC);
+}
+
 /* Two cores' time stamp counters can differ a little, so `since` can lie after `now`. */
 static inline u64 mk_ticks_between(u64 since, u64 now)
 {
@@ -235,6 +241,7 @@ int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 cla
 void decouple_take_away(struct task_struct *task);
 void decouple_drop_contexts(struct task_struct *task);
 ssize_t decouple_show_contexts(char *buf);
+ssize_t decouple_show_checks(char *buf);
 
 /* Nothing to do: the core reads Linux's own page tables. */
 static inline void mk_note_fault(struct mm_struct *mm, unsigned long address, unsigned int pages)

@@ -18,7 +18,7 @@ use crate::object::{Ref, State, Task, Thread, ThreadKind};
 use crate::percore::Core;
 use crate::poll::{Seen, poll, words};
 use crate::shared::Shared;
-use crate::{get, part, sched, set, shootdown, signal, upcall, word};
+use crate::{answers, get, part, sched, set, shootdown, signal, upcall, word};
 
 #[inline(always)]
 pub fn page(thread: &Thread) -> Shared<'_, DecoupledFrame> {
@@ -57,7 +57,7 @@ pub fn is_local(core: &Core, thread: &Thread) -> bool {
             (0, Some(link)) => match get!(link.constants[number as usize]) {
                 abi::LINK_FOR_UPCALLS => return upcall::request(page, part!(link.upcalls)),
                 abi::LINK_FOR_BLOCK => return upcall::enter_block(page, part!(link.upcalls)),
-                result => set!(page.frame.regs.rax = result.into()),
+                result => return answers::deliver(page, part!(link.answers), result),
             },
             (code, _) => set!(page.frame.regs.rip = code.wrapping_add(number * abi::LOCAL_CALL_BYTES)),
         }

@@ -33,6 +33,10 @@ void parallel_monitor(CPUState *, const void *), parallel_mwait(CPUState *);'
 edit target/i386/tcg/sysemu/misc_helper.c 'SVM_EXIT_MONITOR' \
 	'a if (icount_enabled()) parallel_monitor(env_cpu(env), probe_read(env, ptr \& -64, 64, cpu_mmu_index(env, false), GETPC()));'
 edit target/i386/tcg/sysemu/misc_helper.c 'cs->cpu_index != 0' 'i if (icount_enabled()) { parallel_mwait(cs); do_hlt(env); }'
+# VERW disarms the monitor, as it does on Zen 3 and 4 with the microcode against TSA. The next MWAIT then ends at once.
+edit target/i386/tcg/seg_helper.c '^void helper_verw(' 'i void parallel_monitor(CPUState *, const void *);'
+edit target/i386/tcg/seg_helper.c '^void helper_verw(' '{ n; a if (icount_enabled()) parallel_monitor(env_cpu(env), NULL);
+}'
 
 # The events that quanta.c follows. No marker crosses the end of a page.
 printf 'DEF_HELPER_FLAGS_%s\n' '2(marker, TCG_CALL_NO_RWG, void, env, i32)' '1(task_switch, TCG_CALL_NO_WG, void, env)' >>target/i386/helper.h

@@ -25,9 +25,6 @@ DEFINE_STATIC_CALL_NULL(hidden_task_work_add, task_work_add);
 #ifdef CONFIG_PER_VMA_LOCK
 DEFINE_STATIC_CALL_NULL(hidden_lock_vma_under_rcu, lock_vma_under_rcu);
 #endif
-#ifdef CONFIG_NUMA
-DEFINE_STATIC_CALL_NULL(hidden___mpol_dup, __mpol_dup);
-#endif
 #ifdef EXPORTS_TO_KVM_ONLY
 DEFINE_STATIC_CALL_NULL(hidden_switch_fpu_return, switch_fpu_return);
 DEFINE_STATIC_CALL_NULL(hidden_cr4_update_irqsoff, cr4_update_irqsoff);
@@ -137,9 +134,6 @@ int decouple_find_hidden(void)
 	find_hidden(__cgroup_account_cputime_field);
 #ifdef CONFIG_PER_VMA_LOCK
 	find_hidden(lock_vma_under_rcu);
-#endif
-#ifdef CONFIG_NUMA
-	find_hidden(__mpol_dup);
 #endif
 	return 0;
 }

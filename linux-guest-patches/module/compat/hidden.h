@@ -9,7 +9,6 @@
 #define __DECOUPLE_HIDDEN_H
 
 #include <linux/cgroup.h>
-#include <linux/mempolicy.h>
 #include <linux/mm.h>
 #include <linux/perf_event.h>
 #include <linux/posix-timers.h>
@@ -43,9 +42,6 @@ DECLARE_STATIC_CALL(hidden_task_work_add, task_work_add);
 DECLARE_STATIC_CALL(hidden_task_work_cancel_match, task_work_cancel_match);
 #ifdef CONFIG_PER_VMA_LOCK
 DECLARE_STATIC_CALL(hidden_lock_vma_under_rcu, lock_vma_under_rcu);
-#endif
-#ifdef CONFIG_NUMA
-DECLARE_STATIC_CALL(hidden___mpol_dup, __mpol_dup);
 #endif
 /* Linux 6 exports these two, and Linux 7 only to KVM. The module cannot do without them. */
 DECLARE_STATIC_CALL(hidden_switch_fpu_return, switch_fpu_return);

@@ -49,13 +49,11 @@ static const struct decouple_private table[] = {
 
 	/* thread/ */
 	{ "x64_sys_call", "int(pt_regs, int)", "executes a forwarded call",
-	  "system calls of decoupled threads take longer", .is_dispensable = true },
+	  "system calls of decoupled threads take longer, and fresh memory may come from another NUMA node", .is_dispensable = true },
 	{ "task_work_cancel_match", NULL, "drops the context of a sleeping thread",
 	  "a thread that is moved in its sleep keeps the module loaded" },
 	{ "lock_vma_under_rcu", NULL, "locks one mapping for a fault",
 	  "page faults of decoupled threads wait for mmap() by others" },
-	{ "__mpol_dup", NULL, "allocates a memory policy",
-	  "fresh memory comes from the NUMA node of a service core" },
 	{ "run_posix_cpu_timers", NULL, "checks a thread's CPU timers",
 	  "CPU timers do not see the time of compute cores" },
 	{ "__cgroup_account_cputime", NULL, "charges a cgroup", NO_ACCOUNT },
@@ -66,6 +64,8 @@ static const struct decouple_private table[] = {
 	  "perf gets no samples of decoupled threads" },
 	{ "get_futex_key", "any(*, int, futex_key, ...)", "tells of each wait for a futex",
 	  "all futex wakes go to Linux" },
+	{ "thread_group_cputime", "void(task_struct, task_cputime)",
+	  "sums the processor time of a process", "each clock() goes to Linux" },
 
 	/* calls.c and usage/ */
 	{ "__x64_sys_getcpu", SYSTEM_CALL, "names the compute core", "getcpu() names a service core" },
@@ -76,6 +76,8 @@ static const struct decouple_private table[] = {
 	{ "__x64_sys_sched_setattr", SYSTEM_CALL, "widens the mask of a deadline task",
 	  "programs with --threads get no SCHED_DEADLINE" },
 	{ "__x64_sys_seccomp", SYSTEM_CALL, "tells of a new filter", "all system calls go to Linux" },
+	{ "syscall_regfunc", "int()", "tells of a new tracepoint of system calls",
+	  "a new tracepoint misses local calls for 0.1 s" },
 	{ "__x64_sys_membarrier", SYSTEM_CALL, "sends a barrier to compute cores",
 	  "membarrier() does not reach decoupled threads" },
 	{ "__x64_sys_modify_ldt", SYSTEM_CALL, "tells of a new LDT",
@@ -95,8 +97,6 @@ static const struct decouple_private table[] = {
 	  "reclaim interrupts compute cores even if it has other pages" },
 	{ "folio_zero_user", "void(folio|page, ...)", "lets a compute core clear a huge page",
 	  "service cores clear the huge pages of decoupled threads", "clear_huge_page" },
-	{ "vma_thp_gfp_mask", "int(vm_area_struct)", "keeps the allocator from clearing that page",
-	  "service cores clear transparent huge pages (init_on_alloc)" },
 
 	/* steer/ */
 	{ "select_task_rq_fair", CPU_CHOICE, "places a task that wakes", NO_STEERING },

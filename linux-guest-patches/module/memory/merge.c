@@ -6,8 +6,13 @@
  */
 #include <linux/mm.h>
 #include <linux/mman.h>
+#include <linux/module.h>
 #include <asm/unistd.h>
 #include "memory.h"
+
+static bool merging = true;
+module_param(merging, bool, 0644);
+MODULE_PARM_DESC(merging, "a decoupled thread merges small pages in the place of khugepaged");
 
 /* Linux 6.1 has added this advice. Earlier kernels refuse it. */
 #ifndef MADV_COLLAPSE
@@ -43,8 +48,24 @@ static bool is_dense(struct mm_struct *mm, unsigned long address)
 void decouple_merge_later(struct decouple_seat *seat, struct vm_area_struct *vma,
 			  unsigned long address)
 {
-	if (vma_is_anonymous(vma) && is_dense(vma->vm_mm, address))
+	if (READ_ONCE(merging) && vma_is_anonymous(vma) && is_dense(vma->vm_mm, address))
 		WRITE_ONCE(seat->to_merge[address / PMD_SIZE % ARRAY_SIZE(seat->to_merge)], address);
+}
+
+/* The thread may have given the memory back since khugepaged came. */
+static bool is_still_dense(unsigned long address)
+{
+	struct vm_area_struct *vma;
+	bool result;
+
+	mmap_read_lock(current->mm);
+	vma = vma_lookup(current->mm, address);
+	/* Under this lock only an empty page table can go, and only after a grace period. */
+	local_irq_disable();
+	result = vma && vma_is_anonymous(vma) && is_dense(current->mm, address);
+	local_irq_enable();
+	mmap_read_unlock(current->mm);
+	return result;
 }
 
 static bool would_interrupt(void)
@@ -72,6 +93,7 @@ void decouple_merge_now(struct decouple_seat *seat)
 			return;
 		WRITE_ONCE(seat->to_merge[i], 0);
 		/* After a failure khugepaged comes again. */
-		call_hidden(x64_sys_call)(&call, __NR_madvise);
+		if (is_still_dense(call.di))
+			call_hidden(x64_sys_call)(&call, __NR_madvise);
 	}
 }

@@ -4,7 +4,7 @@
  * cores would fill the pages of all ranks, one after the other, while the compute cores wait. A
  * probe lets the thread's own core do that work.
  */
-#include "compat/wrapper.h"
+#include "compat/hook.h"
 #include "core/core.h"
 #include "memory.h"
 
@@ -55,31 +55,12 @@ static void wipe_on_core(struct page *first)
 	smp_store_release(&seat->place, seat->claim);
 }
 
-typedef gfp_t flags_for(struct vm_area_struct *vma);
-
-DEFINE_WRAPPER(huge_page_flags, flags_for, "vma_thp_gfp_mask");
-
-/* Linux has been seen to clear a transparent huge page that init_on_alloc had cleared already. */
-static bool clears_twice;
-
-/* With __GFP_ZEROTAGS the allocator leaves the clearing to a function that is empty on x86. */
-static gfp_t huge_page_flags(struct vm_area_struct *vma)
-{
-	gfp_t flags = call_wrapped(huge_page_flags)(vma);
-
-	if (READ_ONCE(clears_twice) && vma && vma_is_anonymous(vma) && decouple_seat_of(current))
-		flags |= __GFP_ZEROTAGS;
-	return flags;
-}
-
 /* void folio_zero_user(struct page *first or its folio, ...) */
 static void *wipe_wanted(struct decouple_hook *hook, const struct pt_regs *regs)
 {
 	struct decouple_seat *seat = decouple_seat_of(current);
 	unsigned long pages = compound_nr((struct page *)regs->di);
 
-	if (!READ_ONCE(clears_twice) && !PageHuge((struct page *)regs->di))
-		WRITE_ONCE(clears_twice, true);
 	return seat && pages % PAGES_AT_ONCE == 0 && keep_core(seat) ? wipe_on_core : NULL;
 }
 
@@ -89,8 +70,4 @@ void decouple_wipe_init(void)
 {
 	if (decouple_add_hook(&wipe))
 		decouple_enable_hook(&wipe);
-	/* Under a kernel that relies on the allocator's zeros, the wrapper would leak old data. */
-	if (IS_ENABLED(CONFIG_TRANSPARENT_HUGEPAGE) && !__is_defined(TRUSTS_INIT_ON_ALLOC) &&
-	    want_init_on_alloc(0))
-		wrap_without_sleep(huge_page_flags);
 }

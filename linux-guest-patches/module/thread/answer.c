@@ -26,8 +26,13 @@
 #define shift_stack(tsc)	((void)(tsc))
 #endif
 
-/* The calls that Linux's function for system calls cannot simply execute. */
-enum way { PLAIN, NATIVE, PROTECT, USERFAULT, OPEN, ANSWERS, CLOSE_FIRST, CLOSE_SECOND, CLOSE_ANY };
+/*
+ * The ways of a call. A call that the table lacks is PLAIN: it ends the thread's sets of polled
+ * descriptors (poll.c), and Linux's function for system calls executes it. So a new call of Linux is
+ * safe. The calls from HARMLESS on keep the sets: they neither close a descriptor, nor change the
+ * rules by which a file is ready.
+ */
+enum way { PLAIN, NATIVE, USERFAULT, OPEN, HARMLESS, PROTECT, FUTEX, POLL, TIME };
 
 static const u8 ways[DECOUPLE_SYSCALLS] = {
 	/* These replace or copy the whole context. */
@@ -59,24 +64,34 @@ static const u8 ways[DECOUPLE_SYSCALLS] = {
 	[__NR_userfaultfd]	= USERFAULT,
 	/* See memory/merge.c. */
 	[__NR_openat]		= OPEN,
-	/* The core may answer the next such call (answers.h). */
-	[__NR_poll]		= ANSWERS,
-	[__NR_ppoll]		= ANSWERS,
-	[__NR_epoll_wait]	= ANSWERS,
-	[__NR_epoll_pwait]	= ANSWERS,
-	[__NR_clock_gettime]	= ANSWERS,
-	[__NR_getrusage]	= ANSWERS,
-	[__NR_rt_sigprocmask]	= ANSWERS,
-	/* These may end the descriptor in an argument, or change the result of any poll. */
-	[__NR_close]		= CLOSE_FIRST,
-	[__NR_dup2]		= CLOSE_SECOND,
-	[__NR_dup3]		= CLOSE_SECOND,
-	[__NR_close_range]	= CLOSE_ANY,
-	[__NR_unshare]		= CLOSE_ANY,
-	[__NR_setrlimit]	= CLOSE_ANY,
-	[__NR_prlimit64]	= CLOSE_ANY,
-	[__NR_io_uring_setup]	= CLOSE_ANY,
-	[__NR_io_uring_enter]	= CLOSE_ANY,
+	/* The core may answer the next such call. */
+	[__NR_futex]		= FUTEX,
+	[__NR_poll]		= POLL,
+	[__NR_ppoll]		= POLL,
+	/* These read processor time, of which the context may not have charged all. */
+	[__NR_clock_gettime]	= TIME,
+	[__NR_getrusage]	= TIME,
+	[__NR_times]		= TIME,
+	/* The calls that parallel programs make between their polls. */
+	[__NR_read]		= HARMLESS,
+	[__NR_readv]		= HARMLESS,
+	[__NR_pread64]		= HARMLESS,
+	[__NR_recvfrom]		= HARMLESS,
+	[__NR_recvmsg]		= HARMLESS,
+	[__NR_write]		= HARMLESS,
+	[__NR_writev]		= HARMLESS,
+	[__NR_pwrite64]		= HARMLESS,
+	[__NR_sendto]		= HARMLESS,
+	[__NR_sendmsg]		= HARMLESS,
+	[__NR_lseek]		= HARMLESS,
+	[__NR_fstat]		= HARMLESS,
+	[__NR_newfstatat]	= HARMLESS,
+	[__NR_brk]		= HARMLESS,
+	[__NR_munmap]		= HARMLESS,
+	[__NR_madvise]		= HARMLESS,
+	[__NR_process_vm_readv]	= HARMLESS,
+	[__NR_process_vm_writev] = HARMLESS,
+	[__NR_rt_sigprocmask]	= HARMLESS,
 };
 
 /* Ends the sleep of @task in a call, as a stop and a continuation do. Linux restarts most calls. */
@@ -125,12 +140,23 @@ static __always_inline void execute(struct decouple_thread *t, struct pt_regs *r
 {
 	regs->orig_ax = number;
 	regs->ax = DECOUPLE_NO_RESULT;
-	if (unlikely(number == __NR_futex))
+	if (unlikely(t->noted)) {
+		regs->ax = decouple_check_call(t, regs);
+		return;
+	}
+	switch (ways[number]) {
+	case FUTEX:
 		regs->ax = decouple_futex(t, regs);
-	else if (unlikely(ways[number] == ANSWERS))
-		regs->ax = decouple_wait_or_time(t, regs);
-	else
+		break;
+	case POLL:
+		regs->ax = decouple_poll(t, regs);
+		break;
+	case TIME:
+		regs->ax = decouple_read_time(t, regs);
+		break;
+	default:
 		regs->ax = call_hidden(x64_sys_call)(regs, number);
+	}
 }
 
 /* Prepares a call that is not plain. False if only Linux's own code can execute it. */
@@ -146,12 +172,6 @@ static bool prepare(struct decouple_thread *t, struct pt_regs *regs, enum way wa
 		return true;
 	case OPEN:
 		decouple_merge_now(t->seat);
-		return true;
-	case CLOSE_FIRST:
-	case CLOSE_SECOND:
-	case CLOSE_ANY:
-		decouple_before_close(way == CLOSE_ANY ? DECOUPLE_ANY_FD :
-				      way == CLOSE_FIRST ? regs->di : regs->si);
 		return true;
 	default:
 		return true;
@@ -179,12 +199,15 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 	enum way way;
 	u64 ticks;
 
-	stats->syscalls++;
+	/* The counters leave out a call that only the checking mode has forwarded. */
+	stats->syscalls += !t->noted;
 	BUILD_BUG_ON(NR_syscalls > DECOUPLE_SYSCALLS);
 	if (number >= NR_syscalls)
 		return false;
 	number = array_index_nospec(number, NR_syscalls);
 	way = ways[number];
+	if (t->answers && way < HARMLESS && !t->noted)
+		decouple_end_polls(t->answers);
 	if (unlikely(way != PLAIN) && !prepare(t, regs, way))
 		return false;
 	if (!has_hidden(x64_sys_call) || must_halt() || regs->flags & X86_EFLAGS_TF)
@@ -194,6 +217,8 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 		execute(t, regs, number);
 	else if (!execute_observed(t, regs, number))
 		return false;
+	if (unlikely(t->noted))
+		return true;
 	ticks = mk_ticks_between(t->trap.tsc, rdtsc());
 	stats->by_number[number].count++;
 	stats->by_number[number].ticks += ticks;

@@ -1,119 +1,56 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Executes the calls of waiting and timing, and offers the core their answers. See answers.h.
+ * The life of a thread's answers: from the first call, over each stay on the core, to their end.
+ * See answers.h.
  */
-#include <linux/resource.h>
 #include <linux/slab.h>
-#include <linux/uaccess.h>
 #include <asm/unistd.h>
 #include "answers.h"
 
-static struct decouple_answers *answers_of(struct decouple_thread *t)
+/* The answers of current. NULL if the thread has an observer, or if memory is short. */
+struct decouple_answers *decouple_answers_of(struct decouple_thread *t)
 {
 	struct decouple_answers *a = t->answers;
 
-	/* A thread without local calls has an observer. */
-	if (a || !test_bit(__NR_getpid, (unsigned long *)t->seat->frame->local.numbers))
+	if (a || !decouple_local_calls ||
+	    !test_bit(__NR_getpid, (unsigned long *)t->seat->frame->local.numbers))
 		return a;
 	a = kzalloc(sizeof(*a), GFP_KERNEL_ACCOUNT);
 	if (!a)
 		return NULL;
+	refcount_set(&a->users, 1);
 	a->task = current;
 	a->process = current->signal;
 	a->seat = t->seat;
 	a->shared = &t->seat->link->answers;
-	a->last_call = -1;
+	a->idle_set = -1;
 	spin_lock_init(&a->lock);
-	raw_spin_lock_init(&a->mask_lock);
 	decouple_join_peers(a);
 	t->answers = a;
 	return a;
 }
 
-static bool is_zero(const struct __kernel_timespec __user *user)
+static void put_answers(struct decouple_answers *a)
 {
-	struct __kernel_timespec time;
-
-	return user && !copy_from_user(&time, user, sizeof(time)) && !time.tv_sec && !time.tv_nsec;
+	if (refcount_dec_and_test(&a->users))
+		kfree_rcu(a, rcu);
 }
 
-/* True if the core could answer the call in @regs. */
-static bool is_for_core(const struct pt_regs *regs)
+/* To call before current runs on its core, when no other thread can take that core away. */
+void decouple_offer_answers(struct decouple_answers *a)
 {
-	switch (regs->orig_ax) {
-	case __NR_poll:
-		return !(int)regs->dx;
-	case __NR_ppoll:
-		return !regs->r10 && is_zero((void __user *)regs->dx);
-	case __NR_epoll_wait:
-		return !(int)regs->r10;
-	case __NR_epoll_pwait:
-		return !(int)regs->r10 && !regs->r8;
-	case __NR_clock_gettime:
-		return (int)regs->di == CLOCK_PROCESS_CPUTIME_ID ||
-		       (int)regs->di == CLOCK_THREAD_CPUTIME_ID;
-	case __NR_getrusage:
-		return (int)regs->di == RUSAGE_SELF;
-	default:
-		return true;
-	}
-}
-
-/* Executes current's call of waiting or timing. */
-long decouple_wait_or_time(struct decouple_thread *t, struct pt_regs *regs)
-{
-	struct decouple_answers *a = is_for_core(regs) ? answers_of(t) : NULL;
-	long number = regs->orig_ax, ready = -1;
-
-	if (!a)
-		return call_hidden(x64_sys_call)(regs, number);
-	a->last_call = number;
-	if (number == __NR_clock_gettime || number == __NR_getrusage)
-		return decouple_read_clock(t, regs);
-	if (number == __NR_epoll_wait || number == __NR_epoll_pwait)
-		decouple_before_epoll(a, regs->di);
-	else if (number == __NR_poll || number == __NR_ppoll)
-		ready = decouple_poll_news(a, (void __user *)regs->di, regs->si);
-	return ready < 0 ? call_hidden(x64_sys_call)(regs, number) : ready;
-}
-
-/* To call before current runs on its core, with the result of its last call in @regs. */
-void decouple_offer_answers(struct decouple_answers *a, const struct pt_regs *regs)
-{
-	long call = regs->ax ? -1 : a->last_call;
-
-	a->last_call = -1;
-	WRITE_ONCE(a->shared->mask, current->blocked.sig[0] | MK_MASK_IS_KNOWN);
-	switch (call) {
-	case __NR_poll:
-	case __NR_ppoll:
-		return decouple_offer_poll(a, (void __user *)regs->di, regs->si);
-	case __NR_epoll_wait:
-	case __NR_epoll_pwait:
-		return decouple_offer_epoll(a, regs->di);
-	case __NR_clock_gettime:
-		return decouple_offer_clocks(a, NULL);
-	case __NR_getrusage:
-		return decouple_offer_clocks(a, (void __user *)regs->si);
-	case __NR_rt_sigprocmask:
-		return decouple_offer_mask(a);
-	}
-	switch (regs->orig_ax) {
-	case __NR_read:
-	case __NR_readv:
-	case __NR_recvfrom:
-	case __NR_recvmsg:
-		decouple_renew_polls(a);
-	}
+	if (a->idle_set >= 0)
+		decouple_offer_poll(a);
+	if (a->wants_clock)
+		decouple_offer_clock(a);
 }
 
 /* To call when current has trapped at @tsc, before another thread can take its core. */
 void decouple_recall_answers(struct decouple_answers *a, u64 tsc)
 {
-	if (a->hears_signals)
-		decouple_take_mask(a);
-	if (a->has_clocks)
-		decouple_stop_clocks(a, tsc);
+	/* Pairs with the last store of decouple_withdraw_clock(). */
+	if (smp_load_acquire(&a->core_has_clock))
+		decouple_stop_clock(a, tsc);
 }
 
 /* To call when current leaves decouple_run(). */
@@ -123,8 +60,48 @@ void decouple_end_answers(struct decouple_thread *t)
 
 	if (!a)
 		return;
-	decouple_settle_clocks(t);
+	decouple_settle_clock(t);
+	decouple_end_polls(a);
 	decouple_leave_peers(a);
-	kfree_rcu(a, rcu);
+	put_answers(a);
 	t->answers = NULL;
+}
+
+/* The answers of the thread that runs on @seat, with a reference; or NULL. */
+static struct decouple_answers *get_answers(struct decouple_seat *seat, bool *is_limited)
+{
+	struct decouple_answers *a = NULL;
+
+	spin_lock(&decouple_lock);
+	rcu_read_lock();
+	if (seat->task) {
+		*is_limited = task_rlimit(seat->task, RLIMIT_NOFILE) < MK_IDLE_ENTRIES;
+		for_each_answers_of(a, seat->task->signal)
+			if (a->task == seat->task && refcount_inc_not_zero(&a->users))
+				break;
+	}
+	rcu_read_unlock();
+	spin_unlock(&decouple_lock);
+	return a;
+}
+
+/* One round of the monitor. No answer to a poll outlives a round in which it is wrong. */
+void decouple_review_answers(void)
+{
+	struct decouple_answers *a;
+	struct decouple_core *core;
+	struct decouple_seat *seat;
+	bool is_limited;
+
+	for_each_decouple_seat(seat, core) {
+		a = get_answers(seat, &is_limited);
+		if (!a)
+			continue;
+		/* Another process has lowered the limit, and Linux may refuse the poll now. */
+		if (is_limited)
+			decouple_withdraw_polls(a);
+		else
+			decouple_poll_again(a);
+		put_answers(a);
+	}
 }

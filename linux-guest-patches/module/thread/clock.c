@@ -1,139 +1,183 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The clocks of processor time. From a call that Linux has answered until the thread's next trap,
- * the thread's clock runs with the TSC, so the core can read it. The process's clock and its usage
- * follow the thread's clock as long as no peer runs.
+ * The clock of a process's processor time, which clock() reads. While a thread computes on its core
+ * and all its peers sleep, that clock runs with the TSC. So the core can read it, from a call that
+ * Linux has answered until the thread's next trap, or until a peer runs (peers.c).
  *
- * Linux's later answers must not lie before the core's. Linux leaves interrupts and a host's work
- * out of the time of a context that waits on a CPU, so the context adds what is missing.
+ * Linux charges a thread's time on the core late (account.c). A later reading by anybody must not
+ * lie before the core's answer, all the same. Each such reading passes thread_group_cputime():
+ * clocks, getrusage(), times() and /proc, from any process. The wrapper of that function gives the
+ * reader the core's value while the core has the clock, and at least its last value afterwards.
+ *
+ * Invariant: told_ns is at least each value that the core or the wrapper has computed from an offer
+ * that has ended. Before the answers end, the context charges whatever Linux's account lacks of it.
  */
-#include <linux/resource.h>
+#include <linux/module.h>
+#include <linux/sched/cputime.h>
 #include <linux/sched/signal.h>
-#include <linux/uaccess.h>
+#include <asm/unistd.h>
+#include "compat/wrapper.h"
 #include "answers.h"
 
-/* Returns true if the thread's time was less than the core may have named. */
-static bool catch_up(struct decouple_thread *t)
-{
-	s64 ns = t->answers->least_ns - READ_ONCE(current->se.sum_exec_runtime);
+static bool local_clock = true;
+module_param(local_clock, bool, 0644);
+MODULE_PARM_DESC(local_clock, "a compute core answers clock()");
 
-	if (ns <= 0)
-		return false;
-	t->uncharged += mul_u64_u32_div(ns + 1, tsc_khz, USEC_PER_SEC) + 1;
-	decouple_charge(t);
-	return true;
+typedef void time_sum(struct task_struct *task, struct task_cputime *times);
+
+DEFINE_WRAPPER(sum_times, time_sum, "thread_group_cputime");
+
+/* The core's answer at @tsc. It raises told_ns. */
+static u64 tell(struct decouple_answers *a, u64 tsc)
+{
+	struct mk_answers *shared = a->shared;
+	u64 ticks = mk_ticks_between(shared->clock_tsc, tsc);
+
+	lockdep_assert_held(&a->lock);
+	a->told_ns = max(a->told_ns,
+			 shared->process_ns + mul_u64_u64_shr(ticks, shared->clock_rate, 32));
+	return a->told_ns;
 }
 
-/* Executes clock_gettime() or getrusage() of current. Both bring its time up to date. */
-long decouple_read_clock(struct decouple_thread *t, struct pt_regs *regs)
+static void sum_times(struct task_struct *task, struct task_cputime *times)
 {
-	long result;
+	struct decouple_answers *a;
+	bool is_on_core = false;
+	unsigned long flags;
+	u64 told = 0;
 
-	decouple_charge(t);
-	result = call_hidden(x64_sys_call)(regs, regs->orig_ax);
-	return !result && catch_up(t) ? call_hidden(x64_sys_call)(regs, regs->orig_ax) : result;
+	/* In the other order the reader could miss both the answers and their last charge. */
+	rcu_read_lock();
+	for_each_answers_of(a, task->signal) {
+		spin_lock_irqsave(&a->lock, flags);
+		is_on_core |= a->core_has_clock;
+		told = max(told, a->core_has_clock ? tell(a, rdtsc_ordered()) : a->told_ns);
+		spin_unlock_irqrestore(&a->lock, flags);
+	}
+	rcu_read_unlock();
+	call_wrapped(sum_times)(task, times);
+	if (is_on_core || told > times->sum_exec_runtime)
+		times->sum_exec_runtime = told;
 }
 
-/* To call before current may read its clocks without the module. */
-void decouple_settle_clocks(struct decouple_thread *t)
+void decouple_clock_init(void)
 {
+	wrap_without_sleep(sum_times);
+}
+
+/* Linux's own account of current's process, with current's time up to this moment. */
+static u64 charged_ns(void)
+{
+	struct task_cputime times;
+
+	call_wrapped(sum_times)(current, &times);
+	return times.sum_exec_runtime;
+}
+
+/*
+ * Brings Linux's account of current up to date. That account can lack a little of the core's last
+ * value, because Linux leaves interrupts and a host's work out of the time of a lingering context.
+ */
+void decouple_settle_clock(struct decouple_thread *t)
+{
+	struct decouple_answers *a = t->answers;
+	s64 ns;
+
 	decouple_charge(t);
-	if (t->answers->least_ns > READ_ONCE(current->se.sum_exec_runtime)) {
-		/* The scheduler adds the time since the last tick. */
-		schedule();
-		catch_up(t);
+	if (!a || !a->owes_time)
+		return;
+	a->owes_time = false;
+	/* The thread has trapped, so nobody raises told_ns. */
+	ns = a->told_ns - charged_ns();
+	if (ns > 0) {
+		t->uncharged += mk_ns_to_ticks(ns + 1) + 1;
+		decouple_charge(t);
 	}
 }
 
-/* Each peer rests, so its time stands still. */
-static u64 process_ns(void)
+/* Executes a call of current that may read its processor time. */
+long decouple_read_time(struct decouple_thread *t, struct pt_regs *regs)
 {
-	struct signal_struct *process = current->signal;
+	long result;
+
+	decouple_settle_clock(t);
+	result = call_hidden(x64_sys_call)(regs, regs->orig_ax);
+	if (!result && regs->orig_ax == __NR_clock_gettime &&
+	    (clockid_t)regs->di == CLOCK_PROCESS_CPUTIME_ID && READ_ONCE(local_clock) &&
+	    is_wrapped(sum_times) && decouple_answers_of(t))
+		t->answers->wants_clock = true;
+	return result;
+}
+
+/* The processor time of all peers of current, with those that have ended. */
+static u64 peers_ns(void)
+{
+	u64 ns = READ_ONCE(current->signal->sum_sched_runtime);
 	struct task_struct *task;
-	unsigned int sequence;
-	u64 ns;
 
 	rcu_read_lock();
-	do {
-		sequence = read_seqbegin(&process->stats_lock);
-		ns = process->sum_sched_runtime;
-		for_each_thread(current, task)
+	for_each_thread(current, task)
+		if (task != current)
 			ns += READ_ONCE(task->se.sum_exec_runtime);
-	} while (read_seqretry(&process->stats_lock, sequence));
 	rcu_read_unlock();
 	return ns;
 }
 
-/* current has read a clock, or has got its @usage. */
-void decouple_offer_clocks(struct decouple_answers *a, void __user *usage)
+/* The last call of current has read the process's clock. */
+void decouple_offer_clock(struct decouple_answers *a)
 {
-	struct prev_cputime *last = &current->signal->prev_cputime;
 	struct mk_answers *shared = a->shared;
-	u64 clocks = MK_CLOCK_OF_THREAD | MK_CLOCK_OF_PROCESS;
+	struct task_cputime times;
 
-	BUILD_BUG_ON(offsetof(struct rusage, ru_stime) + sizeof(shared->usage) !=
-		     sizeof(struct rusage));
+	a->wants_clock = false;
 	/* With a timer Linux answers from a sum of its own. */
-	if (decouple_has_cpu_timer(current))
+	if (decouple_has_cpu_timer(current) || !(decouple_watch_peers(a) & DECOUPLE_PEERS_KEEP_TIME))
 		return;
-	/* A peer may have run between the call and this offer, unless it was watched already. */
-	if (usage && READ_ONCE(a->peers) &&
-	    !copy_from_user(shared->usage, usage + offsetof(struct rusage, ru_stime),
-			    sizeof(shared->usage)))
-		clocks |= MK_CLOCK_OF_USAGE;
-	decouple_watch_peers(a);
-
+	if (shared->is_checked)
+		a->peers_ns = peers_ns();
+	sum_times(current, &times);
 	spin_lock_irq(&a->lock);
-	if (a->peers & DECOUPLE_PEERS_KEEP_TIME)
-		shared->process_ns = process_ns();
-	else
-		clocks = MK_CLOCK_OF_THREAD;
-	a->peak_pages = clocks & MK_CLOCK_OF_USAGE ? get_mm_hiwater_rss(current->mm) + 1 : 0;
-	/* A tick since the call has added to the clocks, and the usage must not fall behind them. */
-	shared->user_ns = max_t(s64, READ_ONCE(last->utime),
-				shared->process_ns - READ_ONCE(last->stime));
-	shared->thread_ns = current->se.sum_exec_runtime;
-	shared->clock_rate = mk_ticks_to_ns(BIT_ULL(32));
-	shared->clock_tsc = rdtsc_ordered();
-	WRITE_ONCE(shared->clocks, clocks);
-	a->has_clocks = true;
-	spin_unlock_irq(&a->lock);
-}
-
-/* current has trapped at @tsc. */
-void decouple_stop_clocks(struct decouple_answers *a, u64 tsc)
-{
-	struct prev_cputime *last = &current->signal->prev_cputime;
-	struct mk_answers *shared = a->shared;
-	u64 ns = mul_u64_u64_shr(mk_ticks_between(shared->clock_tsc, tsc), shared->clock_rate, 32);
-
-	spin_lock_irq(&a->lock);
-	WRITE_ONCE(shared->clocks, 0);
-	a->has_clocks = false;
-	a->least_ns = shared->thread_ns + ns;
-	if (a->peak_pages) {
-		/* Linux divides the time anew for each answer, but never goes below this value. */
-		raw_spin_lock(&last->lock);
-		last->utime = max(last->utime, shared->user_ns + ns);
-		raw_spin_unlock(&last->lock);
+	if (a->peers & DECOUPLE_PEERS_KEEP_TIME) {
+		shared->process_ns = times.sum_exec_runtime;
+		shared->clock_rate = mk_ticks_to_ns(BIT_ULL(32));
+		shared->clock_tsc = rdtsc_ordered();
+		WRITE_ONCE(shared->has_clock, true);
+		WRITE_ONCE(a->core_has_clock, true);
+		a->owes_time = true;
 	}
 	spin_unlock_irq(&a->lock);
 }
 
-/* A peer runs, and may compare the process's clock with the core's answers. a->lock is held. */
-void decouple_drop_process_clocks(struct decouple_answers *a)
-{
-	if (a->has_clocks &&
-	    atomic64_fetch_and(MK_CLOCK_OF_THREAD, (atomic64_t *)&a->shared->clocks) &
-	    MK_CLOCK_OF_PROCESS)
-		decouple_charge_sleeper(a->seat);
-}
-
-/* Another process can bring pages into this one, and so raise its peak. */
-void decouple_review_usage(struct decouple_answers *a)
+/* current has trapped at @tsc. */
+void decouple_stop_clock(struct decouple_answers *a, u64 tsc)
 {
 	spin_lock_irq(&a->lock);
-	if (a->has_clocks && a->peak_pages && get_mm_hiwater_rss(a->seat->mm) >= a->peak_pages)
-		atomic64_andnot(MK_CLOCK_OF_USAGE, (atomic64_t *)&a->shared->clocks);
+	if (a->core_has_clock)
+		tell(a, tsc);
+	WRITE_ONCE(a->shared->has_clock, false);
+	WRITE_ONCE(a->core_has_clock, false);
 	spin_unlock_irq(&a->lock);
+}
+
+/* A peer runs, and the core would leave its time out. a->lock is held. */
+void decouple_withdraw_clock(struct decouple_answers *a)
+{
+	if (!a->core_has_clock)
+		return;
+	/* The core reads the TSC before this flag, so it has used no later value than this CPU reads. */
+	smp_store_mb(a->shared->has_clock, false);
+	tell(a, rdtsc_ordered());
+	decouple_charge_sleeper(a->seat);
+	/* The context keeps its seat until it has taken the lock, or has seen this store. */
+	smp_store_release(&a->core_has_clock, false);
+}
+
+/* For check.c: true if a peer has used processor time since the offer, and the module missed it. */
+bool decouple_has_missed_time(struct decouple_answers *a)
+{
+	bool has_changed = peers_ns() != a->peers_ns;
+
+	/* A peer that has just begun is charged only after its interrupt has reached peers.c. */
+	smp_rmb();
+	return has_changed && READ_ONCE(a->peers);
 }

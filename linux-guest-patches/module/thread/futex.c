@@ -7,6 +7,7 @@
  * threads that wait already, a look at all threads finds those on their way, and a probe removes
  * the address before any later thread reads the futex.
  */
+#include <linux/module.h>
 #include <linux/sched/signal.h>
 #include <linux/sched/task_stack.h>
 #include <linux/workqueue.h>
@@ -15,6 +16,10 @@
 #include "compat/hook.h"
 #include "steer/steer.h"
 #include "thread.h"
+
+static bool local_wakes = true;
+module_param(local_wakes, bool, 0644);
+MODULE_PARM_DESC(local_wakes, "a compute core answers futex wakes that wake nobody");
 
 /* The probe slows all futexes of the machine. So a thread must first make so many idle wakes. */
 #define IDLE_WAKES	16
@@ -146,7 +151,8 @@ long decouple_futex(struct decouple_thread *t, struct pt_regs *regs)
 {
 	long woken;
 
-	if (!is_wake(regs) || !probe.is_usable || t->seat->all_calls)
+	if (!is_wake(regs) || !probe.is_usable || t->seat->all_calls || !decouple_local_calls ||
+	    !READ_ONCE(local_wakes))
 		return call_hidden(x64_sys_call)(regs, __NR_futex);
 	if (t->idle_wakes++ >= IDLE_WAKES)
 		offer(t, regs->di);
@@ -156,6 +162,20 @@ long decouple_futex(struct decouple_thread *t, struct pt_regs *regs)
 		t->idle_wakes = 0;
 	}
 	return woken;
+}
+
+/* For check.c: true if current still has its core, and the core still takes @address for idle. */
+bool decouple_is_idle_futex(struct decouple_thread *t, unsigned long address)
+{
+	struct decouple_seat *seat = t->seat;
+	bool is_idle = false;
+	unsigned int i;
+
+	for (i = 0; i < ARRAY_SIZE(seat->link->idle_futexes); i++)
+		is_idle |= READ_ONCE(seat->link->idle_futexes[i]) == address;
+	/* The probe leaves the addresses of a lost seat alone. */
+	smp_rmb();
+	return is_idle && READ_ONCE(seat->task) == current && READ_ONCE(seat->claim) == t->claim;
 }
 
 /* Switches the probe on if a thread wants it, and off if no thread is decoupled. */

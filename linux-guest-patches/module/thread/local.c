@@ -4,8 +4,17 @@
  * thread. sched_yield() is one of them: no other thread waits for the core. While
  * getpid() is local, the core also uses the answers of answers.h.
  */
+#include <linux/module.h>
 #include <asm/unistd.h>
 #include "thread.h"
+
+bool decouple_local_calls = true;
+module_param_named(local_calls, decouple_local_calls, bool, 0444);
+MODULE_PARM_DESC(local_calls, "0: a compute core answers only getpid() and gettid()");
+
+static bool local_yields = true;
+module_param(local_yields, bool, 0644);
+MODULE_PARM_DESC(local_yields, "a compute core answers sched_yield()");
 
 /* The module learns of each new filter of seccomp. */
 bool decouple_sees_filters;
@@ -30,15 +39,22 @@ static void forward_all(struct decouple_seat *seat)
 }
 
 /* To call when current comes to its core from Linux's own code. */
-void decouple_choose_local_calls(struct decouple_seat *seat)
+void decouple_choose_local_calls(struct decouple_thread *t)
 {
+	struct decouple_seat *seat = t->seat;
 	struct mk_answers *answers = &seat->link->answers;
 	unsigned int i;
 
-	WRITE_ONCE(answers->mask, 0);
+	t->is_checked = READ_ONCE(decouple_checks_calls);
+	t->noted = 0;
+	answers->is_checked = t->is_checked;
+	answers->noted = 0;
 	for (i = 0; i < MK_IDLE_SETS; i++)
-		WRITE_ONCE(answers->sets[i].kind, MK_IDLE_UNKNOWN);
-	answer_on_core(seat, __NR_sched_yield, 0);
+		WRITE_ONCE(answers->sets[i].is_idle, false);
+	if (decouple_local_calls && READ_ONCE(local_yields))
+		answer_on_core(seat, __NR_sched_yield, 0);
+	else
+		clear_bit(__NR_sched_yield, (unsigned long *)seat->frame->local.numbers);
 	answer_on_core(seat, __NR_getpid, task_tgid_vnr(current));
 	answer_on_core(seat, __NR_gettid, task_pid_vnr(current));
 	/* The core answers only wakes of the addresses that futex.c will add. */

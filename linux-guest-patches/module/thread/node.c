@@ -8,29 +8,28 @@
 #include <linux/mempolicy.h>
 #include <linux/sched/task.h>
 #include <linux/slab.h>
+#include <asm/unistd.h>
 #include "core/core.h"
 #include "thread.h"
 
-/**
- * decouple_make_policy() - allocate the policy that stands in if a thread has none
- * @t: a new context
- *
- * Linux allocates the policy, because a reader of /proc/PID/numa_maps may hold it last, and free it.
- *
- * Return: 0 or -ENOMEM.
+/*
+ * Returns a policy to stand in for current, which has none; or NULL. Linux must allocate it, because
+ * a reader of /proc/PID/numa_maps may hold it last, and free it. So current asks for a policy as a
+ * program would, and takes it away from itself again.
  */
-int decouple_make_policy(struct decouple_thread *t)
+static struct mempolicy *new_policy(void)
 {
-	static struct mempolicy pattern = { .mode = MPOL_PREFERRED, .home_node = NUMA_NO_NODE };
+	struct pt_regs call = { .di = MPOL_LOCAL };
 	struct mempolicy *policy;
 
-	if (nr_node_ids == 1 || !has_hidden(__mpol_dup))
-		return 0;
-	policy = call_hidden(__mpol_dup)(&pattern);
-	if (IS_ERR(policy))
-		return PTR_ERR(policy);
-	t->policy = policy;
-	return 0;
+	if (!has_hidden(x64_sys_call) || call_hidden(x64_sys_call)(&call, __NR_set_mempolicy))
+		return NULL;
+	task_lock(current);
+	policy = current->mempolicy;
+	current->mempolicy = NULL;
+	policy->mode = MPOL_PREFERRED;
+	task_unlock(current);
+	return policy;
 }
 
 /* kfree() takes the objects of any cache. Only the policies of mappings need a grace period. */
@@ -52,7 +51,11 @@ void decouple_prefer_node(struct decouple_thread *t)
 	int node = decouple_places[t->seat->core->number].node;
 	struct mempolicy *own = current->mempolicy;
 
-	if (!t->policy)
+	if (nr_node_ids == 1)
+		return;
+	if (!own && !t->policy)
+		t->policy = new_policy();
+	if (!own && !t->policy)
 		return;
 	task_lock(current);
 	t->was_local = own && own->mode == MPOL_LOCAL;
@@ -75,7 +78,7 @@ void decouple_restore_policy(struct decouple_thread *t)
 {
 	struct mempolicy *now = current->mempolicy;
 
-	if (!t->policy)
+	if (nr_node_ids == 1 || !now)
 		return;
 	task_lock(current);
 	if (now == t->policy) {

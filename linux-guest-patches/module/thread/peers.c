@@ -1,8 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * The other threads of a process, its peers, can close a descriptor, and they use processor time.
- * Linux tells a module of neither. So a core has answers that depend on these only while no peer
- * runs Linux's code unseen: each peer sleeps, or is on its core and needs the module for a call.
+ * For either a peer must run on a CPU of Linux, or be on a compute core. So the module hooks that
+ * event, and needs no list of the calls that close descriptors.
+ *
+ * Invariant: a->peers is not 0 only while no peer has run on a CPU of Linux since the survey that
+ * found all of them asleep. The scheduler tells of each switch to a peer, and an interrupt on that
+ * CPU ends the answers before the peer goes on. A decoupled peer counts as asleep while its context
+ * sleeps, because each of its calls must wake that context.
  */
 #include <linux/fdtable.h>
 #include <linux/hash.h>
@@ -12,7 +17,7 @@
 
 #define BUCKET_BITS	10
 
-/* The module listens to the scheduler. This becomes false only while no thread has a core. */
+/* The module listens to the scheduler. */
 bool decouple_sees_peers;
 
 /* All answers, by their processes. Readers use RCU. */
@@ -25,7 +30,8 @@ static struct hlist_head *bucket_of(struct signal_struct *process)
 }
 
 /* The answers of @process that follow @a; the first ones after NULL. */
-static struct decouple_answers *next_of(struct decouple_answers *a, struct signal_struct *process)
+struct decouple_answers *decouple_next_answers(struct decouple_answers *a,
+					       struct signal_struct *process)
 {
 	struct hlist_node *node = a ? rcu_dereference(hlist_next_rcu(&a->node)) :
 				      rcu_dereference(hlist_first_rcu(bucket_of(process)));
@@ -36,8 +42,6 @@ static struct decouple_answers *next_of(struct decouple_answers *a, struct signa
 			break;
 	return a;
 }
-
-#define for_each_answers_of(a, process) for (a = next_of(NULL, process); a; a = next_of(a, process))
 
 void decouple_join_peers(struct decouple_answers *a)
 {
@@ -53,14 +57,13 @@ static void distrust_peers(struct decouple_answers *a)
 
 	spin_lock_irqsave(&a->lock, flags);
 	WRITE_ONCE(a->peers, 0);
-	decouple_drop_polls(a, DECOUPLE_ANY_FD);
-	decouple_drop_process_clocks(a);
+	decouple_free_sets(a);
+	decouple_withdraw_clock(a);
 	spin_unlock_irqrestore(&a->lock, flags);
 }
 
 void decouple_leave_peers(struct decouple_answers *a)
 {
-	distrust_peers(a);
 	spin_lock(&changing);
 	hlist_del_rcu(&a->node);
 	spin_unlock(&changing);
@@ -94,24 +97,26 @@ void decouple_note_peer(struct task_struct *next)
 	rcu_read_unlock();
 }
 
-/* To call before current closes or replaces @fd, or changes the rules of its descriptors. */
-void decouple_before_close(int fd)
+/* To call before the module stops listening to the scheduler. */
+void decouple_lose_sight_of_peers(void)
 {
 	struct decouple_answers *a;
+	unsigned int i;
 
-	/* Either current sees the answers, or survey() sees that current has left its core. */
-	smp_mb();
+	/* Either this loop sees the bits of decouple_watch_peers(), or that function sees the flag. */
+	smp_store_mb(decouple_sees_peers, false);
+	/* A context that has lost its core may still sleep in a call, with its sets. */
 	rcu_read_lock();
-	for_each_answers_of(a, current->signal) {
-		if (a->task != current || fd < 0) {
+	for (i = 0; i < ARRAY_SIZE(buckets); i++)
+		hlist_for_each_entry_rcu(a, &buckets[i], node)
 			distrust_peers(a);
-		} else {
-			spin_lock_irq(&a->lock);
-			decouple_drop_polls(a, fd);
-			spin_unlock_irq(&a->lock);
-		}
-	}
 	rcu_read_unlock();
+}
+
+static bool is_awake(struct task_struct *task)
+{
+	/* The scheduler clears on_rq before on_cpu, and sets on_rq before on_cpu, too. */
+	return smp_load_acquire(&task->on_rq) || smp_load_acquire(&task->on_cpu);
 }
 
 static bool is_on_core(struct task_struct *task)
@@ -121,7 +126,7 @@ static bool is_on_core(struct task_struct *task)
 	return seat && decouple_runs(seat);
 }
 
-/* A ring closes descriptors without any system call. */
+/* A ring of io_uring closes descriptors between the calls of its thread. */
 static bool has_ring(struct task_struct *task)
 {
 #ifdef CONFIG_IO_URING
@@ -140,20 +145,18 @@ static unsigned int survey(void)
 	rcu_read_lock();
 	for_each_thread(current, task) {
 		users -= READ_ONCE(task->files) == current->files;
-		if (has_ring(task))
-			kept &= ~DECOUPLE_PEERS_KEEP_FILES;
 		if (task == current)
 			continue;
-		if (is_on_core(task)) {
-			kept &= ~DECOUPLE_PEERS_KEEP_TIME;
-		} else if (READ_ONCE(task->on_rq) || READ_ONCE(task->on_cpu)) {
+		if (is_awake(task)) {
 			kept = 0;
 			break;
 		}
+		if (is_on_core(task))
+			kept &= ~DECOUPLE_PEERS_KEEP_TIME;
 	}
 	rcu_read_unlock();
 	/* Another process can share the table of descriptors. */
-	return users ? kept & ~DECOUPLE_PEERS_KEEP_FILES : kept;
+	return users || has_ring(current) ? kept & ~DECOUPLE_PEERS_KEEP_FILES : kept;
 }
 
 /* Returns a->peers. The bits hold as long as a reader under a->lock finds them. */
@@ -161,39 +164,12 @@ unsigned int decouple_watch_peers(struct decouple_answers *a)
 {
 	unsigned int all = DECOUPLE_PEERS_KEEP_FILES | DECOUPLE_PEERS_KEEP_TIME;
 
-	/* A real-time kernel runs peer_runs() in a thread, and so too late. */
-	if (!READ_ONCE(a->peers) && READ_ONCE(decouple_sees_peers) &&
-	    !IS_ENABLED(CONFIG_PREEMPT_RT)) {
+	if (!READ_ONCE(a->peers)) {
 		/* Either the survey sees a peer, or that peer sees these bits. */
 		smp_store_mb(a->peers, all);
-		cmpxchg(&a->peers, all, survey());
+		cmpxchg(&a->peers, all, READ_ONCE(decouple_sees_peers) ? survey() : 0);
 	}
 	return READ_ONCE(a->peers);
-}
-
-/* One round of the monitor, for the changes that other processes make or look at. */
-void decouple_review_answers(void)
-{
-	struct decouple_answers *a;
-	struct decouple_core *core;
-	struct decouple_seat *seat;
-
-	spin_lock(&decouple_lock);
-	rcu_read_lock();
-	for_each_decouple_seat(seat, core) {
-		if (!decouple_runs(seat))
-			continue;
-		for_each_answers_of(a, seat->task->signal) {
-			if (a->task != seat->task)
-				continue;
-			if (task_rlimit(a->task, RLIMIT_NOFILE) < MK_IDLE_ENTRIES)
-				distrust_peers(a);
-			decouple_review_mask(a);
-			decouple_review_usage(a);
-		}
-	}
-	rcu_read_unlock();
-	spin_unlock(&decouple_lock);
 }
 
 /* Linux does not relocate the addresses in a module's static per-CPU data. */

@@ -1,32 +1,45 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * Polls that do not wait and find nothing. MPI libraries make them all the time. The core answers
- * such a poll while its set of descriptors is idle.
+ * such a poll as long as Linux would have let a waiting poll of the same descriptors sleep.
  *
- * The context stays in the wait queues of the set's files, as a thread in a waiting poll does, and
- * each wake withdraws the answer. A set holds its files, so it is freed before any of its
- * descriptors can be closed (peers.c).
+ * A *set* has the descriptors of one poll. Like a waiting poll, the set holds their files and is in
+ * their wait queues. It is *offered* to the core after Linux's own poll functions have found
+ * nothing, if no wake has come since they began. A wake withdraws the offer.
+ *
+ * Invariant: a set exists only while no thread can close one of its descriptors. The thread itself
+ * frees its sets before each call that is not known to be harmless (answer.c), and a peer frees them
+ * as soon as it runs (peers.c). So a set never keeps a file open.
+ *
+ * Linux does not promise a wake for each change. So the monitor polls the files again in each round.
  */
+#include <linux/delay.h>
 #include <linux/file.h>
 #include <linux/magic.h>
+#include <linux/module.h>
 #include <linux/net.h>
 #include <linux/poll.h>
 #include <linux/slab.h>
 #include <linux/uaccess.h>
 #include <net/sock.h>
+#include <asm/unistd.h>
 #include "answers.h"
+
+static bool local_polls = true;
+module_param(local_polls, bool, 0644);
+MODULE_PARM_DESC(local_polls, "a compute core answers polls that find nothing");
 
 /* A new set costs as much as a poll. After a refusal or an eviction so many polls make none. */
 #define SKIPPED_POLLS	16
 
+/* check.c waits so long for the wake of a writer that has made a file ready. */
+#define LATEST_WAKE_MS	2000
+
 #define FOR_WRITING	(EPOLLOUT | EPOLLWRNORM | EPOLLWRBAND)
 
 struct polled {
-	struct decouple_idle_set *set;
-	struct file *file;
-	int fd;
+	struct file *file;	/* NULL for a negative descriptor, which poll() skips */
 	__poll_t events;
-	bool has_news;
 	unsigned int queue_count;
 	struct wait_queue_head *queues[2];
 	struct wait_queue_entry entries[2];
@@ -34,28 +47,32 @@ struct polled {
 
 struct decouple_idle_set {
 	struct mk_idle_set *shared;
-	u32 kind;
-	bool has_news;		/* one of the files has */
+	bool core_has_entries;
+	atomic_t wakes;
+	int idle_since;		/* the value of wakes before the last poll of the files */
 	unsigned int count;
-	struct pollfd wishes[MK_IDLE_ENTRIES];
+	struct pollfd fds[MK_IDLE_ENTRIES];
 	struct polled polled[];
 };
 
+/* The monitor holds this mutex while it has a reference to a file of a set. */
+static DEFINE_MUTEX(polling_again);
+
 static int woken(struct wait_queue_entry *entry, unsigned int mode, int sync, void *key)
 {
-	struct polled *polled = entry->private;
+	struct decouple_idle_set *set = entry->private;
 
-	/* A socket tells of each packet that has left it. */
-	if (key && !(key_to_poll(key) & ~FOR_WRITING) && !(polled->events & FOR_WRITING))
+	/* A socket tells of each packet that has left it, and no set waits for that. */
+	if (key && !(key_to_poll(key) & ~FOR_WRITING))
 		return 0;
-	WRITE_ONCE(polled->has_news, true);
-	/* See publish(). */
-	smp_store_mb(polled->set->has_news, true);
-	WRITE_ONCE(polled->set->shared->kind, MK_IDLE_UNKNOWN);
+	atomic_inc(&set->wakes);
+	/* Pairs with the barrier in decouple_offer_poll(). */
+	smp_mb__after_atomic();
+	WRITE_ONCE(set->shared->is_idle, false);
 	return 0;
 }
 
-/* ---- Sets */
+/* ---- The end of sets */
 
 static void free_set(struct decouple_idle_set *set)
 {
@@ -71,65 +88,61 @@ static void free_set(struct decouple_idle_set *set)
 	kfree(set);
 }
 
-static bool has_descriptor(struct decouple_idle_set *set, int fd)
+static void empty_place(struct decouple_answers *a, unsigned int place)
+{
+	lockdep_assert_held(&a->lock);
+	if (!a->sets[place])
+		return;
+	WRITE_ONCE(a->shared->sets[place].is_idle, false);
+	free_set(a->sets[place]);
+	WRITE_ONCE(a->sets[place], NULL);
+}
+
+/* a->lock is held. */
+void decouple_free_sets(struct decouple_answers *a)
 {
 	unsigned int i;
 
-	for (i = 0; i < set->count; i++)
-		if (set->polled[i].fd == fd)
+	for (i = 0; i < MK_IDLE_SETS; i++)
+		empty_place(a, i);
+}
+
+/* To call before current does anything that may close a descriptor or change a file's rules. */
+void decouple_end_polls(struct decouple_answers *a)
+{
+	bool must_wait;
+
+	spin_lock_irq(&a->lock);
+	decouple_free_sets(a);
+	/* The call may also give the thread a ring of io_uring, so the next set needs a new survey. */
+	WRITE_ONCE(a->peers, 0);
+	must_wait = a->monitor_has_file;
+	spin_unlock_irq(&a->lock);
+	if (must_wait) {
+		mutex_lock(&polling_again);
+		mutex_unlock(&polling_again);
+	}
+	/* A program that makes such a call between all its polls would never use a set. */
+	a->skipped_polls = max(a->skipped_polls, 1U);
+}
+
+/* The next poll of each set goes to Linux. */
+void decouple_withdraw_polls(struct decouple_answers *a)
+{
+	unsigned int i;
+
+	for (i = 0; i < MK_IDLE_SETS; i++)
+		WRITE_ONCE(a->shared->sets[i].is_idle, false);
+}
+
+bool decouple_has_withdrawn_poll(struct decouple_answers *a)
+{
+	unsigned int i;
+
+	for (i = 0; i < MK_IDLE_SETS; i++)
+		if (READ_ONCE(a->sets[i]) && !READ_ONCE(a->shared->sets[i].is_idle))
 			return true;
 	return false;
-}
-
-/* Withdraws the sets that have @fd, which may be DECOUPLE_ANY_FD. a->lock is held. */
-void decouple_drop_polls(struct decouple_answers *a, int fd)
-{
-	unsigned int i;
-
-	for (i = 0; i < MK_IDLE_SETS; i++) {
-		if (!a->sets[i] || (fd >= 0 && !has_descriptor(a->sets[i], fd)))
-			continue;
-		WRITE_ONCE(a->shared->sets[i].kind, MK_IDLE_UNKNOWN);
-		if (!a->uses_sets) {
-			free_set(a->sets[i]);
-			a->sets[i] = NULL;
-		}
-	}
-}
-
-/* Keeps peers from freeing the sets until end_use(). A file's poll function may sleep. */
-static void begin_use(struct decouple_answers *a)
-{
-	/* A survey during the use would hide that a peer has run. */
-	decouple_watch_peers(a);
-	spin_lock_irq(&a->lock);
-	a->uses_sets = true;
-	spin_unlock_irq(&a->lock);
-}
-
-static void publish(struct decouple_idle_set *set)
-{
-	if (READ_ONCE(set->has_news))
-		return;
-	/* Either this thread sees the news, or woken() overwrites the kind. */
-	smp_store_mb(set->shared->kind, set->kind);
-	if (READ_ONCE(set->has_news))
-		WRITE_ONCE(set->shared->kind, MK_IDLE_UNKNOWN);
-}
-
-/* @idle has a bit for each set that current has found idle. */
-static void end_use(struct decouple_answers *a, unsigned long idle)
-{
-	unsigned int i;
-
-	spin_lock_irq(&a->lock);
-	a->uses_sets = false;
-	if (a->peers & DECOUPLE_PEERS_KEEP_FILES)
-		for_each_set_bit(i, &idle, MK_IDLE_SETS)
-			publish(a->sets[i]);
-	else
-		decouple_drop_polls(a, DECOUPLE_ANY_FD);
-	spin_unlock_irq(&a->lock);
 }
 
 /* ---- New sets */
@@ -141,8 +154,9 @@ static bool is_named(struct file *file, const char *name)
 }
 
 /*
- * True for a file whose poll function only looks, and which wakes its queue at each change. The
- * poll functions of other files consume an event (perf, /proc/mounts), or drive a device (AF_XDP).
+ * True for a file whose poll function only looks, and gives each caller the same result. Other poll
+ * functions consume an event (perf, /proc/mounts, an epoll file with one of these), drive a device
+ * (AF_XDP), or depend on the calling thread (signalfd).
  */
 static bool is_passive(struct file *file)
 {
@@ -151,261 +165,248 @@ static bool is_passive(struct file *file)
 	if (socket)
 		return socket->sk->sk_family == AF_UNIX || socket->sk->sk_family == AF_INET ||
 		       socket->sk->sk_family == AF_INET6 || socket->sk->sk_family == AF_NETLINK;
-	return S_ISFIFO(file_inode(file)->i_mode) || is_named(file, "[eventfd]") ||
-	       is_named(file, "[timerfd]") || is_named(file, "[signalfd]");
+	return S_ISFIFO(file_inode(file)->i_mode) ||
+	       is_named(file, "[eventfd]") || is_named(file, "[timerfd]");
 }
 
 struct joiner {
 	poll_table table;
+	struct decouple_idle_set *set;
 	struct polled *polled;
 };
 
 static void join_queue(struct file *file, struct wait_queue_head *queue, poll_table *table)
 {
-	struct polled *polled = container_of(table, struct joiner, table)->polled;
+	struct joiner *joiner = container_of(table, struct joiner, table);
+	struct polled *polled = joiner->polled;
 	unsigned int i = polled->queue_count++;
 
 	if (i < ARRAY_SIZE(polled->queues)) {
 		init_waitqueue_func_entry(&polled->entries[i], woken);
-		polled->entries[i].private = polled;
+		polled->entries[i].private = joiner->set;
 		polled->queues[i] = queue;
 		add_wait_queue(queue, &polled->entries[i]);
 	}
 }
 
-/* Calls the file's poll function. With @join the context enters the file's queues. */
-static __poll_t ready_events(struct polled *polled, poll_queue_proc join)
-{
-	struct joiner joiner = { { ._qproc = join, ._key = polled->events }, polled };
-	__poll_t events = vfs_poll(polled->file, &joiner.table) & polled->events;
-
-	if (events) {
-		WRITE_ONCE(polled->has_news, true);
-		WRITE_ONCE(polled->set->has_news, true);
-	}
-	return events;
-}
-
 /* False if only Linux can answer for the descriptor. */
-static bool add_descriptor(struct decouple_idle_set *set, const struct pollfd *wish)
+static bool add_descriptor(struct decouple_idle_set *set, const struct pollfd *fd)
 {
 	struct polled *polled = &set->polled[set->count++];
+	struct joiner joiner = { { ._qproc = join_queue }, set, polled };
 
-	polled->set = set;
-	polled->fd = wish->fd;
-	if (wish->fd < 0)
+	if (fd->fd < 0)
 		return true;
-	polled->file = fget(wish->fd);
-	if (!polled->file || !(set->kind == MK_IDLE_EPOLL ? is_named(polled->file, "[eventpoll]") :
-							    is_passive(polled->file)))
+	polled->events = demangle_poll(fd->events) | EPOLLERR | EPOLLHUP;
+	polled->file = fget(fd->fd);
+	/* Room to write often comes without a wake, as when a splice has emptied half a pipe. */
+	if (!polled->file || !is_passive(polled->file) || polled->events & FOR_WRITING)
 		return false;
-	polled->events = set->kind == MK_IDLE_EPOLL ? EPOLLIN :
-			 demangle_poll(wish->events) | EPOLLERR | EPOLLHUP;
-	ready_events(polled, join_queue);
+	joiner.table._key = polled->events;
+	if (vfs_poll(polled->file, &joiner.table) & polled->events)
+		atomic_inc(&set->wakes);
 	return polled->queue_count && polled->queue_count <= ARRAY_SIZE(polled->queues);
 }
 
-static unsigned int free_place(struct decouple_answers *a)
+static unsigned int choose_place(struct decouple_answers *a)
 {
-	struct decouple_idle_set *evicted;
 	unsigned int i;
 
 	for (i = 0; i < MK_IDLE_SETS; i++)
-		if (!a->sets[i])
+		if (!READ_ONCE(a->sets[i]))
 			return i;
-	i = a->next_set++ % MK_IDLE_SETS;
-	spin_lock_irq(&a->lock);
-	evicted = a->sets[i];
-	a->sets[i] = NULL;
-	spin_unlock_irq(&a->lock);
-	WRITE_ONCE(evicted->shared->kind, MK_IDLE_UNKNOWN);
-	free_set(evicted);
 	a->skipped_polls = SKIPPED_POLLS;
-	return i;
+	return a->next_set++ % MK_IDLE_SETS;
 }
 
-/* Returns the bit of the new set, or 0. */
-static unsigned long add_set(struct decouple_answers *a, u32 kind, const struct pollfd *wishes,
-			     unsigned int count)
+/*
+ * Returns the place of the new set, or -1. This is still a part of the thread's call. So if a peer
+ * closes a descriptor meanwhile, Linux releases the file before the call returns.
+ */
+static int add_set(struct decouple_answers *a, const struct pollfd *fds, unsigned int count)
 {
 	struct decouple_idle_set *set;
+	bool is_good = true;
 	unsigned int place;
 
 	if (a->skipped_polls) {
 		a->skipped_polls--;
-		return 0;
+		return -1;
 	}
-	if (!(READ_ONCE(a->peers) & DECOUPLE_PEERS_KEEP_FILES))
-		return 0;
+	if (!(decouple_watch_peers(a) & DECOUPLE_PEERS_KEEP_FILES))
+		return -1;
 	set = kzalloc(struct_size(set, polled, count), GFP_KERNEL_ACCOUNT | __GFP_NOWARN);
 	if (!set)
-		return 0;
-	place = free_place(a);
+		return -1;
+	place = choose_place(a);
 	set->shared = &a->shared->sets[place];
-	set->kind = kind;
-	while (set->count < count) {
-		if (!add_descriptor(set, &wishes[set->count])) {
-			free_set(set);
-			a->skipped_polls = SKIPPED_POLLS;
-			return 0;
-		}
+	memcpy(set->fds, fds, count * sizeof(*fds));
+	while (is_good && set->count < count)
+		is_good = add_descriptor(set, &fds[set->count]);
+	if (!is_good)
+		a->skipped_polls = SKIPPED_POLLS;
+
+	spin_lock_irq(&a->lock);
+	is_good = is_good && a->peers & DECOUPLE_PEERS_KEEP_FILES;
+	if (is_good) {
+		empty_place(a, place);
+		WRITE_ONCE(a->sets[place], set);
 	}
-	memcpy(set->wishes, wishes, count * sizeof(*wishes));
-	set->shared->count = count;
-	memcpy(set->shared->entries, wishes, count * sizeof(*wishes));
-	/* A peer reads the set only after end_use(), or under the lock to withdraw it. */
-	smp_store_release(&a->sets[place], set);
-	return BIT(place);
+	spin_unlock_irq(&a->lock);
+	if (!is_good)
+		free_set(set);
+	return is_good ? place : -1;
 }
 
-/* ---- Offers */
+/* ---- Calls and offers */
+
+/* True for a poll() or ppoll() that neither waits nor changes the signal mask. */
+static bool returns_at_once(const struct pt_regs *regs)
+{
+	struct __kernel_timespec time;
+
+	if (regs->orig_ax == __NR_poll)
+		return !(int)regs->dx;
+	return !regs->r10 && regs->dx &&
+	       !copy_from_user(&time, (void __user *)regs->dx, sizeof(time)) &&
+	       !time.tv_sec && !time.tv_nsec;
+}
 
 /* False for a poll that can have no set. */
-static bool copy_wishes(struct pollfd *wishes, const void __user *array, unsigned int count)
+static bool copy_fds(struct pollfd *fds, const struct pt_regs *regs)
 {
-	unsigned int i;
+	unsigned int i, count = regs->si;
 
-	/* Another process may lower the limit, and the monitor then withdraws the sets. */
 	if (count > MK_IDLE_ENTRIES || rlimit(RLIMIT_NOFILE) < MK_IDLE_ENTRIES ||
-	    copy_from_user(wishes, array, count * sizeof(*wishes)))
+	    copy_from_user(fds, (void __user *)regs->di, count * sizeof(*fds)))
 		return false;
 	for (i = 0; i < count; i++)
-		wishes[i].revents = 0;
+		fds[i].revents = 0;
 	return true;
 }
 
-/* The place of a set, or -1. */
-static int find_set(struct decouple_answers *a, u32 kind, const struct pollfd *wishes,
-		    unsigned int count)
+/* The place of the set with these descriptors, or -1. */
+static int find_set(struct decouple_answers *a, const struct pollfd *fds, unsigned int count)
 {
 	int i;
 
+	lockdep_assert_held(&a->lock);
 	for (i = 0; i < MK_IDLE_SETS; i++)
-		if (a->sets[i] && a->sets[i]->kind == kind && a->sets[i]->count == count &&
-		    !memcmp(a->sets[i]->wishes, wishes, count * sizeof(*wishes)))
+		if (a->sets[i] && a->sets[i]->count == count &&
+		    !memcmp(a->sets[i]->fds, fds, count * sizeof(*fds)))
 			return i;
 	return -1;
 }
 
-/* Asks only the files that have had news. */
-static bool is_idle_again(struct decouple_idle_set *set)
+/* Executes current's call of poll() or ppoll(). */
+long decouple_poll(struct decouple_thread *t, struct pt_regs *regs)
 {
-	struct polled *polled;
+	struct pollfd fds[MK_IDLE_ENTRIES];
+	bool is_for_core = READ_ONCE(local_polls) && returns_at_once(regs) &&
+			   decouple_answers_of(t) && copy_fds(fds, regs);
+	struct decouple_answers *a = t->answers;
+	int place = -1;
+	long ready;
 
-	/* A wake after this store comes again; the files show the cause of an earlier one. */
-	smp_store_mb(set->has_news, false);
-	for (polled = set->polled; polled < set->polled + set->count; polled++)
-		if (READ_ONCE(polled->has_news) && xchg(&polled->has_news, false) &&
-		    ready_events(polled, NULL))
-			return false;
-	return true;
-}
-
-/**
- * decouple_poll_news() - execute a poll of current that does not wait, if its set is known
- * @a: the answers of current
- * @array: the poll's descriptors
- * @count: their number
- *
- * A file without news is not ready. So the time of this poll hardly grows with its set.
- *
- * Return: the number of ready descriptors, or -1 if Linux must execute the call.
- */
-int decouple_poll_news(struct decouple_answers *a, struct pollfd __user *array, unsigned int count)
-{
-	struct pollfd wishes[MK_IDLE_ENTRIES];
-	struct polled *polled;
-	int place, ready = 0;
-	unsigned int i;
-
-	if (!READ_ONCE(a->peers) || signal_pending(current) || !copy_wishes(wishes, array, count))
-		return -1;
-	begin_use(a);
-	place = find_set(a, MK_IDLE_POLL, wishes, count);
-	for (i = 0; place >= 0 && i < count; i++) {
-		polled = &a->sets[place]->polled[i];
-		if (READ_ONCE(polled->has_news))
-			wishes[i].revents = mangle_poll(ready_events(polled, NULL));
-		ready += !!wishes[i].revents;
+	if (is_for_core) {
+		spin_lock_irq(&a->lock);
+		place = find_set(a, fds, regs->si);
+		if (place >= 0)
+			a->sets[place]->idle_since = atomic_read_acquire(&a->sets[place]->wakes);
+		spin_unlock_irq(&a->lock);
 	}
-	end_use(a, 0);
-	if (place < 0 || !user_write_access_begin(array, count * sizeof(*array)))
-		return -1;
-	for (i = 0; i < count; i++)
-		unsafe_put_user(wishes[i].revents, &array[i].revents, failed);
-	user_write_access_end();
+	ready = call_hidden(x64_sys_call)(regs, regs->orig_ax);
+	/* The core must not contradict Linux about a descriptor that is in two sets. */
+	if (ready && a)
+		decouple_withdraw_polls(a);
+	else if (is_for_core)
+		a->idle_set = place >= 0 ? place : add_set(a, fds, regs->si);
 	return ready;
-failed:
-	user_write_access_end();
-	return -1;
 }
 
-/* A poll of current has found nothing. */
-void decouple_offer_poll(struct decouple_answers *a, void __user *array, unsigned int count)
+/* The last call of current has found the set a->idle_set idle. */
+void decouple_offer_poll(struct decouple_answers *a)
 {
-	struct pollfd wishes[MK_IDLE_ENTRIES];
-	int place;
+	struct decouple_idle_set *set;
 
-	if (!copy_wishes(wishes, array, count))
-		return;
-	begin_use(a);
-	place = find_set(a, MK_IDLE_POLL, wishes, count);
-	if (place < 0)
-		end_use(a, add_set(a, MK_IDLE_POLL, wishes, count));
-	else
-		end_use(a, is_idle_again(a->sets[place]) ? BIT(place) : 0);
+	spin_lock_irq(&a->lock);
+	set = a->sets[a->idle_set];
+	if (set) {
+		if (!set->core_has_entries) {
+			set->shared->count = set->count;
+			memcpy(set->shared->entries, set->fds, set->count * sizeof(*set->fds));
+			set->core_has_entries = true;
+		}
+		/* Either this thread sees the wake, or woken() overwrites the offer. */
+		smp_store_mb(set->shared->is_idle, true);
+		if (atomic_read(&set->wakes) != set->idle_since)
+			WRITE_ONCE(set->shared->is_idle, false);
+	}
+	spin_unlock_irq(&a->lock);
+	a->idle_set = -1;
 }
 
-/* A bit for each set whose next poll will come to Linux. */
-unsigned long decouple_withdrawn_polls(struct decouple_answers *a)
-{
-	unsigned long withdrawn = 0;
-	unsigned int i;
+/* ---- Looks for a missed wake */
 
-	for (i = 0; i < MK_IDLE_SETS; i++)
-		if (READ_ONCE(a->sets[i]) && READ_ONCE(a->shared->sets[i].kind) == MK_IDLE_UNKNOWN)
-			withdrawn |= BIT(i);
-	return withdrawn;
+/* Takes a reference to a file of an offered set. False if the set has no such entry. */
+static bool borrow_file(struct decouple_answers *a, unsigned int place, unsigned int index,
+			struct polled *copy)
+{
+	struct decouple_idle_set *set;
+	bool has_entry;
+
+	spin_lock_irq(&a->lock);
+	set = a->sets[place];
+	has_entry = set && index < set->count && READ_ONCE(set->shared->is_idle);
+	copy->file = has_entry ? set->polled[index].file : NULL;
+	if (copy->file) {
+		get_file(copy->file);
+		copy->events = set->polled[index].events;
+	}
+	a->monitor_has_file = has_entry;
+	spin_unlock_irq(&a->lock);
+	return has_entry;
 }
 
-/* current has read from a file. That may have been the only ready file of a set. */
-void decouple_renew_polls(struct decouple_answers *a)
+/* For the monitor: withdraws the offers if a file is ready. Poll functions may sleep. */
+void decouple_poll_again(struct decouple_answers *a)
 {
-	unsigned long withdrawn = decouple_withdrawn_polls(a);
-	unsigned int i;
+	unsigned int place, index;
+	struct polled copy;
 
-	if (!withdrawn)
-		return;
-	begin_use(a);
-	for_each_set_bit(i, &withdrawn, MK_IDLE_SETS)
-		if (!a->sets[i] || a->sets[i]->kind != MK_IDLE_POLL || !is_idle_again(a->sets[i]))
-			withdrawn &= ~BIT(i);
-	end_use(a, withdrawn);
+	mutex_lock(&polling_again);
+	for (place = 0; place < MK_IDLE_SETS; place++) {
+		for (index = 0; borrow_file(a, place, index, &copy); index++) {
+			if (!copy.file)
+				continue;
+			if (vfs_poll(copy.file, &(poll_table){ ._key = copy.events }) & copy.events)
+				decouple_withdraw_polls(a);
+			fput(copy.file);
+		}
+	}
+	mutex_unlock(&polling_again);
 }
 
 /*
- * To ask an epoll file would poll the files in it, of any kind. So the program's own call stands
- * for that question, and the news are forgotten before the call.
+ * For check.c: the core has found nothing for the poll in @regs, and Linux then has. That is right
+ * if a wake or a peer has come in between. A writer makes a file ready first, and wakes afterwards.
  */
-void decouple_before_epoll(struct decouple_answers *a, int fd)
+bool decouple_has_missed_wake(struct decouple_answers *a, const struct pt_regs *regs)
 {
+	unsigned long end = jiffies + msecs_to_jiffies(LATEST_WAKE_MS);
+	struct pollfd fds[MK_IDLE_ENTRIES];
+	bool is_missing = copy_fds(fds, regs);
 	int place;
 
-	spin_lock_irq(&a->lock);
-	place = find_set(a, MK_IDLE_EPOLL, &(struct pollfd){ .fd = fd }, 1);
-	if (place >= 0)
-		/* As in is_idle_again(). */
-		smp_store_mb(a->sets[place]->has_news, false);
-	spin_unlock_irq(&a->lock);
-}
-
-/* An epoll_wait() of current has found nothing. */
-void decouple_offer_epoll(struct decouple_answers *a, int fd)
-{
-	const struct pollfd wish = { .fd = fd };
-	int place;
-
-	begin_use(a);
-	place = find_set(a, MK_IDLE_EPOLL, &wish, 1);
-	end_use(a, place < 0 ? add_set(a, MK_IDLE_EPOLL, &wish, 1) : BIT(place));
+	while (is_missing) {
+		spin_lock_irq(&a->lock);
+		place = find_set(a, fds, regs->si);
+		is_missing = place >= 0 &&
+			     atomic_read(&a->sets[place]->wakes) == a->sets[place]->idle_since;
+		spin_unlock_irq(&a->lock);
+		if (!is_missing || time_after(jiffies, end))
+			break;
+		usleep_range(50, 100);
+	}
+	return is_missing;
 }

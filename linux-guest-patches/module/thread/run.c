@@ -72,6 +72,33 @@ static __always_inline void count_time(struct decouple_thread *t, u64 *sum, u64 
 		decouple_charge(t);
 }
 
+/* The time for which current has been runnable without a CPU, as /proc/PID/schedstat has it. */
+static __always_inline u64 waited_ns(void)
+{
+#ifdef CONFIG_SCHED_INFO
+	return READ_ONCE(current->sched_info.run_delay);
+#else
+	return 0;
+#endif
+}
+
+/*
+ * The scheduler charges a context that waits for its trap on a CPU. It leaves out the time in which
+ * another task had that CPU, although the thread computed until its trap. @before is waited_ns() at
+ * the beginning of the wait.
+ */
+static __always_inline void count_preemption(struct decouple_thread *t, u64 before)
+{
+	struct mk_decoupled_frame *frame = t->seat->frame;
+	u64 ns = waited_ns() - before, now, since;
+
+	if (likely(!ns))
+		return;
+	now = rdtsc();
+	since = now - mk_ns_to_ticks(ns);
+	count_time(t, &t->uncharged, decouple_has_trapped(frame) ? frame->trap_tsc : now, &since);
+}
+
 /* Polls for a trap as long as no other task needs this CPU, and for spin_us at most. */
 static __always_inline bool spin(struct mk_decoupled_frame *frame, u64 begin)
 {
@@ -149,28 +176,34 @@ static __always_inline void sleep_until_trap(struct decouple_thread *t, u64 *cou
 static __always_inline void await_trap(struct decouple_thread *t, struct pt_regs *regs, u64 begin)
 {
 	struct mk_decoupled_frame *frame = t->seat->frame;
-	u64 counted = begin;
+	u64 counted = begin, waited = waited_ns();
 	u8 *habit = NULL;
 
 	if (unlikely((s64)(begin - t->turn_review) > 0) && decouple_give_way(t, regs, begin)) {
 		count_time(t, &t->uncharged, decouple_has_trapped(frame) ? frame->trap_tsc : rdtsc(),
 			   &counted);
 		counted = rdtsc();
+		waited = waited_ns();
 	} else if (!decouple_on_siblings && !single_task_running() && READ_ONCE(spin_us)) {
 		habit = decouple_habit_after(t, regs);
 		if (decouple_await_quick_trap(t, habit, begin)) {
 			count_time(t, &t->polled, frame->trap_tsc, &counted);
+			count_preemption(t, waited);
 			goto trapped;
 		}
 	} else if (!(decouple_on_siblings && t->may_linger) && spin(frame, begin)) {
-		return count_time(t, &t->polled, frame->trap_tsc, &counted);
+		count_time(t, &t->polled, frame->trap_tsc, &counted);
+		return count_preemption(t, waited);
 	} else if (t->may_linger) {
 		if (!decouple_on_siblings)
 			count_time(t, &t->polled, rdtsc(), &counted);
-		if (decouple_linger(t, begin))
+		if (decouple_linger(t, begin)) {
+			count_preemption(t, waited);
 			goto trapped;
+		}
 		counted = rdtsc();
 	}
+	count_preemption(t, waited);
 	sleep_until_trap(t, &counted);
 trapped:
 	if (habit)
@@ -202,6 +235,8 @@ static __always_inline void run_on_core(struct decouple_thread *t, struct pt_reg
 	seat->delay_ticks += mk_ticks_between(frame->trap_tsc - frame->run_tsc, rdtsc() - counted);
 	if (t->answers)
 		decouple_recall_answers(t->answers, frame->trap_tsc);
+	if (unlikely(t->is_checked))
+		t->noted = xchg(&seat->link->answers.noted, 0);
 
 	t->trap = (struct decouple_trap) {
 		frame->frame.trapno, frame->frame.error, frame->frame.address, frame->trap_tsc
@@ -270,7 +305,7 @@ static __always_inline void answer_traps(struct decouple_thread *t, struct pt_re
 			decouple_set_class(seat, current);
 		}
 		if (t->answers)
-			decouple_offer_answers(t->answers, regs);
+			decouple_offer_answers(t->answers);
 		if (has_events)
 			decouple_begin_stay(seat);
 		run_on_core(t, regs);

@@ -261,7 +261,6 @@ static void end(struct decouple_thread *t)
 		decouple_release(t->seat);
 	list_del(&t->list);
 	spin_unlock(&decouple_lock);
-	decouple_before_close(DECOUPLE_ANY_FD);
 	decouple_rseq_reveal(t);
 	/* Another thread may get the core, and with it the data of an open critical section. */
 	if (t->has_run)
@@ -305,8 +304,6 @@ void decouple_go_natively(struct decouple_thread *t, u64 at)
 	if (seat)
 		WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
 	spin_unlock(&decouple_lock);
-	/* The module does not see the calls that Linux's own code executes. */
-	decouple_before_close(DECOUPLE_ANY_FD);
 	decouple_xstate_to_linux(t);
 	decouple_rseq_to_linux();
 	t->native_at = at;
@@ -365,7 +362,7 @@ static void go_over(struct callback_head *work)
 		t->fills_blocks = decouple_may_fill_blocks();
 	}
 	t->system_ns = current->stime;
-	decouple_choose_local_calls(t->seat);
+	decouple_choose_local_calls(t);
 	t->has_run = true;
 	WRITE_ONCE(t->is_inside, true);
 	/* A critical section that has begun on a CPU of Linux must not end on the core. */
@@ -526,7 +523,7 @@ struct decouple_thread *decouple_prepare(struct task_struct *task)
 	/* The size of the XSAVE area for all features that Linux has enabled. */
 	t->xstate_order = get_order(cpuid_ebx(XSTATE_LEAF));
 	t->xstate = (void *)__get_free_pages(GFP_KERNEL_ACCOUNT | __GFP_ZERO, t->xstate_order);
-	if (!t->xstate || decouple_make_policy(t))
+	if (!t->xstate)
 		goto failed;
 	mm = get_task_mm(task);
 	/* A thread without an address space gets no core: may_move() returns the error. */

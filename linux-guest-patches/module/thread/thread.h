@@ -86,13 +86,15 @@ struct decouple_thread {
 	unsigned int idle_wakes;	/* futex wakes in a row that have woken nobody */
 	unsigned int next_futex;	/* the entry of the link that futex.c fills next */
 	struct decouple_answers *answers;	/* or NULL */
+	bool is_checked;		/* the core forwards its local calls, too (check.c) */
+	u64 noted;			/* the core's result for the present call; or 0 */
 	bool may_linger;
-	u64 long_pause, patience;	/* ticks between two traps lately, and for lingering */
+	u64 long_pause, linger_timeout;	/* ticks between two traps lately, and for lingering */
 	u64 turn_began, turn_review;	/* TSC */
 	long reviewed_call;		/* the thread's call at the last review of its turn */
 	u8 slow_returns[32];		/* for each kind of trap; see turn.c */
 	bool fills_blocks;		/* fill.c may map pages that the thread has not touched */
-	struct mempolicy *policy;	/* stands in if the thread has none; NULL with one node */
+	struct mempolicy *policy;	/* stands in if the thread has none; or NULL */
 	bool was_local;			/* the thread's own policy is MPOL_LOCAL */
 	struct decouple_block blocks[1 << DECOUPLE_BLOCK_BITS];
 };
@@ -132,6 +134,7 @@ static inline bool decouple_has_trapped(struct mk_decoupled_frame *frame)
 void decouple_review_lingering(struct decouple_thread *t);
 void decouple_note_pause(struct decouple_thread *t, u64 ticks);
 bool decouple_linger(struct decouple_thread *t, u64 begin);
+void decouple_note_wakeup(struct task_struct *task);
 
 /* turn.c */
 void decouple_begin_turn(struct decouple_thread *t, u64 now);
@@ -141,17 +144,27 @@ bool decouple_await_quick_trap(struct decouple_thread *t, const u8 *habit, u64 b
 void decouple_note_habit(u8 *habit, u64 ticks);
 
 /* answers.c */
-long decouple_wait_or_time(struct decouple_thread *t, struct pt_regs *regs);
-void decouple_offer_answers(struct decouple_answers *a, const struct pt_regs *regs);
+void decouple_offer_answers(struct decouple_answers *a);
 void decouple_recall_answers(struct decouple_answers *a, u64 tsc);
 void decouple_end_answers(struct decouple_thread *t);
+void decouple_review_answers(void);
+
+/* poll.c */
+long decouple_poll(struct decouple_thread *t, struct pt_regs *regs);
+void decouple_end_polls(struct decouple_answers *a);
+
+/* clock.c */
+void decouple_clock_init(void);
+long decouple_read_time(struct decouple_thread *t, struct pt_regs *regs);
+
+/* check.c */
+extern bool decouple_checks_calls;
+long decouple_check_call(struct decouple_thread *t, struct pt_regs *regs);
 
 /* peers.c */
-#define DECOUPLE_ANY_FD	(-1)
 extern bool decouple_sees_peers;
 void decouple_note_peer(struct task_struct *next);
-void decouple_before_close(int fd);
-void decouple_review_answers(void);
+void decouple_lose_sight_of_peers(void);
 void decouple_peers_init(void);
 void decouple_peers_exit(void);
 
@@ -203,12 +216,10 @@ vm_fault_t decouple_fill_block(struct decouple_thread *t, struct vm_area_struct 
 
 /* node.c */
 #ifdef CONFIG_NUMA
-int decouple_make_policy(struct decouple_thread *t);
 void decouple_free_policy(struct decouple_thread *t);
 void decouple_prefer_node(struct decouple_thread *t);
 void decouple_restore_policy(struct decouple_thread *t);
 #else
-static inline int decouple_make_policy(struct decouple_thread *t) { return 0; }
 static inline void decouple_free_policy(struct decouple_thread *t) { }
 static inline void decouple_prefer_node(struct decouple_thread *t) { }
 static inline void decouple_restore_policy(struct decouple_thread *t) { }
@@ -226,12 +237,13 @@ void decouple_charge_all(void);
 /* futex.c */
 void decouple_futex_init(void);
 long decouple_futex(struct decouple_thread *t, struct pt_regs *regs);
+bool decouple_is_idle_futex(struct decouple_thread *t, unsigned long address);
 void decouple_review_futexes(void);
 void decouple_futex_exit(void);
 
 /* local.c */
-void decouple_choose_local_calls(struct decouple_seat *seat);
+void decouple_choose_local_calls(struct decouple_thread *t);
 void decouple_review_local_calls(void);
-extern bool decouple_sees_filters;
+extern bool decouple_sees_filters, decouple_local_calls;
 
 #endif /* __DECOUPLE_THREAD_H */

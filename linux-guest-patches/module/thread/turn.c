@@ -77,7 +77,7 @@ bool decouple_give_way(struct decouple_thread *t, const struct pt_regs *regs, u6
 /* A rank that has sent a message returns at once if its own message has arrived meanwhile. */
 u8 *decouple_habit_after(struct decouple_thread *t, const struct pt_regs *regs)
 {
-	bool has_news = t->answers && decouple_withdrawn_polls(t->answers);
+	bool has_news = t->answers && decouple_has_withdrawn_poll(t->answers);
 
 	return &t->slow_returns[(2 * regs->orig_ax + has_news) % ARRAY_SIZE(t->slow_returns)];
 }

@@ -21,6 +21,17 @@ pub fn tsc() -> u64 {
     unsafe { _rdtsc() }
 }
 
+/// The TSC, read after all earlier loads and before all later ones (SDM volume 2, RDTSC).
+#[inline]
+pub fn fenced_tsc() -> u64 {
+    // SAFETY: LFENCE is always there on x86-64, and changes nothing.
+    let fence = || unsafe { core::arch::asm!("lfence", options(nostack, preserves_flags)) };
+    fence();
+    let now = tsc();
+    fence();
+    now
+}
+
 /// TSC ticks per second.
 pub fn tsc_hz() -> u64 {
     TSC_HZ.load(Ordering::Relaxed)

@@ -222,6 +222,7 @@ const PROGRAMS_IN_C: &[&str] = &[
     "module/key-test",
     "module/sample-test",
     "module/futex-test",
+    "module/local-test",
     "module/cycles",
 ];
 

@@ -117,14 +117,22 @@ impl<'a> Tests<'a> {
         [Self::threads, Self::kernel, Self::programs, Self::tools].iter().try_for_each(|group| group(self, tally))
     }
 
-    /// What only the module does for a thread: its states, rseq, fresh memory, flushes, and its NUMA node.
+    /// What only the module does for a thread: its states, local calls, rseq, fresh memory, flushes, and its NUMA node.
     /// These few programs always get random addresses.
     pub fn threads(&self, tally: &mut Tally) -> Result<()> {
-        const TESTS: [&str; 7] =
-            ["module-test", "futex-test", "rseq-test", "fill-test", "flush-test", "wipe-test", "node-test"];
+        const TESTS: [&str; 8] = [
+            "module-test",
+            "futex-test",
+            "local-test",
+            "rseq-test",
+            "fill-test",
+            "flush-test",
+            "wipe-test",
+            "node-test",
+        ];
         let Some(title) = self.title("threads", tally) else { return Ok(()) };
         let programs = compile(&self.builder)?.join("bin");
-        let script = TESTS.iter().fold(Script::default(), |script, test| {
+        let script = TESTS.iter().fold(Script::default().tolerating(r"call 7 of planted\["), |script, test| {
             // Two tests watch the module by ftrace. The module's own probes stay breakpoints meanwhile.
             let ftrace = u8::from(!self.site_settings || ["module-test", "wipe-test"].contains(test));
             let settings = format!("kernel.randomize_va_space=2 kernel.ftrace_enabled={ftrace}");
@@ -424,6 +432,8 @@ impl<'a> Tests<'a> {
         let mut arguments = systems::kernel_arguments(System::VendorDecoupled, &split, &[]);
         // After an oops the machine may stand still until its time limit, and nobody would see the report.
         arguments += " oops=panic";
+        // Each test of a program so is a test of the local calls, too: a difference is a warning in the kernel's log.
+        arguments += " decouple.check_local=1";
         if self.siblings {
             arguments += " decouple.siblings=1 decouple.accept_smt_risk=1";
         }

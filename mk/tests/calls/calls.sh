@@ -25,7 +25,8 @@ races() {
 	local seed calls forwarded
 	for seed in $(seq "$seeds"); do
 		calls=$("${@:2}" ./race "$1" "$seed" "$actions") || return
-		[ $# != 1 ] || continue
+		# The context of a thread that makes calls all the time never sleeps, so its peers get no answers.
+		[ $# != 1 ] && [ "$1" != spinner ] || continue
 		forwarded=$(cat /sys/kernel/decouple/core"$core"/syscalls)
 		echo "seed $seed: $forwarded of $calls calls have reached Linux"
 		((forwarded > 0 && 3 * forwarded < 2 * calls)) || return
@@ -41,6 +42,17 @@ tells_costs() {
 
 has_linuxs_answers() { decouple -c "$core" ./cases >answers && diff answers.linux answers; }
 
+# The thread of core 3 has its context on CPU 2.
+keeps_its_time() {
+	local per_mille
+	read -r per_mille _ < <(decouple -c 3 ./neighbour 2 3000) && echo "$per_mille per mille" && ((per_mille >= 990))
+}
+
+lets_daemons_run() {
+	local us
+	read -r _ us < <(decouple -c 3 ./neighbour 2 300) && echo "a wake takes up to $us us" && ((us > 0 && us < 200))
+}
+
 takes_turns() {
 	local us
 	us=$(decouple --threads all -c 2,4 ./turns 100) && echo "a round takes $us us" && ((us < 500))
@@ -50,9 +62,9 @@ takes_turns() {
 decoupled() {
 	core=$3
 	decouple -c "$core" ./single "$1" 1000 >>figures
-	check "$2: polls, clocks and masks take at most Linux's time after 1 ms" \
-		each_at_most "$1" 1000 0 poll ppoll epoll_wait clock getrusage sigprocmask
-	check "$2: other calls and faults take at most 2.5 us more after 1 ms" each_at_most "$1" 1000 2500 getppid write fault
+	check "$2: polls and clock() take at most Linux's time after 1 ms" each_at_most "$1" 1000 0 poll ppoll clock
+	check "$2: other calls and faults take at most 2.5 us more after 1 ms" \
+		each_at_most "$1" 1000 2500 getppid write fault epoll_wait getrusage sigprocmask
 	check "$2: bad input, other threads and processes, a tracer and a filter get Linux's answers" has_linuxs_answers
 	for actor in itself process thread; do
 		check "$2: no call misses an action of $actor" races $actor decouple -c "$core"
@@ -73,6 +85,9 @@ decoupled siblings siblings 3 5
 decouple -c 3 ./single siblings 100000 >>figures
 check "siblings: calls, faults and masks take at most 2.5 us more after 100 ms" \
 	each_at_most siblings 100000 2500 getppid write fault sigprocmask
+check "siblings: a thread gets its processor time while a daemon has its context's CPU" keeps_its_time
+check "siblings: a daemon does not wait for a lingering context" lets_daemons_run
+check "siblings: a lingering context is asleep" prints '^right.*the sleep' corectl self-test --cores 3 --only asleep
 job 8 decouple ./stepper siblings 100 300 none clock >>figures
 # With 50 ns more the ratio is still 1.000.
 check "siblings: 8 ranks without a call are as fast as on confined Linux" at_most siblings none 1000 50

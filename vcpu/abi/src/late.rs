@@ -109,59 +109,38 @@ pub struct Upcalls {
     pub has_tsc_deadline: u32,
 }
 
-// Values of `IdleSet::kind`.
-/// Linux answers all calls with this set.
-pub const IDLE_UNKNOWN: u32 = 0;
-/// `poll` and `ppoll` find nothing.
-pub const IDLE_POLL: u32 = 1;
-/// `epoll_wait` and `epoll_pwait` find nothing. The only entry has the epoll file's descriptor, and no events.
-pub const IDLE_EPOLL: u32 = 2;
 pub const IDLE_SETS: usize = 4;
 pub const IDLE_ENTRIES: usize = 112;
 
-/// Descriptors of which none is ready.
+/// The descriptors of a `poll` or `ppoll`.
 #[repr(C)]
 pub struct IdleSet {
-    /// A value IDLE_*. Linux may write IDLE_UNKNOWN at any time. It writes all else only while the thread is trapped.
-    pub kind: AtomicU32,
+    /// Not 0: none of the descriptors is ready. Linux may write 0 at any time. It writes all else only while the thread is
+    /// trapped.
+    pub is_idle: AtomicU32,
     pub count: u32,
     /// Each is a `struct pollfd` whose `revents` is 0.
     pub entries: [u64; IDLE_ENTRIES],
 }
 
-// Bits of `Answers::mask`. They are those of SIGKILL and SIGSTOP, which no thread can block.
-/// The other bits are the thread's signal mask.
-pub const MASK_IS_KNOWN: u64 = 0x100;
-/// The core may change the mask within `Answers::mask_limit`. Linux may clear this bit at any time.
-pub const MASK_MAY_CHANGE: u64 = 0x4_0000;
+/// In `Answers::noted`: the lower half is the result that the core would have given.
+pub const ANSWER_IS_NOTED: u64 = 0x1_0000_0000;
 
-// Bits of `Answers::clocks`.
-/// `getrusage` of the process.
-pub const CLOCK_OF_USAGE: u64 = 1;
-/// `clock_gettime` of CLOCK_PROCESS_CPUTIME_ID.
-pub const CLOCK_OF_PROCESS: u64 = 4;
-/// `clock_gettime` of CLOCK_THREAD_CPUTIME_ID.
-pub const CLOCK_OF_THREAD: u64 = 8;
-
-/// The part of the [`Link`] from which the core answers the calls of waiting and timing. Linux gives an answer while the
-/// thread is trapped, and withdraws it before it becomes wrong. A call without an answer, or with memory that the core
-/// cannot reach, goes to Linux.
+/// The part of the [`Link`] from which the core answers idle polls and the clock of the process's processor time. Linux
+/// gives an answer while the thread is trapped, and withdraws it before it becomes wrong. A call without an answer, or with
+/// memory that the core cannot reach, goes to Linux.
 #[repr(C)]
 pub struct Answers {
-    pub mask: AtomicU64,
-    /// The signals that the core may block.
-    pub mask_limit: u64,
-    /// The clocks that run with the TSC. Linux may clear bits at any time.
-    pub clocks: AtomicU64,
-    /// The TSC at which the clocks had the next three values.
+    /// Not 0: the core forwards each call that it could answer, also those of `Link::constants`, and writes `noted` first.
+    pub is_checked: u64,
+    pub noted: u64,
+    /// Not 0: the clock runs with the TSC. Linux may write 0 at any time.
+    pub has_clock: AtomicU64,
+    /// The TSC at which the clock had the value `process_ns`.
     pub clock_tsc: u64,
-    pub thread_ns: u64,
     pub process_ns: u64,
-    pub user_ns: u64,
     /// Nanoseconds in 2^32 ticks of the TSC.
     pub clock_rate: u64,
-    /// A `struct rusage` from `ru_stime` on.
-    pub usage: [u64; 16],
     pub sets: [IdleSet; IDLE_SETS],
 }
 
