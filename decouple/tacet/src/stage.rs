@@ -13,6 +13,7 @@ pub enum Stage {
     Frequency,
     DeepSleep,
     Mwait,
+    LocalCalls,
     Steering,
     Counters,
     Resctrl,
@@ -28,13 +29,14 @@ pub enum Stage {
 
 impl Stage {
     /// The stages of the trial, the safest first.
-    pub const OF_TRIAL: [Self; 13] = [
+    pub const OF_TRIAL: [Self; 14] = [
         Self::Load,
         Self::OneCore,
         Self::AllCores,
         Self::Frequency,
         Self::DeepSleep,
         Self::Mwait,
+        Self::LocalCalls,
         Self::Steering,
         Self::Counters,
         Self::Resctrl,
@@ -50,6 +52,7 @@ impl Stage {
             Self::Frequency => Some("frequency"),
             Self::DeepSleep => Some("deep_sleep"),
             Self::Mwait => Some("mwait"),
+            Self::LocalCalls => Some("local_calls"),
             Self::Steering => Some("steering"),
             Self::Counters => Some("counters"),
             Self::Resctrl => Some("resctrl"),

@@ -59,10 +59,10 @@ right() {
 	check 'a module that does not start gets a report, and leaves no record' keeps_state without_a_module
 	hostname secret-node
 	check 'whole cores: the trial passes, and leaves the machine as it was' keeps_state reports 0
-	check 'whole cores: each feature of the machine is tried' has_passed all-cores mwait counters resctrl upcalls invlpgb stress
+	check 'whole cores: each feature of the machine is tried' has_passed all-cores mwait local-calls counters resctrl upcalls invlpgb stress
 	check 'whole cores: the figures stand beside those of Linux' has_figures
 	check 'siblings: the trial passes, and leaves the machine as it was' keeps_state reports 0 "${siblings[@]}"
-	check 'siblings: each feature of the machine is tried' has_passed all-cores frequency steering counters resctrl upcalls
+	check 'siblings: each feature of the machine is tried' has_passed all-cores frequency mwait local-calls steering counters resctrl upcalls
 	check 'siblings: the figures stand beside those of Linux' has_figures
 	check 'the report has no name of the host, and no path' test "$(cat tacet-trial.* | grep -ce secret-node -e "$PWD")" = 0
 }
@@ -94,7 +94,7 @@ faulty() {
 }
 
 interrupts() {
-	for stage in load all-cores frequency deep-sleep mwait steering counters resctrl upcalls invlpgb stress figures; do
+	for stage in load all-cores frequency deep-sleep mwait local-calls steering counters resctrl upcalls invlpgb stress figures; do
 		check "Ctrl-C in the stage $stage leaves the machine as it was" is_interrupted $stage
 	done
 }

@@ -3,6 +3,7 @@
 //! Processors and hypervisors differ where emulators do not. Each step begins with a system call, so that the thread has
 //! the state that SYSRET leaves.
 
+mod checked;
 mod counters;
 mod probes;
 mod times;
@@ -37,7 +38,7 @@ pub struct Arguments {
     /// A list 1-3,5, or auto (all free ones)
     #[arg(long, default_value = "auto", value_name = "LIST")]
     pub cores: String,
-    /// Only these steps; pause, steering and upcalls run only if they are named
+    /// Only these steps; pause, asleep, checked, steering and upcalls run only if they are named
     #[arg(long, value_name = "STEPS", value_delimiter = ',', value_parser = Vec::from_iter(all_steps().map(|step| step.0)))]
     only: Vec<String>,
     /// Repeat the steps on each core for this long
@@ -69,8 +70,10 @@ const ON_ONE_CORE: [Step; 3] = [
     ("counters", "a count of instructions", |_, _| counters::check()),
 ];
 /// These steps would make each `tacet on` a second longer, so only `tacet trial` asks for them.
-const ON_REQUEST: [Step; 3] = [
+const ON_REQUEST: [Step; 5] = [
     ("pause", "a call after a pause", |_, _| Some(times::calls_after_pauses())),
+    ("asleep", "the sleep of a waiting context", |_, core| times::waits_asleep(core)),
+    ("checked", "a checked local call", |_, _| checked::calls()),
     ("steering", "the steering of other work", probes::steering),
     ("upcalls", "an upcall", |_, core| upcalls::check(core)),
 ];

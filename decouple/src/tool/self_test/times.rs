@@ -9,6 +9,7 @@ use cores::CoreList;
 use nix::unistd::getppid;
 use serde::Serialize;
 use std::arch::x86_64::{_mm_lfence, _rdtsc};
+use std::os::unix::fs::FileExt;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
@@ -67,6 +68,30 @@ pub fn calls_after_pauses() -> bool {
         call_after((ns * rate) as u64);
         super::traps::call()
     })
+}
+
+/// The step for a context that lingers. Its MWAIT must last until the next call or interrupt. An MWAIT that ends at once
+/// would keep the rank's sibling busy, and all calls would still be right. `None`: the context does not linger.
+pub fn waits_asleep(core: u32) -> Option<bool> {
+    const PAUSES: usize = 31;
+    const PAUSE_NS: f64 = 4e6;
+    /// This allows for 10,000 interrupts a second. A context that spins has thousands of rounds in a pause.
+    const MOST_ROUNDS: u64 = 50;
+    let file = std::fs::File::open(format!("/sys/kernel/decouple/core{core}/linger_rounds")).ok()?;
+    let rounds = || {
+        let mut text = [0; 24];
+        let length = file.read_at(&mut text, 0).ok()?;
+        str::from_utf8(&text[..length]).ok()?.trim().parse::<u64>().ok()
+    };
+    let pause = (PAUSE_NS * cycles_per_ns()) as u64;
+    let in_pause = |_| {
+        let before = rounds()?;
+        call_after(pause);
+        Some(rounds()? - before)
+    };
+    let mut counts: Vec<u64> = (0..PAUSES).map(in_pause).collect::<Option<_>>()?;
+    let median = *counts.select_nth_unstable(PAUSES / 2).1;
+    (median > 0).then_some(median <= MOST_ROUNDS)
 }
 
 fn measure(rate: f64) -> decouple_upcalls::Result<Times> {

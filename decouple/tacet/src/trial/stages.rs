@@ -18,6 +18,8 @@ use crate::stage::Stage;
 use crate::{on, programs};
 
 const RESCTRL_GROUP: &str = "/sys/fs/resctrl/tacet-trial";
+const CHECKING_MODE: &str = "/sys/module/decouple/parameters/check_local";
+const CHECKS: &str = "/sys/kernel/decouple/local_checks";
 /// A core without a thread reaches its deepest sleep in this time.
 const REST: Duration = Duration::from_millis(300);
 
@@ -68,6 +70,20 @@ fn verdict(ended: Result<String>, absent: &str) -> Result<Outcome> {
     })
 }
 
+/// Each line of `counts` has a kind of call, its checks and its differences.
+fn judge_checks(counts: &str) -> Outcome {
+    let kinds_with = |column: usize| {
+        let rows = counts.lines().map(|line| Vec::from_iter(line.split(' ')));
+        let counted = rows.filter(|row| row.get(column).is_some_and(|&count| count != "0"));
+        Vec::from_iter(counted.map(|row| format!("{} {}", row[0], row[column]))).join(", ")
+    };
+    match (kinds_with(1), kinds_with(2)) {
+        (_, different) if !different.is_empty() => Outcome::Failed(format!("answers unlike Linux's: {different}")),
+        (checked, _) if checked.is_empty() => Outcome::NotTried("seccomp or the audit must see all calls".into()),
+        (checked, _) => Outcome::Passed(format!("answers as Linux's: {checked}")),
+    }
+}
+
 impl<'a> Stages<'a> {
     pub fn new(host: &'a Host, options: &'a Trial, lock: &'a Lock) -> Self {
         Self { host, options, lock, left_off: Stage::OF_TRIAL.into(), figures: Vec::new() }
@@ -89,7 +105,7 @@ impl<'a> Stages<'a> {
         self.load(stage)?;
         let loaded = driver::state().context("the module is not Tacet's driver")?;
         ensure!(
-            loaded.parameters.contains_key("upcalls"),
+            loaded.parameters.contains_key("local_calls"),
             "the module is of an earlier release: upgrade decouple-dkms"
         );
         if let Some(switch) = stage.switch().filter(|switch| loaded.parameters[*switch] != "Y") {
@@ -111,8 +127,10 @@ impl<'a> Stages<'a> {
             }
             Stage::DeepSleep => if_logged(self.wake_from_rests()?, "siblings sleep by", "no known driver of cpuidle"),
             Stage::Mwait => {
-                if_logged(self.test("--only signal,stop,unmap,pause", "")?, figures::USES_MWAIT, "MWAIT is not usable")
+                let outcome = self.test("--only signal,stop,unmap,pause,asleep", "")?;
+                if_logged(outcome, figures::USES_MWAIT, "MWAIT is not usable")
             }
+            Stage::LocalCalls => self.check_local_calls(),
             Stage::Steering => self.test("--only steering", "no other core is allowed"),
             Stage::Counters => self.test("--only counters", "no known hardware counters"),
             Stage::Resctrl => self.in_own_class(),
@@ -139,6 +157,14 @@ impl<'a> Stages<'a> {
 
     fn test(&self, words: &str, absent: &str) -> Result<Outcome> {
         verdict(programs::run(self.lock.command("corectl")?.arg("self-test").args(words.split_whitespace())), absent)
+    }
+
+    /// The module forwards each local call of the self-test, too, and compares Linux's result with the core's.
+    fn check_local_calls(&self) -> Result<Outcome> {
+        fs::write(CHECKING_MODE, "1").with_context(|| format!("cannot write {CHECKING_MODE}"))?;
+        let outcome = self.test("--only local-call,futex,checked", "")?;
+        let counts = read(CHECKS).with_context(|| format!("cannot read {CHECKS}"))?;
+        Ok(if matches!(outcome, Outcome::Passed(_)) { judge_checks(&counts) } else { outcome })
     }
 
     fn wake_from_rests(&self) -> Result<Outcome> {
@@ -189,6 +215,13 @@ impl<'a> Stages<'a> {
 mod tests {
     use super::*;
     use anyhow::anyhow;
+
+    #[test]
+    fn one_different_answer_fails_the_local_calls_and_no_check_is_no_pass() {
+        assert!(matches!(judge_checks("wake 0 0\npoll 9 0"), Outcome::Passed(note) if note.ends_with(": poll 9")));
+        assert!(matches!(judge_checks("wake 5 0\npoll 9 1"), Outcome::Failed(note) if note.ends_with(": poll 1")));
+        assert!(matches!(judge_checks("wake 0 0\npoll 0 0"), Outcome::NotTried(_)));
+    }
 
     #[test]
     fn only_a_wrong_result_is_a_fault_and_only_a_right_step_a_pass() {
