@@ -59,3 +59,17 @@ measure() {
 		echo "$line" >"results/$2"
 	cat output >>"results/$2.log"
 }
+
+# measure_steps NAME WORDS...: 400 steps of 100 µs with each habit. Steps have no answer.
+measure_steps() {
+	echo "progress: $1: steps"
+	job "$ranks" "${@:2}" ./stepper "$1" 100 400 none clock line 2>"results/steps.$1.log" |
+		awk '{ print 400 * $3 / 1e6, "-" >"results/steps-" $2 "." $1 }'
+}
+
+# switch_off [PARAMETER]: the module has all its shortcuts but this one.
+switch_off() {
+	[ -z "${switched_off-}" ] || echo 1 >"/sys/module/decouple/parameters/$switched_off" || exit
+	switched_off=${1-}
+	[ -z "$switched_off" ] || echo 0 >"/sys/module/decouple/parameters/$switched_off" || exit
+}

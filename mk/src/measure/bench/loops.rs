@@ -3,6 +3,7 @@
 
 use super::rig::Rig;
 use crate::build::{Builder, Manager};
+use crate::machine::job::Outcome;
 use crate::machine::parallel::{self, MAX_RANKS};
 use crate::machine::system_table::System;
 use crate::machine::{kernel_log, names};
@@ -31,14 +32,14 @@ const RANKS: &str = "job";
 const THREADS: &str = "with_threads";
 const TCP: &str = "over_tcp";
 
-struct Program {
-    title: &'static str,
+pub struct Program {
+    pub title: &'static str,
     /// The function in loops.sh.
     name: &'static str,
     launcher: &'static str,
 }
 
-const PROGRAMS: [Program; 7] = [
+pub const PROGRAMS: [Program; 7] = [
     Program { title: "LAMMPS", name: "lammps", launcher: RANKS },
     Program { title: "GROMACS", name: "gromacs", launcher: RANKS },
     Program { title: "GROMACS, OpenMP", name: "gromacs", launcher: THREADS },
@@ -69,20 +70,34 @@ const COLUMNS: [Column; 5] = [
     Column { name: "whole-cores", system: System::WholeCores, settings: "", launchers: &[RANKS, THREADS, TCP] },
 ];
 
+/// The milliseconds and the answer in the result of a run.
+pub fn parse(result: &str) -> Option<(f64, String)> {
+    let (ms, answer) = result.trim_end().split_once(' ')?;
+    Some((ms.parse::<f64>().ok().filter(|&ms| ms > 0.0)?, answer.to_owned()))
+}
+
 impl Program {
+    /// The names of this program's files begin so.
+    pub fn stem(&self) -> String {
+        self.title.to_lowercase().replace(", ", "-")
+    }
+
+    /// The line of the script that measures this program. The result's file has `run` behind the stem.
+    pub fn command(&self, run: &str, system: System, ranks: u32, settings: &str) -> String {
+        let Self { title, name, launcher } = self;
+        let threads = if *launcher == THREADS && system.decouples() { format!("-t {ranks}") } else { String::new() };
+        let words = format!("{HEAP} {} {threads} {settings}", system.row().decouple);
+        format!("measure '{run}: {title}' {}.{run} {name} {launcher} {words}\n", self.stem())
+    }
+
     /// The name of a run's file, if the column has a run of this program.
     fn file(&self, column: &Column) -> Option<String> {
-        let title = self.title.to_lowercase().replace(", ", "-");
-        column.launchers.contains(&self.launcher).then(|| format!("{title}.{}", column.name))
+        column.launchers.contains(&self.launcher).then(|| format!("{}.{}", self.stem(), column.name))
     }
 
     /// The line of the table, and whether all runs have ended with the same answer. `read` gives a run's result.
     fn line(&self, columns: &[&Column], read: impl Fn(&str) -> Option<String>) -> (String, bool) {
-        let result = |column: &Column| {
-            let text = read(&self.file(column)?)?;
-            let (ms, answer) = text.trim_end().split_once(' ')?;
-            Some((ms.parse::<f64>().ok().filter(|&ms| ms > 0.0)?, answer.to_owned()))
-        };
+        let result = |column: &Column| parse(&read(&self.file(column)?)?);
         let rivals = columns.iter().filter(|column| !column.system.decouples() && self.file(column).is_some());
         // Linux's best time is unknown if one of its runs has failed.
         let rivals: Option<Vec<_>> = rivals.map(|column| result(column)).collect();
@@ -103,24 +118,45 @@ impl Program {
     }
 }
 
+/// Each script begins with confined Linux.
+pub fn first_lines(ranks: u32) -> String {
+    format!("ranks={ranks}\n. ./loops.sh\nconfined_linux || exit\n")
+}
+
+/// The line of the script that loads the module for a system, if that needs it.
+pub fn start(system: System) -> String {
+    let line =
+        |options| format!("[ ! -e /dev/decouple ] || tacet off && tacet on --module decouple.ko {options} || exit\n");
+    system.row().tacet_on.map(line).unwrap_or_default()
+}
+
 /// The systems take turns in one boot.
 fn script(ranks: u32, programs: &[&Program], columns: &[&Column]) -> String {
-    let mut text = format!("ranks={ranks}\n. ./loops.sh\nconfined_linux || exit\n");
+    let mut text = first_lines(ranks);
     for column in columns {
-        let row = column.system.row();
-        if let Some(options) = row.tacet_on {
-            text +=
-                &format!("[ ! -e /dev/decouple ] || tacet off && tacet on --module decouple.ko {options} || exit\n");
-        }
-        for program @ Program { title, name, launcher } in programs {
-            let Some(file) = program.file(column) else { continue };
-            let has_threads = *launcher == THREADS && column.system.decouples();
-            let threads = if has_threads { format!("-t {ranks}") } else { String::new() };
-            let words = format!("{HEAP} {} {threads} {}", row.decouple, column.settings);
-            text += &format!("measure '{}: {title}' {file} {name} {launcher} {words}\n", column.name);
+        text += &start(column.system);
+        for program in programs.iter().filter(|program| program.file(column).is_some()) {
+            text += &program.command(column.name, column.system, ranks, column.settings);
         }
     }
     text
+}
+
+/// Runs a script with `runs` measurements on a machine that has the programs.
+pub fn boot(builder: &Builder, title: &str, ranks: u32, script: String, runs: usize, wake_ns: u32) -> Result<Outcome> {
+    let mut files = apps::files(ranks as usize);
+    files.push(("runs.sh".into(), script.into()));
+    files.push(("job.sh".into(), "exec bash runs.sh\n".into()));
+    let mut rig = Rig::build(builder.with_manager(Manager::Absent), "loops")?;
+    rig.packages = PACKAGES.map(String::from).into();
+    rig.pause_ns = parallel::LONG_PAUSE_NS;
+    rig.wake_ns = wake_ns;
+    rig.guess_seconds = 2 * ranks * runs as u32;
+    let mut machine = parallel::machine(ranks + 1, 2, ranks, 1);
+    // GROMACS asks Open MPI for threads, and Open MPI then needs CMPXCHG16B. Debian's kernel must not see it in QEMU 7.2.
+    machine.extra.extend(["-cpu".into(), parallel::CPU.replace(",-cx16", "")]);
+    rig.kernel_arguments = "clearcpuid=cx16";
+    Ok(rig.run(title, &machine, &files)?.0)
 }
 
 impl MainLoops {
@@ -143,19 +179,8 @@ impl MainLoops {
         let programs = Vec::from_iter(PROGRAMS.iter().filter(|program| options.wants(program.title)));
         let is_wanted = |column: &&Column| !column.system.decouples() || self.main_loops.contains(&column.system);
         let columns = Vec::from_iter(COLUMNS.iter().filter(is_wanted));
-        let mut files = apps::files(ranks as usize);
-        files.push(("runs.sh".into(), script(ranks, &programs, &columns).into()));
-        files.push(("job.sh".into(), "exec bash runs.sh\n".into()));
-        let mut rig = Rig::build(builder.with_manager(Manager::Absent), "loops")?;
-        rig.packages = PACKAGES.map(String::from).into();
-        rig.pause_ns = parallel::LONG_PAUSE_NS;
-        rig.wake_ns = options.parallel.wake.ns();
-        rig.guess_seconds = 2 * ranks * (programs.len() * columns.len()) as u32;
-        let mut machine = parallel::machine(ranks + 1, 2, ranks, 1);
-        // GROMACS asks Open MPI for threads, and Open MPI then needs CMPXCHG16B. Debian's kernel must not see it in QEMU 7.2.
-        machine.extra.extend(["-cpu".into(), parallel::CPU.replace(",-cx16", "")]);
-        rig.kernel_arguments = "clearcpuid=cx16";
-        let (outcome, _) = rig.run("main loops", &machine, &files)?;
+        let (script, wake_ns) = (script(ranks, &programs, &columns), options.parallel.wake.ns());
+        let outcome = boot(builder, "main loops", ranks, script, programs.len() * columns.len(), wake_ns)?;
         for file in fs::read_dir(outcome.results())? {
             let file = file?;
             fs::copy(file.path(), out.join(file.file_name()))?;
@@ -170,7 +195,7 @@ impl MainLoops {
             println!("{line}");
             are_all_well &= is_well;
         }
-        println!("{}", parallel::wake_note(rig.wake_ns));
+        println!("{}", parallel::wake_note(wake_ns));
         println!("Two siblings run at half speed while both are awake. The programs' output: {}", out.display());
         Ok(ExitCode::from(u8::from(!are_all_well)))
     }

@@ -10,6 +10,7 @@ mod imbalance;
 pub mod kernel;
 mod linux;
 mod loops;
+mod mechanisms;
 pub mod rig;
 mod trace;
 mod upcalls;
@@ -94,6 +95,8 @@ pub enum Suite {
     Scale(scale::Arguments),
     /// System calls and faults under the module: alone, after a pause, in the steps of a job, and over TCP
     Calls(calls::Arguments),
+    /// The gain of each shortcut of the module, in real programs and in steps
+    Mechanisms(mechanisms::Arguments),
     /// Upcalls beside Linux's signals: their instructions, and a server's latency with preemption
     Upcalls(upcalls::Arguments),
 }
@@ -150,7 +153,7 @@ impl Arguments {
 
     /// Whether a QEMU is to be built.
     pub fn wants_own_qemu(&self) -> bool {
-        matches!(self.suite, Some(Suite::Calls(_) | Suite::Scale(_) | Suite::Upcalls(_)))
+        matches!(self.suite, Some(Suite::Calls(_) | Suite::Mechanisms(_) | Suite::Scale(_) | Suite::Upcalls(_)))
             || matches!(&self.suite, Some(Suite::Apps { options, loops }) if loops.is_wanted() || options.parallel.is_wanted())
     }
 
@@ -160,6 +163,7 @@ impl Arguments {
             Some(Suite::Apps { options, loops }) if loops.is_wanted() => return MainLoops::check(options),
             Some(Suite::Apps { options, .. }) => return options.check(),
             Some(Suite::Imbalance(options)) => return options.check(),
+            Some(Suite::Mechanisms(options)) => return options.check(),
             Some(_) => return Ok(()),
             None => {}
         }
@@ -183,6 +187,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         Some(Suite::Cells(options)) => return cells::run(builder, options),
         Some(Suite::Scale(options)) => return scale::run(builder, options),
         Some(Suite::Calls(options)) => return calls::run(builder, options),
+        Some(Suite::Mechanisms(options)) => return mechanisms::run(builder, options),
         Some(Suite::Upcalls(options)) => return upcalls::run(builder, options),
         Some(Suite::Cores(options)) => return cores::run(builder, options),
         None => {}
