@@ -5,8 +5,8 @@ use super::harness::suite::{Build, Lane, Run, Slice, Suite, Tier, Tools};
 use super::host::{self, Crates};
 use super::module::Tests;
 use super::suites::{
-    actors, advice, calls, costs, hypervisors, io_node, kernels, lint, make, rigged, scale, selftests, site, slowdown,
-    trial,
+    actors, advice, calls, costs, hypervisors, io_node, kernels, lint, make, random, rigged, scale, selftests, site,
+    slowdown, trial,
 };
 use super::tally::Tally;
 use super::{
@@ -89,7 +89,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "module threads",
         tier: Tier::Default,
-        about: "a thread's states, rseq, first-touch pages, TLB flushes, and its NUMA node",
+        about: "a thread's states, local calls, rseq, first-touch pages, TLB flushes, and its NUMA node",
         cpu_seconds: Some(61),
         run: |run, tally| Tests::each(run, |tests| tests.threads(tally)),
         ..MODULE
@@ -260,6 +260,18 @@ pub const SUITES: &[Suite] = &[
         builds: &[Build::Image, Build::Module, Build::Qemu],
         lane: Lane::Beside,
         run: trial::run,
+        ..MODULE
+    },
+    Suite {
+        name: "random",
+        tier: Tier::Full(Slice::ParallelTime),
+        about: "random programs do the same on Linux and decoupled, and a user's random calls to the driver reach no \
+                foreign page, in both layouts (`--count`, `--calls`, `--seed`, `--kernel`, `--module-file`). NAME is \
+                programs, driver, siblings or `whole cores`. A failure prints its seed and a shortened program",
+        cpu_seconds: Some(260),
+        packages: &[MACHINE, &["qemu"]],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        run: |run, tally| random::under(run, run.settings.kernel.unwrap_or_default(), tally),
         ..MODULE
     },
     Suite {
@@ -579,8 +591,8 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "checkers module",
-        about: "the module's groups of the default tier, `controls` and `life`, in a Linux with KASAN and lockdep",
-        packages: &[MACHINE, HOST],
+        about: "the module's groups of the default tier, `controls`, `random` and `life`, in a Linux with KASAN and lockdep",
+        packages: &[MACHINE, HOST, &["qemu"]],
         builds: &[],
         run: checked_module,
         ..MODULE
@@ -621,6 +633,7 @@ fn checked_module(run: &Run, tally: &mut Tally) -> Result<()> {
     let tests = Tests::new(run, Series::Debug);
     tests.usual_groups(tally)?;
     tests.controls(tally)?;
+    random::under(run, Series::Debug, tally)?;
     tests.life(run.settings.launches, tally)
 }
 

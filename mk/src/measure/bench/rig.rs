@@ -52,6 +52,11 @@ impl<'a> Rig<'a> {
         })
     }
 
+    /// The machine gets this file in the place of the tree's module.
+    pub fn replace_module(&mut self, module: Vec<u8>) {
+        self.files[0].1 = module;
+    }
+
     /// Runs the job.sh among `files`. Also returns the emulator's lines about delayed quanta (mk/qemu/quanta.c).
     pub fn run(&self, title: &str, machine: &Machine, files: &[JobFile]) -> Result<(Outcome, String)> {
         self.run_on(

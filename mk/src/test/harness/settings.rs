@@ -22,7 +22,7 @@ pub struct Settings {
     /// With guest or torture: a Linux that is built with this checker of its own (another 15 minutes, once)
     #[arg(long, value_name = "CHECKER")]
     pub checker: Option<Checker>,
-    /// With module, site, actors, kernels, guard and broadcast: Debian's 6.1, 6.12 or 7.3; debug, which is 6.12 with KASAN and
+    /// With module, site, actors, random, kernels, guard and broadcast: Debian's 6.1, 6.12 or 7.3; debug, which is 6.12 with KASAN and
     /// lockdep (an hour of one core, once); or the directory of any built kernel
     #[arg(long, value_name = "SERIES")]
     pub kernel: Option<Series>,
@@ -35,7 +35,10 @@ pub struct Settings {
     /// With actors: random actions; about 4 in 10 make no sense in their place, and are skipped
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     pub actions: u64,
-    /// With actors: this decouple.ko instead of the tree's, such as an earlier release's
+    /// With random: programs in each layout
+    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(2..=400_000))]
+    pub count: u64,
+    /// With actors and random: this decouple.ko instead of the tree's, such as an earlier release's
     #[arg(long, value_name = "FILE")]
     pub module_file: Option<PathBuf>,
     /// With module and site: all of it under the guard
@@ -58,7 +61,7 @@ pub struct Settings {
     pub listed_skips: bool,
     #[command(flatten)]
     pub split: Split,
-    /// Seed of the fuzzer's calls, of the jobs' faults and of the actors
+    /// Seed of the fuzzer's calls, of the jobs' faults, of the actors and of `random`
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
 }
@@ -81,6 +84,7 @@ impl Settings {
             launches,
             changes,
             actions,
+            count,
             module_file,
             guarded,
             pti,
@@ -92,7 +96,7 @@ impl Settings {
             split,
             seed,
         } = self;
-        let numbers = [calls, faults, seconds, launches, changes, actions, seed];
+        let numbers = [calls, faults, seconds, launches, changes, actions, count, seed];
         let rest = (
             checker.map(|checker| checker as u8),
             kernel.map(Series::number),

@@ -12,6 +12,7 @@ pub mod kernels;
 pub mod lint;
 pub mod make;
 mod nested;
+pub mod random;
 pub mod rigged;
 pub mod scale;
 pub mod selftests;

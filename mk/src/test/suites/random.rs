@@ -1,0 +1,36 @@
+//! Random programs against Linux (mk/tests/random), and a user's random calls to the driver (decouple-fuzz.c). Both run in
+//! parallel time, so a seed repeats its races, too.
+
+use crate::build::Series;
+use crate::machine::parallel;
+use crate::measure::bench::rig::Rig;
+use crate::test::harness::script::Script;
+use crate::test::harness::suite::Run;
+use crate::test::tally::Tally;
+use anyhow::{Context, Result};
+use fs_err as fs;
+
+/// The programs and the calls of each layout in the suite's short part. Each kind then takes a minute in all.
+const SHORT: (u64, u64) = (20, 10_000);
+const PARTS: [&str; 4] = ["programs", "driver", "siblings", "whole cores"];
+
+pub fn under(run: &Run, series: Series, tally: &mut Tally) -> Result<()> {
+    let settings = run.settings;
+    let (programs, calls) = if run.is_whole { (settings.count, settings.calls) } else { SHORT };
+    let mut rig = Rig::build(run.builder.with_series(series), "random")?;
+    if let Some(file) = &settings.module_file {
+        rig.replace_module(fs::read(file).context("--module-file")?);
+    }
+    rig.kernel_arguments = "page_poison=1 nosoftlockup";
+    rig.pause_ns = parallel::LONG_PAUSE_NS;
+    rig.guess_seconds = (30 + 3 * programs + calls / 200).try_into().unwrap_or(u32::MAX);
+    let part = run.filter.filter(|name| PARTS.contains(name));
+    let command = format!("bash random.sh {programs} {calls} {} '{}'", settings.seed, part.unwrap_or_default());
+    let script = Script::default().step("random", &command);
+    let title = format!("random, Linux {}", series.number());
+    let machine = parallel::machine(4, 2, 0, settings.seed as u32);
+    let (outcome, _) = rig.run(&format!("{title}, {programs} programs"), &machine, &script.with_files(&[]))?;
+    script.read(&outcome, &title, &|name| part.is_some() || run.wants(name), tally);
+    print!("{}", fs::read_to_string(outcome.results().join("report"))?);
+    Ok(())
+}
