@@ -144,10 +144,19 @@ static int64_t kept[KEPT];
 static char *mapped[KEPT];
 static size_t mapped_size[KEPT];
 
+static int newest;
+
+/* Mostly one of the last three mappings, so that several calls in a row meet the same ones. */
+static int any_mapping(void)
+{
+	return (newest + KEPT - pick(pick(4) ? 3 : KEPT)) % KEPT;
+}
+
 static void keep_mapping(char *at, size_t size)
 {
-	int i = pick(KEPT);
+	int i = (newest + 1) % KEPT;
 
+	newest = i;
 	if (mapped[i])
 		munmap(mapped[i], mapped_size[i]);
 	mapped[i] = at;
@@ -285,7 +294,7 @@ static void call_decouple(int fd)
 		break;
 	case 8:
 	case 9:
-		open_window(fd, getpid(), pick(KEPT));
+		open_window(fd, getpid(), any_mapping());
 		break;
 	default:
 		shared->done += !ioctl(fd, _IOC(pick(4), 'D', pick(10), pick(300)),
@@ -364,7 +373,7 @@ static void check_words(const volatile uint64_t *words)
 /* Accesses a mapping. If it is gone or read-only, the access ends in a signal. */
 static void use_mapping(void)
 {
-	int i = pick(KEPT);
+	int i = any_mapping();
 	volatile char *at = mapped[i];
 
 	if (!at || !mapped_size[i])
@@ -383,10 +392,10 @@ static void use_mapping(void)
 
 static void change_memory(void)
 {
-	size_t size = pick(3) ? (1 + pick(64)) * PAGE : LARGE;
-	int i = pick(KEPT);
+	size_t size = pick(2) ? (1 + pick(64)) * PAGE : LARGE;
+	int i = any_mapping();
 
-	switch (pick(5)) {
+	switch (pick(6)) {
 	case 0:
 		if (mapped[i])
 			mprotect(mapped[i], PAGE, pick(4));
@@ -399,6 +408,12 @@ static void change_memory(void)
 		if (!fork())
 			_exit(0);
 		wait(NULL);
+		break;
+	case 3:
+		/* A worker of the driver may have to follow. */
+		if (mapped[i] && !munmap(mapped[i], mapped_size[i]))
+			usleep(100);
+		mapped[i] = NULL;
 		break;
 	default:
 		keep_mapping(mmap(NULL, size, PROT_READ | PROT_WRITE,
@@ -413,7 +428,7 @@ static void enter_again(void)
 		MADV_DONTNEED, MADV_FREE, MADV_REMOVE, MADV_DOFORK, MADV_DONTFORK, MADV_WILLNEED,
 		MADV_MERGEABLE, MADV_HUGEPAGE, MADV_PAGEOUT, MADV_POPULATE_READ, MADV_POPULATE_WRITE,
 	};
-	int i = pick(KEPT), fd;
+	int i = any_mapping(), fd;
 	size_t offset = pick(4) ? 0 : pick(4) * PAGE, size = mapped_size[i];
 	char *at = mapped[i], *moved, path[64];
 	uint64_t words[2];
@@ -486,7 +501,7 @@ static void call_module(int fd)
  */
 static void share_with_child(int fd)
 {
-	int i = pick(KEPT), executes = !pick(4), pair[2], count;
+	int i = any_mapping(), executes = !pick(4), pair[2], count;
 	char address[32], byte = 0;
 	pid_t pid;
 
@@ -533,7 +548,7 @@ static void fuzz(long calls)
 		devices[i] = open_device();
 	xpmem = open("/dev/xpmem", O_RDWR | O_CLOEXEC);
 	for (; calls--; shared->made++) {
-		switch (pick(22)) {
+		switch (pick(24)) {
 		case 0:
 			read_sysfs();
 			break;
@@ -559,7 +574,11 @@ static void fuzz(long calls)
 			enter_again();
 			break;
 		case 15:
+		case 17:
 			change_memory();
+			break;
+		case 18:
+			open_window(devices[0], getpid(), any_mapping());
 			break;
 		case 16:
 			if (!pick(16))

@@ -166,14 +166,14 @@ static bool finds_difference(void)
 
 /* ---- A peer closes a polled descriptor while the poller sleeps in a call, and has no core. */
 
-static int ends[2], go[2];
+static int polled[2], go[2];
 
 static void *close_later(void *unused)
 {
 	char byte;
 
 	if (read(go[0], &byte, 1) == 1)
-		close(ends[0]);
+		close(polled[0]);
 	return (void *)read(go[0], &byte, 1);
 }
 
@@ -182,20 +182,20 @@ static bool polls_and_joins(void)
 	pthread_t peer;
 
 	pthread_create(&peer, NULL, close_later, NULL);
-	poll_until_local(ends[0]);
+	poll_until_local(polled[0]);
 	*stage = 1;
 	return !pthread_join(peer, NULL) && *stage == 2;
 }
 
 static void recouple_and_await_close(pid_t pid)
 {
-	close(ends[0]);
+	close(polled[0]);
 	sleep_until(1);
 	usleep(200000);
 	detach(open_device(), pid, pid);
 	/* With whole cores the module stops listening to the scheduler in its next round. */
 	usleep(500000);
-	if (write(go[1], "x", 1) == 1 && poll(&(struct pollfd){ ends[1] }, 1, 30000) == 1)
+	if (write(go[1], "x", 1) == 1 && poll(&(struct pollfd){ polled[1] }, 1, 30000) == 1)
 		*stage = 2;
 	if (write(go[1], "x", 1) != 1)
 		exit(2);
@@ -315,7 +315,7 @@ int main(void)
 
 	stage = (atomic_long *)shared_page();
 	open_urgent();
-	if (pipe(ends) || pipe(go))
+	if (pipe(polled) || pipe(go))
 		return 2;
 	check(passes(sees_own_option, NULL), "a poll sees the effect of the thread's own call at once");
 	check(passes(sees_option_soon, set_option), "a poll sees a change that has come without a wake");

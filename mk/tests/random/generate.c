@@ -26,7 +26,7 @@ static const struct {
 	[FORK] = { "fork", 1, false, { { "exec", 2 }, { "decouple", 2 } } },
 	[MOVE] = { "move", 5, true, { { "thread", THREADS }, { "onto", 2 }, { "pause", 2 } } },
 	[REST] = { "rest", 2, false, { { "sleeps", 2 } } },
-	[RACE_FEED] = { "race-feed", 2, false, { { "partner", ACTORS }, { "slot", SLOTS }, { "way", WAYS }, { "filler", FILLERS } } },
+	[RACE_FEED] = { "race-feed", 4, false, { { "partner", ACTORS }, { "slot", SLOTS }, { "way", WAYS }, { "filler", FILLERS } } },
 	[RACE_CLOSE] = { "race-close", 1, false, { { "partner", THREADS }, { "slot", SLOTS }, { "us", 300 } } },
 	[RACE_SIGNAL] = { "race-signal", 1, false, { { "partner", ACTORS }, { "signal", SIGNALS }, { "filler", FILLERS } } },
 	[RACE_WAKE] = { "race-wake", 1, false, { { "partner", THREADS }, { "us", 300 } } },
@@ -45,14 +45,51 @@ static int choose(const int *weights, int count)
 	return index;
 }
 
+/* Each program prefers one value of each argument. */
+static int favourites[OPERATIONS][4], slots;
+
+static struct step random_step(int actor, enum operation operation)
+{
+	struct step step = { actor == OUTSIDER && !operations[operation].outsider_may ? 0 : actor, operation };
+
+	for (int j = 0; j < 4 && operations[operation].arguments[j].name; j++) {
+		bool is_slot = !strcmp(operations[operation].arguments[j].name, "slot");
+
+		step.arguments[j] = (random() % 2 ? favourites[operation][j] : random()) %
+				    (is_slot ? slots : operations[operation].arguments[j].range);
+	}
+	return step;
+}
+
+#define ONE_OF(...) ((enum operation[]){ __VA_ARGS__ }[random() % COUNT(((enum operation[]){ __VA_ARGS__ }))])
+
+enum { PHRASE_STEPS = 6 };
+
 /*
- * Each program leaves about half of the operations out, and prefers a few values of each argument. A fault needs a few
- * certain steps in a row, and a program that has only those meets it much sooner.
+ * A stale copy of Linux's state shows only after a certain order of steps, which chance alone would hardly give. A thread
+ * on a core uses something, the outsider disturbs that thread, another thread makes a change, and the first one looks again.
+ */
+static void add_phrase(struct step *steps)
+{
+	int user = random() % 2 ? 0 : random() % THREADS, other = (user + 1 + random() % (THREADS - 1)) % THREADS;
+
+	steps[0] = (struct step){ user, MOVE, { user, true, true } };
+	steps[1] = random_step(user, REST);
+	steps[2] = random_step(user, ONE_OF(LOOK, LOOK, LOOK, CLOCK, MASK));
+	steps[3] = random() % 2 ? (struct step){ OUTSIDER, MOVE, { user, false, random() % 4 > 0 } } :
+				  random_step(OUTSIDER, ONE_OF(FEED, SEND, CLOCK));
+	steps[4] = random_step(other, ONE_OF(CLOSE, CLOSE, FEED, OPEN, TUNE, CLOCK, SEND));
+	steps[5] = steps[2];
+}
+
+/*
+ * Each program leaves about half of the operations out. A fault needs a few certain steps in a row, and a program that has
+ * only those meets it much sooner.
  */
 void generate(struct program *program, unsigned int seed)
 {
-	int weights[OPERATIONS], shares[ACTORS], favourites[OPERATIONS][4], slots;
-	struct step *step = program->steps;
+	int weights[OPERATIONS], shares[ACTORS], count = 0;
+	struct step *steps = program->steps;
 
 	srandom(seed);
 	for (int i = 0; i < OPERATIONS; i++) {
@@ -62,27 +99,23 @@ void generate(struct program *program, unsigned int seed)
 	}
 	for (int i = 0; i < ACTORS; i++)
 		shares[i] = i ? random() % 4 : 4;
-	slots = 1 + random() % SLOTS;
 	program->is_init = random() % 2;
-	program->count = MOST_STEPS;
-	for (int i = 0; i < program->count; i++, step++) {
-		enum operation operation = i < slots ? OPEN : i == slots ? MOVE : i == slots + 1 ? REST : choose(weights, OPERATIONS);
-
-		*step = (struct step){ i <= slots + 1 ? 0 : choose(shares, ACTORS), operation };
-		if (step->actor == OUTSIDER && !operations[operation].outsider_may)
-			step->actor = 0;
-		for (int j = 0; j < 4 && operations[operation].arguments[j].name; j++) {
-			bool is_slot = !strcmp(operations[operation].arguments[j].name, "slot");
-
-			step->arguments[j] = (random() % 2 ? favourites[operation][j] : random()) %
-					     (is_slot ? slots : operations[operation].arguments[j].range);
-		}
-		/* A program begins with open slots, and with its main thread on a core. */
-		if (i < slots)
-			step->arguments[0] = i;
-		else if (i == slots)
-			*step = (struct step){ 0, MOVE, { 0, true, true } };
+	for (slots = 1 + random() % SLOTS; count < slots; count++) {
+		steps[count] = random_step(0, OPEN);
+		steps[count].arguments[0] = count;
 	}
+	steps[count++] = (struct step){ 0, MOVE, { 0, true, true } };
+	while (count < MOST_STEPS) {
+		if (random() % 8 == 0 && count + PHRASE_STEPS <= MOST_STEPS) {
+			add_phrase(steps + count);
+			count += PHRASE_STEPS;
+		} else {
+			int actor = choose(shares, ACTORS);
+
+			steps[count++] = random_step(actor, choose(weights, OPERATIONS));
+		}
+	}
+	program->count = count;
 }
 
 void print_step(const struct step *step)

@@ -12,7 +12,7 @@
 #include <sys/socket.h>
 
 /* A difference in a race may need several tries. The search for a shorter program ends after so many candidates. */
-enum { TRIES = 3, CANDIDATES = 60 };
+enum { TRIES = 3, CANDIDATES = 40 };
 
 struct difference {
 	int step;	/* -1: none */

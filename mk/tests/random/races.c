@@ -35,7 +35,7 @@ static long race_feed(int actor, bool is_partner, int slot, enum way way, int fi
 {
 	long lost = 0;
 
-	for (int round = 1; round <= ROUNDS; round++) {
+	for (int round = 1; round <= 2 * ROUNDS; round++) {
 		bool is_seen = false;
 
 		if (is_partner) {
@@ -50,7 +50,7 @@ static long race_feed(int actor, bool is_partner, int slot, enum way way, int fi
 		/* Linux's epoll_wait() may miss an event once while another CPU works on its list. */
 		for (int late = 0; !is_seen && late < 2;) {
 			late += world->partner_stage >= round;
-			fill(actor, filler);
+			fill(actor, (filler + round) % FILLERS);
 			is_seen = look(way, 1 << slot, 0, NULL);
 			if (!world->is_on_core[actor])
 				sched_yield();
