@@ -30,7 +30,7 @@ static long exchange(const char *path, long value)
 	if (!file || !fgets(old, sizeof(old), file) || dprintf(fileno(file), "%ld", value) < 0)
 		exit(2);
 	fclose(file);
-	return old[0] == 'Y' ?: atol(old);
+	return old[0] == 'Y' ? 1 : atol(old);
 }
 
 /* Makes no system call. */

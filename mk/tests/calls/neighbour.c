@@ -26,7 +26,7 @@ static bool is_child_on(int cpu)
 
 int main(int count, char **words)
 {
-	long used, begin;
+	long used, worked = 0;
 	int ends[2];
 
 	shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
@@ -50,9 +50,14 @@ int main(int count, char **words)
 	while (shared->wakes < 3)
 		compute(PAUSE_NS), getppid();
 	shared->longest = 0;
-	used = clock_ns(CLOCK_THREAD_CPUTIME_ID), begin = __rdtsc();
-	for (int i = 0; i < PAUSES; i++)
-		compute(PAUSE_NS), getppid();
+	used = clock_ns(CLOCK_THREAD_CPUTIME_ID);
+	for (int i = 0; i < PAUSES; i++) {
+		long begin = __rdtsc();
+
+		compute(PAUSE_NS);
+		worked += __rdtsc() - begin;
+		getppid();
+	}
 	used = clock_ns(CLOCK_THREAD_CPUTIME_ID) - used;
-	printf("%lld %ld\n", 1000 * used / (__rdtsc() - begin), shared->longest / 1000);
+	printf("%ld %ld\n", 1000 * used / worked, shared->longest / 1000);
 }

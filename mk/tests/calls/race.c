@@ -3,7 +3,7 @@
  * clocks and changes its signal mask all the time. Each result must be one that Linux had between the call's start and end.
  *
  * The actor is a `process`, a `thread` that sleeps between its actions, a `spinner` that computes, or the main thread `itself`.
- * Prints the number of the main thread's calls.
+ * Prints the number of the main thread's polls.
  */
 #include "common.h"
 #include <netinet/in.h>
@@ -27,7 +27,7 @@ static const char *actor;
 static int actions, events, listener, writers[SLOTS];
 static unsigned int seed;
 static pid_t main_id;
-static long calls;
+static long polls;
 static volatile sig_atomic_t is_blocked, handled;
 
 static bool is(const char *kind) { return !strcmp(actor, kind); }
@@ -149,7 +149,7 @@ static void look_at_files(int way)
 	result = way == 0 ? poll(fds, SLOTS, 0) : way == 1 ? ppoll(fds, SLOTS, &(struct timespec){ }, NULL) :
 		 way == 2 ? epoll_wait(events, found, SLOTS, 0) : epoll_pwait(events, found, SLOTS, 0, NULL);
 	last = shared->begun;
-	calls++;
+	polls += way < 2;
 	if (result < 0 && errno == EINTR)
 		return;
 	for (int i = 0; way >= 2 && i < result; i++)
@@ -171,14 +171,17 @@ static void look_at_files(int way)
 static void look_at_clocks(void)
 {
 	static long last[4];
-	long others = shared->actor_ns, thread = clock_ns(CLOCK_THREAD_CPUTIME_ID), process = clock_ns(CLOCK_PROCESS_CPUTIME_ID);
+	long thread = clock_ns(CLOCK_THREAD_CPUTIME_ID), first = clock_ns(CLOCK_PROCESS_CPUTIME_ID), others, process;
 	struct rusage usage;
 
+	/* The core answers the second reading. */
+	compute(5000);
+	others = shared->actor_ns, process = clock_ns(CLOCK_PROCESS_CPUTIME_ID);
+	EXPECT(process > first, "the process's clock goes from %ld to %ld", first, process);
 	EXPECT(!getrusage(RUSAGE_SELF, &usage), "getrusage: %m");
 	long now[] = { thread, process, usage.ru_utime.tv_sec * 1000000 + usage.ru_utime.tv_usec,
 		       usage.ru_stime.tv_sec * 1000000 + usage.ru_stime.tv_usec };
 
-	calls += 3;
 	for (int i = 0; i < COUNT(now); i++)
 		EXPECT(now[i] >= last[i], "clock %d goes back from %ld to %ld", i, last[i], now[i]);
 	EXPECT(thread > last[0], "the thread's clock stands still");
@@ -205,7 +208,6 @@ static void block_for_a_while(void)
 	sent = shared->signals;
 	is_blocked = false;
 	EXPECT(!sigprocmask(SIG_UNBLOCK, &one, &old) && sigismember(&old, SIGRTMIN), "the signal was not blocked");
-	calls += 2;
 	/* A signal that has come before the block may still be on its way to the core. */
 	for (long end = __rdtsc() + 1000000000; handled < sent;)
 		EXPECT(__rdtsc() < end, "%d of %ld signals are handled", handled, sent);
@@ -244,6 +246,6 @@ int main(int count, char **words)
 	be_quick();
 	if (is("process"))
 		wait(&status);
-	printf("%ld\n", calls);
+	printf("%ld\n", polls);
 	return status != 0;
 }
