@@ -97,10 +97,13 @@ enum Verb {
 }
 
 /// Runs the verb of the command line.
-pub fn dispatch(arguments: Arguments) -> Result<ExitCode> {
+pub fn dispatch(mut arguments: Arguments) -> Result<ExitCode> {
     let tree = Tree::find()?;
     let builder = Builder::new(&tree);
     setup::qemu::add_to_path(builder.cache())?;
+    if let Verb::Test(options) = &mut arguments.verb {
+        options.find_changes(tree.root())?;
+    }
     match &arguments.verb {
         Verb::Noise { .. } => return noise(&tree),
         Verb::Doctor => return doctor::run(&builder),

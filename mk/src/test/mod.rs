@@ -64,7 +64,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser};
 use harness::schedule::Task;
 use harness::settings::Settings;
 use harness::suite::{Run, Slice, Suite, Tier};
-use harness::{schedule, slices};
+use harness::{changes, schedule, slices};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
@@ -82,6 +82,7 @@ Examples:
   mk test --quick         the suites that boot no Linux
   mk test                 also the microkernel, and the module in both layouts
   mk test --accel kvm     the same on this machine's processor, in virtual machines
+  mk test --changed main  the suites for the files that differ from a commit
   mk test --slice module  one slice of the next tier; CI runs `mk test` and one slice
   mk test --full          `mk test` and all slices
   mk test --all           every suite, for hours; after Ctrl-C the same command goes on
@@ -119,6 +120,13 @@ pub struct Arguments {
     /// Only this slice of --full
     #[arg(long, value_name = "NAME", conflicts_with_all = ["suite", "programs", "quick", "full", "all"])]
     slice: Option<Slice>,
+    /// The suites of --full that can notice a change of the files that differ from this commit [default: HEAD]
+    #[arg(long, value_name = "COMMIT", num_args = 0..=1, default_missing_value = "HEAD")]
+    #[arg(conflicts_with_all = ["suite", "programs", "quick", "full", "all", "slice", "due_slice"])]
+    changed: Option<String>,
+    /// The files that differ from that commit.
+    #[arg(skip)]
+    changed_files: Vec<String>,
     /// Run nothing, and print the slice whose turn it is. A slice that has not passed with these sources comes first
     #[arg(long, conflicts_with_all = ["suite", "programs", "quick", "full", "all", "slice"])]
     due_slice: bool,
@@ -177,6 +185,14 @@ impl Arguments {
         self.settings.split.check()
     }
 
+    /// Asks git for the files of `--changed`. To call before the suites are chosen.
+    pub fn find_changes(&mut self, root: &Path) -> Result<()> {
+        if let Some(commit) = &self.changed {
+            self.changed_files = changes::since(root, commit)?;
+        }
+        Ok(())
+    }
+
     /// The rows of the table that are to run.
     fn suites(&self) -> Vec<&'static Suite> {
         let has_tier = |tier: Tier| match self {
@@ -189,6 +205,7 @@ impl Arguments {
         };
         let is_chosen = |suite: &&Suite| match (&self.suite, self.group()) {
             (Some(family), group) => suite.family() == family && group.is_none_or(|group| suite.group() == Some(group)),
+            (None, _) if self.changed.is_some() => suite.tier < Tier::All && changes::concern(&self.changed_files, suite),
             (None, _) => has_tier(suite.tier),
         };
         SUITES.iter().filter(is_chosen).collect()
@@ -257,6 +274,9 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     } else {
         schedule::run_tier(&open, &mut tally)?;
         tally.end_suite("all, with builds", start.elapsed(), cpu_time::of_all());
+    }
+    if options.changed.is_some() {
+        print!("\n{}", changes::left_for_a_release(&options.changed_files));
     }
     if let Some(slice) = options.slice {
         print!("\n{}", slice.left_out());

@@ -2,6 +2,7 @@
 
 pub mod accelerator;
 mod ahead;
+pub mod changes;
 pub mod manual;
 mod records;
 pub mod schedule;
