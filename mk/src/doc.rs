@@ -24,6 +24,8 @@ pub enum Document {
     Abi,
     /// The table of suites in docs/reference/mk.md, from mk/src/test/table.rs
     Suites,
+    /// The tables of private functions in docs/module.md, from the module's private.c
+    Hooks,
 }
 
 /// Writes the document anew.
@@ -35,6 +37,7 @@ pub fn run(tree: &Tree, document: Document) -> Result<()> {
             println!("{}", path.display());
         }
         Document::Suites => println!("{}", crate::test::manual::write(tree.root())?.display()),
+        Document::Hooks => println!("{}", crate::hooks_page::write(tree.root())?.display()),
     }
     Ok(())
 }

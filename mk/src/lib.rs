@@ -14,6 +14,7 @@ mod build;
 mod cli;
 mod cluster;
 mod doc;
+mod hooks_page;
 mod image;
 mod machine;
 mod measure;

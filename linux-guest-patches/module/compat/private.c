@@ -2,6 +2,8 @@
 /*
  * The table of private functions. The module can neither call nor hook a function that is not
  * here. Each row is a risk with every new kernel, so `mk test host private` holds their number.
+ * The module does not start without task_work_add, switch_fpu_return and cr4_update_irqsoff, which
+ * some kernels export. After a change, `mk doc hooks` writes the table of docs/module.md again.
  */
 #include <linux/kernel.h>
 #include <linux/string.h>
@@ -28,30 +30,20 @@
 #define PAGES_GO	"Linux may interrupt compute cores for pages"
 
 static const struct decouple_private table[] = {
-	/* The module does not start without these three. Some kernels export them. */
+	/* Active at tacet on, and when a thread moves or changes its state */
 	{ "task_work_add", NULL, "has a thread enter its context", "threads cannot move" },
 	{ "switch_fpu_return", NULL, "loads a thread's extended state",
 	  "threads cannot take their registers to a core" },
-	{ "cr4_update_irqsoff", NULL, "switches VMX on", "the guard cannot start" },
-
-	/* compat/, core/, guard/ and the common files */
 	{ "kallsyms_lookup_name", NULL, "finds private variables",
 	  "the features of those variables are off", .is_dispensable = true },
-	{ "write_enabled_file_bool", "int(file, *, int, *)", "keeps kprobes on under breakpoints",
-	  "no breakpoint is safe", .is_dispensable = true },
-	{ "arch_smt_update", NULL, "switches Linux's defences between siblings on",
-	  "the sibling layout needs SMT to be on" },
-	{ "x86_virt_emergency_disable_virtualization_cpu", "any(...)", "tells of a crash",
-	  "a crash kernel cannot work while there is a guard",
-	  "cpu_emergency_disable_virtualization" },
 	{ "ptrace_may_access", NULL, "checks the right to another process",
 	  "only root can move threads of other processes, and Linux copies all long messages of MPI" },
-
-	/* thread/ */
-	{ "x64_sys_call", "int(pt_regs, int)", "executes a forwarded call",
-	  "system calls of decoupled threads take longer, and fresh memory may come from another NUMA node", .is_dispensable = true },
 	{ "task_work_cancel_match", NULL, "drops the context of a sleeping thread",
 	  "a thread that is moved in its sleep keeps the module loaded" },
+
+	/* Active for the calls, faults and time of a decoupled thread */
+	{ "x64_sys_call", "int(pt_regs, int)", "executes a forwarded call",
+	  "system calls of decoupled threads take longer, and fresh memory may come from another NUMA node", .is_dispensable = true },
 	{ "lock_vma_under_rcu", NULL, "locks one mapping for a fault",
 	  "page faults of decoupled threads wait for mmap() by others" },
 	{ "run_posix_cpu_timers", NULL, "checks a thread's CPU timers",
@@ -62,19 +54,13 @@ static const struct decouple_private table[] = {
 	{ "__audit_syscall_exit", NULL, "ends that record", SLOW_AUDIT },
 	{ "perf_event_overflow", NULL, "hands a sample to perf",
 	  "perf gets no samples of decoupled threads" },
-	{ "get_futex_key", "any(*, int, futex_key, ...)", "tells of each wait for a futex",
-	  "all futex wakes go to Linux" },
-	{ "thread_group_cputime", "void(task_struct, task_cputime)",
-	  "sums the processor time of a process", "each clock() goes to Linux" },
+	{ "perf_event_disable_local", NULL, "frees the counter of a refused event", NO_COUNTS },
+	{ "perf_pmu_resched", NULL, "gives that counter to a waiting event", NO_COUNTS },
 
-	/* calls.c and usage/ */
+	/* Active from tacet on to tacet off, in both layouts */
 	{ "__x64_sys_getcpu", SYSTEM_CALL, "names the compute core", "getcpu() names a service core" },
-	{ "__x64_sys_sched_getaffinity", SYSTEM_CALL, "adds borrowed cores to a mask",
-	  "affinities lack compute cores" },
 	{ "__x64_sys_sched_setaffinity", SYSTEM_CALL, "tells of a new mask",
 	  "decoupled threads do not follow their affinity" },
-	{ "__x64_sys_sched_setattr", SYSTEM_CALL, "widens the mask of a deadline task",
-	  "programs with --threads get no SCHED_DEADLINE" },
 	{ "__x64_sys_seccomp", SYSTEM_CALL, "tells of a new filter", "all system calls go to Linux" },
 	{ "syscall_regfunc", "int()", "tells of a new tracepoint of system calls",
 	  "a new tracepoint misses local calls for 0.1 s" },
@@ -82,12 +68,10 @@ static const struct decouple_private table[] = {
 	  "membarrier() does not reach decoupled threads" },
 	{ "__x64_sys_modify_ldt", SYSTEM_CALL, "tells of a new LDT",
 	  "decoupled threads miss changes of the LDT by other threads" },
+	{ "thread_group_cputime", "void(task_struct, task_cputime)",
+	  "sums the processor time of a process", "each clock() goes to Linux" },
 	{ "show_stat", "int(seq_file, *)", "writes /proc/stat",
 	  "/proc/stat lacks the lines of compute cores" },
-	{ "sysfs_kf_bin_read", "int(kernfs_open_file, *, int, int)", "writes a node's list of CPUs",
-	  "libnuma knows no node of a compute core" },
-
-	/* memory/ */
 	{ "try_to_unmap_one", PAGE_VISIT, "keeps a page from reclaim", PAGES_GO },
 	{ "try_to_migrate_one", PAGE_VISIT, "keeps a page from compaction", PAGES_GO },
 	{ "pmdp_clear_flush_young", "int(vm_area_struct, ...)", "keeps reclaim's flush away", PAGES_GO },
@@ -97,8 +81,22 @@ static const struct decouple_private table[] = {
 	  "reclaim interrupts compute cores even if it has other pages" },
 	{ "folio_zero_user", "void(folio|page, ...)", "lets a compute core clear a huge page",
 	  "service cores clear the huge pages of decoupled threads", "clear_huge_page" },
+	{ "perf_read", "int(file, *, int, *)", "ends a stay before a read", LOW_COUNTS },
+	{ "perf_ioctl", "int(file, int, int)", "ends a stay at a switch of an event", LOW_COUNTS },
+	{ "__x64_sys_prctl", SYSTEM_CALL, "ends a stay at a switch of all events", LOW_COUNTS },
+	{ "__x64_sys_perf_event_open", SYSTEM_CALL, "ends a stay for a new event", LOW_COUNTS },
 
-	/* steer/ */
+	/* Active from tacet on to tacet off, with whole cores */
+	{ "__x64_sys_sched_getaffinity", SYSTEM_CALL, "adds borrowed cores to a mask",
+	  "affinities lack compute cores" },
+	{ "__x64_sys_sched_setattr", SYSTEM_CALL, "widens the mask of a deadline task",
+	  "programs with --threads get no SCHED_DEADLINE" },
+	{ "sysfs_kf_bin_read", "int(kernfs_open_file, *, int, int)", "writes a node's list of CPUs",
+	  "libnuma knows no node of a compute core" },
+
+	/* Active from tacet on to tacet off, with siblings */
+	{ "arch_smt_update", NULL, "switches Linux's defences between siblings on",
+	  "the sibling layout needs SMT to be on" },
 	{ "select_task_rq_fair", CPU_CHOICE, "places a task that wakes", NO_STEERING },
 	{ "select_task_rq_rt", CPU_CHOICE, "places a real-time task that wakes", NO_STEERING },
 	{ "sched_balance_newidle", "int(rq, rq_flags)", "skips the search before idle", PULLS,
@@ -112,13 +110,19 @@ static const struct decouple_private table[] = {
 	{ "migrate_task_to", "int(task_struct, int)", "moves a task that runs",
 	  "a task that never sleeps may stay beside a rank" },
 
-	/* counters/ */
-	{ "perf_read", "int(file, *, int, *)", "ends a stay before a read", LOW_COUNTS },
-	{ "perf_ioctl", "int(file, int, int)", "ends a stay at a switch of an event", LOW_COUNTS },
-	{ "__x64_sys_prctl", SYSTEM_CALL, "ends a stay at a switch of all events", LOW_COUNTS },
-	{ "__x64_sys_perf_event_open", SYSTEM_CALL, "ends a stay for a new event", LOW_COUNTS },
-	{ "perf_event_disable_local", NULL, "frees the counter of a refused event", NO_COUNTS },
-	{ "perf_pmu_resched", NULL, "gives that counter to a waiting event", NO_COUNTS },
+	/* Active while any thread is decoupled, after one has made 16 idle wakes */
+	{ "get_futex_key", "any(*, int, futex_key, ...)", "tells of each wait for a futex",
+	  "all futex wakes go to Linux" },
+
+	/* Active only with --guarded */
+	{ "cr4_update_irqsoff", NULL, "switches VMX on", "the guard cannot start" },
+	{ "x86_virt_emergency_disable_virtualization_cpu", "any(...)", "tells of a crash",
+	  "a crash kernel cannot work while there is a guard",
+	  "cpu_emergency_disable_virtualization" },
+
+	/* Active only if ftrace is off */
+	{ "write_enabled_file_bool", "int(file, *, int, *)", "keeps kprobes on under breakpoints",
+	  "no breakpoint is safe", .is_dispensable = true },
 };
 
 /* Returns NULL after a warning if the table lacks @name. */
