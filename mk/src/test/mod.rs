@@ -205,7 +205,9 @@ impl Arguments {
         };
         let is_chosen = |suite: &&Suite| match (&self.suite, self.group()) {
             (Some(family), group) => suite.family() == family && group.is_none_or(|group| suite.group() == Some(group)),
-            (None, _) if self.changed.is_some() => suite.tier < Tier::All && changes::concern(&self.changed_files, suite),
+            (None, _) if self.changed.is_some() => {
+                suite.tier < Tier::All && changes::concern(&self.changed_files, suite)
+            }
             (None, _) => has_tier(suite.tier),
         };
         SUITES.iter().filter(is_chosen).collect()
