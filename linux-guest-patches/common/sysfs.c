@@ -245,7 +245,6 @@ READ_ONLY(stops);
 READ_ONLY(answer_ns);
 READ_ONLY(syscalls_by_number);
 
-#ifdef MODULE
 static ssize_t interruptions_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
 {
 	struct decouple_core *core = core_of(kobj);
@@ -253,6 +252,9 @@ static ssize_t interruptions_show(struct kobject *kobj, struct kobj_attribute *a
 	return may_read_counters(core) ? decouple_show_interruptions(core->seats, buf) : 0;
 }
 
+READ_ONLY(interruptions);
+
+#ifdef MODULE
 static ssize_t sibling_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
 {
 	struct decouple_core *core = core_of(kobj);
@@ -295,7 +297,6 @@ COUNTER(linger_rounds, READ_ONCE(core->seats->linger_rounds))
 READ_ONLY(local_checks);
 READ_ONLY(linger_rounds);
 READ_ONLY(steady_jobs);
-READ_ONLY(interruptions);
 READ_ONLY(sibling);
 READ_ONLY(lends);
 READ_ONLY(layout);
@@ -303,8 +304,8 @@ READ_ONLY(contexts);
 #endif
 
 static struct attribute *core_attributes[] = {
-#ifdef MODULE
 	&interruptions_attribute.attr,
+#ifdef MODULE
 	&sibling_attribute.attr,
 	&lends_attribute.attr,
 	&linger_rounds_attribute.attr,

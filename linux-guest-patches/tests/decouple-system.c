@@ -177,6 +177,66 @@ static void test_swap(int fd)
 	      "with swap, reclaim leaves a decoupled thread its huge pages");
 }
 
+/* Maps a small file within the cgroup, and reads it on a compute core again and again. */
+static void use_mapped_file(int fd, volatile long *rounds)
+{
+	int file = open("/root", O_TMPFILE | O_RDWR, 0600);
+	long size = MIB / 4, at;
+	volatile char *mem;
+
+	if (!put(GROUP "/cgroup.procs", "0") || ftruncate(file, size))
+		_exit(99);
+	mem = mmap(NULL, size, PROT_READ, MAP_SHARED, file, 0);
+	if (mem == MAP_FAILED || attach(fd, 0, 0, 1) < 0)
+		_exit(99);
+	for (;; ++*rounds)
+		for (at = 0; at < size; at += 4096)
+			(void)mem[at];
+}
+
+/* Reads three times the cgroup's limit, so that reclaim passes all of the cgroup's pages. */
+static bool stream_file(void)
+{
+	int status = -1;
+	pid_t pid = fork();
+
+	if (!pid) {
+		int file = open("/root", O_TMPFILE | O_RDWR, 0600);
+		static char buffer[1 << 16];
+
+		if (!put(GROUP "/cgroup.procs", "0") || ftruncate(file, 288 * MIB))
+			_exit(99);
+		while (read(file, buffer, sizeof(buffer)) > 0)
+			;
+		_exit(0);
+	}
+	waitpid(pid, &status, 0);
+	return !status;
+}
+
+static void test_other_memory(int fd)
+{
+	bool good = put(GROUP "/memory.max", "96M");
+	volatile long *rounds = shared_page();
+	pid_t pid = fork();
+	long long faults, limits;
+
+	if (!pid)
+		use_mapped_file(fd, rounds);
+	good = good && grows(rounds);
+	limits = number_in(GROUP "/memory.events", "max ");
+	faults = core_number(1, "faults");
+	good = good && stream_file() && grows(rounds) &&
+	       number_in(GROUP "/memory.events", "max ") > limits;
+	printf("# faults: %lld\n", core_number(1, "faults") - faults);
+	printf("# interruptions: %s\n", core_file(1, "interruptions"));
+	check(good && core_number(1, "faults") == faults && !*core_file(1, "interruptions"),
+	      "reclaim spares a decoupled thread's file while it finds other memory");
+	kill(pid, SIGKILL);
+	waitpid(pid, NULL, 0);
+	put(GROUP "/memory.max", "max");
+}
+
 /* The core's own code for a futex reads a page that nobody ever brings. */
 static void test_waiting_page(int fd)
 {
@@ -318,6 +378,7 @@ int main(void)
 	test_time(fd);
 	test_memory(fd);
 	test_swap(fd);
+	test_other_memory(fd);
 	test_waiting_page(fd);
 	test_namespace(fd);
 	test_seats(fd);

@@ -243,6 +243,8 @@ static void unmap(struct mm_struct *mm, unsigned long start, unsigned long end, 
 	mb();
 	if (!READ_ONCE(mm->context.task))
 		return;
+	if (arch_keeps_pages(mm) && current->reclaim_state)
+		decouple_count_reclaim(mm);
 	wait_for_items(mm);
 	/*
 	 * To unmap a part of a huge page, the microkernel needs memory for a page table. Without
@@ -292,11 +294,16 @@ void flush_tlb_mm(struct mm_struct *mm)
 	mk_flush_mm(mm, 0, MK_USER_END);
 }
 
+static bool keeps_marks(struct vm_area_struct *vma)
+{
+	return arch_keeps_pages(vma->vm_mm) && decouple_spares(vma->vm_mm);
+}
+
 /*
  * A page is marked as accessed only at a fault, and pages that the Task has do not fault. So
  * when the mark is cleared, the page is unmapped in the Task, and the next access faults and
  * sets the mark again. Pages of decoupled processes stay mapped and keep their mark, whatever
- * their age.
+ * their age, until reclaim needs them.
  */
 static bool test_and_clear_young(struct vm_area_struct *vma, unsigned long address,
 				 pte_t *entry, unsigned long size)
@@ -305,7 +312,7 @@ static bool test_and_clear_young(struct vm_area_struct *vma, unsigned long addre
 
 	if (!pte_young(pte))
 		return false;
-	if (!arch_keeps_pages(vma->vm_mm)) {
+	if (!keeps_marks(vma)) {
 		set_pte(entry, pte_mkold(pte));
 		mk_flush_mm(vma->vm_mm, address, address + size);
 	}
@@ -321,8 +328,7 @@ int ptep_test_and_clear_young(struct vm_area_struct *vma, unsigned long address,
 int ptep_clear_flush_young(struct vm_area_struct *vma, unsigned long address,
 			   pte_t *ptep)
 {
-	return arch_keeps_pages(vma->vm_mm) ||
-	       ptep_test_and_clear_young(vma, address, ptep);
+	return keeps_marks(vma) || ptep_test_and_clear_young(vma, address, ptep);
 }
 
 int pmdp_test_and_clear_young(struct vm_area_struct *vma, unsigned long address,
@@ -334,6 +340,5 @@ int pmdp_test_and_clear_young(struct vm_area_struct *vma, unsigned long address,
 int pmdp_clear_flush_young(struct vm_area_struct *vma, unsigned long address,
 			   pmd_t *pmdp)
 {
-	return arch_keeps_pages(vma->vm_mm) ||
-	       pmdp_test_and_clear_young(vma, address, pmdp);
+	return keeps_marks(vma) || pmdp_test_and_clear_young(vma, address, pmdp);
 }

@@ -16,6 +16,7 @@
 #include <linux/rcupdate.h>
 #include <linux/sched/cputime.h>
 #include <linux/sched/signal.h>
+#include <linux/sysfs.h>
 #include <linux/timer.h>
 #include <linux/tsacct_kern.h>
 #include "decouple.h"
@@ -63,6 +64,7 @@ static void charge(struct decouple_seat *seat)
 
 	ns = mk_ticks_to_ns(ticks - seat->charged_ticks);
 	seat->charged_ticks = ticks;
+	seat->ran_ns += ns;
 
 	task->utime += ns;
 	account_group_user_time(task, ns);
@@ -196,6 +198,8 @@ static void charge_all(struct timer_list *timer)
 			seat->timer_due = true;
 			rcuwait_wake_up(&seat->wait);
 		}
+		if (seat->charged && decouple_ask_for_sample(seat))
+			rcuwait_wake_up(&seat->wait);
 	}
 	if (decouple_running || again)
 		mod_timer(&charge_timer, jiffies + 1);
@@ -213,6 +217,19 @@ void __decouple_charge_group(struct task_struct *t)
 		if (seat->charged && same_thread_group(seat->task, t))
 			charge(seat);
 	spin_unlock_irqrestore(&decouple_lock, flags);
+}
+
+/* A line for each cause that has disturbed the present or last threads of the core of @first. */
+ssize_t decouple_show_interruptions(struct decouple_seat *first, char *buf)
+{
+	u64 reclaims = READ_ONCE(first->reclaims), samples = READ_ONCE(first->samples);
+	ssize_t len = 0;
+
+	if (reclaims)
+		len += sysfs_emit_at(buf, len, "reclaim %llu\n", reclaims);
+	if (samples)
+		len += sysfs_emit_at(buf, len, "profiler %llu\n", samples);
+	return len;
 }
 
 static void count_trap(struct decouple_seat *seat)

@@ -338,10 +338,16 @@ static bool spin_for_trap(struct decouple_seat *seat)
 	return trapped;
 }
 
+/* True if the core must be stopped: the thread is to leave it, or perf wants a sample. */
+static bool is_wanted(struct decouple_seat *seat)
+{
+	return READ_ONCE(seat->leave) || READ_ONCE(seat->sample_due_ns);
+}
+
 /* True if the context of current must wake for another reason than the trap. */
 static bool called(struct decouple_seat *seat)
 {
-	return READ_ONCE(seat->leave) || READ_ONCE(seat->timer_due);
+	return is_wanted(seat) || READ_ONCE(seat->timer_due);
 }
 
 /*
@@ -368,18 +374,41 @@ static void wait_for_trap(struct decouple_seat *seat)
 				   TASK_INTERRUPTIBLE)) {
 		if (decouple_trapped(seat))
 			return;
-		if (READ_ONCE(seat->leave))
+		if (READ_ONCE(seat->timer_due))
+			run_cpu_timers(seat);
+		if (is_wanted(seat))
 			break;
-		run_cpu_timers(seat);
 	}
 
 	/*
-	 * There is a signal, a stop, the freezer, or a request to leave. If the thread
-	 * traps by itself at this moment, that trap serves as well: the thread is in
+	 * There is a signal, a stop, the freezer, a sample, or a request to leave. If the
+	 * thread traps by itself at this moment, that trap serves as well: the thread is in
 	 * Linux then. A stop that comes too late only causes one more trap.
 	 */
 	decouple_stop(seat);
 	rcuwait_wait_event(&seat->wait, decouple_trapped(seat), TASK_IDLE);
+}
+
+/* True if current was killed or stopped. A stop waits as a signal until a thread takes it. */
+static bool must_halt(void)
+{
+	return task_sigpending(current) &&
+	       (__fatal_signal_pending(current) || current->jobctl & JOBCTL_PENDING_MASK ||
+		sigismember(&current->pending.signal, SIGSTOP) ||
+		sigismember(&current->signal->shared_pending.signal, SIGSTOP));
+}
+
+/*
+ * A CPU of Linux is interrupted as soon as its thread is killed or stopped. A compute core runs
+ * on until the thread's context gets a CPU, and may reach a system call meanwhile. That call must
+ * not begin, so the trap becomes a stop just before the SYSCALL instruction.
+ */
+static void take_back_call(struct uml_pt_regs *regs)
+{
+	regs->gp[HOST_AX] = regs->gp[HOST_ORIG_AX];
+	regs->gp[HOST_ORIG_AX] = -1;
+	regs->gp[HOST_IP] -= 2;
+	regs->trapno = MK_TRAP_STOP;
 }
 
 /**
@@ -429,6 +458,10 @@ void decouple_run(struct uml_pt_regs *regs)
 		set_bit(RSEQ_EVENT_PREEMPT_BIT, &current->rseq_event_mask);
 		rseq_set_notify_resume(current);
 	}
+	if (unlikely(must_halt()) && regs->trapno == MK_TRAP_SYSCALL)
+		take_back_call(regs);
+	if (unlikely(READ_ONCE(seat->sample_due_ns)))
+		decouple_take_sample(seat);
 	/* From here on, other threads may take the context away. */
 	decouple_came(seat);
 	if (unlikely(page_lacks))

@@ -273,7 +273,13 @@ void decouple_seat_taken(struct decouple_seat *seat)
 	struct task_struct *task = seat->task;
 
 	decouple_set_slice(seat);
+	if (seat->core->taken == 1) {
+		seat->core->seats->reclaims = 0;
+		seat->core->seats->samples = 0;
+	}
 	seat->timer_due = false;
+	seat->sampled_ns = seat->ran_ns;
+	seat->sample_due_ns = 0;
 	seat->linux_ticks = 0;
 	seat->seen_runtime = task->se.sum_exec_runtime;
 	seat->urgent = true;

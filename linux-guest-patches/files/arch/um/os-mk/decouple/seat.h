@@ -57,6 +57,13 @@ struct decouple_seat {
 	u64 cgroup_ns;		/* charged to task, and not yet to its cgroup */
 	bool timer_due;		/* a CPU timer of task or of its process is due */
 	u64 call;		/* system call of the last trap, or DECOUPLE_SYSCALLS */
+
+	u64 ran_ns;		/* all time that was charged on this seat */
+	u64 sampled_ns;		/* perf has its samples up to this value of ran_ns (sample.c) */
+	u64 sample_due_ns;	/* ran_ns at the tick that has asked for a sample, or 0 */
+
+	/* Interruptions of all threads of the core. Only the core's first seat counts them. */
+	u64 reclaims, samples;
 };
 
 bool decouple_dma_confined(void);
@@ -152,6 +159,11 @@ void decouple_tell_cpu(struct task_struct *t);
 void decouple_went(struct decouple_seat *seat, bool answered);
 void decouple_came(struct decouple_seat *seat);
 void decouple_charge_cgroup(struct decouple_seat *seat);
+ssize_t decouple_show_interruptions(struct decouple_seat *first, char *buf);
+
+/* sample.c */
+bool decouple_ask_for_sample(struct decouple_seat *seat);
+void decouple_take_sample(struct decouple_seat *seat);
 
 /* local.c */
 unsigned long decouple_map_local(unsigned int cpu, struct decouple_mask **mask);

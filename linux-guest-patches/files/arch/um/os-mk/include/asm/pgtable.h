@@ -333,10 +333,25 @@ void mk_note_fault(struct mm_struct *mm, unsigned long address, unsigned int pag
 	mk_note_fault((vma)->vm_mm, address, 1)
 
 /*
- * To unmap a page interrupts the cores on which its mm runs. So compaction and reclaim leave
- * the pages of processes with decoupled threads where they are.
+ * To unmap a page interrupts the cores on which its mm runs. So Linux leaves the pages of
+ * processes with decoupled threads where they are, as long as it can (decouple/keep.c).
  */
+struct folio;
+bool decouple_spares(struct mm_struct *mm);
+bool decouple_refuses_unmap(struct mm_struct *mm, struct folio *folio, unsigned int flags);
+bool decouple_refuses_migration(struct mm_struct *mm, struct folio *folio, unsigned int flags);
+void decouple_reclaim_passed(int priority, unsigned long scanned, unsigned long reclaimed);
+void decouple_count_reclaim(struct mm_struct *mm);
+
+#ifdef CONFIG_DECOUPLE
 #define arch_keeps_pages(mm)	(atomic_read(&(mm)->context.decoupled) > 0)
+#define arch_refuses_unmap(mm, folio, flags) \
+	(arch_keeps_pages(mm) && decouple_refuses_unmap(mm, folio, flags))
+#define arch_refuses_migration(mm, folio, flags) \
+	(arch_keeps_pages(mm) && decouple_refuses_migration(mm, folio, flags))
+#define arch_set_compacting(is_compacting)	(current->thread.compacts = (is_compacting))
+#define arch_reclaim_passed			decouple_reclaim_passed
+#endif
 
 /* The page frame number that programs see in /proc/PID/pagemap */
 unsigned long mk_machine_pfn(unsigned long pfn);

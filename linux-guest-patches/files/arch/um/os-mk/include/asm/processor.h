@@ -67,6 +67,8 @@ struct thread_struct {
 	struct mm_struct *forked;
 	/* The thread is removing pages from mappings of /dev/xpmem (decouple/xpmem-memory.c). */
 	bool unmaps_places;
+	/* The thread is migrating pages for compaction (decouple/keep.c). */
+	bool compacts;
 	struct pt_regs regs;
 	/* The seat of a decoupled thread, or NULL */
 	struct decouple_seat *decoupled;
