@@ -91,7 +91,20 @@ impl Parameters {
         let layout = Some(table.layout());
         let mut parameters = Self::new(command, table.rows, reading.shell_words)?.certain(&text)?;
         parameters.warnings.splice(..0, table.doubts.iter().map(ToString::to_string));
+        parameters.warnings.extend(parameters.decimal_comma());
         Ok(Self { layout, ..parameters })
+    }
+
+    /// The warning for the first value such as `80,5` that the command uses. Most programs read it as 80, and say nothing.
+    /// The value stays as it is, because `0,1` may as well be a list.
+    fn decimal_comma(&self) -> Option<String> {
+        let mut values = self.rows.iter().flat_map(|row| self.command.values(row).map(move |value| (row, value)));
+        let (row, value) = values.find(|(_, value)| has_decimal_comma(value))?;
+        Some(format!(
+            "line {}: the task gets {value} with its comma, and most programs read only the digits before it. If this is \
+             a number, save the table with decimal points and without separators of thousands",
+            row.position()?.line()
+        ))
     }
 
     /// Refuses values that may have been misread.
@@ -104,6 +117,13 @@ impl Parameters {
         }
         Ok(self)
     }
+}
+
+/// Whether a value is a number with one comma, as in `-80,5`, `1,5E-03`, `1.234,5` or `12,5 %`.
+fn has_decimal_comma(value: &str) -> bool {
+    let number = value.trim_end_matches('%').replace(['.', ' ', '\u{a0}', '\u{202f}'], "");
+    let has_digit_after_comma = number.split_once(',').is_some_and(|(_, part)| part.starts_with(char::is_numeric));
+    has_digit_after_comma && number.replacen(',', ".", 1).parse::<f64>().is_ok()
 }
 
 #[cfg(test)]
@@ -123,6 +143,24 @@ mod tests {
         let parameters =
             Parameters::lines(&command("{}"), decode(b"a b \r\n\n \"c\", d\n  \n".into()), Reading::default()).unwrap();
         assert_eq!(commands(&parameters), ["a b ", " \"c\", d"]);
+    }
+
+    #[test]
+    fn a_decimal_comma_gets_a_warning_where_a_task_would_see_it() {
+        let table = |word, value| {
+            let text = format!("energy;T\n81;300\n{value};310\n");
+            Parameters::table(&command(word), decode(text.into_bytes()), Reading::default()).unwrap()
+        };
+        for value in ["80,5", "-0,25", "1,5E-03", "1.234,5", "12,5 %"] {
+            let parameters = table("{energy}", value);
+            assert_eq!(commands(&parameters), ["81", value]);
+            let [warning] = &parameters.warnings[..] else { panic!("{:?}", parameters.warnings) };
+            assert!(warning.starts_with(&format!("line 3: the task gets {value} with its comma")), "{warning}");
+            assert!(table("{T}", value).warnings.is_empty());
+        }
+        for value in ["80.5", "0,1,2", "a,b", "1,2-diol"] {
+            assert!(table("{energy}", value).warnings.is_empty(), "{value}");
+        }
     }
 
     #[test]
