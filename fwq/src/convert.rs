@@ -11,19 +11,27 @@ use crate::engine::{Clock, Mode};
 use crate::error::{Error, Result};
 use crate::formats::{Outputs, print};
 use crate::host::{Hardware, Machine, Placement};
+use crate::llnl;
 use crate::record::{Common, Part, Recording};
+use crate::stats::Detours;
+
+/// A recording has a byte for the number of a rank.
+const MAX_RANKS: usize = u8::MAX as usize;
 
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// A JSON recording, or the _times.dat files of LLNL's FWQ, one for each rank
+    /// A JSON recording, or the files of LLNL's FWQ: a _times.dat for each rank, or the one file of its MPI version
     #[arg(required = true)]
     files: Vec<PathBuf>,
-    /// Rate of the clock that counted the ticks of _times.dat files
+    /// Rate of the clock that counted the ticks of LLNL's files. The file of the MPI version tells it
     #[arg(long, value_name = "MHZ", value_parser = positive)]
     mhz: Option<f64>,
     /// In _times.dat files, a delay of a quantum counts as a detour from this many microseconds on
     #[arg(long, default_value_t = 5.0, value_name = "US", value_parser = positive)]
     detour_us: f64,
+    /// Count every delay as a detour, however short. netgauge's format has only the detours
+    #[arg(long, conflicts_with = "detour_us")]
+    all_delays: bool,
     #[command(flatten)]
     outputs: Outputs,
 }
@@ -34,10 +42,13 @@ pub struct Options {
 /// [`Error::Usage`], [`Error::File`]; [`Error::Format`] with the line that cannot be read.
 pub fn convert(options: &Options) -> Result<()> {
     options.outputs.check()?;
-    let recording = match &options.files[..] {
+    let mut recording = match &options.files[..] {
         [file] if file.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json")) => Recording::read(file)?,
         files => foreign(files, options)?,
     };
+    if options.all_delays {
+        recording.ranks.iter_mut().for_each(|rank| rank.detours = Detours::of(&rank.ticks, 0));
+    }
     options.outputs.write(&recording)?;
     print(&recording.summary_text())
 }
@@ -50,34 +61,34 @@ fn named_rank(path: &Path) -> Option<usize> {
 /// The files by the ranks in their names, if each has its own: a shell puts rank 11 before rank 2.
 fn by_rank(files: &[PathBuf]) -> Vec<&PathBuf> {
     let named: BTreeMap<usize, &PathBuf> = files.iter().filter_map(|path| Some((named_rank(path)?, path))).collect();
-    let files: Vec<_> = if named.len() == files.len() { named.into_values().collect() } else { files.iter().collect() };
-    for (rank, path) in files.iter().enumerate().filter(|(rank, path)| named_rank(path) != Some(*rank)) {
-        eprintln!("fwq: {} becomes rank {rank}", path.display());
-    }
-    files
+    if named.len() == files.len() { named.into_values().collect() } else { files.iter().collect() }
 }
 
 /// A recording from files that have only the duration of each quantum. Each is assumed to begin
 /// where the last one ended.
 fn foreign(files: &[PathBuf], options: &Options) -> Result<Recording> {
-    let mhz = options.mhz.ok_or_else(|| {
+    let (mut rates_hz, mut ranks) = (Vec::new(), Vec::new());
+    for path in by_rank(files) {
+        let file = llnl::File::parse(path, &fs::read_to_string(path).map_err(|e| Error::file(path, e))?)?;
+        if file.ranks.len() == 1 && named_rank(path) != Some(ranks.len()) {
+            eprintln!("fwq: {} becomes rank {}", path.display(), ranks.len());
+        }
+        rates_hz.extend(file.rates_hz);
+        ranks.extend(file.ranks);
+    }
+    if ranks.len() > MAX_RANKS {
+        let count = ranks.len();
+        return Err(Error::Usage(format!(
+            "the files have {count} ranks, and a recording has {MAX_RANKS} at most: convert a part"
+        )));
+    }
+    let told_hz = (rates_hz.len() == ranks.len()).then(|| rates_hz.iter().sum::<f64>() / rates_hz.len() as f64);
+    let tsc_hz = options.mhz.map(|mhz| mhz * 1e6).or(told_hz).ok_or_else(|| {
         Error::Usage(
             "--mhz is needed: _times.dat files do not tell how fast the clock was that counted their ticks".into(),
         )
     })?;
-    let parts = by_rank(files).into_iter().map(|path| {
-        let text = fs::read_to_string(path).map_err(|e| Error::file(path, e))?;
-        let number = |(index, line): (usize, &str)| {
-            let bad = || Error::format(path, index + 1, "there is no number of ticks");
-            line.trim().parse::<u64>().ok().filter(|ticks| *ticks > 0).ok_or_else(bad)
-        };
-        let ticks = text
-            .trim_start_matches('\u{feff}')
-            .trim_end()
-            .split('\n')
-            .enumerate()
-            .map(number)
-            .collect::<Result<Vec<u64>>>()?;
+    let parts = ranks.into_iter().map(|llnl::Series { cpu, ticks }| {
         let ends = ticks.iter().scan(0, |end, ticks| {
             *end += ticks;
             Some(*end)
@@ -85,8 +96,9 @@ fn foreign(files: &[PathBuf], options: &Options) -> Result<Recording> {
         let mut starts = vec![0];
         starts.extend(ends);
         let end = starts.pop().unwrap_or(0);
-        let (placement, hardware, clock) = (Placement::default(), Hardware::default(), Clock::default());
-        Ok(Part { placement, usage: None, hardware, clock, begin: 0, end, starts, ticks })
+        let (placement, hardware, clock) =
+            (Placement { cpu, ..Placement::default() }, Hardware::default(), Clock::default());
+        Part { placement, usage: None, hardware, clock, begin: 0, end, starts, ticks }
     });
     let common = Common {
         program: "foreign",
@@ -96,8 +108,8 @@ fn foreign(files: &[PathBuf], options: &Options) -> Result<Recording> {
         run_id: 0,
         mpi: None,
         machine: Machine::default(),
-        tsc_hz: Some(mhz * 1e6),
+        tsc_hz: Some(tsc_hz),
         detour_us: options.detour_us,
     };
-    Recording::assemble(common, parts.collect::<Result<_>>()?)
+    Recording::assemble(common, parts.collect())
 }

@@ -24,6 +24,7 @@ pub mod formats;
 pub mod host;
 pub mod imbalance;
 pub mod live;
+mod llnl;
 pub mod loss;
 pub mod mapping;
 pub mod marker;

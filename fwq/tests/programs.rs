@@ -241,6 +241,28 @@ fn a_recording_is_converted_and_llnls_own_files_are_read() {
 }
 
 #[test]
+fn the_file_of_llnls_mpi_version_is_read_and_every_delay_can_be_exported() {
+    let dir = tempfile::tempdir().unwrap();
+    let write = |ranks: u32| {
+        let speeds = (0..ranks).map(|rank| format!("Speed: process {rank}, cycles 2000, seconds 0.000001, GHz 2.0\n"));
+        let quanta = (0..ranks).map(|rank| format!("Process {rank} running on CPUs {rank}\n2000\n2100\n22000\n"));
+        fs::write(dir.path().join("all.dat"), String::from_iter(speeds.chain(quanta))).unwrap();
+    };
+    let delays = |args: &[&str]| {
+        let out = fwq(dir.path(), &[&["convert", "--format", "netgauge"], args].concat());
+        assert!(String::from_utf8_lossy(&out.stdout).contains("rank 1 on CPU 1"), "{out:?}");
+        let text = fs::read_to_string(dir.path().join("foreign_1_netgauge.dat")).unwrap();
+        Vec::from_iter(text.lines().skip(2).map(|line| line.split_once('\t').unwrap().1.to_owned()))
+    };
+    write(2);
+    assert_eq!(delays(&["all.dat", "--json", "r.json"]), ["10000.00", "0.00"]);
+    assert_eq!(delays(&["r.json", "--all-delays"]), ["50.00", "10000.00", "0.00"]);
+    assert_eq!(delays(&["all.dat", "--mhz", "1000", "--all-delays"]), ["100.00", "20000.00", "0.00"]);
+    write(256);
+    assert!(String::from_utf8_lossy(&fwq(dir.path(), &["convert", "all.dat"]).stderr).contains("256 ranks"));
+}
+
+#[test]
 fn a_recording_of_an_earlier_release_gives_the_same_times() {
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/9a6c987");
     let dir = tempfile::tempdir().unwrap();

@@ -1,0 +1,123 @@
+//! Reads the files of LLNL's FWQ.
+//!
+//! The serial program writes a file for each thread, with the ticks of one quantum in each line. The versions for MPI and
+//! for threads write all ranks into one file: first the clock's rate as each rank has measured it, and then the ticks of
+//! each rank below a heading.
+//!
+//! ```text
+//! Speed: process 0, cycles 5200000, seconds 0.002000, GHz 2.600000
+//! Process 0 running on CPUs 1
+//! 260000
+//! ```
+
+use std::path::Path;
+
+use crate::error::{Error, Result};
+
+/// The quanta of one rank.
+#[derive(Debug, Default, PartialEq)]
+pub struct Series {
+    /// The rank's CPU, if it was bound to one.
+    pub cpu: Option<usize>,
+    pub ticks: Vec<u64>,
+}
+
+/// The content of one file.
+#[derive(Debug, Default, PartialEq)]
+pub struct File {
+    /// The clock's rate for each rank, if the file tells it.
+    pub rates_hz: Vec<f64>,
+    /// At least one rank, and all with the same number of quanta.
+    pub ranks: Vec<Series>,
+}
+
+impl File {
+    /// # Errors
+    /// [`Error::Format`] with the line of `path` that cannot be read.
+    pub fn parse(path: &Path, text: &str) -> Result<Self> {
+        let mut file = Self::default();
+        // The line at which each rank begins.
+        let mut begins = Vec::new();
+        for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').trim_end().split('\n')) {
+            let wrong = |rule: &str| Error::format(path, number, rule);
+            match Vec::from_iter(line.split_whitespace())[..] {
+                ["Speed:", .., "GHz", rate] => {
+                    let ghz = rate.parse().ok().filter(|ghz: &f64| ghz.is_finite() && *ghz > 0.0);
+                    file.rates_hz.push(1e9 * ghz.ok_or_else(|| wrong("there is no rate of the clock behind `GHz`"))?);
+                }
+                ["Process" | "Thread", rank, "running", "on", "CPUs", ref cpus @ ..] => {
+                    if rank.parse() != Ok(file.ranks.len()) {
+                        return Err(wrong(&format!("rank {} must come next, not {rank}", file.ranks.len())));
+                    }
+                    begins.push(number);
+                    file.ranks.push(Series { cpu: cpus.join(" ").parse().ok(), ticks: Vec::new() });
+                }
+                _ => {
+                    let ticks = line.trim().parse().ok().filter(|ticks| *ticks > 0);
+                    if file.ranks.is_empty() {
+                        begins.push(number);
+                        file.ranks.push(Series::default());
+                    }
+                    let last = file.ranks.len() - 1;
+                    file.ranks[last].ticks.push(ticks.ok_or_else(|| wrong("there is no number of ticks"))?);
+                }
+            }
+        }
+        file.check_whole(path, &begins).map(|()| file)
+    }
+
+    /// A job that has met its time limit leaves a part of the file.
+    fn check_whole(&self, path: &Path, begins: &[usize]) -> Result<()> {
+        let cut = |line, lack: String| Err(Error::format(path, line, format!("{lack}; is the file cut off?")));
+        if self.ranks.len() < self.rates_hz.len() {
+            let (rates, ranks) = (self.rates_hz.len(), self.ranks.len());
+            return cut(1, format!("{rates} ranks have a rate of the clock, but {ranks} have quanta"));
+        }
+        let most = self.ranks.iter().map(|rank| rank.ticks.len()).max().unwrap_or(0).max(1);
+        match self.ranks.iter().position(|rank| rank.ticks.len() < most) {
+            Some(rank) => {
+                cut(begins[rank], format!("rank {rank} has {} of {most} quanta", self.ranks[rank].ticks.len()))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BOTH: &str = "Speed: process 0, cycles 9, seconds 0.1, GHz 2.500000\n\
+                        Speed: process 1, cycles 9, seconds 0.1, GHz 3.500000\n\
+                        Process 0 running on CPUs 4\n10\n11\nProcess 1 running on CPUs 5-7\n20\n21\n";
+
+    fn parse(text: &str) -> std::result::Result<File, String> {
+        File::parse(Path::new("all.dat"), text).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn one_file_has_all_processes_or_threads() {
+        let ranks = vec![Series { cpu: Some(4), ticks: vec![10, 11] }, Series { cpu: None, ticks: vec![20, 21] }];
+        let expected = Ok(File { rates_hz: vec![2.5e9, 3.5e9], ranks });
+        for text in
+            [BOTH.to_owned(), BOTH.replace("Process", "Thread"), format!("\u{feff}{}", BOTH.replace('\n', "\r\n"))]
+        {
+            assert_eq!(parse(&text), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_damaged_file_is_refused_with_the_line() {
+        for (text, cause) in [
+            (BOTH.replace("21\n", ""), "line 6: rank 1 has 1 of 2 quanta"),
+            (BOTH[..BOTH.find("Process 1").unwrap()].to_owned(), "2 ranks have a rate of the clock, but 1 have quanta"),
+            (BOTH[..BOTH.find("Process 0").unwrap()].to_owned(), "but 0 have quanta"),
+            (BOTH.replace("Process 1", "Process 2"), "line 6: rank 1 must come next, not 2"),
+            (BOTH.replace("3.500000", "inf"), "line 2: there is no rate"),
+            (BOTH.replace("\n20", "\nlost"), "line 7: there is no number of ticks"),
+        ] {
+            let error = parse(&text).unwrap_err();
+            assert!(error.contains(cause), "{error}");
+        }
+    }
+}
