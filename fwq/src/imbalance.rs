@@ -113,7 +113,7 @@ mod tests {
     fn medians_are_compared_with_those_of_one_rank_a_core() {
         let table = table(&systems());
         let last: Vec<&str> = table.lines().last().unwrap().split_whitespace().collect();
-        assert_eq!(last, ["Tacet,", "decoupled", "4", "1.500", "0.50"]);
+        assert_eq!(last, ["boot", "mode,", "decoupled", "4", "1.500", "0.50"]);
     }
 
     #[test]
@@ -122,7 +122,7 @@ mod tests {
         write(&systems(), folder.path()).unwrap();
         let svg = fs::read_to_string(folder.path().join("imbalance.svg")).unwrap();
         assert_eq!(svg.matches("<circle").count(), 6);
-        assert!(svg.contains("Tacet, decoupled"));
+        assert!(svg.contains("boot mode, decoupled"));
         let json = fs::read_to_string(folder.path().join("imbalance.json")).unwrap();
         assert_eq!(serde_json::from_str::<Vec<Measured>>(&json).unwrap(), systems());
     }

@@ -302,7 +302,7 @@ mod tests {
     fn another_answer_counts_more_than_speed() {
         let programs = programs(run(System::TacetDecoupled, 1.0, "41"));
         assert!(!programs.all_well());
-        assert!(programs.table().contains("another answer on Tacet, decoupled"), "{}", programs.table());
+        assert!(programs.table().contains("another answer on boot mode, decoupled"), "{}", programs.table());
     }
 
     #[test]

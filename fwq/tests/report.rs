@@ -130,9 +130,14 @@ fn the_picture_has_a_strip_for_each_system_and_no_background() {
     ];
     report(runs).write(dir.path()).unwrap();
     let svg = std::fs::read_to_string(&path).unwrap();
-    for text in
-        ["Debian's Linux<", ">Tacet<", "25 % of the quanta hit", "nothing taken", "other programs", "after 4 quanta"]
-    {
+    for text in [
+        "Debian's Linux<",
+        ">Tacet in boot mode<",
+        "25 % of the quanta hit",
+        "nothing taken",
+        "other programs",
+        "after 4 quanta",
+    ] {
         assert!(svg.contains(text), "{text} is not in {svg}");
     }
     // One bar in all, and nothing that covers the page.
@@ -283,7 +288,7 @@ fn a_report_of_an_earlier_release_opens() {
     let systems: Vec<System> = report.runs.iter().map(|run| run.system).collect();
     assert_eq!(systems, [System::TacetStd, System::TacetDecoupled]);
     assert!(report.machine.notes.iter().any(|note| note.contains("shared the service core")));
-    assert!(report.table().contains("Tacet, undecoupled"));
+    assert!(report.table().contains("boot mode, on Linux"));
     let folder = tempfile::tempdir().unwrap();
     report.write_page(folder.path()).unwrap();
     let names: Vec<_> = std::fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();

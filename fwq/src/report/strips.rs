@@ -23,7 +23,7 @@ const SYSTEMS: [(System, &str, &str); 5] = [
     (System::VendorPartition, "Debian's Linux, isolated cpuset partition", "#0072b2"),
     (System::VendorTuned, "Debian's Linux, tuned by an expert", "#b8860b"),
     (System::VendorDecoupled, "Debian's Linux with Tacet's module", "#b0699a"),
-    (System::TacetDecoupled, "Tacet", "#009e73"),
+    (System::TacetDecoupled, "Tacet in boot mode", "#009e73"),
 ];
 
 /// The picture as SVG text. `None`: the report has no counted instructions, or none of these systems.
