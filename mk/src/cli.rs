@@ -77,6 +77,8 @@ enum Verb {
     Report {
         /// Folder with slowdown.json or report.json
         folder: PathBuf,
+        #[command(flatten)]
+        extent: slowdown::Extent,
     },
     /// Write a document again that is generated from the source
     Doc {
@@ -108,8 +110,10 @@ pub fn dispatch(mut arguments: Arguments) -> Result<ExitCode> {
         Verb::Noise { .. } => return noise(&tree),
         Verb::Doctor => return doctor::run(&builder),
         Verb::Clean { all } => return clean(&tree, *all),
-        Verb::Report { folder } if slowdown::has_report(folder) => return slowdown::show_again(folder),
-        Verb::Report { folder } => return report(folder),
+        Verb::Report { folder, extent } if slowdown::has_report(folder) => {
+            return slowdown::show_again(folder, *extent);
+        }
+        Verb::Report { folder, .. } => return report(folder),
         Verb::Doc { document } => return doc::run(&tree, *document).map(|()| ExitCode::SUCCESS),
         Verb::Bench(options) if options.only_merges() => return bench::run(&builder, options),
         // Mistakes on the command line are reported before anything is installed.

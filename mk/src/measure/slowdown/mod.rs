@@ -1,7 +1,7 @@
 //! `mk fwq`: the time that noise costs MPI-FWQ on Linux and on Tacet, in the emulator with parallel time.
 //!
-//! `plan` says which boots there are, and `boot` runs one. `row` turns its files into figures. `report`, `picture` and
-//! `page` show them.
+//! `plan` says which boots there are, and `boot` runs one. `row` turns its files into figures. `report` makes tables
+//! of these, which `terminal`, `picture` and `page` show.
 
 mod boot;
 mod page;
@@ -9,10 +9,12 @@ mod picture;
 mod plan;
 mod report;
 mod row;
+mod terminal;
 
 pub use boot::Parts;
 pub use plan::{Boot, Load, Pass, Spare};
 pub use row::Row;
+pub use terminal::Extent;
 
 use crate::build::Builder;
 use crate::machine::names;
@@ -45,7 +47,7 @@ const BOOT_MODE: &[System] = &[System::Guest, System::GuestDecoupled];
 
 #[derive(clap::Args)]
 #[command(after_help = "\
-Each emulated core executes one instruction in a nanosecond, whatever the host does, so a run repeats exactly. Prints tables, \
+Each emulated core executes one instruction in a nanosecond, whatever the host does, so a run repeats exactly. Prints a table, \
 and writes report.html, slowdown.svg and slowdown.json. Exit status: 0 if all was measured, 2 if not, 130 if interrupted.
 
 Examples:
@@ -86,6 +88,8 @@ pub struct Arguments {
     seeds: Vec<u32>,
     #[command(flatten)]
     wake: Wake,
+    #[command(flatten)]
+    extent: Extent,
     /// Folder for the report [default: out/fwq-DATE]
     #[arg(long)]
     out: Option<PathBuf>,
@@ -266,16 +270,15 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         missing[number] = added.err().map(|error| format!("{}: {error}", boots[number].title()));
         missing[number].iter().for_each(|line| eprintln!("mk: {line}"));
         ended += 1;
-        if ended == 3 && boots.len() > 3 && !report.rows.is_empty() {
-            report.missing.clear();
-            println!("{}The other systems follow.\n", report.text());
+        if let Some(sentence) = report.sentence().filter(|_| ended == 3 && boots.len() > 3) {
+            eprintln!("mk: {sentence} The other systems follow.");
         }
         report.missing = missing.iter().flatten().cloned().collect();
         SLOWDOWN.write(&out.join(page::ROWS), &report)?;
         page::write(&report, &out)
     });
     if !report.rows.is_empty() {
-        println!("{}\n{}", report.text(), out.join(page::PAGE).display());
+        println!("{}\n{}", options.extent.text(&report), out.join(page::PAGE).display());
     }
     outcome?;
     ensure!(report.missing.is_empty(), "{} of {} boots have failed", report.missing.len(), boots.len());
@@ -287,11 +290,11 @@ pub fn has_report(folder: &Path) -> bool {
     folder.join(page::ROWS).exists()
 }
 
-/// Writes the page anew from the rows, and prints the tables.
-pub fn show_again(folder: &Path) -> Result<ExitCode> {
+/// Writes the page anew from the rows, and prints the report.
+pub fn show_again(folder: &Path, extent: Extent) -> Result<ExitCode> {
     let report: Report = SLOWDOWN.read(&folder.join(page::ROWS))?;
     page::write(&report, folder)?;
-    println!("{}\n{}", report.text(), folder.join(page::PAGE).display());
+    println!("{}\n{}", extent.text(&report), folder.join(page::PAGE).display());
     Ok(ExitCode::SUCCESS)
 }
 
@@ -326,7 +329,7 @@ mod tests {
     fn a_stored_report_gives_its_page_again() {
         let (folder, report) = (tempfile::tempdir().unwrap(), report::tests::report(&[System::Stock]));
         SLOWDOWN.write(&folder.path().join(page::ROWS), &Report { wake_ns: 1500, ..report }).unwrap();
-        show_again(folder.path()).unwrap();
+        show_again(folder.path(), Extent::default()).unwrap();
         let page = fs::read_to_string(folder.path().join(page::PAGE)).unwrap();
         assert!(page.contains("% on the stock kernel") && page.contains("takes 1500 ns to wake"));
     }
@@ -336,7 +339,7 @@ mod tests {
         let (folder, released) =
             (tempfile::tempdir().unwrap(), include_str!("../../../tests/released/ecfa5d44.slowdown.json"));
         fs::write(folder.path().join(page::ROWS), released).unwrap();
-        show_again(folder.path()).unwrap();
+        show_again(folder.path(), Extent::default()).unwrap();
         let page = fs::read_to_string(folder.path().join(page::PAGE)).unwrap();
         assert!(page.contains("1.7 % on the stock kernel") && page.contains("0 to 0.0014 % with Tacet on siblings"));
         assert!(!page.contains("own clock"), "the report has no such figure");

@@ -90,6 +90,7 @@ mod tests {
             write(&report, folder.path()).unwrap();
             let page = fs::read_to_string(folder.path().join(PAGE)).unwrap();
             assert!(page.find("<svg").unwrap() < page.find("<table").unwrap());
+            assert!(fs::read_to_string(folder.path().join(PICTURE)).unwrap().contains("emulated machine"));
             assert!(page.contains("&lt;b&gt; 67 %") && page.contains("scrape 2"), "{page}");
         }
     }

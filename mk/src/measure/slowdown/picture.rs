@@ -11,6 +11,8 @@ use plotters::style::text_anchor::{HPos, Pos, VPos};
 
 /// The lines have a logarithmic axis, which shows all lower values, and 0, at this percentage.
 const FLOOR: f64 = 0.001;
+/// The height of the line above the panels.
+const CAPTION: u32 = 22;
 
 fn colour(system: System) -> RGBColor {
     let [red, green, blue] = system.row().colour;
@@ -20,7 +22,7 @@ fn colour(system: System) -> RGBColor {
 /// A bar is solid up to the low end of its range, and pale up to the high end.
 fn bars(area: &Area, spans: &[(System, Span)], longest: f64) -> Result<()> {
     let text = |anchor| TextStyle::from((FONT, 17)).pos(Pos::new(anchor, VPos::Center));
-    let x = |share: f64| 175 + (share / longest * f64::from(WIDTH - 340)).ceil() as i32;
+    let x = |share: f64| 175 + (share.max(0.0) / longest * f64::from(WIDTH - 340)).ceil() as i32;
     for (&(system, span), y) in spans.iter().zip((14..).step_by(26)) {
         area.draw_text(system.row().title, &text(HPos::Right), (x(0.0) - 10, y))?;
         area.draw(&Rectangle::new([(x(0.0), y - 9), (x(span.high), y + 9)], colour(system).mix(0.4).filled()))?;
@@ -62,9 +64,12 @@ pub fn draw(report: &Report, mode: Mode) -> Result<String> {
     let height = if sizes.len() == 1 { 50 + 26 * systems.len() as u32 } else { 300 };
     let mut svg = String::new();
     {
-        let whole = SVGBackend::with_string(&mut svg, (WIDTH, height * loads.len() as u32)).into_drawing_area();
+        let whole =
+            SVGBackend::with_string(&mut svg, (WIDTH, CAPTION + height * loads.len() as u32)).into_drawing_area();
         whole.fill(&WHITE)?;
-        for (panel, &load) in whole.split_evenly((loads.len(), 1)).iter().zip(&loads) {
+        let (caption, panels) = whole.split_vertically(CAPTION);
+        caption.draw_text("Measured on an emulated machine", &TextStyle::from((FONT, 15)), (10, 6))?;
+        for (panel, &load) in panels.split_evenly((loads.len(), 1)).iter().zip(&loads) {
             let job = if let [ranks] = sizes[..] { format!("a job of {ranks} ranks") } else { "a job".into() };
             let (head, body) = panel.split_vertically(36);
             let by = if clock == Clock::Job { ", by its own clock" } else { "" };

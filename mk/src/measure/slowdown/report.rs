@@ -60,12 +60,15 @@ impl Span {
     }
 }
 
+/// Explains a figure of [`percent`].
+pub const ABOUT_ZERO: &str = "≈0 is within the scatter of the noiseless job.";
+
 /// Two significant digits. Only an exact zero reads as 0.
 pub fn percent(share: f64) -> String {
     match share * 100.0 {
         0.0 => "0".into(),
-        // By the job's clock a system can come out a trace faster than the noiseless job.
-        value if value <= -0.000_1 => format!("-{}", percent(-share)),
+        // By the job's clock a system can come out a trace faster than the noiseless job. Noise makes no job faster.
+        value if value < 0.0 => "≈0".into(),
         value if value < 0.000_1 => "<0.0001".into(),
         value => format!("{value:.*}", (1.0 - value.log10().floor()).clamp(0.0, 4.0) as usize),
     }
@@ -125,7 +128,7 @@ impl Report {
         shares
     }
 
-    fn predicted(&self, ranks: u32, load: Load, system: System, size: usize) -> Option<String> {
+    pub fn predicted(&self, ranks: u32, load: Load, system: System, size: usize) -> Option<String> {
         let ranges = self.rows_of(ranks, load, system).filter_map(|row| row.predicted.get(size));
         let ends = ranges.flat_map(|range| [range.free, range.half_speed]);
         let text = Span::of(ends.clone().map(|end| end.loss), system.row().shares_cores)?.text();
@@ -243,6 +246,7 @@ impl Report {
             (!self.noiseless.is_empty()).then(|| {
                 "The job's slowdown counts against the same job on a quiet, tuned Linux, without Open MPI's calls.".into()
             }),
+            any(|row| row.job_slowdown.is_some_and(|share| share < 0.0)).then(|| ABOUT_ZERO.into()),
             (seeds > 1).then(|| format!("Each range covers {seeds} seeds.")),
             any(|row| !row.predicted.is_empty()).then(|| {
                 "Losses on many ranks are predicted for StepSync; in brackets, the run was too short to be sure.".into()
@@ -252,44 +256,12 @@ impl Report {
         ];
         notes.into_iter().flatten().collect()
     }
-
-    /// The text for the terminal.
-    pub fn text(&self) -> String {
-        let mut text = String::new();
-        for Table { title, heads, lines } in self.tables() {
-            text += &format!("\n{title}\n");
-            for cells in [heads].iter().chain(&lines) {
-                text += &cells[1..].iter().fold(format!("{:<21}", cells[0]), |line, cell| format!("{line} {cell:>18}"));
-                text += "\n";
-            }
-        }
-        let notes = self.notes().into_iter().chain(self.missing.iter().map(|line| format!("Not measured: {line}")));
-        let sentence = self.sentence().map(|sentence| format!("\n{sentence}"));
-        notes.chain(sentence).fold(text + "\n", |text, line| text + &wrapped(&line))
-    }
-}
-
-/// Breaks a text into lines of 100 columns at most.
-fn wrapped(text: &str) -> String {
-    let (mut lines, mut width) = (String::new(), 0);
-    for word in text.split(' ') {
-        let length = word.chars().count();
-        if width > 0 {
-            let is_full = width + 1 + length > 100;
-            lines.push(if is_full { '\n' } else { ' ' });
-            width = if is_full { 0 } else { width + 1 };
-        }
-        lines += word;
-        width += length;
-    }
-    lines + "\n"
 }
 
 #[cfg(test)]
 pub mod tests {
     use super::super::row::tests::{STEP, example};
     use super::*;
-    use crate::machine::system_table::SYSTEMS;
 
     pub fn report(systems: &[System]) -> Report {
         let (mut report, modes) = (Report::default(), [Mode::Step, Mode::Start]);
@@ -311,7 +283,7 @@ pub mod tests {
     fn only_an_exact_zero_reads_as_zero_and_siblings_never_show_it_alone() {
         assert_eq!(
             [0.0, 1e-9, 0.000_083, 0.0017, 0.033, 1.25, -0.0017].map(percent),
-            ["0", "<0.0001", "0.0083", "0.17", "3.3", "125", "-0.17"]
+            ["0", "<0.0001", "0.0083", "0.17", "3.3", "125", "≈0"]
         );
         assert_eq!([false, true].map(|has_free_smt| Span::of([0.0], has_free_smt).unwrap().text()), ["0", "0 to 0"]);
     }
@@ -329,13 +301,6 @@ pub mod tests {
         report.add(&Boot { is_noiseless: false, ..noiseless }, vec![example(System::Stock, Mode::Step)]);
         assert_eq!(report.tables()[0].lines[0][1..], ["-", "273000.00"]);
         assert!(report.sentence().unwrap().starts_with("A job of 2 ranks"));
-    }
-
-    #[test]
-    fn the_text_fits_100_columns() {
-        let mut all = report(&SYSTEMS.map(|row| row.system));
-        all.missing.push("a boot: a cause ".repeat(20));
-        assert!(all.text().lines().all(|line| line.chars().count() <= 100), "{}", all.text());
     }
 
     #[test]
