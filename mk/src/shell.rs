@@ -1,6 +1,6 @@
 //! `mk shell` and `mk boot`: a system on this terminal.
 
-use crate::build::Builder;
+use crate::build::{Builder, Flavor};
 use crate::machine::devices::Devices;
 use crate::machine::qemu::{self, Accelerator, Firmware, Iommu, Machine};
 use crate::machine::split::Split;
@@ -36,12 +36,13 @@ enum Loader {
 
 #[derive(clap::Args)]
 #[command(after_help = "\
-The disk stays from one time to the next (Tacet has one, Debian's kernel another); --fresh begins with a new one. `exit` or Ctrl-D powers off in order, Ctrl-] \
+The disk stays from one time to the next (Tacet, --small and Debian's kernel have one each); --fresh begins with a new one. `exit` or Ctrl-D powers off in order, Ctrl-] \
 switches off at once. ssh to the printed port of this machine's loopback address logs in, too. Exit status: 0 orderly \
 power-off, 1 the system crashed, 2 any other error.
 
 Examples:
   mk shell                       then: mpirun -n 2 decouple mpi-fwq --mode step --samples 1000 --out . --json a.json
+  mk shell --small               the same within seconds after `mk fwq --boot-mode`
   mk shell --fresh
   mk shell --system vendor       the same image on Debian's kernel
   mk shell --fresh --install gcc,libopenmpi-dev
@@ -54,6 +55,9 @@ pub struct Arguments {
     /// System to boot
     #[arg(long, default_value = "tacet", value_parser = names::booted(&[System::VendorTuned, System::TacetStd, System::Bare]))]
     system: System,
+    /// Boot the small guest Linux and the image of `mk fwq`, which lack real devices' drivers and the node manager
+    #[arg(long)]
+    small: bool,
     /// How Tacet is loaded
     #[arg(long, value_enum, default_value_t = Loader::Direct)]
     loader: Loader,
@@ -93,7 +97,18 @@ impl Arguments {
         if self.system != System::TacetDecoupled && self.devices != Devices::default() {
             bail!("--disk, --network and --ports are for Tacet: vendor Linux is booted with drivers for virtio only");
         }
+        if self.small && self.system != System::TacetDecoupled {
+            bail!("--small is a guest Linux of boot mode: leave out --system");
+        }
+        if self.small && self.devices != Devices::default() {
+            bail!("--disk, --network and --ports need the full guest Linux: leave out --small");
+        }
         Ok(())
+    }
+
+    /// Whether the disk has the modules of the full guest Linux. The small one needs none.
+    fn has_modules(&self) -> bool {
+        self.system == System::TacetDecoupled && !self.small
     }
 
     /// Whether the guest Linux is to be built.
@@ -113,10 +128,15 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     if options.accel == Accelerator::Kvm {
         doctor::require_kvm(builder)?;
     }
+    if options.small && builder.tree().is_packaged() {
+        bail!("--small saves a build in a checkout, and the packages have the full guest Linux: leave out --small");
+    }
+    let small = builder.for_fwq().with_flavor(Flavor::Small);
+    let builder = if options.small { &small } else { builder };
     // Linux for Tacet, whose modules are in Tacet's image, takes long to build.
-    let image = match options.system {
-        System::TacetDecoupled => builder.image_with(&options.install)?,
-        _ => builder.vendor_image_with(&options.install)?,
+    let image = match options.has_modules() {
+        true => builder.image_with(&options.install)?,
+        false => builder.vendor_image_with(&options.install)?,
     };
     let (disk, _lock) = disk(builder, &image, options)?;
     let iommu = options.iommu.iter().flat_map(|iommu| iommu.arguments());
@@ -185,6 +205,7 @@ fn disk(builder: &Builder, image: &Path, options: &Arguments) -> Result<(PathBuf
     let lock = builder.cache().lock("shell")?;
     let folder = builder.cache().work("shell")?;
     let (disk, origin) = match options.system {
+        _ if options.small => ("small-disk.ext4", "small-image"),
         System::TacetDecoupled => ("disk.ext4", "image"),
         _ => ("vendor-disk.ext4", "vendor-image"),
     };
@@ -192,7 +213,8 @@ fn disk(builder: &Builder, image: &Path, options: &Arguments) -> Result<(PathBuf
     let name = image.display().to_string();
     if options.fresh || !disk.is_file() {
         // Release 6faa96f had one disk for all systems: what a user has there goes along.
-        let shared = Some(folder.join("disk.ext4")).filter(|shared| !options.fresh && shared.is_file());
+        let shared =
+            Some(folder.join("disk.ext4")).filter(|shared| !options.fresh && !options.small && shared.is_file());
         let new = folder.join("disk.new");
         disk::copy(shared.as_deref().unwrap_or(image), &new)?;
         fs::rename(&new, &disk)?;
@@ -208,7 +230,7 @@ fn disk(builder: &Builder, image: &Path, options: &Arguments) -> Result<(PathBuf
             "mk: the shell's disk is from another image (an older build, or other packages): it keeps its data and gets this \
              build's programs; --fresh begins with a new one"
         );
-        builder.renew(&disk, options.system == System::TacetDecoupled)?;
+        builder.renew(&disk, options.has_modules())?;
         fs::write(&origin, &name)?;
     }
     Ok((disk, lock))

@@ -154,6 +154,8 @@ const REFUSED: &[(&str, &[&str], &str)] = &[
     ("a disk with a key that is none", &["image", "--disk", "/tmp/disk", "--key", "/etc/hostname"], "no public key"),
     ("vendor Linux on NVMe", &["shell", "--system", "vendor", "--disk", "nvme"], "drivers for virtio only"),
     ("a service core that is not there", &["bench", "--service", "0,7"], "no core 7"),
+    ("the small guest Linux on NVMe", &["shell", "--small", "--disk", "nvme"], "leave out --small"),
+    ("a small vendor Linux", &["shell", "--small", "--system", "vendor"], "leave out --system"),
     ("a service list without the boot core", &["shell", "--service", "1-2"], "core 0 boots the machine"),
     ("no service core on an ISO", &["image", "--iso", "/tmp/tacet.iso", "--service", "0"], "at least one core"),
     ("a command line of two lines", &["image", "--iso", "/tmp/tacet.iso", "--append", "a\nb"], "--append"),
