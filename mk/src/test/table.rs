@@ -395,7 +395,7 @@ pub const SUITES: &[Suite] = &[
         name: "boot",
         about: "other machines: GRUB by BIOS and UEFI, 80 cores, 64 GiB, x2APIC, IOMMUs, real disks and network cards",
         cpu_seconds: Some(960),
-        packages: &[MACHINE, HOST, &["iso"]],
+        packages: &[MACHINE, HOST, &["iso", "bochs"]],
         run: other_machines,
         ..USUAL
     },
@@ -462,7 +462,7 @@ pub const SUITES: &[Suite] = &[
         name: "install",
         about: "an installation from a USB stick, an upgrade to a broken kernel and back, and starts over the network",
         cpu_seconds: Some(1200),
-        packages: &[MACHINE, HOST, &["iso"]],
+        packages: &[MACHINE, HOST, &["iso", "bochs"]],
         run: |run, tally| install::run(&run.builder, run.filter, tally),
         ..USUAL
     },
@@ -470,7 +470,7 @@ pub const SUITES: &[Suite] = &[
         name: "amx",
         about: "a program with AMX's tiles, on an emulator that mk builds for it",
         cpu_seconds: Some(300),
-        packages: &[MACHINE, HOST, &["iso"]],
+        packages: &[MACHINE, HOST, &["iso", "bochs"]],
         run: |run, tally| {
             let name = "amx: a program that has asked for tiles has its own wherever it runs";
             tally.record(name, bochs::tiles(&run.builder));
@@ -545,7 +545,7 @@ pub const SUITES: &[Suite] = &[
         name: "guard",
         about: "stray accesses of Linux and of a device meet the guard: SVM in QEMU, VMX on Bochs (`--kernel`)",
         cpu_seconds: Some(480),
-        packages: &[MACHINE, HOST, &["iso"]],
+        packages: &[MACHINE, HOST, &["iso", "bochs"]],
         tools: Tools::Debug,
         run: |run, tally| run.kernels().try_for_each(|series| guard::run(&run.builder, series, run.filter, tally)),
         ..USUAL

@@ -13,6 +13,7 @@ use std::process::{Command, Stdio};
 /// `NEEDED` serves most verbs, and each other list one kind of build or test.
 pub const NEEDED: &str = include_str!("../../../packages");
 pub const FOR_ISO: &str = include_str!("../../../packages-iso");
+pub const FOR_BOCHS: &str = include_str!("../../../packages-bochs");
 pub const FOR_PACKAGES: &str = include_str!("../../../packages-debian");
 pub const FOR_PACKAGE_TESTS: &str = include_str!("../../../packages-package-tests");
 pub const FOR_COCCINELLE: &str = include_str!("../../../packages-coccinelle");
@@ -30,6 +31,7 @@ pub struct Package {
 pub fn list(name: &str) -> &'static str {
     match name {
         "iso" => FOR_ISO,
+        "bochs" => FOR_BOCHS,
         "debian" => FOR_PACKAGES,
         "package-tests" => FOR_PACKAGE_TESTS,
         "coccinelle" => FOR_COCCINELLE,
@@ -120,6 +122,7 @@ mod tests {
         for package in packages(&[
             super::NEEDED,
             super::FOR_ISO,
+            super::FOR_BOCHS,
             super::FOR_PACKAGES,
             super::FOR_PACKAGE_TESTS,
             super::FOR_COCCINELLE,
