@@ -8,12 +8,12 @@ use super::harness::shortcuts::{FOR_A_SECOND_KERNEL, Shortcuts};
 use super::harness::suite::Run;
 use super::monitor::{self, Monitor, PROMPT};
 use super::output::{keeps_plan, read_lines};
+use super::suites::conformance::{self, Choice, Setting};
 use super::suites::isolation;
 use super::tally::Tally;
 use super::{health, modes, smp};
 use crate::build::{Builder, Load, Series};
 use crate::machine::job::{self, Job, JobFile, Outcome};
-use crate::machine::kvm;
 use crate::machine::qemu::{CPU, Machine};
 use crate::machine::split::{Service, Split};
 use crate::machine::systems::{self, Systems};
@@ -25,19 +25,6 @@ use fwq::report::System;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
-
-/// Programs of tests/modes that cannot pass under the module. docs/reference/decouple-abi.md lists the differences.
-const SKIPPED: &[(&str, &str)] = &[
-    ("cpu-number", "/proc/PID/stat names the CPU of the thread's system calls"),
-    ("states", "a decoupled thread counts as sleeping"),
-    ("time-namespace", "perf's page-faults miss decoupled threads"),
-    ("xpmem", "only the guest Linux has XPMEM"),
-];
-const SKIPPED_IN_EMULATOR: &[(&str, &str)] = &[
-    ("signal-frames", "QEMU accepts a wrong MXCSR, also without the module"),
-    ("watchpoints", "Debian's kernel hangs at these in QEMU, also without the module"),
-];
-const SKIPPED_ON_SIBLINGS: &[(&str, &str)] = &[("restartable", "rseq names the sibling; `threads` tests the restarts")];
 
 /// The module says this on the console before a kexec.
 const STOPPED: &str = "decouple: all compute cores are stopped";
@@ -87,7 +74,7 @@ pub struct Tests<'a> {
 
 impl<'a> Tests<'a> {
     /// The other boots need the compute cores 1 and 2, which no machine has as second hardware threads.
-    const ON_SIBLINGS: [&'static str; 4] = ["threads", "kernel", "programs", "tools"];
+    const ON_SIBLINGS: [&'static str; 5] = ["threads", "kernel", "programs", "tools", "conformance"];
 
     pub fn new(run: &Run<'a>, series: Series) -> Self {
         let Settings { guarded, pti, siblings, site_settings, .. } = *run.settings;
@@ -278,23 +265,24 @@ impl<'a> Tests<'a> {
     /// The driver's tests that the port has, too, and programs that must behave the same wherever they run.
     pub fn programs(&self, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("programs", tally) else { return Ok(()) };
-        let in_emulator = if kvm::is_real() { &[] } else { SKIPPED_IN_EMULATOR };
-        let skipped = [SKIPPED, in_emulator, if self.siblings { SKIPPED_ON_SIBLINGS } else { &[] }].concat();
-        for (program, reason) in &skipped {
-            let name = format!("{title}: {program}");
-            if self.wants(&name) {
-                tally.leave_out(&name, reason);
-            }
-        }
-        let goes =
-            |name: &str| has_mode(name) && !skipped.iter().any(|(known, _)| name.contains(&format!(" {known} ")));
-        let folder = self.builder.tree().root().join("linux-guest-patches/tests/modes");
-        let (mut files, modes) = modes::job_parts(&self.builder, &folder, &goes)?;
+        let (mut files, modes) = self.choice(&title).in_modes(tally)?;
         files.push(("decouple-test".into(), fs::read(compile(&self.builder)?.join("bin/decouple-test"))?));
         let script = Script::default()
             .step("decouple-test", "sysctl -qe kernel.io_uring_disabled=0; timeout 600 ./decouple-test")
             .step("modes", &modes);
         self.boot(&title, &small(), "", (&script, &files), Duration::from_secs(3600), tally).map(drop)
+    }
+
+    /// The tests of what a program sees that all settings share.
+    pub fn conformance(&self, tally: &mut Tally) -> Result<()> {
+        let Some(title) = self.title("conformance", tally) else { return Ok(()) };
+        let (script, files) = self.choice(&title).job(tally)?;
+        self.boot(&title, &small(), "", (&script, &files), conformance::TIMEOUT, tally).map(drop)
+    }
+
+    fn choice<'b>(&'b self, title: &'b str) -> Choice<'b> {
+        let setting = if self.siblings { Setting::Siblings } else { Setting::WholeCores };
+        Choice { builder: &self.builder, setting, title, filter: self.filter }
     }
 
     /// The microkernel's own tests of the border of user mode, on a core that the module has started.

@@ -5,8 +5,8 @@ use super::harness::suite::{Build, Lane, Run, Slice, Suite, Tier, Tools};
 use super::host::{self, Crates};
 use super::module::Tests;
 use super::suites::{
-    actors, advice, calls, costs, hypervisors, io_node, kernels, lint, make, random, rigged, scale, selftests, site,
-    slowdown, trial,
+    actors, advice, calls, conformance, costs, hypervisors, io_node, kernels, lint, make, random, rigged, scale,
+    selftests, site, slowdown, trial,
 };
 use super::tally::Tally;
 use super::{
@@ -381,6 +381,27 @@ pub const SUITES: &[Suite] = &[
         builds: &[Build::Image, Build::SmallLinux],
         run: |run, tally| guest::basic(&run.builder, run.shortcuts(), run.filter, tally),
         ..USUAL
+    },
+    Suite {
+        name: "conformance boot-mode",
+        tier: Tier::Full(Slice::BootMode),
+        about: "what a program sees, in the small guest Linux: programs in all modes, and cases of signals, limits and reclaim",
+        cpu_seconds: Some(235),
+        builds: &[Build::Image, Build::SmallLinux],
+        run: conformance::boot_mode,
+        ..USUAL
+    },
+    Suite {
+        name: "conformance siblings",
+        about: "the same programs in the sibling layout",
+        run: |run, tally| Tests::new(run, run.settings.kernel.unwrap_or_default()).on_siblings().conformance(tally),
+        ..MODULE
+    },
+    Suite {
+        name: "conformance whole-cores",
+        about: "the same programs with whole cores; `module programs` and `site` run most of them in earlier tiers",
+        run: |run, tally| Tests::new(run, run.settings.kernel.unwrap_or_default()).conformance(tally),
+        ..MODULE
     },
     Suite {
         name: "miri",

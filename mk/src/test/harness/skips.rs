@@ -1,5 +1,7 @@
 //! The tests that CI may skip. Any other skip could hide a suite that no longer tests anything.
 
+use crate::test::suites::conformance;
+
 pub const FILE: &str = "mk/tests/allowed-skips";
 const LIST: &str = include_str!("../../../tests/allowed-skips");
 
@@ -12,7 +14,7 @@ fn rows() -> impl Iterator<Item = (glob::Pattern, &'static str)> {
 }
 
 pub fn is_allowed(name: &str, reason: &str) -> bool {
-    rows().any(|(names, allowed)| allowed == reason && names.matches(name))
+    conformance::is_exception(name, reason) || rows().any(|(names, allowed)| allowed == reason && names.matches(name))
 }
 
 #[cfg(test)]
@@ -21,8 +23,12 @@ mod tests {
 
     #[test]
     fn a_skip_needs_both_its_name_and_its_reason_on_the_list() {
-        let (name, reason) = ("module, Linux 6.12, programs: xpmem", "only the guest Linux has XPMEM");
-        assert!(is_allowed(name, reason));
-        assert!(!is_allowed(name, "gcc is missing") && !is_allowed("module, Linux 6.12, programs: fork", reason));
+        for (name, reason) in [
+            ("module, Linux 6.12, programs: xpmem", "only the guest Linux has XPMEM"),
+            ("kernel: icebp_is_a_debug_exception_of_the_program", "QEMU before 10 has no INT1"),
+        ] {
+            assert!(is_allowed(name, reason));
+            assert!(!is_allowed(name, "gcc is missing") && !is_allowed("module, Linux 6.12, programs: fork", reason));
+        }
     }
 }

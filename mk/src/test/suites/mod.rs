@@ -4,6 +4,7 @@ pub mod actors;
 pub mod advice;
 pub mod behaviour;
 pub mod calls;
+pub mod conformance;
 pub mod costs;
 pub mod hypervisors;
 pub mod io_node;

@@ -1,0 +1,195 @@
+//! The tests of what a program sees, the same with whole cores, with siblings and in boot mode.
+//!
+//! Every program of [`IN_MODES`] and [`CASES`] runs in every setting, unless [`EXCEPTIONS`] gives a reason against that.
+//! So a repair that brings its test cannot miss a setting. docs/testing.md shows the same list.
+
+use crate::build::{Builder, Flavor};
+use crate::machine::job::{self, Job, JobFile};
+use crate::machine::kvm;
+use crate::machine::qemu::{Machine, System};
+use crate::machine::split::Service;
+use crate::support::cache::sorted_names;
+use crate::support::progress::Step;
+use crate::test::harness::script::{self, Script};
+use crate::test::harness::suite::Run;
+use crate::test::modes;
+use crate::test::tally::Tally;
+use anyhow::Result;
+use fs_err as fs;
+use std::process::Command;
+use std::time::Duration;
+
+/// Programs that know nothing of Tacet. Each runs undecoupled, decoupled, and moved to and fro.
+const IN_MODES: &str = "linux-guest-patches/tests/modes";
+/// Programs that decouple themselves at the moment that matters. The first folder has their header.
+const CASES: [&str; 2] = ["decouple/tests/site/cases", "mk/tests/conformance"];
+
+pub const TIMEOUT: Duration = Duration::from_secs(3600);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Setting {
+    WholeCores,
+    Siblings,
+    BootMode,
+}
+
+/// A program, the settings to which it does not apply, and the reason.
+type Exception = (&'static str, &'static [Setting], &'static str);
+
+const MODULE: &[Setting] = &[Setting::WholeCores, Setting::Siblings];
+const SIBLINGS: &[Setting] = &[Setting::Siblings];
+const NO_HOTPLUG: &[Setting] = &[Setting::Siblings, Setting::BootMode];
+const BOOT_MODE: &[Setting] = &[Setting::BootMode];
+
+const EXCEPTIONS: &[Exception] = &[
+    ("cpu-number", MODULE, "/proc/PID/stat names the CPU of the thread's system calls"),
+    ("states", MODULE, "a decoupled thread counts as sleeping"),
+    ("time-namespace", MODULE, "perf's page-faults miss decoupled threads"),
+    ("xpmem", MODULE, "only the guest Linux has XPMEM"),
+    ("restartable", SIBLINGS, "rseq names the sibling; `threads` tests the restarts"),
+    ("masks-during-moves", NO_HOTPLUG, "Linux never runs on a compute core, so no CPU goes offline for a job"),
+    ("others-cpuset", NO_HOTPLUG, "Linux never runs on a compute core, so no job can be driven from one"),
+    ("cpu-limits", BOOT_MODE, "only cells limit decoupled threads, and other cgroups do not"),
+    ("later-limits", BOOT_MODE, "only cells limit decoupled threads, and other cgroups do not"),
+    ("moves-of-a-sleeper", BOOT_MODE, "there is no module whose references could be counted"),
+    ("recoupled-sleeper", BOOT_MODE, "there is no module whose references could be counted"),
+    ("facilities", BOOT_MODE, "the small guest Linux lacks BPF, keys and Landlock; `guest` runs it in the full one"),
+    ("protection-keys", BOOT_MODE, "the small guest Linux lacks io_uring; `guest` runs it in the full one"),
+    ("sleeping-calls", BOOT_MODE, "the small guest Linux lacks message queues; `guest` runs it in the full one"),
+    ("segments", BOOT_MODE, "the guest Linux lacks modify_ldt"),
+    ("tsc-forbidden", BOOT_MODE, "the guest Linux lacks PR_TSC_SIGSEGV"),
+];
+
+/// These programs run only with `--accel kvm`.
+const FAULTS_OF_QEMU: &[Exception] = &[
+    ("signal-frames", MODULE, "QEMU accepts a wrong MXCSR, also without the module"),
+    ("watchpoints", MODULE, "Debian's kernel hangs at these in QEMU, also without the module"),
+];
+
+/// Whether a skipped test is an exception with this reason.
+pub fn is_exception(test: &str, reason: &str) -> bool {
+    let mut all = EXCEPTIONS.iter().chain(FAULTS_OF_QEMU);
+    all.any(|&(program, _, known)| known == reason && test.ends_with(&format!(": {program}")))
+}
+
+/// The programs of one boot.
+pub struct Choice<'a> {
+    pub builder: &'a Builder<'a>,
+    pub setting: Setting,
+    /// The beginning of the tests' names.
+    pub title: &'a str,
+    /// A part of the names of the wanted tests.
+    pub filter: Option<&'a str>,
+}
+
+impl Choice<'_> {
+    fn wants(&self, test: &str) -> bool {
+        self.filter.is_none_or(|filter| format!("{}: {test}", self.title).contains(filter))
+    }
+
+    fn reason_against(&self, program: &str) -> Option<&'static str> {
+        let mut all = EXCEPTIONS.iter().chain(if kvm::is_real() { &[] } else { FAULTS_OF_QEMU });
+        Some(all.find(|(name, settings, _)| *name == program && settings.contains(&self.setting))?.2)
+    }
+
+    /// The programs of a folder that have one of the endings, and apply to the setting. The tally gets the exceptions.
+    fn programs(&self, folder: &str, endings: &[&str], tally: &mut Tally) -> Result<Vec<String>> {
+        let files = sorted_names(&self.builder.tree().root().join(folder))?;
+        let mut programs = Vec::from_iter(
+            files
+                .iter()
+                .filter_map(|file| endings.iter().find_map(|ending| file.strip_suffix(ending)))
+                .map(String::from),
+        );
+        programs.retain(|program| {
+            let reason = self.reason_against(program);
+            if let Some(reason) = reason.filter(|_| self.wants(program)) {
+                tally.leave_out(&format!("{}: {program}", self.title), reason);
+            }
+            reason.is_none()
+        });
+        Ok(programs)
+    }
+
+    /// The files and the command that run the programs of [`IN_MODES`]. Threads share a core only in boot mode.
+    pub fn in_modes(&self, tally: &mut Tally) -> Result<(Vec<JobFile>, String)> {
+        let programs = self.programs(IN_MODES, &[".c", ".py", ".sh"], tally)?;
+        let goes = |name: &str| {
+            let test = name.trim_start_matches("modes: ");
+            let applies = programs.iter().any(|program| test.starts_with(&format!("{program} ")));
+            applies && self.wants(test) && (self.setting == Setting::BootMode || !test.ends_with(" shared"))
+        };
+        modes::job_parts(self.builder, &self.builder.tree().root().join(IN_MODES), &goes)
+    }
+
+    fn cases(&self, tally: &mut Tally) -> Result<Vec<JobFile>> {
+        let (root, out) = (self.builder.tree().root(), tempfile::tempdir()?);
+        let (mut files, mut step) = (Vec::new(), Step::begin(self.builder.cache(), "the cases of conformance", 5)?);
+        for folder in CASES {
+            for program in self.programs(folder, &[".c"], tally)?.into_iter().filter(|program| self.wants(program)) {
+                let (mut command, built) = (Command::new("gcc"), out.path().join(&program));
+                command.args(["-O1", "-pthread", "-I", CASES[0], &format!("{folder}/{program}.c"), "-o"]).arg(&built);
+                step.run(command.current_dir(root), "gcc")?;
+                files.push((format!("cases/{program}"), fs::read(built)?));
+            }
+        }
+        step.done();
+        Ok(files)
+    }
+
+    /// The script and the files of all programs.
+    pub fn job(&self, tally: &mut Tally) -> Result<(Script, Vec<JobFile>)> {
+        let (mut files, in_modes) = self.in_modes(tally)?;
+        files.extend(self.cases(tally)?);
+        files.push(script::file(self.builder, "conformance/cases.sh")?);
+        Ok((Script::default().step("modes", &in_modes).step("cases", "sh cases.sh"), files))
+    }
+}
+
+/// With the small guest Linux. The module's settings are groups of `module::Tests`.
+pub fn boot_mode(run: &Run, tally: &mut Tally) -> Result<()> {
+    let (builder, title) = (&run.builder.with_flavor(Flavor::Small), "boot mode, conformance");
+    let (script, files) = Choice { builder, setting: Setting::BootMode, title, filter: run.filter }.job(tally)?;
+    let ((kernel, archive), image) = (builder.tacet_archive()?, builder.image()?);
+    let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
+    let (machine, files) = (run.shortcuts().machine(&Machine::new(3, "1G")), script.with_files(&files));
+    let job = Job { words: &run.shortcuts().words(""), ..Job::new(&machine, system, &image, &files, TIMEOUT) };
+    match job::succeed(&job, title) {
+        Ok(outcome) => script.read(&outcome, title, &|name| run.wants(name), tally),
+        Err(error) => tally.fail(&format!("{title}: the machine boots and powers off"), &format!("{error:#}")),
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::path::Path;
+
+    fn root() -> &'static Path {
+        Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+    }
+
+    #[test]
+    fn each_exception_names_a_program_that_runs_in_some_setting() {
+        for (program, settings, _) in EXCEPTIONS.iter().chain(FAULTS_OF_QEMU) {
+            let has_it = |folder: &&str| root().join(folder).join(format!("{program}.c")).exists();
+            assert!(CASES.iter().chain([&IN_MODES]).any(has_it) && settings.len() < 3, "{program}");
+        }
+    }
+
+    #[test]
+    fn the_manual_has_the_list_of_exceptions() {
+        let name = |setting: &Setting| match setting {
+            Setting::WholeCores => "whole cores",
+            Setting::Siblings => "siblings",
+            Setting::BootMode => "boot mode",
+        };
+        let rows = EXCEPTIONS.iter().chain(FAULTS_OF_QEMU).map(|(program, settings, reason)| {
+            format!("| `{program}` | {} | {reason} |\n", Vec::from_iter(settings.iter().map(name)).join(", "))
+        });
+        let table = format!("| program | not in | reason |\n|---|---|---|\n{}\n", String::from_iter(rows));
+        let page = fs::read_to_string(root().join("docs/testing.md")).unwrap();
+        assert!(page.contains(&table), "docs/testing.md must have this table:\n{table}");
+    }
+}
