@@ -367,7 +367,11 @@ static void check_words(const volatile uint64_t *words)
 {
 	uint64_t first = words[0];
 
-	shared->foreign += (first == SECRET || first == POISON) && words[1] == first;
+	if ((first != SECRET && first != POISON) || words[1] != first)
+		return;
+	/* Further calls would write to such pages, and the machine might not live to report it. */
+	shared->foreign++;
+	_exit(0);
 }
 
 /* Accesses a mapping. If it is gone or read-only, the access ends in a signal. */
@@ -547,7 +551,7 @@ static void fuzz(long calls)
 	for (i = 0; i < 3; i++)
 		devices[i] = open_device();
 	xpmem = open("/dev/xpmem", O_RDWR | O_CLOEXEC);
-	for (; calls--; shared->made++) {
+	for (; calls-- && !shared->foreign; shared->made++) {
 		switch (pick(24)) {
 		case 0:
 			read_sysfs();

@@ -33,6 +33,19 @@ races() {
 	done
 }
 
+# The same races, three times as long, while Linux checks each answer of the core.
+checked_races() {
+	local checking=/sys/module/decouple/parameters/check_local status=0
+	echo 1 >$checking || return
+	for actor in itself process thread; do
+		for seed in $(seq "$seeds"); do decouple -c "$core" ./race $actor $((100 + seed)) $((3 * actions)) || status=1; done
+	done
+	echo 0 >$checking && return $status
+}
+
+# checks COLUMN: the sum of the checks, or of the differences
+checks() { awk -v column="$1" '{ sum += $column } END { print sum }' /sys/kernel/decouple/local_checks; }
+
 # The line names the calls and the remedy. A program with few calls gets none.
 tells_costs() {
 	local copy=(dd if=/dev/zero of=/dev/null bs=1 count=6000 status=none)
@@ -70,6 +83,8 @@ decoupled() {
 		check "$2: no call misses an action of $actor" races $actor decouple -c "$core"
 	done
 	check "$2: no call misses an action of a decoupled thread" races spinner decouple --threads all -c "$3,$4"
+	check "$2: the races pass in the checking mode" checked_races
+	check "$2: Linux has agreed with $(checks 2) answers of the core" test "$(checks 2)" -gt "$actions" -a "$(checks 3)" = 0
 }
 
 confined_linux

@@ -47,6 +47,8 @@ static int choose(const int *weights, int count)
 
 /* Each program prefers one value of each argument. */
 static int favourites[OPERATIONS][4], slots;
+/* So many of the threads may move. Most real programs have only their main thread on a core. */
+static int movers;
 
 static struct step random_step(int actor, enum operation operation)
 {
@@ -58,6 +60,8 @@ static struct step random_step(int actor, enum operation operation)
 		step.arguments[j] = (random() % 2 ? favourites[operation][j] : random()) %
 				    (is_slot ? slots : operations[operation].arguments[j].range);
 	}
+	if (operation == MOVE)
+		step.arguments[0] %= movers;
 	return step;
 }
 
@@ -71,11 +75,14 @@ enum { PHRASE_STEPS = 6 };
  */
 static void add_phrase(struct step *steps)
 {
-	int user = random() % 2 ? 0 : random() % THREADS, other = (user + 1 + random() % (THREADS - 1)) % THREADS;
+	int user = random() % movers, other = (user + 1 + random() % (THREADS - 1)) % THREADS;
 
 	steps[0] = (struct step){ user, MOVE, { user, true, true } };
 	steps[1] = random_step(user, REST);
 	steps[2] = random_step(user, ONE_OF(LOOK, LOOK, LOOK, CLOCK, MASK));
+	/* Most looks should be of the kind that a core answers. */
+	if (steps[2].operation == LOOK && random() % 4)
+		steps[2] = (struct step){ user, LOOK, { random() % 2 ? BY_POLL : BY_PPOLL, (1 << slots) - 1, random() % 3, 20 } };
 	steps[3] = random() % 2 ? (struct step){ OUTSIDER, MOVE, { user, false, random() % 4 > 0 } } :
 				  random_step(OUTSIDER, ONE_OF(FEED, SEND, CLOCK));
 	steps[4] = random_step(other, ONE_OF(CLOSE, CLOSE, FEED, OPEN, TUNE, CLOCK, SEND));
@@ -100,6 +107,7 @@ void generate(struct program *program, unsigned int seed)
 	for (int i = 0; i < ACTORS; i++)
 		shares[i] = i ? random() % 4 : 4;
 	program->is_init = random() % 2;
+	movers = random() % 3 ? 1 : THREADS;
 	for (slots = 1 + random() % SLOTS; count < slots; count++) {
 		steps[count] = random_step(0, OPEN);
 		steps[count].arguments[0] = count;
