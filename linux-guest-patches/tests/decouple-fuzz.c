@@ -5,7 +5,7 @@
  * results. No call may have an effect on them.
  *
  * The user also enters the driver's mappings again in each way that Linux has, and reads them. No
- * mapping may show a page of another user, or a free one: boot with page_poison=1 to see those.
+ * mapping may show a page of another user, or a free one.
  *
  * decouple-fuzz [CALLS [SEED]]; exits 0 if all is well. Needs root, for two users.
  *
@@ -31,7 +31,7 @@
 #define SECONDS_OF_ONE	300
 /* Only the fuzzer's own requests map memory from this address on. */
 #define ZONE		0x100000000000UL
-/* Only root's processes write this word. Linux fills a free page with the other one. */
+/* Only root's processes write this word. Only free pages have the other one, as by page_poison=1. */
 #define SECRET		0x5ec2e75ec2e75ec2ULL
 #define POISON		0xaaaaaaaaaaaaaaaaULL
 /* A brief window of this size gives its pages up at once. */
@@ -67,15 +67,15 @@ static int64_t pick(int64_t below)
 	return (state * 0x2545f4914f6cdd1dULL >> 17) % below;
 }
 
-/* Fills fresh memory with secrets, at @address or anywhere. */
-static void *keep_secrets(void *address)
+/* Fresh memory, at @address or anywhere, with @word at the beginning of each page. */
+static void *filled_memory(void *address, uint64_t word)
 {
 	uint64_t *words = mmap(address, LARGE, PROT_READ | PROT_WRITE,
 			       MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	long i;
 
 	for (i = 0; i < LARGE / sizeof(*words); i += PAGE / sizeof(*words))
-		words[i] = words[i + 1] = SECRET;
+		words[i] = words[i + 1] = word;
 	return words;
 }
 
@@ -105,7 +105,7 @@ static void rank(int index)
 		if (x != WORDS / 2 || getppid() <= 1)
 			shared->wrong++;
 		if (word++ % 16 == 0)
-			munmap(keep_secrets(NULL), LARGE);
+			munmap(filled_memory(NULL, SECRET), LARGE);
 		/* Emulated cores share the host's, and the fuzzer needs most of that. */
 		usleep(5000);
 	}
@@ -535,6 +535,33 @@ static void share_with_child(int fd)
 	waitpid(pid, NULL, 0);
 }
 
+/*
+ * The life of a brief window onto a message's buffer, with random calls after the window has given
+ * the buffer up. Few kernels can poison free pages, so the fuzzer frees these with the poison in them.
+ */
+static void outlive_buffer(int fd)
+{
+	struct decouple_window window = {
+		.pid = getpid(), .flags = DECOUPLE_WINDOW_BRIEF | !!pick(4), .size = LARGE,
+		.address = (uintptr_t)filled_memory(NULL, POISON),
+	};
+	bool is_open = !ioctl(fd, DECOUPLE_WINDOW, &window);
+	int count;
+
+	munmap((void *)window.address, LARGE);
+	if (!is_open)
+		return;
+	shared->done++;
+	/* The driver unmaps the pages in their order. */
+	while (*(volatile uint64_t *)(window.window + LARGE) == POISON)
+		usleep(100);
+	keep_mapping((char *)window.window, LARGE + PAGE);
+	for (count = pick(8); count; count--) {
+		enter_again();
+		use_mapping();
+	}
+}
+
 /* The process of the ordinary user. At its end the kernel frees everything that it had. */
 static void fuzz(long calls)
 {
@@ -582,7 +609,10 @@ static void fuzz(long calls)
 			change_memory();
 			break;
 		case 18:
-			open_window(devices[0], getpid(), any_mapping());
+			if (pick(2))
+				open_window(devices[0], getpid(), any_mapping());
+			else
+				outlive_buffer(devices[0]);
 			break;
 		case 16:
 			if (!pick(16))
@@ -655,7 +685,7 @@ static int be_setuid_program(const char *address)
 {
 	char byte = geteuid() ? 'u' : 'r';
 
-	keep_secrets((void *)strtoul(address, NULL, 0));
+	filled_memory((void *)strtoul(address, NULL, 0), SECRET);
 	return write(0, &byte, 1) != 1 || read(0, &byte, 1) < 0;
 }
 
