@@ -31,6 +31,10 @@ static BUILD: LazyLock<()> = LazyLock::new(|| {
     compile("mpicc", "guest/src/mpi_spawn.c", "mpi_spawn", &[]);
     compile("mpicc", "guest/src/mpi_plugin.c", "mpi_plugin.so", &["-shared", "-fPIC"]);
     compile("mpicc", "host/mpi_fortran.c", "mpi_fortran", &["-lmpi_mpifh"]);
+    compile("mpicc", "host/mpi_early.c", "mpi_early.so", &["-shared", "-fPIC"]);
+    // The library has `main`, too.
+    compile("cc", folder().join("mpi_early.so").to_str().unwrap(), "mpi_early", &[]);
+    compile("cc", "host/probe.c", "probe", &[]);
     compile("cc", "guest/src/pthreads.c", "pthreads", &["-pthread"]);
     compile("cc", "guest/src/hello_static.c", "hello_static", &["-static"]);
     let library = Path::new(env!("CARGO_BIN_EXE_decouple")).parent().unwrap().to_str().unwrap();
@@ -363,13 +367,39 @@ fn mpi_that_is_loaded_late_counts() {
 }
 
 #[test]
-fn a_decoupled_rank_waits_quietly_and_what_it_starts_has_open_mpis_defaults() {
+fn a_rank_keeps_open_mpis_tick_and_its_users_settings() {
+    let mpirun = ["mpirun", "--oversubscribe", "--mca", "mpi_yield_when_idle", "1", "-n", "1"];
     let program = built("mpi_spawn");
-    let line = ["mpirun", "--oversubscribe", "-n", "1", env!("CARGO_BIN_EXE_decouple"), program.to_str().unwrap()];
-    let said = Machine::new().run(&line);
+    let said =
+        Machine::new().run(&[&mpirun[..], &[env!("CARGO_BIN_EXE_decouple"), program.to_str().unwrap()]].concat());
     let mut lines: Vec<&str> = said.out.lines().collect();
     lines.sort_unstable();
-    assert_eq!(lines, ["child tick -1 sum 3", "child tick -1 sum 3", "parent tick 100000 sum 3"], "{said:?}");
+    let [child, parent] = ["child tick -1 sum 3 yield 1", "parent tick -1 sum 3 yield 1"];
+    assert_eq!(lines, [child, child, parent], "{said:?}");
+}
+
+#[test]
+fn a_program_that_probes_for_mpi_finds_no_hook() {
+    let probe = built("probe");
+    let library = Path::new(env!("CARGO_BIN_EXE_decouple")).with_file_name("libdecouple_preload.so");
+    let symbols = Said::of(Command::new("nm").args(["-D", "--defined-only", "-j"]).arg(library).output().unwrap()).out;
+    assert!(symbols.lines().any(|name| name == "MPI_Init"), "{symbols}");
+    let (machine, probe) = (Machine::new(), [probe.to_str().unwrap()].into_iter().chain(symbols.lines()));
+    let on_linux = machine.run(&Vec::from_iter(probe.clone()));
+    assert!(on_linux.out.contains("pthread_create"), "{on_linux:?}");
+    for moment in ["--now", "--after-init"] {
+        let said = machine.run(&Vec::from_iter(["decouple", moment].into_iter().chain(probe.clone())));
+        assert_eq!(said.out, on_linux.out, "{}", said.err);
+    }
+}
+
+#[test]
+fn mpi_init_in_a_librarys_constructor_counts() {
+    let program = built("mpi_early");
+    let said =
+        Machine::new().run(&["mpirun", "-n", "1", env!("CARGO_BIN_EXE_decouple"), "-v", program.to_str().unwrap()]);
+    assert_eq!(said.status, 0, "{said:?}");
+    assert!(said.err.contains("decoupled onto core 1 after MPI_Init"), "{}", said.err);
 }
 
 #[test]

@@ -6,11 +6,19 @@
 
 use crate::{finalise, initialise, initialised, real};
 use libc::{c_int, c_void};
+use std::ffi::CStr;
 
 type Pointer = *mut c_void;
 
 /// MPI_SUCCESS of every MPI library.
 const SUCCESS: c_int = 0;
+
+/// The names of all hooks.
+pub fn names() -> impl Iterator<Item = &'static CStr> {
+    let mpi = [c"MPI_Init", c"MPI_Init_thread", c"MPI_Finalize", c"MPI_Session_init"];
+    let shmem = [c"shmem_init", c"shmem_init_thread", c"shmem_finalize"];
+    mpi.into_iter().chain(shmem).chain([FORTRAN_INIT, FORTRAN_INIT_THREAD, FORTRAN_FINALIZE].into_iter().flatten())
+}
 
 fn after(result: c_int) -> c_int {
     if result == SUCCESS {
@@ -78,7 +86,7 @@ pub extern "C" fn shmem_finalize() {
 
 /// A Fortran MPI_INIT(ierror): the error is an optional argument of `use mpi_f08`, where it may be null.
 macro_rules! fortran_init {
-    ($($name:ident $c_name:literal $profiled:literal),*) => {$(
+    ($($name:ident $c_name:literal $profiled:literal),*) => {const FORTRAN_INIT: [&CStr; 5] = [$($c_name),*]; $(
         #[unsafe(no_mangle)]
         pub extern "C" fn $name(error: *mut c_int) {
             // SAFETY: the binding that the MPI libraries give to Fortran's MPI_INIT.
@@ -91,7 +99,7 @@ macro_rules! fortran_init {
 
 /// A Fortran MPI_INIT_THREAD(required, provided, ierror).
 macro_rules! fortran_init_thread {
-    ($($name:ident $c_name:literal $profiled:literal),*) => {$(
+    ($($name:ident $c_name:literal $profiled:literal),*) => {const FORTRAN_INIT_THREAD: [&CStr; 5] = [$($c_name),*]; $(
         #[unsafe(no_mangle)]
         pub extern "C" fn $name(required: Pointer, provided: Pointer, error: *mut c_int) {
             // SAFETY: the binding that the MPI libraries give to Fortran's MPI_INIT_THREAD.
@@ -104,7 +112,7 @@ macro_rules! fortran_init_thread {
 
 /// A Fortran MPI_FINALIZE(ierror).
 macro_rules! fortran_finalize {
-    ($($name:ident $c_name:literal $profiled:literal),*) => {$(
+    ($($name:ident $c_name:literal $profiled:literal),*) => {const FORTRAN_FINALIZE: [&CStr; 5] = [$($c_name),*]; $(
         #[unsafe(no_mangle)]
         pub extern "C" fn $name(error: *mut c_int) {
             finalise();

@@ -1,7 +1,7 @@
 //! `libdecouple-preload.so`: decouples a program that `decouple` has started, from inside.
 //!
 //! Principles:
-//! 1. Without a plan in the environment it does nothing at all.
+//! 1. Without a plan in the environment it moves no thread.
 //! 2. Now, or from the end of MPI_Init to the beginning of MPI_Finalize: the plan says. The program's other
 //!    threads follow, if the plan has cores for them. MPI's helper threads stay on Linux.
 //! 3. Never silently undecoupled: a failure ends the program with status 125 (policy require) or is told on standard
@@ -17,6 +17,7 @@ mod hooks;
 mod inside;
 mod mark;
 mod memory;
+mod probes;
 mod real;
 mod settings;
 mod threads;
@@ -87,13 +88,17 @@ fn keeping_errno<R>(work: impl FnOnce() -> R) -> R {
 
 /// Runs when the dynamic linker has loaded the program, before its constructors and `main`.
 extern "C" fn start() {
+    keeping_errno(probes::hide_lone_hooks);
     keeping_errno(follow_plan);
 }
 
-fn follow_plan() {
+/// Reads the plan at the first call. A library's constructor can call MPI_Init before [`start`] has run.
+fn state() -> Option<&'static State> {
+    if let Some(state) = STATE.get() {
+        return Some(state);
+    }
     threads::mover();
-    let Ok(text) = std::env::var(plan::VARIABLE) else { return };
-    let plan: Plan = match text.parse() {
+    let plan: Plan = match std::env::var(plan::VARIABLE).ok()?.parse() {
         Ok(plan) => plan,
         Err(reason) => {
             say(&format!("{}: {reason}; only decouple sets this variable", plan::VARIABLE));
@@ -104,10 +109,14 @@ fn follow_plan() {
         memory::share_heap();
     }
     let mark = Mark::open(&plan);
-    let (when, chosen) = (plan.when, plan.pid == getpid());
     // `decouple` has checked these variables.
     let launch = rank::detect(|name| std::env::var(name).ok()).unwrap_or_default();
-    let state = STATE.get_or_init(|| State { plan, mark, launch });
+    Some(STATE.get_or_init(|| State { plan, mark, launch }))
+}
+
+fn follow_plan() {
+    let Some(state) = state() else { return };
+    let (when, chosen) = (state.plan.when, state.plan.pid == getpid());
     match when {
         When::Now if chosen => decouple_caller("at its start"),
         When::AfterInit if chosen => exit::watch(),
@@ -121,12 +130,11 @@ fn follow_plan() {
 #[unsafe(link_section = ".init_array")]
 static START: extern "C" fn() = start;
 
-/// Calls the real MPI_Init, with the settings for a quiet MPI library if the caller is or will be
-/// decoupled.
+/// Calls the real MPI_Init, with the [`settings`] if the caller is or will be decoupled.
 fn initialise<R>(init: impl FnOnce() -> R) -> R {
     let decoupled = |state: &State| state.plan.when == When::AfterInit || TRIED.load(Ordering::Relaxed);
     let alone = |state: &State| state.plan.manner.per_core == 1;
-    let _settings = STATE.get().filter(|state| decoupled(state)).map(|state| settings::Settings::lend(alone(state)));
+    let _settings = state().filter(|state| decoupled(state)).map(|state| settings::Settings::lend(alone(state)));
     if STATE.get().is_some_and(|state| decoupled(state) && !state.plan.steady) {
         // Without this step the move only takes longer.
         let _ = Device::open().map(|device| device.prepare());

@@ -8,12 +8,29 @@ type Dlsym = unsafe extern "C" fn(*mut c_void, *const c_char) -> *mut c_void;
 
 /// glibc's own `dlsym`. Checkpointers wrap that function, and RTLD_NEXT would then mean "behind the wrapper", which can
 /// be this library again.
-fn own_dlsym() -> Dlsym {
+pub fn own_dlsym() -> Dlsym {
     // SAFETY: valid strings, and the type of that function. A wrapper has no such version.
     unsafe {
         let address = libc::dlvsym(libc::RTLD_DEFAULT, c"dlsym".as_ptr(), c"GLIBC_2.2.5".as_ptr());
         if address.is_null() { libc::dlsym } else { std::mem::transmute::<*mut c_void, Dlsym>(address) }
     }
+}
+
+/// Whether a library behind this one defines `name` now.
+pub fn is_defined(name: &CStr) -> bool {
+    // SAFETY: dlsym with a valid string.
+    !unsafe { own_dlsym()(libc::RTLD_NEXT, name.as_ptr()) }.is_null()
+}
+
+/// Whether an address lies in this library.
+pub fn is_own(address: *const c_void) -> bool {
+    // SAFETY: all-zero is a valid record, which dladdr fills if it knows the address.
+    let base = |address| unsafe {
+        let mut info: libc::Dl_info = std::mem::zeroed();
+        libc::dladdr(address, &raw mut info);
+        info.dli_fbase
+    };
+    base(address) == base(is_own as *const c_void)
 }
 
 /// The next definition of `name` behind this library, as a function pointer of type `F`. Ends the program if there is
@@ -37,7 +54,8 @@ pub unsafe fn next<F: Copy>(name: &CStr, profiled: &CStr) -> F {
         address = in_loaded_objects(&other);
     }
     if address.is_null() {
-        say(&format!("no MPI library defines {} or {}", name.to_string_lossy(), profiled.to_string_lossy()));
+        let (name, profiled) = (name.to_string_lossy(), profiled.to_string_lossy());
+        say(&format!("no library defines {name} or {profiled}: link one, or start the program and use `decouple -p`"));
         give_up();
     }
     // SAFETY: the sizes agree (above), and the caller vouches for the type.

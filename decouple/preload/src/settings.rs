@@ -1,50 +1,38 @@
-//! Settings for Open MPI in a rank that is about to be decoupled. They are in the environment only
-//! while MPI_Init reads it:
+//! The one setting that Open MPI gets from Tacet: whether a waiting rank yields its CPU.
 //!
-//! MPI_Comm_spawn passes OMPI_MCA_* variables on to processes that share service cores, and must
-//! yield there.
+//! Open MPI yields when it counts more ranks than CPUs, and it does not count compute cores that are offline for Linux.
+//! The variable is in the environment only while MPI_Init reads it. MPI_Comm_spawn would otherwise pass it on to
+//! processes that may share a service core, and must yield there.
 
 use std::env;
 use std::ffi::OsString;
 
-/// Always set: "0" if the rank has its core for itself, "1" if ranks share cores and must yield.
 const YIELD: &str = "OMPI_MCA_mpi_yield_when_idle";
 
-/// Set unless the user has: microseconds between two checks for new TCP connections while the rank
-/// waits. Each check is a system call. Open MPI's default is 10 ms. Without these checks,
-/// MPI_Comm_spawn and ranks on other nodes would wait for a minute.
-const TICK_RATE: (&str, &str) = ("OMPI_MCA_mpi_event_tick_rate", "100000");
-
-/// The changed variables with their old values, which are restored when this is dropped.
-pub struct Settings(Vec<(&'static str, Option<OsString>)>);
+/// The variable's old value, which is restored when this is dropped.
+pub struct Settings(Option<OsString>);
 
 impl Settings {
-    /// Changes the variables for a caller of MPI_Init. `alone`: it will have its core for itself.
+    /// Sets the variable for a caller of MPI_Init. A rank that will be `alone` on its core keeps the user's value. Ranks
+    /// that take turns on a core must yield, or each would wait for the end of the other's time slice.
     pub fn lend(alone: bool) -> Self {
-        let mut changes = vec![(YIELD, if alone { "0" } else { "1" })];
-        if env::var_os(TICK_RATE.0).is_none() {
-            changes.push(TICK_RATE);
+        let before = env::var_os(YIELD);
+        if !alone || before.is_none() {
+            // SAFETY: MPI_Init itself changes the environment (Open MPI's does), so a program that calls it lets no
+            // other thread read the environment meanwhile.
+            unsafe { env::set_var(YIELD, if alone { "0" } else { "1" }) };
         }
-        let change = |(name, value)| {
-            let before = env::var_os(name);
-            // SAFETY: MPI_Init itself changes the environment (Open MPI's does), so a program that calls it lets no other thread
-            // read the environment meanwhile.
-            unsafe { env::set_var(name, value) };
-            (name, before)
-        };
-        Self(changes.into_iter().map(change).collect())
+        Self(before)
     }
 }
 
 impl Drop for Settings {
     fn drop(&mut self) {
-        for (name, before) in &self.0 {
-            // SAFETY: as in `lend`: MPI_Init has not returned to the program yet.
-            unsafe {
-                match before {
-                    Some(value) => env::set_var(name, value),
-                    None => env::remove_var(name),
-                }
+        // SAFETY: as in `lend`: MPI_Init has not returned to the program yet.
+        unsafe {
+            match &self.0 {
+                Some(value) => env::set_var(YIELD, value),
+                None => env::remove_var(YIELD),
             }
         }
     }
