@@ -367,6 +367,9 @@ static int reserve(struct decouple_file *file,
 	unsigned long flags;
 	int err = check_cpuset(request);
 
+	for_each_decouple_core(core)
+		if (!err && wanted(request, core) && !READ_ONCE(core->reserved))
+			decouple_reclaim(core);
 	decouple_lock_table(flags);
 	err = decouple_cell_of(current) ? -EPERM : check_cores(request) ?: err;
 	if (err)

@@ -223,6 +223,7 @@ void decouple_give_back(void);
 bool decouple_lends(struct decouple_core *core, struct task_struct *task);
 
 /* team/ */
+void decouple_reclaim(struct decouple_core *core);
 void decouple_borrow(struct task_struct *task, int wanted, struct decouple_file *file,
 		     const struct cpumask *allowed);
 

@@ -6,6 +6,7 @@
 #include <linux/slab.h>
 #include <linux/uaccess.h>
 #include "core/core.h"
+#include "usage/usage.h"
 #include "placement.h"
 
 struct survey {
@@ -14,15 +15,18 @@ struct survey {
 };
 
 /*
- * True if the thread of @core cannot run, and so would give way to @task. The manager of cells
- * moves their threads itself. decouple_lock is held.
+ * True if the thread of @core would give way to @task: it cannot run, or has outlived its command,
+ * so that no user waits for it. The manager of cells moves their threads itself. decouple_lock is
+ * held.
  */
 bool decouple_lends(struct decouple_core *core, struct task_struct *task)
 {
 	struct task_struct *occupant = decouple_occupant(core);
 
-	return occupant && decouple_is_halted(occupant) && !decouple_is_halted(task) &&
-	       !decouple_cell_of(occupant);
+	if (!occupant || decouple_is_halted(task) || decouple_cell_of(occupant))
+		return false;
+	return decouple_is_halted(occupant) ||
+	       (decouple_has_outlived(occupant) && !decouple_has_outlived(task));
 }
 
 /* decouple_lock is held. */

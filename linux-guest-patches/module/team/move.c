@@ -434,8 +434,29 @@ static struct decouple_core *find_lender(struct task_struct *task, int wanted,
 	return found;
 }
 
+/*
+ * Brings the thread of @core back to Linux if it has outlived its command. The thread does not
+ * take that core back: its job's watcher looks for a free one.
+ */
+void decouple_reclaim(struct decouple_core *core)
+{
+	struct task_struct *task;
+
+	spin_lock(&decouple_lock);
+	task = decouple_occupant(core);
+	if (task && decouple_has_outlived(task) && !decouple_cell_of(task))
+		get_task_struct(task);
+	else
+		task = NULL;
+	spin_unlock(&decouple_lock);
+	if (task) {
+		decouple_bring_back(task);
+		put_task_struct(task);
+	}
+}
+
 /**
- * decouple_borrow() - to call before a claim: a stopped or frozen thread gives way if necessary
+ * decouple_borrow() - to call before a claim: a thread that lends its core gives way if necessary
  * @task: the thread that wants a core
  * @wanted: the core, or DECOUPLE_CORE_ANY
  * @file: as for decouple_claim()
@@ -452,7 +473,10 @@ void decouple_borrow(struct task_struct *task, int wanted, struct decouple_file 
 	lender = core ? get_task_struct(core->seats->task) : NULL;
 	spin_unlock(&decouple_lock);
 	if (lender) {
-		decouple_displace(lender, core->seats, true);
+		if (decouple_is_halted(lender))
+			decouple_displace(lender, core->seats, true);
+		else
+			decouple_reclaim(core);
 		put_task_struct(lender);
 	}
 }

@@ -253,6 +253,14 @@ bool decouple_is_in_job(struct task_struct *task)
 	return is_in;
 }
 
+/* True if the first process of @task's job has ended. decouple_lock is held. */
+bool decouple_has_outlived(struct task_struct *task)
+{
+	struct decouple_job *job = job_of(task);
+
+	return job && job->events & DECOUPLE_JOB_ENDED;
+}
+
 /* The watcher must not undo what a user or the program has asked for. */
 void decouple_note_return(struct task_struct *task)
 {

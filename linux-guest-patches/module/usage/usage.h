@@ -25,6 +25,7 @@ void decouple_note_hindrance(struct task_struct *task, u32 cause);
 void decouple_note_return(struct task_struct *task);
 void decouple_close_job(struct decouple_file *file);
 bool decouple_is_in_job(struct task_struct *task);
+bool decouple_has_outlived(struct task_struct *task);
 pid_t decouple_job_number(struct task_struct *task);
 bool decouple_review_jobs(void);
 

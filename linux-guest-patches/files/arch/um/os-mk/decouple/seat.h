@@ -224,6 +224,7 @@ static inline long decouple_own_ioctl(struct decouple_file *file, unsigned int c
 static inline void decouple_note_detach(struct task_struct *task, u32 flags) { }
 static inline void decouple_drop_contexts(struct task_struct *task) { }
 static inline void decouple_end_job(struct decouple_file *file) { }
+static inline void decouple_reclaim(struct decouple_core *core) { }
 static inline void decouple_borrow(struct task_struct *task, int wanted, struct decouple_file *file,
 				   const struct cpumask *allowed) { }
 
