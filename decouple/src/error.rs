@@ -113,12 +113,6 @@ pub enum Error {
     TooFewFree { threads: usize, free: usize, pool: CoreList },
     #[error("local MPI rank {rank}{ranks} needs {threads} compute cores, one for each thread: there are only {have} ({pool}) for all ranks; start fewer ranks, or fewer threads (--threads N, OMP_NUM_THREADS)", ranks = of_ranks(ranks))]
     TooManyRankThreads { rank: u32, ranks: Option<u32>, threads: usize, have: usize, pool: CoreList },
-    #[error(
-        "the launcher does not say how many ranks share this node's cores: say --threads N, or set OMP_NUM_THREADS"
-    )]
-    UnknownShare,
-    #[error("the environment says {name}={value}, which is not a rank")]
-    Rank { name: &'static str, value: String },
     #[error("there is no process with PID {0}")]
     NoSuchProcess(i32),
     #[error("process {pid} has no thread with TID {tid}")]
@@ -195,11 +189,7 @@ impl Error {
         match self {
             Error::NotTacet => libc::ENOSYS,
             Error::NoComputeCores(_) | Error::NoSuchCore { .. } => libc::ENODEV,
-            Error::List { .. }
-            | Error::ServiceCore { .. }
-            | Error::Rank { .. }
-            | Error::Usage(_)
-            | Error::UnknownShare => libc::EINVAL,
+            Error::List { .. } | Error::ServiceCore { .. } | Error::Usage(_) => libc::EINVAL,
             Error::Busy { .. } | Error::AllBusy(_) | Error::ForeignReservation { .. } => libc::EBUSY,
             Error::TooManyRanks { .. }
             | Error::Full { .. }

@@ -14,8 +14,6 @@
 extern crate anstream;
 
 pub mod abi;
-pub mod auto;
-pub mod block;
 pub mod choice;
 pub mod driver;
 pub mod error;

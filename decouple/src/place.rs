@@ -1,8 +1,7 @@
-//! Chooses a thread's core, and decouples the thread.
+//! Moves a thread to a core that [`crate::choice`] has chosen, or back to Linux, and puts refusals into words.
 
 use crate::driver::Driver;
 use crate::error::{Busy, Error};
-use crate::rank::{Binding, LocalRank};
 use crate::state::{Machine, Sysfs};
 use cores::CoreList;
 use std::io;
@@ -46,71 +45,12 @@ impl Target {
     }
 }
 
-/// The CPUs that the user chose for the calling thread before it was to be decoupled.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Affinity {
-    pub cores: CoreList,
-    /// Whether a launcher gave each rank its own CPUs.
-    pub of_rank: bool,
-}
-
-/// The cores to try, in order. An MPI rank gets exactly one, at its own position in the pool, so
-/// that placement is the same in every run. Any other thread takes the first free core. The pool
-/// consists of the cores that are `wanted`; otherwise of those of the `reservation`, or of all
-/// compute cores, narrowed by the `affinity`.
-pub fn candidates(
-    machine: &Machine,
-    wanted: Option<&CoreList>,
-    rank: Option<LocalRank>,
-    affinity: Option<&Affinity>,
-    reservation: Option<i32>,
-) -> Result<CoreList, Error> {
-    machine.require_compute()?;
-    let mut pool = pool(machine, wanted, reservation)?;
-    if let Some(affinity) = affinity.filter(|_| wanted.is_none()) {
-        let named = pool.as_slice().iter().copied().filter(|core| affinity.cores.contains(*core)).collect::<Vec<_>>();
-        let all = named.len() == pool.as_slice().len();
-        match (named.is_empty(), affinity.of_rank) {
-            // Launchers count all cores of the machine, so the first ranks may be bound to service
-            // cores. Such a rank takes a core from the end of the pool, to which no other rank is
-            // bound.
-            (true, true) => {
-                return Ok(CoreList::new(pool.as_slice().iter().rev().copied().collect()).unwrap_or_default());
-            }
-            (false, true) if !all => return Ok(CoreList::new(named).unwrap_or_default()),
-            (false, false) => pool = CoreList::new(named).unwrap_or_default(),
-            _ => {}
-        }
-    }
-    let Some(LocalRank { rank, of }) = rank else { return Ok(pool) };
-    let have = pool.as_slice().len();
-    match pool.as_slice().get(rank as usize) {
-        Some(core) => Ok(CoreList::new(vec![*core]).unwrap_or_default()),
-        None => Err(Error::TooManyRanks { rank, ranks: of, have, per_core: 1, pool }),
-    }
-}
-
-/// The affinity of the calling thread, if the user chose it: by options of the launcher, or by
-/// `taskset` with compute cores.
-pub fn chosen_affinity(binding: Binding, sysfs: &Sysfs) -> Option<Affinity> {
-    let cores = match binding {
-        Binding::Unasked => None,
-        // The system call leaves out the cores that the module has borrowed at this moment.
-        _ if sysfs.is_module() => sysfs.own_allowed_cpus(),
-        _ => affinity(),
-    };
-    // A launcher has bound a rank if it has given the rank another mask than its own.
-    let launchers = || crate::rank::launcher(sysfs, std::process::id() as i32).and_then(affinity_of);
-    let of_rank = binding == Binding::Asked || launchers().is_some_and(|theirs| Some(theirs) != affinity());
-    Some(Affinity { cores: cores?, of_rank })
-}
-
 /// The CPUs that the calling thread may run on.
 pub fn affinity() -> Option<CoreList> {
     affinity_of(0)
 }
 
-fn affinity_of(tid: i32) -> Option<CoreList> {
+pub(crate) fn affinity_of(tid: i32) -> Option<CoreList> {
     // SAFETY: all-zero is a valid set, and the call writes at most its size.
     let set = unsafe {
         let mut set: libc::cpu_set_t = std::mem::zeroed();
@@ -134,33 +74,6 @@ pub fn set_affinity(cores: &CoreList) -> std::io::Result<()> {
     match unsafe { libc::syscall(libc::SYS_sched_setaffinity, 0, size_of_val(words.as_slice()), words.as_ptr()) } {
         0 => Ok(()),
         _ => Err(std::io::Error::last_os_error()),
-    }
-}
-
-fn pool(machine: &Machine, wanted: Option<&CoreList>, reservation: Option<i32>) -> Result<CoreList, Error> {
-    if let Some(list) = wanted {
-        machine.check(list)?;
-        return Ok(list.clone());
-    }
-    let Some(holder) = reservation else { return Ok(machine.compute_list()) };
-    let reserved: Vec<u32> =
-        machine.compute.iter().filter(|core| core.reserved_by == Some(holder)).map(|core| core.core).collect();
-    match reserved.is_empty() {
-        true => Err(Error::ReservationGone(holder)),
-        false => Ok(CoreList::new(reserved).unwrap_or_default()),
-    }
-}
-
-/// The cores that have room for another thread if `per_core` threads may share one. The emptiest
-/// come first.
-pub fn with_room(machine: &Machine, cores: &CoreList, per_core: u32) -> Result<CoreList, Error> {
-    let threads = |core: &u32| machine.core(*core).map_or(0, |core| core.threads.len());
-    let mut room: Vec<u32> =
-        cores.as_slice().iter().copied().filter(|core| threads(core) < per_core as usize).collect();
-    room.sort_by_key(threads);
-    match room.is_empty() {
-        true => Err(Error::Full { cores: cores.clone(), per_core }),
-        false => Ok(CoreList::new(room).unwrap_or_default()),
     }
 }
 

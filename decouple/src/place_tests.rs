@@ -1,9 +1,11 @@
 use super::*;
+use crate::choice::{Affinity, candidates, with_room};
+use crate::rank::LocalRank;
 use crate::reservation;
 use crate::testing::{FakeDriver, FakeMachine};
 
 fn rank(rank: u32) -> Option<LocalRank> {
-    Some(LocalRank { rank, of: None })
+    Some(LocalRank { rank, of: None, is_guess: false })
 }
 
 fn list(text: &str) -> CoreList {
@@ -31,6 +33,12 @@ fn a_rank_gets_the_core_at_its_place() {
 }
 
 #[test]
+fn a_rank_that_may_count_other_nodes_too_tries_all_cores() {
+    let guess = Some(LocalRank { rank: 5, of: Some(8), is_guess: true });
+    assert_eq!(candidates(&two_cores().machine(), None, guess, None, None).unwrap(), list("2,1"));
+}
+
+#[test]
 fn a_binding_is_followed_where_it_names_some_of_the_cores() {
     let machine = FakeMachine::new(&[1, 2, 3]).machine();
     let cores = |text, of_rank, number| {
@@ -48,7 +56,7 @@ fn a_binding_is_followed_where_it_names_some_of_the_cores() {
 
 #[test]
 fn more_ranks_than_cores_is_an_error_with_the_numbers() {
-    let one_too_many = Some(LocalRank { rank: 2, of: Some(3) });
+    let one_too_many = Some(LocalRank { rank: 2, of: Some(3), is_guess: false });
     let text = refused(candidates(&two_cores().machine(), None, one_too_many, None, None));
     assert_eq!(
         text,

@@ -36,6 +36,13 @@ pub enum Threads {
     Count(u32),
 }
 
+impl Threads {
+    /// The number of threads, if the user has given one.
+    pub fn count(self) -> Option<usize> {
+        if let Threads::Count(count) = self { Some(count as usize) } else { None }
+    }
+}
+
 /// When the thread is decoupled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
@@ -68,6 +75,8 @@ pub struct Plan {
     pub threads: Threads,
     /// The cores to try, in this order.
     pub cores: CoreList,
+    /// Without `auto`: the rest of the list, for a thread of a rank whose core another rank has taken.
+    pub spare: CoreList,
     pub reservation: Option<i32>,
     /// Memory that the heap gets when the program is decoupled.
     pub memory: Option<Memory>,
@@ -147,6 +156,9 @@ impl fmt::Display for Plan {
             Mark::File { fd, inode } => write!(f, " mark={fd}:{inode}")?,
         }
         write!(f, " verbose={} heap={}", u8::from(self.verbose), self.keeps_heap)?;
+        if !self.spare.is_empty() {
+            write!(f, " spare={}", self.spare)?;
+        }
         self.cpus.map_or(Ok(()), |cpus| write!(f, " cpus={cpus}"))?;
         write!(f, " auto={} follow={} steady={}", self.auto, self.follows_work, self.steady)?;
         self.reservation.map_or(Ok(()), |holder| write!(f, " reservation={holder}"))?;
@@ -183,6 +195,7 @@ impl FromStr for Plan {
             policy: parse(get("policy"), "policy")?,
             threads: parse(get("threads"), "threads")?,
             cores: parse(get("cores"), "cores")?,
+            spare: get("spare").map(|spare| parse(Some(spare), "spare")).transpose()?.unwrap_or_default(),
             reservation: get("reservation").map(|holder| parse(Some(holder), "reservation")).transpose()?,
             memory: get("memory").map(|memory| parse(Some(memory), "memory")).transpose()?,
             manner: Manner {
@@ -212,6 +225,7 @@ mod tests {
             policy: Policy::Prefer,
             threads: Threads::Count(2),
             cores: "2,1".parse().unwrap(),
+            spare: "4,3".parse().unwrap(),
             reservation: Some(9),
             memory: Some(Memory { bytes: 1 << 30, node: Some(1) }),
             manner: Manner { local_calls: false, per_core: 4, slice_us: 500 },
@@ -235,6 +249,7 @@ mod tests {
             verbose: false,
             mark: Mark::Unneeded,
             cpus: None,
+            spare: CoreList::default(),
             threads: Threads::All,
             ..plan()
         };

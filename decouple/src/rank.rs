@@ -1,6 +1,5 @@
 //! Finds a process's rank on this node, from the variables that its launcher sets.
 
-use crate::error::Error;
 use crate::state::Sysfs;
 
 /// Position among the ranks of one job on this node.
@@ -10,6 +9,8 @@ pub struct LocalRank {
     pub rank: u32,
     /// Number of the job's ranks on this node, if the launcher tells it.
     pub of: Option<u32>,
+    /// The numbers may count ranks of other nodes, or leave out ranks of this one. They refuse no job then.
+    pub is_guess: bool,
 }
 
 /// The launcher's information about this process.
@@ -35,16 +36,35 @@ pub enum Binding {
     Asked,
 }
 
-/// (rank, number of ranks here, set by an MPI launcher only), the most specific first: `mpirun` inside a Slurm job sets
-/// its own beside Slurm's. PMI_RANK is the rank in the whole job, which is the local one on one node.
-const VARIABLES: [(&str, Option<&str>, bool); 6] = [
-    ("OMPI_COMM_WORLD_LOCAL_RANK", Some("OMPI_COMM_WORLD_LOCAL_SIZE"), true),
-    ("MPI_LOCALRANKID", Some("MPI_LOCALNRANKS"), true),
-    ("MV2_COMM_WORLD_LOCAL_RANK", Some("MV2_COMM_WORLD_LOCAL_SIZE"), true),
-    ("PALS_LOCAL_RANKID", None, true),
-    ("SLURM_LOCALID", None, false),
-    ("PMI_RANK", Some("PMI_SIZE"), true),
+/// What a launcher's pair of variables says.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    /// The position on this node, in a job of MPI.
+    Mpi,
+    /// The position on this node, of any program.
+    Task,
+    /// A position of any program that may count other nodes, or be another tool's.
+    Guess,
+}
+
+/// (rank, number of ranks, meaning), the most specific first: `mpirun` inside a Slurm job sets its own beside Slurm's.
+const VARIABLES: [(&str, Option<&str>, Source); 8] = [
+    // torchrun's
+    ("LOCAL_RANK", Some("LOCAL_WORLD_SIZE"), Source::Guess),
+    ("OMPI_COMM_WORLD_LOCAL_RANK", Some("OMPI_COMM_WORLD_LOCAL_SIZE"), Source::Mpi),
+    ("MPI_LOCALRANKID", Some("MPI_LOCALNRANKS"), Source::Mpi),
+    ("MV2_COMM_WORLD_LOCAL_RANK", Some("MV2_COMM_WORLD_LOCAL_SIZE"), Source::Mpi),
+    ("PALS_LOCAL_RANKID", Some("PALS_LOCAL_SIZE"), Source::Mpi),
+    ("FLUX_TASK_LOCAL_ID", None, Source::Guess),
+    ("SLURM_LOCALID", None, Source::Task),
+    ("PMI_RANK", Some("PMI_SIZE"), Source::Guess),
 ];
+
+/// No job has more ranks than this.
+const MAX_RANKS: u32 = 1 << 24;
+
+/// Variables of a worker of MPI_Comm_spawn. Its local rank does not count its parents.
+const SPAWNED: [&str; 2] = ["OMPI_PARENT_PORT", "PMI_SPAWNED"];
 
 /// Variables that every process of an MPI job has, even if its local rank is not told.
 const MPI_MARKS: [&str; 3] = ["PMIX_RANK", "PMI_RANK", "PMI_FD"];
@@ -82,32 +102,76 @@ fn binding(get: &impl Fn(&str) -> Option<String>) -> Binding {
     }
 }
 
-/// Reads the launcher's variables through `get`. A value that is not a number is an error, not a guess.
-pub fn detect(get: impl Fn(&str) -> Option<String>) -> Result<Launch, Error> {
-    // In the script of a batch job Slurm sets SLURM_LOCALID too, but no task has been started yet.
-    let slurm_task = get("SLURM_STEP_ID").is_some() || get("SLURM_STEPID").is_some();
-    let marked = MPI_MARKS.iter().any(|name| get(name).is_some());
-    let (binding, threads) = (binding(&get), threads(&get));
-    for (name, size, mpi) in VARIABLES {
-        if name == "SLURM_LOCALID" && !slurm_task {
-            continue;
-        }
-        if let Some(value) = get(name) {
-            let rank = number(name, value)?;
-            let of = match size.and_then(|size| get(size).map(|value| (size, value))) {
-                Some((size, value)) => Some(number(size, value)?),
-                None => None,
-            };
-            return Ok(Launch { local: Some(LocalRank { rank, of }), mpi: mpi || marked, binding, threads });
+/// Whether a variable of [`VARIABLES`] is a launcher's. In the script of a batch job Slurm sets SLURM_LOCALID too, but
+/// no task has been started yet. Many scripts set LOCAL_RANK alone.
+fn is_in_force(name: &str, get: &impl Fn(&str) -> Option<String>) -> bool {
+    match name {
+        "SLURM_LOCALID" => get("SLURM_STEP_ID").or_else(|| get("SLURM_STEPID")).is_some(),
+        "LOCAL_RANK" => get("LOCAL_WORLD_SIZE").is_some(),
+        _ => true,
+    }
+}
+
+/// The position that a pair of variables gives, or the reason why it is absurd.
+fn position(
+    name: &str,
+    size: Option<&str>,
+    get: &impl Fn(&str) -> Option<String>,
+) -> Result<(u32, Option<u32>), String> {
+    let number = |name: &str| {
+        let value = get(name).unwrap_or_default();
+        value.parse().ok().filter(|&number| number < MAX_RANKS).ok_or(format!("{name}={value} is no number of a rank"))
+    };
+    let rank = number(name)?;
+    let Some(size) = size.filter(|size| get(size).is_some()) else { return Ok((rank, None)) };
+    match number(size)? {
+        of if rank < of => Ok((rank, Some(of))),
+        of => Err(format!("{name}={rank} is not below {size}={of}")),
+    }
+}
+
+/// Flux tells no number of local tasks, but spreads them evenly by default.
+fn tasks_of_flux(get: &impl Fn(&str) -> Option<String>) -> Option<u32> {
+    let number = |name| get(name)?.parse::<u32>().ok().filter(|number| (1..MAX_RANKS).contains(number));
+    Some(number("FLUX_JOB_SIZE")?.div_ceil(number("FLUX_JOB_NNODES")?))
+}
+
+/// Reads the launcher's variables through `get`. Absurd ones are left out, and the second result has the reasons.
+pub fn detect(get: impl Fn(&str) -> Option<String>) -> (Launch, Vec<String>) {
+    let mpi = MPI_MARKS.iter().any(|name| get(name).is_some());
+    let (mut launch, mut ignored) =
+        (Launch { local: None, mpi, binding: binding(&get), threads: threads(&get) }, Vec::new());
+    for (name, size, source) in
+        VARIABLES.into_iter().filter(|(name, ..)| get(name).is_some() && is_in_force(name, &get))
+    {
+        match position(name, size, &get) {
+            Ok((rank, of)) => {
+                let of = if name == "FLUX_TASK_LOCAL_ID" { tasks_of_flux(&get).filter(|&of| rank < of) } else { of };
+                let is_spawned = SPAWNED.iter().any(|name| get(name).is_some_and(|value| value != "0"));
+                launch.local = Some(LocalRank { rank, of, is_guess: source == Source::Guess || is_spawned });
+                launch.mpi |= source == Source::Mpi;
+                break;
+            }
+            Err(reason) => ignored.push(reason),
         }
     }
-    Ok(Launch { local: None, mpi: marked, binding, threads })
+    (launch, ignored)
+}
+
+impl Launch {
+    /// The calling process's own. `decouple` has warned of absurd variables.
+    pub fn own() -> Self {
+        detect(|name| std::env::var(name).ok()).0
+    }
 }
 
 /// The process that has started the rank of which `pid` is a part: its first ancestor without this rank's variable.
 pub fn launcher(sysfs: &Sysfs, pid: i32) -> Option<i32> {
     const MAX_WRAPPERS: usize = 100;
-    let own = VARIABLES.iter().find_map(|(name, ..)| Some(format!("{name}={}", std::env::var(name).ok()?)))?;
+    let get = |name: &str| std::env::var(name).ok();
+    let own = VARIABLES
+        .iter()
+        .find_map(|(name, ..)| Some(format!("{name}={}", get(name).filter(|_| is_in_force(name, &get))?)))?;
     let ancestors = std::iter::successors(sysfs.parent(pid), |&pid| sysfs.parent(pid));
     ancestors.take(MAX_WRAPPERS).find(|&pid| pid > 0 && !sysfs.has_variable(pid, &own))
 }
@@ -123,38 +187,44 @@ pub fn abort_job(status: i32) {
     }
 }
 
-fn number(name: &'static str, value: String) -> Result<u32, Error> {
-    value.parse().map_err(|_| Error::Rank { name, value })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn with(environment: &[(&str, &str)]) -> Result<Launch, Error> {
+    fn with(environment: &[(&str, &str)]) -> Launch {
+        with_warnings(environment).0
+    }
+
+    fn with_warnings(environment: &[(&str, &str)]) -> (Launch, Vec<String>) {
         detect(|name| environment.iter().find(|(n, _)| *n == name).map(|(_, value)| value.to_string()))
     }
 
     fn rank(environment: &[(&str, &str)]) -> Option<u32> {
-        with(environment).unwrap().local.map(|local| local.rank)
+        with(environment).local.map(|local| local.rank)
     }
 
     #[test]
     fn without_a_launcher_there_is_no_rank() {
-        assert_eq!(with(&[("HOME", "/root")]).unwrap(), Launch::default());
+        assert_eq!(with(&[("HOME", "/root")]), Launch::default());
     }
 
     #[test]
     fn open_mpi_tells_rank_and_size() {
-        let launch = with(&[("OMPI_COMM_WORLD_LOCAL_RANK", "1"), ("OMPI_COMM_WORLD_LOCAL_SIZE", "4")]).unwrap();
-        assert_eq!(launch, Launch { local: Some(LocalRank { rank: 1, of: Some(4) }), mpi: true, ..launch });
+        let launch = with(&[("OMPI_COMM_WORLD_LOCAL_RANK", "1"), ("OMPI_COMM_WORLD_LOCAL_SIZE", "4")]);
+        assert_eq!(
+            launch,
+            Launch { local: Some(LocalRank { rank: 1, of: Some(4), is_guess: false }), mpi: true, ..launch }
+        );
     }
 
     #[test]
     fn mpich_tells_a_local_rank_beside_the_global_one() {
         let hydra = [("PMI_RANK", "7"), ("PMI_SIZE", "8"), ("MPI_LOCALRANKID", "3"), ("MPI_LOCALNRANKS", "4")];
-        let launch = with(&hydra).unwrap();
-        assert_eq!(launch, Launch { local: Some(LocalRank { rank: 3, of: Some(4) }), mpi: true, ..launch });
+        let launch = with(&hydra);
+        assert_eq!(
+            launch,
+            Launch { local: Some(LocalRank { rank: 3, of: Some(4), is_guess: false }), mpi: true, ..launch }
+        );
         assert_eq!(rank(&[("PMI_RANK", "2")]), Some(2));
     }
 
@@ -168,13 +238,13 @@ mod tests {
     #[test]
     fn srun_alone_gives_a_rank_but_promises_no_mpi() {
         let step = [("SLURM_LOCALID", "1"), ("SLURM_STEP_ID", "0")];
-        assert!(!with(&step).unwrap().mpi);
-        assert!(with(&[step[0], step[1], ("PMIX_RANK", "1")]).unwrap().mpi);
+        assert!(!with(&step).mpi);
+        assert!(with(&[step[0], step[1], ("PMIX_RANK", "1")]).mpi);
     }
 
     #[test]
     fn a_binding_counts_where_it_was_asked_for() {
-        let binding = |environment: &[(&str, &str)]| with(environment).unwrap().binding;
+        let binding = |environment: &[(&str, &str)]| with(environment).binding;
         let open_mpi = ("OMPI_MCA_orte_bound_at_launch", "1");
         assert_eq!(binding(&[open_mpi]), Binding::Unasked);
         for (name, value, expected) in [
@@ -193,7 +263,7 @@ mod tests {
 
     #[test]
     fn threads_of_a_rank_are_what_slurm_says_or_openmp() {
-        let threads = |environment: &[(&str, &str)]| with(environment).unwrap().threads;
+        let threads = |environment: &[(&str, &str)]| with(environment).threads;
         assert_eq!(threads(&[("OMP_NUM_THREADS", "4,2")]), Some(4));
         assert_eq!(threads(&[("OMP_NUM_THREADS", "4"), ("SLURM_CPUS_PER_TASK", "8")]), Some(8));
         assert_eq!(threads(&[("OMP_NUM_THREADS", "many")]), None);
@@ -201,12 +271,41 @@ mod tests {
 
     #[test]
     fn a_batch_script_is_not_a_rank() {
-        assert_eq!(with(&[("SLURM_LOCALID", "0")]).unwrap(), Launch::default());
+        assert_eq!(with(&[("SLURM_LOCALID", "0")]), Launch::default());
     }
 
     #[test]
-    fn a_rank_that_is_no_number_is_named() {
-        let error = with(&[("OMPI_COMM_WORLD_LOCAL_RANK", "x")]).unwrap_err();
-        assert_eq!(error.to_string(), "the environment says OMPI_COMM_WORLD_LOCAL_RANK=x, which is not a rank");
+    fn flux_pals_and_torchrun_tell_the_position_on_a_later_node() {
+        let local = |environment: &[(&str, &str)]| with(environment).local.map(|local| (local.rank, local.of));
+        let flux = [("PMI_RANK", "5"), ("FLUX_TASK_LOCAL_ID", "1"), ("FLUX_JOB_SIZE", "8"), ("FLUX_JOB_NNODES", "2")];
+        assert_eq!(local(&flux), Some((1, Some(4))));
+        assert_eq!(
+            local(&[("PMI_RANK", "5"), ("PALS_LOCAL_RANKID", "1"), ("PALS_LOCAL_SIZE", "4")]),
+            Some((1, Some(4)))
+        );
+        let torchrun = [("SLURM_LOCALID", "0"), ("SLURM_STEP_ID", "0"), ("LOCAL_RANK", "1"), ("LOCAL_WORLD_SIZE", "4")];
+        assert_eq!((local(&torchrun), with(&torchrun).mpi), (Some((1, Some(4))), false));
+        assert_eq!(local(&[("LOCAL_RANK", "1")]), None);
+    }
+
+    #[test]
+    fn the_rank_in_the_whole_job_and_that_of_a_spawned_worker_are_guesses() {
+        let is_guess = |environment: &[(&str, &str)]| with(environment).local.is_some_and(|local| local.is_guess);
+        assert!(is_guess(&[("PMI_RANK", "70")]));
+        assert!(is_guess(&[("MPI_LOCALRANKID", "0"), ("PMI_SPAWNED", "1")]));
+        assert!(!is_guess(&[("MPI_LOCALRANKID", "0"), ("PMI_SPAWNED", "0")]));
+    }
+
+    #[test]
+    fn absurd_variables_are_named_and_the_next_ones_count() {
+        for (rank, size, reason) in [
+            ("x", "2", "MPI_LOCALRANKID=x is no number of a rank"),
+            ("0", "4000000000", "MPI_LOCALNRANKS=4000000000 is no number of a rank"),
+            ("0", "0", "MPI_LOCALRANKID=0 is not below MPI_LOCALNRANKS=0"),
+        ] {
+            let (launch, ignored) =
+                with_warnings(&[("MPI_LOCALRANKID", rank), ("MPI_LOCALNRANKS", size), ("PMI_RANK", "3")]);
+            assert_eq!((launch.local.map(|local| local.rank), ignored), (Some(3), vec![reason.to_owned()]));
+        }
     }
 }

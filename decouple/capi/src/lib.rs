@@ -68,7 +68,7 @@ fn cores_of(machine: &Machine, core: c_int, holder: Option<i32>) -> Result<CoreL
             None => return Err(Error::Usage(format!("{core} is not a core"))),
         },
     };
-    place::candidates(machine, wanted.as_ref(), None, None, holder)
+    tacet_decouple::choice::candidates(machine, wanted.as_ref(), None, None, holder)
 }
 
 fn attach(pid: c_int, tid: c_int, core: c_int) -> Result<u32, Error> {
@@ -78,7 +78,7 @@ fn attach(pid: c_int, tid: c_int, core: c_int) -> Result<u32, Error> {
     let device = reservation::open(&sysfs, holder)?;
     let mut cores = cores_of(&sysfs.machine()?, core, holder)?;
     if core == -1 {
-        cores = tacet_decouple::auto::nearest_first(&device, &sysfs, target(pid, tid)?, &cores);
+        cores = tacet_decouple::choice::nearest_first(&device, &sysfs, target(pid, tid)?, &cores);
     }
     place::attach(&device, &sysfs, target(pid, tid)?, &cores, holder)
 }

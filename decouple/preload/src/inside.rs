@@ -1,7 +1,7 @@
 //! In boot mode each new thread decouples itself before its first function, as long as the program has free cores.
 //! Threads from before the main thread's move follow it at once.
 
-use crate::{STATE, State, attach, getpid, give_up, keeping_errno, say};
+use crate::{STATE, State, attach, getpid, give_up, is_crowded_out, keeping_errno, say};
 use decouple::error::Busy;
 use decouple::plan::{Plan, Policy, Threads};
 use decouple::{CoreList, Device, Driver, Error, Sysfs, Target, place};
@@ -173,7 +173,7 @@ pub fn decouple_this() {
                 say(&format!("warning: {error}, so some threads run on Linux"));
             }
         }
-        Err(error) if plan.policy == Policy::Prefer || !is_taken_by_others(&error) => {
+        Err(error) if plan.policy == Policy::Prefer || !is_taken_by_others(&error) || is_crowded_out(state, &error) => {
             say(&format!("warning: thread {tid} runs undecoupled: {error}"));
         }
         Err(error) => {

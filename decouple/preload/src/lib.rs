@@ -23,10 +23,10 @@ mod settings;
 mod threads;
 mod windows;
 
-use decouple::auto::Placer;
+use decouple::choice;
 use decouple::plan::{self, Plan, Policy, Threads, When};
-use decouple::rank::{self, Launch};
-use decouple::{CoreList, Device, Driver, Error, Sysfs, Target, abi, place};
+use decouple::rank::Launch;
+use decouple::{CoreList, Device, Driver, Error, Sysfs, Target};
 use mark::Mark;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, OnceLock};
@@ -109,9 +109,7 @@ fn state() -> Option<&'static State> {
         memory::share_heap();
     }
     let mark = Mark::open(&plan);
-    // `decouple` has checked these variables.
-    let launch = rank::detect(|name| std::env::var(name).ok()).unwrap_or_default();
-    Some(STATE.get_or_init(|| State { plan, mark, launch }))
+    Some(STATE.get_or_init(|| State { plan, mark, launch: Launch::own() }))
 }
 
 fn follow_plan() {
@@ -193,9 +191,9 @@ fn decouple_caller(when: &str) {
         }
         return set_memory(plan);
     }
-    match attach(state, Target::Caller, &first_choice(plan, Vec::new()), &sysfs) {
+    match attach_first(state, Vec::new(), &sysfs) {
         Ok(core) => settle(state, core, when, &sysfs),
-        Err(error) if plan.policy == Policy::Prefer => {
+        Err(error) if plan.policy == Policy::Prefer || is_crowded_out(state, &error) => {
             // The failure is reported here, so it need not be reported again at the end.
             state.mark.set();
             say(&format!("warning: {} runs undecoupled: {error}", sysfs.process(getpid())));
@@ -211,7 +209,7 @@ fn decouple_caller(when: &str) {
 fn decouple_heir(state: &State) {
     let sysfs = Sysfs::default();
     if let Some(vacated) = heir::inherit(&sysfs)
-        && let Ok(core) = attach(state, Target::Caller, &first_choice(&state.plan, vacated), &sysfs)
+        && let Ok(core) = attach_first(state, vacated, &sysfs)
         && heir::keep_core()
     {
         TRIED.store(true, Ordering::Relaxed);
@@ -219,18 +217,15 @@ fn decouple_heir(state: &State) {
     }
 }
 
-/// The `cores` of [`attach`] for the first thread of a process.
-fn first_choice(plan: &Plan, vacated: Vec<u32>) -> CoreList {
-    match plan.auto && plan.threads == Threads::Main {
-        true => CoreList::new(vacated).unwrap_or_default(),
-        false if plan.auto || plan.threads == Threads::Main => plan.cores.clone(),
-        // A run-time may have bound the thread to one of the named cores.
-        false => {
-            let (mut cores, survey) = (plan.cores.as_slice().to_vec(), Device::own_survey());
-            cores.sort_by_key(|&core| survey.as_ref().is_some_and(|survey| !survey.has(core, abi::CPU_BOUND)));
-            CoreList::new(cores).unwrap_or_default()
-        }
-    }
+/// Decouples the first thread of a process, whose wrapper may have `vacated` some cores.
+fn attach_first(state: &State, vacated: Vec<u32>, sysfs: &Sysfs) -> Result<u32, Error> {
+    attach(state, Target::Caller, &choice::for_first_thread(&Device::open()?, &state.plan, vacated), sysfs)
+}
+
+/// Whether the threads of faster ranks may have taken the cores. A job with more threads than cores goes on.
+fn is_crowded_out(state: &State, error: &Error) -> bool {
+    let has_fellows = state.launch.local.is_some_and(|local| local.of != Some(1));
+    state.plan.threads != Threads::Main && has_fellows && matches!(error, Error::Busy { .. } | Error::AllBusy(_))
 }
 
 /// Prepares a process whose first thread has just been decoupled.
@@ -270,30 +265,23 @@ fn attach(state: &State, target: Target, cores: &CoreList, sysfs: &Sysfs) -> Res
     let plan = &state.plan;
     let mut device = decouple::reservation::open(sysfs, plan.reservation)?;
     device.set_manner(plan.manner);
-    let driver: &dyn Driver = &device;
     // One thread at a time, or several would choose the same free core.
     static CHOICE: Mutex<()> = Mutex::new(());
     let _choice = CHOICE.lock();
-    let cores = match plan.manner.per_core {
-        1 => cores,
-        per_core => &place::with_room(&sysfs.machine()?, cores, per_core)?,
-    };
-    let attached = if plan.auto {
-        let placed =
-            Placer { driver, sysfs, launch: state.launch, reservation: plan.reservation }.attach(target, cores);
-        placed.map(|placed| {
-            static WARNED: AtomicBool = AtomicBool::new(false);
-            if let Some(text) = placed.warning.filter(|_| !WARNED.swap(true, Ordering::Relaxed)) {
-                say(&format!("warning: {}: {text}", sysfs.process(getpid())));
-            }
-            placed.core
-        })
-    } else {
-        place::attach(driver, sysfs, target, cores, plan.reservation)
-    };
+    let attached = choice::attach(&device, sysfs, plan, state.launch, target, cores).map(|placed| {
+        static WARNED: AtomicBool = AtomicBool::new(false);
+        if let Some(text) = placed.warning.filter(|_| !WARNED.swap(true, Ordering::Relaxed)) {
+            say(&format!("warning: {}: {text}", sysfs.process(getpid())));
+        }
+        placed.core
+    });
     match attached {
         // An exec within the program may have kept the thread on its core, or the watcher was faster.
-        Err(Error::Already { core: Some(core), .. }) if plan.auto || cores.contains(core) => Ok(core),
+        Err(Error::Already { core: Some(core), .. })
+            if plan.auto || cores.contains(core) || plan.spare.contains(core) =>
+        {
+            Ok(core)
+        }
         result => result,
     }
 }

@@ -3,9 +3,9 @@
 
 use crate::inside::{self, Routine};
 use crate::{State, helpers, keeping_errno, real};
-use decouple::auto::Placer;
+use decouple::choice::Placer;
 use decouple::plan::{Plan, Threads};
-use decouple::{Device, Sysfs, abi};
+use decouple::{Device, Sysfs, Target, abi};
 use libc::{c_int, c_void, pthread_attr_t, pthread_t};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -54,15 +54,29 @@ fn give_cores(state: &State, flags: u32) {
     let (plan, sysfs) = (&state.plan, &Sysfs::default());
     let cores = Device::open().and_then(|device| {
         let placer = Placer { driver: &device, sysfs, launch: state.launch, reservation: plan.reservation };
-        placer.for_further_threads(&plan.cores, plan.auto && flags & abi::TEAM_STAY == 0)
+        let may_evade = flags & abi::TEAM_STAY == 0;
+        let mut cores = placer.for_further_threads(&plan.cores, plan.auto && may_evade)?;
+        let spare = Vec::from_iter(plan.spare.as_slice().iter().filter(|core| may_evade && !cores.contains(core)));
+        cores.extend(spare);
+        Ok(cores)
     });
     if !cores.is_ok_and(|cores| set_team(abi::TEAM_NEW | flags, plan.cores.as_slice().len(), &cores)) {
         crate::say("warning: further threads run on Linux, because the driver has refused them");
     }
 }
 
-/// Called when the main thread was decoupled: the program's other threads are decoupled, too, now and later.
+/// Called when the first thread was decoupled: the program's other threads are decoupled, too, now and later.
 pub fn follow(state: &State, sysfs: &Sysfs) {
+    // SAFETY: only returns a number.
+    let (tid, pid) = (unsafe { libc::gettid() }, crate::getpid());
+    // A second thread has called MPI_Init. Nobody has seen the main thread begin, so it waits in no list.
+    if tid != pid
+        && mover() != Mover::Nobody
+        && state.plan.cores.as_slice().len() * state.plan.manner.per_core as usize > 1
+    {
+        // After a failure the last line names the main thread if it computes.
+        let _ = crate::attach(state, Target::Main(pid), &state.plan.cores, sysfs);
+    }
     match mover() {
         Mover::Nobody => {}
         Mover::Module => give_cores(state, 0),

@@ -1,15 +1,14 @@
 //! `decouple COMMAND` and `decouple -p PID`.
 
-use crate::auto::Placer;
-use crate::block::block;
+use crate::choice::{self, Choice, Wish};
 use crate::driver::{Driver, Manner};
 use crate::error::Error;
 use crate::memory::Memory;
-use crate::place::{self, Affinity, Target};
+use crate::place::{self, Target};
 use crate::plan::{self, Policy, Threads, When};
-use crate::rank::{self, Launch, LocalRank};
+use crate::rank::{self, Launch};
 use crate::reservation;
-use crate::state::{Machine, Sysfs};
+use crate::state::Sysfs;
 use crate::tool::command::{Command, exec};
 use crate::tool::{Host, core_list, launch, program, reservation_holder};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -141,13 +140,6 @@ impl Arguments {
     }
 }
 
-/// The request of the command line and the environment, after parsing.
-struct Wish {
-    cores: Option<CoreList>,
-    reservation: Option<i32>,
-    per_core: u32,
-}
-
 /// Runs the tool; returns the exit status unless this process becomes the command.
 pub fn run(arguments: Arguments, host: &dyn Host) -> Result<u8, Error> {
     let policy = policy(arguments.policy)?;
@@ -192,8 +184,7 @@ struct Prepared {
     kind: program::Kind,
     when: When,
     threads: Threads,
-    cores: CoreList,
-    auto: bool,
+    choice: Choice,
 }
 
 fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) -> Result<u8, Error> {
@@ -201,9 +192,13 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
     let path = program::find(&arguments.command[0], search.as_deref())?;
     let kind = program::inspect(&path, search.as_deref())?;
     let name = arguments.command[0].to_string_lossy().into_owned();
+    let (launch, ignored) = rank::detect(|name| std::env::var(name).ok());
+    for reason in ignored.iter().filter(|_| policy != Policy::Off) {
+        eprintln!("decouple: warning: a variable of the launcher is ignored: {reason}");
+    }
     let prepared = match policy {
         Policy::Off => None,
-        _ => match patiently(|| prepare(arguments, kind.clone(), &name, wish, host)) {
+        _ => match patiently(|| prepare(arguments, kind.clone(), &name, wish, launch, host)) {
             Ok(prepared) => Some(prepared),
             Err(error) if policy == Policy::Prefer => {
                 warn(&name, &error);
@@ -222,14 +217,15 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
         when: prepared.when,
         policy,
         threads: prepared.threads,
-        cores: prepared.cores,
+        cores: prepared.choice.cores,
+        spare: prepared.choice.spare,
         reservation: wish.reservation,
         memory: arguments.memory,
         keeps_heap: arguments.keep_heap || arguments.memory.is_some(),
         manner: arguments.manner(),
         channels: arguments.channels,
         verbose: arguments.verbose,
-        auto: prepared.auto,
+        auto: prepared.choice.auto,
         follows_work: arguments.threads.as_deref() != Some("main") && host.sysfs().mode().follows_jobs(),
         steady: arguments.is_steady(),
     };
@@ -270,6 +266,7 @@ fn prepare(
     kind: program::Kind,
     name: &str,
     wish: &Wish,
+    launch: Launch,
     host: &dyn Host,
 ) -> Result<Prepared, Error> {
     let driver = host.driver(wish.reservation)?;
@@ -282,7 +279,6 @@ fn prepare(
     if let program::Kind::Never(reason) = kind {
         return Err(Error::Usage(format!("{name} cannot be decoupled, because {reason}")));
     }
-    let launch = rank::detect(|name| std::env::var(name).ok())?;
     let when = when(&arguments.when, &launch);
     if let (program::Kind::Outside(reason), When::AfterInit, false) = (&kind, when, arguments.is_steady()) {
         return Err(Error::Usage(format!(
@@ -303,16 +299,11 @@ fn prepare(
              decouple -p PID --threads all once its threads run"
         )));
     }
-    let placer = Placer::new(driver.as_ref(), host.sysfs(), launch, wish.reservation).filter(|_| wish.cores.is_none());
-    let cores = match &placer {
-        Some(placer) if threads == Threads::Main => placer.candidates(Target::Caller)?,
-        Some(placer) => placer.block(threads)?,
-        None => choose(&host.sysfs().machine()?, host.sysfs(), threads, wish, &launch)?,
-    };
-    if let Some(warning) = placer.as_ref().and_then(|placer| placer.narrow_binding(threads, &cores)) {
+    let choice = choice::for_command(driver.as_ref(), host.sysfs(), threads, wish, launch)?;
+    if let Some(warning) = &choice.warning {
         eprintln!("decouple: warning: {warning}");
     }
-    Ok(Prepared { kind, when, threads, cores, auto: placer.is_some() })
+    Ok(Prepared { kind, when, threads, choice })
 }
 
 fn when(asked: &WhenArguments, launch: &Launch) -> When {
@@ -324,45 +315,8 @@ fn when(asked: &WhenArguments, launch: &Launch) -> When {
     }
 }
 
-fn choose(machine: &Machine, sysfs: &Sysfs, threads: Threads, wish: &Wish, launch: &Launch) -> Result<CoreList, Error> {
-    let Wish { cores, reservation, per_core } = wish;
-    let affinity = place::chosen_affinity(launch.binding, sysfs);
-    if *per_core > 1 {
-        return shared(machine, wish, launch, affinity.as_ref());
-    }
-    if threads == Threads::Main {
-        let cores = place::candidates(machine, cores.as_ref(), launch.local, affinity.as_ref(), *reservation)?;
-        place::require_free(machine, sysfs, &cores, *reservation)?;
-        return Ok(cores);
-    }
-    let (binding, confined) = match affinity {
-        Some(affinity) if affinity.of_rank => (Some(affinity), None),
-        other => (None, other),
-    };
-    let pool = place::candidates(machine, cores.as_ref(), None, confined.as_ref(), *reservation)?;
-    place::require_free(machine, sysfs, &pool, *reservation)?;
-    let cores = block(machine, sysfs, pool, threads, launch, binding.as_ref(), *reservation)?;
-    for &core in cores.as_slice() {
-        place::require_free(machine, sysfs, &CoreList::new(vec![core]).unwrap_or_default(), *reservation)?;
-    }
-    Ok(cores)
-}
-
-/// The cores for threads that take turns. Each core gets `per_core` consecutive ranks.
-fn shared(machine: &Machine, wish: &Wish, launch: &Launch, affinity: Option<&Affinity>) -> Result<CoreList, Error> {
-    let per_core = wish.per_core;
-    let seat = launch.local.map(|local| LocalRank { rank: local.rank / per_core, of: local.of });
-    let cores = place::candidates(machine, wish.cores.as_ref(), seat, affinity, wish.reservation);
-    cores.map_err(|error| match (error, launch.local) {
-        (Error::TooManyRanks { have, pool, .. }, Some(LocalRank { rank, of })) => {
-            Error::TooManyRanks { rank, ranks: of, have, per_core, pool }
-        }
-        (error, _) => error,
-    })
-}
-
 fn describe(path: &Path, name: &str, prepared: Option<&Prepared>, steady: bool) -> String {
-    let Some(Prepared { kind, when, threads, cores, .. }) = prepared else {
+    let Some(Prepared { kind, when, threads, choice: Choice { cores, .. } }) = prepared else {
         return format!("would run {} undecoupled", path.display());
     };
     let moment = match (when, kind) {
@@ -404,7 +358,7 @@ fn attach_threads(arguments: &Arguments, pid: i32, wish: &Wish, host: &dyn Host)
     let sysfs = host.sysfs();
     let threads = threads(arguments.threads.as_deref(), pid, sysfs)?;
     let machine = sysfs.machine()?;
-    let mut pool = place::candidates(&machine, wish.cores.as_ref(), None, None, wish.reservation)?;
+    let mut pool = choice::candidates(&machine, wish.cores.as_ref(), None, None, wish.reservation)?;
     let have = pool.as_slice().len();
     if threads.len() > have {
         return Err(Error::TooManyThreads { threads: threads.len(), have, pool });
@@ -412,7 +366,7 @@ fn attach_threads(arguments: &Arguments, pid: i32, wish: &Wish, host: &dyn Host)
     let mut done: Vec<Target> = Vec::new();
     for target in threads {
         if wish.cores.is_none() {
-            pool = crate::auto::nearest_first(driver.as_ref(), sysfs, target, &pool);
+            pool = choice::nearest_first(driver.as_ref(), sysfs, target, &pool);
         }
         if arguments.dry_run {
             place::require_free(&machine, sysfs, &pool, wish.reservation)?;

@@ -57,7 +57,8 @@ done
 
 run env OMP_NUM_THREADS=1 mpirun --bind-to none -n 2 decouple -t all "$BIN/mpi_hello"
 has 'ranks share the cores' "rank 1 of 2: before 0 after $core2 sum 2" "$said"
-refused_job 'too few cores for the threads of all ranks' 'local MPI rank 1 of 2 needs 2 compute cores' \
-	env OMP_NUM_THREADS=2 mpirun -n 2 decouple -t all
+refused_job 'too few cores for the threads of all ranks' ' of 2 needs 2 compute cores' mpirun -n 2 decouple -t 2
+run env OMP_NUM_THREADS=2 mpirun --bind-to none -n 2 decouple -t all "$BIN/mpi_hello"
+has 'a variable that promises too many threads refuses no rank' "rank 1 of 2: before 0 after $core2 sum 2" "$said"
 for core in 1 $core2; do becomes "core $core is free again" state_is $core idle; done
 plan

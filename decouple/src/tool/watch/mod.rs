@@ -11,17 +11,17 @@ mod steady;
 mod verdict;
 
 use crate::abi::{self, JobState, Member};
-use crate::auto::Placer;
+use crate::choice;
 use crate::driver::{Device, Driver};
 use crate::error::Error;
 use crate::mode::Mode;
 use crate::place::{self, Target};
 use crate::plan::{Plan, Threads, When};
 use crate::rank::{Launch, LocalRank};
+use crate::reservation;
 use crate::state::Sysfs;
 use crate::tool::report::{now_ns, siblings};
 use crate::tool::{sibling, system};
-use crate::{rank, reservation};
 use cores::CoreList;
 use library::Library;
 use nix::errno::Errno;
@@ -207,7 +207,7 @@ impl Watcher<'_> {
         }
         // Cores change hands one after the other, and all ranks wait for the last.
         let all = || self.sysfs.split().map_or(1, |(_, compute)| compute.len());
-        let cores = launch().local.map_or(threads, |local| local.of.map_or_else(all, |of| of as usize * threads));
+        let cores = Launch::own().local.map_or(threads, |local| local.of.map_or_else(all, |of| of as usize * threads));
         HOTPLUG_NS * cores as u64
     }
 
@@ -292,12 +292,10 @@ impl Watcher<'_> {
             let cores = CoreList::new(free).ok().filter(|cores| !cores.is_empty());
             let cores = cores.ok_or_else(|| Error::Usage("a thread's affinity had no free compute core".into()))?;
             place::attach(driver, sysfs, target, &cores, plan.reservation)?
-        } else if plan.auto {
-            let near = CoreList::new(vacated.into_iter().collect()).unwrap_or_default();
-            let block = if plan.threads == Threads::Main { &near } else { &plan.cores };
-            Placer { driver, sysfs, launch: launch(), reservation: plan.reservation }.attach(target, block)?.core
         } else {
-            place::attach(driver, sysfs, target, &plan.cores, plan.reservation)?
+            let near = CoreList::new(vacated.into_iter().collect()).unwrap_or_default();
+            let cores = if plan.auto && plan.threads == Threads::Main { &near } else { &plan.cores };
+            choice::attach(driver, sysfs, plan, Launch::own(), target, cores)?.core
         };
         if plan.verbose {
             let (tid, process) = (thread.tid, sysfs.process(thread.pid));
@@ -314,14 +312,14 @@ impl Watcher<'_> {
         let costs = self.device.costs(0).ok().filter(|_| !self.plan.steady)?;
         let time_ns = (state.decoupled_ns + state.linux_ns).max(now_ns() - self.started_ns);
         let line = costs::line(&costs, &costs::Job { time_ns, on_siblings: self.sysfs.mode() == Mode::Siblings })?;
-        (!launch().mpi || self.device.costs(abi::COSTS_SPEAK).is_ok()).then_some(line)
+        (!Launch::own().mpi || self.device.costs(abi::COSTS_SPEAK).is_ok()).then_some(line)
     }
 
     /// The first rank of a node speaks for all.
     fn loss_to_siblings(&self, state: &JobState) -> Option<String> {
-        let Launch { local, mpi, .. } = launch();
+        let Launch { local, mpi, .. } = Launch::own();
         let ranks = match local.filter(|_| mpi) {
-            Some(LocalRank { rank: 0, of: Some(ranks) }) => ranks as usize,
+            Some(LocalRank { rank: 0, of: Some(ranks), .. }) => ranks as usize,
             Some(LocalRank { of: Some(_), .. }) => return None,
             _ => 1,
         };
@@ -359,7 +357,7 @@ impl Watcher<'_> {
             return is_silent.then(|| format!("warning: it ran on Linux: {cause}"));
         }
         let Plan { threads, ref cores, follows_work, .. } = *self.plan;
-        let is_plain = threads == Threads::Main && follows_work && !launch().mpi;
+        let is_plain = threads == Threads::Main && follows_work && !Launch::own().mpi;
         let plain_age_ns = is_plain.then(|| now_ns() - self.started_ns);
         let busiest = self.busiest.as_ref().map(|(name, _)| name.as_str());
         let events = state.events | if self.is_crowded { abi::JOB_CROWDED } else { 0 };
@@ -367,9 +365,4 @@ impl Watcher<'_> {
             .line()
             .or_else(|| self.loss_to_calls(state))
     }
-}
-
-/// `decouple` has checked these variables before it started the watcher.
-fn launch() -> rank::Launch {
-    rank::detect(|name| std::env::var(name).ok()).unwrap_or_default()
 }

@@ -8,8 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use cores::CoreList;
-use decouple::auto::Placer;
-use decouple::place::{Affinity, candidates};
+use decouple::choice::{Affinity, Placer, candidates};
 use decouple::rank::Launch;
 use decouple::{Device, Sysfs, Target};
 use fwq::engine::{Measured, Mode, Plan, SpinBarrier, measure};

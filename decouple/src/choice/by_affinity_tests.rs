@@ -26,9 +26,9 @@ fn order(cpus: Vec<Cpu>) -> Vec<u32> {
 
 fn block(bound: &str, rank: u32, told: Option<usize>) -> Result<String, Error> {
     let survey = Survey::new(server(bound, 0));
-    let local = LocalRank { rank, of: Some(2) };
+    let local = LocalRank { rank, of: Some(2), is_guess: false };
     Facts { survey, local: Some(local), of_launcher: Vec::new(), slurm_cpus: None }
-        .block(local, told)
+        .block(local, None, told)
         .map(|cores| cores.to_string())
 }
 
@@ -96,7 +96,7 @@ fn ranks_without_a_binding_or_with_more_threads_than_it_has_share_the_job() {
     assert_eq!(block("0-11", 1, Some(2)).unwrap(), "6,8");
     assert_eq!(block("0-11", 1, None).unwrap(), "7-11");
     assert_eq!(block("2-3", 1, Some(4)).unwrap(), "6-9");
-    assert!(matches!(block("2-3", 1, Some(6)), Err(Error::TooManyRankThreads { .. })));
+    assert_eq!(block("2-3", 1, Some(6)).unwrap(), "6-11", "the other rank may have fewer threads");
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn random_facts(random: &mut fastrand::Rng) -> Facts {
         ..Cpu::default()
     };
     let ranks = random.u32(1..5);
-    let local = random.bool().then(|| LocalRank { rank: random.u32(..ranks), of: Some(ranks) });
+    let local = random.bool().then(|| LocalRank { rank: random.u32(..ranks), of: Some(ranks), is_guess: false });
     Facts {
         survey: Survey::new((0..count).map(cpu).collect()),
         local,
@@ -162,11 +162,13 @@ fn a_block_has_a_core_of_the_job_for_each_thread_and_keeps_a_binding_that_fits()
     for seed in 0..4000 {
         let random = &mut fastrand::Rng::with_seed(seed);
         let (facts, told) = (random_facts(random), random.bool().then(|| random.usize(1..8)));
-        let Some((local, Ok(block))) = facts.local.map(|local| (local, facts.block(local, told))) else { continue };
-        let ((case, threads), block, bound) =
-            (facts.case(local, told).unwrap(), block.as_slice(), facts.survey.bound());
-        assert!(block.len() == told.unwrap_or(threads) && is_within(block, &facts.job()), "seed {seed}");
-        assert!(block.len() > bound.len() || is_within(block, &bound), "seed {seed}");
+        let Some((local, Ok(block))) = facts.local.map(|local| (local, facts.block(local, told, None))) else {
+            continue;
+        };
+        let ((case, threads), block, bound) = (facts.case(local, told), block.as_slice(), facts.survey.bound());
+        assert!((1..=threads).contains(&block.len()) && told.is_none_or(|told| told == block.len()), "seed {seed}");
+        assert!(is_within(block, &facts.job()), "seed {seed}");
+        assert!(threads > bound.len() || is_within(block, &bound), "seed {seed}");
         seen[case as usize] += 1;
     }
     assert!(!seen.contains(&0), "{seen:?}");

@@ -1,8 +1,9 @@
-//! The choice of cores under the module, as pure functions of [`Facts`]. [`crate::auto`] gathers the facts and acts.
+//! The choice of cores under the module, as pure functions of [`Facts`]. [`super::Placer`] gathers the facts and acts.
 //!
 //! A thread gets a core of its affinity. Only a rank, or a thread that is bound to service cores alone, may get another
 //! one, and never one outside of its job.
 
+use super::{list, rank_threads, share_from_end};
 use crate::abi::{CPU_ALLOWED, CPU_BOUND};
 use crate::error::Error;
 use crate::rank::LocalRank;
@@ -29,10 +30,6 @@ enum Case {
     OnComputeCores,
     /// The binding is wide enough only with its service cores.
     WithServiceCores,
-}
-
-pub(crate) fn list(cores: Vec<u32>) -> CoreList {
-    CoreList::new(cores).unwrap_or_default()
 }
 
 impl Facts {
@@ -71,28 +68,39 @@ impl Facts {
         self.survey.of_linux(CPU_BOUND | CPU_ALLOWED).len().max(self.survey.bound().len())
     }
 
+    /// Each rank that Slurm binds knows only its own part of the job.
+    fn knows_whole_job(&self) -> bool {
+        !self.is_confined_by_affinity() || self.job() != self.survey.bound()
+    }
+
+    /// Whether the rank's binding says nothing about its share of the job.
+    pub fn is_unbound(&self) -> bool {
+        (self.survey.bound() == self.job() && self.knows_whole_job()) || self.width() == 0
+    }
+
     /// The case of a rank, and the number of its threads.
-    fn case(&self, local: LocalRank, told: Option<usize>) -> Result<(Case, usize), Error> {
+    fn case(&self, local: LocalRank, told: Option<usize>) -> (Case, usize) {
         let (job, bound, width) = (self.job(), self.survey.bound(), self.width());
-        // Each rank that Slurm binds knows only its own part of the job.
-        let is_whole_job = !self.is_confined_by_affinity() || job != bound;
-        let share = local.of.filter(|_| is_whole_job).map(|of| (job.len() / of.max(1) as usize).max(1));
-        if (bound == job && is_whole_job) || width == 0 {
-            return Ok((Case::Unbound, told.or(share).ok_or(Error::UnknownShare)?));
+        let share = local.of.filter(|_| self.knows_whole_job()).map_or(job.len(), |of| job.len() / of as usize).max(1);
+        if self.is_unbound() {
+            return (Case::Unbound, told.unwrap_or(share));
         }
-        let threads = told.unwrap_or(share.unwrap_or(job.len()).clamp(1, width));
+        let threads = told.unwrap_or(share.min(width));
         let case = match threads {
             _ if threads > width => Case::TooNarrow,
             _ if threads > bound.len() => Case::WithServiceCores,
             _ => Case::OnComputeCores,
         };
-        Ok((case, threads))
+        (case, threads)
     }
 
-    /// The cores for the threads of a rank, of which it may have `told` the number.
-    pub fn block(&self, local: LocalRank, told: Option<usize>) -> Result<CoreList, Error> {
+    /// The cores for the threads of a rank. The user may have `asked` for a number, and a variable may have `told` one.
+    pub fn block(&self, local: LocalRank, asked: Option<usize>, told: Option<usize>) -> Result<CoreList, Error> {
         let (job, bound, rank) = (self.job(), self.survey.bound(), local.rank as usize);
-        let (case, threads) = self.case(local, told)?;
+        let (case, threads) = self.case(local, asked.or(told));
+        let shares_job = self.knows_whole_job() && case != Case::OnComputeCores;
+        let threads =
+            rank_threads(&job, LocalRank { is_guess: local.is_guess || !shares_job, ..local }, asked, threads)?;
         let ranks = local.of.map_or(rank + 1, |of| of as usize);
         let block = match case {
             Case::Unbound | Case::TooNarrow => self.pieces(&job, threads, ranks).into_iter().nth(rank),
@@ -105,8 +113,7 @@ impl Facts {
                 [bound, self.survey.best_from_end(&rest)].concat().get(..threads).map(<[u32]>::to_vec)
             }
         };
-        let LocalRank { rank, of: ranks } = local;
-        block.map(list).ok_or(Error::TooManyRankThreads { rank, ranks, threads, have: job.len(), pool: list(job) })
+        Ok(list(block.unwrap_or_else(|| share_from_end(&job, local, threads))))
     }
 
     /// `cores` in pieces of `length`, of which `wanted` are needed. SMT siblings are used only if the physical cores are
@@ -133,5 +140,5 @@ fn piece_of(rank: usize, pieces: usize, bindings: usize) -> usize {
 }
 
 #[cfg(test)]
-#[path = "choice_tests.rs"]
+#[path = "by_affinity_tests.rs"]
 mod tests;

@@ -1,8 +1,8 @@
 //! Placement without a list of cores, under the module: the launcher places, and Tacet follows.
-//! [`crate::choice`] has the rules.
+//! [`Facts`] has the rules.
 
+use super::{Facts, list};
 use crate::abi::{CPU_ALLOWED, CPU_BOUND, CPU_COMPUTE, CPU_SERVICE};
-use crate::choice::{Facts, list};
 use crate::driver::Driver;
 use crate::error::Error;
 use crate::place::{self, Target};
@@ -37,7 +37,7 @@ fn no_core_in_job(survey: &Survey, flags: u32) -> Error {
 }
 
 impl<'a> Placer<'a> {
-    /// `None` if the driver does not describe its CPUs. [`place::candidates`] then chooses.
+    /// `None` if the driver does not describe its CPUs. [`super::candidates`] then chooses.
     pub fn new(driver: &'a dyn Driver, sysfs: &'a Sysfs, launch: Launch, reservation: Option<i32>) -> Option<Self> {
         matches!(driver.survey(0, false), Ok(Some(_))).then_some(Self { driver, sysfs, launch, reservation })
     }
@@ -90,8 +90,8 @@ impl<'a> Placer<'a> {
     pub fn candidates(&self, target: Target) -> Result<CoreList, Error> {
         let survey = self.survey(target, false)?;
         let pool = survey.with(CPU_COMPUTE);
-        if let Some(LocalRank { rank, of }) =
-            self.launch.local.filter(|local| local.of.is_some() && local.rank as usize >= pool.len())
+        if let Some(LocalRank { rank, of: of @ Some(_), is_guess: false }) = self.launch.local
+            && rank as usize >= pool.len()
         {
             return Err(Error::TooManyRanks { rank, ranks: of, have: pool.len(), per_core: 1, pool: list(pool) });
         }
@@ -153,10 +153,10 @@ impl<'a> Placer<'a> {
     }
 
     /// The cores for all threads of the calling process.
-    pub fn block(&self, threads: Threads) -> Result<CoreList, Error> {
+    pub(super) fn block(&self, threads: Threads) -> Result<CoreList, Error> {
         let free = self.candidates(Target::Caller)?;
         let facts = self.facts(Target::Caller, false)?;
-        let count = if let Threads::Count(count) = threads { Some(count as usize) } else { None };
+        let count = threads.count();
         let Some(local) = self.launch.local else {
             let free = free.as_slice();
             let threads = count.unwrap_or(free.len());
@@ -164,11 +164,15 @@ impl<'a> Placer<'a> {
                 free.get(..threads).ok_or(Error::TooFewFree { threads, free: free.len(), pool: list(facts.job()) })?;
             return Ok(list(cores.to_vec()));
         };
-        facts.block(local, count.or(self.launch.threads.map(|count| count as usize)))
+        facts.block(local, count, self.launch.threads.map(|count| count as usize))
+    }
+
+    pub(super) fn is_unbound(&self) -> bool {
+        self.facts(Target::Caller, false).is_ok_and(|facts| facts.is_unbound())
     }
 
     /// A warning if a binding that the user has not asked for leaves a rank fewer cores than its share of the job.
-    pub fn narrow_binding(&self, threads: Threads, block: &CoreList) -> Option<String> {
+    pub(super) fn narrow_binding(&self, threads: Threads, block: &CoreList) -> Option<String> {
         let ranks = self.launch.local.filter(|local| local.rank == 0)?.of?.max(1) as usize;
         if threads != Threads::All || self.launch.threads.is_some() || self.launch.binding == Binding::Asked {
             return None;
