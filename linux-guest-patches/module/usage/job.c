@@ -343,6 +343,15 @@ ssize_t decouple_show_steady_jobs(char *buf)
 
 /* ---- Requests */
 
+/*
+ * True if the new job of current replaces @earlier. A script that has had a core goes on being
+ * watched when it starts ranks, each of which is a job: its next program must get the core again.
+ */
+static bool takes_over(struct decouple_job *earlier)
+{
+	return task_tgid(current) == earlier->first || !(earlier->events & DECOUPLE_JOB_DECOUPLED);
+}
+
 long decouple_follow(struct decouple_file *file)
 {
 	struct decouple_job *job = kzalloc(sizeof(*job), GFP_KERNEL_ACCOUNT);
@@ -362,7 +371,8 @@ long decouple_follow(struct decouple_file *file)
 	err = file->job ? -EBUSY : join(job, current) ? 0 : -ENOMEM;
 	if (!err) {
 		if (earlier) {
-			tell(earlier->job, DECOUPLE_JOB_RECOUPLED);
+			if (takes_over(earlier->job))
+				tell(earlier->job, DECOUPLE_JOB_RECOUPLED);
 			leave(earlier);
 		}
 		list_add(&job->list, &jobs);
