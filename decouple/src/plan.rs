@@ -12,6 +12,9 @@ pub const VARIABLE: &str = "DECOUPLE_PLAN";
 /// The environment variable that sets the policy if no option does.
 pub const POLICY_VARIABLE: &str = "DECOUPLE";
 
+/// A rank has a memory file of this name open while it is inside MPI_Init. The job's watcher leaves the rank alone then.
+pub const IN_MPI_INIT: &std::ffi::CStr = c"decouple-in-mpi-init";
+
 /// The reaction if a thread cannot be decoupled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Policy {

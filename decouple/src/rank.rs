@@ -165,6 +165,16 @@ impl Launch {
     }
 }
 
+/// A number that differs between a launcher and each of its ranks, also if the launcher runs inside a rank of Slurm's.
+pub fn identity() -> u64 {
+    use std::hash::{DefaultHasher, Hash, Hasher};
+    let mut hasher = DefaultHasher::new();
+    for name in VARIABLES.map(|(name, ..)| name).into_iter().chain(["SLURM_STEP_ID", "FLUX_JOB_ID", "PMIX_NAMESPACE"]) {
+        std::env::var_os(name).hash(&mut hasher);
+    }
+    hasher.finish()
+}
+
 /// The process that has started the rank of which `pid` is a part: its first ancestor without this rank's variable.
 pub fn launcher(sysfs: &Sysfs, pid: i32) -> Option<i32> {
     const MAX_WRAPPERS: usize = 100;

@@ -47,6 +47,11 @@ impl Survey {
         self.has(core, CPU_TAKEN) && !self.has(core, abi::CPU_LENDS)
     }
 
+    /// Whether the core is free without any thread having to give way.
+    pub fn is_vacant(&self, core: u32) -> bool {
+        !self.has(core, CPU_TAKEN) && !self.has(core, CPU_FOREIGN)
+    }
+
     pub fn is_free(&self, core: u32) -> bool {
         !self.is_used(core) && !self.has(core, CPU_FOREIGN)
     }

@@ -314,6 +314,94 @@ fn ranks_are_decoupled_from_mpi_init_to_mpi_finalize() {
 }
 
 #[test]
+fn decouple_before_a_launcher_gives_the_ranks_its_cores_and_options() {
+    let program = built("mpi_hello");
+    let mpirun = ["mpirun", "--oversubscribe", "-n", "2"];
+    let decouple = ["decouple", "-c", "2,1"];
+    for (wrapper, inner) in
+        [(&[][..], &[][..]), (&["timeout", "600"], &[]), (&[], &[env!("CARGO_BIN_EXE_decouple"), "-c", "2,1"])]
+    {
+        let said = Machine::new().run(&[&decouple, wrapper, &mpirun, inner, &[program.to_str().unwrap()]].concat());
+        let has = |line| said.out.contains(line);
+        assert!(has("rank 0 of 2: before 0 after 2") && has("rank 1 of 2: before 0 after 1"), "{said:?}");
+        assert!(said.status == 0 && !said.err.contains("decouple:"), "{said:?}");
+    }
+}
+
+#[test]
+fn ranks_beyond_the_cores_run_on_linux_if_decouple_stands_before_their_launcher() {
+    let line = ["decouple", "--now", "mpirun", "--oversubscribe", "-n", "3", "sh", "-c", "echo \"$0$1\"", "a b", ""];
+    let said = Machine::new().run(&line);
+    assert_eq!((said.status, said.out.as_str()), (0, "a b\na b\na b\n"), "{said:?}");
+    assert!(said.err.contains("runs undecoupled: local MPI rank 2 of 3"), "{}", said.err);
+}
+
+#[test]
+fn static_ranks_behind_their_launcher_get_the_right_command() {
+    let program = built("hello_static");
+    let said = Machine::new().run(&["decouple", "--now", "mpirun", "-n", "1", program.to_str().unwrap(), "0"]);
+    let advice = format!("linked statically; use: mpirun -n 1 decouple --now {} 0\n", program.display());
+    assert!(said.status == 0 && said.err.ends_with(&advice), "{said:?}");
+}
+
+#[test]
+fn a_spawned_worker_gets_the_free_core_and_the_next_one_a_warning() {
+    let program = built("mpi_spawn");
+    let line =
+        ["mpirun", "--oversubscribe", "-n", "1", env!("CARGO_BIN_EXE_decouple"), "-v", program.to_str().unwrap()];
+    let said = Machine::new().run(&line);
+    let count = |text| said.err.matches(text).count();
+    assert_eq!((said.status, count("decoupled onto core 2"), count("runs undecoupled")), (0, 1, 1), "{said:?}");
+}
+
+#[test]
+fn a_launchers_variables_refuse_no_rank_of_a_later_node_and_absurd_ones_are_told() {
+    let run = |variables: [(&str, &str); 2]| {
+        Said::of(Machine::new().command(&["decouple", "--now", "sh", "-c", WHERE]).envs(variables).output().unwrap())
+    };
+    assert_eq!(run([("PMI_RANK", "5"), ("PMI_SIZE", "8")]).out, "on 2\n");
+    let said = run([("MPI_LOCALRANKID", "5"), ("MPI_LOCALNRANKS", "2")]);
+    assert!(said.out == "on 1\n" && said.err.contains("ignored: MPI_LOCALRANKID=5 is not below"), "{said:?}");
+}
+
+#[test]
+fn without_a_watcher_a_wrappers_program_takes_the_core_unless_it_runs_in_the_background() {
+    let machine = Machine::new();
+    let said = machine.run(&[
+        "env",
+        "--default-signal",
+        env!("CARGO_BIN_EXE_decouple"),
+        "-c",
+        "2",
+        "timeout",
+        "600",
+        "sh",
+        "-c",
+        WHERE,
+    ]);
+    assert_eq!(said.out, "on 2\n", "{said:?}");
+    let probe = built("probe");
+    let heirs = |ending| {
+        let script = format!("{} {ending}", probe.display());
+        let said = machine.run(&["env", "--default-signal", env!("CARGO_BIN_EXE_decouple"), "-v", "sh", "-c", &script]);
+        said.err.matches("in the place of its wrapper").count()
+    };
+    assert_eq!([heirs("; :"), heirs("& wait")], [1, 0]);
+}
+
+#[test]
+fn without_a_watcher_each_process_tells_its_work_on_linux() {
+    let work = "import threading, time\ndef work():\n while time.thread_time() < 0.6: pass\n";
+    let said = Machine::new().run(&["decouple", "sh", "-c", &format!("/usr/bin/python3 -c '{work}work()'; :")]);
+    assert!(said.err.contains("(python3) computed on Linux for"), "{said:?}");
+    let script = format!("{work}threading.Thread(target=work).start()");
+    let said = Machine::new().run(&["decouple", "/usr/bin/python3", "-c", &script]);
+    assert!(said.err.contains("further threads of PID") && said.err.ends_with("use --threads all\n"), "{said:?}");
+    let said = Machine::new().run(&["decouple", "--threads", "all", "/usr/bin/python3", "-c", &script]);
+    assert_eq!((said.status, said.err.as_str()), (0, ""));
+}
+
+#[test]
 fn too_many_ranks_end_the_job() {
     // The other ranks only sleep: Open MPI 4.1 may hang if it kills a rank that is inside MPI_Init.
     let mpirun = ["mpirun", "--oversubscribe", "-n", "3", env!("CARGO_BIN_EXE_decouple"), "sleep", "600"];
@@ -329,14 +417,11 @@ fn a_rank_that_never_calls_mpi_init_is_found_out() {
         let mut command = machine.command(line);
         Said::of(command.env("OMPI_COMM_WORLD_LOCAL_RANK", "0").output().unwrap())
     };
-    let said = with_rank(&["decouple", "sh", "-c", "echo done"]);
-    assert_eq!((said.status, said.out.as_str()), (125, "done\n"));
-    assert!(said.err.contains("ended without calling MPI_Init"), "{}", said.err);
-    let said = with_rank(&["decouple", "python3", "-c", "print('done')"]);
-    assert_eq!((said.status, said.out.as_str()), (125, "done\n"), "{}", said.err);
-    let said = with_rank(&["decouple", "--policy=prefer", "sh", "-c", "exit 0"]);
-    assert_eq!(said.status, 0);
-    assert!(said.err.contains("warning: the program ended without"), "{}", said.err);
+    for program in [["sh", "-c", "echo done"], ["python3", "-c", "print('done')"]] {
+        let said = with_rank(&[&["decouple"], &program[..]].concat());
+        assert_eq!((said.status, said.out.as_str()), (0, "done\n"));
+        assert!(said.err.contains("warning: the program ended without calling MPI_Init"), "{}", said.err);
+    }
     // A program that fails reports its own reason.
     let said = with_rank(&["decouple", "sh", "-c", "exit 4"]);
     assert_eq!((said.status, said.err.as_str()), (4, ""));

@@ -1,9 +1,14 @@
-//! The end of a program: was it decoupled as the plan said?
+//! The last line of a process whose job has no watcher, as in boot mode: has it computed on Linux?
 
-use crate::{FAILED, STATE, TRIED, real, say};
-use decouple::plan::{Policy, When};
-use libc::{c_int, c_void};
+use crate::{SETTLED_THREAD, STATE, State, TRIED, getpid, real, say};
+use decouple::plan::{self, Threads, When};
+use decouple::{Sysfs, launcher};
+use libc::{c_int, c_void, clockid_t};
 use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// Less processor time on Linux is not worth a line.
+const WORTH_TELLING: Duration = Duration::from_millis(500);
 
 unsafe extern "C" {
     /// glibc's atexit that tells the exit status.
@@ -17,47 +22,61 @@ pub fn watch() {
     unsafe { on_exit(finish, std::ptr::null_mut()) };
 }
 
-/// Whether the program ends successfully although none of its processes was decoupled, and no
-/// message has said so. (A program that fails before MPI_Init reports its own reason.)
-fn forgotten(status: c_int) -> bool {
-    status == 0
-        && STATE.get().is_some_and(|state| {
-            state.plan.when == When::AfterInit
-                && !TRIED.load(Ordering::Relaxed)
-                && state.plan.pid == crate::getpid()
-                && !state.mark.is_set()
-        })
+fn time_of(clock: clockid_t) -> Duration {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: the call writes one such structure.
+    unsafe { libc::clock_gettime(clock, &raw mut time) };
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
-/// Reports a program that never called MPI_Init, and returns the exit status for it.
-fn verdict(status: c_int) -> c_int {
-    let Some(state) = STATE.get().filter(|_| forgotten(status)) else { return status };
-    state.mark.set();
-    let text = "the program ended without calling MPI_Init, so it never was decoupled \
-                (use --now for programs without MPI, or with MPI linked statically)";
-    match state.plan.policy {
-        Policy::Prefer => {
-            say(&format!("warning: {text}"));
-            status
+/// Whether the program ends successfully although none of its processes was decoupled, and no
+/// message has said so. (A program that fails before MPI_Init reports its own reason.)
+fn is_forgotten(state: &State, status: c_int) -> bool {
+    let plan = &state.plan;
+    status == 0
+        && plan.when == When::AfterInit
+        && !TRIED.load(Ordering::Relaxed)
+        && plan.pid == getpid()
+        && !state.mark.is_set()
+}
+
+/// The line of a process that has had no core, or whose further threads have had none.
+fn time_on_linux(state: &State) -> Option<String> {
+    // The age needs no system call, so the many short commands of a script make none.
+    let all = (state.began.elapsed() >= WORTH_TELLING).then(|| time_of(libc::CLOCK_PROCESS_CPUTIME_ID))?;
+    // SAFETY: only returns a number.
+    let (settled, caller) = (SETTLED_THREAD.load(Ordering::Relaxed), unsafe { libc::gettid() });
+    let sysfs = Sysfs::default();
+    let (time, who, remedy) = match state.plan.threads {
+        _ if all < WORTH_TELLING || launcher::is_caller() => return None,
+        Threads::Main if settled == caller => {
+            (all.saturating_sub(time_of(libc::CLOCK_THREAD_CPUTIME_ID)), "further threads of ", "use --threads all")
         }
-        Policy::Require | Policy::Off => {
-            say(text);
-            FAILED
-        }
-    }
+        // A forked child has inherited the number of its parent's thread.
+        _ if settled != 0 && sysfs.thread_exists(getpid(), settled) => return None,
+        _ => (all, "", "put decouple right before this program"),
+    };
+    (time >= WORTH_TELLING).then(|| {
+        format!("{who}{} computed on Linux for {:.1} s: {remedy}", sysfs.process(getpid()), time.as_secs_f64())
+    })
 }
 
 /// Runs at `exit` and at the return from `main`, after the program's own exit handlers.
 extern "C" fn finish(status: c_int, _: *mut c_void) {
-    if verdict(status) != status {
-        crate::give_up();
+    let Some(state) = STATE.get().filter(|state| state.plan.mark != plan::Mark::Job) else { return };
+    if is_forgotten(state, status) {
+        say("warning: the program ended without calling MPI_Init, so it ran on Linux (use --now for programs without \
+             MPI, or with MPI linked statically)");
+    } else if let Some(line) = time_on_linux(state) {
+        say(&format!("warning: {line}"));
     }
 }
 
-/// Shells end by `_exit`, which runs no exit handlers.
+/// Shells and forked workers end by `_exit`, which runs no exit handlers.
 #[unsafe(no_mangle)]
 pub extern "C" fn _exit(status: c_int) -> ! {
-    real::exit_now(verdict(status))
+    finish(status, std::ptr::null_mut());
+    real::exit_now(status)
 }
 
 #[unsafe(no_mangle)]

@@ -17,7 +17,10 @@ const SUCCESS: c_int = 0;
 pub fn names() -> impl Iterator<Item = &'static CStr> {
     let mpi = [c"MPI_Init", c"MPI_Init_thread", c"MPI_Finalize", c"MPI_Session_init"];
     let shmem = [c"shmem_init", c"shmem_init_thread", c"shmem_finalize"];
-    mpi.into_iter().chain(shmem).chain([FORTRAN_INIT, FORTRAN_INIT_THREAD, FORTRAN_FINALIZE].into_iter().flatten())
+    mpi.into_iter()
+        .chain(shmem)
+        .chain(crate::spawn::NAMES)
+        .chain([FORTRAN_INIT, FORTRAN_INIT_THREAD, FORTRAN_FINALIZE].into_iter().flatten())
 }
 
 fn after(result: c_int) -> c_int {

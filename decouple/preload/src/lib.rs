@@ -1,11 +1,11 @@
 //! `libdecouple-preload.so`: decouples a program that `decouple` has started, from inside.
 //!
 //! Principles:
-//! 1. Without a plan in the environment it moves no thread.
+//! 1. Without a plan in the environment it moves no thread. A rank that a launcher starts gets its plan by the [`relay`].
 //! 2. Now, or from the end of MPI_Init to the beginning of MPI_Finalize: the plan says. The program's other
 //!    threads follow, if the plan has cores for them. MPI's helper threads stay on Linux.
 //! 3. Never silently undecoupled: a failure ends the program with status 125 (policy require) or is told on standard
-//!    error (prefer); a program that was to call MPI_Init and never did is found out when it ends.
+//!    error (prefer). Work on Linux is told at the end: by the job's watcher, or else by [`exit`].
 //! 4. Under the module the library makes no system call once `main` has begun, except inside MPI and for `--verbose`.
 
 mod copy;
@@ -19,17 +19,21 @@ mod mark;
 mod memory;
 mod probes;
 mod real;
+mod relay;
 mod settings;
+mod spawn;
 mod threads;
 mod windows;
 
 use decouple::choice;
 use decouple::plan::{self, Plan, Policy, Threads, When};
 use decouple::rank::Launch;
-use decouple::{CoreList, Device, Driver, Error, Sysfs, Target};
+use decouple::{CoreList, Device, Driver, Error, Sysfs, Target, launcher};
 use mark::Mark;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::os::fd::{FromRawFd, OwnedFd};
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::sync::{Mutex, OnceLock};
+use std::time::Instant;
 
 /// Exit status of a program that could not be decoupled.
 const FAILED: i32 = 125;
@@ -38,14 +42,15 @@ struct State {
     plan: Plan,
     mark: Mark,
     launch: Launch,
+    began: Instant,
 }
 
 static STATE: OnceLock<State> = OnceLock::new();
 /// Whether this process image has already tried. (MPI_Init_thread may call MPI_Init, and the
 /// Fortran functions call those of C.)
 static TRIED: AtomicBool = AtomicBool::new(false);
-/// The try has succeeded.
-static SETTLED: AtomicBool = AtomicBool::new(false);
+/// The thread whose try has succeeded, or 0.
+static SETTLED_THREAD: AtomicI32 = AtomicI32::new(0);
 /// MPI_Finalize was called: Fortran's calls C's.
 static ENDED: AtomicBool = AtomicBool::new(false);
 
@@ -88,8 +93,8 @@ fn keeping_errno<R>(work: impl FnOnce() -> R) -> R {
 
 /// Runs when the dynamic linker has loaded the program, before its constructors and `main`.
 extern "C" fn start() {
-    keeping_errno(probes::hide_lone_hooks);
     keeping_errno(follow_plan);
+    keeping_errno(probes::hide_lone_hooks);
 }
 
 /// Reads the plan at the first call. A library's constructor can call MPI_Init before [`start`] has run.
@@ -97,6 +102,8 @@ fn state() -> Option<&'static State> {
     if let Some(state) = STATE.get() {
         return Some(state);
     }
+    static RELAY: std::sync::Once = std::sync::Once::new();
+    RELAY.call_once(relay::follow);
     threads::mover();
     let plan: Plan = match std::env::var(plan::VARIABLE).ok()?.parse() {
         Ok(plan) => plan,
@@ -109,17 +116,23 @@ fn state() -> Option<&'static State> {
         memory::share_heap();
     }
     let mark = Mark::open(&plan);
-    Some(STATE.get_or_init(|| State { plan, mark, launch: Launch::own() }))
+    Some(STATE.get_or_init(|| State { plan, mark, launch: Launch::own(), began: Instant::now() }))
 }
 
 fn follow_plan() {
     let Some(state) = state() else { return };
     let (when, chosen) = (state.plan.when, state.plan.pid == getpid());
+    if state.plan.mark != plan::Mark::Job {
+        exit::watch();
+    }
     match when {
+        // As in `decouple env A=b mpirun`.
+        When::Now if chosen && launcher::is_caller() => {}
         When::Now if chosen => decouple_caller("at its start"),
-        When::AfterInit if chosen => exit::watch(),
         When::Now if state.plan.follows_work && !state.plan.steady => decouple_heir(state),
-        // A child of the chosen process, which may be the one that calls MPI_Init.
+        // A rank without MPI may be moved by the watcher, which cannot reach its malloc.
+        When::AfterInit if state.plan.keeps_heap && !real::is_defined(c"MPI_Init") => memory::keep_freed(&state.plan),
+        // The process or one of its children may call MPI_Init.
         _ => {}
     }
 }
@@ -137,7 +150,23 @@ fn initialise<R>(init: impl FnOnce() -> R) -> R {
         // Without this step the move only takes longer.
         let _ = Device::open().map(|device| device.prepare());
     }
-    threads::in_mpi_init(STATE.get().filter(|_| SETTLED.load(Ordering::Relaxed)), init)
+    let is_awaited = |state: &&State| state.plan.when == When::AfterInit && !TRIED.load(Ordering::Relaxed);
+    let _sign = STATE.get().filter(is_awaited).and_then(|state| leave_watcher(&state.plan));
+    threads::in_mpi_init(STATE.get().filter(|_| SETTLED_THREAD.load(Ordering::Relaxed) != 0), init)
+}
+
+/// The watcher may have taken this rank for one without MPI. Its moves are undone, but for the further threads that were
+/// asked for. The watcher makes no new ones while the returned file is open.
+fn leave_watcher(plan: &Plan) -> Option<OwnedFd> {
+    if plan.mark != plan::Mark::Job {
+        return None;
+    }
+    // SAFETY: a valid string; the other call only returns a number.
+    let (fd, caller) = unsafe { (libc::memfd_create(plan::IN_MPI_INIT.as_ptr(), libc::MFD_CLOEXEC), libc::gettid()) };
+    let stays = |pid, tid| plan.threads != Threads::Main && pid == getpid() && tid != caller;
+    heir::send_back(plan, &Sysfs::default(), |thread| !stays(thread.pid, thread.tid));
+    // SAFETY: the descriptor is new.
+    (fd >= 0).then(|| unsafe { OwnedFd::from_raw_fd(fd) })
 }
 
 /// MPI_Init has returned.
@@ -208,9 +237,9 @@ fn decouple_caller(when: &str) {
 /// A failure is not this process's fault. The watcher tries again if the process computes, and reports the cause.
 fn decouple_heir(state: &State) {
     let sysfs = Sysfs::default();
-    if let Some(vacated) = heir::inherit(&sysfs)
+    if let Some(vacated) = heir::inherit(&state.plan, &sysfs)
         && let Ok(core) = attach_first(state, vacated, &sysfs)
-        && heir::keep_core()
+        && heir::keep_core(&state.plan, &sysfs)
     {
         TRIED.store(true, Ordering::Relaxed);
         settle(state, core, "in the place of its wrapper", &sysfs);
@@ -232,7 +261,8 @@ fn is_crowded_out(state: &State, error: &Error) -> bool {
 fn settle(state: &State, core: u32, when: &str, sysfs: &Sysfs) {
     let plan = &state.plan;
     state.mark.set();
-    SETTLED.store(true, Ordering::Relaxed);
+    // SAFETY: only returns a number.
+    SETTLED_THREAD.store(unsafe { libc::gettid() }, Ordering::Relaxed);
     threads::follow(state, sysfs);
     copy::begin();
     // A wrapper holds the memory of --memory already, so its heir must not take as much again.

@@ -60,24 +60,21 @@ impl Mark {
     pub fn set(&self) -> bool {
         match self.word() {
             Some(word) => word.store(1, Ordering::Relaxed),
-            None => return !events(abi::JOB_MARK).is_err_and(|errno| errno == libc::EINVAL),
+            None => return !mark_job().is_err_and(|errno| errno == libc::EINVAL),
         }
         true
     }
 
+    /// A job's watcher reads the mark itself, so this is only for the word.
     pub fn is_set(&self) -> bool {
-        match self.word() {
-            Some(word) => word.load(Ordering::Relaxed) != 0,
-            // The watcher ends the job when a decoupled process has returned to Linux.
-            None => events(0).map_or(true, |events| events & (abi::JOB_MARKED | abi::JOB_DECOUPLED) != 0),
-        }
+        self.word().is_some_and(|word| word.load(Ordering::Relaxed) != 0)
     }
 }
 
-/// The events of the caller's job, or an errno.
-fn events(flags: u32) -> Result<u32, i32> {
-    let job = Device::open().map_err(|error| error.errno())?.job(flags);
-    job.map(|(state, _)| state.events).map_err(|error| error.raw_os_error().unwrap_or(0))
+/// Sets the mark of the caller's job. The error is an errno.
+fn mark_job() -> Result<(), i32> {
+    let job = Device::open().map_err(|error| error.errno())?.job(abi::JOB_MARK);
+    job.map(drop).map_err(|error| error.raw_os_error().unwrap_or(0))
 }
 
 fn map(file: &File, inode: u64) -> Option<NonNull<AtomicU32>> {

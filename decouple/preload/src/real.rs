@@ -62,7 +62,7 @@ pub unsafe fn next<F: Copy>(name: &CStr, profiled: &CStr) -> F {
     unsafe { std::mem::transmute_copy(&address) }
 }
 
-/// Looks a symbol up in every object that is loaded.
+/// Looks a symbol up in every other object that is loaded.
 fn in_loaded_objects(name: &CStr) -> *mut c_void {
     unsafe extern "C" fn collect(info: *mut libc::dl_phdr_info, _: usize, names: *mut c_void) -> c_int {
         // SAFETY: dl_iterate_phdr gives a valid record, whose name is a string, and passes our vector through.
@@ -90,7 +90,7 @@ fn in_loaded_objects(name: &CStr) -> *mut c_void {
             libc::dlclose(handle);
             address
         };
-        if !address.is_null() {
+        if !address.is_null() && !is_own(address) {
             return address;
         }
     }

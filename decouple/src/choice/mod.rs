@@ -24,6 +24,7 @@ use crate::place::{self, Target};
 use crate::plan::{Plan, Threads};
 use crate::rank::{Binding, Launch, LocalRank};
 use crate::state::Sysfs;
+use crate::survey::Survey;
 use cores::CoreList;
 
 /// The request of the command line and the environment.
@@ -127,6 +128,13 @@ pub fn attach(
         }
     };
     Ok(Placed { core, warning: None })
+}
+
+/// The vacant cores for further threads of the plan's command. `survey` has the command's binding at its start.
+pub fn vacant(survey: &Survey, plan: &Plan) -> Vec<u32> {
+    let is_bound = |core: u32| plan.auto && survey.has(core, crate::abi::CPU_BOUND);
+    let is_given = |core: u32| plan.cores.contains(core) || plan.spare.contains(core) || is_bound(core);
+    survey.usable().into_iter().filter(|&core| is_given(core) && survey.is_vacant(core)).collect()
 }
 
 /// The `cores` of [`attach`] for the first thread of a process, whose wrapper may have `vacated` some.

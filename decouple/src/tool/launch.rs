@@ -1,12 +1,15 @@
 //! Starts the command: either with the preload library, which decouples it from inside, or beside a helper
 //! that decouples it from outside.
 
+use crate::choice;
 use crate::driver::{Device, Driver, Manner};
 use crate::error::Error;
 use crate::memory::Memory;
 use crate::mode::Mode;
 use crate::place::{self, Target};
 use crate::plan::{self, Mark, Plan, Policy, Threads, When};
+use crate::rank::Launch;
+use crate::relay::{self, Relay};
 use crate::reservation;
 use crate::state::Sysfs;
 use crate::survey::Survey;
@@ -50,10 +53,11 @@ pub struct Order {
     pub follows_work: bool,
     pub steady: bool,
     pub keeps_heap: bool,
+    pub relay: Relay,
 }
 
 /// Makes the plan, and starts the job's watcher where the driver can follow jobs.
-fn begin(command: &Command, order: &Order, mode: Mode) -> Result<Plan, Error> {
+fn begin(command: &Command, order: &Order, mode: Mode, has_library: bool) -> Result<Plan, Error> {
     let survey = (mode == Mode::WholeCores).then(Device::own_survey).flatten();
     let mut plan = Plan {
         pid: nix::unistd::getpid().as_raw(),
@@ -74,9 +78,9 @@ fn begin(command: &Command, order: &Order, mode: Mode) -> Result<Plan, Error> {
         steady: order.steady,
     };
     let name = command.path.file_name().unwrap_or_default().to_string_lossy();
-    if mode.follows_jobs() && watch::start(&plan, &name, &Sysfs::default())? {
+    if mode.follows_jobs() && watch::start(&plan, &name, has_library, &Sysfs::default())? {
         plan.mark = Mark::Job;
-    } else if plan.when == When::AfterInit {
+    } else if plan.when == When::AfterInit && has_library {
         plan.mark = mark()?;
     }
     Ok(plan)
@@ -110,10 +114,9 @@ pub fn preloaded(command: &Command, order: &Order) -> Result<u8, Error> {
         libraries.push(library(&CHANNELS)?.into_os_string());
     }
     let mode = Mode::running();
-    let plan = begin(command, order, mode)?;
-    libraries.extend(std::env::var_os(PRELOAD).filter(|value| !value.is_empty()));
-    let preload = libraries.join(OsStr::new(":"));
-    let mut changes = vec![(PRELOAD, preload), (plan::VARIABLE, OsString::from(plan.to_string()))];
+    let plan = begin(command, order, mode, true)?;
+    let mut changes = loading(libraries, &order.relay);
+    changes.push((plan::VARIABLE, OsString::from(plan.to_string())));
     if let Some(holder) = order.reservation {
         changes.push((reservation::VARIABLE, OsString::from(holder.to_string())));
     }
@@ -122,10 +125,25 @@ pub fn preloaded(command: &Command, order: &Order) -> Result<u8, Error> {
     }
     let unset = defaults(order, mode).into_iter().filter(|(name, _)| std::env::var_os(name).is_none());
     changes.extend(unset.map(|(name, value)| (name, value.into())));
+    Err(exec(command, changes))
+}
+
+/// Becomes a launcher with the preload library and the relay, but without a plan.
+pub fn relayed(command: &Command, relay: &Relay) -> Result<u8, Error> {
+    Err(exec(command, loading(vec![library(&LIBRARY)?.into_os_string()], relay)))
+}
+
+/// The variables by which a program and its descendants get `libraries` and the relay.
+fn loading(mut libraries: Vec<OsString>, relay: &Relay) -> Vec<(&'static str, OsString)> {
+    libraries.extend(std::env::var_os(PRELOAD).filter(|value| !value.is_empty()));
     // gcc's address sanitizer would refuse to start behind the preload library. Later options win.
     let options = ["verify_asan_link_order=0".into(), std::env::var_os(SANITIZER).unwrap_or_default()];
-    changes.push((SANITIZER, options.join(OsStr::new(":"))));
-    Err(exec(command, changes))
+    let joined = |words: &[OsString]| words.join(OsStr::new(":"));
+    vec![(PRELOAD, joined(&libraries)), (SANITIZER, joined(&options)), (relay::VARIABLE, relay.to_string().into())]
+}
+
+pub fn own_path() -> Result<PathBuf, Error> {
+    std::env::current_exe().map_err(|source| Error::System { what: "cannot find myself".into(), source })
 }
 
 /// Binds this process to the cores of its future threads. Otherwise gcc's OpenMP would see more
@@ -143,7 +161,7 @@ fn bind(cores: &CoreList) -> Result<(), Error> {
 /// A library by one of its names. It is found relative to the tools, so that a build folder and an
 /// installation both work.
 fn library(names: &[&str]) -> Result<PathBuf, Error> {
-    let own = std::env::current_exe().map_err(|source| Error::System { what: "cannot find myself".into(), source })?;
+    let own = own_path()?;
     let folder = own.parent().unwrap_or(Path::new("/"));
     let places = [folder.join("../lib"), folder.to_path_buf(), PathBuf::from("/usr/local/lib")];
     let found = places
@@ -184,7 +202,16 @@ pub fn from_outside(command: &Command, order: &Order, driver: &dyn Driver, sysfs
     if order.keeps_heap {
         return Err(Error::Usage(format!("--keep-heap needs a program that loads libraries, and {name} loads none")));
     }
-    begin(command, order, sysfs.mode())?;
+    let plan = begin(command, order, sysfs.mode(), false)?;
+    let needs_watcher = order.when == When::AfterInit || order.threads != Threads::Main;
+    if needs_watcher && plan.mark != Mark::Job {
+        let text =
+            format!("{name} loads no libraries, and no watcher can run here: use --now, and do without --threads");
+        return Err(Error::Usage(text));
+    }
+    if order.threads != Threads::Main {
+        bind(&order.cores)?;
+    }
     let may_run = |error: Error| {
         match order.policy {
             Policy::Prefer => eprintln!("decouple: warning: {name} runs undecoupled: {error}"),
@@ -196,13 +223,17 @@ pub fn from_outside(command: &Command, order: &Order, driver: &dyn Driver, sysfs
         order.policy == Policy::Prefer
     };
     let decouple = |pid| {
-        let attached = place::attach(driver, sysfs, Target::Main(pid), &order.cores, order.reservation);
+        let attached = match order.threads {
+            Threads::Main => place::attach(driver, sysfs, Target::Main(pid), &order.cores, order.reservation),
+            _ => choice::attach(driver, sysfs, &plan, Launch::own(), Target::Main(pid), &order.cores)
+                .map(|placed| placed.core),
+        };
         if let (Ok(core), true) = (&attached, order.verbose) {
             eprintln!("decouple: {} decoupled onto core {core} at its start", sysfs.process(pid));
         }
         attached.err().is_none_or(may_run)
     };
-    if order.steady || outside::after_exec(decouple).err().is_none_or(may_run) {
+    if order.steady || order.when == When::AfterInit || outside::after_exec(decouple).err().is_none_or(may_run) {
         return Err(exec(command, Vec::new()));
     }
     Ok(OWN_ERROR)

@@ -12,6 +12,7 @@ pub mod outside;
 pub mod partition;
 pub mod pool;
 pub mod program;
+pub mod reach;
 pub mod recouple;
 pub mod report;
 pub mod run;

@@ -7,20 +7,22 @@ use crate::memory::Memory;
 use crate::place::{self, Target};
 use crate::plan::{self, Policy, Threads, When};
 use crate::rank::{self, Launch};
-use crate::reservation;
+use crate::relay::{self, Relay};
 use crate::state::Sysfs;
 use crate::tool::command::{Command, exec};
-use crate::tool::{Host, core_list, launch, program, reservation_holder};
+use crate::tool::{Host, core_list, launch, program, reach, reservation_holder};
+use crate::{launcher, reservation};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser};
 use cores::CoreList;
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 const EXAMPLES: &str = "\
 Examples:
   mpirun -n 2 decouple ./mpi-fwq --mode step   one rank on each compute core, from the end of MPI_Init to MPI_Finalize
+  decouple mpirun -n 2 ./solver                the same for the ranks on this node; mpirun gets no core
   decouple ./solver                            the first free compute core, from the start
   decouple -c 2,5-7 -v ./solver                the first free one of these; says which
   mpirun -n 2 decouple -t all ./hybrid         OpenMP's threads, too, each on a core of its rank's own
@@ -99,6 +101,9 @@ pub struct Arguments {
     /// Say what is done
     #[arg(short, long)]
     verbose: bool,
+    /// The file to execute, with COMMAND as its argument 0. The relay uses this, because launchers search in their own ways
+    #[arg(long, hide = true, conflicts_with = "pid")]
+    file: Option<PathBuf>,
     /// The command and its arguments
     #[arg(value_name = "COMMAND", trailing_var_arg = true, required_unless_present = "pid")]
     command: Vec<OsString>,
@@ -133,6 +138,45 @@ impl Arguments {
 
     fn is_steady(&self) -> bool {
         self.when.moment == Some(Moment::Steady)
+    }
+
+    fn threads(&self) -> Result<Threads, Error> {
+        self.threads.as_deref().unwrap_or("main").parse().map_err(|reason| Error::Usage(format!("--threads: {reason}")))
+    }
+
+    /// The options for the `decouple` of a rank that this command starts, without the policy.
+    fn for_ranks(&self, wish: &Wish) -> Vec<String> {
+        let flag = |is_set: bool, name: &str| is_set.then(|| format!("--{name}"));
+        let WhenArguments { now, after_init, moment } = self.when;
+        let options = [
+            wish.cores.as_ref().map(|cores| format!("--cores={cores}")),
+            self.threads.as_ref().and(self.threads().ok()).map(|threads| format!("--threads={threads}")),
+            flag(now || moment == Some(Moment::Now), "now"),
+            flag(after_init || moment == Some(Moment::Init), "after-init"),
+            flag(self.is_steady(), "when=steady"),
+            self.reservation.map(|holder| format!("--reservation={holder}")),
+            self.memory.map(|memory| format!("--memory={memory}")),
+            flag(self.keep_heap, "keep-heap"),
+            flag(!self.local, "local=off"),
+            (self.per_core > 1).then(|| format!("--per-core={}", self.per_core)),
+            self.slice.map(|slice| format!("--slice={slice}")),
+            flag(self.channels, "channels"),
+            flag(self.verbose, "verbose"),
+        ];
+        options.into_iter().flatten().collect()
+    }
+
+    /// `starts_ranks`: the command is no rank itself. Its ranks run on Linux where cores lack, unless the user has
+    /// chosen a policy.
+    fn relay(&self, policy: Policy, wish: &Wish, starts_ranks: bool) -> Result<Relay, Error> {
+        let is_chosen = self.policy.is_some() || std::env::var_os(plan::POLICY_VARIABLE).is_some();
+        Ok(Relay {
+            starter: starts_ranks.then(rank::identity),
+            has_warned: false,
+            policy: if is_chosen { policy } else { Policy::Prefer },
+            options: self.for_ranks(wish),
+            program: launch::own_path()?.to_string_lossy().into_owned(),
+        })
     }
 
     fn manner(&self) -> Manner {
@@ -189,9 +233,21 @@ struct Prepared {
 
 fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) -> Result<u8, Error> {
     let search = std::env::var_os("PATH");
-    let path = program::find(&arguments.command[0], search.as_deref())?;
+    // A rank that runs on Linux after all would otherwise come back here for ever.
+    if std::env::var_os(relay::VARIABLE).is_some() {
+        // SAFETY: this program has one thread.
+        unsafe { std::env::remove_var(relay::VARIABLE) };
+    }
+    let path = program::find(
+        arguments.file.as_ref().map_or(&arguments.command[0], |file| file.as_os_str()),
+        search.as_deref(),
+    )?;
     let kind = program::inspect(&path, search.as_deref())?;
     let name = arguments.command[0].to_string_lossy().into_owned();
+    let is_launcher = path.file_name().is_some_and(|name| launcher::is_command(&name.to_string_lossy()));
+    if is_launcher && policy != Policy::Off {
+        return start_launcher(arguments, policy, wish, Command { path, arguments: arguments.command.clone() }, host);
+    }
     let (launch, ignored) = rank::detect(|name| std::env::var(name).ok());
     for reason in ignored.iter().filter(|_| policy != Policy::Off) {
         eprintln!("decouple: warning: a variable of the launcher is ignored: {reason}");
@@ -213,6 +269,7 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
     }
     let command = Command { path, arguments: arguments.command.clone() };
     let Some(prepared) = prepared else { return Err(exec(&command, Vec::new())) };
+    let follows_work = arguments.threads.as_deref() != Some("main") && wish.per_core == 1;
     let order = launch::Order {
         when: prepared.when,
         policy,
@@ -226,7 +283,8 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
         channels: arguments.channels,
         verbose: arguments.verbose,
         auto: prepared.choice.auto,
-        follows_work: arguments.threads.as_deref() != Some("main") && host.sysfs().mode().follows_jobs(),
+        follows_work,
+        relay: arguments.relay(policy, wish, follows_work && launch.local.is_none())?,
         steady: arguments.is_steady(),
     };
     if let Some(holder) = wish.reservation {
@@ -245,6 +303,32 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
             launch::from_outside(&command, &order, driver.as_ref(), host.sysfs())
         }
     }
+}
+
+/// Becomes a launcher on Linux, whose ranks get their cores by the relay.
+fn start_launcher(
+    arguments: &Arguments,
+    policy: Policy,
+    wish: &Wish,
+    command: Command,
+    host: &dyn Host,
+) -> Result<u8, Error> {
+    arguments.threads()?;
+    let name = command.arguments[0].to_string_lossy();
+    // These two start their ranks on other nodes, also from a login node without Tacet.
+    if policy == Policy::Require && !["srun", "flux"].iter().any(|name| command.path.ends_with(name)) {
+        host.driver(wish.reservation)?;
+    }
+    let mut relay = arguments.relay(policy, wish, true)?;
+    if let Some(warning) = reach::warning(&command.arguments, &relay.options, std::env::var_os("PATH").as_deref()) {
+        eprintln!("decouple: warning: {warning}");
+        relay.has_warned = true;
+    }
+    if arguments.dry_run {
+        println!("would run {name} ({}) on Linux, and decouple each rank that it starts", command.path.display());
+        return Ok(0);
+    }
+    launch::relayed(&command, &relay)
 }
 
 /// Slurm starts an urgent job at once, but gives the job that it suspends two seconds between SIGTSTP and SIGSTOP.
@@ -280,7 +364,10 @@ fn prepare(
         return Err(Error::Usage(format!("{name} cannot be decoupled, because {reason}")));
     }
     let when = when(&arguments.when, &launch);
-    if let (program::Kind::Outside(reason), When::AfterInit, false) = (&kind, when, arguments.is_steady()) {
+    let has_watcher = host.sysfs().mode().follows_jobs();
+    // Under a launcher the watcher finds the rank when it computes.
+    let is_found = arguments.is_steady() || (has_watcher && launch.mpi);
+    if let (program::Kind::Outside(reason), When::AfterInit, false) = (&kind, when, is_found) {
         return Err(Error::Usage(format!(
             "cannot wait for MPI_Init in {name}, because {reason}; use --now to decouple it at its start"
         )));
@@ -289,11 +376,8 @@ fn prepare(
         return Err(Error::Usage(format!("--memory is not for {name}, because {reason}")));
     }
     arguments.memory.map_or(Ok(()), |memory| memory.check())?;
-    let threads = match arguments.threads.as_deref().unwrap_or("main").parse() {
-        Ok(threads) => threads,
-        Err(reason) => return Err(Error::Usage(format!("--threads: {reason}"))),
-    };
-    if let (program::Kind::Outside(reason), Threads::All | Threads::Count(_)) = (&kind, threads) {
+    let threads = arguments.threads()?;
+    if let (program::Kind::Outside(reason), Threads::All | Threads::Count(_), false) = (&kind, threads, has_watcher) {
         return Err(Error::Usage(format!(
             "only the main thread of {name} can be decoupled, because {reason}; do without --threads, or use \
              decouple -p PID --threads all once its threads run"
@@ -321,6 +405,7 @@ fn describe(path: &Path, name: &str, prepared: Option<&Prepared>, steady: bool) 
     };
     let moment = match (when, kind) {
         _ if steady => "while it computes steadily".to_string(),
+        (When::AfterInit, program::Kind::Outside(reason)) => format!("when it computes, because {reason}"),
         (When::AfterInit, _) => "when MPI_Init returns".to_string(),
         (When::Now, program::Kind::Preload) => "before main".to_string(),
         (When::Now, program::Kind::Outside(reason) | program::Kind::Never(reason)) => {

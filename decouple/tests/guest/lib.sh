@@ -27,9 +27,10 @@ becomes() {
 # run COMMAND...: sets $status and $said (standard output and error)
 run() {
 	said=$("$@" 2>&1) && status=0 || status=$?
-	# These two warnings depend on the host's load. The suites `site` and `calls` check them.
-	case $said in *'its SMT siblings'* | *'way to Linux and back'*)
-		said=$(printf '%s\n' "$said" | grep -v -e 'work on its SMT siblings' -e 'on the way to Linux and back')
+	# These warnings depend on the host's load. The suites `site` and `calls` check them.
+	case $said in *'its SMT siblings'* | *'way to Linux and back'* | *'did that work'* | *'computed on Linux'*)
+		said=$(printf '%s\n' "$said" | grep -v -e 'work on its SMT siblings' -e 'on the way to Linux and back' \
+			-e 'did that work' -e 'computed on Linux')
 		;;
 	esac
 }

@@ -6,6 +6,8 @@
 . ./world.sh
 # shellcheck source=decouple/tests/site/day.sh
 . ./day.sh
+# shellcheck source=decouple/tests/site/starts.sh
+. ./starts.sh
 
 whole_cores_first() { settled && spin 2 && runs_on 4 decouple ./where; }
 sibling_is_told() { spin 2 && says 'SMT sibling of core 2' taskset -c 2-3 decouple true; }
@@ -238,6 +240,7 @@ check 'siblings: of two ranks on one core none is lost' shared_binding
 SIBLINGS=yes check_world siblings 2,4
 SIBLINGS=yes check 'siblings: random programs with one decoupled thread observe the same as on Linux' agrees 0,2,4,6
 check "siblings: LLVM's OpenMP sees the sockets" sees_sockets
+check_starts siblings 4 5
 SIBLINGS=yes check_day siblings 2,4 5 --siblings --accept-smt-risk
 ONLY='' check 'siblings: tacet off' tacet off
 check 'siblings: tacet off restores CPUs and masks' former_state

@@ -6,6 +6,8 @@
 . ./world.sh
 # shellcheck source=decouple/tests/site/day.sh
 . ./day.sh
+# shellcheck source=decouple/tests/site/starts.sh
+. ./starts.sh
 
 in_root() { settled && cd /root && run "$OLDPWD/$1"; }
 
@@ -145,6 +147,7 @@ check '--when steady follows the phases, and tells the share' eval \
 	'runs_on "[12] [12] Linux" decouple --when steady ./where phases && grep "decoupled for" /run/err'
 check 'the status tells that share, too' share_in_status
 check '/proc/stat shows a busy core' busy_core
+check_starts 'whole cores' 2 2
 check_day 'whole cores' 1,2 2
 check 'tacet off --force beside a sleeping thread' forced_off
 check 'the module has found all functions of Linux' has_all_probes

@@ -3,6 +3,7 @@
  *
  *	where		at once
  *	where wait	a second thread computes until it is decoupled, as behind a JVM's launcher
+ *	where all	each thread computes until it is decoupled, and until all others are
  *	where SECONDS	after so much processor time
  *	where phases	after computing, after a phase of system calls, and after computing again
  *
@@ -96,6 +97,11 @@ int main(int count, char **arguments)
 	if (!strcmp(what, "wait")) {
 		if (pthread_create(&thread, NULL, compute_until_decoupled, NULL) || pthread_join(thread, NULL))
 			return 2;
+	} else if (!strcmp(what, "all")) {
+		_Atomic int waiting = atoi(getenv("OMP_NUM_THREADS"));
+#pragma omp parallel
+		for (compute_until_decoupled(NULL), waiting--; waiting;)
+			;
 	} else if (!strcmp(what, "phases")) {
 		compute_until_decoupled(NULL);
 		wait_until_on_linux();

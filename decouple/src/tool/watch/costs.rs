@@ -7,6 +7,11 @@ use crate::tool::report::syscall_name;
 pub const TIME_PER_LOSS: u64 = 100;
 /// Fewer traps are a program's start, or a host that has stopped its virtual machine.
 const MANY_TRAPS: u64 = 10_000;
+/// Fewer changes of the heap's size, or fewer faults, are a program's start.
+const HEAP_CALLS: u64 = 64;
+const HEAP_FAULTS: u64 = 3_000;
+/// The time of a forwarded fault that clears a page, roughly.
+const FAULT_NS: u64 = 3_000;
 /// The number of causes that the line names.
 const NAMED: usize = 3;
 
@@ -14,6 +19,22 @@ pub struct Job {
     /// The processor time of all threads, or the job's age if that is more.
     pub time_ns: u64,
     pub on_siblings: bool,
+    /// The program has the preload library, and neither `--keep-heap` nor `--memory`.
+    pub may_keep_heap: bool,
+}
+
+/// The line of a heap that shrinks and grows again and again. The line states no loss, because most of that time is
+/// Linux's own work on the faults, which the driver does not tell.
+fn of_heap(costs: &Costs, job: &Job) -> Option<String> {
+    let calls = costs.calls[libc::SYS_brk as usize] + costs.calls[libc::SYS_munmap as usize];
+    let is_costly = costs.faults * FAULT_NS > job.time_ns / TIME_PER_LOSS;
+    (job.may_keep_heap && calls >= HEAP_CALLS && costs.faults >= HEAP_FAULTS && is_costly).then(|| {
+        format!(
+            "warning: its heap has often been on the way to Linux and back ({calls} brk and munmap, {} page faults): \
+             use --keep-heap",
+            costs.faults
+        )
+    })
 }
 
 pub fn line(costs: &Costs, job: &Job) -> Option<String> {
@@ -23,13 +44,13 @@ pub fn line(costs: &Costs, job: &Job) -> Option<String> {
     causes.sort_by_key(|&(count, _)| std::cmp::Reverse(count));
     let traps: u64 = causes.iter().map(|(count, _)| count).sum();
     if traps < MANY_TRAPS || costs.delay_ns <= job.time_ns / TIME_PER_LOSS {
-        return None;
+        return of_heap(costs, job);
     }
     let named = causes.iter().take(NAMED).filter(|(count, _)| count * 20 >= traps || *count == causes[0].0);
-    let remedy = match (costs.faults == causes[0].0, job.on_siblings) {
-        (true, _) => "use --keep-heap or --memory, or --when steady",
-        (false, true) => "use --when steady, which leaves such phases on Linux",
-        (false, false) => "use --when steady, or ask for more service cores or for `tacet on --siblings`",
+    let remedy = match (costs.faults == causes[0].0 || of_heap(costs, job).is_some(), job.on_siblings) {
+        (true, _) if job.may_keep_heap => "use --keep-heap or --memory, or --when steady",
+        (_, true) => "use --when steady, which leaves such phases on Linux",
+        (_, false) => "use --when steady, or ask for more service cores or for `tacet on --siblings`",
     };
     Some(format!(
         "warning: it lost {:.1} % of its time on the way to Linux and back ({}): {remedy}",
@@ -46,7 +67,7 @@ mod tests {
     fn line_of(delay_ms: u64, faults: u64, writes: u64) -> String {
         let mut costs = Costs { delay_ns: delay_ms * 1_000_000, faults, ..Costs::default() };
         (costs.calls[0], costs.calls[1]) = (3, writes);
-        line(&costs, &Job { time_ns: 10_000_000_000, on_siblings: true }).unwrap_or_default()
+        line(&costs, &Job { time_ns: 10_000_000_000, on_siblings: true, may_keep_heap: true }).unwrap_or_default()
     }
 
     #[test]
@@ -62,6 +83,17 @@ mod tests {
     #[test]
     fn page_faults_have_their_own_remedy() {
         assert!(line_of(250, 70_000, 5).contains("(70000 page faults): use --keep-heap"));
+    }
+
+    #[test]
+    fn a_heap_that_shrinks_in_each_step_is_told_only_if_the_remedy_applies() {
+        let line = |brk, seconds: u64, may_keep_heap| {
+            let mut costs = Costs { faults: 3_900, ..Costs::default() };
+            costs.calls[libc::SYS_brk as usize] = brk;
+            line(&costs, &Job { time_ns: seconds * 1_000_000_000, on_siblings: true, may_keep_heap })
+        };
+        assert!(line(93, 1, true).unwrap().ends_with("(93 brk and munmap, 3900 page faults): use --keep-heap"));
+        assert_eq!([line(5, 1, true), line(93, 60, true), line(93, 1, false)], [None, None, None]);
     }
 
     #[test]

@@ -3,8 +3,11 @@
 //! The watcher needs nothing inside the command, so it also works behind scripts and containers that lose the preload
 //! library. It moves the thread that does the work, and says at the end if the work ran on Linux all the same.
 
+mod account;
 mod costs;
 mod library;
+mod movable;
+mod patience;
 mod round;
 mod rule;
 mod steady;
@@ -20,23 +23,23 @@ use crate::plan::{Plan, Threads, When};
 use crate::rank::{Launch, LocalRank};
 use crate::reservation;
 use crate::state::Sysfs;
+use crate::survey::Survey;
 use crate::tool::report::{now_ns, siblings};
 use crate::tool::{sibling, system};
+use account::Account;
 use cores::CoreList;
-use library::Library;
+use movable::Movable;
 use nix::errno::Errno;
 use nix::sys::signal::SigSet;
 use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, fork};
-use round::{Move, Rounds};
-use std::collections::{HashMap, HashSet};
+use round::{Move, Round, Rounds};
 use std::io::Write;
 use std::os::fd::AsRawFd;
-use std::path::PathBuf;
-use verdict::{Outcome, percent};
+use verdict::{Outcome, Vacancy, percent};
 
 /// Makes the caller and all that it starts a job, and starts its watcher. Returns false where no watcher can run.
-pub fn start(plan: &Plan, name: &str, sysfs: &Sysfs) -> Result<bool, Error> {
+pub fn start(plan: &Plan, name: &str, has_library: bool, sysfs: &Sysfs) -> Result<bool, Error> {
     // The watcher would become a child of the command, which may wait for all its children.
     let adopts_orphans = plan.pid == 1 || nix::sys::prctl::get_child_subreaper().unwrap_or(false);
     let mut device = Device::open()?;
@@ -75,18 +78,19 @@ pub fn start(plan: &Plan, name: &str, sysfs: &Sysfs) -> Result<bool, Error> {
     let forked = unsafe { fork() };
     if let Ok(ForkResult::Child) = forked {
         leave_command(device.as_raw_fd());
-        let (started_ns, with_library) = (now_ns(), HashMap::new());
         let mut watcher = Watcher {
             device,
             name,
             plan,
             sysfs,
-            started_ns,
+            has_library,
+            started_ns: now_ns(),
             is_bound_away: false,
             is_crowded: false,
             refusal: None,
-            busiest: None,
-            with_library,
+            account: Account::default(),
+            vacancy: None,
+            movable: Movable::new(plan, sysfs),
         };
         if let Err(error) = watcher.run() {
             watcher.say(verdict::of_failure(&error, watcher.device.job(0).is_ok()));
@@ -118,6 +122,8 @@ struct Watcher<'a> {
     name: &'a str,
     plan: &'a Plan,
     sysfs: &'a Sysfs,
+    /// The command loads the preload library.
+    has_library: bool,
     started_ns: u64,
     /// A decoupled thread has bound itself to service cores.
     is_bound_away: bool,
@@ -125,10 +131,10 @@ struct Watcher<'a> {
     is_crowded: bool,
     /// The reason why the last move failed.
     refusal: Option<Error>,
-    /// The name and time of the thread that has computed longest on Linux.
-    busiest: Option<(String, u64)>,
-    /// The processes that will decouple themselves, with their programs.
-    with_library: HashMap<i32, Option<PathBuf>>,
+    account: Account,
+    /// At the moment at which the last thread became worth a name.
+    vacancy: Option<Vacancy>,
+    movable: Movable<'a>,
 }
 
 impl Watcher<'_> {
@@ -158,27 +164,30 @@ impl Watcher<'_> {
         let on_siblings = self.sysfs.mode() == Mode::Siblings;
         let mut steady = self.plan.steady.then(|| steady::Steady::new(capacity, self.price_ns(capacity), on_siblings));
         let flags = if self.plan.steady { abi::JOB_WAIT | abi::JOB_EACH } else { abi::JOB_WAIT };
-        let (mut start_ns, mut at_first_end) = (0, None);
+        let (mut start_ns, mut at_first_end, mut before) = (0, None, JobState::default());
         loop {
             let (state, mut members) = self.device.job(flags)?;
+            let is_over = state.events & abi::JOB_RETURNED != 0 || members.is_empty();
             if state.events & abi::JOB_RECOUPLED != 0 {
                 self.say(at_first_end.is_none().then(|| self.loss_to_siblings(&state)).flatten());
-                return Ok(());
+                return self.leave(&state);
             }
-            let is_over = state.events & abi::JOB_RETURNED != 0 || members.is_empty();
+            self.movable.drop_launchers(&mut members);
+            self.note_times(&std::mem::replace(&mut before, state), &state, &members);
             match &at_first_end {
                 None if state.events & (abi::JOB_RETURNED | abi::JOB_ENDED) != 0 => {
                     self.say(self.verdict(&state, start_ns));
                     self.say(self.loss_to_siblings(&state));
                     if is_over || !self.outlive() {
-                        return Ok(());
+                        return self.leave(&state);
                     }
                     at_first_end = Some(state);
+                    self.account.settle();
                     rule.outlive();
                 }
                 Some(earlier) if is_over => {
                     self.say(verdict::of_remainder(earlier, &state).and_then(|rest| self.verdict(&rest, 0)));
-                    return Ok(());
+                    return self.leave(&state);
                 }
                 _ => {}
             }
@@ -186,16 +195,75 @@ impl Watcher<'_> {
                 start_ns = state.linux_ns;
             }
             self.is_bound_away = state.events & abi::JOB_BOUND_AWAY != 0;
-            self.keep_movable(&state, &mut members);
-            self.note_busiest(&members);
-            let round = rounds.next(now_ns(), &members);
-            match &mut steady {
-                Some(steady) => self.perform(&steady.decide(&round)),
-                None if self.plan.follows_work => {
-                    self.perform(&rule.decide(&round, |thread, core| self.fits(thread, core)))
+            let mut round = rounds.next(now_ns(), &members);
+            self.movable.drop_starting(state.events, &mut round);
+            if let Some(steady) = &mut steady {
+                self.perform(&steady.decide(&round));
+            } else if self.plan.follows_work || self.keep_first_thread(&state, &mut round) {
+                rule.spares_helpers = self.has_library && state.events & abi::JOB_CROWDED == 0;
+                if self.may_grow() {
+                    rule.capacity = round.decoupled().count() + self.free_cores().len();
                 }
-                None => {}
+                self.perform(&rule.decide(&round, |thread, core| self.fits(thread, core)));
             }
+        }
+    }
+
+    /// The module takes a core from a process that has outlived its command only as long as the job has a watcher. So
+    /// such a process must not keep a core after the watcher's end.
+    fn leave(&self, state: &JobState) -> std::io::Result<()> {
+        if state.events & abi::JOB_ENDED != 0 {
+            for thread in self.device.job(0)?.1.into_iter().filter(|thread| thread.core >= 0) {
+                // This fails only for a thread that has left its core by itself.
+                let _ = self.device.hand_over(thread.pid, thread.tid);
+            }
+        }
+        Ok(())
+    }
+
+    /// `-t main` follows no work, but a rank that never calls MPI_Init must get its core all the same. Returns whether
+    /// the job waits for that, and then leaves only the main threads in `round`.
+    fn keep_first_thread(&self, state: &JobState, round: &mut Round) -> bool {
+        let waits = self.lacks_mpi_init(state) && round.decoupled().next().is_none();
+        round.threads.retain(|thread| thread.tid == thread.pid);
+        waits
+    }
+
+    fn lacks_mpi_init(&self, state: &JobState) -> bool {
+        self.plan.when == When::AfterInit && state.events & abi::JOB_MARKED == 0
+    }
+
+    /// With `-t all` each thread has a right to a core. The plan's number of cores is then only a guess.
+    fn may_grow(&self) -> bool {
+        self.plan.threads == Threads::All && self.plan.auto && !self.plan.steady
+    }
+
+    /// The cores without a thread that the command may use: those of the plan, and of its binding at the start.
+    fn free_cores(&self) -> Vec<u32> {
+        let Ok(Some(survey)) = self.device.survey(0, false) else { return Vec::new() };
+        choice::vacant(&survey, self.plan)
+    }
+
+    fn find_vacancy(&self) -> Vacancy {
+        let is_vacant = |survey: Survey| survey.usable().into_iter().any(|core| survey.is_vacant(core));
+        match self.free_cores().is_empty() {
+            false => Vacancy::Within,
+            true if self.device.survey(0, false).ok().flatten().is_some_and(is_vacant) => Vacancy::Elsewhere,
+            true => Vacancy::Nowhere,
+        }
+    }
+
+    fn note_times(&mut self, before: &JobState, state: &JobState, members: &[Member]) {
+        let is_new = |event| state.events & !before.events & event != 0;
+        // The time up to the end of MPI_Init is meant to be spent on Linux.
+        if is_new(abi::JOB_MARKED) {
+            self.account.settle();
+            self.vacancy = None;
+        }
+        // The first move resets the job's time on Linux.
+        let job_ns = state.linux_ns.saturating_sub(if is_new(abi::JOB_DECOUPLED) { 0 } else { before.linux_ns });
+        if self.account.note(members, job_ns, |tid| self.sysfs.process(tid).comm) {
+            self.vacancy = Some(self.find_vacancy());
         }
     }
 
@@ -217,7 +285,12 @@ impl Watcher<'_> {
         let (survey, launchers) = (survey?, launchers?);
         // A wrapper binds rank 0 to a service core as a launcher does.
         let is_wrappers = thread.tid == thread.pid && survey.bound().is_empty() && !self.is_bound_away;
-        (!is_wrappers && survey.with(abi::CPU_BOUND) != launchers.with(abi::CPU_BOUND))
+        // `decouple` itself has bound the program to the plan's cores.
+        let (bound, planned) = (survey.bound(), &self.plan.cores);
+        let is_bound_as_planned =
+            bound.len() == planned.as_slice().len() && bound.iter().all(|&core| planned.contains(core));
+        let is_plans = self.may_grow() && is_bound_as_planned;
+        (!is_wrappers && !is_plans && survey.with(abi::CPU_BOUND) != launchers.with(abi::CPU_BOUND))
             .then(|| survey.best_first(&survey.bound(), 0).into_iter().partition(|&core| survey.is_free(core)))
     }
 
@@ -225,35 +298,6 @@ impl Watcher<'_> {
     fn fits(&self, thread: &Member, vacated: Option<u32>) -> bool {
         self.own_binding(thread)
             .is_none_or(|(free, taken)| !free.is_empty() || vacated.is_some_and(|core| taken.contains(&core)))
-    }
-
-    /// Before the moment of the move, only processes that have lost the preload library are the watcher's business.
-    fn keep_movable(&mut self, state: &JobState, members: &mut Vec<Member>) {
-        if state.events & abi::JOB_MARKED != 0
-            || (self.plan.when == When::Now && state.events & abi::JOB_DECOUPLED != 0)
-        {
-            return;
-        }
-        // The mappings of a rank are long, and the watcher reads them on the rank's own CPU. So it does that once.
-        let earlier = std::mem::take(&mut self.with_library);
-        for pid in members.iter().map(|thread| thread.pid).collect::<HashSet<_>>() {
-            let program = self.sysfs.executable(pid);
-            let is_known = earlier.get(&pid) == Some(&program) || program == std::env::current_exe().ok();
-            let library = if is_known { Library::Mapped } else { Library::of(format!("/proc/{pid}").as_ref()) };
-            if library == Library::Mapped {
-                self.with_library.insert(pid, program);
-            }
-            if library != Library::Lost {
-                members.retain(|thread| thread.core >= 0 || thread.pid != pid);
-            }
-        }
-    }
-
-    fn note_busiest(&mut self, members: &[Member]) {
-        let found = members.iter().filter(|thread| thread.core < 0).max_by_key(|thread| thread.run_ns);
-        if let Some(thread) = found.filter(|thread| self.busiest.as_ref().is_none_or(|(_, ns)| *ns < thread.run_ns)) {
-            self.busiest = Some((self.sysfs.process(thread.tid).comm, thread.run_ns));
-        }
     }
 
     fn perform(&mut self, moves: &[Move]) {
@@ -269,8 +313,10 @@ impl Watcher<'_> {
                         self.plan.threads == Threads::All && former.is_some_and(|former| former.pid == thread.pid);
                     // The module may have been faster.
                     self.refusal = self.attach(thread, core).err().filter(|error| error.errno() != libc::EALREADY);
-                    if let (Some(former), Some(_)) = (former, &self.refusal) {
-                        let _ = self.attach(former, core);
+                    match (former, &self.refusal) {
+                        (_, None) => self.account.note_seated(thread.tid),
+                        (Some(former), Some(_)) => _ = self.attach(former, core),
+                        (None, Some(_)) => {}
                     }
                 }
             }
@@ -294,7 +340,9 @@ impl Watcher<'_> {
             place::attach(driver, sysfs, target, &cores, plan.reservation)?
         } else {
             let near = CoreList::new(vacated.into_iter().collect()).unwrap_or_default();
-            let cores = if plan.auto && plan.threads == Threads::Main { &near } else { &plan.cores };
+            let free = self.may_grow().then(|| CoreList::new(self.free_cores()).unwrap_or_default());
+            let cores =
+                if plan.auto && plan.threads == Threads::Main { &near } else { free.as_ref().unwrap_or(&plan.cores) };
             choice::attach(driver, sysfs, plan, Launch::own(), target, cores)?.core
         };
         if plan.verbose {
@@ -311,7 +359,14 @@ impl Watcher<'_> {
     fn loss_to_calls(&self, state: &JobState) -> Option<String> {
         let costs = self.device.costs(0).ok().filter(|_| !self.plan.steady)?;
         let time_ns = (state.decoupled_ns + state.linux_ns).max(now_ns() - self.started_ns);
-        let line = costs::line(&costs, &costs::Job { time_ns, on_siblings: self.sysfs.mode() == Mode::Siblings })?;
+        let line = costs::line(
+            &costs,
+            &costs::Job {
+                time_ns,
+                on_siblings: self.sysfs.mode() == Mode::Siblings,
+                may_keep_heap: self.has_library && !self.plan.keeps_heap,
+            },
+        )?;
         (!Launch::own().mpi || self.device.costs(abi::COSTS_SPEAK).is_ok()).then_some(line)
     }
 
@@ -347,22 +402,25 @@ impl Watcher<'_> {
             let cause = refusal.map(|cause| format!(": {cause}")).unwrap_or_default();
             return Some(format!("decoupled for {share} % of its processor time{cause}"));
         }
-        if state.events & abi::JOB_DECOUPLED == 0 {
-            let lost = "a container, a script or a static program lost the preload library, and no thread computed long \
-                        enough to be moved; put decouple right before the program";
-            let cause = refusal.unwrap_or_else(|| lost.into());
+        let lacks_mpi_init = self.lacks_mpi_init(state);
+        if state.events & abi::JOB_DECOUPLED == 0 && !self.movable.has_launcher {
+            let unseen = "it ended without calling MPI_Init or lost the preload library, and no thread computed long \
+                          enough to be moved; put decouple --now right before the program";
+            let threads = self.account.describe().map(|text| format!(", with {text}")).unwrap_or_default();
             // The library and a program that fails have said their reasons.
-            let is_silent =
-                self.plan.when == When::AfterInit && state.events & abi::JOB_MARKED == 0 && state.status == 0;
-            return is_silent.then(|| format!("warning: it ran on Linux: {cause}"));
+            let is_silent = lacks_mpi_init && state.status == 0;
+            return (is_silent || !threads.is_empty())
+                .then(|| format!("warning: it ran on Linux{threads}: {}", refusal.as_deref().unwrap_or(unseen)));
         }
         let Plan { threads, ref cores, follows_work, .. } = *self.plan;
-        let is_plain = threads == Threads::Main && follows_work && !Launch::own().mpi;
+        let has_launcher = self.movable.has_launcher;
+        let is_plain = threads == Threads::Main && follows_work && !Launch::own().mpi && !has_launcher;
         let plain_age_ns = is_plain.then(|| now_ns() - self.started_ns);
-        let busiest = self.busiest.as_ref().map(|(name, _)| name.as_str());
         let events = state.events | if self.is_crowded { abi::JOB_CROWDED } else { 0 };
-        Outcome { state: JobState { events, ..*state }, threads, cores, plain_age_ns, busiest, refusal }
+        let (state, account) = (JobState { events, ..*state }, &self.account);
+        let vacancy = self.vacancy.unwrap_or(Vacancy::Within);
+        Outcome { state, threads, cores, plain_age_ns, account, vacancy, lacks_mpi_init, has_launcher, refusal }
             .line()
-            .or_else(|| self.loss_to_calls(state))
+            .or_else(|| self.loss_to_calls(&state))
     }
 }

@@ -2,9 +2,14 @@
 //!
 //! A thread that computes on Linux gets the first of these, if its affinity allows:
 //!
-//! 1. a free core, if the thread has given way earlier, or if no thread that was asked for computes;
+//! 1. a free core, unless the thread may be a helper of MPI;
 //! 2. the core of a thread that only waits;
-//! 3. the core of a guest, if the thread was asked for, or is the main thread of the guest's process.
+//! 3. the core of a guest, if the thread was asked for, or is the main thread of the guest's process. A guest of another
+//!    process also gives way to the further threads of the process that was asked for.
+//!
+//! The module seats each thread that a decoupled program starts, except MPI's helpers. So a further thread that is on
+//! Linux beside a free core, while its program computes on another, is such a helper. It must not take the core of a
+//! thread that the program starts later.
 //!
 //! A guest is a thread that has a core only by this rule. After the end of the job's first process no user waits for the
 //! job, so a guest then has a core only while it computes. The order of step 3 is strict, so no two threads displace
@@ -37,7 +42,9 @@ struct Credit {
 #[derive(Default)]
 pub struct Rule {
     /// The number of cores that the job may have.
-    capacity: usize,
+    pub capacity: usize,
+    /// Whether the module has seated all threads of the decoupled program but its helpers.
+    pub spares_helpers: bool,
     credits: HashMap<i32, Credit>,
     guests: HashSet<i32>,
     /// The threads that have given way, and whether each had been asked for.
@@ -48,7 +55,7 @@ pub struct Rule {
 
 impl Rule {
     pub fn new(capacity: usize) -> Self {
-        Self { capacity, ..Self::default() }
+        Self { capacity, spares_helpers: true, ..Self::default() }
     }
 
     /// The job's first process has ended.
@@ -65,9 +72,11 @@ impl Rule {
         holders.extract_if(.., |holder| rounds.get(&holder.tid) >= Some(&GUEST_ROUNDS)).map(Move::ToLinux).collect()
     }
 
-    fn comes_before(&self, thread: &Member, holder: &Member) -> bool {
+    /// `asked`: the process that was asked for, if it has a core.
+    fn comes_before(&self, thread: &Member, holder: &Member, asked: Option<i32>) -> bool {
         let is_its_main = thread.tid == holder.pid;
-        self.guests.contains(&holder.tid) && (is_its_main || self.is_owed(thread))
+        let is_of_asked = !self.spares_helpers && asked == Some(thread.pid) && holder.pid != thread.pid;
+        self.guests.contains(&holder.tid) && (is_its_main || is_of_asked || self.is_owed(thread))
     }
 
     /// `fits`: whether the affinity of a thread has a free core, or the named one.
@@ -90,14 +99,20 @@ impl Rule {
             let find = |gives_way: &dyn Fn(&Member) -> bool| {
                 holders.iter().rposition(|holder| gives_way(holder) && fits(&thread, Some(holder.core as u32)))
             };
-            let may_take_free = self.displaced.contains_key(&thread.tid)
-                || holders.iter().all(|holder| waits(holder) || self.guests.contains(&holder.tid));
-            let (yielder, is_due) = if holders.len() + newcomers < self.capacity && may_take_free && fits(&thread, None)
+            let was_asked = |holder: &&Member| !self.guests.contains(&holder.tid);
+            let asked = holders.iter().find(was_asked).map(|holder| holder.pid);
+            let may_be_helper = self.spares_helpers
+                && thread.tid != thread.pid
+                && !self.displaced.contains_key(&thread.tid)
+                && holders.iter().filter(was_asked).any(|holder| holder.pid == thread.pid && !waits(holder));
+            let (yielder, is_due) = if holders.len() + newcomers < self.capacity
+                && !may_be_helper
+                && fits(&thread, None)
             {
                 (None, if self.idle_rounds.is_some() { computing_rounds >= GUEST_ROUNDS } else { credit.ns >= FREE_NS })
             } else if let Some(waiting) = find(&waits) {
                 (Some(waiting), credit.ns >= WAITING_NS || (self.is_owed(&thread) && computing_rounds >= GUEST_ROUNDS))
-            } else if let Some(guest) = find(&|holder| computes && self.comes_before(&thread, holder)) {
+            } else if let Some(guest) = find(&|holder| computes && self.comes_before(&thread, holder, asked)) {
                 (Some(guest), computing_rounds >= GUEST_ROUNDS)
             } else {
                 continue;
@@ -138,8 +153,16 @@ mod tests {
 
     #[test]
     fn a_thread_that_computes_keeps_its_core_and_its_helpers_stay_on_linux() {
-        let (mut rule, round) = (Rule::new(2), Round::of(&[(-1, 100, 0), (1, 30, 0)]));
+        let (mut rule, round) = (Rule::new(2), Round::of(&[(1, 30, 0), (-1, 100, 0)]));
         assert!((0..50).all(|_| rule.decide(&round, |_, _| true).is_empty()));
+    }
+
+    #[test]
+    fn a_main_thread_and_a_child_process_get_a_free_core_beside_a_thread_that_polls() {
+        let mut round = Round::of(&[(-1, 100, 0), (1, 100, 0), (-1, 100, 0)]);
+        round.threads[2].pid = 2;
+        let moves = [Move::ToCore(round.threads[0]), Move::ToCore(round.threads[2])];
+        assert_eq!(Rule::new(3).decide(&round, |_, _| true), moves);
     }
 
     #[test]

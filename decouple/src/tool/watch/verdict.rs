@@ -1,12 +1,19 @@
-//! The last line of a job that was decoupled, but of which a part ran on Linux.
+//! The last line of a job of which a part ran on Linux.
 
+use super::account::{Account, WORTH_TELLING_NS};
 use crate::abi::{self, JobState};
 use crate::plan::Threads;
 use cores::CoreList;
 use std::ffi::OsString;
 
-/// Less processor time on Linux is not worth a line.
-const WORTH_TELLING_NS: u64 = 500_000_000;
+/// Where a core was free while a thread computed on Linux.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Vacancy {
+    /// Among the cores that the command was given: by its binding, or by `-c`.
+    Within,
+    Elsewhere,
+    Nowhere,
+}
 
 pub struct Outcome<'a> {
     pub state: JobState,
@@ -14,8 +21,12 @@ pub struct Outcome<'a> {
     pub cores: &'a CoreList,
     /// The age of a job whose user has not named its threads, and that has no threads of MPI.
     pub plain_age_ns: Option<u64>,
-    /// The name of the thread that has computed longest on Linux.
-    pub busiest: Option<&'a str>,
+    pub account: &'a Account,
+    pub vacancy: Vacancy,
+    /// The job was to be decoupled after MPI_Init, and the library has seen no such call.
+    pub lacks_mpi_init: bool,
+    /// The job's time on Linux includes that of a launcher, and of the start of its ranks.
+    pub has_launcher: bool,
     /// The reason why the watcher's last move failed.
     pub refusal: Option<String>,
 }
@@ -70,25 +81,34 @@ impl Outcome<'_> {
             .then(|| "a thread that mostly sleeps ran on Linux, and not on the compute core; use --threads all".into())
     }
 
+    /// The advice names only what would have given the threads a core.
     fn other_work(&self) -> String {
-        let name = self.busiest.map(|name| format!(", such as {name:?},")).unwrap_or_default();
-        let cause = match self.threads {
-            Threads::Main => format!("other threads or processes{name} did the work; use --threads all"),
-            _ => format!("further threads or processes{name} got none of the cores {}; start fewer", self.cores),
+        let remedy = match (self.threads, self.vacancy) {
+            _ if self.lacks_mpi_init && self.account.were_only_late() => {
+                return "decouple has waited for MPI_Init; use --now".into();
+            }
+            (_, Vacancy::Nowhere) => "no compute core was free, so start fewer",
+            (Threads::All, Vacancy::Within) => {
+                "each gets a core only after a while, so put decouple before each program"
+            }
+            (Threads::All, Vacancy::Elsewhere) => "give the command more cores (-c, taskset, mpirun --bind-to none)",
+            (_, Vacancy::Within) => "use --threads all",
+            (_, Vacancy::Elsewhere) => "use --threads all with more cores (-c, taskset, mpirun --bind-to none)",
         };
-        format!("{cause}, or put decouple before each program")
+        format!("other threads or processes did that work; {remedy}")
     }
 
     pub fn line(&self) -> Option<String> {
-        let JobState { linux_ns, decoupled_ns, .. } = self.state;
-        if linux_ns <= decoupled_ns || linux_ns < WORTH_TELLING_NS {
+        let (linux_ns, decoupled_ns) = (self.state.linux_ns.max(self.account.sum_ns()), self.state.decoupled_ns);
+        // Many short processes can do most of the work, although none is worth a name.
+        let is_most = linux_ns > decoupled_ns && linux_ns >= WORTH_TELLING_NS && !self.has_launcher;
+        let Some(threads) = self.account.describe().map(|text| format!(", by {text}")).or(is_most.then(String::new))
+        else {
             return self.hindrance().or_else(|| self.sleeper()).map(|cause| format!("warning: {cause}"));
-        }
+        };
         let cause = self.hindrance().or_else(|| self.refusal.clone()).unwrap_or_else(|| self.other_work());
-        Some(format!(
-            "warning: {} % of its processor time was spent on Linux: {cause}",
-            percent(linux_ns, decoupled_ns)
-        ))
+        let share = percent(linux_ns, decoupled_ns).max(1);
+        Some(format!("warning: {share} % of its processor time was spent on Linux{threads}: {cause}"))
     }
 }
 
@@ -108,13 +128,43 @@ mod tests {
     use super::*;
 
     /// The line of a job of ten seconds.
-    fn line(threads: Threads, events: u32, [linux, decoupled]: [u64; 2]) -> String {
+    fn line_with(
+        account: &Account,
+        vacancy: Vacancy,
+        threads: Threads,
+        events: u32,
+        [linux, decoupled]: [u64; 2],
+    ) -> String {
         let [linux_ns, decoupled_ns, age_ns] = [linux, decoupled, 10].map(|seconds| seconds * 1_000_000_000);
         let state = JobState { events, linux_ns, decoupled_ns, ..Default::default() };
-        let cores = &"1-2".parse().unwrap();
-        Outcome { state, threads, cores, plain_age_ns: Some(age_ns), busiest: None, refusal: None }
-            .line()
-            .unwrap_or_default()
+        let (cores, plain_age_ns) = (&"1-2".parse().unwrap(), Some(age_ns));
+        Outcome {
+            state,
+            threads,
+            cores,
+            plain_age_ns,
+            account,
+            vacancy,
+            lacks_mpi_init: false,
+            has_launcher: false,
+            refusal: None,
+        }
+        .line()
+        .unwrap_or_default()
+    }
+
+    fn line(threads: Threads, events: u32, seconds: [u64; 2]) -> String {
+        line_with(&Account::default(), Vacancy::Within, threads, events, seconds)
+    }
+
+    #[test]
+    fn a_thread_is_named_whatever_the_jobs_total_and_the_advice_fits_the_free_cores() {
+        let mut account = Account::default();
+        account.note(&super::super::round::Round::of(&[(-1, 600, 0)]).threads, u64::MAX, |_| "io".into());
+        let line = |vacancy| line_with(&account, vacancy, Threads::Main, 0, [1, 999]);
+        assert!(line(Vacancy::Within).contains("spent on Linux, by io 0.6 s (thread 1): "));
+        assert!(line(Vacancy::Within).ends_with("use --threads all"));
+        assert!(line(Vacancy::Nowhere).ends_with("start fewer"));
     }
 
     #[test]
@@ -137,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn the_smaller_part_of_the_time_on_linux_is_not_told() {
+    fn short_processes_with_the_smaller_part_of_the_time_are_not_told() {
         assert_eq!(line(Threads::Main, 0, [4, 6]), "");
     }
 

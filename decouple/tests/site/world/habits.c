@@ -150,6 +150,19 @@ static void sleeper(void)
 	pthread_join(start(tick), NULL);
 }
 
+/* As a Fortran program with work arrays. malloc returns them to Linux in each step. */
+static void heap(void)
+{
+	static char *volatile arrays[4];
+
+	for (int step = 0; step < 200; step++) {
+		for (int i = 0; i < 4; i++)
+			memset(arrays[i] = malloc(100000), 1, 100000);
+		for (int i = 0; i < 4; i++)
+			free(arrays[i]);
+	}
+}
+
 /* No root, no free descriptor, and death for each call that the program and glibc do not need. */
 static void confined(void)
 {
@@ -189,7 +202,7 @@ int main(int count, char **arguments)
 		void (*run)(void);
 	} habits[] = { { "visit", visit }, { "swap", swap }, { "restless", restless }, { "service-core", service_core },
 		       { "restart", restart }, { "crowd", crowd }, { "workers", workers }, { "sleeper", sleeper },
-		       { "confined", confined }, { "ring", ring } };
+		       { "confined", confined }, { "ring", ring }, { "heap", heap } };
 
 	NEED(count == 2 && list_cpus(cpus) && !sched_getaffinity(0, sizeof(all), &all));
 	for (size_t i = 0; i < sizeof(habits) / sizeof(*habits); i++) {

@@ -1,0 +1,81 @@
+//! Which threads of a job are the watcher's business.
+
+use super::library::Library;
+use super::patience::Patience;
+use super::round::Round;
+use crate::abi::{self, Member};
+use crate::launcher;
+use crate::plan::{self, Plan, When};
+use crate::state::Sysfs;
+use std::collections::HashMap;
+use std::path::PathBuf;
+
+/// A process before the moment of the move.
+struct Starting {
+    program: Option<PathBuf>,
+    library: Library,
+    patience: Patience,
+}
+
+pub struct Movable<'a> {
+    plan: &'a Plan,
+    sysfs: &'a Sysfs,
+    starting: HashMap<i32, Starting>,
+    /// The job has started ranks, each of which is a job of its own.
+    pub has_launcher: bool,
+}
+
+impl<'a> Movable<'a> {
+    pub fn new(plan: &'a Plan, sysfs: &'a Sysfs) -> Self {
+        Self { plan, sysfs, starting: HashMap::new(), has_launcher: false }
+    }
+
+    /// Drops the threads of launchers that are on Linux. They belong there, and must leave the cores to their ranks.
+    pub fn drop_launchers(&mut self, members: &mut Vec<Member>) {
+        let mut known = HashMap::new();
+        let mut is_launcher =
+            |pid| *known.entry(pid).or_insert_with(|| launcher::has_role(&self.sysfs.process(pid).comm));
+        let before = members.len();
+        members.retain(|thread| thread.core >= 0 || !is_launcher(thread.pid));
+        self.has_launcher |= members.len() < before;
+    }
+
+    /// Before the moment of the move, drops the threads of processes that are expected to decouple themselves.
+    pub fn drop_starting(&mut self, events: u32, round: &mut Round) {
+        if events & abi::JOB_MARKED != 0 || (self.plan.when == When::Now && events & abi::JOB_DECOUPLED != 0) {
+            return;
+        }
+        let (mut earlier, mut is_movable) = (std::mem::take(&mut self.starting), HashMap::new());
+        // The busiest thread of each process comes first.
+        for thread in round.on_linux() {
+            is_movable.entry(thread.pid).or_insert_with(|| self.look_at(&thread, earlier.remove(&thread.pid)));
+        }
+        round.threads.retain(|thread| thread.core >= 0 || is_movable[&thread.pid]);
+    }
+
+    fn look_at(&mut self, busiest: &Member, earlier: Option<Starting>) -> bool {
+        let (pid, program) = (busiest.pid, self.sysfs.executable(busiest.pid));
+        // The mappings of a rank are long, and the watcher reads them on the rank's own CPU. So it does that once.
+        let known = earlier.filter(|known| known.program == program && known.library == Library::Mapped);
+        let mut process = known.unwrap_or_else(|| {
+            let is_decouple = program == std::env::current_exe().ok();
+            let library = if is_decouple { Library::Expected } else { Library::of(format!("/proc/{pid}").as_ref()) };
+            Starting { program, library, patience: Patience::default() }
+        });
+        process.patience.note(busiest);
+        let is_movable = match process.library {
+            Library::Lost => true,
+            Library::Expected => false,
+            Library::Mapped => {
+                self.plan.when == When::AfterInit && process.patience.is_over() && !self.is_in_mpi_init(pid)
+            }
+        };
+        self.starting.insert(pid, process);
+        is_movable
+    }
+
+    fn is_in_mpi_init(&self, pid: i32) -> bool {
+        let file = PathBuf::from(format!("/memfd:{} (deleted)", plan::IN_MPI_INIT.to_string_lossy()));
+        self.sysfs.descriptors(pid, &file).is_ok_and(|found| !found.is_empty())
+    }
+}
