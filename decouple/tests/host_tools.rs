@@ -452,6 +452,15 @@ fn mpi_that_is_loaded_late_counts() {
 }
 
 #[test]
+fn mpi_that_is_loaded_late_and_called_by_dlsym_counts() {
+    let script = "import ctypes\nall = ctypes.CDLL(None)\nassert not hasattr(all, 'MPI_Init')\n\
+                  ctypes.CDLL('libmpi.so.40', ctypes.RTLD_GLOBAL)\nall.MPI_Init(None, None)\nall.MPI_Finalize()";
+    let said =
+        Machine::new().run(&["mpirun", "-n", "1", env!("CARGO_BIN_EXE_decouple"), "-v", "python3", "-c", script]);
+    assert!(said.status == 0 && said.err.contains("decoupled onto core 1 after MPI_Init"), "{said:?}");
+}
+
+#[test]
 fn a_rank_keeps_open_mpis_tick_and_its_users_settings() {
     let mpirun = ["mpirun", "--oversubscribe", "--mca", "mpi_yield_when_idle", "1", "-n", "1"];
     let program = built("mpi_spawn");

@@ -94,7 +94,7 @@ fn keeping_errno<R>(work: impl FnOnce() -> R) -> R {
 /// Runs when the dynamic linker has loaded the program, before its constructors and `main`.
 extern "C" fn start() {
     keeping_errno(follow_plan);
-    keeping_errno(probes::hide_lone_hooks);
+    keeping_errno(probes::unbind_weak_references);
 }
 
 /// Reads the plan at the first call. A library's constructor can call MPI_Init before [`start`] has run.

@@ -4,34 +4,34 @@
 //! null on Linux, and it must get null under `decouple`, too. The hooks have to stay exported all the same: Python loads
 //! its MPI library late, and that library's callers must then find them.
 //!
-//! So each hook that has no function behind it at the program's start is withdrawn from these two probes only:
+//! So a hook is withdrawn from these two probes only, and only while no library has the function behind it:
 //!
-//! - The dynamic linker has bound the weak references already. Their slots get null again.
-//! - The hook's symbol gets a hidden version with the index 2. `dlsym` skips each hidden version, whereas an ordinary
-//!   reference without a version binds to a library's oldest version, which has that index.
+//! - The dynamic linker has bound the weak references before `main`. Their slots get null again.
+//! - `dlsym` has a hook itself, which decides at each call. mpi-fwq loads its MPI library by `dlopen`, and must then get
+//!   the hook of MPI_Init from `dlsym`.
 
-use crate::real;
-use libc::{Elf64_Phdr, Elf64_Rela, Elf64_Sym, c_int, c_void, dl_phdr_info};
+use crate::{hooks, keeping_errno, real};
+use libc::{Elf64_Phdr, Elf64_Rela, Elf64_Sym, c_char, c_int, c_void, dl_phdr_info};
 use std::ffi::CStr;
 use std::slice;
+use std::sync::atomic::{AtomicPtr, Ordering};
 
 const PAGE: u64 = 4096;
+const DT_STRTAB: u64 = 5;
+const DT_SYMTAB: u64 = 6;
 const DT_RELA: u64 = 7;
 const DT_RELASZ: u64 = 8;
-const DT_SYMTAB: u64 = 6;
-const DT_VERSYM: u64 = 0x6fff_fff0;
 const DT_RELACOUNT: u64 = 0x6fff_fff9;
 const R_X86_64_64: u32 = 1;
 const R_X86_64_GLOB_DAT: u32 = 6;
 const STB_WEAK: u8 = 2;
-const RTLD_DL_SYMENT: c_int = 1;
-const HIDDEN_OLDEST_VERSION: u16 = 0x8002;
 
-/// A hook without a function behind it.
-struct Hook {
-    address: u64,
-    /// Its entry in this library's table of dynamic symbols.
-    symbol: u64,
+/// A weak reference to the name of a hook.
+struct Reference {
+    name: &'static CStr,
+    slot: *mut *const c_void,
+    /// Of the slot's page.
+    protection: c_int,
 }
 
 /// A program or library that the dynamic linker has loaded and relocated.
@@ -81,75 +81,96 @@ impl Object<'_> {
         Some(libc::PROT_READ | right(libc::PF_W, libc::PROT_WRITE) | right(libc::PF_X, libc::PROT_EXEC))
     }
 
-    /// Writes `value` to each of `places`. A policy that forbids the change of the protection leaves the hooks visible.
-    ///
-    /// # Safety
-    /// Each place is an aligned `T` of this object.
-    unsafe fn overwrite<T: Copy>(&self, mut places: Vec<u64>, value: T) {
-        places.sort_unstable();
-        for places in places.chunk_by(|one, other| one / PAGE == other / PAGE) {
-            let Some(protection) = self.protection(places[0]) else { continue };
-            let page = (places[0] & !(PAGE - 1)) as *mut c_void;
-            // SAFETY: the page only gains a right, and gets its protection back. The caller vouches for the places.
-            unsafe {
-                if libc::mprotect(page, PAGE as usize, protection | libc::PROT_WRITE) == 0 {
-                    places.iter().for_each(|&place| (place as *mut T).write_volatile(value));
-                    libc::mprotect(page, PAGE as usize, protection);
-                }
-            }
-        }
-    }
-
-    fn withdraw(&self, hooks: &[Hook]) {
-        let Some(symbols) = self.table(DT_SYMTAB) else { return };
-        let weak_slot = |relocation: &Elf64_Rela| {
-            let slot = self.base.wrapping_add(relocation.r_offset);
-            // SAFETY: a relocation names a symbol of the table, and one of these two kinds has filled eight bytes.
-            let is_probe = unsafe {
-                [R_X86_64_64, R_X86_64_GLOB_DAT].contains(&(relocation.r_info as u32))
-                    && (*(symbols as *const Elf64_Sym).add((relocation.r_info >> 32) as usize)).st_info >> 4 == STB_WEAK
-                    && slot.is_multiple_of(8)
-                    && hooks.iter().any(|hook| hook.address == *(slot as *const u64))
+    fn weak_references(&self) -> impl Iterator<Item = Reference> {
+        let tables = self.table(DT_SYMTAB).zip(self.table(DT_STRTAB));
+        let fills_slot =
+            |relocation: &&Elf64_Rela| [R_X86_64_64, R_X86_64_GLOB_DAT].contains(&(relocation.r_info as u32));
+        self.relocations().iter().filter(fills_slot).filter_map(move |relocation| {
+            let ((symbols, names), slot) = (tables?, self.base.wrapping_add(relocation.r_offset));
+            // SAFETY: a relocation names a symbol of the table, and a symbol names a string of the other table.
+            let name = unsafe {
+                let symbol = &*(symbols as *const Elf64_Sym).add((relocation.r_info >> 32) as usize);
+                let is_probe = symbol.st_info >> 4 == STB_WEAK && symbol.st_shndx == 0 && slot.is_multiple_of(8);
+                is_probe.then(|| CStr::from_ptr((names + u64::from(symbol.st_name)) as *const c_char))?
             };
-            is_probe.then_some(slot)
-        };
-        // SAFETY: each slot is an aligned address in this object.
-        unsafe { self.overwrite(self.relocations().iter().filter_map(weak_slot).collect(), 0u64) };
-        if let (Some(versions), Some(_)) = (self.table(DT_VERSYM), self.segment(libc::PT_LOAD, hooks[0].symbol)) {
-            let version = |hook: &Hook| versions + (hook.symbol - symbols) / size_of::<Elf64_Sym>() as u64 * 2;
-            // SAFETY: this object is the library itself, and its table of versions has 16 bits for each symbol.
-            unsafe { self.overwrite(hooks.iter().map(version).collect(), HIDDEN_OLDEST_VERSION) };
-        }
+            let name = hooks::names().find(|&hook| hook == name)?;
+            Some(Reference { name, slot: slot as *mut _, protection: self.protection(slot)? })
+        })
     }
 }
 
-/// The hook of this name, if it is the only definition in the process.
-fn lone_hook(name: &CStr) -> Option<Hook> {
-    if real::is_defined(name) {
-        return None;
-    }
-    // SAFETY: a valid string. All-zero is a valid record, and dladdr1 fills it and the pointer if it knows the address.
-    unsafe {
-        let address = real::own_dlsym()(libc::RTLD_DEFAULT, name.as_ptr());
-        let (mut info, mut symbol) = (std::mem::zeroed(), std::ptr::null_mut());
-        let is_known = libc::dladdr1(address, &raw mut info, &raw mut symbol, RTLD_DL_SYMENT) != 0 && !symbol.is_null();
-        (is_known && real::is_own(address)).then_some(Hook { address: address as u64, symbol: symbol as u64 })
-    }
-}
-
-/// Call this once, before `main`.
-pub fn hide_lone_hooks() {
-    unsafe extern "C" fn visit(info: *mut dl_phdr_info, _: usize, hooks: *mut c_void) -> c_int {
+/// Call this once, before `main`. A policy that forbids the change of a page's protection leaves its references bound.
+pub fn unbind_weak_references() {
+    unsafe extern "C" fn collect(info: *mut dl_phdr_info, _: usize, found: *mut c_void) -> c_int {
         // SAFETY: dl_iterate_phdr gives a valid record with so many headers, and passes our vector through.
         unsafe {
             let headers = slice::from_raw_parts((*info).dlpi_phdr, (*info).dlpi_phnum.into());
-            Object { base: (*info).dlpi_addr, headers }.withdraw(&*hooks.cast::<Vec<Hook>>());
+            (*found.cast::<Vec<Reference>>()).extend(Object { base: (*info).dlpi_addr, headers }.weak_references());
         }
         0
     }
-    let mut hooks = Vec::from_iter(crate::hooks::names().filter_map(lone_hook));
-    if !hooks.is_empty() {
-        // SAFETY: the callback has the wanted type, and the vector outlives the call.
-        unsafe { libc::dl_iterate_phdr(Some(visit), (&raw mut hooks).cast()) };
+    let mut found = Vec::<Reference>::new();
+    // SAFETY: the callback has the wanted type, and the vector outlives the call.
+    unsafe { libc::dl_iterate_phdr(Some(collect), (&raw mut found).cast()) };
+    for Reference { name, slot, protection } in found {
+        let page = slot.map_addr(|address| address & !(PAGE as usize - 1)).cast();
+        // SAFETY: the dynamic linker has filled the slot. Its page only gains a right, and gets its protection back.
+        unsafe {
+            if is_lone_hook(*slot, name) && libc::mprotect(page, PAGE as usize, protection | libc::PROT_WRITE) == 0 {
+                slot.write_volatile(std::ptr::null());
+                libc::mprotect(page, PAGE as usize, protection);
+            }
+        }
     }
+}
+
+fn is_lone_hook(address: *const c_void, name: &CStr) -> bool {
+    real::is_own(address) && !real::is_defined(name)
+}
+
+/// Fails as the caller's search would have failed on Linux, with a message for `dlerror`.
+unsafe extern "C" fn fail(_: *mut c_void, name: *const c_char) -> *mut c_void {
+    // SAFETY: the caller's string. RTLD_NEXT counts from the return address, so this must not become a tail call.
+    std::hint::black_box(unsafe { real::own_dlsym()(libc::RTLD_NEXT, name) })
+}
+
+/// The function that answers a call of `dlsym`.
+unsafe extern "C" fn choose(handle: *mut c_void, name: *const c_char) -> *mut c_void {
+    static NEXT: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
+    // Sanitizers ask for RTLD_NEXT before they are ready for any other function of the C library.
+    // SAFETY: the caller's handle and string.
+    let is_probe = handle != libc::RTLD_NEXT
+        && unsafe {
+            let name = CStr::from_ptr(name);
+            hooks::names().any(|hook| hook == name)
+                && keeping_errno(|| is_lone_hook(real::own_dlsym()(handle, name.as_ptr()), name))
+        };
+    if is_probe {
+        return fail as *mut c_void;
+    }
+    if NEXT.load(Ordering::Relaxed).is_null() {
+        // SAFETY: a valid string. A checkpointer behind this library may have a `dlsym`, too.
+        NEXT.store(unsafe { real::own_dlsym()(libc::RTLD_NEXT, c"dlsym".as_ptr()) }, Ordering::Relaxed);
+    }
+    NEXT.load(Ordering::Relaxed)
+}
+
+/// Leaves no frame on the stack, because glibc takes the scope of the search from the return address.
+///
+/// # Safety
+/// As of glibc's function of this name.
+#[unsafe(no_mangle)]
+#[unsafe(naked)]
+pub unsafe extern "C" fn dlsym(handle: *mut c_void, name: *const c_char) -> *mut c_void {
+    core::arch::naked_asm!(
+        "push rdi",
+        "push rsi",
+        "sub rsp, 8",
+        "call {choose}",
+        "add rsp, 8",
+        "pop rsi",
+        "pop rdi",
+        "jmp rax",
+        choose = sym choose,
+    )
 }

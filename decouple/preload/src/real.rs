@@ -16,10 +16,14 @@ pub fn own_dlsym() -> Dlsym {
     }
 }
 
-/// Whether a library behind this one defines `name` now.
+/// Whether another loaded library defines `name`.
 pub fn is_defined(name: &CStr) -> bool {
-    // SAFETY: dlsym with a valid string.
-    !unsafe { own_dlsym()(libc::RTLD_NEXT, name.as_ptr()) }.is_null()
+    // SAFETY: dlsym with a valid string, and a call that only forgets the message of a failed search.
+    unsafe {
+        let is_found = !own_dlsym()(libc::RTLD_NEXT, name.as_ptr()).is_null() || !in_loaded_objects(name).is_null();
+        libc::dlerror();
+        is_found
+    }
 }
 
 /// Whether an address lies in this library.
@@ -86,7 +90,7 @@ fn in_loaded_objects(name: &CStr) -> *mut c_void {
             if handle.is_null() {
                 continue;
             }
-            let address = libc::dlsym(handle, name.as_ptr());
+            let address = own_dlsym()(handle, name.as_ptr());
             libc::dlclose(handle);
             address
         };
