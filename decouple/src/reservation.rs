@@ -126,6 +126,17 @@ pub fn reserve(driver: &dyn Driver, sysfs: &Sysfs, cores: &CoreList, occupied: b
     Err(Error::Busy { core: cores.as_slice()[0], busy: Busy::JustNow })
 }
 
+/// Frees the cores of processes that have outlived their commands. The driver sends such a process back to Linux when
+/// somebody reserves its core, and refuses the core of a stopped thread.
+pub fn reclaim(sysfs: &Sysfs) -> Result<(), Error> {
+    let lenders = Device::own_survey().map(|survey| survey.with(abi::CPU_LENDS)).unwrap_or_default();
+    for core in lenders {
+        // The reservation ends with the file.
+        let _ = Device::open()?.reserve(mask(sysfs, &[core])?, false);
+    }
+    Ok(())
+}
+
 /// Gives back `cores` of the reservation that the open file of `driver` holds.
 pub fn release(driver: &dyn Driver, sysfs: &Sysfs, cores: &CoreList) -> Result<(), Error> {
     driver.release(mask(sysfs, cores.as_slice())?).map_err(|source| Error::Refused { what: "release cores", source })

@@ -200,6 +200,7 @@ pub fn wanted(text: &str, machine: &Machine, sysfs: &Sysfs) -> Result<CoreList, 
 fn reserve(driver: &dyn Driver, sysfs: &Sysfs, text: &str, deadline: Instant) -> Result<CoreList, Error> {
     loop {
         let result = wanted(text, &sysfs.machine()?, sysfs)
+            .or_else(|_| reservation::reclaim(sysfs).and_then(|()| wanted(text, &sysfs.machine()?, sysfs)))
             .and_then(|cores| reservation::reserve(driver, sysfs, &cores, false).map(|()| cores));
         match result {
             Err(error) if error.errno() == libc::EBUSY && Instant::now() < deadline => std::thread::sleep(RETRY),

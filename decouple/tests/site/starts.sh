@@ -72,8 +72,9 @@ random_shapes() {
 # The script's next program shows that its job has outlasted the ranks.
 launcher_in_script() { settled && runs_on '[0-9] [0-9] [0-9]' decouple bash -c 'mpirun -n 2 ./where-mpi; ./where; true'; }
 
+# The main thread polls at its end, so it keeps its core.
 threads_advice_helps() {
-	export OMP_NUM_THREADS=2
+	export OMP_NUM_THREADS=2 OMP_WAIT_POLICY=active
 	settled && says 'spent on Linux, by where-static .*; use --threads all$' decouple ./where-static 1 &&
 		grep "(thread $(awk '$2 == "Linux" { print $4 }' /run/out))" /run/err &&
 		settled && runs_on '[0-9] [0-9]' decouple --threads all ./where-static all
@@ -89,7 +90,8 @@ outliver_gives_way() {
 	local child
 	settled && child=$(decouple -c "$1" sh -c 'world/day one-thread >/dev/null 2>&1 & echo $!' 2>&1) || return
 	soon has_cores "$child" 1 && runs_on "$1" decouple -c "$1" ./where &&
-		soon has_cores "$child" 1 && runs_on "$1" corectl reserve "$1" -- decouple ./where && soon has_cores "$child" 1
+		soon has_cores "$child" 1 && runs_on "$1" corectl reserve "$1" -- decouple ./where &&
+		soon has_cores "$child" 1 && run corectl reserve "auto:$CORES" -- true && soon has_cores "$child" 1
 	local status=$?
 	kill "$child" && soon has_no_watcher && return $status
 }
@@ -99,7 +101,8 @@ check_starts() {
 	export CORES=$2
 	check "$1: start: decouple may stand before mpirun" gets '[0-9] [0-9]' decouple mpirun -n 2 ./where-mpi
 	check "$1: start: and before a script with mpirun" launcher_in_script
-	check "$1: start: a worker of MPI_Comm_spawn gets a core" settles 1 2 mpirun -n 1 decouple world/shape spawn 1
+	check "$1: start: a worker of MPI_Comm_spawn gets a core" settles 1 2 \
+		mpirun --mca btl_tcp_if_include lo -n 1 decouple world/shape spawn 1
 	check "$1: start: ranks without MPI get cores, and succeed" settles 2 2 mpirun -n 2 decouple -t main world/shape never 1
 	check "$1: start: a second thread calls MPI_Init" shape mpirun thread none truth 2
 	check "$1: start: ranks have different numbers of threads" shape mpirun late none truth 1 $(($2 - 1))

@@ -27,7 +27,7 @@ pub struct Job {
 /// Linux's own work on the faults, which the driver does not tell.
 fn of_heap(costs: &Costs, job: &Job) -> Option<String> {
     let calls = costs.calls[libc::SYS_brk as usize] + costs.calls[libc::SYS_munmap as usize];
-    let is_costly = costs.faults * FAULT_NS > job.time_ns / TIME_PER_LOSS;
+    let is_costly = costs.delay_ns.max(costs.faults * FAULT_NS) > job.time_ns / TIME_PER_LOSS;
     (job.may_keep_heap && calls >= HEAP_CALLS && costs.faults >= HEAP_FAULTS && is_costly).then(|| {
         format!(
             "warning: its heap has often been on the way to Linux and back ({calls} brk and munmap, {} page faults): \

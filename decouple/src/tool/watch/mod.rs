@@ -409,7 +409,7 @@ impl Watcher<'_> {
             let threads = self.account.describe().map(|text| format!(", with {text}")).unwrap_or_default();
             // The library and a program that fails have said their reasons.
             let is_silent = lacks_mpi_init && state.status == 0;
-            return (is_silent || !threads.is_empty())
+            return (is_silent || (refusal.is_some() && !threads.is_empty()))
                 .then(|| format!("warning: it ran on Linux{threads}: {}", refusal.as_deref().unwrap_or(unseen)));
         }
         let Plan { threads, ref cores, follows_work, .. } = *self.plan;
