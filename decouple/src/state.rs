@@ -227,6 +227,12 @@ impl Sysfs {
         status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().parse().ok()
     }
 
+    /// Whether a thread has children, and sleeps at this moment.
+    pub fn sleeps_beside_children(&self, pid: i32, tid: i32) -> bool {
+        let text = |name| fs::read_to_string(self.proc.join(format!("{pid}/task/{tid}/{name}"))).unwrap_or_default();
+        !text("children").is_empty() && text("status").contains("State:\tS")
+    }
+
     /// The file that a process executes.
     pub fn executable(&self, pid: i32) -> Option<PathBuf> {
         fs::read_link(self.proc.join(format!("{pid}/exe"))).ok()

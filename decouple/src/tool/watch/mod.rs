@@ -294,10 +294,12 @@ impl Watcher<'_> {
             .then(|| survey.best_first(&survey.bound(), 0).into_iter().partition(|&core| survey.is_free(core)))
     }
 
-    /// Whether a thread would find a core after the core `vacated` has become free.
+    /// Whether a thread would find a core after the core `vacated` has become free. A shell that has just handed its
+    /// core to its program has computed in the last round, but must not take that core back.
     fn fits(&self, thread: &Member, vacated: Option<u32>) -> bool {
-        self.own_binding(thread)
-            .is_none_or(|(free, taken)| !free.is_empty() || vacated.is_some_and(|core| taken.contains(&core)))
+        let has_core =
+            |(free, taken): (Vec<u32>, Vec<u32>)| !free.is_empty() || vacated.is_some_and(|core| taken.contains(&core));
+        !self.sysfs.sleeps_beside_children(thread.pid, thread.tid) && self.own_binding(thread).is_none_or(has_core)
     }
 
     fn perform(&mut self, moves: &[Move]) {
