@@ -233,6 +233,13 @@ impl Sysfs {
         !text("children").is_empty() && text("status").contains("State:\tS")
     }
 
+    /// The page faults of a process that have needed no disk.
+    pub fn minor_faults(&self, pid: i32) -> Option<u64> {
+        let stat = fs::read_to_string(self.proc.join(format!("{pid}/stat"))).ok()?;
+        // The tenth field. The second one is the name, which may contain spaces.
+        stat.rsplit_once(") ")?.1.split(' ').nth(7)?.parse().ok()
+    }
+
     /// The file that a process executes.
     pub fn executable(&self, pid: i32) -> Option<PathBuf> {
         fs::read_link(self.proc.join(format!("{pid}/exe"))).ok()

@@ -72,6 +72,8 @@ random_shapes() {
 # The script's next program shows that its job has outlasted the ranks.
 launcher_in_script() { settled && runs_on '[0-9] [0-9] [0-9]' decouple bash -c 'mpirun -n 2 ./where-mpi; ./where; true'; }
 
+late_init_is_not_told() { settles 1 1 mpirun -n 1 decouple world/shape late 1 && ! grep 'spent on Linux' /run/err; }
+
 # The main thread polls at its end, so it keeps its core.
 threads_advice_helps() {
 	export OMP_NUM_THREADS=2 OMP_WAIT_POLICY=active
@@ -104,6 +106,7 @@ check_starts() {
 	check "$1: start: a worker of MPI_Comm_spawn gets a core" settles 1 2 \
 		mpirun --mca btl_tcp_if_include lo -n 1 decouple world/shape spawn 1
 	check "$1: start: ranks without MPI get cores, and succeed" settles 2 2 mpirun -n 2 decouple -t main world/shape never 1
+	check "$1: start: a late MPI_Init is no work on Linux" late_init_is_not_told
 	check "$1: start: a second thread calls MPI_Init" shape mpirun thread none truth 2
 	check "$1: start: ranks have different numbers of threads" shape mpirun late none truth 1 $(($2 - 1))
 	check "$1: start: a job with too many threads runs, and names them" shape mpirun first none truth 1 "$2"

@@ -90,6 +90,7 @@ pub fn start(plan: &Plan, name: &str, has_library: bool, sysfs: &Sysfs) -> Resul
             refusal: None,
             account: Account::default(),
             vacancy: None,
+            init_ns: 0,
             movable: Movable::new(plan, sysfs),
         };
         if let Err(error) = watcher.run() {
@@ -134,6 +135,8 @@ struct Watcher<'a> {
     account: Account,
     /// At the moment at which the last thread became worth a name.
     vacancy: Option<Vacancy>,
+    /// The part of the job's time on Linux that lies between a move by the watcher and the end of a later MPI_Init.
+    init_ns: u64,
     movable: Movable<'a>,
 }
 
@@ -259,6 +262,7 @@ impl Watcher<'_> {
         if is_new(abi::JOB_MARKED) {
             self.account.settle();
             self.vacancy = None;
+            self.init_ns = if before.events & abi::JOB_DECOUPLED == 0 { 0 } else { state.linux_ns };
         }
         // The first move resets the job's time on Linux.
         let job_ns = state.linux_ns.saturating_sub(if is_new(abi::JOB_DECOUPLED) { 0 } else { before.linux_ns });
@@ -419,7 +423,8 @@ impl Watcher<'_> {
         let is_plain = threads == Threads::Main && follows_work && !Launch::own().mpi && !has_launcher;
         let plain_age_ns = is_plain.then(|| now_ns() - self.started_ns);
         let events = state.events | if self.is_crowded { abi::JOB_CROWDED } else { 0 };
-        let (state, account) = (JobState { events, ..*state }, &self.account);
+        let (state, account) =
+            (JobState { events, linux_ns: state.linux_ns.saturating_sub(self.init_ns), ..*state }, &self.account);
         let vacancy = self.vacancy.unwrap_or(Vacancy::Within);
         Outcome { state, threads, cores, plain_age_ns, account, vacancy, lacks_mpi_init, has_launcher, refusal }
             .line()

@@ -62,7 +62,7 @@ impl<'a> Movable<'a> {
             let library = if is_decouple { Library::Expected } else { Library::of(format!("/proc/{pid}").as_ref()) };
             Starting { program, library, patience: Patience::default() }
         });
-        process.patience.note(busiest);
+        process.patience.note(busiest, self.sysfs.minor_faults(pid).unwrap_or(0));
         let is_movable = match process.library {
             Library::Lost => true,
             Library::Expected => false,

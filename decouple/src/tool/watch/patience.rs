@@ -8,9 +8,11 @@ use crate::abi::Member;
 
 /// A thread is calm in a round if at most one part in so many of its time is in Linux's code.
 const CALM_FACTOR: u64 = 20;
-/// The wait ends after so many calm rounds in a row, if they have [`CALM_NS`] of work together.
-const CALM_ROUNDS: u32 = 3;
-const CALM_NS: u64 = 150_000_000;
+/// The wait ends after so many calm rounds in a row without a page fault. Linux's time comes from samples, and a starved
+/// virtual machine has too few of them to tell the dynamic linker from a computation.
+const QUIET_ROUNDS: u32 = 3;
+/// With page faults it ends after so much calm work in a row.
+const CALM_NS: u64 = 1_000_000_000;
 /// The longest wait, in the time of the process's own code.
 const LONGEST_NS: u64 = 3_000_000_000;
 
@@ -19,24 +21,25 @@ const LONGEST_NS: u64 = 3_000_000_000;
 pub struct Patience {
     own_ns: u64,
     calm_ns: u64,
-    calm_rounds: u32,
+    quiet_rounds: u32,
+    faults: u64,
 }
 
 impl Patience {
-    /// Takes the round of the process's busiest thread.
-    pub fn note(&mut self, thread: &Member) {
+    /// Takes the round of the process's busiest thread, and the page faults of the process so far.
+    pub fn note(&mut self, thread: &Member, faults: u64) {
         if self.is_over() {
             return;
         }
         self.own_ns += thread.run_ns.saturating_sub(thread.system_ns);
-        (self.calm_ns, self.calm_rounds) = match thread.run_ns > 0 && thread.system_ns * CALM_FACTOR <= thread.run_ns {
-            true => (self.calm_ns + thread.run_ns, self.calm_rounds + 1),
-            false => (0, 0),
-        };
+        let is_calm = thread.run_ns > 0 && thread.system_ns * CALM_FACTOR <= thread.run_ns;
+        let is_quiet = std::mem::replace(&mut self.faults, faults) == faults && is_calm;
+        self.calm_ns = if is_calm { self.calm_ns + thread.run_ns } else { 0 };
+        self.quiet_rounds = if is_quiet { self.quiet_rounds + 1 } else { 0 };
     }
 
     pub fn is_over(&self) -> bool {
-        self.own_ns >= LONGEST_NS || (self.calm_rounds >= CALM_ROUNDS && self.calm_ns >= CALM_NS)
+        self.own_ns >= LONGEST_NS || self.calm_ns >= CALM_NS || self.quiet_rounds >= QUIET_ROUNDS
     }
 }
 
@@ -45,18 +48,19 @@ mod tests {
     use super::super::round::Round;
     use super::*;
 
-    fn rounds_until_over(run_ms: u64, system_ms: u64) -> Option<u32> {
+    fn rounds_until_over(run_ms: u64, system_ms: u64, faults: u64) -> Option<u64> {
         let (mut patience, round) = (Patience::default(), Round::of(&[(-1, run_ms, system_ms)]));
-        (1..100).find(|_| {
-            patience.note(&round.threads[0]);
+        (1..100).find(|number| {
+            patience.note(&round.threads[0], number * faults);
             patience.is_over()
         })
     }
 
     #[test]
     fn a_rank_that_computes_is_moved_soon_and_one_that_loads_modules_late() {
-        assert_eq!(rounds_until_over(100, 0), Some(3));
-        assert_eq!(rounds_until_over(100, 15), Some(36));
-        assert_eq!(rounds_until_over(0, 0), None);
+        assert_eq!(rounds_until_over(100, 0, 0), Some(3));
+        assert_eq!(rounds_until_over(100, 0, 5), Some(10));
+        assert_eq!(rounds_until_over(100, 15, 0), Some(36));
+        assert_eq!(rounds_until_over(0, 0, 0), None);
     }
 }
