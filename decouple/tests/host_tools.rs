@@ -461,15 +461,13 @@ fn mpi_that_is_loaded_late_and_called_by_dlsym_counts() {
 }
 
 #[test]
-fn a_rank_keeps_open_mpis_tick_and_its_users_settings() {
+fn a_rank_keeps_open_mpis_tick_and_does_not_yield_on_its_own_core() {
     let mpirun = ["mpirun", "--oversubscribe", "--mca", "mpi_yield_when_idle", "1", "-n", "1"];
     let program = built("mpi_spawn");
     let said =
         Machine::new().run(&[&mpirun[..], &[env!("CARGO_BIN_EXE_decouple"), program.to_str().unwrap()]].concat());
-    let mut lines: Vec<&str> = said.out.lines().collect();
-    lines.sort_unstable();
-    let [child, parent] = ["child tick -1 sum 3 yield 1", "parent tick -1 sum 3 yield 1"];
-    assert_eq!(lines, [child, child, parent], "{said:?}");
+    assert!(said.out.contains("parent tick -1 sum 3 yield 0"), "{said:?}");
+    assert_eq!(said.out.matches("child tick -1 sum 3").count(), 2, "{said:?}");
 }
 
 #[test]

@@ -13,15 +13,13 @@ const YIELD: &str = "OMPI_MCA_mpi_yield_when_idle";
 pub struct Settings(Option<OsString>);
 
 impl Settings {
-    /// Sets the variable for a caller of MPI_Init. A rank that will be `alone` on its core keeps the user's value. Ranks
-    /// that take turns on a core must yield, or each would wait for the end of the other's time slice.
+    /// Sets the variable for a caller of MPI_Init, whatever its value. A rank that will be `alone` on its core has nobody
+    /// to yield to, and Tacet's image sets 1 for the sake of undecoupled ranks. Ranks that take turns on a core must yield.
     pub fn lend(alone: bool) -> Self {
         let before = env::var_os(YIELD);
-        if !alone || before.is_none() {
-            // SAFETY: MPI_Init itself changes the environment (Open MPI's does), so a program that calls it lets no
-            // other thread read the environment meanwhile.
-            unsafe { env::set_var(YIELD, if alone { "0" } else { "1" }) };
-        }
+        // SAFETY: MPI_Init itself changes the environment (Open MPI's does), so a program that calls it lets no other
+        // thread read the environment meanwhile.
+        unsafe { env::set_var(YIELD, if alone { "0" } else { "1" }) };
         Self(before)
     }
 }
