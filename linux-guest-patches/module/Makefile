@@ -17,8 +17,8 @@ decouple-y += $(addprefix core/, bell.o boost.o launch.o lend.o link.o own.o reg
 decouple-y += $(addprefix guard/, guard.o nested.o svm.o trust.o vmx.o)
 decouple-y += $(addprefix memory/, blind.o broadcast.o flush.o keep.o merge.o wipe.o)
 decouple-y += $(addprefix placement/, affinity.o cpuinfo.o irqs.o limits.o pool.o power.o \
-		resctrl.o survey.o)
-decouple-y += $(addprefix usage/, costs.o job.o nodes.o stat.o)
+		resctrl.o)
+decouple-y += $(addprefix usage/, costs.o job.o nodes.o stat.o survey.o)
 decouple-y += $(addprefix steer/, managed.o quiet.o spare.o steer.o steer_irqs.o)
 decouple-y += $(addprefix counters/, class.o events.o hardware.o readers.o refuse.o stay.o)
 decouple-y += $(addprefix upcalls/, files.o interceptor.o permit.o receiver.o shield.o)

@@ -63,10 +63,6 @@ int decouple_check_limits(struct task_struct *task);
 void decouple_save_groups(unsigned int cpu);
 void decouple_restore_groups(bool for_good);
 
-/* survey.c */
-long decouple_survey(struct decouple_file *file, struct decouple_survey __user *user);
-struct task_struct *decouple_get_thread(pid_t tid);
-
 /* pool.c */
 int decouple_pool_init(void);
 void decouple_log_pool(void);

@@ -38,4 +38,8 @@ void decouple_count_idle(u64 ns);
 u64 decouple_idle_ns(unsigned int cpu);
 void decouple_wrap_stat(void (*charge_all)(void));
 
+/* survey.c */
+long decouple_survey(struct decouple_file *file, struct decouple_survey __user *user);
+struct task_struct *decouple_get_thread(pid_t tid);
+
 #endif /* __DECOUPLE_USAGE_H */

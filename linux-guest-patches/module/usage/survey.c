@@ -6,8 +6,8 @@
 #include <linux/slab.h>
 #include <linux/uaccess.h>
 #include "core/core.h"
-#include "usage/usage.h"
-#include "placement.h"
+#include "placement/placement.h"
+#include "usage.h"
 
 struct survey {
 	struct cpumask allowed, bound;
