@@ -45,7 +45,8 @@ struct decouple_answers {
 	struct decouple_idle_set *sets[MK_IDLE_SETS];
 	bool monitor_has_file;	/* of one of the sets */
 	bool core_has_clock;
-	u64 told_ns;		/* nobody has got a higher value of the clock from the core's formula */
+	u64 offered_ns;		/* the thread's own processor time at the last offer */
+	u64 told_ns;		/* and the most that the core has counted when that offer ended */
 };
 
 /* peers.c */

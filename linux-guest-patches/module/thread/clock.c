@@ -2,15 +2,15 @@
 /*
  * The clock of a process's processor time, which clock() reads. While a thread computes on its core
  * and all its peers sleep, that clock runs with the TSC. So the core can read it, from a call that
- * Linux has answered until the thread's next trap, or until a peer runs (peers.c).
+ * Linux has answered until the thread's next trap, a peer's run (peers.c), or a reading by others.
  *
  * Linux charges a thread's time on the core late (account.c). A later reading by anybody must not
- * lie before the core's answer, all the same. Each such reading passes thread_group_cputime():
- * clocks, getrusage(), times() and /proc, from any process. The wrapper of that function gives the
- * reader the core's value while the core has the clock, and at least its last value afterwards.
+ * lie before the core's answer, all the same. Clocks, getrusage(), times(), /proc and the start of a
+ * CPU timer all take their sum from thread_group_cputime(). The wrapper of that function ends the
+ * offer, and adds to Linux's sum what the thread's own account still lacks.
  *
- * Invariant: told_ns is at least each value that the core or the wrapper has computed from an offer
- * that has ended. Before the answers end, the context charges whatever Linux's account lacks of it.
+ * Invariant: no answer of an offer that has ended has counted more time of the thread than told_ns.
+ * Before the answers end, the context charges whatever the thread's account lacks of that value.
  */
 #include <linux/module.h>
 #include <linux/sched/cputime.h>
@@ -27,51 +27,61 @@ typedef void time_sum(struct task_struct *task, struct task_cputime *times);
 
 DEFINE_WRAPPER(sum_times, time_sum, "thread_group_cputime");
 
-/* The core's answer at @tsc. It raises told_ns. */
-static u64 tell(struct decouple_answers *a, u64 tsc)
+/* A reader takes the sum again if a charge has come in between, but only so often. */
+#define SUM_TRIES	8
+
+/* The offer ends, and the core has given no answer after @tsc. */
+static void end_offer(struct decouple_answers *a, u64 tsc)
 {
 	struct mk_answers *shared = a->shared;
 	u64 ticks = mk_ticks_between(shared->clock_tsc, tsc);
 
 	lockdep_assert_held(&a->lock);
-	a->told_ns = max(a->told_ns,
-			 shared->process_ns + mul_u64_u64_shr(ticks, shared->clock_rate, 32));
-	return a->told_ns;
+	a->told_ns = a->offered_ns + mul_u64_u64_shr(ticks, shared->clock_rate, 32);
+}
+
+/* The time that the core has counted for the thread of @a, and Linux has not. */
+static u64 debt_of(struct decouple_answers *a)
+{
+	return max_t(s64, a->told_ns - READ_ONCE(a->task->se.sum_exec_runtime), 0);
+}
+
+/* Ends the offers of @process, and returns the debts of its threads. current pays its own itself. */
+static u64 collect_debts(struct signal_struct *process)
+{
+	struct decouple_answers *a;
+	unsigned long flags;
+	u64 ns = 0;
+
+	rcu_read_lock();
+	for_each_answers_of(a, process) {
+		if (a->task == current)
+			continue;
+		spin_lock_irqsave(&a->lock, flags);
+		decouple_withdraw_clock(a);
+		ns += debt_of(a);
+		spin_unlock_irqrestore(&a->lock, flags);
+	}
+	rcu_read_unlock();
+	return ns;
 }
 
 static void sum_times(struct task_struct *task, struct task_cputime *times)
 {
-	struct decouple_answers *a;
-	bool is_on_core = false;
-	unsigned long flags;
-	u64 told = 0;
+	u64 before, debts = collect_debts(task->signal);
+	int tries = SUM_TRIES;
 
-	/* In the other order the reader could miss both the answers and their last charge. */
-	rcu_read_lock();
-	for_each_answers_of(a, task->signal) {
-		spin_lock_irqsave(&a->lock, flags);
-		is_on_core |= a->core_has_clock;
-		told = max(told, a->core_has_clock ? tell(a, rdtsc_ordered()) : a->told_ns);
-		spin_unlock_irqrestore(&a->lock, flags);
-	}
-	rcu_read_unlock();
-	call_wrapped(sum_times)(task, times);
-	if (is_on_core || told > times->sum_exec_runtime)
-		times->sum_exec_runtime = told;
+	do {
+		before = debts;
+		call_wrapped(sum_times)(task, times);
+		debts = before ? collect_debts(task->signal) : 0;
+	} while (debts != before && --tries);
+	times->sum_exec_runtime += before;
 }
 
 void decouple_clock_init(void)
 {
 	wrap_without_sleep(sum_times);
-}
-
-/* Linux's own account of current's process, with current's time up to this moment. */
-static u64 charged_ns(void)
-{
-	struct task_cputime times;
-
-	call_wrapped(sum_times)(current, &times);
-	return times.sum_exec_runtime;
 }
 
 /*
@@ -81,15 +91,18 @@ static u64 charged_ns(void)
 void decouple_settle_clock(struct decouple_thread *t)
 {
 	struct decouple_answers *a = t->answers;
-	s64 ns;
+	struct task_cputime times;
+	u64 ns;
 
 	decouple_charge(t);
 	if (!a || !a->owes_time)
 		return;
 	a->owes_time = false;
-	/* The thread has trapped, so nobody raises told_ns. */
-	ns = a->told_ns - charged_ns();
-	if (ns > 0) {
+	/* This call has the scheduler add the time since its last tick. */
+	call_wrapped(sum_times)(current, &times);
+	/* The thread has trapped, so nobody changes told_ns. */
+	ns = debt_of(a);
+	if (ns) {
 		t->uncharged += mk_ns_to_ticks(ns + 1) + 1;
 		decouple_charge(t);
 	}
@@ -138,6 +151,7 @@ void decouple_offer_clock(struct decouple_answers *a)
 	sum_times(current, &times);
 	spin_lock_irq(&a->lock);
 	if (a->peers & DECOUPLE_PEERS_KEEP_TIME) {
+		a->offered_ns = READ_ONCE(current->se.sum_exec_runtime);
 		shared->process_ns = times.sum_exec_runtime;
 		shared->clock_rate = mk_ticks_to_ns(BIT_ULL(32));
 		shared->clock_tsc = rdtsc_ordered();
@@ -153,20 +167,20 @@ void decouple_stop_clock(struct decouple_answers *a, u64 tsc)
 {
 	spin_lock_irq(&a->lock);
 	if (a->core_has_clock)
-		tell(a, tsc);
+		end_offer(a, tsc);
 	WRITE_ONCE(a->shared->has_clock, false);
 	WRITE_ONCE(a->core_has_clock, false);
 	spin_unlock_irq(&a->lock);
 }
 
-/* A peer runs, and the core would leave its time out. a->lock is held. */
+/* A peer runs, or another process reads the time. a->lock is held. */
 void decouple_withdraw_clock(struct decouple_answers *a)
 {
 	if (!a->core_has_clock)
 		return;
 	/* The core reads the TSC before this flag, so it has used no later value than this CPU reads. */
 	smp_store_mb(a->shared->has_clock, false);
-	tell(a, rdtsc_ordered());
+	end_offer(a, rdtsc_ordered());
 	decouple_charge_sleeper(a->seat);
 	/* The context keeps its seat until it has taken the lock, or has seen this store. */
 	smp_store_release(&a->core_has_clock, false);

@@ -56,9 +56,10 @@ static void distrust_peers(struct decouple_answers *a)
 	unsigned long flags;
 
 	spin_lock_irqsave(&a->lock, flags);
-	WRITE_ONCE(a->peers, 0);
 	decouple_free_sets(a);
 	decouple_withdraw_clock(a);
+	/* Until this store each further peer gets its interrupt, too, and waits for the lock. */
+	smp_store_release(&a->peers, 0);
 	spin_unlock_irqrestore(&a->lock, flags);
 }
 
@@ -139,12 +140,12 @@ static bool has_ring(struct task_struct *task)
 static unsigned int survey(void)
 {
 	unsigned int kept = DECOUPLE_PEERS_KEEP_FILES | DECOUPLE_PEERS_KEEP_TIME;
-	int users = atomic_read(&current->files->count);
+	int threads = 0;
 	struct task_struct *task;
 
 	rcu_read_lock();
 	for_each_thread(current, task) {
-		users -= READ_ONCE(task->files) == current->files;
+		threads += READ_ONCE(task->files) == current->files;
 		if (task == current)
 			continue;
 		if (is_awake(task)) {
@@ -155,8 +156,10 @@ static unsigned int survey(void)
 			kept &= ~DECOUPLE_PEERS_KEEP_TIME;
 	}
 	rcu_read_unlock();
-	/* Another process can share the table of descriptors. */
-	return users || has_ring(current) ? kept & ~DECOUPLE_PEERS_KEEP_FILES : kept;
+	/* Another process can share the table. A peer may have started one before it fell asleep. */
+	if (atomic_read(&current->files->count) != threads || has_ring(current))
+		kept &= ~DECOUPLE_PEERS_KEEP_FILES;
+	return kept;
 }
 
 /* Returns a->peers. The bits hold as long as a reader under a->lock finds them. */

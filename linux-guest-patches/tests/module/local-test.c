@@ -268,6 +268,45 @@ static void read_clock_later(pid_t pid)
 	*stage = went_back ? -2 : -1;
 }
 
+/* ---- Another process starts a CPU timer, for which Linux keeps a sum of its own. */
+
+/* That sum may be ahead by a timer tick, as beside any running thread. */
+#define TICK_NS		10000000
+
+static bool clock_goes_on(void)
+{
+	struct timespec time;
+	long now, last = 0;
+
+	for (stage[1] = 0; *stage >= 0; last = now) {
+		clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time);
+		now = time.tv_sec * 1000000000 + time.tv_nsec;
+		if (now < last - TICK_NS)
+			return false;
+		stage[1] = now;
+	}
+	return true;
+}
+
+static void start_timers(pid_t pid)
+{
+	struct sigevent nothing = { .sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGURG };
+	clockid_t clock;
+	timer_t timer;
+	int i;
+
+	clock_getcpuclockid(pid, &clock);
+	for (i = 0; i < 4; i++) {
+		usleep(370000);
+		if (timer_create(clock, &nothing, &timer))
+			break;
+		timer_settime(timer, 0, &(struct itimerspec){ .it_value.tv_nsec = 150000000 }, NULL);
+		usleep(300000);
+		timer_delete(timer);
+	}
+	*stage = -1;
+}
+
 /* ---- Memory that the thread gives back after khugepaged's visit stays free. */
 
 static bool keeps_memory_free(void)
@@ -323,6 +362,7 @@ int main(void)
 	      "a close takes effect beside a poller that has lost its core");
 	check(traces_each_call(), "a new tracepoint sees each later poll");
 	check(passes(reads_clock, read_clock_later), "another process finds no less time than clock()");
+	check(passes(clock_goes_on, start_timers), "another process's CPU timer does not turn clock() back");
 	most_missing = exchange(KHUGEPAGED "max_ptes_none", 0);
 	check(passes(keeps_memory_free, let_khugepaged_look), "a merge fills no memory that was given back");
 	exchange(KHUGEPAGED "max_ptes_none", most_missing);

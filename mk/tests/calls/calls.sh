@@ -26,7 +26,7 @@ races() {
 	for seed in $(seq "$seeds"); do
 		calls=$("${@:2}" ./race "$1" "$seed" "$actions") || return
 		# The context of a thread that makes calls all the time never sleeps, so its peers get no answers.
-		[ $# != 1 ] && [ "$1" != spinner ] || continue
+		if [ $# = 1 ] || [ "$1" = spinner ]; then continue; fi
 		forwarded=$(awk '$1 == 7 || $1 == 271 { sum += $2 } END { print sum }' /sys/kernel/decouple/core"$core"/syscalls_by_number)
 		echo "seed $seed: $forwarded of $calls polls have reached Linux"
 		((forwarded > 0 && 3 * forwarded < 2 * calls)) || return
