@@ -7,6 +7,7 @@
  * A CPU that the administrator brings online becomes a service core. A compute core that the
  * administrator takes offline stays a compute core, and stays offline. A service core that goes
  * offline is not taken, unless the process that asks has the device open, as `corectl move` has.
+ * Linux gets the cores of `corectl move` back when the module is unloaded.
  *
  * While SMT is switched off, a pool of whole cores does without its second hardware threads. The
  * sibling layout loses all its cores by that switch.
@@ -35,6 +36,8 @@ MODULE_PARM_DESC(keep_ms, "milliseconds for which a core that a thread has left 
 static struct cpumask pool, borrowed;
 /* Compute cores that programs cannot have until SMT is on again. */
 static struct cpumask withdrawn;
+/* Compute cores that are offline because `corectl move` has asked for that. */
+static struct cpumask moved;
 /* The microkernel has run on these CPUs since Linux last had them. */
 static struct cpumask launched;
 /* Held while a core changes hands. The callbacks of CPU hotplug must not take it. */
@@ -138,6 +141,7 @@ static int coming(unsigned int cpu)
 		seat_of(cpu)->alive = false;
 	}
 	cpumask_clear_cpu(cpu, &borrowed);
+	cpumask_clear_cpu(cpu, &moved);
 	cpumask_clear_cpu(cpu, &launched);
 	if (cpumask_test_and_clear_cpu(cpu, &withdrawn) && keeps_role)
 		offer(cpu, true);
@@ -188,6 +192,8 @@ static int gone(unsigned int cpu)
 		withdraw(cpu);
 		return 0;
 	}
+	if (cpu != READ_ONCE(leaving) && is_handed_over(cpu))
+		cpumask_set_cpu(cpu, &moved);
 	cpumask_set_cpu(cpu, &decouple_absent);
 	decouple_take_core(cpu);
 	return 0;
@@ -538,6 +544,8 @@ void decouple_pool_exit(void)
 	unsigned int cpu;
 
 	decouple_close_pool(true);
+	for_each_cpu(cpu, &moved)
+		cpumask_set_cpu(cpu, &borrowed);
 	decouple_give_all_back();
 	cpuhp_remove_state_nocalls(hotplug);
 	cancel_delayed_work_sync(&give_back_work);

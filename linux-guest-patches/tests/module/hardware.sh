@@ -57,7 +57,8 @@ assert page[:64] == first' $file &
 
 # The CPUs 2 and 3 stay offline after the microkernel has had them. Linux would not start the second one.
 loses_after_off() {
-	corectl move 2-3 --to compute && decouple -c 2 true && decouple -c 3 true &&
+	tacet off && on && soon 'online 0-3' && echo 0 >$cpus/cpu2/online && echo 0 >$cpus/cpu3/online &&
+		decouple -c 2 true && decouple -c 3 true &&
 		echo off >$cpus/smt/control && tacet off && online 0 && timeout 60 taskset -c 0 ./lost-memory >&4 &&
 		echo on >$cpus/smt/control && echo 1 >$cpus/cpu2/online && echo 1 >$cpus/cpu3/online && on
 }

@@ -48,7 +48,7 @@ launches() {
 	./cycles launch "$launches" "$guarded" && kill "$load"
 }
 
-# Core 2 begins and ends as a compute core.
+# Core 2 begins and ends as a compute core. Linux gets it back with the next `tacet off`.
 moves() {
 	start_load
 	corectl move 2 --to service && corectl move 2 --to compute && ./cycles move "$launches" &&
@@ -56,6 +56,7 @@ moves() {
 }
 
 hotplug() {
+	tacet off && online 0-2 && on && soon 'online 0-2' && echo 0 >$cpus/cpu2/online || return
 	echo 10 >/sys/module/decouple/parameters/keep_ms
 	# Core 2 is offline by the administrator's word, and core 1 for a thread.
 	spin_on 1 && ! echo 1 >$cpus/cpu1/online && decouple -c 2 true && kill "$spinner" &&
