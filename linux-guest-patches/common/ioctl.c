@@ -2,6 +2,7 @@
 /*
  * /dev/decouple. docs/reference/decouple-abi.md of Tacet describes what callers see.
  */
+#include <linux/cred.h>
 #include <linux/fs.h>
 #include <linux/init.h>
 #include <linux/miscdevice.h>
@@ -499,8 +500,20 @@ static long decouple_ioctl(struct file *filp, unsigned int cmd,
 	}
 }
 
+/*
+ * The driver checks the group itself. A mode of the device's node would apply only some time after
+ * the node has appeared, and not to the nodes that containers make.
+ */
+static uint group = -1;
+module_param(group, uint, 0444);
+MODULE_PARM_DESC(group, "the number of the only group that may open the device, beside root");
+
 static int decouple_open(struct inode *inode, struct file *filp)
 {
+	kgid_t gid = make_kgid(&init_user_ns, group);
+
+	if (gid_valid(gid) && !in_group_p(gid) && !capable(CAP_SYS_ADMIN))
+		return -EACCES;
 	filp->private_data = kzalloc(sizeof(struct decouple_file), GFP_KERNEL_ACCOUNT);
 	return filp->private_data ? 0 : -ENOMEM;
 }
