@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Unpacks the headers of a kernel of Debian's, or finds that done. Returns the place in which make builds modules.
-fn headers(cache: &Cache, step: &mut Step, version: &str) -> Result<PathBuf> {
+pub fn headers(cache: &Cache, step: &mut Step, version: &str) -> Result<PathBuf> {
     const STAGE: &str = "headers";
     let name = format!("linux-headers-{version}");
     let all = cache.work(STAGE)?;
@@ -61,10 +61,30 @@ pub fn compile(
     };
     // Warnings are errors only with the compiler and the kernels of Debian 12, which the tests know.
     let flags = if matches!(vendor.headers, Headers::Packages) { "KCFLAGS=-g0 -Werror" } else { "KCFLAGS=-g0" };
+    make(step, command.arg(flags), sources, &copy, modules, out)
+}
+
+/// Compiles the `modules` of a folder into `out`, with the headers of any kernel.
+pub fn compile_with(step: &mut Step, headers: &Path, sources: &Path, modules: &[&str], out: &Path) -> Result<()> {
+    let copy = out.join("objects");
+    make(step, make_here(headers, &copy).arg("KCFLAGS=-g0"), sources, &copy, modules, out)
+}
+
+/// Runs a `make` that builds in `copy`.
+fn make(
+    step: &mut Step,
+    command: &mut Command,
+    sources: &Path,
+    copy: &Path,
+    modules: &[&str],
+    out: &Path,
+) -> Result<()> {
     // There is no vmlinux to take types from, and debug information takes long to make.
-    command.args(["CONFIG_DEBUG_INFO_BTF_MODULES=", flags, "modules"]).arg(format!("-j{}", host_cores()));
+    command.args(["CONFIG_DEBUG_INFO_BTF_MODULES=", "modules"]).arg(format!("-j{}", host_cores()));
+    // Reports of faults name the module by its srcversion, which Debian's configuration leaves out.
+    command.arg("CONFIG_MODULE_SRCVERSION_ALL=y");
     command.env_remove("MAKEFLAGS").env("LC_ALL", "C.UTF-8");
-    mirror::build_in(&copy, sources, || step.run(&mut command, "the build of the module"))?;
+    mirror::build_in(copy, sources, || step.run(command, "the build of the module"))?;
     for file in modules.iter().map(|module| format!("{module}.ko")) {
         let mut command = Command::new("strip");
         command.arg("--strip-debug").arg("-o").arg(out.join(&file)).arg(copy.join(&file));

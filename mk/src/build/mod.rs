@@ -238,6 +238,19 @@ impl<'a> Builder<'a> {
         Ok(self.vendor_with_module()?.initramfs.with_file_name(module::FILE))
     }
 
+    /// The headers of a kernel of Debian 12.
+    pub fn headers(&self) -> Result<PathBuf> {
+        let (version, mut step) = (self.vendor()?.version, Step::begin(&self.cache, "the kernel's headers", 10)?);
+        let headers = kbuild::headers(&self.cache, &mut step, &version)?;
+        step.done();
+        Ok(headers)
+    }
+
+    /// Builds Tacet's module into the folder `out`, for the kernel of these headers. Returns its file.
+    pub fn module_for_headers(&self, headers: &Path, out: &Path) -> Result<PathBuf> {
+        module::for_headers(self.tree, &self.cache, headers, out)
+    }
+
     /// The folder from which DKMS builds the module.
     pub fn module_sources(&self) -> Result<PathBuf> {
         module::sources(self.tree, &self.cache)

@@ -1,6 +1,6 @@
 //! Tacet's module for Debian's own kernel, compiled with that kernel's headers, and an initramfs that loads it.
 
-use super::kbuild::compile;
+use super::kbuild::{compile, compile_with};
 use super::vendor::{Headers, NEEDED_MODULES, Vendor};
 use super::{header, initramfs, kernel, workaround};
 use crate::support::cache::{Cache, Key};
@@ -10,7 +10,7 @@ use anyhow::Result;
 use fs_err as fs;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const MODULE: &str = "decouple";
@@ -69,6 +69,15 @@ fn make(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf> {
         step.done();
         Ok(())
     })
+}
+
+/// Builds the module into the folder `out`, with the headers of any kernel. Returns its file.
+pub fn for_headers(tree: &Tree, cache: &Cache, headers: &Path, out: &Path) -> Result<PathBuf> {
+    let sources = sources(tree, cache)?;
+    let mut step = Step::begin(cache, "Tacet's module for that kernel", 130)?;
+    compile_with(&mut step, headers, &sources, &[MODULE], out)?;
+    step.done();
+    Ok(out.join(FILE))
 }
 
 /// Builds the modules that tests load, or finds them built. Returns their folder.
