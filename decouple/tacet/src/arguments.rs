@@ -10,6 +10,7 @@ Examples:
   tacet check                  say whether compute cores can run here
   sudo tacet trial --siblings  try each feature on this machine, and write a report
   sudo tacet on --siblings     with SMT: take the second thread of each core
+  tacet health                 say whether this node can run decoupled jobs now
   sudo tacet off
 
 Exit status: 0 done, 1 it is not possible here or now, 2 wrong usage.";
@@ -30,6 +31,8 @@ pub enum Verb {
         #[arg(long)]
         json: bool,
     },
+    /// Say in one line whether this node can run decoupled jobs now, as it is configured
+    Health(Health),
     /// Try compute cores stage by stage, measure them, and write a report (root)
     Trial(Trial),
     /// Load the driver, so that threads can have compute cores (root)
@@ -58,6 +61,16 @@ pub enum Shell {
     Zsh,
 }
 
+#[derive(Args)]
+pub struct Health {
+    /// Print the details as JSON
+    #[arg(long)]
+    pub json: bool,
+    /// Print the details as metrics for Prometheus
+    #[arg(long, conflicts_with = "json")]
+    pub prometheus: bool,
+}
+
 #[derive(Args, Default)]
 pub struct On {
     /// The cores that threads may have [default: all but the first]
@@ -78,7 +91,10 @@ pub struct On {
     /// Hide the cores' memory from Linux and from all devices
     #[arg(long)]
     pub iommu: bool,
-    /// Succeed if the driver is loaded already
+    /// Let only root and the members of this group use the driver; a name or a number
+    #[arg(long, value_name = "GROUP")]
+    pub group: Option<String>,
+    /// Succeed even if the driver is loaded already with other options
     #[arg(long)]
     pub if_needed: bool,
     /// For a start at each boot: refuse after two boots in a row that have stopped within this time
@@ -132,7 +148,7 @@ pub struct Off {
     /// End all cells first. Their programs go on under Linux, without limits
     #[arg(long, requires = "force")]
     pub dissolve_cells: bool,
-    /// Succeed if the driver is not loaded
+    /// Succeed if the driver is not loaded, as without this option
     #[arg(long)]
     pub if_needed: bool,
 }

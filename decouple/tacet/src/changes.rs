@@ -12,7 +12,8 @@ use anyhow::{Context, Result, bail};
 
 use crate::driver::read;
 use crate::lock::Lock;
-use crate::programs;
+use crate::terminal::warn;
+use crate::{programs, unit};
 
 const DIRECTORY: &str = "/run/tacet-on";
 /// Exists while `on` or `off` works, and after one of them was killed.
@@ -81,20 +82,16 @@ pub fn move_channels() -> Result<()> {
         let Some(cpu) = read(&file).filter(|cpu| cpu != "0") else { continue };
         record(CHANNELS, &format!("{cpu} {}\n", file.display()))?;
         if fs::write(&file, "0").is_err() {
-            eprintln!("tacet: warning: a channel of Hyper-V stays on CPU {cpu}, so no thread can have that CPU");
+            warn(format_args!("a channel of Hyper-V stays on CPU {cpu}, so no thread can have that CPU"));
         }
     }
     Ok(())
 }
 
-fn has_systemd() -> bool {
-    Path::new("/run/systemd/system").is_dir()
-}
-
 /// A slurmd that starts during a job would count too few CPUs, and Slurm would give the node up. So its hwloc reads a
 /// copy of today's topology.
 pub fn keep_topology(lock: &Lock) -> Result<()> {
-    if !has_systemd() || !programs::is_installed("slurmd") {
+    if !unit::has_systemd() || !programs::is_installed("slurmd") {
         return Ok(());
     }
     let cpus = entries(Path::new("/sys/devices/system/cpu")).filter(|cpu| cpu.join("topology").is_dir());
@@ -137,13 +134,13 @@ pub fn undo(lock: &Lock) -> Result<()> {
     begin()?;
     for kvm in read(DISPLACED).unwrap_or_default().lines() {
         if let Err(error) = programs::run(lock.command("modprobe")?.arg(kvm)) {
-            eprintln!("tacet: warning: {kvm} cannot be loaded again: {error:#}");
+            warn(format_args!("{kvm} cannot be loaded again: {error:#}"));
         }
     }
     forget(DISPLACED)?;
     for (cpu, file) in read(CHANNELS).unwrap_or_default().lines().filter_map(|line| line.split_once(' ')) {
         if read(file).is_some_and(|now| now != cpu) && fs::write(file, cpu).is_err() {
-            eprintln!("tacet: warning: a channel of Hyper-V does not return to CPU {cpu}");
+            warn(format_args!("a channel of Hyper-V does not return to CPU {cpu}"));
         }
     }
     forget(CHANNELS)?;

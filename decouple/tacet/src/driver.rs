@@ -1,13 +1,16 @@
 //! The loaded driver, as sysfs and /proc show it.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
+use crate::arguments::On;
 use crate::host::Loaded;
+use crate::judge;
 
 const SYSFS: &str = "/sys/kernel/decouple";
-const MODULE: &str = "/sys/module/decouple";
+pub const MODULE: &str = "/sys/module/decouple";
 
 /// The text of a file, without the line end.
 pub fn read(path: impl AsRef<Path>) -> Option<String> {
@@ -30,6 +33,17 @@ pub fn state() -> Option<Loaded> {
     let warnings = parameters.remove("warnings").map(|text| text.lines().map(String::from).collect());
     let trust = file("trust").unwrap_or_default();
     Some(Loaded { cores: file("cores")?, layout: file("layout"), trust, parameters, warnings })
+}
+
+/// A file in the directory of a core.
+pub fn of_core(core: u32, name: &str) -> Option<String> {
+    read(format!("{SYSFS}/core{core}/{name}"))
+}
+
+/// [`judge::difference`] for this machine's driver.
+pub fn difference(loaded: &Loaded, options: &On, group: Option<u32>) -> Option<String> {
+    let survey = LazyCell::new(decouple::Device::own_survey);
+    judge::difference(loaded, options, group, |cpu| survey.as_ref().map_or(cpu, |survey| survey.linux_cpu(cpu)))
 }
 
 /// The process and the thread in each line of a file of the driver.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::group;
 use crate::journal::Journal;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -37,6 +38,7 @@ pub struct Processor {
     pub microcode: String,
     /// As in /proc/cpuinfo.
     pub flags: String,
+    pub bugs: String,
     /// The register sets that Linux has enabled (XCR0).
     pub xcr0: u64,
     /// Linux's verdict on each side channel.
@@ -46,6 +48,10 @@ pub struct Processor {
 impl Processor {
     pub fn has(&self, flag: &str) -> bool {
         self.flags.split_whitespace().any(|other| other == flag)
+    }
+
+    pub fn has_bug(&self, bug: &str) -> bool {
+        self.bugs.split_whitespace().any(|other| other == bug)
     }
 }
 
@@ -119,7 +125,13 @@ pub struct Signing {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Driver {
+    /// The driver is a part of the guest Linux that the microkernel has booted.
+    pub is_boot_mode: bool,
     pub is_installed: bool,
+    /// The checksum of the sources of the module's file.
+    pub srcversion: Option<String>,
+    /// The release of the kernel for which the module's file was built.
+    pub built_for: Option<String>,
     /// The message of the stand-in that DKMS installs if the module does not compile.
     pub obstacle: Option<String>,
     pub loaded: Option<Loaded>,
@@ -140,6 +152,22 @@ pub struct Loaded {
     pub parameters: BTreeMap<String, String>,
     /// `None` for a module of release 0.3.0 or earlier, which only logs its warnings.
     pub warnings: Option<Vec<String>>,
+}
+
+impl Loaded {
+    pub fn has_siblings(&self) -> bool {
+        self.layout.as_ref().is_some_and(|layout| layout.starts_with("siblings"))
+    }
+
+    /// The only group that may use the driver.
+    pub fn group(&self) -> Option<u32> {
+        self.parameters.get("group")?.parse().ok().filter(|group| *group != group::NONE)
+    }
+
+    /// The value of `--cores` at the load. `corectl move` changes only `cores`.
+    pub fn named_cores(&self) -> Option<&str> {
+        self.parameters.get("cores").map(String::as_str).filter(|cores| *cores != "(null)")
+    }
 }
 
 #[cfg(test)]

@@ -173,14 +173,26 @@ fn remove() -> io::Result<()> {
 
 /// Each user's `tacet check` reads the file, whatever root's umask is.
 fn replace(content: &[u8]) -> io::Result<()> {
-    fs::create_dir_all(DIRECTORY)?;
-    fs::set_permissions(DIRECTORY, Permissions::from_mode(0o755))?;
+    // A node without a disk mounts the directory. Its parent may then lie in an image, which refuses a sync.
+    if !Path::new(DIRECTORY).exists() {
+        fs::create_dir_all(DIRECTORY)?;
+        fs::set_permissions(DIRECTORY, Permissions::from_mode(0o755))?;
+        File::open(Path::new(DIRECTORY).join(".."))?.sync_all()?;
+    }
     let mut file = File::create(NEW)?;
     file.set_permissions(Permissions::from_mode(0o644))?;
     file.write_all(content)?;
     file.sync_all()?;
     fs::rename(NEW, FILE)?;
-    Path::new(DIRECTORY).ancestors().take(2).try_for_each(|directory| File::open(directory)?.sync_all())
+    File::open(DIRECTORY)?.sync_all()
+}
+
+#[cfg(test)]
+impl Journal {
+    pub fn after_crash_in(stage: Stage) -> Self {
+        let attempt = Attempt { stage, kernel: "6.12".into(), began: 1, boot: "first".into() };
+        Self { failures: vec![Failure { attempt, fault: None, noticed: 2 }], ..Self::default() }
+    }
 }
 
 #[cfg(test)]

@@ -25,6 +25,9 @@ fn has_encrypted_memory(Host { processor, kernel, .. }: &Host) -> bool {
 
 /// The reasons for which `tacet on` refuses.
 pub fn obstacles(host: &Host) -> Vec<String> {
+    if host.driver.is_boot_mode {
+        return Vec::new();
+    }
     obstacles_of_machine(host).into_iter().chain(host.journal_error.clone()).chain(host.journal.obstacles()).collect()
 }
 
@@ -51,10 +54,12 @@ pub fn obstacles_of_machine(host: &Host) -> Vec<String> {
     found
 }
 
-/// The reason for which there can be no guard.
-pub fn guard_obstacle(Host { processor, kernel, .. }: &Host) -> Option<&'static str> {
+/// The reason for which there can be no guard. In boot mode Linux is a program of the microkernel, and needs none.
+pub fn guard_obstacle(Host { processor, kernel, driver, .. }: &Host) -> Option<&'static str> {
     let has_invlpgb = processor.vendor == "AuthenticAMD" && processor.family >= FAMILY_OF_ZEN_3;
-    if !processor.has("svm") && !processor.has("vmx") {
+    if driver.is_boot_mode {
+        None
+    } else if !processor.has("svm") && !processor.has("vmx") {
         Some("the processor has neither SVM nor VMX, or they are switched off in the firmware's settings")
     } else if !processor.has("npt") && !processor.has("ept") {
         Some("the processor lacks nested paging")
@@ -109,13 +114,39 @@ pub fn warnings(host: &Host, options: &On) -> Vec<String> {
     Vec::from_iter(host.cpus.cores.iter().find(is_split).map(warning))
 }
 
-/// Whether a loaded driver has the layout, the cores and the guard of these options. `linux_cpu` names the CPU that
-/// stands for another one: in the sibling layout `--cores` may name either CPU of a core.
-pub fn is_as_wanted(loaded: &Loaded, options: &On, linux_cpu: impl Fn(u32) -> u32) -> bool {
+/// The first way in which a loaded driver differs from these options, such as "without --siblings". `group` is the number
+/// of their group. `linux_cpu` names the CPU that stands for another one: with siblings `--cores` may name either CPU of
+/// a core.
+pub fn difference(loaded: &Loaded, options: &On, group: Option<u32>, linux_cpu: impl Fn(u32) -> u32) -> Option<String> {
     let cores_of = |list: &str| BTreeSet::from_iter(numbers(list).into_iter().map(&linux_cpu));
-    let has_siblings = loaded.layout.as_ref().is_some_and(|layout| layout.starts_with("siblings"));
-    let has_cores = options.cores.as_ref().is_none_or(|cores| cores_of(cores) == cores_of(&loaded.cores));
-    has_siblings == options.siblings && has_cores && (loaded.trust != "open") == options.wants_guard()
+    let has_cores = match (options.cores.as_deref(), loaded.named_cores()) {
+        (Some(wanted), named) => Some(wanted) == named || cores_of(wanted) == cores_of(named.unwrap_or(&loaded.cores)),
+        (None, named) => named.is_none(),
+    };
+    let with = |option: &str, value: Option<String>| match value {
+        Some(value) => format!("with {option} {value}").trim_end().to_owned(),
+        None => format!("without {option}"),
+    };
+    let (has_siblings, has_guard) = (loaded.has_siblings(), loaded.trust != "open");
+    let differences = [
+        (has_siblings != options.siblings).then(|| with("--siblings", has_siblings.then(String::new))),
+        (has_guard != options.wants_guard()).then(|| with("--guarded", has_guard.then(String::new))),
+        (!has_cores).then(|| with("--cores", loaded.named_cores().map(String::from))),
+        (loaded.group() != group).then(|| with("--group", loaded.group().map(|group| group.to_string()))),
+    ];
+    differences.into_iter().flatten().next()
+}
+
+/// The side channels for which the module's siblings.c asks for `--accept-smt-risk`.
+pub fn leaks_between_siblings(Host { processor, .. }: &Host) -> Vec<String> {
+    let has = |bug| processor.has_bug(bug);
+    those_that_apply([
+        (has("mds") && !has("msbds_only"), "MDS"),
+        (has("taa") && processor.has("rtm"), "TAA"),
+        (has("l1tf"), "L1TF"),
+        (has("mmio_stale_data"), "MMIO stale data"),
+        (has("retbleed") && !processor.has("stibp"), "Retbleed"),
+    ])
 }
 
 /// Whether the module's speed.c can undo that Linux slows offline CPUs down under this driver of cpufreq.
@@ -130,6 +161,14 @@ pub fn command_for_headers(host: &Host) -> String {
         "zypper" => "zypper install kernel-default-devel".into(),
         _ => format!("apt install linux-headers-{}", host.kernel.release),
     }
+}
+
+/// The message for a kernel without the module.
+pub fn no_driver(host: &Host) -> String {
+    let (command, release) = (command_for_headers(host), &host.kernel.release);
+    format!(
+        "this kernel has no driver: {command} decouple-dkms, or install a package of the module for Linux {release}"
+    )
 }
 
 pub fn advice_on_signing(host: &Host) -> String {
@@ -189,9 +228,40 @@ mod tests {
         let layout = Some("siblings".into());
         let loaded = Loaded { cores: "3,5".into(), layout, trust: "open".into(), ..Loaded::default() };
         let is_same = |cores: &str| {
-            is_as_wanted(&loaded, &On { siblings: true, cores: Some(cores.into()), ..On::default() }, |cpu| cpu & !1)
+            let options = On { siblings: true, cores: Some(cores.into()), ..On::default() };
+            difference(&loaded, &options, None, |cpu| cpu & !1).is_none()
         };
         assert_eq!(["3,5", "2,4", "2-5", "1,3,5", "3"].map(is_same), [true, true, true, false, false]);
+    }
+
+    #[test]
+    fn a_difference_is_named_by_its_option_and_a_moved_core_is_none() {
+        let parameters = [("cores", "2-3"), ("group", "7")].map(|(name, value)| (name.into(), value.into())).into();
+        let loaded = Loaded { cores: "2".into(), trust: "open".into(), parameters, ..Loaded::default() };
+        let same = || On { cores: Some("2,3".into()), ..On::default() };
+        for (options, group, expected) in [
+            (same(), Some(7), None),
+            (same(), None, Some("with --group 7")),
+            (On::default(), Some(7), Some("with --cores 2-3")),
+            (On { siblings: true, ..same() }, Some(7), Some("without --siblings")),
+            (On { iommu: true, ..same() }, Some(7), Some("without --guarded")),
+        ] {
+            assert_eq!(difference(&loaded, &options, group, |cpu| cpu).as_deref(), expected);
+        }
+    }
+
+    #[test]
+    fn each_leak_that_the_module_knows_is_foreseen() {
+        let source = include_str!("../../../linux-guest-patches/module/core/siblings.c");
+        let bugs = source.split("X86_BUG_").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0.to_lowercase()));
+        let bugs = Vec::from_iter(bugs.filter(|bug| bug != "msbds_only"));
+        let leaks = |bugs: &str, flags: &str| {
+            let host =
+                changed("xeon", |host| (host.processor.bugs, host.processor.flags) = (bugs.into(), flags.into()));
+            leaks_between_siblings(&host).len()
+        };
+        assert!(!bugs.is_empty() && bugs.iter().all(|bug| leaks(bug, "rtm") == 1), "{bugs:?}");
+        assert_eq!(leaks("mds msbds_only taa retbleed spectre_v2", "stibp"), 0);
     }
 
     #[test]

@@ -5,11 +5,15 @@
 //! 2. `changes` records each change of the machine before it is made, so `off` can undo an `on` that was killed.
 //! 3. A refusal comes before the first change.
 //! 4. `journal` has each stage that can stop the machine before that stage begins, so no crash repeats unasked.
+//! 5. `signals` lets a command undo its changes before it ends, so only a crash leaves a stage open.
 
 mod arguments;
+mod boot_mode;
 mod changes;
 mod driver;
 mod forward;
+mod group;
+mod health;
 mod help;
 mod host;
 mod journal;
@@ -22,9 +26,13 @@ mod probation;
 mod probe;
 mod programs;
 mod pstore;
+mod refusal;
 mod report;
+mod signals;
 mod stage;
+mod terminal;
 mod trial;
+mod unit;
 
 use std::io::{ErrorKind, Write};
 use std::process::ExitCode;
@@ -36,7 +44,7 @@ use clap::FromArgMatches;
 /// The whole program.
 pub fn main() -> ExitCode {
     run().unwrap_or_else(|error| {
-        eprintln!("tacet: {error:#}");
+        terminal::tell(format_args!("tacet: {error:#}"));
         ExitCode::FAILURE
     })
 }
@@ -44,32 +52,23 @@ pub fn main() -> ExitCode {
 fn run() -> Result<ExitCode> {
     // clap would take a `--` away from the other programs.
     forward::exec_if_foreign(&Vec::from_iter(std::env::args_os().skip(1)))?;
-    let mut status = ExitCode::SUCCESS;
     let matches = forward::with_verbs(<Arguments as clap::CommandFactory>::command()).get_matches();
-    let text = match Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()).verb {
-        Verb::On(options) => on::run(&options)?,
-        Verb::Off(options) => off::run(&options)?,
-        Verb::Trial(options) => {
-            let (text, has_passed) = trial::run(&options)?;
-            if !has_passed {
-                status = ExitCode::FAILURE;
-            }
-            text
-        }
-        Verb::EndProbation { seconds } => return probation::end_after(seconds).map(|()| status),
+    let (text, is_good) = match Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()).verb {
+        Verb::On(options) => (on::run(&options)?, true),
+        Verb::Off(options) => (off::run(&options)?, true),
+        Verb::Trial(options) => trial::run(&options)?,
+        Verb::Health(options) => health::run(&options)?,
+        Verb::EndProbation { seconds } => return probation::end_after(seconds).map(|()| ExitCode::SUCCESS),
         Verb::Check { json } => {
             let host = probe::host(None);
-            if !judge::obstacles(&host).is_empty() {
-                status = ExitCode::FAILURE;
-            }
-            if json { report::json(&host) } else { report::text(&host) }
+            (if json { report::json(&host) } else { report::text(&host) }, judge::obstacles(&host).is_empty())
         }
-        Verb::Completions { shell, of } => help::completions(shell, of.as_deref())?,
-        Verb::ManualSections { program } => help::manual_sections(&program)?,
+        Verb::Completions { shell, of } => (help::completions(shell, of.as_deref())?, true),
+        Verb::ManualSections { program } => (help::manual_sections(&program)?, true),
     };
     match std::io::stdout().write_all(text.as_bytes()) {
         // The reader, such as `head`, has all that it wants.
         Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error.into()),
-        _ => Ok(status),
+        _ => Ok(if is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE }),
     }
 }

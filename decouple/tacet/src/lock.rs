@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::programs;
+use crate::{programs, signals};
 
 const FILE: &str = "/run/tacet-on.lock";
 
@@ -31,8 +31,15 @@ impl Lock {
         take().with_context(|| format!("cannot lock {FILE}"))
     }
 
-    /// A command that shares the lock. If this process is killed, the next one still waits for that command.
+    /// A command that changes the machine. It shares the lock, and Ctrl-C or a shutdown lets it reach its end.
     pub fn command(&self, name: &str) -> Result<Command> {
+        let mut command = self.test_command(name)?;
+        signals::block_in(&mut command);
+        Ok(command)
+    }
+
+    /// A command that shares the lock. If this process is killed, the next one still waits for that command.
+    pub fn test_command(&self, name: &str) -> Result<Command> {
         let mut command = programs::command(name);
         command.stdin(self.0.try_clone().context("cannot share the lock")?);
         Ok(command)

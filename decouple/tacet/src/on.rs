@@ -7,20 +7,47 @@ use crate::host::{Host, Loaded};
 use crate::lock::Lock;
 use crate::log::{self, Log};
 use crate::stage::Stage;
-use crate::{changes, driver, judge, off, probation, probe, programs};
+use crate::terminal::warn;
+use crate::{boot_mode, changes, driver, group, judge, off, probation, probe, programs, refusal, signals, unit};
+
+/// The words of insmod and modprobe for a module whose symbols do not fit. Some kernels take a module of an earlier
+/// release of their series, so the release alone is no reason for a refusal.
+const OF_ANOTHER_KERNEL: [&str; 3] = ["Invalid module format", "Exec format error", "Unknown symbol"];
 
 /// Returns the text for the user.
 pub fn run(options: &On) -> Result<String> {
-    let lock = Lock::take()?;
-    if let Some(loaded) = driver::state() {
-        ensure!(!changes::are_unfinished(), judge::CUT_SHORT);
-        ensure!(options.if_needed, "it is on already: cores {}", loaded.cores);
-        let survey = decouple::Device::own_survey();
-        if !judge::is_as_wanted(&loaded, options, |cpu| survey.as_ref().map_or(cpu, |survey| survey.linux_cpu(cpu))) {
-            eprintln!("tacet: warning: it is on already, but with other options: tacet off lets these options apply");
-        }
-        return Ok(summary(&loaded));
+    if boot_mode::is_running() {
+        return boot_mode::on(options);
     }
+    let lock = Lock::take()?;
+    signals::catch()?;
+    let text = match driver::state() {
+        Some(loaded) => again(&loaded, options)?,
+        None => start(options, &lock).inspect_err(|error| refusal::keep(error, &lock))?,
+    };
+    refusal::forget(&lock);
+    drop(lock);
+    unit::follow_module();
+    Ok(text)
+}
+
+fn wanted_group(options: &On) -> Result<Option<u32>> {
+    options.group.as_deref().map(group::number).transpose()
+}
+
+/// The command can be repeated, but it changes no loaded driver, because jobs may use that driver.
+fn again(loaded: &Loaded, options: &On) -> Result<String> {
+    ensure!(!changes::are_unfinished(), judge::CUT_SHORT);
+    if let Some(difference) = driver::difference(loaded, options, wanted_group(options)?) {
+        let message = format!("it is on already, but {difference}: tacet off lets these options apply");
+        ensure!(options.if_needed, message);
+        warn(message);
+    }
+    Ok(summary("on already", loaded))
+}
+
+fn start(options: &On, lock: &Lock) -> Result<String> {
+    wanted_group(options)?;
     if let Some(file) = &options.module {
         std::fs::File::open(file).with_context(|| format!("--module: cannot read {}", file.display()))?;
     }
@@ -31,31 +58,31 @@ pub fn run(options: &On) -> Result<String> {
     if let Some(obstacle) = judge::guard_obstacle(&host).filter(|_| options.wants_guard()) {
         bail!("no guard: {obstacle}");
     }
-    let loaded = prepare(options, &lock).and_then(|()| with_journal(&host, options, &lock)).inspect_err(|_| {
+    let loaded = prepare(options, lock).and_then(|()| with_journal(&host, options, lock)).inspect_err(|_| {
         if !driver::is_loaded()
-            && let Err(error) = changes::undo(&lock)
+            && let Err(error) = changes::undo(lock)
         {
-            eprintln!("tacet: warning: {error:#}; tacet off tries again");
+            warn(format_args!("{error:#}; tacet off tries again"));
         }
     })?;
     changes::finish()?;
     for warning in judge::warnings(&host, options) {
-        eprintln!("tacet: warning: {warning}");
+        warn(warning);
     }
     if options.siblings {
         warn_of_gaps_for_slurm();
     }
-    Ok(summary(&loaded))
+    Ok(summary("on", &loaded))
 }
 
 /// Slurm ignores each CPU whose number is beyond its count of CPUs, and binds that core's tasks to a wrong one.
 fn warn_of_gaps_for_slurm() {
     let online = driver::read("/sys/devices/system/cpu/online").unwrap_or_default();
     if online.contains(',') && programs::is_installed("slurmd") {
-        eprintln!(
-            "tacet: warning: Slurm binds tasks wrongly, because the numbers of Linux's CPUs have gaps ({online}): use \
+        warn(format_args!(
+            "Slurm binds tasks wrongly, because the numbers of Linux's CPUs have gaps ({online}): use \
              TaskPlugin=task/none with Tacet's plug-in, or do without --siblings"
-        );
+        ));
     }
 }
 
@@ -79,7 +106,7 @@ pub fn prepare(options: &On, lock: &Lock) -> Result<()> {
 fn with_journal(host: &Host, options: &On, lock: &Lock) -> Result<Loaded> {
     let mut journal = host.journal.clone();
     if let Err(error) = journal.begin(Stage::On, lock) {
-        eprintln!("tacet: warning: {error:#}; a crash of this start would leave no trace");
+        warn(format_args!("{error:#}; a crash of this start would leave no trace"));
         return switch_on(host, options, lock);
     }
     let loaded = switch_on(host, options, lock);
@@ -87,21 +114,36 @@ fn with_journal(host: &Host, options: &On, lock: &Lock) -> Result<Loaded> {
         Some(seconds) if loaded.is_ok() => probation::begin(seconds, &mut journal, lock),
         _ => Ok(()),
     });
-    ended.unwrap_or_else(|error| eprintln!("tacet: warning: {error:#}"));
+    ended.unwrap_or_else(warn);
     loaded
 }
 
 fn switch_on(host: &Host, options: &On, lock: &Lock) -> Result<Loaded> {
-    host.journal.lost_features().for_each(|failure| eprintln!("tacet: warning: {}", failure.message()));
+    signals::check()?;
+    host.journal.lost_features().for_each(|failure| warn(failure.message()));
     let left_off = Vec::from_iter(host.journal.lost_features().map(|failure| failure.attempt.stage));
     let logged = load(host, options, &left_off, lock)?;
     let loaded = driver::state().context("the module is loaded, but is not Tacet's driver")?;
     // Nothing else would tell the administrator of slow cores and of features that are off.
-    for warning in loaded.warnings.clone().unwrap_or_else(|| warnings_among(logged)) {
-        eprintln!("tacet: warning: {warning}");
+    loaded.warnings.clone().unwrap_or_else(|| warnings_among(logged)).into_iter().for_each(warn);
+    let tested = signals::check().and_then(|()| has_its_group(&loaded, options)).and_then(|()| self_test(lock));
+    // Ctrl-C also ends the self-test's threads, which is no fault of the machine.
+    match signals::check().and(tested).map_err(|error| (error, off::unload(lock, false))) {
+        Ok(()) => Ok(loaded),
+        Err((error, Ok(()))) => bail!("{error:#}; the driver is unloaded again"),
+        Err((error, Err(_))) => {
+            bail!("{error:#}; the driver cannot be unloaded: do not use it, and restart the machine")
+        }
     }
-    self_test(lock)?;
-    Ok(loaded)
+}
+
+/// Linux loads a module although it does not know one of the parameters.
+fn has_its_group(loaded: &Loaded, options: &On) -> Result<()> {
+    ensure!(
+        options.group.is_none() || loaded.group().is_some(),
+        "--group needs the module of this release: upgrade it"
+    );
+    Ok(())
 }
 
 /// The warnings of a module that has no file for them.
@@ -125,50 +167,52 @@ fn parameters(options: &On) -> Vec<String> {
 pub fn load(host: &Host, options: &On, left_off: &[Stage], lock: &Lock) -> Result<Vec<String>> {
     let mut command = lock.command(if options.module.is_some() { "insmod" } else { "modprobe" })?;
     command.arg(options.module.as_deref().unwrap_or("decouple".as_ref())).args(parameters(options));
+    command.args(wanted_group(options)?.map(|group| format!("group={group}")));
     command.args(left_off.iter().filter_map(|stage| stage.switch()).map(|switch| format!("{switch}=0")));
     let log = Log::from_now();
     let loaded = programs::run(&mut command);
     let logged = log.map(|mut log| log::of_driver(&log.read())).unwrap_or_default();
     let Err(said) = loaded.map_err(|error| format!("{error:#}")) else { return Ok(logged) };
+    let release = &host.kernel.release;
+    let other_kernel = host.driver.built_for.as_ref().filter(|other| *other != release);
     Err(if said.contains("not found") && options.module.is_none() {
-        anyhow!("this kernel has no driver: {} decouple-dkms", judge::command_for_headers(host))
+        anyhow!("{}", judge::no_driver(host))
+    } else if let Some(other) = other_kernel.filter(|_| OF_ANOTHER_KERNEL.iter().any(|text| said.contains(text))) {
+        anyhow!(
+            "the module was built for Linux {other}, and this is Linux {release}: install the module for this kernel"
+        )
     } else if host.signing.is_required && ["Key was rejected", "not permitted"].iter().any(|text| said.contains(text)) {
         // The driver has not run if it has logged nothing.
-        anyhow!("{}", logged.last().map_or(judge::advice_on_signing(host), |why| refusal(why)))
+        anyhow!("{}", logged.last().map_or(judge::advice_on_signing(host), |why| refused(why)))
     } else {
-        anyhow!("{}", refusal(logged.last().unwrap_or(&said)))
+        anyhow!("{}", refused(logged.last().unwrap_or(&said)))
     })
 }
 
-fn refusal(reason: &str) -> String {
+fn refused(reason: &str) -> String {
     format!("the kernel refused the driver: {reason}")
 }
 
 fn self_test(lock: &Lock) -> Result<()> {
     if !programs::is_installed("corectl") {
-        eprintln!("tacet: warning: no self-test, because corectl is not installed");
+        warn("no self-test, because corectl is not installed");
         return Ok(());
     }
-    let result = programs::run(lock.command("corectl")?.arg("self-test"));
-    for warning in result.iter().flat_map(|said| said.lines()).filter(|line| line.starts_with("warning: ")) {
-        eprintln!("tacet: {warning}");
-    }
-    let Err(error) = result else { return Ok(()) };
-    let said = format!("{error:#}");
-    let said = said.lines().next().unwrap_or_default().trim_start_matches("corectl: ");
-    match off::unload(lock, false) {
-        Ok(()) => bail!("{said}; the driver is unloaded again"),
-        Err(_) => bail!("{said}; the driver cannot be unloaded: do not use it, and restart the machine"),
-    }
+    let said = programs::run(lock.test_command("corectl")?.arg("self-test")).map_err(|error| {
+        anyhow!("{}", format!("{error:#}").lines().next().unwrap_or_default().trim_start_matches("corectl: "))
+    })?;
+    said.lines().filter_map(|line| line.strip_prefix("warning: ")).for_each(warn);
+    Ok(())
 }
 
-fn summary(Loaded { cores, layout, trust, .. }: &Loaded) -> String {
+fn summary(state: &str, loaded @ Loaded { cores, layout, trust, .. }: &Loaded) -> String {
     let harm = match trust.as_str() {
         "open" => "Linux could harm them",
         "guarded" => "a device could harm them",
         _ => "their memory is hidden",
     };
-    let layout = layout.as_ref().filter(|layout| layout.starts_with("siblings"));
+    let layout = layout.as_ref().filter(|_| loaded.has_siblings());
     let layout = layout.map(|layout| format!("layout: {layout}\n")).unwrap_or_default();
-    format!("on: threads can have the cores {cores}; {harm} ({trust})\n{layout}")
+    let group = loaded.group().map(|group| format!("users: root and the group {group}\n")).unwrap_or_default();
+    format!("{state}: threads can have the cores {cores}; {harm} ({trust})\n{layout}{group}")
 }

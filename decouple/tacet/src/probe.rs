@@ -8,7 +8,7 @@ use crate::driver::{self, read, read_all};
 use crate::host::{Cpus, Driver, Host, Kernel, Processor, Signing, numbers};
 use crate::journal::Journal;
 use crate::log::{self, Log};
-use crate::{changes, programs, pstore};
+use crate::{boot_mode, changes, programs, pstore, signals};
 
 const CPUS: &str = "/sys/devices/system/cpu";
 /// The beginnings of the boot options that a report has.
@@ -68,6 +68,7 @@ fn processor() -> Processor {
         name: field("model name").into(),
         microcode: field("microcode").into(),
         flags: field("flags").into(),
+        bugs: field("bugs").into(),
         xcr0: xcr0.unwrap_or_default(),
         vulnerabilities: read_all(format!("{CPUS}/vulnerabilities")),
     }
@@ -147,10 +148,14 @@ fn signing(system: &str) -> Signing {
 
 fn driver(module: Option<&Path>, messages: &[String]) -> Driver {
     let module = module.unwrap_or(Path::new("decouple"));
-    let obstacle = programs::run(programs::command("modinfo").args(["-F", "obstacle", "--"]).arg(module)).ok();
+    let about = programs::run(signals::block_in(&mut programs::command("modinfo")).arg("--").arg(module)).ok();
+    let field = |name: &str| Some(about.as_ref()?.lines().find_map(|line| line.strip_prefix(name))?.trim().to_owned());
     Driver {
-        is_installed: obstacle.is_some(),
-        obstacle: obstacle.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty()),
+        is_boot_mode: boot_mode::is_running(),
+        is_installed: about.is_some(),
+        srcversion: field("srcversion:"),
+        built_for: field("vermagic:").and_then(|words| words.split(' ').next().map(String::from)),
+        obstacle: field("obstacle:"),
         loaded: driver::state(),
         is_unfinished: changes::are_unfinished(),
         log: log::of_driver(messages),

@@ -1,13 +1,20 @@
 //! The output of `tacet check`.
 
-use crate::host::Host;
+use crate::host::{Host, Loaded};
 use crate::journal::Failure;
 use crate::judge;
 use crate::stage::Stage;
 
 fn layout(host: &Host) -> String {
+    let leaks = judge::leaks_between_siblings(host).join(", ");
     match host.driver.loaded.as_ref().and_then(|loaded| loaded.layout.as_deref()) {
         Some(layout) => layout,
+        None if host.cpus.has_smt() && !leaks.is_empty() => {
+            return format!(
+                "this machine has SMT, but leaks data between siblings ({leaks}): use tacet on --siblings \
+                 --accept-smt-risk if the site accepts that, or else whole cores"
+            );
+        }
         None if host.cpus.has_smt() => "this machine has SMT: use tacet on --siblings, which costs no core",
         None if host.cpus.smt.contains("off") => {
             "whole cores; SMT is switched off, so tacet on --siblings needs --accept-smt-risk"
@@ -27,7 +34,10 @@ fn cores(Host { cpus, driver, .. }: &Host) -> String {
 
 fn driver(host: &Host) -> String {
     match &host.driver.loaded {
-        Some(loaded) => format!("loaded, {}", loaded.trust),
+        Some(loaded) => match loaded.group() {
+            Some(group) => format!("loaded, {}, only for the group {group}", loaded.trust),
+            None => format!("loaded, {}", loaded.trust),
+        },
         None if host.kernel.lacks_modules => "not loaded".into(),
         None if host.driver.is_installed => "installed; tacet on loads it".into(),
         None if host.kernel.has_headers => "not installed; the kernel's headers are there to build it".into(),
@@ -65,9 +75,7 @@ const UNSTEERED: &str = "with siblings, interrupts that a driver has tied to a C
 
 /// Whether the sibling layout is in use, or possible.
 fn is_for_siblings(host: &Host) -> bool {
-    host.driver.loaded.as_ref().map_or(host.cpus.has_smt() || host.cpus.smt == "off", |loaded| {
-        loaded.layout.as_ref().is_some_and(|layout| layout.starts_with("siblings"))
-    })
+    host.driver.loaded.as_ref().map_or(host.cpus.has_smt() || host.cpus.smt == "off", Loaded::has_siblings)
 }
 
 /// The warnings of the loaded driver, of the journal, and for the sibling layout.
@@ -81,7 +89,32 @@ fn warnings(host: &Host) -> Vec<String> {
     warnings
 }
 
+fn table(lines: impl IntoIterator<Item = (&'static str, String)>) -> String {
+    lines.into_iter().map(|(label, text)| format!("{:9} {text}\n", format!("{label}:"))).collect()
+}
+
+/// The module's needs, such as kprobes and nested paging, mean nothing here.
+fn text_of_boot_mode(host: &Host) -> String {
+    table([
+        ("kernel", host.kernel.release.clone()),
+        ("mode", "boot mode: the microkernel has started this Linux, so there is no module to load or to try".into()),
+        ("cores", cores(host)),
+        ("driver", driver(host)),
+        ("verdict", "decoupled threads can run here; Linux cannot reach the memory of their cores".into()),
+    ])
+}
+
+fn verdict(host: &Host) -> &'static str {
+    match host.driver.loaded.as_ref().is_some_and(|loaded| loaded.trust.contains("guarded")) {
+        true => "decoupled threads can run here; the guard keeps Linux from the memory of their cores",
+        false => "decoupled threads can run here; without the guard Linux could harm their cores (open)",
+    }
+}
+
 pub fn text(host: &Host) -> String {
+    if host.driver.is_boot_mode {
+        return text_of_boot_mode(host);
+    }
     let Host { kernel, cpus, .. } = host;
     let obstacles = judge::obstacles(host);
     let when = |applies: bool, text: &str| applies.then(|| text.to_owned());
@@ -107,14 +140,13 @@ pub fn text(host: &Host) -> String {
         ("steering", when(is_for_siblings(host), UNSTEERED)),
         ("guard", Some(guard(host))),
     ];
-    let verdict = "decoupled threads can run here; without the guard Linux could harm their cores (open)";
     let lines = lines.into_iter().filter_map(|(label, text)| Some((label, text?)));
     let lines = lines
         .chain(host.last_words.iter().map(|line| ("pstore", line.clone())))
         .chain(warnings(host).into_iter().map(|warning| ("warning", warning)))
-        .chain(obstacles.is_empty().then(|| ("verdict", verdict.into())))
+        .chain(obstacles.is_empty().then(|| ("verdict", verdict(host).into())))
         .chain(obstacles.iter().map(|obstacle| ("obstacle", obstacle.clone())));
-    lines.map(|(label, text)| format!("{:9} {text}\n", format!("{label}:"))).collect()
+    table(lines)
 }
 
 pub fn json(host: &Host) -> String {
@@ -122,6 +154,8 @@ pub fn json(host: &Host) -> String {
         "format": "tacet-check",
         "version": 1,
         "release": env!("CARGO_PKG_VERSION"),
+        "mode": if host.driver.is_boot_mode { "boot" } else { "module" },
+        "smt_leaks": judge::leaks_between_siblings(host),
         "obstacles": judge::obstacles(host),
         "guard_obstacle": judge::guard_obstacle(host),
         "warnings": warnings(host),
@@ -167,9 +201,35 @@ mod tests {
     }
 
     #[test]
+    fn the_advice_for_a_processor_that_leaks_has_the_option_that_it_needs() {
+        let mut host = Host::recorded("xeon");
+        host.processor.bugs = "mds mmio_stale_data".into();
+        assert!(text(&host).contains("(MDS, MMIO stale data): use tacet on --siblings --accept-smt-risk if"));
+    }
+
+    #[test]
+    fn boot_mode_is_named_and_gets_no_advice_for_the_module() {
+        let mut host = Host::default();
+        host.driver.loaded = Some(Loaded { cores: "1-3".into(), trust: "guarded".into(), ..Loaded::default() });
+        host.driver.is_boot_mode = true;
+        let report = text(&host);
+        assert!(report.contains("\nmode:     boot mode") && report.contains("\nverdict:  decoupled threads can run"));
+        assert!(["kprobes", "BTF", "(open)", "tacet on"].iter().all(|word| !report.contains(word)), "{report}");
+        let report: serde_json::Value = serde_json::from_str(&json(&host)).unwrap();
+        assert!(report["mode"] == "boot" && report["guard_obstacle"].is_null() && report["obstacles"][0].is_null());
+    }
+
+    #[test]
+    fn the_verdict_knows_a_running_guard() {
+        let mut host = Host::recorded("xeon");
+        host.driver.loaded = Some(Loaded { trust: "guarded".into(), ..Loaded::default() });
+        assert!(text(&host).contains("can run here; the guard keeps Linux"));
+    }
+
+    #[test]
     fn a_loaded_driver_names_its_own_cores() {
         let mut host = Host::recorded("hybrid");
-        host.driver.loaded = Some(crate::host::Loaded { cores: "3,5".into(), ..Default::default() });
+        host.driver.loaded = Some(Loaded { cores: "3,5".into(), ..Default::default() });
         assert!(text(&host).contains("are online; threads can have 3,5\n"));
     }
 

@@ -59,9 +59,17 @@ fn mk_stands_in_for_a_noise_meter_that_is_not_installed() {
 
 #[test]
 fn wrong_usage_has_status_2_and_help_has_0() {
-    for words in
-        ["", "frobnicate", "on --accept-smt-risk", "on --cores", "off --now", "check x", "node", "completions csh"]
-    {
+    for words in [
+        "",
+        "frobnicate",
+        "on --accept-smt-risk",
+        "on --cores",
+        "off --now",
+        "check x",
+        "node",
+        "completions csh",
+        "health --json --prometheus",
+    ] {
         assert_eq!(run(&format!("tacet {words}")).status.code(), Some(2), "{words}");
     }
     for words in ["help", "--help", "on --help", "node --help", "--version"] {

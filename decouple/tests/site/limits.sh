@@ -77,7 +77,7 @@ killed_at() {
 		chmod +x "$bin/$1" && touch "$bin/slurmd" && ! PATH=$bin:$PATH tacet on --module decouple.ko &&
 		grep HWLOC_FSROOT $drop_in/tacet.conf &&
 		cmp /run/tacet-on/root$cpus/cpu2/topology/core_id $cpus/cpu2/topology/core_id &&
-		tacet off && [ ! -e $driver ] && [ ! -e $drop_in ] && online 0-2 && is_refused 'off already' tacet off
+		tacet off && [ ! -e $driver ] && [ ! -e $drop_in ] && online 0-2 && run tacet off && grep 'off already' /run/out
 }
 
 failed_self_test() {

@@ -38,11 +38,7 @@ pub fn check(options: &Trial, lock: &Lock) -> Result<Journal> {
         fs::File::open(file).with_context(|| format!("--module: cannot read {}", file.display()))?;
     }
     let host = probe::host(options.module.as_deref());
-    ensure!(
-        host.driver.is_installed || options.module.is_some(),
-        "this kernel has no driver: {} decouple-dkms",
-        judge::command_for_headers(&host)
-    );
+    ensure!(host.driver.is_installed || options.module.is_some(), judge::no_driver(&host));
     let may_have_siblings = host.cpus.has_smt() || host.cpus.online != host.cpus.present;
     ensure!(may_have_siblings || !options.siblings, "this machine has no SMT: leave --siblings out");
     if let Some(obstacle) = judge::obstacles_of_machine(&host).first() {

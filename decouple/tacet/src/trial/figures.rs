@@ -12,7 +12,7 @@ use super::outcome::Outcome;
 use crate::host::Host;
 use crate::lock::Lock;
 use crate::log::Log;
-use crate::programs;
+use crate::{programs, terminal};
 
 /// The driver logs these words.
 pub const USES_MWAIT: &str = "wait by MWAIT";
@@ -56,12 +56,12 @@ fn noise(words: &str) -> Result<Value> {
     let out = folder.path().join("noise");
     let said = programs::run(programs::command("tacet-noise").args(words.split(' ')).arg("--out").arg(&out));
     // The message names the host, so the terminal gets it, and the report does not.
-    said.inspect_err(|error| super::tell(&format!("{error:#}"))).map_err(|_| anyhow!("tacet noise has failed"))?;
+    said.inspect_err(|error| terminal::tell(error)).map_err(|_| anyhow!("tacet noise has failed"))?;
     Ok(serde_json::from_slice(&fs::read(out.join("report.json"))?)?)
 }
 
 fn times(lock: &Lock) -> Result<Value> {
-    Ok(serde_json::from_str(&programs::run(lock.command("corectl")?.args(["self-test", "--times"]))?)?)
+    Ok(serde_json::from_str(&programs::run(lock.test_command("corectl")?.args(["self-test", "--times"]))?)?)
 }
 
 /// `load` loads the module. A meter that fails costs only its own figures.
@@ -79,13 +79,13 @@ pub fn measure(
     // Only Intel's processors count SMIs, and `tacet noise` reads that count through the module msr.
     let is_intel = host.processor.vendor == "GenuineIntel";
     let has_loaded_msr =
-        is_intel && !Path::new(MSR_DEVICE).exists() && programs::run(programs::command("modprobe").arg("msr")).is_ok();
+        is_intel && !Path::new(MSR_DEVICE).exists() && programs::run(lock.command("modprobe")?.arg("msr")).is_ok();
     let counts_smis =
         is_intel && File::open(MSR_DEVICE).and_then(|file| file.read_at(&mut [0; 8], MSR_SMI_COUNT)).is_ok();
     let both = noise("--against decoupled --rounds 2 --duration 500ms");
     if has_loaded_msr {
         // Another program may use that module by now.
-        let _ = programs::run(programs::command("rmmod").arg("msr"));
+        let _ = programs::run(lock.command("rmmod")?.arg("msr"));
     }
     let results = [alone.unwrap_or(Ok(Value::Null)), both, times(lock)];
     let outcome = match results.iter().find_map(|result| result.as_ref().err()) {

@@ -9,9 +9,6 @@ mod outcome;
 mod report;
 mod stages;
 
-use std::io::Write;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
@@ -21,42 +18,38 @@ use crate::journal::Journal;
 use crate::lock::Lock;
 use crate::log::{self, Log};
 use crate::stage::Stage;
-use crate::{changes, driver, off, on, probe};
+use crate::terminal::tell;
+use crate::{boot_mode, changes, driver, off, on, probe, refusal, signals};
 use outcome::Outcome;
 use report::{Report, Row};
 use stages::Stages;
 
-/// A closed terminal must not keep the trial from undoing its changes.
-fn tell(text: &str) {
-    let _ = writeln!(std::io::stderr(), "{text}");
-}
-
 /// Returns the text for the user, and whether no stage has failed.
 pub fn run(options: &Trial) -> Result<(String, bool)> {
     if options.forget {
-        Journal::default().write(&Lock::take()?)?;
+        let lock = Lock::take()?;
+        Journal::default().write(&lock)?;
+        refusal::forget(&lock);
         return Ok(("forgotten: the next tacet trial or tacet on tries all features again\n".into(), true));
     }
+    boot_mode::refuse_trial()?;
     if !options.yes {
-        consent::check(options, &Lock::take()?)?;
+        // The check opens a stage for a moment, and Ctrl-C must still end the question.
+        let lock = Lock::take()?;
+        signals::postponed(move || consent::check(options, &lock))?;
         consent::ask(options)?;
     }
-    let is_interrupted = Arc::new(AtomicBool::new(false));
     let lock = Lock::take()?;
-    for signal in [libc::SIGINT, libc::SIGTERM, libc::SIGHUP] {
-        signal_hook::flag::register(signal, is_interrupted.clone()).context("cannot catch signals")?;
-    }
+    signals::catch()?;
     // The question may have waited for long.
     let journal = consent::check(options, &lock)?;
     let host = probe::host(options.module.as_deref());
-    let mut course =
-        Course { stages: Stages::new(&host, options, &lock), journal, lock: &lock, is_interrupted, goes_on: true };
+    let mut course = Course { stages: Stages::new(&host, options, &lock), journal, lock: &lock, goes_on: true };
     // SAFETY: the call has no arguments. A crash shall cost other programs as little as possible.
     unsafe { libc::sync() };
     let rows = on::prepare(&options.as_on(), &lock).and_then(|()| course.all());
     if !driver::is_loaded() {
-        // Ctrl-C may have ended a command of the first try.
-        changes::undo(&lock).or_else(|_| changes::undo(&lock))?;
+        changes::undo(&lock)?;
     }
     let report = Report::new(options, &host, rows?, course.stages.figures);
     let (text, files) = (report.text(), report.write(&options.out));
@@ -69,7 +62,6 @@ struct Course<'a> {
     stages: Stages<'a>,
     journal: Journal,
     lock: &'a Lock,
-    is_interrupted: Arc<AtomicBool>,
     /// False after a failure that makes later stages useless or unsafe.
     goes_on: bool,
 }
@@ -101,12 +93,14 @@ impl Course<'_> {
     fn one(&mut self, stage: Stage) -> Result<Outcome> {
         let mut log = Log::from_now().context("cannot read the kernel's log")?;
         self.journal.begin(stage, self.lock)?;
-        tell(&format!("stage {stage}"));
+        tell(format_args!("stage {stage}"));
         let outcome = self.stages.run(stage);
-        let is_unloaded = !driver::is_loaded() || off::unload(self.lock, true).is_ok();
-        let (is_interrupted, messages) = (self.is_interrupted.load(Ordering::Relaxed), log.read());
+        let unloaded = if driver::is_loaded() { off::unload(self.lock, true) } else { Ok(()) };
+        let (is_interrupted, messages) = (signals::has_come(), log.read());
         let mut harm = log::complaint(&messages);
-        harm.extend((!is_unloaded).then(|| "the driver cannot be unloaded: restart the machine".into()));
+        // A user's process that has opened the device meanwhile is no fault of the machine.
+        let is_stuck = unloaded.is_err() && driver::holders().is_empty();
+        harm.extend(is_stuck.then(|| "the driver cannot be unloaded: restart the machine".into()));
         self.goes_on = harm.is_empty();
         // Ctrl-C also ends the self-test's threads, which is no fault of the machine.
         let wrong = outcome.iter().filter_map(Outcome::fault).filter(|_| !is_interrupted);
@@ -115,6 +109,7 @@ impl Course<'_> {
         if !faults.is_empty() {
             return Ok(Outcome::Failed(faults.join("\n")));
         }
+        unloaded.with_context(|| format!("the trial ends in the stage {stage}"))?;
         ensure!(!is_interrupted, "interrupted in the stage {stage}; the machine is as before");
         Ok(outcome.unwrap_or_else(|error| {
             let reason = log::without_directories(&format!("{error:#}"));

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;
+use std::time::SystemTime;
 
 use anyhow::{Context, Result};
 use serde::Serialize;
@@ -26,6 +27,8 @@ pub struct Report {
     format: &'static str,
     version: u32,
     release: &'static str,
+    /// The time of the report, in UTC.
+    date: String,
     layout: &'static str,
     stages: Vec<Row>,
     figures: Vec<Figure>,
@@ -40,7 +43,9 @@ impl Report {
         // The path may be in a user's home, and the log may name the programs of earlier jobs.
         host.signing.certificate.clear();
         host.driver.log.clear();
-        Self { format: "tacet-trial", version: 1, release: env!("CARGO_PKG_VERSION"), layout, stages, figures, host }
+        let (release, date) =
+            (env!("CARGO_PKG_VERSION"), humantime::format_rfc3339_seconds(SystemTime::now()).to_string());
+        Self { format: "tacet-trial", version: 1, release, date, layout, stages, figures, host }
     }
 
     fn failed(&self) -> Vec<Stage> {
@@ -59,10 +64,10 @@ impl Report {
     }
 
     fn machine(&self) -> String {
-        let Host { processor, cpus, kernel, product, distribution, .. } = &self.host;
+        let Host { processor, cpus, kernel, product, distribution, driver, .. } = &self.host;
         let guest = if processor.has("hypervisor") { ", a hypervisor's guest" } else { "" };
         let lines = [
-            format!("tacet trial {}, {}", self.release, self.layout),
+            format!("tacet trial {}, {}, {}", self.release, self.layout, self.date),
             format!("machine:   {product}{guest}"),
             format!(
                 "processor: {} (family {}, model {}, microcode {})",
@@ -70,6 +75,7 @@ impl Report {
             ),
             format!("cores:     {}, CPUs {}, SMT {}", cpus.cores.len(), cpus.online, cpus.smt),
             format!("system:    {distribution}, Linux {} {}", kernel.release, kernel.options.join(" ")),
+            format!("module:    srcversion {}", driver.srcversion.as_deref().unwrap_or("unknown")),
         ];
         lines.join("\n")
     }
@@ -109,6 +115,9 @@ impl Report {
             text += &format!("{title:40} {linux:>10} {tacet:>10}\n");
             text.extend(contradicts.map(|claim| format!("    contradicts the manual: {claim}\n")));
         }
+        if !self.figures.is_empty() && self.host.processor.has("hypervisor") {
+            text += "In a virtual machine these figures measure the hypervisor. The manual's claims are about real machines.\n";
+        }
         text.push('\n');
         let starts =
             self.host.journal.failures.iter().filter(|failure| !Stage::OF_TRIAL.contains(&failure.attempt.stage));
@@ -130,5 +139,34 @@ impl Report {
             written.with_context(|| format!("cannot write {}", path.display()))?;
         }
         Ok(format!("{} and {}", paths[0].display(), paths[1].display()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_text_has_its_date_and_its_module_and_discounts_the_figures_of_a_virtual_machine() {
+        let text = |machine: &str| {
+            let mut host = Host::recorded(machine);
+            host.driver.srcversion = Some("5A17".into());
+            let options = Trial {
+                siblings: false,
+                accept_smt_risk: false,
+                yes: true,
+                out: ".".into(),
+                stress: 1,
+                module: None,
+                forget: false,
+            };
+            let figure =
+                Figure { key: "", title: String::new(), linux: None, tacet: None, contradicts: Some("a claim") };
+            Report::new(&options, &host, Vec::new(), vec![figure]).text()
+        };
+        let of_guest = text("cloud");
+        let date = of_guest.lines().next().unwrap().rsplit(' ').next().unwrap();
+        assert!(humantime::parse_rfc3339(date).is_ok() && of_guest.contains("\nmodule:    srcversion 5A17\n"));
+        assert!(of_guest.contains("In a virtual machine") && !text("xeon").contains("In a virtual machine"));
     }
 }

@@ -15,7 +15,7 @@ use crate::host::{Host, numbers};
 use crate::lock::Lock;
 use crate::log::{self, Log};
 use crate::stage::Stage;
-use crate::{on, programs};
+use crate::{on, programs, signals};
 
 const RESCTRL_GROUP: &str = "/sys/fs/resctrl/tacet-trial";
 const CHECKING_MODE: &str = "/sys/module/decouple/parameters/check_local";
@@ -65,7 +65,10 @@ fn verdict(ended: Result<String>, absent: &str) -> Result<Outcome> {
     let line = |start| said.lines().find_map(|line| line.strip_prefix(start)).filter(|rest: &&str| !rest.is_empty());
     Ok(match (line("warning: "), line("right on a compute core: ").and(line("tried cores: "))) {
         (Some(warning), _) => Outcome::Failed(warning.into()),
-        (None, Some(cores)) => Outcome::Passed(format!("on the cores {cores}")),
+        (None, Some(cores)) => Outcome::Passed(match line("not tried, because they ") {
+            Some(untried) => format!("on the cores {cores}; not tried, because they {untried}"),
+            None => format!("on the cores {cores}"),
+        }),
         (None, None) => Outcome::NotTried(absent.into()),
     })
 }
@@ -156,7 +159,9 @@ impl<'a> Stages<'a> {
     }
 
     fn test(&self, words: &str, absent: &str) -> Result<Outcome> {
-        verdict(programs::run(self.lock.command("corectl")?.arg("self-test").args(words.split_whitespace())), absent)
+        signals::check()?;
+        let mut command = self.lock.test_command("corectl")?;
+        verdict(programs::run(command.arg("self-test").args(words.split_whitespace())), absent)
     }
 
     /// The module forwards each local call of the self-test, too, and compares Linux's result with the core's.
@@ -230,5 +235,11 @@ mod tests {
         assert!(verdict(Err(anyhow!("corectl: a quota applies\n{wrong}")), "").is_err());
         let of = |steps| verdict(Ok(format!("right on a compute core: {steps}\ntried cores: 3\n")), "").unwrap();
         assert!(matches!([of("a signal"), of("")], [Outcome::Passed(_), Outcome::NotTried(_)]));
+    }
+
+    #[test]
+    fn a_stage_names_the_cores_that_it_has_not_tried() {
+        let said = "right on a compute core: a signal\ntried cores: 1-3\nnot tried, because they are in use: cores 4\n";
+        assert!(matches!(verdict(Ok(said.into()), ""), Ok(Outcome::Passed(note)) if note.ends_with("in use: cores 4")));
     }
 }

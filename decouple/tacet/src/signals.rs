@@ -1,0 +1,74 @@
+//! The signals that ask a command to end: Ctrl-C, a closed terminal, and systemd's SIGTERM at a shutdown.
+//!
+//! A command that died of one would leave its stage open in the journal, and the next boot would take that for a crash.
+//! So these signals only set a flag. The command reads the flag between its steps, and undoes its changes.
+
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use nix::errno::Errno;
+use nix::sys::signal::{SigSet, SigmaskHow, Signal};
+use nix::sys::time::TimeSpec;
+
+const ENDING: [Signal; 4] = [Signal::SIGHUP, Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM];
+
+static HAS_COME: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
+
+fn is_under_nohup() -> bool {
+    // SAFETY: zeros are a valid `sigaction`, and the call only writes to that structure.
+    unsafe {
+        let mut action: libc::sigaction = std::mem::zeroed();
+        libc::sigaction(libc::SIGHUP, std::ptr::null(), &mut action) == 0 && action.sa_sigaction == libc::SIG_IGN
+    }
+}
+
+/// From now on the signals only set the flag.
+pub fn catch() -> Result<()> {
+    for signal in ENDING.into_iter().filter(|signal| *signal != Signal::SIGHUP || !is_under_nohup()) {
+        signal_hook::flag::register(signal as i32, HAS_COME.clone()).context("cannot catch signals")?;
+    }
+    Ok(())
+}
+
+pub fn has_come() -> bool {
+    HAS_COME.load(Ordering::Relaxed)
+}
+
+/// Fails if a signal has come.
+pub fn check() -> Result<()> {
+    ensure!(!has_come(), "interrupted by a signal");
+    Ok(())
+}
+
+/// Does some work, and lets a signal end this process only afterwards.
+pub fn postponed<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
+    let before = SigSet::from_iter(ENDING).thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
+    let result = work();
+    before.thread_set_mask()?;
+    result
+}
+
+/// Starts a command with the signals blocked. A terminal and systemd signal the children, too, and an `rmmod` that a
+/// signal has ended does not tell whether it has unloaded the module.
+pub fn block_in(command: &mut Command) -> &mut Command {
+    let signals = SigSet::from_iter(ENDING);
+    // SAFETY: the closure makes one system call, which is allowed between fork and exec.
+    unsafe { command.pre_exec(move || Ok(signals.thread_block()?)) }
+}
+
+/// Sleeps for this time, or until a signal comes. The process must have been started by [`block_in`].
+pub fn sleep(time: Duration) {
+    let (signals, end) = (SigSet::from_iter(ENDING), Instant::now() + time);
+    loop {
+        let left = TimeSpec::from(end.saturating_duration_since(Instant::now()));
+        // SAFETY: the call only reads the set and the time.
+        let result = unsafe { libc::sigtimedwait(signals.as_ref(), std::ptr::null_mut(), left.as_ref()) };
+        if Errno::result(result) != Err(Errno::EINTR) {
+            return;
+        }
+    }
+}
