@@ -37,7 +37,12 @@ SPANK_PLUGIN(decouple, 1);
 /* Tells the srun that begins anew that its command is complete. */
 static const char DONE[] = "SRUN_DECOUPLE_DONE";
 
+/* Its value if that srun has got its --job-name from this plug-in, and is a step of a job that has a name already. */
+static const char RENAMED[] = "renamed";
+
 static int is_wanted;
+/* The job's name, which the tasks are to find in SLURM_JOB_NAME although their step has another one. */
+static char *job_name;
 static char *options;
 
 static int take(int value, const char *argument, int remote)
@@ -46,7 +51,8 @@ static int take(int value, const char *argument, int remote)
 	(void)remote;
 	is_wanted = 1;
 	free(options);
-	options = strdup(argument ? argument : "");
+	/* sbatch and salloc pass an option without a value on to srun as the text "(null)". */
+	options = strdup(argument && strcmp(argument, "(null)") ? argument : "");
 	return options ? 0 : -1;
 }
 
@@ -110,12 +116,22 @@ static int is_launcher(const char *program)
 	return !strcmp(name, "orted") || !strcmp(name, "prted") || !strcmp(name, "hydra_pmi_proxy");
 }
 
+/* Whether the user has named the step. Inside a job SLURM_JOB_NAME is the job's name, and srun ignores it. */
+static int has_name(char **words, size_t program)
+{
+	for (size_t word = 1; word < program; word++)
+		if (!strncmp(words[word], "-J", 2) || is_option(words[word], "--job-name", 6))
+			return 1;
+	return getenv("SLURM_JOB_NAME") && !getenv("SLURM_JOB_ID");
+}
+
 /* srun calls this once for each component of a heterogeneous job. */
 int slurm_spank_init_post_opt(spank_t spank, int count, char **arguments)
 {
 	static int is_done;
-	size_t length, used = 0, program = (size_t)optind;
+	size_t length, used = 1, program = (size_t)optind;
 	char **words, **longer, *rest;
+	int is_renamed;
 
 	(void)spank;
 	(void)count;
@@ -126,13 +142,16 @@ int slurm_spank_init_post_opt(spank_t spank, int count, char **arguments)
 		return 0;
 	if (getenv(DONE)) {
 		is_done = 1;
+		if (!strcmp(getenv(DONE), RENAMED) && getenv("SLURM_JOB_NAME"))
+			job_name = strdup(getenv("SLURM_JOB_NAME"));
 		unsetenv(DONE);
 		return 0;
 	}
 	words = command_line(&length);
 	if (!words || program >= length)
 		end("which program?");
-	if (is_launcher(words[program]))
+	/* A script of `sbatch --decouple` may have `srun decouple PROGRAM`. */
+	if (is_launcher(words[program]) || (!*options && !strcmp(basename(words[program]), "decouple")))
 		return 0;
 	for (size_t word = 1; word < length; word++)
 		if (!strcmp(words[word], ":") || (word < program && is_option(words[word], "--multi-prog", 4)))
@@ -141,10 +160,15 @@ int slurm_spank_init_post_opt(spank_t spank, int count, char **arguments)
 		if (is_option(words[word], "--bcast", 4))
 			end("--bcast copies the first word, which is `decouple` then: copy the program by `sbcast` before");
 	/* Each option is at least one character and a space. */
-	longer = calloc(length + strlen(options) / 2 + 3, sizeof *longer);
+	longer = calloc(length + strlen(options) / 2 + 4, sizeof *longer);
 	if (!longer)
 		end("no memory");
-	for (size_t word = 0; word < length; word++) {
+	longer[0] = words[0];
+	/* Slurm names a step after its first word, so the site's accounting would know only "decouple". */
+	is_renamed = !has_name(words, program);
+	if (is_renamed && asprintf(&longer[used++], "--job-name=%s", basename(words[program])) < 0)
+		end("no memory");
+	for (size_t word = 1; word < length; word++) {
 		if (word == program) {
 			longer[used++] = "decouple";
 			for (char *option = strtok_r(options, " ", &rest); option; option = strtok_r(NULL, " ", &rest))
@@ -152,10 +176,19 @@ int slurm_spank_init_post_opt(spank_t spank, int count, char **arguments)
 		}
 		longer[used++] = words[word];
 	}
-	setenv(DONE, "1", 1);
+	setenv(DONE, is_renamed && getenv("SLURM_JOB_ID") ? RENAMED : "1", 1);
 	execv("/proc/self/exe", longer);
 	end(strerror(errno));
 	return -1;
+}
+
+/* srun has put the step's name into the tasks' environment by now. */
+int slurm_spank_local_user_init(spank_t spank, int count, char **arguments)
+{
+	(void)spank;
+	(void)count;
+	(void)arguments;
+	return job_name ? setenv("SLURM_JOB_NAME", job_name, 1) : 0;
 }
 
 enum { MOST_CORES = 4096 };
