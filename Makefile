@@ -5,7 +5,7 @@ export PREFIX DESTDIR
 built := out/tacet-$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 left_out := $(if $(filter no,$(MODULE)),--no-module) $(if $(filter no,$(MANAGER)),--no-manager)
 
-.PHONY: all install uninstall deb rpm archive dist check clean
+.PHONY: all install uninstall deb rpm archive module-deb module-rpm dist check clean
 .NOTPARALLEL:
 
 all $(built)/install:
@@ -23,6 +23,11 @@ deb:
 
 rpm archive:
 	./mk/mk --no-install package --format $@ $(left_out)
+
+# make module-deb KERNEL=RELEASE [KEY=FILE CERTIFICATE=FILE]. The shell reads the variables, so they may have any character.
+module-deb module-rpm:
+	./mk/mk --no-install package --format $(@:module-%=%) --kernel "$${KERNEL:?give the release of the kernel of the nodes}" \
+		$${KEY:+--key "$$KEY"} $${CERTIFICATE:+--certificate "$$CERTIFICATE"}
 
 dist:
 	mk/package/source out/packages/$(notdir $(built))

@@ -13,7 +13,7 @@ License: MIT OR Apache-2.0
 Group: System/Base
 Packager: The Tacet developers <tacet@localhost>
 Requires: kmod
-Recommends: decouple-dkms
+Recommends: (decouple-dkms or decouple-module)
 
 %description
 A decoupled thread has a processor core for itself: no tick, no daemon and no
@@ -60,7 +60,13 @@ for tree in "%{_topdir}"/rpm/*; do
 done
 
 %post -p /sbin/ldconfig
-%postun -p /sbin/ldconfig
+
+%postun
+/sbin/ldconfig
+[ "$1" = 0 ] || exit 0
+set -- purge
+%include %{checkout}/mk/package/debian/decouple.postrm
+
 %post -n gossip-mgr -p /sbin/ldconfig
 %postun -n gossip-mgr -p /sbin/ldconfig
 

@@ -2,6 +2,7 @@
 
 mod manuals;
 mod portable;
+pub mod prebuilt;
 
 use crate::build::{Builder, Manager};
 use crate::support::cache::sorted_names;
@@ -48,8 +49,9 @@ pub enum Format {
 The packages: decouple (commands, library, Slurm plug-in), decouple-dkms (the module for Debian's own kernel), fwq, \
 gossip-mgr, and tacet, which is mk with all kernels, for machines without a compiler or a checkout.
 
-Example:
-  mk package --output /tmp/packages && apt install /tmp/packages/*.deb")]
+Examples:
+  mk package --output /tmp/packages && apt install /tmp/packages/*.deb
+  mk package --kernel 6.1.0-40-amd64")]
 pub struct Arguments {
     /// Folder for the packages; it is created
     #[arg(long, default_value = "out/packages", value_name = "FOLDER")]
@@ -66,6 +68,8 @@ pub struct Arguments {
     /// Leave out gossip-mgr and its libraries, and so also boot mode; this saves a third of the time
     #[arg(long)]
     no_manager: bool,
+    #[command(flatten)]
+    prebuilt: prebuilt::Arguments,
 }
 
 /// The content of packages. Each step includes the ones before it.
@@ -77,8 +81,9 @@ pub enum Extent {
 }
 
 impl Arguments {
+    /// Whether debhelper makes the packages.
     pub fn is_for_debian(&self) -> bool {
-        self.format == Format::Deb
+        self.format == Format::Deb && self.prebuilt.kernel.is_none()
     }
 
     pub fn has_boot_mode(&self) -> bool {
@@ -88,6 +93,10 @@ impl Arguments {
 
 /// Builds the packages and prints their paths.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<()> {
+    if let Some(kernel) = &options.prebuilt.kernel {
+        println!("{}", prebuilt::build(builder, kernel, &options.prebuilt, options.format, &options.output)?.display());
+        return Ok(());
+    }
     let extent = match options.format {
         Format::Deb | Format::Rpm if options.no_module => bail!("--no-module needs --format directory or archive"),
         _ if options.no_module => Extent::Tools,
@@ -211,7 +220,7 @@ fn add_boot_mode(builder: &Builder, sources: &Path) -> Result<()> {
 fn fill(builder: &Builder, sources: &Path) -> Result<()> {
     let root = builder.tree().root();
     fs::create_dir_all(sources)?;
-    let tools = builder.possible_tools()?;
+    let tools = if builder.has_debug_tools() { builder.tools()?.folder } else { builder.possible_tools()? };
     let mut step = Step::begin(builder.cache(), "the content of the packages", 10)?;
     copy(&mut step, &root.join("mk/package/debian"), &sources.join("debian"))?;
     copy(&mut step, &tools, &sources.join("tools"))?;
@@ -231,6 +240,9 @@ fn fill(builder: &Builder, sources: &Path) -> Result<()> {
     for header in HEADERS {
         let name = Path::new(header).file_name().context("a header has a name")?;
         fs::copy(root.join(header), sources.join("include").join(name))?;
+    }
+    for name in ["slurm-health", "restart-slurmd.conf"] {
+        fs::copy(root.join("decouple/slurm").join(name), sources.join("tools").join(name))?;
     }
     // These name the image's places.
     for (from, to) in [
