@@ -1,5 +1,6 @@
 /*
  * A library to preload into `tacet`. It kills the program at the step whose number is in $KILL_AT, and prints that step.
+ * With $KILL_BY it sends the signal of that number to the program's process group instead, as a terminal does.
  * A step changes a file, starts a program, or waits for one. strace could do the same, but takes minutes in an emulator.
  */
 #define _GNU_SOURCE
@@ -27,7 +28,10 @@ static void step(const char *action, const char *object)
 		return;
 	if (--steps_left == 0) {
 		dprintf(1, "%s %s\n", action, object);
-		raise(SIGKILL);
+		if (getenv("KILL_BY"))
+			kill(0, atoi(getenv("KILL_BY")));
+		else
+			raise(SIGKILL);
 	}
 }
 

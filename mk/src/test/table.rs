@@ -5,8 +5,8 @@ use super::harness::suite::{Build, Lane, Run, Slice, Suite, Tier, Tools};
 use super::host::{self, Crates};
 use super::module::Tests;
 use super::suites::{
-    actors, advice, calls, conformance, costs, hypervisors, io_node, kernels, lint, make, random, rigged, scale,
-    selftests, site, slowdown, trial,
+    actors, advice, calls, conformance, costs, hypervisors, io_node, kernels, lint, make, node, prebuilt, random,
+    rigged, scale, selftests, site, slowdown, slurm, trial,
 };
 use super::tally::Tally;
 use super::{
@@ -209,6 +209,14 @@ pub const SUITES: &[Suite] = &[
         ..MODULE
     },
     Suite {
+        name: "node",
+        tier: Tier::Full(Slice::Module),
+        about: "`tacet on`, `off`, `health` and the unit under systemd, with bad input and a signal at each fifth step; when whole, at each step",
+        cpu_seconds: Some(200),
+        run: node::run,
+        ..MODULE
+    },
+    Suite {
         name: "selftests",
         tier: Tier::Full(Slice::Module),
         about: "Linux's own self-tests of signals, breakpoints and barriers, plain and decoupled in both layouts. When whole, \
@@ -346,6 +354,17 @@ pub const SUITES: &[Suite] = &[
             released::options(&run.builder, run.filter, tally)
         },
         ..USUAL
+    },
+    Suite {
+        name: "slurm",
+        tier: Tier::Full(Slice::Manager),
+        about: "three nodes from one read-only image with the packages: batch jobs, and a node that drains itself. When \
+                whole, also each spelling of `--decouple`, `tacet noise` and 30 jobs",
+        cpu_seconds: Some(500),
+        inputs: Some(&[PRODUCT, MANUAL, REST]),
+        packages: &[MACHINE, &["debian"]],
+        run: slurm::run,
+        ..MODULE
     },
     Suite {
         name: "gossip systemd",
@@ -591,6 +610,15 @@ pub const SUITES: &[Suite] = &[
         packages: &[MACHINE, HOST, &["debian", "package-tests"]],
         run: |run, tally| packages::run(&run.builder, run.filter, tally),
         ..USUAL
+    },
+    Suite {
+        name: "prebuilt",
+        about: "the module for a named kernel, signed, as a Debian package and as an RPM",
+        cpu_seconds: Some(130),
+        packages: &[MACHINE, &["package-tests"]],
+        builds: &[],
+        run: prebuilt::run,
+        ..MODULE
     },
     Suite {
         name: "make",

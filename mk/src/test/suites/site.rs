@@ -22,7 +22,7 @@ use std::time::Duration;
 
 /// `clearcpuid` hides CMPXCHG16B from Linux, whose allocator uses it all the time. QEMU 7.2 now and then corrupts the
 /// flags at that instruction.
-const WORDS: &str = "init=/usr/lib/systemd/systemd systemd.wants=tacet-job.service systemd.mask=ssh.service \
+pub const WORDS: &str = "init=/usr/lib/systemd/systemd systemd.wants=tacet-job.service systemd.mask=ssh.service \
                      systemd.mask=serial-getty@hvc0.service tsc=reliable oops=panic maxcpus=1 pti=off clearcpuid=cx16";
 
 /// Debian's part of the site's software.
