@@ -134,7 +134,7 @@ check 'salloc --decouple' runs_by $program '' '' salloc -N 3 --decouple bash job
 if [ "$extent" = whole ]; then
 	check 'sbatch --decouple=OPTIONS' runs_by $program '' '' "${batch[@]}" --decouple='-t main' job.sh
 	check 'srun --decouple' runs_by $program '' --decouple "${batch[@]}" job.sh
-	check 'srun --decouple=OPTIONS' runs_by $program '' '--decouple="-t all"' "${batch[@]}" job.sh
+	check 'srun --decouple=OPTIONS' runs_by $program '' '-c 1 --decouple="-t all"' "${batch[@]}" job.sh
 	check 'srun decouple' runs_by $program '' decouple "${batch[@]}" job.sh
 	check 'srun decouple in a job with --decouple' runs_by $program --decouple decouple "${batch[@]}" job.sh
 	check 'tacet noise measures all nodes through srun' measures_noise
