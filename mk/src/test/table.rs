@@ -615,7 +615,7 @@ pub const SUITES: &[Suite] = &[
         name: "prebuilt",
         about: "the module for a named kernel, signed, as a Debian package and as an RPM",
         cpu_seconds: Some(130),
-        packages: &[MACHINE, &["package-tests"]],
+        packages: &[MACHINE, &["rpm"]],
         builds: &[],
         run: prebuilt::run,
         ..MODULE

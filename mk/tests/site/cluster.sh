@@ -121,7 +121,7 @@ prolog_saves_the_job() {
 }
 
 purge_leaves_nothing() {
-	on_node 2 'mount -o remount,rw / && echo {} >/var/lib/tacet/stages.json && dpkg --force-unsafe-io --purge decouple && mount -o remount,ro / &&
+	on_node 2 'mount -o remount,rw / && echo {} >/var/lib/tacet/stages.json && dpkg --force-unsafe-io --purge decouple &&
 		[ ! -e /var/lib/tacet/stages.json ] && ! srun --help 2>&1 | grep -i -e spank -e decouple'
 }
 

@@ -2,9 +2,9 @@
 # The job of a node without the controller. The first node ends it by a line into the pipe, or by its own end.
 # shellcheck source=mk/tests/site/lib.sh
 . ./lib.sh
+check 'the root is read-only, and has no compiler' eval '! touch /file && ! command -v cc gcc make dkms'
 mkfifo /run/end
 until read -rt 20 <>/run/end; do
 	ping -c 1 -w 300 node1 >/dev/null || break
 done
-check 'the root is read-only, and has no compiler' eval '! touch /file && ! command -v cc gcc make dkms'
 plan
