@@ -60,7 +60,12 @@ const RULES: &[Rule] = &[
     Rule { paths: &["gossip-mgr/"], slices: &[Manager], suites: &["upgrade", "jobs", "cluster"], ..NONE },
     Rule { paths: &["mk/qemu/"], slices: &[ParallelTime, Figures], suites: &["scale", "broadcast"], ..NONE },
     Rule { paths: &["mk/src/measure/", "mk/fwq-guest/"], slices: &[Figures], suites: &["input", "scale"], ..NONE },
-    Rule { paths: &["mk/package/", "mk/src/package/", "Makefile"], suites: &["make", "package", "session"], ..NONE },
+    Rule {
+        paths: &["mk/package/", "mk/src/package/", "Makefile"],
+        suites: &["make", "package", "prebuilt", "session", "slurm"],
+        ..NONE
+    },
+    Rule { paths: &["mk/tests/site/"], suites: &["node", "slurm"], ..NONE },
     Rule { paths: &["mk/tests/calls/"], suites: &["calls", "random"], ..NONE },
     Rule { paths: &["mk/tests/random/"], suites: &["random"], ..NONE },
     Rule { paths: &["mk/tests/trial/"], suites: &["trial"], ..NONE },
