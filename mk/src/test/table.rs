@@ -356,17 +356,6 @@ pub const SUITES: &[Suite] = &[
         ..USUAL
     },
     Suite {
-        name: "slurm",
-        tier: Tier::Full(Slice::Manager),
-        about: "three nodes from one read-only image with the packages: batch jobs, and a node that drains itself. When \
-                whole, also each spelling of `--decouple`, `tacet noise` and 30 jobs",
-        cpu_seconds: Some(500),
-        inputs: Some(&[PRODUCT, MANUAL, REST]),
-        packages: &[MACHINE, &["debian"]],
-        run: slurm::run,
-        ..MODULE
-    },
-    Suite {
         name: "gossip systemd",
         tier: Tier::Full(Slice::Manager),
         about: "the node manager as a service of systemd, in QEMU",
@@ -490,6 +479,16 @@ pub const SUITES: &[Suite] = &[
         cpu_seconds: Some(2160),
         run: |run, tally| cluster::run(&run.builder, run.filter, tally),
         ..USUAL
+    },
+    Suite {
+        name: "slurm",
+        about: "three nodes from one read-only image with the packages: batch jobs, and a node that drains itself. When \
+                whole, also each spelling of `--decouple`, `tacet noise` and 30 jobs",
+        cpu_seconds: Some(500),
+        inputs: Some(&[PRODUCT, MANUAL, REST]),
+        packages: &[MACHINE, &["debian"]],
+        run: slurm::run,
+        ..MODULE
     },
     Suite {
         name: "io-node",
