@@ -47,6 +47,7 @@ fn switch_off(options: &Off, lock: &Lock) -> Result<String> {
         "there are cells: `cell list` shows them, and `cell delete` removes one; tacet off --force --dissolve-cells \
          lets their programs go on under Linux"
     );
+    reservation::reclaim(&decouple::Sysfs::default())?;
     let threads = driver::threads();
     ensure!(
         threads.is_empty() || options.force,

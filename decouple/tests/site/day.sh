@@ -116,6 +116,14 @@ off_beside_channels() {
 	soon grep -q decouple-channel /proc/$!/maps && tacet off --force && touch /run/enough && wait $! && on "$@"
 }
 
+# The arguments are options of `tacet on`.
+off_beside_outliver() {
+	local child
+	settled && child=$(decouple sh -c 'world/day one-thread >/dev/null 2>&1 & echo $!' 2>&1) || return
+	soon has_cores "$child" 1 && tacet off
+	kill "$child" && [ ! -e /dev/decouple ] && on "$@"
+}
+
 # off_beside_windows SIGNAL OPTIONS-OF-TACET-ON...: the receiver of long messages first gets the signal.
 off_beside_windows() {
 	settled && rm -f /run/enough || return
@@ -157,6 +165,7 @@ check_day() {
 	check "$1: a heap of small objects gets huge pages" gets_huge_pages
 	check "$1: hidepid hides the name and the user of a decoupled program" obeys_hidepid "$3"
 	check "$1: tacet off succeeds beside programs with --channels" off_beside_channels "${@:4}"
+	check "$1: and beside a process that computes after its command's end" off_beside_outliver "${@:4}"
 	check "$1: tacet off --force succeeds while a rank copies long messages" off_beside_windows CONT "${@:4}"
 	check "$1: and beside a stopped rank that has windows" off_beside_windows STOP "${@:4}"
 	check "$1: and beside a reservation" off_beside_reservation "${@:3}"
