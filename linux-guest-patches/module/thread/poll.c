@@ -372,6 +372,7 @@ static bool borrow_file(struct decouple_answers *a, unsigned int place, unsigned
 void decouple_poll_again(struct decouple_answers *a)
 {
 	unsigned int place, index;
+	poll_table table = { };
 	struct polled copy;
 
 	mutex_lock(&polling_again);
@@ -379,7 +380,8 @@ void decouple_poll_again(struct decouple_answers *a)
 		for (index = 0; borrow_file(a, place, index, &copy); index++) {
 			if (!copy.file)
 				continue;
-			if (vfs_poll(copy.file, &(poll_table){ ._key = copy.events }) & copy.events)
+			table._key = copy.events;
+			if (vfs_poll(copy.file, &table) & copy.events)
 				decouple_withdraw_polls(a);
 			fput(copy.file);
 		}

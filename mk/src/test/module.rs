@@ -2,13 +2,14 @@
 
 use super::emulator::Wrong;
 use super::guest::compile;
+use super::harness::exceptions::Setting;
 use super::harness::script::{self, Script};
 use super::harness::settings::Settings;
 use super::harness::shortcuts::{FOR_A_SECOND_KERNEL, Shortcuts};
 use super::harness::suite::Run;
 use super::monitor::{self, Monitor, PROMPT};
 use super::output::{keeps_plan, read_lines};
-use super::suites::conformance::{self, Choice, Setting};
+use super::suites::conformance::{self, Choice};
 use super::suites::isolation;
 use super::tally::Tally;
 use super::{health, modes, smp};

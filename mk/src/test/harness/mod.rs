@@ -3,6 +3,7 @@
 pub mod accelerator;
 mod ahead;
 pub mod changes;
+pub mod exceptions;
 pub mod manual;
 mod records;
 pub mod schedule;

@@ -88,7 +88,20 @@ mod tests {
     ];
     /// Few machines have these folders, so here the list names the suites that run again.
     const TOUCHED: &[(&str, &[&str])] = &[
-        ("gossip-mgr", &["host", "lint", "lint gossip", "module cells", "input", "gossip systemd", "gossip", "basic"]),
+        (
+            "gossip-mgr",
+            &[
+                "host",
+                "lint",
+                "lint gossip",
+                "module cells",
+                "input",
+                "gossip systemd",
+                "gossip",
+                "basic",
+                "conformance boot-mode",
+            ],
+        ),
         ("docs", &["host", "lint", "site", "gossip"]),
         ("ci", &["host", "lint", "site"]),
         (".ci", &["host", "lint", "site"]),

@@ -1,6 +1,6 @@
 //! The tests that CI may skip. Any other skip could hide a suite that no longer tests anything.
 
-use crate::test::suites::conformance;
+use super::exceptions;
 
 pub const FILE: &str = "mk/tests/allowed-skips";
 const LIST: &str = include_str!("../../../tests/allowed-skips");
@@ -14,7 +14,7 @@ fn rows() -> impl Iterator<Item = (glob::Pattern, &'static str)> {
 }
 
 pub fn is_allowed(name: &str, reason: &str) -> bool {
-    conformance::is_exception(name, reason) || rows().any(|(names, allowed)| allowed == reason && names.matches(name))
+    exceptions::is_exception(name, reason) || rows().any(|(names, allowed)| allowed == reason && names.matches(name))
 }
 
 #[cfg(test)]

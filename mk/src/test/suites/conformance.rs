@@ -10,6 +10,7 @@ use crate::machine::qemu::{Machine, System};
 use crate::machine::split::Service;
 use crate::support::cache::sorted_names;
 use crate::support::progress::Step;
+use crate::test::harness::exceptions::{EXCEPTIONS, FAULTS_OF_QEMU, Setting};
 use crate::test::harness::script::{self, Script};
 use crate::test::harness::suite::Run;
 use crate::test::modes;
@@ -25,52 +26,6 @@ const IN_MODES: &str = "linux-guest-patches/tests/modes";
 const CASES: [&str; 2] = ["decouple/tests/site/cases", "mk/tests/conformance"];
 
 pub const TIMEOUT: Duration = Duration::from_secs(3600);
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Setting {
-    WholeCores,
-    Siblings,
-    BootMode,
-}
-
-/// A program, the settings to which it does not apply, and the reason.
-type Exception = (&'static str, &'static [Setting], &'static str);
-
-const MODULE: &[Setting] = &[Setting::WholeCores, Setting::Siblings];
-const SIBLINGS: &[Setting] = &[Setting::Siblings];
-const NO_HOTPLUG: &[Setting] = &[Setting::Siblings, Setting::BootMode];
-const BOOT_MODE: &[Setting] = &[Setting::BootMode];
-
-const EXCEPTIONS: &[Exception] = &[
-    ("cpu-number", MODULE, "/proc/PID/stat names the CPU of the thread's system calls"),
-    ("states", MODULE, "a decoupled thread counts as sleeping"),
-    ("time-namespace", MODULE, "perf's page-faults miss decoupled threads"),
-    ("xpmem", MODULE, "only the guest Linux has XPMEM"),
-    ("restartable", SIBLINGS, "rseq names the sibling; `threads` tests the restarts"),
-    ("masks-during-moves", NO_HOTPLUG, "Linux never runs on a compute core, so no CPU goes offline for a job"),
-    ("others-cpuset", NO_HOTPLUG, "Linux never runs on a compute core, so no job can be driven from one"),
-    ("cpu-limits", BOOT_MODE, "only cells limit decoupled threads, and other cgroups do not"),
-    ("later-limits", BOOT_MODE, "only cells limit decoupled threads, and other cgroups do not"),
-    ("moves-of-a-sleeper", BOOT_MODE, "there is no module whose references could be counted"),
-    ("recoupled-sleeper", BOOT_MODE, "there is no module whose references could be counted"),
-    ("facilities", BOOT_MODE, "the small guest Linux lacks BPF, keys and Landlock; `guest` runs it in the full one"),
-    ("protection-keys", BOOT_MODE, "the small guest Linux lacks io_uring; `guest` runs it in the full one"),
-    ("sleeping-calls", BOOT_MODE, "the small guest Linux lacks message queues; `guest` runs it in the full one"),
-    ("segments", BOOT_MODE, "the guest Linux lacks modify_ldt"),
-    ("tsc-forbidden", BOOT_MODE, "the guest Linux lacks PR_TSC_SIGSEGV"),
-];
-
-/// These programs run only with `--accel kvm`.
-const FAULTS_OF_QEMU: &[Exception] = &[
-    ("signal-frames", MODULE, "QEMU accepts a wrong MXCSR, also without the module"),
-    ("watchpoints", MODULE, "Debian's kernel hangs at these in QEMU, also without the module"),
-];
-
-/// Whether a skipped test is an exception with this reason.
-pub fn is_exception(test: &str, reason: &str) -> bool {
-    let mut all = EXCEPTIONS.iter().chain(FAULTS_OF_QEMU);
-    all.any(|&(program, _, known)| known == reason && test.ends_with(&format!(": {program}")))
-}
 
 /// The programs of one boot.
 pub struct Choice<'a> {
