@@ -155,7 +155,10 @@ void decouple_charge_sleeper(struct decouple_seat *seat)
 	u64 until = READ_ONCE(seat->charged_until), now = rdtsc();
 	unsigned long flags;
 
-	if (!until || (s64)(now - until) <= 0 || !decouple_has_core(seat))
+	/* A thread that has just trapped has computed until then. */
+	if (until && decouple_has_trapped(seat->frame))
+		now = READ_ONCE(seat->frame->trap_tsc);
+	if (!until || (s64)(now - until) <= 0)
 		return;
 	raw_spin_lock_irqsave(&seat->task->pi_lock, flags);
 	if (!task_is_running(seat->task) && !READ_ONCE(seat->task->on_cpu) &&

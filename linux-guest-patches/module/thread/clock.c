@@ -178,10 +178,11 @@ void decouple_withdraw_clock(struct decouple_answers *a)
 {
 	if (!a->core_has_clock)
 		return;
+	/* This comes first: once the next call has woken the context, no other CPU can charge it. */
+	decouple_charge_sleeper(a->seat);
 	/* The core reads the TSC before this flag, so it has used no later value than this CPU reads. */
 	smp_store_mb(a->shared->has_clock, false);
 	end_offer(a, rdtsc_ordered());
-	decouple_charge_sleeper(a->seat);
 	/* The context keeps its seat until it has taken the lock, or has seen this store. */
 	smp_store_release(&a->core_has_clock, false);
 }
