@@ -34,7 +34,8 @@ pub fn checkpatch(builder: &Builder, files: &[&str]) -> Result<()> {
     let program = linters::checkpatch(builder.cache())?;
     let (programs, of_kernel): (Vec<_>, _) =
         files.iter().partition(|file| file.contains("/tests/") && !file.contains("/kernel/"));
-    each(&[(&[][..], &of_kernel), (&["--ignore", KERNEL_ONLY], &programs)], |(options, files)| {
+    // The module executes system calls, and so needs ENOSYS in its true meaning.
+    each(&[(["--ignore", "ENOSYS"], &of_kernel), (["--ignore", KERNEL_ONLY], &programs)], |(options, files)| {
         // Do not start checkpatch without a file: it would read its standard input.
         if files.is_empty() {
             return Ok(());
