@@ -82,7 +82,7 @@ pub struct Arguments {
     /// Let malloc keep freed memory: fewer system calls and faults, but more memory in use. --memory implies it
     #[arg(long, conflicts_with = "pid")]
     keep_heap: bool,
-    /// Whether the thread answers getpid, sched_yield and futex wakes without waiters itself, on its core: on or off
+    /// Whether the core answers getpid, sched_yield, futex wakes without waiters, idle polls and clock() itself: on or off
     #[arg(long, value_name = "on|off", default_value = "on", action = clap::ArgAction::Set, value_parser = PossibleValuesParser::new(["on", "off"]).map(|word| word == "on"))]
     local: bool,
     /// Number of threads that take turns on a core: a thread that waits for Linux, or yields, lets

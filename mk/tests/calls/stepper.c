@@ -46,7 +46,7 @@ int main(int count, char **words)
 	MPI_Comm_rank(MPI_COMM_WORLD, &rank);
 	MPI_Comm_size(MPI_COMM_WORLD, &ranks);
 	file = fileno(tmpfile());
-	/* Open MPI polls ten times a second, and a rank's first poll goes to Linux. */
+	/* Open MPI polls now and then, and the first polls of a rank go to Linux. */
 	for (int i = 0; i < 30 && strcmp(words[4], "halo"); i++)
 		step("none", 8000000, false);
 	/* Open MPI enlarges a list once, when a late rank finds more than four messages. That takes as long as half a step. */
