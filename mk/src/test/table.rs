@@ -276,7 +276,7 @@ pub const SUITES: &[Suite] = &[
         about: "random programs do the same on Linux and decoupled, and a user's random calls to the driver reach no \
                 foreign page, in both layouts (`--count`, `--calls`, `--seed`, `--kernel`, `--module-file`). NAME is \
                 programs, driver, siblings or `whole cores`. A failure prints its seed and a shortened program",
-        cpu_seconds: Some(260),
+        cpu_seconds: Some(130),
         packages: &[MACHINE, &["qemu"]],
         builds: &[Build::Image, Build::Module, Build::Qemu],
         run: |run, tally| random::under(run, run.settings.kernel.unwrap_or_default(), tally),
