@@ -241,7 +241,7 @@ impl Watcher<'_> {
         self.plan.threads == Threads::All && self.plan.auto && !self.plan.steady
     }
 
-    /// The cores without a thread that the command may use: those of the plan, and of its binding at the start.
+    /// The cores without a thread that the command may use. Its plan and its binding at the start name them.
     fn free_cores(&self) -> Vec<u32> {
         let Ok(Some(survey)) = self.device.survey(0, false) else { return Vec::new() };
         choice::vacant(&survey, self.plan)

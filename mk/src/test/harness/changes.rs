@@ -13,7 +13,7 @@ use std::process::Command;
 struct Rule {
     /// The beginnings of paths. The longest one that matches decides.
     paths: &'static [&'static str],
-    /// The suites of the default tier run, too. Those of `--quick` always do.
+    /// The suites of the default tier run, too. The suites of `--quick` run for every change.
     boots: bool,
     slices: &'static [Slice],
     /// Further suites, by their names.
