@@ -51,7 +51,7 @@ pub struct Measured {
     pub end: u64,
     /// The thread's use of the system between the two boundaries above.
     pub usage: Usage,
-    /// Events of the machine on the thread's core meanwhile.
+    /// Events of the machine on the thread's core meanwhile, and in StepSync during the 30 ms before.
     pub hardware: Hardware,
     pub clock: Clock,
 }
@@ -93,6 +93,24 @@ const CLOCK_SPAN: Duration = Duration::from_millis(100);
 /// All of its pages must have been touched before.
 const SETTLE: u64 = 500;
 
+/// Open MPI polls its descriptors in a barrier if this time has passed since its last poll.
+const POLL_PERIOD: Duration = Duration::from_millis(10);
+const POLLS: u64 = 3;
+/// A rank that comes last to a barrier does not wait there, and so does not poll.
+const MEETINGS_FOR_POLL: u64 = 20;
+
+/// Lets the MPI library poll a few times. The benchmark has just read files, and after an `open` a compute core forwards
+/// the next two polls to Linux. That delay belongs to the benchmark's bookkeeping, and not to its steps.
+fn settle_polls(barrier: &mut impl FnMut()) {
+    for _ in 0..POLLS {
+        let began = Instant::now();
+        while began.elapsed() <= POLL_PERIOD {
+            std::hint::spin_loop();
+        }
+        (0..MEETINGS_FOR_POLL).for_each(|_| barrier());
+    }
+}
+
 /// Warm up, measure, return. All ranks of a run call this with a `barrier` that they share.
 ///
 /// Order matters: the warm-up runs the same code as the measurement, so that its text, its stack
@@ -108,12 +126,13 @@ pub fn measure(plan: &Plan, mut barrier: impl FnMut()) -> Measured {
         quantum(plan.iterations, plan.rank, &mut discard);
         barrier();
     }
-    if plan.mode == Mode::Step {
-        (0..SETTLE).for_each(|_| barrier());
-    }
     // No run has begun. This only maps the markers' page before faults are counted.
     mark_run_end(plan.run);
     let hardware = Hardware::of_this_core();
+    if plan.mode == Mode::Step {
+        (0..SETTLE).for_each(|_| barrier());
+        settle_polls(&mut barrier);
+    }
     let (clock, clock_began) = (Moment::now(), Instant::now());
     let usage = Usage::of_this_thread();
     barrier();
@@ -216,7 +235,7 @@ mod tests {
 
     #[test]
     fn step_meets_after_each_quantum_and_start_only_around_all() {
-        for (mode, meetings) in [(Mode::Step, 3 + SETTLE + 3 + 7), (Mode::Start, 3 + 3)] {
+        for (mode, meetings) in [(Mode::Step, 3 + SETTLE + POLLS * MEETINGS_FOR_POLL + 3 + 7), (Mode::Start, 3 + 3)] {
             let plan = Plan { rank: 0, run: 0, mode, samples: 7, warmup: 3, iterations: NonZeroU64::MIN };
             let mut met = 0;
             measure(&plan, || met += 1);
