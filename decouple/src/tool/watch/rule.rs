@@ -4,18 +4,21 @@
 //!
 //! 1. a free core, unless the thread may be a helper of MPI;
 //! 2. the core of a thread that only waits;
-//! 3. the core of a guest, if the thread was asked for, or is the main thread of the guest's process. A guest of another
-//!    process also gives way to the further threads of the process that was asked for.
+//! 3. the core of a borrower, if the thread is an owner, or the main thread of the borrower's process. A borrower of
+//!    another process also gives way to the further threads of an owner's process.
+//!
+//! An *owner* is a thread that the user has asked to decouple. A *borrower* has a core only by this rule. For example, in
+//! `decouple java Solver` the main thread is the owner, and waits. The JVM's second thread computes, and borrows the core
+//! by step 2. When the main thread computes again, it takes its core back by step 3.
 //!
 //! The module seats each thread that a decoupled program starts, except MPI's helpers. So a further thread that is on
 //! Linux beside a free core, while its program computes on another, is such a helper. It must not take the core of a
 //! thread that the program starts later.
 //!
-//! A guest is a thread that has a core only by this rule. After the end of the job's first process no user waits for the
-//! job, so a guest then has a core only while it computes. The order of step 3 is strict, so no two threads displace
-//! each other. A core counts as free while its thread is stopped or frozen, and that thread takes it back on resuming.
-//! The module carries that out, and returns a free core to a thread that has lost its own to another job or to a limit,
-//! also without a watcher.
+//! After the end of the job's first process no user waits for the job, so a borrower then has a core only while it
+//! computes. The order of step 3 is strict, so no two threads displace each other. A core counts as free while its thread
+//! is stopped or frozen, and that thread takes it back on resuming. The module carries that out, and returns a free core
+//! to a thread that has lost its own to another job or to a limit, also without a watcher.
 
 use super::round::{Move, Round};
 use crate::abi::Member;
@@ -25,8 +28,9 @@ use std::collections::{HashMap, HashSet};
 const FREE_NS: u64 = 50_000_000;
 /// The same for the core of a thread that waits. Short helpers of a program then leave its core alone.
 const WAITING_NS: u64 = 150_000_000;
-/// A thread must compute in so many rounds in a row before a guest gives way. Linux may give it a small share of a CPU.
-const GUEST_ROUNDS: u32 = 3;
+/// A thread must compute in so many rounds in a row before a borrower gives way. Rounds count, and not time,
+/// because Linux may give the thread a small share of a CPU.
+const STEADY_ROUNDS: u32 = 3;
 /// A decoupled thread waits if the thread on Linux computes so many times as much.
 const WAITING_FACTOR: u64 = 10;
 /// A thread computes in a round if its own code has run for one part in so many.
@@ -39,6 +43,43 @@ struct Credit {
     computing_rounds: u32,
 }
 
+impl Credit {
+    /// This credit after one more round of `thread`.
+    fn after(self, thread: &Member, round: &Round) -> Self {
+        let own_ns = thread.run_ns.saturating_sub(thread.system_ns);
+        let computes = own_ns * COMPUTING_FACTOR >= round.length_ns;
+        Self { ns: self.ns + own_ns, computing_rounds: if computes { self.computing_rounds + 1 } else { 0 } }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Owner,
+    Borrower,
+}
+
+/// The core that a thread on Linux could get, by the three steps of the rule.
+#[derive(Clone, Copy)]
+enum Offer {
+    Free,
+    OfWaiter(Member),
+    OfBorrower(Member),
+}
+
+type Fits<'a> = &'a dyn Fn(&Member, Option<u32>) -> bool;
+
+/// The job's cores while the moves of one round are decided.
+struct Occupancy {
+    holders: Vec<Member>,
+    /// The threads that get a core in this round. Their cores are not known yet, so they cannot be displaced.
+    newcomers: usize,
+}
+
+/// Whether the decoupled `holder` only waits, compared with `thread` on Linux.
+fn waits(holder: &Member, thread: &Member) -> bool {
+    holder.run_ns * WAITING_FACTOR < thread.run_ns
+}
+
 #[derive(Default)]
 pub struct Rule {
     /// The number of cores that the job may have.
@@ -46,10 +87,10 @@ pub struct Rule {
     /// Whether the module has seated all threads of the decoupled program but its helpers.
     pub spares_helpers: bool,
     credits: HashMap<i32, Credit>,
-    guests: HashSet<i32>,
-    /// The threads that have given way, and whether each had been asked for.
-    displaced: HashMap<i32, bool>,
-    /// After the end of the first process: the rounds in a row in which each guest has not computed.
+    borrowers: HashSet<i32>,
+    /// The threads on Linux that have given way, with the role that each had on its core.
+    displaced: HashMap<i32, Role>,
+    /// After the end of the first process: the rounds in a row in which each borrower has not computed.
     idle_rounds: Option<HashMap<i32, u32>>,
 }
 
@@ -63,80 +104,104 @@ impl Rule {
         self.idle_rounds = Some(HashMap::new());
     }
 
-    /// Takes the guests out of `holders` that have been idle for too long.
+    /// Takes the borrowers out of `holders` that have been idle for too long.
     fn dismiss_idle(&mut self, round: &Round, holders: &mut Vec<Member>) -> Vec<Move> {
         let Some(rounds) = &mut self.idle_rounds else { return Vec::new() };
         let is_idle = |holder: &Member| holder.run_ns * COMPUTING_FACTOR < round.length_ns;
-        let idle = holders.iter().filter(|holder| self.guests.contains(&holder.tid) && is_idle(holder));
-        *rounds = idle.map(|guest| (guest.tid, rounds.get(&guest.tid).unwrap_or(&0) + 1)).collect();
-        holders.extract_if(.., |holder| rounds.get(&holder.tid) >= Some(&GUEST_ROUNDS)).map(Move::ToLinux).collect()
+        let idle = holders.iter().filter(|holder| self.borrowers.contains(&holder.tid) && is_idle(holder));
+        *rounds = idle.map(|borrower| (borrower.tid, rounds.get(&borrower.tid).unwrap_or(&0) + 1)).collect();
+        holders.extract_if(.., |holder| rounds.get(&holder.tid) >= Some(&STEADY_ROUNDS)).map(Move::ToLinux).collect()
     }
 
-    /// `asked`: the process that was asked for, if it has a core.
-    fn comes_before(&self, thread: &Member, holder: &Member, asked: Option<i32>) -> bool {
+    fn owners<'a>(&self, holders: &'a [Member]) -> impl Iterator<Item = &'a Member> {
+        holders.iter().filter(|holder| !self.borrowers.contains(&holder.tid))
+    }
+
+    /// Whether a thread is an owner that has given way.
+    fn is_owed(&self, thread: &Member) -> bool {
+        self.displaced.get(&thread.tid) == Some(&Role::Owner)
+    }
+
+    /// A helper of MPI is a further thread that has never had a core, and whose process computes on one.
+    fn may_be_helper(&self, thread: &Member, holders: &[Member]) -> bool {
+        self.spares_helpers
+            && thread.tid != thread.pid
+            && !self.displaced.contains_key(&thread.tid)
+            && self.owners(holders).any(|owner| owner.pid == thread.pid && !waits(owner, thread))
+    }
+
+    /// Step 3: whether `holder` is a borrower that must give way to `thread`.
+    fn comes_before(&self, thread: &Member, holder: &Member, holders: &[Member]) -> bool {
         let is_its_main = thread.tid == holder.pid;
-        let is_of_asked = !self.spares_helpers && asked == Some(thread.pid) && holder.pid != thread.pid;
-        self.guests.contains(&holder.tid) && (is_its_main || is_of_asked || self.is_owed(thread))
+        let is_of_owner = self.owners(holders).next().is_some_and(|owner| owner.pid == thread.pid);
+        let is_further_thread = !self.spares_helpers && is_of_owner && holder.pid != thread.pid;
+        self.borrowers.contains(&holder.tid) && (is_its_main || is_further_thread || self.is_owed(thread))
     }
 
-    /// `fits`: whether the affinity of a thread has a free core, or the named one.
-    pub fn decide(&mut self, round: &Round, fits: impl Fn(&Member, Option<u32>) -> bool) -> Vec<Move> {
-        let mut holders: Vec<_> = round.decoupled().collect();
-        // A move may have failed, and the module moves threads, too.
-        self.guests.retain(|&tid| holders.iter().any(|holder| holder.tid == tid));
-        self.displaced.retain(|&tid, _| round.on_linux().any(|thread| thread.tid == tid));
-        let (mut moves, earlier) = (self.dismiss_idle(round, &mut holders), std::mem::take(&mut self.credits));
-        // The cores of the threads that move in this round are not known yet.
-        let mut newcomers = 0;
-        for thread in round.on_linux().filter(|thread| thread.run_ns > 0) {
-            let own_ns = thread.run_ns.saturating_sub(thread.system_ns);
-            let computes = own_ns * COMPUTING_FACTOR >= round.length_ns;
-            let before = earlier.get(&thread.tid).copied().unwrap_or_default();
-            let computing_rounds = if computes { before.computing_rounds + 1 } else { 0 };
-            let credit = Credit { ns: before.ns + own_ns, computing_rounds };
+    /// The first step of the rule that has a core for `thread`.
+    fn offer(&self, thread: &Member, credit: Credit, cores: &Occupancy, fits: Fits) -> Option<Offer> {
+        let Occupancy { holders, newcomers } = cores;
+        let has_room = holders.len() + newcomers < self.capacity;
+        if has_room && !self.may_be_helper(thread, holders) && fits(thread, None) {
+            return Some(Offer::Free);
+        }
+        let suits = |holder: &Member| fits(thread, Some(holder.core as u32));
+        // The busiest holder comes first, so each search begins at the end.
+        if let Some(&waiter) = holders.iter().rfind(|holder| waits(holder, thread) && suits(holder)) {
+            return Some(Offer::OfWaiter(waiter));
+        }
+        let computes = credit.computing_rounds > 0;
+        let gives_way = |holder: &&Member| computes && self.comes_before(thread, holder, holders) && suits(holder);
+        holders.iter().rfind(gives_way).copied().map(Offer::OfBorrower)
+    }
 
-            let waits = |holder: &Member| holder.run_ns * WAITING_FACTOR < thread.run_ns;
-            let find = |gives_way: &dyn Fn(&Member) -> bool| {
-                holders.iter().rposition(|holder| gives_way(holder) && fits(&thread, Some(holder.core as u32)))
-            };
-            let was_asked = |holder: &&Member| !self.guests.contains(&holder.tid);
-            let asked = holders.iter().find(was_asked).map(|holder| holder.pid);
-            let may_be_helper = self.spares_helpers
-                && thread.tid != thread.pid
-                && !self.displaced.contains_key(&thread.tid)
-                && holders.iter().filter(was_asked).any(|holder| holder.pid == thread.pid && !waits(holder));
-            let (yielder, is_due) = if holders.len() + newcomers < self.capacity
-                && !may_be_helper
-                && fits(&thread, None)
-            {
-                (None, if self.idle_rounds.is_some() { computing_rounds >= GUEST_ROUNDS } else { credit.ns >= FREE_NS })
-            } else if let Some(waiting) = find(&waits) {
-                (Some(waiting), credit.ns >= WAITING_NS || (self.is_owed(&thread) && computing_rounds >= GUEST_ROUNDS))
-            } else if let Some(guest) = find(&|holder| computes && self.comes_before(&thread, holder, asked)) {
-                (Some(guest), computing_rounds >= GUEST_ROUNDS)
+    /// Whether `thread` has computed long enough to take the offer.
+    fn has_earned(&self, thread: &Member, credit: Credit, offer: Offer) -> bool {
+        let computes_steadily = credit.computing_rounds >= STEADY_ROUNDS;
+        let has_outlived_command = self.idle_rounds.is_some();
+        match offer {
+            Offer::Free if has_outlived_command => computes_steadily,
+            Offer::Free => credit.ns >= FREE_NS,
+            Offer::OfWaiter(_) => credit.ns >= WAITING_NS || (self.is_owed(thread) && computes_steadily),
+            Offer::OfBorrower(_) => computes_steadily,
+        }
+    }
+
+    /// Notes that `thread` takes the offer, and adds the moves for that.
+    fn accept(&mut self, thread: Member, offer: Offer, cores: &mut Occupancy, moves: &mut Vec<Move>) {
+        if let Offer::OfWaiter(holder) | Offer::OfBorrower(holder) = offer {
+            let role = if self.borrowers.contains(&holder.tid) { Role::Borrower } else { Role::Owner };
+            self.borrowers.remove(&holder.tid);
+            self.displaced.insert(holder.tid, role);
+            cores.holders.retain(|other| other.tid != holder.tid);
+            moves.push(Move::ToLinux(holder));
+        }
+        if !self.is_owed(&thread) {
+            self.borrowers.insert(thread.tid);
+        }
+        cores.newcomers += 1;
+        moves.push(Move::ToCore(thread));
+    }
+
+    /// `fits` tells whether the affinity of a thread has a free core, or the named one.
+    pub fn decide(&mut self, round: &Round, fits: impl Fn(&Member, Option<u32>) -> bool) -> Vec<Move> {
+        let mut cores = Occupancy { holders: round.decoupled().collect(), newcomers: 0 };
+        // A move may have failed, and the module moves threads, too.
+        self.borrowers.retain(|&tid| cores.holders.iter().any(|holder| holder.tid == tid));
+        self.displaced.retain(|&tid, _| round.on_linux().any(|thread| thread.tid == tid));
+        let mut moves = self.dismiss_idle(round, &mut cores.holders);
+        // A thread keeps its credit only as long as each round has an offer for it.
+        let earlier = std::mem::take(&mut self.credits);
+        for thread in round.on_linux().filter(|thread| thread.run_ns > 0) {
+            let credit = earlier.get(&thread.tid).copied().unwrap_or_default().after(&thread, round);
+            let Some(offer) = self.offer(&thread, credit, &cores, &fits) else { continue };
+            if self.has_earned(&thread, credit, offer) {
+                self.accept(thread, offer, &mut cores, &mut moves);
             } else {
-                continue;
-            };
-            if !is_due {
                 self.credits.insert(thread.tid, credit);
-                continue;
             }
-            if let Some(yielder) = yielder.map(|index| holders.remove(index)) {
-                self.displaced.insert(yielder.tid, !self.guests.remove(&yielder.tid));
-                moves.push(Move::ToLinux(yielder));
-            }
-            if !self.is_owed(&thread) {
-                self.guests.insert(thread.tid);
-            }
-            moves.push(Move::ToCore(thread));
-            newcomers += 1;
         }
         moves
-    }
-
-    /// Whether a thread was asked for, and has given way.
-    fn is_owed(&self, thread: &Member) -> bool {
-        self.displaced.get(&thread.tid) == Some(&true)
     }
 }
 
