@@ -20,7 +20,7 @@ use crate::{signal, uninherited};
 
 const SHORTEST_PERIOD: Duration = Duration::from_micros(2);
 /// A revocation waits so long for senders that stand still in the middle of a message.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REVOCATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// A thread that gets a core just before its sleep is woken by no signal. So no sleep is longer.
 const LONGEST_SLEEP_NS: u64 = 100_000_000;
 /// The GS base of a thread whose upcalls are masked.
@@ -419,7 +419,7 @@ pub fn revoke() -> Result<()> {
             if deliver_message(receiver(), 0) {
                 continue;
             }
-            if begin.elapsed() < PATIENCE {
+            if begin.elapsed() < REVOCATION_TIMEOUT {
                 std::thread::yield_now();
             } else {
                 is_whole = false;

@@ -52,17 +52,17 @@ fn agents(options: &Options, report: &Report, folder: &Folder) -> Result<Command
 }
 
 /// A reason for this process to wake. It never polls, because some runs have a rank on every core.
-enum News {
+enum Event {
     Line(String),
     Closed,
     Signal,
 }
 
-fn forward_lines(output: ChildStdout, sender: Sender<News>) {
+fn forward_lines(output: ChildStdout, sender: Sender<Event>) {
     std::thread::spawn(move || {
         let lines = BufReader::new(output).split(b'\n').map_while(Result::ok);
-        let news = lines.map(|line| News::Line(String::from_utf8_lossy(&line).into_owned()));
-        news.chain([News::Closed]).try_for_each(|news| sender.send(news))
+        let events = lines.map(|line| Event::Line(String::from_utf8_lossy(&line).into_owned()));
+        events.chain([Event::Closed]).try_for_each(|event| sender.send(event))
     });
 }
 
@@ -78,9 +78,9 @@ fn leave_measured_cores(report: &Report) -> Result<()> {
 /// After an error, `report` has the rounds that were finished.
 pub fn run(options: &Options, report: &mut Report, folder: &Folder) -> Result<()> {
     let _orphans = Orphans::adopt()?;
-    let (sender, news) = mpsc::channel();
+    let (sender, events) = mpsc::channel();
     let signals = sender.clone();
-    child::on_signals(move || signals.send(News::Signal).is_ok())?;
+    child::on_signals(move || signals.send(Event::Signal).is_ok())?;
     let mut child = Child::start(&mut agents(options, report, folder)?, Stdio::null())?;
     forward_lines(child.output().context("the agents' output is a pipe")?, sender);
     let (mut done, mut is_complete) = (0, false);
@@ -90,11 +90,11 @@ pub fn run(options: &Options, report: &mut Report, folder: &Folder) -> Result<()
         ensure!(!interrupted(), "interrupted");
         // A process that the launcher has left behind can keep the pipe open.
         let has_ended = !child.is_running() && (is_complete || !child.wait()?.success());
-        let patience = last_message.map_or(Duration::MAX, |last| timeout.saturating_sub(last.elapsed()));
-        let line = match news.recv_timeout(if has_ended { DRAIN } else { patience }) {
-            Ok(News::Line(line)) => line,
-            Ok(News::Signal) => continue,
-            Ok(News::Closed) => break,
+        let remaining = last_message.map_or(Duration::MAX, |last| timeout.saturating_sub(last.elapsed()));
+        let line = match events.recv_timeout(if has_ended { DRAIN } else { remaining }) {
+            Ok(Event::Line(line)) => line,
+            Ok(Event::Signal) => continue,
+            Ok(Event::Closed) => break,
             Err(_) if has_ended => break,
             Err(_) => {
                 bail!("no round has ended for {} s: a node is lost, or needs a longer --timeout", timeout.as_secs())

@@ -34,7 +34,7 @@ impl Account {
     /// limits the share of a thread that has had a core meanwhile. Returns whether a thread has reached the threshold.
     pub fn note(&mut self, members: &[Member], job_ns: u64, name: impl Fn(i32) -> String) -> bool {
         let mut earlier = std::mem::take(&mut self.threads);
-        let mut has_news = false;
+        let mut has_reached_threshold = false;
         for thread in members {
             let mut entry = earlier.remove(&thread.tid).unwrap_or_default();
             let own_ns = thread.run_ns.saturating_sub(thread.system_ns);
@@ -44,12 +44,12 @@ impl Account {
             }
             entry.seen_ns = entry.seen_ns.max(own_ns);
             if entry.name.is_none() && entry.is_worth_telling() {
-                (entry.name, has_news) = (Some(name(thread.tid)), true);
+                (entry.name, has_reached_threshold) = (Some(name(thread.tid)), true);
             }
             self.threads.insert(thread.tid, entry);
         }
         self.threads.extend(earlier.into_iter().filter(|(_, ended)| ended.is_worth_telling()));
-        has_news
+        has_reached_threshold
     }
 
     /// The thread has got a core, so none of its time on Linux is unseen.

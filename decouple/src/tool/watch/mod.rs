@@ -5,9 +5,9 @@
 
 mod account;
 mod costs;
+mod init_wait;
 mod library;
 mod movable;
-mod patience;
 mod round;
 mod rule;
 mod steady;

@@ -1,7 +1,7 @@
 //! Which threads of a job are the watcher's business.
 
+use super::init_wait::InitWait;
 use super::library::Library;
-use super::patience::Patience;
 use super::round::Round;
 use crate::abi::{self, Member};
 use crate::launcher;
@@ -14,7 +14,7 @@ use std::path::PathBuf;
 struct Starting {
     program: Option<PathBuf>,
     library: Library,
-    patience: Patience,
+    init_wait: InitWait,
 }
 
 pub struct Movable<'a> {
@@ -60,14 +60,14 @@ impl<'a> Movable<'a> {
         let mut process = known.unwrap_or_else(|| {
             let is_decouple = program == std::env::current_exe().ok();
             let library = if is_decouple { Library::Expected } else { Library::of(format!("/proc/{pid}").as_ref()) };
-            Starting { program, library, patience: Patience::default() }
+            Starting { program, library, init_wait: InitWait::default() }
         });
-        process.patience.note(busiest, self.sysfs.minor_faults(pid).unwrap_or(0));
+        process.init_wait.note(busiest, self.sysfs.minor_faults(pid).unwrap_or(0));
         let is_movable = match process.library {
             Library::Lost => true,
             Library::Expected => false,
             Library::Mapped => {
-                self.plan.when == When::AfterInit && process.patience.is_over() && !self.is_in_mpi_init(pid)
+                self.plan.when == When::AfterInit && process.init_wait.is_over() && !self.is_in_mpi_init(pid)
             }
         };
         self.starting.insert(pid, process);

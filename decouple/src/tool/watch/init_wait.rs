@@ -18,14 +18,14 @@ const LONGEST_NS: u64 = 3_000_000_000;
 
 /// The wait for one program.
 #[derive(Clone, Copy, Default)]
-pub struct Patience {
+pub struct InitWait {
     own_ns: u64,
     calm_ns: u64,
     quiet_rounds: u32,
     faults: u64,
 }
 
-impl Patience {
+impl InitWait {
     /// Takes the round of the process's busiest thread, and the page faults of the process so far.
     pub fn note(&mut self, thread: &Member, faults: u64) {
         if self.is_over() {
@@ -49,10 +49,10 @@ mod tests {
     use super::*;
 
     fn rounds_until_over(run_ms: u64, system_ms: u64, faults: u64) -> Option<u64> {
-        let (mut patience, round) = (Patience::default(), Round::of(&[(-1, run_ms, system_ms)]));
+        let (mut init_wait, round) = (InitWait::default(), Round::of(&[(-1, run_ms, system_ms)]));
         (1..100).find(|number| {
-            patience.note(&round.threads[0], number * faults);
-            patience.is_over()
+            init_wait.note(&round.threads[0], number * faults);
+            init_wait.is_over()
         })
     }
 
