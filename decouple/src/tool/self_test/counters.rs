@@ -25,6 +25,6 @@ pub fn check() -> Option<bool> {
     if is_right || fs::write(SWITCH, "N").is_err() {
         return Some(is_right);
     }
-    println!("warning: hardware counters are off on compute cores: {INSTRUCTIONS} instructions counted as {count}");
+    println!("hardware counters are off on compute cores: {INSTRUCTIONS} instructions counted as {count}");
     None
 }

@@ -6,6 +6,7 @@
 mod checked;
 mod counters;
 mod probes;
+mod report;
 mod times;
 mod traps;
 mod upcalls;
@@ -18,9 +19,13 @@ use crate::reservation;
 use crate::state::Sysfs;
 use crate::tool::system;
 use cores::CoreList;
+use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
-use nix::unistd::{ForkResult, Pid, fork};
+use nix::unistd::{ForkResult, Pid, dup2_stdout, fork};
+use report::Report;
+use std::fs::File;
+use std::io::{self, Seek};
 use std::time::{Duration, Instant};
 
 /// A step takes milliseconds on a real machine, and seconds in an emulator on a busy host.
@@ -47,6 +52,9 @@ pub struct Arguments {
     /// Test nothing, and print the time of a system call and of an upcall as JSON, on Linux and decoupled
     #[arg(long, conflicts_with_all = ["only", "seconds"])]
     times: bool,
+    /// Print the result as JSON, also after a wrong result
+    #[arg(long)]
+    json: bool,
 }
 
 /// The word for `--only`, a name for messages, and the work of the thread on a core. The work tells whether all was
@@ -91,15 +99,14 @@ impl Arguments {
     }
 }
 
-/// Waits for a step's process, and continues it if it stops. Returns its status, or what went wrong.
+/// Waits for a step's process, and continues it if it stops. Returns its status, or the fault.
 fn supervise(child: Pid) -> Result<Result<i32, String>, Error> {
     let deadline = Instant::now() + TIMEOUT;
     while Instant::now() < deadline {
         let flags = WaitPidFlag::WNOHANG | WaitPidFlag::WUNTRACED;
         match waitpid(child, Some(flags)).map_err(system("cannot wait for the test"))? {
-            WaitStatus::Exited(_, status @ (RIGHT | FEATURE_IS_OFF | CORE_IS_BUSY)) => return Ok(Ok(status)),
             WaitStatus::Exited(_, WRONG) => return Ok(Err("gave a wrong result".into())),
-            WaitStatus::Exited(..) => return Ok(Err("could not begin".into())),
+            WaitStatus::Exited(_, status) => return Ok(Ok(status)),
             WaitStatus::Signaled(_, signal, _) => return Ok(Err(format!("ended the thread by {signal}"))),
             WaitStatus::Stopped(..) => kill(child, Signal::SIGCONT).map_err(system("cannot continue the test"))?,
             _ => std::thread::sleep(Duration::from_millis(2)),
@@ -119,14 +126,19 @@ struct Test<'a> {
     sysfs: &'a Sysfs,
     /// The cores that have passed all steps.
     passed: Vec<u32>,
-    /// The names of the steps that were right on some core.
+    /// The words of the steps that were right on some core.
     right: Vec<&'static str>,
+    /// The wrong result that has ended the test.
+    fault: Option<String>,
+    /// The standard output of the steps' processes. Each line is a warning.
+    warnings: File,
 }
 
 impl Test<'_> {
     /// The work of a step's process. Returns its status.
     fn work(&self, (.., work): Step, core: u32, may_be_busy: bool) -> i32 {
         let _ = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
+        dup2_stdout(&self.warnings).expect("both descriptors are open");
         match place::attach(&self.device, self.sysfs, Target::Caller, &list_of(core), None) {
             // The detach fails if the thread has lost its core on the way.
             Ok(_) => match (traps::call(), work(self.sysfs, core), self.device.detach(0, 0)) {
@@ -147,41 +159,57 @@ impl Test<'_> {
         let is_first = self.passed.is_empty();
         let (steps, began) = (self.arguments.steps(is_first), Instant::now());
         let repeats = steps.iter().cycle().take_while(|_| began.elapsed().as_secs() < self.arguments.seconds.into());
-        for &step @ (_, name, _) in steps.iter().chain(repeats) {
+        for &step @ (word, name, _) in steps.iter().chain(repeats) {
             // SAFETY: this program has one thread, so the child may do everything.
             let ForkResult::Parent { child } = unsafe { fork() }.map_err(system("cannot start the test"))? else {
                 let status = self.work(step, core, !(is_first && is_last));
                 // SAFETY: ends the child without the parent's exit handlers.
                 unsafe { libc::_exit(status) }
             };
-            let failure = |what| Error::Usage(format!("self-test: {name} on a compute core {what} (core {core})"));
-            match supervise(child)?.map_err(failure)? {
-                CORE_IS_BUSY => return Ok(()),
-                RIGHT if !self.right.contains(&name) => self.right.push(name),
-                _ => {}
+            let message = |what: &str| format!("{name} on a compute core {what} (core {core})");
+            match supervise(child)? {
+                Ok(CORE_IS_BUSY) => return Ok(()),
+                Ok(RIGHT) if !self.right.contains(&word) => self.right.push(word),
+                Ok(RIGHT | FEATURE_IS_OFF) => {}
+                // The step's process has printed its reason, which need not be a fault of the machine.
+                Ok(_) => return Err(failure(&message("could not begin"))),
+                Err(what) => {
+                    self.fault = Some(message(&what));
+                    return Ok(());
+                }
             }
         }
         self.passed.push(core);
         Ok(())
     }
 
-    fn report(&self, all: &[u32]) {
-        println!("right on a compute core: {}", self.right.join(", "));
-        println!("tried cores: {}", cores::list(&self.passed));
-        let others: Vec<u32> = all.iter().copied().filter(|core| !self.passed.contains(core)).collect();
-        if !others.is_empty() {
-            println!("not tried, because they are in use or outside of the cpuset: cores {}", cores::list(&others));
-        }
-        for (_, name, _) in self.arguments.steps(true).iter().filter(|(_, name, _)| !self.right.contains(name)) {
-            println!("not tried, because the feature is off here: {name}");
-        }
+    /// `cores`: the cores that the user has asked for.
+    fn into_report(mut self, cores: &[u32]) -> Result<Report, Error> {
+        let warnings = self.warnings.rewind().and_then(|()| io::read_to_string(&self.warnings));
+        let warnings =
+            warnings.map_err(|source| Error::System { what: "cannot read the warnings of the test".into(), source })?;
+        let words = self.arguments.steps(true).into_iter().map(|(word, ..)| word);
+        Ok(Report {
+            untried_steps: words.filter(|word| !self.right.contains(word)).collect(),
+            untried_cores: cores.iter().copied().filter(|core| !self.passed.contains(core)).collect(),
+            right_steps: self.right,
+            tried_cores: self.passed,
+            warnings: warnings.lines().map(String::from).collect(),
+            fault: self.fault,
+        })
     }
+}
+
+fn failure(text: &str) -> Error {
+    Error::Usage(format!("self-test: {text}"))
 }
 
 /// Runs the steps on each of the `free` cores.
 pub fn run(arguments: &Arguments, sysfs: &Sysfs, free: &CoreList) -> Result<(), Error> {
     sysfs.machine()?.check(free)?;
-    let mut test = Test { arguments, device: Device::open()?, sysfs, passed: Vec::new(), right: Vec::new() };
+    let warnings = memfd_create(c"warnings", MFdFlags::MFD_CLOEXEC).map_err(system("cannot start the test"))?.into();
+    let device = Device::open()?;
+    let mut test = Test { arguments, device, sysfs, passed: Vec::new(), right: Vec::new(), fault: None, warnings };
     // A reservation of root's counts even if root's shell is confined to the service cores.
     if test.device.survey(0, false).is_ok_and(|survey| survey.is_some_and(|survey| survey.usable().is_empty())) {
         reservation::reserve(&test.device, sysfs, free, false)?;
@@ -194,8 +222,16 @@ pub fn run(arguments: &Arguments, sysfs: &Sysfs, free: &CoreList) -> Result<(), 
         // Linux forgets the settings of a socket or a cache that loses all its CPUs, so each core returns at once.
         let _ = test.device.give_back();
         result?;
+        if test.fault.is_some() {
+            break;
+        }
     }
     let all = sysfs.machine()?.compute_list();
-    test.report(if arguments.cores == "auto" { &all } else { free }.as_slice());
-    Ok(())
+    let report = test.into_report(if arguments.cores == "auto" { &all } else { free }.as_slice())?;
+    if arguments.json {
+        println!("{}", serde_json::json!(report));
+    } else if report.fault.is_none() {
+        report.print(|word| all_steps().find(|step| step.0 == word).expect("the word is a step's").1);
+    }
+    report.fault.map_or(Ok(()), |fault| Err(failure(&fault)))
 }

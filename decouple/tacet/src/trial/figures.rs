@@ -11,11 +11,8 @@ use serde_json::Value;
 use super::outcome::Outcome;
 use crate::host::Host;
 use crate::lock::Lock;
-use crate::log::Log;
 use crate::{programs, terminal};
 
-/// The driver logs these words.
-pub const USES_MWAIT: &str = "wait by MWAIT";
 const MSR_DEVICE: &str = "/dev/cpu/0/msr";
 const MSR_SMI_COUNT: u64 = 0x34;
 
@@ -68,13 +65,13 @@ fn times(lock: &Lock) -> Result<Value> {
 pub fn measure(
     host: &Host,
     siblings: bool,
+    has_mwait: bool,
     lock: &Lock,
     load: impl Fn() -> Result<()>,
 ) -> Result<(Vec<Figure>, Outcome)> {
     // Linux's own price of SMT needs the siblings that the module takes.
     let alone =
         (siblings && host.cpus.has_smt()).then(|| noise("--against none --rounds 1 --duration 20ms --no-trace"));
-    let mut log = Log::from_now()?;
     load()?;
     // Only Intel's processors count SMIs, and `tacet noise` reads that count through the module msr.
     let is_intel = host.processor.vendor == "GenuineIntel";
@@ -93,13 +90,17 @@ pub fn measure(
         None => Outcome::Passed(String::new()),
     };
     let [alone, both, times] = results.map(Result::unwrap_or_default);
-    let prices = if siblings { [&alone, &both] } else { [&both, &Value::Null] };
-    let prices = prices.map(|report| Some(100.0 * report["nodes"][0]["shape"]["sibling_price"].as_f64()?));
+    let smt = if siblings { [&alone, &both] } else { [&both, &Value::Null] };
+    Ok((of_reports(&both, smt, &times, has_mwait, counts_smis), outcome))
+}
+
+/// `noise` is the report of both systems, and `smt` has each system's report with the price of a busy sibling.
+pub fn of_reports(noise: &Value, smt: [&Value; 2], times: &Value, has_mwait: bool, counts_smis: bool) -> Vec<Figure> {
+    let prices = smt.map(|report| Some(100.0 * report["nodes"][0]["shape"]["sibling_price"].as_f64()?));
     let smt = Figure::new("smt_percent", "work beside a busy sibling, % longer", prices)
         .claiming("a busy sibling halves a rank's speed at worst", |_, tacet| tacet <= MAX_SMT_PERCENT);
-    let has_mwait = log.read().iter().any(|line| line.contains(USES_MWAIT));
-    let figures = of_speed(&both).into_iter().chain([smt]).chain(of_calls(&times, has_mwait));
-    Ok((figures.chain(of_interruptions(&both, counts_smis)).collect(), outcome))
+    let figures = of_speed(noise).into_iter().chain([smt]).chain(of_calls(times, has_mwait));
+    figures.chain(of_interruptions(noise, counts_smis)).collect()
 }
 
 /// The keys of both systems in the report of `tacet noise`.

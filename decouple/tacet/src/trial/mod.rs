@@ -7,6 +7,7 @@ mod consent;
 mod figures;
 mod outcome;
 mod report;
+mod self_test;
 mod stages;
 
 use std::time::Instant;

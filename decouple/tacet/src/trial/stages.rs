@@ -5,18 +5,21 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 
 use super::figures::{self, Figure};
 use super::outcome::Outcome;
+use super::self_test::SelfTest;
 use crate::arguments::{On, Trial};
 use crate::driver::{self, read};
 use crate::host::{Host, numbers};
 use crate::lock::Lock;
-use crate::log::{self, Log};
+use crate::on;
 use crate::stage::Stage;
-use crate::{on, programs, signals};
 
+const CPUS: &str = "/sys/devices/system/cpu";
+/// The drivers of cpuidle that the module's sleep.c knows.
+const IDLE_DRIVERS: [&str; 2] = ["intel_idle", "acpi_idle"];
 const RESCTRL_GROUP: &str = "/sys/fs/resctrl/tacet-trial";
 const CHECKING_MODE: &str = "/sys/module/decouple/parameters/check_local";
 const CHECKS: &str = "/sys/kernel/decouple/local_checks";
@@ -30,6 +33,10 @@ pub struct Stages<'a> {
     /// The features whose stage has failed, or is still to come.
     pub left_off: Vec<Stage>,
     pub figures: Vec<Figure>,
+    /// The warnings of the module while all optional features were off.
+    usual_warnings: Vec<String>,
+    /// The stage `mwait` has seen a context wait by MWAIT.
+    has_mwait: bool,
 }
 
 /// The last physical core, without CPU 0.
@@ -50,27 +57,29 @@ fn busy_cores(host: &Host) -> Vec<String> {
     if cores.is_empty() { vec![one_core(host)] } else { cores }
 }
 
-/// The meaning of the self-test's end. `absent` is the reason for which a machine may lack all steps.
-fn verdict(ended: Result<String>, absent: &str) -> Result<Outcome> {
-    let said = match ended {
-        Ok(said) => said,
-        Err(error) => {
-            let said = format!("{error:#}");
-            let said = said.lines().next().unwrap_or_default().trim_start_matches("corectl: ");
-            // A refused thread gives its own reason first.
-            let Some(fault) = said.strip_prefix("self-test: ") else { bail!("{said}") };
-            return Ok(Outcome::Failed(fault.into()));
-        }
-    };
-    let line = |start| said.lines().find_map(|line| line.strip_prefix(start)).filter(|rest: &&str| !rest.is_empty());
-    Ok(match (line("warning: "), line("right on a compute core: ").and(line("tried cores: "))) {
-        (Some(warning), _) => Outcome::Failed(warning.into()),
-        (None, Some(cores)) => Outcome::Passed(match line("not tried, because they ") {
-            Some(untried) => format!("on the cores {cores}; not tried, because they {untried}"),
-            None => format!("on the cores {cores}"),
-        }),
-        (None, None) => Outcome::NotTried(absent.into()),
-    })
+/// The deepest idle state that a sibling can copy from Linux, as cpuidle describes it.
+fn deep_idle_state() -> Option<String> {
+    let driver = read(format!("{CPUS}/cpuidle/current_driver")).filter(|name| IDLE_DRIVERS.contains(&name.as_str()))?;
+    let states = (0..).map_while(|number| read(format!("{CPUS}/cpu0/cpuidle/state{number}/desc")));
+    let deepest = states.filter(|state| state.contains("MWAIT") || state.contains("IOPORT")).last()?;
+    Some(format!("{driver} knows the state {deepest}"))
+}
+
+/// `counts` is a core's file `interruptions`, which leaves out the causes that have not occurred.
+fn was_interrupted_for_unmap(counts: &str) -> bool {
+    counts.lines().any(|line| line.starts_with("own-thread "))
+}
+
+/// A test passes without its feature, too. `usage` describes the feature, if it was in use.
+fn if_used(outcome: Outcome, usage: Option<String>, absent: &str) -> Outcome {
+    match outcome {
+        Outcome::Passed(_) => usage.map_or_else(|| Outcome::NotTried(absent.into()), Outcome::Passed),
+        other => other,
+    }
+}
+
+fn module_warnings() -> Vec<String> {
+    driver::state().and_then(|loaded| loaded.warnings).unwrap_or_default()
 }
 
 /// Each line of `counts` has a kind of call, its checks and its differences.
@@ -89,7 +98,15 @@ fn judge_checks(counts: &str) -> Outcome {
 
 impl<'a> Stages<'a> {
     pub fn new(host: &'a Host, options: &'a Trial, lock: &'a Lock) -> Self {
-        Self { host, options, lock, left_off: Stage::OF_TRIAL.into(), figures: Vec::new() }
+        Self {
+            host,
+            options,
+            lock,
+            left_off: Stage::OF_TRIAL.into(),
+            figures: Vec::new(),
+            usual_warnings: Vec::new(),
+            has_mwait: false,
+        }
     }
 
     /// Leaves the module loaded.
@@ -104,7 +121,6 @@ impl<'a> Stages<'a> {
             Stage::Figures => return self.measure(),
             _ => {}
         }
-        let mut log = Log::from_now()?;
         self.load(stage)?;
         let loaded = driver::state().context("the module is not Tacet's driver")?;
         ensure!(
@@ -114,33 +130,27 @@ impl<'a> Stages<'a> {
         if let Some(switch) = stage.switch().filter(|switch| loaded.parameters[*switch] != "Y") {
             return not_tried(&format!("the module's options have {switch}=0"));
         }
-        // A test passes without its feature, too. The driver's log tells whether the feature was in use.
-        let mut if_logged = |outcome, mark: &str, absent| match outcome {
-            Outcome::Passed(_) => {
-                let line = log::of_driver(&log.read()).into_iter().find(|line| line.contains(mark));
-                line.map_or(not_tried(absent), |line| Ok(Outcome::Passed(line)))
-            }
-            other => Ok(other),
-        };
         match stage {
             Stage::Load => Ok(Outcome::Passed(loaded.warnings.unwrap_or_default().join("\n"))),
-            Stage::OneCore | Stage::AllCores => self.test("", ""),
-            Stage::Frequency => {
-                if_logged(self.test("--only call,signal", "")?, "sets its frequency", "no known driver of cpufreq")
+            Stage::OneCore | Stage::AllCores => {
+                let outcome = self.test("", "");
+                self.usual_warnings = module_warnings();
+                outcome
             }
-            Stage::DeepSleep => if_logged(self.wake_from_rests()?, "siblings sleep by", "no known driver of cpuidle"),
+            Stage::Frequency => self.set_frequency(),
+            Stage::DeepSleep => Ok(if_used(self.wake_from_rests()?, deep_idle_state(), "no known driver of cpuidle")),
             Stage::Mwait => {
-                let outcome = self.test("--only signal,stop,unmap,pause,asleep", "")?;
-                if_logged(outcome, figures::USES_MWAIT, "MWAIT is not usable")
+                let test = SelfTest::run(self.lock, "--only signal,stop,unmap,pause,asleep")?;
+                self.has_mwait = test.was_right("asleep");
+                let usage = self.has_mwait.then(|| "contexts wait by MWAIT".into());
+                Ok(if_used(test.outcome(""), usage, "contexts do not wait by MWAIT here"))
             }
             Stage::LocalCalls => self.check_local_calls(),
             Stage::Steering => self.test("--only steering", "no other core is allowed"),
             Stage::Counters => self.test("--only counters", "no known hardware counters"),
             Stage::Resctrl => self.in_own_class(),
             Stage::Upcalls => self.test("--only upcalls", ""),
-            Stage::Invlpgb => {
-                if_logged(self.test("--only unmap,huge-page", "")?, "by INVLPGB", "the processor lacks it")
-            }
+            Stage::Invlpgb => self.broadcast(),
             Stage::Stress => self.stress(&loaded.cores),
             Stage::Figures | Stage::On | Stage::Probation => unreachable!("{stage} has no self-test"),
         }
@@ -159,9 +169,29 @@ impl<'a> Stages<'a> {
     }
 
     fn test(&self, words: &str, absent: &str) -> Result<Outcome> {
-        signals::check()?;
-        let mut command = self.lock.test_command("corectl")?;
-        verdict(programs::run(command.arg("self-test").args(words.split_whitespace())), absent)
+        Ok(SelfTest::run(self.lock, words)?.outcome(absent))
+    }
+
+    /// Under a driver of cpufreq the module either sets the frequency of a core, or warns.
+    fn set_frequency(&self) -> Result<Outcome> {
+        let outcome = self.test("--only call,signal", "")?;
+        let warning = module_warnings().into_iter().find(|warning| !self.usual_warnings.contains(warning));
+        let driver = read(format!("{CPUS}/cpu0/cpufreq/scaling_driver")).filter(|_| warning.is_none());
+        let usage = driver.map(|driver| format!("the core sets its frequency as {driver} does"));
+        Ok(if_used(outcome, usage, warning.as_deref().unwrap_or("no driver of cpufreq")))
+    }
+
+    /// Without INVLPGB the module must interrupt the thread of the step `unmap`, and counts that. A core keeps the counts
+    /// of its last thread only, so that step runs last.
+    fn broadcast(&self) -> Result<Outcome> {
+        if let failed @ Outcome::Failed(_) = self.test("--only huge-page", "")? {
+            return Ok(failed);
+        }
+        let test = SelfTest::run(self.lock, "--only unmap")?;
+        let counts = test.tried_cores.last().and_then(|&core| driver::of_core(core, "interruptions"));
+        let usage = counts.filter(|counts| !was_interrupted_for_unmap(counts));
+        let usage = usage.map(|_| "an unmap has reached the core without an interrupt".into());
+        Ok(if_used(test.outcome(""), usage, "the processor lacks it"))
     }
 
     /// The module forwards each local call of the self-test, too, and compares Linux's result with the core's.
@@ -211,7 +241,9 @@ impl<'a> Stages<'a> {
     fn measure(&mut self) -> Result<Outcome> {
         let outcome;
         (self.figures, outcome) =
-            figures::measure(self.host, self.options.siblings, self.lock, || self.load(Stage::Figures))?;
+            figures::measure(self.host, self.options.siblings, self.has_mwait, self.lock, || {
+                self.load(Stage::Figures)
+            })?;
         Ok(outcome)
     }
 }
@@ -219,7 +251,6 @@ impl<'a> Stages<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use anyhow::anyhow;
 
     #[test]
     fn one_different_answer_fails_the_local_calls_and_no_check_is_no_pass() {
@@ -229,17 +260,14 @@ mod tests {
     }
 
     #[test]
-    fn only_a_wrong_result_is_a_fault_and_only_a_right_step_a_pass() {
-        let wrong = "corectl: self-test: an unmap on a compute core gave a wrong result (core 3)";
-        assert!(matches!(verdict(Err(anyhow!(wrong)), ""), Ok(Outcome::Failed(_))));
-        assert!(verdict(Err(anyhow!("corectl: a quota applies\n{wrong}")), "").is_err());
-        let of = |steps| verdict(Ok(format!("right on a compute core: {steps}\ntried cores: 3\n")), "").unwrap();
-        assert!(matches!([of("a signal"), of("")], [Outcome::Passed(_), Outcome::NotTried(_)]));
+    fn only_an_unmap_of_its_own_process_shows_that_a_core_lacks_broadcasts() {
+        assert!(was_interrupted_for_unmap("reclaim 3\nown-thread 2"));
+        assert!(!was_interrupted_for_unmap("reclaim 3"));
     }
 
     #[test]
-    fn a_stage_names_the_cores_that_it_has_not_tried() {
-        let said = "right on a compute core: a signal\ntried cores: 1-3\nnot tried, because they are in use: cores 4\n";
-        assert!(matches!(verdict(Ok(said.into()), ""), Ok(Outcome::Passed(note)) if note.ends_with("in use: cores 4")));
+    fn a_pass_without_the_feature_is_not_tried_and_a_fault_stays() {
+        assert!(matches!(if_used(Outcome::Passed(String::new()), None, ""), Outcome::NotTried(_)));
+        assert!(matches!(if_used(Outcome::Failed(String::new()), None, ""), Outcome::Failed(_)));
     }
 }
