@@ -120,11 +120,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_keys_of_release_ecfa5d44_stay() {
-        let old: serde_json::Value =
-            serde_json::from_str(include_str!("../tests/released/ecfa5d44/cells.json")).unwrap();
-        let cells: Vec<Status> = serde_json::from_value(old["cells"].clone()).unwrap();
-        assert_eq!(serde_json::json!(cells), old["cells"]);
+    fn the_keys_of_releases_ecfa5d44_and_5dc8a383_stay() {
+        for text in [
+            include_str!("../tests/released/ecfa5d44/cells.json"),
+            include_str!("../tests/released/5dc8a383/cells.json"),
+        ] {
+            let old: serde_json::Value = serde_json::from_str(text).unwrap();
+            let cells: Vec<Status> = serde_json::from_value(old["cells"].clone()).unwrap();
+            assert_eq!(serde_json::json!(cells), old["cells"]);
+        }
     }
 
     #[test]

@@ -217,6 +217,21 @@ mod tests {
     }
 
     #[test]
+    fn the_records_of_release_5dc8a383_keep_their_effects() {
+        let open = |text: &str| Journal::parse(text.as_bytes(), "a later boot").unwrap();
+        for text in [
+            include_str!("../tests/released/5dc8a383/stages-open.json"),
+            include_str!("../tests/released/5dc8a383/stages.json"),
+        ] {
+            let journal = open(text);
+            assert_eq!(Vec::from_iter(journal.lost_features().map(|it| it.attempt.stage)), [Stage::Steering]);
+            assert_eq!(journal.obstacles().count(), 0);
+        }
+        let journal = open(include_str!("../tests/released/5dc8a383/stages-probation.json"));
+        assert!(journal.obstacles().any(|obstacle| obstacle.contains("two boots")));
+    }
+
+    #[test]
     fn no_part_of_a_record_is_taken_for_an_empty_one() {
         let journal = stored("upcalls", 0, "second");
         let text = serde_json::to_vec(&journal).unwrap();

@@ -164,23 +164,44 @@ pub fn json(host: &Host) -> String {
     format!("{report:#}\n")
 }
 
+/// Fails unless `new` has each key of `old`, at any depth, with a value of the same type.
+#[cfg(test)]
+pub fn assert_keys_kept(old: &serde_json::Value, new: &serde_json::Value) {
+    for (key, old) in old.as_object().into_iter().flatten() {
+        assert_eq!(new.get(key).map(std::mem::discriminant), Some(std::mem::discriminant(old)), "{key}");
+        assert_keys_kept(old, &new[key]);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::Value;
+
+    /// A released report, and today's report of the same machine.
+    fn old_and_new(released: &str) -> [Value; 2] {
+        let old: Value = serde_json::from_str(released).unwrap();
+        let new = serde_json::from_str(&json(&serde_json::from_value(old["host"].clone()).unwrap())).unwrap();
+        [old, new]
+    }
 
     #[test]
-    fn the_keys_of_release_ecfa5d44_stay_with_their_types() {
-        use serde_json::Value;
-        fn assert_kept(old: &Value, new: &Value) {
-            for (key, old) in old.as_object().into_iter().flatten() {
-                assert_eq!(new.get(key).map(std::mem::discriminant), Some(std::mem::discriminant(old)), "{key}");
-                assert_kept(old, &new[key]);
-            }
+    fn the_keys_of_released_reports_stay_with_their_types() {
+        for released in [
+            include_str!("../tests/released/ecfa5d44/check.json"),
+            include_str!("../tests/released/5dc8a383/check.json"),
+            include_str!("../tests/released/5dc8a383/check-after-crash.json"),
+        ] {
+            let [old, new] = old_and_new(released);
+            assert_keys_kept(&old, &new);
+            assert_eq!((&new["format"], &new["obstacles"]), (&old["format"], &old["obstacles"]));
         }
-        let old: Value = serde_json::from_str(include_str!("../tests/released/ecfa5d44/check.json")).unwrap();
-        let new: Value = serde_json::from_str(&json(&serde_json::from_value(old["host"].clone()).unwrap())).unwrap();
-        assert_kept(&old, &new);
-        assert_eq!((&new["format"], &new["obstacles"]), (&old["format"], &old["obstacles"]));
+    }
+
+    #[test]
+    fn a_crash_that_release_5dc8a383_has_recorded_is_a_warning() {
+        let [_, new] = old_and_new(include_str!("../tests/released/5dc8a383/check-after-crash.json"));
+        assert!(new["warnings"].to_string().contains("the stage steering"), "{new}");
     }
 
     #[test]

@@ -202,10 +202,21 @@ fn a_report_of_release_0_3_0_opens_whole() {
 
 #[test]
 fn a_report_of_release_ecfa5d44_keeps_its_figures_and_its_verdict() {
-    let (place, stored) = (Place::new(), include_str!("released/ecfa5d44/report.json"));
+    let figures = ["1.082 times", "0.083 to 14.111", "5,419", "5,281"];
+    assert_undecided_with(include_str!("released/ecfa5d44/report.json"), &figures);
+}
+
+#[test]
+fn a_report_of_release_5dc8a383_keeps_its_figures_and_its_verdict() {
+    let figures = ["1.192 times", "0.054 to 26.188", "3,705", "2,760", "3,218"];
+    assert_undecided_with(include_str!("released/5dc8a383/report.json"), &figures);
+}
+
+fn assert_undecided_with(stored: &str, figures: &[&str]) {
+    let place = Place::new();
     fs::write(place.path("given.json"), stored).unwrap();
     let text = place.run("--from given.json -o r", 0).replace("\n  ", " ");
-    for figure in ["1.082 times", "0.083 to 14.111", "5,419", "5,281"] {
+    for figure in figures {
         assert!(text.contains(figure), "{figure}: {text}");
     }
     assert_eq!(place.report("r")["verdict"]["kind"], "undecided");

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The commits of all releases, the oldest first.
-pub const RELEASES: [&str; 5] = ["9a6c987", "6faa96f", "3ebbf13", "f1f471f9", "ecfa5d44"];
+pub const RELEASES: [&str; 6] = ["9a6c987", "6faa96f", "3ebbf13", "f1f471f9", "ecfa5d44", "5dc8a383"];
 
 /// Why a test is left out if [`build`] returns `None`.
 pub const NO_HISTORY: &str = "the earlier release is not in this folder's history: git fetch --unshallow";

@@ -16,6 +16,7 @@ const RELEASES: &[(&str, &str)] = &[
     ("3ebbf13", include_str!("../../tests/released/3ebbf13.options")),
     ("f1f471f9", include_str!("../../tests/released/f1f471f9.options")),
     ("ecfa5d44", include_str!("../../tests/released/ecfa5d44.options")),
+    ("5dc8a383", include_str!("../../tests/released/5dc8a383.options")),
 ];
 
 /// The defaults that the help has put into other words, or to which it has added: the released text, and today's.

@@ -72,9 +72,13 @@ mod tests {
     }
 
     #[test]
-    fn the_cells_of_release_ecfa5d44_open_whole() {
-        let text = include_bytes!("../../tests/released/ecfa5d44/cells-state.json");
-        assert_eq!(json!(State::parse(text).unwrap()), serde_json::from_slice::<Value>(text).unwrap()["state"]);
+    fn the_cells_of_releases_ecfa5d44_and_5dc8a383_open_whole() {
+        for text in [
+            &include_bytes!("../../tests/released/ecfa5d44/cells-state.json")[..],
+            include_bytes!("../../tests/released/5dc8a383/cells-state.json"),
+        ] {
+            assert_eq!(json!(State::parse(text).unwrap()), serde_json::from_slice::<Value>(text).unwrap()["state"]);
+        }
     }
 
     #[test]

@@ -145,24 +145,67 @@ impl Report {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::assert_keys_kept;
+    use crate::trial::figures;
+    use serde_json::{Value, json};
+
+    fn options() -> Trial {
+        Trial {
+            siblings: false,
+            accept_smt_risk: false,
+            yes: true,
+            out: ".".into(),
+            stress: 1,
+            module: None,
+            forget: false,
+        }
+    }
+
+    /// Today's row for a released one.
+    fn row_like(old: &Value) -> Row {
+        let note = String::new();
+        let outcome = match old["result"].as_str().unwrap() {
+            "passed" => Outcome::Passed(note),
+            "failed" => Outcome::Failed(note),
+            _ => Outcome::NotTried(note),
+        };
+        let stage = Stage::OF_TRIAL.into_iter().find(|stage| json!(stage) == old["stage"]);
+        Row { stage: stage.expect("the trial still has this stage"), outcome, seconds: 1.0 }
+    }
+
+    #[test]
+    fn the_keys_stages_and_figures_of_release_5dc8a383_stay() {
+        for released in [
+            include_str!("../../tests/released/5dc8a383/tacet-trial.json"),
+            include_str!("../../tests/released/5dc8a383/tacet-trial-after-crash.json"),
+        ] {
+            let old: Value = serde_json::from_str(released).unwrap();
+            let list = |report: &Value, key: &str| report[key].as_array().unwrap().clone();
+            let rows = list(&old, "stages").iter().map(row_like).collect();
+            let figures = figures::of_reports(&Value::Null, [&Value::Null; 2], &Value::Null, false, false);
+            let host = serde_json::from_value(old["host"].clone()).unwrap();
+            let new = json!(Report::new(&options(), &host, rows, figures));
+            assert_keys_kept(&old, &new);
+            for (old, new) in list(&old, "stages").iter().zip(list(&new, "stages")) {
+                assert_keys_kept(old, &new);
+                assert_eq!(old["result"], new["result"]);
+            }
+            for old in list(&old, "figures") {
+                let new = list(&new, "figures").into_iter().find(|new| new["key"] == old["key"]);
+                let new = new.unwrap_or_else(|| panic!("no figure like {old}"));
+                assert!(old.as_object().unwrap().keys().all(|key| new.get(key).is_some()), "{new}");
+            }
+        }
+    }
 
     #[test]
     fn the_text_has_its_date_and_its_module_and_discounts_the_figures_of_a_virtual_machine() {
         let text = |machine: &str| {
             let mut host = Host::recorded(machine);
             host.driver.srcversion = Some("5A17".into());
-            let options = Trial {
-                siblings: false,
-                accept_smt_risk: false,
-                yes: true,
-                out: ".".into(),
-                stress: 1,
-                module: None,
-                forget: false,
-            };
             let figure =
                 Figure { key: "", title: String::new(), linux: None, tacet: None, contradicts: Some("a claim") };
-            Report::new(&options, &host, Vec::new(), vec![figure]).text()
+            Report::new(&options(), &host, Vec::new(), vec![figure]).text()
         };
         let of_guest = text("cloud");
         let date = of_guest.lines().next().unwrap().rsplit(' ').next().unwrap();

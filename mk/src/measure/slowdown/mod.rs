@@ -348,6 +348,20 @@ mod tests {
     }
 
     #[test]
+    fn a_report_of_release_5dc8a383_opens_with_the_figures_of_its_own_clock() {
+        let (folder, released) =
+            (tempfile::tempdir().unwrap(), include_str!("../../../tests/released/5dc8a383.slowdown.json"));
+        fs::write(folder.path().join(page::ROWS), released).unwrap();
+        show_again(folder.path(), Extent::default()).unwrap();
+        let page = fs::read_to_string(folder.path().join(page::PAGE)).unwrap();
+        let words = Vec::from_iter(page.split(['<', '>', ' ']));
+        for figure in ["3.4", "0.21", "0.11", "0.011", "0.0041", "4.6", "4.4", "2.2", "0.25", "0.033"] {
+            assert!(words.contains(&figure), "{figure}");
+        }
+        assert_eq!(fs::read_to_string(folder.path().join(page::ROWS)).unwrap(), released);
+    }
+
+    #[test]
     fn bad_input_is_refused_in_one_line_with_its_cause() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join(page::ROWS), "").unwrap();

@@ -20,6 +20,7 @@ const TESTS: &[(&str, &str, &str)] = &[
     ("f1f471f9", "decouple", "host_tools.rs"),
     ("f1f471f9", "gossip-mgr", "tasks/main.rs"),
     ("ecfa5d44", "decouple", "host_tools.rs"),
+    ("5dc8a383", "decouple", "host_tools.rs"),
 ];
 
 const PROGRAMS: [&str; 4] = ["decouple", "recouple", "corectl", "gossip-mgr"];
