@@ -15,7 +15,7 @@ Examples:
 
 Exit status: 0 done, 1 it is not possible here or now, 2 wrong usage.";
 
-/// Compute cores under this machine's own kernel
+/// Manage this node's compute cores. A job gets them by the command decouple
 #[derive(Parser)]
 #[command(name = "tacet", bin_name = "tacet", version, after_help = EXAMPLES, args_override_self = true)]
 pub struct Arguments {

@@ -87,6 +87,10 @@ impl Foreign {
         Some(command)
     }
 
+    fn is_of_mk(&self) -> bool {
+        self.command[0] == MK
+    }
+
     pub fn is_listed(&self) -> bool {
         !self.about.is_empty()
     }
@@ -114,19 +118,23 @@ pub fn exec_if_foreign(words: &[OsString]) -> Result<()> {
             mk.arg("noise");
             mk
         }
-        None if foreign.command[0] == MK => bail!("{}: this needs {}", foreign.verb[0], foreign.origin),
+        None if foreign.is_of_mk() => bail!("{}: this needs {}", foreign.verb[0], foreign.origin),
         None => bail!("{} is not installed; it comes with {}", foreign.command[0], foreign.origin),
     };
     let error = command.args(&words[foreign.verb.len()..]).args(help).exec();
     Err(error).with_context(|| format!("cannot run {}", command.get_program().display()))
 }
 
-/// Adds these verbs to the help of the program's own.
+/// Adds these verbs to the program's own.
 pub fn with_verbs(own: clap::Command) -> clap::Command {
-    let listed = |words: usize| {
-        let verbs = VERBS.iter().filter(move |foreign| foreign.is_listed() && foreign.verb.len() == words);
-        verbs.map(move |foreign| clap::Command::new(foreign.verb[words - 1]).about(foreign.about))
-    };
+    let listed = |words: usize| VERBS.iter().filter(move |foreign| foreign.is_listed() && foreign.verb.len() == words);
+    let verb = |foreign: &Foreign| clap::Command::new(foreign.verb[foreign.verb.len() - 1]).about(foreign.about);
     let node = clap::Command::new("node").about("For a machine that has booted Tacet's image");
-    own.subcommands(listed(1)).subcommand(node.subcommands(listed(2)).subcommand_required(true))
+    let node = node.subcommands(listed(2).map(verb)).subcommand_required(true);
+    // clap has one list of verbs. So it leaves out the emulator's, which get a list of their own behind the options.
+    let verbs = listed(1).map(|foreign| verb(foreign).hide(foreign.is_of_mk()));
+    let lines = listed(1).filter(|foreign| foreign.is_of_mk()).map(|it| format!("  {:12} {}\n", it.verb[0], it.about));
+    let examples = own.get_after_help().map(ToString::to_string).unwrap_or_default();
+    let end = format!("Commands for emulated machines and boot mode:\n{}\n{examples}", String::from_iter(lines));
+    own.subcommands(verbs).subcommand(node).after_help(end)
 }
