@@ -41,7 +41,6 @@ mod packages;
 mod program;
 mod released;
 mod serial;
-mod session;
 #[cfg(test)]
 mod size;
 mod smp;
@@ -60,7 +59,7 @@ use crate::machine::qemu::Accelerator;
 use crate::machine::{kernel_log, kvm};
 use crate::support::{cpu_time, doctor};
 use anyhow::{Result, bail};
-use clap::builder::{PossibleValue, PossibleValuesParser};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use harness::schedule::Task;
 use harness::settings::Settings;
 use harness::suite::{Run, Slice, Suite, Tier};
@@ -153,7 +152,7 @@ pub struct Arguments {
 }
 
 /// The first words of the table's names. The help of a suite with groups lists the groups.
-fn suite_names() -> PossibleValuesParser {
+fn suite_names() -> impl TypedValueParser<Value = String> {
     let mut values: Vec<PossibleValue> = Vec::new();
     for family in SUITES.iter().map(Suite::family) {
         let about =
@@ -163,7 +162,9 @@ fn suite_names() -> PossibleValuesParser {
             values.push(PossibleValue::new(family).help(rows.join(". ")));
         }
     }
-    PossibleValuesParser::new(values)
+    // Up to release 0.4.0 the suite `guides` had this name.
+    values.push(PossibleValue::new("session").help("The former name of `guides`"));
+    PossibleValuesParser::new(values).map(|name| if name == "session" { "guides".into() } else { name })
 }
 
 impl Arguments {
@@ -359,7 +360,7 @@ mod tests {
     #[test]
     fn a_run_installs_only_the_lists_of_its_suites() {
         assert_eq!(parse("module").packages(), ["compiler", "machine", "rust", "tools"]);
-        assert!(!parse("").packages().contains(&"gossip") && !parse("--full").packages().contains(&"debian"));
+        assert!(!parse("").packages().contains(&"gossip") && !parse("--slice module").packages().contains(&"debian"));
         assert!(parse("site").packages().contains(&"debian") && parse("--full --rest").packages().contains(&"qemu"));
         assert!(!parse("site --short").packages().contains(&"debian"));
         for name in parse("--all").packages() {

@@ -5,13 +5,13 @@ use super::harness::suite::{Build, Lane, Run, Slice, Suite, Tier, Tools};
 use super::host::{self, Crates};
 use super::module::Tests;
 use super::suites::{
-    actors, advice, calls, conformance, costs, hypervisors, io_node, kernels, lint, make, node, prebuilt, random,
-    rigged, scale, selftests, site, slowdown, slurm, trial,
+    actors, advice, browser, calls, conformance, costs, guides, hypervisors, io_node, kernels, lint, make, node,
+    prebuilt, random, rigged, scale, selftests, site, slowdown, slurm, trial,
 };
 use super::tally::Tally;
 use super::{
     bochs, boot, broadcast, cluster, coccinelle, crash, devices, driver, fuzz, guard, guest, health, install, jobs,
-    kernel, miri, packages, program, released, session, smp, systemd, torture, upgrade,
+    kernel, miri, packages, program, released, smp, systemd, torture, upgrade,
 };
 use crate::build::{Checker, Flavor, Series};
 use anyhow::Result;
@@ -325,6 +325,32 @@ pub const SUITES: &[Suite] = &[
         ..MODULE
     },
     Suite {
+        name: "guides",
+        tier: Tier::Full(Slice::Figures),
+        about: "the guides' commands print what the manual shows, from the packages to Slurm; whole cores are silent, \
+                open and guarded. When whole, also in boot mode. NAME is node, module-mode or boot-mode",
+        cpu_seconds: Some(300),
+        inputs: Some(&[PRODUCT, MANUAL, REST]),
+        packages: &[MACHINE, &["qemu", "debian"]],
+        packages_when_whole: &["linux"],
+        tools: Tools::Optimised,
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        lane: Lane::Beside,
+        run: guides::run,
+    },
+    Suite {
+        name: "browser",
+        tier: Tier::Full(Slice::Figures),
+        about: "the manual's site builds without a broken link, and Chromium finds a newcomer's answers by its search",
+        cpu_seconds: Some(60),
+        inputs: Some(&[MANUAL, &["linux-guest-patches"]]),
+        packages: &[&["compiler", "manual", "browser"]],
+        tools: Tools::Optimised,
+        lane: Lane::Beside,
+        run: browser::run,
+        ..USUAL
+    },
+    Suite {
         name: "lint gossip",
         tier: Tier::Full(Slice::Manager),
         about: "clippy on gossip-mgr's crates, which the first tiers do not compile",
@@ -622,7 +648,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "make",
         about: "the installer of `make install` and of the archive, the unit `tacet.service`, a killed `tacet on`, and \
-                the life of the Debian packages. NAME is installer, killed or life",
+                the life of the Debian packages. NAME is installer, dkms, killed or life",
         cpu_seconds: Some(1200),
         inputs: EVERYTHING,
         packages: &[MACHINE, HOST, &["debian", "earlier"]],
@@ -649,15 +675,6 @@ pub const SUITES: &[Suite] = &[
         name: "checkers guest",
         about: "`guest` in a guest Linux with lockdep",
         run: |run, tally| guest::run(&run.builder.with_flavor(Flavor::Checked(Checker::Lockdep)), run.filter, tally),
-        ..USUAL
-    },
-    Suite {
-        name: "session",
-        about: "a first session with the packages, open and guarded, under the meter; writes out/session.svg",
-        cpu_seconds: Some(2940),
-        inputs: None,
-        packages: &[MACHINE, HOST, &["debian"]],
-        run: |run, tally| session::run(&run.builder, tally),
         ..USUAL
     },
 ];

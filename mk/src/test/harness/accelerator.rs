@@ -5,8 +5,11 @@ use crate::machine::kvm;
 
 /// Each row has a part of the emulator, and the suites that need it.
 const NEEDS: &[(&str, &[&str])] = &[
-    ("its count of instructions", &["costs", "noise", "session"]),
-    ("its parallel time", &["actors", "upcalls", "calls", "random", "trial", "counters", "fwq", "advice", "scale"]),
+    ("its count of instructions", &["costs", "noise"]),
+    (
+        "its parallel time",
+        &["actors", "upcalls", "calls", "random", "trial", "counters", "fwq", "advice", "scale", "guides"],
+    ),
     (
         "its SVM, for the guard or for KVM",
         &["guard", "guard threads", "module life", "checkers module", "make", "package"],

@@ -54,7 +54,7 @@ const RULES: &[Rule] = &[
         paths: &["decouple/"],
         boots: true,
         slices: &[Module, ParallelTime, Manager],
-        suites: &["guest", "cluster", "package"],
+        suites: &["guides", "guest", "cluster", "package"],
     },
     Rule { paths: &["fwq/"], slices: &[Figures], suites: &["advice"], ..NONE },
     Rule { paths: &["gossip-mgr/"], slices: &[Manager], suites: &["upgrade", "jobs", "cluster"], ..NONE },
@@ -62,9 +62,10 @@ const RULES: &[Rule] = &[
     Rule { paths: &["mk/src/measure/", "mk/fwq-guest/"], slices: &[Figures], suites: &["input", "scale"], ..NONE },
     Rule {
         paths: &["mk/package/", "mk/src/package/", "Makefile"],
-        suites: &["make", "package", "prebuilt", "session", "slurm"],
+        suites: &["make", "package", "prebuilt", "guides", "slurm"],
         ..NONE
     },
+    Rule { paths: &["mk/tests/guides/"], suites: &["guides"], ..NONE },
     Rule { paths: &["mk/tests/site/"], suites: &["node", "slurm"], ..NONE },
     Rule { paths: &["mk/tests/calls/"], suites: &["calls", "random"], ..NONE },
     Rule { paths: &["mk/tests/random/"], suites: &["random"], ..NONE },

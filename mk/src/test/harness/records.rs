@@ -80,11 +80,11 @@ mod tests {
     const UNTOUCHED: &[(&str, &[&str])] = &[
         ("mk", &[]),
         (".cargo", &[]),
-        ("vcpu", &[]),
-        ("microkernel", &["lint gossip", "gossip systemd", "gossip"]),
+        ("vcpu", &["browser"]),
+        ("microkernel", &["browser", "lint gossip", "gossip systemd", "gossip"]),
         ("linux-guest-patches", &["kernel", "costs"]),
-        ("decouple", &["kernel", "costs"]),
-        ("fwq", &["kernel", "costs"]),
+        ("decouple", &["kernel", "costs", "browser"]),
+        ("fwq", &["kernel", "costs", "browser"]),
     ];
     /// Few machines have these folders, so here the list names the suites that run again.
     const TOUCHED: &[(&str, &[&str])] = &[
@@ -102,9 +102,9 @@ mod tests {
                 "conformance boot-mode",
             ],
         ),
-        ("docs", &["host", "lint", "site", "gossip"]),
-        ("ci", &["host", "lint", "site"]),
-        (".ci", &["host", "lint", "site"]),
+        ("docs", &["host", "lint", "site", "guides", "browser", "gossip"]),
+        ("ci", &["host", "lint", "site", "guides"]),
+        (".ci", &["host", "lint", "site", "guides"]),
     ];
 
     /// The suites of `--full` whose key an edit in the folder changes, and the others.
