@@ -114,7 +114,9 @@ pub fn dispatch(mut arguments: Arguments) -> Result<ExitCode> {
             return slowdown::show_again(folder, *extent);
         }
         Verb::Report { folder, .. } => return report(folder),
-        Verb::Doc { document } => return doc::run(&tree, *document).map(|()| ExitCode::SUCCESS),
+        Verb::Doc { document } => {
+            return doc::run(&builder, *document, arguments.no_install).map(|()| ExitCode::SUCCESS);
+        }
         Verb::Bench(options) if options.only_merges() => return bench::run(&builder, options),
         // Mistakes on the command line are reported before anything is installed.
         Verb::Fwq(options) => options.check()?,
