@@ -1,6 +1,7 @@
 //! `mk doc abi`: docs/reference/abi-reference.md from the Rust definitions of the kernel interface.
 
-use crate::support::tree::Tree;
+use crate::build::Builder;
+use crate::support::setup;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use std::collections::BTreeMap;
@@ -26,10 +27,15 @@ pub enum Document {
     Suites,
     /// The tables of private functions in docs/module.md, from the module's private.c
     Hooks,
+    /// The transcripts in the guides, from the last run of `mk test guides`
+    Transcripts,
+    /// The manual as a site with a search, in out/site
+    Site,
 }
 
 /// Writes the document anew.
-pub fn run(tree: &Tree, document: Document) -> Result<()> {
+pub fn run(builder: &Builder, document: Document, no_install: bool) -> Result<()> {
+    let tree = builder.tree();
     match document {
         Document::Abi => {
             let path = place(tree.root());
@@ -38,6 +44,14 @@ pub fn run(tree: &Tree, document: Document) -> Result<()> {
         }
         Document::Suites => println!("{}", crate::test::manual::write(tree.root())?.display()),
         Document::Hooks => println!("{}", crate::hooks_page::write(tree.root())?.display()),
+        Document::Site => {
+            setup::ensure(builder.cache(), no_install, &[setup::list("manual")])?;
+            crate::manual_site::build(tree.root(), builder.cache(), &tree.root().join("out/site"))?;
+            println!("The search needs a server: python3 -m http.server --bind 127.0.0.1 --directory out/site");
+        }
+        Document::Transcripts => {
+            crate::transcripts::write(tree.root())?.iter().for_each(|page| println!("{}", page.display()));
+        }
     }
     Ok(())
 }
@@ -315,7 +329,7 @@ mod tests {
     /// Each row `| file | function | ... |` of the path of one exception names a function that is there.
     #[test]
     fn the_path_of_one_exception_names_functions_that_exist() {
-        let chapter = fs::read_to_string(root().join("docs/architecture.md")).unwrap();
+        let chapter = fs::read_to_string(root().join("docs/design/boot-mode.md")).unwrap();
         let code = |cell: &str| Some(cell.trim().strip_prefix('`')?.strip_suffix('`')?.to_owned());
         let mut steps = 0;
         for line in chapter

@@ -17,11 +17,13 @@ mod doc;
 mod hooks_page;
 mod image;
 mod machine;
+mod manual_site;
 mod measure;
 mod package;
 mod shell;
 mod support;
 mod test;
+mod transcripts;
 
 use clap::Parser;
 use std::process::ExitCode;

@@ -23,6 +23,8 @@ pub enum Load {
     Audit,
     /// h5import and h5dump.
     Hdf5,
+    /// Slurm's daemons and commands, and munge.
+    Slurm,
 }
 
 impl Load {
@@ -33,6 +35,7 @@ impl Load {
             Self::Daemons => "a node's daemons",
             Self::Audit => "auditd",
             Self::Hdf5 => "HDF5's tools",
+            Self::Slurm => "Slurm",
         }
     }
 
@@ -82,6 +85,9 @@ impl Load {
             Self::Daemons => &["prometheus-node-exporter", "rsyslog", "libestr0", "libfastjson4", "cron"],
             Self::Audit => &["auditd", "libauparse0"],
             Self::Hdf5 => &["hdf5-tools", "libhdf5-103-1", "libsz2", "libaec0", "libcurl4"],
+            Self::Slurm => {
+                &["slurmctld", "slurmd", "slurm-client", "slurm-wlm-basic-plugins", "munge", "libmunge2", "libdbus-1-3"]
+            }
         }
     }
 }

@@ -7,13 +7,15 @@ use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::System;
 use crate::package::{self, Extent, Format};
 use crate::test::harness::script::{self, Script};
-use crate::test::packages::{TIMEOUT, WITHOUT_TACET, files_of, machine};
+use crate::test::harness::shortcuts::Shortcuts;
+use crate::test::packages::{self, TIMEOUT, WITHOUT_TACET, files_of, machine};
 use crate::test::systemd::WORDS;
 use crate::test::tally::Tally;
 use anyhow::Result;
 use fs_err as fs;
 
 const INSTALLER: &str = "make, installer";
+const DKMS: &str = "make, dkms";
 const KILLED: &str = "make, killed";
 const LIFE_CYCLE: &str = "make, life cycle";
 /// These words switch off two checks of time. On a busy host Linux would give up the TSC, and panic at late first ticks.
@@ -29,6 +31,12 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     };
     if wanted(INSTALLER) {
         boot(builder, INSTALLER, "installer.sh", built(builder, Format::Archive)?, tally)?;
+    }
+    if wanted(DKMS) {
+        tally.record(
+            &format!("{DKMS}: tacet on works without a restart"),
+            with_dkms(builder, built(builder, Format::Deb)?),
+        );
     }
     let builder = &builder.with_manager(Manager::Unoptimised);
     if wanted(KILLED) {
@@ -50,6 +58,18 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         boot(builder, &title, "life-cycle.sh", files, tally)?;
     }
     Ok(())
+}
+
+/// DKMS compiles the module in the machine. The suite `package` does that, too, but restarts before it loads the module.
+fn with_dkms(builder: &Builder, mut files: Vec<JobFile>) -> Result<()> {
+    let command = "sh without-tacet.sh; dpkg -i decouple*.deb fwq*.deb && tacet on && runs_on_core 1 && tacet off";
+    let script = Script::default().step("dkms", &script::one_test("the module loads", command));
+    files.push(script::file(builder, WITHOUT_TACET)?);
+    let (machine, image, files) =
+        (Shortcuts::On.machine(&machine()), packages::image(builder)?, script.with_files(&files));
+    let system = System::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: "" };
+    let job = Job { words: &Shortcuts::On.words(""), ..Job::new(&machine, system, &image, &files, TIMEOUT) };
+    script.verdict(&job::succeed(&job, DKMS)?)
 }
 
 /// Runs a script of `mk/tests` beside these files and the module.

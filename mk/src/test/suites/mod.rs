@@ -3,9 +3,11 @@
 pub mod actors;
 pub mod advice;
 pub mod behaviour;
+pub mod browser;
 pub mod calls;
 pub mod conformance;
 pub mod costs;
+pub mod guides;
 pub mod hypervisors;
 pub mod io_node;
 pub mod isolation;

@@ -83,7 +83,7 @@ fn boot_all(
 }
 
 /// In `timed_runs` the thread has asked for a timer, whose interrupts prove that the core listens.
-fn judge(quanta: &str, silent_runs: u64, timed_runs: &[u64]) -> Result<()> {
+pub fn judge(quanta: &str, silent_runs: u64, timed_runs: &[u64]) -> Result<()> {
     let timer = format!(" vector {}", abi::UPCALL_VECTOR);
     for run in 0..=silent_runs {
         let lines = Vec::from_iter(quanta.lines().filter(|line| line.starts_with(&format!("{run} "))));

@@ -11,11 +11,12 @@ use crate::support::progress::Step;
 use crate::test::harness::script::{self, Script};
 use crate::test::harness::shortcuts::Shortcuts;
 use crate::test::harness::suite::Run;
+use crate::test::packages;
 use crate::test::tally::Tally;
-use crate::test::{packages, session};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use fs_err as fs;
 use fwq::meter::Meter;
+use fwq::quantum::own_instructions;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -42,6 +43,8 @@ const LAYOUTS: [(&str, &str); 2] = [("whole cores", ""), ("siblings", "--sibling
 /// The quanta of each rank in each run of fwq.sh, which has two libraries, modes and loads.
 const SAMPLES: usize = 2000;
 const RUNS: usize = 8;
+/// The work of each quantum, as a power of two.
+const WORK: u32 = 13;
 
 /// A script with its arguments, and its machine.
 struct Boot<'a> {
@@ -131,8 +134,8 @@ impl<'a> Site<'a> {
                 (format!("site, {name}: no rank loses an instruction"), tempfile::NamedTempFile::new()?);
             let boot = Boot { name, script, machine: with_cpu(CPU), packages: &[], counts: Some(counts.path()) };
             self.boot(&boot, &files, tally)?;
-            let judge = || session::judge(&Meter::read(counts.path())?, 2 * RUNS * SAMPLES);
-            tally.record(&title, judge().map(drop));
+            let judge = || judge_meter(&Meter::read(counts.path())?, 2 * RUNS * SAMPLES);
+            tally.record(&title, judge());
         }
         for (name, script) in with_software {
             // Emulate Intel's processor, but with AMD's SYSRET. Intel's launcher divides by zero on QEMU's AMD processor,
@@ -189,7 +192,7 @@ impl<'a> Site<'a> {
         let title = format!("site, {name}");
         let guard = if self.guarded { "--guarded" } else { "" };
         let removal = if self.is_whole { "sh without-tacet.sh; " } else { "" };
-        let command = format!("{removal}GUARD={guard} SAMPLES={SAMPLES} WORK={} bash {script}", session::WORK);
+        let command = format!("{removal}GUARD={guard} SAMPLES={SAMPLES} WORK={WORK} bash {script}");
         let script = Script::default().step("site", &command);
         let (plugin, options) = (self.builder.meter()?.plugin, counts.map(|counts| [("out", counts)]));
         let machine = self.shortcuts.machine(machine);
@@ -212,4 +215,18 @@ impl<'a> Site<'a> {
         }
         Ok(())
     }
+}
+
+/// Fails if any instruction was stolen, or if the meter has not seen the `expected` quanta.
+fn judge_meter(meter: &Meter, expected: usize) -> Result<()> {
+    let quanta: Vec<_> = meter.quanta.iter().filter(|quantum| quantum.run.is_some()).collect();
+    let hit = quanta.iter().filter(|quantum| quantum.counts.total() != own_instructions(1 << WORK)).count();
+    ensure!(quanta.len() == expected, "the meter saw {} quanta, not {expected}", quanta.len());
+    ensure!(hit == 0, "{hit} of {} quanta lost instructions", quanta.len());
+    Ok(())
+}
+
+#[test]
+fn a_meter_that_saw_nothing_is_no_proof_of_silence() {
+    assert!(judge_meter(&Meter::default(), SAMPLES).is_err());
 }
