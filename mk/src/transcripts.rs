@@ -114,7 +114,9 @@ fn constant_parts(transcript: &str) -> Vec<String> {
 }
 
 fn masked_words(output: &str) -> Vec<String> {
-    let mask = |text: String, pattern: &&str| Regex::new(pattern).expect("valid").replace_all(&text, "*").into_owned();
+    // The mask ends its line, so that a later pattern still finds the beginning of the next one.
+    let mask =
+        |text: String, pattern: &&str| Regex::new(pattern).expect("valid").replace_all(&text, "*\n").into_owned();
     VARYING.iter().fold(output.to_owned(), mask).split_whitespace().map(String::from).collect()
 }
 
@@ -142,6 +144,14 @@ mod tests {
         for stale in ["$ run -n 4\nit lost 1.5 % in 20 ms\n", "$ run -n 3\nit won 1.5 % in 20 ms\n", "$ run -n 3\n"] {
             assert!(agree(shown, stale).is_err(), "{stale}");
         }
+    }
+
+    #[test]
+    fn a_job_may_get_other_cores_and_make_other_calls() {
+        let status = |rows, calls| format!("CORE  STATE\n{rows}core 1: {calls} 8 × 9.2 µs\nlayout: siblings\n");
+        let shown = status("   1  running  7\n   3  idle  -\n", "read");
+        assert!(agree(&shown, &status("   1  idle  -\n   3  running  7\n", "poll")).is_ok());
+        assert!(agree(&shown, &status("   1  computes  7\n", "read")).is_err());
     }
 
     #[test]

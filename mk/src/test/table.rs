@@ -329,7 +329,7 @@ pub const SUITES: &[Suite] = &[
         tier: Tier::Full(Slice::Figures),
         about: "the guides' commands print what the manual shows, from the packages to Slurm; whole cores are silent, \
                 open and guarded. When whole, also in boot mode. NAME is node, module-mode or boot-mode",
-        cpu_seconds: Some(300),
+        cpu_seconds: Some(260),
         inputs: Some(&[PRODUCT, MANUAL, REST]),
         packages: &[MACHINE, &["qemu", "debian"]],
         packages_when_whole: &["linux"],

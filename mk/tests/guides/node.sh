@@ -52,10 +52,13 @@ run_first_job() {
 }
 
 run_slow_jobs() {
+	# In coarse rounds each forwarded call would wait for the end of a round.
+	./control fine-rounds
 	transcript slow-calls
-	user 'decouple dd if=/dev/zero of=/dev/null bs=512 count=200000 status=none'
+	user 'decouple dd if=/dev/zero of=/dev/null bs=512 count=100000 status=none'
 	transcript slow-calls-remedy
-	user 'decouple --when steady dd if=/dev/zero of=/dev/null bs=512 count=200000 status=none'
+	user 'decouple --when steady dd if=/dev/zero of=/dev/null bs=512 count=100000 status=none'
+	./control coarse-rounds
 	transcript slow-threads
 	user 'decouple fwq --threads 2 --work 12 --samples 4000 --out . >/dev/null'
 	transcript slow-threads-remedy
