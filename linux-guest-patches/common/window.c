@@ -1,18 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Windows: memory of another process, mapped into the caller's address space. The caller's
- * own core copies from and to this memory, without Linux.
+ * Windows: memory of another process, mapped into the caller's address space. The caller's own core
+ * copies from and to this memory, without Linux. MPI libraries copy long messages so.
  *
- * The pages are pinned. So when their owner unmaps them, the window can keep its mapping,
- * and the caller's core is not interrupted. Instead, a mark in the window's first page is
- * set before the owner's change is done. The caller checks the mark before each copy.
+ * The *owner* has the memory, and the *user* has the window. The window's first page holds its
+ * *mark*, which the user checks before each copy. A window goes through these states:
  *
- * A brief window does not keep memory that its owner has given back: a work unmaps and unpins
- * its pages. Only then is the caller's core interrupted.
+ * - Current: the owner's pages are pinned and mapped, and the mark is 0.
+ * - Stale: the owner has changed its mapping, and a notifier has set the mark before that change
+ *   was done. The pages stay pinned and mapped, so the user's core is not interrupted.
+ * - Empty, only for a *brief* window: the owner has given the memory back, so a work has unmapped
+ *   and unpinned the pages. That interrupts the user's core. A copy that was under way ends in the
+ *   window's own scratch page.
  *
- * A page is in the caller's page tables only while it is pinned. The pages are entered once, right
- * after the pin (mapping.c). They are unpinned after the work has unmapped them, or after the last
- * mapping has gone. A later fault finds only the window's own scratch page.
+ * Invariant: a page is in the user's page tables only while it is pinned. The pages are entered
+ * once, right after the pin (mapping.c). They are unpinned after the work has unmapped them, or
+ * after the last mapping has gone. No fault and no second mmap can enter them again.
  */
 #include <linux/anon_inodes.h>
 #include <linux/file.h>

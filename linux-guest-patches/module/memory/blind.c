@@ -1,8 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * A window keeps the module loaded, and its user may never close it. So `tacet off --force` puts a
- * blind window in the place of each brief one: a mark that is set, and a scratch page behind it.
- * A blind window needs no code of the module, and Linux frees it with its last mapping.
+ * Ends the windows of running programs, so that `tacet off --force` can remove the module.
+ *
+ * A window (window.c) is a mapping of one of the module's files, so it keeps the module loaded, and
+ * its user may never close it. A plain munmap would crash a program that is in the middle of a
+ * copy. So this file maps a harmless substitute over each brief window, the *blind* window. Its
+ * first page holds a mark that says "ended", and all further pages are one scratch page. The
+ * program sees the mark before its next copy, and lets Linux copy from then on.
+ *
+ * Invariant: a blind window needs no code of the module. Its pages are counted by Linux, and its
+ * file has Linux's own operations. So Linux frees it with its last mapping, also after the module
+ * has gone.
  */
 #include <linux/anon_inodes.h>
 #include <linux/file.h>

@@ -1,8 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Linux frees unmapped pages as soon as its own CPUs have dropped the translations. Linux does
- * not know compute cores as CPUs, so this notifier has them drop the translations, too, and
- * waits until they have done so.
+ * TLB shootdowns for compute cores. A core runs its thread on Linux's own page tables, and caches
+ * their translations. Linux frees an unmapped page as soon as its own CPUs have dropped theirs, and
+ * it does not know compute cores as CPUs. So this notifier joins each of Linux's flushes.
+ *
+ * Invariant: when the notifier returns, no core can use a translation that Linux has removed. A
+ * core that computes is interrupted, and the notifier waits for its answer; with INVLPGB a
+ * broadcast does the same without an interrupt. A core that is idle or halted has no translations,
+ * and serves the request before its thread runs again.
+ *
+ * A thread may just be moving to its core. Its context announces the address space before the core
+ * reads a table, and the notifier looks for announcements after Linux has changed the table. So
+ * either the notifier sees the core, or the core sees the new table.
  */
 #include <linux/idr.h>
 #include <linux/mmu_notifier.h>

@@ -2,7 +2,15 @@
 /*
  * Huge pages for decoupled processes. khugepaged would interrupt a thread that computes, so keep.c
  * turns it away. The thread merges those pages itself when it next opens a file: a thread that does
- * so waits for Linux anyway, and is outside of its inner loop. khugepaged still sets the pace.
+ * so waits for Linux anyway, and is outside of its inner loop.
+ *
+ * khugepaged still sets the pace: it notes each address that it would have merged in the thread's
+ * seat. The thread's context takes the note, and calls MADV_COLLAPSE as the program could.
+ *
+ * Invariant: a merge changes nothing that a program can see, but for a few more resident pages. A
+ * note is only a hint, since the program may have given the memory back meanwhile. So the context
+ * checks the range again, and Linux's own code does the merge under its own locks. No merge begins
+ * while another thread of the process computes on a core.
  */
 #include <linux/mm.h>
 #include <linux/mman.h>

@@ -2,7 +2,15 @@
 /*
  * Linux fills a fresh huge page with zeros on the CPU that handles the fault. So a few service
  * cores would fill the pages of all ranks, one after the other, while the compute cores wait. A
- * probe lets the thread's own core do that work.
+ * hook lets the thread's own core do that work.
+ *
+ * The thread's context is in the middle of Linux's fault handler, and the thread waits for the
+ * answer. The context gives the core the page's address instead, sleeps until the core has written
+ * the zeros, and returns to the fault handler.
+ *
+ * Invariant: the page is all zeros when the hook returns, as after Linux's own function. The
+ * context first marks its thread as away, so no other thread can take the core meanwhile. If the
+ * thread has lost its core already, or is to leave it, Linux's own function runs.
  */
 #include "compat/hook.h"
 #include "core/core.h"

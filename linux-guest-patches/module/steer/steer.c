@@ -1,7 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Keeps Linux's tasks off the quiet CPUs. The scheduler takes such a CPU for an idle core, and would
- * prefer it for each task that wakes or waits. Timers follow their tasks. No affinity changes.
+ * Keeps Linux's tasks off the quiet CPUs, whose siblings run decoupled threads (steer.h). The
+ * scheduler takes such a CPU for an idle core, and would prefer it for each task that wakes or
+ * waits. So hooks correct the scheduler's choice of a CPU. Timers follow their tasks.
+ *
+ * Invariant: steering only chooses among the CPUs that Linux could have chosen. No affinity
+ * changes, so nothing has to be undone at the end of a job. A task that may run only on quiet CPUs
+ * runs there, and when all spare CPUs are full, other work overflows to the quiet ones (spare.c).
+ * So no task starves.
  */
 #include <linux/module.h>
 #include <linux/sched/rt.h>

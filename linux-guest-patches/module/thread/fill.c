@@ -2,6 +2,14 @@
 /*
  * Maps the rest of a small block of fresh memory that a thread has begun to fill. Each page would
  * otherwise cost a message to Linux, and a switch of tasks if the service core has other work.
+ *
+ * The context remembers the last few blocks in which its thread had faults. After enough faults in
+ * one block it asks Linux's own fault handler for the other pages, as if the thread had written to
+ * them.
+ *
+ * Invariant: the program reads the same values as without this file. Only anonymous pages that were
+ * never used are filled, and these hold zeros either way. A userfaultfd could tell the difference,
+ * so a thread that may have one gets no such pages. mincore() and the resident size do show them.
  */
 #include <linux/bitops.h>
 #include <linux/fdtable.h>

@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * Wakes of private futexes that wake nobody. gcc's OpenMP makes one at each barrier. A core answers
- * such a wake itself if its link has the futex's address.
+ * such a wake itself if its link has the futex's address. docs/local-calls.md has the rules of all
+ * local calls.
  *
- * An address stays in a link only while no thread can wait there. Linux's own wake finds the
- * threads that wait already, a look at all threads finds those on their way, and a probe removes
+ * The waker's context adds an address after several of its wakes have woken nobody. Any thread of
+ * the process that begins a wait removes the address.
+ *
+ * Invariant: an address stays in a link only while no thread can wait there. Linux's own wake finds
+ * the threads that wait already, a look at all threads finds those on their way, and a hook removes
  * the address before any later thread reads the futex.
  */
 #include <linux/module.h>
