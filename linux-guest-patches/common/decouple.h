@@ -35,12 +35,16 @@
 #include <uapi/linux/decouple.h>
 
 struct cgroup;
+struct decouple_answers;
 struct file;
 struct kobject;
 struct vm_area_struct;
 
 /* System calls with lower numbers are counted by number. */
 #define DECOUPLE_SYSCALLS	512
+
+/* Milliseconds between two rounds of the monitor, a worker that looks at jobs and answers. */
+#define DECOUPLE_ROUND_MS	100
 
 struct decouple_count {
 	u64 count;
@@ -64,7 +68,7 @@ struct decouple_file {
 	struct cgroup *cgroup;	/* not NULL: the file is a cell; set once */
 	struct list_head cells;
 	bool by_root;		/* its cores are granted beyond the cpusets of their users */
-	struct decouple_job *job;	/* that the file follows (the module's job.c), or NULL */
+	struct decouple_job *job;	/* that the file follows (job.c), or NULL */
 };
 
 struct decouple_core {
@@ -116,6 +120,12 @@ static inline struct decouple_core *decouple_occupied_from(unsigned int number)
 extern wait_queue_head_t decouple_changed;
 
 #include "seat.h"
+
+/* borrow.c */
+bool decouple_lends(struct decouple_core *core, struct task_struct *task);
+void decouple_reclaim(struct decouple_core *core);
+void decouple_borrow(struct task_struct *task, int wanted, struct decouple_file *file,
+		     const struct cpumask *allowed);
 
 /* cell.c */
 struct decouple_file *decouple_cell_of(struct task_struct *task);

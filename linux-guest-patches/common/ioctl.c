@@ -13,7 +13,7 @@
 #include <linux/slab.h>
 #include <linux/uaccess.h>
 #include <uapi/linux/decouple.h>
-#include "decouple.h"
+#include "job.h"
 
 /* Have the parameter in /sys/module/decouple also if the driver is built in. */
 #ifndef MODULE
@@ -271,7 +271,7 @@ static long detach(struct decouple_file *file, struct decouple_detach __user *us
 
 	if (copy_from_user(&request, user, sizeof(request)))
 		return -EFAULT;
-	if (request.flags & ~DECOUPLE_DETACH_FLAGS || request.reserved)
+	if (request.flags & ~DECOUPLE_HAND_OVER || request.reserved)
 		return -EINVAL;
 
 	task = find_thread(request.pid, request.tid);
@@ -495,6 +495,10 @@ static long decouple_ioctl(struct file *filp, unsigned int cmd,
 	case DECOUPLE_GIVE_BACK:
 		decouple_give_back();
 		return 0;
+	case DECOUPLE_FOLLOW:
+		return decouple_follow(file);
+	case DECOUPLE_JOB:
+		return decouple_job_state(file, user);
 	default:
 		return decouple_own_ioctl(file, cmd, user);
 	}

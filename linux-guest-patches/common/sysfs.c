@@ -13,7 +13,7 @@
 #include <linux/sched.h>
 #include <linux/sysfs.h>
 #include <linux/uidgid.h>
-#include "decouple.h"
+#include "answers.h"
 
 /* The folder's name has the core's number. A search would touch the entries of all cores. */
 static struct decouple_core *core_of(struct kobject *kobj)
@@ -252,7 +252,25 @@ static ssize_t interruptions_show(struct kobject *kobj, struct kobj_attribute *a
 	return may_read_counters(core) ? decouple_show_interruptions(core->seats, buf) : 0;
 }
 
+static ssize_t lends_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
+{
+	unsigned long flags;
+	bool lends;
+
+	decouple_lock_table(flags);
+	lends = decouple_lends(core_of(kobj), current);
+	decouple_unlock_table(flags);
+	return sysfs_emit(buf, "%d\n", lends);
+}
+
+static ssize_t local_checks_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
+{
+	return decouple_show_checks(buf);
+}
+
 READ_ONLY(interruptions);
+READ_ONLY(lends);
+READ_ONLY(local_checks);
 
 #ifdef MODULE
 static ssize_t sibling_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
@@ -260,16 +278,6 @@ static ssize_t sibling_show(struct kobject *kobj, struct kobj_attribute *attr, c
 	struct decouple_core *core = core_of(kobj);
 
 	return may_read_counters(core) ? decouple_show_sibling(core->number, buf) : 0;
-}
-
-static ssize_t lends_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
-{
-	bool lends;
-
-	spin_lock(&decouple_lock);
-	lends = decouple_lends(core_of(kobj), current);
-	spin_unlock(&decouple_lock);
-	return sysfs_emit(buf, "%d\n", lends);
 }
 
 static ssize_t layout_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
@@ -287,27 +295,20 @@ static ssize_t steady_jobs_show(struct kobject *kobj, struct kobj_attribute *att
 	return decouple_show_steady_jobs(buf);
 }
 
-static ssize_t local_checks_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
-{
-	return decouple_show_checks(buf);
-}
-
 COUNTER(linger_rounds, READ_ONCE(core->seats->linger_rounds))
 
-READ_ONLY(local_checks);
 READ_ONLY(linger_rounds);
 READ_ONLY(steady_jobs);
 READ_ONLY(sibling);
-READ_ONLY(lends);
 READ_ONLY(layout);
 READ_ONLY(contexts);
 #endif
 
 static struct attribute *core_attributes[] = {
 	&interruptions_attribute.attr,
+	&lends_attribute.attr,
 #ifdef MODULE
 	&sibling_attribute.attr,
-	&lends_attribute.attr,
 	&linger_rounds_attribute.attr,
 #endif
 	&state_attribute.attr,
@@ -393,8 +394,8 @@ static struct attribute *root_attributes[] = {
 	&layout_attribute.attr,
 	&contexts_attribute.attr,
 	&steady_jobs_attribute.attr,
-	&local_checks_attribute.attr,
 #endif
+	&local_checks_attribute.attr,
 	&cores_attribute.attr,
 	&service_cores_attribute.attr,
 	&dma_confined_attribute.attr,

@@ -196,13 +196,13 @@ static bool has_all_compute_cores(struct task_struct *task)
 /* Linux admits a thread to SCHED_DEADLINE only with all CPUs, so such a thread gets them back. */
 static long set_policy(const struct pt_regs *regs)
 {
-	struct sched_attr __user *wish = (void __user *)regs->si;
+	struct sched_attr __user *wanted = (void __user *)regs->si;
 	long err = call_wrapped(set_policy)(regs);
 	struct task_struct *task;
 	cpumask_var_t all;
 	u32 policy;
 
-	if (err != -EPERM || get_user(policy, &wish->sched_policy) || policy != SCHED_DEADLINE ||
+	if (err != -EPERM || get_user(policy, &wanted->sched_policy) || policy != SCHED_DEADLINE ||
 	    !capable(CAP_SYS_NICE))
 		return err;
 	task = decouple_get_thread(regs->di);

@@ -21,7 +21,6 @@ void decouple_events_exit(void);
 
 /* monitor.c */
 int decouple_monitor_init(void);
-void decouple_monitor(void);
 void decouple_monitor_exit(void);
 
 #endif /* __DECOUPLE_MAIN_H */

@@ -143,14 +143,8 @@ long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd, void __use
 	switch (cmd) {
 	case DECOUPLE_SURVEY:
 		return decouple_survey(file, user);
-	case DECOUPLE_FOLLOW:
-		err = decouple_follow(file);
-		decouple_monitor();
-		return err;
 	case DECOUPLE_PREPARE:
 		return decouple_prepare_job();
-	case DECOUPLE_JOB:
-		return decouple_job_state(file, user);
 	case DECOUPLE_COSTS:
 		return decouple_job_costs(file, user);
 	case DECOUPLE_TEAM:

@@ -9,6 +9,7 @@
 #include <linux/errno.h>
 #include <linux/math64.h>
 #include <linux/sched/signal.h>
+#include <asm/syscall.h>
 #include <asm/tsc.h>
 #include <mk_abi.h>
 #include "compat/hidden.h"
@@ -28,9 +29,6 @@
  */
 #define DECOUPLE_IN_LINUX	0	/* the thread needs decouple_lock to get onto the core */
 #define DECOUPLE_AWAY		-1	/* the thread runs on the core */
-
-/* Milliseconds between two rounds of monitor.c. */
-#define DECOUPLE_ROUND_MS	100
 
 /* The reasons for which Linux disturbs a thread that has not asked for it. */
 enum decouple_cause {
@@ -176,7 +174,6 @@ static inline void decouple_count_interruption(struct decouple_seat *seat,
 	atomic64_inc(&seat->interruptions[cause]);
 }
 
-#define DECOUPLE_DETACH_FLAGS	DECOUPLE_HAND_OVER
 #define DECOUPLE_ATTACH_FLAGS	DECOUPLE_ALL_CALLS
 
 static inline u64 mk_ticks_to_ns(u64 ticks)
@@ -209,6 +206,9 @@ void decouple_end_job(struct decouple_file *file);
 void decouple_note_detach(struct task_struct *task, u32 flags);
 long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd, void __user *user);
 
+/* monitor.c */
+void decouple_monitor(void);
+
 /* core/ */
 const char *decouple_layout(void);
 
@@ -220,15 +220,14 @@ const char *decouple_trust(void);
 void decouple_allowed_cores(struct task_struct *task, struct cpumask *allowed);
 unsigned int decouple_fit(struct decouple_core *core, struct task_struct *task);
 void decouple_give_back(void);
-bool decouple_lends(struct decouple_core *core, struct task_struct *task);
+void decouple_give_back_for_count(void);
 
 /* team/ */
-void decouple_reclaim(struct decouple_core *core);
-void decouple_borrow(struct task_struct *task, int wanted, struct decouple_file *file,
-		     const struct cpumask *allowed);
+void decouple_displace(struct task_struct *task, struct decouple_seat *seat, bool lends);
 
 /* usage/ */
-bool decouple_is_colleague(struct task_struct *task, struct decouple_file *file);
+u64 decouple_delay_ns(int core);
+void decouple_add_costs(struct decouple_costs *costs, int core);
 ssize_t decouple_show_steady_jobs(char *buf);
 
 /* steer/ */
@@ -242,7 +241,21 @@ int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 cla
 void decouple_take_away(struct task_struct *task);
 void decouple_drop_contexts(struct task_struct *task);
 ssize_t decouple_show_contexts(char *buf);
-ssize_t decouple_show_checks(char *buf);
+void decouple_withdraw_clock(struct decouple_answers *a);
+
+/* Linux's own handler executes the system call in @regs. */
+static inline long decouple_execute_call(struct pt_regs *regs)
+{
+	return call_hidden(x64_sys_call)(regs, regs->orig_ax);
+}
+
+/* current does @work before it returns to user mode, or ends. */
+#define decouple_add_work(work)	call_hidden(task_work_add)(current, work, TWA_NONE)
+
+/* Nothing to do: the answers are a part of the core's link, which lasts as long as the module. */
+static inline void decouple_put_shared_answers(struct mk_answers *shared)
+{
+}
 
 /* Nothing to do: the core reads Linux's own page tables. */
 static inline void mk_note_fault(struct mm_struct *mm, unsigned long address, unsigned int pages)

@@ -101,7 +101,7 @@ static bool is_in_need(void)
  * True if the process itself asked for the change by a system call. Reclaim that runs in the
  * process because it needs memory (PF_MEMALLOC) does not count.
  */
-static bool is_own_wish(struct mm_struct *mm)
+static bool is_own_request(struct mm_struct *mm)
 {
 	return current->mm == mm && !(current->flags & PF_MEMALLOC);
 }
@@ -132,7 +132,7 @@ static void *page_wanted(const struct pt_regs *regs, bool is_optional)
 	struct mm_struct *mm = ((struct vm_area_struct *)regs->si)->vm_mm;
 	struct decouple_seat *seat = live_seat(mm);
 
-	if (!seat || is_own_wish(mm) || is_lost((struct folio *)regs->di))
+	if (!seat || is_own_request(mm) || is_lost((struct folio *)regs->di))
 		return NULL;
 	if (is_optional && !(regs->cx & TTU_RMAP_LOCKED) && !is_in_need())
 		return return_zero;
@@ -165,7 +165,7 @@ static void *huge_page_wanted(struct decouple_hook *hook, const struct pt_regs *
 	struct vm_area_struct *vma = (struct vm_area_struct *)regs->si;
 	struct decouple_seat *seat = live_seat(vma->vm_mm);
 
-	if (!seat || is_own_wish(vma->vm_mm))
+	if (!seat || is_own_request(vma->vm_mm))
 		return NULL;
 	decouple_merge_later(seat, vma, regs->di == (unsigned long)vma->vm_mm ? regs->dx : regs->di);
 	return return_zero;

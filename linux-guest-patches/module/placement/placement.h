@@ -70,7 +70,6 @@ void decouple_pool_exit(void);
 void decouple_obey_smt(void);
 int decouple_take_siblings(void);
 int decouple_take_cpu(unsigned int cpu, struct task_struct *task);
-void decouple_give_back_for_count(void);
 void decouple_give_back_soon(void);
 unsigned int decouple_close_pool(bool for_good);
 void decouple_give_all_back(void);

@@ -164,7 +164,7 @@ void decouple_note_seated(struct decouple_seat *seat)
 	/* The team's further cores are claimed as this one was. */
 	team->reservation = seat->core->reserved ?: team->reservation;
 	team->all_calls = seat->all_calls;
-	if (team->wish.flags & DECOUPLE_TEAM_NEW)
+	if (team->request.flags & DECOUPLE_TEAM_NEW)
 		seat->rebound = true;
 }
 
@@ -203,7 +203,7 @@ void decouple_stop_waiting(struct task_struct *task)
 	spin_lock(&decouple_lock);
 	team = team_of(task->signal);
 	if (team && !same_thread_group(task, current))
-		team->wish.flags &= ~DECOUPLE_TEAM_NEW;
+		team->request.flags &= ~DECOUPLE_TEAM_NEW;
 	while (team && !list_empty(&team->waiting))
 		list_del_init(team->waiting.next);
 	member = decouple_member_of(task);

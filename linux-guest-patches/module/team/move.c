@@ -44,7 +44,7 @@ static void find_fitting_cores(struct team *team, struct team_member *member)
 
 	lockdep_assert_held(&team->moving);
 	cpumask_clear(own);
-	for (i = 0; i < team->wish.count; i++)
+	for (i = 0; i < team->request.count; i++)
 		__cpumask_set_cpu(team->cores[i], own);
 	if (team->first_core >= 0)
 		__cpumask_set_cpu(team->first_core, own);
@@ -57,7 +57,7 @@ static void find_fitting_cores(struct team *team, struct team_member *member)
 	cpumask_clear(&team->fitting);
 	for_each_decouple_core(core) {
 		is_own = cpumask_test_cpu(core->number, own);
-		if (core->service || (!is_own && team->wish.flags & DECOUPLE_TEAM_STAY))
+		if (core->service || (!is_own && team->request.flags & DECOUPLE_TEAM_STAY))
 			continue;
 		if (is_in(&team->mask, core->number) || (is_own && is_unchanged))
 			__cpumask_set_cpu(core->number, &team->fitting);
@@ -77,7 +77,7 @@ static bool load_candidates(struct team *team, struct task_struct *task)
 	unsigned int core;
 
 	cpumask_clear(&team->candidates);
-	if (count_seated(team) >= team->wish.limit)
+	if (count_seated(team) >= team->request.limit)
 		return false;
 	for_each_cpu(core, &team->fitting)
 		if (is_open(team, task, core))
@@ -92,7 +92,7 @@ static int best_candidate(struct team *team, int home)
 
 	if (home >= 0 && cpumask_test_cpu(home, &team->candidates))
 		return home;
-	for (i = 0; i < team->wish.count; i++)
+	for (i = 0; i < team->request.count; i++)
 		if (cpumask_test_cpu(team->cores[i], &team->candidates))
 			return team->cores[i];
 	return DECOUPLE_CORE_ANY;
@@ -211,7 +211,7 @@ static void take_free_core(struct team *team, struct task_struct *task)
 static void unseat(struct team *team, struct team_member *member)
 {
 	/* The limit must let the member return, even if the program has decoupled more threads. */
-	team->wish.limit = max(team->wish.limit, count_seated(team));
+	team->request.limit = max(team->request.limit, count_seated(team));
 	list_move(&member->waiting, &team->waiting);
 	member->lent_core = -1;
 }
@@ -232,7 +232,7 @@ static struct decouple_seat *find_borrower(struct team *team, struct team_member
 {
 	struct decouple_seat *seat;
 
-	if (!member || member->lent_core < 0 || count_seated(team) >= team->wish.limit ||
+	if (!member || member->lent_core < 0 || count_seated(team) >= team->request.limit ||
 	    !cpumask_test_cpu(member->lent_core, &team->fitting))
 		return NULL;
 	seat = decouple_cores[member->lent_core].seats;
@@ -350,7 +350,7 @@ bool decouple_follow_mask(struct team *team, struct task_struct *task)
 	spin_unlock(&decouple_lock);
 	if (vacated >= 0)
 		decouple_bring_back(task);
-	if (team->wish.limit)
+	if (team->request.limit)
 		seat_one(team, task, vacated);
 	return vacated >= 0;
 }
@@ -366,7 +366,7 @@ void decouple_seat_waiting(struct team *team, unsigned int most)
 	list_for_each_entry(member, &team->waiting, waiting)
 		if (++count == most)
 			break;
-	while (count-- && team->wish.limit && !list_empty(&team->waiting)) {
+	while (count-- && team->request.limit && !list_empty(&team->waiting)) {
 		member = list_first_entry(&team->waiting, struct team_member, waiting);
 		list_move_tail(&member->waiting, &team->waiting);
 		task = get_task_struct(member->task);
@@ -413,70 +413,4 @@ void decouple_displace(struct task_struct *task, struct decouple_seat *seat, boo
 	}
 	spin_unlock(&decouple_lock);
 	decouple_put_team(team);
-}
-
-/* The core that must be lent before @task can have one, or NULL. */
-static struct decouple_core *find_lender(struct task_struct *task, int wanted,
-					 struct decouple_file *file, const struct cpumask *allowed)
-{
-	struct decouple_core *core, *found = NULL;
-
-	for_each_decouple_core(core) {
-		if (core->service || (wanted >= 0 && core->number != wanted) ||
-		    !cpumask_test_cpu(core->number, allowed) ||
-		    decouple_reserved_for_others(core, task, file))
-			continue;
-		if (!core->taken)
-			return NULL;
-		if (decouple_lends(core, task))
-			found = core;
-	}
-	return found;
-}
-
-/*
- * Brings the thread of @core back to Linux if it has outlived its command. The thread does not
- * take that core back: its job's watcher looks for a free one.
- */
-void decouple_reclaim(struct decouple_core *core)
-{
-	struct task_struct *task;
-
-	spin_lock(&decouple_lock);
-	task = decouple_occupant(core);
-	if (task && decouple_has_outlived(task) && !decouple_cell_of(task))
-		get_task_struct(task);
-	else
-		task = NULL;
-	spin_unlock(&decouple_lock);
-	if (task) {
-		decouple_bring_back(task);
-		put_task_struct(task);
-	}
-}
-
-/**
- * decouple_borrow() - to call before a claim: a thread that lends its core gives way if necessary
- * @task: the thread that wants a core
- * @wanted: the core, or DECOUPLE_CORE_ANY
- * @file: as for decouple_claim()
- * @allowed: as for decouple_claim()
- */
-void decouple_borrow(struct task_struct *task, int wanted, struct decouple_file *file,
-		     const struct cpumask *allowed)
-{
-	struct task_struct *lender;
-	struct decouple_core *core;
-
-	spin_lock(&decouple_lock);
-	core = decouple_seat_of(task) ? NULL : find_lender(task, wanted, file, allowed);
-	lender = core ? get_task_struct(core->seats->task) : NULL;
-	spin_unlock(&decouple_lock);
-	if (lender) {
-		if (decouple_is_halted(lender))
-			decouple_displace(lender, core->seats, true);
-		else
-			decouple_reclaim(core);
-		put_task_struct(lender);
-	}
 }

@@ -16,7 +16,7 @@
 static bool retry_soon(struct team *team)
 {
 	lockdep_assert_held(&decouple_lock);
-	if (!team->wish.limit || list_empty(&team->waiting))
+	if (!team->request.limit || list_empty(&team->waiting))
 		return false;
 	if (!work_pending(&team->retry) && try_module_get(THIS_MODULE)) {
 		refcount_inc(&team->users);
@@ -44,15 +44,16 @@ bool decouple_review_teams(void)
 	return retry_all_but(NULL);
 }
 
-static u32 *read_cores(const struct decouple_team *wish)
+static u32 *read_cores(const struct decouple_team *request)
 {
 	unsigned int i;
 	u32 *cores;
 
-	if (wish->count > nr_cpu_ids)
+	if (request->count > nr_cpu_ids)
 		return ERR_PTR(-EINVAL);
-	cores = memdup_user(u64_to_user_ptr(wish->cores), array_size(wish->count, sizeof(*cores)));
-	for (i = 0; !IS_ERR(cores) && i < wish->count; i++) {
+	cores = memdup_user(u64_to_user_ptr(request->cores),
+			    array_size(request->count, sizeof(*cores)));
+	for (i = 0; !IS_ERR(cores) && i < request->count; i++) {
 		if (cores[i] >= nr_cpu_ids) {
 			kfree(cores);
 			return ERR_PTR(-ENODEV);
@@ -63,15 +64,15 @@ static u32 *read_cores(const struct decouple_team *wish)
 
 long decouple_set_team(struct decouple_team __user *user)
 {
-	struct decouple_team wish;
+	struct decouple_team request;
 	struct team *team;
 	u32 *cores;
 
-	if (copy_from_user(&wish, user, sizeof(wish)))
+	if (copy_from_user(&request, user, sizeof(request)))
 		return -EFAULT;
-	if (wish.flags & ~(DECOUPLE_TEAM_NEW | DECOUPLE_TEAM_STAY))
+	if (request.flags & ~(DECOUPLE_TEAM_NEW | DECOUPLE_TEAM_STAY))
 		return -EINVAL;
-	cores = read_cores(&wish);
+	cores = read_cores(&request);
 	if (IS_ERR(cores))
 		return PTR_ERR(cores);
 	team = decouple_make_team(current, decouple_retry);
@@ -79,9 +80,9 @@ long decouple_set_team(struct decouple_team __user *user)
 		mutex_lock(&team->moving);
 		swap(team->cores, cores);
 		spin_lock(&decouple_lock);
-		if (!team->wish.limit)
+		if (!team->request.limit)
 			decouple_note_beginning(team, current);
-		team->wish = wish;
+		team->request = request;
 		decouple_enrol(team, current);
 		spin_unlock(&decouple_lock);
 		decouple_seat_waiting(team, nr_cpu_ids);
@@ -110,7 +111,7 @@ static bool has_ended_tour(struct team *team, struct task_struct *task)
 	decouple_affinity_of(task, &team->scratch);
 	team->visits = cpumask_weight(&team->scratch) == 1 ? visits + 1 : 0;
 	return visits > 1 && !team->visits &&
-	       team->wish.limit && !(team->wish.flags & DECOUPLE_TEAM_STAY);
+	       team->request.limit && !(team->request.flags & DECOUPLE_TEAM_STAY);
 }
 
 /* Moves @task, and drops the reference to its @team, which may be NULL. */
@@ -171,10 +172,10 @@ void decouple_join_team(struct task_struct *child)
 	if (!team)
 		return;
 	spin_lock(&decouple_lock);
-	if (team->wish.flags & DECOUPLE_TEAM_NEW && !starts_helper(team->wish.helper))
+	if (team->request.flags & DECOUPLE_TEAM_NEW && !starts_helper(team->request.helper))
 		member = decouple_enrol(team, child);
 	if (member && !decouple_seat_of(child)) {
-		member->is_early = !team->wish.limit;
+		member->is_early = !team->request.limit;
 		list_add_tail(&member->waiting, &team->waiting);
 		if (!member->is_early)
 			await_arrival(child);

@@ -26,8 +26,8 @@ struct team {
 	struct work_struct retry;
 
 	struct mutex moving;		/* guards the fields below */
-	struct decouple_team wish;	/* changes need decouple_lock, which alone can raise limit */
-	u32 *cores;			/* the list of the wish */
+	struct decouple_team request;	/* changes need decouple_lock, which alone raises limit */
+	u32 *cores;			/* the list of the request */
 	struct cpumask first_mask;	/* the affinity with which the team has begun */
 	int first_core;			/* of the thread that had this affinity, or -1 */
 	unsigned int visits;		/* the number of masks of one CPU since the last wider mask */
@@ -62,7 +62,6 @@ void decouple_end_teams(struct signal_struct *process);
 
 /* move.c */
 void decouple_retry(struct work_struct *work);
-void decouple_displace(struct task_struct *task, struct decouple_seat *seat, bool lends);
 bool decouple_follow_mask(struct team *team, struct task_struct *task);
 void decouple_seat_waiting(struct team *team, unsigned int most);
 

@@ -26,13 +26,8 @@
 #define shift_stack(tsc)	((void)(tsc))
 #endif
 
-/*
- * The ways of a call. A call that the table lacks is PLAIN: it ends the thread's sets of polled
- * descriptors (poll.c), and Linux's function for system calls executes it. So a new call of Linux is
- * safe. The calls from HARMLESS on keep the sets: they neither close a descriptor, nor change the
- * rules by which a file is ready.
- */
-enum way { PLAIN, NATIVE, USERFAULT, OPEN, HARMLESS, PROTECT, FUTEX, POLL, TIME };
+/* The ways of a call. A call that the table lacks is PLAIN: Linux's own handler executes it. */
+enum way { PLAIN, NATIVE, USERFAULT, OPEN, PROTECT, FUTEX, POLL, TIME };
 
 static const u8 ways[DECOUPLE_SYSCALLS] = {
 	/* These replace or copy the whole context. */
@@ -72,26 +67,6 @@ static const u8 ways[DECOUPLE_SYSCALLS] = {
 	[__NR_clock_gettime]	= TIME,
 	[__NR_getrusage]	= TIME,
 	[__NR_times]		= TIME,
-	/* The calls that parallel programs make between their polls. */
-	[__NR_read]		= HARMLESS,
-	[__NR_readv]		= HARMLESS,
-	[__NR_pread64]		= HARMLESS,
-	[__NR_recvfrom]		= HARMLESS,
-	[__NR_recvmsg]		= HARMLESS,
-	[__NR_write]		= HARMLESS,
-	[__NR_writev]		= HARMLESS,
-	[__NR_pwrite64]		= HARMLESS,
-	[__NR_sendto]		= HARMLESS,
-	[__NR_sendmsg]		= HARMLESS,
-	[__NR_lseek]		= HARMLESS,
-	[__NR_fstat]		= HARMLESS,
-	[__NR_newfstatat]	= HARMLESS,
-	[__NR_brk]		= HARMLESS,
-	[__NR_munmap]		= HARMLESS,
-	[__NR_madvise]		= HARMLESS,
-	[__NR_process_vm_readv]	= HARMLESS,
-	[__NR_process_vm_writev] = HARMLESS,
-	[__NR_rt_sigprocmask]	= HARMLESS,
 };
 
 /* Ends the sleep of @task in a call, as a stop and a continuation do. Linux restarts most calls. */
@@ -149,7 +124,8 @@ static __always_inline void execute(struct decouple_thread *t, struct pt_regs *r
 		regs->ax = decouple_futex(t, regs);
 		break;
 	case POLL:
-		regs->ax = decouple_poll(t, regs);
+		regs->ax = decouple_answers_of(t) ? decouple_poll(t->answers, regs) :
+						    decouple_execute_call(regs);
 		break;
 	case TIME:
 		regs->ax = decouple_read_time(t, regs);
@@ -206,8 +182,8 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 		return false;
 	number = array_index_nospec(number, NR_syscalls);
 	way = ways[number];
-	if (t->answers && way < HARMLESS && !t->noted)
-		decouple_end_polls(t->answers);
+	if (t->answers && !t->noted)
+		decouple_before_call(t->answers, number);
 	if (unlikely(way != PLAIN) && !prepare(t, regs, way))
 		return false;
 	if (!has_hidden(x64_sys_call) || must_halt() || regs->flags & X86_EFLAGS_TF)

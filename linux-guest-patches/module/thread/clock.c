@@ -17,7 +17,7 @@
 #include <linux/sched/signal.h>
 #include <asm/unistd.h>
 #include "compat/wrapper.h"
-#include "answers.h"
+#include "thread.h"
 
 static bool local_clock = true;
 module_param(local_clock, bool, 0644);
@@ -114,7 +114,7 @@ long decouple_read_time(struct decouple_thread *t, struct pt_regs *regs)
 	long result;
 
 	decouple_settle_clock(t);
-	result = call_hidden(x64_sys_call)(regs, regs->orig_ax);
+	result = decouple_execute_call(regs);
 	if (!result && regs->orig_ax == __NR_clock_gettime &&
 	    (clockid_t)regs->di == CLOCK_PROCESS_CPUTIME_ID && READ_ONCE(local_clock) &&
 	    is_wrapped(sum_times) && decouple_answers_of(t))

@@ -3,7 +3,7 @@
  * A context that lingers keeps its CPU, and waits there by MWAIT. It takes nothing from the CPU's
  * sibling, and the next trap needs neither an interrupt nor the scheduler.
  *
- * But the CPU keeps its tick. So a context lingers until the first interrupt after twice the
+ * But the CPU keeps its timer tick. So a context lingers until the first interrupt after twice the
  * pauses that its thread has lately made between traps, and then sleeps.
  *
  * Invariant: a context is in MWAIT only while no other task can run on its CPU. The scheduler does
@@ -22,7 +22,7 @@
 #include "steer/steer.h"
 #include "thread.h"
 
-/* The ticks of a longer pause would take more time from the thread than a wake does. */
+/* The timer interrupts of a longer pause would take more time from the thread than a wake does. */
 #define LONGEST_PAUSE_MS	125
 
 static bool lingering = true;
@@ -63,17 +63,17 @@ void decouple_review_lingering(struct decouple_thread *t)
 			!decouple_has_events(current);
 }
 
-/* The thread has computed for so many ticks of the TSC. One long pause does not make a habit. */
-void decouple_note_pause(struct decouple_thread *t, u64 ticks)
+/* The thread has computed for so many cycles. The timeout grows only after two long pauses. */
+void decouple_note_pause(struct decouple_thread *t, u64 cycles)
 {
-	if (ticks > (u64)LONGEST_PAUSE_MS * tsc_khz) {
+	if (cycles > (u64)LONGEST_PAUSE_MS * tsc_khz) {
 		t->linger_timeout = 0;
 		t->long_pause = 0;
 		return;
 	}
 	t->linger_timeout = max(t->linger_timeout - t->linger_timeout / 8,
-				2 * min(ticks, t->long_pause));
-	t->long_pause = max(t->long_pause - t->long_pause / 8, ticks);
+				2 * min(cycles, t->long_pause));
+	t->long_pause = max(t->long_pause - t->long_pause / 8, cycles);
 }
 
 /* The scheduler has put @task into the queue of a CPU, and holds the lock of that queue. */

@@ -66,6 +66,44 @@ void decouple_choose_local_calls(struct decouple_thread *t)
 		forward_all(seat);
 }
 
+/* The answers of current. NULL if the thread has an observer, or if memory is short. */
+struct decouple_answers *decouple_answers_of(struct decouple_thread *t)
+{
+	if (!t->answers && decouple_local_calls &&
+	    test_bit(__NR_getpid, (unsigned long *)t->seat->frame->local.numbers))
+		t->answers = decouple_new_answers(t->seat, &t->seat->link->answers);
+	return t->answers;
+}
+
+/* To call before current runs on its core, when no other thread can take that core away. */
+void decouple_offer_answers(struct decouple_answers *a)
+{
+	if (a->idle_set >= 0)
+		decouple_offer_poll(a);
+	if (a->wants_clock)
+		decouple_offer_clock(a);
+}
+
+/* To call when current has trapped at @tsc, before another thread can take its core. */
+void decouple_recall_answers(struct decouple_answers *a, u64 tsc)
+{
+	/* Pairs with the last store of decouple_withdraw_clock(). */
+	if (smp_load_acquire(&a->core_has_clock))
+		decouple_stop_clock(a, tsc);
+}
+
+/* To call when current leaves decouple_run(). */
+void decouple_end_answers(struct decouple_thread *t)
+{
+	struct decouple_answers *a = t->answers;
+
+	if (!a)
+		return;
+	decouple_settle_clock(t);
+	decouple_free_answers(a);
+	t->answers = NULL;
+}
+
 /* Ends the local calls of all threads that have got an observer while they were on their cores. */
 void decouple_review_local_calls(void)
 {

@@ -172,29 +172,36 @@ static __always_inline void sleep_until_trap(struct decouple_thread *t, u64 *cou
 	decouple_review_lingering(t);
 }
 
-/* The core has got the frame at @begin. */
+/*
+ * Waits for the next trap. The core has got the frame at @begin. A sleep and its wake cost the
+ * thread microseconds, so the context first tries the one cheaper way that harms no other task.
+ */
 static __always_inline void await_trap(struct decouple_thread *t, struct pt_regs *regs, u64 begin)
 {
 	struct mk_decoupled_frame *frame = t->seat->frame;
 	u64 counted = begin, waited = waited_ns();
-	u8 *habit = NULL;
+	u8 *predictor = NULL;
 
 	if (unlikely((s64)(begin - t->turn_review) > 0) && decouple_give_way(t, regs, begin)) {
+		/* The turn of this context was over, and it has slept for another context. */
 		count_time(t, &t->uncharged, decouple_has_trapped(frame) ? frame->trap_tsc : rdtsc(),
 			   &counted);
 		counted = rdtsc();
 		waited = waited_ns();
 	} else if (!decouple_on_siblings && !single_task_running() && READ_ONCE(spin_us)) {
-		habit = decouple_habit_after(t, regs);
-		if (decouple_await_quick_trap(t, habit, begin)) {
+		/* Other tasks want this service core, so only a quick trap is worth a wait. */
+		predictor = decouple_predictor_after(t, regs);
+		if (decouple_await_quick_trap(t, predictor, begin)) {
 			count_time(t, &t->polled, frame->trap_tsc, &counted);
 			count_preemption(t, waited);
 			goto trapped;
 		}
 	} else if (!(decouple_on_siblings && t->may_linger) && spin(frame, begin)) {
+		/* No other task has wanted this CPU, and the trap has come during the polling. */
 		count_time(t, &t->polled, frame->trap_tsc, &counted);
 		return count_preemption(t, waited);
 	} else if (t->may_linger) {
+		/* The context keeps its CPU, and halts it by MWAIT until the trap (linger.c). */
 		if (!decouple_on_siblings)
 			count_time(t, &t->polled, rdtsc(), &counted);
 		if (decouple_linger(t, begin)) {
@@ -206,8 +213,8 @@ static __always_inline void await_trap(struct decouple_thread *t, struct pt_regs
 	count_preemption(t, waited);
 	sleep_until_trap(t, &counted);
 trapped:
-	if (habit)
-		decouple_note_habit(habit, mk_ticks_between(begin, frame->trap_tsc));
+	if (predictor)
+		decouple_train_predictor(predictor, mk_ticks_between(begin, frame->trap_tsc));
 	if ((s64)(frame->trap_tsc - begin) >= CHARGED_TOGETHER)
 		decouple_note_pause(t, frame->trap_tsc - begin);
 }

@@ -19,7 +19,7 @@
 #include <linux/task_work.h>
 #include <linux/user-return-notifier.h>
 #include <asm/pkru.h>
-#include "decouple.h"
+#include "answers.h"
 
 /* The reason why a thread has stopped, as its frame tells it. */
 struct decouple_trap {
@@ -89,7 +89,7 @@ struct decouple_thread {
 	bool is_checked;		/* the core forwards its local calls, too (check.c) */
 	u64 noted;			/* the core's result for the present call; or 0 */
 	bool may_linger;
-	u64 long_pause, linger_timeout;	/* ticks between two traps lately, and for lingering */
+	u64 long_pause, linger_timeout;	/* cycles between two traps lately, and for lingering */
 	u64 turn_began, turn_review;	/* TSC */
 	long reviewed_call;		/* the thread's call at the last review of its turn */
 	u8 slow_returns[32];		/* for each kind of trap; see turn.c */
@@ -132,41 +132,27 @@ static inline bool decouple_has_trapped(struct mk_decoupled_frame *frame)
 
 /* linger.c */
 void decouple_review_lingering(struct decouple_thread *t);
-void decouple_note_pause(struct decouple_thread *t, u64 ticks);
+void decouple_note_pause(struct decouple_thread *t, u64 cycles);
 bool decouple_linger(struct decouple_thread *t, u64 begin);
 void decouple_note_wakeup(struct task_struct *task);
 
 /* turn.c */
 void decouple_begin_turn(struct decouple_thread *t, u64 now);
 bool decouple_give_way(struct decouple_thread *t, const struct pt_regs *regs, u64 now);
-u8 *decouple_habit_after(struct decouple_thread *t, const struct pt_regs *regs);
-bool decouple_await_quick_trap(struct decouple_thread *t, const u8 *habit, u64 begin);
-void decouple_note_habit(u8 *habit, u64 ticks);
-
-/* answers.c */
-void decouple_offer_answers(struct decouple_answers *a);
-void decouple_recall_answers(struct decouple_answers *a, u64 tsc);
-void decouple_end_answers(struct decouple_thread *t);
-void decouple_review_answers(void);
-
-/* poll.c */
-long decouple_poll(struct decouple_thread *t, struct pt_regs *regs);
-void decouple_end_polls(struct decouple_answers *a);
+u8 *decouple_predictor_after(struct decouple_thread *t, const struct pt_regs *regs);
+bool decouple_await_quick_trap(struct decouple_thread *t, const u8 *predictor, u64 begin);
+void decouple_train_predictor(u8 *predictor, u64 ticks);
 
 /* clock.c */
 void decouple_clock_init(void);
 long decouple_read_time(struct decouple_thread *t, struct pt_regs *regs);
+void decouple_offer_clock(struct decouple_answers *a);
+void decouple_stop_clock(struct decouple_answers *a, u64 tsc);
+void decouple_settle_clock(struct decouple_thread *t);
+bool decouple_has_missed_time(struct decouple_answers *a);
 
 /* check.c */
-extern bool decouple_checks_calls;
 long decouple_check_call(struct decouple_thread *t, struct pt_regs *regs);
-
-/* peers.c */
-extern bool decouple_sees_peers;
-void decouple_note_peer(struct task_struct *next);
-void decouple_lose_sight_of_peers(void);
-void decouple_peers_init(void);
-void decouple_peers_exit(void);
 
 /* answer.c */
 bool decouple_answer(struct decouple_thread *t, struct pt_regs *regs);
@@ -243,6 +229,10 @@ void decouple_futex_exit(void);
 
 /* local.c */
 void decouple_choose_local_calls(struct decouple_thread *t);
+struct decouple_answers *decouple_answers_of(struct decouple_thread *t);
+void decouple_offer_answers(struct decouple_answers *a);
+void decouple_recall_answers(struct decouple_answers *a, u64 tsc);
+void decouple_end_answers(struct decouple_thread *t);
 void decouple_review_local_calls(void);
 extern bool decouple_sees_filters, decouple_local_calls;
 

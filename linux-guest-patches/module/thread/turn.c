@@ -5,11 +5,12 @@
  * A rank that polls would so keep the CPU from the rank that it waits for.
  *
  * Within its turn a context waits on the CPU only for a trap that it expects sooner than a sleep
- * and a wake would take. The thread's habit after the same kind of trap decides.
+ * and a wake would take. A predictor for each kind of trap decides: a saturating counter, as
+ * processors use for branches.
  */
 #include <linux/hrtimer.h>
 #include <linux/sched/stat.h>
-#include "answers.h"
+#include "thread.h"
 
 /* The turn of a thread that repeats a call without a result, and the turn of any other thread. */
 #define POLLING_TURN_US	25
@@ -18,7 +19,7 @@
 #define PAUSE_US	50
 /* The time that a sleep and a wake take from the CPU. */
 #define QUICK_US	4
-/* A habit counts slow returns up, and quick ones down. Its upper half means a slow return. */
+/* A predictor counts slow returns up, and quick ones down. Its upper half means a slow return. */
 #define MAX_SLOW_RETURNS	3
 
 static u64 ticks_of(unsigned int us)
@@ -75,20 +76,20 @@ bool decouple_give_way(struct decouple_thread *t, const struct pt_regs *regs, u6
 }
 
 /* A rank that has sent a message returns at once if its own message has arrived meanwhile. */
-u8 *decouple_habit_after(struct decouple_thread *t, const struct pt_regs *regs)
+u8 *decouple_predictor_after(struct decouple_thread *t, const struct pt_regs *regs)
 {
-	bool has_news = t->answers && decouple_has_withdrawn_poll(t->answers);
+	bool is_ready = t->answers && decouple_has_withdrawn_poll(t->answers);
 
-	return &t->slow_returns[(2 * regs->orig_ax + has_news) % ARRAY_SIZE(t->slow_returns)];
+	return &t->slow_returns[(2 * regs->orig_ax + is_ready) % ARRAY_SIZE(t->slow_returns)];
 }
 
 /*
  * The core has got the frame at @begin. True if the thread has trapped again. A task that wakes
  * meanwhile waits for these few microseconds, because giving way would cost as much.
  */
-bool decouple_await_quick_trap(struct decouple_thread *t, const u8 *habit, u64 begin)
+bool decouple_await_quick_trap(struct decouple_thread *t, const u8 *predictor, u64 begin)
 {
-	if (*habit > MAX_SLOW_RETURNS / 2)
+	if (*predictor > MAX_SLOW_RETURNS / 2)
 		return false;
 	while (!decouple_has_trapped(t->seat->frame)) {
 		if (rdtsc() - begin > ticks_of(QUICK_US))
@@ -99,10 +100,10 @@ bool decouple_await_quick_trap(struct decouple_thread *t, const u8 *habit, u64 b
 }
 
 /* The thread has trapped again after so many ticks of the TSC. */
-void decouple_note_habit(u8 *habit, u64 ticks)
+void decouple_train_predictor(u8 *predictor, u64 ticks)
 {
 	if (ticks > ticks_of(QUICK_US))
-		*habit += *habit < MAX_SLOW_RETURNS;
+		*predictor += *predictor < MAX_SLOW_RETURNS;
 	else
-		*habit -= *habit > 0;
+		*predictor -= *predictor > 0;
 }

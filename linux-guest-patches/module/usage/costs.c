@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * The calls and faults that a job's threads have forwarded, and the time that their way has taken.
- * decouple_lock is held in each function.
+ * decouple_lock is held in each function but decouple_job_costs().
  */
 #include <linux/jiffies.h>
+#include <linux/slab.h>
+#include <linux/uaccess.h>
 #include "usage.h"
 
 /* The ranks of one launcher end within so many seconds. */
@@ -32,7 +34,7 @@ void decouple_add_costs(struct decouple_costs *costs, int core)
 }
 
 /* Each rank is a job of its own, and one line is enough. True for the first rank of @launcher. */
-bool decouple_speaks_first(pid_t launcher)
+static bool speaks_first(pid_t launcher)
 {
 	static unsigned long quiet_until;
 	static pid_t last;
@@ -41,4 +43,35 @@ bool decouple_speaks_first(pid_t launcher)
 	last = launcher;
 	quiet_until = jiffies + QUIET_S * HZ;
 	return is_first;
+}
+
+long decouple_job_costs(struct decouple_file *file, struct decouple_costs __user *user)
+{
+	struct decouple_job *job = file->job;
+	struct decouple_costs *costs;
+	struct decouple_job_member *member;
+	long err = 0;
+	u64 flags;
+
+	/* The word after the flags is reserved. */
+	if (get_user(flags, (u64 __user *)user))
+		return -EFAULT;
+	if (flags & ~DECOUPLE_COSTS_SPEAK)
+		return -EINVAL;
+	if (!job)
+		return -ENOENT;
+	costs = kmalloc(sizeof(*costs), GFP_KERNEL_ACCOUNT);
+	if (!costs)
+		return -ENOMEM;
+	spin_lock(&decouple_lock);
+	*costs = job->costs;
+	list_for_each_entry(member, &job->members, list)
+		decouple_add_costs(costs, member->core);
+	if (flags && !speaks_first(job->launcher))
+		err = -EALREADY;
+	spin_unlock(&decouple_lock);
+	if (!err && copy_to_user(user, costs, sizeof(*costs)))
+		err = -EFAULT;
+	kfree(costs);
+	return err;
 }

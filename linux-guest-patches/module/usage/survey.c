@@ -14,21 +14,6 @@ struct survey {
 	struct decouple_cpu cpus[];
 };
 
-/*
- * True if the thread of @core would give way to @task: it cannot run, or has outlived its command,
- * so that no user waits for it. The manager of cells moves their threads itself. decouple_lock is
- * held.
- */
-bool decouple_lends(struct decouple_core *core, struct task_struct *task)
-{
-	struct task_struct *occupant = decouple_occupant(core);
-
-	if (!occupant || decouple_is_halted(task) || decouple_cell_of(occupant))
-		return false;
-	return decouple_is_halted(occupant) ||
-	       (decouple_has_outlived(occupant) && !decouple_has_outlived(task));
-}
-
 /* decouple_lock is held. */
 static u32 state_of(struct decouple_core *core, struct task_struct *task,
 		    struct decouple_file *cell, struct decouple_file *file)

@@ -5,29 +5,17 @@
 #ifndef __DECOUPLE_USAGE_H
 #define __DECOUPLE_USAGE_H
 
-#include "decouple.h"
+#include "job.h"
 
 /* costs.c */
-u64 decouple_delay_ns(int core);
-void decouple_add_costs(struct decouple_costs *costs, int core);
-bool decouple_speaks_first(pid_t launcher);
-
-/* job.c */
 long decouple_job_costs(struct decouple_file *file, struct decouple_costs __user *user);
-long decouple_follow(struct decouple_file *file);
+
+/* jobs.c */
 long decouple_prepare_job(void);
 long decouple_dismiss_watchers(unsigned long all);
-long decouple_job_state(struct decouple_file *file, struct decouple_job_state __user *user);
-void decouple_inherit_job(struct task_struct *parent, struct task_struct *child);
-void decouple_leave_job(void);
-void decouple_note_core(struct task_struct *task, int core);
 void decouple_note_hindrance(struct task_struct *task, u32 cause);
-void decouple_note_return(struct task_struct *task);
-void decouple_close_job(struct decouple_file *file);
 bool decouple_is_in_job(struct task_struct *task);
-bool decouple_has_outlived(struct task_struct *task);
 pid_t decouple_job_number(struct task_struct *task);
-bool decouple_review_jobs(void);
 
 /* nodes.c */
 void decouple_wrap_nodes(void);

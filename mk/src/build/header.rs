@@ -13,8 +13,7 @@ pub fn for_port(tree: &Tree) -> Result<Vec<u8>> {
 pub fn for_module(tree: &Tree) -> Result<Vec<u8>> {
     let mut config = config(tree)?;
     config.export.include.extend(["LateBoot", "Link"].map(String::from));
-    let names = "\n#define MK_LateBoot mk_late_boot\n#define MK_Link mk_link\n#define MK_Upcalls mk_upcalls\n\
-                 #define MK_IdleSet mk_idle_set\n#define MK_Answers mk_answers";
+    let names = "\n#define MK_LateBoot mk_late_boot\n#define MK_Link mk_link\n#define MK_Upcalls mk_upcalls";
     config.after_includes.get_or_insert_default().push_str(names);
     generate(tree, Builder::new().with_config(config).with_src(tree.root().join("vcpu/abi/src/late.rs")))
 }

@@ -5,6 +5,8 @@
 
 use core::sync::atomic::{AtomicU32, AtomicU64};
 
+use crate::Answers;
+
 /// The kernel's address of its image, and the image's size. Linux maps the image there, writable
 /// and executable. The image lies below 4 GiB, at a multiple of its size.
 pub const LATE_IMAGE: u64 = 0xffff_ffff_8000_0000;
@@ -107,41 +109,6 @@ pub struct Upcalls {
     pub rings: AtomicU32,
     /// Whether Linux trusts the timer's mode with TSC deadlines.
     pub has_tsc_deadline: u32,
-}
-
-pub const IDLE_SETS: usize = 4;
-pub const IDLE_ENTRIES: usize = 112;
-
-/// The descriptors of a `poll` or `ppoll`.
-#[repr(C)]
-pub struct IdleSet {
-    /// Not 0: none of the descriptors is ready. Linux may write 0 at any time. It writes all else only while the thread is
-    /// trapped.
-    pub is_idle: AtomicU32,
-    pub count: u32,
-    /// Each is a `struct pollfd` whose `revents` is 0.
-    pub entries: [u64; IDLE_ENTRIES],
-}
-
-/// In `Answers::noted`: the lower half is the result that the core would have given.
-pub const ANSWER_IS_NOTED: u64 = 0x1_0000_0000;
-
-/// The part of the [`Link`] from which the core answers idle polls and the clock of the process's processor time. Linux
-/// gives an answer while the thread is trapped, and withdraws it before it becomes wrong. A call without an answer, or with
-/// memory that the core cannot reach, goes to Linux.
-#[repr(C)]
-pub struct Answers {
-    /// Not 0: the core forwards each call that it could answer, also those of `Link::constants`, and writes `noted` first.
-    pub is_checked: u64,
-    pub noted: u64,
-    /// Not 0: the clock runs with the TSC. Linux may write 0 at any time.
-    pub has_clock: AtomicU64,
-    /// The TSC at which the clock had the value `process_ns`.
-    pub clock_tsc: u64,
-    pub process_ns: u64,
-    /// Nanoseconds in 2^32 ticks of the TSC.
-    pub clock_rate: u64,
-    pub sets: [IdleSet; IDLE_SETS],
 }
 
 // Values of `Link::sleep`: the manner in which a core without a thread waits.

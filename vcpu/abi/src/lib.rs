@@ -10,6 +10,7 @@
 //! 4. Only plain integers and `repr(C)` structures, so that C and Rust agree without translation.
 #![cfg_attr(not(test), no_std)]
 
+mod answers;
 mod boot;
 mod cores;
 mod error;
@@ -20,6 +21,7 @@ mod late;
 mod names;
 mod syscall;
 
+pub use answers::*;
 pub use boot::*;
 pub use cores::*;
 pub use error::*;

@@ -2,7 +2,6 @@
 /* System calls: dispatch, and the few that each architecture implements itself. */
 
 #include <linux/audit.h>
-#include <linux/nospec.h>
 #include <linux/prctl.h>
 #include <linux/ptrace.h>
 #include <linux/rseq.h>
@@ -10,6 +9,7 @@
 #include <linux/sched.h>
 #include <linux/syscalls.h>
 #include <linux/uaccess.h>
+#include <asm/decouple.h>
 #include <asm/mk.h>
 #include <asm/prctl.h>
 #include <asm/syscall.h>
@@ -72,15 +72,9 @@ void mk_do_syscall(struct pt_regs *regs)
 
 	/* The number is the lower half of the register, as on x86-64. */
 	nr = (int)PT_REGS_SYSCALL_NR(regs);
-	if (likely((unsigned long)nr < NR_syscalls)) {
-		nr = array_index_nospec(nr, NR_syscalls);
-		PT_REGS_AX(regs) = sys_call_table[nr](PT_REGS_REG(regs, DI),
-						      PT_REGS_REG(regs, SI),
-						      PT_REGS_REG(regs, DX),
-						      PT_REGS_REG(regs, R10),
-						      PT_REGS_REG(regs, R8),
-						      PT_REGS_REG(regs, R9));
-	}
+	if (likely((unsigned long)nr < NR_syscalls))
+		PT_REGS_AX(regs) = decouple_active(current) ? decouple_system_call(regs) :
+							      mk_execute_call(regs);
 out:
 	rseq_syscall(regs);
 	work = read_thread_flags() & _TIF_SYSCALL_WORK;

@@ -382,11 +382,11 @@ struct decouple_block_calls {
 #define DECOUPLE_CHANNEL	_IOW('D', 9, struct decouple_channel)
 /* Returns when Linux has all cores again that the driver has borrowed and that are free. */
 #define DECOUPLE_GIVE_BACK	_IO('D', 10)
-/* Only the module has the following requests. */
-#define DECOUPLE_SURVEY		_IOWR('D', 11, struct decouple_survey)
 /* The calling thread and all that it starts are a job, as long as this file is open. */
 #define DECOUPLE_FOLLOW		_IO('D', 12)
 #define DECOUPLE_JOB		_IOWR('D', 13, struct decouple_job_state)
+/* Only the module has the following requests. */
+#define DECOUPLE_SURVEY		_IOWR('D', 11, struct decouple_survey)
 #define DECOUPLE_COSTS		_IOWR('D', 32, struct decouple_costs)
 /* Makes later moves and windows of the calling process, which belongs to a job, cheaper. */
 #define DECOUPLE_PREPARE	_IO('D', 14)

@@ -5,14 +5,16 @@
  * 16 * n.
  *
  * Until its last instruction, the code changes no register of the program but r11 and
- * the arithmetic flags. So after a trap anywhere in this code, Linux can handle the
- * original system call instead (decouple_end_local()). The code uses this on purpose
- * where it has no answer: it traps with UD2.
+ * the arithmetic flags; poll() also changes rax, whose value is known. So after a trap
+ * anywhere in this code, Linux can handle the original system call instead
+ * (decouple_end_local()). The code uses this on purpose where it has no answer: it traps
+ * with UD2.
  */
 #include <linux/linkage.h>
 #include <uapi/asm-generic/errno-base.h>
 #include <uapi/asm/unistd_64.h>
 #include <uapi/asm/signal.h>
+#include "local-page.h"
 
 /* Operations with FUTEX_PRIVATE_FLAG. Assembly cannot include linux/futex.h. */
 #define FUTEX_WAIT		0x80
@@ -32,6 +34,13 @@
 #define NEXT			8 + MASK(%rip)
 #define ASKED			16 + MASK(%rip)
 
+/* A field of struct mk_answers in the same page, and a field of one of its sets. */
+#define ANSWER(field)		LOCAL_ANSWERS + (field) + MASK(%rip)
+#define SET(field)		ANSWER(ANSWERS_SETS + SET_BYTES * .Lset + (field))
+
+/* Offset of revents in struct pollfd, which has 8 bytes. */
+#define REVENTS			6
+
 .macro CALL number
 	.org	decouple_local_page + 16 * \number, 0xcc
 .endm
@@ -44,6 +53,9 @@ SYM_DATA_START(decouple_local_page)
 .Ltid:	.long	0
 .Lwaits: .quad	0
 
+	CALL	__NR_poll
+	jmp	.Lpoll
+
 	CALL	__NR_rt_sigprocmask
 	jmp	.Lmask
 
@@ -54,6 +66,45 @@ SYM_DATA_START(decouple_local_page)
 	CALL	__NR_getpid
 	movl	.Lpid(%rip), %r11d
 	jmp	.Lend
+
+	/* (rdi: array of struct pollfd, esi: its length, edx: time-out) */
+SYM_INNER_LABEL(decouple_local_poll, SYM_L_GLOBAL)
+.Lpoll:
+	testl	%edx, %edx
+	jnz	.Lpoll_in_linux
+	/* Look for an offered set with the same descriptors and events. */
+	.set	.Lset, 0
+	.rept	SETS
+	cmpl	$0, SET(SET_IS_IDLE)
+	je	2f
+	cmpl	%esi, SET(SET_COUNT)
+	jne	2f
+	movl	%esi, %eax
+1:	subl	$1, %eax
+	jb	.Lidle
+	leaq	SET(SET_ENTRIES), %r11
+	movq	(%r11, %rax, 8), %r11
+	xorq	(%rdi, %rax, 8), %r11
+	shlq	$(64 - 8 * REVENTS), %r11
+	jz	1b
+2:
+	.set	.Lset, .Lset + 1
+	.endr
+.Lpoll_in_linux:
+	ud2
+.Lidle:
+	cmpq	$0, ANSWER(ANSWERS_IS_CHECKED)
+	je	3f
+	movq	$1, ANSWER(ANSWERS_NOTED)
+	ud2
+3:	movl	%esi, %eax
+4:	subl	$1, %eax
+	jb	5f
+	movw	$0, REVENTS(%rdi, %rax, 8)
+	jmp	4b
+5:	xorl	%eax, %eax
+	jmp	*%rcx
+SYM_INNER_LABEL(decouple_local_poll_end, SYM_L_GLOBAL)
 
 	CALL	__NR_gettid
 	movl	.Ltid(%rip), %r11d

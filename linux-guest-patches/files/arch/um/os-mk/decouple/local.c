@@ -7,7 +7,8 @@
  * - The first page belongs to Linux and is the same for all processes. It counts the
  *   threads that wait for futexes.
  * - Then each core has a page with the code and the PID and TID of the core's thread.
- * - NR_CPUS pages further, each core has a page that the program writes itself (mask.c).
+ * - NR_CPUS pages further, each core has a page that both the program and Linux write: it
+ *   has the signal mask (mask.c) and the offers for idle polls (offer.c).
  *
  * A process that changes or unmaps these pages harms only itself.
  */
@@ -32,6 +33,7 @@
 #define MASKS_AWAY	((unsigned long)NR_CPUS << PAGE_SHIFT)
 
 extern const char decouple_local_page[], decouple_local_end[];
+extern const char decouple_local_poll[], decouple_local_poll_end[];
 extern const char decouple_local_masked[], decouple_local_masked_end[];
 
 /* The data at the beginning of a core's code page. */
@@ -47,12 +49,12 @@ static struct vm_special_mapping local_mapping = { .name = "[decouple]" };
 static struct vm_special_mapping masks_mapping = { .name = "[decouple]" };
 
 static const u64 local_numbers[4] = {
-	[__NR_sched_yield / 64] = BIT_ULL(__NR_sched_yield % 64) |
+	[__NR_sched_yield / 64] = BIT_ULL(__NR_sched_yield % 64) | BIT_ULL(__NR_poll % 64) |
 				  BIT_ULL(__NR_getpid % 64),
 	[__NR_gettid / 64] = BIT_ULL(__NR_gettid % 64),
 	[__NR_futex / 64] = BIT_ULL(__NR_futex % 64),
 };
-static_assert(__NR_sched_yield / 64 == __NR_getpid / 64);
+static_assert(__NR_sched_yield / 64 == __NR_getpid / 64 && __NR_sched_yield / 64 == __NR_poll / 64);
 
 /*
  * Index of a process's counter in `waits`. Processes may share a counter: then a wake may
@@ -165,6 +167,12 @@ unsigned long decouple_map_local(unsigned int cpu, struct decouple_mask **mask)
 	return at;
 }
 
+/* The address of the page with the mask and the offers of @seat, which has a mapping. */
+unsigned long decouple_writable_page(struct decouple_seat *seat)
+{
+	return seat->local + ((1UL + seat->core->number) << PAGE_SHIFT) + MASKS_AWAY;
+}
+
 /* Prepares the frame of @seat for a new thread, with the results of decouple_map_local(). */
 void decouple_begin_local(struct decouple_seat *seat, unsigned long mapping,
 			  struct decouple_mask *mask)
@@ -237,6 +245,10 @@ bool decouple_end_local(struct decouple_seat *seat)
 		frame->trapno = MK_TRAP_STOP;
 		return false;
 	}
+	/* The code of poll() counts in RAX. It has written only what Linux's poll() overwrites. */
+	if (at >= decouple_local_poll - decouple_local_page &&
+	    at < decouple_local_poll_end - decouple_local_page)
+		regs->rax = __NR_poll;
 	regs->orig_rax = regs->rax;
 	regs->r11 = regs->rflags;
 	regs->rip = regs->rcx;

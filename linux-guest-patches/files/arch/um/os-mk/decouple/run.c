@@ -15,10 +15,7 @@
 #include <asm/decouple.h>
 #include <asm/processor-flags.h>
 #include <asm/trap_pf.h>
-#include "decouple.h"
-
-#undef MODULE_PARAM_PREFIX
-#define MODULE_PARAM_PREFIX "decouple."
+#include "answers.h"
 
 /*
  * A program often makes its next system call soon after the last one, and to sleep and
@@ -140,6 +137,7 @@ void __decouple_leave_mm(struct task_struct *t)
 	if (t->thread.decoupled)
 		decouple_take_away(t);
 	spin_unlock_irqrestore(&decouple_lock, flags);
+	decouple_end_answers();
 }
 
 /* True if a core runs @t's user code. For Linux's scheduler @t sleeps at that time. */
@@ -165,6 +163,7 @@ static struct decouple_seat *go_over(s64 claim, unsigned int core, bool local_ca
 	struct decouple_seat *seat;
 	unsigned long flags, local;
 
+	decouple_end_answers();
 	mk_fpu_save(current);
 	local = local_calls ? decouple_map_local(core, &mask) : 0;
 
@@ -285,6 +284,8 @@ static long resume(struct decouple_seat *seat, struct uml_pt_regs *regs,
 	decouple_choose_local(seat);
 	decouple_went(seat, !begins);
 	decouple_lend_mask(seat);
+	if (current->thread.answers && current->thread.answers->idle_set >= 0)
+		decouple_offer_poll(current->thread.answers);
 
 	/* Flushes on other CPUs wait for the items made below, so do not delay them. */
 	local_irq_save(flags);
@@ -426,6 +427,7 @@ void decouple_run(struct uml_pt_regs *regs)
 
 	/* No longer decoupled: return without an event, and run on Linux's CPUs next. */
 	if (!seat) {
+		decouple_end_answers();
 		regs->trapno = MK_TRAP_STOP;
 		return;
 	}

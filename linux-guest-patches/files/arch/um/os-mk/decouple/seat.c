@@ -12,7 +12,7 @@
 #include <linux/slab.h>
 #include <linux/smp.h>
 #include <linux/workqueue.h>
-#include "decouple.h"
+#include "job.h"
 
 /* For each CPU, the slot of a capability that sets its doorbell bit. */
 static int doorbell_slot[NR_CPUS] __ro_after_init;
@@ -285,6 +285,8 @@ void decouple_seat_taken(struct decouple_seat *seat)
 	seat->urgent = true;
 	sched_urgency_changed(task);
 	decouple_tell_cpu(task);
+	decouple_note_core(task, seat->core->number);
+	decouple_monitor();
 }
 
 /**
@@ -298,9 +300,23 @@ void decouple_seat_left(struct decouple_seat *seat)
 	decouple_charge_cgroup(seat);
 	sched_urgency_changed(task);
 	decouple_tell_cpu(task);
+	decouple_note_core(task, -1);
 	decouple_end_turns(seat);
 	if (!seat->core->taken)
 		decouple_free_seats_soon(seat->core);
+}
+
+/* A job's watcher must not undo what a user or the program has asked for. */
+void decouple_note_detach(struct task_struct *task, u32 flags)
+{
+	if (!(flags & DECOUPLE_HAND_OVER))
+		decouple_note_return(task);
+}
+
+/* Called at the last close of @file. */
+void decouple_end_job(struct decouple_file *file)
+{
+	decouple_close_job(file);
 }
 
 /* A core whose threads met so many lost pages is itself suspected to be faulty. */
@@ -357,7 +373,8 @@ static int __init decouple_init(void)
 		pr_err("decouple: no doorbells: %d\n", err);
 		return err;
 	}
-	err = decouple_make_cores() ?: decouple_sysfs_init() ?: decouple_make_device();
+	err = decouple_monitor_init() ?: decouple_make_cores() ?: decouple_sysfs_init() ?:
+	      decouple_make_device();
 	if (err)
 		pr_err("decouple: not started: error %d\n", err);
 	return err;

@@ -6,10 +6,16 @@
 #ifndef __DECOUPLE_SEAT_H
 #define __DECOUPLE_SEAT_H
 
+#include <linux/moduleparam.h>
+#include <linux/task_work.h>
 #include <asm/mk.h>
+#include <asm/syscall.h>
 #include <asm/timex.h>
 #include <asm/unistd.h>
 #include "../os-mk.h"
+
+#undef MODULE_PARAM_PREFIX
+#define MODULE_PARAM_PREFIX "decouple."
 
 #define decouple_lock_table(flags)	spin_lock_irqsave(&decouple_lock, flags)
 #define decouple_unlock_table(flags)	spin_unlock_irqrestore(&decouple_lock, flags)
@@ -145,6 +151,21 @@ void decouple_ring_here(struct decouple_seat *seat);
 void decouple_take_doorbell(struct decouple_seat *seat);
 void decouple_seat_taken(struct decouple_seat *seat);
 void decouple_seat_left(struct decouple_seat *seat);
+void decouple_note_detach(struct task_struct *task, u32 flags);
+void decouple_end_job(struct decouple_file *file);
+
+/* monitor.c */
+int decouple_monitor_init(void);
+void decouple_monitor(void);
+
+/* offer.c */
+void decouple_put_shared_answers(struct mk_answers *shared);
+void decouple_end_answers(void);
+
+#define decouple_execute_call(regs)	mk_execute_call(regs)
+
+/* current does @work before it returns to user mode, or ends. */
+#define decouple_add_work(work)	task_work_add(current, work, TWA_NONE)
 
 /* turns.c */
 void decouple_set_slice(struct decouple_seat *seat);
@@ -171,6 +192,7 @@ void decouple_begin_local(struct decouple_seat *seat, unsigned long mapping,
 			  struct decouple_mask *mask);
 void decouple_choose_local(struct decouple_seat *seat);
 bool decouple_end_local(struct decouple_seat *seat);
+unsigned long decouple_writable_page(struct decouple_seat *seat);
 
 /* mask.c */
 struct decouple_mask *decouple_pin_mask(unsigned long at);
@@ -207,26 +229,31 @@ static inline unsigned int decouple_fit(struct decouple_core *core, struct task_
 	return 0;
 }
 
-/* Only the module follows jobs, and has contexts that can outlive their claims. */
-#define DECOUPLE_DETACH_FLAGS	0
-
-static inline bool decouple_is_colleague(struct task_struct *task, struct decouple_file *file)
-{
-	return false;
-}
-
 static inline long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd,
 				      void __user *user)
 {
 	return -ENOTTY;
 }
 
-static inline void decouple_note_detach(struct task_struct *task, u32 flags) { }
+/* Only the module lends the core of a stopped thread. */
+static inline bool decouple_is_halted(struct task_struct *task)
+{
+	return false;
+}
+
+/* Only the module measures the time that forwarded calls cost a job. */
+static inline u64 decouple_delay_ns(int core)
+{
+	return 0;
+}
+
+/* The port has nothing to do in these steps of the common files. */
+static inline void decouple_add_costs(struct decouple_costs *costs, int core) { }
+static inline void decouple_displace(struct task_struct *task, struct decouple_seat *seat,
+				     bool lends) { }
 static inline void decouple_drop_contexts(struct task_struct *task) { }
-static inline void decouple_end_job(struct decouple_file *file) { }
-static inline void decouple_reclaim(struct decouple_core *core) { }
-static inline void decouple_borrow(struct task_struct *task, int wanted, struct decouple_file *file,
-				   const struct cpumask *allowed) { }
+static inline void decouple_give_back_for_count(void) { }
+static inline void decouple_withdraw_clock(struct decouple_answers *a) { }
 
 /* run.c */
 void decouple_take_away(struct task_struct *task);

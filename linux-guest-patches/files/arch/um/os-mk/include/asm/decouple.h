@@ -10,12 +10,14 @@
 struct cpumask;
 struct mm_struct;
 struct mmu_gather;
+struct pt_regs;
 struct task_struct;
 struct uml_pt_regs;
 
 #ifdef CONFIG_DECOUPLE
 
 void decouple_run(struct uml_pt_regs *regs);
+long decouple_system_call(struct pt_regs *regs);
 void __decouple_leave_mm(struct task_struct *t);
 /* Has the compute core of @t write its extended state to memory. @t is in Linux. */
 void decouple_fetch_xstate(struct task_struct *t);
@@ -60,13 +62,16 @@ extern unsigned int decouple_running;
 /* Number of decoupled threads that have their signal masks in their own memory */
 extern atomic_t decouple_masks_lent;
 
-/* True if @t, which is current, has a compute core for its user context. */
-#define decouple_active(t)	unlikely(READ_ONCE((t)->thread.decoupled))
+/*
+ * True if @t, which is current, has a compute core for its user context. Also true if @t has lost
+ * its core, and still has answers: decouple_run() then ends these.
+ */
+#define decouple_active(t)	unlikely(READ_ONCE((t)->thread.decoupled) || (t)->thread.answers)
 
 /* To call when @t, which is current, is about to leave its address space. */
 #define decouple_leave_mm(t)						\
 	do {								\
-		if (unlikely(READ_ONCE((t)->thread.decoupled)))		\
+		if (decouple_active(t))					\
 			__decouple_leave_mm(t);				\
 	} while (0)
 
@@ -110,6 +115,11 @@ extern atomic_t decouple_masks_lent;
 
 static inline void decouple_run(struct uml_pt_regs *regs)
 {
+}
+
+static inline long decouple_system_call(struct pt_regs *regs)
+{
+	return 0;
 }
 
 static inline void decouple_close_mm(struct mm_struct *mm)

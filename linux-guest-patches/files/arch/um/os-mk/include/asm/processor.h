@@ -72,6 +72,8 @@ struct thread_struct {
 	struct pt_regs regs;
 	/* The seat of a decoupled thread, or NULL */
 	struct decouple_seat *decoupled;
+	/* For its idle polls, or NULL. Only the thread itself changes this (decouple/offer.c). */
+	struct decouple_answers *answers;
 	struct mk_debug debug;
 	/* Accesses to user memory ignore protection keys at the moment. */
 	bool all_keys;

@@ -5,9 +5,11 @@
 /* See asm-generic/syscall.h. */
 
 #include <linux/err.h>
+#include <linux/nospec.h>
 #include <linux/sched.h>
 #include <uapi/linux/audit.h>
 #include <asm/ptrace.h>
+#include <asm/unistd.h>
 
 typedef asmlinkage long (*sys_call_ptr_t)(unsigned long, unsigned long,
 					  unsigned long, unsigned long,
@@ -57,6 +59,16 @@ static inline void syscall_get_arguments(struct task_struct *task,
 	args[3] = PT_REGS_REG(regs, R10);
 	args[4] = PT_REGS_REG(regs, R8);
 	args[5] = PT_REGS_REG(regs, R9);
+}
+
+/* Executes the system call in @regs, whose number is below NR_syscalls. */
+static inline long mk_execute_call(struct pt_regs *regs)
+{
+	unsigned long nr = (unsigned int)PT_REGS_SYSCALL_NR(regs);
+
+	nr = array_index_nospec(nr, NR_syscalls);
+	return sys_call_table[nr](PT_REGS_REG(regs, DI), PT_REGS_REG(regs, SI), PT_REGS_REG(regs, DX),
+				  PT_REGS_REG(regs, R10), PT_REGS_REG(regs, R8), PT_REGS_REG(regs, R9));
 }
 
 /* Signal handlers return through code of the C library, and not of the vDSO. */

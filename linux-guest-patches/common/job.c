@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Jobs. A job is a thread that `decouple` has started, with all its descendants. The module counts
+ * Jobs. A job is a thread that `decouple` has started, with all its descendants. The driver counts
  * where they spend their processor time, which no wrapper script and no container can hide. The
  * policy is in user mode: a watcher sleeps here until its job computes on Linux, or ends.
  *
@@ -14,9 +14,7 @@
 #include <linux/slab.h>
 #include <linux/task_work.h>
 #include <linux/uaccess.h>
-#include "memory/memory.h"
-#include "placement/placement.h"
-#include "usage.h"
+#include "job.h"
 
 /* A job that computes for so long on Linux within one round wakes its watcher. */
 #define BUSY_NS		(DECOUPLE_ROUND_MS * NSEC_PER_MSEC / 10)
@@ -29,42 +27,12 @@
 /* The sleeps of a thread that raise DECOUPLE_JOB_SLEEPER. */
 #define MANY_SLEEPS	50
 
-struct decouple_job {
-	struct list_head list, members;
-	refcount_t users;	/* the file, and the first process while it waits */
-	struct pid *first;
-	struct mmu_notifier *notifier;	/* see decouple_prepare_job(); or NULL */
-	wait_queue_head_t changed;
-	struct callback_head farewell;
-	bool has_news, wants_each_round;
-	bool has_spoken;	/* the first process need not wait for the watcher */
-	u32 events;
-	int status;
-	u64 linux_ns, decoupled_ns, linux_ns_of_round, decoupled_ns_before_round;
-	u64 all_ns;		/* with the time before the first move */
-	pid_t launcher;
-	struct decouple_costs costs;	/* of the stays on cores that have ended */
-};
-
-struct member {
-	struct hlist_node node;
-	struct list_head list;
-	struct decouple_job *job;
-	struct task_struct *task;	/* decouple_leave_job() is called at its exit */
-	int core;			/* or -1 */
-	u64 counted_ns;			/* the part of its run time that the job has */
-	u64 delay_ns;			/* of its earlier stays on cores */
-	bool has_had_core;
-	u32 hindrance;			/* the event that tells why it is on Linux, or 0 */
-	u64 hindered_since_ns;		/* its run time when that hindrance began */
-};
-
-static LIST_HEAD(jobs);
+LIST_HEAD(decouple_jobs);
 static DEFINE_HASHTABLE(members, 8);
 
-static struct member *find(struct task_struct *task)
+struct decouple_job_member *decouple_find_member(struct task_struct *task)
 {
-	struct member *member;
+	struct decouple_job_member *member;
 
 	lockdep_assert_held(&decouple_lock);
 	hash_for_each_possible(members, member, node, (unsigned long)task)
@@ -73,14 +41,14 @@ static struct member *find(struct task_struct *task)
 	return NULL;
 }
 
-static struct decouple_job *job_of(struct task_struct *task)
+struct decouple_job *decouple_job_of(struct task_struct *task)
 {
-	struct member *member = find(task);
+	struct decouple_job_member *member = decouple_find_member(task);
 
 	return member ? member->job : NULL;
 }
 
-static void count_time(struct member *member)
+void decouple_count_member(struct decouple_job_member *member)
 {
 	s64 ns = READ_ONCE(member->task->se.sum_exec_runtime) - member->counted_ns;
 
@@ -104,28 +72,28 @@ static void count_time(struct member *member)
 
 static void count_all(struct decouple_job *job)
 {
-	struct member *member;
+	struct decouple_job_member *member;
 
 	list_for_each_entry(member, &job->members, list)
-		count_time(member);
+		decouple_count_member(member);
 }
 
-static void tell(struct decouple_job *job, u32 events)
+void decouple_tell_watcher(struct decouple_job *job, u32 events)
 {
 	lockdep_assert_held(&decouple_lock);
 	job->events |= events;
-	WRITE_ONCE(job->has_news, true);
+	WRITE_ONCE(job->has_event, true);
 	wake_up_all(&job->changed);
 }
 
 static bool join(struct decouple_job *job, struct task_struct *task)
 {
-	struct member *member = kmalloc(sizeof(*member), GFP_ATOMIC | __GFP_ACCOUNT);
+	struct decouple_job_member *member = kmalloc(sizeof(*member), GFP_ATOMIC | __GFP_ACCOUNT);
 	struct decouple_seat *seat = decouple_seat_of(task);
 
 	if (!member)
 		return false;
-	*member = (struct member) {
+	*member = (struct decouple_job_member) {
 		.job = job, .task = task, .core = seat ? seat->core->number : -1,
 		.counted_ns = task->se.sum_exec_runtime,
 	};
@@ -134,15 +102,15 @@ static bool join(struct decouple_job *job, struct task_struct *task)
 	return true;
 }
 
-static void leave(struct member *member)
+static void leave(struct decouple_job_member *member)
 {
-	count_time(member);
+	decouple_count_member(member);
 	decouple_add_costs(&member->job->costs, member->core);
 	member->job->events |= member->hindrance;
 	hash_del(&member->node);
 	list_del(&member->list);
 	if (list_empty(&member->job->members))
-		tell(member->job, 0);
+		decouple_tell_watcher(member->job, 0);
 	kfree(member);
 }
 
@@ -158,12 +126,14 @@ static void put_job(struct decouple_job *job)
 
 void decouple_inherit_job(struct task_struct *parent, struct task_struct *child)
 {
-	if (list_empty(&jobs))
+	unsigned long flags;
+
+	if (list_empty(&decouple_jobs))
 		return;
-	spin_lock(&decouple_lock);
-	if (job_of(parent))
-		join(job_of(parent), child);
-	spin_unlock(&decouple_lock);
+	decouple_lock_table(flags);
+	if (decouple_job_of(parent))
+		join(decouple_job_of(parent), child);
+	decouple_unlock_table(flags);
 }
 
 /* Runs before the parent learns of the exit. A launcher may end the watcher from then on. */
@@ -181,9 +151,9 @@ static void await_watcher(struct callback_head *work)
 static void end(struct decouple_job *job)
 {
 	job->status = current->exit_code ?: current->signal->group_exit_code;
-	tell(job, DECOUPLE_JOB_ENDED);
+	decouple_tell_watcher(job, DECOUPLE_JOB_ENDED);
 	init_task_work(&job->farewell, await_watcher);
-	if (!call_hidden(task_work_add)(current, &job->farewell, TWA_NONE)) {
+	if (!decouple_add_work(&job->farewell)) {
 		refcount_inc(&job->users);
 		__module_get(THIS_MODULE);
 	}
@@ -193,30 +163,31 @@ static void end(struct decouple_job *job)
 void decouple_leave_job(void)
 {
 	struct decouple_job *job;
-	struct member *member;
+	struct decouple_job_member *member;
+	unsigned long flags;
 
-	if (list_empty(&jobs))
+	if (list_empty(&decouple_jobs))
 		return;
-	spin_lock(&decouple_lock);
+	decouple_lock_table(flags);
 	/* The last thread can be one that Linux has added, as for io_uring, and so no member. */
 	if (!atomic_read(&current->signal->live))
-		list_for_each_entry(job, &jobs, list)
+		list_for_each_entry(job, &decouple_jobs, list)
 			if (task_tgid(current) == job->first && !(job->events & DECOUPLE_JOB_ENDED))
 				end(job);
-	member = find(current);
+	member = decouple_find_member(current);
 	if (member)
 		leave(member);
-	spin_unlock(&decouple_lock);
+	decouple_unlock_table(flags);
 }
 
 /* @task has got a core, or has lost it (-1). decouple_lock is held. */
 void decouple_note_core(struct task_struct *task, int core)
 {
-	struct member *member = find(task);
+	struct decouple_job_member *member = decouple_find_member(task);
 
 	if (!member)
 		return;
-	count_time(member);
+	decouple_count_member(member);
 	/* The start of a program, such as MPI_Init, is meant to run on Linux. */
 	if (core >= 0 && !(member->job->events & DECOUPLE_JOB_DECOUPLED)) {
 		count_all(member->job);
@@ -231,32 +202,10 @@ void decouple_note_core(struct task_struct *task, int core)
 	member->hindrance = 0;
 }
 
-/* @task is to have a core, but remains on Linux for @cause; or no longer (0). */
-void decouple_note_hindrance(struct task_struct *task, u32 cause)
-{
-	struct member *member = find(task);
-
-	if (member && member->hindrance != cause) {
-		count_time(member);
-		member->hindrance = cause;
-		member->hindered_since_ns = member->counted_ns;
-	}
-}
-
-bool decouple_is_in_job(struct task_struct *task)
-{
-	bool is_in;
-
-	spin_lock(&decouple_lock);
-	is_in = job_of(task);
-	spin_unlock(&decouple_lock);
-	return is_in;
-}
-
 /* True if the first process of @task's job has ended. decouple_lock is held. */
 bool decouple_has_outlived(struct task_struct *task)
 {
-	struct decouple_job *job = job_of(task);
+	struct decouple_job *job = decouple_job_of(task);
 
 	return job && job->events & DECOUPLE_JOB_ENDED;
 }
@@ -265,13 +214,14 @@ bool decouple_has_outlived(struct task_struct *task)
 void decouple_note_return(struct task_struct *task)
 {
 	bool is_own = same_thread_group(task, current);
-	struct member *member;
+	struct decouple_job_member *member;
+	unsigned long flags;
 
-	spin_lock(&decouple_lock);
-	member = find(task);
+	decouple_lock_table(flags);
+	member = decouple_find_member(task);
 	if (member && (is_own || member->core >= 0))
-		tell(member->job, is_own ? DECOUPLE_JOB_RETURNED : DECOUPLE_JOB_RECOUPLED);
-	spin_unlock(&decouple_lock);
+		decouple_tell_watcher(member->job, is_own ? DECOUPLE_JOB_RETURNED : DECOUPLE_JOB_RECOUPLED);
+	decouple_unlock_table(flags);
 }
 
 /*
@@ -281,26 +231,18 @@ void decouple_note_return(struct task_struct *task)
 bool decouple_is_colleague(struct task_struct *task, struct decouple_file *file)
 {
 	bool same_job;
+	unsigned long flags;
 
-	spin_lock(&decouple_lock);
-	same_job = job_of(task) && job_of(task) == (file->job ?: job_of(current));
-	spin_unlock(&decouple_lock);
+	decouple_lock_table(flags);
+	same_job = decouple_job_of(task) && decouple_job_of(task) == (file->job ?: decouple_job_of(current));
+	decouple_unlock_table(flags);
 	return same_job && ptrace_may_access(task, PTRACE_MODE_READ_REALCREDS);
-}
-
-/* The PID of the first process of @task's job, or of its own process. decouple_lock is held. */
-pid_t decouple_job_number(struct task_struct *task)
-{
-	struct decouple_job *job = job_of(task);
-
-	/* The watcher has the namespace of that process, whoever has moved the thread. */
-	return job ? pid_nr_ns(job->first, ns_of_pid(job->first)) : task_tgid_nr(task);
 }
 
 /* True if processes that have outlived the first one have a core, and leave it idle. */
 static bool wastes_core(struct decouple_job *job)
 {
-	struct member *member;
+	struct decouple_job_member *member;
 
 	if (job->has_spoken && job->decoupled_ns - job->decoupled_ns_before_round < BUSY_NS)
 		list_for_each_entry(member, &job->members, list)
@@ -313,32 +255,18 @@ static bool wastes_core(struct decouple_job *job)
 bool decouple_review_jobs(void)
 {
 	struct decouple_job *job;
+	unsigned long flags;
 
-	spin_lock(&decouple_lock);
-	list_for_each_entry(job, &jobs, list) {
+	decouple_lock_table(flags);
+	list_for_each_entry(job, &decouple_jobs, list) {
 		count_all(job);
 		if (job->linux_ns_of_round >= BUSY_NS || job->wants_each_round || wastes_core(job))
-			tell(job, 0);
+			decouple_tell_watcher(job, 0);
 		job->decoupled_ns_before_round = job->decoupled_ns;
 		job->linux_ns_of_round = 0;
 	}
-	spin_unlock(&decouple_lock);
-	return !list_empty(&jobs);
-}
-
-/* A line for each job whose watcher decides in each round: its PID, and the percentage decoupled. */
-ssize_t decouple_show_steady_jobs(char *buf)
-{
-	struct decouple_job *job;
-	ssize_t len = 0;
-
-	spin_lock(&decouple_lock);
-	list_for_each_entry(job, &jobs, list)
-		if (job->wants_each_round && pid_vnr(job->first) && len < PAGE_SIZE - 32)
-			len += sysfs_emit_at(buf, len, "%d %llu\n", pid_vnr(job->first),
-					     mul_u64_u64_div_u64(job->decoupled_ns, 100, job->all_ns + 1));
-	spin_unlock(&decouple_lock);
-	return len;
+	decouple_unlock_table(flags);
+	return !list_empty(&decouple_jobs);
 }
 
 /* ---- Requests */
@@ -355,8 +283,9 @@ static bool takes_over(struct decouple_job *earlier)
 long decouple_follow(struct decouple_file *file)
 {
 	struct decouple_job *job = kzalloc(sizeof(*job), GFP_KERNEL_ACCOUNT);
-	struct member *earlier;
+	struct decouple_job_member *earlier;
 	long err;
+	unsigned long flags;
 
 	if (!job)
 		return -ENOMEM;
@@ -366,102 +295,67 @@ long decouple_follow(struct decouple_file *file)
 	job->first = get_pid(task_tgid(current));
 	job->launcher = task_ppid_nr(current);
 
-	spin_lock(&decouple_lock);
-	earlier = find(current);
+	decouple_lock_table(flags);
+	earlier = decouple_find_member(current);
 	err = file->job ? -EBUSY : join(job, current) ? 0 : -ENOMEM;
 	if (!err) {
 		if (earlier) {
 			if (takes_over(earlier->job))
-				tell(earlier->job, DECOUPLE_JOB_RECOUPLED);
+				decouple_tell_watcher(earlier->job, DECOUPLE_JOB_RECOUPLED);
 			leave(earlier);
 		}
-		list_add(&job->list, &jobs);
+		list_add(&job->list, &decouple_jobs);
 		file->job = job;
 	}
-	spin_unlock(&decouple_lock);
+	decouple_unlock_table(flags);
 	if (err)
 		put_job(job);
+	else
+		decouple_monitor();
 	return err;
-}
-
-/*
- * To register a notifier Linux locks all mappings of the process, under one lock for the whole
- * machine. After MPI_Init each rank has mappings of all others, and all ranks come at once. So a
- * rank has its notifiers for flushes and for windows registered before, and its job keeps them.
- */
-long decouple_prepare_job(void)
-{
-	struct mmu_notifier *notifier = decouple_watch(current->mm);
-	struct decouple_job *job;
-
-	if (IS_ERR(notifier))
-		return PTR_ERR(notifier);
-	spin_lock(&decouple_lock);
-	job = job_of(current);
-	if (job)
-		swap(job->notifier, notifier);
-	spin_unlock(&decouple_lock);
-	if (notifier)
-		mmu_notifier_put(notifier);
-	return job ? mmu_notifier_register(NULL, current->mm) : -ENOENT;
-}
-
-/* DECOUPLE_DISMISS */
-long decouple_dismiss_watchers(unsigned long all)
-{
-	struct decouple_job *job;
-
-	if (!capable(CAP_SYS_MODULE))
-		return -EPERM;
-	if (all > 1)
-		return -EINVAL;
-	spin_lock(&decouple_lock);
-	list_for_each_entry(job, &jobs, list)
-		if (all || job->events & DECOUPLE_JOB_ENDED)
-			tell(job, DECOUPLE_JOB_RECOUPLED);
-	spin_unlock(&decouple_lock);
-	return 0;
 }
 
 /* Called at the last close of @file. */
 void decouple_close_job(struct decouple_file *file)
 {
 	struct decouple_job *job = file->job;
-	struct member *member, *next;
+	struct decouple_job_member *member, *next;
+	unsigned long flags;
 
 	if (!job)
 		return;
-	spin_lock(&decouple_lock);
+	decouple_lock_table(flags);
 	list_for_each_entry_safe(member, next, &job->members, list)
 		leave(member);
 	list_del(&job->list);
 	WRITE_ONCE(job->has_spoken, true);
-	tell(job, 0);
-	spin_unlock(&decouple_lock);
+	decouple_tell_watcher(job, 0);
+	decouple_unlock_table(flags);
 	if (job->notifier)
 		mmu_notifier_put(job->notifier);
 	put_job(job);
 }
 
-static int await_news(struct decouple_file *file, u32 flags)
+static int await_event(struct decouple_file *file, u32 options)
 {
 	struct decouple_job *job;
+	unsigned long flags;
 
-	spin_lock(&decouple_lock);
+	decouple_lock_table(flags);
 	job = file->job;
 	if (job) {
-		job->wants_each_round = flags & DECOUPLE_JOB_EACH;
-		if (job_of(current) == job)
-			leave(find(current));
+		job->wants_each_round = options & DECOUPLE_JOB_EACH;
+		if (decouple_job_of(current) == job)
+			leave(decouple_find_member(current));
 	}
-	spin_unlock(&decouple_lock);
-	return job ? wait_event_interruptible(job->changed, xchg(&job->has_news, false)) : -ENOENT;
+	decouple_unlock_table(flags);
+	return job ? wait_event_interruptible(job->changed, xchg(&job->has_event, false)) : -ENOENT;
 }
 
 static void describe(struct decouple_job *job, struct decouple_job_state *state,
 		     struct decouple_member *listed, unsigned int capacity)
 {
-	struct member *member;
+	struct decouple_job_member *member;
 
 	count_all(job);
 	state->count = 0;
@@ -489,6 +383,7 @@ long decouple_job_state(struct decouple_file *file, struct decouple_job_state __
 	struct decouple_job *job;
 	unsigned int capacity;
 	long err;
+	unsigned long flags;
 
 	if (copy_from_user(&state, user, sizeof(state)))
 		return -EFAULT;
@@ -496,14 +391,14 @@ long decouple_job_state(struct decouple_file *file, struct decouple_job_state __
 	if (state.flags & ~(DECOUPLE_JOB_WAIT | DECOUPLE_JOB_EACH | DECOUPLE_JOB_MARK |
 			    DECOUPLE_JOB_OUTLIVE) || capacity > MAX_LISTED)
 		return -EINVAL;
-	err = state.flags & DECOUPLE_JOB_WAIT ? await_news(file, state.flags) : 0;
+	err = state.flags & DECOUPLE_JOB_WAIT ? await_event(file, state.flags) : 0;
 	if (err)
 		return err;
 	listed = kvmalloc_array(capacity, sizeof(*listed), GFP_KERNEL_ACCOUNT);
 	if (!listed)
 		return -ENOMEM;
-	spin_lock(&decouple_lock);
-	job = file->job ?: job_of(current);
+	decouple_lock_table(flags);
+	job = file->job ?: decouple_job_of(current);
 	if (job && state.flags & DECOUPLE_JOB_MARK)
 		job->events |= DECOUPLE_JOB_MARKED;
 	if (file->job && state.flags & DECOUPLE_JOB_OUTLIVE) {
@@ -512,7 +407,7 @@ long decouple_job_state(struct decouple_file *file, struct decouple_job_state __
 	}
 	if (job)
 		describe(job, &state, listed, capacity);
-	spin_unlock(&decouple_lock);
+	decouple_unlock_table(flags);
 	if (!job)
 		err = -ENOENT;
 	else if (copy_to_user(user, &state, sizeof(state)) ||
@@ -520,36 +415,5 @@ long decouple_job_state(struct decouple_file *file, struct decouple_job_state __
 			      min(capacity, state.count) * sizeof(*listed)))
 		err = -EFAULT;
 	kvfree(listed);
-	return err;
-}
-
-long decouple_job_costs(struct decouple_file *file, struct decouple_costs __user *user)
-{
-	struct decouple_job *job = file->job;
-	struct decouple_costs *costs;
-	struct member *member;
-	long err = 0;
-	u64 flags;
-
-	/* The word after the flags is reserved. */
-	if (get_user(flags, (u64 __user *)user))
-		return -EFAULT;
-	if (flags & ~DECOUPLE_COSTS_SPEAK)
-		return -EINVAL;
-	if (!job)
-		return -ENOENT;
-	costs = kmalloc(sizeof(*costs), GFP_KERNEL_ACCOUNT);
-	if (!costs)
-		return -ENOMEM;
-	spin_lock(&decouple_lock);
-	*costs = job->costs;
-	list_for_each_entry(member, &job->members, list)
-		decouple_add_costs(costs, member->core);
-	if (flags && !decouple_speaks_first(job->launcher))
-		err = -EALREADY;
-	spin_unlock(&decouple_lock);
-	if (!err && copy_to_user(user, costs, sizeof(*costs)))
-		err = -EFAULT;
-	kfree(costs);
 	return err;
 }

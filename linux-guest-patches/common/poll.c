@@ -8,8 +8,8 @@
  * nothing, if no wake has come since they began. A wake withdraws the offer.
  *
  * Invariant: a set exists only while no thread can close one of its descriptors. The thread itself
- * frees its sets before each call that is not known to be harmless (answer.c), and a peer frees them
- * as soon as it runs (peers.c). So a set never keeps a file open.
+ * frees its sets before each call that is not known to be harmless, and a peer frees them as
+ * soon as it runs (peers.c). So a set never keeps a file open.
  *
  * Linux does not promise a wake for each change. So the monitor polls the files again in each round.
  */
@@ -22,6 +22,7 @@
 #include <linux/slab.h>
 #include <linux/uaccess.h>
 #include <net/sock.h>
+#include <asm/syscall.h>
 #include <asm/unistd.h>
 #include "answers.h"
 
@@ -32,10 +33,46 @@ MODULE_PARM_DESC(local_polls, "a compute core answers polls that find nothing");
 /* A new set costs as much as a poll. After a refusal or an eviction so many polls make none. */
 #define SKIPPED_POLLS	16
 
-/* check.c waits so long for the wake of a writer that has made a file ready. */
+/* The checking mode waits so long for the wake of a writer that has made a file ready. */
 #define LATEST_WAKE_MS	2000
 
 #define FOR_WRITING	(EPOLLOUT | EPOLLWRNORM | EPOLLWRBAND)
+
+/*
+ * The calls that parallel programs make between their polls. These neither close a descriptor, nor
+ * change the rules by which a file is ready. Any other call ends the sets, so a new call of Linux
+ * is safe.
+ */
+static const bool is_harmless[DECOUPLE_SYSCALLS] = {
+	[__NR_poll] = true,
+	[__NR_ppoll] = true,
+	[__NR_futex] = true,
+	[__NR_clock_gettime] = true,
+	[__NR_getrusage] = true,
+	[__NR_times] = true,
+	[__NR_rt_sigprocmask] = true,
+	[__NR_read] = true,
+	[__NR_readv] = true,
+	[__NR_pread64] = true,
+	[__NR_recvfrom] = true,
+	[__NR_recvmsg] = true,
+	[__NR_write] = true,
+	[__NR_writev] = true,
+	[__NR_pwrite64] = true,
+	[__NR_sendto] = true,
+	[__NR_sendmsg] = true,
+	[__NR_lseek] = true,
+	[__NR_fstat] = true,
+	[__NR_newfstatat] = true,
+	[__NR_brk] = true,
+	[__NR_mmap] = true,
+	[__NR_munmap] = true,
+	[__NR_madvise] = true,
+	[__NR_mprotect] = true,
+	[__NR_pkey_mprotect] = true,
+	[__NR_process_vm_readv] = true,
+	[__NR_process_vm_writev] = true,
+};
 
 struct polled {
 	struct file *file;	/* NULL for a negative descriptor, which poll() skips */
@@ -124,6 +161,13 @@ void decouple_end_polls(struct decouple_answers *a)
 	}
 	/* A program that makes such a call between all its polls would never use a set. */
 	a->skipped_polls = max(a->skipped_polls, 1U);
+}
+
+/* To call before Linux executes a system call of current. @number is below DECOUPLE_SYSCALLS. */
+void decouple_before_call(struct decouple_answers *a, unsigned int number)
+{
+	if (!is_harmless[number])
+		decouple_end_polls(a);
 }
 
 /* The next poll of each set goes to Linux. */
@@ -261,28 +305,32 @@ static int add_set(struct decouple_answers *a, const struct pollfd *fds, unsigne
 /* ---- Calls and offers */
 
 /* True for a poll() or ppoll() that neither waits nor changes the signal mask. */
-static bool returns_at_once(const struct pt_regs *regs)
+static bool returns_at_once(int number, const unsigned long *arguments)
 {
 	struct __kernel_timespec time;
 
-	if (regs->orig_ax == __NR_poll)
-		return !(int)regs->dx;
-	return !regs->r10 && regs->dx &&
-	       !copy_from_user(&time, (void __user *)regs->dx, sizeof(time)) &&
+	if (number == __NR_poll)
+		return !(int)arguments[2];
+	return !arguments[3] && arguments[2] &&
+	       !copy_from_user(&time, (void __user *)arguments[2], sizeof(time)) &&
 	       !time.tv_sec && !time.tv_nsec;
 }
 
-/* False for a poll that can have no set. */
-static bool copy_fds(struct pollfd *fds, const struct pt_regs *regs)
+/* Returns the number of descriptors of the poll in @regs, or -1 for a poll that can have no set. */
+static int copy_fds(struct pollfd *fds, struct pt_regs *regs)
 {
-	unsigned int i, count = regs->si;
+	unsigned long arguments[6];
+	unsigned int i, count;
 
-	if (count > MK_IDLE_ENTRIES || rlimit(RLIMIT_NOFILE) < MK_IDLE_ENTRIES ||
-	    copy_from_user(fds, (void __user *)regs->di, count * sizeof(*fds)))
-		return false;
+	syscall_get_arguments(current, regs, arguments);
+	count = arguments[1];
+	if (!returns_at_once(syscall_get_nr(current, regs), arguments) ||
+	    count > MK_IDLE_ENTRIES || rlimit(RLIMIT_NOFILE) < MK_IDLE_ENTRIES ||
+	    copy_from_user(fds, (void __user *)arguments[0], count * sizeof(*fds)))
+		return -1;
 	for (i = 0; i < count; i++)
 		fds[i].revents = 0;
-	return true;
+	return count;
 }
 
 /* The place of the set with these descriptors, or -1. */
@@ -299,28 +347,25 @@ static int find_set(struct decouple_answers *a, const struct pollfd *fds, unsign
 }
 
 /* Executes current's call of poll() or ppoll(). */
-long decouple_poll(struct decouple_thread *t, struct pt_regs *regs)
+long decouple_poll(struct decouple_answers *a, struct pt_regs *regs)
 {
 	struct pollfd fds[MK_IDLE_ENTRIES];
-	bool is_for_core = READ_ONCE(local_polls) && returns_at_once(regs) &&
-			   decouple_answers_of(t) && copy_fds(fds, regs);
-	struct decouple_answers *a = t->answers;
-	int place = -1;
+	int count = READ_ONCE(local_polls) ? copy_fds(fds, regs) : -1, place = -1;
 	long ready;
 
-	if (is_for_core) {
+	if (count >= 0) {
 		spin_lock_irq(&a->lock);
-		place = find_set(a, fds, regs->si);
+		place = find_set(a, fds, count);
 		if (place >= 0)
 			a->sets[place]->idle_since = atomic_read_acquire(&a->sets[place]->wakes);
 		spin_unlock_irq(&a->lock);
 	}
-	ready = call_hidden(x64_sys_call)(regs, regs->orig_ax);
+	ready = decouple_execute_call(regs);
 	/* The core must not contradict Linux about a descriptor that is in two sets. */
-	if (ready && a)
+	if (ready)
 		decouple_withdraw_polls(a);
-	else if (is_for_core)
-		a->idle_set = place >= 0 ? place : add_set(a, fds, regs->si);
+	else if (count >= 0)
+		a->idle_set = place >= 0 ? place : add_set(a, fds, count);
 	return ready;
 }
 
@@ -390,19 +435,20 @@ void decouple_poll_again(struct decouple_answers *a)
 }
 
 /*
- * For check.c: the core has found nothing for the poll in @regs, and Linux then has. That is right
- * if a wake or a peer has come in between. A writer makes a file ready first, and wakes afterwards.
+ * For the checking mode: the core has found nothing for the poll in @regs, and Linux then has. That
+ * is right if a wake or a peer has come in between. A writer makes a file ready first, and wakes
+ * afterwards.
  */
-bool decouple_has_missed_wake(struct decouple_answers *a, const struct pt_regs *regs)
+bool decouple_has_missed_wake(struct decouple_answers *a, struct pt_regs *regs)
 {
 	unsigned long end = jiffies + msecs_to_jiffies(LATEST_WAKE_MS);
 	struct pollfd fds[MK_IDLE_ENTRIES];
-	bool is_missing = copy_fds(fds, regs);
-	int place;
+	int count = copy_fds(fds, regs), place;
+	bool is_missing = count >= 0;
 
 	while (is_missing) {
 		spin_lock_irq(&a->lock);
-		place = find_set(a, fds, regs->si);
+		place = find_set(a, fds, count);
 		is_missing = place >= 0 &&
 			     atomic_read(&a->sets[place]->wakes) == a->sets[place]->idle_since;
 		spin_unlock_irq(&a->lock);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * The other threads of a process, its peers, can close a descriptor, and they use processor time.
- * For either a peer must run on a CPU of Linux, or be on a compute core. So the module hooks that
+ * For either a peer must run on a CPU of Linux, or be on a compute core. So the driver hooks that
  * event, and needs no list of the calls that close descriptors.
  *
  * Invariant: a->peers is not 0 only while no peer has run on a CPU of Linux since the survey that
@@ -11,13 +11,14 @@
  */
 #include <linux/fdtable.h>
 #include <linux/hash.h>
+#include <linux/irq_work.h>
 #include <linux/rculist.h>
 #include <linux/sched/signal.h>
 #include "answers.h"
 
 #define BUCKET_BITS	10
 
-/* The module listens to the scheduler. */
+/* The driver listens to the scheduler. */
 bool decouple_sees_peers;
 
 /* All answers, by their processes. Readers use RCU. */
@@ -116,8 +117,12 @@ void decouple_lose_sight_of_peers(void)
 
 static bool is_awake(struct task_struct *task)
 {
+#ifdef CONFIG_SMP
 	/* The scheduler clears on_rq before on_cpu, and sets on_rq before on_cpu, too. */
 	return smp_load_acquire(&task->on_rq) || smp_load_acquire(&task->on_cpu);
+#else
+	return READ_ONCE(task->on_rq);
+#endif
 }
 
 static bool is_on_core(struct task_struct *task)
