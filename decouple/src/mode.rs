@@ -44,11 +44,6 @@ impl Mode {
         !self.is_module()
     }
 
-    /// Whether the driver tells where the threads of a job compute.
-    pub fn follows_jobs(self) -> bool {
-        self.is_module()
-    }
-
     /// Cause and remedy for a missing device.
     pub(crate) fn no_device(self) -> String {
         let device = abi::DEVICE;

@@ -144,6 +144,13 @@ impl fmt::Display for Threads {
     }
 }
 
+impl Plan {
+    /// Whether the command was given `core`, also as a spare one.
+    pub fn has_core(&self, core: u32) -> bool {
+        self.cores.contains(core) || self.spare.contains(core)
+    }
+}
+
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let when = match self.when {

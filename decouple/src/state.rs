@@ -189,6 +189,11 @@ impl Sysfs {
         self.mode().is_module()
     }
 
+    /// Whether the driver tells where the threads of a job compute. Boot mode's driver learnt that with this file.
+    pub fn follows_jobs(&self) -> bool {
+        self.is_module() || self.decouple.join("local_checks").exists()
+    }
+
     pub fn mode(&self) -> Mode {
         Mode::of(&self.decouple)
     }

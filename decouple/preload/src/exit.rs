@@ -1,4 +1,4 @@
-//! The last line of a process whose job has no watcher, as in boot mode: has it computed on Linux?
+//! The last line of a process whose job has no watcher, as under a container's first process: has it computed on Linux?
 
 use crate::{SETTLED_THREAD, STATE, State, TRIED, getpid, real, say};
 use decouple::plan::{self, Threads, When};

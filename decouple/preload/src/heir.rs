@@ -1,5 +1,5 @@
 //! A program behind a wrapper takes the wrapper's core before its first instruction. The job's watcher would find the
-//! program, too, but only after it has computed on Linux for a moment, and boot mode has no watcher.
+//! program, too, but only after it has computed on Linux for a moment, and a container's first process has no watcher.
 
 use crate::getpid;
 use decouple::abi::Member;

@@ -133,7 +133,7 @@ pub fn attach(
 /// The vacant cores for further threads of the plan's command. `survey` has the command's binding at its start.
 pub fn vacant(survey: &Survey, plan: &Plan) -> Vec<u32> {
     let is_bound = |core: u32| plan.auto && survey.has(core, crate::abi::CPU_BOUND);
-    let is_given = |core: u32| plan.cores.contains(core) || plan.spare.contains(core) || is_bound(core);
+    let is_given = |core: u32| plan.has_core(core) || is_bound(core);
     survey.usable().into_iter().filter(|&core| is_given(core) && survey.is_vacant(core)).collect()
 }
 

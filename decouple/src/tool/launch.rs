@@ -78,7 +78,8 @@ fn begin(command: &Command, order: &Order, mode: Mode, has_library: bool) -> Res
         steady: order.steady,
     };
     let name = command.path.file_name().unwrap_or_default().to_string_lossy();
-    if mode.follows_jobs() && watch::start(&plan, &name, has_library, &Sysfs::default())? {
+    let sysfs = Sysfs::default();
+    if sysfs.follows_jobs() && watch::start(&plan, &name, has_library, &sysfs)? {
         plan.mark = Mark::Job;
     } else if plan.when == When::AfterInit && has_library {
         plan.mark = mark()?;

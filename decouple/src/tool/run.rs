@@ -357,14 +357,14 @@ fn prepare(
     if wish.per_core > 1 && !host.sysfs().mode().shares_cores() {
         return Err(Error::Usage("--per-core exists only in boot mode: start one thread for each compute core".into()));
     }
-    if arguments.is_steady() && !host.sysfs().mode().follows_jobs() {
+    if arguments.is_steady() && !host.sysfs().is_module() {
         return Err(Error::Usage("--when steady exists only under the module: do without it".into()));
     }
     if let program::Kind::Never(reason) = kind {
         return Err(Error::Usage(format!("{name} cannot be decoupled, because {reason}")));
     }
     let when = when(&arguments.when, &launch);
-    let has_watcher = host.sysfs().mode().follows_jobs();
+    let has_watcher = host.sysfs().follows_jobs();
     // Under a launcher the watcher finds the rank when it computes.
     let is_found = arguments.is_steady() || (has_watcher && launch.mpi);
     if let (program::Kind::Outside(reason), When::AfterInit, false) = (&kind, when, is_found) {

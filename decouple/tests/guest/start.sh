@@ -18,7 +18,7 @@ is 'the shell runs on the core that was asked for' "on $core2" "$said"
 run decouple -t main -c $core2 sh -c "sh -c '$here'; :"
 is 'a child starts on Linux' '0 ' "$status $said"
 heirs() { decouple -v -c $core2 "$@" 2>&1 | grep -c 'in the place of its wrapper'; }
-is_port || is "a wrapper's child takes the core at its start, and a script's small command does not" '1 0' \
+is "a wrapper's child takes the core at its start, and a script's small command does not" '1 0' \
 	"$(heirs timeout 60 sh -c :) $(heirs sh -c 'sh -c :; :')"
 run decouple -c $core2 sh -c "exec sh -c '$here'"
 is 'after an exec it is decoupled again' "on $core2" "$said"
