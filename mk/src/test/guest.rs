@@ -64,6 +64,7 @@ fn basic_groups() -> Result<Vec<Group>> {
         Group::one_test("fuzz", "what a user calls reaches no other user", "bin/decouple-fuzz 5000"),
         Group::program("tables-test", "tables", "bin/tables-test"),
         Group::program("tables-test-decoupled", "tables, decoupled", "decouple bin/tables-test"),
+        Group::script("tacet", "decouple", "timeout 900 sh tacet.sh".into()),
         Group::script("programs", "linux", format!("timeout 1800 bash programs.sh {} '{GREETING}'", serve_greeting()?)),
     ])
 }
@@ -138,6 +139,7 @@ fn boot_twice(
     let first = groups.iter().fold(first, |script, group| script.step(group.name, &group.command));
     let reboot = script::file(builder, "guest/reboot.sh")?;
     files.extend([reboot.clone(), script::file(builder, "guest/programs.sh")?]);
+    files.push(script::file(builder, "guest/tacet.sh")?);
     for folder in [&programs.join("bin"), &root.join("decouple/tests/guest")] {
         for entry in fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))? {
             let path = entry?.path();

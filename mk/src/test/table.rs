@@ -421,8 +421,20 @@ pub const SUITES: &[Suite] = &[
         tier: Tier::Full(Slice::BootMode),
         about: "what a program sees, in the small guest Linux: programs in all modes, and cases of signals, limits and reclaim",
         cpu_seconds: Some(235),
+        tools: Tools::Debug,
         builds: &[Build::Image, Build::SmallLinux],
         run: conformance::boot_mode,
+        ..USUAL
+    },
+    Suite {
+        name: "random-boot",
+        tier: Tier::Full(Slice::BootMode),
+        about: "the programs of `random` in boot mode, half of them in the checking mode (`--count`, `--seed`)",
+        cpu_seconds: Some(40),
+        packages: &[MACHINE, &["qemu", "linux"]],
+        tools: Tools::Debug,
+        builds: &[Build::Image, Build::SmallLinux, Build::Qemu],
+        run: random::in_boot_mode,
         ..USUAL
     },
     Suite {

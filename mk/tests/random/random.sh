@@ -28,7 +28,7 @@ programs() {
 	return $status
 }
 
-# in_layout TITLE NUMBER: the two layouts get different seeds.
+# in_layout TITLE NUMBER: each layout gets other seeds.
 in_layout() {
 	layout=$1 first=$((seed * 1000000 + $2 * 500000))
 	check "$layout: random programs do the same on Linux and decoupled" programs
@@ -38,6 +38,13 @@ in_layout() {
 }
 
 : >results/report
+# In boot mode the driver is there from the start. The suite `driver` has its fuzzer.
+if [ -e /dev/decouple ]; then
+	layout='boot mode' first=$((seed * 1000000 + 250000))
+	check "$layout: random programs do the same on Linux and decoupled" programs
+	plan
+	exit
+fi
 echo off >/sys/devices/system/cpu/smt/control
 siblings && in_layout siblings 0 || exit
 whole_cores 3 && in_layout "whole cores" 1 || exit

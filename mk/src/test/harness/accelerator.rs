@@ -8,7 +8,19 @@ const NEEDS: &[(&str, &[&str])] = &[
     ("its count of instructions", &["costs", "noise"]),
     (
         "its parallel time",
-        &["actors", "upcalls", "calls", "random", "trial", "counters", "fwq", "advice", "scale", "guides"],
+        &[
+            "actors",
+            "upcalls",
+            "calls",
+            "random",
+            "random-boot",
+            "trial",
+            "counters",
+            "fwq",
+            "advice",
+            "scale",
+            "guides",
+        ],
     ),
     (
         "its SVM, for the guard or for KVM",

@@ -68,7 +68,7 @@ const RULES: &[Rule] = &[
     Rule { paths: &["mk/tests/guides/"], suites: &["guides"], ..NONE },
     Rule { paths: &["mk/tests/site/"], suites: &["node", "slurm"], ..NONE },
     Rule { paths: &["mk/tests/calls/"], suites: &["calls", "random"], ..NONE },
-    Rule { paths: &["mk/tests/random/"], suites: &["random"], ..NONE },
+    Rule { paths: &["mk/tests/random/"], suites: &["random", "random-boot"], ..NONE },
     Rule { paths: &["mk/tests/trial/"], suites: &["trial"], ..NONE },
     Rule { paths: &["mk/tests/upcalls/"], suites: &["upcalls", "x2apic"], ..NONE },
     Rule { paths: &["mk/tests/counters/"], suites: &["counters"], ..NONE },
@@ -128,7 +128,7 @@ mod tests {
     #[test]
     fn the_longest_path_decides_and_an_unknown_file_concerns_all_suites() {
         assert_eq!(names("docs/noise.md"), ["host", "lint"]);
-        assert_eq!(names("mk/tests/random/main.c"), ["host", "lint", "random"]);
+        assert_eq!(names("mk/tests/random/main.c"), ["host", "lint", "random", "random-boot"]);
         let (module, port) = (names("linux-guest-patches/module/main.c"), names("linux-guest-patches/config"));
         assert!(module.contains(&"calls") && module.contains(&"module threads") && !module.contains(&"basic"));
         assert!(port.contains(&"basic") && !port.contains(&"calls"));

@@ -24,6 +24,8 @@ use std::time::Duration;
 const IN_MODES: &str = "linux-guest-patches/tests/modes";
 /// Programs that decouple themselves at the moment that matters. The first folder has their header.
 const CASES: [&str; 2] = ["decouple/tests/site/cases", "mk/tests/conformance"];
+/// Commands that start a solver in several ways.
+const JOBS: &str = "mk/tests/conformance/jobs";
 
 pub const TIMEOUT: Duration = Duration::from_secs(3600);
 
@@ -77,16 +79,20 @@ impl Choice<'_> {
         modes::job_parts(self.builder, &self.builder.tree().root().join(IN_MODES), &goes)
     }
 
+    /// The wanted cases, and the solver of [`JOBS`].
     fn cases(&self, tally: &mut Tally) -> Result<Vec<JobFile>> {
-        let (root, out) = (self.builder.tree().root(), tempfile::tempdir()?);
-        let (mut files, mut step) = (Vec::new(), Step::begin(self.builder.cache(), "the cases of conformance", 5)?);
+        let (root, out) = (self.builder.tree().root(), tempfile::NamedTempFile::new()?);
+        let mut sources = vec![("solver".to_owned(), format!("{JOBS}/solver.c"))];
         for folder in CASES {
-            for program in self.programs(folder, &[".c"], tally)?.into_iter().filter(|program| self.wants(program)) {
-                let (mut command, built) = (Command::new("gcc"), out.path().join(&program));
-                command.args(["-O1", "-pthread", "-I", CASES[0], &format!("{folder}/{program}.c"), "-o"]).arg(&built);
-                step.run(command.current_dir(root), "gcc")?;
-                files.push((format!("cases/{program}"), fs::read(built)?));
-            }
+            let programs = self.programs(folder, &[".c"], tally)?.into_iter().filter(|program| self.wants(program));
+            sources.extend(programs.map(|program| (format!("cases/{program}"), format!("{folder}/{program}.c"))));
+        }
+        let (mut files, mut step) = (Vec::new(), Step::begin(self.builder.cache(), "the cases of conformance", 5)?);
+        for (name, source) in sources {
+            let mut command = Command::new("gcc");
+            command.args(["-O1", "-pthread", "-I", CASES[0], &source, "-o"]).arg(out.path());
+            step.run(command.current_dir(root), "gcc")?;
+            files.push((name, fs::read(out.path())?));
         }
         step.done();
         Ok(files)
@@ -97,7 +103,9 @@ impl Choice<'_> {
         let (mut files, in_modes) = self.in_modes(tally)?;
         files.extend(self.cases(tally)?);
         files.push(script::file(self.builder, "conformance/cases.sh")?);
-        Ok((Script::default().step("modes", &in_modes).step("cases", "sh cases.sh"), files))
+        files.push(script::file(self.builder, "conformance/jobs/jobs.sh")?);
+        let script = Script::default().step("modes", &in_modes).step("cases", "sh cases.sh");
+        Ok((if self.wants("jobs") { script.step("jobs", "sh jobs.sh") } else { script }, files))
     }
 }
 

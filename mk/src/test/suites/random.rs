@@ -15,9 +15,18 @@ const SHORT: (u64, u64) = (20, 10_000);
 const PARTS: [&str; 4] = ["programs", "driver", "siblings", "whole cores"];
 
 pub fn under(run: &Run, series: Series, tally: &mut Tally) -> Result<()> {
+    play(run, Some(series), tally)
+}
+
+pub fn in_boot_mode(run: &Run, tally: &mut Tally) -> Result<()> {
+    play(run, None, tally)
+}
+
+/// `series` is the kernel that gets the module. Without one the machine starts in boot mode.
+fn play(run: &Run, series: Option<Series>, tally: &mut Tally) -> Result<()> {
     let settings = run.settings;
     let (programs, calls) = if run.is_whole { (settings.count, settings.calls) } else { SHORT };
-    let mut rig = Rig::build(run.builder.with_series(series), "random")?;
+    let mut rig = Rig::build(run.builder.with_series(series.unwrap_or_default()), "random")?;
     if let Some(file) = &settings.module_file {
         rig.replace_module(fs::read(file).context("--module-file")?);
     }
@@ -27,9 +36,13 @@ pub fn under(run: &Run, series: Series, tally: &mut Tally) -> Result<()> {
     let part = run.filter.filter(|name| PARTS.contains(name));
     let command = format!("bash random.sh {programs} {calls} {} '{}'", settings.seed, part.unwrap_or_default());
     let script = Script::default().step("random", &command);
-    let title = format!("random, Linux {}", series.number());
-    let machine = parallel::machine(4, 2, 0, settings.seed as u32);
-    let (outcome, _) = rig.run(&format!("{title}, {programs} programs"), &machine, &script.with_files(&[]))?;
+    let title = series.map_or("random".into(), |series| format!("random, Linux {}", series.number()));
+    let (heading, files, seed) =
+        (format!("{title}, {programs} programs"), script.with_files(&[]), settings.seed as u32);
+    let (outcome, _) = match series {
+        Some(_) => rig.run(&heading, &parallel::machine(4, 2, 0, seed), &files)?,
+        None => rig.run_in_boot_mode(&heading, &parallel::machine(4, 1, 0, seed), &files)?,
+    };
     script.read(&outcome, &title, &|name| part.is_some() || run.wants(name), tally);
     print!("{}", fs::read_to_string(outcome.results().join("report"))?);
     Ok(())
