@@ -9,6 +9,8 @@ const WORTH_TELLING: f64 = 0.005;
 pub const MIN_NS: u64 = 1_000_000_000;
 /// The number of tasks that a line names.
 const NAMED: usize = 3;
+/// The threads of Slurm's slurmstepd. With task/cgroup they have only the job's CPUs, so no other free core can take them.
+const OF_SLURMSTEPD: [&str; 3] = ["slurmstepd", "acctg", "acctg_prof"];
 
 /// The file `sibling` of a compute core: Linux's CPU of that core, while the present or last job was there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -63,6 +65,13 @@ pub fn causes(siblings: &[&Sibling]) -> String {
     Vec::from_iter(sums.iter().take(NAMED).map(|(name, ns)| format!("{name} {:.1} ms", *ns as f64 / 1e6))).join(", ")
 }
 
+/// Whether slurmstepd has taken more of the siblings' time than all other tasks together.
+fn is_mostly_slurmstepd(siblings: &[&Sibling]) -> bool {
+    let tasks = || siblings.iter().flat_map(|sibling| &sibling.tasks);
+    let own: u64 = tasks().filter(|(name, _)| OF_SLURMSTEPD.contains(&name.as_str())).map(|(_, ns)| ns).sum();
+    2 * own > tasks().map(|(_, ns)| ns).sum()
+}
+
 /// The module knows each rank as a job of its own. Ranks leave MPI_Init together, so the other ranks of `job` are
 /// those that have come nearest in time.
 fn of_job(all: &[Sibling], job: i32, ranks: usize) -> Vec<&Sibling> {
@@ -87,6 +96,9 @@ pub fn loss(all: &[Sibling], job: i32, ranks: usize, online_cpus: usize, compute
     // At a barrier all ranks wait for the one whose sibling is busy, and that rank runs at half speed or faster.
     let loss = siblings.iter().map(|sibling| sibling.busy_share()).sum::<f64>().min(1.0) / 2.0 * awake;
     let remedy = match is_node_full {
+        _ if is_mostly_slurmstepd(&siblings) => {
+            "Slurm keeps that work on the job's own cores, so ask for one core more, or add --acctg-freq=task=0"
+        }
         true => "leave one core free",
         false => "leave more cores free, or bind that work to them",
     };
@@ -128,6 +140,17 @@ mod tests {
             "0.8 % (a b 80.0 ms, interrupts and others 48.0 ms, tasks of user7 32.0 ms): leave one core free";
         assert!(line.ends_with(expected), "{line}");
         assert!(loss(&all, 10, 2, 3).unwrap().contains("leave more cores free"));
+    }
+
+    #[test]
+    fn a_free_core_outside_of_the_job_is_no_remedy_for_slurmstepd() {
+        let beside = |acctg_ms: u64| {
+            let mut rank = rank(10, 5, 500);
+            rank.tasks = [("acctg".into(), acctg_ms * 1_000_000), ("sshd".into(), 100_000_000)].into();
+            loss(&[rank], 10, 1, 8).unwrap()
+        };
+        assert!(beside(300).ends_with("ask for one core more, or add --acctg-freq=task=0"));
+        assert!(beside(50).contains("leave more cores free"));
     }
 
     #[test]
