@@ -24,10 +24,11 @@ deb:
 rpm archive:
 	./mk/mk --no-install package --format $@ $(left_out)
 
-# make module-deb KERNEL=RELEASE [KEY=FILE CERTIFICATE=FILE]. The shell reads the variables, so they may have any character.
+# make module-deb KERNEL=RELEASE [KEY=FILE CERTIFICATE=FILE] [OUTPUT=FOLDER]
+# The shell reads the variables, so they may have any character.
 module-deb module-rpm:
 	./mk/mk --no-install package --format $(@:module-%=%) --kernel "$${KERNEL:?give the release of the kernel of the nodes}" \
-		$${KEY:+--key "$$KEY"} $${CERTIFICATE:+--certificate "$$CERTIFICATE"}
+		$${KEY:+--key "$$KEY"} $${CERTIFICATE:+--certificate "$$CERTIFICATE"} $${OUTPUT:+--output "$$OUTPUT"}
 
 dist:
 	mk/package/source out/packages/$(notdir $(built))
