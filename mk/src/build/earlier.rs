@@ -1,9 +1,10 @@
 //! Programs of earlier releases, built from the clone's history: tests run them against this release.
 
-use crate::support::cache::{Cache, Key};
+use super::kbuild;
+use crate::support::cache::{Cache, Key, sorted_names};
 use crate::support::progress::Step;
 use crate::support::tree::Tree;
-use anyhow::Result;
+use anyhow::{Context, Result};
 use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -63,6 +64,22 @@ pub fn packages(tree: &Tree, cache: &Cache, release: &str) -> Result<Option<Path
         Ok(())
     })?;
     Ok(Some(built))
+}
+
+/// Compiles the sources of the package decouple-dkms in the folder `packages` with these headers, or finds that done.
+/// Returns the module's file.
+pub fn module(cache: &Cache, packages: &Path, headers: &Path) -> Result<PathBuf> {
+    let key = Key::new("earlier module 1").text(&packages.to_string_lossy()).text(&headers.to_string_lossy());
+    let built = cache.stage("earlier-module", &key.finish(), |out| {
+        let (mut step, work) = (Step::begin(cache, "the module of an earlier release", 130)?, tempfile::tempdir()?);
+        super::unpack(&mut step, packages, work.path())?;
+        let sources = work.path().join("usr/src");
+        let name = sorted_names(&sources)?.pop().context("the package decouple-dkms has no sources")?;
+        kbuild::compile_with(&mut step, headers, &sources.join(name), &["decouple"], out)?;
+        step.done();
+        Ok(())
+    })?;
+    Ok(built.join(super::module::FILE))
 }
 
 /// Builds the part, or finds it built. Returns the folder with its files, or `None` for sources without that history.

@@ -1,52 +1,8 @@
 #!/bin/bash
 # The tests on the first node of three, which has Slurm's controller: cluster.sh short|whole
-# shellcheck source=mk/tests/site/lib.sh
-. ./lib.sh
-extent=$1
-shared=(-t nfs4 -o 'actimeo=0,lookupcache=none' node1:/home /home)
-
-# on_node NUMBER COMMAND
-on_node() {
-	local answer
-	answer=$({ echo "($2) </dev/null 2>&1; echo status \$?; exit" >&0 && timeout 600 cat; } <>"/dev/tcp/node$1/7000")
-	echo "$answer"
-	[[ $answer == *'status 0' ]]
-}
-
-# Like `soon`, for a boot or a queue of jobs. Each try starts a program, which takes the nodes' time on the host.
-eventually() {
-	local end=$((SECONDS + 900))
-	until "$@"; do
-		((SECONDS < end)) || { sinfo -N -o '%N %T %E' && squeue && tail -n 8 /var/log/slurmctld.log; return 1; }
-		sleep 3
-	done
-}
-
-as_user() { timeout 900 setpriv --reuid user --regid user --init-groups env -C /home/user HOME=/home/user "$@"; }
-# shows NODES PATTERN: each line with a state and a reason matches.
-shows() { local lines && lines=$(sinfo -hN -n "$1" -o '%T %E') && ! grep -qvx -e "$2" <<<"$lines"; }
-all_are_idle() { shows 'node[1-3]' 'idle none'; }
-is_queue_empty() { [ -z "$(squeue -h)" ]; }
-# member.sh makes this pipe when the node has booted.
-has_booted() { on_node "$1" 'test -p /run/end' >/dev/null 2>&1; }
-mounts_home() { eventually has_booted "$1" && on_node "$1" "mount ${shared[*]}"; }
-
-serve_files() {
-	mkdir -p /srv/tacet/node{2,3} && install -d -o user /home/user && modprobe nfsd && mount -t nfsd nfsd /proc/fs/nfsd &&
-		echo 0 >/proc/sys/fs/leases-enable && exportfs -o rw,no_root_squash,no_subtree_check,fsid=1 10.1.0.0/24:/home &&
-		exportfs -o rw,sync,no_root_squash,no_subtree_check,fsid=2 10.1.0.0/24:/srv && rpc.mountd --no-nfs-version 3 &&
-		rpc.nfsd --no-nfs-version 3 --grace-time 10 4
-}
-
-# The program `probe` prints its node if it runs on the compute core, and fails otherwise.
-cluster_is_up() {
-	serve_files && mounts_home 2 && mounts_home 3 && eventually all_are_idle || return
-	cat >/home/user/probe <<-'END'
-		#!/bin/sh
-		read -r tid </sys/kernel/decouple/core1/tid && [ "$tid" = $$ ] && echo "decoupled on $SLURMD_NODENAME in $SLURM_JOB_NAME" && exec "${@:-true}"
-	END
-	chmod +x /home/user/probe
-}
+# shellcheck source=mk/tests/site/controller.sh
+. ./controller.sh
+extent=$1 health=/usr/lib/decouple/slurm-health
 
 # script_with OPTION WORDS: the manual's script with this option for sbatch, and these words between srun and the program.
 script_with() {
@@ -73,50 +29,73 @@ measures_noise() {
 		python3 -c 'import json, sys; report = json.load(sys.stdin); sys.exit(len(report["nodes"]) != 3 or not report["other"])' </home/user/noise/report.json
 }
 
-# The node ends its job and its power at once, but only after this connection has closed.
-switch_off() { on_node "$1" '{ sleep 2; echo >/run/end; } >/dev/null 2>&1 &'; }
-
-# The third node is to lose its power during the probation. Its record says that the boot before has done so, too. The
-# controller would need SlurmdTimeout to notice the loss, so it is told.
-is_on_probation() {
-	local record=/srv/tacet/node3/stages.json
-	on_node 3 'systemctl stop slurmd && systemctl restart tacet' && grep probation $record &&
-		sed -i 's/"early_stops": 0/"early_stops": 1/' $record && scontrol update NodeName=node3 State=DOWN Reason='Not responding'
-}
-
-# The jobs wait for a file, so the queue is still full when the node returns.
-submit() {
+# The jobs wait for a file, so the queue is still full when the third node returns. The controller would need
+# SlurmdTimeout to notice that node's loss, so it is told.
+fills_the_queue() {
+	on_node 3 'systemctl stop slurmd' && scontrol update NodeName=node3 State=DOWN Reason='Not responding' || return
 	for ((job = 0; job < $1; job++)); do
 		as_user sbatch -o 'queue-%j' --no-requeue --decouple --wrap 'until [ -e go ]; do sleep 3; done; srun ./probe' || return
 	done
 }
 
+# The third node loses its power during the probation. Its record says that the boot before has done so, too.
+loses_power_on_probation() {
+	local record=/srv/tacet/node3/stages.json
+	on_node 3 'systemctl restart tacet' && grep probation $record && sed -i 's/"early_stops": 0/"early_stops": 1/' $record &&
+		switch_off 3 again
+}
+
 # The state IDLE tells that slurmd has registered the node.
+is_idle_and_drained() { scontrol show node node3 | grep -q 'State=IDLE+DRAIN '; }
 drains_itself() {
-	submit "$1" && switch_off 3 && eventually prints 'State=IDLE+DRAIN ' scontrol show node node3 >/dev/null &&
-		shows node3 'drained tacet health: the module is off: two boots.*' && [ -z "$(squeue -h -w node3)" ] && mounts_home 3
+	mounts_home 3 && eventually is_idle_and_drained && shows node3 'drained tacet health: the module is off: two boots.*' &&
+		[ -z "$(squeue -h -w node3)" ] && [ "$(squeue -h | wc -l)" = "$1" ]
 }
 
 resumes() { on_node 3 'tacet trial --forget && systemctl start tacet' && eventually shows node3 'allocated none'; }
 
 # have_completed COUNT
 have_completed() {
-	touch /home/user/go && eventually is_queue_empty && ! grep -v JobState=COMPLETED /var/log/jobs &&
+	touch /home/user/go && eventually is_queue_empty && none_has_failed "$1" &&
 		[ "$(cat /home/user/queue-* | grep -c '^decoupled on')" = "$1" ] && grep -q node3 /home/user/queue-*
 }
 
 own_drain_stays() {
 	on_node 2 'systemctl stop tacet' && eventually shows node2 'drained tacet health: the module is off.*' &&
 		scontrol update NodeName=node2 State=DRAIN 'Reason=tacet: a new fan' &&
-		on_node 2 '! /usr/lib/decouple/slurm-health && systemctl start tacet && /usr/lib/decouple/slurm-health' &&
+		on_node 2 "! $health && systemctl start tacet && $health" &&
 		shows node2 'drained tacet: a new fan' && scontrol update NodeName=node2 State=RESUME && eventually all_are_idle
 }
 
-# Nothing tells Slurm of an rmmod, so the job reaches the node, unless the periodic check comes first.
+# drains_with REASON FILE COMMAND: the unit of the second node starts while the file has the command's output.
+drains_with() {
+	on_node 2 "systemctl stop tacet && { $3; } >/run/bad && { [ -e $2 ] || touch $2; } && mount --bind /run/bad $2 && ! systemctl start tacet" &&
+		eventually shows node2 "drained tacet health: the module is off: $1" && on_node 2 "umount $2"
+}
+
+bad_input_drains() {
+	local module
+	module=$(modinfo -n decouple)
+	drains_with '.*knows no group "hcp".*' /etc/default/tacet 'sed s/hpc/hcp/ /etc/default/tacet' &&
+		drains_with 'the module was built for Linux 0.*' "$module" "sed -E 's/vermagic=[0-9]([^ ]*) SMP/vermagic=0\\1 UP /' $module" &&
+		drains_with '.*is damaged.*--forget.*' /var/lib/tacet/stages.json 'echo {vers' &&
+		on_node 2 'tacet trial --forget && systemctl reset-failed && systemctl start tacet' && eventually all_are_idle
+}
+
+# Nothing tells slurmd of an rmmod. The check gets Slurm's default for its patience.
+without_controller() {
+	systemctl stop slurmctld && eventually on_node 2 'rmmod decouple' &&
+		on_node 2 "grep -v MessageTimeout /etc/slurm/slurm.conf >/run/slurm.conf && ! SLURM_CONF=/run/slurm.conf $health" >said &&
+		cat said && [ "$(grep -vc '^status' said)" = 1 ] && grep -q 'node2 is sick: the module is off.*scontrol show has failed' said
+}
+
+# The controller returns without periodic checks, so only the prolog can drain the node.
+waits_again() { [ "$(squeue -h -j "$1" -o %T)" = PENDING ]; }
 prolog_saves_the_job() {
 	local job
-	on_node 2 'rmmod decouple' && job=$(as_user sbatch --parsable -w node2 --decouple --wrap 'srun ./probe') &&
-		eventually shows node2 'drained tacet health: the module is off.*' && [ "$(squeue -h -j "$job" -o %T)" = PENDING ] &&
+	grep -v HealthCheckInterval /etc/slurm/slurm.conf >/run/slurm.conf && mount --bind /run/slurm.conf /etc/slurm/slurm.conf &&
+		systemctl start slurmctld && eventually all_are_idle && job=$(as_user sbatch --parsable -w node2 --decouple --wrap 'srun ./probe') &&
+		eventually shows node2 'drained tacet health: the module is off.*' && eventually waits_again "$job" &&
 		! squeue -h -j "$job" -o %r | grep -i held && scancel "$job"
 }
 
@@ -127,26 +106,28 @@ purge_leaves_nothing() {
 
 if [ "$extent" = whole ]; then program=mpi-fwq jobs=30; else program=probe jobs=4; fi
 batch=(sbatch --wait -o out --open-mode=append)
-check 'three nodes boot with the module, and are idle' cluster_is_up
-check "the manual's batch script runs MPI-FWQ on all nodes" runs_by mpi-fwq --decouple '' "${batch[@]}" job.sh
-check 'sbatch --decouple' runs_by $program '' '' "${batch[@]}" --decouple job.sh
-check 'salloc --decouple' runs_by $program '' '' salloc -N 3 --decouple bash job.sh
+step 'three nodes boot with the module, and are idle' cluster_is_up
+step "the manual's batch script runs MPI-FWQ on all nodes" runs_by mpi-fwq --decouple '' "${batch[@]}" job.sh
+step 'sbatch --decouple' runs_by $program '' '' "${batch[@]}" --decouple job.sh
+step 'salloc --decouple' runs_by $program '' '' salloc -N 3 --decouple bash job.sh
 if [ "$extent" = whole ]; then
-	check 'sbatch --decouple=OPTIONS' runs_by $program '' '' "${batch[@]}" --decouple='-t main' job.sh
-	check 'srun --decouple' runs_by $program '' --decouple "${batch[@]}" job.sh
-	check 'srun --decouple=OPTIONS' runs_by $program '' '-c 1 --decouple="-t all"' "${batch[@]}" job.sh
-	check 'srun decouple' runs_by $program '' decouple "${batch[@]}" job.sh
-	check 'srun decouple in a job with --decouple' runs_by $program --decouple decouple "${batch[@]}" job.sh
-	check 'tacet noise measures all nodes through srun' measures_noise
+	step 'sbatch --decouple=OPTIONS' runs_by $program '' '' "${batch[@]}" --decouple='-t main' job.sh
+	step 'salloc --decouple=OPTIONS' runs_by $program '' '' salloc -N 3 --decouple=--now bash job.sh
+	step 'srun --decouple' runs_by $program '' --decouple "${batch[@]}" job.sh
+	step 'srun --decouple=OPTIONS' runs_by $program '' '-c 1 --decouple="-t all"' "${batch[@]}" job.sh
+	step 'srun decouple' runs_by $program '' decouple "${batch[@]}" job.sh
+	step 'srun decouple in a job with --decouple' runs_by $program --decouple decouple "${batch[@]}" job.sh
+	step 'tacet noise measures all nodes through srun' measures_noise
 fi
-check "a step has its program's name, and its tasks know the job's" keeps_names
-check 'a node keeps its record of crashes on the file server' is_on_probation
-check "after a power cut it returns without its module beside $jobs jobs, and drains before it takes one" drains_itself $jobs
-check 'it resumes after its repair' resumes
-check 'no job has failed' have_completed $jobs
-check "an administrator's drain outlasts a repair" own_drain_stays
-check 'the prolog drains a node that has lost its module, and the job waits' prolog_saves_the_job
-check 'a purge removes the record and the line of the plug-in' purge_leaves_nothing
-# A node that powers off later than this one must not wait for its files.
-for node in 2 3; do { on_node $node 'umount -l /home /var/lib/tacet'; switch_off $node; } >/dev/null 2>&1; done
-plan
+step "a step has its program's name, and its tasks know the job's" keeps_names
+step "$jobs jobs wait while a node is down" fills_the_queue $jobs
+step 'that node keeps its record of crashes on the file server' loses_power_on_probation
+step 'after a power cut it returns without its module, and drains before it takes a job' drains_itself $jobs
+step 'it resumes after its repair' resumes
+step 'no job has failed' have_completed $jobs
+step "an administrator's drain outlasts a repair" own_drain_stays
+[ "$extent" != whole ] || step "an unknown group, another kernel's module and a damaged record each drain a node" bad_input_drains
+step 'a sick node says in one line that the controller does not answer' without_controller
+step 'the prolog then drains that node, and the job waits' prolog_saves_the_job
+step 'a purge removes the record and the line of the plug-in' purge_leaves_nothing
+end_cluster

@@ -1,5 +1,6 @@
 #!/bin/bash
 # Turns this machine's disk into the image of a cluster's nodes. Tacet's settings are those of docs/cluster.md.
+# image.sh this|earlier: the packages beside this script are of this release, or of 0.4.0.
 # shellcheck source=mk/tests/site/lib.sh
 . ./lib.sh
 units=/etc/systemd/system
@@ -30,9 +31,15 @@ configure_slurm() {
 drop_in() { mkdir -p "$units/$1.d" && printf '%s\n' "${@:2}" >"$units/$1.d/test.conf"; }
 
 follow_the_manual() {
-	groupadd hpc && useradd -M -u 1000 -G hpc user && from_manual HealthCheckProgram >>/etc/slurm/slurm.conf &&
-		from_manual 'Where=/var/lib/tacet' | sed 's/=server:/=node1:/; s/^Options=.*/&,retry=30/' >$units/var-lib-tacet.mount &&
+	from_manual HealthCheckProgram >>/etc/slurm/slurm.conf &&
 		from_manual 'TACET_OPTIONS.*IMAGE' | sed 's,[$]IMAGE,/,g; s/--siblings/& --accept-smt-risk/' | bash -e
+}
+
+# Release 0.4.0 has no package of a built module, so a site without compilers has copied the file.
+install_earlier() {
+	dpkg --force-unsafe-io -i ./{decouple_,fwq_}*.deb && install -D decouple.ko "/lib/modules/$(uname -r)/updates/decouple.ko" && depmod &&
+		echo 'TACET_OPTIONS="--siblings --accept-smt-risk"' >/etc/default/tacet && mkdir -p /var/lib/tacet &&
+		echo optional /usr/lib/decouple/spank-decouple.so >/etc/slurm/plugstack.conf.d/decouple.conf && systemctl enable tacet
 }
 
 # The first node serves /home and the records. Each node runs the commands that come to its port 7000, which only the
@@ -48,16 +55,24 @@ configure_nodes() {
 		ip address add "10.1.0.$(hostname | tr -d a-z)/24" dev eth1
 		ip link set eth1 up
 	END
-	chmod +x /usr/local/sbin/node-begins
+	# The initramfs mounts the root writable, and systemd's own remount would race with the early units' writes.
+	printf '%s\n' '#!/bin/sh -e' 'mount -o remount,ro /dev/vda /' 'exec /usr/lib/systemd/systemd' >/usr/local/sbin/read-only-init
+	chmod +x /usr/local/sbin/{node-begins,read-only-init}
 	printf '%s\n' '[Unit]' DefaultDependencies=no 'Before=local-fs-pre.target sysinit.target network-online.target' Wants=local-fs-pre.target \
 		'[Service]' Type=oneshot RemainAfterExit=yes ExecStart=/usr/local/sbin/node-begins '[Install]' WantedBy=sysinit.target >$units/node.service
 	printf '%s\n' '[Socket]' ListenStream=7000 Accept=yes '[Install]' WantedBy=sockets.target >$units/orders.socket
 	printf '%s\n' '[Service]' ExecStart=-/bin/bash StandardInput=socket KillMode=process >$units/orders@.service
+	groupadd hpc && useradd -M -u 1000 -G hpc user || return
+	from_manual 'Where=/var/lib/tacet' | sed 's/=server:/=node1:/; s/^Options=.*/&,retry=10/' >$units/var-lib-tacet.mount
 	drop_in var-lib-tacet.mount '[Unit]' 'ConditionHost=!node1' '[Mount]' TimeoutSec=infinity
 	systemctl enable node.service orders.socket && systemctl mask chrony.service getty.target timers.target e2scrub_reap.service
 }
 
-check 'the packages install by chroot, and neither start anything nor ask the running kernel' install_by_chroot
 check 'the image gets Slurm and a network' eval 'configure_slurm && configure_nodes'
-check "the manual's settings go into the image" follow_the_manual
+if [ "$1" = earlier ]; then
+	check 'the packages of 0.4.0 go into the image' install_earlier
+else
+	check 'the packages install by chroot, and neither start anything nor ask the running kernel' install_by_chroot
+	check "the manual's settings go into the image" follow_the_manual
+fi
 plan
