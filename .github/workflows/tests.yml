@@ -30,6 +30,7 @@ jobs:
           "--listed-skips --slice figures",
           "--listed-skips --slice manager",
           "--listed-skips --slice boot-mode",
+          "--listed-skips --slice site",
           "--accel kvm"]') }}
     env:
       TACET_CACHE: /var/cache/tacet

@@ -438,6 +438,31 @@ pub const SUITES: &[Suite] = &[
         ..USUAL
     },
     Suite {
+        name: "slurm",
+        tier: Tier::Full(Slice::Site),
+        about: "three nodes from one read-only image with the packages: batch jobs, and a node that drains itself. When \
+                whole, also each spelling of `--decouple`, `tacet noise`, 30 jobs, bad input, and the upgrade from 0.4.0. \
+                NAME is cluster or upgrade",
+        cpu_seconds: Some(295),
+        inputs: Some(&[PRODUCT, MANUAL, REST]),
+        packages: &[MACHINE, &["debian"]],
+        builds: &[Build::Module],
+        run: slurm::run,
+        ..MODULE
+    },
+    Suite {
+        name: "prebuilt",
+        tier: Tier::Full(Slice::Site),
+        about: "`make module-deb` and `module-rpm` for a named kernel: the signature, bad input, and the installation by chroot",
+        cpu_seconds: Some(122),
+        inputs: Some(&[PRODUCT, REST]),
+        packages: &[MACHINE, &["debian", "rpm"]],
+        builds: &[],
+        lane: Lane::Beside,
+        run: prebuilt::run,
+        ..MODULE
+    },
+    Suite {
         name: "conformance siblings",
         about: "the same programs in the sibling layout",
         run: |run, tally| Tests::new(run, run.settings.kernel.unwrap_or_default()).on_siblings().conformance(tally),
@@ -517,16 +542,6 @@ pub const SUITES: &[Suite] = &[
         cpu_seconds: Some(2160),
         run: |run, tally| cluster::run(&run.builder, run.filter, tally),
         ..USUAL
-    },
-    Suite {
-        name: "slurm",
-        about: "three nodes from one read-only image with the packages: batch jobs, and a node that drains itself. When \
-                whole, also each spelling of `--decouple`, `tacet noise` and 30 jobs",
-        cpu_seconds: Some(500),
-        inputs: Some(&[PRODUCT, MANUAL, REST]),
-        packages: &[MACHINE, &["debian"]],
-        run: slurm::run,
-        ..MODULE
     },
     Suite {
         name: "io-node",
@@ -647,15 +662,6 @@ pub const SUITES: &[Suite] = &[
         packages: &[MACHINE, HOST, &["debian", "package-tests"]],
         run: |run, tally| packages::run(&run.builder, run.filter, tally),
         ..USUAL
-    },
-    Suite {
-        name: "prebuilt",
-        about: "the module for a named kernel, signed, as a Debian package and as an RPM",
-        cpu_seconds: Some(130),
-        packages: &[MACHINE, &["rpm"]],
-        builds: &[],
-        run: prebuilt::run,
-        ..MODULE
     },
     Suite {
         name: "make",

@@ -5,7 +5,7 @@
 
 use super::suite::{Slice, Suite, Tier};
 use crate::test::table::SUITES;
-use Slice::{BootMode, Figures, Manager, Module, ParallelTime};
+use Slice::{BootMode, Figures, Manager, Module, ParallelTime, Site};
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::process::Command;
@@ -54,7 +54,7 @@ const RULES: &[Rule] = &[
         paths: &["decouple/"],
         boots: true,
         slices: &[Module, ParallelTime, Manager],
-        suites: &["guides", "guest", "cluster", "package"],
+        suites: &["guides", "guest", "cluster", "package", "slurm"],
     },
     Rule { paths: &["fwq/"], slices: &[Figures], suites: &["advice"], ..NONE },
     Rule { paths: &["gossip-mgr/"], slices: &[Manager], suites: &["upgrade", "jobs", "cluster"], ..NONE },
@@ -62,11 +62,12 @@ const RULES: &[Rule] = &[
     Rule { paths: &["mk/src/measure/", "mk/fwq-guest/"], slices: &[Figures], suites: &["input", "scale"], ..NONE },
     Rule {
         paths: &["mk/package/", "mk/src/package/", "Makefile"],
-        suites: &["make", "package", "prebuilt", "guides", "slurm"],
+        slices: &[Site],
+        suites: &["make", "package", "guides"],
         ..NONE
     },
     Rule { paths: &["mk/tests/guides/"], suites: &["guides"], ..NONE },
-    Rule { paths: &["mk/tests/site/"], suites: &["node", "slurm"], ..NONE },
+    Rule { paths: &["mk/tests/site/"], slices: &[Site], suites: &["node"], ..NONE },
     Rule { paths: &["mk/tests/calls/"], suites: &["calls", "random"], ..NONE },
     Rule { paths: &["mk/tests/random/"], suites: &["random", "random-boot"], ..NONE },
     Rule { paths: &["mk/tests/trial/"], suites: &["trial"], ..NONE },

@@ -102,9 +102,9 @@ mod tests {
                 "conformance boot-mode",
             ],
         ),
-        ("docs", &["host", "lint", "site", "guides", "browser", "gossip"]),
-        ("ci", &["host", "lint", "site", "guides"]),
-        (".ci", &["host", "lint", "site", "guides"]),
+        ("docs", &["host", "lint", "site", "guides", "browser", "gossip", "slurm"]),
+        ("ci", &["host", "lint", "site", "guides", "slurm", "prebuilt"]),
+        (".ci", &["host", "lint", "site", "guides", "slurm", "prebuilt"]),
     ];
 
     /// The suites of `--full` whose key an edit in the folder changes, and the others.

@@ -32,6 +32,8 @@ pub enum Slice {
     Manager,
     /// Builds the small guest Linux
     BootMode,
+    /// A cluster under Slurm from the packages, and the packages of the module; builds an image with Slurm
+    Site,
 }
 
 /// The least that a suite's machines need of the project's programs. Under `--all` they are always optimised.
