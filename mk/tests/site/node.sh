@@ -110,6 +110,12 @@ health_disturbs_no_rank() {
 		tacet health --json | grep '"healthy": true' && tacet health --prometheus | grep -x 'tacet_healthy 1' && counts | diff before -
 }
 
+# The command has 50 ms. An emulator's clock cannot show that on a busy host, so its work is counted instead.
+health_is_cheap() {
+	strace -fo calls tacet health && wc -l calls && (($(wc -l <calls) < 400)) && [ "$(grep -c ' execve(' calls)" = 1 ] &&
+		! grep -E ' (clone3?|v?fork|(clock_)?nanosleep|flock)\(|/proc/cpuinfo|/dev/kmsg' calls
+}
+
 install_unit() {
 	install -D decouple.ko "/lib/modules/$(uname -r)/updates/decouple.ko" && depmod &&
 		sed 's,=/usr/bin/tacet,=/usr/local/sbin/tacet,' decouple.tacet.service >/etc/systemd/system/tacet.service && systemctl daemon-reload
@@ -166,6 +172,7 @@ check 'a module for another kernel is named, also by tacet health' with_module_o
 load
 check 'in boot mode on, off and trial change nothing' beside_a_job boot_mode_changes_nothing
 check 'tacet health disturbs no rank' beside_a_job health_disturbs_no_rank
+check 'tacet health makes few system calls, starts no program and waits for nothing' beside_a_job health_is_cheap
 tacet off >/dev/null
 check 'the unit follows tacet off and tacet on' unit_follows
 check 'a node with other options than its configured ones is sick' other_options_are_sick
