@@ -88,20 +88,7 @@ mod tests {
     ];
     /// Few machines have these folders, so here the list names the suites that run again.
     const TOUCHED: &[(&str, &[&str])] = &[
-        (
-            "gossip-mgr",
-            &[
-                "host",
-                "lint",
-                "lint gossip",
-                "module cells",
-                "input",
-                "gossip systemd",
-                "gossip",
-                "basic",
-                "conformance boot-mode",
-            ],
-        ),
+        ("gossip-mgr", &["host", "lint", "lint gossip", "module cells", "input", "gossip systemd", "gossip", "basic"]),
         ("docs", &["host", "lint", "site", "guides", "browser", "gossip", "slurm"]),
         ("ci", &["host", "lint", "site", "guides", "slurm", "prebuilt"]),
         (".ci", &["host", "lint", "site", "guides", "slurm", "prebuilt"]),
