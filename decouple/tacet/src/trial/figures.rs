@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::outcome::Outcome;
+use super::wake;
 use crate::host::Host;
 use crate::lock::Lock;
 use crate::{programs, terminal};
@@ -91,7 +92,10 @@ pub fn measure(
     };
     let [alone, both, times] = results.map(Result::unwrap_or_default);
     let smt = if siblings { [&alone, &both] } else { [&both, &Value::Null] };
-    Ok((of_reports(&both, smt, &times, has_mwait, counts_smis), outcome))
+    let mut figures = of_reports(&both, smt, &times, has_mwait, counts_smis);
+    let wake = [None, wake::microseconds(&times, siblings, has_mwait)];
+    figures.push(Figure::new(wake::KEY, "a wake of a halted CPU, at most, µs", wake));
+    Ok((figures, outcome))
 }
 
 /// `noise` is the report of both systems, and `smt` has each system's report with the price of a busy sibling.

@@ -9,6 +9,7 @@ mod outcome;
 mod report;
 mod self_test;
 mod stages;
+mod wake;
 
 use std::time::Instant;
 

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use super::figures::Figure;
 use super::outcome::Outcome;
+use super::wake;
 use crate::arguments::Trial;
 use crate::host::Host;
 use crate::stage::Stage;
@@ -115,6 +116,8 @@ impl Report {
             text += &format!("{title:40} {linux:>10} {tacet:>10}\n");
             text.extend(contradicts.map(|claim| format!("    contradicts the manual: {claim}\n")));
         }
+        let wake = self.figures.iter().find(|figure| figure.key == wake::KEY);
+        text.extend(wake.and_then(|figure| figure.tacet).map(wake::advice));
         if !self.figures.is_empty() && self.host.processor.has("hypervisor") {
             text += "In a virtual machine these figures measure the hypervisor. The manual's claims are about real machines.\n";
         }
