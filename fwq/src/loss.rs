@@ -42,13 +42,6 @@ pub struct Prediction {
     pub unsure: bool,
 }
 
-/// Predicts from the whole times of consecutive quanta. Each list is one rank of the same node, and all ranks have
-/// begun together. A quantum takes `noiseless_ns` without noise, and should be no longer than the job's step.
-pub fn predict(quanta_ns: &[Vec<u64>], noiseless_ns: u64, job: Job) -> Prediction {
-    let traces: Vec<Trace> = quanta_ns.iter().map(|times| Trace::of_quanta(times, noiseless_ns)).collect();
-    Steps::replay(&traces, job).predict(job.ranks)
-}
-
 /// A span in which a rank lost time at an even rate. A stop loses the whole span. Times are nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Delay {
@@ -78,7 +71,8 @@ impl Trace {
         Trace { end, pace, delays }
     }
 
-    fn of_quanta(times: &[u64], noiseless_ns: u64) -> Self {
+    /// From the whole times of consecutive quanta, each of which takes `noiseless_ns` without noise.
+    pub fn of_quanta(times: &[u64], noiseless_ns: u64) -> Self {
         let (mut now, mut delays) = (0, Vec::new());
         for &time in times {
             if let lost @ 1.. = time.saturating_sub(noiseless_ns) {
@@ -87,6 +81,12 @@ impl Trace {
             now += time;
         }
         Trace::new(now, 1.0, delays)
+    }
+
+    /// The same rank with further delays.
+    pub fn with(mut self, delays: &[Delay]) -> Self {
+        self.delays.extend(delays);
+        Trace::new(self.end, self.pace, self.delays)
     }
 
     fn work(&self, step_ns: u64) -> u64 {
@@ -401,6 +401,12 @@ mod tests {
 
     fn job(ranks: u64) -> Job {
         Job { ranks, step_ns: MS }
+    }
+
+    /// Each list is one rank of the same node.
+    fn predict(quanta_ns: &[Vec<u64>], noiseless_ns: u64, job: Job) -> Prediction {
+        let traces: Vec<Trace> = quanta_ns.iter().map(|times| Trace::of_quanta(times, noiseless_ns)).collect();
+        Steps::replay(&traces, job).predict(job.ranks)
     }
 
     /// A rank that loses `lost` within `span` once in each period.

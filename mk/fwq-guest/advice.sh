@@ -1,6 +1,5 @@
 #!/bin/bash
 # One boot in which `tacet noise` meets the daemons of `mk fwq`. mk writes the file `settings`.
-[ -n "$BASH" ] || exec bash "$0"
 set -eu
 ranks=''
 # shellcheck source=/dev/null

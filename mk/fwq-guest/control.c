@@ -1,5 +1,5 @@
 /*
- * Controls the emulator with parallel time for job.sh, and waits without polling beside the quanta.
+ * Controls the emulator with parallel time for passes.sh, and waits without polling beside the quanta.
  *
  *	control fine-rounds|coarse-rounds|true-pauses|compete|await-quanta
  *	control follow-tasks ADDRESS		the address of __switch_to(), as in /proc/kallsyms

@@ -84,7 +84,7 @@ prepare_load() {
 	esac
 }
 
-# release_load LOAD RUN: at the first quantum.
+# release_load LOAD RUN: just after the first measured quantum.
 release_load() {
 	others=() timers=()
 	if has_daemons "$1"; then

@@ -1,6 +1,7 @@
 /*
- * A library to preload into the ranks. Open MPI waits by polling, which is slow to emulate. So a rank that has polled
- * for long lets time pass between two looks. That delays the end of a long wait by a 64th at most, and no quantum.
+ * A part of the library to preload into the ranks. Open MPI waits by polling, which is slow to emulate. So a rank that
+ * has polled for long lets time pass between two looks. That delays the end of a long wait by a 64th at most, and
+ * no quantum.
  */
 #define _GNU_SOURCE
 #include "../scale/emulator.h"

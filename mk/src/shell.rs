@@ -42,7 +42,7 @@ power-off, 1 the system crashed, 2 any other error.
 
 Examples:
   mk shell                       then: mpirun -n 2 decouple mpi-fwq --mode step --samples 1000 --out . --json a.json
-  mk shell --small               the same within seconds after `mk fwq --boot-mode`
+  mk shell --small               the same within seconds after `mk fwq`
   mk shell --fresh
   mk shell --system vendor       the same image on Debian's kernel
   mk shell --fresh --install gcc,libopenmpi-dev

@@ -22,14 +22,16 @@ const WORDS: &str = "nokaslr norandmaps cryptomgr.notests tsc=reliable tsc_early
 pub const TRUE_PAUSE_NS: u32 = 40;
 pub const LONG_PAUSE_NS: u32 = 2000;
 
-/// The price of a wake without `--wake-ns`. The published figures and the tests' limits are measured with it.
-pub const WAKE_NS: u32 = 0;
+/// The price of a wake without `--wake-ns`: the least exit latency in the tables of Linux's driver intel_idle.
+pub const WAKE_NS: u32 = 1000;
+/// The price in the suites whose limits count instructions alone.
+pub const FREE_WAKES: u32 = 0;
 
 /// The option of each verb that measures in parallel time.
 #[derive(Clone, Copy, clap::Args)]
 pub struct Wake {
     /// Nanoseconds until a halted CPU goes on after an interrupt or a store, in parallel time and on all systems. Linux's
-    /// tables give 1000 to 2000 for the shallowest idle state [default: 0]
+    /// tables give 1000 to 2000 for the shallowest idle state [default: 1000]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100_000))]
     wake_ns: Option<u32>,
 }

@@ -195,6 +195,22 @@ impl System {
         matches!(self, Self::Guest | Self::GuestDecoupled)
     }
 
+    /// Whether Linux has an expert's settings: its other work is confined to the core without a rank, and the ranks of
+    /// `mk fwq` lock their memory.
+    pub fn is_confined(self) -> bool {
+        matches!(self, Self::Confined | Self::Tuned)
+    }
+
+    /// The hardware threads of a core in parallel time.
+    pub fn threads(self) -> u32 {
+        if self.is_boot_mode() { 1 } else { 2 }
+    }
+
+    /// The command that starts Tacet beside Debian's kernel, in a folder with the module's file.
+    pub fn tacet_on(self) -> Option<String> {
+        self.row().tacet_on.map(|options| format!("tacet on --module decouple.ko {options}"))
+    }
+
     /// Whether the system needs a core without a rank.
     pub fn needs_spare_core(self) -> bool {
         self.row().needs_first_core || self == Self::Confined

@@ -16,8 +16,6 @@ pub struct Line<'a> {
     pub label: &'a str,
     pub colour: RGBColor,
     pub points: Vec<(u32, f64)>,
-    /// The other edge of a pale band, or no points.
-    pub band: Vec<(u32, f64)>,
 }
 
 /// Draws into an area of [`WIDTH`]. `titles` are those of both axes, and `label` writes a value of the vertical one.
@@ -36,10 +34,6 @@ where
     mesh.light_line_style(TRANSPARENT).label_style((FONT, 15)).x_labels(8).y_label_formatter(&label);
     mesh.x_desc(titles[0]).y_desc(titles[1]).draw()?;
     for (number, line) in lines.iter().enumerate() {
-        if !line.band.is_empty() {
-            let outline = Vec::from_iter(line.points.iter().chain(line.band.iter().rev()).copied());
-            chart.draw_series([Polygon::new(outline, line.colour.mix(0.12))])?;
-        }
         // Later lines have smaller points, so that equal figures do not hide each other.
         let (style, size) = (line.colour.filled().stroke_width(2), (lines.len() - number + 1) as u32);
         chart.draw_series(LineSeries::new(line.points.iter().copied(), style).point_size(size))?;

@@ -1,13 +1,15 @@
 //! The measurements: `mk fwq` compares the time that noise costs a job, `mk run` the instructions
 //! that it takes, `mk compare` whole programs, and `mk bench` the cost of single operations.
 //!
-//! Each folder uses only later ones of this list: `bench`, `compare`, `scale`, `slowdown`, `run`.
+//! Each folder uses only later ones of this list: `bench`, `compare`, `scale`, `slowdown`, `run`. All boot their
+//! machines with parallel time by `rig`.
 
 pub mod bench;
 mod chart;
 pub mod compare;
 mod levels;
 mod reports;
+pub mod rig;
 pub mod run;
 pub mod scale;
 pub mod slowdown;

@@ -27,6 +27,11 @@ const PLAIN_INTERVAL: Duration = Duration::from_secs(20);
 /// Time between two lines if further lines are shown below the progress.
 const LIVE_INTERVAL: Duration = Duration::from_secs(5);
 
+/// Prints lines on the standard error, above the bars of the steps that go on.
+pub fn tell(text: &str) {
+    BARS.suspend(|| eprintln!("{text}"));
+}
+
 /// Time and log lines of a step's last run.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 struct Past {
@@ -175,7 +180,7 @@ impl Step {
         let cpu_seconds = cpu_time::of_this_thread().saturating_sub(self.cpu_before).as_secs_f64();
         self.remove_bar();
         let (time, cpu) = (duration(seconds), duration(cpu_seconds));
-        BARS.suspend(|| eprintln!("mk: {}: done in {time} ({cpu} of CPU)", self.name));
+        tell(&format!("mk: {}: done in {time} ({cpu} of CPU)", self.name));
         let mut history = read_history(&self.history);
         history.insert(self.name.clone(), Past { seconds, lines: self.lines(), cpu_seconds });
         // An error is ignored: without the record only the next estimate is worse.

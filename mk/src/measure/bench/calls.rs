@@ -1,6 +1,6 @@
 //! `mk bench calls`: the calls of decoupled threads beside confined Linux, in parallel time. mk/tests/calls has the programs.
 
-use super::rig::Rig;
+use crate::measure::rig::Rig;
 use crate::build::{Builder, Manager};
 use crate::machine::{kernel_log, parallel};
 use anyhow::{Context, Result};

@@ -1,7 +1,7 @@
 //! `mk bench apps --main-loops`: real programs by their own clocks, beside confined Linux, in parallel time.
 //! mk/tests/loops has the commands.
 
-use super::rig::Rig;
+use crate::measure::rig::Rig;
 use crate::build::{Builder, Manager};
 use crate::machine::job::Outcome;
 use crate::machine::parallel::{self, MAX_RANKS};

@@ -11,7 +11,6 @@ pub mod kernel;
 mod linux;
 mod loops;
 mod mechanisms;
-pub mod rig;
 mod trace;
 mod upcalls;
 

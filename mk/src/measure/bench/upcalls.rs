@@ -1,9 +1,9 @@
 //! `mk bench upcalls`: upcalls beside Linux's signals, in parallel time. mk/tests/upcalls has the programs.
 
-use super::rig::Rig;
 use crate::build::{Builder, Manager};
 use crate::machine::{kernel_log, parallel};
 use crate::measure::chart::{self, Line, WIDTH};
+use crate::measure::rig::Rig;
 use anyhow::{Context, Result};
 use fs_err as fs;
 use plotters::prelude::*;
@@ -87,7 +87,7 @@ impl Figures {
         {
             let points: Result<Vec<_>> =
                 SLICES_US.iter().map(|&slice| Ok((slice, self.tail_us(way, slice)?))).collect();
-            lines.push(Line { label, colour, points: points?, band: Vec::new() });
+            lines.push(Line { label, colour, points: points? });
         }
         let titles = ["slice, µs", "99th percentile of short requests, µs"];
         chart::draw(&area, titles, (1.0..2e5).log_scale(), |us| format!("{us:.0}"), &lines)?;

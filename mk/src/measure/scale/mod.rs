@@ -6,11 +6,12 @@ mod report;
 
 use crate::build::{Builder, Manager};
 use crate::machine::job::JobFile;
-use crate::machine::parallel::{self, Ended, Launch, MAX_RANKS, TRUE_PAUSE_NS, Wake};
+use crate::machine::parallel::{Ended, MAX_RANKS, Wake};
 use crate::machine::system_table::System;
-use crate::machine::{kernel_log, names, qemu};
+use crate::machine::{kernel_log, names};
 use crate::measure::HEAP;
 use crate::measure::reports::output_folder;
+use crate::measure::rig::{Rig, Start};
 use crate::support::progress::Step;
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
@@ -137,10 +138,7 @@ fn figures(text: &str) -> BTreeMap<String, f64> {
 fn files(builder: &Builder) -> Result<Vec<JobFile>> {
     let (root, folder) = (builder.tree().root(), tempfile::tempdir()?);
     let mut step = Step::begin(builder.cache(), "the probes", 2)?;
-    let mut files = vec![
-        ("guest.sh".to_owned(), fs::read(root.join("mk/scale/guest.sh"))?),
-        ("decouple.ko".to_owned(), fs::read(builder.module()?)?),
-    ];
+    let mut files = vec![("guest.sh".to_owned(), fs::read(root.join("mk/scale/guest.sh"))?)];
     for (name, compiler, options) in [
         ("probe", "gcc", "-Wl,-z,now mk/scale/probe.c"),
         ("stamps.so", "gcc", "-shared -fPIC mk/scale/stamps.c"),
@@ -180,25 +178,25 @@ fn boot(builder: &Builder, ranks: u32, systems: &[System], work: &Work) -> Resul
     parts.extend((!work.programs.is_empty()).then(|| "programs".to_owned()));
     // The systems take turns in one boot, so the script gets a word NAME:TACET-ON:DECOUPLE for each.
     let word = |system: &System| {
-        let tacet_on = system.row().tacet_on.map(|options| format!("tacet on --module decouple.ko {options}"));
-        format!("'{}:{}:{}'", system.name_in_scale(), tacet_on.unwrap_or_default(), system.row().decouple)
+        format!("'{}:{}:{}'", system.name_in_scale(), system.tacet_on().unwrap_or_default(), system.row().decouple)
     };
     let words = Vec::from_iter(systems.iter().map(word)).join(" ");
     files.push(("job.sh".into(), format!("HEAP='{HEAP}' sh guest.sh {ranks} '{}' {words}\n", parts.join(" ")).into()));
     // `tacet on --siblings` takes the hardware threads that the stock kernel's arguments have switched off.
     let booted = if systems == [System::Tuned] { System::Tuned } else { System::Stock };
     let title = format!("{ranks} ranks, {}", names.join(", "));
-    let launch = Launch {
+    let mut rig = Rig::new(builder, work.wake_ns);
+    rig.packages.clone_from(&work.packages);
+    let Ended { outcome, progress, .. } = rig.start(&Start {
         title: &title,
-        machine: &parallel::machine(ranks + 1, 2, ranks, 1),
-        system: qemu::System::Vendor { kernel: &builder.vendor()?, arguments: &booted.kernel_arguments(ranks) },
-        image: &builder.vendor_image_with(&work.packages)?,
+        system: booted,
+        has_module: true,
+        cores: ranks + 1,
+        ranks,
+        seed: 1,
         files: &files,
-        pause_ns: TRUE_PAUSE_NS,
-        wake_ns: work.wake_ns,
         guess_seconds: (60 + 7 * ranks) * systems.len().max(work.programs.len()) as u32,
-    };
-    let Ended { outcome, progress, .. } = launch.run(builder)?;
+    })?;
     outcome.expect_success(&format!("{ranks} ranks, {progress}"))?;
     kernel_log::check(&outcome, &title)?;
     let mut samples = profile::samples(&outcome.console).into_iter();

@@ -38,7 +38,7 @@ pub fn measure(builder: &Builder, ranks: u32, systems: &[System], wake_ns: u32) 
             [STEPS, Pass { load: Load::Quiet, ..STEPS }].into_iter().chain(system.row().shares_cores.then_some(LONG));
         Boot { system, ranks, spare: Spare::First, seed: 1, passes: passes.collect(), is_noiseless: false }
     };
-    let parts = Parts::build(builder, systems)?.with_wake_ns(wake_ns);
+    let parts = Parts::build(builder, systems, wake_ns)?;
     let all = slowdown::measure_or_fail(&parts, &Vec::from_iter(systems.iter().map(boot)))?;
     Ok(all.iter().map(|rows| figures(rows)).collect())
 }

@@ -84,7 +84,7 @@ pub fn plot(all: &[Measured], path: &Path) -> Result<()> {
             let point = |one: &Measured| Some((one.ranks, *one.figures.get(&format!("{load}{variant}-slowdown"))?));
             let mut points: Vec<_> = all.iter().filter(|one| one.system == system).filter_map(point).collect();
             points.sort_by_key(|point| point.0);
-            Line { label, colour, points, band: Vec::new() }
+            Line { label, colour, points }
         });
         let (half, titles) = (half.titled(title, (FONT, 17))?, ["ranks", "slowdown of 100 µs steps, %"]);
         chart::draw(&half, titles, -0.03 * most..1.1 * most, |percent| format!("{percent:.2}"), &lines)?;

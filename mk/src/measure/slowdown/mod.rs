@@ -1,14 +1,19 @@
 //! `mk fwq`: the time that noise costs MPI-FWQ on Linux and on Tacet, in the emulator with parallel time.
 //!
-//! `plan` says which boots there are, and `boot` runs one. `row` turns its files into figures. `report` makes tables
-//! of these, which `terminal`, `picture` and `page` show.
+//! `plan` says which boots there are, and `boot` runs one. `row` turns its files into figures, `large` predicts larger jobs
+//! from them, and `interval` gives their uncertainty. `report` and `summary` make tables, which `terminal` and `page` show.
+//! `picture` and `curves` draw.
 
 mod boot;
+mod curves;
+mod interval;
+mod large;
 mod page;
 mod picture;
 mod plan;
 mod report;
 mod row;
+mod summary;
 mod terminal;
 
 pub use boot::Parts;
@@ -22,7 +27,7 @@ use crate::machine::parallel::{MAX_RANKS, Wake, memory_mib};
 use crate::machine::system_table::System;
 use crate::measure::reports::{date, output_folder, version};
 use crate::support::child::interrupted;
-use crate::support::{cpu_time, host_cores};
+use crate::support::{cpu_time, host_cores, progress};
 use anyhow::{Context, Result, bail, ensure};
 use fs_err as fs;
 use fwq::engine::Mode;
@@ -51,21 +56,25 @@ Each emulated core executes one instruction in a nanosecond, whatever the host d
 and writes report.html, slowdown.svg and slowdown.json. Exit status: 0 if all was measured, 2 if not, 130 if interrupted.
 
 Examples:
-  mk fwq                              8 ranks on 9 cores: six systems, beside daemons and under the storm
+  mk fwq                              8 ranks on 9 cores: eight systems, beside daemons and under the storm
+  mk fwq --no-boot-mode               without the build of the guest Linux
   mk fwq --full-node                  a rank on every core
   mk fwq --ranks 2,8,32,64            the slowdown against the ranks
-  mk fwq --seeds 1,2,3                each figure with its range
+  mk fwq --seeds 1,2,3,4              intervals that cover the scatter between boots
   mk fwq --systems stock,siblings --loads busy,second-job")]
 pub struct Arguments {
     /// Numbers of ranks, up to 64
     #[arg(long, value_delimiter = ',', default_value = "8")]
     ranks: Vec<u32>,
-    /// [default: the first six; with --full-node those of them that need no free core]
+    /// [default: all; with --full-node those of them that need no free core]
     #[arg(long, value_delimiter = ',', value_parser = names::offered(&[MODULE_MODE, BOOT_MODE].concat(), |system| system.row().name))]
     systems: Vec<System>,
-    /// Add the guest Linux, with and without decoupling. Its build takes about ten minutes, once
+    /// Add the guest Linux to --systems, with and without decoupling
     #[arg(long)]
     boot_mode: bool,
+    /// Leave the guest Linux out. Its first build takes some minutes
+    #[arg(long, conflicts_with_all = ["boot_mode", "systems"])]
+    no_boot_mode: bool,
     /// Other work on the machine
     #[arg(long, value_delimiter = ',', default_value = "daemons,storm")]
     loads: Vec<Load>,
@@ -100,10 +109,11 @@ fn distinct<T: Copy + Ord>(values: &[T]) -> Vec<T> {
 }
 
 impl Arguments {
-    /// The pair that answers the main question comes first.
+    /// The pair that answers the main question comes first. Boot mode comes last, because its build takes longest.
     fn systems(&self) -> Vec<System> {
         let default = if self.systems.is_empty() { MODULE_MODE } else { &[] };
-        let added = default.iter().chain(if self.boot_mode { BOOT_MODE } else { &[] });
+        let has_boot_mode = self.boot_mode || (self.systems.is_empty() && !self.no_boot_mode);
+        let added = default.iter().chain(if has_boot_mode { BOOT_MODE } else { &[] });
         let possible = added.filter(|system| !(self.full_node && system.needs_spare_core()));
         let mut systems = distinct(&Vec::from_iter(possible.chain(&self.systems).copied()));
         systems.sort_by_key(|system| !matches!(system, System::Confined | System::Siblings));
@@ -126,6 +136,7 @@ impl Arguments {
                 boots.extend(self.systems().into_iter().map(boot));
             }
         }
+        boots.sort_by_key(|boot| boot.system.is_boot_mode());
         boots
     }
 
@@ -251,31 +262,50 @@ fn in_one_line(error: &anyhow::Error, folder: &Path) -> anyhow::Error {
     }
 }
 
+/// Shows the other systems while the guest Linux is still being built. The standard output gets only the whole report.
+fn tell_first_results(report: &Report, out: &Path) {
+    if !report.rows.is_empty() {
+        let text = terminal::short(&Report { missing: Vec::new(), ..report.clone() });
+        progress::tell(&format!(
+            "{text}\n{}\n\nmk: boot mode follows when its Linux is built",
+            out.join(page::PAGE).display()
+        ));
+    }
+}
+
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let (out, boots) = (output_folder(builder.tree(), options.out.as_deref(), "fwq")?, options.boots());
     check_space(builder.tree().cache(), CACHE_MIB, "set TACET_CACHE")?;
     check_space(&out, RESULTS_MIB, "choose another --out")?;
     check_space(&std::env::temp_dir(), RESULTS_MIB, "set TMPDIR")?;
     let wake_ns = options.wake.ns();
-    let parts = Parts::build(&builder.for_fwq(), &options.systems())?.with_wake_ns(wake_ns);
+    let parts = Parts::build(&builder.for_fwq(), &options.systems(), wake_ns)?;
     let command = Vec::from_iter(["mk".to_owned()].into_iter().chain(std::env::args().skip(1))).join(" ");
     let mut report =
         Report { date: date("+%Y-%m-%d")?, commit: version(builder), command, wake_ns, ..Report::default() };
     // The files are complete after each boot, so that a failure or Ctrl-C loses no finished row.
     let mut missing =
         Vec::from_iter(boots.iter().map(|boot| Some(format!("{}: the run has ended before", boot.title()))));
-    let mut ended = 0;
-    let outcome = measure_all(&parts, &boots, &out.join("raw"), |number, rows| {
+    let mut waited_for = boots.iter().filter(|boot| !boot.system.is_boot_mode()).count();
+    let mut each = |number: usize, rows: Result<Vec<Row>>| {
         let added = rows.map(|rows| report.add(&boots[number], rows));
         missing[number] = added.err().map(|error| format!("{}: {error}", boots[number].title()));
         missing[number].iter().for_each(|line| eprintln!("mk: {line}"));
-        ended += 1;
-        if let Some(sentence) = report.sentence().filter(|_| ended == 3 && boots.len() > 3) {
-            eprintln!("mk: {sentence} The other systems follow.");
-        }
         report.missing = missing.iter().flatten().cloned().collect();
         SLOWDOWN.write(&out.join(page::ROWS), &report)?;
-        page::write(&report, &out)
+        page::write(&report, &out)?;
+        waited_for -= usize::from(!boots[number].system.is_boot_mode());
+        if waited_for == 0 && options.compiles_linux() && !parts.rig.is_boot_mode_prepared() {
+            tell_first_results(&report, &out);
+        }
+        Ok(())
+    };
+    let outcome = std::thread::scope(|scope| {
+        // The build has a low priority, so it takes the time that the other systems' boots leave.
+        if options.compiles_linux() {
+            scope.spawn(|| parts.rig.prepare_boot_mode());
+        }
+        measure_all(&parts, &boots, &out.join("raw"), &mut each)
     });
     if !report.rows.is_empty() {
         println!("{}\n{}", options.extent.text(&report), out.join(page::PAGE).display());
@@ -311,14 +341,21 @@ mod tests {
     #[test]
     fn a_full_node_has_only_the_systems_that_need_no_free_core() {
         use System::*;
-        assert_eq!(parse("").systems(), [Confined, Siblings, Stock, IdleSiblings, Tuned, WholeCores]);
-        assert_eq!(parse("--full-node --boot-mode").systems(), [Siblings, Stock, IdleSiblings, Guest]);
+        assert_eq!(parse("--no-boot-mode").systems(), [Confined, Siblings, Stock, IdleSiblings, Tuned, WholeCores]);
+        assert_eq!(parse("--full-node").systems(), [Siblings, Stock, IdleSiblings, Guest]);
         assert_eq!(parse("--systems tuned,tuned --boot-mode").systems(), [Tuned, Guest, GuestDecoupled]);
     }
 
     #[test]
+    fn a_plain_run_has_boot_mode_and_its_boots_come_last() {
+        let boots = parse("--seeds 1,2").boots();
+        assert_eq!(boots.iter().position(|boot| boot.system.is_boot_mode()), Some(boots.len() - 4));
+        assert!(parse("").compiles_linux() && !parse("--systems stock").compiles_linux());
+    }
+
+    #[test]
     fn a_price_of_a_wake_outside_its_range_is_refused_with_that_range() {
-        assert_eq!(parse("--wake-ns 1000").wake.ns(), 1000);
+        assert_eq!(["", "--wake-ns 0"].map(|line| parse(line).wake.ns()), [1000, 0]);
         for word in ["--wake-ns=100001", "--wake-ns=-1"] {
             let command = Arguments::augment_args(clap::Command::new("fwq").no_binary_name(true));
             assert!(command.try_get_matches_from([word]).unwrap_err().to_string().contains("0..=100000"));
@@ -359,6 +396,7 @@ mod tests {
             assert!(words.contains(&figure), "{figure}");
         }
         assert_eq!(fs::read_to_string(folder.path().join(page::ROWS)).unwrap(), released);
+        assert!(page.contains(report::WITHOUT_CALLS) && !page.contains("is predicted to lose"));
     }
 
     #[test]

@@ -1,11 +1,12 @@
 //! The files of `mk fwq`: the rows, the page, and its first picture.
 
-use super::picture;
 use super::plan::Load;
 use super::report::{Report, Table};
+use super::{picture, summary};
 use crate::machine::system_table::System;
 use anyhow::Result;
 use fs_err as fs;
+use fwq::engine::Mode;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,11 +21,13 @@ const LEAST_SHARE: f64 = 0.02;
 #[derive(Serialize)]
 struct Page<'a> {
     report: &'a Report,
-    sentence: Option<String>,
+    sentences: Vec<String>,
+    summary: Option<Table>,
     pictures: Vec<String>,
     tables: Vec<Table>,
     notes: Vec<String>,
     causes: Vec<Table>,
+    calls: Vec<Table>,
     operations: Vec<Table>,
 }
 
@@ -40,6 +43,15 @@ fn operations(report: &Report, ranks: u32, load: Load, system: System) -> String
         *sums.entry(name).or_default() += count;
     }
     Vec::from_iter(sums.iter().map(|(name, count)| format!("{name} {count}"))).join(", ")
+}
+
+fn calls(report: &Report, ranks: u32, load: Load, system: System) -> String {
+    let rows = report.rows_of(ranks, load, system).filter(|row| row.mode == Mode::Step);
+    let all = Vec::from_iter(rows.filter_map(|row| row.calls));
+    let Some(median_ns) = fwq::stats::median(all.iter().map(|calls| calls.median_ns)) else { return String::new() };
+    let count = all.iter().map(|calls| calls.count).sum::<u64>();
+    let mean_ns = all.iter().map(|calls| calls.count * calls.mean_ns).sum::<u64>() / count.max(1);
+    format!("{count} calls, median {median_ns} ns, mean {mean_ns} ns")
 }
 
 /// A table for each number of ranks and each load, with a text for each system.
@@ -63,11 +75,13 @@ pub fn write(report: &Report, folder: &Path) -> Result<()> {
     let pictures = report.values(|row| row.mode).into_iter().map(|mode| picture::draw(report, mode));
     let page = Page {
         report,
-        sentence: report.sentence(),
+        sentences: report.sentence_on_large_job().into_iter().chain(report.sentence()).collect(),
+        summary: summary::table(report),
         pictures: pictures.collect::<Result<_>>()?,
         tables: report.tables(),
         notes: report.notes(),
         causes: in_words(report, "shares of the lost time", causes),
+        calls: in_words(report, "calls", calls),
         operations: in_words(report, "operations", operations),
     };
     if let Some(first) = page.pictures.first() {
@@ -92,6 +106,7 @@ mod tests {
             assert!(page.find("<svg").unwrap() < page.find("<table").unwrap());
             assert!(fs::read_to_string(folder.path().join(PICTURE)).unwrap().contains("emulated machine"));
             assert!(page.contains("&lt;b&gt; 67 %") && page.contains("scrape 2"), "{page}");
+            assert!(page.contains("predicted, unsure") && page.contains("2 calls, median 900 ns"), "{page}");
         }
     }
 }

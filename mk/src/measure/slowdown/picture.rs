@@ -1,23 +1,16 @@
-//! The picture of `mk fwq`: bars for one number of ranks, lines for several.
+//! The picture of `mk fwq`: the loss against the number of ranks, or bars if there is only one number.
 
-use super::plan::Load;
+use super::curves::{self, colour};
 use super::report::{Clock, Report, Span};
 use crate::machine::system_table::System;
-use crate::measure::chart::{self, Area, FONT, Line, WIDTH};
+use crate::measure::chart::{Area, FONT, WIDTH};
 use anyhow::Result;
 use fwq::engine::Mode;
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
-/// The lines have a logarithmic axis, which shows all lower values, and 0, at this percentage.
-const FLOOR: f64 = 0.001;
 /// The height of the line above the panels.
 const CAPTION: u32 = 22;
-
-fn colour(system: System) -> RGBColor {
-    let [red, green, blue] = system.row().colour;
-    RGBColor(red, green, blue)
-}
 
 /// A bar is solid up to the low end of its range, and pale up to the high end.
 fn bars(area: &Area, spans: &[(System, Span)], longest: f64) -> Result<()> {
@@ -33,27 +26,6 @@ fn bars(area: &Area, spans: &[(System, Span)], longest: f64) -> Result<()> {
     Ok(())
 }
 
-/// A band covers the range of each system, and the line follows its high end.
-fn lines(area: &Area, report: &Report, load: Load, mode: Mode, longest: f64) -> Result<()> {
-    let (sizes, clock) = (report.values(|row| row.ranks), report.leading_clock());
-    let label = |value: &f64| if *value <= FLOOR * 1.01 { format!("≤{FLOOR}") } else { format!("{}", *value as f32) };
-    let line = |system: System| {
-        let ends = |end: fn(Span) -> f64| {
-            let point =
-                |&ranks| Some((ranks, (100.0 * end(report.slowdown(clock, ranks, load, system, mode)?)).max(FLOOR)));
-            Vec::from_iter(sizes.iter().filter_map(point))
-        };
-        Line {
-            label: system.row().title,
-            colour: colour(system),
-            points: ends(|span| span.high),
-            band: ends(|span| span.low),
-        }
-    };
-    let lines = Vec::from_iter(report.values(|row| row.system).into_iter().map(line));
-    chart::draw(area, ["ranks", "slowdown, %"], (FLOOR / 2.0..(200.0 * longest).max(1.0)).log_scale(), label, &lines)
-}
-
 /// One panel for each load, all with the same scale. The report has rows of this mode.
 pub fn draw(report: &Report, mode: Mode) -> Result<String> {
     let (sizes, loads, systems) =
@@ -61,25 +33,30 @@ pub fn draw(report: &Report, mode: Mode) -> Result<String> {
     let clock = report.leading_clock();
     let spans = report.rows.iter().filter_map(|row| report.slowdown(clock, row.ranks, row.load, row.system, mode));
     let longest = spans.map(|span| span.high).fold(1e-4, f64::max);
-    let height = if sizes.len() == 1 { 50 + 26 * systems.len() as u32 } else { 300 };
+    let curves = Vec::from_iter(loads.iter().map(|&load| curves::of(report, load, mode)));
+    let has_lines = curves.iter().any(|curves| curves::have_lines(curves));
+    let height = if has_lines { 340 } else { 50 + 26 * systems.len() as u32 };
     let mut svg = String::new();
     {
         let whole =
             SVGBackend::with_string(&mut svg, (WIDTH, CAPTION + height * loads.len() as u32)).into_drawing_area();
         whole.fill(&WHITE)?;
         let (caption, panels) = whole.split_vertically(CAPTION);
-        caption.draw_text("Measured on an emulated machine", &TextStyle::from((FONT, 15)), (10, 6))?;
-        for (panel, &load) in panels.split_evenly((loads.len(), 1)).iter().zip(&loads) {
-            let job = if let [ranks] = sizes[..] { format!("a job of {ranks} ranks") } else { "a job".into() };
+        caption.draw_text("All figures are of an emulated machine", &TextStyle::from((FONT, 15)), (10, 6))?;
+        if has_lines {
+            curves::legend(&caption, (380, 12))?;
+        }
+        for ((panel, &load), of_load) in panels.split_evenly((loads.len(), 1)).iter().zip(&loads).zip(&curves) {
+            let job = if has_lines { "a job".into() } else { format!("a job of {} ranks", sizes[0]) };
             let (head, body) = panel.split_vertically(36);
-            let by = if clock == Clock::Job { ", by its own clock" } else { "" };
+            let by = if clock == Clock::Job && !has_lines { ", by its own clock" } else { "" };
             let title = format!("Time that {job} loses {}{by} ({})", load.title(), mode.title());
             head.draw_text(&title, &TextStyle::from((FONT, 18, FontStyle::Bold)), (10, 12))?;
-            if let [ranks] = sizes[..] {
-                let span = |&system| Some((system, report.slowdown(clock, ranks, load, system, mode)?));
-                bars(&body, &Vec::from_iter(systems.iter().filter_map(span)), longest)?;
+            if has_lines {
+                curves::draw(&body, of_load, curves::range(curves.iter().flatten()))?;
             } else {
-                lines(&body, report, load, mode, longest)?;
+                let span = |&system| Some((system, report.slowdown(clock, sizes[0], load, system, mode)?));
+                bars(&body, &Vec::from_iter(systems.iter().filter_map(span)), longest)?;
             }
         }
         whole.present()?;

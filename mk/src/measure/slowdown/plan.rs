@@ -8,6 +8,11 @@ use serde::{Deserialize, Serialize};
 /// The instructions of one turn of FWQ's loop, and so its nanoseconds.
 const TURN_NS: u64 = 66;
 
+/// Before a pass, MPI-FWQ waits for a file and reads its counters. Such calls have effects that a job's later steps lack: under
+/// Tacet the next `poll` goes to Linux, and a sibling keeps its tick for a while. A prediction would take these effects as
+/// recurring. So each pass on each system begins with so many microseconds that do not count. passes.sh waits for them.
+const LEAD_IN_US: u64 = 100_000;
+
 /// The daemons cannot be started again within a job, so the loads that have them come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
@@ -70,6 +75,12 @@ impl Pass {
         self.step_us * 1000 / TURN_NS
     }
 
+    /// The quanta before the measured ones.
+    pub fn lead_in(&self) -> u64 {
+        LEAD_IN_US / self.step_us
+    }
+
+    /// The measured quanta.
     pub fn quanta(&self) -> u64 {
         let settling = if self.load.other_programs() > 0 { 2 } else { 0 };
         (self.seconds + settling) * 1_000_000 / self.step_us
@@ -113,11 +124,6 @@ impl Boot {
         self.ranks + u32::from(self.spare != Spare::None)
     }
 
-    /// The hardware threads of a core.
-    pub fn threads(&self) -> u32 {
-        if self.system.is_boot_mode() { 1 } else { 2 }
-    }
-
     fn is_first_core_spare(&self) -> bool {
         self.spare == Spare::First || self.system.row().needs_first_core
     }
@@ -128,7 +134,7 @@ impl Boot {
 
     /// On a full node the loads that are bound share the first core with a rank.
     fn spare_cpu(&self) -> u32 {
-        if self.spare == Spare::Last && !self.is_first_core_spare() { self.ranks * self.threads() } else { 0 }
+        if self.spare == Spare::Last && !self.is_first_core_spare() { self.ranks * self.system.threads() } else { 0 }
     }
 
     /// Open MPI numbers the hardware threads that are online.
@@ -138,25 +144,26 @@ impl Boot {
         (0..self.ranks).map(line).collect()
     }
 
-    /// The variables of mk/fwq-guest/job.sh.
+    /// The variables of mk/fwq-guest/passes.sh.
     pub fn settings(&self) -> String {
-        let word =
-            |pass: &Pass| format!("{}:{}:{}:{}", name(pass.load), name(pass.mode), pass.quanta(), pass.iterations());
-        let row = self.system.row();
-        let tacet_on = row.tacet_on.map(|options| format!("tacet on --module decouple.ko {options}"));
+        let word = |pass: &Pass| {
+            format!("{}:{}:{}:{}", name(pass.load), name(pass.mode), pass.lead_in() + pass.quanta(), pass.iterations())
+        };
+        // Open MPI makes 100 calls in a second, and a load can stretch a pass severalfold.
+        let max_calls = 1000 * (10 + self.passes.iter().map(|pass| pass.seconds).sum::<u64>());
         // The other programs must end before the job does.
         let others_seconds = self.passes.iter().map(|pass| pass.seconds).min().unwrap_or(1) as f64 - 0.25;
         format!(
             "passes='{}'\nranks={}\ntacet_on='{}'\ndecouple='{}'\nis_confined={}\nmpi_options='{}'\nheap='{}'\nhas_siblings={}\nspare_cpu={}\n\
-             seed={}\nothers_seconds={others_seconds}\n",
+             seed={}\nothers_seconds={others_seconds}\nmax_calls={max_calls}\n",
             Vec::from_iter(self.passes.iter().map(word)).join(" "),
             self.ranks,
-            tacet_on.unwrap_or_default(),
-            row.decouple,
-            if self.system == System::Confined { "yes" } else { "" },
+            self.system.tacet_on().unwrap_or_default(),
+            self.system.row().decouple,
+            if self.system.is_confined() { "yes" } else { "" },
             if self.is_noiseless { "--mca mpi_event_tick_rate 0" } else { "" },
             crate::measure::HEAP,
-            if self.threads() == 2 { "yes" } else { "" },
+            if self.system.threads() == 2 { "yes" } else { "" },
             self.spare_cpu(),
             self.seed,
         )

@@ -1,7 +1,9 @@
 //! The rows of `mk fwq` in words and tables, which the terminal and the page share.
 
+use super::interval::{ENOUGH_SEEDS, Estimate, mean};
+use super::large::{self, PREDICTED_RANKS};
 use super::plan::{Boot, Load, Spare};
-use super::row::{PREDICTED_RANKS, Row};
+use super::row::Row;
 use crate::machine::parallel::wake_note;
 use crate::machine::system_table::System;
 use fwq::engine::Mode;
@@ -10,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The content of slowdown.json.
-#[derive(Default, Deserialize, Serialize)]
+#[derive(Clone, Default, Deserialize, Serialize)]
 pub struct Report {
     pub date: String,
     pub commit: String,
@@ -63,6 +65,9 @@ impl Span {
 /// Explains a figure of [`percent`].
 pub const ABOUT_ZERO: &str = "≈0 is within the scatter of the noiseless job.";
 
+pub const WITHOUT_CALLS: &str = "The predictions leave out the system calls in the barriers.";
+pub const WEAKER_STORM: &str = "In boot mode the storm lacks the function tracer, kprobes and modules.";
+
 /// Two significant digits. Only an exact zero reads as 0.
 pub fn percent(share: f64) -> String {
     match share * 100.0 {
@@ -72,6 +77,15 @@ pub fn percent(share: f64) -> String {
         value if value < 0.000_1 => "<0.0001".into(),
         value => format!("{value:.*}", (1.0 - value.log10().floor()).clamp(0.0, 4.0) as usize),
     }
+}
+
+/// An interval in brackets. Its ends are rounded outwards, so that it covers what the exact one does.
+pub fn in_brackets(Estimate { low, high, .. }: Estimate) -> String {
+    let rounded = |share: f64, round: fn(f64) -> f64| {
+        let unit = 10f64.powf((share.log10().floor() - 1.0).clamp(-6.0, -2.0));
+        percent(round(share / unit) * unit)
+    };
+    format!("({} to {})", rounded(low, f64::floor), rounded(high, f64::ceil))
 }
 
 #[derive(Serialize)]
@@ -116,6 +130,51 @@ impl Report {
         }
     }
 
+    /// The mean slowdown of all seeds by the leading clock, with siblings at half speed. A short run of an earlier release
+    /// has no interval.
+    pub fn measured(&self, ranks: u32, load: Load, system: System, mode: Mode) -> Option<(f64, Option<Estimate>)> {
+        let (clock, rows) = (self.leading_clock(), self.rows_of(ranks, load, system).filter(|row| row.mode == mode));
+        let of_job = |row: &Row| row.job_slowdown.filter(|_| clock == Clock::Job);
+        let boots = Vec::from_iter(rows.clone().map(|row| of_job(row).unwrap_or(row.slowdown.half_speed)));
+        let parts = rows.flat_map(|row| {
+            let noiseless_ns = row.step_ns.zip(of_job(row)).map(|(ns, share)| ns / (1.0 + share));
+            row.parts_ns.iter().filter_map(move |ns| Some(ns / noiseless_ns? - 1.0))
+        });
+        (!boots.is_empty()).then(|| (mean(&boots), Estimate::measured(&boots, &Vec::from_iter(parts))))
+    }
+
+    /// The predicted loss of a job of `size` ranks on nodes like the measured one, with siblings at half speed, and whether it
+    /// is unsure. The model has no place for programs that share a rank's CPU for seconds.
+    pub fn large_job(&self, ranks: u32, load: Load, system: System, size: u64) -> Option<(Estimate, bool)> {
+        let rows = self.rows_of(ranks, load, system).filter(|_| load.other_programs() == 0);
+        let all = large::of_all(rows.clone(), size)?.half_speed;
+        let boots = Vec::from_iter(large::of_each(rows, size).iter().map(|range| range.half_speed.loss));
+        Some((Estimate::predicted(all, &boots), all.unsure))
+    }
+
+    /// Explains the intervals of [`Self::measured`] and [`Self::large_job`].
+    pub fn about_intervals(&self) -> String {
+        match self.values(|row| row.seed).len() {
+            seeds @ ENOUGH_SEEDS.. => {
+                format!("The figures are of {seeds} boots. A further boot lies within the brackets in 19 of 20 cases.")
+            }
+            _ => format!(
+                "The brackets have the 95 % interval from the scatter within this run. Boots can differ by more; \
+                 {ENOUGH_SEEDS} --seeds show that."
+            ),
+        }
+    }
+
+    /// Whether the predictions leave out the system calls in the barriers.
+    pub fn predicts_without_calls(&self) -> bool {
+        self.rows.iter().any(|row| !row.predicted.is_empty() && row.calls.is_none())
+    }
+
+    /// Whether the small guest Linux has met the storm.
+    pub fn has_weaker_storm(&self) -> bool {
+        self.rows.iter().any(|row| row.load == Load::Storm && row.system.is_boot_mode())
+    }
+
     /// The causes of all modes and seeds with their shares of the lost time, the largest first.
     pub fn causes(&self, ranks: u32, load: Load, system: System) -> Vec<(&str, f64)> {
         let mut sums = BTreeMap::<&str, u64>::new();
@@ -128,9 +187,9 @@ impl Report {
         shares
     }
 
-    pub fn predicted(&self, ranks: u32, load: Load, system: System, size: usize) -> Option<String> {
-        let ranges = self.rows_of(ranks, load, system).filter_map(|row| row.predicted.get(size));
-        let ends = ranges.flat_map(|range| [range.free, range.half_speed]);
+    fn predicted(&self, ranks: u32, load: Load, system: System, size: u64) -> Option<String> {
+        let range = large::of_all(self.rows_of(ranks, load, system), size)?;
+        let ends = [range.free, range.half_speed].into_iter();
         let text = Span::of(ends.clone().map(|end| end.loss), system.row().shares_cores)?.text();
         Some(if ends.clone().any(|end| end.unsure) { format!("({text})") } else { text })
     }
@@ -181,7 +240,7 @@ impl Report {
         heads.extend((load.other_programs() > 0).then(|| "their speed".to_owned()));
         self.table((ranks, load), "slowdown of the quanta, in %", heads, |system| {
             let mut cells = self.slowdowns(Clock::Quanta, (ranks, load), system);
-            cells.extend((0..sizes.len()).map(|size| self.predicted(ranks, load, system, size)));
+            cells.extend(sizes.iter().map(|&size| self.predicted(ranks, load, system, size)));
             let speeds = Span::of(self.rows_of(ranks, load, system).filter_map(|row| row.others_speed), false);
             cells.extend(speeds.map(|speeds| Some(format!("{:.1}", 100.0 * speeds.low))));
             cells
@@ -198,24 +257,45 @@ impl Report {
         by_job.chain(cases.iter().map(|&case| self.table_of_quanta(case))).collect()
     }
 
-    /// The result for a stranger. It names only systems that were measured.
-    pub fn sentence(&self) -> Option<String> {
-        let first = self.rows.iter().min_by_key(|row| (row.load, std::cmp::Reverse(row.ranks), row.mode))?;
-        let clock = self.leading_clock();
+    /// The row whose load, size and mode the sentences tell of.
+    fn leading_row(&self) -> Option<&Row> {
+        self.rows.iter().min_by_key(|row| (row.load, std::cmp::Reverse(row.ranks), row.mode))
+    }
+
+    /// "1 % on the stock kernel, and nothing with Tacet", for the systems that have an amount.
+    fn losses(&self, amount: impl Fn(System) -> Option<String>) -> Option<String> {
         let part = |system: System| {
-            let amount = self.slowdown(clock, first.ranks, first.load, system, first.mode)?.text();
+            let amount = amount(system)?;
             let amount = if amount == "0" { "nothing".into() } else { format!("{amount} %") };
             Some(format!("{amount} {}", system.row().place))
         };
         // Idle siblings are the rival only where no other Linux was measured, or where no core is free.
         let is_told = |system: &System| {
             *system != System::IdleSiblings
-                || first.spare == Spare::None
+                || self.rows.iter().all(|row| row.spare == Spare::None)
                 || self.rows.iter().all(|row| row.system != System::Stock)
         };
         let mut parts = Vec::from_iter(self.values(|row| row.system).into_iter().filter(is_told).filter_map(part));
         let last = parts.pop()?;
-        let all = if parts.is_empty() { last } else { format!("{}, and {last}", parts.join(", ")) };
+        Some(if parts.is_empty() { last } else { format!("{}, and {last}", parts.join(", ")) })
+    }
+
+    /// The result for a large job. It says "roughly" before a prediction that is unsure. A prediction without the calls in
+    /// the barriers is no such result.
+    pub fn sentence_on_large_job(&self) -> Option<String> {
+        let (first, size) = (self.leading_row().filter(|_| !self.predicts_without_calls())?, PREDICTED_RANKS[0]);
+        let all = self.losses(|system| {
+            let (loss, is_unsure) = self.large_job(first.ranks, first.load, system, size)?;
+            Some(format!("{}{}", if is_unsure { "roughly " } else { "" }, percent(loss.value)))
+        })?;
+        Some(format!("A job of {} ranks {} is predicted to lose {all}.", table_number(size), first.load.title()))
+    }
+
+    /// The measured result for a stranger. It names only systems that were measured.
+    pub fn sentence(&self) -> Option<String> {
+        let (first, clock) = (self.leading_row()?, self.leading_clock());
+        let all =
+            self.losses(|system| Some(self.slowdown(clock, first.ranks, first.load, system, first.mode)?.text()))?;
         let subject = if clock == Clock::Job { "By its own clock, a job" } else { "A job" };
         Some(format!("{subject} of {} ranks {} loses {all}.", first.ranks, first.load.title()))
     }
@@ -247,10 +327,12 @@ impl Report {
                 "The job's slowdown counts against the same job on a quiet, tuned Linux, without Open MPI's calls.".into()
             }),
             any(|row| row.job_slowdown.is_some_and(|share| share < 0.0)).then(|| ABOUT_ZERO.into()),
-            (seeds > 1).then(|| format!("Each range covers {seeds} seeds.")),
+            (seeds > 1).then(|| format!("Each measured range covers {seeds} seeds.")),
             any(|row| !row.predicted.is_empty()).then(|| {
                 "Losses on many ranks are predicted for StepSync; in brackets, the run was too short to be sure.".into()
             }),
+            self.predicts_without_calls().then(|| WITHOUT_CALLS.into()),
+            self.has_weaker_storm().then(|| WEAKER_STORM.into()),
             any(|row| row.others_speed.is_some())
                 .then(|| "Their speed is that of the other programs, in % of a core.".into()),
         ];
@@ -286,6 +368,13 @@ pub mod tests {
             ["0", "<0.0001", "0.0083", "0.17", "3.3", "125", "≈0"]
         );
         assert_eq!([false, true].map(|has_free_smt| Span::of([0.0], has_free_smt).unwrap().text()), ["0", "0 to 0"]);
+    }
+
+    #[test]
+    fn an_interval_is_rounded_outwards() {
+        let text = |low, high| in_brackets(Estimate { value: low, low, high });
+        assert_eq!(text(0.001_99, 0.002_01), "(0.19 to 0.21)");
+        assert_eq!([text(0.0, 0.0), text(1e-9, 1.234)], ["(0 to 0)", "(0 to 124)"]);
     }
 
     #[test]

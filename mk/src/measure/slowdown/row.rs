@@ -1,15 +1,16 @@
 //! The figures of one pass, from MPI-FWQ's recording, the emulator's log of causes, and the load's operations. No I/O.
 
+use super::large::{self, Calls, PREDICTED_RANKS};
 use super::plan::{Boot, Load, Pass, Spare};
 use crate::machine::system_table::System;
 use anyhow::{Context, Result, bail, ensure};
 use fwq::engine::Mode;
-use fwq::loss::{self, Job, Prediction};
+use fwq::loss::{Delay, Prediction, Steps};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The sizes of the jobs whose loss is predicted.
-pub const PREDICTED_RANKS: [u64; 2] = [1000, 100_000];
+/// The scatter between so many parts of a pass gives a short run its interval.
+const PARTS: usize = 8;
 
 /// A figure at both ends of the price of SMT. The two are equal on a core without other work on its sibling.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize, Serialize)]
@@ -44,12 +45,19 @@ pub struct Row {
     /// The mean time of a step by the job's own clock, with barriers and system calls. Busy siblings run at half speed.
     /// Reports of release ecfa5d44 lack this figure.
     pub step_ns: Option<f64>,
-    /// The share by which that time exceeds the noiseless job's, if the report has that job.
+    /// The same for each of the equal parts of the pass. Reports up to release 0.4.0 lack this key, `calls` and `steps`.
+    #[serde(default)]
+    pub parts_ns: Vec<f64>,
+    /// The share by which `step_ns` exceeds the noiseless job's, if the report has that job.
     pub job_slowdown: Option<f64>,
     /// The time that noise has added to the quanta, as a share of their noiseless time.
     pub slowdown: Range<f64>,
     /// The same for each of [`PREDICTED_RANKS`]. Only StartSync has the unbroken traces that the model needs.
     pub predicted: Vec<Range<Prediction>>,
+    /// The input of these predictions.
+    pub steps: Option<Range<Steps>>,
+    /// Open MPI's calls in the barriers of StepSync, in this boot and under this load. The predictions include them.
+    pub calls: Option<Calls>,
     /// The largest first.
     pub causes: Vec<Cause>,
     /// The operations that the load has finished between the first quantum and the last.
@@ -62,10 +70,16 @@ pub struct Row {
 pub struct Evidence<'a> {
     /// The number of the pass within its boot.
     pub run: usize,
+    /// The quanta before the measured ones. Only `log` has them, too.
+    pub lead_in: u64,
     /// For each rank the nanoseconds of each quantum, by the rank's own clock.
     pub quanta_ns: Vec<Vec<u64>>,
-    /// The time from the first rank's begin to the last rank's end.
+    /// The time from the first measured quantum to the last rank's end.
     pub job_ns: u64,
+    /// The begin of each quantum of the rank that has ended last, within that time.
+    pub starts_ns: Vec<u64>,
+    /// For each rank its calls in the barriers of StepSync. A boot without that mode has no list.
+    pub calls: Vec<Vec<Delay>>,
     /// The lines that mk/qemu/quanta.c has written.
     pub log: &'a str,
     /// Lines `NAME SECONDS`.
@@ -107,6 +121,7 @@ fn read_log(evidence: &Evidence, system: System, noiseless_ns: u64) -> Result<(V
         let numbers: Vec<u64> = words.by_ref().take(4).map(str::parse).collect::<Result<_, _>>().with_context(wrong)?;
         let (&[rank, quantum, stolen, beside], Some(cause)) = (&numbers[..], words.next()) else { bail!(wrong()) };
         let times = free.get_mut(rank as usize).with_context(wrong)?;
+        let Some(quantum) = quantum.checked_sub(evidence.lead_in) else { continue };
         if cause == "end" {
             ended += usize::from(quantum as usize == times.len());
             continue;
@@ -136,6 +151,16 @@ fn slowdown(quanta_ns: &[Vec<u64>], mode: Mode, noiseless_ns: u64) -> f64 {
     (time - noiseless) as f64 / noiseless as f64
 }
 
+/// The mean step in each part of the pass.
+fn parts_ns(Evidence { starts_ns, job_ns, .. }: &Evidence) -> Vec<f64> {
+    let (steps, parts) = (starts_ns.len(), PARTS.min(starts_ns.len()));
+    let part = |part| {
+        let (first, next) = (part * steps / parts, (part + 1) * steps / parts);
+        (starts_ns.get(next).unwrap_or(job_ns) - starts_ns[first]) as f64 / (next - first) as f64
+    };
+    (0..parts).map(part).collect()
+}
+
 fn count_operations(evidence: &Evidence) -> Result<BTreeMap<String, u64>> {
     let mut counts = BTreeMap::from_iter(evidence.expected.iter().map(|name| (name.clone(), 0)));
     for (name, seconds) in evidence.operations.lines().filter_map(|line| line.split_once(' ')) {
@@ -157,13 +182,8 @@ impl Row {
         let own = fwq::quantum::own_instructions(pass.iterations());
         ensure!(own.abs_diff(noiseless_ns) < 17, "the fastest quantum of {own} instructions took {noiseless_ns} ns");
         let (causes, free) = read_log(evidence, boot.system, noiseless_ns)?;
-        let predict = |ranks| {
-            let job = Job { ranks, step_ns: noiseless_ns };
-            Range {
-                free: loss::predict(&free, noiseless_ns, job),
-                half_speed: loss::predict(measured, noiseless_ns, job),
-            }
-        };
+        let replay = |quanta_ns| large::replay(quanta_ns, &evidence.calls, noiseless_ns);
+        let steps = (pass.mode == Mode::Start).then(|| Range { free: replay(&free), half_speed: replay(measured) });
         let (speeds, others) = (&evidence.speeds, pass.load.other_programs());
         ensure!(speeds.len() == others, "{} of the load's {others} programs have told their speed", speeds.len());
         Ok(Self {
@@ -176,12 +196,18 @@ impl Row {
             step_us: pass.step_us,
             quanta: pass.quanta(),
             step_ns: Some(evidence.job_ns as f64 / pass.quanta() as f64),
+            parts_ns: parts_ns(evidence),
             job_slowdown: None,
             slowdown: Range {
                 free: slowdown(&free, pass.mode, noiseless_ns),
                 half_speed: slowdown(measured, pass.mode, noiseless_ns),
             },
-            predicted: if pass.mode == Mode::Start { PREDICTED_RANKS.map(predict).into() } else { Vec::new() },
+            predicted: steps
+                .iter()
+                .flat_map(|steps| PREDICTED_RANKS.map(|ranks| large::predict(steps, ranks)))
+                .collect(),
+            steps,
+            calls: Calls::of(&evidence.calls),
             causes,
             operations: count_operations(evidence)?,
             others_speed: (others > 0).then(|| speeds.iter().sum::<f64>() / others as f64),
@@ -214,7 +240,21 @@ pub mod tests {
         let (operations, expected) = ("scrape 9.5\nscrape 10.5\nftrace 10.6\nscrape 12\n", vec!["scrape".into()]);
         // A system call in a barrier costs the job another 2 %.
         let (job_ns, window) = (4 * STEP + STEP / 5, (10.0, 11.0));
-        Evidence { run: 0, quanta_ns, job_ns, log, operations, window, expected, speeds: Vec::new() }
+        let (starts_ns, calls) =
+            (vec![0, STEP, 2 * STEP, 3 * STEP], vec![vec![Delay { begin: 0, span: 900, lost: 900 }]; 2]);
+        Evidence {
+            run: 0,
+            lead_in: 0,
+            quanta_ns,
+            job_ns,
+            starts_ns,
+            calls,
+            log,
+            operations,
+            window,
+            expected,
+            speeds: Vec::new(),
+        }
     }
 
     fn judge(system: System, mode: Mode, evidence: &Evidence) -> Result<Row> {
@@ -243,10 +283,25 @@ pub mod tests {
     }
 
     #[test]
+    fn each_part_of_a_pass_has_its_own_mean_step() {
+        assert_eq!(
+            example(System::Stock, Mode::Step).parts_ns,
+            [STEP, STEP, STEP, STEP + STEP / 5].map(|ns| ns as f64)
+        );
+    }
+
+    #[test]
     fn causes_and_operations_are_those_of_the_quanta() {
         let row = example(System::Siblings, Mode::Step);
         assert_eq!(Vec::from_iter(row.causes.iter().map(|cause| &cause.name)), ["<b>", "the tick and timers"]);
         assert_eq!(Vec::from_iter(row.operations), [("scrape".to_owned(), 1)]);
+    }
+
+    #[test]
+    fn delays_in_the_lead_in_do_not_count() {
+        let log = "0 0 9 5 0 task early\n0 0 11 7 0 task late\n0 0 14 0 0 end\n0 1 14 0 0 end\n";
+        let row = judge(System::Stock, Mode::Step, &Evidence { lead_in: 10, ..evidence(log) }).unwrap();
+        assert_eq!(row.causes, [Cause { name: "late".into(), stolen_ns: 7, beside_ns: 0 }]);
     }
 
     #[test]

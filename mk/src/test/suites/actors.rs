@@ -128,7 +128,7 @@ impl<'a> Stage<'a> {
             image: &self.builder.vendor_image_with(&[])?,
             files: &[&self.files[..], &[("lists".into(), (lists.join("\n") + "\n").into())]].concat(),
             pause_ns: TRUE_PAUSE_NS,
-            wake_ns: parallel::WAKE_NS,
+            wake_ns: parallel::FREE_WAKES,
             guess_seconds: 40 * (1 + lists.len() as u32),
         };
         let outcome = launch.run(&self.builder)?.outcome;

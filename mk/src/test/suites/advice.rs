@@ -1,6 +1,7 @@
 //! Compares the advice of `tacet noise` on the stock kernel with the slowdowns that `mk fwq` measures in each set-up.
 
 use super::slowdown::boot;
+use crate::machine::parallel::FREE_WAKES;
 use crate::machine::system_table::System;
 use crate::measure::slowdown::{self, Load, Parts, Row, Spare};
 use crate::test::harness::suite::Run;
@@ -56,7 +57,7 @@ fn ranks_as_measured(report: &Value, rows: &[Row]) -> Result<()> {
 }
 
 pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
-    let parts = Parts::build(&run.builder, &SET_UPS.map(|(_, system, _)| system))?;
+    let parts = Parts::build(&run.builder, &SET_UPS.map(|(_, system, _)| system), FREE_WAKES)?;
     let beside_daemons = |system, spare| boot((system, spare, &[Load::Daemons]));
     let report = serde_json::from_str(&parts.advise(&beside_daemons(System::Stock, Spare::First))?)?;
     tally.record("advice: the exporter and ps are among the first three causes", names_the_exporter(&report));

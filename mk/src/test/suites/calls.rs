@@ -1,7 +1,7 @@
 //! The system calls of decoupled threads in parallel time: their results in races, and their time beside confined Linux.
 
 use crate::machine::parallel;
-use crate::measure::bench::rig::Rig;
+use crate::measure::rig::Rig;
 use crate::test::harness::script::Script;
 use crate::test::harness::suite::Run;
 use crate::test::tally::Tally;

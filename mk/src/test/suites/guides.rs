@@ -71,7 +71,7 @@ fn on_node(builder: &Builder, tally: &mut Tally) -> Result<Recorded> {
         image: &builder.vendor_image_with(&[])?,
         files: &script.with_files(&files_of_node(builder)?),
         pause_ns: LONG_PAUSE_NS,
-        wake_ns: parallel::WAKE_NS,
+        wake_ns: parallel::FREE_WAKES,
         guess_seconds: 240,
     };
     let Ended { outcome, quanta, progress } = launch.run(builder)?;

@@ -3,7 +3,7 @@
 
 use crate::build::Series;
 use crate::machine::parallel;
-use crate::measure::bench::rig::Rig;
+use crate::measure::rig::Rig;
 use crate::test::harness::script::Script;
 use crate::test::harness::suite::Run;
 use crate::test::tally::Tally;

@@ -2,7 +2,7 @@
 
 use crate::machine::job::JobFile;
 use crate::machine::parallel;
-use crate::measure::bench::rig::Rig;
+use crate::measure::rig::Rig;
 use crate::test::harness::script::Script;
 use crate::test::harness::suite::Run;
 use crate::test::tally::Tally;

@@ -1,7 +1,7 @@
 //! The ratios of a node with eight ranks. Parallel virtual time counts instructions, so the host's load does not matter.
 
 use crate::build::Builder;
-use crate::machine::parallel::WAKE_NS;
+use crate::machine::parallel::FREE_WAKES;
 use crate::machine::system_table::System;
 use crate::measure::scale::{self, Part, Work};
 use crate::test::tally::Tally;
@@ -25,7 +25,7 @@ const LIMITS: [(&str, System, &str, f64); 9] = [
 pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
     // The suite `fwq` checks that the storm steals nothing in either layout.
     let parts = vec![Part::Stencil, Part::Phases, Part::Checkpoints];
-    let all = scale::measure(builder, 8, &SYSTEMS, &Work::of_parts(parts, WAKE_NS))?;
+    let all = scale::measure(builder, 8, &SYSTEMS, &Work::of_parts(parts, FREE_WAKES))?;
     for (name, system, key, limit) in LIMITS {
         let figure = |system| all.iter().find(|one| one.system == system).and_then(|one| one.figures.get(key));
         let ratio = figure(system).zip(figure(System::Stock)).map(|(own, linux)| own / linux);

@@ -1,6 +1,7 @@
 //! The figures of `mk fwq` on eight ranks. Parallel time counts instructions, so the host's load does not matter.
 
 use crate::build::Builder;
+use crate::machine::parallel::WAKE_NS;
 use crate::machine::system_table::System;
 use crate::measure::slowdown::{self, Boot, Load, Parts, Pass, Row, Spare};
 use crate::test::harness::suite::Run;
@@ -78,7 +79,7 @@ fn rules(rows: &[Row]) -> Vec<(&'static str, f64, f64)> {
 
 /// Boots the confined system again, in a run that has no other system, and with loads that are built anew.
 fn repeats(builder: &Builder, rows: &[Row]) -> Result<()> {
-    let parts = Parts::build(builder, &[System::Confined])?;
+    let parts = Parts::build(builder, &[System::Confined], WAKE_NS)?;
     let again =
         slowdown::measure_or_fail(&parts, &[boot((System::Confined, Spare::First, &[Load::Daemons]))])?.concat();
     let first = Vec::from_iter(rows.iter().filter(|row| row.system == System::Confined));
@@ -88,7 +89,7 @@ fn repeats(builder: &Builder, rows: &[Row]) -> Result<()> {
 }
 
 pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
-    let parts = Parts::build(&run.builder, &BOOTS.map(|(system, ..)| system))?;
+    let parts = Parts::build(&run.builder, &BOOTS.map(|(system, ..)| system), WAKE_NS)?;
     let rows = slowdown::measure_or_fail(&parts, &BOOTS.map(boot))?.concat();
     for (name, lesser, greater) in rules(&rows) {
         let name = format!("fwq: {name}");

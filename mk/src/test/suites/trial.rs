@@ -55,7 +55,7 @@ fn boot(run: &Run, (name, command, counters): (&str, &str, u8), tally: &mut Tall
         image: &builder.vendor_image_with(&[])?,
         files: &script.with_files(&files),
         pause_ns: LONG_PAUSE_NS,
-        wake_ns: parallel::WAKE_NS,
+        wake_ns: parallel::FREE_WAKES,
         guess_seconds: 120,
     };
     let outcome = launch.run(builder)?.outcome;

@@ -1,17 +1,17 @@
 #!/bin/bash
 # One boot of `mk fwq`: a single mpirun makes all passes, and the loads change between them.
 # mk writes the file `settings`, and `rankfile`, by which the launcher binds the ranks.
-[ -n "$BASH" ] || exec bash "$0"
 set -eu
 # `passes` has a word LOAD:MODE:QUANTA:ITERATIONS for each pass. `tacet_on` is a command, and empty for Linux.
-passes='' ranks='' tacet_on='' decouple='' heap='' has_siblings='' is_confined='' mpi_options=''
+passes='' ranks='' tacet_on='' decouple='' heap='' has_siblings='' is_confined='' mpi_options='' max_calls=''
 # shellcheck source=/dev/null
 . ./settings
 # shellcheck source=mk/fwq-guest/loads.sh
 . ./loads.sh
 # shellcheck source=mk/fwq-guest/confine.sh
 . ./confine.sh
-export OMPI_MCA_rmaps_base_oversubscribe=0
+# The image changes these two defaults of Open MPI, the second one in boot mode alone.
+export OMPI_MCA_rmaps_base_oversubscribe=0 OMPI_MCA_mpi_yield_when_idle=0
 
 # Starts and stops the load of each pass. This work is no part of a load, so it keeps off the ranks' cores.
 conduct() {
@@ -25,6 +25,8 @@ conduct() {
 		./control fine-rounds
 		touch "pass-$run/ready"
 		./control await-quanta
+		# The lead-in has 0.1 s of work, and its barriers.
+		sleep 0.12
 		release_load "${pass%%:*}" $run
 		./control await-file "pass-$run" measured
 		./control coarse-rounds
@@ -35,7 +37,13 @@ conduct() {
 
 tar -xf daemons.tar -C / --keep-directory-symlink
 $tacet_on
-[ -z "$is_confined" ] || { confine "$spare_cpu" && any_cpu=$spare_cpu; }
+if [ -n "$is_confined" ]; then
+	confine "$spare_cpu"
+	any_cpu=$spare_cpu
+	# See lock.c.
+	sysctl -q vm.compact_unevictable_allowed=0
+	export LOCK_MEMORY=yes
+fi
 if [ -n "$has_siblings" ]; then
 	./control follow-tasks "$(grep -m 1 ' __switch_to$' /proc/kallsyms)"
 	./control compete
@@ -55,6 +63,6 @@ done
 { conduct & wait $! || pkill mpirun; } &
 # shellcheck disable=SC2086 # lists of words
 mpirun -n "$ranks" --use-hwthread-cpus --rankfile rankfile $mpi_options \
-	env $heap LD_PRELOAD="$PWD/rest.so" $decouple mpi-fwq "${options[@]:1}" >results/output
+	env $heap MAX_CALLS="$max_calls" LD_PRELOAD="$PWD/rank.so" $decouple mpi-fwq "${options[@]:1}" >results/output
 wait $!
 [ ! -e /var/log/health-messages ] || cat /var/log/health-messages >>results/operations

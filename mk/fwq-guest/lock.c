@@ -1,0 +1,14 @@
+/*
+ * A part of the library to preload into the ranks. With $LOCK_MEMORY a rank locks each page that it touches. Linux then
+ * neither reclaims that page nor, with vm.compact_unevictable_allowed=0, moves it. A rank would wait for each such move.
+ */
+#define _GNU_SOURCE
+#include <err.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+
+__attribute__((constructor)) static void lock_memory(void)
+{
+	if (getenv("LOCK_MEMORY") && mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT))
+		err(1, "mlockall");
+}
