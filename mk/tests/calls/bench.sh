@@ -1,10 +1,10 @@
-#!/bin/bash
-# The figures of `mk bench calls`: bench.sh RANKS PART...
+# shellcheck shell=bash
+# The figures of `mk bench calls`. mk writes a job that sets `ranks` and `parts`, and then calls `measure` for each system.
 set -e
 # shellcheck source=mk/tests/calls/systems.sh
 . ./systems.sh
 export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
-ranks=$1 parts=${*:2}
+ranks=${ranks:?} parts=${parts:?}
 
 # measure SYSTEM [DECOUPLE...]
 measure() {
@@ -19,9 +19,3 @@ measure() {
 }
 
 confined_linux
-measure linux
-siblings
-measure siblings decouple
-tacet off
-whole_cores "$ranks"
-measure cores decouple

@@ -1,8 +1,11 @@
 //! `mk bench calls`: the calls of decoupled threads beside confined Linux, in parallel time. mk/tests/calls has the programs.
 
-use crate::measure::rig::Rig;
+use super::loops;
 use crate::build::{Builder, Manager};
+use crate::machine::qemu::Machine;
+use crate::machine::system_table::System;
 use crate::machine::{kernel_log, parallel};
+use crate::measure::rig::Rig;
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 use fs_err as fs;
@@ -20,9 +23,9 @@ pub struct Arguments {
     wake: parallel::Wake,
 }
 
-#[derive(Clone, Copy, ValueEnum)]
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
 enum Part {
-    /// Single operations, in a series and after a pause
+    /// Single operations, in a series and after a pause; on siblings also without MWAIT
     Single,
     /// Steps of 100 µs with a rare call
     Steps,
@@ -30,7 +33,9 @@ enum Part {
     Tcp,
 }
 
-const SYSTEMS: [(&str, &str); 3] = [("linux", "Linux"), ("siblings", "siblings"), ("cores", "whole cores")];
+const SYSTEMS: [System; 3] = [System::Confined, System::Siblings, System::WholeCores];
+/// The name and the title of the column for siblings on a processor without MWAIT, as most virtual machines have.
+const WITHOUT_MWAIT: (&str, &str) = ("without-mwait", "siblings without MWAIT");
 const OPERATIONS: [&str; 9] =
     ["getppid", "write", "fault", "poll", "ppoll", "epoll_wait", "clock", "getrusage", "sigprocmask"];
 const PAUSES_US: [u32; 3] = [0, 1000, 100_000];
@@ -47,10 +52,11 @@ impl Figures {
 
     fn print_operations(&self) -> Result<()> {
         println!("\nns of one operation: in a series, after 1 ms and after 100 ms of computing");
-        println!("{:12}{}", "", SYSTEMS.map(|(_, title)| format!("{title:>24}")).concat());
+        let columns = SYSTEMS.iter().map(|system| (system.row().name, system.row().title)).chain([WITHOUT_MWAIT]);
+        println!("{:12}{}", "", String::from_iter(columns.clone().map(|(_, title)| format!("{title:>24}"))));
         for operation in OPERATIONS {
             print!("{operation:12}");
-            for (system, _) in SYSTEMS {
+            for (system, _) in columns.clone() {
                 print!("   ");
                 for pause in PAUSES_US {
                     print!("{:7}", self.get(system, &format!("{operation}-{pause}"))?);
@@ -70,12 +76,27 @@ impl Figures {
             "whole cores"
         );
         for (habit, title) in habits {
-            let linux = self.get("linux", habit)?;
-            let (siblings, cores) = (self.get("siblings", habit)? / linux, self.get("cores", habit)? / linux);
+            let [linux, siblings, cores] = SYSTEMS.map(|system| self.get(system.row().name, habit));
+            let linux = linux?;
+            let (siblings, cores) = (siblings? / linux, cores? / linux);
             println!("{title:36}{:12.2}{siblings:12.4}{cores:14.4}", linux / 1e3);
         }
         Ok(())
     }
+}
+
+/// One boot, in which the systems take turns. Each comes with the name of its figures. Returns the programs' lines.
+fn measure(rig: &Rig, machine: &Machine, ranks: u32, parts: &[Part], systems: &[(&str, System)]) -> Result<String> {
+    let names = Vec::from_iter(parts.iter().filter_map(Part::to_possible_value).map(|part| part.get_name().to_owned()));
+    let mut script = format!("ranks={ranks} parts='{}'\n. ./bench.sh\n", names.join(" "));
+    for (name, system) in systems {
+        script += &format!("{}measure {name} {}\n", loops::start(*system), system.row().decouple);
+    }
+    let files = [("runs.sh".into(), script.into()), ("job.sh".into(), "exec bash runs.sh\n".into())];
+    let title = format!("calls, {}", Vec::from_iter(systems.iter().map(|(name, _)| *name)).join(", "));
+    let (outcome, _) = rig.run(&title, machine, &files)?;
+    kernel_log::check(&outcome, &title)?;
+    Ok(fs::read_to_string(outcome.results().join("figures"))?)
 }
 
 pub fn run(builder: &Builder, &Arguments { ranks, ref parts, wake }: &Arguments) -> Result<ExitCode> {
@@ -83,11 +104,13 @@ pub fn run(builder: &Builder, &Arguments { ranks, ref parts, wake }: &Arguments)
     rig.pause_ns = parallel::LONG_PAUSE_NS;
     rig.wake_ns = wake.ns();
     rig.guess_seconds = 15 * ranks.max(8);
-    let names = Vec::from_iter(parts.iter().filter_map(Part::to_possible_value).map(|part| part.get_name().to_owned()));
-    let job = ("job.sh".to_owned(), format!("exec bash bench.sh {ranks} {}\n", names.join(" ")).into_bytes());
-    let (outcome, _) = rig.run("calls", &parallel::machine(ranks + 1, 2, ranks, 1), &[job])?;
-    kernel_log::check(&outcome, "calls")?;
-    let figures = Figures(fs::read_to_string(outcome.results().join("figures"))?);
+    let systems = SYSTEMS.map(|system| (system.row().name, system));
+    let mut figures = Figures(measure(&rig, &parallel::machine(ranks + 1, 2, ranks, 1), ranks, parts, &systems)?);
+    if parts.contains(&Part::Single) {
+        let mut machine = parallel::machine(2, 2, 1, 1);
+        machine.extra.extend(["-cpu".into(), format!("{},-monitor", parallel::CPU)]);
+        figures.0 += &measure(&rig, &machine, 1, &[Part::Single], &[(WITHOUT_MWAIT.0, System::Siblings)])?;
+    }
     let rare = [
         ("none", "without a call"),
         ("clock", "clock() in every 100th"),
