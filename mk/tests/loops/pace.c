@@ -1,6 +1,7 @@
 /*
  * A library to preload into the ranks. The emulator's rounds are short, and siblings compete, from the program's first
  * MPI_Comm_rank until MPI_Finalize. The job's start and the moves to the cores would take most of the host's time otherwise.
+ * With $TIMES_WHOLE_COMMAND the caller has set that pace before the start, and it lasts beyond MPI_Finalize.
  */
 #include "../calls/common.h"
 #include <mpi.h>
@@ -31,6 +32,7 @@ int MPI_Comm_rank(MPI_Comm communicator, int *rank)
 
 int MPI_Finalize(void)
 {
-	be_quick();
+	if (!getenv("TIMES_WHOLE_COMMAND"))
+		be_quick();
 	return PMPI_Finalize();
 }

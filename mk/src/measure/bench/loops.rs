@@ -1,7 +1,6 @@
-//! `mk bench apps --main-loops`: real programs by their own clocks, beside confined Linux, in parallel time.
+//! `mk bench apps --main-loops`: the main loops and the whole commands of real programs, beside confined Linux, in parallel time.
 //! mk/tests/loops has the commands.
 
-use crate::measure::rig::Rig;
 use crate::build::{Builder, Manager};
 use crate::machine::job::Outcome;
 use crate::machine::parallel::{self, MAX_RANKS};
@@ -10,22 +9,37 @@ use crate::machine::{kernel_log, names};
 use crate::measure::HEAP;
 use crate::measure::compare::apps;
 use crate::measure::reports::output_folder;
+use crate::measure::rig::Rig;
 use anyhow::{Result, bail, ensure};
 use fs_err as fs;
 use std::process::ExitCode;
 
 #[derive(clap::Args)]
 pub struct MainLoops {
-    /// Instead time the main loops of LAMMPS, GROMACS, hpcc and mpi4py by their own clocks, in parallel time: on confined
-    /// Linux, and on these layouts of the module [default: both]
+    /// Instead time the main loops and the whole commands of LAMMPS, GROMACS, Quantum ESPRESSO, OpenFOAM and others, in
+    /// parallel time: on confined Linux, and on these layouts of the module [default: both]
     #[arg(long, value_name = "SYSTEMS", value_delimiter = ',', num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "siblings,whole-cores")]
     #[arg(value_parser = names::offered(&[System::Siblings, System::WholeCores], |system| system.row().name))]
     #[arg(conflicts_with_all = ["systems", "activity", "repeat", "service", "parallel_time", "undecoupled"])]
     main_loops: Vec<System>,
+    /// With --main-loops, give all systems the settings of malloc that `decouple --keep-heap` makes
+    #[arg(long, requires = "main_loops")]
+    keep_heap: bool,
 }
 
-const PACKAGES: [&str; 4] = ["gromacs", "hpcc", "lammps", "python3-mpi4py"];
+const PACKAGES: [&str; 10] = [
+    "gcc",
+    "gromacs",
+    "hdf5-tools",
+    "hpcc",
+    "lammps",
+    "libc6-dev",
+    "libhdf5-openmpi-dev",
+    "openfoam",
+    "python3-mpi4py",
+    "quantum-espresso",
+];
 
 /// The launchers of loops.sh.
 const RANKS: &str = "job";
@@ -39,12 +53,15 @@ pub struct Program {
     launcher: &'static str,
 }
 
-pub const PROGRAMS: [Program; 7] = [
+pub const PROGRAMS: [Program; 10] = [
     Program { title: "LAMMPS", name: "lammps", launcher: RANKS },
     Program { title: "GROMACS", name: "gromacs", launcher: RANKS },
     Program { title: "GROMACS, OpenMP", name: "gromacs", launcher: THREADS },
     Program { title: "hpcc", name: "hpcc", launcher: RANKS },
     Program { title: "Python, mpi4py", name: "words", launcher: RANKS },
+    Program { title: "Quantum ESPRESSO", name: "espresso", launcher: RANKS },
+    Program { title: "OpenFOAM", name: "foam", launcher: RANKS },
+    Program { title: "parallel HDF5", name: "hdf5", launcher: RANKS },
     Program { title: "LAMMPS, TCP", name: "lammps", launcher: TCP },
     Program { title: "GROMACS, TCP", name: "gromacs", launcher: TCP },
 ];
@@ -79,15 +96,15 @@ pub fn parse(result: &str) -> Option<(f64, String)> {
 impl Program {
     /// The names of this program's files begin so.
     pub fn stem(&self) -> String {
-        self.title.to_lowercase().replace(", ", "-")
+        self.title.to_lowercase().replace(", ", "-").replace(' ', "-")
     }
 
-    /// The line of the script that measures this program. The result's file has `run` behind the stem.
-    pub fn command(&self, run: &str, system: System, ranks: u32, settings: &str) -> String {
+    /// The arguments of `measure` in loops.sh. The result's file has `run` behind the stem. `heap` has variables of malloc.
+    pub fn arguments(&self, run: &str, system: System, ranks: u32, heap: &str, settings: &str) -> String {
         let Self { title, name, launcher } = self;
         let threads = if *launcher == THREADS && system.decouples() { format!("-t {ranks}") } else { String::new() };
-        let words = format!("{HEAP} {} {threads} {settings}", system.row().decouple);
-        format!("measure '{run}: {title}' {}.{run} {name} {launcher} {words}\n", self.stem())
+        let words = format!("{heap} {} {threads} {settings}", system.row().decouple);
+        format!("'{run}: {title}' {}.{run} {name} {launcher} {words}", self.stem())
     }
 
     /// The name of a run's file, if the column has a run of this program.
@@ -125,18 +142,23 @@ pub fn first_lines(ranks: u32) -> String {
 
 /// The line of the script that loads the module for a system, if that needs it.
 pub fn start(system: System) -> String {
-    let line =
-        |options| format!("[ ! -e /dev/decouple ] || tacet off && tacet on --module decouple.ko {options} || exit\n");
-    system.row().tacet_on.map(line).unwrap_or_default()
+    let line = |tacet_on| format!("[ ! -e /dev/decouple ] || tacet off && {tacet_on} || exit\n");
+    system.tacet_on().map(line).unwrap_or_default()
 }
 
 /// The systems take turns in one boot.
-fn script(ranks: u32, programs: &[&Program], columns: &[&Column]) -> String {
+fn script(ranks: u32, programs: &[&Program], columns: &[&Column], heap: &str) -> String {
     let mut text = first_lines(ranks);
+    for Program { title, name, launcher } in programs {
+        text += &format!("warm_up '{title}' {name} {launcher}\n");
+    }
     for column in columns {
         text += &start(column.system);
         for program in programs.iter().filter(|program| program.file(column).is_some()) {
-            text += &program.command(column.name, column.system, ranks, column.settings);
+            text += &format!(
+                "measure_whole {}\n",
+                program.arguments(column.name, column.system, ranks, heap, column.settings)
+            );
         }
     }
     text
@@ -151,7 +173,7 @@ pub fn boot(builder: &Builder, title: &str, ranks: u32, script: String, runs: us
     rig.packages = PACKAGES.map(String::from).into();
     rig.pause_ns = parallel::LONG_PAUSE_NS;
     rig.wake_ns = wake_ns;
-    rig.guess_seconds = 2 * ranks * runs as u32;
+    rig.guess_seconds = 4 * ranks * runs as u32;
     let mut machine = parallel::machine(ranks + 1, 2, ranks, 1);
     // GROMACS asks Open MPI for threads, and Open MPI then needs CMPXCHG16B. Debian's kernel must not see it in QEMU 7.2.
     machine.extra.extend(["-cpu".into(), parallel::CPU.replace(",-cx16", "")]);
@@ -179,7 +201,8 @@ impl MainLoops {
         let programs = Vec::from_iter(PROGRAMS.iter().filter(|program| options.wants(program.title)));
         let is_wanted = |column: &&Column| !column.system.decouples() || self.main_loops.contains(&column.system);
         let columns = Vec::from_iter(COLUMNS.iter().filter(is_wanted));
-        let (script, wake_ns) = (script(ranks, &programs, &columns), options.parallel.wake.ns());
+        let heap = if self.keep_heap { HEAP } else { "" };
+        let (script, wake_ns) = (script(ranks, &programs, &columns, heap), options.parallel.wake.ns());
         let outcome = boot(builder, "main loops", ranks, script, programs.len() * columns.len(), wake_ns)?;
         for file in fs::read_dir(outcome.results())? {
             let file = file?;
@@ -187,15 +210,19 @@ impl MainLoops {
         }
         kernel_log::check(&outcome, "main loops")?;
 
-        println!("\nms of the main loop on {ranks} cores, and the ratio to confined Linux's best time");
-        println!("{}", columns.iter().fold(" ".repeat(16), |line, column| format!("{line} {:>15}", column.name)));
         let mut are_all_well = true;
-        for program in programs {
-            let (line, is_well) = program.line(&columns, |file| fs::read_to_string(outcome.results().join(file)).ok());
-            println!("{line}");
-            are_all_well &= is_well;
+        for (subject, ending) in [("main loop", ""), ("whole command", ".whole")] {
+            println!("\nms of the {subject} on {ranks} cores, and the ratio to confined Linux's best time");
+            println!("{}", columns.iter().fold(" ".repeat(16), |line, column| format!("{line} {:>15}", column.name)));
+            for program in &programs {
+                let read = |file: &str| fs::read_to_string(outcome.results().join(format!("{file}{ending}"))).ok();
+                let (line, is_well) = program.line(&columns, read);
+                println!("{line}");
+                are_all_well &= is_well;
+            }
         }
-        println!("{}", parallel::wake_note(wake_ns));
+        let malloc = if self.keep_heap { "keep their heap" } else { "have malloc's defaults" };
+        println!("\n{} All systems {malloc}.", parallel::wake_note(wake_ns));
         println!("Two siblings run at half speed while both are awake. The programs' output: {}", out.display());
         Ok(ExitCode::from(u8::from(!are_all_well)))
     }

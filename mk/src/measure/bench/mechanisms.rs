@@ -6,6 +6,7 @@ use crate::build::Builder;
 use crate::machine::parallel::{self, MAX_RANKS};
 use crate::machine::system_table::System;
 use crate::machine::{kernel_log, names};
+use crate::measure::HEAP;
 use anyhow::{Result, bail};
 use clap::builder::PossibleValuesParser;
 use fs_err as fs;
@@ -71,7 +72,9 @@ impl Arguments {
                 let name = format!("{}.{run}", system.row().name);
                 let parameter = if MECHANISMS.contains(&run) { run } else { "" };
                 text += &format!("switch_off {parameter}\n");
-                text.extend(self.programs().map(|program| program.command(&name, system, self.ranks, "")));
+                for program in self.programs() {
+                    text += &format!("measure {}\n", program.arguments(&name, system, self.ranks, HEAP, ""));
+                }
                 if self.wants("steps") {
                     text += &format!("measure_steps {name} {}\n", system.row().decouple);
                 }

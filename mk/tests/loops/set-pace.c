@@ -1,0 +1,12 @@
+/* set-pace exact|quick: the emulator's pace of pace.c, for the whole of a command. */
+#include "../calls/common.h"
+
+int main(int count, char **words)
+{
+	EXPECT(count == 2, "usage: set-pace exact|quick");
+	if (strcmp(words[1], "exact"))
+		be_quick();
+	else
+		be_exact(500, true);
+	return 0;
+}
