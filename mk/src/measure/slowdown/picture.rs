@@ -34,7 +34,7 @@ pub fn draw(report: &Report, mode: Mode) -> Result<String> {
     let spans = report.rows.iter().filter_map(|row| report.slowdown(clock, row.ranks, row.load, row.system, mode));
     let longest = spans.map(|span| span.high).fold(1e-4, f64::max);
     let curves = Vec::from_iter(loads.iter().map(|&load| curves::of(report, load, mode)));
-    let has_lines = curves.iter().any(|curves| curves::have_lines(curves));
+    let has_lines = sizes.len() > 1 || curves.iter().any(|curves| curves::have_lines(curves));
     let height = if has_lines { 340 } else { 50 + 26 * systems.len() as u32 };
     let mut svg = String::new();
     {
