@@ -51,7 +51,9 @@ for turn in range(3):
     if os.fork() == 0: os._exit(0)'
 	calls=$(value 1 syscalls_by_number | awk '$1 == 14 || $1 == 39 { sum += $2 } END { print sum + 0 }')
 	is 'calls that need nothing of Linux are local, also after a fork' '0 yes' "$status $([ "$calls" -lt 100 ] && echo yes || echo "$calls calls")"
-
+fi
+# The small guest Linux does not show a thread's weight.
+if is_port && [ -e /proc/self/sched ]; then
 	echo 'grep load.weight /proc/$$/sched | tr -dc 0-9' >"$work/weight"
 	run sh "$work/weight"
 	usual=$said

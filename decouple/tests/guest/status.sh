@@ -34,7 +34,10 @@ tracer=$!
 becomes 'a trace has an instance of its own' test -d "/sys/kernel/tracing/instances/decouple-$tracer/events"
 becomes 'it is asked for the events' grep -q '^[1*]' "/sys/kernel/tracing/instances/decouple-$tracer/events/decouple/enable"
 kill -USR1 "$pid"
-becomes 'it shows a call with its arguments and its answer' grep -q "core 1 *$pid write(fd 0x1, buf 0x[0-9a-f]*, count 0x7) = 7 <.* µs>" "$work/trace"
+# The names of the arguments come from Linux's own events, which the small guest Linux lacks.
+arguments='fd 0x1, buf 0x[0-9a-f]*, count 0x7'
+[ -d /sys/kernel/tracing/events/syscalls ] || arguments='0x1, 0x[0-9a-f]*, 0x7.*'
+becomes 'it shows a call with its arguments and its answer' grep -q "core 1 *$pid write($arguments) = 7 <.* µs>" "$work/trace"
 kill -INT $tracer
 wait $tracer
 is 'Ctrl-C ends it' 0 $?

@@ -41,7 +41,8 @@ run env OMP_NUM_THREADS=3 decouple --policy=prefer -t all "$BIN/omp"
 took 'threads on'
 has 'more threads than cores, with prefer: one runs on Linux' "3 threads on $one" "$said"
 refused 'more threads asked for than cores' "3 threads, but of the compute cores $both only 2 are free" decouple -t 3 true
-! is_port || refused 'threads of a static program' 'only the main thread' decouple -t all "$BIN/hello_static"
+run decouple -t all "$BIN/hello_static"
+is 'a static program may ask for threads' '0 hello' "$status $said"
 
 run decouple -t all "$BIN/pthreads"
 # With siblings the main thread may have either core.

@@ -110,7 +110,11 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
 
 /// Runs the part of these tests for which the small configuration is enough.
 pub fn basic(builder: &Builder, shortcuts: Shortcuts, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
-    let (groups, filter) = choose(basic_groups()?, filter);
+    let mut groups = basic_groups()?;
+    // The other scripts need CRIU's options of Linux, or the node manager.
+    let scripts = "start running threads turns mpi refusals status reserve";
+    groups.push(Group::script("tools", "decouple", format!("timeout 2700 sh decouple/run.sh bin {scripts}")));
+    let (groups, filter) = choose(groups, filter);
     boot_twice(&builder.with_flavor(Flavor::Small), groups, Vec::new(), shortcuts, filter, tally)
 }
 

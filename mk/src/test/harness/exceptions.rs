@@ -21,6 +21,8 @@ pub const EXCEPTIONS: &[Exception] = &[
     ("time-namespace", MODULE, "perf's page-faults miss decoupled threads"),
     ("xpmem", MODULE, "only the guest Linux has XPMEM"),
     ("restartable", SIBLINGS, "rseq names the sibling; `threads` tests the restarts"),
+    ("filtered-cpu-calls", SIBLINGS, "without the preload library sched_getcpu names the compute core, as rseq does"),
+    ("inherited-affinity", SIBLINGS, "without the preload library sched_getcpu names the compute core, as rseq does"),
     ("masks-during-moves", NO_HOTPLUG, "Linux never runs on a compute core, so no CPU goes offline for a job"),
     ("others-cpuset", NO_HOTPLUG, "Linux never runs on a compute core, so no job can be driven from one"),
     ("cpu-limits", BOOT_MODE, "only cells limit decoupled threads, and other cgroups do not"),

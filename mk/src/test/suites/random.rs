@@ -32,7 +32,8 @@ fn play(run: &Run, series: Option<Series>, tally: &mut Tally) -> Result<()> {
     }
     rig.kernel_arguments = "page_poison=1 nosoftlockup";
     rig.pause_ns = parallel::LONG_PAUSE_NS;
-    rig.guess_seconds = (30 + 3 * programs + calls / 200).try_into().unwrap_or(u32::MAX);
+    let fuzzing_seconds = if series.is_some() { calls / 200 } else { 0 };
+    rig.guess_seconds = (30 + 3 * programs + fuzzing_seconds).try_into().unwrap_or(u32::MAX);
     let part = run.filter.filter(|name| PARTS.contains(name));
     let command = format!("bash random.sh {programs} {calls} {} '{}'", settings.seed, part.unwrap_or_default());
     let script = Script::default().step("random", &command);
