@@ -38,6 +38,8 @@ pub struct Plan {
     pub mode: Mode,
     pub samples: usize,
     pub warmup: u64,
+    /// Whether the barrier is that of an MPI library.
+    pub has_mpi: bool,
     pub iterations: NonZeroU64,
 }
 
@@ -51,7 +53,7 @@ pub struct Measured {
     pub end: u64,
     /// The thread's use of the system between the two boundaries above.
     pub usage: Usage,
-    /// Events of the machine on the thread's core meanwhile, and in StepSync during the 30 ms before.
+    /// Events of the machine on the thread's core meanwhile, and in StepSync with MPI during the 30 ms before.
     pub hardware: Hardware,
     pub clock: Clock,
 }
@@ -131,7 +133,9 @@ pub fn measure(plan: &Plan, mut barrier: impl FnMut()) -> Measured {
     let hardware = Hardware::of_this_core();
     if plan.mode == Mode::Step {
         (0..SETTLE).for_each(|_| barrier());
-        settle_polls(&mut barrier);
+        if plan.has_mpi {
+            settle_polls(&mut barrier);
+        }
     }
     let (clock, clock_began) = (Moment::now(), Instant::now());
     let usage = Usage::of_this_thread();
@@ -220,6 +224,7 @@ mod tests {
             mode: Mode::Start,
             samples: 20,
             warmup: 1,
+            has_mpi: false,
             iterations: NonZeroU64::new(100).unwrap(),
         };
         let measured = measure(&plan, || ());
@@ -236,7 +241,8 @@ mod tests {
     #[test]
     fn step_meets_after_each_quantum_and_start_only_around_all() {
         for (mode, meetings) in [(Mode::Step, 3 + SETTLE + POLLS * MEETINGS_FOR_POLL + 3 + 7), (Mode::Start, 3 + 3)] {
-            let plan = Plan { rank: 0, run: 0, mode, samples: 7, warmup: 3, iterations: NonZeroU64::MIN };
+            let plan =
+                Plan { rank: 0, run: 0, mode, samples: 7, warmup: 3, has_mpi: true, iterations: NonZeroU64::MIN };
             let mut met = 0;
             measure(&plan, || met += 1);
             assert_eq!(met, meetings, "{mode:?}");

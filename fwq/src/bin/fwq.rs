@@ -68,6 +68,7 @@ fn run(args: &Args) -> Result<()> {
             mode: args.mode,
             samples: work.samples as usize,
             warmup: work.warmup,
+            has_mpi: false,
             iterations,
         };
         let measured = measure(&plan, || barrier.wait());

@@ -248,6 +248,7 @@ fn run(args: &Args, world: &Mpi, unbound: CpuSet) -> Result<()> {
         mode: args.mode,
         samples: samples as usize,
         warmup: work.warmup,
+        has_mpi: true,
         iterations: NonZeroU64::new(iterations).unwrap_or(NonZeroU64::MIN),
     };
     let parts = measure_all(args, world, plan, unbound);

@@ -166,6 +166,7 @@ impl Round<'_, '_> {
             mode,
             samples: (self.team.duration.as_nanos() as u64 / STEPS_NS[MAIN_STEP] * parts) as usize,
             warmup: WARMUP_QUANTA,
+            has_mpi: self.team.world.uses_mpi(),
             iterations,
         };
         measure(&plan, || self.meet(index))
