@@ -68,8 +68,10 @@ void decouple_reclaim(struct decouple_core *core)
  * @wanted: the core, or DECOUPLE_CORE_ANY
  * @file: as for decouple_claim()
  * @allowed: as for decouple_claim()
+ *
+ * Return: true if a thread was asked to give way. Another caller may still get that core first.
  */
-void decouple_borrow(struct task_struct *task, int wanted, struct decouple_file *file,
+bool decouple_borrow(struct task_struct *task, int wanted, struct decouple_file *file,
 		     const struct cpumask *allowed)
 {
 	struct task_struct *lender;
@@ -87,4 +89,5 @@ void decouple_borrow(struct task_struct *task, int wanted, struct decouple_file 
 			decouple_reclaim(core);
 		put_task_struct(lender);
 	}
+	return lender;
 }

@@ -124,7 +124,7 @@ extern wait_queue_head_t decouple_changed;
 /* borrow.c */
 bool decouple_lends(struct decouple_core *core, struct task_struct *task);
 void decouple_reclaim(struct decouple_core *core);
-void decouple_borrow(struct task_struct *task, int wanted, struct decouple_file *file,
+bool decouple_borrow(struct task_struct *task, int wanted, struct decouple_file *file,
 		     const struct cpumask *allowed);
 
 /* cell.c */

@@ -179,13 +179,17 @@ static long move(struct task_struct *task, struct decouple_attach *request,
 		 const struct cpumask *allowed)
 {
 	struct decouple_thread *prepared = decouple_prepare(task);
+	unsigned int tries = nr_cpu_ids;
+	bool has_borrowed;
 	s64 claim;
 	long err;
 
 	if (IS_ERR(prepared))
 		return PTR_ERR(prepared);
-	decouple_borrow(task, request->core, file, allowed);
-	claim = claim_core(task, request, file, allowed);
+	do {
+		has_borrowed = decouple_borrow(task, request->core, file, allowed);
+		claim = claim_core(task, request, file, allowed);
+	} while (claim == -EBUSY && has_borrowed && --tries);
 	err = min_t(s64, claim, 0);
 	/* If the core's number cannot be returned to the caller, undo the claim. */
 	if (!err && put_user(request->core, &user->core))
@@ -358,34 +362,72 @@ static int check_cpuset(const struct decouple_reserve_1024 *request)
 	return err;
 }
 
-/* Reserves all cores that @request names, or none. */
+/* True if the thread of @core leaves it for a reservation of current. decouple_lock is held. */
+static bool gives_way(struct decouple_core *core)
+{
+	struct task_struct *task = decouple_occupant(core);
+
+	return !core->reserved && decouple_lends(core, current) && decouple_has_outlived(task) &&
+	       !same_thread_group(task, current);
+}
+
+/*
+ * Returns 0, or the error of a reservation. With @may_borrow a core counts as free if its thread
+ * gives way. decouple_lock is held.
+ */
+static int check_reservation(struct decouple_file *file,
+			     const struct decouple_reserve_1024 *request, int cpuset_error,
+			     bool may_borrow)
+{
+	bool occupied = request->flags & DECOUPLE_RESERVE_OCCUPIED;
+	int err = decouple_cell_of(current) ? -EPERM : check_cores(request) ?: cpuset_error;
+	struct decouple_core *core;
+
+	if (err)
+		return err;
+	for_each_decouple_core(core) {
+		struct task_struct *task = decouple_occupant(core);
+
+		if (!wanted(request, core) || core->reserved == file || (may_borrow && gives_way(core)))
+			continue;
+		if ((core->reserved && !may_take(file, core->reserved)) ||
+		    (task && !occupied && !same_thread_group(task, current)))
+			return -EBUSY;
+	}
+	return 0;
+}
+
+static void reclaim_if_lent(struct decouple_core *core)
+{
+	unsigned long flags;
+	bool is_lent;
+
+	decouple_lock_table(flags);
+	is_lent = gives_way(core);
+	decouple_unlock_table(flags);
+	if (is_lent)
+		decouple_reclaim(core);
+}
+
+/* Reserves all cores that @request names, or none. A request that must fail disturbs no thread. */
 static int reserve(struct decouple_file *file,
 		   const struct decouple_reserve_1024 *request)
 {
 	struct pid *owner = get_task_pid(current, PIDTYPE_TGID);
-	bool occupied = request->flags & DECOUPLE_RESERVE_OCCUPIED;
+	int cpuset_error = check_cpuset(request), err;
 	struct decouple_core *core;
 	unsigned long flags;
-	int err = check_cpuset(request);
 
-	for_each_decouple_core(core)
-		if (!err && wanted(request, core) && !READ_ONCE(core->reserved))
-			decouple_reclaim(core);
 	decouple_lock_table(flags);
-	err = decouple_cell_of(current) ? -EPERM : check_cores(request) ?: err;
+	err = check_reservation(file, request, cpuset_error, true);
+	decouple_unlock_table(flags);
+	for_each_decouple_core(core)
+		if (!err && wanted(request, core))
+			reclaim_if_lent(core);
+	decouple_lock_table(flags);
+	err = err ?: check_reservation(file, request, cpuset_error, false);
 	if (err)
 		goto out;
-	for_each_decouple_core(core) {
-		struct task_struct *task = decouple_occupant(core);
-
-		if (!wanted(request, core) || core->reserved == file)
-			continue;
-		if ((core->reserved && !may_take(file, core->reserved)) ||
-		    (task && !occupied && !same_thread_group(task, current))) {
-			err = -EBUSY;
-			goto out;
-		}
-	}
 	for_each_decouple_core(core)
 		if (wanted(request, core))
 			core->reserved = file;

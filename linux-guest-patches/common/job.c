@@ -140,9 +140,10 @@ void decouple_inherit_job(struct task_struct *parent, struct task_struct *child)
 static void await_watcher(struct callback_head *work)
 {
 	struct decouple_job *job = container_of(work, struct decouple_job, farewell);
+	/* A process can be the first one of many jobs, and waits for all of them together. */
+	long left = max_t(long, job->farewell_ends - jiffies, 0);
 
-	wait_event_idle_timeout(job->changed, READ_ONCE(job->has_spoken),
-				msecs_to_jiffies(FAREWELL_MS));
+	wait_event_idle_timeout(job->changed, READ_ONCE(job->has_spoken), left);
 	decouple_give_back_for_count();
 	put_job(job);
 	module_put(THIS_MODULE);
@@ -152,6 +153,7 @@ static void end(struct decouple_job *job)
 {
 	job->status = current->exit_code ?: current->signal->group_exit_code;
 	decouple_tell_watcher(job, DECOUPLE_JOB_ENDED);
+	job->farewell_ends = jiffies + msecs_to_jiffies(FAREWELL_MS);
 	init_task_work(&job->farewell, await_watcher);
 	if (!decouple_add_work(&job->farewell)) {
 		refcount_inc(&job->users);

@@ -15,6 +15,7 @@ struct decouple_job {
 	struct mmu_notifier *notifier;	/* of the module's decouple_prepare_job(); or NULL */
 	wait_queue_head_t changed;
 	struct callback_head farewell;
+	unsigned long farewell_ends;	/* in jiffies */
 	bool has_event, wants_each_round;
 	bool has_spoken;	/* the first process need not wait for the watcher */
 	u32 events;

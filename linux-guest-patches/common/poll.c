@@ -325,7 +325,7 @@ static int copy_fds(struct pollfd *fds, struct pt_regs *regs)
 	syscall_get_arguments(current, regs, arguments);
 	count = arguments[1];
 	if (!returns_at_once(syscall_get_nr(current, regs), arguments) ||
-	    count > MK_IDLE_ENTRIES || rlimit(RLIMIT_NOFILE) < MK_IDLE_ENTRIES ||
+	    !count || count > MK_IDLE_ENTRIES || rlimit(RLIMIT_NOFILE) < MK_IDLE_ENTRIES ||
 	    copy_from_user(fds, (void __user *)arguments[0], count * sizeof(*fds)))
 		return -1;
 	for (i = 0; i < count; i++)

@@ -167,12 +167,6 @@ unsigned long decouple_map_local(unsigned int cpu, struct decouple_mask **mask)
 	return at;
 }
 
-/* The address of the page with the mask and the offers of @seat, which has a mapping. */
-unsigned long decouple_writable_page(struct decouple_seat *seat)
-{
-	return seat->local + ((1UL + seat->core->number) << PAGE_SHIFT) + MASKS_AWAY;
-}
-
 /* Prepares the frame of @seat for a new thread, with the results of decouple_map_local(). */
 void decouple_begin_local(struct decouple_seat *seat, unsigned long mapping,
 			  struct decouple_mask *mask)
@@ -180,6 +174,8 @@ void decouple_begin_local(struct decouple_seat *seat, unsigned long mapping,
 	seat->local = mapping;
 	seat->mask = mask;
 	seat->local_on = false;
+	if (mask)
+		decouple_clear_offers(mask);
 	seat->frame->local = (struct mk_local_calls) {
 		/* Without a mapping, an address outside of the user half. */
 		.code = mapping ? mapping + ((1UL + seat->core->number) << PAGE_SHIFT) :

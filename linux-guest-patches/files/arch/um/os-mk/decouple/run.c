@@ -282,6 +282,8 @@ static long resume(struct decouple_seat *seat, struct uml_pt_regs *regs,
 	frame->answer = *todo == FPU_LOAD ? MK_ANSWER_XSTATE : 0;
 	begins = READ_ONCE(frame->state) == MK_FRAME_IDLE;
 	decouple_choose_local(seat);
+	if (unlikely(!seat->local_on))
+		decouple_end_answers();
 	decouple_went(seat, !begins);
 	decouple_lend_mask(seat);
 	if (current->thread.answers && current->thread.answers->idle_set >= 0)

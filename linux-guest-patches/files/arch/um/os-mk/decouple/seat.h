@@ -159,6 +159,7 @@ int decouple_monitor_init(void);
 void decouple_monitor(void);
 
 /* offer.c */
+void decouple_clear_offers(struct decouple_mask *mask);
 void decouple_put_shared_answers(struct mk_answers *shared);
 void decouple_end_answers(void);
 
@@ -192,7 +193,6 @@ void decouple_begin_local(struct decouple_seat *seat, unsigned long mapping,
 			  struct decouple_mask *mask);
 void decouple_choose_local(struct decouple_seat *seat);
 bool decouple_end_local(struct decouple_seat *seat);
-unsigned long decouple_writable_page(struct decouple_seat *seat);
 
 /* mask.c */
 struct decouple_mask *decouple_pin_mask(unsigned long at);
