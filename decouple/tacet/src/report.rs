@@ -15,7 +15,7 @@ fn layout(host: &Host) -> String {
                  --accept-smt-risk if the site accepts that, or else whole cores"
             );
         }
-        None if host.cpus.has_smt() => "this machine has SMT: use tacet on --siblings, which costs no core",
+        None if host.cpus.has_smt() => "this machine has SMT: use tacet on --siblings, with which Linux keeps every core",
         None if host.cpus.smt.contains("off") => {
             "whole cores; SMT is switched off, so tacet on --siblings needs --accept-smt-risk"
         }
@@ -28,7 +28,7 @@ fn cores(Host { cpus, driver, .. }: &Host) -> String {
     let (online, first) = (&cpus.online, cpus.cores.first().map_or("0", String::as_str));
     match &driver.loaded {
         Some(loaded) => format!("{online} are online; threads can have {}", loaded.cores),
-        None => format!("{online} are online; threads could have all but {first}"),
+        None => format!("{online} are online; with whole cores threads could have all but {first}"),
     }
 }
 
@@ -64,7 +64,7 @@ fn guard(host: &Host) -> String {
         _ if host.driver.loaded.as_ref().is_some_and(|loaded| loaded.trust.contains("guarded")) => "it runs".into(),
         Some(obstacle) => format!("none: {obstacle}"),
         None if host.processor.has("hypervisor") => {
-            "none if this machine is another hypervisor's guest, as it seems to be".into()
+            "none, because this seems to be a virtual machine".into()
         }
         None => "possible; KVM's guests cannot run beside it".into(),
     }
@@ -212,7 +212,7 @@ mod tests {
             ("xeon", "warning:  an idle Linux keeps IBRS on"),
             ("xeon", "driver:   not installed, and the headers are missing: dnf install kernel-devel-5.14.0-570"),
             ("epyc", "speed:    compute cores ask for the highest frequency that amd-pstate-epp allows"),
-            ("hybrid", "cores:    0-19 are online; threads could have all but 0-1"),
+            ("hybrid", "cores:    0-19 are online; with whole cores threads could have all but 0-1"),
             ("cloud", "verdict:  decoupled threads can run here"),
             ("secure-boot", "signed:   the kernel takes only signed modules; enrol DKMS's key once"),
         ] {

@@ -32,7 +32,7 @@ ending_its_jobs() { trap 'jobs -p | xargs -r kill; wait' EXIT && "$@"; }
 on() { tacet on --module decouple.ko ${GUARD:+"$GUARD"} "$@"; }
 online() { [ "$(<$cpus/online)" = "$1" ]; }
 has_thread() { [ "$(<"$driver/core$1/tid")" != 0 ]; }
-has_all_probes() { ! dmesg | grep 'no kprobe on'; }
+has_all_probes() { ! dmesg | grep 'cannot hook or call'; }
 
 # Waits until Linux has all CPUs that it has between jobs.
 settled() { grep -q siblings $driver/layout || soon online "$(<$cpus/present)"; }

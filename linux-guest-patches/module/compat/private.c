@@ -31,13 +31,14 @@
 
 static const struct decouple_private table[] = {
 	/* Active at tacet on, and when a thread moves or changes its state */
-	{ "task_work_add", NULL, "has a thread enter its context", "threads cannot move" },
+	{ "task_work_add", NULL, "runs the module's code in a thread that is to move",
+	  "threads cannot move" },
 	{ "switch_fpu_return", NULL, "loads a thread's extended state",
 	  "threads cannot take their registers to a core" },
 	{ "kallsyms_lookup_name", NULL, "finds private variables",
 	  "the features of those variables are off", .is_dispensable = true },
 	{ "ptrace_may_access", NULL, "checks the right to another process",
-	  "only root can move threads of other processes, and Linux copies all long messages of MPI" },
+	  "only root can move threads of other processes, and MPI's long messages are slower" },
 	{ "task_work_cancel_match", NULL, "drops the context of a sleeping thread",
 	  "a thread that is moved in its sleep keeps the module loaded" },
 
@@ -81,10 +82,14 @@ static const struct decouple_private table[] = {
 	  "reclaim interrupts compute cores even if it has other pages" },
 	{ "folio_zero_user", "void(folio|page, ...)", "lets a compute core clear a huge page",
 	  "service cores clear the huge pages of decoupled threads", "clear_huge_page" },
-	{ "perf_read", "int(file, *, int, *)", "ends a stay before a read", LOW_COUNTS },
-	{ "perf_ioctl", "int(file, int, int)", "ends a stay at a switch of an event", LOW_COUNTS },
-	{ "__x64_sys_prctl", SYSTEM_CALL, "ends a stay at a switch of all events", LOW_COUNTS },
-	{ "__x64_sys_perf_event_open", SYSTEM_CALL, "ends a stay for a new event", LOW_COUNTS },
+	{ "perf_read", "int(file, *, int, *)",
+	  "fetches a core's counts before a read", LOW_COUNTS },
+	{ "perf_ioctl", "int(file, int, int)",
+	  "fetches a core's counts when an event is switched", LOW_COUNTS },
+	{ "__x64_sys_prctl", SYSTEM_CALL,
+	  "fetches them when all events are switched", LOW_COUNTS },
+	{ "__x64_sys_perf_event_open", SYSTEM_CALL,
+	  "gives a core its thread's new event", LOW_COUNTS },
 
 	/* Active from tacet on to tacet off, with whole cores */
 	{ "__x64_sys_sched_getaffinity", SYSTEM_CALL, "adds borrowed cores to a mask",
@@ -110,7 +115,7 @@ static const struct decouple_private table[] = {
 	{ "migrate_task_to", "int(task_struct, int)", "moves a task that runs",
 	  "a task that never sleeps may stay beside a rank" },
 
-	/* Active while any thread is decoupled, after one has made 16 idle wakes */
+	/* Active while any thread is decoupled, once 16 futex wakes have found no waiter */
 	{ "get_futex_key", "any(*, int, futex_key, ...)", "tells of each wait for a futex",
 	  "all futex wakes go to Linux" },
 
@@ -120,9 +125,9 @@ static const struct decouple_private table[] = {
 	  "a crash kernel cannot work while there is a guard",
 	  "cpu_emergency_disable_virtualization" },
 
-	/* Active only if ftrace is off */
-	{ "write_enabled_file_bool", "int(file, *, int, *)", "keeps kprobes on under breakpoints",
-	  "no breakpoint is safe", .is_dispensable = true },
+	/* Active only if ftrace was off before tacet on */
+	{ "write_enabled_file_bool", "int(file, *, int, *)", "keeps kprobes on, which then carry the hooks",
+	  "the module can use no hook without ftrace", .is_dispensable = true },
 };
 
 /* Returns NULL after a warning if the table lacks @name. */
@@ -141,5 +146,5 @@ const struct decouple_private *decouple_private_row(const char *name)
 void decouple_warn_of_loss(const struct decouple_private *row, const char *reason)
 {
 	if (!row->is_dispensable || *reason)
-		decouple_warn("no kprobe on %s%s: %s\n", row->name, reason, row->loss);
+		decouple_warn("cannot hook or call %s%s: %s\n", row->name, reason, row->loss);
 }

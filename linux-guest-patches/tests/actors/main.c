@@ -110,7 +110,7 @@ static void expect_clean_log(void)
 	static const char *const complaints[] = {
 		"BUG", "WARNING: CPU", "WARNING: possible", "WARNING: suspicious", "WARNING: inconsistent",
 		"WARNING: kernel/", "WARNING: arch/", "Oops", " stall", "INFO: task", "LOCKUP", "UBSAN:",
-		"set affinity failed", "No irq handler", "no kprobe on", "Failed to disarm",
+		"set affinity failed", "No irq handler", "cannot hook or call", "Failed to disarm",
 		"cannot be read", "cannot take a machine check", "does not take core",
 	};
 	static char log[1 << 18];

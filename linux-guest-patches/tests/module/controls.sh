@@ -66,7 +66,7 @@ without_kprobes() {
 
 without_ftrace() {
 	tacet off && echo 1 >$kprobes && load && cat $warned &&
-		grep -q breakpoints $warned && ! grep 'no kprobe' $warned && passes_all_steps
+		grep -q breakpoints $warned && ! grep 'cannot hook' $warned && passes_all_steps
 }
 
 YIELD=24 GETPPID=110

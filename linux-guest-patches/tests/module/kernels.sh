@@ -5,7 +5,7 @@
 . ./busybox.sh
 
 # The kernel with KASAN is built without BTF, so its arguments are not checked.
-has_all_functions() { { uname -r | grep -e -debug || ls /sys/kernel/btf/vmlinux; } && ! dmesg | grep 'no kprobe on'; }
+has_all_functions() { { uname -r | grep -e -debug || ls /sys/kernel/btf/vmlinux; } && ! dmesg | grep 'cannot hook or call'; }
 
 # try_layout NAME OPTIONS...: each layout probes functions of its own.
 try_layout() {

@@ -114,7 +114,7 @@ for _ in range(30):
 }
 
 no_kprobes() {
-	insmod decouple.ko kprobes=0 && dmesg | grep 'no kprobe on x64_sys_call' &&
+	insmod decouple.ko kprobes=0 && dmesg | grep 'cannot hook or call x64_sys_call' &&
 		decouple python3 -c 'import os; assert all(os.getppid() for _ in range(100))' &&
 		[ "$(cat $driver/core1/syscalls)" -gt 100 ] && tacet off
 }
@@ -188,7 +188,7 @@ case $(cat /proc/cmdline) in
 	fi
 	check 'two cores share one interrupt vector' one_bell
 	check 'Linux can patch its code after tacet off' patches
-	check 'the module finds all functions of Linux' eval "! dmesg | grep 'no kprobe on'"
+	check 'the module finds all functions of Linux' eval "! dmesg | grep 'cannot hook or call'"
 	# Only Linux 6 with the patches of Debian or Ubuntu exports all that the module needs.
 	case $(uname -rv) in
 	6.*Debian*) check 'without kprobes threads are decoupled all the same' no_kprobes ;;
