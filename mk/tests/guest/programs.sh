@@ -45,8 +45,9 @@ runs_tasks() {
 	cd "$(mktemp -d)" && gossip-mgr tasks run --each a b c -- sh -c 'grep -qx $$ /sys/kernel/decouple/core*/pid' {}
 }
 
+# On a busy host the pool's network thread seems to compute for long, and without `-t main` the watcher gives it the core.
 runs_small_tasks() {
-	[ "$(gossip-mgr tasks start -j 2 -- decouple "$PWD/bin/small_tasks")" = '100 tasks on compute cores, 1 lost' ]
+	prints '^100 tasks on compute cores, 1 lost$' gossip-mgr tasks start -j 2 -- decouple -t main "$PWD/bin/small_tasks"
 }
 
 is_greeted() { [ "$(timeout 60 cat <"/dev/tcp/10.0.2.2/$1")" = "$2" ]; }

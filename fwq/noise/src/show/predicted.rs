@@ -78,7 +78,7 @@ pub fn causes(report: &Report, forecast: &Forecast) -> Table {
         traced if traced == report.cores().count() => "From tracepoints, less most of the time that tracing takes.",
         _ => "From tracepoints on some nodes, and estimated from /proc on the others.",
     };
-    let note = format!("{method} The gain is the part of the job's loss that goes away without the cause.");
+    let note = format!("{method} The gain is the share of its run time that the job saves without the cause.");
     let heads = ["cause", "gain", "worst core", "lost there", "every", "for", "Tacet removes it"];
     Table::new("Causes on Linux", &note, &heads, rows)
 }
