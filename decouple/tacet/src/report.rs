@@ -15,7 +15,9 @@ fn layout(host: &Host) -> String {
                  --accept-smt-risk if the site accepts that, or else whole cores"
             );
         }
-        None if host.cpus.has_smt() => "this machine has SMT: use tacet on --siblings, with which Linux keeps every core",
+        None if host.cpus.has_smt() => {
+            "this machine has SMT: use tacet on --siblings, with which Linux keeps every core"
+        }
         None if host.cpus.smt.contains("off") => {
             "whole cores; SMT is switched off, so tacet on --siblings needs --accept-smt-risk"
         }
@@ -63,9 +65,7 @@ fn guard(host: &Host) -> String {
     match judge::guard_obstacle(host) {
         _ if host.driver.loaded.as_ref().is_some_and(|loaded| loaded.trust.contains("guarded")) => "it runs".into(),
         Some(obstacle) => format!("none: {obstacle}"),
-        None if host.processor.has("hypervisor") => {
-            "none, because this seems to be a virtual machine".into()
-        }
+        None if host.processor.has("hypervisor") => "none, because this seems to be a virtual machine".into(),
         None => "possible; KVM's guests cannot run beside it".into(),
     }
 }

@@ -1,6 +1,6 @@
 //! Builds the parts of the machines, and measures one boot.
 
-use super::large::calls_within;
+use super::barrier_calls::calls_within;
 use super::plan::{Boot, Load, Pass};
 use super::row::{Evidence, Row};
 use crate::build::{self, Builder};

@@ -4,6 +4,7 @@
 //! from them, and `interval` gives their uncertainty. `report` and `summary` make tables, which `terminal` and `page` show.
 //! `picture` and `curves` draw.
 
+mod barrier_calls;
 mod boot;
 mod curves;
 mod interval;

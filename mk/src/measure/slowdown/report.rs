@@ -1,8 +1,9 @@
 //! The rows of `mk fwq` in words and tables, which the terminal and the page share.
 
 use super::interval::{ENOUGH_SEEDS, Estimate, mean};
-use super::large::{self, PREDICTED_RANKS};
+use super::large;
 use super::plan::{Boot, Load, Spare};
+use super::row::PREDICTED_RANKS;
 use super::row::Row;
 use crate::machine::parallel::wake_note;
 use crate::machine::system_table::System;

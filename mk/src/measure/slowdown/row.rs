@@ -1,6 +1,6 @@
 //! The figures of one pass, from MPI-FWQ's recording, the emulator's log of causes, and the load's operations. No I/O.
 
-use super::large::{self, Calls, PREDICTED_RANKS};
+use super::barrier_calls::{self, Calls};
 use super::plan::{Boot, Load, Pass, Spare};
 use crate::machine::system_table::System;
 use anyhow::{Context, Result, bail, ensure};
@@ -12,6 +12,9 @@ use std::collections::BTreeMap;
 /// The scatter between so many parts of a pass gives a short run its interval.
 const PARTS: usize = 8;
 
+/// The sizes of the jobs whose loss each row stores.
+pub const PREDICTED_RANKS: [u64; 2] = [1000, 100_000];
+
 /// A figure at both ends of the price of SMT. The two are equal on a core without other work on its sibling.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize, Serialize)]
 pub struct Range<T> {
@@ -19,6 +22,10 @@ pub struct Range<T> {
     pub free: T,
     /// Both hardware threads run at half speed while both are awake.
     pub half_speed: T,
+}
+
+pub fn predict(steps: &Range<Steps>, ranks: u64) -> Range<Prediction> {
+    Range { free: steps.free.predict(ranks), half_speed: steps.half_speed.predict(ranks) }
 }
 
 /// Work that has delayed quanta, summed over all ranks.
@@ -182,7 +189,7 @@ impl Row {
         let own = fwq::quantum::own_instructions(pass.iterations());
         ensure!(own.abs_diff(noiseless_ns) < 17, "the fastest quantum of {own} instructions took {noiseless_ns} ns");
         let (causes, free) = read_log(evidence, boot.system, noiseless_ns)?;
-        let replay = |quanta_ns| large::replay(quanta_ns, &evidence.calls, noiseless_ns);
+        let replay = |quanta_ns| barrier_calls::replay(quanta_ns, &evidence.calls, noiseless_ns);
         let steps = (pass.mode == Mode::Start).then(|| Range { free: replay(&free), half_speed: replay(measured) });
         let (speeds, others) = (&evidence.speeds, pass.load.other_programs());
         ensure!(speeds.len() == others, "{} of the load's {others} programs have told their speed", speeds.len());
@@ -202,10 +209,7 @@ impl Row {
                 free: slowdown(&free, pass.mode, noiseless_ns),
                 half_speed: slowdown(measured, pass.mode, noiseless_ns),
             },
-            predicted: steps
-                .iter()
-                .flat_map(|steps| PREDICTED_RANKS.map(|ranks| large::predict(steps, ranks)))
-                .collect(),
+            predicted: steps.iter().flat_map(|steps| PREDICTED_RANKS.map(|ranks| predict(steps, ranks))).collect(),
             steps,
             calls: Calls::of(&evidence.calls),
             causes,

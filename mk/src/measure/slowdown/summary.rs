@@ -1,8 +1,8 @@
 //! The first table of `mk fwq`: each system's measured loss beside the predicted one on 1,000 ranks, both with their intervals.
 
-use super::large::PREDICTED_RANKS;
 use super::plan::Load;
 use super::report::{ABOUT_ZERO, Clock, Report, Table, WEAKER_STORM, WITHOUT_CALLS, in_brackets, percent};
+use super::row::PREDICTED_RANKS;
 use crate::machine::parallel::wake_note;
 use crate::machine::system_table::System;
 use fwq::engine::Mode;
