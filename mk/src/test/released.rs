@@ -23,10 +23,14 @@ const RELEASES: &[(&str, &str)] = &[
 const REWORDED: &[(&str, &str)] = &[
     ("one for each compute core", "as many as the compute cores are enough for"),
     ("all five", "all"),
-    // docs/releases.md names these two changes.
+    // docs/releases.md names these three changes.
     (
         "the first five; with --full-node those of them that need no free core",
+        "all; with --full-node those of them that need no free core",
+    ),
+    (
         "the first six; with --full-node those of them that need no free core",
+        "all; with --full-node those of them that need no free core",
     ),
     ("10000, with --quick 1000", "10000 and --whole-storm; with --quick 1000"),
     ("out/run-DATE in the checkout", "out/run-DATE in the checkout; without one, in the current folder"),

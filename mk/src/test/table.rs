@@ -465,12 +465,14 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "conformance siblings",
         about: "the same programs in the sibling layout",
+        cpu_seconds: Some(428),
         run: |run, tally| Tests::new(run, run.settings.kernel.unwrap_or_default()).on_siblings().conformance(tally),
         ..MODULE
     },
     Suite {
         name: "conformance whole-cores",
         about: "the same programs with whole cores; `module programs` and `site` run most of them in earlier tiers",
+        cpu_seconds: Some(431),
         run: |run, tally| Tests::new(run, run.settings.kernel.unwrap_or_default()).conformance(tally),
         ..MODULE
     },
