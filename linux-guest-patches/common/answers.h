@@ -77,6 +77,8 @@ void decouple_review_answers(void);
 
 /* poll.c */
 void decouple_before_call(struct decouple_answers *a, unsigned int number);
+void decouple_after_call(struct decouple_answers *a, unsigned int number, long result);
+bool decouple_may_offer_poll(struct pt_regs *regs);
 long decouple_poll(struct decouple_answers *a, struct pt_regs *regs);
 void decouple_end_polls(struct decouple_answers *a);
 void decouple_offer_poll(struct decouple_answers *a);

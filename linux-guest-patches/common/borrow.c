@@ -21,9 +21,9 @@ bool decouple_lends(struct decouple_core *core, struct task_struct *task)
 	       (decouple_has_outlived(occupant) && !decouple_has_outlived(task));
 }
 
-/* The core that must be lent before @task can have one, or NULL. */
-static struct decouple_core *find_lender(struct task_struct *task, int wanted,
-					 struct decouple_file *file, const struct cpumask *allowed)
+/* A free core for @task; else one that would be lent; else NULL. */
+static struct decouple_core *find_core(struct task_struct *task, int wanted,
+				       struct decouple_file *file, const struct cpumask *allowed)
 {
 	struct decouple_core *core, *found = NULL;
 
@@ -33,7 +33,7 @@ static struct decouple_core *find_lender(struct task_struct *task, int wanted,
 		    decouple_reserved_for_others(core, task, file))
 			continue;
 		if (!core->taken)
-			return NULL;
+			return core;
 		if (decouple_lends(core, task))
 			found = core;
 	}
@@ -69,7 +69,8 @@ void decouple_reclaim(struct decouple_core *core)
  * @file: as for decouple_claim()
  * @allowed: as for decouple_claim()
  *
- * Return: true if a thread was asked to give way. Another caller may still get that core first.
+ * Return: true if a core was free, or a thread was asked to give way. Another caller may still get
+ * that core first, and a further try may then find another one.
  */
 bool decouple_borrow(struct task_struct *task, int wanted, struct decouple_file *file,
 		     const struct cpumask *allowed)
@@ -79,8 +80,8 @@ bool decouple_borrow(struct task_struct *task, int wanted, struct decouple_file 
 	unsigned long flags;
 
 	decouple_lock_table(flags);
-	core = decouple_seat_of(task) ? NULL : find_lender(task, wanted, file, allowed);
-	lender = core ? get_task_struct(decouple_occupant(core)) : NULL;
+	core = decouple_seat_of(task) ? NULL : find_core(task, wanted, file, allowed);
+	lender = core && core->taken ? get_task_struct(decouple_occupant(core)) : NULL;
 	decouple_unlock_table(flags);
 	if (lender) {
 		if (decouple_is_halted(lender))
@@ -89,5 +90,5 @@ bool decouple_borrow(struct task_struct *task, int wanted, struct decouple_file 
 			decouple_reclaim(core);
 		put_task_struct(lender);
 	}
-	return lender;
+	return core;
 }

@@ -180,16 +180,16 @@ static long move(struct task_struct *task, struct decouple_attach *request,
 {
 	struct decouple_thread *prepared = decouple_prepare(task);
 	unsigned int tries = nr_cpu_ids;
-	bool has_borrowed;
+	bool saw_core;
 	s64 claim;
 	long err;
 
 	if (IS_ERR(prepared))
 		return PTR_ERR(prepared);
 	do {
-		has_borrowed = decouple_borrow(task, request->core, file, allowed);
+		saw_core = decouple_borrow(task, request->core, file, allowed);
 		claim = claim_core(task, request, file, allowed);
-	} while (claim == -EBUSY && has_borrowed && --tries);
+	} while (claim == -EBUSY && saw_core && --tries);
 	err = min_t(s64, claim, 0);
 	/* If the core's number cannot be returned to the caller, undo the claim. */
 	if (!err && put_user(request->core, &user->core))

@@ -5,7 +5,8 @@
  *
  * A *set* has the descriptors of one poll. Like a waiting poll, the set holds their files and is in
  * their wait queues. It is *offered* to the core after Linux's own poll functions have found
- * nothing, if no wake has come since they began. A wake withdraws the offer.
+ * nothing, if no wake has come since they began. A wake withdraws the offer. So does a call by which
+ * the thread may learn of a change before the wake comes.
  *
  * Invariant: a set exists only while no thread can close one of its descriptors. The thread itself
  * frees its sets before each call that is not known to be harmless, and a peer frees them as
@@ -170,6 +171,18 @@ void decouple_before_call(struct decouple_answers *a, unsigned int number)
 		decouple_end_polls(a);
 }
 
+/*
+ * To call after Linux has executed a system call of current. A writer makes a file ready first, and
+ * wakes afterwards. In between a read can find the data, and a write can fail for a closed peer.
+ * The next poll must not contradict that call.
+ */
+void decouple_after_call(struct decouple_answers *a, unsigned int number, long result)
+{
+	if (result < 0 || number == __NR_read || number == __NR_readv ||
+	    number == __NR_recvfrom || number == __NR_recvmsg)
+		decouple_withdraw_polls(a);
+}
+
 /* The next poll of each set goes to Linux. */
 void decouple_withdraw_polls(struct decouple_answers *a)
 {
@@ -314,6 +327,15 @@ static bool returns_at_once(int number, const unsigned long *arguments)
 	return !arguments[3] && arguments[2] &&
 	       !copy_from_user(&time, (void __user *)arguments[2], sizeof(time)) &&
 	       !time.tv_sec && !time.tv_nsec;
+}
+
+/* True for a poll that may get a set. A thread whose polls all wait needs no answers. */
+bool decouple_may_offer_poll(struct pt_regs *regs)
+{
+	unsigned long arguments[6];
+
+	syscall_get_arguments(current, regs, arguments);
+	return READ_ONCE(local_polls) && returns_at_once(syscall_get_nr(current, regs), arguments);
 }
 
 /* Returns the number of descriptors of the poll in @regs, or -1 for a poll that can have no set. */

@@ -11,7 +11,7 @@
 #include "placement.h"
 
 /* The end of the machine waits so many milliseconds for threads to leave their cores. */
-#define PATIENCE_MS	5000
+#define TIMEOUT_MS	5000
 
 static int on_sleep(struct notifier_block *block, unsigned long event, void *unused)
 {
@@ -58,7 +58,7 @@ static void send_threads_back(void)
 
 static int on_end(struct notifier_block *block, unsigned long event, void *unused)
 {
-	unsigned long end = jiffies + msecs_to_jiffies(PATIENCE_MS);
+	unsigned long end = jiffies + msecs_to_jiffies(TIMEOUT_MS);
 	bool had_threads = !cpumask_empty(&decouple_occupied);
 	unsigned int busy;
 

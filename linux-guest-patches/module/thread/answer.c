@@ -124,14 +124,18 @@ static __always_inline void execute(struct decouple_thread *t, struct pt_regs *r
 		regs->ax = decouple_futex(t, regs);
 		break;
 	case POLL:
-		regs->ax = decouple_answers_of(t) ? decouple_poll(t->answers, regs) :
-						    decouple_execute_call(regs);
+		if (t->answers || (decouple_may_offer_poll(regs) && decouple_answers_of(t)))
+			regs->ax = decouple_poll(t->answers, regs);
+		else
+			regs->ax = decouple_execute_call(regs);
 		break;
 	case TIME:
 		regs->ax = decouple_read_time(t, regs);
 		break;
 	default:
 		regs->ax = call_hidden(x64_sys_call)(regs, number);
+		if (t->answers)
+			decouple_after_call(t->answers, number, regs->ax);
 	}
 }
 
@@ -182,8 +186,12 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 		return false;
 	number = array_index_nospec(number, NR_syscalls);
 	way = ways[number];
-	if (t->answers && !t->noted)
+	if (t->answers && !t->noted) {
 		decouple_before_call(t->answers, number);
+		/* Any call may compare processor times, as a sleep until such a time does. */
+		if (t->answers->owes_time)
+			decouple_settle_clock(t);
+	}
 	if (unlikely(way != PLAIN) && !prepare(t, regs, way))
 		return false;
 	if (!has_hidden(x64_sys_call) || must_halt() || regs->flags & X86_EFLAGS_TF)

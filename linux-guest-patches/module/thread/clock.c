@@ -46,7 +46,7 @@ static u64 debt_of(struct decouple_answers *a)
 	return max_t(s64, a->told_ns - READ_ONCE(a->task->se.sum_exec_runtime), 0);
 }
 
-/* Ends the offers of @process, and returns the debts of its threads. current pays its own itself. */
+/* Ends the offers of @process, and returns its threads' debts. current has paid before its call. */
 static u64 collect_debts(struct signal_struct *process)
 {
 	struct decouple_answers *a;
@@ -149,8 +149,10 @@ void decouple_offer_clock(struct decouple_answers *a)
 	if (shared->is_checked)
 		a->peers_ns = peers_ns();
 	sum_times(current, &times);
-	spin_lock_irq(&a->lock);
-	if (a->peers & DECOUPLE_PEERS_KEEP_TIME) {
+	/* The start of a timer holds siglock from its sum until Linux has marked the timer. */
+	spin_lock_irq(&current->sighand->siglock);
+	spin_lock(&a->lock);
+	if (a->peers & DECOUPLE_PEERS_KEEP_TIME && !decouple_has_cpu_timer(current)) {
 		a->offered_ns = READ_ONCE(current->se.sum_exec_runtime);
 		shared->process_ns = times.sum_exec_runtime;
 		shared->clock_rate = mk_ticks_to_ns(BIT_ULL(32));
@@ -159,7 +161,8 @@ void decouple_offer_clock(struct decouple_answers *a)
 		WRITE_ONCE(a->core_has_clock, true);
 		a->owes_time = true;
 	}
-	spin_unlock_irq(&a->lock);
+	spin_unlock(&a->lock);
+	spin_unlock_irq(&current->sighand->siglock);
 }
 
 /* current has trapped at @tsc. */

@@ -173,6 +173,15 @@ static __always_inline void sleep_until_trap(struct decouple_thread *t, u64 *cou
 }
 
 /*
+ * Only a tick charges a context that lingers. A CPU timer that starts in between would take the
+ * core's time from clock.c, and then again from that tick. So a context sleeps beside that offer.
+ */
+static __always_inline bool lingers(struct decouple_thread *t)
+{
+	return t->may_linger && !(t->answers && t->answers->owes_time);
+}
+
+/*
  * Waits for the next trap. The core has got the frame at @begin. A sleep and its wake cost the
  * thread microseconds, so the context first tries the one cheaper way that harms no other task.
  */
@@ -196,11 +205,11 @@ static __always_inline void await_trap(struct decouple_thread *t, struct pt_regs
 			count_preemption(t, waited);
 			goto trapped;
 		}
-	} else if (!(decouple_on_siblings && t->may_linger) && spin(frame, begin)) {
+	} else if (!(decouple_on_siblings && lingers(t)) && spin(frame, begin)) {
 		/* No other task has wanted this CPU, and the trap has come during the polling. */
 		count_time(t, &t->polled, frame->trap_tsc, &counted);
 		return count_preemption(t, waited);
-	} else if (t->may_linger) {
+	} else if (lingers(t)) {
 		/* The context keeps its CPU, and halts it by MWAIT until the trap (linger.c). */
 		if (!decouple_on_siblings)
 			count_time(t, &t->polled, rdtsc(), &counted);

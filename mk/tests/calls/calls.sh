@@ -83,6 +83,8 @@ decoupled() {
 		check "$2: no call misses an action of $actor" races $actor decouple -c "$core"
 	done
 	check "$2: no call misses an action of a decoupled thread" races spinner decouple --threads all -c "$3,$4"
+	check "$2: a poll finds the data that a read has seen" decouple -c "$core" ./orders peek
+	check "$2: clock() does not go back beside the timers of another process" decouple -c "$core" ./orders timers
 	check "$2: the races pass in the checking mode" checked_races
 	check "$2: Linux has agreed with $(checks 2) answers of the core" test "$(checks 2)" -gt "$actions" -a "$(checks 3)" = 0
 }

@@ -82,14 +82,20 @@ long decouple_system_call(struct pt_regs *regs)
 {
 	struct decouple_answers *a = current->thread.answers;
 	unsigned int number = syscall_get_nr(current, regs);
+	long result;
 
 	BUILD_BUG_ON(NR_syscalls > DECOUPLE_SYSCALLS);
 	if (a)
 		decouple_before_call(a, array_index_nospec(number, NR_syscalls));
 	else if (number == __NR_poll && !(int)PT_REGS_REG(regs, DX))
 		a = current->thread.answers = make_answers();
-	if (!a || (number != __NR_poll && number != __NR_ppoll))
-		return mk_execute_call(regs);
+	if (!a || (number != __NR_poll && number != __NR_ppoll)) {
+		result = mk_execute_call(regs);
+		/* The call may have ended the answers. */
+		if (current->thread.answers)
+			decouple_after_call(current->thread.answers, number, result);
+		return result;
+	}
 	if (READ_ONCE(decouple_checks_calls) && xchg(&a->shared->noted, 0))
 		return decouple_check_poll(a, regs);
 	return decouple_poll(a, regs);
