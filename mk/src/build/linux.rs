@@ -188,7 +188,7 @@ fn make(tree: &Tree, cache: &Cache, flavor: Flavor, config: &str, source: &Path,
 fn check(source: &Path, report: &Path) -> Result<()> {
     let mut command = gnu_make(source);
     // It cannot follow a lock that is taken only where a function's result says so, as in uaccess.c.
-    command.args(["C=2", "CF=-Wno-context", "arch/um/os-mk/"]);
+    command.arg(format!("-j{}", host_cores())).args(["C=2", "CF=-Wno-context", "arch/um/os-mk/"]);
     command.stdout(Stdio::null()).stderr(fs::File::create(report)?.into_parts().0);
     Running::start(&mut command, "sparse")?.wait_within(BUILD_LIMIT)?;
     Ok(())

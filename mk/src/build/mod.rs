@@ -87,6 +87,7 @@ fn unpack(step: &mut Step, packages: &Path, into: &Path) -> Result<()> {
 }
 
 /// Makes the parts, each at most once.
+#[derive(Clone)]
 pub struct Builder<'a> {
     tree: &'a Tree,
     cache: Cache,
@@ -307,8 +308,9 @@ impl<'a> Builder<'a> {
 
     /// The archive that boots Tacet: root task, Linux, and symbols for the microkernel's backtraces.
     pub fn tacet_archive(&self) -> Result<(Kernel, PathBuf)> {
-        let kernel = self.kernel()?;
+        // Linux comes first: the microkernel's build may wait for another cargo.
         let linux = self.linux()?;
+        let kernel = self.kernel()?;
         let archive = archive::tacet(&self.cache, &kernel.root, &kernel.symbols, &linux.vmlinux)?;
         Ok((kernel, archive))
     }

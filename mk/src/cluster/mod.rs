@@ -216,7 +216,7 @@ impl Up {
             io_node: self.io_node,
             machine: &Machine::new(self.split.cores, &self.memory),
             system: systems.booted(system, &self.split, &arguments)?,
-            image: &systems.image(builder, &packages)?,
+            image: &systems.image(&packages)?,
             slots,
             manager: true,
             shared_memory: self.shared_memory.as_deref(),

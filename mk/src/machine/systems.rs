@@ -1,70 +1,99 @@
-//! The systems that are compared: builds the parts of each, and gives QEMU's boot options.
+//! The kernels of all systems, and QEMU's options that boot them.
 
 use crate::build::{Builder, Kernel, Vendor};
 use crate::machine::qemu;
 use crate::machine::split::{Service, Split};
-use anyhow::{Result, bail};
+use anyhow::{Result, anyhow, bail};
 use fwq::report::System;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
-/// All that the wanted systems need, built.
-pub struct Systems {
-    vendor: Option<Vendor>,
-    /// The vendor's kernel, which loads Tacet's module.
-    module: Option<Vendor>,
-    tacet: Option<(Kernel, PathBuf)>,
+/// The outcome of a build, for all boots that need it. So a build that fails is not tried again.
+pub type Built<T> = OnceLock<Result<T, String>>;
+
+pub fn once<T>(built: &Built<T>, build: impl FnOnce() -> Result<T>) -> Result<&T> {
+    built.get_or_init(|| build().map_err(|error| format!("{error:#}"))).as_ref().map_err(|text| anyhow!("{text}"))
 }
 
-impl Systems {
-    pub fn build(builder: &Builder, wanted: &[System]) -> Result<Self> {
-        let any = |systems: &[System]| wanted.iter().any(|system| systems.contains(system));
-        let (mut vendor, mut module, mut tacet) = (None, None, None);
-        if any(&[System::Vendor, System::VendorPartition, System::VendorTuned, System::VendorSiblings]) {
-            vendor = Some(builder.vendor_with_workaround()?);
-        }
-        if any(&[System::VendorDecoupled]) {
-            module = Some(builder.vendor_with_module()?);
-        }
-        if any(&[System::TacetStd, System::TacetDecoupled]) {
-            tacet = Some(builder.tacet_archive()?);
-        }
-        Ok(Self { vendor, module, tacet })
+/// Each kernel is built once, when the first boot needs it.
+pub struct Systems<'a> {
+    /// Its cache keeps the kernels from being removed.
+    pub builder: Builder<'a>,
+    vendor: Built<Vendor>,
+    with_workaround: Built<Vendor>,
+    with_module: Built<Vendor>,
+    boot_mode: Built<(Kernel, PathBuf)>,
+}
+
+impl<'a> Systems<'a> {
+    pub fn new(builder: Builder<'a>) -> Self {
+        let [vendor, with_workaround, with_module] = Default::default();
+        Self { builder, vendor, with_workaround, with_module, boot_mode: Built::new() }
     }
 
-    /// The root file system for all of them, with more of Debian's packages.
-    pub fn image(&self, builder: &Builder, packages: &[String]) -> Result<PathBuf> {
-        match self.tacet {
-            Some(_) => builder.image_with(packages),
-            None => builder.vendor_image_with(packages),
+    /// Builds the kernels of the wanted systems at once.
+    pub fn build(builder: &Builder<'a>, wanted: &[System]) -> Result<Self> {
+        let systems = Self::new(builder.clone());
+        for &system in wanted {
+            match system {
+                System::Bare => {}
+                System::TacetStd | System::TacetDecoupled => systems.boot_mode().map(drop)?,
+                _ => systems.vendor_of(system).map(drop)?,
+            }
+        }
+        Ok(systems)
+    }
+
+    /// Debian's kernel as it is. The emulator with parallel time has one thread, so it needs no workaround.
+    pub fn vendor(&self) -> Result<&Vendor> {
+        once(&self.vendor, || self.builder.vendor())
+    }
+
+    /// Debian's kernel with the initramfs that a system needs in an emulator with several threads.
+    fn vendor_of(&self, system: System) -> Result<&Vendor> {
+        match system {
+            System::VendorDecoupled => once(&self.with_module, || self.builder.vendor_with_module()),
+            _ => once(&self.with_workaround, || self.builder.vendor_with_workaround()),
+        }
+    }
+
+    /// The microkernel, and its archive with the guest Linux.
+    pub fn boot_mode(&self) -> Result<&(Kernel, PathBuf)> {
+        once(&self.boot_mode, || self.builder.tacet_archive())
+    }
+
+    /// Whether the build of boot mode has ended, well or not.
+    pub fn has_boot_mode(&self) -> bool {
+        self.boot_mode.get().is_some()
+    }
+
+    pub fn guest_linux(&self, service: Service) -> Result<qemu::System<'_>> {
+        let (kernel, archive) = self.boot_mode()?;
+        Ok(qemu::System::Tacet { kernel, archive, service })
+    }
+
+    /// The root file system for all systems that are built, with more of Debian's packages.
+    pub fn image(&self, packages: &[String]) -> Result<PathBuf> {
+        match self.has_boot_mode() {
+            true => self.builder.image_with(packages),
+            false => self.builder.vendor_image_with(packages),
         }
     }
 
     /// The kernel that QEMU boots for a system. `arguments` are added to the command line of
     /// Debian's kernel.
-    pub fn booted<'a>(&'a self, system: System, split: &Split, arguments: &'a str) -> Result<qemu::System<'a>> {
-        let kernel = if system == System::VendorDecoupled { &self.module } else { &self.vendor };
-        Ok(match (system, kernel, &self.tacet) {
-            (
-                System::Vendor
-                | System::VendorPartition
-                | System::VendorTuned
-                | System::VendorDecoupled
-                | System::VendorSiblings,
-                Some(kernel),
-                _,
-            ) => qemu::System::Vendor { kernel, arguments },
-            (System::TacetStd | System::TacetDecoupled, _, Some((kernel, archive))) => {
-                let all = Service::first(split.cores);
-                let service = if system == System::TacetStd { all } else { split.service };
-                qemu::System::Tacet { kernel, archive, service }
-            }
-            _ => bail!("{} was not built", system.title()),
-        })
+    pub fn booted<'b>(&'b self, system: System, split: &Split, arguments: &'b str) -> Result<qemu::System<'b>> {
+        match system {
+            System::Bare => bail!("{} boots no Linux", system.title()),
+            System::TacetStd => self.guest_linux(Service::first(split.cores)),
+            System::TacetDecoupled => self.guest_linux(split.service),
+            _ => Ok(qemu::System::Vendor { kernel: self.vendor_of(system)?, arguments }),
+        }
     }
 
     /// The symbols of the microkernel and its Linux; `None` for Debian's kernel, which tells its own when it runs.
     pub fn symbols(&self, system: System) -> Option<&Path> {
-        let (kernel, _) = self.tacet.as_ref()?;
+        let (kernel, _) = self.boot_mode.get()?.as_ref().ok()?;
         matches!(system, System::TacetStd | System::TacetDecoupled).then_some(&kernel.symbols)
     }
 }

@@ -1,32 +1,25 @@
-//! The one launcher of the verbs that compare systems in parallel time. A rig has the files of a job. It boots any system
-//! of the table with them, and builds each part of that system once, when the first boot needs it.
+//! The one launcher of the verbs that compare systems. A rig has the files of a job and the image. It boots any system of the
+//! table with them, either in parallel time or under the noise meter.
 
-use crate::build::{Builder, Flavor, Kernel, Vendor};
-use crate::machine::job::{JobFile, Outcome};
+use crate::build::{Builder, Flavor};
+use crate::machine::job::{self, Job, JobFile, Outcome};
 use crate::machine::parallel::{self, Ended, Launch, TRUE_PAUSE_NS};
 use crate::machine::qemu::{self, Machine};
-use crate::machine::split::Service;
+use crate::machine::split::{Service, Split};
 use crate::machine::system_table::System;
+use crate::machine::systems::{Built, Systems, once};
 use crate::support::cache::sorted_names;
 use crate::support::progress::Step;
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use fs_err as fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::OnceLock;
+use std::time::Duration;
 
 const MODULE: &str = "decouple.ko";
 
-/// The outcome of a build, for all boots that need it. So a build that fails is not tried again.
-type Built<T> = OnceLock<Result<T, String>>;
-
-fn once<T>(built: &Built<T>, build: impl FnOnce() -> Result<T>) -> Result<&T> {
-    built.get_or_init(|| build().map_err(|error| format!("{error:#}"))).as_ref().map_err(|text| anyhow!("{text}"))
-}
-
 pub struct Rig<'a> {
-    /// Its cache keeps the parts from being removed.
-    builder: Builder<'a>,
+    pub systems: Systems<'a>,
     /// The files of all boots.
     pub files: Vec<JobFile>,
     /// Further packages of Debian's for the image.
@@ -39,12 +32,27 @@ pub struct Rig<'a> {
     pub wake_ns: u32,
     /// The expected time of [`Self::run`] on the host.
     pub guess_seconds: u32,
-    debian: Built<(Vendor, PathBuf)>,
+    image: Built<PathBuf>,
     module: Built<Vec<u8>>,
-    boot_mode: Built<(Kernel, PathBuf)>,
 }
 
-/// One boot of a system of the table.
+/// One boot in the distribution's QEMU, which can load the noise meter.
+pub struct Metered<'a> {
+    pub system: fwq::report::System,
+    pub split: &'a Split,
+    pub machine: &'a Machine,
+    /// The arguments of Debian's kernel.
+    pub arguments: &'a str,
+    /// Words for the command line of either kernel.
+    pub words: &'a str,
+    /// `job.sh`, and the other files of this boot alone.
+    pub files: &'a [JobFile],
+    /// The meter's options, which name the files that it writes. Without them the boot has no meter.
+    pub meter: Option<&'a [(&'a str, &'a Path)]>,
+    pub timeout: Duration,
+}
+
+/// One boot in parallel time.
 pub struct Start<'a> {
     pub title: &'a str,
     pub system: System,
@@ -60,10 +68,23 @@ pub struct Start<'a> {
 }
 
 impl<'a> Rig<'a> {
-    /// A rig without files.
+    /// A rig for parallel time, without files. Its boot mode has the small guest Linux.
     pub fn new(builder: &Builder<'a>, wake_ns: u32) -> Self {
+        Self::of(Systems::new(builder.with_flavor(Flavor::Small)), wake_ns)
+    }
+
+    /// A rig for [`Self::meter`]. It builds the wanted systems at once, and an image with these further packages.
+    pub fn metered(builder: &Builder<'a>, wanted: &[fwq::report::System], packages: &[String]) -> Result<Self> {
+        let rig = Self::of(Systems::build(builder, wanted)?, parallel::FREE_WAKES);
+        if wanted.iter().any(|&system| system != fwq::report::System::Bare) {
+            once(&rig.image, || rig.systems.image(packages))?;
+        }
+        Ok(rig)
+    }
+
+    fn of(systems: Systems<'a>, wake_ns: u32) -> Self {
         Self {
-            builder: builder.with_flavor(Flavor::Small),
+            systems,
             files: Vec::new(),
             packages: Vec::new(),
             // Linux divides the cache of the emulated Cascade Lake only on request.
@@ -71,9 +92,8 @@ impl<'a> Rig<'a> {
             pause_ns: TRUE_PAUSE_NS,
             wake_ns,
             guess_seconds: 120,
-            debian: Built::new(),
+            image: Built::new(),
             module: Built::new(),
-            boot_mode: Built::new(),
         }
     }
 
@@ -99,41 +119,26 @@ impl<'a> Rig<'a> {
         self.module = Ok(module).into();
     }
 
-    /// Debian's kernel, and the image that all systems have.
-    fn debian(&self) -> Result<&(Vendor, PathBuf)> {
-        once(&self.debian, || Ok((self.builder.vendor()?, self.builder.vendor_image_with(&self.packages)?)))
+    /// The image that all systems have.
+    pub fn image(&self) -> Result<&Path> {
+        Ok(once(&self.image, || self.systems.builder.vendor_image_with(&self.packages))?)
     }
 
     fn module(&self) -> Result<JobFile> {
-        Ok((MODULE.into(), once(&self.module, || Ok(fs::read(self.builder.module()?)?))?.clone()))
-    }
-
-    /// The microkernel, and its archive with the small guest Linux.
-    fn boot_mode(&self) -> Result<&(Kernel, PathBuf)> {
-        once(&self.boot_mode, || self.builder.tacet_archive())
+        Ok((MODULE.into(), once(&self.module, || Ok(fs::read(self.systems.builder.module()?)?))?.clone()))
     }
 
     /// Builds the parts that every boot needs, and the module if it is wanted. The builds run side by side, because each
     /// leaves a core idle at times. A failure of the module's build is the error of each boot that needs the module.
     pub fn prepare(&self, wants_module: bool) -> Result<()> {
         std::thread::scope(|scope| {
-            let emulator = scope.spawn(|| self.builder.broadcast_qemu());
+            let emulator = scope.spawn(|| self.systems.builder.broadcast_qemu());
             if wants_module {
                 scope.spawn(|| drop(self.module()));
             }
-            self.debian()?;
+            self.image()?;
             emulator.join().expect("a build does not panic").map(drop)
         })
-    }
-
-    /// Builds the parts of boot mode. A failure is the error of each boot that needs them.
-    pub fn prepare_boot_mode(&self) {
-        drop(self.boot_mode());
-    }
-
-    /// Whether the build of boot mode has ended, well or not.
-    pub fn is_boot_mode_prepared(&self) -> bool {
-        self.boot_mode.get().is_some()
     }
 
     /// Boots a system as the table describes it. The job may have failed.
@@ -141,8 +146,8 @@ impl<'a> Rig<'a> {
         let &Start { title, system, has_module, cores, ranks, seed, files, guess_seconds } = start;
         let arguments = system.kernel_arguments(ranks);
         let booted = match system.is_boot_mode() {
-            true => self.guest_linux(if system.decouples() { 1 } else { cores })?,
-            false => qemu::System::Vendor { kernel: &self.debian()?.0, arguments: &arguments },
+            true => self.systems.guest_linux(Service::first(if system.decouples() { 1 } else { cores }))?,
+            false => qemu::System::Vendor { kernel: self.systems.vendor()?, arguments: &arguments },
         };
         let module = Vec::from_iter(has_module.then(|| self.module()).transpose()?);
         let machine = parallel::machine(cores, system.threads(), ranks, seed);
@@ -152,18 +157,22 @@ impl<'a> Rig<'a> {
     /// Boots Debian's kernel on a machine of the caller's, and runs the job.sh among `files`, which must succeed. Also returns
     /// the emulator's lines about delayed quanta (mk/qemu/quanta.c).
     pub fn run(&self, title: &str, machine: &Machine, files: &[JobFile]) -> Result<(Outcome, String)> {
-        let system = qemu::System::Vendor { kernel: &self.debian()?.0, arguments: self.kernel_arguments };
+        let system = qemu::System::Vendor { kernel: self.systems.vendor()?, arguments: self.kernel_arguments };
         self.succeed(system, title, machine, &[files, &[self.module()?]].concat())
     }
 
     /// The same with the small guest Linux, on the machine's first core.
     pub fn run_in_boot_mode(&self, title: &str, machine: &Machine, files: &[JobFile]) -> Result<(Outcome, String)> {
-        self.succeed(self.guest_linux(1)?, title, machine, files)
+        self.succeed(self.systems.guest_linux(Service::first(1))?, title, machine, files)
     }
 
-    fn guest_linux(&self, service_cores: u32) -> Result<qemu::System<'_>> {
-        let (kernel, archive) = self.boot_mode()?;
-        Ok(qemu::System::Tacet { kernel, archive, service: Service::first(service_cores) })
+    /// Boots a system that [`Self::metered`] has built. `each` gets the console's lines. The job may have failed.
+    pub fn meter(&self, start: &Metered, each: impl FnMut(Option<&str>)) -> Result<Outcome> {
+        let &Metered { system, split, machine, arguments, words, files, meter, timeout } = start;
+        let plugin = meter.map(|_| self.systems.builder.meter()).transpose()?.map(|meter| meter.plugin);
+        let (system, files) = (self.systems.booted(system, split, arguments)?, &[files, &self.files].concat());
+        let job = Job::new(machine, system, self.image()?, files, timeout);
+        job::run(&Job { words, meter: plugin.as_deref().zip(meter), ..job }, each)
     }
 
     fn succeed(
@@ -186,8 +195,8 @@ impl<'a> Rig<'a> {
         files: &[JobFile],
         guess_seconds: u32,
     ) -> Result<Ended> {
-        let (image, files) = (&self.debian()?.1, &[files, &self.files].concat());
+        let (image, files) = (self.image()?, &[files, &self.files].concat());
         let Self { pause_ns, wake_ns, .. } = *self;
-        Launch { title, machine, system, image, files, pause_ns, wake_ns, guess_seconds }.run(&self.builder)
+        Launch { title, machine, system, image, files, pause_ns, wake_ns, guess_seconds }.run(&self.systems.builder)
     }
 }

@@ -448,7 +448,7 @@ impl<'a> Tests<'a> {
         };
         let machine = self.shortcuts.machine(machine);
         let system = built.booted(System::VendorDecoupled, &split, &arguments)?;
-        let image = built.image(&self.builder, &[])?;
+        let image = built.image(&[])?;
         Ok(run(&Job { words: &self.shortcuts.words(words), ..Job::new(&machine, system, &image, &files, timeout) }))
     }
 }

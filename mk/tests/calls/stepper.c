@@ -1,7 +1,7 @@
 /*
- * mpirun stepper SYSTEM STEP-US STEPS HABIT...: the mean nanoseconds of a step with each habit, by the job's own clock.
+ * mpirun stepper SYSTEM STEP-US STEPS VARIANT...: the mean nanoseconds of a step with each variant, by the job's own clock.
  *
- * A step is a fixed piece of work and an MPI_Allreduce. With the habits `clock` and `line` each rank makes that call in
+ * A step is a fixed piece of work and an MPI_Allreduce. With the variants `clock` and `line` each rank makes that call in
  * every 100th step, each rank in another one. With `halo` it exchanges as many messages as LAMMPS does in a step.
  */
 #include "common.h"
@@ -23,16 +23,16 @@ static void exchange(void)
 	}
 }
 
-static void step(const char *habit, long work_ns, bool is_due)
+static void step(const char *variant, long work_ns, bool is_due)
 {
 	double one = 1, sum;
 
 	compute(work_ns);
-	if (!strcmp(habit, "halo"))
+	if (!strcmp(variant, "halo"))
 		exchange();
-	else if (is_due && !strcmp(habit, "clock"))
+	else if (is_due && !strcmp(variant, "clock"))
 		clock();
-	else if (is_due && !strcmp(habit, "line"))
+	else if (is_due && !strcmp(variant, "line"))
 		dprintf(file, "a step is done\n");
 	MPI_Allreduce(&one, &sum, 1, MPI_DOUBLE, MPI_SUM, MPI_COMM_WORLD);
 	EXPECT(sum == ranks, "the sum is %g", sum);
@@ -53,22 +53,22 @@ int main(int count, char **words)
 	for (int late = 0; late < ranks && strcmp(words[4], "halo"); late++)
 		step("none", rank == late ? 1000000 : 1000, false);
 	for (int word = 4; word < count; word++) {
-		const char *habit = words[word];
-		bool is_halo = !strcmp(habit, "halo");
+		const char *variant = words[word];
+		bool is_halo = !strcmp(variant, "halo");
 
 		/* The first uses of Open MPI's buffers and of a call are page faults. */
 		for (int i = 0; i < (is_halo ? WARM_STEPS : 300); i++)
-			step(habit, 1000, i % 100 == 0);
+			step(variant, 1000, i % 100 == 0);
 		if (!rank)
 			be_exact(is_halo ? 500 : 1000, true);
 		/* A context learns the rhythm of its thread's calls. */
-		for (long i = is_halo ? -1 : strcmp(habit, "line") ? -20 : -300; i < steps; i++) {
+		for (long i = is_halo ? -1 : strcmp(variant, "line") ? -20 : -300; i < steps; i++) {
 			if (!i)
 				begin = __rdtsc();
-			step(habit, work_ns, (i + 300 + rank * 7) % 100 == 0);
+			step(variant, work_ns, (i + 300 + rank * 7) % 100 == 0);
 		}
 		if (!rank) {
-			printf("%s %s %lld\n", words[1], habit, (__rdtsc() - begin) / steps);
+			printf("%s %s %lld\n", words[1], variant, (__rdtsc() - begin) / steps);
 			be_quick();
 		}
 	}

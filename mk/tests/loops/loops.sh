@@ -112,7 +112,7 @@ warm_up() {
 	MPIEXEC_TIMEOUT=60 "$2" "$3" "$ranks" >/dev/null 2>&1
 }
 
-# measure_steps NAME WORDS...: 400 steps of 100 µs with each habit. Steps have no answer.
+# measure_steps NAME WORDS...: 400 steps of 100 µs with each variant. Steps have no answer.
 measure_steps() {
 	echo "progress: $1: steps"
 	job "$ranks" "${@:2}" ./stepper "$1" 100 400 none clock line 2>"results/steps.$1.log" |

@@ -67,7 +67,7 @@ impl Figures {
         Ok(())
     }
 
-    fn print_steps(&self, ranks: u32, habits: &[(&str, &str)]) -> Result<()> {
+    fn print_steps(&self, ranks: u32, variants: &[(&str, &str)]) -> Result<()> {
         println!(
             "\n{:36}{:>12}{:>12}{:>14}",
             format!("a step of {ranks} ranks"),
@@ -75,8 +75,8 @@ impl Figures {
             "siblings",
             "whole cores"
         );
-        for (habit, title) in habits {
-            let [linux, siblings, cores] = SYSTEMS.map(|system| self.get(system.row().name, habit));
+        for (variant, title) in variants {
+            let [linux, siblings, cores] = SYSTEMS.map(|system| self.get(system.row().name, variant));
             let linux = linux?;
             let (siblings, cores) = (siblings? / linux, cores? / linux);
             println!("{title:36}{:12.2}{siblings:12.4}{cores:14.4}", linux / 1e3);

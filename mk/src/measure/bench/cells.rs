@@ -1,12 +1,12 @@
 //! `mk bench cells`: two solvers, an analysis and an urgent job share a machine by cells. Then the broker sizes a cell.
 
 use crate::build::Builder;
-use crate::machine::job::{self, Job};
+use crate::machine::job;
 use crate::machine::kernel_log;
 use crate::machine::qemu::Machine;
 use crate::machine::split::{Service, Split};
-use crate::machine::systems::{self, Systems};
 use crate::measure::reports::output_folder;
+use crate::measure::rig::{Metered, Rig};
 use crate::support::progress::Step;
 use anyhow::{Context, Result};
 use fs_err as fs;
@@ -38,20 +38,20 @@ const COLOURS: [(&str, &str); 4] =
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let out = output_folder(builder.tree(), options.out.as_deref(), "cells")?;
     let (system, split) = (System::TacetDecoupled, Split { cores: 5, service: Service::first(1) });
-    let (systems, counts) = (Systems::build(builder, &[system])?, out.join("meter.csv"));
-    let (arguments, plugin) = (systems::kernel_arguments(system, &split, &[]), builder.meter()?.plugin);
-    let job = Job {
+    let (rig, counts) = (Rig::metered(builder, &[system], &[])?, out.join("meter.csv"));
+    let start = Metered {
+        system,
+        split: &split,
         machine: &Machine::new(split.cores, "1G"),
-        system: systems.booted(system, &split, &arguments)?,
-        image: &systems.image(builder, &[])?,
-        keep_image: false,
-        files: &[("job.sh".to_owned(), SCRIPT.replace("SOLVER", SOLVER).into_bytes())],
+        arguments: "",
         words: "",
-        meter: Some((&plugin, &[("out", &counts)])),
+        files: &[("job.sh".to_owned(), SCRIPT.replace("SOLVER", SOLVER).into_bytes())],
+        meter: Some(&[("out", &counts)]),
         timeout: Duration::from_secs(1800),
     };
     let step = Step::begin(builder.cache(), "cells", 240)?;
-    let results = job::succeed(&job, "the jobs in cells")?;
+    let results = rig.meter(&start, job::show_progress("the jobs in cells"))?;
+    results.expect_success("the jobs in cells")?;
     kernel_log::check(&results, "the jobs in cells")?;
     step.done();
     let read = |name| fs::read_to_string(results.results().join(name));

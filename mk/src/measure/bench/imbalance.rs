@@ -2,12 +2,12 @@
 //! take turns on a core.
 
 use crate::build::Builder;
-use crate::machine::job::{self, Job};
 use crate::machine::kernel_log;
 use crate::machine::qemu::Machine;
 use crate::machine::split::Split;
-use crate::machine::systems::{self, Systems};
+use crate::machine::systems;
 use crate::measure::reports::output_folder;
+use crate::measure::rig::{Metered, Rig};
 use crate::support::progress::Step;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
@@ -86,18 +86,17 @@ const SYSTEMS: [System; 2] = [System::Vendor, System::TacetDecoupled];
 /// Measures, prints a table and writes the files.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let out = output_folder(builder.tree(), options.out.as_deref(), "imbalance")?;
-    let systems = Systems::build(builder, &SYSTEMS)?;
-    let image = systems.image(builder, &[])?;
+    let rig = Rig::metered(builder, &SYSTEMS, &[])?;
     let machine = Machine::new(options.split.cores, "2G");
     let mut measured = Vec::new();
     for system in SYSTEMS {
         let arguments = systems::kernel_arguments(system, &options.split, &options.split.compute());
         let step = Step::begin(builder.cache(), &format!("imbalance, {}", system.title()), 60 * options.repeat)?;
-        let job = Job {
+        let start = Metered {
+            system,
+            split: &options.split,
             machine: &machine,
-            system: systems.booted(system, &options.split, &arguments)?,
-            image: &image,
-            keep_image: false,
+            arguments: &arguments,
             files: &[
                 ("job.sh".to_owned(), options.script(system).into_bytes()),
                 ("place.sh".into(), crate::measure::PLACE.into()),
@@ -106,7 +105,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             meter: None,
             timeout: Duration::from_secs(300 * u64::from(options.repeat)),
         };
-        let outcome = job::run(&job, |_| {})?;
+        let outcome = rig.meter(&start, |_| {})?;
         outcome.expect_success(system.title())?;
         kernel_log::check(&outcome, system.title())?;
         let text = fs::read_to_string(outcome.results().join("runs"))?;

@@ -53,7 +53,7 @@ pub struct Program {
     launcher: &'static str,
 }
 
-pub const PROGRAMS: [Program; 10] = [
+pub const PROGRAMS: [Program; 11] = [
     Program { title: "LAMMPS", name: "lammps", launcher: RANKS },
     Program { title: "GROMACS", name: "gromacs", launcher: RANKS },
     Program { title: "GROMACS, OpenMP", name: "gromacs", launcher: THREADS },
@@ -64,6 +64,7 @@ pub const PROGRAMS: [Program; 10] = [
     Program { title: "parallel HDF5", name: "hdf5", launcher: RANKS },
     Program { title: "LAMMPS, TCP", name: "lammps", launcher: TCP },
     Program { title: "GROMACS, TCP", name: "gromacs", launcher: TCP },
+    Program { title: "OpenFOAM, TCP", name: "foam", launcher: TCP },
 ];
 
 struct Column {
@@ -165,7 +166,14 @@ fn script(ranks: u32, programs: &[&Program], columns: &[&Column], heap: &str) ->
 }
 
 /// Runs a script with `runs` measurements on a machine that has the programs.
-pub fn boot(builder: &Builder, title: &str, ranks: u32, script: String, runs: usize, wake_ns: u32) -> Result<Outcome> {
+pub fn boot(
+    builder: &Builder,
+    title: &str,
+    (ranks, cores): (u32, u32),
+    script: String,
+    runs: usize,
+    wake_ns: u32,
+) -> Result<Outcome> {
     let mut files = apps::files(ranks as usize);
     files.push(("runs.sh".into(), script.into()));
     files.push(("job.sh".into(), "exec bash runs.sh\n".into()));
@@ -174,7 +182,7 @@ pub fn boot(builder: &Builder, title: &str, ranks: u32, script: String, runs: us
     rig.pause_ns = parallel::LONG_PAUSE_NS;
     rig.wake_ns = wake_ns;
     rig.guess_seconds = 4 * ranks * runs as u32;
-    let mut machine = parallel::machine(ranks + 1, 2, ranks, 1);
+    let mut machine = parallel::machine(cores, 2, ranks, 1);
     // GROMACS asks Open MPI for threads, and Open MPI then needs CMPXCHG16B. Debian's kernel must not see it in QEMU 7.2.
     machine.extra.extend(["-cpu".into(), parallel::CPU.replace(",-cx16", "")]);
     rig.kernel_arguments = "clearcpuid=cx16";
@@ -203,7 +211,7 @@ impl MainLoops {
         let columns = Vec::from_iter(COLUMNS.iter().filter(is_wanted));
         let heap = if self.keep_heap { HEAP } else { "" };
         let (script, wake_ns) = (script(ranks, &programs, &columns, heap), options.parallel.wake.ns());
-        let outcome = boot(builder, "main loops", ranks, script, programs.len() * columns.len(), wake_ns)?;
+        let outcome = boot(builder, "main loops", (ranks, ranks + 1), script, programs.len() * columns.len(), wake_ns)?;
         for file in fs::read_dir(outcome.results())? {
             let file = file?;
             fs::copy(file.path(), out.join(file.file_name()))?;

@@ -16,8 +16,8 @@ use std::process::ExitCode;
 const MECHANISMS: [&str; 7] =
     ["windows", "local_polls", "local_clock", "local_wakes", "local_yields", "lingering", "merging"];
 
-/// The habits of the program `stepper`, which measures all of them in one run.
-const HABITS: [(&str, &str); 3] = [("none", "steps"), ("clock", "steps, clock()"), ("line", "steps, a line")];
+/// The variants of the program `stepper`, which measures all of them in one run.
+const VARIANTS: [(&str, &str); 3] = [("none", "steps"), ("clock", "steps, clock()"), ("line", "steps, a line")];
 
 /// The runs with all shortcuts. The second one comes last, and shows how much two equal runs differ.
 const FIRST: &str = "all";
@@ -28,6 +28,9 @@ pub struct Arguments {
     /// The ranks or threads of each program
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(2..=i64::from(MAX_RANKS)))]
     ranks: u32,
+    /// The cores without a rank. With whole cores a context lingers only if there are as many of these as ranks
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=16))]
+    free_cores: u32,
     /// The layouts of the module
     #[arg(long, value_delimiter = ',', default_value = "siblings,whole-cores")]
     #[arg(value_parser = names::offered(&[System::Siblings, System::WholeCores], |system| system.row().name))]
@@ -101,10 +104,11 @@ impl Arguments {
 
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let steps =
-        HABITS.iter().filter(|_| options.wants("steps")).map(|(habit, title)| (format!("steps-{habit}"), *title));
+        VARIANTS.iter().filter(|_| options.wants("steps")).map(|(variant, title)| (format!("steps-{variant}"), *title));
     let rows = Vec::from_iter(options.programs().map(|program| (program.stem(), program.title)).chain(steps));
     let runs = rows.len() * options.runs().count() * options.systems.len();
-    let outcome = loops::boot(builder, "mechanisms", options.ranks, options.script(), runs, options.wake.ns())?;
+    let (ranks, cores) = (options.ranks, options.ranks + options.free_cores);
+    let outcome = loops::boot(builder, "mechanisms", (ranks, cores), options.script(), runs, options.wake.ns())?;
     kernel_log::check(&outcome, "mechanisms")?;
     let mut are_all_well = true;
     for system in options.systems.iter().map(|system| system.row().name) {

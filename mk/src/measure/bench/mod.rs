@@ -15,13 +15,14 @@ mod trace;
 mod upcalls;
 
 use crate::build::Builder;
-use crate::machine::job::{self, BEGIN, Job, Outcome};
+use crate::machine::job::{self, BEGIN, Outcome};
 use crate::machine::kernel_log;
 use crate::machine::qemu::Machine;
 use crate::machine::split::{Service, Split};
-use crate::machine::systems::{self, Systems};
+use crate::machine::systems;
 use crate::measure::compare::apps;
 use crate::measure::reports::{date, version};
+use crate::measure::rig::{Metered, Rig};
 use crate::measure::run::OPERATIONS;
 use crate::measure::scale;
 use crate::support::progress::Step;
@@ -134,9 +135,7 @@ pub struct Bench<'a> {
     pub builder: &'a Builder<'a>,
     pub split: Split,
     pub machine: Machine,
-    pub image: PathBuf,
-    pub plugin: PathBuf,
-    systems: &'a Systems,
+    rig: &'a Rig<'a>,
     /// More words for the kernel's command line.
     words: &'a str,
 }
@@ -201,19 +200,11 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         return Ok(verdict(&measured));
     }
     let is_module = options.part == Some(Part::Module);
-    let systems =
-        Systems::build(builder, if is_module { &[System::Vendor, System::VendorDecoupled] } else { &SYSTEMS })?;
+    let rig =
+        Rig::metered(builder, if is_module { &[System::Vendor, System::VendorDecoupled] } else { &SYSTEMS }, &[])?;
     let is_channels = options.part == Some(Part::Channels);
     let split = if is_channels { Split { cores: 3, service: Service::first(1) } } else { options.split };
-    let bench = Bench {
-        builder,
-        split,
-        machine: Machine::new(split.cores, "1G"),
-        image: systems.image(builder, &[])?,
-        plugin: builder.meter()?.plugin,
-        systems: &systems,
-        words: "",
-    };
+    let bench = Bench { builder, split, machine: Machine::new(split.cores, "1G"), rig: &rig, words: "" };
     if is_module {
         return linux::module(&bench, options.count).map(|()| ExitCode::SUCCESS);
     }
@@ -240,7 +231,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         bench.boots("vendor Linux", System::Vendor, options.boots)?,
         bench.boots("Tacet", System::TacetDecoupled, options.boots)?,
     ];
-    let kernel = kernel::measure(builder, &builder.kernel()?, &bench.plugin)?;
+    let kernel = kernel::measure(builder, &builder.kernel()?, &builder.meter()?.plugin)?;
     linux::print(&linux);
     println!();
     kernel.print();
@@ -271,17 +262,18 @@ impl Bench<'_> {
     /// Runs a script, which must succeed; with the noise meter if `meter` names files for it to write.
     pub fn job(&self, name: &str, system: System, script: String, meter: Option<&[(&str, &Path)]>) -> Result<Outcome> {
         let arguments = systems::kernel_arguments(system, &self.split, &self.split.compute());
-        let job = Job {
+        let start = Metered {
+            system,
+            split: &self.split,
             machine: &self.machine,
-            system: self.systems.booted(system, &self.split, &arguments)?,
-            image: &self.image,
-            keep_image: false,
-            files: &[("job.sh".to_owned(), script.into_bytes())],
+            arguments: &arguments,
             words: self.words,
-            meter: meter.map(|files| (self.plugin.as_path(), files)),
+            files: &[("job.sh".to_owned(), script.into_bytes())],
+            meter,
             timeout: Duration::from_secs(600),
         };
-        let outcome = job::succeed(&job, name)?;
+        let outcome = job::despite_stale_code(name, || self.rig.meter(&start, job::show_progress(name)))?;
+        outcome.expect_success(name)?;
         kernel_log::check(&outcome, name)?;
         Ok(outcome)
     }

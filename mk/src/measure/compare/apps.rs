@@ -9,8 +9,8 @@ use crate::machine::job::JobFile;
 use crate::machine::names;
 use crate::machine::qemu::Machine;
 use crate::machine::split::Split;
-use crate::machine::systems::Systems;
 use crate::measure::reports::{describe, output_folder};
+use crate::measure::rig::Rig;
 use crate::measure::run::{Disturbance, or};
 use anyhow::{Result, bail};
 use fwq::comparison::Comparison;
@@ -166,7 +166,6 @@ fn prepare<'a>(
     options: &Arguments,
     systems: &[System],
 ) -> Result<Bench<'a>> {
-    let built = Systems::build(builder, systems)?;
     Ok(Bench {
         programs: options.programs().into_iter().map(|(_, program)| program).collect(),
         split: options.split,
@@ -174,9 +173,7 @@ fn prepare<'a>(
         words: "",
         activities: options.activity.iter().copied().map(Activity::from).collect(),
         files: files(options.split.compute().len()),
-        image: built.image(builder, &PACKAGES.map(str::to_owned))?,
-        plugin: builder.meter()?.plugin,
-        systems: built,
+        rig: Rig::metered(builder, systems, &PACKAGES.map(str::to_owned))?,
         builder,
         machine,
     })

@@ -6,11 +6,12 @@ use super::script::{self, Program, Site};
 use crate::build::Builder;
 use crate::cluster::nodes::Boot;
 use crate::machine::failure::Failure;
-use crate::machine::job::{self, Job, JobFile, VENDOR_BOOTS};
+use crate::machine::job::{JobFile, VENDOR_BOOTS};
 use crate::machine::kernel_log;
-use crate::machine::qemu::{self, Machine};
+use crate::machine::qemu::Machine;
 use crate::machine::split::Split;
-use crate::machine::systems::{self, Systems};
+use crate::machine::systems;
+use crate::measure::rig::{Metered, Rig};
 use crate::support::child::interrupted;
 use crate::support::progress::Step;
 use anyhow::{Context, Result, bail};
@@ -20,7 +21,7 @@ use fwq::meter::{Counts, Meter};
 use fwq::report::{Activity, System};
 use fwq::stopwatch::Stopped;
 use serde::Deserialize;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -35,9 +36,7 @@ pub struct Bench<'a> {
     pub words: &'a str,
     pub activities: Vec<Activity>,
     pub files: Vec<JobFile>,
-    pub image: PathBuf,
-    pub plugin: PathBuf,
-    pub systems: Systems,
+    pub rig: Rig<'a>,
 }
 
 /// The results of one program in one boot.
@@ -118,20 +117,19 @@ impl Bench<'_> {
     fn try_boot(&self, system: System, name: &str) -> Result<Vec<Ran>> {
         let mut step = Step::begin(self.builder.cache(), &format!("compare, {}", system.title()), 60)?;
         let arguments = systems::kernel_arguments(system, &self.split, &self.split.compute());
-        let booted = self.systems.booted(system, &self.split, &arguments)?;
         let mut files = script::job(&self.programs, &self.split, system, &self.activities, self.site);
         files.extend(self.files.iter().cloned());
         let longest = self.programs.iter().map(|program| self.activities.len() as u64 * (program.timeout + 60));
         let timeout = Duration::from_secs(300 + longest.sum::<u64>());
         let tell = |now: &str| step.tell(None, &format!("{name}: {now}"));
         let left = match self.site.nodes {
-            1 => self.alone(system, booted, &files, timeout, tell)?,
-            _ => self.together(booted, &files, timeout, tell)?,
+            1 => self.alone(system, &arguments, &files, timeout, tell)?,
+            _ => self.together(system, &arguments, &files, timeout, tell)?,
         };
         let results = left.folder.path().join("results");
         let counted = (1..).zip(left.meters).map(|(node, meter)| {
             let own = || results.join(format!("symbols.{node}"));
-            let symbols = self.systems.symbols(system).map_or_else(own, Path::to_owned);
+            let symbols = self.rig.systems.symbols(system).map_or_else(own, Path::to_owned);
             Ok(Counted::new(meter, Entries::parse(&fs::read_to_string(symbols)?)?))
         });
         let counted = counted.collect::<Result<Vec<_>>>()?;
@@ -150,24 +148,24 @@ impl Bench<'_> {
     fn alone(
         &self,
         system: System,
-        booted: qemu::System,
+        arguments: &str,
         files: &[JobFile],
         timeout: Duration,
         mut tell: impl FnMut(&str),
     ) -> Result<Left> {
         let counts = tempfile::NamedTempFile::new()?;
-        let job = Job {
+        let start = Metered {
+            system,
+            split: &self.split,
             machine: self.machine,
-            system: booted,
-            image: &self.image,
-            keep_image: false,
-            files,
+            arguments,
             words: self.words,
-            meter: Some((&self.plugin, &[("out", counts.path()), ("passages", Path::new("on"))])),
+            files,
+            meter: Some(&[("out", counts.path()), ("passages", Path::new("on"))]),
             timeout,
         };
         let mut now = String::from("boot");
-        let outcome = job::run(&job, |line| {
+        let outcome = self.rig.meter(&start, |line| {
             if let Some(what) = line.and_then(|line| line.strip_prefix(script::NOW)) {
                 now = what.to_owned();
             }
@@ -181,22 +179,23 @@ impl Bench<'_> {
     /// Boots all nodes of a cluster and runs the programs on them.
     fn together(
         &self,
-        booted: qemu::System,
+        system: System,
+        arguments: &str,
         files: &[JobFile],
         timeout: Duration,
         tell: impl FnMut(&str),
     ) -> Result<Left> {
-        let folder = tempfile::tempdir()?;
+        let (folder, plugin) = (tempfile::tempdir()?, self.builder.meter()?.plugin);
         let boot = Boot {
             nodes: self.site.nodes,
             io_node: false,
             machine: self.machine,
-            system: booted,
-            image: &self.image,
+            system: self.rig.systems.booted(system, &self.split, arguments)?,
+            image: self.rig.image()?,
             slots: self.split.compute().len(),
             manager: false,
             shared_memory: None,
-            meter: Some((&self.plugin, folder.path())),
+            meter: Some((&plugin, folder.path())),
         };
         let meters = cluster::run(self.builder, &boot, files, folder.path(), timeout, tell)?;
         Ok(Left { folder, meters })

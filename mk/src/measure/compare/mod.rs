@@ -15,8 +15,8 @@ use crate::machine::job::JobFile;
 use crate::machine::names;
 use crate::machine::qemu::{Accelerator, Machine};
 use crate::machine::split::Split;
-use crate::machine::systems::Systems;
 use crate::measure::reports::{describe, output_folder};
+use crate::measure::rig::Rig;
 use crate::measure::run::{Disturbance, or};
 use anyhow::{Context, Result, bail};
 use bench::{Bench, Ran};
@@ -199,7 +199,6 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     };
     let systems = or(&options.systems, &[System::Vendor, System::VendorTuned, System::TacetDecoupled]);
     let disturbances = or(&options.activity, &[Disturbance::Quiet, Disturbance::Storm]);
-    let built = Systems::build(builder, &systems)?;
     let bench = Bench {
         programs: vec![options.program()],
         split: options.split,
@@ -207,9 +206,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         words: "",
         activities: disturbances.into_iter().map(Activity::from).collect(),
         files: copied(&options.copy)?,
-        image: built.image(builder, &options.install)?,
-        plugin: builder.meter()?.plugin,
-        systems: built,
+        rig: Rig::metered(builder, &systems, &options.install)?,
         builder,
         machine: &machine,
     };

@@ -7,13 +7,13 @@ mod storm;
 
 use crate::build::{Builder, Flavor, Manager, Meter, Series};
 use crate::machine::failure::Failure;
-use crate::machine::job::{self, Job, VENDOR_BOOTS};
+use crate::machine::job::VENDOR_BOOTS;
 use crate::machine::kernel_log;
 use crate::machine::names;
 use crate::machine::qemu::{self, Accelerator, Machine};
 use crate::machine::split::Split;
-use crate::machine::systems::Systems;
 use crate::measure::reports::{describe, output_folder};
+use crate::measure::rig::{Metered, Rig};
 use crate::support::child::{Running, interrupted};
 use crate::support::doctor;
 use crate::support::progress::{Step, duration};
@@ -451,23 +451,24 @@ impl Results {
 }
 
 /// The built parts and settings of a measurement.
-struct Bench {
+struct Bench<'a> {
     machine: Machine,
     measure: Measure,
     /// Whether the ranks are shown while they run.
     top: bool,
     meter: Meter,
-    image: Option<PathBuf>,
-    systems: Systems,
+    rig: Rig<'a>,
 }
 
-impl Bench {
-    fn prepare(builder: &Builder, machine: Machine, systems: &[System], measure: Measure, top: bool) -> Result<Self> {
-        let linux = systems.iter().any(|system| *system != System::Bare);
-        let meter = builder.meter()?;
-        let systems = Systems::build(builder, systems)?;
-        let image = linux.then(|| systems.image(builder, &[])).transpose()?;
-        Ok(Self { machine, measure, top, meter, systems, image })
+impl<'a> Bench<'a> {
+    fn prepare(
+        builder: &Builder<'a>,
+        machine: Machine,
+        systems: &[System],
+        measure: Measure,
+        top: bool,
+    ) -> Result<Self> {
+        Ok(Self { machine, measure, top, meter: builder.meter()?, rig: Rig::metered(builder, systems, &[])? })
     }
 
     /// Measures one system in all planned modes and activities.
@@ -552,21 +553,21 @@ impl Bench {
             machine.extra.extend(["-smp".to_owned(), format!("cores={},threads=2", machine.cores)]);
             machine.cores *= 2;
         }
-        let job = Job {
+        let start = Metered {
+            system,
+            split: &plan.split,
             machine: &machine,
-            system: self.systems.booted(system, &plan.split, &arguments)?,
-            image: self.image.as_deref().context("the image was not built")?,
-            keep_image: false,
-            files: &script,
+            arguments: &arguments,
             words: "",
-            meter: (self.measure == Measure::Instructions).then_some((&self.meter.plugin, files)),
+            files: &script,
+            meter: (self.measure == Measure::Instructions).then_some(files),
             timeout: timeout(plan, singles.len()),
         };
         let mut now = String::from("boot");
         let mut begun: Vec<Instant> = Vec::new();
         let mut seen = (Instant::now(), Vec::new());
         let host = Hardware::of_all_cores();
-        let outcome = job::run(&job, |line| {
+        let outcome = self.rig.meter(&start, |line| {
             if let Some(what) = line.and_then(|line| line.strip_prefix("tacet-run: ")) {
                 now = what.to_owned();
                 begun.push(Instant::now());

@@ -56,7 +56,7 @@ pub fn system(
 
 /// A measurement in one boot of `count` nodes.
 struct Cluster<'a> {
-    bench: &'a Bench,
+    bench: &'a Bench<'a>,
     machine: &'a Machine,
     builder: &'a Builder<'a>,
     plan: &'a Plan,
@@ -71,8 +71,8 @@ impl Cluster<'_> {
             nodes: self.count,
             io_node: false,
             machine: self.machine,
-            system: self.bench.systems.booted(self.system, &self.plan.split, &arguments)?,
-            image: self.bench.image.as_deref().context("the image was not built")?,
+            system: self.bench.rig.systems.booted(self.system, &self.plan.split, &arguments)?,
+            image: self.bench.rig.image()?,
             slots: self.plan.all_threads(),
             manager: false,
             shared_memory: self.plan.shared_memory.then_some(nodes::SHARED_MEMORY),

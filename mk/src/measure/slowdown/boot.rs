@@ -51,14 +51,24 @@ fn guest_files(builder: &Builder) -> Result<Vec<JobFile>> {
 }
 
 impl<'a> Parts<'a> {
-    /// Builds all but boot mode, which its first boot builds. `wake_ns` is the price of a wake.
-    pub fn build(builder: &Builder<'a>, systems: &[System], wake_ns: u32) -> Result<Self> {
+    /// Builds only the job's own files. `wake_ns` is the price of a wake.
+    pub fn new(builder: &Builder<'a>, wake_ns: u32) -> Result<Self> {
         let mut rig = Rig::new(builder, wake_ns);
         // All other CPUs spin while one goes offline. The job sets the true price before it measures.
         rig.pause_ns = LONG_PAUSE_NS;
         rig.files = guest_files(builder)?;
-        rig.prepare(systems.iter().any(|system| system.tacet_on().is_some()))?;
         Ok(Self { rig })
+    }
+
+    /// The same, with all that [`Self::prepare`] builds.
+    pub fn build(builder: &Builder<'a>, systems: &[System], wake_ns: u32) -> Result<Self> {
+        let parts = Self::new(builder, wake_ns)?;
+        parts.prepare(systems).map(|()| parts)
+    }
+
+    /// Builds all that these systems need but boot mode, which its first boot builds.
+    pub fn prepare(&self, systems: &[System]) -> Result<()> {
+        self.rig.prepare(systems.iter().any(|system| system.tacet_on().is_some()))
     }
 
     /// Returns a row for each pass. The console and the ranks' recordings stay in `raw`.

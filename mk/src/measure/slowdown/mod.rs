@@ -280,7 +280,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     check_space(&out, RESULTS_MIB, "choose another --out")?;
     check_space(&std::env::temp_dir(), RESULTS_MIB, "set TMPDIR")?;
     let wake_ns = options.wake.ns();
-    let parts = Parts::build(&builder.for_fwq(), &options.systems(), wake_ns)?;
+    let parts = Parts::new(&builder.for_fwq(), wake_ns)?;
     let command = Vec::from_iter(["mk".to_owned()].into_iter().chain(std::env::args().skip(1))).join(" ");
     let mut report =
         Report { date: date("+%Y-%m-%d")?, commit: version(builder), command, wake_ns, ..Report::default() };
@@ -296,16 +296,18 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         SLOWDOWN.write(&out.join(page::ROWS), &report)?;
         page::write(&report, &out)?;
         waited_for -= usize::from(!boots[number].system.is_boot_mode());
-        if waited_for == 0 && options.compiles_linux() && !parts.rig.is_boot_mode_prepared() {
+        if waited_for == 0 && options.compiles_linux() && !parts.rig.systems.has_boot_mode() {
             tell_first_results(&report, &out);
         }
         Ok(())
     };
     let outcome = std::thread::scope(|scope| {
-        // The build has a low priority, so it takes the time that the other systems' boots leave.
+        // The build has a low priority, so it takes the time that the other builds and boots leave. Its failure is the error
+        // of each boot that needs it.
         if options.compiles_linux() {
-            scope.spawn(|| parts.rig.prepare_boot_mode());
+            scope.spawn(|| drop(parts.rig.systems.boot_mode()));
         }
+        parts.prepare(&options.systems())?;
         measure_all(&parts, &boots, &out.join("raw"), &mut each)
     });
     if !report.rows.is_empty() {

@@ -69,7 +69,7 @@ pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     Ok(())
 }
 
-/// The files of a job: those of its script, the suite's scripts with the manual's page, and `more`.
+/// A job gets the script's own files, the suite's scripts, the manual's page, and `more`.
 fn files(run: &Run, script: &Script, more: &[JobFile]) -> Result<Vec<JobFile>> {
     let mut files = script.with_files(more);
     files.push(("cluster.md".into(), fs::read(run.builder.tree().root().join(PAGE))?));
