@@ -1,6 +1,6 @@
 //! The choice by the position in a list: the list of `-c`, or in boot mode that of all compute cores.
 
-use super::{Choice, Wish, list, rank_threads, share_from_end};
+use super::{Choice, Request, list, rank_threads, share_from_end};
 use crate::error::Error;
 use crate::place::{self, affinity, affinity_of};
 use crate::plan::Threads;
@@ -134,10 +134,15 @@ fn free_among(machine: &Machine, sysfs: &Sysfs, pool: &CoreList, reservation: Op
 }
 
 /// The cores for threads that take turns. Each core gets `per_core` consecutive ranks.
-fn shared(machine: &Machine, wish: &Wish, launch: &Launch, affinity: Option<&Affinity>) -> Result<CoreList, Error> {
-    let per_core = wish.per_core;
+fn shared(
+    machine: &Machine,
+    request: &Request,
+    launch: &Launch,
+    affinity: Option<&Affinity>,
+) -> Result<CoreList, Error> {
+    let per_core = request.per_core;
     let seat = launch.local.map(|local| LocalRank { rank: local.rank / per_core, ..local });
-    let cores = candidates(machine, wish.cores.as_ref(), seat, affinity, wish.reservation);
+    let cores = candidates(machine, request.cores.as_ref(), seat, affinity, request.reservation);
     cores.map_err(|error| match (error, launch.local) {
         (Error::TooManyRanks { have, pool, .. }, Some(LocalRank { rank, of, .. })) => {
             Error::TooManyRanks { rank, ranks: of, have, per_core, pool }
@@ -146,11 +151,11 @@ fn shared(machine: &Machine, wish: &Wish, launch: &Launch, affinity: Option<&Aff
     })
 }
 
-pub(super) fn choose(sysfs: &Sysfs, threads: Threads, wish: &Wish, launch: &Launch) -> Result<Choice, Error> {
-    let (machine, &Wish { ref cores, reservation, per_core }) = (&sysfs.machine()?, wish);
+pub(super) fn choose(sysfs: &Sysfs, threads: Threads, request: &Request, launch: &Launch) -> Result<Choice, Error> {
+    let (machine, &Request { ref cores, reservation, per_core }) = (&sysfs.machine()?, request);
     let affinity = chosen_affinity(launch.binding, sysfs);
     if per_core > 1 {
-        return Ok(Choice { cores: shared(machine, wish, launch, affinity.as_ref())?, ..Choice::default() });
+        return Ok(Choice { cores: shared(machine, request, launch, affinity.as_ref())?, ..Choice::default() });
     }
     if threads == Threads::Main {
         let cores = candidates(machine, cores.as_ref(), launch.local, affinity.as_ref(), reservation)?;

@@ -28,7 +28,7 @@ use crate::survey::Survey;
 use cores::CoreList;
 
 /// The request of the command line and the environment.
-pub struct Wish {
+pub struct Request {
     pub cores: Option<CoreList>,
     pub reservation: Option<i32>,
     pub per_core: u32,
@@ -76,12 +76,12 @@ pub fn for_command(
     driver: &dyn Driver,
     sysfs: &Sysfs,
     threads: Threads,
-    wish: &Wish,
+    request: &Request,
     launch: Launch,
 ) -> Result<Choice, Error> {
-    let placer = Placer::new(driver, sysfs, launch, wish.reservation).filter(|_| wish.cores.is_none());
+    let placer = Placer::new(driver, sysfs, launch, request.reservation).filter(|_| request.cores.is_none());
     let mut choice = match &placer {
-        None => by_list::choose(sysfs, threads, wish, &launch)?,
+        None => by_list::choose(sysfs, threads, request, &launch)?,
         Some(placer) => {
             let cores =
                 if threads == Threads::Main { placer.candidates(Target::Caller)? } else { placer.block(threads)? };

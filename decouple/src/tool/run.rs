@@ -1,6 +1,6 @@
 //! `decouple COMMAND` and `decouple -p PID`.
 
-use crate::choice::{self, Choice, Wish};
+use crate::choice::{self, Choice, Request};
 use crate::driver::{Driver, Manner};
 use crate::error::Error;
 use crate::memory::Memory;
@@ -145,11 +145,11 @@ impl Arguments {
     }
 
     /// The options for the `decouple` of a rank that this command starts, without the policy.
-    fn for_ranks(&self, wish: &Wish) -> Vec<String> {
+    fn for_ranks(&self, request: &Request) -> Vec<String> {
         let flag = |is_set: bool, name: &str| is_set.then(|| format!("--{name}"));
         let WhenArguments { now, after_init, moment } = self.when;
         let options = [
-            wish.cores.as_ref().map(|cores| format!("--cores={cores}")),
+            request.cores.as_ref().map(|cores| format!("--cores={cores}")),
             self.threads.as_ref().and(self.threads().ok()).map(|threads| format!("--threads={threads}")),
             flag(now || moment == Some(Moment::Now), "now"),
             flag(after_init || moment == Some(Moment::Init), "after-init"),
@@ -168,13 +168,13 @@ impl Arguments {
 
     /// `starts_ranks`: the command is no rank itself. Its ranks run on Linux where cores lack, unless the user has
     /// chosen a policy.
-    fn relay(&self, policy: Policy, wish: &Wish, starts_ranks: bool) -> Result<Relay, Error> {
+    fn relay(&self, policy: Policy, request: &Request, starts_ranks: bool) -> Result<Relay, Error> {
         let is_chosen = self.policy.is_some() || std::env::var_os(plan::POLICY_VARIABLE).is_some();
         Ok(Relay {
             starter: starts_ranks.then(rank::identity),
             has_warned: false,
             policy: if is_chosen { policy } else { Policy::Prefer },
-            options: self.for_ranks(wish),
+            options: self.for_ranks(request),
             program: launch::own_path()?.to_string_lossy().into_owned(),
         })
     }
@@ -190,7 +190,7 @@ pub fn run(arguments: Arguments, host: &dyn Host) -> Result<u8, Error> {
     if arguments.slice.is_some() && arguments.per_core == 1 {
         return Err(Error::Usage("--slice is for threads that take turns: say --per-core N, too".into()));
     }
-    let wish = Wish {
+    let request = Request {
         cores: match arguments.cores.as_str() {
             "auto" => None,
             list => Some(core_list(list)?),
@@ -199,8 +199,8 @@ pub fn run(arguments: Arguments, host: &dyn Host) -> Result<u8, Error> {
         per_core: arguments.per_core,
     };
     match arguments.pid {
-        Some(pid) => attach_running(&arguments, pid, policy, &wish, host),
-        None => start(&arguments, policy, &wish, host),
+        Some(pid) => attach_running(&arguments, pid, policy, &request, host),
+        None => start(&arguments, policy, &request, host),
     }
 }
 
@@ -213,8 +213,8 @@ pub fn policy(option: Option<Policy>) -> Result<Policy, Error> {
     }
 }
 
-fn driver<'a>(arguments: &Arguments, wish: &Wish, host: &'a dyn Host) -> Result<Box<dyn Driver + 'a>, Error> {
-    let mut driver = host.driver(wish.reservation)?;
+fn driver<'a>(arguments: &Arguments, request: &Request, host: &'a dyn Host) -> Result<Box<dyn Driver + 'a>, Error> {
+    let mut driver = host.driver(request.reservation)?;
     driver.set_manner(arguments.manner());
     Ok(driver)
 }
@@ -231,7 +231,7 @@ struct Prepared {
     choice: Choice,
 }
 
-fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) -> Result<u8, Error> {
+fn start(arguments: &Arguments, policy: Policy, request: &Request, host: &dyn Host) -> Result<u8, Error> {
     let search = std::env::var_os("PATH");
     // A rank that runs on Linux after all would otherwise come back here for ever.
     if std::env::var_os(relay::VARIABLE).is_some() {
@@ -246,7 +246,13 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
     let name = arguments.command[0].to_string_lossy().into_owned();
     let is_launcher = path.file_name().is_some_and(|name| launcher::is_command(&name.to_string_lossy()));
     if is_launcher && policy != Policy::Off {
-        return start_launcher(arguments, policy, wish, Command { path, arguments: arguments.command.clone() }, host);
+        return start_launcher(
+            arguments,
+            policy,
+            request,
+            Command { path, arguments: arguments.command.clone() },
+            host,
+        );
     }
     let (launch, ignored) = rank::detect(|name| std::env::var(name).ok());
     for reason in ignored.iter().filter(|_| policy != Policy::Off) {
@@ -254,7 +260,7 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
     }
     let prepared = match policy {
         Policy::Off => None,
-        _ => match patiently(|| prepare(arguments, kind.clone(), &name, wish, launch, host)) {
+        _ => match patiently(|| prepare(arguments, kind.clone(), &name, request, launch, host)) {
             Ok(prepared) => Some(prepared),
             Err(error) if policy == Policy::Prefer => {
                 warn(&name, &error);
@@ -269,14 +275,14 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
     }
     let command = Command { path, arguments: arguments.command.clone() };
     let Some(prepared) = prepared else { return Err(exec(&command, Vec::new())) };
-    let follows_work = arguments.threads.as_deref() != Some("main") && wish.per_core == 1;
+    let follows_work = arguments.threads.as_deref() != Some("main") && request.per_core == 1;
     let order = launch::Order {
         when: prepared.when,
         policy,
         threads: prepared.threads,
         cores: prepared.choice.cores,
         spare: prepared.choice.spare,
-        reservation: wish.reservation,
+        reservation: request.reservation,
         memory: arguments.memory,
         keeps_heap: arguments.keep_heap || arguments.memory.is_some(),
         manner: arguments.manner(),
@@ -284,10 +290,10 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
         verbose: arguments.verbose,
         auto: prepared.choice.auto,
         follows_work,
-        relay: arguments.relay(policy, wish, follows_work && launch.local.is_none())?,
+        relay: arguments.relay(policy, request, follows_work && launch.local.is_none())?,
         steady: arguments.is_steady(),
     };
-    if let Some(holder) = wish.reservation {
+    if let Some(holder) = request.reservation {
         reservation::leave_behind(host.sysfs(), holder);
     }
     match prepared.kind {
@@ -299,7 +305,7 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
             other => other,
         },
         program::Kind::Outside(_) | program::Kind::Never(_) => {
-            let driver = driver(arguments, wish, host)?;
+            let driver = driver(arguments, request, host)?;
             launch::from_outside(&command, &order, driver.as_ref(), host.sysfs())
         }
     }
@@ -309,7 +315,7 @@ fn start(arguments: &Arguments, policy: Policy, wish: &Wish, host: &dyn Host) ->
 fn start_launcher(
     arguments: &Arguments,
     policy: Policy,
-    wish: &Wish,
+    request: &Request,
     command: Command,
     host: &dyn Host,
 ) -> Result<u8, Error> {
@@ -317,9 +323,9 @@ fn start_launcher(
     let name = command.arguments[0].to_string_lossy();
     // These two start their ranks on other nodes, also from a login node without Tacet.
     if policy == Policy::Require && !["srun", "flux"].iter().any(|name| command.path.ends_with(name)) {
-        host.driver(wish.reservation)?;
+        host.driver(request.reservation)?;
     }
-    let mut relay = arguments.relay(policy, wish, true)?;
+    let mut relay = arguments.relay(policy, request, true)?;
     if let Some(warning) = reach::warning(&command.arguments, &relay.options, std::env::var_os("PATH").as_deref()) {
         eprintln!("decouple: warning: {warning}");
         relay.has_warned = true;
@@ -349,12 +355,12 @@ fn prepare(
     arguments: &Arguments,
     kind: program::Kind,
     name: &str,
-    wish: &Wish,
+    request: &Request,
     launch: Launch,
     host: &dyn Host,
 ) -> Result<Prepared, Error> {
-    let driver = host.driver(wish.reservation)?;
-    if wish.per_core > 1 && !host.sysfs().mode().shares_cores() {
+    let driver = host.driver(request.reservation)?;
+    if request.per_core > 1 && !host.sysfs().mode().shares_cores() {
         return Err(Error::Usage("--per-core exists only in boot mode: start one thread for each compute core".into()));
     }
     if arguments.is_steady() && !host.sysfs().is_module() {
@@ -383,7 +389,7 @@ fn prepare(
              decouple -p PID --threads all once its threads run"
         )));
     }
-    let choice = choice::for_command(driver.as_ref(), host.sysfs(), threads, wish, launch)?;
+    let choice = choice::for_command(driver.as_ref(), host.sysfs(), threads, request, launch)?;
     if let Some(warning) = &choice.warning {
         eprintln!("decouple: warning: {warning}");
     }
@@ -423,11 +429,17 @@ fn describe(path: &Path, name: &str, prepared: Option<&Prepared>, steady: bool) 
     format!("would decouple the main thread of {name} ({}) onto {place}, {moment}{others}", path.display())
 }
 
-fn attach_running(arguments: &Arguments, pid: i32, policy: Policy, wish: &Wish, host: &dyn Host) -> Result<u8, Error> {
+fn attach_running(
+    arguments: &Arguments,
+    pid: i32,
+    policy: Policy,
+    request: &Request,
+    host: &dyn Host,
+) -> Result<u8, Error> {
     if policy == Policy::Off {
         return Ok(0);
     }
-    match attach_threads(arguments, pid, wish, host) {
+    match attach_threads(arguments, pid, request, host) {
         Err(error) if policy == Policy::Prefer => {
             warn(&host.sysfs().process(pid).to_string(), &error);
             Ok(0)
@@ -438,27 +450,27 @@ fn attach_running(arguments: &Arguments, pid: i32, policy: Policy, wish: &Wish, 
 }
 
 /// Decouples all the threads that were asked for, or none.
-fn attach_threads(arguments: &Arguments, pid: i32, wish: &Wish, host: &dyn Host) -> Result<(), Error> {
-    let driver = driver(arguments, wish, host)?;
+fn attach_threads(arguments: &Arguments, pid: i32, request: &Request, host: &dyn Host) -> Result<(), Error> {
+    let driver = driver(arguments, request, host)?;
     let sysfs = host.sysfs();
     let threads = threads(arguments.threads.as_deref(), pid, sysfs)?;
     let machine = sysfs.machine()?;
-    let mut pool = choice::candidates(&machine, wish.cores.as_ref(), None, None, wish.reservation)?;
+    let mut pool = choice::candidates(&machine, request.cores.as_ref(), None, None, request.reservation)?;
     let have = pool.as_slice().len();
     if threads.len() > have {
         return Err(Error::TooManyThreads { threads: threads.len(), have, pool });
     }
     let mut done: Vec<Target> = Vec::new();
     for target in threads {
-        if wish.cores.is_none() {
+        if request.cores.is_none() {
             pool = choice::nearest_first(driver.as_ref(), sysfs, target, &pool);
         }
         if arguments.dry_run {
-            place::require_free(&machine, sysfs, &pool, wish.reservation)?;
+            place::require_free(&machine, sysfs, &pool, request.reservation)?;
             println!("would decouple {} of {} onto the first free core of {pool}", name(target), sysfs.process(pid));
             continue;
         }
-        match place::attach(driver.as_ref(), sysfs, target, &pool, wish.reservation) {
+        match place::attach(driver.as_ref(), sysfs, target, &pool, request.reservation) {
             Ok(core) => {
                 done.push(target);
                 let rest = pool.as_slice().iter().copied().filter(|other| *other != core).collect();

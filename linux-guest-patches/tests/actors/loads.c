@@ -52,7 +52,7 @@ static bool switch_deadline_task(int unused, int unused_too)
 	struct {
 		uint32_t size, policy;
 		uint64_t flags, priorities, runtime, deadline, period;
-	} wish = { sizeof(wish), SCHED_DEADLINE, 0, 0, 10000000, 50000000, 50000000 };
+	} attr = { sizeof(attr), SCHED_DEADLINE, 0, 0, 10000000, 50000000, 50000000 };
 
 	if (has_deadline_task) {
 		end(&deadline_task);
@@ -64,7 +64,7 @@ static bool switch_deadline_task(int unused, int unused_too)
 	deadline_task = child();
 	while (!deadline_task)
 		compute(1);
-	has_deadline_task = !syscall(SYS_sched_setattr, deadline_task, &wish, 0);
+	has_deadline_task = !syscall(SYS_sched_setattr, deadline_task, &attr, 0);
 	if (!has_deadline_task)
 		end(&deadline_task);
 	return has_deadline_task;

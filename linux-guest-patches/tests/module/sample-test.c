@@ -20,11 +20,11 @@ static void count(int number)
 	signals[number]++;
 }
 
-static int open_event(struct perf_event_attr wish)
+static int open_event(struct perf_event_attr attr)
 {
-	wish.size = sizeof(wish);
-	wish.exclude_kernel = 1;
-	return syscall(SYS_perf_event_open, &wish, 0, -1, -1, 0);
+	attr.size = sizeof(attr);
+	attr.exclude_kernel = 1;
+	return syscall(SYS_perf_event_open, &attr, 0, -1, -1, 0);
 }
 
 /* A disabled event that sends a signal after each @period nanoseconds of processor time. */

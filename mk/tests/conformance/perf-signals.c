@@ -48,11 +48,11 @@ static void give_up(int number)
 
 int main(void)
 {
-	struct perf_event_attr wish = {
-		.size = sizeof(wish), .type = PERF_TYPE_SOFTWARE, .config = PERF_COUNT_SW_TASK_CLOCK,
+	struct perf_event_attr attr = {
+		.size = sizeof(attr), .type = PERF_TYPE_SOFTWARE, .config = PERF_COUNT_SW_TASK_CLOCK,
 		.sample_period = 50000000, .sample_type = PERF_SAMPLE_IP, .exclude_kernel = 1,
 	};
-	int fd = syscall(SYS_perf_event_open, &wish, 0, -1, -1, 0);
+	int fd = syscall(SYS_perf_event_open, &attr, 0, -1, -1, 0);
 	void *ring = mmap(NULL, (1 + RING_PAGES) * 4096, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 
 	NEED(fd >= 0 && ring != MAP_FAILED);

@@ -82,7 +82,7 @@ bad_input_drains() {
 		on_node 2 'tacet trial --forget && systemctl reset-failed && systemctl start tacet' && eventually all_are_idle
 }
 
-# Nothing tells slurmd of an rmmod. The check gets Slurm's default for its patience.
+# Nothing tells slurmd of an rmmod. The check gets Slurm's default timeout.
 without_controller() {
 	systemctl stop slurmctld && eventually on_node 2 'rmmod decouple' &&
 		on_node 2 "grep -v MessageTimeout /etc/slurm/slurm.conf >/run/slurm.conf && ! SLURM_CONF=/run/slurm.conf $health" >said &&
