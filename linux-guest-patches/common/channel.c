@@ -2,7 +2,12 @@
 /*
  * Channels: a page that the two ends of a pipe or Unix socket share, through which a writer hands
  * its bytes straight to a reader that waits. The programs do that by themselves. The driver only
- * lets them meet, and tells the reader when Linux's own buffer has news, which must come first.
+ * lets them meet, and tells the reader when Linux's own buffer has data, which must come first.
+ *
+ * A reader's end is in the wait queue of its pipe or socket. Invariant: when a write to Linux's
+ * buffer returns, the counter in the page has changed. That holds because the writer itself runs
+ * the wait queue. So a reader that finds the counter as it was may skip Linux.
+ * docs/driver-files.md tells how long the page lives.
  */
 #include <linux/anon_inodes.h>
 #include <linux/file.h>
@@ -53,7 +58,7 @@ static void reap(struct work_struct *work);
 static DECLARE_DEFERRABLE_WORK(reaper, reap);
 
 /* Linux calls this before a write to the pipe or socket returns, and when the last writer goes. */
-static int has_news(wait_queue_entry_t *entry, unsigned int mode, int sync, void *key)
+static int count_write(wait_queue_entry_t *entry, unsigned int mode, int sync, void *key)
 {
 	struct end *end = container_of(entry, struct end, entry);
 
@@ -61,12 +66,12 @@ static int has_news(wait_queue_entry_t *entry, unsigned int mode, int sync, void
 	return 0;
 }
 
-static void wait_for_news(struct file *epoll, wait_queue_head_t *queue, poll_table *table)
+static void join_queue(struct file *epoll, wait_queue_head_t *queue, poll_table *table)
 {
 	struct end *end = container_of(table, struct end, table);
 
 	end->queue = queue;
-	init_waitqueue_func_entry(&end->entry, has_news);
+	init_waitqueue_func_entry(&end->entry, count_write);
 	add_wait_queue(queue, &end->entry);
 }
 
@@ -79,7 +84,7 @@ static int watch(struct end *end, int fd)
 	if (file_inode(end->epoll)->i_sb->s_magic != ANON_INODE_FS_MAGIC ||
 	    strcmp(end->epoll->f_path.dentry->d_name.name, "[eventpoll]"))
 		return -EINVAL;
-	init_poll_funcptr(&end->table, wait_for_news);
+	init_poll_funcptr(&end->table, join_queue);
 	vfs_poll(end->epoll, &end->table);
 	return 0;
 }
@@ -183,7 +188,7 @@ static void reap(struct work_struct *work)
 }
 
 #ifdef MODULE
-/* The module ends. The programs keep their pages, and learn that no news is counted any more. */
+/* The module ends. The programs keep their pages, and learn that no write is counted any more. */
 void decouple_end_channels(void)
 {
 	struct end *end, *next;

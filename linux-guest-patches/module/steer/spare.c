@@ -2,7 +2,7 @@
 /*
  * The spare CPUs take Linux's other work. A spare CPU that has been busy for a second, with pauses
  * or without, is "full". So is one that a real-time task keeps. Work that finds only full CPUs
- * overflows to the quiet ones, and returns when it fits.
+ * overflows to the quiet ones, and returns when it fits. See docs/design/steering.md.
  */
 #include <linux/sched/clock.h>
 #include <linux/sched/isolation.h>

@@ -3,6 +3,12 @@
  * System calls that a compute core answers itself, because their results never change for a
  * thread. sched_yield() is one of them: no other thread waits for the core. While
  * getpid() is local, the core also uses the answers of answers.h.
+ *
+ * The context sets a bit for each such call when its thread comes to the core, and any CPU may
+ * clear the bits. Invariant: no bit is set while a filter, a tracer or the audit observes the
+ * thread. The context sets the bits before it looks for observers, and a new filter is in place
+ * before its hook clears them, so one of the two sees the other. A new rule of the audit waits for
+ * the monitor's next round. docs/local-calls.md has the rules of all local calls.
  */
 #include <linux/module.h>
 #include <asm/unistd.h>

@@ -2,6 +2,7 @@
 /*
  * The main loop of a decoupled thread. The core runs the thread until it traps, the thread's Linux
  * context handles the trap (answer.c, fault.c), and the core continues.
+ * docs/design/system-call.md follows one trap, and docs/design/waiting.md explains the waits.
  */
 #ifdef HAS_ENTRY_VIRT
 #include <linux/entry-virt.h>

@@ -7,6 +7,9 @@
  * Within its turn a context waits on the CPU only for a trap that it expects sooner than a sleep
  * and a wake would take. A predictor for each kind of trap decides: a saturating counter, as
  * processors use for branches.
+ *
+ * All state belongs to the context, and decides only when it sleeps. So a wrong prediction costs
+ * time, and changes no result. docs/design/waiting.md has the reasons for the lengths of the turns.
  */
 #include <linux/hrtimer.h>
 #include <linux/sched/stat.h>
