@@ -30,7 +30,7 @@ fn cores(Host { cpus, driver, .. }: &Host) -> String {
     let (online, first) = (&cpus.online, cpus.cores.first().map_or("0", String::as_str));
     match &driver.loaded {
         Some(loaded) => format!("{online} are online; threads can have {}", loaded.cores),
-        None => format!("{online} are online; with whole cores threads could have all but {first}"),
+        None => format!("{online} are online; without --siblings, Linux would keep {first} for itself"),
     }
 }
 
@@ -70,8 +70,8 @@ fn guard(host: &Host) -> String {
     }
 }
 
-const UNSTEERED: &str = "with siblings, interrupts that a driver has tied to a CPU stay beside its rank; CPUs of \
-                         partitions, isolcpus and nohz_full get no work from the module";
+const UNSTEERED: &str = "with siblings, Linux's other work is moved away from the ranks, but not interrupts that a \
+                         driver has pinned, and never to isolated CPUs";
 
 /// Whether the sibling layout is in use, or possible.
 fn is_for_siblings(host: &Host) -> bool {
@@ -208,11 +208,11 @@ mod tests {
     fn each_machine_gets_its_advice() {
         for (name, line) in [
             ("xeon", "layout:   this machine has SMT: use tacet on --siblings"),
-            ("xeon", "steering: with siblings, interrupts that a driver has tied"),
+            ("xeon", "steering: with siblings, Linux's other work is moved away"),
             ("xeon", "warning:  an idle Linux keeps IBRS on"),
             ("xeon", "driver:   not installed, and the headers are missing: dnf install kernel-devel-5.14.0-570"),
             ("epyc", "speed:    compute cores ask for the highest frequency that amd-pstate-epp allows"),
-            ("hybrid", "cores:    0-19 are online; with whole cores threads could have all but 0-1"),
+            ("hybrid", "cores:    0-19 are online; without --siblings, Linux would keep 0-1 for itself"),
             ("cloud", "verdict:  decoupled threads can run here"),
             ("secure-boot", "signed:   the kernel takes only signed modules; enrol DKMS's key once"),
         ] {

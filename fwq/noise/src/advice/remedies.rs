@@ -114,9 +114,9 @@ fn of_set_up(report: &Report, forecast: &Forecast, set_up: SetUp) -> Vec<String>
         }
         _ if row.is_some_and(|row| row.basis == Basis::Measured) => "Start the ranks with `decouple`.".into(),
         _ => format!(
-            "Try Tacet: run `tacet check`, install the packages decouple and decouple-dkms, run `sudo tacet on{}`, \
-             and measure again.",
-            if set_up == SetUp::WholeCores { "" } else { " --siblings" }
+            "Try Tacet: install the packages decouple and decouple-dkms, pass `sudo tacet trial{layout}`, run \
+             `sudo tacet on{layout}`, and measure again.",
+            layout = if set_up == SetUp::WholeCores { "" } else { " --siblings" }
         ),
     };
     texts.insert(0, tacet);

@@ -143,8 +143,8 @@ fn details(report: &Report, forecast: &Forecast) -> Vec<String> {
         format!("The job has {} (--ranks, --step).", job(report.job)),
         format!("{place}, noise would add {} to its time ({range}).", percent(now.loss)),
         format!(
-            "Linux was watched for {} on {}. An event that a node has less than once in {} is too rare to have been \
-             seen, but the job could meet it every {}.",
+            "Linux was watched for {} on {}. An event that a node has less than once in {} was probably missed. On \
+             all nodes of the job together, it could still happen every {}.",
             time(forecast.watched_ns as f64),
             counted(forecast.watched_ranks, "CPU"),
             time(node_ns),
@@ -187,7 +187,7 @@ impl Verdict {
             details.push(WITHOUT_SIBLINGS.into());
         }
         if report.against == Against::None {
-            details.push("Linux was measured alone.".into());
+            details.push("Linux was measured alone, without Tacet.".into());
         }
         Verdict { kind, choice, headline, details, time_ratio: paired.map(|paired| paired.time) }
     }

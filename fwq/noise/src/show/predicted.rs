@@ -35,7 +35,7 @@ pub fn set_ups(report: &Report, forecast: &Forecast, choice: Option<&Choice>) ->
     });
     let mut note = format!("The time added to a job of {}. Figures in brackets are unsure.", job(report.job));
     if report.is_full() {
-        note += " As it is, the machine has a rank on every core.";
+        note += " The first row assumes a rank on every core.";
     }
     match sibling_price(report) {
         Some(price) => note += &format!(" Beside a busy SMT sibling, a rank's work took {} longer.", percent(price)),
