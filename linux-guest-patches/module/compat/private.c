@@ -30,9 +30,9 @@
 #define PAGES_GO	"Linux may interrupt compute cores for pages"
 
 static const struct decouple_private table[] = {
-	/* Active at tacet on, and when a thread moves or changes its state */
-	{ "task_work_add", NULL, "runs the module's code in a thread that is to move",
-	  "threads cannot move" },
+	/* Active at tacet on, and when a thread is decoupled, returns, or changes its state */
+	{ "task_work_add", NULL, "runs the module's code in a thread, to decouple it",
+	  "no thread can be decoupled" },
 	{ "switch_fpu_return", NULL, "loads a thread's extended state",
 	  "threads cannot take their registers to a core" },
 	{ "kallsyms_lookup_name", NULL, "finds private variables",
@@ -40,7 +40,7 @@ static const struct decouple_private table[] = {
 	{ "ptrace_may_access", NULL, "checks the right to another process",
 	  "only root can move threads of other processes, and MPI's long messages are slower" },
 	{ "task_work_cancel_match", NULL, "drops the context of a sleeping thread",
-	  "a thread that is moved in its sleep keeps the module loaded" },
+	  "a thread that loses its core in its sleep keeps the module loaded" },
 
 	/* Active for the calls, faults and time of a decoupled thread */
 	{ "x64_sys_call", "int(pt_regs, int)", "executes a forwarded call",
@@ -95,13 +95,13 @@ static const struct decouple_private table[] = {
 	{ "__x64_sys_sched_getaffinity", SYSTEM_CALL, "adds borrowed cores to a mask",
 	  "affinities lack compute cores" },
 	{ "__x64_sys_sched_setattr", SYSTEM_CALL, "widens the mask of a deadline task",
-	  "programs with --threads get no SCHED_DEADLINE" },
+	  "under decouple --threads, no thread can get SCHED_DEADLINE" },
 	{ "sysfs_kf_bin_read", "int(kernfs_open_file, *, int, int)", "writes a node's list of CPUs",
 	  "libnuma knows no node of a compute core" },
 
 	/* Active from tacet on to tacet off, with siblings */
 	{ "arch_smt_update", NULL, "switches Linux's defences between siblings on",
-	  "the sibling layout needs SMT to be on" },
+	  "tacet on --siblings fails if Linux has switched SMT off" },
 	{ "select_task_rq_fair", CPU_CHOICE, "places a task that wakes", NO_STEERING },
 	{ "select_task_rq_rt", CPU_CHOICE, "places a real-time task that wakes", NO_STEERING },
 	{ "sched_balance_newidle", "int(rq, rq_flags)", "skips the search before idle", PULLS,
@@ -115,7 +115,7 @@ static const struct decouple_private table[] = {
 	{ "migrate_task_to", "int(task_struct, int)", "moves a task that runs",
 	  "a task that never sleeps may stay beside a rank" },
 
-	/* Active while any thread is decoupled, once 16 futex wakes have found no waiter */
+	/* Active while a decoupled thread often wakes futexes that have no waiter */
 	{ "get_futex_key", "any(*, int, futex_key, ...)", "tells of each wait for a futex",
 	  "all futex wakes go to Linux" },
 

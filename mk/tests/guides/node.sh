@@ -90,6 +90,12 @@ start_slurm() {
 	return 1
 }
 
+# has_cores RANKS LAUNCHER...
+has_cores() {
+	"${@:2}" mpi-fwq --work 12 --samples 100 --out /home/alice 2>&1 </dev/null | tee "$job/said"
+	[ "$(grep -c 'on compute core' "$job/said")" = "$1" ] && ! grep -q warning "$job/said"
+}
+
 run_batch_job() {
 	check 'Slurm starts' start_slurm
 	cat >/home/alice/job.sh <<-END
@@ -106,6 +112,7 @@ run_batch_job() {
 	user 'cat job.sh'
 	record '$' 'sbatch --wait job.sh' as_alice timeout 30
 	user 'cat fwq.out'
+	check 'decouple before srun gives each rank a core' has_cores 3 as_alice timeout 30 decouple srun -n 3 --mpi=pmix
 	scontrol shutdown
 	ip address delete 127.0.0.2/8 dev lo
 }

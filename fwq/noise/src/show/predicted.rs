@@ -75,7 +75,7 @@ pub fn causes(report: &Report, forecast: &Forecast) -> Table {
     });
     let method = match report.cores().filter(|(_, _, core)| core.traced.wall_ns > 0).count() {
         0 => "Estimated from /proc and the periods in the samples; root gets the time of each event.",
-        traced if traced == report.cores().count() => "From tracepoints, less most of the time that tracing takes.",
+        traced if traced == report.cores().count() => "From tracepoints. Most of the tracing's own cost is subtracted.",
         _ => "From tracepoints on some nodes, and estimated from /proc on the others.",
     };
     let note = format!("{method} The gain is the share of its run time that the job saves without the cause.");
