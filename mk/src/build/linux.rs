@@ -16,6 +16,9 @@ pub const TARBALL: &str = "/usr/src/linux-source-6.12.tar.xz";
 /// The configuration of the vendor Linux that Tacet is compared with: the port's begins with it.
 const DEBIAN_CONFIG: &str = "/usr/src/linux-config-6.12/config.amd64_none_cloud-amd64.xz";
 
+/// The compiler of the small configuration, whose build a new user waits for.
+const QUICK_CC: &str = "quick-cc";
+
 /// Checkers that can be built into Linux. They find faults in Linux itself while it runs, and slow
 /// it down.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -119,6 +122,7 @@ fn compile(tree: &Tree, cache: &Cache, flavor: Flavor) -> Result<PathBuf> {
         .text(&source)
         .path(&patches.join("patches"))?
         .path(&patches.join("prepare"))?
+        .path(&patches.join(QUICK_CC))?
         .path(&patches.join("files"))?
         .path(&patches.join("common"))?
         .path(&patches.join("tests/module/kernel/edu.c"))?
@@ -161,13 +165,22 @@ fn make(tree: &Tree, cache: &Cache, flavor: Flavor, config: &str, source: &Path,
         fs::copy(source.join(".config.port"), source.join(".config"))?;
         fs::copy(source.join(".config.port"), source.join(".config.applied"))?;
     }
+    let compiler = if flavor == Flavor::Small { Some(install_quick_cc(&patches, source)?) } else { None };
+    let make = || {
+        let mut command = gnu_make(source);
+        command.arg(format!("-j{}", host_cores())).args(compiler.iter().map(|path| format!("CC={}", path.display())));
+        command
+    };
     unfinished::watch(source, || {
         // Options that are new in the port's Kconfig have their defaults; where there are none, .config is not touched.
-        step.run(gnu_make(source).arg("olddefconfig"), "the configuration of Linux")?;
-        let cores = host_cores();
-        step.run(gnu_make(source).arg(format!("-j{cores}")).args(["vmlinux", "modules"]), "the build of Linux")
+        step.run(make().arg("olddefconfig"), "the configuration of Linux")?;
+        if let Some(compiler) = &compiler {
+            step.run(make().arg("init/version.o"), "the build of Linux's generated headers")?;
+            step.run(Command::new(compiler).arg("--prepare").current_dir(source), "the precompiled header")?;
+        }
+        step.run(make().args(["vmlinux", "modules"]), "the build of Linux")
     })?;
-    let mut command = gnu_make(source);
+    let mut command = make();
     command.arg(format!("INSTALL_MOD_PATH={}", out.display())).arg("INSTALL_MOD_STRIP=1").arg("modules_install");
     step.run(&mut command, "the installation of Linux's modules")?;
     let mut command = Command::new("objcopy");
@@ -179,16 +192,26 @@ fn make(tree: &Tree, cache: &Cache, flavor: Flavor, config: &str, source: &Path,
         fs::copy(out.join("vmlinux"), out.join("lib/modules").join(version).join("vmlinux"))?;
     }
     fs::copy(source.join(".config"), out.join("config"))?;
-    check(source, &out.join("sparse"))?;
+    check(make(), &out.join("sparse"))?;
     step.done();
     Ok(())
 }
 
+/// Copies the compiler into the tree, so that its path is the same for all checkouts. Removes the last build's precompiled
+/// header, because gcc would not notice that a header in it has changed.
+fn install_quick_cc(patches: &Path, source: &Path) -> Result<PathBuf> {
+    let (compiler, header) = (source.join(QUICK_CC), source.join("quick-cc.h.gch"));
+    fs::copy(patches.join(QUICK_CC), &compiler)?;
+    if header.exists() {
+        fs::remove_file(header)?;
+    }
+    Ok(compiler)
+}
+
 /// Linux's own checker reads the port's sources: it knows which addresses are a program's, and what RCU guards.
-fn check(source: &Path, report: &Path) -> Result<()> {
-    let mut command = gnu_make(source);
+fn check(mut command: Command, report: &Path) -> Result<()> {
     // It cannot follow a lock that is taken only where a function's result says so, as in uaccess.c.
-    command.arg(format!("-j{}", host_cores())).args(["C=2", "CF=-Wno-context", "arch/um/os-mk/"]);
+    command.args(["C=2", "CF=-Wno-context", "arch/um/os-mk/"]);
     command.stdout(Stdio::null()).stderr(fs::File::create(report)?.into_parts().0);
     Running::start(&mut command, "sparse")?.wait_within(BUILD_LIMIT)?;
     Ok(())
