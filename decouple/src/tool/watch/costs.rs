@@ -12,6 +12,8 @@ const HEAP_CALLS: u64 = 64;
 const HEAP_FAULTS: u64 = 3_000;
 /// The time of a forwarded fault that clears a page, roughly.
 const FAULT_NS: u64 = 3_000;
+/// A process exchanges messages if one of so many traps is a poll.
+const TRAPS_PER_POLL: u64 = 5;
 /// The number of causes that the line names.
 const NAMED: usize = 3;
 
@@ -37,6 +39,14 @@ fn of_heap(costs: &Costs, job: &Job) -> Option<String> {
     })
 }
 
+/// The share of its time that the job has lost. A process that often polls exchanges messages, as MPI does over TCP. It
+/// then also waits for its partner's forwarded calls, which take as long as its own.
+fn lost_share(costs: &Costs, job: &Job, traps: u64) -> f64 {
+    let own = costs.delay_ns as f64 / job.time_ns.max(costs.delay_ns) as f64;
+    let polls = costs.calls[libc::SYS_poll as usize] + costs.calls[libc::SYS_epoll_wait as usize];
+    if polls * TRAPS_PER_POLL >= traps { own + own * (1.0 - own) } else { own }
+}
+
 pub fn line(costs: &Costs, job: &Job) -> Option<String> {
     let calls = (0..).zip(costs.calls).filter(|&(_, count)| count > 0);
     let mut causes = Vec::from_iter(calls.map(|(number, count)| (count, syscall_name(number))));
@@ -54,7 +64,7 @@ pub fn line(costs: &Costs, job: &Job) -> Option<String> {
     };
     Some(format!(
         "warning: it lost {:.1} % of its time on the way to Linux and back ({}): {remedy}",
-        100.0 * costs.delay_ns as f64 / job.time_ns.max(costs.delay_ns) as f64,
+        100.0 * lost_share(costs, job, traps),
         Vec::from_iter(named.map(|(count, name)| format!("{count} {name}"))).join(", ")
     ))
 }
@@ -78,6 +88,17 @@ mod tests {
             "{line}"
         );
         assert_eq!(line_of(100, 9_000, 70_000), "");
+    }
+
+    /// The figures are of OpenFOAM over TCP: on siblings with free wakes, with wakes of 1 µs, and on whole cores.
+    #[test]
+    fn a_rank_that_exchanges_messages_is_told_its_loss_within_a_factor_of_two() {
+        for (own_per_mille, measured) in [(20, 0.064), (115, 0.243), (433, 0.611)] {
+            let mut costs = Costs { delay_ns: own_per_mille, ..Costs::default() };
+            costs.calls[libc::SYS_poll as usize] = 27_000;
+            let share = lost_share(&costs, &Job { time_ns: 1000, on_siblings: true, may_keep_heap: true }, 58_000);
+            assert!(share > measured / 2.0 && share < measured * 2.0, "{share} for {measured}");
+        }
     }
 
     #[test]
