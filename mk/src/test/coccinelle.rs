@@ -12,6 +12,9 @@ use std::time::{Duration, Instant};
 
 const LIMIT: Duration = Duration::from_secs(30 * 60);
 
+/// The rule asks for a `refcount_t`. This counter belongs to Linux's `struct mempolicy`, where it is an `atomic_t`.
+const ACCEPTED: &str = r"/thread/node\.c:.* atomic_dec_and_test variation before object free";
+
 /// Checks the folders whose test's name contains `filter`.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let module = builder.module_sources()?;
@@ -40,10 +43,11 @@ fn check(mut make: Command, folder: &Path) -> Result<()> {
     }
 }
 
-/// The lines of the form `file:line:column-column: message`.
+/// The lines of the form `file:line:column-column: message`, except for the accepted one.
 fn findings(report: &str) -> Vec<&str> {
     let finding = Regex::new(r"^.+\.[chS]:\d+:\d+-\d+: ?").expect("a valid expression");
-    report.lines().filter(|line| finding.is_match(line)).collect()
+    let accepted = Regex::new(ACCEPTED).expect("a valid expression");
+    report.lines().filter(|line| finding.is_match(line) && !accepted.is_match(line)).collect()
 }
 
 #[cfg(test)]
@@ -51,7 +55,8 @@ mod tests {
     #[test]
     fn findings_are_told_from_warnings_about_the_rules() {
         let report = "warning: line 140: should noop_llseek be a metavariable?\n\
-                      os-mk/smp.c:3:1-2: ERROR: iterator variable bound on line 1 cannot be NULL\n";
+                      os-mk/smp.c:3:1-2: ERROR: iterator variable bound on line 1 cannot be NULL\n\
+                      a/thread/node.c:38:5-24: WARNING: atomic_dec_and_test variation before object free at line 39.\n";
         let found = super::findings(report);
         assert!(matches!(found[..], [line] if line.starts_with("os-mk/smp.c")), "{found:?}");
     }
