@@ -104,8 +104,15 @@ impl Choice<'_> {
         files.extend(self.cases(tally)?);
         files.push(script::file(self.builder, "conformance/cases.sh")?);
         files.push(script::file(self.builder, "conformance/jobs/jobs.sh")?);
-        let script = Script::default().step("modes", &in_modes).step("cases", "sh cases.sh");
-        Ok((if self.wants("jobs") { script.step("jobs", "sh jobs.sh") } else { script }, files))
+        // A step without a test would fail, so a filter leaves it out.
+        let has_files = |folder| files.iter().any(|(name, _)| name.starts_with(folder));
+        let steps = [
+            ("modes", in_modes.as_str(), has_files("modes/programs/")),
+            ("cases", "sh cases.sh", has_files("cases/")),
+            ("jobs", "sh jobs.sh", self.wants("jobs")),
+        ];
+        let wanted = steps.into_iter().filter(|&(_, _, is_wanted)| is_wanted);
+        Ok((wanted.fold(Script::default(), |script, (name, command, _)| script.step(name, command)), files))
     }
 }
 
