@@ -95,8 +95,9 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
             "256M",
             &[LONG_IDS, &["-append", AMONG_CORES]].concat(),
         )?;
-        if !ended.1.contains("ktest: 4 run") {
-            bail!("expected 4 tests to run:\n{}", ended.1);
+        let count = AMONG_CORES.split(',').count();
+        if !ended.1.contains(&format!("ktest: {count} run")) {
+            bail!("expected {count} tests to run:\n{}", ended.1);
         }
         all_pass(ended, "3 cores (x2APIC)")
     });
