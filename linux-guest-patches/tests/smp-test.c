@@ -21,7 +21,6 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
-#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -387,6 +386,8 @@ static void test_membarrier(void)
 
 	dekker_round = dekker_done = 0;
 	start_other(dekker);
+	/* Linux waits for a grace period each time that it enlarges a table of descriptors which threads share. */
+	check(!close(dup2(1, 64)) && !close(dup2(1, 256)) && !close(dup2(1, 512)), "grace periods of RCU end");
 	for (i = 1; i < ROUNDS; i++) {
 		int seen;
 
@@ -401,11 +402,6 @@ static void test_membarrier(void)
 	}
 	end_other();
 	check(ok, "membarrier() orders the memory of a thread on another CPU");
-	ok = true;
-	for (i = 0; i < 3; i++)
-		/* The close of such a socket waits for a grace period. */
-		ok &= !close(socket(AF_PACKET, SOCK_RAW, 0));
-	check(ok, "grace periods of RCU end");
 }
 
 static _Atomic bool damaged;
