@@ -31,6 +31,9 @@ jobs:
           "--listed-skips --slice manager",
           "--listed-skips --slice boot-mode",
           "--listed-skips --slice site",
+          "--listed-skips --slice machines",
+          "--listed-skips --slice guest",
+          "--listed-skips --slice checkers",
           "--accel kvm"]') }}
     env:
       TACET_CACHE: /var/cache/tacet

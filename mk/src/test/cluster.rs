@@ -1,5 +1,4 @@
-//! Slurm and MPICH on a cluster of Tacet nodes. These tests take many minutes, so `mk test` without
-//! a suite leaves them out.
+//! Slurm and MPICH on a cluster of Tacet nodes.
 
 use super::harness::script::{self, with_library};
 use super::output::all_pass;
@@ -66,9 +65,9 @@ const SEEN_DEAD: &str = "soon prints 'node2 *dead' gossip-mgr members";
 const RUNS_AGAIN: &str =
     "for try in $(seq 100); do squeue -h -t running | grep -q . && exit; sleep 4; done; squeue; exit 1";
 
-/// Runs the tests whose name contains `filter`.
-pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
-    let wanted: Vec<_> = CASES.iter().filter(|(name, _)| filter.is_none_or(|filter| name.contains(filter))).collect();
+/// Runs the wanted tests in one cluster.
+pub fn run(builder: &Builder, wants: &dyn Fn(&str) -> bool, tally: &mut Tally) -> Result<()> {
+    let wanted: Vec<_> = CASES.iter().filter(|(name, _)| wants(name)).collect();
     if wanted.is_empty() {
         return Ok(());
     }

@@ -80,6 +80,9 @@ fn choose(mut groups: Vec<Group>, filter: Option<&str>) -> (Vec<Group>, Option<&
 
 /// Runs the group that `filter` names, or the tests whose name contains it.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
+    if filter == Some("configuration") {
+        return configuration::run(builder, &|_| true, tally);
+    }
     let folder = builder.tree().root().join("linux-guest-patches/tests/modes");
     let (mut files, modes) = modes::job_parts(builder, &folder, &|_| true)?;
     let mut groups = basic_groups()?;

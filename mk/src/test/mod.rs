@@ -241,11 +241,12 @@ impl Arguments {
     }
 
     fn task<'a>(&'a self, builder: &Builder<'a>, suite: &'static Suite) -> Task<'a> {
-        let is_thorough = self.all || (suite.tier == Tier::All && !self.short);
+        let is_thorough = self.all || (self.is_whole() && suite.is_long());
         let run = Run {
             builder: suite.builder(builder, is_thorough),
             settings: &self.settings,
             filter: self.name.as_deref().filter(|_| self.group().is_none()),
+            short: if self.is_whole() { &[] } else { suite.short },
             is_whole: self.is_whole(),
             is_thorough,
         };
@@ -294,7 +295,7 @@ fn run_programs(builder: &Builder, folder: &Path, options: &Arguments, tally: &m
     }
     // A user's own programs may depend on random addresses, so they get no shortcuts.
     let (builder, settings) = (builder.with_manager(Manager::Unoptimised), &options.settings);
-    let run = Run { builder, settings, filter, is_whole: true, is_thorough: true };
+    let run = Run { builder, settings, filter, short: &[], is_whole: true, is_thorough: true };
     module::Tests::each(&run, |tests| tests.folder(folder, tally))
 }
 
@@ -347,6 +348,18 @@ mod tests {
                     suite.name
                 );
             }
+        }
+    }
+
+    #[test]
+    fn a_short_form_has_only_the_tests_of_its_names_and_a_stale_name_fails() {
+        let tree = crate::support::tree::Tree::at(Path::new("none"), Path::new("none"));
+        let suite = SUITES.iter().find(|suite| suite.name == "guard").unwrap();
+        for (line, wants_vmx) in [("--slice machines", false), ("guard", true), ("guard --short VMX", true)] {
+            let options = parse(line);
+            let run = options.task(&Builder::new(&tree), suite).run;
+            assert_eq!(run.wants("guard, VMX on Bochs"), wants_vmx, "{line}");
+            assert_eq!(run.for_each_name(&mut Tally::default(), |_, _| Ok(())).is_ok(), wants_vmx, "{line}");
         }
     }
 

@@ -34,10 +34,16 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     if wanted(RPMLINT) {
         tally.record(RPMLINT, rpmlint(builder));
     }
+    if filter == Some("rpmlint") {
+        return Ok(());
+    }
     let folder = tempfile::tempdir()?;
     package::build(builder, folder.path())?;
     if wanted(LINTIAN) {
         tally.record(LINTIAN, lintian(builder, folder.path()));
+    }
+    if filter == Some("lintian") {
+        return Ok(());
     }
     let mut files = files_of(folder.path())?;
     files.extend([script::file(builder, WITHOUT_TACET)?, script::file(builder, "package/secure-boot.sh")?]);

@@ -1,20 +1,17 @@
 //! The table of suites. The help, the tiers, the records of passed suites, the installed packages and the manual's
 //! table all come from it. After a change, `mk doc suites` writes the manual's table again.
 
-use super::harness::suite::{Build, Lane, Run, Slice, Suite, Tier, Tools};
+use super::harness::suite::{Build, Lane, Slice, Suite, Tier, Tools};
 use super::host::{self, Crates};
 use super::module::Tests;
 use super::suites::{
-    actors, advice, browser, calls, conformance, costs, guides, hypervisors, io_node, kernels, lint, make, node,
+    actors, advice, browser, calls, combined, conformance, costs, guides, hypervisors, io_node, lint, make, node,
     prebuilt, random, rigged, scale, selftests, site, slowdown, slurm, trial,
 };
-use super::tally::Tally;
 use super::{
-    bochs, boot, broadcast, cluster, coccinelle, crash, devices, driver, fuzz, guard, guest, health, install, jobs,
-    kernel, miri, packages, program, released, smp, systemd, torture, upgrade,
+    bochs, cluster, coccinelle, fuzz, guest, install, kernel, miri, packages, program, released, systemd, upgrade,
 };
-use crate::build::{Checker, Flavor, Series};
-use anyhow::Result;
+use crate::build::{Checker, Flavor};
 
 // Inputs.
 const MICROKERNEL: &[&str] = &["microkernel", "vcpu"];
@@ -43,6 +40,7 @@ const USUAL: Suite = Suite {
     tools: Tools::DebugManager,
     builds: &[],
     lane: Lane::Machines,
+    short: &[],
     run: |_, _| unreachable!("each row has its own function"),
 };
 /// A row that needs only Debian's kernel with the module.
@@ -124,7 +122,7 @@ pub const SUITES: &[Suite] = &[
         tier: Tier::Default,
         about: "`module threads` in the sibling layout; when whole, also `module kernel` and `module programs`",
         cpu_seconds: Some(61),
-        run: siblings,
+        run: combined::siblings,
         ..MODULE
     },
     Suite {
@@ -183,7 +181,7 @@ pub const SUITES: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "`module threads` under the guard; when whole, also the groups `kernel`, `programs` and `tools`",
         cpu_seconds: Some(58),
-        run: guarded,
+        run: combined::guarded,
         ..MODULE
     },
     Suite {
@@ -224,6 +222,31 @@ pub const SUITES: &[Suite] = &[
         cpu_seconds: Some(71),
         packages: &[MACHINE, HOST],
         run: selftests::run,
+        ..MODULE
+    },
+    Suite {
+        name: "fuzz",
+        tier: Tier::Full(Slice::Module),
+        about: "random system calls of the microkernel (`--calls`, `--seed`)",
+        cpu_seconds: Some(23),
+        inputs: Some(&[MICROKERNEL]),
+        packages: &[&["compiler", "rust", "machine"]],
+        tools: Tools::Debug,
+        builds: &[Build::Microkernel],
+        lane: Lane::Beside,
+        run: |run, tally| match run.wants("fuzz: random calls break nothing") {
+            true => fuzz::run(&run.builder, run.settings.calls, run.settings.seed, tally),
+            false => Ok(()),
+        },
+        ..USUAL
+    },
+    Suite {
+        name: "site-settings",
+        tier: Tier::Full(Slice::Module),
+        about: "`module threads` with `--site-settings`; when whole, also the groups `kernel`, `programs` and `tools`",
+        cpu_seconds: Some(54),
+        lane: Lane::Beside,
+        run: combined::site_settings,
         ..MODULE
     },
     Suite {
@@ -291,6 +314,18 @@ pub const SUITES: &[Suite] = &[
         ..MODULE
     },
     Suite {
+        name: "broadcast",
+        tier: Tier::Full(Slice::ParallelTime),
+        about: "the module flushes by AMD's INVLPGB, in a QEMU that mk builds for it (`--kernel`)",
+        cpu_seconds: Some(23),
+        packages: &[MACHINE, &["qemu"]],
+        tools: Tools::Debug,
+        builds: &[Build::Module, Build::Qemu],
+        short: &["broadcast, Linux"],
+        run: combined::broadcast,
+        ..USUAL
+    },
+    Suite {
         name: "counters",
         tier: Tier::Full(Slice::Figures),
         about: "perf, PAPI and resctrl in both layouts, on AMD's registers. When whole, also on Intel's, faulty ones and none",
@@ -321,7 +356,7 @@ pub const SUITES: &[Suite] = &[
         cpu_seconds: Some(272),
         packages: &[MACHINE, HOST],
         tools: Tools::Optimised,
-        run: noise,
+        run: combined::noise,
         ..MODULE
     },
     Suite {
@@ -337,6 +372,7 @@ pub const SUITES: &[Suite] = &[
         builds: &[Build::Image, Build::Module, Build::Qemu],
         lane: Lane::Beside,
         run: guides::run,
+        ..USUAL
     },
     Suite {
         name: "browser",
@@ -348,6 +384,29 @@ pub const SUITES: &[Suite] = &[
         tools: Tools::Optimised,
         lane: Lane::Beside,
         run: browser::run,
+        ..USUAL
+    },
+    Suite {
+        name: "advice",
+        tier: Tier::Full(Slice::Figures),
+        about: "`tacet noise` beside the daemons of `mk fwq` names the exporter, and orders the set-ups as they are measured",
+        cpu_seconds: Some(238),
+        packages: &[MACHINE, &["qemu"]],
+        tools: Tools::Optimised,
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        lane: Lane::Beside,
+        run: advice::run,
+        ..USUAL
+    },
+    Suite {
+        name: "scale",
+        tier: Tier::Full(Slice::Figures),
+        about: "upper limits for the figures of `mk bench scale`",
+        cpu_seconds: Some(99),
+        packages: &[MACHINE, &["qemu"]],
+        tools: Tools::Optimised,
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        run: |run, tally| scale::run(&run.builder, tally),
         ..USUAL
     },
     Suite {
@@ -408,6 +467,30 @@ pub const SUITES: &[Suite] = &[
         ..USUAL
     },
     Suite {
+        name: "jobs",
+        tier: Tier::Full(Slice::Manager),
+        about: "programs on eight nodes survive random faults (`--faults`, `--seed`). The short form has a few faults",
+        cpu_seconds: Some(248),
+        inputs: Some(&[IMAGE]),
+        packages: &[MACHINE, HOST, &["gossip"]],
+        builds: &[Build::GossipTests],
+        short: &["bears"],
+        run: combined::jobs,
+        ..USUAL
+    },
+    Suite {
+        name: "upgrade",
+        tier: Tier::Full(Slice::Manager),
+        about: "four nodes of an earlier release are upgraded one by one while a job runs on them",
+        cpu_seconds: Some(219),
+        inputs: Some(&[IMAGE]),
+        packages: &[MACHINE, HOST, &["gossip"]],
+        builds: &[Build::GossipTests],
+        short: &["5dc8a383"],
+        run: |run, tally| run.for_each_name(tally, |name, tally| upgrade::run(&run.builder, name, tally)),
+        ..USUAL
+    },
+    Suite {
         name: "basic",
         tier: Tier::Full(Slice::BootMode),
         about: "system calls, unmodified programs and decoupling in a guest Linux of a small configuration",
@@ -463,7 +546,20 @@ pub const SUITES: &[Suite] = &[
         ..MODULE
     },
     Suite {
+        name: "make",
+        tier: Tier::Full(Slice::Site),
+        about: "the installer of `make install` and of the archive, the unit `tacet.service`, a killed `tacet on`, and \
+                the life of the Debian packages. NAME is installer, dkms, killed or life",
+        cpu_seconds: Some(100),
+        inputs: EVERYTHING,
+        packages: &[MACHINE, HOST, &["debian", "earlier"]],
+        short: &["installer"],
+        run: |run, tally| run.for_each_name(tally, |name, tally| make::run(&run.builder, name, tally)),
+        ..USUAL
+    },
+    Suite {
         name: "conformance siblings",
+        tier: Tier::Full(Slice::Machines),
         about: "the same programs in the sibling layout",
         cpu_seconds: Some(428),
         run: |run, tally| Tests::new(run, run.settings.kernel.unwrap_or_default()).on_siblings().conformance(tally),
@@ -471,10 +567,180 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "conformance whole-cores",
+        tier: Tier::Full(Slice::Machines),
         about: "the same programs with whole cores; `module programs` and `site` run most of them in earlier tiers",
         cpu_seconds: Some(431),
+        lane: Lane::Beside,
         run: |run, tally| Tests::new(run, run.settings.kernel.unwrap_or_default()).conformance(tally),
         ..MODULE
+    },
+    Suite {
+        name: "io-node",
+        tier: Tier::Full(Slice::Machines),
+        about: "four nodes write by MPI-IO and HDF5 through an I/O node, which restarts during the job",
+        cpu_seconds: Some(360),
+        run: |run, tally| io_node::run(&run.builder, tally),
+        ..MODULE
+    },
+    Suite {
+        name: "kernels",
+        tier: Tier::Full(Slice::Machines),
+        about: "the module compiles and runs a thread under the oldest and newest kernel of each series in Debian 12 \
+                and 13, or under `--kernel`. The short form takes 6.1 and 7.3",
+        cpu_seconds: Some(125),
+        tools: Tools::Debug,
+        lane: Lane::Beside,
+        run: combined::kernels,
+        ..USUAL
+    },
+    Suite {
+        name: "guard",
+        tier: Tier::Full(Slice::Machines),
+        about: "stray accesses of Linux and of a device meet the guard: SVM in QEMU, VMX on Bochs (`--kernel`)",
+        cpu_seconds: Some(53),
+        packages: &[MACHINE, HOST, &["iso", "bochs"]],
+        tools: Tools::Debug,
+        builds: &[Build::Module],
+        lane: Lane::Beside,
+        short: &["SVM"],
+        run: combined::guard,
+        ..USUAL
+    },
+    Suite {
+        name: "coccinelle",
+        tier: Tier::Full(Slice::Guest),
+        about: "Linux's own semantic patches on the guest Linux and the module",
+        cpu_seconds: Some(177),
+        packages: &[MACHINE, HOST, &["coccinelle"]],
+        tools: Tools::Debug,
+        builds: &[Build::SmallLinux],
+        lane: Lane::Beside,
+        run: |run, tally| coccinelle::run(&run.builder, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "amx",
+        tier: Tier::Full(Slice::Guest),
+        about: "a program with AMX's tiles, on an emulator that mk builds for it",
+        cpu_seconds: Some(155),
+        packages: &[MACHINE, HOST, &["iso", "bochs"]],
+        tools: Tools::Debug,
+        builds: &[Build::SmallLinux],
+        lane: Lane::Beside,
+        run: |run, tally| {
+            let name = "amx: a program that has asked for tiles has its own wherever it runs";
+            tally.record(name, bochs::tiles(&run.builder.with_flavor(Flavor::Small)));
+            Ok(())
+        },
+        ..USUAL
+    },
+    Suite {
+        name: "boot",
+        tier: Tier::Full(Slice::Guest),
+        about: "other machines: GRUB by BIOS and UEFI, 80 cores, 64 GiB, x2APIC, IOMMUs, real disks and network cards",
+        cpu_seconds: Some(104),
+        packages: &[MACHINE, HOST, &["iso", "bochs"]],
+        builds: &[Build::Image, Build::SmallLinux],
+        lane: Lane::Beside,
+        short: &["GRUB and UEFI", "with an x2APIC", "from an ISO by UEFI"],
+        run: combined::other_machines,
+        ..USUAL
+    },
+    Suite {
+        name: "driver",
+        tier: Tier::Full(Slice::Guest),
+        about: "a user's random calls to /dev/decouple and /dev/xpmem, beside another user's ranks (`--calls`, `--seed`)",
+        cpu_seconds: Some(90),
+        builds: &[Build::Image, Build::SmallLinux],
+        lane: Lane::Beside,
+        run: combined::driver,
+        ..USUAL
+    },
+    Suite {
+        name: "torture",
+        tier: Tier::Full(Slice::Guest),
+        about: "the guest Linux under load (`--cores`, `--service`, `--seconds`, `--checker`): its own torture tests, \
+                stress-ng, hackbench, a parallel build",
+        cpu_seconds: Some(33),
+        builds: &[Build::Image, Build::SmallLinux],
+        short: &["stress-ng"],
+        run: combined::torture,
+        ..USUAL
+    },
+    Suite {
+        name: "guest",
+        tier: Tier::Full(Slice::Guest),
+        about: "the guest Linux, unmodified programs, decoupling, and the commands of earlier releases (`--checker`)",
+        cpu_seconds: Some(50),
+        inputs: Some(&[PRODUCT, &["docs/boot/linux-config.md"]]),
+        builds: &[Build::Image, Build::SmallLinux],
+        short: &["5dc8a383"],
+        run: |run, tally| combined::guest(run, &combined::guest_linux(run), tally),
+        ..USUAL
+    },
+    Suite {
+        name: "smp",
+        tier: Tier::Full(Slice::Guest),
+        about: "the guest Linux on `--service` of `--cores` cores",
+        cpu_seconds: Some(13),
+        builds: &[Build::Image, Build::SmallLinux],
+        lane: Lane::Beside,
+        run: combined::smp,
+        ..USUAL
+    },
+    Suite {
+        name: "checkers module",
+        tier: Tier::Full(Slice::Checkers),
+        about: "`module threads` and `random` in a Linux with KASAN and lockdep. When whole, also the groups `kernel`, \
+                `programs`, `tools`, `controls` and `life`",
+        cpu_seconds: Some(220),
+        packages: &[MACHINE, HOST, &["qemu"]],
+        builds: &[Build::DebugLinux, Build::Qemu],
+        run: combined::checked_module,
+        ..MODULE
+    },
+    Suite {
+        name: "hypervisors",
+        about: "the module as a guest of KVM, which runs inside the emulator unless `--accel kvm` is given. NAME is kvm, \
+                hyper-v, plain, or another suite to run there",
+        cpu_seconds: Some(2783),
+        short: &["hyper-v"],
+        run: hypervisors::run,
+        ..MODULE
+    },
+    Suite {
+        name: "install",
+        about: "an installation from a USB stick, an upgrade to a broken kernel and back, and starts over the network",
+        cpu_seconds: Some(1200),
+        packages: &[MACHINE, HOST, &["iso", "bochs"]],
+        short: &["by UEFI"],
+        run: |run, tally| run.for_each_name(tally, |name, tally| install::run(&run.builder, name, tally)),
+        ..USUAL
+    },
+    Suite {
+        name: "cluster",
+        about: "Slurm and MPICH on two nodes, with faults",
+        cpu_seconds: Some(2160),
+        short: &["gives each", "logs are clean"],
+        run: |run, tally| cluster::run(&run.builder, &|name| run.wants(name), tally),
+        ..USUAL
+    },
+    Suite {
+        name: "package",
+        about: "the Debian packages on a machine with Secure Boot and nothing else of Tacet's; lintian and rpmlint",
+        cpu_seconds: Some(2640),
+        inputs: EVERYTHING,
+        packages: &[MACHINE, HOST, &["debian", "package-tests"]],
+        short: &["lintian", "rpmlint"],
+        run: |run, tally| run.for_each_name(tally, |name, tally| packages::run(&run.builder, name, tally)),
+        ..USUAL
+    },
+    Suite {
+        name: "checkers guest",
+        about: "`guest` in a guest Linux with lockdep",
+        short: &["decouple-test"],
+        run: |run, tally| combined::guest(run, &run.builder.with_flavor(Flavor::Checked(Checker::Lockdep)), tally),
+        ..USUAL
     },
     Suite {
         name: "miri",
@@ -485,257 +751,4 @@ pub const SUITES: &[Suite] = &[
         run: |run, tally| miri::run(&run.builder, run.filter, tally),
         ..USUAL
     },
-    Suite {
-        name: "boot",
-        about: "other machines: GRUB by BIOS and UEFI, 80 cores, 64 GiB, x2APIC, IOMMUs, real disks and network cards",
-        cpu_seconds: Some(960),
-        packages: &[MACHINE, HOST, &["iso", "bochs"]],
-        run: other_machines,
-        ..USUAL
-    },
-    Suite {
-        name: "fuzz",
-        about: "random system calls of the microkernel (`--calls`, `--seed`)",
-        cpu_seconds: Some(60),
-        inputs: Some(&[MICROKERNEL]),
-        packages: &[&["compiler", "rust", "machine"]],
-        tools: Tools::Debug,
-        run: |run, tally| match run.wants("fuzz: random calls break nothing") {
-            true => fuzz::run(&run.builder, run.settings.calls, run.settings.seed, tally),
-            false => Ok(()),
-        },
-        ..USUAL
-    },
-    Suite {
-        name: "driver",
-        about: "a user's random calls to /dev/decouple and /dev/xpmem, beside another user's ranks (`--calls`, `--seed`)",
-        run: |run, tally| driver::run(&run.builder, run.settings.calls, run.settings.seed, tally),
-        ..USUAL
-    },
-    Suite {
-        name: "coccinelle",
-        about: "Linux's own semantic patches on the guest Linux and the module",
-        packages: &[MACHINE, HOST, &["coccinelle"]],
-        tools: Tools::Debug,
-        run: |run, tally| coccinelle::run(&run.builder, run.filter, tally),
-        ..USUAL
-    },
-    Suite {
-        name: "jobs",
-        about: "programs on eight nodes survive random faults (`--faults`, `--seed`)",
-        cpu_seconds: Some(5220),
-        inputs: Some(&[IMAGE]),
-        packages: &[MACHINE, HOST, &["gossip"]],
-        run: |run, tally| jobs::run(&run.builder, run.settings.faults, run.settings.seed, run.filter, tally),
-        ..USUAL
-    },
-    Suite {
-        name: "upgrade",
-        about: "four nodes of an earlier release are upgraded one by one while a job runs on them",
-        cpu_seconds: Some(840),
-        inputs: Some(&[IMAGE]),
-        packages: &[MACHINE, HOST, &["gossip"]],
-        run: |run, tally| upgrade::run(&run.builder, run.filter, tally),
-        ..USUAL
-    },
-    Suite {
-        name: "cluster",
-        about: "Slurm and MPICH on two nodes, with faults",
-        cpu_seconds: Some(2160),
-        run: |run, tally| cluster::run(&run.builder, run.filter, tally),
-        ..USUAL
-    },
-    Suite {
-        name: "io-node",
-        about: "four nodes write by MPI-IO and HDF5 through an I/O node, which restarts during the job",
-        cpu_seconds: Some(360),
-        run: |run, tally| io_node::run(&run.builder, tally),
-        ..MODULE
-    },
-    Suite {
-        name: "install",
-        about: "an installation from a USB stick, an upgrade to a broken kernel and back, and starts over the network",
-        cpu_seconds: Some(1200),
-        packages: &[MACHINE, HOST, &["iso", "bochs"]],
-        run: |run, tally| install::run(&run.builder, run.filter, tally),
-        ..USUAL
-    },
-    Suite {
-        name: "amx",
-        about: "a program with AMX's tiles, on an emulator that mk builds for it",
-        cpu_seconds: Some(300),
-        packages: &[MACHINE, HOST, &["iso", "bochs"]],
-        run: |run, tally| {
-            let name = "amx: a program that has asked for tiles has its own wherever it runs";
-            tally.record(name, bochs::tiles(&run.builder));
-            Ok(())
-        },
-        ..USUAL
-    },
-    Suite {
-        name: "torture",
-        about: "the guest Linux under load (`--cores`, `--service`, `--seconds`, `--checker`): its own torture tests, \
-                stress-ng, hackbench, a parallel build",
-        run: |run, tally| {
-            let (builder, settings) = (run.builder.with_flavor(run.settings.flavor()), run.settings);
-            torture::run(&builder, &settings.split, settings.seconds, run.filter, tally)
-        },
-        ..USUAL
-    },
-    Suite {
-        name: "guest",
-        about: "the guest Linux, unmodified programs, decoupling, and the commands of earlier releases (`--checker`)",
-        cpu_seconds: Some(1260),
-        inputs: Some(&[PRODUCT, &["docs/boot/linux-config.md"]]),
-        run: |run, tally| guest::run(&run.builder.with_flavor(run.settings.flavor()), run.filter, tally),
-        ..USUAL
-    },
-    Suite {
-        name: "smp",
-        about: "the guest Linux on `--service` of `--cores` cores",
-        cpu_seconds: Some(60),
-        run: |run, tally| {
-            let split = (run.settings.split.cores, run.settings.split.service.cores().count() as u32);
-            smp::run(&run.builder, &guest::compile(&run.builder)?, &[split], &|name| run.wants(name), tally)
-        },
-        ..USUAL
-    },
-    Suite {
-        name: "kernels",
-        about: "the module compiles and runs a thread under the oldest and newest kernel of each series in Debian 12 \
-                and 13, or under `--kernel`",
-        cpu_seconds: Some(1260),
-        tools: Tools::Debug,
-        run: |run, tally| kernels::run(&run.builder, run.settings.kernel, run.filter, tally),
-        ..USUAL
-    },
-    Suite {
-        name: "hypervisors",
-        about: "the module as a guest of KVM, which runs inside the emulator unless `--accel kvm` is given. NAME is kvm, \
-                hyper-v, plain, or another suite to run there",
-        cpu_seconds: Some(2783),
-        run: hypervisors::run,
-        ..MODULE
-    },
-    Suite {
-        name: "advice",
-        about: "`tacet noise` beside the daemons of `mk fwq` names the exporter, and orders the set-ups as they are measured",
-        cpu_seconds: Some(240),
-        packages: &[MACHINE, &["qemu"]],
-        tools: Tools::Optimised,
-        run: advice::run,
-        ..USUAL
-    },
-    Suite {
-        name: "scale",
-        about: "upper limits for the figures of `mk bench scale`",
-        cpu_seconds: Some(201),
-        packages: &[MACHINE, &["qemu"]],
-        tools: Tools::Optimised,
-        run: |run, tally| scale::run(&run.builder, tally),
-        ..USUAL
-    },
-    Suite {
-        name: "guard",
-        about: "stray accesses of Linux and of a device meet the guard: SVM in QEMU, VMX on Bochs (`--kernel`)",
-        cpu_seconds: Some(480),
-        packages: &[MACHINE, HOST, &["iso", "bochs"]],
-        tools: Tools::Debug,
-        run: |run, tally| run.kernels().try_for_each(|series| guard::run(&run.builder, series, run.filter, tally)),
-        ..USUAL
-    },
-    Suite {
-        name: "broadcast",
-        about: "the module flushes by AMD's INVLPGB, in a QEMU that mk builds for it (`--kernel`)",
-        cpu_seconds: Some(240),
-        packages: &[MACHINE, &["qemu"]],
-        tools: Tools::Debug,
-        run: |run, tally| {
-            run.kernels().try_for_each(|series| broadcast::run(&run.builder, series, run.filter, tally))?;
-            program::noise_beside_unmaps(&run.builder, run.filter, tally)
-        },
-        ..USUAL
-    },
-    Suite {
-        name: "package",
-        about: "the Debian packages on a machine with Secure Boot and nothing else of Tacet's; lintian and rpmlint",
-        cpu_seconds: Some(2640),
-        inputs: EVERYTHING,
-        packages: &[MACHINE, HOST, &["debian", "package-tests"]],
-        run: |run, tally| packages::run(&run.builder, run.filter, tally),
-        ..USUAL
-    },
-    Suite {
-        name: "make",
-        about: "the installer of `make install` and of the archive, the unit `tacet.service`, a killed `tacet on`, and \
-                the life of the Debian packages. NAME is installer, dkms, killed or life",
-        cpu_seconds: Some(1200),
-        inputs: EVERYTHING,
-        packages: &[MACHINE, HOST, &["debian", "earlier"]],
-        run: |run, tally| make::run(&run.builder, run.filter, tally),
-        ..USUAL
-    },
-    Suite {
-        name: "site-settings",
-        about: "the module's groups of the default tier with `--site-settings`",
-        run: |run, tally| {
-            Tests::new(run, run.settings.kernel.unwrap_or_default()).with_site_settings().usual_groups(tally)
-        },
-        ..MODULE
-    },
-    Suite {
-        name: "checkers module",
-        about: "the module's groups of the default tier, `controls`, `random` and `life`, in a Linux with KASAN and lockdep",
-        packages: &[MACHINE, HOST, &["qemu"]],
-        builds: &[],
-        run: checked_module,
-        ..MODULE
-    },
-    Suite {
-        name: "checkers guest",
-        about: "`guest` in a guest Linux with lockdep",
-        run: |run, tally| guest::run(&run.builder.with_flavor(Flavor::Checked(Checker::Lockdep)), run.filter, tally),
-        ..USUAL
-    },
 ];
-
-fn siblings(run: &Run, tally: &mut Tally) -> Result<()> {
-    let tests = Tests::new(run, run.settings.kernel.unwrap_or_default()).on_siblings();
-    tests.threads(tally)?;
-    if run.is_whole {
-        tests.kernel(tally)?;
-        tests.programs(tally)?;
-    }
-    Ok(())
-}
-
-fn guarded(run: &Run, tally: &mut Tally) -> Result<()> {
-    let tests = Tests::new(run, run.settings.kernel.unwrap_or_default()).guarded();
-    if run.is_whole { tests.usual_groups(tally) } else { tests.threads(tally) }
-}
-
-fn checked_module(run: &Run, tally: &mut Tally) -> Result<()> {
-    let tests = Tests::new(run, Series::Debug);
-    tests.usual_groups(tally)?;
-    tests.controls(tally)?;
-    random::under(run, Series::Debug, tally)?;
-    tests.life(run.settings.launches, tally)
-}
-
-fn noise(run: &Run, tally: &mut Tally) -> Result<()> {
-    program::module_noise(run.filter, tally)?;
-    if run.is_whole {
-        program::guest_noise(run.filter, tally)?;
-        program::compare(run.filter, tally)?;
-    }
-    Ok(())
-}
-
-fn other_machines(run: &Run, tally: &mut Tally) -> Result<()> {
-    let Run { builder, filter, .. } = run;
-    boot::run(builder, *filter, tally)?;
-    devices::run(builder, *filter, tally)?;
-    health::run(builder, *filter, tally);
-    crash::run(builder, *filter, tally);
-    install::stick(builder, *filter, tally)
-}

@@ -105,6 +105,11 @@ impl Tally {
         self.times.push(line);
     }
 
+    /// The number of tests so far, with the skipped ones.
+    pub fn count(&self) -> usize {
+        self.passed as usize + self.failed.len() + self.left_out.len()
+    }
+
     /// The number of tests that were left out so far.
     #[cfg(test)]
     pub fn left_out(&self) -> u32 {

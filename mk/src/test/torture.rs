@@ -1,4 +1,4 @@
-//! Linux on several service cores under load. `mk test` without a suite leaves these tests out. The
+//! Linux on several service cores under load. The
 //! loads are the kernel's own torture tests of RCU and of locks, stress-ng, which verifies its
 //! results, hackbench, and a parallel build, whose result is compared with vendor Linux's.
 

@@ -11,12 +11,12 @@ const NAME: &str = "upgrade: a_job_goes_on_while_its_nodes_are_upgraded_one_by_o
 /// Runs the tests whose name contains `filter`.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     behaviour::run(builder, filter, tally)?;
-    if filter.is_some_and(|filter| !NAME.contains(filter)) {
-        return Ok(());
-    }
     // The first release had no checkpoints.
     for release in &RELEASES[1..] {
         let title = format!("upgrade from {release}");
+        if filter.is_some_and(|filter| !NAME.contains(filter) && !title.contains(filter)) {
+            continue;
+        }
         let Some(earlier) = earlier::build(builder.tree(), builder.cache(), release, Part::NodeManager)? else {
             tally.leave_out(&title, NO_HISTORY);
             continue;

@@ -2,7 +2,7 @@
 //! An error fails no test here: the suite that needs a failed build repeats it.
 
 use super::suite::{Build, Suite};
-use crate::build::{Builder, Flavor};
+use crate::build::{Builder, Flavor, Series};
 use crate::support::child::interrupted;
 use crate::test::guest;
 use crate::test::host::{self, Crates};
@@ -47,5 +47,6 @@ fn build_one(builder: &Builder, build: Build) -> Result<()> {
         Build::GossipTests => host::compile(builder, Crates::NodeManager),
         Build::Qemu => builder.broadcast_qemu().map(drop),
         Build::SmallLinux => builder.with_flavor(Flavor::Small).linux().map(drop),
+        Build::DebugLinux => builder.with_series(Series::Debug).module().map(drop),
     }
 }

@@ -5,7 +5,7 @@
 
 use super::suite::{Slice, Suite, Tier};
 use crate::test::table::SUITES;
-use Slice::{BootMode, Figures, Manager, Module, ParallelTime, Site};
+use Slice::{BootMode, Figures, Guest, Manager, Module, ParallelTime, Site};
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::process::Command;
@@ -21,8 +21,15 @@ struct Rule {
 }
 
 const NONE: Rule = Rule { paths: &[], boots: false, slices: &[], suites: &[] };
-const MODULE_AT_LENGTH: &[&str] =
-    &["kernels", "hypervisors", "scale", "guard", "broadcast", "coccinelle", "checkers module", "site-settings"];
+const MODULE_AT_LENGTH: &[&str] = &[
+    "kernels",
+    "hypervisors",
+    "guard",
+    "coccinelle",
+    "checkers module",
+    "conformance siblings",
+    "conformance whole-cores",
+];
 
 /// A file without a rule concerns every suite.
 const RULES: &[Rule] = &[
@@ -30,7 +37,7 @@ const RULES: &[Rule] = &[
         paths: &["microkernel/", "vcpu/"],
         boots: true,
         slices: &[Module, ParallelTime, BootMode],
-        suites: &["miri", "fuzz", "boot", "amx"],
+        suites: &["miri", "boot", "amx"],
     },
     Rule {
         paths: &["linux-guest-patches/module/"],
@@ -46,8 +53,8 @@ const RULES: &[Rule] = &[
     },
     Rule {
         paths: &["linux-guest-patches/"],
-        slices: &[BootMode],
-        suites: &["guest", "checkers guest", "smp", "torture", "driver", "boot"],
+        slices: &[BootMode, Guest],
+        suites: &["checkers guest", "install"],
         ..NONE
     },
     Rule {
@@ -56,14 +63,14 @@ const RULES: &[Rule] = &[
         slices: &[Module, ParallelTime, Manager],
         suites: &["guides", "guest", "cluster", "package", "slurm"],
     },
-    Rule { paths: &["fwq/"], slices: &[Figures], suites: &["advice"], ..NONE },
-    Rule { paths: &["gossip-mgr/"], slices: &[Manager], suites: &["upgrade", "jobs", "cluster"], ..NONE },
-    Rule { paths: &["mk/qemu/"], slices: &[ParallelTime, Figures], suites: &["scale", "broadcast"], ..NONE },
-    Rule { paths: &["mk/src/measure/", "mk/fwq-guest/"], slices: &[Figures], suites: &["input", "scale"], ..NONE },
+    Rule { paths: &["fwq/"], slices: &[Figures], ..NONE },
+    Rule { paths: &["gossip-mgr/"], slices: &[Manager], suites: &["cluster"], ..NONE },
+    Rule { paths: &["mk/qemu/"], slices: &[ParallelTime, Figures], ..NONE },
+    Rule { paths: &["mk/src/measure/", "mk/fwq-guest/"], slices: &[Figures], suites: &["input"], ..NONE },
     Rule {
         paths: &["mk/package/", "mk/src/package/", "Makefile"],
         slices: &[Site],
-        suites: &["make", "package", "guides"],
+        suites: &["package", "guides"],
         ..NONE
     },
     Rule { paths: &["mk/tests/guides/"], suites: &["guides"], ..NONE },
@@ -96,9 +103,9 @@ pub fn concern(files: &[String], suite: &Suite) -> bool {
     suite.tier == Tier::Quick || files.iter().any(|file| concerns(file, suite))
 }
 
-/// The line with the suites of `--all` that the files concern.
+/// The line with the concerned suites of which `--changed` runs only a few tests, or none.
 pub fn left_for_a_release(files: &[String]) -> String {
-    let left = SUITES.iter().filter(|suite| suite.tier == Tier::All && concern(files, suite));
+    let left = SUITES.iter().filter(|suite| suite.is_long() && concern(files, suite));
     match Vec::from_iter(left.map(|suite| suite.name)).join(", ") {
         names if names.is_empty() => String::new(),
         names => format!("left out: --all, before a release: {names}\n"),

@@ -26,8 +26,12 @@ fn with_table(page: &str) -> Result<String> {
             Tier::Full(slice) => format!("`--slice {}`", slice.name()),
             Tier::All => "`--all`".to_owned(),
         };
-        let time = suite.cpu_seconds.map_or("unknown".to_owned(), |seconds| seconds.to_string());
-        format!("| `{}` | {tier} | {time} | {} |\n", suite.name, suite.about)
+        let time = suite.cpu_seconds.map_or("not run".to_owned(), |seconds| seconds.to_string());
+        let short = match suite.short {
+            [] => String::new(),
+            names => format!(". Short form: `{}`", names.join("`, `")),
+        };
+        format!("| `{}` | {tier} | {time} | {}{short} |\n", suite.name, suite.about)
     });
     Ok(format!("{before}{HEAD}{}\n{after}", rows.collect::<String>()))
 }

@@ -81,17 +81,37 @@ mod tests {
         ("mk", &[]),
         (".cargo", &[]),
         ("vcpu", &["browser"]),
-        ("microkernel", &["browser", "lint gossip", "gossip systemd", "gossip"]),
-        ("linux-guest-patches", &["kernel", "costs"]),
-        ("decouple", &["kernel", "costs", "browser"]),
-        ("fwq", &["kernel", "costs", "browser"]),
+        ("microkernel", &["browser", "lint gossip", "gossip systemd", "gossip", "jobs", "upgrade"]),
+        ("linux-guest-patches", &["kernel", "costs", "fuzz"]),
+        ("decouple", &["kernel", "costs", "fuzz", "browser"]),
+        ("fwq", &["kernel", "costs", "fuzz", "browser"]),
     ];
     /// Few machines have these folders, so here the list names the suites that run again.
     const TOUCHED: &[(&str, &[&str])] = &[
-        ("gossip-mgr", &["host", "lint", "lint gossip", "module cells", "input", "gossip systemd", "gossip", "basic"]),
-        ("docs", &["host", "lint", "site", "guides", "browser", "gossip", "slurm"]),
-        ("ci", &["host", "lint", "site", "guides", "slurm", "prebuilt"]),
-        (".ci", &["host", "lint", "site", "guides", "slurm", "prebuilt"]),
+        (
+            "gossip-mgr",
+            &[
+                "host",
+                "lint",
+                "lint gossip",
+                "module cells",
+                "input",
+                "gossip systemd",
+                "gossip",
+                "jobs",
+                "upgrade",
+                "basic",
+                "make",
+                "boot",
+                "driver",
+                "torture",
+                "guest",
+                "smp",
+            ],
+        ),
+        ("docs", &["host", "lint", "site", "guides", "browser", "gossip", "slurm", "make"]),
+        ("ci", &["host", "lint", "site", "guides", "slurm", "prebuilt", "make"]),
+        (".ci", &["host", "lint", "site", "guides", "slurm", "prebuilt", "make"]),
     ];
 
     /// The suites of `--full` whose key an edit in the folder changes, and the others.

@@ -142,6 +142,7 @@ mod tests {
         tools: Tools::Debug,
         builds: &[],
         lane: Lane::Machines,
+        short: &[],
         run: |_, tally| {
             tally.pass("a test");
             Ok(())
@@ -153,7 +154,14 @@ mod tests {
         let tree = Tree::at(folder, folder);
         let matches = Settings::augment_args(clap::Command::new("test")).get_matches_from(["test"]);
         let settings = &Settings::from_arg_matches(&matches).unwrap();
-        let run = || Run { builder: Builder::new(&tree), settings, filter: None, is_whole: false, is_thorough: false };
+        let run = || Run {
+            builder: Builder::new(&tree),
+            settings,
+            filter: None,
+            short: &[],
+            is_whole: false,
+            is_thorough: false,
+        };
         let (tasks, mut tally) = (suites.iter().map(|suite| Task { suite, run: run() }).collect(), Tally::default());
         let open = open(tasks, trusts_records, &mut tally).unwrap();
         run_tier(&open, &mut tally).unwrap();

@@ -5,7 +5,7 @@ use super::shortcuts::Shortcuts;
 use crate::build::{Builder, Manager, Series};
 use crate::machine::kvm;
 use crate::test::tally::Tally;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 /// A choice of suites. Each tier includes the tiers before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -34,6 +34,12 @@ pub enum Slice {
     BootMode,
     /// A cluster under Slurm from the packages, and the packages of the module; builds an image with Slurm
     Site,
+    /// The module under other kernels and beside its guard, an I/O node, and conformance in both layouts
+    Machines,
+    /// Boot mode with other loaders, several service cores and load; builds the small guest Linux
+    Guest,
+    /// Builds Debian's Linux with KASAN and lockdep
+    Checkers,
 }
 
 /// The least that a suite's machines need of the project's programs. Under `--all` they are always optimised.
@@ -72,6 +78,8 @@ pub enum Build {
     /// The QEMU with parallel virtual time.
     Qemu,
     SmallLinux,
+    /// Debian's Linux with KASAN and lockdep.
+    DebugLinux,
 }
 
 /// Tests of one kind.
@@ -82,8 +90,8 @@ pub struct Suite {
     pub tier: Tier,
     /// A line for the help and the manual.
     pub about: &'static str,
-    /// The processor time that `mk test` has printed for the suite's first tier, on a Xeon of 2 GHz. The time of a suite
-    /// of `--all` includes some builds. `None` if no time was recorded.
+    /// The processor time that `mk test` has printed for the suite's first tier. docs/reference/mk.md names the
+    /// processors. `None` for a suite that has never run.
     pub cpu_seconds: Option<u32>,
     /// The entries of the checkout's root that can change the result, beside mk, cargo's files and the image's gossip-mgr.
     /// `None` for a suite that must run each time.
@@ -95,6 +103,9 @@ pub struct Suite {
     pub tools: Tools,
     pub builds: &'static [Build],
     pub lane: Lane,
+    /// The names that choose the tests of the short form, as NAME does on the command line. Without any, the suite's
+    /// function chooses by [`Run::is_whole`].
+    pub short: &'static [&'static str],
     pub run: fn(&Run, &mut Tally) -> Result<()>,
 }
 
@@ -102,6 +113,11 @@ impl Suite {
     /// The name without the group.
     pub fn family(&self) -> &'static str {
         self.name.split_once(' ').map_or(self.name, |(family, _)| family)
+    }
+
+    /// Whether CI runs only a few of the suite's tests, or none. Whole, such a suite gets optimised programs.
+    pub fn is_long(&self) -> bool {
+        self.tier == Tier::All || !self.short.is_empty()
     }
 
     /// The names of the lists of packages that a run needs.
@@ -129,6 +145,8 @@ pub struct Run<'a> {
     pub settings: &'a Settings,
     /// A part of the names of the wanted tests.
     pub filter: Option<&'a str>,
+    /// The names of the suite's short form, if that form is to run.
+    pub short: &'a [&'a str],
     /// The suite was named, or all were asked for. Lower tiers run only the short part of some suites.
     pub is_whole: bool,
     /// Optimised programs, and no shortcuts: the machines are those that users get.
@@ -149,7 +167,32 @@ impl Run<'_> {
     }
 
     pub fn wants(&self, name: &str) -> bool {
-        self.filter.is_none_or(|filter| name.contains(filter))
+        self.names().iter().any(|part| part.is_none_or(|part| name.contains(part)))
+    }
+
+    /// The filter, or else each name of the short form.
+    fn names(&self) -> Vec<Option<&str>> {
+        match self.short {
+            [_, ..] if self.filter.is_none() => self.short.iter().copied().map(Some).collect(),
+            _ => vec![self.filter],
+        }
+    }
+
+    /// Calls `tests` with each of these names. A name of the short form must choose a test, because a renamed test
+    /// would otherwise drop out of CI unnoticed.
+    pub fn for_each_name(
+        &self,
+        tally: &mut Tally,
+        tests: impl Fn(Option<&str>, &mut Tally) -> Result<()>,
+    ) -> Result<()> {
+        for name in self.names() {
+            let before = tally.count();
+            tests(name, tally)?;
+            if let Some(name) = name.filter(|_| self.filter.is_none()) {
+                ensure!(tally.count() > before, "no test has `{name}` in its name: mend mk/src/test/table.rs");
+            }
+        }
+        Ok(())
     }
 
     /// A text for a key; `None` for a run whose result says nothing about another run.

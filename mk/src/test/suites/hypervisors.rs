@@ -30,12 +30,16 @@ const REMAPPING: &str = "-machine kernel-irqchip=split -device intel-iommu,intre
 
 pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     if !kvm::is_chosen() {
-        let lines: &[&str] = match run.filter {
-            None => &["module kernel", "hypervisors"],
-            Some(name) if GUESTS.iter().any(|(guest, _)| *guest == name) => &[&format!("hypervisors {name}")],
-            Some(suite) => &[suite],
+        let is_guest = |name: &str| GUESTS.iter().any(|(guest, _)| *guest == name);
+        let lines = match run.filter {
+            Some(suite) if !is_guest(suite) => vec![suite.to_owned()],
+            filter => {
+                let guests = GUESTS.iter().filter(|(guest, _)| run.wants(guest));
+                let kernel = (filter.is_none() && run.is_whole).then(|| "module kernel".to_owned());
+                kernel.into_iter().chain(guests.map(|(guest, _)| format!("hypervisors {guest}"))).collect()
+            }
         };
-        return nested::run(&run.builder, lines, tally);
+        return nested::run(&run.builder, &lines, tally);
     }
     for (guest, properties) in GUESTS.into_iter().filter(|(guest, _)| run.wants(guest)) {
         let options = format!("-cpu {},pmu=off,{properties}", kvm::cpu());

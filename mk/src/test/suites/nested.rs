@@ -48,7 +48,7 @@ fn share(tree: &Tree, work: &Path) -> Result<Running> {
 }
 
 /// The script that runs `mk test` with each of these lists of words.
-fn script(tree: &Tree, lines: &[&str]) -> Result<String> {
+fn script(tree: &Tree, lines: &[String]) -> Result<String> {
     let inherited = ["PATH", "HOME", "CARGO_HOME", "RUSTUP_HOME"].map(|name| Some((name, env::var(name).ok()?)));
     let own = [("TACET_TREE", tree.root()), ("TACET_CACHE", tree.cache())];
     let variables = inherited.into_iter().flatten().chain(own.map(|(name, path)| (name, path.display().to_string())));
@@ -74,7 +74,7 @@ fn count(line: &str, tally: &mut Tally) {
 }
 
 /// Runs a suite there for each of the `lines`, which have the words of `mk test`.
-pub fn run(builder: &Builder, lines: &[&str], tally: &mut Tally) -> Result<()> {
+pub fn run(builder: &Builder, lines: &[String], tally: &mut Tally) -> Result<()> {
     if !nix::unistd::geteuid().is_root() {
         tally.leave_out(TITLE, "QEMU's virtiofsd needs root; --accel kvm does not");
         return Ok(());

@@ -12,6 +12,8 @@ use fs_err as fs;
 
 /// The programs and the calls of each layout in the suite's short part. Each kind then takes a minute in all.
 const SHORT: (u64, u64) = (20, 10_000);
+/// KASAN makes each of them several times as slow.
+const SHORT_WITH_KASAN: (u64, u64) = (6, 2000);
 const PARTS: [&str; 4] = ["programs", "driver", "siblings", "whole cores"];
 
 pub fn under(run: &Run, series: Series, tally: &mut Tally) -> Result<()> {
@@ -25,7 +27,8 @@ pub fn in_boot_mode(run: &Run, tally: &mut Tally) -> Result<()> {
 /// `series` is the kernel that gets the module. Without one the machine starts in boot mode.
 fn play(run: &Run, series: Option<Series>, tally: &mut Tally) -> Result<()> {
     let settings = run.settings;
-    let (programs, calls) = if run.is_whole { (settings.count, settings.calls) } else { SHORT };
+    let short = if series == Some(Series::Debug) { SHORT_WITH_KASAN } else { SHORT };
+    let (programs, calls) = if run.is_whole { (settings.count, settings.calls) } else { short };
     let mut rig = Rig::build(run.builder.with_series(series.unwrap_or_default()), "random")?;
     if let Some(file) = &settings.module_file {
         rig.replace_module(fs::read(file).context("--module-file")?);
