@@ -38,17 +38,3 @@ pub use driver::{Device, Driver, Manner};
 pub use error::Error;
 pub use place::{Target, attach, detach};
 pub use state::{Machine, Sysfs};
-
-/// Keeps libgcc_s out of a program or library that each rank loads. The dynamic linker would map that library, and search it
-/// for each symbol of a program with many libraries. Rust needs it only for backtraces.
-///
-/// A build that unwinds keeps the shared library, because all frames of a process must then use the same unwinder.
-#[doc(hidden)]
-#[macro_export]
-macro_rules! link_unwinder_statically {
-    () => {
-        #[cfg(panic = "abort")]
-        #[link(name = "gcc_eh", kind = "static", modifiers = "-bundle,+whole-archive")]
-        unsafe extern "C" {}
-    };
-}

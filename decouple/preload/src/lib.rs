@@ -35,8 +35,6 @@ use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::sync::{Mutex, OnceLock};
 use std::time::Instant;
 
-decouple::link_unwinder_statically!();
-
 /// Exit status of a program that could not be decoupled.
 const FAILED: i32 = 125;
 
