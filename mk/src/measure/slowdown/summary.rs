@@ -38,7 +38,7 @@ pub fn table(report: &Report) -> Option<Table> {
         Some(format!("Slowdown {subject} in %, on an emulated machine.")),
         Some(wake_note(report.wake_ns)),
         has('(').then(|| report.about_intervals()),
-        has('?').then(|| "A prediction with ? has too few events to be sure.".into()),
+        has('?').then(|| "A prediction with ? has too few events to be sure, even of its interval.".into()),
         has('≈').then(|| ABOUT_ZERO.into()),
         report.predicts_without_calls().then(|| WITHOUT_CALLS.into()),
         report.has_weaker_storm().then(|| WEAKER_STORM.into()),
