@@ -34,6 +34,8 @@ jobs:
           "--listed-skips --slice machines",
           "--listed-skips --slice guest",
           "--listed-skips --slice checkers",
+          "--listed-skips --slice server",
+          "--listed-skips --slice hypervisors",
           "--accel kvm"]') }}
     env:
       TACET_CACHE: /var/cache/tacet

@@ -46,6 +46,8 @@ pub enum Flavor {
     Full,
     /// A kernel for QEMU's virtio devices alone, which is quick to build.
     Small,
+    /// The small kernel with lockdep, and with the drivers and file systems of an installed node.
+    SmallServer,
     /// The full kernel without modules, and with a checker.
     Checked(Checker),
 }
@@ -59,6 +61,9 @@ impl Flavor {
         Ok(match self {
             Self::Full => debian_config()? + &read("config")? + &release,
             Self::Small => read("config-small")? + &release,
+            Self::SmallServer => {
+                Self::Small.config(patches)? + &read(Checker::Lockdep.config())? + &read("config-server")?
+            }
             Self::Checked(checker) => without_modules(&Self::Full.config(patches)?) + &read(checker.config())?,
         })
     }
@@ -67,8 +72,13 @@ impl Flavor {
         Key::new(match self {
             Self::Full => "linux tree 3",
             Self::Small => "config-small",
+            Self::SmallServer => "config-server",
             Self::Checked(checker) => checker.config(),
         })
+    }
+
+    fn is_small(self) -> bool {
+        matches!(self, Self::Small | Self::SmallServer)
     }
 }
 
@@ -151,7 +161,7 @@ fn make(tree: &Tree, cache: &Cache, flavor: Flavor, config: &str, source: &Path,
     // The step's name leads to the time that it took the last time.
     let mut step = match source.join("vmlinux").exists() {
         true => Step::begin(cache, "changes of the guest Linux", 60)?,
-        false if flavor == Flavor::Small => Step::begin(cache, "a small guest Linux", 400)?.guess_lines(1100),
+        false if flavor.is_small() => Step::begin(cache, "a small guest Linux", 400)?.guess_lines(1100),
         false => Step::begin(cache, "the guest Linux", 1500)?.guess_lines(5100),
     };
     let patches = tree.root().join("linux-guest-patches");
@@ -165,7 +175,7 @@ fn make(tree: &Tree, cache: &Cache, flavor: Flavor, config: &str, source: &Path,
         fs::copy(source.join(".config.port"), source.join(".config"))?;
         fs::copy(source.join(".config.port"), source.join(".config.applied"))?;
     }
-    let compiler = if flavor == Flavor::Small { Some(install_quick_cc(&patches, source)?) } else { None };
+    let compiler = if flavor.is_small() { Some(install_quick_cc(&patches, source)?) } else { None };
     let make = || {
         let mut command = gnu_make(source);
         command.arg(format!("-j{}", host_cores())).args(compiler.iter().map(|path| format!("CC={}", path.display())));

@@ -119,7 +119,7 @@ impl<'a> Builder<'a> {
 
     /// Whether Linux for Tacet has a checker built in.
     pub fn has_checker(&self) -> bool {
-        matches!(self.flavor, Flavor::Checked(_))
+        matches!(self.flavor, Flavor::SmallServer | Flavor::Checked(_))
     }
 
     /// A builder whose vendor Linux, and everything that contains it, is of this series.

@@ -216,6 +216,7 @@ impl Up {
             io_node: self.io_node,
             machine: &Machine::new(self.split.cores, &self.memory),
             system: systems.booted(system, &self.split, &arguments)?,
+            words: "",
             image: &systems.image(&packages)?,
             slots,
             manager: true,

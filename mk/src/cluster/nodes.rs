@@ -41,6 +41,8 @@ pub struct Boot<'a> {
     pub io_node: bool,
     pub machine: &'a Machine,
     pub system: System<'a>,
+    /// More words for Linux's command line.
+    pub words: &'a str,
     pub image: &'a Path,
     /// The number of ranks that launchers start on each node.
     pub slots: usize,
@@ -348,7 +350,7 @@ fn start(builder: &Builder, boot: &Boot, number: u32, role: Role, network: u16) 
     if let Some(size) = boot.shared_memory {
         qemu::shared_memory(&mut command, &shared_memory(builder)?, size);
     }
-    boot.system.boot(&mut command, "tacet_ssh", &folder)?;
+    boot.system.boot(&mut command, format!("tacet_ssh {}", boot.words).trim_end(), &folder)?;
     if let Some((plugin, counts)) = boot.meter.filter(|_| role.computes()) {
         qemu::plugin(
             &mut command,

@@ -1,6 +1,7 @@
 //! Slurm and MPICH on a cluster of Tacet nodes.
 
 use super::harness::script::{self, with_library};
+use super::harness::shortcuts::Shortcuts;
 use super::output::all_pass;
 use super::tally::Tally;
 use crate::build::Builder;
@@ -66,7 +67,7 @@ const RUNS_AGAIN: &str =
     "for try in $(seq 100); do squeue -h -t running | grep -q . && exit; sleep 4; done; squeue; exit 1";
 
 /// Runs the wanted tests in one cluster.
-pub fn run(builder: &Builder, wants: &dyn Fn(&str) -> bool, tally: &mut Tally) -> Result<()> {
+pub fn run(builder: &Builder, shortcuts: Shortcuts, wants: &dyn Fn(&str) -> bool, tally: &mut Tally) -> Result<()> {
     let wanted: Vec<_> = CASES.iter().filter(|(name, _)| wants(name)).collect();
     if wanted.is_empty() {
         return Ok(());
@@ -74,12 +75,22 @@ pub fn run(builder: &Builder, wants: &dyn Fn(&str) -> bool, tally: &mut Tally) -
     let (kernel, archive) = builder.tacet_archive()?;
     let packages: Vec<String> = PACKAGES.into_iter().chain(["mpich"]).map(str::to_owned).collect();
     let image = builder.image_with(&packages)?;
-    let machine = Machine::new(SLOTS + 1, "768M");
+    let machine = shortcuts.machine(&Machine::new(SLOTS + 1, "768M"));
     let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
     let (slots, image) = (SLOTS as usize, image.as_path());
     let (machine, shared_memory) = (&machine, Some(nodes::SHARED_MEMORY));
-    let boot =
-        Boot { nodes: NODES, io_node: false, machine, system, image, slots, manager: true, shared_memory, meter: None };
+    let boot = Boot {
+        nodes: NODES,
+        io_node: false,
+        machine,
+        system,
+        words: &shortcuts.words(""),
+        image,
+        slots,
+        manager: true,
+        shared_memory,
+        meter: None,
+    };
     nodes::boot(builder, &boot)?;
     for (name, case) in wanted {
         tally.record(name, case(builder));

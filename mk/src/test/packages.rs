@@ -2,6 +2,7 @@
 //! under Debian's own kernel, and removed without a trace.
 
 use super::harness::script::{self, Script};
+use super::harness::shortcuts::Shortcuts;
 use super::key_manager;
 use super::tally::Tally;
 use crate::build::Builder;
@@ -29,7 +30,7 @@ pub const WITHOUT_TACET: &str = "package/without-tacet.sh";
 
 /// Boots three times: for the installation, for the key manager, and for the use. Each boot has a QEMU of its own:
 /// after a reset, the translations of Linux's code can slow the firmware down to a standstill.
-pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
+pub fn run(builder: &Builder, shortcuts: Shortcuts, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
     if wanted(RPMLINT) {
         tally.record(RPMLINT, rpmlint(builder));
@@ -53,14 +54,14 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     disk::copy(&image(builder)?, &disk)?;
     let (kernel, loaders) = (builder.vendor()?, builder.signed_loaders()?);
     let job = Job {
-        machine: &machine(),
+        machine: &shortcuts.machine(&machine()),
         system: System::SignedVendor { kernel: &kernel, loaders: &loaders, variables: &variables },
         image: &disk,
         keep_image: true,
         files: &[],
         // On a busy host Linux would give up the TSC, and patch its code for that, which QEMU does not always survive.
         // Secure Boot keeps stale.ko out.
-        words: "tsc=reliable",
+        words: &shortcuts.words("tsc=reliable"),
         meter: None,
         timeout: TIMEOUT,
     };

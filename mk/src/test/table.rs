@@ -8,10 +8,8 @@ use super::suites::{
     actors, advice, browser, calls, combined, conformance, costs, guides, hypervisors, io_node, lint, make, node,
     prebuilt, random, rigged, scale, selftests, site, slowdown, slurm, trial,
 };
-use super::{
-    bochs, cluster, coccinelle, fuzz, guest, install, kernel, miri, packages, program, released, systemd, upgrade,
-};
-use crate::build::{Checker, Flavor};
+use super::{bochs, coccinelle, fuzz, guest, kernel, miri, program, released, systemd, upgrade};
+use crate::build::Flavor;
 
 // Inputs.
 const MICROKERNEL: &[&str] = &["microkernel", "vcpu"];
@@ -701,45 +699,57 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "hypervisors",
+        tier: Tier::Full(Slice::Hypervisors),
         about: "the module as a guest of KVM, which runs inside the emulator unless `--accel kvm` is given. NAME is kvm, \
                 hyper-v, plain, or another suite to run there",
-        cpu_seconds: Some(2783),
+        cpu_seconds: Some(700),
         short: &["hyper-v"],
         run: hypervisors::run,
         ..MODULE
     },
     Suite {
         name: "install",
+        tier: Tier::Full(Slice::Server),
         about: "an installation from a USB stick, an upgrade to a broken kernel and back, and starts over the network",
-        cpu_seconds: Some(1200),
+        cpu_seconds: Some(60),
         packages: &[MACHINE, HOST, &["iso", "bochs"]],
+        builds: &[Build::Image, Build::SmallServerLinux],
+        lane: Lane::Beside,
         short: &["by UEFI"],
-        run: |run, tally| run.for_each_name(tally, |name, tally| install::run(&run.builder, name, tally)),
+        run: combined::install,
         ..USUAL
     },
     Suite {
         name: "cluster",
+        tier: Tier::Full(Slice::Server),
         about: "Slurm and MPICH on two nodes, with faults",
-        cpu_seconds: Some(2160),
+        cpu_seconds: Some(300),
+        builds: &[Build::Image, Build::SmallServerLinux],
         short: &["gives each", "logs are clean"],
-        run: |run, tally| cluster::run(&run.builder, &|name| run.wants(name), tally),
+        run: combined::cluster,
         ..USUAL
     },
     Suite {
         name: "package",
+        tier: Tier::Full(Slice::Server),
         about: "the Debian packages on a machine with Secure Boot and nothing else of Tacet's; lintian and rpmlint",
-        cpu_seconds: Some(2640),
+        cpu_seconds: Some(300),
         inputs: EVERYTHING,
         packages: &[MACHINE, HOST, &["debian", "package-tests"]],
+        builds: &[Build::Image, Build::SmallServerLinux],
+        lane: Lane::Beside,
         short: &["lintian", "rpmlint"],
-        run: |run, tally| run.for_each_name(tally, |name, tally| packages::run(&run.builder, name, tally)),
+        run: combined::packages,
         ..USUAL
     },
     Suite {
         name: "checkers guest",
+        tier: Tier::Full(Slice::Server),
         about: "`guest` in a guest Linux with lockdep",
+        cpu_seconds: Some(100),
+        builds: &[Build::Image, Build::SmallServerLinux],
         short: &["decouple-test"],
-        run: |run, tally| combined::guest(run, &run.builder.with_flavor(Flavor::Checked(Checker::Lockdep)), tally),
+        run: combined::checked_guest,
         ..USUAL
     },
     Suite {

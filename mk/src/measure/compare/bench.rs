@@ -191,6 +191,7 @@ impl Bench<'_> {
             io_node: false,
             machine: self.machine,
             system: self.rig.systems.booted(system, &self.split, arguments)?,
+            words: "",
             image: self.rig.image()?,
             slots: self.split.compute().len(),
             manager: false,

@@ -72,6 +72,7 @@ impl Cluster<'_> {
             io_node: false,
             machine: self.machine,
             system: self.bench.rig.systems.booted(self.system, &self.plan.split, &arguments)?,
+            words: "",
             image: self.bench.rig.image()?,
             slots: self.plan.all_threads(),
             manager: false,

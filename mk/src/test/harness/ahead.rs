@@ -47,6 +47,7 @@ fn build_one(builder: &Builder, build: Build) -> Result<()> {
         Build::GossipTests => host::compile(builder, Crates::NodeManager),
         Build::Qemu => builder.broadcast_qemu().map(drop),
         Build::SmallLinux => builder.with_flavor(Flavor::Small).linux().map(drop),
+        Build::SmallServerLinux => builder.with_flavor(Flavor::SmallServer).linux().map(drop),
         Build::DebugLinux => builder.with_series(Series::Debug).module().map(drop),
     }
 }

@@ -107,11 +107,15 @@ mod tests {
                 "torture",
                 "guest",
                 "smp",
+                "install",
+                "cluster",
+                "package",
+                "checkers guest",
             ],
         ),
-        ("docs", &["host", "lint", "site", "guides", "browser", "gossip", "slurm", "make"]),
-        ("ci", &["host", "lint", "site", "guides", "slurm", "prebuilt", "make"]),
-        (".ci", &["host", "lint", "site", "guides", "slurm", "prebuilt", "make"]),
+        ("docs", &["host", "lint", "site", "guides", "browser", "gossip", "slurm", "make", "package"]),
+        ("ci", &["host", "lint", "site", "guides", "slurm", "prebuilt", "make", "package"]),
+        (".ci", &["host", "lint", "site", "guides", "slurm", "prebuilt", "make", "package"]),
     ];
 
     /// The suites of `--full` whose key an edit in the folder changes, and the others.

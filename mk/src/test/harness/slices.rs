@@ -59,12 +59,13 @@ mod tests {
 
     /// The processor seconds of each build that the default tier lacks, as mk has printed them with empty caches. The
     /// emulator and the kernels were built on an EPYC, and the others on a Xeon.
-    const BUILDS: [(Needs, u32); 6] = [
+    const BUILDS: [(Needs, u32); 7] = [
         (|suite| suite.tools == Tools::Optimised, 451),
         (|suite| suite.tools == Tools::DebugManager, 227),
         (|suite| suite.builds.contains(&Build::GossipTests), 138),
         (|suite| suite.builds.contains(&Build::Qemu), 146),
         (|suite| suite.builds.contains(&Build::SmallLinux), 348),
+        (|suite| suite.builds.contains(&Build::SmallServerLinux), 600),
         (|suite| suite.builds.contains(&Build::DebugLinux), 1790),
     ];
 

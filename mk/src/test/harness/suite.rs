@@ -14,7 +14,7 @@ pub enum Tier {
     Quick,
     /// Compiles no guest Linux, no gossip-mgr and no optimised command.
     Default,
-    /// Each run of CI takes one slice of this tier. Of the guest Linux it may build only the small configuration.
+    /// Each run of CI takes one slice of this tier. Of the guest Linux it may build only the small configurations.
     Full(Slice),
     All,
 }
@@ -40,6 +40,10 @@ pub enum Slice {
     Guest,
     /// Builds Debian's Linux with KASAN and lockdep
     Checkers,
+    /// Boot mode from the network, as a cluster and as packages; builds a small guest Linux with lockdep
+    Server,
+    /// The module as a guest of KVM, which runs inside the emulator
+    Hypervisors,
 }
 
 /// The least that a suite's machines need of the project's programs. Under `--all` they are always optimised.
@@ -78,6 +82,7 @@ pub enum Build {
     /// The QEMU with parallel virtual time.
     Qemu,
     SmallLinux,
+    SmallServerLinux,
     /// Debian's Linux with KASAN and lockdep.
     DebugLinux,
 }
@@ -155,7 +160,12 @@ pub struct Run<'a> {
 
 impl Run<'_> {
     pub fn shortcuts(&self) -> Shortcuts {
-        if self.is_thorough || self.settings.no_shortcuts || kvm::is_real() { Shortcuts::Off } else { Shortcuts::On }
+        if self.is_thorough { Shortcuts::Off } else { self.shortcuts_even_when_thorough() }
+    }
+
+    /// For suites that spend their time on starts of Debian's programs, such as ssh and gcc.
+    pub fn shortcuts_even_when_thorough(&self) -> Shortcuts {
+        if self.settings.no_shortcuts || kvm::is_real() { Shortcuts::Off } else { Shortcuts::On }
     }
 
     /// The kernels of Debian's that are to be tested.

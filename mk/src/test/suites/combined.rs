@@ -1,12 +1,13 @@
 //! Suites that combine tests of other files, or choose among them for a short form.
 
 use super::{kernels, random};
-use crate::build::{Builder, Flavor, Series};
+use crate::build::{Builder, Checker, Flavor, Series};
 use crate::test::harness::suite::Run;
 use crate::test::module::Tests;
 use crate::test::tally::Tally;
 use crate::test::{
-    boot, broadcast, crash, devices, driver, guard, guest, health, install, jobs, program, smp, torture,
+    boot, broadcast, cluster, crash, devices, driver, guard, guest, health, install, jobs, packages, program, smp,
+    torture,
 };
 use anyhow::Result;
 
@@ -93,6 +94,28 @@ pub fn jobs(run: &Run, tally: &mut Tally) -> Result<()> {
 pub fn guest_linux<'a>(run: &Run<'a>) -> Builder<'a> {
     let is_short = !run.is_whole && run.filter.is_none() && run.settings.checker.is_none();
     run.builder.with_flavor(if is_short { Flavor::Small } else { run.settings.flavor() })
+}
+
+/// The suites of the slice `server` share one kernel in their short forms.
+fn server_linux<'a>(run: &Run<'a>, when_whole: Flavor) -> Builder<'a> {
+    run.builder.with_flavor(if run.is_whole { when_whole } else { Flavor::SmallServer })
+}
+
+pub fn install(run: &Run, tally: &mut Tally) -> Result<()> {
+    run.for_each_name(tally, |name, tally| install::run(&server_linux(run, Flavor::Full), name, tally))
+}
+
+pub fn cluster(run: &Run, tally: &mut Tally) -> Result<()> {
+    cluster::run(&server_linux(run, Flavor::Full), run.shortcuts_even_when_thorough(), &|name| run.wants(name), tally)
+}
+
+pub fn packages(run: &Run, tally: &mut Tally) -> Result<()> {
+    let (builder, shortcuts) = (&server_linux(run, Flavor::Full), run.shortcuts_even_when_thorough());
+    run.for_each_name(tally, |name, tally| packages::run(builder, shortcuts, name, tally))
+}
+
+pub fn checked_guest(run: &Run, tally: &mut Tally) -> Result<()> {
+    guest(run, &server_linux(run, Flavor::Checked(Checker::Lockdep)), tally)
 }
 
 pub fn guest(run: &Run, builder: &Builder, tally: &mut Tally) -> Result<()> {

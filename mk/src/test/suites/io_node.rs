@@ -120,6 +120,7 @@ pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
         io_node: true,
         machine: &shortcuts.machine(&Machine::new(split.cores, "512M")),
         system: built.booted(system, &split, &arguments)?,
+        words: "",
         image: &built.image(&[])?,
         slots: 1,
         manager: false,
