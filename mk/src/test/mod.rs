@@ -54,7 +54,7 @@ mod upgrade;
 
 pub use harness::manual;
 
-use crate::build::{Builder, Manager};
+use crate::build::{Builder, Manager, Series};
 use crate::machine::qemu::Accelerator;
 use crate::machine::{kernel_log, kvm};
 use crate::support::{cpu_time, doctor};
@@ -235,6 +235,9 @@ impl Arguments {
             _ => self.suites(),
         };
         let mut lists: Vec<_> = suites.iter().flat_map(|suite| suite.lists(self.is_whole())).collect();
+        if self.settings.kernel == Some(Series::Debug) {
+            lists.push("linux");
+        }
         lists.sort_unstable();
         lists.dedup();
         lists
@@ -376,8 +379,20 @@ mod tests {
         assert!(!parse("").packages().contains(&"gossip") && !parse("--slice module").packages().contains(&"debian"));
         assert!(parse("site").packages().contains(&"debian") && parse("--full --rest").packages().contains(&"qemu"));
         assert!(!parse("site --short").packages().contains(&"debian"));
+        assert!(parse("module --kernel debug").packages().contains(&"linux"));
         for name in parse("--all").packages() {
             assert!(!crate::support::setup::list(name).is_empty());
+        }
+    }
+
+    #[test]
+    fn a_suite_lists_the_packages_of_its_builds() {
+        use harness::suite::Build::{DebugLinux, Qemu, SmallLinux, SmallServerLinux};
+        let lists = [(Qemu, "qemu"), (SmallLinux, "linux"), (SmallServerLinux, "linux"), (DebugLinux, "linux")];
+        for (build, list) in lists {
+            for suite in SUITES.iter().filter(|suite| suite.builds.contains(&build)) {
+                assert!(suite.lists(false).contains(&list), "{} lacks the list {list}", suite.name);
+            }
         }
     }
 
