@@ -41,6 +41,7 @@ struct change {
 	struct cpumask present;		/* the CPUs on which threads can run */
 	struct cpumask claimed;		/* the CPUs of all bindings that leave out the service cores */
 	struct cpumask cpuset, wanted, target;	/* of the thread that is visited */
+	struct cpumask earlier_cpuset;
 	struct cgroup_subsys_state *cpuset_owner;
 	unsigned int leaving;		/* the CPU that is to leave */
 	const struct cpumask *takers_cpuset;	/* of the thread that wants that CPU, or NULL */
@@ -201,11 +202,16 @@ static struct change *begin(void)
 	return c;
 }
 
-static void finish(struct change *c)
+static void drop_cpuset(struct change *c)
 {
 	if (c->cpuset_owner)
 		css_put(c->cpuset_owner);
 	c->cpuset_owner = NULL;
+}
+
+static void finish(struct change *c)
+{
+	drop_cpuset(c);
 	mutex_unlock(&applying);
 }
 
@@ -217,9 +223,17 @@ static void load_cpuset(struct change *c, struct task_struct *task)
 	lockdep_assert_held(&applying);
 	if (css != c->cpuset_owner)
 		decouple_read_cpuset(css, &c->cpuset);
-	if (c->cpuset_owner)
-		css_put(c->cpuset_owner);
+	drop_cpuset(c);
 	c->cpuset_owner = css;
+}
+
+/* Reads the cpuset of @task anew. Returns whether it differs from the one that was loaded. */
+static bool reload_cpuset(struct change *c, struct task_struct *task)
+{
+	cpumask_copy(&c->earlier_cpuset, &c->cpuset);
+	drop_cpuset(c);
+	load_cpuset(c, task);
+	return !cpumask_equal(&c->earlier_cpuset, &c->cpuset);
 }
 
 /* The next thread that this pass has not seen, with a reference and its cpuset loaded; or NULL. */
@@ -294,8 +308,8 @@ static void choose_refuge(struct change *c)
 		narrow_target(c, cpumask_of_node(decouple_places[first].node));
 }
 
-/* Gives @task the mask that comes closest to its binding. */
-static bool apply(struct change *c, struct task_struct *task)
+/* Gives @task the mask that comes closest to its binding. Returns whether it has set a new mask. */
+static bool set_mask(struct change *c, struct task_struct *task)
 {
 	unsigned long flags;
 
@@ -314,7 +328,21 @@ static bool apply(struct change *c, struct task_struct *task)
 		cpumask_copy(task->user_cpus_ptr, &c->wanted);
 	raw_spin_unlock_irqrestore(&task->pi_lock, flags);
 	/* The admission of a deadline task rests on its mask. */
-	return task->policy == SCHED_DEADLINE || !set_cpus_allowed_ptr(task, &c->target);
+	if (task->policy == SCHED_DEADLINE || cpumask_equal(&task->cpus_mask, &c->target))
+		return false;
+	return !set_cpus_allowed_ptr(task, &c->target);
+}
+
+/*
+ * No lock keeps the cpuset as it was loaded, so the new mask may overwrite one that Linux has just
+ * set for a newer cpuset. Linux changes a cpuset before it changes the masks. So a second reading
+ * shows such a change, and sched_setaffinity() relies on that, too.
+ */
+static bool apply(struct change *c, struct task_struct *task)
+{
+	while (set_mask(c, task) && reload_cpuset(c, task))
+		;
+	return true;
 }
 
 static bool has_service_core(const struct cpumask *cpus)
