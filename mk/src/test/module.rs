@@ -277,7 +277,7 @@ impl<'a> Tests<'a> {
     /// The tests of what a program sees that all settings share.
     pub fn conformance(&self, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("conformance", tally) else { return Ok(()) };
-        let (script, files) = self.choice(&title).job(tally)?;
+        let Some((script, files)) = self.choice(&title).job(tally)? else { return Ok(()) };
         self.boot(&title, &small(), "", (&script, &files), conformance::TIMEOUT, tally).map(drop)
     }
 

@@ -12,6 +12,8 @@ static int leaves_core_after(const char *file, const char *limit)
 
 	if (!(pid = child())) {
 		join_group();
+		/* The sibling of CPU 0 would rightly stay with a cpuset of CPU 0. */
+		bind_to(2);
 		decouple(0);
 		for (*core = sched_getcpu();;)
 			;

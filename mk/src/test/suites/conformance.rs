@@ -98,8 +98,8 @@ impl Choice<'_> {
         Ok(files)
     }
 
-    /// The script and the files of all programs.
-    pub fn job(&self, tally: &mut Tally) -> Result<(Script, Vec<JobFile>)> {
+    /// The script and the files of the wanted programs; `None` if no program is wanted.
+    pub fn job(&self, tally: &mut Tally) -> Result<Option<(Script, Vec<JobFile>)>> {
         let (mut files, in_modes) = self.in_modes(tally)?;
         files.extend(self.cases(tally)?);
         files.push(script::file(self.builder, "conformance/cases.sh")?);
@@ -111,15 +111,17 @@ impl Choice<'_> {
             ("cases", "sh cases.sh", has_files("cases/")),
             ("jobs", "sh jobs.sh", self.wants("jobs")),
         ];
-        let wanted = steps.into_iter().filter(|&(_, _, is_wanted)| is_wanted);
-        Ok((wanted.fold(Script::default(), |script, (name, command, _)| script.step(name, command)), files))
+        let wanted = Vec::from_iter(steps.into_iter().filter(|&(_, _, is_wanted)| is_wanted));
+        let script = wanted.iter().fold(Script::default(), |script, (name, command, _)| script.step(name, command));
+        Ok((!wanted.is_empty()).then_some((script, files)))
     }
 }
 
 /// With the small guest Linux. The module's settings are groups of `module::Tests`.
 pub fn boot_mode(run: &Run, tally: &mut Tally) -> Result<()> {
     let (builder, title) = (&run.builder.with_flavor(Flavor::Small), "boot mode, conformance");
-    let (script, files) = Choice { builder, setting: Setting::BootMode, title, filter: run.filter }.job(tally)?;
+    let choice = Choice { builder, setting: Setting::BootMode, title, filter: run.filter };
+    let Some((script, files)) = choice.job(tally)? else { return Ok(()) };
     let ((kernel, archive), image) = (builder.tacet_archive()?, builder.image()?);
     let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
     let (machine, files) = (run.shortcuts().machine(&Machine::new(3, "1G")), script.with_files(&files));
