@@ -82,8 +82,13 @@ take_large_pieces() {
 	done
 }
 
+# insmod itself needs memory, or Linux kills this script. So two files get alternate pages, and one of them is
+# removed. Pages of a ramfs cannot move, so compaction cannot join the holes.
 is_refused_without_memory() {
 	echo 0 0 0 0 >/proc/sys/vm/lowmem_reserve_ratio
+	mkdir pinned && mount -t ramfs none pinned || return
+	dd if=/dev/zero bs=4k count=4096 | tee pinned/kept >pinned/freed
+	rm pinned/freed
 	take_large_pieces
 	is_refused 'no free 2 MiB in one piece'
 	refused=$?
