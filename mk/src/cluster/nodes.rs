@@ -6,6 +6,7 @@ use crate::machine::devices::Devices;
 use crate::machine::qemu::{self, Machine, System};
 use crate::support::cache::Key;
 use crate::support::child::{Running, interrupted};
+use crate::support::cpu_time;
 use crate::support::progress::Step;
 use anyhow::{Context, Result, bail, ensure};
 use fs_err as fs;
@@ -440,6 +441,7 @@ fn forget(builder: &Builder) -> Result<()> {
 /// Switches all nodes off, waits for their end, and returns their number.
 pub fn stop(builder: &Builder) -> Result<usize> {
     let nodes = nodes(builder)?;
+    nodes.iter().for_each(|node| cpu_time::add_detached(Pid::from_raw(node.pid)));
     nodes.iter().for_each(Node::stop);
     let end = Instant::now() + END;
     while let Some(node) = nodes.iter().find(|node| node.is_up()) {

@@ -1,5 +1,7 @@
 //! Processor time. Steps and suites run side by side, so each thread sums the time of the programs that it has started.
 
+use nix::time::clock_getcpuclockid;
+use nix::unistd::Pid;
 use std::cell::Cell;
 use std::mem::MaybeUninit;
 use std::time::Duration;
@@ -16,6 +18,13 @@ pub fn of_this_thread() -> Duration {
 /// Adds another thread's time to this thread's sum.
 pub fn add(time: Duration) {
     OF_CHILDREN.set(OF_CHILDREN.get() + time);
+}
+
+/// Adds the time of a running process that mk will not wait for, such as a node of a cluster.
+pub fn add_detached(pid: Pid) {
+    if let Ok(time) = clock_getcpuclockid(pid).and_then(|clock| clock.now()) {
+        add(time.into());
+    }
 }
 
 /// Runs `work` on a thread of its own, and adds the time of that thread's programs to this thread's sum.
@@ -81,5 +90,11 @@ mod tests {
         // The limit counts whole ticks, so on a busy host the exact time can be far less.
         assert!(std::thread::spawn(busy).join().unwrap() >= Duration::from_millis(100));
         assert_eq!(of_this_thread(), Duration::ZERO);
+    }
+
+    #[test]
+    fn the_time_of_a_detached_process_counts_while_it_runs() {
+        add_detached(Pid::this());
+        assert!(of_this_thread() > Duration::ZERO);
     }
 }

@@ -1,9 +1,9 @@
 #!/bin/sh
-# Offers folders of this machine to an emulated one, only for reading: share.sh WORK FOLDER...
+# Offers folders of this machine to an emulated one, only for reading: share.sh VIRTIOFSD WORK FOLDER...
 # The script runs in a mount namespace of its own.
 set -e
-work=$1
-shift
+virtiofsd=$1 work=$2
+shift 2
 for folder; do
 	mkdir -p "$work/root$folder"
 	mount --bind -o ro "$folder" "$work/root$folder"
@@ -12,5 +12,5 @@ done
 apt-cache -qq -o Dir::Cache::pkgcache="$work/root/apt.bin" gencaches
 echo 'Dir::Cache::pkgcache "/apt.bin";' >"$work/root/apt.conf"
 echo 'Dir::Etc::main "/apt.conf";' >"$work/root/apt-start.conf"
-exec /usr/lib/qemu/virtiofsd --socket-path="$work/socket" --rlimit-nofile=0 \
+exec "$virtiofsd" --socket-path="$work/socket" --rlimit-nofile=0 \
 	-o source="$work/root",cache=always,sandbox=chroot,log_level=err

@@ -41,6 +41,12 @@ pub fn find(cache: &Cache) -> Option<PathBuf> {
     cache.find(STAGE, &Key::new(WRAPPER).finish()).map(|directory| directory.join("bin"))
 }
 
+/// QEMU's file server: the unpacked one, or else the installed one.
+pub fn virtiofsd(cache: &Cache) -> PathBuf {
+    let root = cache.find(STAGE, &Key::new(WRAPPER).finish()).unwrap_or_else(|| "/".into());
+    root.join("usr/lib/qemu/virtiofsd")
+}
+
 /// If there is an unpacked QEMU, starts mk again with it at the end of PATH. So the programs that mk starts find it, too.
 pub fn add_to_path(cache: &Cache) -> Result<()> {
     let mut path: Vec<_> = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();

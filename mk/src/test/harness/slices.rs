@@ -65,7 +65,7 @@ mod tests {
         (|suite| suite.builds.contains(&Build::GossipTests), 138),
         (|suite| suite.builds.contains(&Build::Qemu), 146),
         (|suite| suite.builds.contains(&Build::SmallLinux), 348),
-        (|suite| suite.builds.contains(&Build::SmallServerLinux), 600),
+        (|suite| suite.builds.contains(&Build::SmallServerLinux), 510),
         (|suite| suite.builds.contains(&Build::DebugLinux), 1790),
     ];
 

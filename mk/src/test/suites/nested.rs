@@ -7,6 +7,7 @@ use crate::machine::job::{self, Job, quoted, with_variables};
 use crate::machine::kernel_log;
 use crate::machine::qemu::{Machine, System, option_path};
 use crate::support::child::Running;
+use crate::support::setup;
 use crate::support::tree::Tree;
 use crate::test::guest;
 use crate::test::tally::Tally;
@@ -35,10 +36,11 @@ fn folders(tree: &Tree) -> Vec<PathBuf> {
 }
 
 /// Starts the file server, whose socket is then in `work`.
-fn share(tree: &Tree, work: &Path) -> Result<Running> {
+fn share(builder: &Builder, work: &Path) -> Result<Running> {
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-c", include_str!("../../../tests/hypervisors/share.sh"), "share.sh"]);
-    let mut server = Running::start(command.arg(work).args(folders(tree)), "virtiofsd")?;
+    command.arg(setup::qemu::virtiofsd(builder.cache())).arg(work).args(folders(builder.tree()));
+    let mut server = Running::start(&mut command, "virtiofsd")?;
     let deadline = Instant::now() + Duration::from_secs(300);
     while !work.join("socket").exists() {
         ensure!(server.pipes().try_wait()?.is_none() && Instant::now() < deadline, "virtiofsd has not started");
@@ -90,7 +92,7 @@ pub fn run(builder: &Builder, lines: &[String], tally: &mut Tally) -> Result<()>
     let (qemu, kernel, image) =
         (builder.newer_qemu()?, &builder.vendor_with_workaround()?, builder.vendor_image_with(&[])?);
     let work = tempfile::tempdir()?;
-    let _server = share(builder.tree(), work.path())?;
+    let _server = share(&builder, work.path())?;
     let options = format!(
         "-cpu {CPU} -object memory-backend-memfd,id=memory,size={MEMORY},share=on -machine memory-backend=memory \
          -device vhost-user-fs-pci,chardev=files,tag=host -chardev"
