@@ -576,7 +576,7 @@ pub const SUITES: &[Suite] = &[
         name: "io-node",
         tier: Tier::Full(Slice::Machines),
         about: "four nodes write by MPI-IO and HDF5 through an I/O node, which restarts during the job",
-        cpu_seconds: Some(360),
+        cpu_seconds: Some(220),
         run: |run, tally| io_node::run(&run.builder, tally),
         ..MODULE
     },
