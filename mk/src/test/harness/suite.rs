@@ -40,10 +40,10 @@ pub enum Slice {
     Guest,
     /// Builds Debian's Linux with KASAN and lockdep
     Checkers,
-    /// Boot mode from the network, as a cluster and as packages; builds a small guest Linux with lockdep
-    Server,
     /// The module as a guest of KVM, which runs inside the emulator
     Hypervisors,
+    /// Boot mode from the network, as a cluster and as packages; builds a small guest Linux with lockdep
+    Server,
 }
 
 /// The least that a suite's machines need of the project's programs. Under `--all` they are always optimised.
