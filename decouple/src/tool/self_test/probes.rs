@@ -7,10 +7,12 @@ use crate::state::Sysfs;
 use std::fs;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use std::thread::{sleep, spawn};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const CALLS: u64 = 50;
 const PAUSE: Duration = Duration::from_millis(20);
+/// The longest wait for a core to learn a futex. It is far below a step's time limit, so a slow machine is not taken for a lost wake.
+const LEARNING: Duration = Duration::from_secs(10);
 
 /// Repeats a call. True if `core` has answered it without Linux.
 pub fn is_local(core: u32, mut call: impl FnMut()) -> Option<bool> {
@@ -45,7 +47,8 @@ pub fn futex(core: u32) -> Option<bool> {
         }
         futex(libc::FUTEX_WAIT, 0)
     });
-    (0..100).find(|_| {
+    let begin = Instant::now();
+    (0..100).take_while(|_| begin.elapsed() < LEARNING).find(|_| {
         sleep(PAUSE);
         is_local(core, || _ = futex(libc::FUTEX_WAKE, 1)) == Some(true)
     })?;
