@@ -56,18 +56,24 @@ static void charge(struct decouple_seat *seat)
 {
 	struct task_struct *task = seat->task;
 	u64 ticks = ticks_of(seat->frame);
-	u64 ns;
+	u64 ns, polled;
 
 	lockdep_assert_held(&decouple_lock);
 	if (!seat->charged || (s64)(ticks - seat->charged_ticks) <= 0)
 		return;
 
 	ns = mk_ticks_to_ns(ticks - seat->charged_ticks);
+	polled = min(ticks - seat->charged_ticks,
+		     READ_ONCE(seat->polled_ticks) - seat->deducted_ticks);
 	seat->charged_ticks = ticks;
+	seat->deducted_ticks += polled;
 	seat->ran_ns += ns;
 
 	task->utime += ns;
 	account_group_user_time(task, ns);
+	/* The scheduler has charged the context's polling, and no time may count twice. */
+	if (polled)
+		ns -= mk_ticks_to_ns(polled);
 	/* /proc scales user and system time to this sum. */
 	task->se.sum_exec_runtime += ns;
 	seat->seen_runtime += ns;
@@ -286,6 +292,8 @@ void decouple_went(struct decouple_seat *seat, bool answered)
 	seat->frame->ran = 0;
 	seat->frame->run_tsc = seat->frame->trap_tsc = mk_rdtsc();
 	seat->charged_ticks = 0;
+	seat->polled_ticks = 0;
+	seat->deducted_ticks = 0;
 	seat->charged = true;
 	WRITE_ONCE(decouple_running, decouple_running + 1);
 	if (!timer_pending(&charge_timer))

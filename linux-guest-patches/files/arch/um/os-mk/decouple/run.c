@@ -335,6 +335,7 @@ static bool spin_for_trap(struct decouple_seat *seat)
 	while (!(trapped = decouple_trapped(seat)) &&
 	       !decouple_interrupt_pending() && mk_rdtsc() - start < ticks)
 		cpu_relax();
+	WRITE_ONCE(seat->polled_ticks, seat->polled_ticks + mk_rdtsc() - start);
 	if (trapped)
 		decouple_take_doorbell(seat);
 	local_irq_restore(flags);

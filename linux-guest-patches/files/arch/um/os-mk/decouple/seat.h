@@ -60,6 +60,8 @@ struct decouple_seat {
 
 	bool charged;		/* time is charged to task, because it is away */
 	u64 charged_ticks;	/* TSC ticks of this run that are charged already */
+	u64 polled_ticks;	/* TSC ticks of this run for which the context has polled */
+	u64 deducted_ticks;	/* the part of those that charge() has left out */
 	u64 cgroup_ns;		/* charged to task, and not yet to its cgroup */
 	bool timer_due;		/* a CPU timer of task or of its process is due */
 	u64 call;		/* system call of the last trap, or DECOUPLE_SYSCALLS */
