@@ -165,6 +165,8 @@ static void test_swap(int fd)
 		use_huge_pages(fd, rounds);
 	for (i = 0; i < 20 && !grows(rounds); i++)
 		;
+	/* After the test before this one, memory counts as short for a second. */
+	sleep(2);
 	before = core_number(1, "faults") + core_number(1, "stops");
 	/* Linux does not get this much, and the write fails. */
 	for (i = 0; i < 3; i++)
