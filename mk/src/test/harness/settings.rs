@@ -14,7 +14,7 @@ pub struct Settings {
     #[arg(long, default_value_t = 500_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub calls: u64,
     /// Faults that each job must survive. The first 11 are one of each kind, and each costs up to 10 s of CPU
-    #[arg(long, default_value_t = 44, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
     pub faults: u64,
     /// Time that each load of `torture` lasts
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=86_400))]
