@@ -6,6 +6,7 @@
 #define __DECOUPLE_OLDER_H
 
 #include <linux/mm.h>
+#include <linux/version.h>
 
 #ifdef LACKS_VM_FLAGS_SET
 static inline void vm_flags_set(struct vm_area_struct *vma, vm_flags_t flags)
@@ -39,6 +40,9 @@ static inline void vm_flags_set(struct vm_area_struct *vma, vm_flags_t flags)
 #ifdef LACKS_X86_TASK_FPU
 #define x86_task_fpu(task)	(&(task)->thread.fpu)
 #endif
+
+/* sched_setaffinity() stores its mask in user_cpus_ptr. No header shows that change. */
+#define KEEPS_ASKED_MASKS	(LINUX_VERSION_CODE >= KERNEL_VERSION(6, 2, 0))
 
 /* Before Linux 6.1 the freezer of version 1 of cgroups set a flag instead of a state. */
 #ifdef TASK_FROZEN

@@ -6,6 +6,7 @@
  * is bound to, and gets its own mask again when its CPUs return.
  */
 #include <linux/hashtable.h>
+#include <linux/sched/isolation.h>
 #include <linux/sched/signal.h>
 #include <linux/slab.h>
 #include "core/core.h"
@@ -308,10 +309,62 @@ static void choose_refuge(struct change *c)
 		narrow_target(c, cpumask_of_node(decouple_places[first].node));
 }
 
-/* Gives @task the mask that comes closest to its binding. Returns whether it has set a new mask. */
-static bool set_mask(struct change *c, struct task_struct *task)
+/*
+ * Since 6.2 Linux keeps the mask that a thread has asked for, and intersects each later mask with
+ * it. Replaces that mask of @task, if it has one. Returns whether it has changed.
+ */
+static bool replace_asked_mask(struct task_struct *task, const struct cpumask *cpus)
 {
 	unsigned long flags;
+	bool differs;
+
+	raw_spin_lock_irqsave(&task->pi_lock, flags);
+	differs = task->user_cpus_ptr && !cpumask_equal(task->user_cpus_ptr, cpus);
+	if (differs)
+		cpumask_copy(task->user_cpus_ptr, cpus);
+	raw_spin_unlock_irqrestore(&task->pi_lock, flags);
+	return differs;
+}
+
+/* Returns false if Linux keeps no such mask of @task. */
+static bool read_asked_mask(struct task_struct *task, struct cpumask *cpus)
+{
+	unsigned long flags;
+	bool has_asked;
+
+	raw_spin_lock_irqsave(&task->pi_lock, flags);
+	has_asked = task->user_cpus_ptr;
+	if (has_asked)
+		cpumask_copy(cpus, task->user_cpus_ptr);
+	raw_spin_unlock_irqrestore(&task->pi_lock, flags);
+	return has_asked;
+}
+
+/* Linux does not keep a mask that it has refused, so give @task the memory for one. */
+static int add_asked_mask(struct task_struct *task)
+{
+	struct cpumask *cpus;
+	unsigned long flags;
+
+	if (!KEEPS_ASKED_MASKS)
+		return 0;
+	/* The size of alloc_user_cpus_ptr(): Linux may free the mask by kfree_rcu(). */
+	cpus = kmalloc(max_t(size_t, cpumask_size(), sizeof(struct rcu_head)), GFP_KERNEL);
+	if (!cpus)
+		return -ENOMEM;
+	cpumask_copy(cpus, cpu_possible_mask);
+	raw_spin_lock_irqsave(&task->pi_lock, flags);
+	if (!task->user_cpus_ptr)
+		swap(task->user_cpus_ptr, cpus);
+	raw_spin_unlock_irqrestore(&task->pi_lock, flags);
+	kfree(cpus);
+	return 0;
+}
+
+/* Gives @task the mask that comes closest to its binding. Returns whether anything has changed. */
+static bool set_mask(struct change *c, struct task_struct *task)
+{
+	bool has_changed;
 
 	lockdep_assert_held(&applying);
 	load_wanted(c, task);
@@ -322,14 +375,10 @@ static bool set_mask(struct change *c, struct task_struct *task)
 		choose_refuge(c);
 		cpumask_copy(&c->wanted, &c->target);
 	}
-	/* Since 6.2 Linux intersects each later mask with the one that the user has set. */
-	raw_spin_lock_irqsave(&task->pi_lock, flags);
-	if (task->user_cpus_ptr)
-		cpumask_copy(task->user_cpus_ptr, &c->wanted);
-	raw_spin_unlock_irqrestore(&task->pi_lock, flags);
+	has_changed = replace_asked_mask(task, &c->wanted);
 	/* The admission of a deadline task rests on its mask. */
 	if (task->policy == SCHED_DEADLINE || cpumask_equal(&task->cpus_mask, &c->target))
-		return false;
+		return has_changed;
 	return !set_cpus_allowed_ptr(task, &c->target);
 }
 
@@ -355,17 +404,33 @@ static bool has_service_core(const struct cpumask *cpus)
 	return false;
 }
 
+/*
+ * True if only its cpuset can have narrowed the mask of @task, which has asked for none. Linux
+ * itself narrows masks under isolcpus=, of io_uring's workers, and of its helpers in the root cpuset.
+ * The mask cannot tell: a cpuset that has just grown may not have reached it yet.
+ */
+static bool mirrors_cpuset(struct change *c, struct task_struct *task)
+{
+	return KEEPS_ASKED_MASKS && !housekeeping_enabled(HK_TYPE_DOMAIN) &&
+	       !(task->flags & PF_USER_WORKER) && c->cpuset_owner->parent;
+}
+
 /* Completes a new binding. Returns false if the cpuset of @task cannot do without `leaving`. */
 static bool classify(struct change *c, struct task_struct *task)
 {
+	bool has_asked = read_asked_mask(task, &c->wanted);
 	struct binding *binding;
 
 	cpumask_and(&c->target, &c->cpuset, &c->present);
 	spin_lock_irq(&table_lock);
 	binding = find(task);
-	if (binding && binding->is_new) {
+	if (binding && binding->is_new && has_asked) {
+		add(task, &c->wanted);
+		binding->follows_cpuset = cpumask_subset(&c->present, &c->wanted);
+	} else if (binding && binding->is_new) {
 		binding->is_new = false;
-		binding->follows_cpuset = cpumask_subset(&c->target, to_cpumask(binding->cpus));
+		binding->follows_cpuset = mirrors_cpuset(c, task) ||
+					  cpumask_subset(&c->target, to_cpumask(binding->cpus));
 	}
 	spin_unlock_irq(&table_lock);
 	load_wanted(c, task);
@@ -449,7 +514,7 @@ void decouple_restore_affinities(bool for_good)
  * @cpus: the mask of the call; this function changes it
  * @refused: Linux has found no online CPU in the mask
  *
- * Return: 0, or -EINVAL: the cpuset of @task has no absent CPU of the mask, either.
+ * Return: 0, -ENOMEM, or -EINVAL: the cpuset of @task has no absent CPU of the mask, either.
  */
 int decouple_bind(struct task_struct *task, struct cpumask *cpus, bool refused)
 {
@@ -465,7 +530,7 @@ int decouple_bind(struct task_struct *task, struct cpumask *cpus, bool refused)
 		decouple_allowed_cores(task, &c->target);
 		cpumask_or(&c->wanted, &decouple_absent, cpu_online_mask);
 		cpumask_and(&c->target, &c->target, &c->wanted);
-		err = cpumask_intersects(cpus, &c->target) ? 0 : -EINVAL;
+		err = cpumask_intersects(cpus, &c->target) ? add_asked_mask(task) : -EINVAL;
 	}
 	if (!err) {
 		spin_lock_irq(&table_lock);

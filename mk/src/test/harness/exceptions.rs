@@ -25,6 +25,7 @@ pub const EXCEPTIONS: &[Exception] = &[
     ("inherited-affinity", SIBLINGS, "without the preload library sched_getcpu names the compute core, as rseq does"),
     ("masks-during-moves", NO_HOTPLUG, "Linux never runs on a compute core, so no CPU goes offline for a job"),
     ("cpuset-during-return", NO_HOTPLUG, "no core goes back to Linux after a job"),
+    ("asked-masks", NO_HOTPLUG, "no core goes back to Linux after a job"),
     ("others-cpuset", NO_HOTPLUG, "Linux never runs on a compute core, so no job can be driven from one"),
     ("cpu-limits", BOOT_MODE, "only cells limit decoupled threads, and other cgroups do not"),
     ("later-limits", BOOT_MODE, "only cells limit decoupled threads, and other cgroups do not"),
