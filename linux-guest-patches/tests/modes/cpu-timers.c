@@ -2,7 +2,7 @@
 /*
  * Timers of processor time for a thread that makes no system call: SIGPROF, ITIMER_VIRTUAL,
  * timer_create() on the clocks of thread and process, and RLIMIT_CPU. Each timer must end a
- * loop that would run for ever without it.
+ * loop that would run for ever without it. With frequent calls their clock must not run fast.
  */
 #include "modes.h"
 #include <pthread.h>
@@ -157,6 +157,27 @@ static void limit(void)
 	       "hard limit: status %#x", status);
 }
 
+/* The process's clock of ITIMER_PROF and RLIMIT_CPU, in the encoding of Linux's posix-timers.h. */
+#define PROFILING_CLOCK	((clockid_t)-8)
+
+/* Linux's CPU polls for the next call of such a thread, and that time must not count again. */
+static void frequent_calls(void)
+{
+	double begin = seconds_of(CLOCK_MONOTONIC), before = seconds_of(PROFILING_CLOCK), now, used;
+
+	do {
+		double next = seconds_of(CLOCK_MONOTONIC) + 35e-6;
+
+		do
+			now = seconds_of(CLOCK_MONOTONIC);
+		while (now < next);
+		getpriority(PRIO_PROCESS, 0);
+	} while (now - begin < 2);
+	used = seconds_of(PROFILING_CLOCK) - before;
+	now = seconds_of(CLOCK_MONOTONIC);
+	EXPECT(used < 1.3 * (now - begin), "%.2f s of processor time in %.2f s", used, now - begin);
+}
+
 int main(void)
 {
 	signal(SIGPROF, count);
@@ -166,6 +187,7 @@ int main(void)
 	clock_timer(CLOCK_THREAD_CPUTIME_ID, "CLOCK_THREAD_CPUTIME_ID");
 	clock_timer(CLOCK_PROCESS_CPUTIME_ID, "CLOCK_PROCESS_CPUTIME_ID");
 	other_thread();
+	frequent_calls();
 	limit();
 	return wrong;
 }

@@ -59,7 +59,9 @@ static void charge(struct decouple_seat *seat)
 	u64 ns, polled;
 
 	lockdep_assert_held(&decouple_lock);
-	if (!seat->charged || (s64)(ticks - seat->charged_ticks) <= 0)
+	/* While the context polls, the scheduler keeps its clock going. See decouple_polled(). */
+	if (!seat->charged || smp_load_acquire(&seat->polls) ||
+	    (s64)(ticks - seat->charged_ticks) <= 0)
 		return;
 
 	ns = mk_ticks_to_ns(ticks - seat->charged_ticks);
@@ -69,16 +71,44 @@ static void charge(struct decouple_seat *seat)
 	seat->deducted_ticks += polled;
 	seat->ran_ns += ns;
 
-	task->utime += ns;
-	account_group_user_time(task, ns);
-	/* The scheduler has charged the context's polling, and no time may count twice. */
+	/* Linux has charged the context's polling, and no time may count twice. */
 	if (polled)
 		ns -= mk_ticks_to_ns(polled);
+	task->utime += ns;
+	account_group_user_time(task, ns);
 	/* /proc scales user and system time to this sum. */
 	task->se.sum_exec_runtime += ns;
 	seat->seen_runtime += ns;
 	account_group_exec_runtime(task, ns);
 	seat->cgroup_ns += ns;
+}
+
+/* The context of @seat has polled for @ticks, and has set `polls` before. */
+void decouple_polled(struct decouple_seat *seat, u64 ticks)
+{
+	WRITE_ONCE(seat->polled_ticks, seat->polled_ticks + ticks);
+	/* If charge() sees the end of the polling, it also sees its length. */
+	smp_store_release(&seat->polls, false);
+}
+
+/*
+ * A tick has met the polling of current, and has raised its system time from @since_ns on.
+ * The thread computed meanwhile, so that time becomes user time.
+ */
+void decouple_convert_tick(u64 since_ns)
+{
+	unsigned long flags;
+	u64 ns;
+
+	spin_lock_irqsave(&decouple_lock, flags);
+	ns = current->stime - since_ns;
+	current->stime = since_ns;
+	current->utime += ns;
+	account_group_system_time(current, -ns);
+	account_group_user_time(current, ns);
+	cgroup_account_cputime_field(current, CPUTIME_SYSTEM, -ns);
+	cgroup_account_cputime_field(current, CPUTIME_USER, ns);
+	spin_unlock_irqrestore(&decouple_lock, flags);
 }
 
 /**

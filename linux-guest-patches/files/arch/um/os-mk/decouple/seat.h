@@ -60,6 +60,7 @@ struct decouple_seat {
 
 	bool charged;		/* time is charged to task, because it is away */
 	u64 charged_ticks;	/* TSC ticks of this run that are charged already */
+	bool polls;		/* the context polls for the thread's trap */
 	u64 polled_ticks;	/* TSC ticks of this run for which the context has polled */
 	u64 deducted_ticks;	/* the part of those that charge() has left out */
 	u64 cgroup_ns;		/* charged to task, and not yet to its cgroup */
@@ -182,6 +183,8 @@ void decouple_tell_cpu(struct task_struct *t);
 /* account.c */
 void decouple_went(struct decouple_seat *seat, bool answered);
 void decouple_came(struct decouple_seat *seat);
+void decouple_polled(struct decouple_seat *seat, u64 ticks);
+void decouple_convert_tick(u64 since_ns);
 void decouple_charge_cgroup(struct decouple_seat *seat);
 ssize_t decouple_show_interruptions(struct decouple_seat *first, char *buf);
 
