@@ -53,11 +53,8 @@ pub const ALL: [Fault; 11] = [
 ];
 
 impl Cluster {
-    pub fn inject(&mut self, fault: Fault, random: &mut Random, relaunch: impl Fn(&mut Self)) {
-        let busy = self.busy();
-        if busy.is_empty() {
-            return;
-        }
+    /// `busy` has the nodes with ranks, at least one.
+    pub fn inject(&mut self, fault: Fault, busy: &[usize], random: &mut Random, relaunch: impl Fn(&mut Self)) {
         let chosen = busy[random.below(busy.len())];
         let kill_a_rank = |cluster: &Self| {
             end_all(&cluster.ranks_on(chosen));

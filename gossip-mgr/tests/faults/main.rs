@@ -54,25 +54,31 @@ const LEVELS: &str = "
 /// It runs full now and then.
 const ROOM: &str = "6m";
 
-/// The heat equation for so many steps.
+/// The number of checkpoints that a run needs for `faults` faults. `endure` waits for about four after each fault. The rest
+/// of a run tests nothing, so the margin is small; a run that ends too early is followed by another one.
+fn checkpoints_for(faults: usize) -> usize {
+    10 + 6 * faults.min(FAULTS_OF_A_RUN)
+}
+
+/// The heat equation for so many steps. Its pause makes a checkpoint due after two steps.
 fn heat(steps: usize) -> impl FnOnce(&Path) -> Program {
     move |to| Program {
         name: "heat",
         path: build("heat", to, &[]),
         arguments: vec![steps.to_string(), "64".into()],
-        pause: 10_000,
+        pause: 75_000,
         levels: LEVELS,
         room: ROOM,
     }
 }
 
-/// Debian's LAMMPS for so many times four steps.
+/// Debian's LAMMPS for so many times four steps. Its pause makes a checkpoint due each time.
 fn lammps(legs: usize) -> impl FnOnce(&Path) -> Program {
     move |to| Program {
         name: "lammps",
         path: build("lammps", to, &["-l:liblammps.so.0"]),
         arguments: vec![legs.to_string(), "4".into()],
-        pause: 40_000,
+        pause: 150_000,
         levels: LEVELS,
         room: ROOM,
     }
@@ -111,13 +117,16 @@ fn endure(build: impl FnOnce(&Path) -> Program, faults: usize) {
         cluster.go_on(None, 3);
         let mut worst = Fault::Rank;
         for _ in 0..FAULTS_OF_A_RUN {
-            if done >= faults || !cluster.is_running() {
+            let busy = wait_for("ranks run, or the job has ended", || {
+                Some(cluster.busy()).filter(|busy| !busy.is_empty() || !cluster.is_running())
+            });
+            if done >= faults || busy.is_empty() {
                 break;
             }
             // Each kind comes before any comes again.
             let fault = if done < ALL.len() { ALL[done] } else { ALL[random.below(ALL.len())] };
             let before = cluster.newest();
-            cluster.inject(fault, &mut random, relaunch);
+            cluster.inject(fault, &busy, &mut random, relaunch);
             cluster.go_on(before, 1 + random.below(6) as u32);
             done += 1;
             *counts.entry(fault).or_default() += 1;
@@ -142,16 +151,16 @@ fn endure(build: impl FnOnce(&Path) -> Program, faults: usize) {
 
 fn a_heat_equation_ends_with_the_undisturbed_result_whatever_fails() {
     let faults = setting(FAULTS, 10);
-    endure(heat(200 + 120 * faults.min(FAULTS_OF_A_RUN)), faults);
+    endure(heat(2 * checkpoints_for(faults)), faults);
 }
 
 fn lammps_ends_with_the_undisturbed_result_whatever_fails() {
     let faults = setting(FAULTS, 3);
-    endure(lammps(60 + 20 * faults.min(FAULTS_OF_A_RUN)), faults);
+    endure(lammps(checkpoints_for(faults)), faults);
 }
 
 fn a_node_that_fails_is_left_before_it_does() {
-    let mut cluster = Cluster::new(heat(1500));
+    let mut cluster = Cluster::new(heat(200));
     let output = cluster.at("output");
     cluster.launch(true, &output);
     cluster.go_on(None, 3);
