@@ -701,7 +701,7 @@ pub const SUITES: &[Suite] = &[
         name: "hypervisors",
         tier: Tier::Full(Slice::Hypervisors),
         about: "the module as a guest of KVM, which runs inside the emulator unless `--accel kvm` is given. NAME is kvm, \
-                hyper-v, plain, or another suite to run there",
+                hyper-v, plain, all, or another suite to run there",
         cpu_seconds: Some(157),
         short: &["hyper-v"],
         run: hypervisors::run,

@@ -35,6 +35,8 @@ layout() {
 }
 
 guest=$1
+# mk may have booted with maxcpus=1.
+for cpu in /sys/devices/system/cpu/cpu[1-5]; do echo 1 >"$cpu/online"; done
 check 'Linux uses the features of this machine' is_as_named "$guest"
 layout siblings "${siblings[@]}"
 layout 'whole cores'
