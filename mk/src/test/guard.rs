@@ -8,6 +8,11 @@ use crate::machine::qemu::{CPU, Iommu};
 use anyhow::Result;
 use std::process::Command;
 
+/// Whether a filter chooses among the machines. The suite `guard threads` then has nothing to run.
+pub fn names_a_machine(filter: &str) -> bool {
+    filter.split(' ').any(|word| ["SVM", "IOMMU", "VMX", "Bochs"].contains(&word))
+}
+
 /// Runs the machines whose title contains `filter`.
 pub fn run(builder: &Builder, series: Series, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let (builder, folder) = (builder.with_series(series), tempfile::tempdir()?);

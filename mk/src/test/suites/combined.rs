@@ -37,6 +37,9 @@ pub fn siblings(run: &Run, tally: &mut Tally) -> Result<()> {
 }
 
 pub fn guarded(run: &Run, tally: &mut Tally) -> Result<()> {
+    if run.filter.is_some_and(guard::names_a_machine) {
+        return Ok(());
+    }
     threads_or_usual_groups(run, &module(run).guarded(), tally)
 }
 
