@@ -80,6 +80,15 @@ pub enum Extent {
     BootMode,
 }
 
+/// How Debian packages are compressed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Compression {
+    /// dpkg's default, xz.
+    Usual,
+    /// For tests: xz needs minutes for the kernels of the package tacet, and the emulator must unpack them.
+    Quick,
+}
+
 impl Arguments {
     /// Whether debhelper makes the packages.
     pub fn is_for_debian(&self) -> bool {
@@ -111,12 +120,22 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<()> {
 }
 
 /// Builds all Debian packages into a folder.
-pub fn build(builder: &Builder, output: &Path) -> Result<()> {
-    build_as(builder, Format::Deb, Extent::BootMode, output).map(drop)
+pub fn build(builder: &Builder, compression: Compression, output: &Path) -> Result<()> {
+    pack(builder, Format::Deb, Extent::BootMode, compression, output).map(drop)
 }
 
 /// Builds packages into a folder, which is created if it is not there. Returns their paths.
 pub fn build_as(builder: &Builder, format: Format, extent: Extent, output: &Path) -> Result<Vec<PathBuf>> {
+    pack(builder, format, extent, Compression::Usual, output)
+}
+
+fn pack(
+    builder: &Builder,
+    format: Format,
+    extent: Extent,
+    compression: Compression,
+    output: &Path,
+) -> Result<Vec<PathBuf>> {
     GCC.require()?;
     BINUTILS.require()?;
     if format == Format::Rpm {
@@ -153,6 +172,9 @@ pub fn build_as(builder: &Builder, format: Format, extent: Extent, output: &Path
             if extent < Extent::BootMode {
                 let more = if has_manager { "" } else { ",pkg.tacet.no-manager" };
                 command.arg(format!("--build-profiles=pkg.tacet.no-boot-mode{more}"));
+            }
+            if compression == Compression::Quick {
+                command.env("DPKG_DEB_COMPRESSOR_TYPE", "gzip").env("DPKG_DEB_COMPRESSOR_LEVEL", "1");
             }
             step.run(&mut command, "dpkg-buildpackage")?;
             written(".deb")?
@@ -287,17 +309,17 @@ fn changelog(root: &Path, version: &str) -> Result<String> {
     ))
 }
 
-/// Builds mk once more, with its sources in it.
+/// Builds mk once more as ./mk/mk does, but with its sources in it.
 fn itself(step: &mut Step, builder: &Builder) -> Result<PathBuf> {
     let root = builder.tree().root();
     let target = builder.cache().work_for(root, "package")?;
     let mut command = Command::new("cargo");
     command
-        .args(["build", "--release", "-p", "mk", "--bin", "mk", "--target-dir"])
+        .args(["build", "--profile", "mk", "--no-default-features", "-p", "mk", "--bin", "mk", "--target-dir"])
         .arg(&target)
         .env("TACET_CARRY", "1");
     step.run(command.current_dir(root), "the build of mk")?;
-    Ok(target.join("release/mk"))
+    Ok(target.join("mk/mk"))
 }
 
 #[cfg(test)]

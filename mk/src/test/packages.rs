@@ -39,7 +39,7 @@ pub fn run(builder: &Builder, shortcuts: Shortcuts, filter: Option<&str>, tally:
         return Ok(());
     }
     let folder = tempfile::tempdir()?;
-    package::build(builder, folder.path())?;
+    package::build(builder, shortcuts.compression(), folder.path())?;
     if wanted(LINTIAN) {
         tally.record(LINTIAN, lintian(builder, folder.path()));
     }
@@ -49,6 +49,10 @@ pub fn run(builder: &Builder, shortcuts: Shortcuts, filter: Option<&str>, tally:
     let mut files = files_of(folder.path())?;
     files.extend([script::file(builder, WITHOUT_TACET)?, script::file(builder, "package/secure-boot.sh")?]);
     files.push(("password".into(), format!("{}\n", key_manager::PASSWORD).into()));
+    if shortcuts == Shortcuts::On {
+        // The emulator needs twelve minutes for the module's compilation, which `make dkms` tests.
+        files.push(("decouple.ko".into(), fs::read(builder.module()?)?));
+    }
 
     let (disk, variables) = (folder.path().join("disk"), qemu::secure_variables(folder.path())?);
     disk::copy(&image(builder)?, &disk)?;

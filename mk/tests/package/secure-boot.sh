@@ -64,6 +64,8 @@ leave_nothing() {
 
 if [ "$1" = install ]; then
 	sh without-tacet.sh
+	# If mk has compiled the module, DKMS only signs and installs it.
+	[ ! -e decouple.ko ] || echo "MAKE[0]='cp $PWD/decouple.ko .'" >/etc/dkms/decouple.conf
 	files >/root/before
 	check 'Secure Boot is on' is_secure
 	check 'all packages are installed' dpkg -i ./*.deb
@@ -74,7 +76,7 @@ if [ "$1" = install ]; then
 	check 'tacet on is refused, and names a command that asks for the enrolment' asks_for_enrolment
 else
 	check 'tacet report sees the driver, its key and no obstacle' sees_no_obstacle
-	check 'tacet on loads the module that DKMS built for this kernel' switches_on
+	check 'tacet on loads the module that DKMS signed for this kernel' switches_on
 	check 'two ranks run decoupled' ranks_run
 	check 'the library has its header, its SONAME and the number of the release' has_library
 	check 'a thread computes under the guard while Linux calls the firmware' computes_beside_firmware

@@ -53,7 +53,7 @@ pub struct Settings {
     /// With module: all of it under auditd, with kernel.ftrace_enabled=0, and with low limits of memory, locked memory and files
     #[arg(long)]
     pub site_settings: bool,
-    /// With module, site, basic, cluster and package: random addresses and ERMS in all boots. QEMU is much slower then
+    /// With module, site, basic, cluster and package: random addresses and ERMS in all boots; with package also xz and DKMS's compilation. The tests are much slower then
     #[arg(long)]
     pub no_shortcuts: bool,
     /// Fail each skipped test that mk/tests/allowed-skips does not list with its reason. CI does that

@@ -1,6 +1,7 @@
 //! Settings that spare the emulator most of its work in tests that start many programs.
 
 use crate::machine::qemu::Machine;
+use crate::package::Compression;
 
 /// For the command line of a machine that reboots or calls kexec, also without shortcuts. QEMU 7.2 keeps a translation
 /// of the C library for each random address. The next kernel stalls for up to minutes when it clears those pages.
@@ -30,5 +31,9 @@ impl Shortcuts {
             machine.extra.extend(["-global", "max-x86_64-cpu.erms=off"].map(String::from));
         }
         machine
+    }
+
+    pub fn compression(self) -> Compression {
+        if self == Self::On { Compression::Quick } else { Compression::Usual }
     }
 }

@@ -60,7 +60,7 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     Ok(())
 }
 
-/// DKMS compiles the module in the machine. The suite `package` does that, too, but restarts before it loads the module.
+/// DKMS compiles the module in the machine. The suite `package` leaves that to the host.
 fn with_dkms(builder: &Builder, mut files: Vec<JobFile>) -> Result<()> {
     let command = "sh without-tacet.sh; dpkg -i decouple*.deb fwq*.deb && tacet on && runs_on_core 1 && tacet off";
     let script = Script::default().step("dkms", &script::one_test("the module loads", command));
