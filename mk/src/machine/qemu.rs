@@ -46,13 +46,16 @@ pub enum Accelerator {
     /// that share a host's cores then get no more timer ticks per instruction than a machine alone
     #[value(skip)]
     TcgOwnTime,
+    /// By translation, with the cores in turn. No core then translates code that another one patches
+    #[value(skip)]
+    TcgInTurn,
 }
 
 impl Accelerator {
     /// Its name on QEMU's command line.
     pub fn name(self) -> &'static str {
         match self {
-            Self::Tcg | Self::TcgRepeatable | Self::TcgOwnTime => "tcg",
+            Self::Tcg | Self::TcgRepeatable | Self::TcgOwnTime | Self::TcgInTurn => "tcg",
             Self::Kvm => "kvm",
         }
     }
@@ -101,7 +104,7 @@ impl Machine {
             // more, a core that runs Linux has all code thrown away several times a second.
             Accelerator::Tcg if self.cores > 256 => ("tcg,thread=multi,tb-size=2048", CPU),
             Accelerator::Tcg => ("tcg,thread=multi", CPU),
-            Accelerator::TcgRepeatable | Accelerator::TcgOwnTime => ("tcg,thread=single", CPU),
+            Accelerator::TcgRepeatable | Accelerator::TcgOwnTime | Accelerator::TcgInTurn => ("tcg,thread=single", CPU),
             Accelerator::Kvm => ("kvm", kvm::cpu()),
         };
         match self.accelerator {
@@ -109,7 +112,7 @@ impl Machine {
             // With `sleep=on`, the default, idle time passes in real time, so a wait for the
             // network takes the host's time.
             Accelerator::TcgOwnTime => command.args(["-icount", "shift=0"]),
-            Accelerator::Tcg | Accelerator::Kvm => command,
+            Accelerator::Tcg | Accelerator::TcgInTurn | Accelerator::Kvm => command,
         };
         command
             .args(["-M", "q35", "-cpu", cpu, "-accel", accelerator])

@@ -7,7 +7,7 @@ use super::key_manager;
 use super::tally::Tally;
 use crate::build::Builder;
 use crate::machine::job::{self, Job, JobFile};
-use crate::machine::qemu::{self, Machine, System};
+use crate::machine::qemu::{self, Accelerator, Machine, System};
 use crate::package::{self, Extent, Format};
 use crate::support::cache::sorted_names;
 use crate::support::disk;
@@ -64,12 +64,13 @@ pub fn run(builder: &Builder, shortcuts: Shortcuts, filter: Option<&str>, tally:
         keep_image: true,
         files: &[],
         // On a busy host Linux would give up the TSC, and patch its code for that, which QEMU does not always survive.
-        // Secure Boot keeps stale.ko out.
         words: &shortcuts.words("tsc=reliable"),
         meter: None,
         timeout: TIMEOUT,
     };
-    let boot = |part: &str, tally: &mut Tally| -> Result<()> {
+    // Secure Boot keeps stale.ko out, and without it most boots that load the module meet QEMU's stale code.
+    let in_turn = Machine { accelerator: Accelerator::TcgInTurn, ..job.machine.clone() };
+    let boot = |part: &str, machine: &Machine, tally: &mut Tally| -> Result<()> {
         let script = Script::default().step(part, &format!("bash secure-boot.sh {part} {}", env!("CARGO_PKG_VERSION")));
         let files = script.with_files(&files);
         // A boot that QEMU's bug has ended must leave nothing for its repetition to find.
@@ -77,13 +78,15 @@ pub fn run(builder: &Builder, shortcuts: Shortcuts, filter: Option<&str>, tally:
         states.iter().try_for_each(|(file, before)| fs::rename(file, before))?;
         let outcome = job::despite_stale_code(TITLE, || {
             states.iter().try_for_each(|(file, before)| disk::copy(before, file))?;
-            job::run(&Job { files: &files, ..job }, job::show_progress(TITLE))
+            job::run(&Job { machine, files: &files, ..job }, job::show_progress(TITLE))
         })?;
         outcome.expect_success(TITLE)?;
         script.read(&outcome, TITLE, &wanted, tally);
         Ok(())
     };
-    let booted = boot("install", tally).and_then(|()| key_manager::confirm(&job)).and_then(|()| boot("use", tally));
+    let booted = boot("install", job.machine, tally)
+        .and_then(|()| key_manager::confirm(&job))
+        .and_then(|()| boot("use", &in_turn, tally));
     if let Err(error) = booted {
         tally.fail("package: Debian boots with them and powers off", &format!("{error:#}"));
     }
