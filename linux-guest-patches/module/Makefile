@@ -81,6 +81,9 @@ endif
 ifeq ($(shell grep -w x86_task_fpu $(srctree)/arch/x86/include/asm/processor.h),)
 ccflags-y += -DLACKS_X86_TASK_FPU
 endif
+ifeq ($(shell grep -w rstat_base_cpu $(srctree)/include/linux/cgroup-defs.h),)
+ccflags-y += -DLACKS_RSTAT_BASE_CPU
+endif
 ifneq ($(wildcard $(srctree)/arch/x86/include/asm/cpuid/api.h),)
 ccflags-y += -DHAS_CPUID_API
 endif

@@ -33,6 +33,10 @@ static inline void vm_flags_set(struct vm_area_struct *vma, vm_flags_t flags)
 #define irq_get_nr_irqs()	nr_irqs
 #endif
 
+#ifdef LACKS_RSTAT_BASE_CPU
+#define rstat_base_cpu	rstat_cpu
+#endif
+
 #ifndef PF_USER_WORKER
 #define PF_USER_WORKER	PF_IO_WORKER
 #endif

@@ -17,7 +17,8 @@ struct binding {
 	struct task_struct *task;	/* decouple_forget_binding() is called at its exit */
 	unsigned int pass;		/* the last pass that has applied the binding */
 	bool is_new;			/* `cpus` may merely be the thread's cpuset */
-	bool follows_cpuset;		/* the thread has asked for no mask of its own */
+	bool follows_cpuset;		/* the thread has all CPUs of its cpuset */
+	bool has_asked;			/* `cpus` is the mask that Linux keeps for the thread */
 	bool has_read_less;		/* it has read its mask without the absent CPUs */
 	unsigned long cpus[];
 };
@@ -76,6 +77,7 @@ static struct binding *add(struct task_struct *task, const struct cpumask *cpus)
 		cpumask_copy(to_cpumask(binding->cpus), cpus);
 		binding->is_new = false;
 		binding->follows_cpuset = false;
+		binding->has_asked = false;
 	}
 	return binding;
 }
@@ -107,6 +109,7 @@ void decouple_inherit_binding(struct task_struct *parent, struct task_struct *ch
 	if (new) {
 		new->is_new = old->is_new;
 		new->follows_cpuset = old->follows_cpuset;
+		new->has_asked = old->has_asked;
 		new->has_read_less = old->has_read_less;
 	}
 	spin_unlock_irqrestore(&table_lock, flags);
@@ -282,6 +285,18 @@ static void load_wanted(struct change *c, struct task_struct *task)
 		cpumask_copy(&c->wanted, &c->cpuset);
 }
 
+/* Leaves in `wanted` the mask that Linux is to keep for @task, whatever its cpuset. */
+static void load_asked(struct change *c, struct task_struct *task)
+{
+	struct binding *binding;
+
+	spin_lock_irq(&table_lock);
+	binding = find(task);
+	cpumask_and(&c->wanted, cpu_present_mask,
+		    binding && binding->has_asked ? to_cpumask(binding->cpus) : cpus_of(task));
+	spin_unlock_irq(&table_lock);
+}
+
 static void narrow_target(struct change *c, const struct cpumask *better)
 {
 	if (cpumask_intersects(&c->target, better))
@@ -326,14 +341,14 @@ static bool replace_asked_mask(struct task_struct *task, const struct cpumask *c
 	return differs;
 }
 
-/* Returns false if Linux keeps no such mask of @task. */
+/* Returns false if Linux keeps no such mask of @task. A worker of io_uring only has its creator's. */
 static bool read_asked_mask(struct task_struct *task, struct cpumask *cpus)
 {
 	unsigned long flags;
 	bool has_asked;
 
 	raw_spin_lock_irqsave(&task->pi_lock, flags);
-	has_asked = task->user_cpus_ptr;
+	has_asked = task->user_cpus_ptr && !(task->flags & PF_USER_WORKER);
 	if (has_asked)
 		cpumask_copy(cpus, task->user_cpus_ptr);
 	raw_spin_unlock_irqrestore(&task->pi_lock, flags);
@@ -370,7 +385,7 @@ static bool set_mask(struct change *c, struct task_struct *task)
 	load_wanted(c, task);
 	if (cpumask_intersects(&c->wanted, &c->present)) {
 		cpumask_copy(&c->target, &c->wanted);
-		decouple_affinity_of(task, &c->wanted);
+		load_asked(c, task);
 	} else {
 		choose_refuge(c);
 		cpumask_copy(&c->wanted, &c->target);
@@ -424,13 +439,13 @@ static bool classify(struct change *c, struct task_struct *task)
 	cpumask_and(&c->target, &c->cpuset, &c->present);
 	spin_lock_irq(&table_lock);
 	binding = find(task);
-	if (binding && binding->is_new && has_asked) {
-		add(task, &c->wanted);
-		binding->follows_cpuset = cpumask_subset(&c->present, &c->wanted);
-	} else if (binding && binding->is_new) {
+	if (binding && binding->is_new) {
 		binding->is_new = false;
-		binding->follows_cpuset = mirrors_cpuset(c, task) ||
-					  cpumask_subset(&c->target, to_cpumask(binding->cpus));
+		binding->follows_cpuset = cpumask_subset(&c->target, to_cpumask(binding->cpus)) ||
+					  (!has_asked && mirrors_cpuset(c, task));
+		binding->has_asked = has_asked;
+		if (has_asked)
+			cpumask_copy(to_cpumask(binding->cpus), &c->wanted);
 	}
 	spin_unlock_irq(&table_lock);
 	load_wanted(c, task);

@@ -122,12 +122,29 @@ void decouple_charge(struct decouple_thread *t)
 }
 
 /*
+ * Turns up to @ns of the system time of current's cgroup into user time. The thread may have
+ * changed its group since the tick, and Linux divides by zero if a group's time wraps around.
+ */
+static void convert_in_cgroup(u64 ns)
+{
+	struct cgroup *group;
+
+	rcu_read_lock();
+	group = task_dfl_cgroup(current);
+	if (has_hidden(__cgroup_account_cputime_field) && cgroup_parent(group)) {
+		ns = min(ns, this_cpu_ptr(group->rstat_base_cpu)->bstat.cputime.stime);
+		call_hidden(__cgroup_account_cputime_field)(group, CPUTIME_SYSTEM, -ns);
+		call_hidden(__cgroup_account_cputime_field)(group, CPUTIME_USER, ns);
+	}
+	rcu_read_unlock();
+}
+
+/*
  * Ticks have met the lingering context of current, and have raised its system time from @since_ns
  * on. The thread computed meanwhile, so that time becomes user time. Returns the system time.
  */
 u64 decouple_convert_ticks(struct decouple_thread *t, u64 since_ns)
 {
-	struct cgroup *group;
 	u64 ns;
 
 	local_irq_disable();
@@ -136,13 +153,7 @@ u64 decouple_convert_ticks(struct decouple_thread *t, u64 since_ns)
 	current->utime += ns;
 	account_group_system_time(current, -ns);
 	account_group_user_time(current, ns);
-	rcu_read_lock();
-	group = task_dfl_cgroup(current);
-	if (has_hidden(__cgroup_account_cputime_field) && cgroup_parent(group)) {
-		call_hidden(__cgroup_account_cputime_field)(group, CPUTIME_SYSTEM, -ns);
-		call_hidden(__cgroup_account_cputime_field)(group, CPUTIME_USER, ns);
-	}
-	rcu_read_unlock();
+	convert_in_cgroup(ns);
 	decouple_count_idle(ns);
 	decouple_count_busy(current, t->seat->core->number, ns);
 	local_irq_enable();

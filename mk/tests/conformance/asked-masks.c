@@ -1,5 +1,7 @@
 /* After another process's job, a cpuset that shrinks and grows leaves the same masks as without that job. */
 #include "case.h"
+#include <dirent.h>
+#include <linux/io_uring.h>
 
 #define SLEEPERS 100
 #define ROUNDS 8
@@ -8,10 +10,14 @@ static char all_cpus[16];
 
 static long mask_of(pid_t pid)
 {
-	unsigned long mask = 0;
+	char file[64], text[8192] = "", *at;
+	int fd;
 
-	NEED(syscall(SYS_sched_getaffinity, pid, sizeof(mask), &mask) > 0);
-	return mask;
+	/* Unlike sched_getaffinity, this file shows the mask that Linux uses. */
+	sprintf(file, "/proc/%d/status", pid);
+	NEED((fd = open(file, O_RDONLY)) >= 0 && read(fd, text, sizeof(text) - 1) > 0);
+	NEED(!close(fd) && (at = strstr(text, "Cpus_allowed:")));
+	return strtol(strchr(at, '\t'), NULL, 16);
 }
 
 static void ask_for(pid_t pid, unsigned long mask)
@@ -101,6 +107,25 @@ static int keeps_binding_to_absent_core(void)
 	return VERDICT(mask == plain, "bound to an absent core: mask %lx, to an online one: %lx", mask, plain);
 }
 
+/* The poller of an io_uring binds itself, and inherits the mask that its creator has asked for. */
+static int leaves_poller_alone(void)
+{
+	struct io_uring_params settings = { .flags = IORING_SETUP_SQPOLL | IORING_SETUP_SQ_AFF, .sq_thread_idle = 10 };
+	pid_t poller = 0;
+	struct dirent *entry;
+	DIR *threads;
+
+	ask_for(0, -1UL);
+	NEED(syscall(SYS_io_uring_setup, 4, &settings) >= 0 && (threads = opendir("/proc/self/task")));
+	while ((entry = readdir(threads)))
+		if (atoi(entry->d_name) && atoi(entry->d_name) != getpid())
+			poller = atoi(entry->d_name);
+	for (int tries = 0; tries < 100 && mask_of(poller) != 1; tries++)
+		usleep(100000);
+	run_job(0, 0);
+	return VERDICT(mask_of(poller) == 1, "a poller on CPU 0 has the mask %lx", mask_of(poller));
+}
+
 static volatile sig_atomic_t is_stopped;
 
 static void stop(int number)
@@ -162,5 +187,5 @@ int main(void)
 	/* Before 6.2 Linux does not keep the mask that a thread has asked for (docs/limits.md). */
 	if (plain == 3)
 		wrong |= leaves_unbound_alone();
-	return wrong;
+	return wrong | leaves_poller_alone();
 }
