@@ -71,11 +71,12 @@ static void charge(struct decouple_seat *seat)
 	seat->deducted_ticks += polled;
 	seat->ran_ns += ns;
 
-	/* Linux has charged the context's polling, and no time may count twice. */
-	if (polled)
-		ns -= mk_ticks_to_ns(polled);
 	task->utime += ns;
 	account_group_user_time(task, ns);
+	seat->cgroup_user_ns += ns;
+	/* The scheduler has charged the context's polling, and no time may count twice. */
+	if (polled)
+		ns -= mk_ticks_to_ns(polled);
 	/* /proc scales user and system time to this sum. */
 	task->se.sum_exec_runtime += ns;
 	seat->seen_runtime += ns;
@@ -92,23 +93,19 @@ void decouple_polled(struct decouple_seat *seat, u64 ticks)
 }
 
 /*
- * A tick has met the polling of current, and has raised its system time from @since_ns on.
- * The thread computed meanwhile, so that time becomes user time.
+ * A tick that ends the polling of @p, which is current, counts only for the CPU: charge() has the
+ * thread's exact user time. Never take a tick back later, because the task may have a new cgroup.
  */
-void decouple_convert_tick(u64 since_ns)
+bool arch_takes_tick(struct task_struct *p, u64 ns)
 {
-	unsigned long flags;
-	u64 ns;
+	struct decouple_seat *seat;
 
-	spin_lock_irqsave(&decouple_lock, flags);
-	ns = current->stime - since_ns;
-	current->stime = since_ns;
-	current->utime += ns;
-	account_group_system_time(current, -ns);
-	account_group_user_time(current, ns);
-	cgroup_account_cputime_field(current, CPUTIME_SYSTEM, -ns);
-	cgroup_account_cputime_field(current, CPUTIME_USER, ns);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	guard(rcu)();
+	seat = READ_ONCE(p->thread.decoupled);
+	if (!seat || !READ_ONCE(seat->polls))
+		return false;
+	kcpustat_this_cpu->cpustat[CPUTIME_SYSTEM] += ns;
+	return true;
 }
 
 /**
@@ -121,19 +118,20 @@ void decouple_convert_tick(u64 since_ns)
 void decouple_charge_cgroup(struct decouple_seat *seat)
 {
 	struct task_struct *task = seat->task;
-	u64 ns = seat->cgroup_ns;
+	u64 ns = seat->cgroup_ns, user_ns = seat->cgroup_user_ns;
 	struct cgroup *group;
 
 	lockdep_assert_held(&decouple_lock);
-	if (!ns)
+	if (!user_ns)
 		return;
 	seat->cgroup_ns = 0;
+	seat->cgroup_user_ns = 0;
 	rcu_read_lock();
 	group = task_dfl_cgroup(task);
 	if (cgroup_parent(group))
 		__cgroup_account_cputime(group, ns);
 	rcu_read_unlock();
-	cgroup_account_cputime_field(task, CPUTIME_USER, ns);
+	cgroup_account_cputime_field(task, CPUTIME_USER, user_ns);
 	acct_account_cputime(task);
 }
 

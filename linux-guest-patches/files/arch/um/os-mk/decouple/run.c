@@ -324,26 +324,26 @@ static bool spin_for_trap(struct decouple_seat *seat)
 		    div_u64(mk_boot->tsc_hz, USEC_PER_SEC);
 	u64 start = mk_rdtsc();
 	unsigned long flags;
-	u64 system_ns;
 	bool trapped;
 
 	if (!single_task_running())
 		return false;
 
+	preempt_disable();
 	local_irq_save(flags);
 	WRITE_ONCE(seat->polls, true);
-	system_ns = current->stime;
 	if (need_resched() || signal_pending(current))
 		ticks = 0;
 	while (!(trapped = decouple_trapped(seat)) &&
 	       !decouple_interrupt_pending() && mk_rdtsc() - start < ticks)
 		cpu_relax();
-	decouple_polled(seat, mk_rdtsc() - start);
+	ticks = mk_rdtsc() - start;
 	if (trapped)
 		decouple_take_doorbell(seat);
+	/* A pending tick comes here, and finds `polls` still set. */
 	local_irq_restore(flags);
-	if (unlikely(current->stime != system_ns))
-		decouple_convert_tick(system_ns);
+	decouple_polled(seat, ticks);
+	preempt_enable();
 	return trapped;
 }
 

@@ -64,6 +64,7 @@ struct decouple_seat {
 	u64 polled_ticks;	/* TSC ticks of this run for which the context has polled */
 	u64 deducted_ticks;	/* the part of those that charge() has left out */
 	u64 cgroup_ns;		/* charged to task, and not yet to its cgroup */
+	u64 cgroup_user_ns;	/* the same with the context's polling */
 	bool timer_due;		/* a CPU timer of task or of its process is due */
 	u64 call;		/* system call of the last trap, or DECOUPLE_SYSCALLS */
 
@@ -184,7 +185,6 @@ void decouple_tell_cpu(struct task_struct *t);
 void decouple_went(struct decouple_seat *seat, bool answered);
 void decouple_came(struct decouple_seat *seat);
 void decouple_polled(struct decouple_seat *seat, u64 ticks);
-void decouple_convert_tick(u64 since_ns);
 void decouple_charge_cgroup(struct decouple_seat *seat);
 ssize_t decouple_show_interruptions(struct decouple_seat *first, char *buf);
 
