@@ -18,10 +18,16 @@ struct binding {
 	unsigned int pass;		/* the last pass that has applied the binding */
 	bool is_new;			/* `cpus` may merely be the thread's cpuset */
 	bool follows_cpuset;		/* the thread has all CPUs of its cpuset */
-	bool has_asked;			/* `cpus` is the mask that Linux keeps for the thread */
+	bool has_asked;			/* asked_of() has the mask that Linux kept for the thread */
 	bool has_read_less;		/* it has read its mask without the absent CPUs */
-	unsigned long cpus[];
+	unsigned long cpus[];		/* two masks: the binding, and that of asked_of() */
 };
+
+/* The thread's last mask of sched_setaffinity(). Its cpuset may have narrowed or replaced that. */
+static struct cpumask *asked_of(struct binding *binding)
+{
+	return (void *)binding->cpus + cpumask_size();
+}
 
 /* The CPUs that have left Linux for the microkernel, or are about to. */
 struct cpumask decouple_absent;
@@ -67,7 +73,7 @@ static struct binding *add(struct task_struct *task, const struct cpumask *cpus)
 
 	/* A thread sets this flag before its exit takes the lock. */
 	if (!binding && !(READ_ONCE(task->flags) & PF_EXITING)) {
-		binding = kzalloc(sizeof(*binding) + cpumask_size(), GFP_ATOMIC);
+		binding = kzalloc(sizeof(*binding) + 2 * cpumask_size(), GFP_ATOMIC);
 		if (!binding)
 			return NULL;
 		binding->task = task;
@@ -110,6 +116,7 @@ void decouple_inherit_binding(struct task_struct *parent, struct task_struct *ch
 		new->is_new = old->is_new;
 		new->follows_cpuset = old->follows_cpuset;
 		new->has_asked = old->has_asked;
+		cpumask_copy(asked_of(new), asked_of(old));
 		new->has_read_less = old->has_read_less;
 	}
 	spin_unlock_irqrestore(&table_lock, flags);
@@ -121,6 +128,9 @@ static const struct cpumask *cpus_of(struct task_struct *task)
 
 	if (!binding)
 		return READ_ONCE(is_complete) ? cpu_possible_mask : &task->cpus_mask;
+	/* When all CPUs are back, the thread gets what it would have without the module. */
+	if (binding->has_asked && cpumask_empty(&decouple_absent))
+		return asked_of(binding);
 	return binding->follows_cpuset ? cpu_possible_mask : to_cpumask(binding->cpus);
 }
 
@@ -285,15 +295,21 @@ static void load_wanted(struct change *c, struct task_struct *task)
 		cpumask_copy(&c->wanted, &c->cpuset);
 }
 
-/* Leaves in `wanted` the mask that Linux is to keep for @task, whatever its cpuset. */
+/*
+ * Leaves in `wanted` the mask that Linux is to keep for @task, whatever its cpuset. With only
+ * absent CPUs in that mask, Linux would fail to move the thread into the root cpuset.
+ */
 static void load_asked(struct change *c, struct task_struct *task)
 {
+	const struct cpumask *cpus;
 	struct binding *binding;
 
 	spin_lock_irq(&table_lock);
 	binding = find(task);
-	cpumask_and(&c->wanted, cpu_present_mask,
-		    binding && binding->has_asked ? to_cpumask(binding->cpus) : cpus_of(task));
+	cpus = cpus_of(task);
+	if (binding && binding->has_asked && cpumask_intersects(asked_of(binding), &c->present))
+		cpus = asked_of(binding);
+	cpumask_and(&c->wanted, cpus, cpu_present_mask);
 	spin_unlock_irq(&table_lock);
 }
 
@@ -433,7 +449,6 @@ static bool mirrors_cpuset(struct change *c, struct task_struct *task)
 /* Completes a new binding. Returns false if the cpuset of @task cannot do without `leaving`. */
 static bool classify(struct change *c, struct task_struct *task)
 {
-	bool has_asked = read_asked_mask(task, &c->wanted);
 	struct binding *binding;
 
 	cpumask_and(&c->target, &c->cpuset, &c->present);
@@ -442,10 +457,7 @@ static bool classify(struct change *c, struct task_struct *task)
 	if (binding && binding->is_new) {
 		binding->is_new = false;
 		binding->follows_cpuset = cpumask_subset(&c->target, to_cpumask(binding->cpus)) ||
-					  (!has_asked && mirrors_cpuset(c, task));
-		binding->has_asked = has_asked;
-		if (has_asked)
-			cpumask_copy(to_cpumask(binding->cpus), &c->wanted);
+					  (!binding->has_asked && mirrors_cpuset(c, task));
 	}
 	spin_unlock_irq(&table_lock);
 	load_wanted(c, task);
@@ -455,20 +467,25 @@ static bool classify(struct change *c, struct task_struct *task)
 	       cpumask_subset(c->takers_cpuset, &c->cpuset) || decouple_is_halted(task);
 }
 
-static void note_masks(void)
+static void note_masks(struct change *c)
 {
 	struct task_struct *process, *task;
 	struct binding *binding;
+	bool has_asked;
 
 	rcu_read_lock();
 	for_each_process_thread(process, task) {
 		if (task->flags & (PF_KTHREAD | PF_NO_SETAFFINITY) ||
 		    cpumask_subset(cpu_present_mask, &task->cpus_mask))
 			continue;
+		has_asked = read_asked_mask(task, &c->wanted);
 		spin_lock_irq(&table_lock);
 		binding = find(task) ? NULL : add(task, cpus_of(task));
-		if (binding)
+		if (binding) {
 			binding->is_new = true;
+			binding->has_asked = has_asked;
+			cpumask_copy(asked_of(binding), &c->wanted);
+		}
 		spin_unlock_irq(&table_lock);
 	}
 	rcu_read_unlock();
@@ -491,7 +508,7 @@ int decouple_before_leaving(unsigned int cpu, const struct cpumask *cpus)
 	cpumask_set_cpu(cpu, &decouple_absent);
 	c->leaving = cpu;
 	c->takers_cpuset = cpus;
-	note_masks();
+	note_masks(c);
 	WRITE_ONCE(is_complete, !decouple_on_siblings && decouple_sees_bindings);
 	cpumask_clear(&c->claimed);
 	may_leave = visit_all(c, classify);

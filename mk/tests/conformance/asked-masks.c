@@ -47,8 +47,26 @@ static long end_sleeper(pid_t pid)
 	return mask;
 }
 
-/* Runs a job, which binds `sleeper` to its core unless that is 0. Returns the core when Linux has it again. */
-static int run_job(pid_t sleeper, pid_t to_stop)
+static void bind_to_own_core(pid_t pid)
+{
+	ask_for(pid, 1UL << sched_getcpu());
+}
+
+static void move_to_root(pid_t pid)
+{
+	char number[16];
+
+	sprintf(number, "%d", pid);
+	put("/sys/fs/cgroup/cgroup.procs", number);
+}
+
+static void tell_to_stop(pid_t pid)
+{
+	kill(pid, SIGUSR1);
+}
+
+/* Runs a job, which does `deed` to the process `other`. Returns the job's core when Linux has it again. */
+static int run_job(void (*deed)(pid_t), pid_t other)
 {
 	pid_t pid = child();
 	char file[64];
@@ -57,10 +75,8 @@ static int run_job(pid_t sleeper, pid_t to_stop)
 	if (!pid) {
 		decouple(0);
 		core = sched_getcpu();
-		if (sleeper)
-			ask_for(sleeper, 1UL << core);
-		if (to_stop)
-			kill(to_stop, SIGUSR1);
+		if (deed)
+			deed(other);
 		recouple(0);
 		_exit(100 + core);
 	}
@@ -81,7 +97,7 @@ static long after_small_cpuset(int has_job)
 	ask_for(sleeper, 3);
 	put(GROUP "/cpuset.cpus", "0");
 	if (has_job)
-		run_job(0, 0);
+		run_job(NULL, 0);
 	put(GROUP "/cpuset.cpus", all_cpus);
 	return end_sleeper(sleeper);
 }
@@ -98,13 +114,29 @@ static int keeps_binding_to_absent_core(void)
 	pid_t during = start_sleeper(), after = start_sleeper();
 	long mask, plain;
 
-	ask_for(after, 1UL << run_job(during, 0));
+	ask_for(after, 1UL << run_job(bind_to_own_core, during));
 	/* A slow machine may not have finished the core's return. */
 	for (int tries = 0; tries < 100 && mask_of(during) != mask_of(after); tries++)
 		usleep(100000);
 	mask = after_shrinking_and_growing(during);
 	plain = end_sleeper(after);
 	return VERDICT(mask == plain, "bound to an absent core: mask %lx, to an online one: %lx", mask, plain);
+}
+
+/* Linux warns if the mask that it keeps for a process has only absent CPUs when the process enters the root cpuset. */
+static int enters_root_cpuset(void)
+{
+	long asked = 1L << run_job(NULL, 0), mask;
+	pid_t sleeper = start_sleeper();
+
+	ask_for(sleeper, asked);
+	put(GROUP "/cpuset.cpus", "0");
+	run_job(move_to_root, sleeper);
+	put(GROUP "/cpuset.cpus", all_cpus);
+	for (int tries = 0; tries < 100 && mask_of(sleeper) != asked; tries++)
+		usleep(100000);
+	mask = end_sleeper(sleeper);
+	return VERDICT(mask == asked, "asked for %lx: mask %lx in the root cpuset", asked, mask);
 }
 
 /* The poller of an io_uring binds itself, and inherits the mask that its creator has asked for. */
@@ -122,7 +154,7 @@ static int leaves_poller_alone(void)
 			poller = atoi(entry->d_name);
 	for (int tries = 0; tries < 100 && mask_of(poller) != 1; tries++)
 		usleep(100000);
-	run_job(0, 0);
+	run_job(NULL, 0);
 	return VERDICT(mask_of(poller) == 1, "a poller on CPU 0 has the mask %lx", mask_of(poller));
 }
 
@@ -159,7 +191,7 @@ static int leaves_unbound_alone(void)
 			} while (!is_stopped);
 			_exit(0);
 		}
-		run_job(0, changer);
+		run_job(tell_to_stop, changer);
 		NEED(!status_of(changer));
 		for (int tries = 0; tries < 30 && count_narrow(sleepers); tries++)
 			usleep(100000);
@@ -179,13 +211,13 @@ int main(void)
 	make_group("+cpuset");
 	put(GROUP "/cpuset.cpus", all_cpus);
 	/* An earlier case may have left a core with the module. */
-	run_job(0, 0);
+	run_job(NULL, 0);
 	plain = after_small_cpuset(0);
 	mask = after_small_cpuset(1);
 	wrong = VERDICT(mask == plain, "asked for 3: mask %lx, without a job %lx", mask, plain);
 	wrong |= keeps_binding_to_absent_core();
 	/* Before 6.2 Linux does not keep the mask that a thread has asked for (docs/limits.md). */
 	if (plain == 3)
-		wrong |= leaves_unbound_alone();
+		wrong |= enters_root_cpuset() || leaves_unbound_alone();
 	return wrong | leaves_poller_alone();
 }
