@@ -109,7 +109,7 @@ impl Node {
         // limit.
         command.args(["-o", "ServerAliveInterval=20", "-o", "ServerAliveCountMax=15"]);
         // The usual exchange of keys takes an emulated node twice as long, and this connection never leaves the host.
-        command.args(["-o", "KexAlgorithms=^curve25519-sha256"]);
+        command.args(["-o", "KexAlgorithms=curve25519-sha256"]);
         command.args(["-p", &self.port.to_string(), "root@127.0.0.1"]);
         command
     }
