@@ -89,9 +89,14 @@ is_refused_without_memory() {
 	mkdir pinned && mount -t ramfs none pinned || return
 	dd if=/dev/zero bs=4k count=4096 | tee pinned/kept >pinned/freed
 	rm pinned/freed
-	take_large_pieces
-	is_refused 'no free 2 MiB in one piece'
-	refused=$?
+	# The module's own compaction may find another piece. After rmmod a huge page takes it.
+	for _ in 1 2 3 4 5 6 7 8; do
+		take_large_pieces
+		is_refused 'no free 2 MiB in one piece'
+		refused=$?
+		[ -e /sys/module/decouple ] || break
+		rmmod decouple
+	done
 	echo 0 >/proc/sys/vm/nr_hugepages
 	return $refused
 }
