@@ -219,5 +219,7 @@ int main(void)
 	/* Before 6.2 Linux does not keep the mask that a thread has asked for (docs/limits.md). */
 	if (plain == 3)
 		wrong |= enters_root_cpuset() || leaves_unbound_alone();
+	else
+		dprintf(1, "two checks are left out: this Linux keeps no asked masks\n");
 	return wrong | leaves_poller_alone();
 }
