@@ -47,7 +47,7 @@ jobs:
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
         with:
-          # The linters and the tests of earlier releases read the history.
+          # The linters and the tests of an upgrade read the history.
           fetch-depth: 0
       - uses: actions/cache/restore@v4
         id: cache

@@ -41,22 +41,9 @@ static BUILD: LazyLock<()> = LazyLock::new(|| {
     let include = source("../include");
     let link = ["-I", include.to_str().unwrap(), "-L", library, "-ldecouple", "-Wl,-rpath", library];
     compile("cc", "guest/src/libuser.c", "libuser", &link);
-    // Both releases have the same program. Each release's header comes first, so its guard keeps the other one out. The
-    // linker demands each function of that release.
-    for release in UPCALL_RELEASES {
-        let [header, symbols] =
-            ["decouple.h", "libdecouple.symbols"].map(|name| source(&format!("released/{release}/{name}")));
-        let symbols = std::fs::read_to_string(symbols).unwrap();
-        let demands =
-            format!("-Wl{}", String::from_iter(symbols.lines().map(|name| format!(",--require-defined={name}"))));
-        let options = [&link[..], &[&demands, "-include", header.to_str().unwrap()]].concat();
-        compile("cc", "released/ecfa5d44/upcalls.c", &format!("upcalls_{release}"), &options);
-    }
     let plugin = source("../slurm/decouple.c");
     compile("cc", "host/slurmstepd.c", "slurmstepd", &[plugin.to_str().unwrap()]);
 });
-
-const UPCALL_RELEASES: [&str; 2] = ["ecfa5d44", "5dc8a383"];
 
 fn compile(compiler: &str, from: &str, to: &str, options: &[&str]) {
     let mut command = Command::new(compiler);
@@ -614,18 +601,6 @@ fn the_c_library_does_what_the_tools_do() {
     let machine = Machine::new();
     let said = machine.run(&[built("libuser").to_str().unwrap()]);
     assert_eq!((said.status, said.out.as_str()), (0, "ok libuser\n"), "{}", said.err);
-}
-
-#[test]
-fn programs_of_earlier_releases_take_upcalls_from_this_library() {
-    for release in UPCALL_RELEASES {
-        let output = Command::new(built(&format!("upcalls_{release}"))).output().unwrap();
-        assert!(output.status.success(), "{release}: {output:?}");
-        assert_eq!(
-            String::from_utf8_lossy(&output.stdout),
-            "timers: ok\nmessages: 1024, sum 1047552, out of order 0\n"
-        );
-    }
 }
 
 /// Stands for CRIU: logs its arguments and the thread on core 2, and leaves the process alone.

@@ -72,7 +72,7 @@ cfg_if::cfg_if! {
         use shared::{get, part, set, word};
     } else {
         fn main() {
-            eprintln!("The microkernel runs on bare x86-64: build it with `mk build`, boot it with `mk boot`.");
+            eprintln!("The microkernel runs on bare x86-64: build it with `mk build`, boot it with `mk shell`.");
             std::process::exit(2);
         }
     }

@@ -107,4 +107,4 @@ dkms remove decouple/%{version} --all || :
 
 %changelog
 * Wed Dec 30 2026 The Tacet developers <tacet@localhost> - %{tacet_version}-1
-- The changes for users are in docs/releases.md.
+- The changes for users are in CHANGELOG.md.

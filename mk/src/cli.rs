@@ -60,8 +60,6 @@ enum Verb {
     Compare(compare::Arguments),
     /// A login shell of Debian 12 on Tacet
     Shell(shell::Arguments),
-    /// Boot a system with its console on this terminal (the same as shell)
-    Boot(shell::Arguments),
     /// Several machines with one network: MPI jobs over many nodes
     Cluster(cluster::Arguments),
     /// Make the disk image, and an ISO that other machines boot
@@ -123,7 +121,7 @@ pub fn dispatch(mut arguments: Arguments) -> Result<ExitCode> {
         Verb::Run(options) => run::check(options)?,
         Verb::Compare(options) => options.check()?,
         Verb::Cluster(options) => options.check()?,
-        Verb::Shell(options) | Verb::Boot(options) => options.check()?,
+        Verb::Shell(options) => options.check()?,
         Verb::Image(options) => options.check()?,
         Verb::Bench(options) => options.check()?,
         Verb::Test(options) => options.check()?,
@@ -131,7 +129,7 @@ pub fn dispatch(mut arguments: Arguments) -> Result<ExitCode> {
     }
     let iso = match &arguments.verb {
         Verb::Image(options) => options.wants_iso(),
-        Verb::Shell(options) | Verb::Boot(options) => options.wants_iso(),
+        Verb::Shell(options) => options.wants_iso(),
         _ => false,
     };
     let compiles = matches!(arguments.verb, Verb::Build { .. } | Verb::Package(_) | Verb::Test(_));
@@ -161,7 +159,7 @@ pub fn dispatch(mut arguments: Arguments) -> Result<ExitCode> {
         Verb::Run(options) => return run::run(&builder, &options),
         Verb::Compare(options) => return compare::run(&builder, &options),
         Verb::Cluster(options) => return cluster::run(&builder, &options),
-        Verb::Shell(options) | Verb::Boot(options) => return shell::run(&builder, &options),
+        Verb::Shell(options) => return shell::run(&builder, &options),
         Verb::Image(options) => image::run(&builder, &options)?,
         Verb::Package(options) => package::run(&builder, &options)?,
         Verb::Bench(options) => return bench::run(&builder, &options),
@@ -199,7 +197,7 @@ fn compiles_linux(verb: &Verb) -> bool {
     match verb {
         Verb::Fwq(options) => options.compiles_linux(),
         Verb::Run(options) => run::compiles_linux(options),
-        Verb::Shell(options) | Verb::Boot(options) => options.compiles_linux(),
+        Verb::Shell(options) => options.compiles_linux(),
         Verb::Bench(options) => !options.wants_own_qemu(),
         _ => true,
     }

@@ -26,7 +26,7 @@ Examples:
   mk image --pxe nodes --key ~/.ssh/id_ed25519.pub           then: dnsmasq --conf-file=nodes/dnsmasq.conf
   mk image --pxe nodes --key ~/.ssh/id_ed25519.pub --cluster cluster --install slurmctld,slurmd
   mk image --iso tacet.iso --service 2 --append \"root=/dev/vdb quiet\"
-  mk boot --loader uefi          boots such an ISO in QEMU")]
+  mk shell --loader uefi          boots such an ISO in QEMU")]
 pub struct Arguments {
     /// Write a bootable ISO to this file
     #[arg(long, value_name = "FILE", group = "output")]

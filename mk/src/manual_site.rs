@@ -15,10 +15,11 @@ use std::process::Command;
 /// The version is fixed, because a new warning must not fail an unchanged checkout.
 const MKDOCS: &str = "mkdocs==1.6.1";
 /// The site has these files and folders.
-const SOURCES: [&str; 6] = [
+const SOURCES: [&str; 7] = [
     "docs",
     "README.md",
     "CONTRIBUTING.md",
+    "CHANGELOG.md",
     "SECURITY.md",
     "linux-guest-patches/README.md",
     "linux-guest-patches/SMP.md",

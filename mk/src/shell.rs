@@ -1,4 +1,4 @@
-//! `mk shell` and `mk boot`: a system on this terminal.
+//! `mk shell`: a system on this terminal.
 
 use crate::build::{Builder, Flavor};
 use crate::machine::devices::Devices;
@@ -46,8 +46,8 @@ Examples:
   mk shell --fresh
   mk shell --system vendor       the same image on Debian's kernel
   mk shell --fresh --install gcc,libopenmpi-dev
-  mk boot --loader uefi          from an ISO, as a real machine would
-  mk boot --disk nvme --network e1000e --ports    the devices of a server
+  mk shell --loader uefi          from an ISO, as a real machine would
+  mk shell --disk nvme --network e1000e --ports    the devices of a server
   mk shell --cores 5 -- -m 4G    four compute cores, more memory")]
 pub struct Arguments {
     #[command(flatten)]

@@ -20,7 +20,7 @@ pub struct Foreign {
     command: &'static [&'static str],
     /// Where the program comes from.
     origin: &'static str,
-    /// The line in the help; empty for a verb that the help leaves out.
+    /// The line in the help.
     about: &'static str,
 }
 
@@ -33,10 +33,6 @@ const fn foreign(
     Foreign { verb, command, origin, about }
 }
 
-const fn of_mk(command: &'static [&'static str], about: &'static str) -> Foreign {
-    Foreign { verb: command.split_at(1).1, command, origin: "the package tacet", about }
-}
-
 pub const VERBS: &[Foreign] = &[
     foreign(&["noise"], &["tacet-noise"], "the package fwq", "Measure this machine's noise and name its causes"),
     foreign(&["status"], &["decouple", "status"], "the package decouple", "Show the compute cores and their threads"),
@@ -46,25 +42,7 @@ pub const VERBS: &[Foreign] = &[
     foreign(&["node", "upgrade"], &["tacet-upgrade"], IMAGE, "Renew its kernels"),
     foreign(&["node", "cluster"], &["tacet-cluster"], IMAGE, "Join a cluster"),
     foreign(&["node", "report"], &["tacet-report"], IMAGE, "Describe it"),
-    of_mk(&[MK, "fwq"], "Measure the time that noise costs an MPI job, in emulated machines"),
-    of_mk(&[MK, "run"], "Compare the noise in emulated machines"),
-    of_mk(&[MK, "compare"], "Compare your own program in emulated machines"),
-    of_mk(&[MK, "bench"], "Measure single operations in emulated machines"),
-    of_mk(&[MK, "report"], "Write the table and the page of a comparison; without a directory the same as check"),
-    of_mk(&[MK, "shell"], "Try Tacet in an emulated machine"),
-    of_mk(&[MK, "cluster"], "Try Tacet on several emulated machines"),
-    of_mk(&[MK, "image"], "Make a disk for real machines"),
-    of_mk(&[MK, "doctor"], "Check what the emulated machines need"),
-    foreign(&["lab"], &[MK], "the package tacet", "These and all other verbs of mk"),
-    // The `tacet` that cargo installed for release 0.3.0 had these, too.
-    of_mk(&[MK, "setup"], ""),
-    of_mk(&[MK, "build"], ""),
-    of_mk(&[MK, "boot"], ""),
-    of_mk(&[MK, "package"], ""),
-    of_mk(&[MK, "test"], ""),
-    of_mk(&[MK, "doc"], ""),
-    of_mk(&[MK, "clean"], ""),
-    of_mk(&[MK, "--no-install"], ""),
+    foreign(&["lab"], &[MK], "the package tacet", "Measure and try Tacet in emulated machines: the verbs of mk"),
 ];
 
 /// The script of the checkout that has started this program, or an installed mk.
@@ -86,14 +64,6 @@ impl Foreign {
         command.args(words);
         Some(command)
     }
-
-    fn is_of_mk(&self) -> bool {
-        self.command[0] == MK
-    }
-
-    pub fn is_listed(&self) -> bool {
-        !self.about.is_empty()
-    }
 }
 
 /// Becomes the program that has the verb of these words. Returns if the verb is this program's own.
@@ -105,11 +75,6 @@ pub fn exec_if_foreign(words: &[OsString]) -> Result<()> {
     let fits = |foreign: &&Foreign| words.iter().take(foreign.verb.len()).eq(foreign.verb);
     let Some(foreign) = VERBS.iter().find(fits) else { return Ok(()) };
     let mut command = match foreign.command() {
-        _ if words == ["report"] && help.is_none() => {
-            let mut own = Command::new(std::env::current_exe().context("cannot find this program")?);
-            own.arg("check");
-            own
-        }
         Some(command) => command,
         // mk builds this program from its sources.
         None if foreign.verb == ["noise"]
@@ -118,7 +83,6 @@ pub fn exec_if_foreign(words: &[OsString]) -> Result<()> {
             mk.arg("noise");
             mk
         }
-        None if foreign.is_of_mk() => bail!("{}: this needs {}", foreign.verb[0], foreign.origin),
         None => bail!("{} is not installed; it comes with {}", foreign.command[0], foreign.origin),
     };
     let error = command.args(&words[foreign.verb.len()..]).args(help).exec();
@@ -127,14 +91,9 @@ pub fn exec_if_foreign(words: &[OsString]) -> Result<()> {
 
 /// Adds these verbs to the program's own.
 pub fn with_verbs(own: clap::Command) -> clap::Command {
-    let listed = |words: usize| VERBS.iter().filter(move |foreign| foreign.is_listed() && foreign.verb.len() == words);
+    let listed = |words: usize| VERBS.iter().filter(move |foreign| foreign.verb.len() == words);
     let verb = |foreign: &Foreign| clap::Command::new(foreign.verb[foreign.verb.len() - 1]).about(foreign.about);
     let node = clap::Command::new("node").about("For a machine that has booted Tacet's image");
     let node = node.subcommands(listed(2).map(verb)).subcommand_required(true);
-    // clap has one list of verbs. So it leaves out the emulator's, which get a list of their own behind the options.
-    let verbs = listed(1).map(|foreign| verb(foreign).hide(foreign.is_of_mk()));
-    let lines = listed(1).filter(|foreign| foreign.is_of_mk()).map(|it| format!("  {:12} {}\n", it.verb[0], it.about));
-    let examples = own.get_after_help().map(ToString::to_string).unwrap_or_default();
-    let end = format!("Commands for emulated machines and boot mode:\n{}\n{examples}", String::from_iter(lines));
-    own.subcommands(verbs).subcommand(node).after_help(end)
+    own.subcommands(listed(1).map(verb)).subcommand(node)
 }

@@ -87,7 +87,7 @@ fn option(line: &str) -> Option<Arg> {
 /// This program's own verbs, and those of the other programs that are installed.
 fn own_command() -> Result<clap::Command> {
     let mut own = forward::with_verbs(Arguments::command());
-    for foreign in forward::VERBS.iter().filter(|foreign| foreign.is_listed()) {
+    for foreign in forward::VERBS {
         let ([verb], Some(_)) = (foreign.verb, foreign.command()) else { continue };
         let ask = |words: &[String]| match foreign.command() {
             Some(mut command) => programs::run(command.args(words).arg("-h")),

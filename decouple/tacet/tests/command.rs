@@ -42,10 +42,8 @@ fn other_programs_get_their_words_unchanged_and_decide_the_status() {
         ("noise -- 'a b' --help", "[tacet-noise][--][a b][--help]"),
         ("status --json", "[decouple][status][--json]"),
         ("node install -x", "[tacet-install][-x]"),
-        ("report out", "[mk][report][out]"),
-        ("fwq --full-node", "[mk][fwq][--full-node]"),
+        ("lab fwq --full-node", "[mk][fwq][--full-node]"),
         ("lab test", "[mk][test]"),
-        ("--no-install run", "[mk][--no-install][run]"),
         ("help cell", "[cell][--help]"),
     ] {
         assert_eq!(printed(&format!("tacet {words}; echo $?")), format!("{expected}7\n"));
@@ -80,34 +78,15 @@ fn wrong_usage_has_status_2_and_help_has_0() {
 }
 
 #[test]
-fn the_help_has_the_verbs_of_the_node_first_and_those_of_the_emulator_apart() {
-    let help = printed("tacet --help");
-    let (node, emulator) = help.split_once("Commands for emulated machines").unwrap();
-    let has = |text: &str, verb: &str| text.contains(&format!("\n  {verb}  "));
-    for verb in ["check", "trial", "on", "off", "health", "noise", "status"] {
-        assert!(has(node, verb) && !has(emulator, verb), "{verb} in\n{help}");
-    }
-    for verb in ["fwq", "run", "shell", "lab"] {
-        assert!(has(emulator, verb) && !has(node, verb), "{verb} in\n{help}");
-    }
-}
-
-#[test]
 fn the_reference_has_each_verb_of_the_help() {
     let (help, page) = (printed("tacet --help"), include_str!("../../../docs/reference/tacet.md"));
     let lists = help.split_once("Examples:").unwrap().0;
     let verbs = lists.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     let verbs = Vec::from_iter(verbs.filter(|verb| verb.starts_with(char::is_lowercase)));
-    assert!(verbs.len() > 20, "{verbs:?}");
+    assert!(verbs.len() > 10, "{verbs:?}");
     for verb in verbs {
         assert!(page.contains(&format!("`tacet {verb}")), "docs/reference/tacet.md lacks the verb {verb}");
     }
-}
-
-#[test]
-fn a_report_without_a_directory_is_the_check() {
-    let report = printed("tacet report");
-    assert!(report.starts_with("kernel:   ") && report == printed("tacet check"), "{report}");
 }
 
 #[test]
@@ -126,7 +105,7 @@ fn bash_completes_the_options_of_other_programs() {
         ))
     };
     assert_eq!(complete("", "tacet cell create x --"), "--memory --fill\n");
-    assert_eq!(complete("", "tacet she"), "shell\n");
+    assert_eq!(complete("", "tacet la"), "lab\n");
     assert_eq!(complete("", "tacet on --sib"), "--siblings\n");
     assert_eq!(complete("--of cell", "cell cr"), "create\n");
     assert!(printed("tacet completions zsh --of cell").contains("'--memory=[Memory]"));

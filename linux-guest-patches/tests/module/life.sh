@@ -147,7 +147,7 @@ suspend() {
 lockdown() {
 	mount -t securityfs none /sys/kernel/security
 	tacet off && echo integrity >/sys/kernel/security/lockdown &&
-		tacet report | grep '^signed: .*mokutil' &&
+		tacet check | grep '^signed: .*mokutil' &&
 		on 2>&1 | grep 'signed.*mokutil' && online 0-2
 }
 
@@ -170,7 +170,7 @@ case $(cat /proc/cmdline) in
 	;;
 *)
 	: >/root/life
-	check 'tacet report sees no obstacle' sh -c "tacet report | grep '^verdict: .*can run here'"
+	check 'tacet check sees no obstacle' sh -c "tacet check | grep '^verdict: .*can run here'"
 	check 'random attaches, detaches, signals and kills' ./decouple-stress 3
 	check 'tacet off names a process that holds the driver' holder
 	check 'it is not removed beside a decoupled process, but by tacet off --force' removal

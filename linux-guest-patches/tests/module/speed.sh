@@ -60,11 +60,11 @@ no_boost() {
 	without_self_test acpi-cpufreq feature=est msr=0x199 value=0x800 has_boost=1 && decouple -c 1 true &&
 		dmesg | grep -E 'core 1 switches boost off by MSR 0x1a0 = 0x40.{8}$'
 }
-reports() { tacet report | grep "^speed: .*$1"; }
+reports() { tacet check | grep "^speed: .*$1"; }
 
 check "a core asks HWP for its highest level" hwp
 check "tacet on does not warn then" test ! -s /tmp/warned
-check "tacet report knows the driver" reports 'highest frequency that intel_pstate'
+check "tacet check knows the driver" reports 'highest frequency that intel_pstate'
 check "a core asks CPPC for its highest level" cppc
 check "without HWP a core asks for the highest ratio" ratio
 check "a core at a turbo frequency keeps it" turbo
@@ -75,6 +75,6 @@ check "a core is fast although cpufreq's driver came after tacet on" late_driver
 check "a core that cpufreq has never seen is as fast as Linux's first CPU" never_had_policy
 check "under acpi-cpufreq a core does not boost while boost is off" no_boost
 check "tacet on warns of an unknown driver" warns pcc-cpufreq
-check "tacet report warns of it, too" reports 'may be slow under pcc-cpufreq'
+check "tacet check warns of it, too" reports 'may be slow under pcc-cpufreq'
 check "tacet on warns of a register that cannot be written" warns intel_pstate msr=0x774 read_only=1
 plan

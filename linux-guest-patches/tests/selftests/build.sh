@@ -22,7 +22,7 @@ tar -xf "$tarball" -C "$tree" --strip-components=1 --wildcards --no-wildcards-ma
 # The test does not wait for its thread. A late exit would clear a word in the next test's stack
 # frame, also on plain Linux.
 replace mm/pkey_sighandler_tests.c CLONE_CHILD_CLEARTID 0
-# With siblings rseq names a CPU outside the mask (CAVEATS.md). So all CPUs of the emulated machine
+# With siblings rseq names a CPU outside the mask (docs/limits.md). So all CPUs of the emulated machine
 # get entries, and are counted.
 replace rseq/param_test.c '!CPU_ISSET([^)]*)' 'i >= 8'
 # The tests need newer headers than Debian 12 has.

@@ -34,4 +34,4 @@ cp -a "%{_topdir}"/root/. "%{buildroot}"
 
 %changelog
 * Mon Jan 04 2027 The Tacet developers <tacet@localhost> - @VERSION@-1
-- The changes for users are in docs/releases.md.
+- The changes for users are in CHANGELOG.md.

@@ -41,7 +41,6 @@ impl Kernels {
         let own = folder.path().join(&self.name);
         fs::create_dir(&own)?;
         fs::write(own.join("format"), "tacet-kernels 1\n")?;
-        fs::write(own.join("upgrade"), include_str!("../../image/upgrade"))?;
         for (from, name) in
             [(&self.microkernel, "microkernel"), (&self.archive, "tacet.cpio"), (&self.modules, "modules")]
         {

@@ -291,7 +291,7 @@ fn copy(step: &mut Step, from: &Path, to: &Path) -> Result<()> {
     step.run(&mut command, &format!("the copy of {}", from.display()))
 }
 
-/// debhelper takes version and date from here; docs/releases.md has what changed.
+/// debhelper takes version and date from here; CHANGELOG.md has what changed.
 fn changelog(root: &Path, version: &str) -> Result<String> {
     let mut command = Command::new("git");
     command.args(["log", "-1", "--format=%cD"]).current_dir(root);
@@ -305,7 +305,7 @@ fn changelog(root: &Path, version: &str) -> Result<String> {
     let maintainer = control.lines().find_map(|line| line.strip_prefix("Maintainer: "));
     let maintainer = maintainer.context("mk/package/debian/control names no maintainer")?;
     Ok(format!(
-        "tacet ({version}) unstable; urgency=medium\n\n  * What changed for users: docs/releases.md.\n\n -- {maintainer}  {date}"
+        "tacet ({version}) unstable; urgency=medium\n\n  * What changed for users: CHANGELOG.md.\n\n -- {maintainer}  {date}"
     ))
 }
 

@@ -6,12 +6,11 @@ use super::harness::shortcuts::Shortcuts;
 use super::output::read_suite;
 use super::tally::Tally;
 use super::{configuration, giant, modes, smp};
-use crate::build::earlier::{self, NO_HISTORY, Part, RELEASES};
 use crate::build::{Builder, Flavor};
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::{Machine, System};
 use crate::machine::split::Service;
-use crate::support::cache::{Key, sorted_names};
+use crate::support::cache::Key;
 use crate::support::disk;
 use crate::support::progress::Step;
 use anyhow::{Context, Result};
@@ -84,7 +83,7 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         return configuration::run(builder, &|_| true, tally);
     }
     let folder = builder.tree().root().join("linux-guest-patches/tests/modes");
-    let (mut files, modes) = modes::job_parts(builder, &folder, &|_| true)?;
+    let (files, modes) = modes::job_parts(builder, &folder, &|_| true)?;
     let mut groups = basic_groups()?;
     // These need the full configuration or much time.
     groups.extend([
@@ -92,14 +91,9 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         Group::program("tables-test-crowd", "tables", "bin/tables-test crowd"),
         Group::script("tools", "decouple", "timeout 2700 sh decouple/run.sh bin".into()),
     ]);
-    groups.extend(RELEASES.map(|release| {
-        let script = format!("timeout 900 sh decouple/released.sh {release} $PWD/{release}");
-        Group::script(release, "released", format!("chmod -R a+rx . && BIN=$PWD/bin {script}"))
-    }));
     groups.push(Group::script("modes", "modes", modes));
-    let (mut groups, filter) = choose(groups, filter);
+    let (groups, filter) = choose(groups, filter);
     let is_one_group = groups.len() == 1;
-    add_releases(builder, &mut groups, &mut files, tally)?;
     boot_twice(builder, groups, files, Shortcuts::Off, filter, tally)?;
     if is_one_group {
         return Ok(());
@@ -186,23 +180,6 @@ fn boot_twice(
     if wanted(name) {
         let second = Script::default().step("reboot", "sh reboot.sh after");
         tally.record(name, boot(&second.with_files(&[reboot])).and_then(|outcome| second.verdict(&outcome)));
-    }
-    Ok(())
-}
-
-/// Adds the commands of the earlier releases that have a group to the files, a directory for each. A release that is
-/// not in the history loses its group.
-fn add_releases(builder: &Builder, groups: &mut Vec<Group>, files: &mut Vec<JobFile>, tally: &mut Tally) -> Result<()> {
-    for release in RELEASES {
-        let Some(at) = groups.iter().position(|group| group.name == release) else { continue };
-        let Some(folder) = earlier::build(builder.tree(), builder.cache(), release, Part::Decouple)? else {
-            tally.leave_out(&format!("released: {release}"), NO_HISTORY);
-            groups.remove(at);
-            continue;
-        };
-        for name in sorted_names(&folder)? {
-            files.push((format!("{release}/{name}"), fs::read(folder.join(&name))?));
-        }
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use super::devices::{TIMEOUT, machine};
 use super::harness::script::with_library;
 use super::harness::shortcuts::FOR_A_SECOND_KERNEL;
 use super::tally::Tally;
-use crate::build::earlier::{NO_HISTORY, RELEASES};
+use crate::build::earlier::{NO_HISTORY, RELEASE};
 use crate::build::{self, Access, Builder, Kernels, newc_archive};
 use crate::cluster::nodes::configure;
 use crate::machine::devices::{Devices, Disk, Network};
@@ -137,9 +137,8 @@ fn check(builder: &Builder) -> Result<()> {
 
 /// Writes a tar with the [`MANAGERS`] of the last release.
 fn last_releases_managers(builder: &Builder, tar: &Path) -> Result<()> {
-    let [.., last] = RELEASES;
     let mut command = Command::new("git");
-    command.args(["archive", "--output"]).arg(tar).arg(format!("{last}:mk/image/files"));
+    command.args(["archive", "--output"]).arg(tar).arg(format!("{RELEASE}:mk/image/files"));
     command.args(MANAGERS.map(|place| &place[1..])).current_dir(builder.tree().root());
     if command.status()?.success() { Ok(()) } else { bail!(NO_HISTORY) }
 }
@@ -220,13 +219,13 @@ fn from_disk(folder: &Path) -> Result<()> {
     if !node.log().contains("cannot start Linux") {
         bail!("the broken kernel was not started:\n{}", node.log());
     }
-    // From here on the machine is one that the last release installed: its scripts know no programs of kernels.
-    let earlier = "rm -r /usr/lib/tacet/programs && tar -xC / --no-overwrite-dir";
+    // From here on the machine has the last release's scripts.
+    let earlier = "tar -xC / --no-overwrite-dir";
     let earlier = node.run(earlier, Some(&folder.join("managers.tar")))?;
     if !earlier.status.success() {
         bail!("the last release's scripts were not installed: {earlier:?}");
     }
-    let upgrade = "cat >good && tar -xzOf good --wildcards '*/upgrade' | sh -s good && reboot";
+    let upgrade = "cat >good && tacet-upgrade good && reboot";
     let good = node.run(upgrade, Some(&folder.join("good")))?;
     node.wait_for("tacet-upgrade --list", |list| list.contains("good  (runs now, starts)"))
         .with_context(|| format!("after the second upgrade: {}", String::from_utf8_lossy(&good.stderr)))?;

@@ -39,7 +39,6 @@ mod monitor;
 mod output;
 mod packages;
 mod program;
-mod released;
 mod serial;
 #[cfg(test)]
 mod size;
@@ -59,7 +58,7 @@ use crate::machine::qemu::Accelerator;
 use crate::machine::{kernel_log, kvm};
 use crate::support::{cpu_time, doctor};
 use anyhow::{Result, bail};
-use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::builder::{PossibleValue, PossibleValuesParser};
 use harness::schedule::Task;
 use harness::settings::Settings;
 use harness::suite::{Run, Slice, Suite, Tier};
@@ -152,7 +151,7 @@ pub struct Arguments {
 }
 
 /// The first words of the table's names. The help of a suite with groups lists the groups.
-fn suite_names() -> impl TypedValueParser<Value = String> {
+fn suite_names() -> PossibleValuesParser {
     let mut values: Vec<PossibleValue> = Vec::new();
     for family in SUITES.iter().map(Suite::family) {
         let about =
@@ -162,9 +161,7 @@ fn suite_names() -> impl TypedValueParser<Value = String> {
             values.push(PossibleValue::new(family).help(rows.join(". ")));
         }
     }
-    // Up to release 0.4.0 the suite `guides` had this name.
-    values.push(PossibleValue::new("session").help("The former name of `guides`"));
-    PossibleValuesParser::new(values).map(|name| if name == "session" { "guides".into() } else { name })
+    PossibleValuesParser::new(values)
 }
 
 impl Arguments {

@@ -36,7 +36,7 @@ const FATAL: &str = "0xb200000000000005";
 /// Raises the machine check for which a line of hardware.sh asks.
 fn raise_machine_check(monitor: &mut Monitor, line: &str) -> Result<()> {
     match line.split_once(' ') {
-        // Linux panics at a broadcast whose cause is on none of its own CPUs (CAVEATS).
+        // Linux panics at a broadcast whose cause is on none of its own CPUs (docs/limits.md).
         Some(("lost", place)) => health::lose(monitor, place, place.starts_with("0 ")),
         Some(("corrupt", core)) => monitor.ask(&format!("mce {core} 0 {FATAL} 5 0 0"), PROMPT).map(drop),
         _ => Ok(()),

@@ -160,7 +160,7 @@ const REFUSED: &[(&str, &[&str], &str)] = &[
     ("no service core on an ISO", &["image", "--iso", "/tmp/tacet.iso", "--service", "0"], "at least one core"),
     ("a command line of two lines", &["image", "--iso", "/tmp/tacet.iso", "--append", "a\nb"], "--append"),
     ("words for an ISO without one", &["image", "--append", "quiet"], "--iso"),
-    ("vendor Linux from Tacet's ISO", &["boot", "--system", "vendor", "--loader", "uefi"], "--loader is for Tacet"),
+    ("vendor Linux from Tacet's ISO", &["shell", "--system", "vendor", "--loader", "uefi"], "--loader is for Tacet"),
     ("a report that is not there", &["report", "/proc/none"], "/proc/none"),
 ];
 

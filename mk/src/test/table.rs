@@ -8,7 +8,7 @@ use super::suites::{
     actors, advice, browser, calls, combined, conformance, costs, guides, hypervisors, io_node, lint, make, node,
     prebuilt, random, rigged, scale, selftests, site, slowdown, slurm, trial,
 };
-use super::{bochs, coccinelle, fuzz, guest, kernel, miri, program, released, systemd, upgrade};
+use super::{bochs, coccinelle, fuzz, guest, kernel, miri, program, systemd, upgrade};
 use crate::build::Flavor;
 
 // Inputs.
@@ -17,7 +17,7 @@ const MICROKERNEL: &[&str] = &["microkernel", "vcpu"];
 const PRODUCT: &[&str] = &["microkernel", "vcpu", "linux-guest-patches", "decouple", "fwq"];
 /// Debian's image with the tools, and a stock kernel without Tacet's module.
 const IMAGE: &[&str] = &["vcpu", "linux-guest-patches", "decouple", "fwq"];
-const MANUAL: &[&str] = &["docs", "README.md", "CONTRIBUTING.md", "SECURITY.md"];
+const MANUAL: &[&str] = &["docs", "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"];
 const REST: &[&str] =
     &["ci", ".ci", ".gitignore", "Makefile", "LICENSE-APACHE", "LICENSE-MIT", "ruff.toml", "rustfmt.toml"];
 const EVERYTHING: Option<&[&[&str]]> = Some(&[PRODUCT, &["gossip-mgr"], MANUAL, REST]);
@@ -62,7 +62,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "lint",
         tier: Tier::Quick,
-        about: "linters on the files that are new since release 0.2.0; tests that belong to no suite",
+        about: "linters on the newer files; tests that belong to no suite",
         cpu_seconds: Some(233),
         inputs: EVERYTHING,
         tools: Tools::Debug,
@@ -429,13 +429,9 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "input",
         tier: Tier::Full(Slice::Manager),
-        about: "bad input of mk, and command lines of earlier releases",
+        about: "bad input of mk",
         cpu_seconds: Some(1),
-        builds: &[Build::Image],
-        run: |run, tally| {
-            program::bad_input(run.filter, tally)?;
-            released::options(&run.builder, run.filter, tally)
-        },
+        run: |run, tally| program::bad_input(run.filter, tally),
         ..USUAL
     },
     Suite {
@@ -479,13 +475,12 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "upgrade",
         tier: Tier::Full(Slice::Manager),
-        about: "four nodes of an earlier release are upgraded one by one while a job runs on them",
+        about: "four nodes of the last release are upgraded one by one while a job runs on them",
         cpu_seconds: Some(219),
         inputs: Some(&[IMAGE]),
         packages: &[MACHINE, HOST, &["gossip"]],
         builds: &[Build::GossipTests],
-        short: &["5dc8a383"],
-        run: |run, tally| run.for_each_name(tally, |name, tally| upgrade::run(&run.builder, name, tally)),
+        run: |run, tally| upgrade::run(&run.builder, tally),
         ..USUAL
     },
     Suite {
@@ -522,7 +517,7 @@ pub const SUITES: &[Suite] = &[
         name: "slurm",
         tier: Tier::Full(Slice::Site),
         about: "three nodes from one read-only image with the packages: batch jobs, and a node that drains itself. When \
-                whole, also each spelling of `--decouple`, `tacet noise`, 30 jobs, bad input, and the upgrade from 0.4.0. \
+                whole, also each spelling of `--decouple`, `tacet noise`, 30 jobs, bad input, and the upgrade from the last release. \
                 NAME is cluster or upgrade",
         cpu_seconds: Some(220),
         inputs: Some(&[PRODUCT, MANUAL, REST]),
@@ -550,7 +545,7 @@ pub const SUITES: &[Suite] = &[
                 the life of the Debian packages. NAME is installer, dkms, killed or life",
         cpu_seconds: Some(134),
         inputs: EVERYTHING,
-        packages: &[MACHINE, HOST, &["debian", "earlier"]],
+        packages: &[MACHINE, HOST, &["debian"]],
         short: &["installer"],
         run: |run, tally| run.for_each_name(tally, |name, tally| make::run(&run.builder, name, tally)),
         ..USUAL
@@ -668,11 +663,11 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "guest",
         tier: Tier::Full(Slice::Guest),
-        about: "the guest Linux, unmodified programs, decoupling, and the commands of earlier releases (`--checker`)",
+        about: "the guest Linux, unmodified programs and decoupling (`--checker`)",
         cpu_seconds: Some(44),
         inputs: Some(&[PRODUCT, &["docs/boot/linux-config.md"]]),
         builds: &[Build::Image, Build::SmallLinux],
-        short: &["5dc8a383"],
+        short: &["tacet"],
         run: |run, tally| combined::guest(run, &combined::guest_linux(run), tally),
         ..USUAL
     },

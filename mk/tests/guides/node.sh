@@ -150,7 +150,7 @@ silence() {
 	kill $storm
 	wait $storm
 	check 'they run under the guard' measure 4 decouple
-	check 'tacet report and decouple status name the guard' eval 'prints guarded tacet report && prints ^guarded decouple status'
+	check 'tacet check and decouple status name the guard' eval 'prints guarded tacet check && prints ^guarded decouple status'
 	check 'KVM loads after the guard' eval 'tacet off && modprobe kvm_amd && ls /dev/kvm'
 }
 

@@ -30,7 +30,7 @@ asks_for_enrolment() {
 		prints DKMS mokutil --list-new
 }
 
-sees_no_obstacle() { tacet report | tee said && grep '^verdict: .*can run here' said && ! grep mokutil said; }
+sees_no_obstacle() { tacet check | tee said && grep '^verdict: .*can run here' said && ! grep mokutil said; }
 switches_on() { tacet on && tacet status; }
 
 ranks_run() {
@@ -72,17 +72,17 @@ if [ "$1" = install ]; then
 	check 'every command says its version' have_version
 	check 'the packages have manual pages' have_pages
 	check "the packages also take Debian 13's Open MPI" take_newer_mpi
-	check "tacet report says how to enrol DKMS's key" prints '^signed: .*mokutil --import' tacet report
+	check "tacet check says how to enrol DKMS's key" prints '^signed: .*mokutil --import' tacet check
 	check 'tacet on is refused, and names a command that asks for the enrolment' asks_for_enrolment
 else
-	check 'tacet report sees the driver, its key and no obstacle' sees_no_obstacle
+	check 'tacet check sees the driver, its key and no obstacle' sees_no_obstacle
 	check 'tacet on loads the module that DKMS signed for this kernel' switches_on
 	check 'two ranks run decoupled' ranks_run
 	check 'the library has its header, its SONAME and the number of the release' has_library
 	check 'a thread computes under the guard while Linux calls the firmware' computes_beside_firmware
 	check 'tacet off gives the cores back' switches_off
 	check 'the node manager starts with a configuration' manager_starts
-	check 'mk knows its sources and that it is installed' prints '^ok .*tree' env HOME=/tmp tacet doctor
+	check 'mk knows its sources and that it is installed' prints '^ok .*tree' env HOME=/tmp tacet lab doctor
 	check 'removed packages leave no file and no loaded module' leave_nothing
 fi
 plan

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Turns this machine's disk into the image of a cluster's nodes. Tacet's settings are those of docs/cluster.md.
-# image.sh this|earlier: the packages beside this script are of this release, or of 0.4.0.
+# image.sh this|earlier: the packages beside this script are of this release, or of the last release.
 # shellcheck source=mk/tests/site/lib.sh
 . ./lib.sh
 units=/etc/systemd/system
@@ -35,7 +35,7 @@ follow_the_manual() {
 		from_manual 'TACET_OPTIONS.*IMAGE' | sed 's,[$]IMAGE,/,g; s/--siblings/& --accept-smt-risk/' | bash -e
 }
 
-# Release 0.4.0 has no package of a built module, so a site without compilers has copied the file.
+# The host has compiled the last release's module.
 install_earlier() {
 	dpkg --force-unsafe-io -i ./{decouple_,fwq_}*.deb && install -D decouple.ko "/lib/modules/$(uname -r)/updates/decouple.ko" && depmod &&
 		echo 'TACET_OPTIONS="--siblings --accept-smt-risk"' >/etc/default/tacet && mkdir -p /var/lib/tacet &&

@@ -1,15 +1,15 @@
 #!/bin/bash
-# The upgrade of three nodes from 0.4.0, as docs/cluster.md describes it. The third and the second node boot the new image.
+# The upgrade of three nodes from the last release, as docs/cluster.md describes it. The third and the second node boot the new image.
 # The first node has the controller, so it installs the packages beside this script, as a node with a disk does.
 # shellcheck source=mk/tests/site/controller.sh
 . ./controller.sh
 
-# The two releases may show the same number, so they are told apart by a parameter of the module and a verb of the command.
-new_module='test -e /sys/module/decouple/parameters/group'
-is_earlier() { on_node "$1" "test -e /dev/decouple && ! $new_module && ! tacet health --help"; }
+# The two releases may show the same number, so they are told apart by a parameter of the module.
+new_module='test ! -e /sys/module/decouple/parameters/abi'
+is_earlier() { on_node "$1" "test -e /dev/decouple && ! $new_module"; }
 is_upgraded() { on_node "$1" "$new_module && tacet health"; }
 
-# The program `hold` keeps its compute core until the node's file is there. The spelling is one that works in 0.4.0.
+# The program `hold` keeps its compute core until the node's file is there.
 begins_with_earlier() {
 	cluster_is_up && is_earlier 1 && is_earlier 2 && is_earlier 3 || return
 	cat >/home/user/hold <<-'END'
@@ -52,12 +52,12 @@ gets_the_health_check() {
 		systemctl restart slurmd && eventually shows node1 'drained tacet health: the module is off.*'
 }
 
-step 'three nodes boot with 0.4.0, and are idle' begins_with_earlier
+step 'three nodes boot with the last release, and are idle' begins_with_earlier
 step 'the third node boots the new image while jobs run on the others' upgrades 3 by_image
 step 'a job spans nodes of both releases' spans_all_nodes
 step 'the second node boots the new image while jobs run on the others' upgrades 2 by_image
 step 'the first node installs the packages while jobs run on the others' upgrades 1 by_packages
 step 'a job spans the upgraded nodes' spans_all_nodes
 step 'no job has failed' eventually none_has_failed 11
-step 'the node that has installed the packages drains itself with the new lines of slurm.conf' gets_the_health_check
+step 'the node that has installed the packages drains itself with the health check of the manual' gets_the_health_check
 end_cluster

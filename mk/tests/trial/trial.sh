@@ -42,7 +42,7 @@ sys.exit(report["version"] != 1 or not eval(sys.argv[1], figures))' "$1" || ! ca
 has_figures() {
 	holds 'all(it["linux"] and it["tacet"] for it in (work_us, call_in_series_us, call_after_100_ms_us, upcall_tick_us))' &&
 		holds 'tick_us["linux"] > 0 and longest_interruption_us["linux"] > longest_interruption_us["tacet"]' &&
-		holds 'wake_us["tacet"] > 0' && grep -q 'tacet fwq --wake-ns [1-9]' tacet-trial.txt &&
+		holds 'wake_us["tacet"] > 0' && grep -q 'tacet lab fwq --wake-ns [1-9]' tacet-trial.txt &&
 		holds 'not work_us["contradicts"] and not slowest_core_percent["contradicts"]'
 }
 

@@ -9,5 +9,4 @@ for source in rules.c runtime.c million.c costs.c server.c rights.c dialogue.c .
 	compile $source
 done
 mpicc -O2 -Wall -Werror -I../../../decouple/include -o "$out/ranks" ../../../decouple/upcalls/examples/ranks.c -L"$libraries" -ldecouple
-compile ../../../decouple/tests/released/ecfa5d44/upcalls.c
 compile preloaded.c -shared -fPIC

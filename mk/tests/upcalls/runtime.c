@@ -316,51 +316,6 @@ static void handed_on(void)
 	MUST(!getuid() && calls == 3);
 }
 
-static uint64_t time_of_signal(void)
-{
-	uint64_t best = UINT64_MAX;
-
-	for (int i = 0; i < 10; i++) {
-		uint64_t begin = __rdtsc(), time;
-
-		raise(SIGUSR1);
-		time = __rdtsc() - begin;
-		best = time < best ? time : best;
-	}
-	return best;
-}
-
-/* Another user keeps many blocks of the released request mapped. */
-static void many_blocks(void)
-{
-	struct calls { uint64_t words[6]; };
-	volatile long *is_done = shared(sizeof *is_done);
-	uint64_t before;
-
-	signal(SIGUSR1, ignore);
-	set_round(NORMAL);
-	before = time_of_signal();
-	set_round(COARSE);
-	if (!spawn()) {
-		int device = open("/dev/decouple", O_RDWR);
-
-		go_to(OTHER_CORE, false);
-		MUST(!setuid(1000) && !prctl(PR_SET_PDEATHSIG, SIGKILL));
-		for (int i = 0; i < 5000; i++) {
-			int file = ioctl(device, _IOW('D', 22, struct calls), &(struct calls){});
-
-			MUST(mmap(NULL, 1, PROT_NONE, MAP_PRIVATE, file, 0) != MAP_FAILED && !close(file));
-		}
-		*is_done = true;
-		pause();
-	}
-	while (!*is_done)
-		usleep(10000);
-	set_round(NORMAL);
-	MUST(time_of_signal() < before + 15000);
-	set_round(COARSE);
-}
-
 static struct decouple_sender *volatile opened;
 
 static void *open_inbox(void *core)
@@ -404,7 +359,7 @@ int main(int argc, char **argv)
 		const char *name;
 		void (*run)(void);
 	} cases[] = {CASE(incast),	     CASE(dead_receiver), CASE(stolen_context), CASE(signal_handler), CASE(rounding),
-		     CASE(foreign_handlers), CASE(wait_and_poll), CASE(handed_on),	CASE(many_blocks),    CASE(many_receivers)};
+		     CASE(foreign_handlers), CASE(wait_and_poll), CASE(handed_on),	CASE(many_receivers)};
 
 	set_round(COARSE);
 	MUST(argc == 3);

@@ -80,7 +80,6 @@ decoupled() {
 	check "$1: no interrupt comes without the right, or after a revocation" ./rules revocation decoupled
 	check "$1: another thread cannot set, revoke or end a thread's upcalls" ./rules other_thread decoupled
 	check "$1: blocks answer, pass calls on, and can be replaced" ./rules blocks decoupled
-	check "$1: a program of release ecfa5d44 has its timers, messages and blocks" ./upcalls core
 	check "$1: channels serve stdio as a block" serves_stdio
 	check "$1: upcalls work under seccomp, and the filter sees a block's calls" ./rules filter decoupled
 	check "$1: the example's tasks meet their deadlines" meets_deadlines decouple -c 3
@@ -126,7 +125,6 @@ check 'tacet on --siblings' on --siblings --accept-smt-risk
 decoupled siblings
 check 'a thread without a core has its timer under the module' ./rules timer linux
 check 'a block serves an unmodified program, and not the next one on its core' is_renamed
-check "one user's blocks cost other users nothing" ./runtime many_blocks decoupled
 check 'a core has the rights of two receivers that prefer one slot' ./runtime many_receivers decoupled
 check 'upcalls keep their limits of instructions and of latency' is_cheap
 check 'the module can be unloaded' tacet off

@@ -164,6 +164,6 @@ mod program {
 
 #[cfg(not(target_os = "none"))]
 fn main() {
-    eprintln!("The root task runs on Tacet's microkernel: build it with `mk build`, boot it with `mk boot`.");
+    eprintln!("The root task runs on Tacet's microkernel: build it with `mk build`, boot it with `mk shell`.");
     std::process::exit(2);
 }

@@ -23,7 +23,7 @@ pub fn microseconds(times: &Value, siblings: bool, has_mwait: bool) -> Option<f6
 /// The report's line below the figures.
 pub fn advice(microseconds: f64) -> String {
     let ns = (1e3 * microseconds).min(MAX_OPTION_NS);
-    format!("To measure noise in the emulator with this price of a wake: tacet fwq --wake-ns {ns:.0}\n")
+    format!("To measure noise in the emulator with this price of a wake: tacet lab fwq --wake-ns {ns:.0}\n")
 }
 
 #[cfg(test)]

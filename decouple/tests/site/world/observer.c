@@ -30,7 +30,7 @@ static int is_online(int cpu)
 	return !cpu || number_in(name, "");
 }
 
-/* With whole cores a thread without a core has to evade if all its CPUs are offline (CAVEATS). */
+/* With whole cores a thread without a core has to evade if all its CPUs are offline (docs/limits.md). */
 static int may_evade(const cpu_set_t *mask)
 {
 	for (int cpu = 0; cpu < MOST_CPUS; cpu++)

@@ -5,7 +5,6 @@
 mod calls;
 mod cells;
 mod cores;
-mod earlier;
 mod imbalance;
 pub mod kernel;
 mod linux;
@@ -123,7 +122,6 @@ struct Boots {
 
 #[derive(Serialize)]
 struct Figures {
-    operations: Vec<earlier::Figure>,
     linux: Vec<OpFigure>,
     kernel: Vec<KernelFigure>,
     boots: Vec<Boots>,
@@ -237,7 +235,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     kernel.print();
     print_boots(&boots);
     let verdict = verdict(&kernel);
-    let figures = Figures { operations: earlier::figures(&linux), linux, kernel: kernel.figures, boots };
+    let figures = Figures { linux, kernel: kernel.figures, boots };
     write(options, |path| BENCH.write(path, &figures))?;
     Ok(verdict)
 }

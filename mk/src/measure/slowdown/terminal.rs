@@ -3,14 +3,13 @@
 
 use super::report::{Report, Table};
 use super::summary;
-use std::io::IsTerminal;
 
 const COLUMNS: usize = 100;
 
 /// The option of the verbs that print a report.
 #[derive(Clone, Copy, Default, clap::Args)]
 pub struct Extent {
-    /// Print all tables of the page of `mk fwq`, with their notes. That is the default unless the output is a terminal
+    /// Print all tables of the page of `mk fwq`, with their notes
     #[arg(long)]
     all_tables: bool,
 }
@@ -18,7 +17,7 @@ pub struct Extent {
 impl Extent {
     /// The text for the standard output.
     pub fn text(self, report: &Report) -> String {
-        if self.all_tables || !std::io::stdout().is_terminal() { whole(report) } else { short(report) }
+        if self.all_tables { whole(report) } else { short(report) }
     }
 }
 

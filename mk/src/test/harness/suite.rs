@@ -28,7 +28,7 @@ pub enum Slice {
     ParallelTime,
     /// Counters, noise and the figures of `mk fwq`; builds that emulator and the optimised commands
     Figures,
-    /// The node manager, cells, and the command lines of all releases; builds gossip-mgr
+    /// The node manager, cells and an upgrade; builds gossip-mgr
     Manager,
     /// Builds the small guest Linux
     BootMode,

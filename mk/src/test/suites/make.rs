@@ -1,7 +1,7 @@
 //! Installations on a machine with systemd and nothing else of Tacet's: the archive and its installer, which
-//! `make install` runs, and the life of the Debian packages from an earlier release's to their removal.
+//! `make install` runs, and the life of the Debian packages from the last release's to their removal.
 
-use crate::build::earlier::{self, NO_HISTORY, RELEASES};
+use crate::build::earlier::{self, NO_HISTORY};
 use crate::build::{Builder, Manager};
 use crate::machine::job::{self, Job, JobFile};
 use crate::machine::qemu::System;
@@ -43,19 +43,14 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         let killer = builder.compile_c("killer.so", "mk/tests", ["-shared", "-fPIC", "killer.c"])?;
         boot(builder, KILLED, "killed-on.sh", vec![killer], tally)?;
     }
-    // Upgrades are tested from each release since 0.3.0.
-    for release in &RELEASES[3..] {
-        let title = format!("{LIFE_CYCLE} from {release}");
-        if !wanted(&title) {
-            continue;
-        }
-        let Some(earlier) = earlier::packages(builder.tree(), builder.cache(), release)? else {
-            tally.leave_out(&title, NO_HISTORY);
-            continue;
+    if wanted(LIFE_CYCLE) {
+        let Some(earlier) = earlier::packages(builder.tree(), builder.cache())? else {
+            tally.leave_out(LIFE_CYCLE, NO_HISTORY);
+            return Ok(());
         };
         let mut files = built(builder, Format::Deb)?;
         files.extend(files_of(&earlier)?.into_iter().map(|(name, bytes)| (format!("earlier/{name}"), bytes)));
-        boot(builder, &title, "life-cycle.sh", files, tally)?;
+        boot(builder, LIFE_CYCLE, "life-cycle.sh", files, tally)?;
     }
     Ok(())
 }

@@ -1,8 +1,7 @@
-//! Suites, and parts of suites. `table` has the row of each suite. The suites of release 0.2.0 are in the folder above.
+//! Suites, and parts of suites. `table` has the row of each suite.
 
 pub mod actors;
 pub mod advice;
-pub mod behaviour;
 pub mod browser;
 pub mod calls;
 pub mod combined;

@@ -35,8 +35,6 @@ const SCRIPTS: [&str; 7] = [
     "site/member.sh",
     WITHOUT_TACET,
 ];
-/// Release 0.4.0, the last one without `tacet health`.
-const EARLIER: &str = "5dc8a383";
 /// The time limit of a boot in the short form, which must end within CI's own limit.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(1800);
 /// member.sh leaves this result if its node is to boot again.
@@ -57,7 +55,7 @@ pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
         Cluster::new(run, CLUSTER, [&image, &image])?.test(command, &[], tally);
     }
     if has_upgrade {
-        let Some(earlier) = earlier::packages(builder.tree(), builder.cache(), EARLIER)? else {
+        let Some(earlier) = earlier::packages(builder.tree(), builder.cache())? else {
             tally.leave_out(UPGRADE, NO_HISTORY);
             return Ok(());
         };
