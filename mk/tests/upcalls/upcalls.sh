@@ -3,7 +3,7 @@
 # shellcheck source=mk/tests/tap.sh
 . ./tap.sh
 announce=progress
-chmod +x rules runtime ranks million costs server deadlines dialogue upcalls
+chmod +x rules runtime ranks million costs server deadlines dialogue
 
 on() { tacet on --module decouple.ko --cores 3,5,7 "$@"; }
 # measure RUN MILLISECONDS COMMAND...
