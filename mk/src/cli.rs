@@ -1,21 +1,24 @@
 //! The command line.
 
-use crate::build::{Builder, Toolchain};
-use crate::measure::{bench, compare, run, slowdown};
-use crate::support::tree::Tree;
-use crate::support::{doctor, setup};
-use crate::{cluster, doc, image, package, shell, test};
+use crate::doc;
+use crate::doctor;
 use anyhow::{Context, Result, bail};
 use clap::{Parser, Subcommand};
+use fwq_lab::{bench, compare, run, slowdown};
+use mk_build::support::setup;
+use mk_build::support::tree::Tree;
+use mk_build::{Builder, Toolchain};
+use mk_build::{media, package};
+use mk_emulator::{cluster, shell};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Builds, boots, measures and tests Tacet.
+/// Builds, boots and measures Tacet. In a checkout, ./mk/test runs the tests.
 #[derive(Parser)]
-#[command(name = "mk", version, propagate_version = true, arg_required_else_help = true)]
-pub struct Arguments {
+#[command(name = "mk", bin_name = "mk", version, propagate_version = true, arg_required_else_help = true)]
+pub struct Arguments<V: Subcommand> {
     #[command(subcommand)]
-    verb: Verb,
+    pub verb: V,
 
     /// Only list the packages that this machine lacks; install nothing
     #[arg(long, global = true)]
@@ -23,7 +26,7 @@ pub struct Arguments {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Part {
+pub enum Part {
     Kernel,
     Linux,
     Tools,
@@ -37,7 +40,7 @@ enum Part {
 }
 
 #[derive(Subcommand)]
-enum Verb {
+pub enum Verb {
     /// Install the packages that this machine lacks (apt, as root or through sudo)
     Setup,
     /// Build everything, or one part; unchanged parts are not built again
@@ -63,13 +66,11 @@ enum Verb {
     /// Several machines with one network: MPI jobs over many nodes
     Cluster(cluster::Arguments),
     /// Make the disk image, and an ISO that other machines boot
-    Image(image::Arguments),
+    Image(media::Arguments),
     /// Make Debian packages, RPMs or an archive, for machines without a checkout
     Package(package::Arguments),
     /// Measure single operations and boots on vendor Linux and on Tacet
     Bench(bench::Arguments),
-    /// Run the tests
-    Test(test::Arguments),
     /// Write the page and the picture of `mk fwq` or `mk run` anew, and print the table
     #[command(after_help = "Example:\n  mk report out/run-20261121-060000")]
     Report {
@@ -96,24 +97,26 @@ enum Verb {
     Doctor,
 }
 
+/// Finds the checkout and the cache. `sources` is the archive that this program carries, or empty.
+pub fn find_tree(sources: &[u8]) -> Result<Tree> {
+    let tree = Tree::find(sources)?;
+    setup::qemu::add_to_path(Builder::new(&tree).cache())?;
+    Ok(tree)
+}
+
 /// Runs the verb of the command line.
-pub fn dispatch(mut arguments: Arguments) -> Result<ExitCode> {
-    let tree = Tree::find()?;
-    let builder = Builder::new(&tree);
-    setup::qemu::add_to_path(builder.cache())?;
-    if let Verb::Test(options) = &mut arguments.verb {
-        options.find_changes(tree.root())?;
-    }
-    match &arguments.verb {
-        Verb::Noise { .. } => return noise(&tree),
+pub fn dispatch(tree: &Tree, verb: Verb, no_install: bool) -> Result<ExitCode> {
+    let builder = Builder::new(tree);
+    match &verb {
+        Verb::Noise { .. } => return noise(tree),
         Verb::Doctor => return doctor::run(&builder),
-        Verb::Clean { all } => return clean(&tree, *all),
+        Verb::Clean { all } => return clean(tree, *all),
         Verb::Report { folder, extent } if slowdown::has_report(folder) => {
             return slowdown::show_again(folder, *extent);
         }
         Verb::Report { folder, .. } => return report(folder),
         Verb::Doc { document } => {
-            return doc::run(&builder, *document, arguments.no_install).map(|()| ExitCode::SUCCESS);
+            return doc::run(&builder, *document, no_install).map(|()| ExitCode::SUCCESS);
         }
         Verb::Bench(options) if options.only_merges() => return bench::run(&builder, options),
         // Mistakes on the command line are reported before anything is installed.
@@ -124,35 +127,37 @@ pub fn dispatch(mut arguments: Arguments) -> Result<ExitCode> {
         Verb::Shell(options) => options.check()?,
         Verb::Image(options) => options.check()?,
         Verb::Bench(options) => options.check()?,
-        Verb::Test(options) => options.check()?,
         Verb::Setup | Verb::Build { .. } | Verb::Package(_) => {}
     }
-    let iso = match &arguments.verb {
+    let iso = match &verb {
         Verb::Image(options) => options.wants_iso(),
         Verb::Shell(options) => options.wants_iso(),
         _ => false,
     };
-    let compiles = matches!(arguments.verb, Verb::Build { .. } | Verb::Package(_) | Verb::Test(_));
+    let compiles = matches!(verb, Verb::Build { .. } | Verb::Package(_));
     if tree.is_packaged() && compiles {
         bail!("this needs the sources and a compiler: get a checkout of Tacet, and use its ./mk/mk");
     }
-    let packages = match &arguments.verb {
+    let packages = match &verb {
         Verb::Package(options) => options.is_for_debian(),
         _ => false,
     };
     let lists = [
         (iso, setup::FOR_ISO),
         (packages, setup::FOR_PACKAGES),
-        (matches!(&arguments.verb, Verb::Fwq(_)), setup::FOR_QEMU),
-        (matches!(&arguments.verb, Verb::Bench(options) if options.wants_own_qemu()), setup::FOR_QEMU),
+        (matches!(&verb, Verb::Fwq(_)), setup::FOR_QEMU),
+        (matches!(&verb, Verb::Bench(options) if options.wants_own_qemu()), setup::FOR_QEMU),
     ];
     let mut lists: Vec<_> = lists.into_iter().filter(|(wanted, _)| *wanted).map(|(_, list)| list).collect();
     // A Debian package has told apt what it always needs.
     if !tree.is_packaged() {
-        lists.extend(sections(&arguments.verb).into_iter().map(setup::list));
+        lists.extend(match verb {
+            Verb::Setup => sections(&verb).into_iter().map(setup::list).collect(),
+            _ => lists_of(sections(&verb)),
+        });
     }
-    setup::ensure(builder.cache(), arguments.no_install, &lists)?;
-    match arguments.verb {
+    setup::ensure(builder.cache(), no_install, &lists)?;
+    match verb {
         Verb::Setup => println!("everything that mk needs is installed"),
         Verb::Build { part } => build(&builder, part)?,
         Verb::Fwq(options) => return slowdown::run(&builder, &options),
@@ -160,10 +165,9 @@ pub fn dispatch(mut arguments: Arguments) -> Result<ExitCode> {
         Verb::Compare(options) => return compare::run(&builder, &options),
         Verb::Cluster(options) => return cluster::run(&builder, &options),
         Verb::Shell(options) => return shell::run(&builder, &options),
-        Verb::Image(options) => image::run(&builder, &options)?,
+        Verb::Image(options) => media::run(&builder, &options)?,
         Verb::Package(options) => package::run(&builder, &options)?,
         Verb::Bench(options) => return bench::run(&builder, &options),
-        Verb::Test(options) => return test::run(&builder, &options),
         Verb::Noise { .. } | Verb::Doctor | Verb::Clean { .. } | Verb::Report { .. } | Verb::Doc { .. } => {}
     }
     Ok(ExitCode::SUCCESS)
@@ -171,9 +175,8 @@ pub fn dispatch(mut arguments: Arguments) -> Result<ExitCode> {
 
 /// The names of the lists of packages that a verb needs.
 fn sections(verb: &Verb) -> Vec<&'static str> {
-    let mut sections = match verb {
-        Verb::Setup => return vec!["compiler", "rust", "tools", "machine", "user", "linux", "tests", "gossip"],
-        Verb::Test(options) => options.packages(),
+    match verb {
+        Verb::Setup => vec!["compiler", "rust", "tools", "machine", "user", "linux", "tests", "gossip"],
         Verb::Package(options) if !options.is_for_debian() => Vec::new(),
         Verb::Package(options) if !options.has_boot_mode() => vec!["compiler", "rust", "tools"],
         Verb::Build { part: Some(Part::Meter) } => vec!["compiler"],
@@ -183,14 +186,18 @@ fn sections(verb: &Verb) -> Vec<&'static str> {
         Verb::Build { part: Some(Part::Vendor) } => vec!["machine"],
         _ if compiles_linux(verb) => vec!["compiler", "rust", "tools", "machine", "linux"],
         _ => vec!["compiler", "rust", "tools", "machine"],
-    };
+    }
+}
+
+/// The lists of packages with these names, as this user and this compiler need them.
+pub fn lists_of(mut sections: Vec<&'static str>) -> Vec<&'static str> {
     if matches!(Toolchain::find(), Ok(Toolchain::Rustup)) {
         sections.retain(|section| *section != "rust");
     }
     if sections.contains(&"machine") && !nix::unistd::geteuid().is_root() {
         sections.push("user");
     }
-    sections
+    sections.into_iter().map(setup::list).collect()
 }
 
 fn compiles_linux(verb: &Verb) -> bool {
@@ -229,7 +236,7 @@ fn report(folder: &std::path::Path) -> Result<ExitCode> {
 const KEPT: &[&str] = &["debian", "vendor", "newer-qemu", "shell", "mk"];
 
 fn clean(tree: &Tree, all: bool) -> Result<ExitCode> {
-    for name in crate::support::cache::sorted_names(tree.cache())? {
+    for name in mk_build::support::cache::sorted_names(tree.cache())? {
         // The folder `mk` holds the running program.
         if name == "mk" || (!all && KEPT.contains(&name.as_str())) {
             continue;

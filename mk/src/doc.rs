@@ -1,9 +1,9 @@
 //! `mk doc abi`: docs/reference/abi-reference.md from the Rust definitions of the kernel interface.
 
-use crate::build::Builder;
-use crate::support::setup;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
+use mk_build::Builder;
+use mk_build::support::setup;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use syn::spanned::Spanned;
@@ -24,8 +24,6 @@ const FILES: &[(&str, &str)] = &[
 pub enum Document {
     /// docs/reference/abi-reference.md, from vcpu/abi
     Abi,
-    /// The table of suites in docs/reference/mk.md, from mk/src/test/table.rs
-    Suites,
     /// The tables of private functions in docs/module.md, from the module's private.c
     Hooks,
     /// The transcripts in the guides, from the last run of `mk test guides`
@@ -43,7 +41,6 @@ pub fn run(builder: &Builder, document: Document, no_install: bool) -> Result<()
             fs::write(&path, reference(tree.root())?)?;
             println!("{}", path.display());
         }
-        Document::Suites => println!("{}", crate::test::manual::write(tree.root())?.display()),
         Document::Hooks => println!("{}", crate::hooks_page::write(tree.root())?.display()),
         Document::Site => {
             setup::ensure(builder.cache(), no_install, &[setup::list("manual")])?;

@@ -1,41 +1,25 @@
-//! `mk`: builds, boots, measures and tests Tacet.
-//!
-//! Principles of this crate:
-//!
-//! * Build results lie in a cache outside the tree. The key of a result is a hash of the content of
-//!   all its inputs. A result appears by one rename, so an interrupted build never leaves a
-//!   half-made one.
-//! * Every program that mk starts is the leader of its own process group, and the group dies with mk.
-//! * An error message names the problem, its place and a remedy.
+//! `mk`: the command line of the builds (mk/build), the emulator (mk/emulator) and the lab (fwq/lab), and the documents that
+//! are generated. The program of ci/ adds the verb `test`.
 //!
 //! Exit status: 0 success, 1 a test or the noise verdict failed, 2 any other error, 130 interrupted.
 
-mod build;
-mod cli;
-mod cluster;
+pub mod cli;
 mod doc;
+mod doctor;
 mod hooks_page;
-mod image;
-mod machine;
-mod manual_site;
-mod measure;
-mod package;
-mod shell;
-mod support;
-mod test;
-mod transcripts;
+pub mod manual_site;
+pub mod transcripts;
 
-use clap::Parser;
+use mk_build::support::child;
 use std::process::ExitCode;
 
-/// The whole program.
-pub fn main() -> ExitCode {
-    let arguments = cli::Arguments::parse();
-    support::child::die_cleanly_on_signals();
-    support::child::die_quietly_without_reader();
-    match cli::dispatch(arguments) {
+/// Runs a verb, and turns its error into a message and an exit status.
+pub fn conclude(verb: impl FnOnce() -> anyhow::Result<ExitCode>) -> ExitCode {
+    child::die_cleanly_on_signals();
+    child::die_quietly_without_reader();
+    match verb() {
         Ok(code) => code,
-        Err(_) if support::child::interrupted() => {
+        Err(_) if child::interrupted() => {
             eprintln!("mk: interrupted");
             ExitCode::from(130)
         }

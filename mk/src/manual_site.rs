@@ -3,10 +3,10 @@
 //! The pages keep their paths, so the same links work on the site, on a forge and in the packages. The site's menu comes
 //! from the lists in docs/README.md, so a new page is named in one place.
 
-use crate::support::cache::{Cache, Key};
-use crate::support::progress::Step;
 use anyhow::{Context, Result};
 use fs_err as fs;
+use mk_build::support::cache::{Cache, Key};
+use mk_build::support::progress::Step;
 use regex::Regex;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};

@@ -3,9 +3,9 @@
 //! A page shows a transcript in a block of code behind the comment `<!-- transcript NAME -->`. The suite keeps its
 //! recordings in out/transcripts, and `mk doc transcripts` copies them into the pages.
 
-use crate::support::cache::sorted_names;
 use anyhow::{Result, anyhow, ensure};
 use fs_err as fs;
+use mk_build::support::cache::sorted_names;
 use regex::{Captures, Regex};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -88,7 +88,7 @@ pub fn compare(root: &Path, recorded: &Recorded, is_due: &dyn Fn(&str) -> bool) 
     }
     let verdict = |name: &String| match (shown.get(name), recorded.get(name)) {
         (Some(shown), Some(recorded)) => agree(shown, recorded),
-        (Some(_), None) => Err(anyhow!("no script of mk/tests/guides has recorded this transcript")),
+        (Some(_), None) => Err(anyhow!("no script of ci/tests/guides has recorded this transcript")),
         (None, _) => Err(anyhow!("no page shows this transcript")),
     };
     Ok(BTreeSet::from_iter(shown.keys().chain(recorded.keys()))

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Functions of the scripts that run on a machine like a site's.
-# shellcheck source=mk/tests/tap.sh
+# shellcheck source=mk/emulator/guest/tap.sh
 . ./tap.sh
 announce=progress around=ending_its_jobs
 driver=/sys/kernel/decouple

@@ -2,7 +2,7 @@
 /*
  * actors FILE: plays each line of the file, until one finds a fault. A line is a list of actions with
  * commas, `random SEED LENGTH`, or the same without the module: `control SEED LENGTH`.
- * mk/src/test/suites/actors.rs reads the output:
+ * ci/src/module_mode/actors.rs reads the output:
  *
  *	progress: list NUMBER	before each list, from 1 on
  *	actors: list ACTIONS	before each list

@@ -5,7 +5,7 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <time.h>
-#include "../../../mk/scale/emulator.h"
+#include "../../../mk/emulator/guest/emulator.h"
 
 /* The machine may be damaged, so any process that finds a fault ends it at once. */
 void fail(const char *format, ...)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0
 # Functions of the scripts that run on machines that have only BusyBox.
-# shellcheck source=mk/tests/tap.sh
+# shellcheck source=mk/emulator/guest/tap.sh
 . ./tap.sh
 driver=/sys/kernel/decouple
 # These machines include other emulators and old kernels, of which Linux warns without the module, too.

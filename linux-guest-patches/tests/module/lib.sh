@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0
 # Functions of the scripts that test the module on Debian.
-# shellcheck source=mk/tests/tap.sh
+# shellcheck source=mk/emulator/guest/tap.sh
 . ./tap.sh
 cpus=/sys/devices/system/cpu
 driver=/sys/kernel/decouple

@@ -1,7 +1,7 @@
 #!/bin/sh
 # SPDX-License-Identifier: GPL-2.0
 # Runs the self-tests of the file `chosen` without the module, and decoupled in both layouts.
-# shellcheck source=mk/tests/tap.sh
+# shellcheck source=mk/emulator/guest/tap.sh
 . ./tap.sh
 announce=progress
 traps=/sys/kernel/tracing/events/decouple/decouple_trap

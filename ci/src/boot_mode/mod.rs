@@ -1,0 +1,15 @@
+//! The guest Linux, and the machines that it boots on.
+
+pub mod boot;
+pub mod cluster;
+pub mod configuration;
+pub mod crash;
+pub mod devices;
+pub mod driver;
+pub mod giant;
+pub mod guest;
+pub mod health;
+pub mod install;
+pub mod iommu;
+pub mod smp;
+pub mod torture;

@@ -1,0 +1,108 @@
+//! The figures of `mk fwq` on eight ranks. Parallel time counts instructions, so the host's load does not matter.
+
+use crate::harness::suite::Run;
+use crate::harness::tally::Tally;
+use anyhow::{Result, anyhow, ensure};
+use fwq::engine::Mode;
+use fwq_lab::slowdown::{self, Boot, Load, Parts, Pass, Row, Spare};
+use mk_build::Builder;
+use mk_emulator::parallel::WAKE_NS;
+use mk_emulator::system_table::System;
+
+/// Losses within this factor count as equal. The same work beside the ranks costs more or less by chance, because
+/// delays that meet in one step count once.
+const TIE: f64 = 1.25;
+/// Under the storm siblings run 10 % less foreign work than tuned cores, so a margin of 15 % covers random variation.
+const STORM_TIE: f64 = 1.15;
+
+/// The longest boots come first.
+const BOOTS: [(System, Spare, &[Load]); 7] = [
+    (System::Siblings, Spare::First, &[Load::Daemons, Load::SecondJob, Load::Busy, Load::Storm]),
+    (System::Stock, Spare::First, &[Load::Daemons, Load::SecondJob, Load::Busy]),
+    (System::WholeCores, Spare::First, &[Load::Daemons, Load::Storm]),
+    (System::Tuned, Spare::First, &[Load::Storm]),
+    (System::Confined, Spare::First, &[Load::Daemons]),
+    (System::Siblings, Spare::None, &[Load::Daemons]),
+    (System::IdleSiblings, Spare::None, &[Load::Daemons]),
+];
+
+pub fn boot((system, spare, loads): (System, Spare, &[Load])) -> Boot {
+    // Measure other programs beside StartSync. Their speed does not depend on barriers, which are slow to emulate.
+    let mode = |load: Load| if load.other_programs() > 0 { Mode::Start } else { Mode::Step };
+    let passes = loads.iter().map(|&load| Pass { load, mode: mode(load), step_us: 100, seconds: 2 });
+    Boot { system, ranks: 8, spare, seed: 1, passes: passes.collect(), is_noiseless: false }
+}
+
+/// For each rule its name, and two figures of which the first must not be the greater.
+fn rules(rows: &[Row]) -> Vec<(&'static str, f64, f64)> {
+    use {Load::*, System::*};
+    let row = |system, spare, load| {
+        rows.iter().find(|row| (row.system, row.spare, row.load) == (system, spare, load)).expect("BOOTS has this pass")
+    };
+    let loss = |system, load| row(system, Spare::First, load).slowdown.half_speed;
+    let on_full_node = |system| row(system, Spare::None, Daemons).slowdown.half_speed;
+    let speed = |system, load| row(system, Spare::First, load).others_speed.expect("the load has programs");
+    let step = |system| row(system, Spare::First, Daemons).step_ns.expect("a new row has the job's time");
+    let stolen = rows.iter().filter(|row| row.system == Siblings).map(|row| row.slowdown.free).sum();
+    vec![
+        // This control fails if the load or the clock is broken. All rules below hold if every system loses nothing.
+        ("beside daemons, the stock kernel loses at least 0.3 %", 0.003, loss(Stock, Daemons)),
+        ("under the storm, tuned Linux loses at least 0.1 %", 0.001, loss(Tuned, Storm)),
+        ("beside daemons, siblings lose at most 0.02 %", loss(Siblings, Daemons), 0.0002),
+        (
+            "beside daemons, siblings lose at most a tenth of the stock kernel's",
+            loss(Siblings, Daemons),
+            loss(Stock, Daemons) / 10.0,
+        ),
+        (
+            "under the storm, siblings lose about as much as tuned Linux",
+            loss(Siblings, Storm),
+            STORM_TIE * loss(Tuned, Storm),
+        ),
+        (
+            "beside daemons, confinement halves the stock kernel's loss",
+            2.0 * loss(Confined, Daemons),
+            loss(Stock, Daemons),
+        ),
+        ("by the job's own clock, siblings are no slower than confined Linux", step(Siblings), step(Confined)),
+        ("no load stops a rank on a sibling", stolen, 0.0),
+        ("whole cores lose nothing", loss(WholeCores, Daemons) + loss(WholeCores, Storm), 0.0),
+        (
+            "on a full node, siblings lose about as much as Linux with idle siblings",
+            on_full_node(Siblings),
+            TIE * on_full_node(IdleSiblings),
+        ),
+        ("busy processes keep 0.8 of their speed on Linux", 0.8 * speed(Stock, Busy), speed(Siblings, Busy)),
+        ("a second job keeps 0.98 of its speed on Linux", 0.98 * speed(Stock, SecondJob), speed(Siblings, SecondJob)),
+    ]
+}
+
+/// Boots the confined system again, in a run that has no other system, and with loads that are built anew.
+fn repeats(builder: &Builder, rows: &[Row]) -> Result<()> {
+    let parts = Parts::build(builder, &[System::Confined], WAKE_NS)?;
+    let again =
+        slowdown::measure_or_fail(&parts, &[boot((System::Confined, Spare::First, &[Load::Daemons]))])?.concat();
+    let first = Vec::from_iter(rows.iter().filter(|row| row.system == System::Confined));
+    let (first, again) = (serde_json::to_string(&first)?, serde_json::to_string(&again)?);
+    ensure!(first == again, "the rows differ:\n{first}\n{again}");
+    Ok(())
+}
+
+pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
+    let parts = Parts::build(&run.builder, &BOOTS.map(|(system, ..)| system), WAKE_NS)?;
+    let rows = slowdown::measure_or_fail(&parts, &BOOTS.map(boot))?.concat();
+    for (name, lesser, greater) in rules(&rows) {
+        let name = format!("fwq: {name}");
+        if run.wants(&name) {
+            tally.record(
+                &name,
+                if lesser <= greater { Ok(()) } else { Err(anyhow!("{lesser} is more than {greater}")) },
+            );
+        }
+    }
+    let name = "fwq: a second run with fewer systems gives exactly the same figures";
+    if run.wants(name) {
+        tally.record(name, repeats(&run.builder, &rows));
+    }
+    Ok(())
+}

@@ -1,0 +1,108 @@
+//! The options of `mk test` that change what a suite does.
+
+use mk_build::split::Split;
+use mk_build::{Checker, Flavor, Series};
+use mk_emulator::qemu::Accelerator;
+use std::path::PathBuf;
+
+#[derive(clap::Args)]
+pub struct Settings {
+    /// With kvm the machines run on this host's processor. Tests that need the emulator are skipped
+    #[arg(long, value_enum, default_value_t = Accelerator::Tcg)]
+    pub accel: Accelerator,
+    /// Calls that the fuzzer makes
+    #[arg(long, default_value_t = 500_000, value_parser = clap::value_parser!(u64).range(1..))]
+    pub calls: u64,
+    /// Faults that each job must survive. The first 11 are one of each kind, and each costs up to 10 s of CPU
+    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
+    pub faults: u64,
+    /// Time that each load of `torture` lasts
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    pub seconds: u64,
+    /// With guest or torture: a Linux that is built with this checker of its own (another 15 minutes, once)
+    #[arg(long, value_name = "CHECKER")]
+    pub checker: Option<Checker>,
+    /// With module, site, actors, random, kernels, guard and broadcast: Debian's 6.1, 6.12 or 7.3; debug, which is 6.12 with KASAN and
+    /// lockdep (an hour of one core, once); or the directory of any built kernel
+    #[arg(long, value_name = "SERIES")]
+    pub kernel: Option<Series>,
+    /// With module: launches and withdrawals of the module, and as many moves of a core
+    #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u64).range(2..=100_000))]
+    pub launches: u64,
+    /// With module: random changes of cells
+    #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..=100_000))]
+    pub changes: u64,
+    /// With actors: random actions; about 4 in 10 make no sense in their place, and are skipped
+    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    pub actions: u64,
+    /// With random: programs in each layout
+    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(2..=400_000))]
+    pub count: u64,
+    /// With actors and random: this decouple.ko instead of the tree's, such as an earlier release's
+    #[arg(long, value_name = "FILE")]
+    pub module_file: Option<PathBuf>,
+    /// With module and site: all of it under the guard
+    #[arg(long)]
+    pub guarded: bool,
+    /// With module: all of it with page table isolation
+    #[arg(long)]
+    pub pti: bool,
+    /// With module: in the sibling layout, the groups that need no particular cores
+    #[arg(long)]
+    pub siblings: bool,
+    /// With module: all of it under auditd, with kernel.ftrace_enabled=0, and with low limits of memory, locked memory and files
+    #[arg(long)]
+    pub site_settings: bool,
+    /// With module, site, basic, cluster and package: random addresses and ERMS in all boots; with package also xz and DKMS's compilation. The tests are much slower then
+    #[arg(long)]
+    pub no_shortcuts: bool,
+    /// Fail each skipped test that ci/tests/allowed-skips does not list with its reason. CI does that
+    #[arg(long)]
+    pub listed_skips: bool,
+    #[command(flatten)]
+    pub split: Split,
+    /// Seed of the fuzzer's calls, of the jobs' faults, of the actors and of `random`
+    #[arg(long, default_value_t = 1)]
+    pub seed: u64,
+}
+
+impl Settings {
+    pub fn flavor(&self) -> Flavor {
+        self.checker.map_or(Flavor::Full, Flavor::Checked)
+    }
+
+    /// All settings as a text for a key; `None` with a kernel's directory or a module's file, whose content no key covers.
+    pub fn identity(&self) -> Option<String> {
+        // The pattern names every field, so that a new option cannot be forgotten here.
+        let Self {
+            accel,
+            calls,
+            faults,
+            seconds,
+            checker,
+            kernel,
+            launches,
+            changes,
+            actions,
+            count,
+            module_file,
+            guarded,
+            pti,
+            siblings,
+            site_settings,
+            no_shortcuts,
+            // Leave this option out of the key: the same tests run with and without it.
+            listed_skips: _,
+            split,
+            seed,
+        } = self;
+        let numbers = [calls, faults, seconds, launches, changes, actions, count, seed];
+        let rest = (
+            checker.map(|checker| checker as u8),
+            kernel.map(Series::number),
+            [guarded, pti, siblings, site_settings, no_shortcuts],
+        );
+        let is_covered = module_file.is_none() && !matches!(kernel, Some(Series::Tree(_)));
+        is_covered.then(|| format!("{numbers:?} {rest:?} {split:?} {accel:?}"))
+    }
+}

@@ -1,0 +1,140 @@
+//! Four compute nodes write through an I/O node, under the module and the meter.
+
+use crate::harness::script;
+use crate::harness::shortcuts::Shortcuts;
+use crate::harness::tally::Tally;
+use anyhow::{Result, ensure};
+use fs_err as fs;
+use fwq::meter::{Meter, Window};
+use fwq::report::System;
+use mk_build::split::{Service, Split};
+use mk_build::support::progress::Step;
+use mk_build::{Builder, Load};
+use mk_emulator::cluster::fault::Fault;
+use mk_emulator::cluster::nodes::{self, Boot, node};
+use mk_emulator::cluster::role::address;
+use mk_emulator::qemu::Machine;
+use mk_emulator::systems::{self, Systems};
+use std::path::Path;
+use std::process::Command;
+
+const RANKS: u32 = 4;
+const IO_NODE: u32 = RANKS + 1;
+const FILE_SERVER: u32 = RANKS + 2;
+const ROUNDS: u32 = 20;
+/// The size of a block of writer.c.
+const WORDS: u32 = 5001;
+
+type Case = fn(&Builder) -> Result<()>;
+
+/// Each case builds on those before it.
+const CASES: [(&str, Case); 7] = [
+    ("each node writes a file of HDF5, and the file server has its numbers", |builder| {
+        step(builder, 1, &format!("mpirun -n {RANKS} bash /opt/steps.sh write_hdf5"))?;
+        step(builder, FILE_SERVER, &format!("has_hdf5 {RANKS}")).map(drop)
+    }),
+    ("a lock fails, and the status tells why", |builder| {
+        node(builder, 1)?.tell("touch /scratch/lock && ! flock /scratch/lock true")?;
+        tells(builder, IO_NODE, "locks in /scratch fail")
+    }),
+    ("a job waits for an I/O node that has lost its power, and the status tells so", |builder| {
+        step(builder, 1, &format!("begin_job {RANKS} {ROUNDS}"))?;
+        Fault::Kill.inflict(builder, IO_NODE)?;
+        step(builder, 1, "resume_job")?;
+        tells(builder, 2, &format!("the I/O node {} does not answer", address(IO_NODE)))
+    }),
+    ("a mount from that node is refused", |builder| {
+        let command = format!("/usr/local/sbin/tacet-io mount {} 2>&1 | grep 'does not answer'", address(IO_NODE));
+        node(builder, 1)?.tell(&command).map(drop)
+    }),
+    ("after the restart the job ends, and the file server has each byte of MPI-IO", |builder| {
+        Fault::Heal.inflict(builder, IO_NODE)?;
+        step(builder, 1, "end_job")?;
+        step(builder, FILE_SERVER, &format!("has_squares {}", RANKS * ROUNDS * WORDS)).map(drop)
+    }),
+    ("the I/O node has four clients, and the file server one", |builder| {
+        for (server, clients) in [(IO_NODE, 1..=RANKS), (FILE_SERVER, IO_NODE..=IO_NODE)] {
+            // Count addresses, not entries: a server also remembers a client from before its restart.
+            let seen = node(builder, server)?
+                .tell("grep -h ^address /proc/fs/nfsd/clients/*/info | cut -d: -f1,2 | sort -u")?;
+            let addresses = seen.lines().filter_map(|line| line.split(['"', ':']).nth(2));
+            ensure!(addresses.eq(clients.map(address)), "node {server} has the clients {seen}");
+        }
+        Ok(())
+    }),
+    ("the kernels' logs are clean", |builder| crate::boot_mode::cluster::have_clean_logs(builder, FILE_SERVER)),
+];
+
+fn step(builder: &Builder, number: u32, words: &str) -> Result<String> {
+    node(builder, number)?.tell(&format!("/opt/steps.sh {words}"))
+}
+
+fn tells(builder: &Builder, number: u32, words: &str) -> Result<()> {
+    let trouble = node(builder, number)?.trouble()?.unwrap_or_default();
+    ensure!(trouble.contains(words), "node {number} tells: {trouble}");
+    Ok(())
+}
+
+/// Packs the tests' files for /opt.
+fn pack(builder: &Builder, archive: &Path) -> Result<()> {
+    let (sources, folder) = (builder.tree().root().join("ci/tests/io-node"), tempfile::tempdir()?);
+    let (mut step, mut command) = (Step::begin(builder.cache(), "the I/O node's tests", 2)?, Command::new("mpicc"));
+    command.args(["-O2", "-Wall", "-Werror", "-o"]).arg(folder.path().join("writer")).arg(sources.join("writer.c"));
+    step.run(&mut command, "the compilation of writer.c")?;
+    step.done();
+    fs::copy(sources.join("steps.sh"), folder.path().join("steps.sh"))?;
+    fs::write(folder.path().join("tap.sh"), script::LIBRARY)?;
+    let mut packed = tar::Builder::new(fs::File::create(archive)?);
+    packed.append_dir_all("opt", folder.path())?;
+    Ok(packed.finish()?)
+}
+
+fn install(builder: &Builder, archive: &Path) -> Result<()> {
+    nodes::nodes(builder)?.iter().try_for_each(|node| {
+        node.tell_with("tar -x -C / --keep-directory-symlink", fs::File::open(archive)?.into_parts().0.into()).map(drop)
+    })
+}
+
+/// Each round is a window of the meter.
+fn is_silent(counts: &Path, number: u32) -> Result<()> {
+    let meter = Meter::read(&counts.join(format!("node{number}.csv")))?;
+    let (own, others): (Vec<&Window>, Vec<_>) =
+        meter.windows.iter().partition(|window| window.vcpu == window.vcpu_begin);
+    ensure!(own.len() == ROUNDS as usize, "node {number}: the meter saw {} rounds", own.len());
+    let hit = own.iter().filter(|window| window.counts.total() != own[0].counts.user).count();
+    ensure!(hit == 0, "node {number}: {hit} rounds lost instructions");
+    ensure!(others.iter().any(|window| window.counts.kernel > 0), "node {number}: Linux never ran during a round");
+    Ok(())
+}
+
+pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
+    // Always take the shortcuts, because six machines share the host.
+    let shortcuts = Shortcuts::On;
+    let (system, split) = (System::VendorDecoupled, Split { cores: 2, service: Service::first(1) });
+    let (built, meter, folder) = (Systems::build(builder, &[system])?, builder.meter()?, tempfile::tempdir()?);
+    let archives = [folder.path().join("tests.tar"), builder.load(Load::Hdf5)?];
+    pack(builder, &archives[0])?;
+    let arguments = shortcuts.words(&systems::kernel_arguments(system, &split, &[]));
+    let boot = Boot {
+        nodes: RANKS,
+        io_node: true,
+        machine: &shortcuts.machine(&Machine::new(split.cores, "512M")),
+        system: built.booted(system, &split, &arguments)?,
+        words: "",
+        image: &built.image(&[])?,
+        slots: 1,
+        manager: false,
+        shared_memory: None,
+        meter: Some((&meter.plugin, folder.path())),
+    };
+    nodes::boot(builder, &boot)?;
+    let installed = archives.iter().try_for_each(|archive| install(builder, archive));
+    for (name, case) in CASES.iter().filter(|_| installed.is_ok()) {
+        tally.record(&format!("io-node: {name}"), case(builder));
+    }
+    nodes::stop(builder)?;
+    installed?;
+    let silence = (1..=RANKS).try_for_each(|number| is_silent(folder.path(), number));
+    tally.record("io-node: no rank loses an instruction while it computes", silence);
+    Ok(())
+}

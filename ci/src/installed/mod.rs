@@ -1,0 +1,10 @@
+//! Tacet as a site gets it: the packages, systemd, Slurm and the guides.
+
+pub mod guides;
+pub mod io_node;
+pub mod key_manager;
+pub mod make;
+pub mod packages;
+pub mod prebuilt;
+pub mod site;
+pub mod slurm;

@@ -1,0 +1,54 @@
+//! The program behind `./mk/test`. `table` has a row for each suite, `harness` runs them, and each other folder has the
+//! suites of one subject. Their scripts and C programs are in ci/tests.
+//!
+//! The program also has all verbs of mk, so that a suite can start them without a second build.
+
+mod boot_mode;
+mod checkout;
+mod combined;
+mod command;
+mod figures;
+mod harness;
+mod installed;
+mod manager;
+mod microkernel;
+mod module_mode;
+mod programs;
+mod table;
+
+use anyhow::Result;
+use clap::{Parser, Subcommand};
+use mk::cli::{self, Arguments};
+use mk_build::Builder;
+use mk_build::support::setup;
+use std::process::ExitCode;
+
+#[derive(Subcommand)]
+enum Verb {
+    /// Run the tests
+    Test(Box<command::Arguments>),
+    #[command(flatten)]
+    Other(Box<cli::Verb>),
+}
+
+fn dispatch(Arguments { verb, no_install }: Arguments<Verb>) -> Result<ExitCode> {
+    let tree = cli::find_tree(&[])?;
+    let mut options = match verb {
+        Verb::Test(options) => options,
+        Verb::Other(verb) => return cli::dispatch(&tree, *verb, no_install),
+    };
+    if options.write_table {
+        println!("{}", harness::manual::write(tree.root())?.display());
+        return Ok(ExitCode::SUCCESS);
+    }
+    options.find_changes(tree.root())?;
+    options.check()?;
+    let builder = Builder::new(&tree);
+    setup::ensure(builder.cache(), no_install, &cli::lists_of(options.packages()))?;
+    command::run(&builder, &options)
+}
+
+fn main() -> ExitCode {
+    let arguments = Arguments::parse();
+    mk::conclude(|| dispatch(arguments))
+}

@@ -1,0 +1,5 @@
+//! The node manager.
+
+pub mod jobs;
+pub mod systemd;
+pub mod upgrade;

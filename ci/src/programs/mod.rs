@@ -1,0 +1,7 @@
+//! What a program sees: the same programs on Linux and decoupled.
+
+pub mod calls;
+pub mod conformance;
+pub mod modes;
+pub mod random;
+pub mod selftests;

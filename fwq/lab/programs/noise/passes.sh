@@ -1,0 +1,68 @@
+#!/bin/bash
+# One boot of `mk fwq`: a single mpirun makes all passes, and the loads change between them.
+# mk writes the file `settings`, and `rankfile`, by which the launcher binds the ranks.
+set -eu
+# `passes` has a word LOAD:MODE:QUANTA:ITERATIONS for each pass. `tacet_on` is a command, and empty for Linux.
+passes='' ranks='' tacet_on='' decouple='' heap='' has_siblings='' is_confined='' mpi_options='' max_calls=''
+# shellcheck source=/dev/null
+. ./settings
+# shellcheck source=fwq/lab/programs/noise/loads.sh
+. ./loads.sh
+# shellcheck source=mk/emulator/guest/confine.sh
+. ./confine.sh
+# The image changes these two defaults of Open MPI, the second one in boot mode alone.
+export OMPI_MCA_rmaps_base_oversubscribe=0 OMPI_MCA_mpi_yield_when_idle=0
+
+# Starts and stops the load of each pass. This work is no part of a load, so it keeps off the ranks' cores.
+conduct() {
+	local run=0 pass
+	taskset -pc "$spare_cpu" $BASHPID >/dev/null
+	for pass in $passes; do
+		./control await-file "pass-$run" computes
+		echo "progress: ${pass%:*:*}" | sed 's/:\([a-z]\)/, \1/'
+		[ -z "$is_confined" ] || taskset -apc "$spare_cpu" "$(pgrep -x mpirun)" >/dev/null
+		prepare_load "${pass%%:*}" $run
+		./control fine-rounds
+		touch "pass-$run/ready"
+		./control await-quanta
+		# The lead-in has 0.1 s of work, and its barriers.
+		sleep 0.12
+		release_load "${pass%%:*}" $run
+		./control await-file "pass-$run" measured
+		./control coarse-rounds
+		stop_load "${pass%%:*}"
+		run=$((run + 1))
+	done
+}
+
+tar -xf daemons.tar -C / --keep-directory-symlink
+$tacet_on
+if [ -n "$is_confined" ]; then
+	confine "$spare_cpu"
+	any_cpu=$spare_cpu
+	# See lock.c.
+	sysctl -q vm.compact_unevictable_allowed=0
+	export LOCK_MEMORY=yes
+fi
+if [ -n "$has_siblings" ]; then
+	./control follow-tasks "$(grep -m 1 ' __switch_to$' /proc/kallsyms)"
+	./control compete
+fi
+
+options=() run=0
+for pass in $passes; do
+	IFS=: read -r _ mode quanta iterations <<<"$pass"
+	mkdir "pass-$run"
+	options+=(--next --mode "$mode" --samples "$quanta" --iterations "$iterations" --run-id "$run")
+	options+=(--meet "pass-$run" --out "pass-$run" --json "results/$run.json")
+	run=$((run + 1))
+done
+
+# A node's daemons are older than its jobs.
+! has_daemons "${passes%%:*}" || start_daemons
+{ conduct & wait $! || pkill mpirun; } &
+# shellcheck disable=SC2086 # lists of words
+mpirun -n "$ranks" --use-hwthread-cpus --rankfile rankfile $mpi_options \
+	env $heap MAX_CALLS="$max_calls" LD_PRELOAD="$PWD/rank.so" $decouple mpi-fwq "${options[@]:1}" >results/output
+wait $!
+[ ! -e /var/log/health-messages ] || cat /var/log/health-messages >>results/operations

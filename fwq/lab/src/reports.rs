@@ -1,0 +1,60 @@
+//! The parts that all reports share: their folder, date, version and machine.
+
+use anyhow::{Context, Result};
+use fs_err as fs;
+use fwq::report::Measure;
+use mk_build::Builder;
+use mk_build::support::host_cores;
+use mk_build::support::tree::Tree;
+use mk_emulator::qemu::{self, Machine};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The folder for the report, created and tried before anything long begins.
+pub fn output_folder(tree: &Tree, given: Option<&Path>, verb: &str) -> Result<PathBuf> {
+    let folder = match given {
+        Some(folder) => std::path::absolute(folder)?,
+        None => tree.reports()?.join(format!("{verb}-{}", date("+%Y%m%d-%H%M%S")?)),
+    };
+    let problem = || format!("cannot write into {}: choose another folder with --out", folder.display());
+    fs::create_dir_all(&folder).with_context(problem)?;
+    tempfile::tempfile_in(&folder).with_context(problem)?;
+    for name in ["report.json", "comparison.json", "programs.json", "imbalance.json"] {
+        fwq::stored::may_replace(&folder.join(name))?;
+    }
+    Ok(folder)
+}
+
+pub fn date(format: &str) -> Result<String> {
+    let output = Command::new("date").args(["-u", format]).output().context("cannot run date")?;
+    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+/// The host and the machine that it emulates.
+pub fn describe(builder: &Builder, machine: &Machine) -> Result<fwq::report::Machine> {
+    let cpu = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let cpu = cpu.lines().find_map(|line| line.strip_prefix("model name")).unwrap_or("unknown CPU");
+    let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    Ok(fwq::report::Machine {
+        host: format!("{}, Linux {}", cpu.trim_start_matches([' ', '\t', ':']), kernel.trim()),
+        host_cores: host_cores(),
+        qemu: qemu::version()?,
+        accelerator: machine.accelerator.name().to_owned(),
+        measure: Measure::Instructions,
+        smp: machine.cores as usize,
+        cpu_model: qemu::CPU.to_owned(),
+        memory: machine.memory.clone(),
+        date: date("+%Y-%m-%dT%H:%M:%SZ")?,
+        version: version(builder),
+        qemu_line: machine.line(),
+        notes: Vec::new(),
+    })
+}
+
+/// The commit, with a mark if the tree was changed. Sources without a repository have the number of their release.
+pub fn version(builder: &Builder) -> String {
+    let mut git = Command::new("git");
+    let output = git.args(["describe", "--always", "--dirty"]).current_dir(builder.tree().root()).output();
+    let described = output.ok().filter(|output| output.status.success() && builder.tree().root().join(".git").exists());
+    described.map_or(env!("CARGO_PKG_VERSION").into(), |output| String::from_utf8_lossy(&output.stdout).trim().into())
+}

@@ -1,0 +1,205 @@
+//! The loads of `mk fwq`, and the places of the ranks in one boot.
+
+use clap::ValueEnum;
+use fwq::engine::Mode;
+use mk_emulator::system_table::System;
+use serde::{Deserialize, Serialize};
+
+/// The instructions of one turn of FWQ's loop, and so its nanoseconds.
+const TURN_NS: u64 = 66;
+
+/// Before a pass, MPI-FWQ waits for a file and reads its counters. Such calls have effects that a job's later steps lack: under
+/// Tacet the next `poll` goes to Linux, and a sibling keeps its tick for a while. A prediction would take these effects as
+/// recurring. So each pass on each system begins with so many microseconds that do not count. passes.sh waits for them.
+const LEAD_IN_US: u64 = 100_000;
+
+/// The daemons cannot be started again within a job, so the loads that have them come first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum Load {
+    /// node_exporter with a scraper, rsyslog, cron and a health check; none is bound to a CPU
+    Daemons,
+    /// The daemons, and a job of another user in a cpuset with the core that has no rank
+    SecondJob,
+    /// Four unbound processes that compute
+    Busy,
+    /// An administrator's tracing, profiling, memory controls and I/O, on the core that has no rank
+    Storm,
+    /// Nothing
+    Quiet,
+}
+
+impl Load {
+    pub fn title(self) -> &'static str {
+        match self {
+            Self::Daemons => "beside a node's daemons",
+            Self::SecondJob => "beside a second job",
+            Self::Busy => "beside four busy processes",
+            Self::Storm => "under the storm",
+            Self::Quiet => "on a quiet node",
+        }
+    }
+
+    /// The programs beside the job whose speed is measured, after their first two seconds.
+    pub fn other_programs(self) -> usize {
+        match self {
+            Self::SecondJob => 1,
+            Self::Busy => 4,
+            Self::Daemons | Self::Storm | Self::Quiet => 0,
+        }
+    }
+}
+
+/// The core without a rank.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum Spare {
+    First,
+    Last,
+    #[value(skip)]
+    None,
+}
+
+/// One measurement of MPI-FWQ.
+#[derive(Clone, Copy, Debug)]
+pub struct Pass {
+    pub load: Load,
+    pub mode: Mode,
+    pub step_us: u64,
+    /// The noiseless time of all quanta.
+    pub seconds: u64,
+}
+
+impl Pass {
+    pub fn iterations(&self) -> u64 {
+        self.step_us * 1000 / TURN_NS
+    }
+
+    /// The quanta before the measured ones.
+    pub fn lead_in(&self) -> u64 {
+        LEAD_IN_US / self.step_us
+    }
+
+    /// The measured quanta.
+    pub fn quanta(&self) -> u64 {
+        let settling = if self.load.other_programs() > 0 { 2 } else { 0 };
+        (self.seconds + settling) * 1_000_000 / self.step_us
+    }
+}
+
+/// One machine with one job.
+#[derive(Clone, Debug)]
+pub struct Boot {
+    pub system: System,
+    pub ranks: u32,
+    pub spare: Spare,
+    pub seed: u32,
+    /// In the order of their loads.
+    pub passes: Vec<Pass>,
+    /// Whether this is the boot of [`Boot::noiseless`].
+    pub is_noiseless: bool,
+}
+
+pub fn name(value: impl ValueEnum) -> String {
+    value.to_possible_value().expect("the value is on the command line").get_name().to_owned()
+}
+
+impl Boot {
+    /// The job against which all systems' slowdowns count: on a quiet, tuned Linux, and without Open MPI's system calls.
+    /// A barrier's time varies from step to step, so no system with a tick has a stretch that could serve instead.
+    pub fn noiseless(ranks: u32, modes: &[Mode], step_us: u64) -> Self {
+        let passes = modes.iter().map(|&mode| Pass { load: Load::Quiet, mode, step_us, seconds: 1 }).collect();
+        Self { system: System::Tuned, ranks, spare: Spare::First, seed: 1, passes, is_noiseless: true }
+    }
+
+    pub fn title(&self) -> String {
+        if self.is_noiseless {
+            return format!("the noiseless job, {} ranks", self.ranks);
+        }
+        let seed = if self.seed == 1 { String::new() } else { format!(", seed {}", self.seed) };
+        format!("{}, {} ranks{seed}", self.system.row().title, self.ranks)
+    }
+
+    pub fn cores(&self) -> u32 {
+        self.ranks + u32::from(self.spare != Spare::None)
+    }
+
+    fn is_first_core_spare(&self) -> bool {
+        self.spare == Spare::First || self.system.row().needs_first_core
+    }
+
+    pub fn core_of(&self, rank: u32) -> u32 {
+        rank + u32::from(self.is_first_core_spare())
+    }
+
+    /// On a full node the loads that are bound share the first core with a rank.
+    fn spare_cpu(&self) -> u32 {
+        if self.spare == Spare::Last && !self.is_first_core_spare() { self.ranks * self.system.threads() } else { 0 }
+    }
+
+    /// Open MPI numbers the hardware threads that are online.
+    pub fn rankfile(&self) -> String {
+        let online_threads = if self.system == System::IdleSiblings { 2 } else { 1 };
+        let line = |rank| format!("rank {rank}=localhost slot={}\n", self.core_of(rank) * online_threads);
+        (0..self.ranks).map(line).collect()
+    }
+
+    /// The variables of fwq/lab/programs/noise/passes.sh.
+    pub fn settings(&self) -> String {
+        let word = |pass: &Pass| {
+            format!("{}:{}:{}:{}", name(pass.load), name(pass.mode), pass.lead_in() + pass.quanta(), pass.iterations())
+        };
+        // Open MPI makes 100 calls in a second, and a load can stretch a pass severalfold.
+        let max_calls = 1000 * (10 + self.passes.iter().map(|pass| pass.seconds).sum::<u64>());
+        // The other programs must end before the job does.
+        let others_seconds = self.passes.iter().map(|pass| pass.seconds).min().unwrap_or(1) as f64 - 0.25;
+        format!(
+            "passes='{}'\nranks={}\ntacet_on='{}'\ndecouple='{}'\nis_confined={}\nmpi_options='{}'\nheap='{}'\nhas_siblings={}\nspare_cpu={}\n\
+             seed={}\nothers_seconds={others_seconds}\nmax_calls={max_calls}\n",
+            Vec::from_iter(self.passes.iter().map(word)).join(" "),
+            self.ranks,
+            self.system.tacet_on().unwrap_or_default(),
+            self.system.row().decouple,
+            if self.system.is_confined() { "yes" } else { "" },
+            if self.is_noiseless { "--mca mpi_event_tick_rate 0" } else { "" },
+            crate::HEAP,
+            if self.system.threads() == 2 { "yes" } else { "" },
+            self.spare_cpu(),
+            self.seed,
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn boot(system: System, spare: Spare) -> Boot {
+        Boot { system, ranks: 2, spare, seed: 1, passes: Vec::new(), is_noiseless: false }
+    }
+
+    #[test]
+    fn the_spare_core_has_the_bound_loads_and_no_rank() {
+        for (system, spare, slots, spare_cpu) in [
+            (System::Stock, Spare::First, [1, 2], 0),
+            (System::IdleSiblings, Spare::First, [2, 4], 0),
+            (System::Siblings, Spare::Last, [0, 1], 4),
+            (System::WholeCores, Spare::Last, [1, 2], 0),
+            (System::Siblings, Spare::None, [0, 1], 0),
+        ] {
+            let boot = boot(system, spare);
+            let [first, second] = slots;
+            assert_eq!(boot.rankfile(), format!("rank 0=localhost slot={first}\nrank 1=localhost slot={second}\n"));
+            assert_eq!(boot.spare_cpu(), spare_cpu, "{boot:?}");
+        }
+    }
+
+    #[test]
+    fn linux_gets_the_same_heap_as_a_decoupled_program() {
+        let preload = include_str!("../../../../decouple/preload/src/memory.rs");
+        assert!(
+            ["M_MMAP_MAX, 0", "M_TRIM_THRESHOLD, -1", "STEP: i32 = 64 << 20"].iter().all(|text| preload.contains(text))
+        );
+        assert!(boot(System::Stock, Spare::First).settings().contains("MALLOC_TOP_PAD_=67108864"));
+    }
+}

@@ -1,0 +1,131 @@
+//! The base of the image: Debian 12 from the machine's own apt sources, and the modules of vendor
+//! Linux. The project's own programs are not in it, so a change of them does not fetch Debian anew.
+
+use crate::mmdebstrap::{self, apt_options};
+use crate::support::cache::{Cache, Key};
+use crate::support::progress::Step;
+use crate::vendor::Vendor;
+use anyhow::{Context, Result, bail};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::process::Command;
+
+const SUITE: &str = "bookworm";
+
+/// The packages of the image beyond Debian's essential ones.
+const PACKAGES: &str = "apt,bash,ca-certificates,gdb,strace,python3,openmpi-bin,openssh-server,openssh-client,iproute2,\
+                        iputils-ping,procps,kmod,less,nano,netbase,util-linux,login,passwd,mount,\
+                        systemd,fdisk,dosfstools,hwloc-nox,numactl,criu,chrony,nfs-kernel-server,libgomp1,libomp5-14,libtbb12";
+
+/// Documentation and translations: the image leaves them out.
+const LEFT_OUT: &[&str] = &["/usr/share/man/*", "/usr/share/doc/*", "/usr/share/locale/*"];
+
+/// Changes to the installed Debian; mmdebstrap gives its folder as $1.
+const CHANGES: &[&str] = &[
+    // Root without a password: it logs in on the console and through the host's loopback address only.
+    "chroot \"$1\" passwd -q -d root",
+    // A boot that offers ssh makes its own host keys.
+    "rm -f \"$1\"/etc/ssh/ssh_host_*",
+    // The nodes of a cluster start the services that they need (tacet-cluster).
+    "chroot \"$1\" systemctl -q disable nfs-server rpcbind.service rpcbind.socket nfs-client.target",
+    // In this folder the linker finds the library without a new run of ldconfig.
+    "ln -s /usr/local/lib/libdecouple.so \"$1\"/usr/lib/x86_64-linux-gnu/libdecouple.so",
+];
+
+/// Makes base.ext4 from $ARCHIVE and the modules. All of the file system is initialised here, so
+/// that no kernel does it later while it is being measured.
+const MAKE_FILE_SYSTEM: &str = include_str!("make-file-system.sh");
+
+/// Size of the file system, bytes. The file is sparse.
+const SIZE: &str = "1536M";
+/// Size with additional packages.
+const LARGE_SIZE: &str = "6G";
+
+/// Makes the base with additional packages, or finds it made.
+pub fn build(cache: &Cache, vendor: &Vendor, packages: &[String]) -> Result<PathBuf> {
+    let archive = debian(cache, packages)?;
+    let size = if packages.is_empty() { SIZE } else { LARGE_SIZE };
+    let key =
+        Key::new("base 1").text(MAKE_FILE_SYSTEM).text(size).text(&archive.to_string_lossy()).text(&vendor.identity());
+    let folder = cache.stage("base", &key.finish(), |out| {
+        let mut step = Step::begin(cache, "Debian's file system", 30)?;
+        // Under fakeroot the files belong to root, even if an ordinary user runs mk.
+        let mut command = Command::new("fakeroot");
+        command.args(["sh", "-c", MAKE_FILE_SYSTEM]).current_dir(out);
+        command.env("ARCHIVE", &archive).env("MODULES", &vendor.modules).env("SIZE", size);
+        step.run(&mut command, "the making of the file system")?;
+        step.done();
+        Ok(())
+    })?;
+    Ok(folder.join("base.ext4"))
+}
+
+/// Debian alone, as a tar. It takes minutes and changes only with the list of packages and the machine's sources.
+fn debian(cache: &Cache, packages: &[String]) -> Result<PathBuf> {
+    let sources = sources()?;
+    let options = apt_options()?;
+    let packages = [&[PACKAGES.to_owned()], packages].concat().join(",");
+    let key = Key::new("debian 5").text(&packages).text(&LEFT_OUT.join("\n")).text(&CHANGES.join("\n"));
+    let key = key.text(&sources.join("\n")).text(&options.join("\n"));
+    let folder = cache.stage("debian", &key.finish(), |out| {
+        let mut step = Step::begin(cache, "Debian image", 240)?;
+        let mut command = mmdebstrap::command(out)?;
+        command.args(["--variant=minbase", &format!("--include={packages}")]);
+        // The package lists stay in the image, compressed, so that `apt list` works without a network.
+        command.args(["--skip=cleanup/apt/lists", "--aptopt=Acquire::GzipIndexes \"true\""]);
+        command.args(LEFT_OUT.iter().map(|path| format!("--dpkgopt=path-exclude={path}")));
+        command.args(CHANGES.iter().map(|change| format!("--customize-hook={change}")));
+        step.run(command.arg(SUITE).arg(out.join("root.tar")).args(&sources), "mmdebstrap")?;
+        step.done();
+        Ok(())
+    })?;
+    Ok(folder.join("root.tar"))
+}
+
+/// The machine's apt sources for the suite, as lines of a sources.list.
+pub fn sources() -> Result<Vec<String>> {
+    let output = Command::new("apt-get")
+        .args(["indextargets", "--format", "$(ORIGIN)|$(REPO_URI)|$(CODENAME)|$(COMPONENT)", "Created-By: Packages"])
+        .output()
+        .context("cannot run apt-get")?;
+    let lines = select_sources(&String::from_utf8_lossy(&output.stdout));
+    if !lines.iter().any(|line| line.contains(" bookworm main")) {
+        bail!("this machine's apt has no lists of Debian 12 (bookworm): add its sources, then run apt-get update");
+    }
+    Ok(lines)
+}
+
+/// Selects Debian's own sources for the suite, each once, from lines
+/// `ORIGIN|ADDRESS|CODENAME|COMPONENT`.
+fn select_sources(listed: &str) -> Vec<String> {
+    let mut lines = BTreeSet::new();
+    for line in listed.lines() {
+        let fields: Vec<&str> = line.split('|').collect();
+        if let ["Debian", address, codename, "main"] = fields[..]
+            && matches!(codename.strip_prefix(SUITE), Some("" | "-updates" | "-security"))
+        {
+            lines.insert(format!("deb {} {codename} main", address.trim_end_matches('/')));
+        }
+    }
+    lines.into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::select_sources;
+
+    #[test]
+    fn only_debians_own_sources_of_the_suite_are_taken_each_once() {
+        let listed = "\
+Debian|http://mirror/debian/|bookworm|main
+Debian|http://mirror/debian/|bookworm|main
+Debian|http://mirror/debian/|bookworm|contrib
+Debian|http://mirror/security|bookworm-security|main
+Debian|http://mirror/debian/|bookworm-backports|main
+Debian|http://mirror/debian/|trixie|main
+Somebody|http://other/|bookworm|main
+";
+        let expected = ["deb http://mirror/debian bookworm main", "deb http://mirror/security bookworm-security main"];
+        assert_eq!(select_sources(listed), expected);
+    }
+}

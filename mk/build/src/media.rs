@@ -1,0 +1,172 @@
+//! `mk image`: disks, ISOs and folders from which other machines boot.
+
+use crate::command_line::tacet_command_line;
+use crate::split::Service;
+use crate::{Access, Builder};
+use anyhow::{Context, Result, bail};
+use clap::builder::NonEmptyStringValueParser;
+use fs_err as fs;
+use std::path::{Path, PathBuf};
+
+const PASSWORD: &str = "root's password on the machine's screen, told here only";
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Without an output it builds the root file system (Debian 12 with Tacet's programs, raw ext4) and prints where it is. \
+Disk and ISO boot by BIOS and by UEFI. The disk has all: GRUB, the microkernel, Linux, and the root file system, which Linux finds \
+whatever drives the disk. The ISO, for a disc or a USB stick, has no root file system: Linux takes /dev/vda, unless --append \
+names another. The microkernel's log goes to the first serial port, 115200 baud. --key is the way in. A machine that was started \
+from such a disk puts itself on another by `tacet-install`, and takes newer kernels by `tacet-upgrade`. --pxe has all, too, for \
+machines without a disk: what they write stays in memory (tried with 2 GiB).
+
+Examples:
+  mk image
+  mk image --disk tacet.disk --key ~/.ssh/id_ed25519.pub     then, for instance: dd if=tacet.disk of=/dev/sdX bs=1M
+  mk image --kernels tacet.kernels       then: scp tacet.kernels root@node: && ssh root@node 'tacet-upgrade tacet.kernels && reboot'
+  mk image --pxe nodes --key ~/.ssh/id_ed25519.pub           then: dnsmasq --conf-file=nodes/dnsmasq.conf
+  mk image --pxe nodes --key ~/.ssh/id_ed25519.pub --cluster cluster --install slurmctld,slurmd
+  mk image --iso tacet.iso --service 2 --append \"root=/dev/vdb quiet\"
+  mk shell --loader uefi          boots such an ISO in QEMU")]
+pub struct Arguments {
+    /// Write a bootable ISO to this file
+    #[arg(long, value_name = "FILE", group = "output")]
+    iso: Option<PathBuf>,
+    /// Write a bootable disk to this file
+    #[arg(long, value_name = "FILE", group = "output")]
+    disk: Option<PathBuf>,
+    /// Write microkernel, root task, and Linux with its modules to this file, for `tacet-upgrade`
+    #[arg(long, value_name = "FILE", group = "output", conflicts_with_all = ["service", "append"])]
+    kernels: Option<PathBuf>,
+    /// Write a folder for a TFTP server, from which machines start by PXE
+    #[arg(long, value_name = "FOLDER", group = "output")]
+    pxe: Option<PathBuf>,
+    /// With --disk and --pxe: public key that lets its owner log in as root by ssh
+    #[arg(long, value_name = "FILE", requires = "output", conflicts_with_all = ["iso", "kernels"])]
+    key: Option<PathBuf>,
+    /// With --pxe: the machines are nodes of the cluster that this folder describes (decouple/node/usr/local/sbin/tacet-cluster makes it)
+    #[arg(long, value_name = "FOLDER", requires = "pxe")]
+    cluster: Option<PathBuf>,
+    /// Packages of Debian 12 that the root file system has in addition
+    #[arg(long, value_delimiter = ',', value_name = "PACKAGE", conflicts_with_all = ["iso", "kernels"])]
+    install: Vec<String>,
+    /// Service cores, the first N or a LIST such as 0,2-3; the machine's others become compute cores
+    #[arg(long, value_name = "N|LIST", default_value_t = Service::first(1), requires = "output")]
+    service: Service,
+    /// Words to add to the command line; they override earlier words for the same setting
+    #[arg(long, value_name = "WORDS", requires = "output", value_parser = NonEmptyStringValueParser::new())]
+    append: Option<String>,
+}
+
+impl Arguments {
+    /// Refuses options that are wrong, before anything is built.
+    pub fn check(&self) -> Result<()> {
+        if let Some((option, file)) = self.output() {
+            let folder = folder_of(file);
+            if self.pxe.is_some() && file.exists() {
+                bail!("--pxe {}: it is there already; remove it, or name another folder", file.display());
+            }
+            if file.is_dir() || file.file_name().is_none() {
+                bail!("{option} {}: a file to write is needed, this is a folder", file.display());
+            }
+            if !folder.is_dir() {
+                bail!("{option} {}: there is no folder {}", file.display(), folder.display());
+            }
+        }
+        if let Some(key) = &self.key {
+            let text = fs::read_to_string(key).context("--key")?;
+            if !text.starts_with("ssh-") && !text.starts_with("ecdsa-") && !text.starts_with("sk-") {
+                bail!("--key {}: this is no public key of ssh's", key.display());
+            }
+        }
+        if let Some(cluster) = self.cluster.as_ref().filter(|cluster| !cluster.join("nodes").is_file()) {
+            bail!("--cluster {}: this is no folder that tacet-cluster has made", cluster.display());
+        }
+        crate::check_packages(&self.install)?;
+        crate::check_command_line(&self.command_line()).context("--append")
+    }
+
+    /// Whether GRUB's packages are needed.
+    pub fn wants_iso(&self) -> bool {
+        self.iso.is_some() || self.disk.is_some() || self.pxe.is_some()
+    }
+
+    /// The file to write, with the option that named it.
+    fn output(&self) -> Option<(&'static str, &Path)> {
+        let iso = self.iso.as_deref().map(|file| ("--iso", file));
+        let disk = self.disk.as_deref().map(|file| ("--disk", file));
+        let pxe = self.pxe.as_deref().map(|folder| ("--pxe", folder));
+        iso.or(disk).or(pxe).or(self.kernels.as_deref().map(|file| ("--kernels", file)))
+    }
+
+    fn command_line(&self) -> String {
+        let way_in = self.key.as_ref().map(|_| "tacet_ssh=key");
+        let words: Vec<&str> = way_in.into_iter().chain(self.append.as_deref()).collect();
+        match (&self.disk, &self.pxe) {
+            (Some(_), _) => crate::disk_command_line(self.service, &words.join(" ")),
+            (_, Some(_)) => crate::netboot_command_line(self.service, &words.join(" ")),
+            _ => tacet_command_line(self.service, &words.join(" ")),
+        }
+    }
+}
+
+fn folder_of(file: &Path) -> &Path {
+    file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// Builds the image and the requested file, and prints their paths.
+pub fn run(builder: &Builder, options: &Arguments) -> Result<()> {
+    let Some((_, file)) = options.output() else {
+        println!("root file system: {}", builder.image_with(&options.install)?.display());
+        return Ok(());
+    };
+    if options.pxe.is_some() {
+        return make_netboot(builder, options, file);
+    }
+    // The new file is written beside its final place, so that one rename makes it appear complete.
+    let folder = folder_of(file);
+    let new = tempfile::Builder::new().prefix(".tacet-").tempfile_in(folder);
+    let new = new.with_context(|| format!("cannot write to {}", folder.display()))?;
+    let command_line = options.command_line();
+    let kernels = builder.kernels()?;
+    let password = crate::choose_password()?;
+    let access = Access { key: options.key.as_deref(), password: &password };
+    if options.disk.is_some() {
+        let image = builder.image_with(&options.install)?;
+        crate::make_disk(&kernels, &command_line, &image, &access, new.path())?;
+    } else if options.kernels.is_some() {
+        kernels.pack(new.path())?;
+    } else {
+        println!("root file system: {}", builder.image()?.display());
+        let (kernel, archive) = builder.tacet_archive()?;
+        crate::make_iso(&kernel, &[&archive], &command_line, new.path())?;
+    }
+    fs::set_permissions(new.path(), std::os::unix::fs::PermissionsExt::from_mode(0o644))?;
+    new.persist(file).with_context(|| format!("cannot write {}", file.display()))?;
+    println!("{}: {} MiB", file.display(), fs::metadata(file)?.len() >> 20);
+    if options.disk.is_some() {
+        println!("{PASSWORD}: {password}");
+    }
+    match options.kernels {
+        Some(_) => println!("kernel: {}", kernels.name),
+        None => println!("command line: {command_line}"),
+    }
+    Ok(())
+}
+
+fn make_netboot(builder: &Builder, options: &Arguments, place: &Path) -> Result<()> {
+    let folder = fs::canonicalize(folder_of(place))?;
+    let new = tempfile::Builder::new().prefix(".tacet-").tempdir_in(&folder);
+    let new = new.with_context(|| format!("cannot write to {}", folder.display()))?;
+    let place = folder.join(place.file_name().context("a folder has a name")?);
+    let command_line = options.command_line();
+    let password = crate::choose_password()?;
+    let access = Access { key: options.key.as_deref(), password: &password };
+    let image = builder.image_with(&options.install)?;
+    crate::make_netboot(builder, &command_line, &image, &access, options.cluster.as_deref(), [new.path(), &place])?;
+    fs::set_permissions(new.path(), std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
+    fs::rename(new.keep(), &place)?;
+    println!("{}: for a TFTP server; dnsmasq.conf there says how the machines find it", place.display());
+    println!("{PASSWORD}: {password}");
+    println!("command line: {command_line}");
+    Ok(())
+}

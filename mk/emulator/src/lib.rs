@@ -1,0 +1,16 @@
+//! The emulated machine: its cores, memory and devices, the system that it boots, and a job on it.
+
+pub mod cluster;
+pub mod devices;
+pub mod failure;
+pub mod job;
+pub mod kernel_log;
+pub mod kvm;
+pub mod kvm_probe;
+pub mod names;
+pub mod parallel;
+pub mod qemu;
+pub mod rig;
+pub mod shell;
+pub mod system_table;
+pub mod systems;

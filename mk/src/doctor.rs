@@ -1,0 +1,73 @@
+//! `mk doctor`: checks whether this machine has everything that mk needs.
+
+use anyhow::Result;
+use mk_build::support::{host_cores, setup};
+use mk_build::{Builder, Toolchain};
+use mk_emulator::{kvm_probe, qemu};
+use std::process::{Command, ExitCode};
+
+/// Prints the report. The exit status is 1 if something is missing that mk needs.
+pub fn run(builder: &Builder) -> Result<ExitCode> {
+    let mut healthy = true;
+    let mut line = |good: bool, what: &str, detail: &str| {
+        println!("{} {what:18} {detail}", if good { "ok     " } else { "MISSING" });
+        healthy &= good;
+    };
+    let cores = host_cores();
+    line(true, "machine", &format!("{cores} cores, {}", memory()));
+    line(true, "tree", &builder.tree().root().display().to_string());
+    line(true, "cache", &format!("{} ({})", builder.tree().cache().display(), size(builder)));
+    match setup::missing(builder.cache(), &[setup::NEEDED]) {
+        Ok(missing) if missing.is_empty() => line(true, "packages", "all installed"),
+        Ok(missing) => {
+            let names: Vec<&str> = missing.iter().map(|package| package.name).collect();
+            line(false, "packages", &format!("{}: `mk setup` installs them", names.join(" ")));
+        }
+        Err(error) => line(false, "packages", &format!("{error:#}")),
+    }
+    if let Ok(missing) = setup::missing(builder.cache(), &[setup::FOR_ISO]) {
+        let absent =
+            if missing.is_empty() { "all installed" } else { "not all installed; they are when an ISO is made" };
+        println!("        packages for ISOs  {absent}");
+    }
+    match Toolchain::find() {
+        Ok(toolchain) => line(true, "kernel toolchain", &toolchain.describe()),
+        Err(error) => line(false, "kernel toolchain", &format!("{error:#}")),
+    }
+    match version("cargo") {
+        Some(text) => line(true, "host toolchain", &text),
+        None => line(false, "host toolchain", "no cargo in PATH"),
+    }
+    let qemu = qemu::version();
+    match &qemu {
+        Ok(text) => line(true, "QEMU", text),
+        Err(error) => line(false, "QEMU", &format!("{error:#}")),
+    }
+    if qemu.is_ok() {
+        line(true, "accelerator tcg", "usable; the noise meter works with it");
+        let kvm = match kvm_probe::time(builder)? {
+            Ok(probe) => format!("usable ({:.1} s for the probe)", probe.as_secs_f64()),
+            Err(reason) => reason,
+        };
+        println!("        accelerator kvm    {kvm}");
+    }
+    Ok(if healthy { ExitCode::SUCCESS } else { ExitCode::from(1) })
+}
+
+fn version(program: &str) -> Option<String> {
+    let output = Command::new(program).arg("--version").output().ok()?;
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+fn memory() -> String {
+    let text = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"));
+    let kilobytes: u64 = total.and_then(|value| value.split_whitespace().next()?.parse().ok()).unwrap_or(0);
+    format!("{} GiB of memory", kilobytes >> 20)
+}
+
+fn size(builder: &Builder) -> String {
+    let output = Command::new("du").args(["-sh", "--"]).arg(builder.tree().cache()).output();
+    let text = output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
+    text.split_whitespace().next().unwrap_or("empty").to_owned()
+}

@@ -1,9 +1,0 @@
-#!/bin/sh
-# The smallest job with decoupled MPI ranks.
-# shellcheck source=mk/tests/tap.sh
-. ./tap.sh
-
-check 'a program runs decoupled' runs_on_core 1
-check 'two ranks measure' \
-	mpirun -n 2 decouple mpi-fwq --mode step --samples 20 --work 10 --warmup 5 --out results --json results/fwq.json
-plan
