@@ -114,7 +114,7 @@ static struct page *open_page(int fd, bool reads)
 
 	if (suits && (!reads || !epoll_ctl(request.epoll, EPOLL_CTL_ADD, fd, &event))) {
 		channel = ioctl(device, DECOUPLE_CHANNEL, &request);
-		/* Boot mode and earlier modules lack the flag. */
+		/* Boot mode lacks the flag. */
 		request.flags = 0;
 		if (channel < 0 && errno == EINVAL)
 			channel = ioctl(device, DECOUPLE_CHANNEL, &request);

@@ -366,17 +366,11 @@ static int reserve(const cpu_set_t *cores)
 {
 	/* Somebody may be on one of them who came before Slurm gave it away. */
 	struct decouple_reserve_1024 request = {.flags = DECOUPLE_RESERVE_OCCUPIED};
-	struct decouple_reserve shorter = {.flags = DECOUPLE_RESERVE_OCCUPIED};
 	int device = CPU_COUNT(cores) && !is_in_cell() ? open("/dev/decouple", O_RDWR | O_CLOEXEC) : -1;
 
 	memcpy(request.cores, cores, sizeof request.cores);
-	memcpy(shorter.cores, cores, sizeof shorter.cores);
-	/*
-	 * ENOTTY: the driver is of an earlier release. EBUSY: the job's script has reserved the cores, or a stranger, whom `decouple`
-	 * names.
-	 */
-	if (device >= 0 && ioctl(device, DECOUPLE_RESERVE_1024, &request) &&
-	    (errno != ENOTTY || ioctl(device, DECOUPLE_RESERVE, &shorter)) && errno != EBUSY)
+	/* EBUSY: the job's script has reserved the cores, or a stranger, whom `decouple` names. */
+	if (device >= 0 && ioctl(device, DECOUPLE_RESERVE_1024, &request) && errno != EBUSY)
 		slurm_error("cannot reserve the step's compute cores: %s", strerror(errno));
 	return device;
 }

@@ -45,12 +45,11 @@ pub struct Detach {
 /// become free.
 pub const RESERVE_OCCUPIED: u32 = 1;
 
-/// Reserve or release compute cores. Held by the open file description. `WORDS` is 4, or 16 for a mask with cores
-/// from 256 on.
+/// Reserve or release compute cores. Held by the open file description.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Reserve<const WORDS: usize = 4> {
-    pub cores: [u64; WORDS],
+pub struct Reserve {
+    pub cores: Cores,
     pub flags: u32,
     pub reserved: u32,
 }
@@ -234,8 +233,6 @@ pub const ATTACH: u32 = request::<Attach>(READ | WRITE, 1);
 pub const DETACH: u32 = request::<Detach>(WRITE, 2);
 pub const RESERVE: u32 = request::<Reserve>(WRITE, 3);
 pub const RELEASE: u32 = request::<Reserve>(WRITE, 4);
-pub const RESERVE_1024: u32 = request::<Reserve<16>>(WRITE, 3);
-pub const RELEASE_1024: u32 = request::<Reserve<16>>(WRITE, 4);
 pub const VERSION: u32 = request::<Version>(READ, 5);
 pub const WINDOW: u32 = request::<Window>(READ | WRITE, 6);
 pub const TURNS: u32 = request::<Turns>(WRITE, 7);

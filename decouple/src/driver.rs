@@ -106,7 +106,7 @@ impl Device {
         let flags = if write { abi::WINDOW_WRITE } else { 0 };
         let mut request = abi::Window { pid, flags: flags | abi::WINDOW_BRIEF, address, size, window: 0 };
         match self.call(abi::WINDOW, &mut request) {
-            // Boot mode and earlier modules have no brief windows.
+            // Boot mode has no brief windows.
             Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {
                 request.flags = flags;
                 self.call(abi::WINDOW, &mut request)?;
@@ -191,16 +191,6 @@ impl Device {
         self.call(abi::CELL, &mut abi::Cell { cgroup: cgroup.as_raw_fd(), flags: 0 })
     }
 
-    /// Uses the short request if the cores fit into it, because the drivers of earlier releases lack the long one.
-    fn call_with_cores(&self, [short, long]: [u32; 2], cores: abi::Cores, flags: u32) -> io::Result<()> {
-        match cores.split_first_chunk::<4>() {
-            Some((&cores, rest)) if rest.iter().all(|&word| word == 0) => {
-                self.call(short, &mut abi::Reserve { cores, flags, reserved: 0 })
-            }
-            _ => self.call(long, &mut abi::Reserve { cores, flags, reserved: 0 }),
-        }
-    }
-
     fn call<T>(&self, request: u32, argument: &mut T) -> io::Result<()> {
         loop {
             // SAFETY: each request number carries the size of its structure, and every caller passes that structure.
@@ -259,10 +249,10 @@ impl Driver for Device {
 
     fn reserve(&self, cores: abi::Cores, occupied: bool) -> io::Result<()> {
         let flags = if occupied { abi::RESERVE_OCCUPIED } else { 0 };
-        self.call_with_cores([abi::RESERVE, abi::RESERVE_1024], cores, flags)
+        self.call(abi::RESERVE, &mut abi::Reserve { cores, flags, reserved: 0 })
     }
 
     fn release(&self, cores: abi::Cores) -> io::Result<()> {
-        self.call_with_cores([abi::RELEASE, abi::RELEASE_1024], cores, 0)
+        self.call(abi::RELEASE, &mut abi::Reserve { cores, flags: 0, reserved: 0 })
     }
 }

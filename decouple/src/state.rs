@@ -287,10 +287,7 @@ impl Sysfs {
         let (service, numbers) = self.split()?;
         let compute = numbers.into_iter().filter_map(|core| self.core(core).transpose()).collect::<Result<_, _>>()?;
         let dma_confined = value_or_zero::<u8>(&self.decouple, "dma_confined")? != 0;
-        // A kernel without this file is the microkernel's own Linux.
-        let guarded = if dma_confined { "guarded, devices too" } else { "guarded" };
-        let trust =
-            fs::read_to_string(self.decouple.join("trust")).map_or(guarded.into(), |text| text.trim().to_owned());
+        let trust = read(&self.decouple.join("trust"))?.trim().to_owned();
         Ok(Machine { service, compute, dma_confined, trust })
     }
 
@@ -472,15 +469,7 @@ fn value_or_zero<T: FromStr<Err: fmt::Display> + Default>(folder: &Path, name: &
     }
 }
 
-/// Whether reading the file is not permitted. Older kernels hide other users' counters in this way.
-fn is_denied(path: &Path) -> bool {
-    fs::read(path).is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
-}
-
 fn counters(folder: &Path) -> Result<Counters, Error> {
-    if is_denied(&folder.join("syscalls")) {
-        return Ok(Counters::default());
-    }
     Ok(Counters {
         syscalls: value_or_zero(folder, "syscalls")?,
         faults: value_or_zero(folder, "faults")?,

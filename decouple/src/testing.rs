@@ -28,6 +28,7 @@ impl FakeMachine {
         fs::write(machine.path("sys/cores"), format!("{list}\n")).unwrap();
         fs::write(machine.path("sys/service_cores"), "0\n").unwrap();
         machine.confine(true);
+        machine.trust("guarded, devices too");
         for core in compute {
             machine.idle(*core);
         }

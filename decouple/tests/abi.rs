@@ -12,19 +12,17 @@ const PROGRAM: &str = r#"
 int main(void)
 {
 	printf("%lu\n%lu\n%lu\n%lu\n%lu\n", (unsigned long)DECOUPLE_ATTACH, (unsigned long)DECOUPLE_DETACH,
-	       (unsigned long)DECOUPLE_RESERVE, (unsigned long)DECOUPLE_RELEASE, (unsigned long)DECOUPLE_VERSION);
+	       (unsigned long)DECOUPLE_RESERVE_1024, (unsigned long)DECOUPLE_RELEASE_1024, (unsigned long)DECOUPLE_VERSION);
 	printf("%zu\n%zu\n%zu\n", offsetof(struct decouple_attach, tid), offsetof(struct decouple_attach, core),
 	       offsetof(struct decouple_attach, flags));
 	printf("%zu\n%zu\n", offsetof(struct decouple_detach, tid), offsetof(struct decouple_detach, flags));
-	printf("%zu\n%zu\n", offsetof(struct decouple_reserve, flags), offsetof(struct decouple_reserve, reserved));
+	printf("%zu\n%zu\n", offsetof(struct decouple_reserve_1024, flags), offsetof(struct decouple_reserve_1024, reserved));
 	printf("%zu\n%d\n%d\n", offsetof(struct decouple_version, cores), DECOUPLE_ABI, DECOUPLE_CORE_ANY);
 	printf("%lu\n%zu\n%zu\n%zu\n%d\n", (unsigned long)DECOUPLE_WINDOW, offsetof(struct decouple_window, address),
 	       offsetof(struct decouple_window, size), offsetof(struct decouple_window, window), DECOUPLE_WINDOW_WRITE);
 	printf("%lu\n%zu\n%zu\n%d\n", (unsigned long)DECOUPLE_TURNS, offsetof(struct decouple_turns, count),
 	       offsetof(struct decouple_turns, tids), DECOUPLE_TURNS_MAX);
 	printf("%lu\n%zu\n", (unsigned long)DECOUPLE_CELL, offsetof(struct decouple_cell, flags));
-	printf("%lu\n%lu\n%zu\n", (unsigned long)DECOUPLE_RESERVE_1024, (unsigned long)DECOUPLE_RELEASE_1024,
-	       offsetof(struct decouple_reserve_1024, flags));
 	printf("%lu\n", (unsigned long)DECOUPLE_GIVE_BACK);
 	printf("%lu\n%lu\n%lu\n", (unsigned long)DECOUPLE_SURVEY, (unsigned long)DECOUPLE_FOLLOW, (unsigned long)DECOUPLE_JOB);
 	printf("%lu\n%d\n", (unsigned long)DECOUPLE_COSTS, DECOUPLE_COSTS_SPEAK);
@@ -73,9 +71,6 @@ fn rust_and_the_linux_header_agree() {
         abi::TURNS_MAX as i64,
         i64::from(abi::CELL),
         offset_of!(abi::Cell, flags) as i64,
-        i64::from(abi::RESERVE_1024),
-        i64::from(abi::RELEASE_1024),
-        offset_of!(abi::Reserve<16>, flags) as i64,
         i64::from(abi::GIVE_BACK),
         i64::from(abi::SURVEY),
         i64::from(abi::FOLLOW),

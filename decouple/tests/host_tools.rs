@@ -76,6 +76,7 @@ impl Machine {
         write("sys/cores", "1-2\n");
         write("sys/service_cores", "0\n");
         write("sys/dma_confined", "1\n");
+        write("sys/trust", "guarded, devices too\n");
         for core in [1, 2] {
             FILES.iter().for_each(|name| write(&format!("sys/core{core}/{name}"), "0\n"));
             write(&format!("sys/core{core}/state"), "idle\n");

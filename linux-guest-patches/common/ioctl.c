@@ -460,16 +460,6 @@ static int unreserve(struct decouple_file *file,
 	return err;
 }
 
-/* The structure of the first version of the interface, with one word of cores. */
-struct reserve_64 {
-	__u64 cores;
-	__u32 flags;
-	__u32 reserved;
-};
-
-#define RESERVE_64	_IOW('D', 3, struct reserve_64)
-#define RELEASE_64	_IOW('D', 4, struct reserve_64)
-
 /* The structures of a request differ only in the number of words, which its size tells. */
 static long reserve_or_release(struct decouple_file *file, unsigned int cmd, void __user *user)
 {
@@ -488,17 +478,9 @@ static long reserve_or_release(struct decouple_file *file, unsigned int cmd, voi
 	return reserves ? reserve(file, &request) : unreserve(file, &request);
 }
 
-/*
- * Programs of the first two releases insist on their own version, 1 or 2. Later programs
- * ignore the version, and try the functions that they need.
- */
-static unsigned int abi = DECOUPLE_ABI;
-module_param(abi, uint, 0644);
-MODULE_PARM_DESC(abi, "the version that DECOUPLE_VERSION tells");
-
 static long version(struct decouple_version __user *user)
 {
-	struct decouple_version answer = { .abi = READ_ONCE(abi) };
+	struct decouple_version answer = { .abi = DECOUPLE_ABI };
 	struct decouple_core *core;
 
 	for_each_decouple_core(core)
@@ -517,8 +499,6 @@ static long decouple_ioctl(struct file *filp, unsigned int cmd,
 		return attach(file, user);
 	case DECOUPLE_DETACH:
 		return detach(file, user);
-	case RESERVE_64:
-	case RELEASE_64:
 	case DECOUPLE_RESERVE:
 	case DECOUPLE_RELEASE:
 	case DECOUPLE_RESERVE_1024:

@@ -151,9 +151,8 @@ long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd, void __use
 		return decouple_set_team(user);
 	case DECOUPLE_UPCALLS:
 		return decouple_start_upcalls(user);
-	case DECOUPLE_BLOCK:
 	case DECOUPLE_KEEP_BLOCK:
-		return decouple_add_interceptor(user, cmd == DECOUPLE_BLOCK);
+		return decouple_add_interceptor(user);
 	case DECOUPLE_DISMISS:
 		err = decouple_dismiss_watchers((unsigned long)user);
 		if (!err)

@@ -77,11 +77,7 @@ only_the_group() {
 		says 1 'with --group 4711' "${on[@]}" && tacet off && load && as_user --clear-groups decouple true && tacet off
 }
 
-# Each of these modules differs from the real one in a few letters.
-with_module_that_lacks_groups() {
-	sed 's/\x00group\x00/\x00troop\x00/' decouple.ko >old.ko && says 1 'upgrade it; the driver is unloaded' tacet on --module old.ko --group 0 &&
-		is_untouched
-}
+# This module differs from the real one in a few letters.
 with_module_of_another_kernel() {
 	sed -E 's/vermagic=[0-9]([^ ]*) SMP/vermagic=0\1 UP /' decouple.ko >other.ko &&
 		says 1 "built for Linux 0.*this is Linux $(uname -r)" tacet on --module other.ko && is_untouched &&
@@ -167,7 +163,6 @@ check 'tacet off returns the cores of corectl move, and can be repeated' moved_c
 check "tacet off names the administrator's offline CPUs" offline_cores_are_named
 check 'tacet off names the remedy for a reservation' beside_a_reservation
 check 'with --group only its members and root use the driver' only_the_group
-check 'a module that ignores --group does not stay' with_module_that_lacks_groups
 check 'a module for another kernel is named, also by tacet health' with_module_of_another_kernel
 load
 check 'in boot mode on, off and trial change nothing' beside_a_job boot_mode_changes_nothing

@@ -183,7 +183,7 @@ impl Create {
     }
 }
 
-/// `none` travels as the largest number, which a manager of an earlier release refuses instead of applying it.
+/// `none` travels as the largest number.
 fn or_none<T>(text: &str, parse: fn(&str) -> Result<T, String>, largest: T) -> Result<T, String> {
     if text == "none" { Ok(largest) } else { parse(text) }
 }

@@ -31,7 +31,7 @@ pub fn ask(request: &Request) -> Result<Vec<Status>> {
                     ensure!(is_root, "the manager of the cells has died: root starts it again with `cell list`")
                 }
                 (Request::List, false) => return Ok(Vec::new()),
-                (Request::Create { .. } | Request::CreateWithClass { .. } | Request::BeginJob(_), false) => {
+                (Request::Create { .. } | Request::BeginJob(_), false) => {
                     ensure!(is_root, "only root can create a cell")
                 }
                 (_, false) => bail!("there are no cells: `cell create` makes one"),

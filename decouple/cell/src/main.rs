@@ -63,10 +63,7 @@ fn run(Arguments { verb, json }: Arguments) -> Result<()> {
         Verb::Show { name } => (Request::Show(name), show::details),
         Verb::Create(create) => {
             let (name, size, user, time) = (create.name.clone(), create.size, create.user()?, create.time()?);
-            match create.shares() {
-                Some(shares) => (Request::CreateWithClass { name, size, user, time, shares }, show::summary),
-                None => (Request::Create { name, size, user, time }, show::summary),
-            }
+            (Request::Create { name, size, user, time, shares: create.shares() }, show::summary)
         }
         Verb::Resize { name, size } => (Request::Resize(name, size), show::summary),
         Verb::Pause { name, swap_out: false } => (Request::Pause(name), show::summary),

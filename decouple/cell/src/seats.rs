@@ -29,7 +29,7 @@ impl Seats {
     /// Makes the cell's cgroup, and ties a new open file to it.
     pub fn open(name: &Name, cgroup: Cgroup) -> Result<Self> {
         let device = Device::open()?;
-        device.make_cell(&cgroup.make()?).context("the driver makes no cell; is it of an earlier release?")?;
+        device.make_cell(&cgroup.make()?).context("the driver makes no cell")?;
         Ok(Self { name: name.clone(), cgroup, device, sysfs: Sysfs::default(), taken: BTreeSet::new() })
     }
 

@@ -23,14 +23,7 @@ pub enum Request {
         size: Size,
         user: u32,
         time: Time,
-    },
-    /// A request of its own, so that a manager of an earlier release refuses it instead of ignoring the shares.
-    CreateWithClass {
-        name: Name,
-        size: Size,
-        user: u32,
-        time: Time,
-        shares: Shares,
+        shares: Option<Shares>,
     },
     Resize(Name, Size),
     /// Moves the asking process into the cell.

@@ -198,11 +198,9 @@ fn finalise() {
     if is_back && state.plan.verbose {
         say(&format!("{} is back on Linux for MPI_Finalize", sysfs.process(pid)));
     }
-    // The next mpirun binds its ranks to the CPUs that are online. An older driver lacks the request.
+    // The next mpirun binds its ranks to the CPUs that are online.
     // A return at the exit makes the job longer, because all ranks would finalise on the service cores.
-    if let Err(error) = device.give_back()
-        && error.raw_os_error() != Some(libc::ENOTTY)
-    {
+    if let Err(error) = device.give_back() {
         say(&format!("warning: Linux gets its cores back only later ({error}); the next mpirun may count too few"));
     }
 }

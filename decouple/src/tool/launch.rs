@@ -99,11 +99,9 @@ fn defaults(order: &Order, mode: Mode) -> Vec<(&'static str, String)> {
         }
     }
     // LLVM's OpenMP binds itself to each CPU to learn the topology, which fails for a core that another thread has. The
-    // run-time then reads /proc/cpuinfo, and aborts if its CPUs are offline. An older module lacks the complete file.
-    match mode {
-        Mode::WholeCores if Path::new(CPUINFO).exists() => defaults.push(("KMP_CPUINFO_FILE", CPUINFO.into())),
-        Mode::WholeCores => defaults.push(("KMP_TOPOLOGY_METHOD", "flat".into())),
-        _ => {}
+    // run-time then reads /proc/cpuinfo, and aborts if its CPUs are offline.
+    if mode == Mode::WholeCores {
+        defaults.push(("KMP_CPUINFO_FILE", CPUINFO.into()));
     }
     defaults
 }

@@ -58,6 +58,7 @@ fn open_dma_is_told() {
     };
     assert_eq!(told(), (false, Some(true)));
     machine.confine(false);
+    machine.trust("guarded");
     assert_eq!(told(), (true, Some(false)));
 }
 

@@ -1,7 +1,7 @@
 //! The changes that `tacet on` makes beside loading the driver, and their undoing.
 //!
 //! Each change is recorded before it is made, and its record is removed after it is undone. Undoing a change that was
-//! never made does no harm. The records are those of release 0.3.0, so `off` also undoes that release's `on`.
+//! never made does no harm.
 
 use std::fs::{self, File, Permissions};
 use std::io::{ErrorKind, Write};

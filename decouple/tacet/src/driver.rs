@@ -76,8 +76,7 @@ fn users_of(names: &[&str]) -> BTreeSet<i32> {
 
 /// The processes that keep the driver loaded by one of its files, or sleep in a call that began on a compute core.
 pub fn holders() -> BTreeSet<i32> {
-    let mut holders = users_of(&[decouple::abi::DEVICE, "anon_inode:[decouple-window]", "anon_inode:[decouple-block]"]);
+    let mut holders = users_of(&[decouple::abi::DEVICE, "anon_inode:[decouple-window]"]);
     holders.extend(threads_in(&Path::new(SYSFS).join("contexts")).into_iter().map(|(pid, _)| pid));
-    // Channels and upcalls hold the driver only if the library or the module is of an earlier release.
-    if holders.is_empty() { users_of(&["anon_inode:[decouple-"]) } else { holders }
+    holders
 }

@@ -150,7 +150,7 @@ pub struct Loaded {
     pub layout: Option<String>,
     pub trust: String,
     pub parameters: BTreeMap<String, String>,
-    /// `None` for a module of release 0.3.0 or earlier, which only logs its warnings.
+    /// `None` in boot mode.
     pub warnings: Option<Vec<String>>,
 }
 

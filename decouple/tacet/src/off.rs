@@ -106,7 +106,7 @@ fn kill_helpers() {
 pub fn unload(lock: &Lock, force: bool) -> Result<()> {
     let mut last_error = None;
     for attempt in 0..TRIES {
-        // A job's watcher lasts as long as the job's background processes. An earlier module has no such watchers.
+        // A job's watcher lasts as long as the job's background processes.
         let _ = Device::open().map(|device| device.dismiss_watchers(force));
         let threads = if force { driver::threads() } else { Vec::new() };
         if !threads.is_empty() {

@@ -122,11 +122,11 @@ fn switch_on(host: &Host, options: &On, lock: &Lock) -> Result<Loaded> {
     signals::check()?;
     host.journal.lost_features().for_each(|failure| warn(failure.message()));
     let left_off = Vec::from_iter(host.journal.lost_features().map(|failure| failure.attempt.stage));
-    let logged = load(host, options, &left_off, lock)?;
+    load(host, options, &left_off, lock)?;
     let loaded = driver::state().context("the module is loaded, but is not Tacet's driver")?;
     // Nothing else would tell the administrator of slow cores and of features that are off.
-    loaded.warnings.clone().unwrap_or_else(|| warnings_among(logged)).into_iter().for_each(warn);
-    let tested = signals::check().and_then(|()| has_its_group(&loaded, options)).and_then(|()| self_test(lock));
+    loaded.warnings.clone().unwrap_or_default().into_iter().for_each(warn);
+    let tested = signals::check().and_then(|()| self_test(lock));
     // Ctrl-C also ends the self-test's threads, which is no fault of the machine.
     match signals::check().and(tested).map_err(|error| (error, off::unload(lock, false))) {
         Ok(()) => Ok(loaded),
@@ -135,21 +135,6 @@ fn switch_on(host: &Host, options: &On, lock: &Lock) -> Result<Loaded> {
             bail!("{error:#}; the driver cannot be unloaded: do not use it, and restart the machine")
         }
     }
-}
-
-/// Linux loads a module although it does not know one of the parameters.
-fn has_its_group(loaded: &Loaded, options: &On) -> Result<()> {
-    ensure!(
-        options.group.is_none() || loaded.group().is_some(),
-        "--group needs the module of this release: upgrade it"
-    );
-    Ok(())
-}
-
-/// The warnings of a module that has no file for them.
-fn warnings_among(logged: Vec<String>) -> Vec<String> {
-    let is_warning = |line: &String| ["may be slow", "no kprobe", "warning: "].iter().any(|mark| line.contains(mark));
-    logged.into_iter().filter(is_warning).map(|line| line.replace("warning: ", "")).collect()
 }
 
 fn parameters(options: &On) -> Vec<String> {
@@ -163,8 +148,8 @@ fn parameters(options: &On) -> Vec<String> {
     options.cores.iter().map(|cores| format!("cores={cores}")).chain(switches).collect()
 }
 
-/// Loads the driver without the features of some stages. Returns the lines that the driver has logged.
-pub fn load(host: &Host, options: &On, left_off: &[Stage], lock: &Lock) -> Result<Vec<String>> {
+/// Loads the driver without the features of some stages.
+pub fn load(host: &Host, options: &On, left_off: &[Stage], lock: &Lock) -> Result<()> {
     let mut command = lock.command(if options.module.is_some() { "insmod" } else { "modprobe" })?;
     command.arg(options.module.as_deref().unwrap_or("decouple".as_ref())).args(parameters(options));
     command.args(wanted_group(options)?.map(|group| format!("group={group}")));
@@ -172,7 +157,7 @@ pub fn load(host: &Host, options: &On, left_off: &[Stage], lock: &Lock) -> Resul
     let log = Log::from_now();
     let loaded = programs::run(&mut command);
     let logged = log.map(|mut log| log::of_driver(&log.read())).unwrap_or_default();
-    let Err(said) = loaded.map_err(|error| format!("{error:#}")) else { return Ok(logged) };
+    let Err(said) = loaded.map_err(|error| format!("{error:#}")) else { return Ok(()) };
     let release = &host.kernel.release;
     let other_kernel = host.driver.built_for.as_ref().filter(|other| *other != release);
     Err(if said.contains("not found") && options.module.is_none() {

@@ -218,7 +218,7 @@ static int detach(struct decouple_detach *request)
 	return 0;
 }
 
-static int reserve(struct decouple_reserve *request, int fd)
+static int reserve(struct decouple_reserve_1024 *request, int fd)
 {
 	long file = lseek(fd, 0, SEEK_CUR);
 	int core;
@@ -242,7 +242,7 @@ static int reserve(struct decouple_reserve *request, int fd)
 	return 0;
 }
 
-static int release(struct decouple_reserve *request, long file)
+static int release(struct decouple_reserve_1024 *request, long file)
 {
 	int core;
 
@@ -266,9 +266,9 @@ static int request(int fd, unsigned long number, void *argument)
 		return attach(argument, lseek(fd, 0, SEEK_CUR));
 	case DECOUPLE_DETACH:
 		return detach(argument);
-	case DECOUPLE_RESERVE:
+	case DECOUPLE_RESERVE_1024:
 		return reserve(argument, fd);
-	case DECOUPLE_RELEASE:
+	case DECOUPLE_RELEASE_1024:
 		return release(argument, lseek(fd, 0, SEEK_CUR));
 	case DECOUPLE_VERSION:
 		version->abi = DECOUPLE_ABI;

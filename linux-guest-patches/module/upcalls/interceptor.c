@@ -3,10 +3,7 @@
  * Interceptors: a compute core hands chosen system calls of a process to a library of that process.
  * The released interface calls an interceptor a "block".
  */
-#include <linux/anon_inodes.h>
-#include <linux/file.h>
 #include <linux/hashtable.h>
-#include <linux/module.h>
 #include <linux/sched/mm.h>
 #include <linux/slab.h>
 #include <asm/unistd.h>
@@ -14,10 +11,9 @@
 
 /* The interceptor of a process. */
 struct interceptor {
-	struct hlist_node node;		/* unhashed after the interceptor's end */
+	struct hlist_node node;
 	struct signal_struct *process;	/* only for comparisons */
 	struct mm_struct *mm;		/* the interceptor ends with this program */
-	bool has_file;			/* whose last close frees the interceptor */
 	struct decouple_block_calls calls;
 };
 
@@ -84,10 +80,8 @@ static void end(struct interceptor *interceptor)
 	if (!interceptor)
 		return;
 	hash_del(&interceptor->node);
-	if (!interceptor->has_file) {
-		mmdrop(interceptor->mm);
-		kfree(interceptor);
-	}
+	mmdrop(interceptor->mm);
+	kfree(interceptor);
 }
 
 /* current exits. */
@@ -113,42 +107,14 @@ void decouple_end_interceptors(void)
 	spin_unlock(&decouple_lock);
 }
 
-static int release(struct inode *inode, struct file *file)
-{
-	struct interceptor *interceptor = file->private_data;
-
-	spin_lock(&decouple_lock);
-	interceptor->has_file = false;
-	end(interceptor);
-	spin_unlock(&decouple_lock);
-	return 0;
-}
-
-/* A mapping keeps the file open. */
-static int map(struct file *file, struct vm_area_struct *vma)
-{
-	static const struct vm_operations_struct no_pages;
-
-	vma->vm_ops = &no_pages;
-	vm_flags_set(vma, VM_DONTCOPY | VM_DONTDUMP);
-	return 0;
-}
-
-static const struct file_operations operations = {
-	.owner		= THIS_MODULE,
-	.mmap		= map,
-	.release	= release,
-};
-
-/* DECOUPLE_BLOCK, or without a file DECOUPLE_KEEP_BLOCK, which does not keep the module loaded */
-long decouple_add_interceptor(struct decouple_block_calls __user *user, bool has_file)
+/* DECOUPLE_KEEP_BLOCK. An interceptor does not keep the module loaded. */
+long decouple_add_interceptor(struct decouple_block_calls __user *user)
 {
 	struct decouple_block_calls calls;
 	struct decouple_core *core;
 	struct decouple_seat *seat;
 	struct interceptor *interceptor;
-	struct file *file = NULL;
-	int result = 0, i;
+	int i;
 
 	if (copy_from_user(&calls, user, sizeof(calls)))
 		return -EFAULT;
@@ -159,19 +125,8 @@ long decouple_add_interceptor(struct decouple_block_calls __user *user, bool has
 	if (!interceptor)
 		return -ENOMEM;
 	*interceptor = (struct interceptor) {
-		.process = current->signal, .mm = current->mm, .has_file = has_file, .calls = calls
+		.process = current->signal, .mm = current->mm, .calls = calls
 	};
-	if (has_file) {
-		result = get_unused_fd_flags(O_CLOEXEC);
-		file = result < 0 ? ERR_PTR(result) :
-				    anon_inode_getfile("[decouple-block]", &operations, interceptor, 0);
-	}
-	if (IS_ERR(file)) {
-		if (result >= 0)
-			put_unused_fd(result);
-		kfree(interceptor);
-		return PTR_ERR(file);
-	}
 	mmgrab(interceptor->mm);
 	spin_lock(&decouple_lock);
 	end(own_interceptor());
@@ -180,7 +135,5 @@ long decouple_add_interceptor(struct decouple_block_calls __user *user, bool has
 		if (seat->lent == current->mm)
 			install(seat, &calls);
 	spin_unlock(&decouple_lock);
-	if (file)
-		fd_install(result, file);
-	return result;
+	return 0;
 }

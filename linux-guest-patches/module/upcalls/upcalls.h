@@ -67,7 +67,7 @@ void decouple_answer_requests(struct decouple_seat *seat);
 void decouple_empty_slots(struct decouple_seat *seat);
 
 /* interceptor.c */
-long decouple_add_interceptor(struct decouple_block_calls __user *user, bool has_file);
+long decouple_add_interceptor(struct decouple_block_calls __user *user);
 void decouple_forget_interceptor(void);
 void decouple_end_interceptors(void);
 void decouple_connect_interceptor(struct decouple_seat *seat);

@@ -37,10 +37,10 @@ impl Manager {
             Request::BeginJob(begin) => return self.begin_job(caller, begin).map(|()| Vec::new()),
             Request::Account(name) => return Ok(vec![Status { joules: self.account(name)?, ..self.status(name)? }]),
             Request::Delete { name, force } => return self.delete(name, *force).map(|()| Vec::new()),
-            &Request::Create { ref name, size, user, time } => {
+            &Request::Create { ref name, size, user, time, shares: None } => {
                 self.add(name, Cell { user, time, ..Cell::default() }, |it| it.resize(name, size)).map(|()| name)
             }
-            &Request::CreateWithClass { ref name, size, user, time, shares } => {
+            &Request::Create { ref name, size, user, time, shares: Some(shares) } => {
                 let class = Class::plan(&name.to_string(), shares, self.classes())?;
                 let cell = Cell { user, time, class: Some(class.clone()), ..Cell::default() };
                 self.add(name, cell, |it| class.make().and_then(|()| it.resize(name, size))).map(|()| name)
@@ -56,7 +56,6 @@ impl Manager {
         match request {
             Request::List | Request::Show(_) => {}
             Request::Create { .. }
-            | Request::CreateWithClass { .. }
             | Request::Resize(..)
             | Request::Delete { .. }
             | Request::BeginJob(_)

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 
 use super::figures::{self, Figure};
 use super::outcome::Outcome;
@@ -123,10 +123,6 @@ impl<'a> Stages<'a> {
         }
         self.load(stage)?;
         let loaded = driver::state().context("the module is not Tacet's driver")?;
-        ensure!(
-            loaded.parameters.contains_key("local_calls"),
-            "the module is of an earlier release: upgrade decouple-dkms"
-        );
         if let Some(switch) = stage.switch().filter(|switch| loaded.parameters[*switch] != "Y") {
             return not_tried(&format!("the module's options have {switch}=0"));
         }
@@ -165,7 +161,7 @@ impl<'a> Stages<'a> {
         // The sibling layout starts its cores at once, and the first stage must start none.
         let options = On { cores, siblings: self.options.siblings && stage != Stage::Load, ..self.options.as_on() };
         let left_off = Vec::from_iter(self.left_off.iter().copied().filter(|other| *other != stage));
-        on::load(self.host, &options, &left_off, self.lock).map(drop)
+        on::load(self.host, &options, &left_off, self.lock)
     }
 
     fn test(&self, words: &str, absent: &str) -> Result<Outcome> {

@@ -359,8 +359,7 @@ struct decouple_upcalls {
  * @numbers: bit n of word n / 64 stands for system call n
  *
  * A process has one block, which its threads get when they come to a core. A thread keeps its
- * blocks until it leaves the core. DECOUPLE_BLOCK returns a descriptor, and the block lasts while
- * that is open or mapped. The block of DECOUPLE_KEEP_BLOCK lasts until exec or the module's removal.
+ * blocks until it leaves the core. The block lasts until exec or the module's removal.
  * A call whose number has a bit in the upper half of RAX, which Linux ignores, goes to Linux, too.
  */
 struct decouple_block_calls {
@@ -392,7 +391,6 @@ struct decouple_block_calls {
 #define DECOUPLE_PREPARE	_IO('D', 14)
 #define DECOUPLE_TEAM		_IOW('D', 15, struct decouple_team)
 #define DECOUPLE_UPCALLS	_IOWR('D', 16, struct decouple_upcalls)
-#define DECOUPLE_BLOCK		_IOW('D', 22, struct decouple_block_calls)
 #define DECOUPLE_KEEP_BLOCK	_IOW('D', 23, struct decouple_block_calls)
 /*
  * Raises DECOUPLE_JOB_RECOUPLED, so that watchers close the device: with the argument 0 for the jobs
