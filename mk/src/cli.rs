@@ -233,12 +233,12 @@ fn report(folder: &std::path::Path) -> Result<ExitCode> {
 
 /// The folders that `clean` keeps without --all: they come from the network or hold the user's
 /// files.
-const KEPT: &[&str] = &["debian", "vendor", "newer-qemu", "shell", "mk"];
+const KEPT: &[&str] = &["debian", "vendor", "newer-qemu", "shell", "ssh"];
 
 fn clean(tree: &Tree, all: bool) -> Result<ExitCode> {
     for name in mk_build::support::cache::sorted_names(tree.cache())? {
-        // The folder `mk` holds the running program.
-        if name == "mk" || (!all && KEPT.contains(&name.as_str())) {
+        // The folder `mk` holds the running program, and `locks` marks a cache.
+        if name == "mk" || name == "locks" || (!all && KEPT.contains(&name.as_str())) {
             continue;
         }
         let path = tree.cache().join(&name);

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use mk_build::support::{host_cores, setup};
 use mk_build::{Builder, Toolchain};
-use mk_emulator::{kvm_probe, qemu};
+use mk_emulator::{emulator::Emulator, kvm_probe};
 use std::process::{Command, ExitCode};
 
 /// Prints the report. The exit status is 1 if something is missing that mk needs.
@@ -38,7 +38,7 @@ pub fn run(builder: &Builder) -> Result<ExitCode> {
         Some(text) => line(true, "host toolchain", &text),
         None => line(false, "host toolchain", "no cargo in PATH"),
     }
-    let qemu = qemu::version();
+    let qemu = Emulator::default().version();
     match &qemu {
         Ok(text) => line(true, "QEMU", text),
         Err(error) => line(false, "QEMU", &format!("{error:#}")),

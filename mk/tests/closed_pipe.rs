@@ -5,6 +5,7 @@ use std::process::Command;
 #[test]
 fn mk_ends_without_a_panic() {
     let cache = tempfile::tempdir().unwrap();
+    std::fs::create_dir(cache.path().join("locks")).unwrap();
     std::fs::write(cache.path().join("result"), "").unwrap();
     // A child of another test holds the reading end between its fork and its exec. The shell waits until a write fails.
     let line = r#"while (echo) 2>/dev/null; do sleep 0.1; done; exec "$0" clean"#;

@@ -10,10 +10,10 @@ use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use mk_build::split::Service;
 use mk_build::{Builder, Kernel, make_iso};
+use mk_emulator::emulator::Emulator;
 use mk_emulator::job::{self, Job};
-use mk_emulator::qemu::{Firmware, Iommu, Machine, System};
+use mk_emulator::qemu::{Direct, Firmware, Iommu, Machine, Payload};
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -52,9 +52,8 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         }
     };
     let kernel = builder.kernel()?;
-    let qemu = || Command::new("qemu-system-x86_64");
-    let wrong = Wrong::of(qemu())?;
-    let all = ["-append", &wrong.skip()];
+    let wrong = Wrong::of(&Emulator::default())?;
+    let in_newer = |machine| anyhow::Ok(Machine { emulator: Emulator::newer(builder)?, ..machine });
     let bios = |archives: &[&Path]| from_disc(&kernel, archives, &wrong.skip(), Firmware::Bios);
     test("GRUB and a BIOS start the kernel, and its tests pass", &|| {
         let archive = Archive::new(&kernel)?;
@@ -70,11 +69,11 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         refused(bios(&[&archive.path(), &archive.path()])?, "2 boot modules: pass one")
     });
     test("80 cores are used, and the kernel's tests pass", &|| {
-        all_pass(directly(&kernel, qemu(), 80, "512M", &all)?, "80 cores (xAPIC)")
+        all_pass(directly(&kernel, &Machine::new(80, "512M"), &wrong.skip())?, "80 cores (xAPIC)")
     });
     test("64 GiB of memory are used, and the kernel's tests of memory pass", &|| {
-        let arguments = [SPARSE, &["-append", "ktest=memory,mapping,untyped,unmap,range"]].concat();
-        let ended = directly(&kernel, qemu(), 2, "64G", &arguments)?;
+        let ended =
+            directly(&kernel, &Machine::new(2, "64G").with(SPARSE), "ktest=memory,mapping,untyped,unmap,range")?;
         let free =
             ended.1.split_once(" MiB free").and_then(|(before, _)| before.rsplit(' ').next()?.parse::<u64>().ok());
         if !free.is_some_and(|free| (64_000..=65_536).contains(&free)) {
@@ -83,18 +82,11 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         all_pass(ended, "2 cores")
     });
     test(X2APIC, &|| {
-        let wrong_in_newer = Wrong::of(builder.newer_qemu()?.command())?;
-        let all = ["-append", &wrong_in_newer.skip()];
-        all_pass(directly(&kernel, builder.newer_qemu()?.command(), 4, "256M", &all)?, "4 cores (x2APIC)")
+        let machine = in_newer(Machine::new(4, "256M"))?;
+        all_pass(directly(&kernel, &machine, &Wrong::of(&machine.emulator)?.skip())?, "4 cores (x2APIC)")
     });
     test("cores with APIC ids of more than 8 bits reach one another", &|| {
-        let ended = directly(
-            &kernel,
-            builder.newer_qemu()?.command(),
-            1,
-            "256M",
-            &[LONG_IDS, &["-append", AMONG_CORES]].concat(),
-        )?;
+        let ended = directly(&kernel, &in_newer(Machine::new(1, "256M").with(LONG_IDS))?, AMONG_CORES)?;
         let count = AMONG_CORES.split(',').count();
         if !ended.1.contains(&format!("ktest: {count} run")) {
             bail!("expected {count} tests to run:\n{}", ended.1);
@@ -117,7 +109,7 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         wrong.tell("boot", |_| true, tally);
     }
     if filter.is_none_or(|filter| X2APIC.contains(filter)) {
-        Wrong::of(builder.newer_qemu()?.command())?.tell("boot, x2APIC", |_| true, tally);
+        Wrong::of(&Emulator::newer(builder)?)?.tell("boot, x2APIC", |_| true, tally);
     }
     Ok(())
 }
@@ -137,24 +129,11 @@ impl Archive {
     }
 }
 
-fn machine(cores: u32, memory: &str) -> Machine {
-    Machine::new(cores, memory)
-}
-
-/// Boots the tests by PVH in the given emulator. `extra` follows the machine's own arguments and
-/// overrides them.
-fn directly(
-    kernel: &Kernel,
-    mut qemu: Command,
-    cores: u32,
-    memory: &str,
-    extra: &[&str],
-) -> Result<(Option<i32>, String)> {
+/// Boots the tests by PVH.
+fn directly(kernel: &Kernel, machine: &Machine, words: &str) -> Result<(Option<i32>, String)> {
     let archive = Archive::new(kernel)?;
     let serial = archive.0.path().join("log");
-    machine(cores, memory).add_to(&mut qemu, &serial);
-    qemu.args(extra).arg("-kernel").arg(&kernel.microkernel).arg("-initrd").arg(archive.path());
-    to_the_end(qemu, &serial)
+    to_the_end(machine.direct(&Direct::new(&kernel.microkernel, &archive.path(), words), &serial), &serial)
 }
 
 /// Boots from an ISO with these archives and words.
@@ -162,7 +141,7 @@ fn from_disc(kernel: &Kernel, archives: &[&Path], words: &str, firmware: Firmwar
     let folder = tempfile::tempdir()?;
     let (serial, iso) = (folder.path().join("log"), folder.path().join("tacet.iso"));
     make_iso(kernel, archives, words, &iso)?;
-    let mut command = machine(4, "256M").command(&serial);
+    let mut command = Machine::new(4, "256M").empty(&serial);
     firmware.boot(&mut command, &iso, folder.path())?;
     to_the_end(command, &serial)
 }
@@ -189,8 +168,8 @@ fn smallest_job(builder: &Builder, firmware: Firmware) -> Result<()> {
     let (kernel, archive) = builder.tacet_archive()?;
     let image = builder.image()?;
     let script = Script::default().step("ranks", "sh ranks.sh");
-    let machine = machine(3, "1G");
-    let system = System::TacetIso { kernel: &kernel, archive: &archive, service: Service::first(1), firmware };
+    let machine = Machine::new(3, "1G");
+    let system = Payload::TacetIso { kernel: &kernel, archive: &archive, service: Service::first(1), firmware };
     let files = script.with_files(&[script::file(builder, "boot/ranks.sh")?]);
     let job = Job::new(&machine, system, &image, &files, TIMEOUT);
     let outcome = job::run(&job, |_| {})?;

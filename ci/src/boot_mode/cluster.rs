@@ -11,7 +11,7 @@ use mk_emulator::cluster::fault::Fault;
 use mk_emulator::cluster::nodes::{self, Boot, node};
 use mk_emulator::cluster::slurm::{PACKAGES, settle};
 use mk_emulator::cluster::torture::{Outcome, Torture, torture};
-use mk_emulator::qemu::{Machine, System};
+use mk_emulator::qemu::{Machine, Payload};
 use std::time::Duration;
 
 const NODES: u32 = 2;
@@ -76,7 +76,7 @@ pub fn run(builder: &Builder, shortcuts: Shortcuts, wants: &dyn Fn(&str) -> bool
     let packages: Vec<String> = PACKAGES.into_iter().chain(["mpich"]).map(str::to_owned).collect();
     let image = builder.image_with(&packages)?;
     let machine = shortcuts.machine(&Machine::new(SLOTS + 1, "768M"));
-    let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
+    let system = Payload::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
     let (slots, image) = (SLOTS as usize, image.as_path());
     let (machine, shared_memory) = (&machine, Some(nodes::SHARED_MEMORY));
     let boot = Boot {

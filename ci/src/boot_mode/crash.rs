@@ -8,7 +8,7 @@ use mk_build::Builder;
 use mk_build::split::Service;
 use mk_build::support::disk;
 use mk_emulator::job::{self, Job, Outcome};
-use mk_emulator::qemu::{Iommu, Machine, System};
+use mk_emulator::qemu::{Iommu, Machine, Payload};
 
 /// A crash while a rank is decoupled: its cause, QEMU's exit status, and the text that gdb's
 /// backtrace must contain.
@@ -53,7 +53,7 @@ fn check(builder: &Builder, case: &Case) -> Result<()> {
     let machine = Machine { extra, ..Machine::new(3, case.memory) };
     let files = [script::file(builder, "boot/crash.sh")?, script::file(builder, "boot/dump.sh")?];
     let boot = |script: &Script| -> Result<Outcome> {
-        let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(2) };
+        let system = Payload::Tacet { kernel: &kernel, archive: &archive, service: Service::first(2) };
         let files = script.with_files(&files);
         let job = Job {
             keep_image: true,

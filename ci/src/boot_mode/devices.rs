@@ -9,7 +9,7 @@ use mk_build::split::Service;
 use mk_build::{Access, Builder};
 use mk_emulator::devices::{Devices, Disk, Network};
 use mk_emulator::job::{self, Job};
-use mk_emulator::qemu::{Firmware, Machine, System};
+use mk_emulator::qemu::{Firmware, Machine, Payload};
 use std::io::Write;
 use std::net::TcpListener;
 use std::time::Duration;
@@ -92,14 +92,14 @@ fn check(builder: &Builder, case: &Case) -> Result<()> {
     let mut image = builder.image()?;
     let folder = tempfile::tempdir()?;
     let service = Service::first(1);
-    let mut system = System::Tacet { kernel: &kernel, archive: &archive, service };
+    let mut system = Payload::Tacet { kernel: &kernel, archive: &archive, service };
     let mut machine = Machine { memory: case.memory.into(), ..machine() };
     if let Some(firmware) = case.firmware {
         let disk = folder.path().join("disk");
         let words = mk_build::disk_command_line(service, "tacet_job");
         let access = Access { key: None, password: "secret" };
         mk_build::make_disk(&builder.kernels()?, &words, &image, &access, &disk)?;
-        (image, system) = (disk, System::Disk { firmware });
+        (image, system) = (disk, Payload::Disk { firmware });
     } else {
         // Newer machines may lack the old timer (PIT). Boots by GRUB keep it, because GRUB needs
         // it.
@@ -109,8 +109,9 @@ fn check(builder: &Builder, case: &Case) -> Result<()> {
     let port = serve(data.clone())?;
     let script = Script::default().step("devices", &format!("bash devices.sh {port}"));
     let files = script.with_files(&[script::file(builder, "boot/devices.sh")?]);
+    let machine = machine.with_devices(case.devices, builder)?;
     let job = Job::new(&machine, system, &image, &files, TIMEOUT);
-    let outcome = job::run_on(&job, &case.devices, case.devices.emulator(builder)?, |_| {})?;
+    let outcome = job::run(&job, |_| {})?;
     script.verdict(&outcome)?;
     let result = |name: &str| fs::read(outcome.results().join(name));
     let (disk, driver) = (String::from_utf8(result("disk")?)?, String::from_utf8(result("driver")?)?);

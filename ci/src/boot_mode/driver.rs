@@ -10,7 +10,7 @@ use mk_build::split::Service;
 use mk_build::support::progress::Step;
 use mk_build::support::tail;
 use mk_emulator::job::{self, Job};
-use mk_emulator::qemu::{Machine, System};
+use mk_emulator::qemu::{Machine, Payload};
 use std::time::Duration;
 
 /// One core is Linux's, one belongs to a rank, and the calls have the third.
@@ -32,7 +32,7 @@ fn fuzz(builder: &Builder, calls: u64, seed: u64) -> Result<()> {
     let script = Script::default().step("fuzz", &script::one_test("the random calls", &command));
     let patience = PATIENCE_PER_1000 * (calls / 1000).try_into().unwrap_or(u32::MAX);
     let machine = Machine::new(CORES, "1G");
-    let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
+    let system = Payload::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
     let image = builder.image()?;
     let files = script.with_files(&[("decouple-fuzz".into(), fs::read(program)?)]);
     let timeout = Duration::from_secs(300) + patience;

@@ -8,7 +8,7 @@ use fs_err as fs;
 use mk_build::Builder;
 use mk_build::split::Service;
 use mk_emulator::job::{self, Job};
-use mk_emulator::qemu::{Machine, System};
+use mk_emulator::qemu::{Machine, Payload};
 use std::path::Path;
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ pub fn run(builder: &Builder, programs: &Path, wanted: &dyn Fn(&str) -> bool, ta
     let (kernel, archive) = builder.tacet_archive()?;
     let script = Script::default().step("giant-test", "timeout 120 ./giant-test");
     let machine = Machine::new(2, "5G");
-    let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
+    let system = Payload::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
     let image = builder.image()?;
     let files = script.with_files(&[("giant-test".into(), fs::read(programs.join("bin/giant-test"))?)]);
     let job = Job::new(&machine, system, &image, &files, Duration::from_secs(300));

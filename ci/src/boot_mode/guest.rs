@@ -15,7 +15,7 @@ use mk_build::support::disk;
 use mk_build::support::progress::Step;
 use mk_build::{Builder, Flavor};
 use mk_emulator::job::{self, Job, JobFile};
-use mk_emulator::qemu::{Machine, System};
+use mk_emulator::qemu::{Machine, Payload};
 use std::io::Write;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -155,7 +155,7 @@ fn boot_twice(
     let (kernel, archive) = builder.tacet_archive()?;
     let machine = shortcuts.machine(&Machine::new(3, "1G"));
     let boot = |files: &[JobFile]| {
-        let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
+        let system = Payload::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
         let job =
             Job { keep_image: true, words: &shortcuts.words(""), ..Job::new(&machine, system, &disk, files, TIMEOUT) };
         job::succeed(&job, "the guest tests")

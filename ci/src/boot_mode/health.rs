@@ -11,7 +11,7 @@ use fs_err as fs;
 use mk_build::Builder;
 use mk_build::split::Service;
 use mk_emulator::job::{Job, JobFile};
-use mk_emulator::qemu::{CPU, Machine, System};
+use mk_emulator::qemu::{CPU, Machine, Payload};
 use std::time::{Duration, Instant};
 
 type Test = fn(&Builder) -> Result<()>;
@@ -104,7 +104,7 @@ fn run_job(
     let (kernel, archive) = builder.tacet_archive()?;
     let script = Script::default().step("health", &format!("sh {}", files[0].0));
     let machine = Machine { extra: arguments.iter().map(|&word| word.into()).collect(), ..Machine::new(3, "1G") };
-    let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
+    let system = Payload::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
     let image = builder.image()?;
     let files = script.with_files(files);
     let job = Job::new(&machine, system, &image, &files, TIMEOUT);

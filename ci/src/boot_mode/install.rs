@@ -258,7 +258,7 @@ impl Node {
     fn start(folder: &Path, name: &str, firmware: Firmware, add: impl Fn(&mut Command, u16)) -> Result<Self> {
         let log = folder.join(format!("{name}.log"));
         let port = TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr())?.port();
-        let mut command = machine().command(&log);
+        let mut command = machine().empty(&log);
         firmware.add(&mut command, folder)?;
         add(&mut command, port);
         let running = Running::start(&mut command, "QEMU")?;

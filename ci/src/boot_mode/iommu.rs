@@ -7,7 +7,7 @@ use fs_err as fs;
 use mk_build::Builder;
 use mk_build::split::Service;
 use mk_emulator::job::{self, Job, Outcome};
-use mk_emulator::qemu::{Iommu, Machine, System, option_path};
+use mk_emulator::qemu::{Iommu, Machine, Payload, option_path};
 use std::io::{Read, Seek, SeekFrom};
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ fn attack(builder: &Builder, iommu: Iommu, words: &str, confined: bool) -> Resul
     let script = Script::default().step("iommu", &format!("sh iommu.sh {KERNEL:#x} {VALUE:#x} {level}"));
     let files = [script::file(builder, "boot/iommu.sh")?, program("vfio.py")?, program("interrupts.py")?];
     let machine = Machine { extra, ..Machine::new(3, "1G") };
-    let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
+    let system = Payload::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
     let files = script.with_files(&files);
     let outcome = job::run(&Job { words, ..Job::new(&machine, system, &image, &files, TIMEOUT) }, |_| {})?;
     script.verdict(&outcome)?;

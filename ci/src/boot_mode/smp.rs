@@ -8,7 +8,7 @@ use fs_err as fs;
 use mk_build::Builder;
 use mk_build::split::Service;
 use mk_emulator::job::{self, Job};
-use mk_emulator::qemu::{Machine, System};
+use mk_emulator::qemu::{Machine, Payload};
 use std::path::Path;
 use std::time::Duration;
 
@@ -70,7 +70,7 @@ pub fn run(
             script = script.step("nodes", "sh nodes.sh");
         }
         let machine = if nodes || far_core { with_two_nodes(cores) } else { Machine::new(cores, "1G") };
-        let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(service) };
+        let system = Payload::Tacet { kernel: &kernel, archive: &archive, service: Service::first(service) };
         let files = script.with_files(&files);
         let timeout = Duration::from_secs(300 + u64::from(seconds) * suites.len() as u64);
         let job = Job::new(&machine, system, &image, &files, timeout);

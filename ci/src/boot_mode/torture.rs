@@ -9,7 +9,7 @@ use fs_err as fs;
 use mk_build::split::Split;
 use mk_build::{Builder, Load};
 use mk_emulator::job::{self, Job, JobFile};
-use mk_emulator::qemu::{Machine, System};
+use mk_emulator::qemu::{Machine, Payload};
 use std::time::Duration;
 
 const TITLE: &str = "torture";
@@ -60,8 +60,8 @@ fn compile(builder: &Builder, split: &Split) -> Result<()> {
         script.verdict(&outcome)?;
         Ok(fs::read_to_string(outcome.results().join("sums"))?)
     };
-    let ours = sums(System::Tacet { kernel: &kernel, archive: &archive, service: split.service }, "Tacet")?;
-    let theirs = sums(System::Vendor { kernel: &vendor, arguments: "" }, "vendor Linux")?;
+    let ours = sums(Payload::Tacet { kernel: &kernel, archive: &archive, service: split.service }, "Tacet")?;
+    let theirs = sums(Payload::Vendor { kernel: &vendor, arguments: "" }, "vendor Linux")?;
     ensure!(ours == theirs, "Tacet's files:\n{ours}vendor Linux's:\n{theirs}");
     Ok(())
 }
@@ -83,7 +83,7 @@ fn loads(builder: &Builder, split: &Split, seconds: u64, filter: Option<&str>, t
     });
     let (kernel, archive) = builder.tacet_archive()?;
     let machine = Machine::new(split.cores, "2G");
-    let system = System::Tacet { kernel: &kernel, archive: &archive, service: split.service };
+    let system = Payload::Tacet { kernel: &kernel, archive: &archive, service: split.service };
     let image = builder.image()?;
     let files = script.with_files(&files(builder, Load::Stress)?);
     let timeout = Duration::from_secs(300 + wanted.len() as u64 * (4 * seconds + 120));

@@ -28,10 +28,18 @@ const WORDS: u32 = 5001;
 type Case = fn(&Builder) -> Result<()>;
 
 /// Each case builds on those before it.
-const CASES: [(&str, Case); 7] = [
+const CASES: [(&str, Case); 8] = [
     ("each node writes a file of HDF5, and the file server has its numbers", |builder| {
         step(builder, 1, &format!("mpirun -n {RANKS} bash /opt/steps.sh write_hdf5"))?;
         step(builder, FILE_SERVER, &format!("has_hdf5 {RANKS}")).map(drop)
+    }),
+    ("ssh lets nobody in who lacks the key of mk's cache", |builder| {
+        let plain = node(builder, 1)?.ssh();
+        let mut command = Command::new("ssh");
+        command.args(["-o", "PubkeyAuthentication=no", "-o", "BatchMode=yes"]).args(plain.get_args()).arg("true");
+        let said = command.output()?;
+        ensure!(String::from_utf8_lossy(&said.stderr).contains("Permission denied (publickey)"), "{said:?}");
+        Ok(())
     }),
     ("a lock fails, and the status tells why", |builder| {
         node(builder, 1)?.tell("touch /scratch/lock && ! flock /scratch/lock true")?;

@@ -12,7 +12,7 @@ use mk_build::earlier::{self, NO_HISTORY};
 use mk_build::package::{self, Extent, Format};
 use mk_build::{Builder, Manager};
 use mk_emulator::job::{self, Job, JobFile};
-use mk_emulator::qemu::System;
+use mk_emulator::qemu::Payload;
 
 const INSTALLER: &str = "make, installer";
 const DKMS: &str = "make, dkms";
@@ -62,7 +62,7 @@ fn with_dkms(builder: &Builder, mut files: Vec<JobFile>) -> Result<()> {
     files.push(script::file(builder, WITHOUT_TACET)?);
     let (machine, image, files) =
         (Shortcuts::On.machine(&machine()), packages::image(builder)?, script.with_files(&files));
-    let system = System::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: "" };
+    let system = Payload::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: "" };
     let job = Job { words: &Shortcuts::On.words(""), ..Job::new(&machine, system, &image, &files, TIMEOUT) };
     script.verdict(&job::succeed(&job, DKMS)?)
 }
@@ -74,7 +74,7 @@ fn boot(builder: &Builder, title: &str, name: &str, mut files: Vec<JobFile>, tal
     files.extend([script::file(builder, name)?, script::file(builder, WITHOUT_TACET)?]);
     files.push(("decouple.ko".into(), fs::read(builder.module()?)?));
     let machine = machine();
-    let system = System::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: ON_A_BUSY_HOST };
+    let system = Payload::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: ON_A_BUSY_HOST };
     let image = builder.vendor_image_with(&[])?;
     let files = script.with_files(&files);
     let job = Job { words: WORDS, ..Job::new(&machine, system, &image, &files, TIMEOUT) };

@@ -13,7 +13,7 @@ use mk_build::support::cache::sorted_names;
 use mk_build::support::disk;
 use mk_build::support::progress::Step;
 use mk_emulator::job::{self, Job, JobFile};
-use mk_emulator::qemu::{self, Accelerator, Machine, System};
+use mk_emulator::qemu::{self, Accelerator, Machine, Payload};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -59,7 +59,7 @@ pub fn run(builder: &Builder, shortcuts: Shortcuts, filter: Option<&str>, tally:
     let (kernel, loaders) = (builder.vendor()?, builder.signed_loaders()?);
     let job = Job {
         machine: &shortcuts.machine(&machine()),
-        system: System::SignedVendor { kernel: &kernel, loaders: &loaders, variables: &variables },
+        system: Payload::SignedVendor { kernel: &kernel, loaders: &loaders, variables: &variables },
         image: &disk,
         keep_image: true,
         files: &[],

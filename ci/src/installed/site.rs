@@ -14,9 +14,9 @@ use mk_build::package::{self, Extent, Format};
 use mk_build::support::cache::Key;
 use mk_build::support::progress::Step;
 use mk_build::{Builder, Manager};
-use mk_emulator::devices::Devices;
+use mk_emulator::emulator::Emulator;
 use mk_emulator::job::{self, Job, JobFile};
-use mk_emulator::qemu::{CPU, Machine, System, option_path};
+use mk_emulator::qemu::{CPU, Machine, Payload, option_path};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -195,8 +195,9 @@ impl<'a> Site<'a> {
         let command = format!("{removal}GUARD={guard} SAMPLES={SAMPLES} WORK={WORK} bash {script}");
         let script = Script::default().step("site", &command);
         let (plugin, options) = (self.builder.meter()?.plugin, counts.map(|counts| [("out", counts)]));
-        let machine = self.shortcuts.machine(machine);
-        let system = System::Vendor { kernel: &self.builder.vendor_with_workaround()?, arguments: "" };
+        let emulator = if self.is_whole { Emulator::own(&self.builder)? } else { Emulator::default() };
+        let machine = Machine { emulator, ..self.shortcuts.machine(machine) };
+        let system = Payload::Vendor { kernel: &self.builder.vendor_with_workaround()?, arguments: "" };
         let image = self.builder.vendor_image_with(packages)?;
         let files = script.with_files(files);
         let timeout = Duration::from_secs(if self.is_whole { 3600 } else { 2400 });
@@ -205,11 +206,7 @@ impl<'a> Site<'a> {
             meter: options.as_ref().map(|options| (plugin.as_path(), &options[..])),
             ..Job::new(&machine, system, &image, &files, timeout)
         };
-        let folder = if self.is_whole { self.builder.broadcast_qemu()? } else { PathBuf::new() };
-        let qemu = || Command::new(folder.join("qemu-system-x86_64"));
-        let boot = || job::run_on(&job, &Devices::default(), qemu(), job::show_progress(&title));
-        match job::despite_stale_code(&title, boot).and_then(|outcome| outcome.expect_success(&title).map(|()| outcome))
-        {
+        match job::succeed(&job, &title) {
             Ok(outcome) => script.read(&outcome, &title, &|_| true, tally),
             Err(error) => tally.fail(&format!("{title}: the machine boots and powers off"), &format!("{error:#}")),
         }

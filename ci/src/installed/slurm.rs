@@ -15,10 +15,9 @@ use mk_build::earlier::{self, NO_HISTORY};
 use mk_build::package::{self, Extent, Format, prebuilt};
 use mk_build::support::{cpu_time, disk};
 use mk_emulator::job::{self, Job, JobFile, Outcome};
-use mk_emulator::qemu::{self, Machine, System};
+use mk_emulator::qemu::{self, Machine, Payload};
 use std::net::UdpSocket;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 const CLUSTER: &str = "slurm, cluster";
@@ -83,7 +82,7 @@ fn make_image(run: &Run, release: &str, packages: &[JobFile], image: &Path, tall
     let base = builder.vendor_image_with(&PACKAGES.map(String::from))?;
     let script = Script::default().step("image", &format!("bash image.sh {release}"));
     let (machine, files) = (run.shortcuts().machine(&Machine::new(1, "1G")), files(run, &script, packages)?);
-    let system = System::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: "pti=off" };
+    let system = Payload::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: "pti=off" };
     let job = Job {
         keep_image: true,
         words: &run.shortcuts().words(""),
@@ -140,11 +139,9 @@ impl<'a> Cluster<'a> {
 
     /// A node has one core with two hardware threads. MPI libraries need CMPXCHG16B.
     fn boot(&self, number: u8, image: &Path, files: &[JobFile]) -> Result<Outcome> {
-        let (run, mut devices) = (self.run, Command::new("qemu-system-x86_64"));
-        qemu::private_network(devices.args(["-cpu", "max", "-smp", "cores=1,threads=2"]), self.network, number);
-        let extra = devices.get_args().map(|word| word.to_string_lossy().into_owned()).collect();
-        let machine = run.shortcuts().machine(&Machine { extra, ..Machine::new(2, "1G") });
-        let system = System::Vendor { kernel: &run.builder.vendor_with_workaround()?, arguments: "" };
+        let (run, machine) = (self.run, Machine::new(2, "1G").with(["-cpu", "max", "-smp", "cores=1,threads=2"]));
+        let machine = run.shortcuts().machine(&machine.with(qemu::private_network(self.network, number)));
+        let system = Payload::Vendor { kernel: &run.builder.vendor_with_workaround()?, arguments: "" };
         let words = format!("{WORDS} init=/usr/local/sbin/read-only-init systemd.hostname=node{number}");
         let words = &run.shortcuts().words(&words);
         let timeout = if run.is_whole { TIMEOUT } else { SHORT_TIMEOUT };

@@ -5,7 +5,7 @@ use crate::harness::tally::Tally;
 use anyhow::Result;
 use mk_build::Builder;
 use mk_emulator::job::{self, Job};
-use mk_emulator::qemu::{Machine, System};
+use mk_emulator::qemu::{Machine, Payload};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(10 * 60);
@@ -30,7 +30,7 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
     let (vendor, image) = (builder.vendor_with_workaround()?, builder.vendor_image_with(&[])?);
     let script = Script::default().step("service", "sh service.sh");
     let machine = Machine::new(2, "1G");
-    let system = System::Vendor { kernel: &vendor, arguments: "" };
+    let system = Payload::Vendor { kernel: &vendor, arguments: "" };
     let files = script.with_files(&[("service.sh".into(), SERVICE.into())]);
     let job = Job { words: WORDS, ..Job::new(&machine, system, &image, &files, TIMEOUT) };
     match job::succeed(&job, "the service") {

@@ -5,7 +5,7 @@ use super::machine::{KERNEL_PANIC, to_the_end};
 use anyhow::{Result, bail};
 use fs_err as fs;
 use mk_build::Builder;
-use mk_emulator::qemu::Machine;
+use mk_emulator::qemu::{Direct, Machine};
 
 /// For each access: the word of the command line, and the text of the panic with the exception and
 /// a page fault's error code (SDM vol. 3, 4.7: bit 0 page present, 1 write, 4 instruction fetch). A
@@ -28,9 +28,8 @@ pub fn all(builder: &Builder) -> Result<()> {
     fs::write(&archive, kernel.archive()?)?;
     let machine = Machine::new(2, "256M");
     for (name, says) in ATTACKS {
-        let mut command = machine.command(&serial);
-        command.arg("-kernel").arg(&kernel.microkernel).arg("-initrd").arg(&archive);
-        command.args(["-append", &format!("tacet.attack={name}")]);
+        let words = format!("tacet.attack={name}");
+        let command = machine.direct(&Direct::new(&kernel.microkernel, &archive, &words), &serial);
         let (code, log) = to_the_end(command, &serial)?;
         if code != Some(KERNEL_PANIC) || !log.contains(says) || log.contains("the attack succeeded") {
             bail!("{name}: expected `{says}`, saw {code:?} and\n{log}");

@@ -3,8 +3,8 @@
 
 use crate::harness::tally::Tally;
 use anyhow::{Context, Result};
+use mk_emulator::emulator::Emulator;
 use mk_emulator::kvm;
-use std::process::Command;
 
 /// Names of tests, each with the emulator's bug.
 pub struct Wrong(Vec<Skip>);
@@ -46,16 +46,16 @@ const WITHOUT_UMIP: Skip = ("descriptor_tables_cannot_be_read", "this processor 
 
 impl Wrong {
     /// The tests that this emulator gets wrong. The command must have nothing to boot yet.
-    pub fn of(mut qemu: Command) -> Result<Self> {
+    pub fn of(emulator: &Emulator) -> Result<Self> {
         if kvm::is_chosen() {
             // Only QEMU 10 can run KVM.
             let of_emulator = if kvm::is_real() { &[] } else { NEWER };
             let of_processor: &[Skip] = if kvm::has_flag("umip") { &[] } else { &[WITHOUT_UMIP] };
             return Ok(Self([&[UNDER_KVM], of_emulator, of_processor].concat()));
         }
-        let output = qemu.arg("--version").output().context("cannot run QEMU")?;
-        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        let version = major(&text).with_context(|| format!("QEMU tells no version: {text}"))?;
+        let text = emulator.version()?;
+        let version = text.split('.').next().and_then(|major| major.parse::<u32>().ok());
+        let version = version.with_context(|| format!("QEMU tells no version: {text}"))?;
         Ok(Self(if version < 10 { OLDER } else { NEWER }.into()))
     }
 
@@ -81,21 +81,5 @@ impl Wrong {
         for (name, reason) in self.0.iter().filter(|(name, _)| wanted(name)) {
             tally.leave_out(&format!("{suite}: {name}"), reason);
         }
-    }
-}
-
-fn major(text: &str) -> Option<u32> {
-    text.split_once("version ")?.1.split('.').next()?.parse().ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::major;
-
-    #[test]
-    fn the_version_is_read() {
-        assert_eq!(major("QEMU emulator version 7.2.22 (Debian 1:7.2)\nCopyright"), Some(7));
-        assert_eq!(major("QEMU emulator version 10.0.2 (Debian 1:10.0)"), Some(10));
-        assert_eq!(major("no such thing"), None);
     }
 }

@@ -6,7 +6,7 @@ use mk_build::Builder;
 use mk_build::support::child::Running;
 use mk_build::support::progress::Step;
 use mk_build::support::tail;
-use mk_emulator::qemu::Machine;
+use mk_emulator::qemu::{Direct, Machine};
 use std::fs;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -40,9 +40,8 @@ fn fuzz(builder: &Builder, calls: u64, seed: u64) -> Result<()> {
     let (serial, archive) = (folder.path().join("log"), folder.path().join("fuzz.cpio"));
     fs::write(&archive, kernel.archive()?)?;
     let machine = Machine::new(CORES, "256M");
-    let mut command = machine.command(&serial);
-    command.arg("-kernel").arg(&kernel.microkernel).arg("-initrd").arg(&archive);
-    command.arg("-append").arg(format!("seed={seed} calls={calls}"));
+    let words = format!("seed={seed} calls={calls}");
+    let mut command = machine.direct(&Direct::new(&kernel.microkernel, &archive, &words), &serial);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut step =
         Step::begin(builder.cache(), &format!("fuzzing the microkernel, {calls} calls"), (calls / 40_000) as u32 + 1)?;

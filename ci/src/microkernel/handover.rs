@@ -6,7 +6,7 @@ use super::machine::to_the_end;
 use anyhow::{Result, bail};
 use fs_err as fs;
 use mk_build::{Kernel, newc_archive};
-use mk_emulator::qemu::Machine;
+use mk_emulator::qemu::{Direct, Machine};
 
 /// The events of an IOMMU, in the order of the trace.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -73,11 +73,9 @@ fn check(kernel: &Kernel, maker: &Maker) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let [serial, archive, trace] = ["log", "archive.cpio", "trace"].map(|name| folder.path().join(name));
     fs::write(&archive, newc_archive(&[("root", &fs::read(&kernel.root)?), ("vmlinux", &crashing())]))?;
-    let machine = Machine::new(1, "1G");
-    let mut command = machine.command(&serial);
-    command.arg("-kernel").arg(&kernel.microkernel).arg("-initrd").arg(&archive);
-    command.args(["-append", "tacet.crash=128M", "-device", maker.device, "-trace", maker.events]);
-    command.arg("-D").arg(&trace);
+    let machine =
+        Machine::new(1, "1G").with(["-device", maker.device, "-trace", maker.events, "-D", &trace.to_string_lossy()]);
+    let command = machine.direct(&Direct::new(&kernel.microkernel, &archive, "tacet.crash=128M"), &serial);
     let (code, log) = to_the_end(command, &serial)?;
     let seen = fs::read_to_string(&trace).unwrap_or_default();
     let starts = log.matches("devices are confined to Linux's memory and interrupts").count();

@@ -8,6 +8,7 @@ use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use mk_build::support::warnings;
 use mk_build::{Builder, Kernel, newc_archive};
+use mk_emulator::emulator::Emulator;
 use mk_emulator::qemu::{Accelerator, Machine};
 use std::process::Command;
 
@@ -63,7 +64,7 @@ pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result
         let list: String = names().map(|name| format!("\n  {name}")).collect();
         bail!("no test of the kernel has `{filter}` in its name; there are{list}");
     }
-    let wrong = Wrong::of(Command::new("qemu-system-x86_64"))?.after_a_boot();
+    let wrong = Wrong::of(&Emulator::default())?.after_a_boot();
     for &cores in CORES {
         if inside.iter().any(|(name, needed)| wanted(name) && !wrong.has(name) && *needed <= cores) {
             on_the_kernel(&kernel, cores, filter, &wrong, tally)?;
@@ -154,8 +155,7 @@ impl Differential {
 /// kernel must have accepted enough of the operations.
 fn fast_path_agrees(kernel: &Kernel) -> Result<()> {
     let archive = archive(kernel)?;
-    let machine =
-        Machine { cores: 1, memory: "256M".into(), accelerator: Accelerator::TcgRepeatable, extra: Vec::new() };
+    let machine = Machine { accelerator: Accelerator::TcgRepeatable, ..Machine::new(1, "256M") };
     let run = |option: &str| -> Result<Differential> {
         let (code, log) =
             boot_on(&machine, kernel, Some(&archive), &format!("differential={DIFFERENTIAL_OPERATIONS} {option}"))?;

@@ -4,7 +4,7 @@ use anyhow::{Result, bail};
 use fs_err as fs;
 use mk_build::support::child::Running;
 use mk_build::{Kernel, newc_archive};
-use mk_emulator::qemu::Machine;
+use mk_emulator::qemu::{Direct, Machine};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -40,13 +40,10 @@ pub fn boot_on(
 ) -> Result<(Option<i32>, String)> {
     let folder = tempfile::tempdir()?;
     let serial = folder.path().join("log");
-    let mut command = machine.command(&serial);
-    command.arg("-kernel").arg(&kernel.microkernel).args(["-append", words]);
-    if let Some(archive) = archive {
-        let path = folder.path().join("archive.cpio");
-        fs::write(&path, archive)?;
-        command.arg("-initrd").arg(path);
-    }
+    let path = folder.path().join("archive.cpio");
+    fs::write(&path, archive.unwrap_or_default())?;
+    let direct = Direct { kernel: &kernel.microkernel, archive: archive.map(|_| path.as_path()), words, meter: None };
+    let command = machine.direct(&direct, &serial);
     to_the_end(command, &serial)
 }
 

@@ -5,7 +5,7 @@ use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use mk_build::Kernel;
 use mk_build::support::child::Running;
-use mk_emulator::qemu::{Machine, option_path};
+use mk_emulator::qemu::{Direct, Machine, option_path};
 use std::ffi::OsString;
 use std::io::Read;
 use std::os::unix::net::UnixListener;
@@ -25,14 +25,13 @@ pub fn unread(kernel: &Kernel) -> Result<()> {
     fs::write(&path, archive(kernel)?)?;
     let listener = UnixListener::bind(&socket)?;
     let machine = Machine::new(2, "256M");
-    let given = machine.command(&folder.path().join("none"));
+    let given = machine.direct(&Direct::new(&kernel.microkernel, &path, "kflood"), &folder.path().join("none"));
     let mut command = Command::new(given.get_program());
     let line = format!("unix:{}", option_path(&socket));
     let word = |word: &std::ffi::OsStr| {
         if word.to_string_lossy().starts_with("file:") { OsString::from(&line) } else { word.into() }
     };
-    command.args(given.get_args().map(word)).arg("-kernel").arg(&kernel.microkernel);
-    command.arg("-initrd").arg(&path).args(["-append", "kflood"]);
+    command.args(given.get_args().map(word));
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     let running = Running::start(&mut command, "QEMU")?;
     let (mut stream, _) = listener.accept()?;

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use mk_build::Kernel;
 use mk_build::support::child::Running;
-use mk_emulator::qemu::{Machine, option_path};
+use mk_emulator::qemu::{Direct, Machine, option_path};
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -169,11 +169,10 @@ impl Stopped {
         let (serial, path, socket) =
             (folder.path().join("log"), folder.path().join("archive.cpio"), folder.path().join("gdb"));
         fs::write(&path, archive(kernel)?)?;
-        let machine = Machine::new(1, "256M");
-        let mut command = machine.command(&serial);
-        command.arg("-kernel").arg(&kernel.microkernel).arg("-initrd").arg(&path).args(["-append", words, "-S"]);
-        command.arg("-chardev").arg(format!("socket,path={},server=on,wait=off,id=gdb", option_path(&socket)));
-        command.args(["-gdb", "chardev:gdb"]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        let stub = format!("socket,path={},server=on,wait=off,id=gdb", option_path(&socket));
+        let machine = Machine::new(1, "256M").with(["-S", "-chardev", &stub, "-gdb", "chardev:gdb"]);
+        let mut command = machine.direct(&Direct::new(&kernel.microkernel, &path, words), &serial);
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let running = Running::start(&mut command, "QEMU")?;
         let mut stub = Stub::connect(&socket)?;
         stub.run_to(address(kernel, entry)?)?;

@@ -9,7 +9,7 @@ use mk_build::Builder;
 use mk_build::support::tail;
 use mk_emulator::job::JobFile;
 use mk_emulator::parallel::{self, Launch, TRUE_PAUSE_NS};
-use mk_emulator::qemu::{Machine, System};
+use mk_emulator::qemu::{Machine, Payload};
 use std::path::Path;
 
 const FOLDER: &str = "linux-guest-patches/tests/actors";
@@ -124,7 +124,7 @@ impl<'a> Stage<'a> {
         let launch = Launch {
             title: &title,
             machine: &machine(),
-            system: System::Vendor { kernel: &self.builder.vendor()?, arguments: "" },
+            system: Payload::Vendor { kernel: &self.builder.vendor()?, arguments: "" },
             image: &self.builder.vendor_image_with(&[])?,
             files: &[&self.files[..], &[("lists".into(), (lists.join("\n") + "\n").into())]].concat(),
             pause_ns: TRUE_PAUSE_NS,

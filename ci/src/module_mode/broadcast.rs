@@ -5,11 +5,11 @@ use crate::harness::tally::Tally;
 use crate::programs::modes;
 use anyhow::Result;
 use mk_build::{Builder, Series};
-use std::process::Command;
+use mk_emulator::emulator::Emulator;
 
 /// Runs the machines whose title contains `filter`.
 pub fn run(builder: &Builder, series: Series, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
-    let qemu = builder.broadcast_qemu()?.join("qemu-system-x86_64");
+    let qemu = Emulator::own(builder)?;
     let (builder, folder) = (builder.with_series(series), tempfile::tempdir()?);
     let root = builder.tree().root();
     let test = modes::compile(root, &root.join("linux-guest-patches/tests/module/flush-test.c"), folder.path())?;
@@ -23,7 +23,7 @@ pub fn run(builder: &Builder, series: Series, filter: Option<&str>, tally: &mut 
     for (machine, words) in machines {
         let title = format!("broadcast, Linux {}, {machine}", series.number());
         if filter.is_none_or(|filter| title.contains(filter)) {
-            system.read(&system.boot(Command::new(&qemu), &[], words)?, &title, tally)?;
+            system.read(&system.boot(qemu.clone(), &[], words)?, &title, tally)?;
         }
     }
     Ok(())

@@ -4,16 +4,14 @@ use crate::harness::output::read_suite;
 use crate::harness::script;
 use crate::harness::tally::Tally;
 use crate::microkernel::bochs;
-use anyhow::{Result, bail, ensure};
+use anyhow::Result;
 use fs_err as fs;
-use mk_build::support::child::Running;
-use mk_build::support::{starvation, tail};
 use mk_build::{Builder, Entry};
-use mk_emulator::job::{VENDOR_BOOTS, early_boot_limit};
-use mk_emulator::qemu::Machine;
+use mk_emulator::emulator::Emulator;
+use mk_emulator::job;
+use mk_emulator::qemu::{Direct, Machine};
 use std::path::PathBuf;
-use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -53,31 +51,11 @@ impl BusyBox {
         Ok(Self { vmlinuz: builder.vendor()?.vmlinuz, initramfs, script, folder })
     }
 
-    /// Boots in this QEMU, with its further `options` and the kernel's `words`. Returns the console.
-    pub fn boot(&self, mut qemu: Command, options: &[&str], words: &str) -> Result<String> {
-        let serial = self.folder.path().join("serial");
-        Machine::new(CORES, "512M").add_to(&mut qemu, &serial);
+    /// Boots in this emulator, with its further `options` and the kernel's `words`. Returns the console.
+    pub fn boot(&self, emulator: Emulator, options: &[&str], words: &str) -> Result<String> {
+        let machine = Machine { emulator, ..Machine::new(CORES, "512M").with(options) };
         let words = format!("console=ttyS0 quiet loglevel=1 panic=-1 tsc=reliable {words}");
-        qemu.args(options);
-        qemu.arg("-kernel").arg(&self.vmlinuz).arg("-initrd").arg(&self.initramfs).args(["-append", &words]);
-        let console = || String::from_utf8_lossy(&fs::read(&serial).unwrap_or_default()).replace('\r', "");
-        for _ in 0..VENDOR_BOOTS {
-            fs::write(&serial, "")?;
-            let (start, mut running) = (Instant::now(), Running::start(&mut qemu, "QEMU")?);
-            let pid = running.pipes().id();
-            let limit = || match console().contains(BEGIN) {
-                true => TIMEOUT,
-                false => early_boot_limit(CORES, TIMEOUT) + starvation::of_process(pid),
-            };
-            let ended = running.wait_unless(|| start.elapsed() > limit(), || {})?;
-            // Before that line nothing of Tacet's has run, so another boot hides none of its faults.
-            if console().contains(BEGIN) {
-                ensure!(ended.is_some(), "QEMU did not end within {TIMEOUT:?}:\n{}", tail::lines(&console(), 40));
-                return Ok(console());
-            }
-            eprintln!("mk: {}: the kernel has not reached its initramfs", self.script);
-        }
-        bail!("{VENDOR_BOOTS} boots have not reached the initramfs:\n{}", tail::lines(&console(), 40))
+        job::run_initramfs(&machine, &Direct::new(&self.vmlinuz, &self.initramfs, &words), BEGIN, TIMEOUT)
     }
 
     /// Counts the results on a console.

@@ -6,8 +6,8 @@ use crate::microkernel::bochs;
 use crate::programs::modes;
 use anyhow::Result;
 use mk_build::{Builder, Series};
+use mk_emulator::emulator::Emulator;
 use mk_emulator::qemu::{CPU, Iommu};
-use std::process::Command;
 
 /// Whether a filter chooses among the machines. The suite `guard threads` then has nothing to run.
 pub fn names_a_machine(filter: &str) -> bool {
@@ -24,7 +24,7 @@ pub fn run(builder: &Builder, series: Series, filter: Option<&str>, tally: &mut 
         ("edu.ko", strays.join("edu.ko")),
     ];
     let system = BusyBox::new(&builder, "guard.sh", &files)?;
-    let qemu = |options: &[&str], words| system.boot(Command::new("qemu-system-x86_64"), options, words);
+    let qemu = |options: &[&str], words| system.boot(Emulator::default(), options, words);
     // On QEMU 7.2 without SVM, Debian's kernel cannot read its own memory with five levels of page tables.
     let without_svm = format!("{CPU},-svm,-la57");
     // Debian's kernels for clouds have no driver for AMD's IOMMU.

@@ -8,11 +8,10 @@ use crate::harness::tally::Tally;
 use anyhow::Result;
 use fs_err as fs;
 use fwq::engine::Moment;
-use mk_emulator::devices::Devices;
+use mk_emulator::emulator::Emulator;
 use mk_emulator::job::{self, Job};
 use mk_emulator::kvm;
-use mk_emulator::qemu::{Machine, System};
-use std::process::Command;
+use mk_emulator::qemu::{Machine, Payload};
 use std::time::Duration;
 
 /// The argument of guest.sh, and the properties of the guest's processor.
@@ -42,7 +41,7 @@ pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     let (words, devices) = if kvm::is_real() { ("", "") } else { SHORT_BOOT };
     for (guest, properties) in GUESTS.into_iter().filter(|(guest, _)| run.filter == Some(ALL) || run.wants(guest)) {
         let options = format!("-cpu {},pmu=off,{properties} {devices}", kvm::cpu());
-        boot(run, guest, &options, words, &|| Command::new("qemu-system-x86_64"), tally)?;
+        boot(run, guest, &options, words, Emulator::default(), tally)?;
     }
     Ok(())
 }
@@ -60,8 +59,8 @@ fn inner_lines(run: &Run) -> Vec<String> {
 }
 
 pub fn x2apic(run: &Run, tally: &mut Tally) -> Result<()> {
-    let qemu = run.builder.newer_qemu()?;
-    boot(run, "x2apic", &format!("-cpu {} {REMAPPING}", nested::CPU), "", &|| qemu.command(), tally)
+    let qemu = Emulator::newer(&run.builder)?;
+    boot(run, "x2apic", &format!("-cpu {} {REMAPPING}", nested::CPU), "", qemu, tally)
 }
 
 /// The rate of the host's time-stamp counter, which a guest of KVM shares.
@@ -72,29 +71,20 @@ fn tsc_khz() -> u64 {
     (end.ticks - begin.ticks) * 1000 / ((end.nanoseconds - begin.nanoseconds) / 1000)
 }
 
-fn boot(
-    run: &Run,
-    guest: &str,
-    options: &str,
-    words: &str,
-    qemu: &dyn Fn() -> Command,
-    tally: &mut Tally,
-) -> Result<()> {
+fn boot(run: &Run, guest: &str, options: &str, words: &str, emulator: Emulator, tally: &mut Tally) -> Result<()> {
     let title = &format!("hypervisors, {guest}");
     let extra = format!("-smp cores=3,threads=2 {options}").split_whitespace().map(String::from).collect();
-    let machine = Machine { extra, ..Machine::new(6, "1G") };
+    let machine = Machine { emulator, extra, ..Machine::new(6, "1G") };
     let mut files = trial::files(run, "hypervisors/guest.sh")?;
     files.push(("mpi_upcalls".into(), fs::read(guest::compile(&run.builder)?.join("bin/mpi_upcalls"))?));
     let script = Script::default().step("guest", &format!("bash guest.sh {guest}"));
     // Tell the rate to the guest that no hypervisor tells it. Linux's own calibration fails if exits are slow.
     let rate = if guest == "plain" { format!("tsc_early_khz={}", tsc_khz()) } else { String::new() };
     let arguments = &run.shortcuts().words(&format!("oops=panic {rate} {words}"));
-    let system = System::Vendor { kernel: &run.builder.vendor_with_workaround()?, arguments };
+    let system = Payload::Vendor { kernel: &run.builder.vendor_with_workaround()?, arguments };
     let (image, files) = (run.builder.vendor_image_with(&[])?, script.with_files(&files));
     let job = Job::new(&machine, system, &image, &files, Duration::from_secs(3600));
-    let outcome =
-        job::despite_stale_code(title, || job::run_on(&job, &Devices::default(), qemu(), job::show_progress(title)))?;
-    outcome.expect_success(title)?;
+    let outcome = job::succeed(&job, title)?;
     script.read(&outcome, title, &|_| true, tally);
     Ok(())
 }

@@ -7,6 +7,7 @@ use crate::programs::modes;
 use anyhow::{Context, Result, ensure};
 use fs_err as fs;
 use mk_build::{Builder, Series, debian_kernels};
+use mk_emulator::emulator::Emulator;
 use std::process::Command;
 
 const LOST_EOI: &str = "kernels, after QEMU has lost an EOI";
@@ -41,14 +42,14 @@ fn boot(builder: &Builder, title: &str, tally: &mut Tally) -> Result<()> {
     let system = BusyBox::new(builder, "kernels.sh", &[("flush-test", test)])?;
     tally.record(&format!("{title}: the guard's code uses no function of Linux"), check_guard(builder));
     let with_smt = ["-smp", "4,sockets=2,threads=2"];
-    system.read(&system.boot(Command::new("qemu-system-x86_64"), &with_smt, "cryptomgr.notests")?, title, tally)
+    system.read(&system.boot(Emulator::default(), &with_smt, "cryptomgr.notests")?, title, tally)
 }
 
 fn lose_eoi(builder: &Builder, tally: &mut Tally) -> Result<()> {
     let system = BusyBox::new(builder, "lost-eoi.sh", &[("deaf.ko", builder.test_modules()?.join("deaf.ko"))])?;
     // Keep tasks and grace periods off CPU 1, whose timer stands still until the lost EOI is repeated.
     let words = "cryptomgr.notests isolcpus=1 rcupdate.rcu_expedited=1";
-    system.read(&system.boot(Command::new("qemu-system-x86_64"), &[], words)?, LOST_EOI, tally)
+    system.read(&system.boot(Emulator::default(), &[], words)?, LOST_EOI, tally)
 }
 
 /// The symbols that the module takes from Linux, one in each line.

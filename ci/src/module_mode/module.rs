@@ -21,11 +21,11 @@ use mk_build::split::{Service, Split};
 use mk_build::support::cache::sorted_names;
 use mk_build::support::tail;
 use mk_build::{Builder, Load, Series};
+use mk_emulator::emulator::Emulator;
 use mk_emulator::job::{self, Job, JobFile, Outcome};
 use mk_emulator::qemu::{CPU, Machine};
 use mk_emulator::systems::{self, Systems};
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 /// The module says this on the console before a kexec.
@@ -290,7 +290,7 @@ impl<'a> Tests<'a> {
     /// The microkernel's own tests of the border of user mode, on a core that the module has started.
     pub fn kernel(&self, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("kernel", tally) else { return Ok(()) };
-        let wrong = Wrong::of(Command::new("qemu-system-x86_64"))?;
+        let wrong = Wrong::of(&Emulator::default())?;
         let command = format!("mount -t tracefs tracefs /sys/kernel/tracing 2>/dev/null; ./ktest {}", wrong.skip());
         let script = Script::default().step("ktest", &command);
         let files = [("ktest".into(), fs::read(self.builder.late_tests()?)?)];

@@ -9,9 +9,10 @@ use mk_build::support::child::Running;
 use mk_build::support::setup;
 use mk_build::support::tree::Tree;
 use mk_emulator::devices::{Devices, Network};
+use mk_emulator::emulator::Emulator;
 use mk_emulator::job::{self, Job, quoted, with_variables};
 use mk_emulator::kernel_log;
-use mk_emulator::qemu::{Machine, System, option_path};
+use mk_emulator::qemu::{Machine, Payload, option_path};
 use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -86,8 +87,8 @@ pub fn run(builder: &Builder, lines: &[String], tally: &mut Tally) -> Result<()>
     builder.checked_kernel()?;
     builder.test_modules()?;
     builder.meter()?;
-    let (qemu, kernel, image) =
-        (builder.newer_qemu()?, &builder.vendor_with_workaround()?, builder.vendor_image_with(&[])?);
+    let (emulator, kernel, image) =
+        (Emulator::newer(&builder)?, &builder.vendor_with_workaround()?, builder.vendor_image_with(&[])?);
     let work = tempfile::tempdir()?;
     let _server = share(&builder, work.path())?;
     let options = format!(
@@ -96,13 +97,12 @@ pub fn run(builder: &Builder, lines: &[String], tally: &mut Tally) -> Result<()>
     );
     let socket = format!("socket,id=files,path={}", option_path(&work.path().join("socket")));
     let extra = options.split_whitespace().map(String::from).chain([socket]).collect();
-    let machine = Machine { extra, ..Machine::new(CORES, MEMORY) };
-    let system = System::Vendor { kernel, arguments: "tsc=reliable mitigations=off cryptomgr.notests no_timer_check" };
+    let devices = Devices { network: Network::None, ..Devices::default() };
+    let machine = Machine { emulator, devices, extra, ..Machine::new(CORES, MEMORY) };
+    let system = Payload::Vendor { kernel, arguments: "tsc=reliable mitigations=off cryptomgr.notests no_timer_check" };
     let files = [("job.sh".to_owned(), script(builder.tree(), lines)?.into())];
     let job = Job::new(&machine, system, &image, &files, Duration::from_secs(3 * 3600));
-    let devices = Devices { network: Network::None, ..Devices::default() };
-    let outcome =
-        job::run_on(&job, &devices, qemu.command(), |line| line.into_iter().for_each(|line| count(line, tally)))?;
+    let outcome = job::run(&job, |line| line.into_iter().for_each(|line| count(line, tally)))?;
     let ended = outcome.expect_success(TITLE).and_then(|()| kernel_log::check(&outcome, TITLE));
     tally.record(&format!("{TITLE}: mk succeeds, and the host's log is clean"), ended);
     Ok(())

@@ -8,7 +8,7 @@ use crate::installed::site::WORDS;
 use anyhow::Result;
 use fs_err as fs;
 use mk_emulator::job::{self, Job};
-use mk_emulator::qemu::{CPU, Machine, System};
+use mk_emulator::qemu::{CPU, Machine, Payload};
 
 const TITLE: &str = "node";
 /// A Skylake, which leaks data between siblings.
@@ -26,7 +26,7 @@ pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     let script = Script::default().step("node", if run.is_whole { "bash node.sh 1" } else { "bash node.sh 5" });
     let extra = ["-cpu", &format!("{CPU},{PROCESSOR}"), "-smp", "cores=2,threads=2"].map(String::from).into();
     let machine = run.shortcuts().machine(&Machine { extra, ..Machine::new(4, "1G") });
-    let system = System::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: "" };
+    let system = Payload::Vendor { kernel: &builder.vendor_with_workaround()?, arguments: "" };
     let (image, files) = (builder.vendor_image_with(&[])?, script.with_files(&files));
     let job = Job { words: &run.shortcuts().words(WORDS), ..Job::new(&machine, system, &image, &files, TIMEOUT) };
     script.read(&job::succeed(&job, TITLE)?, TITLE, &|name| run.wants(name), tally);

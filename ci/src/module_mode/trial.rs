@@ -7,7 +7,7 @@ use anyhow::Result;
 use fs_err as fs;
 use mk_emulator::job::JobFile;
 use mk_emulator::parallel::{self, LONG_PAUSE_NS, Launch};
-use mk_emulator::qemu::System;
+use mk_emulator::qemu::Payload;
 
 /// A name, the script with its argument, and the model of the counters (mk/qemu/counters.c). Only a whole run has the last.
 const BOOTS: [(&str, &str, u8); 4] = [
@@ -51,7 +51,7 @@ fn boot(run: &Run, (name, command, counters): (&str, &str, u8), tally: &mut Tall
     let launch = Launch {
         title,
         machine: &machine,
-        system: System::Vendor { kernel: &builder.vendor()?, arguments: "" },
+        system: Payload::Vendor { kernel: &builder.vendor()?, arguments: "" },
         image: &builder.vendor_image_with(&[])?,
         files: &script.with_files(&files),
         pause_ns: LONG_PAUSE_NS,

@@ -16,7 +16,7 @@ use mk_build::support::progress::Step;
 use mk_build::{Builder, Flavor};
 use mk_emulator::job::{self, Job, JobFile};
 use mk_emulator::kvm;
-use mk_emulator::qemu::{Machine, System};
+use mk_emulator::qemu::{Machine, Payload};
 use std::process::Command;
 use std::time::Duration;
 
@@ -123,7 +123,7 @@ pub fn boot_mode(run: &Run, tally: &mut Tally) -> Result<()> {
     let choice = Choice { builder, setting: Setting::BootMode, title, filter: run.filter };
     let Some((script, files)) = choice.job(tally)? else { return Ok(()) };
     let ((kernel, archive), image) = (builder.tacet_archive()?, builder.image()?);
-    let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
+    let system = Payload::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
     let (machine, files) = (run.shortcuts().machine(&Machine::new(3, "1G")), script.with_files(&files));
     let job = Job { words: &run.shortcuts().words(""), ..Job::new(&machine, system, &image, &files, TIMEOUT) };
     match job::succeed(&job, title) {

@@ -9,7 +9,7 @@ use mk_build::Builder;
 use mk_build::split::Service;
 use mk_build::support::child::{BUILD_LIMIT, Running};
 use mk_emulator::job::{self, Job, JobFile};
-use mk_emulator::qemu::{Machine, System};
+use mk_emulator::qemu::{Machine, Payload};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -124,7 +124,7 @@ pub fn run(builder: &Builder, folder: &Path, filter: Option<&str>, tally: &mut T
     let (kernel, archive) = builder.tacet_archive()?;
     let image = builder.image()?;
     let machine = Machine::new(3, "1G");
-    let system = System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
+    let system = Payload::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
     let (timeout, files) = (time_limit(&files), script.with_files(&files));
 
     let job = Job::new(&machine, system, &image, &files, timeout);

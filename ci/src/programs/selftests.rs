@@ -9,7 +9,7 @@ use mk_build::selftests;
 use mk_build::support::cache::sorted_names;
 use mk_emulator::job::{self, Job, JobFile};
 use mk_emulator::kvm;
-use mk_emulator::qemu::{CPU, Machine, System};
+use mk_emulator::qemu::{CPU, Machine, Payload};
 use std::time::Duration;
 
 const FOLDER: &str = "linux-guest-patches/tests/selftests";
@@ -56,7 +56,7 @@ pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     let machine = Machine { extra: extra.map(Into::into).into(), ..Machine::new(6, "1G") };
     let kernel = &run.builder.vendor_with_workaround()?;
     let machine = run.shortcuts().machine(&machine);
-    let system = System::Vendor { kernel, arguments: "tsc=reliable mitigations=off oops=panic" };
+    let system = Payload::Vendor { kernel, arguments: "tsc=reliable mitigations=off oops=panic" };
     let image = run.builder.vendor_image_with(&[])?;
     let files = script.with_files(&files);
     let job = Job {

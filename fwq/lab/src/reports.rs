@@ -1,6 +1,6 @@
 //! The parts that all reports share: their folder, date, version and machine.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use fs_err as fs;
 use fwq::report::Measure;
 use mk_build::Builder;
@@ -19,10 +19,15 @@ pub fn output_folder(tree: &Tree, given: Option<&Path>, verb: &str) -> Result<Pa
     let problem = || format!("cannot write into {}: choose another folder with --out", folder.display());
     fs::create_dir_all(&folder).with_context(problem)?;
     tempfile::tempfile_in(&folder).with_context(problem)?;
-    for name in ["report.json", "comparison.json", "programs.json", "imbalance.json"] {
-        fwq::stored::may_replace(&folder.join(name))?;
-    }
+    check_empty(&folder)?;
     Ok(folder)
+}
+
+/// A report neither replaces files nor mixes with them.
+pub fn check_empty(folder: &Path) -> Result<()> {
+    let is_empty = !folder.is_dir() || fs::read_dir(folder)?.next().is_none();
+    ensure!(is_empty, "{} is not empty: remove it, or choose another --out", folder.display());
+    Ok(())
 }
 
 pub fn date(format: &str) -> Result<String> {
@@ -38,7 +43,7 @@ pub fn describe(builder: &Builder, machine: &Machine) -> Result<fwq::report::Mac
     Ok(fwq::report::Machine {
         host: format!("{}, Linux {}", cpu.trim_start_matches([' ', '\t', ':']), kernel.trim()),
         host_cores: host_cores(),
-        qemu: qemu::version()?,
+        qemu: machine.emulator.version()?,
         accelerator: machine.accelerator.name().to_owned(),
         measure: Measure::Instructions,
         smp: machine.cores as usize,

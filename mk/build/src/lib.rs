@@ -65,7 +65,6 @@ pub use meter::Meter;
 pub use netboot::{
     archive as archive_with_root, command_line as netboot_command_line, make as make_netboot, with_initramfs,
 };
-pub use newer_qemu::NewerQemu;
 pub use password::{Access, choose_password};
 pub use signed_loaders::SignedLoaders;
 pub use toolchain::Toolchain;
@@ -197,8 +196,8 @@ impl<'a> Builder<'a> {
         meter::build(self.tree, &self.cache)
     }
 
-    /// A newer QEMU, which emulates an x2APIC.
-    pub fn newer_qemu(&self) -> Result<NewerQemu> {
+    /// The root folder of a newer QEMU, which emulates an x2APIC.
+    pub fn newer_qemu(&self) -> Result<PathBuf> {
         newer_qemu::build(&self.cache)
     }
 

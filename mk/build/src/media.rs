@@ -6,6 +6,7 @@ use crate::{Access, Builder};
 use anyhow::{Context, Result, bail};
 use clap::builder::NonEmptyStringValueParser;
 use fs_err as fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 const PASSWORD: &str = "root's password on the machine's screen, told here only";
@@ -24,7 +25,7 @@ Examples:
   mk image --disk tacet.disk --key ~/.ssh/id_ed25519.pub     then, for instance: dd if=tacet.disk of=/dev/sdX bs=1M
   mk image --kernels tacet.kernels       then: scp tacet.kernels root@node: && ssh root@node 'tacet-upgrade tacet.kernels && reboot'
   mk image --pxe nodes --key ~/.ssh/id_ed25519.pub           then: dnsmasq --conf-file=nodes/dnsmasq.conf
-  mk image --pxe nodes --key ~/.ssh/id_ed25519.pub --cluster cluster --install slurmctld,slurmd
+  mk image --pxe nodes --key ~/.ssh/id_ed25519.pub --install slurmctld,slurmd
   mk image --iso tacet.iso --service 2 --append \"root=/dev/vdb quiet\"
   mk shell --loader uefi          boots such an ISO in QEMU")]
 pub struct Arguments {
@@ -43,9 +44,12 @@ pub struct Arguments {
     /// With --disk and --pxe: public key that lets its owner log in as root by ssh
     #[arg(long, value_name = "FILE", requires = "output", conflicts_with_all = ["iso", "kernels"])]
     key: Option<PathBuf>,
-    /// With --pxe: the machines are nodes of the cluster that this folder describes (decouple/node/usr/local/sbin/tacet-cluster makes it)
+    /// With --pxe: the machines are nodes of the cluster that this folder describes; tacet-cluster makes it
     #[arg(long, value_name = "FOLDER", requires = "pxe")]
     cluster: Option<PathBuf>,
+    /// With --cluster: send the cluster's keys by TFTP, so that everybody who reaches the server is root on all nodes
+    #[arg(long, requires = "cluster")]
+    keys_by_tftp: bool,
     /// Packages of Debian 12 that the root file system has in addition
     #[arg(long, value_delimiter = ',', value_name = "PACKAGE", conflicts_with_all = ["iso", "kernels"])]
     install: Vec<String>,
@@ -62,8 +66,9 @@ impl Arguments {
     pub fn check(&self) -> Result<()> {
         if let Some((option, file)) = self.output() {
             let folder = folder_of(file);
-            if self.pxe.is_some() && file.exists() {
-                bail!("--pxe {}: it is there already; remove it, or name another folder", file.display());
+            // A disk may have been booted, and then has a machine's data.
+            if (self.pxe.is_some() || self.disk.is_some()) && file.exists() {
+                bail!("{option} {}: it is there already; remove it, or give another name", file.display());
             }
             if file.is_dir() || file.file_name().is_none() {
                 bail!("{option} {}: a file to write is needed, this is a folder", file.display());
@@ -77,6 +82,12 @@ impl Arguments {
             if !text.starts_with("ssh-") && !text.starts_with("ecdsa-") && !text.starts_with("sk-") {
                 bail!("--key {}: this is no public key of ssh's", key.display());
             }
+        }
+        if self.cluster.is_some() && !self.keys_by_tftp {
+            bail!(
+                "--cluster: TFTP would give the cluster's keys to everybody who asks. Leave the option out, and copy the folder to \
+                 the nodes by ssh (docs/boot/hardware.md). On a network and a server without other users, add --keys-by-tftp"
+            );
         }
         if let Some(cluster) = self.cluster.as_ref().filter(|cluster| !cluster.join("nodes").is_file()) {
             bail!("--cluster {}: this is no folder that tacet-cluster has made", cluster.display());
@@ -140,7 +151,10 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<()> {
         let (kernel, archive) = builder.tacet_archive()?;
         crate::make_iso(&kernel, &[&archive], &command_line, new.path())?;
     }
-    fs::set_permissions(new.path(), std::os::unix::fs::PermissionsExt::from_mode(0o644))?;
+    // A disk has the hash of root's password, so it keeps the mode 600 of a temporary file.
+    if options.disk.is_none() {
+        fs::set_permissions(new.path(), PermissionsExt::from_mode(0o644))?;
+    }
     new.persist(file).with_context(|| format!("cannot write {}", file.display()))?;
     println!("{}: {} MiB", file.display(), fs::metadata(file)?.len() >> 20);
     if options.disk.is_some() {
@@ -153,9 +167,14 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<()> {
     Ok(())
 }
 
+fn private_folder_in(folder: &Path) -> std::io::Result<tempfile::TempDir> {
+    tempfile::Builder::new().prefix(".tacet-").permissions(PermissionsExt::from_mode(0o700)).tempdir_in(folder)
+}
+
 fn make_netboot(builder: &Builder, options: &Arguments, place: &Path) -> Result<()> {
     let folder = fs::canonicalize(folder_of(place))?;
-    let new = tempfile::Builder::new().prefix(".tacet-").tempdir_in(&folder);
+    // The folder has the hash of root's password, and perhaps a cluster's keys.
+    let new = private_folder_in(&folder);
     let new = new.with_context(|| format!("cannot write to {}", folder.display()))?;
     let place = folder.join(place.file_name().context("a folder has a name")?);
     let command_line = options.command_line();
@@ -163,10 +182,15 @@ fn make_netboot(builder: &Builder, options: &Arguments, place: &Path) -> Result<
     let access = Access { key: options.key.as_deref(), password: &password };
     let image = builder.image_with(&options.install)?;
     crate::make_netboot(builder, &command_line, &image, &access, options.cluster.as_deref(), [new.path(), &place])?;
-    fs::set_permissions(new.path(), std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
     fs::rename(new.keep(), &place)?;
     println!("{}: for a TFTP server; dnsmasq.conf there says how the machines find it", place.display());
     println!("{PASSWORD}: {password}");
     println!("command line: {command_line}");
     Ok(())
+}
+
+#[test]
+fn other_users_cannot_enter_the_folder_for_pxe() {
+    let folder = private_folder_in(&std::env::temp_dir()).unwrap();
+    assert_eq!(fs::metadata(folder.path()).unwrap().permissions().mode() & 0o077, 0);
 }

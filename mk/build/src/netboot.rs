@@ -12,6 +12,7 @@ use crate::support::progress::Step;
 use crate::{Builder, initramfs, iso};
 use anyhow::{Context, Result};
 use fs_err as fs;
+use nix::unistd::{User, geteuid};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -20,7 +21,7 @@ use std::process::Command;
 const PACK: &str = include_str!("pack-root.sh");
 
 /// dnsmasq's configuration: the answers of the DHCP server to the machines. FOLDER stands for the
-/// folder's path.
+/// folder's path, and OWNER for its owner.
 const DNSMASQ: &str = include_str!("../../image/dnsmasq.conf");
 
 /// The command line that ends in `words`. Linux's log is on the screen, where there is one, and stays on the serial line.
@@ -57,7 +58,11 @@ pub fn make(
     fs::write(boot.join("grub/grub.cfg"), iso::configuration(1, command_line))?;
     grub_image("i386-pc-pxe", "/boot/grub", &["pxe", "tftp", "vbe"], &folder.join("bios.0"))?;
     grub_image("x86_64-efi", "/boot/grub", &["efinet", "tftp", "efi_gop"], &folder.join("uefi.efi"))?;
-    Ok(fs::write(folder.join("dnsmasq.conf"), DNSMASQ.replace("FOLDER", &place.to_string_lossy()))?)
+    let owner = User::from_uid(geteuid())?.context("this user has no name, which dnsmasq needs")?.name;
+    Ok(fs::write(
+        folder.join("dnsmasq.conf"),
+        DNSMASQ.replace("OWNER", &owner).replace("FOLDER", &place.to_string_lossy()),
+    )?)
 }
 
 /// The kernels' archive with the root file system `image`, which runs in memory. The files of

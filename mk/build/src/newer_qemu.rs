@@ -7,30 +7,14 @@ use crate::support::progress::Step;
 use crate::unpack;
 use anyhow::Result;
 use std::path::PathBuf;
-use std::process::Command;
 
 const SUITE: &str = "bookworm-backports";
 
 /// The emulator and its firmware; the libraries are the same as those of Debian 12's QEMU.
 const PACKAGES: &[&str] = &["qemu-system-x86", "qemu-system-common", "qemu-system-data", "seabios"];
 
-/// An unpacked QEMU.
-pub struct NewerQemu(PathBuf);
-
-impl NewerQemu {
-    /// The emulator of x86-64, with nothing to boot.
-    pub fn command(&self) -> Command {
-        let mut command = Command::new(self.0.join("usr/bin/qemu-system-x86_64"));
-        command.env("QEMU_MODULE_DIR", self.0.join("usr/lib/x86_64-linux-gnu/qemu"));
-        for data in ["usr/share/qemu", "usr/share/seabios"] {
-            command.arg("-L").arg(self.0.join(data));
-        }
-        command
-    }
-}
-
 /// Fetches and unpacks QEMU, or finds that done.
-pub fn build(cache: &Cache) -> Result<NewerQemu> {
+pub fn build(cache: &Cache) -> Result<PathBuf> {
     let mirror = mirror()?;
     let key = Key::new("newer-qemu 1").text(&mirror).text(SUITE).text(&PACKAGES.join(" "));
     let folder = cache.stage("newer-qemu", &key.finish(), |out| {
@@ -42,5 +26,5 @@ pub fn build(cache: &Cache) -> Result<NewerQemu> {
         step.done();
         Ok(())
     })?;
-    Ok(NewerQemu(folder))
+    Ok(folder)
 }

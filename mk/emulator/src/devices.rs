@@ -1,8 +1,5 @@
 //! The disk and the network card of an emulated machine: virtio's, or what real machines have.
 
-use crate::qemu::option_path;
-use anyhow::Result;
-use mk_build::Builder;
 use std::path::Path;
 use std::process::Command;
 
@@ -57,15 +54,6 @@ pub struct Devices {
 }
 
 impl Devices {
-    /// The command of an emulator with these devices, with nothing to boot yet. Debian 12's own
-    /// QEMU has no igb, so a newer one is taken for it.
-    pub fn emulator(&self, builder: &Builder) -> Result<Command> {
-        match self.network {
-            Network::Igb => Ok(builder.newer_qemu()?.command()),
-            _ => Ok(Command::new("qemu-system-x86_64")),
-        }
-    }
-
     /// Words for Linux's command line that name the first disk, if it is not /dev/vda.
     pub fn words(&self) -> &'static str {
         match self.disk {
@@ -130,4 +118,9 @@ impl Devices {
         command.args(["-device", &format!("pcie-root-port,id=port{number},chassis={number}")]);
         command.args(["-device", &format!("{device},bus=port{number}")]);
     }
+}
+
+/// A path inside an option: a comma ends an option unless it is doubled.
+pub fn option_path(file: &Path) -> String {
+    file.display().to_string().replace(',', ",,")
 }

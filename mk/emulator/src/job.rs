@@ -3,9 +3,8 @@
 //! The guest gets the script and its files as a tar on a disk with the serial number `job`, and
 //! writes the results as a tar to the disk `results`.
 
-use crate::devices::Devices;
 use crate::failure::Failure;
-use crate::qemu::{self, Machine, System};
+use crate::qemu::{self, Direct, Machine, Payload, Plugin, Root};
 use anyhow::{Context, Result, anyhow, bail};
 use fs_err::{self as fs, File};
 use mk_build::support::child::{Running, interrupted};
@@ -34,7 +33,7 @@ const INITRAMFS_BEGUN: &str = "initramfs: begun";
 
 /// The time in which a distribution's kernel must reach its initramfs, without QEMU's waits for a CPU of the host.
 /// That takes seconds, but Linux 6.1 repeats a stale breakpoint for ever, and nothing helps it so early.
-pub fn early_boot_limit(cores: u32, timeout: Duration) -> Duration {
+fn early_boot_limit(cores: u32, timeout: Duration) -> Duration {
     Duration::from_secs(180 + 10 * u64::from(cores)).max(timeout / 10).min(timeout)
 }
 
@@ -47,7 +46,7 @@ pub type JobFile = (String, Vec<u8>);
 /// The description of a job.
 pub struct Job<'a> {
     pub machine: &'a Machine,
-    pub system: System<'a>,
+    pub system: Payload<'a>,
     pub image: &'a Path,
     /// Whether the job's changes to the image are kept.
     pub keep_image: bool,
@@ -56,7 +55,7 @@ pub struct Job<'a> {
     /// Words added to the kernel's command line.
     pub words: &'a str,
     /// The noise meter's plugin, and its options that name files to write.
-    pub meter: Option<(&'a Path, &'a [(&'a str, &'a Path)])>,
+    pub meter: Option<Plugin<'a>>,
     /// If the meter writes a `live` file, the time counts from the last finished quantum.
     pub timeout: Duration,
 }
@@ -65,7 +64,7 @@ impl<'a> Job<'a> {
     /// A job that discards its changes to the image, adds no words to the kernel's command line, and has no meter.
     pub fn new(
         machine: &'a Machine,
-        system: System<'a>,
+        system: Payload<'a>,
         image: &'a Path,
         files: &'a [JobFile],
         timeout: Duration,
@@ -174,12 +173,7 @@ pub fn despite_stale_code(what: &str, mut boot: impl FnMut() -> Result<Outcome>)
 }
 
 /// Runs a job; `each` is called with every line of the console, and about twice a second with none.
-pub fn run(job: &Job, each: impl FnMut(Option<&str>)) -> Result<Outcome> {
-    run_on(job, &Devices::default(), Command::new("qemu-system-x86_64"), each)
-}
-
-/// Like [`run`], with other devices, in an emulator that has them.
-pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl FnMut(Option<&str>)) -> Result<Outcome> {
+pub fn run(job: &Job, mut each: impl FnMut(Option<&str>)) -> Result<Outcome> {
     let mut folder =
         tempfile::Builder::new().prefix("tacet-job-").tempdir().context("cannot create a temporary folder")?;
     let input = folder.path().join("job.tar");
@@ -187,18 +181,18 @@ pub fn run_on(job: &Job, devices: &Devices, emulator: Command, mut each: impl Fn
     pack(job.files, &input)?;
     File::create(&output)?.set_len(RESULTS_MAX)?;
 
-    let mut command = emulator;
-    job.machine.add_to(&mut command, &folder.path().join(SERIAL));
-    devices.add_disk(&mut command, job.image, if job.keep_image { "" } else { ",snapshot=on" });
-    qemu::disk(&mut command, "job", &input, ",readonly=on");
-    qemu::disk(&mut command, "results", &output, "");
-    qemu::console(&mut command);
-    devices.add_network(&mut command, None);
-    job.system.boot(&mut command, &format!("{} tacet_job {}", devices.words(), job.words), folder.path())?;
-    if let Some((plugin, files)) = job.meter {
-        qemu::plugin(&mut command, plugin, files);
-    }
-    command.args(&job.machine.extra);
+    let root = Root {
+        payload: job.system,
+        words: &format!("tacet_job {}", job.words),
+        image: job.image,
+        keep_image: job.keep_image,
+        disks: &[("job", &input, ",readonly=on"), ("results", &output, "")],
+        console: None,
+        ssh_port: None,
+        meter: job.meter,
+        folder: folder.path(),
+    };
+    let mut command = job.machine.with_root(&root, &folder.path().join(SERIAL))?;
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut boots = 1;
     loop {
@@ -247,7 +241,7 @@ fn attempt(job: &Job, qemu: &mut Command, folder: TempDir, mut each: impl FnMut(
     let mut status = None;
     let mut boot = None;
     let early_deadline = started + early_boot_limit(job.machine.cores, job.timeout);
-    let mut is_early = matches!(job.system, System::Vendor { .. });
+    let mut is_early = matches!(job.system, Payload::Vendor { .. });
     loop {
         match lines.recv_timeout(Duration::from_millis(500)) {
             Ok(line) => {
@@ -306,6 +300,31 @@ fn attempt(job: &Job, qemu: &mut Command, folder: TempDir, mut each: impl FnMut(
     Ok(Attempt::Booted(Outcome { exit, console: text, log: read_log(), status, boot, folder }))
 }
 
+/// Boots a distribution's kernel whose initramfs does all the work, and returns the text of its serial port. A boot that
+/// does not print `begun` is repeated: nothing of Tacet's has run by then, so another boot hides none of its faults.
+pub fn run_initramfs(machine: &Machine, direct: &Direct, begun: &str, timeout: Duration) -> Result<String> {
+    let serial = tempfile::NamedTempFile::new()?;
+    let console = || String::from_utf8_lossy(&fs::read(serial.path()).unwrap_or_default()).replace('\r', "");
+    for _ in 0..VENDOR_BOOTS {
+        fs::write(serial.path(), "")?;
+        let (start, mut running) =
+            (Instant::now(), Running::start(&mut machine.direct(direct, serial.path()), "QEMU")?);
+        let pid = running.pipes().id();
+        let limit = || match console().contains(begun) {
+            true => timeout,
+            false => early_boot_limit(machine.cores, timeout) + starvation::of_process(pid),
+        };
+        let ended = running.wait_unless(|| start.elapsed() > limit(), || {})?;
+        if console().contains(begun) {
+            return ended
+                .map(|_| console())
+                .with_context(|| format!("QEMU did not end within {timeout:?}:\n{}", tail(&console())));
+        }
+        eprintln!("mk: the kernel has not reached its initramfs, booted again");
+    }
+    bail!("{VENDOR_BOOTS} boots have not reached the initramfs:\n{}", tail(&console()))
+}
+
 /// A script after the lines that set its variables.
 pub fn with_variables(variables: &[(&str, &str)], script: &str) -> String {
     variables.iter().map(|(name, value)| format!("{name}={}\n", quoted(value))).collect::<String>() + script
@@ -332,6 +351,7 @@ pub fn pack(files: &[JobFile], path: &Path) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::emulator::Emulator;
 
     #[test]
     fn a_job_is_a_tar_of_whole_sectors() {
@@ -351,16 +371,14 @@ mod tests {
         let kernel =
             Vendor { version, vmlinuz: path(), initramfs: path(), modules: path(), headers: Headers::Packages };
         let boot = |log: &str, end: &str, seconds: u64| {
-            let machine = Machine::new(3, "1G");
-            let system = System::Vendor { kernel: &kernel, arguments: "" };
-            let job = Job::new(&machine, system, Path::new("image"), &[], Duration::from_secs(seconds));
             // This emulator writes to its serial port, counts its starts, and meets its `end`.
             let serial = "for word; do case $word in file:*) echo \"$0\" >${word#file:}; esac; done";
             let script = format!("ulimit -c 0; {serial}; echo >>$MARK; {end}");
             let mark = tempfile::NamedTempFile::new().unwrap();
-            let mut emulator = Command::new("sh");
-            emulator.args(["-c", &script, log]).env("MARK", mark.path());
-            run_on(&job, &Devices::default(), emulator, |_| {
+            let emulator = Emulator::script(&script, log).with_variable("MARK", mark.path());
+            let machine = Machine { emulator, ..Machine::new(3, "1G") };
+            let system = Payload::Vendor { kernel: &kernel, arguments: "" };
+            run(&Job::new(&machine, system, Path::new("image"), &[], Duration::from_secs(seconds)), |_| {
                 while fs::read(mark.path()).unwrap().is_empty() {
                     std::thread::sleep(Duration::from_millis(10));
                 }

@@ -1,7 +1,7 @@
 //! Tries whether this host's KVM is fit for a machine.
 
 use crate::kvm::is_inside_emulator;
-use crate::qemu::{Accelerator, Machine};
+use crate::qemu::{Accelerator, Direct, Machine};
 use anyhow::{Result, anyhow};
 use mk_build::Builder;
 use mk_build::support::child::Running;
@@ -28,9 +28,9 @@ pub fn time(builder: &Builder) -> Result<Result<Duration, String>> {
     }
     let meter = builder.meter()?;
     let log = tempfile::NamedTempFile::new()?;
-    let machine = Machine { cores: 2, memory: "256M".into(), accelerator: Accelerator::Kvm, extra: Vec::new() };
-    let mut command = machine.command(log.path());
-    command.arg("-kernel").arg(&meter.bare).args(["-append", "mode=start samples=20 work=15 warmup=0 run=0"]);
+    let machine = Machine { accelerator: Accelerator::Kvm, ..Machine::new(2, "256M") };
+    let words = "mode=start samples=20 work=15 warmup=0 run=0";
+    let mut command = machine.direct(&Direct { kernel: &meter.bare, archive: None, words, meter: None }, log.path());
     command.stdout(Stdio::null()).stderr(Stdio::null());
     let started = Instant::now();
     let running = Running::start(&mut command, "QEMU with KVM")?;

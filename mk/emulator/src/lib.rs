@@ -2,6 +2,7 @@
 
 pub mod cluster;
 pub mod devices;
+pub mod emulator;
 pub mod failure;
 pub mod job;
 pub mod kernel_log;
@@ -12,5 +13,6 @@ pub mod parallel;
 pub mod qemu;
 pub mod rig;
 pub mod shell;
+pub mod ssh;
 pub mod system_table;
 pub mod systems;

@@ -2,14 +2,14 @@
 //! speed and load do not show there. mk/qemu has the emulator.
 
 use crate::devices::{Devices, Network};
+use crate::emulator::Emulator;
 use crate::job::{self, Job, JobFile, Outcome};
-use crate::qemu::{Accelerator, Machine, System};
+use crate::qemu::{Accelerator, Machine, Payload};
 use anyhow::Result;
 use fs_err as fs;
 use mk_build::Builder;
 use mk_build::support::progress::Step;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 /// QEMU executes the string instructions of ERMS byte by byte. INVLPGB is not timed.
@@ -70,6 +70,8 @@ pub fn machine(cores: u32, threads: u32, ranks: u32, seed: u32) -> Machine {
     );
     Machine {
         accelerator: Accelerator::TcgRepeatable,
+        // A network card would answer in the host's time, so that no two runs would be the same.
+        devices: Devices { network: Network::None, ..Devices::default() },
         extra: extra.split_whitespace().map(String::from).collect(),
         ..Machine::new(cores * threads, &format!("{}M", memory_mib(ranks)))
     }
@@ -79,7 +81,7 @@ pub fn machine(cores: u32, threads: u32, ranks: u32, seed: u32) -> Machine {
 pub struct Launch<'a> {
     pub title: &'a str,
     pub machine: &'a Machine,
-    pub system: System<'a>,
+    pub system: Payload<'a>,
     pub image: &'a Path,
     /// `job.sh` and the files that it uses.
     pub files: &'a [JobFile],
@@ -104,15 +106,14 @@ impl Launch<'_> {
     pub fn run(self, builder: &Builder) -> Result<Ended> {
         let Self { title, machine, system, image, files, pause_ns, wake_ns, guess_seconds } = self;
         let timeout = Duration::from_secs(30 * u64::from(guess_seconds));
-        let job = Job { machine, system, image, keep_image: false, files, words: WORDS, meter: None, timeout };
         let log = tempfile::NamedTempFile::new()?;
-        let mut emulator = Command::new(builder.broadcast_qemu()?.join("qemu-system-x86_64"));
-        emulator.env("TACET_QUANTA", log.path()).env("TACET_PAUSE_NS", pause_ns.to_string());
-        emulator.env("TACET_WAKE_NS", wake_ns.to_string());
-        // A network card would answer in the host's time, so that no two runs would be the same.
-        let devices = Devices { network: Network::None, ..Devices::default() };
+        let emulator = Emulator::own(builder)?.with_variable("TACET_QUANTA", log.path());
+        let emulator = emulator.with_variable("TACET_PAUSE_NS", pause_ns.to_string());
+        let machine =
+            Machine { emulator: emulator.with_variable("TACET_WAKE_NS", wake_ns.to_string()), ..machine.clone() };
+        let job = Job { words: WORDS, ..Job::new(&machine, system, image, files, timeout) };
         let (mut step, mut progress) = (Step::begin(builder.cache(), title, guess_seconds)?, "boot".to_owned());
-        let outcome = job::run_on(&job, &devices, emulator, |line| {
+        let outcome = job::run(&job, |line| {
             if let Some(text) = line.and_then(|line| line.strip_prefix("progress: ")) {
                 progress = text.to_owned();
             }

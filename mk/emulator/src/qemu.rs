@@ -1,10 +1,14 @@
-//! The emulated machine: QEMU's command line, the same for every system that is compared.
+//! The emulated machine. Only [`Machine`] puts QEMU's command line together, so it is the same for every system that is
+//! compared: [`Machine::direct`] for a kernel without a disk, and [`Machine::with_root`] for a Linux with its root file system.
 
+pub use crate::devices::option_path;
+use crate::devices::{Devices, Network};
+use crate::emulator::Emulator;
 use crate::kvm;
 use anyhow::{Context, Result};
 use mk_build::command_line::{COMMON, tacet_command_line};
 use mk_build::split::Service;
-use mk_build::{Kernel, SignedLoaders, Vendor};
+use mk_build::{Builder, Kernel, SignedLoaders, Vendor};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -65,19 +69,70 @@ impl Accelerator {
 /// The emulated machine.
 #[derive(Clone, Debug)]
 pub struct Machine {
+    pub emulator: Emulator,
     pub cores: u32,
     /// In the form of QEMU's option -m.
     pub memory: String,
     pub accelerator: Accelerator,
-    /// The user's own arguments for QEMU, passed on unchanged.
+    pub devices: Devices,
+    /// Further arguments for QEMU. They come last, so they override the machine's own.
     pub extra: Vec<String>,
+}
+
+/// A kernel that QEMU loads itself, on a machine without a disk.
+pub struct Direct<'a> {
+    pub kernel: &'a Path,
+    pub archive: Option<&'a Path>,
+    pub words: &'a str,
+    pub meter: Option<Plugin<'a>>,
+}
+
+impl<'a> Direct<'a> {
+    pub fn new(kernel: &'a Path, archive: &'a Path, words: &'a str) -> Self {
+        Self { kernel, archive: Some(archive), words, meter: None }
+    }
+}
+
+/// The noise meter's file, and its options that name files to write.
+pub type Plugin<'a> = (&'a Path, &'a [(&'a str, &'a Path)]);
+
+/// A Linux with its root file system.
+pub struct Root<'a> {
+    pub payload: Payload<'a>,
+    /// Words for the kernel's command line.
+    pub words: &'a str,
+    pub image: &'a Path,
+    /// Whether changes to the image are kept.
+    pub keep_image: bool,
+    /// Further disks: each one's serial number, file, and options of QEMU's -drive.
+    pub disks: &'a [(&'a str, &'a Path, &'a str)],
+    /// The file for the console's output. Without one the console is QEMU's standard input and output.
+    pub console: Option<&'a Path>,
+    /// The port of the host's loopback address that leads to sshd.
+    pub ssh_port: Option<u16>,
+    pub meter: Option<Plugin<'a>>,
+    /// The folder for the files of firmware and loader, which must exist while QEMU runs.
+    pub folder: &'a Path,
 }
 
 impl Machine {
     /// A machine whose instructions are translated, unless `mk test` has `--accel kvm`.
     pub fn new(cores: u32, memory: &str) -> Self {
         let accelerator = if kvm::is_chosen() { Accelerator::Kvm } else { Accelerator::Tcg };
-        Self { cores, memory: memory.to_owned(), accelerator, extra: Vec::new() }
+        let (emulator, devices) = Default::default();
+        Self { emulator, cores, memory: memory.to_owned(), accelerator, devices, extra: Vec::new() }
+    }
+
+    /// This machine with further arguments for QEMU.
+    pub fn with(&self, arguments: impl IntoIterator<Item: ToString>) -> Self {
+        let extra = self.extra.iter().cloned().chain(arguments.into_iter().map(|word| word.to_string())).collect();
+        Self { extra, ..self.clone() }
+    }
+
+    /// This machine with other devices, in an emulator that has them. Debian 12's own QEMU has no igb.
+    pub fn with_devices(self, devices: Devices, builder: &Builder) -> Result<Self> {
+        let emulator = if devices.network == Network::Igb { Emulator::newer(builder)? } else { self.emulator };
+        Ok(Self { emulator, devices, ..self })
     }
 
     /// This machine with a clock that counts its instructions, if the meter bears that. By the host's
@@ -90,16 +145,40 @@ impl Machine {
         Ok(self)
     }
 
-    /// The command of QEMU with this machine and nothing to boot yet. `serial` receives the first
-    /// serial port's output.
-    pub fn command(&self, serial: &Path) -> Command {
-        let mut command = Command::new("qemu-system-x86_64");
-        self.add_to(&mut command, serial);
+    /// QEMU's command for a kernel without a disk. `serial` receives the output of the first serial port.
+    pub fn direct(&self, direct: &Direct, serial: &Path) -> Command {
+        let mut command = self.empty(serial);
+        command.arg("-kernel").arg(direct.kernel).args(["-append", direct.words]);
+        if let Some(archive) = direct.archive {
+            command.arg("-initrd").arg(archive);
+        }
+        self.finish(command, direct.meter)
+    }
+
+    /// QEMU's command for a Linux with its root file system.
+    pub fn with_root(&self, root: &Root, serial: &Path) -> Result<Command> {
+        let mut command = self.empty(serial);
+        self.devices.add_disk(&mut command, root.image, if root.keep_image { "" } else { ",snapshot=on" });
+        for (name, file, options) in root.disks {
+            disk(&mut command, name, file, options);
+        }
+        console(&mut command, root.console);
+        self.devices.add_network(&mut command, root.ssh_port);
+        root.payload.boot(&mut command, &format!("{} {}", self.devices.words(), root.words), root.folder)?;
+        Ok(self.finish(command, root.meter))
+    }
+
+    fn finish(&self, mut command: Command, meter: Option<Plugin>) -> Command {
+        if let Some((file, options)) = meter {
+            plugin(&mut command, file, options);
+        }
+        command.args(&self.extra);
         command
     }
 
-    /// Adds this machine to the command of another emulator.
-    pub fn add_to(&self, command: &mut Command, serial: &Path) {
+    /// QEMU's command for this machine without devices, kernel and `extra`. The tests of boot media add their own.
+    pub fn empty(&self, serial: &Path) -> Command {
+        let mut command = self.emulator.command();
         let (accelerator, cpu) = match self.accelerator {
             // Each core gets 2 MiB of QEMU's 1 GiB for translated code, and more only if some is left. Without
             // more, a core that runs Linux has all code thrown away several times a second.
@@ -113,7 +192,7 @@ impl Machine {
             // With `sleep=on`, the default, idle time passes in real time, so a wait for the
             // network takes the host's time.
             Accelerator::TcgOwnTime => command.args(["-icount", "shift=0"]),
-            Accelerator::Tcg | Accelerator::TcgInTurn | Accelerator::Kvm => command,
+            Accelerator::Tcg | Accelerator::TcgInTurn | Accelerator::Kvm => &mut command,
         };
         command
             .args(["-M", "q35", "-cpu", cpu, "-accel", accelerator])
@@ -122,72 +201,50 @@ impl Machine {
             .args(["-device", "isa-debug-exit,iobase=0xf4,iosize=4"])
             .arg("-serial")
             .arg(format!("file:{}", serial.display()));
+        command
     }
 
     /// The common part of the command line, for the report.
     pub fn line(&self) -> String {
-        let command = self.command(Path::new("LOG"));
-        let words: Vec<String> = command
-            .get_args()
-            .chain(self.extra.iter().map(std::ffi::OsStr::new))
-            .map(|word| word.to_string_lossy().into_owned())
-            .collect();
-        format!("qemu-system-x86_64 {}", words.join(" "))
+        let command = self.finish(self.empty(Path::new("LOG")), None);
+        let words = [command.get_program()].into_iter().chain(command.get_args());
+        Vec::from_iter(words.map(|word| word.to_string_lossy())).join(" ")
     }
 }
 
-/// A path inside an option: a comma ends an option unless it is doubled.
-pub fn option_path(file: &Path) -> String {
-    file.display().to_string().replace(',', ",,")
-}
-
 /// Adds a plugin with options whose values are paths.
-pub fn plugin(command: &mut Command, file: &Path, options: &[(&str, &Path)]) {
+fn plugin(command: &mut Command, file: &Path, options: &[(&str, &Path)]) {
     let options = options.iter().map(|(name, path)| format!(",{name}={}", option_path(path))).collect::<String>();
     command.arg("-plugin").arg(option_path(file) + &options);
 }
 
 /// Adds a disk of virtio's, which Linux sees as vda, vdb ... in the order of the calls, with its name as its serial number.
-pub fn disk(command: &mut Command, name: &str, file: &Path, options: &str) {
+fn disk(command: &mut Command, name: &str, file: &Path, options: &str) {
     let path = option_path(file);
     command
         .args(["-drive", &format!("file={path},if=none,id={name},format=raw{options}")])
         .args(["-device", &format!("virtio-blk-pci,drive={name},serial={name},iommu_platform=on,disable-legacy=on")]);
 }
 
-/// Adds the console hvc0 on QEMU's standard input and output.
-pub fn console(command: &mut Command) {
-    command.args(["-device", "virtio-serial-pci,iommu_platform=on,disable-legacy=on"]).args([
-        "-chardev",
-        "stdio,id=c0,signal=off",
-        "-device",
-        "virtconsole,chardev=c0",
-    ]);
+/// Adds the console hvc0, on a file or else on QEMU's standard input and output.
+fn console(command: &mut Command, file: Option<&Path>) {
+    let end = file.map_or("stdio,id=c0,signal=off".into(), |file| format!("file,id=c0,path={}", option_path(file)));
+    command.args(["-device", "virtio-serial-pci,iommu_platform=on,disable-legacy=on"]);
+    command.args(["-chardev", &end, "-device", "virtconsole,chardev=c0"]);
 }
 
-/// Adds the console hvc0, whose output goes to a file.
-pub fn console_to(command: &mut Command, file: &Path) {
-    command.args(["-device", "virtio-serial-pci,iommu_platform=on,disable-legacy=on", "-chardev"]);
-    command.arg(format!("file,id=c0,path={}", option_path(file))).args(["-device", "virtconsole,chardev=c0"]);
-}
-
-/// Adds a network card. All machines of this host with the same `port` are in one network, which no
+/// The arguments for a further network card. All machines of this host with the same `port` are in one network, which no
 /// other host reaches.
-pub fn private_network(command: &mut Command, port: u16, number: u8) {
-    command.args(["-netdev", &format!("socket,id=n1,mcast=230.0.0.1:{port},localaddr=127.0.0.1")]).args([
-        "-device",
-        &format!(
-            "virtio-net-pci,netdev=n1,mac=52:54:00:74:61:{number:02x},iommu_platform=on,disable-legacy=on,romfile="
-        ),
-    ]);
+pub fn private_network(port: u16, number: u8) -> [String; 4] {
+    let card = format!("mac=52:54:00:74:61:{number:02x},iommu_platform=on,disable-legacy=on,romfile=");
+    let network = format!("socket,id=n1,mcast=230.0.0.1:{port},localaddr=127.0.0.1");
+    ["-netdev".into(), network, "-device".into(), format!("virtio-net-pci,netdev=n1,{card}")]
 }
 
-/// Adds memory that machines with the same `file` share, as a PCI device. `size` is a power of two, as QEMU takes it.
-pub fn shared_memory(command: &mut Command, file: &Path, size: &str) {
-    let path = option_path(file);
-    command
-        .args(["-object", &format!("memory-backend-file,id=shared,share=on,mem-path={path},size={size}")])
-        .args(["-device", "ivshmem-plain,memdev=shared"]);
+/// The arguments for memory that machines with the same `file` share, as a PCI device. `size` is a power of two.
+pub fn shared_memory(file: &Path, size: &str) -> [String; 4] {
+    let memory = format!("memory-backend-file,id=shared,share=on,mem-path={},size={size}", option_path(file));
+    ["-object".into(), memory, "-device".into(), "ivshmem-plain,memdev=shared".into()]
 }
 
 /// The firmware that starts GRUB.
@@ -239,9 +296,9 @@ impl Firmware {
     }
 }
 
-/// A system to boot.
+/// The kernel that a machine boots, and the way in which it is loaded.
 #[derive(Clone, Copy)]
-pub enum System<'a> {
+pub enum Payload<'a> {
     /// Debian's kernel; `arguments` are added to its command line.
     Vendor { kernel: &'a Vendor, arguments: &'a str },
     /// Debian's kernel under Secure Boot, loaded by shim and GRUB. The firmware keeps its keys in `variables`.
@@ -262,10 +319,10 @@ pub fn tuned(cores: &str, service: &str) -> String {
     )
 }
 
-impl System<'_> {
+impl Payload<'_> {
     /// Adds the kernel with a command line that ends in `words`. Further files for QEMU are created
     /// in `folder`, which must exist while QEMU runs.
-    pub fn boot(&self, command: &mut Command, words: &str, folder: &Path) -> Result<()> {
+    fn boot(&self, command: &mut Command, words: &str, folder: &Path) -> Result<()> {
         match self {
             Self::Vendor { kernel, arguments } => {
                 command.arg("-kernel").arg(&kernel.vmlinuz).arg("-initrd").arg(&kernel.initramfs);
@@ -314,22 +371,11 @@ pub fn describe_exit(status: Option<i32>) -> &'static str {
     }
 }
 
-/// QEMU's version, `7.2.…`.
-pub fn version() -> Result<String> {
-    let output = Command::new("qemu-system-x86_64")
-        .arg("--version")
-        .output()
-        .context("cannot run qemu-system-x86_64: `mk setup` installs qemu-system-x86")?;
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    let first = text.lines().next().unwrap_or_default();
-    Ok(first.trim_start_matches("QEMU emulator version ").to_owned())
-}
-
 /// Whether the noise meter counts correctly when one thread of QEMU executes all cores. It does
 /// with QEMU 7.2. QEMU 10.0 names the core for which a block was translated instead of the one that
 /// executes it.
 pub fn meters_one_thread() -> Result<bool> {
-    Ok(version()?.starts_with("7."))
+    Ok(Emulator::default().version()?.starts_with("7."))
 }
 
 #[cfg(test)]
@@ -342,7 +388,7 @@ mod tests {
     fn a_comma_in_a_plugins_path_is_part_of_the_path() {
         let folder = tempfile::Builder::new().prefix("a,b").tempdir().unwrap();
         let file = folder.path().join("no,such,plugin.so");
-        let mut command = Command::new("qemu-system-x86_64");
+        let mut command = Emulator::default().command();
         command.args(["-M", "none", "-display", "none"]);
         plugin(&mut command, &file, &[("out", &folder.path().join("c,d"))]);
         let output = command.output().expect("qemu-system-x86_64 (package qemu-system-x86)");

@@ -147,7 +147,7 @@ impl<'a> Rig<'a> {
         let arguments = system.kernel_arguments(ranks);
         let booted = match system.is_boot_mode() {
             true => self.systems.guest_linux(Service::first(if system.decouples() { 1 } else { cores }))?,
-            false => qemu::System::Vendor { kernel: self.systems.vendor()?, arguments: &arguments },
+            false => qemu::Payload::Vendor { kernel: self.systems.vendor()?, arguments: &arguments },
         };
         let module = Vec::from_iter(has_module.then(|| self.module()).transpose()?);
         let machine = parallel::machine(cores, system.threads(), ranks, seed);
@@ -157,7 +157,7 @@ impl<'a> Rig<'a> {
     /// Boots Debian's kernel on a machine of the caller's, and runs the job.sh among `files`, which must succeed. Also returns
     /// the emulator's lines about delayed quanta (mk/qemu/quanta.c).
     pub fn run(&self, title: &str, machine: &Machine, files: &[JobFile]) -> Result<(Outcome, String)> {
-        let system = qemu::System::Vendor { kernel: self.systems.vendor()?, arguments: self.kernel_arguments };
+        let system = qemu::Payload::Vendor { kernel: self.systems.vendor()?, arguments: self.kernel_arguments };
         self.succeed(system, title, machine, &[files, &[self.module()?]].concat())
     }
 
@@ -177,7 +177,7 @@ impl<'a> Rig<'a> {
 
     fn succeed(
         &self,
-        system: qemu::System,
+        system: qemu::Payload,
         title: &str,
         machine: &Machine,
         files: &[JobFile],
@@ -189,7 +189,7 @@ impl<'a> Rig<'a> {
 
     fn launch(
         &self,
-        system: qemu::System,
+        system: qemu::Payload,
         title: &str,
         machine: &Machine,
         files: &[JobFile],

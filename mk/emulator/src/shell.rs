@@ -2,7 +2,8 @@
 
 use crate::devices::Devices;
 use crate::kvm_probe;
-use crate::qemu::{self, Accelerator, Firmware, Iommu, Machine};
+use crate::qemu::{self, Accelerator, Firmware, Iommu, Machine, Payload, Root};
+use crate::ssh::Key;
 use crate::systems::{self, Systems};
 use crate::{kvm, names};
 use anyhow::{Context, Result, bail};
@@ -35,10 +36,20 @@ enum Loader {
     Uefi,
 }
 
+impl Loader {
+    fn firmware(self) -> Option<Firmware> {
+        match self {
+            Self::Direct => None,
+            Self::Bios => Some(Firmware::Bios),
+            Self::Uefi => Some(Firmware::Uefi),
+        }
+    }
+}
+
 #[derive(clap::Args)]
 #[command(after_help = "\
 The disk stays from one time to the next (Tacet, --small and Debian's kernel have one each); --fresh begins with a new one. `exit` or Ctrl-D powers off in order, Ctrl-] \
-switches off at once. ssh to the printed port of this machine's loopback address logs in, too. Exit status: 0 orderly \
+switches off at once. The printed ssh command logs in, too. Exit status: 0 orderly \
 power-off, 1 the system crashed, 2 any other error.
 
 Examples:
@@ -141,50 +152,35 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     };
     let (disk, _lock) = disk(builder, &image, options)?;
     let iommu = options.iommu.iter().flat_map(|iommu| iommu.arguments());
-    let machine = Machine {
-        cores: options.split.cores,
-        memory: options.memory.clone(),
-        accelerator: options.accel,
-        extra: iommu.map(str::to_owned).chain(options.qemu.iter().cloned()).collect(),
-    };
+    let machine = Machine { accelerator: options.accel, ..Machine::new(options.split.cores, &options.memory) };
+    let machine = machine.with_devices(options.devices, builder)?.with(iommu).with(&options.qemu);
     let log = builder.cache().work("logs")?.join("shell-serial.log");
     // The port is free now. If another program takes it before QEMU does, QEMU reports it.
     let port =
         TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).context("no free TCP port")?.port();
-    let mut command = options.devices.emulator(builder)?;
-    machine.add_to(&mut command, &log);
-    options.devices.add_disk(&mut command, &disk, "");
-    qemu::console(&mut command);
-    options.devices.add_network(&mut command, Some(port));
-    let words = format!("{} tacet_ssh {}", options.devices.words(), terminal_words());
     let folder =
         tempfile::Builder::new().prefix("tacet-shell-").tempdir().context("cannot create a temporary folder")?;
-    match options.system {
-        System::TacetDecoupled => {
-            let (kernel, archive) = builder.tacet_archive()?;
-            let service = options.split.service;
-            let firmware = match options.loader {
-                Loader::Direct => None,
-                Loader::Bios => Some(Firmware::Bios),
-                Loader::Uefi => Some(Firmware::Uefi),
-            };
-            let system = match firmware {
-                None => qemu::System::Tacet { kernel: &kernel, archive: &archive, service },
-                Some(firmware) => qemu::System::TacetIso { kernel: &kernel, archive: &archive, service, firmware },
-            };
-            system.boot(&mut command, &words, folder.path())?;
+    let (systems, key) = (Systems::build(builder, &[options.system])?, Key::of(builder.cache())?);
+    let arguments = systems::kernel_arguments(options.system, &options.split, &[]);
+    let payload = match (systems.booted(options.system, &options.split, &arguments)?, options.loader.firmware()) {
+        (Payload::Tacet { kernel, archive, service }, Some(firmware)) => {
+            Payload::TacetIso { kernel, archive, service, firmware }
         }
-        _ => {
-            let system = options.system;
-            let systems = Systems::build(builder, &[system])?;
-            let arguments = systems::kernel_arguments(system, &options.split, &[]);
-            systems.booted(system, &options.split, &arguments)?.boot(&mut command, &words, folder.path())?;
-        }
-    }
-    command.args(&machine.extra);
-    eprintln!(
-        "mk: booting; `exit` powers off, Ctrl-] switches off; ssh -p {port} root@127.0.0.1 from another terminal"
-    );
+        (payload, _) => payload,
+    };
+    let root = Root {
+        payload,
+        words: &format!("{} {}", key.word(), terminal_words()),
+        image: &disk,
+        keep_image: true,
+        disks: &[],
+        console: None,
+        ssh_port: Some(port),
+        meter: None,
+        folder: folder.path(),
+    };
+    let command = machine.with_root(&root, &log)?;
+    eprintln!("mk: booting; `exit` powers off, Ctrl-] switches off. From another terminal: {}", key.login(port));
     let code = attach(command)?;
     match (options.system, code) {
         (_, Some(0 | 1)) => Ok(ExitCode::SUCCESS),
@@ -204,7 +200,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
 /// Only one mk at a time may use it.
 fn disk(builder: &Builder, image: &Path, options: &Arguments) -> Result<(PathBuf, Held)> {
     let lock = builder.cache().lock("shell")?;
-    let folder = builder.cache().work("shell")?;
+    let folder = builder.cache().private_work("shell")?;
     let (disk, origin) = match options.system {
         _ if options.small => ("small-disk.ext4", "small-image"),
         System::TacetDecoupled => ("disk.ext4", "image"),

@@ -67,9 +67,9 @@ impl<'a> Systems<'a> {
         self.boot_mode.get().is_some()
     }
 
-    pub fn guest_linux(&self, service: Service) -> Result<qemu::System<'_>> {
+    pub fn guest_linux(&self, service: Service) -> Result<qemu::Payload<'_>> {
         let (kernel, archive) = self.boot_mode()?;
-        Ok(qemu::System::Tacet { kernel, archive, service })
+        Ok(qemu::Payload::Tacet { kernel, archive, service })
     }
 
     /// The root file system for all systems that are built, with more of Debian's packages.
@@ -82,12 +82,12 @@ impl<'a> Systems<'a> {
 
     /// The kernel that QEMU boots for a system. `arguments` are added to the command line of
     /// Debian's kernel.
-    pub fn booted<'b>(&'b self, system: System, split: &Split, arguments: &'b str) -> Result<qemu::System<'b>> {
+    pub fn booted<'b>(&'b self, system: System, split: &Split, arguments: &'b str) -> Result<qemu::Payload<'b>> {
         match system {
             System::Bare => bail!("{} boots no Linux", system.title()),
             System::TacetStd => self.guest_linux(Service::first(split.cores)),
             System::TacetDecoupled => self.guest_linux(split.service),
-            _ => Ok(qemu::System::Vendor { kernel: self.vendor_of(system)?, arguments }),
+            _ => Ok(qemu::Payload::Vendor { kernel: self.vendor_of(system)?, arguments }),
         }
     }
 

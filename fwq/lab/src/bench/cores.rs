@@ -6,10 +6,10 @@ use mk_build::split::Service;
 use mk_build::support::child::Running;
 use mk_build::support::progress::Step;
 use mk_build::{Builder, newc_archive};
-use mk_emulator::devices::Devices;
+use mk_emulator::emulator::Emulator;
 use mk_emulator::job::{self, BEGIN, Job};
 use mk_emulator::kernel_log;
-use mk_emulator::qemu::{Machine, System};
+use mk_emulator::qemu::{Direct, Machine, Payload};
 use std::process::{ExitCode, Stdio};
 use std::time::Duration;
 
@@ -37,13 +37,13 @@ const MANY_CORES: [&str; 6] = [
 pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     println!("cores  boot s  derivation ns  decouple status ms");
     for &cores in &options.cores {
-        let machine = Machine { extra: MANY_CORES.map(str::to_owned).into(), ..Machine::new(cores, "2G") };
+        let machine = Machine { emulator: Emulator::newer(builder)?, ..Machine::new(cores, "2G").with(MANY_CORES) };
         let (kernel, archive) = builder.tacet_archive()?;
         let script =
             job::with_variables(&[("BEGIN", BEGIN), ("LAST", &(cores - 1).to_string())], include_str!("cores.sh"));
         let job = Job {
             machine: &machine,
-            system: System::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) },
+            system: Payload::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) },
             image: &builder.image()?,
             keep_image: false,
             files: &[("job.sh".to_owned(), script.into_bytes())],
@@ -51,9 +51,9 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
             meter: None,
             timeout: TIMEOUT,
         };
-        let (emulator, title) = (builder.newer_qemu()?.command(), format!("{cores} cores"));
+        let title = format!("{cores} cores");
         let step = Step::begin(builder.cache(), &title, 20 + cores / 2)?;
-        let outcome = job::run_on(&job, &Devices::default(), emulator, |_| {})?;
+        let outcome = job::run(&job, |_| {})?;
         outcome.expect_success(&title)?;
         kernel_log::check(&outcome, &title)?;
         let boot = outcome.boot.context("the job's first line is missing")?.as_secs_f64();
@@ -70,10 +70,8 @@ fn derivation(builder: &Builder, machine: &Machine) -> Result<u64> {
     let (kernel, folder) = (builder.kernel()?, tempfile::tempdir()?);
     let (serial, archive) = (folder.path().join("log"), folder.path().join("bench.cpio"));
     fs::write(&archive, newc_archive(&[("root", &fs::read(&kernel.ktest)?)]))?;
-    let mut command = builder.newer_qemu()?.command();
-    machine.add_to(&mut command, &serial);
-    command.args(&machine.extra).arg("-kernel").arg(&kernel.microkernel).arg("-initrd").arg(&archive);
-    command.args(["-append", "kbench"]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    let mut command = machine.direct(&Direct::new(&kernel.microkernel, &archive, "kbench"), &serial);
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     Running::start(&mut command, "QEMU")?.wait_within(TIMEOUT)?;
     let log = fs::read_to_string(&serial)?;
     let time = |line: &str| line.split_once("capability copy+delete: ")?.1.trim().strip_suffix(" ns")?.parse().ok();

@@ -8,7 +8,7 @@ use fwq::stats::median;
 use mk_build::support::child::Running;
 use mk_build::support::progress::Step;
 use mk_build::{Builder, Kernel, newc_archive};
-use mk_emulator::qemu::{self, Machine};
+use mk_emulator::qemu::{Direct, Machine};
 use serde::Serialize;
 use std::path::Path;
 use std::process::Stdio;
@@ -88,9 +88,9 @@ pub fn measure(builder: &Builder, kernel: &Kernel, plugin: &Path) -> Result<Meas
     let (serial, archive, counts, trace) = (file("log"), file("bench.cpio"), file("meter.csv"), file("trace"));
     fs::write(&archive, newc_archive(&[("root", &fs::read(&kernel.ktest)?)]))?;
     let machine = Machine::new(2, "256M");
-    let mut command = machine.command(&serial);
-    command.arg("-kernel").arg(&kernel.microkernel).arg("-initrd").arg(&archive).args(["-append", "kbench"]);
-    qemu::plugin(&mut command, plugin, &[("out", &counts), ("trace", &trace)]);
+    let meter = Some((plugin, &[("out", counts.as_path()), ("trace", &trace)][..]));
+    let mut command =
+        machine.direct(&Direct { meter, ..Direct::new(&kernel.microkernel, &archive, "kbench") }, &serial);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     let status = Running::start(&mut command, "QEMU")?.wait_until(Instant::now() + TIMEOUT, || {})?;
     let log = fs::read_to_string(&serial).unwrap_or_default();

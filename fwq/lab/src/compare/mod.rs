@@ -22,7 +22,7 @@ use mk_build::Builder;
 use mk_build::split::Split;
 use mk_emulator::job::JobFile;
 use mk_emulator::names;
-use mk_emulator::qemu::{Accelerator, Machine};
+use mk_emulator::qemu::Machine;
 use mk_emulator::rig::Rig;
 use script::{Program, Site};
 use std::path::{Path, PathBuf};
@@ -191,12 +191,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         let (programs, files) = ([(&options.command[0][..], options.program())], copied(&options.copy)?);
         return options.parallel.run(builder, &options.split, &programs, files, &options.install, &out);
     }
-    let machine = Machine {
-        cores: options.split.cores,
-        memory: options.memory.clone(),
-        accelerator: Accelerator::Tcg,
-        extra: options.qemu.split_whitespace().map(str::to_owned).collect(),
-    };
+    let machine = Machine::new(options.split.cores, &options.memory).with(options.qemu.split_whitespace());
     let systems = or(&options.systems, &[System::Vendor, System::VendorTuned, System::TacetDecoupled]);
     let disturbances = or(&options.activity, &[Disturbance::Quiet, Disturbance::Storm]);
     let bench = Bench {

@@ -25,7 +25,7 @@ use mk_emulator::job::VENDOR_BOOTS;
 use mk_emulator::kernel_log;
 use mk_emulator::kvm_probe;
 use mk_emulator::names;
-use mk_emulator::qemu::{self, Accelerator, Machine};
+use mk_emulator::qemu::{self, Accelerator, Direct, Machine};
 use mk_emulator::rig::{Metered, Rig};
 use plan::{Mode, Plan, Single};
 use std::path::{Path, PathBuf};
@@ -297,8 +297,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         _ if qemu::meters_one_thread()? => Accelerator::TcgOwnTime,
         _ => Accelerator::Tcg,
     };
-    let machine =
-        Machine { cores: plan.split.cores, memory: options.memory.clone(), accelerator, extra: options.qemu.clone() };
+    let machine = Machine { accelerator, ..Machine::new(plan.split.cores, &options.memory).with(&options.qemu) };
     let mut report = Report::new(describe(builder, &machine)?);
     report.machine.measure = options.measure();
     let is_guest = |system: &System| matches!(system, System::TacetStd | System::TacetDecoupled);
@@ -496,18 +495,12 @@ impl<'a> Bench<'a> {
             let serial = raw.join(format!("{}.log", mode.name()));
             let counts = raw.join(format!("{}.csv", mode.name()));
             let live = raw.join("live");
-            let mut command = self.machine.command(&serial);
-            command.arg("-kernel").arg(&self.meter.bare).arg("-append").arg(format!(
-                "mode={} samples={} work={} warmup={} run=0",
-                mode.name(),
-                plan.samples,
-                plan.work,
-                plan.warmup
-            ));
-            if self.measure == Measure::Instructions {
-                qemu::plugin(&mut command, &self.meter.plugin, &[("out", &counts), ("live", &live)]);
-            }
-            command.args(&self.machine.extra);
+            let Plan { samples, work, warmup, .. } = plan;
+            let words = &format!("mode={} samples={samples} work={work} warmup={warmup} run=0", mode.name());
+            let files = [("out", counts.as_path()), ("live", &live)];
+            let meter = (self.measure == Measure::Instructions).then_some((self.meter.plugin.as_path(), &files[..]));
+            let mut command =
+                self.machine.direct(&Direct { kernel: &self.meter.bare, archive: None, words, meter }, &serial);
             let host = Hardware::of_all_cores();
             let running = Running::start(&mut command, "QEMU")?;
             let status = running.wait_unless(stalled(&live, timeout(plan, 1)), || step.tell(None, ""))?;

@@ -22,7 +22,7 @@ pub use plan::{Boot, Load, Pass, Spare};
 pub use row::Row;
 pub use terminal::Extent;
 
-use crate::reports::{date, output_folder, version};
+use crate::reports::{check_empty, date, output_folder, version};
 use anyhow::{Context, Result, bail, ensure};
 use fs_err as fs;
 use fwq::engine::Mode;
@@ -161,13 +161,7 @@ impl Arguments {
             !self.full_node || !self.loads.contains(&Load::SecondJob),
             "--full-node leaves no core for --loads second-job"
         );
-        if let Some(rows) = self
-            .out
-            .as_ref()
-            .and_then(|out| [page::ROWS, page::PAGE].map(|name| out.join(name)).into_iter().find(|file| file.exists()))
-        {
-            bail!("{} is there already: remove that report, or choose another --out", rows.display());
-        }
+        self.out.as_deref().map_or(Ok(()), check_empty)?;
         machines_at_once(&self.boots(), available_mib()?).map(drop)
     }
 
@@ -412,7 +406,7 @@ mod tests {
             ("--full-node --systems confined", "needs a core without a rank"),
             ("--full-node --loads second-job", "no core"),
             ("--ranks 64 --seconds 600", "fewer --seconds"),
-            (&format!("--out {}", folder.path().display()), "is there already"),
+            (&format!("--out {}", folder.path().display()), "is not empty"),
         ] {
             let error = parse(line).check().unwrap_err().to_string();
             assert!(error.contains(cause) && !error.contains('\n'), "{line}: {error}");

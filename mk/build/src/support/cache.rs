@@ -120,6 +120,13 @@ impl Cache {
         Ok(folder)
     }
 
+    /// A folder as of [`Self::work`] that other users cannot enter: for keys, and for the disks of a user's machines.
+    pub fn private_work(&self, name: &str) -> Result<PathBuf> {
+        let folder = self.work(name)?;
+        fs_err::set_permissions(&folder, fs::Permissions::from_mode(0o700))?;
+        Ok(folder)
+    }
+
     /// A folder as of [`Self::work`] for one source tree alone. cargo compares times, so in a
     /// common folder it could take another tree's results for up to date. Folders of trees that no
     /// longer exist are removed.

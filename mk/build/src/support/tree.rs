@@ -1,12 +1,15 @@
 //! Paths: the checkout, and the cache outside of it.
 
-use crate::support::cache::{Cache, Key};
+use crate::support::cache::{Cache, Key, sorted_names};
 use anyhow::{Context, Result, bail};
 use std::env;
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+
+/// The folder by which a cache is known.
+const MARK: &str = "locks";
 
 /// The checkout that mk works on, and the cache that holds what it builds.
 pub struct Tree {
@@ -22,7 +25,8 @@ impl Tree {
     /// `~/.cache/tacet`; it is created. `sources` is the archive that this mk carries, or empty.
     pub fn find(sources: &[u8]) -> Result<Self> {
         let cache = cache_folder()?;
-        fs::create_dir_all(&cache).with_context(|| {
+        refuse_foreign(&cache)?;
+        fs::create_dir_all(cache.join(MARK)).with_context(|| {
             format!("cannot create the cache {}: set TACET_CACHE to a folder that can be written", cache.display())
         })?;
         let root = match env::var_os("TACET_TREE") {
@@ -92,6 +96,19 @@ fn carried(cache: &Path, sources: &[u8]) -> Result<PathBuf> {
     })
 }
 
+/// mk removes old entries of its cache, and `mk clean` all of them. So a folder with other files must not become one.
+/// The script ./mk/mk has made `mk` in a new cache before this check.
+fn refuse_foreign(cache: &Path) -> Result<()> {
+    let names = if cache.is_dir() { sorted_names(cache)? } else { Vec::new() };
+    if !names.iter().any(|name| name == MARK) && names.iter().any(|name| name != "mk" && name != "lost+found") {
+        bail!(
+            "{} has other files, and mk removes files in its cache: set TACET_CACHE to a new folder",
+            cache.display()
+        );
+    }
+    Ok(())
+}
+
 fn is_checkout(folder: &Path) -> bool {
     folder.join("mk/Cargo.toml").is_file() && folder.join("microkernel").is_dir()
 }
@@ -111,6 +128,15 @@ fn cache_folder() -> Result<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_folder_with_other_files_becomes_no_cache() {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, is_taken) in [("mk", true), ("thesis", false), (MARK, true)] {
+            fs::create_dir(folder.path().join(name)).unwrap();
+            assert_eq!(refuse_foreign(folder.path()).is_ok(), is_taken, "{name}");
+        }
+    }
 
     #[test]
     fn reports_never_lie_in_the_cache() {

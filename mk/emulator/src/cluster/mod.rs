@@ -151,10 +151,10 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
                 let trouble = node.trouble()?;
                 let state = if trouble.is_some() { "up" } else { "does not answer" };
                 println!(
-                    "node{}{} {state}, ssh -p {} root@127.0.0.1, QEMU is process {}",
+                    "node{}{} {state}, {}, QEMU is process {}",
                     node.number,
                     node.role.label(),
-                    node.port,
+                    node.ssh_line(),
                     node.pid
                 );
                 trouble.iter().flat_map(|trouble| trouble.lines()).for_each(|line| println!("    {line}"));

@@ -1,8 +1,9 @@
 //! Boots, reaches and switches off the machines of a cluster. One cluster is up at a time.
 
 use super::role::{Role, address};
-use crate::devices::Devices;
-use crate::qemu::{self, Machine, System};
+use crate::emulator::Emulator;
+use crate::qemu::{self, Machine, Payload, Root};
+use crate::ssh;
 use anyhow::{Context, Result, bail, ensure};
 use fs_err as fs;
 use fwq::stored::NODES;
@@ -17,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use std::ffi::{OsStr, OsString};
 use std::io::Read;
 use std::net::{TcpListener, TcpStream, UdpSocket};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -41,7 +43,7 @@ pub struct Boot<'a> {
     /// Whether an I/O node and a file server come in addition.
     pub io_node: bool,
     pub machine: &'a Machine,
-    pub system: System<'a>,
+    pub system: Payload<'a>,
     /// More words for Linux's command line.
     pub words: &'a str,
     pub image: &'a Path,
@@ -71,6 +73,9 @@ pub struct Node {
     patient: Vec<u32>,
     #[serde(default)]
     pub role: Role,
+    /// `None` for a node that release 0.5.0 has started.
+    #[serde(default)]
+    key: Option<ssh::Key>,
 }
 
 impl Node {
@@ -110,8 +115,14 @@ impl Node {
         command.args(["-o", "ServerAliveInterval=20", "-o", "ServerAliveCountMax=15"]);
         // The usual exchange of keys takes an emulated node twice as long, and this connection never leaves the host.
         command.args(["-o", "KexAlgorithms=curve25519-sha256"]);
+        command.args(self.key.iter().flat_map(ssh::Key::options));
         command.args(["-p", &self.port.to_string(), "root@127.0.0.1"]);
         command
+    }
+
+    /// The command with which a user logs in.
+    pub fn ssh_line(&self) -> String {
+        self.key.as_ref().map_or_else(|| format!("ssh -p {} root@127.0.0.1", self.port), |key| key.login(self.port))
     }
 
     /// Runs a shell script on the node and returns its output; a failed script is an error.
@@ -144,7 +155,7 @@ impl Node {
 
     /// The text on the node's console.
     pub fn console(&self, builder: &Builder) -> Result<String> {
-        let path = builder.cache().work("cluster")?.join(format!("node{}.console", self.number));
+        let path = builder.cache().private_work("cluster")?.join(format!("node{}.console", self.number));
         Ok(String::from_utf8_lossy(&fs::read(path)?).into_owned())
     }
 
@@ -162,8 +173,8 @@ impl Node {
 
     /// Starts the node's QEMU.
     fn switch_on(&mut self, builder: &Builder) -> Result<()> {
-        let pid_file = builder.cache().work("cluster")?.join(format!("node{}.pid", self.number));
-        let mut command = Command::new("qemu-system-x86_64");
+        let pid_file = builder.cache().private_work("cluster")?.join(format!("node{}.pid", self.number));
+        let mut command = Emulator::default().command();
         command.args(&self.arguments).arg("-daemonize").arg("-pidfile").arg(&pid_file);
         if !Running::start(&mut command, "QEMU")?.wait()?.success() {
             bail!("QEMU could not start node {}; its message is above", self.number);
@@ -203,12 +214,12 @@ impl Node {
 
 /// The file that lists the nodes.
 fn list(builder: &Builder) -> Result<PathBuf> {
-    Ok(builder.cache().work("cluster")?.join("nodes.json"))
+    Ok(builder.cache().private_work("cluster")?.join("nodes.json"))
 }
 
 /// The file with the cluster's configuration.
 fn configuration(builder: &Builder) -> Result<PathBuf> {
-    Ok(builder.cache().work("cluster")?.join("configuration.tar"))
+    Ok(builder.cache().private_work("cluster")?.join("configuration.tar"))
 }
 
 /// Writes the configuration of a cluster into `folder`, by tacet-cluster, which does the same for
@@ -240,7 +251,7 @@ fn pack_configuration(builder: &Builder, boot: &Boot) -> Result<()> {
 /// The file behind the memory that the nodes share. It lies in /dev/shm, because a disk would get
 /// every change written back after some seconds.
 fn shared_memory(builder: &Builder) -> Result<PathBuf> {
-    let cluster = builder.cache().work("cluster")?;
+    let cluster = builder.cache().private_work("cluster")?;
     Ok(Path::new("/dev/shm").join(format!("tacet-{}", Key::new("cluster").text(&cluster.to_string_lossy()).finish())))
 }
 
@@ -334,7 +345,9 @@ pub fn boot(builder: &Builder, boot: &Boot) -> Result<Vec<Node>> {
         });
     if let Err(error) = answered {
         started.iter().for_each(Node::stop);
-        return Err(error.context(format!("the consoles are in {}", builder.cache().work("cluster")?.display())));
+        return Err(
+            error.context(format!("the consoles are in {}", builder.cache().private_work("cluster")?.display()))
+        );
     }
     step.done();
     Ok(started)
@@ -342,40 +355,44 @@ pub fn boot(builder: &Builder, boot: &Boot) -> Result<Vec<Node>> {
 
 /// Starts one node.
 fn start(builder: &Builder, boot: &Boot, number: u32, role: Role, network: u16) -> Result<Node> {
-    let folder = builder.cache().work("cluster")?;
+    let folder = builder.cache().private_work("cluster")?;
     let port = TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr())?.port();
-    let mut command = boot.machine.command(&folder.join(format!("node{number}.log")));
-    command.args(["-name", &format!("node{number},debug-threads=on")]);
-    qemu::disk(&mut command, "d0", boot.image, ",snapshot=on");
-    qemu::console_to(&mut command, &folder.join(format!("node{number}.console")));
-    Devices::default().add_network(&mut command, Some(port));
-    qemu::private_network(&mut command, network, number as u8);
+    let key = ssh::Key::of(builder.cache())?;
+    let mut machine = boot.machine.with(["-name", &format!("node{number},debug-threads=on")]);
+    machine = machine.with(qemu::private_network(network, number as u8));
     if let Some(size) = boot.shared_memory {
-        qemu::shared_memory(&mut command, &shared_memory(builder)?, size);
+        let file = shared_memory(builder)?;
+        // QEMU would let all users of the host read a file that it creates.
+        std::fs::File::options().append(true).create(true).mode(0o600).open(&file).context("the shared memory")?;
+        machine = machine.with(qemu::shared_memory(&file, size));
     }
-    boot.system.boot(&mut command, format!("tacet_ssh {}", boot.words).trim_end(), &folder)?;
-    if let Some((plugin, counts)) = boot.meter.filter(|_| role.computes()) {
-        qemu::plugin(
-            &mut command,
-            plugin,
-            &[
-                ("out", &counts.join(format!("node{number}.csv"))),
-                ("live", &counts.join(format!("node{number}.live"))),
-                ("passages", Path::new("on")),
-            ],
-        );
-    }
-    command.args(&boot.machine.extra);
+    let [console, log] = ["console", "log"].map(|ending| folder.join(format!("node{number}.{ending}")));
+    let meter = boot.meter.filter(|_| role.computes());
+    let [out, live] = ["csv", "live"]
+        .map(|ending| meter.map(|(_, counts)| counts.join(format!("node{number}.{ending}"))).unwrap_or_default());
+    let files = [("out", out.as_path()), ("live", &live), ("passages", Path::new("on"))];
+    let root = Root {
+        payload: boot.system,
+        words: &format!("{} {}", key.word(), boot.words),
+        image: boot.image,
+        keep_image: false,
+        disks: &[],
+        console: Some(&console),
+        ssh_port: Some(port),
+        meter: meter.map(|(plugin, _)| (plugin, &files[..])),
+        folder: &folder,
+    };
+    let command = machine.with_root(&root, &log)?;
     let arguments = command.get_args().map(OsStr::to_owned).collect();
     // Ranks poll on their own cores while they wait for messages. Without a lower priority they
     // would take the host's time from Linux, which delivers the messages.
     let patient = match boot.system {
-        System::Tacet { service, .. } if boot.meter.is_none() => {
+        Payload::Tacet { service, .. } if boot.meter.is_none() => {
             (0..boot.machine.cores).filter(|core| !service.cores().any(|own| own == *core)).collect()
         }
         _ => Vec::new(),
     };
-    let mut node = Node { number, pid: 0, port, arguments, patient, role };
+    let mut node = Node { number, pid: 0, port, arguments, patient, role, key: Some(key) };
     node.switch_on(builder)?;
     Ok(node)
 }
