@@ -12,9 +12,11 @@ use crate::state::Sysfs;
 use crate::tool::{Host, run};
 use clap::Parser;
 use cores::CoreList;
+use nix::sys::stat::{Mode, umask};
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -30,7 +32,7 @@ pub struct Dump {
     /// Let them run on, decoupled as before
     #[arg(short = 'R', long)]
     leave_running: bool,
-    /// Folder for the files; it is created if it does not exist
+    /// Folder for the files, without an earlier dump; a new or empty one becomes private
     folder: PathBuf,
     /// Options of criu dump, such as --shell-job for a process that was started in a terminal
     #[arg(last = true, value_name = "OPTIONS OF CRIU")]
@@ -103,13 +105,43 @@ fn refuse_later(path: &Path, text: &[u8]) -> Result<(), Error> {
     }
 }
 
+/// CRIU's files in a folder.
+fn images(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let files = fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+    Ok(files.into_iter().filter(|file| file.extension().is_some_and(|end| end == "img")).collect())
+}
+
+/// Makes the folder for a dump, which has all memory of its processes and is executed again by `restore`.
+fn prepare(folder: &Path) -> Result<(), Error> {
+    let failed = |source| Error::System { what: format!("cannot use the folder {}", folder.display()), source };
+    let refuse = |reason: &str| Err(Error::Usage(format!("{} {reason}", folder.display())));
+    folder.parent().map_or(Ok(()), fs::create_dir_all).map_err(failed)?;
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(folder).map_err(failed)?;
+    let (about, is_empty) = (fs::metadata(folder).map_err(failed)?, fs::read_dir(folder).map_err(failed)?.count() == 0);
+    if !images(folder).map_err(failed)?.is_empty() || list(folder).symlink_metadata().is_ok() {
+        refuse("has an earlier dump, which this one would destroy: name another folder, or remove that one")
+    } else if about.uid() != nix::unistd::geteuid().as_raw() || (!is_empty && about.mode() & 0o022 != 0) {
+        refuse("can be changed by another user, who could then read or replace the dump: name a new folder")
+    } else if is_empty {
+        fs::set_permissions(folder, fs::Permissions::from_mode(0o700)).map_err(failed)
+    } else {
+        Ok(())
+    }
+}
+
+/// Removes the files of a dump that has failed, so that the next try finds none. CRIU's log stays.
+fn discard(folder: &Path) {
+    for file in images(folder).unwrap_or_default().into_iter().chain([list(folder)]) {
+        // The next dump names a file that has stayed.
+        let _ = fs::remove_file(file);
+    }
+}
+
 fn write_list(folder: &Path, threads: &[Thread]) -> Result<(), Error> {
     let path = list(folder);
-    refuse_later(&path, &fs::read(&path).unwrap_or_default())?;
     let stored = |&thread| Stored { format: Some(FORMAT.into()), version: Some(VERSION), thread };
     let text = serde_json::to_vec(&threads.iter().map(stored).collect::<Vec<_>>()).expect("numbers are written");
-    let written = fs::create_dir_all(folder).and_then(|()| fs::write(&path, text));
-    written.map_err(|source| Error::System { what: format!("cannot write {}", path.display()), source })
+    fs::write(&path, text).map_err(|source| Error::System { what: format!("cannot write {}", path.display()), source })
 }
 
 fn read_list(folder: &Path) -> Result<Vec<Thread>, Error> {
@@ -145,6 +177,9 @@ pub fn dump(arguments: Dump, host: &dyn Host) -> Result<u8, Error> {
     let machine = sysfs.machine()?;
     let all = machine.compute.iter().flat_map(on);
     let threads: Vec<Thread> = all.filter(|thread| sysfs.descends(thread.pid, pid)).collect();
+    prepare(&arguments.folder)?;
+    // CRIU inherits this mask, so its files are private in any folder.
+    umask(Mode::S_IRWXG | Mode::S_IRWXO);
     write_list(&arguments.folder, &threads)?;
 
     let back = threads.iter().try_for_each(|thread| place::detach(driver.as_ref(), sysfs, thread.target()));
@@ -152,6 +187,10 @@ pub fn dump(arguments: Dump, host: &dyn Host) -> Result<u8, Error> {
     let mut options = vec!["--tree", &pid];
     options.extend(arguments.leave_running.then_some("--leave-running"));
     let dumped = back.and_then(|()| criu("dump", &arguments.folder, &options, &arguments.options));
+    // Without its inventory a dump cannot be restored, and CRIU ends no process before it has written that file.
+    if dumped.is_err() && !arguments.folder.join("inventory.img").exists() {
+        discard(&arguments.folder);
+    }
     if dumped.is_err() || arguments.leave_running {
         for thread in threads {
             match thread.attach(driver.as_ref(), sysfs) {
@@ -206,12 +245,30 @@ mod tests {
     }
 
     #[test]
+    fn a_dump_is_private_and_replaces_no_other() {
+        let top = tempfile::tempdir().unwrap();
+        let (folder, mode) = (top.path().join("a/solver"), |path| fs::metadata(path).unwrap().mode() & 0o777);
+        let open = |mode| fs::set_permissions(&folder, fs::Permissions::from_mode(mode)).unwrap();
+        prepare(&folder).unwrap();
+        assert_eq!(mode(&folder), 0o700);
+        open(0o777);
+        prepare(&folder).unwrap();
+        assert_eq!(mode(&folder), 0o700);
+        ["pages-1.img", "dump.log"].iter().for_each(|file| fs::write(folder.join(file), "").unwrap());
+        assert!(prepare(&folder).unwrap_err().to_string().contains("an earlier dump"));
+        discard(&folder);
+        assert!(prepare(&folder).is_ok() && folder.join("dump.log").exists());
+        open(0o775);
+        assert!(prepare(&folder).unwrap_err().to_string().contains("another user"));
+    }
+
+    #[test]
     fn a_later_releases_list_is_neither_read_nor_replaced() {
         let folder = tempfile::tempdir().unwrap();
         for text in [r#"[{"version":2}]"#, r#"{"version":2}"#] {
             fs::write(list(folder.path()), text).unwrap();
             assert!(read_list(folder.path()).unwrap_err().to_string().contains("a later release"));
-            assert!(write_list(folder.path(), &[THREAD]).is_err());
+            assert!(prepare(folder.path()).is_err());
             assert_eq!(fs::read_to_string(list(folder.path())).unwrap(), text);
         }
     }
