@@ -13,6 +13,7 @@ License: MIT OR Apache-2.0
 Group: System/Base
 Packager: The Tacet developers <tacet@localhost>
 Requires: kmod
+Requires(pre): /usr/sbin/groupadd
 Recommends: (decouple-dkms or decouple-module)
 
 %description
@@ -58,6 +59,10 @@ for tree in "%{_topdir}"/rpm/*; do
     (cd "$tree" && find usr ! -type d -printf '/%%p\n' -o \
         -regex '.*/\(decouple\|fwq\|gossip\).*' -printf '%%%%dir /%%p\n') >"${tree##*/}.list"
 done
+
+%pre
+# Beside root and Slurm's jobs, only the members of this group may use compute cores.
+/usr/sbin/groupadd --force --system tacet || :
 
 %post -p /sbin/ldconfig
 

@@ -2,6 +2,9 @@
 set -e
 mkdir root && cd root
 tar -xpf "$ARCHIVE" --exclude='./dev/*'
+# Its members may use compute cores. Debian gives its own groups the numbers from 100 up and from 999 down.
+echo tacet:x:500: >>etc/group
+echo 'tacet:!::' >>etc/gshadow
 mkdir -p usr/lib/modules
 cp -a "$MODULES" usr/lib/modules/
 chown -R 0:0 usr/lib/modules
