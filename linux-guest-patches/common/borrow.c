@@ -7,9 +7,9 @@
 #include "job.h"
 
 /*
- * True if the thread of @core would give way to @task: it cannot run, or has outlived its command,
- * so that no user waits for it. The manager of cells moves their threads itself, and a core that
- * threads share is not lent. decouple_lock is held.
+ * True if the thread of @core would give way to @task: it cannot run, has slept for long, or has
+ * outlived its command, so that no user waits for it. The manager of cells moves their threads
+ * itself, and a core that threads share is not lent. decouple_lock is held.
  */
 bool decouple_lends(struct decouple_core *core, struct task_struct *task)
 {
@@ -17,7 +17,7 @@ bool decouple_lends(struct decouple_core *core, struct task_struct *task)
 
 	if (core->taken != 1 || decouple_is_halted(task) || decouple_cell_of(occupant))
 		return false;
-	return decouple_is_halted(occupant) ||
+	return decouple_is_halted(occupant) || (core->rests && !same_thread_group(occupant, task)) ||
 	       (decouple_has_outlived(occupant) && !decouple_has_outlived(task));
 }
 
@@ -84,7 +84,7 @@ bool decouple_borrow(struct task_struct *task, int wanted, struct decouple_file 
 	lender = core && core->taken ? get_task_struct(decouple_occupant(core)) : NULL;
 	decouple_unlock_table(flags);
 	if (lender) {
-		if (decouple_is_halted(lender))
+		if (decouple_is_halted(lender) || READ_ONCE(core->rests))
 			decouple_displace(lender, core->seats, true);
 		else
 			decouple_reclaim(core);

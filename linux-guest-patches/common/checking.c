@@ -28,8 +28,8 @@ void decouple_count_check(enum decouple_checked_call call, bool differs, struct 
 		return;
 	atomic64_inc(&differences[call]);
 	pr_warn_ratelimited("decouple: WARNING: call %d of %s[%d]: the core's answer is %lld, and Linux's is %lld; use decouple --local off, and report this\n",
-			    (int)syscall_get_nr(current, regs), current->comm, task_pid_nr(current),
-			    core, own);
+			    (int)syscall_get_nr(current, regs), decouple_name_of(current),
+			    task_pid_nr(current), core, own);
 }
 
 /* Executes a poll of current for which the core has found nothing. */

@@ -161,7 +161,7 @@ static struct decouple_seat *find_seat(struct decouple_core *core,
  * Return: the unique number of the claim, or an error: -ENODEV (no such core, or no
  * compute core at all), -EINVAL (a service core), -EBUSY, -EALREADY (@task is
  * decoupled), -ESRCH (@task is dying), -EAGAIN (@task could share the core, but the
- * core needs one more seat).
+ * core needs one more seat), -EDEADLK (priorities order @task with others; see priority.c).
  */
 s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
 		   struct decouple_file *file, const struct cpumask *allowed)
@@ -181,6 +181,9 @@ s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
 	if (err)
 		goto out;
 
+	err = -EDEADLK;
+	if (decouple_has_priority_peer(task))
+		goto out;
 	err = -EBUSY;
 	if (decouple_reserved_for_others(core, task, file))
 		goto out;
@@ -249,6 +252,7 @@ void decouple_release(struct decouple_seat *seat)
 	decouple_set_seat(task, NULL);
 	seat->core->owner = owner_of(seat);
 	seat->core->taken--;
+	WRITE_ONCE(seat->core->rests, false);
 	decouple_seat_left(seat);
 	/* Flushes look only at occupied cores, and the core had translations until now. */
 	if (!seat->core->taken)

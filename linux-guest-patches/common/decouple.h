@@ -29,6 +29,7 @@
 #include <linux/rcuwait.h>
 #include <linux/sched.h>
 #include <linux/spinlock.h>
+#include <linux/string_helpers.h>
 #include <linux/types.h>
 #include <linux/uidgid.h>
 #include <linux/wait.h>
@@ -75,6 +76,7 @@ struct decouple_core {
 	unsigned int number;	/* of the core, and of its CPU */
 	bool present;		/* can be a compute core; core 0 cannot */
 	bool service;		/* Linux's CPU uses the core */
+	bool rests;		/* its thread has slept for long, and lends the core (module/thread/rest.c) */
 	struct kobject *kobj;
 	struct decouple_file *reserved;
 	struct decouple_seat *seats;	/* a thread that is alone has the first */
@@ -119,7 +121,22 @@ static inline struct decouple_core *decouple_occupied_from(unsigned int number)
 		for_each_decouple_seat_of(seat, core)
 extern wait_queue_head_t decouple_changed;
 
+/* A name is any bytes. Logs and sysfs get \xHH for a backslash, and for all but printable ASCII. */
+static inline const char *decouple_escape(const char *name, char text[static 4 * TASK_COMM_LEN])
+{
+	string_escape_mem(name, strnlen(name, TASK_COMM_LEN - 1), text, 4 * TASK_COMM_LEN - 1,
+			  ESCAPE_HEX | ESCAPE_NAP | ESCAPE_APPEND, "\\");
+	return text;
+}
+
+#define decouple_escaped(name)	decouple_escape(name, (char [4 * TASK_COMM_LEN]) { })
+#define decouple_name_of(task)	decouple_escaped((task)->comm)
+
 #include "seat.h"
+
+/* access.c */
+bool decouple_is_root(void);
+bool decouple_admits_current(void);
 
 /* borrow.c */
 bool decouple_lends(struct decouple_core *core, struct task_struct *task);
@@ -169,6 +186,10 @@ unsigned long decouple_map(struct file *file, const struct decouple_extent *plac
 unsigned long decouple_free_aside(unsigned long size);
 unsigned long decouple_map_aside(struct file *file, struct decouple_extent place,
 				 decouple_filler *fill);
+
+/* priority.c */
+bool decouple_has_priority_peer(struct task_struct *task);
+void decouple_review_priorities(struct task_struct *changed);
 
 /* sysfs.c */
 int decouple_sysfs_init(void);

@@ -6,7 +6,6 @@
 #include <linux/fs.h>
 #include <linux/init.h>
 #include <linux/miscdevice.h>
-#include <linux/moduleparam.h>
 #include <linux/ptrace.h>
 #include <linux/sched/signal.h>
 #include <linux/sched/task.h>
@@ -14,12 +13,6 @@
 #include <linux/uaccess.h>
 #include <uapi/linux/decouple.h>
 #include "job.h"
-
-/* Have the parameter in /sys/module/decouple also if the driver is built in. */
-#ifndef MODULE
-#undef MODULE_PARAM_PREFIX
-#define MODULE_PARAM_PREFIX "decouple."
-#endif
 
 /* Finds a thread and takes a reference. For @pid and @tid see struct decouple_attach. */
 static struct task_struct *find_thread(s32 pid, s32 tid)
@@ -336,13 +329,6 @@ static bool may_take(struct decouple_file *file, struct decouple_file *holder)
 	return is_inside;
 }
 
-/* slurmstepd has given up its effective user when its plug-ins run, but can get it back. */
-static bool is_root(void)
-{
-	return current_user_ns() == &init_user_ns &&
-	       cap_raised(current_cred()->cap_permitted, CAP_SYS_ADMIN);
-}
-
 /* A user must not keep the cores of another job's cpuset from that job. */
 static int check_cpuset(const struct decouple_reserve_1024 *request)
 {
@@ -350,7 +336,7 @@ static int check_cpuset(const struct decouple_reserve_1024 *request)
 	cpumask_var_t allowed;
 	int err = 0;
 
-	if (is_root())
+	if (decouple_is_root())
 		return 0;
 	if (!alloc_cpumask_var(&allowed, GFP_KERNEL))
 		return -ENOMEM;
@@ -432,7 +418,7 @@ static int reserve(struct decouple_file *file,
 		if (wanted(request, core))
 			core->reserved = file;
 	swap(file->owner, owner);
-	file->by_root = is_root();
+	file->by_root = decouple_is_root();
 out:
 	decouple_unlock_table(flags);
 	put_pid(owner);
@@ -526,19 +512,9 @@ static long decouple_ioctl(struct file *filp, unsigned int cmd,
 	}
 }
 
-/*
- * The driver checks the group itself. A mode of the device's node would apply only some time after
- * the node has appeared, and not to the nodes that containers make.
- */
-static uint group = -1;
-module_param(group, uint, 0444);
-MODULE_PARM_DESC(group, "the number of the only group that may open the device, beside root");
-
 static int decouple_open(struct inode *inode, struct file *filp)
 {
-	kgid_t gid = make_kgid(&init_user_ns, group);
-
-	if (gid_valid(gid) && !in_group_p(gid) && !capable(CAP_SYS_ADMIN))
+	if (!decouple_admits_current())
 		return -EACCES;
 	filp->private_data = kzalloc(sizeof(struct decouple_file), GFP_KERNEL_ACCOUNT);
 	return filp->private_data ? 0 : -ENOMEM;

@@ -128,6 +128,7 @@ void decouple_inherit_job(struct task_struct *parent, struct task_struct *child)
 {
 	unsigned long flags;
 
+	decouple_review_priorities(child);
 	if (list_empty(&decouple_jobs))
 		return;
 	decouple_lock_table(flags);
@@ -259,6 +260,7 @@ bool decouple_review_jobs(void)
 	struct decouple_job *job;
 	unsigned long flags;
 
+	decouple_review_priorities(NULL);
 	decouple_lock_table(flags);
 	list_for_each_entry(job, &decouple_jobs, list) {
 		count_all(job);

@@ -123,7 +123,7 @@ static ssize_t name##_show(struct kobject *kobj,			\
  */
 OCCUPANT(pid, "%d", task_tgid_vnr(task), "0")
 OCCUPANT(tid, "%d", task_pid_vnr(task), "0")
-OCCUPANT(comm, "%s", task_pid_vnr(task) && is_shown(task) ? task->comm : "", "")
+OCCUPANT(comm, "%s", task_pid_vnr(task) && is_shown(task) ? decouple_name_of(task) : "", "")
 /* One line for each thread of the core: "running" on the core, or "trapped" in Linux. */
 static ssize_t threads_show(struct kobject *kobj, struct kobj_attribute *attr,
 			    char *buf)
@@ -295,8 +295,14 @@ static ssize_t steady_jobs_show(struct kobject *kobj, struct kobj_attribute *att
 	return decouple_show_steady_jobs(buf);
 }
 
+static ssize_t kept_for_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
+{
+	return sysfs_emit(buf, "%s\n", READ_ONCE(core_of(kobj)->seats->kept_for) ?: "");
+}
+
 COUNTER(linger_rounds, READ_ONCE(core->seats->linger_rounds))
 
+READ_ONLY(kept_for);
 READ_ONLY(linger_rounds);
 READ_ONLY(steady_jobs);
 READ_ONLY(sibling);
@@ -308,6 +314,7 @@ static struct attribute *core_attributes[] = {
 	&interruptions_attribute.attr,
 	&lends_attribute.attr,
 #ifdef MODULE
+	&kept_for_attribute.attr,
 	&sibling_attribute.attr,
 	&linger_rounds_attribute.attr,
 #endif

@@ -8,8 +8,8 @@
 
 obj-m := decouple.o
 # From ../common
-decouple-y := answers.o borrow.o cell.o channel.o checking.o core.o ioctl.o job.o mapping.o \
-		peers.o place.o poll.o sysfs.o window.o
+decouple-y := access.o answers.o borrow.o cell.o channel.o checking.o core.o ioctl.o job.o \
+		mapping.o peers.o place.o poll.o priority.o sysfs.o window.o
 # A folder uses only the folders of the lines above its own. `mk test host borders` checks that.
 decouple-y += $(addprefix compat/, btf.o hidden.o hook.o private.o settings.o switches.o \
 		warnings.o wrapper.o)
@@ -17,14 +17,14 @@ decouple-y += $(addprefix core/, bell.o boost.o launch.o lend.o link.o own.o reg
 		siblings.o sleep.o speed.o start.o topology.o)
 decouple-y += $(addprefix guard/, guard.o nested.o svm.o trust.o vmx.o)
 decouple-y += $(addprefix memory/, blind.o broadcast.o flush.o keep.o merge.o wipe.o)
-decouple-y += $(addprefix placement/, affinity.o cpuinfo.o irqs.o limits.o pool.o power.o \
-		resctrl.o)
+decouple-y += $(addprefix placement/, affinity.o cpuinfo.o irqs.o limits.o losses.o pool.o \
+		power.o resctrl.o)
 decouple-y += $(addprefix usage/, costs.o jobs.o nodes.o stat.o survey.o)
 decouple-y += $(addprefix steer/, managed.o quiet.o spare.o steer.o steer_irqs.o)
 decouple-y += $(addprefix counters/, class.o events.o hardware.o readers.o refuse.o stay.o)
 decouple-y += $(addprefix upcalls/, files.o interceptor.o permit.o receiver.o shield.o)
 decouple-y += $(addprefix thread/, account.o answer.o check.o clock.o fault.o fill.o \
-		futex.o ldt.o linger.o local.o rseq.o run.o sample.o thread.o turn.o)
+		futex.o ids.o ldt.o linger.o local.o rest.o rseq.o run.o sample.o thread.o turn.o)
 decouple-$(CONFIG_NUMA) += thread/node.o
 decouple-$(CONFIG_AUDITSYSCALL) += thread/audit.o
 decouple-y += $(addprefix team/, members.o move.o team.o)
@@ -64,6 +64,9 @@ ccflags-y += -DLACKS_X64_SYS_CALL
 endif
 ifneq ($(shell grep -w mm_cid_next_scan $(srctree)/include/linux/mm_types.h),)
 ccflags-y += -DHAS_MM_CID_SCAN
+endif
+ifneq ($(shell grep -w mm_set_cpus_allowed $(srctree)/include/linux/mm_types.h),)
+ccflags-y += -DLIMITS_MM_CID_BY_MASKS
 endif
 # The rest has changed between Linux 6.12 and 7.3.
 ifneq ($(shell grep -sw switch_fpu_return $(objtree)/Module.symvers | grep module:),)

@@ -70,25 +70,32 @@ static bool has_compute_core(const struct cpumask *cpus)
 	return false;
 }
 
-/* Takes the CPUs out of @cpus that @task could not use even if the pool had borrowed none. */
-static void keep_usable(struct task_struct *task, struct cpumask *cpus)
+/*
+ * Takes the CPUs out of @cpus that @task could not use even if the pool had borrowed none. Only a
+ * thread that @wants_cores may also have those that root has set aside.
+ */
+static void keep_usable(struct task_struct *task, struct cpumask *cpus, bool wants_cores)
 {
 	cpumask_var_t allowed;
 	unsigned int cpu;
 
 	for_each_cpu(cpu, cpus)
-		if (!cpu_online(cpu) && READ_ONCE(decouple_cores[cpu].service))
+		if (!cpu_online(cpu) && (wants_cores ? READ_ONCE(decouple_cores[cpu].service) :
+						       !decouple_is_borrowed(cpu)))
 			__cpumask_clear_cpu(cpu, cpus);
 	if (alloc_cpumask_var(&allowed, GFP_KERNEL)) {
-		decouple_allowed_cores(task, allowed);
+		if (wants_cores)
+			decouple_allowed_cores(task, allowed);
+		else
+			decouple_cpuset_of(task, allowed);
 		cpumask_and(cpus, cpus, allowed);
 		free_cpumask_var(allowed);
 	}
 }
 
 /*
- * As in boot mode, a decoupled thread has only its own core until it gets another mask. A thread on
- * Linux has its binding if that names only compute cores, or if the thread belongs to a job.
+ * As in boot mode, a decoupled thread has only its own core until it gets another mask. Each other
+ * thread sees its absent CPUs, too, so that it loses none by setting a mask that it has read.
  * False: Linux's mask is right.
  */
 static bool correct_mask(struct task_struct *task, struct cpumask *cpus)
@@ -100,12 +107,9 @@ static bool correct_mask(struct task_struct *task, struct cpumask *cpus)
 		cpumask_copy(cpus, cpumask_of(seat->core->number));
 		return true;
 	}
-	if (!seat && !has_compute_cores_only(cpus) && !decouple_is_in_job(task)) {
-		if (same_thread_group(task, current))
-			decouple_note_reading(task);
+	if (task->flags & PF_KTHREAD)
 		return false;
-	}
-	keep_usable(task, cpus);
+	keep_usable(task, cpus, seat || has_compute_cores_only(cpus) || decouple_is_in_job(task));
 	return !cpumask_empty(cpus);
 }
 
@@ -115,7 +119,7 @@ static long get_affinity(const struct pt_regs *regs)
 	struct task_struct *task;
 	cpumask_var_t cpus;
 
-	if (size < 0 || cpumask_empty(&decouple_absent))
+	if (size < 0 || (cpumask_empty(&decouple_absent) && cpumask_empty(&decouple_occupied)))
 		return size;
 	if (!zalloc_cpumask_var(&cpus, GFP_KERNEL))
 		return -ENOMEM;
@@ -178,6 +182,8 @@ static long set_affinity(const struct pt_regs *regs)
 	    (task == current || task_pid_vnr(task) == (pid_t)regs->di))
 		err = bind(task, regs, err, pass);
 	decouple_after_binding(team, task, !err);
+	if (!err)
+		decouple_review_priorities(task);
 	put_task_struct(task);
 	return err;
 }
@@ -298,5 +304,4 @@ void decouple_wrap_calls(void)
 void decouple_note_wrapped_calls(void)
 {
 	decouple_sees_filters = is_wrapped(filter_calls);
-	decouple_sees_bindings = is_wrapped(set_affinity);
 }

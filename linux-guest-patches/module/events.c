@@ -17,6 +17,8 @@ static void forked(void *data, struct task_struct *parent, struct task_struct *c
 {
 	decouple_inherit_binding(parent, child);
 	decouple_inherit_job(parent, child);
+	if (child->mm == parent->mm)
+		decouple_review_ids();
 	decouple_join_team(child);
 }
 
@@ -120,5 +122,6 @@ void decouple_events_exit(void)
 		if (listeners[i].point)
 			tracepoint_probe_unregister(listeners[i].point, listeners[i].function, NULL);
 	tracepoint_synchronize_unregister();
+	decouple_end_affinities();
 	decouple_peers_exit();
 }

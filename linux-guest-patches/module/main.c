@@ -43,6 +43,28 @@ static const char *obstacle(void)
 	return NULL;
 }
 
+static bool accept_cpu_flaws;
+module_param(accept_cpu_flaws, bool, 0444);
+MODULE_PARM_DESC(accept_cpu_flaws, "start although the processor has Meltdown, L1TF or MDS");
+
+/* Against these Linux isolates its page tables, or clears buffers. The microkernel does neither. */
+static int check_flaws(void)
+{
+	if (accept_cpu_flaws || !(boot_cpu_has_bug(X86_BUG_CPU_MELTDOWN) ||
+				  boot_cpu_has_bug(X86_BUG_L1TF) || boot_cpu_has_bug(X86_BUG_MDS)))
+		return 0;
+	pr_err("decouple: not started: by Meltdown, L1TF or MDS a decoupled program could read the microkernel's memory on this processor: agree by --accept-cpu-flaws\n");
+	return -EPERM;
+}
+
+static int check_hooks(void)
+{
+	if (decouple_has_needed_hooks())
+		return 0;
+	pr_err("decouple: not started: %s\n", decouple_fault());
+	return -ENODEV;
+}
+
 static void free_cores(void)
 {
 	unsigned int cpu;
@@ -62,7 +84,8 @@ static int __init start(void)
 		pr_err("decouple: not started: %s\n", reason);
 		return -ENODEV;
 	}
-	err = decouple_check_bells() ?: decouple_find_hidden() ?: decouple_launch_init();
+	decouple_find_hidden();
+	err = check_flaws() ?: check_hooks() ?: decouple_check_bells() ?: decouple_launch_init();
 	if (err)
 		goto out_own;
 	decouple_note_topology();
@@ -71,7 +94,7 @@ static int __init start(void)
 		goto out_own;
 	decouple_hold_switches();
 	decouple_broadcast_init();
-	err = decouple_speed_init();
+	err = check_hooks() ?: decouple_speed_init();
 	if (err)
 		goto out_cores;
 	err = decouple_events_init();
@@ -106,7 +129,8 @@ static int __init start(void)
 	err = decouple_monitor_init() ?: err;
 	decouple_start_diverting();
 	decouple_note_wrapped_calls();
-	err = err ?: decouple_cpuinfo_init() ?: decouple_sysfs_init() ?: decouple_make_device();
+	err = err ?: check_hooks() ?: decouple_cpuinfo_init() ?: decouple_sysfs_init() ?:
+	      decouple_make_device();
 	if (err)
 		goto out_sysfs;
 	decouple_log_pool();

@@ -6,6 +6,7 @@
 #include <linux/module.h>
 #include <linux/pm_qos.h>
 #include <linux/workqueue.h>
+#include "compat/hook.h"
 #include "core/core.h"
 #include "counters/counters.h"
 #include "memory/memory.h"
@@ -64,6 +65,8 @@ static const char *broken_limit(struct task_struct *task, struct decouple_seat *
 	switch (decouple_check_limits(task)) {
 	case -EDQUOT:
 		return "it has a quota (cpu.max)";
+	case -ENOLINK:
+		return "the module has lost a hook";
 	case -ETIME:
 		return "it has a budget of real time";
 	}
@@ -87,8 +90,8 @@ static void review_limits(struct decouple_seat *seat)
 		return;
 	reason = broken_limit(task, seat);
 	if (reason) {
-		pr_info_ratelimited("decouple: %s[%d] leaves its core: %s\n", task->comm,
-				    task_pid_nr(task), reason);
+		pr_info_ratelimited("decouple: %s[%d] leaves its core: %s\n",
+				    decouple_name_of(task), task_pid_nr(task), reason);
 		decouple_displace(task, seat, false);
 	}
 	put_task_struct(task);
@@ -97,6 +100,7 @@ static void review_limits(struct decouple_seat *seat)
 static void look(struct work_struct *work)
 {
 	bool is_occupied = !cpumask_empty(&decouple_occupied), any_waits, has_job;
+	bool has_fault = !decouple_has_needed_hooks();
 	struct decouple_core *core;
 	struct decouple_seat *seat;
 	static unsigned int round;
@@ -109,13 +113,16 @@ static void look(struct work_struct *work)
 	decouple_review_answers();
 	decouple_review_futexes();
 	decouple_review_steering();
+	decouple_review_ids();
+	decouple_review_sleepers();
 	wake_contexts();
 	for_each_decouple_seat(seat, core)
 		decouple_review_registers(seat);
 	if (++round % ROUNDS_PER_REVIEW == 0)
 		decouple_obey_smt();
 	for_each_decouple_seat(seat, core)
-		if ((round + core->number) % ROUNDS_PER_REVIEW == 0 || READ_ONCE(core->service))
+		if ((round + core->number) % ROUNDS_PER_REVIEW == 0 || READ_ONCE(core->service) ||
+		    has_fault)
 			review_limits(seat);
 	any_waits = decouple_review_teams();
 	has_job = decouple_review_jobs() || is_occupied || any_waits;

@@ -9,7 +9,6 @@
 #include <linux/sched/exec_state.h>
 #endif
 #include "core/core.h"
-#include "counters/counters.h"
 #include "memory/memory.h"
 #include "upcalls/upcalls.h"
 #include "placement/placement.h"
@@ -38,6 +37,7 @@ int decouple_add_seat(struct decouple_core *core)
 	if (!seat)
 		return -ENOMEM;
 	seat->core = core;
+	seat->concurrency_id = -1;
 	spin_lock_init(&seat->slots_lock);
 	rcuwait_init(&seat->wait);
 	err = decouple_prepare_core(seat);
@@ -56,6 +56,7 @@ void decouple_seat_taken(struct decouple_seat *seat)
 	seat->rebound = false;
 	seat->delay_ticks = 0;
 	seat->linger_rounds = 0;
+	seat->was_awake_at = jiffies;
 	seat->granted = seat->core->reserved && seat->core->reserved->by_root;
 	memset(seat->interruptions, 0, sizeof(seat->interruptions));
 	memset(seat->to_merge, 0, sizeof(seat->to_merge));
@@ -105,15 +106,9 @@ bool decouple_is_dumpable(struct decouple_seat *seat)
 
 void decouple_seat_left(struct decouple_seat *seat)
 {
-	lockdep_assert_held(&decouple_lock);
-	decouple_disconnect_receiver(seat);
-	decouple_set_counters(seat, NULL, 0);
-	decouple_set_class(seat, NULL);
-	decouple_end_loan(seat);
+	decouple_clear_core(seat);
 	seat->mm = NULL;
 	seat->entered = false;
-	WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
-	decouple_empty_slots(seat);
 	decouple_note_core(seat->task, -1);
 	decouple_note_neighbour(seat, NULL);
 	decouple_give_back_soon();

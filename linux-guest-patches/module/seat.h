@@ -74,6 +74,7 @@ struct decouple_seat {
 	/* core/launch.c, boost.c and speed.c, under the pool's lock or in a callback of hotplug. */
 	bool alive;		/* the microkernel runs on the core */
 	bool had_policy;	/* speed.c has seen the CPU with a policy of cpufreq */
+	const char *kept_for;	/* why the pool has last left the CPU to Linux (losses.c), or NULL */
 	bool forbids_boost;	/* the administrator's setting at the last claim */
 	u32 speed_register;	/* the MSR by which the core sets its frequency, or 0 */
 	u64 speed, idle_speed;	/* its values with a thread, and on a sibling without one */
@@ -88,6 +89,8 @@ struct decouple_seat {
 	bool entered;		/* task has been on the core */
 	bool leave;		/* task was asked to leave */
 	bool granted;		/* root has given task the core, whatever its cpuset says */
+	int concurrency_id;	/* the mm_cid of task on the core (thread/ids.c), or -1 */
+	unsigned long sleeps, was_awake_at;	/* of task; see thread/rest.c */
 
 	/* Any folder, without a lock. */
 	s64 place;		/* where task is */
@@ -218,6 +221,7 @@ const char *decouple_trust(void);
 
 /* placement/ */
 void decouple_allowed_cores(struct task_struct *task, struct cpumask *allowed);
+int decouple_only_cpu(struct task_struct *task);
 unsigned int decouple_fit(struct decouple_core *core, struct task_struct *task);
 void decouple_give_back(void);
 void decouple_give_back_for_count(void);

@@ -46,18 +46,19 @@ fn with_tables(root: &Path) -> Result<String> {
     let (table, sources) = (fs::read_to_string(root.join(MODULE).join("compat/private.c"))?, sources(root)?);
     let page = fs::read_to_string(root.join(PAGE))?;
     let mut text = page.split_once(MARK).with_context(|| format!("{PAGE} lacks the line {MARK}"))?.0.to_owned() + MARK;
-    // A row has the name, the prototype, the purpose and the loss.
+    // A row has the name, the need, the prototype, the purpose and the loss.
     let field = r#"\s*("[^"]*"|\w+)"#;
-    let item = Regex::new(&format!(r#"/\* (Active [^*]+) \*/|\t\{{ "(\w+)",{field},{field},{field}"#))?;
+    let item = Regex::new(&format!(r#"/\* (Active [^*]+) \*/|\t\{{ "(\w+)", (\w+),{field},{field},{field}"#))?;
     for found in item.captures_iter(&table) {
         text += &match found.get(1) {
             Some(title) => {
-                let head = "| function | the module | purpose | without it |\n|---|---|---|---|";
+                let head = "| function | the module | purpose | needed for | without it |\n|---|---|---|---|---|";
                 format!("\n### {}\n\n{head}\n", title.as_str())
             }
             None => {
-                let (name, purpose, loss) = (&found[2], text_of(&found[4], &table)?, text_of(&found[5], &table)?);
-                format!("| `{name}` | {} it | {purpose} | {loss} |\n", use_of(name, &sources)?)
+                let (name, purpose, loss) = (&found[2], text_of(&found[5], &table)?, text_of(&found[6], &table)?);
+                let need = found[3].to_lowercase();
+                format!("| `{name}` | {} it | {purpose} | {need} | {loss} |\n", use_of(name, &sources)?)
             }
         };
     }

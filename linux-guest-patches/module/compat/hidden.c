@@ -4,7 +4,6 @@
  */
 #include <linux/kallsyms.h>
 #include <linux/kprobes.h>
-#include <linux/module.h>
 #include "btf.h"
 #include "hidden.h"
 
@@ -33,17 +32,13 @@ DEFINE_STATIC_CALL(hidden_switch_fpu_return, switch_fpu_return);
 DEFINE_STATIC_CALL(hidden_cr4_update_irqsoff, cr4_update_irqsoff);
 #endif
 
-static bool kprobes = true;
-module_param(kprobes, bool, 0444);
-MODULE_PARM_DESC(kprobes, "use kprobes; without them the log says what is missing (default: yes)");
-
 /* A disabled probe changes no code, and has no effect on a tracer's probe at the same place. */
 static void *look_up(const char *name, bool *calls_ftrace)
 {
 	struct kprobe probe = { .symbol_name = name, .flags = KPROBE_FLAG_DISABLED };
 	void *found;
 
-	if (!kprobes || !name || register_kprobe(&probe))
+	if (!name || register_kprobe(&probe))
 		return NULL;
 	found = probe.addr;
 	if (calls_ftrace)
@@ -62,7 +57,7 @@ static void *look_up(const char *name, bool *calls_ftrace)
  */
 void *decouple_entry_of(const struct decouple_private *row, bool *calls_ftrace)
 {
-	const char *name, *objection = "";
+	const char *name, *objection = IS_ENABLED(CONFIG_KPROBES) ? "" : " (no kprobes)";
 	void *entry;
 
 	if (!row)
@@ -77,7 +72,7 @@ void *decouple_entry_of(const struct decouple_private *row, bool *calls_ftrace)
 		objection = row->prototype ? decouple_objection_to(name, row->prototype) : NULL;
 	if (!objection)
 		return entry;
-	decouple_warn_of_loss(row, objection);
+	decouple_note_loss(row, objection);
 	return NULL;
 }
 
@@ -107,11 +102,11 @@ static void find_system_calls(void)
 	if (table_of_calls)
 		static_call_update(hidden_x64_sys_call, call_by_table);
 	else
-		decouple_warn_of_loss(decouple_private_row("x64_sys_call"), " or its table");
+		decouple_note_loss(decouple_private_row("x64_sys_call"), " or its table");
 }
 
-/* Returns 0, or -ENODEV after a line in the log. */
-int decouple_find_hidden(void)
+/* decouple_fault() tells afterwards whether the module can start. */
+void decouple_find_hidden(void)
 {
 #ifdef EXPORTS_TO_KVM_ONLY
 	find_hidden(switch_fpu_return);
@@ -119,13 +114,7 @@ int decouple_find_hidden(void)
 #endif
 	if (!has_hidden(task_work_add))
 		find_hidden(task_work_add);
-	if (!has_hidden(task_work_add) || !has_hidden(switch_fpu_return) ||
-	    !has_hidden(cr4_update_irqsoff)) {
-		pr_err("decouple: not started: under this kernel the module needs kprobes: allow them\n");
-		return -ENODEV;
-	}
 	find_hidden(task_work_cancel_match);
-	find_hidden(arch_smt_update);
 	find_system_calls();
 	find_hidden(ptrace_may_access);
 	find_hidden(perf_event_overflow);
@@ -135,5 +124,4 @@ int decouple_find_hidden(void)
 #ifdef CONFIG_PER_VMA_LOCK
 	find_hidden(lock_vma_under_rcu);
 #endif
-	return 0;
 }

@@ -47,7 +47,7 @@ DECLARE_STATIC_CALL(hidden_lock_vma_under_rcu, lock_vma_under_rcu);
 DECLARE_STATIC_CALL(hidden_switch_fpu_return, switch_fpu_return);
 DECLARE_STATIC_CALL(hidden_cr4_update_irqsoff, cr4_update_irqsoff);
 
-/* True if the function was found. Without kprobes none is. */
+/* True if the function was found. One that correctness needs always was. */
 #define has_hidden(name)	(static_call_query(hidden_##name) != NULL)
 #define call_hidden(name)	static_call(hidden_##name)
 #define find_hidden(name)	\
@@ -55,6 +55,6 @@ DECLARE_STATIC_CALL(hidden_cr4_update_irqsoff, cr4_update_irqsoff);
 
 void *decouple_entry_of(const struct decouple_private *row, bool *calls_ftrace);
 void *decouple_find_variable(const char *name);
-int decouple_find_hidden(void);
+void decouple_find_hidden(void);
 
 #endif /* __DECOUPLE_HIDDEN_H */

@@ -6,6 +6,8 @@
  */
 #include <linux/ftrace.h>
 #include <linux/hash.h>
+#include <linux/moduleparam.h>
+#include <linux/sysfs.h>
 #include <asm/nops.h>
 #include <asm/text-patching.h>
 #include "hidden.h"
@@ -13,13 +15,15 @@
 
 #define BUCKET_BITS	7
 
-static enum { NO_HOOKS, BY_FTRACE, BY_BREAKPOINTS } method;
+static enum { BY_FTRACE, BY_BREAKPOINTS } method;
 static LIST_HEAD(hooks);
+/* All hooks are in the list, and the enabled ones in the code. */
+static bool are_running;
 static struct decouple_hook *by_site[1 << BUCKET_BITS];
 
 static bool give_up(struct decouple_hook *hook, const char *reason)
 {
-	decouple_warn_of_loss(hook->row, reason);
+	decouple_note_loss(hook->row, reason);
 	hook->is_usable = false;
 	hook->is_enabled = false;
 	return false;
@@ -99,10 +103,37 @@ static bool register_diverters(void)
 	return !register_ftrace_function(&diverters);
 }
 
+static notrace void do_nothing(unsigned long site, unsigned long caller, struct ftrace_ops *ops,
+			       struct ftrace_regs *regs)
+{
+}
+
+/*
+ * A live patch would lead past a breakpoint. Linux refuses one for the functions of these
+ * placeholders, and accepts them while ftrace is off.
+ */
+static struct ftrace_ops placeholders = {
+	.func = do_nothing, .flags = FTRACE_OPS_FL_SAVE_REGS | FTRACE_OPS_FL_IPMODIFY
+};
+
+static bool keep_patches_away(void)
+{
+	struct decouple_hook *hook;
+
+	if (reset_filter(&placeholders))
+		return false;
+	list_for_each_entry(hook, &hooks, list)
+		if (hook->call_of_ftrace &&
+		    ftrace_set_filter_ip(&placeholders, hook->call_of_ftrace, 0, 0))
+			return false;
+	return !register_ftrace_function(&placeholders);
+}
+
 /* Linux waits for a grace period of tasks here. */
 static void stop_ftrace(bool of_watchers)
 {
-	struct ftrace_ops *ops = of_watchers ? &watchers : &diverters;
+	struct ftrace_ops *ops = of_watchers ? &watchers :
+				 method == BY_FTRACE ? &diverters : &placeholders;
 
 	if (ops->flags & FTRACE_OPS_FL_ENABLED)
 		unregister_ftrace_function(ops);
@@ -112,6 +143,7 @@ static void stop_ftrace(bool of_watchers)
 static int set_filter(struct decouple_hook *hook, bool is_in) { return -ENODEV; }
 static bool start_ftrace(void) { return false; }
 static bool register_diverters(void) { return false; }
+static bool keep_patches_away(void) { return true; }
 static void stop_ftrace(bool of_watchers) { }
 #endif
 
@@ -155,6 +187,7 @@ static bool add_breakpoint(struct decouple_hook *hook, void *entry, bool calls_f
 	struct kprobe *probe = &hook->breakpoint;
 	void *body = calls_ftrace ? entry + MCOUNT_INSN_SIZE : entry;
 
+	hook->call_of_ftrace = calls_ftrace ? (unsigned long)entry : 0;
 	/* A static branch takes no breakpoint. This function begins with one that only a boot sets. */
 	probe->addr = strcmp(hook->name, "vmpressure") ? body : behind_nop(body);
 	probe->pre_handler = on_breakpoint;
@@ -192,12 +225,6 @@ bool decouple_prepare_hooks(void)
 	return method == BY_FTRACE;
 }
 
-/* Makes all later hooks fail. */
-void decouple_forbid_hooks(void)
-{
-	method = NO_HOOKS;
-}
-
 /* Makes a hook usable, and leaves it disabled. Otherwise the log names the loss. */
 bool decouple_add_hook(struct decouple_hook *hook)
 {
@@ -208,8 +235,6 @@ bool decouple_add_hook(struct decouple_hook *hook)
 	entry = decouple_entry_of(hook->row, &calls_ftrace);
 	if (!entry)
 		return false;
-	if (method == NO_HOOKS)
-		return give_up(hook, "");
 	hook->is_usable = method == BY_FTRACE ? add_site(hook, entry, calls_ftrace) :
 						add_breakpoint(hook, entry, calls_ftrace);
 	if (hook->is_usable)
@@ -226,7 +251,8 @@ bool decouple_enable_hook(struct decouple_hook *hook)
 	if (!hook->is_usable)
 		return false;
 	hook->is_enabled = hook->site ? !set_filter(hook, true) : enable_breakpoint(&hook->breakpoint);
-	return hook->is_enabled || give_up(hook, " (it does not run)");
+	return hook->is_enabled ||
+	       give_up(hook, hook->site ? " (it does not run)" : " (ftrace and kprobes are off)");
 }
 
 /* For a hook that only watches. */
@@ -239,20 +265,64 @@ void decouple_disable_hook(struct decouple_hook *hook)
 	hook->is_enabled = false;
 }
 
+/* Linux changes an instruction by way of a breakpoint, and may turn a kprobe into a jump. */
+static bool is_in_code(struct decouple_hook *hook)
+{
+	u8 opcode = READ_ONCE(*(hook->site ? (u8 *)hook->site : hook->breakpoint.addr));
+
+	return opcode == INT3_INSN_OPCODE ||
+	       opcode == (hook->site ? CALL_INSN_OPCODE : JMP32_INSN_OPCODE);
+}
+
 /* To call after the last hook that diverts is enabled. */
 void decouple_start_diverting(void)
 {
 	struct decouple_hook *hook;
 	bool is_registered;
 
-	if (method != BY_FTRACE)
-		return;
-	is_registered = register_diverters();
-	list_for_each_entry(hook, &hooks, list)
-		if (hook->is_enabled && !hook->only_watches &&
-		    (!is_registered || READ_ONCE(*(u8 *)hook->site) != CALL_INSN_OPCODE))
-			give_up(hook, " (it does not run)");
+	if (method != BY_FTRACE) {
+		if (!keep_patches_away())
+			list_for_each_entry(hook, &hooks, list)
+				if (hook->row->need == CORRECTNESS)
+					decouple_note_loss(hook->row, " (a live patch could bypass it)");
+	} else {
+		is_registered = register_diverters();
+		list_for_each_entry(hook, &hooks, list)
+			if (hook->is_enabled && !hook->only_watches &&
+			    (!is_registered || !is_in_code(hook)))
+				give_up(hook, " (it does not run)");
+	}
+	/* Pairs with decouple_has_needed_hooks(), which walks the list from now on. */
+	smp_store_release(&are_running, true);
 }
+
+/* Looks at the code of the hooks that correctness needs. False from the module's first fault on. */
+bool decouple_has_needed_hooks(void)
+{
+	struct decouple_hook *hook;
+
+	/* See decouple_start_diverting(). */
+	if (smp_load_acquire(&are_running))
+		list_for_each_entry(hook, &hooks, list)
+			if (hook->row->need == CORRECTNESS && !is_in_code(hook) &&
+			    READ_ONCE(are_running))
+				decouple_note_loss(hook->row, " any more");
+	return !decouple_fault();
+}
+
+static int show_fault(char *buffer, const struct kernel_param *parameter)
+{
+	return sysfs_emit(buffer, "%s\n", decouple_has_needed_hooks() ? "" : decouple_fault());
+}
+
+static int refuse(const char *value, const struct kernel_param *parameter)
+{
+	return -EPERM;
+}
+
+static const struct kernel_param_ops operations = { .get = show_fault, .set = refuse };
+module_param_cb(fault, &operations, NULL, 0444);
+MODULE_PARM_DESC(fault, "Only for reading: why the module takes no thread any more");
 
 static void stop(bool of_watchers)
 {
@@ -266,6 +336,7 @@ void decouple_stop_diverting(void)
 {
 	static bool has_stopped;
 
+	WRITE_ONCE(are_running, false);
 	if (!has_stopped)
 		stop(false);
 	has_stopped = true;

@@ -24,6 +24,7 @@ struct decouple_hook {
 	const struct decouple_private *row;
 	unsigned long site;		/* the function's call of ftrace; 0 for a breakpoint */
 	struct kprobe breakpoint;
+	unsigned long call_of_ftrace;	/* before that breakpoint, or 0 */
 	struct decouple_hook *next;	/* in a bucket of the table by `site` */
 	struct list_head list;
 };
@@ -32,8 +33,8 @@ bool decouple_prepare_hooks(void);
 bool decouple_add_hook(struct decouple_hook *hook);
 bool decouple_enable_hook(struct decouple_hook *hook);
 void decouple_disable_hook(struct decouple_hook *hook);
-void decouple_forbid_hooks(void);
 void decouple_start_diverting(void);
+bool decouple_has_needed_hooks(void);
 void decouple_stop_diverting(void);
 void decouple_remove_hooks(void);
 

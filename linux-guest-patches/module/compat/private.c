@@ -2,10 +2,14 @@
 /*
  * The table of private functions. The module can neither call nor hook a function that is not
  * here. Each row is a risk with every new kernel, so `mk test host private` holds their number.
- * The module does not start without task_work_add, switch_fpu_return and cr4_update_irqsoff, which
- * some kernels export. After a change, `mk doc hooks` writes the table of docs/module.md again.
+ * After a change, `mk doc hooks` writes the table of docs/module.md again.
+ *
+ * Without a function that CORRECTNESS needs, a program could get a wrong result or escape a limit.
+ * Such a loss is the module's *fault*: it does not start then, or takes no thread any more.
  */
 #include <linux/kernel.h>
+#include <linux/printk.h>
+#include <linux/spinlock.h>
 #include <linux/string.h>
 #include "private.h"
 #include "warnings.h"
@@ -31,103 +35,120 @@
 
 static const struct decouple_private table[] = {
 	/* Active at tacet on, and when a thread is decoupled, returns, or changes its state */
-	{ "task_work_add", NULL, "runs the module's code in a thread, to decouple it",
+	{ "task_work_add", CORRECTNESS, NULL, "runs the module's code in a thread, to decouple it",
 	  "no thread can be decoupled" },
-	{ "switch_fpu_return", NULL, "loads a thread's extended state",
+	{ "switch_fpu_return", CORRECTNESS, NULL, "loads a thread's extended state",
 	  "threads cannot take their registers to a core" },
-	{ "kallsyms_lookup_name", NULL, "finds private variables",
+	{ "kallsyms_lookup_name", SPEED, NULL, "finds private variables",
 	  "the features of those variables are off", .is_dispensable = true },
-	{ "ptrace_may_access", NULL, "checks the right to another process",
+	{ "ptrace_may_access", SPEED, NULL, "checks the right to another process",
 	  "only root can move threads of other processes, and MPI's long messages are slower" },
-	{ "task_work_cancel_match", NULL, "drops the context of a sleeping thread",
+	{ "task_work_cancel_match", SPEED, NULL, "drops the context of a sleeping thread",
 	  "a thread that loses its core in its sleep keeps the module loaded" },
 
 	/* Active for the calls, faults and time of a decoupled thread */
-	{ "x64_sys_call", "int(pt_regs, int)", "executes a forwarded call",
+	{ "x64_sys_call", SPEED, "int(pt_regs, int)", "executes a forwarded call",
 	  "system calls of decoupled threads take longer, and fresh memory may come from another NUMA node", .is_dispensable = true },
-	{ "lock_vma_under_rcu", NULL, "locks one mapping for a fault",
+	{ "lock_vma_under_rcu", SPEED, NULL, "locks one mapping for a fault",
 	  "page faults of decoupled threads wait for mmap() by others" },
-	{ "run_posix_cpu_timers", NULL, "checks a thread's CPU timers",
+	{ "run_posix_cpu_timers", CORRECTNESS, NULL, "checks a thread's CPU timers",
 	  "CPU timers do not see the time of compute cores" },
-	{ "__cgroup_account_cputime", NULL, "charges a cgroup", NO_ACCOUNT },
-	{ "__cgroup_account_cputime_field", NULL, "books the charge as user time", NO_ACCOUNT },
-	{ "__audit_syscall_entry", NULL, "begins the record of a forwarded call", SLOW_AUDIT },
-	{ "__audit_syscall_exit", NULL, "ends that record", SLOW_AUDIT },
-	{ "perf_event_overflow", NULL, "hands a sample to perf",
+	{ "__cgroup_account_cputime", CORRECTNESS, NULL, "charges a cgroup", NO_ACCOUNT },
+	{ "__cgroup_account_cputime_field", CORRECTNESS, NULL, "books the charge as user time",
+	  NO_ACCOUNT },
+	{ "__audit_syscall_entry", SPEED, NULL, "begins the record of a forwarded call",
+	  SLOW_AUDIT },
+	{ "__audit_syscall_exit", SPEED, NULL, "ends that record", SLOW_AUDIT },
+	{ "perf_event_overflow", CORRECTNESS, NULL, "hands a sample to perf",
 	  "perf gets no samples of decoupled threads" },
-	{ "perf_event_disable_local", NULL, "frees the counter of a refused event", NO_COUNTS },
-	{ "perf_pmu_resched", NULL, "gives that counter to a waiting event", NO_COUNTS },
+	{ "perf_event_disable_local", SPEED, NULL, "frees the counter of a refused event",
+	  NO_COUNTS },
+	{ "perf_pmu_resched", SPEED, NULL, "gives that counter to a waiting event", NO_COUNTS },
 
 	/* Active from tacet on to tacet off, in both layouts */
-	{ "__x64_sys_getcpu", SYSTEM_CALL, "names the compute core", "getcpu() names a service core" },
-	{ "__x64_sys_sched_setaffinity", SYSTEM_CALL, "tells of a new mask",
+	{ "__x64_sys_getcpu", CORRECTNESS, SYSTEM_CALL, "names the compute core",
+	  "getcpu() names a service core" },
+	{ "__x64_sys_sched_setaffinity", CORRECTNESS, SYSTEM_CALL, "tells of a new mask",
 	  "decoupled threads do not follow their affinity" },
-	{ "__x64_sys_seccomp", SYSTEM_CALL, "tells of a new filter", "all system calls go to Linux" },
-	{ "syscall_regfunc", "int()", "tells of a new tracepoint of system calls",
+	{ "__x64_sys_seccomp", SPEED, SYSTEM_CALL, "tells of a new filter",
+	  "all system calls go to Linux" },
+	{ "syscall_regfunc", CORRECTNESS, "int()", "tells of a new tracepoint of system calls",
 	  "a new tracepoint misses local calls for 0.1 s" },
-	{ "__x64_sys_membarrier", SYSTEM_CALL, "sends a barrier to compute cores",
+	{ "__x64_sys_membarrier", CORRECTNESS, SYSTEM_CALL, "sends a barrier to compute cores",
 	  "membarrier() does not reach decoupled threads" },
-	{ "__x64_sys_modify_ldt", SYSTEM_CALL, "tells of a new LDT",
+	{ "__x64_sys_modify_ldt", CORRECTNESS, SYSTEM_CALL, "tells of a new LDT",
 	  "decoupled threads miss changes of the LDT by other threads" },
-	{ "thread_group_cputime", "void(task_struct, task_cputime)",
+	{ "thread_group_cputime", SPEED, "void(task_struct, task_cputime)",
 	  "sums the processor time of a process", "each clock() goes to Linux" },
-	{ "show_stat", "int(seq_file, *)", "writes /proc/stat",
+	{ "show_stat", CORRECTNESS, "int(seq_file, *)", "writes /proc/stat",
 	  "/proc/stat lacks the lines of compute cores" },
-	{ "try_to_unmap_one", PAGE_VISIT, "keeps a page from reclaim", PAGES_GO },
-	{ "try_to_migrate_one", PAGE_VISIT, "keeps a page from compaction", PAGES_GO },
-	{ "pmdp_clear_flush_young", "int(vm_area_struct, ...)", "keeps reclaim's flush away", PAGES_GO },
-	{ "collapse_single_pmd", "int(any, vm_area_struct, ...)", "keeps khugepaged away", PAGES_GO,
+	{ "try_to_unmap_one", SPEED, PAGE_VISIT, "keeps a page from reclaim", PAGES_GO },
+	{ "try_to_migrate_one", SPEED, PAGE_VISIT, "keeps a page from compaction", PAGES_GO },
+	{ "pmdp_clear_flush_young", SPEED, "int(vm_area_struct, ...)",
+	  "keeps reclaim's flush away", PAGES_GO },
+	{ "collapse_single_pmd", SPEED, "int(any, vm_area_struct, ...)", "keeps khugepaged away",
+	  PAGES_GO,
 	  "hpage_collapse_scan_pmd" },
-	{ "vmpressure", PRESSURE, "tells that memory is short",
+	{ "vmpressure", SPEED, PRESSURE, "tells that memory is short",
 	  "reclaim interrupts compute cores even if it has other pages" },
-	{ "folio_zero_user", "void(folio|page, ...)", "lets a compute core clear a huge page",
+	{ "folio_zero_user", SPEED, "void(folio|page, ...)",
+	  "lets a compute core clear a huge page",
 	  "service cores clear the huge pages of decoupled threads", "clear_huge_page" },
-	{ "perf_read", "int(file, *, int, *)",
+	{ "perf_read", CORRECTNESS, "int(file, *, int, *)",
 	  "fetches a core's counts before a read", LOW_COUNTS },
-	{ "perf_ioctl", "int(file, int, int)",
+	{ "perf_ioctl", CORRECTNESS, "int(file, int, int)",
 	  "fetches a core's counts when an event is switched", LOW_COUNTS },
-	{ "__x64_sys_prctl", SYSTEM_CALL,
+	{ "__x64_sys_prctl", CORRECTNESS, SYSTEM_CALL,
 	  "fetches them when all events are switched", LOW_COUNTS },
-	{ "__x64_sys_perf_event_open", SYSTEM_CALL,
+	{ "__x64_sys_perf_event_open", CORRECTNESS, SYSTEM_CALL,
 	  "gives a core its thread's new event", LOW_COUNTS },
 
 	/* Active from tacet on to tacet off, with whole cores */
-	{ "__x64_sys_sched_getaffinity", SYSTEM_CALL, "adds borrowed cores to a mask",
+	{ "__x64_sys_sched_getaffinity", CORRECTNESS, SYSTEM_CALL, "adds borrowed cores to a mask",
 	  "affinities lack compute cores" },
-	{ "__x64_sys_sched_setattr", SYSTEM_CALL, "widens the mask of a deadline task",
+	{ "__x64_sys_sched_setattr", CORRECTNESS, SYSTEM_CALL, "widens the mask of a deadline task",
 	  "under decouple --threads, no thread can get SCHED_DEADLINE" },
-	{ "sysfs_kf_bin_read", "int(kernfs_open_file, *, int, int)", "writes a node's list of CPUs",
+	{ "sysfs_kf_bin_read", CORRECTNESS, "int(kernfs_open_file, *, int, int)",
+	  "writes a node's list of CPUs",
 	  "libnuma knows no node of a compute core" },
 
 	/* Active from tacet on to tacet off, with siblings */
-	{ "arch_smt_update", NULL, "switches Linux's defences between siblings on",
-	  "tacet on --siblings fails if Linux has switched SMT off" },
-	{ "select_task_rq_fair", CPU_CHOICE, "places a task that wakes", NO_STEERING },
-	{ "select_task_rq_rt", CPU_CHOICE, "places a real-time task that wakes", NO_STEERING },
-	{ "sched_balance_newidle", "int(rq, rq_flags)", "skips the search before idle", PULLS,
+	{ "arch_smt_update", CORRECTNESS, NULL, "switches Linux's defences between siblings on",
+	  "they stay off if SMT was switched off" },
+	{ "select_task_rq_fair", SPEED, CPU_CHOICE, "places a task that wakes", NO_STEERING },
+	{ "select_task_rq_rt", SPEED, CPU_CHOICE, "places a real-time task that wakes",
+	  NO_STEERING },
+	{ "sched_balance_newidle", SPEED, "int(rq, rq_flags)", "skips the search before idle",
+	  PULLS,
 	  "newidle_balance", .is_dispensable = true },
-	{ "sched_balance_rq", "int(int, rq, sched_domain, int, *)", "skips a step of balancing", PULLS,
+	{ "sched_balance_rq", SPEED, "int(int, rq, sched_domain, int, *)",
+	  "skips a step of balancing", PULLS,
 	  "load_balance" },
-	{ "nohz_balance_enter_idle", "void(int)", "keeps a CPU out of the idle balancing", BALANCING },
-	{ "nohz_balance_exit_idle", "void(rq)", "takes a CPU out of the idle balancing", BALANCING },
-	{ "tick_nohz_idle_retain_tick", "void()", "tells that an idle CPU keeps its tick", IDLE_TICK },
-	{ "tick_nohz_idle_stop_tick", NULL, "stops that tick", IDLE_TICK },
-	{ "migrate_task_to", "int(task_struct, int)", "moves a task that runs",
+	{ "nohz_balance_enter_idle", SPEED, "void(int)", "keeps a CPU out of the idle balancing",
+	  BALANCING },
+	{ "nohz_balance_exit_idle", SPEED, "void(rq)", "takes a CPU out of the idle balancing",
+	  BALANCING },
+	{ "tick_nohz_idle_retain_tick", SPEED, "void()", "tells that an idle CPU keeps its tick",
+	  IDLE_TICK },
+	{ "tick_nohz_idle_stop_tick", SPEED, NULL, "stops that tick", IDLE_TICK },
+	{ "migrate_task_to", SPEED, "int(task_struct, int)", "moves a task that runs",
 	  "a task that never sleeps may stay beside a rank" },
 
 	/* Active while a decoupled thread often wakes futexes that have no waiter */
-	{ "get_futex_key", "any(*, int, futex_key, ...)", "tells of each wait for a futex",
+	{ "get_futex_key", SPEED, "any(*, int, futex_key, ...)", "tells of each wait for a futex",
 	  "all futex wakes go to Linux" },
 
 	/* Active only with --guarded */
-	{ "cr4_update_irqsoff", NULL, "switches VMX on", "the guard cannot start" },
-	{ "x86_virt_emergency_disable_virtualization_cpu", "any(...)", "tells of a crash",
+	{ "cr4_update_irqsoff", CORRECTNESS, NULL, "switches VMX on", "the guard cannot start" },
+	{ "x86_virt_emergency_disable_virtualization_cpu", CORRECTNESS, "any(...)",
+	  "tells of a crash",
 	  "a crash kernel cannot work while there is a guard",
 	  "cpu_emergency_disable_virtualization" },
 
 	/* Active only if ftrace was off before tacet on */
-	{ "write_enabled_file_bool", "int(file, *, int, *)", "keeps kprobes on, which then carry the hooks",
-	  "the module can use no hook without ftrace", .is_dispensable = true },
+	{ "write_enabled_file_bool", CORRECTNESS, "int(file, *, int, *)",
+	  "keeps kprobes on, which then carry the hooks",
+	  "a write to debugfs can silence all hooks" },
 };
 
 /* Returns NULL after a warning if the table lacks @name. */
@@ -142,9 +163,34 @@ const struct decouple_private *decouple_private_row(const char *name)
 	return NULL;
 }
 
+/* Only the first fault is kept. */
+static char fault[256];
+static DEFINE_SPINLOCK(fault_lock);
+
 /* @reason is empty if the kernel lacks the function. Otherwise it begins with a space. */
-void decouple_warn_of_loss(const struct decouple_private *row, const char *reason)
+void decouple_note_loss(const struct decouple_private *row, const char *reason)
 {
-	if (!row->is_dispensable || *reason)
-		decouple_warn("cannot hook or call %s%s: %s\n", row->name, reason, row->loss);
+	if (row->need == SPEED) {
+		if (!row->is_dispensable || *reason)
+			decouple_warn("cannot hook or call %s%s: %s\n", row->name, reason, row->loss);
+		return;
+	}
+	spin_lock(&fault_lock);
+	if (!*fault) {
+		snprintf(fault, sizeof(fault), "cannot hook or call %s%s; without it %s", row->name,
+			 reason, row->loss);
+		pr_err("decouple: %s\n", fault);
+	}
+	spin_unlock(&fault_lock);
+}
+
+/* The module's fault in words, or NULL. */
+const char *decouple_fault(void)
+{
+	bool has_fault;
+
+	spin_lock(&fault_lock);
+	has_fault = *fault;
+	spin_unlock(&fault_lock);
+	return has_fault ? fault : NULL;
 }

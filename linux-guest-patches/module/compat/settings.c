@@ -36,16 +36,34 @@ struct file *decouple_open_in_root(const char *path, int flags)
 	return file;
 }
 
-/* True if the short file at @path can be read, and contains @text. */
-bool decouple_setting_has(const char *path, const char *text)
+bool decouple_has_setting(const char *path)
 {
 	struct file *file = decouple_open_in_root(path, O_RDONLY);
-	char content[16] = "";
+
+	if (!IS_ERR(file))
+		fput(file);
+	return !IS_ERR(file);
+}
+
+/* Reads the beginning of the file at @path as a string. Returns false after an error. */
+bool decouple_read_setting(const char *path, char *text, size_t size)
+{
+	struct file *file = decouple_open_in_root(path, O_RDONLY);
+	ssize_t length;
 	loff_t at = 0;
 
 	if (IS_ERR(file))
 		return false;
-	kernel_read(file, content, sizeof(content) - 1, &at);
+	length = kernel_read(file, text, size - 1, &at);
 	fput(file);
-	return strstr(content, text);
+	text[max_t(ssize_t, length, 0)] = 0;
+	return length > 0;
+}
+
+/* True if the short file at @path can be read, and contains @text. */
+bool decouple_setting_has(const char *path, const char *text)
+{
+	char content[16];
+
+	return decouple_read_setting(path, content, sizeof(content)) && strstr(content, text);
 }

@@ -31,10 +31,6 @@ void decouple_hold_switches(void)
 {
 	if (decouple_prepare_hooks())
 		return;
-	if (IS_ENABLED(CONFIG_DEBUG_FS) && !wrap(switch_kprobes)) {
-		decouple_forbid_hooks();
-		decouple_warn("kprobes do not run, so all calls go to Linux: see /sys/kernel/debug/kprobes/enabled\n");
-	} else {
+	if (!IS_ENABLED(CONFIG_DEBUG_FS) || wrap(switch_kprobes))
 		decouple_warn("ftrace is off, so the module's probes are breakpoints, which are slower: set kernel.ftrace_enabled=1 before tacet on\n");
-	}
 }

@@ -114,10 +114,10 @@ int decouple_choose_siblings(struct cpumask *pool, bool named)
  */
 int decouple_hold_smt_defences(void)
 {
-	if (was_smt_off && !has_hidden(arch_smt_update)) {
-		pr_err("decouple: not started: without kprobes Linux's defences between siblings stay off: switch SMT on first\n");
+	if (was_smt_off)
+		find_hidden(arch_smt_update);
+	if (was_smt_off && !has_hidden(arch_smt_update))
 		return -ENODEV;
-	}
 	static_branch_inc(&sched_smt_present);
 	holds_defences = true;
 	if (was_smt_off)

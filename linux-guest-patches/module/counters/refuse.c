@@ -48,8 +48,8 @@ void decouple_refuse(struct perf_event *event, const char *reason)
 	WRITE_ONCE(has_refused, true);
 	if (!xchg(mark_of(leader), 1))
 		pr_info_ratelimited("decouple: %s[%d]: event %u:%#llx is not counted: %s\n",
-				    current->comm, task_pid_nr(current), event->attr.type,
-				    event->attr.config, reason);
+				    decouple_name_of(current), task_pid_nr(current),
+				    event->attr.type, event->attr.config, reason);
 	list_for_each_entry(sibling, &leader->sibling_list, sibling_list)
 		WRITE_ONCE(*mark_of(sibling), 1);
 	if (has_hidden(perf_event_disable_local))

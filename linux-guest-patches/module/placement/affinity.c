@@ -1,138 +1,168 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Affinities while compute cores are offline. Linux refuses a mask that has only offline CPUs, and
- * replaces such a mask for good. So the module keeps a binding for each thread that would lose its
- * mask. Children inherit the binding. A thread whose CPUs are all absent runs on CPUs that no job
- * is bound to, and gets its own mask again when its CPUs return.
+ * Affinities while compute cores are offline. Linux's rule is that a thread has the mask that it
+ * has asked for, within its cpuset. Hotplug breaks that rule: Linux refuses a mask of offline CPUs,
+ * replaces such a mask for good, and under some kernels resets all masks of a cpuset.
+ *
+ * So a thread has a *binding* as long as CPUs are absent. It stores two masks: the one that the
+ * thread has asked for, and the one that the module has last left in Linux. If Linux has another
+ * one now, somebody has asked anew. A *pass* before and after each hotplug computes all else by
+ * Linux's rule. A thread whose CPUs are all absent gets a *refuge* among the others.
+ *
+ * Since 6.2 Linux keeps the mask of the last sched_setaffinity() itself, and that mask is the one
+ * that a binding follows. For other threads only the mask in force tells what they have asked for.
  */
+#include <linux/delay.h>
 #include <linux/hashtable.h>
 #include <linux/sched/isolation.h>
 #include <linux/sched/signal.h>
 #include <linux/slab.h>
 #include "core/core.h"
+#include "job.h"
 #include "placement.h"
+
+/* No fork takes longer, and no write to a cpuset takes longer to reach the masks of its threads. */
+#define LONGEST_FORK		(10 * HZ)
+#define LONGEST_UPDATE_MS	20
 
 struct binding {
 	struct hlist_node node;
+	struct list_head list;
 	struct task_struct *task;	/* decouple_forget_binding() is called at its exit */
-	unsigned int pass;		/* the last pass that has applied the binding */
-	bool is_new;			/* `cpus` may merely be the thread's cpuset */
-	bool follows_cpuset;		/* the thread has all CPUs of its cpuset */
-	bool has_asked;			/* asked_of() has the mask that Linux kept for the thread */
-	bool has_read_less;		/* it has read its mask without the absent CPUs */
-	unsigned long cpus[];		/* two masks: the binding, and that of asked_of() */
+	unsigned int visit;		/* the last visit_all() that has seen the binding */
+	int only_cpu;			/* within its cpuset, at that visit; or -1 */
+	bool is_kept;			/* Linux keeps the asked mask of this thread */
+	unsigned long masks[];
 };
 
-/* The thread's last mask of sched_setaffinity(). Its cpuset may have narrowed or replaced that. */
-static struct cpumask *asked_of(struct binding *binding)
-{
-	return (void *)binding->cpus + cpumask_size();
-}
+#define asked_of(binding)	to_cpumask((binding)->masks)
+/* Linux's asked mask if it keeps one, and otherwise the mask in force. Empty in a new binding. */
+#define left_of(binding)	((struct cpumask *)((void *)(binding)->masks + cpumask_size()))
 
 /* The CPUs that have left Linux for the microkernel, or are about to. */
 struct cpumask decouple_absent;
-/* The module learns of each new affinity. */
-bool decouple_sees_bindings;
 
-/* Each thread that has asked for a mask has a binding. Other masks only mirror cpusets. */
-static bool is_complete;
-static DEFINE_HASHTABLE(bindings, 10);
-/* Guards the table and its entries. Callers may hold decouple_lock. */
+static DEFINE_HASHTABLE(table, 10);
+/* The bindings that a visit has yet to see come first. */
+static LIST_HEAD(bindings);
+/* Guards the bindings. Callers may hold decouple_lock, and a thread's pi_lock nests inside. */
 static DEFINE_SPINLOCK(table_lock);
-/* The number of the last pass over the bindings. Only the holder of `applying` changes it. */
-static unsigned int pass;
-/* Held while masks are computed and set. */
+/* Held while masks are computed and set. Only its holder changes the variables below. */
 static DEFINE_MUTEX(applying);
+static unsigned int visits;
+static u64 settled_at;		/* in jiffies: the masks of all later forks are right */
+static bool is_complete;	/* each thread that is bound has a binding */
 
-/* The masks of one change, from begin() to finish(). They are too large for the stack. */
-struct change {
+/* The masks of the holder of `applying`. They are too large for the stack. */
+static struct {
 	struct cpumask present;		/* the CPUs on which threads can run */
+	struct cpumask steady;		/* the present CPUs that have not just returned */
 	struct cpumask claimed;		/* the CPUs of all bindings that leave out the service cores */
-	struct cpumask cpuset, wanted, target;	/* of the thread that is visited */
-	struct cpumask earlier_cpuset;
+	struct cpumask cpuset, wanted, target, scratch;	/* of the thread that is visited */
 	struct cgroup_subsys_state *cpuset_owner;
+	struct signal_struct *process;	/* the last one that is_ordered() has searched */
+	bool has_real_time;		/* the result of that search */
+	bool is_before_hotplug;		/* no hotplug of the pool can have reset a mask */
+	bool is_in_doubt;		/* a mask may only lag behind its cpuset */
+	bool is_last;			/* the bindings end with this pass */
 	unsigned int leaving;		/* the CPU that is to leave */
 	const struct cpumask *takers_cpuset;	/* of the thread that wants that CPU, or NULL */
-};
+	bool is_needed;			/* that CPU is the last one of another job's cpuset */
+} pass;
+
+/* ---- The table. table_lock is held. */
 
 static struct binding *find(struct task_struct *task)
 {
 	struct binding *binding;
 
 	lockdep_assert_held(&table_lock);
-	hash_for_each_possible(bindings, binding, node, (unsigned long)task)
+	hash_for_each_possible(table, binding, node, (unsigned long)task)
 		if (binding->task == task)
 			return binding;
 	return NULL;
 }
 
-/* table_lock is held. Without memory the thread gets Linux's own treatment of offline CPUs. */
-static struct binding *add(struct task_struct *task, const struct cpumask *cpus)
+/* Without memory the thread gets Linux's own treatment of offline CPUs. */
+static struct binding *find_or_add(struct task_struct *task)
 {
 	struct binding *binding = find(task);
 
 	/* A thread sets this flag before its exit takes the lock. */
-	if (!binding && !(READ_ONCE(task->flags) & PF_EXITING)) {
-		binding = kzalloc(sizeof(*binding) + 2 * cpumask_size(), GFP_ATOMIC);
-		if (!binding)
-			return NULL;
-		binding->task = task;
-		hash_add(bindings, &binding->node, (unsigned long)task);
-	}
+	if (binding || READ_ONCE(task->flags) & PF_EXITING)
+		return binding;
+	binding = kzalloc(sizeof(*binding) + 2 * cpumask_size(), GFP_ATOMIC);
 	if (binding) {
-		cpumask_copy(to_cpumask(binding->cpus), cpus);
-		binding->is_new = false;
-		binding->follows_cpuset = false;
-		binding->has_asked = false;
+		binding->task = task;
+		binding->visit = visits;
+		cpumask_copy(asked_of(binding), cpu_possible_mask);
+		hash_add(table, &binding->node, (unsigned long)task);
+		list_add_tail(&binding->list, &bindings);
 	}
 	return binding;
 }
 
-static void remove(struct binding *binding)
-{
-	if (binding)
-		hash_del(&binding->node);
-	kfree(binding);
-}
-
-void decouple_forget_binding(struct task_struct *task)
-{
-	unsigned long flags;
-
-	spin_lock_irqsave(&table_lock, flags);
-	remove(find(task));
-	spin_unlock_irqrestore(&table_lock, flags);
-}
-
-void decouple_inherit_binding(struct task_struct *parent, struct task_struct *child)
-{
-	struct binding *old, *new;
-	unsigned long flags;
-
-	spin_lock_irqsave(&table_lock, flags);
-	old = find(parent);
-	new = old ? add(child, to_cpumask(old->cpus)) : NULL;
-	if (new) {
-		new->is_new = old->is_new;
-		new->follows_cpuset = old->follows_cpuset;
-		new->has_asked = old->has_asked;
-		cpumask_copy(asked_of(new), asked_of(old));
-		new->has_read_less = old->has_read_less;
-	}
-	spin_unlock_irqrestore(&table_lock, flags);
-}
-
-static const struct cpumask *cpus_of(struct task_struct *task)
+/* The binding of @task, if a pass has filled it. */
+static struct binding *find_filled(struct task_struct *task)
 {
 	struct binding *binding = find(task);
 
-	if (!binding)
-		return READ_ONCE(is_complete) ? cpu_possible_mask : &task->cpus_mask;
-	/* When all CPUs are back, the thread gets what it would have without the module. */
-	if (binding->has_asked && cpumask_empty(&decouple_absent))
-		return asked_of(binding);
-	return binding->follows_cpuset ? cpu_possible_mask : to_cpumask(binding->cpus);
+	return binding && !cpumask_empty(left_of(binding)) ? binding : NULL;
 }
+
+/*
+ * Reads the mask that tells what @task has asked for. Returns whether Linux keeps that mask apart
+ * from the one in force. A worker of io_uring only has its creator's.
+ */
+static bool read_from_linux(struct task_struct *task, struct cpumask *cpus)
+{
+	bool is_kept;
+
+	raw_spin_lock(&task->pi_lock);
+	is_kept = task->user_cpus_ptr && !(task->flags & PF_USER_WORKER);
+	cpumask_copy(cpus, is_kept ? task->user_cpus_ptr : &task->cpus_mask);
+	raw_spin_unlock(&task->pi_lock);
+	return is_kept;
+}
+
+/* Reads the mask that @task has asked for. Returns whether Linux is to keep it. */
+static bool read_asked(struct task_struct *task, struct cpumask *cpus)
+{
+	struct binding *binding = find_filled(task);
+	bool is_kept = read_from_linux(task, cpus);
+
+	if (binding && (!is_kept || (binding->is_kept && cpumask_equal(cpus, left_of(binding))))) {
+		cpumask_copy(cpus, asked_of(binding));
+		return binding->is_kept;
+	}
+	if (!is_kept && READ_ONCE(is_complete) && !(task->flags & (PF_KTHREAD | PF_USER_WORKER)))
+		cpumask_copy(cpus, cpu_possible_mask);
+	return is_kept;
+}
+
+/* The result is valid as long as table_lock is held. */
+static const struct cpumask *affinity_of(struct task_struct *task)
+{
+	static struct cpumask cpus;
+
+	/* To programs the sibling layout is a machine without SMT. */
+	if (decouple_on_siblings || (!find(task) && cpumask_empty(&decouple_absent)))
+		return &task->cpus_mask;
+	read_asked(task, &cpus);
+	/* A mask without any CPU of the cpuset stands for the whole cpuset. */
+	if (cpumask_intersects(&cpus, &task->cpus_mask) ||
+	    cpumask_intersects(&cpus, &decouple_absent) ||
+	    (find_filled(task) && cpumask_empty(&decouple_absent)))
+		return &cpus;
+	return cpu_possible_mask;
+}
+
+static int only_cpu_of(const struct cpumask *cpus)
+{
+	return cpumask_weight(cpus) == 1 ? cpumask_first(cpus) : -1;
+}
+
+/* ---- Questions about a thread. None of these functions sleeps. */
 
 /* The affinity that @task would have if all CPUs were online. Its cpuset may allow less. */
 void decouple_affinity_of(struct task_struct *task, struct cpumask *cpus)
@@ -140,28 +170,8 @@ void decouple_affinity_of(struct task_struct *task, struct cpumask *cpus)
 	unsigned long flags;
 
 	spin_lock_irqsave(&table_lock, flags);
-	cpumask_and(cpus, cpus_of(task), cpu_present_mask);
+	cpumask_and(cpus, affinity_of(task), cpu_present_mask);
 	spin_unlock_irqrestore(&table_lock, flags);
-}
-
-unsigned int decouple_last_pass(void)
-{
-	/* The caller's new mask follows all masks that earlier passes have set. */
-	return smp_load_acquire(&pass);
-}
-
-/*
- * True if @task has had no binding since that pass. Otherwise one pass may have replaced the
- * thread's new mask by its old binding, and the next pass may have forgotten that binding.
- */
-bool decouple_has_left_alone(struct task_struct *task, unsigned int since)
-{
-	bool is_alone;
-
-	spin_lock_irq(&table_lock);
-	is_alone = !find(task) && READ_ONCE(pass) == since;
-	spin_unlock_irq(&table_lock);
-	return is_alone;
 }
 
 bool decouple_is_bound_to(struct task_struct *task, unsigned int cpu)
@@ -170,247 +180,253 @@ bool decouple_is_bound_to(struct task_struct *task, unsigned int cpu)
 	bool is_bound;
 
 	spin_lock_irqsave(&table_lock, flags);
-	is_bound = cpumask_test_cpu(cpu, cpus_of(task));
+	is_bound = cpumask_test_cpu(cpu, affinity_of(task));
 	spin_unlock_irqrestore(&table_lock, flags);
 	return is_bound;
 }
 
-/* The program of @task has read Linux's mask of the thread, which lacks the absent CPUs. */
-void decouple_note_reading(struct task_struct *task)
+/* The only CPU that @task could use without the module, or -1. */
+int decouple_only_cpu(struct task_struct *task)
 {
 	struct binding *binding;
+	unsigned long flags;
+	int cpu;
+
+	spin_lock_irqsave(&table_lock, flags);
+	binding = decouple_on_siblings ? NULL : find_filled(task);
+	cpu = binding ? binding->only_cpu : only_cpu_of(affinity_of(task));
+	spin_unlock_irqrestore(&table_lock, flags);
+	return cpu;
+}
+
+unsigned int decouple_last_pass(void)
+{
+	/* The caller's new mask follows all masks that earlier passes have set. */
+	return smp_load_acquire(&visits);
+}
+
+/*
+ * True if @task has had no binding since that pass. Otherwise one pass may have replaced the
+ * thread's new mask by its old binding, and may have forgotten that binding.
+ */
+bool decouple_has_left_alone(struct task_struct *task, unsigned int since)
+{
+	bool is_alone;
 
 	spin_lock_irq(&table_lock);
-	if (cpumask_intersects(cpus_of(task), &decouple_absent)) {
-		binding = find(task) ?: add(task, cpus_of(task));
-		if (binding)
-			binding->has_read_less = true;
+	is_alone = !find(task) && !mutex_is_locked(&applying) && READ_ONCE(visits) == since;
+	spin_unlock_irq(&table_lock);
+	return is_alone;
+}
+
+void decouple_forget_binding(struct task_struct *task)
+{
+	struct binding *binding;
+	unsigned long flags;
+
+	spin_lock_irqsave(&table_lock, flags);
+	binding = find(task);
+	if (binding) {
+		hash_del(&binding->node);
+		list_del(&binding->list);
 	}
-	spin_unlock_irq(&table_lock);
+	spin_unlock_irqrestore(&table_lock, flags);
+	kfree(binding);
 }
 
-static bool has_read_less(struct task_struct *task)
+/* ---- One thread in a pass */
+
+static void drop_cpuset(void)
 {
-	bool has;
-
-	spin_lock_irq(&table_lock);
-	has = find(task) && find(task)->has_read_less;
-	spin_unlock_irq(&table_lock);
-	return has;
+	if (pass.cpuset_owner)
+		css_put(pass.cpuset_owner);
+	pass.cpuset_owner = NULL;
 }
 
-/* ---- Passes over the bindings */
-
-static struct change *begin(void)
-{
-	static struct change change;
-	struct change *c = &change;
-	unsigned int cpu;
-
-	mutex_lock(&applying);
-	cpumask_andnot(&c->present, cpu_active_mask, &decouple_absent);
-	/* The administrator has just brought these CPUs online. */
-	for_each_cpu_and(cpu, cpu_active_mask, &decouple_absent)
-		if (READ_ONCE(decouple_cores[cpu].service))
-			__cpumask_set_cpu(cpu, &c->present);
-	return c;
-}
-
-static void drop_cpuset(struct change *c)
-{
-	if (c->cpuset_owner)
-		css_put(c->cpuset_owner);
-	c->cpuset_owner = NULL;
-}
-
-static void finish(struct change *c)
-{
-	drop_cpuset(c);
-	mutex_unlock(&applying);
-}
-
-/* Most threads of a pass have the same cpuset, so the last one is kept. */
-static void load_cpuset(struct change *c, struct task_struct *task)
+/* Most threads have the cpuset of the thread before, so the last one is kept. */
+static void load_cpuset(struct task_struct *task)
 {
 	struct cgroup_subsys_state *css = task_get_css(task, cpuset_cgrp_id);
 
 	lockdep_assert_held(&applying);
-	if (css != c->cpuset_owner)
-		decouple_read_cpuset(css, &c->cpuset);
-	drop_cpuset(c);
-	c->cpuset_owner = css;
+	if (css != pass.cpuset_owner)
+		decouple_read_cpuset(css, &pass.cpuset);
+	drop_cpuset();
+	pass.cpuset_owner = css;
 }
 
 /* Reads the cpuset of @task anew. Returns whether it differs from the one that was loaded. */
-static bool reload_cpuset(struct change *c, struct task_struct *task)
+static bool reload_cpuset(struct task_struct *task)
 {
-	cpumask_copy(&c->earlier_cpuset, &c->cpuset);
-	drop_cpuset(c);
-	load_cpuset(c, task);
-	return !cpumask_equal(&c->earlier_cpuset, &c->cpuset);
+	cpumask_copy(&pass.scratch, &pass.cpuset);
+	drop_cpuset();
+	load_cpuset(task);
+	return !cpumask_equal(&pass.scratch, &pass.cpuset);
 }
 
-/* The next thread that this pass has not seen, with a reference and its cpuset loaded; or NULL. */
-static struct task_struct *next_of_pass(struct change *c, unsigned int *bucket)
+/* The mask in force, which is in `target`, is new. It is a wish, or else Linux has reset it. */
+static void infer_wish(struct binding *binding)
 {
-	struct task_struct *task = NULL;
+	bool is_top = !pass.cpuset_owner->parent;
+	/* These kernels leave offline CPUs in the masks of the top cpuset. */
+	bool survives_hotplug = KEEPS_ASKED_MASKS && is_top;
+	/* They also keep each wish, except those of isolcpus= and of io_uring. */
+	bool has_no_wish = KEEPS_ASKED_MASKS && !is_top && !housekeeping_enabled(HK_TYPE_DOMAIN) &&
+			   !(binding->task->flags & PF_USER_WORKER);
+
+	cpumask_copy(&pass.scratch, &pass.steady);
+	if (survives_hotplug)
+		cpumask_or(&pass.scratch, cpu_active_mask, &decouple_absent);
+	cpumask_and(&pass.scratch, &pass.scratch, &pass.cpuset);
+	if (!has_no_wish && !cpumask_subset(&pass.scratch, &pass.target)) {
+		cpumask_copy(asked_of(binding), &pass.target);
+		pass.is_in_doubt |= !is_top;
+	} else if (pass.is_before_hotplug || survives_hotplug) {
+		cpumask_copy(asked_of(binding), cpu_possible_mask);
+	}
+}
+
+/* Brings the binding of @task up to date with what others have done to the thread's masks. */
+static void observe(struct task_struct *task)
+{
 	struct binding *binding;
+	bool is_kept;
 
 	spin_lock_irq(&table_lock);
-	while (!task && *bucket < HASH_SIZE(bindings)) {
-		hlist_for_each_entry(binding, &bindings[*bucket], node)
-			if (!task && binding->pass != pass) {
-				binding->pass = pass;
-				task = get_task_struct(binding->task);
-			}
-		*bucket += !task;
+	binding = find(task);
+	is_kept = read_from_linux(task, &pass.target);
+	/* Linux drops the mask that it has kept when it finds no CPU for the thread. */
+	if (binding && is_kept >= binding->is_kept &&
+	    (is_kept != binding->is_kept || !cpumask_equal(&pass.target, left_of(binding)))) {
+		if (is_kept)
+			cpumask_copy(asked_of(binding), &pass.target);
+		else
+			infer_wish(binding);
+		binding->is_kept = is_kept;
+		binding->only_cpu = only_cpu_of(asked_of(binding));
+		cpumask_copy(left_of(binding), &pass.target);
 	}
 	spin_unlock_irq(&table_lock);
-	if (task)
-		load_cpuset(c, task);
-	return task;
 }
 
-/* Calls @visit for each thread that has a binding. Returns whether all calls returned true. */
-static bool visit_all(struct change *c, bool (*visit)(struct change *, struct task_struct *))
+/* Linux's rule. Leaves its result in `wanted`, and returns false if @task has no binding. */
+static bool load_wanted(struct task_struct *task)
 {
-	struct task_struct *task;
-	unsigned int bucket = 0;
-	bool all = true;
-
-	/* See decouple_last_pass(). */
-	smp_store_release(&pass, pass + 1);
-	while ((task = next_of_pass(c, &bucket))) {
-		all &= visit(c, task);
-		put_task_struct(task);
-	}
-	return all;
-}
-
-/* Leaves in `wanted` the CPUs of the binding of @task within its cpuset. */
-static void load_wanted(struct change *c, struct task_struct *task)
-{
-	decouple_affinity_of(task, &c->wanted);
-	if (!cpumask_and(&c->wanted, &c->wanted, &c->cpuset))
-		cpumask_copy(&c->wanted, &c->cpuset);
-}
-
-/*
- * Leaves in `wanted` the mask that Linux is to keep for @task, whatever its cpuset. With only
- * absent CPUs in that mask, Linux would fail to move the thread into the root cpuset.
- */
-static void load_asked(struct change *c, struct task_struct *task)
-{
-	const struct cpumask *cpus;
 	struct binding *binding;
 
 	spin_lock_irq(&table_lock);
 	binding = find(task);
-	cpus = cpus_of(task);
-	if (binding && binding->has_asked && cpumask_intersects(asked_of(binding), &c->present))
-		cpus = asked_of(binding);
-	cpumask_and(&c->wanted, cpus, cpu_present_mask);
-	spin_unlock_irq(&table_lock);
-}
-
-static void narrow_target(struct change *c, const struct cpumask *better)
-{
-	if (cpumask_intersects(&c->target, better))
-		cpumask_and(&c->target, &c->target, better);
-}
-
-/* Chooses CPUs for a thread whose `wanted` ones are all absent. */
-static void choose_refuge(struct change *c)
-{
-	unsigned int cpu, first = cpumask_first(&c->wanted);
-
-	cpumask_clear(&c->target);
-	for_each_cpu(cpu, &c->wanted)
-		__cpumask_set_cpu(decouple_places[cpu].linux_cpu, &c->target);
-	if (cpumask_and(&c->target, &c->target, &c->present))
-		return;
-	if (!cpumask_and(&c->target, &c->present, &c->cpuset)) {
-		for_each_cpu(cpu, &c->present)
-			if (READ_ONCE(decouple_cores[cpu].service))
-				__cpumask_set_cpu(cpu, &c->target);
+	if (binding) {
+		cpumask_and(&pass.scratch, &pass.cpuset, cpu_present_mask);
+		if (!cpumask_and(&pass.wanted, asked_of(binding), &pass.scratch))
+			cpumask_copy(&pass.wanted, &pass.scratch);
+		binding->only_cpu = only_cpu_of(&pass.wanted);
 	}
-	cpumask_andnot(&c->wanted, &c->present, &c->claimed);
-	narrow_target(c, &c->wanted);
-	if (first < nr_cpu_ids)
-		narrow_target(c, cpumask_of_node(decouple_places[first].node));
+	spin_unlock_irq(&table_lock);
+	return binding;
 }
 
 /*
- * Since 6.2 Linux keeps the mask that a thread has asked for, and intersects each later mask with
- * it. Replaces that mask of @task, if it has one. Returns whether it has changed.
+ * True if @task may rely on never running beside the other threads of its CPU. The threads of a job
+ * have agreed to that, unless they have real-time priorities (priority.c).
  */
-static bool replace_asked_mask(struct task_struct *task, const struct cpumask *cpus)
+static bool is_ordered(struct task_struct *task)
 {
-	unsigned long flags;
-	bool differs;
+	struct task_struct *thread;
+	bool has_agreed;
 
-	raw_spin_lock_irqsave(&task->pi_lock, flags);
-	differs = task->user_cpus_ptr && !cpumask_equal(task->user_cpus_ptr, cpus);
-	if (differs)
-		cpumask_copy(task->user_cpus_ptr, cpus);
-	raw_spin_unlock_irqrestore(&task->pi_lock, flags);
-	return differs;
+	spin_lock(&decouple_lock);
+	has_agreed = decouple_job_of(task) || decouple_seat_of(task);
+	spin_unlock(&decouple_lock);
+	if (has_agreed && pass.process != task->signal) {
+		pass.process = task->signal;
+		pass.has_real_time = false;
+		rcu_read_lock();
+		for_each_thread(task, thread)
+			pass.has_real_time |= !!thread->rt_priority;
+		rcu_read_unlock();
+	}
+	return !has_agreed || pass.has_real_time;
 }
 
-/* Returns false if Linux keeps no such mask of @task. A worker of io_uring only has its creator's. */
-static bool read_asked_mask(struct task_struct *task, struct cpumask *cpus)
+static void narrow_target(const struct cpumask *better)
 {
-	unsigned long flags;
-	bool has_asked;
-
-	raw_spin_lock_irqsave(&task->pi_lock, flags);
-	has_asked = task->user_cpus_ptr && !(task->flags & PF_USER_WORKER);
-	if (has_asked)
-		cpumask_copy(cpus, task->user_cpus_ptr);
-	raw_spin_unlock_irqrestore(&task->pi_lock, flags);
-	return has_asked;
+	if (cpumask_intersects(&pass.target, better))
+		cpumask_and(&pass.target, &pass.target, better);
 }
 
-/* Linux does not keep a mask that it has refused, so give @task the memory for one. */
-static int add_asked_mask(struct task_struct *task)
+/* Leaves in `target` the CPUs for a thread whose `wanted` ones are all absent. */
+static void choose_refuge(struct task_struct *task)
 {
-	struct cpumask *cpus;
-	unsigned long flags;
+	unsigned int cpu, first = cpumask_first(&pass.wanted);
 
-	if (!KEEPS_ASKED_MASKS)
-		return 0;
+	cpumask_clear(&pass.target);
+	for_each_cpu(cpu, &pass.wanted)
+		__cpumask_set_cpu(decouple_places[cpu].linux_cpu, &pass.target);
+	if (cpumask_and(&pass.target, &pass.target, &pass.present))
+		return;
+	if (!cpumask_and(&pass.target, &pass.present, &pass.cpuset)) {
+		for_each_cpu(cpu, &pass.present)
+			if (READ_ONCE(decouple_cores[cpu].service))
+				__cpumask_set_cpu(cpu, &pass.target);
+	}
+	cpumask_andnot(&pass.scratch, &pass.present, &pass.claimed);
+	narrow_target(&pass.scratch);
+	if (first < nr_cpu_ids)
+		narrow_target(cpumask_of_node(decouple_places[first].node));
+	if (only_cpu_of(&pass.wanted) >= 0 && cpumask_weight(&pass.target) > 1 && is_ordered(task)) {
+		cpu = cpumask_nth(first % cpumask_weight(&pass.target), &pass.target);
+		cpumask_copy(&pass.target, cpumask_of(cpu));
+	}
+}
+
+/*
+ * Linux intersects each new mask with the asked one that it keeps, and cannot move a thread into
+ * the top cpuset if no CPU of that mask is online. So in such a case Linux keeps `target` instead.
+ */
+static void tell_linux(struct task_struct *task, bool is_in_refuge)
+{
+	struct cpumask *room = NULL;
+	struct binding *binding;
+	bool can_keep;
+
 	/* The size of alloc_user_cpus_ptr(): Linux may free the mask by kfree_rcu(). */
-	cpus = kmalloc(max_t(size_t, cpumask_size(), sizeof(struct rcu_head)), GFP_KERNEL);
-	if (!cpus)
-		return -ENOMEM;
-	cpumask_copy(cpus, cpu_possible_mask);
-	raw_spin_lock_irqsave(&task->pi_lock, flags);
-	if (!task->user_cpus_ptr)
-		swap(task->user_cpus_ptr, cpus);
-	raw_spin_unlock_irqrestore(&task->pi_lock, flags);
-	kfree(cpus);
-	return 0;
+	if (KEEPS_ASKED_MASKS && !READ_ONCE(task->user_cpus_ptr))
+		room = kmalloc(max_t(size_t, cpumask_size(), sizeof(struct rcu_head)), GFP_KERNEL);
+	spin_lock_irq(&table_lock);
+	binding = find(task);
+	if (binding && binding->is_kept) {
+		can_keep = !is_in_refuge && cpumask_intersects(asked_of(binding), &pass.present);
+		cpumask_copy(left_of(binding), can_keep ? asked_of(binding) : &pass.target);
+		raw_spin_lock(&task->pi_lock);
+		if (!task->user_cpus_ptr)
+			swap(task->user_cpus_ptr, room);
+		if (task->user_cpus_ptr)
+			cpumask_copy(task->user_cpus_ptr, left_of(binding));
+		raw_spin_unlock(&task->pi_lock);
+	}
+	spin_unlock_irq(&table_lock);
+	kfree(room);
 }
 
-/* Gives @task the mask that comes closest to its binding. Returns whether anything has changed. */
-static bool set_mask(struct change *c, struct task_struct *task)
+/* Gives @task the mask that comes closest to its binding. Returns whether its mask has changed. */
+static bool set_mask(struct task_struct *task)
 {
-	bool has_changed;
+	bool is_in_refuge;
 
 	lockdep_assert_held(&applying);
-	load_wanted(c, task);
-	if (cpumask_intersects(&c->wanted, &c->present)) {
-		cpumask_copy(&c->target, &c->wanted);
-		load_asked(c, task);
-	} else {
-		choose_refuge(c);
-		cpumask_copy(&c->wanted, &c->target);
-	}
-	has_changed = replace_asked_mask(task, &c->wanted);
+	if (!load_wanted(task))
+		return false;
+	is_in_refuge = !cpumask_intersects(&pass.wanted, &pass.present);
+	if (is_in_refuge)
+		choose_refuge(task);
+	else
+		cpumask_copy(&pass.target, &pass.wanted);
+	tell_linux(task, is_in_refuge);
+	cpumask_xor(&pass.scratch, &task->cpus_mask, &pass.target);
 	/* The admission of a deadline task rests on its mask. */
-	if (task->policy == SCHED_DEADLINE || cpumask_equal(&task->cpus_mask, &c->target))
-		return has_changed;
-	return !set_cpus_allowed_ptr(task, &c->target);
+	return task->policy != SCHED_DEADLINE && cpumask_intersects(&pass.scratch, &pass.present) &&
+	       !set_cpus_allowed_ptr(task, &pass.target);
 }
 
 /*
@@ -418,11 +434,108 @@ static bool set_mask(struct change *c, struct task_struct *task)
  * set for a newer cpuset. Linux changes a cpuset before it changes the masks. So a second reading
  * shows such a change, and sched_setaffinity() relies on that, too.
  */
-static bool apply(struct change *c, struct task_struct *task)
+static void apply(struct task_struct *task)
 {
-	while (set_mask(c, task) && reload_cpuset(c, task))
-		;
-	return true;
+	struct binding *binding;
+	bool has_set = false;
+
+	while (set_mask(task)) {
+		has_set = true;
+		if (!reload_cpuset(task))
+			break;
+	}
+	spin_lock_irq(&table_lock);
+	binding = find(task);
+	if (binding && !binding->is_kept && (has_set || cpumask_empty(left_of(binding))))
+		read_from_linux(task, left_of(binding));
+	spin_unlock_irq(&table_lock);
+	if (pass.is_last)
+		decouple_forget_binding(task);
+}
+
+/* ---- Passes */
+
+static void load_present(void)
+{
+	unsigned int cpu;
+
+	cpumask_andnot(&pass.present, cpu_active_mask, &decouple_absent);
+	/* The administrator has just brought these CPUs online. */
+	for_each_cpu_and(cpu, cpu_active_mask, &decouple_absent)
+		if (READ_ONCE(decouple_cores[cpu].service))
+			__cpumask_set_cpu(cpu, &pass.present);
+	pass.is_last = cpumask_empty(&decouple_absent);
+}
+
+static void begin(void)
+{
+	mutex_lock(&applying);
+	cpumask_andnot(&pass.steady, cpu_active_mask, &decouple_absent);
+	load_present();
+	pass.process = NULL;
+	pass.is_before_hotplug = false;
+}
+
+static void finish(void)
+{
+	drop_cpuset();
+	WRITE_ONCE(settled_at, get_jiffies_64() + LONGEST_FORK);
+	mutex_unlock(&applying);
+}
+
+/* The next thread that this visit has not seen, with a reference; or NULL. */
+static struct task_struct *next_of_visit(void)
+{
+	struct task_struct *task = NULL;
+	struct binding *binding;
+
+	spin_lock_irq(&table_lock);
+	binding = list_first_entry_or_null(&bindings, struct binding, list);
+	if (binding && binding->visit != visits) {
+		binding->visit = visits;
+		list_move_tail(&binding->list, &bindings);
+		task = get_task_struct(binding->task);
+	}
+	spin_unlock_irq(&table_lock);
+	return task;
+}
+
+/* Observes each thread that has a binding, and calls @visit for it. */
+static void visit_all(void (*visit)(struct task_struct *task))
+{
+	struct task_struct *task;
+
+	spin_lock_irq(&table_lock);
+	/* See decouple_last_pass(). */
+	smp_store_release(&visits, visits + 1);
+	spin_unlock_irq(&table_lock);
+	while ((task = next_of_visit())) {
+		load_cpuset(task);
+		observe(task);
+		visit(task);
+		put_task_struct(task);
+		cond_resched();
+	}
+	/* A call of sched_setaffinity() may have begun during the visit. */
+	smp_store_release(&visits, visits + 1);
+}
+
+/* Only a thread that has all CPUs in the top cpuset is safe from hotplug, and needs no binding. */
+static void add_bindings(void)
+{
+	struct task_struct *process, *task;
+
+	rcu_read_lock();
+	for_each_process_thread(process, task) {
+		if (task->flags & (PF_KTHREAD | PF_NO_SETAFFINITY) ||
+		    (cpumask_subset(cpu_present_mask, &task->cpus_mask) &&
+		     !task_css(task, cpuset_cgrp_id)->parent))
+			continue;
+		spin_lock_irq(&table_lock);
+		find_or_add(task);
+		spin_unlock_irq(&table_lock);
+	}
+	rcu_read_unlock();
 }
 
 static bool has_service_core(const struct cpumask *cpus)
@@ -435,60 +548,23 @@ static bool has_service_core(const struct cpumask *cpus)
 	return false;
 }
 
-/*
- * True if only its cpuset can have narrowed the mask of @task, which has asked for none. Linux
- * itself narrows masks under isolcpus=, of io_uring's workers, and of its helpers in the root cpuset.
- * The mask cannot tell: a cpuset that has just grown may not have reached it yet.
- */
-static bool mirrors_cpuset(struct change *c, struct task_struct *task)
+/* Notes the CPUs of a job's thread, and whether the cpuset of @task can do without `leaving`. */
+static void weigh(struct task_struct *task)
 {
-	return KEEPS_ASKED_MASKS && !housekeeping_enabled(HK_TYPE_DOMAIN) &&
-	       !(task->flags & PF_USER_WORKER) && c->cpuset_owner->parent;
+	if (load_wanted(task) && !has_service_core(&pass.wanted))
+		cpumask_or(&pass.claimed, &pass.claimed, &pass.wanted);
+	cpumask_and(&pass.scratch, &pass.cpuset, &pass.present);
+	pass.is_needed |= pass.takers_cpuset && only_cpu_of(&pass.scratch) == pass.leaving &&
+			  !cpumask_subset(pass.takers_cpuset, &pass.cpuset) &&
+			  !decouple_is_halted(task);
 }
 
-/* Completes a new binding. Returns false if the cpuset of @task cannot do without `leaving`. */
-static bool classify(struct change *c, struct task_struct *task)
+static void weigh_all(void)
 {
-	struct binding *binding;
-
-	cpumask_and(&c->target, &c->cpuset, &c->present);
-	spin_lock_irq(&table_lock);
-	binding = find(task);
-	if (binding && binding->is_new) {
-		binding->is_new = false;
-		binding->follows_cpuset = cpumask_subset(&c->target, to_cpumask(binding->cpus)) ||
-					  (!binding->has_asked && mirrors_cpuset(c, task));
-	}
-	spin_unlock_irq(&table_lock);
-	load_wanted(c, task);
-	if (!has_service_core(&c->wanted))
-		cpumask_or(&c->claimed, &c->claimed, &c->wanted);
-	return !c->takers_cpuset || !cpumask_equal(&c->target, cpumask_of(c->leaving)) ||
-	       cpumask_subset(c->takers_cpuset, &c->cpuset) || decouple_is_halted(task);
-}
-
-static void note_masks(struct change *c)
-{
-	struct task_struct *process, *task;
-	struct binding *binding;
-	bool has_asked;
-
-	rcu_read_lock();
-	for_each_process_thread(process, task) {
-		if (task->flags & (PF_KTHREAD | PF_NO_SETAFFINITY) ||
-		    cpumask_subset(cpu_present_mask, &task->cpus_mask))
-			continue;
-		has_asked = read_asked_mask(task, &c->wanted);
-		spin_lock_irq(&table_lock);
-		binding = find(task) ? NULL : add(task, cpus_of(task));
-		if (binding) {
-			binding->is_new = true;
-			binding->has_asked = has_asked;
-			cpumask_copy(asked_of(binding), &c->wanted);
-		}
-		spin_unlock_irq(&table_lock);
-	}
-	rcu_read_unlock();
+	pass.is_needed = false;
+	pass.is_in_doubt = false;
+	cpumask_clear(&pass.claimed);
+	visit_all(weigh);
 }
 
 /**
@@ -502,76 +578,144 @@ static void note_masks(struct change *c)
  */
 int decouple_before_leaving(unsigned int cpu, const struct cpumask *cpus)
 {
-	struct change *c = begin();
-	bool may_leave;
+	int err;
 
+	begin();
 	cpumask_set_cpu(cpu, &decouple_absent);
-	c->leaving = cpu;
-	c->takers_cpuset = cpus;
-	note_masks(c);
-	WRITE_ONCE(is_complete, !decouple_on_siblings && decouple_sees_bindings);
-	cpumask_clear(&c->claimed);
-	may_leave = visit_all(c, classify);
-	cpumask_clear_cpu(cpu, &c->present);
-	if (may_leave)
-		visit_all(c, apply);
-	finish(c);
-	return may_leave ? 0 : -EADDRINUSE;
-}
-
-static bool forget(struct change *c, struct task_struct *task)
-{
-	decouple_forget_binding(task);
-	return true;
+	pass.is_last = false;
+	pass.is_before_hotplug = true;
+	pass.leaving = cpu;
+	pass.takers_cpuset = cpus;
+	add_bindings();
+	weigh_all();
+	if (pass.is_in_doubt) {
+		msleep(LONGEST_UPDATE_MS);
+		drop_cpuset();
+		weigh_all();
+	}
+	WRITE_ONCE(is_complete, !decouple_on_siblings);
+	cpumask_clear_cpu(cpu, &pass.present);
+	err = pass.is_needed ? -EADDRINUSE : 0;
+	if (!err)
+		visit_all(apply);
+	finish();
+	return err;
 }
 
 /* To call after a CPU has come or gone. @for_good: the module ends. */
 void decouple_restore_affinities(bool for_good)
 {
-	struct change *c;
+	unsigned int cpu;
 
-	cpumask_andnot(&decouple_absent, &decouple_absent, cpu_online_mask);
-	c = begin();
-	visit_all(c, apply);
-	if (for_good || cpumask_empty(&decouple_absent)) {
+	begin();
+	/* Linux may have narrowed threads while the CPUs were absent, or have failed to. */
+	if (is_complete)
+		add_bindings();
+	/* The callbacks of hotplug change other bits meanwhile. */
+	for_each_cpu_and(cpu, &decouple_absent, cpu_online_mask)
+		cpumask_clear_cpu(cpu, &decouple_absent);
+	load_present();
+	pass.is_last |= for_good;
+	if (pass.is_last)
 		WRITE_ONCE(is_complete, false);
-		visit_all(c, forget);
+	visit_all(apply);
+	finish();
+}
+
+/* Applies all bindings again, because the reasons for some thread's mask have changed. */
+void decouple_renew_affinities(void)
+{
+	begin();
+	visit_all(apply);
+	finish();
+}
+
+static void renew(struct work_struct *work)
+{
+	decouple_renew_affinities();
+}
+
+static DECLARE_WORK(renewal, renew);
+
+/* To call when no thread can inherit a binding any more. */
+void decouple_end_affinities(void)
+{
+	cancel_work_sync(&renewal);
+	decouple_restore_affinities(true);
+}
+
+/* ---- Events of a thread */
+
+/*
+ * Linux has copied the masks of @parent at the beginning of the fork. A pass may have changed the
+ * parent's since then, and may have forgotten its binding. One more pass then mends the child.
+ */
+void decouple_inherit_binding(struct task_struct *parent, struct task_struct *child)
+{
+	static struct cpumask parents, childs;
+	struct binding *old, *new = NULL;
+	bool may_be_stale = false;
+	unsigned long flags;
+
+	spin_lock_irqsave(&table_lock, flags);
+	old = find(parent);
+	if (mutex_is_locked(&applying) || time_before64(get_jiffies_64(), READ_ONCE(settled_at))) {
+		read_from_linux(parent, &parents);
+		read_from_linux(child, &childs);
+		may_be_stale = !cpumask_equal(&parents, &childs) ||
+			       (old && mutex_is_locked(&applying));
 	}
-	finish(c);
+	if (old || (may_be_stale && !(parent->flags & (PF_KTHREAD | PF_NO_SETAFFINITY))))
+		new = find_or_add(child);
+	if (new && (!old || find_filled(parent))) {
+		new->is_kept = read_asked(parent, asked_of(new));
+		new->only_cpu = old ? old->only_cpu : only_cpu_of(asked_of(new));
+		read_from_linux(child, left_of(new));
+	}
+	/* A visit that has yet to see the parent sees the child, too. */
+	if (new && old) {
+		new->visit = old->visit;
+		list_move(&new->list, &old->list);
+	}
+	spin_unlock_irqrestore(&table_lock, flags);
+	if (new && may_be_stale)
+		queue_work(system_long_wq, &renewal);
 }
 
 /**
  * decouple_bind() - complete sched_setaffinity() while CPUs are absent
  * @task: the thread; Linux has checked the caller's rights
- * @cpus: the mask of the call; this function changes it
+ * @cpus: the mask of the call
  * @refused: Linux has found no online CPU in the mask
  *
  * Return: 0, -ENOMEM, or -EINVAL: the cpuset of @task has no absent CPU of the mask, either.
  */
-int decouple_bind(struct task_struct *task, struct cpumask *cpus, bool refused)
+int decouple_bind(struct task_struct *task, const struct cpumask *cpus, bool refused)
 {
-	struct change *c = begin();
+	struct binding *binding;
 	int err = 0;
 
-	load_cpuset(c, task);
-	cpumask_and(&c->target, &c->cpuset, &c->present);
-	/* A program restores the mask that it has read, which lacked the absent CPUs. */
-	if (cpumask_weight(&c->target) > 1 && cpumask_subset(&c->target, cpus) && has_read_less(task))
-		cpumask_or(cpus, cpus, &decouple_absent);
+	begin();
+	load_cpuset(task);
 	if (refused) {
-		decouple_allowed_cores(task, &c->target);
-		cpumask_or(&c->wanted, &decouple_absent, cpu_online_mask);
-		cpumask_and(&c->target, &c->target, &c->wanted);
-		err = cpumask_intersects(cpus, &c->target) ? add_asked_mask(task) : -EINVAL;
+		decouple_allowed_cores(task, &pass.target);
+		cpumask_or(&pass.scratch, &decouple_absent, cpu_online_mask);
+		cpumask_and(&pass.target, &pass.target, &pass.scratch);
+		err = cpumask_intersects(cpus, &pass.target) ? 0 : -EINVAL;
 	}
 	if (!err) {
 		spin_lock_irq(&table_lock);
-		add(task, cpus);
+		binding = find_or_add(task);
+		if (binding) {
+			cpumask_copy(asked_of(binding), cpus);
+			binding->is_kept = read_from_linux(task, left_of(binding)) ||
+					   (KEEPS_ASKED_MASKS && !(task->flags & PF_USER_WORKER));
+		} else {
+			err = task->flags & PF_EXITING ? 0 : -ENOMEM;
+		}
 		spin_unlock_irq(&table_lock);
-		apply(c, task);
-		if (cpumask_empty(&decouple_absent))
-			forget(c, task);
+		apply(task);
 	}
-	finish(c);
+	finish();
 	return err;
 }

@@ -9,6 +9,7 @@
 #include <linux/sched/task.h>
 #include <linux/seq_file.h>
 #include <linux/slab.h>
+#include "compat/hook.h"
 #include "core/core.h"
 #include "placement.h"
 
@@ -63,6 +64,9 @@ static bool read_file(struct reader *r, struct cgroup_subsys_state *css, const c
 
 static bool read_list(struct reader *r, struct cgroup_subsys_state *css, const char *name)
 {
+	/* `mount -t cpuset` leaves the controller's name out. */
+	if (css->cgroup->root->flags & CGRP_ROOT_NOPREFIX)
+		name += strlen("cpuset.");
 	return read_file(r, css, name) && !cpulist_parse(r->text, &r->listed) &&
 	       !cpumask_empty(&r->listed);
 }
@@ -114,6 +118,32 @@ void decouple_read_partitions(struct cpumask *cpus)
 		cpumask_andnot(cpus, cpu_active_mask, &r->listed);
 	kfree(r);
 	css_put(top);
+}
+
+/* True if a cpuset of version 1 has @cpu. Linux takes an offline CPU out of those for good. */
+bool decouple_version_1_lists(unsigned int cpu)
+{
+	struct cgroup_subsys_state *top = task_get_css(&init_task, cpuset_cgrp_id), *css = top;
+	struct cgroup_root *root = top->cgroup->root;
+	bool is_listed = false;
+	struct reader *r;
+
+	if (root->hierarchy_id && !(root->flags & CGRP_ROOT_CPUSET_V2_MODE)) {
+		r = new_reader();
+		rcu_read_lock();
+		while (!is_listed && (css = css_next_descendant_pre(css, top))) {
+			if (!css_tryget_online(css))
+				continue;
+			rcu_read_unlock();
+			is_listed = read_list(r, css, "cpuset.cpus") && cpumask_test_cpu(cpu, &r->listed);
+			rcu_read_lock();
+			css_put(css);
+		}
+		rcu_read_unlock();
+		kfree(r);
+	}
+	css_put(top);
+	return is_listed;
 }
 
 /* The cores that @task may have: those of its cpuset, and those that root has set aside. */
@@ -194,10 +224,13 @@ static int check_quota(struct task_struct *task)
  * decouple_check_limits() - find a limit of a thread that cannot hold on a compute core
  * @task: the thread
  *
- * Return: 0, -ENOMEM, -EDQUOT (cpu.max), or -ETIME (RLIMIT_RTTIME or SCHED_DEADLINE).
+ * Return: 0, -ENOMEM, -EDQUOT (cpu.max), -ETIME (RLIMIT_RTTIME or SCHED_DEADLINE), or -ENOLINK:
+ * the module has lost a hook by which it enforces limits, or keeps programs right.
  */
 int decouple_check_limits(struct task_struct *task)
 {
+	if (!decouple_has_needed_hooks())
+		return -ENOLINK;
 	if (task->policy == SCHED_DEADLINE ||
 	    (task->rt_priority && task_rlimit(task, RLIMIT_RTTIME) != RLIM_INFINITY))
 		return -ETIME;

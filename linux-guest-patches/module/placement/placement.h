@@ -14,13 +14,13 @@ void decouple_affinity_of(struct task_struct *task, struct cpumask *cpus);
 unsigned int decouple_last_pass(void);
 bool decouple_has_left_alone(struct task_struct *task, unsigned int since);
 bool decouple_is_bound_to(struct task_struct *task, unsigned int cpu);
-void decouple_note_reading(struct task_struct *task);
-int decouple_bind(struct task_struct *task, struct cpumask *cpus, bool refused);
+int decouple_bind(struct task_struct *task, const struct cpumask *cpus, bool refused);
 void decouple_inherit_binding(struct task_struct *parent, struct task_struct *child);
 void decouple_forget_binding(struct task_struct *task);
 int decouple_before_leaving(unsigned int cpu, const struct cpumask *cpus);
 void decouple_restore_affinities(bool for_good);
-extern bool decouple_sees_bindings;
+void decouple_renew_affinities(void);
+void decouple_end_affinities(void);
 
 /* cpuinfo.c */
 int decouple_cpuinfo_init(void);
@@ -57,9 +57,15 @@ void decouple_restore_irqs(bool for_good);
 void decouple_read_cpuset(struct cgroup_subsys_state *own, struct cpumask *cpus);
 void decouple_cpuset_of(struct task_struct *task, struct cpumask *cpus);
 void decouple_read_partitions(struct cpumask *cpus);
+bool decouple_version_1_lists(unsigned int cpu);
 int decouple_check_limits(struct task_struct *task);
 
+/* losses.c */
+const char *decouple_loss_without(unsigned int cpu);
+bool decouple_is_keeper(unsigned int cpu);
+
 /* resctrl.c */
+bool decouple_has_settings_of_l2(void);
 void decouple_save_groups(unsigned int cpu);
 void decouple_restore_groups(bool for_good);
 
@@ -68,9 +74,11 @@ int decouple_pool_init(void);
 void decouple_log_pool(void);
 void decouple_pool_exit(void);
 void decouple_obey_smt(void);
+bool decouple_is_borrowed(unsigned int cpu);
 int decouple_take_siblings(void);
 int decouple_take_cpu(unsigned int cpu, struct task_struct *task);
 void decouple_give_back_soon(void);
+void decouple_give_back_at_once(void);
 unsigned int decouple_close_pool(bool for_good);
 void decouple_give_all_back(void);
 void decouple_open_pool(void);

@@ -25,7 +25,7 @@
 
 static char *cores;
 module_param(cores, charp, 0444);
-MODULE_PARM_DESC(cores, "the pool, such as 1-3,5 (default: all cores but the first and its siblings)");
+MODULE_PARM_DESC(cores, "the pool, such as 1-3,5 (default: all cores but the first one of each socket)");
 
 #define USUAL_KEEP_MS	2000
 
@@ -48,6 +48,8 @@ static bool closed;
 static struct task_struct *returner;
 /* The CPU that the pool is taking offline, or 0. */
 static unsigned int leaving;
+/* The same, or the CPU that the pool is giving back. */
+static unsigned int moving;
 static int hotplug;
 
 static struct decouple_seat *seat_of(unsigned int cpu)
@@ -61,6 +63,13 @@ static void restore_masks(bool for_good)
 	decouple_restore_affinities(for_good);
 	decouple_restore_irqs(for_good);
 	decouple_restore_groups(for_good);
+}
+
+/* True for an offline CPU that Linux gets back after a job. */
+bool decouple_is_borrowed(unsigned int cpu)
+{
+	/* See take_offline() and give(). */
+	return cpu == smp_load_acquire(&moving) || cpumask_test_cpu(cpu, &borrowed);
 }
 
 /* Lets programs ask for the core, or not. */
@@ -117,6 +126,12 @@ static void postpone_siblings(unsigned int started)
 	cpumask_set_cpu(started, &borrowed);
 }
 
+/* A thread ends the rest of its core before it takes the pool's lock to start that core. */
+static bool is_in_use(unsigned int cpu)
+{
+	return READ_ONCE(decouple_cores[cpu].taken) && !READ_ONCE(decouple_cores[cpu].rests);
+}
+
 /* A CPU is about to come online. Linux starts it by INIT, which ends the microkernel there. */
 static int coming(unsigned int cpu)
 {
@@ -130,7 +145,7 @@ static int coming(unsigned int cpu)
 		postpone_siblings(cpu);
 	/* A borrowed core stays a compute core, and stays reserved. */
 	if (keeps_role)
-		err = READ_ONCE(decouple_cores[cpu].taken) ? -EBUSY : 0;
+		err = is_in_use(cpu) ? -EBUSY : 0;
 	else
 		err = decouple_give_core(cpu);
 	if (err)
@@ -209,12 +224,14 @@ static int take_offline(unsigned int cpu)
 	 */
 	rcu_expedite_gp();
 	WRITE_ONCE(leaving, cpu);
+	WRITE_ONCE(moving, cpu);
 	/* This also waits for an administrator who changes the CPU's state. 1: it was offline. */
 	result = remove_cpu(cpu);
 	rcu_unexpedite_gp();
 	if (!result)
 		cpumask_set_cpu(cpu, &borrowed);
 	smp_store_release(&leaving, 0);	/* after borrowed, for postpone_siblings() */
+	smp_store_release(&moving, 0);	/* the same for decouple_is_borrowed() */
 	if (result < 0)
 		pr_err_ratelimited("decouple: Linux does not leave core %u (error %d)\n",
 				   cpu, result);
@@ -230,6 +247,12 @@ static int borrow(unsigned int cpu, const struct cpumask *cpuset)
 	lockdep_assert_held(&pool_lock);
 	if (!cpu_online(cpu))
 		return take_offline(cpu);
+	/* The siblings leave at the administrator's command, and no job decides that. */
+	if (!decouple_on_siblings) {
+		WRITE_ONCE(seat_of(cpu)->kept_for, decouple_loss_without(cpu));
+		if (seat_of(cpu)->kept_for)
+			return -EADDRNOTAVAIL;
+	}
 	decouple_note_speed(cpu);
 	decouple_save_groups(cpu);
 	err = decouple_before_leaving(cpu, cpuset) ?: decouple_save_irqs(cpu) ?: take_offline(cpu);
@@ -243,10 +266,12 @@ static int give(unsigned int cpu)
 
 	lockdep_assert_held(&pool_lock);
 	returner = current;
+	WRITE_ONCE(moving, cpu);
 	rcu_expedite_gp();
 	result = add_cpu(cpu);
 	rcu_unexpedite_gp();
 	returner = NULL;
+	WRITE_ONCE(moving, 0);
 	/* EPERM: SMT has been switched off meanwhile, so the CPU is to stay offline. */
 	if (result == -EPERM && !decouple_on_siblings) {
 		cpumask_clear_cpu(cpu, &borrowed);
@@ -289,7 +314,7 @@ static int start(unsigned int cpu, const struct cpumask *cpuset)
 	for_each_cpu_and(sibling, &pool, cpuset ?: &pool)
 		if (!err && decouple_are_siblings(sibling, cpu) && cpu_online(sibling)) {
 			err = borrow(sibling, cpuset);
-			if (err == -EADDRINUSE)
+			if (err == -EADDRINUSE || seat_of(sibling)->kept_for)
 				err = 0;
 		}
 	if (err)
@@ -421,6 +446,12 @@ void decouple_give_back_soon(void)
 				 msecs_to_jiffies(READ_ONCE(keep_ms)));
 }
 
+/* Called when a core begins to rest. */
+void decouple_give_back_at_once(void)
+{
+	mod_delayed_work(system_long_wq, &give_back_work, 0);
+}
+
 /**
  * decouple_close_pool() - stop all compute cores, and start none until decouple_open_pool()
  * @for_good: admit no more threads even if some still have a core
@@ -474,7 +505,6 @@ void decouple_open_pool(void)
 
 static int choose_pool(void)
 {
-	struct decouple_core *core;
 	unsigned int cpu;
 
 	if (decouple_on_siblings) {
@@ -484,10 +514,7 @@ static int choose_pool(void)
 		return decouple_choose_siblings(&pool, cores);
 	}
 	if (!cores) {
-		/* A CPU that is offline now is so for a reason, such as "nosmt". */
-		for_each_decouple_core(core)
-			if (cpu_online(core->number) && !decouple_are_siblings(core->number, 0))
-				cpumask_set_cpu(core->number, &pool);
+		cpumask_and(&pool, &pool, cpu_online_mask);
 		if (!cpumask_empty(&pool))
 			return 0;
 		pr_err("decouple: not started: one core is online, and Linux needs it\n");
@@ -512,6 +539,11 @@ int decouple_pool_init(void)
 	int err;
 
 	decouple_note_smt_switch();
+	/* A CPU that is offline now is so for a reason, such as "nosmt". */
+	for_each_decouple_core(core)
+		if (!decouple_on_siblings && !cores && cpu_online(core->number) &&
+		    !decouple_is_keeper(core->number))
+			cpumask_set_cpu(core->number, &pool);
 	cpus_read_lock();
 	err = choose_pool();
 	cpus_read_unlock();

@@ -27,6 +27,7 @@ struct errand {
 	void (*run)(struct errand *errand);
 	unsigned int cpu;
 	bool for_good;
+	bool has_l2_settings;
 	struct file *top;	/* the mount point; NULL if resctrl is not mounted */
 };
 
@@ -192,6 +193,55 @@ static void restore_all(struct errand *errand)
 			kfree(group);
 		}
 	}
+}
+
+/* True if a line such as "L2:0=ffff;1=00ff" of the group's file `schemata` lacks a part of a cache. */
+static bool limits_l2(struct file *top, const char *folder)
+{
+	u32 whole, ebx, ecx, edx;
+	struct file *file = open_in(top, folder, "schemata", O_RDONLY);
+	static char text[16 * MK_MAX_CORES];
+	char *rest = text, *line;
+	loff_t at = 0;
+
+	if (IS_ERR(file))
+		return false;
+	text[max_t(ssize_t, kernel_read(file, text, sizeof(text) - 1, &at), 0)] = 0;
+	fput(file);
+	/* This leaf has the highest bit of the L2 cache's bitmask. */
+	cpuid_count(0x10, 2, &whole, &ebx, &ecx, &edx);
+	whole = GENMASK(whole & 0x1f, 0);
+	while ((line = strsep(&rest, "\n")))
+		if (strstarts(skip_spaces(line), "L2"))
+			while ((line = strchr(line, '=')))
+				if (simple_strtoul(++line, NULL, 16) != whole)
+					return true;
+	return false;
+}
+
+static void search_l2_settings(struct errand *errand)
+{
+	struct group *group, *next;
+	LIST_HEAD(groups);
+
+	if (!errand->top)
+		return;
+	errand->has_l2_settings = limits_l2(errand->top, "");
+	list_folders(errand->top, "", "", &groups);
+	list_for_each_entry_safe(group, next, &groups, list) {
+		errand->has_l2_settings |= limits_l2(errand->top, group->name);
+		kfree(group);
+	}
+}
+
+/* True if any group has a share of an L2 cache. resctrl forgets that share with the cache's core. */
+bool decouple_has_settings_of_l2(void)
+{
+	struct errand errand = { .run = search_l2_settings };
+
+	if (boot_cpu_has(X86_FEATURE_CAT_L2))
+		send_worker(&errand);
+	return errand.has_l2_settings;
 }
 
 /* To call before @cpu goes offline. */

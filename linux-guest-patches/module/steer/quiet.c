@@ -240,8 +240,7 @@ static ssize_t show_tally(struct tally *tally, char *buf, ssize_t at)
 
 	if (uid_eq(tally->uid, GLOBAL_ROOT_UID) || uid_eq(tally->uid, current_fsuid()) ||
 	    uid_eq(current_fsuid(), GLOBAL_ROOT_UID))
-		return sysfs_emit_at(buf, at, "%llu task %*pE\n", ns, (int)strlen(tally->name),
-				     tally->name);
+		return sysfs_emit_at(buf, at, "%llu task %s\n", ns, decouple_escaped(tally->name));
 	return sysfs_emit_at(buf, at, "%llu user %u\n", ns,
 			     from_kuid_munged(current_user_ns(), tally->uid));
 }

@@ -157,6 +157,7 @@ void decouple_note_seated(struct decouple_seat *seat)
 		return;
 	list_del_init(&member->waiting);
 	member->is_displaced = false;
+	member->awake_from_ns = 0;
 	if (member->lent_core != seat->core->number)
 		member->lent_core = -1;
 	if (member->home < 0)

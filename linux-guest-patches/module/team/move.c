@@ -12,6 +12,8 @@
 
 /* A process may have thousands of threads, so one retry looks at only so many. */
 #define RETRIED_AT_ONCE	16
+/* A sleeper that has lent its core counts as awake when it has run for so long. */
+#define AWAKE_NS	(50 * NSEC_PER_MSEC)
 
 static bool is_of(struct team *team, struct decouple_seat *seat)
 {
@@ -153,7 +155,8 @@ static struct team_member *waiter(struct team *team, struct task_struct *task)
 {
 	struct team_member *member = decouple_member_of(task);
 
-	if (decouple_is_halted(task))
+	if (decouple_is_halted(task) ||
+	    (member && READ_ONCE(task->se.sum_exec_runtime) < member->awake_from_ns))
 		return NULL;
 	/* A thread that has executed another program waits no longer. */
 	if (member && member->team->mm != READ_ONCE(task->mm))
@@ -408,6 +411,8 @@ void decouple_displace(struct task_struct *task, struct decouple_seat *seat, boo
 			unseat(team, member);
 			member->lent_core = lends ? seat->core->number : -1;
 			member->is_displaced = true;
+			if (lends && !decouple_is_halted(task))
+				member->awake_from_ns = task->se.sum_exec_runtime + AWAKE_NS;
 		}
 		decouple_send_back(seat);
 	}

@@ -42,6 +42,7 @@ struct team_member {
 	int home;			/* its first core, or -1 */
 	int lent_core;			/* which it takes back when it resumes, or -1 */
 	s64 lent_claim;			/* by which it first had that core */
+	u64 awake_from_ns;		/* the run time before which a sleeper wants no core again */
 	bool is_early;			/* it began before the team had cores */
 	bool is_displaced;		/* it waits for a free core, and takes no member's */
 };

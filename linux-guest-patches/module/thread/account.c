@@ -17,8 +17,6 @@ static void charge_cgroup(struct task_struct *task, u64 ns)
 {
 	struct cgroup *group;
 
-	if (!has_hidden(__cgroup_account_cputime) || !has_hidden(__cgroup_account_cputime_field))
-		return;
 	rcu_read_lock();
 	group = task_dfl_cgroup(task);
 	if (cgroup_parent(group)) {
@@ -47,8 +45,11 @@ void decouple_account_init(void)
 	root = container_of(task_css(&init_task, cpuacct_cgrp_id), struct accounted, css);
 	knows_cpuacct = root->times == &kernel_cpustat;
 	rcu_read_unlock();
-	if (!knows_cpuacct)
-		decouple_warn("cpuacct has an unknown layout, and misses decoupled time\n");
+	if (!knows_cpuacct && !cgroup_subsys_on_dfl(cpuacct_cgrp_subsys))
+		decouple_note_loss(decouple_private_row("__cgroup_account_cputime"),
+				   " for cpuacct, whose layout is unknown");
+	else if (!knows_cpuacct)
+		decouple_warn("do not mount cpuacct: it has an unknown layout\n");
 }
 
 static void charge_cpuacct(struct task_struct *task, u64 ns)
@@ -131,7 +132,7 @@ static void convert_in_cgroup(u64 ns)
 
 	rcu_read_lock();
 	group = task_dfl_cgroup(current);
-	if (has_hidden(__cgroup_account_cputime_field) && cgroup_parent(group)) {
+	if (cgroup_parent(group)) {
 		ns = min(ns, this_cpu_ptr(group->rstat_base_cpu)->bstat.cputime.stime);
 		call_hidden(__cgroup_account_cputime_field)(group, CPUTIME_SYSTEM, -ns);
 		call_hidden(__cgroup_account_cputime_field)(group, CPUTIME_USER, ns);
@@ -204,8 +205,6 @@ bool decouple_has_cpu_timer(struct task_struct *task)
 /* True if a CPU timer is due. Linux sends its signal on the thread's way to user mode. */
 bool decouple_cpu_timer_due(void)
 {
-	if (!has_hidden(run_posix_cpu_timers))
-		return false;
 	local_irq_disable();
 	call_hidden(run_posix_cpu_timers)();
 	local_irq_enable();

@@ -27,7 +27,7 @@
 #endif
 
 /* The ways of a call. A call that the table lacks is PLAIN: Linux's own handler executes it. */
-enum way { PLAIN, NATIVE, USERFAULT, OPEN, PROTECT, FUTEX, POLL, TIME };
+enum way { PLAIN, NATIVE, PRIORITY, USERFAULT, OPEN, PROTECT, FUTEX, POLL, TIME };
 
 static const u8 ways[DECOUPLE_SYSCALLS] = {
 	/* These replace or copy the whole context. */
@@ -51,6 +51,10 @@ static const u8 ways[DECOUPLE_SYSCALLS] = {
 	/* These must see the thread's own memory policy (node.c). */
 	[__NR_get_mempolicy]	= NATIVE,
 	[__NR_set_mempolicy]	= NATIVE,
+	/* After these a thread may have to leave its core (priority.c). */
+	[__NR_sched_setparam]	= PRIORITY,
+	[__NR_sched_setscheduler] = PRIORITY,
+	[__NR_sched_setattr]	= PRIORITY,
 	/* For pages that can only be executed, these change PKRU. */
 	[__NR_mmap]		= PROTECT,
 	[__NR_mprotect]		= PROTECT,
@@ -144,6 +148,9 @@ static bool prepare(struct decouple_thread *t, struct pt_regs *regs, enum way wa
 {
 	switch (way) {
 	case NATIVE:
+		return false;
+	case PRIORITY:
+		t->sets_priority = true;
 		return false;
 	case PROTECT:
 		return regs->dx != PROT_EXEC;

@@ -193,8 +193,8 @@ void decouple_lost_page(struct decouple_thread *t)
 	int err = -EOPNOTSUPP;
 
 	pr_err("decouple: %s[%d] has met lost memory on core %u: address %#llx, status %#llx\n",
-	       current->comm, task_pid_nr(current), t->seat->core->number, t->trap.address,
-	       t->trap.error);
+	       decouple_name_of(current), task_pid_nr(current), t->seat->core->number,
+	       t->trap.address, t->trap.error);
 	if (IS_ENABLED(CONFIG_MEMORY_FAILURE))
 		err = memory_failure(PHYS_PFN(t->trap.address & __PHYSICAL_MASK), flags);
 	/* -EHWPOISON: Linux knew of the loss already, and has sent the signal. */

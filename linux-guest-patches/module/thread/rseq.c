@@ -72,7 +72,7 @@ void decouple_rseq_to_core(struct decouple_thread *t)
 	decouple_rseq_reveal(t);
 	/* The thread may allow itself the key again on its core, and then read the area. */
 	write_pkru(pkru & ~DECOUPLE_KEY_0);
-	write_numbers(t->seat->core->number, t->concurrency_id);
+	write_numbers(t->seat->core->number, t->seat->concurrency_id);
 	write_pkru(pkru);
 	decouple_rseq_obey_keys(t);
 }

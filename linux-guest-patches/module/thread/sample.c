@@ -63,8 +63,7 @@ u64 decouple_sample_period(struct task_struct *task)
 {
 	u64 shortest = 0;
 
-	if (has_hidden(perf_event_overflow))
-		visit_events(task, shorten_period, &shortest);
+	visit_events(task, shorten_period, &shortest);
 	return shortest;
 }
 

@@ -173,8 +173,8 @@ void decouple_xstate_to_linux(struct decouple_thread *t)
 	if (test_thread_flag(TIF_NEED_FPU_LOAD))
 		call_hidden(switch_fpu_return)();
 	spin_lock(&decouple_lock);
-	/* A seat that the thread has lost has left the state in t->xstate. */
-	area = own_seat(t) ? decouple_fetch_xstate(t->seat) : t->xstate;
+	/* A core that the thread has lost, or that rests, has left the state in t->xstate. */
+	area = own_seat(t) && t->seat->xstate ? decouple_fetch_xstate(t->seat) : t->xstate;
 	asm volatile("xrstor64 (%0)" : : "r" (area), "a" ((u32)mask), "d" ((u32)(mask >> 32))
 		     : "memory");
 	selectors = area + MK_LATE_SELECTORS;
@@ -204,7 +204,7 @@ static bool is_unfit(struct task_struct *task)
  * decouple_enter() - to call before current runs on its core
  * @t: the context of current
  *
- * Return: false if current has lost the core or was asked to leave it.
+ * Return: false if current has lost the core or was asked to leave it, or if the core rests.
  */
 bool decouple_enter(struct decouple_thread *t)
 {
@@ -217,6 +217,8 @@ bool decouple_enter(struct decouple_thread *t)
 		decouple_take_away(current);
 		seat = NULL;
 	}
+	if (seat && seat->core->rests)
+		seat = NULL;
 	if (seat) {
 		first = !seat->entered;
 		seat->entered = true;
@@ -266,6 +268,10 @@ static void end(struct decouple_thread *t)
 	if (t->has_run)
 		decouple_rseq_restart();
 	disarm(t);
+	/* While their CPU is still absent, the thread and its peers need one CPU in its place. */
+	if (t->task == current && !(current->flags & PF_EXITING) && !decouple_on_siblings &&
+	    decouple_has_priority_peer(current))
+		decouple_renew_affinities();
 	free_summoned(t);
 }
 
@@ -328,10 +334,35 @@ static bool is_between_instructions(struct decouple_thread *t)
 	return (long)regs->orig_ax < 0 || (asked_itself && (long)regs->ax >= 0);
 }
 
+static bool has_seat(struct decouple_thread *t)
+{
+	bool has;
+
+	spin_lock(&decouple_lock);
+	has = own_seat(t);
+	spin_unlock(&decouple_lock);
+	return has;
+}
+
+/* Why current, which has entered its seat, cannot run on that core; or NULL. */
+static const char *obstacle_to(struct decouple_thread *t)
+{
+	bool has_id;
+
+	if (is_unfit(current) || task_pt_regs(current)->cs != __USER_CS ||
+	    !decouple_copy_ldt(t->mm, t->seat->link))
+		return "it uses " UNFIT;
+	spin_lock(&decouple_lock);
+	has_id = decouple_take_id(t->seat);
+	spin_unlock(&decouple_lock);
+	return has_id ? NULL : "its process has so many threads that Linux needs all concurrency ids";
+}
+
 /* The task_work that moves current to its core, on its way to user mode. */
 static void go_over(struct callback_head *work)
 {
 	struct decouple_thread *t = container_of(work, struct decouple_thread, work);
+	const char *obstacle;
 
 	t->queued = false;
 	disarm(t);
@@ -342,14 +373,18 @@ static void go_over(struct callback_head *work)
 		arm(t);
 		return;
 	}
-	if (current->flags & PF_EXITING || current->mm != t->mm || !decouple_enter(t)) {
+	if (t->sets_priority)
+		decouple_review_priorities(NULL);
+	t->sets_priority = false;
+	if (current->flags & PF_EXITING || current->mm != t->mm || !decouple_end_rest(t) ||
+	    !decouple_enter(t)) {
 		end(t);
 		return;
 	}
-	if (is_unfit(current) || task_pt_regs(current)->cs != __USER_CS ||
-	    !decouple_copy_ldt(t->mm, t->seat->link)) {
-		pr_info_ratelimited("decouple: %s[%d] leaves its core: it uses " UNFIT "\n",
-				    current->comm, task_pid_nr(current));
+	obstacle = obstacle_to(t);
+	if (obstacle) {
+		pr_info_ratelimited("decouple: %s[%d] leaves its core: %s\n",
+				    decouple_name_of(current), task_pid_nr(current), obstacle);
 		end(t);
 		return;
 	}
@@ -374,6 +409,9 @@ static void go_over(struct callback_head *work)
 	decouple_restore_policy(t);
 	decouple_charge(t);
 	WRITE_ONCE(t->is_inside, false);
+	/* The core has begun to rest during a trap. The next run of this work ends that rest. */
+	if (!t->armed && has_seat(t))
+		decouple_go_natively(t, 0);
 	/* An armed thread runs natively now, and comes back. Otherwise it has left its core. */
 	if (!t->armed) {
 		decouple_xstate_to_linux(t);
@@ -553,23 +591,6 @@ void decouple_discard(struct decouple_thread *t)
 	kfree(t);
 }
 
-/*
- * Linux gives the concurrency id of a thread that sleeps to the next one, and counts from 0. So
- * decoupled threads count down from the highest id. decouple_lock is held.
- */
-static unsigned int free_concurrency_id(struct mm_struct *mm)
-{
-	DECLARE_BITMAP(taken, MK_MAX_CORES) = { };
-	unsigned int highest = nr_cpu_ids - 1;
-	struct decouple_thread *t;
-
-	lockdep_assert_held(&decouple_lock);
-	list_for_each_entry(t, &threads, list)
-		if (t->mm == mm && own_seat(t))
-			__set_bit(highest - t->concurrency_id, taken);
-	return highest - find_first_zero_bit(taken, MK_MAX_CORES);
-}
-
 /**
  * decouple_summon() - have a thread move to the core that it was given
  * @t: the thread's context. This function takes it over, also on an error.
@@ -613,7 +634,6 @@ int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 cla
 	/* Once @t is in the list, an exit can find it. The work must be queued only here. */
 	t->queued = true;
 	spin_lock(&decouple_lock);
-	t->concurrency_id = free_concurrency_id(t->mm);
 	list_add(&t->list, &threads);
 	spin_unlock(&decouple_lock);
 	err = call_hidden(task_work_add)(task, &t->work, TWA_RESUME);

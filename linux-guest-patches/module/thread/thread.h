@@ -51,6 +51,7 @@ struct decouple_thread {
 	bool asked_itself;		/* work was queued by the thread's own system call */
 	bool knocked;			/* work was queued at a return to user mode */
 	bool has_run;			/* the thread has been on its core */
+	bool sets_priority;		/* the call that Linux executes natively may change one */
 	bool admitted_sigurg;		/* when the thread last went to Linux's own code */
 	struct list_head list;
 	struct task_struct *task;
@@ -76,8 +77,7 @@ struct decouple_thread {
 	struct vm_area_struct *vma;	/* of the last page fault, while it is locked; or NULL */
 	u64 uncharged;			/* ticks on the core that Linux does not know yet */
 	bool restart;			/* restart the thread's rseq critical section */
-	unsigned int concurrency_id;	/* the mm_cid of its rseq area */
-	struct rseq __user *hidden_rseq;	/* that area while Linux must not see it */
+	struct rseq __user *hidden_rseq;	/* its rseq area while Linux must not see it */
 	u64 polled;			/* ticks on the core during which the context polled */
 	u64 polled_ns;			/* such time that no tick has charged yet */
 	u64 system_ns;			/* the thread's system time at the last charge */
@@ -108,6 +108,16 @@ void decouple_xstate_to_linux(struct decouple_thread *t);
 void decouple_restart_sequences(bool (*is_wanted)(struct mm_struct *mm));
 void decouple_evict_contexts(bool by_force);
 void decouple_thread_exits(struct task_struct *task);
+
+/* ids.c */
+bool decouple_take_id(struct decouple_seat *seat);
+void decouple_return_id(struct decouple_seat *seat);
+void decouple_review_ids(void);
+
+/* rest.c */
+void decouple_clear_core(struct decouple_seat *seat);
+void decouple_review_sleepers(void);
+bool decouple_end_rest(struct decouple_thread *t);
 
 /* ldt.c */
 bool decouple_copy_ldt(struct mm_struct *mm, struct mk_link *link);

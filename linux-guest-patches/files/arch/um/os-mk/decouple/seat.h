@@ -240,6 +240,22 @@ static inline long decouple_own_ioctl(struct decouple_file *file, unsigned int c
 	return -ENOTTY;
 }
 
+/* The only CPU that @task may use, or -1. A machine with one service core binds no thread. */
+static inline int decouple_only_cpu(struct task_struct *task)
+{
+	const struct cpumask *cpus;
+	unsigned long flags;
+	int cpu;
+
+	raw_spin_lock_irqsave(&task->pi_lock, flags);
+	cpus = task->user_cpus_ptr;
+	if (num_online_cpus() > 1 && task->nr_cpus_allowed == 1)
+		cpus = &task->cpus_mask;
+	cpu = cpus && cpumask_weight(cpus) == 1 ? cpumask_first(cpus) : -1;
+	raw_spin_unlock_irqrestore(&task->pi_lock, flags);
+	return cpu;
+}
+
 /* Only the module lends the core of a stopped thread. */
 static inline bool decouple_is_halted(struct task_struct *task)
 {
