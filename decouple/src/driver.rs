@@ -69,6 +69,7 @@ impl Device {
         let file = OpenOptions::new().read(true).write(true).open(abi::DEVICE).map_err(|error| {
             match error.raw_os_error() {
                 Some(libc::ENOENT | libc::ENXIO | libc::ENODEV) => Error::NotTacet,
+                Some(libc::EACCES) => Error::NotAdmitted,
                 _ => Error::Device(error),
             }
         })?;

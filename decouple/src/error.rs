@@ -13,7 +13,7 @@ fn is_smt_off() -> bool {
 
 /// A program in a cell sees only the cell's compute cores.
 fn no_compute_cores(service: usize) -> String {
-    let cgroup = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let cgroup = crate::name::read_around_names("/proc/self/cgroup").unwrap_or_default();
     match cgroup.lines().find_map(|line| line.strip_prefix("0::/tacet-cells/")?.strip_suffix(".cell")) {
         Some(cell) => format!("cell {cell} has no compute cores: root gives it some by `cell resize {cell} --cores N`"),
         None if Mode::running() == Mode::Siblings && is_smt_off() => {
@@ -30,7 +30,7 @@ fn no_compute_cores(service: usize) -> String {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Process {
     pub pid: i32,
-    /// Empty if it could not be read.
+    /// As [`crate::name::escape`] writes it. Empty if it could not be read.
     pub comm: String,
 }
 
@@ -56,6 +56,8 @@ pub enum Busy {
     LastOfCpuset,
     /// Linux's CPU hotplug has refused.
     KeptByLinux,
+    /// Linux would lose something for good with the core. The driver's words say what.
+    KeptFor(String),
 }
 
 impl fmt::Display for Busy {
@@ -68,6 +70,7 @@ impl fmt::Display for Busy {
             Busy::OutsideCpuset => write!(f, "is outside of this job's cpuset"),
             Busy::LastOfCpuset => write!(f, "is the last CPU of another job's cpuset"),
             Busy::KeptByLinux => write!(f, "cannot leave Linux (a deadline task or a channel of Hyper-V needs it)"),
+            Busy::KeptFor(reason) => write!(f, "stays with Linux: {reason}"),
         }
     }
 }
@@ -85,6 +88,8 @@ fn of_ranks(ranks: &Option<u32>) -> String {
 pub enum Error {
     #[error("{}", Mode::running().no_device())]
     NotTacet,
+    #[error("{}", crate::access::refusal())]
+    NotAdmitted,
     #[error("cannot open {device}: {0}", device = abi::DEVICE)]
     Device(io::Error),
     #[error("cannot read {}: {reason}", path.display())]
@@ -143,6 +148,13 @@ pub enum Error {
     #[error("RLIMIT_RTTIME and SCHED_DEADLINE cannot hold on a compute core: start the program with `chrt --other 0`")]
     RealTime,
     #[error(
+        "the thread shares its only CPU with another one, and a real-time priority orders them, which cannot hold on a \
+         compute core: bind them to different CPUs, or start the program with `chrt --other 0`"
+    )]
+    PriorityPeer,
+    #[error("the module has lost a hook that programs need, and takes no threads: see `tacet health`")]
+    LostHook,
+    #[error(
         "compute cores lack 32-bit code, shadow stacks, long LDTs and faults of RDTSC or CPUID, and the thread uses one of \
          these: run it on Linux (--policy prefer)"
     )]
@@ -174,6 +186,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// For a command that only reads the state of the cores, which every user may do.
+    pub fn unless_only_not_admitted(self) -> Result<(), Self> {
+        if matches!(self, Error::NotAdmitted) { Ok(()) } else { Err(self) }
+    }
+
     /// The exit status of a tool that fails with this error: 127 for a command that was not found, 126 for one that
     /// cannot be executed, 125 for all else.
     pub fn status(&self) -> i32 {
@@ -201,7 +218,9 @@ impl Error {
             Error::Already { .. } => libc::EALREADY,
             Error::NoneDecoupled { .. } | Error::NotDecoupled { .. } | Error::NotReserved(_) => libc::ENOENT,
             Error::TooFewVectors => libc::ENOSPC,
-            Error::NoCoreInJob { .. } => libc::EACCES,
+            Error::NoCoreInJob { .. } | Error::NotAdmitted => libc::EACCES,
+            Error::PriorityPeer => libc::EDEADLK,
+            Error::LostHook => libc::ENOLINK,
             Error::Quota => libc::EDQUOT,
             Error::RealTime => libc::ETIME,
             Error::Unfit => libc::EOPNOTSUPP,

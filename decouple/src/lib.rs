@@ -14,6 +14,7 @@
 extern crate anstream;
 
 pub mod abi;
+pub mod access;
 pub mod choice;
 pub mod driver;
 pub mod error;
@@ -21,6 +22,7 @@ pub mod launcher;
 pub mod loan;
 pub mod memory;
 pub mod mode;
+pub mod name;
 pub mod place;
 pub mod plan;
 pub mod rank;

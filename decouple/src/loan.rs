@@ -24,15 +24,15 @@ pub fn address(node: Option<u32>) -> io::Result<SocketAddr> {
     SocketAddr::from_abstract_name(format!("tacet-memory{node}"))
 }
 
-/// The user of the process at the other end, when it connected or began to listen.
-pub fn peer(stream: &UnixStream) -> io::Result<libc::uid_t> {
+/// The process at the other end, when it connected or began to listen.
+pub fn peer(stream: &UnixStream) -> io::Result<libc::ucred> {
     let mut peer = libc::ucred { pid: 0, uid: 0, gid: 0 };
     let mut size = size_of::<libc::ucred>() as libc::socklen_t;
     let into = (&raw mut peer).cast();
     // SAFETY: the kernel writes at most `size` bytes, and `peer` has room for them.
     let result =
         unsafe { libc::getsockopt(stream.as_raw_fd(), libc::SOL_SOCKET, libc::SO_PEERCRED, into, &raw mut size) };
-    if result == 0 { Ok(peer.uid) } else { Err(io::Error::last_os_error()) }
+    if result == 0 { Ok(peer) } else { Err(io::Error::last_os_error()) }
 }
 
 /// Any process could take the holder's name first, so only a holder of root or of the same user is
@@ -46,7 +46,7 @@ pub fn ask(node: Option<u32>, request: &str) -> io::Result<(UnixStream, String)>
     let mut stream = UnixStream::connect_addr(&address(node)?)?;
     // SAFETY: only returns a number.
     let own = unsafe { libc::geteuid() };
-    if !is_trusted(peer(&stream)?, own) {
+    if !is_trusted(peer(&stream)?.uid, own) {
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, "another user's process listens there"));
     }
     writeln!(stream, "{request}")?;
@@ -65,6 +65,8 @@ pub fn state(node: Option<u32>) -> Option<State> {
 /// Makes the holder free so many bytes, or as many as it has, until the returned connection is
 /// dropped.
 pub fn take(node: Option<u32>, bytes: u64) -> Option<UnixStream> {
+    // The holder lends to a process that has the device open, because the driver has admitted it.
+    let _proof = std::fs::File::open(crate::abi::DEVICE);
     ask(node, &format!("lend {bytes}")).ok().map(|(loan, _)| loan)
 }
 

@@ -117,7 +117,9 @@ pub fn attach(
                 Some(libc::EBUSY) => (core, None),
                 Some(libc::EACCES) => (core, Some(Busy::OutsideCpuset)),
                 Some(libc::EADDRINUSE) => (core, Some(Busy::LastOfCpuset)),
-                Some(libc::EADDRNOTAVAIL) => (core, Some(Busy::KeptByLinux)),
+                Some(libc::EADDRNOTAVAIL) => {
+                    (core, Some(sysfs.kept_for(core).map_or(Busy::KeptByLinux, Busy::KeptFor)))
+                }
                 _ => return Err(explain("decouple", error, sysfs, target, Some(core))),
             }),
         }
@@ -152,6 +154,8 @@ pub fn explain(what: &'static str, error: io::Error, sysfs: &Sysfs, target: Targ
         Some(libc::ENOENT) => Error::NotDecoupled { process: sysfs.process(pid), tid },
         Some(libc::EDQUOT) => Error::Quota,
         Some(libc::ETIME) => Error::RealTime,
+        Some(libc::EDEADLK) => Error::PriorityPeer,
+        Some(libc::ENOLINK) => Error::LostHook,
         Some(libc::EOPNOTSUPP) => Error::Unfit,
         Some(libc::ENOSPC) => Error::TooFewVectors,
         Some(libc::ENODEV | libc::EINVAL) => {

@@ -2,6 +2,7 @@
 
 use crate::error::{Busy, Error, Process};
 use crate::mode::Mode;
+use crate::name;
 use cores::CoreList;
 use std::fmt;
 use std::fs;
@@ -85,6 +86,7 @@ pub struct ComputeCore {
     pub tid: Option<i32>,
     /// PID and TID of all threads that have the core; more than one take turns.
     pub threads: Vec<(i32, i32)>,
+    /// As [`name::escape`] writes it.
     pub comm: String,
     pub uid: Option<u32>,
     pub reserved_by: Option<i32>,
@@ -212,8 +214,7 @@ impl Sysfs {
 
     /// The text about Linux's work on the sibling of a compute core. Only the module has it.
     pub fn sibling(&self, core: u32) -> String {
-        let text = fs::read(self.decouple.join(format!("core{core}/sibling"))).unwrap_or_default();
-        String::from_utf8_lossy(&text).into_owned()
+        fs::read_to_string(self.decouple.join(format!("core{core}/sibling"))).unwrap_or_default()
     }
 
     /// The PID of each job under `--when steady`, and the percentage of its processor time that it was decoupled.
@@ -223,24 +224,31 @@ impl Sysfs {
         text.lines().filter_map(|line| parse(line.split_once(' ')?)).collect()
     }
 
+    /// What Linux would have lost with a core that the module has just refused to take.
+    pub fn kept_for(&self, core: u32) -> Option<String> {
+        let text = fs::read_to_string(self.decouple.join(format!("core{core}/kept_for"))).ok()?;
+        Some(text.trim().to_owned()).filter(|text| !text.is_empty())
+    }
+
     pub fn is_online(&self, core: u32) -> bool {
         fs::read(self.cpus.join(format!("cpu{core}/online"))).is_ok_and(|text| text.starts_with(b"1"))
     }
 
     pub fn parent(&self, pid: i32) -> Option<i32> {
-        let status = fs::read_to_string(self.proc.join(pid.to_string()).join("status")).ok()?;
+        let status = name::read_around_names(self.proc.join(pid.to_string()).join("status"))?;
         status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().parse().ok()
     }
 
     /// Whether a thread has children, and sleeps at this moment.
     pub fn sleeps_beside_children(&self, pid: i32, tid: i32) -> bool {
-        let text = |name| fs::read_to_string(self.proc.join(format!("{pid}/task/{tid}/{name}"))).unwrap_or_default();
-        !text("children").is_empty() && text("status").contains("State:\tS")
+        let text =
+            |file| name::read_around_names(self.proc.join(format!("{pid}/task/{tid}/{file}"))).unwrap_or_default();
+        !text("children").is_empty() && text("status").contains("\nState:\tS")
     }
 
     /// The page faults of a process that have needed no disk.
     pub fn minor_faults(&self, pid: i32) -> Option<u64> {
-        let stat = fs::read_to_string(self.proc.join(format!("{pid}/stat"))).ok()?;
+        let stat = name::read_around_names(self.proc.join(format!("{pid}/stat")))?;
         // The tenth field. The second one is the name, which may contain spaces.
         stat.rsplit_once(") ")?.1.split(' ').nth(7)?.parse().ok()
     }
@@ -252,7 +260,7 @@ impl Sysfs {
 
     /// The affinity of the calling thread, with CPUs that are offline.
     pub fn own_allowed_cpus(&self) -> Option<CoreList> {
-        let status = fs::read_to_string(self.proc.join("thread-self/status")).ok()?;
+        let status = name::read_around_names(self.proc.join("thread-self/status"))?;
         CoreList::from_sysfs(status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:"))?.trim()).ok()
     }
 
@@ -263,7 +271,7 @@ impl Sysfs {
             fs::read_dir(&self.proc).ok()?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
         pids.flat_map(|pid: i32| self.threads(pid).into_iter().map(move |tid| (pid, tid))).find_map(|(pid, tid)| {
             let path = self.proc.join(format!("{pid}/task/{tid}/status"));
-            let status = fs::read_to_string(path).ok()?;
+            let status = name::read_around_names(path)?;
             let field = |name| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
             let allowed = CoreList::from_sysfs(field("Cpus_allowed_list:")?).ok()?;
             // Kernel threads have no address space. Linux 6.1 has no field that names them.
@@ -319,7 +327,7 @@ impl Sysfs {
             "service" => return Ok(None),
             text => text.parse().map_err(|reason| Error::State { path, reason })?,
         };
-        let comm = read(&folder.join("comm"))?.trim_end_matches('\n').to_string();
+        let comm = name::of_driver(read(&folder.join("comm"))?.trim_end_matches('\n'));
         let occupied = state.occupied();
         let reserved_by = self.holder(core)?;
         let tid: i32 = value_or_zero(&folder, "tid")?;
@@ -361,13 +369,13 @@ impl Sysfs {
 
     /// The process as messages name it.
     pub fn process(&self, pid: i32) -> Process {
-        let comm = fs::read_to_string(self.proc.join(pid.to_string()).join("comm")).unwrap_or_default();
-        Process { pid, comm: comm.trim_end().to_string() }
+        let comm = fs::read(self.proc.join(pid.to_string()).join("comm")).unwrap_or_default();
+        Process { pid, comm: name::escape(comm.strip_suffix(b"\n").unwrap_or(&comm)) }
     }
 
     /// The user that a process belongs to, as a number.
     pub fn uid(&self, pid: i32) -> Option<u32> {
-        let status = fs::read_to_string(self.proc.join(pid.to_string()).join("status")).ok()?;
+        let status = name::read_around_names(self.proc.join(pid.to_string()).join("status"))?;
         let line = status.lines().find_map(|line| line.strip_prefix("Uid:"))?;
         line.split_whitespace().next()?.parse().ok()
     }

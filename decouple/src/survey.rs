@@ -87,17 +87,6 @@ impl Survey {
         self.with(CPU_TAKEN).into_iter().find(|cpu| *cpu != core && self.is_used(*cpu) && is_neighbour(cpu))
     }
 
-    /// The package of `core`, if Linux has no other physical core there.
-    pub fn empties_package(&self, core: u32) -> Option<u32> {
-        let (busy, package) = (self.busy_cores(), self.cpu(core).package);
-        let stays = |cpu: u32| {
-            self.has(cpu, CPU_SERVICE)
-                || (self.physical(cpu) != self.physical(core) && !busy[self.physical(cpu) as usize])
-        };
-        let is_empty = !self.of_linux(0).into_iter().any(|cpu| self.cpu(cpu).package == package && stays(cpu));
-        is_empty.then_some(package)
-    }
-
     /// The compute cores of the physical cores with these indexes. hwloc and Slurm count by package and NUMA node, from 0.
     pub fn compute_cores_of(&self, indexes: &[u32]) -> Option<Vec<u32>> {
         let mut physical = self.of_linux(0);

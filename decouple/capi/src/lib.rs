@@ -118,13 +118,17 @@ pub extern "C" fn decouple_detach(pid: c_int, tid: c_int) -> c_int {
 /// `cores` has room for `length` elements; it may be null if `length` is 0.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn decouple_status(cores: *mut Core, length: usize) -> c_int {
-    let machine = match Device::open().and_then(|_| Sysfs::default().machine()) {
+    let machine = match Device::open()
+        .map(drop)
+        .or_else(Error::unless_only_not_admitted)
+        .and_then(|()| Sysfs::default().machine())
+    {
         Ok(machine) => machine,
         Err(error) => return fail(&error),
     };
     for (index, core) in machine.compute.iter().take(length).enumerate() {
         let mut comm = [0; 16];
-        for (to, from) in comm[..15].iter_mut().zip(core.comm.bytes()) {
+        for (to, from) in comm[..15].iter_mut().zip(tacet_decouple::name::unescape(&core.comm)) {
             *to = from;
         }
         // The counters of other users' threads are hidden: zeros, as the header says.

@@ -1,7 +1,9 @@
 //! The cgroup of a cell. The cell of a job has Slurm's cgroup, which only Slurm freezes and removes.
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -30,8 +32,9 @@ pub struct Cgroup {
 
 /// The cgroup of a process, from the root of all cgroups.
 pub fn path_of(pid: i32) -> Option<PathBuf> {
-    let text = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
-    text.lines().find_map(|line| line.strip_prefix("0::/")).map(PathBuf::from)
+    let text = fs::read(format!("/proc/{pid}/cgroup")).ok()?;
+    let path = text.split(|byte| *byte == b'\n').find_map(|line| line.strip_prefix(b"0::/"))?;
+    Some(OsStr::from_bytes(path).into())
 }
 
 /// The number by which a cgroup differs from an earlier one of the same path.

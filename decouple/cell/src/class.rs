@@ -85,7 +85,7 @@ fn choose_bandwidth(wanted: Bandwidth) -> Result<(Bandwidth, u64)> {
     let read = |file| info(file, 10).context("this processor cannot limit memory bandwidth: leave out --bandwidth");
     // Linux drives only Intel's linear delays, which are percent. AMD's unit is an eighth of a GB/s.
     let has_percent = read("MB/delay_linear")? == 1;
-    let has_controller = fs::read_to_string("/proc/mounts")?.contains("mba_MBps");
+    let has_controller = String::from_utf8_lossy(&fs::read("/proc/mounts")?).contains("mba_MBps");
     match wanted {
         Bandwidth::Percent(percent) if has_percent && !has_controller => {
             let least = u64::from(percent).max(read("MB/min_bandwidth")?);

@@ -51,7 +51,8 @@ fn main() -> ExitCode {
 
 fn run(Arguments { verb, json }: Arguments) -> Result<()> {
     if !matches!(verb, Verb::Dissolve) {
-        decouple::Device::open()?;
+        // The manager judges each request. A cell's user needs no group.
+        decouple::Device::open().map(drop).or_else(decouple::Error::unless_only_not_admitted)?;
     }
     let (request, print): (_, fn(&[wire::Status]) -> String) = match verb {
         Verb::Run { name, command } => return become_command(name, command),

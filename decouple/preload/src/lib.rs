@@ -214,7 +214,7 @@ fn decouple_caller(when: &str) {
     let plan = &state.plan;
     if plan.steady {
         if !state.mark.set() {
-            say("warning: --when steady needs this release's module: run `tacet off` and `tacet on`");
+            say("warning: --when steady cannot reach the job's watcher, so the program runs on Linux");
         }
         return set_memory(plan);
     }

@@ -7,7 +7,7 @@
 use decouple::loan;
 use decouple::memory::{Memory, populate, readable};
 use decouple::plan::Plan;
-use std::{fs, io};
+use std::io;
 
 /// Least number of bytes by which the heap grows. This is address space, not memory.
 const STEP: i32 = 64 << 20;
@@ -57,7 +57,7 @@ pub fn set_aside(memory: &Memory) -> io::Result<()> {
 
 /// A warning, if a part of this memory is not in large pages.
 pub fn fragmented(memory: &Memory) -> Option<String> {
-    let huge = huge_in_heap(&fs::read_to_string("/proc/self/smaps").ok()?);
+    let huge = huge_in_heap(&decouple::name::read_around_names("/proc/self/smaps")?);
     // The unaligned ends may be in small pages: allow for twice their size.
     (huge + (8 << 20) < memory.bytes).then(|| {
         let (huge, all) = (readable(huge), readable(memory.bytes));

@@ -71,17 +71,7 @@ fn in_the_sibling_layout_a_thread_stays_on_its_physical_core() {
         cpu.flags = cpu.flags & !(CPU_SERVICE | CPU_COMPUTE) | [CPU_SERVICE, CPU_COMPUTE][number % 2];
         cpu.linux_cpu = cpu.first_sibling;
     }
-    assert_eq!(Survey::new(cpus.clone()).empties_package(11), None);
     assert_eq!(order(cpus)[0], 5);
-}
-
-#[test]
-fn the_last_core_of_a_package_is_noticed() {
-    let mut cpus = server("0-11", 0);
-    cpus[6].flags |= CPU_TAKEN;
-    assert_eq!(Survey::new(cpus.clone()).empties_package(10), None);
-    cpus[9].flags |= CPU_TAKEN;
-    assert_eq!(Survey::new(cpus).empties_package(10), Some(1));
 }
 
 #[test]

@@ -138,16 +138,10 @@ impl<'a> Placer<'a> {
                 "core {core} is the SMT sibling of core {other}, so both run slower: start one thread for each physical core"
             ));
         }
-        if is_displaced {
+        is_displaced.then(|| {
             let own = list(survey.of_linux(CPU_BOUND));
-            return Some(format!(
-                "the binding to CPU {own} has no free compute core, so the thread runs on core {core}: see `corectl list --free`"
-            ));
-        }
-        survey.empties_package(core).map(|package| {
             format!(
-                "core {core} was Linux's last one in socket {package}, which now has no power limit and no energy \
-                 counter: leave a core free there, or use `tacet on --siblings`"
+                "the binding to CPU {own} has no free compute core, so the thread runs on core {core}: see `corectl list --free`"
             )
         })
     }

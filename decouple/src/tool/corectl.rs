@@ -100,7 +100,10 @@ const RETRY: Duration = Duration::from_millis(100);
 
 /// Runs the tool; returns the exit status unless this process becomes the command.
 pub fn run(arguments: Arguments, host: &dyn Host) -> Result<u8, Error> {
-    host.driver(None)?;
+    match (host.driver(None), &arguments.verb) {
+        (Err(error), Verb::List { .. } | Verb::Show { .. }) => error.unless_only_not_admitted()?,
+        (opened, _) => drop(opened?),
+    }
     let sysfs = host.sysfs();
     match arguments.verb {
         Verb::List { json, free } => list(sysfs, json, free)?,

@@ -77,7 +77,7 @@ fn begin(command: &Command, order: &Order, mode: Mode, has_library: bool) -> Res
         follows_work: order.follows_work,
         steady: order.steady,
     };
-    let name = command.path.file_name().unwrap_or_default().to_string_lossy();
+    let name = crate::name::escape(command.path.file_name().unwrap_or_default().as_encoded_bytes());
     let sysfs = Sysfs::default();
     if sysfs.follows_jobs() && watch::start(&plan, &name, has_library, &sysfs)? {
         plan.mark = Mark::Job;
@@ -194,7 +194,7 @@ fn mark() -> Result<Mark, Error> {
 
 /// Becomes a command in which the preload library does not work, and has it decoupled before its first instruction.
 pub fn from_outside(command: &Command, order: &Order, driver: &dyn Driver, sysfs: &Sysfs) -> Result<u8, Error> {
-    let name = command.arguments.first().map(|word| word.as_os_str()).unwrap_or(OsStr::new("")).to_string_lossy();
+    let name = crate::name::escape(command.arguments.first().map_or(OsStr::new(""), |word| word).as_encoded_bytes());
     if order.channels {
         return Err(Error::Usage(format!("--channels needs a program that loads libraries, and {name} loads none")));
     }

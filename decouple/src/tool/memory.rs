@@ -112,7 +112,7 @@ fn installed() -> Result<u64, Error> {
 /// Only the user of this holder and root may change its size.
 fn may_resize(stream: &UnixStream) -> bool {
     let own = nix::unistd::geteuid().as_raw();
-    loan::peer(stream).is_ok_and(|user| user == own || user == 0)
+    loan::peer(stream).is_ok_and(|peer| peer.uid == own || peer.uid == 0)
 }
 
 #[cfg(test)]

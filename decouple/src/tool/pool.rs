@@ -5,6 +5,7 @@
 //! be able to make it grow: requests are limited in length and time, and each user has a limited
 //! number of connections.
 
+use crate::access::is_admitted;
 use crate::loan::{self, State};
 use crate::memory::{Free, populate};
 use std::collections::HashMap;
@@ -156,7 +157,9 @@ pub fn serve(listener: &UnixListener, pool: Pool, may_resize: fn(&UnixStream) ->
                 thread::sleep(RETRY);
                 continue;
             };
-            let Some(counted) = loan::peer(&stream).ok().and_then(|user| Counted::new(&counts, user)) else { continue };
+            let Some(counted) = loan::peer(&stream).ok().and_then(|peer| Counted::new(&counts, peer.uid)) else {
+                continue;
+            };
             let pool = &pool;
             let serve = move || {
                 session(stream, pool, may_resize);
@@ -192,6 +195,9 @@ fn session(stream: UnixStream, pool: &Mutex<Pool>, may_resize: fn(&UnixStream) -
             if lock().state().size == 0 {
                 std::process::exit(0);
             }
+        }
+        ("lend", Ok(_)) if !may_resize(&stream) && !loan::peer(&stream).is_ok_and(|peer| is_admitted(peer.pid)) => {
+            say("0")
         }
         ("lend", Ok(bytes)) => {
             let lent = lock().lend(bytes);
@@ -246,6 +252,17 @@ mod tests {
             let _ = ours.shutdown(std::net::Shutdown::Both);
             assert!(sent.is_err(), "the holder read a line of 1 MiB");
         });
+    }
+
+    #[test]
+    fn a_stranger_without_the_device_gets_no_loan() {
+        let (ours, theirs) = UnixStream::pair().unwrap();
+        let pool = Mutex::new(Pool::new(16 * MIB, None).unwrap());
+        lock(&pool).resize(8 * MIB).unwrap();
+        writeln!(&ours, "lend {MIB}").unwrap();
+        ours.shutdown(std::net::Shutdown::Write).unwrap();
+        session(theirs, &pool, |_| false);
+        assert_eq!(std::io::read_to_string(ours).unwrap(), "0\n");
     }
 
     #[test]

@@ -30,7 +30,7 @@ pub enum Kind {
 
 /// Finds `command` as execvp does.
 pub fn find(command: &OsStr, path: Option<&OsStr>) -> Result<PathBuf, Error> {
-    let program = command.to_string_lossy().into_owned();
+    let program = crate::name::escape(command.as_encoded_bytes());
     if command.as_bytes().contains(&b'/') {
         return executable(Path::new(command)).map_err(|reason| match reason {
             None => Error::CommandNotFound { program },

@@ -243,7 +243,7 @@ fn start(arguments: &Arguments, policy: Policy, request: &Request, host: &dyn Ho
         search.as_deref(),
     )?;
     let kind = program::inspect(&path, search.as_deref())?;
-    let name = arguments.command[0].to_string_lossy().into_owned();
+    let name = crate::name::escape(arguments.command[0].as_encoded_bytes());
     let is_launcher = path.file_name().is_some_and(|name| launcher::is_command(&name.to_string_lossy()));
     if is_launcher && policy != Policy::Off {
         return start_launcher(
@@ -320,7 +320,7 @@ fn start_launcher(
     host: &dyn Host,
 ) -> Result<u8, Error> {
     arguments.threads()?;
-    let name = command.arguments[0].to_string_lossy();
+    let name = crate::name::escape(command.arguments[0].as_encoded_bytes());
     // These two start their ranks on other nodes, also from a login node without Tacet.
     if policy == Policy::Require && !["srun", "flux"].iter().any(|name| command.path.ends_with(name)) {
         host.driver(request.reservation)?;

@@ -40,7 +40,7 @@ impl Sibling {
             let (ns, owner) = line.split_once(' ')?;
             let name = match owner.split_once(' ')? {
                 ("user", uid) => format!("tasks of {}", user(uid.parse().ok()?)),
-                (_, name) => name.to_owned(),
+                (_, name) => crate::name::of_driver(name),
             };
             *tasks.entry(name).or_default() += ns.parse::<u64>().ok()?;
         }

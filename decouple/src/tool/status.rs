@@ -29,7 +29,7 @@ const CLEAR: &str = "\x1b[H\x1b[2J";
 /// Runs the tool. With --watch it ends when it is interrupted or its output is closed.
 pub fn run(arguments: Arguments, host: &dyn Host) -> Result<u8, Error> {
     let period = arguments.watch.map(seconds).transpose()?;
-    host.driver(None)?;
+    host.driver(None).map(drop).or_else(Error::unless_only_not_admitted)?;
     let mut out = std::io::stdout();
     let read = || read_report(host.sysfs());
     let mut report = read()?;

@@ -136,7 +136,8 @@ impl Reader {
     /// A line of trace_pipe: `COMM-TID [CPU] FLAGS SECONDS: EVENT: FIELDS`. Returns the text to
     /// show, if a request is complete.
     fn read(&mut self, line: &str) -> Option<String> {
-        let (before, fields) = line.trim_end().split_once(": decouple_").and_then(|(before, event)| {
+        // COMM is any text, so the line is read from its end.
+        let (before, fields) = line.trim_end().rsplit_once(": decouple_").and_then(|(before, event)| {
             let (event, fields) = event.split_once(": ")?;
             Some(((before, event == "trap"), fields))
         })?;
@@ -144,7 +145,7 @@ impl Reader {
         let core = field(fields, "core", 10)? as u32;
         if is_trap {
             let time = before.rsplit(' ').next()?;
-            let thread = before.split(" [").next()?.trim().rsplit('-').next()?;
+            let thread = before.rsplit_once(" [")?.0.trim().rsplit('-').next()?;
             let what = self.trap(fields)?;
             self.open.insert(core, format!("{time:>14} core {core} {thread:>6} {what}"));
             return None;

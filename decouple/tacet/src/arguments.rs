@@ -73,7 +73,7 @@ pub struct Health {
 
 #[derive(Args, Default)]
 pub struct On {
-    /// The cores that threads may have [default: all but the first]
+    /// The cores that threads may have [default: all but the first one of each socket]
     #[arg(long, value_name = "LIST", allow_hyphen_values = true)]
     pub cores: Option<String>,
     /// Load this file instead of the installed module
@@ -85,15 +85,21 @@ pub struct On {
     /// Use the siblings although SMT is switched off, or the processor leaks data between them
     #[arg(long, requires = "siblings")]
     pub accept_smt_risk: bool,
+    /// Start although the processor has Meltdown, L1TF or MDS, by which programs could read the microkernel's memory
+    #[arg(long)]
+    pub accept_cpu_flaws: bool,
     /// Hide the cores' memory from Linux
     #[arg(long)]
     pub guarded: bool,
     /// Hide the cores' memory from Linux and from all devices
     #[arg(long)]
     pub iommu: bool,
-    /// Let only root and the members of this group use the driver; a name or a number
+    /// Let only root and this group use compute cores; a name or a number [default: tacet, and Slurm's jobs]
     #[arg(long, value_name = "GROUP")]
     pub group: Option<String>,
+    /// Let every user use compute cores
+    #[arg(long, conflicts_with = "group")]
+    pub all_users: bool,
     /// Succeed even if the driver is loaded already with other options
     #[arg(long)]
     pub if_needed: bool,
@@ -116,6 +122,9 @@ pub struct Trial {
     /// Use the siblings although SMT is switched off, or the processor leaks data between them
     #[arg(long, requires = "siblings")]
     pub accept_smt_risk: bool,
+    /// Start although the processor has Meltdown, L1TF or MDS, by which programs could read the microkernel's memory
+    #[arg(long)]
+    pub accept_cpu_flaws: bool,
     /// Do not ask
     #[arg(long, short)]
     pub yes: bool,
@@ -135,8 +144,8 @@ pub struct Trial {
 
 impl Trial {
     pub fn as_on(&self) -> On {
-        let Self { siblings, accept_smt_risk, .. } = *self;
-        On { siblings, accept_smt_risk, module: self.module.clone(), ..On::default() }
+        let Self { siblings, accept_smt_risk, accept_cpu_flaws, .. } = *self;
+        On { siblings, accept_smt_risk, accept_cpu_flaws, module: self.module.clone(), ..On::default() }
     }
 }
 

@@ -159,7 +159,25 @@ impl Loaded {
         self.layout.as_ref().is_some_and(|layout| layout.starts_with("siblings"))
     }
 
-    /// The only group that may use the driver.
+    fn is_set(&self, parameter: &str) -> bool {
+        self.parameters.get(parameter).is_some_and(|value| value == "Y")
+    }
+
+    pub fn admits_all(&self) -> bool {
+        self.is_set("all_users")
+    }
+
+    /// The group of `--group`, which keeps Slurm's other jobs out, too.
+    pub fn named_group(&self) -> Option<u32> {
+        self.group().filter(|_| !self.is_set("slurm"))
+    }
+
+    /// Why the module takes no threads any more.
+    pub fn fault(&self) -> Option<&str> {
+        self.parameters.get("fault").map(String::as_str).filter(|fault| !fault.is_empty())
+    }
+
+    /// The group that may use the driver.
     pub fn group(&self) -> Option<u32> {
         self.parameters.get("group")?.parse().ok().filter(|group| *group != group::NONE)
     }

@@ -48,8 +48,13 @@ pub fn obstacles_of_machine(host: &Host) -> Vec<String> {
             kernel.lacks_modules && driver.loaded.is_none(),
             "this kernel cannot load modules: boot one with CONFIG_MODULES",
         ),
+        (
+            !kernel.has_kprobes && !kernel.lacks_modules && driver.loaded.is_none(),
+            "this kernel has no kprobes, by which the module finds its hooks: boot one with CONFIG_KPROBES",
+        ),
         (driver.is_unfinished && driver.loaded.is_some(), CUT_SHORT),
     ]);
+    found.extend(driver.loaded.as_ref().and_then(Loaded::fault).map(String::from));
     found.extend(driver.obstacle.clone());
     found
 }
@@ -132,9 +137,31 @@ pub fn difference(loaded: &Loaded, options: &On, group: Option<u32>, linux_cpu: 
         (has_siblings != options.siblings).then(|| with("--siblings", has_siblings.then(String::new))),
         (has_guard != options.wants_guard()).then(|| with("--guarded", has_guard.then(String::new))),
         (!has_cores).then(|| with("--cores", loaded.named_cores().map(String::from))),
-        (loaded.group() != group).then(|| with("--group", loaded.group().map(|group| group.to_string()))),
+        (loaded.named_group() != group).then(|| with("--group", loaded.named_group().map(|group| group.to_string()))),
+        (loaded.admits_all() != options.all_users).then(|| with("--all-users", loaded.admits_all().then(String::new))),
     ];
     differences.into_iter().flatten().next()
+}
+
+/// The flaws for which the module's main.c asks for `--accept-cpu-flaws`.
+pub fn flaws(Host { processor, .. }: &Host) -> Vec<String> {
+    let has = |bug| processor.has_bug(bug);
+    those_that_apply([(has("cpu_meltdown"), "Meltdown"), (has("l1tf"), "L1TF"), (has("mds"), "MDS")])
+}
+
+/// What the flaws of the processor mean, and the option that accepts them.
+pub fn words_on_flaws(host: &Host) -> Option<String> {
+    let flaws = flaws(host).join(", ");
+    (!flaws.is_empty()).then(|| {
+        format!(
+            "by this processor's flaws ({flaws}) a decoupled program could read the microkernel's memory, and data that \
+             Linux has left in its core: add --accept-cpu-flaws if the site accepts that"
+        )
+    })
+}
+
+pub fn require_consent(host: &Host, options: &On) -> anyhow::Result<()> {
+    words_on_flaws(host).filter(|_| !options.accept_cpu_flaws).map_or(Ok(()), |words| Err(anyhow::anyhow!(words)))
 }
 
 /// The side channels for which the module's siblings.c asks for `--accept-smt-risk`.
@@ -224,6 +251,11 @@ mod tests {
     }
 
     #[test]
+    fn a_kernel_without_kprobes_is_an_obstacle() {
+        assert!(obstacles(&changed("cloud", |host| host.kernel.has_kprobes = false))[0].contains("CONFIG_KPROBES"));
+    }
+
+    #[test]
     fn siblings_are_as_wanted_only_on_the_same_physical_cores() {
         let layout = Some("siblings".into());
         let loaded = Loaded { cores: "3,5".into(), layout, trust: "open".into(), ..Loaded::default() };
@@ -242,6 +274,7 @@ mod tests {
         for (options, group, expected) in [
             (same(), Some(7), None),
             (same(), None, Some("with --group 7")),
+            (On { all_users: true, ..same() }, Some(7), Some("without --all-users")),
             (On::default(), Some(7), Some("with --cores 2-3")),
             (On { siblings: true, ..same() }, Some(7), Some("without --siblings")),
             (On { iommu: true, ..same() }, Some(7), Some("without --guarded")),
@@ -262,6 +295,20 @@ mod tests {
         };
         assert!(!bugs.is_empty() && bugs.iter().all(|bug| leaks(bug, "rtm") == 1), "{bugs:?}");
         assert_eq!(leaks("mds msbds_only taa retbleed spectre_v2", "stibp"), 0);
+    }
+
+    #[test]
+    fn a_processor_with_a_flaw_that_linux_guards_against_needs_consent() {
+        let with = |bugs: &str| changed("epyc", |host| host.processor.bugs = bugs.into());
+        let source = include_str!("../../../linux-guest-patches/module/main.c");
+        let bugs = source.split("X86_BUG_").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0.to_lowercase()));
+        let hosts = Vec::from_iter(bugs.map(|bug| with(&bug)));
+        assert_eq!(Vec::from_iter(hosts.iter().flat_map(flaws)), ["Meltdown", "L1TF", "MDS"]);
+        for host in hosts {
+            assert!(require_consent(&host, &On::default()).unwrap_err().to_string().contains("--accept-cpu-flaws"));
+            assert!(require_consent(&host, &On { accept_cpu_flaws: true, ..On::default() }).is_ok());
+        }
+        assert!(require_consent(&with("spectre_v2"), &On::default()).is_ok());
     }
 
     #[test]

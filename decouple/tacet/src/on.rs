@@ -43,7 +43,11 @@ fn again(loaded: &Loaded, options: &On) -> Result<String> {
         ensure!(options.if_needed, message);
         warn(message);
     }
-    Ok(summary("on already", loaded))
+    if let Some(fault) = loaded.fault() {
+        bail!("it is on already, but takes no threads: {fault}; run tacet off, and then tacet on");
+    }
+    group::adopt_default(loaded)?;
+    Ok(summary("on already", &driver::state().context("the driver has gone")?))
 }
 
 fn start(options: &On, lock: &Lock) -> Result<String> {
@@ -55,6 +59,7 @@ fn start(options: &On, lock: &Lock) -> Result<String> {
     if let Some(obstacle) = judge::obstacles(&host).first() {
         bail!("{obstacle}");
     }
+    judge::require_consent(&host, options)?;
     if let Some(obstacle) = judge::guard_obstacle(&host).filter(|_| options.wants_guard()) {
         bail!("no guard: {obstacle}");
     }
@@ -126,10 +131,11 @@ fn switch_on(host: &Host, options: &On, lock: &Lock) -> Result<Loaded> {
     let loaded = driver::state().context("the module is loaded, but is not Tacet's driver")?;
     // Nothing else would tell the administrator of slow cores and of features that are off.
     loaded.warnings.clone().unwrap_or_default().into_iter().for_each(warn);
-    let tested = signals::check().and_then(|()| self_test(lock));
+    // Users come in only after the self-test, which needs all cores.
+    let tested = signals::check().and_then(|()| self_test(lock)).and_then(|()| group::adopt_default(&loaded));
     // Ctrl-C also ends the self-test's threads, which is no fault of the machine.
     match signals::check().and(tested).map_err(|error| (error, off::unload(lock, false))) {
-        Ok(()) => Ok(loaded),
+        Ok(()) => Ok(driver::state().unwrap_or(loaded)),
         Err((error, Ok(()))) => bail!("{error:#}; the driver is unloaded again"),
         Err((error, Err(_))) => {
             bail!("{error:#}; the driver cannot be unloaded: do not use it, and restart the machine")
@@ -142,7 +148,9 @@ fn parameters(options: &On) -> Vec<String> {
         (options.iommu, "iommu=1"),
         (options.guarded && !options.iommu, "guarded=1"),
         (options.siblings, "siblings=1"),
+        (options.all_users, "all_users=1"),
         (options.accept_smt_risk, "accept_smt_risk=1"),
+        (options.accept_cpu_flaws, "accept_cpu_flaws=1"),
     ];
     let switches = switches.into_iter().filter(|(is_set, _)| *is_set).map(|(_, parameter)| parameter.into());
     options.cores.iter().map(|cores| format!("cores={cores}")).chain(switches).collect()
@@ -198,6 +206,6 @@ fn summary(state: &str, loaded @ Loaded { cores, layout, trust, .. }: &Loaded) -
     };
     let layout = layout.as_ref().filter(|_| loaded.has_siblings());
     let layout = layout.map(|layout| format!("layout: {layout}\n")).unwrap_or_default();
-    let group = loaded.group().map(|group| format!("users: root and the group {group}\n")).unwrap_or_default();
-    format!("{state}: threads can have the cores {cores}; {harm} ({trust})\n{layout}{group}")
+    let users = group::users(loaded);
+    format!("{state}: threads can have the cores {cores}; {harm} ({trust})\n{layout}users: {users}\n")
 }

@@ -30,16 +30,15 @@ fn cores(Host { cpus, driver, .. }: &Host) -> String {
     let (online, first) = (&cpus.online, cpus.cores.first().map_or("0", String::as_str));
     match &driver.loaded {
         Some(loaded) => format!("{online} are online; threads can have {}", loaded.cores),
-        None => format!("{online} are online; without --siblings, Linux would keep {first} for itself"),
+        None => format!(
+            "{online} are online; without --siblings, Linux would keep {first} and each further socket's first core"
+        ),
     }
 }
 
 fn driver(host: &Host) -> String {
     match &host.driver.loaded {
-        Some(loaded) => match loaded.group() {
-            Some(group) => format!("loaded, {}, only for the group {group}", loaded.trust),
-            None => format!("loaded, {}", loaded.trust),
-        },
+        Some(loaded) => format!("loaded, {}; users: {}", loaded.trust, crate::group::users(loaded)),
         None if host.kernel.lacks_modules => "not loaded".into(),
         None if host.driver.is_installed => "installed; tacet on loads it".into(),
         None if host.kernel.has_headers => "not installed; the kernel's headers are there to build it".into(),
@@ -132,10 +131,10 @@ pub fn text(host: &Host) -> String {
             "types",
             when(
                 !kernel.has_btf,
-                "this kernel has no BTF, so features may stay off: tacet on names them; see CONFIG_DEBUG_INFO_BTF",
+                "this kernel has no BTF, so tacet on may refuse to hook it; see CONFIG_DEBUG_INFO_BTF",
             ),
         ),
-        ("kprobes", when(!kernel.has_kprobes, "none, so features stay off: tacet on names them; see CONFIG_KPROBES")),
+        ("flaws", judge::words_on_flaws(host).filter(|_| host.driver.loaded.is_none())),
         ("speed", cpus.frequency_driver.as_ref().map(|driver| speed(host, driver))),
         ("steering", when(is_for_siblings(host), UNSTEERED)),
         ("guard", Some(guard(host))),
@@ -155,6 +154,7 @@ pub fn json(host: &Host) -> String {
         "version": 1,
         "release": env!("CARGO_PKG_VERSION"),
         "mode": if host.driver.is_boot_mode { "boot" } else { "module" },
+        "cpu_flaws": judge::flaws(host),
         "smt_leaks": judge::leaks_between_siblings(host),
         "obstacles": judge::obstacles(host),
         "guard_obstacle": judge::guard_obstacle(host),

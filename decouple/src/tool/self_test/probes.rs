@@ -25,7 +25,7 @@ pub fn is_local(core: u32, mut call: impl FnMut()) -> Option<bool> {
 
 /// Under a filter of seccomp or a rule of the audit no call is local.
 pub fn local_call(core: u32) -> Option<bool> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
+    let status = crate::name::read_around_names("/proc/self/status")?;
     let pid: u32 = status.lines().find(|line| line.starts_with("NSpid:"))?.rsplit('\t').next()?.parse().ok()?;
     let mut is_right = true;
     is_local(core, || is_right &= std::process::id() == pid)?.then_some(is_right)
@@ -61,8 +61,7 @@ pub fn futex(core: u32) -> Option<bool> {
 
 /// Linux's own barrier reports success without a look at compute cores.
 pub fn barrier(sysfs: &Sysfs, core: u32) -> Option<bool> {
-    let warnings = fs::read_to_string("/sys/module/decouple/parameters/warnings").ok()?;
-    (!warnings.contains("membarrier")).then_some(())?;
+    sysfs.is_module().then_some(())?;
     let count = || sysfs.interruptions(core).into_iter().find(|(cause, _)| cause == "membarrier");
     // SAFETY: these commands touch no memory.
     let order = |command: i32| unsafe { libc::syscall(libc::SYS_membarrier, command, 0, 0) } == 0;

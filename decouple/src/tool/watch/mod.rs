@@ -49,7 +49,7 @@ pub fn start(plan: &Plan, name: &str, has_library: bool, sysfs: &Sysfs) -> Resul
             return Err(Error::Refused { what: "follow the job", source });
         }
         Err(_) if plan.steady => {
-            let text = "--when steady needs this release's module, and a parent process: in a container, start an init";
+            let text = "--when steady needs a parent process: in a container, start an init";
             return Err(Error::Usage(text.into()));
         }
         Err(_) => return Ok(false),
@@ -147,7 +147,7 @@ impl Watcher<'_> {
         }
     }
 
-    /// Goes on after the end of the job's first process. Returns false if the module is too old for that.
+    /// Goes on after the end of the job's first process. Returns false if that fails.
     fn outlive(&self) -> bool {
         // The reader of a pipe would wait for the watcher, even if no process of the job has that pipe any more.
         let is_stream = |mode| [libc::S_IFIFO, libc::S_IFSOCK].contains(&(mode & libc::S_IFMT));

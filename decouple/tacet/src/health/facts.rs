@@ -82,7 +82,7 @@ impl Facts {
                 // group that it has counts as the right one then.
                 let group = options.group.as_deref().map(group::number).transpose().unwrap_or_else(|error| {
                     self.group_error = Some(format!("{}: {error:#}", configuration::FILE));
-                    loaded.group().or(Some(group::NONE))
+                    loaded.named_group().or(Some(group::NONE))
                 });
                 self.misconfiguration = driver::difference(loaded, &options, group).map(|difference| {
                     format!("the module is on {difference}, unlike {}: systemctl restart tacet", configuration::FILE)

@@ -45,7 +45,9 @@ fn problems(facts: &Facts) -> Vec<String> {
         (!retired.is_empty(), format!("the cores {retired} take no threads after memory errors: see dmesg")),
     ];
     let found = cases.into_iter().filter_map(|(applies, problem)| applies.then_some(problem));
-    found.chain(facts.misconfiguration.clone()).collect()
+    let fault =
+        loaded.fault().map(|fault| format!("the module takes no threads: {fault}; run tacet off, and tacet on"));
+    fault.into_iter().chain(found).chain(facts.misconfiguration.clone()).collect()
 }
 
 fn warnings(facts: &Facts) -> Vec<String> {
@@ -143,6 +145,10 @@ mod tests {
             (changed(|facts| facts.is_unfinished = true), "tacet on or tacet trial is at work"),
             (changed(|facts| facts.has_device = false), "the driver is loaded, but /dev/decouple is missing"),
             (changed(|facts| facts.loaded = Some(Loaded::default())), "there is no compute core"),
+            (
+                changed(|facts| _ = facts.loaded.as_mut().unwrap().parameters.insert("fault".into(), "no hook".into())),
+                "the module takes no threads: no hook",
+            ),
             (changed(|facts| facts.retired_cores = vec![3]), "the cores 3 take no threads"),
             (changed(|facts| facts.misconfiguration = Some("other options".into())), "other options"),
         ] {

@@ -44,6 +44,7 @@ pub fn check(options: &Trial, lock: &Lock) -> Result<Journal> {
     if let Some(obstacle) = judge::obstacles_of_machine(&host).first() {
         bail!("{obstacle}");
     }
+    judge::require_consent(&host, &options.as_on())?;
     let room = tempfile::tempfile_in(&options.out).and_then(|mut file| file.write_all(&[0; REPORT_BYTES]));
     if let Err(error) = room {
         bail!(

@@ -156,6 +156,7 @@ mod tests {
         Trial {
             siblings: false,
             accept_smt_risk: false,
+            accept_cpu_flaws: false,
             yes: true,
             out: ".".into(),
             stress: 1,
