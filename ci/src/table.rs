@@ -168,6 +168,14 @@ pub const SUITES: &[Suite] = &[
         ..MODULE
     },
     Suite {
+        name: "module neighbours",
+        tier: Tier::Full(Slice::Module),
+        about: "who may use compute cores; sleeping threads, masks, cpusets and perf events beside whole cores; lost hooks",
+        cpu_seconds: Some(70),
+        run: |run, tally| Tests::each(run, |tests| tests.neighbours(tally)),
+        ..MODULE
+    },
+    Suite {
         name: "module hardware",
         tier: Tier::Full(Slice::Module),
         about: "SMT, hibernation and machine checks",

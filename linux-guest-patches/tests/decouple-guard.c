@@ -80,6 +80,7 @@ int main(void)
 {
 	int fd;
 
+	admit_all_users();
 	if (setgid(65534) || setuid(65534)) {
 		printf("Bail out! cannot become an ordinary user: %s\n", strerror(errno));
 		return 1;

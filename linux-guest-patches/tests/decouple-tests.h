@@ -26,6 +26,16 @@ static inline void check(bool good, const char *what)
 	failures += !good;
 }
 
+/* Root calls this before it becomes a user who opens the device. */
+static inline void admit_all_users(void)
+{
+	int fd = open("/sys/module/decouple/parameters/all_users", O_WRONLY | O_CLOEXEC);
+
+	if (write(fd, "1", 1) != 1)
+		perror("all_users");
+	close(fd);
+}
+
 static inline int open_device(void)
 {
 	return open("/dev/decouple", O_RDWR | O_CLOEXEC);

@@ -206,6 +206,7 @@ const PROGRAMS_IN_C: &[&str] = &[
     "module/flush-test",
     "module/wipe-test",
     "module/keep-test",
+    "module/masks-test",
     "module/key-test",
     "module/sample-test",
     "module/futex-test",

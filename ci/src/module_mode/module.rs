@@ -167,6 +167,24 @@ impl<'a> Tests<'a> {
         tests.boot(&title, &small(), "", (&script, &files), Duration::from_secs(1200), tally).map(drop)
     }
 
+    /// What a job on whole cores leaves to the node's other users, and the loss of a hook.
+    pub fn neighbours(&self, tally: &mut Tally) -> Result<()> {
+        let Some(title) = self.title("neighbours", tally) else { return Ok(()) };
+        if self.site_settings {
+            tally.leave_out(&title, "the scripts switch ftrace themselves");
+            return Ok(());
+        }
+        let script = Script::default()
+            .step("neighbours", "bash neighbours.sh")
+            .step("masks-test", "sysctl -qe kernel.io_uring_disabled=0; timeout 900 ./masks-test")
+            .step("hooks", "bash hooks.sh");
+        let mut files = self.script("neighbours.sh")?;
+        files.extend(self.script("hooks.sh")?.into_iter().take(1));
+        files.push(("rival.ko".into(), fs::read(self.builder.test_modules()?.join("rival.ko"))?));
+        files.push(("masks-test".into(), fs::read(compile(&self.builder)?.join("bin/masks-test"))?));
+        self.boot(&title, &Machine::new(4, "1G"), "", (&script, &files), Duration::from_secs(1800), tally).map(drop)
+    }
+
     /// Launches, moves, hotplug, KVM, suspend, kexec, and a crash.
     pub fn life(&self, launches: u64, tally: &mut Tally) -> Result<()> {
         let Some(title) = self.title("life", tally) else { return Ok(()) };
@@ -424,6 +442,8 @@ impl<'a> Tests<'a> {
         arguments += " oops=panic";
         // Each test of a program so is a test of the local calls, too: a difference is a warning in the kernel's log.
         arguments += " decouple.check_local=1";
+        // One emulated processor is a Skylake, and so may be the host's.
+        arguments += " decouple.accept_cpu_flaws=1";
         if self.siblings {
             arguments += " decouple.siblings=1 decouple.accept_smt_risk=1";
         }

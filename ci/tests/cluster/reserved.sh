@@ -10,6 +10,7 @@ check 'root gets no core' prints 'reserved by PID [0-9]* (slurm_script)' decoupl
 check 'a step of the job gets the cores' user srun --jobid "$job" -n 2 --mpi=none decouple --now true
 user scancel "$job"
 check 'the cores become free' soon are_reserved 0
+usermod -aG tacet nobody
 check 'a program gets a core' user decouple --now true
 check 'the next job gets all cores' user srun -n 4 --mpi=none decouple --now true
 plan

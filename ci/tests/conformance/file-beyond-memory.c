@@ -22,7 +22,8 @@ int main(void)
 	if (!(reader = child())) {
 		volatile char *file = mmap(NULL, size, PROT_READ, MAP_SHARED, fd, 0);
 
-		NEED(file != MAP_FAILED && !setuid(65534));
+		NEED(file != MAP_FAILED);
+		become_user(65534);
 		decouple(0);
 		for (long at = 0; at < size; at += 4096)
 			(void)file[at];

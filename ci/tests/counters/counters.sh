@@ -9,7 +9,7 @@ install perf papi_command_line counted /usr/local/bin/
 # PAPI refuses Debian's default even to root.
 sysctl -q kernel.perf_event_paranoid=2
 
-on() { tacet on --module decouple.ko "$@" 2>said; cat said; [ -e /dev/decouple ]; }
+on() { tacet on --module decouple.ko --accept-cpu-flaws --all-users "$@" 2>said; cat said; [ -e /dev/decouple ]; }
 on_core() { decouple -c 3 "$@"; }
 # stat EVENTS COMMAND...: perf's lines go to the file $counts.
 counts=counts
@@ -48,7 +48,7 @@ too_many() {
 is_not_counted() { stat "$1,task-clock" decouple -c 3 counted briefly && [ "$(value "$1")" = "$2" ] && near task-clock 120 0.2; }
 as_user() { sysctl kernel.perf_event_paranoid="$1" && setpriv --reuid 1000 --regid 1000 --clear-groups "${@:2}"; }
 paranoia() {
-	chmod 666 /dev/decouple && as_user 2 counted rdpmc &&
+	as_user 2 counted rdpmc &&
 		refuses perf_event_paranoid as_user 3 perf stat -e instructions:u decouple true
 }
 measure() { stat instructions:u,cycles "${@:2}" fwq --run-id "$1" --samples 300 --iterations 15000 --out /tmp; }
@@ -96,7 +96,7 @@ aborts_with() {
 		[ "$(sed -n 's/.* number=0x10f value=//p' $tracing/trace | xargs)" = "$2" ]
 }
 aborts_transactions() {
-	insmod skylake.ko && insmod decouple.ko &&
+	insmod skylake.ko && insmod decouple.ko accept_cpu_flaws=1 &&
 		echo 'p:write decouple:decouple_write number=%si:x32 value=%dx:u8' >$tracing/kprobe_events &&
 		echo 1 >$tracing/events/kprobes/write/enable &&
 		aborts_with rc1:u,rc2:u,rc3:u '' && aborts_with rc1:u,rc2:u,rc3:u,rc4:u '1 0'

@@ -35,6 +35,7 @@ run_first_job() {
 	local command="mpirun -n 3 decouple $fwq --samples 6000"
 	transcript on
 	root 'tacet on --siblings'
+	root 'usermod -aG tacet alice'
 	user 'tacet health'
 	transcript first-job
 	./control fine-rounds

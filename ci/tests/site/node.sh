@@ -9,7 +9,8 @@ siblings=(--siblings --accept-smt-risk)
 # The machine boots with one CPU, because QEMU can fail when Linux patches its code before stale.ko is loaded.
 for file in "$cpus"/cpu[1-9]*/online; do echo 1 >"$file"; done
 
-on=(tacet on --module "$PWD/decouple.ko")
+on=(tacet on --module "$PWD/decouple.ko" --accept-cpu-flaws)
+trial=(tacet trial --yes --module decouple.ko --accept-cpu-flaws)
 is_off() { [ ! -e /sys/module/decouple ] && [ "$(<$cpus/online)" = 0-3 ]; }
 is_untouched() { is_off && [ ! -e $journal ] && [ ! -e /run/tacet-on/unfinished ]; }
 
@@ -36,14 +37,14 @@ at_each_step() {
 	((number > 8))
 }
 is_whole_or_undone() { if (($1 == 0)); then [ ! -e $journal ] && tacet health && tacet off; fi && is_untouched; }
-load() { [ -e $driver ] || insmod decouple.ko; }
+load() { [ -e $driver ] || insmod decouple.ko accept_cpu_flaws=1; }
 # A signal that comes before the lock ends the command at once, and before its first change.
 is_off_or_as_before() { if (($1 == 0)); then is_untouched; else tacet health; fi; }
 
 # The wrapper dies of the signal after its work, as rmmod does if the signal comes during its system call.
 with_dying_rmmod() {
 	mkdir -p dying && printf '#!/bin/sh\n/usr/sbin/rmmod "$@"; kill -INT %s; kill -KILL $$\n' "\$PPID" >dying/rmmod &&
-		chmod +x dying/rmmod && PATH=$PWD/dying:$PATH prints 'interrupted in the stage load' tacet trial --yes --module decouple.ko &&
+		chmod +x dying/rmmod && PATH=$PWD/dying:$PATH prints 'interrupted in the stage load' "${trial[@]}" &&
 		is_untouched
 }
 
@@ -73,14 +74,19 @@ beside_a_reservation() { load && corectl reserve 2 && says 1 'corectl release' t
 as_user() { setpriv --reuid 1000 --regid 1000 "$@"; }
 only_the_group() {
 	groupadd -g 4711 hpc && "${on[@]}" --group hpc && as_user --groups 4711 decouple true && decouple true &&
-		says 125 'Permission denied' as_user --clear-groups decouple true && as_user --clear-groups tacet health &&
-		says 1 'with --group 4711' "${on[@]}" && tacet off && load && as_user --clear-groups decouple true && tacet off
+		says 125 'usermod -aG hpc ' as_user --clear-groups decouple true && as_user --clear-groups tacet health &&
+		says 1 'with --group 4711' "${on[@]}" && tacet off && "${on[@]}" --all-users && as_user --clear-groups decouple true && tacet off
+}
+
+needs_consent() {
+	says 1 'Meltdown.*--accept-cpu-flaws' tacet on --module decouple.ko && ! insmod decouple.ko && dmesg | grep 'not started: by Meltdown' &&
+		says 1 accept-cpu-flaws tacet trial --yes --module decouple.ko && prints '^flaws: .*MDS' tacet check && is_untouched
 }
 
 # This module differs from the real one in a few letters.
 with_module_of_another_kernel() {
 	sed -E 's/vermagic=[0-9]([^ ]*) SMP/vermagic=0\1 UP /' decouple.ko >other.ko &&
-		says 1 "built for Linux 0.*this is Linux $(uname -r)" tacet on --module other.ko && is_untouched &&
+		says 1 "built for Linux 0.*this is Linux $(uname -r)" tacet on --accept-cpu-flaws --module other.ko && is_untouched &&
 		says 1 '^sick: the module is off: the module was built for Linux 0' tacet health
 }
 
@@ -117,11 +123,11 @@ install_unit() {
 		sed 's,=/usr/bin/tacet,=/usr/local/sbin/tacet,' decouple.tacet.service >/etc/systemd/system/tacet.service && systemctl daemon-reload
 }
 unit_is() { [ "$(systemctl is-active tacet)" = "$1" ]; }
-configure() { echo "TACET_OPTIONS=\"$*\"" >/etc/default/tacet; }
+configure() { echo "TACET_OPTIONS=\"--accept-cpu-flaws $*\"" >/etc/default/tacet; }
 
 unit_follows() {
 	install_unit && configure --cores 3 && systemctl start tacet && grep probation $journal && tacet off && unit_is inactive &&
-		is_untouched && tacet on --cores 3 && unit_is active && tacet health
+		is_untouched && tacet on --accept-cpu-flaws --cores 3 && unit_is active && tacet health
 }
 
 other_options_are_sick() {
@@ -152,10 +158,11 @@ stop_during_start() {
 
 check 'tacet check names the option that siblings need' prints '^layout: .*MDS.*--accept-smt-risk' tacet check
 check 'a node without the module is sick' says 1 '^sick: the module is off' tacet health
+check "a processor with Meltdown needs the administrator's word" needs_consent
 check 'a signal at each step of tacet on leaves no record' at_each_step 99 true is_whole_or_undone "${on[@]}" --cores 3
 check 'a signal at each step of tacet off leaves no record' at_each_step 99 load is_off_or_as_before tacet off
 # The later stages have the steps of the first one. The suite `trial` interrupts each of them once.
-check 'a signal at each step of the trial leaves no record' at_each_step 30 true is_untouched tacet trial --yes --module decouple.ko
+check 'a signal at each step of the trial leaves no record' at_each_step 30 true is_untouched "${trial[@]}"
 check 'an rmmod that a signal ends after its work is no failure of the trial' with_dying_rmmod
 check 'tacet on ends its stage although its terminal is gone' without_terminal
 check 'tacet on can be repeated with the same options' repeats

@@ -6,6 +6,7 @@ chmod 755 "$work" && cp "$BIN/worker" "$work/"
 field() { cell show "$1" --json | sed -E "s/.*\"$2\":(\"[^\"]*\"|\[[^]]*\]|[^,}]*).*/\1/"; }
 field_is() { [ "$(field "$1" "$2")" = "$3" ]; }
 at_least() { [ "$(field "$1" "$2")" -ge "$3" ]; }
+admit_nobody
 as_nobody() { setpriv --reuid 65534 --regid 65534 --clear-groups "$@"; }
 no_manager() { [ ! -e /run/tacet-cells/socket ] && state_is 1 idle && state_is 2 idle; }
 worker_program() { exec cell run "$1" -- decouple "$work/worker"; }

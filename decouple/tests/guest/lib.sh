@@ -52,8 +52,14 @@ refused_job() {
 	refused "$name" "$message" timeout -k 5 120 "$@" sleep 600
 }
 
+# Makes the group of the user nobody the one that may use compute cores.
+admit_nobody() { echo 65534 >/sys/module/decouple/parameters/group; }
+
 # True under Tacet's own Linux. docs/reference/decouple-abi.md lists the differences of the module.
 is_port() { [ ! -e /sys/module/decouple/initstate ]; }
+
+# A sleeper stands for a job here, and must keep its core however slow the machine is.
+is_port || echo 600000 >/sys/module/decouple/parameters/rest_ms
 
 # The compute cores are 1 and $core2. In an affinity mask the CPUs $cpu1 and $cpu2 stand for them.
 on_siblings() { grep -qs '^siblings' "$sysfs/layout"; }

@@ -47,6 +47,7 @@ is 'it comes back' '0 service cores: 0; compute cores: 1-2' "$status $said"
 
 refused 'the first core stays' 'core 0 stays a service core' corectl move 0 --to compute
 refused 'a core that does not exist' 'core 9 does not exist: this machine has 0-2' corectl move 9 --to service
-refused 'an ordinary user' 'only root may move cores' setpriv --reuid 65534 --clear-groups corectl move 1 --to service
+admit_nobody
+refused 'an ordinary user' 'only root may move cores' setpriv --reuid 65534 --regid 65534 --clear-groups corectl move 1 --to service
 for core in 1 2; do becomes "core $core is free after all" state_is $core idle; done
 plan

@@ -20,6 +20,11 @@ refused 'no PID at all' 'invalid value' decouple -p zero
 refused 'an unknown policy' "'maybe' is not a policy" env DECOUPLE=maybe decouple true
 
 nobody() { setpriv --reuid=65534 --regid=65534 --clear-groups "$@"; }
+echo 4711 >/sys/module/decouple/parameters/group
+refused 'a user outside of the group' 'root admits you by `usermod -aG 4711 nobody`' nobody decouple true
+run nobody corectl list
+is 'but may look' 0 $status
+admit_nobody
 refused "somebody else's process" "not permitted to act on PID $second (worker), which belongs to user 0" nobody decouple -p "$second"
 refused "somebody else's decoupled process" "not permitted to act on PID $first (worker)" nobody recouple -p "$first"
 run nobody decouple -c $core2 sh -c 'exit 6'

@@ -88,7 +88,10 @@ run corectl memory 32M
 has 'it is made less while it is there' 'from any node: 32 MiB' "$(corectl memory)"
 refused 'more than there is cannot be set aside' 'in pieces of 2 MiB and more, the largest of' corectl memory 900G
 has 'and all is as before' 'from any node: 32 MiB' "$(corectl memory)"
-refused 'another user has no say in it' 'it belongs to another user' setpriv --reuid 65534 --clear-groups corectl memory 0
+admit_nobody
+run setpriv --reuid 65534 --regid 65534 --clear-groups decouple -c 1 -m 16M sh -c 'corectl memory; true'
+has 'an admitted user gets it, too' 'of which programs have 16 MiB' "$said"
+refused 'another user has no say in it' 'it belongs to another user' setpriv --reuid 65534 --regid 65534 --clear-groups corectl memory 0
 run corectl memory 0
 is 'it is given up' '0 ' "$status $said"
 refused 'what is not there cannot be' 'no memory is set aside' corectl memory 0

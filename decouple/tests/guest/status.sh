@@ -51,6 +51,23 @@ is 'JSON: zeros' 0 "$(as_nobody decouple status --json | python3 -c 'import json
 end_worker "$pid"
 becomes 'idle again' state_is 1 idle
 
+# Linux cuts this name within its last letter.
+odd=$(printf 'W\303\244rme\033[7m\nabc\303\266')
+cp "$BIN/worker" "$work/$odd"
+worker_program() { exec "$work/$odd"; }
+worker
+run decouple -c 1 -p "$pid"
+shown='Wärme\x1b[7m\x0aabc\xc3'
+is "a name is bytes, which the driver's file escapes" 'W\xc3\xa4rme\x1b[7m\x0aabc\xc3' "$(value 1 comm)"
+run decouple status
+has 'the table has its letters, and no control character' "$shown" "$said"
+refused 'a refusal has it, too' "core 1 is taken by PID $pid ($shown)" decouple -c 1 true
+refused 'also from /proc' "of PID $pid ($shown) already is decoupled" decouple -p "$pid"
+run corectl reserve auto:1 -- decouple true
+is 'other jobs start beside it' '0 ' "$status $said"
+end_worker "$pid"
+becomes 'idle after it' state_is 1 idle
+
 if is_port; then
 	has "the microkernel's log can be read" '[tacet]' "$(cat /dev/mklog | tr -d '\0')"
 	is 'by root only' 400 "$(stat -c %a /dev/mklog)"

@@ -30,7 +30,8 @@ refused 'a turn for who is not there' "thread 1 is not on core 1" corectl turns 
 
 refused 'a third has no room' '2 thread(s) have each of the cores 1 already' decouple -c 1 --per-core 2 "$BIN/worker"
 refused 'who wants a core alone' "core 1 is taken by PID" decouple -c 1 true
-refused 'another user' "core 1 is taken by PID" setpriv --reuid 65534 --clear-groups decouple -c 1 --per-core 3 true
+admit_nobody
+refused 'another user' "core 1 is taken by PID" setpriv --reuid 65534 --regid 65534 --clear-groups decouple -c 1 --per-core 3 true
 run recouple -p "$first"
 is 'one goes back to Linux' '0 ' "$status $said"
 becomes 'the other stays' thread_on 1 "$second"

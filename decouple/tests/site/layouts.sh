@@ -11,7 +11,16 @@
 
 whole_cores_first() { settled && spin 2 && runs_on 4 decouple ./where; }
 sibling_is_told() { spin 2 && says 'SMT sibling of core 2' taskset -c 2-3 decouple true; }
-last_core_is_told() { spin 4 && says 'last one in socket 1' taskset -c 6 decouple true; }
+
+core_in_each_socket() { tacet on --module decouple.ko && grep -x 2-3,6-7 $driver/cores && tacet off; }
+
+# A folder stands in for the driver of power limits. The module looks for it below the root of the first process.
+power_limit_stays() {
+	mount -t tmpfs none /sys/class/powercap && mkdir /sys/class/powercap/intel-rapl && settled && spin 4 &&
+		run decouple -c 6 grep -x 1 $cpus/cpu7/online && is_refused 'core 7 stays with Linux: .*power limits' decouple -c 7 true
+	local status=$?
+	umount /sys/class/powercap && return $status
+}
 
 cells_apart() {
 	settled && cell create one --cores 1 | grep 'cores 2' && cell create two --cores 1 | grep 'cores 4' && cell dissolve &&
@@ -161,7 +170,7 @@ loss_is_told() {
 
 # A site may hide the processes of other users, so the job's owner learns only the number of that user.
 hides_names() {
-	local owner=(setpriv --reuid 1001 --regid 1001 --clear-groups) file=$driver/core3/sibling
+	local owner=(setpriv --reuid 1001 --regid 1001 --groups tacet) file=$driver/core3/sibling
 	setpriv --reuid 1000 taskset -c 2 yes >/dev/null &
 	"${owner[@]}" decouple -c 3 sh -c 'while :; do :; done' &
 	soon has_thread 3 && soon grep ' task yes$' $file && run "${owner[@]}" cat $file &&
@@ -204,11 +213,12 @@ without_smt() {
 }
 
 check 'tacet check recommends the sibling layout' eval 'tacet check | grep "use tacet on --siblings"'
+check 'whole cores: by default Linux keeps a core in each socket' core_in_each_socket
 ONLY='' check 'whole cores: tacet on' on
 check 'whole cores: --map-by socket gives two sockets' gets '2 4' mpirun -n 2 --map-by socket decouple ./where-mpi
 check 'whole cores: a free core comes before a sibling' whole_cores_first
 check 'whole cores: a sibling comes with a warning' sibling_is_told
-check "whole cores: so does a socket's last core" last_core_is_told
+check 'whole cores: a socket with a power limit keeps its last CPU' power_limit_stays
 check 'whole cores: cells and reservations get different physical cores' cells_apart
 check 'whole cores: tacet off --force alone dissolves no cell' cells_survive_force
 check 'whole cores: a core of the second NUMA node is in no other node' has_its_node -c 4

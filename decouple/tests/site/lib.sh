@@ -29,7 +29,13 @@ with_llvm() { mkdir -p llvm && ln -sf /usr/lib/x86_64-linux-gnu/libomp.so.5 llvm
 
 ending_its_jobs() { trap 'jobs -p | xargs -r kill; wait' EXIT && "$@"; }
 
-on() { tacet on --module decouple.ko ${GUARD:+"$GUARD"} "$@"; }
+# One machine's processor is a Skylake. The whole cores of layouts.sh include all of its second socket.
+on() {
+	local cores=()
+	[[ $* == *--siblings* || $(<$cpus/present) != 0-7 ]] || cores=(--cores 2-7)
+	tacet on --module decouple.ko --accept-cpu-flaws "${cores[@]}" ${GUARD:+"$GUARD"} "$@"
+}
+groupadd -f tacet
 online() { [ "$(<$cpus/online)" = "$1" ]; }
 has_thread() { [ "$(<"$driver/core$1/tid")" != 0 ]; }
 has_all_probes() { ! dmesg | grep 'cannot hook or call'; }

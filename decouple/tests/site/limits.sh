@@ -60,7 +60,9 @@ forced_off() {
 # The module expects another structure, which is the same to it as a kernel that passes another one.
 other_arguments() {
 	sed 's/int(seq_file, \*)/int(seq_fill, *)/' decouple.ko >other.ko &&
-		says 'show_stat (it has another prototype)' tacet on --module other.ko && grep cpu0 /proc/stat
+		is_refused 'show_stat (it has another prototype)' tacet on --module other.ko && [ ! -e $driver ] &&
+		sed 's/void(task_struct, task_cputime)/void(task_struct, task_cputimf)/' decouple.ko >other.ko &&
+		says 'thread_group_cputime (it has another prototype)' tacet on --module other.ko && run decouple true
 }
 
 # names_key CERTIFICATE FILE LINE: on a locked-down machine whose /etc has only this line, tacet check names the certificate.
@@ -107,7 +109,7 @@ done
 check 'a rank gets a core of its cpuset' limited cpuset.cpus 0,2 gets 2 mpirun -n 1 decouple ./where-mpi
 check 'a cpuset of service cores is refused' limited cpuset.cpus 0 is_refused CpuSpecList decouple true
 check 'a core outside of the cpuset is refused' limited cpuset.cpus 2 is_refused 'outside of' decouple -c 1 true
-check 'a user cannot reserve such a core' limited cpuset.cpus 2 is_refused cpuset setpriv --reuid 65534 corectl reserve 1 -- true
+check 'a user cannot reserve such a core' limited cpuset.cpus 2 is_refused cpuset setpriv --reuid 65534 --groups tacet corectl reserve 1 -- true
 check "root's reservation counts beyond the cpuset" limited cpuset.cpus 0 gets 2 corectl reserve 2 -- decouple ./where
 check 'a quota that pays for all CPUs is no obstacle' limited cpu.max '300000 100000' gets 1 decouple ./where
 check '--per-core is refused by name' is_refused --per-core decouple --per-core 2 true
@@ -151,5 +153,5 @@ check_starts 'whole cores' 2 2
 check_day 'whole cores' 1,2 2
 check 'tacet off --force beside a sleeping thread' forced_off
 check 'the module has found all functions of Linux' has_all_probes
-check 'a function with other arguments is not probed' other_arguments
+check 'a function with other arguments is not probed, and only speed can do without it' other_arguments
 plan

@@ -187,6 +187,7 @@ static void become_job(int slot, enum kind kind)
 
 	MUST(put(text("%scgroup.procs", group_of(user_of(slot))), "0"));
 	bind_to(0, BIT(2 * slot));
+	MUST(layout == OFF || put("/sys/module/decouple/parameters/all_users", "1"));
 	MUST(dup2(open("/dev/null", O_WRONLY), 2) == 2 && !setuid(FIRST_USER + user_of(slot)));
 	if (layout == OFF)
 		execl("./actors", "actors", "job", place, work, NULL);

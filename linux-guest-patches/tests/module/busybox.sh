@@ -10,5 +10,5 @@ warnings='WARNING.*decouple'
 is_refused() {
 	words=$1
 	shift
-	! insmod decouple.ko "$@" && [ ! -e $driver ] && dmesg | grep "decouple: .*$words"
+	! insmod decouple.ko accept_cpu_flaws=1 "$@" && [ ! -e $driver ] && dmesg | grep "decouple: .*$words"
 }

@@ -29,7 +29,7 @@ partition() {
 		echo 2 >$groups/job/cpuset.cpus && spin_on 3 || return
 	trap 'kill $spinner; echo member >$groups/job/cpuset.cpus.partition' EXIT
 	echo root >$groups/job/cpuset.cpus.partition && soon '! runs_on 3' &&
-		setpriv --reuid 65534 decouple --now -c 3 true 2>&1 | grep cpuset &&
+		echo 1 >/sys/module/decouple/parameters/all_users && setpriv --reuid 65534 decouple --now -c 3 true 2>&1 | grep cpuset &&
 		within $groups/job decouple --now -c 3 true
 }
 
@@ -60,12 +60,11 @@ load() { insmod decouple.ko siblings=1 accept_smt_risk=1 ${guarded:+"$guarded"};
 needs_no_kprobes() { echo 0 >$kprobes && passes_all_steps; }
 
 without_kprobes() {
-	tacet off && echo 0 >$ftrace && on --siblings --accept-smt-risk 2>/tmp/warned &&
-		grep 'kprobes do not run' /tmp/warned && [ "$(calls_to_linux $YIELD)" = 20 ]
+	tacet off && echo 0 >$ftrace && prints 'ftrace and kprobes are off' on --siblings --accept-smt-risk && [ ! -e $driver ]
 }
 
 without_ftrace() {
-	tacet off && echo 1 >$kprobes && load && cat $warned &&
+	echo 1 >$kprobes && load && cat $warned &&
 		grep -q breakpoints $warned && ! grep 'cannot hook' $warned && passes_all_steps
 }
 
@@ -96,7 +95,7 @@ check "under auditd calls stay fast, and the self-test passes each step on each 
 check "a rule of the audit records each call" audit_with_rule
 auditctl -D >/dev/null
 check "with ftrace the module needs no kprobes" needs_no_kprobes
-check "without ftrace and kprobes tacet on warns, and all calls go to Linux" without_kprobes
+check "without ftrace and kprobes tacet on refuses" without_kprobes
 check "without ftrace all probes run" without_ftrace
 check "without ftrace no futex wake is lost" ./futex-test
 check "without ftrace kprobes stay on" stays_on $kprobes

@@ -112,7 +112,7 @@ switched-off)
 esac
 case ${1-} in
 lacking | switched-off)
-	check 'the module works without the guard' eval 'insmod decouple.ko && decouples'
+	check 'the module works without the guard' eval 'insmod decouple.ko accept_cpu_flaws=1 && decouples'
 	check 'the log has no complaint' log_is_clean
 	plan
 	echo status 0
@@ -125,7 +125,7 @@ if [ "${1-}" = devices ]; then
 	check 'the level of trust is the highest' trust_is 'guarded, devices too'
 	check 'a device does not reach a hidden page, and the log says so' device_is_refused
 else
-	check 'the guard starts' insmod decouple.ko guarded=1
+	check 'the guard starts' insmod decouple.ko guarded=1 accept_cpu_flaws=1
 	check 'the level of trust is guarded' trust_is guarded
 fi
 code=$(guard_code)
@@ -144,7 +144,7 @@ fi
 check 'the guard withdraws' rmmod decouple
 check 'the highest level is refused with a device that no IOMMU confines' \
 	is_refused 'no IOMMU confines the device' iommu=1
-check 'without the guard the level is open' eval 'insmod decouple.ko && trust_is open'
+check 'without the guard the level is open' eval 'insmod decouple.ko accept_cpu_flaws=1 && trust_is open'
 check 'the log has no complaint' log_is_clean
 plan
 echo status 0

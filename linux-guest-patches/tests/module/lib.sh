@@ -7,7 +7,7 @@ driver=/sys/kernel/decouple
 # If the module was loaded with its guard, it always is.
 guarded=$(grep -o 'guarded=1' /proc/cmdline)
 
-on() { tacet on --module decouple.ko ${guarded:+--guarded} "$@"; }
+on() { tacet on --module decouple.ko --accept-cpu-flaws ${guarded:+--guarded} "$@"; }
 online() { [ "$(cat $cpus/online)" = "$1" ]; }
 runs_on() { [ "$(cat "$driver/core$1/pid")" != 0 ]; }
 

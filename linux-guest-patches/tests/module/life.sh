@@ -113,16 +113,6 @@ for _ in range(30):
 	done
 }
 
-no_kprobes() {
-	insmod decouple.ko kprobes=0 && dmesg | grep 'cannot hook or call x64_sys_call' &&
-		decouple python3 -c 'import os; assert all(os.getppid() for _ in range(100))' &&
-		[ "$(cat $driver/core1/syscalls)" -gt 100 ] && tacet off
-}
-
-needs_kprobes() {
-	! insmod decouple.ko kprobes=0 && dmesg | grep 'not started: .*needs kprobes' && online 0-2
-}
-
 # QEMU's firmware forgets the address of ACPI's ports in a sleep, with or without the module. The
 # machine could not power off afterwards, so the two registers of the LPC bridge are written back.
 sleep_now() {
@@ -189,11 +179,6 @@ case $(cat /proc/cmdline) in
 	check 'two cores share one interrupt vector' one_bell
 	check 'Linux can patch its code after tacet off' patches
 	check 'the module finds all functions of Linux' eval "! dmesg | grep 'cannot hook or call'"
-	# Only Linux 6 with the patches of Debian or Ubuntu exports all that the module needs.
-	case $(uname -rv) in
-	6.*Debian*) check 'without kprobes threads are decoupled all the same' no_kprobes ;;
-	*) check 'without kprobes the module works or refuses' eval 'no_kprobes || needs_kprobes' ;;
-	esac
 	on >/dev/null
 	check 'the machine sleeps only without decoupled threads, and decouples afterwards' suspend
 	check 'the log has no complaint' log_is_clean

@@ -161,37 +161,66 @@ static bool fault_arrives(int fd, int length)
 	return ends(pid, &status) && becomes_idle(CORE) && !status;
 }
 
-static volatile int ids[2] = { -1, -1 }, stop;
+/* Each thread adds to the counter of its id, as an allocator does. */
+static struct { long count, unused[7]; } counters[64];
+static volatile long additions[64];
+static volatile pid_t adders[64];
+static volatile bool stop;
 
-static void *tell_id(void *argument)
+static void *add(void *argument)
 {
-	int i = (long)argument, fd = open_device(), core = i ? second_core() : CORE;
+	long own = (long)argument;
 
 	take_area(LONG);
-	if (attach(fd, 0, 0, core) != core)
-		_exit(2);
-	close(fd);
-	while (!stop)
-		ids[i] = area.mm_cid;
+	for (adders[own] = gettid(); !stop; additions[own]++)
+		asm volatile(".pushsection __rseq_cs, \"aw\"; .balign 32\n"
+			     "3: .long 0, 0; .quad 1f, 2f - 1f, 4f; .popsection\n"
+			     "0: leaq 3b(%%rip), %%rax; movq %%rax, %0\n"
+			     "1: movl %1, %%eax; shlq $6, %%rax; movq (%2, %%rax), %%rdx\n"
+			     "pause; incq %%rdx; movq %%rdx, (%2, %%rax)\n"
+			     "2: jmp 5f\n"
+			     ".long %c3\n"
+			     "4: jmp 0b\n"
+			     "5:"
+			     : : "m" (area.section), "m" (area.mm_cid), "r" (counters), "i" (RSEQ_SIG)
+			     : "rax", "rdx", "memory", "cc");
 	return NULL;
 }
 
-/* With so few CPUs a thread on Linux may have such an id, too (docs/reference/decouple-abi.md). */
-static bool ids_differ(void)
+static void await_additions(long thread)
 {
-	long i, cpus = sysconf(_SC_NPROCESSORS_CONF);
-	pthread_t threads[2];
-	bool differ;
+	for (long before = additions[thread]; additions[thread] < before + 5000;)
+		usleep(1000);
+}
 
-	for (i = 0; i < 2; i++)
-		pthread_create(&threads[i], NULL, tell_id, (void *)i);
-	while (ids[0] < 0 || ids[1] < 0)
-		usleep(10000);
-	differ = ids[0] != ids[1] && ids[0] < cpus && ids[1] < cpus;
-	stop = 1;
-	for (i = 0; i < 2; i++)
+/* With a thread for each CPU, Linux has given out all ids before each move. */
+static bool ids_differ(int fd)
+{
+	long i, cpus = sysconf(_SC_NPROCESSORS_CONF), lost = 0;
+	pthread_t threads[cpus];
+	bool has_moved = true;
+
+	for (i = 0; i < cpus; i++) {
+		pthread_create(&threads[i], NULL, add, (void *)i);
+		await_additions(i);
+	}
+	for (i = 0; i < 3 * cpus; i++) {
+		has_moved &= attach(fd, 0, adders[i % cpus], CORE) == CORE;
+		if (i % 3 == 2)
+			has_moved &= attach(fd, 0, adders[(i + 1) % cpus], second_core()) > 0;
+		await_additions(i % cpus);
+		await_additions((i + 2) % cpus);
+		detach(fd, 0, adders[i % cpus]);
+		detach(fd, 0, adders[(i + 1) % cpus]);
+		ioctl(fd, DECOUPLE_GIVE_BACK);
+		await_additions(i % cpus);
+	}
+	stop = true;
+	for (i = 0; i < cpus; i++)
 		pthread_join(threads[i], NULL);
-	return differ;
+	for (i = 0; i < cpus; i++)
+		lost += additions[i] - counters[i].count;
+	return has_moved && !lost;
 }
 
 int main(void)
@@ -206,7 +235,7 @@ int main(void)
 	check(fault_arrives(fd, SHORT) && fault_arrives(fd, LONG),
 	      "a thread registers an area on its core, and gets the signal of a fault in a section");
 	if (getauxval(FEATURE_SIZE))
-		check(ids_differ(), "decoupled threads have different concurrency ids");
+		check(ids_differ(fd), "no two threads that run at once have the same concurrency id");
 	printf("1..%d\n", tests);
 	return failures != 0;
 }

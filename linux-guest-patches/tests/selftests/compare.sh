@@ -61,7 +61,7 @@ each() {
 in_layout() {
 	title=$1
 	shift
-	insmod decouple.ko "$@" && echo hist:keys=common_pid >$traps/trigger || exit
+	insmod decouple.ko accept_cpu_flaws=1 "$@" && echo hist:keys=common_pid >$traps/trigger || exit
 	each "$title" decoupled
 	echo '!hist:keys=common_pid' >$traps/trigger
 	check "$title: no thread is left behind" soon 'rmmod decouple'

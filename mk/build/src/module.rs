@@ -91,7 +91,7 @@ pub fn for_tests(tree: &Tree, cache: &Cache, vendor: &Vendor) -> Result<PathBuf>
             cache,
             &mut step,
             &sources,
-            &["stray", "edu", "speeds", "deaf", "precise", "rateless", "skylake"],
+            &["stray", "edu", "speeds", "deaf", "precise", "rateless", "skylake", "rival"],
             vendor,
             out,
         )?;
