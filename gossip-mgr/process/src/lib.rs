@@ -1,6 +1,8 @@
-//! The process of a command of gossip-mgr: its standard output, the signals that end it, and how many files it may open.
+//! The process of a command of gossip-mgr: its output, the signals that end it, and its files.
 #![forbid(unsafe_code)]
 
+pub mod file;
 pub mod interruption;
 pub mod open_files;
 pub mod output;
+pub mod text;
