@@ -6,7 +6,7 @@
 //!   will. All live ranks see the same, read the same values in the same order, and have the same result to the last
 //!   bit.
 //! - A slot is written again only when all live ranks have said that they are done with its value.
-//! - Only silence tells that a rank on another machine is dead, and that may be wrong. So a rank that gives up another
+//! - A machine that cannot be reached counts as gone, although its ranks may still see the memory. So a rank that gives up another
 //!   one marks the word in which it waited for the other's number. The other rank writes its numbers there by an atomic
 //!   exchange: either all have its value, or it learns that the others went on without it.
 //! - Long values go in pieces. If a rank dies between two pieces of a reduction, all see that at the same piece, and
@@ -104,8 +104,8 @@ pub struct Board<W> {
     room: u64,
     /// How often memory is looked at before anything else is done.
     spins: u32,
-    /// Silence after which a rank on another machine counts as dead; none if all are on this one.
-    patience: Option<Time>,
+    /// Whether some ranks are on other machines.
+    is_far: bool,
 }
 
 impl<W: Wire> Board<W> {
@@ -114,7 +114,7 @@ impl<W: Wire> Board<W> {
     /// # Safety
     /// Each of `segments` points to `MEMORY` bytes, aligned to a cache line and zero at first, that stay as long as the process
     /// and that only `Board`s use, one for each rank.
-    pub unsafe fn new(wire: W, rank: Rank, segments: Vec<NonNull<u8>>, spins: u32, patience: Option<Time>) -> Self {
+    pub unsafe fn new(wire: W, rank: Rank, segments: Vec<NonNull<u8>>, spins: u32, is_far: bool) -> Self {
         let size = segments.len();
         Self {
             wire,
@@ -126,7 +126,7 @@ impl<W: Wire> Board<W> {
             last: 0,
             room: SLOTS,
             spins,
-            patience,
+            is_far,
         }
     }
 
@@ -308,7 +308,7 @@ impl<W: Wire> Board<W> {
     fn tell(&mut self, at: usize, id: u64) -> Result<(), Failed> {
         let own = self.segments[self.rank as usize];
         let word = own.word(at);
-        if self.patience.is_none() {
+        if !self.is_far {
             word.store(id, Ordering::Release);
             return Ok(());
         }
@@ -345,7 +345,7 @@ impl<W: Wire> Board<W> {
             }
             let now = self.wire.now();
             let waited = now - *begun.get_or_insert(now);
-            if self.patience.is_some() && waited < QUIET {
+            if self.is_far && waited < QUIET {
                 if self.spins == 0 {
                     std::thread::yield_now();
                 }
@@ -356,8 +356,7 @@ impl<W: Wire> Board<W> {
             self.wire.idle();
             if now >= *looked.get_or_insert(now) + LOOK {
                 looked = Some(now);
-                let is_silent = self.patience.is_some_and(|patience| waited >= patience);
-                self.dead[rank as usize] = !self.wire.is_alive(rank).unwrap_or(!is_silent);
+                self.dead[rank as usize] = !self.wire.is_alive(rank);
             }
         };
         if newest & GIVEN_UP == 0 {

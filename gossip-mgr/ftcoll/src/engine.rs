@@ -32,8 +32,8 @@ pub trait Wire {
     fn send(&mut self, to: Rank, message: Vec<u8>);
     /// A message that has arrived.
     fn receive(&mut self) -> Option<(Rank, Vec<u8>)>;
-    /// Whether a rank lives, where that can be known.
-    fn is_alive(&self, rank: Rank) -> Option<bool>;
+    /// False only if there is evidence that the rank has died. Its last messages have arrived by then.
+    fn is_alive(&self, rank: Rank) -> bool;
     /// Nothing is to be done just now.
     fn idle(&mut self);
 }
@@ -163,7 +163,7 @@ impl Frame {
 /// How patient a rank is, in microseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Patience {
-    /// Silence after which a rank of which nothing is known counts as dead.
+    /// The time-out of a reduction, which each look at a live rank renews. So it only paces the repeated messages.
     pub timeout: Time,
     /// A rank that has nothing of a broadcast after this time asks.
     pub ask: Time,
@@ -483,9 +483,8 @@ impl<W: Wire, C: Clone> Engine<W, C> {
                     let mut died = Vec::new();
                     for place in waited_for {
                         match self.wire.is_alive(ranks[place as usize]) {
-                            Some(true) => process.lives(place, now),
-                            Some(false) => died.push(place),
-                            None => {}
+                            true => process.lives(place, now),
+                            false => died.push(place),
                         }
                     }
                     // All that they said is here now, as they said it before they died.
@@ -508,7 +507,7 @@ impl<W: Wire, C: Clone> Engine<W, C> {
                     let own = current.schedule.place(self.rank).unwrap_or(0);
                     let parent = current.schedule.tree.parent((own + n - spreading.root) % n);
                     let parent = parent.map(|parent| ranks[((parent + spreading.root) % n) as usize]);
-                    if parent.is_some_and(|parent| self.wire.is_alive(parent) == Some(false)) {
+                    if parent.is_some_and(|parent| !self.wire.is_alive(parent)) {
                         spreading.ask_at = now;
                     }
                 }
@@ -527,7 +526,7 @@ impl<W: Wire, C: Clone> Engine<W, C> {
     fn nobody_has_it(&self, current: &Collective<C>) -> bool {
         let Machine::Broadcast(spreading) = &current.machine else { return false };
         let ranks = &current.schedule.ranks;
-        let is_dead = |place: u32| self.wire.is_alive(ranks[place as usize]) == Some(false);
+        let is_dead = |place: u32| !self.wire.is_alive(ranks[place as usize]);
         // Most often the first question is answered with no.
         let others = || (0..ranks.len() as u32).filter(|&place| ranks[place as usize] != self.rank);
         !spreading.lacking.is_empty()

@@ -4,6 +4,7 @@ pub mod area;
 pub mod board;
 pub mod engine;
 mod exports;
+mod far;
 pub mod liveness;
 mod mpi;
 
@@ -11,6 +12,7 @@ use std::ffi::{c_int, c_void};
 use std::path::{Path, PathBuf};
 use std::ptr::NonNull;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use area::Area;
 use board::{Board, MEMORY};
@@ -18,9 +20,9 @@ use engine::{Engine, Failed, Patience, Value};
 use gossip_core::collective::Rank;
 use mpi::{Call, Mpi};
 
-/// Silence after which a rank on another node counts as dead, in milliseconds.
+/// For so many milliseconds another machine's kernel must not answer, until its ranks count as dead.
 const TIMEOUT: &str = "FTCOLL_TIMEOUT_MS";
-const TIMEOUT_MS: u64 = 2_000;
+const TIMEOUT_MS: u64 = 30_000;
 /// `tree` or `gossip`.
 const BROADCAST: &str = "FTCOLL_BCAST";
 /// `memory` or `messages`: how ranks that share a machine talk.
@@ -30,6 +32,8 @@ const COMMON: &str = "FTCOLL_MEMORY";
 const DEVICES: &str = "/sys/bus/pci/devices";
 /// A rank that has nothing of a broadcast after so many microseconds asks.
 const ASK: u64 = 20_000;
+/// A rank that waits in a reduction repeats its message three times within so many microseconds.
+const REPEAT: u64 = 2_000_000;
 /// If a rank died, one that ends waits for so many microseconds for ranks whose answer was lost with the dead one.
 const LINGER: u64 = 200_000;
 
@@ -54,7 +58,7 @@ fn say(text: &str) {
 }
 
 struct Settings {
-    patience: Patience,
+    timeout: Duration,
     gossip: bool,
     memory: bool,
     common: Common,
@@ -95,7 +99,7 @@ fn settings() -> Result<Settings, String> {
     };
     Ok(Settings {
         common,
-        patience: Patience { timeout: 1_000 * timeout_ms, ask: ASK },
+        timeout: Duration::from_millis(timeout_ms),
         gossip: is_second(BROADCAST, ["tree", "gossip"])?,
         memory: !is_second(OVER, ["memory", "messages"])?,
     })
@@ -121,14 +125,20 @@ fn share_in(mpi: &mut Mpi, path: Option<PathBuf>) -> Option<Vec<NonNull<u8>>> {
 /// After MPI's start; 0 if the settings make no sense.
 #[unsafe(no_mangle)]
 extern "C" fn ftcoll_start(rank: c_int, size: c_int) -> c_int {
-    let Settings { patience, gossip, memory, common } = match settings() {
+    let Settings { timeout, gossip, memory, common } = match settings() {
         Ok(settings) => settings,
         Err(text) => {
             say(&text);
             return 0;
         }
     };
-    let mut mpi = Mpi::start(rank, size);
+    let mut mpi = Mpi::start(rank, size, timeout);
+    if let Some(unreached) = mpi.unreached().filter(|_| rank == 0) {
+        say(&format!(
+            "the machine of rank {unreached} takes no TCP connections from the others, so they would wait for ever if one of \
+             its ranks died. Let its firewall admit the job's machines"
+        ));
+    }
     let (is_here, spins) = (mpi.is_one_machine(), mpi.most_spins());
     let segments = match common {
         _ if !memory => None,
@@ -146,10 +156,15 @@ extern "C" fn ftcoll_start(rank: c_int, size: c_int) -> c_int {
     };
     let started = match segments {
         // SAFETY: each rank was given so many bytes, which no other job knows of, and they stay until the process ends.
-        Some(segments) => Running::Together(unsafe {
-            Board::new(mpi, rank as Rank, segments, spins, (!is_here).then_some(patience.timeout))
-        }),
-        None => Running::Apart(Engine::new(mpi, rank as Rank, size as u32, patience, gossip, combine)),
+        Some(segments) => Running::Together(unsafe { Board::new(mpi, rank as Rank, segments, spins, !is_here) }),
+        None => Running::Apart(Engine::new(
+            mpi,
+            rank as Rank,
+            size as u32,
+            Patience { timeout: REPEAT, ask: ASK },
+            gossip,
+            combine,
+        )),
     };
     *running() = Some(started);
     1
@@ -184,7 +199,7 @@ fn told(result: Result<(), Failed>) -> c_int {
             say(&format!("rank {rank}, the root of a broadcast, died before anybody had its message"))
         }
         Failed::Expelled => say(&format!(
-            "the others took this rank for dead and went on without it; a longer {TIMEOUT} lets them wait longer"
+            "the others could not reach this machine, and went on without it; a longer {TIMEOUT} lets them wait longer"
         )),
         Failed::Length => say("a broadcast has another length than the root's"),
     }

@@ -23,12 +23,7 @@ impl Identity {
     /// This process.
     pub fn own() -> Self {
         let pid = std::process::id();
-        let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
-        let namespace = fs::read_link("/proc/self/ns/pid").unwrap_or_default();
-        // FNV-1a: equal texts give equal numbers on all nodes, whoever built the program.
-        let bytes = boot.bytes().chain(namespace.to_string_lossy().into_owned().into_bytes());
-        let machine =
-            bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
+        let machine = namespace("pid");
         Self { machine, pid, started: state(pid).map_or(0, |(_, started)| started) }
     }
 
@@ -51,6 +46,15 @@ impl Identity {
             None => kill(Pid::from_raw(self.pid as i32), None) == Err(Errno::EPERM),
         })
     }
+}
+
+/// A number for this machine and this process's namespace of a kind.
+pub fn namespace(kind: &str) -> u64 {
+    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
+    let namespace = fs::read_link(format!("/proc/self/ns/{kind}")).unwrap_or_default();
+    // FNV-1a: equal texts give equal numbers on all nodes, whoever built the program.
+    let bytes = boot.bytes().chain(namespace.to_string_lossy().into_owned().into_bytes());
+    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3))
 }
 
 /// Whether a process lives, and when it was started.

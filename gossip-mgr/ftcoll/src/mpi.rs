@@ -1,14 +1,18 @@
 //! MPI's messages as the engine wants them.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::ffi::{c_int, c_void};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::ptr::{self, NonNull};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use gossip_core::collective::{Rank, Time};
 
 use crate::area::{self, Area, Block};
 use crate::engine::Wire;
-use crate::liveness::{Identity, Liveness};
+use crate::far::{self, ADDRESSES, Far, Port};
+use crate::liveness::{Identity, Liveness, namespace};
 
 unsafe extern "C" {
     fn ftcoll_mpi_all(own: *const c_void, count: c_int, all: *mut c_void);
@@ -64,10 +68,42 @@ fn of_all<const WORDS: usize>(own: [u64; WORDS], size: usize) -> Vec<[u64; WORDS
     all
 }
 
+/// Opens this rank's port, and finds those of all ranks. The first rank of each machine knocks at the next machine's.
+fn ports(rank: usize, size: usize) -> (Option<Port>, Vec<Option<SocketAddr>>) {
+    let networks = of_all([namespace("net")], size);
+    let firsts: BTreeMap<u64, usize> =
+        networks.iter().enumerate().rev().map(|(rank, &[network])| (network, rank)).collect();
+    let port = Port::open(firsts.len() == 1).ok();
+    let numbers = of_all([port.as_ref().map_or(0, Port::number).into()], size);
+    let mut reached = Some(Ipv4Addr::LOCALHOST);
+    if firsts.len() > 1 {
+        let ([network], mut own) = (networks[rank], [0; ADDRESSES]);
+        own.iter_mut().zip(far::own_addresses()).for_each(|(word, address)| *word = address.to_bits().into());
+        let addresses = of_all(own, size);
+        let next = firsts.range(network..).nth(1).or(firsts.first_key_value());
+        if let Some((&word, &next)) = next.filter(|_| firsts[&network] == rank) {
+            let addresses =
+                addresses[next].iter().filter(|word| **word != 0).map(|&word| Ipv4Addr::from_bits(word as u32));
+            far::knock(&addresses.collect::<Vec<_>>(), numbers[next][0] as u16, word);
+        }
+        of_all([0], size);
+        reached = port.as_ref().and_then(|port| port.knocked_at(network));
+    }
+    let reached = of_all([reached.map_or(0, Ipv4Addr::to_bits).into()], size);
+    let of_rank = |([network], [number]): (&[u64; 1], [u64; 1])| {
+        let [address] = reached[firsts[network]];
+        (address != 0 && number != 0).then(|| (Ipv4Addr::from_bits(address as u32), number as u16).into())
+    };
+    (port, networks.iter().zip(numbers).map(of_rank).collect())
+}
+
 /// The shadow of MPI_COMM_WORLD.
 pub struct Mpi {
     begin: Instant,
     liveness: Liveness,
+    far: RefCell<Far>,
+    /// The first rank whose death would go unnoticed on other machines.
+    unreached: Option<usize>,
     /// Messages on their way, with MPI's request for each.
     sending: Vec<(*mut c_void, Vec<u8>)>,
     spins: u32,
@@ -77,8 +113,8 @@ pub struct Mpi {
 }
 
 impl Mpi {
-    /// After MPI's start, on all ranks.
-    pub fn start(_rank: c_int, size: c_int) -> Self {
+    /// After MPI's start, on all ranks. A machine that does not answer for `patience` is gone.
+    pub fn start(rank: c_int, size: c_int, patience: Duration) -> Self {
         let (own, size) = (Identity::own(), size as usize);
         let liveness = Liveness::new(own, of_all(own.to_words(), size).into_iter().map(Identity::from_words).collect());
         let mut cores = [0_u64; MOST_CORES / 64];
@@ -90,7 +126,16 @@ impl Mpi {
         }
         let cores: u32 = cores.iter().map(|word| word.count_ones()).sum();
         let most_spins = if liveness.count_here() > cores as usize { 0 } else { SPINS };
-        Self { begin: Instant::now(), liveness, sending: Vec::new(), spins: 0, most_spins, block: None }
+        let (port, ports) = if liveness.knows_all() { (None, Vec::new()) } else { ports(rank as usize, size) };
+        // The port stands for the process, also after the end of its collectives.
+        std::mem::forget(port);
+        let (unreached, far) = (ports.iter().position(Option::is_none), RefCell::new(Far::new(ports, patience)));
+        Self { begin: Instant::now(), liveness, far, unreached, sending: Vec::new(), spins: 0, most_spins, block: None }
+    }
+
+    /// The first rank whose death would go unnoticed on other machines.
+    pub fn unreached(&self) -> Option<usize> {
+        self.unreached
     }
 
     /// How often something is looked at before the core is left to others.
@@ -162,7 +207,8 @@ impl Wire for Mpi {
 
     fn send(&mut self, to: Rank, message: Vec<u8>) {
         // Nobody would take it, and a large one would wait for its receiver for ever.
-        let is_lost = message.len() > EAGER && self.liveness.of(to) == Some(false);
+        let is_lost =
+            message.len() > EAGER && self.liveness.of(to).map_or(self.far.get_mut().is_known_dead(to), |lives| !lives);
         if is_lost || message.len() > c_int::MAX as usize {
             return;
         }
@@ -185,8 +231,8 @@ impl Wire for Mpi {
         is_received.then_some((from as Rank, bytes))
     }
 
-    fn is_alive(&self, rank: Rank) -> Option<bool> {
-        self.liveness.of(rank)
+    fn is_alive(&self, rank: Rank) -> bool {
+        self.liveness.of(rank).unwrap_or_else(|| !self.far.borrow_mut().is_dead(rank))
     }
 
     fn idle(&mut self) {

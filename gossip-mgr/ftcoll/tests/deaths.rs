@@ -20,8 +20,6 @@ struct Threads {
     own: Receiver<(Rank, Vec<u8>)>,
     lives: Arc<Vec<AtomicBool>>,
     sends_left: u64,
-    /// Whether this machine knows who lives; else only silence tells.
-    knows: bool,
 }
 
 impl Wire for Threads {
@@ -43,8 +41,8 @@ impl Wire for Threads {
         self.own.try_recv().ok()
     }
 
-    fn is_alive(&self, rank: Rank) -> Option<bool> {
-        self.knows.then(|| self.lives[rank as usize].load(Ordering::SeqCst))
+    fn is_alive(&self, rank: Rank) -> bool {
+        self.lives[rank as usize].load(Ordering::SeqCst)
     }
 
     fn idle(&mut self) {
@@ -61,16 +59,8 @@ fn sum(value: &mut Value<()>, other: &Value<()>) {
     value.bytes = (number(&value.bytes) + number(&other.bytes)).to_le_bytes().to_vec();
 }
 
-#[derive(Clone, Copy)]
-struct How {
-    knows: bool,
-    gossip: bool,
-}
-
-const PLAIN: How = How { knows: true, gossip: false };
-
 /// Runs `rounds` of a reduction and a broadcast on `size` ranks, each of which dies after so many messages.
-fn run(size: u32, rounds: u64, sends: &[u64], How { knows, gossip }: How) -> Vec<Option<Seen>> {
+fn run(size: u32, rounds: u64, sends: &[u64], gossip: bool) -> Vec<Option<Seen>> {
     let lives: Arc<Vec<AtomicBool>> = Arc::new((0..size).map(|_| AtomicBool::new(true)).collect());
     let (senders, receivers): (Vec<_>, Vec<_>) = (0..size).map(|_| channel()).unzip();
     let begin = Instant::now();
@@ -79,8 +69,8 @@ fn run(size: u32, rounds: u64, sends: &[u64], How { knows, gossip }: How) -> Vec
             .zip(receivers)
             .map(|(rank, own)| {
                 let (others, lives, ended) = (senders.clone(), Arc::clone(&lives), Arc::clone(&lives));
-                let wire = Threads { rank, begin, others, own, lives, sends_left: sends[rank as usize], knows };
-                let patience = Patience { timeout: if knows { 60_000_000 } else { 3_000_000 }, ask: 5_000 };
+                let wire = Threads { rank, begin, others, own, lives, sends_left: sends[rank as usize] };
+                let patience = Patience { timeout: 60_000_000, ask: 5_000 };
                 scope.spawn(move || {
                     let life = catch_unwind(AssertUnwindSafe(|| {
                         let mut engine = Engine::new(wire, rank, size, patience, gossip, sum);
@@ -139,7 +129,7 @@ fn whoever_dies_at_whatever_message_the_others_agree() {
         for at in 0..40 {
             let mut sends = [FOR_EVER; 5];
             sends[victim] = at;
-            let all = run(5, 3, &sends, PLAIN);
+            let all = run(5, 3, &sends, false);
             assert!(at > 0 || all[victim].is_none(), "it sends at least one message");
             check(&all, &format!("{victim} dies at message {at}"));
         }
@@ -155,21 +145,8 @@ fn any_number_may_die_at_any_time() {
         // One lives.
         let survivor = rng.below(u64::from(size)) as usize;
         sends[survivor] = FOR_EVER;
-        let how = How { gossip: case % 2 == 1, ..PLAIN };
-        let all = run(size, 4, &sends, how);
+        let all = run(size, 4, &sends, case % 2 == 1);
         assert!(all[survivor].is_some());
         check(&all, &format!("case {case}: {sends:?}"));
     }
-}
-
-#[test]
-fn where_nobody_knows_who_lives_silence_tells() {
-    let mut sends = [FOR_EVER; 4];
-    sends[1] = 3;
-    let all = run(4, 2, &sends, How { knows: false, ..PLAIN });
-    assert_eq!(all.iter().flatten().count(), 3);
-    let reductions = |seen: &Seen| seen.iter().map(|(bits, who, _)| (*bits, who.clone())).collect::<Vec<_>>();
-    let living: Vec<&Seen> = all.iter().flatten().collect();
-    assert!(living.iter().all(|seen| reductions(seen) == reductions(living[0])));
-    assert_eq!(reductions(living[0]).last().unwrap().1, [0, 2, 3]);
 }

@@ -30,11 +30,15 @@ fn build(source: &Path, to: &Path) {
 }
 
 fn run(program: &Path, ranks: u32, args: &[&str], environment: &[(&str, &str)]) -> Output {
+    run_over("self,vader", program, ranks, args, environment)
+}
+
+fn run_over(btl: &str, program: &Path, ranks: u32, args: &[&str], environment: &[(&str, &str)]) -> Output {
     // Open MPI's session folder: two mpiruns that start at once stumble over a shared one.
     let own = tempfile::tempdir().unwrap();
     let mut command = Command::new("timeout");
     command
-        .args(["-k", "5", "120", "mpirun", "--enable-recovery", "--oversubscribe", "--mca", "btl", "self,vader"])
+        .args(["-k", "5", "120", "mpirun", "--enable-recovery", "--oversubscribe", "--mca", "btl", btl])
         .args(["--mca", "mpi_yield_when_idle", "1", "-n", &ranks.to_string()])
         .arg("-x")
         .arg(format!("LD_PRELOAD={}", library().display()))
@@ -104,6 +108,48 @@ fn a_monte_carlo_program_ends_with_the_right_answer_from_those_that_live() {
         let some = answers(&run(&program.path, 8, &["60", "1000", "1", "20", "7", "20", "0", "40"], over), 5);
         let expected = 1_000 * (8 * 20 + 6 * 20 + 5 * 20);
         assert!(some.contains(&format!("from {expected} points")), "{some}");
+    }
+}
+
+/// Each rank contributes 1. The last one comes late, or is killed.
+const LATE: &str = r#"
+#include <mpi.h>
+#include <stdio.h>
+#include <unistd.h>
+
+int main(int argc, char **argv)
+{
+	int rank, size, one = 1, sum = 0;
+
+	MPI_Init(&argc, &argv);
+	MPI_Comm_rank(MPI_COMM_WORLD, &rank);
+	MPI_Comm_size(MPI_COMM_WORLD, &size);
+	MPI_Barrier(MPI_COMM_WORLD);
+	if (rank == size - 1) {
+		sleep(3);
+		if (argv[1][0] == 'd')
+			_exit(0);
+	}
+	MPI_Allreduce(&one, &sum, 1, MPI_INT, MPI_SUM, MPI_COMM_WORLD);
+	printf("sum %d\n", sum);
+	fflush(stdout);
+	return MPI_Finalize();
+}
+"#;
+
+/// A namespace of processes for each rank stands for its machine.
+#[test]
+fn a_rank_on_another_machine_is_left_out_if_it_is_dead_and_never_because_it_is_late() {
+    let program = source(LATE);
+    let (_file, path) = common_memory(3);
+    for way in [MESSAGES, ("FTCOLL_MEMORY", &path)] {
+        for (fate, sums) in [("late", "sum 3\n".repeat(3)), ("dies", "sum 2\n".repeat(2))] {
+            let user = if nix::unistd::geteuid().is_root() { "--pid" } else { "--map-current-user" };
+            let words = [user, "--pid", "--fork", program.path.to_str().unwrap(), fate];
+            let settings = [way, ("FTCOLL_TIMEOUT_MS", "100"), ("OMPI_MCA_btl_tcp_if_include", "lo")];
+            let output = run_over("self,tcp", Path::new("unshare"), 3, &words, &settings);
+            assert_eq!(String::from_utf8_lossy(&output.stdout), sums, "{way:?} {fate}: {}", text(&output));
+        }
     }
 }
 

@@ -1,8 +1,8 @@
-//! Ranks as threads on memory that machines share: only silence tells who is dead, and those that are late are given up.
+//! Ranks as threads on memory that machines share: a machine that cannot be reached for a while is given up.
 
 use std::cell::Cell;
 use std::ptr::NonNull;
-use std::sync::atomic::{AtomicPtr, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicPtr, Ordering};
 use std::time::{Duration, Instant};
 
 use ftcoll::board::{Board, MEMORY};
@@ -12,10 +12,10 @@ use gossip_core::rng::Rng;
 
 const PATIENCE: Duration = Duration::from_millis(50);
 
-/// Other machines' processes.
-struct Far(Instant);
+/// Other machines' processes, and whether each machine is cut off.
+struct Far<'a>(Instant, &'a [AtomicBool]);
 
-impl Wire for Far {
+impl Wire for Far<'_> {
     fn now(&self) -> Time {
         self.0.elapsed().as_micros() as Time
     }
@@ -28,8 +28,8 @@ impl Wire for Far {
         None
     }
 
-    fn is_alive(&self, _rank: Rank) -> Option<bool> {
-        None
+    fn is_alive(&self, rank: Rank) -> bool {
+        !self.1[rank as usize].load(Ordering::Relaxed)
     }
 
     fn idle(&mut self) {
@@ -78,17 +78,19 @@ fn run(rounds: u64, pauses: &[(u64, Duration)]) -> Vec<(Vec<Round>, bool)> {
     let mut memory = vec![Line { _bytes: [0; 64] }; size * MEMORY / 64];
     let base = AtomicPtr::new(memory.as_mut_ptr().cast::<u8>());
     let begin = Instant::now();
+    let cut_off: Vec<AtomicBool> = (0..size).map(|_| AtomicBool::new(false)).collect();
     std::thread::scope(|scope| {
         let life = |rank: usize| {
             let first = base.load(Ordering::Relaxed);
             let segments = (0..size).map(|of| NonNull::new(first.wrapping_add(of * MEMORY)).unwrap()).collect();
-            let patience = Some(PATIENCE.as_micros() as Time);
             // SAFETY: `memory` has so many lines of zeros, and outlives the threads.
-            let mut board = unsafe { Board::new(Far(begin), rank as Rank, segments, 0, patience) };
+            let mut board = unsafe { Board::new(Far(begin, &cut_off), rank as Rank, segments, 0, true) };
             let mut seen = Vec::new();
             for at in 0..rounds {
-                if at == pauses[rank].0 {
-                    std::thread::sleep(pauses[rank].1);
+                if at == pauses[rank].0 && !pauses[rank].1.is_zero() {
+                    std::thread::sleep(PATIENCE);
+                    cut_off[rank].store(true, Ordering::Relaxed);
+                    std::thread::sleep(pauses[rank].1 - PATIENCE);
                 }
                 match round(&mut board, rank as Rank, at) {
                     Ok(round) => seen.push(round),
@@ -127,8 +129,8 @@ impl Wire for &Stepping {
         None
     }
 
-    fn is_alive(&self, _rank: Rank) -> Option<bool> {
-        None
+    fn is_alive(&self, _rank: Rank) -> bool {
+        self.now.get() < 5_000
     }
 
     fn idle(&mut self) {
@@ -143,17 +145,17 @@ fn a_waiting_rank_calls_mpi_only_after_a_millisecond() {
     let segments = memory.chunks_mut(MEMORY / 64).map(|lines| NonNull::from(lines).cast()).collect();
     let wire = Stepping::default();
     // SAFETY: each segment has MEMORY aligned bytes of zeros, and `memory` outlives the board.
-    let mut board = unsafe { Board::new(&wire, 0, segments, 1, Some(5_000)) };
+    let mut board = unsafe { Board::new(&wire, 0, segments, 1, true) };
     assert_eq!(board.broadcast(1, &mut [0; 8]), Err(Failed::Root(1)));
     let first = wire.first_call_of_mpi.get();
     assert!(matches!(first, Some(1_000..1_010)), "after {first:?} microseconds");
 }
 
 #[test]
-fn who_is_late_is_told_and_the_others_agree_on_who_took_part() {
+fn who_is_cut_off_is_told_and_the_others_agree_on_who_took_part() {
     let mut rng = Rng::new(23, 0);
     for case in 0..12 {
-        // Some are late beyond doubt, and some so much that it is decided at the last moment.
+        // Some are cut off for long, and some so briefly that it is decided at the last moment.
         let pauses: Vec<(u64, Duration)> =
             (0..5).map(|rank| (rng.below(6), PATIENCE * if rank % 2 == 0 { 0 } else { 1 + 7 * (case % 2) })).collect();
         let all = run(6, &pauses);
