@@ -79,9 +79,12 @@ pub struct RunArgs {
     /// End the other processes of a task when its program ends, instead of waiting for them.
     #[arg(long)]
     pub no_wait: bool,
-    /// Make a removed intermediate file of a graph again only if a task that is not done needs it.
+    /// Leave tasks done whose files were removed. In a graph, make such a file again only if a task needs it.
     #[arg(long)]
     pub no_remake: bool,
+    /// A file or directory that commands name, and whose change makes no task run again; may be given several times.
+    #[arg(long, value_name = "PATH")]
+    pub unwatched: Vec<PathBuf>,
     /// Before a retry, remove the files that the failed attempt has created in its outputs.
     #[arg(long)]
     pub clean_retries: bool,
@@ -109,12 +112,27 @@ pub struct Reading {
     /// Whether the table has a row with the names of its columns, if that is unclear.
     #[arg(long, value_name = "yes|no", value_parser = BoolishValueParser::new(), hide_possible_values = true, requires = "from")]
     pub header: Option<bool>,
+    /// Every row below the names is a task, also one that looks like totals or a note, or has more or fewer cells.
+    #[arg(long, requires = "from")]
+    pub all_rows: bool,
+    /// What a task gets for a number such as 80,5 in the table.
+    #[arg(long, value_name = "HOW", requires = "from")]
+    pub decimal_comma: Option<DecimalComma>,
     /// Remove the blanks around each value.
     #[arg(long)]
     pub trim: bool,
     /// In the text of sh -c, let the shell split a value into words, and expand its *, ~ and $NAME.
     #[arg(long)]
     pub shell_words: bool,
+}
+
+/// The meanings of a comma between digits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum DecimalComma {
+    /// The task gets 80.5, and 1234.5 for 1.234,5.
+    Convert,
+    /// The task gets the value as it is written.
+    Keep,
 }
 
 impl RunArgs {

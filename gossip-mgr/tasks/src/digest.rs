@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 pub struct Digest([u8; 16]);
 
 impl Digest {
+    /// The digest of nothing that exists.
+    pub const NONE: Self = Self([0; 16]);
+
     /// The digest of a list. The borders between the parts count.
     pub fn of(parts: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Self {
         let mut hasher = blake3::Hasher::new();

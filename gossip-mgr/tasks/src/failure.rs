@@ -1,5 +1,7 @@
 //! Failed tasks for people: how each one ended, and the end of its output.
 
+use gossip_process::text::escaped;
+
 use crate::command_line;
 use crate::results::Bytes;
 use crate::results::line::End;
@@ -40,7 +42,8 @@ fn describe(end: &End) -> String {
     let End { task, outcome, attempt, node, .. } = end;
     let attempt = if *attempt > 1 { format!(" in attempt {attempt}") } else { String::new() };
     let node = if node.is_empty() { String::new() } else { format!(" on {node}") };
-    let mut text = format!("task {task} (`{}`) failed{attempt}{node}: {outcome}\n", command_line(&end.command));
+    let mut text =
+        escaped(format!("task {task} (`{}`) failed{attempt}{node}: {outcome}", command_line(&end.command))) + "\n";
     for line in last_lines(&end.output).into_iter().chain(last_lines(&end.errors)) {
         text.push_str(&format!("    {line}\n"));
     }
@@ -52,8 +55,7 @@ pub fn last_lines(output: &Bytes) -> Vec<String> {
     let start = output.0.len().saturating_sub(MOST_CHARACTERS);
     let text = String::from_utf8_lossy(&output.0[start..]);
     let lines: Vec<&str> = text.trim_end().lines().collect();
-    // Control characters in a program's output could change the terminal.
-    let plain = |line: &&str| line.replace(|character: char| character.is_control() && character != '\t', "");
+    let plain = |line: &&str| line.split('\t').map(escaped).collect::<Vec<_>>().join("\t");
     lines[lines.len().saturating_sub(MOST_LINES)..].iter().map(plain).collect()
 }
 
@@ -65,7 +67,7 @@ mod tests {
     fn the_last_lines_are_short_and_harmless() {
         let text: String = (0..100).map(|line| format!("line {line}\r\n")).collect();
         let lines = last_lines(&Bytes((text + "\x1b[31mred\n\n").into()));
-        assert_eq!((lines.len(), lines[0].as_str(), lines[9].as_str()), (10, "line 91", "[31mred"));
+        assert_eq!((lines.len(), lines[0].as_str(), lines[9].as_str()), (10, "line 91", r"\u{1b}[31mred"));
         assert_eq!(last_lines(&Bytes(vec![b'x'; 100_000])), ["x".repeat(MOST_CHARACTERS)]);
         assert!(last_lines(&Bytes::default()).is_empty());
     }

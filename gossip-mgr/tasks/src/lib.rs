@@ -18,6 +18,7 @@ mod environment;
 mod failure;
 mod graph;
 mod literal;
+mod named;
 mod parameters;
 mod paths;
 mod place;

@@ -3,6 +3,7 @@
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
+use gossip_process::text::escaped;
 use indicatif::{HumanDuration, ProgressBar, ProgressStyle};
 
 use crate::schedule::Counts;
@@ -14,7 +15,7 @@ const LINE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Writes a line to standard error. If nobody can read it, the run goes on.
 pub fn say(text: &str) {
-    let _ = writeln!(std::io::stderr(), "gossip-mgr: {text}");
+    let _ = writeln!(std::io::stderr(), "gossip-mgr: {}", escaped(text));
 }
 
 /// The progress of a run on standard error.

@@ -6,12 +6,14 @@ use std::path::Path;
 use anyhow::{Context, anyhow, ensure};
 use gossip_process::interruption;
 use gossip_process::output::OutputError;
+use gossip_process::text::escaped;
 
 use crate::arguments::RunArgs;
 use crate::command_line;
 use crate::coordinator::{Coordinator, Manner, Past, Stop};
 use crate::failure::Failures;
 use crate::graph::Graph;
+use crate::named;
 use crate::parameters::{Parameters, decode};
 use crate::paths;
 use crate::place::Place;
@@ -20,7 +22,7 @@ use crate::progress::say;
 use crate::results::done::Reason;
 use crate::results::history::{History, Latest};
 use crate::results::line::{FORMAT, Start, VERSION, now};
-use crate::results::{ResultsFile, done};
+use crate::results::{ResultsFile, done, owned};
 use crate::schedule::Counts;
 use crate::template::Template;
 
@@ -62,8 +64,20 @@ pub fn run(args: &RunArgs) -> Result<(), RunError> {
     let (past, failures) = past(&history, args.since)?;
     let (start, owned) = (std::mem::take(&mut history.start), std::mem::take(&mut history.owned));
     let &RunArgs { retries, jobs, decouple, timeout, no_wait, clean_retries, .. } = args;
-    let manner =
-        Manner { places, retries, jobs, decouple, timeout, no_wait, clean_retries, results: start.results.clone() };
+    let (results_path, unwatched) = (start.results.clone(), start.unwatched.clone());
+    let directory = start.directory.clone().into();
+    let manner = Manner {
+        places,
+        retries,
+        jobs,
+        decouple,
+        timeout,
+        no_wait,
+        clean_retries,
+        results: results_path,
+        directory,
+        unwatched,
+    };
     results.begin(history.length, start).context(file.clone()).map_err(RunError::Usage)?;
     drop(history);
     let done = past.iter().filter(|past| past.is_done).count();
@@ -117,7 +131,9 @@ fn history(args: &RunArgs, plan: &Plan) -> anyhow::Result<History> {
         directory: directory.to_string_lossy().into_owned(),
         listing: changed,
         no_remake: args.no_remake,
+        unwatched: args.unwatched.iter().filter_map(|path| named::stored(path, &directory)).collect(),
     };
+    history.is_own = true;
     Ok(history)
 }
 
@@ -128,8 +144,7 @@ fn judge_and_warn(history: &History) -> Vec<Option<Reason<'_>>> {
         let spared = done::count(&done::judge(history, Path::new(""), true)).saturating_sub(done::count(&reasons));
         if spared > 0 {
             say(&format!(
-                "warning: {spared} tasks run again, because an intermediate file was removed. With --no-remake they stay \
-                 done, as in release 0.2.0"
+                "warning: {spared} tasks run again, because one of their files was removed. With --no-remake they stay done"
             ));
         }
     }
@@ -139,7 +154,17 @@ fn judge_and_warn(history: &History) -> Vec<Option<Reason<'_>>> {
 /// The state of each task, and the failures under killed coordinators of the command that was typed at `since`.
 fn past(history: &History, since: Option<f64>) -> anyhow::Result<(Vec<Past>, Failures)> {
     let (mut past, mut failures) = (Vec::new(), Failures::default());
-    for (task, reason) in history.tasks.iter().zip(judge_and_warn(history)) {
+    let reasons = judge_and_warn(history);
+    for path in done::edited_results(history, &reasons) {
+        let copy = owned::keep_copy(path).with_context(|| format!("cannot keep a copy of the changed {path}"))?;
+        say(&format!("{path} is made again. The changed file is kept as {copy}"));
+    }
+    let changed =
+        reasons.iter().flatten().filter(|reason| matches!(reason, Reason::Changed(_) | Reason::OtherProgram(_)));
+    if let Some(first) = changed.clone().next() {
+        say(&format!("{} tasks run again, the first one because {first}", changed.count()));
+    }
+    for (task, reason) in history.tasks.iter().zip(reasons) {
         let has_failed = task.latest == Latest::Failed && since.is_some_and(|since| task.ended >= since);
         if has_failed {
             failures.add(&history.end(task)?);
@@ -154,7 +179,7 @@ fn dry_run(plan: &Plan, history: &History) -> anyhow::Result<()> {
     let mut out = BufWriter::new(std::io::stdout().lock());
     for (task, reason) in plan.ids().zip(&reasons).filter_map(|(task, reason)| Some((task, (*reason)?))) {
         let (name, command) = (plan.name(task), command_line(&plan.command(task)));
-        writeln!(out, "task {name} (`{command}`): {reason}").map_err(OutputError::from)?;
+        writeln!(out, "{}", escaped(format!("task {name} (`{command}`): {reason}"))).map_err(OutputError::from)?;
     }
     out.flush().map_err(OutputError::from)?;
     say(&format!("{} of {} tasks would run", plan.len() - done::count(&reasons), plan.len()));
@@ -164,7 +189,8 @@ fn dry_run(plan: &Plan, history: &History) -> anyhow::Result<()> {
 /// Reads the results back, so that status 0 rests on the stored output and on the files as they are now.
 fn conclude(path: &Path, stop: Stop, Counts { all, failed, blocked, .. }: Counts) -> Result<(), RunError> {
     let file = path.display();
-    let history = if matches!(stop, Stop::ResultsLost) { History::default() } else { History::read(path, None)? };
+    let mut history = if matches!(stop, Stop::ResultsLost) { History::default() } else { History::read(path, None)? };
+    history.is_own = true;
     let reasons = done::judge(&history, Path::new(""), history.start.no_remake);
     let done = done::count(&reasons);
     let state = format!("{done} of {all} tasks are done");
@@ -179,7 +205,8 @@ fn conclude(path: &Path, stop: Stop, Counts { all, failed, blocked, .. }: Counts
         }
         Stop::Complete if failed == 0 => {
             let gaps = done::gaps(&history, &reasons).unwrap_or(state);
-            Err(anyhow!("all tasks have run, but {gaps}. The same command runs them again").into())
+            let advice = "A file that is no input and no result is left out with --unwatched FILE";
+            Err(anyhow!("all tasks have run, but {gaps}. The same command runs them again. {advice}").into())
         }
         Stop::Complete => {
             let blocked = if blocked > 0 { format!(", and {blocked} need what these make") } else { String::new() };

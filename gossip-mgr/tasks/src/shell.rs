@@ -6,7 +6,7 @@
 //! A value is code only where it is the whole script.
 
 use crate::literal;
-use crate::script::{self, Language};
+use crate::script::{self, Dialect, Language};
 
 /// The quoting at a place of a shell's text.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,10 +32,10 @@ pub enum Spot {
     /// a redirection (`is_prefix`) a second word could become the command. `inner` is the spot in the code that the
     /// shell passes to an interpreter.
     Shell { quoting: Quoting, touches_syntax: bool, is_prefix: bool, inner: Option<Box<Spot>> },
-    /// Behind a `$` in a shell's text, as in awk's `${1}`.
-    Dollar,
-    /// Code in another language.
-    Code { is_quoted: bool },
+    /// Code in another language, which would read the characters `special` even within quotes.
+    Code { is_quoted: bool, special: String },
+    /// The value of an assignment for awk, which reads its backslashes.
+    Assignment,
 }
 
 fn is_plain(character: char) -> bool {
@@ -65,20 +65,35 @@ impl Spot {
         let is_whole = ["", "eval", "--wrap=", "--command="].contains(&before.trim()) && after.trim().is_empty();
         let quoting = match language {
             Language::Text => return Self::Argument,
-            Language::Shell | Language::Unquotable | Language::Other if is_whole => return Self::Argument,
-            Language::Other => return Self::in_code(before),
+            Language::Shell | Language::Unquotable | Language::Other(_) if is_whole => return Self::Argument,
+            Language::Other(dialect) => return Self::in_code(dialect, before),
             Language::Shell => quoting(before),
             Language::Unquotable | Language::Fragment => Quoting::Unknown,
         };
         let follows_name =
             before.trim_end_matches(|last: char| last.is_ascii_alphanumeric() || last == '_').ends_with('$');
-        let inner = script::inner_code(before).map(|code| Box::new(Self::in_code(&code)));
+        let inner = script::inner_code(before).map(|(dialect, code)| Box::new(Self::in_code(dialect, &code)));
         let touches_syntax = follows_name || after.starts_with(['<', '>']);
         Self::Shell { quoting, touches_syntax, is_prefix: ends_in_prefix(before), inner }
     }
 
-    fn in_code(before: &str) -> Self {
-        Self::Code { is_quoted: matches!(quoting(before), Quoting::Single | Quoting::Double) }
+    fn in_code(dialect: Dialect, before: &str) -> Self {
+        let is_quoted = matches!(quoting(before), Quoting::Single | Quoting::Double);
+        let mut special = String::new();
+        match dialect {
+            Dialect::AwkAssignment => return Self::Assignment,
+            // Any punctuation in the script may be the one that ends a pattern or a replacement.
+            Dialect::Sed => {
+                special.extend(before.chars().filter(|c| c.is_ascii_punctuation() && !"_-+.".contains(*c)));
+                return Self::Code { is_quoted: true, special: special + "&;}[]*^" };
+            }
+            Dialect::WithSigils => special.push('@'),
+            Dialect::Usual => {}
+        }
+        special.extend(before.contains("printf").then_some('%'));
+        // The place may be within a pattern, as in s/T/{}/.
+        special.extend((dialect == Dialect::WithSigils && !is_quoted && before.contains('/')).then_some('/'));
+        Self::Code { is_quoted, special }
     }
 
     /// Whether the shell would split or expand a value that was written here, and would run no part of it.
@@ -93,21 +108,10 @@ impl Spot {
         would_change && has_only_words(value)
     }
 
-    /// Why a value that this spot takes may not arrive as its user expects.
-    pub fn doubt(&self, value: &str, expands: bool) -> Option<String> {
-        match self {
-            Self::Dollar => Some(format!(
-                "the command has `$` before a column, which gives ${value}. Double the braces of a shell's parameter"
-            )),
-            Self::Shell { quoting: Quoting::Unknown, .. } if value.is_empty() || !value.chars().all(is_plain) => {
-                Some(format!("the value {value:?} cannot be quoted at its place, so a shell may split it into words"))
-            }
-            _ if !expands && self.could_expand(value) => Some(format!(
-                "the value {value:?} stays one word of text in the script. With --shell-words the shell splits and \
-                 expands it, as in release 0.2.0"
-            )),
-            _ => None,
-        }
+    /// Whether a shell would split or expand a value that this spot takes, or would lose it.
+    pub fn splits(&self, value: &str) -> bool {
+        matches!(self, Self::Shell { quoting: Quoting::Unknown, .. })
+            && (value.is_empty() || !value.chars().all(is_plain))
     }
 
     /// Whether a value can stay text here.
@@ -115,12 +119,17 @@ impl Spot {
         match self {
             Self::Argument => true,
             Self::Shell { inner: Some(inner), .. } if !inner.takes(value) => false,
-            Self::Code { is_quoted: true } => !value.contains(['"', '\'', '\\', '`', '$', '{', '\n', '\r']),
-            Self::Code { is_quoted: false } => {
-                value.chars().all(|character| is_plain(character) || "[]".contains(character))
+            Self::Assignment => !value.contains('\\'),
+            Self::Code { special, .. } if value.contains(|character| special.contains(character)) => false,
+            Self::Code { is_quoted: true, .. } => {
+                value.chars().all(|character| is_plain(character) || " \t()[]<>!?*^~|&;#".contains(character))
+            }
+            Self::Code { is_quoted: false, .. } => {
+                value
+                    .chars()
+                    .all(|character| is_plain(character) && !"@%".contains(character) || "[]".contains(character))
                     || literal::is_data(value)
             }
-            Self::Dollar => !value.is_empty() && value.chars().all(is_plain),
             Self::Shell { quoting: Quoting::Unknown, is_prefix, .. } => {
                 value.chars().all(|character| is_plain(character) || !is_prefix && " *?".contains(character))
             }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use gossip_process::output::OutputError;
+use gossip_process::text::escaped;
 use indicatif::HumanDuration;
 use serde::Serialize;
 
@@ -75,17 +76,18 @@ impl State {
         };
         let mut shown = Failures::default();
         failures.iter().for_each(|failure| shown.add(failure));
-        let running = some_lines(running.iter().map(|task| format!("task {task} is running\n")));
+        let running = some_lines(running.iter().map(|task| format!("task {task} is running")));
         let outdated = some_lines(
-            outdated.iter().map(|Outdated { task, reason }| format!("task {task} has to run again: {reason}\n")),
+            outdated.iter().map(|Outdated { task, reason }| format!("task {task} has to run again: {reason}")),
         );
+        let run = escaped(run);
         format!("{run}\n{done} of {tasks} tasks done, {failed} failed; {now}\n{running}{outdated}{}", shown.text())
     }
 }
 
 fn some_lines(lines: impl ExactSizeIterator<Item = String>) -> String {
     let more = (lines.len() > MAX_NAMED).then(|| format!("... and {} more\n", lines.len() - MAX_NAMED));
-    lines.take(MAX_NAMED).chain(more).collect()
+    lines.take(MAX_NAMED).map(|line| escaped(line) + "\n").chain(more).collect()
 }
 
 fn is_outdated(reason: &Reason) -> bool {

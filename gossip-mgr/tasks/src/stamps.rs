@@ -1,4 +1,4 @@
-//! Stamps tell whether the inputs and outputs of a graph still have the content that an attempt saw.
+//! Stamps tell whether the files of a task still have the content that an attempt saw.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fs::{self, File, Metadata};
@@ -7,6 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 use walkdir::WalkDir;
@@ -15,6 +16,10 @@ use crate::digest::Digest;
 
 /// A smaller file is always read, because it can change twice within one tick of the file system's clock.
 const LARGE: u64 = 1 << 20;
+/// A small file that has not changed for so long is out of that tick.
+const SETTLED: Duration = Duration::from_secs(2);
+/// Reading a larger file that a command only names could take longer than the task. Its size and time stand for it.
+const HUGE: u64 = 256 << 20;
 
 /// The state of a file or a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -29,6 +34,9 @@ pub struct Stamp {
 }
 
 impl Stamp {
+    /// The stamp that no file has.
+    pub const OUTDATED: Self = Self { content: Digest::NONE, revision: None, link: None };
+
     /// Whether the symbolic link at `path` is the stamped one, whatever has become of its target.
     pub fn is_of_link(&self, path: &Path) -> bool {
         self.link == link(path)
@@ -56,7 +64,7 @@ pub struct Stamper {
     base: PathBuf,
     /// Paths that do not count as content of their directories: the results file, and outputs, which have own stamps.
     separate: HashSet<PathBuf>,
-    /// The content of large files by revision.
+    /// The content of large files and of programs by revision.
     known: Mutex<HashMap<Digest, Digest>>,
 }
 
@@ -93,6 +101,28 @@ impl Stamper {
     pub fn matches(&self, path: &str, stamp: Stamp) -> bool {
         let is_untouched = |old| self.metadata(path).is_some_and(|file| revision(&file) == old);
         stamp.revision.is_some_and(is_untouched) || self.stamp(path).is_ok_and(|now| now.content == stamp.content)
+    }
+
+    /// Whether a file that a command names still has a stamp of [`Stamper::stamp_named`].
+    pub fn matches_named(&self, path: &str, stamp: Stamp) -> bool {
+        let is_untouched = |old| self.metadata(path).is_some_and(|file| revision(&file) == old);
+        stamp.revision.is_some_and(is_untouched) || self.stamp_named(path).is_ok_and(|now| now.content == stamp.content)
+    }
+
+    /// The present state of a file that a command names. Outside of the study's directory that is its size and time.
+    ///
+    /// # Errors
+    /// If it is no regular file, or cannot be read.
+    pub fn stamp_named(&self, path: &str) -> io::Result<Stamp> {
+        let whole = self.base.join(path);
+        self.metadata(path).filter(Metadata::is_file).ok_or(ErrorKind::NotFound)?;
+        // NFS asks its server when a file is opened.
+        let file = File::open(&whole)?.metadata()?;
+        if Path::new(path).is_relative() && file.len() < HUGE {
+            return self.stamp_file(&whole);
+        }
+        let content = Digest::of([file.len() as i64, file.mtime(), file.mtime_nsec()].map(i64::to_le_bytes));
+        Ok(Stamp { content, revision: None, link: None })
     }
 
     /// The present state of a file or a directory.
@@ -132,13 +162,18 @@ impl Stamper {
         }
         let file = File::open(path)?;
         let metadata = file.metadata()?;
-        let revision = (metadata.len() >= LARGE).then(|| revision(&metadata));
+        let (revision, is_large) = (revision(&metadata), metadata.len() >= LARGE);
+        // All tasks have the same program.
+        let changed = UNIX_EPOCH + Duration::from_secs(metadata.ctime().unsigned_abs());
+        let is_remembered =
+            is_large || metadata.mode() & 0o111 != 0 && changed.elapsed().is_ok_and(|age| age > SETTLED);
         let known = || self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let content = match revision.and_then(|revision| known().get(&revision).copied()) {
+        let found = known().get(&revision).copied();
+        let content = match found {
             Some(content) => content,
             None => blake3::Hasher::new().update_reader(file)?.finalize().into(),
         };
-        known().extend(revision.map(|revision| (revision, content)));
-        Ok(Stamp { content, revision, link: link(path) })
+        known().extend(is_remembered.then_some((revision, content)));
+        Ok(Stamp { content, revision: is_large.then_some(revision), link: link(path) })
     }
 }

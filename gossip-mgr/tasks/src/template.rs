@@ -2,6 +2,7 @@
 
 use csv::StringRecord;
 
+use crate::arguments::Reading;
 use crate::script::{self, Language};
 use crate::shell::{self, Quoting, Spot};
 
@@ -61,6 +62,21 @@ pub enum TemplateError {
          sh -c './simulate \"$1\"' sh {{}}"
     )]
     Code(String),
+    /// `${1}` where the shell does not expand it.
+    #[error(
+        "the command has `$` before a column, which may mean a parameter of the shell. Write ${{{{1}}}} for a parameter. For \
+         awk's field with the number in a column, write $({{1}})"
+    )]
+    BeforeColumn,
+    /// A value that a shell would split, at a place where it cannot be quoted.
+    #[error(
+        "the value {0:?} cannot be quoted at its place, so a shell would split or expand it. Say `--shell-words` if that is \
+         meant, or pass it as an argument of the script, as in sh -c './simulate \"$1\"' sh {{}}"
+    )]
+    Split(String),
+    /// A row that lacks a column of the command.
+    #[error("the row ends before column {0}. Add the value, or say `--all-rows` if it is to be empty")]
+    Short(usize),
 }
 
 impl Template<Place> {
@@ -150,20 +166,37 @@ impl Template {
     /// Checks that the values of a row stay text.
     ///
     /// # Errors
-    /// If a value would be read as code.
-    pub fn check(&self, row: &StringRecord) -> Result<(), TemplateError> {
-        let refused = self.spots(row).find(|(spot, value)| !spot.takes(value));
-        refused.map_or(Ok(()), |(_, value)| Err(TemplateError::Code(value.into())))
+    /// If a value would be read as code, or may be missing or split without the user's word.
+    pub fn check(&self, row: &StringRecord, reading: Reading) -> Result<(), TemplateError> {
+        if let Some(column) = self.columns().find(|column| *column >= row.len() && !reading.all_rows) {
+            return Err(TemplateError::Short(column + 1));
+        }
+        self.spots(row).try_for_each(|(spot, value)| match spot.takes(value) {
+            false => Err(TemplateError::Code(value.into())),
+            true if spot.splits(value) && !reading.shell_words => Err(TemplateError::Split(value.into())),
+            true => Ok(()),
+        })
     }
 
-    /// Why the command of a checked row may not be the one that its user means.
-    pub fn doubt(&self, row: &StringRecord, expands: bool) -> Option<String> {
-        let missing = self.0.iter().flatten().find_map(|piece| match piece {
-            Piece::Value(column, _) if *column >= row.len() => Some(column + 1),
-            _ => None,
-        });
-        let short = missing.map(|column| format!("the row ends before column {column}, so that value is empty"));
-        short.or_else(|| self.spots(row).find_map(|(spot, value)| spot.doubt(value, expands)))
+    /// The warning for a value that stays one word, although its user may expect the shell to split it.
+    pub fn warning(&self, row: &StringRecord, expands: bool) -> Option<String> {
+        let (_, value) = self.spots(row).find(|(spot, value)| !expands && spot.could_expand(value))?;
+        Some(format!(
+            "the value {value:?} stays one word of text in the script. With --shell-words the shell splits and expands it"
+        ))
+    }
+
+    /// The columns that the command uses.
+    pub fn columns(&self) -> impl Iterator<Item = usize> {
+        self.0
+            .iter()
+            .flatten()
+            .filter_map(|piece| if let Piece::Value(column, _) = piece { Some(*column) } else { None })
+    }
+
+    /// The parts of the command that are the same for all tasks.
+    pub fn texts(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().flatten().filter_map(|piece| if let Piece::Text(text) = piece { Some(&**text) } else { None })
     }
 
     /// The command of the task with a checked row. Each word of the command stays one word, whatever the values
@@ -241,8 +274,10 @@ fn pieces(word: &str, language: Language) -> Result<Vec<Piece<Place>>, TemplateE
             (_, Ok(number)) => Place::Number(number),
             (name, Err(_)) => Place::Name(name.into()),
         };
-        let spot = if dollar.is_some() { Spot::Dollar } else { Spot::new(language, &before, after) };
-        pieces.push(Piece::Value(place, spot));
+        if dollar.is_some() {
+            return Err(TemplateError::BeforeColumn);
+        }
+        pieces.push(Piece::Value(place, Spot::new(language, &before, after)));
         rest = after;
     }
     text.push_str(rest);

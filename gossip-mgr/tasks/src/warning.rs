@@ -11,16 +11,7 @@ pub enum Warning {
         "the files of the failed attempt stay in its output directory. --clean-retries removes them before a retry"
     )]
     FilesStay,
-    /// Processes have outlived their program, and were idle.
-    #[error(
-        "its program has left idle processes behind, which were ended. Let the program `wait` for them, or end them at \
-         once with --no-wait"
-    )]
-    IdleEnded,
     /// Processes have outlived their program, and the task waits for them.
-    #[error(
-        "its program has ended, and the run waits for the other processes. --no-wait ends them with the program, as \
-         release 0.2.0 did"
-    )]
+    #[error("its program has ended, and the run waits for the other processes. --no-wait ends them with the program")]
     Waiting,
 }

@@ -17,6 +17,60 @@ fn only_a_corrected_or_added_row_runs() {
 }
 
 #[test]
+fn a_task_runs_again_when_a_file_that_its_command_names_has_changed() {
+    Study::check(
+        r#"
+        printf '#!/bin/sh\necho $1 >>calls; cat "${2#*=}" $1\n' >solver; chmod +x solver
+        echo 1 >a.in; echo 2 >b.in; echo common >'my mesh'
+        study() { run --each a.in b.in "$@" -- ./solver {} '--mesh=my mesh'; }
+        study; called 'a.in b.in'; touch a.in solver; study; called ''
+        echo 3 >b.in; ends 1 output; said 'b.in has changed'; study; called b.in; same "$(output)" 'common 1 common 3'
+        echo '# new' >>solver; study --dry-run | grep -q 'solver has changed'; study; called 'a.in b.in'
+        echo other >'my mesh'; study --unwatched 'my mesh'; called ''; study; called 'a.in b.in'
+        mkdir copy; cp solver ?.in my* tasks.jsonl copy; cd copy; study; called ''
+        "#,
+    );
+}
+
+#[test]
+fn programs_on_the_path_files_in_scripts_and_directories_of_cases_count_too() {
+    Study::check(
+        r#"
+        mkdir -p study/{one,two} old new; printf '#!/bin/sh\necho $1 >>calls; cp $1/in $1/out\n' >old/solver
+        chmod +x old/solver; cp old/solver new; PATH=$PWD/old:$PATH; cd study; echo 1 | tee one/in two/in >settings
+        study() { run --each one two -- sh -c 'nice solver {} <settings | cat'; }
+        study; called 'one two'; echo notes >one/notes; study; called ''
+        echo 2 >two/in; study; called two; echo 2 >settings; study; called 'one two'
+        echo >>../old/solver; study; called 'one two'; PATH=$PWD/../new:$PATH; output; study; called 'one two'
+        "#,
+    );
+}
+
+#[test]
+fn a_result_that_the_command_names_is_made_again_and_a_common_log_is_none() {
+    Study::check(
+        r#"
+        study() { run --each 1 2 "$@" -- sh -c 'echo $1 | tee -a calls "$2" >out$1; echo $1 >"$3"' sh {} all.log result{}; }
+        study; called '1 2'; study; called ''
+        rm result1; output; study --no-remake; called ''; study; called 1
+        echo edited >result2; study; called 2; same "$(cat result2 result2.~1~)" '2 edited'
+        echo 1 >a; run --results zip --each a -- gzip {}; run --results zip --each a -- gzip {}; said 'done already'
+        "#,
+    );
+}
+
+#[test]
+fn a_program_that_changes_during_the_run_fails_the_run() {
+    Study::check(
+        r#"
+        printf '#!/bin/sh\ntouch began; until [ -e go ]; do sleep 0.05; done\n' >solver; chmod +x solver
+        run --each 1 -- ./solver {} & await test -e began
+        cp solver new; echo >>new; mv new solver; touch go; ends 1 wait $!; said 'solver has changed'
+        "#,
+    );
+}
+
+#[test]
 fn output_tells_of_its_gaps() {
     Study::check(
         r#"

@@ -8,7 +8,8 @@ fn a_parameter_in_braces_belongs_to_the_shell() {
         r#"
         run --each water urea -- sh -c 'echo "${1}" ${{1}} ${2:-K} >"${1}.out"' sh {}
         same "$(cat water.out urea.out)" 'water water K urea urea K'
-        run --results awk --each 2 -- sh -c "echo a b | awk '{{ print \${1} }}'"; said '`$` before a column'
+        ends 2 run --results awk --each 2 -- sh -c "echo a b | awk '{{ print \${1} }}'"; said '`$` before a column'
+        run --results awk --each 2 -- sh -c "echo a b | awk '{{ print \$({1}) }}'"
         same "$(output awk)" b
         "#,
     );
@@ -86,6 +87,59 @@ fn no_value_runs_as_code_of_an_interpreter_or_behind_a_long_option() {
 }
 
 #[test]
+fn a_value_stays_text_in_every_spelling_of_an_interpreters_code() {
+    Study::check(
+        r#"
+        refused() { ends 2 run --dry-run --each "$1" -- "${@:2}"; said 'would be read as code'; }
+        for value in '5"; open F, ">made"; "' Pt@graphene; do
+            refused "$value" perl -e'print "{}"'; refused "$value" perl -I lib -lane'print "{}"'
+            refused "$value" perl -I lib -e 'print "{}"'; refused "$value" sh -c "perl -e'print \"{}\"'"
+        done
+        refused '");f("' python3 -c'print("{}")'; refused '");f("' node --eval='f("{}")'; refused '";f;"' gawk -e '"{}"'
+        refused '";f;"' gnuplot plot.gp -e 't="{}"'; refused 5%d awk 'BEGIN {{ printf "{}" }}'; refused 'a\tb' awk -v x={} 1
+        refused a/b sed s/T/{}/ in; refused 'R&D' sed -e 's|T|{}|' in; refused a/b sh -c 'sed "s/T/{}/" in >out'
+        echo 'print "@ARGV"' >script.pl; echo T >in
+        arrives() { rm -f tasks.jsonl; run --each "$1" -- "${@:3}"; same "$(output)" "$2"; }
+        arrives 'Pt@"x"' '-n=Pt@"x"' perl -w script.pl -n={}; arrives 'Pt@C' Pt@C python3 -c 'print("{}")'
+        arrives 'a b' 'a b' perl -e'print "{}"'; arrives 'a/b c' 'a/b c' sed 's|T|{}|' in
+        "#,
+    );
+}
+
+#[test]
+fn a_table_that_can_be_read_in_two_ways_is_refused_until_the_user_chooses() {
+    Study::check(
+        r#"
+        asks() {
+            printf "$1" >table; rm -f tasks.jsonl; ends 2 run --from table "${@:5}"; said "$2"; test ! -e tasks.jsonl
+            run --from table $3 "${@:5}"; same "$(output)" "$4"
+        }
+        asks 'a,light\nb,2\nc,3\n' '--header no' '--header no' 'a b c' -- echo {1}
+        asks 'molecule,T\nwater,300\n' '--header yes' '--header yes' 'water 300' -- echo {1} {2}
+        asks '1abc.xyz\nbenzene.xyz\n' '--header no' '--header no' '1abc.xyz benzene.xyz' -- echo {}
+        asks 'T,flag\n300,fast\n310\n' 'line 3: the row ends' --all-rows '300:fast 310:' -- echo {T}:{flag}
+        asks 'a,1\nb,2,fast\n' 'line 2 has more cells' --all-rows 'a: b:fast' -- echo {1}:{3}
+        asks 'name,t\na,1\nSum,1\nb,2\n' 'line 3 (Sum, 1)' --all-rows 'a Sum b' --header yes -- echo {1}
+        asks 'a,1\nTotal,1\n' 'line 2 (Total, 1)' --all-rows 'a Total' -- echo {1}
+        asks 'e;f\n80,5;2\n' '--decimal-comma convert' '--decimal-comma convert' '80.5 2' -- echo {e} {f}
+        printf 'My study\nname,kind\na,b\n' >table; ends 2 run --from table --header yes -- echo {2}; said 'remove the title'
+        "#,
+    );
+}
+
+#[test]
+fn control_characters_of_a_value_do_not_reach_the_terminal() {
+    Study::check(
+        r#"
+        value=$'a\e[2J\rb'
+        { ends 1 run --each "$value" -- false {}; show; run --dry-run --each "$value" -- false {}; } >seen 2>&1
+        ends 2 run --from <(printf 'a\e[2J\nb\n') -- echo {} 2>>seen
+        same "$(grep -cF 'a\u{1b}[2J' seen)" 4; ends 1 grep $'[\e\r]' seen
+        "#,
+    );
+}
+
+#[test]
 fn a_column_that_is_written_as_a_variable_of_the_shell_is_refused() {
     Study::check(
         r#"
@@ -103,7 +157,7 @@ fn edited_sorted_and_joined_tables_gain_or_lose_no_task_without_a_message() {
         r#"
         study() { run --dry-run --from table "$@" -- echo {name}; }
         refused() { printf "$1" >table; ends 2 study; said "$2"; }
-        asks() { printf "$1" >table; study; said "$2"; study --header yes 2>&1 | ends 1 grep warning; }
+        asks() { refused "$1" "$2"; study --header yes; }
         asks 'name,t\n,K\na,1\n' 'line 2 (, K) looks like units'; asks 'NAME,T\na,1\nTotal,1\n' 'line 3 (Total, 1)'
         refused 'name,t,note\n1,2-dichloroethane,310,\nwater,300,\n' 'line 2 has 4 cells'
         refused 'name,t\na,1\n\xef\xbb\xbfname,t\nb,2\n' 'line 3 has the names'

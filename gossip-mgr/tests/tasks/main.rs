@@ -4,10 +4,10 @@
 use crate::common;
 mod done;
 mod input;
+mod options;
 mod processes;
 mod random_studies;
 mod random_values;
-mod released;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -149,7 +149,8 @@ fn a_table_of_a_spreadsheet_gives_a_task_for_each_row() {
     let table = "\u{feff}My study;\r\n;\r\nT;molecule name\r\n300;water\r\n;\r\n310,5;\"ethanol; pure\"\r\n";
     let units: Vec<u8> = table.encode_utf16().flat_map(u16::to_le_bytes).collect();
     fs::write(study.at("study.csv"), units).unwrap();
-    let run = study.tasks(&["run", "--from", "study.csv", "--", "echo", "{molecule name}", "at {1}"]);
+    let run =
+        study.tasks(&["run", "--from", "study.csv", "--decimal-comma=keep", "--", "echo", "{molecule name}", "at {1}"]);
     assert_eq!(run.status, Some(0), "{}", run.errors);
     assert_eq!(study.tasks(&["output"]).output, "water at 300\nethanol; pure at 310,5\n");
 }

@@ -42,11 +42,11 @@ fn filters_and_background_processes_come_to_their_end() {
 }
 
 #[test]
-fn processes_that_do_not_end_are_ended_with_a_message() {
+fn processes_that_do_not_end_are_ended_and_their_task_has_failed() {
     Study::check(
         r#"
         run --results hang --timeout 1s --each 999 -- sh -c 'trap "" TERM; env -i setsid sleep {}' 2>hang.log &
-        run --each 999 -- sh -c 'setsid sleep {} &'; said 'has left idle processes behind'
+        ends 1 run --each 999 -- sh -c 'setsid sleep {} &'; said 'has left idle processes behind'
         ends 1 wait $!; grep -q 'within the --timeout of 1s' hang.log
         "#,
     );

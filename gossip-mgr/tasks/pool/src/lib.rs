@@ -27,6 +27,7 @@ mod environment;
 mod error;
 #[allow(unsafe_code)]
 mod ffi;
+mod inputs;
 pub mod meeting;
 mod net;
 mod phase;

@@ -241,12 +241,17 @@ impl Pool {
         self.shared.state().worker.begin(Arc::new(graph), settings, fingerprint, shape, self.shared.now());
         let outcome = self.work(|job| self.sign.during(job.task, || tasks.execute(job)))?;
         // A second start tries failed tasks again.
-        if let (Some(saved), Ok(results)) = (saved, &outcome.results)
-            && leads(&outcome.dead)
+        if let (Some(mut saved), Ok(results)) = (saved, &outcome.results)
             && !is_saved
             && results.failed.is_empty()
         {
-            saved.save(results);
+            if leads(&outcome.dead) {
+                saved.save(results);
+            } else if !self.roster.is_near(outcome.dead.first_gap(0))
+                && let Err(error) = Saved::sync()
+            {
+                warn(&format!("the files of this node's tasks may not have reached the disk: {error}"));
+            }
         }
         self.shared.shelf().end_phase();
         self.dead.replace(outcome.dead.clone());

@@ -1,7 +1,8 @@
 //! The results of finished phases in a checkpoint store, from which a second start of the program takes them.
 //!
 //! Each phase is a checkpoint with one piece. The checkpoint's name is a hash of the program's command line and of all
-//! phases up to this one. So a program with other arguments or other tasks does not find it.
+//! phases up to this one. So a program with other arguments or other tasks does not find it. The piece also
+//! has the stamps of the program's [`Inputs`].
 
 use std::io::ErrorKind;
 use std::os::unix::ffi::OsStrExt;
@@ -14,12 +15,16 @@ use gossip_checkpoint::manifest::{File, Hash, Label, Manifest};
 use gossip_checkpoint::store::{Store, Unusable};
 use gossip_pool_core::Results;
 use gossip_pool_core::message::Fingerprint;
+use gossip_process::text::escaped;
 
 use crate::Error;
 use crate::error::warn;
+use crate::inputs::{Inputs, Stamps};
 
 /// The piece's file. The number is the version of its format: [`Results`] in postcard.
 const FILE: &str = "results-1";
+/// Its second file: [`Stamps`] in postcard. Earlier releases have not written it.
+const STAMPS: &str = "inputs-1";
 const PIECE: Object = Object::Piece { rank: 0 };
 
 pub struct Saved {
@@ -28,7 +33,9 @@ pub struct Saved {
     /// The number of the present phase, from 1, and its name.
     number: u32,
     name: blake3::Hash,
+    inputs: Inputs,
     has_told: bool,
+    has_told_of_change: bool,
 }
 
 impl Saved {
@@ -42,7 +49,15 @@ impl Saved {
         let name = hasher.finalize();
         let run = RunId::new(u64::from_le_bytes(std::array::from_fn(|at| name.as_bytes()[at])));
         let job = Job { owner: rustix::process::getuid().as_raw(), name: "tasks".parse().expect("a name"), run };
-        Ok(Self { store: Store::new(Disk, folder), job, number: 0, name, has_told: false })
+        Ok(Self {
+            store: Store::new(Disk, folder),
+            job,
+            number: 0,
+            name,
+            inputs: Inputs::of_this_process(),
+            has_told: false,
+            has_told_of_change: false,
+        })
     }
 
     /// The next phase begins.
@@ -58,14 +73,20 @@ impl Saved {
 
     /// The results of the present phase, if an earlier start has saved them.
     pub fn load(&mut self) -> Option<Results> {
-        let results = match self.read() {
-            Ok(results) => results?,
+        let (results, stamps) = match self.read() {
+            Ok(saved) => saved?,
             Err(Unusable::Io { error, .. }) if error.kind() == ErrorKind::NotFound => return None,
             Err(error) => {
                 warn(&format!("{error}. Phase {} is computed again", self.number));
                 return None;
             }
         };
+        if let Some(file) = stamps.and_then(|stamps| self.inputs.changed(&stamps)) {
+            if !std::mem::replace(&mut self.has_told_of_change, true) {
+                warn(&format!("{} has changed, so the saved phases are computed again", escaped(file.as_bytes())));
+            }
+            return None;
+        }
         if !std::mem::replace(&mut self.has_told, true) {
             let folder = self.store.root().display();
             warn(&format!("finished phases are taken from {folder}. Remove that folder to compute them again"));
@@ -73,18 +94,33 @@ impl Saved {
         Some(results)
     }
 
-    fn read(&self) -> Result<Option<Results>, Unusable> {
+    fn read(&self) -> Result<Option<(Results, Option<Stamps>)>, Unusable> {
         let Label::Piece(manifest) = self.store.verify(&self.job, self.id(), PIECE)? else { return Ok(None) };
-        if manifest.name != self.name.to_string() || manifest.files.iter().any(|file| file.name != FILE) {
+        let names: Vec<&str> = manifest.files.iter().map(|file| &*file.name).collect();
+        if manifest.name != self.name.to_string() || !matches!(names[..], [FILE] | [FILE, STAMPS]) {
             return Ok(None);
         }
-        Ok(postcard::from_bytes(&self.store.read(&self.job, self.id(), PIECE, 0, manifest.length())?).ok())
+        let bytes = self.store.read(&self.job, self.id(), PIECE, 0, manifest.length())?;
+        let Ok((results, rest)) = postcard::take_from_bytes(&bytes) else { return Ok(None) };
+        let stamps = (names.len() > 1).then(|| postcard::from_bytes(rest)).transpose();
+        Ok(stamps.ok().map(|stamps| (results, stamps)))
+    }
+
+    /// Brings the files that this node's tasks may have written to the disk.
+    pub fn sync() -> std::io::Result<()> {
+        Ok(rustix::fs::syncfs(std::fs::File::open(".")?)?)
     }
 
     /// Saves the results of the present phase. The program goes on if that fails: its workers still have them.
-    pub fn save(&self, results: &Results) {
-        let mut bytes = postcard::to_allocvec(results).expect("numbers and lists can be serialised");
-        let (length, hash) = (bytes.len() as u64, Hash(blake3::hash(&bytes)));
+    pub fn save(&mut self, results: &Results) {
+        let parts = [postcard::to_allocvec(results), postcard::to_allocvec(&self.inputs.stamps())];
+        let parts = parts.map(|part| part.expect("numbers and lists can be serialised"));
+        let file = |(name, bytes): (&str, &Vec<u8>)| File {
+            name: name.into(),
+            path: name.into(),
+            length: bytes.len() as u64,
+            hash: Hash(blake3::hash(bytes)),
+        };
         let manifest = Manifest {
             run: self.job.run,
             id: self.id(),
@@ -95,13 +131,14 @@ impl Saved {
             level: Level::Shared,
             written_at: SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_secs()),
             needs: Vec::new(),
-            files: vec![File { name: FILE.into(), path: FILE.into(), length, hash }],
+            files: [FILE, STAMPS].into_iter().zip(&parts).map(file).collect(),
             summary_of: None,
         };
         // The removal refuses a checkpoint that a newer release has written.
-        let removed = self.store.remove(&self.job, self.id());
+        let removed = Self::sync().and_then(|()| self.store.remove(&self.job, self.id()));
+        let mut parts = parts.into_iter();
         if let Err(error) =
-            removed.and_then(|()| self.store.restore(&self.job, &manifest, || Ok(std::mem::take(&mut bytes))))
+            removed.and_then(|()| self.store.restore(&self.job, &manifest, || Ok(parts.next().unwrap_or_default())))
         {
             warn(&format!("cannot save phase {} in {}: {error}", self.number, self.store.root().display()));
         }

@@ -1,16 +1,19 @@
 //! The coordinator: gives the tasks to the workers, and writes what becomes of them to the results file.
 
+mod finder;
 mod link;
 mod nodes;
 mod suspension;
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::{Duration, Instant};
 
 use gossip_process::interruption;
 
 use crate::failure::Failures;
+use crate::named::{Before, Candidates};
 use crate::place::Place;
 use crate::plan::Plan;
 use crate::progress::Progress;
@@ -18,8 +21,10 @@ use crate::results::ResultsFile;
 use crate::results::line::{Begin, End, Line, Outcome, Part, now};
 use crate::results::owned::{self, Owned};
 use crate::schedule::{Attempt, Counts, Room, Schedule, Task, TaskId, Verdict, WorkerId};
+use crate::stamps::Stamper;
 use crate::warning::Warning;
 use crate::worker::wire::{Ended, HEARTBEAT, Job, Order, Output, Report, Setup};
+use finder::Finder;
 use link::Event;
 use nodes::Nodes;
 use suspension::Suspension;
@@ -84,6 +89,10 @@ pub struct Manner {
     pub clean_retries: bool,
     /// The path of the results file, in the spelling of the graph's paths.
     pub results: String,
+    /// The directory in which the tasks run.
+    pub directory: PathBuf,
+    /// The files that are not stamped, although commands name them.
+    pub unwatched: Vec<String>,
 }
 
 /// A run that goes on.
@@ -99,6 +108,10 @@ pub struct Coordinator<'a> {
     failures: Failures,
     last_beat: Instant,
     owned: Owned,
+    finder: Finder,
+    stamper: Stamper,
+    /// The paths of the running tasks outside of the study's directory.
+    elsewhere: HashMap<TaskId, (Candidates, Before)>,
     clean_retries: bool,
     /// The warnings that were shown. Each is shown for one task only.
     warned: HashSet<Warning>,
@@ -129,7 +142,14 @@ impl<'a> Coordinator<'a> {
         let mut schedule = Schedule::new(plan.ids().zip(past).map(task).collect());
         schedule.give_up(|task| past[task.0 as usize].has_failed);
         let programs = plan.programs().into_iter().collect();
-        let separate = plan.ids().flat_map(|task| plan.outputs(task)).cloned().chain([manner.results]).collect();
+        let finder = Finder::new(plan, manner.directory, manner.unwatched.iter().chain([&manner.results]));
+        let separate = plan
+            .ids()
+            .flat_map(|task| plan.outputs(task))
+            .cloned()
+            .chain([manner.results])
+            .chain(manner.unwatched)
+            .collect();
         let setup = Setup {
             programs,
             jobs: manner.jobs,
@@ -152,6 +172,9 @@ impl<'a> Coordinator<'a> {
             failures,
             last_beat: Instant::now(),
             owned,
+            finder,
+            stamper: Stamper::default(),
+            elsewhere: HashMap::new(),
             clean_retries: manner.clean_retries,
             warned: HashSet::new(),
             is_paused: false,
@@ -243,7 +266,7 @@ impl<'a> Coordinator<'a> {
             && let Some((worker, attempt)) = self.schedule.start_next()
         {
             match self.begin(attempt) {
-                Ok(job) => self.nodes.send(worker, &Order::Run(job)),
+                Ok(job) => self.nodes.send(worker, &Order::Run(Box::new(job))),
                 Err(reason) => self.note_end(worker, Ended::new(attempt, Outcome::Trouble(reason))),
             }
         }
@@ -286,7 +309,13 @@ impl<'a> Coordinator<'a> {
         let begin = Begin { task: plan.name(task), attempt: attempt.number, creates: remove.clone() };
         self.results.add(&Line::Begin { begin });
         self.write();
-        Ok(Job { attempt, command: plan.command(task), cores: plan.need(task).cores, outputs, inputs, remove })
+        let command = plan.command(task);
+        let (named, others) = self.finder.candidates(plan, task, &command);
+        let elsewhere =
+            others.paths.iter().filter(|(_, program)| program.is_none()).map(|(path, _)| path.clone()).collect();
+        let before = others.look(&self.stamper);
+        self.elsewhere.insert(task, (others, before));
+        Ok(Job { attempt, command, cores: plan.need(task).cores, outputs, inputs, remove, named, elsewhere })
     }
 
     fn warn(&mut self, task: TaskId, warning: Warning) {
@@ -344,6 +373,7 @@ impl<'a> Coordinator<'a> {
                     }
                     Report::Warning(attempt, warning) => self.warn(attempt.task, warning),
                     Report::Signalled => self.revoke_recent(worker),
+                    Report::Vacated(attempt) => self.schedule.vacate(attempt),
                     Report::Ended(ended) => self.note_end(worker, ended),
                     Report::Alive => {}
                 }
@@ -413,7 +443,19 @@ impl<'a> Coordinator<'a> {
     }
 
     fn note(&mut self, ended: Ended, node: String, verdict: Verdict) {
-        let Ended { attempt: Attempt { task, number }, outcome, seconds, written, checksum, files, is_stopped } = ended;
+        let Ended {
+            attempt: Attempt { task, number },
+            outcome,
+            seconds,
+            written,
+            checksum,
+            files,
+            mut named,
+            is_stopped,
+        } = ended;
+        if let Some((others, before)) = self.elsewhere.remove(&task) {
+            named.extend(others.stamp(&self.stamper, &before));
+        }
         let Output { output, errors } = written;
         self.owned.end(self.plan.outputs(task), &files, outcome.is_success());
         let end = End {
@@ -427,6 +469,7 @@ impl<'a> Coordinator<'a> {
             stopped: is_stopped,
             checksum: Some(checksum),
             files: self.plan.is_graph().then(|| Box::new(files)),
+            named,
             ended: now(),
             output,
             errors,

@@ -6,11 +6,14 @@ mod text;
 use anyhow::{Context, bail, ensure};
 use csv::StringRecord;
 
-use crate::arguments::Reading;
+use crate::arguments::{DecimalComma, Reading};
 use crate::template::{Place, Template};
 use table::Table;
 use text::Text;
 pub use text::decode;
+
+/// The separators of thousands that go with a decimal comma.
+const THOUSANDS: [char; 4] = ['.', ' ', '\u{a0}', '\u{202f}'];
 
 /// Commands that differ only in their parameters.
 pub struct Parameters {
@@ -27,14 +30,16 @@ pub struct Parameters {
 }
 
 impl Parameters {
-    fn new(command: Template, rows: Vec<StringRecord>, expands: bool) -> anyhow::Result<Self> {
+    fn new(command: Template, rows: Vec<StringRecord>, reading: Reading) -> anyhow::Result<Self> {
+        let expands = reading.shell_words;
         let place = |number: usize, row: &StringRecord| {
             row.position().map_or(format!("task {number}"), |at| format!("line {}", at.line()))
         };
         for (number, row) in (1..).zip(&rows) {
-            command.check(row).with_context(|| place(number, row))?;
+            command.check(row, reading).with_context(|| place(number, row))?;
         }
-        let mut doubts = (1..).zip(&rows).filter_map(|(number, row)| Some((number, row, command.doubt(row, expands)?)));
+        let mut doubts =
+            (1..).zip(&rows).filter_map(|(number, row)| Some((number, row, command.warning(row, expands)?)));
         let first = doubts.next().map(|(number, row, doubt)| match doubts.count() {
             0 => format!("{}: {doubt}", place(number, row)),
             more => format!("{} (and {more} more): {doubt}", place(number, row)),
@@ -57,7 +62,7 @@ impl Parameters {
         reading: Reading,
     ) -> anyhow::Result<Self> {
         let rows = values.map(|value| StringRecord::from(vec![if reading.trim { value.trim() } else { value }]));
-        Self::new(command.bind(&[], 1)?, rows.collect(), reading.shell_words)
+        Self::new(command.bind(&[], 1)?, rows.collect(), reading)
     }
 
     /// A task for each line that is not blank.
@@ -73,7 +78,7 @@ impl Parameters {
         let lines = text.text.lines().filter(|line| !line.trim().is_empty());
         let mut parameters = Self::list(command, lines, reading)?.certain(&text)?;
         if let Some(row) = parameters.rows.iter().find(|row| row[0].trim() != &row[0]) {
-            let warning = format!("the line {:?} keeps its blanks. --trim removes them, as release 0.2.0 did", &row[0]);
+            let warning = format!("the line {:?} keeps its blanks. --trim removes them", &row[0]);
             parameters.warnings.push(warning);
         }
         ensure!(!parameters.rows.is_empty(), "there are no tasks");
@@ -85,26 +90,19 @@ impl Parameters {
     /// # Errors
     /// If the table is empty or ambiguous, or does not fit the command.
     pub fn table(command: &Template<Place>, text: Text, reading: Reading) -> anyhow::Result<Self> {
-        let table = Table::read(&text.text, &command.names(), reading.header)?;
+        let mut table = Table::read(&text.text, &command.names(), reading)?;
         ensure!(!table.rows.is_empty(), "the table has no tasks");
         let command = command.bind(&table.names.iter().collect::<Vec<_>>(), table.width())?;
         let layout = Some(table.layout());
-        let mut parameters = Self::new(command, table.rows, reading.shell_words)?.certain(&text)?;
-        parameters.warnings.splice(..0, table.doubts.iter().map(ToString::to_string));
-        parameters.warnings.extend(parameters.decimal_comma());
-        Ok(Self { layout, ..parameters })
-    }
-
-    /// The warning for the first value such as `80,5` that the command uses. Most programs read it as 80, and say nothing.
-    /// The value stays as it is, because `0,1` may as well be a list.
-    fn decimal_comma(&self) -> Option<String> {
-        let mut values = self.rows.iter().flat_map(|row| self.command.values(row).map(move |value| (row, value)));
-        let (row, value) = values.find(|(_, value)| has_decimal_comma(value))?;
-        Some(format!(
-            "line {}: the task gets {value} with its comma, and most programs read only the digits before it. If this is \
-             a number, save the table with decimal points and without separators of thousands",
-            row.position()?.line()
-        ))
+        if reading.decimal_comma != Some(DecimalComma::Keep) {
+            let columns: Vec<usize> = command.columns().collect();
+            for row in &mut table.rows {
+                let line = row.position().map_or(0, csv::Position::line);
+                with_decimal_points(row, &columns, reading.decimal_comma.is_some())
+                    .with_context(|| format!("line {line}"))?;
+            }
+        }
+        Ok(Self { layout, ..Self::new(command, table.rows, reading)?.certain(&text)? })
     }
 
     /// Refuses values that may have been misread.
@@ -119,9 +117,51 @@ impl Parameters {
     }
 }
 
+/// Converts the numbers with a decimal comma in these columns of a row, or refuses them. Most programs would read `80,5`
+/// as 80, and say nothing. But `0,1` may as well be a list, and `1,250` a number with a separator of thousands.
+fn with_decimal_points(row: &mut StringRecord, columns: &[usize], converts: bool) -> anyhow::Result<()> {
+    let used = || columns.iter().filter_map(|column| row.get(*column));
+    if let Some(value) = used().find(|value| converts && may_have_thousands(value)) {
+        bail!(
+            "beside decimal commas, the point in {value} may separate thousands: save the table without such separators"
+        );
+    }
+    let Some(value) = used().find(|value| has_decimal_comma(value)) else { return Ok(()) };
+    ensure!(
+        converts,
+        "is {value} a number with a decimal comma? Say `--decimal-comma convert` if the task is to get {}, or \
+         `--decimal-comma keep` for the value as it is",
+        with_point(value)
+    );
+    let cell = |(column, value)| {
+        if columns.contains(&column) && has_decimal_comma(value) { with_point(value) } else { value.into() }
+    };
+    let mut converted: StringRecord = row.iter().enumerate().map(cell).collect::<Vec<String>>().into();
+    converted.set_position(row.position().cloned());
+    *row = converted;
+    Ok(())
+}
+
+fn with_point(value: &str) -> String {
+    let (whole, part) = value.split_once(',').unwrap_or((value, ""));
+    format!("{}.{part}", whole.replace(THOUSANDS, ""))
+}
+
+/// Whether a value is like `1.250`.
+fn may_have_thousands(value: &str) -> bool {
+    let groups: Vec<&str> = value.trim_start_matches(['-', '+']).split('.').collect();
+    let is_digits = groups.iter().all(|group| group.bytes().all(|byte| byte.is_ascii_digit()));
+    let [first, others @ ..] = &groups[..] else { return false };
+    is_digits
+        && (1..=3).contains(&first.len())
+        && !first.starts_with('0')
+        && !others.is_empty()
+        && others.iter().all(|group| group.len() == 3)
+}
+
 /// Whether a value is a number with one comma, as in `-80,5`, `1,5E-03`, `1.234,5` or `12,5 %`.
 fn has_decimal_comma(value: &str) -> bool {
-    let number = value.trim_end_matches('%').replace(['.', ' ', '\u{a0}', '\u{202f}'], "");
+    let number = value.trim_end_matches('%').replace(THOUSANDS, "");
     let has_digit_after_comma = number.split_once(',').is_some_and(|(_, part)| part.starts_with(char::is_numeric));
     has_digit_after_comma && number.replacen(',', ".", 1).parse::<f64>().is_ok()
 }
@@ -146,21 +186,28 @@ mod tests {
     }
 
     #[test]
-    fn a_decimal_comma_gets_a_warning_where_a_task_would_see_it() {
-        let table = |word, value| {
-            let text = format!("energy;T\n81;300\n{value};310\n");
-            Parameters::table(&command(word), decode(text.into_bytes()), Reading::default()).unwrap()
+    fn a_decimal_comma_that_a_task_would_see_needs_the_users_word() {
+        let table = |word, value, decimal_comma| {
+            let (text, reading) =
+                (format!("energy;T\n81;300\n{value};310\n"), Reading { decimal_comma, ..Reading::default() });
+            let read = Parameters::table(&command(word), decode(text.into_bytes()), reading);
+            read.map(|parameters| commands(&parameters).remove(1)).map_err(|error| format!("{error:#}"))
         };
-        for value in ["80,5", "-0,25", "1,5E-03", "1.234,5", "12,5 %"] {
-            let parameters = table("{energy}", value);
-            assert_eq!(commands(&parameters), ["81", value]);
-            let [warning] = &parameters.warnings[..] else { panic!("{:?}", parameters.warnings) };
-            assert!(warning.starts_with(&format!("line 3: the task gets {value} with its comma")), "{warning}");
-            assert!(table("{T}", value).warnings.is_empty());
+        let numbers =
+            [("80,5", "80.5"), ("-0,25", "-0.25"), ("1,5E-03", "1.5E-03"), ("1.234,5", "1234.5"), ("12,5 %", "12.5 %")];
+        for (value, converted) in numbers {
+            let refusal = table("{energy}", value, None).unwrap_err();
+            assert!(refusal.starts_with(&format!("line 3: is {value} a number with a decimal comma?")), "{refusal}");
+            assert_eq!(table("{energy}", value, Some(DecimalComma::Keep)), Ok(value.into()));
+            assert_eq!(table("{energy}", value, Some(DecimalComma::Convert)), Ok(converted.into()));
+            assert_eq!(table("{T}", value, None), Ok("310".into()));
         }
-        for value in ["80.5", "0,1,2", "a,b", "1,2-diol"] {
-            assert!(table("{energy}", value).warnings.is_empty(), "{value}");
+        for value in ["80.5", "1.250", "0,1,2", "a,b", "1,2-diol"] {
+            assert_eq!(table("{energy}", value, None), Ok(value.into()));
         }
+        assert!(
+            table("{energy}", "1.250", Some(DecimalComma::Convert)).unwrap_err().contains("may separate thousands")
+        );
     }
 
     #[test]

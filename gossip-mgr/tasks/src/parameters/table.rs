@@ -3,12 +3,28 @@
 
 use csv::{ReaderBuilder, StringRecord, Trim};
 
+use crate::arguments::Reading;
+
 /// In the order in which they are tried. Where decimals have commas, semicolons separate the columns.
 const DELIMITERS: [u8; 3] = *b"\t;,";
 /// Separates nothing, because no text has it.
 const NO_DELIMITER: u8 = 0;
 /// Words that people write in the place of a number. A row with one of them may be a task.
 const PLACEHOLDERS: [&str; 11] = ["auto", "default", "none", "null", "na", "n/a", "off", "all", "unknown", "-", "?"];
+/// The first cells of the rows that spreadsheets compute from the others.
+const TOTALS: [&str; 11] = [
+    "total",
+    "totals",
+    "grand total",
+    "subtotal",
+    "sum",
+    "mean",
+    "average",
+    "summe",
+    "gesamt",
+    "ergebnis",
+    "mittelwert",
+];
 
 /// Rows of parameters.
 #[derive(Debug)]
@@ -17,35 +33,24 @@ pub struct Table {
     pub names: StringRecord,
     /// A row for each task.
     pub rows: Vec<StringRecord>,
-    /// The guesses that a person should check.
-    pub doubts: Vec<Doubt>,
 }
 
-/// A line that may mean something else than it was taken for.
+/// A line that can be read in two ways.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Doubt {
-    /// One word above numbers may be a value.
-    #[error("line {0} ({1}) is taken for the names of the columns. Say `--header no` if it is a task")]
-    Names(u64, String),
-    /// A name may begin with a digit.
-    #[error("line {0} ({1}) is taken for a task. Say `--header yes` if it has the names of the columns")]
-    Task(u64, String),
-    /// The title may be the name of the only column.
-    #[error("line {0} is taken for a title, and line {1} for the names of the columns")]
-    Title(u64, u64),
     /// The last value may have the delimiter in it.
-    #[error("line {0} has more cells than line {1}. Put a value that contains the separator in quotation marks")]
+    #[error(
+        "line {0} has more cells than line {1}. Put a value that contains the separator in quotation marks, or say \
+         `--all-rows` if the further cells are columns"
+    )]
     Cells(u64, u64),
     /// A row that spreadsheets have beside the tasks.
-    #[error(
-        "line {0} ({1}) looks like units, totals or a note, but runs as a task. Remove the line, or confirm it with \
-         `--header yes`"
-    )]
+    #[error("line {0} ({1}) looks like units, totals or a note. Remove the line, or say `--all-rows` if it is a task")]
     NoTask(u64, String),
     /// The names may have been sorted together with the tasks.
     #[error(
-        "line {0} ({1}) looks like a task, but is above the names of the columns and does not run. Move the names up, or \
-         confirm it with `--header yes`"
+        "line {0} ({1}) looks like a task, but is above the names of the columns. Move the names up, or say `--header yes` \
+         if it is a title"
     )]
     AboveNames(u64, String),
 }
@@ -82,6 +87,9 @@ pub enum TableError {
          quotation marks, or name the separator in a first line such as sep=;"
     )]
     Cells { line: u64, cells: usize, first: u64, expected: usize },
+    /// A guess would add a task, lose one, or cut a value.
+    #[error(transparent)]
+    Doubt(#[from] Doubt),
     /// Two tables were joined.
     #[error("line {0} has the names of the columns again: remove that line")]
     NamesAgain(u64),
@@ -94,7 +102,7 @@ impl Table {
     ///
     /// # Errors
     /// If the text is no table, or it is unclear where its tasks begin.
-    pub fn read(text: &str, used: &[&str], header: Option<bool>) -> Result<Self, TableError> {
+    pub fn read(text: &str, used: &[&str], Reading { header, all_rows, .. }: Reading) -> Result<Self, TableError> {
         if text.contains('\0') {
             return Err(TableError::Zeros);
         }
@@ -108,12 +116,11 @@ impl Table {
                 separated.find(|(rows, _)| is_divided(rows, used)).unwrap_or_else(|| rows(text, NO_DELIMITER))
             }
         };
-        let mut doubts = Vec::new();
-        let Some(first) = rows.first() else { return Ok(Self { names: StringRecord::new(), rows, doubts }) };
+        let Some(first) = rows.first() else { return Ok(Self { names: StringRecord::new(), rows }) };
         let names = match (used, header) {
             ([], Some(false)) => None,
-            ([], Some(true)) => Some(promised(&rows, &mut doubts)?),
-            ([], None) => recognised(&rows, &mut doubts)?,
+            ([], Some(true)) => Some(promised(&rows)?),
+            ([], None) => recognised(&rows)?,
             _ => {
                 let has_names = |row: &StringRecord| has_all(row, used);
                 let has_exact_names = |row: &StringRecord| used.iter().all(|name| row.iter().any(|cell| cell == *name));
@@ -131,19 +138,19 @@ impl Table {
         }
         let mut rest = rows;
         let rows = rest.split_off(names.map_or(0, |at| at + 1));
-        let table = Self { names: rest.pop().unwrap_or_default(), rows, doubts: Vec::new() };
-        doubts.extend(table.check_cells()?);
+        let table = Self { names: rest.pop().unwrap_or_default(), rows };
+        let cells = table.check_cells()?;
         if let Some(row) = table.rows.iter().find(|row| width(row) > 1 && table.repeats_names(row)) {
             return Err(TableError::NamesAgain(line(row)));
         }
-        if header.is_none() && names.is_some() {
-            let stray = rest.last().filter(|row| table.is_stray_task(row));
-            doubts.extend(stray.map(|row| Doubt::AboveNames(line(row), shown(row))));
-            doubts.extend(
-                table.units().or(table.totals()).or(table.note()).map(|row| Doubt::NoTask(line(row), shown(row))),
-            );
+        if let Some(row) = rest.last().filter(|row| header.is_none() && table.is_stray_task(row)) {
+            return Err(Doubt::AboveNames(line(row), shown(row)).into());
         }
-        Ok(Self { doubts, ..table })
+        // If the command has names, `--header yes` can only mean that all rows below them are tasks.
+        let is_confirmed = header == Some(true) && !used.is_empty();
+        let odd = table.units().filter(|_| names.is_some()).or(table.totals()).or(table.note());
+        let odd = odd.filter(|_| !is_confirmed).map(|row| Doubt::NoTask(line(row), shown(row)));
+        cells.or(odd).filter(|_| !all_rows).map_or(Ok(table), |doubt| Err(doubt.into()))
     }
 
     /// The first row, if it has words above the numbers as a row of units has.
@@ -156,9 +163,11 @@ impl Table {
     }
 
     fn totals(&self) -> Option<&StringRecord> {
-        let is_label =
-            |cell: &str| ["total", "totals", "grand total", "sum"].contains(&cell.to_lowercase().trim_end_matches(':'));
-        self.rows.last().filter(|row| is_label(&row[0]) && row.iter().any(is_value))
+        let is_label = |cell: &str| TOTALS.contains(&cell.to_lowercase().trim_end_matches(':'));
+        let is_totals = |row: &&StringRecord| {
+            row.iter().find(|cell| !cell.is_empty()).is_some_and(is_label) && row.iter().any(is_value)
+        };
+        self.rows.iter().find(is_totals)
     }
 
     /// A row that is commented out, is a line of text below columns, or repeats the name of the only column.
@@ -343,24 +352,21 @@ fn headings(rows: &[StringRecord]) -> Vec<&str> {
 }
 
 /// Finds the row with the names after `--header yes`. Rows above it are titles.
-fn promised(rows: &[StringRecord], doubts: &mut Vec<Doubt>) -> Result<usize, TableError> {
+fn promised(rows: &[StringRecord]) -> Result<usize, TableError> {
     let at = below_titles(rows);
     let Some(title) = rows[..at].last() else { return Ok(0) };
     let is_set_off = title.len() > 1 || line(title) + 1 < line(&rows[at]);
-    if rows[at].iter().any(is_number) && headings(&rows[at..]).is_empty() && !is_set_off {
-        return Err(TableError::Title(line(&rows[0]), line(&rows[at])));
-    }
     if rows[at].iter().any(is_number) || !is_set_off && headings(&rows[at..]).is_empty() {
-        doubts.push(Doubt::Title(line(&rows[0]), line(&rows[at])));
+        return Err(TableError::Title(line(&rows[0]), line(&rows[at])));
     }
     Ok(at)
 }
 
 /// Finds the row with the names of the columns by its contents. Two different words above columns of numbers are
-/// certain. One word is a guess, unless it is a usual value: `water,auto` above `ethanol,300` may well be a task.
-fn recognised(rows: &[StringRecord], doubts: &mut Vec<Doubt>) -> Result<Option<usize>, TableError> {
+/// certain. One word is not: `a,light` above `b,2` may well be a task.
+fn recognised(rows: &[StringRecord]) -> Result<Option<usize>, TableError> {
     let at = below_titles(rows);
-    let (first, below, headings) = (&rows[at], &rows[at + 1..], headings(&rows[at..]));
+    let (first, headings) = (&rows[at], headings(&rows[at..]));
     let is_like_the_rest = |(column, cell)| is_number(cell) || is_value(cell) && cells(rows, column).all(is_value);
     if at == 0 && headings.is_empty() && first.iter().enumerate().any(is_like_the_rest) {
         return Ok(None);
@@ -369,21 +375,6 @@ fn recognised(rows: &[StringRecord], doubts: &mut Vec<Doubt>) -> Result<Option<u
     let words: std::collections::BTreeSet<&str> = headings.iter().copied().filter(|cell| !cell.is_empty()).collect();
     if words.len() >= 2 && !first.iter().any(|cell| is_value(cell) || is_placeholder(cell)) {
         return Ok(Some(at));
-    }
-    let is_name = |(column, cell): (usize, &str)| {
-        let extension = |name| std::path::Path::new(name).extension();
-        let is_alike = |other| extension(cell).is_some() && extension(cell) == extension(other);
-        let mut values = cells(below, column).peekable();
-        !is_placeholder(cell) && values.peek().is_some() && values.all(|value| is_value(value) && !is_alike(value))
-    };
-    if !first.iter().any(is_value) && first.iter().enumerate().any(is_name) {
-        doubts.push(Doubt::Names(line(first), shown(first)));
-        return Ok(Some(at));
-    }
-    // A cell such as `2theta` above numbers may be a name.
-    if at == 0 && first.iter().any(|cell| is_value(cell) && !headings.contains(&cell)) {
-        doubts.push(Doubt::Task(line(first), shown(first)));
-        return Ok(None);
     }
     Err(TableError::Unclear(line(&rows[0]), shown(&rows[0])))
 }
@@ -404,7 +395,12 @@ mod tests {
 
     fn read(text: &str, used: &[&str]) -> Result<(Vec<String>, Vec<Vec<String>>), TableError> {
         let strings = |row: &StringRecord| row.iter().map(String::from).collect::<Vec<_>>();
-        Table::read(text, used, None).map(|table| (strings(&table.names), table.rows.iter().map(strings).collect()))
+        Table::read(text, used, Reading::default())
+            .map(|table| (strings(&table.names), table.rows.iter().map(strings).collect()))
+    }
+
+    fn header(header: bool) -> Reading {
+        Reading { header: Some(header), ..Reading::default() }
     }
 
     fn rows_of(text: &str, used: &[&str]) -> Vec<Vec<String>> {
@@ -434,7 +430,7 @@ mod tests {
         assert_eq!(rows_of("1,5;2,5\n", &[]), [["1,5", "2,5"]]);
         for used in [&["T"][..], &[]] {
             assert_eq!(
-                Table::read("T\n1,5\n-2,5\n3\n", used, Some(true)).unwrap().rows,
+                Table::read("T\n1,5\n-2,5\n3\n", used, header(true)).unwrap().rows,
                 [vec!["1,5"], vec!["-2,5"], vec!["3"]]
             );
         }
@@ -452,8 +448,8 @@ mod tests {
         let text = "water\nethanol\n";
         let error = read(text, &[]).unwrap_err().to_string();
         assert!(error.starts_with("is line 1 (water) a task"), "{error}");
-        assert_eq!(Table::read(text, &[], Some(false)).unwrap().rows.len(), 2);
-        assert_eq!(Table::read(text, &[], Some(true)).unwrap().rows.len(), 1);
+        assert_eq!(Table::read(text, &[], header(false)).unwrap().rows.len(), 2);
+        assert_eq!(Table::read(text, &[], header(true)).unwrap().rows.len(), 1);
     }
 
     #[test]

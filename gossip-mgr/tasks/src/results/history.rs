@@ -3,9 +3,10 @@
 //! A line names its task by the number or name that the task had in that start of the run. Each start lists its tasks,
 //! and a task takes over the record with the same command. So the numbers may change between two starts.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use anyhow::{Context, bail};
 
@@ -13,6 +14,7 @@ use super::line::{End, Files, LAST_PART, Line, Listing, Start};
 use super::owned::Owned;
 use super::read::{line_at, read};
 use crate::digest::{Checksum, Digest};
+use crate::named::Named;
 
 /// The fate of a task's latest attempt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,6 +54,8 @@ pub struct Record {
     pub ended: f64,
     /// The stamps of that attempt, for a task of a graph. Version 1 has none.
     pub files: Option<Box<Files>>,
+    /// The other files that the command of that attempt has named.
+    pub named: Box<[Rc<Named>]>,
     /// The retries that the running command has used up.
     pub retried: u32,
     /// The places of the lines with that attempt's output so far. The last `previews` of them are previews.
@@ -85,6 +89,10 @@ pub struct History {
     pub is_listing_lost: bool,
     /// The records of the present tasks, in their order.
     pub tasks: Vec<Record>,
+    /// Whether this process starts the tasks, so that its programs are theirs. A reader may be on another machine.
+    pub is_own: bool,
+    /// The named files of all attempts, once each: most tasks have the same program.
+    named: HashSet<Rc<Named>>,
     /// The records of tasks that have left the run.
     absent: Vec<Record>,
     /// The position of each task whose name is not its number.
@@ -214,7 +222,7 @@ impl History {
         let task = &mut self.tasks[found?];
         if task.latest != Latest::Begun || task.attempt != number {
             (task.latest, task.attempt, task.end, task.files) = (Latest::Begun, number, None, None);
-            (task.parts, task.previews) = (Vec::new(), 0);
+            (task.parts, task.previews, task.named) = Default::default();
             self.checksums.remove(&found?);
             self.newest_used = self.newest_used.max(task.listed.0);
         }
@@ -246,6 +254,14 @@ impl History {
         task.retried += u32::from(task.latest == Latest::Retried && since.is_some_and(|since| end.ended >= since));
         self.ended += usize::from(!end.again);
         end.files.iter().for_each(|files| self.owned.end(self.listing.outputs(at), files, end.outcome.is_success()));
+        let shared = |named: Named| {
+            self.named.get(&named).cloned().unwrap_or_else(|| {
+                let named = Rc::new(named);
+                self.named.insert(Rc::clone(&named));
+                named
+            })
+        };
+        task.named = end.named.into_iter().map(shared).collect();
         (task.command, task.end, task.ended, task.files) = (command, Some(place), end.ended, end.files);
     }
 

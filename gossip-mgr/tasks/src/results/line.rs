@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bytes::Bytes;
 use crate::digest::Digest;
+use crate::named::Named;
 use crate::stamps::Stamps;
 
 /// In the first line of each results file.
@@ -59,6 +60,9 @@ pub struct Start {
     /// Whether tasks stay done without their intermediate files.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_remake: bool,
+    /// The files that commands name, and that are not compared.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unwatched: Vec<String>,
 }
 
 /// The tasks of a start, in their order.
@@ -162,6 +166,9 @@ pub struct End {
     /// The files of a graph's task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Box<Files>>,
+    /// The other files that its command names. Earlier releases have not noted them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub named: Vec<Named>,
     /// Standard output; of long output the last part.
     #[serde(default, skip_serializing_if = "Bytes::is_empty")]
     pub output: Bytes,

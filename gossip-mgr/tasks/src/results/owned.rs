@@ -117,8 +117,21 @@ pub fn set_aside(path: &str) -> io::Result<Option<String>> {
     has_content.then(|| rename_numbered(path, &format!("{directory}.{name}"))).transpose()
 }
 
-fn rename_numbered(path: &str, stem: &str) -> io::Result<String> {
+/// Keeps a copy of a file, as `cp --backup=numbered` names it. Returns that name.
+///
+/// # Errors
+/// If the file cannot be copied.
+pub fn keep_copy(path: &str) -> io::Result<String> {
+    let name = free_name(path)?;
+    std::fs::copy(path, &name).map(|_| name)
+}
+
+fn free_name(stem: &str) -> io::Result<String> {
     let mut names = (1..u32::MAX).map(|number| format!("{stem}.~{number}~"));
-    let name = names.find(|name| !Path::new(name).exists()).ok_or(io::ErrorKind::AlreadyExists)?;
+    Ok(names.find(|name| !Path::new(name).exists()).ok_or(io::ErrorKind::AlreadyExists)?)
+}
+
+fn rename_numbered(path: &str, stem: &str) -> io::Result<String> {
+    let name = free_name(stem)?;
     std::fs::rename(path, &name).map(|()| name)
 }

@@ -21,6 +21,7 @@ fn end(task: u32, command: &str, attempt: u32, before: &str) -> Line {
         seconds: 1.5,
         ended: 2.5,
         checksum: Some(checksum.digest()),
+        named: Vec::new(),
         files: None,
         output: Bytes("end".into()),
         errors: Bytes::default(),

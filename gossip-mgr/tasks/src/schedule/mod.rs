@@ -70,6 +70,8 @@ enum State {
 struct Entry {
     state: State,
     need: Room,
+    /// Whether the running attempt still has its room.
+    has_room: bool,
     attempts: u32,
     retries: u32,
     losses: u32,
@@ -140,7 +142,16 @@ impl Schedule {
         };
         let entry = |(task, followers): (&Task, _)| {
             let &Task { need, retries, attempts, .. } = task;
-            Entry { state: state(task), need, attempts, retries, losses: 0, failed_at: Vec::new(), followers }
+            Entry {
+                state: state(task),
+                need,
+                has_room: false,
+                attempts,
+                retries,
+                losses: 0,
+                failed_at: Vec::new(),
+                followers,
+            }
         };
         let entries: Vec<Entry> = tasks.iter().zip(followers).map(entry).collect();
         let done = tasks.iter().filter(|task| task.is_done).count();
@@ -196,7 +207,8 @@ impl Schedule {
         let give_back = |task: TaskId| {
             self.counts.running -= 1;
             let entry = self.entry(task);
-            entry.losses += 1;
+            // A task whose processes were gone has not killed its worker.
+            entry.losses += u32::from(entry.has_room);
             let (number, is_victim) = (entry.attempts, entry.losses < MOST_LOSSES);
             if is_victim {
                 entry.state = State::Ready;
@@ -234,7 +246,7 @@ impl Schedule {
         }
         self.counts.running += 1;
         let entry = self.entry(task);
-        entry.state = State::Running(worker);
+        (entry.state, entry.has_room) = (State::Running(worker), true);
         entry.attempts += 1;
         Some((worker, Attempt { task, number: entry.attempts }))
     }
@@ -245,17 +257,28 @@ impl Schedule {
         matches!(entry.state, State::Running(_)) && entry.attempts == attempt.number
     }
 
+    /// An attempt needs its room no longer. It counts as running until its end, and is lost with its worker until then.
+    pub fn vacate(&mut self, attempt: Attempt) {
+        let entry = &mut self.tasks[attempt.task.0 as usize];
+        if let State::Running(worker) = entry.state
+            && entry.attempts == attempt.number
+            && std::mem::take(&mut entry.has_room)
+        {
+            self.rooms.give_back(worker, entry.need);
+        }
+    }
+
     /// An attempt has ended.
     pub fn end(&mut self, attempt: Attempt, is_success: bool) -> Verdict {
         let task = attempt.task;
-        let &mut Entry { state: State::Running(worker), attempts, need, .. } = self.entry(task) else {
+        let &mut Entry { state: State::Running(worker), attempts, .. } = self.entry(task) else {
             return Verdict::Late;
         };
         if attempts != attempt.number {
             return Verdict::Late;
         }
         self.counts.running -= 1;
-        self.rooms.give_back(worker, need);
+        self.vacate(attempt);
         let failures = self.failures.entry(worker).or_default();
         *failures = if is_success { 0 } else { *failures + 1 };
         let entry = self.entry(task);

@@ -2,6 +2,7 @@
 //! talks through its standard input and output, so ssh and srun can start it, and it needs no port and no key.
 
 mod control;
+mod disk;
 mod family;
 mod files;
 pub mod guard;

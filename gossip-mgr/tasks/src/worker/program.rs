@@ -30,7 +30,7 @@ const PREVIEWS: (Duration, Duration) = (Duration::from_millis(500), Duration::fr
 pub struct Context {
     /// The worker's orders.
     pub control: Control,
-    /// Stamps the files of a graph.
+    /// Stamps the files of the tasks.
     pub stamper: Stamper,
     /// The time that an attempt may take.
     pub timeout: Option<Duration>,
@@ -45,7 +45,9 @@ pub fn run(job: &Job, context: &Context, say: impl Fn(&Report)) -> Ended {
     let begin = Instant::now();
     let mut ended = Ended::new(job.attempt, Outcome::Exit(0));
     let result = files::prepare(job, &context.stamper, &mut ended.files).and_then(|before| {
+        let named = job.named.look(&context.stamper);
         execute(job, context, say, &mut ended).map_err(|error| explain(&job.command[0], &error))?;
+        ended.named = job.named.stamp(&context.stamper, &named);
         files::collect(job, &context.stamper, &before, &mut ended.files)
     });
     if let Err(error) = result
@@ -97,10 +99,7 @@ fn execute(job: &Job, context: &Context, say: impl Fn(&Report), ended: &mut Ende
     (ended.written, ended.checksum) = pipes.finish();
     // A signal to the worker may have reached the task directly.
     ended.is_stopped = gossip_process::interruption::requested() || watch.stop.is_some() && context.control.is_ending();
-    if let Some((_, None)) = watch.stop {
-        say(&Report::Warning(job.attempt, Warning::IdleEnded));
-    }
-    ended.outcome = match (watch.stop.and_then(|(_, failure)| failure), status.code()) {
+    ended.outcome = match (watch.stop.map(|(_, failure)| failure), status.code()) {
         _ if ended.is_stopped => Outcome::Trouble(STOPPED.into()),
         (Some(reason), _) => Outcome::Trouble(reason),
         (None, Some(code)) => Outcome::Exit(code),
@@ -110,6 +109,9 @@ fn execute(job: &Job, context: &Context, say: impl Fn(&Report), ended: &mut Ende
 }
 
 const STOPPED: &str = "it was told to stop";
+/// An idle process may have been waiting to write the result.
+const IDLE: &str = "its program has left idle processes behind, which were ended. If they have work to do, let the program \
+                    `wait` for them, or give --timeout. If not, end them with the program: --no-wait";
 
 /// The clock of an attempt, and the signals that the attempt has got.
 #[derive(Default)]
@@ -119,8 +121,8 @@ struct Watch {
     is_paused: bool,
     /// The age at which the processes were last seen busy after the program's end, and their ticks then.
     busy: Option<(Duration, u64)>,
-    /// The age at which the processes got SIGTERM, and the reason if the attempt has failed by that.
-    stop: Option<(Duration, Option<String>)>,
+    /// The age at which the processes got SIGTERM, and the reason.
+    stop: Option<(Duration, String)>,
 }
 
 impl Watch {
@@ -137,11 +139,11 @@ impl Watch {
     fn stop_if_due(&mut self, family: &Family, context: &Context, has_program_ended: bool) {
         let reason = match context.timeout {
             _ if self.stop.is_some() || self.is_paused => return,
-            _ if context.control.is_ending() => Some(STOPPED.into()),
+            _ if context.control.is_ending() => STOPPED.into(),
             Some(timeout) if self.age >= timeout => {
-                Some(format!("it has not ended within the --timeout of {}", humantime::format_duration(timeout)))
+                format!("it has not ended within the --timeout of {}", humantime::format_duration(timeout))
             }
-            None if has_program_ended && self.is_idle(family) => None,
+            None if has_program_ended && self.is_idle(family) => IDLE.into(),
             _ => return,
         };
         self.stop = Some((self.age, reason));

@@ -13,6 +13,7 @@ use gossip_process::interruption;
 use serde::Deserialize;
 
 use super::control::Control;
+use super::disk::{Unsynced, report_when_synced};
 use super::launcher::Launcher;
 use super::program::{self, Context};
 use super::wire::{HEARTBEAT, Job, Order, Report, Setup, line};
@@ -65,8 +66,13 @@ pub fn run() -> anyhow::Result<()> {
         }
     });
     let jobs = Mutex::new(jobs);
+    let (to_sync, unsynced) = channel();
     thread::scope(|scope| {
-        (0..cores).for_each(|_| drop(scope.spawn(|| serve(&jobs, &context, decouple))));
+        scope.spawn(move || report_when_synced(&unsynced, say));
+        let (jobs, context) = (&jobs, &context);
+        for to_sync in std::iter::repeat_n(to_sync, cores as usize) {
+            scope.spawn(move || serve(jobs, context, decouple, &to_sync));
+        }
         while closed.recv_timeout(POLL) == Err(RecvTimeoutError::Timeout) && !context.control.is_ending() {
             processes::orphans();
         }
@@ -76,6 +82,10 @@ pub fn run() -> anyhow::Result<()> {
             say(&Report::Signalled);
         }
     });
+    // The same holds for the tasks that were waiting for the disk.
+    if interruption::requested() {
+        say(&Report::Signalled);
+    }
     Ok(())
 }
 
@@ -84,7 +94,7 @@ fn listen(queue: &Sender<Option<Job>>, control: &Control, silence: &AtomicU32) {
     for order in io::stdin().lock().lines().map_while(|line| serde_json::from_str(&line.ok()?).ok()) {
         silence.store(0, Ordering::Relaxed);
         match order {
-            Order::Run(job) => drop(queue.send(Some(job))),
+            Order::Run(job) => drop(queue.send(Some(*job))),
             Order::Pause(is_paused) => control.pause(is_paused),
             Order::Alive => {}
         }
@@ -97,7 +107,7 @@ fn say(report: &Report) {
 }
 
 /// Runs one task after another.
-fn serve(jobs: &Mutex<Receiver<Option<Job>>>, context: &Context, decouple: bool) {
+fn serve(jobs: &Mutex<Receiver<Option<Job>>>, context: &Context, decouple: bool, to_sync: &Sender<Unsynced>) {
     loop {
         let job = jobs.lock().unwrap_or_else(PoisonError::into_inner).recv();
         let Ok(Some(mut job)) = job else { return };
@@ -107,7 +117,13 @@ fn serve(jobs: &Mutex<Receiver<Option<Job>>>, context: &Context, decouple: bool)
         if decouple {
             job.command = decoupled(job.command, job.cores);
         }
-        say(&Report::Ended(program::run(&job, context, say)));
+        let ended = program::run(&job, context, say);
+        if ended.outcome.is_success() {
+            say(&Report::Vacated(job.attempt));
+            drop(to_sync.send((ended, [job.elsewhere, job.outputs].concat())));
+        } else {
+            say(&Report::Ended(ended));
+        }
     }
 }
 

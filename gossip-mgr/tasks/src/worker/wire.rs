@@ -7,13 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::digest::Digest;
 use crate::environment::Environment;
+use crate::named::{Candidates, Named};
 use crate::results::Bytes;
 use crate::results::line::{Files, Outcome};
 use crate::schedule::Attempt;
 use crate::warning::Warning;
 
 /// Of all messages. Coordinator and workers must have the same.
-pub const VERSION: u32 = 2;
+pub const VERSION: u32 = 3;
 /// Coordinator and remote workers tell each other at least so often that they are alive.
 pub const HEARTBEAT: Duration = Duration::from_secs(5);
 
@@ -55,7 +56,7 @@ pub struct Setup {
 #[serde(rename_all = "snake_case")]
 pub enum Order {
     /// Start a task.
-    Run(Job),
+    Run(Box<Job>),
     /// Suspend all tasks, or let them go on.
     Pause(bool),
     /// The coordinator is alive.
@@ -80,6 +81,11 @@ pub struct Job {
     /// Outputs of earlier attempts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remove: Vec<String>,
+    /// The paths of its command in the study's directory.
+    pub named: Candidates,
+    /// The paths of its command elsewhere, which may be on other file systems.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub elsewhere: Vec<String>,
 }
 
 /// A line from a worker.
@@ -103,6 +109,8 @@ pub enum Report {
     Warning(Attempt, Warning),
     /// The worker has got a signal to end. The sender may have signalled the tasks a moment earlier.
     Signalled,
+    /// The processes of a task are gone, and its room is free. Its end follows when its files are on the disk.
+    Vacated(Attempt),
     /// A task has ended.
     Ended(Ended),
     /// The worker is alive.
@@ -135,6 +143,8 @@ pub struct Ended {
     pub checksum: Digest,
     /// The stamps of the task's files.
     pub files: Files,
+    /// The files that its command names.
+    pub named: Vec<Named>,
     /// Whether the task was ended with its worker.
     pub is_stopped: bool,
 }
@@ -142,8 +152,8 @@ pub struct Ended {
 impl Ended {
     /// The end of an attempt whose program has not run.
     pub fn new(attempt: Attempt, outcome: Outcome) -> Self {
-        let (written, checksum, files) = Default::default();
-        Self { attempt, outcome, seconds: 0.0, written, checksum, files, is_stopped: false }
+        let (written, checksum, files, named) = Default::default();
+        Self { attempt, outcome, seconds: 0.0, written, checksum, files, named, is_stopped: false }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Command lines that release 0.2.0 ran to a right result.
+//! The options by which a user chooses another meaning of a command.
 
 use super::Study;
 
@@ -38,7 +38,8 @@ fn data_arrives_in_code_and_words_arrive_behind_eval() {
         r#"
         run --each '[1, 2]' "{'a': (1.5, None)}" -- python3 -c 'print({})'; same "$(output)" "[1, 2] {'a': (1.5, None)}"
         ends 2 run --results other --each 'open("made", "w")' -- python3 -c 'print({})'
-        run --results other --each='-O2 -g' -- sh -c 'eval printf %s, {}'; said 'may split it into words'
+        ends 2 run --results other --each='-O2 -g' -- sh -c 'eval printf %s, {}'; said 'Say `--shell-words`'
+        run --results other --shell-words --each='-O2 -g' -- sh -c 'eval printf %s, {}'
         same "$(output other)" -O2,-g,
         "#,
     );
@@ -50,22 +51,6 @@ fn a_line_keeps_its_blanks_with_a_warning_and_loses_them_with_the_option() {
         r#"
         echo '  1' | run -- echo f{}.dat; said '--trim removes them'; same "$(output)" 'f  1.dat'
         echo '  1' | run --trim --results other -- echo f{}.dat; same "$(output other)" f1.dat
-        "#,
-    );
-}
-
-#[test]
-fn a_doubtful_table_runs_with_a_warning() {
-    Study::check(
-        r#"
-        runs() { printf "$1" >table; rm -f tasks.jsonl; run --from table "${@:4}"; said "$2"; same "$(output)" "$3"; }
-        runs 'molecule,T\nwater,300\n' 'taken for the names' 'water 300' -- echo {1} {2}
-        runs 'date\n2024-01-01\n' 'taken for the names' 2024-01-01 -- echo {}
-        runs '1abc.xyz\nbenzene.xyz\n' 'taken for a task' '1abc.xyz benzene.xyz' -- echo {}
-        runs 'T,flag\n300,fast\n310\n' 'line 3: the row ends' '300:fast 310:' -- echo {T}:{flag}
-        runs 'a,1\nb,2,fast\n' 'line 2 has more cells' 'a: b:fast' -- echo {1}:{3}
-        runs 'name,t\na,1\nb,2,too hot\n' 'line 3 has more cells' '1 2' -- echo {t}
-        runs 'My study\nname,kind\na,b\n' 'taken for a title' b --header yes -- echo {2}
         "#,
     );
 }
