@@ -247,7 +247,9 @@ fn job(coordinator: &Coordinator, name: &str, work: &Work) -> Done {
         program: "p".into(),
         socket: section.socket.clone(),
         prefix: coordinator.dir.path().into(),
-        belongs: Belongs::To(RunId::new(5)),
+        belongs: Belongs::To { run: RunId::new(5), may_differ: false },
+        directory: None,
+        saves: true,
         ends_run: false,
         lost: Default::default(),
         patience: Duration::from_secs(1),
@@ -276,7 +278,7 @@ fn job(coordinator: &Coordinator, name: &str, work: &Work) -> Done {
         }
     }
     done.at_stake = Duration::from_secs_f64(at_stake / (complete - begin).as_secs_f64().max(1e-9));
-    session.finish();
+    session.finish().1.unwrap();
     done
 }
 

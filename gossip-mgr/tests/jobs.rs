@@ -31,9 +31,71 @@ fn a_second_start_of_a_job_is_refused_and_the_first_goes_on() {
     assert!(!first.wait().unwrap().success());
     let jobs = all(&site.ask(0, &["job", "list"]));
     assert!(jobs.contains("same") && jobs.contains("not running"), "{jobs}");
-    let last = site.run("same", &["-r", "2"], &["4", "1", "third", "1"], "third").wait().unwrap();
+    let last = site.run("same", &["--continue", "-r", "2"], &["4", "1", "third", "1"], "third").wait().unwrap();
     assert!(last.success() && text(&site.at("third")).contains("of first"), "{}", text(&site.at("third")));
     assert!(all(&site.ask(0, &["jobs"])).contains("no checkpoints of any job"));
+}
+
+#[test]
+fn a_job_goes_on_in_segments_and_other_arguments_need_the_users_word() {
+    let site = Site::new(1, 4, "");
+    let run = |options: &[&str], steps: &str| {
+        let status = site.run("long", &[options, &["-r", "2"]].concat(), &[steps, "1", "long", "1"], "log").wait();
+        (status.unwrap().success(), text(&site.at("log")))
+    };
+    assert!(run(&[], "2").0);
+    assert_eq!(text(&site.at("state.0.1")), "2 long\n", "the last checkpoint is at the program's own paths");
+    assert!(all(&site.ask(0, &["jobs"])).contains("no checkpoints of any job"), "the nodes are free");
+    let (is_done, log) = run(&[], "2");
+    assert!(is_done && log.contains("long begins at step 2"), "{log}");
+    let (is_done, log) = run(&[], "4");
+    assert!(!is_done && log.contains("its arguments were `2 1 long 1`, and these are `4 1 long 1`"), "{log}");
+    let (is_done, log) = run(&["--continue"], "4");
+    assert!(is_done && log.contains("long begins at step 2") && log.contains("long has checkpoint 4"), "{log}");
+    assert!(site.ask(0, &["job", "forget", "long"]).status.success());
+    let (is_done, log) = run(&[], "1");
+    assert!(is_done && log.contains("long begins at step 0"), "{log}");
+}
+
+#[test]
+fn a_name_with_checkpoints_in_two_directories_is_not_forgotten_on_a_guess() {
+    let site = Site::new(1, 4, "");
+    for study in ["one", "two"] {
+        let mut command = mortal("mpirun");
+        site.environment(command.args(["-n", "1"]).arg(site.at("steps")).args(["1", "1", study, "1"]));
+        command.env("GOSSIP_CHECKPOINT_SOCKET", site.at("agent0")).env("SCR_PREFIX", site.at(study));
+        assert!(command.output().unwrap().status.success());
+    }
+    let refused = all(&site.ask(0, &["job", "forget", "steps"]));
+    assert!(refused.contains("in 2 directories") && refused.contains("--everywhere"), "{refused}");
+    assert!(site.ask(0, &["job", "forget", "steps", "--directory", "one"]).status.success());
+    let left = all(&site.ask(0, &["jobs", "--json"]));
+    assert!(left.contains("/two") && !left.contains("/one"), "{left}");
+}
+
+#[test]
+fn no_word_of_a_jobs_command_is_read_as_a_variable_or_by_the_launcher() {
+    let site = Site::new(1, 4, "");
+    fs::create_dir(site.at("T=300")).unwrap();
+    std::os::unix::fs::symlink("/usr/bin/printf", site.at("T=300/printf")).unwrap();
+    let mut command = mortal(BINARY);
+    command.args(["job", "run", "--name", "n", "-r", "1", "--config", "0.toml", "--", "./T=300/printf", "<%s>"]);
+    site.environment(command.args([":", "$HOME", "it's", "", "--mca"]));
+    assert_eq!(String::from_utf8_lossy(&command.output().unwrap().stdout), "<:><$HOME><it's><><--mca>");
+}
+
+#[test]
+fn a_second_daemon_with_the_same_socket_leaves_it_to_the_first() {
+    let site = Site::new(1, 4, "");
+    let mut config: toml::Table = text(&site.at("0.toml")).parse().unwrap();
+    config["node"]["listen"] = common::free_addrs(1)[0].to_string().into();
+    config["checkpoint"]["nodes"][0].as_table_mut().unwrap().remove("gossip");
+    config["checkpoint"]["nodes"][0]["address"] = common::free_addrs(1)[0].to_string().into();
+    config["checkpoint"]["store"] = site.at("store1").display().to_string().into();
+    fs::write(site.at("1.toml"), config.to_string()).unwrap();
+    let refused = all(&site.ask(1, &["run"]));
+    assert!(refused.contains("another gossip-mgr") && !site.at("store1").exists(), "{refused}");
+    assert!(site.ask(0, &["jobs"]).status.success());
 }
 
 #[test]
@@ -124,7 +186,7 @@ fn ten_thousand_files_a_rank_are_listed_and_restarted_from() {
     let levels = "levels = [{ kind = 'local', interval_s = 1000 }, { kind = 'xor', group = 4, interval_s = 0.1 }]\n";
     let site = Site::new(4, 1, levels);
     let run = |steps: &str, log: &str| {
-        site.run("files", &["--keep", "-r", "4"], &[steps, "1", "many", "10000"], log).wait().unwrap()
+        site.run("files", &["--keep", "--continue", "-r", "4"], &[steps, "1", "many", "10000"], log).wait().unwrap()
     };
     assert!(run("1", "first").success(), "{}", text(&site.at("first")));
     let jobs = site.ask(0, &["jobs"]);
@@ -151,7 +213,7 @@ fn fail_while_a_daemon_is_away(site: &mut Site, wait: &str) -> (Child, u32) {
         site.end(node, Signal::SIGTERM);
         site.start(node);
     }
-    let job = site.run("up", &["--wait", wait, "-r", "2"], &["6000", "50", "up", "1"], "log");
+    let job = site.run("up", &["--continue", "--wait", wait, "-r", "2"], &["6000", "50", "up", "1"], "log");
     site.wait_for_line("log", "up has checkpoint 4");
     site.end(1, Signal::SIGTERM);
     kill_the_launcher(&job);
@@ -198,7 +260,7 @@ fn after_a_power_cut_a_job_waits_for_the_nodes_that_boot_late() {
     (0..3).for_each(|node| site.end(node, Signal::SIGKILL));
     // The first node alone has room for all ranks.
     site.start(0);
-    let mut job = site.run("cut", &["-r", "2"], &["4", "1", "cut", "1"], "log");
+    let mut job = site.run("cut", &["--continue", "-r", "2"], &["4", "1", "cut", "1"], "log");
     site.wait_for_line("log", "on n1 n2, which did not answer");
     site.start(2);
     site.wait_for_line("log", "on n1, which did not answer");
@@ -227,8 +289,10 @@ fn a_job_with_the_name_of_its_program_leaves_the_cases_of_a_study_alone() {
     let site = Site::new(1, 2, "");
     let case = |steps: &str| {
         let mut command = mortal("mpirun");
-        command.args(["-n", "1"]).arg(site.at("steps")).args([steps, "1", "case", "1"]).current_dir(site.at(""));
+        command.args(["-n", "1"]).arg(site.at("steps")).args([steps, "1", "case", "1"]);
         site.environment(&mut command);
+        fs::create_dir_all(site.at("case")).unwrap();
+        command.current_dir(site.at("case")).env("GOSSIP_CONTINUE", "1");
         all(&command.env("GOSSIP_CHECKPOINT_SOCKET", site.at("agent0")).env("GOSSIP_JOB_KEEP", "1").output().unwrap())
     };
     assert!(case("2").contains("case has checkpoint 2"));

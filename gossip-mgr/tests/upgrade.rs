@@ -38,7 +38,8 @@ fn a_job_goes_on_while_its_nodes_are_upgraded_one_by_one() {
     let mut config = File::options().append(true).open(site.at(&format!("{HOT}.toml"))).unwrap();
     writeln!(config, "[sensors]\nsys = '{}'", hooks.path().join("sys").display()).unwrap();
     site.start(HOT);
-    let drains = || text(&told).matches("\"drain\"").count();
+    let is_advice = |line: &&str| line.contains("\"drain\"") && line.contains("\"advised\"");
+    let drains = || text(&told).lines().filter(is_advice).count();
     wait_for("the hook of the hot node", || (drains() == 1).then_some(()));
     let ranks = NODES.to_string();
     let mut job = site.run("up", &["-r", &ranks], &["400", "50", "up", "1"], "log");
@@ -75,5 +76,6 @@ fn a_job_goes_on_while_its_nodes_are_upgraded_one_by_one() {
     for node in 0..=HOT {
         let log = text(&site.at(&format!("log{node}")));
         assert!(!log.contains("declared"), "node {node} took another for dead:\n{log}");
+        assert!(!log.contains("another version"), "{log}");
     }
 }

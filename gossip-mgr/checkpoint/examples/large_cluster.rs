@@ -11,10 +11,11 @@ use std::time::{Duration, Instant};
 use gossip_checkpoint::agent::client::Client;
 use gossip_checkpoint::agent::wire::{Answer, Ask, LevelSettings};
 use gossip_checkpoint::agent::{Agent, Peer, Settings};
+use gossip_checkpoint::choice::Wish;
 use gossip_checkpoint::comm::threads::Thread;
 use gossip_checkpoint::id::{Job, Level, Name};
+use gossip_checkpoint::identity::Identity;
 use gossip_checkpoint::policy::{Facts, Policy};
-use gossip_checkpoint::run::Origin;
 use gossip_checkpoint::session::{Belongs, Kind, Options, Session};
 use gossip_checkpoint::topology::Host;
 
@@ -71,7 +72,9 @@ fn job(dir: &Path, ranks: usize, files: usize) {
             program: "large".into(),
             socket: dir.join(format!("agent{at}")),
             prefix: dir.into(),
-            belongs: Belongs::ToTheOpenOne { origin: Origin::default(), is_named: true, is_new: false },
+            belongs: Belongs::Sought(Box::new(Identity { is_named: true, ..Identity::default() }), Wish::Same),
+            directory: None,
+            saves: true,
             ends_run: false,
             lost: BTreeSet::new(),
             passed_over: BTreeSet::new(),

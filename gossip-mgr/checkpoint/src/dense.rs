@@ -72,6 +72,7 @@ impl Dense {
             needs.push(base);
         }
         session.refer_to(needs.clone());
+        session.has_no_paths();
         let (bytes, used) = encode(id, regions, &mut blocks);
         let path = session.route(&file_name(session.rank()));
         let done = path.and_then(|path| std::fs::write(path, &bytes));

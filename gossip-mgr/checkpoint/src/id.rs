@@ -109,8 +109,7 @@ pub struct Job {
     pub owner: u32,
     /// The job's name, the same in all its runs.
     pub name: Name,
-    /// Which run. Messages of releases without runs do not have it.
-    #[serde(default)]
+    /// Which run.
     pub run: RunId,
 }
 

@@ -5,17 +5,21 @@
 //!
 //! * An object is complete or absent, and its hash is compared before anything restarts from it.
 //! * Whether a checkpoint exists is decided from what is found when it is needed: no record of it can be lost.
-//! * The modules that decide ([`topology`], [`code`], [`recovery`], [`policy`]) do no I/O.
+//! * Nothing is continued or removed on a guess: a start that differs from a run is refused, and no run removes another.
+//! * The modules that decide ([`choice`], [`topology`], [`code`], [`recovery`], [`policy`]) do no I/O.
 #![forbid(unsafe_code)]
 
 pub mod agent;
+pub mod choice;
 pub mod code;
 pub mod comm;
 pub mod dense;
+pub mod directory;
 pub mod files;
 pub mod format;
 pub mod hold;
 pub mod id;
+pub mod identity;
 pub mod manifest;
 pub mod policy;
 pub mod recovery;

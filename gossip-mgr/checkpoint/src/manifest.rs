@@ -8,7 +8,7 @@ use crate::code::Shape;
 use crate::id::{CheckpointId, Level, RunId};
 
 /// A BLAKE3 hash, in hexadecimal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Hash(pub blake3::Hash);
 

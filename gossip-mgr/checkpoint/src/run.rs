@@ -1,29 +1,40 @@
-//! Runs of a job: which one a start belongs to, decided from what the nodes that answer know.
-//!
-//! Each node keeps a [`Record`] of every run that it heard of. A start is recorded on all nodes that answer, and needs more than
-//! half of them; a run is continued if more than half know of it, or all answer. So the next start meets a node that knows of the
-//! last one. An end is recorded on all nodes on which the run's ranks are: so it is known if one of these answers.
+//! The records of a job's runs. Each node keeps one of every run that it has heard of, and so does the job's directory.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::id::{Name, RunId};
+use crate::id::{CheckpointId, Name, RunId};
+use crate::manifest::Hash;
 
-/// Where a program was started by a user who gave its job no name: only such a start continues its run.
+/// Where a run was started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
-    /// The folder for output.
+    /// The job's directory.
     pub folder: String,
     /// Slurm's number of the job, if Slurm started it.
     pub slurm_job: Option<String>,
+}
+
+/// How a run was started.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Command {
+    /// The hash of the program's file, if that could be read.
+    pub digest: Option<Hash>,
+    /// The arguments of the first rank.
+    pub arguments: Vec<String>,
+    /// The number of ranks.
+    pub ranks: u32,
+    /// The number of the task, in an array of Slurm.
+    pub array_task: Option<String>,
 }
 
 /// How a run ended. The later one counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum End {
-    /// Its program is done. Its checkpoints stay for a while, and are not offered to other runs.
+    /// Its program is done, and its last checkpoint is saved in its directory. The nodes keep theirs for a while.
     Finished,
     /// Its checkpoints are to be removed wherever they are.
     Forgotten,
@@ -57,6 +68,21 @@ pub struct Record {
     /// not have them.
     #[serde(default)]
     pub storages: BTreeMap<Name, bool>,
+    /// How it was started. Older records do not have it, nor the following keys.
+    #[serde(default)]
+    pub command: Option<Command>,
+    /// Counts the starts that have changed its program, origin or command, or have continued it after its end.
+    #[serde(default)]
+    pub revision: u32,
+    /// Whether its directory has a copy of this record.
+    #[serde(default)]
+    pub is_marked: bool,
+    /// The run with whose saved checkpoint it began.
+    #[serde(default)]
+    pub follows: Option<RunId>,
+    /// The checkpoint that it has saved in its directory.
+    #[serde(default)]
+    pub saved: Option<CheckpointId>,
 }
 
 impl Record {
@@ -74,7 +100,23 @@ impl Record {
             end: None,
             ended_at: 0,
             storages: BTreeMap::new(),
+            command: None,
+            revision: 0,
+            is_marked: false,
+            follows: None,
+            saved: None,
         }
+    }
+
+    /// Whether a named run of an earlier release belongs to no directory: that release has noted none, or has run in the
+    /// root directory, as services do.
+    pub(crate) fn has_no_folder(&self) -> bool {
+        self.command.is_none() && self.is_named && matches!(self.origin.folder.as_str(), "" | "/")
+    }
+
+    /// The next revision, in which a finished run goes on.
+    pub(crate) fn revised(self) -> Self {
+        Self { revision: self.revision + 1, end: self.end.filter(|end| *end == End::Forgotten), ..self }
     }
 
     /// Its place among the runs of a job. Clocks count only between runs that did not know of each other.
@@ -84,16 +126,33 @@ impl Record {
 
     /// Adds what another node, or this one earlier, knew of the same run.
     pub fn join(&mut self, other: &Self) {
-        let (end, ended_at) = (self.end.max(other.end), self.ended_at.max(other.ended_at));
-        let began = [self.began, other.began].into_iter().filter(|&began| began > 0).min().unwrap_or(0);
-        let mut storages = std::mem::take(&mut self.storages);
         for (storage, is_removed) in &other.storages {
-            *storages.entry(storage.clone()).or_default() |= is_removed;
+            *self.storages.entry(storage.clone()).or_default() |= is_removed;
         }
         if other.attempt > self.attempt {
-            self.clone_from(other);
+            (self.attempt, self.nodes) = (other.attempt, other.nodes.clone());
         }
-        (self.end, self.ended_at, self.began, self.storages) = (end, ended_at, began, storages);
+        self.began = [self.began, other.began].into_iter().filter(|&began| began > 0).min().unwrap_or(0);
+        self.generation = self.generation.max(other.generation);
+        self.ended_at = self.ended_at.max(other.ended_at);
+        self.follows = self.follows.or(other.follows);
+        self.saved = self.saved.max(other.saved);
+        let is_forgotten = self.end.max(other.end) == Some(End::Forgotten);
+        // A bare record knows no program.
+        match (other.revision, !other.program.is_empty()).cmp(&(self.revision, !self.program.is_empty())) {
+            Ordering::Less => {}
+            Ordering::Equal => {
+                (self.end, self.is_marked) = (self.end.max(other.end), self.is_marked || other.is_marked)
+            }
+            Ordering::Greater => {
+                (self.program, self.origin) = (other.program.clone(), other.origin.clone());
+                (self.command, self.is_named) = (other.command.clone(), other.is_named);
+                (self.revision, self.is_marked, self.end) = (other.revision, other.is_marked, other.end);
+            }
+        }
+        if is_forgotten {
+            self.end = Some(End::Forgotten);
+        }
     }
 }
 
@@ -111,34 +170,6 @@ pub struct Sighting {
     pub has_starter: bool,
 }
 
-/// Which start of a job looks for its run.
-#[derive(Clone, Debug)]
-pub struct Start<'a> {
-    /// Where it is started.
-    pub origin: &'a Origin,
-    /// Whether the user named the job.
-    pub is_named: bool,
-    /// All nodes.
-    pub nodes: &'a BTreeSet<Name>,
-    /// Nodes that do not answer.
-    pub silent: &'a BTreeSet<Name>,
-    /// Nodes of which the user says that they do not come back.
-    pub lost: &'a BTreeSet<Name>,
-}
-
-/// Which run a start belongs to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Choice {
-    /// To none of those that are known.
-    New,
-    /// To this one.
-    Continue(Box<Record>),
-    /// That is not known before one of these nodes answers.
-    Wait(BTreeSet<Name>),
-    /// To one whose processes are alive on this node.
-    Alive(Box<Record>, Name),
-}
-
 /// One record for each run, merged from all sightings.
 pub fn merged(sightings: &[Sighting]) -> BTreeMap<RunId, Record> {
     let mut runs: BTreeMap<RunId, Record> = BTreeMap::new();
@@ -146,145 +177,4 @@ pub fn merged(sightings: &[Sighting]) -> BTreeMap<RunId, Record> {
         runs.entry(record.run).or_insert_with(|| record.clone()).join(record);
     }
     runs
-}
-
-impl Start<'_> {
-    /// Whether a run could be continued by this start, had it not ended.
-    pub fn fits(&self, record: &Record) -> bool {
-        match (self.is_named, record.is_named) {
-            (true, true) => true,
-            // The program's name may be the user's name for a job by chance. The cases of a study are not that job's runs.
-            (true, false) => record.origin.folder == self.origin.folder,
-            // A name that the library made is the program's: it says nothing of the run.
-            (false, false) => match &self.origin.slurm_job {
-                Some(job) => {
-                    record.origin.slurm_job.as_ref() == Some(job) && record.origin.folder == self.origin.folder
-                }
-                None => record.origin == *self.origin,
-            },
-            (false, true) => false,
-        }
-    }
-
-    /// The place of the last run that has ended. One before it was given up: nobody wants its data in a new run.
-    fn last_ended(&self, runs: &BTreeMap<RunId, Record>) -> Option<(u32, u64, RunId)> {
-        runs.values().filter(|run| run.end.is_some() && self.fits(run)).map(Record::order).max()
-    }
-
-    /// Whether nobody needs a run any more, once the one that is started has a checkpoint.
-    pub fn is_outlived(&self, run: &Record, runs: &BTreeMap<RunId, Record>) -> bool {
-        let is_given_up = run.end.is_none() && Some(run.order()) < self.last_ended(runs);
-        self.fits(run) && (run.end == Some(End::Finished) || is_given_up)
-    }
-
-    /// Finds the run.
-    pub fn choose(&self, sightings: &[Sighting]) -> Choice {
-        let runs = merged(sightings);
-        let ended = self.last_ended(&runs);
-        let is_open = |run: &&Record| run.end.is_none() && self.fits(run) && Some(run.order()) > ended;
-        let mut open: Vec<&Record> = runs.values().filter(is_open).collect();
-        // Two starts at the same moment may have made two.
-        open.sort_by_key(|run| run.order());
-        for run in &open {
-            if let Some(alive) = sightings.iter().find(|seen| seen.record.run == run.run && seen.is_alive) {
-                return Choice::Alive(Box::new((*run).clone()), alive.node.clone());
-            }
-        }
-        let counted: BTreeSet<&Name> = self.nodes.difference(self.lost).collect();
-        let silent: BTreeSet<Name> =
-            counted.iter().filter(|node| self.silent.contains(**node)).map(|&n| n.clone()).collect();
-        let answering = counted.len() - silent.len();
-        let has_most = 2 * answering > counted.len();
-        let Some(&newest) = open.last() else {
-            // Of two nodes one would always wait for the other; a new run removes nothing.
-            return if has_most || counted.len() <= 2 { Choice::New } else { Choice::Wait(silent) };
-        };
-        let ran: BTreeSet<Name> = newest.nodes.difference(self.lost).cloned().collect();
-        // A node that has never heard of the run, or has lost what it knew, cannot say that the run did not end.
-        let heard = sightings.iter().filter(|seen| seen.record.run == newest.run && counted.contains(&seen.node));
-        let heard: BTreeSet<&Name> = heard.map(|seen| &seen.node).collect();
-        if !silent.is_empty() && 2 * heard.len() <= counted.len() {
-            Choice::Wait(silent)
-        } else if !ran.is_empty() && ran.is_subset(&silent) {
-            Choice::Wait(ran)
-        } else {
-            Choice::Continue(Box::new(newest.clone()))
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn names(of: &[usize]) -> BTreeSet<Name> {
-        of.iter().map(|at| format!("n{at}").parse().unwrap()).collect()
-    }
-
-    fn seen(node: usize, run: u64, change: impl Fn(&mut Sighting)) -> Sighting {
-        let origin = Origin { folder: "/case1".into(), slurm_job: None };
-        let record = Record { origin, ..Record::bare(RunId::new(run), 1) };
-        let mut sighting =
-            Sighting { node: format!("n{node}").parse().unwrap(), record, is_alive: false, has_starter: false };
-        change(&mut sighting);
-        sighting
-    }
-
-    fn choose(sightings: &[Sighting], silent: &[usize], is_named: bool, folder: &str) -> Choice {
-        let origin = Origin { folder: folder.into(), slurm_job: None };
-        let (nodes, silent, lost) = (names(&[0, 1, 2]), names(silent), names(&[]));
-        Start { origin: &origin, is_named, nodes: &nodes, silent: &silent, lost: &lost }.choose(sightings)
-    }
-
-    fn continued(choice: Choice) -> Option<RunId> {
-        if let Choice::Continue(record) = choice { Some(record.run) } else { None }
-    }
-
-    #[test]
-    fn an_end_that_one_node_knows_of_counts_for_all() {
-        let old = seen(1, 5, |_| {});
-        assert_eq!(continued(choose(std::slice::from_ref(&old), &[], true, "/")), Some(RunId::new(5)));
-        let ended = seen(0, 5, |s| s.record.end = Some(End::Finished));
-        assert_eq!(choose(&[old, ended], &[2], true, "/"), Choice::New);
-    }
-
-    #[test]
-    fn nodes_that_may_know_of_an_end_are_waited_for() {
-        let old = [seen(1, 5, |_| {})];
-        assert_eq!(choose(&old, &[0, 2], true, "/"), Choice::Wait(names(&[0, 2])), "n1 may have missed the end");
-        assert_eq!(choose(&[], &[0, 2], true, "/"), Choice::Wait(names(&[0, 2])), "n1 may have missed the start");
-        let ran_on_n0 = [0, 1].map(|node| seen(node, 5, |s| s.record.nodes = names(&[0])));
-        assert_eq!(choose(&ran_on_n0[1..], &[0], true, "/"), Choice::Wait(names(&[0])));
-        assert_eq!(continued(choose(&ran_on_n0, &[2], true, "/")), Some(RunId::new(5)));
-        assert_eq!(choose(&ran_on_n0[..1], &[2], true, "/"), Choice::Wait(names(&[2])), "n1 has lost what it knew");
-        assert_eq!(continued(choose(&ran_on_n0[..1], &[], true, "/")), Some(RunId::new(5)), "nobody else can know");
-    }
-
-    #[test]
-    fn without_a_name_the_folder_tells_runs_apart() {
-        let first = [seen(0, 5, |s| s.record.is_named = false)];
-        assert_eq!(continued(choose(&first, &[], false, "/case1")), Some(RunId::new(5)));
-        assert_eq!(choose(&first, &[], false, "/case2"), Choice::New);
-        assert_eq!(choose(&[seen(0, 5, |_| {})], &[], false, "/case1"), Choice::New);
-        assert_eq!(choose(&first, &[], true, "/case2"), Choice::New, "a job that is named after its program");
-        assert_eq!(continued(choose(&first, &[], true, "/case1")), Some(RunId::new(5)));
-    }
-
-    #[test]
-    fn a_run_that_was_given_up_for_another_does_not_come_back() {
-        let run = |node, run, generation, end| {
-            seen(node, run, |s| (s.record.generation, s.record.began, s.record.end) = (generation, 9 - run, end))
-        };
-        let ended = [run(0, 5, 1, None), run(1, 6, 2, Some(End::Finished))];
-        assert_eq!(choose(&ended, &[], true, "/"), Choice::New, "whatever the clocks say");
-        let open = [run(0, 5, 1, Some(End::Finished)), run(1, 6, 2, None)];
-        assert_eq!(continued(choose(&open, &[], true, "/")), Some(RunId::new(6)));
-    }
-
-    #[test]
-    fn a_run_that_is_alive_is_not_started_again() {
-        let alive = [seen(0, 5, |s| s.record.began = 9), seen(2, 4, |s| s.is_alive = true)];
-        let Choice::Alive(record, node) = choose(&alive, &[], true, "/") else { panic!("it runs") };
-        assert_eq!((record.run, node.as_str()), (RunId::new(4), "n2"));
-    }
 }

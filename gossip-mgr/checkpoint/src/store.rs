@@ -202,7 +202,7 @@ impl<F: Files> Store<F> {
         Ok(newest.map(|newest| Record::bare(job.run, newest.attempt)))
     }
 
-    /// Notes what is known of a run. That it has ended stays known.
+    /// Notes what is known of a run. What was known before is joined with it.
     ///
     /// # Errors
     /// The system's error, or that the record is of a newer release; then it is as it was.

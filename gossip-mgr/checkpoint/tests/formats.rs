@@ -4,21 +4,19 @@
 use crate::agents;
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::mpsc::channel;
 
-use agents::{Cluster, PATIENCE, RUN, Wanted, name, nix_uid, peers, settings, write_at};
+use agents::{Cluster, PATIENCE, RUN, Wanted, nix_uid, peers, settings, write_at};
 use gossip_checkpoint::agent::Agent;
 use gossip_checkpoint::agent::client::Client;
 use gossip_checkpoint::agent::connection::Connection;
 use gossip_checkpoint::agent::wire::{Answer, Ask};
+use gossip_checkpoint::choice::Wish;
 use gossip_checkpoint::dense::Dense;
 use gossip_checkpoint::id::{CheckpointId, Job, Level, RunId};
-use gossip_checkpoint::run::Origin;
+use gossip_checkpoint::identity::Identity;
 use gossip_checkpoint::session::{Belongs, Kind};
 use serde_json::{Value, json};
 
@@ -78,7 +76,7 @@ fn a_newer_record_of_a_run_does_not_let_the_job_start_over() {
     let record = gossip_checkpoint::run::Record::bare(RUN, 1);
     client(&cluster).ask(&Ask::Note { job: job(RUN), record }).unwrap();
     let text = make_newer(&folder.join("run.json"), "gossip-mgr run");
-    let belongs = Belongs::ToTheOpenOne { origin: Origin::default(), is_named: true, is_new: false };
+    let belongs = Belongs::Sought(Box::new(Identity { is_named: true, ..Identity::default() }), Wish::Same);
     let told = cluster.try_run(&[0], |options| options.belongs = belongs.clone(), |session| session.err());
     assert!(told[0].as_ref().is_some_and(|trouble| trouble.to_string().contains(NEWER)), "{told:?}");
     assert!(client(&cluster).ask(&Ask::ForgetRecord { job: job(RUN) }).is_err());
@@ -90,7 +88,6 @@ fn a_newer_store_is_not_used() {
     let cluster = Cluster::small(0);
     let start = || Agent::start(settings(cluster.dir.path(), 0, peers(1), Wanted::default(), Arc::default()));
     drop(start().unwrap());
-    // Release 6faa96f takes the whole file for the node's name, and must still start after a fall back.
     assert_eq!(fs::read_to_string(file(&cluster, "store0", "node")).unwrap(), "n0\n");
     let path = file(&cluster, "store0", "store.json");
     let text = make_newer(&path, "gossip-mgr store");
@@ -144,34 +141,9 @@ fn a_newer_index_of_memory_is_not_replaced_by_a_start_from_the_beginning() {
         assert!(refused.to_string().contains(NEWER), "{refused}");
         // Many programs take a failed restart for a first start.
         assert_eq!(Dense::default().checkpoint(&mut session, &[(1, &[])]), Err(refused));
-        session.finish();
+        session.finish().1.unwrap();
     });
     assert_eq!(cluster.run(&[0], |session| session.have_restart().map(str::to_owned)), [Some("dense".into())]);
-}
-
-/// The first request on a connection, read as release 6faa96f does. None if the connection ends without one.
-fn first_request(mut stream: TcpStream) -> Option<Value> {
-    stream.write_all(&[7; 32]).ok()?;
-    let mut beginning = [0; 32 + 8];
-    stream.read_exact(&mut beginning).ok()?;
-    let mut text = vec![0; u32::from_le_bytes(beginning[32..36].try_into().unwrap()) as usize];
-    stream.read_exact(&mut text).ok()?;
-    serde_json::from_slice(&text).ok()
-}
-
-#[test]
-fn an_agent_without_runs_is_not_asked_about_a_run() {
-    // Such an agent looks only at the job's name: it would hand out, or remove, the checkpoints of another run.
-    let cluster = Cluster::with_absent(1, 1);
-    let listener = TcpListener::bind(cluster.nodes[1].address).unwrap();
-    let (heard, requests) = channel();
-    std::thread::spawn(move || listener.incoming().flatten().filter_map(first_request).try_for_each(|r| heard.send(r)));
-    let silent = client(&cluster).all_held(&job(RUN), None).unwrap().silent;
-    assert!(matches!(&silent[..], [(node, why)] if *node == name(1) && why.contains("earlier release")), "{silent:?}");
-    client(&cluster).ask(&Ask::ForgetAll { job: job(RUN), names_away: true }).unwrap();
-    client(&cluster).all_held(&job(RunId::EARLIER), None).unwrap();
-    let first = requests.recv_timeout(PATIENCE).unwrap();
-    assert_eq!(first["Held"]["job"]["run"], RunId::EARLIER.to_string(), "{first}");
 }
 
 #[test]

@@ -13,5 +13,6 @@ mod model;
 mod recovery;
 mod released;
 mod runs;
+mod segments;
 mod session;
 mod stalls;

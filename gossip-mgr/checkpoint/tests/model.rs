@@ -5,10 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use gossip_checkpoint::choice::{Choice, Start, Wish};
 use gossip_checkpoint::id::{CheckpointId, Level, Name, Object, RunId};
+use gossip_checkpoint::identity::Identity;
 use gossip_checkpoint::manifest::{Label, Manifest};
 use gossip_checkpoint::recovery::{Held, Keeper, Kept, candidates, is_at, missing, missing_of_newest, to_keep};
-use gossip_checkpoint::run::{Choice, End, Origin, Record, Sighting, Start};
+use gossip_checkpoint::run::{End, Origin, Record, Sighting};
 
 /// A rule as an earlier release had it.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -192,7 +194,8 @@ impl World {
         let off = names((0..NODES).filter(|node| !up.contains(node)));
         let (Some(&first), Some(&second)) = (up.first(), up.get(1)) else { return Ok(()) };
         let (origin, all, lost) = (origin(self.folder), names(0..NODES), BTreeSet::new());
-        let start = Start { origin: &origin, is_named: false, nodes: &all, silent: &off, lost: &lost };
+        let (identity, is_stored) = (&Identity { origin: origin.clone(), ..Identity::default() }, &|_: &Record| true);
+        let start = Start { identity, wish: Wish::Same, here: &[], is_stored, nodes: &all, silent: &off, lost: &lost };
         let mut sightings = self.sightings();
         if fault == Some(Fault::NoRuns) {
             sightings.iter_mut().for_each(|seen| seen.record.origin = origin.clone());
@@ -202,6 +205,7 @@ impl World {
         }
         let (run, ran) = match start.choose(&sightings) {
             Choice::Alive(..) | Choice::Wait(_) => return Ok(()),
+            choice @ (Choice::Follow(_) | Choice::Doubt(_) | Choice::Unknown(_)) => return Err(format!("{choice:?}")),
             Choice::New => (self.runs + 1, BTreeSet::new()),
             Choice::Continue(record) => {
                 let run = u64::from_str_radix(&record.run.to_string(), 16).unwrap();

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use gossip_checkpoint::agent::wire::LevelSettings;
 use gossip_checkpoint::agent::{Agent, Peer, Settings};
+use gossip_checkpoint::choice::Wish;
 use gossip_checkpoint::comm::threads::Thread;
 use gossip_checkpoint::id::Level;
+use gossip_checkpoint::identity::Identity;
 use gossip_checkpoint::policy::Fixed;
-use gossip_checkpoint::run::Origin;
 use gossip_checkpoint::session::{Belongs, Kind, Options, Session};
 use gossip_checkpoint::topology::Host;
 
@@ -67,7 +68,9 @@ fn restart(dir: &Path) -> Vec<(Option<String>, String)> {
             program: "ck".into(),
             socket: dir.join(format!("agent{rank}")),
             prefix: dir.into(),
-            belongs: Belongs::ToTheOpenOne { origin: Origin::default(), is_named: true, is_new: false },
+            belongs: Belongs::Sought(Box::new(Identity { is_named: true, ..Identity::default() }), Wish::Same),
+            directory: None,
+            saves: true,
             ends_run: false,
             lost: BTreeSet::new(),
             passed_over: BTreeSet::new(),

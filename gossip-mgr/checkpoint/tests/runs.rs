@@ -11,21 +11,24 @@ use std::time::{Duration, Instant};
 use agents::{Cluster, PATIENCE, RUN, Wanted, name, peers, read, write, write_at};
 use gossip_checkpoint::agent::wire::{Answer, Ask};
 use gossip_checkpoint::agent::{Agent, StartError, client::Client};
+use gossip_checkpoint::choice::Wish;
 use gossip_checkpoint::files::Disk;
 use gossip_checkpoint::hold::{Hold, STARTER};
 use gossip_checkpoint::id::{Job, Level, RunId};
-use gossip_checkpoint::run::Origin;
+use gossip_checkpoint::identity::Identity;
 use gossip_checkpoint::session::{Belongs, Kind, Options, Search};
 use gossip_checkpoint::store::Store;
 
 const NODES: [usize; 3] = [0, 1, 2];
 
-/// A start by a user, in a folder.
+/// A start by a user, in a directory of the cluster's.
 fn by_hand(folder: &str, is_named: bool, is_new: bool) -> impl Fn(&mut Options) + Sync + '_ {
     move |options| {
-        let origin = Origin { folder: folder.into(), slurm_job: None };
-        options.ends_run = true;
-        options.belongs = Belongs::ToTheOpenOne { origin, is_named, is_new };
+        let directory = options.prefix.join(format!("study{folder}"));
+        // The tests vary the number of ranks.
+        let identity = Identity::new(Path::new("heat"), &[], 0, &directory, is_named);
+        (options.ends_run, options.directory) = (true, Some(directory));
+        options.belongs = Belongs::Sought(Box::new(identity), if is_new { Wish::Anew } else { Wish::Same });
     }
 }
 
@@ -53,7 +56,7 @@ fn all_know(cluster: &Cluster) {
 }
 
 #[test]
-fn cases_of_a_study_do_not_mix_and_a_finished_run_is_not_continued() {
+fn cases_of_a_study_do_not_mix() {
     let cluster = Cluster::small(3);
     for (folder, step) in [("/case1", 1), ("/case2", 2)] {
         cluster.try_run(&NODES, by_hand(folder, false, false), |session| {
@@ -62,27 +65,11 @@ fn cases_of_a_study_do_not_mix_and_a_finished_run_is_not_continued() {
             write_at(&cluster, &mut session, step, Level::Local);
         });
     }
-    for (folder, step) in [("/case1", Some(1)), ("/case2", Some(2)), ("/case1", None), ("/case2", None)] {
+    for (folder, step) in [("/case1", Some(1)), ("/case2", Some(2)), ("/case1", Some(1)), ("/case3", None)] {
         cluster.try_run(&NODES, by_hand(folder, false, false), |session| {
             let mut session = session.unwrap();
             assert_eq!(read(&mut session), step, "{folder}");
-            session.finish();
-        });
-    }
-}
-
-#[test]
-fn a_name_is_continued_from_another_folder_and_the_user_hears_it() {
-    let cluster = Cluster::small(1);
-    cluster.try_run(&[0], by_hand("/case1", true, false), |session| {
-        write_at(&cluster, &mut session.unwrap(), 1, Level::Local);
-    });
-    for (folder, is_told) in [("/case1", false), ("/case1/", false), ("", false), ("/case2", true)] {
-        cluster.try_run(&[0], by_hand(folder, true, false), |session| {
-            let mut session = session.unwrap();
-            let notes = session.notes().concat();
-            assert_eq!(notes.contains("job heat goes on; it was begun in /case1 (this is /case2)"), is_told, "{notes}");
-            assert_eq!(read(&mut session), Some(1), "{folder}");
+            session.finish().1.unwrap();
         });
     }
 }
@@ -93,7 +80,7 @@ fn a_finished_run_leaves_room_for_the_next_one() {
     cluster.try_run(&[0], by_hand("/", true, false), |session| {
         let mut session = session.unwrap();
         (1..4).for_each(|step| write_at(&cluster, &mut session, step, Level::Local));
-        session.finish();
+        session.finish().1.unwrap();
     });
     assert_eq!(checkpoints(&cluster, 0), 1);
 }
@@ -118,8 +105,8 @@ fn a_job_whose_starter_runs_is_refused_without_a_wait() {
     let (mut client, welcome) = Client::connect(&cluster.options(0).socket, PATIENCE).unwrap();
     let job = Job { owner: welcome.owner, name: "heat".parse().unwrap(), run: RUN };
     let _starter = Hold::take(&Store::new(Disk, &welcome.store).run_folder(&job), STARTER).unwrap();
-    let (program, origin, lost) = ("heat".into(), Origin::default(), [].into());
-    let search = Search { job, program, origin, is_named: true, is_new: false, lost, patience: PATIENCE };
+    let identity = &Identity { is_named: true, ..Identity::default() };
+    let search = Search { job, identity, wish: Wish::Same, directory: None, lost: [].into(), patience: PATIENCE };
     let refused = search.run(&mut client, &welcome, &|_| {}, &|| panic!("the second start waits")).unwrap_err();
     assert!(refused.to_string().contains("job heat has been running on n0"), "{refused}");
 }
@@ -161,7 +148,7 @@ fn a_run_that_ended_while_its_storage_was_away_does_not_come_back() {
     let steps = cluster.try_run(&NODES, by_hand("/", true, false), |session| {
         let mut session = session.unwrap();
         let step = read(&mut session);
-        session.finish();
+        session.finish().1.unwrap();
         step
     });
     assert_eq!(steps, [Some(1); 3], "the nodes have the run");
@@ -174,6 +161,7 @@ fn a_run_that_ended_while_its_storage_was_away_does_not_come_back() {
     fs::rename(&away, &shared).unwrap();
     let has_pieces = || cluster.files("shared").iter().any(|path| path.to_str().unwrap().contains("/copy."));
     assert!(has_pieces(), "the storage has the run's checkpoints");
+    fs::remove_dir_all(cluster.dir.path().join("study")).unwrap();
     let offered = cluster.try_run(&NODES, by_hand("/", true, false), |session| read(&mut session.unwrap()));
     assert_eq!(offered, [None; 3], "and they are not offered");
     forget();

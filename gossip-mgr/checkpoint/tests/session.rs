@@ -20,7 +20,7 @@ const NODES: [usize; 4] = [0, 1, 2, 3];
 fn all_read(cluster: &Cluster, nodes: &[usize]) -> Vec<Option<u32>> {
     cluster.run(nodes, |mut session| {
         let step = read(&mut session);
-        session.finish();
+        session.finish().1.unwrap();
         step
     })
 }
@@ -237,7 +237,7 @@ fn another_number_of_ranks_and_another_program_are_refused_with_what_to_do() {
     cluster.run(&NODES, |mut session| write_at(&cluster, &mut session, 1, Level::Xor));
     let fewer = cluster.try_run(&NODES[..3], |_| {}, |session| session.err().unwrap().to_string());
     assert!(fewer[2].contains("checkpoints of 4 ranks and now runs with 3"), "{fewer:?}");
-    assert!(fewer[2].contains("gossip-mgr job forget heat"));
+    assert!(fewer[2].contains("--from-the-beginning"));
     let other = cluster.try_run(&NODES, |o| o.program = "ocean".into(), |session| session.err().unwrap().to_string());
     assert!(other[1].contains("checkpoints of the program heat, and this is ocean"), "{other:?}");
     assert_eq!(all_read(&cluster, &NODES), [Some(1); 4], "nothing was removed");
@@ -302,7 +302,7 @@ fn a_node_that_fails_makes_the_job_write_and_leave() {
         while !session.should_exit() {
             assert!(begin.elapsed() < PATIENCE, "it is not told to leave");
         }
-        session.finish();
+        session.finish().1.unwrap();
     });
     // Shared storage is the last of the list: all nodes may go.
     NODES.iter().for_each(|&node| cluster.lose(node));

@@ -75,7 +75,7 @@ fn a_checkpoint_for_a_level_and_the_end_of_a_run_do_not_wait() {
         session.start_output(None, Kind::Checkpoint).unwrap();
         valve.stop_for(PATIENCE);
         session.complete_output(true).unwrap();
-        session.finish();
+        session.finish().1.unwrap();
     });
     assert!(valve.is_stopped(), "the program has waited for the daemon");
 }

@@ -5,17 +5,20 @@ mod mpi;
 mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::{CStr, CString, c_char, c_int, c_ulong, c_void};
-use std::path::PathBuf;
+use std::ffi::{CStr, CString, OsStr, OsString, c_char, c_int, c_ulong, c_void};
+use std::path::{Path, PathBuf};
 use std::ptr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use gossip_checkpoint::agent::default_socket;
+use gossip_checkpoint::choice::Wish;
+use gossip_checkpoint::comm::Comm;
 use gossip_checkpoint::dense::Dense;
 use gossip_checkpoint::id::Name;
-use gossip_checkpoint::run::Origin;
+use gossip_checkpoint::identity::{Identity, resolved};
 use gossip_checkpoint::session::{Belongs, Kind, Options, Session, Trouble};
+use gossip_process::text::escaped;
 use mpi::Mpi;
 use settings::{Request, Settings};
 
@@ -54,7 +57,7 @@ fn locked() -> MutexGuard<'static, Option<State>> {
 /// Prints a message for the user. It comes once, from the first rank, unless only this one knows it.
 fn complain(is_first: bool, text: &str) {
     if is_first {
-        eprintln!("scr: {text}");
+        eprintln!("scr: {}", escaped(text));
     }
 }
 
@@ -64,14 +67,37 @@ impl State {
     }
 
     /// Which run the program belongs to.
-    fn belongs(&self, is_named: bool) -> Result<Belongs, String> {
-        if let Some(run) = self.setting("GOSSIP_JOB_RUN") {
-            return run.parse().map(Belongs::To).map_err(|error| format!("GOSSIP_JOB_RUN: {error}"));
-        }
-        let folder = PathBuf::from(self.setting("SCR_PREFIX").unwrap_or_else(|| ".".into()));
-        let folder = std::path::absolute(&folder).and_then(|folder| folder.canonicalize()).unwrap_or(folder);
-        let origin = Origin { folder: folder.display().to_string(), slurm_job: self.setting("SLURM_JOB_ID") };
-        Ok(Belongs::ToTheOpenOne { origin, is_named, is_new: self.is_set("GOSSIP_FROM_THE_BEGINNING") })
+    fn belongs(&self, comm: &Mpi, program: &Path, directory: &Path, is_named: bool) -> Result<Belongs, String> {
+        let run = self.setting("GOSSIP_JOB_RUN").map(|run| run.parse());
+        let run = run.transpose().map_err(|error| format!("GOSSIP_JOB_RUN: {error}"))?;
+        let may_differ = self.is_set("GOSSIP_CONTINUE");
+        let wish = match (run, may_differ, self.is_set("GOSSIP_FROM_THE_BEGINNING")) {
+            // Only `job run` counts the starts.
+            (Some(run), ..) if self.setting("GOSSIP_JOB_RESTARTED").is_some() => {
+                return Ok(Belongs::To { run, may_differ });
+            }
+            (Some(_), _, true) | (_, true, true) => {
+                return Err(
+                    "GOSSIP_FROM_THE_BEGINNING contradicts GOSSIP_CONTINUE and GOSSIP_JOB_RUN: set only one".into()
+                );
+            }
+            (Some(run), ..) => Wish::Run(run),
+            (None, true, _) => Wish::Continue,
+            (None, _, true) => Wish::Anew,
+            (None, false, false) => Wish::Same,
+        };
+        let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
+        let arguments: Vec<&OsStr> = arguments.iter().map(OsString::as_os_str).collect();
+        // One rank is enough to read the whole program.
+        let identity = (comm.rank() == 0).then(|| Identity::new(program, &arguments, comm.size(), directory, is_named));
+        Ok(Belongs::Sought(Box::new(identity.unwrap_or_default()), wish))
+    }
+
+    /// The job's directory.
+    fn directory(&self) -> Result<PathBuf, String> {
+        let of_starter = std::env::var_os("GOSSIP_JOB_DIRECTORY").map(PathBuf::from);
+        let path = of_starter.unwrap_or_else(|| self.setting("SCR_PREFIX").unwrap_or_else(|| ".".into()).into());
+        resolved(&path).map_err(|error| format!("the job's directory {}: {error}", path.display()))
     }
 
     fn is_set(&self, key: &str) -> bool {
@@ -83,12 +109,13 @@ impl State {
         names.split_whitespace().map(|name| name.parse().map_err(|error| format!("{key}: {error}"))).collect()
     }
 
-    fn options(&self) -> Result<Options, String> {
+    fn options(&self, comm: &Mpi) -> Result<Options, String> {
         self.settings.check()?;
-        let program = std::env::current_exe().ok().and_then(|path| Some(path.file_name()?.to_str()?.to_owned()));
-        let program = program.unwrap_or_else(|| "program".into());
+        let path = std::env::current_exe().unwrap_or_default();
+        let program = path.file_name().and_then(OsStr::to_str).unwrap_or("program").to_owned();
+        let directory = self.directory()?;
         let name = self.setting("SCR_JOB_NAME");
-        let belongs = self.belongs(name.is_some())?;
+        let belongs = self.belongs(comm, &path, &directory, name.is_some())?;
         let job = name.unwrap_or_else(|| program.clone());
         let job = job.parse().map_err(|error| format!("SCR_JOB_NAME: {error}"))?;
         let patience = self.setting("GOSSIP_WAIT").map_or(Ok(PATIENCE_S), |value| value.parse());
@@ -99,6 +126,8 @@ impl State {
             // As SCR has it, a path begins at the program's folder, not at SCR_PREFIX.
             prefix: PathBuf::new(),
             belongs,
+            directory: Some(directory),
+            saves: self.setting("SCR_FLUSH").is_none_or(|value| value != "0"),
             ends_run: !self.is_set("GOSSIP_JOB_KEEP"),
             lost: self.nodes("GOSSIP_LOST_NODES")?,
             passed_over: self.nodes("GOSSIP_JOB_PASSED_OVER")?,
@@ -183,8 +212,8 @@ pub extern "C" fn SCR_Init() -> c_int {
         complain(true, "call SCR_Init after MPI_Init and before MPI_Finalize");
         return FAILURE;
     };
-    let is_first = gossip_checkpoint::comm::Comm::rank(&comm) == 0;
-    let options = match (state.session.is_some(), state.options()) {
+    let is_first = comm.rank() == 0;
+    let options = match (state.session.is_some(), state.options(&comm)) {
         (false, Ok(options)) => options,
         (true, _) => {
             complain(is_first, "SCR_Init is called once");
@@ -216,9 +245,11 @@ pub extern "C" fn SCR_Finalize() -> c_int {
         complain(true, "SCR_Finalize comes once, after SCR_Init");
         return FAILURE;
     };
-    session.finish().iter().for_each(|note| complain(true, note));
+    let is_first = session.rank() == 0;
+    let (notes, saved) = session.finish();
+    notes.iter().for_each(|note| complain(true, note));
     Mpi::end();
-    SUCCESS
+    status(saved.map_err(|trouble| complain(is_first, &trouble.to_string())).ok())
 }
 
 /// See scr.h.

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context, bail};
 use gossip_checkpoint::format::{Format, Newer};
+use gossip_process::file::replace;
 use serde::{Deserialize, Serialize};
 
 const FORMAT: Format = Format { name: "gossip-mgr maintenance", version: 1 };
@@ -34,9 +35,7 @@ pub fn reason(file: &Path) -> Option<String> {
 pub fn begin(file: &Path, why: &str) -> anyhow::Result<()> {
     read(file)?;
     let text = FORMAT.text(&Noted { reason: why.into() }) + "\n";
-    let folder = file.parent().unwrap_or(file);
-    let noted = std::fs::create_dir_all(folder).and_then(|()| std::fs::write(file, text));
-    noted.with_context(|| format!("cannot write {}", file.display()))
+    replace(file, text).with_context(|| format!("cannot write {}", file.display()))
 }
 
 /// Ends it.

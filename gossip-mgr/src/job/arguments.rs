@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use gossip_checkpoint::id::Name;
+use gossip_checkpoint::id::{Name, RunId};
 
 /// Arguments of `job run`.
 #[derive(Clone, Debug, clap::Args)]
@@ -22,13 +22,19 @@ pub struct RunArgs {
     /// Seconds to wait for enough nodes, and for nodes that have needed checkpoints.
     #[arg(long, default_value_t = 600)]
     pub wait: u64,
-    /// Do not continue the run that was interrupted, but begin a new one. The old checkpoints go when it is done.
-    #[arg(long)]
+    /// Begin a new run at the beginning. The checkpoints of earlier runs stay.
+    #[arg(long, group = "wish")]
     pub from_the_beginning: bool,
+    /// Continue the job's run although its program, arguments or directory differ from these.
+    #[arg(long = "continue", group = "wish")]
+    pub continues: bool,
+    /// Continue the run with this number, if there are several.
+    #[arg(long, value_name = "NUMBER", group = "wish")]
+    pub run: Option<RunId>,
     /// A node that does not come back: what it has is not waited for. May be given several times.
     #[arg(long, value_name = "NODE")]
     pub lost: Vec<Name>,
-    /// Keep the checkpoints when it is done: the next start of the name continues from them.
+    /// Keep the checkpoints on the nodes when it is done, beside the last one in the job's directory.
     #[arg(long)]
     pub keep: bool,
     /// Launcher of the ranks.

@@ -1,5 +1,7 @@
 //! The command line that starts a job's ranks.
 
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
@@ -17,6 +19,11 @@ pub struct Launch {
     _hosts: Option<tempfile::TempPath>,
 }
 
+/// A variable of the ranks' environment, and its value.
+pub type Variable = (&'static str, OsString);
+
+const SOCKET: &str = "GOSSIP_CHECKPOINT_SOCKET";
+
 /// The launcher's command line: ranks that follow each other on one node are one part of it. All ranks get `environment`.
 ///
 /// # Errors
@@ -25,7 +32,7 @@ pub fn command(
     section: &CheckpointSection,
     args: &RunArgs,
     placed: &[Name],
-    environment: &[String],
+    environment: &[Variable],
 ) -> anyhow::Result<Launch> {
     let node =
         |name: &Name| section.nodes.iter().find(|node| node.name == *name).expect("placed on a node of the list");
@@ -34,7 +41,6 @@ pub fn command(
         let own = (node.name == section.node).then(|| section.socket.clone());
         node.socket.clone().or(own.filter(|own| *own != gossip_checkpoint::agent::default_socket()))
     };
-    let socket = |node: &NodeEntry| socket_of(node).map(|path| format!("GOSSIP_CHECKPOINT_SOCKET={}", path.display()));
     let mut list = None;
     let mut command = match args.launcher {
         Launcher::Mpirun => {
@@ -50,7 +56,8 @@ pub fn command(
                 if let Some(host) = &node.host {
                     command.args(["--host", &format!("{host}:{}", node.slots)]);
                 }
-                command.arg("env").args(environment).args(socket(node)).args(&args.program);
+                let socket = socket_of(node).map(|path| (SOCKET, path.into_os_string()));
+                command.args(["sh", "-c"]).arg(script(environment.iter().chain(&socket), &args.program)?);
             }
             command
         }
@@ -68,7 +75,7 @@ pub fn command(
             if let Some(script) = sockets_by_rank(sockets.iter().map(Option::as_deref)) {
                 command.args(["sh", "-c", &script, "sh"]);
             }
-            command.arg("env").args(environment).args(&args.program);
+            command.args(["sh", "-c"]).arg(script(environment, &args.program)?);
             command.env("SLURM_HOSTFILE", &file);
             list = Some(file);
             command
@@ -77,6 +84,16 @@ pub fn command(
     // All that it starts is ended with it.
     command.process_group(0).stdin(std::process::Stdio::null());
     Ok(Launch { command, _hosts: list })
+}
+
+/// A shell's script that runs the program with these variables. The user's words are quoted within this one word, because
+/// others would read them: `env` takes `./T=300/solver` for a variable, and `mpirun` takes `:` for the next program.
+fn script<'a>(variables: impl IntoIterator<Item = &'a Variable>, program: &[String]) -> anyhow::Result<OsString> {
+    let set = |(name, value): &Variable| [name.as_bytes(), b"=", value.as_bytes()].concat();
+    let variables: Vec<Vec<u8>> = variables.into_iter().map(set).collect();
+    let variables = shlex::bytes::try_join(variables.iter().map(Vec::as_slice))?;
+    let program = shlex::bytes::try_join(program.iter().map(|word| OsStr::new(word).as_bytes()))?;
+    Ok(OsString::from_vec([b"export ", &variables[..], b" && exec ", &program[..]].concat()))
 }
 
 /// A shell's script that gives each rank its node's socket, as Slurm has one command for all; none if all are the usual one.

@@ -1,4 +1,4 @@
-//! `gossip-mgr jobs` and `gossip-mgr job forget`: the checkpoints from which each job could be restarted.
+//! `gossip-mgr jobs`: the checkpoints from which each job could be restarted.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -8,11 +8,12 @@ use std::time::Duration;
 use anyhow::{anyhow, bail};
 use comfy_table::{Table, presets::NOTHING};
 use gossip_checkpoint::agent::client::Client;
-use gossip_checkpoint::agent::wire::{AllHeldAnswer, AllRuns, Answer, Ask, Ended, Welcome, clock};
+use gossip_checkpoint::agent::wire::{AllHeldAnswer, AllRuns, Answer, Ask, Ended, clock};
 use gossip_checkpoint::id::{Job, Level, Name, RunId};
 use gossip_checkpoint::recovery::{Endurance, Keeper, candidates, is_at};
 use gossip_checkpoint::run::{End, Sighting, merged};
 use gossip_checkpoint::topology::Host;
+use gossip_process::text::escaped;
 use serde::Serialize;
 
 use super::connect;
@@ -24,7 +25,7 @@ pub struct JobStatus {
     pub job: String,
     /// Which run of the job.
     pub run: RunId,
-    /// Where it was started first.
+    /// Its directory.
     pub folder: Option<String>,
     /// In which job of Slurm.
     pub slurm_job: Option<String>,
@@ -99,21 +100,12 @@ pub struct Jobs {
 /// Runs that are asked about at the same time.
 const AT_ONCE: usize = 8;
 
-/// All runs, and the nodes that do not answer. The daemon of an earlier release runs on after an upgrade until it is
-/// started anew, and does not name these nodes.
-fn overview(client: &mut Client, welcome: &Welcome) -> anyhow::Result<(Vec<Job>, Vec<Name>)> {
-    let ask = if Ask::Overview.is_known_to(welcome.version) { Ask::Overview } else { Ask::AllJobs };
-    match client.ask(&ask)? {
+/// All runs, and the nodes that do not answer.
+pub(super) fn overview(client: &mut Client) -> anyhow::Result<(Vec<Job>, Vec<Name>)> {
+    match client.ask(&Ask::Overview)? {
         Answer::AllJobs(jobs, silent) => Ok((jobs, silent)),
-        Answer::Jobs(jobs) => Ok((jobs, Vec::new())),
         _ => bail!("the agent answers something else"),
     }
-}
-
-/// The records of a job's runs. The daemon of an earlier release has none.
-fn runs(client: &mut Client, welcome: &Welcome, job: &Job) -> anyhow::Result<AllRuns> {
-    let has_runs = Ask::AllRuns { job: job.clone() }.is_known_to(welcome.version);
-    Ok(if has_runs { client.all_runs(job)? } else { AllRuns::default() })
 }
 
 /// All jobs of this user.
@@ -122,14 +114,14 @@ fn runs(client: &mut Client, welcome: &Welcome, job: &Job) -> anyhow::Result<All
 /// If the agent does not answer.
 pub fn all(socket: &Path) -> anyhow::Result<Jobs> {
     let (mut client, welcome) = connect(socket, Duration::ZERO)?;
-    let (found, silent) = overview(&mut client, &welcome)?;
+    let (found, silent) = overview(&mut client)?;
     let open = Mutex::new(found.into_iter().enumerate());
     let done = Mutex::new(Vec::new());
     let work = |mut client: Client| -> anyhow::Result<()> {
         loop {
             let next = open.lock().unwrap_or_else(PoisonError::into_inner).next();
             let Some((at, job)) = next else { return Ok(()) };
-            let runs = runs(&mut client, &welcome, &job)?;
+            let runs = client.all_runs(&job)?;
             let status = describe(&job, &client.all_held(&job, None)?, &runs, &welcome.hosts);
             done.lock().unwrap_or_else(PoisonError::into_inner).push((at, status));
         }
@@ -148,38 +140,6 @@ pub fn all(socket: &Path) -> anyhow::Result<Jobs> {
     // A node that only heard of a run has nothing of it.
     let jobs = jobs.into_iter().filter_map(|(_, status)| status).collect();
     Ok(Jobs { jobs, silent })
-}
-
-/// Removes all checkpoints of a job; the nodes that will do so when they are back.
-///
-/// # Errors
-/// If there is no such job, if it runs, or the agent does not answer.
-pub fn forget(socket: &Path, name: &Name) -> anyhow::Result<Vec<Name>> {
-    let (mut client, welcome) = connect(socket, Duration::ZERO)?;
-    let job = Job { owner: welcome.owner, name: name.clone(), run: RunId::EARLIER };
-    let (jobs, _) = overview(&mut client, &welcome)?;
-    let known = runs(&mut client, &welcome, &job)?;
-    let runs: Vec<Job> = jobs.into_iter().filter(|known| (known.owner, &known.name) == (job.owner, name)).collect();
-    if runs.is_empty() {
-        bail!("there are no checkpoints of a job {name}; `gossip-mgr jobs` lists those that have some");
-    }
-    if let Some(alive) = known.sightings.iter().find(|seen| seen.is_alive) {
-        bail!("job {name} runs on {}: end it first, gossip-mgr job cancel {name}", alive.node);
-    }
-    let mut newer = known.newer;
-    for job in &runs {
-        newer.extend(client.all_held(job, None)?.newer);
-    }
-    if let Some(what) = newer.first() {
-        bail!("nothing of job {name} was removed: {what}, and repeat the command");
-    }
-    let mut away = BTreeSet::new();
-    for job in runs {
-        if let Answer::Forgotten(nodes) = client.ask(&Ask::ForgetAll { job, names_away: true })? {
-            away.extend(nodes);
-        }
-    }
-    Ok(away.into_iter().collect())
 }
 
 fn describe(job: &Job, all: &AllHeldAnswer, runs: &AllRuns, hosts: &[Host]) -> Option<JobStatus> {
@@ -323,15 +283,21 @@ pub fn table(all: &Jobs) -> String {
             seconds(job.loss_of_a_node_s),
             job.expected_loss_s.map_or_else(|| "-".to_owned(), |s| format!("{s:.0} s")),
         ]);
+        if let Some(folder) =
+            job.folder.as_ref().filter(|_| jobs.iter().filter(|other| other.job == job.job).count() > 1)
+        {
+            notes += &format!("{}: run {} is that of {}\n", job.job, job.run, escaped(folder));
+        }
         for Failed { node, level, number, why } in &job.failed {
+            let why = escaped(why);
             notes +=
                 &format!("{}: no checkpoint comes to level {level} on {node} (last tried: {number}): {why}\n", job.job);
         }
         for damaged in &job.damaged {
-            notes += &format!("{}: not usable: {damaged}\n", job.job);
+            notes += &format!("{}: not usable: {}\n", job.job, escaped(damaged));
         }
     }
     let failing: BTreeSet<&(Name, String)> = jobs.iter().flat_map(|job| &job.failing).collect();
-    notes.extend(failing.iter().map(|(node, why)| format!("{node} takes no ranks: {why}\n")));
+    notes.extend(failing.iter().map(|(node, why)| format!("{node} takes no ranks: {}\n", escaped(why))));
     format!("{}\n{notes}", table.trim_fmt())
 }

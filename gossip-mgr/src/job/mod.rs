@@ -2,6 +2,7 @@
 
 pub mod arguments;
 pub mod cancel;
+pub mod forget;
 pub mod launch;
 pub mod list;
 mod machines;

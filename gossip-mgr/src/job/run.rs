@@ -1,20 +1,25 @@
 //! `gossip-mgr job run`: starts a job, and starts it again on the nodes that are left until it is done.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use gossip_checkpoint::agent::wire::{AllHeldAnswer, Answer, Ask, Ended, clock};
+use gossip_checkpoint::choice::Wish;
+use gossip_checkpoint::directory::Directory;
 use gossip_checkpoint::files::Disk;
 use gossip_checkpoint::hold::{Hold, STARTER};
 use gossip_checkpoint::id::{CheckpointId, Job, Name, RunId};
+use gossip_checkpoint::identity::{Identity, resolved};
 use gossip_checkpoint::recovery::{Room, candidates, missing_of_newest, place};
-use gossip_checkpoint::run::{Origin, merged};
-use gossip_checkpoint::session::{Search, Waiting};
+use gossip_checkpoint::run::{End, Record, merged};
+use gossip_checkpoint::session::{Begun, Search, Waiting};
 use gossip_checkpoint::store::Store;
 use gossip_process::interruption;
+use gossip_process::text::escaped;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
@@ -32,7 +37,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 fn say(text: &str) {
     // A log that nobody takes must not end the job.
-    let _ = std::io::Write::write_all(&mut std::io::stderr(), format!("gossip-mgr job: {text}\n").as_bytes());
+    let _ =
+        std::io::Write::write_all(&mut std::io::stderr(), format!("gossip-mgr job: {}\n", escaped(text)).as_bytes());
 }
 
 /// A job under this command.
@@ -41,6 +47,10 @@ struct Running<'a> {
     section: &'a CheckpointSection,
     args: &'a RunArgs,
     job: Job,
+    /// The job's directory.
+    directory: PathBuf,
+    /// The checkpoint in that directory with which the run begins.
+    seed: Option<CheckpointId>,
     /// The run is alive as long as this command is.
     _hold: Hold,
 }
@@ -78,25 +88,35 @@ impl<'a> Running<'a> {
     /// Finds the run that this start belongs to, or makes a new one.
     fn begin(config: &'a Config, section: &'a CheckpointSection, args: &'a RunArgs) -> anyhow::Result<Self> {
         let (mut client, welcome) = connect(&section.socket, PATIENCE)?;
-        let folder = std::env::current_dir().unwrap_or_default().display().to_string();
-        let origin = Origin { folder, slurm_job: std::env::var("SLURM_JOB_ID").ok() };
+        let path = std::env::var_os("SCR_PREFIX").filter(|path| !path.is_empty()).unwrap_or_else(|| ".".into());
+        let path = resolved(Path::new(&path)).context("cannot find the job's directory")?;
+        // A rank sees its program under the name that links lead to. The program may also be on the other nodes only.
+        let program = which::which(&args.program[0]).ok().and_then(|program| program.canonicalize().ok());
+        let program = program.unwrap_or_else(|| args.program[0].clone().into());
+        let arguments: Vec<&OsStr> = args.program[1..].iter().map(OsStr::new).collect();
+        let job = Job { owner: welcome.owner, name: args.name.clone(), run: RunId::EARLIER };
+        let directory = Directory::new(&path, &job);
         let search = Search {
-            job: Job { owner: welcome.owner, name: args.name.clone(), run: RunId::EARLIER },
-            program: Path::new(&args.program[0]).file_name().unwrap_or_default().to_string_lossy().into_owned(),
-            origin,
-            is_named: true,
-            is_new: args.from_the_beginning,
+            job,
+            identity: &Identity::new(&program, &arguments, args.ranks.try_into()?, &path, true),
+            wish: match args.run {
+                Some(run) => Wish::Run(run),
+                None if args.continues => Wish::Continue,
+                None if args.from_the_beginning => Wish::Anew,
+                None => Wish::Same,
+            },
+            directory: Some(&directory),
             lost: args.lost.iter().cloned().collect(),
             patience: Duration::from_secs(args.wait),
         };
         let waits = |waiting: &Waiting| say(&waiting.to_string());
-        let begun = search.run(&mut client, &welcome, &waits, &interruption::requested)?;
-        begun.notes.iter().for_each(|note| say(note));
-        let job = Job { run: begun.record.run, ..search.job };
+        let Begun { mut record, seed, .. } = search.run(&mut client, &welcome, &waits, &interruption::requested)?;
+        let job = Job { run: record.run, ..search.job };
         let hold = Hold::take(&Store::new(Disk, &welcome.store).run_folder(&job), STARTER);
         let hold = hold.with_context(|| format!("cannot write to {}", welcome.store.display()))?;
-        client.ask(&Ask::NoteAll { job: job.clone(), record: begun.record })?;
-        Ok(Self { config, section, args, job, _hold: hold })
+        directory.mark(&mut record);
+        client.ask(&Ask::NoteAll { job: job.clone(), record })?;
+        Ok(Self { config, section, args, job, directory: path, seed: seed.map(|(_, id)| id), _hold: hold })
     }
 
     fn to_its_end(&self) -> anyhow::Result<()> {
@@ -117,15 +137,18 @@ impl<'a> Running<'a> {
                      checkpoints are kept, and `gossip-mgr jobs` shows them"
                 );
             }
-            let from = found.map_or_else(|| "the beginning".into(), |id| format!("checkpoint {}", id.number));
+            let from =
+                found.or(self.seed).map_or_else(|| "the beginning".into(), |id| format!("checkpoint {}", id.number));
             say(&format!("{} starts from {from} on {}", args.name, list(&placed)));
             let environment = [
-                format!("SCR_JOB_NAME={}", args.name),
-                format!("GOSSIP_JOB_RUN={}", self.job.run),
-                format!("GOSSIP_JOB_RESTARTED={starts}"),
-                format!("GOSSIP_JOB_KEEP={}", u8::from(args.keep)),
-                format!("GOSSIP_LOST_NODES={}", list(&args.lost)),
-                format!("GOSSIP_JOB_PASSED_OVER={}", list(&passed_over)),
+                ("SCR_JOB_NAME", args.name.as_str().into()),
+                ("GOSSIP_JOB_RUN", self.job.run.to_string().into()),
+                ("GOSSIP_JOB_DIRECTORY", self.directory.clone().into()),
+                ("GOSSIP_JOB_RESTARTED", starts.to_string().into()),
+                ("GOSSIP_JOB_KEEP", u8::from(args.keep).to_string().into()),
+                ("GOSSIP_CONTINUE", u8::from(args.continues || args.run.is_some()).to_string().into()),
+                ("GOSSIP_LOST_NODES", list(&args.lost).into()),
+                ("GOSSIP_JOB_PASSED_OVER", list(&passed_over).into()),
             ];
             let mut launch = command(section, args, &placed, &environment)?;
             let mut child = launch.command.spawn().with_context(|| match args.launcher {
@@ -140,7 +163,7 @@ impl<'a> Running<'a> {
                         futile = 0;
                         continue;
                     }
-                    return if args.keep { Ok(()) } else { self.forget() };
+                    return if args.keep { Ok(()) } else { self.release() };
                 }
                 Some(status) => say(&format!("{} failed with {status}", args.name)),
                 None => say(&format!("{} was ended, as the machine of one of its nodes is gone", args.name)),
@@ -148,25 +171,28 @@ impl<'a> Running<'a> {
         }
     }
 
-    /// Removes the checkpoints of this run, and of those before it that the user did not want continued.
-    fn forget(&self) -> anyhow::Result<()> {
+    /// Frees the nodes of the run's checkpoints, if the job's directory has the last one.
+    fn release(&self) -> anyhow::Result<()> {
         let (mut client, _) = connect(&self.section.socket, PATIENCE)?;
-        let all = client.all_runs(&self.job)?;
-        let is_alive = |run| all.sightings.iter().any(|seen| seen.record.run == run && seen.is_alive);
-        // Cases of a study have the name of their program, which may be this job's name by chance.
-        let named = merged(&all.sightings).into_values().filter(|record| record.is_named).map(|record| record.run);
-        let others = named.filter(|run| *run != self.job.run && !is_alive(*run));
-        for run in others.chain([self.job.run]).collect::<Vec<_>>() {
-            let job = Job { run, ..self.job.clone() };
-            if let Answer::Forgotten(away) = client.ask(&Ask::ForgetAll { job, names_away: true })?
-                && !away.is_empty()
-            {
-                say(&format!(
-                    "{} did not answer: what is there of {} goes when it is back",
-                    list(&away),
-                    self.args.name
-                ));
-            }
+        let directory = Directory::new(&self.directory, &self.job);
+        let here = directory.record(self.job.run)?;
+        let is_saved = here.as_ref().is_some_and(|record| record.end == Some(End::Finished));
+        let all = self.held()?;
+        let is_awaited = |ran: BTreeSet<Name>| all.silent.iter().any(|(node, _)| ran.contains(node));
+        if !is_saved && (!all.held.is_empty() || is_awaited(self.ran()?)) {
+            let name = &self.args.name;
+            say(&format!(
+                "{name} is done. Its checkpoints stay on the nodes, because its directory does not have the last one"
+            ));
+            return Ok(());
+        }
+        if let Some(record) = here.filter(|_| !is_saved) {
+            directory.note(&Record { end: Some(End::Finished), ..record })?;
+        }
+        if let Answer::Forgotten(away) = client.ask(&Ask::ForgetAll { job: self.job.clone(), names_away: true })?
+            && !away.is_empty()
+        {
+            say(&format!("{} did not answer: what is there of {} goes when it is back", list(&away), self.args.name));
         }
         Ok(())
     }

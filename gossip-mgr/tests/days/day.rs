@@ -33,8 +33,6 @@ struct Job {
     child: Option<Child>,
     starts: u32,
     is_done: bool,
-    /// Whether its starter was killed, and its ranks may have gone on to the end.
-    had_orphans: bool,
 }
 
 impl Drop for Job {
@@ -60,23 +58,21 @@ impl Job {
             Some(name) => {
                 let mut command = site.command("gossip-mgr");
                 command.args(["job", "run", "--name", name, "-r", &self.ranks.to_string(), "--config"]);
-                command.arg(site.config(0)).arg("--");
+                command.arg(site.config(0)).arg("--").args(arguments);
                 command
             }
             None => {
                 let mut command = site.command("mpirun");
                 for (at, &node) in self.on.iter().enumerate() {
                     let socket = format!("GOSSIP_CHECKPOINT_SOCKET={}", site.agent(node).display());
-                    command.args((at > 0).then_some(":")).args(["-n", "1", "env", &socket]);
-                    if at + 1 < self.on.len() {
-                        command.args(&arguments);
-                    }
+                    let script = format!("export {socket} && exec {}", arguments.join(" "));
+                    command.args((at > 0).then_some(":")).args(["-n", "1", "sh", "-c", &script]);
                 }
                 command
             }
         };
         let log = File::options().create(true).append(true).open(self.log()).unwrap();
-        self.child = Some(command.args(arguments).stderr(log).spawn().unwrap());
+        self.child = Some(command.current_dir(&self.folder).stderr(log).spawn().unwrap());
     }
 
     /// The processes that a kill may hit: the one that was started, and what it started.
@@ -118,10 +114,8 @@ impl Job {
         let mut has_checkpoint = false;
         for line in text.lines() {
             let is_new = line.ends_with("begins at step 0");
-            let is_excused = was_wiped || self.had_orphans;
-            assert!(!(is_new && has_checkpoint) || is_excused, "{:?} starts over without a word:\n{text}", self.folder);
-            // A run that came to its end is over, also if its starter was killed before it could say so.
-            has_checkpoint = (has_checkpoint || line.contains("has checkpoint")) && !line.contains("ends at step");
+            assert!(!(is_new && has_checkpoint) || was_wiped, "{:?} starts over without a word:\n{text}", self.folder);
+            has_checkpoint |= line.contains("has checkpoint");
         }
     }
 }
@@ -158,18 +152,7 @@ fn jobs(machine: &Machine, sites: &[Site], rng: &mut Rng, day: u64) -> Vec<Job> 
             let work = Work { input: rng.next(), steps: 20 + rng.below(60) as u32, result: folder.join("result") };
             let ranks = if name.is_some() { 2 + rng.below(3) as u32 } else { 2 };
             let (child, starts) = (None, 0);
-            jobs.push(Job {
-                site: at,
-                name,
-                folder,
-                on,
-                ranks,
-                work,
-                child,
-                starts,
-                is_done: false,
-                had_orphans: false,
-            });
+            jobs.push(Job { site: at, name, folder, on, ranks, work, child, starts, is_done: false });
         }
     }
     assert!(machine.at("bin").exists(), "day {day}");
@@ -205,7 +188,6 @@ fn one(machine: &Machine, sites: &mut [Site], rng: &mut Rng, day: u64) -> u64 {
                 let hit = rng.below(pids.len().max(1) as u64) as usize;
                 if let Some(&pid) = pids.get(hit) {
                     let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
-                    jobs[at].had_orphans |= hit == 0 && pids.len() > 1;
                 }
             }
             3 | 4 => {

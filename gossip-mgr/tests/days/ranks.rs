@@ -1,14 +1,16 @@
 //! The program in mpirun's place, and the one that it starts: ranks that are threads, with sessions as libscr has them.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use gossip_checkpoint::choice::Wish;
 use gossip_checkpoint::comm::Comm;
 use gossip_checkpoint::comm::threads::Thread;
-use gossip_checkpoint::run::Origin;
+use gossip_checkpoint::identity::Identity;
 use gossip_checkpoint::session::{Belongs, Kind, Options, Session};
 
 /// The ranks' computation: INPUT, STEPS, and the file for the result.
@@ -53,7 +55,7 @@ fn next(state: u64, sum: u64, step: u32) -> u64 {
 /// A rank's part of the command line: its environment.
 type Environment = BTreeMap<String, String>;
 
-/// Takes mpirun's command line, `-n COUNT env NAME=VALUE ... PROGRAM ARGUMENTS : ...`, and runs all ranks here.
+/// Takes mpirun's command line, `-n COUNT sh -c 'export NAME=VALUE ... && exec PROGRAM ARGUMENTS' : ...`, and runs all ranks here.
 pub fn launch(arguments: &[String]) -> ExitCode {
     // A rank that fails must not leave the others waiting for it.
     let tell = std::panic::take_hook();
@@ -66,12 +68,12 @@ pub fn launch(arguments: &[String]) -> ExitCode {
     for part in arguments.split(|argument| argument == ":") {
         let at = part.iter().position(|argument| argument == "-n").expect("a part says how many ranks it has");
         let count: usize = part[at + 1].parse().expect("a number of ranks");
-        let rest = &part[at + 3..];
+        let rest = &shlex::split(&part[at + 4]).expect("a script")[1..];
         let settings = rest.iter().take_while(|argument| argument.contains('=')).count();
         let pairs = rest[..settings].iter().filter_map(|setting| setting.split_once('='));
         let environment: Environment = pairs.map(|(name, value)| (name.into(), value.into())).collect();
         ranks.extend(std::iter::repeat_n(environment, count));
-        work = Work::parse(&rest[settings..]);
+        work = Work::parse(&rest[settings + 2..]);
     }
     let work = work.expect("the program's arguments");
     // The library talks on a group of its own, as libscr does with a duplicate of MPI_COMM_WORLD.
@@ -95,25 +97,25 @@ pub fn launch(arguments: &[String]) -> ExitCode {
 }
 
 /// As libscr has it from the environment.
-fn options(environment: &Environment, prefix: &Path) -> Options {
+fn options(environment: &Environment, work: &Work, ranks: u32, directory: &Path) -> Options {
     let get = |name: &str| environment.get(name).map(String::as_str);
     let is_set = |name: &str| get(name).is_some_and(|value| value != "0");
     let nodes = |name: &str| get(name).unwrap_or_default().split_whitespace().map(|n| n.parse().unwrap()).collect();
-    let origin = Origin { folder: prefix.display().to_string(), slurm_job: None };
+    let arguments = work.arguments();
+    let arguments: Vec<&OsStr> = arguments[1..].iter().map(OsStr::new).collect();
+    let identity = Identity::new(Path::new("solver"), &arguments, ranks, directory, false);
     let belongs = match get("GOSSIP_JOB_RUN") {
-        Some(run) => Belongs::To(run.parse().expect("a run")),
-        None => Belongs::ToTheOpenOne {
-            origin,
-            is_named: get("SCR_JOB_NAME").is_some(),
-            is_new: is_set("GOSSIP_FROM_THE_BEGINNING"),
-        },
+        Some(run) => Belongs::To { run: run.parse().expect("a run"), may_differ: false },
+        None => Belongs::Sought(Box::new(identity), Wish::Same),
     };
     Options {
         job: get("SCR_JOB_NAME").unwrap_or("solver").parse().expect("a name"),
         program: "solver".into(),
         socket: get("GOSSIP_CHECKPOINT_SOCKET").expect("a node's agent").into(),
-        prefix: PathBuf::new(),
+        prefix: directory.into(),
         belongs,
+        directory: Some(directory.into()),
+        saves: true,
         ends_run: !is_set("GOSSIP_JOB_KEEP"),
         lost: nodes("GOSSIP_LOST_NODES"),
         passed_over: nodes("GOSSIP_JOB_PASSED_OVER"),
@@ -126,7 +128,7 @@ fn options(environment: &Environment, prefix: &Path) -> Options {
 
 fn compute(comm: Thread, world: &Thread, environment: &Environment, work: &Work) -> Result<(), String> {
     let (rank, folder) = (comm.rank(), work.result.parent().expect("a folder"));
-    let options = options(environment, folder);
+    let options = options(environment, work, comm.size(), folder);
     let mut session = Session::start(comm, options).map_err(|trouble| trouble.to_string())?;
     let say = |text: String| {
         if rank == 0 {
@@ -173,8 +175,9 @@ fn compute(comm: Thread, world: &Thread, environment: &Environment, work: &Work)
         written.map_err(|error| error.to_string())?;
     }
     say(format!("ends at step {step}"));
-    session.finish().iter().for_each(|note| eprintln!("solver: {note}"));
-    Ok(())
+    let (notes, saved) = session.finish();
+    notes.iter().for_each(|note| eprintln!("solver: {note}"));
+    saved.map_err(|trouble| trouble.to_string())
 }
 
 /// All ranks' states.

@@ -219,8 +219,11 @@ impl Cluster {
     pub fn launch(&mut self, is_disturbed: bool, output: &Path) {
         let log = fs::File::options().create(true).append(true).open(self.at("job.log")).unwrap();
         let pause = if is_disturbed { self.program.pause } else { 0 };
+        // Each launch is a study of its own.
+        let directory = tempfile::tempdir_in(self.at("")).unwrap().keep();
         let mut command = self.nodes.command(HEAD, BINARY);
         command
+            .current_dir(directory)
             .args(["job", "run", "--name", self.program.name, "--ranks", &RANKS.to_string()])
             .args(["--futile", "30", "--config"])
             .arg(self.at(&format!("{HEAD}.toml")))

@@ -97,7 +97,6 @@ impl Shared {
                 Ok(_) => Answer::Done,
                 Err(error) => Answer::Failed(error.to_string()),
             },
-            Ask::AllJobs => Answer::Jobs(self.all_jobs().0),
             Ask::Overview => {
                 let (jobs, silent) = self.all_jobs();
                 Answer::AllJobs(jobs, silent)

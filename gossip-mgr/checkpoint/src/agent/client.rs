@@ -12,7 +12,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{self, AddressFamily, SockFlag, SockType, UnixAddr};
 
 use super::connection::Connection;
-use super::wire::{AllHeldAnswer, AllRuns, Answer, Ask, Welcome, too_old};
+use super::wire::{AllHeldAnswer, AllRuns, Answer, Ask, Welcome};
 use crate::id::{CheckpointId, Job, Name};
 
 /// An agent that is not stopped answers a greeting within this time.
@@ -44,10 +44,10 @@ enum Link {
 
 /// How long the answer of an agent that runs may take. There is no limit if all bytes of a checkpoint are read.
 fn patience(ask: &Ask) -> Option<Duration> {
-    use Ask::{AllHeld, AllJobs, AllRuns, EndAll, ForgetAll, MarkShared, Overview, RemoveAll, Restore, SeesShared};
+    use Ask::{AllHeld, AllRuns, EndAll, ForgetAll, MarkShared, Overview, RemoveAll, Restore, SeesShared};
     match ask {
         AllHeld { verify: Some(_), .. } | Restore { .. } => None,
-        AllHeld { .. } | AllJobs | AllRuns { .. } | Overview | EndAll { .. } | RemoveAll { .. } => Some(LOOKING),
+        AllHeld { .. } | AllRuns { .. } | Overview | EndAll { .. } | RemoveAll { .. } => Some(LOOKING),
         ForgetAll { names_away: true, .. } | MarkShared { .. } | SeesShared { .. } => Some(LOOKING),
         _ => Some(COMPUTING),
     }
@@ -115,9 +115,6 @@ impl Client {
     fn once(&mut self, ask: &Ask) -> io::Result<Answer> {
         // After an error the connection's state is unknown: it is dropped.
         let (mut wire, welcome) = self.ready()?;
-        if !ask.is_known_to(welcome.version) {
-            return Err(too_old(&welcome.node));
-        }
         wire.send(ask, &[])?;
         let begin = Instant::now();
         while !speaks(&wire, DOUBT)? {

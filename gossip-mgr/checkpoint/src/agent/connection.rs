@@ -19,7 +19,7 @@ const LONGEST: usize = 64 << 20;
 const LONGEST_UNPROVED: usize = 64 << 10;
 /// Set in the first length of a frame if the message goes on in the next frame.
 const MORE: u32 = 1 << 31;
-/// Stands before the version in a greeting. Release 6faa96f sends and expects 32 random bytes, so both fit into these.
+/// Stands before the version in a greeting.
 const GREETING: &[u8; 8] = b"gossipAG";
 
 /// Which side of a connection one is.
@@ -34,8 +34,6 @@ pub enum Side {
 struct Guard {
     key: [u8; 32],
     side: Side,
-    /// The version in the other side's greeting.
-    version: u32,
     sent: u64,
     received: u64,
 }
@@ -73,20 +71,13 @@ impl<S: Read + Write> Connection<S> {
         let (client, server) = if side == Side::Client { (own, other) } else { (other, own) };
         let mut hasher = blake3::Hasher::new_keyed(key);
         hasher.update(b"gossip-mgr checkpoint agent 1").update(&client).update(&server);
-        let version = other.strip_prefix(GREETING).and_then(|rest| rest.first_chunk().copied());
-        let version = version.map_or(0, u32::from_le_bytes);
-        let guard = Guard { key: hasher.finalize().into(), side, version, sent: 0, received: 0 };
+        let guard = Guard { key: hasher.finalize().into(), side, sent: 0, received: 0 };
         Ok(Self { stream, guard: Some(guard) })
     }
 
     /// The stream.
     pub fn stream(&self) -> &S {
         &self.stream
-    }
-
-    /// The version that the other node has told. Within a node the agent tells it in its answer to `Hello`.
-    pub fn version(&self) -> Option<u32> {
-        self.guard.as_ref().map(|guard| guard.version)
     }
 
     /// Sends a message.
@@ -206,7 +197,6 @@ mod tests {
     #[test]
     fn a_message_may_be_longer_than_a_frame_also_the_first_one() {
         let [mut client, mut server] = pair([&[1; 32], &[1; 32]]);
-        assert_eq!([client.version(), server.version()], [Some(VERSION); 2]);
         let long = "n".repeat(LONGEST_UNPROVED + LONGEST + 1);
         std::thread::scope(|scope| {
             scope.spawn(|| client.send(&long, b"bytes").unwrap());

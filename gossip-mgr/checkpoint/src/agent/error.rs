@@ -39,6 +39,12 @@ pub enum StartError {
         .0.display()
     )]
     InUse(PathBuf),
+    /// Another agent has the socket.
+    #[error(
+        "checkpoint.socket: another gossip-mgr listens at {} now: each needs a socket of its own. Choose another, or end that one",
+        .0.display()
+    )]
+    SocketInUse(PathBuf),
     /// The node is not on the list.
     #[error("checkpoint.node: {0} is none of checkpoint.nodes: add it there, with the address of its agent")]
     Unknown(Name),

@@ -12,8 +12,7 @@ use super::{LOG, OWNER_FILE};
 use crate::format::Format;
 use crate::id::Name;
 
-/// Names the format of the whole folder. The owner's file cannot do that: release 6faa96f takes all of it for a node's name,
-/// and would not start after a fall back.
+/// Names the format of the whole folder. The owner's file has only the node's name.
 const FORMAT_FILE: &str = "store.json";
 const FORMAT: Format = Format { name: "gossip-mgr store", version: 1 };
 
@@ -89,7 +88,7 @@ pub(super) fn own_folder(root: &Path) -> io::Result<()> {
 }
 
 /// Makes a folder that only this user can enter. One that is there stays as it is.
-fn private_folder(folder: &Path) -> io::Result<()> {
+pub(crate) fn private_folder(folder: &Path) -> io::Result<()> {
     if let Some(parent) = folder.parent() {
         std::fs::create_dir_all(parent)?;
     }

@@ -8,7 +8,7 @@ pub mod client;
 mod cluster;
 pub mod connection;
 mod error;
-mod folder;
+pub(crate) mod folder;
 mod jobs;
 mod objects;
 pub mod peers;

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::connection::{Connection, Side};
-use super::wire::{Answer, Ask, too_old};
+use super::wire::{Answer, Ask};
 use super::{locked, spawn};
 use crate::id::Name;
 
@@ -132,10 +132,6 @@ impl Peers {
             true => io::Error::new(error.kind(), format!("{node}: it does not answer")),
             false => io::Error::new(error.kind(), format!("{node}: {error}")),
         };
-        // The connection is dropped, so that the next one finds out whether the agent was replaced meanwhile.
-        if connection.version().is_some_and(|version| !ask.is_known_to(version)) {
-            return Err(too_old(node));
-        }
         connection.send(ask, &[]).map_err(told)?;
         // The time for some answers grows with the bytes or the files of a checkpoint, so it has no limit. The agent must
         // show meanwhile that it is not stopped.

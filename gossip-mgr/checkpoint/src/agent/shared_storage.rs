@@ -3,7 +3,7 @@
 //! A storage can be away for a while. An empty folder is in its place then, which takes files like any other. So each storage
 //! has a name, and a run's record says on which ones the run was noted.
 
-use std::io;
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -42,13 +42,13 @@ fn mounted(shared: &Store<Disk>, job: &Job) -> io::Result<Option<Name>> {
     }
     if !path.exists() {
         let name: Name = format!("{:016x}", u64::from_le_bytes(random()?)).parse().map_err(io::Error::other)?;
-        let unfinished = folder.join(format!("{NAME_FILE}.{name}"));
-        std::fs::write(&unfinished, FORMAT.text(&Named { name }) + "\n")?;
-        std::fs::File::open(&unfinished)?.sync_all()?;
-        // Unlike a renamed file, a link never replaces the name that another node has given at the same moment.
-        let linked = std::fs::hard_link(&unfinished, &path);
-        std::fs::remove_file(&unfinished)?;
-        linked.or_else(|error| if path.exists() { Ok(()) } else { Err(error) })?;
+        let mut new = tempfile::Builder::new().prefix(NAME_FILE).tempfile_in(&folder)?;
+        new.write_all((FORMAT.text(&Named { name }) + "\n").as_bytes())?;
+        new.as_file().sync_all()?;
+        // Another node may have given a name at the same moment.
+        new.persist_noclobber(&path)
+            .map(drop)
+            .or_else(|error| if path.exists() { Ok(()) } else { Err(error.error) })?;
     }
     let text = std::fs::read_to_string(&path)?;
     // The first form of the file was the name alone.

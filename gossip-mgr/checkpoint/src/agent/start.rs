@@ -1,8 +1,8 @@
 //! The start of an agent: it takes its store, its address and its socket, and begins to answer.
 
 use std::net::TcpListener;
-use std::os::unix::fs::PermissionsExt;
-use std::os::unix::net::UnixListener;
+use std::os::unix::fs::{FileTypeExt, PermissionsExt};
+use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
 
@@ -27,6 +27,9 @@ impl Agent {
         let Settings { quota, keep_finished, keep_interrupted, .. } = settings;
         let address = nodes.iter().find(|peer| peer.host.name == node).map(|peer| peer.address);
         let address = address.ok_or_else(|| StartError::Unknown(node.clone()))?;
+        if UnixStream::connect(&socket).is_ok() {
+            return Err(StartError::SocketInUse(socket));
+        }
         let owner = own(&store, &node)?;
         let at_store =
             |error| StartError::Io { what: format!("checkpoint.store: cannot use {}", store.display()), error };
@@ -37,10 +40,8 @@ impl Agent {
         })?;
         let at_socket =
             |error| StartError::Io { what: format!("checkpoint.socket: cannot listen at {}", socket.display()), error };
-        // The store's lock is held, so a socket that is there was left by an agent that was killed.
-        if std::fs::symlink_metadata(&socket)
-            .is_ok_and(|file| std::os::unix::fs::FileTypeExt::is_socket(&file.file_type()))
-        {
+        // Nobody listens there, so a socket that is there was left by an agent that was killed.
+        if std::fs::symlink_metadata(&socket).is_ok_and(|file| file.file_type().is_socket()) {
             std::fs::remove_file(&socket).map_err(at_socket)?;
         }
         let local = UnixListener::bind(&socket).map_err(at_socket)?;

@@ -1,21 +1,21 @@
 //! The protocol of agents: requests and answers.
 //!
-//! An agent tells its [`VERSION`] at the beginning of each connection. The newer side adapts: it sends no request that
-//! the other side does not know or would misread, and it answers the requests of all earlier versions.
+//! An agent tells its [`VERSION`] at the beginning of each connection. A request that an agent does not know gets a
+//! refusal that names that version, and a key that it does not know is ignored.
 
 use std::collections::BTreeSet;
 use std::io;
 
 use serde::{Deserialize, Serialize};
 
-use crate::id::{CheckpointId, Job, Level, Name, Object, RunId};
+use crate::id::{CheckpointId, Job, Level, Name, Object};
 use crate::manifest::{Manifest, StripeSet};
 use crate::policy::Facts;
 use crate::recovery::{Held, Place, Source};
 use crate::run::{Record, Sighting};
 use crate::topology::Host;
 
-/// The version of the protocol. Release 6faa96f tells none, which counts as 0.
+/// The version of the protocol.
 pub const VERSION: u32 = 2;
 
 /// Something to be written in the background. Its manifests may be summaries: the agent then reads the lists of files
@@ -83,8 +83,7 @@ pub enum Ask {
         job: Job,
         /// The checkpoint whose bytes are to be read.
         verify: Option<CheckpointId>,
-        /// Whether summaries of the manifests are enough. Earlier releases need all.
-        #[serde(default)]
+        /// Whether summaries of the manifests are enough.
         is_brief: bool,
     },
     /// Bytes of an object.
@@ -163,7 +162,6 @@ pub enum Ask {
         /// The checkpoint whose bytes are to be read.
         verify: Option<CheckpointId>,
         /// As in [`Ask::Held`].
-        #[serde(default)]
         is_brief: bool,
         /// The nodes to ask, if not all.
         #[serde(default)]
@@ -219,8 +217,7 @@ pub enum Ask {
     ForgetAll {
         /// The run.
         job: Job,
-        /// Whether [`Answer::Forgotten`] may be the answer. Earlier releases know [`Answer::Done`] only.
-        #[serde(default)]
+        /// Whether the asker waits long for [`Answer::Forgotten`]. A program that computes does not.
         names_away: bool,
     },
     /// [`Ask::Runs`] of all nodes.
@@ -250,9 +247,7 @@ pub enum Ask {
         /// As in [`Ask::MarkShared`].
         mark: String,
     },
-    /// [`Ask::Jobs`] of all nodes.
-    AllJobs,
-    /// The same with the nodes that do not answer.
+    /// [`Ask::Jobs`] of all nodes, with the nodes that do not answer.
     Overview,
     /// Which level is due.
     Decide {
@@ -308,34 +303,6 @@ pub enum Ask {
         /// How.
         ended: Ended,
     },
-}
-
-impl Ask {
-    /// Whether an agent of a version does what this request means.
-    pub fn is_known_to(&self, version: u32) -> bool {
-        match self {
-            _ if version >= VERSION => true,
-            Self::Hello | Self::Jobs | Self::AllJobs | Self::Health => true,
-            // An agent without runs looks only at the job's name, and would take another run's checkpoints.
-            Self::Held { job, .. }
-            | Self::AllHeld { job, .. }
-            | Self::Read { job, .. }
-            | Self::Verify { job, .. }
-            | Self::Prune { job, .. }
-            | Self::Forget { job }
-            | Self::ForgetAll { job, .. } => job.run == RunId::EARLIER,
-            _ => false,
-        }
-    }
-}
-
-/// The error for a request that is not [known](Ask::is_known_to) to the agent of a node.
-pub(super) fn too_old(node: &Name) -> io::Error {
-    let text = format!(
-        "gossip-mgr on {node} is of an earlier release: install this release there, and start it anew (systemctl restart \
-         gossip-mgr)"
-    );
-    io::Error::new(io::ErrorKind::Unsupported, text)
 }
 
 /// The answer of a node to [`Ask::Held`].
@@ -417,8 +384,7 @@ pub struct LevelSettings {
 /// To [`Ask::Hello`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Welcome {
-    /// [`VERSION`] of the agent; 0 for releases that did not say.
-    #[serde(default)]
+    /// [`VERSION`] of the agent.
     pub version: u32,
     /// The node.
     pub node: Name,
@@ -447,7 +413,7 @@ pub enum Answer {
     Bytes,
     /// It is done.
     Done,
-    /// To [`Ask::Jobs`] and [`Ask::AllJobs`].
+    /// To [`Ask::Jobs`].
     Jobs(Vec<Job>),
     /// To [`Ask::Overview`].
     AllJobs(Vec<Job>, Vec<Name>),

@@ -190,9 +190,10 @@ impl<C: Comm> Session<C> {
             let silent: Vec<&str> = silent.iter().map(Name::as_str).collect();
             let away =
                 if silent.is_empty() { "all nodes answer".into() } else { format!("away: {}", silent.join(", ")) };
+            let then = if self.seed.is_some() { "" } else { ". It starts over" };
             notes.push(format!(
                 "job {}: more is lost than the levels promise to survive; of checkpoint {} and those before it too little is \
-                 left ({away}). It starts over",
+                 left ({away}){then}",
                 self.options.job, latest.number
             ));
         }
@@ -202,7 +203,7 @@ impl<C: Comm> Session<C> {
 
     fn is_ours(&self, manifest: &Manifest) -> Result<(), Trouble> {
         let (job, now) = (self.options.job.to_string(), self.comm.size());
-        if manifest.program != self.options.program {
+        if manifest.program != self.options.program && !self.options.may_differ() {
             let (then, now) = (manifest.program.clone(), self.options.program.clone());
             return Err(Trouble::Program { job, then, now });
         }

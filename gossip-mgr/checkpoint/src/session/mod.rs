@@ -8,6 +8,7 @@ pub mod layout;
 mod output;
 mod routes;
 mod search;
+mod segments;
 mod start;
 mod trouble;
 
@@ -21,6 +22,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::agent::client::Client;
 use crate::agent::wire::{Answer, Ask, Ended, LevelSettings, Welcome};
 use crate::comm::Comm;
+use crate::directory::Directory;
 use crate::files::Disk;
 use crate::format::Newer;
 use crate::hold::Hold;
@@ -33,8 +35,9 @@ use crate::store::Store;
 use layout::Layout;
 pub use output::Kind;
 use output::Writing;
-use routes::Reads;
+use routes::{Reads, Targets};
 pub use search::{Begun, Search};
+use segments::Seed;
 pub use start::{Belongs, Options};
 use trouble::order;
 pub use trouble::{Trouble, Waiting};
@@ -81,8 +84,15 @@ pub struct Session<C> {
     record: Record,
     /// The run is alive as long as a rank has it.
     hold: Option<Hold>,
-    /// Runs of the job that ended.
-    outlived: Vec<Job>,
+    /// The run that this one follows, if the nodes still have copies of what it has saved.
+    outlived: Option<Job>,
+    directory: Option<Directory>,
+    /// The saved checkpoint to restart from, if the nodes have none of this run.
+    seed: Option<Seed>,
+    /// The program's own paths for the files of the checkpoint that was last written or read.
+    targets: Option<(CheckpointId, Targets)>,
+    /// Whether the program could not read a checkpoint.
+    has_rejected: bool,
     store: Store<Disk>,
     of_rank: Vec<usize>,
     levels: Vec<LevelSettings>,
@@ -241,7 +251,8 @@ impl<C: Comm> Session<C> {
             State::Idle => self.state = State::Restarting,
             _ => return Err(order("a restart begins between other calls")),
         }
-        self.reads = self.offer.as_ref().map(|offer| (offer.own.id, Reads::new(&offer.own)));
+        let directory = self.options.directory.as_deref();
+        self.reads = self.offer.as_ref().map(|offer| (offer.own.id, Reads::new(&offer.own, directory)));
         Ok(name)
     }
 
@@ -253,13 +264,8 @@ impl<C: Comm> Session<C> {
         match &mut self.state {
             State::Idle | State::Stopped(_) => Ok(path.into()),
             State::Restarting => {
-                let (id, reads) = self.reads.as_ref().ok_or(io::ErrorKind::NotFound)?;
-                let name = reads.name(path).map_err(|error| {
-                    io::Error::new(
-                        error.kind(),
-                        format!("rank {} wrote no {path} to this checkpoint", self.comm.rank()),
-                    )
-                })?;
+                let (id, reads) = self.reads.as_mut().ok_or(io::ErrorKind::NotFound)?;
+                let name = reads.name(path, &self.options.prefix)?;
                 Ok(self.store.piece_folder(&self.job, *id, self.comm.rank()).join(name))
             }
             State::Writing(writing) => {
@@ -296,8 +302,20 @@ impl<C: Comm> Session<C> {
         }
         self.state = State::Idle;
         let offer = self.offer.take().ok_or(order("there is no checkpoint to restart from"))?;
-        match self.agree(offer.manifests[0].name.clone(), why) {
+        let (targets, doubt) = self.reads.take().map(|(_, reads)| reads.end()).unwrap_or_default();
+        let agreed = self.agree(offer.manifests[0].name.clone(), why);
+        if agreed.is_err() {
+            self.has_rejected = true;
+            // The checkpoint is intact. A program that began anew would soon replace it.
+            if let Some(why) = collect(&self.comm, &doubt).into_iter().flatten().next() {
+                let trouble = Trouble::Ambiguous { job: self.options.job.to_string(), why };
+                self.state = State::Stopped(trouble.clone());
+                return Err(trouble);
+            }
+        }
+        match agreed {
             Ok(()) => {
+                self.targets = Some((offer.own.id, targets));
                 self.restored = Some(offer);
                 Ok(())
             }

@@ -1,7 +1,9 @@
 //! Writing checkpoints and output.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::io;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -31,6 +33,8 @@ pub(super) struct Writing {
     pub level: Level,
     kind: Kind,
     pub files: Writes,
+    /// Whether the program has named the files.
+    has_paths: bool,
     begin: Instant,
 }
 
@@ -55,7 +59,8 @@ impl<C: Comm> Session<C> {
         let id = CheckpointId { attempt: self.attempt, number: self.number, nonce: self.nonce };
         let name = name.map_or_else(|| format!("checkpoint.{}", id.number), str::to_owned);
         self.needs.clear();
-        self.state = State::Writing(Box::new(Writing { id, name, level, kind, files: Writes::default(), begin }));
+        let writing = Writing { id, name, level, kind, files: Writes::default(), has_paths: true, begin };
+        self.state = State::Writing(Box::new(writing));
         Ok(())
     }
 
@@ -88,6 +93,13 @@ impl<C: Comm> Session<C> {
     /// the same.
     pub fn refer_to(&mut self, needs: Vec<CheckpointId>) {
         self.needs = needs;
+    }
+
+    /// Says that the files that are being written are the library's, so that no end copies them beside the program's.
+    pub(crate) fn has_no_paths(&mut self) {
+        if let State::Writing(writing) = &mut self.state {
+            writing.has_paths = false;
+        }
     }
 
     /// Removes checkpoints that are not needed any more. If one cannot be removed now, the next call does it.
@@ -158,6 +170,7 @@ impl<C: Comm> Session<C> {
     /// All ranks have their piece of a checkpoint.
     fn exists(&mut self, writing: &Writing, manifests: &[Manifest]) {
         let &Writing { id, level, begin, .. } = writing;
+        self.targets = writing.has_paths.then(|| (id, writing.files.targets()));
         self.bytes = manifests.iter().map(Manifest::length).max().unwrap_or(0);
         self.history.push(Kept { id, level, is_complete: level == Level::Local, needs: manifests[0].needs.clone() });
         self.blocking_s[level.index()] = Some(begin.elapsed().as_secs_f64());
@@ -170,16 +183,16 @@ impl<C: Comm> Session<C> {
             self.leaving = if level == Level::Local { Leaving::Ready } else { Leaving::Writing(id) };
         }
         if !std::mem::replace(&mut self.swept, true) && self.comm.rank() == 0 {
-            // Removes checkpoints of earlier attempts that cannot be restarted from, and runs that ended before.
+            // Removes checkpoints of earlier attempts that cannot be restarted from.
             let keep = to_keep(&self.history);
             let _ = self.agent.ask(&Ask::PruneAll { job: self.job.clone(), keep, newest: id });
             self.forget_outlived();
         }
     }
 
-    /// Removes the checkpoints of runs that had ended before this one began: no start continues from these.
+    /// Removes the nodes' copies of the checkpoint that this run began with. The job's directory still has it.
     fn forget_outlived(&mut self) {
-        for job in std::mem::take(&mut self.outlived).into_iter().filter(|_| self.comm.rank() == 0) {
+        if let Some(job) = self.outlived.take().filter(|_| self.comm.rank() == 0) {
             let _ = self.agent.ask(&Ask::ForgetAll { job, names_away: false });
         }
     }
@@ -240,21 +253,8 @@ impl<C: Comm> Session<C> {
 
     /// Copies this rank's files to the paths that the program gave them.
     fn put_out(&self, writing: &Writing) -> Result<(), Trouble> {
-        let from = self.folder(writing.id);
-        let mut folders = BTreeSet::new();
-        let mut put = || {
-            for file in writing.files.files() {
-                let parent = file.target.parent().unwrap_or(Path::new("/"));
-                let at = |error: io::Error| format!("{}: {error}", file.target.display());
-                copy(&from.join(&file.name), &file.target, parent).map_err(at)?;
-                folders.insert(parent);
-            }
-            // The checkpoints may go as soon as the output is there: its names must outlast a crash, too.
-            let sync = |folder: &&Path| std::fs::File::open(folder).and_then(|folder| folder.sync_all());
-            folders.iter().try_for_each(|folder| sync(folder).map_err(|error| format!("{}: {error}", folder.display())))
-        };
-        let failed = put().err();
-        self.agree(writing.name.clone(), &failed.unwrap_or_default())
+        let failed = put(&self.folder(writing.id), &writing.files.targets(), copy).err();
+        self.agree(writing.name.clone(), &failed.map(|error| error.to_string()).unwrap_or_default())
     }
 
     /// How long the program waited for the newest checkpoint of a level.
@@ -263,12 +263,33 @@ impl<C: Comm> Session<C> {
     }
 }
 
-fn copy(from: &Path, to: &Path, folder: &Path) -> io::Result<()> {
-    std::fs::create_dir_all(folder)?;
-    let mut unfinished = to.as_os_str().to_owned();
-    unfinished.push(".unfinished");
-    let unfinished = PathBuf::from(unfinished);
-    std::fs::copy(from, &unfinished)?;
-    std::fs::File::open(&unfinished)?.sync_all()?;
-    std::fs::rename(&unfinished, to)
+/// Copies a file to a name that is free.
+pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    let mut source = File::open(from)?;
+    let mut copy = File::options().write(true).create_new(true).mode(source.metadata()?.mode()).open(to)?;
+    io::copy(&mut source, &mut copy)?;
+    copy.sync_all()
+}
+
+/// Gives files of `folder` the program's own paths, each at once. `make` makes a file under a free name from another.
+pub(super) fn put<'a>(
+    folder: &Path,
+    targets: impl IntoIterator<Item = (&'a String, &'a PathBuf)>,
+    make: impl Fn(&Path, &Path) -> io::Result<()>,
+) -> io::Result<()> {
+    let at = |path: &Path, error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
+    let mut parents = BTreeSet::new();
+    for (name, target) in targets {
+        let (from, parent) = (folder.join(name), target.parent().unwrap_or(Path::new("/")));
+        let put = || {
+            std::fs::create_dir_all(parent)?;
+            let made = tempfile::Builder::new().suffix(".unfinished").make_in(parent, |to| make(&from, to))?;
+            // Renaming does nothing if both are names of one file already. So the free name is removed in any case.
+            std::fs::rename(made.path(), target)
+        };
+        put().map_err(|error| at(target, error))?;
+        parents.insert(parent);
+    }
+    // The checkpoints may go as soon as the files are there: their names must outlast a crash, too.
+    parents.into_iter().try_for_each(|parent| File::open(parent)?.sync_all().map_err(|error| at(parent, error)))
 }

@@ -1,17 +1,21 @@
 //! Finding the run that a start belongs to.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::io;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
+use super::segments::Seed;
 use super::trouble::{Trouble, Waiting};
 use crate::agent::client::Client;
 use crate::agent::wire::{AllRuns, Welcome, clock, random};
+use crate::choice::{Choice, Start, Wish};
+use crate::directory::Directory;
 use crate::id::{Job, Name, RunId};
-use crate::run::{Choice, Origin, Record, Start, merged};
+use crate::identity::Identity;
+use crate::run::{End, Record, merged};
 
 /// Ranks of an earlier start that were killed are gone within this time.
 const ENDING: Duration = Duration::from_secs(10);
@@ -19,18 +23,15 @@ const ENDING: Duration = Duration::from_secs(10);
 const LOOK: Duration = Duration::from_millis(250);
 
 /// A start of a job that looks for its run.
-#[derive(Clone, Debug)]
-pub struct Search {
+pub struct Search<'a> {
     /// The job; `run` is not looked at.
     pub job: Job,
-    /// The program's name.
-    pub program: String,
-    /// Where it is started.
-    pub origin: Origin,
-    /// Whether the user named the job. Otherwise only a run of the same origin is continued.
-    pub is_named: bool,
-    /// Whether the user wants a new run.
-    pub is_new: bool,
+    /// What is started.
+    pub identity: &'a Identity,
+    /// What the user has said about earlier runs.
+    pub wish: Wish,
+    /// The job's directory.
+    pub directory: Option<&'a Directory>,
     /// Nodes that do not come back, as the user says.
     pub lost: BTreeSet<Name>,
     /// How long to wait for nodes that may know of the run's end.
@@ -40,12 +41,12 @@ pub struct Search {
 /// A run that is about to be started.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Begun {
-    /// As its last start left it.
+    /// As its last start left it, with the identity of this start.
     pub record: Record,
-    /// Messages for the user.
-    pub notes: Vec<String>,
-    /// Runs that ended: they are not needed once this one has a checkpoint.
-    pub outlived: Vec<RunId>,
+    /// The checkpoint in the job's directory to restart from, if the nodes have none of the run.
+    pub seed: Option<Seed>,
+    /// The run that it follows, if the nodes have only copies of what that run has saved.
+    pub outlived: Option<RunId>,
 }
 
 fn silent(error: io::Error) -> Trouble {
@@ -61,14 +62,41 @@ fn all_runs(agent: &mut Client, job: &Job) -> Result<AllRuns, Trouble> {
     }
 }
 
-/// The run that somebody has chosen.
-pub(super) fn chosen(agent: &mut Client, job: &Job) -> Result<Begun, Trouble> {
-    let all = all_runs(agent, job)?;
-    let record = merged(&all.sightings).remove(&job.run).unwrap_or_else(|| Record::bare(job.run, 0));
-    Ok(Begun { record, notes: Vec::new(), outlived: Vec::new() })
+fn unreadable(job: &Job) -> impl Fn(io::Error) -> Trouble {
+    |error| Trouble::Saved { job: job.name.to_string(), why: error.to_string() }
 }
 
-impl Search {
+impl Begun {
+    fn new(record: Record, job: &Job, all: &AllRuns, directory: Option<&Directory>) -> Result<Self, Trouble> {
+        let saved = |run: Option<RunId>| match directory.zip(run) {
+            Some((directory, run)) => {
+                Ok(directory.record(run).map_err(unreadable(job))?.and_then(|it| Some((run, it.saved?))))
+            }
+            None => Ok::<_, Trouble>(None),
+        };
+        let seed = match saved(Some(record.run))? {
+            None => saved(record.follows)?,
+            own => own,
+        };
+        // In a copy of a directory the last run is also the last one of the original.
+        let last = record.follows.and_then(|run| merged(&all.sightings).remove(&run));
+        let last = last.filter(|last| last.end == Some(End::Finished) && last.origin.folder == record.origin.folder);
+        Ok(Self { outlived: last.filter(|_| seed.is_some()).map(|last| last.run), record, seed })
+    }
+}
+
+/// The run that `job run` has chosen.
+pub(super) fn chosen(agent: &mut Client, job: &Job, directory: Option<&Directory>) -> Result<Begun, Trouble> {
+    let all = all_runs(agent, job)?;
+    let mut record = merged(&all.sightings).remove(&job.run).unwrap_or_else(|| Record::bare(job.run, 0));
+    if let Some(here) = directory.map_or(Ok(None), |directory| directory.record(job.run)).map_err(unreadable(job))? {
+        record.join(&here);
+    }
+    // The program may have failed after its orderly end.
+    Begun::new(if record.end == Some(End::Finished) { record.revised() } else { record }, job, &all, directory)
+}
+
+impl Search<'_> {
     /// Finds the run, or makes a new one. While it waits for nodes it says why once, and until `is_over`.
     ///
     /// # Errors
@@ -86,12 +114,18 @@ impl Search {
         loop {
             let all = all_runs(agent, &self.job)?;
             let silent: BTreeSet<Name> = all.silent.iter().map(|(node, _)| node.clone()).collect();
-            let (origin, is_named, lost) = (&self.origin, self.is_named, &self.lost);
-            let start = Start { origin, is_named, nodes: &nodes, silent: &silent, lost };
-            let runs = merged(&all.sightings);
-            let is_old = |record: &&Record| start.is_outlived(record, &runs);
-            let generation = 1 + runs.values().map(|record| record.generation).max().unwrap_or(0);
-            let outlived = runs.values().filter(is_old).map(|record| record.run).collect();
+            let here = match self.directory.map_or(Ok(Vec::new()), Directory::records) {
+                // A new run needs nothing of the others.
+                Err(_) if self.wish == Wish::Anew => Vec::new(),
+                here => here.map_err(unreadable(&self.job))?,
+            };
+            let known = all.sightings.iter().map(|seen| &seen.record).chain(&here);
+            let generation = 1 + known.map(|record| record.generation).max().unwrap_or(0);
+            let asked = RefCell::new(&mut *agent);
+            let is_stored = &|run: &Record| self.is_stored(&mut asked.borrow_mut(), run);
+            let Self { identity, wish, ref lost, .. } = *self;
+            let start = Start { identity, wish, here: &here, is_stored, nodes: &nodes, silent: &silent, lost };
+            let begun = |record: Record| Begun::new(identity.adopt(record), &self.job, &all, self.directory);
             let job = self.job.name.to_string();
             let (trouble, patience) = match start.choose(&all.sightings) {
                 Choice::Alive(record, node) => {
@@ -103,21 +137,20 @@ impl Search {
                         if goes_on { Duration::ZERO } else { ENDING.min(self.patience) },
                     )
                 }
-                Choice::Continue(record) if !self.is_new => {
-                    let notes = self.note_of_folder(&record).into_iter().collect();
-                    return Ok(Begun { record: *record, notes, outlived });
+                Choice::New => return begun(new_run(generation, None)?),
+                Choice::Follow(last) => {
+                    return self.check_ranks(&last).and_then(|()| begun(new_run(generation, Some(last.run))?));
                 }
-                Choice::Wait(missing) if !self.is_new => {
+                Choice::Continue(record) => return self.check_ranks(&record).and_then(|()| begun(*record)),
+                Choice::Doubt(runs) => return Err(Trouble::Doubt { job, runs }),
+                Choice::Unknown(run) => return Err(Trouble::Unknown { job, run }),
+                Choice::Wait(missing) => {
                     let what = "whether there is a run to continue may be known";
                     let waiting = Waiting { what, nodes: list(&missing), patience: self.patience };
                     if !std::mem::replace(&mut said, true) {
                         say(&waiting);
                     }
                     (waiting.in_vain(&self.job.name), self.patience)
-                }
-                Choice::New | Choice::Continue(_) | Choice::Wait(..) => {
-                    let notes = self.note_of_earlier(runs.contains_key(&RunId::EARLIER)).into_iter().collect();
-                    return Ok(Begun { record: self.new_run(generation)?, notes, outlived });
                 }
             };
             if since.elapsed() >= patience || is_over() {
@@ -127,43 +160,26 @@ impl Search {
         }
     }
 
-    fn note_of_earlier(&self, is_there: bool) -> Option<String> {
-        (is_there && !self.is_named).then(|| {
-            format!(
-                "checkpoints of an earlier release under the name {0} do not say from which folder they are, and are not used. \
-                 To continue from them, set SCR_JOB_NAME={0}",
-                self.job.name
-            )
-        })
+    /// Whether the nodes have something of a run's checkpoints. Without an answer they may.
+    fn is_stored(&self, agent: &mut Client, run: &Record) -> bool {
+        let Ok(all) = agent.all_held(&Job { run: run.run, ..self.job.clone() }, None) else { return true };
+        let is_awaited = |(node, _): &(Name, String)| run.nodes.contains(node) && !self.lost.contains(node);
+        !(all.held.is_empty() && all.damaged.is_empty() && all.newer.is_empty()) || all.silent.iter().any(is_awaited)
     }
 
-    /// People move folders, so a name may be continued from any. But a second case under the name of the first one would go on
-    /// from the first one's state, and the user must hear of that.
-    fn note_of_folder(&self, record: &Record) -> Option<String> {
-        let (then, now) = (Path::new(&record.origin.folder), Path::new(&self.origin.folder));
-        let is_known = !then.as_os_str().is_empty() && !now.as_os_str().is_empty();
-        (is_known && then != now).then(|| {
-            format!(
-                "job {} goes on; it was begun in {} (this is {}). GOSSIP_FROM_THE_BEGINNING=1 starts anew (job run: \
-                 --from-the-beginning)",
-                self.job.name,
-                then.display(),
-                now.display()
-            )
-        })
+    /// No word of the user makes a checkpoint fit another number of ranks.
+    fn check_ranks(&self, run: &Record) -> Result<(), Trouble> {
+        let now = self.identity.command.ranks;
+        match run.command.as_ref().map(|then| then.ranks).filter(|then| *then != now) {
+            Some(then) => Err(Trouble::Ranks { job: self.job.name.to_string(), then, now }),
+            None => Ok(()),
+        }
     }
+}
 
-    fn new_run(&self, generation: u32) -> Result<Record, Trouble> {
-        let run = random().map(u64::from_le_bytes).map_err(silent)?;
-        Ok(Record {
-            program: self.program.clone(),
-            origin: self.origin.clone(),
-            is_named: self.is_named,
-            generation,
-            began: clock() as u64,
-            ..Record::bare(RunId::new(run), 0)
-        })
-    }
+fn new_run(generation: u32, follows: Option<RunId>) -> Result<Record, Trouble> {
+    let run = random().map(u64::from_le_bytes).map_err(silent)?;
+    Ok(Record { generation, began: clock() as u64, follows, ..Record::bare(RunId::new(run), 0) })
 }
 
 /// Names as users read them, and as they are set in an environment.

@@ -1,6 +1,8 @@
 //! Beginning a session: finding the node's agent, and the run that this start belongs to.
 
 use std::collections::{BTreeSet, HashMap};
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -11,13 +13,16 @@ use super::search::{self, Begun, Search};
 use super::trouble::{Trouble, Waiting, order};
 use super::{Leaving, Session, State, collect, leads, share};
 use crate::agent::client::Client;
-use crate::agent::wire::{Answer, Ask, Ended, VERSION, Welcome, clock, random};
+use crate::agent::wire::{Answer, Ask, Ended, Welcome, random};
+use crate::choice::Wish;
 use crate::comm::Comm;
+use crate::directory::Directory;
 use crate::files::Disk;
 use crate::hold::{Hold, RANKS};
 use crate::id::{Job, Level, Name, RunId};
+use crate::identity::Identity;
 use crate::manifest::Hash;
-use crate::run::{End, Origin, Record};
+use crate::run::Record;
 use crate::store::Store;
 
 /// How long the agent may take to be started again when a job begins.
@@ -36,7 +41,11 @@ pub struct Options {
     pub prefix: PathBuf,
     /// Which run of the job this start belongs to.
     pub belongs: Belongs,
-    /// Whether the run has ended once the program is done.
+    /// The job's directory, which keeps its last checkpoint after an orderly end. That of the first rank counts.
+    pub directory: Option<PathBuf>,
+    /// Whether an orderly end saves the last checkpoint there. Otherwise the checkpoints stay on the nodes.
+    pub saves: bool,
+    /// Whether the run has ended once that checkpoint is saved, so that the nodes may remove theirs.
     pub ends_run: bool,
     /// Nodes that do not come back, as the user says.
     pub lost: BTreeSet<Name>,
@@ -55,24 +64,28 @@ pub struct Options {
 /// Which run a start belongs to.
 #[derive(Clone, Debug)]
 pub enum Belongs {
-    /// To this one.
-    To(RunId),
-    /// To the job's run that has not ended, if there is one.
-    ToTheOpenOne {
-        /// Where it is started.
-        origin: Origin,
-        /// Whether the user named the job. Otherwise only a run of the same origin is continued.
-        is_named: bool,
-        /// Whether the user wants a new run.
-        is_new: bool,
+    /// To the one that `job run` has found.
+    To {
+        /// The run.
+        run: RunId,
+        /// Whether the user has said that it is continued although it differs.
+        may_differ: bool,
     },
+    /// To the one that the first rank finds. The identity of the other ranks is not looked at.
+    Sought(Box<Identity>, Wish),
+}
+
+impl Options {
+    /// Whether the user has said that checkpoints of another program are continued.
+    pub(super) fn may_differ(&self) -> bool {
+        matches!(self.belongs, Belongs::To { may_differ: true, .. } | Belongs::Sought(_, Wish::Continue | Wish::Run(_)))
+    }
 }
 
 /// A rank's first message about its node.
 #[derive(Clone, Serialize, Deserialize)]
 struct Seen {
     node: Name,
-    version: u32,
     /// Of the lists that must be the same on all nodes.
     configuration: Hash,
     has_quota: bool,
@@ -81,12 +94,7 @@ struct Seen {
 impl Seen {
     fn new(welcome: &Welcome) -> Self {
         let lists = serde_json::to_vec(&(&welcome.hosts, &welcome.levels)).expect("plain data");
-        Self {
-            node: welcome.node.clone(),
-            version: welcome.version,
-            configuration: Hash(blake3::hash(&lists)),
-            has_quota: welcome.has_quota,
-        }
+        Self { node: welcome.node.clone(), configuration: Hash(blake3::hash(&lists)), has_quota: welcome.has_quota }
     }
 }
 
@@ -96,7 +104,7 @@ impl<C: Comm> Session<C> {
     ///
     /// # Errors
     /// [`Trouble`].
-    pub fn start(comm: C, options: Options) -> Result<Self, Trouble> {
+    pub fn start(comm: C, mut options: Options) -> Result<Self, Trouble> {
         let rank = comm.rank();
         let found = Client::connect(&options.socket, AGENT);
         let told = found.as_ref().map(|(_, welcome)| Seen::new(welcome)).map_err(ToString::to_string);
@@ -106,9 +114,6 @@ impl<C: Comm> Session<C> {
             seen.push(one.map_err(|why| Trouble::NoAgent { rank: rank as u32, socket, why })?);
         }
         let (mut agent, welcome) = found.map_err(|_| order("the agent answered and did not"))?;
-        if let Some(old) = seen.iter().find(|seen| seen.version < VERSION) {
-            return Err(Trouble::OldAgent(old.node.clone()));
-        }
         if let Some(other) = seen.iter().find(|other| other.configuration != seen[0].configuration) {
             let (one, other) = (seen[0].node.to_string(), other.node.to_string());
             return Err(Trouble::Configurations { one, other });
@@ -116,19 +121,26 @@ impl<C: Comm> Session<C> {
         let places: HashMap<&Name, usize> = welcome.hosts.iter().map(|host| &host.name).zip(0..).collect();
         let of_rank = seen.iter().map(|seen| places.get(&seen.node).copied()).collect::<Option<Vec<_>>>();
         let of_rank = of_rank.ok_or(order("an agent's node is not on its own list"))?;
-        let begun = (rank == 0).then(|| begin(&mut agent, &welcome, &options));
-        let Begun { record, notes, outlived } = share::<Result<_, Trouble>>(&comm, begun.as_ref())?;
-        let job = Job { owner: welcome.owner, name: options.job.clone(), run: record.run };
+        let path = comm.broadcast(options.directory.take().unwrap_or_default().into_os_string().into_vec());
+        options.directory = (!path.is_empty()).then(|| OsString::from_vec(path).into());
+        let job = Job { owner: welcome.owner, name: options.job.clone(), run: RunId::EARLIER };
+        let directory = options.directory.as_ref().map(|path| Directory::new(path, &job));
+        let begun = (rank == 0).then(|| begin(&mut agent, &welcome, &options, &job, directory.as_ref()));
+        let Begun { record, seed, outlived } = share::<Result<_, Trouble>>(&comm, begun.as_ref())?;
+        let job = Job { run: record.run, ..job };
         let nonce = random::<4>().map_or_else(|_| std::process::id(), u32::from_le_bytes);
         let store = Store::new(Disk, &welcome.store);
-        let hold = Hold::take(&store.run_folder(&job), RANKS).map_err(|error| error.to_string());
         let mut session = Self {
             leads: leads(&of_rank, rank),
             has_quota: seen.iter().any(|seen| seen.has_quota),
             nonce: share(&comm, Some(&nonce)),
-            outlived: outlived.into_iter().map(|run| Job { run, ..job.clone() }).collect(),
+            outlived: outlived.map(|run| Job { run, ..job.clone() }),
+            directory,
+            seed,
+            targets: None,
+            has_rejected: false,
             levels: welcome.levels.clone(),
-            notes: if rank == 0 { notes } else { Vec::new() },
+            notes: Vec::new(),
             hold: None,
             unheard: None,
             is_without_agent: false,
@@ -165,12 +177,19 @@ impl<C: Comm> Session<C> {
             asked: None,
             looked: None,
         };
-        session.enter(hold)?;
+        // A saved checkpoint that is damaged stops a new run before anything is written.
+        let verified = (session.record.attempt == 0).then(|| session.verified_seed()).transpose()?;
+        session.enter()?;
         session.find()?;
+        if session.offer.is_none() {
+            let pieces = verified.map_or_else(|| session.verified_seed(), Ok)?;
+            session.fetch_seed(pieces)?;
+        }
         session.check_levels()?;
         session.check_shared()?;
         let nodes = seen.into_iter().map(|seen| seen.node).collect();
         session.record = Record { attempt: session.attempt, nodes, ..session.record };
+        session.mark();
         session.note()?;
         session.tell(Ended::Not);
         Ok(session)
@@ -178,7 +197,9 @@ impl<C: Comm> Session<C> {
 
     /// From now on the nodes know that the run is alive. Half-written files of dead ranks are removed before anything
     /// new is written.
-    fn enter(&mut self, hold: Result<Hold, String>) -> Result<(), Trouble> {
+    fn enter(&mut self) -> Result<(), Trouble> {
+        let hold = Hold::take(&self.store.run_folder(&self.job), RANKS).map_err(|error| error.to_string());
+        self.mark();
         let entered = hold.and_then(|hold| {
             self.hold = Some(hold);
             if self.leads {
@@ -190,8 +211,16 @@ impl<C: Comm> Session<C> {
         self.agree("the start".into(), &entered.err().unwrap_or_default())
     }
 
+    /// Puts the run's record into the job's directory.
+    fn mark(&mut self) {
+        if let Some(directory) = self.directory.as_ref().filter(|_| self.comm.rank() == 0) {
+            directory.mark(&mut self.record);
+        }
+        self.record.is_marked = share(&self.comm, Some(&self.record.is_marked));
+    }
+
     /// Sends the run's record to all nodes.
-    fn note(&mut self) -> Result<(), Trouble> {
+    pub(super) fn note(&mut self) -> Result<(), Trouble> {
         let noted = match self.leads {
             true => self.store.set_record(&self.job, &self.record).map_err(|error| error.to_string()),
             false => Ok(()),
@@ -259,37 +288,21 @@ impl<C: Comm> Session<C> {
         self.say(format!("going on without level shared: {trouble}"));
         Ok(())
     }
-
-    /// Ends the session. Work in the background goes on without it.
-    pub fn finish(mut self) -> Vec<String> {
-        if matches!(self.state, State::Stopped(_)) {
-            return self.notes;
-        }
-        // The next run needs the room.
-        self.prune();
-        let ended = if self.leaving == Leaving::Ready { Ended::MakesWay } else { Ended::Finished };
-        self.tell(ended);
-        if ended == Ended::Finished && self.options.ends_run {
-            (self.record.end, self.record.ended_at) = (Some(End::Finished), clock() as u64);
-            // The end is on this node before the program says that it is done; the others hear of it at the same time.
-            if let Err(why) = self.note() {
-                self.notes
-                    .push(format!("the run's end could not be noted, and its next start would continue it: {why}"));
-            }
-        }
-        // Nobody's processes end before all have been heard.
-        self.comm.gather(Vec::new());
-        self.notes
-    }
 }
 
 /// Finds the run of this start, or makes a new one.
-fn begin(agent: &mut Client, welcome: &Welcome, options: &Options) -> Result<Begun, Trouble> {
-    let job = Job { owner: welcome.owner, name: options.job.clone(), run: RunId::EARLIER };
-    let (origin, is_named, is_new) = match options.belongs.clone() {
-        Belongs::To(run) => return search::chosen(agent, &Job { run, ..job }),
-        Belongs::ToTheOpenOne { origin, is_named, is_new } => (origin, is_named, is_new),
-    };
-    let (program, lost, patience) = (options.program.clone(), options.lost.clone(), options.patience);
-    Search { job, program, origin, is_named, is_new, lost, patience }.run(agent, welcome, &options.waits, &|| false)
+fn begin(
+    agent: &mut Client,
+    welcome: &Welcome,
+    options: &Options,
+    job: &Job,
+    directory: Option<&Directory>,
+) -> Result<Begun, Trouble> {
+    match options.belongs {
+        Belongs::To { run, .. } => search::chosen(agent, &Job { run, ..job.clone() }, directory),
+        Belongs::Sought(ref identity, wish) => {
+            let (job, lost, patience) = (job.clone(), options.lost.clone(), options.patience);
+            Search { job, identity, wish, directory, lost, patience }.run(agent, welcome, &options.waits, &|| false)
+        }
+    }
 }

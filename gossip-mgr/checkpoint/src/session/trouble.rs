@@ -7,8 +7,25 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::id::{Level, Name};
+use crate::id::{Level, Name, RunId};
 use crate::topology::NoPlace;
+
+const CONTINUE: &str = "To continue from them, set GOSSIP_CONTINUE=1 (job run: --continue)";
+const ANEW: &str =
+    "To begin anew and keep the checkpoints, set GOSSIP_FROM_THE_BEGINNING=1 (job run: --from-the-beginning)";
+/// A refusal names so many runs.
+const MOST_RUNS: usize = 5;
+
+/// The runs that a start could continue, and how the user says so.
+fn choices(runs: &[(RunId, Vec<String>)]) -> String {
+    if let [(_, differences)] = runs {
+        return format!("It has the checkpoints of another start: {}. {CONTINUE}", differences.join("; "));
+    }
+    let each = runs.iter().take(MOST_RUNS).map(|(run, differences)| {
+        format!(" Set GOSSIP_JOB_RUN={run} (job run: --run {run}) for this one: {}", differences.join("; "))
+    });
+    format!("It has the checkpoints of {} other starts.{}", runs.len(), each.collect::<Vec<_>>().join("."))
+}
 
 /// An error of a session. All ranks get the same.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
@@ -29,11 +46,6 @@ pub enum Trouble {
     /// The agent of the first rank's node stopped answering, or the system has no random numbers.
     #[error("the job's run cannot be found: {0}. Is gossip-mgr running on this node?")]
     Agent(String),
-    /// The package was installed anew, and the daemon runs on.
-    #[error(
-        "gossip-mgr on {0} is of an earlier release than this program's libscr: start it anew (systemctl restart gossip-mgr)"
-    )]
-    OldAgent(Name),
     /// Nodes are configured differently.
     #[error("the nodes {one} and {other} have different checkpoint.nodes or checkpoint.levels: give all the same")]
     Configurations {
@@ -43,10 +55,7 @@ pub enum Trouble {
         other: String,
     },
     /// Another number of ranks.
-    #[error(
-        "job {job} has checkpoints of {then} ranks and now runs with {now}: start it with {then}, give this one another name \
-         (SCR_JOB_NAME), or remove them: gossip-mgr job forget {job}"
-    )]
+    #[error("job {job} has checkpoints of {then} ranks and now runs with {now}: start it with {then}. {ANEW}")]
     Ranks {
         /// The job.
         job: String,
@@ -56,10 +65,7 @@ pub enum Trouble {
         now: u32,
     },
     /// Another program.
-    #[error(
-        "job {job} has checkpoints of the program {then}, and this is {now}: give this one another name (SCR_JOB_NAME), or \
-         remove them: gossip-mgr job forget {job}"
-    )]
+    #[error("job {job} has checkpoints of the program {then}, and this is {now}. {CONTINUE}. {ANEW}")]
     Program {
         /// The job.
         job: String,
@@ -67,6 +73,53 @@ pub enum Trouble {
         then: String,
         /// The program that wants to use them.
         now: String,
+    },
+    /// Runs that differ from this start have checkpoints.
+    #[error("job {job} was not started, and nothing was changed. {}. {ANEW}", choices(.runs))]
+    Doubt {
+        /// The job.
+        job: String,
+        /// Each run, and in what it differs.
+        runs: Vec<(RunId, Vec<String>)>,
+    },
+    /// The user has named a run without checkpoints.
+    #[error("job {job} has no checkpoints of a run {run}: `gossip-mgr jobs --json` shows the numbers of the runs")]
+    Unknown {
+        /// The job.
+        job: String,
+        /// The run.
+        run: RunId,
+    },
+    /// The job's directory has something that cannot be used.
+    #[error(
+        "job {job}: what its last run has saved in its directory cannot be used: {why}. Mend that to continue. {ANEW}"
+    )]
+    Saved {
+        /// The job.
+        job: String,
+        /// The file, and its fault.
+        why: String,
+    },
+    /// The job's directory does not take the last checkpoint.
+    #[error(
+        "job {job}: its last checkpoint cannot be saved: {why}. The checkpoint stays on the nodes, and the next start there \
+         continues from it"
+    )]
+    Unsaved {
+        /// The job.
+        job: String,
+        /// The file, and the system's error.
+        why: String,
+    },
+    /// A restart has failed, because a path may mean several files.
+    #[error(
+        "job {job}: {why}. Start it where it ran before. Until then no checkpoint is written, so that this one stays. {ANEW}"
+    )]
+    Ambiguous {
+        /// The job.
+        job: String,
+        /// The paths.
+        why: String,
     },
     /// It runs already.
     #[error(

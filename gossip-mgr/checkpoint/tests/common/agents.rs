@@ -141,7 +141,9 @@ impl Cluster {
             program: "heat".into(),
             socket: self.dir.path().join(format!("socket{node}")),
             prefix: self.dir.path().into(),
-            belongs: Belongs::To(RUN),
+            belongs: Belongs::To { run: RUN, may_differ: false },
+            directory: None,
+            saves: true,
             ends_run: false,
             lost: BTreeSet::new(),
             passed_over: BTreeSet::new(),
@@ -209,7 +211,7 @@ impl Cluster {
         let folder = self.dir.path().join(format!("store{node}/{}", nix_uid()));
         let begin = Instant::now();
         // The node may hear of a run at the same moment.
-        while let Err(error) = fs::remove_dir_all(&folder) {
+        while let (Err(error), true) = (fs::remove_dir_all(&folder), folder.exists()) {
             assert!(begin.elapsed() < PATIENCE, "{}: {error}", folder.display());
         }
     }
