@@ -19,10 +19,11 @@ use gossip_mgr::daemon::control::{AskError, Request, Response, ask};
 use gossip_mgr::daemon::view::{Explained, Status};
 use gossip_mgr::daemon::{RunError, run};
 use gossip_mgr::job::arguments::RunArgs;
-use gossip_mgr::job::{cancel, list, run as job_run};
+use gossip_mgr::job::{cancel, forget, list, run as job_run};
 use gossip_mgr::{coordinate, web};
 use gossip_process::interruption::{self, Interrupted};
 use gossip_process::output::OutputError;
+use gossip_process::text::escaped;
 use gossip_tasks::RunError as TasksError;
 use gossip_tasks::arguments::TasksCommand;
 use tracing_appender::non_blocking::WorkerGuard;
@@ -102,7 +103,7 @@ enum Command {
     Tasks(TasksCommand),
     /// A live page of all nodes, their cores and jobs, for a browser; until Ctrl-C.
     Web {
-        /// Address to serve the page at. Everybody who reaches it may read; nobody can change anything.
+        /// Address to serve the page at. The command prints the whole address, which has a secret.
         #[arg(long, default_value = "127.0.0.1:7680")]
         listen: SocketAddr,
         /// Configuration file of the daemon, for its sockets.
@@ -170,10 +171,16 @@ enum JobCommand {
         #[arg(short, long)]
         config: Option<PathBuf>,
     },
-    /// Remove all checkpoints of a job.
+    /// Remove the checkpoints of a job, from the nodes and from its directory.
     Forget {
         /// Its name.
         name: Name,
+        /// Only those of the runs in this directory.
+        #[arg(long, value_name = "PATH")]
+        directory: Option<PathBuf>,
+        /// Also if the job has runs in several directories.
+        #[arg(long, conflicts_with = "directory")]
+        everywhere: bool,
         /// Configuration file of the daemon, for its checkpoint.socket.
         #[arg(short, long)]
         config: Option<PathBuf>,
@@ -215,8 +222,8 @@ fn main() -> ExitCode {
             Ok(config) => done(cancel::cancel(&checkpoint_socket(&config), &name)),
             Err(status) => status,
         },
-        Command::Job(JobCommand::Forget { name, config }) => match load(config.as_ref()) {
-            Ok(config) => done(forget(&checkpoint_socket(&config), &name)),
+        Command::Job(JobCommand::Forget { name, directory, everywhere, config }) => match load(config.as_ref()) {
+            Ok(config) => done(forget(&checkpoint_socket(&config), &name, directory.as_deref(), everywhere)),
             Err(status) => status,
         },
         Command::Tasks(command) => run_tasks(&command),
@@ -261,15 +268,15 @@ fn serve_page(listen: SocketAddr, config: Option<&PathBuf>) -> ExitCode {
         Err(status) => return status,
     };
     let sockets = web::Sockets { control: config.control.socket.clone(), checkpoint: checkpoint_socket(&config) };
-    done(web::run(&sockets, listen, |address| eprintln!("gossip-mgr: http://{address}/ (Ctrl-C ends it)")))
+    done(web::run(&sockets, listen, |address| eprintln!("gossip-mgr: {address} (Ctrl-C ends it)")))
 }
 
 fn done(result: anyhow::Result<()>) -> ExitCode {
     result.map_or_else(|error| fail(&error, FAILED), |()| ExitCode::SUCCESS)
 }
 
-fn forget(socket: &Path, name: &Name) -> anyhow::Result<()> {
-    for node in list::forget(socket, name)? {
+fn forget(socket: &Path, name: &Name, directory: Option<&Path>, everywhere: bool) -> anyhow::Result<()> {
+    for node in forget::forget(socket, name, directory, everywhere)? {
         eprintln!("gossip-mgr: {node} does not answer: what it has of {name} goes when it is back");
     }
     Ok(())
@@ -343,8 +350,10 @@ fn run_experiment(args: &gossip_lab::Args) -> ExitCode {
 }
 
 fn fail(error: &anyhow::Error, status: u8) -> ExitCode {
+    // An error in a file of TOML comes with a drawing of several lines.
+    let lines: Vec<String> = format!("{error:#}").split('\n').map(escaped).collect();
     // The status tells it too, if standard error cannot be written.
-    let _ = writeln!(std::io::stderr(), "gossip-mgr: {error:#}");
+    let _ = writeln!(std::io::stderr(), "gossip-mgr: {}", lines.join("\n"));
     ExitCode::from(status)
 }
 

@@ -157,7 +157,7 @@ fn a_hook_gets_the_advice_and_one_that_hangs_is_ended_while_gossip_goes_on() {
     std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755)).unwrap();
     let more = format!(
         "[sensors]\nsys = '{}'\n[advice]\ninterval_s = 1\ndry_run = false\nhook = '{}'\n\
-         hook_timeout_s = 10\nhook_events = true\naudit_log = '{}'\n",
+         hook_timeout_s = 10\naudit_log = '{}'\n",
         cluster.path("sys").display(),
         hook.display(),
         audit.display()
@@ -196,16 +196,15 @@ fn a_hook_gets_the_advice_and_one_that_hangs_is_ended_while_gossip_goes_on() {
 fn a_page_shows_all_nodes_and_says_why_when_it_cannot() {
     let mut cluster = Cluster::new(2, "");
     cluster.wait_alive(0, 2);
-    let page = common::free_addrs(1)[0];
-    let mut web = mortal(BINARY);
-    web.args(["web", "--listen", &page.to_string(), "--config"]).arg(cluster.path("0.toml"));
-    let mut web = web.stderr(Stdio::null()).spawn().unwrap();
-    wait_for("both nodes", || {
-        (common::http_get(page, "/now").matches("\"state\":\"alive\"").count() == 2).then_some(())
-    });
-    assert!(common::http_get(page, "/").contains("<title>Nodes</title>"));
+    let (mut web, page, path) = common::web(&cluster.path("0.toml"));
+    let now = format!("{path}now");
+    wait_for("both nodes", || (common::http_get(page, &now).matches("\"state\":\"alive\"").count() == 2).then_some(()));
+    assert!(common::http_get(page, &path).contains("<title>Nodes</title>"));
+    for (host, path) in [("localhost", "/"), ("localhost", "/now"), ("localhost", "/0/now"), ("other.example", &now)] {
+        assert!(common::http_get_of(host, page, path).starts_with("HTTP/1.1 403"), "{host} {path}");
+    }
     cluster.kill(0);
-    wait_for("the reason", || common::http_get(page, "/now").contains("gossip-mgr run").then_some(()));
+    wait_for("the reason", || common::http_get(page, &now).contains("gossip-mgr run").then_some(()));
     web.kill().unwrap();
     web.wait().unwrap();
 }

@@ -197,7 +197,8 @@ fn a_daemon_that_gets_no_more_threads_lives_on() {
     );
     std::fs::write(at("0.toml"), text).unwrap();
     common::write_key(&at("key"), 4);
-    std::fs::copy(BINARY, at("gossip-mgr")).unwrap();
+    // A child of another test would inherit a file that this process has open for writing, and then it cannot be run.
+    assert!(Command::new("cp").arg(BINARY).arg(at("gossip-mgr")).status().unwrap().success());
     std::fs::set_permissions(dir.path(), std::fs::Permissions::from_mode(0o755)).unwrap();
     for path in [dir.path().to_path_buf(), at("0.toml"), at("key")] {
         std::os::unix::fs::chown(path, Some(LIMITED_USER), Some(LIMITED_USER)).unwrap();
@@ -253,12 +254,9 @@ fn a_browser_shows_all_nodes() {
     let gone = cluster.addrs[2];
     cluster.kill(2);
     cluster.wait(0, "death of node 2", |status| state_of(status, gone) == Some("dead"));
-    let page = common::free_addrs(1)[0];
-    let mut web = mortal(BINARY);
-    web.args(["web", "--listen", &page.to_string(), "--config"]).arg(cluster.path("0.toml")).stderr(Stdio::null());
-    let mut web = web.spawn().unwrap();
-    wait_for("the page", || common::http_get(page, "/now").contains("alive").then_some(()));
-    let shown = browser(&format!("http://{page}/"), &cluster.path("profile"));
+    let (mut web, page, path) = common::web(&cluster.path("0.toml"));
+    wait_for("the page", || common::http_get(page, &format!("{path}now")).contains("alive").then_some(()));
+    let shown = browser(&format!("http://{page}{path}"), &cluster.path("profile"));
     assert!(shown.contains("2 alive, 0 suspect, 1 dead, 0 left"), "{shown}");
     assert_eq!(shown.matches("class=\"node alive\"").count(), 2, "{shown}");
     // Trouble comes first.

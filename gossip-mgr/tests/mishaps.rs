@@ -7,7 +7,7 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::os::unix::net::UnixListener;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use common::{BINARY, Cluster, PERIOD, Place, free_addrs, incarnation_of, mortal, state_of, wait_for, write_key};
 use nix::sys::signal::Signal;
@@ -62,7 +62,7 @@ fn what_a_hook_should_take_back_is_tried_until_the_scheduler_answers() {
     fs::set_permissions(&hook, fs::Permissions::from_mode(0o755)).unwrap();
     let audit = cluster.path("audit");
     let (hook, log) = (hook.display(), audit.display());
-    let more = format!("[advice]\ndry_run = false\nhook = '{hook}'\nhook_events = true\naudit_log = '{log}'\n");
+    let more = format!("[advice]\ndry_run = false\nhook = '{hook}'\naudit_log = '{log}'\n");
     cluster.configure(0, "key", &more);
     cluster.start(0);
     let started = || fs::read_to_string(&calls).unwrap_or_default().matches("\"event\":\"started\"").count();
@@ -115,12 +115,11 @@ fn the_page_does_not_wait_for_jobs() {
         socket.display()
     );
     fs::write(&config, text).unwrap();
-    let page = free_addrs(1)[0];
-    let mut web = mortal(BINARY);
-    web.args(["web", "--listen", &page.to_string(), "--config"]).arg(&config).stderr(Stdio::null());
-    let mut web = web.spawn().unwrap();
+    let (mut web, page, path) = common::web(&config);
     for _ in 0..3 {
-        wait_for("the node", || common::http_get(page, "/now").contains("\"state\":\"alive\"").then_some(()));
+        wait_for("the node", || {
+            common::http_get(page, &format!("{path}now")).contains("\"state\":\"alive\"").then_some(())
+        });
     }
     web.kill().unwrap();
     web.wait().unwrap();

@@ -163,3 +163,37 @@ fn ranks_report_their_load_and_rebalance() {
     let status = cluster.wait(0, "three ranks", |status| programs(status, "balance").len() == 3);
     assert_eq!(programs(&status, "balance"), [0, 1, 2].map(|rank| (Some(rank), vec![])));
 }
+
+#[test]
+fn a_user_sees_the_cores_of_others_programs_and_not_their_names() {
+    let sys = three_cores();
+    let cluster = two_daemons(sys.path());
+    let mut program = wait_for("an answer", || Program::open_at(cluster.path("0.sock"), "patent").ok());
+    wait_for("cores", || program.cores(1).ok().map(drop));
+    assert!(String::from_utf8(cluster.ask(0, &["status"]).stdout).unwrap().contains("patent"));
+    // Only root can become another user.
+    if nix::unistd::geteuid().is_root() {
+        std::fs::set_permissions(cluster.path(""), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+        std::fs::copy(common::BINARY, cluster.path("copy")).unwrap();
+        let mut other = Command::new("setpriv");
+        other.args(["--reuid=4711", "--regid=4711", "--clear-groups"]).arg(cluster.path("copy"));
+        other.args(["status", "--json", "--socket"]).arg(cluster.path("0.sock"));
+        // The copy may be busy for a moment: other tests start processes all the time.
+        let seen: Status = wait_for("the status", || serde_json::from_slice(&other.output().unwrap().stdout).ok());
+        assert_eq!((seen.programs[0].told.program.as_str(), &seen.programs[0].told.cores[..]), ("", &[1][..]));
+    }
+}
+
+#[test]
+fn the_reason_of_a_maintenance_stays_text_in_the_log_and_on_the_terminal() {
+    let sys = three_cores();
+    let cluster = two_daemons(sys.path());
+    assert!(cluster.ask(0, &["maintenance", "begin", "--reason", "fan\n\x1b[2Jforged"]).status.success());
+    let status = || String::from_utf8(cluster.ask(0, &["status"]).stdout).ok();
+    let shown = wait_for("the advice", || status().filter(|text| text.contains("forged")));
+    let log =
+        wait_for("the log", || std::fs::read_to_string(cluster.log(0)).ok().filter(|text| text.contains("forged")));
+    for text in [shown, log] {
+        assert!(text.contains(r"fan\n\u{1b}[2Jforged"), "{text}");
+    }
+}

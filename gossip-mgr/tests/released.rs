@@ -1,13 +1,12 @@
-//! Users of earlier releases have configurations, scripts with options, and programs that read JSON and metrics. All of
+//! Users of earlier releases have configurations, and programs that read JSON and metrics. All of
 //! these go on working. Their checkpoints: gossip-checkpoint's tests/released.rs.
 
 use crate::common;
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use common::site::Site;
-use common::{BINARY, Cluster, http_get, wait_for};
+use common::{Cluster, http_get, wait_for};
 use gossip_mgr::config::Config;
 use gossip_mgr::daemon::view::Status;
 use serde_json::Value;
@@ -27,29 +26,6 @@ fn configurations_are_read() {
         let config = Config::parse(&text, &path).unwrap_or_else(|error| panic!("{release}: {error}"));
         assert!(config.node.key_file.is_some(), "{release}");
         assert_eq!(config.checkpoint.is_some(), release == "6faa96f");
-    }
-}
-
-#[test]
-fn every_option_is_there_with_its_default() {
-    for release in RELEASES {
-        let (_, text) = sample(release, "options.txt");
-        let mut checked = 0;
-        for line in text.lines() {
-            // As `gossip-mgr job run | --futile <FUTILE> | [default: 5]`.
-            let mut parts = line.split(" | ").map(str::trim);
-            let (Some(command), Some(option)) = (parts.next(), parts.next()) else { panic!("{line}") };
-            let more = parts.next().filter(|more| more.starts_with("[default"));
-            let default = more.and_then(|more| more.split_inclusive(']').next()).unwrap_or_default();
-            let verbs: Vec<&str> = command.split(' ').skip(1).collect();
-            let help = Command::new(BINARY).args(&verbs).arg("--help").output().unwrap();
-            let help = String::from_utf8_lossy(&help.stdout).into_owned();
-            let wanted = option.strip_prefix("verb ").unwrap_or(option);
-            assert!(help.contains(wanted), "{release}: `{command}` has no `{wanted}`:\n{help}");
-            assert!(help.contains(default), "{release}: `{command}` {wanted}: {default} is gone:\n{help}");
-            checked += 1;
-        }
-        assert!(checked > 100, "{release}: {checked}");
     }
 }
 

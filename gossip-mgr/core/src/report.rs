@@ -27,57 +27,6 @@ pub struct Report {
     pub health: Health,
 }
 
-/// [`Report`] as datagrams of version 1 have it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct OldReport {
-    name: String,
-    core_load: Vec<u8>,
-    load_average: u32,
-    compute_free: Option<CoreSet>,
-    compute_used: Option<u16>,
-    memory_total: u64,
-    memory_free: u64,
-    temperature: Option<i16>,
-    health: Health,
-}
-
-impl From<Report> for OldReport {
-    fn from(report: Report) -> Self {
-        let Report { name, core_load, load_average, compute_free, compute_used, .. } = report;
-        let Report { memory_total, memory_free, temperature, health, .. } = report;
-        Self {
-            name,
-            core_load,
-            load_average,
-            compute_free,
-            compute_used,
-            memory_total,
-            memory_free,
-            temperature,
-            health,
-        }
-    }
-}
-
-impl From<OldReport> for Report {
-    fn from(report: OldReport) -> Self {
-        let OldReport { name, core_load, load_average, compute_free, compute_used, .. } = report;
-        let OldReport { memory_total, memory_free, temperature, health, .. } = report;
-        Self {
-            name,
-            core_load,
-            load_average,
-            compute_free,
-            compute_used,
-            memory_total,
-            memory_free,
-            temperature,
-            power: None,
-            health,
-        }
-    }
-}
-
 /// A set of core numbers, as ranges: small on its way, whatever the machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CoreSet(Vec<(u16, u16)>);

@@ -12,10 +12,8 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-/// The newest version of datagrams.
+/// The version of datagrams.
 pub const VERSION: u8 = 2;
-/// The oldest version that is still understood.
-pub const OLDEST: u8 = 1;
 const TAG: usize = 16;
 /// Longest datagram that is sent or accepted, in bytes.
 pub const MAX_DATAGRAM: usize = 8_192;
@@ -74,6 +72,9 @@ pub enum Rejected {
     /// Not this version of the protocol.
     #[error("unknown protocol version")]
     Version,
+    /// Of an earlier version, from this node of the cluster. Release 0.5.0 speaks version 1 until it hears version 2.
+    #[error("earlier protocol version")]
+    Superseded(SocketAddr),
     /// The tag is wrong: another key, another receiver, or altered.
     #[error("not authentic")]
     NotAuthentic,
@@ -108,16 +109,11 @@ impl Sealer {
 
     /// A datagram with `payload` for `to`.
     pub fn seal(&mut self, to: SocketAddr, payload: &[u8]) -> Vec<u8> {
-        self.seal_as(VERSION, to, payload)
-    }
-
-    /// The same with a payload of an earlier version.
-    pub fn seal_as(&mut self, version: u8, to: SocketAddr, payload: &[u8]) -> Vec<u8> {
         self.counter += 1;
         let header = Header { sender: self.me, session: self.session, counter: self.counter };
         let header = postcard::to_allocvec(&header).unwrap_or_default();
         let mut body = Vec::with_capacity(1 + header.len() + payload.len() + TAG);
-        body.push(version);
+        body.push(VERSION);
         body.extend_from_slice(&header);
         body.extend_from_slice(payload);
         let tag = self.key.tag(to, &body);
@@ -170,7 +166,7 @@ impl Opener {
         Self { key, me, seen: HashMap::new() }
     }
 
-    /// The sender and the payload of a genuine datagram, whose version is its first byte.
+    /// The sender and the payload of a genuine datagram.
     ///
     /// # Errors
     /// [`Rejected`]; nothing was changed then.
@@ -183,7 +179,7 @@ impl Opener {
         };
         match body.first() {
             None => return Err(Rejected::Malformed),
-            Some(&(OLDEST..=VERSION)) => {}
+            Some(&(1..=VERSION)) => {}
             Some(_) => return Err(Rejected::Version),
         }
         let mut expected = [0; 32];
@@ -195,6 +191,9 @@ impl Opener {
             return Err(Rejected::NotAuthentic);
         }
         let (header, payload) = postcard::take_from_bytes::<Header>(&body[1..]).map_err(|_| Rejected::Malformed)?;
+        if body[0] < VERSION {
+            return Err(Rejected::Superseded(header.sender));
+        }
         let seen = self.seen.entry(header.sender).or_insert(Seen { session: 0, highest: 0, bits: 0 });
         if header.session < seen.session {
             return Err(Rejected::Outdated { sender: header.sender, newest: seen.session });
@@ -247,6 +246,16 @@ mod tests {
         assert!(opener.open(&new.seal(addr(2), b"new")).is_ok());
         let refused = Err(Rejected::Outdated { sender: addr(1), newest: 6 });
         assert_eq!(opener.open(&old.seal(addr(2), b"old")), refused);
+    }
+
+    #[test]
+    fn a_datagram_of_an_earlier_version_names_its_sender_and_uses_up_no_counter() {
+        let (mut sealer, mut opener) = pair();
+        let datagram = sealer.seal(addr(2), b"hello");
+        let mut earlier = [&[1], &datagram[1..datagram.len() - TAG]].concat();
+        earlier.extend_from_slice(&sealer.key.tag(addr(2), &earlier.clone()).as_bytes()[..TAG]);
+        assert_eq!(opener.open(&earlier), Err(Rejected::Superseded(addr(1))));
+        assert!(opener.open(&datagram).is_ok());
     }
 
     #[test]

@@ -255,8 +255,7 @@ pub struct AdviceSection {
     pub audit_log: Option<PathBuf>,
     /// Program that acts: called with the decision as JSON on its standard input.
     pub hook: Option<PathBuf>,
-    /// Whether the hook also hears when advice no longer holds, when the manager starts, and of newer kinds of advice. If it is
-    /// left out: only gossip-mgr's own hook does.
+    /// Stored configurations have this key. A hook hears all events, so one that has asked for fewer is not run.
     pub hook_events: Option<bool>,
     /// Seconds after which the hook is ended.
     pub hook_timeout_s: u64,

@@ -15,6 +15,7 @@ use std::time::Duration;
 use gossip_checkpoint::format::Format;
 use gossip_core::board::{Board, Micros};
 use gossip_core::report::{CoreSet, Report};
+use gossip_process::text::escaped;
 use prometheus_client::metrics::counter::Counter;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -31,8 +32,6 @@ const MEMORY_TO_SPARE: f64 = 0.10;
 
 /// Each line names it, because several releases append to one audit log.
 const FORMAT: Format = Format { name: "gossip-mgr audit", version: 1 };
-/// The hook that comes with gossip-mgr.
-const OWN_HOOK: &str = "gossip-slurm-hook";
 
 /// Why a node should give work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,11 +112,6 @@ pub enum Advice {
 }
 
 impl Advice {
-    /// Whether hooks of all releases know this kind.
-    pub fn is_of_first_release(&self) -> bool {
-        !matches!(self, Self::AddServiceCore { .. } | Self::NodeDown { .. } | Self::Newer)
-    }
-
     /// The thing that a hook changes for this advice.
     fn subject(&self) -> String {
         match self {
@@ -398,11 +392,11 @@ impl Adviser {
         let is_in = |all: &[Advice], one: &Advice| all.iter().any(|other| other.asks_the_same(one));
         let dry_run = self.config.dry_run;
         for old in last.iter().filter(|old| !is_in(&self.last, old)) {
-            info!(target: LOG, dry_run, "no longer: {old}");
+            info!(target: LOG, dry_run, "no longer: {}", escaped(old.to_string()));
             self.tell(me, Event::Over { dry_run }, Some(old));
         }
         for new in self.last.iter().filter(|new| !is_in(&last, new)) {
-            info!(target: LOG, dry_run, "advice: {new}");
+            info!(target: LOG, dry_run, "advice: {}", escaped(new.to_string()));
             self.tell(me, Event::Advised { dry_run }, Some(new));
         }
     }
@@ -413,13 +407,7 @@ impl Adviser {
         if let Some(log) = &self.log {
             log.append(line.clone());
         }
-        let hears = |hook: &&PathBuf| {
-            let is_own = hook.file_name().is_some_and(|name| name == OWN_HOOK);
-            // The first release told hooks of nothing else, so a user's hook may not understand other events.
-            let is_plain = matches!(event, Event::Advised { .. }) && advice.is_some_and(Advice::is_of_first_release);
-            is_plain || self.config.hook_events.unwrap_or(is_own)
-        };
-        if let Some(hook) = self.config.hook.as_ref().filter(hears).filter(|_| !self.config.dry_run) {
+        if let Some(hook) = self.config.hook.as_ref().filter(|_| !self.config.dry_run) {
             let effect = match (event, advice) {
                 (Event::Advised { .. }, Some(advice)) => Effect::Does(advice.subject()),
                 (_, Some(advice)) => Effect::Undoes(advice.subject()),
@@ -582,8 +570,7 @@ mod tests {
         let write =
             r#"printf '#!/bin/sh\nread -r line; case $line in *over*) sleep 0.3;; esac' >"$0" && chmod +x "$0""#;
         assert!(std::process::Command::new("sh").args(["-c", write]).arg(&hook).status().unwrap().success());
-        let config =
-            AdviceSection { dry_run: false, hook_events: Some(true), hook: Some(hook), ..AdviceSection::default() };
+        let config = AdviceSection { dry_run: false, hook: Some(hook), ..AdviceSection::default() };
         let drain =
             |memory_low| vec![Advice::Drain { hot: true, memory_low, sensors_failed: false, maintenance: None }];
         let (lines, _) = audited(config, vec![drain(false), drain(true)]);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use gossip_core::broker::{self, Decision, Demand, Equal, Model, Policy};
+use gossip_process::text::escaped;
 use serde::Serialize;
 use tracing::{info, warn};
 
@@ -146,7 +147,7 @@ impl Broker {
             for Size { cell, cores, .. } in sizes {
                 let Err(reason) = cells::resize(&cell, cores).await else { continue };
                 if !earlier.contains(&(cell.clone(), cores)) {
-                    warn!(target: LOG, cell, cores, "not resized: {reason}");
+                    warn!(target: LOG, cell, cores, "not resized: {}", escaped(&reason));
                     notes.add(&Event::NotResized { cell: &cell, cores, reason: &reason });
                 }
                 failures.insert((cell, cores));

@@ -20,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// Connections that one user has at a time, so that others' programs are heard too.
 const MOST_VISITS: usize = 1_024;
 
-/// A request with the client's [`gossip::PROTOCOL`]. The releases 9a6c987 and 6faa96f tell none, which counts as 0.
+/// A request with the client's [`gossip::PROTOCOL`]. A request without one has version 0.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Versioned<R> {
     #[serde(default)]
@@ -153,6 +153,11 @@ impl Visits {
         Some(self.last)
     }
 
+    /// The user of a connection.
+    pub fn user(&self, number: u64) -> Option<u32> {
+        self.users.get(&number).copied()
+    }
+
     /// The connection is closed.
     pub fn end(&mut self, number: u64) {
         self.users.remove(&number);
@@ -262,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_of_earlier_releases_are_read_and_an_unknown_one_of_a_newer_release_is_explained() {
+    fn requests_without_a_version_are_read_and_an_unknown_one_of_a_newer_release_is_explained() {
         let read = |line| serde_json::from_str::<Versioned<Request>>(line).map_err(|error| refusal(line, &error));
         assert!(matches!(read(r#"{"ask":"status"}"#), Ok(Versioned { version: 0, request: Request::Status })));
         assert!(matches!(read(r#"{"version":9,"ask":"status","more":1}"#), Ok(Versioned { version: 9, .. })));

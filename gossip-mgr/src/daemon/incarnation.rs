@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use gossip_checkpoint::format::{Format, Newer};
+use gossip_process::file::replace;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
@@ -48,20 +49,14 @@ fn file(state: &Path, node: SocketAddr) -> PathBuf {
 fn last(file: &Path) -> Result<Option<u64>, Newer> {
     let text = std::fs::read_to_string(file).unwrap_or_default();
     let kept: Option<Kept> = FORMAT.read(file, text.as_bytes())?;
-    // The releases 9a6c987 and 6faa96f wrote the number alone.
+    // The first form of the file was the number alone.
     Ok(kept.map(|kept| kept.incarnation).or_else(|| text.trim().parse().ok()))
 }
 
 /// A crash leaves the old number or the new one. The file of a newer release stays as it is.
 fn keep(file: &Path, incarnation: u64) -> io::Result<()> {
     last(file)?;
-    let new = file.with_extension("new");
-    if let Some(folder) = file.parent() {
-        std::fs::create_dir_all(folder)?;
-    }
-    std::fs::write(&new, FORMAT.text(&Kept { incarnation }) + "\n")?;
-    std::fs::File::open(&new)?.sync_all()?;
-    std::fs::rename(new, file)
+    replace(file, FORMAT.text(&Kept { incarnation }) + "\n")
 }
 
 #[cfg(test)]

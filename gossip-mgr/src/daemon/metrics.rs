@@ -144,6 +144,8 @@ impl Metrics {
     /// Counts a dropped datagram.
     pub fn dropped(&self, why: Rejected) {
         let label = match why {
+            // Its sender says the same in this version.
+            Rejected::Superseded(_) => return,
             Rejected::NotAuthentic => NOT_AUTHENTIC,
             Rejected::Replayed | Rejected::Outdated { .. } => REPLAYED,
             Rejected::Malformed | Rejected::Oversized | Rejected::Version => MALFORMED,

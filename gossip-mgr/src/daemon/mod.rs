@@ -33,7 +33,7 @@ use gossip_core::detector::Verdict;
 use gossip_core::node::wire::Packet;
 use gossip_core::node::{Event, Member, Node, Output};
 use gossip_core::report::{CoreSet, Report};
-use gossip_core::seal::{self, MAX_DATAGRAM, Opener, Rejected, Sealer};
+use gossip_core::seal::{MAX_DATAGRAM, Opener, Rejected, Sealer};
 use gossip_process::{interruption, open_files};
 use nix::sys::signal::Signal;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -107,8 +107,8 @@ struct Daemon {
     key: gossip_core::seal::Key,
     sealer: Sealer,
     opener: Opener,
-    /// Nodes that were told that their number is old, and when.
-    outgrown: BTreeMap<SocketAddr, Instant>,
+    /// Nodes that were told why their datagrams are dropped, and when.
+    corrected: BTreeMap<SocketAddr, Instant>,
     begin: Instant,
     metrics: Metrics,
     adviser: Adviser,
@@ -117,8 +117,6 @@ struct Daemon {
     known: BTreeMap<SocketAddr, u64>,
     /// Their host names, as they reported them: the board forgets dead nodes.
     names: BTreeMap<SocketAddr, String>,
-    /// The version of each node's newest datagram.
-    versions: BTreeMap<SocketAddr, u8>,
     /// Whether the log has told of another node with this one's address.
     has_twin: bool,
     /// Signs of such a node.
@@ -141,7 +139,12 @@ struct Daemon {
 ///
 /// # Errors
 /// [`RunError`] if it cannot start.
-pub fn run(config: Config) -> Result<(), RunError> {
+pub fn run(mut config: Config) -> Result<(), RunError> {
+    if config.advice.hook_events == Some(false) && !std::mem::replace(&mut config.advice.dry_run, true) {
+        warn!(
+            "a hook gets all events, so this is a dry run: let the hook look at `event`, and remove advice.hook_events"
+        );
+    }
     let key = match &config.node.key_file {
         Some(path) => key::load(path)?,
         None => key::lonely()?,
@@ -210,13 +213,12 @@ async fn serve(
         sealer: Sealer::new(key.clone(), addr, incarnation),
         opener: Opener::new(key.clone(), addr),
         key,
-        outgrown: BTreeMap::new(),
+        corrected: BTreeMap::new(),
         begin: Instant::now(),
         metrics,
         outgoing: Vec::new(),
         known: BTreeMap::new(),
         names: BTreeMap::new(),
-        versions: BTreeMap::new(),
         has_twin: false,
         outdated: twin::Words::default(),
         strangers: BTreeSet::new(),
@@ -335,7 +337,7 @@ impl Daemon {
         let now = self.now();
         let opened = self.opener.open(datagram).and_then(|(from, payload)| {
             // The datagram is authentic. If it cannot be decoded, the sender runs a newer release.
-            let packet = Packet::decode_as(datagram[0], payload).ok_or(Rejected::Version)?;
+            let packet = Packet::decode(payload).ok_or(Rejected::Version)?;
             Ok((from, packet))
         });
         match opened {
@@ -347,15 +349,17 @@ impl Daemon {
                     self.tell_of_twin();
                 }
                 self.metrics.received.inc();
-                self.versions.insert(from, datagram[0]);
                 self.node.receive(now, from, packet);
                 self.collect();
             }
             Err(rejected) => {
                 self.metrics.dropped(rejected);
                 debug!(%rejected, "datagram dropped");
-                if let Rejected::Outdated { sender, newest } = rejected {
-                    self.tell_outgrown(sender, newest);
+                match rejected {
+                    Rejected::Outdated { sender, newest } => self.correct(sender, &Packet::Outgrown { newest }),
+                    // No question has this token. The answer only shows the version that this node speaks.
+                    Rejected::Superseded(sender) => self.correct(sender, &Packet::Ack { token: 0 }),
+                    _ => {}
                 }
                 self.tell_of_stranger(machine, rejected);
             }
@@ -383,13 +387,13 @@ impl Daemon {
         }
     }
 
-    /// Lets a node know that its number is old, each once in a while: a datagram may also be a replay.
-    fn tell_outgrown(&mut self, node: SocketAddr, newest: u64) {
+    /// Lets a node know why its datagrams are dropped, each once in a while: a datagram may also be a replay.
+    fn correct(&mut self, node: SocketAddr, packet: &Packet) {
         let now = Instant::now();
         let is_told = |told: &Instant| now.duration_since(*told) < JOIN_AGAIN;
-        self.outgrown.retain(|_, told| is_told(told));
-        if self.outgrown.len() < STRANGERS && self.outgrown.insert(node, now).is_none() {
-            self.outgoing.push((node, self.sealer.seal(node, &Packet::Outgrown { newest }.encode())));
+        self.corrected.retain(|_, told| is_told(told));
+        if self.corrected.len() < STRANGERS && self.corrected.insert(node, now).is_none() {
+            self.outgoing.push((node, self.sealer.seal(node, &packet.encode())));
         }
     }
 
@@ -478,14 +482,7 @@ impl Daemon {
     fn collect(&mut self) {
         for output in self.node.drain() {
             match output {
-                Output::Send(to, packet) => {
-                    // A node of which nothing was heard may be of an earlier release, and would drop the newest version.
-                    let known = self.versions.get(&to).copied();
-                    for version in known.map_or(seal::OLDEST..=seal::VERSION, |version| version..=version) {
-                        let datagram = self.sealer.seal_as(version, to, &packet.encode_as(version));
-                        self.outgoing.push((to, datagram));
-                    }
-                }
+                Output::Send(to, packet) => self.outgoing.push((to, self.sealer.seal(to, &packet.encode()))),
                 Output::Event(event) => self.note(event),
             }
         }
@@ -520,7 +517,6 @@ impl Daemon {
             Event::Forgotten(node) => {
                 self.known.remove(&node);
                 self.names.remove(&node);
-                self.versions.remove(&node);
                 info!(%node, "dead node forgotten");
             }
             Event::Outgrown(incarnation) => {
@@ -588,7 +584,7 @@ impl Daemon {
             dry_run: self.config.advice.dry_run,
             counters: self.metrics.counters(),
             nodes,
-            programs: self.programs.status(),
+            programs: Vec::new(),
         }
     }
 
@@ -683,26 +679,29 @@ struct Visit {
     daemon: Rc<RefCell<Daemon>>,
     number: u64,
     pid: i32,
+    user: u32,
 }
 
 impl Visit {
     /// None if the user has too many.
     fn begin(daemon: Rc<RefCell<Daemon>>, client: UCred) -> Option<Self> {
         let number = daemon.borrow_mut().visits.begin(client.uid())?;
-        Some(Self { daemon, number, pid: client.pid().unwrap_or_default() })
+        Some(Self { daemon, number, pid: client.pid().unwrap_or_default(), user: client.uid() })
     }
 
     fn respond(&self, question: &str) -> Response {
         let mut daemon = self.daemon.borrow_mut();
-        let Versioned { version, request } = match serde_json::from_str(question) {
+        let Versioned { request, .. } = match serde_json::from_str(question) {
             Ok(versioned) => versioned,
             Err(error) => return Response::Error(control::refusal(question, &error)),
         };
         match request {
             Request::Status => {
                 let mut status = daemon.status();
-                // A client without a version fails at a kind of advice that it does not know.
-                status.advice.retain(|known| version > 0 || known.is_of_first_release());
+                // The socket is open to all users, and the machine may hide their processes from each other.
+                let sees_all = self.user == 0 || self.user == nix::unistd::geteuid().as_raw();
+                status.programs =
+                    daemon.programs.status(|visit| sees_all || daemon.visits.user(visit) == Some(self.user));
                 Response::Status(Box::new(status))
             }
             Request::Explain { node } => daemon.explain(node),

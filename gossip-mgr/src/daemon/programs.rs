@@ -164,15 +164,16 @@ impl Programs {
         0
     }
 
-    /// All of them, ranks of a program in their order.
-    pub fn status(&self) -> Vec<ProgramStatus> {
-        let status = |program: &Program| ProgramStatus {
-            pid: program.pid,
-            age_s: program.told_at.elapsed().as_secs_f64(),
-            told: program.told.clone(),
-            missed: program.missed.clone(),
+    /// All of them, ranks of a program in their order. Of a program that is not `visible` by the number of its
+    /// connection, only the cores are told, which concern everybody.
+    pub fn status(&self, visible: impl Fn(u64) -> bool) -> Vec<ProgramStatus> {
+        let status = |(&id, program): (&u64, &Program)| {
+            let Program { pid, told, missed, .. } = program;
+            let hidden = || Told { cores: told.cores.clone(), wanted: told.wanted, ..Told::default() };
+            let (told, missed) = if visible(id) { (told.clone(), missed.clone()) } else { (hidden(), None) };
+            ProgramStatus { pid: *pid, age_s: program.told_at.elapsed().as_secs_f64(), told, missed }
         };
-        let mut all: Vec<ProgramStatus> = self.0.values().map(status).collect();
+        let mut all: Vec<ProgramStatus> = self.0.iter().map(status).collect();
         all.sort_by(|a, b| (&a.told.program, a.told.rank, a.pid).cmp(&(&b.told.program, b.told.rank, b.pid)));
         all
     }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use comfy_table::{Table, presets::NOTHING};
 use gossip_core::report::{CoreSet, Report};
+use gossip_process::text::escaped;
 use serde::{Deserialize, Serialize};
 
 use super::advice::Advice;
@@ -42,7 +43,7 @@ pub struct Status {
     pub counters: Counters,
     /// All nodes, this one included.
     pub nodes: Vec<NodeStatus>,
-    /// Programs of this node that talk with the manager. Earlier releases do not tell.
+    /// Programs of this node that talk with the manager.
     #[serde(default)]
     pub programs: Vec<ProgramStatus>,
 }
@@ -115,17 +116,16 @@ fn or_dash<T: ToString>(value: Option<T>) -> String {
 /// The longest text in a table.
 const LONGEST: usize = 64;
 
-/// A text that another user's program or another node gave, for a terminal: without what would control that.
-fn harmless(text: &str) -> String {
-    let shown = |c: char| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c };
-    text.chars().take(LONGEST).map(shown).collect()
+/// A text that another user's program or another node gave, for a table.
+fn cell(text: &str) -> String {
+    escaped(text).chars().take(LONGEST).collect()
 }
 
 fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let mut table = Table::new();
     table.load_style(NOTHING).set_header(header);
     for row in rows {
-        table.add_row(row.iter().map(|cell| harmless(cell)));
+        table.add_row(row.iter().map(|text| cell(text)));
     }
     format!("{}\n", table.trim_fmt())
 }
@@ -178,7 +178,7 @@ impl Status {
         }
         for advice in &self.advice {
             let mode = if self.dry_run { " (dry run)" } else { "" };
-            text += &format!("advice{mode}: {advice}\n");
+            text += &format!("advice{mode}: {}\n", escaped(advice.to_string()));
         }
         text += &format!("\n{}", self.board());
         if !self.programs.is_empty() {
@@ -191,13 +191,14 @@ impl Status {
     fn programs(&self) -> String {
         let rows = self.programs.iter().map(|program| {
             let told = &program.told;
+            let is_shown = !told.program.is_empty() || told.load != 0.0;
             let cores: CoreSet = told.cores.iter().copied().collect();
             vec![
-                told.program.clone(),
+                or_dash(Some(&told.program).filter(|name| !name.is_empty())),
                 or_dash(told.rank),
                 program.pid.to_string(),
-                format!("{:.3}", told.load),
-                format!("{:.0}", 100.0 * told.progress),
+                or_dash(is_shown.then(|| format!("{:.3}", told.load))),
+                or_dash(is_shown.then(|| format!("{:.0}", 100.0 * told.progress))),
                 or_dash(Some(cores.to_string()).filter(|cores| !cores.is_empty())),
                 told.wanted.to_string(),
                 format!("{:.0}", program.age_s),

@@ -1,15 +1,20 @@
 //! `gossip-mgr web`: a live page of all nodes. It shows what the daemon on this node knows, and changes nothing.
+//!
+//! All users of a machine can connect to a port, and the page shows one user's jobs. So its address has a secret.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::Context;
 use axum::Router;
+use axum::http::uri::Authority;
 use axum::http::{StatusCode, header};
+use axum::middleware::{Next, from_fn};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
+use gossip_checkpoint::agent::wire::random;
 use serde::Serialize;
 
 use crate::daemon::control::{self, Request};
@@ -34,17 +39,18 @@ struct Now<'a> {
     jobs: &'a [JobStatus],
 }
 
-/// Serves the page at `listen` until the process ends; `ready` is called when it can be opened.
+/// Serves the page at `listen` until the process ends; `ready` gets its address when it can be opened.
 ///
 /// # Errors
 /// If the address cannot be bound.
-pub fn run(sockets: &Sockets, listen: SocketAddr, ready: impl FnOnce(SocketAddr)) -> anyhow::Result<()> {
+pub fn run(sockets: &Sockets, listen: SocketAddr, ready: impl FnOnce(&str)) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let listener = tokio::net::TcpListener::bind(listen)
             .await
             .with_context(|| format!("cannot bind TCP {listen}: choose another address with --listen"))?;
-        ready(listener.local_addr()?);
+        let secret = format!("{:032x}", u128::from_le_bytes(random()?));
+        ready(&format!("http://{}/{secret}/", listener.local_addr()?));
         let page =
             Arc::new(Page { sockets: sockets.clone(), jobs: Mutex::default(), is_asking: AtomicBool::new(false) });
         let now = move || {
@@ -54,9 +60,29 @@ pub fn run(sockets: &Sockets, listen: SocketAddr, ready: impl FnOnce(SocketAddr)
                 answer.unwrap_or_else(|error| refusal(error.to_string()))
             }
         };
-        let app = Router::new().route("/", get(|| async { Html(include_str!("page.html")) })).route("/now", get(now));
+        let app = Router::new()
+            .route(&format!("/{secret}/"), get(|| async { Html(include_str!("page.html")) }))
+            .route(&format!("/{secret}/now"), get(now))
+            .fallback(|| async {
+                (StatusCode::FORBIDDEN, "Open the whole address that `gossip-mgr web` has printed.\n")
+            })
+            .layer(from_fn(only_this_host));
         Ok(axum::serve(listener, app).await?)
     })
+}
+
+/// Refuses a foreign name of the host. A site on the web can let its own name lead to this machine.
+async fn only_this_host(request: axum::extract::Request, next: Next) -> Response {
+    let is_own = |host: &str| {
+        let own = nix::unistd::gethostname().unwrap_or_default();
+        host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok() || host == "localhost" || own.eq_ignore_ascii_case(host)
+    };
+    let host = request.headers().get(header::HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    match host.is_some_and(|host| is_own(host.host())) {
+        true => next.run(request).await,
+        false => (StatusCode::FORBIDDEN, "Name this machine by its IP address, its host name, or localhost.\n")
+            .into_response(),
+    }
 }
 
 /// The page, with the jobs as they were when all nodes last answered: it never waits for a node.

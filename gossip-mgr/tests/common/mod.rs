@@ -55,12 +55,33 @@ pub fn mortal(program: impl AsRef<OsStr>) -> Command {
 
 /// The answer of a page; nothing if nobody listens.
 pub fn http_get(addr: SocketAddr, path: &str) -> String {
+    http_get_of("localhost", addr, path)
+}
+
+/// Starts `gossip-mgr web`. Returns it, with its address and the path of its page.
+pub fn web(config: &Path) -> (Child, SocketAddr, String) {
+    let mut command = mortal(BINARY);
+    let mut web = command
+        .args(["web", "--listen", "127.0.0.1:0", "--config"])
+        .arg(config)
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut line = String::new();
+    std::io::BufRead::read_line(&mut std::io::BufReader::new(web.stderr.as_mut().unwrap()), &mut line).unwrap();
+    let address = line.split_whitespace().find_map(|word| word.strip_prefix("http://")).expect(&line);
+    let (address, path) = address.split_at(address.find('/').unwrap());
+    (web, address.parse().unwrap(), path.into())
+}
+
+/// The same as [`http_get`] under a host's name.
+pub fn http_get_of(host: &str, addr: SocketAddr, path: &str) -> String {
     use std::io::{Read, Write};
     let Ok(mut stream) = std::net::TcpStream::connect(addr) else {
         return String::new();
     };
     let mut text = String::new();
-    let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+    let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
     let _ = stream.write_all(request.as_bytes());
     let _ = stream.read_to_string(&mut text);
     text

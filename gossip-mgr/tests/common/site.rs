@@ -128,6 +128,7 @@ impl Site {
 
     pub fn ask(&self, node: usize, command: &[&str]) -> Output {
         Command::new(&self.release.program)
+            .current_dir(self.dir.path())
             .args(command)
             .arg("--config")
             .arg(self.at(&format!("{node}.toml")))
@@ -137,6 +138,7 @@ impl Site {
 
     pub fn environment(&self, command: &mut Command) {
         command
+            .current_dir(self.dir.path())
             .env("LD_LIBRARY_PATH", &self.release.libraries)
             .env("TMPDIR", self.dir.path())
             .env("OMPI_ALLOW_RUN_AS_ROOT", "1")

@@ -5,8 +5,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::board::{Micros, Notice};
-use crate::report::{OldReport, Report};
-use crate::seal;
+use crate::report::Report;
 
 /// A suspicion as it is passed on.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -17,9 +16,9 @@ pub struct Suspicion {
     pub silence: Micros,
 }
 
-/// A message between two nodes, with reports as the datagram's version has them.
+/// A message between two nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Packet<R = Report> {
+pub enum Packet {
     /// SWIM's own, opaque here.
     Swim(Vec<u8>),
     /// Part of the sender's window of the board.
@@ -27,7 +26,7 @@ pub enum Packet<R = Report> {
         /// To be answered by [`Packet::Ack`] if not 0.
         token: u64,
         /// Entries.
-        notices: Vec<Notice<SocketAddr, R>>,
+        notices: Vec<Notice<SocketAddr, Report>>,
         /// The sender's suspicions.
         suspicions: Vec<Suspicion>,
     },
@@ -69,52 +68,11 @@ impl Packet {
         postcard::to_allocvec(self).unwrap_or_default()
     }
 
-    /// The same for a node that speaks an earlier version.
-    pub fn encode_as(&self, version: u8) -> Vec<u8> {
-        match version {
-            seal::VERSION => self.encode(),
-            _ => postcard::to_allocvec(&self.clone().with(OldReport::from)).unwrap_or_default(),
-        }
-    }
-
     /// The packet in `bytes`; none if they are no packet or more than one.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        decode(bytes)
-    }
-
-    /// The same from a node that speaks an earlier version.
-    pub fn decode_as(version: u8, bytes: &[u8]) -> Option<Self> {
-        match version {
-            seal::VERSION => decode(bytes),
-            _ => decode::<OldReport>(bytes).map(|packet| packet.with(Report::from)),
-        }
-    }
-}
-
-fn decode<R: for<'a> Deserialize<'a>>(bytes: &[u8]) -> Option<Packet<R>> {
-    match postcard::take_from_bytes(bytes) {
-        Ok((packet, [])) => Some(packet),
-        _ => None,
-    }
-}
-
-impl<R> Packet<R> {
-    /// The same packet with other reports.
-    fn with<S>(self, change: impl Fn(R) -> S) -> Packet<S> {
-        let change = |notice: Notice<SocketAddr, R>| {
-            let Notice { node, incarnation, version, age, urgent, report } = notice;
-            Notice { node, incarnation, version, age, urgent, report: change(report) }
-        };
-        match self {
-            Self::Swim(bytes) => Packet::Swim(bytes),
-            Self::Push { token, notices, suspicions } => {
-                Packet::Push { token, notices: notices.into_iter().map(change).collect(), suspicions }
-            }
-            Self::Ping { token, suspected } => Packet::Ping { token, suspected },
-            Self::Ack { token } => Packet::Ack { token },
-            Self::AskFor { node } => Packet::AskFor { node },
-            Self::Vouch { node, ago } => Packet::Vouch { node, ago },
-            Self::Outgrown { newest } => Packet::Outgrown { newest },
+        match postcard::take_from_bytes(bytes) {
+            Ok((packet, [])) => Some(packet),
+            _ => None,
         }
     }
 }
@@ -139,22 +97,4 @@ pub fn pushes(
     }
     let packet = |(notices, suspicions)| Packet::Push { token: 0, notices, suspicions };
     packets.into_iter().map(packet).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_node_of_an_earlier_version_is_understood_and_understands() {
-        let node = SocketAddr::from(([10, 0, 0, 1], 7600));
-        let report = Report { name: "n1".into(), memory_total: 7, power: Some(90), ..Report::default() };
-        let notice = Notice { node, incarnation: 1, version: 2, age: 3, urgent: false, report };
-        let packet = Packet::Push { token: 1, notices: vec![notice], suspicions: Vec::new() };
-        let old = packet.encode_as(seal::OLDEST);
-        assert_eq!(old.len() + 2, packet.encode().len(), "power is not in it");
-        let Some(Packet::Push { notices, .. }) = Packet::decode_as(seal::OLDEST, &old) else { panic!("not decoded") };
-        assert_eq!((notices[0].report.name.as_str(), notices[0].report.power), ("n1", None));
-        assert_eq!(Packet::decode_as(seal::VERSION, &packet.encode()), Some(packet));
-    }
 }

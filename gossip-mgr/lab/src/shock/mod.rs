@@ -2,7 +2,6 @@
 
 mod opponents;
 mod picture;
-mod progress;
 mod relabel;
 mod report;
 
@@ -19,10 +18,10 @@ use gossip_balance::{Options, TaskGraph, rebalance, rebalance_measured};
 use nix::time::{ClockId, clock_gettime};
 
 use gossip_process::interruption::check;
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use opponents::Opponents;
 pub use opponents::{Method, missing_packages};
 use picture::Picture;
-use progress::Progress;
 use relabel::relabel;
 use report::{Row, judge_slowest, print_table, verdict};
 
@@ -123,7 +122,9 @@ fn compare(shock: &Shock, plots: Option<&Path>) -> anyhow::Result<bool> {
     let (mut diffused, mut bisected) = (start.clone(), start);
     let sampled = shock.sampled();
     let (mut pictures, mut slowest) = (Vec::new(), Vec::new());
-    let mut progress = Progress::new(parts, shock.steps - 1);
+    let style = ProgressStyle::with_template("{prefix} parts, step {pos} of {len}, {msg}, about {eta} left")?;
+    let progress = ProgressBar::new((shock.steps - 1).into()).with_style(style).with_prefix(parts.to_string());
+    let progress = progress.with_finish(ProgressFinish::AndClear);
     for step in 1..shock.steps {
         let now = weights(step);
         graph.set_weights(now.clone())?;
@@ -132,7 +133,8 @@ fn compare(shock: &Shock, plots: Option<&Path>) -> anyhow::Result<bool> {
             row.push(step, quality(&graph, old, new, parts), allowed, seconds);
         };
         check()?;
-        progress.tell(step, "diffusion");
+        progress.set_position(step.into());
+        progress.set_message("diffusion");
 
         let before = [diffused.clone(), bisected];
         if step % JUDGED == 1 {
@@ -153,7 +155,7 @@ fn compare(shock: &Shock, plots: Option<&Path>) -> anyhow::Result<bool> {
         {
             for rival in &mut rivals {
                 check()?;
-                progress.tell(step, rival.method.name());
+                progress.set_message(rival.method.name());
                 let old = rival.owner.clone();
                 let seconds = opponents.repartition(rival.method, &graph, &mut rival.owner, parts)?;
                 relabel(&old, &mut rival.owner, parts);
