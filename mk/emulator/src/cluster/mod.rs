@@ -178,9 +178,8 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         }
         Action::Web { port } => {
             let node = node(builder, 1)?;
-            println!("http://127.0.0.1:{port}/ (Ctrl-C ends it)");
-            let forward = format!("127.0.0.1:{port}:127.0.0.1:7680");
-            let script = "gossip-mgr web --config /etc/gossip-mgr.toml 2>/dev/null";
+            let forward = format!("127.0.0.1:{port}:127.0.0.1:{port}");
+            let script = format!("gossip-mgr web --config /etc/gossip-mgr.toml --listen 127.0.0.1:{port}");
             return end(node.ssh().args(["-o", "ExitOnForwardFailure=yes", "-tL", &forward]).arg(script));
         }
         Action::Torture(options) => return torture::run(builder, options),
