@@ -5,6 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use nix::sys::resource::{Resource, getrlimit};
+use procfs::Current;
 
 use crate::cli::positive;
 use crate::engine::{Clock, Mode};
@@ -15,12 +17,17 @@ use crate::llnl;
 use crate::record::{Common, Part, Recording};
 use crate::stats::Detours;
 
-/// A recording has a byte for the number of a rank.
-const MAX_RANKS: usize = u8::MAX as usize;
+/// The program's name in a recording of LLNL's files.
+const FOREIGN: &str = "foreign";
+
+/// A sample takes 16 bytes of memory beside its text, which has at least five.
+const MEMORY_PER_BYTE: u64 = 4;
+
+const MOST_NOTES: usize = 8;
 
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// A JSON recording, or the files of LLNL's FWQ: a _times.dat for each rank, or the one file of its MPI version
+    /// A JSON recording, or the files of LLNL's FWQ: a _times.dat for each rank, their folder, or the one file of its versions for MPI and threads
     #[arg(required = true)]
     files: Vec<PathBuf>,
     /// Rate of the clock that counted the ticks of LLNL's files. The file of the MPI version tells it
@@ -41,16 +48,61 @@ pub struct Options {
 /// # Errors
 /// [`Error::Usage`], [`Error::File`]; [`Error::Format`] with the line that cannot be read.
 pub fn convert(options: &Options) -> Result<()> {
-    options.outputs.check()?;
-    let mut recording = match &options.files[..] {
+    let files = match &options.files[..] {
+        [folder] if folder.is_dir() => files_in(folder)?,
+        files => files.to_vec(),
+    };
+    check_memory(&files)?;
+    let mut recording = match &files[..] {
         [file] if file.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json")) => Recording::read(file)?,
         files => foreign(files, options)?,
     };
+    if let Some(rank) =
+        recording.ranks.iter().find(|rank| rank.ticks.is_empty() || rank.starts.len() != rank.ticks.len())
+    {
+        return Err(Error::Mismatch(format!("rank {} of the recording lacks samples", rank.rank)));
+    }
     if options.all_delays {
         recording.ranks.iter_mut().for_each(|rank| rank.detours = Detours::of(&rank.ticks, 0));
     }
-    options.outputs.write(&recording)?;
+    options.outputs.check(&recording.program)?;
+    options.outputs.write_again(&recording)?;
     print(&recording.summary_text())
+}
+
+/// The files of a large job's ranks do not fit on a command line.
+fn files_in(folder: &Path) -> Result<Vec<PathBuf>> {
+    let mut programs = BTreeMap::<_, Vec<_>>::new();
+    for path in fs::read_dir(folder).map_err(|e| Error::file(folder, e))?.flatten().map(|entry| entry.path()) {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let program = name.rsplitn(3, '_').nth(2).filter(|program| !program.ends_with("-ftq"));
+        if let (Some(program), Some(_)) = (program, named_rank(&path)) {
+            programs.entry(program.to_owned()).or_default().push(path);
+        }
+    }
+    let refuse = |what| Err(Error::Usage(format!("{}: {what}", folder.display())));
+    match programs.len() {
+        0 => refuse("no file there has a name like fwq_0_times.dat".to_owned()),
+        1 => Ok(programs.into_values().flatten().collect()),
+        _ => refuse(format!(
+            "it has files of {}: name those of one",
+            Vec::from_iter(programs.into_keys()).join(" and of ")
+        )),
+    }
+}
+
+fn check_memory(files: &[PathBuf]) -> Result<()> {
+    let needed = MEMORY_PER_BYTE * files.iter().filter_map(|file| Some(file.metadata().ok()?.len())).sum::<u64>();
+    let free = procfs::Meminfo::current().ok().and_then(|memory| memory.mem_available);
+    let allowed = getrlimit(Resource::RLIMIT_AS).ok().map(|(soft, _)| soft);
+    match free.into_iter().chain(allowed).min() {
+        Some(room) if room < needed => Err(Error::Usage(format!(
+            "the files need up to {} MiB of memory, and there are {}: convert them on a larger node",
+            needed >> 20,
+            room >> 20
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// The rank in a name such as `fwq_11_times.dat`.
@@ -67,20 +119,20 @@ fn by_rank(files: &[PathBuf]) -> Vec<&PathBuf> {
 /// A recording from files that have only the duration of each quantum. Each is assumed to begin
 /// where the last one ended.
 fn foreign(files: &[PathBuf], options: &Options) -> Result<Recording> {
-    let (mut rates_hz, mut ranks) = (Vec::new(), Vec::new());
+    let (mut rates_hz, mut ranks, mut renamed) = (Vec::new(), Vec::new(), Vec::new());
     for path in by_rank(files) {
         let file = llnl::File::parse(path, &fs::read_to_string(path).map_err(|e| Error::file(path, e))?)?;
         if file.ranks.len() == 1 && named_rank(path) != Some(ranks.len()) {
-            eprintln!("fwq: {} becomes rank {}", path.display(), ranks.len());
+            renamed.push((path, ranks.len()));
         }
         rates_hz.extend(file.rates_hz);
         ranks.extend(file.ranks);
     }
-    if ranks.len() > MAX_RANKS {
-        let count = ranks.len();
-        return Err(Error::Usage(format!(
-            "the files have {count} ranks, and a recording has {MAX_RANKS} at most: convert a part"
-        )));
+    for (path, rank) in renamed.iter().take(MOST_NOTES) {
+        eprintln!("fwq: {} becomes rank {rank}", path.display());
+    }
+    if renamed.len() > MOST_NOTES {
+        eprintln!("fwq: {} further files get other ranks than their names have", renamed.len() - MOST_NOTES);
     }
     let told_hz = (rates_hz.len() == ranks.len()).then(|| rates_hz.iter().sum::<f64>() / rates_hz.len() as f64);
     let tsc_hz = options.mhz.map(|mhz| mhz * 1e6).or(told_hz).ok_or_else(|| {
@@ -101,7 +153,7 @@ fn foreign(files: &[PathBuf], options: &Options) -> Result<Recording> {
         Part { placement, usage: None, hardware, clock, begin: 0, end, starts, ticks }
     });
     let common = Common {
-        program: "foreign",
+        program: FOREIGN,
         mode: Mode::Start,
         iterations: 0,
         warmup: 0,

@@ -33,6 +33,7 @@ impl Mode {
 /// The task of one rank.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
+    /// The rank as the meter hears it, which tells 256 apart.
     pub rank: u8,
     pub run: u8,
     pub mode: Mode,

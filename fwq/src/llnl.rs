@@ -14,6 +14,24 @@ use std::path::Path;
 
 use crate::error::{Error, Result};
 
+/// So many quanta do not rise by chance.
+const RISING: usize = 10;
+
+fn foreign(path: &Path, line: usize, what: &str) -> Error {
+    Error::format(path, line, format!("{what}; only the files of LLNL's FWQ and JSON recordings are read"))
+}
+
+/// What a line without a number of ticks tells about its file.
+fn explain(line: &str) -> &'static str {
+    let is_pair = line.split_whitespace().map(|word| word.parse::<f64>().is_ok()).eq([true, true]);
+    match line.trim_start() {
+        comment if comment.starts_with("# Frequency") => "this is the head of a file of FTQ",
+        comment if comment.starts_with('#') => "this is a comment, as in the files of netgauge and of FTQ",
+        _ if is_pair => "there are two columns, as in the files of netgauge and of FTQ",
+        _ => "there is no number of ticks",
+    }
+}
+
 /// The quanta of one rank.
 #[derive(Debug, Default, PartialEq)]
 pub struct Series {
@@ -38,7 +56,12 @@ impl File {
         let mut file = Self::default();
         // The line at which each rank begins.
         let mut begins = Vec::new();
-        for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').trim_end().split('\n')) {
+        let lines = || text.trim_start_matches('\u{feff}').trim_end().split('\n');
+        // On its standard output the program first tells its settings, and where each thread runs.
+        let is_talk = |line: &&str| !line.starts_with("Speed:") && line.trim().parse::<u64>().is_err();
+        let talk = lines().take_while(is_talk).count();
+        let has_talk = lines().nth(talk).is_some_and(|line| line.starts_with("Speed:"));
+        for (number, line) in (1..).zip(lines()).skip(if has_talk { talk } else { 0 }) {
             let wrong = |rule: &str| Error::format(path, number, rule);
             match Vec::from_iter(line.split_whitespace())[..] {
                 ["Speed:", .., "GHz", rate] => {
@@ -59,11 +82,34 @@ impl File {
                         file.ranks.push(Series::default());
                     }
                     let last = file.ranks.len() - 1;
-                    file.ranks[last].ticks.push(ticks.ok_or_else(|| wrong("there is no number of ticks"))?);
+                    file.ranks[last].ticks.push(ticks.ok_or_else(|| foreign(path, number, explain(line)))?);
                 }
             }
         }
-        file.check_whole(path, &begins).map(|()| file)
+        file.check_whole(path, &begins)?;
+        file.check_durations(path, &begins).map(|()| file)
+    }
+
+    /// FTQ's files have the same form, and nearly the same names.
+    fn check_durations(&self, path: &Path, begins: &[usize]) -> Result<()> {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        if name.ends_with("_counts.dat") {
+            return Err(foreign(path, 1, "by its name the file has FTQ's counts of work, not durations"));
+        }
+        let least = if name.contains("ftq") { 2 } else { RISING };
+        for (Series { ticks, .. }, line) in self.ranks.iter().zip(begins) {
+            if ticks.len() >= least && ticks.is_sorted_by(|a, b| a < b) {
+                return Err(foreign(
+                    path,
+                    *line,
+                    "the numbers only rise, like the times at which FTQ's intervals begin",
+                ));
+            }
+            if ticks.iter().map(|ticks| u128::from(*ticks)).sum::<u128>() > 1 << 62 {
+                return Err(foreign(path, *line, "the numbers are too large for durations"));
+            }
+        }
+        Ok(())
     }
 
     /// A job that has met its time limit leaves a part of the file.
@@ -103,6 +149,29 @@ mod tests {
             [BOTH.to_owned(), BOTH.replace("Process", "Thread"), format!("\u{feff}{}", BOTH.replace('\n', "\r\n"))]
         {
             assert_eq!(parse(&text), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_standard_output_begins_with_settings() {
+        let talk = "Number of threads: 2\nThread 1 running on CPUs 5-7\nThread 0 running on CPUs 4\n";
+        assert_eq!(parse(&format!("{talk}{BOTH}")), parse(BOTH));
+    }
+
+    #[test]
+    fn the_files_of_ftq_and_netgauge_are_refused_by_name() {
+        let rising = String::from_iter((1..20).map(|number| format!("{number}000\n")));
+        for (name, text, cause) in [
+            ("a_0_times.dat", rising.as_str(), "FTQ's intervals"),
+            ("ftq_0_times.dat", "1000\n2000\n", "FTQ's intervals"),
+            ("a_0_counts.dat", "17\n16\n17\n", "FTQ's counts"),
+            ("a.dat", "# Frequency 10000.0\n0 17\n", "a file of FTQ"),
+            ("a.dat", "# ./netgauge -x noise\n10.5\t3.0\n", "netgauge"),
+            ("a.dat", "10.5\t3.0\n", "netgauge"),
+            ("a.dat", "18446744073709551615\n3\n", "too large"),
+        ] {
+            let error = File::parse(Path::new(name), text).unwrap_err().to_string();
+            assert!(error.contains(cause) && error.contains("only the files of LLNL's FWQ"), "{error}");
         }
     }
 

@@ -251,8 +251,8 @@ impl Meter {
     }
 
     /// The quanta of one rank in one run, in order.
-    pub fn of(&self, run: u8, rank: u8) -> impl Iterator<Item = &Quantum> {
-        self.quanta.iter().filter(move |q| q.run == Some(run) && q.rank == Some(rank))
+    pub fn of(&self, run: u8, rank: usize) -> impl Iterator<Item = &Quantum> {
+        self.quanta.iter().filter(move |q| q.run == Some(run) && q.rank.map(usize::from) == Some(rank))
     }
 }
 

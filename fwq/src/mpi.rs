@@ -24,8 +24,6 @@ const MPICH_COMM_WORLD: Handle = 0x4400_0000;
 const MPICH_BYTE: Handle = 0x4c00_010d;
 /// MPICH's MPI_MAX_LIBRARY_VERSION_STRING, which is larger than Open MPI's.
 const MAX_VERSION_BYTES: usize = 8192;
-/// Space for an MPI_Status of either ABI.
-type Status = [u64; 8];
 
 type Init = unsafe extern "C" fn(*mut c_void, *mut c_void, c_int, *mut c_int) -> c_int;
 type Query = unsafe extern "C" fn(Handle, *mut c_int) -> c_int;
@@ -49,8 +47,6 @@ pub struct Mpi {
     allgather: unsafe extern "C" fn(*const c_int, c_int, Handle, *mut c_int, c_int, Handle, Handle) -> c_int,
     gatherv: Gatherv,
     bcast: unsafe extern "C" fn(*mut u8, c_int, Handle, c_int, Handle) -> c_int,
-    send: unsafe extern "C" fn(*const u8, c_int, Handle, c_int, c_int, Handle) -> c_int,
-    recv: unsafe extern "C" fn(*mut u8, c_int, Handle, c_int, c_int, Handle, *mut Status) -> c_int,
     version: unsafe extern "C" fn(*mut u8, *mut c_int) -> c_int,
     finalize: unsafe extern "C" fn() -> c_int,
     /// Two threads must not call the library at the same time, so the type is not `Sync`.
@@ -128,8 +124,6 @@ impl Mpi {
             allgather: symbol("MPI_Allgather")?,
             gatherv: symbol("MPI_Gatherv")?,
             bcast: symbol("MPI_Bcast")?,
-            send: symbol("MPI_Send")?,
-            recv: symbol("MPI_Recv")?,
             version: symbol("MPI_Get_library_version")?,
             finalize: symbol("MPI_Finalize")?,
             _unshared: std::marker::PhantomData,
@@ -222,29 +216,9 @@ impl Mpi {
         Ok(Some(self.collect(value, false)?).filter(|values| !values.is_empty()))
     }
 
-    /// Sends bytes to rank 0, which must call [`Mpi::receive`].
-    pub fn send_to_first(&self, bytes: &[u8]) -> Result<()> {
-        let length = count(bytes.len())?.to_ne_bytes();
-        for message in [&length, bytes] {
-            // SAFETY: the call reads the slice, whose length fits the integer.
-            unsafe { (self.send)(message.as_ptr(), message.len() as c_int, self.byte, 0, 0, self.world) };
-        }
-        Ok(())
-    }
-
-    pub fn receive(&self, rank: usize) -> Vec<u8> {
-        let fill = |buffer: &mut [u8]| {
-            let (length, mut status) = (buffer.len() as c_int, Status::default());
-            // SAFETY: the call writes at most `length` bytes, and one status.
-            unsafe {
-                (self.recv)(buffer.as_mut_ptr(), length, self.byte, rank as c_int, 0, self.world, &raw mut status)
-            };
-        };
-        let mut length = [0; size_of::<c_int>()];
-        fill(&mut length);
-        let mut bytes = vec![0; c_int::from_ne_bytes(length) as usize];
-        fill(&mut bytes);
-        bytes
+    /// Gives the bytes of all ranks to rank 0, in the order of the ranks.
+    pub fn gather_bytes(&self, bytes: &[u8]) -> Result<Vec<u8>> {
+        self.concatenate(bytes, false)
     }
 
     /// A rank that fails alone must not call this: the call would wait for the other ranks, which wait for this one.

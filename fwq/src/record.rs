@@ -9,8 +9,12 @@ use crate::engine::{Clock, Measured, Mode, Moment};
 use crate::error::{Error, Result};
 use crate::host::{Hardware, Machine, Placement, Usage};
 use crate::quantum::own_instructions;
-use crate::stats::{Detours, StepCost, Steps, Summary};
+use crate::stats::{Detours, StepCost, StepTally, Steps, Summary, median};
 use crate::stored;
+
+/// The summary has a line for each rank up to this number, and beyond it for the noisiest ones.
+const LISTED_RANKS: usize = 256;
+const NOISIEST_RANKS: usize = 16;
 
 /// One run of all its ranks.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -42,7 +46,7 @@ pub struct Recording {
 /// leave the same barrier.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Rank {
-    pub rank: u8,
+    pub rank: usize,
     pub placement: Placement,
     /// The thread's use of the system between the boundaries; absent on bare metal.
     pub usage: Option<Usage>,
@@ -61,8 +65,8 @@ pub struct Rank {
     pub ticks: Vec<u64>,
 }
 
-/// One rank's measurement on its way into a [`Recording`]; plain data, for MPI to carry.
-#[derive(Clone, Debug)]
+/// One rank's measurement on its way into a [`Recording`]. MPI carries the samples apart from the rest.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Part {
     pub placement: Placement,
     pub usage: Option<Usage>,
@@ -70,7 +74,9 @@ pub struct Part {
     pub clock: Clock,
     pub begin: u64,
     pub end: u64,
+    #[serde(skip)]
     pub starts: Vec<u64>,
+    #[serde(skip)]
     pub ticks: Vec<u64>,
 }
 
@@ -86,6 +92,10 @@ impl Part {
             starts: measured.times.iter().map(|t| t.begin).collect(),
             ticks: measured.times.iter().map(|t| t.end - t.begin).collect(),
         }
+    }
+
+    pub fn without_samples(&self) -> Self {
+        Part { placement: self.placement.clone(), starts: Vec::new(), ticks: Vec::new(), ..*self }
     }
 }
 
@@ -105,18 +115,22 @@ pub struct Common {
     pub detour_us: f64,
 }
 
-impl Recording {
-    /// Put the ranks' parts together; part i is rank i's. All parts hold the same number of samples.
-    ///
-    /// # Errors
-    /// [`Error::Mismatch`] if there is no part, no sample, or their numbers differ.
-    pub fn assemble(common: Common, parts: Vec<Part>) -> Result<Self> {
-        let samples = parts.first().map_or(0, |p| p.ticks.len());
-        if samples == 0 || parts.iter().any(|p| p.ticks.len() != samples || p.starts.len() != samples) {
-            return Err(Error::Mismatch("the ranks did not deliver the same number of samples".into()));
-        }
+/// Makes a recording rank by rank, so that no process needs the samples of all ranks at once.
+pub struct Assembly {
+    /// It has no ranks.
+    recording: Recording,
+    /// The earliest begin on each node.
+    origins: BTreeMap<String, u64>,
+    threshold: u64,
+    steps: StepTally,
+    next_rank: usize,
+}
+
+impl Assembly {
+    /// `parts` are those of all ranks. They need no samples yet.
+    pub fn new(common: Common, samples: usize, parts: &[Part]) -> Self {
         let mut origins = BTreeMap::new();
-        for part in &parts {
+        for part in parts {
             let origin = origins.entry(part.placement.node.clone()).or_insert(part.begin);
             *origin = part.begin.min(*origin);
         }
@@ -126,21 +140,7 @@ impl Recording {
             let Moment { ticks, nanoseconds } = part.clock.begin;
             nanoseconds + (origins[&part.placement.node].saturating_sub(ticks) as f64 * 1e9 / tsc_hz) as u64
         });
-        let threshold = (common.detour_us * tsc_hz / 1e6) as u64;
-        let ranks: Vec<Rank> = parts
-            .into_iter()
-            .zip(0u8..)
-            .filter_map(|(part, rank)| {
-                let origin = origins[&part.placement.node];
-                Rank::new(rank, part, origin, threshold, common.mode)
-            })
-            .collect();
-        let steps: Vec<Steps<'_>> = ranks.iter().map(Rank::steps).collect();
-        let step_cost = match common.mode {
-            Mode::Step => StepCost::of(&steps),
-            Mode::Start => None,
-        };
-        Ok(Recording {
+        let recording = Recording {
             program: common.program.into(),
             mode: common.mode,
             samples,
@@ -152,9 +152,53 @@ impl Recording {
             monotonic_ns,
             mpi: common.mpi,
             machine: common.machine,
-            step_cost,
-            ranks,
-        })
+            step_cost: None,
+            ranks: Vec::new(),
+        };
+        let threshold = (common.detour_us * tsc_hz / 1e6) as u64;
+        Assembly { recording, origins, threshold, steps: StepTally::default(), next_rank: 0 }
+    }
+
+    /// What is known before the first rank.
+    pub fn head(&self) -> &Recording {
+        &self.recording
+    }
+
+    /// Takes the next rank's part, now with its samples.
+    ///
+    /// # Errors
+    /// [`Error::Mismatch`] if it has no samples, or not as many as the others.
+    pub fn rank(&mut self, part: Part) -> Result<Rank> {
+        let Recording { samples, mode, .. } = self.recording;
+        let is_whole = part.ticks.len() == samples && part.starts.len() == samples;
+        let origin = self.origins.get(&part.placement.node).filter(|_| is_whole);
+        let rank = origin.and_then(|origin| Rank::new(self.next_rank, part, *origin, self.threshold, mode));
+        let rank = rank.ok_or_else(uneven)?;
+        if mode == Mode::Step {
+            self.steps.add(rank.steps());
+        }
+        self.next_rank += 1;
+        Ok(rank)
+    }
+
+    pub fn finish(self, ranks: Vec<Rank>) -> Recording {
+        Recording { step_cost: self.steps.cost(), ranks, ..self.recording }
+    }
+}
+
+fn uneven() -> Error {
+    Error::Mismatch("the ranks did not deliver the same number of samples".into())
+}
+
+impl Recording {
+    /// Put the ranks' parts together; part i is rank i's. All parts hold the same number of samples.
+    ///
+    /// # Errors
+    /// [`Error::Mismatch`] if there is no part, no sample, or their numbers differ.
+    pub fn assemble(common: Common, parts: Vec<Part>) -> Result<Self> {
+        let mut assembly = Assembly::new(common, parts.first().ok_or_else(uneven)?.ticks.len(), &parts);
+        let ranks = parts.into_iter().map(|part| assembly.rank(part)).collect::<Result<_>>()?;
+        Ok(assembly.finish(ranks))
     }
 
     /// Read a recording back.
@@ -163,6 +207,12 @@ impl Recording {
     /// [`Error::File`] or [`Error::Format`] with the place that is wrong.
     pub fn read(path: &Path) -> Result<Self> {
         stored::RECORDING.read(path)
+    }
+
+    /// All but the ranks.
+    pub(crate) fn head(&self) -> Self {
+        let (program, mpi, machine) = (self.program.clone(), self.mpi.clone(), self.machine.clone());
+        Recording { program, mpi, machine, ranks: Vec::new(), ..*self }
     }
 
     /// Seconds from the first rank's begin to the last one's end.
@@ -180,12 +230,23 @@ impl Recording {
         };
         let (mode, samples, seconds) = (self.mode.title(), self.samples, self.wall_s());
         let mut text = format!("{} {mode}: {samples} samples{work}, {seconds:.2} s\n", self.program);
-        for r in &self.ranks {
-            let place = match (r.placement.decoupled_core, r.placement.cpu) {
+        let mut listed = Vec::from_iter(&self.ranks);
+        let is_large = listed.len() > LISTED_RANKS;
+        if is_large {
+            listed.sort_by(|a, b| b.summary.noise.total_cmp(&a.summary.noise));
+            let middle = median(listed.iter().map(|rank| rank.summary.noise)).unwrap_or_default();
+            text += &format!("{} ranks, median noise {middle:.3} %; the noisiest:\n", listed.len());
+            listed.truncate(NOISIEST_RANKS);
+        }
+        for r in listed {
+            let mut place = match (r.placement.decoupled_core, r.placement.cpu) {
                 (Some(core), _) => format!("compute core {core}"),
                 (None, Some(cpu)) => format!("CPU {cpu}"),
                 (None, None) => "unknown CPU".into(),
             };
+            if is_large && !r.placement.node.is_empty() {
+                place += &format!(" of {}", r.placement.node);
+            }
             text += &format!(
                 "rank {} on {place}: min {:.1} median {:.1} p99 {:.1} max {:.1} µs, noise {:.3} %, {} detours\n",
                 r.rank,
@@ -211,7 +272,7 @@ impl Recording {
 }
 
 impl Rank {
-    fn new(rank: u8, part: Part, origin: u64, threshold: u64, mode: Mode) -> Option<Self> {
+    fn new(rank: usize, part: Part, origin: u64, threshold: u64, mode: Mode) -> Option<Self> {
         let mut this = Rank {
             rank,
             placement: part.placement,

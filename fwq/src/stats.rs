@@ -104,16 +104,30 @@ impl Steps<'_> {
     }
 }
 
-impl StepCost {
-    /// None if there is nothing to compare. All ranks must hold the same number of steps.
-    pub fn of(ranks: &[Steps<'_>]) -> Option<Self> {
-        let n = ranks.first()?.ticks.len();
-        let min = ranks.iter().flat_map(|r| r.ticks).copied().min()?;
-        let begin = ranks.iter().map(|r| r.begin).min()?;
-        let end = ranks.iter().map(|r| r.end).max()?;
-        let slowest: u64 = (0..n).map(|i| ranks.iter().map(|r| r.ticks[i]).max().unwrap_or(0)).sum();
-        let ideal = n as f64 * min as f64;
-        Some(StepCost { slowdown: (end - begin) as f64 / ideal, slowdown_work: slowest as f64 / ideal })
+/// Sums up the ranks of a StepSync run one by one, in the memory of one rank.
+#[derive(Debug, Default)]
+pub struct StepTally {
+    /// The longest quantum of each step.
+    slowest: Vec<u64>,
+    fastest: Option<u64>,
+    begin: Option<u64>,
+    end: u64,
+}
+
+impl StepTally {
+    pub fn add(&mut self, rank: Steps<'_>) {
+        self.slowest.resize(rank.ticks.len(), 0);
+        self.slowest.iter_mut().zip(rank.ticks).for_each(|(slowest, ticks)| *slowest = *ticks.max(slowest));
+        self.fastest = rank.ticks.iter().copied().chain(self.fastest).min();
+        self.begin = Some(rank.begin.min(self.begin.unwrap_or(u64::MAX)));
+        self.end = self.end.max(rank.end);
+    }
+
+    /// None if there is nothing to compare.
+    pub fn cost(&self) -> Option<StepCost> {
+        let ideal = self.slowest.len() as f64 * self.fastest? as f64;
+        let (all, work) = (self.end - self.begin?, self.slowest.iter().sum::<u64>());
+        Some(StepCost { slowdown: all as f64 / ideal, slowdown_work: work as f64 / ideal })
     }
 }
 
@@ -175,7 +189,10 @@ mod tests {
         let b = Steps { starts: &[0, 11, 27], ticks: &[10, 15, 10], begin: 0, end: 38 };
         assert_eq!(a.waits(), [1, 6, 1]);
         assert_eq!(b.waits(), [1, 1, 1]);
-        let cost = StepCost::of(&[a, b]).unwrap();
+        let mut tally = StepTally::default();
+        tally.add(a);
+        tally.add(b);
+        let cost = tally.cost().unwrap();
         assert!((cost.slowdown - 38.0 / 30.0).abs() < 1e-12);
         assert!((cost.slowdown_work - 35.0 / 30.0).abs() < 1e-12);
     }

@@ -4,7 +4,8 @@
 //! default need no new version. A file of a later version is neither read nor replaced.
 
 use std::fs;
-use std::path::Path;
+use std::io::{BufWriter, Write};
+use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -124,6 +125,47 @@ impl Format {
     pub fn write_list<T: Serialize>(self, path: &Path, list: &[T]) -> Result<()> {
         let named: Vec<_> = list.iter().map(|content| Named { format: self, content }).collect();
         replace(path, serde_json::to_string_pretty(&named))
+    }
+}
+
+/// An object on one line, of which one list is written element by element.
+pub(crate) struct Stream {
+    path: PathBuf,
+    file: BufWriter<fs::File>,
+    key: &'static str,
+    is_empty: bool,
+}
+
+impl Format {
+    /// Begins a file with the list `key`.
+    pub(crate) fn stream(self, path: &Path, key: &'static str) -> Result<Stream> {
+        may_replace(path)?;
+        let failed = |e| Error::file(path, e);
+        let mut file = BufWriter::new(fs::File::create(path).map_err(failed)?);
+        write!(file, r#"{{"format":"{}","version":{},"{key}":["#, self.format, self.version).map_err(failed)?;
+        Ok(Stream { path: path.into(), file, key, is_empty: true })
+    }
+}
+
+impl Stream {
+    pub fn add(&mut self, element: &impl Serialize) -> Result<()> {
+        let comma = if std::mem::take(&mut self.is_empty) { "" } else { "," };
+        let written = write!(self.file, "{comma}").and_then(|()| Ok(serde_json::to_writer(&mut self.file, element)?));
+        written.map_err(|e| Error::file(&self.path, e))
+    }
+
+    /// Adds the other keys of the object.
+    pub fn finish(mut self, object: &impl Serialize) -> Result<()> {
+        let mut write = || {
+            write!(self.file, "]")?;
+            let object = serde_json::to_value(object)?;
+            for (key, value) in object.as_object().into_iter().flatten().filter(|(key, _)| *key != self.key) {
+                write!(self.file, r#","{key}":{value}"#)?;
+            }
+            writeln!(self.file, "}}")?;
+            self.file.flush()
+        };
+        write().map_err(|e| Error::file(&self.path, e))
     }
 }
 

@@ -103,7 +103,7 @@ struct Run<'a> {
 
 /// A track's number in its process.
 fn number(rank: &Rank, track: Track) -> usize {
-    usize::from(rank.rank) * TRACKS + track as usize + 1
+    rank.rank * TRACKS + track as usize + 1
 }
 
 /// The core that a rank ran on, as the system knows it.

@@ -73,6 +73,14 @@ fn each_thread_of_a_rank_has_quanta_of_its_own() {
     assert!(pids[0] != pids[2] && tids[0] != tids[1] && tids[2] != tids[3], "{tids:?}");
 }
 
+#[test]
+fn there_are_more_ranks_than_the_meter_tells_apart() {
+    let dir = tempfile::tempdir().unwrap();
+    let out = mpirun(dir.path(), &Vec::from_iter("--mode start --threads 129 -n 2 --warmup 1 -w 3".split(' ')));
+    assert!(String::from_utf8_lossy(&out.stdout).contains("258 ranks"), "{out:?}");
+    assert!(dir.path().join("mpi-fwq_257_times.dat").exists());
+}
+
 /// Each program with the sections that it profiles, or with a mark behind each step, has ten steps of `MPI_Pcontrol`.
 #[test]
 fn a_profiled_section_is_a_step_and_what_is_between_is_none() {

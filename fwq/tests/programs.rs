@@ -258,8 +258,39 @@ fn the_file_of_llnls_mpi_version_is_read_and_every_delay_can_be_exported() {
     assert_eq!(delays(&["all.dat", "--json", "r.json"]), ["10000.00", "0.00"]);
     assert_eq!(delays(&["r.json", "--all-delays"]), ["50.00", "10000.00", "0.00"]);
     assert_eq!(delays(&["all.dat", "--mhz", "1000", "--all-delays"]), ["100.00", "20000.00", "0.00"]);
-    write(256);
-    assert!(String::from_utf8_lossy(&fwq(dir.path(), &["convert", "all.dat"]).stderr).contains("256 ranks"));
+    write(1000);
+    let out = fwq(dir.path(), &["convert", "all.dat", "-o", "many"]);
+    assert!(String::from_utf8_lossy(&out.stdout).contains("1000 ranks, median noise"), "{out:?}");
+    assert!(fwq(dir.path(), &["convert", "many", "--mhz", "2000", "-o", "again"]).status.success());
+    assert!(dir.path().join("again/foreign_999_times.dat").exists());
+}
+
+#[test]
+fn a_second_measurement_keeps_the_first_one_apart() {
+    let dir = tempfile::tempdir().unwrap();
+    let measure = |words: &str| {
+        let out = fwq(dir.path(), &Vec::from_iter("-w 8 --warmup 1 --json r.json".split(' ').chain(words.split(' '))));
+        assert!(out.status.success(), "{out:?}");
+        String::from_utf8(out.stdout).unwrap()
+    };
+    let lines = |name: &str| fs::read_to_string(dir.path().join(name)).ok().map(|text| text.lines().count());
+    assert!(!measure("-n 5 --threads 2 --format fwq,netgauge").contains("earlier"));
+    assert!(measure("-n 6").contains("are now in ./fwq-earlier.1"));
+    measure("-n 7");
+    let names = ["fwq-earlier.1/fwq_1_times.dat", "fwq-earlier.2/fwq_0_times.dat", "fwq_0_times.dat"];
+    assert_eq!(names.map(lines), [Some(5), Some(6), Some(7)]);
+    assert_eq!(["fwq_1_times.dat", "fwq_0_netgauge.dat"].map(lines), [None, None]);
+    let samples = |name| Recording::read(&dir.path().join(name)).unwrap().samples;
+    assert_eq!(["r.json.~1~", "r.json.~2~", "r.json"].map(samples), [5, 6, 7]);
+}
+
+#[test]
+fn a_long_stop_is_refused_for_ftq_before_a_file_is_written() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("fwq_0_times.dat"), "2000\n2000\n10800000000000\n2000\n").unwrap();
+    let out = fwq(dir.path(), &["convert", "fwq_0_times.dat", "--mhz", "3000", "--format", "fwq,ftq"]);
+    assert!(out.status.code() == Some(2) && String::from_utf8_lossy(&out.stderr).contains("a long stop"), "{out:?}");
+    assert_eq!(fs::read_dir(&dir).unwrap().count(), 1);
 }
 
 #[test]

@@ -34,7 +34,7 @@ struct Args {
 enum Other {
     /// Measure how much different work varies on each core and between cores
     Suite(suite::Options),
-    /// Write a recording in the formats of other tools, or read theirs
+    /// Write a recording in the formats of other tools, or read the files of LLNL's FWQ
     Convert(convert::Options),
 }
 
@@ -45,7 +45,7 @@ fn run(args: &Args) -> Result<()> {
         None => {}
     }
     let work = &args.work;
-    work.outputs.check()?;
+    work.outputs.check("fwq")?;
     let threads = usize::from(args.threads);
     work.cpu_of(threads - 1)?;
     let iterations = work.fixed_iterations().unwrap_or_else(|| calibrate(work.duration()));

@@ -13,13 +13,15 @@ use clap::Parser;
 use fwq::cli::{MAX_SAMPLES, WorkArgs};
 use fwq::engine::{Mode, Plan, SpinBarrier, calibrate, measure};
 use fwq::error::{Error, Result};
-use fwq::host::{Hardware, Machine, Placement, Usage, pin};
+use fwq::gathering::{Collector, portions, share};
+use fwq::host::{Machine, Placement, pin};
 use fwq::mapping::Mapping;
-use fwq::mpi::{Mpi, Threading, decode, encode};
-use fwq::record::{Common, Part, Recording};
+use fwq::mpi::{Mpi, Threading};
+use fwq::record::{Common, Part};
 use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
 use nix::unistd::Pid;
-use serde::{Deserialize, Serialize};
+
+const PROGRAM: &str = "mpi-fwq";
 
 /// A storm takes minutes to begin on emulated nodes that share a host.
 const LONGEST_MEETING: Duration = Duration::from_secs(600);
@@ -57,17 +59,6 @@ struct Args {
     work: WorkArgs,
 }
 
-/// Data that a rank sends to rank 0 in addition to its samples.
-#[derive(Serialize, Deserialize)]
-struct Circumstances {
-    placement: Placement,
-    usage: Option<Usage>,
-    hardware: Hardware,
-    clock: fwq::engine::Clock,
-    begin: u64,
-    end: u64,
-}
-
 /// Whether this is rank 0, by the launcher's environment, since MPI has not started yet. Only rank
 /// 0 prints messages.
 fn is_first_by_environment() -> bool {
@@ -90,41 +81,31 @@ fn agree(world: &Mpi, outcome: Result<()>) -> Result<()> {
     }
 }
 
-/// Collects the parts of all threads on rank 0. Other ranks get `None`.
-fn gather(world: &Mpi, mut parts: Vec<Part>) -> Result<Option<Vec<Part>>> {
-    if world.rank() != 0 {
-        for part in parts {
-            let circumstances = Circumstances {
-                placement: part.placement,
-                usage: part.usage,
-                hardware: part.hardware,
-                clock: part.clock,
-                begin: part.begin,
-                end: part.end,
-            };
-            world.send_to_first(&encode(&circumstances)?)?;
-            for samples in [part.starts, part.ticks] {
-                world.send_to_first(&samples.into_iter().flat_map(u64::to_ne_bytes).collect::<Vec<_>>())?;
-            }
-        }
-        return Ok(None);
+/// Brings the parts of all threads to rank 0, which writes them and prints the summary.
+fn report(args: &Args, world: &Mpi, plan: &Plan, parts: &[Part]) -> Result<()> {
+    let work = &args.work;
+    let begin = |all: Vec<Vec<Part>>| {
+        let common = Common {
+            program: PROGRAM,
+            mode: plan.mode,
+            iterations: plan.iterations.get(),
+            warmup: plan.warmup,
+            run_id: plan.run,
+            mpi: Some(world.library_version()),
+            machine: Machine::this(),
+            tsc_hz: None,
+            detour_us: work.detour_us,
+        };
+        Collector::new(&work.outputs, common, plan.samples, all.into_iter().flatten().collect())
+    };
+    let mut collector = None;
+    let all = world.gather(&Vec::from_iter(parts.iter().map(Part::without_samples)));
+    agree(world, all.and_then(|all| all.map(begin).transpose()).map(|begun| collector = begun))?;
+    for portion in portions(world.size() * parts.len(), plan.samples) {
+        let bytes = world.gather_bytes(&share(parts, world.rank() * parts.len(), &portion))?;
+        agree(world, collector.as_mut().map_or(Ok(()), |collector| collector.take(&bytes)))?;
     }
-    let threads = parts.len();
-    let samples = |rank| world.receive(rank).as_chunks().0.iter().copied().map(u64::from_ne_bytes).collect();
-    for rank in (1..world.size()).flat_map(|rank| std::iter::repeat_n(rank, threads)) {
-        let c: Circumstances = decode(&world.receive(rank))?;
-        parts.push(Part {
-            placement: c.placement,
-            usage: c.usage,
-            hardware: c.hardware,
-            clock: c.clock,
-            begin: c.begin,
-            end: c.end,
-            starts: samples(rank),
-            ticks: samples(rank),
-        });
-    }
-    Ok(Some(parts))
+    agree(world, collector.map_or(Ok(()), |collector| fwq::formats::print(&collector.finish()?.summary_text())))
 }
 
 /// Takes and frees memory again and again, as solvers do in every step. The kernel has to make sure
@@ -162,6 +143,7 @@ fn meet(folder: &Path) -> Result<()> {
 /// Measures on all threads of this rank. `plan` is for the first thread, which is the only one that
 /// calls MPI.
 fn measure_all(args: &Args, world: &Mpi, plan: Plan, unbound: CpuSet) -> Vec<Part> {
+    let first = world.rank() * usize::from(args.threads);
     let done = AtomicBool::new(false);
     let meeting = SpinBarrier::new(usize::from(args.threads));
     let part = |plan: &Plan, barrier: &mut dyn FnMut()| {
@@ -173,9 +155,9 @@ fn measure_all(args: &Args, world: &Mpi, plan: Plan, unbound: CpuSet) -> Vec<Par
             .map(|thread| {
                 let (meeting, part) = (&meeting, &part);
                 scope.spawn(move || {
-                    let rank = plan.rank + thread;
+                    let rank = plan.rank.wrapping_add(thread);
                     // This cannot fail: the first thread has tried it before.
-                    if let Ok(Some(cpu)) = args.work.cpu_of(usize::from(rank)) {
+                    if let Ok(Some(cpu)) = args.work.cpu_of(first + usize::from(thread)) {
                         let _ = pin(cpu);
                     }
                     // Once when all threads of the rank are there, once when all ranks are.
@@ -201,32 +183,15 @@ fn run(args: &Args, world: &Mpi, unbound: CpuSet) -> Result<()> {
     let work = &args.work;
     let rank = world.rank();
     let threads = usize::from(args.threads);
-    let prepare = || {
-        let all = world.size() * threads;
-        if all > 256 {
-            return Err(Error::Usage(format!("{all} threads in all ranks; the meter tells 256 apart")));
-        }
+    let first = rank * threads;
+    let prepare = || -> Result<()> {
         if rank == 0 {
-            work.outputs.check()?;
+            work.outputs.check(PROGRAM)?;
         }
-        let first = rank * threads;
         // Try the CPUs in reverse order, so that this thread ends on its own.
-        for id in (first..first + threads).rev() {
-            if let Some(cpu) = work.cpu_of(id)? {
-                pin(cpu)?;
-            }
-        }
-        Ok(first as u8)
+        (first..first + threads).rev().try_for_each(|id| work.cpu_of(id)?.map_or(Ok(()), pin))
     };
-    let id = prepare();
-    agree(
-        world,
-        id.as_ref().map(|_| ()).map_err(|e| match e {
-            Error::Usage(text) => Error::Usage(text.clone()),
-            other => Error::Usage(other.to_string()),
-        }),
-    )?;
-    let id = id?;
+    agree(world, prepare().map_err(|error| Error::Usage(error.to_string())))?;
 
     let mut iterations = work.fixed_iterations().map_or(0, NonZeroU64::get);
     if iterations == 0 {
@@ -243,7 +208,7 @@ fn run(args: &Args, world: &Mpi, unbound: CpuSet) -> Result<()> {
     }
     agree(world, args.meet.as_deref().map_or(Ok(()), meet))?;
     let plan = Plan {
-        rank: id,
+        rank: first as u8,
         run: work.run_id,
         mode: args.mode,
         samples: samples as usize,
@@ -256,27 +221,7 @@ fn run(args: &Args, world: &Mpi, unbound: CpuSet) -> Result<()> {
         world.barrier();
         agree(world, tell(folder, "measured"))?;
     }
-    let outcome = gather(world, parts).and_then(|parts| {
-        let Some(parts) = parts else { return Ok(()) };
-        let recording = Recording::assemble(
-            Common {
-                program: "mpi-fwq",
-                mode: args.mode,
-                iterations,
-                warmup: work.warmup,
-                run_id: work.run_id,
-                mpi: Some(world.library_version()),
-                machine: Machine::this(),
-                tsc_hz: None,
-                detour_us: work.detour_us,
-            },
-            parts,
-        )?;
-        work.outputs.write(&recording)?;
-        fwq::formats::print(&recording.summary_text())?;
-        Ok(())
-    });
-    agree(world, outcome)
+    report(args, world, &plan, &parts)
 }
 
 /// The options of each measurement.

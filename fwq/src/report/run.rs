@@ -58,7 +58,7 @@ pub type Curve = Vec<(u64, f64)>;
 /// One rank of one run. The meter's figures are absent where the run was not metered.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RankResult {
-    pub rank: u8,
+    pub rank: usize,
     /// Core of the machine by the meter, else by the system.
     pub core: Option<u32>,
     pub samples: usize,

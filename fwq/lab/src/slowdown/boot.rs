@@ -117,7 +117,7 @@ impl<'a> Parts<'a> {
 /// A rank in another place would give a figure of another system.
 fn check_places(boot: &Boot, recording: &Recording) -> Result<()> {
     for rank in &recording.ranks {
-        let (place, wanted) = (&rank.placement, boot.core_of(rank.rank.into()));
+        let (place, wanted) = (&rank.placement, boot.core_of(rank.rank as u32));
         let cpu = if boot.system.decouples() { place.decoupled_core } else { place.cpu.map(|cpu| cpu as u32) };
         let core = cpu.map(|cpu| cpu / boot.system.threads());
         ensure!(core == Some(wanted), "rank {} was not on core {wanted}, or not decoupled: {place:?}", rank.rank);

@@ -47,7 +47,7 @@ impl Samples {
         let out = self.folder.join(run).join(format!("cpu{}", rank.cpu));
         let json = self.has_recordings.then(|| out.join("fwq.json"));
         let outputs = Outputs { out, format: self.formats.clone(), json };
-        outputs.check()?;
+        outputs.check(common.program)?;
         outputs.write(&Recording::assemble(common, Vec::from_iter(rank.samples.clone()))?)?;
         // Linux would otherwise write the files back during a later round.
         for file in proc::entries(&outputs.out) {

@@ -11,6 +11,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
+use fwq::earlier::keep_file;
 use fwq::error::{Error, Result};
 use fwq::host::{Placement, pin};
 use fwq::marker::{window_begin, window_end};
@@ -135,7 +136,8 @@ fn run(args: Args) -> Result<()> {
     }
     let recording = OpRecording::new(bench.samples, tsc_hz, Placement::of_this_thread(), bench.ops);
     // A failure of one output must not lose the other.
-    fwq::formats::print(&table).and(args.json.as_deref().map_or(Ok(()), |path| recording.write(path)))
+    fwq::formats::print(&table)
+        .and(args.json.as_deref().map_or(Ok(()), |path| keep_file(path).and_then(|()| recording.write(path))))
 }
 
 fn main() -> ExitCode {
