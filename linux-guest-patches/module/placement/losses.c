@@ -6,6 +6,7 @@
 #include <linux/perf_event.h>
 #include <linux/sched/signal.h>
 #include <linux/topology.h>
+#include <linux/workqueue.h>
 #include "compat/settings.h"
 #include "core/core.h"
 #include "placement.h"
@@ -25,8 +26,9 @@ static bool has_event_beside(unsigned int cpu, u32 type, u64 config)
 	bool has_event = false;
 
 	own = perf_event_create_kernel_counter(&settings, cpu, NULL, NULL, NULL);
+	/* A machine may lack hardware events. Any other error leaves the answer open. */
 	if (IS_ERR(own))
-		return false;
+		return type == PERF_TYPE_SOFTWARE;
 	rcu_read_lock();
 	list_for_each_entry_rcu(event, &own->ctx->event_list, event_entry)
 		has_event |= READ_ONCE(event->owner) != own->owner &&
@@ -86,8 +88,7 @@ static bool is_alone(const struct cpumask *cpus)
 	return cpus && cpumask_weight(cpus) == 1;
 }
 
-/* Why the online @cpu must stay with Linux, in words for the user of a job; or NULL. */
-const char *decouple_loss_without(unsigned int cpu)
+static const char *find_loss(unsigned int cpu)
 {
 	if (decouple_version_1_lists(cpu))
 		return "a cpuset of cgroups v1 would lose it for good; mount the cpusets with cpuset_v2_mode, or use siblings";
@@ -102,6 +103,32 @@ const char *decouple_loss_without(unsigned int cpu)
 	if (has_priority_peers(cpu))
 		return "real-time priorities order the threads that are bound to it";
 	return NULL;
+}
+
+struct search {
+	struct work_struct work;
+	unsigned int cpu;
+	const char *loss;
+};
+
+static void run_search(struct work_struct *work)
+{
+	struct search *search = container_of(work, struct search, work);
+
+	search->loss = find_loss(search->cpu);
+}
+
+/* Why the online @cpu must stay with Linux, in words for the user of a job; or NULL. */
+const char *decouple_loss_without(unsigned int cpu)
+{
+	struct search search = { .cpu = cpu };
+
+	/* A worker has the kernel's rights. Linux would refuse a user the events of a CPU. */
+	INIT_WORK_ONSTACK(&search.work, run_search);
+	queue_work(system_long_wq, &search.work);
+	flush_work(&search.work);
+	destroy_work_on_stack(&search.work);
+	return search.loss;
 }
 
 /* True if @cpu belongs to the first physical core of @cpus, and that core is not the only one. */

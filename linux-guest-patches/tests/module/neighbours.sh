@@ -59,6 +59,7 @@ beside_monitor() { perl -e 'syscall(298, $a = pack("LLQx112", 1, 128, 3), -1, 2,
 
 monitor_keeps_core() {
 	soon is_online 2 && prints 'core 2 stays with Linux: .*perf event' beside_monitor decouple -c 2 true &&
+		prints 'perf event' beside_monitor setpriv --reuid 61001 --regid 61001 --groups tacet decouple -c 2 true &&
 		beside_monitor decouple -c 2,3 true && decouple -c 2 true
 }
 
