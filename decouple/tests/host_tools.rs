@@ -633,6 +633,9 @@ fn criu_finds_a_process_on_linux_and_afterwards_it_is_decoupled_again() {
     assert_eq!(machine.value(2, "tid"), pid);
     assert_eq!(run(&["decouple", "dump", "-R", "-p", &pid, folder], "0").status, 0);
     assert_eq!(machine.value(2, "tid"), pid);
+    let said = run(&["decouple", "dump", "-p", &pid, folder], "0");
+    assert!(said.status == 125 && said.err.contains("has an earlier dump"), "{said:?}");
+    std::fs::remove_dir_all(folder).unwrap();
     assert_eq!(run(&["decouple", "dump", "-p", &pid, folder, "--", "--shell-job"], "0").status, 0);
     assert_eq!(machine.value(2, "tid"), "0");
 

@@ -212,7 +212,7 @@ mod tests {
             ("xeon", "warning:  an idle Linux keeps IBRS on"),
             ("xeon", "driver:   not installed, and the headers are missing: dnf install kernel-devel-5.14.0-570"),
             ("epyc", "speed:    compute cores ask for the highest frequency that amd-pstate-epp allows"),
-            ("hybrid", "cores:    0-19 are online; without --siblings, Linux would keep 0-1 for itself"),
+            ("hybrid", "cores:    0-19 are online; without --siblings, Linux would keep 0-1 and each further"),
             ("cloud", "verdict:  decoupled threads can run here"),
             ("secure-boot", "signed:   the kernel takes only signed modules; enrol DKMS's key once"),
         ] {

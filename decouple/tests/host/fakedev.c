@@ -270,6 +270,8 @@ static int request(int fd, unsigned long number, void *argument)
 		return reserve(argument, fd);
 	case DECOUPLE_RELEASE_1024:
 		return release(argument, lseek(fd, 0, SEEK_CUR));
+	case DECOUPLE_GIVE_BACK:
+		return 0;
 	case DECOUPLE_VERSION:
 		version->abi = DECOUPLE_ABI;
 		return 0;
