@@ -110,11 +110,10 @@ static notrace void do_nothing(unsigned long site, unsigned long caller, struct 
 
 /*
  * A live patch would lead past a breakpoint. Linux refuses one for the functions of these
- * placeholders, and accepts them while ftrace is off.
+ * placeholders, and accepts them while ftrace is off. They must not ask for SAVE_REGS: Linux
+ * would leave that flag on a function that it has never traced, and stop ftrace when it finds it.
  */
-static struct ftrace_ops placeholders = {
-	.func = do_nothing, .flags = FTRACE_OPS_FL_SAVE_REGS | FTRACE_OPS_FL_IPMODIFY
-};
+static struct ftrace_ops placeholders = { .func = do_nothing, .flags = FTRACE_OPS_FL_IPMODIFY };
 
 static bool keep_patches_away(void)
 {

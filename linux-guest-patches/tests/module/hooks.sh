@@ -19,7 +19,14 @@ live_patch_beside_breakpoints() {
 		rmmod decouple && rival && rmmod rival
 }
 
+# Linux checks its records when the last user of ftrace ends, and refuses the switch after a fault.
+ftrace_survives() {
+	sysctl kernel.ftrace_enabled=0 && insmod decouple.ko && rmmod decouple && sysctl kernel.ftrace_enabled=1 &&
+		rival && rmmod rival && sysctl kernel.ftrace_enabled=1
+}
+
 check 'after the loss of a needed hook threads return to Linux, and the node is sick' lost_hook
 check 'the module does not start beside a live patch of a needed function' live_patch_first
 check 'a live patch cannot bypass the breakpoints of a module that has started without ftrace' live_patch_beside_breakpoints
+check 'ftrace works after a module that has run without it' ftrace_survives
 plan
