@@ -64,7 +64,6 @@ pub fn noise(run: &Run, tally: &mut Tally) -> Result<()> {
     program::module_noise(run.filter, tally)?;
     if run.is_whole {
         program::guest_noise(run.filter, tally)?;
-        program::compare(run.filter, tally)?;
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use crate::checkout::{browser, lint};
 use crate::checkout::{coccinelle, miri};
 use crate::combined;
 use crate::figures::program;
-use crate::figures::{advice, costs, scale, slowdown};
+use crate::figures::{advice, benches, costs, scale, slowdown};
 use crate::harness::suite::{Build, Lane, Slice, Suite, Tier, Tools};
 use crate::installed::{guides, io_node, make, prebuilt, site, slurm};
 use crate::manager::{systemd, upgrade};
@@ -371,7 +371,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "noise",
         tier: Tier::Full(Slice::Figures),
-        about: "decoupled ranks meet no noise under the module. When whole, also in the guest Linux, and a program is compared",
+        about: "decoupled ranks meet no noise under the module. When whole, also in the guest Linux",
         cpu_seconds: Some(272),
         inputs: Some(&[PRODUCT, LAB]),
         packages: &[MACHINE, HOST],
@@ -422,7 +422,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "scale",
         tier: Tier::Full(Slice::Figures),
-        about: "upper limits for the figures of `mk bench scale`",
+        about: "upper limits for the figures of `mk bench calls` on eight ranks",
         cpu_seconds: Some(99),
         inputs: Some(&[PRODUCT, LAB]),
         packages: &[MACHINE, &["qemu"]],
@@ -536,6 +536,19 @@ pub const SUITES: &[Suite] = &[
         tools: Tools::Debug,
         builds: &[Build::Image, Build::SmallLinux, Build::Qemu],
         run: random::in_boot_mode,
+        ..USUAL
+    },
+    Suite {
+        name: "benches",
+        tier: Tier::Full(Slice::BootMode),
+        about: "a short form of each `mk bench`",
+        cpu_seconds: Some(150),
+        inputs: Some(&[PRODUCT, LAB]),
+        packages: &[MACHINE, &["qemu", "linux"]],
+        tools: Tools::Debug,
+        builds: &[Build::Image, Build::Module, Build::SmallLinux, Build::Qemu],
+        lane: Lane::Beside,
+        run: benches::run,
         ..USUAL
     },
     Suite {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT OR Apache-2.0 */
 /*
- * For a program whose steps `mk compare` shall time: FWQ_STEP() at the end of each, in one thread of each process. Elsewhere it does
+ * For a program whose steps `mk bench apps --meter` shall time: FWQ_STEP() at the end of each, in one thread of each process. Elsewhere it does
  * nothing, and nothing needs to be linked.
  */
 #ifndef FWQ_H

@@ -9,14 +9,12 @@
 //! * Instructions counted by the meter are the primary figure. Time is secondary: on an emulator the host disturbs it.
 //! * Numbers mean nothing without their circumstances, so each recording contains machine,
 //!   placement and parameters.
-//! * `report.html` is a function of `report.json` alone.
 //!
 //! The way of the data: [`engine`] runs quanta and yields a [`record::Recording`]; [`meter`] reads the plugin's counts;
-//! [`report::Run::merge`] joins the two by run and rank; [`report::Report`] prints, writes and judges.
+//! the lab (fwq/lab) joins the two by run and rank, and judges them.
 
 pub mod bare;
 pub mod cli;
-pub mod comparison;
 pub mod convert;
 pub mod earlier;
 pub mod engine;
@@ -24,7 +22,6 @@ pub mod error;
 pub mod formats;
 pub mod gathering;
 pub mod host;
-pub mod imbalance;
 pub mod live;
 mod llnl;
 pub mod loss;
@@ -33,14 +30,13 @@ pub mod marker;
 pub mod meter;
 pub mod mpi;
 pub mod ops;
-pub mod programs;
+pub mod page;
+pub mod plot;
 pub mod quantum;
 pub mod record;
-pub mod report;
 pub mod stats;
 pub mod stopwatch;
 pub mod stored;
 pub mod suite;
-pub mod timeline;
 
 pub use error::Error;

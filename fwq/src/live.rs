@@ -11,7 +11,7 @@ use std::time::Duration;
 use comfy_table::presets::NOTHING;
 use comfy_table::{CellAlignment, Table};
 
-use crate::report::verdict::table_number;
+use crate::page::table_number;
 
 /// One rank so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,8 +1,6 @@
 //! The tests of this folder are one program, so their common code is compiled and linked once.
 
-mod emulator;
 mod meter;
 mod mpi;
 mod programs;
 mod released;
-mod report;

@@ -4,7 +4,7 @@ use crate::doc;
 use crate::doctor;
 use anyhow::{Context, Result, bail};
 use clap::{Parser, Subcommand};
-use fwq_lab::{bench, compare, run, slowdown};
+use fwq_lab::{bench, noise, slowdown, stored};
 use mk_build::support::setup;
 use mk_build::support::tree::Tree;
 use mk_build::{Builder, Toolchain};
@@ -49,18 +49,14 @@ pub enum Verb {
         /// Only this part
         part: Option<Part>,
     },
-    /// Measure the time that noise costs an MPI job on Linux and on Tacet, exactly
-    Fwq(slowdown::Arguments),
+    /// Measure what noise costs an MPI job on Linux and with Tacet
+    Fwq(noise::Arguments),
     /// Build `tacet noise`, and measure this machine with it
     #[command(hide = true, disable_help_flag = true, disable_version_flag = true)]
     Noise {
         #[arg(allow_hyphen_values = true)]
         words: Vec<std::ffi::OsString>,
     },
-    /// Compare the noise that MPI ranks suffer on vendor Linux and on Tacet
-    Run(run::Arguments),
-    /// Compare the time and instructions of your own program on vendor Linux and on Tacet
-    Compare(compare::Arguments),
     /// A login shell of Debian 12 on Tacet
     Shell(shell::Arguments),
     /// Several machines with one network: MPI jobs over many nodes
@@ -69,12 +65,12 @@ pub enum Verb {
     Image(media::Arguments),
     /// Make Debian packages, RPMs or an archive, for machines without a checkout
     Package(package::Arguments),
-    /// Measure single operations and boots on vendor Linux and on Tacet
+    /// Measure what Tacet costs a program, an operation or a boot
     Bench(bench::Arguments),
-    /// Write the page and the picture of `mk fwq` or `mk run` anew, and print the table
-    #[command(after_help = "Example:\n  mk report out/run-20261121-060000")]
+    /// Write the page and the picture of a measurement anew, and print the table
+    #[command(after_help = "Example:\n  mk report out/fwq-20261121-060000")]
     Report {
-        /// Folder with slowdown.json or report.json
+        /// The folder of `mk fwq` or `mk bench`, of any release
         folder: PathBuf,
         #[command(flatten)]
         extent: slowdown::Extent,
@@ -111,18 +107,12 @@ pub fn dispatch(tree: &Tree, verb: Verb, no_install: bool) -> Result<ExitCode> {
         Verb::Noise { .. } => return noise(tree),
         Verb::Doctor => return doctor::run(&builder),
         Verb::Clean { all } => return clean(tree, *all),
-        Verb::Report { folder, extent } if slowdown::has_report(folder) => {
-            return slowdown::show_again(folder, *extent);
-        }
-        Verb::Report { folder, .. } => return report(folder),
+        Verb::Report { folder, extent } => return stored::show(folder, *extent),
         Verb::Doc { document } => {
             return doc::run(&builder, *document, no_install).map(|()| ExitCode::SUCCESS);
         }
-        Verb::Bench(options) if options.only_merges() => return bench::run(&builder, options),
         // Mistakes on the command line are reported before anything is installed.
         Verb::Fwq(options) => options.check()?,
-        Verb::Run(options) => run::check(options)?,
-        Verb::Compare(options) => options.check()?,
         Verb::Cluster(options) => options.check()?,
         Verb::Shell(options) => options.check()?,
         Verb::Image(options) => options.check()?,
@@ -145,8 +135,8 @@ pub fn dispatch(tree: &Tree, verb: Verb, no_install: bool) -> Result<ExitCode> {
     let lists = [
         (iso, setup::FOR_ISO),
         (packages, setup::FOR_PACKAGES),
-        (matches!(&verb, Verb::Fwq(_)), setup::FOR_QEMU),
-        (matches!(&verb, Verb::Bench(options) if options.wants_own_qemu()), setup::FOR_QEMU),
+        (matches!(&verb, Verb::Fwq(options) if options.has_parallel_time()), setup::FOR_QEMU),
+        (matches!(&verb, Verb::Bench(options) if options.has_parallel_time()), setup::FOR_QEMU),
     ];
     let mut lists: Vec<_> = lists.into_iter().filter(|(wanted, _)| *wanted).map(|(_, list)| list).collect();
     // A Debian package has told apt what it always needs.
@@ -160,14 +150,12 @@ pub fn dispatch(tree: &Tree, verb: Verb, no_install: bool) -> Result<ExitCode> {
     match verb {
         Verb::Setup => println!("everything that mk needs is installed"),
         Verb::Build { part } => build(&builder, part)?,
-        Verb::Fwq(options) => return slowdown::run(&builder, &options),
-        Verb::Run(options) => return run::run(&builder, &options),
-        Verb::Compare(options) => return compare::run(&builder, &options),
+        Verb::Fwq(options) => return options.run(&builder),
         Verb::Cluster(options) => return cluster::run(&builder, &options),
         Verb::Shell(options) => return shell::run(&builder, &options),
         Verb::Image(options) => media::run(&builder, &options)?,
         Verb::Package(options) => package::run(&builder, &options)?,
-        Verb::Bench(options) => return bench::run(&builder, &options),
+        Verb::Bench(options) => return options.run(&builder),
         Verb::Noise { .. } | Verb::Doctor | Verb::Clean { .. } | Verb::Report { .. } | Verb::Doc { .. } => {}
     }
     Ok(ExitCode::SUCCESS)
@@ -203,9 +191,8 @@ pub fn lists_of(mut sections: Vec<&'static str>) -> Vec<&'static str> {
 fn compiles_linux(verb: &Verb) -> bool {
     match verb {
         Verb::Fwq(options) => options.compiles_linux(),
-        Verb::Run(options) => run::compiles_linux(options),
         Verb::Shell(options) => options.compiles_linux(),
-        Verb::Bench(options) => !options.wants_own_qemu(),
+        Verb::Bench(options) => options.compiles_linux(),
         _ => true,
     }
 }
@@ -218,17 +205,6 @@ fn noise(tree: &Tree) -> Result<ExitCode> {
     let script = tree.root().join("mk/noise");
     let error = std::process::Command::new(&script).args(words).exec();
     Err(error).with_context(|| format!("cannot run {}", script.display()))
-}
-
-fn report(folder: &std::path::Path) -> Result<ExitCode> {
-    let report = fwq::report::Report::read(folder)?;
-    report.write_page(folder)?;
-    println!("{}", report.table());
-    println!("{}", folder.join("report.html").display());
-    if folder.join(fwq::report::PICTURE).exists() {
-        println!("{}", folder.join(fwq::report::PICTURE).display());
-    }
-    Ok(ExitCode::SUCCESS)
 }
 
 /// The folders that `clean` keeps without --all: they come from the network or hold the user's

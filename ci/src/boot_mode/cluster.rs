@@ -87,6 +87,7 @@ pub fn run(builder: &Builder, shortcuts: Shortcuts, wants: &dyn Fn(&str) -> bool
         words: &shortcuts.words(""),
         image,
         slots,
+        set_up: &[],
         manager: true,
         shared_memory,
         meter: None,

@@ -6,7 +6,7 @@ use crate::harness::tally::Tally;
 use anyhow::{Context, Result, ensure};
 use fwq_lab::slowdown::{self, Load, Parts, Row, Spare};
 use mk_emulator::parallel::FREE_WAKES;
-use mk_emulator::system_table::System;
+use mk_emulator::system::System;
 use serde_json::Value;
 
 /// The rows of the table "What should I do?", and the boots that measure them.

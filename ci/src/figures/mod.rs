@@ -1,6 +1,7 @@
 //! The lab's measurements, with limits for their figures.
 
 pub mod advice;
+pub mod benches;
 pub mod costs;
 pub mod program;
 pub mod scale;

@@ -2,36 +2,50 @@
 
 use crate::harness::tally::Tally;
 use anyhow::{Result, anyhow};
-use fwq_lab::scale::{self, Part, Work};
+use fwq_lab::bench::rows_of;
 use mk_build::Builder;
-use mk_emulator::parallel::FREE_WAKES;
-use mk_emulator::system_table::System;
+use mk_emulator::system::System::{self, Siblings, Stock, WholeCores};
 
-const SYSTEMS: [System; 4] = [System::Stock, System::WholeCores, System::Steady, System::Siblings];
+/// The suite `fwq` checks that the storm steals nothing in either layout.
+const BENCHES: [&str; 2] = [
+    "calls --wake-ns 0 --parts start,phases,checkpoints --systems stock,whole-cores --steady",
+    "calls --wake-ns 0 --parts start,phases --systems siblings",
+];
 
-/// A figure of a system, and the greatest ratio to Linux's that it may have.
-const LIMITS: [(&str, System, &str, f64); 9] = [
-    ("siblings, the whole stencil", System::Siblings, "whole", 1.05),
-    ("siblings, huge pages", System::Siblings, "huge", 1.05),
-    ("siblings, small pages", System::Siblings, "small", 1.05),
-    ("siblings, writes", System::Siblings, "write", 1.05),
-    ("siblings, sched_yield", System::Siblings, "yields", 0.5),
-    ("whole cores, the whole stencil", System::WholeCores, "whole", 1.2),
+const STENCIL: [&str; 2] = ["a short stencil", "whole"];
+const CHECKPOINT: [&str; 2] = ["a job with a checkpoint", "whole"];
+const PHASE: &str = "all ranks at once";
+const HUGE: [&str; 2] = [PHASE, "touch 32 MiB of huge pages"];
+
+/// A system with its variant, a figure with its case, and the greatest ratio to Linux's that it may have.
+const LIMITS: [(System, &str, [&str; 2], f64); 9] = [
+    (Siblings, "", STENCIL, 1.05),
+    (Siblings, "", HUGE, 1.05),
+    (Siblings, "", [PHASE, "touch 32 MiB of small pages"], 1.05),
+    (Siblings, "", [PHASE, "write 4 MiB"], 1.05),
+    (Siblings, "", [PHASE, "2,000 sched_yield"], 0.5),
+    (WholeCores, "", STENCIL, 1.2),
     // With Debian's init_on_alloc the one service core clears the huge pages of all eight ranks.
-    ("whole cores, huge pages", System::WholeCores, "huge", 4.6),
-    ("--when steady, the whole stencil", System::Steady, "whole", 1.05),
-    ("--when steady, a job with a checkpoint", System::Steady, "checkpoints", 1.05),
+    (WholeCores, "", HUGE, 4.6),
+    (WholeCores, "steady", STENCIL, 1.05),
+    (WholeCores, "steady", CHECKPOINT, 1.05),
 ];
 
 pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
-    // The suite `fwq` checks that the storm steals nothing in either layout.
-    let parts = vec![Part::Stencil, Part::Phases, Part::Checkpoints];
-    let all = scale::measure(builder, 8, &SYSTEMS, &Work::of_parts(parts, FREE_WAKES))?;
-    for (name, system, key, limit) in LIMITS {
-        let figure = |system| all.iter().find(|one| one.system == system).and_then(|one| one.figures.get(key));
-        let ratio = figure(system).zip(figure(System::Stock)).map(|(own, linux)| own / linux);
+    let mut rows = Vec::new();
+    for line in BENCHES {
+        rows.extend(rows_of(builder, &Vec::from_iter(line.split(' ')))?.rows);
+    }
+    for (system, variant, [figure, case], limit) in LIMITS {
+        let value = |system, variant| {
+            rows.iter()
+                .find(|row| (row.system, &*row.variant, &*row.figure, &*row.case) == (system, variant, figure, case))?
+                .value
+        };
+        let ratio = value(system, variant).zip(value(Stock, "")).map(|(own, linux)| own / linux);
         let verdict = ratio.filter(|&ratio| ratio <= limit).map(drop).ok_or_else(|| anyhow!("the ratio is {ratio:?}"));
-        tally.record(&format!("scale: {name}: at most {limit} times Linux's"), verdict);
+        let column = fwq_lab::rows::column(system, variant);
+        tally.record(&format!("scale: {column}: {figure}, {case}: at most {limit} times Linux's"), verdict);
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use fwq::engine::Mode;
 use fwq_lab::slowdown::{self, Boot, Load, Parts, Pass, Row, Spare};
 use mk_build::Builder;
 use mk_emulator::parallel::WAKE_NS;
-use mk_emulator::system_table::System;
+use mk_emulator::system::System;
 
 /// Losses within this factor count as equal. The same work beside the ranks costs more or less by chance, because
 /// delays that meet in one step count once.

@@ -19,6 +19,7 @@ const NEEDS: &[(&str, &[&str])] = &[
             "fwq",
             "advice",
             "scale",
+            "benches",
             "guides",
         ],
     ),

@@ -67,7 +67,12 @@ const RULES: &[Rule] = &[
     Rule { paths: &["fwq/"], slices: &[Figures], ..NONE },
     Rule { paths: &["gossip-mgr/"], slices: &[Manager], suites: &["cluster"], ..NONE },
     Rule { paths: &["mk/qemu/"], slices: &[ParallelTime, Figures], ..NONE },
-    Rule { paths: &["fwq/lab/"], slices: &[Figures], suites: &["input", "costs", "calls", "upcalls"], ..NONE },
+    Rule {
+        paths: &["fwq/lab/"],
+        slices: &[Figures],
+        suites: &["input", "costs", "calls", "upcalls", "benches"],
+        ..NONE
+    },
     Rule {
         paths: &["mk/package/", "mk/build/src/package/", "Makefile"],
         slices: &[Site],

@@ -120,7 +120,10 @@ mod tests {
         ("docs", &["host", "lint", "site", "guides", "browser", "gossip", "slurm", "make", "package"]),
         (
             "fwq/lab/src",
-            &["host", "lint", "costs", "fwq", "noise", "guides", "advice", "scale", "input", "make", "package"],
+            &[
+                "host", "lint", "costs", "fwq", "noise", "guides", "advice", "scale", "input", "benches", "make",
+                "package",
+            ],
         ),
         (".ci", &["host", "lint", "site", "guides", "slurm", "prebuilt", "make", "package"]),
     ];

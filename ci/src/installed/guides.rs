@@ -7,18 +7,19 @@ use crate::installed::packages::{TIMEOUT, WITHOUT_TACET, files_of};
 use crate::module_mode::rigged;
 use anyhow::Result;
 use fs_err as fs;
-use fwq::report::System;
 use mk::transcripts::{self, Recorded};
 use mk_build::package::{self, Extent, Format, prebuilt};
 use mk_build::split::{Service, Split};
 use mk_build::{Builder, Flavor, Load};
 use mk_emulator::job::{self, Job, JobFile};
+use mk_emulator::kernels::Kernels;
 use mk_emulator::parallel::{self, Ended, LONG_PAUSE_NS, Launch};
+use mk_emulator::place::Place;
 use mk_emulator::qemu::{self, Machine};
-use mk_emulator::systems::{self, Systems};
+use mk_emulator::system::System;
 
 /// The transcripts of docs/emulator.md, each with its system. Only a whole run builds the guest Linux for the last.
-const SHELLS: [(&str, System); 2] = [("module-mode", System::VendorDecoupled), ("boot-mode", System::TacetDecoupled)];
+const SHELLS: [(&str, System); 2] = [("module-mode", System::WholeCores), ("boot-mode", System::BootMode)];
 /// The decoupled runs of node.sh: open and guarded, each quiet and under the storm.
 const SILENT_RUNS: u64 = 4;
 
@@ -85,12 +86,15 @@ fn on_node(builder: &Builder, tally: &mut Tally) -> Result<Recorded> {
 /// Boots the machine that `mk shell` boots for this system.
 fn in_shell(builder: &Builder, name: &str, system: System, tally: &mut Tally) -> Result<Recorded> {
     let (builder, title) = (&builder.with_flavor(Flavor::Small), &format!("guides, {name}"));
-    let (split, systems) = (Split { cores: 3, service: Service::first(1) }, Systems::build(builder, &[system])?);
+    let (split, kernels) = (Split { cores: 3, service: Service::first(1) }, Kernels::build(builder, &[system])?);
     let script = Script::default().step("guides", &format!("bash emulator.sh {name}"));
     let files = [script::file(builder, "guides/lib.sh")?, script::file(builder, "guides/emulator.sh")?];
-    let (arguments, machine) = (systems::kernel_arguments(system, &split, &[]), Machine::new(split.cores, "1G"));
-    let (image, files) = (builder.vendor_image_with(&[])?, script.with_files(&files));
-    let job = Job::new(&machine, systems.booted(system, &split, &arguments)?, &image, &files, TIMEOUT);
+    let (place, mut files) = (Place::new(system, split), script.with_files(&files));
+    let (_, job) = files.remove(0);
+    files.extend(kernels.job(&place, &String::from_utf8(job)?)?);
+    let (arguments, machine, image) =
+        (place.kernel_arguments(), Machine::new(split.cores, "1G"), builder.vendor_image_with(&[])?);
+    let job = Job::new(&machine, kernels.payload(&place, &arguments)?, &image, &files, TIMEOUT);
     let outcome = job::succeed(&job, title)?;
     script.read(&outcome, title, &|_| true, tally);
     transcripts::read(&outcome.results())

@@ -6,15 +6,16 @@ use crate::harness::tally::Tally;
 use anyhow::{Result, ensure};
 use fs_err as fs;
 use fwq::meter::{Meter, Window};
-use fwq::report::System;
 use mk_build::split::{Service, Split};
 use mk_build::support::progress::Step;
 use mk_build::{Builder, Load};
 use mk_emulator::cluster::fault::Fault;
 use mk_emulator::cluster::nodes::{self, Boot, node};
 use mk_emulator::cluster::role::address;
+use mk_emulator::kernels::Kernels;
+use mk_emulator::place::Place;
 use mk_emulator::qemu::Machine;
-use mk_emulator::systems::{self, Systems};
+use mk_emulator::system::System;
 use std::path::Path;
 use std::process::Command;
 
@@ -118,19 +119,21 @@ fn is_silent(counts: &Path, number: u32) -> Result<()> {
 pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
     // Always take the shortcuts, because six machines share the host.
     let shortcuts = Shortcuts::On;
-    let (system, split) = (System::VendorDecoupled, Split { cores: 2, service: Service::first(1) });
-    let (built, meter, folder) = (Systems::build(builder, &[system])?, builder.meter()?, tempfile::tempdir()?);
+    let (system, split) = (System::WholeCores, Split { cores: 2, service: Service::first(1) });
+    let (built, meter, folder) = (Kernels::build(builder, &[system])?, builder.meter()?, tempfile::tempdir()?);
     let archives = [folder.path().join("tests.tar"), builder.load(Load::Hdf5)?];
     pack(builder, &archives[0])?;
-    let arguments = shortcuts.words(&systems::kernel_arguments(system, &split, &[]));
+    let place = Place::new(system, split);
+    let arguments = shortcuts.words(&place.kernel_arguments());
     let boot = Boot {
         nodes: RANKS,
         io_node: true,
         machine: &shortcuts.machine(&Machine::new(split.cores, "512M")),
-        system: built.booted(system, &split, &arguments)?,
+        system: built.payload(&place, &arguments)?,
         words: "",
         image: &built.image(&[])?,
         slots: 1,
+        set_up: &built.job(&place, "")?,
         manager: false,
         shared_memory: None,
         meter: Some((&meter.plugin, folder.path())),

@@ -16,15 +16,13 @@ use crate::programs::conformance::{self, Choice};
 use crate::programs::modes;
 use anyhow::{Result, anyhow, ensure};
 use fs_err as fs;
-use fwq::report::System;
 use mk_build::split::{Service, Split};
 use mk_build::support::cache::sorted_names;
 use mk_build::support::tail;
 use mk_build::{Builder, Load, Series};
 use mk_emulator::emulator::Emulator;
 use mk_emulator::job::{self, Job, JobFile, Outcome};
-use mk_emulator::qemu::{CPU, Machine};
-use mk_emulator::systems::{self, Systems};
+use mk_emulator::qemu::{CPU, Machine, Payload};
 use std::path::Path;
 use std::time::Duration;
 
@@ -428,7 +426,7 @@ impl<'a> Tests<'a> {
         timeout: Duration,
         run: impl FnOnce(&Job) -> R,
     ) -> Result<R> {
-        let built = Systems::build(&self.builder, &[System::VendorDecoupled])?;
+        let kernel = &self.builder.vendor_with_module()?;
         // In the sibling layout two sockets of one core replace a machine without SMT.
         let (has_smt, two_sockets) =
             (machine.extra.iter().any(|word| word.contains(SMT)), with_smt(smp::with_two_nodes(4), 2));
@@ -437,7 +435,7 @@ impl<'a> Tests<'a> {
             false => (machine, Service::first(service)),
         };
         let split = Split { cores: machine.cores, service };
-        let mut arguments = systems::kernel_arguments(System::VendorDecoupled, &split, &[]);
+        let mut arguments = format!("decouple.cores={} tsc=reliable", cores::list(&split.compute()));
         // After an oops the machine may stand still until its time limit, and nobody would see the report.
         arguments += " oops=panic";
         // Each test of a program so is a test of the local calls, too: a difference is a warning in the kernel's log.
@@ -456,7 +454,7 @@ impl<'a> Tests<'a> {
             self.add_site_settings(&mut files)?;
         }
         if self.guarded {
-            arguments = format!("{arguments} {}", systems::GUARDED);
+            arguments += " decouple.guarded=1";
         }
         // The checkers make Linux ten times as slow: its watchdog would take the boot for a lockup.
         let timeout = if self.series == Series::Debug {
@@ -468,8 +466,8 @@ impl<'a> Tests<'a> {
             timeout
         };
         let machine = self.shortcuts.machine(machine);
-        let system = built.booted(System::VendorDecoupled, &split, &arguments)?;
-        let image = built.image(&[])?;
+        let system = Payload::Vendor { kernel, arguments: &arguments };
+        let image = self.builder.vendor_image_with(&[])?;
         Ok(run(&Job { words: &self.shortcuts.words(words), ..Job::new(&machine, system, &image, &files, timeout) }))
     }
 }

@@ -31,7 +31,7 @@ fn play(run: &Run, series: Option<Series>, tally: &mut Tally) -> Result<()> {
     let (programs, calls) = if run.is_whole { (settings.count, settings.calls) } else { short };
     let mut rig = Rig::build(run.builder.with_series(series.unwrap_or_default()), "ci/tests/random")?;
     if let Some(file) = &settings.module_file {
-        rig.replace_module(fs::read(file).context("--module-file")?);
+        rig.kernels.replace_module(fs::read(file).context("--module-file")?);
     }
     rig.kernel_arguments = "page_poison=1 nosoftlockup";
     rig.pause_ns = parallel::LONG_PAUSE_NS;

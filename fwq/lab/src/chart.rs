@@ -1,45 +1,59 @@
-//! The line chart of mk's measurements.
+//! The one chart of rows: each system's cost as a multiple of the reference.
 
+use crate::rows::column;
+use crate::table::{Cell, Grid};
 use anyhow::Result;
 use plotters::coord::Shift;
-use plotters::coord::ranged1d::{AsRangedCoord, ValueFormatter};
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
 pub const WIDTH: u32 = 760;
 pub const FONT: &str = "sans-serif";
-const LEGEND_WIDTH: u32 = 210;
+const LINE_HEIGHT: u32 = 22;
+const LABEL_WIDTH: u32 = 340;
 
 pub type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 
-pub struct Line<'a> {
-    pub label: &'a str,
-    pub colour: RGBColor,
-    pub points: Vec<(u32, f64)>,
-}
-
-/// Draws into an area of [`WIDTH`]. `titles` are those of both axes, and `label` writes a value of the vertical one.
-pub fn draw<Y>(area: &Area, titles: [&str; 2], range: Y, label: fn(&f64) -> String, lines: &[Line]) -> Result<()>
-where
-    Y: AsRangedCoord<Value = f64, CoordDescType: ValueFormatter<f64>>,
-{
-    let widest = lines.iter().flat_map(|line| &line.points).map(|point| point.0).max().unwrap_or(1);
-    let mut chart = ChartBuilder::on(area)
-        .margin(10)
-        .margin_right(LEGEND_WIDTH + 10)
-        .x_label_area_size(40)
-        .y_label_area_size(70)
-        .build_cartesian_2d(0..widest + 1, range)?;
-    let mut mesh = chart.configure_mesh();
-    mesh.light_line_style(TRANSPARENT).label_style((FONT, 15)).x_labels(8).y_label_formatter(&label);
-    mesh.x_desc(titles[0]).y_desc(titles[1]).draw()?;
-    for (number, line) in lines.iter().enumerate() {
-        // Later lines have smaller points, so that equal figures do not hide each other.
-        let (style, size) = (line.colour.filled().stroke_width(2), (lines.len() - number + 1) as u32);
-        chart.draw_series(LineSeries::new(line.points.iter().copied(), style).point_size(size))?;
-        let (x, y) = ((WIDTH - LEGEND_WIDTH) as i32, 30 + 24 * number as i32);
-        area.draw(&PathElement::new([(x, y), (x + 18, y)], style))?;
-        area.draw_text(line.label, &TextStyle::from((FONT, 16)).pos(Pos::new(HPos::Left, VPos::Center)), (x + 24, y))?;
+/// A dot for each ratio; `None` for a grid without any.
+pub fn draw(grid: &Grid) -> Result<Option<String>> {
+    let ratio =
+        |cell: &Cell| if let Cell::Measured { ratio, .. } = *cell { ratio.filter(|&ratio| ratio > 0.0) } else { None };
+    let lines = Vec::from_iter(grid.lines.iter().filter(|line| line.cells.iter().any(|cell| ratio(cell).is_some())));
+    if lines.is_empty() {
+        return Ok(None);
     }
-    Ok(())
+    let ratios = || lines.iter().flat_map(|line| line.cells.iter().filter_map(ratio));
+    let (least, most) = (ratios().fold(1.0, f64::min) / 1.05, ratios().fold(1.0, f64::max) * 1.05);
+    let (mut svg, legend) = (String::new(), LINE_HEIGHT * (grid.columns.len() as u32 + 1));
+    {
+        let size = (WIDTH, legend + LINE_HEIGHT * lines.len() as u32 + 60);
+        let area = SVGBackend::with_string(&mut svg, size).into_drawing_area();
+        area.fill(&WHITE)?;
+        let mut builder = ChartBuilder::on(&area);
+        builder.margin(10).margin_top(legend).margin_left(LABEL_WIDTH).x_label_area_size(45);
+        let mut chart = builder.build_cartesian_2d(least.ln()..most.ln(), -(lines.len() as f64) + 0.5..0.5)?;
+        let mut mesh = chart.configure_mesh();
+        mesh.disable_y_mesh().light_line_style(TRANSPARENT).label_style((FONT, 15)).x_labels(6);
+        mesh.x_label_formatter(&|x| format!("{:.2}", x.exp())).x_desc("times the reference").draw()?;
+        let style = |side| TextStyle::from((FONT, 15)).pos(Pos::new(side, VPos::Center));
+        area.draw_text(&grid.title, &style(HPos::Left), (10, 14))?;
+        for (number, line) in lines.iter().enumerate() {
+            let (x, y) = chart.backend_coord(&(least.ln(), -(number as f64)));
+            area.draw_text(&format!("{}: {}", line.case, line.figure), &style(HPos::Right), (x - 8, y))?;
+        }
+        for (at, (system, variant)) in grid.columns.iter().enumerate() {
+            let [red, green, blue] = system.row().colour;
+            let colour = RGBColor(red, green, blue);
+            let shape = if variant.is_empty() { colour.filled() } else { colour.stroke_width(2) };
+            let dot = |(number, line): (usize, &&crate::table::Line)| {
+                Some(Circle::new((ratio(&line.cells[at])?.ln(), -(number as f64)), 5, shape))
+            };
+            chart.draw_series(lines.iter().enumerate().filter_map(dot))?;
+            let (x, y) = (LABEL_WIDTH as i32, (LINE_HEIGHT * (at as u32 + 1)) as i32);
+            area.draw(&Circle::new((x, y), 5, shape))?;
+            area.draw_text(&column(*system, variant), &style(HPos::Left), (x + 12, y))?;
+        }
+        area.present()?;
+    }
+    Ok(Some(svg))
 }

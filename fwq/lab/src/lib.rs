@@ -1,17 +1,29 @@
-//! The measurements: `mk fwq` compares the time that noise costs a job, `mk run` the instructions
-//! that it takes, `mk compare` whole programs, and `mk bench` the cost of single operations.
+//! The lab: measures Linux and Tacet in emulated machines.
 //!
-//! Each folder uses only later ones of this list: `bench`, `compare`, `scale`, `slowdown`, `run`. All boot their
-//! machines with parallel time by `rig`.
+//! | question | command | module |
+//! |---|---|---|
+//! | What does noise cost a job? | `mk fwq` | `slowdown` in parallel time; `meter` and `report` with `--meter` |
+//! | What does Tacet cost a program, an operation, or a boot? | `mk bench ...` | `bench` |
+//!
+//! All commands have the options of `options`, and write the rows of `rows`. A bench only yields rows: `study` runs its
+//! boots, and `table`, `chart` and `page` show the rows. The programs that run inside the machines are in fwq/lab/programs.
 
 pub mod bench;
 mod chart;
-pub mod compare;
-mod levels;
+pub mod load;
+mod meter;
+pub mod noise;
+mod options;
+mod page;
+pub mod report;
 mod reports;
-pub mod run;
-pub mod scale;
+pub mod rows;
+mod side_by_side;
 pub mod slowdown;
+pub mod stored;
+mod study;
+mod table;
+mod timeline;
 
 /// The settings of `decouple --keep-heap` (decouple/preload/src/memory.rs), as variables. A benchmark gives them to all its
 /// systems, or to none.
@@ -24,3 +36,11 @@ const MPIRUN_IN_STORM: &str = "env --ignore-signal=PIPE mpirun --mca orte_allowe
 
 /// The script that binds a rank to its cores on Linux.
 const PLACE: &str = include_str!("place.sh");
+
+/// With these variables Open MPI sends all messages over TCP.
+const TCP: &str = "OMPI_MCA_pml=ob1 OMPI_MCA_btl=self,tcp OMPI_MCA_btl_tcp_if_include=lo";
+
+/// The name of a value on the command line.
+fn name(value: impl clap::ValueEnum) -> String {
+    value.to_possible_value().expect("the value is on the command line").get_name().to_owned()
+}

@@ -1,20 +1,22 @@
 //! The parts that all reports share: their folder, date, version and machine.
 
+use crate::report::Measure;
 use anyhow::{Context, Result, ensure};
 use fs_err as fs;
-use fwq::report::Measure;
 use mk_build::Builder;
 use mk_build::support::host_cores;
 use mk_build::support::tree::Tree;
+use mk_emulator::job::quoted;
 use mk_emulator::qemu::{self, Machine};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::SystemTime;
 
 /// The folder for the report, created and tried before anything long begins.
 pub fn output_folder(tree: &Tree, given: Option<&Path>, verb: &str) -> Result<PathBuf> {
     let folder = match given {
         Some(folder) => std::path::absolute(folder)?,
-        None => tree.reports()?.join(format!("{verb}-{}", date("+%Y%m%d-%H%M%S")?)),
+        None => tree.reports()?.join(format!("{verb}-{}", date().replace(['-', ':', 'Z'], "").replace('T', "-"))),
     };
     let problem = || format!("cannot write into {}: choose another folder with --out", folder.display());
     fs::create_dir_all(&folder).with_context(problem)?;
@@ -30,17 +32,23 @@ pub fn check_empty(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-pub fn date(format: &str) -> Result<String> {
-    let output = Command::new("date").args(["-u", format]).output().context("cannot run date")?;
-    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+/// The time in UTC, as RFC 3339 writes it.
+pub fn date() -> String {
+    humantime::format_rfc3339_seconds(SystemTime::now()).to_string()
+}
+
+/// The command of this mk, as a shell takes it.
+pub fn command_line() -> String {
+    let words = std::env::args_os().skip(1).map(|word| quoted(&word.to_string_lossy()));
+    Vec::from_iter(["mk".to_owned()].into_iter().chain(words)).join(" ")
 }
 
 /// The host and the machine that it emulates.
-pub fn describe(builder: &Builder, machine: &Machine) -> Result<fwq::report::Machine> {
+pub fn describe(builder: &Builder, machine: &Machine) -> Result<crate::report::Machine> {
     let cpu = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let cpu = cpu.lines().find_map(|line| line.strip_prefix("model name")).unwrap_or("unknown CPU");
     let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    Ok(fwq::report::Machine {
+    Ok(crate::report::Machine {
         host: format!("{}, Linux {}", cpu.trim_start_matches([' ', '\t', ':']), kernel.trim()),
         host_cores: host_cores(),
         qemu: machine.emulator.version()?,
@@ -49,7 +57,7 @@ pub fn describe(builder: &Builder, machine: &Machine) -> Result<fwq::report::Mac
         smp: machine.cores as usize,
         cpu_model: qemu::CPU.to_owned(),
         memory: machine.memory.clone(),
-        date: date("+%Y-%m-%dT%H:%M:%SZ")?,
+        date: date(),
         version: version(builder),
         qemu_line: machine.line(),
         notes: Vec::new(),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use fwq::loss::{Job, Prediction};
-use fwq::report::table_number;
+use fwq::page::table_number;
 
 use crate::stats::{CONFIDENCE, Ratio};
 

@@ -5,7 +5,7 @@ use plotters::prelude::*;
 use super::measure::{Block, Measured};
 use super::table::median;
 use crate::error::{Error, Result};
-use crate::report::plot::{axes, drawn, text};
+use crate::plot::{axes, drawn, text};
 
 const STRIP: u32 = 120;
 const DOT: RGBColor = RGBColor(0x00, 0x72, 0xb2);

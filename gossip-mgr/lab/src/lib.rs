@@ -231,12 +231,12 @@ enum Experiment {
         #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u64).range(2..=10_000))]
         runs: u64,
     },
-    /// Loss of a job of any size to the system's noise, from measurements by `mk run --nodes` with few ranks: a barrier
+    /// Loss of a job of any size to the system's noise, from measurements by `mk fwq --meter --nodes` with few ranks: a barrier
     /// a step, under LogP.
     ///
     /// Bound: within 10 % of the loss measured with the most ranks.
     Noise {
-        /// The report.json of `mk run`.
+        /// The report.json of `mk fwq --meter`.
         report: PathBuf,
         /// Ranks, 1 to 2^24 each.
         #[arg(long, value_delimiter = ',', default_values_t = [750, 10_000, 100_000, 1_000_000],

@@ -1,4 +1,4 @@
-//! `gossip-mgr simulate noise`: the loss of a job of any size, from what `mk run` measured on a few nodes.
+//! `gossip-mgr simulate noise`: the loss of a job of any size, from what `mk fwq --meter` measured on a few nodes.
 
 use gossip_process::say;
 use std::path::Path;
@@ -60,9 +60,9 @@ impl Run {
 pub fn run(report: &Path, sizes: &[u32], logp: LogP, seed: u64, plots: Option<&Path>) -> anyhow::Result<bool> {
     let text = std::fs::read_to_string(report).with_context(|| format!("cannot read {}", report.display()))?;
     let report: Report =
-        serde_json::from_str(&text).with_context(|| format!("{} is no report.json of mk run", report.display()))?;
+        serde_json::from_str(&text).with_context(|| format!("{} is no report.json of mk fwq --meter", report.display()))?;
     let mut runs: Vec<&Run> = report.runs.iter().filter(|run| run.mode == "step").collect();
-    anyhow::ensure!(!runs.is_empty(), "the report has no StepSync run: mk run --modes step");
+    anyhow::ensure!(!runs.is_empty(), "the report has no StepSync run: mk fwq --meter --modes step");
     runs.sort_by_key(|run| (&run.activity, &run.system, run.nodes));
 
     say!("Later by so many instructions of a million; simulated from the run on the fewest nodes.")?;

@@ -11,7 +11,7 @@ use std::process::Command;
 /// The features that the tests are compiled with, beyond the default ones.
 pub const FEATURES: &[&str] = &[
     "fwq/mpi",
-    "fwq/emulator",
+    "fwq-lab/emulator",
     "tacet-noise/mpi",
     "decouple/site-tests",
     "mk-build/tool-tests",

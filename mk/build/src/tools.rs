@@ -132,6 +132,12 @@ const COMPILED: &[Compiled] = &[
         place: "/usr/local/lib/libfwq-steps.so",
     },
     Compiled {
+        command: &["gcc", "-shared", "-fPIC"],
+        sources: &["fwq/mpi/lock.c"],
+        name: "libfwq-lock.so",
+        place: "/usr/local/lib/libfwq-lock.so",
+    },
+    Compiled {
         command: &["mpicc"],
         sources: &["fwq/mpi/messages.c"],
         name: "mpi-messages",

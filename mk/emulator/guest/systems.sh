@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The systems of calls.sh, bench.sh and loops.sh. The machine has two hardware threads in each core, and Linux uses the first.
+# The systems of tests in which Linux and the module take turns. The machine has two hardware threads in each core, and Linux uses the first.
 # shellcheck source=mk/emulator/guest/confine.sh
 . ./confine.sh
 

@@ -1,7 +1,11 @@
 //! The failures of a boot after which a caller may boot again. They travel as the context of an error.
 
-use fwq::report::System;
+use crate::system::System;
+use mk_build::support::child::interrupted;
 use std::fmt;
+
+/// Boots of Debian's kernel, at most, if they fail because of a bug in QEMU.
+pub const VENDOR_BOOTS: u32 = 5;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Failure {
@@ -32,9 +36,25 @@ impl Failure {
     /// The failure behind an error, if the boot may be repeated. Any panic of a Linux without Tacet counts as QEMU's.
     /// Where Tacet's code runs, a panic may be Tacet's fault, and a second boot must not hide that.
     pub fn of_qemu(system: System, error: &anyhow::Error) -> Option<Self> {
-        let is_stock = matches!(system, System::Vendor | System::VendorPartition | System::VendorTuned);
-        error.downcast_ref::<Self>().copied().filter(|&failure| failure != Self::KernelPanic || is_stock)
+        error.downcast_ref::<Self>().copied().filter(|&failure| failure != Self::KernelPanic || system.is_rival())
     }
+}
+
+/// Calls `boot` again as long as it fails by a fault of QEMU, [`VENDOR_BOOTS`] times at most. `again` learns of each
+/// repetition, with the number of the failed boot.
+pub fn despite_qemu<T>(
+    system: System,
+    mut boot: impl FnMut() -> anyhow::Result<T>,
+    mut again: impl FnMut(Failure, u32) -> anyhow::Result<()>,
+) -> anyhow::Result<T> {
+    for attempt in 1..VENDOR_BOOTS {
+        let outcome = boot();
+        match outcome.as_ref().err().and_then(|error| Failure::of_qemu(system, error)) {
+            Some(failure) if !interrupted() => again(failure, attempt)?,
+            _ => return outcome,
+        }
+    }
+    boot()
 }
 
 impl fmt::Display for Failure {
@@ -74,12 +94,24 @@ mod tests {
             let error = Failure::explain(anyhow!("the job did not end"), &[console]).context("a caller's words");
             Failure::of_qemu(system, &error).is_some()
         };
-        assert!(is_repeated(System::Vendor, PANIC) && is_repeated(System::VendorDecoupled, STALE));
-        assert!(!is_repeated(System::VendorDecoupled, PANIC) && !is_repeated(System::TacetDecoupled, PANIC));
+        assert!(is_repeated(System::Stock, PANIC) && is_repeated(System::WholeCores, STALE));
+        assert!(!is_repeated(System::WholeCores, PANIC) && !is_repeated(System::BootMode, PANIC));
+    }
+
+    #[test]
+    fn a_boot_that_always_meets_qemus_fault_is_an_error_in_the_end() {
+        let mut repeated = Vec::new();
+        let boot = || Err::<(), _>(anyhow!("no end").context(Failure::StaleCode));
+        let again = |_, attempt| {
+            repeated.push(attempt);
+            Ok(())
+        };
+        assert!(despite_qemu(System::WholeCores, boot, again).is_err());
+        assert_eq!(repeated, Vec::from_iter(1..VENDOR_BOOTS));
     }
 
     #[test]
     fn the_words_of_a_message_repeat_no_boot() {
-        assert_eq!(Failure::of_qemu(System::Vendor, &anyhow!("the program printed: {PANIC}")), None);
+        assert_eq!(Failure::of_qemu(System::Stock, &anyhow!("the program printed: {PANIC}")), None);
     }
 }

@@ -3,7 +3,7 @@
 //! The guest gets the script and its files as a tar on a disk with the serial number `job`, and
 //! writes the results as a tar to the disk `results`.
 
-use crate::failure::Failure;
+use crate::failure::{Failure, VENDOR_BOOTS};
 use crate::qemu::{self, Direct, Machine, Payload, Plugin, Root};
 use anyhow::{Context, Result, anyhow, bail};
 use fs_err::{self as fs, File};
@@ -24,9 +24,6 @@ const RESULTS_MAX: u64 = 512 << 20;
 /// Files in a job's folder on the host.
 const RESULTS_DISK: &str = "results.tar";
 const SERIAL: &str = "log";
-
-/// Boots of Debian's kernel, at most, if they fail because of a bug in QEMU.
-pub const VENDOR_BOOTS: u32 = 5;
 
 /// The initramfs writes this line to the serial port when it has loaded its first module, and before Tacet's.
 const INITRAMFS_BEGUN: &str = "initramfs: begun";
@@ -333,6 +330,11 @@ pub fn with_variables(variables: &[(&str, &str)], script: &str) -> String {
 /// Quotes a word for the shell.
 pub fn quoted(word: &str) -> String {
     shlex::Quoter::new().allow_nul(true).quote(word).expect("only a NUL could be refused").into_owned()
+}
+
+/// Writes the disk `set-up` for a machine that stays up. Returns the kernel's word with which tacet-init runs the disk's job.
+pub fn pack_set_up(files: &[JobFile], disk: &Path) -> Result<&'static str> {
+    pack(files, disk).map(|()| "tacet_set_up")
 }
 
 /// Writes the tar of a job.

@@ -312,13 +312,6 @@ pub enum Payload<'a> {
     Disk { firmware: Firmware },
 }
 
-/// Arguments of Debian's kernel that isolate the compute cores as well as Linux can.
-pub fn tuned(cores: &str, service: &str) -> String {
-    format!(
-        "isolcpus=nohz,domain,managed_irq,{cores} nohz_full={cores} rcu_nocbs={cores} irqaffinity={service} tsc=reliable"
-    )
-}
-
 impl Payload<'_> {
     /// Adds the kernel with a command line that ends in `words`. Further files for QEMU are created
     /// in `folder`, which must exist while QEMU runs.

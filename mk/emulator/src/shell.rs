@@ -1,14 +1,15 @@
 //! `mk shell`: a system on this terminal.
 
 use crate::devices::Devices;
+use crate::kernels::Kernels;
 use crate::kvm_probe;
+use crate::place::Place;
 use crate::qemu::{self, Accelerator, Firmware, Iommu, Machine, Payload, Root};
 use crate::ssh::Key;
-use crate::systems::{self, Systems};
-use crate::{kvm, names};
+use crate::system::{SYSTEMS, System};
+use crate::{job, kvm};
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
-use fwq::report::System;
 use mk_build::split::Split;
 use mk_build::support::cache::Held;
 use mk_build::support::child::{Running, interrupted};
@@ -48,7 +49,7 @@ impl Loader {
 
 #[derive(clap::Args)]
 #[command(after_help = "\
-The disk stays from one time to the next (Tacet, --small and Debian's kernel have one each); --fresh begins with a new one. `exit` or Ctrl-D powers off in order, Ctrl-] \
+The disk stays from one time to the next (boot mode, --small and Debian's kernel have one each); --fresh begins with a new one. `exit` or Ctrl-D powers off in order, Ctrl-] \
 switches off at once. The printed ssh command logs in, too. Exit status: 0 orderly \
 power-off, 1 the system crashed, 2 any other error.
 
@@ -56,7 +57,7 @@ Examples:
   mk shell                       then: mpirun -n 2 decouple mpi-fwq --mode step --samples 1000 --out . --json a.json
   mk shell --small               the same within seconds after `mk fwq`
   mk shell --fresh
-  mk shell --system vendor       the same image on Debian's kernel
+  mk shell --system siblings     Debian's kernel with the module, on a machine with SMT
   mk shell --fresh --install gcc,libopenmpi-dev
   mk shell --loader uefi          from an ISO, as a real machine would
   mk shell --disk nvme --network e1000e --ports    the devices of a server
@@ -65,9 +66,9 @@ pub struct Arguments {
     #[command(flatten)]
     split: Split,
     /// System to boot
-    #[arg(long, default_value = "tacet", value_parser = names::booted(&[System::VendorTuned, System::TacetStd, System::Bare]))]
+    #[arg(long, default_value = "boot-mode")]
     system: System,
-    /// Boot the small guest Linux and the image of `mk fwq`, which lack real devices' drivers and the node manager
+    /// Boot the image of `mk fwq` and its small guest Linux, which lack the node manager and real devices' drivers
     #[arg(long)]
     small: bool,
     /// How Tacet is loaded
@@ -98,19 +99,23 @@ pub struct Arguments {
 impl Arguments {
     /// Refuses options that are wrong, before anything is built.
     pub fn check(&self) -> Result<()> {
-        self.split.check()?;
+        let booted = Vec::from_iter(SYSTEMS.iter().map(|row| row.system).filter(|&system| system != System::Bare));
+        self.system.expect_among(&booted, "mk shell")?;
+        match self.system {
+            System::Stock | System::BootModeLinux | System::BootMode => self.split.check()?,
+            _ => self.split.check_compute()?,
+        }
         if self.accel == Accelerator::Kvm {
             kvm::check_access()?;
         }
         mk_build::check_packages(&self.install)?;
-        if self.system != System::TacetDecoupled && self.wants_iso() {
-            bail!("--loader is for Tacet: vendor Linux is loaded by QEMU");
+        if !self.system.is_boot_mode() && self.wants_iso() {
+            bail!("--loader is for boot mode: Debian's kernel is loaded by QEMU");
         }
-        if self.system != System::TacetDecoupled && self.devices != Devices::default() {
-            bail!("--disk, --network and --ports are for Tacet: vendor Linux is booted with drivers for virtio only");
-        }
-        if self.small && self.system != System::TacetDecoupled {
-            bail!("--small is a guest Linux of boot mode: leave out --system");
+        if !self.system.is_boot_mode() && self.devices != Devices::default() {
+            bail!(
+                "--disk, --network and --ports are for boot mode: Debian's kernel is booted with drivers for virtio only"
+            );
         }
         if self.small && self.devices != Devices::default() {
             bail!("--disk, --network and --ports need the full guest Linux: leave out --small");
@@ -120,12 +125,12 @@ impl Arguments {
 
     /// Whether the disk has the modules of the full guest Linux. The small one needs none.
     fn has_modules(&self) -> bool {
-        self.system == System::TacetDecoupled && !self.small
+        self.system.is_boot_mode() && !self.small
     }
 
     /// Whether the guest Linux is to be built.
     pub fn compiles_linux(&self) -> bool {
-        self.system == System::TacetDecoupled
+        self.system.is_boot_mode()
     }
 
     /// Whether an ISO is to be made.
@@ -160,9 +165,10 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).context("no free TCP port")?.port();
     let folder =
         tempfile::Builder::new().prefix("tacet-shell-").tempdir().context("cannot create a temporary folder")?;
-    let (systems, key) = (Systems::build(builder, &[options.system])?, Key::of(builder.cache())?);
-    let arguments = systems::kernel_arguments(options.system, &options.split, &[]);
-    let payload = match (systems.booted(options.system, &options.split, &arguments)?, options.loader.firmware()) {
+    let (kernels, key) = (Kernels::build(builder, &[options.system])?, Key::of(builder.cache())?);
+    let (place, set_up) = (Place::new(options.system, options.split), folder.path().join("set-up.tar"));
+    let (arguments, word) = (place.kernel_arguments(), job::pack_set_up(&kernels.job(&place, "")?, &set_up)?);
+    let payload = match (kernels.payload(&place, &arguments)?, options.loader.firmware()) {
         (Payload::Tacet { kernel, archive, service }, Some(firmware)) => {
             Payload::TacetIso { kernel, archive, service, firmware }
         }
@@ -170,22 +176,22 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     };
     let root = Root {
         payload,
-        words: &format!("{} {}", key.word(), terminal_words()),
+        words: &format!("{word} {} {}", key.word(), terminal_words()),
         image: &disk,
         keep_image: true,
-        disks: &[],
+        disks: &[("set-up", &set_up, ",readonly=on")],
         console: None,
         ssh_port: Some(port),
         meter: None,
         folder: folder.path(),
     };
-    let command = machine.with_root(&root, &log)?;
+    let command = place.machine(&machine).with_root(&root, &log)?;
     eprintln!("mk: booting; `exit` powers off, Ctrl-] switches off. From another terminal: {}", key.login(port));
     let code = attach(command)?;
     match (options.system, code) {
         (_, Some(0 | 1)) => Ok(ExitCode::SUCCESS),
         (_, Some(ESCAPED)) => Ok(ExitCode::SUCCESS),
-        (System::TacetDecoupled, code) => {
+        (system, code) if system.is_boot_mode() => {
             eprintln!("mk: {} (log: {})", qemu::describe_exit(code), log.display());
             Ok(ExitCode::from(1))
         }
@@ -202,8 +208,9 @@ fn disk(builder: &Builder, image: &Path, options: &Arguments) -> Result<(PathBuf
     let lock = builder.cache().lock("shell")?;
     let folder = builder.cache().private_work("shell")?;
     let (disk, origin) = match options.system {
-        _ if options.small => ("small-disk.ext4", "small-image"),
-        System::TacetDecoupled => ("disk.ext4", "image"),
+        system if options.small && system.is_boot_mode() => ("small-disk.ext4", "small-image"),
+        _ if options.small => ("small-vendor-disk.ext4", "small-vendor-image"),
+        system if system.is_boot_mode() => ("disk.ext4", "image"),
         _ => ("vendor-disk.ext4", "vendor-image"),
     };
     let (disk, origin) = (folder.join(disk), folder.join(origin));

@@ -106,11 +106,11 @@ mod tests {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
         let workspace = Workspace::read(root).unwrap();
         let with_main = |text| {
-            let others = [source("fwq/tests/report.rs", ""), source("fwq/src/lib.rs", "mod report;")];
+            let others = [source("fwq/tests/meter.rs", ""), source("fwq/src/lib.rs", "mod meter;")];
             check(root, &workspace, &Vec::from_iter(others.into_iter().chain([source("fwq/tests/main.rs", text)])))
         };
-        assert!(with_main("mod report;").is_ok());
-        assert!(with_main("").unwrap_err().to_string().contains("fwq/tests/report.rs: add a `mod`"));
+        assert!(with_main("mod meter;").is_ok());
+        assert!(with_main("").unwrap_err().to_string().contains("fwq/tests/meter.rs: add a `mod`"));
     }
 
     #[test]

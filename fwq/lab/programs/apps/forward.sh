@@ -1,7 +1,7 @@
 #!/bin/sh
 # forward.sh [SECONDS]: DPDK's testpmd sends packets from one Intel 82574L card to another and back, by a thread that polls both on core 2.
 #
-# mk compare --ranks 0 --copy fwq/lab/programs/apps/forward.sh --install dpdk-dev,librte-net-e1000-23,librte-mempool-ring23 \
+# mk bench apps --meter --full-linux --cores 3 --ranks 0 --copy fwq/lab/programs/apps/forward.sh --install dpdk-dev,librte-net-e1000-23,librte-mempool-ring23 \
 #     --figure 'RX-packets: ([0-9]+)' --qemu '-netdev hubport,id=a,hubid=1 -device e1000e,netdev=a -netdev hubport,id=b,hubid=1 -device e1000e,netdev=b' -- ./forward.sh
 set -e
 driver=uio_pci_generic

@@ -1,7 +1,5 @@
 /*
- * A library to preload into the ranks. The emulator's rounds are short, and siblings compete, from the program's first
- * MPI_Comm_rank until MPI_Finalize. The job's start and the moves to the cores would take most of the host's time otherwise.
- * With $TIMES_WHOLE_COMMAND the caller has set that pace before the start, and it lasts beyond MPI_Finalize.
+ * A library to preload into the ranks of a program whose main loop is timed. set-pace has made the emulator exact.
  */
 #include "../calls/common.h"
 #include <mpi.h>
@@ -25,14 +23,6 @@ int MPI_Comm_rank(MPI_Comm communicator, int *rank)
 	if (!has_begun) {
 		has_begun = true;
 		await_all_ranks();
-		be_exact(500, true);
 	}
 	return PMPI_Comm_rank(communicator, rank);
-}
-
-int MPI_Finalize(void)
-{
-	if (!getenv("TIMES_WHOLE_COMMAND"))
-		be_quick();
-	return PMPI_Finalize();
 }

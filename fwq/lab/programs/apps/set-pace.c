@@ -1,4 +1,4 @@
-/* set-pace exact|quick: the emulator's pace of pace.c, for the whole of a command. */
+/* set-pace exact|quick: for a timed command the emulator's rounds are short, and siblings compete. */
 #include "../calls/common.h"
 
 int main(int count, char **words)

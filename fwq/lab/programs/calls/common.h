@@ -26,9 +26,10 @@ enum { SET_ROUND = 0x54610000, SET_PAUSE, SET_COMPETITION = 0x54610003 };
 static inline void emulator(long leaf, long value) { asm volatile("cpuid" : "+a"(leaf), "+c"(value) : : "rbx", "rdx"); }
 
 /* Short rounds are exact, and long ones are quick. With COMPETE two busy threads of a core run at half speed. */
+/* The emulator takes adjacent CPUs for siblings, so on a machine without SMT none must compete. */
 static inline void be_exact(long round_ns, bool compete)
 {
-	emulator(SET_ROUND, round_ns), emulator(SET_PAUSE, 40), emulator(SET_COMPETITION, compete);
+	emulator(SET_ROUND, round_ns), emulator(SET_PAUSE, 40), emulator(SET_COMPETITION, compete && !getenv("WITHOUT_SMT"));
 }
 
 static inline void be_quick(void) { emulator(SET_ROUND, 20000), emulator(SET_PAUSE, 2000), emulator(SET_COMPETITION, 0); }

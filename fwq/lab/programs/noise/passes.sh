@@ -2,14 +2,12 @@
 # One boot of `mk fwq`: a single mpirun makes all passes, and the loads change between them.
 # mk writes the file `settings`, and `rankfile`, by which the launcher binds the ranks.
 set -eu
-# `passes` has a word LOAD:MODE:QUANTA:ITERATIONS for each pass. `tacet_on` is a command, and empty for Linux.
-passes='' ranks='' tacet_on='' decouple='' heap='' has_siblings='' is_confined='' mpi_options='' max_calls=''
+# `passes` has a word LOAD:MODE:QUANTA:ITERATIONS for each pass.
+passes='' ranks='' decouple='' preload='' heap='' has_siblings='' is_confined='' mpi_options='' max_calls=''
 # shellcheck source=/dev/null
 . ./settings
 # shellcheck source=fwq/lab/programs/noise/loads.sh
 . ./loads.sh
-# shellcheck source=mk/emulator/guest/confine.sh
-. ./confine.sh
 # The image changes these two defaults of Open MPI, the second one in boot mode alone.
 export OMPI_MCA_rmaps_base_oversubscribe=0 OMPI_MCA_mpi_yield_when_idle=0
 
@@ -36,14 +34,7 @@ conduct() {
 }
 
 tar -xf daemons.tar -C / --keep-directory-symlink
-$tacet_on
-if [ -n "$is_confined" ]; then
-	confine "$spare_cpu"
-	any_cpu=$spare_cpu
-	# See lock.c.
-	sysctl -q vm.compact_unevictable_allowed=0
-	export LOCK_MEMORY=yes
-fi
+[ -z "$is_confined" ] || any_cpu=$spare_cpu
 if [ -n "$has_siblings" ]; then
 	./control follow-tasks "$(grep -m 1 ' __switch_to$' /proc/kallsyms)"
 	./control compete
@@ -63,6 +54,6 @@ done
 { conduct & wait $! || pkill mpirun; } &
 # shellcheck disable=SC2086 # lists of words
 mpirun -n "$ranks" --use-hwthread-cpus --rankfile rankfile $mpi_options \
-	env $heap MAX_CALLS="$max_calls" LD_PRELOAD="$PWD/rank.so" $decouple mpi-fwq "${options[@]:1}" >results/output
+	env $heap MAX_CALLS="$max_calls" LD_PRELOAD="$PWD/rank.so $preload" $decouple mpi-fwq "${options[@]:1}" >results/output
 wait $!
 [ ! -e /var/log/health-messages ] || cat /var/log/health-messages >>results/operations

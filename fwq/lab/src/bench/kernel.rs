@@ -1,7 +1,11 @@
 //! `mk bench kernel`: instructions of the microkernel's operations, each between two markers of the meter.
 
 use crate::bench::trace::{self, KERNEL, Listing, Trace};
-use anyhow::{Context, Result, bail};
+use crate::load::Load;
+use crate::options::{Common, Offer};
+use crate::rows::{Key, Rows};
+use crate::study::{self, Found, Study};
+use anyhow::{Context, Result, bail, ensure};
 use fs_err as fs;
 use fwq::meter::Meter;
 use fwq::stats::median;
@@ -9,10 +13,57 @@ use mk_build::support::child::Running;
 use mk_build::support::progress::Step;
 use mk_build::{Builder, Kernel, newc_archive};
 use mk_emulator::qemu::{Direct, Machine};
-use serde::Serialize;
-use std::path::Path;
+use mk_emulator::system::System;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
+
+pub(super) const OFFER: Offer = Offer {
+    verb: "mk bench kernel",
+    is_parallel: false,
+    systems: &[System::BootMode],
+    default_systems: &[System::BootMode],
+    loads: &[Load::Quiet],
+    default_loads: &[Load::Quiet],
+    default_ranks: 0,
+};
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Boots the microkernel without Linux, for some seconds. The exit status is 1 if an operation has more instructions than it may.
+
+Examples:
+  mk bench kernel
+  mk bench kernel --trace signal+wait")]
+pub(super) struct Arguments {
+    #[command(flatten)]
+    pub common: Common,
+    /// Print one execution of the operation whose name contains this, instruction by instruction, with symbols
+    #[arg(long, value_name = "OPERATION")]
+    trace: Option<String>,
+}
+
+impl Arguments {
+    pub fn check(&self) -> Result<()> {
+        let Common { ranks, cores, service, .. } = &self.common;
+        let is_plain = ranks.is_empty() && cores.is_none() && service.cores().count() == 1;
+        ensure!(is_plain, "the microkernel's bench has two cores, and no --ranks, --cores or --service");
+        self.common.check(&OFFER, 1, 0)
+    }
+
+    pub fn measure(&self, builder: &Builder) -> Result<(Rows, PathBuf)> {
+        let mut study = Study::begin(builder, &self.common, &OFFER, "kernel", "The microkernel's operations")?;
+        let (kernel, meter) = (builder.kernel()?, builder.meter()?);
+        study.boot_all(&study::keys(&self.common, &OFFER, 1), |key, _| {
+            let measured = measure(builder, &kernel, &meter.plugin)?;
+            match &self.trace {
+                Some(operation) => measured.print_trace(operation).map(|()| Found::default()),
+                None => Ok(measured.found(key)),
+            }
+        })?;
+        Ok(study.end())
+    }
+}
 
 /// An empty window: its instructions are the cost of the markers.
 const EMPTY: u8 = 0x10;
@@ -48,7 +99,6 @@ const TRAPPED: &str = "decoupled: system call to frame published and doorbell ru
 const ANSWERED: &str = "decoupled: answer to the user context, on its core";
 
 /// The figures of one operation: medians over its windows, minus those of the empty window.
-#[derive(Serialize)]
 pub struct KernelFigure {
     pub operation: String,
     /// Median time in nanoseconds, including the markers and two reads of the clock. Only whole
@@ -188,31 +238,24 @@ impl Measured {
         REFERENCES.iter().map(move |&(name, _, limit)| (name, of(name), limit))
     }
 
-    /// Whether all operations keep their limits.
-    pub fn all_met(&self) -> bool {
-        !self.figures.iter().any(KernelFigure::missed)
-    }
-
-    /// Prints the table.
-    pub fn print(&self) {
-        println!(
-            "{:62}{:>6}{:>8}{:>6}{:>6}{:>9}{:>11}",
-            "kernel operation: instructions", "all", "kernel", "user", "seL4", "at most", "median ns"
-        );
-        let number = |value: Option<u64>| value.map_or("-".into(), |value| value.to_string());
+    fn found(&self, key: &Key) -> Found {
+        let mut found = Found::default();
         for figure in &self.figures {
-            println!(
-                "{:62}{:6}{:8}{:6}{:>6}{:>9}{:>11}{}",
-                figure.operation,
-                figure.all(),
-                figure.kernel,
-                figure.user,
-                number(figure.sel4),
-                number(figure.at_most),
-                number(figure.median_ns),
-                if figure.missed() { "  missed" } else { "" }
-            );
+            let figures = [
+                ("all", "instructions", Some(figure.all())),
+                ("in the kernel", "instructions", Some(figure.kernel)),
+                ("limit", "instructions", figure.at_most),
+                ("seL4", "instructions", figure.sel4),
+                ("median time", "ns", figure.median_ns),
+            ];
+            let row =
+                |(name, unit, value): (_, _, Option<u64>)| Some(key.row(&figure.operation, name, unit, value? as f64));
+            found.rows.extend(figures.into_iter().filter_map(row));
+            found
+                .failures
+                .extend(figure.missed().then(|| format!("{}: more instructions than its limit", figure.operation)));
         }
+        found
     }
 
     /// Prints one window of the operation whose name contains `wanted`, instruction by instruction.

@@ -3,19 +3,19 @@
 use super::barrier_calls::calls_within;
 use super::plan::{Boot, Load, Pass};
 use super::row::{Evidence, Row};
+use crate::report::StormItem;
 use anyhow::{Context, Result, ensure};
 use fs_err as fs;
 use fwq::engine::Mode;
 use fwq::loss::Delay;
 use fwq::record::{Rank, Recording};
-use fwq::report::StormItem;
 use mk_build::Builder;
 use mk_build::support::progress::Step;
 use mk_emulator::job::JobFile;
 use mk_emulator::kernel_log;
-use mk_emulator::parallel::{Ended, LONG_PAUSE_NS};
+use mk_emulator::parallel::{self, Ended, LONG_PAUSE_NS};
 use mk_emulator::rig::{Rig, Start};
-use mk_emulator::system_table::System;
+use mk_emulator::system::System;
 use std::path::Path;
 use std::process::Command;
 
@@ -35,10 +35,9 @@ fn guest_files(builder: &Builder) -> Result<Vec<JobFile>> {
     for name in ["advice.sh", "loads.sh", "passes.sh"] {
         files.push((name.to_owned(), fs::read(sources.join(name))?));
     }
-    files.push(("confine.sh".to_owned(), fs::read(builder.tree().root().join("mk/emulator/guest/confine.sh"))?));
     for (name, options) in [
         ("control", "../../../../mk/emulator/guest/control.c"),
-        ("rank.so", "-shared -fPIC calls.c lock.c rest.c"),
+        ("rank.so", "-shared -fPIC calls.c rest.c"),
         ("busy", "-z noexecstack busy.c ../../../asm/quantum.s"),
     ] {
         let mut command = Command::new("gcc");
@@ -69,7 +68,7 @@ impl<'a> Parts<'a> {
 
     /// Builds all that these systems need but boot mode, which its first boot builds.
     pub fn prepare(&self, systems: &[System]) -> Result<()> {
-        self.rig.prepare(systems.iter().any(|system| system.tacet_on().is_some()))
+        self.rig.prepare(systems)
     }
 
     /// Returns a row for each pass. The console and the ranks' recordings stay in `raw`.
@@ -91,16 +90,14 @@ impl<'a> Parts<'a> {
     /// Boots with a script of [`GUEST`], and copies its results to `raw`.
     fn run(&self, boot: &Boot, script: &str, raw: &Path) -> Result<()> {
         fs::create_dir_all(raw)?;
-        let files =
-            [("job.sh", format!("exec bash {script}\n")), ("settings", boot.settings()), ("rankfile", boot.rankfile())];
+        let files = [("settings", boot.settings()), ("rankfile", boot.rankfile())];
         let seconds = boot.passes.iter().map(|pass| pass.seconds).sum::<u64>();
         let Ended { outcome, quanta, progress } = self.rig.start(&Start {
             title: &boot.title(),
-            system: boot.system,
-            has_module: boot.system.tacet_on().is_some(),
-            cores: boot.cores(),
-            ranks: boot.ranks,
-            seed: boot.seed,
+            place: &boot.place(),
+            machine: &parallel::machine(boot.cores(), boot.system.threads(), boot.ranks, boot.seed),
+            arguments: "",
+            script: &format!("exec bash {script}\n"),
             files: &files.map(|(name, text)| (name.to_owned(), text.into_bytes())),
             guess_seconds: 30 + 2 * boot.ranks + (4 + boot.ranks) * seconds as u32,
         })?;
@@ -166,7 +163,7 @@ fn read_pass(boot: &Boot, run: usize, recordings: &[Recording], raw: &Path) -> R
                 .map(|item| item.name)
                 .collect()
         }
-        Load::Busy | Load::Quiet => Vec::new(),
+        _ => Vec::new(),
     };
     let speeds = match pass.load.other_programs() {
         0 => String::new(),

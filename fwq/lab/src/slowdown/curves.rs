@@ -6,8 +6,8 @@ use super::report::Report;
 use crate::chart::{Area, FONT, WIDTH};
 use anyhow::Result;
 use fwq::engine::Mode;
-use fwq::report::table_number;
-use mk_emulator::system_table::System;
+use fwq::page::table_number;
+use mk_emulator::system::System;
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 

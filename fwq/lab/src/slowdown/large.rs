@@ -39,7 +39,7 @@ mod tests {
     use super::super::row::tests::example;
     use super::*;
     use fwq::engine::Mode;
-    use mk_emulator::system_table::System;
+    use mk_emulator::system::System;
 
     const STEP_NS: u64 = 100_000;
 

@@ -22,70 +22,51 @@ pub use plan::{Boot, Load, Pass, Spare};
 pub use row::Row;
 pub use terminal::Extent;
 
-use crate::reports::{check_empty, date, output_folder, version};
+use crate::options::{Common, Offer, distinct, least};
+use crate::page::PAGE;
+use crate::reports::{command_line, date, output_folder, version};
+use crate::side_by_side;
 use anyhow::{Context, Result, bail, ensure};
 use fs_err as fs;
 use fwq::engine::Mode;
 use fwq::stored::SLOWDOWN;
 use mk_build::Builder;
-use mk_build::support::child::interrupted;
-use mk_build::support::{cpu_time, host_cores, progress};
-use mk_emulator::names;
-use mk_emulator::parallel::{MAX_RANKS, Wake, memory_mib};
-use mk_emulator::system_table::System;
+use mk_build::support::progress;
+use mk_emulator::system::System;
 use report::Report;
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
-use std::sync::mpsc::channel;
 
-/// The emulator's own memory beside the machine's, most of it for translated code.
-const EMULATOR_MIB: u64 = 768;
 /// The free space for the builds, and for the recordings of one boot.
 const CACHE_MIB: u64 = 4096;
 const RESULTS_MIB: u64 = 256;
 /// The recordings of one boot must fit into the machine's memory and onto its disk for results.
 const MAX_QUANTA: u64 = 12_000_000;
 
-const MODULE_MODE: &[System] =
-    &[System::Stock, System::Confined, System::IdleSiblings, System::Tuned, System::Siblings, System::WholeCores];
-const BOOT_MODE: &[System] = &[System::Guest, System::GuestDecoupled];
+const SYSTEMS: &[System] = {
+    use System::*;
+    &[Stock, Confined, IdleSiblings, Tuned, Siblings, WholeCores, BootModeLinux, BootMode]
+};
+const OFFER: Offer = Offer {
+    verb: "mk fwq without --meter",
+    is_parallel: true,
+    systems: SYSTEMS,
+    default_systems: SYSTEMS,
+    loads: &[Load::Daemons, Load::SecondJob, Load::Busy, Load::Storm, Load::Quiet],
+    default_loads: &[Load::Daemons, Load::Storm],
+    default_ranks: 8,
+};
 
+/// The options that only parallel time has.
 #[derive(clap::Args)]
-#[command(after_help = "\
-Each emulated core executes one instruction in a nanosecond, whatever the host does, so a run repeats exactly. Prints a table, \
-and writes report.html, slowdown.svg and slowdown.json. Exit status: 0 if all was measured, 2 if not, 130 if interrupted.
-
-Examples:
-  mk fwq                              8 ranks on 9 cores: eight systems, beside daemons and under the storm
-  mk fwq --no-boot-mode               without the build of the guest Linux
-  mk fwq --full-node                  a rank on every core
-  mk fwq --ranks 2,8,32,64            the slowdown against the ranks
-  mk fwq --seeds 1,2,3,4              intervals that cover the scatter between boots
-  mk fwq --systems stock,siblings --loads busy,second-job")]
+#[group(id = "in_parallel_time", conflicts_with = "meter")]
+#[command(next_help_heading = "In parallel time")]
 pub struct Arguments {
-    /// Numbers of ranks, up to 64
-    #[arg(long, value_delimiter = ',', default_value = "8")]
-    ranks: Vec<u32>,
-    /// [default: all; with --full-node those of them that need no free core]
-    #[arg(long, value_delimiter = ',', value_parser = names::offered(&[MODULE_MODE, BOOT_MODE].concat(), |system| system.row().name))]
-    systems: Vec<System>,
-    /// Add the guest Linux to --systems, with and without decoupling
-    #[arg(long)]
-    boot_mode: bool,
-    /// Leave the guest Linux out. Its first build takes some minutes
-    #[arg(long, conflicts_with_all = ["boot_mode", "systems"])]
-    no_boot_mode: bool,
-    /// Other work on the machine
-    #[arg(long, value_delimiter = ',', default_value = "daemons,storm")]
-    loads: Vec<Load>,
-    #[arg(long, value_delimiter = ',', default_value = "step,start")]
-    modes: Vec<Mode>,
     /// The core without a rank. Tuned Linux and whole cores always keep the first
     #[arg(long, default_value = "first")]
     spare_core: Spare,
-    /// Put a rank on every core
-    #[arg(long, conflicts_with = "spare_core")]
+    /// Put a rank on every core. By default the systems are then those that need no free core
+    #[arg(long, conflicts_with_all = ["spare_core", "cores"])]
     full_node: bool,
     /// The work of a step, in microseconds
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(20..=100_000))]
@@ -93,46 +74,39 @@ pub struct Arguments {
     /// The work of all steps, for each load and mode
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(2..=600))]
     seconds: u64,
-    /// A boot for each; a seed decides the machine's random numbers and the loads' phases
-    #[arg(long, value_delimiter = ',', default_value = "1", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
-    seeds: Vec<u32>,
-    #[command(flatten)]
-    wake: Wake,
-    #[command(flatten)]
-    extent: Extent,
-    /// Folder for the report [default: out/fwq-DATE]
-    #[arg(long)]
-    out: Option<PathBuf>,
 }
 
-fn distinct<T: Copy + Ord>(values: &[T]) -> Vec<T> {
-    BTreeSet::from_iter(values.iter().copied()).into_iter().collect()
+/// A measurement with all its options.
+pub struct Request<'a> {
+    pub common: &'a Common,
+    pub own: &'a Arguments,
+    pub modes: &'a [Mode],
+    pub has_boot_mode: bool,
+    pub extent: Extent,
 }
 
-impl Arguments {
+impl Request<'_> {
     /// The pair that answers the main question comes first. Boot mode comes last, because its build takes longest.
     fn systems(&self) -> Vec<System> {
-        let default = if self.systems.is_empty() { MODULE_MODE } else { &[] };
-        let has_boot_mode = self.boot_mode || (self.systems.is_empty() && !self.no_boot_mode);
-        let added = default.iter().chain(if has_boot_mode { BOOT_MODE } else { &[] });
-        let possible = added.filter(|system| !(self.full_node && system.needs_spare_core()));
-        let mut systems = distinct(&Vec::from_iter(possible.chain(&self.systems).copied()));
+        let mut systems = self.common.systems(&OFFER);
+        let is_possible = |system: &System| !self.own.full_node || !system.needs_spare_core();
+        systems.retain(|system| is_possible(system) && (self.has_boot_mode || !system.is_boot_mode()));
         systems.sort_by_key(|system| !matches!(system, System::Confined | System::Siblings));
         systems
     }
 
     fn passes(&self) -> Vec<Pass> {
-        let (step_us, seconds, modes) = (self.step_us, self.seconds, distinct(&self.modes));
+        let (step_us, seconds, modes) = (self.own.step_us, self.own.seconds, distinct(self.modes));
         let of_load = |load| modes.iter().map(move |&mode| Pass { load, mode, step_us, seconds });
-        distinct(&self.loads).into_iter().flat_map(of_load).collect()
+        self.common.loads(&OFFER).into_iter().flat_map(of_load).collect()
     }
 
     fn boots(&self) -> Vec<Boot> {
-        let spare = if self.full_node { Spare::None } else { self.spare_core };
+        let spare = if self.own.full_node { Spare::None } else { self.own.spare_core };
         let mut boots = Vec::new();
-        for ranks in distinct(&self.ranks) {
-            boots.push(Boot::noiseless(ranks, &distinct(&self.modes), self.step_us));
-            for seed in distinct(&self.seeds) {
+        for ranks in self.common.ranks(&OFFER, 1) {
+            boots.push(Boot::noiseless(ranks, &distinct(self.modes), self.own.step_us));
+            for seed in distinct(&self.common.seeds) {
                 let boot = |system| Boot { system, ranks, spare, seed, passes: self.passes(), is_noiseless: false };
                 boots.extend(self.systems().into_iter().map(boot));
             }
@@ -143,10 +117,11 @@ impl Arguments {
 
     /// Refuses wrong options, before anything is installed or built.
     pub fn check(&self) -> Result<()> {
-        for &ranks in &self.ranks {
+        self.common.check(&OFFER, 1, 2)?;
+        for ranks in self.common.ranks(&OFFER, 1) {
             ensure!(
-                (2..=MAX_RANKS).contains(&ranks),
-                "--ranks {ranks}: the emulator has cores for 2 to {MAX_RANKS} ranks"
+                self.common.split(ranks).cores == ranks + 1,
+                "--cores: in parallel time a machine has one core more than --ranks"
             );
             let quanta = u64::from(ranks) * self.passes().iter().map(Pass::quanta).sum::<u64>();
             ensure!(
@@ -154,15 +129,15 @@ impl Arguments {
                 "a boot would record {quanta} quanta, and {MAX_QUANTA} fit: choose fewer --seconds or --loads, or more --step-us"
             );
         }
-        if let Some(system) = self.systems.iter().find(|system| self.full_node && system.needs_spare_core()) {
+        if let Some(system) = self.common.systems.iter().find(|system| self.own.full_node && system.needs_spare_core())
+        {
             bail!("--full-node: the system {} needs a core without a rank", system.row().name);
         }
         ensure!(
-            !self.full_node || !self.loads.contains(&Load::SecondJob),
+            !self.own.full_node || !self.common.loads.contains(&Load::SecondJob),
             "--full-node leaves no core for --loads second-job"
         );
-        self.out.as_deref().map_or(Ok(()), check_empty)?;
-        machines_at_once(&self.boots(), available_mib()?).map(drop)
+        machines_at_once(&self.boots()).map(drop)
     }
 
     pub fn compiles_linux(&self) -> bool {
@@ -170,29 +145,8 @@ impl Arguments {
     }
 }
 
-fn available_mib() -> Result<u64> {
-    let text = fs::read_to_string("/proc/meminfo")?;
-    let kib = text
-        .lines()
-        .find_map(|line| line.strip_prefix("MemAvailable:")?.trim().strip_suffix(" kB")?.parse::<u64>().ok());
-    Ok(kib.context("/proc/meminfo does not tell the available memory")? / 1024)
-}
-
-/// The machines for which the host has memory.
-fn machines_at_once(boots: &[Boot], available_mib: u64) -> Result<usize> {
-    let ranks = boots.iter().map(|boot| boot.ranks).max().unwrap_or(0);
-    let needed = memory_mib(ranks) + EMULATOR_MIB;
-    ensure!(
-        needed <= available_mib,
-        "{ranks} ranks need {needed} MiB of memory, and {available_mib} are available: choose fewer --ranks"
-    );
-    Ok((available_mib / needed) as usize)
-}
-
-/// An emulator uses one core of the host, and does not mind the host's load. So the last boots share all cores, and no
-/// core waits for a single one.
-fn side_by_side(unfinished: usize, cores: usize) -> usize {
-    if unfinished < 2 * cores { unfinished } else { cores }
+fn machines_at_once(boots: &[Boot]) -> Result<usize> {
+    side_by_side::machines_at_once(boots.iter().map(|boot| boot.ranks).max().unwrap_or(0))
 }
 
 fn check_space(folder: &Path, needed_mib: u64, remedy: &str) -> Result<()> {
@@ -211,31 +165,14 @@ fn measure_all(
     parts: &Parts,
     boots: &[Boot],
     raw: &Path,
-    mut each: impl FnMut(usize, Result<Vec<Row>>) -> Result<()>,
+    each: impl FnMut(usize, Result<Vec<Row>>) -> Result<()>,
 ) -> Result<()> {
-    let (sender, results) = channel();
-    let most = machines_at_once(boots, available_mib()?)?;
-    std::thread::scope(|scope| -> Result<()> {
-        let mut begun = 0;
-        for ended in 0..boots.len() {
-            while begun - ended < side_by_side(boots.len() - ended, host_cores()).min(most) {
-                let (number, boot, sender) = (begun, &boots[begun], sender.clone());
-                let folder = raw.join(format!("{}-{}-{}", number + 1, boot.system.row().name, boot.ranks));
-                let measure = move || parts.measure(boot, &folder).map_err(|error| in_one_line(&error, &folder));
-                scope.spawn(move || drop(sender.send((number, measure(), cpu_time::of_this_thread()))));
-                begun += 1;
-            }
-            let (number, rows, time) = results.recv()?;
-            cpu_time::add(time);
-            if rows.is_err() && interrupted() {
-                break;
-            }
-            each(number, rows)?;
-        }
-        Ok(())
-    })?;
-    ensure!(!interrupted(), "interrupted");
-    Ok(())
+    let boot = |number: usize| {
+        let boot = &boots[number];
+        let folder = raw.join(format!("{}-{}-{}", number + 1, boot.system.row().name, boot.ranks));
+        parts.measure(boot, &folder).map_err(|error| in_one_line(&error, &folder))
+    };
+    side_by_side::run(boots.len(), machines_at_once(boots)?, boot, each)
 }
 
 /// The rows of each boot, for a caller without a report. The files of a failed boot stay in a temporary folder.
@@ -263,21 +200,25 @@ fn tell_first_results(report: &Report, out: &Path) {
         let text = terminal::short(&Report { missing: Vec::new(), ..report.clone() });
         progress::tell(&format!(
             "{text}\n{}\n\nmk: boot mode follows when its Linux is built",
-            out.join(page::PAGE).display()
+            out.join(PAGE).display()
         ));
     }
 }
 
-pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
-    let (out, boots) = (output_folder(builder.tree(), options.out.as_deref(), "fwq")?, options.boots());
+pub fn run(builder: &Builder, options: &Request) -> Result<ExitCode> {
+    let (out, boots) = (output_folder(builder.tree(), options.common.out.as_deref(), "fwq")?, options.boots());
     check_space(builder.tree().cache(), CACHE_MIB, "set TACET_CACHE")?;
     check_space(&out, RESULTS_MIB, "choose another --out")?;
     check_space(&std::env::temp_dir(), RESULTS_MIB, "set TMPDIR")?;
-    let wake_ns = options.wake.ns();
-    let parts = Parts::new(&builder.for_fwq(), wake_ns)?;
-    let command = Vec::from_iter(["mk".to_owned()].into_iter().chain(std::env::args().skip(1))).join(" ");
-    let mut report =
-        Report { date: date("+%Y-%m-%d")?, commit: version(builder), command, wake_ns, ..Report::default() };
+    let wake_ns = options.common.wake.ns();
+    let parts = Parts::new(&least(builder, false), wake_ns)?;
+    let mut report = Report {
+        date: date()[..10].into(),
+        commit: version(builder),
+        command: command_line(),
+        wake_ns,
+        ..Report::default()
+    };
     // The files are complete after each boot, so that a failure or Ctrl-C loses no finished row.
     let mut missing =
         Vec::from_iter(boots.iter().map(|boot| Some(format!("{}: the run has ended before", boot.title()))));
@@ -290,7 +231,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         SLOWDOWN.write(&out.join(page::ROWS), &report)?;
         page::write(&report, &out)?;
         waited_for -= usize::from(!boots[number].system.is_boot_mode());
-        if waited_for == 0 && options.compiles_linux() && !parts.rig.systems.has_boot_mode() {
+        if waited_for == 0 && options.compiles_linux() && !parts.rig.kernels.has_boot_mode() {
             tell_first_results(&report, &out);
         }
         Ok(())
@@ -299,13 +240,13 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         // The build has a low priority, so it takes the time that the other builds and boots leave. Its failure is the error
         // of each boot that needs it.
         if options.compiles_linux() {
-            scope.spawn(|| drop(parts.rig.systems.boot_mode()));
+            scope.spawn(|| drop(parts.rig.kernels.boot_mode()));
         }
         parts.prepare(&options.systems())?;
         measure_all(&parts, &boots, &out.join("raw"), &mut each)
     });
     if !report.rows.is_empty() {
-        println!("{}\n{}", options.extent.text(&report), out.join(page::PAGE).display());
+        println!("{}\n{}", options.extent.text(&report), out.join(PAGE).display());
     }
     outcome?;
     ensure!(report.missing.is_empty(), "{} of {} boots have failed", report.missing.len(), boots.len());
@@ -321,41 +262,36 @@ pub fn has_report(folder: &Path) -> bool {
 pub fn show_again(folder: &Path, extent: Extent) -> Result<ExitCode> {
     let report: Report = SLOWDOWN.read(&folder.join(page::ROWS))?;
     page::write(&report, folder)?;
-    println!("{}\n{}", extent.text(&report), folder.join(page::PAGE).display());
+    println!("{}\n{}", extent.text(&report), folder.join(PAGE).display());
     Ok(ExitCode::SUCCESS)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::{Args, FromArgMatches};
-
-    fn parse(line: &str) -> Arguments {
-        let command = Arguments::augment_args(clap::Command::new("fwq").no_binary_name(true));
-        Arguments::from_arg_matches(&command.try_get_matches_from(line.split_whitespace()).unwrap()).unwrap()
-    }
+    use crate::noise::tests::parse;
 
     #[test]
     fn a_full_node_has_only_the_systems_that_need_no_free_core() {
         use System::*;
-        assert_eq!(parse("--no-boot-mode").systems(), [Confined, Siblings, Stock, IdleSiblings, Tuned, WholeCores]);
-        assert_eq!(parse("--full-node").systems(), [Siblings, Stock, IdleSiblings, Guest]);
-        assert_eq!(parse("--systems tuned,tuned --boot-mode").systems(), [Tuned, Guest, GuestDecoupled]);
+        let systems = |line| parse(line).unwrap().in_parallel_time().systems();
+        assert_eq!(systems("--no-boot-mode"), [Confined, Siblings, Stock, IdleSiblings, Tuned, WholeCores]);
+        assert_eq!(systems("--full-node"), [Siblings, Stock, IdleSiblings, BootModeLinux]);
+        assert_eq!(systems("--systems boot-mode,tuned,tuned"), [Tuned, BootMode]);
     }
 
     #[test]
     fn a_plain_run_has_boot_mode_and_its_boots_come_last() {
-        let boots = parse("--seeds 1,2").boots();
+        let boots = parse("--seeds 1,2").unwrap().in_parallel_time().boots();
         assert_eq!(boots.iter().position(|boot| boot.system.is_boot_mode()), Some(boots.len() - 4));
-        assert!(parse("").compiles_linux() && !parse("--systems stock").compiles_linux());
+        assert!(parse("").unwrap().compiles_linux() && !parse("--systems stock").unwrap().compiles_linux());
     }
 
     #[test]
     fn a_price_of_a_wake_outside_its_range_is_refused_with_that_range() {
-        assert_eq!(["", "--wake-ns 0"].map(|line| parse(line).wake.ns()), [1000, 0]);
+        assert_eq!(["", "--wake-ns 0"].map(|line| parse(line).unwrap().in_parallel_time().common.wake.ns()), [1000, 0]);
         for word in ["--wake-ns=100001", "--wake-ns=-1"] {
-            let command = Arguments::augment_args(clap::Command::new("fwq").no_binary_name(true));
-            assert!(command.try_get_matches_from([word]).unwrap_err().to_string().contains("0..=100000"));
+            assert!(parse(word).err().unwrap().to_string().contains("0..=100000"));
         }
     }
 
@@ -364,7 +300,7 @@ mod tests {
         let (folder, report) = (tempfile::tempdir().unwrap(), report::tests::report(&[System::Stock]));
         SLOWDOWN.write(&folder.path().join(page::ROWS), &Report { wake_ns: 1500, ..report }).unwrap();
         show_again(folder.path(), Extent::default()).unwrap();
-        let page = fs::read_to_string(folder.path().join(page::PAGE)).unwrap();
+        let page = fs::read_to_string(folder.path().join(PAGE)).unwrap();
         assert!(page.contains("% on the stock kernel") && page.contains("takes 1500 ns to wake"));
     }
 
@@ -374,7 +310,7 @@ mod tests {
             (tempfile::tempdir().unwrap(), include_str!("../../tests/released/ecfa5d44.slowdown.json"));
         fs::write(folder.path().join(page::ROWS), released).unwrap();
         show_again(folder.path(), Extent::default()).unwrap();
-        let page = fs::read_to_string(folder.path().join(page::PAGE)).unwrap();
+        let page = fs::read_to_string(folder.path().join(PAGE)).unwrap();
         assert!(page.contains("1.7 % on the stock kernel") && page.contains("0 to 0.0014 % with Tacet on siblings"));
         assert!(!page.contains("own clock"), "the report has no such figure");
         assert!(page.contains("wakes at once"));
@@ -387,7 +323,7 @@ mod tests {
             (tempfile::tempdir().unwrap(), include_str!("../../tests/released/5dc8a383.slowdown.json"));
         fs::write(folder.path().join(page::ROWS), released).unwrap();
         show_again(folder.path(), Extent::default()).unwrap();
-        let page = fs::read_to_string(folder.path().join(page::PAGE)).unwrap();
+        let page = fs::read_to_string(folder.path().join(PAGE)).unwrap();
         let words = Vec::from_iter(page.split(['<', '>', ' ']));
         for figure in ["3.4", "0.21", "0.11", "0.011", "0.0041", "4.6", "4.4", "2.2", "0.25", "0.033"] {
             assert!(words.contains(&figure), "{figure}");
@@ -408,12 +344,9 @@ mod tests {
             ("--ranks 64 --seconds 600", "fewer --seconds"),
             (&format!("--out {}", folder.path().display()), "is not empty"),
         ] {
-            let error = parse(line).check().unwrap_err().to_string();
+            let error = parse(line).unwrap().check().unwrap_err().to_string();
             assert!(error.contains(cause) && !error.contains('\n'), "{line}: {error}");
         }
-        assert!(
-            machines_at_once(&parse("--ranks 2,64").boots(), 4000).unwrap_err().to_string().contains("64 ranks need")
-        );
         assert!(check_space(folder.path(), u64::MAX, "do so").unwrap_err().to_string().contains("MiB free"));
     }
 }

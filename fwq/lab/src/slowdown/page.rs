@@ -1,35 +1,22 @@
 //! The files of `mk fwq`: the rows, the page, and its first picture.
 
 use super::plan::Load;
-use super::report::{Report, Table};
+use super::report::Report;
 use super::{picture, summary};
+use crate::page::{Page, Section};
+use crate::rows::{self, Key};
+use crate::table::Table;
 use anyhow::Result;
-use fs_err as fs;
 use fwq::engine::Mode;
-use mk_emulator::system_table::System;
-use serde::Serialize;
+use mk_emulator::system::System;
 use std::collections::BTreeMap;
 use std::path::Path;
 
 pub const ROWS: &str = "slowdown.json";
-pub const PAGE: &str = "report.html";
 const PICTURE: &str = "slowdown.svg";
 
 /// A system's list ends with the causes that have at least this share of its loss.
 const LEAST_SHARE: f64 = 0.02;
-
-#[derive(Serialize)]
-struct Page<'a> {
-    report: &'a Report,
-    sentences: Vec<String>,
-    summary: Option<Table>,
-    pictures: Vec<String>,
-    tables: Vec<Table>,
-    notes: Vec<String>,
-    causes: Vec<Table>,
-    calls: Vec<Table>,
-    operations: Vec<Table>,
-}
 
 fn causes(report: &Report, ranks: u32, load: Load, system: System) -> String {
     let large = report.causes(ranks, load, system).into_iter().filter(|(_, share)| *share >= LEAST_SHARE);
@@ -70,30 +57,82 @@ fn in_words(report: &Report, head: &str, text: fn(&Report, u32, Load, System) ->
     report.values(|row| (row.ranks, row.load)).into_iter().filter_map(table).collect()
 }
 
-/// Writes the page and the picture.
+fn sections(report: &Report) -> Vec<Section> {
+    let section = |title, text: &str, tables: Vec<Table>| {
+        (!tables.is_empty()).then(|| Section { title, text: text.into(), tables })
+    };
+    let machine = format!(
+        "The machine is emulated. Each core executes one instruction in a nanosecond, whatever the host does, so all times are \
+         exact. Caches and memory bandwidth cost nothing there, and the wake of a halted CPU costs {} ns. tacet noise measures a \
+         real machine, and has the same model for its predictions.",
+        report.wake_ns
+    );
+    let all = [
+        section(
+            "The work that took the time",
+            "The emulator names the task or the interrupt of each instruction that ran during a rank's work, on its CPU or on \
+             that CPU's SMT sibling.",
+            in_words(report, "shares of the lost time", causes),
+        ),
+        section(
+            "The system calls in the barriers",
+            "A rank that waits runs Open MPI's event loop every 10 ms, which calls poll. The times are those of the whole \
+             loop. The predictions count each call as a delay of its rank.",
+            in_words(report, "calls", calls),
+        ),
+        section(
+            "The loads' operations",
+            "Only operations that ended between a job's first step and its last one count. The numbers are sums over all \
+             modes and seeds.",
+            in_words(report, "operations", operations),
+        ),
+        Some(Section { title: "The machine", text: machine, tables: Vec::new() }),
+    ];
+    all.into_iter().flatten().collect()
+}
+
+/// The slowdowns in the format that all commands share. A rank runs at half speed while its sibling works.
+fn common_rows(report: &Report) -> Vec<rows::Row> {
+    let mut rows = Vec::new();
+    for row in &report.rows {
+        let key = Key { system: row.system, variant: String::new(), load: row.load, ranks: row.ranks, seed: row.seed };
+        let mut add = |figure: &str, share: f64| rows.push(key.row(row.mode.title(), figure, "%", 100.0 * share));
+        row.job_slowdown.into_iter().for_each(|share| add("slowdown of the job", share));
+        add("slowdown of the quanta", row.slowdown.half_speed);
+        for (ranks, predicted) in super::row::PREDICTED_RANKS.iter().zip(&row.predicted) {
+            add(&format!("predicted slowdown on {ranks} ranks"), predicted.half_speed.loss);
+        }
+    }
+    rows
+}
+
+/// Writes the page, the picture and the CSV file.
 pub fn write(report: &Report, folder: &Path) -> Result<()> {
     let pictures = report.values(|row| row.mode).into_iter().map(|mode| picture::draw(report, mode));
     let page = Page {
-        report,
-        sentences: report.sentence_on_large_job().into_iter().chain(report.sentence()).collect(),
-        summary: summary::table(report),
+        title: "The time that noise costs a parallel job on an emulated machine",
         pictures: pictures.collect::<Result<_>>()?,
+        sentences: report.sentence_on_large_job().into_iter().chain(report.sentence()).collect(),
+        missing: &report.missing,
+        summary: summary::table(report),
+        introduction: include_str!("words.html"),
         tables: report.tables(),
         notes: report.notes(),
-        causes: in_words(report, "shares of the lost time", causes),
-        calls: in_words(report, "calls", calls),
-        operations: in_words(report, "operations", operations),
+        sections: sections(report),
+        command: &report.command,
+        commit: &report.commit,
+        date: &report.date,
     };
-    if let Some(first) = page.pictures.first() {
-        fs::write(folder.join(PICTURE), first)?;
-    }
-    Ok(fs::write(folder.join(PAGE), fwq::report::fill("slowdown.html", include_str!("page.html"), &page)?)?)
+    page.write(folder, PICTURE)?;
+    rows::write_csv(&common_rows(report), folder)
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::report::tests::report;
     use super::*;
+    use crate::page::PAGE;
+    use fs_err as fs;
 
     #[test]
     fn the_page_begins_with_the_picture_and_a_tasks_name_stays_text() {

@@ -5,7 +5,7 @@ use super::report::{Clock, Report, Span};
 use crate::chart::{Area, FONT, WIDTH};
 use anyhow::Result;
 use fwq::engine::Mode;
-use mk_emulator::system_table::System;
+use mk_emulator::system::System;
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 

@@ -1,8 +1,11 @@
-//! The loads of `mk fwq`, and the places of the ranks in one boot.
+//! The passes of `mk fwq`, and the places of the ranks in one boot.
 
+pub use crate::load::Load;
+use crate::name;
 use clap::ValueEnum;
 use fwq::engine::Mode;
-use mk_emulator::system_table::System;
+use mk_emulator::place::{LOCK_LIBRARY, Place};
+use mk_emulator::system::System;
 use serde::{Deserialize, Serialize};
 
 /// The instructions of one turn of FWQ's loop, and so its nanoseconds.
@@ -12,43 +15,6 @@ const TURN_NS: u64 = 66;
 /// Tacet the next `poll` goes to Linux, and a sibling keeps its tick for a while. A prediction would take these effects as
 /// recurring. So each pass on each system begins with so many microseconds that do not count. passes.sh waits for them.
 const LEAD_IN_US: u64 = 100_000;
-
-/// The daemons cannot be started again within a job, so the loads that have them come first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, ValueEnum)]
-#[serde(rename_all = "kebab-case")]
-pub enum Load {
-    /// node_exporter with a scraper, rsyslog, cron and a health check; none is bound to a CPU
-    Daemons,
-    /// The daemons, and a job of another user in a cpuset with the core that has no rank
-    SecondJob,
-    /// Four unbound processes that compute
-    Busy,
-    /// An administrator's tracing, profiling, memory controls and I/O, on the core that has no rank
-    Storm,
-    /// Nothing
-    Quiet,
-}
-
-impl Load {
-    pub fn title(self) -> &'static str {
-        match self {
-            Self::Daemons => "beside a node's daemons",
-            Self::SecondJob => "beside a second job",
-            Self::Busy => "beside four busy processes",
-            Self::Storm => "under the storm",
-            Self::Quiet => "on a quiet node",
-        }
-    }
-
-    /// The programs beside the job whose speed is measured, after their first two seconds.
-    pub fn other_programs(self) -> usize {
-        match self {
-            Self::SecondJob => 1,
-            Self::Busy => 4,
-            Self::Daemons | Self::Storm | Self::Quiet => 0,
-        }
-    }
-}
 
 /// The core without a rank.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, ValueEnum)]
@@ -100,10 +66,6 @@ pub struct Boot {
     pub is_noiseless: bool,
 }
 
-pub fn name(value: impl ValueEnum) -> String {
-    value.to_possible_value().expect("the value is on the command line").get_name().to_owned()
-}
-
 impl Boot {
     /// The job against which all systems' slowdowns count: on a quiet, tuned Linux, and without Open MPI's system calls.
     /// A barrier's time varies from step to step, so no system with a tick has a stretch that could serve instead.
@@ -137,6 +99,10 @@ impl Boot {
         if self.spare == Spare::Last && !self.is_first_core_spare() { self.ranks * self.system.threads() } else { 0 }
     }
 
+    pub fn place(&self) -> Place {
+        Place { spare_cpu: self.spare_cpu(), ..Place::parallel(self.system, self.cores()) }
+    }
+
     /// Open MPI numbers the hardware threads that are online.
     pub fn rankfile(&self) -> String {
         let online_threads = if self.system == System::IdleSiblings { 2 } else { 1 };
@@ -154,12 +120,12 @@ impl Boot {
         // The other programs must end before the job does.
         let others_seconds = self.passes.iter().map(|pass| pass.seconds).min().unwrap_or(1) as f64 - 0.25;
         format!(
-            "passes='{}'\nranks={}\ntacet_on='{}'\ndecouple='{}'\nis_confined={}\nmpi_options='{}'\nheap='{}'\nhas_siblings={}\nspare_cpu={}\n\
+            "passes='{}'\nranks={}\npreload='{}'\ndecouple='{}'\nis_confined={}\nmpi_options='{}'\nheap='{}'\nhas_siblings={}\nspare_cpu={}\n\
              seed={}\nothers_seconds={others_seconds}\nmax_calls={max_calls}\n",
             Vec::from_iter(self.passes.iter().map(word)).join(" "),
             self.ranks,
-            self.system.tacet_on().unwrap_or_default(),
-            self.system.row().decouple,
+            if self.system.is_confined() { LOCK_LIBRARY } else { "" },
+            self.system.decouple(),
             if self.system.is_confined() { "yes" } else { "" },
             if self.is_noiseless { "--mca mpi_event_tick_rate 0" } else { "" },
             crate::HEAP,

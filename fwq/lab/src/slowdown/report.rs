@@ -5,10 +5,11 @@ use super::large;
 use super::plan::{Boot, Load, Spare};
 use super::row::PREDICTED_RANKS;
 use super::row::Row;
+pub use crate::table::Table;
 use fwq::engine::Mode;
-use fwq::report::table_number;
+use fwq::page::table_number;
 use mk_emulator::parallel::wake_note;
-use mk_emulator::system_table::System;
+use mk_emulator::system::System;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -87,13 +88,6 @@ pub fn in_brackets(Estimate { low, high, .. }: Estimate) -> String {
         percent(round(share / unit) * unit)
     };
     format!("({} to {})", rounded(low, f64::floor), rounded(high, f64::ceil))
-}
-
-#[derive(Serialize)]
-pub struct Table {
-    pub title: String,
-    pub heads: Vec<String>,
-    pub lines: Vec<Vec<String>>,
 }
 
 impl Report {

@@ -5,7 +5,7 @@ use super::plan::{Boot, Load, Pass, Spare};
 use anyhow::{Context, Result, bail, ensure};
 use fwq::engine::Mode;
 use fwq::loss::{Delay, Prediction, Steps};
-use mk_emulator::system_table::System;
+use mk_emulator::system::System;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -4,9 +4,9 @@ use super::plan::Load;
 use super::report::{ABOUT_ZERO, Clock, Report, Table, WEAKER_STORM, WITHOUT_CALLS, in_brackets, percent};
 use super::row::PREDICTED_RANKS;
 use fwq::engine::Mode;
-use fwq::report::table_number;
+use fwq::page::table_number;
 use mk_emulator::parallel::wake_note;
-use mk_emulator::system_table::System;
+use mk_emulator::system::System;
 
 const SIZE: u64 = PREDICTED_RANKS[0];
 

@@ -1,10 +1,8 @@
-//! The text of `mk fwq`. A terminal gets one table and one conclusion. A file or a pipe gets all tables of the page before
-//! these, because scripts may read them.
+//! The text of `mk fwq`: one table and one conclusion, and on request all tables of the page before these.
 
 use super::report::{Report, Table};
 use super::summary;
-
-const COLUMNS: usize = 100;
+use crate::table::wrapped;
 
 /// The option of the verbs that print a report.
 #[derive(Clone, Copy, Default, clap::Args)]
@@ -29,50 +27,22 @@ fn paragraphs(parts: impl Iterator<Item = String>) -> String {
 pub fn short(report: &Report) -> String {
     let missing = String::from_iter(report.missing.iter().map(|line| wrapped(&format!("Not measured: {line}"))));
     let conclusion = report.sentence_on_large_job().or_else(|| report.sentence());
-    paragraphs(summary::table(report).iter().map(aligned).chain([missing]).chain(conclusion.map(|text| wrapped(&text))))
+    paragraphs(
+        summary::table(report).iter().map(Table::text).chain([missing]).chain(conclusion.map(|text| wrapped(&text))),
+    )
 }
 
 fn whole(report: &Report) -> String {
     let notes = String::from_iter(report.notes().iter().map(|note| wrapped(note)));
     let measured = report.sentence_on_large_job().and(report.sentence()).map(|text| wrapped(&text));
-    paragraphs(report.tables().iter().map(aligned).chain([notes]).chain(measured)) + &short(report)
-}
-
-/// Each column is as wide as its widest cell.
-fn aligned(Table { title, heads, lines }: &Table) -> String {
-    let all = || [heads].into_iter().chain(lines);
-    let width = |column| all().filter_map(|cells| cells.get(column)).map(|cell: &String| cell.chars().count()).max();
-    let line = |cells: &Vec<String>| {
-        let cell = |(column, cell)| match width(column).unwrap_or(0) {
-            width if column == 0 => format!("{cell:<width$}"),
-            width => format!("   {cell:>width$}"),
-        };
-        String::from_iter(cells.iter().enumerate().map(cell)).trim_end().to_owned() + "\n"
-    };
-    wrapped(title) + &String::from_iter(all().map(line))
-}
-
-/// Breaks a text into lines of [`COLUMNS`] characters at most.
-fn wrapped(text: &str) -> String {
-    let (mut lines, mut width) = (String::new(), 0);
-    for word in text.split(' ') {
-        let length = word.chars().count();
-        if width > 0 {
-            let is_full = width + 1 + length > COLUMNS;
-            lines.push(if is_full { '\n' } else { ' ' });
-            width = if is_full { 0 } else { width + 1 };
-        }
-        lines += word;
-        width += length;
-    }
-    lines + "\n"
+    paragraphs(report.tables().iter().map(Table::text).chain([notes]).chain(measured)) + &short(report)
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::report::tests::report;
     use super::*;
-    use mk_emulator::system_table::{SYSTEMS, System};
+    use mk_emulator::system::{SYSTEMS, System};
 
     #[test]
     fn the_terminal_gets_one_table_and_one_conclusion_unless_all_are_asked_for() {

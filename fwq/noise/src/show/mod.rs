@@ -7,7 +7,8 @@ mod text;
 mod warnings;
 
 use anyhow::Result;
-use fwq::report::{Distribution, System, delay_by_ranks, fill, hex, table_number};
+use fwq::page::{fill, hex, table_number};
+use fwq::plot::{Distribution, RGBColor, delay_by_ranks};
 use serde::Serialize;
 
 use crate::advice::Advice;
@@ -56,9 +57,9 @@ pub struct View<'a> {
     facts: Vec<(&'static str, String)>,
 }
 
-/// The system of `mk run` whose colour a series gets.
-fn colour(turn: Turn) -> System {
-    if turn == Turn::Other { System::TacetDecoupled } else { System::Vendor }
+/// Colours of Okabe and Ito's palette.
+fn colour(turn: Turn) -> RGBColor {
+    if turn == Turn::Other { RGBColor(0x00, 0x9e, 0x73) } else { RGBColor(0xd5, 0x5e, 0x00) }
 }
 
 fn plots(report: &Report) -> Result<Vec<(String, String)>> {

@@ -1,6 +1,6 @@
 //! The tables of measurements.
 
-use fwq::report::table_number;
+use fwq::page::table_number;
 use statrs::statistics::Statistics;
 
 use super::table::{Row, Table};

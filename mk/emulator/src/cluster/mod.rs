@@ -7,12 +7,12 @@ pub mod slurm;
 pub mod torture;
 
 use crate::job::quoted;
-use crate::names;
+use crate::kernels::Kernels;
+use crate::place::Place;
 use crate::qemu::Machine;
-use crate::systems::{self, Systems};
+use crate::system::System;
 use anyhow::{Context, Result};
 use fault::Fault;
-use fwq::report::System;
 use mk_build::split::Split;
 use mk_build::{Builder, check_packages};
 use nodes::{Boot, booted, node};
@@ -105,7 +105,7 @@ struct Up {
     #[arg(long, default_value = "768M")]
     memory: String,
     /// System that the nodes run
-    #[arg(long, default_value = "tacet", default_value_if("io_node", "true", "vendor-decoupled"), value_parser = names::booted(&[System::Bare]))]
+    #[arg(long, default_value = "boot-mode", default_value_if("io_node", "true", "whole-cores"))]
     system: System,
     /// Packages of Debian 12 that the nodes have in addition
     #[arg(long, value_delimiter = ',', value_name = "PACKAGE")]
@@ -113,7 +113,7 @@ struct Up {
     /// Slurm on all nodes: srun, sbatch, squeue
     #[arg(long)]
     slurm: bool,
-    /// Two more machines: the nodes reach /scratch of a file server through an I/O node. The default system is then vendor-decoupled
+    /// Two more machines: the nodes reach /scratch of a file server through an I/O node. The default system is then whole-cores
     #[arg(long)]
     io_node: bool,
     /// Memory that all nodes see as a PCI device, in which libftcoll has collectives without messages; 64M if no SIZE is given
@@ -133,7 +133,14 @@ impl Arguments {
     /// Refuses options that are wrong, before anything is built.
     pub fn check(&self) -> Result<()> {
         match &self.action {
-            Action::Up(up) => up.split.check().and_then(|()| check_packages(&up.install)),
+            Action::Up(up) => {
+                use System::{BootMode, BootModeLinux, Confined, Siblings, Stock, Tuned, WholeCores};
+                up.system.expect_among(
+                    &[Stock, Confined, Tuned, Siblings, WholeCores, BootModeLinux, BootMode],
+                    "mk cluster",
+                )?;
+                up.split.check().and_then(|()| check_packages(&up.install))
+            }
             _ => Ok(()),
         }
     }
@@ -203,20 +210,20 @@ impl Up {
         let slurm = slurm::PACKAGES.iter().filter(|_| self.slurm).map(|package| (*package).to_owned());
         let packages: Vec<String> = self.install.iter().cloned().chain(slurm).collect();
         let system = self.system;
-        let systems = Systems::build(builder, &[system])?;
-        let compute = self.split.compute();
-        let arguments = systems::kernel_arguments(system, &self.split, &compute);
+        let (kernels, place) = (Kernels::build(builder, &[system])?, Place::new(system, self.split));
+        let (compute, arguments) = (self.split.compute(), place.kernel_arguments());
         let slots = match system {
-            System::TacetStd | System::Vendor => self.split.cores as usize,
+            System::BootModeLinux | System::Stock => self.split.cores as usize,
             _ => compute.len().max(1),
         };
         let boot = Boot {
             nodes: self.nodes,
             io_node: self.io_node,
-            machine: &Machine::new(self.split.cores, &self.memory),
-            system: systems.booted(system, &self.split, &arguments)?,
+            machine: &place.machine(&Machine::new(self.split.cores, &self.memory)),
+            system: kernels.payload(&place, &arguments)?,
+            set_up: &kernels.job(&place, "")?,
             words: "",
-            image: &systems.image(&packages)?,
+            image: &kernels.image(&packages)?,
             slots,
             manager: true,
             shared_memory: self.shared_memory.as_deref(),
@@ -227,7 +234,7 @@ impl Up {
             (true, _) if system.decouples() => "srun --decouple".to_owned(),
             (true, _) => "srun".to_owned(),
             // Linux itself schedules no process on isolated CPUs.
-            (false, System::VendorTuned) => format!("mpirun --cpu-set {} --bind-to core", cores::list(&compute)),
+            (false, System::Tuned) => format!("mpirun --cpu-set {} --bind-to core", cores::list(&compute)),
             (false, _) => "mpirun".to_owned(),
         };
         let program = if system.decouples() && !self.slurm { "decouple mpi-fwq" } else { "mpi-fwq" };

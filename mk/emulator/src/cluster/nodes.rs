@@ -2,6 +2,7 @@
 
 use super::role::{Role, address};
 use crate::emulator::Emulator;
+use crate::job::{self, JobFile};
 use crate::qemu::{self, Machine, Payload, Root};
 use crate::ssh;
 use anyhow::{Context, Result, bail, ensure};
@@ -47,6 +48,8 @@ pub struct Boot<'a> {
     /// More words for Linux's command line.
     pub words: &'a str,
     pub image: &'a Path,
+    /// The job that sets the system up on each compute node, if it needs one.
+    pub set_up: &'a [JobFile],
     /// The number of ranks that launchers start on each node.
     pub slots: usize,
     /// Whether gossip-mgr runs on the nodes.
@@ -371,12 +374,15 @@ fn start(builder: &Builder, boot: &Boot, number: u32, role: Role, network: u16) 
     let [out, live] = ["csv", "live"]
         .map(|ending| meter.map(|(_, counts)| counts.join(format!("node{number}.{ending}"))).unwrap_or_default());
     let files = [("out", out.as_path()), ("live", &live), ("passages", Path::new("on"))];
+    let set_up = folder.join(format!("node{number}.set-up"));
+    let has_set_up = role.computes() && !boot.set_up.is_empty();
+    let word = if has_set_up { job::pack_set_up(boot.set_up, &set_up)? } else { "" };
     let root = Root {
         payload: boot.system,
-        words: &format!("{} {}", key.word(), boot.words),
+        words: &format!("{word} {} {}", key.word(), boot.words),
         image: boot.image,
         keep_image: false,
-        disks: &[],
+        disks: &Vec::from_iter(has_set_up.then_some(("set-up", set_up.as_path(), ",readonly=on"))),
         console: Some(&console),
         ssh_port: Some(port),
         meter: meter.map(|(plugin, _)| (plugin, &files[..])),
