@@ -1,34 +1,35 @@
-//! Puts the project's sources into mk where it has to work without a checkout: where cargo installs it from a repository, and
-//! where `mk package` builds it. Elsewhere an empty file stands in, or a change of any source would build mk anew.
+//! Puts the project's sources into a release build of mk with the feature `sources`, so that it works without a checkout.
+//! Every other build gets an empty file, or a change of any source would build mk anew.
 
 use std::env;
-use std::fs::File;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+/// The entries of a checkout that are no sources.
+const LEFT_OUT: [&str; 3] = [".git", "out", "target"];
+
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
-    println!("cargo:rerun-if-env-changed=TACET_CARRY");
     let of_cargo = |name: &str| PathBuf::from(env::var_os(name).unwrap_or_else(|| panic!("cargo sets {name}")));
     let sources = of_cargo("OUT_DIR").join("sources.tar.gz");
-    let folder = of_cargo("CARGO_MANIFEST_DIR");
-    let tree = folder.parent().expect("mk is a folder of the project");
-    if env::var_os("TACET_CARRY").is_some() || is_cargos_own(tree) {
-        pack(tree, &sources);
+    if env::var_os("CARGO_FEATURE_SOURCES").is_some() && of_cargo("PROFILE") == Path::new("release") {
+        pack(of_cargo("CARGO_MANIFEST_DIR").parent().expect("mk is a folder of the project"), &sources);
     } else {
         File::create(&sources).expect("cargo's output folder can be written");
     }
 }
 
-/// Whether cargo fetched this checkout for `cargo install --git`, and may remove it later.
-fn is_cargos_own(tree: &Path) -> bool {
-    tree.to_string_lossy().contains("/git/checkouts/")
-}
-
 fn pack(tree: &Path, sources: &Path) {
+    let mut names =
+        Vec::from_iter(fs::read_dir(tree).expect("the project can be read").flatten().map(|entry| entry.file_name()));
+    names.retain(|name| !LEFT_OUT.iter().any(|other| name == other));
+    names.sort();
+    for name in &names {
+        println!("cargo:rerun-if-changed={}", tree.join(name).display());
+    }
     let mut command = Command::new("tar");
-    command.args(["--sort=name", "--owner=0", "--group=0", "--mtime=@0"]);
-    command.args(["--exclude=./.git", "--exclude=./out", "--exclude=target", "-C"]).arg(tree).arg("-czf").arg(sources);
-    let status = command.arg(".").status().expect("tar can be run");
+    command.args(["--sort=name", "--owner=0", "--group=0", "--mtime=@0", "--exclude=target", "-C"]).arg(tree);
+    let status = command.arg("-czf").arg(sources).arg("--").args(names).status().expect("tar can be run");
     assert!(status.success(), "tar could not pack the sources: {status}");
 }

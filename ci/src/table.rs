@@ -9,7 +9,7 @@ use crate::combined;
 use crate::figures::program;
 use crate::figures::{advice, benches, costs, scale, slowdown};
 use crate::harness::suite::{Build, Lane, Slice, Suite, Tier, Tools};
-use crate::installed::{guides, io_node, make, prebuilt, site, slurm};
+use crate::installed::{guides, io_node, lab, make, prebuilt, site, slurm};
 use crate::manager::{systemd, upgrade};
 use crate::microkernel::{bochs, fuzz, kernel};
 use crate::module_mode::module::Tests;
@@ -635,6 +635,19 @@ pub const SUITES: &[Suite] = &[
         lane: Lane::Beside,
         short: &["SVM"],
         run: combined::guard,
+        ..USUAL
+    },
+    Suite {
+        name: "installed",
+        tier: Tier::Full(Slice::Guest),
+        about: "`tacet lab fwq` outside of a checkout, after `cargo install` and from the package's files",
+        cpu_seconds: Some(600),
+        inputs: EVERYTHING,
+        packages: &[MACHINE, &["qemu", "linux"]],
+        tools: Tools::Debug,
+        builds: &[Build::Image, Build::Module, Build::SmallLinux, Build::Qemu],
+        lane: Lane::Beside,
+        run: lab::run,
         ..USUAL
     },
     Suite {

@@ -51,12 +51,6 @@ pub enum Verb {
     },
     /// Measure what noise costs an MPI job on Linux and with Tacet
     Fwq(noise::Arguments),
-    /// Build `tacet noise`, and measure this machine with it
-    #[command(hide = true, disable_help_flag = true, disable_version_flag = true)]
-    Noise {
-        #[arg(allow_hyphen_values = true)]
-        words: Vec<std::ffi::OsString>,
-    },
     /// A login shell of Debian 12 on Tacet
     Shell(shell::Arguments),
     /// Several machines with one network: MPI jobs over many nodes
@@ -104,7 +98,6 @@ pub fn find_tree(sources: &[u8]) -> Result<Tree> {
 pub fn dispatch(tree: &Tree, verb: Verb, no_install: bool) -> Result<ExitCode> {
     let builder = Builder::new(tree);
     match &verb {
-        Verb::Noise { .. } => return noise(tree),
         Verb::Doctor => return doctor::run(&builder),
         Verb::Clean { all } => return clean(tree, *all),
         Verb::Report { folder, extent } => return stored::show(folder, *extent),
@@ -139,13 +132,15 @@ pub fn dispatch(tree: &Tree, verb: Verb, no_install: bool) -> Result<ExitCode> {
         (matches!(&verb, Verb::Bench(options) if options.has_parallel_time()), setup::FOR_QEMU),
     ];
     let mut lists: Vec<_> = lists.into_iter().filter(|(wanted, _)| *wanted).map(|(_, list)| list).collect();
-    // A Debian package has told apt what it always needs.
-    if !tree.is_packaged() {
-        lists.extend(match verb {
-            Verb::Setup => sections(&verb).into_iter().map(setup::list).collect(),
-            _ => lists_of(sections(&verb)),
-        });
+    let mut sections = sections(&verb);
+    if tree.is_packaged() {
+        // The package brings the Rust programs and the kernels of the ordinary emulator. Parallel time compiles its own.
+        sections.retain(|section| lists.contains(&setup::FOR_QEMU) && !["rust", "tools"].contains(section));
     }
+    lists.extend(match verb {
+        Verb::Setup => sections.into_iter().map(setup::list).collect(),
+        _ => lists_of(sections),
+    });
     setup::ensure(builder.cache(), no_install, &lists)?;
     match verb {
         Verb::Setup => println!("everything that mk needs is installed"),
@@ -156,7 +151,7 @@ pub fn dispatch(tree: &Tree, verb: Verb, no_install: bool) -> Result<ExitCode> {
         Verb::Image(options) => media::run(&builder, &options)?,
         Verb::Package(options) => package::run(&builder, &options)?,
         Verb::Bench(options) => return options.run(&builder),
-        Verb::Noise { .. } | Verb::Doctor | Verb::Clean { .. } | Verb::Report { .. } | Verb::Doc { .. } => {}
+        Verb::Doctor | Verb::Clean { .. } | Verb::Report { .. } | Verb::Doc { .. } => {}
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -195,16 +190,6 @@ fn compiles_linux(verb: &Verb) -> bool {
         Verb::Bench(options) => options.compiles_linux(),
         _ => true,
     }
-}
-
-/// Only an installed mk gets here, because the script in a checkout knows this verb itself.
-fn noise(tree: &Tree) -> Result<ExitCode> {
-    use std::os::unix::process::CommandExt;
-    // clap would take a `--` away.
-    let words = std::env::args_os().skip_while(|word| word != "noise").skip(1);
-    let script = tree.root().join("mk/noise");
-    let error = std::process::Command::new(&script).args(words).exec();
-    Err(error).with_context(|| format!("cannot run {}", script.display()))
 }
 
 /// The folders that `clean` keeps without --all: they come from the network or hold the user's

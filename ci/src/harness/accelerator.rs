@@ -20,6 +20,7 @@ const NEEDS: &[(&str, &[&str])] = &[
             "advice",
             "scale",
             "benches",
+            "installed",
             "guides",
         ],
     ),

@@ -3,6 +3,7 @@
 pub mod guides;
 pub mod io_node;
 pub mod key_manager;
+pub mod lab;
 pub mod make;
 pub mod packages;
 pub mod prebuilt;

@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 
 use crate::programs;
 
@@ -34,7 +34,12 @@ const fn foreign(
 }
 
 pub const VERBS: &[Foreign] = &[
-    foreign(&["noise"], &["tacet-noise"], "the package fwq", "Measure this machine's noise and name its causes"),
+    foreign(
+        &["noise"],
+        &["tacet-noise"],
+        "the package fwq, or the crate tacet-noise",
+        "Measure this machine's noise and name its causes",
+    ),
     foreign(&["status"], &["decouple", "status"], "the package decouple", "Show the compute cores and their threads"),
     foreign(&["cores"], &["corectl"], "the package decouple", "Reserve and manage compute cores (also: corectl)"),
     foreign(&["cell"], &["cell"], "the package decouple", "Named shares of the machine (also: cell)"),
@@ -42,7 +47,12 @@ pub const VERBS: &[Foreign] = &[
     foreign(&["node", "upgrade"], &["tacet-upgrade"], IMAGE, "Renew its kernels"),
     foreign(&["node", "cluster"], &["tacet-cluster"], IMAGE, "Join a cluster"),
     foreign(&["node", "report"], &["tacet-report"], IMAGE, "Describe it"),
-    foreign(&["lab"], &[MK], "the package tacet", "Measure and try Tacet in emulated machines: the verbs of mk"),
+    foreign(
+        &["lab"],
+        &[MK],
+        "the package tacet, or the crate mk",
+        "Measure and try Tacet in emulated machines: the verbs of mk",
+    ),
 ];
 
 /// The script of the checkout that has started this program, or an installed mk.
@@ -74,17 +84,8 @@ pub fn exec_if_foreign(words: &[OsString]) -> Result<()> {
     };
     let fits = |foreign: &&Foreign| words.iter().take(foreign.verb.len()).eq(foreign.verb);
     let Some(foreign) = VERBS.iter().find(fits) else { return Ok(()) };
-    let mut command = match foreign.command() {
-        Some(command) => command,
-        // mk builds this program from its sources.
-        None if foreign.verb == ["noise"]
-            && let Some(mut mk) = mk() =>
-        {
-            mk.arg("noise");
-            mk
-        }
-        None => bail!("{} is not installed; it comes with {}", foreign.command[0], foreign.origin),
-    };
+    let missing = || format!("{} is not installed; it comes with {}", foreign.command[0], foreign.origin);
+    let mut command = foreign.command().with_context(missing)?;
     let error = command.args(&words[foreign.verb.len()..]).args(help).exec();
     Err(error).with_context(|| format!("cannot run {}", command.get_program().display()))
 }

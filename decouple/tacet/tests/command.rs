@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Command, Output};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_tacet-standalone");
+const PROGRAM: &str = env!("CARGO_BIN_EXE_tacet");
 
 /// Stands for another program: prints a help as clap does, or else its arguments.
 const STAND_IN: &str = r#"#!/bin/sh
@@ -51,8 +51,9 @@ fn other_programs_get_their_words_unchanged_and_decide_the_status() {
 }
 
 #[test]
-fn mk_stands_in_for_a_noise_meter_that_is_not_installed() {
-    assert_eq!(printed("rm bin/tacet-noise; PATH=$PWD/bin tacet noise --storm"), "[mk][noise][--storm]");
+fn a_program_that_is_not_installed_is_named_with_its_origin() {
+    let said = printed("rm bin/tacet-noise; PATH=$PWD/bin tacet noise 2>&1");
+    assert!(said.contains("tacet-noise is not installed; it comes with the package fwq"), "{said}");
 }
 
 #[test]

@@ -222,7 +222,7 @@ fn debug_basic(tree: &Tree, cache: &Cache) -> Result<PathBuf> {
     cache.stage("debug-tools", &key, |out| {
         let mut step = Step::begin(cache, "decouple, fwq and mpi-fwq for tests", 240)?;
         let is_library = |name: &str| name.ends_with(".so");
-        let names = BASIC.installed.iter().map(|(name, _)| built_name(name)).filter(|name| !is_library(name));
+        let names = BASIC.installed.iter().map(|(name, _)| *name).filter(|name| !is_library(name));
         let commands = debug_tools::compile(tree, cache, &mut step, &Vec::from_iter(names))?;
         // In the directory of the optimised tools, this build could replace a file that another mk is about to copy.
         let (target, mut command) = (cache.work_for(tree.root(), "libraries")?, Command::new("cargo"));
@@ -302,11 +302,6 @@ pub fn fwq_without_lab(root: &Path) -> Result<Vec<PathBuf>> {
     Ok(sorted_names(&folder)?.into_iter().filter(|name| name != "lab").map(|name| folder.join(name)).collect())
 }
 
-/// The name that cargo gives an installed file.
-fn built_name(name: &str) -> &str {
-    if name == "tacet" { "tacet-standalone" } else { name }
-}
-
 /// Puts the files of a part into `out`. `built` gives the path of each file that cargo has made.
 fn collect(
     step: &mut Step,
@@ -317,7 +312,7 @@ fn collect(
     out: &Path,
 ) -> Result<()> {
     for (name, _) in part.installed.iter().filter(|(name, _)| !left_out.contains(name)) {
-        let from = built(built_name(name));
+        let from = built(name);
         fs::copy(&from, out.join(name)).with_context(|| format!("cargo did not make {}", from.display()))?;
     }
     for (source, _) in part.headers {

@@ -208,7 +208,7 @@ fn add_module(builder: &Builder, sources: &Path) -> Result<()> {
 }
 
 /// Adds the content of the package tacet: mk, and all that it boots.
-fn add_boot_mode(builder: &Builder, sources: &Path) -> Result<()> {
+pub fn add_boot_mode(builder: &Builder, sources: &Path) -> Result<()> {
     let built = sources.join("built");
     fs::create_dir_all(&built)?;
     let vendor = builder.vendor()?;
@@ -314,10 +314,7 @@ fn itself(step: &mut Step, builder: &Builder) -> Result<PathBuf> {
     let root = builder.tree().root();
     let target = builder.cache().work_for(root, "package")?;
     let mut command = Command::new("cargo");
-    command
-        .args(["build", "--profile", "mk", "--no-default-features", "-p", "mk", "--bin", "mk", "--target-dir"])
-        .arg(&target)
-        .env("TACET_CARRY", "1");
+    command.args(["build", "--profile", "mk", "-p", "mk", "--target-dir"]).arg(&target);
     step.run(command.current_dir(root), "the build of mk")?;
     Ok(target.join("mk/mk"))
 }
