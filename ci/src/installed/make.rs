@@ -12,15 +12,13 @@ use mk_build::earlier::{self, NO_HISTORY};
 use mk_build::package::{self, Extent, Format};
 use mk_build::{Builder, Manager};
 use mk_emulator::job::{self, Job, JobFile};
+use mk_emulator::place::ON_A_BUSY_HOST;
 use mk_emulator::qemu::Payload;
 
 const INSTALLER: &str = "make, installer";
 const DKMS: &str = "make, dkms";
 const KILLED: &str = "make, killed";
 const LIFE_CYCLE: &str = "make, life cycle";
-/// These words switch off two checks of time. On a busy host Linux would give up the TSC, and panic at late first ticks.
-const ON_A_BUSY_HOST: &str = "tsc=reliable no_timer_check";
-
 /// Runs the boots whose title contains `filter`.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let wanted = |title: &str| filter.is_none_or(|filter| title.contains(filter));

@@ -12,6 +12,9 @@ pub const SCRIPTS: [(&str, &str); 2] =
 /// The library with which the ranks of MPI-FWQ lock their memory on a confined Linux.
 pub const LOCK_LIBRARY: &str = "/usr/local/lib/libfwq-lock.so";
 
+/// On a busy host Linux would give up the TSC, or panic because its first ticks come late.
+pub const ON_A_BUSY_HOST: &str = "tsc=reliable no_timer_check";
+
 #[derive(Clone, Copy, Debug)]
 pub struct Place {
     pub system: System,
@@ -61,15 +64,15 @@ impl Place {
         if self.system.decouples() { self.split.service } else { Service::first(self.split.cores) }
     }
 
-    /// The arguments of Debian's kernel. On a busy host Linux would give up the TSC.
+    /// The arguments of Debian's kernel.
     pub fn kernel_arguments(&self) -> String {
         let smt = if self.threads > 1 && !self.system.row().shares_cores { "nosmt " } else { "" };
         if self.system != System::Tuned {
-            return format!("{smt}tsc=reliable");
+            return format!("{smt}{ON_A_BUSY_HOST}");
         }
         let cpus = cores::list(&Vec::from_iter((0..self.split.cores * self.threads).filter(|&cpu| self.computes(cpu))));
         let isolation = format!("isolcpus=nohz,domain,managed_irq,{cpus} nohz_full={cpus} rcu_nocbs={cpus}");
-        format!("{smt}{isolation} irqaffinity={} tsc=reliable", self.cpus(self.split.service.cores()))
+        format!("{smt}{isolation} irqaffinity={} {ON_A_BUSY_HOST}", self.cpus(self.split.service.cores()))
     }
 
     /// The line of a job that sets the system up. The job has [`SCRIPTS`], and the module's file if the system needs it.

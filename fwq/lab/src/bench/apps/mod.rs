@@ -32,7 +32,7 @@ const TIMED: Offer = Offer {
     verb: "mk bench apps",
     is_parallel: true,
     systems: &[Stock, Confined, IdleSiblings, Tuned, Siblings, WholeCores, BootModeLinux, BootMode],
-    default_systems: &[Confined, Siblings, WholeCores],
+    default_systems: &[Confined, Siblings, WholeCores, BootMode],
     loads: &[Load::Quiet, Load::Daemons, Load::Storm],
     default_loads: &[Load::Quiet],
     default_ranks: 4,
@@ -52,7 +52,7 @@ const LAUNCHERS: [&str; 4] = ["mpirun", "mpiexec", "orterun", "srun"];
 
 #[derive(clap::Args)]
 #[command(after_help = "\
-The default is 4 ranks on a quiet node, on confined Linux, siblings and whole-cores; with --meter 2 ranks on stock, tuned and \
+The default is 4 ranks on a quiet node, on confined Linux, siblings, whole-cores and boot-mode; with --meter 2 ranks on stock, tuned and \
 boot-mode. A program's answer must be the same on all systems. Its output is in the report's folder raw.
 
 Examples:
