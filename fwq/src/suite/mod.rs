@@ -157,6 +157,7 @@ pub fn run(options: &Options) -> Result<()> {
     // The reverse order leaves this thread on its own CPU.
     cpus.iter().rev().try_for_each(|cpu| pin(*cpu))?;
     for path in options.csv.iter().chain(&options.plot) {
+        crate::earlier::keep_file(path)?;
         write(path, "")?;
     }
     let plan = Plan {
