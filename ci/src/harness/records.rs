@@ -106,6 +106,7 @@ mod tests {
                 "upgrade",
                 "basic",
                 "make",
+                "installed",
                 "boot",
                 "driver",
                 "torture",
@@ -117,15 +118,26 @@ mod tests {
                 "checkers guest",
             ],
         ),
-        ("docs", &["host", "lint", "site", "guides", "browser", "gossip", "slurm", "make", "package"]),
+        ("docs", &["host", "lint", "site", "guides", "browser", "gossip", "slurm", "make", "installed", "package"]),
         (
             "fwq/lab/src",
             &[
-                "host", "lint", "costs", "fwq", "noise", "guides", "advice", "scale", "input", "benches", "make",
+                "host",
+                "lint",
+                "costs",
+                "fwq",
+                "noise",
+                "guides",
+                "advice",
+                "scale",
+                "input",
+                "benches",
+                "make",
+                "installed",
                 "package",
             ],
         ),
-        (".ci", &["host", "lint", "site", "guides", "slurm", "prebuilt", "make", "package"]),
+        (".ci", &["host", "lint", "site", "guides", "slurm", "prebuilt", "make", "installed", "package"]),
     ];
 
     /// The suites of `--full` whose key an edit in the folder changes, and the others.
