@@ -638,19 +638,6 @@ pub const SUITES: &[Suite] = &[
         ..USUAL
     },
     Suite {
-        name: "installed",
-        tier: Tier::Full(Slice::Guest),
-        about: "`tacet lab fwq` outside of a checkout, after `cargo install` and from the package's files",
-        cpu_seconds: Some(600),
-        inputs: EVERYTHING,
-        packages: &[MACHINE, &["qemu", "linux"]],
-        tools: Tools::Debug,
-        builds: &[Build::Image, Build::Module, Build::SmallLinux, Build::Qemu],
-        lane: Lane::Beside,
-        run: lab::run,
-        ..USUAL
-    },
-    Suite {
         name: "coccinelle",
         tier: Tier::Full(Slice::Guest),
         about: "Linux's own semantic patches on the guest Linux and the module",
@@ -797,6 +784,17 @@ pub const SUITES: &[Suite] = &[
         builds: &[Build::Image, Build::SmallServerLinux],
         short: &["decouple-test"],
         run: combined::checked_guest,
+        ..USUAL
+    },
+    Suite {
+        name: "installed",
+        about: "`tacet lab fwq` outside of a checkout, after `cargo install` and from the package's files",
+        inputs: EVERYTHING,
+        packages: &[MACHINE, &["qemu", "linux"]],
+        tools: Tools::Debug,
+        builds: &[Build::Image, Build::Module, Build::SmallLinux, Build::Qemu],
+        lane: Lane::Beside,
+        run: lab::run,
         ..USUAL
     },
     Suite {

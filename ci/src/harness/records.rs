@@ -106,7 +106,6 @@ mod tests {
                 "upgrade",
                 "basic",
                 "make",
-                "installed",
                 "boot",
                 "driver",
                 "torture",
@@ -118,26 +117,15 @@ mod tests {
                 "checkers guest",
             ],
         ),
-        ("docs", &["host", "lint", "site", "guides", "browser", "gossip", "slurm", "make", "installed", "package"]),
+        ("docs", &["host", "lint", "site", "guides", "browser", "gossip", "slurm", "make", "package"]),
         (
             "fwq/lab/src",
             &[
-                "host",
-                "lint",
-                "costs",
-                "fwq",
-                "noise",
-                "guides",
-                "advice",
-                "scale",
-                "input",
-                "benches",
-                "make",
-                "installed",
+                "host", "lint", "costs", "fwq", "noise", "guides", "advice", "scale", "input", "benches", "make",
                 "package",
             ],
         ),
-        (".ci", &["host", "lint", "site", "guides", "slurm", "prebuilt", "make", "installed", "package"]),
+        (".ci", &["host", "lint", "site", "guides", "slurm", "prebuilt", "make", "package"]),
     ];
 
     /// The suites of `--full` whose key an edit in the folder changes, and the others.

@@ -1,7 +1,7 @@
 # shellcheck shell=sh
 # The job of `mk bench boot` in boot mode. The core LAST is reserved and runs a program, so its number reaches through all layers.
-compute=$(decouple status --json | grep -o '"role":"compute"' | wc -l)
-[ "$compute" = "$COMPUTE" ] || exit 1
+found=$(decouple status --json | grep -o '"role":"compute"' | wc -l)
+[ "$found" = "$COMPUTE" ] || exit 1
 corectl reserve "$LAST" -- decouple -c "$LAST" sh -c "read tid </sys/kernel/decouple/core$LAST/tid; [ \$tid = \$\$ ]" || exit 2
 for _ in 1 2 3; do
 	start=$(date +%s%N)
