@@ -1,7 +1,7 @@
 //! File formats of other tools: LLNL's FWQ and FTQ, and netgauge's noise pattern.
 
 use std::fs::{self, File};
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -179,7 +179,7 @@ impl<'a> Writer<'a> {
 }
 
 fn write_lines(path: &Path, lines: impl IntoIterator<Item: std::fmt::Display>) -> Result<()> {
-    let written = File::create(path).map(BufWriter::new).and_then(|mut file| {
+    let written = stored::buffered(path).and_then(|mut file| {
         lines.into_iter().try_for_each(|line| writeln!(file, "{line}"))?;
         file.flush()
     });

@@ -128,6 +128,11 @@ impl Format {
     }
 }
 
+/// Creates a file that is written in few calls, which are dear on a compute core and on shared storage.
+pub(crate) fn buffered(path: &Path) -> std::io::Result<BufWriter<fs::File>> {
+    fs::File::create(path).map(|file| BufWriter::with_capacity(1 << 20, file))
+}
+
 /// An object on one line, of which one list is written element by element.
 pub(crate) struct Stream {
     path: PathBuf,
@@ -141,7 +146,7 @@ impl Format {
     pub(crate) fn stream(self, path: &Path, key: &'static str) -> Result<Stream> {
         may_replace(path)?;
         let failed = |e| Error::file(path, e);
-        let mut file = BufWriter::new(fs::File::create(path).map_err(failed)?);
+        let mut file = buffered(path).map_err(failed)?;
         write!(file, r#"{{"format":"{}","version":{},"{key}":["#, self.format, self.version).map_err(failed)?;
         Ok(Stream { path: path.into(), file, key, is_empty: true })
     }
