@@ -180,12 +180,13 @@ with Pool() as pool:
 END
 start() { : >starts; gossip-mgr tasks start -j 2 --checkpoint saved -- python3 phases.py $1 2>log; cat starts; echo; }
 touch cut; start; rm cut; start; grep -c 'taken from' log
-printf x | dd of=$(echo saved/*/tasks/*/1-2-*/piece.0.files/*) conv=notrunc status=none; start; grep -c damaged log
+printf x | dd of=$(echo saved/*/tasks/*/1-2-*/piece.0.files/results-*) conv=notrunc status=none; start; grep -c damaged log
 start other
+echo '# edited' >>phases.py; start; grep -c 'phases.py has changed' log
 gossip-mgr tasks start --checkpoint phases.py -- python3 phases.py"#,
     );
     let refusal = "gossip-mgr: cannot make the folder phases.py: File exists (os error 17)";
-    assert_eq!(printed, format!("1 2 \n8: 4 \n1\n8: 2 \n1\n8: 1 2 4 \n{refusal}\n"));
+    assert_eq!(printed, format!("1 2 \n8: 4 \n1\n8: 2 \n1\n8: 1 2 4 \n8: 1 2 4 \n1\n{refusal}\n"));
 }
 
 fn workers_compare_all_that_is_bound_to_a_function() {

@@ -188,7 +188,9 @@ fn a_user_sees_the_cores_of_others_programs_and_not_their_names() {
 fn the_reason_of_a_maintenance_stays_text_in_the_log_and_on_the_terminal() {
     let sys = three_cores();
     let cluster = two_daemons(sys.path());
-    assert!(cluster.ask(0, &["maintenance", "begin", "--reason", "fan\n\x1b[2Jforged"]).status.success());
+    let mut begin = Command::new(common::BINARY);
+    begin.args(["maintenance", "begin", "--reason", "fan\n\x1b[2Jforged", "--config"]).arg(cluster.path("0.toml"));
+    assert!(begin.status().unwrap().success());
     let status = || String::from_utf8(cluster.ask(0, &["status"]).stdout).ok();
     let shown = wait_for("the advice", || status().filter(|text| text.contains("forged")));
     let log =

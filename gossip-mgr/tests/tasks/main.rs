@@ -270,8 +270,12 @@ fn workers_that_are_killed_cost_their_running_tasks_and_change_no_result() {
     run.extend(values.iter().map(String::as_str));
     run.extend(["--", "./square", "{}"]);
     let child = study.start(&run);
+    let starts = |value: u32| study.read("starts").matches(&format!("<{value}>")).count();
+    let mut recorded = Vec::new();
     for (at, value) in held.into_iter().enumerate() {
         wait_for("the task", || study.read("starts").contains(&format!("<{value}>")).then_some(()));
+        let done = study.tasks(&["output"]).output;
+        recorded.extend(done.lines().map(|square| square.parse::<u32>().unwrap().isqrt()).map(|at| (at, starts(at))));
         // The worker of the one node or of the other.
         let worker = wait_for("a worker", || workers(&child).1.into_iter().cycle().nth(at));
         kill(worker, Signal::SIGKILL).unwrap();
@@ -280,8 +284,8 @@ fn workers_that_are_killed_cost_their_running_tasks_and_change_no_result() {
     assert_eq!(end(child), Some(0), "{}", study.read("log"));
     let squares: String = (1..=60).map(|value| format!("{}\n", value * value)).collect();
     assert_eq!(study.tasks(&["output"]).output, squares);
-    let starts = study.read("starts").lines().count();
-    assert!((60..=60 + 2 * held.len()).contains(&starts), "{starts} starts");
+    // A task that has ended is repeated, too, if its files were not yet on the disk.
+    assert!(recorded.iter().all(|&(value, then)| starts(value) == then), "{}", study.read("starts"));
 }
 
 #[test]
