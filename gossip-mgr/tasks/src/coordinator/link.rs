@@ -12,6 +12,7 @@ use crate::schedule::WorkerId;
 use crate::worker::wire::{Order, Report, line};
 
 /// Something that has happened at a worker.
+#[expect(clippy::large_enum_variant, reason = "nearly all events are reports")]
 pub enum Event {
     /// The worker sent a report.
     Report(Report),
