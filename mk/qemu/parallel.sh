@@ -8,7 +8,7 @@ set -e
 cat ../quanta.c ../parallel.c >>accel/tcg/tcg-accel-ops-rr.c
 edit include/hw/core/cpu.h '^void cpu_exit(' 'a int64_t parallel_control(uint32_t, uint32_t);\
 void parallel_run(void), parallel_pause(CPUState *), parallel_end_turn(CPUState *), parallel_wake(CPUState *);\
-void parallel_interrupt(CPUState *, int), parallel_return(CPUState *);\
+void parallel_interrupt(CPUState *, int), parallel_return(CPUState *), parallel_change_space(CPUState *);\
 extern uint64_t parallel_switch_address;'
 edit accel/tcg/tcg-accel-ops-rr.c 'cpu->exit_request = 1;' 'a if (icount_enabled()) { rr_stop_kick_timer(); parallel_run(); }'
 edit accel/tcg/tcg-accel-ops-icount.c 'int old_mask' 'a parallel_wake(cpu);'
@@ -24,6 +24,10 @@ echo 'DEF_HELPER_FLAGS_1(timed_pause, TCG_CALL_NO_RWG, void, env)' >>target/i386
 echo 'void helper_timed_pause(CPUX86State *env) { parallel_pause(env_cpu(env)); }' >>target/i386/tcg/misc_helper.c
 edit target/i386/tcg/translate.c 'gen_helper_pause(' \
 	'i if (tb_cflags(s->base.tb) \& CF_USE_ICOUNT) { gen_helper_timed_pause(cpu_env); s->base.is_jmp = DISAS_TOO_MANY; break; }'
+
+# A change of the address space takes time. The instruction ends its block anyway.
+edit target/i386/tcg/sysemu/misc_helper.c 'cpu_x86_update_cr3(env, t0)' \
+	'i if (icount_enabled() \&\& (t0 ^ env->cr[3]) >> 12) parallel_change_space(env_cpu(env));'
 
 # MWAIT halts until the line changes. CPUID names the line's size, but no idle state, so an idle Linux still takes HLT.
 edit target/i386/tcg/misc_helper.c '^#include "qemu.osdep.h"' 'a #include "sysemu/cpu-timers.h"'
