@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/membarrier.h>
+#include <netinet/in.h>
 #include <pthread.h>
 #include <sched.h>
 #include <signal.h>
@@ -21,6 +22,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -115,7 +117,7 @@ static void test_numbers(void)
 	FILE *file;
 
 	check(sysconf(_SC_NPROCESSORS_ONLN) == cpus && sysconf(_SC_NPROCESSORS_CONF) >= cpus,
-	      "sysconf knows as many processors as there are service cores");
+	      "sysconf knows as many processors as there are cores");
 	file = fopen("/sys/devices/system/cpu/online", "r");
 	snprintf(wanted, sizeof(wanted), "0-%d\n", cpus - 1);
 	check(file && fgets(online, sizeof(online), file) && !strcmp(online, wanted),
@@ -517,6 +519,33 @@ static void test_processes(void)
 	check(good, "many processes fork, move and write at the same time");
 }
 
+/* Each CPU adds its own count of TCP's pages to the sum by an exchange, which must empty that count. */
+static void test_socket_memory(void)
+{
+	struct sockaddr_in address = { AF_INET, .sin_addr = { htonl(INADDR_LOOPBACK) } };
+	int server = socket(AF_INET, SOCK_STREAM, 0), from = socket(AF_INET, SOCK_STREAM, 0), to, i;
+	socklen_t size = sizeof(address);
+	static char block[32768];
+	long pages = -1;
+	FILE *file;
+	bool ok;
+
+	ok = !bind(server, (void *)&address, size) && !listen(server, 1) &&
+	     !getsockname(server, (void *)&address, &size) && !connect(from, (void *)&address, size);
+	to = ok ? accept(server, NULL, NULL) : -1;
+	for (i = 0; ok && i < 300; i++)
+		ok = run_on(0, 0) && write(from, block, sizeof(block)) == sizeof(block) && run_on(0, 1) &&
+		     recv(to, block, sizeof(block), MSG_WAITALL) == sizeof(block);
+	close(from);
+	close(to);
+	close(server);
+	file = fopen("/proc/net/sockstat", "r");
+	ok = ok && file && fscanf(file, "%*[^\n] TCP: inuse %*d orphan %*d tw %*d alloc %*d mem %ld", &pages) == 1;
+	check(ok && labs(pages) <= 256 * cpus, "TCP's memory is counted rightly if one CPU frees what another took");
+	if (file)
+		fclose(file);
+}
+
 int main(int argc, char **argv)
 {
 	cpus = argc > 1 ? atoi(argv[1]) : sysconf(_SC_NPROCESSORS_ONLN);
@@ -533,6 +562,7 @@ int main(int argc, char **argv)
 	test_extended_state();
 	test_futex();
 	test_processes();
+	test_socket_memory();
 	printf("1..%d\n# %d failures\n", number, failures);
 	return failures > 100 ? 100 : failures;
 }

@@ -57,13 +57,14 @@ static __always_inline unsigned long mk_percpu_offset(void)
 		     : "r" ((typeof(pcp))(nval)) : "cc", "memory");	\
 	old__;								\
 })
+/* The names differ from those of the inner macro, which would hide its arguments. */
 #define mk_percpu_xchg(pcp, nval)					\
 ({									\
-	typeof(pcp) new__ = (nval), old__ = READ_ONCE(*raw_cpu_ptr(&(pcp))), seen__; \
+	typeof(pcp) next__ = (nval), last__ = READ_ONCE(*raw_cpu_ptr(&(pcp))), seen__; \
 									\
-	while ((seen__ = mk_percpu_cmpxchg(pcp, old__, new__)) != old__) \
-		old__ = seen__;						\
-	old__;								\
+	while ((seen__ = mk_percpu_cmpxchg(pcp, last__, next__)) != last__) \
+		last__ = seen__;					\
+	last__;								\
 })
 
 #define this_cpu_read_1(pcp)	READ_ONCE(*raw_cpu_ptr(&(pcp)))
