@@ -29,15 +29,7 @@ fn whoever_reads_or_runs_an_extended_state_has_the_newest() {
 #[test]
 fn the_model_of_the_extended_state_catches_wrong_bookkeeping() {
     let program = build("fpu-home-model");
-    for variant in [
-        "four-flags",
-        "four-flags-refused",
-        "core-wins-over-a-write",
-        "owner-is-not-asked",
-        "left-without-saving",
-        "refused-counts-as-loaded",
-        "gone-over-without-saving",
-    ] {
+    for variant in ["registers-win-over-a-write", "owner-is-not-asked", "left-without-saving"] {
         assert_eq!(run(&program, variant).status.code(), Some(1), "{variant} is not caught");
     }
 }

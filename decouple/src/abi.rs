@@ -17,11 +17,13 @@ pub const ALL_CALLS: u32 = 1;
 
 /// [`Attach::flags`]: further threads of the same user may have the core, too, if they ask with this flag.
 pub const SHARE: u32 = 2;
+/// [`Attach::flags`]: Linux executes the thread's calls and faults on a service core.
+pub const REMOTE_CALLS: u32 = 4;
 /// Position of the time slice in [`Attach::flags`], in microseconds; 0: none.
 pub const SLICE_SHIFT: u32 = 8;
 
 /// Decouple a thread. `pid` 0 is the caller; `tid` 0 is the main thread of `pid`, or with `pid` 0 the calling thread;
-/// `core` -1 is the first free one, and on return the one that was taken. `flags`: ALL_CALLS, SHARE.
+/// `core` -1 is the first free one, and on return the one that was taken. `flags`: ALL_CALLS, SHARE, REMOTE_CALLS.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Attach {

@@ -12,6 +12,8 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 pub struct Manner {
     /// Whether threads answer system calls themselves that do not need Linux (getpid, sched_yield).
     pub local_calls: bool,
+    /// Whether boot mode's Linux executes the other calls on a service core, and not on the thread's own.
+    pub remote_calls: bool,
     /// Number of threads that take turns on a core; 1: each has its own.
     pub per_core: u32,
     /// Time slice in microseconds, after which a thread must let others on its core run, even if it
@@ -26,13 +28,14 @@ impl Manner {
     fn flags(self) -> u32 {
         let calls = if self.local_calls { 0 } else { abi::ALL_CALLS };
         let share = if self.per_core > 1 { abi::SHARE | self.slice_us << abi::SLICE_SHIFT } else { 0 };
-        calls | share
+        let remote = if self.remote_calls { abi::REMOTE_CALLS } else { 0 };
+        calls | share | remote
     }
 }
 
 impl Default for Manner {
     fn default() -> Self {
-        Self { local_calls: true, per_core: 1, slice_us: 0 }
+        Self { local_calls: true, remote_calls: false, per_core: 1, slice_us: 0 }
     }
 }
 

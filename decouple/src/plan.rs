@@ -158,8 +158,9 @@ impl fmt::Display for Plan {
             When::AfterInit => "init",
         };
         write!(f, "pid={} when={when} policy={} threads={}", self.pid, self.policy, self.threads)?;
-        let Manner { local_calls, per_core, slice_us } = self.manner;
-        write!(f, " cores={} local={local_calls} per-core={per_core} slice={slice_us}", self.cores)?;
+        let Manner { local_calls, remote_calls, per_core, slice_us } = self.manner;
+        write!(f, " cores={} local={local_calls} remote={remote_calls}", self.cores)?;
+        write!(f, " per-core={per_core} slice={slice_us}")?;
         match self.mark {
             Mark::Unneeded => {}
             Mark::Job => f.write_str(" mark=job")?,
@@ -210,6 +211,7 @@ impl FromStr for Plan {
             memory: get("memory").map(|memory| parse(Some(memory), "memory")).transpose()?,
             manner: Manner {
                 local_calls: parse(get("local"), "local")?,
+                remote_calls: parse(get("remote"), "remote")?,
                 per_core: parse(get("per-core"), "per-core")?,
                 slice_us: parse(get("slice"), "slice")?,
             },
@@ -238,7 +240,7 @@ mod tests {
             spare: "4,3".parse().unwrap(),
             reservation: Some(9),
             memory: Some(Memory { bytes: 1 << 30, node: Some(1) }),
-            manner: Manner { local_calls: false, per_core: 4, slice_us: 500 },
+            manner: Manner { local_calls: false, remote_calls: true, per_core: 4, slice_us: 500 },
             mark: Mark::File { fd: 5, inode: 1234 },
             keeps_heap: true,
             cpus: Some(8),

@@ -180,20 +180,24 @@ impl Sysfs {
         Sysfs { decouple: decouple.into(), cpus: cpus.into(), proc: proc.into() }
     }
 
-    /// Linux's CPU hotplug: the core becomes a service core, or a compute core. The module takes a service core only
-    /// from a caller that has the device open.
-    pub fn set_online(&self, core: u32, online: bool) -> io::Result<()> {
-        fs::write(self.cpus.join(format!("cpu{core}")).join("online"), if online { "1" } else { "0" })
+    /// Makes a core a service core, or a compute core. The module learns of that by Linux's CPU hotplug, and takes a
+    /// service core only from a caller that has the device open.
+    pub fn set_role(&self, core: u32, is_service: bool) -> io::Result<()> {
+        if !self.is_module() {
+            return fs::write(
+                self.decouple.join(format!("core{core}/role")),
+                if is_service { "service" } else { "compute" },
+            );
+        }
+        let online = self.cpus.join(format!("cpu{core}/online"));
+        // An idle compute core is online. Only a CPU that comes online becomes a service core.
+        fs::write(&online, "0")?;
+        if is_service { fs::write(&online, "1") } else { Ok(()) }
     }
 
     /// Whether the driver is the module in a distribution's kernel, and not the port's.
     pub fn is_module(&self) -> bool {
         self.mode().is_module()
-    }
-
-    /// Whether the driver tells where the threads of a job compute. Boot mode's driver learnt that with this file.
-    pub fn follows_jobs(&self) -> bool {
-        self.is_module() || self.decouple.join("local_checks").exists()
     }
 
     pub fn mode(&self) -> Mode {

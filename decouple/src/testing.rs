@@ -33,7 +33,7 @@ impl FakeMachine {
             machine.idle(*core);
         }
         for core in 0..64 {
-            fs::create_dir_all(machine.path(&format!("cpu/cpu{core}"))).unwrap();
+            fs::create_dir_all(machine.path(&format!("sys/core{core}"))).unwrap();
         }
         machine
     }
@@ -52,10 +52,9 @@ impl FakeMachine {
         fs::write(self.path("sys/trust"), format!("{word}\n")).unwrap();
     }
 
-    /// The last value written to the core's hotplug file.
-    pub fn online(&self, core: u32) -> Option<bool> {
-        let text = fs::read_to_string(self.path(&format!("cpu/cpu{core}/online"))).ok()?;
-        Some(text == "1")
+    /// The last role that was written for the core.
+    pub fn role(&self, core: u32) -> Option<String> {
+        fs::read_to_string(self.path(&format!("sys/core{core}/role"))).ok()
     }
 
     /// The affinity of a thread.

@@ -26,10 +26,8 @@ struct decouple_answers *decouple_new_answers(struct decouple_seat *seat, struct
 
 static void put_answers(struct decouple_answers *a)
 {
-	if (refcount_dec_and_test(&a->users)) {
-		decouple_put_shared_answers(a->shared);
+	if (refcount_dec_and_test(&a->users))
 		kfree_rcu(a, rcu);
-	}
 }
 
 /* To call before current runs its program on Linux, or ends. */

@@ -7,9 +7,6 @@
  * further calls, while no other thread can take the core away. Any CPU may withdraw an answer.
  * The shared memory lasts at least as long as the answers. So a withdrawal by a thread that has
  * lost its core only costs the core's next thread a forwarded call.
- *
- * In boot mode the program can write to the shared memory. So these files never rely on a value
- * that they read there.
  */
 #ifndef __DECOUPLE_ANSWERS_H
 #define __DECOUPLE_ANSWERS_H

@@ -48,7 +48,8 @@ struct decouple_core *decouple_named_core(unsigned int number)
 	return core->present ? core : ERR_PTR(-ENODEV);
 }
 
-static bool descends_from(struct task_struct *task, struct pid *ancestor)
+/* True if @task belongs to the process @ancestor, or descends from it. */
+bool decouple_descends_from(struct task_struct *task, struct pid *ancestor)
 {
 	bool found = false;
 
@@ -77,8 +78,8 @@ bool decouple_reserved_for_others(struct decouple_core *core, struct task_struct
 	if (cell || (core->reserved && core->reserved->cgroup))
 		return core->reserved != cell;
 	return core->reserved && core->reserved != file &&
-	       !descends_from(task, core->reserved->owner) &&
-	       !descends_from(current, core->reserved->owner);
+	       !decouple_descends_from(task, core->reserved->owner) &&
+	       !decouple_descends_from(current, core->reserved->owner);
 }
 
 /**
@@ -214,7 +215,7 @@ s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
 	}
 	seat->task = get_task_struct(task);
 	seat->claim = ++last_claim;
-	seat->all_calls = request->flags & DECOUPLE_ALL_CALLS;
+	seat->flags = request->flags & DECOUPLE_ATTACH_FLAGS;
 	seat->shares = shares;
 	seat->slice_us = request->flags >> DECOUPLE_SLICE_SHIFT;
 	seat->leave = false;
@@ -276,7 +277,7 @@ bool decouple_send_back(struct decouple_seat *seat)
 
 	if (away) {
 		WRITE_ONCE(seat->leave, true);
-		rcuwait_wake_up(&seat->wait);
+		decouple_call_back(seat);
 	} else {
 		decouple_take_away(seat->task);
 	}
@@ -284,7 +285,7 @@ bool decouple_send_back(struct decouple_seat *seat)
 }
 
 /**
- * decouple_give_core() - a CPU is about to come online
+ * decouple_give_core() - give a core to Linux, so that no thread can have it
  * @cpu: the number of the CPU and of its core
  *
  * Return: 0, or -EBUSY: a thread occupies the core, or another process reserved it.
@@ -306,7 +307,7 @@ int decouple_give_core(unsigned int cpu)
 	return err;
 }
 
-/* @cpu has gone offline: its core becomes a compute core. */
+/* Threads can have the core of @cpu from now on. */
 void decouple_take_core(unsigned int cpu)
 {
 	struct decouple_core *core = core_of_cpu(cpu);
@@ -328,7 +329,7 @@ void decouple_take_core(unsigned int cpu)
 int __init decouple_make_cores(void)
 {
 	struct decouple_core *cores;
-	unsigned int cpu, count = 0;
+	unsigned int cpu;
 
 	/* With 512 cores the table is larger than the most that kcalloc() gives. */
 	cores = kvcalloc(nr_cpu_ids, sizeof(*cores), GFP_KERNEL);
@@ -344,16 +345,10 @@ int __init decouple_make_cores(void)
 		core->service = cpu_online(cpu);
 		/* Linux needs at least one CPU: the first is never a compute core. */
 		core->present = cpu > 0 && !decouple_add_seat(core);
-		if (core->present)
-			count += !core->service;
-		else if (cpu > 0)
+		if (!core->present && cpu > 0)
 			pr_err("decouple: core %u is not usable\n", cpu);
 	}
 	decouple_cores = cores;
 	cpus_read_unlock();
-
-	/* The module has none yet: its pool takes cores from Linux later. */
-	if (count)
-		pr_info("decouple: %u compute cores\n", count);
 	return 0;
 }

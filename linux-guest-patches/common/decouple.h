@@ -70,6 +70,7 @@ struct decouple_file {
 	struct list_head cells;
 	bool by_root;		/* its cores are granted beyond the cpusets of their users */
 	struct decouple_job *job;	/* that the file follows (job.c), or NULL */
+	struct rcu_head rcu;	/* boot mode's scheduler reads a reservation without a lock */
 };
 
 struct decouple_core {
@@ -134,6 +135,19 @@ static inline const char *decouple_escape(const char *name, char text[static 4 *
 
 #include "seat.h"
 
+/* A CPU's place in the machine; see struct decouple_cpu. */
+struct decouple_place {
+	u32 first_sibling, linux_cpu, package, node, max_khz;
+};
+
+extern struct decouple_place decouple_places[MK_MAX_CORES];
+
+/* True if the CPUs are the same, or share their execution units (SMT). */
+static inline bool decouple_are_siblings(unsigned int one, unsigned int other)
+{
+	return decouple_places[one].first_sibling == decouple_places[other].first_sibling;
+}
+
 /* access.c */
 bool decouple_is_root(void);
 bool decouple_admits_current(void);
@@ -163,7 +177,13 @@ void decouple_release(struct decouple_seat *seat);
 bool decouple_send_back(struct decouple_seat *seat);
 struct task_struct *decouple_occupant(struct decouple_core *core);
 struct decouple_core *decouple_named_core(unsigned int number);
+bool decouple_descends_from(struct task_struct *task, struct pid *ancestor);
+int decouple_give_core(unsigned int cpu);
+void decouple_take_core(unsigned int cpu);
 int decouple_make_cores(void);
+
+/* team-move.c */
+void decouple_displace(struct task_struct *task, struct decouple_seat *seat, bool lends);
 
 /* ioctl.c */
 int decouple_bring_back(struct task_struct *task);
@@ -191,7 +211,14 @@ unsigned long decouple_map_aside(struct file *file, struct decouple_extent place
 bool decouple_has_priority_peer(struct task_struct *task);
 void decouple_review_priorities(struct task_struct *changed);
 
+/* survey.c */
+struct task_struct *decouple_get_thread(pid_t tid);
+long decouple_survey(struct decouple_file *file, struct decouple_survey __user *user);
+bool decouple_has_busy_sibling(unsigned int cpu);
+unsigned int decouple_fit(struct decouple_core *core, struct task_struct *task);
+
 /* sysfs.c */
+struct decouple_core *decouple_core_of(struct kobject *kobj);
 int decouple_sysfs_init(void);
 void decouple_sysfs_exit(void);
 

@@ -13,6 +13,7 @@
 #include <linux/uaccess.h>
 #include <uapi/linux/decouple.h>
 #include "job.h"
+#include "team.h"
 
 /* Finds a thread and takes a reference. For @pid and @tid see struct decouple_attach. */
 static struct task_struct *find_thread(s32 pid, s32 tid)
@@ -277,7 +278,11 @@ static long detach(struct decouple_file *file, struct decouple_detach __user *us
 
 	err = may_move(task, file);
 	if (!err) {
-		decouple_note_detach(task, request.flags);
+		/* Neither a team nor a watcher must undo what a user or the program has asked for. */
+		if (!(request.flags & DECOUPLE_HAND_OVER)) {
+			decouple_stop_waiting(task);
+			decouple_note_return(task);
+		}
 		err = decouple_bring_back(task);
 		decouple_drop_contexts(task);
 	}
@@ -507,6 +512,11 @@ static long decouple_ioctl(struct file *filp, unsigned int cmd,
 		return decouple_follow(file);
 	case DECOUPLE_JOB:
 		return decouple_job_state(file, user);
+	case DECOUPLE_SURVEY:
+		decouple_before_survey();
+		return decouple_survey(file, user);
+	case DECOUPLE_TEAM:
+		return decouple_set_team(user);
 	default:
 		return decouple_own_ioctl(file, cmd, user);
 	}
@@ -526,9 +536,10 @@ static int decouple_close(struct inode *inode, struct file *filp)
 
 	unreserve(file, NULL);
 	decouple_end_cell(file);
-	decouple_end_job(file);
+	decouple_forget_reservation(file);
+	decouple_close_job(file);
 	put_pid(file->owner);
-	kfree(file);
+	kfree_rcu(file, rcu);
 	return 0;
 }
 

@@ -156,7 +156,7 @@ static void end(struct decouple_job *job)
 	decouple_tell_watcher(job, DECOUPLE_JOB_ENDED);
 	job->farewell_ends = jiffies + msecs_to_jiffies(FAREWELL_MS);
 	init_task_work(&job->farewell, await_watcher);
-	if (!decouple_add_work(&job->farewell)) {
+	if (!decouple_add_work(current, &job->farewell, TWA_NONE)) {
 		refcount_inc(&job->users);
 		__module_get(THIS_MODULE);
 	}
@@ -203,6 +203,18 @@ void decouple_note_core(struct task_struct *task, int core)
 	member->core = core;
 	member->has_had_core = true;
 	member->hindrance = 0;
+}
+
+/* @task is to have a core, but remains on Linux for @cause; or no longer (0). */
+void decouple_note_hindrance(struct task_struct *task, u32 cause)
+{
+	struct decouple_job_member *member = decouple_find_member(task);
+
+	if (member && member->hindrance != cause) {
+		decouple_count_member(member);
+		member->hindrance = cause;
+		member->hindered_since_ns = member->counted_ns;
+	}
 }
 
 /* True if the first process of @task's job has ended. decouple_lock is held. */

@@ -47,6 +47,7 @@ struct decouple_job *decouple_job_of(struct task_struct *task);
 void decouple_count_member(struct decouple_job_member *member);
 void decouple_tell_watcher(struct decouple_job *job, u32 events);
 void decouple_note_core(struct task_struct *task, int core);
+void decouple_note_hindrance(struct task_struct *task, u32 cause);
 bool decouple_has_outlived(struct task_struct *task);
 
 /* These take decouple_lock themselves. */

@@ -16,7 +16,7 @@
 #include "answers.h"
 
 /* The folder's name has the core's number. A search would touch the entries of all cores. */
-static struct decouple_core *core_of(struct kobject *kobj)
+struct decouple_core *decouple_core_of(struct kobject *kobj)
 {
 	unsigned int number = 0;
 
@@ -64,7 +64,7 @@ static ssize_t state_show(struct kobject *kobj, struct kobj_attribute *attr,
 	unsigned long flags;
 
 	decouple_lock_table(flags);
-	state = state_of(core_of(kobj));
+	state = state_of(decouple_core_of(kobj));
 	decouple_unlock_table(flags);
 	return sysfs_emit(buf, "%s\n", state);
 }
@@ -72,7 +72,7 @@ static ssize_t state_show(struct kobject *kobj, struct kobj_attribute *attr,
 static ssize_t reserved_by_show(struct kobject *kobj,
 				struct kobj_attribute *attr, char *buf)
 {
-	struct decouple_core *core = core_of(kobj);
+	struct decouple_core *core = decouple_core_of(kobj);
 	unsigned long flags;
 	pid_t pid = 0;
 
@@ -108,7 +108,7 @@ static bool is_shown(struct task_struct *task)
 static ssize_t name##_show(struct kobject *kobj,			\
 			   struct kobj_attribute *attr, char *buf)	\
 {									\
-	struct task_struct *task = get_occupant(core_of(kobj));		\
+	struct task_struct *task = get_occupant(decouple_core_of(kobj));		\
 	ssize_t len;							\
 									\
 	if (!task)							\
@@ -128,7 +128,7 @@ OCCUPANT(comm, "%s", task_pid_vnr(task) && is_shown(task) ? decouple_name_of(tas
 static ssize_t threads_show(struct kobject *kobj, struct kobj_attribute *attr,
 			    char *buf)
 {
-	struct decouple_core *core = core_of(kobj);
+	struct decouple_core *core = decouple_core_of(kobj);
 	struct decouple_seat *seat;
 	unsigned long flags;
 	ssize_t len = 0;
@@ -148,7 +148,7 @@ static ssize_t threads_show(struct kobject *kobj, struct kobj_attribute *attr,
 static ssize_t turns_show(struct kobject *kobj, struct kobj_attribute *attr,
 			  char *buf)
 {
-	struct decouple_core *core = core_of(kobj);
+	struct decouple_core *core = decouple_core_of(kobj);
 	unsigned long flags;
 	unsigned int i;
 	ssize_t len = 0;
@@ -182,7 +182,7 @@ static bool may_read_counters(struct decouple_core *core)
 static ssize_t since_ns_show(struct kobject *kobj, struct kobj_attribute *attr,
 			     char *buf)
 {
-	struct decouple_core *core = core_of(kobj);
+	struct decouple_core *core = decouple_core_of(kobj);
 	struct task_struct *task = get_occupant(core);
 
 	if (!task)
@@ -195,7 +195,7 @@ static ssize_t since_ns_show(struct kobject *kobj, struct kobj_attribute *attr,
 static ssize_t name##_show(struct kobject *kobj,			\
 			   struct kobj_attribute *attr, char *buf)	\
 {									\
-	struct decouple_core *core = core_of(kobj);			\
+	struct decouple_core *core = decouple_core_of(kobj);			\
 									\
 	return sysfs_emit(buf, "%llu\n", may_read_counters(core) ? value : 0); \
 }
@@ -209,7 +209,7 @@ COUNTER(answer_ns, mk_ticks_to_ns(core->stats.answer_ticks))
 static ssize_t syscalls_by_number_show(struct kobject *kobj,
 				       struct kobj_attribute *attr, char *buf)
 {
-	struct decouple_core *core = core_of(kobj);
+	struct decouple_core *core = decouple_core_of(kobj);
 	unsigned int number;
 	ssize_t len = 0;
 
@@ -247,7 +247,7 @@ READ_ONLY(syscalls_by_number);
 
 static ssize_t interruptions_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
 {
-	struct decouple_core *core = core_of(kobj);
+	struct decouple_core *core = decouple_core_of(kobj);
 
 	return may_read_counters(core) ? decouple_show_interruptions(core->seats, buf) : 0;
 }
@@ -258,7 +258,7 @@ static ssize_t lends_show(struct kobject *kobj, struct kobj_attribute *attr, cha
 	bool lends;
 
 	decouple_lock_table(flags);
-	lends = decouple_lends(core_of(kobj), current);
+	lends = decouple_lends(decouple_core_of(kobj), current);
 	decouple_unlock_table(flags);
 	return sysfs_emit(buf, "%d\n", lends);
 }
@@ -275,7 +275,7 @@ READ_ONLY(local_checks);
 #ifdef MODULE
 static ssize_t sibling_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
 {
-	struct decouple_core *core = core_of(kobj);
+	struct decouple_core *core = decouple_core_of(kobj);
 
 	return may_read_counters(core) ? decouple_show_sibling(core->number, buf) : 0;
 }
@@ -297,7 +297,7 @@ static ssize_t steady_jobs_show(struct kobject *kobj, struct kobj_attribute *att
 
 static ssize_t kept_for_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
 {
-	return sysfs_emit(buf, "%s\n", READ_ONCE(core_of(kobj)->seats->kept_for) ?: "");
+	return sysfs_emit(buf, "%s\n", READ_ONCE(decouple_core_of(kobj)->seats->kept_for) ?: "");
 }
 
 COUNTER(linger_rounds, READ_ONCE(core->seats->linger_rounds))

@@ -10,7 +10,7 @@
 #include "compat/wrapper.h"
 #include "core/core.h"
 #include "placement/placement.h"
-#include "team/team.h"
+#include "team.h"
 #include "thread/thread.h"
 #include "usage/usage.h"
 #include "main.h"

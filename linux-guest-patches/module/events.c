@@ -7,7 +7,7 @@
 #include "memory/memory.h"
 #include "placement/placement.h"
 #include "steer/steer.h"
-#include "team/team.h"
+#include "team.h"
 #include "thread/thread.h"
 #include "upcalls/upcalls.h"
 #include "usage/usage.h"

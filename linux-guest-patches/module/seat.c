@@ -13,7 +13,7 @@
 #include "upcalls/upcalls.h"
 #include "placement/placement.h"
 #include "steer/steer.h"
-#include "team/team.h"
+#include "team.h"
 #include "thread/thread.h"
 #include "usage/usage.h"
 #include "main.h"
@@ -114,20 +114,18 @@ void decouple_seat_left(struct decouple_seat *seat)
 	decouple_give_back_soon();
 }
 
-/* The module must not undo what a user or the program has asked for. */
-void decouple_note_detach(struct task_struct *task, u32 flags)
+/* The CPUs that Linux has between jobs. */
+void decouple_cpus_of_linux(struct cpumask *cpus)
 {
-	if (flags & DECOUPLE_HAND_OVER)
-		return;
-	decouple_stop_waiting(task);
-	decouple_note_return(task);
+	cpumask_copy(cpus, cpu_online_mask);
+	if (!decouple_on_siblings)
+		cpumask_or(cpus, cpus, &decouple_absent);
 }
 
-/* Called at the last close of @file. */
-void decouple_end_job(struct decouple_file *file)
+/* The address space for which @t was prepared. */
+struct mm_struct *decouple_prepared_mm(struct decouple_thread *t, struct task_struct *task)
 {
-	decouple_forget_reservation(file);
-	decouple_close_job(file);
+	return t->mm;
 }
 
 /* The requests that only the module has. */
@@ -136,14 +134,10 @@ long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd, void __use
 	long err;
 
 	switch (cmd) {
-	case DECOUPLE_SURVEY:
-		return decouple_survey(file, user);
 	case DECOUPLE_PREPARE:
 		return decouple_prepare_job();
 	case DECOUPLE_COSTS:
 		return decouple_job_costs(file, user);
-	case DECOUPLE_TEAM:
-		return decouple_set_team(user);
 	case DECOUPLE_UPCALLS:
 		return decouple_start_upcalls(user);
 	case DECOUPLE_KEEP_BLOCK:

@@ -9,6 +9,7 @@
 #include <linux/errno.h>
 #include <linux/math64.h>
 #include <linux/sched/signal.h>
+#include <asm/fsgsbase.h>
 #include <asm/syscall.h>
 #include <asm/tsc.h>
 #include <mk_abi.h>
@@ -83,7 +84,7 @@ struct decouple_seat {
 	struct task_struct *task;	/* the thread that has the seat, or NULL */
 	struct mm_struct *mm;	/* of task, even while task exits; or NULL */
 	s64 claim;		/* number of the claim that gave task the seat */
-	bool all_calls;
+	u32 flags;		/* of struct decouple_attach */
 	bool shares;
 	unsigned int slice_us;
 	bool entered;		/* task has been on the core */
@@ -195,9 +196,7 @@ static inline u64 mk_ticks_between(u64 since, u64 now)
 	return max_t(s64, 0, now - since);
 }
 
-/* core.c. In the port, asm/decouple.h declares these two. */
-int decouple_give_core(unsigned int cpu);
-void decouple_take_core(unsigned int cpu);
+struct decouple_thread;
 
 /* seat.c */
 int decouple_add_seat(struct decouple_core *core);
@@ -205,8 +204,8 @@ void decouple_seat_taken(struct decouple_seat *seat);
 bool decouple_is_dumpable(struct decouple_seat *seat);
 void decouple_seat_left(struct decouple_seat *seat);
 ssize_t decouple_show_interruptions(struct decouple_seat *seat, char *buf);
-void decouple_end_job(struct decouple_file *file);
-void decouple_note_detach(struct task_struct *task, u32 flags);
+void decouple_cpus_of_linux(struct cpumask *cpus);
+struct mm_struct *decouple_prepared_mm(struct decouple_thread *t, struct task_struct *task);
 long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd, void __user *user);
 
 /* monitor.c */
@@ -222,12 +221,13 @@ const char *decouple_trust(void);
 /* placement/ */
 void decouple_allowed_cores(struct task_struct *task, struct cpumask *allowed);
 int decouple_only_cpu(struct task_struct *task);
-unsigned int decouple_fit(struct decouple_core *core, struct task_struct *task);
+void decouple_affinity_of(struct task_struct *task, struct cpumask *cpus);
+bool decouple_is_bound_to(struct task_struct *task, unsigned int cpu);
+int decouple_check_limits(struct task_struct *task);
+void decouple_obey_smt(void);
+#define decouple_before_survey decouple_obey_smt
 void decouple_give_back(void);
 void decouple_give_back_for_count(void);
-
-/* team/ */
-void decouple_displace(struct task_struct *task, struct decouple_seat *seat, bool lends);
 
 /* usage/ */
 u64 decouple_delay_ns(int core);
@@ -235,10 +235,11 @@ void decouple_add_costs(struct decouple_costs *costs, int core);
 ssize_t decouple_show_steady_jobs(char *buf);
 
 /* steer/ */
+unsigned int decouple_housekeeper(void);
 ssize_t decouple_show_sibling(unsigned int core, char *buf);
 
 /* thread/ */
-struct decouple_thread;
+void decouple_release_exiting(void);
 struct decouple_thread *decouple_prepare(struct task_struct *task);
 void decouple_discard(struct decouple_thread *t);
 int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 claim);
@@ -253,12 +254,20 @@ static inline long decouple_execute_call(struct pt_regs *regs)
 	return call_hidden(x64_sys_call)(regs, regs->orig_ax);
 }
 
-/* current does @work before it returns to user mode, or ends. */
-#define decouple_add_work(work)	call_hidden(task_work_add)(current, work, TWA_NONE)
+/* @task does @work before it returns to user mode, or ends. */
+#define decouple_add_work(task, work, how)	call_hidden(task_work_add)(task, work, how)
 
-/* Nothing to do: the answers are a part of the core's link, which lasts as long as the module. */
-static inline void decouple_put_shared_answers(struct mk_answers *shared)
+#define decouple_fs_base()	rdfsbase()
+
+/* Makes the thread of @seat, which is away, look at the seat. */
+static inline void decouple_call_back(struct decouple_seat *seat)
 {
+	rcuwait_wake_up(&seat->wait);
+}
+
+static inline void decouple_note_rebound(struct decouple_seat *seat)
+{
+	WRITE_ONCE(seat->rebound, true);
 }
 
 /* Nothing to do: the core reads Linux's own page tables. */

@@ -471,7 +471,7 @@ static void test_compaction(int fd, int core)
 static void test_errors(int fd, int core, int cores)
 {
 	struct decouple_reserve_1024 wide = { };
-	struct decouple_attach bad = { .core = -1, .flags = 4 }, *request;
+	struct decouple_attach bad = { .core = -1, .flags = 8 }, *request;
 	volatile long *count = shared_page();
 	int other = open_device(), status, i;
 	pid_t pids[64], pid;

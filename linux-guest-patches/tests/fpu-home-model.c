@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Tries every sequence of steps of two threads, two vCPUs and one compute core, and checks that
- * each step that reads or runs an extended state finds the newest one. The bookkeeping is the
- * kernel's own header asm/fpu-home.h. There are also variants that are known to be wrong, which
- * the test must reject: the four flags that the header replaced, and the header with one wrong
- * step.
+ * Tries every sequence of steps of two threads and two vCPUs, and checks that each step that reads
+ * or runs an extended state finds the newest one. The bookkeeping is the kernel's own header
+ * asm/fpu-home.h. There are also variants with one wrong step, which the test must reject.
  *
  *   fpu-home-model LENGTH VARIANT    status 0: all sequences are right,
  *                                    1: one is wrong, and is printed
@@ -18,17 +16,11 @@
 #define THREADS	2
 #define MAX	16
 
-/*
- * A state is a number: each run of user code makes a new one. Thread 0 has the compute core,
- * and thread 1 stands for any other thread.
- */
+/* A state is a number: each run of user code makes a new one. */
 struct thread {
 	int newest;		/* what a reader must find */
 	int memory;
 	struct fpu_where where;
-	/* The four flags of the old bookkeeping. */
-	int cpu;
-	bool saved, changed;
 };
 
 struct machine {
@@ -36,9 +28,6 @@ struct machine {
 	int vcpu[CPUS];		/* the state in the registers */
 	int owner[CPUS];
 	int current[CPUS];	/* thread, or -1 */
-	int core, frame;
-	bool entered;		/* thread 0 has the core */
-	bool stale;		/* the fourth flag */
 	int last;		/* the newest state of all */
 };
 
@@ -49,9 +38,6 @@ struct variant {
 	void (*written)(struct machine *m, int t);
 	void (*switch_out)(struct machine *m, int t);
 	void (*run_on_vcpu)(struct machine *m, int t, int cpu);
-	void (*run_on_core)(struct machine *m, bool refuse);
-	void (*leave_core)(struct machine *m);
-	bool never_refused;
 };
 
 static void obey(struct machine *m, int t, enum fpu_todo todo)
@@ -60,8 +46,6 @@ static void obey(struct machine *m, int t, enum fpu_todo todo)
 
 	if (todo == FPU_SAVE_VCPU)
 		thread->memory = m->vcpu[thread->where.cpu];
-	else if (todo == FPU_SAVE_CORE)
-		thread->memory = m->core;
 }
 
 static void home_read(struct machine *m, int t)
@@ -72,11 +56,6 @@ static void home_read(struct machine *m, int t)
 static void home_written(struct machine *m, int t)
 {
 	fpu_written(&m->thread[t].where);
-}
-
-static void home_switch_out(struct machine *m, int t)
-{
-	obey(m, t, fpu_switch_out(&m->thread[t].where));
 }
 
 static void home_run_on_vcpu(struct machine *m, int t, int cpu)
@@ -91,34 +70,11 @@ static void home_run_on_vcpu(struct machine *m, int t, int cpu)
 	m->owner[cpu] = t;
 }
 
-static void home_run_on_core(struct machine *m, bool refuse)
-{
-	struct thread *thread = &m->thread[0];
-	enum fpu_todo todo;
-
-	if (!m->entered)
-		home_read(m, 0);
-	todo = fpu_run_on_core(&thread->where);
-	if (refuse) {
-		/* A core that refuses a state has lost its previous one. */
-		if (todo == FPU_LOAD)
-			m->core = -1;
-		fpu_refused(&thread->where, todo);
-	} else if (todo == FPU_LOAD) {
-		m->core = thread->memory;
-	}
-}
-
-static void home_leave_core(struct machine *m)
-{
-	obey(m, 0, fpu_leave_core(&m->thread[0].where));
-}
-
-/* Wrong: a write leaves the core's registers in charge. */
+/* Wrong: a write leaves the registers in charge. */
 static void bad_written(struct machine *m, int t)
 {
-	if (m->thread[t].where.home != FPU_CORE)
-		fpu_written(&m->thread[t].where);
+	(void)m;
+	(void)t;
 }
 
 /* Wrong: does not check whose state the registers hold. */
@@ -131,120 +87,22 @@ static void bad_run_on_vcpu(struct machine *m, int t, int cpu)
 	m->owner[cpu] = t;
 }
 
-/* Wrong: does not fetch the state that only the core has. */
-static void bad_leave_core(struct machine *m)
+/* Wrong: does not save the state when another thread gets the vCPU. */
+static void bad_switch_out(struct machine *m, int t)
 {
-	fpu_leave_core(&m->thread[0].where);
-}
-
-/* Wrong: a refused state counts as loaded. */
-static void bad_run_on_core(struct machine *m, bool refuse)
-{
-	home_run_on_core(m, refuse);
-	if (refuse && m->thread[0].where.home == FPU_MEMORY)
-		m->thread[0].where.home = FPU_CORE;
-}
-
-/* Wrong: does not save the state before the thread moves to the core. */
-static void bad_go_over(struct machine *m, bool refuse)
-{
-	bool entered = m->entered;
-
-	m->entered = true;
-	home_run_on_core(m, refuse);
-	m->entered = entered;
-}
-
-/* The old bookkeeping, with cpu, saved, changed and fpu_stale. */
-
-static bool flags_in_registers(struct machine *m, int t, int cpu)
-{
-	return m->thread[t].cpu == cpu && m->owner[cpu] == t;
-}
-
-static void flags_switch_out(struct machine *m, int t)
-{
-	struct thread *thread = &m->thread[t];
-	int cpu = thread->cpu;
-
-	if (cpu >= 0 && flags_in_registers(m, t, cpu) && !thread->saved) {
-		thread->memory = m->vcpu[cpu];
-		thread->saved = true;
-	}
-}
-
-static void flags_read(struct machine *m, int t)
-{
-	if (t != 0 || !m->entered) {
-		flags_switch_out(m, t);
-	} else if (m->stale) {
-		m->thread[0].memory = m->core;
-		m->stale = false;
-	}
-}
-
-static void flags_written(struct machine *m, int t)
-{
-	m->thread[t].cpu = -1;
-	m->thread[t].saved = true;
-	m->thread[t].changed = true;
-}
-
-static void flags_run_on_vcpu(struct machine *m, int t, int cpu)
-{
-	struct thread *thread = &m->thread[t];
-
-	if (!flags_in_registers(m, t, cpu)) {
-		m->vcpu[cpu] = thread->memory;
-		thread->cpu = cpu;
-		m->owner[cpu] = t;
-	}
-	thread->saved = false;
-}
-
-static void flags_run_on_core(struct machine *m, bool refuse)
-{
-	struct thread *thread = &m->thread[0];
-	bool load = false;
-
-	if (!m->entered) {
-		flags_read(m, 0);
-		m->frame = thread->memory;
-		thread->changed = false;
-		load = true;
-	}
-	if (thread->changed) {
-		m->frame = thread->memory;
-		thread->changed = false;
-		load = true;
-	}
-	if (load)
-		m->core = refuse ? -1 : m->frame;
-	m->stale = true;
-}
-
-static void flags_leave_core(struct machine *m)
-{
-	flags_read(m, 0);
-	flags_written(m, 0);
+	(void)m;
+	(void)t;
 }
 
 #define HOME	.read = home_read, .written = home_written,			\
-		.switch_out = home_switch_out, .run_on_vcpu = home_run_on_vcpu,	\
-		.run_on_core = home_run_on_core, .leave_core = home_leave_core
+		.switch_out = home_read, .run_on_vcpu = home_run_on_vcpu
 
 #pragma GCC diagnostic ignored "-Woverride-init"
 static const struct variant variants[] = {
 	{ "kernel", HOME },
-	{ "core-wins-over-a-write", HOME, .written = bad_written },
+	{ "registers-win-over-a-write", HOME, .written = bad_written },
 	{ "owner-is-not-asked", HOME, .run_on_vcpu = bad_run_on_vcpu },
-	{ "left-without-saving", HOME, .leave_core = bad_leave_core },
-	{ "refused-counts-as-loaded", HOME, .run_on_core = bad_run_on_core },
-	{ "gone-over-without-saving", HOME, .run_on_core = bad_go_over },
-	{ "four-flags", flags_read, flags_written, flags_switch_out,
-	  flags_run_on_vcpu, flags_run_on_core, flags_leave_core, true },
-	{ "four-flags-refused", flags_read, flags_written, flags_switch_out,
-	  flags_run_on_vcpu, flags_run_on_core, flags_leave_core, false },
+	{ "left-without-saving", HOME, .switch_out = bad_switch_out },
 };
 
 static const struct variant *v;
@@ -308,8 +166,7 @@ static void explore(const struct machine *before, int left, int depth)
 		for (cpu = 0; cpu < CPUS; cpu++) {
 			STEP(!on[t] && before->current[cpu] < 0, switch_in[t][cpu],
 			     m->current[cpu] = t;);
-			STEP(before->current[cpu] == t && (t || !before->entered),
-			     runs[t][cpu],
+			STEP(before->current[cpu] == t, runs[t][cpu],
 			     v->run_on_vcpu(m, t, cpu);
 			     user(m, t, &m->vcpu[cpu], depth + 1););
 			STEP(before->current[cpu] == t,
@@ -332,23 +189,11 @@ static void explore(const struct machine *before, int left, int depth)
 	     m->thread[1].memory = m->thread[0].memory;
 	     m->thread[1].newest = m->thread[0].newest;
 	     v->written(m, 1););
-	STEP(on[0], "A runs on its core",
-	     v->run_on_core(m, false);
-	     m->entered = true;
-	     user(m, 0, &m->core, depth + 1););
-	STEP(on[0] && !v->never_refused, "A's core refuses",
-	     v->run_on_core(m, true);
-	     m->entered = true;);
-	STEP(before->entered, "A is recoupled",
-	     v->leave_core(m);
-	     m->entered = false;
-	     m->core = -1;);
 }
 
 int main(int argc, char **argv)
 {
-	struct machine m = { .vcpu = { -1, -1 }, .core = -1, .frame = -1,
-			     .owner = { -1, -1 }, .current = { 0, -1 } };
+	struct machine m = { .vcpu = { -1, -1 }, .owner = { -1, -1 }, .current = { 0, -1 } };
 	unsigned int i;
 	int length;
 
@@ -360,8 +205,7 @@ int main(int argc, char **argv)
 	if (!v)
 		return 2;
 	for (i = 0; i < THREADS; i++)
-		m.thread[i] = (struct thread) { .newest = -2 - i, .memory = -2 - i,
-						.cpu = -1, .saved = true, .changed = true };
+		m.thread[i] = (struct thread) { .newest = -2 - i, .memory = -2 - i };
 	/* Begin with short sequences, to print the shortest one that is wrong. */
 	for (length = 1; length <= atoi(argv[1]); length++)
 		explore(&m, length, 0);

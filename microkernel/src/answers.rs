@@ -1,10 +1,10 @@
-//! Idle polls and `clock()`, which a core answers after a late start. `abi::Answers` has the protocol.
+//! Idle polls and `clock()`, which a compute core answers itself. `abi::Answers` has the protocol.
 //!
 //! Each function returns `None` if the call is for Linux. It has then written only memory that Linux's own call overwrites.
 
 use core::sync::atomic::Ordering;
 
-use abi::{ANSWER_IS_NOTED, Answers, DecoupledFrame, IDLE_SETS, IdleSet, Regs};
+use abi::{ANSWER_IS_NOTED, Answers, IDLE_SETS, IdleSet, Regs};
 use kcore::answers::elapsed_ns;
 
 use crate::arch::time;
@@ -14,29 +14,31 @@ use crate::{get, part, set, word};
 
 // Linux's numbers of the calls.
 const POLL: u64 = 7;
-const GETPID: u64 = 39;
 const CLOCK_GETTIME: u64 = 228;
 const PPOLL: u64 = 271;
 
 const CLOCK_PROCESS_CPUTIME_ID: u32 = 2;
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// False: the call is for Linux. If `getpid` is not local, an observer must see all calls.
+/// Whether Linux can offer an answer for a call of this number.
 #[inline(always)]
-pub fn answer(page: Shared<DecoupledFrame>, answers: Shared<Answers>) -> bool {
-    matches!(get!(page.frame.regs.rax), POLL | CLOCK_GETTIME | PPOLL)
-        && get!(page.local.numbers[0]) >> GETPID & 1 != 0
-        && try_call(part!(page.frame.regs), answers).is_some()
-        && deliver(page, answers, 0)
+pub fn is_offerable(regs: Shared<Regs>) -> bool {
+    matches!(get!(regs.rax), POLL | CLOCK_GETTIME | PPOLL)
+}
+
+/// False: the call is for Linux.
+#[inline(always)]
+pub fn answer(regs: Shared<Regs>, answers: Shared<Answers>) -> bool {
+    try_call(regs, answers).is_some() && deliver(regs, answers, 0)
 }
 
 /// Gives the thread the result of a local call. False: Linux wants to check the result, so the call goes to Linux.
 #[inline(always)]
-pub fn deliver(page: Shared<DecoupledFrame>, answers: Shared<Answers>, result: u32) -> bool {
+pub fn deliver(regs: Shared<Regs>, answers: Shared<Answers>, result: u32) -> bool {
     let is_checked = get!(answers.is_checked) != 0;
     match is_checked {
         true => set!(answers.noted = ANSWER_IS_NOTED | u64::from(result)),
-        false => set!(page.frame.regs.rax = result.into()),
+        false => set!(regs.rax = result.into()),
     }
     !is_checked
 }

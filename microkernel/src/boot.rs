@@ -121,6 +121,7 @@ fn start_root(boot: &Info, mut free: FreeRegions, platform: &acpi::Platform, arc
     info.ram_end = [1 << 32, u64::MAX].map(|limit| boot.map.ram_end(limit));
     info.screen = boot.screen;
     (info.xcr0, info.xsave_bytes) = arch::fpu::layout();
+    info.leaks_memory = arch::leaks_memory().into();
     for (index, id) in info.apic_id.iter_mut().enumerate() {
         *id = percore::core_at(index).map_or(0, |core| core.apic_id());
     }

@@ -214,7 +214,8 @@ impl Judge for Audit {
             "current on {current} cores, its state is {state:?}"
         );
         holds!(thread.header(), state != State::Configuring, "left in configuration");
-        if state == State::WaitVcpu && !thread.is_dead() {
+        // (A vCPU and its deputy sleep while the other one has the signals.)
+        if state == State::WaitVcpu && !thread.is_dead() && thread.pair.side.is_home() && thread.principal().is_none() {
             let page = thread.vcpu_page().expect("waits as a vCPU");
             let pending = word!(page.pending).load(Ordering::SeqCst);
             let private = get!(page.linux[0]) == PRIVATE;

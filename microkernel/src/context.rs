@@ -5,7 +5,7 @@ use core::ptr::null;
 use crate::arch;
 use crate::object::{Ref, State, Thread, ThreadKind};
 use crate::percore::Core;
-use crate::{guest, shootdown, vcpu};
+use crate::{deputy, guest, shootdown, vcpu};
 
 /// Saves the current thread's context. The core then has no current thread.
 pub fn unload(core: &Core) {
@@ -19,7 +19,14 @@ pub fn unload(core: &Core) {
     if old.kind() == ThreadKind::Vcpu {
         old.save_xstate();
     }
-    if old.in_user.get() { vcpu::unload_user(&old) } else { old.save_bases() }
+    if old.in_user.get() {
+        vcpu::unload_user(&old)
+    } else {
+        old.save_bases()
+    }
+    if let Some(vcpu) = old.principal() {
+        deputy::unload(&old, vcpu);
+    }
 }
 
 /// Enables tiles (AMX) for a thread that may use them, and disables them for all others.

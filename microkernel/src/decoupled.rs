@@ -1,4 +1,4 @@
-//! Decoupled threads: user contexts of Linux that run on a compute core, mostly alone.
+//! Decoupled threads: user contexts of Linux that run alone on a compute core, without a vCPU.
 //!
 //! The protocol is in `abi::DecoupledFrame`. While the frame is TRAPPED, the core waits for the answer here: first
 //! polling, so that an answer costs no interrupt, then halted.
@@ -45,62 +45,19 @@ fn wakes_nobody(page: Shared<DecoupledFrame>, link: Shared<abi::Link>) -> bool {
     operation == WAKE_PRIVATE && address != 0 && get!(link.idle_futexes).contains(&address)
 }
 
-/// Whether the system call in the frame needs no Linux. If so, the frame then continues at the
-/// program's code for the call, or has the result that Linux has left in the link.
+/// Whether the system call in the frame needs no Linux. If so, the frame has the result that Linux has left in the link.
 pub fn is_local(core: &Core, thread: &Thread) -> bool {
     let page = page(thread);
     let number = get!(page.frame.regs.rax);
-    let local = number < 256 && get!(page.local.numbers[(number / 64) as usize]) >> (number % 64) & 1 != 0;
-    if local {
-        match (get!(page.local.code), core.link()) {
-            (0, Some(link)) if number == FUTEX && !wakes_nobody(page, link) => return false,
-            (0, Some(link)) => match get!(link.constants[number as usize]) {
-                abi::LINK_FOR_UPCALLS => return upcall::request(page, part!(link.upcalls)),
-                abi::LINK_FOR_BLOCK => return upcall::enter_block(page, part!(link.upcalls)),
-                result => return answers::deliver(page, part!(link.answers), result),
-            },
-            (code, _) => set!(page.frame.regs.rip = code.wrapping_add(number * abi::LOCAL_CALL_BYTES)),
-        }
-    }
-    local
-}
-
-/// Whether the system call in the frame means "yield". If other threads wait for the core, this one
-/// queues behind them, as if Linux had answered it.
-pub fn yields(core: &Core, thread: &Thread) -> bool {
-    let page = page(thread);
-    let call = get!(page.shares);
-    if call != get!(page.frame.regs.rax) || matches!(call, 0 | u64::MAX) {
+    let is_marked = number < 256 && get!(page.local.numbers[(number / 64) as usize]) >> (number % 64) & 1 != 0;
+    let Some(link) = core.link().filter(|_| is_marked) else { return false };
+    if number == FUTEX && !wakes_nobody(page, link) {
         return false;
     }
-    set!(page.frame.regs.rax = 0);
-    // (A thread that is to stop does not queue: it stops at once.)
-    if core.ready_above.load(Ordering::Relaxed) != 0 && !handshake::is_stop_requested(thread.requests()) {
-        save_bases(part!(page.frame.regs));
-        put_aside(thread, page);
-        shootdown::pause(core);
-        word!(page.state).store(FRAME_ANSWERED, Ordering::SeqCst);
-        set!(page.ran = get!(page.ran).wrapping_add(time::tsc().wrapping_sub(get!(page.run_tsc))));
-        sched::wake(Ref::of(thread));
-        context::unload(core);
-    }
-    true
-}
-
-/// Saves the extended state into the frame. The next answer loads it from there.
-fn put_aside(thread: &Thread, page: Shared<DecoupledFrame>) {
-    // SAFETY: the frame's area is large enough and aligned (`abi`), and Linux leaves it alone until it has the frame.
-    unsafe { fpu::save(xstate(thread, page)) };
-    thread.in_user.set(false);
-    thread.begins.set(true);
-}
-
-/// TSC at which a turn that begins now ends, if others wait for the core; 0: no limit.
-pub fn turn_end(thread: &Thread) -> u64 {
-    let page = page(thread);
-    match get!(page.slice) {
-        0 => 0,
-        slice => time::tsc().saturating_add(slice),
+    match get!(link.constants[number as usize]) {
+        abi::LINK_FOR_UPCALLS => upcall::request(page, part!(link.upcalls)),
+        abi::LINK_FOR_BLOCK => upcall::enter_block(page, part!(link.upcalls)),
+        result => answers::deliver(part!(page.frame.regs), part!(link.answers), result),
     }
 }
 
@@ -133,26 +90,15 @@ pub fn tell(page: Shared<DecoupledFrame>, trap: Trap) -> (u64, u64) {
     bases
 }
 
-/// Hands the frame to Linux. A thread that shares its core leaves the core here.
+/// Hands the frame to Linux.
 fn publish(core: &Core, thread: &Thread, page: Shared<DecoupledFrame>) {
     thread.in_user.set(false);
     shootdown::pause(core);
-    let shares = get!(page.shares) != 0;
-    if shares {
-        put_aside(thread, page);
-        thread.user_task.set(None);
-        thread.rest.state.set(State::Inactive);
-    }
-    // After this store Linux may start the thread again by THREAD_RUN. (`current` still counts the
-    // thread.)
     words(page).publish(thread.requests());
     if let Some(doorbell) = &*thread.doorbell.lock() {
         doorbell.signal();
     } else if let Some(link) = core.link() {
         signal::ring(link);
-    }
-    if shares {
-        context::unload(core);
     }
 }
 
@@ -317,7 +263,6 @@ pub fn run(thread: &Ref<Thread>, task: Ref<Task>) -> Result<(), Error> {
     thread.claim()?;
     let page = page(thread);
     let state = word!(page.state);
-    // (The mappings are made now, even if the thread has to wait for its turn.)
     let idle = state.load(Ordering::Acquire) == FRAME_IDLE;
     let begins = if idle { map(thread, &task, page) } else { Err(Error::BadState) };
     if begins.is_err() {

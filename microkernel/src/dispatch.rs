@@ -11,8 +11,8 @@ use crate::context::{switch_to, unload};
 use crate::object::{Ref, State, Thread, ThreadKind};
 use crate::percore::{self, Core};
 use crate::sched::{bury, retire};
-use crate::timer::{arm, slice_end};
-use crate::{decoupled, destroy, idle, link, log, shootdown, vcpu};
+use crate::timer::{arm, short_slice_end, slice_end};
+use crate::{decoupled, deputy, destroy, idle, link, log, shootdown, vcpu, visit};
 
 /// Ends every entry into the kernel, and a core's start: runs the thread that should run now.
 pub fn leave() -> ! {
@@ -59,7 +59,11 @@ pub fn leave() -> ! {
         };
         match thread.kind() {
             ThreadKind::Ordinary => arch::return_to_current(),
-            ThreadKind::Vcpu => vcpu::leave(core, thread),
+            ThreadKind::Vcpu => match thread.principal() {
+                Some(vcpu) => deputy::leave(core, thread, vcpu),
+                None if thread.pair.side.is_home() => vcpu::leave(core, thread),
+                None => visit::leave(core, thread),
+            },
             ThreadKind::Decoupled => decoupled::leave(core, thread),
         }
     }
@@ -77,9 +81,7 @@ fn choose(core: &Core) {
     match current {
         // A decoupled thread keeps the core until it leaves by itself. It checks its stop and end
         // requests in `decoupled::leave`, where its frame is complete.
-        Some(thread) if thread.is_running() && thread.kind() == ThreadKind::Decoupled => {
-            return watch_turn(core, thread);
-        }
+        Some(thread) if thread.is_running() && thread.kind() == ThreadKind::Decoupled => return core.set_slice_end(0),
         Some(thread) if thread.is_running() => keep = Some(thread).filter(|t| !retire(t)),
         // The thread was deleted just before it began to wait, so the deleting core did not find it
         // in the queue.
@@ -93,9 +95,12 @@ fn choose(core: &Core) {
         let best = queue.ready.first_priority();
         if let Some(thread) = keep {
             let expired = core.slice_end.get() != 0 && time::tsc() >= core.slice_end.get();
-            if best.is_none_or(|best| best < thread.priority() || (best == thread.priority() && !expired)) {
+            // A vCPU in its user context holds none of Linux's locks, so this is the best moment for a deputy.
+            let gives_way = expired || thread.in_user.get() && queue.ready.first().is_some_and(presses);
+            if best.is_none_or(|best| best < thread.priority() || (best == thread.priority() && !gives_way)) {
                 break None;
             }
+            thread.pair.has_had_turn.set(expired);
         }
         match queue.pop(&core.ready_above) {
             Some(thread) if retire(&thread) => {}
@@ -109,37 +114,34 @@ fn choose(core: &Core) {
     }
     let runs = next.as_deref().or(keep);
     let contended = runs.filter(|thread| queue.ready.first_priority() == Some(thread.priority()));
+    let is_pressed = contended.is_some() && queue.ready.first().is_some_and(presses);
+    let has_deputy = contended.into_iter().chain(queue.ready.first()).any(|thread| thread.principal().is_some());
     drop(queue);
-    // (Decoupled threads yield often. So a running time slice goes on when one of them takes over,
-    // and the thread that runs at its end goes behind the others.)
-    let begins = next.as_ref().is_some_and(|next| next.kind() != ThreadKind::Decoupled) || core.slice_end.get() == 0;
     match contended {
-        None => core.set_slice_end(0),
-        Some(thread) if begins => core.set_slice_end(turn_end(thread)),
-        _ => {}
+        Some(thread) if thread.kind() != ThreadKind::Decoupled => {
+            if next.is_some() || core.slice_end.get() == 0 {
+                core.set_slice_end(slice_end());
+            }
+        }
+        _ => core.set_slice_end(0),
+    }
+    if has_deputy {
+        core.set_slice_end(core.slice_end.get().min(short_slice_end()));
+    }
+    if is_pressed {
+        core.reschedule.store(true, Ordering::Relaxed); // so that the next RESUME_USER comes here
     }
     match next {
-        Some(thread) => switch_to(core, thread),
+        Some(thread) => {
+            thread.pair.has_had_turn.set(false);
+            switch_to(core, thread);
+        }
         None if keep.is_none() => unload(core),
         None => {}
     }
 }
 
-/// TSC at which a turn of `thread` ends that begins now; 0: no limit.
-fn turn_end(thread: &Thread) -> u64 {
-    if thread.kind() == ThreadKind::Decoupled { decoupled::turn_end(thread) } else { slice_end() }
-}
-
-/// Watches the turn of a running decoupled thread: if others wait for the core, it is stopped when
-/// its time slice is over.
-fn watch_turn(core: &Core, thread: &Thread) {
-    let end = core.slice_end.get();
-    if core.ready_above.load(Ordering::Relaxed) == 0 {
-        core.set_slice_end(0);
-    } else if end == 0 {
-        core.set_slice_end(turn_end(thread));
-    } else if time::tsc() >= end {
-        core.set_slice_end(0);
-        handshake::request_stop(thread.requests());
-    }
+/// Whether a ready thread is a deputy that need not wait for the end of a time slice.
+fn presses(thread: &Thread) -> bool {
+    thread.principal().is_some() && !thread.pair.has_had_turn.get()
 }

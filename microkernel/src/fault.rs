@@ -13,7 +13,9 @@ use crate::panic::MACHINE_CHECK;
 use crate::percore::{self, Core};
 use crate::shared::Shared;
 use crate::vcpu;
-use crate::{decoupled, fastpath, forward, get, ipc, link, panic, set, shootdown, storm, thread_end, timer, upcall};
+use crate::{
+    decoupled, fastpath, forward, get, ipc, link, panic, set, shootdown, storm, thread_end, timer, upcall, visit,
+};
 
 const DEBUG: u64 = 1;
 /// Non-maskable interrupt: ignored, except after a late start, when it announces requests of Linux.
@@ -66,7 +68,13 @@ extern "C" fn handle_trap(vector: u64, frame: *mut Regs) -> ! {
     }
     match thread.kind() {
         ThreadKind::Ordinary => report(thread, trap),
-        ThreadKind::Vcpu if thread.in_user.get() => vcpu::upcall_from_user(core, thread, trap),
+        ThreadKind::Vcpu if thread.in_user.get() => {
+            if thread.pair.side.is_home() {
+                vcpu::upcall_from_user(core, thread, trap);
+            }
+            visit::trap(core, thread, trap);
+            dispatch::leave()
+        }
         ThreadKind::Vcpu if vcpu::takes_exceptions(thread) => vcpu::upcall_from_kernel(thread, trap),
         ThreadKind::Vcpu => report(thread, trap),
         ThreadKind::Decoupled if vector == PAGE_FAULT && link::has_mended(core, address) => arch::return_to_current(),

@@ -2,7 +2,7 @@
 //! registers. Most system calls and page faults are of this kind.
 //!
 //! The path does what `decoupled::trap` and `decoupled::leave` would do, in the same order. It
-//! leaves out their steps for other cores: no other core shares the Task or changes the doorbell.
+//! leaves out their steps for other cores: no other core shares the Task.
 //! For anything else it hands the frame to those functions, as it is.
 
 use core::sync::atomic::Ordering;
@@ -23,21 +23,22 @@ use crate::{answers, dispatch, get, part, set, signal, word};
 /// nothing has changed.
 #[inline(always)]
 pub fn trap(core: &Core, thread: &Thread, trap: Trap) {
-    if let Some(link) = core.link() {
-        let page = page(thread);
-        if get!(page.shares) == 0 && !core.has_breakpoints.get() {
-            match trap.number {
-                abi::TRAP_SYSCALL => call(core, thread, link),
-                _ => exchange(core, thread, link, trap),
-            }
-        }
+    match core.link().filter(|_| !core.has_breakpoints.get()) {
+        Some(link) if trap.number == abi::TRAP_SYSCALL => call(core, thread, link),
+        Some(link) => exchange(core, thread, link, trap),
+        None => {}
     }
 }
 
 /// A system call, which the core may answer itself.
 #[inline(never)] // keeps the path of boot mode short
 fn call(core: &Core, thread: &Thread, link: Shared<Link>) -> ! {
-    if !answers::answer(page(thread), part!(link.answers)) {
+    const GETPID: u64 = 39;
+    let page = page(thread);
+    let regs = part!(page.frame.regs);
+    // If `getpid` is not local, an observer must see all calls.
+    let is_unseen = || get!(page.local.numbers[0]) >> GETPID & 1 != 0;
+    if !(answers::is_offerable(regs) && is_unseen() && answers::answer(regs, part!(link.answers))) {
         exchange(core, thread, link, Trap::plain(abi::TRAP_SYSCALL))
     }
     // An NMI that has met the kernel has only set this flag.

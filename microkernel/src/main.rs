@@ -34,6 +34,7 @@ cfg_if::cfg_if! {
         mod check;
         mod context;
         mod decoupled;
+        mod deputy;
         mod destroy;
         mod dispatch;
         mod fastpath;
@@ -64,6 +65,7 @@ cfg_if::cfg_if! {
         mod trace;
         mod upcall;
         mod vcpu;
+        mod visit;
 
         #[cfg(feature = "check")]
         use kobj::holds;

@@ -78,6 +78,8 @@ pub struct Peer {
     /// Shootdowns requested of this core, and those that it has done.
     pub shoot_requested: AtomicU64,
     pub shoot_done: AtomicU64,
+    /// No timer of the core's deputies, or of their vCPUs, expires before this TSC; 0: none is set.
+    pub deputies_due: AtomicU64,
     /// See [`begin_era`].
     pub era: AtomicU64,
 }

@@ -41,8 +41,14 @@ pub fn poll(core: &Core, page: Shared<DecoupledFrame>) -> Seen {
         return watch_apart(core, page, link);
     }
     let frame = words(page);
+    briefly(core, || frame.is_answered())
+}
+
+/// Waits for another core's answer, about as long as a wake would take several times.
+#[inline(always)]
+pub fn briefly(core: &Core, is_answered: impl Fn() -> bool) -> Seen {
     for _ in 0..POLLS {
-        if frame.is_answered() {
+        if is_answered() {
             return Seen::Answer;
         }
         shootdown::serve(core);

@@ -13,11 +13,13 @@ pub const MAX_VCPUS: usize = 4;
 pub struct RunQueue {
     pub ready: Queue,
     pub vcpus: [Option<Ref<Thread>>; MAX_VCPUS],
+    /// The first of the core's deputies, which `Pair::next` links. The core also serves the timers of their vCPUs.
+    pub deputies: Option<Ref<Thread>>,
 }
 
 impl RunQueue {
     pub const fn new() -> Self {
-        Self { ready: Queue::new(), vcpus: [const { None }; MAX_VCPUS] }
+        Self { ready: Queue::new(), vcpus: [const { None }; MAX_VCPUS], deputies: None }
     }
 
     /// Adds a thread. A deleted thread is returned instead: `forget`, which removes it after the
@@ -38,6 +40,10 @@ impl RunQueue {
         thread
     }
 
+    pub fn deputies(&self) -> impl Iterator<Item = Ref<Thread>> {
+        core::iter::successors(self.deputies.clone(), |deputy| deputy.pair.next())
+    }
+
     /// Updates `ready_above` for the fast path, which does not take the lock.
     pub fn publish(&self, ready_above: &AtomicU32) {
         let above = self.ready.first_priority().map_or(0, |p| u32::from(p) + 1);
@@ -51,7 +57,8 @@ impl RunQueue {
         self.ready.audit(audit, State::Ready, |thread| {
             crate::holds!(thread, thread.home_index() == Some(core), "ready on core {}, not its own", core);
         });
-        for thread in self.vcpus.iter().flatten() {
+        for thread in self.vcpus.iter().flatten().cloned().chain(self.deputies()) {
+            let thread = &thread;
             audit.reference(thread);
             let at_home = thread.kind() == ThreadKind::Vcpu && thread.home_index() == Some(core);
             crate::holds!(&**thread, at_home, "core {} serves its timer, but it is no vCPU of that core", core);

@@ -1,6 +1,9 @@
 //! The scheduler: strict priorities, first come first served within one. A time slice runs only
 //! while another thread of the same priority waits.
 
+use core::sync::atomic::Ordering;
+
+use abi::Error;
 use kcore::handshake;
 
 use crate::destroy;
@@ -26,12 +29,10 @@ pub fn forget(core: &Peer, thread: &Thread) {
     ready.iter().for_each(|thread| bury(thread));
 }
 
-/// Moves a ready thread behind the others of its priority, unless it is to stop.
-pub fn go_behind(thread: &Thread) {
-    let Some(core) = thread.core().filter(|_| !handshake::is_stop_requested(thread.requests())) else { return };
-    let mut queue = core.run_queue.lock();
-    if let Some(thread) = queue.ready.remove(thread) {
-        queue.ready.push(thread);
+/// RESUME_YIELD: the current thread goes behind the ready ones of its priority.
+pub fn give_way(core: &Peer, thread: &Thread) {
+    if core.ready_above.load(Ordering::Relaxed) > u32::from(thread.priority()) {
+        wake(Ref::of(thread));
     }
 }
 
@@ -43,8 +44,38 @@ pub fn add_vcpu(core: &Peer, thread: &Ref<Thread>) -> bool {
     true
 }
 
-/// Frees the place of a vCPU that ends.
+/// Registers the deputy of `vcpu` with its home core. A core has at most as many deputies as a machine has cores, because
+/// its timer looks at all of them in one step.
+pub fn add_deputy(core: &Peer, thread: &Ref<Thread>, vcpu: &Ref<Thread>) -> Result<(), Error> {
+    let mut queue = core.run_queue.lock();
+    if queue.deputies().count() >= abi::MAX_CORES {
+        return Err(Error::Busy);
+    }
+    thread.deputise(vcpu)?;
+    thread.pair.next.set(queue.deputies.replace(thread.clone()));
+    Ok(())
+}
+
+/// Parts a deputy that ends from its core and from its vCPU.
+fn remove_deputy(core: &Peer, thread: &Thread, vcpu: &Thread) {
+    let mut queue = core.run_queue.lock();
+    let next = thread.pair.next.take();
+    let before = queue.deputies().find(|other| other.pair.next().is_some_and(|after| after.is(thread)));
+    match before {
+        Some(before) => before.pair.next.set(next),
+        None if queue.deputies.as_ref().is_some_and(|first| first.is(thread)) => queue.deputies = next,
+        None => {}
+    }
+    vcpu.pair.deputy.lock().take_if(|deputy| deputy.is(thread));
+    // The timer may be walking the list, and lose its way at this deputy. So it has to walk again.
+    core.deputies_due.store(1, Ordering::SeqCst);
+}
+
+/// Frees the place of a vCPU or deputy that ends.
 pub fn remove_vcpu(core: &Peer, thread: &Thread) {
+    if let Some(vcpu) = thread.principal() {
+        return remove_deputy(core, thread, vcpu);
+    }
     let mut queue = core.run_queue.lock();
     let place = queue.vcpus.iter_mut().find(|place| place.as_ref().is_some_and(|vcpu| vcpu.is(thread)));
     let vcpu = place.and_then(Option::take);

@@ -63,6 +63,8 @@ unsafe impl<T: Plain, const N: usize> Plain for [T; N] {}
 unsafe impl Plain for abi::MapItem {}
 // SAFETY: repr(C), integers and Regs, which are integers.
 unsafe impl Plain for abi::TrapFrame {}
+// SAFETY: repr(C), integers.
+unsafe impl Plain for abi::Regs {}
 
 /// Types that may be referenced while other cores write them.
 pub trait Word {}

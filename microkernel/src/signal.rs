@@ -1,6 +1,6 @@
 //! Signals to vCPUs and Notifications, also those of interrupts.
 
-use core::sync::atomic::Ordering;
+use core::sync::atomic::{AtomicU64, Ordering};
 
 use kcore::handshake::Signalled;
 
@@ -11,13 +11,35 @@ use crate::shared::Shared;
 use crate::{sched, word};
 
 /// ORs bits into a vCPU's `pending` word, and wakes or interrupts the vCPU if it has to look at
-/// them.
+/// them. While its user context is decoupled, the bits are held for its deputy instead.
 pub fn vcpu(thread: &Thread, bits: u64) {
     let Some(page) = thread.vcpu_page() else { return };
-    match thread.rest.state.signal(word!(page.pending), bits) {
+    let side = &thread.pair.side;
+    if side.is_home() {
+        notify(thread, word!(page.pending), bits);
+    } else if side.hold(bits) {
+        rouse_deputy(thread);
+    } else {
+        notify(thread, word!(page.pending), side.release());
+    }
+}
+
+/// Makes a vCPU that is not at home, or a deputy, look for the kernel side.
+pub fn rouse(thread: &Thread) {
+    notify(thread, &thread.pair.roused, 1);
+}
+
+#[inline(never)]
+pub fn rouse_deputy(vcpu: &Thread) {
+    vcpu.pair.deputy().iter().for_each(|deputy| rouse(deputy));
+}
+
+/// ORs bits into the word on which a thread sleeps.
+#[inline(always)]
+fn notify(thread: &Thread, word: &AtomicU64, bits: u64) {
+    match thread.rest.state.signal(word, bits) {
         Signalled::Woken => sched::wake(Ref::of(thread)),
-        // (A vCPU of this core needs no interrupt: `vcpu::leave` checks `pending` before it
-        // returns.)
+        // (A thread of this core needs no interrupt: it checks the word before it leaves the kernel.)
         Signalled::New => {
             if let Some(home) = thread.core().filter(|home| home.index != percore::core().index) {
                 apic::send(home.apic_id(), apic::VECTOR_POKE);

@@ -12,7 +12,7 @@ use crate::ipc::Manner;
 use crate::object::{Capability, Endpoint, Kind, Notification, Ref, Reply, Target, Thread, ThreadKind};
 use crate::percore::Core;
 use crate::vcpu;
-use crate::{decoupled, destroy, forward, invoke, ipc, resume, trace};
+use crate::{decoupled, destroy, forward, invoke, ipc, resume, trace, visit};
 
 global_asm!(
     include_str!("arch/trap.s"),
@@ -45,7 +45,14 @@ extern "C" fn handle_syscall(core: &Core, thread: &Thread) -> ! {
 #[unsafe(no_mangle)]
 extern "C" fn handle_user_syscall(core: &Core, thread: &Thread) -> ! {
     if thread.kind() == ThreadKind::Vcpu {
-        vcpu::upcall_from_user(core, thread, Trap::plain(abi::TRAP_SYSCALL));
+        if thread.pair.side.is_home() {
+            vcpu::upcall_from_user(core, thread, Trap::plain(abi::TRAP_SYSCALL));
+        }
+        if visit::answers_call(thread) {
+            arch::return_to_current();
+        }
+        visit::trap(core, thread, Trap::plain(abi::TRAP_SYSCALL));
+        dispatch::leave();
     }
     if decoupled::is_local(core, thread) {
         // An NMI that has met the kernel has only set this flag. A loop of local calls meets most NMIs so.
@@ -55,9 +62,7 @@ extern "C" fn handle_user_syscall(core: &Core, thread: &Thread) -> ! {
         arch::return_to_current();
     }
     forward::trap(core, thread, Trap::plain(abi::TRAP_SYSCALL));
-    if !decoupled::yields(core, thread) {
-        decoupled::trap(core, thread, Trap::plain(abi::TRAP_SYSCALL));
-    }
+    decoupled::trap(core, thread, Trap::plain(abi::TRAP_SYSCALL));
     dispatch::leave()
 }
 

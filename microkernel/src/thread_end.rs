@@ -68,6 +68,7 @@ impl Thread {
         if let Some(core) = self.core() {
             if self.kind() == ThreadKind::Vcpu {
                 remove_vcpu(core, self);
+                self.pair.deputy().iter().for_each(|deputy| deputy.end());
             }
             forget(core, self);
             poke(core);

@@ -75,13 +75,40 @@ fn upcall_without_breakpoints(core: &Core, thread: &Thread, number: u64, error: 
 #[inline(always)]
 fn upcall(core: &Core, thread: &Thread, trap: Trap) -> ! {
     let page = page(thread);
+    leave_user(core, thread, page);
+    enter_linux(page, trap)
+}
+
+/// Takes the user context off the core without entering Linux. The frame is complete afterwards.
+pub fn stop_user(core: &Core, thread: &Thread, trap: Trap) {
+    let page = page(thread);
+    drop_breakpoints(core);
+    leave_user(core, thread, page);
+    trap.tell(part!(page.frame));
+}
+
+#[inline(always)]
+fn leave_user(core: &Core, thread: &Thread, page: Shared<VcpuState>) {
     save_bases(part!(page.frame.regs));
     thread.in_user.set(false);
     core.set_frame(thread.regs());
     // SAFETY: the user context's Task is active, and the vCPU was started, since it ran the
     // context.
     unsafe { shootdown::exchange(core, thread) };
-    enter_linux(page, trap)
+}
+
+/// Leaves the registers of Linux's own code, which ran last on this core, for the other thread of the pair.
+pub fn pass_kernel(thread: &Thread) {
+    let page = page(thread);
+    thread.save_bases();
+    set!(page.passing = thread.regs().copy());
+}
+
+/// Lets Linux's own code continue on the current thread with these registers.
+pub fn load_kernel(thread: &Thread) {
+    let page = page(thread);
+    thread.regs().set(get!(page.passing));
+    thread.load_bases();
 }
 
 /// Enters Linux because its own code was interrupted or faulted.
@@ -101,9 +128,15 @@ pub fn upcall_from_kernel(thread: &Thread, trap: Trap) -> ! {
 #[inline(always)]
 pub fn enter_linux(page: Shared<VcpuState>, trap: Trap) -> ! {
     trap.tell(part!(page.frame));
+    enter_at_entry(page, VCPU_USER)
+}
+
+/// The same without a change of the frame. `marks` are added to the saved flags.
+#[inline(always)]
+pub fn enter_at_entry(page: Shared<VcpuState>, marks: u32) -> ! {
     let flags = word!(page.flags);
     let old = flags.load(Ordering::Relaxed);
-    set!(page.saved_flags = old | VCPU_USER);
+    set!(page.saved_flags = old | marks);
     flags.store(old & !VCPU_IRQ, Ordering::Relaxed);
     arch::set_user_bases(0, get!(page.entry_gs));
     arch::return_to_upcall(get!(page.entry_ip), get!(page.entry_sp))

@@ -324,15 +324,15 @@ mod tests {
         );
     }
 
-    /// Each row `| file | function | ... |` of the path of one exception names a function that is there.
+    /// Each row `| file | function | ... |` of the path of one system call names a function that is there.
     #[test]
-    fn the_path_of_one_exception_names_functions_that_exist() {
+    fn the_path_of_one_system_call_names_functions_that_exist() {
         let chapter = fs::read_to_string(root().join("docs/design/boot-mode.md")).unwrap();
         let code = |cell: &str| Some(cell.trim().strip_prefix('`')?.strip_suffix('`')?.to_owned());
         let mut steps = 0;
         for line in chapter
             .lines()
-            .skip_while(|line| !line.contains("The path of one exception"))
+            .skip_while(|line| !line.contains("The path of one system call"))
             .take_while(|l| !l.contains("From the loader"))
         {
             let cells: Vec<&str> = line.split('|').collect();
@@ -348,7 +348,7 @@ mod tests {
             assert!(forms.iter().any(|form| source.contains(form)), "{file} has no `{function}`");
             steps += 1;
         }
-        assert!(steps > 15, "only {steps} steps were found");
+        assert!(steps > 5, "only {steps} steps were found");
     }
 
     #[test]

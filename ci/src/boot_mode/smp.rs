@@ -52,7 +52,7 @@ pub fn run(
         let title = format!("linux on {service} of {cores} cores");
         let mut suites = vec![("os-test", String::new())];
         if service > 1 {
-            suites.push(("smp-test", service.to_string()));
+            suites.push(("smp-test", cores.to_string()));
         }
         if service < cores {
             suites.extend(["decouple-test", "decouple-quiet", "decouple-ends"].map(|name| (name, String::new())));

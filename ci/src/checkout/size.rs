@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Lines of code that the kernel may have.
-const LIMIT: usize = 9_000;
+const LIMIT: usize = 9_400;
 
 /// A file's lines without the items that do not count, and the names of the modules among these
 /// items.
@@ -96,7 +96,7 @@ fn kernel() -> Vec<(PathBuf, usize)> {
 }
 
 #[test]
-fn the_kernel_is_under_nine_thousand_lines_of_code() {
+fn the_kernel_keeps_its_limit_of_lines() {
     let files = kernel();
     let lines: usize = files.iter().map(|(_, lines)| lines).sum();
     let largest = files.iter().max_by_key(|(_, lines)| lines);

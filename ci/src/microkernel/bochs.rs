@@ -77,7 +77,7 @@ pub fn tiles(builder: &Builder) -> Result<()> {
     files.push(Entry::file("tiles", 0o755, program("modes/tiles.c")?));
     let (kernel, archive) = builder.tacet_archive()?;
     fs::write(path("archive"), mk_build::with_initramfs(&archive, mk_build::newc(&files))?)?;
-    let words = mk_build::netboot_command_line(Service::first(1), "");
+    let words = mk_build::netboot_command_line(Service::first(1), "tacet.accept-cpu-flaws");
     make_iso(&kernel, &[&path("archive")], &words, &path("tacet.iso"))?;
     let emulator = (Command::new(builder.bochs()?), "sapphire_rapids, ignore_bad_msrs=1");
     verdict(&boot(emulator, folder.path(), "cdrom", "tacet.iso", 512)?)
@@ -118,7 +118,7 @@ pub fn disk(builder: &Builder) -> Result<()> {
     let library = Entry::file("usr/local/sbin/tap.sh", 0o644, script::LIBRARY.into());
     fs::write(path("archive"), mk_build::archive_with_root(builder, &kernels, &image, vec![job, library])?)?;
     let kernels = Kernels { archive: path("archive"), ..kernels };
-    let words = mk_build::disk_command_line(Service::first(1), "tacet_job");
+    let words = mk_build::disk_command_line(Service::first(1), "tacet.accept-cpu-flaws tacet_job");
     let access = Access { key: None, password: "secret" };
     mk_build::make_disk(&kernels, &words, &image, &access, &path("disk"))?;
     verdict(&boot(debian(), folder.path(), "disk", "disk", 1024)?)

@@ -29,7 +29,6 @@ const NEWER: &[Skip] = &[
 
 const UNDER_KVM: Skip = ("vmcall_and_vmrun_are_undefined", "KVM answers these instructions itself");
 const MESSAGES: &str = "needs the emulator: its APIC, which takes a core's write for a device's message";
-const KEPT_TLB: &str = "needs the emulator: its TLB, which no exit to a hypervisor empties";
 /// These tests exist only for a kernel that has booted the machine.
 const BOOTED_UNDER_KVM: &[Skip] = &[
     ("a_message_interrupt_signals_its_target_with_its_badge", MESSAGES),
@@ -38,8 +37,6 @@ const BOOTED_UNDER_KVM: &[Skip] = &[
     ("interrupts_in_a_row_are_held_back_and_none_is_lost", MESSAGES),
     ("pokes_are_no_storm", MESSAGES),
     ("nmis_at_any_instruction_and_with_any_gs_base_are_harmless", MESSAGES),
-    ("an_unmap_for_later_leaves_a_running_thread_alone_until_it_traps", KEPT_TLB),
-    ("what_was_unmapped_for_later_goes_with_the_next_unmap_or_its_memory", KEPT_TLB),
     ("of_its_own_cores_registers_one_reads_those_that_measure", "needs the emulator: its register of the temperature"),
 ];
 const WITHOUT_UMIP: Skip = ("descriptor_tables_cannot_be_read", "this processor lacks UMIP");

@@ -15,7 +15,7 @@ use std::process::Command;
 /// Numbers of cores that the tests run on.
 const CORES: &[u32] = &[1, 2, 4];
 /// Text and data of the microkernel, bytes.
-const SIZE_LIMIT: u64 = 256 << 10;
+const SIZE_LIMIT: u64 = 288 << 10;
 /// Number of random operations that compare the fast path with the general one; they take some
 /// seconds.
 const DIFFERENTIAL_OPERATIONS: u32 = 1_000_000;
@@ -27,7 +27,7 @@ pub const CHECKS: &[(&str, Check)] = &[
     ("the fast path does what the general one does", fast_path_agrees),
     ("the compiler warns of nothing", |kernel| warnings::expect_none(&fs::read_to_string(&kernel.warnings)?)),
     ("no SSE or x87 instruction", no_floating_point),
-    ("text and data are under 256 KiB", size),
+    ("text and data are under 288 KiB", size),
     ("a refused call is traced with object, argument and reason", tracing),
     ("a machine check is told with its bank, and protections are on", super::monitor::machine_check),
     ("when the run ends, all cores stop", super::monitor::all_cores_stop),

@@ -159,7 +159,8 @@ impl Cgroup {
         number.with_context(|| format!("{} has no {key}", self.folder.join(file).display()))
     }
 
-    pub fn limit(&self, limits: Limits, service_cores: usize) -> Result<()> {
+    /// The quota is a share of the `service_cores`, and all the time of `own_cores`.
+    pub fn limit(&self, limits: Limits, service_cores: usize, own_cores: usize) -> Result<()> {
         if let Some(bytes) = limits.memory {
             // Linux would kill a program to get below the limit.
             let used = self.number("memory.stat", "anon ")? + self.number("memory.stat", "shmem ")?;
@@ -170,7 +171,8 @@ impl Cgroup {
                 readable(bytes)
             );
         }
-        let quota = limits.cpu_share.map(|share| (PERIOD * service_cores) as u64 * u64::from(share) / 100);
+        let percent = |share: u32| service_cores * share as usize + own_cores * 100;
+        let quota = limits.cpu_share.map(|share| (PERIOD * percent(share) / 100) as u64);
         let settings = [
             ("pids.max", Some(limits.processes.into()), "max"),
             ("memory.max", limits.memory, "max"),
@@ -314,7 +316,7 @@ mod tests {
     fn only_a_limit_that_is_set_needs_its_controller() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("pids.max"), "").unwrap();
-        let limit = |io_weight| Cgroup::at(folder.path().into()).limit(Limits { io_weight, ..Limits::default() }, 1);
+        let limit = |io_weight| Cgroup::at(folder.path().into()).limit(Limits { io_weight, ..Limits::default() }, 1, 0);
         limit(None).unwrap();
         assert!(limit(Some(50)).unwrap_err().to_string().contains("no io.weight: this limit needs a kernel"));
     }

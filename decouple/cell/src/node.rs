@@ -19,7 +19,7 @@ pub struct Core {
 pub struct Node {
     /// The compute cores.
     pub cores: Vec<Core>,
-    /// Their topology; `None` in boot mode.
+    /// Their topology; `None` if the driver does not answer.
     pub survey: Option<Survey>,
     pub service_cores: usize,
     /// Bytes.

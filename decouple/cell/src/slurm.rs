@@ -16,8 +16,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Slurm's numbers of physical cores as positions among the compute cores.
 fn positions(physical: &[u32]) -> Result<Vec<u32>> {
-    let survey =
-        Device::own_survey().context("the driver does not describe its cores")?;
+    let survey = Device::own_survey().context("the driver does not describe its cores")?;
     let cores = survey.compute_cores_of(physical);
     let cores = cores.context("Slurm counts more cores than this node has: describe the node as `slurmd -C` does")?;
     ensure!(!cores.is_empty(), "the job has only service cores: keep them from jobs by CpuSpecList");

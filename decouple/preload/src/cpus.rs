@@ -9,8 +9,8 @@ unsafe extern "C" {
     fn __sysconf(name: c_int) -> c_long;
 }
 
-/// With whole cores the CPUs that jobs have borrowed count as online. In boot mode Linux never counts compute cores, so a
-/// program with decoupled threads gets the number of its own: run-times start a thread for each.
+/// With whole cores the CPUs that jobs have borrowed count as online. A program on shared cores gets the number of its
+/// own: run-times start a thread for each.
 #[unsafe(no_mangle)]
 pub extern "C" fn sysconf(name: c_int) -> c_long {
     let plan = STATE.get().map(|state| &state.plan).filter(|_| name == libc::_SC_NPROCESSORS_ONLN);

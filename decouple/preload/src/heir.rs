@@ -81,7 +81,6 @@ pub fn send_back(plan: &Plan, sysfs: &Sysfs, goes: impl Fn(&Member) -> bool) {
     let Ok(device) = Device::open() else { return };
     let holders = holders(plan, &device, sysfs).unwrap_or_default();
     if holders.iter().filter(|thread| goes(thread) && release(plan, &device, thread.pid, thread.tid)).count() > 0 {
-        // Boot mode's driver lacks the request, and needs none.
         let _ = device.give_back();
     }
 }

@@ -1,4 +1,4 @@
-//! In boot mode each new thread decouples itself before its first function, as long as the program has free cores.
+//! On shared cores each new thread decouples itself before its first function, as long as the program has free cores.
 //! Threads from before the main thread's move follow it at once.
 
 use crate::{STATE, State, attach, getpid, give_up, is_crowded_out, keeping_errno, say};

@@ -1,5 +1,5 @@
-//! The further threads of a program with `--threads`. The module moves each before its first instruction, without a system
-//! call of the program. This library only tells the module which threads are MPI's helpers.
+//! The further threads of a program with `--threads`. The driver moves each before its first instruction, without a system
+//! call of the program. This library only tells the driver which threads are MPI's helpers.
 
 use crate::inside::{self, Routine};
 use crate::{State, helpers, keeping_errno, real};
@@ -16,7 +16,7 @@ type Create = unsafe extern "C" fn(*mut pthread_t, *const pthread_attr_t, Routin
 static IN_MPI_INIT: AtomicBool = AtomicBool::new(false);
 
 thread_local! {
-    /// The module reads this word of a thread that starts another one.
+    /// The driver reads this word of a thread that starts another one.
     static STARTS: AtomicU32 = const { AtomicU32::new(0) };
 }
 
@@ -30,17 +30,17 @@ fn offset_of_word() -> i32 {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Mover {
     Nobody,
-    Module,
-    /// Boot mode's driver has no teams; see [`inside`].
+    Driver,
+    /// For shared cores, which the driver's teams do not know; see [`inside`].
     Library,
 }
 
-/// The first call comes before `main`. From then on the module notes the threads that begin before the main thread's move.
+/// The first call comes before `main`. From then on the driver notes the threads that begin before the main thread's move.
 pub fn mover() -> Mover {
     static MOVER: OnceLock<Mover> = OnceLock::new();
     *MOVER.get_or_init(|| match crate::plan() {
         None | Some(Plan { threads: Threads::Main, .. } | Plan { steady: true, .. }) => Mover::Nobody,
-        _ if set_team(abi::TEAM_NEW, 0, &[]) => Mover::Module,
+        Some(plan) if plan.manner.per_core == 1 && set_team(abi::TEAM_NEW, 0, &[]) => Mover::Driver,
         _ => Mover::Library,
     })
 }
@@ -79,14 +79,14 @@ pub fn follow(state: &State, sysfs: &Sysfs) {
     }
     match mover() {
         Mover::Nobody => {}
-        Mover::Module => give_cores(state, 0),
+        Mover::Driver => give_cores(state, 0),
         Mover::Library => inside::follow(state, sysfs),
     }
 }
 
 /// Threads that start from now on stay on Linux.
 pub fn follow_no_more() {
-    if mover() == Mover::Module {
+    if mover() == Mover::Driver {
         set_team(0, 0, &[]);
     }
     inside::follow_no_more();
@@ -98,8 +98,7 @@ pub fn in_mpi_init<R>(decoupled: Option<&State>, init: impl FnOnce() -> R) -> R 
         return init();
     }
     let restrict = |flags| match (decoupled, mover()) {
-        (Some(state), Mover::Module) => give_cores(state, flags),
-        // A driver without teams moves no thread for its affinity.
+        (Some(state), Mover::Driver) => give_cores(state, flags),
         (Some(_), _) => _ = set_team(flags, 1, &[]),
         (None, _) => {}
     };
@@ -137,7 +136,7 @@ pub unsafe extern "C" fn pthread_create(
         Mover::Library if inside::wants_new_threads() => {
             inside::start(create, routine, argument, inside::decouple_this)
         }
-        Mover::Module if crate::plan().is_some_and(|plan| plan.verbose) => {
+        Mover::Driver if crate::plan().is_some_and(|plan| plan.verbose) => {
             inside::start(create, routine, argument, inside::tell_core)
         }
         _ => create(routine, argument),

@@ -1,4 +1,4 @@
-//! The choice of cores under the module, as pure functions of [`Facts`]. [`super::Placer`] gathers the facts and acts.
+//! The choice of cores by the affinity, as pure functions of [`Facts`]. [`super::Placer`] gathers the facts and acts.
 //!
 //! A thread gets a core of its affinity. Only a rank, or a thread that is bound to service cores alone, may get another
 //! one, and never one outside of its job.

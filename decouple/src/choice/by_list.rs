@@ -1,4 +1,4 @@
-//! The choice by the position in a list: the list of `-c`, or in boot mode that of all compute cores.
+//! The choice by the position in a list: the list of `-c`, or for shared cores that of all compute cores.
 
 use super::{Choice, Request, list, rank_threads, share_from_end};
 use crate::error::Error;

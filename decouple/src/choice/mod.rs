@@ -3,8 +3,8 @@
 //! [`for_command`] chooses before a command starts, and makes each refusal that can be made then. [`attach`] picks the
 //! core at the moment of a move. Both have two ways:
 //!
-//! - Under the module and without `-c`, the thread's affinity and cpuset decide ([`Placer`]).
-//! - With `-c` and in boot mode, a rank's position in a list decides ([`candidates`]).
+//! - As a rule the thread's affinity and cpuset decide ([`Placer`]).
+//! - With `-c` and on shared cores, a rank's position in a list decides ([`candidates`]).
 //!
 //! A rank knows only its own variables, and not the other ranks' numbers of threads. So the cores that its variables
 //! suggest are a preference: a thread whose core is taken gets any free one of its job.
@@ -79,7 +79,8 @@ pub fn for_command(
     request: &Request,
     launch: Launch,
 ) -> Result<Choice, Error> {
-    let placer = Placer::new(driver, sysfs, launch, request.reservation).filter(|_| request.cores.is_none());
+    let is_by_list = request.cores.is_some() || request.per_core > 1;
+    let placer = Placer::new(driver, sysfs, launch, request.reservation).filter(|_| !is_by_list);
     let mut choice = match &placer {
         None => by_list::choose(sysfs, threads, request, &launch)?,
         Some(placer) => {

@@ -1,4 +1,4 @@
-//! Placement without a list of cores, under the module: the launcher places, and Tacet follows.
+//! Placement without a list of cores: the launcher places, and Tacet follows.
 //! [`Facts`] has the rules.
 
 use super::{Facts, list};

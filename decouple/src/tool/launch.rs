@@ -79,7 +79,7 @@ fn begin(command: &Command, order: &Order, mode: Mode, has_library: bool) -> Res
     };
     let name = crate::name::escape(command.path.file_name().unwrap_or_default().as_encoded_bytes());
     let sysfs = Sysfs::default();
-    if sysfs.follows_jobs() && watch::start(&plan, &name, has_library, &sysfs)? {
+    if watch::start(&plan, &name, has_library, &sysfs)? {
         plan.mark = Mark::Job;
     } else if plan.when == When::AfterInit && has_library {
         plan.mark = mark()?;
@@ -92,8 +92,8 @@ fn defaults(order: &Order, mode: Mode) -> Vec<(&'static str, String)> {
     let mut defaults = Vec::new();
     if order.threads != Threads::Main {
         defaults.push(("OMP_WAIT_POLICY", if order.manner.per_core == 1 { "active" } else { "passive" }.into()));
-        // Under the module the affinity tells the number. GROMACS refuses a variable that contradicts its options.
-        if !mode.is_module() {
+        // Otherwise the affinity tells the number. GROMACS refuses a variable that contradicts its options.
+        if order.manner.per_core > 1 {
             let threads = order.cores.as_slice().len() * order.manner.per_core as usize;
             defaults.push(("OMP_NUM_THREADS", threads.to_string()));
         }

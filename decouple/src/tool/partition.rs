@@ -1,4 +1,4 @@
-//! `corectl move`: cores change hands between Linux and decoupled threads, by Linux's CPU hotplug.
+//! `corectl move`: cores change hands between Linux and decoupled threads.
 
 use crate::driver::Driver;
 use crate::error::{Busy, Error};
@@ -71,7 +71,7 @@ fn to_move(machine: &Machine, sysfs: &Sysfs, wanted: &CoreList, to: Role) -> Res
             return Err(Error::Usage(format!("core 0 stays a service core: {why}")));
         }
         // Under the module Linux uses a free compute core, until the administrator takes it.
-        if service != (to == Role::Service) || (to == Role::Compute && sysfs.is_online(core)) {
+        if service != (to == Role::Service) || (to == Role::Compute && sysfs.is_module() && sysfs.is_online(core)) {
             moving.push(core);
         }
     }
@@ -103,14 +103,13 @@ fn clear_of_bound(sysfs: &Sysfs, cores: &CoreList, drain: bool) -> Result<(), Er
 }
 
 fn switch(sysfs: &Sysfs, cores: &CoreList, to: Role) -> Result<(), Error> {
-    let online = to == Role::Service;
+    let is_service = to == Role::Service;
     let mut done = Vec::new();
     for &core in cores.as_slice() {
-        // Under the module an idle compute core is online. Only a CPU that comes online becomes a service core.
-        if let Err(error) = sysfs.set_online(core, false).and_then(|()| sysfs.set_online(core, online)) {
+        if let Err(error) = sysfs.set_role(core, is_service) {
             for core in done {
                 // If undoing fails, too, `corectl list` shows the cores' state.
-                let _ = sysfs.set_online(core, !online);
+                let _ = sysfs.set_role(core, !is_service);
             }
             return Err(refusal(core, error));
         }

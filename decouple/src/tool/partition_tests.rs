@@ -22,10 +22,10 @@ fn refused(host: &FakeHost, cores: &str, to: Role) -> String {
 }
 
 #[test]
-fn a_free_core_goes_online() {
+fn a_free_core_becomes_a_service_core() {
     let host = FakeHost(FakeMachine::new(&[1, 2]));
     run(&order("2", Role::Service), &host).unwrap();
-    assert_eq!((host.0.online(1), host.0.online(2)), (None, Some(true)));
+    assert_eq!((host.0.role(1), host.0.role(2)), (None, Some("service".into())));
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn a_core_that_has_the_role_stays_as_it_is() {
     let host = FakeHost(FakeMachine::new(&[1, 2]));
     run(&order("0", Role::Service), &host).unwrap();
     run(&order("1", Role::Compute), &host).unwrap();
-    assert_eq!((host.0.online(0), host.0.online(1)), (None, None));
+    assert_eq!((host.0.role(0), host.0.role(1)), (None, None));
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn a_core_in_use_is_refused_by_name_and_none_is_moved() {
     let host = FakeHost(FakeMachine::new(&[1, 2]));
     host.0.occupy(2, 4711, 4711, "solver");
     assert_eq!(refused(&host, "1-2", Role::Service), "core 2 is taken by PID 4711 (solver)");
-    assert_eq!((host.0.online(1), host.0.online(2)), (None, None));
+    assert_eq!((host.0.role(1), host.0.role(2)), (None, None));
 }
 
 #[test]
@@ -69,5 +69,5 @@ fn a_service_core_with_a_bound_thread_is_refused_by_name() {
     assert_eq!(refused(&host, "1", Role::Compute), "core 1 has a thread that may run nowhere else: PID 50 (httpd)");
     host.0.allow(50, 51, "0-1");
     run(&order("1", Role::Compute), &host).unwrap();
-    assert_eq!(host.0.online(1), Some(false));
+    assert_eq!(host.0.role(1), Some("compute".into()));
 }

@@ -64,7 +64,7 @@ pub struct Arguments {
     /// Decouple this running process instead of starting a command
     #[arg(short, long, value_name = "PID", value_parser = clap::value_parser!(i32).range(1..), conflicts_with = "command")]
     pid: Option<i32>,
-    /// Which threads: main or all; of a command also a number, with -p TIDs [default: main, or under the module the
+    /// Which threads: main or all; of a command also a number, with -p TIDs [default: main, or the
     /// thread that computes while main waits]
     #[arg(short, long, value_name = "main|all|N|TID,...")]
     threads: Option<String>,
@@ -85,6 +85,9 @@ pub struct Arguments {
     /// Whether the core answers getpid, sched_yield, futex wakes without waiters, idle polls and clock() itself: on or off
     #[arg(long, value_name = "on|off", default_value = "on", action = clap::ArgAction::Set, value_parser = PossibleValuesParser::new(["on", "off"]).map(|word| word == "on"))]
     local: bool,
+    /// Have a service core execute the system calls and faults. They take longer, but leave the caches to the program
+    #[arg(long)]
+    remote_calls: bool,
     /// Number of threads that take turns on a core: a thread that waits for Linux, or yields, lets
     /// the next one run
     #[arg(long, value_name = "N", default_value_t = 1, conflicts_with = "pid", value_parser = clap::value_parser!(u32).range(1..))]
@@ -158,6 +161,7 @@ impl Arguments {
             self.memory.map(|memory| format!("--memory={memory}")),
             flag(self.keep_heap, "keep-heap"),
             flag(!self.local, "local=off"),
+            flag(self.remote_calls, "remote-calls"),
             (self.per_core > 1).then(|| format!("--per-core={}", self.per_core)),
             self.slice.map(|slice| format!("--slice={slice}")),
             flag(self.channels, "channels"),
@@ -180,7 +184,8 @@ impl Arguments {
     }
 
     fn manner(&self) -> Manner {
-        Manner { local_calls: self.local, per_core: self.per_core, slice_us: self.slice.unwrap_or(SLICE_US) }
+        let slice_us = self.slice.unwrap_or(SLICE_US);
+        Manner { local_calls: self.local, remote_calls: self.remote_calls, per_core: self.per_core, slice_us }
     }
 }
 
@@ -363,6 +368,9 @@ fn prepare(
     if request.per_core > 1 && !host.sysfs().mode().shares_cores() {
         return Err(Error::Usage("--per-core exists only in boot mode: start one thread for each compute core".into()));
     }
+    if arguments.remote_calls && host.sysfs().is_module() {
+        return Err(Error::Usage("--remote-calls exists only in boot mode: the module always works so".into()));
+    }
     if arguments.is_steady() && !host.sysfs().is_module() {
         return Err(Error::Usage("--when steady exists only under the module: do without it".into()));
     }
@@ -370,9 +378,8 @@ fn prepare(
         return Err(Error::Usage(format!("{name} cannot be decoupled, because {reason}")));
     }
     let when = when(&arguments.when, &launch);
-    let has_watcher = host.sysfs().follows_jobs();
     // Under a launcher the watcher finds the rank when it computes.
-    let is_found = arguments.is_steady() || (has_watcher && launch.mpi);
+    let is_found = arguments.is_steady() || launch.mpi;
     if let (program::Kind::Outside(reason), When::AfterInit, false) = (&kind, when, is_found) {
         return Err(Error::Usage(format!(
             "cannot wait for MPI_Init in {name}, because {reason}; use --now to decouple it at its start"
@@ -383,7 +390,8 @@ fn prepare(
     }
     arguments.memory.map_or(Ok(()), |memory| memory.check())?;
     let threads = arguments.threads()?;
-    if let (program::Kind::Outside(reason), Threads::All | Threads::Count(_), false) = (&kind, threads, has_watcher) {
+    if let (program::Kind::Outside(reason), Threads::All | Threads::Count(_), 2..) = (&kind, threads, request.per_core)
+    {
         return Err(Error::Usage(format!(
             "only the main thread of {name} can be decoupled, because {reason}; do without --threads, or use \
              decouple -p PID --threads all once its threads run"

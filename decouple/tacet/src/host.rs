@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::group;
 use crate::journal::Journal;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -179,7 +178,7 @@ impl Loaded {
 
     /// The group that may use the driver.
     pub fn group(&self) -> Option<u32> {
-        self.parameters.get("group")?.parse().ok().filter(|group| *group != group::NONE)
+        self.parameters.get("group")?.parse().ok().filter(|group| *group != decouple::access::NO_GROUP)
     }
 
     /// The value of `--cores` at the load. `corectl move` changes only `cores`.

@@ -2,18 +2,20 @@
 . "$(dirname "$0")/lib.sh"
 
 cpus=/sys/devices/system/cpu
-# Under the module Linux uses free compute cores, until the administrator takes them.
-is_port || corectl move 1-2 --to compute >/dev/null
-is 'every core is a CPU' '0-2 0-2 0' "$(cat $cpus/possible $cpus/present $cpus/online | tr '\n' ' ' | sed 's/ $//')"
-is 'programs use what is online' 1 "$(nproc)"
 if is_port; then
-	is '/proc/cpuinfo has them all' 3 "$(grep -c ^processor /proc/cpuinfo)"
-	is 'or what they asked for' 2 "$(taskset -c 1-2 nproc)"
+	is 'every core is a CPU that is online' '0-2 3 3' "$(cat $cpus/online) $(nproc) $(grep -c ^processor /proc/cpuinfo)"
+	with_one_more=3
+else
+	# Linux uses free compute cores, until the administrator takes them.
+	corectl move 1-2 --to compute >/dev/null
+	is 'every core is a CPU' '0-2 0-2 0' "$(cat $cpus/possible $cpus/present $cpus/online | tr '\n' ' ' | sed 's/ $//')"
+	is 'programs use what is online' 1 "$(nproc)"
+	with_one_more=2
 fi
 
 run corectl move 1 --to service
 is 'a core for Linux' '0 service cores: 0-1; compute cores: 2' "$status $said"
-is 'Linux has two CPUs' 2 "$(nproc)"
+is 'Linux counts it' $with_one_more "$(nproc)"
 is 'and uses the new one' 1 "$(taskset -c 1 awk '{ print $39 }' /proc/self/stat)"
 refused 'nobody is decoupled there' 'core 1 is a service core of Linux' decouple -c 1 true
 worker

@@ -3,8 +3,8 @@
 
 run mpirun -n 2 decouple "$BIN/mpi_hello"
 is 'two ranks: status' 0 $status
-# Open MPI binds the ranks to Linux's first two CPUs. The module follows every binding, and boot mode only one that was asked for.
-if is_port || on_siblings; then first=1 second=$core2; else first=2 second=1; fi
+# Open MPI binds the ranks to Linux's first two CPUs.
+if on_siblings; then first=1 second=$core2; else first=2 second=1; fi
 has 'rank 0 is decoupled after MPI_Init' "rank 0 of 2: before 0 after $first sum 2" "$said"
 has 'rank 1 is decoupled after MPI_Init' "rank 1 of 2: before 0 after $second sum 2" "$said"
 has 'rank 0 is back on Linux after MPI_Finalize' 'rank 0 ends on 0' "$said"

@@ -44,30 +44,23 @@ calls=$(value 1 syscalls_by_number | awk '$1 == 9 || $1 == 11 || $1 == 12 { sum 
 is 'memory that is freed and needed again costs no system calls' '0 yes' "$status $([ "$calls" -lt 500 ] && echo yes || echo "$calls calls")"
 
 if is_port; then
-	run decouple -c 1 python3 -c '
-import os, signal
-for turn in range(3):
-    for call in range(1000): os.getpid(); signal.pthread_sigmask(signal.SIG_BLOCK, [])
-    if os.fork() == 0: os._exit(0)'
-	calls=$(value 1 syscalls_by_number | awk '$1 == 14 || $1 == 39 { sum += $2 } END { print sum + 0 }')
-	is 'calls that need nothing of Linux are local, also after a fork' '0 yes' "$status $([ "$calls" -lt 100 ] && echo yes || echo "$calls calls")"
-fi
-# The small guest Linux does not show a thread's weight.
-if is_port && [ -e /proc/self/sched ]; then
-	echo 'grep load.weight /proc/$$/sched | tr -dc 0-9' >"$work/weight"
-	run sh "$work/weight"
-	usual=$said
-	# Who is slow to start, on a busy host, has kept Linux busy, and is one among others then.
-	for try in 1 2 3 4 5; do
-		run decouple sh "$work/weight"
-		[ "$said" -le $((usual * 5)) ] || break
-	done
-	is "what Linux does for a compute core comes before others' work" yes "$([ "$said" -gt $((usual * 5)) ] && echo yes || echo "$said, usually $usual")"
-	run decouple -t main sh -c "sh $work/weight; :"
-	is 'a child has its own weight' "$usual" "$said"
-	decouple dd if=/dev/zero of=/dev/null bs=1M status=none &
-	becomes 'who keeps Linux busy is one among others' sh -c "grep load.weight /proc/$!/sched | grep -qw $usual"
+	run decouple -c 1 --remote-calls python3 -c '
+import os, signal, time
+signal.signal(signal.SIGALRM, lambda *_: print("rang", end=" "))
+signal.setitimer(signal.ITIMER_REAL, 0.05)
+time.sleep(0.2)
+if not os.fork(): os._exit(7)
+print(sum(i / 2 for i in range(100000) if os.getppid()), os.waitstatus_to_exitcode(os.wait()[1]))'
+	is 'a service core can execute the calls' '0 rang 2499975000.0 7' "$status $said"
+	decouple -c 1 sh -c 'while :; do :; done' &
+	becomes 'a program computes' thread_on 1 $!
+	is 'another one that is bound to its core runs on a service core' 0 "$(taskset -c 1 awk '{ print $39 }' /proc/self/stat)"
+	is 'and has not stopped it' 0 "$(value 1 stops)"
 	kill $!
+	becomes 'the core is free' state_is 1 idle
+	is 'any program may use a free core' 1 "$(taskset -c 1 awk '{ print $39 }' /proc/self/stat)"
+else
+	refused '--remote-calls' 'exists only in boot mode' decouple --remote-calls true
 fi
 
 run decouple -c 1 -m 64M python3 -c '

@@ -1,1 +1,1 @@
-../../../mk/tests/tap.sh
+../../../mk/emulator/guest/tap.sh

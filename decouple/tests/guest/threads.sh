@@ -24,11 +24,13 @@ has "OpenMP's start sees all cores of the program" "OMP_PLACES = '{$cpu1},{$cpu2
 run decouple -t all python3 -c 'import os; print(sorted(os.sched_getaffinity(0)))'
 is 'the affinity has all cores of the program' "0 [$cpu1, $cpu2]" "$status $said"
 run decouple -t all python3 -c 'import os, ctypes; print(os.sysconf("SC_NPROCESSORS_ONLN"), ctypes.CDLL(None).get_nprocs())'
-if is_port || on_siblings; then online=2; else online=3; fi
+if on_siblings; then online=2; else online=3; fi
 is 'the count of CPUs includes the compute cores' "0 $online $online" "$status $said"
 run decouple python3 -c 'import os; print(sorted(os.sched_getaffinity(0)))'
 if on_siblings; then
 	is 'with siblings a program with one decoupled thread keeps its affinity' '0 [0, 2]' "$status $said"
+elif is_port; then
+	is 'in boot mode a program with one decoupled thread keeps its affinity' '0 [0, 1, 2]' "$status $said"
 else
 	is 'that of a program with one decoupled thread has its core' '0 [1]' "$status $said"
 fi

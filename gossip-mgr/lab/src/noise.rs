@@ -59,8 +59,8 @@ impl Run {
 /// If the report cannot be read, or has no StepSync run; if a plot cannot be written.
 pub fn run(report: &Path, sizes: &[u32], logp: LogP, seed: u64, plots: Option<&Path>) -> anyhow::Result<bool> {
     let text = std::fs::read_to_string(report).with_context(|| format!("cannot read {}", report.display()))?;
-    let report: Report =
-        serde_json::from_str(&text).with_context(|| format!("{} is no report.json of mk fwq --meter", report.display()))?;
+    let report: Report = serde_json::from_str(&text)
+        .with_context(|| format!("{} is no report.json of mk fwq --meter", report.display()))?;
     let mut runs: Vec<&Run> = report.runs.iter().filter(|run| run.mode == "step").collect();
     anyhow::ensure!(!runs.is_empty(), "the report has no StepSync run: mk fwq --meter --modes step");
     runs.sort_by_key(|run| (&run.activity, &run.system, run.nodes));

@@ -61,21 +61,7 @@ void decouple_release_smt_defences(void);
 
 /* topology.c */
 
-/* A CPU's place in the machine; see struct decouple_cpu. */
-struct decouple_place {
-	u32 first_sibling, linux_cpu, package, node, max_khz;
-};
-
-extern struct decouple_place decouple_places[MK_MAX_CORES];
-
-/* True if the CPUs are the same, or share their execution units (SMT). */
-static inline bool decouple_are_siblings(unsigned int one, unsigned int other)
-{
-	return decouple_places[one].first_sibling == decouple_places[other].first_sibling;
-}
-
 void decouple_note_topology(void);
-bool decouple_has_busy_sibling(unsigned int cpu);
 
 /* bell.c */
 int decouple_check_bells(void);

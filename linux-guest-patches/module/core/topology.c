@@ -63,15 +63,3 @@ void decouple_note_topology(void)
 		};
 	}
 }
-
-/* True if a thread is decoupled on this CPU, or on another one of the same physical core, and needs it. */
-bool decouple_has_busy_sibling(unsigned int cpu)
-{
-	struct decouple_core *core;
-	struct decouple_seat *seat;
-
-	for_each_decouple_seat(seat, core)
-		if (decouple_are_siblings(core->number, cpu) && !READ_ONCE(core->rests))
-			return true;
-	return false;
-}

@@ -198,7 +198,7 @@ static void restore_all(struct errand *errand)
 /* True if a line such as "L2:0=ffff;1=00ff" of the group's file `schemata` lacks a part of a cache. */
 static bool limits_l2(struct file *top, const char *folder)
 {
-	u32 whole, ebx, ecx, edx;
+	u32 mask, whole, ebx, ecx, edx;
 	struct file *file = open_in(top, folder, "schemata", O_RDONLY);
 	static char text[16 * MK_MAX_CORES];
 	char *rest = text, *line;
@@ -214,7 +214,7 @@ static bool limits_l2(struct file *top, const char *folder)
 	while ((line = strsep(&rest, "\n")))
 		if (strstarts(skip_spaces(line), "L2"))
 			while ((line = strchr(line, '=')))
-				if (simple_strtoul(++line, NULL, 16) != whole)
+				if (sscanf(++line, "%x", &mask) != 1 || mask != whole)
 					return true;
 	return false;
 }

@@ -155,7 +155,7 @@ long decouple_futex(struct decouple_thread *t, struct pt_regs *regs)
 {
 	long woken;
 
-	if (!is_wake(regs) || !probe.is_usable || t->seat->all_calls || !decouple_local_calls ||
+	if (!is_wake(regs) || !probe.is_usable || (t->seat->flags & DECOUPLE_ALL_CALLS) || !decouple_local_calls ||
 	    !READ_ONCE(local_wakes))
 		return call_hidden(x64_sys_call)(regs, __NR_futex);
 	if (t->idle_wakes++ >= IDLE_WAKES)

@@ -68,7 +68,7 @@ void decouple_choose_local_calls(struct decouple_thread *t)
 	answer_on_core(seat, __NR_futex, 0);
 	/* Either this thread sees a new filter, or the review after that filter sees the bits. */
 	smp_mb__after_atomic();
-	if (seat->all_calls || is_observed(current) || !decouple_sees_filters)
+	if ((seat->flags & DECOUPLE_ALL_CALLS) || is_observed(current) || !decouple_sees_filters)
 		forward_all(seat);
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The uses of jobs that only the module has: for teams, for steering, and for its removal. The
+ * The uses of jobs that only the module has: for steering, and for its removal. The
  * common job.c follows the jobs.
  */
 #include <linux/mmu_notifier.h>
@@ -8,18 +8,6 @@
 #include <linux/sysfs.h>
 #include "memory/memory.h"
 #include "usage.h"
-
-/* @task is to have a core, but remains on Linux for @cause; or no longer (0). */
-void decouple_note_hindrance(struct task_struct *task, u32 cause)
-{
-	struct decouple_job_member *member = decouple_find_member(task);
-
-	if (member && member->hindrance != cause) {
-		decouple_count_member(member);
-		member->hindrance = cause;
-		member->hindered_since_ns = member->counted_ns;
-	}
-}
 
 bool decouple_is_in_job(struct task_struct *task)
 {

@@ -13,7 +13,6 @@ long decouple_job_costs(struct decouple_file *file, struct decouple_costs __user
 /* jobs.c */
 long decouple_prepare_job(void);
 long decouple_dismiss_watchers(unsigned long all);
-void decouple_note_hindrance(struct task_struct *task, u32 cause);
 bool decouple_is_in_job(struct task_struct *task);
 pid_t decouple_job_number(struct task_struct *task);
 
@@ -25,9 +24,5 @@ void decouple_count_busy(struct task_struct *task, unsigned int core, u64 ns);
 void decouple_count_idle(u64 ns);
 u64 decouple_idle_ns(unsigned int cpu);
 void decouple_wrap_stat(void (*charge_all)(void));
-
-/* survey.c */
-long decouple_survey(struct decouple_file *file, struct decouple_survey __user *user);
-struct task_struct *decouple_get_thread(pid_t tid);
 
 #endif /* __DECOUPLE_USAGE_H */

@@ -16,6 +16,7 @@ pub mod clock;
 pub mod contexts;
 pub mod cpio;
 pub mod debug;
+pub mod flaws;
 pub mod handshake;
 pub mod machine_check;
 pub mod memory_map;
@@ -25,8 +26,9 @@ pub mod permit;
 pub mod presence;
 pub mod program;
 pub mod symbols;
+pub mod visit;
 
-/// The atomics of `permit`, `handshake` and `presence`. The model replaces them by loom's.
+/// The atomics of `permit`, `handshake`, `presence` and `visit`. The model replaces them by loom's.
 mod atomic {
     pub use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
 }

@@ -143,12 +143,6 @@ impl Presence {
         (Flushed(()), Unloaded(first))
     }
 
-    /// Records that something was removed without telling any core. A core may use it until it next
-    /// enters the address space, or until the next `settle` with `taken_out`.
-    pub fn owe(&self) {
-        self.generation.fetch_add(1, Ordering::SeqCst);
-    }
-
     /// Makes other cores drop their translations. All are asked before the first answer is awaited.
     #[inline(never)]
     fn tell(&self, concerned: u64, cores: &impl Cores) {
@@ -224,12 +218,6 @@ impl Detached {
     #[must_use]
     pub fn add(&mut self, table: u64) -> u64 {
         core::mem::replace(&mut self.0, table)
-    }
-
-    /// The first table, for the self-check.
-    #[cfg(any(test, feature = "check"))]
-    pub fn first(&self) -> u64 {
-        self.0
     }
 }
 

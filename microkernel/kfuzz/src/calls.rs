@@ -24,8 +24,6 @@ enum Arg {
     ForKind,
     Address,
     Size,
-    /// A size, perhaps with UNMAP_LATER.
-    Unmapped,
     Offset,
     MapFlags,
     Kind,
@@ -65,7 +63,7 @@ const METHODS: &[Method] = &[
     method(abi::KIND_CSPACE, abi::CSPACE_DELETE, 6, &[Slot]),
     method(abi::KIND_CSPACE, abi::CSPACE_REVOKE, 1, &[Slot]),
     method(abi::KIND_TASK, abi::TASK_MAP, 12, &[Of(abi::KIND_RANGE), Offset, Address, Size, MapFlags]),
-    method(abi::KIND_TASK, abi::TASK_UNMAP, 6, &[Address, Unmapped]),
+    method(abi::KIND_TASK, abi::TASK_UNMAP, 6, &[Address, Size]),
     method(abi::KIND_THREAD, abi::OBJECT_NAME, 1, &[Number, Number]),
     method(
         abi::KIND_THREAD,
@@ -78,13 +76,12 @@ const METHODS: &[Method] = &[
     method(abi::KIND_THREAD, abi::THREAD_STOP, 5, &[]),
     method(abi::KIND_THREAD, abi::THREAD_RESUME, 6, &[]),
     method(abi::KIND_THREAD, abi::THREAD_VCPU, 4, &[Of(abi::KIND_RANGE), Offset]),
+    method(abi::KIND_THREAD, abi::THREAD_DEPUTY, 4, &[Of(abi::KIND_RANGE), Offset, Of(abi::KIND_THREAD)]),
     method(abi::KIND_THREAD, abi::THREAD_TIMER, 4, &[Deadline]),
     method(abi::KIND_THREAD, abi::THREAD_DECOUPLE, 8, &[Of(abi::KIND_RANGE), Offset, Of(abi::KIND_NOTIFICATION)]),
     method(abi::KIND_THREAD, abi::THREAD_RUN, 5, &[Of(abi::KIND_TASK)]),
     method(abi::KIND_THREAD, abi::THREAD_WAKE, 4, &[]),
-    method(abi::KIND_THREAD, abi::THREAD_YIELD, 4, &[]),
     method(abi::KIND_THREAD, abi::THREAD_CANCEL, 5, &[]),
-    method(abi::KIND_THREAD, abi::THREAD_DOORBELL, 2, &[Of(abi::KIND_NOTIFICATION)]),
     method(abi::KIND_IRQ_HANDLER, abi::IRQ_BIND, 2, &[Of(abi::KIND_NOTIFICATION)]),
     method(abi::KIND_IRQ_HANDLER, abi::IRQ_ACK, 2, &[]),
     method(abi::KIND_IRQ_HANDLER, abi::IRQ_MSI, 1, &[Of(abi::KIND_CPU)]),
@@ -156,7 +153,6 @@ fn argument(random: &mut Random, arg: Arg, first: u64) -> u64 {
             3 => random.below(16) << 21,
             _ => DATA + random.below(64) * 4096,
         },
-        Unmapped => argument(random, Size, 0) | random.pick(&[0, 0, abi::UNMAP_LATER]),
         Size => random.pick(&[4096, 4096, 8192, 0x10_000, 0x20_0000, 0x20_1000, 0x40_0000]),
         Offset => random.below(20) * 4096,
         MapFlags => random.below(8) | 1,
@@ -308,17 +304,13 @@ fn disturb(random: &mut Random) {
                 let word = (&raw mut (*vcpu).frame.regs).cast::<u64>().add(random.below(27) as usize);
                 word.write_volatile(random.wild());
             }
-            2 if page >= SHARED_AT + 4 * 4096 => {
-                (&raw mut (*frame).shares).write_volatile(random.pick(&[0, 1, 39, u64::MAX]));
-                (&raw mut (*frame).slice).write_volatile(random.pick(&[0, 1, 1 << 20, u64::MAX]));
-            }
-            2 => (*vcpu).flags.store(random.below(4) as u32, Ordering::Relaxed),
+            2 if page < SHARED_AT + 4 * 4096 => (*vcpu).flags.store(random.below(4) as u32, Ordering::Relaxed),
             3 => {
                 (*vcpu).pending.swap(0, Ordering::SeqCst);
             }
             // (Only in a vCPU's page: in a decoupled frame, the state lies at this offset.)
             4 if page < SHARED_AT + 4 * 4096 => {
-                (&raw mut (*vcpu).entry_ip).write_volatile(program(random.pick(&[3, 3, 3, 4, 5, 0])));
+                (&raw mut (*vcpu).entry_ip).write_volatile(program(random.pick(&[3, 3, 16, 4, 5, 0])));
                 (&raw mut (*vcpu).user_task).write_volatile(of(random, abi::KIND_TASK));
             }
             5 if page < SHARED_AT + 4 * 4096 => {

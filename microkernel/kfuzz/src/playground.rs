@@ -65,7 +65,7 @@ pub const DATA: u64 = 0x80_0000;
 const STATES: u64 = 0xa0_0000;
 
 /// Programs for threads, each at its multiple of [`PROGRAM_BYTES`] behind [`CODE`].
-pub const PROGRAMS: u64 = 16;
+pub const PROGRAMS: u64 = 17;
 pub const PROGRAM_BYTES: u64 = 128;
 core::arch::global_asm!(
     ".section .rodata",
@@ -201,6 +201,16 @@ core::arch::global_asm!(
     "syscall",
     "inc ebx",
     "jmp 1b",
+    // 16: a vCPU or its deputy takes the pending signals, and resumes in any way
+    ".balign 128",
+    "1: xor eax, eax",
+    "xchg [rsp - 4096 + {pending}], rax",
+    "rdtsc",
+    "imul edi, eax, 0x61c88647",
+    "shr edi, 29",
+    "mov eax, 4",
+    "syscall",
+    "jmp 1b",
     ".balign 128",
     ".text",
     pending = const core::mem::offset_of!(VcpuState, pending),
@@ -330,6 +340,7 @@ pub fn set_up(random: &mut Random, plan: &Plan) -> Result<Meeting, Error> {
         invoke(task.0, abi::TASK_MAP, &[DATA_RANGE, 0, DATA, 4 * 4096, MAP_READ | MAP_WRITE])?;
         invoke(task.0, abi::TASK_MAP, &[SHARED, 0, STATES, VCPUS * 4096, MAP_READ | MAP_WRITE])?;
     }
+    let mut vcpus = [0; VCPUS as usize];
     for i in 0..VCPUS + DECOUPLED + ORDINARY {
         let (thread, _) = b.toy(abi::KIND_THREAD, 0)?;
         let name = [u64::from_le_bytes(*b"toy \0\0\0\0") | (0x30 + i % 10) << 32, 0];
@@ -348,14 +359,18 @@ pub fn set_up(random: &mut Random, plan: &Plan) -> Result<Meeting, Error> {
         };
         invoke(thread, abi::THREAD_BIND, &[abi::ROOT_CAP_CPU + plan.core(core), priority(random)])?;
         if i < VCPUS {
+            vcpus[i as usize] = thread;
             vcpu(random, i, tasks[(i % 3) as usize].1);
             invoke(thread, abi::THREAD_VCPU, &[SHARED, i * 4096])?;
-            invoke(thread, abi::THREAD_START, &[program(random.pick(&[3, 3, 4])), vcpu_stack(i), random.next()])?;
+            invoke(thread, abi::THREAD_START, &[program(random.pick(&[3, 16, 4])), vcpu_stack(i), random.next()])?;
         } else if i < VCPUS + DECOUPLED {
             frame(random, i);
             let bell = random.pick(&meeting.notifications);
             invoke(thread, abi::THREAD_DECOUPLE, &[SHARED, i * 4096, bell])?;
             invoke(thread, abi::THREAD_RUN, &[task])?;
+        } else if let Some(&vcpu) = vcpus.get((i - VCPUS - DECOUPLED) as usize).filter(|_| random.once_in(2)) {
+            invoke(thread, abi::THREAD_DEPUTY, &[SHARED, (i - VCPUS - DECOUPLED) * 4096, vcpu])?;
+            invoke(thread, abi::THREAD_START, &[0; 3])?;
         } else if random.once_in(2) {
             invoke(thread, abi::THREAD_START, &[program(random.below(PROGRAMS)), DATA + 0x2000, random.next()])?;
         }
@@ -404,7 +419,7 @@ fn vcpu_stack(page: u64) -> u64 {
 fn vcpu(random: &mut Random, page: u64, task: u64) {
     // SAFETY: a page of the shared memory.
     let state = unsafe { &mut *((SHARED_AT + page * 4096) as *mut VcpuState) };
-    state.entry_ip = program(3);
+    state.entry_ip = program(random.pick(&[3, 16]));
     state.entry_sp = vcpu_stack(page);
     state.user_task = task;
     state.linux[0] = kcore::check::PRIVATE;

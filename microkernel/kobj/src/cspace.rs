@@ -116,6 +116,8 @@ fn slot_of(open: *mut Mark) -> *mut Slot {
 pub struct CSpace {
     header: Header,
     lock: SpinLock<()>,
+    /// Counts the capabilities that have left a slot. It changes under the lock.
+    removals: Count,
     slots: *mut Slot,
     count: u64,
     /// Pages of the slots that still have to be given back.
@@ -173,7 +175,8 @@ impl CSpace {
         create_with(payer, Pages::wiped(pages), |header, physical| {
             let slots = to_virtual(physical).cast(); // all zero: empty
             let pages = physical..physical + pages * 4096;
-            CSpace { header, lock: SpinLock::new(()), slots, count, pages: Cell::new(pages), next: Cell::new(1) }
+            let (lock, removals) = (SpinLock::new(()), Count::new(0));
+            CSpace { header, lock, removals, slots, count, pages: Cell::new(pages), next: Cell::new(1) }
         })
     }
 
@@ -187,6 +190,20 @@ impl CSpace {
     #[inline]
     pub fn hold(&self) -> Held<'_> {
         Held { space: self, _guard: self.lock.lock() }
+    }
+
+    /// A number that changes whenever a slot is emptied. A look-up that began after this call stays right as long as the
+    /// number is the same.
+    #[inline]
+    pub fn removals(&self) -> u64 {
+        self.removals.load(Ordering::Acquire)
+    }
+
+    /// Locks the CSpace to empty a slot.
+    fn lock_to_remove(&self) -> Guard<'_, ()> {
+        let guard = self.lock.lock();
+        self.removals.fetch_add(1, Ordering::Release);
+        guard
     }
 
     /// Stores the first capability to a new object, derived from `parent`.
@@ -259,7 +276,7 @@ impl CSpace {
             if (*from).object.is_none() {
                 return Err(Error::NoCapability);
             }
-            let _space = self.lock.lock();
+            let _space = self.lock_to_remove();
             (*to).object = (*from).object.take();
             (*to).allowed = (*from).allowed;
             (*to).space = self;
@@ -624,7 +641,7 @@ unsafe fn take(slot: *mut Slot) -> Option<Ref<Header>> {
     unsafe {
         (*slot).object.as_ref()?;
         let object = {
-            let _guard = (*slot).space.as_ref().map(|space| space.lock.lock());
+            let _guard = (*slot).space.as_ref().map(CSpace::lock_to_remove);
             (*slot).object.take()
         };
         let (open, close) = (&raw const (*slot).open, &raw const (*slot).close);

@@ -11,11 +11,9 @@ use core::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use abi::{Error, MAP_READ, RESUME_USER, RIGHT_ALL, ROOT_CAP_CSPACE, SYS_VCPU_RESUME, TASK_MAP, TASK_UNMAP, VcpuState};
 use rt::{call, invoke, println, receive, reply_receive, send};
 
-use crate::decoupled::{Decoupled, word};
-use crate::sharing::sharer;
+use crate::decoupled::Decoupled;
 use crate::support::{
-    self, CODE, ENDPOINT, Outcome, Shared, copy, delete, foreign_server, holds, object, slot, start_in, thread,
-    user_task, wait_for,
+    self, CODE, ENDPOINT, Outcome, Shared, copy, delete, foreign_server, object, slot, start_in, thread, user_task,
 };
 use crate::vcpus::{self, Vcpu};
 
@@ -73,7 +71,6 @@ const ALL: &[Bench] = &[
     ("1a vCPU: system call of the user context to Linux's entry", || vcpus::on_vcpu(upcall)),
     ("1b vCPU: resume to the user context", || vcpus::on_vcpu(upcall)),
     ("1c decoupled: trap, and answer", || vcpus::on_vcpu(forwarded)),
-    ("1d decoupled: yield to another thread of the core", yields),
 ];
 
 /// Runs all operations. False: one has failed.
@@ -258,26 +255,6 @@ fn upcall(vcpu: &Vcpu) -> Outcome {
 /// 1: nopl 0x4e51571c(%rax); syscall; nopl 0x4e51771c(%rax); jmp 1b
 const MARKED_FORWARDED: [u8; 18] =
     [0x0f, 0x1f, 0x80, 0x1c, 0x57, 0x51, 0x4e, 0x0f, 0x05, 0x0f, 0x1f, 0x80, 0x1c, 0x77, 0x51, 0x4e, 0xeb, 0xee];
-
-/// A window begins before one thread's yield and ends after that of the other thread, which runs in
-/// between: nopl 0x4e51571d(%rax); mov eax, 24; syscall; nopl 0x4e51771d(%rax); inc qword ptr
-/// [DATA]; jmp to the start
-const MARKED_YIELDS: [u8; 31] = [
-    0x0f, 0x1f, 0x80, 0x1d, 0x57, 0x51, 0x4e, 0xb8, 24, 0, 0, 0, 0x0f, 0x05, 0x0f, 0x1f, 0x80, 0x1d, 0x77, 0x51,
-    0x4e, //
-    0x48, 0xff, 0x04, 0x25, 0, 0, 0x80, 0, 0xeb, 0xe1,
-];
-
-fn yields() -> Outcome {
-    let both = [sharer(&MARKED_YIELDS, 0)?, sharer(&MARKED_YIELDS, 0)?];
-    both.iter().try_for_each(Decoupled::run)?;
-    holds(wait_for(|| both.iter().all(|d| word(d.data) > ROUNDS)))?;
-    let turns = || both.iter().map(|d| word(d.data)).sum::<u64>();
-    let (start, before) = (support::tsc(), turns());
-    holds(wait_for(|| turns() > before + ROUNDS))?;
-    record((support::tsc() - start) / (turns() - before));
-    Ok(())
-}
 
 /// The vCPU plays Linux: it is the doorbell of a decoupled thread, and polls for its traps.
 fn forwarded(vcpu: &Vcpu) -> Outcome {

@@ -5,7 +5,7 @@ use core::sync::atomic::Ordering;
 use abi::{
     ANSWER_DETACH, ANSWER_SAVE, ANSWER_XSTATE, DecoupledFrame, Error, FRAME_ANSWERED, FRAME_IDLE, FRAME_TRAPPED,
 };
-use abi::{MAP_READ, MAP_WRITE, MapItem, RIGHT_ALL, TASK_UNMAP, TRAP_REFUSED, TRAP_STOP, TRAP_SYSCALL, UNMAP_LATER};
+use abi::{MAP_READ, MAP_WRITE, MapItem, RIGHT_ALL, TASK_UNMAP, TRAP_REFUSED, TRAP_STOP, TRAP_SYSCALL};
 use rt::{invoke, poll, receive};
 
 use crate::support::{
@@ -15,19 +15,11 @@ use crate::support::{
 
 pub const TESTS: &[Test] = &[
     Test { name: "system_calls_of_a_decoupled_thread_are_answered_in_its_frame", cores: 2, run: system_calls },
-    Test { name: "calls_that_are_marked_go_on_in_the_program_itself", cores: 2, run: local_calls },
-    Test { name: "traps_ring_where_the_last_doorbell_is", cores: 2, run: other_doorbell },
     Test { name: "a_late_answer_wakes_the_halted_core", cores: 2, run: late_answer },
     Test { name: "a_fault_of_a_decoupled_thread_is_answered_by_a_map_item", cores: 2, run: map_item },
     Test { name: "a_running_decoupled_thread_can_be_stopped", cores: 2, run: stop },
     Test { name: "a_detached_thread_leaves_its_core_to_the_next", cores: 2, run: detach },
     Test { name: "an_unmap_reaches_a_running_decoupled_thread", cores: 2, run: unmap },
-    Test { name: "an_unmap_for_later_leaves_a_running_thread_alone_until_it_traps", cores: 2, run: unmap_later },
-    Test {
-        name: "what_was_unmapped_for_later_goes_with_the_next_unmap_or_its_memory",
-        cores: 2,
-        run: unmap_in_the_end,
-    },
     Test { name: "extended_state_goes_both_ways", cores: 2, run: xstate },
     Test {
         name: "a_trap_leaves_the_extended_state_in_the_core_until_it_is_asked_for",
@@ -52,7 +44,6 @@ pub struct Decoupled {
     pub thread: u64,
     task: u64,
     pub data: u64,
-    data_range: u64,
     range: u64,
     frame: *mut DecoupledFrame,
     pub doorbell: u64,
@@ -67,12 +58,12 @@ impl Decoupled {
 
     /// The same, with a badged capability of the caller as doorbell.
     pub fn with_doorbell(code: &[u8], badged: u64) -> Result<Self, Failure> {
-        let (task, data_range, data) = user_task(code)?;
+        let (task, _, data) = user_task(code)?;
         let (range, at) = memory(3)?;
         let thread = object(abi::KIND_THREAD, 0)?;
         invoke(thread, abi::THREAD_BIND, &[abi::ROOT_CAP_CPU + 1, 100])?;
         invoke(thread, abi::THREAD_DECOUPLE, &[range, 0, badged])?;
-        let new = Self { thread, task, data, data_range, range, frame: at as *mut DecoupledFrame, doorbell: badged };
+        let new = Self { thread, task, data, range, frame: at as *mut DecoupledFrame, doorbell: badged };
         new.reset();
         Ok(new)
     }
@@ -155,53 +146,6 @@ fn system_calls() -> Outcome {
     Ok(())
 }
 
-/// mov eax, 39; syscall; mov rbx, rax; mov eax, 40; syscall; and the program's own code for call
-/// 39: mov eax, 77; jmp rcx
-const TWO_CALLS: [u8; 24] = [
-    0xb8, 39, 0, 0, 0, 0x0f, 0x05, 0x48, 0x89, 0xc3, 0xb8, 40, 0, 0, 0, 0x0f, 0x05, //
-    0xb8, 77, 0, 0, 0, 0xff, 0xe1,
-];
-
-fn local_calls() -> Outcome {
-    let d = Decoupled::new(&TWO_CALLS)?;
-    let code = CODE + 17 - 39 * abi::LOCAL_CALL_BYTES;
-    d.frame().local = abi::LocalCalls { code, numbers: [1 << 39, 0, 0, 0] };
-    d.run()?;
-    equal(d.trap()?, TRAP_SYSCALL)?;
-    let regs = &mut d.frame().frame.regs;
-    equal(regs.orig_rax, 40)?;
-    equal(regs.rbx, 77)?;
-    // The call is no longer marked as local, so Linux gets it.
-    regs.rip = CODE;
-    d.frame().local.numbers = [0; 4];
-    d.answer(0)?;
-    equal(d.trap()?, TRAP_SYSCALL)?;
-    equal(d.frame().frame.regs.orig_rax, 39)?;
-    // An address without code makes the program fault, not the kernel.
-    for code in [0xffff_ffff_8010_0000, 0x7fff_ffff_ff00, 0x1000] {
-        d.frame().local = abi::LocalCalls { code, numbers: [1 << 39, 0, 0, 0] };
-        d.frame().frame.regs.rip = CODE;
-        d.answer(0)?;
-        equal(d.trap()?, 14)?;
-    }
-    Ok(())
-}
-
-fn other_doorbell() -> Outcome {
-    let mut d = Decoupled::new(&CALLS)?;
-    d.run()?;
-    d.trap()?;
-    let first = core::mem::replace(&mut d.doorbell, object(abi::KIND_NOTIFICATION, 0)?);
-    refused(invoke(d.thread, abi::THREAD_DOORBELL, &[d.task]), Error::WrongType)?;
-    invoke(d.thread, abi::THREAD_DOORBELL, &[copy(d.doorbell, RIGHT_ALL, 1)?])?;
-    delete(first)?;
-    for _ in 0..3 {
-        d.answer(0)?;
-        d.trap()?;
-    }
-    Ok(())
-}
-
 fn late_answer() -> Outcome {
     let d = Decoupled::new(&CALLS)?;
     d.run()?;
@@ -271,40 +215,6 @@ fn unmap() -> Outcome {
     equal(d.trap()?, 14)?;
     equal(d.frame().frame.address, DATA)?;
     equal(word(d.data), last)
-}
-
-/// After UNMAP_LATER the thread may still write to the page, until its next trap. Then it faults.
-fn unmap_later() -> Outcome {
-    let d = counts_on_unmapped()?;
-    invoke(d.thread, abi::THREAD_STOP, &[])?;
-    equal(d.trap()?, TRAP_STOP)?;
-    d.answer(0)?;
-    equal(d.trap()?, 14)?;
-    equal(d.frame().frame.address, DATA)
-}
-
-fn unmap_in_the_end() -> Outcome {
-    let d = counts_on_unmapped()?;
-    invoke(d.task, TASK_UNMAP, &[0x1_0000_0000, 4096])?; // an address where nothing is mapped
-    let last = word(d.data);
-    equal(d.trap()?, 14)?;
-    equal(word(d.data), last)?;
-    d.answer(ANSWER_DETACH)?; // frees the core for the next thread
-
-    let d = counts_on_unmapped()?;
-    delete(d.data_range)?;
-    equal(d.trap()?, 14)
-}
-
-fn counts_on_unmapped() -> Result<Decoupled, Failure> {
-    let d = Decoupled::new(&COUNT)?;
-    d.run()?;
-    holds(wait_for(|| word(d.data) > 10))?;
-    invoke(d.task, TASK_UNMAP, &[DATA, 4096 + UNMAP_LATER])?;
-    let before = word(d.data);
-    holds(wait_for(|| word(d.data) > before + 1000))?;
-    refused(poll(d.doorbell, 0), Error::Empty)?;
-    Ok(d)
 }
 
 /// Offset of xmm3 in an XSAVE area.

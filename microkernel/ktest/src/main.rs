@@ -20,6 +20,8 @@ mod check;
 #[cfg(target_os = "none")]
 mod decoupled;
 #[cfg(target_os = "none")]
+mod deputies;
+#[cfg(target_os = "none")]
 mod differential;
 #[cfg(target_os = "none")]
 mod faults;
@@ -44,8 +46,6 @@ mod revocation;
 #[cfg(target_os = "none")]
 mod scheduling;
 #[cfg(target_os = "none")]
-mod sharing;
-#[cfg(target_os = "none")]
 mod stress;
 #[cfg(target_os = "none")]
 mod support;
@@ -62,8 +62,8 @@ mod program {
     use crate::differential;
     use crate::support::{self, Test};
     use crate::{
-        attacks, bench, capabilities, decoupled, faults, interrupts, ipc, machine, memory, operands, quotas, registers,
-        revocation, scheduling, sharing, stress, vcpus, waiting,
+        attacks, bench, capabilities, decoupled, deputies, faults, interrupts, ipc, machine, memory, operands, quotas,
+        registers, revocation, scheduling, stress, vcpus, waiting,
     };
 
     #[unsafe(no_mangle)]
@@ -101,9 +101,9 @@ mod program {
             attacks::TESTS,
             scheduling::TESTS,
             vcpus::TESTS,
+            deputies::TESTS,
             registers::TESTS,
             decoupled::TESTS,
-            sharing::TESTS,
             interrupts::TESTS,
             machine::TESTS,
             stress::TESTS,

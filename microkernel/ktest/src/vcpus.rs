@@ -45,13 +45,13 @@ pub const TESTS: &[Test] = &[
 ];
 
 global_asm!(
-    // u64 vcpu_run_user(VcpuState *): 0 after a trap of the user context, else the negated error.
-    ".global vcpu_run_user",
-    "vcpu_run_user:",
+    // u64 vcpu_resume(VcpuState *, operation): 0 after a trap of the user context, else the negated error.
+    ".global vcpu_resume",
+    "vcpu_resume:",
     "push rbp", "push rbx", "push r12", "push r13", "push r14", "push r15",
     "mov [rdi + {entry_sp}], rsp",
     "mov eax, {resume}",
-    "mov edi, {user}",
+    "mov edi, esi",
     "syscall",
     "2:",
     "pop r15", "pop r14", "pop r13", "pop r12", "pop rbx", "pop rbp",
@@ -102,12 +102,11 @@ global_asm!(
     rsp = const offset_of!(VcpuState, upcall) + offset_of!(TrapFrame, regs) + offset_of!(abi::Regs, rsp),
     rflags = const offset_of!(VcpuState, upcall) + offset_of!(TrapFrame, regs) + offset_of!(abi::Regs, rflags),
     resume = const SYS_VCPU_RESUME,
-    user = const RESUME_USER,
     flag_user = const VCPU_USER,
 );
 
 unsafe extern "C" {
-    fn vcpu_run_user(state: *mut VcpuState) -> i64;
+    fn vcpu_resume(state: *mut VcpuState, operation: u64) -> i64;
     fn vcpu_entry();
 }
 
@@ -115,7 +114,7 @@ unsafe extern "C" {
 pub struct Vcpu {
     state: *mut VcpuState,
     pub slot: u64,
-    range: u64,
+    pub range: u64,
 }
 
 impl Vcpu {
@@ -127,9 +126,14 @@ impl Vcpu {
     }
 
     /// Runs the user context until its next trap, and returns the trap number.
-    fn run(&self) -> Result<u64, Error> {
+    pub fn run(&self) -> Result<u64, Error> {
+        self.resume(RESUME_USER)
+    }
+
+    /// The same for any operation.
+    pub fn resume(&self, operation: u64) -> Result<u64, Error> {
         // SAFETY: entry_ip and the rest were set at the start.
-        let status = unsafe { vcpu_run_user(self.state) };
+        let status = unsafe { vcpu_resume(self.state, operation) };
         match Error::from_status(status) {
             Some(error) => Err(error),
             None => Ok(self.state().frame.trapno),
@@ -145,7 +149,7 @@ impl Vcpu {
         Ok(data)
     }
 
-    fn timer(&self, after: u64) -> Result<(), Error> {
+    pub fn timer(&self, after: u64) -> Result<(), Error> {
         invoke(self.slot, abi::THREAD_TIMER, &[tsc() + after]).map(drop)
     }
 
@@ -280,7 +284,7 @@ pub fn on_vcpu(body: fn(&Vcpu) -> Outcome) -> Outcome {
     on_vcpu_of(0, body)
 }
 
-fn on_vcpu_of(core: u64, body: fn(&Vcpu) -> Outcome) -> Outcome {
+pub fn on_vcpu_of(core: u64, body: fn(&Vcpu) -> Outcome) -> Outcome {
     BODY.set(body as *const () as u64);
     let done = copy(object(abi::KIND_NOTIFICATION, 0)?, RIGHT_ALL, 1)?;
     DONE.set(done);
@@ -296,11 +300,12 @@ fn on_vcpu_of(core: u64, body: fn(&Vcpu) -> Outcome) -> Outcome {
 }
 
 /// mov eax, 39; syscall; mov [DATA], rax; ud2
-const SYSCALL_CODE: [u8; 18] = [0xb8, 39, 0, 0, 0, 0x0f, 0x05, 0x48, 0x89, 0x04, 0x25, 0, 0, 0x80, 0, 0x0f, 0x0b, 0x90];
+pub const SYSCALL_CODE: [u8; 18] =
+    [0xb8, 39, 0, 0, 0, 0x0f, 0x05, 0x48, 0x89, 0x04, 0x25, 0, 0, 0x80, 0, 0x0f, 0x0b, 0x90];
 /// jmp to itself
 const SPIN: [u8; 2] = [0xeb, 0xfe];
 
-fn word(at: u64) -> u64 {
+pub fn word(at: u64) -> u64 {
     // SAFETY: callers pass mapped memory.
     unsafe { (at as *const u64).read_volatile() }
 }

@@ -1,4 +1,4 @@
-//! `kcore::handshake`, `kcore::presence` and the waiting part of the crate `kobj`, run by loom in every interleaving of two or three cores.
+//! `kcore::handshake`, `kcore::presence`, `kcore::visit` and the waiting part of the crate `kobj`, run by loom in every interleaving of two or three cores.
 //!
 //! The models run the kernel's own source text: its files are included here with other atomics and
 //! locks. Only three things are modelled by hand: the rest of each core's path (the order in which
@@ -19,6 +19,9 @@ mod permit;
 #[allow(dead_code, reason = "each model uses its part")]
 #[path = "../../kcore/src/presence.rs"]
 mod presence;
+#[allow(dead_code, reason = "each model uses its part")]
+#[path = "../../kcore/src/visit.rs"]
+mod visit;
 
 // The object layer.
 #[allow(dead_code, reason = "each model uses its part")]
@@ -46,6 +49,7 @@ use header::{Header, Kind, Object, Ref};
 use untyped::{Pages, Untyped, create_with};
 
 mod decoupled;
+mod deputy;
 mod derivation;
 mod link;
 mod revocation;

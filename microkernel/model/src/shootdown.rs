@@ -209,14 +209,6 @@ fn unmap(machine: &Machine, how: How) {
     machine.unmapped.fetch_add(1, Ordering::SeqCst);
 }
 
-/// `Task::unmap` with UNMAP_LATER. The page must not be reused before the core has left the address
-/// space and come back.
-fn unmap_later(machine: &Machine) {
-    let _lock = machine.lock.lock().unwrap();
-    machine.entry.store(0, Ordering::Relaxed);
-    machine.presence.owe();
-}
-
 /// One core runs `body`, others unmap the same page.
 fn run(unmappers: u64, how: How, body: fn(&mut Runner)) {
     let machine = Arc::new(Machine::new());
@@ -362,45 +354,4 @@ fn entering_in_the_wrong_order_is_found() {
         }
         runner.touch();
     })));
-}
-
-/// Before Linux reuses the pages, it waits for a trap that begins after the unmap, and for the
-/// answer to that trap.
-fn trap_after_an_unmap_for_later(wrong_generation: bool) {
-    let machine = Arc::new(Machine::new());
-    let trapped = Arc::new(AtomicU64::new(0));
-    let answered = Arc::new(AtomicU64::new(0));
-    let linux = {
-        let (machine, trapped, answered) = (machine.clone(), trapped.clone(), answered.clone());
-        thread::spawn(move || {
-            if !wrong_generation {
-                unmap_later(&machine);
-            }
-            until(|| trapped.load(Ordering::SeqCst) == 1);
-            if wrong_generation {
-                machine.entry.store(0, Ordering::Relaxed);
-            }
-            answered.store(1, Ordering::SeqCst);
-            machine.unmapped.store(1, Ordering::SeqCst);
-        })
-    };
-    let mut runner = Runner::new(&machine);
-    runner.enter();
-    runner.touch();
-    runner.pause();
-    trapped.store(1, Ordering::SeqCst);
-    until(|| answered.load(Ordering::SeqCst) == 1);
-    runner.enter_again();
-    runner.touch();
-    linux.join().unwrap();
-}
-
-#[test]
-fn a_core_that_was_answered_has_dropped_what_was_unmapped_for_later() {
-    with_few_preemptions(|| trap_after_an_unmap_for_later(false));
-}
-
-#[test]
-fn an_unmap_for_later_that_leaves_the_generation_is_found() {
-    assert!(fails(|| trap_after_an_unmap_for_later(true)));
 }

@@ -1,4 +1,4 @@
-//! The memory of the running program, for the calls that a core answers after a late start. No other part of the kernel
+//! The memory of the running program, for the calls that a compute core answers itself. No other part of the kernel
 //! follows a program's pointer.
 
 use core::arch::asm;

@@ -58,17 +58,16 @@ pub fn method(call: Call, thread: &Ref<Thread>) -> Result<Answered, Refusal> {
             thread.start(Regs { rip: a, rsp: b, rdi: c, ..Regs::default() })?;
             sched::wake(thread.clone());
         }
-        abi::THREAD_STOP | abi::THREAD_WAKE => {
-            if call.method() == abi::THREAD_STOP {
-                handshake::request_stop(thread.requests());
-            }
+        abi::THREAD_WAKE => _ = thread.core().map(percore::poke),
+        abi::THREAD_STOP => with_deputy(thread, |thread| {
+            handshake::request_stop(thread.requests());
             thread.core().map(percore::poke);
-        }
-        abi::THREAD_RESUME => {
+        }),
+        abi::THREAD_RESUME => with_deputy(thread, |thread| {
             if thread.rest.state.go_on(thread.requests()) {
                 sched::wake(thread.clone());
             }
-        }
+        }),
         abi::THREAD_CANCEL => {
             if !thread.cancel(Error::Cancelled) {
                 return Err(Error::BadState.into());
@@ -89,13 +88,21 @@ pub fn method(call: Call, thread: &Ref<Thread>) -> Result<Answered, Refusal> {
         }
         abi::THREAD_TIMER => {
             let core = thread.core().filter(|_| thread.kind() == ThreadKind::Vcpu).ok_or(Error::BadState)?;
-            thread.deadline.store(a, Ordering::Release);
-            let own = percore::core();
-            if core.index == own.index {
-                timer::arm(own);
-            } else {
-                percore::poke(core);
+            timer::set(core, thread, a);
+        }
+        abi::THREAD_DEPUTY => {
+            let operands = call.operands()?;
+            let place = page_of(&operands, a, SHARED_RIGHTS, b).argument(0)?;
+            let vcpu = operands.take::<Thread>(c, abi::RIGHT_WRITE | abi::RIGHT_CONTROL).argument(2)?.object;
+            drop(operands);
+            let register = || sched::add_deputy(thread.core().ok_or(Error::BadState)?, thread, &vcpu);
+            thread.share(ThreadKind::Vcpu, place, register).map_err(only(Error::BadAddress, 1))?;
+            // Either this core sees the end of one of the two threads, or that end sees the deputy.
+            core::sync::atomic::fence(Ordering::SeqCst);
+            if thread.is_dead() || vcpu.is_dead() {
+                thread.end();
             }
+            timer::tell_deputy(&vcpu);
         }
         abi::THREAD_DECOUPLE => {
             let operands = call.operands()?;
@@ -112,15 +119,6 @@ pub fn method(call: Call, thread: &Ref<Thread>) -> Result<Answered, Refusal> {
             let task = call.operands()?.take(a, abi::RIGHT_WRITE).argument(0)?.object;
             decoupled::run(thread, task)?;
         }
-        abi::THREAD_DOORBELL => {
-            let doorbell = target(&call.operands()?, a).argument(0)?;
-            if thread.kind() != ThreadKind::Decoupled {
-                return Err(Error::BadState.into());
-            }
-            let old = thread.doorbell.lock().replace(doorbell);
-            drop(old); // it may be the last reference, which must not be dropped under the lock
-        }
-        abi::THREAD_YIELD => sched::go_behind(thread),
         abi::THREAD_TILES if arch::fpu::has_tiles() => {
             let set = || {
                 // SAFETY: the thread is the caller, or `configure` keeps it from being started.
@@ -136,6 +134,11 @@ pub fn method(call: Call, thread: &Ref<Thread>) -> Result<Answered, Refusal> {
         _ => return Err(Error::BadMethod.into()),
     }
     call.answer([0; 2])
+}
+
+/// Does `work` for a thread, and for its deputy if it has one.
+fn with_deputy(thread: &Ref<Thread>, work: impl Fn(&Ref<Thread>)) {
+    core::iter::once(thread).chain(&thread.pair.deputy()).for_each(work);
 }
 
 /// Looks up an optional argument: slot 0 means none.

@@ -2,6 +2,7 @@
 
 mod devices;
 mod lender;
+mod pair;
 mod range;
 mod task;
 mod thread;

@@ -34,9 +34,6 @@ pub struct Task {
     left: Cell<Span<u64>>,
     /// Protects the page tables; see [`Tables`].
     lock: SpinLock<()>,
-    /// Page tables that were taken out with [`abi::UNMAP_LATER`]. Cores may still use them, and the
-    /// pages that were taken out with them, until the next flush.
-    owed: Cell<Option<Detached>>,
     /// Page tables below the root.
     table_count: AtomicU64,
     pub presence: Presence,
@@ -57,7 +54,7 @@ unsafe impl Object for Task {
         if left.start == 0 {
             self.unlist();
         }
-        self.unmap_some(&mut left, ENTRIES_OF_STEP, false).expect("no large page reaches outside");
+        self.unmap_some(&mut left, ENTRIES_OF_STEP).expect("no large page reaches outside");
         let done = left.is_empty();
         self.left.set(left);
         done
@@ -116,9 +113,9 @@ impl Sweep {
         match self {
             Self::Begin => *self = Self::to(|all| all.newest),
             Self::At(task, address) => {
-                let (mut tables, owed) = task.tables_and_owed();
+                let mut tables = task.tables();
                 let found = paging::unmap_physical(&mut tables, task.root, address, memory, tag, ENTRIES_OF_STEP);
-                let flushed = tables.settle(owed || found);
+                let flushed = tables.settle(found);
                 if *address == paging::USER_END {
                     *self = Self::beyond(task, flushed);
                 }
@@ -244,7 +241,6 @@ impl Task {
             newer: Cell::new(null()),
             left: Cell::new(0..paging::USER_END),
             lock: SpinLock::new(()),
-            owed: Cell::new(None),
             table_count: AtomicU64::new(0),
             presence: Presence::new(cores),
             end: if lender.is_some() { 0 } else { paging::USER_END },
@@ -289,15 +285,6 @@ impl Task {
     #[inline]
     fn tables(&self) -> Tables<'_> {
         Tables { task: self, detached: Detached::default(), lock: self.lock.lock() }
-    }
-
-    /// As [`Task::tables`], to remove something; and whether a flush for earlier removals is still
-    /// owed.
-    fn tables_and_owed(&self) -> (Tables<'_>, bool) {
-        let tables = self.tables();
-        let owed = self.owed.take();
-        let is_owed = owed.is_some();
-        (Tables { detached: owed.unwrap_or_default(), ..tables }, is_owed)
     }
 
     fn entry(&self, table: u64, index: usize) -> u64 {
@@ -351,12 +338,10 @@ impl Task {
     }
 
     /// Removes mappings. After the call no core can reach the pages, and empty page tables have
-    /// been given back. With [`abi::UNMAP_LATER`] in the size, both hold only after the next call
-    /// without it. On NoMemory nothing has changed.
+    /// been given back. On NoMemory nothing has changed.
     #[inline(always)]
     pub fn unmap(&self, address: u64, size: u64) -> Result<(), Error> {
-        let later = size & abi::UNMAP_LATER;
-        self.check_range(address, size - later)?;
+        self.check_range(address, size)?;
         if size == 4096 {
             let mut tables = self.tables();
             if paging::unmap_one(&mut tables, self.root, address) {
@@ -364,13 +349,13 @@ impl Task {
                 return Ok(());
             }
         }
-        self.unmap_many(address..address + size - later, later != 0)
+        self.unmap_many(address..address + size)
     }
 
     #[inline(never)]
-    fn unmap_many(&self, mut span: Span<u64>, later: bool) -> Result<(), Error> {
+    fn unmap_many(&self, mut span: Span<u64>) -> Result<(), Error> {
         loop {
-            self.unmap_some(&mut span, ENTRIES_OF_UNMAP, later)?;
+            self.unmap_some(&mut span, ENTRIES_OF_UNMAP)?;
             if span.is_empty() {
                 return Ok(());
             }
@@ -379,16 +364,10 @@ impl Task {
     }
 
     /// Does a part of an unmap, and shortens `span` to the rest.
-    fn unmap_some(&self, span: &mut Span<u64>, entries: usize, later: bool) -> Result<(), Error> {
-        let (mut tables, owed) = self.tables_and_owed();
+    fn unmap_some(&self, span: &mut Span<u64>, entries: usize) -> Result<(), Error> {
+        let mut tables = self.tables();
         let found = paging::unmap(&mut tables, self.root, span, entries);
-        let taken_out = owed || found != Ok(false);
-        if later && taken_out {
-            self.presence.owe();
-            self.owed.set(Some(tables.detached));
-        } else {
-            tables.settle(taken_out);
-        }
+        tables.settle(found != Ok(false));
         found.map(drop).map_err(|paging::NoMemory| Error::NoMemory)
     }
 }
@@ -415,13 +394,6 @@ impl Task {
             );
             count += 1;
         });
-        let detached = self.owed.take();
-        let mut owed = detached.as_ref().map_or(0, Detached::first);
-        self.owed.set(detached);
-        while owed != 0 {
-            audit.own(&self.header, owed, 1, Use::Kernel);
-            owed = self.entry(owed, 0);
-        }
         crate::holds!(&self.header, count == self.table_count(), "{count} page tables, counted {}", self.table_count());
     }
 }

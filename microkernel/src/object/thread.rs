@@ -7,6 +7,7 @@ use abi::{Error, MessagePage, Regs, VcpuState};
 use kcore::handshake::{self, State};
 use kobj::{Ending, Rest};
 
+use super::pair::Pair;
 use super::range::Recall;
 use super::{CSpace, Capability, Endpoint, Header, Lease, Notification, Object, Parent, Range, Ref, Task};
 use crate::arch::{self, Registers};
@@ -91,6 +92,11 @@ pub struct Thread {
     pub begins: Cell<bool>,
     /// vCPU: absolute TSC of the next timer event; 0: none.
     pub deadline: AtomicU64,
+    /// vCPU: the slot in which `user_task` was found, and `CSpace::removals` before that. Only the home core uses it.
+    pub user_slot: Cell<(u64, u64)>,
+    /// Deputy: the vCPU for which it acts.
+    principal: Fixed<Thread>,
+    pub pair: Pair<Thread>,
     pub doorbell: SpinLock<Option<Target>>,
     /// Objects whose destruction the thread's current system call has to finish. Empty while the
     /// thread waits or is stopped.
@@ -144,6 +150,9 @@ impl Thread {
             user_task: Cell::new(None),
             begins: Cell::new(false),
             deadline: AtomicU64::new(0),
+            user_slot: Cell::new((0, u64::MAX)),
+            principal: Fixed::new(),
+            pair: Pair::new(),
             doorbell: SpinLock::new(None),
             unfinished: Ending::new(),
             recall: Cell::new(None),
@@ -246,6 +255,27 @@ impl Thread {
 
     pub fn fault_endpoint(&self) -> Option<(&Endpoint, u64)> {
         self.fault_endpoint.get().map(|endpoint| (endpoint, self.fault_badge.get()))
+    }
+
+    /// The vCPU for which this thread acts, if it is a deputy. The caller has seen that the thread's kind is `Vcpu`.
+    #[inline(always)]
+    pub fn principal(&self) -> Option<&Thread> {
+        self.principal.get()
+    }
+
+    /// Makes the thread the deputy of `vcpu`. Called within [`Self::share`], so no other core reads the principal yet.
+    pub fn deputise(&self, vcpu: &Ref<Thread>) -> Result<(), Error> {
+        if vcpu.kind() != Kind::Vcpu {
+            return Err(Error::WrongType);
+        }
+        core::sync::atomic::fence(Ordering::Acquire); // pairs with the store of the kind in `share`
+        let mut deputy = vcpu.pair.deputy.lock();
+        if deputy.is_some() || vcpu.principal().is_some() {
+            return Err(Error::BadState);
+        }
+        self.principal.0.set(Some(vcpu.clone()));
+        *deputy = Some(Ref::of(self));
+        Ok(())
     }
 
     /// The message page, if it has one.
@@ -429,6 +459,8 @@ impl Thread {
         fixed(audit, &self.cspace);
         fixed(audit, &self.task);
         fixed(audit, &self.fault_endpoint);
+        fixed(audit, &self.principal);
+        self.pair.deputy.lock().iter().for_each(|deputy| audit.reference(deputy));
         let user_task = self.user_task.take();
         if let Some(task) = &user_task {
             audit.reference(task);

@@ -333,11 +333,11 @@ impl Payload<'_> {
             }
             Self::Tacet { kernel, archive, service } => {
                 command.arg("-kernel").arg(&kernel.microkernel).arg("-initrd").arg(archive);
-                command.arg("-append").arg(tacet_command_line(*service, words));
+                command.arg("-append").arg(command_line(*service, words));
             }
             Self::TacetIso { kernel, archive, service, firmware } => {
                 let iso = folder.join("tacet.iso");
-                mk_build::make_iso(kernel, &[archive], &tacet_command_line(*service, words), &iso)?;
+                mk_build::make_iso(kernel, &[archive], &command_line(*service, words), &iso)?;
                 firmware.boot(command, &iso, folder)?;
             }
             Self::Disk { firmware } => firmware.add(command, folder)?,
@@ -369,6 +369,11 @@ pub fn describe_exit(status: Option<i32>) -> &'static str {
 /// executes it.
 pub fn meters_one_thread() -> Result<bool> {
     Ok(Emulator::default().version()?.starts_with("7."))
+}
+
+/// An emulated machine has one user, who may run it on any processor.
+fn command_line(service: Service, words: &str) -> String {
+    tacet_command_line(service, &format!("tacet.accept-cpu-flaws {words}"))
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Linux's offers for local calls. After a late start the kernel reads them in the [`Link`](crate::Link). In boot mode the
-//! kernel never sees them: code that Linux has mapped into the program reads them, and only for polls.
+//! Linux's offers for local calls. After a late start the kernel reads them in the [`Link`](crate::Link). In boot mode
+//! [`VcpuState::answers`](crate::VcpuState::answers) names them.
 
 use core::sync::atomic::{AtomicU32, AtomicU64};
 

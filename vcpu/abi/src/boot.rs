@@ -19,7 +19,10 @@ pub const MAX_DISTANCES: usize = 256;
 const _: () = assert!(MAX_DISTANCES == MAX_NODES * MAX_NODES);
 
 /// First word of [`RootBoot`] and of [`LinuxBoot`]: "Tacet" and a version.
-pub const BOOT_MAGIC: u64 = 0x0003_7465_6361_5400;
+pub const BOOT_MAGIC: u64 = 0x0004_7465_6361_5400;
+
+/// Priority of Linux's vCPUs and of their deputies.
+pub const LINUX_PRIORITY: u64 = 100;
 
 /// A piece of the machine's memory or address space.
 #[repr(C)]
@@ -52,6 +55,8 @@ pub struct RootBoot {
     /// Extended state that user level may use (XCR0), and the size of its XSAVE area.
     pub xcr0: u64,
     pub xsave_bytes: u64,
+    /// 1: the processor has Meltdown, L1TF or MDS, so a program can read all memory.
+    pub leaks_memory: u64,
     /// (x2)APIC id of each core. The ids tell which cores share a package, and which are hardware
     /// threads of one core.
     pub apic_id: [u32; MAX_CORES],

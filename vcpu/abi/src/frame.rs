@@ -78,7 +78,7 @@ pub struct DebugRegs {
 pub const TRAP_SYSCALL: u64 = 0x100;
 /// An interrupt: Linux has to look at `pending`.
 pub const TRAP_IRQ: u64 = 0x101;
-/// A decoupled thread was asked to stop (THREAD_STOP), or its time slice on a shared core is over.
+/// A decoupled thread was asked to stop (THREAD_STOP, RESUME_HOME).
 pub const TRAP_STOP: u64 = 0x102;
 /// The kernel refused the answer to a decoupled thread; `error` is the [`crate::Error`]. (Linux
 /// uses the number, too, for a RESUME_USER that was refused.)
@@ -109,9 +109,14 @@ pub const VCPU_IRQ: u32 = 1;
 pub const VCPU_EXC: u32 = 2;
 /// `VcpuState::saved_flags` only: the upcall came from the user context, not from Linux's own code.
 pub const VCPU_USER: u32 = 4;
+/// `VcpuState::saved_flags` only, with VCPU_USER: the deputy has got the upcall, and the user context runs on. Linux must
+/// leave `frame` and the extended state alone until RESUME_JOIN or RESUME_HOME returns.
+pub const VCPU_ASIDE: u32 = 8;
 
 /// Bit of `pending`: the THREAD_TIMER deadline passed.
 pub const PENDING_TIMER: u64 = 1 << 63;
+/// Bit of `pending`, with PENDING_TIMER: at the deadline Linux was handling a trap of a decoupled user context.
+pub const PENDING_IN_VISIT: u64 = 1 << 62;
 
 /// A vCPU's page. A vCPU runs either Linux's own code (kernel mode) or a user context. The kernel
 /// sets the GS base of kernel mode to `entry_gs` at every upcall; after THREAD_START it is 0.
@@ -154,6 +159,10 @@ pub struct VcpuState {
     /// Free for Linux.
     pub linux: [u64; 16],
     pub upcall: TrapFrame,
+    /// Offset of the [`Answers`](crate::Answers) for a decoupled user context, in the Range of this page; 0: none.
+    pub answers: u64,
+    /// The kernel keeps the registers of Linux's code here while it passes between the vCPU and its deputy.
+    pub passing: Regs,
 }
 
 /// `DecoupledFrame::state`: no user context is bound; Linux may fill the frame and call THREAD_RUN.
@@ -176,19 +185,13 @@ pub const ANSWER_DETACH: u32 = 2;
 /// idle.
 pub const ANSWER_SAVE: u32 = 4;
 
-/// System calls that a decoupled thread's program answers itself, in user mode and on its own core.
-/// The SYSCALL instruction continues at `code` + [`LOCAL_CALL_BYTES`] * number, with RCX and R11 as
-/// the CPU leaves them. Linux does not see the call.
+/// System calls that a core answers itself after a late start, by the constants of its [`Link`](crate::Link).
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LocalCalls {
-    pub code: u64,
     /// Bit n % 64 of word n / 64 stands for system call n. All 64 bits of RAX must equal n.
     pub numbers: [u64; 4],
 }
-
-/// Bytes of code for each system call number in [`LocalCalls`].
-pub const LOCAL_CALL_BYTES: u64 = 16;
 
 /// A decoupled thread's page.
 ///
@@ -200,10 +203,6 @@ pub const LOCAL_CALL_BYTES: u64 = 16;
 ///   an answer with ANSWER_SAVE and changes it by one with ANSWER_XSTATE. The first run after
 ///   THREAD_RUN always loads it, whatever `answer` says.
 /// - Sleep: the core sets sleeping = 1, looks at `state` once more, and only then halts.
-///
-/// Threads that share a core (`shares` is not 0) leave it at each trap, so that others can run.
-/// Their extended state is then in `xsave`. Linux answers with state = FRAME_IDLE and THREAD_RUN,
-/// and the thread queues behind those that are ready.
 #[repr(C)]
 pub struct DecoupledFrame {
     pub frame: TrapFrame,
@@ -220,18 +219,9 @@ pub struct DecoupledFrame {
     pub debug: DebugRegs,
     /// The kernel reads it at each SYSCALL of the thread.
     pub local: LocalCalls,
-    /// 0: the thread has its core for itself. Otherwise the core is shared, and this system call
-    /// number means "yield": the kernel handles it, Linux never sees it. u64::MAX: the core is
-    /// shared, and no number means "yield".
-    pub shares: u64,
-    /// Time slice in TSC ticks: after so long the thread traps (TRAP_STOP) if others wait for the
-    /// core. 0: it is never interrupted for them.
-    pub slice: u64,
     /// TSC when the user context last began to run on the core.
     pub run_tsc: u64,
-    /// TSC ticks that the thread had the core for before `run_tsc`. The kernel adds each turn when
-    /// the thread yields; Linux sets the sum to 0.
-    pub ran: u64,
+    pub unused: [u64; 4],
     /// Extended state in the standard XSAVE format, 64-byte aligned (offset 0x400), at most 3072 bytes.
     pub xsave: [u8; 3072],
 }

@@ -21,7 +21,7 @@ pub const SYS_REPLY_RECV: u64 = 1;
 pub const SYS_SEND: u64 = 2;
 /// Receive on an endpoint or notification; with [`TAG_POLL`] it does not wait.
 pub const SYS_RECV: u64 = 3;
-/// Only for a vCPU in kernel mode. rdi = [`RESUME_USER`] or [`RESUME_WAIT`].
+/// Only for a vCPU in kernel mode. rdi = one of the RESUME_* operations.
 pub const SYS_VCPU_RESUME: u64 = 4;
 
 /// [`SYS_VCPU_RESUME`]: apply the map items, then run the user context in `VcpuState::frame` in Task `user_task`.
@@ -30,6 +30,20 @@ pub const RESUME_USER: u64 = 0;
 /// [`SYS_VCPU_RESUME`]: wait until `VcpuState::pending` is not zero. The call then returns 0, like
 /// any system call: without an upcall, whether VCPU_IRQ is set or not.
 pub const RESUME_WAIT: u64 = 1;
+/// [`SYS_VCPU_RESUME`]: as [`RESUME_USER`], but signals and the timer leave the core alone. They enter Linux on the vCPU's
+/// deputy, with [`crate::VCPU_ASIDE`], while the user context runs on. That lasts until the vCPU's next RESUME_USER or
+/// RESUME_WAIT. BadState: the vCPU has no deputy, or the caller is one.
+pub const RESUME_DECOUPLED: u64 = 2;
+/// [`SYS_VCPU_RESUME`]: Linux has done its work beside a decoupled user context. If the context still runs, the call does
+/// not return, and the next trap or signal enters Linux as after [`RESUME_DECOUPLED`]. Otherwise it is [`RESUME_HOME`].
+pub const RESUME_JOIN: u64 = 3;
+/// [`SYS_VCPU_RESUME`]: returns 0 on the vCPU's own core. A user context that still runs is stopped with
+/// [`crate::TRAP_STOP`].
+pub const RESUME_HOME: u64 = 4;
+/// [`SYS_VCPU_RESUME`]: returns 0 on the deputy, without the extended state. BadState: the vCPU has no deputy.
+pub const RESUME_AWAY: u64 = 5;
+/// [`SYS_VCPU_RESUME`]: Linux spins. The ready threads of the caller's core and priority run first, and the call returns 0.
+pub const RESUME_YIELD: u64 = 6;
 
 /// Bit 63 of a tag: do not wait.
 pub const TAG_POLL: u64 = 1 << 63;
@@ -109,18 +123,12 @@ pub const CSPACE_MOVE: u64 = 20;
 /// them. An existing mapping is replaced. On [`crate::Error::NoMemory`] nothing has changed.
 pub const TASK_MAP: u64 = 32;
 /// Task: (address, size) -> number of page tables that are left. After the call no core can reach
-/// the pages, and empty page tables are back in the Untyped that paid for the Task. With
-/// [`UNMAP_LATER`] added to the size, no core is interrupted: a core may use the pages until it
-/// next enters the Task, or until the next TASK_UNMAP without the flag, whatever address that is
-/// for.
+/// the pages, and empty page tables are back in the Untyped that paid for the Task.
 pub const TASK_UNMAP: u64 = 33;
 /// Task: () -> number of page tables that the Task has, not counting its root.
 pub const TASK_TABLES: u64 = 35;
 /// Any object: (first 8 bytes, last 8 bytes) sets the debug name, in ASCII.
 pub const OBJECT_NAME: u64 = 34;
-
-/// Added to the size of a [`TASK_UNMAP`]: do not interrupt other cores.
-pub const UNMAP_LATER: u64 = 1;
 
 // Flags of a mapping.
 pub const MAP_READ: u64 = 1;
@@ -142,7 +150,7 @@ pub const THREAD_BIND: u64 = 49;
 /// Thread: (instruction pointer, stack pointer, argument in rdi) starts it.
 pub const THREAD_START: u64 = 50;
 /// Thread: () stops the thread where it is. A decoupled thread traps with [`crate::TRAP_STOP`]
-/// instead.
+/// instead. A vCPU's deputy stops and continues with it.
 pub const THREAD_STOP: u64 = 51;
 /// Thread: () lets the thread continue after THREAD_STOP.
 pub const THREAD_RESUME: u64 = 52;
@@ -165,15 +173,15 @@ pub const THREAD_WAKE: u64 = 57;
 /// Thread: () ends its wait in a call, send or receive, which returns [`crate::Error::Cancelled`].
 /// BadState: the thread does not wait.
 pub const THREAD_CANCEL: u64 = 58;
-/// Decoupled thread: (slot of the doorbell) replaces the doorbell that its traps signal.
-pub const THREAD_DOORBELL: u64 = 59;
-/// Thread: () moves it behind the other ready threads of its priority.
-pub const THREAD_YIELD: u64 = 60;
 /// A vCPU for itself, or a decoupled thread that does not run: (offset in the Range of its page, or
 /// 0) allows the use of tiles (AMX), or with 0 forbids it. With tiles, the thread's extended state
 /// is kept in the [`TILES_AREA`] bytes from that offset on, and not in the frame. BadMethod: the
 /// CPU has no tiles.
 pub const THREAD_TILES: u64 = 61;
+/// Thread: (Range slot, offset of the VcpuState, slot of the vCPU) makes the thread the deputy of a vCPU whose page that is.
+/// The vCPU's capability needs RIGHT_CONTROL. After THREAD_START the deputy runs only when it has Linux's code from the
+/// vCPU. It ends with the vCPU. BadState: the vCPU has a deputy already, or is one.
+pub const THREAD_DEPUTY: u64 = 62;
 /// Bytes of an XSAVE area in the standard form with tile data.
 pub const TILES_AREA: usize = 11008;
 

@@ -16,7 +16,7 @@ use crate::memory::{self, Memory};
 use crate::numa::Numa;
 use crate::options::{Options, Reason};
 use crate::ports::Ports;
-use crate::slots::{self, MSI_COUNT, VCPU_PRIORITY, give, must, name, retype};
+use crate::slots::{self, MSI_COUNT, give, must, name, retype};
 use crate::watchdog::Watchdog;
 use crate::{acpi, pci, pins, rtc, screen};
 
@@ -272,7 +272,7 @@ fn start_vcpus(boot: &RootBoot, layout: &Layout, entry: u64) -> Result<(), Reaso
         let message = layout.messages + core * PAGE;
         let spaces = [slots::LINUX_CSPACE, slots::LINUX_TASK, slots::LINUX_MEMORY, message, slots::ENDPOINT];
         must("a vCPU", slot, abi::THREAD_CONFIGURE, &spaces)?;
-        must("a vCPU's core", slot, abi::THREAD_BIND, &[abi::ROOT_CAP_CPU + core, VCPU_PRIORITY])?;
+        must("a vCPU's core", slot, abi::THREAD_BIND, &[abi::ROOT_CAP_CPU + core, abi::LINUX_PRIORITY])?;
         must("a vCPU's page", slot, abi::THREAD_VCPU, &[slots::LINUX_MEMORY, layout.vcpus + core * PAGE])?;
         name(slot, "linux vcpu")?;
         give(slot, abi::LINUX_CAP_VCPU + core, RIGHT_ALL, 0)?;

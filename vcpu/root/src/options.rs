@@ -52,6 +52,7 @@ impl Options {
 /// Why Linux cannot be started.
 pub enum Reason {
     Option(&'static str),
+    Flaws,
     Archive(&'static str),
     Program(Malformed),
     /// (user of the memory, bytes wanted, bytes free)
@@ -63,6 +64,10 @@ impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         match self {
             Self::Option(text) => write!(f, "command line: {text}"),
+            Self::Flaws => f.write_str(
+                "this processor has Meltdown, L1TF or MDS, so any program could read all memory: \
+                 if you trust all users, add tacet.accept-cpu-flaws to the command line",
+            ),
             Self::Archive(text) => write!(f, "boot archive: {text}"),
             Self::Program(error) => write!(f, "boot archive: 'vmlinux' {error}"),
             Self::Memory(what, wanted, free) => {
@@ -82,6 +87,7 @@ pub fn parse(boot: &RootBoot) -> Result<Options, Reason> {
         crash: 0,
         linux: ArrayString::new(),
     };
+    let mut accepts_flaws = false;
     for word in boot.words().ok_or(Reason::Option("not UTF-8"))? {
         let Some(own) = word.strip_prefix("tacet.") else {
             write!(options.linux, "{word} ").map_err(|_| Reason::Option("too long"))?;
@@ -91,6 +97,7 @@ pub fn parse(boot: &RootBoot) -> Result<Options, Reason> {
             continue; // the kernel's own
         }
         match own.split_once('=') {
+            None if own == "accept-cpu-flaws" => accepts_flaws = true,
             Some(("service", cores)) => options.service = service(cores, boot.cores)?,
             Some(("memory", size)) => {
                 let size = bytes(size).filter(|&n| n >= 32 << 20);
@@ -109,16 +116,15 @@ pub fn parse(boot: &RootBoot) -> Result<Options, Reason> {
             }
             _ => {
                 return Err(Reason::Option(
-                    "unknown option tacet.*: tacet.service=auto, N or LIST, tacet.memory=SIZE, tacet.crash=SIZE, tacet.iommu=on or off, tacet.watchdog=SECONDS, tacet.trace and tacet.nofast exist",
+                    "unknown option tacet.*: tacet.service=auto, N or LIST, tacet.memory=SIZE, tacet.crash=SIZE, tacet.iommu=on or off, tacet.watchdog=SECONDS, tacet.accept-cpu-flaws, tacet.trace and tacet.nofast exist",
                 ));
             }
         }
     }
-    Ok(options)
+    if boot.leaks_memory != 0 && !accepts_flaws { Err(Reason::Flaws) } else { Ok(options) }
 }
 
-/// Default number of service cores: one for 16 cores. Answering the system calls of 16 ranks takes
-/// only some per cent of its time.
+/// Default number of service cores: one for 16 cores. It runs the daemons, and takes the ticks of the compute cores.
 fn automatic(cores: u64) -> usize {
     cores.div_ceil(16) as usize
 }

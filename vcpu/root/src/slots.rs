@@ -55,9 +55,6 @@ pub const UNITS: u64 = abi::ROOT_CAP_FREE + 448;
 /// The vCPU of each core, in the last slots.
 pub const VCPU: u64 = abi::ROOT_CSPACE_SLOTS - abi::MAX_CORES as u64;
 
-/// Priority of Linux's vCPUs and of the IOMMU's thread. The watchdog's is one higher.
-pub const VCPU_PRIORITY: u64 = 100;
-
 /// Makes an object from the largest Untyped.
 pub fn retype(what: &'static str, kind: u64, size: u64, slot: u64) -> Result<(), Reason> {
     rt::retype(abi::ROOT_CAP_UNTYPED, kind, size, slot).map_err(|e| Reason::Kernel(what, e))

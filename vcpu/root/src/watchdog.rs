@@ -10,7 +10,7 @@ use abi::{MAP_READ, MAP_WRITE, RootBoot, VcpuState};
 use rt::println;
 
 use crate::options::Reason;
-use crate::slots::{self, VCPU_PRIORITY, must, name, retype};
+use crate::slots::{self, must, name, retype};
 
 /// The thread's page as a vCPU, and its stack.
 const MEMORY: u64 = 0x53_0000_0000;
@@ -70,7 +70,7 @@ fn make_thread() -> Result<(), Reason> {
     retype(what, abi::KIND_THREAD, 0, thread)?;
     must(what, thread, abi::THREAD_CONFIGURE, &[abi::ROOT_CAP_CSPACE, abi::ROOT_CAP_TASK, 0, 0, 0])?;
     // A higher priority than Linux's, which may hang in a loop.
-    must(what, thread, abi::THREAD_BIND, &[abi::ROOT_CAP_CPU, VCPU_PRIORITY + 1])?;
+    must(what, thread, abi::THREAD_BIND, &[abi::ROOT_CAP_CPU, abi::LINUX_PRIORITY + 1])?;
     must(what, thread, abi::THREAD_VCPU, &[memory, 0])?;
     name(thread, "watchdog")?;
     let entry = sleep as extern "C" fn() -> ! as usize as u64;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use decouple::mode::Mode;
 
 use super::Manager;
 use crate::admission;
@@ -124,9 +125,10 @@ impl Manager {
                 cell.move_to(admission::choose_cores(&cells, name, count.into(), &in_use, node)?);
             }
             let cgroup = &manager.live[name].cgroup;
-            cgroup
-                .limit(cell.limits, node.service_cores)
-                .inspect_err(|_| drop(cgroup.limit(before, node.service_cores)))
+            // In boot mode Linux counts the time of decoupled threads against the quota.
+            let own_cores = if Mode::running().is_module() { 0 } else { cell.cores.len() };
+            let limit = |limits| cgroup.limit(limits, node.service_cores, own_cores);
+            limit(cell.limits).inspect_err(|_| drop(limit(before)))
         })
     }
 

@@ -23,6 +23,7 @@ use crate::plan::{Plan, Threads, When};
 use crate::rank::{Launch, LocalRank};
 use crate::reservation;
 use crate::state::Sysfs;
+use crate::survey::Survey;
 use crate::tool::report::{now_ns, siblings};
 use crate::tool::{sibling, system};
 use account::Account;
@@ -242,23 +243,17 @@ impl Watcher<'_> {
 
     /// The cores without a thread that the command may use. Its plan and its binding at the start name them.
     fn free_cores(&self) -> Vec<u32> {
-        match self.device.survey(0, false) {
-            Ok(Some(survey)) => choice::vacant(&survey, self.plan),
-            _ => Vec::from_iter(self.idle_cores().into_iter().filter(|&core| self.plan.has_core(core))),
-        }
+        self.survey().map(|survey| choice::vacant(&survey, self.plan)).unwrap_or_default()
     }
 
-    /// The machine's cores without a thread. Boot mode's driver has no survey, so sysfs tells there.
+    /// The machine's cores without a thread.
     fn idle_cores(&self) -> Vec<u32> {
-        if let Ok(Some(survey)) = self.device.survey(0, false) {
-            return survey.usable().into_iter().filter(|&core| survey.is_vacant(core)).collect();
-        }
-        let cores = self.sysfs.machine().map(|machine| machine.compute).unwrap_or_default();
-        cores
-            .iter()
-            .filter(|core| self.sysfs.busy(core, self.plan.reservation).is_none())
-            .map(|core| core.core)
-            .collect()
+        let vacant = |survey: Survey| survey.usable().into_iter().filter(|&core| survey.is_vacant(core)).collect();
+        self.survey().map(vacant).unwrap_or_default()
+    }
+
+    fn survey(&self) -> Option<Survey> {
+        self.device.survey(0, false).ok()?
     }
 
     fn find_vacancy(&self) -> Vacancy {

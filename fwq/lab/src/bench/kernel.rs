@@ -93,7 +93,6 @@ const REFERENCES: &[(&str, Option<u64>, u64)] = &[
     // 138 instructions while the core polls. On a busy host the core may have halted; then it loads
     // the page tables again.
     (ANSWERED, None, 142),
-    ("decoupled: yield to another thread of the core", None, 670),
 ];
 const TRAPPED: &str = "decoupled: system call to frame published and doorbell rung";
 const ANSWERED: &str = "decoupled: answer to the user context, on its core";

@@ -3,13 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use decouple::mode::Mode;
-
-use crate::options::Against;
 use crate::proc::text;
 use crate::settings;
 
-pub fn for_benchmark(allowed: &BTreeSet<u32>, measured: &[u32], against: Against) -> Vec<String> {
+pub fn for_benchmark(allowed: &BTreeSet<u32>, measured: &[u32]) -> Vec<String> {
     let root = Path::new("/");
     let crowded = allowed.iter().all(|cpu| measured.contains(cpu)).then(|| {
         let reason = if allowed.len() == 1 { "Only one CPU is allowed" } else { "All allowed CPUs are measured" };
@@ -23,9 +20,7 @@ pub fn for_benchmark(allowed: &BTreeSet<u32>, measured: &[u32], against: Against
             cores::list(&Vec::from_iter(isolated))
         )
     });
-    let booted = (against == Against::Decoupled && Mode::running() == Mode::Boot)
-        .then(|| "In boot mode Linux is measured on its service cores, and decoupled ranks on other cores.".into());
-    [unstable_clock(root), quota(root), crowded, skipped, booted].into_iter().flatten().collect()
+    [unstable_clock(root), quota(root), crowded, skipped].into_iter().flatten().collect()
 }
 
 pub fn for_program() -> Vec<String> {

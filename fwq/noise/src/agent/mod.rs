@@ -127,7 +127,7 @@ fn measure(options: &Options, machine: Machine) -> Result<()> {
         );
     }
 
-    let mut warnings = conditions::for_benchmark(&topology.allowed, &measured, against);
+    let mut warnings = conditions::for_benchmark(&topology.allowed, &measured);
     if let Some(Err(error)) = &tracepoints {
         warnings.push(format!("Tracepoints cannot be used ({error:#}), so the causes are estimates."));
     }

@@ -7,7 +7,7 @@ use super::unit::Unit;
 use super::{PAGE, amd, intel};
 use crate::iommu::translation::Maker;
 use crate::options::Reason;
-use crate::slots::{self, VCPU_PRIORITY, must, name, retype};
+use crate::slots::{self, must, name, retype};
 
 /// The stack of the thread that waits for refusals.
 const STACK: u64 = 0x52_0000_0000;
@@ -34,7 +34,7 @@ pub fn listen<U: Unit>(units: u64) -> Result<[u64; 2], Reason> {
     retype(what, abi::KIND_THREAD, 0, thread)?;
     must(what, thread, abi::THREAD_CONFIGURE, &[abi::ROOT_CAP_CSPACE, abi::ROOT_CAP_TASK, 0, 0, 0])?;
     // The same priority as Linux's: a device that never stops can take at most half of a core.
-    must(what, thread, abi::THREAD_BIND, &[abi::ROOT_CAP_CPU, VCPU_PRIORITY])?;
+    must(what, thread, abi::THREAD_BIND, &[abi::ROOT_CAP_CPU, abi::LINUX_PRIORITY])?;
     name(thread, "iommu faults")?;
     let entry = wait_for_faults::<U> as extern "C" fn(u64) -> ! as usize as u64;
     must(what, thread, abi::THREAD_START, &[entry, STACK + PAGE - 8, units])?;

@@ -150,7 +150,7 @@ static int show_cpuinfo(struct seq_file *m, void *v)
  */
 static void *c_start(struct seq_file *m, loff_t *pos)
 {
-	*pos = cpumask_next(*pos - 1, cpu_present_mask);
+	*pos = cpumask_next(*pos - 1, cpu_online_mask);
 	return *pos < nr_cpu_ids ? (void *)(unsigned long)(*pos + 1) : NULL;
 }
 

@@ -27,34 +27,31 @@
 	.text
 
 /*
- * long mk_resume_user(void): run the user context in the vCPU's frame until it traps or is
- * interrupted, and return 0. If the microkernel refuses, return its negative status.
+ * long mk_resume_user(u64 operation): run the user context in the vCPU's frame until it traps or
+ * is interrupted, and return 0. Return MK_VCPU_ASIDE on the deputy, if a decoupled context runs on.
+ * If the microkernel refuses, return its negative status.
  */
 SYM_FUNC_START(mk_resume_user)
 	SAVE_CALLEE
 	movq %rsp, %gs:MK_VCPU_ENTRY_SP
 	movl $MK_NR_VCPU_RESUME, %eax
-	movl $MK_OP_RESUME_USER, %edi
 	syscall
 	RESTORE_CALLEE
 	RET
 SYM_FUNC_END(mk_resume_user)
 
 /*
- * void mk_wait(void): sleep until `pending` is not zero. The function has a frame pointer,
- * so that gdb finds its callers: in a crash dump most CPUs are here.
+ * long mk_resume_linux(u64 operation): an operation after which Linux goes on, such as a wait. The
+ * function has a frame pointer, so that gdb finds its callers: in a crash dump most CPUs are here.
  */
-SYM_FUNC_START(mk_wait)
+SYM_FUNC_START(mk_resume_linux)
 	pushq %rbp
 	movq %rsp, %rbp
-	pushq %rbx
 	movl $MK_NR_VCPU_RESUME, %eax
-	movl $MK_OP_RESUME_WAIT, %edi
 	syscall
-	popq %rbx
 	popq %rbp
 	RET
-SYM_FUNC_END(mk_wait)
+SYM_FUNC_END(mk_resume_linux)
 
 /*
  * The entry point of every upcall. After an upcall from the user context, the stack is the
@@ -63,11 +60,12 @@ SYM_FUNC_END(mk_wait)
  * onto it before the next exception overwrites them.
  */
 SYM_CODE_START(mk_entry)
-	testl $MK_FLAG_VCPU_USER, %gs:MK_VCPU_SAVED_FLAGS
+	movl %gs:MK_VCPU_SAVED_FLAGS, %eax
+	testl $MK_FLAG_VCPU_USER, %eax
 	jz 1f
 	RESTORE_CALLEE
 	cld
-	xorl %eax, %eax
+	andl $MK_FLAG_VCPU_ASIDE, %eax
 	RET
 
 1:

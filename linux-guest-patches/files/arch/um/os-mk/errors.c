@@ -53,7 +53,7 @@ static void take(void *into)
 }
 
 /*
- * Takes one recorded error from each online CPU, once a second. Compute cores are not
+ * Takes one recorded error from each service core, once a second. Compute cores are not
  * disturbed: every core of a socket sees the socket's memory errors.
  */
 static void check(struct mem_ctl_info *mci)
@@ -61,7 +61,7 @@ static void check(struct mem_ctl_info *mci)
 	struct error error;
 	unsigned int cpu;
 
-	for_each_online_cpu(cpu)
+	for_each_cpu_and(cpu, &mk_service_cpus, cpu_online_mask)
 		if (!smp_call_function_single(cpu, take, &error, true) &&
 		    error.status)
 			tell(mci, cpu, error.status, error.address);

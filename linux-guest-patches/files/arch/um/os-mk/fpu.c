@@ -10,7 +10,6 @@
 #include <linux/irqflags.h>
 #include <linux/sched.h>
 #include <linux/spinlock.h>
-#include <asm/decouple.h>
 #include <asm/mk.h>
 #include "os-mk.h"
 
@@ -61,18 +60,6 @@ static void load_registers(struct mk_fpu *fpu)
 		asm volatile("fxrstor64 (%0)" : : "r" (fpu->xsave) : "memory");
 }
 
-/* To call when @task gives way to another thread on its vCPU. */
-void mk_fpu_switch_out(struct task_struct *task)
-{
-	struct mk_fpu *fpu = &task->thread.fpu;
-	unsigned long flags;
-
-	raw_spin_lock_irqsave(&fpu->lock, flags);
-	if (fpu_switch_out(&fpu->where) == FPU_SAVE_VCPU)
-		save_registers(fpu);
-	raw_spin_unlock_irqrestore(&fpu->lock, flags);
-}
-
 /*
  * Brings the state of @task to memory. If the newest state is only in a vCPU's registers,
  * @task is current: other threads saved theirs when they gave way.
@@ -83,15 +70,10 @@ void mk_fpu_save(struct task_struct *task)
 	unsigned long flags;
 
 	raw_spin_lock_irqsave(&fpu->lock, flags);
-	switch (fpu_read(&fpu->where)) {
-	case FPU_SAVE_VCPU:
+	if (fpu_read(&fpu->where) == FPU_SAVE_VCPU) {
+		/* A profiler's interrupt may run on the deputy, which lacks the registers. */
+		mk_come_home();
 		save_registers(fpu);
-		break;
-	case FPU_SAVE_CORE:
-		decouple_fetch_xstate(task);
-		break;
-	default:
-		break;
 	}
 	raw_spin_unlock_irqrestore(&fpu->lock, flags);
 }

@@ -36,7 +36,7 @@ void mk_handle_pending(struct pt_regs *regs)
 	bool were_on = mk_lockdep_irqs_off();
 	u64 pending;
 
-	while ((pending = xchg(&vcpu->pending, 0)) != 0) {
+	while ((pending = xchg(&vcpu->pending, 0) & ~BIT_ULL(MK_PENDING_IN_VISIT_BIT)) != 0) {
 		struct pt_regs *old = set_irq_regs(regs);
 
 		irq_enter();
@@ -75,9 +75,8 @@ u64 mk_irq_stat_cpu(unsigned int cpu)
 {
 	u64 *count = per_cpu(bit_count, cpu);
 
-	return count[MK_PENDING_TIMER_BIT] + count[MK_PENDING_DOORBELL_BIT] +
-	       count[MK_PENDING_RESCHEDULE_BIT] + count[MK_PENDING_CALL_BIT] +
-	       count[MK_PENDING_WORK_BIT];
+	return count[MK_PENDING_TIMER_BIT] + count[MK_PENDING_RESCHEDULE_BIT] +
+	       count[MK_PENDING_CALL_BIT] + count[MK_PENDING_WORK_BIT];
 }
 
 static void show_bit(struct seq_file *p, int prec, const char *name,
@@ -95,8 +94,6 @@ static void show_bit(struct seq_file *p, int prec, const char *name,
 int arch_show_interrupts(struct seq_file *p, int prec)
 {
 	show_bit(p, prec, "LOC", MK_PENDING_TIMER_BIT, "Local timer interrupts");
-	show_bit(p, prec, "BEL", MK_PENDING_DOORBELL_BIT,
-		 "Traps of decoupled threads");
 	show_bit(p, prec, "IWI", MK_PENDING_WORK_BIT, "IRQ work interrupts");
 #ifdef CONFIG_SMP
 	show_bit(p, prec, "RES", MK_PENDING_RESCHEDULE_BIT,
@@ -106,16 +103,20 @@ int arch_show_interrupts(struct seq_file *p, int prec)
 	return 0;
 }
 
+void mk_raise(unsigned int bit)
+{
+	/* The microkernel and other CPUs also write to `pending`, so the access is locked. */
+	asm volatile("lock; btsq %1, %0"
+		     : "+m" (mk_this_vcpu()->pending) : "Ir" ((u64)bit) : "memory", "cc");
+}
+
 /* Set the bit with interrupts off: enabling them again finds it and runs the work. */
 void arch_irq_work_raise(void)
 {
 	unsigned long flags;
 
 	local_irq_save(flags);
-	/* The microkernel and other CPUs also write to `pending`, so the access is locked. */
-	asm volatile("lock; btsq %1, %0"
-		     : "+m" (mk_this_vcpu()->pending)
-		     : "Ir" ((u64)MK_PENDING_WORK_BIT) : "memory", "cc");
+	mk_raise(MK_PENDING_WORK_BIT);
 	local_irq_restore(flags);
 }
 

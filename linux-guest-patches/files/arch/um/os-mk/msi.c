@@ -2,11 +2,12 @@
 /*
  * Message-signalled interrupts. The root task gave Linux a number of IrqHandlers. Handler i
  * sets bit i of `pending` in the vCPU that the interrupt's affinity names, no matter which
- * core received the interrupt.
+ * core received the interrupt. That is never a compute core.
  */
 #include <linux/bitmap.h>
 #include <linux/cpumask.h>
 #include <linux/init.h>
+#include <linux/interrupt.h>
 #include <linux/irq.h>
 #include <linux/irqdomain.h>
 #include <linux/moduleparam.h>
@@ -17,7 +18,7 @@
 #include "os-mk.h"
 
 /* Number of bits of `pending` for MSIs. The higher bits have other uses. */
-#define MSI_BITS	MK_PENDING_DOORBELL_BIT
+#define MSI_BITS	40
 
 /* The requester id with which a device's messages arrive at the IOMMU */
 struct requester {
@@ -29,6 +30,7 @@ struct requester {
 struct msi_vector {
 	int signal;		/* slot of the badged vCPU capability, or 0 */
 	unsigned int cpu;	/* number of that vCPU */
+	unsigned int core;	/* to which the device sends its message */
 	struct requester requester;
 	struct msi_msg message;
 };
@@ -97,13 +99,14 @@ static void vector_ack(struct irq_data *data)
 static int vector_bind(unsigned int i, unsigned int cpu)
 {
 	int slot = mk_slot_alloc(), old = vectors[i].signal, unused = slot;
+	unsigned int core = cpumask_test_cpu(cpu, &mk_service_cpus) ? cpu : 0;
 	struct msi_msg message;
 	long err;
 
 	if (slot < 0)
 		return slot;
 
-	err = vector_message(i, cpu, &message);
+	err = vector_message(i, core, &message);
 	if (err)
 		goto out;
 
@@ -116,6 +119,7 @@ static int vector_bind(unsigned int i, unsigned int cpu)
 	if (!err) {
 		vectors[i].signal = slot;
 		vectors[i].cpu = cpu;
+		vectors[i].core = core;
 		vectors[i].message = message;
 		unused = old;
 	}
@@ -136,13 +140,16 @@ void mk_msi_resend(u64 bits)
 			mk_signal(vectors[i].signal);
 }
 
-/* The online CPU of @mask with the fewest vectors, or nr_cpu_ids if none is online. */
+/*
+ * The online CPU of @mask with the fewest vectors, if possible that of a service core; or nr_cpu_ids
+ * if none is online.
+ */
 static unsigned int least_interrupted(const struct cpumask *mask)
 {
 	unsigned int cpu, i, best = nr_cpu_ids, fewest = UINT_MAX;
 
 	for_each_cpu_and(cpu, mask, cpu_online_mask) {
-		unsigned int count = 0;
+		unsigned int count = cpumask_test_cpu(cpu, &mk_service_cpus) ? 0 : MSI_BITS + 1;
 
 		for_each_set_bit(i, vectors_used, MSI_BITS)
 			count += vectors[i].cpu == cpu;
@@ -160,7 +167,8 @@ static int vector_set_affinity(struct irq_data *data, const struct cpumask *mask
 	unsigned int cpu = vectors[data->hwirq].cpu;
 	int err;
 
-	if (!cpumask_test_cpu(cpu, mask) || !cpu_online(cpu)) {
+	if (!cpumask_test_cpu(cpu, mask) || !cpu_online(cpu) ||
+	    !cpumask_test_cpu(cpu, &mk_service_cpus) || vectors[data->hwirq].core != cpu) {
 		cpu = least_interrupted(mask);
 		if (cpu >= nr_cpu_ids)
 			return -EINVAL;
@@ -171,6 +179,20 @@ static int vector_set_affinity(struct irq_data *data, const struct cpumask *mask
 	irq_data_update_effective_affinity(data, cpumask_of(cpu));
 	/* Generic code must now write the new message to the device. */
 	return IRQ_SET_MASK_OK;
+}
+
+void mk_msi_leave(unsigned int cpu)
+{
+	unsigned int i, irq;
+
+	/* Linux frees an interrupt's descriptor under this lock. */
+	irq_lock_sparse();
+	for_each_set_bit(i, vectors_used, MSI_BITS) {
+		irq = vectors[i].core == cpu ? irq_find_mapping(vector_domain, i) : 0;
+		if (irq)
+			irq_set_affinity(irq, irq_get_affinity_mask(irq));
+	}
+	irq_unlock_sparse();
 }
 
 static struct irq_chip vector_chip = {
@@ -214,7 +236,7 @@ static int vector_alloc(struct irq_domain *domain, unsigned int virq,
 	 * Disk drivers ask for a vector for each possible CPU, but work with fewer.
 	 * So keep half of all vectors for later devices, such as network cards.
 	 */
-	if (info->desc->affinity && info->desc->msi_index > num_online_cpus() &&
+	if (info->desc->affinity && info->desc->msi_index > cpumask_weight(&mk_service_cpus) &&
 	    bitmap_weight(vectors_used, limit) >= limit / 2)
 		i = limit;
 	err = i < limit ? vector_prepare(i, msi_desc_to_pci_dev(info->desc)) : -ENOSPC;

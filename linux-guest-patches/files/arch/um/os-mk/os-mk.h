@@ -15,10 +15,21 @@
 struct mk_linux_boot;
 struct mk_vcpu_state;
 
+/* Words of the vCPU's page that are free for Linux. asm/current.h has the first three. */
+#define mk_has_regs	linux[3]	/* the frame contains the registers of current */
+#define mk_may_compute	linux[4]	/* the core is, or has been, a compute core */
+#define mk_is_away	linux[5]	/* Linux's code may be running on the deputy */
+#define mk_aside	linux[6]	/* the task whose program runs on meanwhile, or 0 */
+#define mk_spins	linux[7]	/* counts the calls of cpu_relax() */
+
+/* The cores that are no compute cores, whether their CPUs are online or not. */
+extern struct cpumask mk_service_cpus;
+
 /* entry.S */
 asmlinkage void mk_entry(void);
 asmlinkage void mk_load_gs(struct mk_vcpu_state *vcpu);
-asmlinkage long mk_resume_user(void);
+asmlinkage long mk_resume_user(u64 operation);
+asmlinkage long mk_resume_linux(u64 operation);
 asmlinkage void mk_secondary_entry(void);
 asmlinkage void mk_secondary_again(void *stack) __noreturn;
 asmlinkage void mk_thread_entry(void);
@@ -66,6 +77,14 @@ void mk_timer_start(void);
 u64 mk_ticks_to_ns(u64 ticks);
 /* Sends device interrupts that reached an offline CPU to the CPUs that they now belong to. */
 void mk_msi_resend(u64 bits);
+/* Moves the interrupts of devices away from @cpu, which has become a compute core. */
+#ifdef CONFIG_PCI
+void mk_msi_leave(unsigned int cpu);
+#else
+#define mk_msi_leave(cpu)	do { } while (0)
+#endif
+/* Sets a bit of this vCPU's `pending`. Interrupts are off. */
+void mk_raise(unsigned int bit);
 
 /* Handles all pending interrupts. The interrupt flag is off. */
 void mk_handle_pending(struct pt_regs *regs);
@@ -91,6 +110,35 @@ static inline void mk_lockdep_irqs_restore(bool were_on)
 
 /* Run user code until it traps or is interrupted; never returns. */
 void mk_user_loop(void) __noreturn;
+/* The parts of that loop, for decoupled threads. Interrupts are off when each is called. */
+long mk_enter_user(struct task_struct *me, struct mk_vcpu_state *vcpu, u64 operation);
+void mk_user_stopped(struct task_struct *me, struct mk_vcpu_state *vcpu, long status);
+long mk_short_syscall(struct task_struct *me, struct mk_vcpu_state *vcpu);
+void mk_handle_trap(void);
+
+/* True if the trap in the vCPU's frame is a system call that nobody observes. */
+static __always_inline bool mk_is_short_syscall(struct task_struct *me, struct mk_vcpu_state *vcpu)
+{
+	return vcpu->frame.trapno == MK_TRAP_SYSCALL &&
+	       !(read_task_thread_flags(me) & _TIF_SYSCALL_WORK);
+}
+
+/* Goes on on the CPU's own core. That stops a decoupled program there. Interrupts are off. */
+static inline void mk_come_home(void)
+{
+	if (unlikely(mk_this_vcpu()->mk_is_away)) {
+		mk_resume_linux(MK_RESUME_HOME);
+		mk_this_vcpu()->mk_is_away = false;
+	}
+}
+
+/* Goes on on the CPU's deputy, which lacks the extended state. Interrupts are off. */
+static inline void mk_go_away(void)
+{
+	mk_this_vcpu()->mk_is_away = true;
+	mk_resume_linux(MK_RESUME_AWAY);
+}
+
 void mk_user_segments(struct pt_regs *regs);
 /* Handles a trap of the user context, which @regs describe. Interrupts are on. */
 void mk_user_trap(struct pt_regs *regs);
@@ -170,19 +218,14 @@ void mk_tables_init(void);
 void mk_items_taken(struct task_struct *task, unsigned long address);
 /* The end of a Task's addresses for the microkernel. TASK_SIZE is one page less. */
 #define MK_USER_END	(1UL << 47)
-/*
- * Unmaps a range in the Task of @mm, if @mm has one. @later: MK_UNMAP_LATER or 0. Returns the
- * microkernel's status.
- */
-long mk_space_unmap(struct mm_struct *mm, unsigned long start, unsigned long end, u64 later);
+/* Unmaps a range in the Task of @mm, if @mm has one. Returns the microkernel's status. */
+long mk_space_unmap(struct mm_struct *mm, unsigned long start, unsigned long end);
 /*
  * To call when the microkernel has no memory for page tables: frees the tables of the address
  * spaces that need them least. Returns false if there is nothing left to free. Works in any
  * context.
  */
 bool mk_drop_tables(void);
-/* This CPU's record, for items that are applied before interrupts are on again. */
-struct mk_inflight *mk_this_inflight(void);
 
 /* extended state */
 /* Tiles (AMX): tiles.c */
@@ -215,7 +258,6 @@ static inline u64 mk_xfeatures(const struct mk_fpu *fpu)
 /* For each vCPU, the thread whose state was last loaded into its registers. */
 extern struct task_struct *mk_fpu_owner[NR_CPUS];
 void mk_fpu_load(void);
-void mk_fpu_switch_out(struct task_struct *task);
 void mk_fpu_reset(struct task_struct *task);
 void mk_fpu_copy(struct task_struct *from, struct task_struct *to);
 void mk_fpu_forget(struct task_struct *task);

@@ -20,12 +20,14 @@
 
 struct task_struct *__sched __switch_to(struct task_struct *from, struct task_struct *to)
 {
-	if (!(from->flags & PF_KTHREAD)) {
+	if (!(from->flags & PF_KTHREAD) && !from->thread.is_aside) {
 		if (mk_vcpu_has_regs())
 			mk_fetch_regs();
-		mk_fpu_switch_out(from);
+		mk_fpu_save(from);
 	}
-	if (unlikely(from->thread.debug.regs.control | to->thread.debug.regs.control))
+	/* A program that runs on beside a kernel thread keeps its breakpoints. */
+	if (unlikely(mk_this_vcpu()->debug.control | to->thread.debug.regs.control) &&
+	    !(to->flags & PF_KTHREAD))
 		mk_debug_switch(to);
 	return mk_switch_stack(from, to);
 }
@@ -99,6 +101,7 @@ int arch_dup_task_struct(struct task_struct *dst, struct task_struct *src)
 	*dst = *src;
 	dst->thread.decoupled = NULL;
 	dst->thread.answers = NULL;
+	dst->thread.claim = 0;
 	dst->thread.fpu.large = NULL;
 	raw_spin_lock_init(&dst->thread.fpu.lock);
 	return 0;
@@ -129,8 +132,20 @@ void exit_thread(struct task_struct *task)
 
 void arch_cpu_idle(void)
 {
-	mk_wait();
+	decouple_before_idle();
+	mk_resume_linux(MK_RESUME_WAIT);
 }
+
+/* A yield costs as much as a few pauses, and the holder of a lock mostly runs on another core. */
+#define SPINS_PER_YIELD	32
+
+void notrace __no_kcsan mk_relax(void)
+{
+	rep_nop();
+	if (!(++mk_this_vcpu()->mk_spins % SPINS_PER_YIELD))
+		mk_resume_linux(MK_RESUME_YIELD);
+}
+EXPORT_SYMBOL(mk_relax);
 
 unsigned long arch_align_stack(unsigned long sp)
 {
@@ -151,8 +166,7 @@ unsigned long __get_wchan(struct task_struct *p)
 {
 	unsigned long address = 0;
 
-	/* A thread that runs on its compute core does not wait for anything, so report nothing. */
-	if (arch_task_runs(p) || !try_get_task_stack(p))
+	if (!try_get_task_stack(p))
 		return 0;
 	mk_walk_stack(p, NULL, find_wchan, &address);
 	put_task_stack(p);

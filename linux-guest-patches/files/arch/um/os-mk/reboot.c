@@ -9,6 +9,7 @@
 #include <linux/pm.h>
 #include <linux/reboot.h>
 #include <asm/mk.h>
+#include "os-mk.h"
 
 void (*pm_power_off)(void);
 EXPORT_SYMBOL(pm_power_off);
@@ -19,7 +20,7 @@ static void __noreturn tell_root(u64 what)
 	local_irq_disable();
 	mk_invoke_status(MK_LINUX_CAP_ROOT, what, 0, 0, 0, 0);
 	for (;;)
-		mk_wait();
+		mk_resume_linux(MK_RESUME_WAIT);
 }
 
 void machine_restart(char *command)

@@ -7,12 +7,10 @@
 #include <linux/resume_user_mode.h>
 #include <linux/sched.h>
 #include <linux/sched/signal.h>
+#include <asm/decouple.h>
 #include <asm/mk.h>
 #include <asm/syscall.h>
 #include <asm/unistd.h>
-#ifdef CONFIG_DECOUPLE
-#include <asm/decouple.h>
-#endif
 #include "os-mk.h"
 
 #define EFLAGS_TF	0x100
@@ -23,27 +21,19 @@
 static_assert(sizeof(struct mk_trap_frame) == offsetof(struct uml_pt_regs, is_user));
 static_assert(offsetof(struct mk_trap_frame, regs) == offsetof(struct uml_pt_regs, gp));
 
-static struct mk_inflight vcpu_inflight[NR_CPUS];
-
-/* Word MK_VCPU_HAS_REGS of the vCPU's page: its frame contains the registers of current. */
-#define has_regs linux[3]
+struct mk_inflight mk_inflights[NR_CPUS];
 
 static int __init run_init(void)
 {
 	unsigned int cpu;
 
-	for_each_possible_cpu(cpu) {
-		vcpu_inflight[cpu].item_count = &mk_vcpu_of(cpu)->item_count;
-		mk_inflight_register(&vcpu_inflight[cpu], cpu);
-	}
+	for_each_possible_cpu(cpu)
+		mk_inflights[cpu] = (struct mk_inflight) {
+			.core = cpu, .item_count = &mk_vcpu_of(cpu)->item_count
+		};
 	return 0;
 }
 early_initcall(run_init);
-
-struct mk_inflight *mk_this_inflight(void)
-{
-	return &vcpu_inflight[mk_cpu()];
-}
 
 /* Moves the registers of current from the vCPU's frame to thread.regs, if they are there. */
 void mk_fetch_regs(void)
@@ -54,7 +44,7 @@ void mk_fetch_regs(void)
 
 	local_irq_save(flags);
 	/* Check with interrupts off: an interrupt may just have moved them. */
-	if (vcpu->has_regs) {
+	if (vcpu->mk_has_regs) {
 		memcpy(&regs->regs, &vcpu->frame, sizeof(vcpu->frame));
 		regs->regs.is_user = 1;
 		mk_user_segments(regs);
@@ -63,55 +53,70 @@ void mk_fetch_regs(void)
 			PT_REGS_SYSCALL_NR(regs) = -1;
 		if (test_thread_flag(TIF_SINGLESTEP))
 			PT_REGS_EFLAGS(regs) &= ~EFLAGS_TF;
-		vcpu->has_regs = 0;
+		vcpu->mk_has_regs = 0;
 	}
 	local_irq_restore(flags);
 }
 EXPORT_SYMBOL_GPL(mk_fetch_regs);
 
 /*
- * Runs the user context until its next trap. Afterwards the vCPU's frame contains the registers.
- * Interrupts are off before and after. This is the path of every system call, so rarely needed
- * work is only tested for here, and done in other functions.
+ * Starts the user context by @operation, and returns the status of mk_resume_user(). Interrupts are
+ * off before and after. This is the path of every system call, so rarely needed work is only tested
+ * for here, and done in other functions.
  */
-static void run_on_vcpu(struct task_struct *me, struct mk_vcpu_state *vcpu)
+static __always_inline long enter_user(struct task_struct *me, struct mk_vcpu_state *vcpu,
+				       u64 operation)
 {
 	struct thread_struct *thread = &me->thread;
 	unsigned int cpu = mk_cpu();
-	long task, status;
+	long task;
 
 	/* No lock: only the thread itself changes fpu.where while it runs. */
 	if (unlikely(!fpu_stays_on_vcpu(&thread->fpu.where, cpu,
 					mk_fpu_owner[cpu] == me)))
 		mk_fpu_load();
-	if (!vcpu->has_regs)
+	if (!vcpu->mk_has_regs)
 		memcpy(&vcpu->frame.regs, thread->regs.regs.gp, sizeof(vcpu->frame.regs));
 	if (unlikely(test_tsk_thread_flag(me, TIF_SINGLESTEP)))
 		vcpu->frame.regs.rflags |= EFLAGS_TF;
 	task = READ_ONCE(me->mm->context.task);
 	if (unlikely(task <= 0))
 		task = mk_space_until_sleep(me->mm);
-	status = task;
-	if (likely(task > 0)) {
-		vcpu->user_task = task;
-		if (thread->noted_count) {
-			struct mk_inflight *fl = &vcpu_inflight[cpu];
+	if (unlikely(task < 0))
+		return task;
+	vcpu->user_task = task;
+	if (thread->noted_count) {
+		struct mk_inflight *fl = &mk_inflights[cpu];
 
-			vcpu->item_count = mk_take_items(fl, me, vcpu->items);
-			mk_inflight_publish(fl);
-		}
-		status = mk_resume_user();
+		vcpu->item_count = mk_take_items(fl, me, vcpu->items);
+		mk_inflight_publish(fl);
 	}
+	return mk_resume_user(operation);
+}
 
-	vcpu->has_regs = 1;
+/* The user context has stopped with @status. Afterwards the vCPU's frame has its registers. */
+static __always_inline void user_stopped(struct task_struct *me, struct mk_vcpu_state *vcpu,
+					 long status)
+{
+	vcpu->mk_has_regs = 1;
 	if (unlikely(status)) {
 		vcpu->item_count = 0;
 		vcpu->frame.trapno = MK_TRAP_REFUSED;
 		vcpu->frame.error = -status;
 		return;
 	}
-	if (unlikely(thread->grown))
+	if (unlikely(me->thread.grown))
 		mk_items_applied(me);
+}
+
+long mk_enter_user(struct task_struct *me, struct mk_vcpu_state *vcpu, u64 operation)
+{
+	return enter_user(me, vcpu, operation);
+}
+
+void mk_user_stopped(struct task_struct *me, struct mk_vcpu_state *vcpu, long status)
+{
+	user_stopped(me, vcpu, status);
 }
 
 /* Sets the selectors that the microkernel uses, too. Debuggers recognize 64-bit code by them. */
@@ -128,6 +133,8 @@ static void exit_work(struct task_struct *me)
 
 	local_irq_disable();
 	while (unlikely((work = read_task_thread_flags(me)) & _TIF_WORK_MASK)) {
+		if ((work & _TIF_WORK_MASK) == _TIF_NEED_RESCHED && decouple_defers_schedule(me))
+			break;
 		local_irq_enable();
 		if (work & _TIF_NEED_RESCHED)
 			schedule();
@@ -140,10 +147,10 @@ static void exit_work(struct task_struct *me)
 }
 
 /*
- * Executes the system call that is in the vCPU's frame. The registers stay in the frame, unless
- * the call needs them or sleeps.
+ * Executes the system call that is in the vCPU's frame, and returns its result. The registers stay
+ * in the frame, unless the call needs them or sleeps.
  */
-static void short_syscall(struct task_struct *me, struct mk_vcpu_state *vcpu)
+static __always_inline long short_syscall(struct task_struct *me, struct mk_vcpu_state *vcpu)
 {
 	struct mk_regs *regs = &vcpu->frame.regs;
 	long nr = (int)regs->orig_rax, ret = -ENOSYS;
@@ -166,40 +173,42 @@ static void short_syscall(struct task_struct *me, struct mk_vcpu_state *vcpu)
 		local_irq_enable();
 		mk_syscall_ends(current_pt_regs());
 	}
+	return ret;
+}
+
+long mk_short_syscall(struct task_struct *me, struct mk_vcpu_state *vcpu)
+{
+	return short_syscall(me, vcpu);
+}
+
+/* Handles the trap at which the user context of current has stopped. Interrupts are off. */
+void mk_handle_trap(void)
+{
+	struct pt_regs *regs = current_pt_regs();
+
+	if (regs->regs.trapno == MK_TRAP_IRQ) {
+		mk_handle_pending(regs);
+		return;
+	}
+	local_irq_enable();
+	mk_user_trap(regs);
 }
 
 void mk_user_loop(void)
 {
 	struct task_struct *me = current;
 	struct mk_vcpu_state *vcpu;
-	struct pt_regs *regs;
 
 	for (;;) {
 		exit_work(me);
-#ifdef CONFIG_DECOUPLE
-		if (unlikely(decouple_active(me))) {
-			local_irq_enable();
-			regs = current_pt_regs();
-			/* Sleeps until the thread's next trap on its core. */
-			decouple_run(&regs->regs);
-			mk_user_segments(regs);
-			mk_user_trap(regs);
-			continue;
-		}
-#endif
 		vcpu = mk_this_vcpu();
-		run_on_vcpu(me, vcpu);
-		if (likely(vcpu->frame.trapno == MK_TRAP_SYSCALL &&
-			   !(read_task_thread_flags(me) & _TIF_SYSCALL_WORK))) {
+		if ((vcpu->mk_may_compute || decouple_active(me) || me->thread.is_astray) &&
+		    decouple_run(me))
+			continue;
+		user_stopped(me, vcpu, enter_user(me, vcpu, MK_RESUME_USER));
+		if (likely(mk_is_short_syscall(me, vcpu)))
 			short_syscall(me, vcpu);
-			continue;
-		}
-		regs = current_pt_regs();
-		if (regs->regs.trapno == MK_TRAP_IRQ) {
-			mk_handle_pending(regs);
-			continue;
-		}
-		local_irq_enable();
-		mk_user_trap(regs);
+		else
+			mk_handle_trap();
 	}
 }

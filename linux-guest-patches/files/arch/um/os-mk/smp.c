@@ -4,9 +4,7 @@
  * timer in the microkernel. A CPU interrupts another one by a signal, which sets a bit of the
  * other vCPU's `pending`.
  *
- * All cores are present. The cores that the root task names are online from the start; the
- * other cores run decoupled threads. CPU hotplug moves a core from one use to the other: its
- * vCPU sleeps while the core is a compute core.
+ * Every core is online from the start, also a compute core. The vCPU of a CPU that is offline sleeps.
  */
 
 #include <linux/cpu.h>
@@ -19,7 +17,6 @@
 #include <linux/sched/mm.h>
 #include <linux/sched/task_stack.h>
 #include <linux/smp.h>
-#include <asm/decouple.h>
 #include <asm/mk.h>
 #include <asm/timex.h>
 #include "os-mk.h"
@@ -122,14 +119,12 @@ void __init smp_prepare_cpus(unsigned int max_cpus)
 			set_cpu_possible(cpu, false);
 			continue;
 		}
-		/* Linux brings up all CPUs that are present now: the service cores. */
-		set_cpu_present(cpu, mk_boot->service.words[cpu / 64] & BIT_ULL(cpu % 64));
+		set_cpu_present(cpu, true);
 	}
 }
 
 void __init smp_cpus_done(unsigned int max_cpus)
 {
-	init_cpu_present(cpu_possible_mask);
 }
 
 /* The first C code on a CPU that another one started. Interrupts are off. */
@@ -175,18 +170,13 @@ static int start_vcpu(unsigned int cpu, struct task_struct *idle)
 int __cpu_up(unsigned int cpu, struct task_struct *idle)
 {
 	u64 start = mk_rdtsc();
-	int err = decouple_give_core(cpu);
+	int err = start_vcpu(cpu, idle);
 
-	if (err)
-		return err;
-	err = start_vcpu(cpu, idle);
 	while (!err && !cpu_online(cpu)) {
 		if (mk_rdtsc() - start > START_SECONDS * mk_boot->tsc_hz)
-			return -ETIMEDOUT; /* the vCPU may still start, so it keeps the core */
+			return -ETIMEDOUT;
 		cpu_relax();
 	}
-	if (err)
-		decouple_take_core(cpu);
 	return err;
 }
 
@@ -203,19 +193,16 @@ int __cpu_disable(void)
 
 	set_cpu_online(cpu, false);
 	irq_migrate_all_off_this_cpu();
-	decouple_leave_cpu(cpu);
 	return 0;
 }
 
-/*
- * The last code of a CPU that goes offline. Its vCPU sleeps, without disturbing the decoupled
- * threads on the core, until the CPU comes online again.
- */
+/* The last code of a CPU that goes offline. Its vCPU sleeps until the CPU comes online again. */
 void __noreturn arch_cpu_idle_dead(void)
 {
 	unsigned int cpu = smp_processor_id();
 	struct mk_vcpu_state *vcpu = mk_vcpu_of(cpu);
 
+	mk_come_home();
 	idle_task_exit();
 	WRITE_ONCE(sleeper[cpu], OFFLINE);
 	cpuhp_ap_report_dead();
@@ -223,13 +210,7 @@ void __noreturn arch_cpu_idle_dead(void)
 		mk_msi_resend(xchg(&vcpu->pending, 0));
 		if (READ_ONCE(sleeper[cpu]) == STARTS)
 			break;
-		mk_wait();
+		mk_resume_linux(MK_RESUME_WAIT);
 	}
 	mk_secondary_again(idle_stack(current));
-}
-
-/* The vCPU of @cpu sleeps or is about to, so the core can become a compute core. */
-void arch_cpuhp_cleanup_dead_cpu(unsigned int cpu)
-{
-	decouple_take_core(cpu);
 }

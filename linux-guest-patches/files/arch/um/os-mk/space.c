@@ -22,20 +22,6 @@
 #define NEAR	(MK_MAP_ITEMS * PAGE_SIZE)
 #define FAR	(4 * NEAR)
 
-static struct mk_inflight *inflights[NR_CPUS];
-static DEFINE_SPINLOCK(inflight_lock);
-
-void mk_inflight_register(struct mk_inflight *fl, unsigned int core)
-{
-	spin_lock(&inflight_lock);
-	fl->core = core;
-	fl->next = inflights[core];
-	/* wait_for_items() walks the list without the lock. */
-	smp_store_release(&inflights[core], fl);
-	spin_unlock(&inflight_lock);
-}
-EXPORT_SYMBOL_GPL(mk_inflight_register);
-
 /* Out of line, so that mk_note_fault() is fast for successive pages of a file. */
 static noinline void note_elsewhere(struct thread_struct *thread, unsigned long address,
 				    unsigned int pages)
@@ -208,13 +194,11 @@ unsigned int mk_take_items(struct mk_inflight *fl, struct task_struct *task,
 	}
 	return n;
 }
-EXPORT_SYMBOL_GPL(mk_take_items);
 
 void mk_inflight_publish(struct mk_inflight *fl)
 {
 	smp_store_release(&fl->busy, 0);
 }
-EXPORT_SYMBOL_GPL(mk_inflight_publish);
 
 /*
  * Waits until all items that were made from old entries have been applied. Every flush comes
@@ -225,15 +209,14 @@ static void wait_for_items(struct mm_struct *mm)
 	struct mk_inflight *fl;
 	unsigned int core;
 
-	for_each_set_bit(core, mm->context.item_cores, nr_cpu_ids)
-		/* Pairs with the store in mk_inflight_register(). */
-		for (fl = smp_load_acquire(&inflights[core]); fl; fl = fl->next)
-			while (READ_ONCE(fl->mm) == mm &&
-			       (READ_ONCE(fl->busy) || READ_ONCE(*fl->item_count)))
-				cpu_relax();
+	for_each_set_bit(core, mm->context.item_cores, nr_cpu_ids) {
+		fl = &mk_inflights[core];
+		while (READ_ONCE(fl->mm) == mm && (READ_ONCE(fl->busy) || READ_ONCE(*fl->item_count)))
+			cpu_relax();
+	}
 }
 
-static void unmap(struct mm_struct *mm, unsigned long start, unsigned long end, u64 later)
+void mk_flush_mm(struct mm_struct *mm, unsigned long start, unsigned long end)
 {
 	end = min(PAGE_ALIGN(end), MK_USER_END);
 	start &= PAGE_MASK;
@@ -250,21 +233,11 @@ static void unmap(struct mm_struct *mm, unsigned long start, unsigned long end, 
 	 * To unmap a part of a huge page, the microkernel needs memory for a page table. Without
 	 * memory, unmap the whole huge page: the rest comes back by faults.
 	 */
-	if (mk_space_unmap(mm, start, end, later) &&
-	    mk_space_unmap(mm, start & PMD_MASK, ALIGN(end, PMD_SIZE), later))
+	if (mk_space_unmap(mm, start, end) &&
+	    mk_space_unmap(mm, start & PMD_MASK, ALIGN(end, PMD_SIZE)))
 		panic("cannot unmap %lx..%lx", start, end);
 }
-
-void mk_flush_mm(struct mm_struct *mm, unsigned long start, unsigned long end)
-{
-	unmap(mm, start, end, 0);
-}
 EXPORT_SYMBOL_GPL(mk_flush_mm);
-
-void mk_unmap_later(struct mm_struct *mm, unsigned long start, unsigned long end)
-{
-	unmap(mm, start, end, MK_UNMAP_LATER);
-}
 
 /*
  * fork() write-protects the private memory of the parent, and then flushes the parent's whole

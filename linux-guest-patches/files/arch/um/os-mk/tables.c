@@ -92,7 +92,7 @@ void mk_items_applied(struct task_struct *task)
 	mm->context.counted = region;
 }
 
-long mk_space_unmap(struct mm_struct *mm, unsigned long start, unsigned long end, u64 later)
+long mk_space_unmap(struct mm_struct *mm, unsigned long start, unsigned long end)
 {
 	struct mm_context *context = &mm->context;
 	unsigned long flags;
@@ -102,8 +102,7 @@ long mk_space_unmap(struct mm_struct *mm, unsigned long start, unsigned long end
 	spin_lock_irqsave(&context->lock, flags);
 	WRITE_ONCE(context->around, 0);
 	if (context->task) {
-		err = mk_invoke_out(context->task, MK_TASK_UNMAP, start,
-				    end - start + later, &tables, NULL);
+		err = mk_invoke_out(context->task, MK_TASK_UNMAP, start, end - start, &tables, NULL);
 		if (!err)
 			count_less(mm, tables);
 	}
@@ -199,7 +198,6 @@ void mk_space_close(struct mm_struct *mm)
 	unsigned long flags;
 	int task;
 
-	decouple_close_mm(mm);
 	spin_lock_irqsave(&spaces_lock, flags);
 	task = take_task(mm, true);
 	spin_unlock_irqrestore(&spaces_lock, flags);
@@ -265,7 +263,7 @@ static bool drop_one(unsigned long *got)
 	if (mm) {
 		unsigned long before = mm->context.tables;
 
-		if (mk_space_unmap(mm, 0, MK_USER_END, 0))
+		if (mk_space_unmap(mm, 0, MK_USER_END))
 			panic("cannot drop the tables of an address space");
 		/* Threads on other CPUs that run in the space may already have new tables. */
 		if (mm->context.tables < before)

@@ -22,8 +22,8 @@
  * @tid: thread; 0 for the main thread of @pid, or for the calling thread
  *	where @pid is 0
  * @core: compute core or DECOUPLE_CORE_ANY; on return the thread's core
- * @flags: 0, or DECOUPLE_ALL_CALLS, or DECOUPLE_SHARE and with it a time slice
- *	in microseconds << DECOUPLE_SLICE_SHIFT
+ * @flags: any of DECOUPLE_ALL_CALLS, DECOUPLE_REMOTE_CALLS and DECOUPLE_SHARE, and
+ *	with the last one a time slice in microseconds << DECOUPLE_SLICE_SHIFT
  */
 struct decouple_attach {
 	__s32 pid;
@@ -40,6 +40,8 @@ struct decouple_attach {
  * run when it enters Linux, when it yields, or when its time slice is over.
  */
 #define DECOUPLE_SHARE		2
+/* Only in boot mode: Linux handles the thread's traps on a service core, not on the thread's own. */
+#define DECOUPLE_REMOTE_CALLS	4
 #define DECOUPLE_SLICE_SHIFT	8
 
 /**
@@ -384,12 +386,12 @@ struct decouple_block_calls {
 /* The calling thread and all that it starts are a job, as long as this file is open. */
 #define DECOUPLE_FOLLOW		_IO('D', 12)
 #define DECOUPLE_JOB		_IOWR('D', 13, struct decouple_job_state)
-/* Only the module has the following requests. */
 #define DECOUPLE_SURVEY		_IOWR('D', 11, struct decouple_survey)
+#define DECOUPLE_TEAM		_IOW('D', 15, struct decouple_team)
+/* Only the module has the following requests. */
 #define DECOUPLE_COSTS		_IOWR('D', 32, struct decouple_costs)
 /* Makes later moves and windows of the calling process, which belongs to a job, cheaper. */
 #define DECOUPLE_PREPARE	_IO('D', 14)
-#define DECOUPLE_TEAM		_IOW('D', 15, struct decouple_team)
 #define DECOUPLE_UPCALLS	_IOWR('D', 16, struct decouple_upcalls)
 #define DECOUPLE_KEEP_BLOCK	_IOW('D', 23, struct decouple_block_calls)
 /*

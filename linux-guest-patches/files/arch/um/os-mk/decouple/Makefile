@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0
 
-obj-y := core.o seat.o turns.o cpus.o run.o account.o barrier.o local.o local-page.o mask.o ioctl.o sysfs.o unmap.o window.o
-obj-y += cell.o channel.o keep.o mapping.o place.o sample.o xpmem.o xpmem-memory.o
-obj-y += answers.o borrow.o checking.o job.o monitor.o offer.o peers.o poll.o
-obj-y += access.o priority.o
+obj-y := account.o aside.o barrier.o binding.o call.o choose.o deputy.o keep.o monitor.o roles.o
+obj-y += run.o seat.o turns.o xpmem.o xpmem-memory.o
+# From the folder common
+obj-y += access.o answers.o borrow.o cell.o channel.o checking.o core.o ioctl.o job.o mapping.o
+obj-y += peers.o place.o poll.o priority.o survey.o sysfs.o team.o team-members.o team-move.o
+obj-y += window.o
 
 # define_trace.h includes trace.h again, and must find it.
 CFLAGS_account.o := -I$(src)

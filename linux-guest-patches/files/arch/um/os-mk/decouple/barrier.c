@@ -1,46 +1,55 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * membarrier() for threads on compute cores. On its own CPUs, Linux interrupts each
- * CPU that runs the process. A thread on a compute core is stopped instead, and
- * continues by itself. It leaves user mode and returns to it through an IRET, which
- * is enough for every kind of membarrier.
+ * membarrier() for decoupled threads. Linux's own interrupt would reach only the deputy, so the
+ * deputy stops the program. The change of the address space serializes the core, which is enough
+ * for every kind of membarrier.
  */
 #include <linux/rseq.h>
 #include <linux/sched/mm.h>
+#include <linux/smp.h>
 #include "decouple.h"
 
-/* A trap is usually seen within so many looks. After that the stop is repeated. */
-#define LOOKS	1000
+struct barrier {
+	struct mm_struct *mm;
+	bool restart;
+	int cpu;
+};
 
-static bool concerned(struct decouple_seat *seat, struct mm_struct *mm, int cpu)
+static bool concerns(struct barrier *barrier, struct mm_struct *mm)
 {
-	struct task_struct *task = seat->task;
+	if (barrier->mm)
+		return mm == barrier->mm;
+	return atomic_read(&mm->membarrier_state) & MEMBARRIER_STATE_GLOBAL_EXPEDITED;
+}
 
-	lockdep_assert_held(&decouple_lock);
-	if (!task || !seat->away || (cpu >= 0 && cpu != seat->core->number))
+static bool is_concerned(int cpu, void *data)
+{
+	struct barrier *barrier = data;
+	struct decouple_seat *seat;
+
+	if (barrier->cpu >= 0 && barrier->cpu != cpu)
 		return false;
-	return mm ? task->mm == mm :
-		    atomic_read(&task->mm->membarrier_state) &
-		    MEMBARRIER_STATE_GLOBAL_EXPEDITED;
+	guard(spinlock)(&decouple_lock);
+	for_each_decouple_seat_of(seat, &decouple_cores[cpu])
+		if (seat->entered && concerns(barrier, seat->task->mm))
+			return true;
+	return false;
 }
 
 /*
- * Stops the thread until it has trapped once. A stop that reaches the core before the
- * thread does is lost, so more than one may be needed.
+ * A program that does not run beside this interrupt has entered Linux since the barrier began. It
+ * may be back in its critical section before Linux's own interrupt comes.
  */
-static void stop_once(struct decouple_seat *seat, u64 returns)
+static void stop_program(void *data)
 {
-	unsigned int looks;
+	struct task_struct *task = (void *)mk_this_vcpu()->mk_aside;
+	struct barrier *barrier = data;
 
-	for (;;) {
-		decouple_stop(seat);
-		for (looks = 0; looks < LOOKS; looks++) {
-			if (decouple_trapped(seat) ||
-			    READ_ONCE(seat->returns) != returns)
-				return;
-			cpu_relax();
-		}
-	}
+	if (task && concerns(barrier, task->mm))
+		mk_come_home();
+	task = task ?: current;
+	if (barrier->restart && task->mm == barrier->mm)
+		rseq_preempt(task);
 }
 
 /**
@@ -52,26 +61,12 @@ static void stop_once(struct decouple_seat *seat, u64 returns)
  */
 void decouple_barrier(struct mm_struct *mm, bool restart, int cpu)
 {
-	struct decouple_core *core;
-	struct decouple_seat *seat;
-	unsigned long flags;
-	bool stop;
-	u64 returns;
+	struct barrier barrier = { mm, restart, cpu };
 
 	/* Order the caller's earlier stores before the check which threads run. */
 	smp_mb();
-	for_each_decouple_seat(seat, core) {
-		spin_lock_irqsave(&decouple_lock, flags);
-		stop = seat->task != current && concerned(seat, mm, cpu);
-		returns = seat->returns;
-		if (stop && restart) {
-			set_bit(RSEQ_EVENT_PREEMPT_BIT, &seat->task->rseq_event_mask);
-			rseq_set_notify_resume(seat->task);
-		}
-		spin_unlock_irqrestore(&decouple_lock, flags);
-		if (stop)
-			stop_once(seat, returns);
-	}
+	if (!mm || atomic_read(&mm->context.decoupled))
+		on_each_cpu_cond_mask(is_concerned, stop_program, &barrier, true, &decouple_occupied);
 	/* Order the caller's later reads behind everything that the threads did. */
 	smp_mb();
 }

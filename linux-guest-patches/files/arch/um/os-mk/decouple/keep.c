@@ -63,16 +63,15 @@ bool decouple_spares(struct mm_struct *mm)
 {
 	struct decouple_core *core;
 	struct decouple_seat *seat;
-	unsigned long flags;
 	bool is_live = false;
 
 	if (is_in_need())
 		return false;
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	for_each_decouple_seat(seat, core)
 		is_live |= has_thread_of(seat, mm) && !task_is_stopped_or_traced(seat->task) &&
 			   !cgroup_task_frozen(seat->task);
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 	return is_live;
 }
 
@@ -105,11 +104,10 @@ void decouple_count_reclaim(struct mm_struct *mm)
 {
 	struct decouple_core *core;
 	struct decouple_seat *seat;
-	unsigned long flags;
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	for_each_decouple_seat(seat, core)
 		if (has_thread_of(seat, mm))
 			core->seats->reclaims++;
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The events and rounds that the common files need: job.c follows the start and the end of each
- * thread, and peers.c each switch of the scheduler.
+ * The events and rounds that the common files need: jobs and teams follow the start and the end of
+ * each thread, and peers.c each switch of the scheduler.
  */
 #include <linux/init.h>
 #include <linux/mm.h>
@@ -9,36 +9,47 @@
 #include <trace/events/sched.h>
 #include "answers.h"
 #include "job.h"
+#include "team.h"
 
 static void look(struct work_struct *work)
 {
+	bool any_waits = decouple_review_teams();
+
 	decouple_review_answers();
-	if (decouple_review_jobs() || !cpumask_empty(&decouple_occupied))
+	if (decouple_review_jobs() || any_waits || !cpumask_empty(&decouple_occupied))
 		decouple_monitor();
 }
 
 static DECLARE_DELAYED_WORK(monitor, look);
 
-/* Starts the rounds. They end when no thread has a core, and no job runs. */
+/* Starts the rounds. They end when no thread has or wants a core, and no job runs. */
 void decouple_monitor(void)
 {
-	queue_delayed_work(system_long_wq, &monitor, msecs_to_jiffies(DECOUPLE_ROUND_MS));
+	queue_delayed_work_on(decouple_housekeeper(), system_long_wq, &monitor,
+			      msecs_to_jiffies(DECOUPLE_ROUND_MS));
 }
 
 static void forked(void *data, struct task_struct *parent, struct task_struct *child)
 {
 	decouple_inherit_job(parent, child);
+	decouple_join_team(child);
 }
 
 static void exited(void *data, struct task_struct *task)
 {
+	decouple_leave_team();
 	decouple_leave_job();
 }
 
 static void switched(void *data, bool preempted, struct task_struct *previous,
 		     struct task_struct *next, unsigned int state)
 {
+	struct decouple_seat *seat = decouple_seat_of(previous);
+
 	decouple_note_peer(next);
+	decouple_check_worker(next);
+	if (seat && seat->shares && !task_is_running(previous))
+		decouple_note_sleep(seat);
 }
 
 /* Returns 0 or -ENOMEM. */

@@ -1,15 +1,153 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Several threads on one core: all were decoupled with DECOUPLE_SHARE. The microkernel
- * gives them turns, first come, first served. A thread that traps leaves the core to the
- * next one. A thread that yields queues behind the others, without Linux. The end of a
- * time slice is a trap. So a switch between threads never has to wait for this file.
+ * Several threads on one core: all were decoupled with DECOUPLE_SHARE. Only the thread that has the
+ * *turn* runs its program, and the others sleep in a queue, first come, first served. A turn ends
+ * when its thread yields, sleeps in Linux, or has used its time slice while others wait.
+ *
+ * The lock of a core's turns comes after decouple_lock, and before the scheduler's locks.
  */
 #include <linux/capability.h>
 #include <linux/cred.h>
-#include <linux/math64.h>
+#include <linux/hrtimer.h>
+#include <linux/irq_work.h>
 #include <linux/uaccess.h>
+#include <asm/turns.h>
 #include "decouple.h"
+
+struct turns {
+	raw_spinlock_t lock;
+	struct decouple_seat *holder;	/* NULL only while the queue is empty */
+	struct list_head queue;
+	unsigned int length;	/* of the queue */
+	ktime_t ends;		/* the holder's time slice; 0 if it has no end */
+	bool is_over;
+	struct hrtimer timer;	/* expires at `ends`, or earlier */
+	struct irq_work slept;
+};
+
+static DEFINE_PER_CPU(struct turns, all_turns);
+
+static struct turns *turns_of(struct decouple_core *core)
+{
+	return per_cpu_ptr(&all_turns, core->number);
+}
+
+bool arch_awaits_turn(struct task_struct *task)
+{
+	struct decouple_seat *seat;
+
+	guard(rcu)();
+	seat = decouple_seat_of(task);
+	return seat && !list_empty(&seat->waiting);
+}
+
+unsigned int arch_nr_awaiting_turn(unsigned int cpu)
+{
+	return READ_ONCE(per_cpu(all_turns, cpu).length);
+}
+
+static void leave_queue(struct turns *turns, struct decouple_seat *seat)
+{
+	WRITE_ONCE(turns->length, turns->length - !list_empty(&seat->waiting));
+	list_del_init(&seat->waiting);
+}
+
+/* Most turns end by a yield. So the timer is set only if it would come too late, or not at all. */
+static void watch_slice(struct turns *turns)
+{
+	if (!turns->ends && !list_empty(&turns->queue) && turns->holder->slice_ns)
+		turns->ends = ktime_add_ns(ktime_get(), turns->holder->slice_ns);
+	if (turns->ends && !turns->is_over &&
+	    (!hrtimer_is_queued(&turns->timer) || hrtimer_get_expires(&turns->timer) > turns->ends))
+		hrtimer_start(&turns->timer, turns->ends, HRTIMER_MODE_ABS_PINNED_HARD);
+}
+
+static enum hrtimer_restart look_at_slice(struct hrtimer *timer)
+{
+	struct turns *turns = container_of(timer, struct turns, timer);
+
+	guard(raw_spinlock)(&turns->lock);
+	if (turns->ends && ktime_get() >= turns->ends) {
+		WRITE_ONCE(turns->is_over, true);
+		kick_process(turns->holder->task);
+	} else {
+		watch_slice(turns);
+	}
+	return HRTIMER_NORESTART;
+}
+
+/* Gives the turn to the first waiting thread, if there is one. */
+static void pass_on(struct turns *turns)
+{
+	struct decouple_seat *next = list_first_entry_or_null(&turns->queue, struct decouple_seat,
+							      waiting);
+
+	lockdep_assert_held(&turns->lock);
+	turns->ends = 0;
+	WRITE_ONCE(turns->is_over, false);
+	WRITE_ONCE(turns->holder, next);
+	if (next) {
+		leave_queue(turns, next);
+		watch_slice(turns);
+		rcuwait_wake_up(&next->wait);
+	}
+}
+
+/* True if current, which holds @seat, may run its program now. */
+bool decouple_has_turn(struct decouple_seat *seat)
+{
+	struct turns *turns = turns_of(seat->core);
+
+	return READ_ONCE(turns->holder) == seat && !READ_ONCE(turns->is_over);
+}
+
+bool decouple_others_wait(struct decouple_seat *seat)
+{
+	return !list_empty(&turns_of(seat->core)->queue);
+}
+
+/*
+ * Current, which holds @seat, goes behind the waiting threads and sleeps until its turn. A signal or
+ * a request to leave ends the wait, too.
+ */
+void decouple_await_turn(struct decouple_seat *seat)
+{
+	struct turns *turns = turns_of(seat->core);
+
+	scoped_guard(raw_spinlock_irq, &turns->lock) {
+		list_add_tail(&seat->waiting, &turns->queue);
+		WRITE_ONCE(turns->length, turns->length + 1);
+		if (!turns->holder || turns->holder == seat)
+			pass_on(turns);
+		else
+			watch_slice(turns);
+	}
+	rcuwait_wait_event(&seat->wait, READ_ONCE(turns->holder) == seat || READ_ONCE(seat->leave),
+			   TASK_INTERRUPTIBLE);
+	if (READ_ONCE(turns->holder) == seat)
+		return;
+	guard(raw_spinlock_irq)(&turns->lock);
+	leave_queue(turns, seat);
+}
+
+/* A thread that is just being given the turn may look asleep, but it counts as away. */
+static void take_from_sleeper(struct irq_work *work)
+{
+	struct turns *turns = container_of(work, struct turns, slept);
+
+	guard(raw_spinlock)(&turns->lock);
+	if (turns->holder && !decouple_runs(turns->holder) && !task_is_running(turns->holder->task))
+		pass_on(turns);
+}
+
+/* The thread of @seat goes to sleep. The scheduler's locks are held, so the next one wakes later. */
+void decouple_note_sleep(struct decouple_seat *seat)
+{
+	struct turns *turns = turns_of(seat->core);
+
+	if (READ_ONCE(turns->holder) == seat)
+		irq_work_queue(&turns->slept);
+}
 
 /**
  * decouple_set_slice() - set the length of a thread's turn
@@ -20,44 +158,43 @@
 void decouple_set_slice(struct decouple_seat *seat)
 {
 	struct decouple_core *core = seat->core;
-	unsigned int i, turns = 0;
+	unsigned int i, count = 0;
 
 	lockdep_assert_held(&decouple_lock);
 	for (i = 0; i < core->turn_count; i++)
-		turns += core->turns[i] == seat;
-	WRITE_ONCE(seat->frame->slice,
-		   mul_u64_u64_div_u64((u64)seat->slice_us * max(turns, 1U),
-				       mk_boot->tsc_hz, USEC_PER_SEC));
+		count += core->turns[i] == seat;
+	guard(raw_spinlock_irqsave)(&turns_of(core)->lock);
+	seat->slice_ns = (u64)seat->slice_us * max(count, 1U) * NSEC_PER_USEC;
 }
 
-/* The thread of @seat leaves the core: remove it from the table. decouple_lock is held. */
+/* The thread of @seat leaves the core, and with it the table. decouple_lock is held. */
 void decouple_end_turns(struct decouple_seat *seat)
 {
 	struct decouple_core *core = seat->core;
+	struct turns *turns = turns_of(core);
 	unsigned int i;
 
 	for (i = 0; i < core->turn_count; i++)
 		if (core->turns[i] == seat)
 			core->turns[i] = NULL;
+	guard(raw_spinlock_irqsave)(&turns->lock);
+	if (turns->holder == seat)
+		pass_on(turns);
 }
 
-/**
- * decouple_stop() - have a thread trap
- * @seat: the seat of a thread that is away
- *
- * On a shared core the thread may wait for its turn behind threads that never give way.
- * Therefore all threads of the core are stopped, and the others continue behind this one.
- */
-void decouple_stop(struct decouple_seat *seat)
+void __init decouple_turns_init(void)
 {
-	struct decouple_seat *other;
+	unsigned int cpu;
 
-	mk_invoke(seat->thread, MK_THREAD_STOP, 0, 0, 0, 0);
-	if (likely(!seat->shares))
-		return;
-	for_each_decouple_seat_of(other, seat->core)
-		if (other != seat && READ_ONCE(other->away))
-			mk_invoke(other->thread, MK_THREAD_STOP, 0, 0, 0, 0);
+	for_each_possible_cpu(cpu) {
+		struct turns *turns = per_cpu_ptr(&all_turns, cpu);
+
+		raw_spin_lock_init(&turns->lock);
+		INIT_LIST_HEAD(&turns->queue);
+		hrtimer_init(&turns->timer, CLOCK_MONOTONIC, HRTIMER_MODE_ABS_HARD);
+		turns->timer.function = look_at_slice;
+		turns->slept = IRQ_WORK_INIT_HARD(take_from_sleeper);
+	}
 }
 
 /* Finds a thread of @core by its TID in the caller's PID namespace. */
@@ -86,33 +223,19 @@ static int check_turns(struct decouple_core *core,
 	return 0;
 }
 
-/* True if @seat is among the first @count entries of the table. */
-static bool has_turn(struct decouple_core *core, unsigned int count,
-		     struct decouple_seat *seat)
-{
-	while (count)
-		if (core->turns[--count] == seat)
-			return true;
-	return false;
-}
-
-/*
- * Orders the waiting threads: first those of the table, in its order, then the others. Each
- * THREAD_YIELD moves its thread to the end of the queue.
- */
+/* Orders the waiting threads: first those of the table, in its order, then the others. */
 static void put_in_order(struct decouple_core *core)
 {
+	struct turns *turns = turns_of(core);
+	unsigned int i = core->turn_count;
 	struct decouple_seat *seat;
-	unsigned int i;
 
-	for (i = 0; i < core->turn_count; i++)
-		if (!has_turn(core, i, core->turns[i]))
-			mk_invoke(core->turns[i]->thread, MK_THREAD_YIELD, 0, 0, 0, 0);
-	for_each_decouple_seat_of(seat, core) {
-		if (core->turn_count && !has_turn(core, core->turn_count, seat))
-			mk_invoke(seat->thread, MK_THREAD_YIELD, 0, 0, 0, 0);
+	for_each_decouple_seat_of(seat, core)
 		decouple_set_slice(seat);
-	}
+	guard(raw_spinlock_irqsave)(&turns->lock);
+	while (i--)
+		if (!list_empty(&core->turns[i]->waiting))
+			list_move(&core->turns[i]->waiting, &turns->queue);
 }
 
 /**
@@ -125,7 +248,6 @@ long decouple_set_turns(struct decouple_turns __user *user)
 {
 	struct decouple_turns request;
 	struct decouple_core *core;
-	unsigned long flags;
 	unsigned int i;
 	bool any;
 	int err;
@@ -136,7 +258,7 @@ long decouple_set_turns(struct decouple_turns __user *user)
 		return -EINVAL;
 	any = ns_capable_noaudit(&init_user_ns, CAP_SYS_NICE);
 
-	spin_lock_irqsave(&decouple_lock, flags);
+	spin_lock(&decouple_lock);
 	core = decouple_named_core(request.core);
 	err = IS_ERR(core) ? PTR_ERR(core) : check_turns(core, &request, any);
 	if (!err) {
@@ -145,6 +267,6 @@ long decouple_set_turns(struct decouple_turns __user *user)
 		core->turn_count = request.count;
 		put_in_order(core);
 	}
-	spin_unlock_irqrestore(&decouple_lock, flags);
+	spin_unlock(&decouple_lock);
 	return err;
 }

@@ -23,10 +23,6 @@ enum fpu_home {
 	FPU_VCPU,
 	/* In memory, and also in the vCPU's registers as long as the thread owns them. */
 	FPU_VCPU_SAVED,
-	/* In the registers of the thread's compute core. Memory has an older state. */
-	FPU_CORE,
-	/* In memory, and also in the compute core's registers. */
-	FPU_CORE_SAVED,
 };
 
 struct fpu_where {
@@ -39,40 +35,26 @@ enum fpu_todo {
 	FPU_NOTHING,
 	/* Write the registers of this vCPU to memory. */
 	FPU_SAVE_VCPU,
-	/* Have the compute core write its registers to memory. */
-	FPU_SAVE_CORE,
 	/* Load the registers from memory. */
 	FPU_LOAD,
 };
 
-/* The state in memory is about to be read: by a signal frame, a tracer, fork or a core dump. */
+/*
+ * The state in memory is about to be read: by a signal frame, a tracer, fork or a core dump. Or the
+ * thread gives way to another one on its vCPU.
+ */
 static inline enum fpu_todo fpu_read(struct fpu_where *w)
 {
-	switch (w->home) {
-	case FPU_VCPU:
-		w->home = FPU_VCPU_SAVED;
-		return FPU_SAVE_VCPU;
-	case FPU_CORE:
-		w->home = FPU_CORE_SAVED;
-		return FPU_SAVE_CORE;
-	default:
+	if (w->home != FPU_VCPU)
 		return FPU_NOTHING;
-	}
+	w->home = FPU_VCPU_SAVED;
+	return FPU_SAVE_VCPU;
 }
 
 /* A new state was written to memory: by sigreturn, a handler's start, a tracer, exec or fork. */
 static inline void fpu_written(struct fpu_where *w)
 {
 	w->home = FPU_MEMORY;
-}
-
-/*
- * The thread gives way to another one on its vCPU. If its state is in the registers of a compute
- * core, it stays there.
- */
-static inline enum fpu_todo fpu_switch_out(struct fpu_where *w)
-{
-	return w->home == FPU_VCPU ? fpu_read(w) : FPU_NOTHING;
 }
 
 /*
@@ -93,38 +75,6 @@ static inline enum fpu_todo fpu_run_on_vcpu(struct fpu_where *w, int cpu, bool o
 static inline bool fpu_stays_on_vcpu(const struct fpu_where *w, int cpu, bool owner)
 {
 	return owner && w->cpu == cpu && w->home == FPU_VCPU;
-}
-
-/*
- * The thread is about to run on its compute core. When it moved there, fpu_read() was called, so
- * the state is not only in a vCPU's registers.
- */
-static inline enum fpu_todo fpu_run_on_core(struct fpu_where *w)
-{
-	bool there = w->home == FPU_CORE || w->home == FPU_CORE_SAVED;
-
-	w->home = FPU_CORE;
-	return there ? FPU_NOTHING : FPU_LOAD;
-}
-
-/*
- * The core refused to run the thread. If @todo was to load the state, that did not happen, and
- * memory still has the newest one.
- */
-static inline void fpu_refused(struct fpu_where *w, enum fpu_todo todo)
-{
-	if (todo == FPU_LOAD)
-		w->home = FPU_MEMORY;
-}
-
-/* The compute core is about to lose the thread. */
-static inline enum fpu_todo fpu_leave_core(struct fpu_where *w)
-{
-	enum fpu_todo todo = w->home == FPU_CORE ? FPU_SAVE_CORE : FPU_NOTHING;
-
-	if (w->home == FPU_CORE || w->home == FPU_CORE_SAVED)
-		w->home = FPU_MEMORY;
-	return todo;
 }
 
 #endif

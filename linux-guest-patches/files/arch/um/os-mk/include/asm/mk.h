@@ -9,7 +9,7 @@
 #include <asm/mk_abi.h>
 
 #define MK_PENDING_TIMER_BIT	63
-#define MK_PENDING_DOORBELL_BIT	40
+#define MK_PENDING_IN_VISIT_BIT	62
 /* Bits that other CPUs set (smp.c) */
 #define MK_PENDING_RESCHEDULE_BIT	41
 #define MK_PENDING_CALL_BIT	42
@@ -62,9 +62,6 @@ void mk_signal(u64 cap);
 /* eax, ebx, ecx and edx of a CPUID leaf. It needs no privilege. */
 void mk_cpuid(u32 leaf, u32 sub, u32 *regs);
 
-/* Wait until an interrupt is pending on this vCPU. */
-void mk_wait(void);
-
 void mk_log_write(const char *text, size_t length);
 
 /* Free slots of Linux's capability space. A negative errno if there is none. */
@@ -78,19 +75,19 @@ void mk_slot_free(int slot);
 void mk_bit_handler(unsigned int bit, void (*fn)(unsigned int bit));
 
 /*
- * A source of map items for a Task: a vCPU's page, or the frame of a decoupled thread. Items
- * are made from page table entries without a lock. So code that clears an entry must first wait
- * until all items that may name the page have been applied, and only then unmap the page.
+ * A source of map items for a Task: a vCPU's page. Items are made from page table entries without
+ * a lock. So code that clears an entry must first wait until all items that may name the page have
+ * been applied, and only then unmap the page.
  */
 struct mk_inflight {
-	struct mk_inflight *next;	/* of the same core */
 	struct mm_struct *mm;
 	u32 busy;
 	u32 core;
 	u64 *item_count;
-};
+} __aligned(64);
 
-void mk_inflight_register(struct mk_inflight *fl, unsigned int core);
+extern struct mk_inflight mk_inflights[];
+
 /*
  * Fills @items for the addresses at which @task has faulted since its last resume, and returns
  * their number. The caller stores the number in *item_count, and then calls

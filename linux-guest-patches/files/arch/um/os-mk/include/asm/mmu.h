@@ -32,10 +32,6 @@ typedef struct mm_context {
 	unsigned int keys;
 	/* The key of memory that can only be executed; 0: there is none yet */
 	int execute_only_key;
-	/* The process has used io_uring, whose requests may wait for futexes (decouple/local.c). */
-	bool has_ring;
-	/* Compute cores may still use memory that munmap() has unmapped (decouple/unmap.c). */
-	bool unmaps_later;
 	/* Address of the vDSO's code */
 	unsigned long vdso;
 	/* The cores for which map items were ever made (struct mk_inflight) */

@@ -29,7 +29,6 @@ static inline int init_new_context(struct task_struct *task, struct mm_struct *m
 static inline void arch_exit_mmap(struct mm_struct *mm)
 {
 	mk_space_close(mm);
-	decouple_end_unmapped(mm);
 }
 
 int arch_dup_mmap(struct mm_struct *oldmm, struct mm_struct *mm);

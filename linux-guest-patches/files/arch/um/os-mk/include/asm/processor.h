@@ -14,7 +14,7 @@
 struct mm_struct;
 struct task_struct;
 
-/* Largest extended state without tiles. A decoupled thread's frame has room for so much. */
+/* Largest extended state without tiles */
 #define MK_XSAVE_MAX	3072
 
 /* The extended state of a thread. asm/fpu-home.h keeps track of the place of the newest one. */
@@ -72,8 +72,18 @@ struct thread_struct {
 	struct pt_regs regs;
 	/* The seat of a decoupled thread, or NULL */
 	struct decouple_seat *decoupled;
-	/* For its idle polls, or NULL. Only the thread itself changes this (decouple/offer.c). */
+	/* For its idle polls, or NULL. Only the thread itself changes this (decouple/call.c). */
 	struct decouple_answers *answers;
+	/* The claim by which the thread has last entered a seat, or 0 */
+	s64 claim;
+	/* The TSC at which it first left the scheduler to the deputy, or 0 (decouple/run.c) */
+	u64 deferred_tsc;
+	/* Its program runs on, while Linux's code runs on the deputy (decouple/aside.c). */
+	bool is_aside;
+	/* Its affinity or its cpuset has changed since it has entered its seat. */
+	bool is_rebound;
+	/* Its CPU may lie outside of its affinity (decouple/choose.c). */
+	bool is_astray;
 	struct mk_debug debug;
 	/* Accesses to user memory ignore protection keys at the moment. */
 	bool all_keys;
@@ -123,7 +133,9 @@ static __always_inline void rep_nop(void)
 	asm volatile("rep; nop" : : : "memory");
 }
 
-#define cpu_relax() rep_nop()
+/* Pauses. Now and then it lets other vCPUs of the same core run, for which this one may wait. */
+void mk_relax(void);
+#define cpu_relax() mk_relax()
 
 struct cpuinfo_um {
 	unsigned long loops_per_jiffy;

@@ -7,12 +7,13 @@
 
 /* The machine is a virtual one, according to CPUID. */
 extern bool mk_in_virtual_machine;
+void mk_relax(void);
 
 /*
- * On a real machine, a vCPU has its core to itself. So the holder of a lock always runs, and a
- * fair queue is best. But the cores of a virtual machine may share cores of its host. Then the
- * next vCPU in the queue may not be running, and all others would wait for it. So in a virtual
- * machine there is no queue: any running vCPU may take a free lock.
+ * On a real machine, a vCPU seldom loses its core within Linux's code. So the holder of a lock
+ * runs, and a fair queue is best. But the cores of a virtual machine may share cores of its host.
+ * Then the next vCPU in the queue may not be running, and all others would wait for it. So in a
+ * virtual machine there is no queue: any running vCPU may take a free lock.
  */
 #define virt_spin_lock virt_spin_lock
 static inline bool virt_spin_lock(struct qspinlock *lock)
@@ -24,7 +25,7 @@ static inline bool virt_spin_lock(struct qspinlock *lock)
 	while (atomic_read(&lock->val) ||
 	       !atomic_try_cmpxchg(&lock->val, &free, _Q_LOCKED_VAL)) {
 		free = 0;
-		asm volatile("pause" : : : "memory");
+		mk_relax();
 	}
 	return true;
 }

@@ -4,7 +4,6 @@
 
 #include <linux/mm.h>
 #include <linux/swap.h>
-#include <asm/decouple.h>
 #include <asm/tlbflush.h>
 
 static inline void __tlb_remove_table(void *table)
@@ -21,7 +20,7 @@ static inline void tlb_flush(struct mmu_gather *tlb)
 {
 	if (tlb->fullmm || tlb->need_flush_all)
 		flush_tlb_mm(tlb->mm);
-	else if (tlb->end && !(tlb->unmaps && decouple_unmap(tlb)))
+	else if (tlb->end)
 		mk_flush_mm(tlb->mm, tlb->start, tlb->end);
 }
 

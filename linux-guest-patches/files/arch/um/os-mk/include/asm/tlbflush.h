@@ -10,12 +10,6 @@
  */
 void mk_flush_mm(struct mm_struct *mm, unsigned long start, unsigned long end);
 
-/*
- * The same, but compute cores may use the pages until their threads have trapped, or until the next
- * mk_flush_mm() of the mm.
- */
-void mk_unmap_later(struct mm_struct *mm, unsigned long start, unsigned long end);
-
 void flush_tlb_all(void);
 void flush_tlb_mm(struct mm_struct *mm);
 void flush_tlb_kernel_range(unsigned long start, unsigned long end);

@@ -31,9 +31,6 @@ extern struct cpumask mk_node_cpus[MAX_NUMNODES];
 
 #include <asm/numa.h>
 
-/* Show programs the topology of the whole machine, including CPUs that are not online. */
-#define arch_topology_of_present_cpus
-
 #include <asm-generic/topology.h>
 
 #endif

@@ -6,7 +6,6 @@
 #include <linux/sched/mm.h>
 #include <linux/sched/signal.h>
 #include <linux/slab.h>
-#include "placement/placement.h"
 #include "team.h"
 
 LIST_HEAD(decouple_teams);
@@ -164,9 +163,9 @@ void decouple_note_seated(struct decouple_seat *seat)
 		member->home = seat->core->number;
 	/* The team's further cores are claimed as this one was. */
 	team->reservation = seat->core->reserved ?: team->reservation;
-	team->all_calls = seat->all_calls;
+	team->flags = seat->flags & ~DECOUPLE_SHARE;
 	if (team->request.flags & DECOUPLE_TEAM_NEW)
-		seat->rebound = true;
+		decouple_note_rebound(seat);
 }
 
 /* Finds or makes the record of @task. NULL without memory, or if the thread or the team ends. */

@@ -5,9 +5,7 @@
 #include <linux/sched/signal.h>
 #include <linux/slab.h>
 #include <linux/uaccess.h>
-#include "core/core.h"
-#include "placement/placement.h"
-#include "usage.h"
+#include "decouple.h"
 
 struct survey {
 	struct cpumask allowed, bound;
@@ -73,9 +71,7 @@ static void find_others(struct survey *survey, struct task_struct *own)
 	struct task_struct *process, *task;
 	unsigned int cpu, width;
 
-	cpumask_copy(&survey->allowed, cpu_online_mask);
-	if (!decouple_on_siblings)
-		cpumask_or(&survey->allowed, &survey->allowed, &decouple_absent);
+	decouple_cpus_of_linux(&survey->allowed);
 	rcu_read_lock();
 	for_each_process_thread(process, task) {
 		if (task->flags & (PF_KTHREAD | PF_EXITING) || same_thread_group(task, own))
@@ -122,7 +118,6 @@ long decouple_survey(struct decouple_file *file, struct decouple_survey __user *
 		return -ESRCH;
 	survey = kvzalloc(struct_size(survey, cpus, nr_cpu_ids), GFP_KERNEL_ACCOUNT);
 	if (survey) {
-		decouple_obey_smt();
 		describe(survey, task, file);
 		if (request.flags)
 			find_others(survey, task);
@@ -136,6 +131,18 @@ long decouple_survey(struct decouple_file *file, struct decouple_survey __user *
 	return err;
 }
 
+/* True if a thread is decoupled on this CPU, or on another one of the same physical core, and needs it. */
+bool decouple_has_busy_sibling(unsigned int cpu)
+{
+	struct decouple_core *core;
+	struct decouple_seat *seat;
+
+	for_each_decouple_seat(seat, core)
+		if (decouple_are_siblings(core->number, cpu) && !READ_ONCE(core->rests))
+			return true;
+	return false;
+}
+
 /* How well a free core suits @task, for DECOUPLE_CORE_ANY. A greater number is better. */
 unsigned int decouple_fit(struct decouple_core *core, struct task_struct *task)
 {
@@ -143,6 +150,6 @@ unsigned int decouple_fit(struct decouple_core *core, struct task_struct *task)
 
 	return decouple_is_bound_to(task, place->linux_cpu) << 3 |
 	       !decouple_has_busy_sibling(core->number) << 2 |
-	       (decouple_on_siblings && place->linux_cpu == task_cpu(task)) << 1 |
+	       (place->linux_cpu != core->number && place->linux_cpu == task_cpu(task)) << 1 |
 	       (place->node == decouple_places[task_cpu(task)].node);
 }

@@ -6,10 +6,8 @@
 #include <linux/module.h>
 #include <linux/sched/signal.h>
 #include <linux/slab.h>
+#include <linux/task_work.h>
 #include <linux/uaccess.h>
-#include <asm/fsgsbase.h>
-#include "placement/placement.h"
-#include "steer/steer.h"
 #include "team.h"
 
 /* A move takes locks of the process, so each team has a work of its own. False: no member waits. */
@@ -96,8 +94,17 @@ long decouple_set_team(struct decouple_team __user *user)
 /* To call before the mask of @task changes. The result is for decouple_after_binding(). */
 struct team *decouple_before_binding(struct task_struct *task)
 {
-	return decouple_seat_of(task) ? decouple_make_team(task, decouple_retry) :
-					decouple_get_team(task);
+	struct decouple_seat *seat;
+	bool has_own_core;
+
+	spin_lock(&decouple_lock);
+	seat = decouple_seat_of(task);
+	has_own_core = seat && !seat->shares;
+	spin_unlock(&decouple_lock);
+	/* A thread that shares its core stays there: its manager has chosen its neighbours. */
+	if (seat && !has_own_core)
+		return NULL;
+	return seat ? decouple_make_team(task, decouple_retry) : decouple_get_team(task);
 }
 
 /*
@@ -150,7 +157,7 @@ static void await_arrival(struct task_struct *child)
 	}
 	init_task_work(work, arrive);
 	/* This fails only for a task that has ended, and the child has not begun. */
-	WARN_ON(call_hidden(task_work_add)(child, work, TWA_RESUME));
+	WARN_ON(decouple_add_work(child, work, TWA_RESUME));
 }
 
 /* The thread has written the word just before, so its page is present. */
@@ -159,7 +166,7 @@ static bool starts_helper(s32 offset)
 	u32 word;
 
 	return offset &&
-	       !copy_from_user_nofault(&word, (void __user *)rdfsbase() + offset, sizeof(word)) &&
+	       !copy_from_user_nofault(&word, (void __user *)decouple_fs_base() + offset, sizeof(word)) &&
 	       word == DECOUPLE_HELPER;
 }
 

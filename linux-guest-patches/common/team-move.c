@@ -4,10 +4,7 @@
  */
 #include <linux/module.h>
 #include <linux/sched/signal.h>
-#include "core/core.h"
-#include "placement/placement.h"
-#include "thread/thread.h"
-#include "usage/usage.h"
+#include "job.h"
 #include "team.h"
 
 /* A process may have thousands of threads, so one retry looks at only so many. */
@@ -109,7 +106,7 @@ static int try_core(struct team *team, struct task_struct *task, struct decouple
 	if (IS_ERR(t))
 		return PTR_ERR(t);
 	/* The thread may have executed another program since the caller's check. */
-	if (t->mm == team->mm) {
+	if (decouple_prepared_mm(t, task) == team->mm) {
 		decouple_borrow(task, request->core, team->reservation, &team->candidates);
 		claim = decouple_claim(task, request, team->reservation, &team->candidates);
 	}
@@ -131,7 +128,7 @@ static bool concerns_one_core(int err)
 /* Moves @task to one of the candidates. Returns 0 or a negative error. */
 static int try_candidates(struct team *team, struct task_struct *task, int home)
 {
-	struct decouple_attach request = { .flags = team->all_calls ? DECOUPLE_ALL_CALLS : 0 };
+	struct decouple_attach request = { .flags = team->flags };
 	int err = -EBUSY;
 
 	/* No open file keeps the module loaded here. */
@@ -171,7 +168,7 @@ static void report(struct team *team, struct team_member *member, int err)
 	u32 cause = cpumask_empty(&team->fitting) ? DECOUPLE_JOB_BOUND_AWAY : DECOUPLE_JOB_CROWDED;
 
 	if (seat) {
-		WRITE_ONCE(seat->rebound, true);
+		decouple_note_rebound(seat);
 		return;
 	}
 	if (err == -EDQUOT || err == -ETIME) {
@@ -404,7 +401,7 @@ void decouple_displace(struct task_struct *task, struct decouple_seat *seat, boo
 	struct team_member *member;
 
 	spin_lock(&decouple_lock);
-	if (seat->task == task) {
+	if (decouple_seat_of(task) == seat) {
 		member = team ? decouple_enrol(team, task) : NULL;
 		if (member) {
 			member->lent_claim = first_claim(seat);

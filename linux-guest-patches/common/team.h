@@ -22,7 +22,7 @@ struct team {
 	struct signal_struct *process;	/* only for comparisons */
 	struct mm_struct *mm;		/* the team ends with this program */
 	struct decouple_file *reservation;	/* only for comparisons; or NULL */
-	bool all_calls;			/* as in struct decouple_seat */
+	u32 flags;			/* as in struct decouple_seat */
 	struct work_struct retry;
 
 	struct mutex moving;		/* guards the fields below */
@@ -47,7 +47,7 @@ struct team_member {
 	bool is_displaced;		/* it waits for a free core, and takes no member's */
 };
 
-/* members.c */
+/* team-members.c */
 extern struct list_head decouple_teams;
 struct team *decouple_get_team(struct task_struct *task);
 struct team *decouple_make_team(struct task_struct *task, work_func_t retry);
@@ -61,7 +61,7 @@ void decouple_stop_waiting(struct task_struct *task);
 void decouple_forget_reservation(struct decouple_file *file);
 void decouple_end_teams(struct signal_struct *process);
 
-/* move.c */
+/* team-move.c */
 void decouple_retry(struct work_struct *work);
 bool decouple_follow_mask(struct team *team, struct task_struct *task);
 void decouple_seat_waiting(struct team *team, unsigned int most);

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Linux's work on a CPU whose program computes. It runs on the CPU's deputy, a thread of the
+ * microkernel on a service core: ticks, interrupts of other CPUs, and the CPU's kernel threads.
+ *
+ * To Linux these interrupt the program, although it runs on. So its time, its timers, its quota and
+ * RCU need no code of ours. Only the program's registers are out of reach, and three rules follow:
+ *
+ * - Nothing reads them from the vCPU's frame, or saves the extended state, while is_aside is set.
+ * - The thread stays on this CPU, also while the scheduler runs another task.
+ * - Work that needs the registers, such as a signal, stops the program first.
+ */
+#include <linux/perf_event.h>
+#include <linux/sched/signal.h>
+#include "decouple.h"
+
+/* The registers for handlers of interrupts. They tell user time from system time, and no more. */
+static struct pt_regs in_program = { .regs.is_user = 1 }, in_visit;
+
+/* True if current has an event that takes samples. */
+bool __decouple_is_profiled(void)
+{
+#ifdef CONFIG_PERF_EVENTS
+	struct perf_event_context *context;
+	struct perf_event *event;
+
+	guard(rcu)();
+	context = READ_ONCE(current->perf_event_ctxp);
+	if (context)
+		list_for_each_entry_rcu(event, &context->event_list, event_entry)
+			if (is_sampling_event(event) &&
+			    READ_ONCE(event->state) >= PERF_EVENT_STATE_INACTIVE)
+				return true;
+#endif
+	return false;
+}
+
+static bool must_stop(struct decouple_seat *seat)
+{
+	return read_thread_flags() & _TIF_WORK_MASK & ~_TIF_NEED_RESCHED ||
+	       READ_ONCE(current->migration_pending) || current->migration_flags ||
+	       READ_ONCE(seat->leave) || READ_ONCE(current->thread.is_rebound) ||
+	       !decouple_has_deputy() || decouple_is_profiled() ||
+	       (seat->shares && !decouple_has_turn(seat));
+}
+
+/* Lets the CPU's other tasks run. A migration waits until migrate_enable(), and sets a flag. */
+static void let_others_run(void)
+{
+	current->thread.deferred_tsc = 0;
+	migrate_disable();
+	local_irq_enable();
+	schedule();
+	local_irq_disable();
+	migrate_enable();
+}
+
+/*
+ * An interrupt has entered Linux on the deputy, while the program of current runs on @seat. Returns
+ * on the compute core when the program has stopped. Interrupts are off.
+ */
+void decouple_stay_aside(struct decouple_seat *seat)
+{
+	struct mk_vcpu_state *vcpu = mk_this_vcpu();
+
+	vcpu->mk_has_regs = false;
+	vcpu->mk_aside = (unsigned long)current;
+	current->thread.is_aside = true;
+	do {
+		bool was_in_visit = READ_ONCE(vcpu->pending) & BIT_ULL(MK_PENDING_IN_VISIT_BIT);
+
+		vcpu->mk_is_away = true;
+		mk_handle_pending(was_in_visit ? &in_visit : &in_program);
+		while (need_resched() && !must_stop(seat))
+			let_others_run();
+		if (decouple_is_observed())
+			vcpu->answers = 0;
+	} while (mk_resume_user(must_stop(seat) ? MK_RESUME_HOME : MK_RESUME_JOIN) == MK_VCPU_ASIDE);
+	vcpu->mk_is_away = false;
+	current->thread.is_aside = false;
+	vcpu->mk_aside = 0;
+}

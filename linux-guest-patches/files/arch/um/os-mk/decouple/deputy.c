@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * The deputy of a compute core's vCPU: a second Thread of the microkernel, with the same page, on a
+ * service core. A CPU gets its deputy when a thread first comes to its core.
+ */
+#include <linux/percpu.h>
+#include <linux/topology.h>
+#include "decouple.h"
+
+struct deputy {
+	int slot;	/* or 0 */
+	unsigned int core;
+};
+
+static DEFINE_PER_CPU(struct deputy, deputies);
+
+/* True if this CPU has a deputy, on a core that is still a service core. */
+bool decouple_has_deputy(void)
+{
+	struct deputy *deputy = raw_cpu_ptr(&deputies);
+
+	return deputy->slot && cpumask_test_cpu(deputy->core, &mk_service_cpus);
+}
+
+/* The service cores take the compute cores of their node in turn. */
+unsigned int decouple_service_core_of(unsigned int cpu)
+{
+	const struct cpumask *near = cpumask_of_node(cpu_to_node(cpu));
+	unsigned int count, core;
+
+	if (!cpumask_intersects(near, &mk_service_cpus))
+		near = cpu_possible_mask;
+	count = cpumask_weight_and(near, &mk_service_cpus);
+	core = cpumask_nth_and(cpu % max(count, 1U), near, &mk_service_cpus);
+	/* A core may have changed its role meanwhile. Core 0 never does. */
+	return core < nr_cpu_ids ? core : 0;
+}
+
+static void dismiss(int slot)
+{
+	mk_invoke(MK_LINUX_CAP_CSPACE, MK_CSPACE_DELETE, slot, 0, 0, 0);
+	mk_slot_free(slot);
+}
+
+static int make(int slot, unsigned int cpu, unsigned int core)
+{
+	u64 page = (unsigned long)mk_vcpu_of(cpu) - MK_LINUX_BASE;
+	u64 messages = (unsigned long)mk_message_of(cpu) - MK_LINUX_BASE;
+	long err;
+
+	/* Page tables come from the same Untyped: free some if it is used up. */
+	do {
+		err = mk_invoke(MK_LINUX_CAP_UNTYPED, MK_UNTYPED_RETYPE, MK_KIND_THREAD, 0, slot, 0);
+	} while (err == -ENOMEM && mk_drop_tables());
+	return err ?:
+	       mk_invoke5(slot, MK_THREAD_CONFIGURE, MK_LINUX_CAP_CSPACE, MK_LINUX_CAP_TASK,
+			  MK_LINUX_CAP_MEMORY, messages, MK_LINUX_CAP_ROOT) ?:
+	       mk_invoke(slot, MK_THREAD_BIND, MK_LINUX_CAP_CPU + core, MK_LINUX_PRIORITY, 0, 0) ?:
+	       mk_invoke(slot, MK_THREAD_DEPUTY, MK_LINUX_CAP_MEMORY, page,
+			 MK_LINUX_CAP_VCPU + cpu, 0) ?:
+	       mk_invoke(slot, MK_THREAD_START, 0, 0, 0, 0);
+}
+
+/* Gives this CPU a deputy on the right core. Returns 0 or a negative error. */
+int decouple_appoint_deputy(void)
+{
+	struct deputy *deputy;
+	unsigned int core;
+	int slot, err;
+
+	guard(irqsave)();
+	deputy = this_cpu_ptr(&deputies);
+	core = decouple_service_core_of(mk_cpu());
+	/* Another thread of a shared core may compute now. It replaces the deputy when it must. */
+	if (deputy->slot && (deputy->core == core || mk_this_vcpu()->mk_aside))
+		return 0;
+	slot = mk_slot_alloc();
+	if (slot < 0)
+		return slot;
+	mk_come_home();
+	if (deputy->slot)
+		dismiss(deputy->slot);
+	err = make(slot, mk_cpu(), core);
+	if (err)
+		dismiss(slot);
+	*deputy = (struct deputy) { err ? 0 : slot, core };
+	return err;
+}
