@@ -5,9 +5,13 @@
 
 #include <linux/syscalls.h>
 
-typeof(sys_sched_setaffinity) __real_sys_sched_setaffinity, __wrap_sys_sched_setaffinity;
-typeof(sys_sched_getaffinity) __real_sys_sched_getaffinity, __wrap_sys_sched_getaffinity;
-typeof(sys_sched_setscheduler) __real_sys_sched_setscheduler, __wrap_sys_sched_setscheduler;
-typeof(sys_sched_setattr) __real_sys_sched_setattr, __wrap_sys_sched_setattr;
+long __real_sys_sched_setaffinity(pid_t tid, unsigned int size, unsigned long __user *mask);
+long __wrap_sys_sched_setaffinity(pid_t tid, unsigned int size, unsigned long __user *mask);
+long __real_sys_sched_getaffinity(pid_t tid, unsigned int size, unsigned long __user *mask);
+long __wrap_sys_sched_getaffinity(pid_t tid, unsigned int size, unsigned long __user *mask);
+long __real_sys_sched_setscheduler(pid_t tid, int policy, struct sched_param __user *parameters);
+long __wrap_sys_sched_setscheduler(pid_t tid, int policy, struct sched_param __user *parameters);
+long __real_sys_sched_setattr(pid_t tid, struct sched_attr __user *attributes, unsigned int flags);
+long __wrap_sys_sched_setattr(pid_t tid, struct sched_attr __user *attributes, unsigned int flags);
 
 #endif
