@@ -208,7 +208,7 @@ static long move_within_limits(struct task_struct *task, struct decouple_attach 
 {
 	bool any = request->core == DECOUPLE_CORE_ANY;
 	cpumask_var_t allowed;
-	long err;
+	long err, refusal = 0;
 
 	if (!alloc_cpumask_var(&allowed, GFP_KERNEL))
 		return -ENOMEM;
@@ -217,8 +217,12 @@ static long move_within_limits(struct task_struct *task, struct decouple_attach 
 	while (any && (err == -EADDRINUSE || err == -EADDRNOTAVAIL)) {
 		cpumask_clear_cpu(request->core, allowed);
 		request->core = DECOUPLE_CORE_ANY;
+		refusal = err;
 		err = move(task, request, user, file, allowed);
 	}
+	/* The cpuset has had cores, but Linux keeps them all. */
+	if (err == -EACCES && refusal)
+		err = refusal;
 	free_cpumask_var(allowed);
 	return err;
 }

@@ -114,14 +114,21 @@ int decouple_events_init(void)
 	return 0;
 }
 
-void decouple_events_exit(void)
+static void stop_listening(bool to_exits)
 {
 	unsigned int i = ARRAY_SIZE(listeners);
 
 	while (i--)
-		if (listeners[i].point)
+		if (listeners[i].point && to_exits == !strcmp(listeners[i].name, "sched_process_exit"))
 			tracepoint_probe_unregister(listeners[i].point, listeners[i].function, NULL);
 	tracepoint_synchronize_unregister();
+}
+
+void decouple_events_exit(void)
+{
+	stop_listening(false);
+	/* A binding has no reference to its task, so it must see the task's exit. */
 	decouple_end_affinities();
+	stop_listening(true);
 	decouple_peers_exit();
 }

@@ -95,6 +95,7 @@ struct decouple_seat {
 
 	/* Any folder, without a lock. */
 	s64 place;		/* where task is */
+	atomic_t takers;	/* threads that wait for the pool to take the CPU */
 	struct rcuwait wait;
 	bool rebound;		/* task has set its affinity since the claim */
 	u64 charged_until;	/* TSC up to which task has paid while its context sleeps; or 0 */

@@ -122,6 +122,8 @@ fn prepare(folder: &Path) -> Result<(), Error> {
         refuse("has an earlier dump, which this one would destroy: name another folder, or remove that one")
     } else if about.uid() != nix::unistd::geteuid().as_raw() || (!is_empty && about.mode() & 0o022 != 0) {
         refuse("can be changed by another user, who could then read or replace the dump: name a new folder")
+    } else if about.mode() & 0o1000 != 0 {
+        refuse("is a folder for all users: name a new one inside it")
     } else if is_empty {
         fs::set_permissions(folder, fs::Permissions::from_mode(0o700)).map_err(failed)
     } else {

@@ -11,10 +11,38 @@
 #include "core/core.h"
 #include "placement.h"
 
+/* The online CPUs that share the L3 cache of @cpu, or NULL. The pool serialises all calls. */
+static const struct cpumask *cache_of(unsigned int cpu)
+{
+	static char text[5 * MK_MAX_CORES];
+	static struct cpumask cpus;
+	char path[80];
+
+	snprintf(path, sizeof(path), "sys/devices/system/cpu/cpu%u/cache/index3/shared_cpu_list", cpu);
+	return decouple_read_setting(path, text, sizeof(text)) && !cpulist_parse(text, &cpus) ?
+	       &cpus : NULL;
+}
+
+static bool is_alone(const struct cpumask *cpus)
+{
+	return cpus && cpumask_weight(cpus) == 1;
+}
+
+/* True if a program's @event would stop counting without its CPU. */
+static bool needs_cpu(struct perf_event *event, bool is_last_of_cache)
+{
+	/* `perf record` opens these on all CPUs for any command, and they count nothing. */
+	if (event->attr.type == PERF_TYPE_SOFTWARE && event->attr.config == PERF_COUNT_SW_DUMMY)
+		return false;
+	if (event->pmu->task_ctx_nr != perf_invalid_context)
+		return true;
+	/* The event of a unit outside of the cores moves to another CPU of that unit. */
+	return is_last_of_cache || (event->pmu->name && !strcmp(event->pmu->name, "cstate_core"));
+}
+
 /*
  * True if a program has an event in the context of perf that an event of this type gets on @cpu.
- * Linux tells that context in no other way. The kernel's own events follow hotplug, and so do those
- * of units outside of the cores, which have no context in tasks.
+ * Linux tells that context in no other way. The kernel's own events follow hotplug.
  */
 static bool has_event_beside(unsigned int cpu, u32 type, u64 config)
 {
@@ -22,8 +50,8 @@ static bool has_event_beside(unsigned int cpu, u32 type, u64 config)
 		.type = type, .size = sizeof(settings), .config = config,
 		.disabled = 1, .exclude_kernel = 1,
 	};
+	bool has_event = false, is_last = is_alone(cache_of(cpu));
 	struct perf_event *own, *event;
-	bool has_event = false;
 
 	own = perf_event_create_kernel_counter(&settings, cpu, NULL, NULL, NULL);
 	/* A machine may lack hardware events. Any other error leaves the answer open. */
@@ -31,8 +59,7 @@ static bool has_event_beside(unsigned int cpu, u32 type, u64 config)
 		return type == PERF_TYPE_SOFTWARE;
 	rcu_read_lock();
 	list_for_each_entry_rcu(event, &own->ctx->event_list, event_entry)
-		has_event |= READ_ONCE(event->owner) != own->owner &&
-			     event->pmu->task_ctx_nr != perf_invalid_context;
+		has_event |= READ_ONCE(event->owner) != own->owner && needs_cpu(event, is_last);
 	rcu_read_unlock();
 	perf_event_release_kernel(own);
 	return has_event;
@@ -56,18 +83,6 @@ static const struct cpumask *socket_of(unsigned int cpu)
 							      topology_core_cpumask(cpu);
 }
 
-/* The online CPUs that share the L3 cache of @cpu, or NULL. The pool serialises all calls. */
-static const struct cpumask *cache_of(unsigned int cpu)
-{
-	static char text[5 * MK_MAX_CORES];
-	static struct cpumask cpus;
-	char path[80];
-
-	snprintf(path, sizeof(path), "sys/devices/system/cpu/cpu%u/cache/index3/shared_cpu_list", cpu);
-	return decouple_read_setting(path, text, sizeof(text)) && !cpulist_parse(text, &cpus) ?
-	       &cpus : NULL;
-}
-
 /* Threads that move one after the other would run beside each other for a moment. */
 static bool has_priority_peers(unsigned int cpu)
 {
@@ -81,11 +96,6 @@ static bool has_priority_peers(unsigned int cpu)
 			     decouple_has_priority_peer(task);
 	rcu_read_unlock();
 	return has_peers;
-}
-
-static bool is_alone(const struct cpumask *cpus)
-{
-	return cpus && cpumask_weight(cpus) == 1;
 }
 
 static const char *find_loss(unsigned int cpu)
@@ -123,9 +133,12 @@ const char *decouple_loss_without(unsigned int cpu)
 {
 	struct search search = { .cpu = cpu };
 
-	/* A worker has the kernel's rights. Linux would refuse a user the events of a CPU. */
+	/*
+	 * A worker has the kernel's rights. Linux would refuse a user the events of a CPU. Works
+	 * that wait for the pool's lock can fill system_long_wq.
+	 */
 	INIT_WORK_ONSTACK(&search.work, run_search);
-	queue_work(system_long_wq, &search.work);
+	queue_work(system_unbound_wq, &search.work);
 	flush_work(&search.work);
 	destroy_work_on_stack(&search.work);
 	return search.loss;

@@ -56,7 +56,7 @@ static void do_errand(struct work_struct *work)
 static void send_worker(struct errand *errand)
 {
 	INIT_WORK_ONSTACK(&errand->work, do_errand);
-	queue_work(system_long_wq, &errand->work);
+	queue_work(system_unbound_wq, &errand->work);
 	flush_work(&errand->work);
 	destroy_work_on_stack(&errand->work);
 }

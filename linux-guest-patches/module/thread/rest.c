@@ -36,7 +36,18 @@ static bool may_rest(struct decouple_seat *seat)
 	struct decouple_file *reserved = seat->core->reserved;
 
 	return seat->mm && !seat->receiver && !(reserved && reserved->cgroup) &&
-	       !decouple_runs(seat) && !task_is_running(seat->task);
+	       !atomic_read(&seat->takers) && !decouple_runs(seat) && !task_is_running(seat->task);
+}
+
+/* Takes the CPU of @seat for @task. Many threads may queue for that, which counts as no sleep. */
+int decouple_take_cpu_of(struct decouple_seat *seat, struct task_struct *task)
+{
+	int err;
+
+	atomic_inc(&seat->takers);
+	err = decouple_take_cpu(seat->core->number, task);
+	atomic_dec(&seat->takers);
+	return err;
 }
 
 /* One round of the monitor. */
@@ -82,7 +93,7 @@ bool decouple_end_rest(struct decouple_thread *t)
 		seat->was_awake_at = jiffies;
 	}
 	spin_unlock(&decouple_lock);
-	err = has_rested ? decouple_take_cpu(seat->core->number, current) : 0;
+	err = has_rested ? decouple_take_cpu_of(seat, current) : 0;
 	if (err)
 		pr_info_ratelimited("decouple: %s[%d] does not get its core back after a sleep (error %d)\n",
 				    decouple_name_of(current), task_pid_nr(current), err);

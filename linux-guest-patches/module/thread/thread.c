@@ -623,7 +623,7 @@ int decouple_summon(struct decouple_thread *t, struct task_struct *task, s64 cla
 	}
 	spin_unlock(&decouple_lock);
 	if (!err)
-		err = decouple_take_cpu(t->seat->core->number, task);
+		err = decouple_take_cpu_of(t->seat, task);
 	if (err) {
 		decouple_discard(t);
 		return err;

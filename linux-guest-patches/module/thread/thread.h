@@ -117,6 +117,7 @@ void decouple_review_ids(void);
 /* rest.c */
 void decouple_clear_core(struct decouple_seat *seat);
 void decouple_review_sleepers(void);
+int decouple_take_cpu_of(struct decouple_seat *seat, struct task_struct *task);
 bool decouple_end_rest(struct decouple_thread *t);
 
 /* ldt.c */
