@@ -20,6 +20,8 @@ refused 'no PID at all' 'invalid value' decouple -p zero
 refused 'an unknown policy' "'maybe' is not a policy" env DECOUPLE=maybe decouple true
 
 nobody() { setpriv --reuid=65534 --regid=65534 --clear-groups "$@"; }
+# An earlier test of the same boot may have admitted everybody.
+echo 0 >/sys/module/decouple/parameters/all_users
 echo 4711 >/sys/module/decouple/parameters/group
 refused 'a user outside of the group' 'root admits you by `usermod -aG 4711 nobody`' nobody decouple true
 run nobody corectl list
