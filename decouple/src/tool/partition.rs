@@ -15,7 +15,7 @@ const LOOK: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Role {
-    /// A CPU of Linux
+    /// For Linux's own work
     Service,
     /// For decoupled threads
     Compute,

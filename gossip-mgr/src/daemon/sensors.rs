@@ -45,7 +45,11 @@ impl Sensors {
         if let Some(name) = text(&proc.join("sys/kernel/hostname")) {
             report.name = name.trim().into();
         }
-        let stat = text(&proc.join("stat")).and_then(|stat| self.core_load(&stat));
+        let is_module = self.config.sys.join("module/decouple/initstate").exists();
+        let cores = compute_cores(&self.config.sys.join("kernel/decouple"));
+        // In boot mode the load of the service cores tells whether Linux needs one more.
+        let left_out = cores.as_ref().filter(|_| !is_module).map_or(&[][..], |cores| &cores.names);
+        let stat = text(&proc.join("stat")).and_then(|stat| self.core_load(&stat, left_out));
         let load = text(&proc.join("loadavg")).and_then(|load| load_average(&load));
         let memory = text(&proc.join("meminfo")).and_then(|info| memory(&info));
         let needed = [("stat", stat.is_none()), ("loadavg", load.is_none()), ("meminfo", memory.is_none())];
@@ -61,10 +65,9 @@ impl Sensors {
         report.temperature = temperatures.iter().map(|temperature| tenths(temperature.milli)).max();
         report.health.hot = temperatures.iter().any(|temperature| temperature.milli >= temperature.limit);
         report.power = self.power(Instant::now());
-        if let Some(cores) = compute_cores(&self.config.sys.join("kernel/decouple")) {
+        if let Some(cores) = cores {
             // The guest Linux counts threads that compute on cores of their own, too, and they wait for none of its cores.
             // Under the module these threads sleep, and /proc/stat shows their cores as busy.
-            let is_module = self.config.sys.join("module/decouple/initstate").exists();
             let computing = if is_module { 0.0 } else { self.computing(cores.computing, Instant::now()) };
             report.load_average = report.load_average.saturating_sub((computing * 100.0).round() as u32);
             (report.compute_free, report.compute_used) = (Some(cores.free), Some(cores.used));
@@ -85,7 +88,7 @@ impl Sensors {
 
     /// Load of each core since the last reading, from the lines `cpuN user nice system idle iowait
     /// irq softirq steal …` of /proc/stat.
-    fn core_load(&mut self, stat: &str) -> Option<Vec<u8>> {
+    fn core_load(&mut self, stat: &str, left_out: &[String]) -> Option<Vec<u8>> {
         let mut now = Vec::new();
         for line in stat.lines() {
             let mut fields = line.split_whitespace();
@@ -93,7 +96,7 @@ impl Sensors {
             if !name.starts_with("cpu") {
                 break;
             }
-            if name == "cpu" {
+            if name == "cpu" || left_out.iter().any(|other| other == name) {
                 continue;
             }
             let ticks: Vec<u64> = fields.take(8).map(str::parse).collect::<Result<_, _>>().ok()?;
@@ -216,6 +219,8 @@ fn temperatures(hwmon: &Path, max: i32) -> Vec<Temperature> {
 
 /// The compute cores.
 struct ComputeCores {
+    /// Their names in /proc/stat.
+    names: Vec<String>,
     free: CoreSet,
     used: u16,
     /// Compute cores on which a thread computes at this moment.
@@ -224,22 +229,23 @@ struct ComputeCores {
 
 /// Read from `/sys/kernel/decouple/core<N>/state`.
 fn compute_cores(folder: &Path) -> Option<ComputeCores> {
-    let (mut free, mut used, mut computing) = (Vec::new(), 0, 0);
+    let (mut names, mut free, mut used, mut computing) = (Vec::new(), Vec::new(), 0, 0);
     for entry in std::fs::read_dir(folder).ok()?.flatten() {
         let name = entry.file_name();
         let number = name.to_str().and_then(|name| name.strip_prefix("core")?.parse().ok());
         if let (Some(core), Some(state)) = (number, text(&entry.path().join("state"))) {
             match state.trim() {
-                "service" => {}
+                "service" => continue,
                 "idle" => free.push(core),
                 state => {
                     used += 1;
                     computing += u16::from(state == "running");
                 }
             }
+            names.push(format!("cpu{core}"));
         }
     }
-    Some(ComputeCores { free: free.into_iter().collect(), used, computing })
+    Some(ComputeCores { names, free: free.into_iter().collect(), used, computing })
 }
 
 #[cfg(test)]
@@ -256,7 +262,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (proc, sys) = (dir.path().join("proc"), dir.path().join("sys"));
         put(&proc.join("sys/kernel/hostname"), "n1\n");
-        put(&proc.join("stat"), "cpu 0\ncpu0 10 0 10 80 0 0 0 0\ncpu1 0 0 0 100 0 0 0 0\nintr 5\n");
+        put(
+            &proc.join("stat"),
+            "cpu 0\ncpu0 10 0 10 80 0 0 0 0\ncpu2 100 0 0 0 0 0 0 0\ncpu3 0 0 0 100 0 0 0 0\nintr 5\n",
+        );
         put(&proc.join("loadavg"), "1.25 0.5 0.1 1/100 1234\n");
         put(&proc.join("meminfo"), "MemTotal: 1000 kB\nMemFree: 1 kB\nMemAvailable: 40 kB\n");
         put(&sys.join("class/hwmon/hwmon0/temp1_input"), "91500\n");
@@ -276,7 +285,7 @@ mod tests {
         );
         assert_eq!(report.temperature, Some(915));
         assert!(report.health.hot && report.health.memory_low && !report.health.sensors_failed);
-        put(&proc.join("stat"), "cpu 0\ncpu0 110 0 10 80 0 0 0 0\ncpu1 50 0 0 150 0 0 0 0\n");
+        put(&proc.join("stat"), "cpu 0\ncpu0 110 0 10 80 0 0 0 0\ncpu3 50 0 0 150 0 0 0 0\n");
         assert_eq!(sensors.read().core_load, [100, 50]);
     }
 
