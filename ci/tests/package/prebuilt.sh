@@ -65,6 +65,8 @@ is_signed_for_the_kernel() {
 
 removes_both() { dpkg_in --purge "$package" && is_removed deb && rpm_in -e "$package" && is_removed rpm; }
 
+# The first start of mk says that it is being built, which is no part of a refusal.
+"$checkout/mk/mk" --version >/dev/null 2>&1
 check 'make module-deb asks for the kernel' refuses 'give the release' module-deb
 check 'a kernel without headers is named' refuses '1.2.3/build has no headers' module-rpm KERNEL=1.2.3
 check 'a missing key is named' refuses 'cannot be signed.*nowhere' module-deb "KERNEL=$headers" KEY=nowhere "${signed[1]}"
