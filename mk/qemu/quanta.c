@@ -183,7 +183,9 @@ void helper_marker(CPUX86State *env, uint32_t marker)
     if (log_of_quanta && kind == RUN_BEGINS) {
         watch->has_run = true;
         watch->run = value;
-        watch->quantum = 0;
+        /* A rank on Linux may have left this CPU in the middle of a quantum of an earlier run. */
+        watch->is_in_quantum = false;
+        watch->quantum = watch->cause_count = 0;
         watch->own_space = env->cr[3];
     }
     if (!watch->has_run || env->cr[3] != watch->own_space) {
