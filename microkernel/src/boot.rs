@@ -3,8 +3,8 @@
 use core::cmp::Reverse;
 use core::sync::atomic::Ordering;
 
+use ::log::{info, warn};
 use abi::{Error, RootBoot};
-use arrayvec::ArrayVec;
 use kcore::memory_map::{FreeRegions, MAX_REGIONS};
 use kcore::multiboot2::Info;
 use kcore::{acpi, program};
@@ -14,7 +14,7 @@ use crate::arch::{self, apic, ioapic, loader, machine_check, serial, time};
 use crate::dispatch;
 use crate::object::{CSpace, Cpu, Header, Log, Machine, Pages, Place, Range, Ref, Task, Thread, Untyped, create};
 use crate::percore::{self, core_count};
-use crate::{klog, log, panic, sched, smp, trace};
+use crate::{log, panic, sched, smp, trace};
 
 /// Memory for objects that the kernel itself makes: root task's objects, device Ranges, IrqHandlers.
 const RESERVE_BYTES: u64 = 4 << 20;
@@ -30,7 +30,8 @@ const ROOT_PRIORITY: u8 = 200;
 #[unsafe(no_mangle)]
 extern "C" fn kernel_main(magic: u32, info: u64) -> ! {
     serial::init();
-    klog!("Tacet microkernel {}", env!("CARGO_PKG_VERSION"));
+    log::init();
+    info!("Tacet microkernel {}", env!("CARGO_PKG_VERSION"));
     arch::descriptors::init_idt();
     memory::init();
     kobj::platform::WINDOW.store(to_virtual(0), Ordering::Relaxed);
@@ -53,7 +54,7 @@ extern "C" fn kernel_main(magic: u32, info: u64) -> ! {
     smp::start_others(&mut free, &platform.cores);
     let off = (platform.cores.len() + platform.cores_left_out).saturating_sub(core_count());
     if off > 0 {
-        klog!("{off} cores stay off: beyond {}, or with an APIC id that xAPIC mode cannot address", abi::MAX_CORES);
+        warn!("{off} cores stay off: beyond {}, or with an APIC id that xAPIC mode cannot address", abi::MAX_CORES);
     }
     memory::drop_identity_map();
     smp::forget_identity_map();
@@ -62,7 +63,7 @@ extern "C" fn kernel_main(magic: u32, info: u64) -> ! {
     if let Ok(Some(text)) = kcore::cpio::find(archive, "symbols") {
         *panic::SYMBOLS.lock() = text;
     }
-    klog!(
+    info!(
         "{} cores ({}{}), TSC {}.{:03} MHz, {} MiB free, boot archive {} KiB",
         core_count(),
         apic::mode_name(),
@@ -141,7 +142,7 @@ fn start_root(boot: &Info, mut free: FreeRegions, platform: &acpi::Platform, arc
     for index in 0..core_count() {
         put(abi::ROOT_CAP_CPU + index as u64, create(payer, |header| Cpu { header, index }).expect("reserve").any());
     }
-    let mut regions: ArrayVec<_, MAX_REGIONS> = free.regions().iter().cloned().collect();
+    let mut regions: heapless::Vec<_, MAX_REGIONS> = free.regions().iter().cloned().collect();
     regions.sort_unstable_by_key(|r| Reverse(r.end - r.start));
     let large = regions.iter().filter(|r| r.end - r.start > 4096);
     for (i, region) in large.take(abi::MAX_UNTYPED).enumerate() {

@@ -112,7 +112,7 @@ impl Judge for Audit {
             let Some(payer) = object.payer().filter(|payer| !payer.is(reserve)) else { continue };
             let (references, caps) = object.counts();
             let ending = if entry.ending { ", ending" } else { "" };
-            crate::klog!(
+            log::error!(
                 "{:?} {} at {object:p}: {references} references, {caps} capabilities{ending}, of {:p}",
                 object.kind(),
                 object.name(),
@@ -122,7 +122,7 @@ impl Judge for Audit {
                 // SAFETY: the kind says what type the object is.
                 let thread = unsafe { &*entry.object.cast::<Thread>() };
                 let home = thread.core().map(|core| core.index);
-                crate::klog!(
+                log::error!(
                     "    {:?}, {:?}, on core {home:?}, dead {}",
                     thread.kind(),
                     thread.rest.state.get(),

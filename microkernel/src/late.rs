@@ -12,7 +12,7 @@ use crate::arch::memory::{self, to_virtual};
 use crate::arch::{self, apic, descriptors};
 use crate::object::{CSpace, Header, Place, Range, Ref, Task, Thread, ThreadKind, Untyped, create};
 use crate::percore::{self, CORE_PAGES, Core};
-use crate::{dispatch, word};
+use crate::{dispatch, log, word};
 
 const CORE_BYTES: u64 = CORE_PAGES as u64 * 4096;
 /// The pages of the objects that `make_objects` makes, and of their Untyped.
@@ -23,6 +23,7 @@ const _: () = assert!(CORE_BYTES + OBJECT_PAGES * 4096 + TABLE_BYTES <= LATE_COR
 #[unsafe(no_mangle)]
 extern "C" fn late_main(boot: &LateBoot) -> ! {
     if arch::late::begin() {
+        log::init();
         descriptors::init_idt();
         memory::init_late(boot.image);
         kobj::platform::WINDOW.store(to_virtual(0), Ordering::Relaxed);

@@ -8,8 +8,6 @@
 use core::fmt::{self, Write};
 use core::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use arrayvec::ArrayString;
-
 use crate::arch::{late, serial, time};
 use crate::sync::SpinLock;
 
@@ -24,14 +22,14 @@ struct Ring {
     /// Bytes that were sent to the line, or left out there.
     sent: u64,
     /// The note about bytes that were left out, and how much of it was sent.
-    note: ArrayString<80>,
+    note: heapless::String<80>,
     noted: usize,
     /// Whether the last character sent was the carriage return before a line feed.
     returned: bool,
 }
 
 const EMPTY: Ring =
-    Ring { bytes: [0; RING], end: 0, sent: 0, note: ArrayString::new_const(), noted: 0, returned: false };
+    Ring { bytes: [0; RING], end: 0, sent: 0, note: heapless::String::new(), noted: 0, returned: false };
 static LOG: SpinLock<Ring> = SpinLock::new(EMPTY);
 /// Whether the boot core sends to the line. Before that, and when the run ends, each writer sends
 /// its own text.
@@ -180,8 +178,23 @@ pub fn read(position: u64, buffer: &mut [u8]) -> (usize, u64) {
     (count, at)
 }
 
-/// Logs one line of the kernel's own messages.
-macro_rules! klog {
-    ($($arg:tt)*) => { $crate::log::print(format_args!("[tacet] {}\n", format_args!($($arg)*))) };
+/// Takes the kernel's own messages from the macros of the crate `log`.
+struct Logger;
+
+impl log::Log for Logger {
+    fn enabled(&self, _: &log::Metadata) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record) {
+        print(format_args!("[tacet] {}\n", record.args()));
+    }
+
+    fn flush(&self) {}
 }
-pub(crate) use klog;
+
+/// Called once, before the first message.
+pub fn init() {
+    log::set_logger(&Logger).expect("the first logger");
+    log::set_max_level(log::LevelFilter::Info);
+}

@@ -70,7 +70,6 @@ cfg_if::cfg_if! {
         #[cfg(feature = "check")]
         use kobj::holds;
         use kobj::sync;
-        use log::klog;
         use shared::{get, part, set, word};
     } else {
         fn main() {

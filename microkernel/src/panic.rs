@@ -37,7 +37,7 @@ pub fn exit(status: u32, off: [u64; 3]) -> ! {
     crate::log::take_back();
     // SAFETY: the debug-exit port; nothing listens there on other machines.
     unsafe { x86::io::outl(0xf4, status) };
-    crate::klog!("the run has ended");
+    log::info!("the run has ended");
     for write in off.into_iter().flat_map(|word| [word as u32, (word >> 32) as u32]).filter(|&write| write != 0) {
         // SAFETY: the holder of the Machine capability knows these ports from the firmware.
         unsafe { x86::io::outw(write as u16, (write >> 16) as u16) };

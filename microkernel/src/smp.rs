@@ -6,8 +6,8 @@ use kcore::clock::{self, Look};
 use kcore::memory_map::FreeRegions;
 
 use crate::arch::{self, apic, machine_check, memory, time};
+use crate::dispatch;
 use crate::percore::{self, CORE_PAGES, Core};
-use crate::{dispatch, klog};
 
 /// Index of the core that is starting, for `ap_main`.
 static STARTING: AtomicU64 = AtomicU64::new(0);
@@ -65,7 +65,10 @@ pub fn start_others(free: &mut FreeRegions, apic_ids: &[u32]) {
         AHEAD.store(ask_for_clock(), Ordering::SeqCst);
         let ahead = ask_for_clock();
         if ahead != 0 {
-            klog!("core {}: its clock is {ahead} ticks ahead of core 0's: programs see time jump there", core.index);
+            log::warn!(
+                "core {}: its clock is {ahead} ticks ahead of core 0's: programs see time jump there",
+                core.index
+            );
         }
     }
 }

@@ -7,7 +7,6 @@
 use core::cell::Cell;
 
 use crate::arch::{apic, time};
-use crate::klog;
 
 /// Two interrupts count as "in a row" if less than this part of a second lies between them.
 const GAPS_PER_SECOND: u64 = 100_000;
@@ -42,7 +41,9 @@ pub fn served(storm: &Storm, core: usize, vector: u8, start: u64) -> bool {
     storm.held_until.set(now + time::tsc_hz() / HOLDS_PER_SECOND);
     apic::hold_devices(true);
     if !storm.told.replace(true) {
-        klog!("core {core}: a storm of interrupts, such as vector {vector:#x}: they are held back from time to time");
+        log::warn!(
+            "core {core}: a storm of interrupts, such as vector {vector:#x}: they are held back from time to time"
+        );
     }
     true
 }

@@ -7,12 +7,12 @@ use kobj::Sleeper;
 use crate::object::{Kind, Lease, Object, State, Thread, ThreadKind, Waiting};
 use crate::percore::{self, poke};
 use crate::sched::{forget, remove_vcpu};
-use crate::{klog, signal};
+use crate::signal;
 
 /// Ends a thread whose fault nobody handles. The log names it, unless it was deleted anyway.
 pub fn kill(thread: &Thread, reason: core::fmt::Arguments) {
     if thread.mark_dead() {
-        klog!("thread {} ends: {reason}", thread.header().name());
+        log::warn!("thread {} ends: {reason}", thread.header().name());
     }
     *thread.rest.waiting.lock() = Waiting::Nothing;
     thread.rest.state.set(State::Dead);

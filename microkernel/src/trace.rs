@@ -8,7 +8,6 @@ use core::sync::atomic::AtomicBool;
 use abi::Error;
 
 use crate::arch::Registers;
-use crate::klog;
 use crate::object::{Capability, Object, Thread};
 
 pub static ENABLED: AtomicBool = AtomicBool::new(false);
@@ -19,7 +18,7 @@ pub fn refused(thread: &Thread, regs: &Registers, error: Error, argument: u64) {
     let words = [regs.rdx.get(), regs.r10.get(), regs.r8.get(), regs.r9.get(), thread.message_word(4)];
     let object = named(thread, regs.rdi.get());
     let (tag, reply) = (regs.rsi.get(), regs.rbx.get());
-    let tell = |call: fmt::Arguments| klog!("refused: {error:?}: thread {}: {call}", thread.header().name());
+    let tell = |call: fmt::Arguments| log::info!("refused: {error:?}: thread {}: {call}", thread.header().name());
     match regs.rax.get() {
         abi::SYS_CALL => {
             let called = abi::Method(tag & 0xffff_ffff);

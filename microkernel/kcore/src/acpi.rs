@@ -3,7 +3,6 @@
 //! length is checked, and every loop ends.
 
 use abi::MAX_CORES;
-use arrayvec::ArrayVec;
 
 use crate::bytes::{u32_at, u64_at};
 
@@ -25,10 +24,10 @@ pub struct IoApic {
 #[derive(Clone, Debug, Default)]
 pub struct Platform {
     /// APIC ids of the enabled cores, in the order of the MADT.
-    pub cores: ArrayVec<u32, MAX_CORES>,
+    pub cores: heapless::Vec<u32, MAX_CORES>,
     /// Number of enabled cores beyond [`MAX_CORES`]. They stay off.
     pub cores_left_out: usize,
-    pub ioapics: ArrayVec<IoApic, MAX_IOAPICS>,
+    pub ioapics: heapless::Vec<IoApic, MAX_IOAPICS>,
     /// I/O port of ACPI's timer.
     pub timer: Option<u16>,
     /// Addresses and lengths of tables that user level reads: SRAT and SLIT (cores and memory of
@@ -116,7 +115,7 @@ impl Platform {
             1 => {
                 let (address, gsi_base) = (u64::from(u32_at(entry, 4)?), u32_at(entry, 8)?);
                 gsi_base.checked_add(MAX_PINS)?;
-                self.ioapics.try_push(IoApic { address, gsi_base }).ok()?;
+                self.ioapics.push(IoApic { address, gsi_base }).ok()?;
             }
             _ => {}
         }
@@ -124,7 +123,7 @@ impl Platform {
     }
 
     fn add_core(&mut self, apic_id: u32) {
-        if !self.cores.contains(&apic_id) && self.cores.try_push(apic_id).is_err() {
+        if !self.cores.contains(&apic_id) && self.cores.push(apic_id).is_err() {
             self.cores_left_out += 1;
         }
     }

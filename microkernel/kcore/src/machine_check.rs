@@ -11,11 +11,20 @@ pub enum Verdict {
     Fatal,
 }
 
-// Bits of IA32_MCi_STATUS: valid and enabled; processor context corrupt; uncorrected and action
-// required.
-const TOLD: u64 = 9 << 60;
-const CORRUPT: u64 = 1 << 57;
-const URGENT: u64 = 1 << 61 | 1 << 55;
+bitflags::bitflags! {
+    /// IA32_MCi_STATUS. Its lower half is the error's code.
+    #[derive(Clone, Copy)]
+    pub struct Status: u64 {
+        const VALID = 1 << 63;
+        const UNCORRECTED = 1 << 61;
+        const ENABLED = 1 << 60;
+        const HAS_ADDRESS = 1 << 58;
+        /// The processor's context is corrupt.
+        const CORRUPT = 1 << 57;
+        const ACTION_REQUIRED = 1 << 55;
+    }
+}
+
 /// All flags and the error code of the status. Only two urgent errors can be survived: lost data
 /// and lost instructions that were being loaded.
 const KIND: u64 = 0xff80_0000_0000_efff;
@@ -25,8 +34,10 @@ const INSTRUCTION: u64 = 0xbd80_0000_0000_0150;
 /// Judges a bank's status. `global` is IA32_MCG_STATUS: bit 0 says that the interrupted code can go
 /// on, bit 1 that this code caused the error.
 pub fn judge(status: u64, global: u64, is_user: bool) -> Verdict {
+    let has = |flags| Status::from_bits_retain(status).contains(flags);
+    let is_urgent = has(Status::CORRUPT) || has(Status::UNCORRECTED | Status::ACTION_REQUIRED);
     match (status & KIND, global & 3) {
-        _ if status & TOLD != TOLD || status & CORRUPT == 0 && status & URGENT != URGENT => Verdict::GoesOn,
+        _ if !has(Status::VALID | Status::ENABLED) || !is_urgent => Verdict::GoesOn,
         // the core's other hardware thread, which shares the banks, caused it
         (DATA | INSTRUCTION, 1) => Verdict::GoesOn,
         (DATA | INSTRUCTION, 2 | 3) if is_user => Verdict::Lost,
@@ -64,7 +75,11 @@ mod tests {
         assert_eq!(judge(DATA | 1 << 62, 7, true), Verdict::Fatal, "there was another");
         assert_eq!(judge(DATA & !(1 << 58), 7, true), Verdict::Fatal, "nobody knows where");
         assert_eq!(judge(DATA ^ 0x134 ^ 0x17a, 7, true), Verdict::Fatal, "no such error is known");
-        assert_eq!(judge(DATA | CORRUPT, 5, true), Verdict::Fatal);
-        assert_eq!(judge(0x9000_0000_0000_0090 | CORRUPT, 7, true), Verdict::Fatal, "though it was corrected");
+        assert_eq!(judge(DATA | Status::CORRUPT.bits(), 5, true), Verdict::Fatal);
+        assert_eq!(
+            judge(0x9000_0000_0000_0090 | Status::CORRUPT.bits(), 7, true),
+            Verdict::Fatal,
+            "though it was corrected"
+        );
     }
 }

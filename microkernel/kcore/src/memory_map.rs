@@ -2,8 +2,6 @@
 
 use core::ops::Range;
 
-use arrayvec::ArrayVec;
-
 use crate::bytes::{u32_at, u64_at};
 
 const PAGE: u64 = 4096;
@@ -90,7 +88,7 @@ impl<'a> Map<'a> {
 /// Free regions, in bytes at page boundaries, disjoint, at most [`MAX_REGIONS`].
 #[derive(Clone, Debug, Default)]
 pub struct FreeRegions {
-    regions: ArrayVec<Range<u64>, MAX_REGIONS>,
+    regions: heapless::Vec<Range<u64>, MAX_REGIONS>,
 }
 
 impl FreeRegions {
@@ -146,7 +144,7 @@ impl FreeRegions {
     }
 
     fn insert(&mut self, region: Range<u64>) {
-        if self.regions.try_push(region.clone()).is_err()
+        if self.regions.push(region.clone()).is_err()
             && let Some(smallest) = self.regions.iter_mut().min_by_key(|r| length(r))
             && length(smallest) < length(&region)
         {

@@ -12,8 +12,6 @@
 
 use core::cell::Cell;
 
-use arrayvec::ArrayVec;
-
 use crate::atomic::{AtomicU64, Ordering};
 
 /// A core's place in a [`Presence`]. Each word has two bits for each of 31 cores. A bit in the
@@ -146,7 +144,7 @@ impl Presence {
     /// Makes other cores drop their translations. All are asked before the first answer is awaited.
     #[inline(never)]
     fn tell(&self, concerned: u64, cores: &impl Cores) {
-        let mut told = ArrayVec::new();
+        let mut told = heapless::Vec::new();
         self.find(concerned, cores.own(), &mut told);
         // A core that waits in the kernel sees the request by itself. But it may return to user
         // mode before that, where only an interrupt reaches it.
@@ -178,13 +176,14 @@ impl Presence {
     }
 
     /// Lists the cores that have one of the `concerned` bits, but for the `own` one.
-    fn find(&self, concerned: u64, own: Seat, found: &mut ArrayVec<Told, WORDS>) {
+    fn find(&self, concerned: u64, own: Seat, found: &mut heapless::Vec<Told, WORDS>) {
         for word in 0..self.words {
             let bits = self.cores[word].load(Ordering::SeqCst) & concerned;
             let others = if word == own.word { !own.both } else { u64::MAX };
             let cores = (bits | bits >> 32) & USERS & !MORE & others;
             if cores != 0 {
-                found.push(Told { word, cores, undisturbed: Cell::new(cores) });
+                // (There is room for each word.)
+                let _ = found.push(Told { word, cores, undisturbed: Cell::new(cores) });
             }
         }
     }

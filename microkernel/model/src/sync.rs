@@ -39,7 +39,7 @@ pub struct FairGuard<'a> {
 }
 
 impl FairLock {
-    pub fn new() -> Self {
+    pub fn new((): ()) -> Self {
         Self { lock: SpinLock::new(()), asked: AtomicU32::new(0) }
     }
 
@@ -73,6 +73,6 @@ impl<T> DerefMut for Guard<'_, T> {
 }
 
 loom::lazy_static! {
-    pub static ref DERIVATION: FairLock = FairLock::new();
-    pub static ref GROWTH: FairLock = FairLock::new();
+    pub static ref DERIVATION: FairLock = FairLock::new(());
+    pub static ref GROWTH: FairLock = FairLock::new(());
 }

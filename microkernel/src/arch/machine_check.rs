@@ -3,7 +3,7 @@
 use core::ops::Range;
 use core::sync::atomic::{AtomicU64, Ordering};
 
-use kcore::machine_check::{Verdict, judge};
+use kcore::machine_check::{Status, Verdict, judge};
 use x86::msr::{IA32_FEATURE_CONTROL, IA32_MCG_CAP, IA32_MCG_CTL, IA32_MCG_STATUS, rdmsr, wrmsr};
 
 use super::late;
@@ -12,8 +12,6 @@ const IA32_MCG_EXT_CTL: u32 = 0x4d0;
 /// Control register of the first bank. Each bank has four registers: control, status, address and
 /// one more.
 const CONTROL: u32 = 0x400;
-const VALID: u64 = 1 << 63;
-const HAS_ADDRESS: u64 = 1 << 58;
 
 /// IA32_MCG_CAP; 0 where a hypervisor hides the banks.
 static ABILITIES: AtomicU64 = AtomicU64::new(0);
@@ -48,9 +46,9 @@ pub fn init() {
     }
 }
 
-fn status(bank: u32) -> u64 {
+fn status(bank: u32) -> Status {
     // SAFETY: the bank is there.
-    unsafe { rdmsr(CONTROL + 4 * bank + 1) }
+    Status::from_bits_retain(unsafe { rdmsr(CONTROL + 4 * bank + 1) })
 }
 
 /// Reads a bank's status and, if it has one, machine address, and clears the bank for the next
@@ -60,9 +58,9 @@ fn empty(bank: u32) -> [u64; 2] {
     // SAFETY: as above. The address register may be missing if the status says that there is no
     // address.
     unsafe {
-        let address = if status & HAS_ADDRESS != 0 { rdmsr(CONTROL + 4 * bank + 2) } else { 0 };
+        let address = if status.contains(Status::HAS_ADDRESS) { rdmsr(CONTROL + 4 * bank + 2) } else { 0 };
         wrmsr(CONTROL + 4 * bank + 1, 0);
-        [status, address]
+        [status.bits(), address]
     }
 }
 
@@ -75,12 +73,12 @@ pub fn outlive(is_user: bool) -> Option<(u64, u64)> {
     // SAFETY: a processor that raises machine checks has the register.
     let global = unsafe { rdmsr(IA32_MCG_STATUS) };
     let can_judge = ABILITIES.load(Ordering::Relaxed) >> 24 & 1 == 1;
-    let worst = banks().map(|bank| (judge(status(bank), global, is_user), bank)).max().filter(|_| can_judge);
+    let worst = banks().map(|bank| (judge(status(bank).bits(), global, is_user), bank)).max().filter(|_| can_judge);
     let lost = match worst? {
         (Verdict::GoesOn, _) if global & 1 == 1 => (0, 0),
         (Verdict::Lost, bank) => {
             let [status, address] = empty(bank);
-            (status & !VALID | global << 63, address)
+            (status & !Status::VALID.bits() | global << 63, address)
         }
         _ => return None,
     };
@@ -91,5 +89,5 @@ pub fn outlive(is_user: bool) -> Option<(u64, u64)> {
 
 /// Takes the next error out of this core's banks: the bank's number, status and machine address.
 pub fn take() -> Option<(u32, [u64; 2])> {
-    banks().find(|&bank| status(bank) & VALID != 0).map(|bank| (bank, empty(bank)))
+    banks().find(|&bank| status(bank).contains(Status::VALID)).map(|bank| (bank, empty(bank)))
 }

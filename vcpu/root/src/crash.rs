@@ -15,7 +15,7 @@ use core::fmt::from_fn;
 use core::sync::atomic::Ordering;
 
 use abi::{MAP_READ, MAP_WRITE, RootBoot, VCPU_IRQ, VcpuState};
-use rt::{invoke, println};
+use rt::invoke;
 
 use crate::iommu::Blocked;
 use crate::linux::{self, Watched};
@@ -36,16 +36,16 @@ pub fn keep_memory(boot: &RootBoot, bytes: u64) {
     let keep =
         |piece| rt::retype(abi::ROOT_CAP_UNTYPED + piece, abi::KIND_RAW_RANGE, bytes / PAGE, slots::SPARE_MEMORY);
     if bytes > 0 && !(0..boot.untyped_count).rev().any(|piece| keep(piece).is_ok()) {
-        println!("[root] a crash will leave no dump: no {} MiB of memory are free for tacet.crash", bytes >> 20);
+        log::warn!("a crash will leave no dump: no {} MiB of memory are free for tacet.crash", bytes >> 20);
     }
 }
 
 /// Starts the second Linux. `None`: that failed, or no memory was reserved for it.
 pub fn save(boot: &RootBoot, options: &Options, crashed: &mut Watched) -> Option<Watched> {
     let spare = Memory::of(slots::SPARE_MEMORY).ok()?;
-    println!("[root] a second Linux starts, and saves the memory of this one");
+    log::info!("a second Linux starts, and saves the memory of this one");
     let started = take_over(boot, options, crashed, spare);
-    started.inspect_err(|reason| println!("[root] the second Linux cannot start, so there is no dump: {reason}")).ok()
+    started.inspect_err(|reason| log::error!("the second Linux cannot start, so there is no dump: {reason}")).ok()
 }
 
 fn take_over(boot: &RootBoot, options: &Options, crashed: &mut Watched, spare: Memory) -> Result<Watched, Reason> {

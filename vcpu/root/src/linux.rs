@@ -7,9 +7,7 @@ use abi::{
     LINUX_BASE, LINUX_BOOT_BYTES, LinuxBoot, MAP_EXEC, MAP_READ, MAP_WRITE, RIGHT_ALL, RIGHT_EXEC, RIGHT_GRANT,
     RIGHT_READ, RIGHT_WRITE, RootBoot, Window,
 };
-use arrayvec::ArrayString;
 use kcore::{cpio, program};
-use rt::println;
 
 use crate::iommu::{Blocked, Confined, Units, confine};
 use crate::memory::{self, Memory};
@@ -100,8 +98,8 @@ pub fn start_in(
     let mut watchdog = Watchdog::new(boot);
     watchdog.wait(options.watchdog);
     start_vcpus(boot, &layout, entry)?;
-    println!(
-        "[root] Linux: {} MiB at {:#x}, {} service cores, {} compute cores",
+    log::info!(
+        "Linux: {} MiB at {:#x}, {} service cores, {} compute cores",
         memory.bytes() >> 20,
         memory.base(),
         options.service.count(),
@@ -189,7 +187,7 @@ fn numa(boot: &RootBoot, memory: &Memory) -> Result<Numa, Reason> {
     let slit = acpi::table(slit, slots::SLIT)?;
     let cores = &boot.apic_id[..boot.cores as usize];
     Ok(Numa::read(srat, slit, cores, &memory.pieces).unwrap_or_else(|reason| {
-        println!("[root] NUMA: {}; Linux sees one node", reason.text());
+        log::warn!("NUMA: {}; Linux sees one node", reason.text());
         Numa::one(memory.offsets())
     }))
 }
@@ -206,7 +204,7 @@ fn wall_ns_at_tsc0(boot: &RootBoot) -> u64 {
         port(0x71, [0, 0])
     });
     if seconds.is_none() {
-        println!("[root] no RTC: the wall clock begins at 1970");
+        log::warn!("no RTC: the wall clock begins at 1970");
     }
     // SAFETY: reads a counter.
     let since_tsc0 = u128::from(unsafe { core::arch::x86_64::_rdtsc() }) * 1_000_000_000 / u128::from(boot.tsc_hz);
@@ -249,7 +247,7 @@ fn describe(
     page.msi_count = MSI_COUNT;
     page.xcr0 = boot.xcr0;
     page.xsave_bytes = boot.xsave_bytes;
-    let mut words = ArrayString::<256>::new();
+    let mut words = heapless::String::<256>::new();
     let written = write!(words, "{}{}", confined, screen::Words(&boot.screen));
     let written = written.and_then(|()| match options.watchdog {
         0 => Ok(()),

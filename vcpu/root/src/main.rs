@@ -49,7 +49,6 @@ mod watchdog;
 #[cfg(target_os = "none")]
 mod program {
     use abi::{MessagePage, RootBoot};
-    use rt::println;
 
     use crate::{acpi, crash, iommu, linux, options, watchdog};
 
@@ -63,6 +62,7 @@ mod program {
 
     #[unsafe(no_mangle)]
     extern "C" fn main(boot: u64, _message: *mut MessagePage) -> ! {
+        rt::Logger("root").install();
         // SAFETY: the kernel passes the address of a page that holds a RootBoot.
         let boot = unsafe { &*(boot as *const RootBoot) };
         assert!(boot.magic == abi::BOOT_MAGIC, "kernel and root task are of different versions");
@@ -71,7 +71,7 @@ mod program {
             Ok((linux::start(boot, &options)?, options))
         });
         let (linux, options) = started.unwrap_or_else(|reason| {
-            println!("[root] cannot start Linux: {reason}");
+            log::error!("cannot start Linux: {reason}");
             rt::exit(STATUS_BAD_BOOT)
         });
         watch(boot, &options, linux)
@@ -80,7 +80,7 @@ mod program {
     /// Ends the run, and switches a real machine off.
     fn switch_off(boot: &RootBoot) -> ! {
         let [first, second, third] = acpi::off(boot).unwrap_or_else(|reason| {
-            println!("[root] the machine stays on: {reason}");
+            log::warn!("the machine stays on: {reason}");
             [0; 3]
         });
         let _ = rt::invoke(abi::ROOT_CAP_MACHINE, abi::MACHINE_EXIT, &[STATUS_OFF, first, second, third]);
@@ -102,20 +102,20 @@ mod program {
             let [a, b, c, d] = message.words;
             let status = match message.label() {
                 abi::ROOT_POWEROFF => {
-                    println!("[root] Linux has shut down");
+                    log::info!("Linux has shut down");
                     switch_off(boot)
                 }
                 abi::ROOT_REBOOT => {
-                    println!("[root] Linux asks for a reboot");
+                    log::info!("Linux asks for a reboot");
                     STATUS_REBOOT
                 }
                 abi::ROOT_PANIC => {
-                    println!("[root] Linux panicked; its messages are above");
+                    log::error!("Linux panicked; its messages are above");
                     STATUS_LINUX_PANIC
                 }
                 abi::FAULT_LABEL => {
-                    println!(
-                        "[root] Linux crashed: exception {a} error {b:#x} address {c:#x} at {d:#x}, where it could not handle one"
+                    log::error!(
+                        "Linux crashed: exception {a} error {b:#x} address {c:#x} at {d:#x}, where it could not handle one"
                     );
                     STATUS_LINUX_CRASH
                 }
@@ -141,12 +141,12 @@ mod program {
                     continue;
                 }
                 watchdog::EXPIRED if linux.watchdog.has_expired() => {
-                    println!("[root] Linux is silent for longer than its watchdog waits");
+                    log::error!("Linux is silent for longer than its watchdog waits");
                     STATUS_SILENT
                 }
                 watchdog::EXPIRED => continue,
                 label => {
-                    println!("[root] Linux sent an unknown request, {label}");
+                    log::warn!("Linux sent an unknown request, {label}");
                     continue;
                 }
             };

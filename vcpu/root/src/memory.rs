@@ -5,8 +5,7 @@
 use core::ops::Range;
 
 use abi::RootBoot;
-use arrayvec::ArrayVec;
-use rt::{invoke, println};
+use rt::invoke;
 
 use crate::options::{Options, Reason};
 use crate::slots::{self, must, retype};
@@ -19,7 +18,7 @@ pub const MAX_PIECES: usize = 8;
 #[derive(Clone)]
 pub struct Memory {
     /// By machine address, in ascending order.
-    pub pieces: ArrayVec<Range<u64>, MAX_PIECES>,
+    pub pieces: heapless::Vec<Range<u64>, MAX_PIECES>,
 }
 
 impl Memory {
@@ -116,7 +115,7 @@ fn others(boot: &RootBoot) -> impl Iterator<Item = (u64, u64)> {
 }
 
 fn add_others(boot: &RootBoot, memory: &mut Memory) -> Result<(), Reason> {
-    let mut chosen: ArrayVec<u64, MAX_PIECES> = ArrayVec::new();
+    let mut chosen: heapless::Vec<u64, MAX_PIECES> = heapless::Vec::new();
     for (piece, bytes) in others(boot) {
         // An estimate: some of the piece may be in use already.
         let start = boot.untyped[piece as usize].address;
@@ -126,11 +125,11 @@ fn add_others(boot: &RootBoot, memory: &mut Memory) -> Result<(), Reason> {
         // Linux needs 1/64 of a hole's size to describe it, so a small piece behind a large hole is
         // not worth it.
         if nearest / 16 > bytes || memory.pieces.is_full() {
-            println!("[root] Linux does not get the {} MiB of memory at {:#x}", bytes >> 20, span.start);
+            log::warn!("Linux does not get the {} MiB of memory at {:#x}", bytes >> 20, span.start);
             continue;
         }
-        chosen.push(piece);
-        memory.pieces.push(span);
+        chosen.push(piece).expect("not full");
+        memory.pieces.push(span).expect("not full");
     }
     if chosen.is_empty() {
         return Ok(());

@@ -3,7 +3,6 @@
 use core::ops::Range;
 
 use abi::{MAX_CORES, MAX_DISTANCES, MAX_NODE_MEMORY, MAX_NODES, NodeMemory};
-use arrayvec::ArrayVec;
 use kcore::bytes::{u32_at, u64_at};
 
 /// Distance within a node, and default distance between nodes.
@@ -57,10 +56,10 @@ impl Numa {
 
     /// `cores`: APIC ids. `memory`: Linux's pieces, by machine address, in ascending order. Nodes are numbered in the order of their proximity domains.
     pub fn read(srat: &[u8], slit: &[u8], cores: &[u32], memory: &[Range<u64>]) -> Result<Self, Unusable> {
-        let mut domains: ArrayVec<u32, MAX_NODES> = ArrayVec::new();
+        let mut domains: heapless::Vec<u32, MAX_NODES> = heapless::Vec::new();
         for entry in entries(srat) {
             if !domains.contains(&entry.domain) {
-                domains.try_push(entry.domain).map_err(|_| Unusable::Nodes)?;
+                domains.push(entry.domain).map_err(|_| Unusable::Nodes)?;
             }
         }
         domains.sort_unstable();

@@ -3,7 +3,6 @@
 use core::fmt::{self, Write};
 
 use abi::{CoreSet, RootBoot};
-use arrayvec::ArrayString;
 use kcore::program::Malformed;
 
 pub struct Options {
@@ -19,7 +18,7 @@ pub struct Options {
     /// Bytes reserved for a second Linux, which saves this one's memory after a crash; 0: none.
     pub crash: u64,
     /// Linux's own command line.
-    linux: ArrayString<1024>,
+    linux: heapless::String<1024>,
 }
 
 impl Options {
@@ -39,7 +38,7 @@ impl Options {
     /// The options for the second Linux after a crash: the same, except that `words` replace
     /// `init=`.
     pub fn after_crash(&self, words: fmt::Arguments) -> Result<Self, Reason> {
-        let mut linux = ArrayString::new();
+        let mut linux = heapless::String::new();
         let kept = self.linux.split_ascii_whitespace().take_while(|word| *word != "--");
         kept.filter(|word| !word.starts_with("init="))
             .try_for_each(|word| write!(linux, "{word} "))
@@ -85,7 +84,7 @@ pub fn parse(boot: &RootBoot) -> Result<Options, Reason> {
         iommu: true,
         watchdog: 0,
         crash: 0,
-        linux: ArrayString::new(),
+        linux: heapless::String::new(),
     };
     let mut accepts_flaws = false;
     for word in boot.words().ok_or(Reason::Option("not UTF-8"))? {

@@ -4,8 +4,6 @@
 use core::ops::Range;
 
 use abi::{Ecam, MAP_READ, MAP_WRITE, MAX_ECAMS, MAX_WINDOWS, RootBoot};
-use arrayvec::ArrayVec;
-use rt::println;
 
 use crate::bars::Given;
 use crate::options::Reason;
@@ -20,8 +18,8 @@ const LOOK: u64 = 0x20_0000_0000;
 /// The parts of PCI that Linux gets.
 pub struct Windows {
     /// Configuration space: piece i is in slot ECAM + i.
-    pub ecams: ArrayVec<Ecam, MAX_ECAMS>,
-    pub memory: ArrayVec<Range<u64>, MAX_WINDOWS>,
+    pub ecams: heapless::Vec<Ecam, MAX_ECAMS>,
+    pub memory: heapless::Vec<Range<u64>, MAX_WINDOWS>,
     /// I/O ports that the firmware gave to devices.
     pub ports: Ports,
 }
@@ -29,54 +27,52 @@ pub struct Windows {
 /// Makes device Ranges for configuration space and the windows. Linux does not get the memory in
 /// `holes`.
 pub fn windows(boot: &RootBoot, holes: &[Range<u64>]) -> Result<Windows, Reason> {
-    let mut windows = Windows { ecams: ArrayVec::new(), memory: ArrayVec::new(), ports: Ports::new() };
+    let mut windows = Windows { ecams: heapless::Vec::new(), memory: heapless::Vec::new(), ports: Ports::new() };
     if has_tpm()? {
-        windows.memory.push(abi::TPM_ADDRESS..abi::TPM_ADDRESS + abi::TPM_BYTES);
+        windows.memory.push(abi::TPM_ADDRESS..abi::TPM_ADDRESS + abi::TPM_BYTES).expect("the first");
     }
     let [_, _, _, mcfg, ..] = boot.tables;
     let mut given = Given::new(boot.ram_end);
     for ecam in mcfg::ecams(acpi::table(mcfg, slots::MCFG)?) {
         if windows.ecams.is_full() {
-            println!(
-                "[root] Linux does not get PCI segment {} from bus {:#x} on: there are too many",
-                ecam.segment, ecam.first_bus
+            log::warn!(
+                "Linux does not get PCI segment {} from bus {:#x} on: there are too many",
+                ecam.segment,
+                ecam.first_bus
             );
             continue;
         }
         let slot = slots::ECAM + windows.ecams.len() as u64;
         if let Err(reason) = device("PCI configuration space", span(&ecam), slot) {
-            println!(
-                "[root] Linux does not get PCI segment {} from bus {:#x} on: {reason}",
-                ecam.segment, ecam.first_bus
-            );
+            log::warn!("Linux does not get PCI segment {} from bus {:#x} on: {reason}", ecam.segment, ecam.first_bus);
             continue;
         }
         functions(slot, ecam.bytes, |read| {
             given.add(read);
             windows.ports.allow_bars(read);
         })?;
-        windows.ecams.push(ecam);
+        windows.ecams.push(ecam).expect("not full");
     }
     if windows.ecams.is_empty() {
         // Without configuration space Linux finds no devices. But the boot loader reported the
         // screen's address.
         if let Some(span) = screen::memory(&boot.screen) {
             device("the screen", span.clone(), slots::WINDOWS + windows.memory.len() as u64)?;
-            windows.memory.push(span);
+            windows.memory.push(span).expect("the second");
         }
         return Ok(windows);
     }
     let [low, high] = given.spans(windows.ecams.iter().map(|ecam| span(ecam).end).min().unwrap_or(0));
     let free = |span| without(span, holes);
-    let own: ArrayVec<_, MAX_ECAMS> = windows.ecams.iter().map(span).collect();
+    let own: heapless::Vec<_, MAX_ECAMS> = windows.ecams.iter().map(span).collect();
     for span in [low, high].into_iter().flat_map(free).flat_map(|span| without(span, &own)) {
         if windows.memory.is_full() {
-            println!("[root] Linux does not get the PCI memory {span:#x?}: it is in too many pieces");
+            log::warn!("Linux does not get the PCI memory {span:#x?}: it is in too many pieces");
             break;
         }
         match device("PCI memory", span.clone(), slots::WINDOWS + windows.memory.len() as u64) {
-            Ok(()) => windows.memory.push(span),
-            Err(reason) => println!("[root] Linux does not get the PCI memory {span:#x?}: {reason}"),
+            Ok(()) => windows.memory.push(span).expect("not full"),
+            Err(reason) => log::warn!("Linux does not get the PCI memory {span:#x?}: {reason}"),
         }
     }
     Ok(windows)

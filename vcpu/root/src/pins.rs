@@ -4,7 +4,6 @@
 //! interrupted.
 
 use abi::{PINS, RIGHT_ALL};
-use rt::println;
 
 use crate::options::Reason;
 use crate::slots::{self, MSI_COUNT, give, must};
@@ -34,7 +33,7 @@ pub fn give_all(has_numbers: bool) {
     let given = made
         .and_then(|()| (0..PINS).try_for_each(|pin| give(slots::PINS + pin, abi::LINUX_CAP_PIN + pin, RIGHT_ALL, 0)));
     if let Err(reason) = given {
-        println!("[root] PCI devices without MSI do not work: {reason}");
+        log::warn!("PCI devices without MSI do not work: {reason}");
     }
 }
 

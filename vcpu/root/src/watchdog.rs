@@ -7,7 +7,6 @@ use core::arch::x86_64::_rdtsc;
 use core::sync::atomic::Ordering;
 
 use abi::{MAP_READ, MAP_WRITE, RootBoot, VcpuState};
-use rt::println;
 
 use crate::options::Reason;
 use crate::slots::{self, must, name, retype};
@@ -40,7 +39,7 @@ impl Watchdog {
             seconds => unsafe { _rdtsc() }.saturating_add(seconds.saturating_mul(self.tsc_hz)),
         };
         if let Err(reason) = self.set() {
-            println!("[root] no watchdog: {reason}");
+            log::warn!("no watchdog: {reason}");
         }
     }
 

@@ -189,6 +189,29 @@ macro_rules! println {
     }};
 }
 
+/// Writes the messages of the crate `log` to the kernel log, each behind this name in brackets.
+pub struct Logger(pub &'static str);
+
+impl Logger {
+    /// Called once, before the first message.
+    pub fn install(&'static self) {
+        log::set_logger(self).expect("the first logger");
+        log::set_max_level(log::LevelFilter::Info);
+    }
+}
+
+impl log::Log for Logger {
+    fn enabled(&self, _: &log::Metadata) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record) {
+        println!("[{}] {}", self.0, record.args());
+    }
+
+    fn flush(&self) {}
+}
+
 /// End the machine's run with a status of 0 to 127.
 pub fn exit(status: u64) -> ! {
     let _ = invoke(abi::ROOT_CAP_MACHINE, abi::MACHINE_EXIT, &[status]);

@@ -4,8 +4,6 @@ use core::fmt;
 use core::ops::Range;
 
 use abi::{Ecam, MAP_READ, MAP_WRITE, RootBoot};
-use arrayvec::ArrayVec;
-use rt::println;
 
 use super::failure::Failure;
 use super::interrupts::has_x2apic;
@@ -100,20 +98,20 @@ impl Units {
                 .and_then(|table| Ok(Described::Intel(intel::dmar::read(table)?))),
         };
         if matches!(&units, Ok(Described::Intel(dmar)) if dmar.wants_xapic) && has_x2apic() {
-            println!("[root] the firmware asks for xAPIC mode, and has x2APIC: its own interrupts (SMI) may fail");
+            log::warn!("the firmware asks for xAPIC mode, and has x2APIC: its own interrupts (SMI) may fail");
         }
         Self(units)
     }
 
     /// Addresses of the units' registers, which Linux must not reach.
-    pub fn registers(&self) -> ArrayVec<Range<u64>, { super::MAX_UNITS }> {
+    pub fn registers(&self) -> heapless::Vec<Range<u64>, { super::MAX_UNITS }> {
         let span = |address: u64, bytes| address..address + bytes;
         match &self.0 {
             Ok(Described::Intel(dmar)) => dmar.units.iter().map(|&unit| span(unit, PAGE)).collect(),
             Ok(Described::Amd(ivrs)) => {
                 ivrs.units.iter().map(|unit| span(unit.registers, amd::ivrs::REGISTERS)).collect()
             }
-            Err(_) => ArrayVec::new(),
+            Err(_) => heapless::Vec::new(),
         }
     }
 }
@@ -138,11 +136,11 @@ pub fn confine(
                 let _ = rt::invoke(abi::ROOT_CAP_CSPACE, abi::CSPACE_DELETE, &[slots::OLD_TABLES]);
             }
             let interrupts = if confined.interrupts { " and interrupts" } else { "; their interrupts are not checked" };
-            println!("[root] devices are confined to Linux's memory{interrupts}");
+            log::info!("devices are confined to Linux's memory{interrupts}");
             confined
         }
         Err(failure) => {
-            println!("[root] DMA is not confined: {failure}");
+            log::warn!("DMA is not confined: {failure}");
             Confined::default()
         }
     }
@@ -181,7 +179,7 @@ fn make(
         Described::Intel(dmar) => &dmar.reserved,
         Described::Amd(ivrs) => &ivrs.reserved,
     };
-    let mut reached: ArrayVec<Range<u64>, { MAX_RESERVED + MAX_PIECES }> = linux.pieces.iter().cloned().collect();
+    let mut reached: heapless::Vec<Range<u64>, { MAX_RESERVED + MAX_PIECES }> = linux.pieces.iter().cloned().collect();
     reached.extend(reserved.iter().filter(|span| is_no_ram(span)).cloned());
     let domains = lend::pages(linux)?;
     let (interrupts, lender) = match described {
@@ -199,7 +197,7 @@ fn is_no_ram(span: &Range<u64>) -> bool {
     let pages = (span.end - span.start) / PAGE;
     let made = rt::invoke(abi::ROOT_CAP_MACHINE, abi::MACHINE_DEVICE, &[span.start, pages, slots::TRIAL]);
     if made.is_err() {
-        println!("[root] devices do not reach {span:#x?}, which the firmware reserved for them: there is RAM");
+        log::warn!("devices do not reach {span:#x?}, which the firmware reserved for them: there is RAM");
         return false;
     }
     rt::invoke(abi::ROOT_CAP_CSPACE, abi::CSPACE_DELETE, &[slots::TRIAL]).is_ok()

@@ -2,8 +2,6 @@
 //! only the parts of Linux's memory that are mapped there, at addresses that the program chose.
 
 use abi::{Error, RootBoot};
-use arrayvec::ArrayVec;
-use rt::println;
 
 use super::interrupts::interrupt_vector;
 use super::pages::Pages;
@@ -62,13 +60,13 @@ pub struct Lending {
     tables: Tables<'static>,
     domains: [Option<Translation>; DOMAINS],
     /// Each lent device with its domain. While a device changes its domain, it is in both.
-    lent: ArrayVec<(u16, usize), { LENT + 1 }>,
+    lent: heapless::Vec<(u16, usize), { LENT + 1 }>,
 }
 
 impl Lending {
     pub fn new(lender: Lender, units: u64, memory: Memory, Pages { all, at }: Pages) -> Self {
         let tables = Tables::new(all, at, lender.form);
-        Self { lender, units, memory, tables, domains: [None; DOMAINS], lent: ArrayVec::new() }
+        Self { lender, units, memory, tables, domains: [None; DOMAINS], lent: heapless::Vec::new() }
     }
 
     /// Number of bits of the addresses that a program can choose.
@@ -139,7 +137,7 @@ impl Lending {
             self.forget()?;
         }
         if domain > 0 {
-            self.lent.push((device, domain - 1));
+            self.lent.push((device, domain - 1)).expect("counted above");
         }
         match &mut self.lender.devices {
             Devices::Intel(devices) => devices.lead(device, Some(reach)).map_err(|_| Error::TooLong)?,
@@ -218,7 +216,7 @@ impl Lending {
             Maker::Amd => unsafe { amd::Unit::numbered(unit) }.forget(),
         };
         (0..self.units).try_for_each(forgets).map_err(|_| {
-            println!("[root] an IOMMU does not forget what a device reached");
+            log::warn!("an IOMMU does not forget what a device reached");
             Error::BadState
         })
     }

@@ -1,7 +1,6 @@
 //! Logs the requests that units refused.
 
 use abi::{MAP_READ, MAP_WRITE, RIGHT_ALL};
-use rt::println;
 
 use super::unit::Unit;
 use super::{PAGE, amd, intel};
@@ -75,7 +74,7 @@ impl Refusals {
                 let count = &mut self.0[usize::from(bus ^ function)];
                 *count = count.saturating_add(1);
                 if *count <= EACH || count.is_power_of_two() {
-                    println!("[root] {fault}, its refusal {count}");
+                    log::warn!("{fault}, its refusal {count}");
                 }
             });
         }

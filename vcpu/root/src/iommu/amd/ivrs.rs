@@ -3,7 +3,6 @@
 
 use core::ops::{Range, RangeInclusive};
 
-use arrayvec::ArrayVec;
 use kcore::bytes::{u32_at, u64_at};
 
 use crate::iommu::{MAX_RESERVED, MAX_UNITS, Unusable, parts, reserved};
@@ -39,12 +38,12 @@ pub struct Exception {
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Ivrs {
-    pub units: ArrayVec<Described, MAX_UNITS>,
-    pub reserved: ArrayVec<Range<u64>, MAX_RESERVED>,
-    pub exceptions: ArrayVec<Exception, MAX_EXCEPTIONS>,
+    pub units: heapless::Vec<Described, MAX_UNITS>,
+    pub reserved: heapless::Vec<Range<u64>, MAX_RESERVED>,
+    pub exceptions: heapless::Vec<Exception, MAX_EXCEPTIONS>,
     /// Device numbers under which the IOAPICs' interrupts arrive. If none is named, the units must
     /// not check interrupts.
-    pub ioapics: ArrayVec<u16, MAX_IOAPICS>,
+    pub ioapics: heapless::Vec<u16, MAX_IOAPICS>,
 }
 
 /// Read the whole table.
@@ -75,7 +74,7 @@ impl Ivrs {
         }
         if self.units.iter().all(|unit| unit.registers != registers) {
             let unit = Described { registers, function: half(4), segment: half(16), flags: block[1] };
-            self.units.try_push(unit).map_err(|_| Unusable::TooMany)?;
+            self.units.push(unit).map_err(|_| Unusable::TooMany)?;
         }
         self.add_devices(entries)
     }
@@ -113,7 +112,7 @@ impl Ivrs {
                 }
                 0x48 => {
                     if entries.get(7) == Some(&IOAPIC) && !self.ioapics.contains(&other) {
-                        self.ioapics.try_push(other).map_err(|_| Unusable::TooMany)?;
+                        self.ioapics.push(other).map_err(|_| Unusable::TooMany)?;
                     }
                     self.except(other..=other, setting)?;
                 }
@@ -129,7 +128,7 @@ impl Ivrs {
         if setting == 0 || self.exceptions.contains(&exception) {
             return Ok(());
         }
-        self.exceptions.try_push(exception).map_err(|_| Unusable::TooMany)
+        self.exceptions.push(exception).map_err(|_| Unusable::TooMany)
     }
 
     /// Reads an IVMD block (5.2.2.2). All devices get access to its memory, not only the one that
@@ -141,7 +140,7 @@ impl Ivrs {
         if block[1] & READ_OR_WRITE_OR_EXCLUDED == 0 {
             return Ok(()); // memory that devices must not reach
         }
-        self.reserved.try_push(reserved(first, first.checked_add(bytes))?).map_err(|_| Unusable::TooMany)
+        self.reserved.push(reserved(first, first.checked_add(bytes))?).map_err(|_| Unusable::TooMany)
     }
 }
 

@@ -20,24 +20,37 @@ const EVENT_HEAD: u64 = 0x2010;
 const EVENT_TAIL: u64 = 0x2018;
 const STATUS: u64 = 0x2020;
 
-// CONTROL (3.4.1).
-const TRANSLATE: u64 = 1;
-const LOG_EVENTS: u64 = 1 << 2;
-const TELL_EVENTS: u64 = 1 << 3;
-const WAIT_A_SECOND: u64 = 4 << 5;
-/// The unit sees data in the cores' caches when it reads tables.
-const COHERENT: u64 = 1 << 10;
-const OBEY: u64 = 1 << 12;
-const WIDE_ENTRIES: u64 = 1 << 17;
-const WIDE_IDS: u64 = 1 << 50;
-/// Bits of CONTROL for the flags of an IVHD, lowest flag first: HtTunEn, PassPW, ResPassPW, Isoc.
-const BUS: [u64; 4] = [1 << 1, 1 << 8, 1 << 9, 1 << 11];
+bitflags::bitflags! {
+    /// CONTROL (3.4.1).
+    #[derive(Clone, Copy)]
+    struct Control: u64 {
+        const TRANSLATE = 1;
+        const TUNNEL = 1 << 1;
+        const LOG_EVENTS = 1 << 2;
+        const TELL_EVENTS = 1 << 3;
+        const WAIT_A_SECOND = 4 << 5;
+        const PASS_WRITES = 1 << 8;
+        const RESPONSES_PASS_WRITES = 1 << 9;
+        /// The unit sees data in the cores' caches when it reads tables.
+        const COHERENT = 1 << 10;
+        const ISOCHRONOUS = 1 << 11;
+        const OBEY = 1 << 12;
+        const WIDE_ENTRIES = 1 << 17;
+        const WIDE_IDS = 1 << 50;
+    }
 
-// STATUS. Writing 1 clears the first two.
-const OVERFLOW: u64 = 1;
-const TOLD: u64 = 1 << 1;
-const LOGGING: u64 = 1 << 3;
-const OBEYING: u64 = 1 << 4;
+    /// STATUS. Writing 1 clears the first two.
+    #[derive(Clone, Copy)]
+    struct Status: u64 {
+        const OVERFLOW = 1;
+        const TOLD = 1 << 1;
+        const LOGGING = 1 << 3;
+        const OBEYING = 1 << 4;
+    }
+}
+
+/// The bits for the flags of an IVHD, lowest flag first.
+const BUS: [Control; 4] = [Control::TUNNEL, Control::PASS_WRITES, Control::RESPONSES_PASS_WRITES, Control::ISOCHRONOUS];
 
 /// Entries of the event log, and its bytes. A unit needs at least 256 entries. QEMU's uses only a
 /// sixteenth of them, and each once.
@@ -100,18 +113,30 @@ impl Unit {
         unsafe { ((self.registers + register) as *mut u64).write_volatile(value) }
     }
 
+    fn control(self) -> Control {
+        Control::from_bits_retain(self.read(CONTROL))
+    }
+
+    fn set_control(self, control: Control) {
+        self.write(CONTROL, control.bits());
+    }
+
+    fn status(self) -> Status {
+        Status::from_bits_retain(self.read(STATUS))
+    }
+
     pub fn features(self) -> Features {
         Features(self.read(FEATURES))
     }
 
     /// Switches the unit off, so that devices reach everything.
     pub fn disable(self) -> Result<(), Silent> {
-        self.write(CONTROL, 0);
-        self.wait_until_idle(LOGGING | OBEYING)
+        self.set_control(Control::empty());
+        self.wait_until_idle(Status::LOGGING | Status::OBEYING)
     }
 
-    fn wait_until_idle(self, running: u64) -> Result<(), Silent> {
-        let idle = (0..PATIENCE).any(|_| self.read(STATUS) & running == 0);
+    fn wait_until_idle(self, running: Status) -> Result<(), Silent> {
+        let idle = (0..PATIENCE).any(|_| !self.status().intersects(running));
         if idle { Ok(()) } else { Err(Silent) }
     }
 
@@ -119,16 +144,17 @@ impl Unit {
     /// unit already translates, with tables that allow nothing, and goes on without a gap.
     pub fn enable(self, number: u64, described: &Described, setup: &Setup, blocked: bool) -> Result<(), Silent> {
         const DEVICE_PAGES: u64 = 65_536 * 32 / 4096;
+        const WORK: Control = Control::LOG_EVENTS.union(Control::TELL_EVENTS).union(Control::OBEY);
         let entries = |count: u64| u64::from(count.ilog2()) << 56;
         order_writes();
         let translates = if blocked {
             // The memory of the old commands and events is about to be reused.
-            self.write(CONTROL, self.read(CONTROL) & !(LOG_EVENTS | TELL_EVENTS | OBEY));
-            self.wait_until_idle(LOGGING | OBEYING)?;
-            TRANSLATE
+            self.set_control(self.control() - WORK);
+            self.wait_until_idle(Status::LOGGING | Status::OBEYING)?;
+            Control::TRANSLATE
         } else {
             self.disable()?; // the firmware may have switched it on
-            0
+            Control::empty()
         };
         self.write(DEVICE_TABLE, setup.devices | (DEVICE_PAGES - 1));
         self.write(COMMANDS, setup.commands | entries(256));
@@ -137,11 +163,11 @@ impl Unit {
             self.write(register, 0);
         }
         let bus = BUS.iter().enumerate().filter(|(bit, _)| described.flags >> bit & 1 == 1);
-        let mut control = bus.fold(COHERENT | WAIT_A_SECOND, |control, (_, bit)| control | bit);
-        control |= if setup.interrupts { WIDE_ENTRIES } else { 0 };
-        control |= if setup.interrupts && setup.wide { WIDE_IDS } else { 0 };
-        self.write(CONTROL, control | translates);
-        self.write(CONTROL, control | TRANSLATE | LOG_EVENTS | TELL_EVENTS | OBEY);
+        let mut control = bus.fold(Control::COHERENT | Control::WAIT_A_SECOND, |control, (_, &bit)| control | bit);
+        control.set(Control::WIDE_ENTRIES, setup.interrupts);
+        control.set(Control::WIDE_IDS, setup.interrupts && setup.wide);
+        self.set_control(control | translates);
+        self.set_control(control | Control::TRANSLATE | WORK);
         // The unit reads commands only while it translates.
         self.forget()
     }
@@ -175,12 +201,12 @@ impl Unit {
 
     /// Restarts the log after an overflow. Nothing is logged before that (2.5.1).
     fn restart_log(self) {
-        let control = self.read(CONTROL);
-        self.write(CONTROL, control & !LOG_EVENTS);
-        if self.wait_until_idle(LOGGING).is_ok() {
-            self.write(STATUS, OVERFLOW);
+        let control = self.control();
+        self.set_control(control - Control::LOG_EVENTS);
+        if self.wait_until_idle(Status::LOGGING).is_ok() {
+            self.write(STATUS, Status::OVERFLOW.bits());
         }
-        self.write(CONTROL, control);
+        self.set_control(control);
     }
 }
 
@@ -194,7 +220,7 @@ impl unit::Unit for Unit {
     }
 
     fn take_faults(self, tell: &mut dyn FnMut(Fault)) {
-        self.write(STATUS, TOLD);
+        self.write(STATUS, Status::TOLD.bits());
         // At most once through the log, so that other units get their turn.
         for _ in 0..ENTRIES {
             let Some(fault) = self.event() else { break };
@@ -204,7 +230,7 @@ impl unit::Unit for Unit {
             unsafe { entry.write_volatile([0; 2]) };
             self.write(EVENT_HEAD, (head + 16) % LOG_BYTES);
         }
-        if self.read(STATUS) & OVERFLOW != 0 {
+        if self.status().contains(Status::OVERFLOW) {
             self.restart_log();
         }
     }

@@ -2,7 +2,6 @@
 
 use core::ops::Range;
 
-use arrayvec::ArrayVec;
 use kcore::bytes::u64_at;
 
 use crate::iommu::{MAX_RESERVED, MAX_UNITS, PAGE, Unusable, parts, reserved};
@@ -14,8 +13,8 @@ const RESERVED_MEMORY: u16 = 1;
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Dmar {
     /// Address of each unit's registers.
-    pub units: ArrayVec<u64, MAX_UNITS>,
-    pub reserved: ArrayVec<Range<u64>, MAX_RESERVED>,
+    pub units: heapless::Vec<u64, MAX_UNITS>,
+    pub reserved: heapless::Vec<Range<u64>, MAX_RESERVED>,
     /// Whether the units may check interrupts on this platform.
     pub interrupts: bool,
     /// Whether the firmware asks to keep the cores' APICs in xAPIC mode, since its own code
@@ -36,11 +35,11 @@ pub fn read(table: &[u8]) -> Result<Dmar, Unusable> {
                 if address == 0 || address % PAGE != 0 {
                     return Err(Unusable::Table);
                 }
-                dmar.units.try_push(address).map_err(|_| Unusable::TooMany)?;
+                dmar.units.push(address).map_err(|_| Unusable::TooMany)?;
             }
             RESERVED_MEMORY => {
                 let span = reserved(number(8)?, number(16)?.checked_add(1))?;
-                dmar.reserved.try_push(span).map_err(|_| Unusable::TooMany)?;
+                dmar.reserved.push(span).map_err(|_| Unusable::TooMany)?;
             }
             _ => {}
         }

@@ -26,19 +26,28 @@ const IQA: u64 = 0x90;
 const ICS: u64 = 0x9c;
 const IRTA: u64 = 0xb8;
 
-// Bits of GCMD, and of GSTS, where the unit confirms them.
-const TRANSLATE: u32 = 1 << 31;
-const SET_ROOT: u32 = 1 << 30;
-const QUEUE: u32 = 1 << 26;
-const REMAP: u32 = 1 << 25;
-const SET_INTERRUPTS: u32 = 1 << 24;
+bitflags::bitflags! {
+    /// GCMD, and GSTS, where the unit confirms each command.
+    #[derive(Clone, Copy)]
+    struct Command: u32 {
+        const TRANSLATE = 1 << 31;
+        const SET_ROOT = 1 << 30;
+        const QUEUE = 1 << 26;
+        const REMAP = 1 << 25;
+        const SET_INTERRUPTS = 1 << 24;
+    }
+
+    /// FSTS.
+    struct Faults: u32 {
+        /// Some faults found no room.
+        const OVERFLOW = 1;
+        const RECORDED = 2;
+    }
+}
+
 /// Bits of GSTS that the next command must repeat in GCMD. One-time commands are not repeated, nor
 /// the permission for devices to write plain vectors.
-const KEPT: u32 = 0x967f_ffff;
-
-/// Bits of FSTS: faults are recorded; some faults found no room.
-const RECORDED: u32 = 2;
-const OVERFLOW: u32 = 1;
+const KEPT: Command = Command::from_bits_retain(0x967f_ffff);
 
 /// Machine addresses and values for the units.
 pub struct Setup {
@@ -85,15 +94,21 @@ impl Unit {
         if done { Ok(()) } else { Err(Silent) }
     }
 
-    fn command(self, bit: u32, set: bool) -> Result<(), Silent> {
-        let state = self.read(GSTS) & KEPT;
-        self.write(GCMD, if set { state | bit } else { state & !bit });
-        self.wait(GSTS, bit, set)
+    fn state(self) -> Command {
+        Command::from_bits_retain(self.read(GSTS))
+    }
+
+    fn command(self, command: Command, set: bool) -> Result<(), Silent> {
+        let mut state = self.state() & KEPT;
+        state.set(command, set);
+        self.write(GCMD, state.bits());
+        self.wait(GSTS, command.bits(), set)
     }
 
     /// Switches the unit off, so that devices reach everything.
     pub fn disable(self) -> Result<(), Silent> {
-        let used = [TRANSLATE, REMAP, QUEUE].into_iter().filter(|bit| self.read(GSTS) & bit != 0);
+        let used =
+            [Command::TRANSLATE, Command::REMAP, Command::QUEUE].into_iter().filter(|&bit| self.state().contains(bit));
         used.map(|bit| self.command(bit, false)).collect()
     }
 
@@ -102,7 +117,7 @@ impl Unit {
     pub fn enable(self, setup: &Setup, blocked: bool) -> Result<(), Silent> {
         order_writes();
         if blocked {
-            self.command(QUEUE, false)?; // the queue's memory is about to be reused
+            self.command(Command::QUEUE, false)?; // the queue's memory is about to be reused
         } else {
             self.disable()?; // the firmware may have switched it on
         }
@@ -111,20 +126,20 @@ impl Unit {
         self.write(FEUADDR, (setup.message[0] >> 32) as u32);
         self.write(FECTL, 0);
         self.write_long(RTADDR, setup.root);
-        self.command(SET_ROOT, true)?;
+        self.command(Command::SET_ROOT, true)?;
         if let Some(table) = setup.interrupts {
             self.write_long(IRTA, table);
-            self.command(SET_INTERRUPTS, true)?;
+            self.command(Command::SET_INTERRUPTS, true)?;
         }
         // Cached entries of earlier tables must be dropped before the new tables are used (6.5.2).
         self.write_long(IQT, 0);
         self.write_long(IQA, setup.queue);
-        self.command(QUEUE, true)?;
+        self.command(Command::QUEUE, true)?;
         self.forget()?;
         if setup.interrupts.is_some() {
-            self.command(REMAP, true)?;
+            self.command(Command::REMAP, true)?;
         }
-        self.command(TRANSLATE, true)?;
+        self.command(Command::TRANSLATE, true)?;
         // Unlock memory that the firmware had blocked for all devices.
         self.write(PMEN, 0);
         self.wait(PMEN, 1, false)
@@ -147,7 +162,7 @@ impl unit::Unit for Unit {
     }
 
     fn has_faults(self) -> bool {
-        self.read(FSTS) & (RECORDED | OVERFLOW) != 0
+        !Faults::from_bits_truncate(self.read(FSTS)).is_empty()
     }
 
     fn take_faults(self, tell: &mut dyn FnMut(Fault)) {
@@ -157,7 +172,7 @@ impl unit::Unit for Unit {
                 self.write(place + 12, 1 << 31);
             }
         }
-        self.write(FSTS, OVERFLOW);
+        self.write(FSTS, Faults::OVERFLOW.bits());
     }
 }
 
