@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Identifies the processor. CPUID needs no privilege, so Linux executes it directly. */
 
+#include <linux/cacheinfo.h>
 #include <linux/cpu.h>
 #include <linux/delay.h>
 #include <linux/export.h>
@@ -32,13 +33,52 @@ void mk_cpuid(u32 leaf, u32 sub, u32 *regs)
 		     : "0" (leaf), "2" (sub));
 }
 
+/* The leaf, or zeros if the processor lacks it. */
+static void read_leaf(u32 leaf, u32 sub, u32 *r)
+{
+	mk_cpuid(leaf & 0x80000000, 0, r);
+	if (leaf <= r[0])
+		mk_cpuid(leaf, sub, r);
+	else
+		memset(r, 0, 4 * sizeof(*r));
+}
+
+static bool is_intel(void)
+{
+	return !strcmp(boot_cpu_data.vendor_id, "GenuineIntel");
+}
+
+static void __init add_flag(unsigned int flag)
+{
+	boot_cpu_data.x86_capability[flag / 32] |= BIT(flag % 32);
+}
+
+/* The flags that x86's Linux derives, and that are no bits of CPUID. */
+static void __init derive_flags(void)
+{
+	u32 r[4];
+
+	add_flag(X86_FEATURE_CPUID);
+	add_flag(X86_FEATURE_NOPL);
+	add_flag(X86_FEATURE_REP_GOOD);
+	add_flag(X86_FEATURE_TSC_KNOWN_FREQ);
+	read_leaf(0xb, 0, r);
+	if (r[1])
+		add_flag(X86_FEATURE_XTOPOLOGY);
+	/* The invariant TSC. Without that bit, Intel's processors since 2006 still keep the rate. */
+	read_leaf(0x80000007, 0, r);
+	if (r[3] & BIT(8))
+		add_flag(X86_FEATURE_NONSTOP_TSC);
+	if (r[3] & BIT(8) || is_intel())
+		add_flag(X86_FEATURE_CONSTANT_TSC);
+}
+
 void __init mk_cpuinfo_init(void)
 {
 	struct cpuinfo_um *c = &boot_cpu_data;
-	u32 max, max_ext, i, r[4];
+	u32 i, r[4];
 
 	mk_cpuid(0, 0, r);
-	max = r[0];
 	memcpy(c->vendor_id, &r[1], 4);
 	memcpy(c->vendor_id + 4, &r[3], 4);
 	memcpy(c->vendor_id + 8, &r[2], 4);
@@ -58,31 +98,26 @@ void __init mk_cpuinfo_init(void)
 	c->x86_capability[0] = r[3];
 	c->x86_capability[4] = r[2];
 	mk_in_virtual_machine = r[2] & BIT(31);
-	if (max >= 6) {
-		mk_cpuid(6, 0, r);
-		c->x86_capability[14] = r[0];
+	read_leaf(6, 0, r);
+	c->x86_capability[14] = r[0];
+	read_leaf(7, 0, r);
+	c->x86_capability[9] = r[1];
+	c->x86_capability[16] = r[2];
+	c->x86_capability[18] = r[3];
+	if (r[0]) {
+		read_leaf(7, 1, r);
+		c->x86_capability[12] = r[0];
 	}
-	if (max >= 7) {
-		mk_cpuid(7, 0, r);
-		c->x86_capability[9] = r[1];
-		c->x86_capability[16] = r[2];
-		c->x86_capability[18] = r[3];
-	}
-	if (max >= 0xd) {
-		mk_cpuid(0xd, 1, r);
-		c->x86_capability[10] = r[0];
-	}
-
-	mk_cpuid(0x80000000, 0, r);
-	max_ext = r[0];
-	if (max_ext >= 0x80000001) {
-		mk_cpuid(0x80000001, 0, r);
-		c->x86_capability[1] = r[3];
-		c->x86_capability[6] = r[2];
-	}
-	if (max_ext >= 0x80000004)
-		for (i = 0; i < 3; i++)
-			mk_cpuid(0x80000002 + i, 0, (u32 *)(c->model_id + 16 * i));
+	read_leaf(0xd, 1, r);
+	c->x86_capability[10] = r[0];
+	read_leaf(0x80000001, 0, r);
+	c->x86_capability[1] = r[3];
+	c->x86_capability[6] = r[2];
+	read_leaf(0x80000008, 0, r);
+	c->x86_capability[13] = r[1];
+	derive_flags();
+	for (i = 0; i < 3; i++)
+		read_leaf(0x80000002 + i, 0, (u32 *)(c->model_id + 16 * i));
 
 	strscpy(init_utsname()->machine, "x86_64", sizeof(init_utsname()->machine));
 }
@@ -111,11 +146,24 @@ size_t arch_get_random_seed_longs(unsigned long *v, size_t max_longs)
 	return max_longs && boot_cpu_has(X86_FEATURE_RDSEED) && rand_step(true, v);
 }
 
+/* As on x86's Linux: the last level on Intel's processors, and otherwise the second. */
+static unsigned int cache_kib(unsigned int cpu)
+{
+	struct cpu_cacheinfo *caches = get_cpu_cacheinfo(cpu);
+	u32 r[4];
+
+	if (is_intel() && caches->info_list && caches->num_leaves)
+		return caches->info_list[caches->num_leaves - 1].size / 1024;
+	read_leaf(0x80000006, 0, r);
+	return r[2] >> 16;
+}
+
 static int show_cpuinfo(struct seq_file *m, void *v)
 {
 	struct cpuinfo_um *c = &boot_cpu_data;
 	u64 khz = div_u64(mk_boot->tsc_hz, 1000);
 	int cpu = (unsigned long)v - 1, i;
+	u32 r[4];
 
 	seq_printf(m, "processor\t: %d\n", cpu);
 	seq_printf(m, "vendor_id\t: %s\n", c->vendor_id);
@@ -124,6 +172,7 @@ static int show_cpuinfo(struct seq_file *m, void *v)
 	seq_printf(m, "model name\t: %s\n", c->model_id[0] ? c->model_id : "unknown");
 	seq_printf(m, "stepping\t: %d\n", c->x86_stepping);
 	seq_printf(m, "cpu MHz\t\t: %llu.%03llu\n", khz / 1000, khz % 1000);
+	seq_printf(m, "cache size\t: %u KB\n", cache_kib(cpu));
 	seq_printf(m, "physical id\t: %d\n", topology_physical_package_id(cpu));
 	seq_printf(m, "siblings\t: %u\n",
 		   cpumask_weight(topology_core_cpumask(cpu)));
@@ -132,7 +181,9 @@ static int show_cpuinfo(struct seq_file *m, void *v)
 		   cpumask_weight(topology_core_cpumask(cpu)) /
 		   cpumask_weight(topology_sibling_cpumask(cpu)));
 	seq_printf(m, "apicid\t\t: %u\n", mk_topology[cpu].apic_id);
-	seq_puts(m, "fpu\t\t: yes\n");
+	seq_printf(m, "initial apicid\t: %u\n", mk_topology[cpu].apic_id);
+	mk_cpuid(0, 0, r);
+	seq_printf(m, "fpu\t\t: yes\nfpu_exception\t: yes\ncpuid level\t: %u\nwp\t\t: yes\n", r[0]);
 	seq_puts(m, "flags\t\t:");
 	for (i = 0; i < 32 * NCAPINTS; i++)
 		if (cpu_has(c, i) && x86_cap_flags[i])
@@ -140,14 +191,14 @@ static int show_cpuinfo(struct seq_file *m, void *v)
 	seq_printf(m, "\nbogomips\t: %lu.%02lu\n", loops_per_jiffy / (500000 / HZ),
 		   (loops_per_jiffy / (5000 / HZ)) % 100);
 	seq_printf(m, "clflush size\t: %d\n", c->cache_alignment);
-	seq_printf(m, "cache_alignment\t: %d\n\n", c->cache_alignment);
+	seq_printf(m, "cache_alignment\t: %d\n", c->cache_alignment);
+	read_leaf(0x80000008, 0, r);
+	seq_printf(m, "address sizes\t: %u bits physical, %u bits virtual\n", r[0] & 0xff,
+		   r[0] >> 8 & 0xff);
+	seq_puts(m, "power management:\n\n");
 	return 0;
 }
 
-/*
- * /proc/cpuinfo also lists compute cores. Programs build tables of CPUs from it, and index
- * them with the CPU numbers of their threads.
- */
 static void *c_start(struct seq_file *m, loff_t *pos)
 {
 	*pos = cpumask_next(*pos - 1, cpu_online_mask);
