@@ -96,7 +96,9 @@ impl Free {
         let pieces: Vec<(u64, u64)> = pieces.lines().filter_map(|line| of_zone(line, node)).flatten().collect();
         let large = pieces.iter().filter(|(size, _)| *size >= 2 << 20);
         let largest = pieces.iter().filter(|(_, count)| *count > 0).map(|(size, _)| *size).max();
-        Some(Self { bytes, in_pieces: large.map(|(size, count)| size * count).sum(), largest: largest.unwrap_or(0) })
+        // The pieces include Linux's reserves, which are not available.
+        let in_pieces = bytes.min(large.map(|(size, count)| size * count).sum());
+        Some(Self { bytes, in_pieces, largest: largest.unwrap_or(0) })
     }
 }
 

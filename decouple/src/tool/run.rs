@@ -90,7 +90,7 @@ pub struct Arguments {
     remote_calls: bool,
     /// Number of threads that take turns on a core: a thread that waits for Linux, or yields, lets
     /// the next one run
-    #[arg(long, value_name = "N", default_value_t = 1, conflicts_with = "pid", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "N", default_value_t = 1, conflicts_with = "pid", value_parser = clap::value_parser!(u32).range(1..=crate::abi::TURNS_MAX as i64))]
     per_core: u32,
     /// With --per-core: let the next one run after so many microseconds in any case [default: 10000]
     #[arg(long, value_name = "US", value_parser = clap::value_parser!(u32).range(1..=i64::from(Manner::LONGEST_SLICE)))]
