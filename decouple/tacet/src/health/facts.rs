@@ -41,6 +41,8 @@ pub struct Facts {
     /// Why the group of the unit's options has no number.
     pub group_error: Option<String>,
     pub retired_cores: Vec<u32>,
+    /// The whole cores that Linux has refused the last job that asked, each with the reason.
+    pub kept_cores: Vec<(u32, String)>,
     pub interruptions: Vec<Interruptions>,
 }
 
@@ -64,6 +66,7 @@ impl Facts {
             journal_error: journal.as_ref().err().map(|error| format!("{error:#}")),
             journal: journal.unwrap_or_default(),
             retired_cores: cores.iter().copied().filter(is_retired).collect(),
+            kept_cores: cores.iter().filter_map(|&core| Some((core, sysfs.kept_for(core)?))).collect(),
             interruptions: cores.iter().flat_map(interruptions).collect(),
             loaded,
             ..Self::default()

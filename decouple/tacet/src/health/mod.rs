@@ -55,6 +55,10 @@ fn warnings(facts: &Facts) -> Vec<String> {
     warnings.extend(facts.journal.lost_features().map(Failure::message));
     warnings.extend(obstacles_of_journal(facts).filter(|_| facts.loaded.is_some()));
     warnings.extend(facts.group_error.clone());
+    warnings.extend(facts.kept_cores.first().map(|(_, reason)| {
+        let cores = Vec::from_iter(facts.kept_cores.iter().filter(|kept| kept.1 == *reason).map(|kept| kept.0));
+        format!("the last job did not get the cores {}: {reason}", cores::list(&cores))
+    }));
     warnings
 }
 
@@ -163,6 +167,7 @@ mod tests {
             changed(|facts| facts.journal_error = Some("it is damaged".into())),
             changed(|facts| facts.group_error = Some("no answer".into())),
             changed(|facts| facts.journal = Journal::after_crash_in(Stage::Steering)),
+            changed(|facts| facts.kept_cores.push((2, "a monitor's perf event".into()))),
         ] {
             assert!(problems(&facts).is_empty() && line(&facts).contains("; warning: "), "{}", line(&facts));
         }
