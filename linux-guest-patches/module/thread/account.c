@@ -202,9 +202,17 @@ bool decouple_has_cpu_timer(struct task_struct *task)
 	return READ_ONCE(task->signal->posix_cputimers.timers_active);
 }
 
-/* True if a CPU timer is due. Linux sends its signal on the thread's way to user mode. */
-bool decouple_cpu_timer_due(void)
+/*
+ * True if a CPU timer is due. Linux sends its signal on the thread's way to user mode. A check
+ * advances a timer by only one interval, so more checks than ticks would flood the thread.
+ */
+bool decouple_cpu_timer_due(struct decouple_thread *t)
 {
+	unsigned long now = jiffies;
+
+	if (t->timers_checked == now)
+		return false;
+	t->timers_checked = now;
 	local_irq_disable();
 	call_hidden(run_posix_cpu_timers)();
 	local_irq_enable();

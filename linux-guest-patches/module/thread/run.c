@@ -158,7 +158,7 @@ static __always_inline void sleep_until_trap(struct decouple_thread *t, u64 *cou
 		set_current_state(TASK_INTERRUPTIBLE);
 		decouple_set_bell(seat);
 		if (!ns || signal_pending(current) || READ_ONCE(seat->leave) ||
-		    (ns != KTIME_MAX && decouple_cpu_timer_due())) {
+		    (ns != KTIME_MAX && decouple_cpu_timer_due(t))) {
 			__set_current_state(TASK_RUNNING);
 			decouple_interrupt(seat);
 			break;

@@ -81,6 +81,7 @@ struct decouple_thread {
 	u64 polled;			/* ticks on the core during which the context polled */
 	u64 polled_ns;			/* such time that no tick has charged yet */
 	u64 system_ns;			/* the thread's system time at the last charge */
+	unsigned long timers_checked;	/* jiffies at the last check of its CPU timers */
 	u64 unsampled;			/* ticks on the core since perf's last sample */
 	u64 sampled_ns;			/* the time on the core up to that sample */
 	unsigned int idle_wakes;	/* futex wakes in a row that have woken nobody */
@@ -226,7 +227,7 @@ static inline void decouple_restore_policy(struct decouple_thread *t) { }
 void decouple_account_init(void);
 void decouple_charge(struct decouple_thread *t);
 bool decouple_has_cpu_timer(struct task_struct *task);
-bool decouple_cpu_timer_due(void);
+bool decouple_cpu_timer_due(struct decouple_thread *t);
 u64 decouple_convert_ticks(struct decouple_thread *t, u64 since_ns);
 void decouple_charge_sleeper(struct decouple_seat *seat);
 void decouple_charge_all(void);
