@@ -539,6 +539,17 @@ pub const SUITES: &[Suite] = &[
         ..USUAL
     },
     Suite {
+        name: "calls-boot",
+        tier: Tier::Full(Slice::BootMode),
+        about: "the results and the races of `calls` in boot mode",
+        cpu_seconds: Some(40),
+        packages: &[MACHINE, &["qemu", "linux"]],
+        tools: Tools::Debug,
+        builds: &[Build::Image, Build::SmallLinux, Build::Qemu],
+        run: calls::in_boot_mode,
+        ..USUAL
+    },
+    Suite {
         name: "benches",
         tier: Tier::Full(Slice::BootMode),
         about: "a short form of each `mk bench`",

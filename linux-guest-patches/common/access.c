@@ -107,12 +107,11 @@ static bool is_in_slurms_job(void)
 /* Root has made the cell, and somebody who may use compute cores has begun the job. */
 static bool is_in_cell_or_job(void)
 {
-	unsigned long flags;
 	bool is_in;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	is_in = decouple_cell_of(current) || decouple_job_of(current);
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return is_in;
 }
 

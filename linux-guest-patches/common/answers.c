@@ -42,9 +42,8 @@ void decouple_free_answers(struct decouple_answers *a)
 static struct decouple_answers *get_answers(struct decouple_seat *seat, bool *is_limited)
 {
 	struct decouple_answers *a = NULL;
-	unsigned long flags;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	rcu_read_lock();
 	if (seat->task) {
 		*is_limited = task_rlimit(seat->task, RLIMIT_NOFILE) < MK_IDLE_ENTRIES;
@@ -53,7 +52,7 @@ static struct decouple_answers *get_answers(struct decouple_seat *seat, bool *is
 				break;
 	}
 	rcu_read_unlock();
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return a;
 }
 

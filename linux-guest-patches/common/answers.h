@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0 */
 /*
- * The answers that a thread's core gives to an idle poll(), and under the module also to clock()
- * (struct mk_answers). docs/local-calls.md has the parties, the states and the proof.
+ * The answers that a thread's core gives to an idle poll() or epoll_wait(), and under the module
+ * also to clock() (struct mk_answers).
+ * docs/local-calls.md has the parties, the states and the proof.
  *
  * Linux executes the first such call. The thread's context then offers the core the answer for
  * further calls, while no other thread can take the core away. Any CPU may withdraw an answer.
@@ -14,6 +15,7 @@
 #include <linux/poll.h>
 #include <linux/refcount.h>
 #include <linux/spinlock.h>
+#include <asm/unistd.h>
 #include "decouple.h"
 
 /* The other threads of a process are its peers. These bits tell what no peer can change now. */
@@ -73,8 +75,7 @@ void decouple_free_answers(struct decouple_answers *a);
 void decouple_review_answers(void);
 
 /* poll.c */
-void decouple_before_call(struct decouple_answers *a, unsigned int number);
-void decouple_after_call(struct decouple_answers *a, unsigned int number, long result);
+extern const bool decouple_is_harmless[DECOUPLE_SYSCALLS];
 bool decouple_may_offer_poll(struct pt_regs *regs);
 long decouple_poll(struct decouple_answers *a, struct pt_regs *regs);
 void decouple_end_polls(struct decouple_answers *a);
@@ -84,6 +85,36 @@ bool decouple_has_withdrawn_poll(struct decouple_answers *a);
 void decouple_free_sets(struct decouple_answers *a);
 void decouple_poll_again(struct decouple_answers *a);
 bool decouple_has_missed_wake(struct decouple_answers *a, struct pt_regs *regs);
+
+static inline bool decouple_is_poll(unsigned int number)
+{
+	return number == __NR_poll || number == __NR_ppoll || number == __NR_epoll_wait ||
+	       number == __NR_epoll_pwait;
+}
+
+/* To call before Linux executes a system call of current. @number is below DECOUPLE_SYSCALLS. */
+static inline void decouple_before_call(struct decouple_answers *a, unsigned int number)
+{
+	if (!decouple_is_harmless[number])
+		decouple_end_polls(a);
+}
+
+/*
+ * To call after Linux has executed a system call of current. A writer makes a file ready first, and
+ * wakes afterwards. In between a read can find the data, and a write can fail for a closed peer.
+ * The next poll must not contradict that call.
+ */
+static inline void decouple_after_call(struct decouple_answers *a, unsigned int number, long result)
+{
+	if (result < 0 || number == __NR_read || number == __NR_readv ||
+	    number == __NR_recvfrom || number == __NR_recvmsg)
+		decouple_withdraw_polls(a);
+}
+
+/* epoll.c */
+void decouple_epoll_init(void);
+struct wait_queue_head *decouple_queue_of_epoll(struct file *file);
+bool decouple_is_shared_epoll(struct file *file);
 
 /* checking.c */
 enum decouple_checked_call {

@@ -47,15 +47,14 @@ static struct decouple_core *find_core(struct task_struct *task, int wanted,
 void decouple_reclaim(struct decouple_core *core)
 {
 	struct task_struct *task;
-	unsigned long flags;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	task = decouple_occupant(core);
 	if (core->taken == 1 && decouple_has_outlived(task) && !decouple_cell_of(task))
 		get_task_struct(task);
 	else
 		task = NULL;
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	if (task) {
 		decouple_bring_back(task);
 		put_task_struct(task);
@@ -77,12 +76,11 @@ bool decouple_borrow(struct task_struct *task, int wanted, struct decouple_file 
 {
 	struct task_struct *lender;
 	struct decouple_core *core;
-	unsigned long flags;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	core = decouple_seat_of(task) ? NULL : find_core(task, wanted, file, allowed);
 	lender = core && core->taken ? get_task_struct(decouple_occupant(core)) : NULL;
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	if (lender) {
 		if (decouple_is_halted(lender) || READ_ONCE(core->rests))
 			decouple_displace(lender, core->seats, true);

@@ -34,13 +34,12 @@ struct decouple_file *decouple_cell_of(struct task_struct *task)
 bool decouple_is_visible(struct decouple_core *core)
 {
 	struct decouple_file *cell;
-	unsigned long flags;
 	bool visible;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	cell = decouple_cell_of(current);
 	visible = !core->service && (!cell || core->reserved == cell);
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return visible;
 }
 
@@ -60,7 +59,6 @@ long decouple_make_cell(struct decouple_file *file, struct decouple_cell __user 
 {
 	struct decouple_cell request;
 	struct cgroup *cgroup;
-	unsigned long flags;
 	int err = 0;
 
 	if (!capable(CAP_SYS_ADMIN))
@@ -73,14 +71,14 @@ long decouple_make_cell(struct decouple_file *file, struct decouple_cell __user 
 	if (IS_ERR(cgroup))
 		return PTR_ERR(cgroup);
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	if (file->cgroup || overlaps_a_cell(cgroup)) {
 		err = -EBUSY;
 	} else {
 		file->cgroup = cgroup;
 		list_add(&file->cells, &cells);
 	}
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	if (err)
 		cgroup_put(cgroup);
 	return err;
@@ -89,12 +87,10 @@ long decouple_make_cell(struct decouple_file *file, struct decouple_cell __user 
 /* Called at the last close of @file, which has no cores any more. */
 void decouple_end_cell(struct decouple_file *file)
 {
-	unsigned long flags;
-
 	if (!file->cgroup)
 		return;
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	list_del(&file->cells);
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	cgroup_put(file->cgroup);
 }

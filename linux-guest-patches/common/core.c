@@ -171,10 +171,9 @@ s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
 	static s64 last_claim;
 	struct decouple_seat *seat;
 	struct decouple_core *core;
-	unsigned long flags;
 	s64 err;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 
 	core = request->core < 0 ? pick_core(task, file, allowed) :
 				   decouple_named_core(request->core);
@@ -223,7 +222,7 @@ s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
 	request->core = core->number;
 	err = seat->claim;
 out:
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return err;
 }
 
@@ -293,17 +292,16 @@ bool decouple_send_back(struct decouple_seat *seat)
 int decouple_give_core(unsigned int cpu)
 {
 	struct decouple_core *core = core_of_cpu(cpu);
-	unsigned long flags;
 	int err = 0;
 
 	if (!core)
 		return 0;
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	if (core->taken || decouple_reserved_for_others(core, current, NULL))
 		err = -EBUSY;
 	else
 		core->service = true;
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return err;
 }
 
@@ -311,13 +309,12 @@ int decouple_give_core(unsigned int cpu)
 void decouple_take_core(unsigned int cpu)
 {
 	struct decouple_core *core = core_of_cpu(cpu);
-	unsigned long flags;
 
 	if (!core)
 		return;
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	core->service = false;
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	wake_up_all(&decouple_changed);
 }
 

@@ -91,6 +91,7 @@ struct decouple_core {
 
 /* The table of cores, indexed by the core's number. */
 extern struct decouple_core *decouple_cores;
+/* A holder may wait for a core. So interrupts stay on, and no handler of one takes the lock. */
 extern spinlock_t decouple_lock;
 /* The cores that a thread has. Frequent paths look at these only, since a node may have 1,024. */
 extern struct cpumask decouple_occupied;

@@ -61,12 +61,11 @@ static struct decouple_seat *find_seat(struct task_struct *task, s64 claim)
 static bool still_claimed(struct task_struct *task, s64 claim, bool *entered)
 {
 	struct decouple_seat *seat;
-	unsigned long flags;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	seat = find_seat(task, claim);
 	*entered = seat && seat->entered;
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return seat;
 }
 
@@ -100,13 +99,12 @@ static int wait_entered(struct task_struct *task, s64 claim)
 static bool must_be_awaited(struct task_struct *task, s64 claim)
 {
 	struct decouple_seat *seat;
-	unsigned long flags;
 	bool away;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	seat = find_seat(task, claim);
 	away = seat && decouple_send_back(seat);
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return away;
 }
 
@@ -137,11 +135,10 @@ static int check_flags(u32 flags)
 static int add_seat(unsigned int number)
 {
 	struct decouple_core *core;
-	unsigned long flags;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	core = decouple_named_core(number);
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return IS_ERR(core) ? PTR_ERR(core) : decouple_add_seat(core);
 }
 
@@ -255,13 +252,12 @@ static long attach(struct decouple_file *file,
 int decouple_bring_back(struct task_struct *task)
 {
 	struct decouple_seat *seat;
-	unsigned long flags;
 	s64 claim;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	seat = decouple_seat_of(task);
 	claim = seat ? seat->claim : 0;
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return claim ? take_back(task, claim) : -ENOENT;
 }
 
@@ -394,12 +390,11 @@ static int check_reservation(struct decouple_file *file,
 
 static void reclaim_if_lent(struct decouple_core *core)
 {
-	unsigned long flags;
 	bool is_lent;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	is_lent = gives_way(core);
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	if (is_lent)
 		decouple_reclaim(core);
 }
@@ -411,15 +406,14 @@ static int reserve(struct decouple_file *file,
 	struct pid *owner = get_task_pid(current, PIDTYPE_TGID);
 	int cpuset_error = check_cpuset(request), err;
 	struct decouple_core *core;
-	unsigned long flags;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	err = check_reservation(file, request, cpuset_error, true);
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	for_each_decouple_core(core)
 		if (!err && wanted(request, core))
 			reclaim_if_lent(core);
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	err = err ?: check_reservation(file, request, cpuset_error, false);
 	if (err)
 		goto out;
@@ -429,7 +423,7 @@ static int reserve(struct decouple_file *file,
 	swap(file->owner, owner);
 	file->by_root = decouple_is_root();
 out:
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	put_pid(owner);
 	return err;
 }
@@ -439,10 +433,9 @@ static int unreserve(struct decouple_file *file,
 		     const struct decouple_reserve_1024 *request)
 {
 	struct decouple_core *core;
-	unsigned long flags;
 	int err;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	err = request ? check_cores(request) : 0;
 	if (!err) {
 		for_each_decouple_core(core) {
@@ -451,7 +444,7 @@ static int unreserve(struct decouple_file *file,
 				core->reserved = NULL;
 		}
 	}
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return err;
 }
 
@@ -516,6 +509,8 @@ static long decouple_ioctl(struct file *filp, unsigned int cmd,
 		return decouple_follow(file);
 	case DECOUPLE_JOB:
 		return decouple_job_state(file, user);
+	case DECOUPLE_COSTS:
+		return decouple_job_costs(file, user);
 	case DECOUPLE_SURVEY:
 		decouple_before_survey();
 		return decouple_survey(file, user);

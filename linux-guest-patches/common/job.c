@@ -126,15 +126,13 @@ static void put_job(struct decouple_job *job)
 
 void decouple_inherit_job(struct task_struct *parent, struct task_struct *child)
 {
-	unsigned long flags;
-
 	decouple_review_priorities(child);
 	if (list_empty(&decouple_jobs))
 		return;
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	if (decouple_job_of(parent))
 		join(decouple_job_of(parent), child);
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 }
 
 /* Runs before the parent learns of the exit. A launcher may end the watcher from then on. */
@@ -167,11 +165,10 @@ void decouple_leave_job(void)
 {
 	struct decouple_job *job;
 	struct decouple_job_member *member;
-	unsigned long flags;
 
 	if (list_empty(&decouple_jobs))
 		return;
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	/* The last thread can be one that Linux has added, as for io_uring, and so no member. */
 	if (!atomic_read(&current->signal->live))
 		list_for_each_entry(job, &decouple_jobs, list)
@@ -180,7 +177,7 @@ void decouple_leave_job(void)
 	member = decouple_find_member(current);
 	if (member)
 		leave(member);
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 }
 
 /* @task has got a core, or has lost it (-1). decouple_lock is held. */
@@ -230,13 +227,12 @@ void decouple_note_return(struct task_struct *task)
 {
 	bool is_own = same_thread_group(task, current);
 	struct decouple_job_member *member;
-	unsigned long flags;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	member = decouple_find_member(task);
 	if (member && (is_own || member->core >= 0))
 		decouple_tell_watcher(member->job, is_own ? DECOUPLE_JOB_RETURNED : DECOUPLE_JOB_RECOUPLED);
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 }
 
 /*
@@ -246,11 +242,10 @@ void decouple_note_return(struct task_struct *task)
 bool decouple_is_colleague(struct task_struct *task, struct decouple_file *file)
 {
 	bool same_job;
-	unsigned long flags;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	same_job = decouple_job_of(task) && decouple_job_of(task) == (file->job ?: decouple_job_of(current));
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return same_job && ptrace_may_access(task, PTRACE_MODE_READ_REALCREDS);
 }
 
@@ -270,10 +265,9 @@ static bool wastes_core(struct decouple_job *job)
 bool decouple_review_jobs(void)
 {
 	struct decouple_job *job;
-	unsigned long flags;
 
 	decouple_review_priorities(NULL);
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	list_for_each_entry(job, &decouple_jobs, list) {
 		count_all(job);
 		if (job->linux_ns_of_round >= BUSY_NS || job->wants_each_round || wastes_core(job))
@@ -281,7 +275,7 @@ bool decouple_review_jobs(void)
 		job->decoupled_ns_before_round = job->decoupled_ns;
 		job->linux_ns_of_round = 0;
 	}
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return !list_empty(&decouple_jobs);
 }
 
@@ -301,7 +295,6 @@ long decouple_follow(struct decouple_file *file)
 	struct decouple_job *job = kzalloc(sizeof(*job), GFP_KERNEL_ACCOUNT);
 	struct decouple_job_member *earlier;
 	long err;
-	unsigned long flags;
 
 	if (!job)
 		return -ENOMEM;
@@ -311,7 +304,7 @@ long decouple_follow(struct decouple_file *file)
 	job->first = get_pid(task_tgid(current));
 	job->launcher = task_ppid_nr(current);
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	earlier = decouple_find_member(current);
 	err = file->job ? -EBUSY : join(job, current) ? 0 : -ENOMEM;
 	if (!err) {
@@ -323,7 +316,7 @@ long decouple_follow(struct decouple_file *file)
 		list_add(&job->list, &decouple_jobs);
 		file->job = job;
 	}
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	if (err)
 		put_job(job);
 	else
@@ -336,17 +329,16 @@ void decouple_close_job(struct decouple_file *file)
 {
 	struct decouple_job *job = file->job;
 	struct decouple_job_member *member, *next;
-	unsigned long flags;
 
 	if (!job)
 		return;
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	list_for_each_entry_safe(member, next, &job->members, list)
 		leave(member);
 	list_del(&job->list);
 	WRITE_ONCE(job->has_spoken, true);
 	decouple_tell_watcher(job, 0);
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	if (job->notifier)
 		mmu_notifier_put(job->notifier);
 	put_job(job);
@@ -355,16 +347,15 @@ void decouple_close_job(struct decouple_file *file)
 static int await_event(struct decouple_file *file, u32 options)
 {
 	struct decouple_job *job;
-	unsigned long flags;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	job = file->job;
 	if (job) {
 		job->wants_each_round = options & DECOUPLE_JOB_EACH;
 		if (decouple_job_of(current) == job)
 			leave(decouple_find_member(current));
 	}
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return job ? wait_event_interruptible(job->changed, xchg(&job->has_event, false)) : -ENOENT;
 }
 
@@ -399,7 +390,6 @@ long decouple_job_state(struct decouple_file *file, struct decouple_job_state __
 	struct decouple_job *job;
 	unsigned int capacity;
 	long err;
-	unsigned long flags;
 
 	if (copy_from_user(&state, user, sizeof(state)))
 		return -EFAULT;
@@ -413,7 +403,7 @@ long decouple_job_state(struct decouple_file *file, struct decouple_job_state __
 	listed = kvmalloc_array(capacity, sizeof(*listed), GFP_KERNEL_ACCOUNT);
 	if (!listed)
 		return -ENOMEM;
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	job = file->job ?: decouple_job_of(current);
 	if (job && state.flags & DECOUPLE_JOB_MARK)
 		job->events |= DECOUPLE_JOB_MARKED;
@@ -423,7 +413,7 @@ long decouple_job_state(struct decouple_file *file, struct decouple_job_state __
 	}
 	if (job)
 		describe(job, &state, listed, capacity);
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	if (!job)
 		err = -ENOENT;
 	else if (copy_to_user(user, &state, sizeof(state)) ||

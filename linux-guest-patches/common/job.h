@@ -60,4 +60,8 @@ long decouple_follow(struct decouple_file *file);
 long decouple_job_state(struct decouple_file *file, struct decouple_job_state __user *user);
 void decouple_close_job(struct decouple_file *file);
 
+/* costs.c */
+void decouple_add_costs(struct decouple_costs *costs, int core);
+long decouple_job_costs(struct decouple_file *file, struct decouple_costs __user *user);
+
 #endif /* __DECOUPLE_JOB_H */

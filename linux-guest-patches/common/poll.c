@@ -13,6 +13,8 @@
  * soon as it runs (peers.c). So a set never keeps a file open.
  *
  * Linux does not promise a wake for each change. So the monitor polls the files again in each round.
+ *
+ * The set of an epoll_wait() has only the epoll file, at which nobody here may look (epoll.c).
  */
 #include <linux/delay.h>
 #include <linux/file.h>
@@ -44,10 +46,17 @@ MODULE_PARM_DESC(local_polls, "a compute core answers polls that find nothing");
  * change the rules by which a file is ready. Any other call ends the sets, so a new call of Linux
  * is safe.
  */
-static const bool is_harmless[DECOUPLE_SYSCALLS] = {
+const bool decouple_is_harmless[DECOUPLE_SYSCALLS] = {
 	[__NR_poll] = true,
 	[__NR_ppoll] = true,
+	[__NR_epoll_wait] = true,
+	[__NR_epoll_pwait] = true,
+	[__NR_epoll_ctl] = true,
 	[__NR_futex] = true,
+	[__NR_sched_yield] = true,
+	[__NR_getpid] = true,
+	[__NR_getppid] = true,
+	[__NR_gettid] = true,
 	[__NR_clock_gettime] = true,
 	[__NR_getrusage] = true,
 	[__NR_times] = true,
@@ -83,18 +92,31 @@ struct polled {
 	struct wait_queue_entry entries[2];
 };
 
+/* The descriptors of a call, with the revents 0. */
+struct question {
+	u32 kind;	/* MK_IDLE_POLL or MK_IDLE_EPOLL */
+	unsigned int count;
+	struct pollfd fds[MK_IDLE_ENTRIES];
+};
+
 struct decouple_idle_set {
 	struct mk_idle_set *shared;
 	bool core_has_entries;
+	bool expires;		/* Linux's last epoll_wait() may have overlooked an event */
 	atomic_t wakes;
 	int idle_since;		/* the value of wakes before the last poll of the files */
-	unsigned int count;
-	struct pollfd fds[MK_IDLE_ENTRIES];
+	struct question question;
+	unsigned int count;	/* of the entries of polled that are in use */
 	struct polled polled[];
 };
 
 /* The monitor holds this mutex while it has a reference to a file of a set. */
 static DEFINE_MUTEX(polling_again);
+
+static size_t size_of(const struct question *question)
+{
+	return offsetof(struct question, fds) + question->count * sizeof(*question->fds);
+}
 
 static int woken(struct wait_queue_entry *entry, unsigned int mode, int sync, void *key)
 {
@@ -150,6 +172,11 @@ void decouple_end_polls(struct decouple_answers *a)
 {
 	bool must_wait;
 
+	/* A program that makes such a call between all its polls would never use a set. */
+	a->skipped_polls = max(a->skipped_polls, 1U);
+	/* Without peers there is no set, so the monitor gets no further file (distrust_peers()). */
+	if (!smp_load_acquire(&a->peers) && !READ_ONCE(a->monitor_has_file))
+		return;
 	spin_lock_irq(&a->lock);
 	decouple_free_sets(a);
 	/* The call may also give the thread a ring of io_uring, so the next set needs a new survey. */
@@ -160,27 +187,6 @@ void decouple_end_polls(struct decouple_answers *a)
 		mutex_lock(&polling_again);
 		mutex_unlock(&polling_again);
 	}
-	/* A program that makes such a call between all its polls would never use a set. */
-	a->skipped_polls = max(a->skipped_polls, 1U);
-}
-
-/* To call before Linux executes a system call of current. @number is below DECOUPLE_SYSCALLS. */
-void decouple_before_call(struct decouple_answers *a, unsigned int number)
-{
-	if (!is_harmless[number])
-		decouple_end_polls(a);
-}
-
-/*
- * To call after Linux has executed a system call of current. A writer makes a file ready first, and
- * wakes afterwards. In between a read can find the data, and a write can fail for a closed peer.
- * The next poll must not contradict that call.
- */
-void decouple_after_call(struct decouple_answers *a, unsigned int number, long result)
-{
-	if (result < 0 || number == __NR_read || number == __NR_readv ||
-	    number == __NR_recvfrom || number == __NR_recvmsg)
-		decouple_withdraw_polls(a);
 }
 
 /* The next poll of each set goes to Linux. */
@@ -265,6 +271,21 @@ static bool add_descriptor(struct decouple_idle_set *set, const struct pollfd *f
 	return polled->queue_count && polled->queue_count <= ARRAY_SIZE(polled->queues);
 }
 
+/* False if the descriptor is no epoll file. The set gets no offer before Linux's next call. */
+static bool add_epoll(struct decouple_idle_set *set, int fd)
+{
+	struct polled *polled = &set->polled[set->count++];
+	struct joiner joiner = { .set = set, .polled = polled };
+	struct wait_queue_head *queue;
+
+	polled->file = fget(fd);
+	queue = polled->file ? decouple_queue_of_epoll(polled->file) : NULL;
+	if (queue)
+		join_queue(polled->file, queue, &joiner.table);
+	atomic_inc(&set->wakes);
+	return queue;
+}
+
 static unsigned int choose_place(struct decouple_answers *a)
 {
 	unsigned int i;
@@ -280,7 +301,7 @@ static unsigned int choose_place(struct decouple_answers *a)
  * Returns the place of the new set, or -1. This is still a part of the thread's call. So if a peer
  * closes a descriptor meanwhile, Linux releases the file before the call returns.
  */
-static int add_set(struct decouple_answers *a, const struct pollfd *fds, unsigned int count)
+static int add_set(struct decouple_answers *a, const struct question *question)
 {
 	struct decouple_idle_set *set;
 	bool is_good = true;
@@ -292,14 +313,16 @@ static int add_set(struct decouple_answers *a, const struct pollfd *fds, unsigne
 	}
 	if (!(decouple_watch_peers(a) & DECOUPLE_PEERS_KEEP_FILES))
 		return -1;
-	set = kzalloc(struct_size(set, polled, count), GFP_KERNEL_ACCOUNT | __GFP_NOWARN);
+	set = kzalloc(struct_size(set, polled, question->count), GFP_KERNEL_ACCOUNT | __GFP_NOWARN);
 	if (!set)
 		return -1;
 	place = choose_place(a);
 	set->shared = &a->shared->sets[place];
-	memcpy(set->fds, fds, count * sizeof(*fds));
-	while (is_good && set->count < count)
-		is_good = add_descriptor(set, &fds[set->count]);
+	memcpy(&set->question, question, size_of(question));
+	if (question->kind == MK_IDLE_EPOLL)
+		is_good = add_epoll(set, question->fds[0].fd);
+	while (is_good && set->count < question->count)
+		is_good = add_descriptor(set, &question->fds[set->count]);
 	if (!is_good)
 		a->skipped_polls = SKIPPED_POLLS;
 
@@ -317,13 +340,15 @@ static int add_set(struct decouple_answers *a, const struct pollfd *fds, unsigne
 
 /* ---- Calls and offers */
 
-/* True for a poll() or ppoll() that neither waits nor changes the signal mask. */
+/* True for a poll that neither waits nor changes the signal mask. */
 static bool returns_at_once(int number, const unsigned long *arguments)
 {
 	struct __kernel_timespec time;
 
 	if (number == __NR_poll)
 		return !(int)arguments[2];
+	if (number != __NR_ppoll)
+		return !(int)arguments[3] && (number == __NR_epoll_wait || !arguments[4]);
 	return !arguments[3] && arguments[2] &&
 	       !copy_from_user(&time, (void __user *)arguments[2], sizeof(time)) &&
 	       !time.tv_sec && !time.tv_nsec;
@@ -338,56 +363,75 @@ bool decouple_may_offer_poll(struct pt_regs *regs)
 	return READ_ONCE(local_polls) && returns_at_once(syscall_get_nr(current, regs), arguments);
 }
 
-/* Returns the number of descriptors of the poll in @regs, or -1 for a poll that can have no set. */
-static int copy_fds(struct pollfd *fds, struct pt_regs *regs)
+/* Reads the poll in @regs. False for a poll that can have no set. */
+static bool read_question(struct question *question, struct pt_regs *regs)
 {
+	int number = syscall_get_nr(current, regs);
 	unsigned long arguments[6];
 	unsigned int i, count;
 
 	syscall_get_arguments(current, regs, arguments);
+	if (!returns_at_once(number, arguments))
+		return false;
+	if (number == __NR_epoll_wait || number == __NR_epoll_pwait) {
+		question->kind = MK_IDLE_EPOLL;
+		question->count = 1;
+		question->fds[0] = (struct pollfd) { .fd = arguments[0] };
+		return true;
+	}
+	question->kind = MK_IDLE_POLL;
 	count = arguments[1];
-	if (!returns_at_once(syscall_get_nr(current, regs), arguments) ||
-	    !count || count > MK_IDLE_ENTRIES || rlimit(RLIMIT_NOFILE) < MK_IDLE_ENTRIES ||
-	    copy_from_user(fds, (void __user *)arguments[0], count * sizeof(*fds)))
-		return -1;
+	if (!count || count > MK_IDLE_ENTRIES || rlimit(RLIMIT_NOFILE) < MK_IDLE_ENTRIES ||
+	    copy_from_user(question->fds, (void __user *)arguments[0], count * sizeof(struct pollfd)))
+		return false;
+	question->count = count;
 	for (i = 0; i < count; i++)
-		fds[i].revents = 0;
-	return count;
+		question->fds[i].revents = 0;
+	return true;
 }
 
-/* The place of the set with these descriptors, or -1. */
-static int find_set(struct decouple_answers *a, const struct pollfd *fds, unsigned int count)
+/* The place of the set for @question, or -1. */
+static int find_set(struct decouple_answers *a, const struct question *question)
 {
 	int i;
 
 	lockdep_assert_held(&a->lock);
 	for (i = 0; i < MK_IDLE_SETS; i++)
-		if (a->sets[i] && a->sets[i]->count == count &&
-		    !memcmp(a->sets[i]->fds, fds, count * sizeof(*fds)))
+		if (a->sets[i] && !memcmp(&a->sets[i]->question, question, size_of(question)))
 			return i;
 	return -1;
 }
 
-/* Executes current's call of poll() or ppoll(). */
+static bool has_other_readers(struct decouple_idle_set *set)
+{
+	return set->question.kind == MK_IDLE_EPOLL && decouple_is_shared_epoll(set->polled->file);
+}
+
+/* Executes a call of current for which decouple_is_poll() is true. */
 long decouple_poll(struct decouple_answers *a, struct pt_regs *regs)
 {
-	struct pollfd fds[MK_IDLE_ENTRIES];
-	int count = READ_ONCE(local_polls) ? copy_fds(fds, regs) : -1, place = -1;
+	struct question question;
+	bool may_offer = READ_ONCE(local_polls) && read_question(&question, regs);
+	struct decouple_idle_set *set;
+	int place = -1;
 	long ready;
 
-	if (count >= 0) {
+	if (may_offer) {
 		spin_lock_irq(&a->lock);
-		place = find_set(a, fds, count);
-		if (place >= 0)
-			a->sets[place]->idle_since = atomic_read_acquire(&a->sets[place]->wakes);
+		place = find_set(a, &question);
+		if (place >= 0) {
+			set = a->sets[place];
+			set->idle_since = atomic_read_acquire(&set->wakes);
+			set->expires = has_other_readers(set);
+		}
 		spin_unlock_irq(&a->lock);
 	}
 	ready = decouple_execute_call(regs);
 	/* The core must not contradict Linux about a descriptor that is in two sets. */
 	if (ready)
 		decouple_withdraw_polls(a);
-	else if (count >= 0)
-		a->idle_set = place >= 0 ? place : add_set(a, fds, count);
+	else if (may_offer)
+		a->idle_set = place >= 0 ? place : add_set(a, &question);
 	return ready;
 }
 
@@ -401,11 +445,13 @@ void decouple_offer_poll(struct decouple_answers *a)
 	if (set) {
 		if (!set->core_has_entries) {
 			set->shared->count = set->count;
-			memcpy(set->shared->entries, set->fds, set->count * sizeof(*set->fds));
+			memcpy(set->shared->entries, set->question.fds,
+			       set->count * sizeof(struct pollfd));
 			set->core_has_entries = true;
 		}
+		set->expires |= has_other_readers(set);
 		/* Either this thread sees the wake, or woken() overwrites the offer. */
-		smp_store_mb(set->shared->is_idle, true);
+		smp_store_mb(set->shared->is_idle, set->question.kind);
 		if (atomic_read(&set->wakes) != set->idle_since)
 			WRITE_ONCE(set->shared->is_idle, false);
 	}
@@ -415,7 +461,7 @@ void decouple_offer_poll(struct decouple_answers *a)
 
 /* ---- Looks for a missed wake */
 
-/* Takes a reference to a file of an offered set. False if the set has no such entry. */
+/* Takes a reference to a file of an offered poll(). False if the set has no such entry. */
 static bool borrow_file(struct decouple_answers *a, unsigned int place, unsigned int index,
 			struct polled *copy)
 {
@@ -424,18 +470,21 @@ static bool borrow_file(struct decouple_answers *a, unsigned int place, unsigned
 
 	spin_lock_irq(&a->lock);
 	set = a->sets[place];
-	has_entry = set && index < set->count && READ_ONCE(set->shared->is_idle);
+	if (set && set->expires)
+		WRITE_ONCE(set->shared->is_idle, false);
+	has_entry = set && index < set->count && set->question.kind == MK_IDLE_POLL &&
+		    READ_ONCE(set->shared->is_idle);
 	copy->file = has_entry ? set->polled[index].file : NULL;
 	if (copy->file) {
 		get_file(copy->file);
 		copy->events = set->polled[index].events;
 	}
-	a->monitor_has_file = has_entry;
+	WRITE_ONCE(a->monitor_has_file, has_entry);
 	spin_unlock_irq(&a->lock);
 	return has_entry;
 }
 
-/* For the monitor: withdraws the offers if a file is ready. Poll functions may sleep. */
+/* For the monitor: withdraws offers that expire or have a ready file. Poll functions may sleep. */
 void decouple_poll_again(struct decouple_answers *a)
 {
 	unsigned int place, index;
@@ -464,14 +513,14 @@ void decouple_poll_again(struct decouple_answers *a)
 bool decouple_has_missed_wake(struct decouple_answers *a, struct pt_regs *regs)
 {
 	unsigned long end = jiffies + msecs_to_jiffies(LATEST_WAKE_MS);
-	struct pollfd fds[MK_IDLE_ENTRIES];
-	int count = copy_fds(fds, regs), place;
-	bool is_missing = count >= 0;
+	struct question question;
+	bool is_missing = read_question(&question, regs);
+	int place;
 
 	while (is_missing) {
 		spin_lock_irq(&a->lock);
-		place = find_set(a, fds, count);
-		is_missing = place >= 0 &&
+		place = find_set(a, &question);
+		is_missing = place >= 0 && !a->sets[place]->expires &&
 			     atomic_read(&a->sets[place]->wakes) == a->sets[place]->idle_since;
 		spin_unlock_irq(&a->lock);
 		if (!is_missing || time_after(jiffies, end))

@@ -80,11 +80,10 @@ void decouple_review_priorities(struct task_struct *changed)
 	struct decouple_core *core;
 	struct decouple_seat *seat;
 	struct task_struct *task;
-	unsigned long flags;
 
 	if (cpumask_empty(&decouple_occupied))
 		return;
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	/* A seat that its thread has left is freed after a grace period. */
 	rcu_read_lock();
 	for_each_decouple_seat(seat, core) {
@@ -99,5 +98,5 @@ void decouple_review_priorities(struct task_struct *changed)
 		decouple_send_back(seat);
 	}
 	rcu_read_unlock();
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 }

@@ -27,13 +27,12 @@ struct decouple_core *decouple_core_of(struct kobject *kobj)
 static struct task_struct *get_occupant(struct decouple_core *core)
 {
 	struct task_struct *task;
-	unsigned long flags;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	task = decouple_occupant(core);
 	if (task)
 		get_task_struct(task);
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return task;
 }
 
@@ -61,11 +60,10 @@ static ssize_t state_show(struct kobject *kobj, struct kobj_attribute *attr,
 			  char *buf)
 {
 	const char *state;
-	unsigned long flags;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	state = state_of(decouple_core_of(kobj));
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return sysfs_emit(buf, "%s\n", state);
 }
 
@@ -73,13 +71,12 @@ static ssize_t reserved_by_show(struct kobject *kobj,
 				struct kobj_attribute *attr, char *buf)
 {
 	struct decouple_core *core = decouple_core_of(kobj);
-	unsigned long flags;
 	pid_t pid = 0;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	if (looks_reserved(core))
 		pid = pid_vnr(core->reserved->owner);
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return sysfs_emit(buf, "%d\n", pid);
 }
 
@@ -130,17 +127,16 @@ static ssize_t threads_show(struct kobject *kobj, struct kobj_attribute *attr,
 {
 	struct decouple_core *core = decouple_core_of(kobj);
 	struct decouple_seat *seat;
-	unsigned long flags;
 	ssize_t len = 0;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	for_each_decouple_seat_of(seat, core)
 		if (seat->task)
 			len += sysfs_emit_at(buf, len, "%d %d %s\n",
 					     task_tgid_vnr(seat->task),
 					     task_pid_vnr(seat->task),
 					     decouple_runs(seat) ? "running" : "trapped");
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return len;
 }
 
@@ -149,16 +145,15 @@ static ssize_t turns_show(struct kobject *kobj, struct kobj_attribute *attr,
 			  char *buf)
 {
 	struct decouple_core *core = decouple_core_of(kobj);
-	unsigned long flags;
 	unsigned int i;
 	ssize_t len = 0;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	for (i = 0; i < core->turn_count; i++)
 		if (core->turns[i])
 			len += sysfs_emit_at(buf, len, "%d\n",
 					     task_pid_vnr(core->turns[i]->task));
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return len;
 }
 
@@ -254,12 +249,11 @@ static ssize_t interruptions_show(struct kobject *kobj, struct kobj_attribute *a
 
 static ssize_t lends_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
 {
-	unsigned long flags;
 	bool lends;
 
-	decouple_lock_table(flags);
+	spin_lock(&decouple_lock);
 	lends = decouple_lends(decouple_core_of(kobj), current);
-	decouple_unlock_table(flags);
+	spin_unlock(&decouple_lock);
 	return sysfs_emit(buf, "%d\n", lends);
 }
 

@@ -8,8 +8,8 @@
 
 obj-m := decouple.o
 # From ../common
-decouple-y := access.o answers.o borrow.o cell.o channel.o checking.o core.o ioctl.o job.o \
-		mapping.o peers.o place.o poll.o priority.o survey.o sysfs.o team.o \
+decouple-y := access.o answers.o borrow.o cell.o channel.o checking.o core.o costs.o epoll.o \
+		ioctl.o job.o mapping.o peers.o place.o poll.o priority.o survey.o sysfs.o team.o \
 		team-members.o team-move.o window.o
 # A folder uses only the folders of the lines above its own. `mk test host borders` checks that.
 decouple-y += $(addprefix compat/, btf.o hidden.o hook.o private.o settings.o switches.o \
@@ -20,7 +20,7 @@ decouple-y += $(addprefix guard/, guard.o nested.o svm.o trust.o vmx.o)
 decouple-y += $(addprefix memory/, blind.o broadcast.o flush.o keep.o merge.o wipe.o)
 decouple-y += $(addprefix placement/, affinity.o cpuinfo.o irqs.o limits.o losses.o pool.o \
 		power.o resctrl.o)
-decouple-y += $(addprefix usage/, costs.o jobs.o nodes.o stat.o)
+decouple-y += $(addprefix usage/, jobs.o nodes.o stat.o)
 decouple-y += $(addprefix steer/, managed.o quiet.o spare.o steer.o steer_irqs.o)
 decouple-y += $(addprefix counters/, class.o events.o hardware.o readers.o refuse.o stay.o)
 decouple-y += $(addprefix upcalls/, files.o interceptor.o permit.o receiver.o shield.o)

@@ -17,6 +17,7 @@
 #include "memory/memory.h"
 #include "placement/placement.h"
 #include "steer/steer.h"
+#include "answers.h"
 #include "team.h"
 #include "thread/thread.h"
 #include "upcalls/upcalls.h"
@@ -121,6 +122,7 @@ static int __init start(void)
 	decouple_wipe_init();
 	decouple_fault_init();
 	decouple_futex_init();
+	decouple_epoll_init();
 	decouple_clock_init();
 	decouple_audit_init();
 	decouple_account_init();

@@ -128,6 +128,12 @@ struct mm_struct *decouple_prepared_mm(struct decouple_thread *t, struct task_st
 	return t->mm;
 }
 
+/* The time that the present thread of @core has lost; 0 for -1. decouple_lock is held. */
+u64 decouple_delay_ns(int core)
+{
+	return core < 0 ? 0 : mk_ticks_to_ns(READ_ONCE(decouple_cores[core].seats->delay_ticks));
+}
+
 /* The requests that only the module has. */
 long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd, void __user *user)
 {
@@ -136,8 +142,6 @@ long decouple_own_ioctl(struct decouple_file *file, unsigned int cmd, void __use
 	switch (cmd) {
 	case DECOUPLE_PREPARE:
 		return decouple_prepare_job();
-	case DECOUPLE_COSTS:
-		return decouple_job_costs(file, user);
 	case DECOUPLE_UPCALLS:
 		return decouple_start_upcalls(user);
 	case DECOUPLE_KEEP_BLOCK:

@@ -18,13 +18,6 @@
 #include "compat/older.h"
 
 /*
- * A holder of decouple_lock may wait for a core. So interrupts stay on, and no interrupt handler
- * takes the lock. The common files use these macros, because the port switches interrupts off.
- */
-#define decouple_lock_table(flags)	((flags) = 0, spin_lock(&decouple_lock))
-#define decouple_unlock_table(flags)	((void)(flags), spin_unlock(&decouple_lock))
-
-/*
  * Values of decouple_seat.place. Any other value is the claim of a thread that is in Linux for a
  * trap. That thread may return to its core without decouple_lock, which all cores share.
  */
@@ -232,7 +225,6 @@ void decouple_give_back_for_count(void);
 
 /* usage/ */
 u64 decouple_delay_ns(int core);
-void decouple_add_costs(struct decouple_costs *costs, int core);
 ssize_t decouple_show_steady_jobs(char *buf);
 
 /* steer/ */
@@ -253,6 +245,14 @@ void decouple_withdraw_clock(struct decouple_answers *a);
 static inline long decouple_execute_call(struct pt_regs *regs)
 {
 	return call_hidden(x64_sys_call)(regs, regs->orig_ax);
+}
+
+/* Makes a system call with one argument in the name of current. */
+static inline long decouple_make_call(unsigned int number, unsigned long argument)
+{
+	struct pt_regs regs = { .orig_ax = number, .di = argument };
+
+	return has_hidden(x64_sys_call) ? decouple_execute_call(&regs) : -ENOSYS;
 }
 
 /* @task does @work before it returns to user mode, or ends. */

@@ -17,6 +17,7 @@ const BOOT_MODE: &[Setting] = &[Setting::BootMode];
 
 pub const EXCEPTIONS: &[Exception] = &[
     ("cpu-number", MODULE, "/proc/PID/stat names the CPU of the thread's system calls"),
+    ("occupied-core", MODULE, "a compute core of the module is no CPU of Linux"),
     ("states", MODULE, "a decoupled thread counts as sleeping"),
     ("time-namespace", MODULE, "perf's page-faults miss decoupled threads"),
     ("xpmem", MODULE, "only the guest Linux has XPMEM"),

@@ -4,16 +4,29 @@ use crate::harness::script::Script;
 use crate::harness::suite::Run;
 use crate::harness::tally::Tally;
 use anyhow::Result;
+use mk_build::Flavor;
 use mk_emulator::parallel;
 use mk_emulator::rig::Rig;
 
+const FOLDER: &str = "ci/tests/calls";
 const RANKS: u32 = 8;
 
-pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
-    let rig = Rig::build(run.builder.with_series(run.settings.kernel.unwrap_or_default()), "ci/tests/calls")?;
+fn script(run: &Run, variant: &str) -> Script {
     let (actions, seeds) = if run.is_whole { (2000, 3) } else { (200, 1) };
-    let script = Script::default().step("calls", &format!("bash calls.sh {actions} {seeds}"));
+    Script::default().step("calls", &format!("bash calls.sh {actions} {seeds} {variant}"))
+}
+
+pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
+    let rig = Rig::build(run.builder.with_series(run.settings.kernel.unwrap_or_default()), FOLDER)?;
+    let script = script(run, "");
     let (outcome, _) = rig.run("calls", &parallel::machine(RANKS + 1, 2, RANKS, 1), &script.with_files(&[]))?;
+    script.read(&outcome, "calls", &|name| run.wants(name), tally);
+    Ok(())
+}
+
+pub fn in_boot_mode(run: &Run, tally: &mut Tally) -> Result<()> {
+    let (rig, script) = (Rig::build(run.builder.with_flavor(Flavor::Small), FOLDER)?, script(run, "boot"));
+    let (outcome, _) = rig.run_in_boot_mode("calls", &parallel::machine(3, 1, 2, 1), &script.with_files(&[]))?;
     script.read(&outcome, "calls", &|name| run.wants(name), tally);
     Ok(())
 }

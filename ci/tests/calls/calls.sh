@@ -1,5 +1,6 @@
 #!/bin/bash
 # The system calls of decoupled threads on nine cores, beside confined Linux: calls.sh ACTIONS SEEDS
+# With a third word, the results of calls in boot mode, beside undecoupled ones.
 # shellcheck source=mk/emulator/guest/tap.sh
 . ./tap.sh
 # shellcheck source=mk/emulator/guest/systems.sh
@@ -27,7 +28,7 @@ races() {
 		calls=$("${@:2}" ./race "$1" "$seed" "$actions") || return
 		# The context of a thread that makes calls all the time never sleeps, so its peers get no answers.
 		if [ $# = 1 ] || [ "$1" = spinner ]; then continue; fi
-		forwarded=$(awk '$1 == 7 || $1 == 271 { sum += $2 } END { print sum }' /sys/kernel/decouple/core"$core"/syscalls_by_number)
+		forwarded=$(awk '$1 ~ /^(7|232|271|281)$/ { sum += $2 } END { print sum }' /sys/kernel/decouple/core"$core"/syscalls_by_number)
 		echo "seed $seed: $forwarded of $calls polls have reached Linux"
 		((forwarded > 0 && 3 * forwarded < 2 * calls)) || return
 	done
@@ -71,23 +72,36 @@ takes_turns() {
 	us=$(decouple --threads all -c 2,4 ./turns 100) && echo "a round takes $us us" && ((us < 500))
 }
 
+# results TITLE CORE SECOND-CORE
+results() {
+	core=$2
+	check "$1: bad input, other threads and processes, a tracer and a filter get Linux's answers" has_linuxs_answers
+	for actor in itself process thread; do
+		check "$1: no call misses an action of $actor" races $actor decouple -c "$core"
+	done
+	check "$1: no call misses an action of a decoupled thread" races spinner decouple --threads all -c "$2,$3"
+	check "$1: a poll finds the data that a read has seen" decouple -c "$core" ./orders peek
+	check "$1: clock() does not go back beside the timers of another process" decouple -c "$core" ./orders timers
+	check "$1: the races pass in the checking mode" checked_races
+	check "$1: Linux has agreed with $(checks 2) answers of the core" test "$(checks 2)" -gt "$actions" -a "$(checks 3)" = 0
+	check "$1: processor time is exact with any gap between the calls" decouple -c "$core" ./accounts
+}
+
 # decoupled SYSTEM TITLE CORE SECOND-CORE
 decoupled() {
-	core=$3
-	decouple -c "$core" ./single "$1" 1000 >>figures
-	check "$2: polls and clock() take at most Linux's time after 1 ms" each_at_most "$1" 1000 0 poll ppoll clock
+	decouple -c "$3" ./single "$1" 1000 >>figures
+	check "$2: polls and clock() take at most Linux's time after 1 ms" each_at_most "$1" 1000 0 poll ppoll epoll_wait clock
 	check "$2: other calls and faults take at most 2.5 us more after 1 ms" \
-		each_at_most "$1" 1000 2500 getppid write fault epoll_wait getrusage sigprocmask
-	check "$2: bad input, other threads and processes, a tracer and a filter get Linux's answers" has_linuxs_answers
-	for actor in itself process thread; do
-		check "$2: no call misses an action of $actor" races $actor decouple -c "$core"
-	done
-	check "$2: no call misses an action of a decoupled thread" races spinner decouple --threads all -c "$3,$4"
-	check "$2: a poll finds the data that a read has seen" decouple -c "$core" ./orders peek
-	check "$2: clock() does not go back beside the timers of another process" decouple -c "$core" ./orders timers
-	check "$2: the races pass in the checking mode" checked_races
-	check "$2: Linux has agreed with $(checks 2) answers of the core" test "$(checks 2)" -gt "$actions" -a "$(checks 3)" = 0
+		each_at_most "$1" 1000 2500 getppid write fault getrusage sigprocmask
+	results "${@:2}"
 }
+
+if (($# > 2)); then
+	./cases >answers.linux
+	results 'boot mode' 1 2
+	plan
+	exit
+fi
 
 confined_linux
 ./single linux 1000 100000 >figures

@@ -149,7 +149,7 @@ static void look_at_files(int way)
 	result = way == 0 ? poll(fds, SLOTS, 0) : way == 1 ? ppoll(fds, SLOTS, &(struct timespec){ }, NULL) :
 		 way == 2 ? epoll_wait(events, found, SLOTS, 0) : epoll_pwait(events, found, SLOTS, 0, NULL);
 	last = shared->begun;
-	polls += way < 2;
+	polls++;
 	if (result < 0 && errno == EINTR)
 		return;
 	for (int i = 0; way >= 2 && i < result; i++)

@@ -2,7 +2,7 @@
  * A core answers a poll that finds nothing, and still each poll has Linux's result: after a write of another process,
  * after a descriptor is closed or replaced by the thread or by a peer, and with a bad array.
  */
-#include "case.h"
+#include "polls.h"
 #include <poll.h>
 
 enum { POLLS = 2000 };
@@ -10,27 +10,6 @@ enum { POLLS = 2000 };
 static struct pollfd fds[3];
 static int ends[2], orders[2];
 static volatile int *done;
-
-/* The polls that have reached Linux. */
-static long forwarded_polls(void)
-{
-	char path[80];
-	long number, count;
-	FILE *file;
-
-	for (int core = 0; core < 1024; core++) {
-		sprintf(path, "/sys/kernel/decouple/core%d/tid", core);
-		if (access(path, R_OK) || number_in(path, "") != gettid())
-			continue;
-		sprintf(path, "/sys/kernel/decouple/core%d/syscalls_by_number", core);
-		NEED(file = fopen(path, "r"));
-		while (fscanf(file, "%ld %ld%*[^\n]", &number, &count) == 2 && number != SYS_poll)
-			;
-		fclose(file);
-		return number == SYS_poll ? count : 0;
-	}
-	NEED(!"the thread has a core");
-}
 
 /* True if all polls find nothing, and clear the old results. */
 static int stays_idle(void)
@@ -76,7 +55,7 @@ int main(void)
 	int wrong = 0, full[2];
 	pthread_t peer;
 	pid_t writer;
-	long forwarded;
+	long count;
 
 	done = map(4096, MAP_SHARED);
 	NEED(!pipe(orders) && !pipe(full) && write(full[1], "x", 1) == 1);
@@ -88,8 +67,8 @@ int main(void)
 	/* With whole cores the module watches the peers only after a round of its monitor. */
 	compute(0.4);
 	wrong |= VERDICT(stays_idle(), "an empty pipe is not ready");
-	forwarded = PLAIN ? 0 : forwarded_polls();
-	wrong |= VERDICT(forwarded < POLLS / 4, "%ld of %d polls have reached Linux", forwarded, POLLS);
+	count = forwarded(SYS_poll);
+	wrong |= VERDICT(count < POLLS / 4, "%ld of %d polls have reached Linux", count, POLLS);
 	wrong |= VERDICT(finds_after_order('w', POLLIN), "a write of another process is found");
 	NEED(!status_of(writer));
 

@@ -4,6 +4,10 @@
 cpus=/sys/devices/system/cpu
 if is_port; then
 	is 'every core is a CPU that is online' '0-2 3 3' "$(cat $cpus/online) $(nproc) $(grep -c ^processor /proc/cpuinfo)"
+	is '/proc/cpuinfo has the fields that programs read' 12 \
+		"$(grep -Ec '^(cache size|cpuid level|initial apicid|address sizes)' /proc/cpuinfo)"
+	is 'a job that loses its time to calls is told so' 1 \
+		"$(decouple dd if=/dev/zero of=/dev/null bs=1 count=20000 status=none 2>&1 | grep -c 'lost .* (.*2000. write')"
 	with_one_more=3
 else
 	# Linux uses free compute cores, until the administrator takes them.

@@ -67,6 +67,8 @@ static const u8 ways[DECOUPLE_SYSCALLS] = {
 	[__NR_futex]		= FUTEX,
 	[__NR_poll]		= POLL,
 	[__NR_ppoll]		= POLL,
+	[__NR_epoll_wait]	= POLL,
+	[__NR_epoll_pwait]	= POLL,
 	/* These read processor time, of which the context may not have charged all. */
 	[__NR_clock_gettime]	= TIME,
 	[__NR_getrusage]	= TIME,

@@ -35,13 +35,10 @@ long decouple_check_call(struct decouple_thread *t, struct pt_regs *regs)
 {
 	long result;
 
-	switch (regs->orig_ax) {
-	case __NR_poll:
-	case __NR_ppoll:
+	if (decouple_is_poll(regs->orig_ax))
 		return decouple_check_poll(t->answers, regs);
-	case __NR_clock_gettime:
+	if (regs->orig_ax == __NR_clock_gettime)
 		return check_clock(t, regs);
-	}
 	result = decouple_execute_call(regs);
 	if (regs->orig_ax == __NR_futex)
 		/* A thread that has begun to wait since has first taken the address from the core. */

@@ -7,9 +7,6 @@
 
 #include "job.h"
 
-/* costs.c */
-long decouple_job_costs(struct decouple_file *file, struct decouple_costs __user *user);
-
 /* jobs.c */
 long decouple_prepare_job(void);
 long decouple_dismiss_watchers(unsigned long all);

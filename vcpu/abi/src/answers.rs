@@ -6,7 +6,12 @@ use core::sync::atomic::{AtomicU32, AtomicU64};
 pub const IDLE_SETS: usize = 4;
 pub const IDLE_ENTRIES: usize = 112;
 
-/// The descriptors of a `poll` or `ppoll`.
+/// In `IdleSet::is_idle`: the set answers `poll` and `ppoll`.
+pub const IDLE_POLL: u32 = 1;
+/// The set answers `epoll_wait` and `epoll_pwait`. Its only entry has the descriptor of the epoll file.
+pub const IDLE_EPOLL: u32 = 2;
+
+/// The descriptors of a call that asks for events without a wait.
 #[repr(C)]
 pub struct IdleSet {
     /// Not 0: none of the descriptors is ready. Linux may write 0 at any time. It writes all else only while the thread is

@@ -1,6 +1,7 @@
 //! The last line of a job that has lost time to forwarded calls and faults. No I/O.
 
 use crate::abi::Costs;
+use crate::mode::Mode;
 use crate::tool::report::syscall_name;
 
 /// A job that has lost more than one part in so many is told so.
@@ -20,7 +21,8 @@ const NAMED: usize = 3;
 pub struct Job {
     /// The processor time of all threads, or the job's age if that is more.
     pub time_ns: u64,
-    pub on_siblings: bool,
+    pub mode: Mode,
+    pub has_remote_calls: bool,
     /// The program has the preload library, and neither `--keep-heap` nor `--memory`.
     pub may_keep_heap: bool,
 }
@@ -57,10 +59,13 @@ pub fn line(costs: &Costs, job: &Job) -> Option<String> {
         return of_heap(costs, job);
     }
     let named = causes.iter().take(NAMED).filter(|(count, _)| count * 20 >= traps || *count == causes[0].0);
-    let remedy = match (costs.faults == causes[0].0 || of_heap(costs, job).is_some(), job.on_siblings) {
+    let remedy = match (costs.faults == causes[0].0 || of_heap(costs, job).is_some(), job.mode) {
+        (_, Mode::Boot) if job.has_remote_calls => "leave out --remote-calls",
+        (true, Mode::Boot) if job.may_keep_heap => "use --keep-heap or --memory",
+        (_, Mode::Boot) => "all programs of boot mode take that way, so only fewer calls help",
         (true, _) if job.may_keep_heap => "use --keep-heap or --memory, or --when steady",
-        (_, true) => "use --when steady, which leaves such phases on Linux",
-        (_, false) => "use --when steady, or ask for more service cores or for `tacet on --siblings`",
+        (_, Mode::Siblings) => "use --when steady, which leaves such phases on Linux",
+        (_, Mode::WholeCores | Mode::Off) => "use --when steady, or ask for more service cores or for `tacet on --siblings`",
     };
     Some(format!(
         "warning: it lost {:.1} % of its time on the way to Linux and back ({}): {remedy}",
@@ -73,11 +78,23 @@ pub fn line(costs: &Costs, job: &Job) -> Option<String> {
 mod tests {
     use super::*;
 
+    fn job(time_ns: u64) -> Job {
+        Job { time_ns, mode: Mode::Siblings, has_remote_calls: false, may_keep_heap: true }
+    }
+
+    #[test]
+    fn boot_mode_names_no_remedy_of_the_module() {
+        let mut costs = Costs { delay_ns: 500, ..Costs::default() };
+        costs.calls[0] = 20_000;
+        let line = |has_remote_calls| line(&costs, &Job { mode: Mode::Boot, has_remote_calls, ..job(1000) }).unwrap();
+        assert!(line(true).ends_with("leave out --remote-calls") && line(false).ends_with("only fewer calls help"));
+    }
+
     /// The line of a job of ten seconds on siblings.
     fn line_of(delay_ms: u64, faults: u64, writes: u64) -> String {
         let mut costs = Costs { delay_ns: delay_ms * 1_000_000, faults, ..Costs::default() };
         (costs.calls[0], costs.calls[1]) = (3, writes);
-        line(&costs, &Job { time_ns: 10_000_000_000, on_siblings: true, may_keep_heap: true }).unwrap_or_default()
+        line(&costs, &job(10_000_000_000)).unwrap_or_default()
     }
 
     #[test]
@@ -96,7 +113,7 @@ mod tests {
         for (own_per_mille, measured) in [(20, 0.064), (115, 0.243), (433, 0.611)] {
             let mut costs = Costs { delay_ns: own_per_mille, ..Costs::default() };
             costs.calls[libc::SYS_poll as usize] = 27_000;
-            let share = lost_share(&costs, &Job { time_ns: 1000, on_siblings: true, may_keep_heap: true }, 58_000);
+            let share = lost_share(&costs, &job(1000), 58_000);
             assert!(share > measured / 2.0 && share < measured * 2.0, "{share} for {measured}");
         }
     }
@@ -111,7 +128,7 @@ mod tests {
         let line = |brk, seconds: u64, may_keep_heap| {
             let mut costs = Costs { faults: 3_900, ..Costs::default() };
             costs.calls[libc::SYS_brk as usize] = brk;
-            line(&costs, &Job { time_ns: seconds * 1_000_000_000, on_siblings: true, may_keep_heap })
+            line(&costs, &Job { may_keep_heap, ..job(seconds * 1_000_000_000) })
         };
         assert!(line(93, 1, true).unwrap().ends_with("(93 brk and munmap, 3900 page faults): use --keep-heap"));
         assert_eq!([line(5, 1, true), line(93, 60, true), line(93, 1, false)], [None, None, None]);

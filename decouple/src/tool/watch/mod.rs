@@ -377,7 +377,8 @@ impl Watcher<'_> {
             &costs,
             &costs::Job {
                 time_ns,
-                on_siblings: self.sysfs.mode() == Mode::Siblings,
+                mode: self.sysfs.mode(),
+                has_remote_calls: self.plan.manner.remote_calls,
                 may_keep_heap: self.has_library && !self.plan.keeps_heap,
             },
         )?;

@@ -21,6 +21,9 @@ struct mk_vcpu_state;
 #define mk_is_away	linux[5]	/* Linux's code may be running on the deputy */
 #define mk_aside	linux[6]	/* the task whose program runs on meanwhile, or 0 */
 #define mk_spins	linux[7]	/* counts the calls of cpu_relax() */
+#define mk_deputy_slot	linux[8]	/* or 0 (decouple/deputy.c) */
+#define mk_deputy_core	linux[9]
+#define mk_is_crowded	linux[10]	/* another program needs the occupied core (decouple/choose.c) */
 
 /* The cores that are no compute cores, whether their CPUs are online or not. */
 extern struct cpumask mk_service_cpus;

@@ -3,9 +3,9 @@
 obj-y := account.o aside.o barrier.o binding.o call.o choose.o deputy.o keep.o monitor.o roles.o
 obj-y += run.o seat.o turns.o xpmem.o xpmem-memory.o
 # From the folder common
-obj-y += access.o answers.o borrow.o cell.o channel.o checking.o core.o ioctl.o job.o mapping.o
-obj-y += peers.o place.o poll.o priority.o survey.o sysfs.o team.o team-members.o team-move.o
-obj-y += window.o
+obj-y += access.o answers.o borrow.o cell.o channel.o checking.o core.o costs.o epoll.o ioctl.o
+obj-y += job.o mapping.o peers.o place.o poll.o priority.o survey.o sysfs.o team.o team-members.o
+obj-y += team-move.o window.o
 
 # define_trace.h includes trace.h again, and must find it.
 CFLAGS_account.o := -I$(src)

@@ -13,13 +13,30 @@
 ssize_t decouple_show_interruptions(struct decouple_seat *first, char *buf)
 {
 	u64 reclaims = READ_ONCE(first->reclaims), samples = READ_ONCE(first->samples);
+	u64 crowdings = READ_ONCE(first->crowdings);
 	ssize_t len = 0;
 
 	if (reclaims)
 		len += sysfs_emit_at(buf, len, "reclaim %llu\n", reclaims);
 	if (samples)
 		len += sysfs_emit_at(buf, len, "profiler %llu\n", samples);
+	if (crowdings)
+		len += sysfs_emit_at(buf, len, "cpuset %llu\n", crowdings);
 	return len;
+}
+
+/* The time that the present thread of @core has lost; 0 for -1. decouple_lock is held. */
+u64 decouple_delay_ns(int core)
+{
+	struct decouple_seat *seat = core < 0 ? NULL : decouple_cores[core].seats;
+	struct decouple_stats *stats;
+
+	/* The counters of a shared core do not tell whose traps they are. */
+	if (!seat || seat->shares)
+		return 0;
+	stats = &seat->core->stats;
+	return mk_ticks_to_ns(READ_ONCE(seat->remote_ticks) + READ_ONCE(seat->way_ticks) *
+			      (stats->syscalls + stats->faults + stats->traps));
 }
 
 /* The tracepoints are out of line, so that the counting saves no registers. */
@@ -49,7 +66,7 @@ void decouple_count_trap(struct decouple_seat *seat, struct mk_trap_frame *frame
 		stats->faults++;
 		break;
 	case MK_TRAP_IRQ:
-		seat->core->seats->samples++;
+		seat->core->seats->samples += decouple_is_profiled();
 		fallthrough;
 	case MK_TRAP_STOP:
 		stats->stops++;

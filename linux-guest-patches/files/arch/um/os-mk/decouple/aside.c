@@ -12,6 +12,7 @@
  */
 #include <linux/perf_event.h>
 #include <linux/sched/signal.h>
+#include <linux/wait_bit.h>
 #include "decouple.h"
 
 /* The registers for handlers of interrupts. They tell user time from system time, and no more. */
@@ -40,7 +41,7 @@ static bool must_stop(struct decouple_seat *seat)
 	return read_thread_flags() & _TIF_WORK_MASK & ~_TIF_NEED_RESCHED ||
 	       READ_ONCE(current->migration_pending) || current->migration_flags ||
 	       READ_ONCE(seat->leave) || READ_ONCE(current->thread.is_rebound) ||
-	       !decouple_has_deputy() || decouple_is_profiled() ||
+	       !decouple_has_deputy() || decouple_is_profiled() || mk_this_vcpu()->mk_is_crowded ||
 	       (seat->shares && !decouple_has_turn(seat));
 }
 
@@ -79,4 +80,28 @@ void decouple_stay_aside(struct decouple_seat *seat)
 	vcpu->mk_is_away = false;
 	current->thread.is_aside = false;
 	vcpu->mk_aside = 0;
+	if (vcpu->mk_is_crowded)
+		wake_up_var(&vcpu->mk_aside);
+}
+
+/*
+ * current has no seat, but must run on this CPU. The threads of the core then run like ordinary
+ * ones, until one of them is alone again. Returns true if current has first waited for a program to
+ * stop. Otherwise interrupts have stayed off.
+ */
+bool decouple_awaits_core(void)
+{
+	struct mk_vcpu_state *vcpu = mk_this_vcpu();
+
+	if (!vcpu->mk_is_crowded && cpumask_test_cpu(mk_cpu(), &decouple_occupied)) {
+		vcpu->mk_is_crowded = true;
+		decouple_cores[mk_cpu()].seats->crowdings++;
+	}
+	if (!vcpu->mk_aside)
+		return false;
+	migrate_disable();
+	local_irq_enable();
+	wait_var_event_killable(&vcpu->mk_aside, !READ_ONCE(vcpu->mk_aside));
+	migrate_enable();
+	return true;
 }

@@ -80,7 +80,7 @@ long decouple_system_call(struct pt_regs *regs)
 {
 	struct decouple_answers *a = current->thread.answers;
 	unsigned int number = syscall_get_nr(current, regs);
-	bool is_poll = number == __NR_poll || number == __NR_ppoll;
+	bool is_poll = decouple_is_poll(number);
 	long result;
 
 	if (number == __NR_sched_yield && has_yielded())

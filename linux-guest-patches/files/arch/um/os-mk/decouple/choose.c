@@ -2,7 +2,8 @@
 /*
  * The CPU of a task. A decoupled thread has the CPU of its core. An occupied core admits no other
  * program, and a reserved one only the programs for which it is reserved. A program whose affinity
- * has no other CPU runs *astray*, on a service core, as MPI's helper threads do beside their rank.
+ * has no other CPU runs *astray*, on a *refuge* in its cpuset, as MPI's helper threads do beside
+ * their rank. A cpuset is a limit, though: without a refuge the program shares a core of its own.
  *
  * The scheduler asks here when it wakes or balances a task (patch 0004). It has rarer ways to move
  * one, so each thread checks its CPU once more before it runs user code.
@@ -47,12 +48,20 @@ static unsigned int find_cpu(struct task_struct *p, const struct cpumask *mask, 
 	return first;
 }
 
-/* Always the same CPU for one affinity, so that tasks which share a CPU still never run at once. */
-static unsigned int refuge_of(struct task_struct *p)
+/*
+ * The refuge of current, or nr_cpu_ids. It is the same for each task with that affinity and cpuset,
+ * so that tasks which share a CPU still never run at once.
+ */
+static unsigned int find_refuge(void)
 {
-	unsigned int cpu = decouple_service_core_of(cpumask_first(p->cpus_ptr));
+	unsigned int cpu, start = decouple_service_core_of(cpumask_first(current->cpus_ptr));
+	struct cpumask allowed;
 
-	return cpu_active(cpu) ? cpu : 0;
+	cpuset_cpus_allowed(current, &allowed);
+	for_each_cpu_wrap(cpu, &allowed, start)
+		if (cpu_active(cpu) && admits(current, cpu))
+			return cpu;
+	return nr_cpu_ids;
 }
 
 /**
@@ -72,12 +81,15 @@ int decouple_place_task(struct task_struct *p, int cpu)
 	if (admits(p, cpu) || p->migration_disabled)
 		return cpu;
 	other = find_cpu(p, p->cpus_ptr, task_cpu(p));
+	if (other < nr_cpu_ids)
+		return other;
+	/* The cpuset's lock is out of reach here. The task checks its last refuge before it runs. */
+	other = READ_ONCE(p->thread.refuge);
 	/* A kernel thread relies on its affinity. It runs on the deputy while the core computes. */
-	if (other == nr_cpu_ids && !(p->flags & PF_KTHREAD)) {
-		other = refuge_of(p);
-		WRITE_ONCE(p->thread.is_astray, true);
-	}
-	return other < nr_cpu_ids ? other : cpu;
+	if (p->flags & PF_KTHREAD || other >= nr_cpu_ids || !cpu_active(other) || !admits(p, other))
+		return cpu;
+	WRITE_ONCE(p->thread.is_astray, true);
+	return other;
 }
 
 /* True if the balancer may move @p to @cpu. */
@@ -101,8 +113,14 @@ bool decouple_leaves_cpu(void)
 	}
 	other = find_cpu(me, me->cpus_ptr, cpu);
 	me->thread.is_astray = true;
-	if (other == nr_cpu_ids)
-		other = refuge_of(me);
+	if (other == nr_cpu_ids) {
+		other = find_refuge();
+		WRITE_ONCE(me->thread.refuge, other);
+	}
+	if (other == nr_cpu_ids && !cpumask_test_cpu(cpu, me->cpus_ptr))
+		other = cpumask_any_and_distribute(me->cpus_ptr, cpu_active_mask);
+	if (other >= nr_cpu_ids)
+		return decouple_awaits_core();
 	if (other == cpu)
 		return false;
 	local_irq_enable();

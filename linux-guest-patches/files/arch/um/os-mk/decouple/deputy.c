@@ -3,24 +3,8 @@
  * The deputy of a compute core's vCPU: a second Thread of the microkernel, with the same page, on a
  * service core. A CPU gets its deputy when a thread first comes to its core.
  */
-#include <linux/percpu.h>
 #include <linux/topology.h>
 #include "decouple.h"
-
-struct deputy {
-	int slot;	/* or 0 */
-	unsigned int core;
-};
-
-static DEFINE_PER_CPU(struct deputy, deputies);
-
-/* True if this CPU has a deputy, on a core that is still a service core. */
-bool decouple_has_deputy(void)
-{
-	struct deputy *deputy = raw_cpu_ptr(&deputies);
-
-	return deputy->slot && cpumask_test_cpu(deputy->core, &mk_service_cpus);
-}
 
 /* The service cores take the compute cores of their node in turn. */
 unsigned int decouple_service_core_of(unsigned int cpu)
@@ -64,25 +48,25 @@ static int make(int slot, unsigned int cpu, unsigned int core)
 /* Gives this CPU a deputy on the right core. Returns 0 or a negative error. */
 int decouple_appoint_deputy(void)
 {
-	struct deputy *deputy;
+	struct mk_vcpu_state *vcpu = mk_this_vcpu();
 	unsigned int core;
 	int slot, err;
 
 	guard(irqsave)();
-	deputy = this_cpu_ptr(&deputies);
 	core = decouple_service_core_of(mk_cpu());
 	/* Another thread of a shared core may compute now. It replaces the deputy when it must. */
-	if (deputy->slot && (deputy->core == core || mk_this_vcpu()->mk_aside))
+	if (vcpu->mk_deputy_slot && (vcpu->mk_deputy_core == core || vcpu->mk_aside))
 		return 0;
 	slot = mk_slot_alloc();
 	if (slot < 0)
 		return slot;
 	mk_come_home();
-	if (deputy->slot)
-		dismiss(deputy->slot);
+	if (vcpu->mk_deputy_slot)
+		dismiss(vcpu->mk_deputy_slot);
 	err = make(slot, mk_cpu(), core);
 	if (err)
 		dismiss(slot);
-	*deputy = (struct deputy) { err ? 0 : slot, core };
+	vcpu->mk_deputy_slot = err ? 0 : slot;
+	vcpu->mk_deputy_core = core;
 	return err;
 }

@@ -12,6 +12,9 @@
 
 struct decouple_place decouple_places[MK_MAX_CORES];
 
+int __real_cpu_device_down(struct device *cpu);
+int __wrap_cpu_device_down(struct device *cpu);
+
 static DEFINE_MUTEX(changing);
 
 static bool is_compute(unsigned int cpu)
@@ -26,10 +29,24 @@ static int comes_online(unsigned int cpu)
 	return 0;
 }
 
-static int goes_offline(unsigned int cpu)
+/*
+ * The linker puts this around Linux's own function (Makefile.arch). A callback of the hotplug would
+ * refuse too late: the scheduler has then pushed the core's thread away.
+ */
+#ifdef CONFIG_HOTPLUG_CPU
+int __wrap_cpu_device_down(struct device *cpu)
 {
-	return is_compute(cpu) ? decouple_give_core(cpu) : 0;
+	int err;
+
+	guard(mutex)(&changing);
+	if (!is_compute(cpu->id))
+		return __real_cpu_device_down(cpu);
+	err = decouple_give_core(cpu->id) ?: __real_cpu_device_down(cpu);
+	if (err && cpu_online(cpu->id))
+		decouple_take_core(cpu->id);
+	return err;
 }
+#endif
 
 static int make_service(unsigned int cpu)
 {
@@ -102,5 +119,5 @@ int __init decouple_roles_init(void)
 	if (count)
 		pr_info("decouple: %u compute cores\n", count);
 	return min(err ?: cpuhp_setup_state(CPUHP_AP_ONLINE_DYN, "decouple:online", comes_online,
-					    goes_offline), 0);
+					    NULL), 0);
 }

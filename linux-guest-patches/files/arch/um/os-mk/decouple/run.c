@@ -3,17 +3,21 @@
  * The way of a decoupled thread into its program and back. It is the way of every thread
  * (../run.c), but the microkernel gives the CPU's interrupts to a service core meanwhile (aside.c).
  *
- * Invariant: while a core is occupied, only its own threads run user code on its CPU, and only one
- * at a time. So per-CPU data of programs stay exact, and one user context is enough for a vCPU.
+ * Invariant: only one thread at a time runs user code on a CPU, also while the core is occupied.
+ * So per-CPU data of programs stay exact, and one user context is enough for a vCPU.
  */
 #include <linux/mm.h>
 #include <linux/sched/signal.h>
+#include <linux/sched/stat.h>
 #include <asm/decouple.h>
 #include "answers.h"
 #include "team.h"
 
 /* A thread leaves the CPU's other tasks to the deputy, unless they have waited for so long. */
 #define DEFERRAL_NS	(100 * NSEC_PER_USEC)
+
+/* The first tries of time_way() fill the caches. */
+#define TRIES_OF_WAY	4
 
 /* @t is about to lose its address space, by exit or exec: it must leave its core first. */
 void __decouple_leave_mm(struct task_struct *t)
@@ -35,7 +39,8 @@ bool decouple_defers_schedule(struct task_struct *me)
 	struct decouple_seat *seat = decouple_seat_of(me);
 	u64 now;
 
-	if (!seat || seat->shares || me->migration_pending || me->migration_flags)
+	if (!seat || seat->shares || me->migration_pending || me->migration_flags ||
+	    mk_this_vcpu()->mk_is_crowded)
 		return false;
 	now = mk_rdtsc();
 	me->thread.deferred_tsc = me->thread.deferred_tsc ?: now;
@@ -129,32 +134,91 @@ static void take_back_call(struct mk_trap_frame *frame)
 	frame->trapno = MK_TRAP_STOP;
 }
 
-/* Runs the program of @me until a trap, which is then in the vCPU's frame. @me holds @seat. */
-static void compute(struct task_struct *me, struct mk_vcpu_state *vcpu, struct decouple_seat *seat)
+/* True if the core itself takes the CPU's interrupts while current runs, like a service core. */
+static bool needs_interrupts(struct mk_vcpu_state *vcpu)
 {
-	/* A profiler's timer needs the registers of the moment, so it interrupts the core. */
-	u64 operation = decouple_is_profiled() ? MK_RESUME_USER : MK_RESUME_DECOUPLED;
-	long status;
+	if (unlikely(vcpu->mk_is_crowded)) {
+		if (!single_task_running())
+			return true;
+		vcpu->mk_is_crowded = false;
+	}
+	/* A profiler's timer needs the registers of the moment. */
+	return decouple_is_profiled();
+}
 
-	decouple_count_answer(seat);
-	if (likely(!need_resched()))
-		me->thread.deferred_tsc = 0;
-	vcpu->answers = me->thread.answers ? (unsigned long)seat->answers - MK_LINUX_BASE : 0;
-	status = mk_enter_user(me, vcpu, operation);
+static __always_inline void run_program(struct task_struct *me, struct mk_vcpu_state *vcpu,
+					struct decouple_seat *seat)
+{
+	long status = mk_enter_user(me, vcpu,
+				    needs_interrupts(vcpu) ? MK_RESUME_USER : MK_RESUME_DECOUPLED);
+
 	if (status == MK_VCPU_ASIDE) {
 		decouple_stay_aside(seat);
 		status = 0;
 	}
 	mk_user_stopped(me, vcpu, status);
+}
+
+/*
+ * Measures the way of a trap to Linux and back, once for each seat. The program has just made a
+ * system call, which has not begun. So it can make that call a few times more, without an effect.
+ */
+static noinline void time_way(struct task_struct *me, struct mk_vcpu_state *vcpu,
+			      struct decouple_seat *seat)
+{
+	u64 least = U64_MAX, begin;
+	unsigned int tries = 0;
+
+	vcpu->answers = 0;
+	while (vcpu->frame.trapno == MK_TRAP_SYSCALL && !me->ptrace &&
+	       !(read_thread_flags() & _TIF_WORK_MASK)) {
+		if (tries++ == TRIES_OF_WAY) {
+			WRITE_ONCE(seat->way_ticks, least);
+			return;
+		}
+		take_back_call(&vcpu->frame);
+		begin = mk_rdtsc();
+		run_program(me, vcpu, seat);
+		least = min(least, mk_rdtsc() - begin);
+	}
+}
+
+/* Runs the program of @me until a trap, which is then in the vCPU's frame. @me holds @seat. */
+static __always_inline void compute(struct task_struct *me, struct mk_vcpu_state *vcpu,
+				    struct decouple_seat *seat)
+{
+	decouple_count_answer(seat);
+	if (likely(!need_resched()))
+		me->thread.deferred_tsc = 0;
+	vcpu->answers = me->thread.answers ? (unsigned long)seat->answers - MK_LINUX_BASE : 0;
+	run_program(me, vcpu, seat);
+	if (unlikely(!seat->way_ticks))
+		time_way(me, vcpu, seat);
 	if (unlikely(must_halt()) && vcpu->frame.trapno == MK_TRAP_SYSCALL)
 		take_back_call(&vcpu->frame);
 	decouple_count_trap(seat, &vcpu->frame);
 }
 
-/* True if a system call needs decouple_system_call(), and so its registers in thread.regs. */
-static bool is_special(struct task_struct *me, u32 flags, unsigned int number)
+/* The same for a thread whose traps the deputy handles. Returns on the deputy. */
+static noinline void compute_remotely(struct task_struct *me, struct mk_vcpu_state *vcpu,
+				      struct decouple_seat *seat)
 {
-	if (number == __NR_poll || number == __NR_ppoll)
+	u64 begin = mk_rdtsc(), ticks;
+
+	mk_come_home();
+	ticks = mk_rdtsc() - begin;
+	compute(me, vcpu, seat);
+	mk_fpu_save(me);
+	mk_go_away();
+	ticks += mk_rdtsc() - seat->trap_tsc;
+	/* The two cores' counters may differ a little. */
+	WRITE_ONCE(seat->remote_ticks, seat->remote_ticks + max_t(s64, ticks, 0));
+}
+
+/* True if a system call needs decouple_system_call(), and so its registers in thread.regs. */
+static bool is_special(u32 flags, unsigned int number)
+{
+	if (decouple_is_poll(number))
 		return !(flags & (DECOUPLE_ALL_CALLS | DECOUPLE_SHARE));
 	return number == __NR_sched_yield && flags & DECOUPLE_SHARE;
 }
@@ -166,18 +230,14 @@ static void serve(struct task_struct *me, struct mk_vcpu_state *vcpu, u32 flags)
 	struct decouple_answers *a = me->thread.answers;
 	long result;
 
-	if (unlikely(flags & DECOUPLE_REMOTE_CALLS)) {
-		mk_fpu_save(me);
-		mk_go_away();
-	}
-	if (!mk_is_short_syscall(me, vcpu) || unlikely(is_special(me, flags, number)) ||
+	if (!mk_is_short_syscall(me, vcpu) || unlikely(is_special(flags, number)) ||
 	    unlikely(number >= NR_syscalls)) {
 		mk_handle_trap();
 		return;
 	}
-	if (a) {
+	if (a && !decouple_is_harmless[array_index_nospec(number, NR_syscalls)]) {
 		local_irq_enable();
-		decouple_before_call(a, array_index_nospec(number, NR_syscalls));
+		decouple_end_polls(a);
 		local_irq_disable();
 		/* That may have slept, and so have moved the registers out of the frame. */
 		if (unlikely(!mk_vcpu_has_regs())) {
@@ -246,8 +306,12 @@ bool decouple_run(struct task_struct *me)
 		return true;
 	}
 	flags = seat->flags;
-	mk_come_home();
-	compute(me, vcpu, seat);
+	if (unlikely(flags & DECOUPLE_REMOTE_CALLS)) {
+		compute_remotely(me, vcpu, seat);
+	} else {
+		mk_come_home();
+		compute(me, vcpu, seat);
+	}
 	decouple_let_go(seat);
 	serve(me, vcpu, flags);
 	return true;

@@ -9,6 +9,7 @@
 #include <linux/rcupdate.h>
 #include <linux/slab.h>
 #include <linux/workqueue.h>
+#include "answers.h"
 #include "job.h"
 #include "team.h"
 
@@ -115,10 +116,12 @@ void decouple_seat_taken(struct decouple_seat *seat)
 	struct decouple_core *core = seat->core;
 
 	seat->trap_tsc = 0;
+	seat->remote_ticks = 0;
 	decouple_set_slice(seat);
 	if (core->taken == 1) {
 		core->seats->reclaims = 0;
 		core->seats->samples = 0;
+		core->seats->crowdings = 0;
 		/* Another program that runs there leaves when it would return to user mode. */
 		arch_smp_send_reschedule(core->number);
 	}
@@ -186,6 +189,7 @@ static int __init decouple_init(void)
 	int err;
 
 	decouple_turns_init();
+	decouple_epoll_init();
 	err = decouple_monitor_init() ?: decouple_make_cores() ?: decouple_sysfs_init() ?:
 	      decouple_roles_init() ?: decouple_make_device();
 	if (err)

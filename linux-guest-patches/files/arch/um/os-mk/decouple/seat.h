@@ -17,9 +17,6 @@
 #undef MODULE_PARAM_PREFIX
 #define MODULE_PARAM_PREFIX "decouple."
 
-#define decouple_lock_table(flags)	((flags) = 0, spin_lock(&decouple_lock))
-#define decouple_unlock_table(flags)	((void)(flags), spin_unlock(&decouple_lock))
-
 /*
  * Values of decouple_seat.place. Any other value is the claim of a thread that is in Linux for a
  * trap. That thread may return to its program without decouple_lock, which all cores share.
@@ -48,12 +45,15 @@ struct decouple_seat {
 	u64 trap_tsc;		/* of the trap that Linux handles, or 0 */
 	u64 call;		/* system call of that trap, or DECOUPLE_SYSCALLS */
 
+	u64 way_ticks;		/* of a trap's way to Linux and back, or 0 (run.c) */
+	u64 remote_ticks;	/* of task's ways to the deputy and back, for its calls */
+
 	/* Under the lock of the core's turns (turns.c). */
 	struct list_head waiting;
 	u64 slice_ns;
 
 	/* Interruptions of all threads of the core. Only the core's first seat counts them. */
-	u64 reclaims, samples;
+	u64 reclaims, samples, crowdings;
 } ____cacheline_aligned;
 
 bool decouple_dma_confined(void);
@@ -158,7 +158,14 @@ int decouple_roles_init(void);
 /* deputy.c */
 unsigned int decouple_service_core_of(unsigned int cpu);
 int decouple_appoint_deputy(void);
-bool decouple_has_deputy(void);
+
+/* True if this CPU has a deputy, on a core that is still a service core. */
+static inline bool decouple_has_deputy(void)
+{
+	struct mk_vcpu_state *vcpu = mk_this_vcpu();
+
+	return vcpu->mk_deputy_slot && cpumask_test_cpu(vcpu->mk_deputy_core, &mk_service_cpus);
+}
 
 /* choose.c */
 void decouple_allowed_cores(struct task_struct *task, struct cpumask *allowed);
@@ -167,6 +174,7 @@ void decouple_check_worker(struct task_struct *next);
 
 /* aside.c */
 void decouple_stay_aside(struct decouple_seat *seat);
+bool decouple_awaits_core(void);
 bool __decouple_is_profiled(void);
 
 static inline bool decouple_is_profiled(void)
@@ -192,6 +200,7 @@ static inline bool decouple_is_observed(void)
 }
 
 #define decouple_execute_call(regs)	mk_execute_call(regs)
+#define decouple_make_call(number, argument)	sys_call_table[number](argument, 0, 0, 0, 0, 0)
 
 /* @task does @work before it returns to user mode, or ends. */
 #define decouple_add_work(task, work, how)	task_work_add(task, work, how)
@@ -207,6 +216,7 @@ void decouple_end_turns(struct decouple_seat *seat);
 long decouple_set_turns(struct decouple_turns __user *user);
 
 /* account.c */
+u64 decouple_delay_ns(int core);
 void decouple_count_trap(struct decouple_seat *seat, struct mk_trap_frame *frame);
 void decouple_count_answer(struct decouple_seat *seat);
 ssize_t decouple_show_interruptions(struct decouple_seat *first, char *buf);
@@ -262,14 +272,7 @@ static inline bool decouple_is_halted(struct task_struct *task)
 	return false;
 }
 
-/* A trap has no way to Linux and back that would delay a job. */
-static inline u64 decouple_delay_ns(int core)
-{
-	return 0;
-}
-
 /* The port has nothing to do in these steps of the common files. */
-static inline void decouple_add_costs(struct decouple_costs *costs, int core) { }
 static inline void decouple_before_survey(void) { }
 static inline void decouple_discard(struct decouple_thread *prepared) { }
 static inline void decouple_drop_contexts(struct task_struct *task) { }

@@ -4,6 +4,7 @@
 #include <linux/init.h>
 #include <linux/string.h>
 #include <asm/cpu_device_id.h>
+#include <asm/decouple.h>
 #include <asm/mk.h>
 
 struct reading {
@@ -21,12 +22,28 @@ static void read_register(void *into)
 				     &reading->value, NULL);
 }
 
+/* Linux does not run on an occupied core, but each core of a socket has the socket's registers. */
+static unsigned int reader_of(unsigned int cpu, u32 msr)
+{
+	unsigned int other;
+
+	if (!decouple_is_occupied(cpu) || msr == MSR_IA32_THERM_STATUS ||
+	    msr == MSR_AMD_CORE_ENERGY_STATUS)
+		return cpu;
+	for_each_cpu_and(other, topology_core_cpumask(cpu), cpu_online_mask)
+		if (!decouple_is_occupied(other))
+			return other;
+	return cpu;
+}
+
 int rdmsrl_safe_on_cpu(unsigned int cpu, u32 msr, u64 *value)
 {
 	struct reading reading = { .msr = msr };
 	int err = 0;
 
 	/* intel_rapl calls this for its own CPU, with interrupts off: it must not send an IPI. */
+	if (!irqs_disabled())
+		cpu = reader_of(cpu, msr);
 	if (cpu == get_cpu())
 		read_register(&reading);
 	else

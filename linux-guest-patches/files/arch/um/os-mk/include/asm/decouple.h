@@ -28,6 +28,7 @@ bool decouple_may_migrate(struct task_struct *p, int cpu);
 void decouple_barrier(struct mm_struct *mm, bool restart, int cpu);
 
 extern struct cpumask decouple_occupied;
+#define decouple_is_occupied(cpu)	cpumask_test_cpu(cpu, &decouple_occupied)
 
 /*
  * True if @t, which is current, has a compute core. Also true if @t has lost its core, and still
@@ -56,6 +57,7 @@ extern struct cpumask decouple_occupied;
 
 #else
 
+#define decouple_is_occupied(cpu)	false
 #define decouple_active(t)		false
 #define decouple_run(me)		false
 #define decouple_defers_schedule(me)	false

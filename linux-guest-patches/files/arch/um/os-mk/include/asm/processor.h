@@ -84,6 +84,8 @@ struct thread_struct {
 	bool is_rebound;
 	/* Its CPU may lie outside of its affinity (decouple/choose.c). */
 	bool is_astray;
+	/* The CPU that it has last found for that case, or nr_cpu_ids */
+	unsigned int refuge;
 	struct mk_debug debug;
 	/* Accesses to user memory ignore protection keys at the moment. */
 	bool all_keys;

@@ -6,16 +6,10 @@
 #include <linux/jiffies.h>
 #include <linux/slab.h>
 #include <linux/uaccess.h>
-#include "usage.h"
+#include "job.h"
 
 /* The ranks of one launcher end within so many seconds. */
 #define QUIET_S	5
-
-/* The time that the present thread of @core has lost. */
-u64 decouple_delay_ns(int core)
-{
-	return core < 0 ? 0 : mk_ticks_to_ns(READ_ONCE(decouple_cores[core].seats->delay_ticks));
-}
 
 /* Adds the figures of the present thread of @core, if @core is not -1. */
 void decouple_add_costs(struct decouple_costs *costs, int core)
