@@ -74,11 +74,11 @@ launcher_in_script() { settled && runs_on '[0-9] [0-9] [0-9]' decouple bash -c '
 
 late_init_is_not_told() { settles 1 1 mpirun -n 1 decouple world/shape late 1 && ! grep 'spent on Linux' /run/err; }
 
-# The main thread polls at its end, so it keeps its core.
+# The line names the second thread. On a busy host that thread may have got the core at its very end.
 threads_advice_helps() {
 	export OMP_NUM_THREADS=2 OMP_WAIT_POLICY=active
 	settled && says 'spent on Linux, by where-static .*; use --threads all$' decouple ./where-static 1 &&
-		grep "(thread $(awk '$2 == "Linux" { print $4 }' /run/out))" /run/err &&
+		grep "(thread $(cut -d ' ' -f 4 /run/out | sort -n | tail -n 1))" /run/err &&
 		settled && runs_on '[0-9] [0-9]' decouple --threads all ./where-static all
 }
 
