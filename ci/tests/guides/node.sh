@@ -143,7 +143,7 @@ silence() {
 	local storm
 	check 'two ranks run on Linux' measure 0
 	check 'they run on whole cores' eval 'tacet on && measure 1 decouple'
-	tacet-storm --cpu 0 --only "$(storm_before_jobs)" --ready stormy >/dev/null &
+	tacet-storm --cpu 0 --before-job --ready stormy >/dev/null &
 	storm=$!
 	./control await-file . stormy
 	check 'they run under the storm' measure 2 decouple

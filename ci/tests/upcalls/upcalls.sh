@@ -39,7 +39,7 @@ ranks_reply() {
 under_storm() {
 	dmesg | grep 'IPI shorthand broadcast: enabled' || return
 	trap 'jobs -p | xargs kill; wait' EXIT
-	tacet-storm --cpu 0 --only "$(storm_before_jobs)" --ready "stormy$1" &
+	tacet-storm --cpu 0 --before-job --ready "stormy$1" &
 	while :; do for value in 1 0; do echo $value >/proc/sys/kernel/sched_schedstats && sleep 0.02; done; done &
 	soon test -e "stormy$1" && measure "$1" 500 env LD_PRELOAD="$PWD/preloaded"
 }

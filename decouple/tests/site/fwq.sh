@@ -17,7 +17,7 @@ measure_all() {
 
 ONLY='' check 'tacet on' on "$@"
 measure_all quiet
-systemd-run -q --unit storm tacet-storm --cpu 0 --only "$(storm_before_jobs)" --ready /run/stormy
+systemd-run -q --unit storm tacet-storm --cpu 0 --before-job --ready /run/stormy
 check 'the storm begins' soon test -e /run/stormy
 measure_all storm
 check 'the storm has lasted' systemctl is-active storm

@@ -81,9 +81,3 @@ log_is_clean() {
 	! printf '%s\n' "$tap_log" | grep -v -e 'RETBleed: ' -e 'Spectre V2 : ' -e 'Return Stack Overflow: ' -e "${tolerated:-^$}" |
 		grep -E -A 12 -m 1 "BUG|${warnings:-WARNING}|Oops|[ _]stall|INFO: task|hard LOCKUP|UBSAN:"
 }
-
-# The activities of a storm that begins before its job. A job gets no whole core on which a monitor has a perf event.
-storm_before_jobs() {
-	if grep -qs '^siblings' /sys/kernel/decouple/layout; then left_out=none; else left_out=perf-; fi
-	tacet-storm --list | cut -d : -f 1 | grep -v "^$left_out" | paste -s -d ,
-}

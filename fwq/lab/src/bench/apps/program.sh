@@ -34,7 +34,7 @@ begin_storm() {
 	for node in $NODES; do
 		on "$node" "rm -f /run/ready /run/computes; ! $now || touch /run/computes"
 		on "$node" 'echo $$ >/run/storm.pid; until test -e /run/computes; do sleep 0.1; done
-			exec /usr/local/sbin/tacet-storm --cpu 0 --ready /run/ready --out /run/storm' &
+			exec /usr/local/sbin/tacet-storm --cpu 0 --ready /run/ready --out /run/storm '"${DECOUPLED:+--before-job}" &
 		! $now || until on "$node" 'test -e /run/ready' || ! kill -0 $!; do sleep 0.1; done
 	done
 }
