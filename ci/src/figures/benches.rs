@@ -5,12 +5,12 @@ use crate::harness::tally::Tally;
 use anyhow::{Result, ensure};
 use fwq_lab::bench::rows_of;
 use fwq_lab::rows::Rows;
-use mk_emulator::system::System::{self, BootMode, Confined, Siblings, Stock};
+use mk_emulator::system::System::{self, BootMode, Confined, Siblings, Stock, WholeCores};
 
 /// A system, one of its figures, and a value that the figure must exceed.
 type Expected = (System, &'static str, f64);
 
-const BENCHES: [(&str, &[Expected]); 7] = [
+const BENCHES: [(&str, &[Expected]); 9] = [
     (
         "apps --ranks 2 --only ranks --systems confined,boot-mode --loads daemons",
         &[(Confined, "whole command", 10.0), (BootMode, "whole command", 10.0)],
@@ -18,6 +18,14 @@ const BENCHES: [(&str, &[Expected]); 7] = [
     (
         "apps --meter --systems boot-mode -- mpi-fwq --samples 50 --work 13",
         &[(BootMode, "the program's own", 1e6), (BootMode, "steps", 48.0), (BootMode, "forwarded calls", 0.0)],
+    ),
+    (
+        "apps --meter --systems whole-cores --loads storm -- fwq --samples 50 --work 13",
+        &[(WholeCores, "the program's own", 1e6)],
+    ),
+    (
+        "calls --ranks 2 --parts phases,steps --systems boot-mode --with remote-calls",
+        &[(BootMode, "all ranks at once", 0.0), (BootMode, "a step", 100.0)],
     ),
     ("calls --ranks 2 --parts steps --systems siblings --without local_polls", &[(Siblings, "a step", 100.0)]),
     ("calls --meter --count 10 --parts channels --systems stock", &[(Stock, "instructions", 1000.0)]),

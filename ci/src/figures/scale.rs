@@ -8,7 +8,7 @@ use mk_emulator::system::System::{self, Siblings, Stock, WholeCores};
 
 /// The suite `fwq` checks that the storm steals nothing in either layout.
 const BENCHES: [&str; 2] = [
-    "calls --wake-ns 0 --parts start,phases,checkpoints --systems stock,whole-cores --steady",
+    "calls --wake-ns 0 --parts start,phases,checkpoints --systems stock,whole-cores --with steady",
     "calls --wake-ns 0 --parts start,phases --systems siblings",
 ];
 

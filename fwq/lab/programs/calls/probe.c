@@ -2,7 +2,7 @@
  * The measurements of `mk bench calls` inside the emulator with parallel time, whose TSC counts nanoseconds.
  *
  *	probe time NAME COMMAND...			prints the command's time; for the name "whole" it samples the kernels
- *	probe linux|decoupled RANKS PHASE...		runs the phases with a rank on each of the CPUs 2, 4, ...
+ *	probe linux|decoupled RANKS PHASE...		runs the phases with a rank on each core from the second on
  *
  * Each result is a line "NAME VALUE". All ranks begin a phase together, and the phase lasts until the last rank is done.
  */
@@ -109,8 +109,8 @@ static void time_phase(const char *phase)
 
 static void run_rank(int device, char **phases)
 {
+	int threads = getenv("WITHOUT_SMT") ? 1 : 2, cpu = threads * (1 + rank);
 	struct decouple_attach request = { .core = DECOUPLE_CORE_ANY };
-	int cpu = 2 + 2 * rank;
 	cpu_set_t own = { };
 
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -118,7 +118,7 @@ static void run_rank(int device, char **phases)
 	need(!sched_setaffinity(0, sizeof own, &own), "affinity");
 	memset(block, 1, sizeof block);
 	barrier();
-	need(device < 0 || (!ioctl(device, DECOUPLE_ATTACH, &request) && request.core / 2 == cpu / 2), "decouple");
+	need(device < 0 || (!ioctl(device, DECOUPLE_ATTACH, &request) && request.core / threads == 1 + rank), "decouple");
 	for (; *phases; phases++)
 		time_phase(*phases);
 	emulator(SET_QUANTUM, COARSE);

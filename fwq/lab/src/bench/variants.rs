@@ -1,9 +1,10 @@
 //! The settings that take turns within one boot of a system, and the start of such a boot.
 
+use crate::name;
 use crate::options::Common;
 use crate::rows::Key;
 use crate::study::GUARDED;
-use anyhow::Result;
+use anyhow::{Result, bail, ensure};
 use clap::builder::PossibleValuesParser;
 use mk_emulator::job::{self, JobFile, Outcome};
 use mk_emulator::kernel_log;
@@ -16,11 +17,36 @@ use mk_emulator::system::System;
 const SHORTCUTS: [&str; 7] =
     ["windows", "local_polls", "local_clock", "local_wakes", "local_yields", "lingering", "merging"];
 
+/// An option of `decouple`.
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum With {
+    /// `decouple --when steady`
+    Steady,
+    /// `decouple --remote-calls`, in boot mode
+    RemoteCalls,
+}
+
+impl With {
+    fn options(self) -> &'static str {
+        match self {
+            Self::Steady => "--when steady",
+            Self::RemoteCalls => "--remote-calls",
+        }
+    }
+
+    fn fits(self, system: System) -> bool {
+        match self {
+            Self::Steady => system.decouples(),
+            Self::RemoteCalls => system == System::BootMode,
+        }
+    }
+}
+
 #[derive(clap::Args)]
 pub struct Variants {
-    /// Also measure with `decouple --when steady`
-    #[arg(long, conflicts_with = "meter")]
-    steady: bool,
+    /// Also measure with each of these options of `decouple`
+    #[arg(long, value_name = "OPTION", value_delimiter = ',', conflicts_with = "meter")]
+    with: Vec<With>,
     /// Also measure the module without each of these shortcuts, and at last with all again
     #[arg(long, value_name = "SHORTCUT", value_delimiter = ',', value_parser = PossibleValuesParser::new(SHORTCUTS), conflicts_with = "meter")]
     without: Vec<String>,
@@ -38,6 +64,18 @@ pub struct Variant {
 }
 
 impl Variants {
+    /// Refuses a variant that none of the systems has.
+    pub fn check(&self, systems: &[System]) -> Result<()> {
+        if let Some(&with) = self.with.iter().find(|with| !systems.iter().any(|&system| with.fits(system))) {
+            bail!("--with {}: no measured system has `decouple {}`; add boot-mode to --systems", name(with), with.options());
+        }
+        ensure!(
+            self.without.is_empty() || systems.iter().any(|system| system.has_module()),
+            "--without is for the module: add siblings or whole-cores to --systems"
+        );
+        Ok(())
+    }
+
     /// The usual setting comes first.
     pub fn of(&self, system: System) -> Vec<Variant> {
         let variant = |name: &str, shortcut: &str, options: &str| Variant {
@@ -46,7 +84,8 @@ impl Variants {
             words: format!("{} {options}", system.decouple()),
         };
         let mut all = vec![variant("", "", "")];
-        all.extend((self.steady && system.decouples()).then(|| variant("steady", "", "--when steady")));
+        let fitting = self.with.iter().filter(|with| with.fits(system));
+        all.extend(fitting.map(|&with| variant(&name(with), "", with.options())));
         if system.has_module() && !self.without.is_empty() {
             all.extend(self.without.iter().map(|shortcut| variant(&format!("without {shortcut}"), shortcut, "")));
             // Two equal runs show how much of a difference is chance.

@@ -129,6 +129,7 @@ impl Arguments {
     pub fn check(&self) -> Result<()> {
         let Self { common, command, .. } = self;
         common.check(self.offer(), self.threads, u32::from(command.is_empty() || self.nodes > 1))?;
+        self.variants.check(&common.systems(self.offer()))?;
         if let Some(word) = self.only.iter().find(|word| !APPS.iter().any(|app| app.title.contains(*word))) {
             bail!(
                 "--only {word}: no program's name contains that; there are: {}",

@@ -62,7 +62,7 @@ impl Part {
     /// Some programs bind themselves to the CPUs of a machine with SMT.
     pub fn runs_on(self, system: System) -> bool {
         match self {
-            Self::Phases | Self::Start | Self::Checkpoints => !system.is_boot_mode(),
+            Self::Start | Self::Checkpoints => !system.is_boot_mode(),
             Self::Upcalls => system == System::Siblings,
             _ => true,
         }

@@ -50,7 +50,8 @@ The default is 8 ranks on confined Linux, siblings and whole-cores; with --meter
 
 Examples:
   mk bench calls
-  mk bench calls --parts phases,start --ranks 2,8,32 --systems stock,tuned,siblings,whole-cores --steady
+  mk bench calls --parts phases,start --ranks 2,8,32 --systems stock,tuned,siblings,whole-cores --with steady
+  mk bench calls --parts single --systems confined,boot-mode --with remote-calls
   mk bench calls --parts upcalls --systems siblings
   mk bench calls --meter                          the instructions of Linux's operations
   mk bench calls --meter --undecoupled --guarded  the same for threads that stay on Linux, with the module's guard
@@ -87,6 +88,7 @@ impl Arguments {
     /// Refuses options that are wrong, before anything is built.
     pub fn check(&self) -> Result<()> {
         self.common.check(self.offer(), 1, 2)?;
+        self.variants.check(&self.common.systems(self.offer()))?;
         for &part in self.parts() {
             let name = crate::name(part);
             ensure!(
@@ -150,8 +152,7 @@ impl Arguments {
         }
         // The programs of these parts decouple themselves, so they have no options of `decouple`.
         let parts_of = |variant: &variants::Variant| {
-            let is_moot =
-                |part: &Part| variant.words.contains("--when") && matches!(part, Part::Phases | Part::Upcalls);
+            let is_moot = |part: &Part| variant.words.contains(" --") && matches!(part, Part::Phases | Part::Upcalls);
             Vec::from_iter(parts.iter().copied().filter(|part| !is_moot(part)))
         };
         let variables = [("ranks", &*key.ranks.to_string()), ("heap", crate::HEAP), ("tcp", crate::TCP)];
