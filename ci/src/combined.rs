@@ -7,13 +7,13 @@ use crate::harness::tally::Tally;
 use crate::installed::packages;
 use crate::manager::jobs;
 use crate::module_mode::kernels;
-use crate::module_mode::module::Tests;
+use crate::module_mode::module::{self, Tests};
 use crate::module_mode::{broadcast, guard};
 use crate::programs::random;
 use anyhow::Result;
 use mk_build::{Builder, Checker, Flavor, Series};
 
-/// The short forms' values of `--faults`, `--calls` and `--seconds`.
+/// The short forms' values of `--count`, `--calls` and `--seconds`.
 const SHORT_FAULTS: u64 = 5;
 const SHORT_CALLS: u64 = 50_000;
 const SHORT_SECONDS: u64 = 2;
@@ -55,7 +55,7 @@ pub fn checked_module(run: &Run, tally: &mut Tally) -> Result<()> {
     random::under(run, Series::Debug, tally)?;
     if run.is_whole {
         tests.controls(tally)?;
-        tests.life(run.settings.launches, tally)?;
+        tests.life(run.settings.count_or(module::LAUNCHES), tally)?;
     }
     Ok(())
 }
@@ -90,7 +90,7 @@ pub fn broadcast(run: &Run, tally: &mut Tally) -> Result<()> {
 }
 
 pub fn jobs(run: &Run, tally: &mut Tally) -> Result<()> {
-    let faults = if run.is_whole { run.settings.faults } else { SHORT_FAULTS };
+    let faults = if run.is_whole { run.settings.count_or(200) } else { SHORT_FAULTS };
     run.for_each_name(tally, |name, tally| jobs::run(&run.builder, faults, run.settings.seed, name, tally))
 }
 

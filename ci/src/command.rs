@@ -39,8 +39,8 @@ Examples:
   mk test host acpi       the tests of a suite whose name contains `acpi`
   mk test fuzz --calls 100000000 --seed 7
   mk test driver --calls 10000000
-  mk test module --kernel 6.1 --launches 1000 life
-  mk test jobs --faults 200 --seed 7
+  mk test module --kernel 6.1 --count 1000 life
+  mk test jobs --count 200 --seed 7
   mk test smp --cores 16 --service 8
   mk test torture --cores 4 --service 2 --seconds 120 stress-ng
   mk test torture --checker lockdep
@@ -62,9 +62,6 @@ pub struct Arguments {
     /// The suites of `mk test`, and all slices
     #[arg(long, conflicts_with_all = ["suite", "programs", "all"])]
     full: bool,
-    /// With --full: leave out the suites that `mk test` runs without an option
-    #[arg(long, requires = "full")]
-    rest: bool,
     /// Only this slice of --full
     #[arg(long, value_name = "NAME", conflicts_with_all = ["suite", "programs", "quick", "full", "all"])]
     slice: Option<Slice>,
@@ -149,7 +146,6 @@ impl Arguments {
         let has_tier = |tier: Tier| match self {
             Self { quick: true, .. } => tier == Tier::Quick,
             Self { slice: Some(slice), .. } => tier == Tier::Full(*slice),
-            Self { rest: true, .. } => matches!(tier, Tier::Full(_)),
             Self { full: true, .. } => tier < Tier::All,
             Self { all: true, .. } => true,
             _ => tier <= Tier::Default,
@@ -273,9 +269,8 @@ mod tests {
 
     #[test]
     fn the_default_tier_and_the_slices_run_each_suite_of_the_full_tier_once() {
-        assert_eq!([names(""), names("--full --rest")].concat(), names("--full"));
         let slices = Slice::value_variants().iter().flat_map(|slice| names(&format!("--slice {}", slice.name())));
-        assert_eq!(Vec::from_iter(slices), names("--full --rest"));
+        assert_eq!(Vec::from_iter(names("").into_iter().chain(slices)), names("--full"));
         for family in ["lint", "host", "gossip", "kernel", "input", "basic", "module", "site", "noise"] {
             assert!(names(family).iter().all(|name| names("--full").contains(name)), "{family}");
         }
@@ -327,7 +322,7 @@ mod tests {
     fn a_run_installs_only_the_lists_of_its_suites() {
         assert_eq!(parse("module").packages(), ["compiler", "machine", "rust", "tools"]);
         assert!(!parse("").packages().contains(&"gossip") && !parse("--slice module").packages().contains(&"debian"));
-        assert!(parse("site").packages().contains(&"debian") && parse("--full --rest").packages().contains(&"qemu"));
+        assert!(parse("site").packages().contains(&"debian") && parse("--full").packages().contains(&"qemu"));
         assert!(!parse("site --short").packages().contains(&"debian"));
         assert!(parse("module --kernel debug").packages().contains(&"linux"));
         for name in parse("--all").packages() {

@@ -12,7 +12,7 @@ use crate::harness::suite::{Build, Lane, Slice, Suite, Tier, Tools};
 use crate::installed::{guides, io_node, lab, make, prebuilt, site, slurm};
 use crate::manager::{systemd, upgrade};
 use crate::microkernel::{bochs, fuzz, kernel};
-use crate::module_mode::module::Tests;
+use crate::module_mode::module::{LAUNCHES, Tests};
 use crate::module_mode::{actors, hypervisors, node, rigged, trial};
 use crate::programs::{calls, conformance, random, selftests};
 use mk_build::Flavor;
@@ -154,9 +154,9 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "module life",
         tier: Tier::Full(Slice::Module),
-        about: "launches (`--launches`), hotplug, KVM, suspend, kexec, a crash",
+        about: "launches (`--count`), hotplug, KVM, suspend, kexec, a crash",
         cpu_seconds: Some(205),
-        run: |run, tally| Tests::each(run, |tests| tests.life(run.settings.launches, tally)),
+        run: |run, tally| Tests::each(run, |tests| tests.life(run.settings.count_or(LAUNCHES), tally)),
         ..MODULE
     },
     Suite {
@@ -268,7 +268,7 @@ pub const SUITES: &[Suite] = &[
         name: "actors",
         tier: Tier::Full(Slice::ParallelTime),
         about: "the module beside hotplug, cgroups, interrupts, real-time tasks and tracers: fixed scenes, and random \
-                lists (`--actions`, `--seed`, `--module-file`). A failure names the shortest list that repeats it",
+                lists (`--count`, `--seed`). A failure names the shortest list that repeats it",
         cpu_seconds: Some(99),
         packages: &[MACHINE, &["qemu"]],
         builds: &[Build::Image, Build::Module, Build::Qemu],
@@ -314,7 +314,7 @@ pub const SUITES: &[Suite] = &[
         name: "random",
         tier: Tier::Full(Slice::ParallelTime),
         about: "random programs do the same on Linux and decoupled, and a user's random calls to the driver reach no \
-                foreign page, in both layouts (`--count`, `--calls`, `--seed`, `--kernel`, `--module-file`). NAME is \
+                foreign page, in both layouts (`--count`, `--calls`, `--seed`, `--kernel`). NAME is \
                 programs, driver, siblings or `whole cores`. A failure prints its seed and a shortened program",
         cpu_seconds: Some(130),
         packages: &[MACHINE, &["qemu"]],
@@ -444,10 +444,10 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "module cells",
         tier: Tier::Full(Slice::Manager),
-        about: "`cell` and the node manager's broker, with random changes (`--changes`)",
+        about: "`cell` and the node manager's broker, with random changes (`--count`)",
         cpu_seconds: Some(316),
         tools: Tools::DebugManager,
-        run: |run, tally| Tests::each(run, |tests| tests.cells(run.settings.changes, tally)),
+        run: |run, tally| Tests::each(run, |tests| tests.cells(run.settings.count_or(40), tally)),
         ..MODULE
     },
     Suite {
@@ -488,7 +488,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "jobs",
         tier: Tier::Full(Slice::Manager),
-        about: "programs on eight nodes survive random faults (`--faults`, `--seed`). The short form has a few faults",
+        about: "programs on eight nodes survive random faults (`--count`, `--seed`). The short form has a few faults",
         cpu_seconds: Some(36),
         inputs: Some(&[IMAGE]),
         packages: &[MACHINE, HOST, &["gossip"]],

@@ -112,6 +112,7 @@ const REFUSED: &[(&str, &[&str], &str)] = &[
     ),
     ("a bench without a name", &["bench"], "sharing"),
     ("an unknown system", &["fwq", "--meter", "--systems", "windows"], "windows"),
+    ("memory that is no size", &["shell", "--memory", "much"], "such as 768M"),
     ("an unknown verb", &["fly"], "fly"),
     ("an output folder that cannot be written", &["fwq", "--meter", "--out", "/proc/none"], "/proc/none"),
     ("an ISO in a folder that is not there", &["image", "--iso", "/proc/none/tacet.iso"], "no folder /proc/none"),

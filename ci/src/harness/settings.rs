@@ -3,7 +3,6 @@
 use mk_build::split::Split;
 use mk_build::{Checker, Flavor, Series};
 use mk_emulator::qemu::Accelerator;
-use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct Settings {
@@ -13,9 +12,6 @@ pub struct Settings {
     /// Calls that the fuzzer makes
     #[arg(long, default_value_t = 500_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub calls: u64,
-    /// Faults that each job must survive. The first 11 are one of each kind, and each costs up to 10 s of CPU
-    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
-    pub faults: u64,
     /// Time that each load of `torture` lasts
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub seconds: u64,
@@ -26,21 +22,10 @@ pub struct Settings {
     /// lockdep (an hour of one core, once); or the directory of any built kernel
     #[arg(long, value_name = "SERIES")]
     pub kernel: Option<Series>,
-    /// With module: launches and withdrawals of the module, and as many moves of a core
-    #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u64).range(2..=100_000))]
-    pub launches: u64,
-    /// With module: random changes of cells
-    #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..=100_000))]
-    pub changes: u64,
-    /// With actors: random actions; about 4 in 10 make no sense in their place, and are skipped
-    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
-    pub actions: u64,
-    /// With random: programs in each layout
-    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(2..=400_000))]
-    pub count: u64,
-    /// With actors and random: this decouple.ko instead of the tree's, such as an earlier release's
-    #[arg(long, value_name = "FILE")]
-    pub module_file: Option<PathBuf>,
+    /// How many: programs of `random` in each layout [200], actions of `actors` [1000], faults of `jobs` [200], launches of
+    /// `module life` [6], changes of `module cells` [40]
+    #[arg(long, value_parser = clap::value_parser!(u64).range(2..=400_000))]
+    count: Option<u64>,
     /// With module and site: all of it under the guard
     #[arg(long)]
     pub guarded: bool,
@@ -71,21 +56,21 @@ impl Settings {
         self.checker.map_or(Flavor::Full, Flavor::Checked)
     }
 
-    /// All settings as a text for a key; `None` with a kernel's directory or a module's file, whose content no key covers.
+    /// `--count`, or the suite's own number.
+    pub fn count_or(&self, usual: u64) -> u64 {
+        self.count.unwrap_or(usual)
+    }
+
+    /// All settings as a text for a key; `None` with a kernel's directory, whose content no key covers.
     pub fn identity(&self) -> Option<String> {
         // The pattern names every field, so that a new option cannot be forgotten here.
         let Self {
             accel,
             calls,
-            faults,
             seconds,
             checker,
             kernel,
-            launches,
-            changes,
-            actions,
             count,
-            module_file,
             guarded,
             pti,
             siblings,
@@ -96,13 +81,13 @@ impl Settings {
             split,
             seed,
         } = self;
-        let numbers = [calls, faults, seconds, launches, changes, actions, count, seed];
+        let numbers = ([calls, seconds, seed], count);
         let rest = (
             checker.map(|checker| checker as u8),
             kernel.map(Series::number),
             [guarded, pti, siblings, site_settings, no_shortcuts],
         );
-        let is_covered = module_file.is_none() && !matches!(kernel, Some(Series::Tree(_)));
+        let is_covered = !matches!(kernel, Some(Series::Tree(_)));
         is_covered.then(|| format!("{numbers:?} {rest:?} {split:?} {accel:?}"))
     }
 }

@@ -3,14 +3,13 @@
 
 use crate::harness::suite::Run;
 use crate::harness::tally::Tally;
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Result, anyhow, ensure};
 use fs_err as fs;
 use mk_build::Builder;
 use mk_build::support::tail;
 use mk_emulator::job::JobFile;
 use mk_emulator::parallel::{self, Launch, TRUE_PAUSE_NS};
 use mk_emulator::qemu::{Machine, Payload};
-use std::path::Path;
 
 const FOLDER: &str = "linux-guest-patches/tests/actors";
 const SOURCES: &str = "main.c support.c canaries.c counters.c cpus.c groups.c irqs.c jobs.c loads.c stacks.c tracers.c";
@@ -103,11 +102,8 @@ struct Stage<'a> {
 }
 
 impl<'a> Stage<'a> {
-    fn build(builder: Builder<'a>, module: Option<&Path>) -> Result<Self> {
-        let module = match module {
-            Some(file) => fs::read(file).context("--module-file")?,
-            None => fs::read(builder.module()?)?,
-        };
+    fn build(builder: Builder<'a>) -> Result<Self> {
+        let module = fs::read(builder.module()?)?;
         let libraries = format!("-L{}", builder.tools()?.folder.display());
         let words = SOURCES.split(' ').chain(["-O1", "-Werror", "-pthread", "-ldecouple", &libraries]);
         let files = vec![
@@ -157,10 +153,13 @@ fn random_lists(seed: u64, actions: u64) -> Vec<(String, String)> {
 
 pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     let series = run.settings.kernel.unwrap_or_default();
-    let stage = Stage::build(run.builder.with_series(series), run.settings.module_file.as_deref())?;
+    let stage = Stage::build(run.builder.with_series(series))?;
     let title = format!("actors, Linux {}", series.number());
     let mut lists = scenes(&fs::read_to_string(run.builder.tree().root().join(FOLDER).join("scenes"))?);
-    lists.extend(random_lists(run.settings.seed, if run.is_whole { run.settings.actions } else { SHORT_ACTIONS }));
+    lists.extend(random_lists(
+        run.settings.seed,
+        if run.is_whole { run.settings.count_or(1000) } else { SHORT_ACTIONS },
+    ));
     if run.is_whole {
         lists
             .push(("the models agree with Linux alone".into(), format!("control {} {LIST_LENGTH}", run.settings.seed)));

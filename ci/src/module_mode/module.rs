@@ -26,6 +26,9 @@ use mk_emulator::qemu::{CPU, Machine, Payload};
 use std::path::Path;
 use std::time::Duration;
 
+/// The launches of `life` without `--count`.
+pub const LAUNCHES: u64 = 6;
+
 /// The module says this on the console before a kexec.
 const STOPPED: &str = "decouple: all compute cores are stopped";
 

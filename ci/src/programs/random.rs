@@ -4,7 +4,7 @@
 use crate::harness::script::Script;
 use crate::harness::suite::Run;
 use crate::harness::tally::Tally;
-use anyhow::{Context, Result};
+use anyhow::Result;
 use fs_err as fs;
 use mk_build::Series;
 use mk_emulator::parallel;
@@ -28,11 +28,8 @@ pub fn in_boot_mode(run: &Run, tally: &mut Tally) -> Result<()> {
 fn play(run: &Run, series: Option<Series>, tally: &mut Tally) -> Result<()> {
     let settings = run.settings;
     let short = if series == Some(Series::Debug) { SHORT_WITH_KASAN } else { SHORT };
-    let (programs, calls) = if run.is_whole { (settings.count, settings.calls) } else { short };
+    let (programs, calls) = if run.is_whole { (settings.count_or(200), settings.calls) } else { short };
     let mut rig = Rig::build(run.builder.with_series(series.unwrap_or_default()), "ci/tests/random")?;
-    if let Some(file) = &settings.module_file {
-        rig.kernels.replace_module(fs::read(file).context("--module-file")?);
-    }
     rig.kernel_arguments = "page_poison=1 nosoftlockup";
     rig.pause_ns = parallel::LONG_PAUSE_NS;
     let fuzzing_seconds = if series.is_some() { calls / 200 } else { 0 };

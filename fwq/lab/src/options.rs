@@ -33,8 +33,7 @@ pub struct Common {
     /// Count instructions with the noise meter in the ordinary emulator, instead of measuring in parallel time
     #[arg(long, conflicts_with = "wake_ns")]
     pub meter: bool,
-    /// Outside parallel time: the service cores, on which Linux runs. The first N, or a LIST such as 0,2-3
-    #[arg(long, value_name = "N|LIST", default_value_t = Service::first(1))]
+    #[command(flatten)]
     pub service: Service,
     /// Outside parallel time: boot mode gets the guest Linux that users install, which takes far longer to build
     #[arg(long)]

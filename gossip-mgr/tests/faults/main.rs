@@ -1,6 +1,6 @@
 //! Programs on eight nodes and random faults: the result is bit for bit that of the undisturbed run.
 //!
-//! `mk test jobs --faults 200 --seed 7` does as many as one likes and tells of each; `cargo test` does a few. Each node is a
+//! `mk test jobs --count 200 --seed 7` does as many as one likes and tells of each; `cargo test` does a few. Each node is a
 //! network namespace with a daemon and a store of its own on a small file system in memory, and its ranks; two nodes are
 //! spare, and one without ranks starts the job.
 

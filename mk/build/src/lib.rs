@@ -71,16 +71,27 @@ pub use toolchain::Toolchain;
 pub use tools::{Manager, Tools, fwq_without_lab};
 pub use vendor::{Headers, Series, Vendor};
 
-/// Refuses packages that cannot be added to the image.
-pub fn check_packages(names: &[String]) -> Result<()> {
-    for name in names {
-        let mut command = Command::new("apt-cache");
-        command.args(["show", "--", name]).stdout(Stdio::null()).stderr(Stdio::null());
-        if !command.status().context("cannot run apt-cache")?.success() {
-            bail!("--install {name}: the apt sources of this machine have no such package");
+/// The option of each verb that has a root file system.
+#[derive(clap::Args)]
+#[command(about = None, long_about = None)]
+pub struct Packages {
+    /// Packages of Debian 12 that a new root file system has in addition
+    #[arg(long, value_delimiter = ',', value_name = "PACKAGE")]
+    pub install: Vec<String>,
+}
+
+impl Packages {
+    /// Refuses packages that cannot be added to the image.
+    pub fn check(&self) -> Result<()> {
+        for name in &self.install {
+            let mut command = Command::new("apt-cache");
+            command.args(["show", "--", name]).stdout(Stdio::null()).stderr(Stdio::null());
+            if !command.status().context("cannot run apt-cache")?.success() {
+                bail!("--install {name}: the apt sources of this machine have no such package");
+            }
         }
+        Ok(())
     }
-    Ok(())
 }
 
 /// Unpacks all of Debian's packages in a folder.

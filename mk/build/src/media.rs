@@ -2,7 +2,7 @@
 
 use crate::command_line::tacet_command_line;
 use crate::split::Service;
-use crate::{Access, Builder};
+use crate::{Access, Builder, Packages};
 use anyhow::{Context, Result, bail};
 use clap::builder::NonEmptyStringValueParser;
 use fs_err as fs;
@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 const PASSWORD: &str = "root's password on the machine's screen, told here only";
 
 #[derive(clap::Args)]
+#[command(mut_arg("install", |install| install.conflicts_with_all(["iso", "kernels"])))]
+#[command(mut_arg("service", |service| service.requires("output")))]
 #[command(after_help = "\
 Without an output it builds the root file system (Debian 12 with Tacet's programs, raw ext4) and prints where it is. \
 Disk and ISO boot by BIOS and by UEFI. The disk has all: GRUB, the microkernel, Linux, and the root file system, which Linux finds \
@@ -50,11 +52,9 @@ pub struct Arguments {
     /// With --cluster: send the cluster's keys by TFTP, so that everybody who reaches the server is root on all nodes
     #[arg(long, requires = "cluster")]
     keys_by_tftp: bool,
-    /// Packages of Debian 12 that the root file system has in addition
-    #[arg(long, value_delimiter = ',', value_name = "PACKAGE", conflicts_with_all = ["iso", "kernels"])]
-    install: Vec<String>,
-    /// Service cores, the first N or a LIST such as 0,2-3; the machine's others become compute cores
-    #[arg(long, value_name = "N|LIST", default_value_t = Service::first(1), requires = "output")]
+    #[command(flatten)]
+    packages: Packages,
+    #[command(flatten)]
     service: Service,
     /// Words to add to the command line; they override earlier words for the same setting
     #[arg(long, value_name = "WORDS", requires = "output", value_parser = NonEmptyStringValueParser::new())]
@@ -92,7 +92,7 @@ impl Arguments {
         if let Some(cluster) = self.cluster.as_ref().filter(|cluster| !cluster.join("nodes").is_file()) {
             bail!("--cluster {}: this is no folder that tacet-cluster has made", cluster.display());
         }
-        crate::check_packages(&self.install)?;
+        self.packages.check()?;
         crate::check_command_line(&self.command_line()).context("--append")
     }
 
@@ -127,7 +127,7 @@ fn folder_of(file: &Path) -> &Path {
 /// Builds the image and the requested file, and prints their paths.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<()> {
     let Some((_, file)) = options.output() else {
-        println!("root file system: {}", builder.image_with(&options.install)?.display());
+        println!("root file system: {}", builder.image_with(&options.packages.install)?.display());
         return Ok(());
     };
     if options.pxe.is_some() {
@@ -142,7 +142,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<()> {
     let password = crate::choose_password()?;
     let access = Access { key: options.key.as_deref(), password: &password };
     if options.disk.is_some() {
-        let image = builder.image_with(&options.install)?;
+        let image = builder.image_with(&options.packages.install)?;
         crate::make_disk(&kernels, &command_line, &image, &access, new.path())?;
     } else if options.kernels.is_some() {
         kernels.pack(new.path())?;
@@ -180,7 +180,7 @@ fn make_netboot(builder: &Builder, options: &Arguments, place: &Path) -> Result<
     let command_line = options.command_line();
     let password = crate::choose_password()?;
     let access = Access { key: options.key.as_deref(), password: &password };
-    let image = builder.image_with(&options.install)?;
+    let image = builder.image_with(&options.packages.install)?;
     crate::make_netboot(builder, &command_line, &image, &access, options.cluster.as_deref(), [new.path(), &place])?;
     fs::rename(new.keep(), &place)?;
     println!("{}: for a TFTP server; dnsmasq.conf there says how the machines find it", place.display());

@@ -16,8 +16,7 @@ pub struct Split {
     /// Cores of the emulated machine
     #[arg(long, default_value_t = 3)]
     pub cores: u32,
-    /// Service cores, on which Linux runs: the first N, or a LIST such as 0,2-3
-    #[arg(long, value_name = "N|LIST", default_value_t = Service::first(1))]
+    #[command(flatten)]
     pub service: Service,
 }
 
@@ -53,17 +52,23 @@ impl Split {
 }
 
 /// Service cores, in the form of tacet.service= on the command line. Core 0 is always one of them.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Service(CoreSet);
+#[derive(clap::Args, Clone, Copy, PartialEq, Eq, Debug)]
+#[command(about = None, long_about = None)]
+pub struct Service {
+    /// Service cores, which have Linux's own work and no decoupled thread: the first N, or a LIST such as 0,2-3
+    #[arg(id = "service", long = "service", value_name = "N|LIST", default_value = "1")]
+    #[arg(value_parser = |text: &str| text.parse().map(|service: Service| service.set))]
+    set: CoreSet,
+}
 
 impl Service {
     /// The first `count` cores, one at least.
     pub fn first(count: u32) -> Self {
-        Self(CoreSet::first(count as usize))
+        Self { set: CoreSet::first(count as usize) }
     }
 
     fn has(self, core: u32) -> bool {
-        self.0.contains(core as usize)
+        self.set.contains(core as usize)
     }
 
     /// The service cores in ascending order.
@@ -87,7 +92,7 @@ impl FromStr for Service {
             }
         };
         match set {
-            Some(set) if set.contains(0) => Ok(Self(set)),
+            Some(set) if set.contains(0) => Ok(Self { set }),
             Some(_) => Err("core 0 boots the machine, so it must be a service core".into()),
             None => Err(format!("neither a number of cores, 1 to {MOST}, nor a list of cores such as 0,2-3")),
         }
@@ -96,8 +101,8 @@ impl FromStr for Service {
 
 impl fmt::Display for Service {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        let count = self.0.count();
-        if self.0 == CoreSet::first(count) {
+        let count = self.set.count();
+        if self.set == CoreSet::first(count) {
             write!(f, "{count}")
         } else {
             f.write_str(&cores::list(&self.cores().collect::<Vec<_>>()))

@@ -62,11 +62,6 @@ impl<'a> Kernels<'a> {
         Ok(("decouple.ko".into(), once(&self.module, || Ok(fs::read(self.builder.module()?)?))?.clone()))
     }
 
-    /// The machines get this file in the place of the tree's module.
-    pub fn replace_module(&mut self, module: Vec<u8>) {
-        self.module = Ok(module).into();
-    }
-
     /// The files of a job that sets a system up, and then runs `script`.
     pub fn job(&self, place: &Place, script: &str) -> Result<Vec<JobFile>> {
         let job = [("job.sh".to_owned(), (place.set_up() + script).into())];

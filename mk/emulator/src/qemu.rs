@@ -16,6 +16,20 @@ use std::process::Command;
 /// QEMU 7.2 has a plugin: the flags after cmpxchg16b are wrong.
 pub const CPU: &str = "max,-cx16";
 
+/// A size as QEMU's -m takes it, in MiB.
+pub(crate) fn mebibytes(size: &str) -> Option<f64> {
+    let (number, unit) = match size.strip_suffix(['M', 'm']) {
+        Some(number) => (number, 1.0),
+        None => size.strip_suffix(['G', 'g']).map_or((size, 1.0), |number| (number, 1024.0)),
+    };
+    Some(number.parse::<f64>().ok()? * unit).filter(|size| size.is_finite() && *size >= 1.0)
+}
+
+/// The value of `--memory`. QEMU would refuse a wrong one only after all builds.
+pub fn memory_size(size: &str) -> Result<String, &'static str> {
+    mebibytes(size).map(|_| size.into()).ok_or("a size is needed, such as 768M or 2G")
+}
+
 /// An IOMMU, with interrupt remapping.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub enum Iommu {
@@ -379,6 +393,12 @@ fn command_line(service: Service, words: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn memory_is_told_as_to_qemu() {
+        let all = ["512", "512M", "1.5G", "2g", "much", "0"].map(mebibytes);
+        assert_eq!(all, [Some(512.0), Some(512.0), Some(1536.0), Some(2048.0), None, None]);
+    }
 
     /// QEMU itself parses the options here: its error message contains the whole path.
     #[test]

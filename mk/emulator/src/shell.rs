@@ -79,14 +79,13 @@ pub struct Arguments {
     /// Begin with a new disk
     #[arg(long)]
     fresh: bool,
-    /// Packages of Debian 12 that a new disk has in addition
-    #[arg(long, value_delimiter = ',', value_name = "PACKAGE")]
-    install: Vec<String>,
+    #[command(flatten)]
+    packages: mk_build::Packages,
     /// How QEMU executes
     #[arg(long, value_enum, default_value_t = Accelerator::Tcg)]
     accel: Accelerator,
     /// Memory of the emulated machine
-    #[arg(long, default_value = "1G")]
+    #[arg(long, default_value = "1G", value_parser = crate::qemu::memory_size)]
     memory: String,
     /// An IOMMU in the emulated machine; without a value, Intel's
     #[arg(long, value_enum, value_name = "MAKER", num_args = 0..=1, require_equals = true, default_missing_value = "intel")]
@@ -108,7 +107,7 @@ impl Arguments {
         if self.accel == Accelerator::Kvm {
             kvm::check_access()?;
         }
-        mk_build::check_packages(&self.install)?;
+        self.packages.check()?;
         if !self.system.is_boot_mode() && self.wants_iso() {
             bail!("--loader is for boot mode: Debian's kernel is loaded by QEMU");
         }
@@ -152,8 +151,8 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
     let builder = if options.small { &small } else { builder };
     // Linux for Tacet, whose modules are in Tacet's image, takes long to build.
     let image = match options.has_modules() {
-        true => builder.image_with(&options.install)?,
-        false => builder.vendor_image_with(&options.install)?,
+        true => builder.image_with(&options.packages.install)?,
+        false => builder.vendor_image_with(&options.packages.install)?,
     };
     let (disk, _lock) = disk(builder, &image, options)?;
     let iommu = options.iommu.iter().flat_map(|iommu| iommu.arguments());
@@ -225,7 +224,7 @@ fn disk(builder: &Builder, image: &Path, options: &Arguments) -> Result<(PathBuf
         fs::write(&origin, if shared.is_some() { "" } else { &name })?;
     }
     if fs::read_to_string(&origin).unwrap_or_default() != name {
-        if !options.install.is_empty() {
+        if !options.packages.install.is_empty() {
             bail!(
                 "--install: the shell's disk is there already, from another image (an older build, or other packages); --fresh begins with a new one"
             );

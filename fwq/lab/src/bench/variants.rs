@@ -67,7 +67,11 @@ impl Variants {
     /// Refuses a variant that none of the systems has.
     pub fn check(&self, systems: &[System]) -> Result<()> {
         if let Some(&with) = self.with.iter().find(|with| !systems.iter().any(|&system| with.fits(system))) {
-            bail!("--with {}: no measured system has `decouple {}`; add boot-mode to --systems", name(with), with.options());
+            bail!(
+                "--with {}: no measured system has `decouple {}`; add boot-mode to --systems",
+                name(with),
+                with.options()
+            );
         }
         ensure!(
             self.without.is_empty() || systems.iter().any(|system| system.has_module()),

@@ -8,7 +8,7 @@ use crate::report::{Activity, Measure};
 use anyhow::{Result, bail, ensure};
 use fwq::engine::Mode;
 use mk_build::Series;
-use mk_emulator::qemu::Accelerator;
+use mk_emulator::qemu::{Accelerator, memory_size};
 use mk_emulator::system::System;
 use std::path::PathBuf;
 
@@ -73,7 +73,7 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE")]
     pub trace: Option<PathBuf>,
     /// Memory of each emulated machine
-    #[arg(long, default_value = "1G")]
+    #[arg(long, default_value = "1G", value_parser = memory_size)]
     pub memory: String,
     /// Over how many machines with one network the ranks are spread, each of which has --ranks of them; several numbers are
     /// measured one after the other

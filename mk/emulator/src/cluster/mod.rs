@@ -14,7 +14,7 @@ use crate::system::System;
 use anyhow::{Context, Result};
 use fault::Fault;
 use mk_build::split::Split;
-use mk_build::{Builder, check_packages};
+use mk_build::{Builder, Packages};
 use nodes::{Boot, booted, node};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitCode};
@@ -102,14 +102,13 @@ struct Up {
     #[command(flatten)]
     split: Split,
     /// Memory of each node
-    #[arg(long, default_value = "768M")]
+    #[arg(long, default_value = "768M", value_parser = crate::qemu::memory_size)]
     memory: String,
     /// System that the nodes run
     #[arg(long, default_value = "boot-mode", default_value_if("io_node", "true", "whole-cores"))]
     system: System,
-    /// Packages of Debian 12 that the nodes have in addition
-    #[arg(long, value_delimiter = ',', value_name = "PACKAGE")]
-    install: Vec<String>,
+    #[command(flatten)]
+    packages: Packages,
     /// Slurm on all nodes: srun, sbatch, squeue
     #[arg(long)]
     slurm: bool,
@@ -139,7 +138,7 @@ impl Arguments {
                     &[Stock, Confined, Tuned, Siblings, WholeCores, BootModeLinux, BootMode],
                     "mk cluster",
                 )?;
-                up.split.check().and_then(|()| check_packages(&up.install))
+                up.split.check().and_then(|()| up.packages.check())
             }
             _ => Ok(()),
         }
@@ -208,7 +207,7 @@ fn end(command: &mut Command) -> Result<ExitCode> {
 impl Up {
     fn boot(&self, builder: &Builder) -> Result<()> {
         let slurm = slurm::PACKAGES.iter().filter(|_| self.slurm).map(|package| (*package).to_owned());
-        let packages: Vec<String> = self.install.iter().cloned().chain(slurm).collect();
+        let packages: Vec<String> = self.packages.install.iter().cloned().chain(slurm).collect();
         let system = self.system;
         let (kernels, place) = (Kernels::build(builder, &[system])?, Place::new(system, self.split));
         let (compute, arguments) = (self.split.compute(), place.kernel_arguments());

@@ -291,22 +291,13 @@ pub fn node(builder: &Builder, number: u32) -> Result<Node> {
     Ok(found.clone())
 }
 
-/// A size as QEMU's -m takes it, in MiB; `None` if QEMU will refuse it.
-fn mebibytes(size: &str) -> Option<f64> {
-    let (number, unit) = match size.strip_suffix(['M', 'm']) {
-        Some(number) => (number, 1.0),
-        None => size.strip_suffix(['G', 'g']).map_or((size, 1.0), |number| (number, 1024.0)),
-    };
-    Some(number.parse::<f64>().ok()? * unit)
-}
-
 /// Refuses nodes with more memory than the host has free: once they use it all, the host's kernel
 /// would kill one of them or another program.
 fn check_memory(boot: &Boot, count: u32) -> Result<()> {
     let text = fs::read_to_string("/proc/meminfo")?;
     let free =
         text.lines().find_map(|line| line.strip_prefix("MemAvailable:")?.trim().strip_suffix(" kB")?.parse().ok());
-    let (Some(free), Some(each)) = (free.map(|kib: f64| kib / 1024.0), mebibytes(&boot.machine.memory)) else {
+    let (Some(free), Some(each)) = (free.map(|kib: f64| kib / 1024.0), qemu::mebibytes(&boot.machine.memory)) else {
         return Ok(());
     };
     let needed = each * f64::from(count);
@@ -477,15 +468,4 @@ pub fn stop(builder: &Builder) -> Result<usize> {
     }
     forget(builder)?;
     Ok(nodes.len())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::mebibytes;
-
-    #[test]
-    fn memory_is_told_as_to_qemu() {
-        let all = ["512", "512M", "1.5G", "2g", "much"].map(mebibytes);
-        assert_eq!(all, [Some(512.0), Some(512.0), Some(1536.0), Some(2048.0), None]);
-    }
 }

@@ -19,9 +19,9 @@ use anyhow::{Context, Result, bail, ensure};
 use figure::Figure;
 use fs_err as fs;
 use list::{APPS, App};
-use mk_build::Builder;
+use mk_build::{Builder, Packages};
 use mk_emulator::job::JobFile;
-use mk_emulator::qemu::Machine;
+use mk_emulator::qemu::{Machine, memory_size};
 use mk_emulator::rig::Rig;
 use mk_emulator::system::System::*;
 use script::{Program, Site};
@@ -51,6 +51,7 @@ const METERED: Offer = Offer {
 const LAUNCHERS: [&str; 4] = ["mpirun", "mpiexec", "orterun", "srun"];
 
 #[derive(clap::Args)]
+#[command(mut_arg("install", |install| install.requires("command").help_heading(OWN)))]
 #[command(after_help = "\
 The default is 4 ranks on a quiet node, on confined Linux, siblings, whole-cores and boot-mode; with --meter 2 ranks on stock, tuned and \
 boot-mode. A program's answer must be the same on all systems. Its output is in the report's folder raw.
@@ -81,9 +82,8 @@ pub struct Arguments {
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=255), requires = "command")]
     #[arg(help_heading = OWN)]
     threads: u32,
-    /// Packages of Debian 12 that contain the program or that it needs
-    #[arg(long, value_delimiter = ',', value_name = "PACKAGE", requires = "command", help_heading = OWN)]
-    install: Vec<String>,
+    #[command(flatten)]
+    packages: Packages,
     /// File or folder of this machine to copy into the folder where the command starts; can be given several times
     #[arg(long, value_name = "PATH", requires = "command", help_heading = OWN)]
     copy: Vec<PathBuf>,
@@ -102,7 +102,7 @@ pub struct Arguments {
     #[arg(help_heading = OWN, conflicts_with_all = ["qemu", "undecoupled"])]
     nodes: u32,
     /// With --meter: memory of the emulated machine
-    #[arg(long, default_value = "2G", requires = "meter", help_heading = OWN)]
+    #[arg(long, default_value = "2G", value_parser = memory_size, requires = "meter", help_heading = OWN)]
     memory: String,
     /// With --meter: more arguments for QEMU, separated by spaces, for example devices that the program needs
     #[arg(long, value_name = "ARGUMENTS", allow_hyphen_values = true, requires = "meter", help_heading = OWN)]
@@ -152,7 +152,7 @@ impl Arguments {
         for path in &self.copy {
             fs::metadata(path).with_context(|| format!("--copy {}", path.display()))?;
         }
-        mk_build::check_packages(&self.install)
+        self.packages.check()
     }
 
     fn programs(&self, ranks: u32) -> Vec<Program> {
@@ -187,7 +187,7 @@ impl Arguments {
         let mut study = Study::begin(builder, common, offer, "apps", "The time of programs on Linux and with Tacet")?;
         study.note(if self.keep_heap { "All systems keep their heap." } else { "All systems have malloc's defaults." });
         let needed = self.apps().flat_map(|app| app.packages).map(|&name| name.to_owned());
-        let packages = Vec::from_iter(BTreeSet::from_iter(needed.chain(self.install.iter().cloned())));
+        let packages = Vec::from_iter(BTreeSet::from_iter(needed.chain(self.packages.install.iter().cloned())));
         let (builder, keys) = (&least(builder, self.nodes > 1), study::keys(common, offer, self.threads));
         let busy = |key: &Key| key.ranks.max(1) * self.threads;
         if !common.meter {
