@@ -1,7 +1,6 @@
 //! The parts of pages that `tacet noise` and the lab share.
 
 use minijinja::{Environment, value::Serde};
-use plotters::style::RGBColor;
 use serde::Serialize;
 
 use crate::error::{Error, Result};
@@ -13,11 +12,6 @@ pub fn fill(name: &'static str, template: &'static str, page: &impl Serialize) -
     environment.add_template("style.css", include_str!("../templates/style.css")).map_err(fail)?;
     environment.add_template(name, template).map_err(fail)?;
     environment.get_template(name).and_then(|t| t.render(Serde(page))).map_err(fail)
-}
-
-/// A colour as a style sheet takes it.
-pub fn hex(RGBColor(red, green, blue): RGBColor) -> String {
-    format!("#{red:02x}{green:02x}{blue:02x}")
 }
 
 /// With thousands separated.

@@ -36,6 +36,11 @@ fn share(value: f64) -> String {
     format!("{} %", short(value * 100.0))
 }
 
+/// A colour as a style sheet takes it.
+pub fn hex(RGBColor(red, green, blue): RGBColor) -> String {
+    format!("#{red:02x}{green:02x}{blue:02x}")
+}
+
 pub fn text(size: f64) -> TextStyle<'static> {
     (FONT, size).into_font().color(&INK)
 }
@@ -59,6 +64,8 @@ where
 pub struct Distribution<'a> {
     /// Values, ascending, with the share of all that are at least as high.
     pub lines: Vec<(RGBColor, Vec<(f64, f64)>)>,
+    /// The meanings of the colours, unless the page has them.
+    pub names: Vec<(&'a str, RGBColor)>,
     /// Most samples of a line.
     pub samples: usize,
     /// Lowest value shown.
@@ -71,16 +78,20 @@ pub struct Distribution<'a> {
 
 impl Distribution<'_> {
     pub fn draw(&self) -> Result<String> {
-        let Self { lines, samples, from, labels: [x_desc, y_desc], empty } = self;
+        let Self { lines, names, samples, from, labels: [x_desc, y_desc], empty } = self;
         let from = *from;
         let most = lines.iter().flat_map(|(_, l)| l).map(|p| p.0).fold(10.0 * from, f64::max);
         let mut svg = String::new();
         {
-            let area = SVGBackend::with_string(&mut svg, (560, 330)).into_drawing_area();
+            let beside = if names.is_empty() { 0 } else { 200 };
+            let area = SVGBackend::with_string(&mut svg, (560 + beside, 330)).into_drawing_area();
+            for (&(name, colour), y) in names.iter().zip((12..).step_by(20)) {
+                drawn(area.draw_text(name, &text(15.0).color(&colour), (560, y)))?;
+            }
             let lowest = 0.7 / *samples as f64;
             let mut chart = ChartBuilder::on(&area)
                 .margin(8)
-                .margin_right(16)
+                .margin_right(16 + beside)
                 .x_label_area_size(44)
                 .y_label_area_size(64)
                 .build_cartesian_2d((from..most * 1.5).log_scale(), (lowest..1.2f64).log_scale())
@@ -122,18 +133,12 @@ fn staircase(points: &[(f64, f64)], from: f64) -> Vec<(f64, f64)> {
     out
 }
 
-/// Draws percent of delay against the number of ranks, as lines and as points.
-pub fn delay_by_ranks(
-    lines: Vec<(RGBColor, Vec<(f64, f64)>)>,
-    points: &[(RGBColor, f64, f64)],
-    max_ranks: f64,
-    size: (u32, u32),
-) -> Result<String> {
-    let all = lines.iter().flat_map(|line| &line.1).map(|point| point.1).chain(points.iter().map(|point| point.2));
-    let most = all.fold(0.1, f64::max) * 1.1;
+/// Draws percent of delay against the number of ranks.
+pub fn delay_by_ranks(lines: Vec<(RGBColor, Vec<(f64, f64)>)>, max_ranks: f64) -> Result<String> {
+    let most = lines.iter().flat_map(|line| &line.1).map(|point| point.1).fold(0.1, f64::max) * 1.1;
     let mut svg = String::new();
     {
-        let area = SVGBackend::with_string(&mut svg, size).into_drawing_area();
+        let area = SVGBackend::with_string(&mut svg, (560, 330)).into_drawing_area();
         let mut chart = ChartBuilder::on(&area)
             .margin(8)
             .margin_right(24)
@@ -154,8 +159,6 @@ pub fn delay_by_ranks(
         for (colour, line) in lines {
             drawn(chart.draw_series([PathElement::new(line, colour.stroke_width(2))]).map(drop))?;
         }
-        let dots = points.iter().map(|(colour, ranks, late)| Circle::new((*ranks, *late), 5, colour.filled()));
-        drawn(chart.draw_series(dots).map(drop))?;
         drawn(area.present())?;
     }
     Ok(svg)

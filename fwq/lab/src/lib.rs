@@ -6,14 +6,18 @@
 //! | What does Tacet cost a program, an operation, or a boot? | `mk bench ...` | `bench` |
 //!
 //! All commands have the options of `options`, and write the rows of `rows`. A bench only yields rows: `study` runs its
-//! boots, and `table`, `chart` and `page` show the rows. The programs that run inside the machines are in fwq/lab/programs.
+//! boots, and `table`, `chart` and `page` show the rows. `curves` and `over_time` draw all other pictures.
+//! The programs that run inside the machines are in fwq/lab/programs.
 
 pub mod bench;
 mod chart;
+mod curves;
+mod interval;
 pub mod load;
 mod meter;
 pub mod noise;
 mod options;
+mod over_time;
 mod page;
 pub mod report;
 mod reports;

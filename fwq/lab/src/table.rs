@@ -29,6 +29,15 @@ impl Table {
         }
         wrapped(&self.title) + &table.trim_fmt() + "\n"
     }
+
+    pub fn write_csv(&self, path: &std::path::Path) -> anyhow::Result<()> {
+        let mut writer = csv::Writer::from_writer(fs_err::File::create(path)?);
+        for line in [&self.heads].into_iter().chain(&self.lines) {
+            let cells = line.iter().map(|cell| cell.trim()).chain(std::iter::repeat(""));
+            writer.write_record(cells.take(self.heads.len()))?;
+        }
+        Ok(writer.flush()?)
+    }
 }
 
 pub fn wrapped(text: &str) -> String {
@@ -39,7 +48,7 @@ pub fn wrapped(text: &str) -> String {
 }
 
 /// The values in the order of their first appearance.
-fn in_order<T: PartialEq>(values: impl Iterator<Item = T>) -> Vec<T> {
+pub fn in_order<T: PartialEq>(values: impl Iterator<Item = T>) -> Vec<T> {
     values.fold(Vec::new(), |mut all, value| {
         all.extend((!all.contains(&value)).then_some(value));
         all

@@ -120,7 +120,7 @@ fn the_json_has_the_agreed_fields() {
 }
 
 #[test]
-fn the_picture_has_a_strip_for_each_system_and_no_background() {
+fn the_first_picture_has_a_strip_for_each_system_under_the_storm() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join(fwq_lab::report::PICTURE);
     let runs = [
@@ -131,18 +131,11 @@ fn the_picture_has_a_strip_for_each_system_and_no_background() {
     ];
     report(runs).write(dir.path()).unwrap();
     let svg = std::fs::read_to_string(&path).unwrap();
-    for text in [
-        "Debian's Linux<",
-        ">Tacet in boot mode<",
-        "25 % of the quanta hit",
-        "nothing taken",
-        "other programs",
-        "after 4 quanta",
-    ] {
+    for text in ["StepSync, storm", "stock kernel\n", "boot mode, decoupled: nothing stolen"] {
         assert!(svg.contains(text), "{text} is not in {svg}");
     }
-    // One bar in all, and nothing that covers the page.
-    assert_eq!((svg.matches("v-").count(), svg.matches("<rect").count()), (1, 0));
+    // The background, and one bar in all.
+    assert_eq!(svg.matches("<rect").count(), 2);
 
     std::fs::remove_file(&path).unwrap();
     let mut timed = report([run(System::Stock, Activity::Quiet, &meter_text(7, 2, 0))]);
@@ -276,7 +269,7 @@ fn what_operations_cost_is_in_the_page_where_it_was_measured() {
     assert!(!page(&report).contains("getppid"));
     report.operations = Some(Operations { date: "2026-12-20".into(), version: "abc".into(), figures: vec![figure] });
     let html = page(&report);
-    assert!(html.contains("<td>getppid</td><td>324</td><td>70</td><td>441</td><td>1.36</td>"));
+    assert!(html.contains("<td>getppid</td><td>441</td><td>1.36</td><td>70</td>"));
     assert!(html.contains("4.90") && html.contains("<td>486</td><td>1.50</td>"));
 }
 
@@ -292,8 +285,7 @@ fn a_report_of_an_earlier_release_opens() {
     assert!(report.table().contains("boot mode, on Linux"));
     let folder = tempfile::tempdir().unwrap();
     report.write_page(folder.path()).unwrap();
-    let names: Vec<_> = std::fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
-    assert_eq!(names, ["report.html"], "its ranks' instructions were not counted, so there is no picture of the noise");
+    assert!(folder.path().join("report.html").exists() && !folder.path().join("report.json").exists());
 }
 
 #[test]

@@ -165,7 +165,7 @@ fn write_interim(report: &Report, out: &Path) -> Result<()> {
     }
     let mut report = report.clone();
     report.machine.notes.push("incomplete: this report was written while the measurement went on".into());
-    Ok(report.write(out)?)
+    report.write(out)
 }
 
 fn tell(report: &Report, verdict: &Verdict) {

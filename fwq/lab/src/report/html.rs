@@ -1,64 +1,41 @@
-//! The HTML report: prepares its texts and tables. The template has the layout.
+//! The content of the meter's page.
 
 use std::collections::BTreeSet;
 
-use serde::Serialize;
-
-use super::plot::{Over, Series, colour, distribution, heat_map, time_series};
-use super::{Activity, Machine, Measure, Report, Run, StormItem, System, table};
+use super::plot::{Over, distribution, heat_map, time_series};
+use super::{Activity, Measure, Report, Run, StormItem, System, table};
+use crate::page::{Page, Picture, Section, Statement};
+use crate::table::{Table, in_order};
+use anyhow::Result;
 use fwq::engine::Mode;
-use fwq::error::Result;
 use fwq::ops::{OpCost, Operations};
-use fwq::page::{fill, hex, table_number};
+use fwq::page::table_number;
 
-#[derive(Serialize)]
-struct Row {
-    cells: Vec<String>,
-    colour: String,
-    /// First row of a system's block.
-    first: bool,
-    /// First row of a mode and activity.
-    group: Option<String>,
-}
+/// The name of the first picture.
+pub(super) const LEAD: &str = "noise";
 
-#[derive(Serialize)]
-struct Panel {
-    title: String,
-    /// Absent where instructions were not counted.
-    stolen: Option<Stolen>,
-    delay: String,
-    longest_series: String,
-}
+const BY_METER: &[(&str, &str)] = &[
+    ("stolen ppm", "of a million instructions that the core executed in the quanta, those that were not the rank's own"),
+    ("most in one", "stolen instructions in the worst quantum"),
+    ("hit %", "the share of the quanta that lost anything"),
+    ("entries", "changes of the core from the program to the kernel, in all quanta together. A plain 0 is exactly none"),
+];
+const BY_CLOCK: &[(&str, &str)] = &[
+    ("late %", "quanta that took at least 5 µs longer than the rank's fastest"),
+    ("99.9 %, latest", "how much longer the last of a thousand, and the last of all, took"),
+    ("SMIs", "interrupts of the firmware, where they can be read"),
+];
+const NOISE: (&str, &str) = ("noise %", "Σ(Tᵢ − Tmin) / ΣTᵢ by the time-stamp counter, each rank with its own Tmin");
+const OF_STEPS: [(&str, &str); 5] = [
+    ("wait", "the time from a quantum's end to the next one's begin"),
+    ("slowdown", "the time of the whole run over that of its steps, had each taken as long as the fastest quantum"),
+    ("work only", "the same without the barrier's own cost"),
+    ("entries, calls", "entries into the kernel, and the system calls among them, in the barriers"),
+    ("page faults", "by Linux's own accounting, from the first step to the last"),
+];
 
-#[derive(Serialize)]
-struct Stolen {
-    heat: String,
-    distribution: String,
-    series: String,
-}
-
-#[derive(Serialize)]
-struct Legend {
-    name: &'static str,
-    colour: String,
-    what: &'static str,
-}
-
-#[derive(Serialize)]
-struct Guest {
-    system: &'static str,
-    kernel: String,
-    build: String,
-    cmdline: String,
-    clocksource: String,
-    mpi: String,
-}
-
-#[derive(Serialize)]
-struct StormRow {
-    name: String,
-    /// One a system of `storm_systems`: text and whether it ran.
-    cells: Vec<(String, bool)>,
+pub(super) fn table_of(title: &str, heads: &[&str], lines: Vec<Vec<String>>) -> Table {
+    Table { title: title.into(), heads: heads.iter().map(|&head| head.into()).collect(), lines }
 }
 
 /// Modes and activities in the order of the report, with their runs.
@@ -76,136 +53,150 @@ fn systems(report: &Report) -> BTreeSet<System> {
     report.runs.iter().map(|r| r.system).collect()
 }
 
-fn main_rows(report: &Report) -> Vec<Row> {
-    let mut rows = Vec::new();
-    for (mode, activity, runs) in groups(report) {
-        let mut group = Some(format!("{}, {}", mode.title(), activity.title()));
-        for run in runs {
-            for (i, rank) in run.ranks.iter().enumerate() {
-                let mut cells = table::cells(report.machine.measure, run, rank);
-                cells.drain(1..3);
-                rows.push(Row { cells, colour: hex(colour(run.system)), first: i == 0, group: group.take() });
-            }
+fn subject(mode: Mode, activity: Activity) -> String {
+    format!("{}, {}", mode.title(), activity.title())
+}
+
+fn introduction(report: &Report) -> Section {
+    let counts = Vec::from_iter(BTreeSet::from_iter(report.runs.iter().map(|run| run.samples as u64)));
+    let ends = in_order(counts.first().into_iter().chain(counts.last()).map(|&count| table_number(count)));
+    let own = report.runs.iter().map(|run| run.own_insns_per_quantum).max().unwrap_or(0);
+    let instrument = match report.machine.measure {
+        Measure::Time => "The clock tells how long each quantum took. A quantum that lasts longer than the rank's fastest is late.",
+        Measure::Instructions => {
+            "A meter inside the emulator counts what the rank's core executed in each quantum. All instructions beyond the \
+             quantum's own are stolen: the operating system or another program has executed them."
         }
-    }
-    rows
+    };
+    let text = format!(
+        "Each MPI rank does the same piece of work, a quantum of {} instructions, {} times. {instrument} In StepSync the \
+         ranks wait for one another after each quantum; in StartSync they only start together. In the storm an administrator's \
+         work goes on beside the ranks.",
+        table_number(own),
+        ends.join(" to ")
+    );
+    Section::new("The measurement", &text).with_terms(systems(report).iter().map(|it| (it.row().title, it.row().about)))
 }
 
-fn step_rows(report: &Report) -> Vec<Row> {
-    let mut rows = Vec::new();
-    for (_, activity, runs) in groups(report).into_iter().filter(|g| g.0 == Mode::Step) {
-        let mut group = Some(format!("StepSync, {}", activity.title()));
-        for run in runs {
-            let ms = |ticks: f64| format!("{:.3}", ticks * 1e3 / run.tsc_hz);
-            for (i, rank) in run.ranks.iter().enumerate() {
-                let none = || "–".to_owned();
-                let cells = vec![
-                    run.system.row().title.into(),
-                    rank.rank.to_string(),
-                    rank.wait.map_or_else(none, |w| ms(w.median as f64)),
-                    rank.wait.map_or_else(none, |w| ms(w.mean)),
-                    rank.wait.map_or_else(none, |w| ms(w.max as f64)),
-                    run.step_cost.map_or_else(none, |c| format!("{:.3}", c.slowdown)),
-                    run.step_cost.map_or_else(none, |c| format!("{:.3}", c.slowdown_work)),
-                    rank.gaps.map_or_else(none, |g| table_number(g.kernel_entries)),
-                    rank.gaps.map_or_else(none, |g| table_number(g.syscalls)),
-                    rank.usage.map_or_else(none, |u| (u.minor_faults + u.major_faults).to_string()),
-                ];
-                rows.push(Row { cells, colour: hex(colour(run.system)), first: i == 0, group: group.take() });
+fn comparison(report: &Report) -> Section {
+    // The mode and the activity are in a table's title.
+    fn without_subject<T>(mut cells: Vec<T>) -> Vec<T> {
+        cells.drain(1..3);
+        cells
+    }
+    let measure = report.machine.measure;
+    let table = |(mode, activity, runs): (Mode, Activity, Vec<&Run>)| {
+        let lines = runs.iter().flat_map(|run| run.ranks.iter().map(|rank| table::cells(measure, run, rank)));
+        table_of(&subject(mode, activity), &without_subject(table::heads(measure)), lines.map(without_subject).collect())
+    };
+    let terms = if measure == Measure::Time { BY_CLOCK } else { BY_METER }.iter().copied().chain([NOISE]);
+    let tables = groups(report).into_iter().map(table).collect();
+    Section { tables, ..Section::new("The comparison", "").with_terms(terms) }
+}
+
+fn waiting(report: &Report) -> Option<Section> {
+    let heads = ["system", "rank", "wait median ms", "mean ms", "max ms", "slowdown", "work only", "entries", "calls", "page faults"];
+    let line = |run: &Run, rank: &super::RankResult| {
+        let ms = |ticks: f64| format!("{:.3}", ticks * 1e3 / run.tsc_hz);
+        let figures = [
+            rank.wait.map(|wait| ms(wait.median as f64)),
+            rank.wait.map(|wait| ms(wait.mean)),
+            rank.wait.map(|wait| ms(wait.max as f64)),
+            run.step_cost.map(|cost| format!("{:.3}", cost.slowdown)),
+            run.step_cost.map(|cost| format!("{:.3}", cost.slowdown_work)),
+            rank.gaps.map(|gaps| table_number(gaps.kernel_entries)),
+            rank.gaps.map(|gaps| table_number(gaps.syscalls)),
+            rank.usage.map(|usage| (usage.minor_faults + usage.major_faults).to_string()),
+        ];
+        let names = [run.system.row().title.into(), rank.rank.to_string()];
+        names.into_iter().chain(figures.map(|figure| figure.unwrap_or_else(|| "–".into()))).collect()
+    };
+    let table = |(mode, activity, runs): (Mode, Activity, Vec<&Run>)| {
+        let lines = runs.iter().flat_map(|run| run.ranks.iter().map(|rank| line(run, rank)));
+        (mode == Mode::Step).then(|| table_of(activity.title(), &heads, lines.collect()))
+    };
+    let tables = Vec::from_iter(groups(report).into_iter().filter_map(table));
+    (!tables.is_empty()).then(|| Section { tables, ..Section::new("Waiting in StepSync", "").with_terms(OF_STEPS) })
+}
+
+/// The first picture, and a section of pictures for each mode and activity. The first picture has the stolen instructions
+/// of ranks in step and under the storm, if the report has that.
+fn pictures(report: &Report) -> Result<(Option<Picture>, Vec<Section>)> {
+    let (groups, mut lead, mut sections) = (groups(report), None, Vec::new());
+    let is_counted = |runs: &[&Run]| {
+        let mut ranks = runs.iter().flat_map(|run| &run.ranks);
+        report.machine.measure == Measure::Instructions && ranks.any(|rank| rank.stolen_insns.is_some())
+    };
+    let counted = groups.iter().filter(|group| is_counted(&group.2)).map(|&(mode, activity, _)| (mode, activity));
+    let leading = counted.min_by_key(|&(mode, activity)| (activity != Activity::Storm, mode != Mode::Step));
+    for (mode, activity, runs) in &groups {
+        let (subject, mut pictures) = (subject(*mode, *activity), Vec::new());
+        let mut add = |name: &str, caption, svg| pictures.push(Picture::new(format!("{subject} {name}"), caption, svg));
+        if is_counted(runs) {
+            let series = time_series(&subject, runs, Over::Stolen)?;
+            match leading == Some((*mode, *activity)) {
+                true => lead = Some(Picture::new(LEAD, "", series)),
+                false => add("stolen", "", series),
             }
+            add("stolen by rank", "The most instructions stolen in one quantum, for each rank.", heat_map(runs)?);
+            let caption = "A line for each rank. A system without a line has lost nothing.";
+            add("stolen distribution", caption, distribution(runs, Over::Stolen)?);
         }
+        let caption = "By the clock, which includes the host's delays of the emulator.";
+        add("delay", caption, time_series(&subject, runs, Over::Delay)?);
+        add("delay distribution", caption, distribution(runs, Over::Delay)?);
+        sections.push(Section { pictures, ..Section::new(&subject, "") });
     }
-    rows
+    Ok((lead, sections))
 }
 
-fn panels(report: &Report) -> Result<Vec<Panel>> {
-    groups(report)
-        .into_iter()
-        .map(|(mode, activity, runs)| {
-            let stolen = || {
-                Ok(Stolen {
-                    heat: heat_map(&runs)?,
-                    distribution: distribution(&runs, Over::Stolen)?,
-                    series: time_series(&runs, Series::Stolen)?,
-                })
-            };
-            Ok(Panel {
-                title: format!("{}, {}", mode.title(), activity.title()),
-                stolen: (report.machine.measure == Measure::Instructions).then(stolen).transpose()?,
-                delay: distribution(&runs, Over::Delay)?,
-                longest_series: time_series(&runs, Series::Longest)?,
-            })
-        })
-        .collect()
-}
-
-fn guests(report: &Report) -> Vec<Guest> {
-    systems(report)
-        .into_iter()
-        .filter_map(|system| {
-            let run = report.runs.iter().find(|r| r.system == system)?;
-            Some(Guest {
-                system: system.row().title,
-                kernel: run.guest.kernel.clone(),
-                build: run.guest.kernel_build.clone(),
-                cmdline: run.guest.cmdline.clone(),
-                clocksource: run.guest.clocksource.clone(),
-                mpi: run.mpi.clone().unwrap_or_default(),
-            })
-        })
-        .collect()
-}
-
-/// Storm systems, and a row for each activity that any of them names. Operations of several runs are added.
-fn storm(report: &Report) -> (Vec<&'static str>, Vec<StormRow>) {
+/// A column for each system, and a line for each activity that any of them names. Operations of several runs are added.
+fn storm(report: &Report) -> Option<Section> {
     let stormy = |system: System| {
         report.runs.iter().filter(move |r| r.system == system && r.activity == Activity::Storm).flat_map(|r| &r.storm)
     };
     let columns: Vec<System> = systems(report).into_iter().filter(|s| stormy(*s).next().is_some()).collect();
-    let mut names: Vec<&str> = Vec::new();
-    for item in columns.iter().flat_map(|s| stormy(*s)) {
-        if !names.contains(&item.name.as_str()) {
-            names.push(&item.name);
-        }
-    }
     let cell = |system: System, name: &str| {
         let items: Vec<&StormItem> = stormy(system).filter(|i| i.name == name).collect();
-        let ran = items.iter().any(|i| i.ran);
         let ops: u64 = items.iter().map(|i| i.ops).sum();
         let note = items.iter().map(|i| i.note.as_str()).find(|n| !n.is_empty()).unwrap_or_default();
-        let text = match (ran, note) {
+        match (items.iter().any(|i| i.ran), note) {
             (true, "") => table_number(ops),
-            (true, note) => format!("{} ({note})", table_number(ops)),
+            (true, note) => format!("{}: {note}", table_number(ops)),
             (false, "") => "not run".into(),
             (false, note) => format!("not run: {note}"),
-        };
-        (text, ran)
+        }
     };
-    let rows = names
-        .iter()
-        .map(|name| StormRow { name: (*name).to_owned(), cells: columns.iter().map(|s| cell(*s, name)).collect() })
-        .collect();
-    (columns.iter().map(|s| s.row().title).collect(), rows)
+    let names = in_order(columns.iter().flat_map(|&system| stormy(system)).map(|item| item.name.as_str()));
+    let line = |name: &str| [name.to_owned()].into_iter().chain(columns.iter().map(|s| cell(*s, name))).collect();
+    let heads = Vec::from_iter(["activity"].into_iter().chain(columns.iter().map(|system| system.row().title)));
+    let tables = vec![table_of("", &heads, names.into_iter().map(line).collect())];
+    let text = "The completed operations of all runs. An activity does not run on a kernel that lacks its facility.";
+    (!columns.is_empty()).then(|| Section { tables, has_words: true, ..Section::new("The storm", text) })
 }
 
-/// The cost of single operations: instructions on all cores, their multiple of vendor Linux's, and
-/// nanoseconds.
-fn operation_rows(operations: &Operations) -> Vec<Vec<String>> {
-    let cost = |cost: &OpCost| [table_number(cost.insns), table_number(cost.median_ns as u64)];
-    let row = |figure: &fwq::ops::OpFigure| {
-        let mut row = vec![figure.operation.clone()];
-        row.extend(cost(&figure.vendor));
-        for other in [Some(&figure.undecoupled), Some(&figure.decoupled), figure.vendor_decoupled.as_ref()] {
-            let Some(other) = other else {
-                row.extend(["not measured", "", ""].map(str::to_owned));
-                continue;
-            };
-            let [insns, ns] = cost(other);
-            row.extend([insns, format!("{:.2}", figure.times(other)), ns]);
-        }
-        row
+/// The cost of single operations, which reports up to release 0.5.0 may have.
+fn operations(Operations { date, version, figures }: &Operations) -> Section {
+    let table = |title, cost_of: fn(&fwq::ops::OpFigure) -> Option<&OpCost>| {
+        let line = |figure: &fwq::ops::OpFigure| {
+            let cost = cost_of(figure)?;
+            let cells = [table_number(cost.insns), format!("{:.2}", figure.times(cost)), table_number(cost.median_ns as u64)];
+            Some([figure.operation.clone()].into_iter().chain(cells).collect())
+        };
+        table_of(title, &["operation", "instructions", "times", "ns"], figures.iter().filter_map(line).collect())
     };
-    operations.figures.iter().map(row).collect()
+    let tables = [
+        table(System::Stock.row().title, |figure| Some(&figure.vendor)),
+        table(System::BootModeLinux.row().title, |figure| Some(&figure.undecoupled)),
+        table(System::BootMode.row().title, |figure| Some(&figure.decoupled)),
+        table(System::WholeCores.row().title, |figure| figure.vendor_decoupled.as_ref()),
+    ];
+    let text = format!(
+        "The instructions of all cores together, and their multiple of the stock kernel's. They are not of the runs above, but \
+         of {date} {version}."
+    );
+    let tables = tables.into_iter().filter(|table| !table.lines.is_empty()).collect();
+    Section { tables, ..Section::new("Single operations", &text) }
 }
 
 /// Notes that explain the figures, as far as they apply to this report.
@@ -226,7 +217,7 @@ fn notes(report: &Report) -> Vec<String> {
         };
         notes.push(format!(
             "Tuned Linux, left alone, steals next to nothing from a pure compute loop: {quiet:.1} ppm at most in \
-             this report.{storm} Who only ever computes on a quiet machine gains little from decoupling."
+             this report.{storm} A program that only computes on a quiet machine gains little from decoupling."
         ));
     }
     if report.machine.accelerator == "tcg" {
@@ -279,66 +270,39 @@ fn notes(report: &Report) -> Vec<String> {
     notes
 }
 
-/// Data for the template.
-#[derive(Serialize)]
-struct Page<'a> {
-    by_time: bool,
-    silent: bool,
-    sentence: String,
-    failures: Vec<String>,
-    warnings: Vec<String>,
-    machine: &'a Machine,
-    samples: String,
-    own: String,
-    legend: Vec<Legend>,
-    heads: Vec<&'static str>,
-    rows: Vec<Row>,
-    operations: Option<&'a Operations>,
-    operation_rows: Vec<Vec<String>>,
-    step_rows: Vec<Row>,
-    panels: Vec<Panel>,
-    guests: Vec<Guest>,
-    storm_systems: Vec<&'static str>,
-    storm_rows: Vec<StormRow>,
-    notes: Vec<String>,
+/// The machine, and the versions of all programs.
+pub(super) fn circumstances(report: &Report) -> Section {
+    let line = |system: System| {
+        let Run { guest, mpi, .. } = report.runs.iter().find(|run| run.system == system)?;
+        let kernel = format!("{} {}", guest.kernel, guest.kernel_build);
+        let mpi = mpi.clone().unwrap_or_default();
+        Some(vec![system.row().title.into(), kernel, guest.cmdline.clone(), guest.clocksource.clone(), mpi])
+    };
+    let heads = ["system", "kernel", "command line", "clock source", "MPI"];
+    let tables = vec![table_of("", &heads, systems(report).into_iter().filter_map(line).collect())];
+    let machine = &report.machine;
+    let section = Section::new("Circumstances", "").with_terms([
+        ("date", machine.date.clone()),
+        ("Tacet", machine.version.clone()),
+        ("host", format!("{}, {} cores", machine.host, machine.host_cores)),
+        ("QEMU", format!("{}, {}", machine.qemu, machine.accelerator)),
+        ("machine", format!("{} cores, {}, {}", machine.smp, machine.cpu_model, machine.memory)),
+        ("command", machine.qemu_line.clone()),
+    ]);
+    Section { tables, has_words: true, ..section }
 }
 
-pub(super) fn render(report: &Report) -> Result<String> {
+pub(super) fn statements(report: &Report) -> Vec<Statement> {
     let verdict = report.verdict();
-    let (storm_systems, storm_rows) = storm(report);
-    let counts: BTreeSet<usize> = report.runs.iter().map(|r| r.samples).collect();
-    let samples = match (counts.first(), counts.last()) {
-        (Some(&few), Some(&many)) if few < many => {
-            format!("{} to {}", table_number(few as u64), table_number(many as u64))
-        }
-        (_, many) => table_number(many.copied().unwrap_or(0) as u64),
-    };
-    let own = report.runs.iter().map(|r| r.own_insns_per_quantum).max();
-    let heads = table::heads(report.machine.measure);
-    let page = Page {
-        by_time: report.machine.measure == Measure::Time,
-        silent: verdict.failures.is_empty(),
-        sentence: verdict.sentence(report),
-        failures: verdict.failures,
-        warnings: verdict.warnings,
-        machine: &report.machine,
-        samples,
-        own: table_number(own.unwrap_or(0)),
-        legend: systems(report)
-            .into_iter()
-            .map(|s| Legend { name: s.row().title, colour: hex(colour(s)), what: s.row().about })
-            .collect(),
-        // Mode and activity head the groups of rows.
-        heads: [&heads[..1], &heads[3..]].concat(),
-        rows: main_rows(report),
-        operations: report.operations.as_ref(),
-        operation_rows: report.operations.as_ref().map_or_else(Vec::new, operation_rows),
-        step_rows: step_rows(report),
-        panels: panels(report)?,
-        guests: guests(report),
-        storm_systems,
-        storm_rows,
-        notes: notes(report),
-    };
-    fill("report.html", include_str!("report.html"), &page)
+    let (sentence, is_bad) = (verdict.sentence(report), !verdict.failures.is_empty());
+    let warnings = Statement::trouble("To be looked at", &verdict.warnings);
+    [Statement { sentence, details: verdict.failures, is_bad }].into_iter().chain(warnings).collect()
+}
+
+pub(super) fn page(report: &Report) -> Result<Page<'static>> {
+    let (lead, pictures) = pictures(report)?;
+    let mut sections = vec![introduction(report), Section { notes: notes(report), ..comparison(report) }];
+    sections.extend(pictures.into_iter().chain(waiting(report)).chain(report.operations.as_ref().map(operations)));
+    sections.extend(storm(report).into_iter().chain([circumstances(report)]));
+    Ok(Page { title: "The share of a core that a rank gets", lead, statements: statements(report), sections })
 }

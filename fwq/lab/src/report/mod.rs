@@ -4,21 +4,19 @@
 //! docs/meter.md.
 
 mod html;
-pub(crate) mod plot;
+mod plot;
 mod run;
 mod scaling;
-mod strips;
 mod table;
 mod verdict;
 
-use std::fs;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use crate::load::Load;
 use crate::rows::{Key, Row};
-use fwq::error::{Error, Result};
+use anyhow::Result;
 use fwq::ops::Operations;
 use fwq::stored;
 use mk_emulator::system::System;
@@ -131,7 +129,7 @@ pub struct Report {
 const SHARED: &str = "This report is of an earlier release, in which the ranks of undecoupled Tacet shared the service core with all else. \
                       Its figures are no measure of what is called so now, where Linux has all cores.";
 
-/// The picture for a README, beside the report.
+/// The page's first picture, beside the report.
 pub const PICTURE: &str = "noise.svg";
 
 impl Report {
@@ -146,33 +144,19 @@ impl Report {
     }
 
     /// Write `report.json`, `report.html` and the picture `noise.svg` into `dir`, which is made if it is missing.
-    ///
-    /// # Errors
-    /// [`Error::File`] with what cannot be written; [`Error::Plot`].
     pub fn write(&self, dir: &Path) -> Result<()> {
-        fs::create_dir_all(dir).map_err(|e| Error::file(dir, e))?;
+        fs_err::create_dir_all(dir)?;
         stored::REPORT.write_compact(&dir.join("report.json"), self)?;
         self.write_page(dir)
     }
 
     /// Write `report.html`, and `noise.svg` if instructions were counted. `report.json` stays as it is, since that of
     /// another release may hold more than this one knows.
-    ///
-    /// # Errors
-    /// As [`Self::write`].
     pub fn write_page(&self, dir: &Path) -> Result<()> {
-        let path = dir.join("report.html");
-        let page = if self.is_scaling() { scaling::page(self)? } else { html::render(self)? };
-        fs::write(&path, page).map_err(|e| Error::file(&path, e))?;
-        let Some(picture) = strips::picture(self) else { return Ok(()) };
-        let path = dir.join(PICTURE);
-        fs::write(&path, picture).map_err(|e| Error::file(&path, e))
+        if self.is_scaling() { scaling::page(self)? } else { html::page(self)? }.write(dir)
     }
 
     /// Read `report.json` in `dir` back, of this release or an earlier one.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Format`].
     pub fn read(dir: &Path) -> Result<Self> {
         #[derive(Deserialize)]
         struct Named {

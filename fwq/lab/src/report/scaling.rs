@@ -7,16 +7,18 @@
 
 use comfy_table::presets::UTF8_BORDERS_ONLY;
 use comfy_table::{CellAlignment, Table};
-use serde::Serialize;
 
-use super::plot::colour;
+use super::html::{LEAD, circumstances, statements, table_of};
 use super::table::ppm;
-use super::{Activity, Machine, Report, Run, System};
+use super::{Report, Run, System};
+use crate::chart::colour;
+use crate::curves::{self, Curve, Kind, Point};
+use crate::interval::Estimate;
+use crate::page::{Page, Picture, Section};
+use crate::table::in_order;
+use anyhow::Result;
 use fwq::engine::Mode;
-use fwq::error::Result;
 use fwq::page::table_number;
-use fwq::page::{fill, hex};
-use fwq::plot::delay_by_ranks;
 
 const HEADS: [&str; 11] = [
     "system",
@@ -32,8 +34,8 @@ const HEADS: [&str; 11] = [
     "expected ppm",
 ];
 
-/// Most ranks of the figure.
-const MOST: f64 = 1_048_576.0;
+/// The jobs whose delay the picture predicts, if they are larger than the measured ones.
+const SIZES: [u64; 5] = [100, 1000, 10_000, 100_000, 1_000_000];
 
 /// Delay of the run by noise, as instructions for a million of a rank's own.
 fn delay_ppm(run: &Run) -> Option<f64> {
@@ -113,80 +115,51 @@ pub(super) fn table(report: &Report) -> String {
     )
 }
 
-/// Time to completion against the number of ranks, in instructions: points are measured, lines
-/// predicted.
-fn figure(runs: &[&Run]) -> Result<String> {
-    let later = |ppm: f64| ppm / 1e4;
-    let ranks = || std::iter::successors(Some(1.0), |ranks| Some(ranks * 2.0)).take_while(|ranks| *ranks <= MOST);
-    let lines =
-        runs.iter().filter(|run| runs.iter().all(|other| other.system != run.system || other.nodes >= run.nodes));
-    let lines: Vec<_> = lines
-        .map(|run| (colour(run.system), ranks().map(|ranks| (ranks, later(expected_ppm(run, ranks)))).collect()))
-        .collect();
-    let points: Vec<_> = runs
-        .iter()
-        .filter_map(|run| Some((colour(run.system), run.ranks.len() as f64, later(delay_ppm(run)?))))
-        .collect();
-    delay_by_ranks(lines, &points, MOST, (760, 380))
+/// The delay of a system's runs in StepSync, which differ in their nodes, and beyond them the predicted one.
+fn curve(system: System, runs: &[&Run]) -> Curve {
+    let point = |ranks, ppm: f64, kind| Point::new(ranks, Estimate::alone(ppm / 1e6), kind);
+    let runs = Vec::from_iter(runs.iter().filter(|run| run.system == system));
+    let measured = runs.iter().filter_map(|run| Some(point(run.ranks.len() as u64, delay_ppm(run)?, Kind::Measured)));
+    let larger = SIZES.into_iter().filter(|&size| runs.iter().all(|run| size > run.ranks.len() as u64));
+    let predicted = larger.map(|size| point(size, expected_ppm(runs[0], size as f64), Kind::Predicted));
+    Curve { name: system.row().title.into(), colour: colour(system), points: measured.chain(predicted).collect() }
 }
 
-#[derive(Serialize)]
-struct Row {
-    cells: Vec<String>,
-    colour: String,
-    /// First row of a number of nodes.
-    first: bool,
-}
-
-/// Data for the template.
-#[derive(Serialize)]
-struct Page<'a> {
-    silent: bool,
-    sentence: String,
-    failures: Vec<String>,
-    machine: &'a Machine,
-    own: String,
-    legend: Vec<(&'static str, String)>,
-    figures: Vec<(&'static str, String)>,
-    heads: [&'static str; HEADS.len()],
-    rows: Vec<Row>,
-}
-
-pub(super) fn page(report: &Report) -> Result<String> {
-    let verdict = report.verdict();
-    let mut systems: Vec<System> = report.runs.iter().map(|run| run.system).collect();
-    systems.sort_unstable();
-    systems.dedup();
-    let figures = [Activity::Quiet, Activity::Storm].into_iter().filter_map(|activity| {
-        let runs = report.runs.iter().filter(|run| (run.mode, run.activity) == (Mode::Step, activity));
-        let runs: Vec<&Run> = runs.collect();
-        (!runs.is_empty()).then(|| Ok((activity.title(), figure(&runs)?)))
-    });
-    let mut last = None;
-    let mut is_first = |run: &Run| {
-        let group = (run.mode, run.activity, run.nodes);
-        last.replace(group) != Some(group)
+pub(super) fn page(report: &Report) -> Result<Page<'static>> {
+    let in_step = || report.runs.iter().filter(|run| run.mode == Mode::Step);
+    let panel = |activity: super::Activity| {
+        let runs = Vec::from_iter(in_step().filter(|run| run.activity == activity));
+        let curves = in_order(runs.iter().map(|run| run.system)).into_iter().map(|system| curve(system, &runs));
+        (format!("Stolen instructions that delay a job (StepSync, {})", activity.title()), curves.collect())
     };
-    let page = Page {
-        silent: verdict.failures.is_empty(),
-        sentence: verdict.sentence(report),
-        failures: verdict.failures,
-        machine: &report.machine,
-        own: table_number(report.runs.iter().map(|run| run.own_insns_per_quantum).max().unwrap_or(0)),
-        legend: systems.into_iter().map(|system| (system.row().title, hex(colour(system)))).collect(),
-        figures: figures.collect::<Result<_>>()?,
-        heads: HEADS,
-        rows: report
-            .runs
-            .iter()
-            .map(|run| Row { cells: report.cells(run), colour: hex(colour(run.system)), first: is_first(run) })
-            .collect(),
-    };
-    fill("scaling.html", include_str!("scaling.html"), &page)
+    let panels = Vec::from_iter(in_order(in_step().map(|run| run.activity)).into_iter().map(panel));
+    let svg = (!panels.is_empty()).then(|| curves::draw("All figures are of emulated machines", &panels)).transpose()?;
+    let caption = "The predictions come from the run on the fewest nodes. They take the ranks as independent, and know of no \
+                   delay that was not seen there.";
+    let text = format!(
+        "In StepSync all ranks wait for the slowest after each quantum of {} instructions. All figures count instructions, \
+         which do not depend on the host.",
+        table_number(report.runs.iter().map(|run| run.own_insns_per_quantum).max().unwrap_or(0))
+    );
+    let figures = Section::new("Figures", &text).with_terms([
+        ("stolen ppm", "of a million instructions in the quanta of all ranks, those that were not their own"),
+        ("most in one", "stolen instructions in the worst quantum"),
+        ("entries", "changes of a core from the program to the kernel within a quantum. A plain 0 is exactly none"),
+        ("delay ppm", "the job's delay by the stolen instructions"),
+        ("expected ppm", "the same, predicted"),
+    ]);
+    let tables = vec![table_of("", &HEADS, report.runs.iter().map(|run| report.cells(run)).collect())];
+    Ok(Page {
+        title: "The cost of noise for a job on several nodes",
+        lead: svg.map(|svg| Picture::new(LEAD, caption, svg)),
+        statements: statements(report),
+        sections: vec![Section { tables, notes: report.machine.notes.clone(), ..figures }, circumstances(report)],
+    })
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::Activity;
     use super::*;
     use fwq::record::{Common, Part, Recording};
 

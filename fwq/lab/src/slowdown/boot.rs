@@ -183,6 +183,8 @@ fn read_pass(boot: &Boot, run: usize, recordings: &[Recording], raw: &Path) -> R
         quanta_ns: recording.ranks.iter().map(|rank| rank.ticks.iter().copied().skip(lead_in).collect()).collect(),
         starts_ns: slowest(recording)?.starts[lead_in..].iter().map(|start| start - pass_ns.start).collect(),
         calls: read_calls(boot, pass.load, recordings, raw)?,
+        kernel: &recording.machine.kernel,
+        mpi: recording.mpi.as_deref().unwrap_or_default(),
     };
     Row::new(boot, pass, &evidence)
 }

@@ -1,13 +1,10 @@
 //! `mk fwq`: the time that noise costs MPI-FWQ on Linux and on Tacet, in the emulator with parallel time.
 //!
 //! `plan` says which boots there are, and `boot` runs one. `row` turns its files into figures, `large` predicts larger jobs
-//! from them, and `interval` gives their uncertainty. `report` and `summary` make tables, which `terminal` and `page` show.
-//! `picture` and `curves` draw.
+//! from them. `report` and `summary` make tables, which `terminal` and `page` show. `picture` draws.
 
 mod barrier_calls;
 mod boot;
-mod curves;
-mod interval;
 mod large;
 mod page;
 mod picture;
@@ -32,6 +29,7 @@ use fwq::engine::Mode;
 use fwq::stored::SLOWDOWN;
 use mk_build::Builder;
 use mk_build::support::progress;
+use mk_emulator::emulator::Emulator;
 use mk_emulator::system::System;
 use report::Report;
 use std::path::Path;
@@ -228,6 +226,7 @@ pub fn run(builder: &Builder, options: &Request) -> Result<ExitCode> {
         missing[number] = added.err().map(|error| format!("{}: {error}", boots[number].title()));
         missing[number].iter().for_each(|line| eprintln!("mk: {line}"));
         report.missing = missing.iter().flatten().cloned().collect();
+        report.qemu = Emulator::own(builder)?.version()?;
         SLOWDOWN.write(&out.join(page::ROWS), &report)?;
         page::write(&report, &out)?;
         waited_for -= usize::from(!boots[number].system.is_boot_mode());

@@ -1,11 +1,11 @@
-//! The files of `mk fwq`: the rows, the page, and its first picture.
+//! The files of `mk fwq`: the rows, and the page with its tables and pictures.
 
 use super::plan::Load;
 use super::report::Report;
 use super::{picture, summary};
-use crate::page::{Page, Section};
+use crate::page::{Page, Picture, Section, Statement};
 use crate::rows::{self, Key};
-use crate::table::Table;
+use crate::table::{Table, in_order};
 use anyhow::Result;
 use fwq::engine::Mode;
 use mk_emulator::system::System;
@@ -13,7 +13,20 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 pub const ROWS: &str = "slowdown.json";
-const PICTURE: &str = "slowdown.svg";
+
+const INTRODUCTION: &str = "Each process of the job, a rank, has a processor core, and repeats a fixed piece of work, a quantum. Other \
+                            work of the machine delays single ranks, and at a barrier all ranks wait for the slowest. Tacet runs \
+                            the ranks on a microkernel beside Linux.";
+const TERMS: [(&str, &str); 8] = [
+    ("daemons", "node_exporter, rsyslog, cron and a health check, on any CPU"),
+    ("the storm", "an administrator's tracing, profiling, memory controls and I/O"),
+    ("confined Linux", "Debian's stock kernel with its daemons, interrupts and unbound work on the core without a rank"),
+    ("tuned Linux", "Debian's stock kernel, booted with isolcpus, nohz_full and rcu_nocbs"),
+    ("siblings", "the two hardware threads of a core (SMT): one has the rank, and Linux keeps the other"),
+    ("whole cores", "Linux gives the ranks' cores up for the job"),
+    ("boot mode", "the microkernel starts first, and runs its own Linux at user level"),
+    ("a pale bar", "the interval or the range of a figure"),
+];
 
 /// A system's list ends with the causes that have at least this share of its loss.
 const LEAST_SHARE: f64 = 0.02;
@@ -57,16 +70,35 @@ fn in_words(report: &Report, head: &str, text: fn(&Report, u32, Load, System) ->
     report.values(|row| (row.ranks, row.load)).into_iter().filter_map(table).collect()
 }
 
-fn sections(report: &Report) -> Vec<Section> {
-    let section = |title, text: &str, tables: Vec<Table>| {
-        (!tables.is_empty()).then(|| Section { title, text: text.into(), tables })
-    };
+/// All that a reader needs to repeat the measurement.
+fn circumstances(report: &Report) -> Section {
     let machine = format!(
         "The machine is emulated. Each core executes one instruction in a nanosecond, whatever the host does, so all times are \
          exact. Caches and memory bandwidth cost nothing there, and the wake of a halted CPU costs {} ns. tacet noise measures a \
          real machine, and has the same model for its predictions.",
         report.wake_ns
     );
+    let list = |values: Vec<String>| Vec::from_iter(values.into_iter().filter(|it| !it.is_empty())).join("; ");
+    let kernel = |kernel: &String| {
+        let rows = report.rows.iter().filter(|row| row.kernel == *kernel);
+        format!("{kernel}: {}", in_order(rows.map(|row| row.system.row().name)).join(", "))
+    };
+    let kernels = report.values(|row| row.kernel.clone()).iter().filter(|it| !it.is_empty()).map(kernel).collect();
+    Section::new("Circumstances", &machine).with_terms([
+        ("command", report.command.clone()),
+        ("date", report.date.clone()),
+        ("Tacet", report.commit.clone()),
+        ("Linux", list(kernels)),
+        ("MPI", list(report.values(|row| row.mpi.clone()))),
+        ("QEMU", report.qemu.clone()),
+        ("seeds", Vec::from_iter(report.values(|row| row.seed).iter().map(u32::to_string)).join(", ")),
+    ])
+}
+
+fn sections_in_words(report: &Report) -> Vec<Section> {
+    let section = |title, text, tables: Vec<Table>| {
+        (!tables.is_empty()).then(|| Section { tables, has_words: true, ..Section::new(title, text) })
+    };
     let all = [
         section(
             "The work that took the time",
@@ -86,7 +118,6 @@ fn sections(report: &Report) -> Vec<Section> {
              modes and seeds.",
             in_words(report, "operations", operations),
         ),
-        Some(Section { title: "The machine", text: machine, tables: Vec::new() }),
     ];
     all.into_iter().flatten().collect()
 }
@@ -106,24 +137,31 @@ fn common_rows(report: &Report) -> Vec<rows::Row> {
     rows
 }
 
-/// Writes the page, the picture and the CSV file.
+/// Writes the page, with the measured figures before the predicted ones, and its files.
 pub fn write(report: &Report, folder: &Path) -> Result<()> {
-    let pictures = report.values(|row| row.mode).into_iter().map(|mode| picture::draw(report, mode));
+    let mut pictures = Vec::new();
+    for mode in report.values(|row| row.mode) {
+        let name = if pictures.is_empty() { "slowdown".into() } else { format!("slowdown {}", mode.title()) };
+        pictures.push(Picture::new(name, "", picture::draw(report, mode)?));
+    }
+    let lead = (!pictures.is_empty()).then(|| pictures.remove(0));
+    pictures.extend(picture::quanta(report)?);
+    let summary = summary::table(report).map(|table| Section {
+        notes: vec![table.title.clone()],
+        tables: vec![Table { title: String::new(), ..table }],
+        ..Section::new("Summary", INTRODUCTION).with_terms(TERMS)
+    });
+    let figures = Section { tables: report.tables(), pictures, notes: report.notes(), ..Section::new("Figures", "") };
+    let results = report.sentence().into_iter().chain(report.sentence_on_large_job()).map(Statement::result);
     let page = Page {
         title: "The time that noise costs a parallel job on an emulated machine",
-        pictures: pictures.collect::<Result<_>>()?,
-        sentences: report.sentence_on_large_job().into_iter().chain(report.sentence()).collect(),
-        missing: &report.missing,
-        summary: summary::table(report),
-        introduction: include_str!("words.html"),
-        tables: report.tables(),
-        notes: report.notes(),
-        sections: sections(report),
-        command: &report.command,
-        commit: &report.commit,
-        date: &report.date,
+        lead,
+        statements: results.chain(Statement::trouble("Not measured", &report.missing)).collect(),
+        sections: (summary.into_iter().chain([figures]).chain(sections_in_words(report)))
+            .chain([circumstances(report)])
+            .collect(),
     };
-    page.write(folder, PICTURE)?;
+    page.write(folder)?;
     rows::write_csv(&common_rows(report), folder)
 }
 
@@ -143,9 +181,14 @@ mod tests {
             write(&report, folder.path()).unwrap();
             let page = fs::read_to_string(folder.path().join(PAGE)).unwrap();
             assert!(page.find("<svg").unwrap() < page.find("<table").unwrap());
-            assert!(fs::read_to_string(folder.path().join(PICTURE)).unwrap().contains("emulated machine"));
+            assert!(fs::read_to_string(folder.path().join("slowdown.svg")).unwrap().contains("emulated machine"));
             assert!(page.contains("&lt;b&gt; 67 %") && page.contains("scrape 2"), "{page}");
             assert!(page.contains("predicted, unsure") && page.contains("2 calls, median 900 ns"), "{page}");
+            assert!(page.contains("Linux 6.12.1: s") && page.contains("Open MPI v4.1.4"), "{page}");
+            assert!(page.find("By its own clock").unwrap() < page.find("is predicted to lose").unwrap());
+            let files = |name| fs::read_dir(folder.path().join(name)).unwrap().count();
+            assert_eq!([files("tables"), files("pictures")], ["<table", "<svg"].map(|tag| page.matches(tag).count()));
+            assert!(folder.path().join("pictures/quanta-daemons.svg").exists());
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The rows of `mk fwq` in words and tables, which the terminal and the page share.
 
-use super::interval::{ENOUGH_SEEDS, Estimate, mean};
+use crate::interval::{ENOUGH_SEEDS, Estimate, mean};
 use super::large;
 use super::plan::{Boot, Load, Spare};
 use super::row::PREDICTED_RANKS;
@@ -19,6 +19,9 @@ pub struct Report {
     pub date: String,
     pub commit: String,
     pub command: String,
+    /// The version of the emulator. Files up to release 0.5.0 lack it.
+    #[serde(default)]
+    pub qemu: String,
     /// The price of a wake. Files without this key were measured with free wakes.
     #[serde(default)]
     pub wake_ns: u32,
@@ -186,7 +189,7 @@ impl Report {
         let range = large::of_all(self.rows_of(ranks, load, system), size)?;
         let ends = [range.free, range.half_speed].into_iter();
         let text = Span::of(ends.clone().map(|end| end.loss), system.row().shares_cores)?.text();
-        Some(if ends.clone().any(|end| end.unsure) { format!("({text})") } else { text })
+        Some(if ends.clone().any(|end| end.unsure) { format!("{text}?") } else { text })
     }
 
     /// A line for each measured system. `cells` gives the figures below `heads`.
@@ -324,7 +327,7 @@ impl Report {
             any(|row| row.job_slowdown.is_some_and(|share| share < 0.0)).then(|| ABOUT_ZERO.into()),
             (seeds > 1).then(|| format!("Each measured range covers {seeds} seeds.")),
             any(|row| !row.predicted.is_empty()).then(|| {
-                "Losses on many ranks are predicted for StepSync; in brackets, the run was too short to be sure.".into()
+                "Losses on many ranks are predicted for StepSync; with ?, the run was too short to be sure.".into()
             }),
             self.predicts_without_calls().then(|| WITHOUT_CALLS.into()),
             self.has_weaker_storm().then(|| WEAKER_STORM.into()),

@@ -2,15 +2,14 @@
 
 use super::barrier_calls::{self, Calls};
 use super::plan::{Boot, Load, Pass, Spare};
+use crate::interval::steps_of_parts;
+use crate::over_time::longest_delays;
 use anyhow::{Context, Result, bail, ensure};
 use fwq::engine::Mode;
 use fwq::loss::{Delay, Prediction, Steps};
 use mk_emulator::system::System;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// The scatter between so many parts of a pass gives a short run its interval.
-const PARTS: usize = 8;
 
 /// The sizes of the jobs whose loss each row stores.
 pub const PREDICTED_RANKS: [u64; 2] = [1000, 100_000];
@@ -55,6 +54,14 @@ pub struct Row {
     /// The same for each of the equal parts of the pass. Reports up to release 0.4.0 lack this key, `calls` and `steps`.
     #[serde(default)]
     pub parts_ns: Vec<f64>,
+    /// The longest delay of a quantum in each slice of the pass. Reports up to release 0.5.0 lack this key and the next two.
+    #[serde(default)]
+    pub delays_ns: Vec<u64>,
+    /// The versions of the system's Linux, and of its MPI.
+    #[serde(default)]
+    pub kernel: String,
+    #[serde(default)]
+    pub mpi: String,
     /// The share by which `step_ns` exceeds the noiseless job's, if the report has that job.
     pub job_slowdown: Option<f64>,
     /// The time that noise has added to the quanta, as a share of their noiseless time.
@@ -97,6 +104,8 @@ pub struct Evidence<'a> {
     pub expected: Vec<String>,
     /// The speed of each of the load's programs that compute.
     pub speeds: Vec<f64>,
+    pub kernel: &'a str,
+    pub mpi: &'a str,
 }
 
 /// A name for readers. The vectors are those of Linux's arch/x86/include/asm/irq_vectors.h.
@@ -158,16 +167,6 @@ fn slowdown(quanta_ns: &[Vec<u64>], mode: Mode, noiseless_ns: u64) -> f64 {
     (time - noiseless) as f64 / noiseless as f64
 }
 
-/// The mean step in each part of the pass.
-fn parts_ns(Evidence { starts_ns, job_ns, .. }: &Evidence) -> Vec<f64> {
-    let (steps, parts) = (starts_ns.len(), PARTS.min(starts_ns.len()));
-    let part = |part| {
-        let (first, next) = (part * steps / parts, (part + 1) * steps / parts);
-        (starts_ns.get(next).unwrap_or(job_ns) - starts_ns[first]) as f64 / (next - first) as f64
-    };
-    (0..parts).map(part).collect()
-}
-
 fn count_operations(evidence: &Evidence) -> Result<BTreeMap<String, u64>> {
     let mut counts = BTreeMap::from_iter(evidence.expected.iter().map(|name| (name.clone(), 0)));
     for (name, seconds) in evidence.operations.lines().filter_map(|line| line.split_once(' ')) {
@@ -203,7 +202,10 @@ impl Row {
             step_us: pass.step_us,
             quanta: pass.quanta(),
             step_ns: Some(evidence.job_ns as f64 / pass.quanta() as f64),
-            parts_ns: parts_ns(evidence),
+            parts_ns: steps_of_parts(&evidence.starts_ns, evidence.job_ns),
+            delays_ns: longest_delays(&Vec::from_iter(measured.iter().map(Vec::as_slice)), noiseless_ns),
+            kernel: evidence.kernel.into(),
+            mpi: evidence.mpi.into(),
             job_slowdown: None,
             slowdown: Range {
                 free: slowdown(&free, pass.mode, noiseless_ns),
@@ -258,6 +260,8 @@ pub mod tests {
             window,
             expected,
             speeds: Vec::new(),
+            kernel: "Linux 6.12.1",
+            mpi: "Open MPI v4.1.4",
         }
     }
 

@@ -7,8 +7,8 @@ mod text;
 mod warnings;
 
 use anyhow::Result;
-use fwq::page::{fill, hex, table_number};
-use fwq::plot::{Distribution, RGBColor, delay_by_ranks};
+use fwq::page::{fill, table_number};
+use fwq::plot::{Distribution, RGBColor, delay_by_ranks, hex};
 use serde::Serialize;
 
 use crate::advice::Advice;
@@ -70,6 +70,7 @@ fn plots(report: &Report) -> Result<Vec<(String, String)>> {
     });
     let distribution = Distribution {
         lines: delays.filter(|(_, points)| !points.is_empty()).collect(),
+        names: Vec::new(),
         samples: losses().map(|(_, losses)| losses.samples() as usize).fold(1, usize::max),
         from: 1.0,
         labels: ["time lost in 1 ms of work, x µs", "steps with at least x"],
@@ -89,7 +90,7 @@ fn plots(report: &Report) -> Result<Vec<(String, String)>> {
     );
     Ok(vec![
         ("The delays of all ranks. Rare, long delays decide the speed of a large job.".into(), distribution.draw()?),
-        (caption, delay_by_ranks(predicted.collect(), &[], max_ranks as f64, (560, 330))?),
+        (caption, delay_by_ranks(predicted.collect(), max_ranks as f64)?),
     ])
 }
 

@@ -1,11 +1,13 @@
 //! Two solvers, an analysis and an urgent job share a machine by cells. Then the broker sizes a cell.
 
 use crate::bench::variants;
+use crate::over_time::{self, Lane};
 use crate::rows::Key;
 use crate::study::Found;
 use anyhow::{Context, Result, ensure};
 use fs_err as fs;
 use fwq::meter::Meter;
+use fwq::plot::RGBColor;
 use mk_build::split::{Service, Split};
 use mk_build::support::progress::Step;
 use mk_emulator::place::Place;
@@ -21,8 +23,12 @@ const SCRIPT: &str = include_str!("cells.sh");
 /// The steps of mpi-imbalance, which stands for a solver, and its ranks on a core.
 const SOLVER: &str = "64 1";
 /// The cells of the script, in colours that people who are colour-blind can tell apart.
-const COLOURS: [(&str, &str); 4] =
-    [("solver-a", "#0072b2"), ("solver-b", "#56b4e9"), ("analysis", "#e69f00"), ("urgent", "#d55e00")];
+const COLOURS: [(&str, RGBColor); 4] = [
+    ("solver-a", RGBColor(0x00, 0x72, 0xb2)),
+    ("solver-b", RGBColor(0x56, 0xb4, 0xe9)),
+    ("analysis", RGBColor(0xe6, 0x9f, 0x00)),
+    ("urgent", RGBColor(0xd5, 0x5e, 0x00)),
+];
 
 /// Fails if the dedicated rank has met a stolen instruction, or if the paused job has given another answer.
 pub fn measure(rig: &Rig, key: &Key, raw: &Path) -> Result<Found> {
@@ -39,7 +45,8 @@ pub fn measure(rig: &Rig, key: &Key, raw: &Path) -> Result<Found> {
     let results = variants::metered(rig, &start, "the jobs in cells")?;
     step.done();
     let read = |name| fs::read_to_string(results.results().join(name));
-    fs::write(raw.join("cells.svg"), draw(&read("timeline")?)?)?;
+    let (lanes, end) = stays(&read("timeline")?)?;
+    fs::write(raw.join("cells.svg"), over_time::lanes(&lanes, (end, "seconds"), &COLOURS)?)?;
     let (Meter { quanta, windows, .. }, names, mut found) = (Meter::read(&counts)?, read("windows")?, Found::default());
     let mut add = |figure: &str, unit: &str, value: f64| found.rows.push(key.row("cells", figure, unit, value));
     let hit = quanta.iter().filter(|it| it.counts.kernel + it.counts.entries > 0 || it.migrated).count();
@@ -75,50 +82,32 @@ pub fn measure(rig: &Rig, key: &Key, raw: &Path) -> Result<Found> {
     Ok(found)
 }
 
-/// Draws the cores over time. A line of `timeline` has the seconds, and the cell on each core or `-`.
-fn draw(timeline: &str) -> Result<String> {
-    let (left, width, row) = (60.0, 640.0, 26);
-    let sample = |line: &'_ str| {
-        let mut words = line.split(' ').map(str::to_owned);
-        Some((words.next()?.parse::<f64>().ok()?, words.collect::<Vec<_>>()))
+/// The cells on each core over time, and the time's end. A line of `timeline` has the seconds, and the cell on each core or `-`.
+fn stays(timeline: &str) -> Result<(Vec<Lane>, f64)> {
+    let sample = |line| {
+        let mut words = str::split(line, ' ');
+        Some((words.next()?.parse::<f64>().ok()?, Vec::from_iter(words)))
     };
-    let samples: Vec<_> = timeline.lines().filter_map(sample).collect();
+    let samples = Vec::from_iter(timeline.lines().filter_map(sample));
     let (end, last) = samples.last().context("the timeline is empty")?;
-    let (x, bottom) = (|seconds: f64| left + width * seconds / end, 10 + row * last.len());
-    let text = |x: f64, y: usize, words: &str| format!("<text x='{x:.0}' y='{y}'>{words}</text>\n");
-    let bar = |x: f64, y: usize, width: f64, height: usize, colour: &str| {
-        format!("<rect x='{x:.1}' y='{y}' width='{width:.1}' height='{height}' fill='{colour}'/>\n")
+    let lane = |core: usize| {
+        let begins = Vec::from_iter(samples.chunk_by(|one, next| one.1.get(core) == next.1.get(core)).map(|it| &it[0]));
+        let ends = begins.iter().skip(1).map(|next| next.0).chain([*end]);
+        let cells = begins.iter().zip(ends).filter_map(|((from, cells), until)| {
+            Some((*from..until, COLOURS.iter().find(|(name, _)| cells.get(core) == Some(name))?.1))
+        });
+        Lane { name: format!("core {}", core + 1), cells: cells.collect() }
     };
-    let mut body = bar(0.0, 0, 720.0, bottom + 50, "white");
-    for core in 0..last.len() {
-        body += &text(8.0, 26 + row * core, &format!("core {}", core + 1));
-        let stays: Vec<_> =
-            samples.chunk_by(|one, next| one.1.get(core) == next.1.get(core)).map(|it| &it[0]).collect();
-        for (at, (from, cells)) in stays.iter().enumerate() {
-            let until = stays.get(at + 1).map_or(*end, |next| next.0);
-            let colour = COLOURS.iter().find(|(name, _)| cells.get(core).is_some_and(|cell| cell == name));
-            body += &bar(x(*from), 10 + row * core, x(until) - x(*from), row - 4, colour.map_or("#eeeeee", |it| it.1));
-        }
-    }
-    for seconds in (0..*end as usize).step_by(10 * (*end as usize / 100 + 1)) {
-        body += &text(x(seconds as f64) - 15.0, bottom + 12, &format!("{seconds} s"));
-    }
-    for (at, (name, colour)) in COLOURS.iter().enumerate() {
-        let x = left + 120.0 * at as f64;
-        body += &(bar(x, bottom + 26, 14.0, 14, colour) + &text(x + 20.0, bottom + 38, name));
-    }
-    let size = format!("width='720' height='{}'", bottom + 50);
-    Ok(format!(
-        "<svg xmlns='http://www.w3.org/2000/svg' {size} font-family='sans-serif' font-size='13'>\n{body}</svg>\n"
-    ))
+    Ok(((0..last.len()).map(lane).collect(), *end))
 }
 
 #[cfg(test)]
 mod tests {
+    use super::*;
+
     #[test]
     fn a_stay_of_a_cell_on_a_core_is_one_bar() {
-        let picture = super::draw("0 - urgent\n1 urgent urgent\n3 - urgent\n4 - urgent\n").unwrap();
-        assert!(picture.contains("<rect x='220.0' y='10' width='320.0' height='22' fill='#d55e00'/>"), "{picture}");
-        assert!(picture.contains("<rect x='60.0' y='36' width='640.0' height='22' fill='#d55e00'/>"), "{picture}");
+        let (lanes, _) = stays("0 - urgent\n1 urgent urgent\n3 - urgent\n4 - urgent\n").unwrap();
+        assert_eq!([&lanes[0].cells[..], &lanes[1].cells], [[(1.0..3.0, COLOURS[3].1)], [(0.0..4.0, COLOURS[3].1)]]);
     }
 }

@@ -8,6 +8,19 @@ use fwq::loss::Prediction;
 /// Fewer boots say too little of their own scatter.
 pub const ENOUGH_SEEDS: usize = 4;
 
+/// The scatter between so many parts of a pass gives a short run its interval.
+pub const PARTS: usize = 8;
+
+/// The mean step in each part of a pass, from the begins of its steps and its end.
+pub fn steps_of_parts(starts: &[u64], end: u64) -> Vec<f64> {
+    let (steps, parts) = (starts.len(), PARTS.min(starts.len()));
+    let part = |part| {
+        let (first, next) = (part * steps / parts, (part + 1) * steps / parts);
+        (starts.get(next).unwrap_or(&end) - starts[first]) as f64 / (next - first) as f64
+    };
+    (0..parts).map(part).collect()
+}
+
 /// A figure with its interval. The interval is never below zero.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Estimate {
@@ -43,6 +56,11 @@ fn between_boots(boots: &[f64]) -> Option<[f64; 2]> {
 }
 
 impl Estimate {
+    /// A figure without an interval.
+    pub fn alone(value: f64) -> Self {
+        Self { value, low: value, high: value }
+    }
+
     /// The interval covers all `bounds`.
     fn covering(value: f64, bounds: impl IntoIterator<Item = f64>) -> Self {
         let (low, high) = bounds.into_iter().fold((value, value), |(low, high), it| (low.min(it), high.max(it)));
