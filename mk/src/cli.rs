@@ -4,13 +4,12 @@ use crate::doc;
 use crate::doctor;
 use anyhow::{Context, Result, bail};
 use clap::{Parser, Subcommand};
-use fwq_lab::{bench, noise, slowdown, stored};
+use fwq_lab::{bench, noise, stored};
 use mk_build::support::setup;
 use mk_build::support::tree::Tree;
 use mk_build::{Builder, Toolchain};
 use mk_build::{media, package};
 use mk_emulator::{cluster, shell};
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 /// Builds, boots and measures Tacet. In a checkout, ./mk/test runs the tests.
@@ -61,14 +60,8 @@ pub enum Verb {
     Package(package::Arguments),
     /// Measure what Tacet costs a program, an operation or a boot
     Bench(bench::Arguments),
-    /// Write the page and the picture of a measurement anew, and print the table
-    #[command(after_help = "Example:\n  mk report out/fwq-20261121-060000")]
-    Report {
-        /// The folder of `mk fwq` or `mk bench`, of any release
-        folder: PathBuf,
-        #[command(flatten)]
-        extent: slowdown::Extent,
-    },
+    /// Write the page of a measurement anew, or compare recordings of a real cluster
+    Report(stored::Arguments),
     /// Write a document again that is generated from the source
     Doc {
         /// The document to write
@@ -100,7 +93,7 @@ pub fn dispatch(tree: &Tree, verb: Verb, no_install: bool) -> Result<ExitCode> {
     match &verb {
         Verb::Doctor => return doctor::run(&builder),
         Verb::Clean { all } => return clean(tree, *all),
-        Verb::Report { folder, extent } => return stored::show(folder, *extent),
+        Verb::Report(options) => return options.run(tree),
         Verb::Doc { document } => {
             return doc::run(&builder, *document, no_install).map(|()| ExitCode::SUCCESS);
         }
@@ -151,7 +144,7 @@ pub fn dispatch(tree: &Tree, verb: Verb, no_install: bool) -> Result<ExitCode> {
         Verb::Image(options) => media::run(&builder, &options)?,
         Verb::Package(options) => package::run(&builder, &options)?,
         Verb::Bench(options) => return options.run(&builder),
-        Verb::Doctor | Verb::Clean { .. } | Verb::Report { .. } | Verb::Doc { .. } => {}
+        Verb::Doctor | Verb::Clean { .. } | Verb::Report(_) | Verb::Doc { .. } => {}
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -131,6 +131,7 @@ const REFUSED: &[(&str, &[&str], &str)] = &[
     ("a command line of two lines", &["image", "--iso", "/tmp/tacet.iso", "--append", "a\nb"], "--append"),
     ("words for an ISO without one", &["image", "--append", "quiet"], "--iso"),
     ("vendor Linux from Tacet's ISO", &["shell", "--system", "stock", "--loader", "uefi"], "--loader is for boot mode"),
+    ("a recording that is none", &["report", "/etc/hostname"], "files of mpi-fwq --json"),
     ("a report that is not there", &["report", "/proc/none"], "/proc/none"),
 ];
 

@@ -83,6 +83,26 @@ impl Estimate {
     }
 }
 
+/// Two significant digits. Only an exact zero reads as 0.
+pub fn percent(share: f64) -> String {
+    match share * 100.0 {
+        0.0 => "0".into(),
+        // By the job's clock a system can come out a trace faster than the noiseless job. Noise makes no job faster.
+        value if value < 0.0 => "≈0".into(),
+        value if value < 0.000_1 => "<0.0001".into(),
+        value => format!("{value:.*}", (1.0 - value.log10().floor()).clamp(0.0, 4.0) as usize),
+    }
+}
+
+/// An interval in brackets. Its ends are rounded outwards, so that it covers what the exact one does.
+pub fn in_brackets(Estimate { low, high, .. }: Estimate) -> String {
+    let rounded = |share: f64, round: fn(f64) -> f64| {
+        let unit = 10f64.powf((share.log10().floor() - 1.0).clamp(-6.0, -2.0));
+        percent(round(share / unit) * unit)
+    };
+    format!("({} to {})", rounded(low, f64::floor), rounded(high, f64::ceil))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

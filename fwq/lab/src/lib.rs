@@ -19,6 +19,7 @@ pub mod noise;
 mod options;
 mod over_time;
 mod page;
+mod recordings;
 pub mod report;
 mod reports;
 pub mod rows;

@@ -1,18 +1,19 @@
-//! `mk report`: opens a folder with the figures of any release, and writes its page anew.
+//! `mk report`: opens a folder with the figures of any release, and writes its page anew. `recordings` compares files.
 
 use crate::load::Load;
-use crate::page;
 use crate::report::{Activity, PICTURE, Report};
 use crate::rows::{self, Key, Row, Rows};
 use crate::slowdown::{self, Extent};
-use anyhow::{Result, bail};
+use crate::{page, recordings};
+use anyhow::{Result, bail, ensure};
 use fwq::stored::{COMPARISON, IMBALANCE, PROGRAMS, ROWS, SCALE};
+use mk_build::support::tree::Tree;
 use mk_emulator::parallel::wake_note;
 use mk_emulator::system::System;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 type Reader = fn(&Path) -> Result<Rows>;
@@ -26,7 +27,40 @@ const FILES: [(&str, Reader); 5] = [
     ("imbalance.json", imbalance),
 ];
 
-pub fn show(folder: &Path, extent: Extent) -> Result<ExitCode> {
+#[derive(clap::Args)]
+#[command(after_help = "\
+Recordings make one curve for each folder, and one more for its decoupled runs. All must have the same --work and --samples.
+
+Examples:
+  mk report out/fwq-20261121-060000
+  mk report stock/*.json tuned/*.json --out figures")]
+pub struct Arguments {
+    /// The folder of `mk fwq` or `mk bench`, of any release; or recordings of `mpi-fwq --json`
+    #[arg(required = true, value_name = "FOLDER|FILE")]
+    paths: Vec<PathBuf>,
+    /// For recordings: a new or empty folder for their report [default: out/report-DATE]
+    #[arg(long)]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    extent: Extent,
+}
+
+impl Arguments {
+    pub fn run(&self, tree: &Tree) -> Result<ExitCode> {
+        match &self.paths[..] {
+            [folder] if !folder.is_file() => {
+                ensure!(
+                    self.out.is_none(),
+                    "--out is for recordings; the page of a folder is written into that folder"
+                );
+                show(folder, self.extent)
+            }
+            files => recordings::show(tree, files, self.out.as_deref()).map(|()| ExitCode::SUCCESS),
+        }
+    }
+}
+
+fn show(folder: &Path, extent: Extent) -> Result<ExitCode> {
     if slowdown::has_report(folder) {
         return slowdown::show_again(folder, extent);
     }

@@ -15,10 +15,16 @@ use fwq::page::table_number;
 pub(super) const LEAD: &str = "noise";
 
 const BY_METER: &[(&str, &str)] = &[
-    ("stolen ppm", "of a million instructions that the core executed in the quanta, those that were not the rank's own"),
+    (
+        "stolen ppm",
+        "of a million instructions that the core executed in the quanta, those that were not the rank's own",
+    ),
     ("most in one", "stolen instructions in the worst quantum"),
     ("hit %", "the share of the quanta that lost anything"),
-    ("entries", "changes of the core from the program to the kernel, in all quanta together. A plain 0 is exactly none"),
+    (
+        "entries",
+        "changes of the core from the program to the kernel, in all quanta together. A plain 0 is exactly none",
+    ),
 ];
 const BY_CLOCK: &[(&str, &str)] = &[
     ("late %", "quanta that took at least 5 µs longer than the rank's fastest"),
@@ -62,7 +68,9 @@ fn introduction(report: &Report) -> Section {
     let ends = in_order(counts.first().into_iter().chain(counts.last()).map(|&count| table_number(count)));
     let own = report.runs.iter().map(|run| run.own_insns_per_quantum).max().unwrap_or(0);
     let instrument = match report.machine.measure {
-        Measure::Time => "The clock tells how long each quantum took. A quantum that lasts longer than the rank's fastest is late.",
+        Measure::Time => {
+            "The clock tells how long each quantum took. A quantum that lasts longer than the rank's fastest is late."
+        }
         Measure::Instructions => {
             "A meter inside the emulator counts what the rank's core executed in each quantum. All instructions beyond the \
              quantum's own are stolen: the operating system or another program has executed them."
@@ -87,7 +95,11 @@ fn comparison(report: &Report) -> Section {
     let measure = report.machine.measure;
     let table = |(mode, activity, runs): (Mode, Activity, Vec<&Run>)| {
         let lines = runs.iter().flat_map(|run| run.ranks.iter().map(|rank| table::cells(measure, run, rank)));
-        table_of(&subject(mode, activity), &without_subject(table::heads(measure)), lines.map(without_subject).collect())
+        table_of(
+            &subject(mode, activity),
+            &without_subject(table::heads(measure)),
+            lines.map(without_subject).collect(),
+        )
     };
     let terms = if measure == Measure::Time { BY_CLOCK } else { BY_METER }.iter().copied().chain([NOISE]);
     let tables = groups(report).into_iter().map(table).collect();
@@ -95,7 +107,18 @@ fn comparison(report: &Report) -> Section {
 }
 
 fn waiting(report: &Report) -> Option<Section> {
-    let heads = ["system", "rank", "wait median ms", "mean ms", "max ms", "slowdown", "work only", "entries", "calls", "page faults"];
+    let heads = [
+        "system",
+        "rank",
+        "wait median ms",
+        "mean ms",
+        "max ms",
+        "slowdown",
+        "work only",
+        "entries",
+        "calls",
+        "page faults",
+    ];
     let line = |run: &Run, rank: &super::RankResult| {
         let ms = |ticks: f64| format!("{:.3}", ticks * 1e3 / run.tsc_hz);
         let figures = [
@@ -180,7 +203,8 @@ fn operations(Operations { date, version, figures }: &Operations) -> Section {
     let table = |title, cost_of: fn(&fwq::ops::OpFigure) -> Option<&OpCost>| {
         let line = |figure: &fwq::ops::OpFigure| {
             let cost = cost_of(figure)?;
-            let cells = [table_number(cost.insns), format!("{:.2}", figure.times(cost)), table_number(cost.median_ns as u64)];
+            let cells =
+                [table_number(cost.insns), format!("{:.2}", figure.times(cost)), table_number(cost.median_ns as u64)];
             Some([figure.operation.clone()].into_iter().chain(cells).collect())
         };
         table_of(title, &["operation", "instructions", "times", "ns"], figures.iter().filter_map(line).collect())

@@ -83,10 +83,13 @@ pub(super) fn time_series(subject: &str, runs: &[&Run], over: Over) -> Result<St
         let mut bars = vec![0.0; run.ranks.iter().map(|rank| rank.bins.len()).max().unwrap_or(0)];
         for rank in &run.ranks {
             for (bar, bin) in bars.iter_mut().zip(&rank.bins) {
-                *bar = f64::max(*bar, match over {
-                    Over::Stolen => bin.stolen_max as f64,
-                    Over::Delay => delay_us(run, rank, bin.ticks_max),
-                });
+                *bar = f64::max(
+                    *bar,
+                    match over {
+                        Over::Stolen => bin.stolen_max as f64,
+                        Over::Delay => delay_us(run, rank, bin.ticks_max),
+                    },
+                );
             }
         }
         let (name, colour) = (run.system.row().title, colour(run.system));

@@ -133,7 +133,8 @@ pub(super) fn page(report: &Report) -> Result<Page<'static>> {
         (format!("Stolen instructions that delay a job (StepSync, {})", activity.title()), curves.collect())
     };
     let panels = Vec::from_iter(in_order(in_step().map(|run| run.activity)).into_iter().map(panel));
-    let svg = (!panels.is_empty()).then(|| curves::draw("All figures are of emulated machines", &panels)).transpose()?;
+    let svg =
+        (!panels.is_empty()).then(|| curves::draw("All figures are of emulated machines", &panels)).transpose()?;
     let caption = "The predictions come from the run on the fewest nodes. They take the ranks as independent, and know of no \
                    delay that was not seen there.";
     let text = format!(

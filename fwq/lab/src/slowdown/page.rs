@@ -20,7 +20,10 @@ const INTRODUCTION: &str = "Each process of the job, a rank, has a processor cor
 const TERMS: [(&str, &str); 8] = [
     ("daemons", "node_exporter, rsyslog, cron and a health check, on any CPU"),
     ("the storm", "an administrator's tracing, profiling, memory controls and I/O"),
-    ("confined Linux", "Debian's stock kernel with its daemons, interrupts and unbound work on the core without a rank"),
+    (
+        "confined Linux",
+        "Debian's stock kernel with its daemons, interrupts and unbound work on the core without a rank",
+    ),
     ("tuned Linux", "Debian's stock kernel, booted with isolcpus, nohz_full and rcu_nocbs"),
     ("siblings", "the two hardware threads of a core (SMT): one has the rank, and Linux keeps the other"),
     ("whole cores", "Linux gives the ranks' cores up for the job"),

@@ -87,14 +87,19 @@ pub fn quanta(report: &Report) -> Result<Vec<Picture>> {
     let mut pictures = Vec::new();
     for load in report.values(|row| row.load) {
         let strip = |system: System| {
-            let row = rows().find(|row| (row.ranks, row.load, row.system, row.mode) == (first.ranks, load, system, first.mode))?;
+            let row = rows()
+                .find(|row| (row.ranks, row.load, row.system, row.mode) == (first.ranks, load, system, first.mode))?;
             let delays = row.delays_ns.iter().map(|&ns| ns as f64 / 1e3);
             Some(Strip::of_delays(system.row().title, colour(system), delays.collect()))
         };
         let strips = Vec::from_iter(report.values(|row| row.system).into_iter().filter_map(strip));
         if !strips.is_empty() {
             let svg = over_time::delays(&format!("{} emulated ranks {}", first.ranks, load.title()), &strips)?;
-            let caption = format!("{}, with quanta of {} µs. Busy siblings run at half speed.", first.mode.title(), first.step_us);
+            let caption = format!(
+                "{}, with quanta of {} µs. Busy siblings run at half speed.",
+                first.mode.title(),
+                first.step_us
+            );
             pictures.push(Picture::new(format!("quanta {}", crate::name(load)), &caption, svg));
         }
     }

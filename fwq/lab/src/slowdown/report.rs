@@ -1,10 +1,10 @@
 //! The rows of `mk fwq` in words and tables, which the terminal and the page share.
 
-use crate::interval::{ENOUGH_SEEDS, Estimate, mean};
 use super::large;
 use super::plan::{Boot, Load, Spare};
 use super::row::PREDICTED_RANKS;
 use super::row::Row;
+use crate::interval::{ENOUGH_SEEDS, Estimate, mean, percent};
 pub use crate::table::Table;
 use fwq::engine::Mode;
 use fwq::page::table_number;
@@ -72,26 +72,6 @@ pub const ABOUT_ZERO: &str = "≈0 is within the scatter of the noiseless job.";
 
 pub const WITHOUT_CALLS: &str = "The predictions leave out the system calls in the barriers.";
 pub const WEAKER_STORM: &str = "In boot mode the storm lacks the function tracer, kprobes and modules.";
-
-/// Two significant digits. Only an exact zero reads as 0.
-pub fn percent(share: f64) -> String {
-    match share * 100.0 {
-        0.0 => "0".into(),
-        // By the job's clock a system can come out a trace faster than the noiseless job. Noise makes no job faster.
-        value if value < 0.0 => "≈0".into(),
-        value if value < 0.000_1 => "<0.0001".into(),
-        value => format!("{value:.*}", (1.0 - value.log10().floor()).clamp(0.0, 4.0) as usize),
-    }
-}
-
-/// An interval in brackets. Its ends are rounded outwards, so that it covers what the exact one does.
-pub fn in_brackets(Estimate { low, high, .. }: Estimate) -> String {
-    let rounded = |share: f64, round: fn(f64) -> f64| {
-        let unit = 10f64.powf((share.log10().floor() - 1.0).clamp(-6.0, -2.0));
-        percent(round(share / unit) * unit)
-    };
-    format!("({} to {})", rounded(low, f64::floor), rounded(high, f64::ceil))
-}
 
 impl Report {
     /// Adds the rows of a boot. The boots may end in any order.
@@ -342,6 +322,7 @@ impl Report {
 pub mod tests {
     use super::super::row::tests::{STEP, example};
     use super::*;
+    use crate::interval::in_brackets;
 
     pub fn report(systems: &[System]) -> Report {
         let (mut report, modes) = (Report::default(), [Mode::Step, Mode::Start]);

@@ -1,8 +1,9 @@
 //! The first table of `mk fwq`: each system's measured loss beside the predicted one on 1,000 ranks, both with their intervals.
 
 use super::plan::Load;
-use super::report::{ABOUT_ZERO, Clock, Report, Table, WEAKER_STORM, WITHOUT_CALLS, in_brackets, percent};
+use super::report::{ABOUT_ZERO, Clock, Report, Table, WEAKER_STORM, WITHOUT_CALLS};
 use super::row::PREDICTED_RANKS;
+use crate::interval::{in_brackets, percent};
 use fwq::engine::Mode;
 use fwq::page::table_number;
 use mk_emulator::parallel::wake_note;

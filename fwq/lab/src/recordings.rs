@@ -1,0 +1,281 @@
+//! `mk report FILE...`: compares recordings of `mpi-fwq --json`, as a real cluster gives them.
+//!
+//! The recordings of one folder that agree on being decoupled make one curve. Within a curve, recordings with the same mode and
+//! ranks are repetitions.
+
+use crate::curves::{self, Curve, Kind, Point};
+use crate::interval::{ENOUGH_SEEDS, Estimate, PARTS, in_brackets, percent, steps_of_parts};
+use crate::over_time::{self, Strip, longest_delays};
+use crate::page::{PAGE, Page, Picture, Section};
+use crate::reports::{command_line, output_folder};
+use crate::table::{Table, in_order, wrapped};
+use anyhow::{Context, Result, bail, ensure};
+use fwq::engine::Mode;
+use fwq::plot::RGBColor;
+use fwq::record::{Rank, Recording};
+use mk_build::support::tree::Tree;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+/// Okabe and Ito's palette, which people who are colour-blind can tell apart.
+const COLOURS: [RGBColor; 7] = [
+    RGBColor(0xd5, 0x5e, 0x00),
+    RGBColor(0x00, 0x9e, 0x73),
+    RGBColor(0x00, 0x72, 0xb2),
+    RGBColor(0xcc, 0x79, 0xa7),
+    RGBColor(0xe6, 0x9f, 0x00),
+    RGBColor(0x56, 0xb4, 0xe9),
+    RGBColor(0x00, 0x00, 0x00),
+];
+
+/// The figures of one recording. A large job's samples would not all fit into memory.
+struct Run {
+    path: PathBuf,
+    /// The name of its curve.
+    name: String,
+    mode: Mode,
+    ranks: usize,
+    nodes: usize,
+    /// The iterations of a quantum, and the quanta of a rank.
+    work: (u64, usize),
+    seconds: f64,
+    fastest_us: f64,
+    /// The share by which the mean step exceeds the fastest quantum, and the same for each part of the run.
+    loss: f64,
+    parts: Vec<f64>,
+    delays_us: Vec<f64>,
+    /// Its processor, kernel, kernel's command line and MPI.
+    machine: [String; 4],
+}
+
+impl Run {
+    fn read(path: &Path) -> Result<Self> {
+        let remedy = "name one folder of a measurement, or files of mpi-fwq --json";
+        ensure!(!path.is_dir(), "{} is a folder: {remedy}", path.display());
+        let recording =
+            Recording::read(path).with_context(|| format!("{} is no recording; {remedy}", path.display()))?;
+        Self::of(path, recording).with_context(|| path.display().to_string())
+    }
+
+    fn of(path: &Path, recording: Recording) -> Result<Self> {
+        let Recording { mode, samples, iterations, tsc_hz, mpi, machine, ranks, .. } = recording;
+        ensure!(samples >= PARTS, "it has {samples} samples, and an interval needs {PARTS}: measure more --samples");
+        let is_whole = |rank: &Rank| {
+            let is_in_order = rank.starts.iter().chain([&rank.end]).is_sorted();
+            rank.ticks.len() == samples && rank.starts.len() == samples && is_in_order
+        };
+        let quanta = Vec::from_iter(ranks.iter().map(|rank| rank.ticks.as_slice()));
+        let fastest = quanta.iter().copied().flatten().copied().min().unwrap_or(0);
+        let slowest = ranks.iter().max_by_key(|rank| rank.end).filter(|_| ranks.iter().all(is_whole));
+        let slowest = slowest.filter(|_| fastest > 0 && tsc_hz > 0.0).context("its times are incomplete")?;
+        let name = match ranks.iter().filter(|rank| rank.placement.decoupled_core.is_some()).count() {
+            0 => "Linux",
+            count if count == ranks.len() => "decoupled",
+            _ => "partly decoupled",
+        };
+        let (us, loss) = (|ticks: u64| ticks as f64 * 1e6 / tsc_hz, |step: f64| step / fastest as f64 - 1.0);
+        let ticks = slowest.end - slowest.starts[0];
+        Ok(Self {
+            path: path.into(),
+            name: name.into(),
+            mode,
+            ranks: ranks.len(),
+            nodes: BTreeSet::from_iter(ranks.iter().map(|rank| &rank.placement.node)).len(),
+            work: (iterations, samples),
+            seconds: us(ticks) / 1e6,
+            fastest_us: us(fastest),
+            loss: loss(ticks as f64 / samples as f64),
+            parts: steps_of_parts(&slowest.starts, slowest.end).into_iter().map(loss).collect(),
+            delays_us: longest_delays(&quanta, fastest).into_iter().map(us).collect(),
+            machine: [machine.cpu, machine.kernel, machine.cmdline, mpi.unwrap_or_default()],
+        })
+    }
+
+    fn folder(&self) -> &Path {
+        self.path.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."))
+    }
+}
+
+/// Runs that can be compared, by mode and ranks.
+struct Comparison(Vec<Run>);
+
+impl Comparison {
+    fn new(mut runs: Vec<Run>) -> Result<Self> {
+        if let Some([one, other]) = runs.windows(2).find(|pair| pair[0].work != pair[1].work) {
+            let work =
+                |run: &Run| format!("{} has {} quanta of {} iterations", run.path.display(), run.work.1, run.work.0);
+            bail!("{}, and {}: measure all with the same --samples and --work", work(one), work(other));
+        }
+        if in_order(runs.iter().map(Run::folder)).len() > 1 {
+            runs.iter_mut().for_each(|run| run.name = format!("{}, {}", run.folder().display(), run.name));
+        }
+        runs.sort_by(|a, b| (a.mode, a.ranks).cmp(&(b.mode, b.ranks)).then(a.name.cmp(&b.name)));
+        Ok(Self(runs))
+    }
+
+    /// The names of the curves, with their colours.
+    fn curves(&self) -> impl Iterator<Item = (&str, RGBColor)> {
+        BTreeSet::from_iter(self.0.iter().map(|run| run.name.as_str())).into_iter().zip(COLOURS.into_iter().cycle())
+    }
+
+    /// The first run of each set of repetitions, their number, and their loss.
+    fn points(&self) -> impl Iterator<Item = (&Run, usize, Estimate)> {
+        self.0.chunk_by(|a, b| (a.mode, a.ranks, &a.name) == (b.mode, b.ranks, &b.name)).map(|runs| {
+            let losses = Vec::from_iter(runs.iter().map(|run| run.loss));
+            let parts = Vec::from_iter(runs.iter().flat_map(|run| run.parts.iter().copied()));
+            (&runs[0], runs.len(), Estimate::measured(&losses, &parts).expect("each run has several parts"))
+        })
+    }
+
+    fn table(&self) -> Table {
+        let line = |(run, count, loss): (&Run, usize, Estimate)| {
+            let loss = format!("{} {}", percent(loss.value), in_brackets(loss));
+            vec![run.name.clone(), run.mode.title().into(), run.ranks.to_string(), count.to_string(), loss]
+        };
+        let heads = ["", "mode", "ranks", "runs", "loss, %"].map(String::from).into();
+        Table { title: "Losses".into(), heads, lines: self.points().map(line).collect() }
+    }
+
+    fn by_ranks(&self) -> Result<Picture> {
+        let panel = |mode: Mode| {
+            let curve = |(name, colour): (&str, RGBColor)| {
+                let own = self.points().filter(|(run, ..)| run.mode == mode && run.name == name);
+                let points = own.map(|(run, _, loss)| Point::new(run.ranks as u64, loss, Kind::Measured));
+                Curve { name: name.into(), colour, points: points.collect() }
+            };
+            (format!("Time that a job loses ({})", mode.title()), self.curves().map(curve).collect())
+        };
+        let panels = Vec::from_iter(in_order(self.0.iter().map(|run| run.mode)).into_iter().map(panel));
+        Ok(Picture::new("slowdown", "A pale bar is an interval.", curves::draw("Recordings of MPI-FWQ", &panels)?))
+    }
+
+    /// The quanta of each curve's largest job.
+    fn quanta(&self, mode: Mode) -> Result<Picture> {
+        let strip = |(name, colour): (&str, RGBColor)| {
+            let run = self.0.iter().rfind(|run| run.mode == mode && run.name == name)?;
+            let title = format!("{name}, {} ranks, fastest quantum {:.1} µs", run.ranks, run.fastest_us);
+            Some(Strip::of_delays(&title, colour, run.delays_us.clone()))
+        };
+        let svg = over_time::delays(mode.title(), &Vec::from_iter(self.curves().filter_map(strip)))?;
+        Ok(Picture::new(format!("quanta {}", mode.title()), "", svg))
+    }
+
+    /// A line for each file.
+    fn files(&self, title: &str, heads: &[&str], cells: impl Fn(&Run) -> Vec<String>) -> Table {
+        let line = |run: &Run| [vec![run.path.display().to_string()], cells(run)].concat();
+        let heads = ["file"].iter().chain(heads).map(|&head| head.into()).collect();
+        Table { title: title.into(), heads, lines: self.0.iter().map(line).collect() }
+    }
+
+    fn write(&self, folder: &Path) -> Result<()> {
+        let times = self.files("Times", &["ranks", "nodes", "job, s", "fastest quantum, µs"], |run| {
+            let times = [format!("{:.6}", run.seconds), format!("{:.3}", run.fastest_us)];
+            [[run.ranks, run.nodes].map(|count| count.to_string()), times].concat()
+        });
+        let machines = self.files("", &["processor", "kernel", "command line", "MPI"], |run| run.machine.to_vec());
+        let modes = in_order(self.0.iter().map(|run| run.mode));
+        let pictures = modes.into_iter().map(|mode| self.quanta(mode)).collect::<Result<_>>()?;
+        let (iterations, samples) = self.0[0].work;
+        let circumstances = Section::new("Circumstances", "").with_terms([
+            ("work", format!("{samples} quanta of {iterations} iterations")),
+            ("command", command_line()),
+            ("Tacet", env!("CARGO_PKG_VERSION").into()),
+        ]);
+        let sections = vec![
+            Section { tables: vec![self.table(), times], pictures, ..Section::new("Figures", &method()) },
+            Section { tables: vec![machines], has_words: true, ..circumstances },
+        ];
+        let title = "The time that noise costs a parallel job";
+        Page { title, lead: Some(self.by_ranks()?), statements: Vec::new(), sections }.write(folder)
+    }
+}
+
+fn method() -> String {
+    format!(
+        "A loss is the share by which a job's mean step exceeds its fastest quantum, so it includes the barriers. A further run \
+         lies within the brackets in 19 of 20 cases. With fewer than {ENOUGH_SEEDS} runs the interval comes from the scatter \
+         within them, and runs can differ by more."
+    )
+}
+
+/// Writes the report of at least one file into a new folder, and prints its table.
+pub fn show(tree: &Tree, files: &[PathBuf], out: Option<&Path>) -> Result<()> {
+    let comparison = Comparison::new(files.iter().map(|file| Run::read(file)).collect::<Result<_>>()?)?;
+    let folder = output_folder(tree, out, "report")?;
+    comparison.write(&folder)?;
+    println!("{}\n{}{}", comparison.table().text(), wrapped(&method()), folder.join(PAGE).display());
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use fwq::host::Placement;
+    use fwq::record::{Common, Part};
+
+    /// Eight quanta of 100 ticks. The fourth one of the last rank is `late`.
+    fn recording(ranks: usize, late: u64, is_decoupled: bool) -> Recording {
+        let part = |rank| Part {
+            placement: Placement { decoupled_core: is_decoupled.then_some(1), ..Placement::default() },
+            end: 800 + late,
+            starts: (0..8).map(|step| 100 * step + if step > 3 { late } else { 0 }).collect(),
+            ticks: (0..8).map(|step| if (rank, step) == (ranks, 3) { 100 + late } else { 100 }).collect(),
+            ..Part::default()
+        };
+        let common = Common {
+            program: "mpi-fwq",
+            mode: Mode::Step,
+            iterations: 4,
+            warmup: 0,
+            run_id: 0,
+            mpi: Some("<MPI>".into()),
+            machine: Default::default(),
+            tsc_hz: Some(1e6),
+            detour_us: 5.0,
+        };
+        Recording::assemble(common, (1..=ranks).map(part).collect()).unwrap()
+    }
+
+    fn run(path: &str, ranks: usize, late: u64, is_decoupled: bool) -> Run {
+        Run::of(Path::new(path), recording(ranks, late, is_decoupled)).unwrap()
+    }
+
+    #[test]
+    fn repetitions_make_one_point_and_decoupled_runs_their_own_curve() {
+        let runs = vec![run("a", 4, 400, false), run("b", 2, 80, false), run("c", 2, 0, true), run("d", 2, 240, false)];
+        let comparison = Comparison::new(runs).unwrap();
+        let lines = Vec::from_iter(comparison.table().lines.iter().map(|line| line.join(" ")));
+        for (line, expected) in lines.iter().zip(["Linux StepSync 2 2 20 (", "decoupled StepSync 2 1 0 (0 to 0)"]) {
+            assert!(line.starts_with(expected), "{lines:?}");
+        }
+        assert_eq!(comparison.0[3].delays_us, [0.0, 0.0, 0.0, 400.0, 0.0, 0.0, 0.0, 0.0]);
+        let folder = tempfile::tempdir().unwrap();
+        comparison.write(folder.path()).unwrap();
+        let read = |name| std::fs::read_to_string(folder.path().join(name)).unwrap();
+        assert!(
+            read(PAGE).contains("&lt;MPI&gt;")
+                && read("tables/figures-times.csv").contains("\na,4,1,0.001200,100.000\n")
+        );
+        assert!(read("pictures/quanta-stepsync.svg").contains("Linux, 4 ranks"));
+    }
+
+    #[test]
+    fn each_folder_has_its_own_curves() {
+        let comparison = Comparison::new(vec![run("stock/2", 2, 8, false), run("tuned/2", 2, 0, false)]).unwrap();
+        assert_eq!(Vec::from_iter(comparison.curves().map(|curve| curve.0)), ["stock, Linux", "tuned, Linux"]);
+    }
+
+    #[test]
+    fn other_work_and_incomplete_times_are_refused() {
+        let other = Run { work: (5, 8), ..run("b", 2, 0, true) };
+        let error = Comparison::new(vec![run("a", 2, 0, false), other]).err().unwrap().to_string();
+        assert!(error.contains("b has 8 quanta of 5 iterations"), "{error}");
+        let damages: [fn(&mut Recording); 4] =
+            [|it| it.ranks.clear(), |it| it.ranks[0].ticks.truncate(7), |it| it.ranks[1].end = 0, |it| it.samples = 0];
+        for damage in damages {
+            let mut damaged = recording(2, 0, false);
+            damage(&mut damaged);
+            assert!(Run::of(Path::new("a"), damaged).is_err());
+        }
+    }
+}
