@@ -9,7 +9,7 @@ use mk_build::{Builder, Flavor, package};
 use std::path::Path;
 use std::process::Command;
 
-const JOB: &str = "lab fwq --no-install --ranks 2 --systems siblings --loads quiet --modes step --seconds 1";
+const JOB: &str = "lab fwq --no-install --ranks 2 --systems siblings --loads quiet --modes step";
 
 /// Puts `tacet` and `mk` into the folder `bin` of a root.
 type Install = fn(&Builder, &Path) -> Result<()>;
