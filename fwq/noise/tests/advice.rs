@@ -109,6 +109,14 @@ fn causes_are_ranked_by_their_gain_and_each_missing_remedy_is_stated_once() {
 }
 
 #[test]
+fn the_shown_gain_is_a_share_of_the_run_time_with_the_cause() {
+    let (text, shown) = show(&Place::new(), &alone(&[DAEMON]), "");
+    let [gain, saving] = ["gain", "saving"].map(|key| shown["forecast"]["causes"][0][key].as_f64().unwrap());
+    assert!(gain > 0.1 && (saving - gain / (1.0 + gain)).abs() < 0.01, "{gain} {saving}");
+    assert!(text.contains(&format!(" {:.1} %", 100.0 * saving)), "{text}");
+}
+
+#[test]
 fn a_core_that_is_given_up_counts_as_a_loss() {
     let mut report = alone(&[("tick", 1000, 50)]);
     report["nodes"][0]["machine"]["cpus_online"] = "1-8".into();

@@ -61,6 +61,8 @@ pub struct Culprit {
     pub cause: Cause,
     /// The part of the predicted loss that goes away without this cause.
     pub gain: f64,
+    /// The same as a share of the job's run time, of which the loss is a part.
+    pub saving: f64,
     /// The cause's share of the time of its worst core.
     pub share: f64,
     /// The index of that core's node, and its CPU.
@@ -99,7 +101,10 @@ fn culprits(report: &Report, is_full: bool) -> Vec<Culprit> {
         for (cause, (count, lost_ns)) in sums {
             let (wall_ns, share) = (profile.wall_ns, lost_ns as f64 / profile.wall_ns.max(1) as f64);
             if worst.get(&cause).is_none_or(|known| known.share < share) {
-                worst.insert(cause.clone(), Culprit { cause, gain: 0.0, share, node, cpu, count, lost_ns, wall_ns });
+                worst.insert(
+                    cause.clone(),
+                    Culprit { cause, gain: 0.0, saving: 0.0, share, node, cpu, count, lost_ns, wall_ns },
+                );
             }
         }
     }
@@ -249,6 +254,7 @@ fn ranked(report: &Report, (base, loss): &(Base, Prediction)) -> Vec<Culprit> {
     base.select(&mut causes);
     for culprit in &mut causes {
         culprit.gain = (loss.loss - base.loss_without(&culprit.cause, report.job.ranks)).max(0.0);
+        culprit.saving = super::saving(loss.loss, loss.loss - culprit.gain);
     }
     causes.sort_by(|a, b| b.gain.total_cmp(&a.gain).then(b.share.total_cmp(&a.share)));
     causes

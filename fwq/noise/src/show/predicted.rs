@@ -65,7 +65,7 @@ pub fn causes(report: &Report, forecast: &Forecast) -> Table {
     let rows = forecast.causes.iter().map(|culprit| {
         Row::from(vec![
             title(&culprit.cause),
-            percent(culprit.gain),
+            percent(culprit.saving),
             place(report, culprit.node, culprit.cpu),
             percent(culprit.share),
             each(culprit.wall_ns, culprit.count),
@@ -122,7 +122,7 @@ pub fn comparison(report: &Report, earlier: &Report, now: &Forecast, comparison:
     for cause in main.map(|culprit| &culprit.cause) {
         for (column, forecast) in [(1, &before), (2, now)] {
             let found = forecast.causes.iter().find(|culprit| culprit.cause == *cause);
-            set(title(cause), column, found.map_or("not seen".into(), |culprit| percent(culprit.gain)));
+            set(title(cause), column, found.map_or("not seen".into(), |culprit| percent(culprit.saving)));
         }
     }
     let settings = |report: &Report| report.nodes.first().map(|node| node.settings.clone()).unwrap_or_default();
