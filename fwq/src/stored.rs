@@ -5,6 +5,7 @@
 
 use std::fs;
 use std::io::{BufWriter, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
@@ -174,12 +175,23 @@ impl Stream {
     }
 }
 
+/// A reader finds the old file or the new one, never a part.
 fn replace(path: &Path, json: serde_json::Result<String>) -> Result<()> {
     may_replace(path)?;
     // A content with a key of the head's would give a file that no release can open.
     let json = json.and_then(|json| Head::of(&json).map(|_| json));
     let json = json.map_err(|e| Error::format(path, e.line(), e.to_string()))?;
-    fs::write(path, json + "\n").map_err(|e| Error::file(path, e))
+    let write = || {
+        // A link, a pipe or /dev/stdout must stay what it is.
+        if path.symlink_metadata().is_ok_and(|found| !found.is_file()) {
+            return fs::write(path, json + "\n");
+        }
+        let folder = std::path::absolute(path)?.with_file_name("");
+        let mut new = tempfile::Builder::new().permissions(PermissionsExt::from_mode(0o666)).tempfile_in(folder)?;
+        new.write_all((json + "\n").as_bytes())?;
+        new.persist(path).map(drop).map_err(|failed| failed.error)
+    };
+    write().map_err(|e| Error::file(path, e))
 }
 
 #[cfg(test)]
@@ -189,6 +201,19 @@ mod tests {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Content {
         ticks: u64,
+    }
+
+    #[test]
+    fn a_reader_keeps_the_whole_old_file_and_a_link_stays_a_link() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, link) = (folder.path().join("file"), folder.path().join("link"));
+        ROWS.write_compact(&path, &Content { ticks: 1 }).unwrap();
+        let reader = fs::File::open(&path).unwrap();
+        ROWS.write_compact(&path, &Content { ticks: 2 }).unwrap();
+        assert!(std::io::read_to_string(reader).unwrap().contains("\"ticks\":1}"));
+        std::os::unix::fs::symlink(&path, &link).unwrap();
+        ROWS.write_compact(&link, &Content { ticks: 3 }).unwrap();
+        assert_eq!(ROWS.read::<Content>(&path).unwrap(), Content { ticks: 3 });
     }
 
     const CONTENT: Content = Content { ticks: u64::MAX };

@@ -14,7 +14,6 @@ use crate::tell;
 
 const PAGE: &str = "report.html";
 const LOCK: &str = ".tacet-noise.lock";
-const DRAFT: &str = ".tacet-noise.draft";
 const SAMPLES: &str = "samples";
 
 /// The reason in a report that was saved during its measurement.
@@ -115,11 +114,8 @@ impl Folder {
         self.write_data(&saved)
     }
 
-    /// A reader finds the old file or the new one, never a part.
     pub fn write_data(&self, content: &impl Serialize) -> Result<()> {
-        let (draft, path) = (self.path.join(DRAFT), self.path.join(DATA));
-        fwq::stored::NOISE.write_compact(&draft, content)?;
-        fs::rename(draft, &path).with_context(|| format!("cannot write {}", path.display()))
+        Ok(fwq::stored::NOISE.write_compact(&self.path.join(DATA), content)?)
     }
 
     pub fn write_page(&self, page: &str) -> Result<PathBuf> {
@@ -142,9 +138,7 @@ impl Folder {
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        for name in [DRAFT, LOCK] {
-            let _ = fs::remove_file(self.path.join(name));
-        }
+        let _ = fs::remove_file(self.path.join(LOCK));
         if self.is_new {
             // This fails, as it should, if the directory holds a report.
             let _ = fs::remove_dir(&self.path);

@@ -184,9 +184,10 @@ impl Step {
         let mut history = read_history(&self.history);
         history.insert(self.name.clone(), Past { seconds, lines: self.lines(), cpu_seconds });
         // An error is ignored: without the record only the next estimate is worse.
-        if let Ok(text) = serde_json::to_string_pretty(&history) {
-            let new = self.history.with_extension("new");
-            let _ = fs::write(&new, text).and_then(|()| fs::rename(&new, &self.history));
+        if let Ok(new) = tempfile::NamedTempFile::new_in(self.history.with_file_name(""))
+            && serde_json::to_writer_pretty(&new, &history).is_ok()
+        {
+            let _ = new.persist(&self.history);
         }
     }
 
