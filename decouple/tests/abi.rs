@@ -86,3 +86,25 @@ fn rust_and_the_linux_header_agree() {
     ];
     assert_eq!(numbers, ours);
 }
+
+/// The flags of `decouple::abi` and the requests of the upcalls are plain numbers, with the header's names.
+#[test]
+fn each_plain_number_is_the_headers() {
+    let mut source = String::from("#include \"decouple.h\"\n");
+    for line in
+        [include_str!("../src/abi.rs"), include_str!("../upcalls/src/driver.rs")].into_iter().flat_map(str::lines)
+    {
+        let words = Vec::from_iter(line.split([' ', ':', ';']).filter(|word| !word.is_empty()));
+        if let ["pub", "const", name, "u32", "=", value] | ["const", name, "u64", "=", value] = words[..]
+            && value.starts_with(|first: char| first.is_ascii_digit())
+        {
+            source += &format!("_Static_assert(DECOUPLE_{name} == {}, \"{name}\");\n", value.replace('_', ""));
+        }
+    }
+    assert!(source.contains("DECOUPLE_CPU_LENDS") && source.contains("DECOUPLE_KEEP_BLOCK"), "{source}");
+    let file = tempfile::Builder::new().suffix(".c").tempfile().unwrap();
+    std::fs::write(&file, source).unwrap();
+    let uapi = Path::new(env!("CARGO_MANIFEST_DIR")).join("../linux-guest-patches/files/include/uapi/linux");
+    let compiled = Command::new("cc").args(["-fsyntax-only", "-I"]).arg(uapi).arg(file.path()).output().unwrap();
+    assert!(compiled.status.success(), "{}", String::from_utf8_lossy(&compiled.stderr));
+}
