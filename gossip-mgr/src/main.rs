@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use gossip_checkpoint::agent::StartError;
 use gossip_checkpoint::id::Name;
 use gossip_mgr::checkpoint::maintenance;
@@ -209,6 +209,7 @@ fn address(text: &str) -> Result<SocketAddr, String> {
 }
 
 fn main() -> ExitCode {
+    describe::if_asked(Cli::command);
     match Cli::parse().command {
         Command::Run { config, log_json, dry_run } => run_daemon(config, log_json, dry_run),
         Command::Status(how) => show_status(&how, Status::summary),

@@ -32,6 +32,7 @@ use anyhow::{Result, ensure};
 use arguments::{Arguments, Slurm, Verb};
 use cell::{Cell, Name};
 use cgroup::Cgroup;
+use clap::CommandFactory;
 use decouple::tool::command::{Command, exec};
 use decouple::tool::{OWN_ERROR, parse, program};
 use wire::Request;
@@ -39,6 +40,7 @@ use wire::Request;
 decouple::note_inherited_state!();
 
 fn main() -> ExitCode {
+    describe::if_asked(Arguments::command);
     let arguments = match parse::<Arguments>(std::env::args_os()) {
         Ok(arguments) => arguments,
         Err(code) => return code,

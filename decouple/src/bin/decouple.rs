@@ -1,3 +1,4 @@
+use clap::CommandFactory;
 use decouple::Error;
 use decouple::tool::{Host, ThisMachine, criu, finish, parse, run, status, trace};
 use std::ffi::OsString;
@@ -5,7 +6,18 @@ use std::process::ExitCode;
 
 decouple::note_inherited_state!();
 
+/// The whole command line, for completions and the manual page.
+fn command() -> clap::Command {
+    run::Arguments::command().subcommands([
+        status::Arguments::command().name("status"),
+        trace::Arguments::command().name("trace"),
+        criu::Dump::command().name("dump"),
+        criu::Restore::command().name("restore"),
+    ])
+}
+
 fn main() -> ExitCode {
+    describe::if_asked(command);
     let arguments: Vec<OsString> = std::env::args_os().collect();
     // A command that is named `status` can be started as ./status or after --.
     match arguments.get(1).and_then(|word| word.to_str()) {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Args, Parser, Subcommand};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -41,24 +41,15 @@ pub enum Verb {
     Off(Off),
     /// Print completions for a shell: source <(tacet completions)
     Completions {
-        #[arg(default_value = "bash")]
-        shell: Shell,
+        #[arg(default_value = "bash", value_parser = ["bash", "zsh"])]
+        shell: String,
         /// For another of Tacet's commands, such as cell
-        #[arg(long, value_name = "COMMAND")]
-        of: Option<String>,
+        #[arg(long, value_name = "COMMAND", default_value = "tacet", hide_default_value = true)]
+        of: String,
     },
-    /// Print the verbs and the examples of a command as sections for help2man
-    #[command(hide = true)]
-    ManualSections { program: String },
     /// The timer of `on --probation`
     #[command(hide = true)]
     EndProbation { seconds: u16 },
-}
-
-#[derive(Clone, Copy, ValueEnum)]
-pub enum Shell {
-    Bash,
-    Zsh,
 }
 
 #[derive(Args)]

@@ -14,8 +14,8 @@ const MK: &str = "mk";
 const IMAGE: &str = "Tacet's image";
 
 /// A verb of another program.
-pub struct Foreign {
-    pub verb: &'static [&'static str],
+struct Foreign {
+    verb: &'static [&'static str],
     /// The program, and the words before the user's.
     command: &'static [&'static str],
     /// Where the program comes from.
@@ -33,7 +33,7 @@ const fn foreign(
     Foreign { verb, command, origin, about }
 }
 
-pub const VERBS: &[Foreign] = &[
+const VERBS: &[Foreign] = &[
     foreign(
         &["noise"],
         &["tacet-noise"],
@@ -64,20 +64,32 @@ fn mk() -> Option<Command> {
 }
 
 impl Foreign {
-    /// The command without the user's words; `None` if its program is not installed.
-    pub fn command(&self) -> Option<Command> {
-        let (program, words) = self.command.split_first()?;
-        let mut command = match *program {
-            MK => mk()?,
-            _ => programs::is_installed(program).then(|| programs::command(program))?,
-        };
-        command.args(words);
-        Some(command)
+    /// `None` if the program is not installed.
+    fn program(&self) -> Option<Command> {
+        match self.command[0] {
+            MK => mk(),
+            program => programs::is_installed(program).then(|| programs::command(program)),
+        }
     }
+}
+
+/// At a Tab the shell passes `-- tacet` and the words so far. After a verb of another program, that program completes them.
+fn exec_to_complete(words: &[OsString]) -> Result<()> {
+    let [_, _, verb, _, ..] = words else { return Ok(()) };
+    let foreign = VERBS.iter().find(|foreign| foreign.verb.len() == 1 && verb == foreign.verb[0]);
+    let Some((foreign, mut command)) = foreign.and_then(|foreign| Some((foreign, foreign.program()?))) else {
+        return Ok(());
+    };
+    // A program that gets the verb as its first word knows it already.
+    command.envs((foreign.command.len() == 1).then_some((describe::AS_VERB, verb)));
+    Err(command.args(words).exec()).with_context(|| format!("cannot run {}", foreign.command[0]))
 }
 
 /// Becomes the program that has the verb of these words. Returns if the verb is this program's own.
 pub fn exec_if_foreign(words: &[OsString]) -> Result<()> {
+    if std::env::var_os(describe::VARIABLE).is_some() {
+        return exec_to_complete(words);
+    }
     let (words, help) = match words {
         [first, rest @ ..] if first == "help" => (rest, Some("--help")),
         _ => (words, None),
@@ -85,8 +97,8 @@ pub fn exec_if_foreign(words: &[OsString]) -> Result<()> {
     let fits = |foreign: &&Foreign| words.iter().take(foreign.verb.len()).eq(foreign.verb);
     let Some(foreign) = VERBS.iter().find(fits) else { return Ok(()) };
     let missing = || format!("{} is not installed; it comes with {}", foreign.command[0], foreign.origin);
-    let mut command = foreign.command().with_context(missing)?;
-    let error = command.args(&words[foreign.verb.len()..]).args(help).exec();
+    let mut command = foreign.program().with_context(missing)?;
+    let error = command.args(&foreign.command[1..]).args(&words[foreign.verb.len()..]).args(help).exec();
     Err(error).with_context(|| format!("cannot run {}", command.get_program().display()))
 }
 

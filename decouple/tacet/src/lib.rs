@@ -14,7 +14,6 @@ mod driver;
 mod forward;
 mod group;
 mod health;
-mod help;
 mod host;
 mod journal;
 mod judge;
@@ -39,7 +38,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use arguments::{Arguments, Verb};
-use clap::FromArgMatches;
+use clap::{CommandFactory, FromArgMatches};
 
 /// The whole program.
 pub fn main() -> ExitCode {
@@ -52,7 +51,9 @@ pub fn main() -> ExitCode {
 fn run() -> Result<ExitCode> {
     // clap would take a `--` away from the other programs.
     forward::exec_if_foreign(&Vec::from_iter(std::env::args_os().skip(1)))?;
-    let matches = forward::with_verbs(<Arguments as clap::CommandFactory>::command()).get_matches();
+    let command = || forward::with_verbs(Arguments::command());
+    describe::if_asked(command);
+    let matches = command().get_matches();
     let (text, is_good) = match Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()).verb {
         Verb::On(options) => (on::run(&options)?, true),
         Verb::Off(options) => (off::run(&options)?, true),
@@ -63,8 +64,7 @@ fn run() -> Result<ExitCode> {
             let host = probe::host(None);
             (if json { report::json(&host) } else { report::text(&host) }, judge::obstacles(&host).is_empty())
         }
-        Verb::Completions { shell, of } => (help::completions(shell, of.as_deref())?, true),
-        Verb::ManualSections { program } => (help::manual_sections(&program)?, true),
+        Verb::Completions { shell, of } => (describe::script(&shell, &of)?, true),
     };
     match std::io::stdout().write_all(text.as_bytes()) {
         // The reader, such as `head`, has all that it wants.

@@ -1,6 +1,7 @@
 //! Finds and runs other programs.
 
 use std::env;
+use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -13,19 +14,19 @@ pub fn own_directories() -> Vec<PathBuf> {
 }
 
 /// sudo's PATH may lack the programs that are installed with this one, and a user's PATH may lack modinfo.
-fn search_path() -> Vec<PathBuf> {
+fn search_path() -> Option<OsString> {
     let path = env::var_os("PATH").unwrap_or_default();
-    env::split_paths(&path).chain(own_directories()).chain(["/usr/sbin".into(), "/sbin".into()]).collect()
+    env::join_paths(env::split_paths(&path).chain(own_directories()).chain(["/usr/sbin".into(), "/sbin".into()])).ok()
 }
 
 pub fn is_installed(name: &str) -> bool {
-    search_path().iter().any(|directory| directory.join(name).is_file())
+    which::which_in(name, search_path(), ".").is_ok()
 }
 
 /// A command that is searched in the extended PATH, and passes that PATH on.
-pub fn command(name: impl AsRef<std::ffi::OsStr>) -> Command {
+pub fn command(name: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(name);
-    command.envs(env::join_paths(search_path()).map(|path| ("PATH", path)));
+    command.envs(search_path().map(|path| ("PATH", path)));
     command
 }
 

@@ -5,15 +5,8 @@ use std::process::{Command, Output};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_tacet");
 
-/// Stands for another program: prints a help as clap does, or else its arguments.
-const STAND_IN: &str = r#"#!/bin/sh
-case $* in
--h) printf 'Cells\n\nUsage: cell <COMMAND>\n\nCommands:\n  create  Make\n  help    Print\n\nExamples:\n  a\n  b\n' ;;
-'create -h') printf 'Make\n\nUsage: cell create\n\nOptions:\n      --memory <SIZE>  Memory\n  -f, --fill  Fill\n' ;;
-*-h) ;;
-*) printf '[%s]' "${0##*/}" "$@" && exit 7 ;;
-esac
-"#;
+/// Stands for another program, and prints its arguments.
+const STAND_IN: &str = "#!/bin/sh\nprintf '[%s]' \"${0##*/}\" $TACET_DESCRIBE_AS \"$@\"; exit 7";
 
 /// Runs a script of bash beside a copy of the program, and stand-ins for some of the others.
 fn run(script: &str) -> Output {
@@ -98,24 +91,26 @@ fn the_json_has_the_facts_of_this_machine() {
 }
 
 #[test]
-fn bash_completes_the_options_of_other_programs() {
-    let complete = |of: &str, line: &str| {
+fn bash_completes_the_own_words_and_leaves_the_others_to_their_programs() {
+    let complete = |line: &str| {
         printed(&format!(
-            "source <(tacet completions {of}); COMP_WORDS=({line}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1))
-             _$COMP_WORDS $COMP_WORDS ${{COMP_WORDS[-1]}} ${{COMP_WORDS[-2]}}; echo ${{COMPREPLY[@]}}"
+            "source <(tacet completions); COMP_WORDS=({line}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1))
+             read -ra rule < <(complete -p tacet); ${{rule[-2]}} tacet ${{COMP_WORDS[-1]}}; echo ${{COMPREPLY[@]}}"
         ))
     };
-    assert_eq!(complete("", "tacet cell create x --"), "--memory --fill\n");
-    assert_eq!(complete("", "tacet la"), "lab\n");
-    assert_eq!(complete("", "tacet on --sib"), "--siblings\n");
-    assert_eq!(complete("--of cell", "cell cr"), "create\n");
-    assert!(printed("tacet completions zsh --of cell").contains("'--memory=[Memory]"));
+    for (line, words) in [("tacet la", "lab\n"), ("tacet on --sib", "--siblings\n"), ("tacet cell", "cell\n")] {
+        assert_eq!(complete(line), words);
+    }
+    assert_eq!(printed("TACET_DESCRIBE=bash tacet -- tacet cell cr"), "[cell][cell][--][tacet][cell][cr]");
+    assert_eq!(printed("TACET_DESCRIBE=bash tacet -- tacet status -"), "[decouple][--][tacet][status][-]");
+    let nested = "TACET_DESCRIBE=bash TACET_DESCRIBE_AS=verb _CLAP_COMPLETE_INDEX=3 tacet -- tacet verb on --sib";
+    assert_eq!(printed(nested), "--siblings");
+    assert!(printed("tacet completions zsh --of cell").starts_with("#compdef cell\n"));
 }
 
 #[test]
-fn a_manual_page_has_the_options_of_each_verb_and_its_examples_in_lines() {
-    let page = printed("tacet manual-sections cell");
-    assert!(page.contains(".SS cell create\n") && page.contains("\\-\\-memory <SIZE>"), "{page}");
-    assert!(page.ends_with("[=EXAMPLES]\n.nf\n\\&  a\n\\&  b\n.fi\n"), "{page}");
-    assert!(printed("tacet manual-sections tacet").contains("\\-\\-siblings  "));
+fn the_manual_page_has_the_options_of_each_verb_and_the_examples() {
+    let page = printed("TACET_DESCRIBE=man tacet");
+    assert!(page.contains(".SH \"tacet on\"\n") && page.contains("\\-\\-accept\\-smt\\-risk"), "{page}");
+    assert!(page.contains("\n  sudo tacet off\n") && !page.contains("end-probation"), "{page}");
 }

@@ -33,7 +33,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 use serde::Serialize;
 
 use advice::Advice;
@@ -116,6 +116,7 @@ fn run(options: &Options, mut report: Report, folder: &Folder) -> Result<ExitCod
 }
 
 fn main() -> ExitCode {
+    describe::if_asked(Options::command);
     let options = Options::parse();
     let (result, status) = if options.as_agent {
         (agent::run(&options).map(|()| ExitCode::SUCCESS), FAILED)

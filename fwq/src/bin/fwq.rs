@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use fwq::cli::WorkArgs;
 use fwq::engine::{Mode, Plan, SpinBarrier, calibrate, measure};
 use fwq::error::Result;
@@ -102,6 +102,7 @@ fn run(args: &Args) -> Result<()> {
 }
 
 fn main() -> ExitCode {
+    describe::if_asked(Args::command);
     let args = Args::parse();
     match run(&args) {
         Ok(()) => ExitCode::SUCCESS,

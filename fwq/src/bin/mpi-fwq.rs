@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 use fwq::cli::{MAX_SAMPLES, WorkArgs};
 use fwq::engine::{Mode, Plan, SpinBarrier, calibrate, measure};
 use fwq::error::{Error, Result};
@@ -246,6 +246,7 @@ fn run_all(measurements: &[Args], world: &Mpi) -> Result<()> {
 }
 
 fn main() -> ExitCode {
+    describe::if_asked(Args::command);
     let first = is_first_by_environment();
     let measurements = match parse() {
         Ok(measurements) => measurements,

@@ -25,8 +25,6 @@ pub const SLURM: Prerequisite = Prerequisite {
     probe: "gcc -E -dM -include slurm/slurm.h -include slurm/spank.h -x c /dev/null",
     packages: ["libslurm-dev", "slurm-devel", "slurm-devel"],
 };
-pub const HELP2MAN: Prerequisite =
-    Prerequisite { name: "help2man", probe: "help2man --version", packages: ["help2man"; 3] };
 pub const PATCHELF: Prerequisite =
     Prerequisite { name: "patchelf", probe: "patchelf --version", packages: ["patchelf"; 3] };
 pub const RPMBUILD: Prerequisite =
