@@ -32,7 +32,7 @@ fn by_cargo(builder: &Builder, root: &Path) -> Result<()> {
 
 fn as_packaged(builder: &Builder, root: &Path) -> Result<()> {
     let bin = root.join("bin");
-    package::add_boot_mode(&builder.with_flavor(Flavor::Small), &bin)?;
+    package::add_boot_mode(&builder.for_fwq().with_flavor(Flavor::Small), &bin)?;
     fs::copy(bin.join("built/tools/tacet"), bin.join("tacet"))?;
     Ok(())
 }
