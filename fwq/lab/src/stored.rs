@@ -65,6 +65,12 @@ fn show(folder: &Path, extent: Extent) -> Result<ExitCode> {
         return slowdown::show_again(folder, extent);
     }
     if folder.join("report.json").exists() {
+        let data: Value = serde_json::from_slice(&fs_err::read(folder.join("report.json"))?).unwrap_or_default();
+        ensure!(
+            data["format"] != "tacet-noise",
+            "{0} has a report of another program: open it by tacet noise --from {0}",
+            folder.display()
+        );
         let report = Report::read(folder)?;
         report.write_page(folder)?;
         rows::write_csv(&report.rows(), folder)?;

@@ -71,7 +71,10 @@ pub(super) fn heat_map(runs: &[&Run]) -> Result<String> {
         let cell = |(slice, bin): (usize, &Bin)| Some((percent(slice)..percent(slice + 1), heat(bin.stolen_max)?));
         let remark = if rank.stolen_insns.is_none() { ", not metered" } else { "" };
         let name = format!("{}, rank {}{remark}", run.system.row().title, rank.rank);
-        Lane { name, cells: rank.bins.iter().enumerate().filter_map(cell).collect() }
+        // A rank that ends before the others leaves the rest of its lane white.
+        let used = rank.bins.iter().rposition(|bin| bin.quanta > 0).map(|last| percent(last + 1));
+        let rest = used.filter(|&end| end < 100.0).map(|end| (end..100.0, RGBColor(0xff, 0xff, 0xff)));
+        Lane { name, cells: rank.bins.iter().enumerate().filter_map(cell).chain(rest).collect() }
     };
     let lanes = Vec::from_iter(runs.iter().flat_map(|run| run.ranks.iter().map(|rank| lane(run, rank))));
     over_time::lanes(&lanes, (100.0, "% of the run"), &[&[("nothing stolen", EMPTY)], &HEAT[..]].concat())
