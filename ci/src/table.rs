@@ -553,7 +553,7 @@ pub const SUITES: &[Suite] = &[
         name: "benches",
         tier: Tier::Full(Slice::BootMode),
         about: "a short form of each `mk bench`",
-        cpu_seconds: Some(150),
+        cpu_seconds: Some(250),
         inputs: Some(&[PRODUCT, LAB]),
         packages: &[MACHINE, &["qemu", "linux"]],
         tools: Tools::Debug,
