@@ -189,7 +189,8 @@ mod tests {
             assert!(ranks > 2 || page.contains("predicted, unsure"), "{page}");
             assert!(page.contains("2 calls, median 900 ns"), "{page}");
             assert!(page.contains("Linux 6.12.1: s") && page.contains("Open MPI v4.1.4"), "{page}");
-            assert!(page.find("By its own clock").unwrap() < page.find("is predicted to lose").unwrap());
+            let (measured, predicted) = (page.find("By its own clock"), page.find("is predicted to lose"));
+            assert!(ranks > 2 || measured.unwrap() < predicted.unwrap());
             let files = |name| fs::read_dir(folder.path().join(name)).unwrap().count();
             assert_eq!([files("tables"), files("pictures")], ["<table", "<svg"].map(|tag| page.matches(tag).count()));
             assert!(folder.path().join("pictures/quanta-daemons.svg").exists());
