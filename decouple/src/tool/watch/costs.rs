@@ -65,7 +65,9 @@ pub fn line(costs: &Costs, job: &Job) -> Option<String> {
         (_, Mode::Boot) => "all programs of boot mode take that way, so only fewer calls help",
         (true, _) if job.may_keep_heap => "use --keep-heap or --memory, or --when steady",
         (_, Mode::Siblings) => "use --when steady, which leaves such phases on Linux",
-        (_, Mode::WholeCores | Mode::Off) => "use --when steady, or ask for more service cores or for `tacet on --siblings`",
+        (_, Mode::WholeCores | Mode::Off) => {
+            "use --when steady, or ask for more service cores or for `tacet on --siblings`"
+        }
     };
     Some(format!(
         "warning: it lost {:.1} % of its time on the way to Linux and back ({}): {remedy}",
