@@ -10,7 +10,7 @@ use kcore::multiboot2::Info;
 use kcore::{acpi, program};
 
 use crate::arch::memory::{self, to_virtual};
-use crate::arch::{self, apic, ioapic, loader, machine_check, serial, time};
+use crate::arch::{self, apic, ioapic, loader, machine_check, processor, serial, time};
 use crate::dispatch;
 use crate::object::{CSpace, Cpu, Header, Log, Machine, Pages, Place, Range, Ref, Task, Thread, Untyped, create};
 use crate::percore::{self, core_count};
@@ -20,7 +20,7 @@ use crate::{log, panic, sched, smp, trace};
 const RESERVE_BYTES: u64 = 4 << 20;
 /// Addresses in the root task: its stack, above that [`RootBoot`] and its message page, and the boot archive.
 const ROOT_STACK: u64 = 0x3000_0000;
-const ROOT_STACK_BYTES: u64 = 128 << 10;
+const ROOT_STACK_BYTES: u64 = 1 << 20;
 const ROOT_BOOT: u64 = ROOT_STACK + ROOT_STACK_BYTES;
 const ROOT_MODULE: u64 = 0x1_0000_0000;
 const ROOT_PRIORITY: u8 = 200;
@@ -36,18 +36,29 @@ extern "C" fn kernel_main(magic: u32, info: u64) -> ! {
     memory::init();
     kobj::platform::WINDOW.store(to_virtual(0), Ordering::Relaxed);
     let (boot, mut free) = loader::read(magic, info);
-    boot.map.free(memory::DIRECT_BYTES).regions().iter().for_each(memory::add_ram);
+    log::use_screen(&boot.screen);
+    memory::add_all_ram(boot.map.free(memory::DIRECT_BYTES).regions(), &mut free);
+    let platform = acpi::parse(&loader::bytes, boot.rsdp.unwrap_or(0));
+    log::use_console(platform.as_ref().ok().and_then(|platform| platform.console));
+    let archive = loader::archive(&boot);
+    if let Ok(Some(text)) = kcore::cpio::find(archive, "symbols") {
+        *panic::SYMBOLS.lock() = text;
+    }
+    let platform = platform
+        .unwrap_or_else(|error| panic!("ACPI tables are unusable: {error}: enable ACPI in the firmware's setup"));
     trace::ENABLED.store(boot.has_word(b"tacet.trace"), Ordering::Relaxed);
     if boot.has_word(b"tacet.nofast") {
         arch::FAST_CALLS.store(0, Ordering::Relaxed);
     }
     smp::init_boot_core(&mut free);
+    let processor = processor::init_first(archive, &mut free);
     arch::init_cpu_features(0, arch::fpu::WANTED);
     machine_check::init();
-    let rsdp = boot.rsdp.unwrap_or(0);
-    let platform = acpi::parse(&loader::bytes, rsdp)
-        .unwrap_or_else(|error| panic!("ACPI tables at {rsdp:#x} are unusable: {error:?}"));
-    apic::init(Some(platform.timer.expect("ACPI's FADT names no timer")));
+    apic::init(Some(apic::Choice {
+        timer: platform.timer.expect("ACPI's FADT names no timer: enable it in the firmware's setup"),
+        x2: processor.is_virtual || platform.wants_x2apic(!boot.has_word(b"tacet.iommu=off")),
+        deadlines: processor.keeps_deadlines(),
+    }));
     ioapic::disable_legacy();
     ioapic::init(&platform.ioapics);
     percore::core().apic_id.store(apic::id(), Ordering::Relaxed);
@@ -58,10 +69,11 @@ extern "C" fn kernel_main(magic: u32, info: u64) -> ! {
     }
     memory::drop_identity_map();
     smp::forget_identity_map();
-    let bytes = boot.module.end - boot.module.start;
-    let archive = loader::bytes(boot.module.start, bytes as usize).expect("in RAM");
-    if let Ok(Some(text)) = kcore::cpio::find(archive, "symbols") {
-        *panic::SYMBOLS.lock() = text;
+    if free.dropped > 0 {
+        warn!("{} MiB of memory stay unused: there are more than {MAX_REGIONS} ranges", free.dropped >> 20);
+    }
+    if boot.map.has_ram_in(&(memory::DIRECT_BYTES..u64::MAX)) {
+        warn!("the memory above {} TiB stays unused", memory::DIRECT_BYTES >> 40);
     }
     info!(
         "{} cores ({}{}), TSC {}.{:03} MHz, {} MiB free, boot archive {} KiB",
@@ -81,9 +93,10 @@ extern "C" fn kernel_main(magic: u32, info: u64) -> ! {
 /// The kernel's reserve: an Untyped that lives for ever and pays for the objects that the kernel
 /// makes itself.
 fn make_reserve(free: &mut FreeRegions) -> Ref<Untyped> {
-    // The root task maps all of Linux's memory. That takes one page table for each GiB. Each core has a Cpu object.
+    // The root task maps all of Linux's memory. That takes one page table for each GiB. Each core has a Cpu object, and
+    // brings eight IrqHandlers.
     let gibs = free.regions().iter().map(|region| region.end - region.start).sum::<u64>() >> 30;
-    let bytes = RESERVE_BYTES + (gibs + core_count() as u64) * 4096;
+    let bytes = RESERVE_BYTES + (gibs + 9 * core_count() as u64) * 4096;
     let at = free.take(bytes + 4096).expect("not enough memory for the kernel's reserve");
     // SAFETY: just taken.
     let reserve =
@@ -122,7 +135,11 @@ fn start_root(boot: &Info, mut free: FreeRegions, platform: &acpi::Platform, arc
     info.ram_end = [1 << 32, u64::MAX].map(|limit| boot.map.ram_end(limit));
     info.screen = boot.screen;
     (info.xcr0, info.xsave_bytes) = arch::fpu::layout();
-    info.leaks_memory = arch::leaks_memory().into();
+    let processor = processor::identify();
+    info.leaks_memory = processor::leaks_memory().into();
+    (info.microcode, info.arch_capabilities) = (processor.revision.into(), processor.capabilities);
+    info.x2apic = apic::is_x2().into();
+    info.ioapics.iter_mut().zip(&platform.ioapics).for_each(|(place, ioapic)| *place = ioapic.address as u32);
     for (index, id) in info.apic_id.iter_mut().enumerate() {
         *id = percore::core_at(index).map_or(0, |core| core.apic_id());
     }
@@ -145,7 +162,7 @@ fn start_root(boot: &Info, mut free: FreeRegions, platform: &acpi::Platform, arc
     let mut regions: heapless::Vec<_, MAX_REGIONS> = free.regions().iter().cloned().collect();
     regions.sort_unstable_by_key(|r| Reverse(r.end - r.start));
     let large = regions.iter().filter(|r| r.end - r.start > 4096);
-    for (i, region) in large.take(abi::MAX_UNTYPED).enumerate() {
+    for (i, region) in large.enumerate() {
         let bytes = region.end - region.start;
         let made = create(payer, |h| Untyped::new_boot(h, region.start, bytes)).expect("reserve");
         put(abi::ROOT_CAP_UNTYPED + i as u64, made.any());

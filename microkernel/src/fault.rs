@@ -8,6 +8,7 @@ use crate::arch::{self, apic, late, machine_check};
 use crate::dispatch;
 use crate::guest::Trap;
 use crate::ipc::Manner;
+use crate::log::{self, Event};
 use crate::object::{self, Ref, Thread, ThreadKind};
 use crate::panic::MACHINE_CHECK;
 use crate::percore::{self, Core};
@@ -18,7 +19,7 @@ use crate::{
 };
 
 const DEBUG: u64 = 1;
-/// Non-maskable interrupt: ignored, except after a late start, when it announces requests of Linux.
+/// Non-maskable interrupt: only logged, except after a late start, when it announces requests of Linux.
 const NMI: u64 = 2;
 const PAGE_FAULT: u64 = 14;
 const GENERAL_PROTECTION: u64 = 13;
@@ -49,7 +50,7 @@ extern "C" fn handle_trap(vector: u64, frame: *mut Regs) -> ! {
     let (error, address) = match vector {
         PAGE_FAULT => (error, arch::fault_address()),
         DEBUG => (0, arch::take_debug_status()),
-        MACHINE_CHECK => match machine_check::outlive(true) {
+        MACHINE_CHECK => match outlive(true) {
             Some((0, _)) => arch::return_to_current(),
             Some(lost) => lost,
             None => panic::exception(vector, frame),
@@ -86,6 +87,26 @@ extern "C" fn handle_trap(vector: u64, frame: *mut Regs) -> ! {
     }
 }
 
+/// As [`machine_check::outlive`], with a line in the log. After a late start the errors are Linux's to report.
+#[cold]
+fn outlive(is_user: bool) -> Option<(u64, u64)> {
+    machine_check::outlive(is_user).inspect(|_| {
+        if !late::is_late() {
+            tell(Event::MachineCheck);
+        }
+    })
+}
+
+/// Has the boot core log an event. This takes no lock.
+#[cold]
+fn tell(event: Event) {
+    log::note(event, percore::core().index);
+    if let Some(first) = percore::core_at(0).filter(|_| log::HANDED_OVER.load(Ordering::Relaxed)) {
+        first.reschedule.store(true, Ordering::SeqCst);
+        apic::send_meanwhile(first.apic_id(), apic::VECTOR_POKE);
+    }
+}
+
 /// Reports a fault by a call to the thread's fault endpoint. A thread without one ends.
 fn report(thread: &Thread, Trap { number, error, address }: Trap) -> ! {
     let (ip, sp) = (thread.regs().rip.get(), thread.regs().rsp.get());
@@ -115,9 +136,7 @@ fn interrupt(core: &Core, vector: u8) {
         apic::VECTOR_HALT if panic::ENDS.load(Ordering::SeqCst) => panic::halt(),
         _ => {
             let start = arch::time::tsc();
-            if let Some(handler) = object::handler_of(vector) {
-                handler.deliver();
-            }
+            object::handlers_of(vector, core.index, start).for_each(|handler| handler.deliver());
             if storm::served(&core.storm, core.index, vector, start) {
                 core.reschedule.store(true, Ordering::Relaxed); // the scheduler arms the timer
             }
@@ -151,8 +170,10 @@ extern "C" fn handle_kernel_trap(vector: u64, frame: *mut Regs) {
             if (&raw const sleeping as u64..&raw const halted as u64).contains(rip) {
                 *rip = &raw const halted as u64;
             }
+        } else {
+            tell(Event::Nmi);
         }
-    } else if vector != MACHINE_CHECK || machine_check::outlive(false).is_none() {
+    } else if vector != MACHINE_CHECK || outlive(false).is_none() {
         panic::exception(vector, frame);
     }
 }

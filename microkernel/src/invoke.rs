@@ -15,7 +15,7 @@ use crate::arch::{Registers, late, loader, machine_check, memory, ports, sensor}
 use crate::object::{
     CSpace, Capability, Cpu, Endpoint, Header, Held, IrqHandler, IrqSource, Kind, Machine, Notification, Object, Pages,
     Parent, Range, Recall, Ref, Reply, Target, Task, Thread, Untyped, claim_vector, create, create_child,
-    reachable_core,
+    create_leader, reachable_core,
 };
 use crate::percore::{core, core_count};
 use crate::{get, log, panic, set};
@@ -162,8 +162,27 @@ fn untyped(call: Call, untyped: &Ref<Untyped>) -> Result<Answered, Refusal> {
             space.insert_new(slot, object, Some(call.parent()?)).argument(2)?;
             call.answer([0; 2])
         }
-        _ => Err(Error::BadMethod.into()),
+        _ => followers(call, untyped),
     }
+}
+
+#[cold]
+fn followers(call: Call, untyped: &Ref<Untyped>) -> Result<Answered, Refusal> {
+    let [first, slot, next, _] = call.words();
+    match call.method() {
+        abi::UNTYPED_CHAIN if untyped.is_from_boot() => {
+            let space = call.cspace()?;
+            let pages = Some(first).filter(|&pages| pages != 0).ok_or(Error::BadArgument).argument(0)?;
+            space.check_empty(slot).argument(1)?;
+            let next = call.operands()?.take::<Untyped>(next, abi::RIGHT_ALL).argument(2)?;
+            let leader = create_leader(untyped, pages, next.object).argument(0)?;
+            space.insert_new(slot, leader.any(), Some(call.parent()?)).argument(1)?;
+        }
+        abi::UNTYPED_PREFER if first < core_count() as u64 => untyped.prefer(first as usize),
+        abi::UNTYPED_PREFER => Err(Error::BadArgument).argument(0)?,
+        _ => return Err(Error::BadMethod.into()),
+    }
+    call.answer([0; 2])
 }
 
 #[inline(never)] // keeps other calls' stack frames small: a new Thread is made on the stack
@@ -286,7 +305,15 @@ fn irq(call: Call, handler: &IrqHandler) -> Result<Answered, Refusal> {
             let target = call.operands()?.take_any(call.words()[0], abi::RIGHT_WRITE);
             handler.bind(target.and_then(Target::new).argument(0)?)
         }
-        abi::IRQ_ACK => handler.hold_level(false),
+        abi::IRQ_ACK => {
+            let has_come = handler.has_come.swap(false, Ordering::SeqCst);
+            handler.hold_level(false);
+            return call.answer([has_come.into(), 0]);
+        }
+        abi::IRQ_CORE => {
+            let cpu = call.operands()?.take::<Cpu>(call.words()[0], abi::RIGHT_WRITE).argument(0)?;
+            handler.listen_on(cpu.object.index);
+        }
         abi::IRQ_MSI => {
             let cpu = call.operands()?.take::<Cpu>(call.words()[0], abi::RIGHT_WRITE).argument(0)?;
             let core = reachable_core(cpu.object.index).argument(0)?;
@@ -381,6 +408,10 @@ fn log_method(call: Call) -> Result<Answered, Refusal> {
                 part.copy_from_slice(&get!(page.words[4 + i]).to_le_bytes()[..part.len()]);
             }
             log::write(target);
+            call.answer([0; 2])
+        }
+        abi::LOG_LEAVE_SCREEN => {
+            log::leave_screen();
             call.answer([0; 2])
         }
         abi::LOG_READ => {

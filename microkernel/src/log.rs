@@ -1,14 +1,18 @@
-//! The kernel log: a ring in memory, and a copy of it on the serial line.
+//! The kernel log: a ring in memory, and a copy of it on the serial line and on the screen.
 //!
 //! A serial line needs 87 microseconds for a character, so no core waits for it. A message goes
 //! into the ring, and the boot core (always a service core) sends as much as the line takes at
 //! once. Only while the machine starts, and when the run ends, does a core wait for the line. If
 //! the ring overflows before its text was sent, the line gets a note that says how much is missing.
+//!
+//! The screen shows each message at once, until Linux takes the screen over. After a failure it shows the end of the log.
 
 use core::fmt::{self, Write};
-use core::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use core::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-use crate::arch::{late, serial, time};
+use kcore::acpi::Console;
+
+use crate::arch::{late, screen, serial, time};
 use crate::sync::SpinLock;
 
 const RING: usize = 64 * 1024;
@@ -21,6 +25,8 @@ struct Ring {
     end: u64,
     /// Bytes that were sent to the line, or left out there.
     sent: u64,
+    /// Bytes that the screen has shown.
+    shown: u64,
     /// The note about bytes that were left out, and how much of it was sent.
     note: heapless::String<80>,
     noted: usize,
@@ -29,13 +35,24 @@ struct Ring {
 }
 
 const EMPTY: Ring =
-    Ring { bytes: [0; RING], end: 0, sent: 0, note: heapless::String::new(), noted: 0, returned: false };
+    Ring { bytes: [0; RING], end: 0, sent: 0, shown: 0, note: heapless::String::new(), noted: 0, returned: false };
 static LOG: SpinLock<Ring> = SpinLock::new(EMPTY);
 /// Whether the boot core sends to the line. Before that, and when the run ends, each writer sends
 /// its own text.
 pub static HANDED_OVER: AtomicBool = AtomicBool::new(false);
 /// TSC at which the boot core sends again; 0: there is nothing to send.
 static DEADLINE: AtomicU64 = AtomicU64::new(0);
+static HAS_SCREEN: AtomicBool = AtomicBool::new(false);
+
+/// Events that can come while their core holds the ring's lock. The boot core logs them later.
+#[derive(Clone, Copy)]
+pub enum Event {
+    Nmi,
+    MachineCheck,
+}
+
+/// For each [`Event`]: one more than the core that it last came to; 0: there is nothing to tell.
+static EVENTS: [AtomicUsize; 2] = [const { AtomicUsize::new(0) }; 2];
 
 impl Write for Ring {
     fn write_str(&mut self, s: &str) -> fmt::Result {
@@ -50,6 +67,11 @@ impl Ring {
             self.bytes[self.end as usize % RING] = b;
             self.end += 1;
         }
+    }
+
+    /// The text from a position on, as far as the ring still has it.
+    fn since(&self, position: u64) -> impl Iterator<Item = u8> + Clone {
+        (position.max(self.end.saturating_sub(RING as u64))..self.end).map(|at| self.bytes[at as usize % RING])
     }
 
     /// The next character for the line.
@@ -90,8 +112,60 @@ pub fn write(bytes: &[u8]) {
     pass_on();
 }
 
+/// Shows the log on the boot loader's screen, from its beginning.
+pub fn use_screen(tag: &[u8; 24]) {
+    HAS_SCREEN.store(screen::init(tag), Ordering::Relaxed);
+    pass_on();
+}
+
+pub fn leave_screen() {
+    HAS_SCREEN.store(false, Ordering::Relaxed);
+}
+
+/// Takes the screen back for the end of the log.
+pub fn show_end() {
+    leave_screen();
+    screen::draw(|screen, store| screen.show_end(LOG.lock().since(0), store));
+}
+
+/// Sends the log to the firmware's console, too, from its beginning.
+pub fn use_console(console: Option<Console>) {
+    let Some(uart) = serial::add_console(console) else { return };
+    for byte in LOG.lock().since(0) {
+        if byte == b'\n' {
+            uart.send(b'\r');
+        }
+        uart.send(byte);
+    }
+}
+
+/// Records an event without any lock. The caller must make the boot core schedule.
+pub fn note(event: Event, core: usize) {
+    EVENTS[event as usize].store(core + 1, Ordering::SeqCst);
+    DEADLINE.store(1, Ordering::SeqCst);
+}
+
+fn tell_events() {
+    let texts = [
+        "an NMI came: the management controller's event log may have the reason",
+        "a machine check came, and the machine goes on: dmesg has the error",
+    ];
+    for (event, text) in EVENTS.iter().zip(texts) {
+        if let Some(core) = event.swap(0, Ordering::SeqCst).checked_sub(1) {
+            log::warn!("core {core}: {text}");
+        }
+    }
+}
+
 /// Sees to text in the ring that was not sent yet.
 fn pass_on() {
+    if HAS_SCREEN.load(Ordering::Relaxed) {
+        screen::draw(|screen, store| {
+            let mut log = LOG.lock();
+            log.since(log.shown).for_each(|byte| screen.put(byte, store));
+            log.shown = log.end;
+        });
+    }
     if !HANDED_OVER.load(Ordering::Relaxed) {
         drain();
     } else if DEADLINE.swap(time::tsc(), Ordering::SeqCst) == 0 {
@@ -124,7 +198,10 @@ fn drain() {
 pub fn take_back() {
     // SAFETY: the holder is this core, interrupted by a panic or machine check, or a core that is
     // being halted. At worst, lines mingle.
-    unsafe { LOG.force_unlock() };
+    unsafe {
+        LOG.force_unlock();
+        screen::take_back();
+    }
     HANDED_OVER.store(false, Ordering::Relaxed);
     drain();
 }
@@ -147,6 +224,7 @@ pub fn serve(core: usize) {
 fn hand_on() {
     // A writer that comes after this store sees the 0, and pokes the boot core again.
     DEADLINE.store(0, Ordering::SeqCst);
+    tell_events();
     let mut left = AT_ONCE;
     while left > 0 {
         let room = serial::room().min(left);

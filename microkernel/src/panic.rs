@@ -14,6 +14,9 @@ use crate::{get, percore, set, signal, word};
 /// QEMU's exit status after a kernel panic is 2 * this + 1.
 const STATUS_PANIC: u32 = 100;
 
+/// Seconds for which a failure stays on the screen before the machine restarts.
+const PAUSE: u64 = 30;
+
 const DOUBLE_FAULT: u64 = 8;
 pub const MACHINE_CHECK: u64 = 18;
 
@@ -35,9 +38,17 @@ pub fn exit(status: u32, off: [u64; 3]) -> ! {
     }
     halt_others();
     crate::log::take_back();
+    let has_failed = status != 0 && u64::from(status) != abi::EXIT_RESTART;
+    if has_failed {
+        log::error!("the machine restarts in {PAUSE} s. docs/boot/failures.md of Tacet tells what to do");
+        crate::log::show_end();
+    }
     // SAFETY: the debug-exit port; nothing listens there on other machines.
     unsafe { x86::io::outl(0xf4, status) };
     log::info!("the run has ended");
+    if has_failed {
+        apic::delay_us(PAUSE * 1_000_000);
+    }
     for write in off.into_iter().flat_map(|word| [word as u32, (word >> 32) as u32]).filter(|&write| write != 0) {
         // SAFETY: the holder of the Machine capability knows these ports from the firmware.
         unsafe { x86::io::outw(write as u16, (write >> 16) as u16) };

@@ -240,6 +240,12 @@ fn poke_boot_core() {
     }
 }
 
+/// Defined for `object/task.rs`.
+#[unsafe(no_mangle)]
+fn own_core_index() -> usize {
+    core().index
+}
+
 /// The latest era, a grace period. A core enters an era when its scheduler runs. By then it has
 /// finished everything that it began in an earlier era, and it runs no thread that had ended
 /// before.

@@ -79,6 +79,7 @@ impl IrqHandler {
     /// Handles the interrupt, on the core that it came to.
     pub fn deliver(&self) {
         self.hold_level(true);
+        self.has_come.store(true, Ordering::SeqCst);
         let target = self.target.lock().clone();
         if let Some(target) = target {
             target.signal();

@@ -5,7 +5,7 @@ use core::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use kcore::clock::{self, Look};
 use kcore::memory_map::FreeRegions;
 
-use crate::arch::{self, apic, machine_check, memory, time};
+use crate::arch::{self, apic, machine_check, memory, processor, time};
 use crate::dispatch;
 use crate::percore::{self, CORE_PAGES, Core};
 
@@ -61,7 +61,11 @@ pub fn start_others(free: &mut FreeRegions, apic_ids: &[u32]) {
             apic::delay_us(10);
             STARTED.load(Ordering::Acquire) == core.index as u64
         };
-        assert!((0..500_000).any(started), "core {} (APIC id {apic_id}) did not start within 5 s", core.index);
+        assert!(
+            (0..500_000).any(started),
+            "core {} (APIC id {apic_id}) did not start within 5 s: disable it in the firmware's setup",
+            core.index
+        );
         AHEAD.store(ask_for_clock(), Ordering::SeqCst);
         let ahead = ask_for_clock();
         if ahead != 0 {
@@ -126,6 +130,7 @@ extern "C" fn ap_main() -> ! {
     let core = unsafe { percore::core_at(index as usize).expect("core not created").whole() };
     core.install();
     core.load_tables();
+    processor::init_other(index);
     arch::init_cpu_features(index, arch::fpu::WANTED);
     machine_check::init();
     apic::init(None);

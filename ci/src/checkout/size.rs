@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Lines of code that the kernel may have.
-const LIMIT: usize = 9_400;
+const LIMIT: usize = 10_100;
 
 /// A file's lines without the items that do not count, and the names of the modules among these
 /// items.

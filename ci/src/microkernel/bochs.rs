@@ -151,7 +151,7 @@ fn boot(
 }
 
 fn judge(log: &str) -> Result<()> {
-    let banner = "2 cores (x2APIC, TSC-deadline, PCID)";
+    let banner = "2 cores (xAPIC, TSC-deadline, PCID)";
     let passed = format!("ktest: {} run, 0 failed", TESTS.split(',').count());
     if !log.contains(banner) || !log.contains(&passed) {
         bail!("expected `{banner}` and `{passed}`; log:\n{log}");

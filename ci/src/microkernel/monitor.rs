@@ -25,7 +25,7 @@ const PROTECTIONS: [(u32, &str); 4] = [(11, "UMIP"), (20, "SMEP"), (21, "SMAP"),
 /// The lower ends of core 0's stacks, each above a guard page: the normal stack, and the stacks of
 /// NMI, double fault, machine check and debug exceptions (`arch::memory::STACKS`).
 const STACKS: [u64; 5] =
-    [0xffff_8400_0000_c000, 0xffff_8400_0000_1000, 0xffff_8400_0000_3000, 0xffff_8400_0000_5000, 0xffff_8400_0000_7000];
+    [0xffff_a000_0000_c000, 0xffff_a000_0000_1000, 0xffff_a000_0000_3000, 0xffff_a000_0000_5000, 0xffff_a000_0000_7000];
 const PAGE: u64 = 0x1000;
 
 /// The monitor's answer to a command that prints nothing.
@@ -101,25 +101,36 @@ pub fn run_job(job: &Job, mut each: impl FnMut(&mut Monitor, &str) -> Result<()>
     Ok(outcome)
 }
 
-/// A machine with two cores that has begun to run.
-struct Begun {
+/// A machine that has begun to run.
+pub struct Begun {
     running: Running,
-    monitor: Monitor,
+    pub monitor: Monitor,
     folder: tempfile::TempDir,
 }
 
+/// Takes away the device by which the microkernel ends QEMU, which no real machine has.
+pub fn without_exit(arguments: &mut Vec<OsString>) {
+    let device = arguments.iter().position(|word| word.to_string_lossy().starts_with("isa-debug-exit"));
+    arguments.drain(device.map_or(0..0, |at| at - 1..at + 1));
+}
+
 impl Begun {
-    /// Boots with these words; `change` may change QEMU's arguments.
+    /// Boots two cores with these words; `change` may change QEMU's arguments.
     fn new(kernel: &Kernel, words: &str, change: impl Fn(&mut Vec<OsString>)) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let path = folder.path().join("archive.cpio");
         fs::write(&path, archive(kernel)?)?;
-        let machine = Machine::new(2, "256M").with(["-monitor", "stdio"]);
+        let machine = Machine::new(2, "256M");
         let given = machine.direct(&Direct::new(&kernel.microkernel, &path, words), &folder.path().join("log"));
+        Self::start(&given, folder, change)
+    }
+
+    /// The command's machine writes its log to the file `log` in `folder`.
+    pub fn start(given: &Command, folder: tempfile::TempDir, change: impl Fn(&mut Vec<OsString>)) -> Result<Self> {
         let mut arguments = given.get_args().map(OsString::from).collect();
         change(&mut arguments);
         let mut command = Command::new(given.get_program());
-        command.args(arguments);
+        command.args(arguments).args(["-monitor", "stdio"]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut running = Running::start(&mut command, "QEMU")?;
         let input = running.pipes().stdin.take().context("QEMU's input is a pipe")?;
@@ -131,7 +142,7 @@ impl Begun {
         fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
     }
 
-    fn wait_for_line(&self, part: &str) -> Result<()> {
+    pub fn wait_for_line(&self, part: &str) -> Result<()> {
         let end = Instant::now() + TIMEOUT;
         while !self.log().contains(part) {
             if Instant::now() > end {
@@ -145,10 +156,6 @@ impl Begun {
 
 /// All cores must stop at the end of a run if the machine cannot be switched off.
 pub fn all_cores_stop(kernel: &Kernel) -> Result<()> {
-    let without_exit = |arguments: &mut Vec<OsString>| {
-        let device = arguments.iter().position(|word| word.to_string_lossy().starts_with("isa-debug-exit"));
-        arguments.drain(device.map_or(0..0, |at| at - 1..at + 1));
-    };
     let mut begun = Begun::new(kernel, "kexit", without_exit)?;
     begun.wait_for_line("the run has ended")?;
     let end = Instant::now() + TIMEOUT;

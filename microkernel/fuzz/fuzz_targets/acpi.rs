@@ -8,6 +8,7 @@ use abi::{Ecam, MAX_CORES};
 use arbitrary::Arbitrary;
 use kcore::acpi::{self, IoApic};
 use libfuzzer_sys::fuzz_target;
+use plan::mcfg;
 
 const IMAGE: usize = 16 << 10;
 const RSDP: usize = 0;
@@ -32,10 +33,6 @@ struct McfgEntry {
     first: u8,
     last: u8,
 }
-
-#[allow(dead_code)]
-#[path = "../../../vcpu/root/src/mcfg.rs"]
-mod mcfg;
 
 #[derive(Arbitrary, Debug)]
 struct Input {
@@ -213,8 +210,8 @@ fuzz_target!(|input: Input| {
     }
     let machine = Machine { base, bytes, reads: Cell::new(0) };
     let answer = acpi::parse(&|address, length| machine.bytes(address, length), base + RSDP as u64);
-    // Two passes through the root table, with at most two reads of each entry.
-    assert!(machine.reads.get() <= 8 + 4 * IMAGE / 4);
+    // Eight passes through the root table, with one read of each entry and two of each table.
+    assert!(machine.reads.get() <= 20 + 8 * IMAGE / 4);
     let ecams_of = |platform: &acpi::Platform| {
         let (address, bytes) = platform.tables[3];
         mcfg::ecams(machine.bytes(address, bytes as usize).unwrap_or_default()).collect::<Vec<_>>()

@@ -112,7 +112,7 @@ fn compare(free: &FreeRegions, model: &mut Set) {
         return;
     }
     let lengths = |of: &[Range<u64>]| {
-        let mut lengths: Vec<u64> = of.iter().map(|r| r.end - r.start).collect();
+        let mut lengths: Vec<_> = of.iter().map(|r| (r.start < 1 << 20, r.end - r.start)).collect();
         lengths.sort();
         lengths
     };

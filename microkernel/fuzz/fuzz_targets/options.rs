@@ -2,27 +2,18 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-
-// (The crate has reasons that its other modules use.)
-#[allow(dead_code)]
-#[path = "../../../vcpu/root/src/options.rs"]
-mod options;
+use plan::options;
 
 fuzz_target!(|input: (u8, &[u8])| {
     let (cores, text) = input;
-    // SAFETY: numbers and bytes only: all-zero is a valid RootBoot.
-    let mut boot: abi::RootBoot = unsafe { std::mem::zeroed() };
-    boot.cores = u64::from(cores % 64) + 1;
-    // The kernel leaves the last byte zero (microkernel/src/boot.rs).
-    let length = text.len().min(boot.cmdline.len() - 1);
-    boot.cmdline[..length].copy_from_slice(&text[..length]);
-
-    let line = boot.cmdline.split(|&b| b == 0).next().unwrap();
-    match options::parse(&boot) {
+    let cores = u64::from(cores % 64) + 1;
+    // The kernel passes on so many bytes (microkernel/src/boot.rs).
+    let line = text[..text.len().min(1023)].split(|&b| b == 0).next().unwrap();
+    match options::parse(line, cores, false) {
         Ok(options) => {
             assert!(
                 options.service.contains(0)
-                    && (boot.cores as usize..abi::MAX_CORES).all(|core| !options.service.contains(core))
+                    && (cores as usize..abi::MAX_CORES).all(|core| !options.service.contains(core))
             );
             assert!(options.memory.is_none_or(|bytes| bytes >= 32 << 20));
             let line = std::str::from_utf8(line).expect("refused if not UTF-8");

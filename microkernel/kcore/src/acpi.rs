@@ -2,14 +2,13 @@
 //! interrupt controllers and a timer. The tables come from firmware and are not trusted: every
 //! length is checked, and every loop ends.
 
-use abi::MAX_CORES;
+use abi::{MAX_CORES, MAX_IOAPICS};
 
 use crate::bytes::{u32_at, u64_at};
 
 /// Reads physical memory: (address, number of bytes). `None`: there is no readable memory.
 pub type Memory<'a> = dyn Fn(u64, usize) -> Option<&'a [u8]> + 'a;
 
-const MAX_IOAPICS: usize = 4;
 /// Longest table that is accepted.
 const MAX_TABLE: usize = 1 << 20;
 /// Most pins of an IOAPIC.
@@ -34,6 +33,34 @@ pub struct Platform {
     /// each NUMA node), FADT (how to switch off), MCFG (PCI's configuration space), DMAR and IVRS
     /// (IOMMUs). 0 and 0 if a table is missing.
     pub tables: [(u64, u64); 6],
+    pub console: Option<Console>,
+    /// Whether the DMAR offers interrupt remapping, and does not ask for xAPIC mode.
+    pub offers_x2apic: bool,
+}
+
+/// The 16550 that the firmware uses as its console (Microsoft's Serial Port Console Redirection Table).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Console {
+    pub address: u64,
+    /// Bytes from one register in memory to the next: 1 or 4. 0: the registers are I/O ports.
+    pub step: u8,
+    /// 0: as the firmware has set it.
+    pub baud: u32,
+}
+
+impl Console {
+    /// `None`: the table names no such port.
+    pub fn read(spcr: &[u8]) -> Option<Self> {
+        let address = u64_at(spcr, 44).filter(|&address| address != 0)?;
+        let step = match (spcr[36], spcr[40], spcr[43]) {
+            (0 | 1 | 0x12, 1, _) if address < 0xfff8 => 0,
+            (0 | 1 | 0x12, 0, 0 | 1) => 1,
+            (0 | 1 | 0x12, 0, 3) if address % 4 == 0 => 4,
+            _ => return None,
+        };
+        let baud = [0, 0, 0, 9600, 19_200, 0, 57_600, 115_200].get(usize::from(*spcr.get(58)?));
+        Some(Self { address, step, baud: baud.copied().unwrap_or(0) })
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,32 +71,62 @@ pub enum Malformed {
     Madt,
 }
 
-fn sums_to_zero(bytes: &[u8]) -> bool {
-    bytes.iter().fold(0u8, |sum, &b| sum.wrapping_add(b)) == 0
+impl core::fmt::Display for Malformed {
+    fn fmt(&self, f: &mut core::fmt::Formatter) -> core::fmt::Result {
+        f.write_str(match self {
+            Self::Rsdp => "the boot loader names no RSDP",
+            Self::RootTable => "the RSDP leads to no RSDT or XSDT",
+            Self::Madt => "no MADT lists a core",
+        })
+    }
 }
 
-/// The table at an address, if it has this signature, an acceptable length and the right checksum.
-/// (The signature is checked first: so a broken root table that lists one address a thousand times
-/// does not cost a thousand checksums.)
-fn table<'a>(memory: &Memory<'a>, address: u64, signature: &[u8; 4]) -> Option<&'a [u8]> {
-    let head = memory(address, 36).filter(|head| head.starts_with(signature))?;
-    let length = u32_at(head, 4)? as usize;
-    if !(36..=MAX_TABLE).contains(&length) {
-        return None;
+/// Logs that a table cannot be read from this offset on.
+pub fn malformed(name: &str, offset: usize) {
+    log::warn!("ACPI's {name} is malformed at offset {offset}: update the firmware");
+}
+
+/// The entries of a MADT or SRAT from the offset `at` on, each with its offset. Each begins with its kind and its length.
+pub fn entries<'a>(name: &'a str, table: &'a [u8], mut at: usize) -> impl Iterator<Item = (usize, &'a [u8])> {
+    core::iter::from_fn(move || {
+        let rest = table.get(at..).filter(|rest| !rest.is_empty())?;
+        let Some(entry) = rest.get(1).filter(|&&length| length >= 2).and_then(|&length| rest.get(..length.into()))
+        else {
+            malformed(name, at);
+            return None;
+        };
+        at += entry.len();
+        Some((at - entry.len(), entry))
+    })
+}
+
+/// Firmware often forgets a checksum after a change, so a wrong one costs only a line, as in Linux.
+pub fn check_sum(name: &str, bytes: &[u8]) {
+    if bytes.iter().fold(0u8, |sum, &b| sum.wrapping_add(b)) != 0 {
+        log::warn!("ACPI's {name} has a wrong checksum, and is used all the same");
     }
-    memory(address, length).filter(|t| sums_to_zero(t))
+}
+
+/// The table at an address, if it has this signature and an acceptable length.
+fn table<'a>(memory: &Memory<'a>, address: u64, signature: &str) -> Option<&'a [u8]> {
+    let head = memory(address, 36).filter(|head| head.starts_with(signature.as_bytes()))?;
+    let length = u32_at(head, 4)? as usize;
+    let table = (36..=MAX_TABLE).contains(&length).then(|| memory(address, length)).flatten();
+    table.map_or_else(|| malformed(signature, 4), |table| check_sum(signature, table));
+    table
 }
 
 /// The root table's list of addresses, and the size of one address. Revision 2 and later have an
 /// XSDT. If its address is 0, the RSDT is used, as in revision 0.
 fn root_table<'a>(memory: &Memory<'a>, rsdp: u64) -> Result<(&'a [u8], usize), Malformed> {
-    let first = memory(rsdp, 20).filter(|b| b.starts_with(b"RSD PTR ") && sums_to_zero(b)).ok_or(Malformed::Rsdp)?;
-    let mut root = (u64::from(u32_at(first, 16).ok_or(Malformed::Rsdp)?), b"RSDT", 4);
+    let first = memory(rsdp, 20).filter(|b| b.starts_with(b"RSD PTR ")).ok_or(Malformed::Rsdp)?;
+    check_sum("RSDP", first);
+    let mut root = (u64::from(u32_at(first, 16).ok_or(Malformed::Rsdp)?), "RSDT", 4);
     if first[15] >= 2 {
-        let whole = memory(rsdp, 36).filter(|b| sums_to_zero(b)).ok_or(Malformed::Rsdp)?;
+        let whole = memory(rsdp, 36).ok_or(Malformed::Rsdp)?;
         let xsdt = u64_at(whole, 24).ok_or(Malformed::Rsdp)?;
         if xsdt != 0 {
-            root = (xsdt, b"XSDT", 8);
+            root = (xsdt, "XSDT", 8);
         }
     }
     let (address, signature, entry_size) = root;
@@ -81,29 +138,38 @@ fn root_table<'a>(memory: &Memory<'a>, rsdp: u64) -> Result<(&'a [u8], usize), M
 /// twice, the first one counts.
 pub fn parse(memory: &Memory, rsdp: u64) -> Result<Platform, Malformed> {
     let (root, entry_size) = root_table(memory, rsdp)?;
-    let find = |signature: &[u8; 4]| {
-        root.chunks_exact(entry_size).find_map(|entry| {
-            let address = if entry_size == 8 { u64_at(entry, 0) } else { u32_at(entry, 0).map(u64::from) };
-            Some((address?, table(memory, address?, signature)?))
-        })
+    let find = |signature: &str| {
+        let address = |entry| if entry_size == 8 { u64_at(entry, 0) } else { u32_at(entry, 0).map(u64::from) };
+        let mut addresses = root.chunks_exact(entry_size).filter_map(address);
+        let address = addresses.find(|&address| memory(address, 4) == Some(signature.as_bytes()))?;
+        Some((address, table(memory, address, signature)?))
     };
-    let place = |signature| find(signature).map_or((0, 0), |(address, table)| (address, table.len() as u64));
-    let tables = [b"SRAT", b"SLIT", b"FACP", b"MCFG", b"DMAR", b"IVRS"].map(place);
-    let fadt = memory(tables[2].0, tables[2].1 as usize);
-    let timer = fadt.and_then(|fadt| u32_at(fadt, 76)?.try_into().ok()).filter(|&port| port != 0);
-    let mut platform = Platform { timer, tables, ..Platform::default() };
-    platform.read_madt(find(b"APIC").ok_or(Malformed::Madt)?.1);
-    if platform.cores.is_empty() { Err(Malformed::Madt) } else { Ok(platform) }
+    let found = ["SRAT", "SLIT", "FACP", "MCFG", "DMAR", "IVRS"].map(|name| find(name).unwrap_or_default());
+    let platform = Platform::read(find("APIC").unwrap_or_default().1, found[2].1, found[4].1)?;
+    let console = find("SPCR").and_then(|(_, spcr)| Console::read(spcr));
+    Ok(Platform { tables: found.map(|(address, table)| (address, table.len() as u64)), console, ..platform })
 }
 
 impl Platform {
-    fn read_madt(&mut self, madt: &[u8]) {
-        let mut rest = madt.get(44..).unwrap_or(&[]);
-        while let [kind, length, ..] = *rest {
-            let Some(entry) = rest.get(..length as usize).filter(|e| e.len() >= 2) else { return };
-            let _ = self.read_madt_entry(kind, entry);
-            rest = &rest[entry.len()..];
+    /// The cores, the IOAPICs and the timer. A missing table is empty.
+    pub fn read(madt: &[u8], fadt: &[u8], dmar: &[u8]) -> Result<Self, Malformed> {
+        const IO_PORTS: u8 = 1;
+        let extended = u64_at(fadt, 212).filter(|&port| port != 0 && fadt[208] == IO_PORTS);
+        let timer = extended.or(u32_at(fadt, 76).map(u64::from)).and_then(|port| port.try_into().ok());
+        let offers_x2apic = dmar.get(37).is_some_and(|flags| flags & 3 == 1);
+        let mut platform = Self { timer: timer.filter(|&port| port != 0), offers_x2apic, ..Self::default() };
+        for (at, entry) in entries("MADT", madt, 44) {
+            if platform.read_madt_entry(entry[0], entry).is_none() {
+                log::warn!("ACPI's MADT has an unusable entry at offset {at}, which is ignored");
+            }
         }
+        if platform.cores.is_empty() { Err(Malformed::Madt) } else { Ok(platform) }
+    }
+
+    /// Whether a real machine's APICs should change to x2APIC mode. Without interrupt remapping that mode is not
+    /// supported, so it is then used only for cores that xAPIC mode cannot address.
+    pub fn wants_x2apic(&self, uses_iommu: bool) -> bool {
+        self.offers_x2apic && uses_iommu || self.cores.iter().any(|&id| id >= 0xff)
     }
 
     /// `None`: the entry is too short for its kind, or there are too many of them. It is skipped.
@@ -239,9 +305,6 @@ mod tests {
             assert_eq!((&p.cores[..], p.tables[1]), (&[5][..], (3000, 45)));
         }
         assert_eq!(parse(&newer_machine(100), 0).unwrap_err(), Malformed::RootTable); // an RSDT is no XSDT
-        let mut m = newer_machine(3500);
-        m.bytes[30] ^= 1; // only the longer checksum covers it
-        assert_eq!(parse(&m, 0).unwrap_err(), Malformed::Rsdp);
     }
 
     #[test]
@@ -291,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_checksums_and_missing_tables_are_named() {
+    fn missing_tables_are_named() {
         let mut m = machine(&[]);
         assert_eq!(parse(&m, 0).unwrap_err(), Malformed::Madt);
         m.bytes[101] ^= 1;
@@ -299,9 +362,37 @@ mod tests {
         m.bytes[3] ^= 1;
         assert_eq!(parse(&m, 0).unwrap_err(), Malformed::Rsdp);
         assert_eq!(parse(&m, 1 << 40).unwrap_err(), Malformed::Rsdp);
+    }
+
+    #[test]
+    fn tables_with_wrong_checksums_are_used() {
         let mut m = machine(&CORE_5);
-        m.bytes[240] ^= 1;
-        assert_eq!(parse(&m, 0).unwrap_err(), Malformed::Madt);
+        [8, 109, 209, 3009].into_iter().for_each(|checksum| m.bytes[checksum] ^= 1);
+        let p = parse(&m, 0).unwrap();
+        assert_eq!((&p.cores[..], p.tables[1]), (&[5][..], (3000, 45)));
+    }
+
+    #[test]
+    fn the_console_is_a_16550_in_ports_or_in_memory() {
+        let console = |kind: u8, space: u8, access: u8, address: u64, baud: u8| {
+            let body = [&[kind, 0, 0, 0, space, 8, 0, access][..], &address.to_le_bytes(), &[0; 6], &[baud]].concat();
+            let mut m = machine(&CORE_5);
+            m.put(3000, &table(b"SPCR", &body));
+            parse(&m, 0).unwrap().console
+        };
+        assert_eq!(console(0, 1, 1, 0x2f8, 6), Some(Console { address: 0x2f8, step: 0, baud: 57_600 }));
+        assert_eq!(console(0x12, 0, 3, 0xfedc_9000, 0), Some(Console { address: 0xfedc_9000, step: 4, baud: 0 }));
+        assert_eq!([console(3, 0, 3, 0x900_0000, 7), console(0, 1, 1, 0, 7), console(0, 1, 1, 1 << 16, 7)], [None; 3]);
+    }
+
+    #[test]
+    fn x2apic_mode_needs_remapping_or_long_ids() {
+        let long = [&CORE_5[..], &[9, 16, 0, 0, 0, 1, 0, 0, 1, 0, 0, 0, 3, 0, 0, 0]].concat();
+        let wants = |cores: &[u8], flags, uses_iommu| {
+            Platform::read(&madt(cores), &[], &table(b"DMAR", &[45, flags])).unwrap().wants_x2apic(uses_iommu)
+        };
+        assert_eq!([0, 1, 3].map(|flags| wants(&CORE_5, flags, true)), [false, true, false]);
+        assert!(!wants(&CORE_5, 1, false) && wants(&long, 0, false));
     }
 
     #[test]

@@ -20,11 +20,14 @@ pub mod flaws;
 pub mod handshake;
 pub mod machine_check;
 pub mod memory_map;
+pub mod microcode;
 pub mod multiboot2;
 pub mod paging;
 pub mod permit;
 pub mod presence;
+pub mod processor;
 pub mod program;
+pub mod screen;
 pub mod symbols;
 pub mod visit;
 

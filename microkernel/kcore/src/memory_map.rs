@@ -5,9 +5,12 @@ use core::ops::Range;
 use crate::bytes::{u32_at, u64_at};
 
 const PAGE: u64 = 4096;
+/// End of the memory that the kernel maps.
+pub const END: u64 = 64 << 39;
 
-/// Most free regions that are kept. If there are more, the smallest are dropped.
-pub const MAX_REGIONS: usize = 16;
+/// Most free regions that are kept. If there are more, the smallest above 1 MiB are dropped: the other cores
+/// start from a page below.
+pub const MAX_REGIONS: usize = abi::MAX_UNTYPED;
 
 /// One line of a boot loader's memory map, in bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,6 +92,8 @@ impl<'a> Map<'a> {
 #[derive(Clone, Debug, Default)]
 pub struct FreeRegions {
     regions: heapless::Vec<Range<u64>, MAX_REGIONS>,
+    /// Bytes of the regions that found no room.
+    pub dropped: u64,
 }
 
 impl FreeRegions {
@@ -144,12 +149,12 @@ impl FreeRegions {
     }
 
     fn insert(&mut self, region: Range<u64>) {
-        if self.regions.push(region.clone()).is_err()
-            && let Some(smallest) = self.regions.iter_mut().min_by_key(|r| length(r))
-            && length(smallest) < length(&region)
-        {
-            *smallest = region;
+        let Err(mut dropped) = self.regions.push(region) else { return };
+        let worth = |r: &Range<u64>| (r.start < 1 << 20, length(r));
+        if let Some(least) = self.regions.iter_mut().min_by_key(|r| worth(r)).filter(|r| worth(r) < worth(&dropped)) {
+            core::mem::swap(least, &mut dropped);
         }
+        self.dropped += length(&dropped);
     }
 }
 
@@ -308,12 +313,13 @@ mod tests {
     }
 
     #[test]
-    fn more_regions_than_fit_drop_the_smallest() {
+    fn more_regions_than_fit_drop_the_smallest_above_1_mib() {
         let mut map = FreeRegions::default();
-        for i in 0..20 {
-            map.add(i * 0x100_000..i * 0x100_000 + 0x1000 * (i + 1));
+        for i in 0..MAX_REGIONS as u64 + 4 {
+            map.add(i * 0x400_000..i * 0x400_000 + 0x1000 * (i + 1));
         }
-        assert_eq!(map.regions().len(), MAX_REGIONS);
-        assert!(map.regions().iter().all(|r| r.end - r.start >= 0x5000));
+        assert_eq!((map.dropped, map.take_page_below(1 << 20)), ((2 + 3 + 4 + 5) * 0x1000, Some(0)));
+        assert_eq!(map.regions().len(), MAX_REGIONS - 1);
+        assert!(map.regions().iter().all(|r| r.end - r.start >= 0x6000));
     }
 }

@@ -57,6 +57,7 @@ const fn method(on: u64, label: u64, weight: u64, arguments: &'static [Arg]) -> 
 const METHODS: &[Method] = &[
     method(abi::KIND_UNTYPED, abi::UNTYPED_RETYPE, 14, &[Kind, Count, ForKind]),
     method(abi::KIND_UNTYPED, abi::UNTYPED_FREE, 1, &[]),
+    method(abi::KIND_UNTYPED, abi::UNTYPED_PREFER, 1, &[Core]),
     method(abi::KIND_CSPACE, abi::CSPACE_COPY, 12, &[Slot, Beside, Rights, Badge]),
     method(abi::KIND_CSPACE, abi::CSPACE_PUT, 5, &[Slot, Beside, Rights, Badge]),
     method(abi::KIND_CSPACE, abi::CSPACE_MOVE, 5, &[Slot, Beside]),
@@ -84,6 +85,7 @@ const METHODS: &[Method] = &[
     method(abi::KIND_THREAD, abi::THREAD_CANCEL, 5, &[]),
     method(abi::KIND_IRQ_HANDLER, abi::IRQ_BIND, 2, &[Of(abi::KIND_NOTIFICATION)]),
     method(abi::KIND_IRQ_HANDLER, abi::IRQ_ACK, 2, &[]),
+    method(abi::KIND_IRQ_HANDLER, abi::IRQ_CORE, 1, &[Of(abi::KIND_CPU)]),
     method(abi::KIND_IRQ_HANDLER, abi::IRQ_MSI, 1, &[Of(abi::KIND_CPU)]),
     method(abi::KIND_MACHINE, abi::MACHINE_MSI, 2, &[Slot]),
     method(abi::KIND_MACHINE, abi::MACHINE_GSI, 1, &[Interrupt, Core, Slot, Number]),

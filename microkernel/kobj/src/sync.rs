@@ -1,8 +1,6 @@
 //! The kernel's locks. Interrupts are off in kernel mode, so a holder is never interrupted on its own core.
 
 use lock_api::{GuardNoSend, Mutex, MutexGuard, RawMutex};
-use spin::RelaxStrategy;
-use spin::mutex::{TicketMutex, TicketMutexGuard};
 
 use crate::atomic::{AtomicU32, Ordering};
 use crate::platform;
@@ -12,8 +10,7 @@ use crate::platform;
 pub type SpinLock<T> = Mutex<Bit, T>;
 pub type Guard<'a, T> = MutexGuard<'a, Bit, T>;
 
-/// The lock's word: bit 0 is set while the lock is held. (With spin's `SpinMutex` in its place, a call between two
-/// threads has 13 % more instructions.)
+/// The lock's word: bit 0 is set while the lock is held.
 pub struct Bit(AtomicU32);
 
 // SAFETY: only one core can set the bit, and it alone holds the lock until it clears the bit.
@@ -52,23 +49,53 @@ impl Bit {
 /// A lock that is granted in the order of the requests: however often other cores take it, a core
 /// gets it after each of them has had it at most once. It costs a few instructions more than a
 /// [`SpinLock`], so it is used only for locks that user level can make many cores compete for.
-pub type FairLock = TicketMutex<(), Serve>;
-pub type FairGuard<'a> = TicketMutexGuard<'a, (), Serve>;
+pub struct FairLock {
+    next: AtomicU32,
+    serving: AtomicU32,
+}
 
-/// A core that waits for a [`FairLock`] serves other cores' shootdowns, too.
-pub struct Serve;
+impl FairLock {
+    pub const fn new() -> Self {
+        Self { next: AtomicU32::new(0), serving: AtomicU32::new(0) }
+    }
 
-impl RelaxStrategy for Serve {
+    #[inline]
+    pub fn lock(&self) -> FairGuard<'_> {
+        let ticket = self.next.fetch_add(1, Ordering::Acquire);
+        if self.serving.load(Ordering::Acquire) != ticket {
+            self.wait(ticket);
+        }
+        FairGuard(self)
+    }
+
+    /// Whether a core holds the lock or waits for it.
+    #[inline]
+    pub fn is_locked(&self) -> bool {
+        self.next.load(Ordering::Relaxed) != self.serving.load(Ordering::Relaxed)
+    }
+
     #[cold]
-    #[inline(never)]
-    fn relax() {
-        platform::spin();
+    fn wait(&self, ticket: u32) {
+        while self.serving.load(Ordering::Acquire) != ticket {
+            platform::spin();
+        }
+    }
+}
+
+pub struct FairGuard<'a>(&'a FairLock);
+
+impl Drop for FairGuard<'_> {
+    #[inline]
+    fn drop(&mut self) {
+        // (Only the holder writes this word.)
+        let served = self.0.serving.load(Ordering::Relaxed);
+        self.0.serving.store(served.wrapping_add(1), Ordering::Release);
     }
 }
 
 /// Protects changes of the derivation list, which has all capabilities.
-pub static DERIVATION: FairLock = FairLock::new(());
+pub static DERIVATION: FairLock = FairLock::new();
 /// Held during each call of a revocation, so that no capability is added to the list meanwhile.
 /// Lock order: before `DERIVATION`. Deletions do not take it, since the objects that end by a
 /// revocation delete capabilities themselves.
-pub static GROWTH: FairLock = FairLock::new(());
+pub static GROWTH: FairLock = FairLock::new();

@@ -2,6 +2,7 @@
 
 use core::cell::Cell;
 use core::ops::Range as Span;
+use core::sync::atomic::{AtomicU64, Ordering};
 
 use abi::Error;
 
@@ -59,6 +60,12 @@ pub struct Untyped {
     /// Pages of the parent that still have to be given back to it. Empty for an Untyped from boot,
     /// which has no parent.
     owned: Cell<Span<u64>>,
+    bytes: u64,
+    /// The first *follower*, which names the next. Followers hold the page tables of this Untyped's Tasks: on a machine
+    /// with NUMA there is one on each node. A follower is older than its leader, so the list has no circle.
+    next: Option<Ref<Untyped>>,
+    /// The cores whose first choice this follower is, a bit for each.
+    preferred: [AtomicU64; abi::MAX_CORES / 64],
 }
 
 // SAFETY: repr(C), header first, made with Kind::Untyped only.
@@ -80,7 +87,8 @@ impl Untyped {
     /// An Untyped for `[base, base + bytes)`, page aligned memory that was free at boot.
     pub fn new_boot(header: Header, base: u64, bytes: u64) -> Self {
         let pool = Pool { fresh: base, clean: base, end: base + bytes, returned: 0, returned_pages: 0 };
-        Self { header, pool: SpinLock::new(pool), base, owned: Cell::new(0..0) }
+        let preferred = [const { AtomicU64::new(0) }; _];
+        Self { header, pool: SpinLock::new(pool), base, owned: Cell::new(0..0), bytes, next: None, preferred }
     }
 
     /// Whether the memory was free at boot. (Then the kernel's reserve has paid for the Untyped
@@ -89,9 +97,36 @@ impl Untyped {
         self.header.payer().is_some_and(|reserve| reserve.header.payer().is_none())
     }
 
+    /// With those of the followers.
     pub fn free_bytes(&self) -> u64 {
-        let pool = self.pool.lock();
-        pool.end - pool.fresh + pool.returned_pages * 4096
+        let pools = [self].into_iter().chain(self.followers()).map(|each| each.pool.lock());
+        pools.map(|pool| pool.end - pool.fresh + pool.returned_pages * 4096).sum()
+    }
+
+    fn followers(&self) -> impl Iterator<Item = &Self> {
+        core::iter::successors(self.next.as_deref(), |each| each.next.as_deref())
+    }
+
+    pub fn prefer(&self, core: usize) {
+        self.preferred[core / 64].fetch_or(1 << (core % 64), Ordering::Relaxed);
+    }
+
+    /// A zeroed page for a page table that `core` needs: from the follower that it prefers, or else from any.
+    #[inline]
+    pub fn allocate_table(&self, core: impl FnOnce() -> usize) -> Result<u64, Error> {
+        if self.next.is_none() { self.allocate_page() } else { self.allocate_near(core()) }
+    }
+
+    #[inline(never)]
+    fn allocate_near(&self, core: usize) -> Result<u64, Error> {
+        let near =
+            self.followers().filter(|each| each.preferred[core / 64].load(Ordering::Relaxed) >> (core % 64) & 1 == 1);
+        near.chain(self.followers()).find_map(|each| each.allocate_page().ok()).ok_or(Error::NoMemory)
+    }
+
+    /// Takes a page of [`Self::allocate_table`] back.
+    pub fn free_table(&self, table: u64) {
+        self.followers().find(|each| table.wrapping_sub(each.base) < each.bytes).unwrap_or(self).free(table, 1);
     }
 
     /// Physical address of a zeroed page.
@@ -154,7 +189,7 @@ impl Untyped {
     }
 
     pub fn total_bytes(&self) -> u64 {
-        self.pool.lock().end - self.base
+        self.bytes
     }
 
     /// Whether these pages lie in the part that this Untyped has given out.
@@ -166,6 +201,9 @@ impl Untyped {
         use crate::check::Use;
         // SAFETY: nothing changes during a check.
         let owned = unsafe { &*self.owned.as_ptr() };
+        if let Some(next) = &self.next {
+            audit.reference(next);
+        }
         if !owned.is_empty() {
             audit.own(&self.header, owned.start, (owned.end - owned.start) / 4096, Use::Nothing);
         }
@@ -279,9 +317,18 @@ impl Pool {
 
 /// Makes a child Untyped of `pages` pages.
 pub fn create_child(payer: &Ref<Untyped>, pages: u64) -> Result<Ref<Untyped>, Error> {
+    child(payer, pages, None)
+}
+
+/// Makes a child Untyped whose followers are `next` and its followers.
+pub fn create_leader(payer: &Ref<Untyped>, pages: u64, next: Ref<Untyped>) -> Result<Ref<Untyped>, Error> {
+    child(payer, pages, Some(next))
+}
+
+fn child(payer: &Ref<Untyped>, pages: u64, next: Option<Ref<Untyped>>) -> Result<Ref<Untyped>, Error> {
     create_with(payer, Pages::unwiped(pages), |header, base| {
         let bytes = pages * 4096;
-        Untyped { owned: Cell::new(base..base + bytes), ..Untyped::new_boot(header, base, bytes) }
+        Untyped { owned: Cell::new(base..base + bytes), next, ..Untyped::new_boot(header, base, bytes) }
     })
 }
 

@@ -283,7 +283,7 @@ fn flags_of_popf() -> Outcome {
 
 fn kernel_addresses() -> Outcome {
     // The direct map, the stacks, the kernel's text, and the last byte.
-    for kernel in [0xffff_8000_0000_0000u64, 0xffff_8400_0000_7000, 0xffff_ffff_8010_0000, u64::MAX] {
+    for kernel in [0xffff_8000_0000_0000u64, 0xffff_a000_0000_7000, 0xffff_ffff_8010_0000, u64::MAX] {
         let mut read = [0x48, 0xb8, 0, 0, 0, 0, 0, 0, 0, 0, 0x8a, 0x00]; // mov rax, imm64; mov al, [rax]
         read[2..10].copy_from_slice(&kernel.to_le_bytes());
         let mut write = read;

@@ -122,9 +122,20 @@ fn message() -> Outcome {
             write32(*place, data);
             comes(notification, 4)?;
             refused(poll(notification, 0), Error::Empty)?;
-            invoke(handler, abi::IRQ_ACK, &[])?; // allowed, without effect
+            for has_come in [1, 0] {
+                equal(invoke(handler, abi::IRQ_ACK, &[])?[0], has_come)?;
+            }
         }
     }
+    // After IRQ_CORE the vector is free for other handlers on the other cores.
+    invoke(handler, abi::IRQ_CORE, &[abi::ROOT_CAP_CPU])?;
+    for &place in places[1..].iter().filter(|&&place| place != 0) {
+        write32(place, data);
+        pause();
+        refused(poll(notification, 0), Error::Empty)?;
+    }
+    write32(places[0], data);
+    comes(notification, 4)?;
     delete(handler)?;
     for place in places.into_iter().filter(|&place| place != 0) {
         write32(place, data);

@@ -73,6 +73,6 @@ impl<T> DerefMut for Guard<'_, T> {
 }
 
 loom::lazy_static! {
-    pub static ref DERIVATION: FairLock = FairLock::new(());
-    pub static ref GROWTH: FairLock = FairLock::new(());
+    pub static ref DERIVATION: FairLock = FairLock::new();
+    pub static ref GROWTH: FairLock = FairLock::new();
 }

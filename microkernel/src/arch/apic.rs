@@ -22,6 +22,8 @@ const IN_SERVICE: u32 = 0x100;
 const ICR_LOW: u32 = 0x300;
 const ICR_HIGH: u32 = 0x310;
 const LVT_TIMER: u32 = 0x320;
+const LVT_LINT1: u32 = 0x360;
+const DELIVER_NMI: u32 = 4 << 8;
 const TIMER_INITIAL: u32 = 0x380;
 const TIMER_CURRENT: u32 = 0x390;
 const TIMER_DIVIDE: u32 = 0x3e0;
@@ -65,30 +67,40 @@ fn read(register: u32) -> u32 {
     }
 }
 
-/// Enables this core's APIC. The boot core passes the port of ACPI's timer, and also chooses the
-/// mode and calibrates the APIC's timer.
-pub fn init(acpi_timer: Option<u16>) {
+/// The boot core's choices for all APICs.
+pub struct Choice {
+    /// The port of ACPI's timer, by which the APIC's timer is calibrated.
+    pub timer: u16,
+    /// Whether to change to x2APIC mode. If the firmware has done so, that mode stays.
+    pub x2: bool,
+    pub deadlines: bool,
+}
+
+/// Enables this core's APIC. Only the boot core has a `choice`.
+pub fn init(choice: Option<Choice>) {
     let id = x86::cpuid::CpuId::new();
     let features = id.get_feature_info();
     let has_x2 = features.as_ref().is_some_and(|f| f.has_x2apic());
-    // SAFETY: enables the APIC, in x2APIC mode where there is one.
+    // SAFETY: enables the APIC, in x2APIC mode only where there is one.
     unsafe {
         let base = rdmsr(IA32_APIC_BASE);
         wrmsr(IA32_APIC_BASE, base | 1 << 11);
-        if has_x2 {
+        if has_x2 && choice.as_ref().map_or(is_x2(), |choice| choice.x2) {
             wrmsr(IA32_APIC_BASE, base | 3 << 10);
         }
-        if acpi_timer.is_some() {
+        if choice.is_some() {
             note_mode(rdmsr(IA32_APIC_BASE));
         }
     }
     write(SPURIOUS, 1 << 8 | u32::from(VECTOR_SPURIOUS));
     write(TIMER_DIVIDE, 0b1011); // by 1
-    if let Some(port) = acpi_timer {
-        DEADLINE.store(features.is_some_and(|f| f.has_tsc_deadline()), Ordering::Relaxed);
+    if let Some(Choice { timer, deadlines, .. }) = choice {
+        // The chipset reports fatal errors, and a management controller's NMI, at this pin.
+        write(LVT_LINT1, DELIVER_NMI);
+        DEADLINE.store(deadlines && features.is_some_and(|f| f.has_tsc_deadline()), Ordering::Relaxed);
         write(LVT_TIMER, 1 << 16 | u32::from(VECTOR_TIMER));
         write(TIMER_INITIAL, u32::MAX);
-        let timer_hz = time::calibrate(port, || read(TIMER_CURRENT));
+        let timer_hz = time::calibrate(timer, || read(TIMER_CURRENT));
         TIMER_RATE.store(((u128::from(timer_hz) << 32) / u128::from(time::tsc_hz())) as u64, Ordering::Relaxed);
         write(TIMER_INITIAL, 0);
     }
@@ -156,6 +168,10 @@ pub fn page() -> u64 {
     BASE.load(Ordering::Relaxed)
 }
 
+pub fn is_x2() -> bool {
+    X2.load(Ordering::Relaxed)
+}
+
 pub fn id() -> u32 {
     let value = read(ID);
     if X2.load(Ordering::Relaxed) { value } else { value >> 24 }
@@ -216,6 +232,18 @@ pub fn send(target: u32, vector: u8) {
     command(target, 1 << 14 | u32::from(vector));
 }
 
+/// As [`send`], for an NMI or a machine check, which may come between the two writes of another command.
+pub fn send_meanwhile(target: u32, vector: u8) {
+    let destination = (!is_x2()).then(|| read(ICR_HIGH));
+    send(target, vector);
+    if let Some(destination) = destination {
+        while read(ICR_LOW) & 1 << 12 != 0 {
+            core::hint::spin_loop();
+        }
+        write(ICR_HIGH, destination);
+    }
+}
+
 /// Send a vector to all other cores.
 pub fn send_all_others(vector: u8) {
     command(0, 3 << 18 | 1 << 14 | u32::from(vector));
@@ -232,7 +260,7 @@ pub fn start_core(apic_id: u32, page: u64) {
 }
 
 pub fn delay_us(us: u64) {
-    let end = time::tsc() + time::tsc_hz() / 1_000_000 * us;
+    let end = time::tsc() + time::second() / 1_000_000 * us;
     while time::tsc() < end {
         core::hint::spin_loop();
     }

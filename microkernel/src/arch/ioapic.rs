@@ -5,7 +5,8 @@ use kcore::acpi::IoApic;
 use super::memory;
 use crate::sync::SpinLock;
 
-static IOAPICS: SpinLock<[Option<(IoApic, u32)>; 4]> = SpinLock::new([None; 4]);
+/// Each IOAPIC with its number of pins.
+static IOAPICS: SpinLock<heapless::Vec<(IoApic, u32), { abi::MAX_IOAPICS }>> = SpinLock::new(heapless::Vec::new());
 
 /// Silences the legacy interrupt controllers (8259A). They are masked, and moved away from the
 /// exception vectors, since even a masked controller can raise a spurious interrupt.
@@ -26,14 +27,16 @@ pub fn disable_legacy() {
 /// Masks all pins, and stores where the IOAPICs are.
 pub fn init(list: &[IoApic]) {
     let mut ioapics = IOAPICS.lock();
-    for (slot, &apic) in ioapics.iter_mut().zip(list) {
-        let reached = memory::reach(apic.address, 32).is_some();
-        assert!(reached, "ACPI's MADT names an IOAPIC at {:#x}, where the processor has no address", apic.address);
+    for &apic in list {
+        if apic.address % 4 != 0 || memory::reach(apic.address, 32).is_none() || read(apic, 1) == u32::MAX {
+            log::warn!("ACPI's MADT names an IOAPIC at {:#x}, which does not answer", apic.address);
+            continue;
+        }
         let pins = (read(apic, 1) >> 16 & 0xff) + 1;
         for pin in 0..pins {
             write(apic, 0x10 + 2 * pin, 1 << 16);
         }
-        *slot = Some((apic, pins));
+        ioapics.push((apic, pins)).expect("the MADT's list is no longer");
     }
 }
 
@@ -57,7 +60,7 @@ pub fn set_masked(gsi: u32, masked: bool) {
 
 fn with_pin(gsi: u32, work: impl FnOnce(IoApic, u32)) -> bool {
     let ioapics = IOAPICS.lock();
-    let found = ioapics.iter().flatten().find(|(a, pins)| (a.gsi_base..a.gsi_base + pins).contains(&gsi));
+    let found = ioapics.iter().find(|(a, pins)| (a.gsi_base..a.gsi_base + pins).contains(&gsi));
     if let Some(&(apic, _)) = found {
         work(apic, gsi - apic.gsi_base);
     }

@@ -58,9 +58,10 @@ pub fn clear_debug_controls() {
     unsafe { wrmsr_checked(x86::msr::IA32_DEBUGCTL, 0) };
 }
 
-/// Writes a model-specific register that Linux has named. False: the processor refuses.
+/// Writes a model-specific register that Linux or an erratum names. False: the processor refuses.
 pub fn write_register(register: u32, value: u64) -> bool {
-    // SAFETY: Linux, which owns the machine, has tried the register. `handle_kernel_trap` survives a refusal.
+    // SAFETY: Linux, which owns the machine, has tried the register, or the processor's maker prescribes the value.
+    // `handle_kernel_trap` survives a refusal.
     unsafe { wrmsr_checked(register, value) }
 }
 

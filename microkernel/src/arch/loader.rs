@@ -23,7 +23,11 @@ pub fn overlaps_ram(span: Range<u64>) -> bool {
 /// the free regions.
 pub fn read(magic: u32, at: u64) -> (Info<'static>, FreeRegions) {
     let (info, taken) = if magic == multiboot2::MAGIC { read_multiboot2(at) } else { read_pvh(at) };
-    let free = check(&info, &taken);
+    let mut free = info.map.free(DIRECT_BYTES);
+    // Page 0 belongs to real mode, and 0 must not be a valid address.
+    for span in taken.into_iter().chain([0..4096, kernel(), info.module.clone()]) {
+        free.remove(span);
+    }
     *MAP.lock() = info.map;
     (info, free)
 }
@@ -70,16 +74,18 @@ unsafe extern "C" {
     static __kernel_end: u8;
 }
 
-/// Checks the information, and returns the free memory.
-fn check(Info { map, module, modules, .. }: &Info, taken: &[Range<u64>]) -> FreeRegions {
-    let mut free = map.free(DIRECT_BYTES);
-    assert!(map.has_ram_in(&(0..DIRECT_BYTES)), "the boot loader's memory map has no RAM");
+fn kernel() -> Range<u64> {
+    &raw const __kernel_start as u64..&raw const __kernel_end as u64
+}
+
+/// Checks the boot module, and returns its content.
+pub fn archive(Info { map, module, modules, .. }: &Info) -> &'static [u8] {
     assert!(
         *modules >= 1,
         "no boot module: pass the boot archive (qemu: -initrd tacet.cpio; GRUB: module2 tacet.cpio)"
     );
     assert!(*modules == 1, "{modules} boot modules: pass one, the boot archive");
-    let kernel = &raw const __kernel_start as u64..&raw const __kernel_end as u64;
+    let kernel = kernel();
     assert!(!module.is_empty(), "the boot module is empty");
     assert!(module.end <= kernel.start || kernel.end <= module.start, "the boot module overlaps the kernel");
     // QEMU puts the archive just below the ACPI tables. SeaBIOS used that memory for its drivers
@@ -88,11 +94,7 @@ fn check(Info { map, module, modules, .. }: &Info, taken: &[Range<u64>]) -> Free
     let is_described = map.entries().any(|entry| entry.span.contains(&(module.end - 1)));
     let is_memory = is_described && map.has_ram_in(&(module.start..module.start + 1)) && module.end <= DIRECT_BYTES;
     assert!(is_memory, "the boot module, at {module:x?}, lies outside RAM");
-    // Page 0 belongs to real mode, and 0 must not be a valid address.
-    for span in taken.iter().chain([&(0..4096), &kernel, module]) {
-        free.remove(span.clone());
-    }
-    free
+    bytes(module.start, (module.end - module.start) as usize).expect("in RAM")
 }
 
 /// Physical memory that the loader or firmware wrote; `None` if the address cannot be right.

@@ -5,12 +5,15 @@ use core::cell::UnsafeCell;
 use core::ops::Range;
 use core::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
+use kcore::memory_map::FreeRegions;
 use kcore::paging::{self, Tables};
+
+use crate::sync::SpinLock;
 
 /// Virtual address of physical address 0.
 const DIRECT: u64 = 0xffff_8000_0000_0000;
 /// Physical memory that the direct map can reach.
-pub const DIRECT_BYTES: u64 = 8 << 39;
+pub const DIRECT_BYTES: u64 = kcore::memory_map::END;
 
 #[repr(C, align(4096))]
 struct Table(UnsafeCell<[u64; 512]>);
@@ -18,9 +21,11 @@ struct Table(UnsafeCell<[u64; 512]>);
 unsafe impl Sync for Table {}
 
 /// Kernel stacks, one after another, each above a guard: a page that is not mapped.
-pub const STACKS: u64 = 0xffff_8400_0000_0000;
+pub const STACKS: u64 = 0xffff_a000_0000_0000;
+/// Index of their entry in the root table. The entries from 256 up to it are the direct map's.
+const STACKS_ENTRY: usize = (STACKS >> 39) as usize % 512;
 /// An address bit that is set in every kernel stack and clear in the direct map.
-pub const STACK_BIT: u32 = 42;
+pub const STACK_BIT: u32 = 45;
 const _: () = assert!(STACKS >> STACK_BIT & 1 == 1 && (DIRECT | (DIRECT_BYTES - 1)) >> STACK_BIT & 1 == 0);
 /// Pages of one core's place there. The last ones are its stack. Below are the one-page stacks for
 /// NMI, double fault, machine check and debug exceptions, with guards between them.
@@ -133,11 +138,11 @@ fn protect_image() {
     Own.write(fourth_level(), 511, third_level | WRITE);
 }
 
-/// Page tables for the direct map. Each piece of RAM needs at most four, for as many pieces as
-/// [`FreeRegions`](kcore::memory_map::FreeRegions) can hold. Real machines hardly ever need more
-/// than ten in all.
+/// Page tables for the direct map, until [`add_all_ram`] has found memory for more. A late start has only these.
 static DIRECT_TABLES: [Table; 80] = [const { Table(UnsafeCell::new([0; 512])) }; 80];
 static DIRECT_TABLES_USED: AtomicUsize = AtomicUsize::new(0);
+/// Zeroed pages in the direct map for its further tables.
+static SPARE: SpinLock<Range<u64>> = SpinLock::new(0..0);
 
 /// Access to the kernel's own page tables, which lie in its image. Only one core at a time may
 /// write them: the boot core while it runs alone, or a core that starts late.
@@ -169,16 +174,44 @@ impl paging::Tables for Own {
     }
 }
 
+/// As [`Own`], for the tables of the direct map, which may also lie in RAM.
+struct Direct;
+
+impl Direct {
+    fn entry(table: u64, index: usize) -> *mut u64 {
+        match (in_image(0)..in_image(&raw const __kernel_end as u64)).contains(&table) {
+            true => Own::entry(table, index),
+            false => to_virtual(table).cast::<u64>().wrapping_add(index),
+        }
+    }
+}
+
+impl paging::Tables for Direct {
+    fn read(&self, table: u64, index: usize) -> u64 {
+        // SAFETY: a table in the image or in `SPARE`, which no other core writes.
+        unsafe { Self::entry(table, index).read() }
+    }
+
+    fn write(&mut self, table: u64, index: usize, entry: u64) {
+        // SAFETY: as above. The processor reads it at any time.
+        unsafe { Self::entry(table, index).write_volatile(entry) }
+    }
+
+    fn allocate(&mut self) -> Option<u64> {
+        SPARE.lock().nth_back(4095).or_else(|| Own.allocate())
+    }
+
+    fn detach(&mut self, table: u64) {
+        Own.detach(table);
+    }
+}
+
 /// Completes the boot code's tables. At first the direct map covers only the kernel image:
 /// [`add_ram`] and [`reach`] extend it.
 pub fn init() {
-    let id = x86::cpuid::CpuId::new().get_extended_processor_and_feature_identifiers();
-    assert!(
-        id.is_some_and(|f| f.has_1gib_pages()),
-        "this CPU lacks 1 GiB pages (needed: Westmere, Bulldozer or newer)"
-    );
     make_tables();
-    let first = Own.read(fourth_level(), 256) & !WRITE;
+    let first = Own.allocate().expect("the first table");
+    Own.write(fourth_level(), 256, first | WRITE);
     Own.write(first, 0, table_address(&LOW_TABLES[0]) | WRITE | NO_EXECUTE);
     // SAFETY: the boot code's root table is also the kernel's, and is complete now.
     unsafe { load_root(kernel_root()) };
@@ -200,28 +233,40 @@ pub fn init_late(image: u64) {
     }
 }
 
-/// Maps the image, and makes the upper tables of the direct map and of the stacks.
+/// Maps the image, and makes the tables of the stacks.
 fn make_tables() {
     protect_image();
     let root = fourth_level();
     ROOT.store(root, Ordering::Relaxed);
     let mut tables = Own;
-    for entry in 256..264 {
-        // All these tables must exist now, since other address spaces copy the root's entries.
-        let table = tables.allocate().expect("the first tables");
-        tables.write(root, entry, table | WRITE);
-    }
     let [top, middle, ..] = &STACK_TABLES;
-    tables.write(root, 264, table_address(top) | WRITE);
+    tables.write(root, STACKS_ENTRY, table_address(top) | WRITE);
     tables.write(table_address(top), 0, table_address(middle) | WRITE);
     for i in 0..PAGE_TABLES {
         tables.write(table_address(middle), i, table_address(&STACK_TABLES[2 + i]) | WRITE);
     }
 }
 
+/// Adds all RAM to the direct map, with tables from the `free` part of it.
+pub fn add_all_ram(ram: &[Range<u64>], free: &mut FreeRegions) {
+    let id = x86::cpuid::CpuId::new().get_extended_processor_and_feature_identifiers();
+    assert!(
+        id.is_some_and(|f| f.has_1gib_pages()),
+        "this CPU lacks 1 GiB pages (needed: Westmere, Bulldozer or newer)"
+    );
+    // Each end of a region needs two tables, and each 512 GiB one. Devices and ACPI can use those in the image.
+    let bytes = ram.iter().map(|region| 6 + ((region.end - region.start) >> 39)).sum::<u64>() * 4096;
+    let at = free.take(bytes).filter(|_| bytes > 0).expect("the boot loader's memory map has no RAM");
+    add_ram(&(at..at + bytes));
+    // SAFETY: the memory was just taken and mapped.
+    unsafe { to_virtual(at).write_bytes(0, bytes as usize) };
+    *SPARE.lock() = at..at + bytes;
+    ram.iter().for_each(add_ram);
+}
+
 /// Adds a region of RAM, in whole pages, to the direct map. Only while the boot core runs alone.
-pub fn add_ram(region: &Range<u64>) {
-    paging::cover(&mut Own, fourth_level(), region.clone(), WRITE | NO_EXECUTE)
+fn add_ram(region: &Range<u64>) {
+    paging::cover(&mut Direct, fourth_level(), region.clone(), WRITE | NO_EXECUTE)
         .expect("the memory map has too many pieces for the direct map");
 }
 
@@ -271,7 +316,7 @@ pub fn reach(address: u64, bytes: usize) -> Option<*mut u8> {
     let limit = DIRECT_BYTES.min(physical_end());
     let end = address.checked_add(bytes as u64).filter(|&end| end <= limit)?;
     let pages = address & !4095..end.next_multiple_of(4096);
-    paging::cover(&mut Own, fourth_level(), pages, WRITE | NO_EXECUTE | paging::UNCACHED).ok()?;
+    paging::cover(&mut Direct, fourth_level(), pages, WRITE | NO_EXECUTE | paging::UNCACHED).ok()?;
     Some(to_virtual(address))
 }
 
@@ -326,9 +371,9 @@ pub fn drop_identity_map() {
     flush_user();
 }
 
-/// Copies the kernel's half into a new root table.
+/// Copies the kernel's half into a new root table. The direct map is complete before the first such copy.
 pub fn share_kernel_half(root: u64) {
-    for i in (256..=264).chain([511]) {
+    for i in (256..=STACKS_ENTRY).chain([511]) {
         // SAFETY: the new table is in the direct map, and not in use yet.
         unsafe { to_virtual(root).cast::<u64>().add(i).write(Own.read(kernel_root(), i)) };
     }

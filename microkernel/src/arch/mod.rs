@@ -10,7 +10,9 @@ pub mod loader;
 pub mod machine_check;
 pub mod memory;
 pub mod ports;
+pub mod processor;
 mod registers;
+pub mod screen;
 pub mod serial;
 pub mod time;
 pub mod user;
@@ -231,13 +233,4 @@ pub fn read_register(register: u32) -> Option<u64> {
     // SAFETY: reading a register changes nothing. If it is missing, `handle_kernel_trap`
     // turns the #GP into the result 0.
     unsafe { rdmsr_checked(register, &mut value) }.then_some(value)
-}
-
-/// Whether the processor lets programs read the kernel's half of their address space.
-pub fn leaks_memory() -> bool {
-    const IA32_ARCH_CAPABILITIES: u32 = 0x10a;
-    let has_register = x86::cpuid::cpuid!(0).eax >= 7 && x86::cpuid::cpuid!(7, 0).edx >> 29 & 1 != 0;
-    let capabilities = has_register.then(|| read_register(IA32_ARCH_CAPABILITIES)).flatten().unwrap_or(0);
-    let vendor = x86::cpuid::CpuId::new().get_vendor_info();
-    kcore::flaws::leaks_memory(vendor.as_ref().map_or("", |vendor| vendor.as_str()), capabilities)
 }

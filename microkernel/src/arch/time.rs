@@ -37,6 +37,11 @@ pub fn tsc_hz() -> u64 {
     TSC_HZ.load(Ordering::Relaxed)
 }
 
+/// Ticks for a wait of a second. Before the calibration that is a guess.
+pub fn second() -> u64 {
+    if tsc_hz() == 0 { 3_000_000_000 } else { tsc_hz() }
+}
+
 /// The TSC, ACPI's timer and a counter at one moment. Of several readings the shortest counts,
 /// since a host may take the CPU away during a reading.
 fn moment(port: u16, counter: &impl Fn() -> u32) -> (u64, u32, u32) {
@@ -60,7 +65,10 @@ pub fn calibrate(port: u16, counter: impl Fn() -> u32) -> u64 {
         if ticks >= ROUND {
             break (u64::from(ticks), now - begin, u64::from(high.wrapping_sub(low)));
         }
-        assert!(now - begin < PATIENCE, "ACPI's timer, by which the TSC is measured, does not count");
+        assert!(
+            now - begin < PATIENCE,
+            "ACPI's timer, by which the TSC is measured, does not count: enable it in the firmware's setup"
+        );
     };
     TSC_HZ.store(length * TIMER_HZ / ticks, Ordering::Relaxed);
     counted * TIMER_HZ / ticks

@@ -9,10 +9,10 @@ mod thread;
 
 pub use kobj::{
     Allowed, CSpace, Capability, Header, Held, Kind, Lease, Object, Pages, Parent, Ref, Untyped, create, create_child,
-    create_with,
+    create_leader, create_with,
 };
 
-pub use devices::{Cpu, IrqHandler, IrqSource, Log, Machine, claim_vector, handler_of, handlers, reachable_core};
+pub use devices::{Cpu, IrqHandler, IrqSource, Log, Machine, claim_vector, handlers, handlers_of, reachable_core};
 pub use kcore::handshake::State;
 pub use lender::Lender;
 pub use range::{Range, Recall};

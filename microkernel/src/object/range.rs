@@ -30,6 +30,8 @@ pub struct Range {
     /// Added to the depth of this Range's capabilities. A joined Range begins deeper than the
     /// capability by which it was joined.
     depth: u32,
+    /// For a joined Range: all its memory in ascending order. Adjacent pieces are one.
+    spans: heapless::Vec<Span<u64>, { abi::MAX_PIECES }>,
 }
 
 // SAFETY: repr(C), header first, made with Kind::Range only.
@@ -114,21 +116,42 @@ impl Range {
     /// A Range over memory that belongs to no Untyped: a device's registers, or the boot archive.
     pub fn new_borrowed(header: Header, base: u64, bytes: u64, device: bool) -> Self {
         let (owned, sweep) = (Mappable(Cell::new(0..0)), Cell::new(PieceSweep::BEGIN));
-        Self { header, lowest: base, base, bytes, device, pieces: None, owned, sweep, depth: 0 }
+        Self {
+            header,
+            lowest: base,
+            base,
+            bytes,
+            device,
+            pieces: None,
+            owned,
+            sweep,
+            depth: 0,
+            spans: heapless::Vec::new(),
+        }
     }
 
     /// Joins two Ranges: offsets in the new one are as far apart as the machine's addresses, and
     /// memory in `main` is found faster. Only for memory that was free at boot: revoking the memory
     /// that `other` was made from does not take it out of the joined Range. `depth` is one more
     /// than that of the invoked capability.
+    #[inline(never)] // a Range is large, and is made on the stack
     pub fn join(main: &Ref<Range>, other: &Ref<Range>, depth: u32) -> Result<Ref<Range>, Error> {
         let is_free = |range: &Range| range.header.payer().is_some_and(|payer| payer.is_from_boot()) && !range.device;
         let payer = main.header.payer().filter(|_| is_free(main) && is_free(other) && main.pieces.is_none());
-        create(payer.ok_or(Error::BadArgument)?, |header| Self {
-            lowest: main.base.min(other.lowest),
-            pieces: Some([main.clone(), other.clone()]),
-            depth,
-            ..Self::new_borrowed(header, main.base, main.bytes, false)
+        let (payer, mut new) = (payer.ok_or(Error::BadArgument)?, main.memory());
+        let mut spans = heapless::Vec::new();
+        for span in (0..).map_while(|number| other.piece(number)) {
+            match span.start <= new.end && new.start <= span.end {
+                true => new = new.start.min(span.start)..new.end.max(span.end),
+                false => spans.push(span).map_err(|_| Error::TooLong)?,
+            }
+        }
+        spans.insert(spans.partition_point(|span| span.start < new.start), new).map_err(|_| Error::TooLong)?;
+        create(payer, |header| {
+            let mut joined = Self::new_borrowed(header, main.base, main.bytes, false);
+            (joined.lowest, joined.depth) = (main.base.min(other.lowest), depth);
+            (joined.pieces, joined.spans) = (Some([main.clone(), other.clone()]), spans);
+            joined
         })
     }
 
@@ -145,14 +168,9 @@ impl Range {
         self.base..self.base + self.bytes
     }
 
-    /// The memory of piece `number`, counted from the main one; `None` after the last.
+    /// The memory of piece `number`; `None` after the last.
     fn piece(&self, number: usize) -> Option<Span<u64>> {
-        let mut range = self;
-        for _ in 0..number {
-            let [_, others] = range.pieces.as_ref()?;
-            range = others;
-        }
-        Some(range.memory())
+        if self.pieces.is_none() { (number == 0).then(|| self.memory()) } else { self.spans.get(number).cloned() }
     }
 
     /// The target for a mapping of `[offset, offset + size)` by a capability of this `depth`.
@@ -200,8 +218,8 @@ impl Range {
     }
 
     fn others_have(&self, span: &Span<u64>) -> bool {
-        let mut others = (1..).map_while(|number| self.piece(number));
-        others.any(|piece| piece.start <= span.start && span.end <= piece.end)
+        let first = self.spans.get(self.spans.partition_point(|piece| piece.end < span.end));
+        first.is_some_and(|piece| piece.start <= span.start)
     }
 
     /// The kernel's address of RAM that is shared with user level. The offset must be page aligned.

@@ -19,6 +19,8 @@ use crate::sync::{Guard, SpinLock};
 // this file; the linker binds it, so that no circle arises.
 unsafe extern "Rust" {
     safe fn settle_translations(task: &Task, taken_out: bool, tables: Detached) -> (Flushed, Unloaded);
+    // Defined in `percore.rs`, for the same reason.
+    safe fn own_core_index() -> usize;
 }
 
 #[repr(C)]
@@ -190,7 +192,7 @@ impl paging::Tables for Tables<'_> {
     }
 
     fn allocate(&mut self) -> Option<u64> {
-        let table = self.task.payer().allocate_page().ok()?;
+        let table = self.task.payer().allocate_table(|| own_core_index()).ok()?;
         self.task.table_count.fetch_add(1, Ordering::Relaxed);
         Some(table)
     }
@@ -301,7 +303,7 @@ impl Task {
     #[cold]
     fn give_back(&self, mut tables: Unloaded) {
         while let Some(table) = tables.take(|table| self.entry(table, 0)) {
-            self.payer().free(table, 1);
+            self.payer().free_table(table);
         }
     }
 

@@ -77,7 +77,7 @@ pub fn configuration(archives: usize, command_line: &str) -> String {
     let words: Vec<String> = command_line.split_ascii_whitespace().map(quote).collect();
     let modules: String = (0..archives).map(|number| format!("    module2 /boot/tacet{number}.cpio\n")).collect();
     format!(
-        "serial --unit=0 --speed=115200\nterminal_output console serial\nset timeout=0\nset gfxpayload=text\n\
+        "serial --unit=0 --speed=115200\nterminal_output console serial\nset timeout=0\nif [ $grub_platform = efi ]; then insmod efi_gop; fi\n\
          menuentry Tacet {{\n    multiboot2 /boot/microkernel {}\n{modules}}}\n",
         words.join(" ")
     )

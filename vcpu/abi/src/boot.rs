@@ -4,22 +4,30 @@ use crate::CoreSet;
 
 /// Most cores that the boot pages can describe.
 pub const MAX_CORES: usize = 1024;
-pub const MAX_UNTYPED: usize = 16;
+/// Most separate ranges of free memory.
+pub const MAX_UNTYPED: usize = 256;
 /// Most NUMA nodes that Linux is told of.
-pub const MAX_NODES: usize = 16;
-pub const MAX_NODE_MEMORY: usize = 32;
+pub const MAX_NODES: usize = 128;
+/// Most pieces of a joined Range, and so of Linux's memory. Each piece lies on one node.
+pub const MAX_PIECES: usize = 192;
 /// Most pieces of PCI's configuration space (ECAM): segments, or parts of them.
-pub const MAX_ECAMS: usize = 16;
-/// Most windows of PCI memory. The registers of IOMMUs, some ten for each socket, split it into so
-/// many.
-pub const MAX_WINDOWS: usize = 32;
+pub const MAX_ECAMS: usize = 256;
+/// Most windows of PCI memory. The registers of IOMMUs and IOAPICs, some twenty for each socket, split it.
+pub const MAX_WINDOWS: usize = 512;
+/// Most root buses of PCI whose NUMA nodes Linux is told of.
+pub const MAX_ROOT_BUSES: usize = 256;
+pub const MAX_IOAPICS: usize = 128;
+/// Most IrqHandlers for messages.
+pub const MAX_MSI: usize = 2304;
+/// Vectors for messages. IrqHandlers get them in turn, so two share one if so many were made between them.
+pub const MSI_VECTORS: usize = 144;
 /// Entries of [`LinuxBoot::distance`], one for each pair of nodes. (A literal number, for the C
 /// header.)
-pub const MAX_DISTANCES: usize = 256;
+pub const MAX_DISTANCES: usize = 16384;
 const _: () = assert!(MAX_DISTANCES == MAX_NODES * MAX_NODES);
 
 /// First word of [`RootBoot`] and of [`LinuxBoot`]: "Tacet" and a version.
-pub const BOOT_MAGIC: u64 = 0x0004_7465_6361_5400;
+pub const BOOT_MAGIC: u64 = 0x0005_7465_6361_5400;
 
 /// Priority of Linux's vCPUs and of their deputies.
 pub const LINUX_PRIORITY: u64 = 100;
@@ -33,7 +41,7 @@ pub struct Window {
 }
 
 /// Size of a [`RootBoot`], in whole pages.
-pub const ROOT_BOOT_BYTES: u64 = 8192;
+pub const ROOT_BOOT_BYTES: u64 = 12288;
 
 /// Boot information for the root task, from the kernel. Its address is in rdi when the root task
 /// starts.
@@ -57,6 +65,13 @@ pub struct RootBoot {
     pub xsave_bytes: u64,
     /// 1: the processor has Meltdown, L1TF or MDS, so a program can read all memory.
     pub leaks_memory: u64,
+    /// The revision of the processor's microcode, and IA32_ARCH_CAPABILITIES or 0.
+    pub microcode: u64,
+    pub arch_capabilities: u64,
+    /// 1: the cores' APICs are in x2APIC mode.
+    pub x2apic: u64,
+    /// Addresses of the IOAPICs, which belong to the kernel. Unused entries are 0.
+    pub ioapics: [u32; MAX_IOAPICS],
     /// (x2)APIC id of each core. The ids tell which cores share a package, and which are hardware
     /// threads of one core.
     pub apic_id: [u32; MAX_CORES],
@@ -89,10 +104,10 @@ pub const ROOT_CAP_LOG: u64 = 5;
 pub const ROOT_CAP_MODULE: u64 = 6;
 pub const ROOT_CAP_UNTYPED: u64 = 16;
 /// Cpu capability of core i: ROOT_CAP_CPU + i.
-pub const ROOT_CAP_CPU: u64 = 32;
+pub const ROOT_CAP_CPU: u64 = 272;
 /// First free slot; the root CSpace has ROOT_CSPACE_SLOTS.
-pub const ROOT_CAP_FREE: u64 = 1056;
-pub const ROOT_CSPACE_SLOTS: u64 = 4864;
+pub const ROOT_CAP_FREE: u64 = 1296;
+pub const ROOT_CSPACE_SLOTS: u64 = 7168;
 
 // Slots of Linux's CSpace.
 pub const LINUX_CAP_CSPACE: u64 = 1;
@@ -106,27 +121,29 @@ pub const LINUX_CAP_LOG: u64 = 5;
 /// Endpoint to the root task (ROOT_POWEROFF, ...).
 pub const LINUX_CAP_ROOT: u64 = 6;
 /// Window i of PCI memory as a device Range: LINUX_CAP_WINDOW + i.
-pub const LINUX_CAP_WINDOW: u64 = 8;
+pub const LINUX_CAP_WINDOW: u64 = 272;
 /// Piece i of PCI's configuration space as a device Range: LINUX_CAP_ECAM + i.
-pub const LINUX_CAP_ECAM: u64 = 40;
+pub const LINUX_CAP_ECAM: u64 = 16;
 /// IrqHandlers for MSI: LINUX_CAP_MSI + i, i < msi_count.
-pub const LINUX_CAP_MSI: u64 = 64;
+pub const LINUX_CAP_MSI: u64 = 2832;
 /// IrqHandlers for the interrupt pins of PCI devices without MSI: LINUX_CAP_PIN + i, i < PINS. They
 /// interrupt core 0.
-pub const LINUX_CAP_PIN: u64 = 112;
+pub const LINUX_CAP_PIN: u64 = 8;
 pub const PINS: u64 = 8;
 /// The highest priority that Linux may give a thread of its cores: the ceiling of its Cpu capabilities.
 pub const LINUX_CEILING: u64 = 128;
 /// Cpu capability of core c: LINUX_CAP_CPU + c.
-pub const LINUX_CAP_CPU: u64 = 128;
+pub const LINUX_CAP_CPU: u64 = 784;
 /// vCPU thread of core c: LINUX_CAP_VCPU + c. A signal through a badged copy sets the badge's bits
 /// in `pending`.
-pub const LINUX_CAP_VCPU: u64 = 1152;
-pub const LINUX_CAP_FREE: u64 = 2176;
-pub const LINUX_CSPACE_SLOTS: u64 = 18432;
+pub const LINUX_CAP_VCPU: u64 = 1808;
+pub const LINUX_CAP_FREE: u64 = 5136;
+pub const LINUX_CSPACE_SLOTS: u64 = 23552;
 
 /// Address of Linux's memory in Linux's own Task. vmlinux is linked to run there.
 pub const LINUX_BASE: u64 = 0x6000_0000;
+/// Address in a second Linux's Task of the memory of the Linux that has crashed.
+pub const LINUX_CRASHED: u64 = 0x4000_0000_0000;
 
 /// Memory that lies on one NUMA node; `offset` counts from LINUX_BASE. An entry with 0 bytes is
 /// unused, and ends the list.
@@ -154,8 +171,17 @@ pub struct Ecam {
     pub first_bus: u32,
 }
 
+/// The NUMA node of a root bus of PCI, and of all devices behind it.
+#[repr(C)]
+#[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]
+pub struct RootBus {
+    pub segment: u16,
+    pub bus: u8,
+    pub node: u8,
+}
+
 /// Size of a [`LinuxBoot`], in whole pages.
-pub const LINUX_BOOT_BYTES: u64 = 12288;
+pub const LINUX_BOOT_BYTES: u64 = 49152;
 
 /// Boot information for Linux, from the root task. It lies in Linux's memory at the beginning of a
 /// page, whose address is in rdi when vCPU 0 starts.
@@ -193,7 +219,7 @@ pub struct LinuxBoot {
     /// memory on each node.
     pub nodes: u64,
     pub node_of_core: [u8; MAX_CORES],
-    pub node_memory: [NodeMemory; MAX_NODE_MEMORY],
+    pub node_memory: [NodeMemory; MAX_PIECES],
     /// Distance from node a to node b: `[a * MAX_NODES + b]`. Within a node it is 10 (ACPI 6.5,
     /// 5.2.17).
     pub distance: [u8; MAX_DISTANCES],
@@ -201,7 +227,16 @@ pub struct LinuxBoot {
     /// Unused entries, at the end, have 0 bytes.
     pub ecams: [Ecam; MAX_ECAMS],
     pub windows: [Window; MAX_WINDOWS],
+    /// The root buses whose nodes are known.
+    pub root_bus_count: u64,
+    pub root_buses: [RootBus; MAX_ROOT_BUSES],
     pub msi_count: u64,
+    /// For a second Linux: the `node_memory` of the Linux that has crashed, which is mapped read-only from
+    /// LINUX_CRASHED on. Otherwise all 0.
+    pub crashed: [NodeMemory; MAX_PIECES],
+    /// The revision of the processor's microcode, and IA32_ARCH_CAPABILITIES or 0.
+    pub microcode: u64,
+    pub arch_capabilities: u64,
     /// XSAVE area size for the enabled features, and XCR0.
     pub xsave_bytes: u64,
     pub xcr0: u64,
@@ -211,11 +246,10 @@ pub struct LinuxBoot {
 
 const _: () =
     assert!(ROOT_CAP_CPU + MAX_CORES as u64 <= ROOT_CAP_FREE && ROOT_CAP_UNTYPED + MAX_UNTYPED as u64 <= ROOT_CAP_CPU);
+const _: () = assert!(LINUX_CAP_PIN + PINS <= LINUX_CAP_ECAM && LINUX_CAP_ECAM + MAX_ECAMS as u64 <= LINUX_CAP_WINDOW);
+const _: () = assert!(LINUX_CAP_WINDOW + MAX_WINDOWS as u64 <= LINUX_CAP_CPU);
 const _: () =
-    assert!(LINUX_CAP_CPU + MAX_CORES as u64 <= LINUX_CAP_VCPU && LINUX_CAP_VCPU + MAX_CORES as u64 <= LINUX_CAP_FREE);
-const _: () = assert!(
-    LINUX_CAP_WINDOW + MAX_WINDOWS as u64 <= LINUX_CAP_ECAM && LINUX_CAP_ECAM + MAX_ECAMS as u64 <= LINUX_CAP_MSI
-);
-const _: () = assert!(LINUX_CAP_PIN + PINS <= LINUX_CAP_CPU);
+    assert!(LINUX_CAP_CPU + MAX_CORES as u64 <= LINUX_CAP_VCPU && LINUX_CAP_VCPU + MAX_CORES as u64 <= LINUX_CAP_MSI);
+const _: () = assert!(LINUX_CAP_MSI + MAX_MSI as u64 <= LINUX_CAP_FREE && MAX_MSI.is_multiple_of(MSI_VECTORS));
 const _: () = assert!(core::mem::size_of::<RootBoot>() <= ROOT_BOOT_BYTES as usize);
 const _: () = assert!(core::mem::size_of::<LinuxBoot>() <= LINUX_BOOT_BYTES as usize);

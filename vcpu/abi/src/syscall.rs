@@ -99,8 +99,14 @@ pub const NO_ARGUMENT: u64 = u64::MAX;
 /// multiple of 2 MiB. [`crate::Error::Cancelled`]: more memory has to be wiped than one call does,
 /// call again.
 pub const UNTYPED_RETYPE: u64 = 1;
-/// Untyped: () -> free bytes.
+/// Untyped: () -> free bytes, with those of its followers.
 pub const UNTYPED_FREE: u64 = 2;
+/// Untyped that the kernel made at boot: (pages, destination slot, slot of another Untyped) makes an Untyped as
+/// [`UNTYPED_RETYPE`] does. The other Untyped and its followers become the new one's *followers*. The Tasks of an Untyped
+/// with followers get their page tables from the followers only.
+pub const UNTYPED_CHAIN: u64 = 3;
+/// Untyped: (core) makes this follower the first choice for the page tables that the core needs.
+pub const UNTYPED_PREFER: u64 = 4;
 
 /// CSpace: (source slot, destination slot, rights, badge) copies a capability within the invoked
 /// CSpace. Badge 0 keeps the source's badge; a badge can be set once. A Cpu capability's badge is
@@ -187,14 +193,18 @@ pub const TILES_AREA: usize = 11008;
 
 /// IrqHandler: (slot of a badged vCPU or Notification) sets what the interrupt signals.
 pub const IRQ_BIND: u64 = 80;
-/// IrqHandler: () the interrupt was handled: unmasks the pin. Without effect for an MSI.
+/// IrqHandler: () -> 1 if the interrupt has come since the last such call, else 0. Unmasks a pin.
 pub const IRQ_ACK: u64 = 81;
 /// IrqHandler: (Cpu slot) -> (MSI address, MSI data) with which a device interrupts that core. Only
 /// the address depends on the core. For a pin's IrqHandler, the result is what the pin's entry in
 /// an IOMMU needs. BadArgument: devices cannot interrupt that core.
 pub const IRQ_MSI: u64 = 82;
+/// IrqHandler: (Cpu slot) says which core the device's messages go to from now on. The handler then takes its vector only
+/// on that core, and for a second more on the previous one. Before the first call it takes its vector on all cores.
+/// Handlers that share both vector and core get each other's interrupts, too.
+pub const IRQ_CORE: u64 = 83;
 
-/// Machine: (destination slot) makes an IrqHandler for a free MSI vector.
+/// Machine: (destination slot) makes an IrqHandler for messages: see [`crate::MSI_VECTORS`].
 pub const MACHINE_MSI: u64 = 96;
 /// Machine: (global system interrupt, core, destination slot, flags) makes an IrqHandler for an
 /// IOAPIC pin. Flags: 1 level triggered, 2 active low. If an IOMMU checks interrupts, the upper
@@ -206,8 +216,10 @@ pub const MACHINE_DEVICE: u64 = 98;
 /// Machine: (status 0..127, port writes x 3) ends the run. QEMU exits with `status * 2 + 1`. A real
 /// machine keeps running, so the kernel then does the port writes, half a second apart: each half
 /// of a word is one write, with the port in its lower 16 bits and the value in its upper 16 bits. 0
-/// means no write.
+/// means no write. A status other than 0 restarts the machine. Each but [`EXIT_RESTART`] is a failure: the screen first
+/// shows the end of the log for half a minute.
 pub const MACHINE_EXIT: u64 = 99;
+pub const EXIT_RESTART: u64 = 3;
 /// Machine: (port, 0) -> the byte read from an I/O port; (port, 1, byte) writes a byte. 2 and 3
 /// read and write 16 bits, 4 and 5 read and write 32.
 pub const MACHINE_PORT: u64 = 100;
@@ -218,6 +230,8 @@ pub const LOG_WRITE: u64 = 112;
 /// Log: (position) -> (number of bytes, next position) reads the kernel's log ring from a position
 /// on. The bytes are in `MessagePage::words[4..]`.
 pub const LOG_READ: u64 = 113;
+/// Log: () ends the log's copy on the boot loader's screen, which now has another user.
+pub const LOG_LEAVE_SCREEN: u64 = 114;
 /// Most bytes of one LOG_WRITE or LOG_READ.
 pub const LOG_BYTES: usize = 480;
 
@@ -226,7 +240,7 @@ pub const RANGE_ADDRESS: u64 = 144;
 /// Range: (slot of another Range, destination slot) makes a Range that has the memory of both.
 /// Their distance is the same as in the machine, and what lies between cannot be mapped. The caller
 /// needs all rights to both Ranges, and both must consist of memory that was free at boot. Invoke
-/// the Range with the most memory: it becomes the main one.
+/// the Range with the most memory: it becomes the main one. TooLong: more than [`crate::MAX_PIECES`] pieces.
 pub const RANGE_JOIN: u64 = 145;
 
 /// Cpu: () -> core number.
@@ -275,6 +289,7 @@ pub const ROOT_DMA_UNMAP: u64 = 7;
 pub const ROOT_DMA_END: u64 = 8;
 /// (interrupt, device, 0, core) Routes Linux's interrupt of this number to a core, and lets only
 /// this device raise it. With 1 instead of 0, every device on the same bus may raise it. For an
-/// IOMMU that checks who raises an interrupt; Linux's command line tells whether there is one.
+/// IOMMU that checks who raises an interrupt; Linux's command line tells whether there is one. With AMD's, the device's
+/// message has the number modulo [`crate::MSI_VECTORS`], so no device can have two interrupts that agree in it.
 pub const ROOT_DMA_INTERRUPT: u64 = 9;
 pub const DMA_WRITE: u64 = 1;

@@ -3,8 +3,8 @@
 use abi::{MAP_READ, RootBoot};
 
 use kcore::bytes::u32_at;
+use plan::options::Reason;
 
-use crate::options::Reason;
 use crate::power::{self, Button};
 use crate::slots::{self, must};
 
@@ -12,38 +12,58 @@ use crate::slots::{self, must};
 const VIEW: u64 = 0x30_0000_0000;
 const PAGE: u64 = 4096;
 
-/// Maps the table at an (address, length) from the kernel. The result is empty if there is no
-/// table. `slot` is one of the slots from [`crate::slots::MCFG`] on.
-pub fn table([address, bytes]: [u64; 2], slot: u64) -> Result<&'static [u8], Reason> {
+/// The tables in the order of their slots: those of [`RootBoot::tables`], and then the DSDT's head and all of it.
+const NAMES: [&str; 8] = ["SRAT", "SLIT", "FADT", "MCFG", "DMAR", "IVRS", "DSDT", "DSDT"];
+const FADT: usize = 2;
+
+/// Maps the table of this number, which is at an (address, length). The result is empty if there is no table.
+fn table(number: usize, [address, bytes]: [u64; 2]) -> &'static [u8] {
+    let (slot, view) = (slots::ACPI + number as u64, VIEW + ((number as u64) << 30));
     if bytes == 0 {
-        return Ok(&[]);
+        return &[];
     }
-    let view = VIEW + ((slot - crate::slots::MCFG) << 30);
-    let first = address & !(PAGE - 1);
-    let span = (address + bytes).next_multiple_of(PAGE) - first;
-    match rt::invoke(abi::ROOT_CAP_MACHINE, abi::MACHINE_DEVICE, &[first, span / PAGE, slot]) {
-        Err(abi::Error::Occupied) => {} // the slot already holds this table
-        made => drop(made.map_err(|error| Reason::Kernel("a table of ACPI", error))?),
+    let (first, span) = (address & !(PAGE - 1), (address % PAGE + bytes).next_multiple_of(PAGE));
+    let mapped = match rt::invoke(abi::ROOT_CAP_MACHINE, abi::MACHINE_DEVICE, &[first, span / PAGE, slot]) {
+        // (Occupied: the slot already holds this table.)
+        Ok(_) | Err(abi::Error::Occupied) => {
+            rt::invoke(abi::ROOT_CAP_TASK, abi::TASK_MAP, &[slot, 0, view, span, MAP_READ])
+        }
+        error => error,
+    };
+    if let Err(error) = mapped {
+        log::warn!("ACPI's {} at {address:#x} is ignored: it lies in free memory ({error:?})", NAMES[number]);
+        return &[];
     }
-    must("a table of ACPI", abi::ROOT_CAP_TASK, abi::TASK_MAP, &[slot, 0, view, span, MAP_READ])?;
     // SAFETY: just mapped, for ever, and the firmware's tables are never written.
-    Ok(unsafe { core::slice::from_raw_parts((view + address - first) as *const u8, bytes as usize) })
+    unsafe { core::slice::from_raw_parts((view + address - first) as *const u8, bytes as usize) }
+}
+
+/// As [`RootBoot::tables`].
+pub fn tables(boot: &RootBoot) -> [&'static [u8]; 6] {
+    core::array::from_fn(|number| table(number, boot.tables[number]))
+}
+
+pub fn dsdt(fadt: &[u8]) -> &'static [u8] {
+    let Some(address) = power::dsdt(fadt).filter(|&address| address != 0) else { return &[] };
+    let bytes = u32_at(table(6, [address, 8]), 4).unwrap_or(0);
+    if bytes > 16 << 20 {
+        kcore::acpi::malformed("DSDT", 4);
+        return &[];
+    }
+    table(7, [address, bytes.into()])
 }
 
 /// The port writes for MACHINE_EXIT that switch the machine off.
-pub fn off(boot: &RootBoot) -> Result<[u64; 3], Reason> {
-    let [_, _, fadt, ..] = boot.tables;
-    let fadt = table(fadt, slots::FADT)?;
-    let Some(address) = power::dsdt(fadt) else { return Ok([0; 3]) };
-    let bytes = u32_at(table([address, 8], slots::DSDT_HEAD)?, 4).unwrap_or(0);
-    Ok(power::writes(fadt, table([address, u64::from(bytes)], slots::DSDT)?))
+pub fn off(boot: &RootBoot) -> [u64; 3] {
+    let fadt = table(FADT, boot.tables[FADT]);
+    power::writes(fadt, dsdt(fadt))
 }
 
 /// The I/O port of the power button's registers, for Linux. This call takes the button over from
 /// the firmware, which would switch the machine off at once.
 pub fn power_button(boot: &RootBoot) -> Result<Option<u16>, Reason> {
-    let [_, _, fadt, ..] = boot.tables;
-    let Some(Button { event, control, enable: (command, enable) }) = power::button(table(fadt, slots::FADT)?) else {
+    let Some(Button { event, control, enable: (command, enable) }) = power::button(table(FADT, boot.tables[FADT]))
+    else {
         return Ok(None);
     };
     let port = |port: u16, access: u64, value: u8| {

@@ -11,44 +11,38 @@
 //!    until the second Linux takes them over.
 //! 4. If anything fails, the run ends, as it would without the second Linux.
 
-use core::fmt::from_fn;
 use core::sync::atomic::Ordering;
 
 use abi::{MAP_READ, MAP_WRITE, RootBoot, VCPU_IRQ, VcpuState};
+use plan::Plan;
+use plan::memory::Use;
+use plan::options::{Options, Reason};
 use rt::invoke;
 
 use crate::iommu::Blocked;
 use crate::linux::{self, Watched};
 use crate::memory::Memory;
-use crate::options::{Options, Reason};
 use crate::slots::{self, must};
 
 const PAGE: u64 = 4096;
-/// Address of the old memory in the second Linux, above everything that Linux maps itself
-/// (`asm/mk.h`).
-const CRASHED: u64 = 0x1c00_0000_0000;
 /// Address at which the root task maps the configuration space of one bus.
 const BUS: u64 = 0x21_0000_0000;
 
-/// Reserves so many bytes for the second Linux, in the smallest piece of memory that has room, so
-/// that the largest stays for the first Linux.
-pub fn keep_memory(boot: &RootBoot, bytes: u64) {
-    let keep =
-        |piece| rt::retype(abi::ROOT_CAP_UNTYPED + piece, abi::KIND_RAW_RANGE, bytes / PAGE, slots::SPARE_MEMORY);
-    if bytes > 0 && !(0..boot.untyped_count).rev().any(|piece| keep(piece).is_ok()) {
-        log::warn!("a crash will leave no dump: no {} MiB of memory are free for tacet.crash", bytes >> 20);
-    }
-}
-
 /// Starts the second Linux. `None`: that failed, or no memory was reserved for it.
-pub fn save(boot: &RootBoot, options: &Options, crashed: &mut Watched) -> Option<Watched> {
-    let spare = Memory::of(slots::SPARE_MEMORY).ok()?;
+pub fn save(boot: &RootBoot, plan: &Plan, options: &Options, crashed: &mut Watched) -> Option<Watched> {
+    let spare = Some(Memory::of(plan, Use::Spare)).filter(|spare| spare.bytes() > 0)?;
     log::info!("a second Linux starts, and saves the memory of this one");
-    let started = take_over(boot, options, crashed, spare);
+    let started = take_over(boot, plan, options, crashed, spare);
     started.inspect_err(|reason| log::error!("the second Linux cannot start, so there is no dump: {reason}")).ok()
 }
 
-fn take_over(boot: &RootBoot, options: &Options, crashed: &mut Watched, spare: Memory) -> Result<Watched, Reason> {
+fn take_over(
+    boot: &RootBoot,
+    plan: &Plan,
+    options: &Options,
+    crashed: &mut Watched,
+    spare: Memory,
+) -> Result<Watched, Reason> {
     save_registers(boot, crashed);
     for slot in slots::ECAM..slots::ECAM + abi::MAX_ECAMS as u64 {
         if let Ok([_, bytes]) = invoke(slot, abi::RANGE_ADDRESS, &[]) {
@@ -61,17 +55,12 @@ fn take_over(boot: &RootBoot, options: &Options, crashed: &mut Watched, spare: M
     for (from, to) in [(slots::LINUX_MEMORY, slots::CRASHED_MEMORY), (slots::SPARE_MEMORY, slots::LINUX_MEMORY)] {
         must(what, abi::ROOT_CAP_CSPACE, abi::CSPACE_MOVE, &[from, to])?;
     }
-    let pieces =
-        from_fn(|f| crashed.memory.offsets().try_for_each(|piece| write!(f, ",{:#x},{:#x}", piece.start, piece.end)));
-    let words =
-        format_args!("mk.crashed={CRASHED:#x}{pieces} watchdog.open_timeout=300 init=/usr/local/sbin/tacet-dump");
+    let words = format_args!("watchdog.open_timeout=300 init=/usr/local/sbin/tacet-dump");
     let alone = RootBoot { cores: 1, ..*boot };
-    let saver = linux::start_in(&alone, &options.after_crash(words)?, spare, Some(blocked))?;
+    let saver = linux::start(&alone, plan, &options.after_crash(words)?, spare, crashed.ports, Some(blocked))?;
     // The new Linux runs only when this thread waits, so this mapping is made in time.
-    crashed.memory.map(what, slots::CRASHED_MEMORY, slots::LINUX_TASK, CRASHED, MAP_READ)?;
-    // The ports were found at the first start: by now the devices' registers hold values of the
-    // crashed Linux.
-    Ok(Watched { ports: crashed.ports, ..saver })
+    crashed.memory.map(what, slots::CRASHED_MEMORY, slots::LINUX_TASK, abi::LINUX_CRASHED, MAP_READ)?;
+    Ok(saver)
 }
 
 /// Deletes everything that Linux had, except its memory.
@@ -80,7 +69,7 @@ fn take_back(_: &Blocked) {
     // lent devices.
     revoke(slots::LINUX_UNTYPED);
     let kept = [slots::LINUX_UNTYPED, slots::LINUX_MEMORY, slots::SPARE_MEMORY, slots::OLD_TABLES];
-    (abi::ROOT_CAP_FREE..abi::ROOT_CSPACE_SLOTS).filter(|slot| !kept.contains(slot)).for_each(remove);
+    (abi::ROOT_CAP_FREE..slots::PARTS).filter(|slot| !kept.contains(slot)).for_each(remove);
 }
 
 /// Makes each vCPU stop with its registers in its page: a timer interrupts it, and its entry point

@@ -4,22 +4,23 @@ use core::fmt::Write;
 use core::ops::Range;
 
 use abi::{
-    LINUX_BASE, LINUX_BOOT_BYTES, LinuxBoot, MAP_EXEC, MAP_READ, MAP_WRITE, RIGHT_ALL, RIGHT_EXEC, RIGHT_GRANT,
-    RIGHT_READ, RIGHT_WRITE, RootBoot, Window,
+    LINUX_BASE, LINUX_BOOT_BYTES, LinuxBoot, MAP_EXEC, MAP_READ, MAP_WRITE, NodeMemory, RIGHT_ALL, RIGHT_EXEC,
+    RIGHT_GRANT, RIGHT_READ, RIGHT_WRITE, RootBoot,
 };
 use kcore::{cpio, program};
+use plan::memory::Use;
+use plan::options::{Options, Reason};
+use plan::{Plan, screen};
 
-use crate::iommu::{Blocked, Confined, Units, confine};
-use crate::memory::{self, Memory};
-use crate::numa::Numa;
-use crate::options::{Options, Reason};
+use crate::iommu::{Blocked, Confined, confine};
+use crate::memory::Memory;
 use crate::ports::Ports;
-use crate::slots::{self, MSI_COUNT, give, must, name, retype};
+use crate::slots::{self, give, must, name, retype};
 use crate::watchdog::Watchdog;
-use crate::{acpi, pci, pins, rtc, screen};
+use crate::{acpi, pci, pins, rtc};
 
-/// Address at which the root task maps Linux's memory. It is above all other mappings, since the
-/// memory can have any size.
+/// Address at which the root task maps the first piece of Linux's memory. It is above all other mappings, since the
+/// piece can have any size.
 const VIEW: u64 = 0x100_0000_0000;
 const PAGE: u64 = 4096;
 
@@ -44,23 +45,33 @@ struct Layout {
     free: u64,
 }
 
-pub fn start(boot: &RootBoot, options: &Options) -> Result<Watched, Reason> {
-    start_in(boot, options, memory::take(boot, options)?, None)
+/// vmlinux and the initramfs.
+fn files(boot: &RootBoot) -> Result<(&'static [u8], &'static [u8]), Reason> {
+    // SAFETY: the kernel maps the archive there, read-only, for ever.
+    let archive = unsafe { core::slice::from_raw_parts(boot.module_address as *const u8, boot.module_bytes as usize) };
+    let file = |name| cpio::find(archive, name).map_err(|_| Reason::Archive("malformed (cpio newc expected)"));
+    Ok((file("vmlinux")?.ok_or(Reason::Archive("has no file named 'vmlinux'"))?, file("initramfs")?.unwrap_or(&[])))
+}
+
+/// Bytes that Linux needs in one piece. [`start`] tells what is wrong with an archive.
+pub fn image_bytes(boot: &RootBoot) -> u64 {
+    let Ok((vmlinux, initrd)) = files(boot) else { return 0 };
+    let Ok((_, segments)) = program::read(vmlinux, LINUX_BASE..2 * LINUX_BASE) else { return 0 };
+    let end = segments.map(|segment| segment.address + segment.bytes - LINUX_BASE).max().unwrap_or(0);
+    lay_out(boot, end.next_multiple_of(PAGE), initrd.len() as u64).free
 }
 
 /// Starts Linux in the given memory. `before`: the state of the IOMMU after the crash of an earlier
 /// Linux.
-pub fn start_in(
+pub fn start(
     boot: &RootBoot,
+    plan: &Plan,
     options: &Options,
     memory: Memory,
+    mut ports: Ports,
     before: Option<Blocked>,
 ) -> Result<Watched, Reason> {
-    // SAFETY: the kernel maps the archive there, read-only, for ever.
-    let archive = unsafe { core::slice::from_raw_parts(boot.module_address as *const u8, boot.module_bytes as usize) };
-    let file = |name| cpio::find(archive, name).map_err(|_| Reason::Archive("malformed (cpio newc expected)"));
-    let vmlinux = file("vmlinux")?.ok_or(Reason::Archive("has no file named 'vmlinux'"))?;
-    let initrd = file("initramfs")?.unwrap_or(&[]);
+    let (vmlinux, initrd) = files(boot)?;
 
     // Linux's own quota pays for its Task. If the quota is used up, Linux drops other page tables
     // in favour of these.
@@ -73,10 +84,10 @@ pub fn start_in(
     name(abi::ROOT_CAP_TASK, "root")?;
     name(abi::ROOT_CAP_THREAD, "root")?;
     let view = MAP_READ | MAP_WRITE;
-    memory.map("seeing Linux's memory", slots::LINUX_MEMORY, abi::ROOT_CAP_TASK, VIEW, view)?;
+    let first = memory.pieces[0].end - memory.base();
+    must("seeing Linux's memory", abi::ROOT_CAP_TASK, abi::TASK_MAP, &[slots::LINUX_MEMORY, 0, VIEW, first, view])?;
     memory.map("Linux's memory", slots::LINUX_MEMORY, slots::LINUX_TASK, LINUX_BASE, view | MAP_EXEC)?;
 
-    let first = memory.pieces[0].end - memory.base();
     let (entry, end) = load(vmlinux, first)?;
     let layout = lay_out(boot, end, initrd.len() as u64);
     if layout.free > first {
@@ -84,17 +95,22 @@ pub fn start_in(
     }
     wipe(end..layout.initrd.start);
     copy(initrd, layout.initrd.start);
-    let units = Units::find(boot);
-    let windows = pci::windows(boot, &units.registers())?;
-    give_capabilities(boot, &windows)?;
-    let confined = confine(boot, units, options.iommu, &memory, &windows.ecams, before);
+    // SAFETY: zeroed pages of Linux's memory; all-zero is a valid LinuxBoot.
+    let page = unsafe { &mut *((VIEW + layout.boot) as *mut LinuxBoot) };
+    give_capabilities(boot, plan)?;
+    pci::give_windows(&plan.pci, &mut page.windows)?;
+    if before.is_some() {
+        list_memory(plan, &Memory::of(plan, Use::Linux), &mut page.crashed);
+    }
+    let confined = confine(boot, plan, options.iommu, &memory, before);
     pins::give_all(confined.numbers_pins());
-    let mut ports = windows.ports;
     let button = acpi::power_button(boot)?;
     if let Some(port) = button {
         ports.allow(port..port + 4);
     }
-    describe(boot, options, &layout, &memory, &windows, &confined, button)?;
+    describe(boot, plan, &layout, &memory, page);
+    page.service = options.service;
+    page.cmdline = command_line(boot, options, &confined, button)?;
     let mut watchdog = Watchdog::new(boot);
     watchdog.wait(options.watchdog);
     start_vcpus(boot, &layout, entry)?;
@@ -154,42 +170,28 @@ fn lay_out(boot: &RootBoot, end: u64, initrd: u64) -> Layout {
     Layout { boot: end, vcpus, messages, free: initrd.end.next_multiple_of(PAGE), initrd }
 }
 
-fn give_capabilities(boot: &RootBoot, windows: &pci::Windows) -> Result<(), Reason> {
+fn give_capabilities(boot: &RootBoot, plan: &Plan) -> Result<(), Reason> {
     give(slots::LINUX_CSPACE, abi::LINUX_CAP_CSPACE, RIGHT_ALL, 0)?;
     give(slots::LINUX_TASK, abi::LINUX_CAP_TASK, RIGHT_ALL, 0)?;
     give(slots::LINUX_UNTYPED, abi::LINUX_CAP_UNTYPED, RIGHT_ALL, 0)?;
     give(slots::LINUX_MEMORY, abi::LINUX_CAP_MEMORY, RIGHT_READ | RIGHT_WRITE | RIGHT_EXEC, 0)?;
     give(abi::ROOT_CAP_LOG, abi::LINUX_CAP_LOG, RIGHT_ALL, 0)?;
     give(slots::ENDPOINT, abi::LINUX_CAP_ROOT, RIGHT_WRITE | RIGHT_GRANT, 1)?;
-    for piece in 0..windows.ecams.len() as u64 {
-        give(slots::ECAM + piece, abi::LINUX_CAP_ECAM + piece, RIGHT_ALL, 0)?;
-    }
-    for window in 0..windows.memory.len() as u64 {
-        give(slots::WINDOWS + window, abi::LINUX_CAP_WINDOW + window, RIGHT_ALL, 0)?;
-    }
     for core in 0..boot.cores {
         give(abi::ROOT_CAP_CPU + core, abi::LINUX_CAP_CPU + core, RIGHT_ALL, abi::LINUX_CEILING)?;
     }
-    for i in 0..MSI_COUNT {
+    for i in 0..plan.msi_count {
         must("an interrupt vector", abi::ROOT_CAP_MACHINE, abi::MACHINE_MSI, &[slots::MSI + i])?;
         give(slots::MSI + i, abi::LINUX_CAP_MSI + i, RIGHT_ALL, 0)?;
     }
     Ok(())
 }
 
-/// The NUMA nodes of the cores and of Linux's memory.
-fn numa(boot: &RootBoot, memory: &Memory) -> Result<Numa, Reason> {
-    let [srat, slit, ..] = boot.tables;
-    if srat[1] == 0 {
-        return Ok(Numa::one(memory.offsets()));
+fn list_memory(plan: &Plan, memory: &Memory, list: &mut [NodeMemory]) {
+    for (place, Range { start, end }) in list.iter_mut().zip(memory.offsets()) {
+        let (node, _) = plan.numa.node_at(memory.base() + start);
+        *place = NodeMemory { offset: start, bytes: end - start, node: node.into() };
     }
-    let srat = acpi::table(srat, slots::SRAT)?;
-    let slit = acpi::table(slit, slots::SLIT)?;
-    let cores = &boot.apic_id[..boot.cores as usize];
-    Ok(Numa::read(srat, slit, cores, &memory.pieces).unwrap_or_else(|reason| {
-        log::warn!("NUMA: {}; Linux sees one node", reason.text());
-        Numa::one(memory.offsets())
-    }))
 }
 
 /// Nanoseconds since 1970 when the TSC was 0, by the machine's clock. Without a clock, the present
@@ -211,17 +213,7 @@ fn wall_ns_at_tsc0(boot: &RootBoot) -> u64 {
     (seconds.unwrap_or(0) * 1_000_000_000).wrapping_sub(since_tsc0 as u64)
 }
 
-fn describe(
-    boot: &RootBoot,
-    options: &Options,
-    layout: &Layout,
-    memory: &Memory,
-    windows: &pci::Windows,
-    confined: &Confined,
-    power_button: Option<u16>,
-) -> Result<(), Reason> {
-    // SAFETY: zeroed pages of Linux's memory; all-zero is a valid LinuxBoot.
-    let page = unsafe { &mut *((VIEW + layout.boot) as *mut LinuxBoot) };
+fn describe(boot: &RootBoot, plan: &Plan, layout: &Layout, memory: &Memory, page: &mut LinuxBoot) {
     page.magic = abi::BOOT_MAGIC;
     page.memory_end = memory.offsets().map(|piece| piece.end).max().unwrap_or(0);
     page.dma_base = memory.base();
@@ -233,20 +225,28 @@ fn describe(
     page.tsc_hz = boot.tsc_hz;
     page.wall_ns_at_tsc0 = wall_ns_at_tsc0(boot);
     page.cores = boot.cores;
-    page.service = options.service;
     page.apic_id = boot.apic_id;
-    let numa = numa(boot, memory)?;
-    (page.nodes, page.node_of_core) = (numa.nodes, numa.node_of_core);
-    (page.node_memory, page.distance) = (numa.node_memory, numa.distance);
+    page.nodes = plan.numa.nodes() as u64;
+    page.node_of_core.iter_mut().zip(plan.numa.nodes_of_cores()).for_each(|(place, node)| *place = node);
+    list_memory(plan, memory, &mut page.node_memory);
+    page.distance.copy_from_slice(plan.numa.distance.as_flattened());
     page.vcpu_offset = layout.vcpus;
     page.message_offset = layout.messages;
-    page.ecams[..windows.ecams.len()].copy_from_slice(&windows.ecams);
-    for (place, span) in page.windows.iter_mut().zip(&windows.memory) {
-        *place = Window { address: span.start, bytes: span.end - span.start };
-    }
-    page.msi_count = MSI_COUNT;
+    page.ecams[..plan.pci.ecams.len()].copy_from_slice(&plan.pci.ecams);
+    page.root_bus_count = plan.root_buses.len() as u64;
+    page.root_buses[..plan.root_buses.len()].copy_from_slice(&plan.root_buses);
+    page.msi_count = plan.msi_count;
+    (page.microcode, page.arch_capabilities) = (boot.microcode, boot.arch_capabilities);
     page.xcr0 = boot.xcr0;
     page.xsave_bytes = boot.xsave_bytes;
+}
+
+fn command_line(
+    boot: &RootBoot,
+    options: &Options,
+    confined: &Confined,
+    power_button: Option<u16>,
+) -> Result<[u8; 1024], Reason> {
     let mut words = heapless::String::<256>::new();
     let written = write!(words, "{}{}", confined, screen::Words(&boot.screen));
     let written = written.and_then(|()| match options.watchdog {
@@ -258,8 +258,7 @@ fn describe(
         Some(port) => write!(words, "mk.power_button={port:#x} "),
     });
     written.expect("room for the root task's words");
-    page.cmdline = options.command_line(&words)?;
-    Ok(())
+    options.command_line(&words)
 }
 
 /// Makes a vCPU for each core. The first one starts here; Linux starts the others by THREAD_START.

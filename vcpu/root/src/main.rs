@@ -11,22 +11,14 @@
 
 #[cfg(target_os = "none")]
 mod acpi;
-#[cfg(any(target_os = "none", test))]
-mod bars;
 #[cfg(target_os = "none")]
 mod crash;
 #[cfg(any(target_os = "none", test))]
 mod iommu;
 #[cfg(target_os = "none")]
 mod linux;
-#[cfg(any(target_os = "none", test))]
-mod mcfg;
 #[cfg(target_os = "none")]
 mod memory;
-#[cfg(any(target_os = "none", test))]
-mod numa;
-#[cfg(target_os = "none")]
-mod options;
 #[cfg(target_os = "none")]
 mod pci;
 #[cfg(target_os = "none")]
@@ -37,12 +29,8 @@ mod ports;
 mod power;
 #[cfg(any(target_os = "none", test))]
 mod rtc;
-#[cfg(any(target_os = "none", test))]
-mod screen;
 #[cfg(target_os = "none")]
 mod slots;
-#[cfg(any(target_os = "none", test))]
-mod span;
 #[cfg(target_os = "none")]
 mod watchdog;
 
@@ -50,13 +38,17 @@ mod watchdog;
 mod program {
     use abi::{MessagePage, RootBoot};
 
-    use crate::{acpi, crash, iommu, linux, options, watchdog};
+    use plan::Plan;
+    use plan::options::{self, Options, Reason};
+
+    use crate::ports::Ports;
+    use crate::{acpi, crash, iommu, linux, memory, pci, watchdog};
 
     /// How a run ends; QEMU exits with status * 2 + 1.
     const STATUS_OFF: u64 = 0;
     const STATUS_LINUX_PANIC: u64 = 1;
     const STATUS_LINUX_CRASH: u64 = 2;
-    const STATUS_REBOOT: u64 = 3;
+    const STATUS_REBOOT: u64 = abi::EXIT_RESTART;
     const STATUS_BAD_BOOT: u64 = 4;
     const STATUS_SILENT: u64 = 5;
 
@@ -66,30 +58,57 @@ mod program {
         // SAFETY: the kernel passes the address of a page that holds a RootBoot.
         let boot = unsafe { &*(boot as *const RootBoot) };
         assert!(boot.magic == abi::BOOT_MAGIC, "kernel and root task are of different versions");
-        let started = options::parse(boot).and_then(|options| {
-            crash::keep_memory(boot, options.crash);
-            Ok((linux::start(boot, &options)?, options))
-        });
-        let (linux, options) = started.unwrap_or_else(|reason| {
-            log::error!("cannot start Linux: {reason}");
-            rt::exit(STATUS_BAD_BOOT)
-        });
-        watch(boot, &options, linux)
+        let Err(reason) = run(boot);
+        log::error!("cannot start Linux: {reason}");
+        rt::exit(STATUS_BAD_BOOT)
+    }
+
+    fn run(boot: &RootBoot) -> Result<core::convert::Infallible, Reason> {
+        let options = options::parse(&boot.cmdline, boot.cores, boot.leaks_memory != 0)?;
+        let mut ports = Ports::new();
+        let plan = make_plan(boot, &options, &mut ports)?;
+        let linux = linux::start(boot, &plan, &options, memory::take(&plan)?, ports, None)?;
+        watch(boot, &plan, &options, linux)
+    }
+
+    /// Reads the machine. `ports` gets the I/O ports that the firmware gave to devices.
+    fn make_plan(boot: &RootBoot, options: &Options, ports: &mut Ports) -> Result<Plan, Reason> {
+        let [srat, slit, fadt, mcfg, dmar, ivrs] = acpi::tables(boot);
+        let bridges: heapless::Vec<_, { abi::MAX_ROOT_BUSES }> =
+            plan::bridges::declared(acpi::dsdt(fadt)).take(abi::MAX_ROOT_BUSES).collect();
+        let machine = plan::Machine {
+            cores: &boot.apic_id[..boot.cores as usize],
+            free: &boot.untyped[..boot.untyped_count as usize],
+            ram_end: boot.ram_end,
+            ioapics: boot.ioapics.split(|&address| address == 0).next().unwrap_or_default(),
+            screen: &boot.screen,
+            has_tpm: pci::has_tpm(),
+            srat,
+            slit,
+            mcfg,
+            dmar,
+            ivrs,
+            bridges: &bridges,
+            image_bytes: linux::image_bytes(boot),
+        };
+        Plan::make(&machine, options, &mut |ecam, each| {
+            pci::functions(ecam, |read| {
+                each(read);
+                ports.allow_bars(read);
+            })
+        })
     }
 
     /// Ends the run, and switches a real machine off.
     fn switch_off(boot: &RootBoot) -> ! {
-        let [first, second, third] = acpi::off(boot).unwrap_or_else(|reason| {
-            log::warn!("the machine stays on: {reason}");
-            [0; 3]
-        });
+        let [first, second, third] = acpi::off(boot);
         let _ = rt::invoke(abi::ROOT_CAP_MACHINE, abi::MACHINE_EXIT, &[STATUS_OFF, first, second, third]);
         rt::exit(STATUS_OFF)
     }
 
     /// Serves Linux's requests until it ends; after a crash, also those of the second Linux, which
     /// saves the memory.
-    fn watch(boot: &RootBoot, options: &options::Options, mut linux: linux::Watched) -> ! {
+    fn watch(boot: &RootBoot, plan: &Plan, options: &Options, mut linux: linux::Watched) -> ! {
         let mut crashed = None;
         let mut refusals = iommu::Refusals::NONE;
         let mut answer = None;
@@ -152,7 +171,7 @@ mod program {
             };
             if crashed.is_none() && status != STATUS_REBOOT {
                 crashed = Some(status);
-                if let Some(saver) = crash::save(boot, options, &mut linux) {
+                if let Some(saver) = crash::save(boot, plan, options, &mut linux) {
                     linux = saver;
                     continue;
                 }

@@ -4,16 +4,14 @@
 
 use core::ops::Range;
 
-use abi::RootBoot;
-use rt::invoke;
+use abi::MAX_PIECES;
+use plan::Plan;
+use plan::memory::{Part, Use};
+use plan::options::Reason;
 
-use crate::options::{Options, Reason};
-use crate::slots::{self, must, retype};
+use crate::slots::{self, must};
 
 const PAGE: u64 = 4096;
-const HUGE: u64 = 2 << 20;
-/// Most pieces.
-pub const MAX_PIECES: usize = 8;
 
 #[derive(Clone)]
 pub struct Memory {
@@ -22,10 +20,9 @@ pub struct Memory {
 }
 
 impl Memory {
-    /// The memory of a single Range.
-    pub fn of(range: u64) -> Result<Self, Reason> {
-        let [address, bytes] = must("the memory's address", range, abi::RANGE_ADDRESS, &[])?;
-        Ok(Self { pieces: [address..address + bytes].into_iter().collect() })
+    /// The parts of a plan that have this use.
+    pub fn of(plan: &Plan, what: Use) -> Self {
+        Self { pieces: plan.memory.of(what).map(|part| part.span.clone()).collect() }
     }
 
     /// Machine address of Linux's first byte.
@@ -46,7 +43,7 @@ impl Memory {
     pub fn find(&self, offset: u64, bytes: u64) -> Option<u64> {
         let start = self.base().checked_add(offset)?;
         let end = start.checked_add(bytes)?;
-        self.pieces.iter().any(|piece| piece.start <= start && end <= piece.end).then_some(start)
+        plan::span::without(start..end, &self.pieces).next().is_none().then_some(start)
     }
 
     /// Maps all of it into a Task. `slot` holds the capability to the memory.
@@ -57,104 +54,61 @@ impl Memory {
     }
 }
 
-/// Allocates Linux's memory, and its Untyped for Tasks and page tables.
-pub fn take(boot: &RootBoot, options: &Options) -> Result<Memory, Reason> {
-    let others = if options.memory.is_some() { 0 } else { others(boot).map(|(_, bytes)| bytes).sum() };
-    let (main, quota) = divide(options, others)?;
-    // Memory of a given size comes from the smallest piece that has room, which is mostly below 4
-    // GiB.
-    let take = |piece| raw(piece, main, slots::LINUX_MEMORY).is_ok();
-    if options.memory.is_none() || !(1..boot.untyped_count).rev().any(take) {
-        raw(0, main, slots::LINUX_MEMORY)?;
-    }
-    retype("Linux's quota", abi::KIND_UNTYPED, quota / PAGE, slots::LINUX_UNTYPED)?;
-    let mut memory = Memory::of(slots::LINUX_MEMORY)?;
-    if others > 0 {
-        add_others(boot, &mut memory)?;
-    }
-    Ok(memory)
-}
-
-/// Allocates memory without wiping it. That would take a minute for some hundred GiB, and Linux
-/// does not rely on the content.
-fn raw(piece: u64, bytes: u64, slot: u64) -> Result<(), Reason> {
-    rt::retype(abi::ROOT_CAP_UNTYPED + piece, abi::KIND_RAW_RANGE, bytes / PAGE, slot)
-        .map_err(|error| Reason::Kernel("Linux's memory", error))
-}
-
-/// Bytes of the largest piece for Linux's memory and for its Untyped. `others` is the number of
-/// bytes that Linux gets from other pieces.
-fn divide(options: &Options, others: u64) -> Result<(u64, u64), Reason> {
-    let [free, _] = must("memory", abi::ROOT_CAP_UNTYPED, abi::UNTYPED_FREE, &[])?;
-    // The Untyped gets 1/32 of the memory. `own` is kept for the root task's objects: more than 2
-    // MiB for AMD's IOMMUs, and a page for each GiB of memory; both are needed twice after a crash.
-    let own = (9 << 20) + others / 32 + ((free + others) >> 17);
-    let quota_of = |memory: u64| (memory / 32).max(8 << 20) & !(HUGE - 1);
-    let available = free.saturating_sub(own + 2 * HUGE);
-    let largest = (available / 33 * 32).min(available.saturating_sub(8 << 20)) & !(HUGE - 1);
-    let memory = match options.memory {
-        Some(wanted) => wanted & !(HUGE - 1),
-        None => largest,
-    };
-    if memory > largest || memory < 32 << 20 {
-        return Err(Reason::Memory("Linux", memory.max(32 << 20) + quota_of(memory) + own, free));
-    }
-    Ok((memory, quota_of(memory + others)))
-}
-
-/// Smaller pieces that are large enough to be useful, largest first, with their bytes. Each must
-/// have room for Linux and its initramfs, since any of them may have the lowest address.
-fn others(boot: &RootBoot) -> impl Iterator<Item = (u64, u64)> {
-    let least = 2 * boot.module_bytes + (128 << 20);
-    (1..boot.untyped_count).filter_map(move |piece| {
-        let [free, _] = invoke(abi::ROOT_CAP_UNTYPED + piece, abi::UNTYPED_FREE, &[]).ok()?;
-        // The memory begins at a multiple of 2 MiB, and so did an earlier allocation.
-        let bytes = free.saturating_sub(2 * HUGE) & !(HUGE - 1);
-        (bytes >= least).then_some((piece, bytes))
-    })
-}
-
-fn add_others(boot: &RootBoot, memory: &mut Memory) -> Result<(), Reason> {
-    let mut chosen: heapless::Vec<u64, MAX_PIECES> = heapless::Vec::new();
-    for (piece, bytes) in others(boot) {
-        // An estimate: some of the piece may be in use already.
-        let start = boot.untyped[piece as usize].address;
-        let span = start..start + bytes;
-        let hole = |other: &Range<u64>| span.start.saturating_sub(other.end).max(other.start.saturating_sub(span.end));
-        let nearest = memory.pieces.iter().map(hole).min().unwrap_or(0);
-        // Linux needs 1/64 of a hole's size to describe it, so a small piece behind a large hole is
-        // not worth it.
-        if nearest / 16 > bytes || memory.pieces.is_full() {
-            log::warn!("Linux does not get the {} MiB of memory at {:#x}", bytes >> 20, span.start);
+/// Takes the plan's parts from their Untypeds. Makes Linux's memory, and its Untyped for Tasks and page tables.
+pub fn take(plan: &Plan) -> Result<Memory, Reason> {
+    let parts = || (slots::PARTS..).zip(&plan.memory.parts);
+    let mut tables = None;
+    for (slot, part) in parts() {
+        let (untyped, pages) = (abi::ROOT_CAP_UNTYPED + part.region as u64, part.bytes() / PAGE);
+        if part.what == Use::Tables {
+            make_untyped(untyped, pages, slot, tables.replace(slot))?;
             continue;
         }
-        chosen.push(piece).expect("not full");
-        memory.pieces.push(span).expect("not full");
-    }
-    if chosen.is_empty() {
-        return Ok(());
-    }
-    // The largest piece is joined last, so that it is found first.
-    for (number, &piece) in chosen.iter().enumerate().rev() {
-        let span = &mut memory.pieces[1 + number];
-        raw(piece, span.end - span.start, slots::PIECE)?;
-        *span = Memory::of(slots::PIECE)?.pieces[0].clone();
-        if number + 1 == chosen.len() {
-            must("memory", abi::ROOT_CAP_CSPACE, abi::CSPACE_MOVE, &[slots::PIECE, slots::OTHERS])?;
-        } else {
-            join(slots::PIECE, slots::OTHERS, slots::OTHERS)?;
+        // The memory is not wiped. That would take a minute for some hundred GiB, and Linux does not rely on the content.
+        rt::retype(untyped, abi::KIND_RAW_RANGE, pages, slot)
+            .map_err(|error| Reason::Kernel("Linux's memory", error))?;
+        let [address, _] = must("the memory's address", slot, abi::RANGE_ADDRESS, &[])?;
+        assert!(address == part.span.start, "the memory at {address:#x} was planned at {:#x}", part.span.start);
+        if part.what == Use::Spare {
+            shift(slot, slots::SPARE_MEMORY)?;
         }
     }
-    memory.pieces.sort_unstable_by_key(|piece| piece.start);
-    join(slots::LINUX_MEMORY, slots::OTHERS, slots::LINUX_MEMORY)
+    match plan.memory.objects {
+        0 => shift(tables.expect("the plan has page tables"), slots::LINUX_UNTYPED)?,
+        bytes => make_untyped(abi::ROOT_CAP_UNTYPED, bytes / PAGE, slots::LINUX_UNTYPED, tables)?,
+    }
+    for (core, node) in (0..).zip(plan.numa.nodes_of_cores()).filter(|_| plan.memory.objects > 0) {
+        let distance = |(_, part): &(u64, &Part)| plan.numa.distance[usize::from(node)][usize::from(part.node)];
+        let (nearest, _) = parts().filter(|(_, part)| part.what == Use::Tables).min_by_key(distance).expect("as above");
+        must("page tables", nearest, abi::UNTYPED_PREFER, &[core])?;
+    }
+    // The largest piece is joined last, so that it is found first.
+    let mut pieces: heapless::Vec<_, MAX_PIECES> = parts().filter(|(_, part)| part.what == Use::Linux).collect();
+    pieces.sort_unstable_by_key(|(_, part)| part.bytes());
+    shift(pieces[0].0, slots::LINUX_MEMORY)?;
+    pieces[1..].iter().try_for_each(|&(slot, _)| join(slot))?;
+    Ok(Memory::of(plan, Use::Linux))
 }
 
-/// Joins two Ranges. The new one takes the slot of one of them.
-fn join(main: u64, other: u64, slot: u64) -> Result<(), Reason> {
+/// `next`: the slot of the new Untyped's first follower.
+fn make_untyped(from: u64, pages: u64, slot: u64, next: Option<u64>) -> Result<(), Reason> {
+    let made = match next {
+        Some(next) => rt::invoke(from, abi::UNTYPED_CHAIN, &[pages, slot, next]).map(drop),
+        None => rt::retype(from, abi::KIND_UNTYPED, pages, slot),
+    };
+    made.map_err(|error| Reason::Kernel("Linux's page tables", error))
+}
+
+fn shift(from: u64, to: u64) -> Result<(), Reason> {
+    must("memory", abi::ROOT_CAP_CSPACE, abi::CSPACE_MOVE, &[from, to]).map(drop)
+}
+
+/// Joins a piece to Linux's memory.
+fn join(piece: u64) -> Result<(), Reason> {
     let what = "joining memory";
-    must(what, main, abi::RANGE_JOIN, &[other, slots::JOINED])?;
-    for old in [main, other] {
+    must(what, piece, abi::RANGE_JOIN, &[slots::LINUX_MEMORY, slots::JOINED])?;
+    for old in [piece, slots::LINUX_MEMORY] {
         must(what, abi::ROOT_CAP_CSPACE, abi::CSPACE_DELETE, &[old])?;
     }
-    must(what, abi::ROOT_CAP_CSPACE, abi::CSPACE_MOVE, &[slots::JOINED, slot]).map(drop)
+    shift(slots::JOINED, slots::LINUX_MEMORY)
 }

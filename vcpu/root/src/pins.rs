@@ -4,16 +4,14 @@
 //! interrupted.
 
 use abi::{PINS, RIGHT_ALL};
+use plan::options::Reason;
 
-use crate::options::Reason;
-use crate::slots::{self, MSI_COUNT, give, must};
+use crate::slots::{self, give, must};
 
 /// Global system interrupt of the first of these inputs.
 const FIRST: u64 = 16;
 /// IRQ_LEVEL and IRQ_LOW.
 const LEVEL_LOW: u64 = 3;
-
-const _: () = assert!(slots::PINS == slots::MSI + MSI_COUNT, "an IOMMU's table has them behind the others");
 
 /// Makes the handlers. `number` gives the number by which an IOMMU that checks interrupts knows
 /// each pin.

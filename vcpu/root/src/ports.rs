@@ -6,7 +6,7 @@ use core::ops::Range;
 #[cfg(target_os = "none")]
 use abi::Error;
 
-use crate::bars::bars;
+use plan::bars::bars;
 
 /// A server's management controller (IPMI 2.0, 9: KCS and SMIC).
 const MANAGEMENT: Range<u16> = 0xca0..0xcb0;

@@ -7,8 +7,8 @@ use core::arch::x86_64::_rdtsc;
 use core::sync::atomic::Ordering;
 
 use abi::{MAP_READ, MAP_WRITE, RootBoot, VcpuState};
+use plan::options::Reason;
 
-use crate::options::Reason;
 use crate::slots::{self, must, name, retype};
 
 /// The thread's page as a vCPU, and its stack.

@@ -337,7 +337,7 @@ fn admits_one_at_a_time<G>(lock: impl Fn() -> G + Sync) {
 #[test]
 fn a_lock_admits_one_at_a_time() {
     static SPIN: sync::SpinLock<()> = sync::SpinLock::new(());
-    static FAIR: sync::FairLock = sync::FairLock::new(());
+    static FAIR: sync::FairLock = sync::FairLock::new();
     admits_one_at_a_time(|| SPIN.lock());
     admits_one_at_a_time(|| FAIR.lock());
 }

@@ -1,7 +1,6 @@
 //! AMD-Vi. (Sections are those of AMD's I/O Virtualization Technology (IOMMU) Specification, 48882, revision 3.10.)
 
 mod event;
-pub mod ivrs;
 #[cfg(target_os = "none")]
 mod setup;
 pub mod tables;

@@ -3,17 +3,18 @@
 use core::fmt;
 use core::ops::Range;
 
-use abi::{Ecam, MAP_READ, MAP_WRITE, RootBoot};
+use abi::{MAP_READ, MAP_WRITE, MAX_PIECES, RootBoot};
+use plan::Plan;
+use plan::iommu::{MAX_RESERVED, Units, ivrs};
+use plan::memory::Use;
+use plan::options::Reason;
 
 use super::failure::Failure;
-use super::interrupts::has_x2apic;
 use super::lend::{self, Lending};
 use super::translation::Maker;
 use super::unit::{Silent, Unit as _, registers};
-use super::{MAX_RESERVED, PAGE, amd, intel};
-use crate::acpi;
-use crate::memory::{MAX_PIECES, Memory};
-use crate::options::Reason;
+use super::{PAGE, amd, intel};
+use crate::memory::Memory;
 use crate::slots::{self, must};
 
 /// How far devices are confined, and by which units.
@@ -56,6 +57,9 @@ impl fmt::Display for Confined {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         if let Some(lending) = &self.lending {
             write!(f, "mk.dma_confined=1 mk.dma_bits={} ", lending.address_bits())?;
+            if self.interrupts && lending.is_wide() {
+                f.write_str("mk.msi_wide=1 ")?;
+            }
         }
         f.write_str(match self.maker {
             Some(Maker::Intel) if self.interrupts => "mk.msi_remapped=1 ",
@@ -65,70 +69,21 @@ impl fmt::Display for Confined {
     }
 }
 
-enum Described {
-    Intel(intel::dmar::Dmar),
-    Amd(amd::ivrs::Ivrs),
-}
-
-impl Described {
-    /// Switches a unit off, so that devices reach everything. Its registers must be mapped.
-    fn switch_off(&self, unit: u64) -> Result<(), Silent> {
-        match self {
-            // SAFETY: the caller has mapped the registers of all units that the firmware lists.
-            Self::Intel(_) => unsafe { intel::Unit::numbered(unit) }.disable(),
-            // SAFETY: as before.
-            Self::Amd(_) => unsafe { amd::Unit::numbered(unit) }.disable(),
-        }
-    }
-}
-
-/// The machine's units, as the firmware describes them.
-pub struct Units(Result<Described, Failure>);
-
-impl Units {
-    pub fn find(boot: &RootBoot) -> Self {
-        let [.., dmar, ivrs] = boot.tables;
-        let units = match (dmar[1], ivrs[1]) {
-            (0, 0) => Err(Failure::Absent),
-            (0, _) => acpi::table(ivrs, slots::IVRS)
-                .map_err(Failure::from)
-                .and_then(|table| Ok(Described::Amd(amd::ivrs::read(table)?))),
-            _ => acpi::table(dmar, slots::DMAR)
-                .map_err(Failure::from)
-                .and_then(|table| Ok(Described::Intel(intel::dmar::read(table)?))),
-        };
-        if matches!(&units, Ok(Described::Intel(dmar)) if dmar.wants_xapic) && has_x2apic() {
-            log::warn!("the firmware asks for xAPIC mode, and has x2APIC: its own interrupts (SMI) may fail");
-        }
-        Self(units)
-    }
-
-    /// Addresses of the units' registers, which Linux must not reach.
-    pub fn registers(&self) -> heapless::Vec<Range<u64>, { super::MAX_UNITS }> {
-        let span = |address: u64, bytes| address..address + bytes;
-        match &self.0 {
-            Ok(Described::Intel(dmar)) => dmar.units.iter().map(|&unit| span(unit, PAGE)).collect(),
-            Ok(Described::Amd(ivrs)) => {
-                ivrs.units.iter().map(|unit| span(unit.registers, amd::ivrs::REGISTERS)).collect()
-            }
-            Err(_) => heapless::Vec::new(),
-        }
+/// Switches a unit off, so that devices reach everything. Its registers must be mapped.
+fn switch_off(units: &Units, unit: u64) -> Result<(), Silent> {
+    match units {
+        // SAFETY: the caller has mapped the registers of all units that the firmware lists.
+        Units::Intel(_) => unsafe { intel::Unit::numbered(unit) }.disable(),
+        // SAFETY: as before.
+        Units::Amd(_) => unsafe { amd::Unit::numbered(unit) }.disable(),
     }
 }
 
 /// Confines all devices to Linux's memory and interrupts, as far as the machine can, and logs how
 /// far. `before`: the state of the units after the crash of an earlier Linux.
-pub fn confine(
-    boot: &RootBoot,
-    units: Units,
-    wanted: bool,
-    linux: &Memory,
-    ecams: &[Ecam],
-    before: Option<Blocked>,
-) -> Confined {
+pub fn confine(boot: &RootBoot, plan: &Plan, wanted: bool, linux: &Memory, before: Option<Blocked>) -> Confined {
     let blocked = before.is_some_and(|before| before.translates);
-    let set_up = if wanted { set_up(boot, units, linux, ecams, blocked) } else { Err(Failure::Off) };
-    match set_up {
+    let confined = match set_up(boot, plan, wanted, linux, blocked) {
         Ok(confined) => {
             if blocked {
                 // No unit uses the old tables any more. (After a failure a unit might, so they are
@@ -143,50 +98,50 @@ pub fn confine(
             log::warn!("DMA is not confined: {failure}");
             Confined::default()
         }
+    };
+    let is_wide = confined.interrupts && confined.lending.as_ref().is_some_and(Lending::is_wide);
+    let far = boot.apic_id.iter().filter(|&&id| id >= 0xff).count();
+    if far > 0 && !is_wide {
+        log::warn!(
+            "without interrupt remapping no device reaches {far} of the cores: other cores pass their interrupts on"
+        );
     }
+    confined
 }
 
-fn set_up(boot: &RootBoot, units: Units, linux: &Memory, ecams: &[Ecam], blocked: bool) -> Result<Confined, Failure> {
-    let spans = units.registers();
-    let described = units.0?;
-    for (number, span) in (0..).zip(&spans) {
-        let (slot, bytes) = (slots::UNITS + number, span.end - span.start);
+fn set_up(boot: &RootBoot, plan: &Plan, wanted: bool, linux: &Memory, blocked: bool) -> Result<Confined, Failure> {
+    let units = plan.units.as_ref().map_err(|&reason| if wanted { reason.into() } else { Failure::Off })?;
+    if matches!(units, Units::Intel(dmar) if dmar.wants_xapic) && boot.x2apic != 0 {
+        log::warn!("the firmware asks for xAPIC mode, and has x2APIC: its own interrupts (SMI) may fail");
+    }
+    for (number, span) in (0..).zip(units.registers()) {
+        let (slot, bytes) = (slots::UNITS + number, ivrs::REGISTERS.min(span.end - span.start));
         must("a unit's registers", abi::ROOT_CAP_MACHINE, abi::MACHINE_DEVICE, &[span.start, bytes / PAGE, slot])?;
         let view = [slot, 0, registers(number), bytes, MAP_READ | MAP_WRITE];
         must("a unit's registers", abi::ROOT_CAP_TASK, abi::TASK_MAP, &view)?;
     }
-    let count = spans.len() as u64;
-    make(boot, &described, count, linux, ecams, blocked).map_err(|failure| {
+    let made = if wanted { make(boot, plan, units, linux, blocked) } else { Err(Failure::Off) };
+    made.map_err(|failure| {
         // Linux's devices will use plain addresses and vectors everywhere. So switch off all units,
         // also those that the firmware or an earlier Linux had switched on.
-        match (0..count).try_for_each(|unit| described.switch_off(unit)) {
-            Ok(()) => failure,
-            Err(Silent) => Failure::Stuck,
-        }
+        let stuck = (0..).zip(units.registers()).filter(|&(unit, _)| switch_off(units, unit).is_err()).count();
+        if stuck == 0 { failure } else { Failure::Stuck }
     })
 }
 
 /// Makes the tables for all units, whose registers are mapped, and switches the units on.
-fn make(
-    boot: &RootBoot,
-    described: &Described,
-    units: u64,
-    linux: &Memory,
-    ecams: &[Ecam],
-    blocked: bool,
-) -> Result<Confined, Failure> {
-    let reserved = match described {
-        Described::Intel(dmar) => &dmar.reserved,
-        Described::Amd(ivrs) => &ivrs.reserved,
-    };
+fn make(boot: &RootBoot, plan: &Plan, units: &Units, linux: &Memory, blocked: bool) -> Result<Confined, Failure> {
+    let kept: heapless::Vec<_, { 2 * MAX_RESERVED }> =
+        plan.memory.of(Use::Devices).map(|part| part.span.clone()).take(2 * MAX_RESERVED).collect();
+    let is_free = |span: &&Range<u64>| plan::span::without((*span).clone(), &kept).all(|rest| is_no_ram(&rest));
     let mut reached: heapless::Vec<Range<u64>, { MAX_RESERVED + MAX_PIECES }> = linux.pieces.iter().cloned().collect();
-    reached.extend(reserved.iter().filter(|span| is_no_ram(span)).cloned());
+    reached.extend(units.reserved().iter().filter(is_free).cloned());
     let domains = lend::pages(linux)?;
-    let (interrupts, lender) = match described {
-        Described::Intel(dmar) => intel::set_up(boot, dmar, &reached, blocked)?,
-        Described::Amd(ivrs) => amd::set_up(boot, ivrs, &reached, ecams, blocked)?,
+    let (interrupts, lender) = match units {
+        Units::Intel(dmar) => intel::set_up(boot, dmar, &reached, blocked)?,
+        Units::Amd(ivrs) => amd::set_up(boot, ivrs, &reached, &plan.pci.ecams, blocked)?,
     };
-    let maker = Some(lender.form.maker);
+    let (maker, units) = (Some(lender.form.maker), units.registers().count() as u64);
     let lending = Some(Lending::new(lender, units, linux.clone(), domains));
     Ok(Confined { maker, interrupts, units, lending })
 }

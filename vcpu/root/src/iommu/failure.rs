@@ -2,13 +2,13 @@
 
 use core::fmt;
 
-use super::Unusable;
+use plan::iommu::Unusable;
+use plan::options::Reason;
+
 use super::translation::Full;
 use super::unit::Silent;
-use crate::options::Reason;
 
 pub enum Failure {
-    Absent,
     Off,
     Unusable(Unusable),
     Silent,
@@ -20,13 +20,8 @@ pub enum Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         let text = match self {
-            Self::Absent => "the machine has no unit for it (VT-d or AMD-Vi), or its firmware hides it",
             Self::Off => "tacet.iommu=off",
-            Self::Unusable(Unusable::Table) => "the firmware's table of units (DMAR or IVRS) is malformed",
-            Self::Unusable(Unusable::TooMany) => {
-                "the firmware's table of units (DMAR or IVRS) has more entries than are known here"
-            }
-            Self::Unusable(Unusable::Unit) => "a unit lacks what is needed",
+            Self::Unusable(reason) => return reason.fmt(f),
             Self::Silent => "a unit does not obey",
             Self::Stuck => "a unit does not obey, and cannot be switched off: devices may reach no memory at all",
             Self::Kernel(reason) => return reason.fmt(f),

@@ -1,7 +1,6 @@
 //! Intel's VT-d. (Chapters are those of its specification, revision 4.1.)
 
 mod abilities;
-pub mod dmar;
 mod record;
 #[cfg(target_os = "none")]
 mod setup;

@@ -1,14 +1,10 @@
 //! What the units' tables of interrupts depend on.
 
-use crate::options::Reason;
-use crate::slots::{self, must};
+use plan::options::Reason;
 
-/// The vector of Linux's interrupt `i`. It is the same on all cores.
-pub fn interrupt_vector(i: u64) -> Result<u8, Reason> {
-    must("an interrupt's vector", slots::MSI + i, abi::IRQ_MSI, &[abi::ROOT_CAP_CPU]).map(|[_, vector]| vector as u8)
-}
+use crate::slots::must;
 
-/// Whether the processor has x2APIC mode.
-pub fn has_x2apic() -> bool {
-    core::arch::x86_64::__cpuid(1).ecx >> 21 & 1 == 1
+/// The vector of the IrqHandler in this slot. It is the same on all cores.
+pub fn interrupt_vector(slot: u64) -> Result<u8, Reason> {
+    must("an interrupt's vector", slot, abi::IRQ_MSI, &[abi::ROOT_CAP_CPU]).map(|[_, vector]| vector as u8)
 }

@@ -2,6 +2,7 @@
 //! only the parts of Linux's memory that are mapped there, at addresses that the program chose.
 
 use abi::{Error, RootBoot};
+use plan::options::Reason;
 
 use super::interrupts::interrupt_vector;
 use super::pages::Pages;
@@ -9,8 +10,7 @@ use super::translation::{Form, Maker, Reach, Tables, Translation};
 use super::unit::Unit;
 use super::{PAGE, amd, intel};
 use crate::memory::Memory;
-use crate::options::Reason;
-use crate::slots::{self, MSI_COUNT};
+use crate::slots;
 
 /// Number of the domain of Linux's own devices, under which units cache translations. Domain n for
 /// programs has the number LINUX + n.
@@ -24,6 +24,7 @@ const LENT: usize = 64;
 const VIEW: u64 = 0x54_0000_0000;
 
 /// The tables in which units look up devices and their interrupts.
+#[expect(clippy::large_enum_variant, reason = "there is one value, and no heap")]
 pub enum Devices {
     Intel(intel::tables::Devices<'static>),
     Amd(amd::tables::Devices<'static>),
@@ -72,6 +73,10 @@ impl Lending {
     /// Number of bits of the addresses that a program can choose.
     pub fn address_bits(&self) -> u32 {
         self.lender.bits
+    }
+
+    pub fn is_wide(&self) -> bool {
+        self.lender.is_wide
     }
 
     /// Serves one of Linux's messages ROOT_DMA_.......
@@ -152,17 +157,15 @@ impl Lending {
 
     /// Lets only this device raise Linux's interrupt of this number, or every device on its bus.
     fn give_interrupt(&mut self, boot: &RootBoot, [number, device, whole_bus, core]: [u64; 4]) -> Result<(), Error> {
-        if number >= MSI_COUNT || core >= boot.cores {
+        if number >= abi::MAX_MSI as u64 || core >= boot.cores {
             return Err(Error::BadArgument);
         }
         let device = u16::try_from(device).map_err(|_| Error::BadArgument)?;
         let whole_bus = whole_bus != 0;
-        let vector = interrupt_vector(number).map_err(|_| Error::BadState)?;
-        // An interrupt that cannot reach its core goes to the first core, and the kernel passes it
-        // on.
+        let vector = interrupt_vector(slots::MSI + number).map_err(|_| Error::BadArgument)?;
         let target = match boot.apic_id[core as usize] {
             id if self.lender.is_wide || id < 0xff => id,
-            _ => boot.apic_id[0],
+            _ => return Err(Error::BadArgument),
         };
         let number = number as usize;
         match &mut self.lender.devices {

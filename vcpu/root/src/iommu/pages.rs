@@ -1,10 +1,10 @@
 //! Memory for the units' tables.
 
 use abi::{MAP_READ, MAP_WRITE};
+use plan::options::Reason;
 
 use super::PAGE;
 use super::translation::Table;
-use crate::options::Reason;
 use crate::slots::{self, must};
 
 /// Address in the root task of the units' tables.

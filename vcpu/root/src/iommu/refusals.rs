@@ -1,11 +1,11 @@
 //! Logs the requests that units refused.
 
 use abi::{MAP_READ, MAP_WRITE, RIGHT_ALL};
+use plan::options::Reason;
 
 use super::unit::Unit;
 use super::{PAGE, amd, intel};
 use crate::iommu::translation::Maker;
-use crate::options::Reason;
 use crate::slots::{self, must, name, retype};
 
 /// The stack of the thread that waits for refusals.

@@ -3,7 +3,6 @@
 
 use core::sync::atomic::{Ordering, compiler_fence};
 
-use super::amd;
 use super::fault::Fault;
 
 /// Address in the root task of the units' registers.
@@ -25,7 +24,7 @@ pub struct Silent;
 
 /// Address of a unit's registers in the root task.
 pub fn registers(unit: u64) -> u64 {
-    REGISTERS + unit * amd::ivrs::REGISTERS
+    REGISTERS + unit * plan::iommu::ivrs::REGISTERS
 }
 
 /// A unit that records refusals.

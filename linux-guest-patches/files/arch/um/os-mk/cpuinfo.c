@@ -171,6 +171,7 @@ static int show_cpuinfo(struct seq_file *m, void *v)
 	seq_printf(m, "model\t\t: %d\n", c->x86_model);
 	seq_printf(m, "model name\t: %s\n", c->model_id[0] ? c->model_id : "unknown");
 	seq_printf(m, "stepping\t: %d\n", c->x86_stepping);
+	seq_printf(m, "microcode\t: %#llx\n", mk_boot->microcode);
 	seq_printf(m, "cpu MHz\t\t: %llu.%03llu\n", khz / 1000, khz % 1000);
 	seq_printf(m, "cache size\t: %u KB\n", cache_kib(cpu));
 	seq_printf(m, "physical id\t: %d\n", topology_physical_package_id(cpu));

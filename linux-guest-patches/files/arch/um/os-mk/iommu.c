@@ -62,7 +62,7 @@ static bool is_unique(struct pci_dev *pdev, u16 id)
 {
 	unsigned int i;
 
-	for (i = 0; i < MK_MAX_ECAMS; i++) {
+	for (i = 0; i < MK_MAX_ECAMS && mk_boot->ecams[i].bytes; i++) {
 		int segment = mk_boot->ecams[i].segment;
 		struct pci_dev *other = NULL;
 

@@ -51,6 +51,8 @@ u64 mk_find_window(phys_addr_t phys, size_t size, u64 *offset)
 
 	for (i = 0; phys >= MK_DEVICE_PHYS && i < MK_MAX_WINDOWS; i++) {
 		window = &mk_boot->windows[i];
+		if (!window->bytes)
+			break;
 		if (start < window->address || size > window->bytes ||
 		    start - window->address > window->bytes - size)
 			continue;

@@ -102,6 +102,8 @@ static struct miscdevice mklog_device = {
 
 static int __init mklog_device_init(void)
 {
+	/* Linux's own driver of the screen starts next. */
+	mk_invoke(MK_LINUX_CAP_LOG, MK_LOG_LEAVE_SCREEN, 0, 0, 0, 0);
 	return misc_register(&mklog_device);
 }
 device_initcall(mklog_device_init);

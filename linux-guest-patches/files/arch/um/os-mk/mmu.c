@@ -21,23 +21,44 @@ pgd_t swapper_pg_dir[PTRS_PER_PGD] __page_aligned_bss;
 unsigned long empty_zero_page[PAGE_SIZE / sizeof(unsigned long)] __page_aligned_bss;
 EXPORT_SYMBOL(empty_zero_page);
 
-struct page *mk_memmap __ro_after_init;
-EXPORT_SYMBOL(mk_memmap);
+static_assert(PAGES_PER_SECTION * sizeof(struct page) == PMD_SIZE);
 
+static int map_run(unsigned long address, pte_t first, unsigned long size);
+
+/* The page structures of a section are one huge page, on the section's own node. */
 int __meminit vmemmap_populate(unsigned long start, unsigned long end, int node,
 			       struct vmem_altmap *altmap)
 {
-	return 0; /* mk_memmap lies in the linear mapping */
+	pgd_t *pgd = vmemmap_pgd_populate(start, node);
+	p4d_t *p4d = pgd ? vmemmap_p4d_populate(pgd, start, node) : NULL;
+	pud_t *pud = p4d ? vmemmap_pud_populate(p4d, start, node) : NULL;
+	void *block = pud ? vmemmap_alloc_block_buf(PMD_SIZE, node, altmap) : NULL;
+	pte_t entry;
+
+	if (!block)
+		return -ENOMEM;
+	entry = pfn_pte(virt_to_pfn(block), PAGE_KERNEL);
+	set_pmd(pmd_offset(pud, start), __pmd(pte_val(entry) | _PAGE_HUGE));
+	return map_run(start, entry, PMD_SIZE);
+}
+
+/* Lets a crash dump tell the blocks of page structures from other memory. */
+static void __init mark_page_structures(void)
+{
+	unsigned long pfn;
+	pmd_t *pmd;
+
+	for (pfn = 0; pfn < max_pfn; pfn += PAGES_PER_SECTION) {
+		pmd = mk_find_pmd(&init_mm, (unsigned long)pfn_to_page(pfn));
+		if (pmd && pmd_present(*pmd))
+			set_page_private(pfn_to_page(pmd_pfn(*pmd)), MK_PAGE_STRUCTURES);
+	}
 }
 
 void __init mk_paging_init(void)
 {
 	unsigned long max_zone_pfn[MAX_NR_ZONES] = { };
-	unsigned long pages = round_up(max_pfn, PAGES_PER_SECTION);
 
-	mk_memmap = memblock_alloc(pages * sizeof(struct page), PMD_SIZE);
-	if (!mk_memmap)
-		panic("no memory for %lu page structures", pages);
 	sparse_init();
 	max_zone_pfn[ZONE_DMA32] = PHYS_PFN(mk_dma32_end);
 	max_zone_pfn[ZONE_NORMAL] = max_pfn;
@@ -49,6 +70,7 @@ void __init mem_init(void)
 	/* Bounce buffers for devices with 32-bit addresses, if only a part of the memory is low. */
 	swiotlb_init(mk_dma32_end && mk_dma32_end < mk_boot->memory_end, 0);
 	memblock_free_all();
+	mark_page_structures();
 }
 
 pgd_t *pgd_alloc(struct mm_struct *mm)

@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * Message-signalled interrupts. The root task gave Linux a number of IrqHandlers. Handler i
- * sets bit i of `pending` in the vCPU that the interrupt's affinity names, no matter which
- * core received the interrupt. That is never a compute core.
+ * sets bit i % MSI_BITS of `pending` in the vCPU that the interrupt's affinity names, and that CPU
+ * asks its handlers of this bit whether they were meant.
+ *
+ * The device's message goes to a service core, whichever CPU handles it. Handlers whose numbers
+ * agree modulo MK_MSI_VECTORS have the same vector of the processor, so their messages go to
+ * different cores. If there are too few cores for that, they get each other's interrupts.
  */
 #include <linux/bitmap.h>
 #include <linux/cpumask.h>
@@ -14,11 +18,15 @@
 #include <linux/msi.h>
 #include <linux/mutex.h>
 #include <linux/pci.h>
+#include <linux/slab.h>
+#include <linux/topology.h>
 #include <asm/mk.h>
 #include "os-mk.h"
 
 /* Number of bits of `pending` for MSIs. The higher bits have other uses. */
 #define MSI_BITS	40
+/* Queues that a disk may have on any machine. More are given only one for each service core. */
+#define DISK_QUEUES	16
 
 /* The requester id with which a device's messages arrive at the IOMMU */
 struct requester {
@@ -31,12 +39,16 @@ struct msi_vector {
 	int signal;		/* slot of the badged vCPU capability, or 0 */
 	unsigned int cpu;	/* number of that vCPU */
 	unsigned int core;	/* to which the device sends its message */
+	bool surplus;		/* beyond the share of its device */
 	struct requester requester;
 	struct msi_msg message;
 };
 
-static struct msi_vector vectors[MSI_BITS];
-static DECLARE_BITMAP(vectors_used, MSI_BITS);
+static struct msi_vector *vectors;
+static DECLARE_BITMAP(vectors_used, MK_MAX_MSI);
+static unsigned int surplus_used;
+/* The number of vectors that each CPU handles */
+static atomic_t load[NR_CPUS];
 static DEFINE_MUTEX(vectors_lock);
 static struct irq_domain *vector_domain;
 
@@ -47,9 +59,22 @@ static struct irq_domain *vector_domain;
  */
 enum { NOT_REMAPPED, REMAPPED_BY_INTEL, REMAPPED_BY_AMD };
 static int remapped;
+/* Set if that table can name cores whose APIC ids have more than 8 bits. */
+static bool wide;
 #undef MODULE_PARAM_PREFIX
 #define MODULE_PARAM_PREFIX "mk."
 module_param_named(msi_remapped, remapped, int, 0);
+module_param_named(msi_wide, wide, bool, 0);
+
+/* Visits the vectors in use whose numbers agree with @i modulo @step. */
+#define for_each_alike(other, i, step)							\
+	for ((other) = (i) % (step); (other) < mk_boot->msi_count; (other) += (step))	\
+		if (!test_bit(other, vectors_used)) {} else
+
+static bool is_reachable(unsigned int core)
+{
+	return wide || mk_boot->apic_id[core] < 0xff;
+}
 
 /* Computes the message by which the device of vector @i interrupts @cpu. */
 static int vector_message(unsigned int i, unsigned int cpu, struct msi_msg *message)
@@ -72,14 +97,27 @@ static int vector_message(unsigned int i, unsigned int cpu, struct msi_msg *mess
 	if (remapped == REMAPPED_BY_INTEL)
 		*message = (struct msi_msg) { .address_lo = 0xfee00010 | i << 5 };
 	else
-		*message = (struct msi_msg) { .address_lo = 0xfee00000, .data = i };
+		*message = (struct msi_msg) { .address_lo = 0xfee00000,
+					      .data = i % MK_MSI_VECTORS };
 	return mk_errno(mk_ask_root(MK_ROOT_DMA_INTERRUPT, i, requester->id,
 				    requester->whole_bus, cpu));
 }
 
+/* Whether interrupt @i has come since the last call. */
+static bool has_come(unsigned int i)
+{
+	u64 come;
+
+	return !mk_invoke_out(MK_LINUX_CAP_MSI + i, MK_IRQ_ACK, 0, 0, &come, NULL) && come;
+}
+
 static void msi_arrived(unsigned int bit)
 {
-	generic_handle_domain_irq(vector_domain, bit);
+	unsigned int i;
+
+	for_each_alike(i, bit, MSI_BITS)
+		if (READ_ONCE(vectors[i].cpu) == smp_processor_id() && has_come(i))
+			generic_handle_domain_irq(vector_domain, i);
 }
 
 static void vector_compose(struct irq_data *data, struct msi_msg *msg)
@@ -93,33 +131,60 @@ static void vector_ack(struct irq_data *data)
 }
 
 /*
- * Has vector @i interrupt @cpu, and computes the message for that core. If a message to the
- * previous core is still on its way, the microkernel forwards the interrupt to @cpu.
+ * The service core for the messages of vector @i: one on which no other interrupt has the same
+ * vector of the processor, and among these @cpu itself, or else one of its node.
+ */
+static unsigned int vector_core(unsigned int i, unsigned int cpu)
+{
+	unsigned int core, other, cost, best = 0, least = UINT_MAX;
+
+	for_each_cpu(core, &mk_service_cpus) {
+		cost = (core != cpu) + (early_cpu_to_node(core) != early_cpu_to_node(cpu));
+		for_each_alike(other, i, MK_MSI_VECTORS)
+			cost += other != i && READ_ONCE(vectors[other].core) == core ? 3 : 0;
+		/* Spread the vectors over cores of equal cost. */
+		cost = cost * MK_MAX_CORES + (core ^ i) % MK_MAX_CORES;
+		if (is_reachable(core) && cost < least) {
+			least = cost;
+			best = core;
+		}
+	}
+	return best;
+}
+
+static int expect_on(unsigned int i, unsigned int core)
+{
+	return mk_invoke(MK_LINUX_CAP_MSI + i, MK_IRQ_CORE, MK_LINUX_CAP_CPU + core, 0, 0, 0);
+}
+
+/*
+ * Has vector @i interrupt @cpu, and computes its message. If a message to the previous core is
+ * still on its way, the microkernel forwards the interrupt to @cpu.
  */
 static int vector_bind(unsigned int i, unsigned int cpu)
 {
 	int slot = mk_slot_alloc(), old = vectors[i].signal, unused = slot;
-	unsigned int core = cpumask_test_cpu(cpu, &mk_service_cpus) ? cpu : 0;
+	unsigned int core = vector_core(i, cpu);
 	struct msi_msg message;
 	long err;
 
 	if (slot < 0)
 		return slot;
 
-	err = vector_message(i, core, &message);
+	err = mk_invoke(MK_LINUX_CAP_CSPACE, MK_CSPACE_COPY, MK_LINUX_CAP_VCPU + cpu, slot,
+			MK_RIGHT_WRITE, BIT_ULL(i % MSI_BITS));
 	if (err)
 		goto out;
 
-	err = mk_invoke(MK_LINUX_CAP_CSPACE, MK_CSPACE_COPY,
-			MK_LINUX_CAP_VCPU + cpu, slot, MK_RIGHT_WRITE, 1ULL << i);
-	if (err)
-		goto out;
-
-	err = mk_invoke(MK_LINUX_CAP_MSI + i, MK_IRQ_BIND, slot, 0, 0, 0);
-	if (!err) {
+	/* An IOMMU sends the messages to the new core at once, so the handler must be ready. */
+	err = expect_on(i, core) ?: vector_message(i, core, &message) ?:
+	      mk_invoke(MK_LINUX_CAP_MSI + i, MK_IRQ_BIND, slot, 0, 0, 0);
+	if (err) {
+		expect_on(i, vectors[i].core);
+	} else {
 		vectors[i].signal = slot;
-		vectors[i].cpu = cpu;
-		vectors[i].core = core;
+		WRITE_ONCE(vectors[i].cpu, cpu);
+		WRITE_ONCE(vectors[i].core, core);
 		vectors[i].message = message;
 		unused = old;
 	}
@@ -131,13 +196,18 @@ out:
 	return err;
 }
 
-void mk_msi_resend(u64 bits)
+static int vector_move(unsigned int i, unsigned int cpu)
 {
-	unsigned int i;
+	unsigned int from = vectors[i].cpu;
+	int err = vector_bind(i, cpu);
 
-	for (i = 0; i < MSI_BITS; i++)
-		if (bits & BIT_ULL(i) && vectors[i].signal)
-			mk_signal(vectors[i].signal);
+	if (err)
+		return err;
+	atomic_dec(&load[from]);
+	atomic_inc(&load[cpu]);
+	/* The previous CPU no longer asks for an interrupt that has just come. */
+	mk_signal(vectors[i].signal);
+	return 0;
 }
 
 /*
@@ -146,13 +216,12 @@ void mk_msi_resend(u64 bits)
  */
 static unsigned int least_interrupted(const struct cpumask *mask)
 {
-	unsigned int cpu, i, best = nr_cpu_ids, fewest = UINT_MAX;
+	unsigned int cpu, best = nr_cpu_ids, fewest = UINT_MAX;
 
 	for_each_cpu_and(cpu, mask, cpu_online_mask) {
-		unsigned int count = cpumask_test_cpu(cpu, &mk_service_cpus) ? 0 : MSI_BITS + 1;
+		unsigned int count = cpumask_test_cpu(cpu, &mk_service_cpus) ? 0 : MK_MAX_MSI + 1;
 
-		for_each_set_bit(i, vectors_used, MSI_BITS)
-			count += vectors[i].cpu == cpu;
+		count += atomic_read(&load[cpu]);
 		if (count < fewest) {
 			fewest = count;
 			best = cpu;
@@ -172,7 +241,7 @@ static int vector_set_affinity(struct irq_data *data, const struct cpumask *mask
 		cpu = least_interrupted(mask);
 		if (cpu >= nr_cpu_ids)
 			return -EINVAL;
-		err = vector_bind(data->hwirq, cpu);
+		err = vector_move(data->hwirq, cpu);
 		if (err)
 			return err;
 	}
@@ -187,8 +256,8 @@ void mk_msi_leave(unsigned int cpu)
 
 	/* Linux frees an interrupt's descriptor under this lock. */
 	irq_lock_sparse();
-	for_each_set_bit(i, vectors_used, MSI_BITS) {
-		irq = vectors[i].core == cpu ? irq_find_mapping(vector_domain, i) : 0;
+	for_each_set_bit(i, vectors_used, MK_MAX_MSI) {
+		irq = READ_ONCE(vectors[i].core) == cpu ? irq_find_mapping(vector_domain, i) : 0;
 		if (irq)
 			irq_set_affinity(irq, irq_get_affinity_mask(irq));
 	}
@@ -210,44 +279,92 @@ static int remember(struct pci_dev *pdev, u16 alias, void *found)
 	return 0;
 }
 
-/* Binds a new vector to the least interrupted CPU, until an affinity is set. */
-static int vector_prepare(unsigned int i, struct pci_dev *pdev)
+/* AMD's table of a device's interrupts has one entry for each vector of the processor. */
+static bool fits(unsigned int i, struct requester requester)
 {
-	vectors[i].requester = (struct requester) { .id = pci_dev_id(pdev) };
-	pci_for_each_dma_alias(pdev, remember, &vectors[i].requester);
-	mk_bit_handler(i, msi_arrived);
-	return vector_bind(i, least_interrupted(cpu_online_mask));
+	unsigned int other;
+
+	if (remapped != REMAPPED_BY_AMD)
+		return true;
+	for_each_alike(other, i, MK_MSI_VECTORS) {
+		struct requester has = vectors[other].requester;
+
+		if (!((has.id ^ requester.id) >> (has.whole_bus || requester.whole_bus ? 8 : 0)))
+			return false;
+	}
+	return true;
+}
+
+/*
+ * Half of the vectors are kept in equal shares for the functions with MSI-X, whether they have a
+ * driver yet or not, and one for each function with MSI. Returns the share, and in *@surplus the
+ * number of the other vectors, which go to the first drivers that ask.
+ */
+static unsigned int count_share(unsigned int *surplus)
+{
+	unsigned int many = 0, single = 0, count = mk_boot->msi_count, share;
+	struct pci_dev *pdev = NULL;
+
+	for_each_pci_dev(pdev) {
+		many += !!pdev->msix_cap;
+		single += !pdev->msix_cap && pdev->msi_cap;
+	}
+	share = max(count / 2 / max(many, 1U), 2U);
+	*surplus = count - min(count, share * many + single);
+	return share;
+}
+
+/* Takes a vector, and binds it to the least interrupted CPU. Returns its number, or an error. */
+static int vector_take(struct msi_desc *desc)
+{
+	struct pci_dev *pdev = msi_desc_to_pci_dev(desc);
+	struct requester requester = { .id = pci_dev_id(pdev) };
+	unsigned int i, surplus, share = count_share(&surplus);
+	unsigned int queues = max_t(unsigned int, cpumask_weight(&mk_service_cpus), DISK_QUEUES);
+	int err;
+
+	pci_for_each_dma_alias(pdev, remember, &requester);
+	guard(mutex)(&vectors_lock);
+	/* Drivers ask for a vector for each possible CPU, but work with fewer. */
+	if (desc->affinity && desc->msi_index > queues)
+		return -ENOSPC;
+	if (desc->msi_index >= share && surplus_used >= surplus)
+		return -ENOSPC;
+	for_each_clear_bit(i, vectors_used, mk_boot->msi_count)
+		if (fits(i, requester))
+			break;
+	if (i >= mk_boot->msi_count) {
+		if (!desc->msi_index)
+			pci_warn(pdev, "all %llu message interrupts are in use: unbind another driver\n",
+				 mk_boot->msi_count);
+		return -ENOSPC;
+	}
+
+	vectors[i].requester = requester;
+	vectors[i].surplus = desc->msi_index >= share;
+	has_come(i); /* forgets an interrupt of the previous device */
+	err = vector_bind(i, least_interrupted(cpu_online_mask));
+	if (err)
+		return err;
+	atomic_inc(&load[vectors[i].cpu]);
+	surplus_used += vectors[i].surplus;
+	set_bit(i, vectors_used);
+	return i;
 }
 
 static int vector_alloc(struct irq_domain *domain, unsigned int virq,
 			unsigned int count, void *arg)
 {
-	unsigned long limit = min_t(u64, mk_boot->msi_count, MSI_BITS);
 	msi_alloc_info_t *info = arg;
-	unsigned long i;
-	int err;
+	int i = count == 1 ? vector_take(info->desc) : -EINVAL;
 
-	if (count != 1)
-		return -EINVAL;
-
-	mutex_lock(&vectors_lock);
-	i = find_first_zero_bit(vectors_used, limit);
-	/*
-	 * Disk drivers ask for a vector for each possible CPU, but work with fewer.
-	 * So keep half of all vectors for later devices, such as network cards.
-	 */
-	if (info->desc->affinity && info->desc->msi_index > cpumask_weight(&mk_service_cpus) &&
-	    bitmap_weight(vectors_used, limit) >= limit / 2)
-		i = limit;
-	err = i < limit ? vector_prepare(i, msi_desc_to_pci_dev(info->desc)) : -ENOSPC;
-	if (!err)
-		__set_bit(i, vectors_used);
-	mutex_unlock(&vectors_lock);
-	if (err)
-		return err;
-
+	if (i < 0)
+		return i;
 	irq_domain_set_info(domain, virq, i, &vector_chip, NULL,
 			    handle_edge_irq, NULL, NULL);
+	/* Linux must not switch off an interrupt that mostly gets those of another device. */
+	if (mk_boot->msi_count > MK_MSI_VECTORS)
+		irq_set_status_flags(virq, IRQ_IS_POLLED);
 	return 0;
 }
 
@@ -257,7 +374,9 @@ static void vector_free(struct irq_domain *domain, unsigned int virq,
 	struct irq_data *data = irq_domain_get_irq_data(domain, virq);
 
 	mutex_lock(&vectors_lock);
-	__clear_bit(data->hwirq, vectors_used);
+	clear_bit(data->hwirq, vectors_used);
+	atomic_dec(&load[vectors[data->hwirq].cpu]);
+	surplus_used -= vectors[data->hwirq].surplus;
 	mutex_unlock(&vectors_lock);
 	irq_domain_reset_irq_data(data);
 }
@@ -289,16 +408,20 @@ struct irq_domain * __init mk_msi_domain(void)
 {
 	struct fwnode_handle *fwnode;
 	struct irq_domain *domain;
+	unsigned int bit;
 
-	if (!mk_boot->msi_count)
+	vectors = kvcalloc(mk_boot->msi_count, sizeof(*vectors), GFP_KERNEL);
+	if (!mk_boot->msi_count || !vectors)
 		return NULL;
+	for (bit = 0; bit < MSI_BITS; bit++)
+		mk_bit_handler(bit, msi_arrived);
 
 	fwnode = irq_domain_alloc_named_fwnode("mk-msi");
 	if (!fwnode)
 		return NULL;
 
-	vector_domain = irq_domain_create_linear(fwnode, MSI_BITS, &vector_ops,
-						 NULL);
+	vector_domain = irq_domain_create_linear(fwnode, mk_boot->msi_count,
+						 &vector_ops, NULL);
 	if (!vector_domain)
 		goto out_fwnode;
 	if (remapped != NOT_REMAPPED)

@@ -14,7 +14,7 @@
 #include <asm/numa.h>
 #include "os-mk.h"
 
-static_assert(MAX_NUMNODES >= MK_MAX_NODES);
+static_assert(MAX_NUMNODES >= MK_MAX_NODES && NR_NODE_MEMBLKS >= MK_MAX_PIECES);
 
 struct cpumask mk_node_cpus[MAX_NUMNODES] __ro_after_init;
 EXPORT_SYMBOL(mk_node_cpus);
@@ -32,7 +32,7 @@ static int __init read_nodes(void)
 
 	for (from = 0; from < mk_boot->nodes; from++)
 		node_set(from, numa_nodes_parsed);
-	for (; part < mk_boot->node_memory + MK_MAX_NODE_MEMORY && part->bytes && !err; part++)
+	for (; part < mk_boot->node_memory + MK_MAX_PIECES && part->bytes && !err; part++)
 		err = numa_add_memblk(part->node, part->offset, part->offset + part->bytes);
 	for (from = 0; from < mk_boot->nodes; from++)
 		for (to = 0; to < mk_boot->nodes; to++)

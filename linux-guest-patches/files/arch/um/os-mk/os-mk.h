@@ -51,6 +51,8 @@ void mk_topology_init(void);
 void mk_numa_init(void);
 void mk_paging_init(void);
 void mk_log_init(void);
+/* page_private() of the first page of a block of page structures */
+#define MK_PAGE_STRUCTURES	VMEMMAP_START
 
 /*
  * The siglock of current. To find it needs no RCU: current->sighand stays as long as current
@@ -78,8 +80,6 @@ static inline void mk_smp_setup(void)
 #endif
 void mk_timer_start(void);
 u64 mk_ticks_to_ns(u64 ticks);
-/* Sends device interrupts that reached an offline CPU to the CPUs that they now belong to. */
-void mk_msi_resend(u64 bits);
 /* Moves the interrupts of devices away from @cpu, which has become a compute core. */
 #ifdef CONFIG_PCI
 void mk_msi_leave(unsigned int cpu);

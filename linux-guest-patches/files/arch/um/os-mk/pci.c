@@ -4,6 +4,7 @@
  * Range for each segment or part of a segment. The devices' BARs lie in windows, which are
  * device Ranges, too. Linux keeps the addresses that the firmware assigned.
  */
+#include <linux/export.h>
 #include <linux/init.h>
 #include <linux/io.h>
 #include <linux/pci.h>
@@ -69,12 +70,58 @@ static void __iomem *mk_pci_map_bus(struct pci_bus *bus, unsigned int devfn,
 	return function + where;
 }
 
+/* AMD's processors ask that the data of an access to configuration space pass through EAX. */
+static int mk_pci_read(struct pci_bus *bus, unsigned int devfn, int where, int size, u32 *value)
+{
+	void __iomem *at = mk_pci_map_bus(bus, devfn, where);
+
+	if (!at)
+		return PCIBIOS_DEVICE_NOT_FOUND;
+	if (size == 1)
+		asm volatile("movb (%1), %%al" : "=a" (*value) : "r" (at), "0" (0) : "memory");
+	else if (size == 2)
+		asm volatile("movw (%1), %%ax" : "=a" (*value) : "r" (at), "0" (0) : "memory");
+	else
+		asm volatile("movl (%1), %%eax" : "=a" (*value) : "r" (at) : "memory");
+	return PCIBIOS_SUCCESSFUL;
+}
+
+static int mk_pci_write(struct pci_bus *bus, unsigned int devfn, int where, int size, u32 value)
+{
+	void __iomem *at = mk_pci_map_bus(bus, devfn, where);
+
+	if (!at)
+		return PCIBIOS_DEVICE_NOT_FOUND;
+	if (size == 1)
+		asm volatile("movb %%al, (%1)" : : "a" (value), "r" (at) : "memory");
+	else if (size == 2)
+		asm volatile("movw %%ax, (%1)" : : "a" (value), "r" (at) : "memory");
+	else
+		asm volatile("movl %%eax, (%1)" : : "a" (value), "r" (at) : "memory");
+	return PCIBIOS_SUCCESSFUL;
+}
+
+#ifdef CONFIG_NUMA
+int mk_pci_node(const struct pci_bus *bus)
+{
+	const struct ecam *ecam = bus->sysdata;
+	const struct mk_root_bus *root = mk_boot->root_buses;
+
+	while (bus->parent)
+		bus = bus->parent;
+	for (; root < mk_boot->root_buses + mk_boot->root_bus_count; root++)
+		if (root->segment == ecam->is->segment && root->bus == bus->number)
+			return root->node;
+	return NUMA_NO_NODE;
+}
+EXPORT_SYMBOL(mk_pci_node);
+#endif
+
 static struct pci_ops mk_pci_ops = {
 	.add_bus	= mk_pci_add_bus,
 	.remove_bus	= mk_pci_remove_bus,
-	.map_bus	= mk_pci_map_bus,
-	.read		= pci_generic_config_read,
-	.write		= pci_generic_config_write,
+	.read		= mk_pci_read,
+	.write		= mk_pci_write,
 };
 
 /*

@@ -78,9 +78,10 @@ void __init setup_arch(char **cmdline_p)
 	setup_initial_init_mm(_text, _etext, _edata, _end);
 	parse_early_param();
 
-	for (; part < mk_boot->node_memory + MK_MAX_NODE_MEMORY && part->bytes; part++)
-		memblock_add(part->offset, part->bytes);
 	memblock_reserve(0, mk_boot->free_offset);
+	memblock_allow_resize();
+	for (; part < mk_boot->node_memory + MK_MAX_PIECES && part->bytes; part++)
+		memblock_add(part->offset, part->bytes);
 	if (mk_boot->initrd_bytes) {
 		initrd_start = (unsigned long)__va(mk_boot->initrd_offset);
 		initrd_end = initrd_start + mk_boot->initrd_bytes;

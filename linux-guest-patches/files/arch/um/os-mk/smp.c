@@ -207,7 +207,8 @@ void __noreturn arch_cpu_idle_dead(void)
 	WRITE_ONCE(sleeper[cpu], OFFLINE);
 	cpuhp_ap_report_dead();
 	for (;;) {
-		mk_msi_resend(xchg(&vcpu->pending, 0));
+		/* The interrupts of devices have moved, and their new CPUs have looked for them. */
+		xchg(&vcpu->pending, 0);
 		if (READ_ONCE(sleeper[cpu]) == STARTS)
 			break;
 		mk_resume_linux(MK_RESUME_WAIT);

@@ -11,6 +11,7 @@
 #include <linux/init.h>
 #include <linux/log2.h>
 #include <linux/topology.h>
+#include <asm/cpufeature.h>
 #include <asm/mk.h>
 #include "os-mk.h"
 
@@ -54,6 +55,15 @@ static struct shifts __init find_shifts(void)
 		return shifts;
 	if (max >= 0xb && extended_leaf(0xb, &shifts))
 		return shifts;
+
+	/* Zen 1 has leaves of its own, if it has TOPOEXT (APM volume 3, E.4.7 and E.4.16). */
+	if (boot_cpu_has(X86_FEATURE_TOPOEXT)) {
+		mk_cpuid(0x80000008, 0, r);
+		shifts.package = (r[2] >> 12) & 0xf ?: order_base_2((r[2] & 0xff) + 1);
+		mk_cpuid(0x8000001e, 0, r);
+		shifts.core = order_base_2(((r[1] >> 8) & 0xff) + 1);
+		return shifts;
+	}
 
 	/* An old processor: leaf 4 has the number of cores, leaf 1 that of hardware threads. */
 	if (max >= 4) {

@@ -23,22 +23,17 @@
 #include <linux/uaccess.h>
 #include <linux/vmcore_info.h>
 #include <asm/mk.h>
+#include "os-mk.h"
 #include "../../../kernel/printk/printk_ringbuffer.h"
 
-/*
- * crashed[0] is the address at which the root task has mapped the old memory, read-only. Up to
- * eight pairs of offsets follow: the beginning and the end of each part that exists.
- */
-static unsigned long crashed[17];
 static unsigned long crashed_end;
 static bool dump_all;
 #undef MODULE_PARAM_PREFIX
 #define MODULE_PARAM_PREFIX "mk."
-module_param_array_named(crashed, crashed, ulong, NULL, 0);
 module_param_named(dump_all, dump_all, bool, 0);
 
-/* The program headers: the notes, the linear mapping, and parts of the vmalloc memory */
-#define PIECES		32
+/* The program headers: the notes, the linear mapping, and parts of vmalloc memory and vmemmap */
+#define PIECES		256
 #define LINEAR		1
 
 static struct elfhdr *core;
@@ -50,11 +45,11 @@ static loff_t core_bytes;
 /* The number of bytes from @offset on that do not exist; 0 if there is memory at @offset. */
 static unsigned long count_missing(unsigned long offset)
 {
-	unsigned int i;
+	const struct mk_node_memory *part = mk_boot->crashed;
 
-	for (i = 1; i < ARRAY_SIZE(crashed) && crashed[i + 1]; i += 2)
-		if (offset < crashed[i + 1])
-			return max(offset, crashed[i]) - offset;
+	for (; part < mk_boot->crashed + MK_MAX_PIECES && part->bytes; part++)
+		if (offset < part->offset + part->bytes)
+			return max_t(u64, offset, part->offset) - offset;
 	return PAGE_ALIGN(offset + 1) - offset;
 }
 
@@ -67,15 +62,40 @@ static const void *then(const void *address)
 {
 	unsigned long offset = (unsigned long)address - PAGE_OFFSET;
 
-	return count_missing(offset) ? empty_zero_page : (void *)(crashed[0] + offset);
+	return count_missing(offset) ? empty_zero_page : (void *)(MK_LINUX_CRASHED + offset);
 }
 
 /* The value of a variable in the crashed Linux. */
 #define THEN(variable)	(*(const typeof(variable) *)then(&(variable)))
 
+/*
+ * Finds the page at @address of vmalloc memory or vmemmap in the old page tables. NULL: nothing is
+ * mapped in the whole aligned block of *@size bytes around it.
+ */
+static const void *find_vmalloc(unsigned long address, unsigned long *size)
+{
+	const unsigned long *table = &THEN(swapper_pg_dir[0]).pgd;
+	unsigned int shift = PGDIR_SHIFT;
+	unsigned long entry;
+
+	for (;; shift -= PGDIR_SHIFT - PUD_SHIFT) {
+		entry = table[(address >> shift) % PTRS_PER_PTE];
+		*size = 1UL << shift;
+		if (!(entry & _PAGE_PRESENT))
+			return NULL;
+		table = then(__va(entry & PTE_PFN_MASK));
+		if (shift == PAGE_SHIFT)
+			return table;
+		if (entry & _PAGE_HUGE)
+			return (void *)table + (address & (*size - 1) & PAGE_MASK);
+	}
+}
+
 static const struct page *page_then(unsigned long pfn)
 {
-	return then(THEN(mk_memmap) + pfn);
+	unsigned long address = (unsigned long)pfn_to_page(pfn), size;
+
+	return (find_vmalloc(address, &size) ?: (void *)empty_zero_page) + offset_in_page(address);
 }
 
 /* The number of successive pages from @pfn on that are free or contain data of users. */
@@ -96,7 +116,7 @@ static unsigned long count_unwanted(unsigned long pfn)
 		    page_private(page) <= MAX_PAGE_ORDER)
 			return first + (1UL << page_private(page)) - pfn;
 	}
-	first = head & 1 ? (struct page *)(head - 1) - THEN(mk_memmap) : pfn;
+	first = head & 1 ? page_to_pfn((struct page *)(head - 1)) : pfn;
 	folio = (const struct folio *)page_then(first);
 	if (folio_test_slab(folio) || (!folio->mapping && !folio_test_hugetlb(folio)))
 		return 0;
@@ -106,46 +126,31 @@ static unsigned long count_unwanted(unsigned long pfn)
 /* The number of successive pages from @pfn on that the core file leaves out. */
 static unsigned long count_left_out(unsigned long pfn)
 {
-	unsigned long each = PAGE_SIZE / sizeof(struct page), described, end, n;
+	unsigned long block = round_down(pfn, PTRS_PER_PTE);
 
-	if (dump_all)
-		return PHYS_PFN(count_missing(PFN_PHYS(pfn)));
-	described = (pfn - PHYS_PFN(__pa(THEN(mk_memmap)))) * each;
-	if (described >= PHYS_PFN(crashed_end))
-		return count_unwanted(pfn);
-	/*
-	 * Page structures take 1/64 of all memory. Leave out a page of them if all pages that they
-	 * describe are left out.
-	 */
-	for (end = described + each; described < end; described += n) {
-		n = count_unwanted(described);
-		if (!n)
-			return 0;
-	}
-	return 1;
+	/* The core file has the page structures at their addresses in vmemmap. */
+	if (PageReserved(page_then(block)) && page_private(page_then(block)) == MK_PAGE_STRUCTURES)
+		return block + PTRS_PER_PTE - pfn;
+	return dump_all ? PHYS_PFN(count_missing(PFN_PHYS(pfn))) : count_unwanted(pfn);
 }
 
 /*
- * Finds the page at @address of vmalloc memory in the old page tables. NULL: nothing is mapped
- * in the whole aligned block of *@size bytes around it.
+ * Page structures take 1/64 of all memory. True if the page at @address has such structures, and
+ * all pages that they describe are left out.
  */
-static const void *find_vmalloc(unsigned long address, unsigned long *size)
+static bool describes_nothing(unsigned long address)
 {
-	const unsigned long *table = &THEN(swapper_pg_dir[0]).pgd;
-	unsigned int shift = PGDIR_SHIFT;
-	unsigned long entry;
+	unsigned long pfn, end, n;
 
-	for (;; shift -= PGDIR_SHIFT - PUD_SHIFT) {
-		entry = table[(address >> shift) % PTRS_PER_PTE];
-		*size = 1UL << shift;
-		if (!(entry & _PAGE_PRESENT))
-			return NULL;
-		table = then(__va(entry & PTE_PFN_MASK));
-		if (shift == PAGE_SHIFT)
-			return table;
-		if (entry & _PAGE_HUGE)
-			return (void *)table + (address & (*size - 1) & PAGE_MASK);
+	if (dump_all || address < VMEMMAP_START)
+		return false;
+	pfn = page_to_pfn((struct page *)address);
+	for (end = pfn + PAGE_SIZE / sizeof(struct page); pfn < end; pfn += n) {
+		n = count_unwanted(pfn);
+		if (!n)
+			return false;
 	}
+	return true;
 }
 
 /* The page of the core file at @position. NULL: a hole, which ends at *@next at the earliest. */
@@ -169,6 +174,10 @@ static const void *find_page(loff_t position, loff_t *next)
 		size = max(left_out, 1UL) << PAGE_SHIFT;
 	} else {
 		page = find_vmalloc(address, &size);
+		if (page && describes_nothing(address)) {
+			page = NULL;
+			size = PAGE_SIZE;
+		}
 		size -= address & (size - 1);
 	}
 	*next = min(position + size, piece->p_offset + piece->p_filesz);
@@ -295,7 +304,7 @@ static unsigned int __init find_pieces(void)
 
 	pieces[LINEAR].p_vaddr = PAGE_OFFSET;
 	pieces[LINEAR].p_memsz = crashed_end;
-	for (address = VMALLOC_START; address < VMALLOC_END;
+	for (address = VMALLOC_START; address < VMEMMAP_END;
 	     address = round_down(address, size) + size) {
 		if (!find_vmalloc(address, &size) && size > PAGE_SIZE)
 			continue;
@@ -314,8 +323,8 @@ static int __init vmcore_init(void)
 	struct proc_dir_entry *entry;
 	unsigned int cores, last, i;
 
-	for (i = 2; i < ARRAY_SIZE(crashed); i += 2)
-		crashed_end = max(crashed_end, crashed[i]);
+	for (i = 0; i < MK_MAX_PIECES && mk_boot->crashed[i].bytes; i++)
+		crashed_end = mk_boot->crashed[i].offset + mk_boot->crashed[i].bytes;
 	if (!crashed_end)
 		return 0;
 	boot = then(THEN(mk_boot));

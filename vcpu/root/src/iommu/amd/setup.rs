@@ -3,18 +3,18 @@
 use core::ops::Range;
 
 use abi::{Ecam, RootBoot};
+use plan::iommu::Unusable;
+use plan::iommu::ivrs::Ivrs;
 
-use super::ivrs::Ivrs;
 use super::tables::{self as lookup, Device, Interrupts, forget_all, interrupt};
 use super::unit::{LOG_BYTES, Setup, Unit};
+use crate::iommu::PAGE;
 use crate::iommu::failure::Failure;
-use crate::iommu::interrupts::has_x2apic;
 use crate::iommu::lend::{Devices, LINUX, Lender};
 use crate::iommu::pages::Pages;
 use crate::iommu::refusals::listen;
 use crate::iommu::translation::{Form, Maker, Tables, pages_for};
 use crate::iommu::unit::Unit as _;
-use crate::iommu::{PAGE, Unusable};
 use crate::pci;
 
 /// Most devices, or buses of devices, that can ever get interrupts.
@@ -36,8 +36,7 @@ pub fn set_up(
         return Err(Unusable::Unit.into());
     }
     let interrupts = !ivrs.ioapics.is_empty() && units().all(|(unit, ..)| unit.features().wide_entries());
-    // On processors with x2APIC mode, the kernel uses it.
-    let wide = has_x2apic() && units().all(|(unit, ..)| unit.features().wide_ids());
+    let wide = boot.x2apic != 0 && units().all(|(unit, ..)| unit.features().wide_ids());
     let (setup, lender) = make_tables(boot, ivrs, spans, interrupts, wide)?;
 
     let message = listen::<Unit>(ivrs.units.len() as u64)?;

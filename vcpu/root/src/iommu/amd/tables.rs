@@ -2,13 +2,16 @@
 
 use core::ops::RangeInclusive;
 
+use abi::{MAX_MSI, MSI_VECTORS};
+
 use crate::iommu::translation::{Full, Reach};
 
 /// Entry of a device (2.2.2.1).
 pub type Device = [u64; 4];
 
-/// The interrupts that a device may raise: entry i is Linux's interrupt i.
-pub type Interrupts = [[u64; 2]; 64];
+/// The interrupts that a device may raise: Linux's interrupt i has the entry i % MSI_VECTORS. (Most units take no more
+/// than 512 entries.)
+pub type Interrupts = [[u64; 2]; MSI_VECTORS.next_power_of_two()];
 
 // In the third word of a device's entry: the flag that it has a table of interrupts, the table's
 // address (aligned to 128 bytes), and the logarithm of its length.
@@ -26,6 +29,8 @@ pub struct Devices<'a> {
     /// Machine address of the first table of interrupts.
     at: u64,
     used: usize,
+    /// The first and the last device that have an entry for each interrupt.
+    given: [Option<[u16; 2]>; MAX_MSI],
 }
 
 impl<'a> Devices<'a> {
@@ -35,7 +40,7 @@ impl<'a> Devices<'a> {
         let [first, second] = reaches(all);
         let third = if interrupts.is_empty() { 0 } else { raises::<{ size_of::<Interrupts>() }>(at) };
         entries.fill([first, second, third, 0]);
-        Self { entries, interrupts, at, used: 1 }
+        Self { entries, interrupts, at, used: 1, given: [None; _] }
     }
 
     /// Allows these devices the exceptions that the firmware asks for.
@@ -78,7 +83,7 @@ impl<'a> Devices<'a> {
 
     /// Lets only these devices raise Linux's interrupt of this number, with this entry.
     pub fn give(&mut self, number: usize, devices: RangeInclusive<u16>, interrupt: [u64; 2]) -> Result<(), Full> {
-        let owners = &mut self.entries[span(devices)];
+        let owners = &mut self.entries[span(devices.clone())];
         let place = |table: usize| self.at + (table * size_of::<Interrupts>()) as u64;
         let has = |owner: &Device, table| owner[2] & TABLE == place(table);
         if owners.iter().any(|owner| has(owner, 0)) {
@@ -88,11 +93,28 @@ impl<'a> Devices<'a> {
             owners.iter_mut().filter(|owner| has(owner, 0)).for_each(|owner| owner[2] += place(self.used) - place(0));
             self.used += 1;
         }
-        for (table, entries) in self.interrupts.iter_mut().enumerate() {
-            let is_theirs = owners.iter().any(|owner| has(owner, table));
-            entries[number] = if is_theirs { interrupt } else { [0; 2] };
+        let entry = number % MSI_VECTORS;
+        // A move to another core leaves the entry valid all the time.
+        if let Some([first, last]) = self.given[number].filter(|&[first, last]| (first..=last) != devices) {
+            self.write(first..=last, entry, [0; 2]);
         }
+        // An earlier interrupt of these devices with the same entry loses it.
+        for given in self.given[entry..].iter_mut().step_by(MSI_VECTORS) {
+            given.take_if(|[first, last]| *first <= *devices.end() && *devices.start() <= *last);
+        }
+        self.given[number] = Some([*devices.start(), *devices.end()]);
+        self.write(devices, entry, interrupt);
         Ok(())
+    }
+
+    /// Writes an entry into the own tables of these devices.
+    fn write(&mut self, devices: RangeInclusive<u16>, entry: usize, interrupt: [u64; 2]) {
+        for [_, _, third, _] in &self.entries[span(devices)] {
+            let table = (third & TABLE).wrapping_sub(self.at) as usize / size_of::<Interrupts>();
+            if let Some(entries) = self.interrupts.get_mut(table).filter(|_| table > 0) {
+                entries[entry] = interrupt;
+            }
+        }
     }
 }
 
@@ -135,23 +157,23 @@ mod tests {
 
     #[test]
     fn a_device_has_translation_domain_and_interrupts() {
-        let (mut entries, mut interrupts) = ([[0; 4]; 9], [[[0; 2]; 64]; 1]);
+        let (mut entries, mut interrupts) = ([[0; 4]; 9], [[[0; 2]; 256]; 1]);
         let mut devices = Devices::new(&mut entries, &mut interrupts, 0x68_0000, LINUX);
         devices.except(1..=2, 0xd7);
         devices.lead(2, Reach { table: 0x90_0000, levels: 3, domain: 7 });
         devices.raise_vectors(3, 0x66_0000);
-        assert_eq!(entries[0], [0x6000_0000_0070_0803, 1, 0x2000_0000_0068_000d, 0]);
-        assert_eq!(entries[1], [entries[0][0], 0x100_0000_0001, 0xe700_0000_0068_000d, 0]);
+        assert_eq!(entries[0], [0x6000_0000_0070_0803, 1, 0x2000_0000_0068_0011, 0]);
+        assert_eq!(entries[1], [entries[0][0], 0x100_0000_0001, 0xe700_0000_0068_0011, 0]);
         assert_eq!(entries[2], [0x6000_0000_0090_0603, 0x100_0000_0007, entries[1][2], 0]);
         assert_eq!(entries[3], [entries[0][0], 1, 0x2000_0000_0066_0011, 0]);
     }
 
     #[test]
     fn tables_that_allow_nothing_are_valid_and_give_no_right() {
-        let (mut entries, mut interrupts) = ([[0; 4]; 9], [[[0; 2]; 64]; 1]);
+        let (mut entries, mut interrupts) = ([[0; 4]; 9], [[[0; 2]; 256]; 1]);
         let mut devices = Devices::new(&mut entries, &mut interrupts, 0x68_0000, LINUX);
         devices.allow_nothing();
-        assert_eq!(entries, [[3, 1, 0x2000_0000_0068_000d, 0]; 9]);
+        assert_eq!(entries, [[3, 1, 0x2000_0000_0068_0011, 0]; 9]);
     }
 
     #[test]
@@ -172,7 +194,7 @@ mod tests {
 
     #[test]
     fn a_device_raises_what_it_was_given_last_and_nothing_else() {
-        let (mut entries, mut interrupts) = ([[0; 4]; 9], [[[0; 2]; 64]; 4]);
+        let (mut entries, mut interrupts) = ([[0; 4]; 9], [[[0; 2]; 256]; 4]);
         let mut devices = Devices::new(&mut entries, &mut interrupts, 0x68_0000, LINUX);
         for (number, owner) in [(3, 1..=1), (5, 1..=1), (6, 2..=2), (7, 4..=8), (5, 2..=2), (6, 2..=2), (3, 5..=5)] {
             devices.give(number, owner, [1; 2]).unwrap();
@@ -183,6 +205,16 @@ mod tests {
         let together = vec![3, 7];
         assert_eq!(raised[..4], [vec![], vec![], vec![5, 6], vec![]]);
         assert!(raised[4..].iter().all(|numbers| *numbers == together));
+    }
+
+    #[test]
+    fn interrupts_with_the_same_entry_leave_each_others_devices_alone() {
+        let (mut entries, mut interrupts) = ([[0; 4]; 9], [[[0; 2]; 256]; 4]);
+        let mut devices = Devices::new(&mut entries, &mut interrupts, 0x68_0000, LINUX);
+        for (turn, owner) in [(0, 1), (1, 2), (2, 1), (0, 3), (1, 3)] {
+            devices.give(3 + turn * MSI_VECTORS, owner..=owner, [1; 2]).unwrap();
+        }
+        assert_eq!([1, 2, 3].map(|device| raised(&entries, &interrupts, device)), [vec![3], vec![], vec![3]]);
     }
 
     #[test]

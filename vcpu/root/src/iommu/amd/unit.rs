@@ -1,7 +1,8 @@
 //! The registers of one unit, and the order in which they are written (48882, 3.4).
 
+use plan::iommu::ivrs::Described;
+
 use super::event;
-use super::ivrs::Described;
 use super::tables::FORGET_BYTES;
 use crate::iommu::PAGE;
 use crate::iommu::fault::Fault;

@@ -3,7 +3,8 @@
 
 use core::ops::Range;
 
-use crate::iommu::Unusable;
+use plan::iommu::Unusable;
+
 use crate::iommu::translation::{Form, Maker};
 
 /// The common features of all units seen so far.

@@ -9,7 +9,7 @@ use crate::iommu::translation::{Full, Reach, Table};
 /// and context tables (9.3) of one page each. All buses share the first context table; a bus with a
 /// lent device has its own.
 pub struct Devices<'a> {
-    interrupts: &'a mut Table,
+    interrupts: &'a mut [u64],
     buses: &'a mut Table,
     tables: &'a mut [Table],
     /// Machine address of the first context table.
@@ -19,7 +19,7 @@ pub struct Devices<'a> {
 
 impl<'a> Devices<'a> {
     /// Gives every device of every bus the same reach.
-    pub fn new(interrupts: &'a mut Table, buses: &'a mut Table, tables: &'a mut [Table], at: u64, all: Reach) -> Self {
+    pub fn new(interrupts: &'a mut [u64], buses: &'a mut Table, tables: &'a mut [Table], at: u64, all: Reach) -> Self {
         tables[0].as_chunks_mut::<2>().0.fill(device(all));
         // Entries of the root table also have two words.
         buses.as_chunks_mut::<2>().0.fill([at | 1, 0]);

@@ -107,9 +107,12 @@ impl Unit {
 
     /// Switches the unit off, so that devices reach everything.
     pub fn disable(self) -> Result<(), Silent> {
-        let used =
+        let mut used =
             [Command::TRANSLATE, Command::REMAP, Command::QUEUE].into_iter().filter(|&bit| self.state().contains(bit));
-        used.map(|bit| self.command(bit, false)).collect()
+        used.try_for_each(|bit| self.command(bit, false))?;
+        // Unlock memory that the firmware had blocked for all devices.
+        self.write(PMEN, 0);
+        self.wait(PMEN, 1, false)
     }
 
     /// Switches the unit on, so that devices reach only what the tables allow. `blocked`: the unit
@@ -139,10 +142,7 @@ impl Unit {
         if setup.interrupts.is_some() {
             self.command(Command::REMAP, true)?;
         }
-        self.command(Command::TRANSLATE, true)?;
-        // Unlock memory that the firmware had blocked for all devices.
-        self.write(PMEN, 0);
-        self.wait(PMEN, 1, false)
+        self.command(Command::TRANSLATE, true)
     }
 }
 

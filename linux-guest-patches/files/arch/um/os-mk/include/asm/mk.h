@@ -20,8 +20,8 @@
  * The addresses of device memory. They lie behind VMALLOC_END, because a flush of vmalloc memory
  * may include areas that are in use.
  */
-#define MK_IOREMAP_START	0x180000000000UL
-#define MK_IOREMAP_END		0x1c0000000000UL
+#define MK_IOREMAP_START	0x3c0000000000UL
+#define MK_IOREMAP_END		MK_LINUX_CRASHED
 
 struct mm_struct;
 struct task_struct;

@@ -61,7 +61,7 @@ typedef struct page *pgtable_t;
 #define virt_to_page(addr)	pfn_to_page(PHYS_PFN(__pa(addr)))
 #define virt_to_pfn(addr)	PHYS_PFN(__pa(addr))
 extern unsigned long max_pfn;
-/* A fast pfn_valid(), which is enough because Linux's memory is contiguous. */
+/* Whether a frame that a page table names is RAM, and not a device's memory. */
 #define mk_is_memory(pfn)	((pfn) < max_pfn)
 #define virt_addr_valid(v)					\
 	((unsigned long)(v) >= PAGE_OFFSET && mk_is_memory(virt_to_pfn(v)))

@@ -15,9 +15,11 @@ struct irq_domain;
 struct irq_domain *mk_msi_domain(void);
 
 #ifdef CONFIG_NUMA
-/* The node of a bus is only known from ACPI's namespace, which this port cannot read. */
-#define pcibus_to_node(bus)	NUMA_NO_NODE
-#define cpumask_of_pcibus(bus)	cpu_all_mask
+struct pci_bus;
+
+int mk_pci_node(const struct pci_bus *bus);
+#define pcibus_to_node(bus)	mk_pci_node(bus)
+#define cpumask_of_pcibus(bus)	cpumask_of_node(pcibus_to_node(bus))
 #endif
 
 #endif /* __UM_MK_PCI_H */

@@ -68,8 +68,11 @@
 	__pgprot(_PAGE_PRESENT | _PAGE_RW | _PAGE_DIRTY | _PAGE_ACCESSED | _PAGE_EXEC)
 
 /* Kernel addresses in Linux's own Task, far above the end of the linear mapping */
-#define VMALLOC_START	0x100000000000UL
-#define VMALLOC_END	0x180000000000UL
+#define VMALLOC_START	0x300000000000UL
+#define VMALLOC_END	0x380000000000UL
+#define VMEMMAP_START	VMALLOC_END
+#define VMEMMAP_END	0x3c0000000000UL
+#define vmemmap		((struct page *)VMEMMAP_START)
 #define MODULES_VADDR	VMALLOC_START
 #define MODULES_END	VMALLOC_END
 

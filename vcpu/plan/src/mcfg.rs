@@ -5,15 +5,24 @@ use kcore::bytes::u64_at;
 
 /// All pieces of configuration space with plausible values.
 pub fn ecams(mcfg: &[u8]) -> impl Iterator<Item = Ecam> {
-    mcfg.get(44..).unwrap_or(&[]).chunks_exact(16).filter_map(|entry| {
-        // The address is that of bus 0, even if the piece begins with another bus.
-        let (base, first, last) = (u64_at(entry, 0)?, entry[10], entry[11]);
-        let address = base.checked_add(u64::from(first) << 20)?;
-        let bytes = (u64::from(last) + 1).checked_sub(first.into())? << 20;
-        let segment = u16::from_le_bytes([entry[8], entry[9]]).into();
-        let sound = base != 0 && base % (1 << 20) == 0 && bytes > 0 && address.checked_add(bytes).is_some();
-        sound.then_some(Ecam { address, bytes, segment, first_bus: first.into() })
+    let entries = (44..).step_by(16).zip(mcfg.get(44..).unwrap_or(&[]).chunks(16));
+    entries.filter_map(|(at, entry)| {
+        let ecam = entry.try_into().ok().and_then(read);
+        if ecam.is_none() {
+            kcore::acpi::malformed("MCFG", at);
+        }
+        ecam
     })
+}
+
+fn read(entry: &[u8; 16]) -> Option<Ecam> {
+    // The address is that of bus 0, even if the piece begins with another bus.
+    let (base, first, last) = (u64_at(entry, 0)?, entry[10], entry[11]);
+    let address = base.checked_add(u64::from(first) << 20)?;
+    let bytes = (u64::from(last) + 1).checked_sub(first.into())? << 20;
+    let segment = u16::from_le_bytes([entry[8], entry[9]]).into();
+    let sound = base != 0 && base % (1 << 20) == 0 && bytes > 0 && address.checked_add(bytes).is_some();
+    sound.then_some(Ecam { address, bytes, segment, first_bus: first.into() })
 }
 
 #[cfg(test)]

@@ -3,16 +3,15 @@
 
 use core::ops::{Range, RangeInclusive};
 
+use abi::MAX_IOAPICS;
 use kcore::bytes::{u32_at, u64_at};
 
-use crate::iommu::{MAX_RESERVED, MAX_UNITS, Unusable, parts, reserved};
+use super::table::{END, MAX_RESERVED, MAX_UNITS, Unusable, reserve, walk};
 
 /// Bytes of a unit's registers that are used here. Performance counters follow.
 pub const REGISTERS: u64 = 0x4000;
 /// Most devices, or ranges of devices, with exceptions.
-const MAX_EXCEPTIONS: usize = 64;
-/// Most IOAPICs: one for each socket, or for each part of a socket.
-const MAX_IOAPICS: usize = 64;
+const MAX_EXCEPTIONS: usize = 512;
 
 /// Kind of special device that is an IOAPIC.
 const IOAPIC: u8 = 1;
@@ -49,16 +48,13 @@ pub struct Ivrs {
 /// Read the whole table.
 pub fn read(table: &[u8]) -> Result<Ivrs, Unusable> {
     let mut ivrs = Ivrs::default();
-    for part in parts(table)? {
-        let part = part?;
-        match part[0] {
-            // Three formats for the same unit; the newer ones have more data.
-            0x10 => ivrs.add_unit(part, 24)?,
-            0x11 | 0x40 => ivrs.add_unit(part, 40)?,
-            0x20..=0x22 => ivrs.add_memory(part)?,
-            _ => {}
-        }
-    }
+    walk("IVRS", table, |part| match part[0] {
+        // Three formats for the same unit; the newer ones have more data.
+        0x10 => ivrs.add_unit(part, 24),
+        0x11 | 0x40 => ivrs.add_unit(part, 40),
+        0x20..=0x22 => ivrs.add_memory(part),
+        _ => Ok(()),
+    })?;
     if ivrs.units.is_empty() { Err(Unusable::Table) } else { Ok(ivrs) }
 }
 
@@ -67,7 +63,8 @@ impl Ivrs {
     fn add_unit(&mut self, block: &[u8], head: usize) -> Result<(), Unusable> {
         let entries = block.get(head..).ok_or(Unusable::Table)?;
         let half = |at: usize| u16::from_le_bytes([block[at], block[at + 1]]);
-        let registers = u64_at(block, 8).filter(|&at| at != 0 && at % REGISTERS == 0).ok_or(Unusable::Table)?;
+        let registers =
+            u64_at(block, 8).filter(|&at| (1..END).contains(&at) && at % REGISTERS == 0).ok_or(Unusable::Table)?;
         // HATDis: the unit only remaps interrupts.
         if head == 40 && block[20] & 1 != 0 {
             return Err(Unusable::Unit);
@@ -140,7 +137,7 @@ impl Ivrs {
         if block[1] & READ_OR_WRITE_OR_EXCLUDED == 0 {
             return Ok(()); // memory that devices must not reach
         }
-        self.reserved.push(reserved(first, first.checked_add(bytes))?).map_err(|_| Unusable::TooMany)
+        reserve(&mut self.reserved, first, first.checked_add(bytes))
     }
 }
 

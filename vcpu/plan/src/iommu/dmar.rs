@@ -2,18 +2,20 @@
 
 use core::ops::Range;
 
-use kcore::bytes::u64_at;
+use kcore::bytes::{u32_at, u64_at};
 
-use crate::iommu::{MAX_RESERVED, MAX_UNITS, PAGE, Unusable, parts, reserved};
+use super::table::{END, MAX_RESERVED, MAX_UNITS, PAGE, Unusable, parts, reserve, walk};
+use crate::bridges::Bridge;
 
 /// Kinds of remapping structures (8.2).
 const UNIT: u16 = 0;
 const RESERVED_MEMORY: u16 = 1;
+const AFFINITY: u16 = 3;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Dmar {
-    /// Address of each unit's registers.
-    pub units: heapless::Vec<u64, MAX_UNITS>,
+    /// Addresses of each unit's registers.
+    pub units: heapless::Vec<Range<u64>, MAX_UNITS>,
     pub reserved: heapless::Vec<Range<u64>, MAX_RESERVED>,
     /// Whether the units may check interrupts on this platform.
     pub interrupts: bool,
@@ -24,27 +26,45 @@ pub struct Dmar {
 
 /// Read the whole table.
 pub fn read(table: &[u8]) -> Result<Dmar, Unusable> {
-    let flags = table.get(37).ok_or(Unusable::Table)?;
+    let flags = table.get(37).unwrap_or(&0);
     let mut dmar = Dmar { interrupts: flags & 1 != 0, wants_xapic: flags & 3 == 3, ..Dmar::default() };
-    for part in parts(table)? {
-        let part = part?;
+    walk("DMAR", table, |part| {
         let number = |at| u64_at(part, at).ok_or(Unusable::Table);
-        match u16::from_le_bytes([part[0], part[1]]) {
+        match kind(part) {
             UNIT => {
                 let address = number(8)?;
-                if address == 0 || address % PAGE != 0 {
+                if !(1..END).contains(&address) || address % PAGE != 0 {
                     return Err(Unusable::Table);
                 }
-                dmar.units.push(address).map_err(|_| Unusable::TooMany)?;
+                dmar.units.push(address..address + (PAGE << (part[5] & 0xf))).map_err(|_| Unusable::TooMany)
             }
-            RESERVED_MEMORY => {
-                let span = reserved(number(8)?, number(16)?.checked_add(1))?;
-                dmar.reserved.push(span).map_err(|_| Unusable::TooMany)?;
-            }
-            _ => {}
+            RESERVED_MEMORY => reserve(&mut dmar.reserved, number(8)?, number(16)?.checked_add(1)),
+            _ => Ok(()),
         }
-    }
+    })?;
     if dmar.units.is_empty() { Err(Unusable::Table) } else { Ok(dmar) }
+}
+
+fn kind(part: &[u8]) -> u16 {
+    u16::from_le_bytes([part[0], part[1]])
+}
+
+/// The root buses that a unit's scope names, with the unit's proximity domain (8.3.1 and 8.6). The unit for all other
+/// devices has the first bus.
+pub fn bridges(table: &[u8]) -> impl Iterator<Item = Bridge> {
+    let near = parts(table).filter(|part| kind(part) == AFFINITY);
+    let units = parts(table).filter(|part| kind(part) == UNIT && part.len() >= 16);
+    let with_domains = units.filter_map(move |unit| {
+        Some((unit, u32_at(near.clone().find(|near| u64_at(near, 8) == u64_at(unit, 8))?, 16)?))
+    });
+    with_domains.flat_map(|(unit, domain)| {
+        let mut rest = &unit[16..];
+        let scopes =
+            core::iter::from_fn(move || rest.split_off(..usize::from(*rest.get(1).filter(|&&bytes| bytes >= 6)?)));
+        let buses = scopes.filter(|scope| matches!(scope[0], 1 | 2)).map(|scope| scope[5]);
+        let segment = u16::from_le_bytes([unit[6], unit[7]]);
+        buses.chain((unit[4] & 1 == 1).then_some(0)).map(move |bus| Bridge { segment, bus, domain })
+    })
 }
 
 #[cfg(test)]
@@ -72,12 +92,24 @@ mod tests {
     fn units_and_reserved_memory_are_read_and_others_passed_over() {
         let others = structure(2, &[0; 12]);
         let dmar = read(&table(1, &[unit(0xfed9_0000), others, memory(0x1234, 0x2fff), unit(0xfed9_1000)])).unwrap();
-        assert_eq!(dmar.units[..], [0xfed9_0000, 0xfed9_1000]);
+        assert_eq!(dmar.units[..], [0xfed9_0000..0xfed9_1000, 0xfed9_1000..0xfed9_2000]);
         assert_eq!(dmar.reserved.as_slice(), core::slice::from_ref(&(0x1000..0x3000)));
         assert!(dmar.interrupts);
         assert!(!read(&table(0, &[unit(0xfed9_0000)])).unwrap().interrupts);
         let wants_xapic = |flags| read(&table(flags, &[unit(0xfed9_0000)])).unwrap().wants_xapic;
         assert_eq!([0, 1, 2, 3, 7].map(wants_xapic), [false, false, false, true, true]);
+    }
+
+    #[test]
+    fn the_buses_of_a_unit_are_on_its_node() {
+        let scopes = [[2, 8, 0, 0, 0, 0x85, 0, 0], [3, 8, 0, 0, 0, 0xf0, 0, 0]].concat();
+        let second = structure(0, &[&[0, 0, 1, 0][..], &0xe380_0000u64.to_le_bytes(), &scopes].concat());
+        let near =
+            |unit: u64, domain: u32| structure(3, &[&[0; 4][..], &unit.to_le_bytes(), &domain.to_le_bytes()].concat());
+        let table =
+            table(1, &[second, unit(0xfed9_0000), unit(0xfed9_1000), near(0xfed9_0000, 0), near(0xe380_0000, 7)]);
+        let expected = [Bridge { segment: 1, bus: 0x85, domain: 7 }, Bridge { segment: 0, bus: 0, domain: 0 }];
+        assert_eq!(Vec::from_iter(bridges(&table)), expected);
     }
 
     /// A truncated table is refused, since the missing part could name a unit.

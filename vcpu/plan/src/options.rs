@@ -2,7 +2,7 @@
 
 use core::fmt::{self, Write};
 
-use abi::{CoreSet, RootBoot};
+use abi::CoreSet;
 use kcore::program::Malformed;
 
 pub struct Options {
@@ -56,30 +56,34 @@ pub enum Reason {
     Program(Malformed),
     /// (user of the memory, bytes wanted, bytes free)
     Memory(&'static str, u64, u64),
+    TooMany(&'static str),
     Kernel(&'static str, abi::Error),
 }
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         match self {
-            Self::Option(text) => write!(f, "command line: {text}"),
+            Self::Option(text) => write!(f, "command line: {text}. Press e in GRUB's menu to edit it"),
             Self::Flaws => f.write_str(
                 "this processor has Meltdown, L1TF or MDS, so any program could read all memory: \
                  if you trust all users, add tacet.accept-cpu-flaws to the command line",
             ),
-            Self::Archive(text) => write!(f, "boot archive: {text}"),
+            Self::Archive(text) => write!(f, "boot archive: {text}. Make the disk again with mk image"),
             Self::Program(error) => write!(f, "boot archive: 'vmlinux' {error}"),
             Self::Memory(what, wanted, free) => {
                 write!(f, "too little memory: {what} needs {} MiB, {} MiB are free", wanted >> 20, free >> 20)
             }
+            Self::TooMany(what) => write!(f, "there are too many {what}"),
             Self::Kernel(what, error) => write!(f, "{what}: {error:?}"),
         }
     }
 }
 
-pub fn parse(boot: &RootBoot) -> Result<Options, Reason> {
+/// `line` ends at its first zero. `leaks_memory`: as in `abi::RootBoot`.
+pub fn parse(line: &[u8], cores: u64, leaks_memory: bool) -> Result<Options, Reason> {
+    let line = str::from_utf8(line.split(|&byte| byte == 0).next().unwrap_or_default());
     let mut options = Options {
-        service: CoreSet::first(automatic(boot.cores)),
+        service: CoreSet::first(automatic(cores)),
         memory: None,
         iommu: true,
         watchdog: 0,
@@ -87,7 +91,7 @@ pub fn parse(boot: &RootBoot) -> Result<Options, Reason> {
         linux: heapless::String::new(),
     };
     let mut accepts_flaws = false;
-    for word in boot.words().ok_or(Reason::Option("not UTF-8"))? {
+    for word in line.map_err(|_| Reason::Option("not UTF-8"))?.split_ascii_whitespace() {
         let Some(own) = word.strip_prefix("tacet.") else {
             write!(options.linux, "{word} ").map_err(|_| Reason::Option("too long"))?;
             continue;
@@ -97,14 +101,14 @@ pub fn parse(boot: &RootBoot) -> Result<Options, Reason> {
         }
         match own.split_once('=') {
             None if own == "accept-cpu-flaws" => accepts_flaws = true,
-            Some(("service", cores)) => options.service = service(cores, boot.cores)?,
+            Some(("service", text)) => options.service = service(text, cores)?,
             Some(("memory", size)) => {
                 let size = bytes(size).filter(|&n| n >= 32 << 20);
                 options.memory =
                     Some(size.ok_or(Reason::Option("tacet.memory=SIZE: at least 32M, such as 512M or 2G"))?);
             }
             Some(("crash", size)) => {
-                let size = bytes(size).filter(|&n| n == 0 || n >= 64 << 20);
+                let size = bytes(size).filter(|&n| n == 0 || (64 << 20..1 << 50).contains(&n));
                 options.crash = size.ok_or(Reason::Option("tacet.crash=SIZE: 0, or at least 64M, such as 256M"))?;
             }
             Some(("iommu", "on")) => options.iommu = true,
@@ -120,7 +124,7 @@ pub fn parse(boot: &RootBoot) -> Result<Options, Reason> {
             }
         }
     }
-    if boot.leaks_memory != 0 && !accepts_flaws { Err(Reason::Flaws) } else { Ok(options) }
+    if leaks_memory && !accepts_flaws { Err(Reason::Flaws) } else { Ok(options) }
 }
 
 /// Default number of service cores: one for 16 cores. It runs the daemons, and takes the ticks of the compute cores.
