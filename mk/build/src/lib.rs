@@ -32,6 +32,7 @@ mod linux;
 mod load;
 pub mod media;
 mod meter;
+mod microcode;
 mod mmdebstrap;
 mod module;
 mod netboot;
@@ -114,6 +115,8 @@ pub struct Builder<'a> {
     manager: Manager,
     left_out_tools: &'static [&'static str],
     has_debug_tools: bool,
+    /// A folder such as /lib/firmware, whose microcode goes into the boot archive.
+    microcode: Option<&'a Path>,
 }
 
 impl<'a> Builder<'a> {
@@ -127,6 +130,7 @@ impl<'a> Builder<'a> {
             manager: Manager::Optimised,
             left_out_tools: &[],
             has_debug_tools: false,
+            microcode: None,
         }
     }
 
@@ -329,7 +333,10 @@ impl<'a> Builder<'a> {
         // Linux comes first: the microkernel's build may wait for another cargo.
         let linux = self.linux()?;
         let kernel = self.kernel()?;
-        let archive = archive::tacet(&self.cache, &kernel.root, &kernel.symbols, &linux.vmlinux)?;
+        let mut archive = archive::tacet(&self.cache, &kernel.root, &kernel.symbols, &linux.vmlinux)?;
+        if let Some(folder) = self.microcode {
+            archive = microcode::add(&self.cache, &archive, folder)?;
+        }
         Ok((kernel, archive))
     }
 

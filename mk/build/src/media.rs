@@ -18,7 +18,7 @@ const PASSWORD: &str = "root's password on the machine's screen, told here only"
 Without an output it builds the root file system (Debian 12 with Tacet's programs, raw ext4) and prints where it is. \
 Disk and ISO boot by BIOS and by UEFI. The disk has all: GRUB, the microkernel, Linux, and the root file system, which Linux finds \
 whatever drives the disk. The ISO, for a disc or a USB stick, has no root file system: Linux takes /dev/vda, unless --append \
-names another. The microkernel's log goes to the first serial port, 115200 baud. --key is the way in. A machine that was started \
+names another. The microkernel's log goes to the screen and the serial ports. --key is the way in. A machine that was started \
 from such a disk puts itself on another by `tacet-install`, and takes newer kernels by `tacet-upgrade`. --pxe has all, too, for \
 machines without a disk: what they write stays in memory (tried with 2 GiB).
 
@@ -59,6 +59,9 @@ pub struct Arguments {
     /// Words to add to the command line; they override earlier words for the same setting
     #[arg(long, value_name = "WORDS", requires = "output", value_parser = NonEmptyStringValueParser::new())]
     append: Option<String>,
+    /// Load the processors' microcode at each start, from intel-ucode and amd-ucode in this folder, such as /lib/firmware
+    #[arg(long, value_name = "FOLDER", requires = "output")]
+    microcode: Option<PathBuf>,
 }
 
 impl Arguments {
@@ -93,6 +96,7 @@ impl Arguments {
             bail!("--cluster {}: this is no folder that tacet-cluster has made", cluster.display());
         }
         self.packages.check()?;
+        self.microcode.as_deref().map(crate::microcode::read).transpose().context("--microcode")?;
         crate::check_command_line(&self.command_line()).context("--append")
     }
 
@@ -126,6 +130,7 @@ fn folder_of(file: &Path) -> &Path {
 
 /// Builds the image and the requested file, and prints their paths.
 pub fn run(builder: &Builder, options: &Arguments) -> Result<()> {
+    let builder = &Builder { microcode: options.microcode.as_deref(), ..builder.clone() };
     let Some((_, file)) = options.output() else {
         println!("root file system: {}", builder.image_with(&options.packages.install)?.display());
         return Ok(());
