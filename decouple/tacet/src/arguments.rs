@@ -28,8 +28,10 @@ pub enum Verb {
     /// Say whether compute cores can run here, and change nothing
     Check {
         /// Print all facts that a report of a fault needs, without host names
-        #[arg(long)]
+        #[arg(long, conflicts_with = "boot_mode")]
         json: bool,
+        #[command(flatten)]
+        forecast: Forecast,
     },
     /// Say in one line whether this node can run decoupled jobs now, as it is configured
     Health(Health),
@@ -50,6 +52,19 @@ pub enum Verb {
     /// The timer of `on --probation`
     #[command(hide = true)]
     EndProbation { seconds: u16 },
+}
+
+#[derive(Args)]
+pub struct Forecast {
+    /// Say instead whether boot mode would start on this machine, and what it would lose (root)
+    #[arg(long)]
+    pub boot_mode: bool,
+    /// Also write the machine's memory map, ACPI tables and PCI devices to this file, for a report of a fault
+    #[arg(long, value_name = "FILE", requires = "boot_mode")]
+    pub save: Option<PathBuf>,
+    /// Judge the machine of such a file
+    #[arg(long, value_name = "FILE", requires = "boot_mode", conflicts_with = "save")]
+    pub from: Option<PathBuf>,
 }
 
 #[derive(Args)]

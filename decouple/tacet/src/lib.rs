@@ -11,6 +11,7 @@ mod arguments;
 mod boot_mode;
 mod changes;
 mod driver;
+mod forecast;
 mod forward;
 mod group;
 mod health;
@@ -60,7 +61,8 @@ fn run() -> Result<ExitCode> {
         Verb::Trial(options) => trial::run(&options)?,
         Verb::Health(options) => health::run(&options)?,
         Verb::EndProbation { seconds } => return probation::end_after(seconds).map(|()| ExitCode::SUCCESS),
-        Verb::Check { json } => {
+        Verb::Check { forecast, .. } if forecast.boot_mode => forecast::run(&forecast)?,
+        Verb::Check { json, .. } => {
             let host = probe::host(None);
             (if json { report::json(&host) } else { report::text(&host) }, judge::obstacles(&host).is_empty())
         }

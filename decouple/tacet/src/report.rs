@@ -88,7 +88,7 @@ fn warnings(host: &Host) -> Vec<String> {
     warnings
 }
 
-fn table(lines: impl IntoIterator<Item = (&'static str, String)>) -> String {
+pub fn table(lines: impl IntoIterator<Item = (&'static str, String)>) -> String {
     lines.into_iter().map(|(label, text)| format!("{:9} {text}\n", format!("{label}:"))).collect()
 }
 

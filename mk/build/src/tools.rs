@@ -57,7 +57,16 @@ struct Part {
 
 /// All that decouples programs and measures them.
 const BASIC: Part = Part {
-    sources: &["Cargo.toml", "Cargo.lock", "decouple", "vcpu/cores", "linux-guest-patches/files/include/uapi"],
+    sources: &[
+        "Cargo.toml",
+        "Cargo.lock",
+        "decouple",
+        "microkernel/kcore",
+        "vcpu/abi",
+        "vcpu/cores",
+        "vcpu/plan",
+        "linux-guest-patches/files/include/uapi",
+    ],
     packages: &["decouple", "decouple-capi", "decouple-cell", "decouple-preload", "fwq", "tacet", "tacet-noise"],
     installed: &[
         ("decouple", "/usr/local/bin/decouple"),

@@ -1,0 +1,130 @@
+//! The facts about a machine from which the plan is made. They have no host name, serial number or network address.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::ErrorKind;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use serde::{Deserialize, Serialize};
+
+use crate::{boot_mode, driver, judge, probe};
+
+pub const TABLES: [&str; 7] = ["APIC", "FACP", "SRAT", "SLIT", "MCFG", "DMAR", "IVRS"];
+const FORMAT: (&str, u32) = ("tacet-machine", 1);
+const SECURE_BOOT: &str = "firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c";
+
+#[derive(Default, Deserialize, Serialize)]
+pub struct Facts {
+    format: String,
+    version: u32,
+    pub product: String,
+    /// Of /proc/cpuinfo.
+    pub flags: String,
+    pub flaws: Vec<String>,
+    pub has_secure_boot: bool,
+    /// The usable ranges of the firmware's memory map.
+    pub ram: Vec<Range<u64>>,
+    pub tables: BTreeMap<String, Vec<u8>>,
+    /// Segment, bus and proximity domain of the host bridges that the DSDT declares.
+    pub bridges: Vec<(u16, u8, u32)>,
+    pub functions: Vec<Function>,
+}
+
+#[derive(Deserialize, Serialize)]
+pub struct Function {
+    /// Such as 0000:3b:00.0.
+    pub name: String,
+    /// The first registers of its configuration.
+    pub header: [u32; 16],
+    pub driver: Option<String>,
+}
+
+impl Function {
+    fn read(folder: &Path) -> Result<Self> {
+        let mut header = [0; 64];
+        let read = fs::File::open(folder.join("config"))
+            .and_then(|mut file| std::io::Read::read_exact(&mut file, &mut header));
+        read.with_context(|| format!("cannot read {}/config", folder.display()))?;
+        let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        Ok(Self {
+            name: name(folder),
+            header: std::array::from_fn(|index| u32::from_le_bytes(header.as_chunks().0[index])),
+            driver: fs::read_link(folder.join("driver")).ok().map(|driver| name(&driver)),
+        })
+    }
+
+    pub fn is_in(&self, ecam: &abi::Ecam) -> bool {
+        let mut numbers = self.name.split(':').map(|number| u32::from_str_radix(number, 16).ok());
+        let buses = ecam.first_bus..ecam.first_bus + (ecam.bytes >> 20) as u32;
+        numbers.next() == Some(Some(ecam.segment)) && numbers.next().flatten().is_some_and(|bus| buses.contains(&bus))
+    }
+}
+
+fn entries(folder: &Path) -> Result<Vec<PathBuf>> {
+    let entries = fs::read_dir(folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+    let mut entries: Vec<_> = entries.with_context(|| format!("cannot read {}", folder.display()))?;
+    entries.sort();
+    Ok(entries)
+}
+
+fn ram(folder: &Path) -> Result<Range<u64>> {
+    let number = |name| u64::from_str_radix(driver::read(folder.join(name))?.strip_prefix("0x")?, 16).ok();
+    let (start, last) =
+        number("start").zip(number("end")).with_context(|| format!("cannot read {}", folder.display()))?;
+    Ok(start..last.saturating_add(1))
+}
+
+impl Facts {
+    pub fn of_this_machine() -> Result<Self> {
+        ensure!(
+            !boot_mode::is_running(),
+            "this machine runs in boot mode already, and has no tables of the firmware to read"
+        );
+        let host = probe::host(None);
+        let facts = Self::read(Path::new("/sys"))?;
+        Ok(Self { flaws: judge::flaws(&host), flags: host.processor.flags, product: host.product, ..facts })
+    }
+
+    /// The facts that sysfs has.
+    pub fn read(sys: &Path) -> Result<Self> {
+        let table = |name: &str| match fs::read(sys.join("firmware/acpi/tables").join(name)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+            other => other.with_context(|| format!("cannot read ACPI's table {name}; this needs root")),
+        };
+        let is_ram = |folder: &&PathBuf| driver::read(folder.join("type")).is_some_and(|kind| kind == "System RAM");
+        let dsdt = table("DSDT")?;
+        Ok(Self {
+            format: FORMAT.0.into(),
+            version: FORMAT.1,
+            has_secure_boot: fs::read(sys.join(SECURE_BOOT)).is_ok_and(|bytes| bytes.last() == Some(&1)),
+            ram: entries(&sys.join("firmware/memmap"))?
+                .iter()
+                .filter(is_ram)
+                .map(|folder| ram(folder))
+                .collect::<Result<_>>()?,
+            tables: TABLES.into_iter().map(|name| Ok((name.into(), table(name)?))).collect::<Result<_>>()?,
+            bridges: plan::bridges::declared(&dsdt).map(|bridge| (bridge.segment, bridge.bus, bridge.domain)).collect(),
+            functions: entries(&sys.join("bus/pci/devices"))?
+                .iter()
+                .map(|folder| Function::read(folder))
+                .collect::<Result<_>>()?,
+            ..Self::default()
+        })
+    }
+
+    pub fn load(file: &Path) -> Result<Self> {
+        let name = || format!("--from {}", file.display());
+        let facts = serde_json::from_slice(&fs::read(file).with_context(name)?);
+        let facts: Self = facts.with_context(|| format!("{}: this is no file of tacet check --save", name()))?;
+        let (format, version) = (facts.format.as_str(), facts.version);
+        ensure!((format, version) == FORMAT, "{}: this release does not know the format {format:?} {version}", name());
+        Ok(facts)
+    }
+
+    /// Empty if the machine has no such table.
+    pub fn table(&self, name: &str) -> &[u8] {
+        self.tables.get(name).map_or(&[], Vec::as_slice)
+    }
+}

@@ -1,0 +1,140 @@
+//! `tacet check --boot-mode`: makes the root task's plan for a machine that still runs its own Linux.
+
+mod facts;
+mod lines;
+#[cfg(test)]
+mod tests;
+
+use anyhow::{Context, Result};
+use kcore::acpi::Platform;
+use kcore::memory_map::{self, FreeRegions};
+use plan::memory::Use;
+use plan::options::Reason;
+use plan::{Machine, Plan};
+
+use crate::arguments::Forecast;
+use facts::{Facts, Function};
+
+/// GRUB loads the microkernel here, and the boot archive behind it. The sizes are rounded up from today's.
+const LOADED: std::ops::Range<u64> = 1 << 20..64 << 20;
+const MICROKERNEL_BYTES: u64 = 4 << 20;
+const LINUX_BYTES: u64 = 64 << 20;
+/// The word of `mk image --disk` that changes the plan.
+const WORDS: &[u8] = b"tacet.crash=192M";
+const FEATURES: [&str; 3] = ["pdpe1gb", "fsgsbase", "constant_tsc"];
+/// PCI's classes with the drivers that the guest Linux has for them, by their names in sysfs.
+const DRIVERS: [(u32, &str, &str); 2] = [
+    (1, "disk controller", "nvme ahci megaraid_sas mpt3sas smartpqi hpsa virtio-pci"),
+    (
+        2,
+        "network card",
+        "e1000 e1000e igb igc ixgbe ixgbevf i40e ice r8169 tg3 bnxt_en mlx4_core mlx5_core ena vmxnet3 virtio-pci",
+    ),
+];
+
+type Line = (&'static str, String);
+
+/// The report, and whether boot mode would start.
+pub fn run(options: &Forecast) -> Result<(String, bool)> {
+    let facts = options.from.as_deref().map_or_else(Facts::of_this_machine, Facts::load)?;
+    if let Some(file) = &options.save {
+        std::fs::write(file, serde_json::to_vec(&facts)?).with_context(|| format!("--save {}", file.display()))?;
+    }
+    let mut lines = forecast(&facts)?;
+    let starts = lines.iter().all(|(label, _)| *label != "obstacle");
+    lines.extend(starts.then(|| ("verdict", "nothing in these facts keeps boot mode from starting".into())));
+    // A file's text must not reach the terminal as control characters.
+    let printable = |(label, text): Line| (label, text.replace(char::is_control, "?"));
+    Ok((crate::report::table(lines.into_iter().map(printable)), starts))
+}
+
+fn forecast(facts: &Facts) -> Result<Vec<Line>> {
+    let (planned, logged) = lines::collect(|| planned(facts))?;
+    let mut lines = vec![("machine", facts.product.clone())];
+    lines.extend(logged);
+    lines.extend(planned.unwrap_or_else(|obstacle| vec![("obstacle", obstacle)]));
+    lines.extend(DRIVERS.into_iter().flat_map(|drivers| without_driver(&facts.functions, drivers)));
+    if facts.has_secure_boot {
+        lines.push(("warning", "Secure Boot is on: switch it off in the firmware's setup".into()));
+    }
+    if !facts.flaws.is_empty() {
+        lines.push(("warning", Reason::Flaws.to_string()));
+    }
+    let lacking = FEATURES.into_iter().filter(|feature| !facts.flags.split(' ').any(|flag| flag == *feature));
+    lines.extend(lacking.map(|feature| ("obstacle", format!("the processor lacks {feature}: use the module"))));
+    Ok(lines)
+}
+
+fn without_driver(functions: &[Function], (class, what, known): (u32, &str, &str)) -> Vec<Line> {
+    let unknown = |function: &Function| {
+        let driver = function.driver.as_ref().filter(|_| function.header[2] >> 24 == class)?;
+        let text = format!("the guest Linux lacks the driver {driver} of the {what} {}", function.name);
+        (!known.split(' ').any(|name| name == driver)).then_some(("warning", text))
+    };
+    functions.iter().filter_map(unknown).collect()
+}
+
+/// The memory that the microkernel would pass on, largest first.
+fn free_memory(facts: &Facts) -> Result<Vec<abi::Window>, String> {
+    let mut free = FreeRegions::default();
+    facts.ram.iter().for_each(|ram| free.add(ram.start..ram.end.min(memory_map::END)));
+    if !free.regions().iter().any(|ram| ram.start <= LOADED.start && LOADED.start + MICROKERNEL_BYTES <= ram.end) {
+        return Err("the firmware uses the memory at 1 MiB, where GRUB must load the microkernel".into());
+    }
+    if facts.ram.iter().any(|ram| ram.end > memory_map::END) {
+        log::warn!("the memory above {} TiB stays unused", memory_map::END >> 40);
+    }
+    free.remove(0..LOADED.end);
+    let window = |span: &std::ops::Range<u64>| abi::Window { address: span.start, bytes: span.end - span.start };
+    let mut windows = Vec::from_iter(free.regions().iter().map(window));
+    windows.sort_by_key(|window| std::cmp::Reverse(window.bytes));
+    Ok(windows)
+}
+
+fn planned(facts: &Facts) -> Result<Vec<Line>, String> {
+    let [madt, fadt, srat, slit, mcfg, dmar, ivrs] = facts::TABLES.map(|name| facts.table(name));
+    let platform = Platform::read(madt, fadt, dmar).map_err(|error| format!("ACPI: {error}"))?;
+    platform.timer.ok_or("ACPI's FADT names no timer")?;
+    if platform.cores_left_out > 0 {
+        log::warn!("{} CPUs beyond the first {} stay off", platform.cores_left_out, abi::MAX_CORES);
+    }
+    let end = |limit| facts.ram.iter().filter(|ram| ram.start < limit).map(|ram| ram.end).max().unwrap_or(0);
+    let bridges = facts.bridges.iter().map(|&(segment, bus, domain)| plan::bridges::Bridge { segment, bus, domain });
+    let machine = Machine {
+        cores: &platform.cores,
+        free: &free_memory(facts)?,
+        ram_end: [1 << 32, u64::MAX].map(end),
+        ioapics: &Vec::from_iter(platform.ioapics.iter().map(|ioapic| ioapic.address as u32)),
+        screen: &[0; 24],
+        has_tpm: false,
+        srat,
+        slit,
+        mcfg,
+        dmar,
+        ivrs,
+        bridges: &Vec::from_iter(bridges),
+        image_bytes: LINUX_BYTES,
+    };
+    let plan = plan::options::parse(WORDS, platform.cores.len() as u64, false).and_then(|options| {
+        Plan::make(&machine, &options, &mut |ecam, visit| {
+            let inside = facts.functions.iter().filter(|function| function.is_in(ecam));
+            inside.for_each(|function| visit(&|register| function.header[register as usize / 4]));
+            Ok(())
+        })
+    });
+    Ok(summary(facts, &plan.map_err(|reason| reason.to_string())?))
+}
+
+fn summary(facts: &Facts, plan: &Plan) -> Vec<Line> {
+    let all = facts.ram.iter().fold(0, |sum: u64, ram| sum.saturating_add(ram.end.saturating_sub(ram.start)));
+    let of_node = |node| plan.memory.of(Use::Linux).filter(move |part| usize::from(part.node) == node);
+    let nodes =
+        (0..plan.numa.nodes()).map(|node| (of_node(node).map(|part| part.bytes()).sum::<u64>() >> 20).to_string());
+    let linux = plan.memory.bytes(Use::Linux) >> 20;
+    let mut lines = vec![
+        ("memory", format!("Linux gets about {linux} of {} MiB", all >> 20)),
+        ("nodes", format!("{} MiB", Vec::from_iter(nodes).join(", "))),
+    ];
+    lines.extend(plan.units.as_ref().err().map(|reason| ("warning", format!("devices are not confined: {reason}"))));
+    lines
+}
