@@ -1,7 +1,7 @@
 //! The table of suites. The help, the tiers, the records of passed suites, the installed packages and the manual's
 //! table all come from it. After a change, `mk test --write-table` writes the manual's table again.
 
-use crate::boot_mode::guest;
+use crate::boot_mode::{guest, servers};
 use crate::checkout::host::{self, Crates};
 use crate::checkout::{browser, lint};
 use crate::checkout::{coccinelle, miri};
@@ -686,6 +686,21 @@ pub const SUITES: &[Suite] = &[
         lane: Lane::Beside,
         short: &["GRUB and UEFI", "with an x2APIC", "from an ISO by UEFI"],
         run: combined::other_machines,
+        ..USUAL
+    },
+    Suite {
+        name: "servers",
+        tier: Tier::Full(Slice::Guest),
+        about: "traits of real servers: a failed start on the screen, flawed processors, errata, many nodes and devices",
+        cpu_seconds: Some(32),
+        packages: &[MACHINE, HOST, &["iso"]],
+        tools: Tools::Debug,
+        builds: &[Build::SmallLinux],
+        lane: Lane::Beside,
+        run: |run, tally| {
+            servers::run(&run.builder.with_flavor(Flavor::Small), run.filter, tally);
+            Ok(())
+        },
         ..USUAL
     },
     Suite {

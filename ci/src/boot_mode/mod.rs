@@ -11,5 +11,6 @@ pub mod guest;
 pub mod health;
 pub mod install;
 pub mod iommu;
+pub mod servers;
 pub mod smp;
 pub mod torture;

@@ -1,0 +1,134 @@
+//! Boot mode on emulated machines with the traits of real servers.
+
+use super::devices::TIMEOUT;
+use crate::harness::script::{self, Script};
+use crate::harness::tally::Tally;
+use crate::microkernel::machine;
+use crate::microkernel::monitor::{self, Begun, PROMPT};
+use anyhow::{Context, Result, ensure};
+use font8x8::legacy::BASIC_LEGACY;
+use fs_err as fs;
+use mk_build::Builder;
+use mk_build::split::Service;
+use mk_emulator::job::Job;
+use mk_emulator::qemu::{CPU, Firmware, Machine, Payload, option_path};
+use std::time::Instant;
+
+type Test = fn(&Builder) -> Result<()>;
+
+const TESTS: [(&str, Test); 5] = [
+    ("servers: the screen and the second serial port tell why a start by BIOS fails", |builder| {
+        failed_start(builder, Firmware::Bios)
+    }),
+    ("servers: the screen and the second serial port tell why a start by UEFI fails", |builder| {
+        failed_start(builder, Firmware::Uefi)
+    }),
+    ("servers: a processor with Meltdown starts only with tacet.accept-cpu-flaws", flawed_processor),
+    ("servers: an EPYC of Zen 2 with old microcode gets its workarounds", errata),
+    ("servers: with 8 nodes, 8 disks and 2 network cards, memory and interrupts are shared fairly", large_machine),
+];
+
+/// Runs the tests whose name contains `filter`.
+pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) {
+    for (name, test) in TESTS {
+        if filter.is_none_or(|filter| name.contains(filter)) {
+            tally.record(name, test(builder));
+        }
+    }
+}
+
+/// The characters in a picture of QEMU's `screendump`, without the ends of the lines.
+fn text_of(picture: &[u8]) -> Option<String> {
+    let [_, size, _, pixels] = picture.splitn(4, |&byte| byte == b'\n').collect::<Vec<_>>()[..] else { return None };
+    let width: usize = str::from_utf8(size).ok()?.split(' ').next()?.parse().ok()?;
+    let is_lit = |x: usize, y: usize| pixels[3 * (y * width + x)] != 0;
+    let cells = (0..pixels.len() / 3 / width / 16).flat_map(|row| (0..width / 8).map(move |column| (row, column)));
+    let character = |(row, column): (usize, usize)| {
+        let line = |y| (0..8).map(|x| u8::from(is_lit(column * 8 + x, row * 16 + 2 * y)) << x).sum();
+        let glyph: [u8; 8] = std::array::from_fn(line);
+        (b' '..0x7f).find(|&byte| BASIC_LEGACY[usize::from(byte)] == glyph).map_or('?', char::from)
+    };
+    Some(cells.map(character).collect())
+}
+
+fn failed_start(builder: &Builder, firmware: Firmware) -> Result<()> {
+    const REASON: &str = "cannot start Linux: command line: unknown option";
+    let (kernel, archive) = builder.tacet_archive()?;
+    let folder = tempfile::tempdir()?;
+    let [iso, log, second, picture] = ["iso", "log", "second", "picture"].map(|name| folder.path().join(name));
+    mk_build::make_iso(&kernel, &[&archive], "tacet.servise=1", &iso)?;
+    let mut command = Machine::new(1, "512M").empty(&log);
+    command.args(["-device", "VGA", "-serial", &format!("file:{}", option_path(&second))]);
+    firmware.boot(&mut command, &iso, folder.path())?;
+    let mut begun = Begun::start(&command, folder, monitor::without_exit)?;
+    begun.wait_for_line("tells what to do")?;
+    // The microkernel draws the screen after this line.
+    let end = Instant::now() + TIMEOUT;
+    loop {
+        begun.monitor.ask(&format!("screendump {}\ninfo status", picture.display()), "VM status")?;
+        let text = text_of(&fs::read(&picture)?).context("the picture is malformed")?;
+        if text.contains(REASON) {
+            break;
+        }
+        ensure!(Instant::now() < end, "the screen shows: {text}");
+    }
+    let second = String::from_utf8_lossy(&fs::read(second)?).into_owned();
+    ensure!(second.contains(REASON), "the second port shows: {second}");
+    Ok(())
+}
+
+/// The log of a start without a disk, which ends at the latest when Linux finds none.
+fn log_on(builder: &Builder, processor: &str, words: &str) -> Result<String> {
+    let (kernel, archive) = builder.tacet_archive()?;
+    let machine = Machine::new(1, "512M").with(["-cpu", processor]);
+    Ok(machine::boot_on(&machine, &kernel, Some(&fs::read(archive)?), &format!("panic=-1 {words}"))?.1)
+}
+
+fn flawed_processor(builder: &Builder) -> Result<()> {
+    let (skylake, refusal, start) = ("Skylake-Server,check=off,-cx16", "has Meltdown, L1TF or MDS", "Linux version");
+    let log = log_on(builder, skylake, "")?;
+    ensure!(log.contains(refusal) && !log.contains(start), "without the option:\n{log}");
+    let log = log_on(builder, skylake, "tacet.accept-cpu-flaws")?;
+    ensure!(log.contains(start) && !log.contains(refusal), "with the option:\n{log}");
+    Ok(())
+}
+
+fn errata(builder: &Builder) -> Result<()> {
+    let log = log_on(builder, &format!("{CPU},family=23,model=49,hypervisor=off"), "")?;
+    ensure!(log.contains("workaround: Zenbleed") && log.contains("Linux version"), "{log}");
+    Ok(())
+}
+
+fn large_machine(builder: &Builder) -> Result<()> {
+    let mut arguments = Vec::new();
+    for number in 0..8 {
+        arguments.extend([
+            format!("-object memory-backend-ram,id=m{number},size=256M"),
+            format!("-numa node,nodeid={number},cpus={number},memdev=m{number}"),
+            format!("-blockdev null-co,node-name=n{number},read-zeroes=on"),
+            format!("-device nvme,drive=n{number},serial={number},bus=pcie.0,addr={:#x}", 0x10 + number),
+        ]);
+    }
+    arguments.extend(
+        [
+            "-device virtio-net-pci,romfile=,bus=pcie.0,addr=0x18",
+            "-device pxb-pcie,id=far,bus_nr=128,numa_node=5,bus=pcie.0,addr=0x19",
+            "-device pcie-root-port,id=rp,bus=far,chassis=1",
+            "-device virtio-net-pci,romfile=,bus=rp",
+        ]
+        .map(String::from),
+    );
+    let machine = Machine::new(8, "2G").with(arguments.iter().flat_map(|pair| pair.split(' ')));
+    let (kernel, archive) = builder.tacet_archive()?;
+    let system = Payload::Tacet { kernel: &kernel, archive: &archive, service: Service::first(4) };
+    let script = Script::default().step("server", "sh server.sh");
+    let (image, files) = (builder.image()?, script.with_files(&[script::file(builder, "boot/server.sh")?]));
+    let job = Job::new(&machine, system, &image, &files, TIMEOUT);
+    let outcome = monitor::run_job(&job, |monitor, line| match line {
+        "ready" => monitor.ask("nmi", PROMPT).map(drop),
+        _ => Ok(()),
+    })?;
+    script.verdict(&outcome)?;
+    ensure!(outcome.log.contains("an NMI came"), "the log has no word of the NMI:\n{}", outcome.log);
+    Ok(())
+}
