@@ -290,6 +290,21 @@ static long detach(struct decouple_file *file, struct decouple_detach __user *us
 	return err;
 }
 
+static long adopt(struct decouple_file *file, unsigned long tid)
+{
+	struct task_struct *task;
+	long err;
+
+	if (!tid || tid > PID_MAX_LIMIT)
+		return -EINVAL;
+	task = decouple_get_thread(tid);
+	if (!task)
+		return -ESRCH;
+	err = may_move(task, file) ?: decouple_adopt(file, task);
+	put_task_struct(task);
+	return err;
+}
+
 /* Number of cores that a request can name. */
 #define RESERVE_CORES	(64 * ARRAY_SIZE(((struct decouple_reserve_1024 *)0)->cores))
 
@@ -507,6 +522,8 @@ static long decouple_ioctl(struct file *filp, unsigned int cmd,
 		return 0;
 	case DECOUPLE_FOLLOW:
 		return decouple_follow(file);
+	case DECOUPLE_ADOPT:
+		return adopt(file, arg);
 	case DECOUPLE_JOB:
 		return decouple_job_state(file, user);
 	case DECOUPLE_COSTS:

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Jobs. A job is a thread that `decouple` has started, with all its descendants. The driver counts
- * where they spend their processor time, which no wrapper script and no container can hide. The
- * policy is in user mode: a watcher sleeps here until its job computes on Linux, or ends.
+ * Jobs. A job is a thread that `decouple` has started or adopted, with all its descendants. The
+ * driver counts where they spend their processor time, which no wrapper and no container can hide.
+ * The policy is in user mode: a watcher sleeps here until its job computes on Linux, or ends.
  *
  * decouple_lock guards all jobs and members.
  */
@@ -282,37 +282,31 @@ bool decouple_review_jobs(void)
 /* ---- Requests */
 
 /*
- * True if the new job of current replaces @earlier. A script that has had a core goes on being
+ * True if the new job of @task replaces @earlier. A script that has had a core goes on being
  * watched when it starts ranks, each of which is a job: its next program must get the core again.
  */
-static bool takes_over(struct decouple_job *earlier)
+static bool takes_over(struct decouple_job *earlier, struct task_struct *task)
 {
-	return task_tgid(current) == earlier->first || !(earlier->events & DECOUPLE_JOB_DECOUPLED);
+	return task_tgid(task) == earlier->first || !(earlier->events & DECOUPLE_JOB_DECOUPLED);
 }
 
-long decouple_follow(struct decouple_file *file)
+/* Gives @file a job without members, which ends with the process of @first. */
+static int begin(struct decouple_file *file, struct task_struct *first)
 {
 	struct decouple_job *job = kzalloc(sizeof(*job), GFP_KERNEL_ACCOUNT);
-	struct decouple_job_member *earlier;
-	long err;
+	int err;
 
 	if (!job)
 		return -ENOMEM;
 	INIT_LIST_HEAD(&job->members);
 	init_waitqueue_head(&job->changed);
 	refcount_set(&job->users, 1);
-	job->first = get_pid(task_tgid(current));
-	job->launcher = task_ppid_nr(current);
+	job->first = get_task_pid(first, PIDTYPE_TGID);
+	job->launcher = task_ppid_nr(first);
 
 	spin_lock(&decouple_lock);
-	earlier = decouple_find_member(current);
-	err = file->job ? -EBUSY : join(job, current) ? 0 : -ENOMEM;
+	err = !job->first ? -ESRCH : file->job ? -EBUSY : 0;
 	if (!err) {
-		if (earlier) {
-			if (takes_over(earlier->job))
-				decouple_tell_watcher(earlier->job, DECOUPLE_JOB_RECOUPLED);
-			leave(earlier);
-		}
 		list_add(&job->list, &decouple_jobs);
 		file->job = job;
 	}
@@ -321,6 +315,60 @@ long decouple_follow(struct decouple_file *file)
 		put_job(job);
 	else
 		decouple_monitor();
+	return err;
+}
+
+/* Takes @task from its earlier job into @job. decouple_lock is held. */
+static int transfer(struct decouple_job *job, struct task_struct *task)
+{
+	struct decouple_job_member *earlier = decouple_find_member(task);
+
+	if (earlier && earlier->job == job)
+		return 0;
+	if (!join(job, task))
+		return -ENOMEM;
+	if (earlier) {
+		if (takes_over(earlier->job, task))
+			decouple_tell_watcher(earlier->job, DECOUPLE_JOB_RECOUPLED);
+		leave(earlier);
+	}
+	return 0;
+}
+
+long decouple_follow(struct decouple_file *file)
+{
+	int err = begin(file, current);
+
+	if (err)
+		return err;
+	spin_lock(&decouple_lock);
+	err = transfer(file->job, current);
+	spin_unlock(&decouple_lock);
+	return err;
+}
+
+/* Adds a running thread to the job of @file. The caller has checked the right to move @task. */
+long decouple_adopt(struct decouple_file *file, struct task_struct *task)
+{
+	int err = READ_ONCE(file->job) ? 0 : begin(file, task);
+	struct decouple_job_member *member;
+
+	if (err)
+		return err;
+	spin_lock(&decouple_lock);
+	/*
+	 * A member must not outlive its task. do_exit() sets PF_EXITING, decrements signal->live
+	 * with a full barrier, and only then has decouple_leave_job() look at decouple_jobs. So
+	 * either that function finds the list filled and takes the lock, or the flag shows here.
+	 */
+	smp_mb();
+	err = READ_ONCE(task->flags) & PF_EXITING ? -ESRCH : transfer(file->job, task);
+	member = err ? NULL : decouple_find_member(task);
+	if (member && member->core >= 0) {
+		member->has_had_core = true;
+		member->job->events |= DECOUPLE_JOB_DECOUPLED;
+	}
+	spin_unlock(&decouple_lock);
 	return err;
 }
 

@@ -8,6 +8,9 @@
 #include <linux/refcount.h>
 #include "decouple.h"
 
+/* The argument is a thread. It joins the job of this file, or begins that job. */
+#define DECOUPLE_ADOPT	_IO('D', 33)
+
 struct decouple_job {
 	struct list_head list, members;
 	refcount_t users;	/* the file, and the first process while it waits */
@@ -57,6 +60,7 @@ void decouple_note_return(struct task_struct *task);
 bool decouple_is_colleague(struct task_struct *task, struct decouple_file *file);
 bool decouple_review_jobs(void);
 long decouple_follow(struct decouple_file *file);
+long decouple_adopt(struct decouple_file *file, struct task_struct *task);
 long decouple_job_state(struct decouple_file *file, struct decouple_job_state __user *user);
 void decouple_close_job(struct decouple_file *file);
 
