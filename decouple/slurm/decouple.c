@@ -136,8 +136,9 @@ int slurm_spank_init_post_opt(spank_t spank, int count, char **arguments)
 	(void)spank;
 	(void)count;
 	(void)arguments;
-	/* With a file of hosts MPICH's mpiexec would not ask Slurm for those of the job. */
-	unsetenv("HYDRA_HOST_FILE");
+	/* With tacet-cluster's file of all hosts, MPICH's mpiexec would not ask Slurm for those of the job. */
+	if (getenv("HYDRA_HOST_FILE") && !strcmp(getenv("HYDRA_HOST_FILE"), "/etc/hydra-hosts"))
+		unsetenv("HYDRA_HOST_FILE");
 	if (spank_context() != S_CTX_LOCAL || !is_wanted || is_done)
 		return 0;
 	if (getenv(DONE)) {
