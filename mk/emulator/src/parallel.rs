@@ -12,8 +12,9 @@ use mk_build::support::progress::Step;
 use std::path::Path;
 use std::time::Duration;
 
-/// QEMU executes the string instructions of ERMS byte by byte. INVLPGB is not timed.
-pub const CPU: &str = "max,-cx16,-erms,-la57,-pcid";
+/// QEMU executes the string instructions of ERMS byte by byte. INVLPGB is not timed. Intel MPI's launcher divides by
+/// the content of CPUID's leaf 0x8000001e, which each real processor of this family has.
+pub const CPU: &str = "max,-cx16,-erms,-la57,-pcid,xlevel=0x8000001e";
 
 /// These words for Linux make a run repeat exactly, spare the boot its calibrations, and end the machine at an oops.
 const WORDS: &str = "nokaslr norandmaps cryptomgr.notests tsc=reliable tsc_early_khz=1000000 lpj=4000000 oops=panic";
