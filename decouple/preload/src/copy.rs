@@ -5,9 +5,11 @@
 //! one rank after the other. So the rank's own core copies, through a *window*: a mapping of the
 //! other rank's memory. Linux still does the rest: the first copy of a buffer, memory that cannot
 //! be mapped, and calls by code outside the MPI libraries, which may rely on Linux's errors.
+//!
+//! libfabric makes both calls by the C library's `syscall`, so this file replaces that function, too.
 
-use crate::helpers;
 use crate::windows::{self, PAGE, Wanted, Windows};
+use crate::{helpers, real};
 use decouple::{Device, abi};
 use libc::{c_long, c_ulong, c_void, iovec, pid_t};
 use std::ptr::NonNull;
@@ -126,10 +128,30 @@ impl Call {
         windows::Window::is_current(&*window).then_some(total as isize)
     }
 
-    fn by_linux(&self, number: c_long) -> isize {
-        // SAFETY: the caller's own arguments, which Linux checks.
+    /// Makes the call `number` for the code at `caller`.
+    ///
+    /// # Safety
+    /// As of glibc's process_vm_readv.
+    unsafe fn make(&self, number: c_long, caller: *mut c_void) -> isize {
+        if ACTIVE.load(Ordering::Relaxed) && is_helper(caller) {
+            // SAFETY: it is an MPI library.
+            if let Some(copied) = unsafe { self.copy(number == libc::SYS_process_vm_writev) } {
+                return copied;
+            }
+        }
+        let Self { pid, local, locals, remote, remotes, flags } = *self;
+        // SAFETY: the variable holds a function of this type. Linux checks the caller's own arguments.
         unsafe {
-            libc::syscall(number, self.pid, self.local, self.locals, self.remote, self.remotes, self.flags) as isize
+            let next: Syscall = std::mem::transmute(NEXT_SYSCALL.load(Ordering::Relaxed));
+            next(
+                number,
+                pid.into(),
+                local as c_long,
+                locals as c_long,
+                remote as c_long,
+                remotes as c_long,
+                flags as c_long,
+            ) as isize
         }
     }
 }
@@ -147,7 +169,7 @@ fn is_helper(caller: *mut c_void) -> bool {
 
 /// Defines one of the two functions. It has glibc's arguments and one more: its return address.
 macro_rules! hook {
-    ($name:ident, $inner:ident, $number:expr, $write:expr) => {
+    ($name:ident, $inner:ident, $by_number:ident, $number:expr) => {
         /// # Safety
         /// As of glibc's function of this name.
         #[unsafe(no_mangle)]
@@ -178,17 +200,98 @@ macro_rules! hook {
             flags: c_ulong,
             caller: *mut c_void,
         ) -> isize {
-            let call = Call { pid, local, locals, remote, remotes, flags };
-            if ACTIVE.load(Ordering::Relaxed) && is_helper(caller) {
-                // SAFETY: it is an MPI library.
-                if let Some(copied) = unsafe { call.copy($write) } {
-                    return copied;
-                }
-            }
-            call.by_linux($number)
+            // SAFETY: the caller vouches for its arguments.
+            unsafe { Call { pid, local, locals, remote, remotes, flags }.make($number, caller) }
+        }
+
+        /// [`syscall`] jumps here, with its return address in the place of the number.
+        unsafe extern "C" fn $by_number(
+            caller: *mut c_void,
+            pid: pid_t,
+            local: *const iovec,
+            locals: c_ulong,
+            remote: *const iovec,
+            remotes: c_ulong,
+            flags: c_ulong,
+        ) -> isize {
+            // SAFETY: as above.
+            unsafe { $inner(pid, local, locals, remote, remotes, flags, caller) }
         }
     };
 }
 
-hook!(process_vm_readv, read, libc::SYS_process_vm_readv, false);
-hook!(process_vm_writev, write, libc::SYS_process_vm_writev, true);
+hook!(process_vm_readv, read, read_by_number, libc::SYS_process_vm_readv);
+hook!(process_vm_writev, write, write_by_number, libc::SYS_process_vm_writev);
+
+type Syscall = unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
+
+/// The `syscall` behind this library. Allocators call that function before any constructor, and a search for it could
+/// call them again. So [`first_syscall`] serves until [`find_syscall`] has run.
+static NEXT_SYSCALL: AtomicPtr<c_void> = AtomicPtr::new(first_syscall as Syscall as *mut c_void);
+
+pub fn find_syscall() {
+    // SAFETY: dlsym with a valid string.
+    let next = unsafe { real::own_dlsym()(libc::RTLD_NEXT, c"syscall".as_ptr()) };
+    if !next.is_null() {
+        NEXT_SYSCALL.store(next, Ordering::Relaxed);
+    }
+}
+
+/// Does what glibc's `syscall` does, and like that function keeps nothing on the stack during the call.
+#[unsafe(naked)]
+unsafe extern "C" fn first_syscall(
+    _: c_long,
+    _: c_long,
+    _: c_long,
+    _: c_long,
+    _: c_long,
+    _: c_long,
+    _: c_long,
+) -> c_long {
+    extern "C" fn with_errno(result: c_long) -> c_long {
+        if !(-4095..0).contains(&result) {
+            return result;
+        }
+        // SAFETY: the address of the calling thread's own variable.
+        unsafe { *libc::__errno_location() = -result as libc::c_int };
+        -1
+    }
+    core::arch::naked_asm!(
+        "mov rax, rdi",
+        "mov rdi, rsi",
+        "mov rsi, rdx",
+        "mov rdx, rcx",
+        "mov r10, r8",
+        "mov r8, r9",
+        "mov r9, [rsp + 8]",
+        "syscall",
+        "mov rdi, rax",
+        "jmp {with_errno}",
+        with_errno = sym with_errno,
+    )
+}
+
+/// All other calls go on by a jump, so they find the registers and the stack as their caller has left them.
+///
+/// # Safety
+/// As of glibc's function of this name, whose further arguments this declaration leaves out.
+#[unsafe(no_mangle)]
+#[unsafe(naked)]
+pub unsafe extern "C" fn syscall(number: c_long) -> c_long {
+    core::arch::naked_asm!(
+        "cmp edi, {readv}",
+        "je 2f",
+        "cmp edi, {writev}",
+        "je 3f",
+        "jmp qword ptr [rip + {next}]",
+        "2: mov rdi, [rsp]",
+        "jmp {read}",
+        "3: mov rdi, [rsp]",
+        "jmp {write}",
+        readv = const libc::SYS_process_vm_readv,
+        writev = const libc::SYS_process_vm_writev,
+        next = sym NEXT_SYSCALL,
+        read = sym read_by_number,
+        write = sym write_by_number,
+    )
+}
