@@ -242,6 +242,7 @@ pub const CELL: u32 = request::<Cell>(WRITE, 8);
 pub const GIVE_BACK: u32 = request::<()>(0, 10);
 pub const SURVEY: u32 = request::<Survey>(READ | WRITE, 11);
 pub const FOLLOW: u32 = request::<()>(0, 12);
+pub const ADOPT: u32 = request::<()>(0, 33);
 pub const JOB: u32 = request::<JobState>(READ | WRITE, 13);
 pub const COSTS: u32 = request::<Costs>(READ | WRITE, 32);
 pub const PREPARE: u32 = request::<()>(0, 14);

@@ -142,13 +142,14 @@ impl Device {
         self.call(abi::FOLLOW, &mut ())
     }
 
+    /// Adds a running thread to the job of this file. The first one begins the job, which ends with its process.
+    pub fn adopt(&self, tid: i32) -> io::Result<()> {
+        self.call_with_number(abi::ADOPT, tid as libc::c_ulong)
+    }
+
     /// Ends the watchers of all jobs, or else those of the jobs whose first process has ended.
     pub fn dismiss_watchers(&self, all: bool) -> io::Result<()> {
-        // SAFETY: the request takes a number.
-        match unsafe { libc::ioctl(self.file.as_raw_fd(), abi::DISMISS.into(), libc::c_ulong::from(all)) } {
-            0 => Ok(()),
-            _ => Err(io::Error::last_os_error()),
-        }
+        self.call_with_number(abi::DISMISS, all.into())
     }
 
     /// Makes later moves of the calling process cheaper. Call it while the process has few mappings.
@@ -193,6 +194,14 @@ impl Device {
     /// Makes this open file the cell of a cgroup; see [`abi::Cell`].
     pub fn make_cell(&self, cgroup: &File) -> io::Result<()> {
         self.call(abi::CELL, &mut abi::Cell { cgroup: cgroup.as_raw_fd(), flags: 0 })
+    }
+
+    fn call_with_number(&self, request: u32, number: libc::c_ulong) -> io::Result<()> {
+        // SAFETY: the callers' requests take a number.
+        match unsafe { libc::ioctl(self.file.as_raw_fd(), request.into(), number) } {
+            0 => Ok(()),
+            _ => Err(io::Error::last_os_error()),
+        }
     }
 
     fn call<T>(&self, request: u32, argument: &mut T) -> io::Result<()> {

@@ -120,6 +120,20 @@ pub enum Error {
     TooManyRankThreads { rank: u32, ranks: Option<u32>, threads: usize, have: usize, pool: CoreList },
     #[error("there is no process with PID {0}")]
     NoSuchProcess(i32),
+    #[error(
+        "{0} has no rank and no computing program below it on this node: wait until they run, or name the ranks or their daemon"
+    )]
+    NoRank(Process),
+    #[error("{launcher} has only {found} of its {ranks} ranks on this node: wait until all run, or name the ranks")]
+    RanksMissing { launcher: Process, found: usize, ranks: u32 },
+    #[error("Slurm's job {0} has no rank and no computing program on this node: `squeue -j {0}` shows its nodes")]
+    NoRankOfJob(u32),
+    #[error(
+        "{process} finds no free compute core: {threads} threads need one, and only {free} of them would get one; nothing was moved"
+    )]
+    TooFewForJob { process: Process, threads: usize, free: usize },
+    #[error("{process}: {reason}; nothing was moved")]
+    OfRank { process: Process, reason: Box<Error> },
     #[error("process {pid} has no thread with TID {tid}")]
     NoSuchThread { pid: i32, tid: i32 },
     #[error("not permitted to act on {process}{owner}: it needs the same user or CAP_SYS_PTRACE", owner = .owner.as_ref().map(|user| format!(", which belongs to user {user}")).unwrap_or_default())]
@@ -212,8 +226,10 @@ impl Error {
             | Error::Full { .. }
             | Error::TooManyThreads { .. }
             | Error::TooFewFree { .. }
+            | Error::TooFewForJob { .. }
             | Error::TooManyRankThreads { .. } => libc::ENODEV,
             Error::NoSuchProcess(_) | Error::NoSuchThread { .. } | Error::ReservationGone(_) => libc::ESRCH,
+            Error::NoRank(_) | Error::RanksMissing { .. } | Error::NoRankOfJob(_) => libc::ESRCH,
             Error::NotPermitted { .. } => libc::EPERM,
             Error::Already { .. } => libc::EALREADY,
             Error::NoneDecoupled { .. } | Error::NotDecoupled { .. } | Error::NotReserved(_) => libc::ENOENT,
@@ -229,7 +245,7 @@ impl Error {
             | Error::Reservation { reason: source, .. }
             | Error::Refused { source, .. }
             | Error::System { source, .. } => source.raw_os_error().unwrap_or(libc::EIO),
-            Error::RestoredUndecoupled(reason) => reason.errno(),
+            Error::RestoredUndecoupled(reason) | Error::OfRank { reason, .. } => reason.errno(),
             Error::Criu(_) => libc::EIO,
             Error::CommandNotFound { .. } | Error::NoCriu => libc::ENOENT,
             Error::CommandNotExecutable { .. } => libc::EACCES,

@@ -4,22 +4,43 @@
 const COMMANDS: [&str; 11] =
     ["mpirun", "mpiexec", "orterun", "prterun", "prun", "oshrun", "srun", "flux", "aprun", "jsrun", "torchrun"];
 
+/// The launchers that may start all ranks on other nodes, also from a login node without Tacet.
+const REMOTE: [&str; 4] = ["srun", "flux", "aprun", "jsrun"];
+
 /// Their helpers on each node, as Linux shortens the names. Under Slurm these have the variables of a task themselves.
-const DAEMONS: [&str; 6] = ["orted", "prted", "hydra_pmi_proxy", "hydra_bstrap_pr", "pmi_proxy", "slurmstepd"];
+const DAEMONS: [&str; 7] = ["orted", "prte", "prted", "hydra_pmi_proxy", "hydra_bstrap_pr", "pmi_proxy", "slurmstepd"];
+
+/// Programs that start one command and wait for it.
+pub const WRAPPERS: [&str; 9] = ["time", "timeout", "perf", "bwrap", "flock", "setsid", "unshare", "hyperfine", "tini"];
+pub const SHELLS: [&str; 8] = ["sh", "dash", "bash", "zsh", "ksh", "ksh93", "csh", "tcsh"];
+
+fn stem(name: &str) -> &str {
+    name.split_once('.').map_or(name, |(stem, _)| stem)
+}
 
 pub fn is_command(name: &str) -> bool {
-    name.split('.').next().is_some_and(|stem| COMMANDS.contains(&stem))
+    COMMANDS.contains(&stem(name))
 }
 
-/// Whether a process of this name is a launcher, or one of its daemons.
+/// Whether a command of this name is a launcher that as a rule starts ranks on its own node.
+pub fn is_local(name: &str) -> bool {
+    is_command(name) && !REMOTE.contains(&stem(name))
+}
+
+/// Whether a process of this name is a launcher, or one of its daemons. Flux has many: `flux-broker-0`, `flux-shell`.
 pub fn has_role(name: &str) -> bool {
-    is_command(name) || DAEMONS.contains(&name)
+    is_command(name) || DAEMONS.contains(&name) || name.starts_with("flux-")
 }
 
-/// The same for the calling process.
-pub fn is_caller() -> bool {
+/// The name of the calling thread.
+pub fn own_name() -> String {
     let mut name = [0u8; 16];
     // SAFETY: the call writes a string of at most 16 bytes.
     unsafe { libc::prctl(libc::PR_GET_NAME, name.as_mut_ptr()) };
-    std::ffi::CStr::from_bytes_until_nul(&name).is_ok_and(|name| has_role(&name.to_string_lossy()))
+    std::ffi::CStr::from_bytes_until_nul(&name).unwrap_or_default().to_string_lossy().into_owned()
+}
+
+/// [`has_role`] for the calling process.
+pub fn is_caller() -> bool {
+    has_role(&own_name())
 }

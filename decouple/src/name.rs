@@ -44,9 +44,16 @@ pub fn of_driver(text: &str) -> String {
     escape(&unescape(text))
 }
 
+/// A file of `/proc` or sysfs. Such a file tells no true size, so `fs::read` would ask for that, and then read in small steps.
+pub fn read_at_once(path: &Path) -> std::io::Result<Vec<u8>> {
+    use std::io::Read;
+    let mut bytes = Vec::with_capacity(8192);
+    std::fs::File::open(path)?.take(u64::MAX).read_to_end(&mut bytes).map(|_| bytes)
+}
+
 /// The text of a file of `/proc` that has names or paths among its fields. Those may be damaged in the result.
 pub fn read_around_names(path: impl AsRef<Path>) -> Option<String> {
-    std::fs::read(path).ok().map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+    read_at_once(path.as_ref()).ok().map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
 }
 
 #[cfg(test)]

@@ -135,6 +135,10 @@ pub fn detach(driver: &dyn Driver, sysfs: &Sysfs, target: Target) -> Result<(), 
     driver.detach(pid, tid).map_err(|error| explain("recouple", error, sysfs, target, None))
 }
 
+pub(crate) fn not_permitted(sysfs: &Sysfs, pid: i32) -> Error {
+    Error::NotPermitted { process: sysfs.process(pid), owner: sysfs.uid(pid).map(|uid| uid.to_string()) }
+}
+
 /// Turns the driver's errno into an error with details from sysfs and /proc.
 pub fn explain(what: &'static str, error: io::Error, sysfs: &Sysfs, target: Target, core: Option<u32>) -> Error {
     let (pid, tid) = target.names();
@@ -145,9 +149,7 @@ pub fn explain(what: &'static str, error: io::Error, sysfs: &Sysfs, target: Targ
     match error.raw_os_error() {
         Some(libc::ESRCH) if tid != pid && sysfs.process_exists(pid) => Error::NoSuchThread { pid, tid },
         Some(libc::ESRCH) => Error::NoSuchProcess(pid),
-        Some(libc::EPERM) => {
-            Error::NotPermitted { process: sysfs.process(pid), owner: sysfs.uid(pid).map(|uid| uid.to_string()) }
-        }
+        Some(libc::EPERM) => not_permitted(sysfs, pid),
         Some(libc::EALREADY) => {
             Error::Already { process: sysfs.process(pid), tid, core: machine.core_of(tid).map(|core| core.core) }
         }

@@ -22,6 +22,10 @@ pub struct Launch {
     pub binding: Binding,
     /// Number of threads for each rank, if the environment tells it.
     pub threads: Option<u32>,
+    /// The variable that has told `local`.
+    pub variable: Option<&'static str>,
+    /// The number of CPUs that Slurm has given to the job on this node.
+    pub slurm_cpus: Option<usize>,
 }
 
 /// Whether the launcher bound the process to CPUs.
@@ -30,7 +34,7 @@ pub enum Binding {
     /// Not bound by the launcher: the affinity is the caller's own.
     #[default]
     None,
-    /// Bound by default, as Open MPI does. That does not tell where the user wants the process.
+    /// Bound by default, as Open MPI and Intel MPI do. That does not tell where the user wants the process.
     Unasked,
     /// Bound by options of the user.
     Asked,
@@ -48,17 +52,21 @@ enum Source {
 }
 
 /// (rank, number of ranks, meaning), the most specific first: `mpirun` inside a Slurm job sets its own beside Slurm's.
-const VARIABLES: [(&str, Option<&str>, Source); 8] = [
+const VARIABLES: [(&str, Option<&str>, Source); 9] = [
     // torchrun's
     ("LOCAL_RANK", Some("LOCAL_WORLD_SIZE"), Source::Guess),
+    // A nested instance of Flux passes on the variables of the launcher that has started it; see `is_in_force`.
+    (FLUX, None, Source::Guess),
     ("OMPI_COMM_WORLD_LOCAL_RANK", Some("OMPI_COMM_WORLD_LOCAL_SIZE"), Source::Mpi),
     ("MPI_LOCALRANKID", Some("MPI_LOCALNRANKS"), Source::Mpi),
     ("MV2_COMM_WORLD_LOCAL_RANK", Some("MV2_COMM_WORLD_LOCAL_SIZE"), Source::Mpi),
     ("PALS_LOCAL_RANKID", Some("PALS_LOCAL_SIZE"), Source::Mpi),
-    ("FLUX_TASK_LOCAL_ID", None, Source::Guess),
     ("SLURM_LOCALID", None, Source::Task),
     ("PMI_RANK", Some("PMI_SIZE"), Source::Guess),
+    ("PMIX_RANK", None, Source::Guess),
 ];
+
+const FLUX: &str = "FLUX_TASK_LOCAL_ID";
 
 /// No job has more ranks than this.
 const MAX_RANKS: u32 = 1 << 24;
@@ -69,8 +77,11 @@ const SPAWNED: [&str; 2] = ["OMPI_PARENT_PORT", "PMI_SPAWNED"];
 /// Variables that every process of an MPI job has, even if its local rank is not told.
 const MPI_MARKS: [&str; 3] = ["PMIX_RANK", "PMI_RANK", "PMI_FD"];
 
-/// Variables that `mpirun` (4.1) sets for its options that choose each rank's CPUs.
-const ASKED: [&str; 7] = [
+/// Variables by which Open MPI 4.1, Open MPI 5 and Intel MPI show that they bind ranks, which they do by default.
+const BINDS: [&str; 3] = ["OMPI_MCA_orte_bound_at_launch", "PRTE_LAUNCHED", "I_MPI_PIN_INFO"];
+
+/// Variables that choose each rank's CPUs. Open MPI 4.1 sets them for its options; Open MPI 5 tells a rank of no option.
+const ASKED: [&str; 10] = [
     "OMPI_MCA_hwloc_base_binding_policy", // --bind-to
     "OMPI_MCA_hwloc_base_bind_to_core",   // --bind-to-core
     "OMPI_MCA_hwloc_base_bind_to_socket", // --bind-to-socket
@@ -78,6 +89,9 @@ const ASKED: [&str; 7] = [
     "OMPI_MCA_hwloc_base_cpu_list",       // --cpu-list
     "OMPI_MCA_orte_rankfile",             // --rankfile
     "OMPI_MCA_rmaps_base_cpus_per_rank",  // --cpus-per-proc
+    "PRTE_MCA_hwloc_default_binding_policy",
+    "I_MPI_PIN_DOMAIN",
+    "I_MPI_PIN_PROCESSOR_LIST",
 ];
 /// `--map-by` distributes ranks over nodes and sockets. Only its modifier `pe=` says something
 /// about a rank's CPUs: it gives each rank several.
@@ -94,12 +108,24 @@ fn threads(get: &impl Fn(&str) -> Option<String>) -> Option<u32> {
 fn binding(get: &impl Fn(&str) -> Option<String>) -> Binding {
     let slurm = get("SLURM_CPU_BIND_TYPE").is_some_and(|binding| !matches!(binding.as_str(), "" | "none"));
     let counted = get(MAPPING).is_some_and(|mapping| mapping.to_lowercase().contains(CPUS_EACH));
-    match get("OMPI_MCA_orte_bound_at_launch") {
-        Some(_) if counted || ASKED.iter().any(|name| get(name).is_some()) => Binding::Asked,
-        Some(_) => Binding::Unasked,
-        None if slurm => Binding::Asked,
-        None => Binding::None,
+    let has_one_of = |names: &[&str]| names.iter().any(|name| get(name).is_some());
+    match has_one_of(&BINDS) {
+        true if counted || has_one_of(&ASKED) => Binding::Asked,
+        true => Binding::Unasked,
+        false if slurm || get("HYDRA_USER_PROVIDED_BINDING").is_some() => Binding::Asked,
+        false => Binding::None,
     }
+}
+
+fn has_mpi_rank(get: &impl Fn(&str) -> Option<String>) -> bool {
+    VARIABLES.iter().any(|(name, _, source)| *source == Source::Mpi && get(name).is_some())
+}
+
+/// Whether a launcher inside a task of Flux has started the process. Such a task is its job's only one, or the
+/// launcher has set another size of the job than Flux did.
+fn is_below_flux_task(get: &impl Fn(&str) -> Option<String>) -> bool {
+    let size = get("FLUX_JOB_SIZE");
+    has_mpi_rank(get) && (size.as_deref() == Some("1") || get("PMI_SIZE").is_some_and(|other| Some(other) != size))
 }
 
 /// Whether a variable of [`VARIABLES`] is a launcher's. In the script of a batch job Slurm sets SLURM_LOCALID too, but
@@ -108,6 +134,7 @@ fn is_in_force(name: &str, get: &impl Fn(&str) -> Option<String>) -> bool {
     match name {
         "SLURM_LOCALID" => get("SLURM_STEP_ID").or_else(|| get("SLURM_STEPID")).is_some(),
         "LOCAL_RANK" => get("LOCAL_WORLD_SIZE").is_some(),
+        FLUX => !is_below_flux_task(get),
         _ => true,
     }
 }
@@ -139,17 +166,19 @@ fn tasks_of_flux(get: &impl Fn(&str) -> Option<String>) -> Option<u32> {
 /// Reads the launcher's variables through `get`. Absurd ones are left out, and the second result has the reasons.
 pub fn detect(get: impl Fn(&str) -> Option<String>) -> (Launch, Vec<String>) {
     let mpi = MPI_MARKS.iter().any(|name| get(name).is_some());
-    let (mut launch, mut ignored) =
-        (Launch { local: None, mpi, binding: binding(&get), threads: threads(&get) }, Vec::new());
+    let slurm_cpus = get("SLURM_CPUS_ON_NODE").and_then(|count| count.parse().ok());
+    let mut launch = Launch { mpi, binding: binding(&get), threads: threads(&get), slurm_cpus, ..Launch::default() };
+    let mut ignored = Vec::new();
     for (name, size, source) in
         VARIABLES.into_iter().filter(|(name, ..)| get(name).is_some() && is_in_force(name, &get))
     {
         match position(name, size, &get) {
             Ok((rank, of)) => {
-                let of = if name == "FLUX_TASK_LOCAL_ID" { tasks_of_flux(&get).filter(|&of| rank < of) } else { of };
+                let of = if name == FLUX { tasks_of_flux(&get).filter(|&of| rank < of) } else { of };
                 let is_spawned = SPAWNED.iter().any(|name| get(name).is_some_and(|value| value != "0"));
                 launch.local = Some(LocalRank { rank, of, is_guess: source == Source::Guess || is_spawned });
-                launch.mpi |= source == Source::Mpi;
+                launch.variable = Some(name);
+                launch.mpi |= source == Source::Mpi || (name == FLUX && has_mpi_rank(&get));
                 break;
             }
             Err(reason) => ignored.push(reason),
@@ -161,29 +190,31 @@ pub fn detect(get: impl Fn(&str) -> Option<String>) -> (Launch, Vec<String>) {
 impl Launch {
     /// The calling process's own. `decouple` has warned of absurd variables.
     pub fn own() -> Self {
-        detect(|name| std::env::var(name).ok()).0
+        detect(own_variable).0
     }
+
+    /// The process that has started the rank of which `pid` is a part: its first ancestor without this rank's variable.
+    pub fn launcher(&self, sysfs: &Sysfs, pid: i32) -> Option<i32> {
+        const MAX_WRAPPERS: usize = 100;
+        let own = format!("{}={}", self.variable?, self.local?.rank);
+        let ancestors = std::iter::successors(sysfs.parent(pid), |&pid| sysfs.parent(pid));
+        ancestors.take(MAX_WRAPPERS).find(|&pid| pid > 0 && !sysfs.has_variable(pid, &own))
+    }
+}
+
+/// The `get` of this module's functions for the calling process.
+pub fn own_variable(name: &str) -> Option<String> {
+    std::env::var(name).ok()
 }
 
 /// A number that differs between a launcher and each of its ranks, also if the launcher runs inside a rank of Slurm's.
-pub fn identity() -> u64 {
+pub fn identity(get: impl Fn(&str) -> Option<String>) -> u64 {
     use std::hash::{DefaultHasher, Hash, Hasher};
     let mut hasher = DefaultHasher::new();
     for name in VARIABLES.map(|(name, ..)| name).into_iter().chain(["SLURM_STEP_ID", "FLUX_JOB_ID", "PMIX_NAMESPACE"]) {
-        std::env::var_os(name).hash(&mut hasher);
+        get(name).hash(&mut hasher);
     }
     hasher.finish()
-}
-
-/// The process that has started the rank of which `pid` is a part: its first ancestor without this rank's variable.
-pub fn launcher(sysfs: &Sysfs, pid: i32) -> Option<i32> {
-    const MAX_WRAPPERS: usize = 100;
-    let get = |name: &str| std::env::var(name).ok();
-    let own = VARIABLES
-        .iter()
-        .find_map(|(name, ..)| Some(format!("{name}={}", get(name).filter(|_| is_in_force(name, &get))?)))?;
-    let ancestors = std::iter::successors(sysfs.parent(pid), |&pid| sysfs.parent(pid));
-    ancestors.take(MAX_WRAPPERS).find(|&pid| pid > 0 && !sysfs.has_variable(pid, &own))
 }
 
 /// Ends the MPI job of a rank that will not start. Hydra, the launcher of MPICH and Intel MPI, would otherwise let the
@@ -272,6 +303,25 @@ mod tests {
     }
 
     #[test]
+    fn the_default_bindings_of_open_mpi_5_and_intel_mpi_are_unasked_and_mpich_has_none() {
+        let binding = |environment: &[(&str, &str)]| with(environment).binding;
+        let (intel, slurm) = (("I_MPI_PIN_INFO", "0,1"), ("SLURM_CPU_BIND_TYPE", "mask_cpu:"));
+        assert_eq!(binding(&[("PRTE_LAUNCHED", "1"), slurm]), Binding::Unasked);
+        assert_eq!(binding(&[intel]), Binding::Unasked);
+        assert_eq!(binding(&[intel, ("I_MPI_PIN_DOMAIN", "2")]), Binding::Asked);
+        assert_eq!(binding(&[("MPI_LOCALRANKID", "0")]), Binding::None);
+        assert_eq!(binding(&[("HYDRA_USER_PROVIDED_BINDING", "1")]), Binding::Asked);
+    }
+
+    #[test]
+    fn the_inner_one_of_flux_and_another_launcher_tells_the_rank() {
+        let both = |tasks, pmi_size| {
+            rank(&[("MPI_LOCALRANKID", "3"), (FLUX, "0"), ("FLUX_JOB_SIZE", tasks), ("PMI_SIZE", pmi_size)])
+        };
+        assert_eq!([both("2", "2"), both("2", "8"), both("1", "1")], [Some(0), Some(3), Some(3)]);
+    }
+
+    #[test]
     fn threads_of_a_rank_are_what_slurm_says_or_openmp() {
         let threads = |environment: &[(&str, &str)]| with(environment).threads;
         assert_eq!(threads(&[("OMP_NUM_THREADS", "4,2")]), Some(4));
@@ -301,7 +351,7 @@ mod tests {
     #[test]
     fn the_rank_in_the_whole_job_and_that_of_a_spawned_worker_are_guesses() {
         let is_guess = |environment: &[(&str, &str)]| with(environment).local.is_some_and(|local| local.is_guess);
-        assert!(is_guess(&[("PMI_RANK", "70")]));
+        assert!(is_guess(&[("PMI_RANK", "70")]) && is_guess(&[("PMIX_RANK", "70")]));
         assert!(is_guess(&[("MPI_LOCALRANKID", "0"), ("PMI_SPAWNED", "1")]));
         assert!(!is_guess(&[("MPI_LOCALRANKID", "0"), ("PMI_SPAWNED", "0")]));
     }

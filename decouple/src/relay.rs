@@ -4,9 +4,15 @@
 //! to its ranks. There the library finds the variables of a new rank, and executes `decouple OPTIONS PROGRAM` before
 //! `main`. From then on the rank is the same as one of `mpirun decouple PROGRAM`. The hook of MPI_Comm_spawn puts the same
 //! words before a worker's program.
+//!
+//! A launcher may lose the variable or the library on the way. So launchers and ranks each send a [`Report`] to the
+//! command's watcher, which warns at the end if it has heard of a launcher and of no rank. A rank that has reported has
+//! a watcher of its own. The reports go through an abstract socket, because a daemon's ranks are no descendants of the command.
 
 use crate::plan::Policy;
 use std::fmt;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::str::FromStr;
 
 /// The environment variable that carries a [`Relay`].
@@ -19,6 +25,8 @@ pub struct Relay {
     pub starter: Option<u64>,
     /// The user has heard that the ranks of other nodes are out of reach.
     pub has_warned: bool,
+    /// The number of the watcher's [`Listener`], or 0.
+    pub listener: u64,
     pub policy: Policy,
     /// The other options of `decouple`. None of them contains a space or a plus.
     pub options: Vec<String>,
@@ -26,7 +34,64 @@ pub struct Relay {
     pub program: String,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Report {
+    /// A launcher has begun that starts ranks on this node.
+    Launcher,
+    /// A rank has reached `decouple`.
+    Rank,
+}
+
+fn address(listener: u64) -> std::io::Result<SocketAddr> {
+    SocketAddr::from_abstract_name(format!("decouple-relay-{listener}"))
+}
+
+/// The watcher's end of the reports.
+pub struct Listener {
+    pub number: u64,
+    pub socket: UnixDatagram,
+}
+
+impl Listener {
+    /// `None` where the caller may have no socket. The watcher then knows only the command's descendants.
+    pub fn open() -> Option<Self> {
+        use std::hash::{BuildHasher, RandomState};
+        let number = RandomState::new().hash_one(()).max(1);
+        let socket = UnixDatagram::bind_addr(&address(number).ok()?).ok()?;
+        socket.set_nonblocking(true).ok().map(|()| Self { number, socket })
+    }
+
+    /// Takes the reports so far. The socket keeps only the first few, which suffice: each launcher's ranks follow it.
+    pub fn hear(&self) -> Heard {
+        let mut byte = [0];
+        let reports =
+            Vec::from_iter(std::iter::from_fn(|| self.socket.recv(&mut byte).ok().map(|_| byte[0])).take(1000));
+        let has = |report: Report| reports.contains(&(report as u8));
+        Heard { launcher: has(Report::Launcher), rank: has(Report::Rank) }
+    }
+}
+
+/// The kinds of [`Report`] that have come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Heard {
+    pub launcher: bool,
+    pub rank: bool,
+}
+
 impl Relay {
+    /// Tells the command's watcher. On another node, or after the watcher's end, nobody listens.
+    pub fn report(&self, report: Report) {
+        let send = || {
+            let socket = UnixDatagram::unbound()?;
+            socket.set_nonblocking(true)?;
+            socket.send_to_addr(&[report as u8], &address(self.listener)?)
+        };
+        if self.listener != 0 {
+            let _ = send();
+        }
+    }
+
     /// The relay of the calling process.
     pub fn inherited() -> Option<Self> {
         std::env::var(VARIABLE).ok()?.parse().ok()
@@ -41,7 +106,8 @@ impl Relay {
 impl fmt::Display for Relay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let starter = self.starter.map_or("rank".into(), |starter| starter.to_string());
-        write!(f, "{starter} {} {} {} {}", self.has_warned, self.policy, self.options.join("+"), self.program)
+        let Self { has_warned, listener, policy, options, program, .. } = self;
+        write!(f, "{starter} {has_warned} {listener} {policy} {} {program}", options.join("+"))
     }
 }
 
@@ -49,12 +115,13 @@ impl FromStr for Relay {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
-        let [starter, has_warned, policy, options, program] = Vec::from_iter(text.splitn(5, ' '))[..] else {
+        let [starter, has_warned, listener, policy, options, program] = Vec::from_iter(text.splitn(6, ' '))[..] else {
             return Err(());
         };
         Ok(Self {
             starter: starter.parse().ok(),
             has_warned: has_warned.parse().map_err(drop)?,
+            listener: listener.parse().map_err(drop)?,
             policy: policy.parse().map_err(drop)?,
             options: options.split_terminator('+').map(String::from).collect(),
             program: program.into(),
@@ -69,10 +136,28 @@ mod tests {
     #[test]
     fn a_relay_survives_the_environment() {
         let options = vec!["--cores=1-2,4".into(), "--now".into()];
-        let relay =
-            Relay { starter: Some(7), has_warned: true, policy: Policy::Prefer, options, program: "/a b/c".into() };
+        let relay = Relay {
+            starter: Some(7),
+            has_warned: true,
+            listener: 9,
+            policy: Policy::Prefer,
+            options,
+            program: "/a b/c".into(),
+        };
         for relay in [Relay { starter: None, options: Vec::new(), ..relay.clone() }, relay] {
             assert_eq!(relay.to_string().parse(), Ok(relay));
         }
+    }
+
+    #[test]
+    fn the_watcher_hears_whether_a_rank_has_followed_the_launchers() {
+        let listener = Listener::open().unwrap();
+        let relay: Relay = format!("7 false {} prefer  decouple", listener.number).parse().unwrap();
+        let after = |reports: &[Report]| {
+            reports.iter().for_each(|&report| relay.report(report));
+            listener.hear() == Heard { launcher: true, rank: false }
+        };
+        assert!(after(&[Report::Launcher; 2000]));
+        assert!(!after(&[]) && !after(&[Report::Launcher, Report::Rank, Report::Launcher]));
     }
 }

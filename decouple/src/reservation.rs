@@ -68,16 +68,23 @@ pub fn adopt(sysfs: &Sysfs, holder: i32) -> Result<Device, Error> {
         _ => Error::Reservation { holder: sysfs.process(holder), reason },
     };
     // The process first: if the process ends and its PID is reused, pidfd_getfd refuses, even if
-    // /proc shows the new process. SAFETY: pidfd_open takes two integers; the descriptor that it
-    // returns is ours.
-    let pidfd = unsafe { owned(libc::syscall(libc::SYS_pidfd_open, holder, 0)) }.map_err(failed)?;
+    // /proc shows the new process.
+    let pidfd = open_process(holder).map_err(failed)?;
     let descriptors = sysfs.descriptors(holder, Path::new(abi::DEVICE)).map_err(failed)?;
-    let descriptor = *descriptors.first().ok_or(Error::ReservationGone(holder))?;
-    // SAFETY: pidfd_getfd takes three integers; the descriptor that it returns is ours.
-    let shared =
-        unsafe { owned(libc::syscall(libc::SYS_pidfd_getfd, pidfd.as_raw_fd(), descriptor, 0)) }.map_err(failed)?;
+    let shared = file_of(&pidfd, *descriptors.first().ok_or(Error::ReservationGone(holder))?).map_err(failed)?;
     // SAFETY: the descriptor is open and given up here.
     unsafe { Device::from_raw(std::os::fd::IntoRawFd::into_raw_fd(shared)) }
+}
+
+pub fn open_process(pid: i32) -> io::Result<OwnedFd> {
+    // SAFETY: pidfd_open takes two integers; the descriptor that it returns is ours.
+    unsafe { owned(libc::syscall(libc::SYS_pidfd_open, pid, 0)) }
+}
+
+/// The open file that another process has as `descriptor`. The caller needs the right to trace that process.
+pub fn file_of(process: &OwnedFd, descriptor: i32) -> io::Result<OwnedFd> {
+    // SAFETY: pidfd_getfd takes three integers; the descriptor that it returns is ours.
+    unsafe { owned(libc::syscall(libc::SYS_pidfd_getfd, process.as_raw_fd(), descriptor, 0)) }
 }
 
 /// # Safety

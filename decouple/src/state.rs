@@ -1,5 +1,6 @@
 //! The state of the compute cores, as the kernel shows it in sysfs.
 
+use crate::environment::Environment;
 use crate::error::{Busy, Error, Process};
 use crate::mode::Mode;
 use crate::name;
@@ -95,6 +96,21 @@ pub struct ComputeCore {
     /// Counters of the present thread, or of the last one if there is none. `None`: the kernel
     /// hides them from this user.
     pub counters: Option<Counters>,
+}
+
+impl ComputeCore {
+    fn idle(core: u32) -> Self {
+        let (pid, tid, threads, comm, uid, reserved_by, since_ns, counters) = Default::default();
+        Self { core, state: CoreState::Idle, pid, tid, threads, comm, uid, reserved_by, since_ns, counters }
+    }
+}
+
+/// A decoupled thread on its core.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Seat {
+    pub core: u32,
+    pub pid: i32,
+    pub tid: i32,
 }
 
 /// All cores of the machine.
@@ -243,6 +259,20 @@ impl Sysfs {
         status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().parse().ok()
     }
 
+    /// The folder of a process in `/proc`.
+    pub fn folder_of(&self, pid: i32) -> PathBuf {
+        self.proc.join(pid.to_string())
+    }
+
+    /// All processes that the caller can see.
+    pub fn processes(&self) -> impl Iterator<Item = i32> {
+        fs::read_dir(&self.proc)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+    }
+
     /// Whether a thread has children, and sleeps at this moment.
     pub fn sleeps_beside_children(&self, pid: i32, tid: i32) -> bool {
         let text =
@@ -262,26 +292,27 @@ impl Sysfs {
         fs::read_link(self.proc.join(format!("{pid}/exe"))).ok()
     }
 
-    /// The affinity of the calling thread, with CPUs that are offline.
-    pub fn own_allowed_cpus(&self) -> Option<CoreList> {
-        let status = name::read_around_names(self.proc.join("thread-self/status"))?;
+    /// The affinity of a thread (0: the caller), with CPUs that are offline.
+    pub fn allowed_cpus(&self, tid: i32) -> Option<CoreList> {
+        let folder = if tid == 0 { self.proc.join("thread-self") } else { self.folder_of(tid) };
+        let status = name::read_around_names(folder.join("status"))?;
         CoreList::from_sysfs(status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:"))?.trim()).ok()
     }
 
     /// Finds a process with a thread that may run only on these CPUs, and one of the CPUs. Threads
     /// that end meanwhile do not count.
     pub fn bound_to(&self, cores: &CoreList) -> Option<(u32, Process)> {
-        let pids =
-            fs::read_dir(&self.proc).ok()?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        pids.flat_map(|pid: i32| self.threads(pid).into_iter().map(move |tid| (pid, tid))).find_map(|(pid, tid)| {
-            let path = self.proc.join(format!("{pid}/task/{tid}/status"));
-            let status = name::read_around_names(path)?;
-            let field = |name| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
-            let allowed = CoreList::from_sysfs(field("Cpus_allowed_list:")?).ok()?;
-            // Kernel threads have no address space. Linux 6.1 has no field that names them.
-            let bound = field("VmSize:").is_some() && allowed.as_slice().iter().all(|core| cores.contains(*core));
-            bound.then(|| Some((*allowed.as_slice().first()?, self.process(pid)))).flatten()
-        })
+        self.processes().flat_map(|pid| self.threads(pid).into_iter().map(move |tid| (pid, tid))).find_map(
+            |(pid, tid)| {
+                let path = self.proc.join(format!("{pid}/task/{tid}/status"));
+                let status = name::read_around_names(path)?;
+                let field = |name| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+                let allowed = CoreList::from_sysfs(field("Cpus_allowed_list:")?).ok()?;
+                // Kernel threads have no address space. Linux 6.1 has no field that names them.
+                let bound = field("VmSize:").is_some() && allowed.as_slice().iter().all(|core| cores.contains(*core));
+                bound.then(|| Some((*allowed.as_slice().first()?, self.process(pid)))).flatten()
+            },
+        )
     }
 
     /// The service cores, and the compute cores in ascending order.
@@ -296,8 +327,15 @@ impl Sysfs {
     /// Reads everything. Cores change while they are read, so each value is right for some moment
     /// during the call.
     pub fn machine(&self) -> Result<Machine, Error> {
+        self.machine_without(|_| false)
+    }
+
+    /// The same, but reads no file of a core that `is_idle`. Such a core has no counters then.
+    pub fn machine_without(&self, is_idle: impl Fn(u32) -> bool) -> Result<Machine, Error> {
         let (service, numbers) = self.split()?;
-        let compute = numbers.into_iter().filter_map(|core| self.core(core).transpose()).collect::<Result<_, _>>()?;
+        let read_core =
+            |core| if is_idle(core) { Some(Ok(ComputeCore::idle(core))) } else { self.core(core).transpose() };
+        let compute = numbers.into_iter().filter_map(read_core).collect::<Result<_, _>>()?;
         let dma_confined = value_or_zero::<u8>(&self.decouple, "dma_confined")? != 0;
         let trust = read(&self.decouple.join("trust"))?.trim().to_owned();
         Ok(Machine { service, compute, dma_confined, trust })
@@ -331,35 +369,39 @@ impl Sysfs {
             "service" => return Ok(None),
             text => text.parse().map_err(|reason| Error::State { path, reason })?,
         };
-        let comm = name::of_driver(read(&folder.join("comm"))?.trim_end_matches('\n'));
-        let occupied = state.occupied();
-        let reserved_by = self.holder(core)?;
-        let tid: i32 = value_or_zero(&folder, "tid")?;
-        let pid: i32 = value_or_zero(&folder, "pid")?;
-        let uid: u32 = value_or_zero(&folder, "uid")?;
-        let threads = threads(&folder)?;
-        let since: u64 = value_or_zero(&folder, "since_ns")?;
-        let counters = counters(&folder)?;
+        let (uid, counters) = (value_or_zero::<u32>(&folder, "uid")?, counters(&folder)?);
         // SAFETY: only returns a number.
         let own = unsafe { libc::geteuid() };
+        // For another user's thread the kernel shows zeros.
+        let counters = Some(counters).filter(|counters| own == 0 || uid == own || *counters != Counters::default());
+        let reserved_by = self.holder(core)?;
+        let free = ComputeCore { state, reserved_by, counters, ..ComputeCore::idle(core) };
+        if !state.occupied() {
+            return Ok(Some(free));
+        }
         Ok(Some(ComputeCore {
-            core,
-            state,
-            pid: Some(pid).filter(|pid| occupied && *pid > 0),
-            tid: Some(tid).filter(|tid| occupied && *tid > 0),
-            threads,
-            comm: if occupied { comm } else { String::new() },
-            uid: Some(uid).filter(|_| occupied),
-            reserved_by,
-            since_ns: Some(since).filter(|_| occupied),
-            // For another user's thread the kernel shows zeros.
-            counters: Some(counters).filter(|counters| own == 0 || uid == own || *counters != Counters::default()),
+            pid: Some(value_or_zero(&folder, "pid")?).filter(|pid| *pid > 0),
+            tid: Some(value_or_zero(&folder, "tid")?).filter(|tid| *tid > 0),
+            threads: threads(&folder)?,
+            comm: name::of_driver(read(&folder.join("comm"))?.trim_end_matches('\n')),
+            uid: Some(uid),
+            since_ns: Some(value_or_zero(&folder, "since_ns")?),
+            ..free
         }))
     }
 
     /// PID and TID of the threads that have a core. This is much cheaper than [`Sysfs::machine`].
     pub fn threads_on(&self, core: u32) -> Result<Vec<(i32, i32)>, Error> {
         threads(&self.decouple.join(format!("core{core}")))
+    }
+
+    /// All decoupled threads. This reads one file of each core.
+    pub fn seats(&self) -> Result<Vec<Seat>, Error> {
+        let mut seats = Vec::new();
+        for core in self.split()?.1 {
+            seats.extend(self.threads_on(core)?.into_iter().map(|(pid, tid)| Seat { core, pid, tid }));
+        }
+        Ok(seats)
     }
 
     /// The table of turns of a core, as TIDs; empty if there is none.
@@ -373,7 +415,7 @@ impl Sysfs {
 
     /// The process as messages name it.
     pub fn process(&self, pid: i32) -> Process {
-        let comm = fs::read(self.proc.join(pid.to_string()).join("comm")).unwrap_or_default();
+        let comm = name::read_at_once(&self.folder_of(pid).join("comm")).unwrap_or_default();
         Process { pid, comm: name::escape(comm.strip_suffix(b"\n").unwrap_or(&comm)) }
     }
 
@@ -420,8 +462,9 @@ impl Sysfs {
     /// Whether a process began with `NAME=value` in its environment; false if reading it is not
     /// permitted.
     pub fn has_variable(&self, pid: i32, variable: &str) -> bool {
-        let environment = fs::read(self.proc.join(pid.to_string()).join("environ")).unwrap_or_default();
-        environment.split(|byte| *byte == 0).any(|entry| entry == variable.as_bytes())
+        let (name, value) = variable.split_once('=').unwrap_or_default();
+        Environment::of(&self.folder_of(pid))
+            .is_ok_and(|environment| environment.get(name).is_some_and(|found| found == value))
     }
 
     /// Whether `pid` is `ancestor` or a process below it.
@@ -469,7 +512,9 @@ impl Sysfs {
 }
 
 fn read(path: &Path) -> Result<String, Error> {
-    fs::read_to_string(path).map_err(|error| Error::State { path: path.into(), reason: error.to_string() })
+    let bytes =
+        name::read_at_once(path).map_err(|error| Error::State { path: path.into(), reason: error.to_string() })?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// A number whose file is empty if no thread has the core.

@@ -120,6 +120,13 @@ impl FakeMachine {
         fs::write(folder.join("status"), format!("Name:\t{comm}\nUid:\t{uid}\t{uid}\t{uid}\t{uid}\n")).unwrap();
     }
 
+    /// A process of one thread. Spaces separate its `variables`, and the PIDs of its `children`.
+    pub fn parent(&self, pid: i32, comm: &str, variables: &str, children: &str) {
+        self.process(pid, comm, 0, &[pid]);
+        fs::write(self.path(&format!("proc/{pid}/environ")), variables.replace(' ', "\0")).unwrap();
+        fs::write(self.path(&format!("proc/{pid}/task/{pid}/children")), format!("{children} ")).unwrap();
+    }
+
     pub fn machine(&self) -> Machine {
         self.sysfs.machine().unwrap()
     }

@@ -3,12 +3,10 @@
 
 use crate::getpid;
 use decouple::abi::Member;
+use decouple::launcher::{self, SHELLS, WRAPPERS};
 use decouple::plan::{self, Plan};
-use decouple::{Device, Driver, Sysfs, launcher};
+use decouple::{Device, Driver, Sysfs};
 
-/// Programs that start one command and wait for it.
-const WRAPPERS: [&str; 9] = ["time", "timeout", "perf", "bwrap", "flock", "setsid", "unshare", "hyperfine", "tini"];
-const SHELLS: [&str; 8] = ["sh", "dash", "bash", "zsh", "ksh", "ksh93", "csh", "tcsh"];
 /// A script starts many small commands from these directories, which are not worth a move.
 const SYSTEM: [&str; 6] = ["/bin", "/sbin", "/usr/bin", "/usr/sbin", "/usr/local/bin", "/usr/local/sbin"];
 

@@ -247,7 +247,12 @@ fn decouple_heir(state: &State) {
 
 /// Decouples the first thread of a process, whose wrapper may have `vacated` some cores.
 fn attach_first(state: &State, vacated: Vec<u32>, sysfs: &Sysfs) -> Result<u32, Error> {
-    attach(state, Target::Caller, &choice::for_first_thread(&Device::open()?, &state.plan, vacated), sysfs)
+    attach(
+        state,
+        Target::Caller,
+        &choice::for_first_thread(&Device::open()?, &state.plan, Target::Caller, vacated),
+        sysfs,
+    )
 }
 
 /// Whether the threads of faster ranks may have taken the cores. A job with more threads than cores goes on.

@@ -3,13 +3,16 @@
 use crate::{give_up, heir, say};
 use decouple::plan::{self, Policy};
 use decouple::rank::{self, Launch};
-use decouple::relay::Relay;
+use decouple::relay::{Relay, Report};
 use decouple::{Sysfs, launcher};
 use std::convert::Infallible;
 use std::ffi::{CStr, CString, OsStr};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::{env, io};
+
+/// Has `prun` give its environment to the ranks, as `prterun` does. Of several options `-x`, PRRTE 3.0 drops the last one.
+const PRUN_FORWARDS: &str = "PRTE_MCA_prte_fwd_environment";
 
 /// Open MPI passes the relay on to other nodes only under Slurm. A node's first rank speaks for all.
 fn warn_of_other_nodes(relay: &Relay, launch: Launch) {
@@ -24,11 +27,19 @@ fn warn_of_other_nodes(relay: &Relay, launch: Launch) {
 /// Does not return in a new rank that can be handed to `decouple`.
 pub fn follow() {
     let Some((starter, relay)) = Relay::inherited().and_then(|relay| Some((relay.starter?, relay))) else { return };
-    if launcher::is_caller() {
+    let name = launcher::own_name();
+    if launcher::has_role(&name) {
+        if launcher::is_local(&name) {
+            relay.report(Report::Launcher);
+        }
+        if name == "prun" && env::var_os(PRUN_FORWARDS).is_none() {
+            // SAFETY: the program has not begun, so no thread of its own reads the environment.
+            unsafe { env::set_var(PRUN_FORWARDS, "1") };
+        }
         return heir::vacate(&Sysfs::default());
     }
     let launch = Launch::own();
-    if launch.local.is_none() || rank::identity() == starter {
+    if launch.local.is_none() || rank::identity(rank::own_variable) == starter {
         return;
     }
     heir::vacate(&Sysfs::default());

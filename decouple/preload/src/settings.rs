@@ -14,7 +14,7 @@ pub struct Settings(Option<OsString>);
 
 impl Settings {
     /// Sets the variable for a caller of MPI_Init, whatever its value. A rank that will be `alone` on its core has nobody
-    /// to yield to, and Tacet's image sets 1 for the sake of undecoupled ranks. Ranks that take turns on a core must yield.
+    /// to yield to. Ranks that take turns on a core must yield.
     pub fn lend(alone: bool) -> Self {
         let before = env::var_os(YIELD);
         // SAFETY: MPI_Init itself changes the environment (Open MPI's does), so a program that calls it lets no other

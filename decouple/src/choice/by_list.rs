@@ -1,14 +1,16 @@
 //! The choice by the position in a list: the list of `-c`, or for shared cores that of all compute cores.
 
 use super::{Choice, Request, list, rank_threads, share_from_end};
+use crate::abi::CPU_RESERVED;
+use crate::driver::Driver;
 use crate::error::Error;
-use crate::place::{self, affinity, affinity_of};
+use crate::place::{self, Target, affinity_of};
 use crate::plan::Threads;
 use crate::rank::{Binding, Launch, LocalRank};
 use crate::state::{Machine, Sysfs};
 use cores::CoreList;
 
-/// The CPUs that the user chose for the calling thread before it was to be decoupled.
+/// The CPUs that the user chose for a thread before it was to be decoupled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Affinity {
     pub cores: CoreList,
@@ -58,19 +60,19 @@ pub fn candidates(
     }
 }
 
-/// The affinity of the calling thread, if the user chose it: by options of the launcher, or by
-/// `taskset` with compute cores.
-fn chosen_affinity(binding: Binding, sysfs: &Sysfs) -> Option<Affinity> {
-    let cores = match binding {
-        Binding::Unasked => None,
-        // The system call leaves out the cores that the module has borrowed at this moment.
-        _ if sysfs.is_module() => sysfs.own_allowed_cpus(),
-        _ => affinity(),
-    };
+/// The affinity that the user has chosen for `target`: by options of the launcher, or by `taskset`.
+fn chosen_affinity(target: Target, launch: &Launch, sysfs: &Sysfs) -> Option<Affinity> {
+    let (pid, tid) = target.names();
+    let launcher = launch.launcher(sysfs, pid);
+    // The system call leaves out the cores that the module has borrowed at this moment.
+    let cores_of = |tid| if sysfs.is_module() { sysfs.allowed_cpus(tid) } else { affinity_of(tid) };
+    if launch.binding == Binding::Unasked {
+        return Some(Affinity { cores: cores_of(launcher?)?, of_rank: false });
+    }
+    let cores = cores_of(if target == Target::Caller { 0 } else { tid })?;
     // A launcher has bound a rank if it has given the rank another mask than its own.
-    let launchers = || crate::rank::launcher(sysfs, std::process::id() as i32).and_then(affinity_of);
-    let of_rank = binding == Binding::Asked || launchers().is_some_and(|theirs| Some(theirs) != affinity());
-    Some(Affinity { cores: cores?, of_rank })
+    let of_rank = launch.binding == Binding::Asked || launcher.and_then(cores_of).is_some_and(|theirs| theirs != cores);
+    Some(Affinity { cores, of_rank })
 }
 
 fn pool(machine: &Machine, wanted: Option<&CoreList>, reservation: Option<i32>) -> Result<CoreList, Error> {
@@ -151,9 +153,19 @@ fn shared(
     })
 }
 
-pub(super) fn choose(sysfs: &Sysfs, threads: Threads, request: &Request, launch: &Launch) -> Result<Choice, Error> {
-    let (machine, &Request { ref cores, reservation, per_core }) = (&sysfs.machine()?, request);
-    let affinity = chosen_affinity(launch.binding, sysfs);
+pub(super) fn choose(
+    driver: &dyn Driver,
+    sysfs: &Sysfs,
+    target: Target,
+    threads: Threads,
+    request: &Request,
+    launch: &Launch,
+) -> Result<Choice, Error> {
+    // One request spares each rank of a large node the files of all idle cores.
+    let survey = driver.survey(0, false).ok().flatten();
+    let is_idle = |core| survey.as_ref().is_some_and(|all| all.is_vacant(core) && !all.has(core, CPU_RESERVED));
+    let (machine, &Request { ref cores, reservation, per_core }) = (&sysfs.machine_without(is_idle)?, request);
+    let affinity = chosen_affinity(target, launch, sysfs);
     if per_core > 1 {
         return Ok(Choice { cores: shared(machine, request, launch, affinity.as_ref())?, ..Choice::default() });
     }

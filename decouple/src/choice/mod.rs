@@ -71,10 +71,11 @@ fn share_from_end(job: &[u32], local: LocalRank, length: usize) -> Vec<u32> {
     job.rchunks_exact(length).cycle().nth(later % job.len()).unwrap_or(job).to_vec()
 }
 
-/// Chooses the cores for the command that the calling process is about to become.
+/// Chooses the cores for a process: the caller that is about to become a command, or a running one.
 pub fn for_command(
     driver: &dyn Driver,
     sysfs: &Sysfs,
+    target: Target,
     threads: Threads,
     request: &Request,
     launch: Launch,
@@ -82,17 +83,17 @@ pub fn for_command(
     let is_by_list = request.cores.is_some() || request.per_core > 1;
     let placer = Placer::new(driver, sysfs, launch, request.reservation).filter(|_| !is_by_list);
     let mut choice = match &placer {
-        None => by_list::choose(sysfs, threads, request, &launch)?,
+        None => by_list::choose(driver, sysfs, target, threads, request, &launch)?,
         Some(placer) => {
             let cores =
-                if threads == Threads::Main { placer.candidates(Target::Caller)? } else { placer.block(threads)? };
-            Choice { warning: placer.narrow_binding(threads, &cores), cores, auto: true, ..Choice::default() }
+                if threads == Threads::Main { placer.candidates(target)? } else { placer.block(target, threads)? };
+            Choice { warning: placer.narrow_binding(target, threads, &cores), cores, auto: true, ..Choice::default() }
         }
     };
     // The second rank is the first one that knows of another.
     if let Launch { local: Some(LocalRank { rank: 1, of: None, .. }), threads: None, binding, .. } = launch
         && threads == Threads::All
-        && placer.map_or(binding != Binding::Asked, |placer| placer.is_unbound())
+        && placer.map_or(binding != Binding::Asked, |placer| placer.is_unbound(target))
     {
         let text = "the launcher does not say how many ranks share this node, so each may take all cores: say \
                     --threads N, or set OMP_NUM_THREADS";
@@ -139,13 +140,14 @@ pub fn vacant(survey: &Survey, plan: &Plan) -> Vec<u32> {
 }
 
 /// The `cores` of [`attach`] for the first thread of a process, whose wrapper may have `vacated` some.
-pub fn for_first_thread(driver: &dyn Driver, plan: &Plan, vacated: Vec<u32>) -> CoreList {
+pub fn for_first_thread(driver: &dyn Driver, plan: &Plan, target: Target, vacated: Vec<u32>) -> CoreList {
     match plan.auto && plan.threads == Threads::Main {
         true => list(vacated),
         false if plan.auto || plan.threads == Threads::Main => plan.cores.clone(),
         // A run-time may have bound the thread to one of the named cores.
         false => {
-            let (mut cores, survey) = (plan.cores.as_slice().to_vec(), driver.survey(0, false).ok().flatten());
+            let (mut cores, survey) =
+                (plan.cores.as_slice().to_vec(), driver.survey(target.tid(), false).ok().flatten());
             cores.sort_by_key(|&core| survey.as_ref().is_some_and(|survey| !survey.has(core, crate::abi::CPU_BOUND)));
             list(cores)
         }

@@ -7,7 +7,7 @@ use crate::driver::Driver;
 use crate::error::Error;
 use crate::place::{self, Target};
 use crate::plan::Threads;
-use crate::rank::{self, Binding, Launch, LocalRank};
+use crate::rank::{Binding, Launch, LocalRank};
 use crate::state::Sysfs;
 use crate::survey::Survey;
 use cores::CoreList;
@@ -59,13 +59,13 @@ impl<'a> Placer<'a> {
 
     /// `others`: see [`Driver::survey`].
     fn facts(&self, target: Target, others: bool) -> Result<Facts, Error> {
-        let launcher = self.launch.local.and_then(|_| rank::launcher(self.sysfs, target.names().0));
+        let launcher = self.launch.launcher(self.sysfs, target.names().0);
         let theirs = launcher.and_then(|pid| self.driver.survey(pid, false).ok()?);
         Ok(Facts {
             survey: self.survey(target, others)?,
             local: self.launch.local,
             of_launcher: theirs.map(|theirs| theirs.with(CPU_BOUND)).unwrap_or_default(),
-            slurm_cpus: std::env::var("SLURM_CPUS_ON_NODE").ok().and_then(|count| count.parse().ok()),
+            slurm_cpus: self.launch.slurm_cpus,
         })
     }
 
@@ -146,10 +146,10 @@ impl<'a> Placer<'a> {
         })
     }
 
-    /// The cores for all threads of the calling process.
-    pub(super) fn block(&self, threads: Threads) -> Result<CoreList, Error> {
-        let free = self.candidates(Target::Caller)?;
-        let facts = self.facts(Target::Caller, false)?;
+    /// The cores for all threads of the process whose first thread is `target`.
+    pub(super) fn block(&self, target: Target, threads: Threads) -> Result<CoreList, Error> {
+        let free = self.candidates(target)?;
+        let facts = self.facts(target, false)?;
         let count = threads.count();
         let Some(local) = self.launch.local else {
             let free = free.as_slice();
@@ -161,17 +161,17 @@ impl<'a> Placer<'a> {
         facts.block(local, count, self.launch.threads.map(|count| count as usize))
     }
 
-    pub(super) fn is_unbound(&self) -> bool {
-        self.facts(Target::Caller, false).is_ok_and(|facts| facts.is_unbound())
+    pub(super) fn is_unbound(&self, target: Target) -> bool {
+        self.facts(target, false).is_ok_and(|facts| facts.is_unbound())
     }
 
     /// A warning if a binding that the user has not asked for leaves a rank fewer cores than its share of the job.
-    pub(super) fn narrow_binding(&self, threads: Threads, block: &CoreList) -> Option<String> {
+    pub(super) fn narrow_binding(&self, target: Target, threads: Threads, block: &CoreList) -> Option<String> {
         let ranks = self.launch.local.filter(|local| local.rank == 0)?.of?.max(1) as usize;
         if threads != Threads::All || self.launch.threads.is_some() || self.launch.binding == Binding::Asked {
             return None;
         }
-        let (has, share) = (block.as_slice().len(), self.facts(Target::Caller, false).ok()?.job().len() / ranks);
+        let (has, share) = (block.as_slice().len(), self.facts(target, false).ok()?.job().len() / ranks);
         (has < share).then(|| {
             format!(
                 "the launcher's binding leaves each rank {has} of {share} compute cores for its threads: set \

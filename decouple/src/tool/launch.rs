@@ -9,7 +9,7 @@ use crate::mode::Mode;
 use crate::place::{self, Target};
 use crate::plan::{self, Mark, Plan, Policy, Threads, When};
 use crate::rank::Launch;
-use crate::relay::{self, Relay};
+use crate::relay::{self, Listener, Relay};
 use crate::reservation;
 use crate::state::Sysfs;
 use crate::survey::Survey;
@@ -54,6 +54,7 @@ pub struct Order {
     pub steady: bool,
     pub keeps_heap: bool,
     pub relay: Relay,
+    pub listener: Option<Listener>,
 }
 
 /// Makes the plan, and starts the job's watcher where the driver can follow jobs.
@@ -79,7 +80,7 @@ fn begin(command: &Command, order: &Order, mode: Mode, has_library: bool) -> Res
     };
     let name = crate::name::escape(command.path.file_name().unwrap_or_default().as_encoded_bytes());
     let sysfs = Sysfs::default();
-    if watch::start(&plan, &name, has_library, &sysfs)? {
+    if watch::start(&plan, &name, has_library, order.listener.as_ref(), &sysfs)? {
         plan.mark = Mark::Job;
     } else if plan.when == When::AfterInit && has_library {
         plan.mark = mark()?;

@@ -16,6 +16,7 @@ pub mod reach;
 pub mod recouple;
 pub mod report;
 pub mod run;
+pub mod running;
 pub mod self_test;
 pub mod sibling;
 pub mod status;

@@ -1,14 +1,19 @@
-//! `recouple -p PID`.
+//! `recouple -p PID` and `recouple --job JOB`.
 
 use crate::error::Error;
+use crate::family::Family;
 use crate::place::{self, Target};
-use crate::tool::{Host, run};
+use crate::state::{Seat, Sysfs};
+use crate::tool::Host;
+use crate::tool::running::{Selection, require_rights};
 use clap::Parser;
+use std::collections::HashSet;
 
 const EXAMPLES: &str = "\
 Examples:
-  recouple -p 4711           all decoupled threads of the process
+  recouple -p 4711           all decoupled threads of the process, and of the ranks and programs below it
   recouple -p 4711 -t 4713   only this one
+  recouple --job 1234        those that Slurm's job has on this node
 
 Exit status: 0 when it is done, 125 for every error.";
 
@@ -16,11 +21,10 @@ Exit status: 0 when it is done, 125 for every error.";
 ///
 /// The thread goes on where it is, on Linux's service cores, and its compute core is free.
 #[derive(Debug, Parser)]
-#[command(name = "recouple", version, after_help = EXAMPLES)]
+#[command(name = "recouple", version, after_help = EXAMPLES, mut_group("running", |group| group.required(true)))]
 pub struct Arguments {
-    /// The process
-    #[arg(short, long, value_name = "PID", value_parser = clap::value_parser!(i32).range(1..))]
-    pid: i32,
+    #[command(flatten)]
+    running: Selection,
     /// Which threads: all decoupled ones (the default), main, or TIDs
     #[arg(short, long, value_name = "all|main|TID,...")]
     threads: Option<String>,
@@ -32,36 +36,60 @@ pub struct Arguments {
     verbose: bool,
 }
 
+/// The seats of the processes of `selection` and of all below them. Each named process must stand for one.
+fn below(selection: &Selection, seats: &[Seat], sysfs: &Sysfs) -> Result<Vec<Seat>, Error> {
+    let mut found = Vec::new();
+    for family in selection.families(sysfs)? {
+        let pids = HashSet::<_>::from_iter(family.members().into_iter().map(|member: &Family| member.pid));
+        let before = found.len();
+        found.extend(seats.iter().filter(|seat| pids.contains(&seat.pid)));
+        if found.len() == before && selection.job.is_none() {
+            return Err(Error::NoneDecoupled { process: sysfs.process(family.pid) });
+        }
+    }
+    match selection.job {
+        Some(job) if found.is_empty() => {
+            Err(Error::Usage(format!("Slurm's job {job} has no decoupled thread on this node: see `decouple status`")))
+        }
+        _ => Ok(found),
+    }
+}
+
+/// The seats of the threads that the command line names.
+fn find(arguments: &Arguments, sysfs: &Sysfs) -> Result<Vec<Seat>, Error> {
+    let mut seats = sysfs.seats()?;
+    match arguments.threads.as_deref() {
+        None | Some("all") => {}
+        Some("main") => seats.retain(|seat| seat.tid == seat.pid),
+        Some(list) => {
+            let seat = |target: Target| {
+                let (pid, tid) = target.names();
+                let seat = seats.iter().copied().find(|seat| seat.tid == tid);
+                seat.ok_or_else(|| Error::NotDecoupled { process: sysfs.process(pid), tid })
+            };
+            return arguments.running.named_threads(list, sysfs)?.into_iter().map(seat).collect();
+        }
+    }
+    below(&arguments.running, &seats, sysfs)
+}
+
 /// Runs the tool.
 pub fn run(arguments: Arguments, host: &dyn Host) -> Result<u8, Error> {
-    let driver = host.driver(None)?;
-    let (pid, sysfs) = (arguments.pid, host.sysfs());
-    let machine = sysfs.machine()?;
-    let targets = match arguments.threads.as_deref() {
-        None | Some("all") => {
-            let decoupled: Vec<_> =
-                machine.threads_of(pid).into_iter().map(|tid| Target::Thread { pid, tid }).collect();
-            match decoupled.is_empty() {
-                true if !sysfs.process_exists(pid) => return Err(Error::NoSuchProcess(pid)),
-                true => return Err(Error::NoneDecoupled { process: sysfs.process(pid) }),
-                false => decoupled,
-            }
-        }
-        named => run::threads(named, pid, sysfs)?,
-    };
-    for target in targets {
-        let tid = match target {
-            Target::Thread { tid, .. } => tid,
-            Target::Caller | Target::Main(_) => pid,
-        };
-        let core = machine.core_of(tid).map(|core| format!(" from core {}", core.core)).unwrap_or_default();
+    let (driver, sysfs) = (host.driver(None)?, host.sysfs());
+    let seats = find(&arguments, sysfs)?;
+    require_rights(&Vec::from_iter(seats.iter().map(|seat| seat.pid)), sysfs)?;
+    for Seat { core, pid, tid } in seats {
         if arguments.dry_run {
-            println!("would bring thread {tid} of {} back{core}", sysfs.process(pid));
+            println!("would bring thread {tid} of {} back from core {core}", sysfs.process(pid));
             continue;
         }
-        place::detach(driver.as_ref(), sysfs, target)?;
+        match place::detach(driver.as_ref(), sysfs, Target::Thread { pid, tid }) {
+            // The thread has left its core meanwhile, or has ended.
+            Err(error) if matches!(error.errno(), libc::ENOENT | libc::ESRCH) => {}
+            result => result?,
+        }
         if arguments.verbose {
-            eprintln!("recouple: thread {tid} of {} is back on Linux{core}", sysfs.process(pid));
+            eprintln!("recouple: thread {tid} of {} is back on Linux from core {core}", sysfs.process(pid));
         }
     }
     Ok(0)

@@ -1,20 +1,19 @@
-//! `decouple COMMAND` and `decouple -p PID`.
+//! The command line of `decouple`, and the start of a command.
 
 use crate::choice::{self, Choice, Request};
 use crate::driver::{Driver, Manner};
 use crate::error::Error;
 use crate::memory::Memory;
-use crate::place::{self, Target};
+use crate::place::Target;
 use crate::plan::{self, Policy, Threads, When};
 use crate::rank::{self, Launch};
-use crate::relay::{self, Relay};
-use crate::state::Sysfs;
+use crate::relay::{self, Listener, Relay, Report};
 use crate::tool::command::{Command, exec};
-use crate::tool::{Host, core_list, launch, program, reach, reservation_holder};
+use crate::tool::running::{self, Selection};
+use crate::tool::{Host, core_list, launch, program, reach, reservation_holder, watch};
 use crate::{launcher, reservation};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser};
-use cores::CoreList;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -28,8 +27,9 @@ Examples:
   mpirun -n 2 decouple -t all ./hybrid         OpenMP's threads, too, each on a core of its rank's own
   decouple -m 2G ./solver                      2 GiB are there before it begins: no page faults
   mpirun -n 8 decouple --per-core 4 ./tasks    four ranks take turns on each core
-  decouple -p 4711                             the main thread of a running process
-  decouple -p 4711 -t all                      all its threads, one core each
+  decouple -p 4711                             the ranks below this mpirun or script, or this running program
+  decouple -p 4711,4712 -t all                 all threads of both, one core each; MPI's helpers stay on Linux
+  decouple --job 1234                          the ranks that Slurm's job has on this node
   decouple status                              who is on which core (--json, --watch)
   decouple trace -p 4711                       what it asks of Linux, while it does
   recouple -p 4711                             back to Linux
@@ -46,7 +46,7 @@ DECOUPLE_RESERVATION=PID as --reservation.";
 /// a time slice could wait for ever.
 const SLICE_US: u32 = 10_000;
 
-/// Run a command, or a running process, on silent compute cores.
+/// Run a command, or a running job, on silent compute cores.
 ///
 /// The main thread leaves Linux's service cores and goes on alone on a compute core; its system calls and faults are
 /// answered by Linux. Programs started by an MPI launcher are decoupled when MPI_Init returns, all others at their
@@ -55,15 +55,14 @@ const SLICE_US: u32 = 10_000;
 #[derive(Debug, Parser)]
 #[command(name = "decouple", version, after_help = EXAMPLES)]
 #[command(
-    override_usage = "decouple [OPTIONS] COMMAND [ARGS]...\n       decouple [OPTIONS] -p PID [-t main|all|TID,...]\n       decouple status [--json] [--watch[=SECONDS]]\n       decouple trace [-p PID]\n       decouple dump -p PID FOLDER [-- OPTIONS OF CRIU]\n       decouple restore FOLDER [-- OPTIONS OF CRIU]"
+    override_usage = "decouple [OPTIONS] COMMAND [ARGS]...\n       decouple [OPTIONS] -p PID... | --job JOB [-t main|all|TID,...]\n       decouple status [--json] [--watch[=SECONDS]]\n       decouple trace [-p PID]\n       decouple dump -p PID FOLDER [-- OPTIONS OF CRIU]\n       decouple restore FOLDER [-- OPTIONS OF CRIU]"
 )]
 pub struct Arguments {
     /// Cores to choose from: a list 1-3,5, a mask 0x2e, or auto (all compute cores)
     #[arg(short, long, value_name = "LIST", default_value = "auto", allow_hyphen_values = true)]
     cores: String,
-    /// Decouple this running process instead of starting a command
-    #[arg(short, long, value_name = "PID", value_parser = clap::value_parser!(i32).range(1..), conflicts_with = "command")]
-    pid: Option<i32>,
+    #[command(flatten)]
+    running: Selection,
     /// Which threads: main or all; of a command also a number, with -p TIDs [default: main, or the
     /// thread that computes while main waits]
     #[arg(short, long, value_name = "main|all|N|TID,...")]
@@ -77,10 +76,10 @@ pub struct Arguments {
     #[arg(long, value_name = "PID", value_parser = clap::value_parser!(i32).range(1..))]
     reservation: Option<i32>,
     /// Memory that the program has from the start, free of faults: 512M, 2G, or 2G@1 from NUMA node 1
-    #[arg(short, long, value_name = "SIZE[@NODE]", conflicts_with = "pid")]
+    #[arg(short, long, value_name = "SIZE[@NODE]", conflicts_with = "running")]
     memory: Option<Memory>,
     /// Let malloc keep freed memory: fewer system calls and faults, but more memory in use. --memory implies it
-    #[arg(long, conflicts_with = "pid")]
+    #[arg(long, conflicts_with = "running")]
     keep_heap: bool,
     /// Whether the core answers getpid, sched_yield, futex wakes without waiters, idle polls and clock() itself: on or off
     #[arg(long, value_name = "on|off", default_value = "on", action = clap::ArgAction::Set, value_parser = PossibleValuesParser::new(["on", "off"]).map(|word| word == "on"))]
@@ -90,13 +89,13 @@ pub struct Arguments {
     remote_calls: bool,
     /// Number of threads that take turns on a core: a thread that waits for Linux, or yields, lets
     /// the next one run
-    #[arg(long, value_name = "N", default_value_t = 1, conflicts_with = "pid", value_parser = clap::value_parser!(u32).range(1..=crate::abi::TURNS_MAX as i64))]
+    #[arg(long, value_name = "N", default_value_t = 1, conflicts_with = "running", value_parser = clap::value_parser!(u32).range(1..=crate::abi::TURNS_MAX as i64))]
     per_core: u32,
     /// With --per-core: let the next one run after so many microseconds in any case [default: 10000]
     #[arg(long, value_name = "US", value_parser = clap::value_parser!(u32).range(1..=i64::from(Manner::LONGEST_SLICE)))]
     slice: Option<u32>,
     /// Small messages through pipes and Unix sockets go straight to another program that has this option
-    #[arg(long, conflicts_with = "pid")]
+    #[arg(long, conflicts_with = "running")]
     channels: bool,
     /// Say what would be done, and do nothing
     #[arg(long)]
@@ -105,15 +104,20 @@ pub struct Arguments {
     #[arg(short, long)]
     verbose: bool,
     /// The file to execute, with COMMAND as its argument 0. The relay uses this, because launchers search in their own ways
-    #[arg(long, hide = true, conflicts_with = "pid")]
+    #[arg(long, hide = true, conflicts_with = "running")]
     file: Option<PathBuf>,
     /// The command and its arguments
-    #[arg(value_name = "COMMAND", trailing_var_arg = true, required_unless_present = "pid")]
+    #[arg(
+        value_name = "COMMAND",
+        trailing_var_arg = true,
+        required_unless_present = "running",
+        conflicts_with = "running"
+    )]
     command: Vec<OsString>,
 }
 
 #[derive(Debug, Args)]
-#[group(multiple = false, conflicts_with = "pid")]
+#[group(multiple = false, conflicts_with = "running")]
 struct WhenArguments {
     /// Decouple the command at its start, before main
     #[arg(long)]
@@ -136,7 +140,7 @@ enum Moment {
 impl Arguments {
     /// Whether this process is to become the command, and so perhaps a rank for which others wait.
     pub fn starts_command(&self) -> bool {
-        self.pid.is_none() && !self.dry_run
+        !self.command.is_empty() && !self.dry_run
     }
 
     fn is_steady(&self) -> bool {
@@ -171,12 +175,13 @@ impl Arguments {
     }
 
     /// `starts_ranks`: the command is no rank itself. Its ranks run on Linux where cores lack, unless the user has
-    /// chosen a policy.
-    fn relay(&self, policy: Policy, request: &Request, starts_ranks: bool) -> Result<Relay, Error> {
+    /// chosen a policy. `listener`: see [`Relay`].
+    fn relay(&self, policy: Policy, request: &Request, starts_ranks: bool, listener: u64) -> Result<Relay, Error> {
         let is_chosen = self.policy.is_some() || std::env::var_os(plan::POLICY_VARIABLE).is_some();
         Ok(Relay {
-            starter: starts_ranks.then(rank::identity),
+            starter: starts_ranks.then(|| rank::identity(rank::own_variable)),
             has_warned: false,
+            listener,
             policy: if is_chosen { policy } else { Policy::Prefer },
             options: self.for_ranks(request),
             program: launch::own_path()?.to_string_lossy().into_owned(),
@@ -203,10 +208,24 @@ pub fn run(arguments: Arguments, host: &dyn Host) -> Result<u8, Error> {
         reservation: reservation_holder(arguments.reservation, host.sysfs())?,
         per_core: arguments.per_core,
     };
-    match arguments.pid {
-        Some(pid) => attach_running(&arguments, pid, policy, &request, host),
-        None => start(&arguments, policy, &request, host),
+    if !arguments.command.is_empty() {
+        return start(&arguments, policy, &request, host);
     }
+    let order = running::Order {
+        threads: arguments.threads.as_deref(),
+        request,
+        policy,
+        manner: arguments.manner(),
+        dry_run: arguments.dry_run,
+        verbose: arguments.verbose,
+    };
+    match policy {
+        Policy::Off => {}
+        Policy::Require => running::decouple(&arguments.running, &order, host)?,
+        Policy::Prefer => running::decouple(&arguments.running, &order, host)
+            .unwrap_or_else(|error| warn(&arguments.running.describe(host.sysfs()), &error)),
+    }
+    Ok(0)
 }
 
 /// The policy from the option, or else from the environment.
@@ -238,6 +257,7 @@ struct Prepared {
 
 fn start(arguments: &Arguments, policy: Policy, request: &Request, host: &dyn Host) -> Result<u8, Error> {
     let search = std::env::var_os("PATH");
+    let outer = Relay::inherited();
     // A rank that runs on Linux after all would otherwise come back here for ever.
     if std::env::var_os(relay::VARIABLE).is_some() {
         // SAFETY: this program has one thread.
@@ -251,15 +271,12 @@ fn start(arguments: &Arguments, policy: Policy, request: &Request, host: &dyn Ho
     let name = crate::name::escape(arguments.command[0].as_encoded_bytes());
     let is_launcher = path.file_name().is_some_and(|name| launcher::is_command(&name.to_string_lossy()));
     if is_launcher && policy != Policy::Off {
-        return start_launcher(
-            arguments,
-            policy,
-            request,
-            Command { path, arguments: arguments.command.clone() },
-            host,
-        );
+        let command = Command { path, arguments: arguments.command.clone() };
+        return start_launcher(arguments, policy, request, command, outer.map_or(0, |outer| outer.listener), host);
     }
-    let (launch, ignored) = rank::detect(|name| std::env::var(name).ok());
+    // From here on this command speaks for itself.
+    outer.filter(|_| !arguments.dry_run).inspect(|outer| outer.report(Report::Rank));
+    let (launch, ignored) = rank::detect(rank::own_variable);
     for reason in ignored.iter().filter(|_| policy != Policy::Off) {
         eprintln!("decouple: warning: a variable of the launcher is ignored: {reason}");
     }
@@ -281,6 +298,8 @@ fn start(arguments: &Arguments, policy: Policy, request: &Request, host: &dyn Ho
     let command = Command { path, arguments: arguments.command.clone() };
     let Some(prepared) = prepared else { return Err(exec(&command, Vec::new())) };
     let follows_work = arguments.threads.as_deref() != Some("main") && request.per_core == 1;
+    let starts_ranks = follows_work && launch.local.is_none();
+    let listener = starts_ranks.then(Listener::open).flatten();
     let order = launch::Order {
         when: prepared.when,
         policy,
@@ -295,7 +314,8 @@ fn start(arguments: &Arguments, policy: Policy, request: &Request, host: &dyn Ho
         verbose: arguments.verbose,
         auto: prepared.choice.auto,
         follows_work,
-        relay: arguments.relay(policy, request, follows_work && launch.local.is_none())?,
+        relay: arguments.relay(policy, request, starts_ranks, listener.as_ref().map_or(0, |own| own.number))?,
+        listener,
         steady: arguments.is_steady(),
     };
     if let Some(holder) = request.reservation {
@@ -316,21 +336,25 @@ fn start(arguments: &Arguments, policy: Policy, request: &Request, host: &dyn Ho
     }
 }
 
-/// Becomes a launcher on Linux, whose ranks get their cores by the relay.
+/// Becomes a launcher on Linux, whose ranks get their cores by the relay. In the script of another `decouple`, that
+/// command's watcher with the `outer_listener` goes on watching.
 fn start_launcher(
     arguments: &Arguments,
     policy: Policy,
     request: &Request,
     command: Command,
+    outer_listener: u64,
     host: &dyn Host,
 ) -> Result<u8, Error> {
     arguments.threads()?;
     let name = crate::name::escape(command.arguments[0].as_encoded_bytes());
-    // These two start their ranks on other nodes, also from a login node without Tacet.
-    if policy == Policy::Require && !["srun", "flux"].iter().any(|name| command.path.ends_with(name)) {
-        host.driver(request.reservation)?;
-    }
-    let mut relay = arguments.relay(policy, request, true)?;
+    let is_local = command.path.file_name().is_some_and(|name| launcher::is_local(&name.to_string_lossy()));
+    // Under the policy `prefer` each rank names the reason itself.
+    let has_driver = match host.driver(request.reservation) {
+        Err(error) if policy == Policy::Require && is_local => return Err(error),
+        driver => driver.is_ok(),
+    };
+    let mut relay = arguments.relay(policy, request, true, outer_listener)?;
     if let Some(warning) = reach::warning(&command.arguments, &relay.options, std::env::var_os("PATH").as_deref()) {
         eprintln!("decouple: warning: {warning}");
         relay.has_warned = true;
@@ -338,6 +362,12 @@ fn start_launcher(
     if arguments.dry_run {
         println!("would run {name} ({}) on Linux, and decouple each rank that it starts", command.path.display());
         return Ok(0);
+    }
+    if is_local && has_driver && outer_listener == 0 {
+        let listener = Listener::open();
+        relay.listener = listener.as_ref().map_or(0, |own| own.number);
+        watch::launcher::start(&name, listener.as_ref())
+            .unwrap_or_else(|error| eprintln!("decouple: {name}: warning: {error}"));
     }
     launch::relayed(&command, &relay)
 }
@@ -397,7 +427,7 @@ fn prepare(
              decouple -p PID --threads all once its threads run"
         )));
     }
-    let choice = choice::for_command(driver.as_ref(), host.sysfs(), threads, request, launch)?;
+    let choice = choice::for_command(driver.as_ref(), host.sysfs(), Target::Caller, threads, request, launch)?;
     if let Some(warning) = &choice.warning {
         eprintln!("decouple: warning: {warning}");
     }
@@ -435,95 +465,6 @@ fn describe(path: &Path, name: &str, prepared: Option<&Prepared>, steady: bool) 
         _ => format!("; each thread that it starts from then on gets another of {cores}"),
     };
     format!("would decouple the main thread of {name} ({}) onto {place}, {moment}{others}", path.display())
-}
-
-fn attach_running(
-    arguments: &Arguments,
-    pid: i32,
-    policy: Policy,
-    request: &Request,
-    host: &dyn Host,
-) -> Result<u8, Error> {
-    if policy == Policy::Off {
-        return Ok(0);
-    }
-    match attach_threads(arguments, pid, request, host) {
-        Err(error) if policy == Policy::Prefer => {
-            warn(&host.sysfs().process(pid).to_string(), &error);
-            Ok(0)
-        }
-        Err(error) => Err(error),
-        Ok(()) => Ok(0),
-    }
-}
-
-/// Decouples all the threads that were asked for, or none.
-fn attach_threads(arguments: &Arguments, pid: i32, request: &Request, host: &dyn Host) -> Result<(), Error> {
-    let driver = driver(arguments, request, host)?;
-    let sysfs = host.sysfs();
-    let threads = threads(arguments.threads.as_deref(), pid, sysfs)?;
-    let machine = sysfs.machine()?;
-    let mut pool = choice::candidates(&machine, request.cores.as_ref(), None, None, request.reservation)?;
-    let have = pool.as_slice().len();
-    if threads.len() > have {
-        return Err(Error::TooManyThreads { threads: threads.len(), have, pool });
-    }
-    let mut done: Vec<Target> = Vec::new();
-    for target in threads {
-        if request.cores.is_none() {
-            pool = choice::nearest_first(driver.as_ref(), sysfs, target, &pool);
-        }
-        if arguments.dry_run {
-            place::require_free(&machine, sysfs, &pool, request.reservation)?;
-            println!("would decouple {} of {} onto the first free core of {pool}", name(target), sysfs.process(pid));
-            continue;
-        }
-        match place::attach(driver.as_ref(), sysfs, target, &pool, request.reservation) {
-            Ok(core) => {
-                done.push(target);
-                let rest = pool.as_slice().iter().copied().filter(|other| *other != core).collect();
-                if arguments.verbose {
-                    eprintln!("decouple: {} of {} decoupled onto core {core}", name(target), sysfs.process(pid));
-                }
-                pool = CoreList::new(rest).unwrap_or_default();
-            }
-            Err(error) => {
-                for target in done {
-                    // This fails if the thread has ended by itself, and then nothing is left to do.
-                    let _ = place::detach(driver.as_ref(), sysfs, target);
-                }
-                return Err(error);
-            }
-        }
-    }
-    Ok(())
-}
-
-fn name(target: Target) -> String {
-    match target {
-        Target::Thread { tid, .. } => format!("thread {tid}"),
-        Target::Caller | Target::Main(_) => "the main thread".to_string(),
-    }
-}
-
-/// The threads that `-t` names.
-pub fn threads(asked: Option<&str>, pid: i32, sysfs: &Sysfs) -> Result<Vec<Target>, Error> {
-    if !sysfs.process_exists(pid) {
-        return Err(Error::NoSuchProcess(pid));
-    }
-    match asked {
-        None | Some("main") => Ok(vec![Target::Main(pid)]),
-        Some("all") => Ok(sysfs.threads(pid).into_iter().map(|tid| Target::Thread { pid, tid }).collect()),
-        Some(list) => list.split(',').map(|text| thread(text, pid, sysfs)).collect(),
-    }
-}
-
-fn thread(text: &str, pid: i32, sysfs: &Sysfs) -> Result<Target, Error> {
-    match text.parse() {
-        Ok(tid) if tid > 0 && sysfs.thread_exists(pid, tid) => Ok(Target::Thread { pid, tid }),
-        Ok(tid) if tid > 0 => Err(Error::NoSuchThread { pid, tid }),
-        _ => Err(Error::Usage(format!("'{text}' is not a thread: -t takes main, all, or TIDs with commas between"))),
-    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 use super::*;
 use crate::driver::Driver;
+use crate::state::Sysfs;
 use crate::testing::{FakeDriver, FakeMachine};
 use crate::tool::recouple;
 use std::ffi::OsStr;
@@ -66,11 +67,75 @@ fn all_threads_get_a_core_each_or_none_does() {
     assert_eq!(decouple(machine, "-p 50 -t all").unwrap(), 0);
     assert_eq!(machine.machine().threads_of(50), [50, 51]);
     assert_eq!(recouple(machine, "-p 50").unwrap(), 0);
-    assert_eq!(refused(decouple(machine, "-p 60 -t all")), "3 threads but only 2 compute core(s) (1-2)");
-    // The second thread finds no core, so the first one is brought back.
+    let text = refused(decouple(machine, "-p 60 -t all"));
+    assert!(text.starts_with("PID 60 (crowd) finds no free compute core: 3 threads need one, and only 2"), "{text}");
     machine.occupy(2, 7, 7, "other");
-    assert_eq!(refused(decouple(machine, "-p 50 -t 50,51")), "core 2 is taken by PID 7 (other)");
+    assert!(refused(decouple(machine, "-p 50 -t 50,51")).contains("2 threads need one, and only 1"));
     assert!(machine.machine().threads_of(50).is_empty());
+}
+
+/// A script with mpirun, whose ranks 12 and 14 have the variables of `told` ranks. Rank 0 is behind a wrapper.
+fn job(compute: &[u32], told: u32) -> FakeMachine {
+    let machine = FakeMachine::new(compute);
+    let rank = |number| format!("OMPI_COMM_WORLD_LOCAL_RANK={number} OMPI_COMM_WORLD_LOCAL_SIZE={told}");
+    machine.parent(10, "bash", "A=b", "11 15");
+    machine.parent(11, "mpirun", "A=b", "12 13");
+    machine.parent(12, "solver", &rank(1), "");
+    machine.parent(13, "timeout", &rank(0), "14");
+    machine.parent(14, "solver", &rank(0), "");
+    machine.parent(15, "tee", "A=b", "");
+    machine
+}
+
+fn seated(machine: &FakeMachine) -> Vec<i32> {
+    machine.sysfs.seats().unwrap().iter().map(|seat| seat.pid).collect()
+}
+
+#[test]
+fn a_script_a_launcher_and_a_list_all_mean_the_ranks() {
+    let machine = &job(&[1, 2], 2);
+    for pids in ["10", "11", "12,13", "12 14", "12 -p 14", "12,11,12"] {
+        decouple(machine, &format!("-p {pids}")).unwrap();
+        assert_eq!(seated(machine), [14, 12], "-p {pids}");
+        recouple(machine, &format!("-p {pids}")).unwrap();
+        assert!(seated(machine).is_empty(), "-p {pids}");
+    }
+}
+
+#[test]
+fn a_job_that_cannot_move_as_a_whole_stays_as_it_is() {
+    let refusal = |machine: &FakeMachine, line| {
+        let (before, text) = (seated(machine), refused(decouple(machine, line)));
+        assert_eq!(seated(machine), before);
+        text
+    };
+    assert!(refusal(&job(&[1], 2), "-p 10").starts_with("PID 12 (solver) finds no free compute core: 2 threads"));
+    assert!(refusal(&job(&[1, 2], 3), "-p 10").starts_with("PID 11 (mpirun) has only 2 of its 3 ranks"));
+    let machine = &job(&[1, 2], 2);
+    machine.parent(20, "mpirun", "A=b", "");
+    machine.parent(21, "bash", "A=b", "22");
+    machine.parent(22, "sleep", "A=b", "");
+    assert!(refusal(machine, "-p 11,20").starts_with("PID 20 (mpirun) has no rank"));
+    assert!(refusal(machine, "-p 21").starts_with("PID 21 (bash) has no rank"));
+    assert!(refusal(machine, "--job 7").starts_with("Slurm's job 7 has no rank"));
+    assert!(refusal(machine, "-p 12,14 -t 12").starts_with("-t with TIDs is for one process"));
+    machine.occupy(2, 7, 7, "other");
+    assert!(refusal(machine, "-p 11").starts_with("PID 12 (solver) finds no free compute core"));
+}
+
+#[test]
+fn the_number_of_a_job_means_the_tasks_of_its_steps() {
+    let machine = &FakeMachine::new(&[1, 2]);
+    for (step, job) in [(10, 7), (20, 77)] {
+        machine.parent(step, "slurmstepd", "A=b", &(step + 1).to_string());
+        std::fs::write(machine.sysfs.folder_of(step).join("cmdline"), format!("slurmstepd: [{job}.0]")).unwrap();
+        machine.parent(step + 1, "solver", "SLURM_LOCALID=0 SLURM_STEP_ID=0", "");
+    }
+    decouple(machine, "--job 7").unwrap();
+    assert_eq!(seated(machine), [11]);
+    assert!(refused(recouple(machine, "--job 77")).contains("has no decoupled thread"));
+    recouple(machine, "--job 7").unwrap();
+    assert!(seated(machine).is_empty());
 }
 
 #[test]

@@ -6,8 +6,10 @@
 mod account;
 mod costs;
 mod init_wait;
+pub mod launcher;
 mod library;
 mod movable;
+mod process;
 mod round;
 mod rule;
 mod steady;
@@ -21,72 +23,56 @@ use crate::mode::Mode;
 use crate::place::{self, Target};
 use crate::plan::{Plan, Threads, When};
 use crate::rank::{Launch, LocalRank};
+use crate::relay::{Heard, Listener};
 use crate::reservation;
 use crate::state::Sysfs;
 use crate::survey::Survey;
 use crate::tool::report::{now_ns, siblings};
-use crate::tool::{sibling, system};
+use crate::tool::sibling;
 use account::Account;
 use cores::CoreList;
 use movable::Movable;
-use nix::errno::Errno;
-use nix::sys::signal::SigSet;
-use nix::sys::wait::{WaitStatus, waitpid};
-use nix::unistd::{ForkResult, Pid, fork};
+pub use process::NAME;
+use process::Voice;
 use round::{Move, Round, Rounds};
-use std::io::Write;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, RawFd};
 use verdict::{Outcome, Vacancy, percent};
 
-/// Makes the caller and all that it starts a job, and starts its watcher. Returns false where no watcher can run.
-pub fn start(plan: &Plan, name: &str, has_library: bool, sysfs: &Sysfs) -> Result<bool, Error> {
-    // The watcher would become a child of the command, which may wait for all its children.
-    let adopts_orphans = plan.pid == 1 || nix::sys::prctl::get_child_subreaper().unwrap_or(false);
-    let mut device = Device::open()?;
-    device.set_manner(plan.manner);
-    match if adopts_orphans { Err(std::io::Error::from_raw_os_error(libc::ENOTTY)) } else { device.follow() } {
-        Ok(()) => {}
-        Err(source) if source.raw_os_error() != Some(libc::ENOTTY) => {
-            return Err(Error::Refused { what: "follow the job", source });
-        }
-        Err(_) if plan.steady => {
-            let text = "--when steady needs a parent process: in a container, start an init";
-            return Err(Error::Usage(text.into()));
-        }
-        Err(_) => return Ok(false),
+/// A job that is about to get its watcher.
+struct Job<'a> {
+    device: Device,
+    voice: Voice,
+    plan: &'a Plan,
+    launch: Launch,
+    /// The command loads the preload library.
+    has_library: bool,
+    listener: Option<&'a Listener>,
+    /// The threads of MPI in a process without that library.
+    helpers: &'a [i32],
+}
+
+impl Job<'_> {
+    fn descriptors(&self) -> impl Iterator<Item = RawFd> {
+        let socket = self.listener.map(|listener| listener.socket.as_raw_fd());
+        [Some(self.device.as_raw_fd()), self.voice.descriptor(), socket].into_iter().flatten()
     }
-    let failed = |errno: Errno| {
-        let error = system("cannot start the job's watcher (see ulimit -u and pids.max)")(errno);
-        if plan.steady {
-            return Err(error);
-        }
-        eprintln!("decouple: {name}: warning: {error}");
-        Ok(false)
-    };
-    // SAFETY: this program has one thread, so its children may do everything.
-    match unsafe { fork() } {
-        Ok(ForkResult::Child) => {}
-        Ok(ForkResult::Parent { child }) => match waitpid(child, None) {
-            Ok(WaitStatus::Exited(_, errno @ 1..)) => return failed(Errno::from_raw(errno)),
-            _ => return Ok(true),
-        },
-        Err(errno) => return failed(errno),
-    }
-    // The watcher ends with its job, and not by a signal that the job may survive. The command waits meanwhile.
-    let _ = SigSet::all().thread_block();
-    // SAFETY: as above.
-    let forked = unsafe { fork() };
-    if let Ok(ForkResult::Child) = forked {
-        leave_command(device.as_raw_fd());
+
+    fn watch(self, sysfs: &Sysfs) {
+        let Job { mut device, voice, plan, launch, has_library, listener, helpers } = self;
+        device.set_manner(plan.manner);
         let mut watcher = Watcher {
             device,
-            name,
+            voice,
             plan,
             sysfs,
+            launch,
             has_library,
+            listener,
+            helpers,
             started_ns: now_ns(),
             is_bound_away: false,
             is_crowded: false,
+            has_seated: false,
             refusal: None,
             account: Account::default(),
             vacancy: None,
@@ -94,42 +80,100 @@ pub fn start(plan: &Plan, name: &str, has_library: bool, sysfs: &Sysfs) -> Resul
             movable: Movable::new(plan, sysfs),
         };
         if let Err(error) = watcher.run() {
-            watcher.say(verdict::of_failure(&error, watcher.device.job(0).is_ok()));
+            watcher.voice.say(verdict::of_failure(&error, watcher.device.job(0).is_ok()));
         }
     }
-    // SAFETY: ends the child without the parent's exit handlers.
-    unsafe { libc::_exit(forked.map_or_else(|errno| errno as i32, |_| 0)) }
 }
 
-/// Gives up the command's pipes, directory and process group. Standard error and the descriptor `kept` stay.
-fn leave_command(kept: i32) {
-    let _ = nix::sys::prctl::set_name(c"decouple-watch");
-    let _ = nix::unistd::setpgid(Pid::from_raw(0), Pid::from_raw(0));
-    let _ = std::env::set_current_dir("/");
-    let mut kept = [libc::STDERR_FILENO, kept, i32::MAX];
-    kept.sort_unstable();
-    let mut first = 0;
-    for fd in kept {
-        if first < fd {
-            // SAFETY: the owners of these descriptors are never dropped in this process.
-            unsafe { libc::syscall(libc::SYS_close_range, first, fd - 1, 0) };
+/// Makes the caller and all that it starts a job, and starts its watcher. Returns false where no watcher can run.
+pub fn start(
+    plan: &Plan,
+    name: &str,
+    has_library: bool,
+    listener: Option<&Listener>,
+    sysfs: &Sysfs,
+) -> Result<bool, Error> {
+    let Some(device) = process::follow()? else {
+        let text = "--when steady needs a parent process: in a container, start an init";
+        return if plan.steady { Err(Error::Usage(text.into())) } else { Ok(false) };
+    };
+    let job = Job { device, voice: Voice::own(name), plan, launch: Launch::own(), has_library, listener, helpers: &[] };
+    match process::start(job.descriptors().collect(), || job.watch(sysfs)) {
+        Err(error) if !plan.steady => {
+            eprintln!("decouple: {name}: warning: {error}");
+            Ok(false)
         }
-        first = fd.saturating_add(1);
+        result => result.map(|()| true),
     }
+}
+
+/// A running rank or program whose threads have just got their cores.
+pub struct Running<'a> {
+    pub plan: Plan,
+    pub name: &'a str,
+    pub launch: Launch,
+    /// All its threads, also those of its wrappers and children. A thread of the plan's process comes first.
+    pub threads: Vec<i32>,
+    pub helpers: Vec<i32>,
+    /// Its affinity before the move.
+    pub binding: CoreList,
+}
+
+impl Running<'_> {
+    /// `None` if the driver knows no jobs, or if the process has ended.
+    fn job(&self) -> Result<Option<Job<'_>>, Error> {
+        let device = Device::open()?;
+        match device.adopt(self.threads[0]) {
+            Err(error) if matches!(error.raw_os_error(), Some(libc::ENOTTY | libc::ESRCH)) => return Ok(None),
+            result => result.map_err(|source| Error::Refused { what: "follow the job", source })?,
+        }
+        // A thread that has ended or that the caller may not move is nothing for the watcher.
+        self.threads[1..].iter().for_each(|&tid| _ = device.adopt(tid));
+        let errors = reservation::open_process(self.plan.pid).and_then(|pidfd| reservation::file_of(&pidfd, 2));
+        let voice = Voice { name: self.name.into(), errors: errors.ok().map(Into::into) };
+        let Running { plan, launch, helpers, .. } = self;
+        Ok(Some(Job { device, voice, plan, launch: *launch, has_library: false, listener: None, helpers }))
+    }
+}
+
+/// Makes each of `all` a job. Their watchers are the threads of one process, and write to their jobs' standard error.
+pub fn adopt(all: &[Running], sysfs: &Sysfs) -> Result<(), Error> {
+    let with_binding = |running| Running::job(running).map(|job| job.map(|job| (job, &running.binding))).transpose();
+    let jobs: Vec<_> = all.iter().filter_map(with_binding).collect::<Result<_, _>>()?;
+    if jobs.is_empty() {
+        return Ok(());
+    }
+    process::start(jobs.iter().flat_map(|(job, _)| job.descriptors()).collect(), || {
+        std::thread::scope(|scope| {
+            for (job, binding) in jobs {
+                let watch = move || {
+                    // A watcher takes its own affinity for the one with which its job has begun.
+                    let _ = place::set_affinity(binding);
+                    job.watch(sysfs);
+                };
+                // Without its thread a job ends for the driver, and keeps its cores.
+                let _ = std::thread::Builder::new().spawn_scoped(scope, watch);
+            }
+        });
+    })
 }
 
 struct Watcher<'a> {
     device: Device,
-    name: &'a str,
+    voice: Voice,
     plan: &'a Plan,
     sysfs: &'a Sysfs,
-    /// The command loads the preload library.
+    launch: Launch,
     has_library: bool,
+    listener: Option<&'a Listener>,
+    helpers: &'a [i32],
     started_ns: u64,
     /// A decoupled thread has bound itself to service cores.
     is_bound_away: bool,
     /// With `--threads all` a thread has had to give its core to another one.
     is_crowded: bool,
+    /// The watcher itself has given a thread a core.
+    has_seated: bool,
     /// The reason why the last move failed.
     refusal: Option<Error>,
     account: Account,
@@ -141,24 +185,16 @@ struct Watcher<'a> {
 }
 
 impl Watcher<'_> {
-    fn say(&self, line: Option<String>) {
-        if let Some(line) = line {
-            // One write, so that the lines of several ranks do not mix.
-            let _ = std::io::stderr().write_all(format!("decouple: {}: {line}\n", self.name).as_bytes());
-        }
+    /// Goes on after the end of the job's first process. Returns false if that fails.
+    fn outlive(&mut self) -> bool {
+        self.voice.leave_stream();
+        self.device.job(abi::JOB_OUTLIVE).is_ok()
     }
 
-    /// Goes on after the end of the job's first process. Returns false if that fails.
-    fn outlive(&self) -> bool {
-        // The reader of a pipe would wait for the watcher, even if no process of the job has that pipe any more.
-        let is_stream = |mode| [libc::S_IFIFO, libc::S_IFSOCK].contains(&(mode & libc::S_IFMT));
-        if nix::sys::stat::fstat(std::io::stderr()).is_ok_and(|file| is_stream(file.st_mode)) {
-            let null = std::fs::File::options().write(true).open("/dev/null");
-            if !null.is_ok_and(|null| nix::unistd::dup2_stderr(null).is_ok()) {
-                return false;
-            }
-        }
-        self.device.job(abi::JOB_OUTLIVE).is_ok()
+    /// The line for a command whose launchers have had their ranks on Linux.
+    fn unreached_ranks(&self) -> Option<String> {
+        let is_unreached = !self.has_seated && self.listener?.hear() == Heard { launcher: true, rank: false };
+        is_unreached.then(|| verdict::NO_RANK.into())
     }
 
     fn run(&mut self) -> std::io::Result<()> {
@@ -172,15 +208,15 @@ impl Watcher<'_> {
             let (state, mut members) = self.device.job(flags)?;
             let is_over = state.events & abi::JOB_RETURNED != 0 || members.is_empty();
             if state.events & abi::JOB_RECOUPLED != 0 {
-                self.say(at_first_end.is_none().then(|| self.loss_to_siblings(&state)).flatten());
+                self.voice.say(at_first_end.is_none().then(|| self.loss_to_siblings(&state)).flatten());
                 return self.leave(&state);
             }
             self.movable.drop_launchers(&mut members);
             self.note_times(&std::mem::replace(&mut before, state), &state, &members);
             match &at_first_end {
                 None if state.events & (abi::JOB_RETURNED | abi::JOB_ENDED) != 0 => {
-                    self.say(self.verdict(&state, start_ns));
-                    self.say(self.loss_to_siblings(&state));
+                    self.voice.say(self.verdict(&state, start_ns).or_else(|| self.unreached_ranks()));
+                    self.voice.say(self.loss_to_siblings(&state));
                     if is_over || !self.outlive() {
                         return self.leave(&state);
                     }
@@ -189,7 +225,7 @@ impl Watcher<'_> {
                     rule.outlive();
                 }
                 Some(earlier) if is_over => {
-                    self.say(verdict::of_remainder(earlier, &state).and_then(|rest| self.verdict(&rest, 0)));
+                    self.voice.say(verdict::of_remainder(earlier, &state).and_then(|rest| self.verdict(&rest, 0)));
                     return self.leave(&state);
                 }
                 _ => {}
@@ -199,6 +235,7 @@ impl Watcher<'_> {
             }
             self.is_bound_away = state.events & abi::JOB_BOUND_AWAY != 0;
             let mut round = rounds.next(now_ns(), &members);
+            round.threads.retain(|thread| !self.helpers.contains(&thread.tid));
             self.movable.drop_starting(state.events, &mut round);
             if let Some(steady) = &mut steady {
                 self.perform(&steady.decide(&round));
@@ -287,7 +324,7 @@ impl Watcher<'_> {
         }
         // Cores change hands one after the other, and all ranks wait for the last.
         let all = || self.sysfs.split().map_or(1, |(_, compute)| compute.len());
-        let cores = Launch::own().local.map_or(threads, |local| local.of.map_or_else(all, |of| of as usize * threads));
+        let cores = self.launch.local.map_or(threads, |local| local.of.map_or_else(all, |of| of as usize * threads));
         HOTPLUG_NS * cores as u64
     }
 
@@ -328,7 +365,10 @@ impl Watcher<'_> {
                     // The module may have been faster.
                     self.refusal = self.attach(thread, core).err().filter(|error| error.errno() != libc::EALREADY);
                     match (former, &self.refusal) {
-                        (_, None) => self.account.note_seated(thread.tid),
+                        (_, None) => {
+                            self.has_seated = true;
+                            self.account.note_seated(thread.tid);
+                        }
                         (Some(former), Some(_)) => _ = self.attach(former, core),
                         (None, Some(_)) => {}
                     }
@@ -357,14 +397,11 @@ impl Watcher<'_> {
             let free = self.may_grow().then(|| CoreList::new(self.free_cores()).unwrap_or_default());
             let cores =
                 if plan.auto && plan.threads == Threads::Main { &near } else { free.as_ref().unwrap_or(&plan.cores) };
-            choice::attach(driver, sysfs, plan, Launch::own(), target, cores)?.core
+            choice::attach(driver, sysfs, plan, self.launch, target, cores)?.core
         };
         if plan.verbose {
             let (tid, process) = (thread.tid, sysfs.process(thread.pid));
-            let _ = writeln!(
-                std::io::stderr(),
-                "decouple: thread {tid} of {process} computes, and is decoupled onto core {core}"
-            );
+            self.voice.write(&format!("thread {tid} of {process} computes, and is decoupled onto core {core}"));
         }
         Ok(())
     }
@@ -382,12 +419,12 @@ impl Watcher<'_> {
                 may_keep_heap: self.has_library && !self.plan.keeps_heap,
             },
         )?;
-        (!Launch::own().mpi || self.device.costs(abi::COSTS_SPEAK).is_ok()).then_some(line)
+        (!self.launch.mpi || self.device.costs(abi::COSTS_SPEAK).is_ok()).then_some(line)
     }
 
     /// The first rank of a node speaks for all.
     fn loss_to_siblings(&self, state: &JobState) -> Option<String> {
-        let Launch { local, mpi, .. } = Launch::own();
+        let Launch { local, mpi, .. } = self.launch;
         let ranks = match local.filter(|_| mpi) {
             Some(LocalRank { rank: 0, of: Some(ranks), .. }) => ranks as usize,
             Some(LocalRank { of: Some(_), .. }) => return None,
@@ -408,7 +445,7 @@ impl Watcher<'_> {
 
     /// `start_ns`: the job's processor time before its first move.
     fn verdict(&self, state: &JobState, start_ns: u64) -> Option<String> {
-        if let Some(line) = verdict::of_client(self.name, &Vec::from_iter(std::env::args_os())) {
+        if let Some(line) = verdict::of_client(&self.voice.name, &Vec::from_iter(std::env::args_os())) {
             return Some(line);
         }
         let refusal = self.refusal.as_ref().filter(|error| error.errno() != libc::ESRCH).map(Error::to_string);
@@ -429,7 +466,7 @@ impl Watcher<'_> {
         }
         let Plan { threads, ref cores, follows_work, .. } = *self.plan;
         let has_launcher = self.movable.has_launcher;
-        let is_plain = threads == Threads::Main && follows_work && !Launch::own().mpi && !has_launcher;
+        let is_plain = threads == Threads::Main && follows_work && !self.launch.mpi && !has_launcher;
         let plain_age_ns = is_plain.then(|| now_ns() - self.started_ns);
         let events = state.events | if self.is_crowded { abi::JOB_CROWDED } else { 0 };
         let (state, account) =

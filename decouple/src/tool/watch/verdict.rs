@@ -15,6 +15,9 @@ pub enum Vacancy {
     Nowhere,
 }
 
+pub const NO_RANK: &str = "warning: no rank has reached a compute core of this node: put decouple right before the \
+                           ranks' program";
+
 pub struct Outcome<'a> {
     pub state: JobState,
     pub threads: Threads,
