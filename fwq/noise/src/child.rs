@@ -62,7 +62,7 @@ impl Child {
         Ok(Child(child.with_context(|| format!("cannot start {}", command.get_program().display()))?))
     }
 
-    fn pid(&self) -> Pid {
+    pub fn pid(&self) -> Pid {
         Pid::from_raw(self.0.id() as i32)
     }
 

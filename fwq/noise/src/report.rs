@@ -77,6 +77,15 @@ pub struct Program {
     /// The warnings of `decouple`.
     #[serde(default)]
     pub warnings: Vec<String>,
+    #[serde(default)]
+    pub shortage: Option<Shortage>,
+}
+
+/// The cores of each system, if the runs on Linux have had fewer.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub struct Shortage {
+    pub linux: usize,
+    pub decoupled: usize,
 }
 
 fn default_job() -> Job {

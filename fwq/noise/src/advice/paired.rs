@@ -2,7 +2,7 @@
 
 use super::{NEGLIGIBLE, NOTHING};
 use crate::protocol::Turn;
-use crate::report::{Program, Report, Series};
+use crate::report::{Program, Report, Series, Shortage};
 use crate::stats::{MIN_PAIRS, Ratio};
 use crate::units::{counted, each, percent, ratio};
 
@@ -81,7 +81,14 @@ impl Paired {
         let has_warnings =
             report.program.iter().flat_map(|program| &program.warnings).any(|line| !line.contains(OF_CALLS));
         let runs = counted(report.linux.rounds() as usize, "run");
-        if time.is_lower() && time.mean <= 1.0 - NEGLIGIBLE {
+        if let Some(Shortage { linux, decoupled }) = report.program.as_ref().and_then(|program| program.shortage) {
+            let (linux, decoupled) = (counted(linux, "CPU"), counted(decoupled, "core"));
+            let text = format!(
+                "No verdict: Linux has had fewer CPUs, {linux} against {decoupled} decoupled. Bind each thread to a core \
+                 of its own, and start this command without taskset."
+            );
+            (Timed::Undecided, text)
+        } else if time.is_lower() && time.mean <= 1.0 - NEGLIGIBLE {
             (Timed::Faster, format!("The program takes {change} less time decoupled."))
         } else if has_warnings {
             (Timed::Undecided, "Undecided: decouple has warned, so the program may not have run as it should.".into())

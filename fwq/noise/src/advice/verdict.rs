@@ -182,6 +182,8 @@ impl Verdict {
             (_, Some(forecast)) => details(report, forecast),
             (_, None) => Vec::new(),
         };
+        // The times of an unfair comparison say nothing about Tacet.
+        let paired = paired.filter(|_| report.program.as_ref().is_none_or(|program| program.shortage.is_none()));
         details.extend(paired.iter().flat_map(|paired| paired.details(report)));
         if report.program.is_none() && report.nodes.iter().any(|node| node.shape().layout == Layout::Siblings) {
             details.push(WITHOUT_SIBLINGS.into());

@@ -1,5 +1,6 @@
 //! Times the user's own program, in turns with and without decoupling.
 
+mod cores;
 mod input;
 mod output;
 
@@ -10,7 +11,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use decouple::{Device, Machine, Sysfs};
+use decouple::{Device, Machine, Sysfs, launcher};
 
 use crate::agent::{conditions, load::Storm};
 use crate::child::{Child, Orphans};
@@ -22,11 +23,9 @@ use crate::report::{Program, Report, Wait};
 use crate::tell;
 use crate::typed::words;
 use crate::units::{progress, time};
+use cores::{Look, Looks};
 use input::Input;
 use output::Output;
-
-/// A prefix before one of these programs would decouple the launcher, not the ranks.
-const LAUNCHERS: [&str; 6] = ["mpirun", "mpiexec", "orterun", "prterun", "srun", "aprun"];
 
 /// Splits a word at its first placeholder: the text before, between and after the braces.
 fn placeholder(word: &str) -> Option<(&str, &str, &str)> {
@@ -60,7 +59,7 @@ fn expand(command: &[OsString], decoupled: bool) -> Result<Vec<OsString>> {
     ensure!(!expanded.is_empty(), "a program must follow {{decouple}}");
     if !is_marked {
         let name = Path::new(&expanded[0]).file_stem().unwrap_or_default().to_string_lossy();
-        ensure!(!LAUNCHERS.contains(&&*name), "mark the ranks' program, as in: {name} -n 4 {{decouple}} ./solver");
+        ensure!(!launcher::is_command(&name), "mark the ranks' program, as in: {name} -n 4 {{decouple}} ./solver");
         expanded.splice(..0, decoupled.then(|| "decouple".into()));
     }
     Ok(expanded)
@@ -87,8 +86,8 @@ fn require_program(name: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Runs a command, and returns its seconds.
-fn run_once(words: &[OsString], input: &Input, output: &Output) -> Result<f64> {
+/// Runs a command, and returns its seconds and the looks at its cores.
+fn run_once(words: &[OsString], input: &Input, output: &Output) -> Result<(f64, Vec<Look>)> {
     let _orphans = Orphans::adopt()?;
     let mut command = Command::new(&words[0]);
     // With a weaker policy from the environment, both halves could run on Linux.
@@ -96,10 +95,12 @@ fn run_once(words: &[OsString], input: &Input, output: &Output) -> Result<f64> {
     command.stdout(output.standard.try_clone()?).stderr(output.errors.try_clone()?);
     let input = input.for_run().context("cannot give the program its input again")?;
     let began = Instant::now();
-    let status = Child::start(&mut command, input)?.wait()?;
-    let seconds = began.elapsed().as_secs_f64();
+    let mut child = Child::start(&mut command, input)?;
+    let ((status, seconds), looks) =
+        cores::watch(child.pid().as_raw(), || (child.wait(), began.elapsed().as_secs_f64()));
+    let status = status?;
     ensure!(status.success(), "{} failed ({status})", words[0].display());
-    Ok(seconds)
+    Ok((seconds, looks))
 }
 
 /// A free core keeps the counters of its last thread. So the run has used the free cores whose counters have changed.
@@ -131,6 +132,7 @@ struct Runs<'a> {
     device: Option<Device>,
     storm: Option<Storm>,
     input: Input,
+    looks: Looks,
 }
 
 impl Runs<'_> {
@@ -138,16 +140,16 @@ impl Runs<'_> {
         Ok(self.device.as_ref().map_or_else(|| Ok(Machine::default()), |_| Sysfs::default().machine())?)
     }
 
-    /// Returns the run's seconds, and adds the new warnings of `decouple` to the program's.
+    /// Returns the run's seconds, and notes the warnings of `decouple` and a shortage of cores in `program`.
     fn run(&mut self, turn: Turn, against: Against, program: &mut Program) -> Result<(f64, Output)> {
         let decoupled = turn == Turn::Other && against == Against::Decoupled;
         let (words, output) = (expand(&self.options.command, decoupled)?, Output::new()?);
-        let seconds = run_once(&words, &self.input, &output);
+        let result = run_once(&words, &self.input, &output);
         // Each run must find all cores online.
         self.device.iter().try_for_each(Device::give_back).context("Linux did not get its cores back")?;
         self.storm.iter_mut().try_for_each(Storm::check)?;
-        let seconds = match seconds {
-            Ok(seconds) => seconds,
+        let (seconds, looks) = match result {
+            Ok(result) => result,
             Err(error) => {
                 let last = [output::last_lines(&output.standard)?, output::last_lines(&output.errors)?].concat();
                 last.iter().for_each(|line| tell(line));
@@ -159,6 +161,8 @@ impl Runs<'_> {
                 }));
             }
         };
+        if decoupled { &mut self.looks.decoupled } else { &mut self.looks.linux }.extend(looks);
+        program.shortage = self.looks.shortage();
         output.add_warnings(&mut program.warnings)?;
         Ok((seconds, output))
     }
@@ -179,7 +183,8 @@ pub fn run(options: &Options, report: &mut Report, folder: &Folder) -> Result<()
     let text: Vec<_> = options.command.iter().map(|word| word.to_string_lossy()).collect();
     let mut program = Program { command: text.join(" "), ..Program::default() };
     let storm = options.storm.then(Storm::start).transpose()?;
-    let mut runs = Runs { options, folder, device: Device::open().ok(), storm, input: Input::new()? };
+    let mut runs =
+        Runs { options, folder, device: Device::open().ok(), storm, input: Input::new()?, looks: Looks::default() };
     // The decoupled command is the one that is likely to fail, so it also fills the caches.
     tell("warm-up run");
     let (_, output) = runs.run(Turn::Other, against, &mut program)?;
