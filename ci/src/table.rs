@@ -213,7 +213,8 @@ pub const SUITES: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "the module under systemd: limits, bindings, wrappers and both layouts. When whole, also real MPI \
                 libraries, Apptainer, Slurm, the manual's commands and MPI-FWQ under the meter, from the packages and on \
-                AMD's SYSRET. NAME is limits, layouts, preemption, manual, software or fwq",
+                AMD's SYSRET, and four MPI libraries in all three settings. NAME is limits, layouts, mpi, preemption, manual, \
+                software or fwq",
         cpu_seconds: Some(847),
         inputs: Some(&[PRODUCT, MANUAL, REST]),
         packages: &[MACHINE, HOST],

@@ -1,23 +1,23 @@
 //! The module on a machine like a site's: Debian with systemd and without the image's aids. The scripts are in
-//! decouple/tests/site.
+//! decouple/tests/site. [`libraries`] has the part that also runs in boot mode.
 
 use crate::harness::script::{self, Script};
 use crate::harness::shortcuts::Shortcuts;
 use crate::harness::suite::Run;
 use crate::harness::tally::Tally;
-use crate::installed::packages;
+use crate::installed::software::{self, Software};
+use crate::installed::{libraries, packages};
 use anyhow::{Result, ensure};
 use fs_err as fs;
 use fwq::meter::Meter;
 use fwq::quantum::own_instructions;
 use mk_build::package::{self, Extent, Format};
-use mk_build::support::cache::Key;
 use mk_build::support::progress::Step;
 use mk_build::{Builder, Manager};
 use mk_emulator::emulator::Emulator;
 use mk_emulator::job::{self, Job, JobFile};
-use mk_emulator::qemu::{CPU, Machine, Payload, option_path};
-use std::path::{Path, PathBuf};
+use mk_emulator::qemu::{CPU, Machine, Payload};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -29,6 +29,19 @@ pub const WORDS: &str = "init=/usr/lib/systemd/systemd systemd.wants=tacet-job.s
 /// Debian's part of the site's software.
 const PACKAGES: &str =
     "dbus,lammps,libopenblas0-pthread,linux-perf,python3-mpi4py,python3-numpy,slurmctld,slurmd,time,xfsprogs";
+
+/// The arguments of install.sh.
+const SOFTWARE: [&str; 9] = [
+    "openmpi=5",
+    "mpich=4",
+    "impi_rt",
+    "apptainer",
+    "openjdk=17",
+    "gromacs=2024.*=nompi_h*",
+    "mkl",
+    "pigz",
+    "exporter",
+];
 
 /// The pages whose commands manual.sh runs. Each page finds the machine as the page before has left it.
 const PAGES: [&str; 5] = ["docs/administration.md", "README.md", "docs/running.md", "docs/sharing.md", "docs/noise.md"];
@@ -82,6 +95,11 @@ impl<'a> Site<'a> {
 
     pub fn run(&self, tally: &mut Tally) -> Result<()> {
         let wants = |name: &str| self.filter.is_none_or(|filter| name.contains(filter));
+        // By their names these boots also run with --short.
+        libraries::run(&self.builder, &|name| (self.is_whole || self.filter.is_some()) && wants(name), tally)?;
+        if self.filter.is_some_and(|filter| filter.starts_with("mpi")) {
+            return Ok(());
+        }
         let mut files = self.files()?;
         for (name, machine) in [("limits", Machine::new(3, "1G")), ("layouts", server())] {
             if wants(name) {
@@ -115,20 +133,15 @@ impl<'a> Site<'a> {
         if with_software.is_empty() && with_meter.is_empty() {
             return Ok(());
         }
-        if Command::new("micromamba").arg("--version").output().is_err() {
-            tally.leave_out("site, software", "install micromamba, which fetches the MPI libraries and Apptainer");
+        if let Some(reason) = software::obstacle() {
+            tally.leave_out("site, software", reason);
             return Ok(());
         }
-        let software = self.software()?;
-        files.extend(self.with_other_mpis(&software)?);
-        let drive =
-            format!("file={},if=none,id=software,format=raw,readonly=on", option_path(&software.join("software.ext4")));
-        let with_cpu = |cpu: &str| {
-            let mut machine = server();
-            let extra = ["-cpu", cpu, "-drive", &drive, "-device", "virtio-blk-pci,drive=software,serial=software"];
-            machine.extra.extend(extra.map(String::from));
-            machine
-        };
+        let software = Software::fetch(&self.builder, &SOFTWARE)?;
+        let programs = software.programs()?;
+        files.retain(|(name, _)| programs.iter().all(|(other, _)| other != name));
+        files.extend(programs);
+        let with_cpu = |cpu: &str| server().with(["-cpu", cpu]).with(software.disk());
         for (name, script) in with_meter {
             let (title, counts) =
                 (format!("site, {name}: no rank loses an instruction"), tempfile::NamedTempFile::new()?);
@@ -146,15 +159,16 @@ impl<'a> Site<'a> {
         Ok(())
     }
 
-    fn sources(&self) -> PathBuf {
-        self.builder.tree().root().join("decouple/tests/site")
-    }
-
     fn files(&self) -> Result<Vec<JobFile>> {
         let mut files = vec![("decouple.ko".to_owned(), fs::read(self.builder.module()?)?)];
         files.push(("speeds.ko".to_owned(), fs::read(self.builder.test_modules()?.join("speeds.ko"))?));
         let (folder, mut step) = (tempfile::tempdir()?, Step::begin(self.builder.cache(), "the site's tests", 5)?);
-        step.run(Command::new("sh").arg(self.sources().join("build.sh")).arg(folder.path()), "build.sh")?;
+        step.run(
+            Command::new("sh")
+                .arg(self.builder.tree().root().join(software::SOURCES).join("build.sh"))
+                .arg(folder.path()),
+            "build.sh",
+        )?;
         step.done();
         if self.is_whole {
             files.push(script::file(&self.builder, packages::WITHOUT_TACET)?);
@@ -164,27 +178,6 @@ impl<'a> Site<'a> {
             files.push((path.strip_prefix(folder.path())?.display().to_string(), fs::read(&path)?));
         }
         Ok(files)
-    }
-
-    fn software(&self) -> Result<PathBuf> {
-        let (cache, script) = (self.builder.cache(), self.sources().join("install.sh"));
-        cache.stage("site-software", &Key::new("site software 1").path(&script)?.finish(), |out| {
-            let mut step = Step::begin(cache, "MPI libraries, Apptainer, GROMACS and MKL", 120)?;
-            step.run(Command::new("sh").arg(&script).current_dir(out), "micromamba")?;
-            step.done();
-            Ok(())
-        })
-    }
-
-    /// The programs that are built with Open MPI 5 and with MPICH.
-    fn with_other_mpis(&self, software: &Path) -> Result<Vec<JobFile>> {
-        let (cache, folder) = (self.builder.cache(), tempfile::tempdir()?);
-        let mut step = Step::begin(cache, "programs for Open MPI 5 and MPICH", 5)?;
-        let mut command = Command::new("sh");
-        command.arg(self.sources().join("build-mpi.sh")).arg(software).arg(folder.path());
-        step.run(&mut command, "build-mpi.sh")?;
-        step.done();
-        packages::files_of(folder.path())
     }
 
     fn boot(&self, boot: &Boot, files: &[JobFile], tally: &mut Tally) -> Result<()> {

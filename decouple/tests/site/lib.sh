@@ -1,11 +1,7 @@
 # shellcheck shell=bash
 # Functions of the scripts that run on a machine like a site's.
-# shellcheck source=mk/emulator/guest/tap.sh
-. ./tap.sh
-announce=progress around=ending_its_jobs
-driver=/sys/kernel/decouple
-cpus=/sys/devices/system/cpu
-export HOME=/root OMP_NUM_THREADS=1 OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
+# shellcheck source=decouple/tests/site/commands.sh
+. ./commands.sh
 # The machine boots with one CPU, because QEMU can fail when Linux patches its code before stale.ko is loaded.
 for file in "$cpus"/cpu[1-9]*/online; do echo 1 >"$file"; done
 # The image's aids. Its copy of the topology is not made either, because the module is loaded after the boot.
@@ -17,17 +13,8 @@ if [ -n "$(compgen -G '*.deb')" ]; then
 	echo optional /usr/lib/decouple/spank-decouple.so >/etc/slurm/plugstack.conf.d/decouple.conf
 fi
 
-# The disk "software" has the packages from conda-forge.
-site=/opt/site
-mount_software() { mkdir -p $site && mount -o ro "/dev/$(grep -l software /sys/block/vd*/serial | cut -d / -f 4)" $site; }
-
-# with PACKAGE COMMAND...
-with() { PATH=$site/$1/bin:$PATH LD_LIBRARY_PATH=$site/$1/lib I_MPI_FABRICS=shm "${@:2}"; }
-
 # LLVM's OpenMP must replace gcc's. Beside a preloaded run-time, gcc's would bind the first thread to one CPU.
 with_llvm() { mkdir -p llvm && ln -sf /usr/lib/x86_64-linux-gnu/libomp.so.5 llvm/libgomp.so.1 && LD_LIBRARY_PATH=llvm "$@"; }
-
-ending_its_jobs() { trap 'jobs -p | xargs -r kill; wait' EXIT && "$@"; }
 
 # One machine's processor is a Skylake. The whole cores of layouts.sh include all of its second socket.
 on() {
@@ -36,38 +23,8 @@ on() {
 	tacet on --module decouple.ko --accept-cpu-flaws "${cores[@]}" ${GUARD:+"$GUARD"} "$@"
 }
 groupadd -f tacet
-online() { [ "$(<$cpus/online)" = "$1" ]; }
 has_thread() { [ "$(<"$driver/core$1/tid")" != 0 ]; }
 has_all_probes() { ! dmesg | grep 'cannot hook or call'; }
-
-# Waits until Linux has all CPUs that it has between jobs.
-settled() { grep -q siblings $driver/layout || soon online "$(<$cpus/present)"; }
-
-# Runs a command with a time limit. Its output is in /run/out and /run/err.
-run() {
-	local status=0
-	timeout -k 10 600 "$@" </dev/null >/run/out 2>/run/err || status=$?
-	cat /run/out /run/err
-	return $status
-}
-
-# runs_on PATTERN COMMAND...: the cores that the threads of `where` print, by rank and core, match the pattern.
-runs_on() {
-	local pattern=$1
-	shift
-	run "$@" && [[ $(grep -E '^[0-9]+ [0-9L]' /run/out | sort -n | cut -d ' ' -f 2 | xargs) =~ ^($pattern)$ ]]
-}
-
-# The same on a machine without other jobs, and without a word of decouple. A slow host can make any sibling look busy.
-gets() { settled && runs_on "$@" && ! grep -v -e 'work on its SMT siblings' -e 'on the way to Linux and back' /run/err | grep decouple:; }
-
-says() { run "${@:2}" && grep -qe "$1" /run/err; }
-
-is_refused() {
-	run "${@:2}"
-	# A launcher that waits for ever meets the time limit.
-	[[ ! $? =~ ^(0|124|137)$ ]] && grep -qe "$1" /run/err
-}
 
 # spin CORE: a process computes there until the check ends.
 spin() {

@@ -19,10 +19,11 @@ install -D decouple.ko "/lib/modules/$(uname -r)/updates/decouple.ko" && depmod
 rm /etc/slurm/plugstack.conf.d/decouple.conf
 
 # An indented line has a command, and behind two spaces its comment. Each such line of the administrator's page counts.
+# The lines around a job in the background work only together, as in mpi.sh.
 commands_of() {
 	local start='(\w+=\S+ )*(sudo )?(tacet|decouple|corectl|mpirun|srun) '
 	[ "$1" != docs/administration.md ] || start=''
-	sed -nE "/^    $start/{s/^ +//;s/  .*//;p}" "$1"
+	sed -nE "/^    $start/{s/^ +//;s/  .*//;/&\$|\\\$!/!p}" "$1"
 }
 
 # This machine has four slow cores, no sudo and no terminal.
