@@ -65,7 +65,8 @@ fn chosen_affinity(target: Target, launch: &Launch, sysfs: &Sysfs) -> Option<Aff
     let (pid, tid) = target.names();
     let launcher = launch.launcher(sysfs, pid);
     // The system call leaves out the cores that the module has borrowed at this moment.
-    let cores_of = |tid| if sysfs.is_module() { sysfs.allowed_cpus(tid) } else { affinity_of(tid) };
+    let cores_of =
+        |tid| if sysfs.is_module() || target != Target::Caller { sysfs.allowed_cpus(tid) } else { affinity_of(tid) };
     if launch.binding == Binding::Unasked {
         return Some(Affinity { cores: cores_of(launcher?)?, of_rank: false });
     }

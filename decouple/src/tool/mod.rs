@@ -24,7 +24,7 @@ pub mod trace;
 pub mod turns;
 pub mod watch;
 
-use crate::driver::Driver;
+use crate::driver::{Device, Driver};
 use crate::error::Error;
 use crate::reservation;
 use crate::state::Sysfs;
@@ -39,6 +39,10 @@ pub trait Host {
     /// The driver, by the open file of `reservation` if one is named.
     fn driver(&self, reservation: Option<i32>) -> Result<Box<dyn Driver + '_>, Error>;
     fn sysfs(&self) -> &Sysfs;
+    /// A new open file for a job's watcher. A fake has none.
+    fn device(&self) -> Result<Option<Device>, Error> {
+        Ok(None)
+    }
 }
 
 /// This machine.
@@ -52,6 +56,10 @@ impl Host for ThisMachine {
 
     fn sysfs(&self) -> &Sysfs {
         &self.0
+    }
+
+    fn device(&self) -> Result<Option<Device>, Error> {
+        Device::open().map(Some)
     }
 }
 

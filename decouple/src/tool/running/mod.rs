@@ -222,7 +222,7 @@ pub fn decouple(selection: &Selection, order: &Order, host: &dyn Host) -> Result
         // Threads that the user has picked by their numbers keep their cores, so they get no watcher.
         let watched = parts.into_iter().zip(plans).filter(|_| list.is_none());
         let running = Vec::from_iter(watched.map(|(part, plan)| for_watcher(part, plan, driver.as_ref())));
-        perform(&seats, driver.as_ref(), order, sysfs, || watch::adopt(&running, sysfs))?;
+        perform(&seats, driver.as_ref(), order, sysfs, || watch::adopt(&running, host))?;
         for seat in seats.iter().filter(|_| order.verbose) {
             eprintln!("decouple: {} decoupled onto core {}", describe(seat, sysfs), seat.core);
         }

@@ -28,7 +28,7 @@ use crate::reservation;
 use crate::state::Sysfs;
 use crate::survey::Survey;
 use crate::tool::report::{now_ns, siblings};
-use crate::tool::sibling;
+use crate::tool::{Host, sibling};
 use account::Account;
 use cores::CoreList;
 use movable::Movable;
@@ -121,8 +121,8 @@ pub struct Running<'a> {
 
 impl Running<'_> {
     /// `None` if the driver knows no jobs, or if the process has ended.
-    fn job(&self) -> Result<Option<Job<'_>>, Error> {
-        let device = Device::open()?;
+    fn job(&self, host: &dyn Host) -> Result<Option<Job<'_>>, Error> {
+        let Some(device) = host.device()? else { return Ok(None) };
         match device.adopt(self.threads[0]) {
             Err(error) if matches!(error.raw_os_error(), Some(libc::ENOTTY | libc::ESRCH)) => return Ok(None),
             result => result.map_err(|source| Error::Refused { what: "follow the job", source })?,
@@ -137,8 +137,10 @@ impl Running<'_> {
 }
 
 /// Makes each of `all` a job. Their watchers are the threads of one process, and write to their jobs' standard error.
-pub fn adopt(all: &[Running], sysfs: &Sysfs) -> Result<(), Error> {
-    let with_binding = |running| Running::job(running).map(|job| job.map(|job| (job, &running.binding))).transpose();
+pub fn adopt(all: &[Running], host: &dyn Host) -> Result<(), Error> {
+    let sysfs = host.sysfs();
+    let with_binding =
+        |running| Running::job(running, host).map(|job| job.map(|job| (job, &running.binding))).transpose();
     let jobs: Vec<_> = all.iter().filter_map(with_binding).collect::<Result<_, _>>()?;
     if jobs.is_empty() {
         return Ok(());
