@@ -24,6 +24,16 @@
 
 struct decouple_idle_set;
 
+/* The descriptors of a poll, with the revents 0. */
+struct decouple_question {
+	u32 kind;	/* MK_IDLE_POLL or MK_IDLE_EPOLL */
+	unsigned int count;
+	union {
+		struct pollfd fds[MK_IDLE_ENTRIES];
+		u64 words[MK_IDLE_ENTRIES];
+	};
+};
+
 /* A context has this from its first poll() or clock() until it runs the program on Linux again. */
 struct decouple_answers {
 	struct hlist_node node;
@@ -37,6 +47,7 @@ struct decouple_answers {
 	/* Only the context uses these. */
 	int idle_set;		/* the set that the last call has found idle; or -1 */
 	unsigned int next_set, skipped_polls;
+	struct decouple_question asked;	/* by its present call. Linux would clear a local variable */
 
 	/* Peers withdraw answers under this lock, also in interrupts. It guards these fields. */
 	spinlock_t lock;

@@ -92,31 +92,19 @@ struct polled {
 	struct wait_queue_entry entries[2];
 };
 
-/* The descriptors of a call, with the revents 0. */
-struct question {
-	u32 kind;	/* MK_IDLE_POLL or MK_IDLE_EPOLL */
-	unsigned int count;
-	struct pollfd fds[MK_IDLE_ENTRIES];
-};
-
 struct decouple_idle_set {
 	struct mk_idle_set *shared;
 	bool core_has_entries;
 	bool expires;		/* Linux's last epoll_wait() may have overlooked an event */
 	atomic_t wakes;
 	int idle_since;		/* the value of wakes before the last poll of the files */
-	struct question question;
+	struct decouple_question question;
 	unsigned int count;	/* of the entries of polled that are in use */
 	struct polled polled[];
 };
 
 /* The monitor holds this mutex while it has a reference to a file of a set. */
 static DEFINE_MUTEX(polling_again);
-
-static size_t size_of(const struct question *question)
-{
-	return offsetof(struct question, fds) + question->count * sizeof(*question->fds);
-}
 
 static int woken(struct wait_queue_entry *entry, unsigned int mode, int sync, void *key)
 {
@@ -301,7 +289,7 @@ static unsigned int choose_place(struct decouple_answers *a)
  * Returns the place of the new set, or -1. This is still a part of the thread's call. So if a peer
  * closes a descriptor meanwhile, Linux releases the file before the call returns.
  */
-static int add_set(struct decouple_answers *a, const struct question *question)
+static int add_set(struct decouple_answers *a, const struct decouple_question *question)
 {
 	struct decouple_idle_set *set;
 	bool is_good = true;
@@ -318,7 +306,7 @@ static int add_set(struct decouple_answers *a, const struct question *question)
 		return -1;
 	place = choose_place(a);
 	set->shared = &a->shared->sets[place];
-	memcpy(&set->question, question, size_of(question));
+	set->question = *question;
 	if (question->kind == MK_IDLE_EPOLL)
 		is_good = add_epoll(set, question->fds[0].fd);
 	while (is_good && set->count < question->count)
@@ -364,7 +352,7 @@ bool decouple_may_offer_poll(struct pt_regs *regs)
 }
 
 /* Reads the poll in @regs. False for a poll that can have no set. */
-static bool read_question(struct question *question, struct pt_regs *regs)
+static bool read_question(struct decouple_question *question, struct pt_regs *regs)
 {
 	int number = syscall_get_nr(current, regs);
 	unsigned long arguments[6];
@@ -390,14 +378,26 @@ static bool read_question(struct question *question, struct pt_regs *regs)
 	return true;
 }
 
+/* Linux's memcmp() would compare single bytes. */
+static bool is_same(const struct decouple_question *one, const struct decouple_question *other)
+{
+	unsigned int i = 0;
+
+	if (one->kind != other->kind || one->count != other->count)
+		return false;
+	while (i < one->count && one->words[i] == other->words[i])
+		i++;
+	return i == one->count;
+}
+
 /* The place of the set for @question, or -1. */
-static int find_set(struct decouple_answers *a, const struct question *question)
+static int find_set(struct decouple_answers *a, const struct decouple_question *question)
 {
 	int i;
 
 	lockdep_assert_held(&a->lock);
 	for (i = 0; i < MK_IDLE_SETS; i++)
-		if (a->sets[i] && !memcmp(&a->sets[i]->question, question, size_of(question)))
+		if (a->sets[i] && is_same(&a->sets[i]->question, question))
 			return i;
 	return -1;
 }
@@ -410,15 +410,14 @@ static bool has_other_readers(struct decouple_idle_set *set)
 /* Executes a call of current for which decouple_is_poll() is true. */
 long decouple_poll(struct decouple_answers *a, struct pt_regs *regs)
 {
-	struct question question;
-	bool may_offer = READ_ONCE(local_polls) && read_question(&question, regs);
+	bool may_offer = READ_ONCE(local_polls) && read_question(&a->asked, regs);
 	struct decouple_idle_set *set;
 	int place = -1;
 	long ready;
 
 	if (may_offer) {
 		spin_lock_irq(&a->lock);
-		place = find_set(a, &question);
+		place = find_set(a, &a->asked);
 		if (place >= 0) {
 			set = a->sets[place];
 			set->idle_since = atomic_read_acquire(&set->wakes);
@@ -431,7 +430,7 @@ long decouple_poll(struct decouple_answers *a, struct pt_regs *regs)
 	if (ready)
 		decouple_withdraw_polls(a);
 	else if (may_offer)
-		a->idle_set = place >= 0 ? place : add_set(a, &question);
+		a->idle_set = place >= 0 ? place : add_set(a, &a->asked);
 	return ready;
 }
 
@@ -513,13 +512,12 @@ void decouple_poll_again(struct decouple_answers *a)
 bool decouple_has_missed_wake(struct decouple_answers *a, struct pt_regs *regs)
 {
 	unsigned long end = jiffies + msecs_to_jiffies(LATEST_WAKE_MS);
-	struct question question;
-	bool is_missing = read_question(&question, regs);
+	bool is_missing = read_question(&a->asked, regs);
 	int place;
 
 	while (is_missing) {
 		spin_lock_irq(&a->lock);
-		place = find_set(a, &question);
+		place = find_set(a, &a->asked);
 		is_missing = place >= 0 && !a->sets[place]->expires &&
 			     atomic_read(&a->sets[place]->wakes) == a->sets[place]->idle_since;
 		spin_unlock_irq(&a->lock);

@@ -182,6 +182,8 @@ static __always_inline void touch(void *mem, void *kernel, unsigned long n, cons
 	/* The most frequent sizes are faster without a call of memcpy(). */
 	if (n == 8)
 		*(u64 *)to = op == CLEAR ? 0 : *(u64 *)from;
+	else if (n == 4)
+		*(u32 *)to = op == CLEAR ? 0 : *(u32 *)from;
 	else if (n == 1)
 		*(u8 *)to = op == CLEAR ? 0 : *(u8 *)from;
 	else if (op == CLEAR)
@@ -243,6 +245,37 @@ unsigned long __clear_user(void __user *mem, unsigned long n)
 	return do_user((unsigned long)mem, NULL, n, CLEAR);
 }
 EXPORT_SYMBOL(__clear_user);
+
+/*
+ * Opens no page that needs a fault, since the series may never touch it. An interrupt leaves the
+ * open page of its thread alone: perf reads the program's stack there.
+ */
+void mk_open_page(const void __user *address, bool write)
+{
+	struct mk_open_page *page = &current->thread.open_page;
+	unsigned long user = (unsigned long)address & PAGE_MASK;
+	spinlock_t *ptl;
+
+	if (unlikely(!in_task() || !is_user(user)))
+		return;
+	page->memory = lock_user(user, write, &ptl);
+	page->user = user;
+	barrier();
+	page->lock = page->memory ? ptl : NULL;
+}
+EXPORT_SYMBOL(mk_open_page);
+
+void mk_close_page(void)
+{
+	struct mk_open_page *page = &current->thread.open_page;
+	spinlock_t *ptl = page->lock;
+
+	if (!ptl || unlikely(!in_task()))
+		return;
+	page->lock = NULL;
+	spin_unlock(ptl);
+}
+EXPORT_SYMBOL(mk_close_page);
 
 /*
  * Returns the length of the string at @user without its zero byte, at most @max, or -EFAULT.

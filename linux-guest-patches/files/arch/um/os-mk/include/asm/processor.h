@@ -50,6 +50,13 @@ struct mk_debug {
 	unsigned int used;
 };
 
+/* A page of the thread's program that stays locked between two accesses (asm/uaccess.h) */
+struct mk_open_page {
+	unsigned long user;
+	void *memory;
+	void *lock;	/* NULL: no page is open */
+};
+
 struct thread_struct {
 	/* The kernel stack pointer, while another thread runs (entry.S) */
 	unsigned long sp;
@@ -89,6 +96,7 @@ struct thread_struct {
 	struct mk_debug debug;
 	/* Accesses to user memory ignore protection keys at the moment. */
 	bool all_keys;
+	struct mk_open_page open_page;
 	struct mk_fpu fpu;
 };
 

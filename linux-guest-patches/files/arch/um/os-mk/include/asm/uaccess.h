@@ -20,6 +20,86 @@ unsigned long __clear_user(void __user *mem, unsigned long len);
 
 #include <asm-generic/uaccess.h>
 
+/*
+ * A series of small accesses, such as the results of a poll, walks the table only once. Its first
+ * page stays locked until the series ends or leaves that page. Linux never sleeps within a series,
+ * except in an access that misses the page.
+ */
+void mk_open_page(const void __user *address, bool write);
+void mk_close_page(void);
+
+#define mk_begin_series(ptr, len, write)				\
+({									\
+	const void __user *first__ = (ptr);				\
+	bool ok__ = access_ok(first__, len);				\
+									\
+	if (likely(ok__))						\
+		mk_open_page(first__, write);				\
+	ok__;								\
+})
+
+/* Linux's address of the @n bytes at @ptr. If they are not in the open page, closes it: NULL. */
+#define mk_in_open_page(ptr, n)						\
+({									\
+	struct mk_open_page *page__ = &current->thread.open_page;	\
+	unsigned long at__ = (unsigned long)(ptr) - page__->user;	\
+	bool has__ = page__->lock && at__ < PAGE_SIZE && (n) <= PAGE_SIZE - at__; \
+									\
+	if (unlikely(!has__))						\
+		mk_close_page();					\
+	likely(has__) ? page__->memory + at__ : NULL;			\
+})
+
+#define user_access_begin(ptr, len)		mk_begin_series(ptr, len, true)
+#define user_read_access_begin(ptr, len)	mk_begin_series(ptr, len, false)
+#define user_access_end()			mk_close_page()
+#define user_read_access_end()			mk_close_page()
+#define user_access_save()			0UL
+#define user_access_restore(flags)		((void)(flags))
+
+#define unsafe_get_user(x, ptr, label)					\
+do {									\
+	__auto_type from__ = (ptr);					\
+	void *memory__ = mk_in_open_page(from__, sizeof(*from__));	\
+									\
+	if (memory__)							\
+		(x) = *(volatile typeof(*from__) __force *)memory__;	\
+	else if (__get_user(x, from__))					\
+		goto label;						\
+} while (0)
+
+#define unsafe_put_user(x, ptr, label)					\
+do {									\
+	__auto_type to__ = (ptr);					\
+	typeof(*to__) value__ = (x);					\
+	void *memory__ = mk_in_open_page(to__, sizeof(value__));	\
+									\
+	if (memory__)							\
+		*(volatile typeof(value__) *)memory__ = value__;	\
+	else if (__put_user(value__, to__))				\
+		goto label;						\
+} while (0)
+
+#define unsafe_copy_to_user(to, from, n, label)				\
+do {									\
+	void *memory__ = mk_in_open_page(to, n);			\
+									\
+	if (memory__)							\
+		memcpy(memory__, from, n);				\
+	else if (__copy_to_user(to, from, n))				\
+		goto label;						\
+} while (0)
+
+#define unsafe_copy_from_user(to, from, n, label)			\
+do {									\
+	void *memory__ = mk_in_open_page(from, n);			\
+									\
+	if (memory__)							\
+		memcpy(to, memory__, n);				\
+	else if (__copy_from_user(to, from, n))				\
+		goto label;						\
+} while (0)
+
 /* If the address is bad, the exception table leads to err_label. */
 #define __mk_nofault(dst, src, type, err_label, reg)			\
 	asm goto("1: mov (%[from]), %%" reg "\n\t"			\
