@@ -15,6 +15,8 @@ static volatile int *done;
 
 static int look(void) { return epoll_wait(events, &found, 1, 0); }
 
+static long forwarded_looks(void) { return forwarded(SYS_epoll_wait) + forwarded(SYS_epoll_pwait); }
+
 static int stays_idle(int polls)
 {
 	for (int i = 0; i < polls; i++)
@@ -35,6 +37,8 @@ static void begin_anew(unsigned int kinds)
 }
 
 static void write_byte(void) { NEED(write(ends[1], "x", 1) == 1); }
+/* An offer expires while another process has the epoll file. */
+static void let_go_and_write(void) { close(events), usleep(300000), write_byte(); }
 static void add_ready_file(void) { watch(full[0], EPOLLIN); }
 static void close_file(void) { NEED(!close(events)); }
 
@@ -89,6 +93,7 @@ static int lost_changes_of_mounts(void)
 	pid_t pid;
 
 	NEED(!unshare(CLONE_NEWNS) && !mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL));
+	NEED(!mount("none", "/mnt", "tmpfs", 0, NULL) && !umount("/mnt"));
 	begin_anew(EPOLLIN);
 	watch(open("/proc/self/mounts", O_RDONLY), EPOLLPRI);
 	*done = 0;
@@ -122,17 +127,20 @@ static int fails(int error, void *place, long count, void *mask)
 int main(void)
 {
 	int wrong = 0;
-	long count;
+	long count = POLLS;
 
 	done = map(4096, MAP_SHARED);
 	NEED(!pipe(full) && write(full[1], "x", 1) == 1);
 	begin_anew(EPOLLIN);
 	decouple(0);
 	/* With whole cores the module watches the peers only after a round of its monitor. */
-	compute(0.4);
-	wrong |= VERDICT(stays_idle(POLLS), "an empty pipe has no event");
-	count = forwarded(SYS_epoll_wait) + forwarded(SYS_epoll_pwait);
-	wrong |= VERDICT(count < POLLS / 4, "%ld of %d calls have reached Linux", count, POLLS);
+	for (double end = now() + 30; count >= POLLS / 4 && now() < end;) {
+		long before = forwarded_looks();
+
+		NEED(stays_idle(POLLS));
+		count = forwarded_looks() - before;
+	}
+	wrong |= VERDICT(PLAIN || (forwarded_looks() && count < POLLS / 4), "%ld of %d calls reach Linux", count, POLLS);
 	wrong |= VERDICT(fails(EINVAL, &found, 0, NULL) && fails(EINVAL, &found, 0x7fffffff, NULL) &&
 			 fails(EFAULT, (void *)-64L, 1, NULL) && fails(EFAULT, &found, 1, (void *)8),
 			 "bad arguments have Linux's errors");
@@ -142,6 +150,7 @@ int main(void)
 
 	begin_anew(EPOLLIN | EPOLLET);
 	wrong |= VERDICT(after_process(write_byte) == 1 && stays_idle(20), "an edge comes once");
+	wrong |= VERDICT(after_process(let_go_and_write) == 1 && stays_idle(20), "so it does for an offer that lasts");
 	wrong |= VERDICT(after_process(add_ready_file) == 1, "a ready file that another process adds is found");
 
 	begin_anew(EPOLLIN);

@@ -4,6 +4,8 @@
  */
 #include "case.h"
 
+#define LIMITED GROUP "-limited"
+
 static volatile struct { int rounds, strays, must_end; } *shared;
 static char folder[64];
 
@@ -16,8 +18,10 @@ static const char *file_of_core(const char *name)
 }
 
 /* Computes with sleeps in between, so that both the scheduler's wakes and its ticks choose a CPU. */
-static void work_beside(int core)
+static void work_beside(int core, int has_quota)
 {
+	if (has_quota)
+		put(LIMITED "/cgroup.procs", "0");
 	while (!shared->must_end) {
 		compute(0.002 * (shared->rounds % 8));
 		shared->strays += sched_getcpu() != core;
@@ -46,7 +50,7 @@ static int is_silent(void)
 	return number_in(file_of_core("stops"), "") - stops < 5;
 }
 
-static int share_with_cpuset(int core)
+static int share_with_cpuset(int core, int has_quota)
 {
 	int wrong = 0;
 	char text[16];
@@ -54,9 +58,11 @@ static int share_with_cpuset(int core)
 
 	sprintf(text, "%d", core);
 	put(GROUP "/cpuset.cpus", text);
+	put(LIMITED "/cpuset.cpus", text);
 	join_group();
+	shared->must_end = shared->strays = shared->rounds = 0;
 	if (!(other = child()))
-		work_beside(core);
+		work_beside(core, has_quota);
 	wrong |= VERDICT(computes_rightly(), "the decoupled thread keeps its registers");
 	shared->must_end = 1;
 	NEED(!status_of(other));
@@ -89,10 +95,13 @@ static int stays_online(int core)
 
 int main(void)
 {
+	int status;
 	pid_t pid;
 
 	shared = map(4096, MAP_SHARED);
-	make_group("+cpuset");
+	make_group("+cpuset +cpu");
+	NEED(!mkdir(LIMITED, 0755));
+	put(LIMITED "/cpu.max", "5000 10000");
 	if (!(pid = child())) {
 		int core, wrong;
 
@@ -100,8 +109,10 @@ int main(void)
 		core = sched_getcpu();
 		sprintf(folder, "/sys/kernel/decouple/core%d", core);
 		wrong = stays_online(core);
-		shared->must_end = shared->strays = 0;
-		_exit(wrong | share_with_cpuset(core));
+		wrong |= share_with_cpuset(core, 0);
+		_exit(wrong | share_with_cpuset(core, 1));
 	}
-	return !!status_of(pid);
+	status = status_of(pid);
+	rmdir(LIMITED);
+	return !!status;
 }

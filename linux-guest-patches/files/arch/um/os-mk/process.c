@@ -102,6 +102,7 @@ int arch_dup_task_struct(struct task_struct *dst, struct task_struct *src)
 	dst->thread.decoupled = NULL;
 	dst->thread.answers = NULL;
 	dst->thread.claim = 0;
+	dst->thread.refuge = NR_CPUS;
 	dst->thread.fpu.large = NULL;
 	raw_spin_lock_init(&dst->thread.fpu.lock);
 	return 0;

@@ -13,6 +13,7 @@
 #include <linux/perf_event.h>
 #include <linux/sched/signal.h>
 #include <linux/wait_bit.h>
+#include <asm/decouple.h>
 #include "decouple.h"
 
 /* The registers for handlers of interrupts. They tell user time from system time, and no more. */
@@ -84,6 +85,19 @@ void decouple_stay_aside(struct decouple_seat *seat)
 		wake_up_var(&vcpu->mk_aside);
 }
 
+/* Asks the threads of this core to take turns with current. True if no program runs on. */
+static bool crowd(void)
+{
+	struct mk_vcpu_state *vcpu = mk_this_vcpu();
+
+	guard(irqsave)();
+	if (!vcpu->mk_is_crowded && decouple_is_occupied(mk_cpu())) {
+		vcpu->mk_is_crowded = true;
+		decouple_cores[mk_cpu()].seats->crowdings++;
+	}
+	return !vcpu->mk_aside;
+}
+
 /*
  * current has no seat, but must run on this CPU. The threads of the core then run like ordinary
  * ones, until one of them is alone again. Returns true if current has first waited for a program to
@@ -91,17 +105,12 @@ void decouple_stay_aside(struct decouple_seat *seat)
  */
 bool decouple_awaits_core(void)
 {
-	struct mk_vcpu_state *vcpu = mk_this_vcpu();
-
-	if (!vcpu->mk_is_crowded && cpumask_test_cpu(mk_cpu(), &decouple_occupied)) {
-		vcpu->mk_is_crowded = true;
-		decouple_cores[mk_cpu()].seats->crowdings++;
-	}
-	if (!vcpu->mk_aside)
+	if (crowd())
 		return false;
 	migrate_disable();
 	local_irq_enable();
-	wait_var_event_killable(&vcpu->mk_aside, !READ_ONCE(vcpu->mk_aside));
+	/* A quota can hide current after its wake. The program then runs on, and is asked again. */
+	wait_var_event_killable(&mk_this_vcpu()->mk_aside, crowd());
 	migrate_enable();
 	return true;
 }

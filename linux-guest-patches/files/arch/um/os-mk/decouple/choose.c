@@ -48,20 +48,34 @@ static unsigned int find_cpu(struct task_struct *p, const struct cpumask *mask, 
 	return first;
 }
 
+/* The last refuge of @p if its affinity and its cpuset are still the same; or nr_cpu_ids. */
+static unsigned int last_refuge(struct task_struct *p)
+{
+	return READ_ONCE(p->thread.is_rebound) ? nr_cpu_ids : READ_ONCE(p->thread.refuge);
+}
+
 /*
  * The refuge of current, or nr_cpu_ids. It is the same for each task with that affinity and cpuset,
  * so that tasks which share a CPU still never run at once.
  */
 static unsigned int find_refuge(void)
 {
-	unsigned int cpu, start = decouple_service_core_of(cpumask_first(current->cpus_ptr));
+	unsigned int cpu = last_refuge(current), start;
 	struct cpumask allowed;
 
+	/* Spares each trap of a helper thread the one lock of all cpusets. */
+	if (cpu == mk_cpu() && cpumask_test_cpu(cpu, &mk_service_cpus))
+		return cpu;
+	/* Either the search sees a new cpuset, or its change sets the flag again. */
+	smp_store_mb(current->thread.is_rebound, false);
 	cpuset_cpus_allowed(current, &allowed);
+	start = decouple_service_core_of(cpumask_first(current->cpus_ptr));
 	for_each_cpu_wrap(cpu, &allowed, start)
 		if (cpu_active(cpu) && admits(current, cpu))
-			return cpu;
-	return nr_cpu_ids;
+			break;
+	cpu = min(cpu, nr_cpu_ids);
+	WRITE_ONCE(current->thread.refuge, cpu);
+	return cpu;
 }
 
 /**
@@ -83,8 +97,8 @@ int decouple_place_task(struct task_struct *p, int cpu)
 	other = find_cpu(p, p->cpus_ptr, task_cpu(p));
 	if (other < nr_cpu_ids)
 		return other;
-	/* The cpuset's lock is out of reach here. The task checks its last refuge before it runs. */
-	other = READ_ONCE(p->thread.refuge);
+	/* The cpuset's lock is out of reach here. A task without a refuge looks for one itself. */
+	other = last_refuge(p);
 	/* A kernel thread relies on its affinity. It runs on the deputy while the core computes. */
 	if (p->flags & PF_KTHREAD || other >= nr_cpu_ids || !cpu_active(other) || !admits(p, other))
 		return cpu;
@@ -113,10 +127,8 @@ bool decouple_leaves_cpu(void)
 	}
 	other = find_cpu(me, me->cpus_ptr, cpu);
 	me->thread.is_astray = true;
-	if (other == nr_cpu_ids) {
+	if (other == nr_cpu_ids)
 		other = find_refuge();
-		WRITE_ONCE(me->thread.refuge, other);
-	}
 	if (other == nr_cpu_ids && !cpumask_test_cpu(cpu, me->cpus_ptr))
 		other = cpumask_any_and_distribute(me->cpus_ptr, cpu_active_mask);
 	if (other >= nr_cpu_ids)
@@ -142,8 +154,11 @@ static void evict(struct callback_head *work)
 void decouple_check_worker(struct task_struct *next)
 {
 	struct callback_head *work = this_cpu_ptr(&evictions);
+	unsigned int cpu = mk_cpu();
 
-	if (!(next->flags & PF_IO_WORKER) || READ_ONCE(work->func) || admits(next, mk_cpu()))
+	if (!(next->flags & PF_IO_WORKER) || READ_ONCE(work->func))
+		return;
+	if (admits(next, cpu) && (cpumask_test_cpu(cpu, next->cpus_ptr) || last_refuge(next) == cpu))
 		return;
 	work->func = evict;
 	if (task_work_add(next, work, TWA_NONE))

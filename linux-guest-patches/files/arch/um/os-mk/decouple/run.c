@@ -31,8 +31,8 @@ void __decouple_leave_mm(struct task_struct *t)
 }
 
 /*
- * The scheduler wants to run another task, which can only be Linux's own work. True: @me may return
- * to its program first, and an interrupt on the deputy then calls the scheduler. Interrupts are off.
+ * The scheduler wants to run another task. True: that is Linux's own work, so @me may return to its
+ * program first, and an interrupt on the deputy then calls the scheduler. Interrupts are off.
  */
 bool decouple_defers_schedule(struct task_struct *me)
 {
@@ -68,6 +68,8 @@ static void enter(struct task_struct *me)
 	s64 claim;
 	int err;
 
+	/* The flag has also told that the refuge is stale. */
+	WRITE_ONCE(me->thread.refuge, NR_CPUS);
 	WRITE_ONCE(me->thread.is_rebound, false);
 	/* Either may_keep() sees a new cpuset, or its change sets the flag again. */
 	smp_mb();
@@ -170,7 +172,7 @@ static noinline void time_way(struct task_struct *me, struct mk_vcpu_state *vcpu
 	unsigned int tries = 0;
 
 	vcpu->answers = 0;
-	while (vcpu->frame.trapno == MK_TRAP_SYSCALL && !me->ptrace &&
+	while (vcpu->frame.trapno == MK_TRAP_SYSCALL && !me->ptrace && !needs_interrupts(vcpu) &&
 	       !(read_thread_flags() & _TIF_WORK_MASK)) {
 		if (tries++ == TRIES_OF_WAY) {
 			WRITE_ONCE(seat->way_ticks, least);

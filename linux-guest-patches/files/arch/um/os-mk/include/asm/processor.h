@@ -87,11 +87,11 @@ struct thread_struct {
 	u64 deferred_tsc;
 	/* Its program runs on, while Linux's code runs on the deputy (decouple/aside.c). */
 	bool is_aside;
-	/* Its affinity or its cpuset has changed since it has entered its seat. */
+	/* Its affinity or its cpuset has changed since it has entered its seat, or found a refuge. */
 	bool is_rebound;
 	/* Its CPU may lie outside of its affinity (decouple/choose.c). */
 	bool is_astray;
-	/* The CPU that it has last found for that case, or nr_cpu_ids */
+	/* The CPU that it has last found for that case. A higher number means none. */
 	unsigned int refuge;
 	struct mk_debug debug;
 	/* Accesses to user memory ignore protection keys at the moment. */
