@@ -17,7 +17,7 @@ core_in_each_socket() { tacet on --module decouple.ko && grep -x 2-3,6-7 $driver
 # A folder stands in for the driver of power limits. The module looks for it below the root of the first process.
 power_limit_stays() {
 	mount -t tmpfs none /sys/class/powercap && mkdir /sys/class/powercap/intel-rapl && settled && spin 4 &&
-		run decouple -c 6 grep -x 1 $cpus/cpu7/online && is_refused 'core 7 stays with Linux: .*power limits' decouple -c 7 true
+		spin 6 && grep -x 1 $cpus/cpu7/online && is_refused 'core 7 stays with Linux: .*power limits' decouple -c 7 true
 	local status=$?
 	umount /sys/class/powercap && return $status
 }
