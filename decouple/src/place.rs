@@ -37,8 +37,10 @@ impl Target {
     /// The real PID and TID, for messages.
     pub(crate) fn names(self) -> (i32, i32) {
         match self {
-            // SAFETY: both only return a number.
-            Target::Caller => unsafe { (libc::getpid(), libc::gettid()) },
+            // SAFETY: both only return a number. A checkpointer replaces the C library's functions for these.
+            Target::Caller => unsafe {
+                (libc::syscall(libc::SYS_getpid) as i32, libc::syscall(libc::SYS_gettid) as i32)
+            },
             Target::Main(pid) => (pid, pid),
             Target::Thread { pid, tid } => (pid, tid),
         }
