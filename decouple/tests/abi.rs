@@ -25,6 +25,7 @@ int main(void)
 	printf("%lu\n%zu\n", (unsigned long)DECOUPLE_CELL, offsetof(struct decouple_cell, flags));
 	printf("%lu\n", (unsigned long)DECOUPLE_GIVE_BACK);
 	printf("%lu\n%lu\n%lu\n", (unsigned long)DECOUPLE_SURVEY, (unsigned long)DECOUPLE_FOLLOW, (unsigned long)DECOUPLE_JOB);
+	printf("%lu\n", (unsigned long)DECOUPLE_ADOPT);
 	printf("%lu\n%d\n", (unsigned long)DECOUPLE_COSTS, DECOUPLE_COSTS_SPEAK);
 	printf("%zu\n%zu\n%d\n", sizeof(struct decouple_cpu), sizeof(struct decouple_member), DECOUPLE_HAND_OVER);
 	printf("%lu\n%zu\n%d\n", (unsigned long)DECOUPLE_TEAM, offsetof(struct decouple_team, helper), DECOUPLE_HELPER);
@@ -75,6 +76,7 @@ fn rust_and_the_linux_header_agree() {
         i64::from(abi::SURVEY),
         i64::from(abi::FOLLOW),
         i64::from(abi::JOB),
+        i64::from(abi::ADOPT),
         i64::from(abi::COSTS),
         i64::from(abi::COSTS_SPEAK),
         size_of::<abi::Cpu>() as i64,

@@ -53,6 +53,8 @@ struct wait_queue_head *decouple_queue_of_epoll(struct file *file)
  */
 bool decouple_is_shared_epoll(struct file *file)
 {
-	return file_count(file) != 2 ||
-	       !data_race(list_is_singular(&decouple_queue_of_epoll(file)->head));
+	/* The caller looks before and after Linux's call, so a moment's error does no harm. */
+	bool is_watched = !data_race(list_is_singular(&decouple_queue_of_epoll(file)->head));
+
+	return is_watched || file_count(file) != 2;
 }

@@ -8,9 +8,6 @@
 #include <linux/refcount.h>
 #include "decouple.h"
 
-/* The argument is a thread. It joins the job of this file, or begins that job. */
-#define DECOUPLE_ADOPT	_IO('D', 33)
-
 struct decouple_job {
 	struct list_head list, members;
 	refcount_t users;	/* the file, and the first process while it waits */

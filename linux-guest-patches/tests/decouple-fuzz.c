@@ -494,6 +494,7 @@ static void call_module(int fd)
 		words[i] = pick(2) ? 0 : pick(2) ? any_address() : number();
 	result = ioctl(fd, requests[pick(sizeof(requests) / sizeof(requests[0]))],
 		       place(words, sizeof(words)));
+	ioctl(fd, DECOUPLE_ADOPT, pick(2) ? (unsigned long)getpid() : (unsigned long)number());
 	/* The result may be a new descriptor. */
 	if (result > 0)
 		keep_mapping(mmap(NULL, PAGE, PROT_READ, MAP_SHARED, result, 0), PAGE);

@@ -385,11 +385,13 @@ struct decouple_block_calls {
 #define DECOUPLE_GIVE_BACK	_IO('D', 10)
 /* The calling thread and all that it starts are a job, as long as this file is open. */
 #define DECOUPLE_FOLLOW		_IO('D', 12)
+/* The argument is a running thread. It joins the job of this file, or begins that job. */
+#define DECOUPLE_ADOPT		_IO('D', 33)
 #define DECOUPLE_JOB		_IOWR('D', 13, struct decouple_job_state)
 #define DECOUPLE_SURVEY		_IOWR('D', 11, struct decouple_survey)
 #define DECOUPLE_TEAM		_IOW('D', 15, struct decouple_team)
-/* Only the module has the following requests. */
 #define DECOUPLE_COSTS		_IOWR('D', 32, struct decouple_costs)
+/* Only the module has the following requests. */
 /* Makes later moves and windows of the calling process, which belongs to a job, cheaper. */
 #define DECOUPLE_PREPARE	_IO('D', 14)
 #define DECOUPLE_UPCALLS	_IOWR('D', 16, struct decouple_upcalls)

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-/* The linker puts each __wrap function of binding.c around Linux's own (Makefile.arch). */
+/* The linker puts each __wrap function around Linux's own (Makefile.arch). */
 #ifndef __DECOUPLE_BINDING_H
 #define __DECOUPLE_BINDING_H
 
+#include <linux/device.h>
 #include <linux/syscalls.h>
 
 long __real_sys_sched_setaffinity(pid_t tid, unsigned int size, unsigned long __user *mask);
@@ -13,5 +14,9 @@ long __real_sys_sched_setscheduler(pid_t tid, int policy, struct sched_param __u
 long __wrap_sys_sched_setscheduler(pid_t tid, int policy, struct sched_param __user *parameters);
 long __real_sys_sched_setattr(pid_t tid, struct sched_attr __user *attributes, unsigned int flags);
 long __wrap_sys_sched_setattr(pid_t tid, struct sched_attr __user *attributes, unsigned int flags);
+
+/* roles.c */
+int __real_cpu_device_down(struct device *cpu);
+int __wrap_cpu_device_down(struct device *cpu);
 
 #endif

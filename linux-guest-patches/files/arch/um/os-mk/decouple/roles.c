@@ -8,12 +8,10 @@
 #include <linux/kobject.h>
 #include <linux/sysfs.h>
 #include <linux/topology.h>
+#include "binding.h"
 #include "decouple.h"
 
 struct decouple_place decouple_places[MK_MAX_CORES];
-
-int __real_cpu_device_down(struct device *cpu);
-int __wrap_cpu_device_down(struct device *cpu);
 
 static DEFINE_MUTEX(changing);
 
