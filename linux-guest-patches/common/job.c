@@ -130,7 +130,8 @@ void decouple_inherit_job(struct task_struct *parent, struct task_struct *child)
 	if (list_empty(&decouple_jobs))
 		return;
 	spin_lock(&decouple_lock);
-	if (decouple_job_of(parent))
+	/* DECOUPLE_ADOPT can find a child before Linux reports the fork. */
+	if (decouple_job_of(parent) && !decouple_find_member(child))
 		join(decouple_job_of(parent), child);
 	spin_unlock(&decouple_lock);
 }
