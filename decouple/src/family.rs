@@ -87,7 +87,7 @@ fn children(sysfs: &Sysfs, pid: i32, threads: &[i32]) -> Vec<i32> {
 }
 
 fn steps(sysfs: &Sysfs) -> impl Iterator<Item = i32> {
-    sysfs.processes().filter(|&pid| sysfs.process(pid).comm == "slurmstepd")
+    sysfs.processes().filter(|&pid| sysfs.process(pid).comm == "slurmstepd" && sysfs.uid(pid) == Some(0))
 }
 
 /// The `slurmstepd` of each step that a job of Slurm's has on this node. Each calls itself `slurmstepd: [JOB.STEP]`.
@@ -103,7 +103,9 @@ fn steps_of_srun(sysfs: &Sysfs, srun: i32) -> Vec<i32> {
     let ports = listening_ports(sysfs, srun);
     let has_port = |task| {
         let port = Environment::of(&sysfs.folder_of(task)).ok().and_then(|all| all.get("SLURM_SRUN_COMM_PORT"));
-        port.and_then(|port| port.parse().ok()).is_some_and(|port| ports.contains(&port))
+        // Another user's `srun` on another host may have the same port.
+        sysfs.uid(task) == sysfs.uid(srun)
+            && port.and_then(|port| port.parse().ok()).is_some_and(|port| ports.contains(&port))
     };
     steps(sysfs).filter(|&step| children(sysfs, step, &sysfs.threads(step)).into_iter().any(has_port)).collect()
 }

@@ -133,7 +133,8 @@ impl Call {
     /// # Safety
     /// As of glibc's process_vm_readv.
     unsafe fn make(&self, number: c_long, caller: *mut c_void) -> isize {
-        if ACTIVE.load(Ordering::Relaxed) && is_helper(caller) {
+        if ACTIVE.load(Ordering::Relaxed) && (HELPER.load(Ordering::Relaxed) == caller || self.is_of_new_helper(caller))
+        {
             // SAFETY: it is an MPI library.
             if let Some(copied) = unsafe { self.copy(number == libc::SYS_process_vm_writev) } {
                 return copied;
@@ -154,17 +155,15 @@ impl Call {
             ) as isize
         }
     }
-}
 
-fn is_helper(caller: *mut c_void) -> bool {
-    if HELPER.load(Ordering::Relaxed) == caller {
-        return true;
+    fn is_of_new_helper(&self, caller: *mut c_void) -> bool {
+        // A handler of a crash probes its own process by this call, and must not allocate.
+        let found = self.pid != crate::getpid() && helpers::contain(caller);
+        if found {
+            HELPER.store(caller, Ordering::Relaxed);
+        }
+        found
     }
-    let found = helpers::contain(caller);
-    if found {
-        HELPER.store(caller, Ordering::Relaxed);
-    }
-    found
 }
 
 /// Defines one of the two functions. It has glibc's arguments and one more: its return address.

@@ -105,3 +105,12 @@ pub fn system(what: impl Into<String>) -> impl FnOnce(nix::errno::Errno) -> Erro
     let what = what.into();
     move |errno| Error::System { what, source: errno.into() }
 }
+
+/// Lets a Ctrl-C wait until all threads of a job have moved.
+fn without_signals<R>(moves: impl FnOnce() -> R) -> R {
+    let before = nix::sys::signal::SigSet::all().thread_swap_mask(nix::sys::signal::SigmaskHow::SIG_BLOCK);
+    let result = moves();
+    // Both calls fail only for an unknown kind of change.
+    let _ = before.map(|mask| mask.thread_set_mask());
+    result
+}

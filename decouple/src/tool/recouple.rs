@@ -78,19 +78,33 @@ pub fn run(arguments: Arguments, host: &dyn Host) -> Result<u8, Error> {
     let (driver, sysfs) = (host.driver(None)?, host.sysfs());
     let seats = find(&arguments, sysfs)?;
     require_rights(&Vec::from_iter(seats.iter().map(|seat| seat.pid)), sysfs)?;
-    for Seat { core, pid, tid } in seats {
-        if arguments.dry_run {
+    if arguments.dry_run {
+        for Seat { core, pid, tid } in seats {
             println!("would bring thread {tid} of {} back from core {core}", sysfs.process(pid));
-            continue;
         }
-        match place::detach(driver.as_ref(), sysfs, Target::Thread { pid, tid }) {
-            // The thread has left its core meanwhile, or has ended.
-            Err(error) if matches!(error.errno(), libc::ENOENT | libc::ESRCH) => {}
+        return Ok(0);
+    }
+    super::without_signals(|| {
+        let bring_back = |seats: &[Seat]| bring_back(seats, driver.as_ref(), sysfs, arguments.verbose);
+        // A watcher may have handed a core on to another thread of the job. It ends when that thread returns.
+        if !bring_back(&seats)? {
+            bring_back(&find(&arguments, sysfs).unwrap_or_default())?;
+        }
+        Ok(0)
+    })
+}
+
+/// Returns false if a thread had left its core, or had ended.
+fn bring_back(seats: &[Seat], driver: &dyn crate::driver::Driver, sysfs: &Sysfs, verbose: bool) -> Result<bool, Error> {
+    let mut has_met_all = true;
+    for &Seat { core, pid, tid } in seats {
+        match place::detach(driver, sysfs, Target::Thread { pid, tid }) {
+            Err(error) if matches!(error.errno(), libc::ENOENT | libc::ESRCH) => has_met_all = false,
             result => result?,
         }
-        if arguments.verbose {
+        if verbose {
             eprintln!("recouple: thread {tid} of {} is back on Linux from core {core}", sysfs.process(pid));
         }
     }
-    Ok(0)
+    Ok(has_met_all)
 }

@@ -13,14 +13,14 @@ pub use selection::{Selection, require_rights};
 use crate::abi;
 use crate::choice::{self, Request};
 use crate::driver::{Driver, Manner};
-use crate::error::Error;
+use crate::error::{Busy, Error};
 use crate::family::Family;
 use crate::place::{self, Target};
 use crate::plan::{Mark, Plan, Policy, Threads, When};
 use crate::rank::Launch;
 use crate::state::{Seat, Sysfs};
-use crate::tool::Host;
 use crate::tool::watch::{self, Running};
+use crate::tool::{Host, without_signals};
 use cores::CoreList;
 use ranks::Rank;
 use rehearsal::Rehearsal;
@@ -62,7 +62,11 @@ impl<'a> Part<'a> {
 fn find_ranks<'a>(selection: &Selection, families: &'a [Family], sysfs: &Sysfs) -> Result<Vec<Rank<'a>>, Error> {
     let mut all = Vec::new();
     for family in families {
-        let ranks = ranks::below(family, sysfs)?;
+        let mut ranks = ranks::below(family, sysfs)?;
+        // A rank that is named by itself has no position among the cores.
+        if let [Rank { family: own, launch: Launch { local: Some(local), .. }, .. }] = &mut ranks[..] {
+            local.is_guess |= own.pid == family.pid && selection.job.is_none();
+        }
         if ranks.is_empty() && selection.job.is_none() {
             return Err(Error::NoRank(sysfs.process(family.pid)));
         }
@@ -182,8 +186,19 @@ fn perform(
     })
 }
 
-fn for_watcher<'a>(part: Part<'a>, plan: Plan, driver: &dyn Driver) -> Running<'a> {
-    let Part { rank: Rank { family, worker, launch, .. }, helpers, .. } = part;
+/// The core that Linux has refused to leave, with the driver's error. No survey shows such a core.
+fn kept_core(error: &Error) -> Option<(u32, i32)> {
+    match error {
+        Error::OfRank { reason, .. } => kept_core(reason),
+        Error::Busy { core, busy: Busy::KeptFor(_) | Busy::KeptByLinux } => Some((*core, libc::EADDRNOTAVAIL)),
+        Error::Busy { core, busy: Busy::LastOfCpuset } => Some((*core, libc::EADDRINUSE)),
+        _ => None,
+    }
+}
+
+fn for_watcher<'a>(part: &Part<'a>, plan: Plan, driver: &dyn Driver) -> Running<'a> {
+    let (Rank { family, worker, launch, .. }, helpers) = (&part.rank, part.helpers.clone());
+    let (family, worker, launch) = (*family, *worker, *launch);
     let others = family.members().into_iter().filter(|member| member.pid != worker.pid);
     let threads =
         [worker.pid].into_iter().chain([worker].into_iter().chain(others).flat_map(|member| member.threads.clone()));
@@ -213,16 +228,34 @@ pub fn decouple(selection: &Selection, order: &Order, host: &dyn Host) -> Result
         return Err(Error::Already { process: sysfs.process(pid), tid, core: Some(core) });
     }
 
-    let mut casting = Casting { rehearsal: Rehearsal::new(driver.as_ref()), order, sysfs, warnings: Vec::new() };
-    let plans = casting.all(&parts)?;
+    let mut kept = Vec::new();
+    loop {
+        // Threads that the user has picked by their numbers keep their cores, so they get no watcher.
+        let result = cast_and_move(&parts, list.is_none(), Rehearsal::new(driver.as_ref(), &kept), order, host);
+        match result.as_ref().err().and_then(kept_core) {
+            Some(refusal) if !kept.contains(&refusal) => kept.push(refusal),
+            _ => return result,
+        }
+    }
+}
+
+fn cast_and_move(
+    parts: &[Part],
+    watches: bool,
+    rehearsal: Rehearsal,
+    order: &Order,
+    host: &dyn Host,
+) -> Result<(), Error> {
+    let (driver, sysfs) = (rehearsal.real, host.sysfs());
+    let mut casting = Casting { rehearsal, order, sysfs, warnings: Vec::new() };
+    let plans = casting.all(parts)?;
     let seats = casting.rehearsal.seats();
     if order.dry_run {
         seats.iter().for_each(|seat| println!("would decouple {} onto core {}", describe(seat, sysfs), seat.core));
     } else {
-        // Threads that the user has picked by their numbers keep their cores, so they get no watcher.
-        let watched = parts.into_iter().zip(plans).filter(|_| list.is_none());
-        let running = Vec::from_iter(watched.map(|(part, plan)| for_watcher(part, plan, driver.as_ref())));
-        perform(&seats, driver.as_ref(), order, sysfs, || watch::adopt(&running, host))?;
+        let watched = parts.iter().zip(plans).filter(|_| watches);
+        let running = Vec::from_iter(watched.map(|(part, plan)| for_watcher(part, plan, driver)));
+        without_signals(|| perform(&seats, driver, order, sysfs, || watch::adopt(&running, host)))?;
         for seat in seats.iter().filter(|_| order.verbose) {
             eprintln!("decouple: {} decoupled onto core {}", describe(seat, sysfs), seat.core);
         }

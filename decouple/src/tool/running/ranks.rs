@@ -53,6 +53,7 @@ fn waits(process: &Family, sysfs: &Sysfs) -> bool {
 fn programs<'a>(process: &'a Family, sysfs: &Sysfs) -> Vec<&'a Family> {
     match waits(process, sysfs) {
         true => process.children.iter().flat_map(|child| programs(child, sysfs)).collect(),
+        false if activity(process, sysfs).has_ended && process.threads.len() == 1 => Vec::new(),
         false => vec![process],
     }
 }

@@ -12,7 +12,9 @@ use std::io;
 type Question = (i32, bool);
 
 pub struct Rehearsal<'a> {
-    real: &'a dyn Driver,
+    pub real: &'a dyn Driver,
+    /// The cores that the real driver has refused in an earlier try, each with its error.
+    kept: &'a [(u32, i32)],
     seats: RefCell<Vec<Seat>>,
     /// The process whose threads get their cores now.
     pub process: Cell<i32>,
@@ -21,8 +23,8 @@ pub struct Rehearsal<'a> {
 }
 
 impl<'a> Rehearsal<'a> {
-    pub fn new(real: &'a dyn Driver) -> Self {
-        Self { real, seats: RefCell::default(), process: Cell::new(0), last: RefCell::default() }
+    pub fn new(real: &'a dyn Driver, kept: &'a [(u32, i32)]) -> Self {
+        Self { real, kept, seats: RefCell::default(), process: Cell::new(0), last: RefCell::default() }
     }
 
     /// The moves so far, in their order.
@@ -58,6 +60,9 @@ impl Driver for Rehearsal<'_> {
         }
         if self.seats.borrow().iter().any(|seat| seat.core == core) || survey.is_some_and(|all| !all.is_free(core)) {
             return refusal(libc::EBUSY);
+        }
+        if let Some(&(_, errno)) = self.kept.iter().find(|kept| kept.0 == core) {
+            return refusal(errno);
         }
         self.seats.borrow_mut().push(Seat { core, pid, tid });
         Ok(core)
