@@ -42,6 +42,8 @@ fn every_core() -> Outcome {
 /// since the host may delay any of them. QEMU's line takes no time; that of Bochs takes as long as
 /// a real one.)
 fn log_line() -> Outcome {
+    // The kernel draws on the screen only until its user takes that over.
+    invoke(abi::ROOT_CAP_LOG, abi::LOG_LEAVE_SCREEN, &[])?;
     let mut shortest = u64::MAX;
     for _ in 0..8 {
         let start = tsc();

@@ -114,7 +114,11 @@ pub fn room() -> usize {
 
 /// Waits for room. False: a line takes nothing.
 pub fn await_room() -> bool {
-    wait_for(room)
+    // A management controller's port may stop without a reader. It must not silence the first port.
+    if !wait_for(room) && UARTS[1].room() == 0 {
+        UARTS[1].depth.store(0, Ordering::Relaxed);
+    }
+    room() != 0
 }
 
 fn wait_for(room: impl Fn() -> usize) -> bool {

@@ -20,6 +20,6 @@
 2:	.long	4f - 3f
 3:	.long	.Lcommon
 	.quad	0x60000000		/* from PAGE_OFFSET to VMALLOC_END */
-	.quad	0x180000000000 - 0x60000000
+	.quad	0x380000000000 - 0x60000000
 	.balign	8
 4:

@@ -254,6 +254,8 @@ void mk_msi_leave(unsigned int cpu)
 {
 	unsigned int i, irq;
 
+	/* A vector_bind() that has still chosen @cpu runs with interrupts off. */
+	synchronize_rcu();
 	/* Linux frees an interrupt's descriptor under this lock. */
 	irq_lock_sparse();
 	for_each_set_bit(i, vectors_used, MK_MAX_MSI) {
@@ -284,6 +286,9 @@ static bool fits(unsigned int i, struct requester requester)
 {
 	unsigned int other;
 
+	/* The IOMMUs' own interrupt has this vector, on every core. */
+	if (i % MK_MSI_VECTORS == 0)
+		return false;
 	if (remapped != REMAPPED_BY_AMD)
 		return true;
 	for_each_alike(other, i, MK_MSI_VECTORS) {

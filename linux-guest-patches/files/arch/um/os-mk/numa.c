@@ -16,7 +16,8 @@
 
 static_assert(MAX_NUMNODES >= MK_MAX_NODES && NR_NODE_MEMBLKS >= MK_MAX_PIECES);
 
-struct cpumask mk_node_cpus[MAX_NUMNODES] __ro_after_init;
+/* A CPU joins at its first start: a driver's probe waits for a worker of one of its node's CPUs. */
+struct cpumask mk_node_cpus[MAX_NUMNODES];
 EXPORT_SYMBOL(mk_node_cpus);
 
 int early_cpu_to_node(int cpu)
@@ -43,7 +44,6 @@ static int __init read_nodes(void)
 
 void __init mk_numa_init(void)
 {
-	unsigned int cpu;
 	int node, err;
 
 	nodes_clear(node_possible_map);
@@ -57,6 +57,5 @@ void __init mk_numa_init(void)
 		node_set_online(node);
 	}
 	setup_nr_node_ids();
-	for_each_possible_cpu(cpu)
-		cpumask_set_cpu(cpu, &mk_node_cpus[early_cpu_to_node(cpu)]);
+	cpumask_set_cpu(0, &mk_node_cpus[early_cpu_to_node(0)]);
 }

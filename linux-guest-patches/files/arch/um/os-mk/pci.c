@@ -55,6 +55,15 @@ static void mk_pci_remove_bus(struct pci_bus *bus)
  */
 #define CLASS_IOMMU	0x0806
 
+/* AMD's processors ask that the data of an access to configuration space pass through EAX. */
+static u32 read_word(void __iomem *at)
+{
+	u32 value;
+
+	asm volatile("movl (%1), %%eax" : "=a" (value) : "r" (at) : "memory");
+	return value;
+}
+
 static void __iomem *mk_pci_map_bus(struct pci_bus *bus, unsigned int devfn,
 				    int where)
 {
@@ -65,12 +74,11 @@ static void __iomem *mk_pci_map_bus(struct pci_bus *bus, unsigned int devfn,
 		return NULL;
 
 	function += devfn << 12;
-	if (readl(function + PCI_CLASS_REVISION) >> 16 == CLASS_IOMMU)
+	if (read_word(function + PCI_CLASS_REVISION) >> 16 == CLASS_IOMMU)
 		return NULL;
 	return function + where;
 }
 
-/* AMD's processors ask that the data of an access to configuration space pass through EAX. */
 static int mk_pci_read(struct pci_bus *bus, unsigned int devfn, int where, int size, u32 *value)
 {
 	void __iomem *at = mk_pci_map_bus(bus, devfn, where);
@@ -82,7 +90,7 @@ static int mk_pci_read(struct pci_bus *bus, unsigned int devfn, int where, int s
 	else if (size == 2)
 		asm volatile("movw (%1), %%ax" : "=a" (*value) : "r" (at), "0" (0) : "memory");
 	else
-		asm volatile("movl (%1), %%eax" : "=a" (*value) : "r" (at) : "memory");
+		*value = read_word(at);
 	return PCIBIOS_SUCCESSFUL;
 }
 
@@ -229,7 +237,7 @@ static bool __init has_devices(const struct ecam *ecam, unsigned int number)
 		return false;
 
 	for (slot = 0; slot < 32 && !found; slot++)
-		found = !PCI_POSSIBLE_ERROR(readl(bus + (PCI_DEVFN(slot, 0) << 12)));
+		found = !PCI_POSSIBLE_ERROR(read_word(bus + (PCI_DEVFN(slot, 0) << 12)));
 	iounmap(bus);
 	return found;
 }

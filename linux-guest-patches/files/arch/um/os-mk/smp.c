@@ -136,6 +136,7 @@ asmlinkage __visible void mk_secondary(void)
 	mmgrab_lazy_tlb(&init_mm);
 	current->active_mm = &init_mm;
 
+	cpumask_set_cpu(cpu, &mk_node_cpus[early_cpu_to_node(cpu)]);
 	notify_cpu_starting(cpu);
 	mk_timer_start();
 	set_cpu_online(cpu, true);

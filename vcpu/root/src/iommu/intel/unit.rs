@@ -107,10 +107,18 @@ impl Unit {
 
     /// Switches the unit off, so that devices reach everything.
     pub fn disable(self) -> Result<(), Silent> {
+        self.stop()?;
+        self.unlock_memory()
+    }
+
+    fn stop(self) -> Result<(), Silent> {
         let mut used =
             [Command::TRANSLATE, Command::REMAP, Command::QUEUE].into_iter().filter(|&bit| self.state().contains(bit));
-        used.try_for_each(|bit| self.command(bit, false))?;
-        // Unlock memory that the firmware had blocked for all devices.
+        used.try_for_each(|bit| self.command(bit, false))
+    }
+
+    /// The firmware may have blocked memory for all devices.
+    fn unlock_memory(self) -> Result<(), Silent> {
         self.write(PMEN, 0);
         self.wait(PMEN, 1, false)
     }
@@ -122,7 +130,7 @@ impl Unit {
         if blocked {
             self.command(Command::QUEUE, false)?; // the queue's memory is about to be reused
         } else {
-            self.disable()?; // the firmware may have switched it on
+            self.stop()?; // the firmware may have switched it on
         }
         self.write(FEDATA, setup.message[1] as u32);
         self.write(FEADDR, setup.message[0] as u32);
@@ -142,7 +150,8 @@ impl Unit {
         if setup.interrupts.is_some() {
             self.command(Command::REMAP, true)?;
         }
-        self.command(Command::TRANSLATE, true)
+        self.command(Command::TRANSLATE, true)?;
+        self.unlock_memory()
     }
 }
 
