@@ -39,7 +39,7 @@ pub struct FairGuard<'a> {
 }
 
 impl FairLock {
-    pub fn new((): ()) -> Self {
+    pub fn new() -> Self {
         Self { lock: SpinLock::new(()), asked: AtomicU32::new(0) }
     }
 
