@@ -257,7 +257,7 @@ fn unfinished_runs_of_release_f1f471f9_go_on() {
 fn a_report_of_the_first_release_opens() {
     Study::check(
         r#"
-        ends 1 gossip-mgr simulate noise "$SOURCE/../fwq/tests/released/9a6c987/report.json" --ranks 16
+        ends 1 gossip-mgr simulate noise "$SOURCE/../fwq/lab/tests/released/9a6c987/report.json" --ranks 16
         said 'the report has no StepSync run'
         "#,
     );
