@@ -12,6 +12,7 @@ const NEEDS: &[(&str, &[&str])] = &[
             "actors",
             "upcalls",
             "calls",
+            "calls-boot",
             "random",
             "random-boot",
             "trial",
