@@ -149,20 +149,35 @@ static void test_unmap(bool stays)
 	munmap((char *)0x100000000000, 1000 * REGION);
 }
 
+static void take_tables_and_sleep(int ready)
+{
+	enum { TABLES = 6 };
+
+	read_zeros(map_at(NULL, TABLES * REGION, PROT_READ, MAP_PRIVATE), TABLES);
+	if (write(ready, "", 1) != 1)
+		_exit(1);
+	for (;;)
+		pause();
+}
+
 static void test_many_processes(void)
 {
 	enum { COUNT = 1000 };
 	static pid_t pids[COUNT];
 	long dropped = pool("dropped");
-	int i, status, made = 0, good = 0;
+	int i, status, made = 0, good = 0, ready[2];
+	char byte;
 
+	if (pipe(ready))
+		exit(103);
 	for (i = 0; i < COUNT; i++) {
 		pids[i] = fork();
 		if (!pids[i])
-			for (;;)
-				pause();
-		made += pids[i] > 0;
+			take_tables_and_sleep(ready[1]);
+		made += pids[i] > 0 && read(ready[0], &byte, 1) == 1;
 	}
+	close(ready[0]);
+	close(ready[1]);
 	check(made == COUNT, "a thousand processes can be made");
 	for (i = 0; i < COUNT; i++)
 		if (pids[i] > 0)
