@@ -7,7 +7,6 @@ fwq='mpi-fwq --mode step --work 12 --out .'
 install_packages() {
 	sh without-tacet.sh
 	rm /etc/slurm/plugstack.conf.d/decouple.conf
-	sed -i '/oversubscribe/d' /etc/openmpi/openmpi-mca-params.conf
 	useradd -m alice
 	transcript install
 	root 'dpkg -i decouple_*.deb decouple-module-*.deb fwq_*.deb'

@@ -14,7 +14,7 @@ is_as_named() {
 }
 
 ranks_reply() {
-	timeout 900 mpirun -n 2 --bind-to none decouple ./mpi_upcalls >lines && [ "$(grep -c 'replies are right' lines)" = 2 ]
+	timeout 900 mpirun --oversubscribe -n 2 --bind-to none decouple ./mpi_upcalls >lines && [ "$(grep -c 'replies are right' lines)" = 2 ]
 }
 goes_off() { tacet off && grep -x 0-5 /sys/devices/system/cpu/online; }
 

@@ -5,7 +5,7 @@
 . ./lib.sh
 units=/etc/systemd/system
 sh without-tacet.sh
-rm /usr/lib/systemd/system-environment-generators/50-tacet /etc/slurm/plugstack.conf.d/decouple.conf
+rm /etc/slurm/plugstack.conf.d/decouple.conf
 
 # Under setarch the running kernel seems to be a Linux 2.6, so a package that asked for it would index the wrong modules.
 install_by_chroot() {

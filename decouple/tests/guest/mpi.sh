@@ -62,11 +62,11 @@ has 'MPI_Comm_spawn by an undecoupled rank' 'parent tick -1 sum 3' "$said"
 run timeout 120 mpirun --oversubscribe -n 1 decouple "$BIN/mpi_spawn"
 has "MPI_Comm_spawn by a decoupled rank, which has Open MPI's own tick" 'parent tick -1 sum 3 yield 0' "$said"
 has "what it starts has Open MPI's tick, too" 'child tick -1 sum 3' "$said"
-run timeout 120 mpirun -n 8 "$BIN/mpi_hello"
+run timeout 120 mpirun --oversubscribe -n 8 "$BIN/mpi_hello"
 has 'more ranks than CPUs yield to each other' 'rank 7 of 8: before 0 after 0 sum 8' "$said"
 
 ranks=$(($(count_compute) + 1))
-refused_job 'too many ranks' "local MPI rank $((ranks - 1)) of $ranks has no compute core" mpirun -n $ranks decouple
+refused_job 'too many ranks' "local MPI rank $((ranks - 1)) of $ranks has no compute core" mpirun --oversubscribe -n $ranks decouple
 run mpirun -n 1 decouple true
 is 'a rank without MPI_Init: status' 0 $status
 has 'a rank without MPI_Init: message' 'ended without calling MPI_Init' "$said"

@@ -4,9 +4,6 @@
 . ./commands.sh
 # The machine boots with one CPU, because QEMU can fail when Linux patches its code before stale.ko is loaded.
 for file in "$cpus"/cpu[1-9]*/online; do echo 1 >"$file"; done
-# The image's aids. Its copy of the topology is not made either, because the module is loaded after the boot.
-sed -i '/oversubscribe/d' /etc/openmpi/openmpi-mca-params.conf
-rm -f /usr/lib/systemd/system-environment-generators/50-tacet
 # With packages, mk has removed the image's own programs. The suite `package` has DKMS build the module.
 if [ -n "$(compgen -G '*.deb')" ]; then
 	dpkg --force-unsafe-io -i decouple_*.deb fwq_*.deb gossip-mgr_*.deb || exit

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # The functions that the benches share in parallel time. The job has set `cpus_per_core`. The first core has no rank.
 cpus_per_core=${cpus_per_core:?}
-# The image changes these two defaults of Open MPI, the second one in boot mode alone.
-export OMPI_MCA_rmaps_base_oversubscribe=0 OMPI_MCA_mpi_yield_when_idle=0
+# Each rank has a core, whatever Open MPI counts.
+export OMPI_MCA_mpi_yield_when_idle=0
 [ "$cpus_per_core" = 2 ] || export WITHOUT_SMT=yes
 
 # launch RANKS THREADS COMMAND...: each thread has a core. With 0 ranks the command runs without mpirun.

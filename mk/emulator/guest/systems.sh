@@ -11,7 +11,7 @@ whole_cores() { tacet on --module decouple.ko --cores "$(seq -s , 2 2 $((2 * $1)
 job() {
 	local rank
 	for rank in $(seq "$1"); do echo "rank $((rank - 1))=localhost slot=$rank"; done >rankfile
-	env -u OMPI_MCA_rmaps_base_oversubscribe mpirun -n "$1" --rankfile rankfile "${@:2}"
+	mpirun -n "$1" --rankfile rankfile "${@:2}"
 }
 
 # over_tcp RANKS COMMAND...

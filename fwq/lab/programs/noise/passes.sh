@@ -8,8 +8,8 @@ passes='' ranks='' decouple='' preload='' heap='' has_siblings='' is_confined=''
 . ./settings
 # shellcheck source=fwq/lab/programs/noise/loads.sh
 . ./loads.sh
-# The image changes these two defaults of Open MPI, the second one in boot mode alone.
-export OMPI_MCA_rmaps_base_oversubscribe=0 OMPI_MCA_mpi_yield_when_idle=0
+# Each rank has a core, whatever Open MPI counts.
+export OMPI_MCA_mpi_yield_when_idle=0
 
 # Starts and stops the load of each pass. This work is no part of a load, so it keeps off the ranks' cores.
 conduct() {

@@ -11,7 +11,7 @@ window() {
     grep -q '"status":0' stopped || { cat said; exit 1; }
 }
 on_cores() { until [ "$(grep -c -v '^0$' /sys/kernel/decouple/core[1-4]/tid | grep -c ':1')" = "$1" ]; do sleep 0.1; done; }
-solve() { cell run solver-b -- mpirun -n 2 decouple mpi-imbalance SOLVER | sed 's/.*answer //'; }
+solve() { cell run solver-b -- mpirun --oversubscribe -n 2 decouple mpi-imbalance SOLVER | sed 's/.*answer //'; }
 
 cell create paused --cores 2
 for thread in 1 2; do cell run paused -- decouple sh -c 'while :; do :; done' & done
@@ -78,7 +78,7 @@ on_cores 4
 
 window urgent sh -ec 'cell pause solver-b; cell create urgent --cores 2; cell run urgent -- decouple true'
 figure "from the pause until an urgent program has run" s "$(sed -E 's/.*"seconds":([0-9]+\..).*/\1/' stopped)"
-cell run urgent -- mpirun -n 2 decouple mpi-imbalance SOLVER
+cell run urgent -- mpirun --oversubscribe -n 2 decouple mpi-imbalance SOLVER
 cell delete urgent
 cell resume solver-b
 wait $solver
