@@ -37,6 +37,9 @@ pub struct Uart {
 static UARTS: [Uart; 2] =
     [const { Uart { address: AtomicU64::new(0), step: AtomicU8::new(0), depth: AtomicUsize::new(0) } }; 2];
 
+/// The TSC at which a transmitter was last filled.
+static LAST_PUT: AtomicU64 = AtomicU64::new(0);
+
 impl Uart {
     /// Writes a register, or else reads it.
     fn access(&self, register: u64, value: Option<u8>) -> u8 {
@@ -72,6 +75,8 @@ impl Uart {
             _ => 1,
         };
         self.depth.store(depth, Ordering::Relaxed);
+        // The firmware's last characters may still be in the transmitter.
+        LAST_PUT.store(time::tsc(), Ordering::Relaxed);
     }
 
     fn room(&self) -> usize {
@@ -81,8 +86,13 @@ impl Uart {
     /// Sends a character to this port alone, as soon as it has room.
     pub fn send(&self, byte: u8) {
         if wait_for(|| self.room()) {
-            self.access(DATA, Some(byte));
+            self.put(byte);
         }
+    }
+
+    fn put(&self, byte: u8) {
+        self.access(DATA, Some(byte));
+        LAST_PUT.store(time::tsc(), Ordering::Relaxed);
     }
 }
 
@@ -109,21 +119,29 @@ pub fn add_console(console: Option<Console>) -> Option<&'static Uart> {
 
 /// Characters that all ports take now.
 pub fn room() -> usize {
+    // A management controller's port may stop without a reader. It must not silence the first port.
+    if time::tsc().saturating_sub(LAST_PUT.load(Ordering::Relaxed)) > patience()
+        && in_use().count() > 1
+        && UARTS[1].room() == 0
+    {
+        UARTS[1].depth.store(0, Ordering::Relaxed);
+    }
     in_use().map(Uart::room).min().unwrap_or(FIFO)
 }
 
 /// Waits for room. False: a line takes nothing.
 pub fn await_room() -> bool {
-    // A management controller's port may stop without a reader. It must not silence the first port.
-    if !wait_for(room) && UARTS[1].room() == 0 {
-        UARTS[1].depth.store(0, Ordering::Relaxed);
-    }
-    room() != 0
+    wait_for(room)
+}
+
+/// [`PATIENCE`] in ticks of the TSC.
+fn patience() -> u64 {
+    time::second() / (BAUD / BITS) * PATIENCE
 }
 
 fn wait_for(room: impl Fn() -> usize) -> bool {
-    let (start, patience) = (time::tsc(), time::second() / (BAUD / BITS) * PATIENCE);
-    while room() == 0 && time::tsc() - start <= patience {
+    let start = time::tsc();
+    while room() == 0 && time::tsc() - start <= patience() {
         core::hint::spin_loop();
     }
     room() != 0
@@ -131,5 +149,5 @@ fn wait_for(room: impl Fn() -> usize) -> bool {
 
 /// Gives all ports a character. They must have room.
 pub fn put(byte: u8) {
-    in_use().for_each(|uart| _ = uart.access(DATA, Some(byte)));
+    in_use().for_each(|uart| uart.put(byte));
 }
