@@ -22,6 +22,7 @@ use rt::invoke;
 use crate::iommu::Blocked;
 use crate::linux::{self, Watched};
 use crate::memory::Memory;
+use crate::pci;
 use crate::slots::{self, must};
 
 const PAGE: u64 = 4096;
@@ -111,21 +112,19 @@ fn save_registers(boot: &RootBoot, linux: &mut Watched) {
 /// Stops all devices from writing to memory until their drivers allow it again (PCI Local Bus 3.0,
 /// 6.2.2).
 fn stop_devices(slot: u64, space: u64) -> Result<(), Reason> {
-    const BUS_MASTER: u16 = 1 << 2;
-    const BRIDGE: u8 = 6;
+    const BUS_MASTER: u32 = 1 << 2;
+    const BRIDGE: u32 = 6;
     const BUS_BYTES: u64 = 1 << 20;
     let what = "stopping the devices";
     for offset in (0..space).step_by(BUS_BYTES as usize) {
         let view = [slot, offset, BUS, BUS_BYTES, MAP_READ | MAP_WRITE];
         must(what, abi::ROOT_CAP_TASK, abi::TASK_MAP, &view)?;
         for function in (BUS..BUS + BUS_BYTES).step_by(4096) {
-            let command = (function + 4) as *mut u16;
             // SAFETY: the bus's configuration space was just mapped.
-            let (there, class) =
-                unsafe { ((function as *const u16).read_volatile(), ((function + 11) as *const u8).read_volatile()) };
-            if there != u16::MAX && class != BRIDGE {
-                // SAFETY: as before; and a device without access to memory is harmless.
-                unsafe { command.write_volatile(command.read_volatile() & !BUS_MASTER) };
+            let [id, command, class] = [0, 4, 8].map(|offset| unsafe { pci::load(function + offset) });
+            if id as u16 != u16::MAX && class >> 24 != BRIDGE {
+                // SAFETY: as before; and a device without access to memory is harmless. Zeros leave the status as it is.
+                unsafe { pci::store(function + 4, command & 0xffff & !BUS_MASTER) };
             }
         }
     }

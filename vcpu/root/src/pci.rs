@@ -55,7 +55,7 @@ fn look<T>(what: &'static str, span: Range<u64>, work: impl FnOnce(&dyn Fn(u64) 
 ///
 /// # Safety
 /// A register is mapped at this address.
-unsafe fn load(address: u64) -> u32 {
+pub unsafe fn load(address: u64) -> u32 {
     let value;
     // SAFETY: by the caller's promise.
     unsafe { asm!("mov eax, [{}]", in(reg) address, out("eax") value, options(nostack, preserves_flags)) };
@@ -64,7 +64,7 @@ unsafe fn load(address: u64) -> u32 {
 
 /// # Safety
 /// As for [`load`].
-unsafe fn store(address: u64, value: u32) {
+pub unsafe fn store(address: u64, value: u32) {
     // SAFETY: by the caller's promise.
     unsafe { asm!("mov [{}], eax", in(reg) address, in("eax") value, options(nostack, preserves_flags)) };
 }
