@@ -1,5 +1,6 @@
 //! The measuring loop, which threads and MPI ranks share. The caller provides the barrier.
 
+use std::hash::{BuildHasher, RandomState};
 use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -54,7 +55,7 @@ pub struct Measured {
     pub end: u64,
     /// The thread's use of the system between the two boundaries above.
     pub usage: Usage,
-    /// Events of the machine on the thread's core meanwhile, and in StepSync with MPI during the 30 ms before.
+    /// Events of the machine on the thread's core meanwhile, and in StepSync with MPI during the 50 ms before.
     pub hardware: Hardware,
     pub clock: Clock,
 }
@@ -104,10 +105,14 @@ const MEETINGS_FOR_POLL: u64 = 20;
 
 /// Lets the MPI library poll a few times. The benchmark has just read files, and after an `open` a compute core forwards
 /// the next two polls to Linux. That delay belongs to the benchmark's bookkeeping, and not to its steps.
+///
+/// Each rank then polls once more, at a moment of its own. Ranks that begin in phase would at first delay the same steps, and
+/// the job would lose less than it does after some seconds.
 fn settle_polls(barrier: &mut impl FnMut()) {
-    for _ in 0..POLLS {
+    let phase = POLL_PERIOD.mul_f64(RandomState::new().hash_one(ticks()) as f64 / u64::MAX as f64);
+    for offset in [Duration::ZERO; POLLS as usize].into_iter().chain([phase]) {
         let began = Instant::now();
-        while began.elapsed() <= POLL_PERIOD {
+        while began.elapsed() <= POLL_PERIOD + offset {
             std::hint::spin_loop();
         }
         (0..MEETINGS_FOR_POLL).for_each(|_| barrier());
@@ -241,7 +246,9 @@ mod tests {
 
     #[test]
     fn step_meets_after_each_quantum_and_start_only_around_all() {
-        for (mode, meetings) in [(Mode::Step, 3 + SETTLE + POLLS * MEETINGS_FOR_POLL + 3 + 7), (Mode::Start, 3 + 3)] {
+        for (mode, meetings) in
+            [(Mode::Step, 3 + SETTLE + (POLLS + 1) * MEETINGS_FOR_POLL + 3 + 7), (Mode::Start, 3 + 3)]
+        {
             let plan =
                 Plan { rank: 0, run: 0, mode, samples: 7, warmup: 3, has_mpi: true, iterations: NonZeroU64::MIN };
             let mut met = 0;

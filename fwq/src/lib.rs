@@ -19,12 +19,12 @@ pub mod convert;
 pub mod earlier;
 pub mod engine;
 pub mod error;
+pub mod forecast;
 pub mod formats;
 pub mod gathering;
 pub mod host;
 pub mod live;
 mod llnl;
-pub mod loss;
 pub mod mapping;
 pub mod marker;
 pub mod meter;
@@ -40,3 +40,4 @@ pub mod stored;
 pub mod suite;
 
 pub use error::Error;
+pub use fwq_loss as loss;

@@ -30,7 +30,7 @@ pub fn boot((system, spare, loads): (System, Spare, &[Load])) -> Boot {
     // Measure other programs beside StartSync. Their speed does not depend on barriers, which are slow to emulate.
     let mode = |load: Load| if load.other_programs() > 0 { Mode::Start } else { Mode::Step };
     let passes = loads.iter().map(|&load| Pass { load, mode: mode(load), step_us: 100, seconds: 2 });
-    Boot { system, ranks: 8, spare, seed: 1, passes: passes.collect(), is_noiseless: false }
+    Boot { spare, ..Boot::new(system, 8, passes.collect()) }
 }
 
 /// For each rule its name, and two figures of which the first must not be the greater.

@@ -5,12 +5,13 @@ use crate::harness::script::{self, Script};
 use crate::harness::shortcuts::Shortcuts;
 use crate::harness::suite::Run;
 use crate::harness::tally::Tally;
-use crate::installed::software::{self, Software};
+use crate::installed::software;
 use crate::installed::{libraries, packages};
 use anyhow::{Result, ensure};
 use fs_err as fs;
 use fwq::meter::Meter;
 use fwq::quantum::own_instructions;
+use mk_build::SiteSoftware;
 use mk_build::package::{self, Extent, Format};
 use mk_build::support::progress::Step;
 use mk_build::{Builder, Manager};
@@ -30,7 +31,7 @@ pub const WORDS: &str = "init=/usr/lib/systemd/systemd systemd.wants=tacet-job.s
 const PACKAGES: &str =
     "dbus,lammps,libopenblas0-pthread,linux-perf,python3-mpi4py,python3-numpy,slurmctld,slurmd,time,xfsprogs";
 
-/// The arguments of install.sh.
+/// The arguments of mk/build/src/site-software.sh.
 const SOFTWARE: [&str; 9] = [
     "openmpi=5",
     "mpich=4",
@@ -133,15 +134,15 @@ impl<'a> Site<'a> {
         if with_software.is_empty() && with_meter.is_empty() {
             return Ok(());
         }
-        if let Some(reason) = software::obstacle() {
-            tally.leave_out("site, software", reason);
+        if let Err(reason) = SiteSoftware::check_host() {
+            tally.leave_out("site, software", &reason.to_string());
             return Ok(());
         }
-        let software = Software::fetch(&self.builder, &SOFTWARE)?;
-        let programs = software.programs()?;
+        let software = SiteSoftware::fetch(self.builder.cache(), &SOFTWARE)?;
+        let programs = software::programs(&self.builder, &software)?;
         files.retain(|(name, _)| programs.iter().all(|(other, _)| other != name));
         files.extend(programs);
-        let with_cpu = |cpu: &str| server().with(["-cpu", cpu]).with(software.disk());
+        let with_cpu = |cpu: &str| server().with(["-cpu", cpu]).with_software(&software);
         for (name, script) in with_meter {
             let (title, counts) =
                 (format!("site, {name}: no rank loses an instruction"), tempfile::NamedTempFile::new()?);

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds programs with the MPI libraries that install.sh has fetched: build-mpi.sh SOFTWARE DIRECTORY
+# Builds programs with the MPI libraries that mk has fetched: build-mpi.sh SOFTWARE DIRECTORY
 set -e
 out=$2
 cd "$(dirname "$0")"
@@ -11,4 +11,4 @@ done
 mpicc -O1 -fopenmp -DWITH_MPI -o "$out/where-mpi" where.c
 mpicc -O1 -o "$out/ring-mpi" ring.c
 gcc -O1 -fopenmp -o "$out/where-plain" where.c
-cp commands.sh mpi.sh "$out"
+cp ../../../mk/emulator/guest/site.sh commands.sh mpi.sh "$out"

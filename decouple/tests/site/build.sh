@@ -4,7 +4,7 @@ set -e
 out=$1
 cd "$(dirname "$0")"
 mkdir -p "$out/cases" "$out/world"
-cp ../../../mk/emulator/guest/tap.sh lib.sh commands.sh limits.sh layouts.sh software.sh fwq.sh manual.sh world.sh day.sh starts.sh preemption.sh "$out"
+cp ../../../mk/emulator/guest/tap.sh ../../../mk/emulator/guest/site.sh lib.sh commands.sh limits.sh layouts.sh software.sh fwq.sh manual.sh world.sh day.sh starts.sh preemption.sh "$out"
 for source in cases/*.c bind-race.c stack-selector.c world/day.c world/habits.c world/observer.c; do
 	gcc -O1 -pthread -o "$out/${source%.c}" "$source"
 done

@@ -7,15 +7,8 @@ driver=/sys/kernel/decouple
 cpus=/sys/devices/system/cpu
 export HOME=/root OMP_NUM_THREADS=1 OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
 
-# The disk "software" has the packages from conda-forge.
-site=/opt/site
-mount_software() { mkdir -p $site && mount -o ro "/dev/$(grep -l software /sys/block/vd*/serial | cut -d / -f 4)" $site; }
-
-# with PACKAGE COMMAND...: only the paths that the package's activation sets, so each library has its own defaults.
-with() {
-	[ "$1" != impi_rt ] || local -x I_MPI_ROOT=$site/$1 FI_PROVIDER_PATH=$site/$1/lib
-	PATH=$site/$1/bin:$PATH LD_LIBRARY_PATH=$site/$1/lib "${@:2}"
-}
+# shellcheck source=mk/emulator/guest/site.sh
+. ./site.sh
 
 ending_its_jobs() { trap 'jobs -p | xargs -r kill; wait' EXIT && "$@"; }
 

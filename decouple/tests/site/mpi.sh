@@ -4,7 +4,6 @@
 . ./commands.sh
 mount_software
 unset OMP_NUM_THREADS
-export PRTE_ALLOW_RUN_AS_ROOT=1 PRTE_ALLOW_RUN_AS_ROOT_CONFIRM=1
 cores=$(<$driver/cores) four='[0-9]( [0-9]){3}'
 
 seated() { cat $driver/core*/threads | wc -l; }

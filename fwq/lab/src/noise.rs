@@ -21,7 +21,8 @@ Examples:
   mk fwq
   mk fwq --no-boot-mode               without the build of the guest Linux
   mk fwq --full-node                  a rank on every core
-  mk fwq --ranks 2,8,32,64            the slowdown against the ranks
+  mk fwq --ranks 2,8,32,64            the slowdown against the ranks, beside its prediction
+  mk fwq --mpi mpich                  another MPI library
   mk fwq --seeds 1,2,3,4              intervals that cover the scatter between boots
   mk fwq --systems stock,siblings --loads busy,second-job
   mk fwq --meter --systems stock,whole-cores --samples 1000 --top

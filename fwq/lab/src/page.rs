@@ -122,8 +122,9 @@ pub fn write(rows: &Rows, folder: &Path) -> Result<()> {
         Section { tables, pictures, notes: notes(rows), ..Section::new("Figures", "") },
         Section::new("Circumstances", "").with_terms([("command", command), ("Tacet", commit), ("date", date)]),
     ];
-    Page { title, lead, statements: Vec::from_iter(Statement::trouble("Not measured", failures)), sections }
-        .write(folder)?;
+    let results = rows.statements.iter().cloned().map(Statement::result);
+    let statements = results.chain(Statement::trouble("Not measured", failures)).collect();
+    Page { title, lead, statements, sections }.write(folder)?;
     rows::write_csv(&rows.rows, folder)
 }
 
@@ -131,5 +132,6 @@ pub fn write(rows: &Rows, folder: &Path) -> Result<()> {
 pub fn text(rows: &Rows, folder: &Path) -> String {
     let tables = String::from_iter(Grid::all(&rows.rows).iter().map(|grid| format!("\n{}", grid.table().text())));
     let failures = String::from_iter(rows.failures.iter().map(|failure| format!("FAILED: {failure}\n")));
-    format!("{tables}\n{}{failures}{}", wrapped(&notes(rows).join(" ")), folder.join(PAGE).display())
+    let statements = String::from_iter(rows.statements.iter().map(|statement| format!("\n{}", wrapped(statement))));
+    format!("{tables}\n{}{statements}{failures}{}", wrapped(&notes(rows).join(" ")), folder.join(PAGE).display())
 }

@@ -70,6 +70,9 @@ pub struct Rows {
     /// The method, and the conditions of all figures.
     pub notes: Vec<String>,
     pub failures: Vec<String>,
+    /// Results in words.
+    #[serde(default)]
+    pub statements: Vec<String>,
     pub rows: Vec<Row>,
 }
 

@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 pub struct Found {
     pub rows: Vec<Row>,
     pub failures: Vec<String>,
+    pub statements: Vec<String>,
     /// For each run: its key, its case, and a result that must be the same on all systems.
     pub answers: Vec<(Key, String, String)>,
 }
@@ -97,14 +98,23 @@ impl Study {
         side_by_side::run(keys.len(), self.at_once, boot, |number, found| {
             let failed =
                 |error| Found { failures: vec![format!("{}: {error:#}", keys[number].title())], ..Found::default() };
-            self.add(found.unwrap_or_else(failed));
-            ROWS.write(&self.out.join(rows::JSON), &self.rows)?;
-            page::write(&self.rows, &self.out)
+            self.keep(found.unwrap_or_else(failed))
         })
     }
 
+    /// Adds results, and writes all files again.
+    pub fn keep(&mut self, found: Found) -> Result<()> {
+        self.add(found);
+        ROWS.write(&self.out.join(rows::JSON), &self.rows)?;
+        page::write(&self.rows, &self.out)
+    }
+
+    pub fn rows(&self) -> &[Row] {
+        &self.rows.rows
+    }
+
     /// A run with another answer than the first gives no figure.
-    fn add(&mut self, Found { mut rows, mut failures, answers }: Found) {
+    fn add(&mut self, Found { mut rows, mut failures, statements, answers }: Found) {
         for (key, case, answer) in answers {
             let (first, title) = self.answers.entry((case.clone(), key.ranks)).or_insert((answer.clone(), key.title()));
             if *first != answer {
@@ -115,6 +125,7 @@ impl Study {
         }
         self.rows.rows.extend(rows);
         self.rows.failures.extend(failures);
+        self.rows.statements = crate::table::in_order(self.rows.statements.drain(..).chain(statements));
     }
 
     /// The rows, and their folder.

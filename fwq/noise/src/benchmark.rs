@@ -1,6 +1,7 @@
 //! Starts the agents, and collects their rounds.
 
 use std::env;
+use std::ffi::OsString;
 use std::io::{BufRead, BufReader};
 use std::process::{ChildStdout, Command, Stdio};
 use std::sync::mpsc::{self, Sender};
@@ -29,7 +30,7 @@ const OPEN_MPI: [(&str, &str); 4] = [
     ("OMPI_MCA_mpi_event_tick_rate", "100000"),
 ];
 
-fn agents(options: &Options, report: &Report, folder: &Folder) -> Result<Command> {
+fn agents(options: &Options, words: &[OsString], report: &Report, folder: &Folder) -> Result<Command> {
     let program = env::current_exe().context("cannot find this program's file; is /proc mounted?")?;
     let mut command = match &options.launcher {
         None => Command::new(program),
@@ -47,7 +48,7 @@ fn agents(options: &Options, report: &Report, folder: &Folder) -> Result<Command
     if options.recordings || !options.format.is_empty() {
         command.arg("--samples-into").arg(folder.samples()?);
     }
-    command.args(env::args_os().skip(1)).stdout(Stdio::piped());
+    command.args(words).stdout(Stdio::piped());
     Ok(command)
 }
 
@@ -75,13 +76,13 @@ fn leave_measured_cores(report: &Report) -> Result<()> {
     Ok(())
 }
 
-/// After an error, `report` has the rounds that were finished.
-pub fn run(options: &Options, report: &mut Report, folder: &Folder) -> Result<()> {
+/// `words` are the command line of `options`. After an error, `report` has the rounds that were finished.
+pub fn run(options: &Options, words: &[OsString], report: &mut Report, folder: &Folder) -> Result<()> {
     let _orphans = Orphans::adopt()?;
     let (sender, events) = mpsc::channel();
     let signals = sender.clone();
     child::on_signals(move || signals.send(Event::Signal).is_ok())?;
-    let mut child = Child::start(&mut agents(options, report, folder)?, Stdio::null())?;
+    let mut child = Child::start(&mut agents(options, words, report, folder)?, Stdio::null())?;
     forward_lines(child.output().context("the agents' output is a pipe")?, sender);
     let (mut done, mut is_complete) = (0, false);
     // The timeout begins with the first message, because a job may wait in a queue for hours.

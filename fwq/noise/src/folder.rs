@@ -101,6 +101,11 @@ impl Folder {
         Ok(std::path::absolute(self.path.join(SAMPLES))?)
     }
 
+    /// A directory below this one that goes with its value, by a path that is valid in any working directory.
+    pub fn temporary(&self) -> Result<tempfile::TempDir> {
+        tempfile::tempdir_in(&self.path).with_context(|| format!("cannot write into {}", self.path.display()))
+    }
+
     /// Keeps the finished rounds for the case that this process is killed.
     pub fn save_unfinished(&self, report: &Report) -> Result<()> {
         if report.is_empty() {

@@ -87,7 +87,7 @@ fn prepare(options: &Options) -> Result<(Report, Folder)> {
 fn run(options: &Options, mut report: Report, folder: &Folder) -> Result<ExitCode> {
     let ended = match (&options.from, options.command.is_empty()) {
         (Some(_), _) => Ok(()),
-        (None, true) => benchmark::run(options, &mut report, folder),
+        (None, true) => benchmark::run(options, &Vec::from_iter(std::env::args_os().skip(1)), &mut report, folder),
         (None, false) => program::run(options, &mut report, folder),
     };
     if report.is_empty() {

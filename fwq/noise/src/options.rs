@@ -18,6 +18,10 @@ pub const DEFAULT_JOB: Job = Job { ranks: 1000, step_ns: 1_000_000 };
 
 const MAX_DURATION: Duration = Duration::from_secs(10);
 
+/// A round must hold two steps.
+pub const STEPS: std::ops::RangeInclusive<Duration> =
+    Duration::from_micros(10)..=Duration::from_secs(MAX_DURATION.as_secs() / 2);
+
 /// The system that Linux is compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -114,7 +118,7 @@ pub struct Options {
         ["against", "rounds", "total", "duration", "cpus", "storm", "unmap", "no_trace", "launcher", "timeout", "format",
         "recordings", "command"])]
     pub from: Option<PathBuf>,
-    /// Time this program with and without decoupling; {decouple} or '{decouple OPTIONS}' marks the prefix's place
+    /// Time this program with and without decoupling, and tell from how many ranks Tacet pays; {decouple} or '{decouple OPTIONS}' marks the prefix's place
     #[arg(last = true)]
     pub command: Vec<OsString>,
     #[arg(long, hide = true)]
@@ -152,7 +156,7 @@ fn duration(text: &str) -> Result<Duration, String> {
 }
 
 fn step(text: &str) -> Result<Duration, String> {
-    typed::time_within(text, Duration::from_micros(10)..=MAX_DURATION / 2, "10us to 5s, such as 250us")
+    typed::time_within(text, STEPS, "10us to 5s, such as 250us")
 }
 
 fn total(text: &str) -> Result<Duration, String> {

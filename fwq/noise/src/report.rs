@@ -79,6 +79,9 @@ pub struct Program {
     pub warnings: Vec<String>,
     #[serde(default)]
     pub shortage: Option<Shortage>,
+    /// The measurements for a forecast, or the reason for which there is none.
+    #[serde(default)]
+    pub forecast: Option<Result<fwq::forecast::Forecast, String>>,
 }
 
 /// The cores of each system, if the runs on Linux have had fewer.

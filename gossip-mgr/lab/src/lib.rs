@@ -29,7 +29,7 @@ use shock::{Load, Method, Shock};
 /// Arguments of `simulate`.
 #[derive(clap::Args)]
 pub struct Args {
-    /// Seed of all random choices; fail-proof, allreduce, shock and cloud make none.
+    /// Seed of all random choices; fail-proof, allreduce, noise, shock and cloud make none.
     #[arg(long, default_value_t = 1, global = true)]
     seed: u64,
     /// Folder for plots (SVG); none are drawn without.
@@ -231,8 +231,8 @@ enum Experiment {
         #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u64).range(2..=10_000))]
         runs: u64,
     },
-    /// Loss of a job of any size to the system's noise, from measurements by `mk fwq --meter --nodes` with few ranks: a barrier
-    /// a step, under LogP.
+    /// Loss of a job of any size to the system's noise, from measurements by `mk fwq --meter --nodes` with few ranks, by the
+    /// model of `mk fwq` and `tacet noise`.
     ///
     /// Bound: within 10 % of the loss measured with the most ranks.
     Noise {
@@ -242,12 +242,6 @@ enum Experiment {
         #[arg(long, value_delimiter = ',', default_values_t = [750, 10_000, 100_000, 1_000_000],
               value_parser = clap::value_parser!(u32).range(1..=1 << 24))]
         ranks: Vec<u32>,
-        /// L: time that a message is under way, in instructions. The measurements leave the barrier itself out.
-        #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=1_000_000_000))]
-        latency: u64,
-        /// o: time to send a message, and to receive it, in instructions.
-        #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=1_000_000_000))]
-        overhead: u64,
     },
     /// A travelling shock wave, balanced by diffusion and beside it by RCB, METIS, Scotch and Zoltan.
     ///
@@ -378,10 +372,7 @@ pub fn run(args: &Args) -> anyhow::Result<bool> {
         Experiment::Detection { nodes, deaths } => {
             nodes::detection(*nodes as usize, *deaths as usize, args.seed, plots)
         }
-        Experiment::Noise { report, ranks, latency, overhead } => {
-            let logp = LogP { latency: *latency, overhead: *overhead, gap: 0 };
-            noise::run(report, ranks, logp, args.seed, plots)
-        }
+        Experiment::Noise { report, ranks } => noise::run(report, ranks, plots),
         Experiment::Shock { comparison, mesh, steps, width } => {
             comparison.run(*mesh, *steps, Load::Shock { width: *width }, plots)
         }

@@ -4,15 +4,10 @@ use gossip_process::say;
 use std::path::Path;
 
 use anyhow::Context;
-use gossip_core::collective::LogP;
-use gossip_core::rng::Rng;
-use gossip_sim::noise::{Detours, delay};
+use fwq_loss::{Histogram, Steps};
 use serde::Deserialize;
 
 use super::plot::{Axis, plot};
-
-/// Of a simulation, ranks times steps: so few steps of a million ranks differ little.
-const WORK: u32 = 1 << 24;
 
 /// The part of `report.json` that is needed.
 #[derive(Deserialize)]
@@ -45,11 +40,19 @@ impl Run {
     }
 
     /// The same of a job of `ranks` ranks that each lose what those of this run lost.
-    fn simulated_ppm(&self, ranks: u32, logp: LogP, seed: u64) -> Option<f64> {
-        let detours = Detours::new(self.ranks.iter().map(|rank| rank.stolen_curve.clone()).collect())?;
-        let steps = (WORK / ranks).max(16);
-        let delay = delay(&detours, ranks, steps, logp, &mut Rng::new(seed, 0));
-        Some(delay * 1e6 / self.own_insns_per_quantum as f64)
+    fn simulated_ppm(&self, ranks: u32) -> f64 {
+        let mut delays = Histogram::default();
+        for Rank { stolen_curve } in &self.ranks {
+            // The curve has the share of the quanta that lost at least so much.
+            let (mut delay, mut quanta) = (0, self.samples);
+            for &(longer, share) in stolen_curve {
+                let reached = (share * self.samples as f64).round() as u64;
+                delays.add(delay, quanta.saturating_sub(reached));
+                (delay, quanta) = (longer, reached);
+            }
+            delays.add(delay, quanta);
+        }
+        1e6 * Steps::of_single_ranks(self.own_insns_per_quantum, delays).loss(ranks.into())
     }
 }
 
@@ -57,7 +60,7 @@ impl Run {
 ///
 /// # Errors
 /// If the report cannot be read, or has no StepSync run; if a plot cannot be written.
-pub fn run(report: &Path, sizes: &[u32], logp: LogP, seed: u64, plots: Option<&Path>) -> anyhow::Result<bool> {
+pub fn run(report: &Path, sizes: &[u32], plots: Option<&Path>) -> anyhow::Result<bool> {
     let text = std::fs::read_to_string(report).with_context(|| format!("cannot read {}", report.display()))?;
     let report: Report = serde_json::from_str(&text)
         .with_context(|| format!("{} is no report.json of mk fwq --meter", report.display()))?;
@@ -75,7 +78,7 @@ pub fn run(report: &Path, sizes: &[u32], logp: LogP, seed: u64, plots: Option<&P
         let measured = more.iter().filter_map(|run| Some((run.ranks.len() as u32, Some(run.measured_ppm()?))));
         let (mut off, begun) = (0.0, first.ranks.len() as u32);
         for (ranks, measured) in measured.chain(sizes.iter().map(|&ranks| (ranks, None))) {
-            let Some(simulated) = first.simulated_ppm(ranks, logp, seed) else { continue };
+            let simulated = first.simulated_ppm(ranks);
             curve.push((f64::from(ranks), simulated / 1e4));
             let told = measured.map_or((String::new(), String::new()), |measured| {
                 off = if measured == simulated { 0.0 } else { simulated / measured - 1.0 };
@@ -98,10 +101,6 @@ pub fn run(report: &Path, sizes: &[u32], logp: LogP, seed: u64, plots: Option<&P
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-
-    const FREE: LogP = LogP { latency: 0, overhead: 0, gap: 0 };
-
     /// Each of two ranks loses 100 of 1,000 instructions in a tenth of its quanta; a second run has 16 ranks, and was `later` in all.
     fn judge(later: u64) -> bool {
         let run = |nodes: u32, ranks: usize, delay: u64| {
@@ -113,7 +112,7 @@ mod tests {
         };
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), format!(r#"{{"runs":[{},{}]}}"#, run(1, 2, 1900), run(8, 16, later))).unwrap();
-        super::run(file.path(), &[1000], FREE, 1, None).unwrap()
+        super::run(file.path(), &[1000], None).unwrap()
     }
 
     #[test]

@@ -41,6 +41,7 @@ pub mod package;
 mod password;
 pub mod selftests;
 mod signed_loaders;
+mod site_software;
 pub mod split;
 pub mod support;
 mod toolchain;
@@ -68,6 +69,7 @@ pub use netboot::{
 };
 pub use password::{Access, choose_password};
 pub use signed_loaders::SignedLoaders;
+pub use site_software::SiteSoftware;
 pub use toolchain::Toolchain;
 pub use tools::{Manager, Tools, fwq_without_lab};
 pub use vendor::{Headers, Series, Vendor};

@@ -63,6 +63,14 @@ pub fn memory_mib(ranks: u32) -> u64 {
     1024 + 64 * u64::from(ranks)
 }
 
+/// Hides CMPXCHG16B from Debian's kernel, which can panic with it in QEMU 7.2.
+pub const HIDE_CX16: &str = "clearcpuid=cx16";
+
+/// The same machine with CMPXCHG16B, which newer MPI libraries need, and Open MPI 4 with threads.
+pub fn with_cx16(machine: &Machine) -> Machine {
+    machine.with(["-cpu", &CPU.replace(",-cx16", "")])
+}
+
 /// The CPUs of one core have adjacent numbers. `seed` decides the machine's random numbers.
 pub fn machine(cores: u32, threads: u32, ranks: u32, seed: u32) -> Machine {
     let extra = format!(

@@ -143,6 +143,13 @@ impl Machine {
         Self { extra, ..self.clone() }
     }
 
+    /// This machine with the disk that guest/site.sh mounts.
+    pub fn with_software(&self, software: &mk_build::SiteSoftware) -> Self {
+        let file = option_path(&software.folder.join("software.ext4"));
+        let drive = format!("file={file},if=none,id=software,format=raw,readonly=on");
+        self.with(["-drive", &drive, "-device", "virtio-blk-pci,drive=software,serial=software"])
+    }
+
     /// This machine with other devices, in an emulator that has them. Debian 12's own QEMU has no igb.
     pub fn with_devices(self, devices: Devices, builder: &Builder) -> Result<Self> {
         let emulator = if devices.network == Network::Igb { Emulator::newer(builder)? } else { self.emulator };

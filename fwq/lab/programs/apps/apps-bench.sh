@@ -38,12 +38,14 @@ time_program() (
 	export output=$stem.output
 	[ ! -e "$job/unbuilt-$1" ] || { cp "$job/build-$1" "$output" && exit 1; }
 	sh -c "${prepare-}" >"$output" 2>&1 || exit
+	local preload=${loop:+$job/pace.so}
+	[ -z "${counts_steps-}" ] || { preload=$job/collectives.so && export FWQ_COLLECTIVES=$stem.steps && touch "$stem.steps"; }
 	../set-pace exact
 	begin=${EPOCHREALTIME/./}
 	if [ -n "${has_stamps-}" ]; then
-		start env ${loop:+"LD_PRELOAD=$job/pace.so"} "${@:3}" 2>&1 | ../stamp >"$output"
+		start env ${preload:+"LD_PRELOAD=$preload"} "${@:3}" 2>&1 | ../stamp >"$output"
 	else
-		start env ${loop:+"LD_PRELOAD=$job/pace.so"} "${@:3}" >"$output" 2>&1
+		start env ${preload:+"LD_PRELOAD=$preload"} "${@:3}" >"$output" 2>&1
 	fi
 	status=$? end=${EPOCHREALTIME/./}
 	../set-pace quick

@@ -40,6 +40,7 @@ measure() {
 		start) warm_up && warm_up && sync && sleep 3 && stencil whole "$ranks" "${@:2}" ;;
 		checkpoints) warm_up && timed checkpoints "$ranks" "${@:2}" ./checkpoints 2>&1 ;;
 		upcalls) upcalls ;;
+		commands) bash commands.sh "$cpus_per_core" ;;
 		esac >"results/$1.$part" || exit
 		[ "$part" != start ] || grep -i ' t ' /proc/kallsyms >results/symbols
 	done

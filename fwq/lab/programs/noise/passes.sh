@@ -1,13 +1,16 @@
 #!/bin/bash
 # One boot of `mk fwq`: a single mpirun makes all passes, and the loads change between them.
-# mk writes the file `settings`, and `rankfile`, by which the launcher binds the ranks.
+# mk writes the file `settings`.
 set -eu
 # `passes` has a word LOAD:MODE:QUANTA:ITERATIONS for each pass.
-passes='' ranks='' decouple='' preload='' heap='' has_siblings='' is_confined='' mpi_options='' max_calls=''
+passes='' ranks='' decouple='' preload='' heap='' has_siblings='' is_confined='' mpi_settings='' max_calls='' mpi='' first_cpu='' cpus_per_core=''
 # shellcheck source=/dev/null
 . ./settings
 # shellcheck source=fwq/lab/programs/noise/loads.sh
 . ./loads.sh
+# shellcheck source=mk/emulator/guest/site.sh
+. ./site.sh
+launchers='mpiexec.*|prterun|hydra_.*'
 # Each rank has a core, whatever Open MPI counts.
 export OMPI_MCA_mpi_yield_when_idle=0
 
@@ -18,7 +21,7 @@ conduct() {
 	for pass in $passes; do
 		./control await-file "pass-$run" computes
 		echo "progress: ${pass%:*:*}" | sed 's/:\([a-z]\)/, \1/'
-		[ -z "$is_confined" ] || taskset -apc "$spare_cpu" "$(pgrep -x mpirun)" >/dev/null
+		[ -z "$is_confined" ] || pgrep -x "$launchers" | xargs -n 1 taskset -apc "$spare_cpu" >/dev/null
 		prepare_load "${pass%%:*}" $run
 		./control fine-rounds
 		touch "pass-$run/ready"
@@ -51,9 +54,12 @@ done
 
 # A node's daemons are older than its jobs.
 ! has_daemons "${passes%%:*}" || start_daemons
-{ conduct & wait $! || pkill mpirun; } &
+{ conduct & wait $! || pkill -x "$launchers"; } &
+[ -z "$mpi" ] || mount_software
+# Each launcher has other options for a binding, so the ranks bind themselves.
+bind="exec taskset -c \$(($first_cpu + $cpus_per_core * \${OMPI_COMM_WORLD_RANK:-\$PMI_RANK})) \"\$@\""
 # shellcheck disable=SC2086 # lists of words
-mpirun -n "$ranks" --use-hwthread-cpus --rankfile rankfile $mpi_options \
-	env $heap MAX_CALLS="$max_calls" LD_PRELOAD="$PWD/rank.so $preload" $decouple mpi-fwq "${options[@]:1}" >results/output
+${mpi:+with $mpi} mpiexec -n "$ranks" sh -c "$bind" sh env $mpi_settings $heap MAX_CALLS="$max_calls" \
+	LD_PRELOAD="$PWD/rank.so $preload" $decouple mpi-fwq "${options[@]:1}" >results/output
 wait $!
 [ ! -e /var/log/health-messages ] || cat /var/log/health-messages >>results/operations

@@ -17,11 +17,11 @@ pub struct Calls {
 }
 
 impl Calls {
-    /// `None` if there is no call.
+    /// `None` if the boot had no barriers to look at.
     pub fn of(ranks: &[Vec<Delay>]) -> Option<Self> {
         let lengths = Vec::from_iter(ranks.iter().flatten().map(|call| call.lost));
-        let (count, median_ns) = (lengths.len() as u64, fwq::stats::median(lengths.iter().copied())?);
-        Some(Self { count, median_ns, mean_ns: lengths.iter().sum::<u64>() / count })
+        let (count, median_ns) = (lengths.len() as u64, fwq::stats::median(lengths.iter().copied()).unwrap_or(0));
+        (!ranks.is_empty()).then(|| Self { count, median_ns, mean_ns: lengths.iter().sum::<u64>() / count.max(1) })
     }
 }
 
@@ -39,12 +39,12 @@ pub fn calls_within(text: &str, pass_ns: std::ops::Range<u64>) -> Result<Vec<Del
 }
 
 /// The steps of a job on the recorded node. `calls` has a list for each rank, or none at all.
-pub fn replay(quanta_ns: &[Vec<u64>], calls: &[Vec<Delay>], noiseless_ns: u64) -> Steps {
+pub fn replay(quanta_ns: &[Vec<u64>], calls: &[Vec<Delay>], noiseless_ns: u64, step_ns: u64) -> Steps {
     let trace = |(rank, times): (usize, &Vec<u64>)| {
         Trace::of_quanta(times, noiseless_ns).with(calls.get(rank).map_or(&[], Vec::as_slice))
     };
     let traces = Vec::from_iter(quanta_ns.iter().enumerate().map(trace));
-    Steps::replay(&traces, Job { ranks: traces.len() as u64, step_ns: noiseless_ns })
+    Steps::replay(&traces, Job { ranks: traces.len() as u64, step_ns })
 }
 
 #[cfg(test)]
@@ -58,7 +58,7 @@ mod tests {
         let text = String::from_iter((0..300).map(|call| format!("{} 2000\n", call * 100 * STEP_NS + 5000)));
         let calls = [calls_within(&text, 500_000_000..2_500_000_000).unwrap()];
         assert_eq!(Calls::of(&calls), Some(Calls { count: 200, median_ns: 2000, mean_ns: 2000 }));
-        let loss = |calls| replay(&[vec![STEP_NS; 20_000]], calls, STEP_NS).predict(1000).loss;
+        let loss = |calls| replay(&[vec![STEP_NS; 20_000]], calls, STEP_NS, STEP_NS).predict(1000).loss;
         assert!(loss(&[]) == 0.0 && (loss(&calls) - 0.02).abs() < 1e-4, "{}", loss(&calls));
         assert!(calls_within("12\n", 0..99).unwrap_err().to_string().contains("`12`"));
     }

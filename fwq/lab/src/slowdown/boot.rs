@@ -9,8 +9,8 @@ use fs_err as fs;
 use fwq::engine::Mode;
 use fwq::loss::Delay;
 use fwq::record::{Rank, Recording};
-use mk_build::Builder;
 use mk_build::support::progress::Step;
+use mk_build::{Builder, SiteSoftware};
 use mk_emulator::job::JobFile;
 use mk_emulator::kernel_log;
 use mk_emulator::parallel::{self, Ended, LONG_PAUSE_NS};
@@ -35,6 +35,7 @@ fn guest_files(builder: &Builder) -> Result<Vec<JobFile>> {
     for name in ["advice.sh", "loads.sh", "passes.sh"] {
         files.push((name.to_owned(), fs::read(sources.join(name))?));
     }
+    files.push(("site.sh".to_owned(), fs::read(builder.tree().root().join("mk/emulator/guest/site.sh"))?));
     for (name, options) in [
         ("control", "../../../../mk/emulator/guest/control.c"),
         ("rank.so", "-shared -fPIC calls.c rest.c"),
@@ -90,15 +91,19 @@ impl<'a> Parts<'a> {
     /// Boots with a script of [`GUEST`], and copies its results to `raw`.
     fn run(&self, boot: &Boot, script: &str, raw: &Path) -> Result<()> {
         fs::create_dir_all(raw)?;
-        let files = [("settings", boot.settings()), ("rankfile", boot.rankfile())];
+        let mut machine = parallel::machine(boot.cores(), boot.system.threads(), boot.ranks, boot.seed);
+        if let Some(package) = boot.mpi.package() {
+            let software = SiteSoftware::fetch(self.rig.kernels.builder.cache(), &[package])?;
+            machine = parallel::with_cx16(&machine.with_software(&software));
+        }
         let seconds = boot.passes.iter().map(|pass| pass.seconds).sum::<u64>();
         let Ended { outcome, quanta, progress } = self.rig.start(&Start {
             title: &boot.title(),
             place: &boot.place(),
-            machine: &parallel::machine(boot.cores(), boot.system.threads(), boot.ranks, boot.seed),
-            arguments: "",
+            machine: &machine,
+            arguments: parallel::HIDE_CX16,
             script: &format!("exec bash {script}\n"),
-            files: &files.map(|(name, text)| (name.to_owned(), text.into_bytes())),
+            files: &[("settings".to_owned(), boot.settings().into_bytes())],
             guess_seconds: 30 + 2 * boot.ranks + (4 + boot.ranks) * seconds as u32,
         })?;
         fs::write(raw.join("causes"), quanta)?;
@@ -137,6 +142,9 @@ fn measured_ns(pass: &Pass, recording: &Recording) -> Result<std::ops::Range<u64
 fn read_calls(boot: &Boot, load: Load, recordings: &[Recording], raw: &Path) -> Result<Vec<Vec<Delay>>> {
     let run = boot.passes.iter().position(|pass| (pass.load, pass.mode) == (load, Mode::Step));
     let Some(run) = run.filter(|_| !boot.is_noiseless) else { return Ok(Vec::new()) };
+    if !boot.mpi.has_event_loop() {
+        return Ok(vec![Vec::new(); boot.ranks as usize]);
+    }
     let (pass, recording) = (&boot.passes[run], &recordings[run]);
     let pass_ns = measured_ns(pass, recording)?;
     let pass_ns = recording.monotonic_ns + pass_ns.start..recording.monotonic_ns + pass_ns.end;

@@ -1,7 +1,7 @@
 //! The loss of jobs that are larger than the emulated machine, by the model of [`fwq::loss`]. No I/O.
 
 use super::row::{PREDICTED_RANKS, Range, Row, predict};
-use fwq::loss::Prediction;
+use fwq::loss::{Prediction, Steps};
 
 /// Each row's own prediction. The rows of earlier releases have only the stored sizes.
 pub fn of_each<'a>(rows: impl Iterator<Item = &'a Row>, ranks: u64) -> Vec<Range<Prediction>> {
@@ -9,15 +9,18 @@ pub fn of_each<'a>(rows: impl Iterator<Item = &'a Row>, ranks: u64) -> Vec<Range
     rows.filter_map(|row| stored(row).or_else(|| Some(predict(row.steps.as_ref()?, ranks)))).collect()
 }
 
-/// The prediction from the steps of all rows together, so that more seeds make it surer. The rows of earlier releases have no
-/// steps, and give the mean of their predictions.
-pub fn of_all<'a>(rows: impl Iterator<Item = &'a Row> + Clone, ranks: u64) -> Option<Range<Prediction>> {
-    let merged = rows.clone().filter_map(|row| row.steps.clone()).reduce(|mut all, steps| {
+/// The steps of all rows together, so that more seeds make a prediction surer.
+pub fn merged<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<Range<Steps>> {
+    rows.filter_map(|row| row.steps.clone()).reduce(|mut all, steps| {
         all.free.merge(&steps.free);
         all.half_speed.merge(&steps.half_speed);
         all
-    });
-    if let Some(steps) = merged {
+    })
+}
+
+/// The prediction from all rows. The rows of earlier releases have no steps, and give the mean of their predictions.
+pub fn of_all<'a>(rows: impl Iterator<Item = &'a Row> + Clone, ranks: u64) -> Option<Range<Prediction>> {
+    if let Some(steps) = merged(rows.clone()) {
         return Some(predict(&steps, ranks));
     }
     let each = of_each(rows, ranks);
@@ -46,7 +49,7 @@ mod tests {
     #[test]
     fn more_seeds_make_a_prediction_sure() {
         let quanta = [Vec::from_iter((0..20_000).map(|step| if step % 2000 == 0 { 2 * STEP_NS } else { STEP_NS }))];
-        let steps = replay(&quanta, &[], STEP_NS);
+        let steps = replay(&quanta, &[], STEP_NS, STEP_NS);
         let row = Row {
             steps: Some(Range { free: steps.clone(), half_speed: steps }),
             ..example(System::Stock, Mode::Start)

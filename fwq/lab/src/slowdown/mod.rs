@@ -1,11 +1,13 @@
 //! `mk fwq`: the time that noise costs MPI-FWQ on Linux and on Tacet, in the emulator with parallel time.
 //!
 //! `plan` says which boots there are, and `boot` runs one. `row` turns its files into figures, `large` predicts larger jobs
-//! from them. `report` and `summary` make tables, which `terminal` and `page` show. `picture` draws.
+//! from them, and `check` compares those predictions with measurements. `report` and `summary` make tables, which `terminal` and `page` show. `picture` draws.
 
 mod barrier_calls;
 mod boot;
+mod check;
 mod large;
+mod mpi;
 mod page;
 mod picture;
 mod plan;
@@ -72,6 +74,9 @@ pub struct Arguments {
     /// The work of all steps, for each load and mode
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(2..=600))]
     seconds: u64,
+    /// The MPI library, with its own defaults. micromamba fetches all but Debian's
+    #[arg(long, default_value = "open-mpi-4")]
+    mpi: mpi::Mpi,
 }
 
 /// A measurement with all its options.
@@ -101,11 +106,11 @@ impl Request<'_> {
 
     fn boots(&self) -> Vec<Boot> {
         let spare = if self.own.full_node { Spare::None } else { self.own.spare_core };
-        let mut boots = Vec::new();
+        let (mut boots, mpi) = (Vec::new(), self.own.mpi);
         for ranks in self.common.ranks(&OFFER, 1) {
-            boots.push(Boot::noiseless(ranks, &distinct(self.modes), self.own.step_us));
+            boots.push(Boot { mpi, ..Boot::noiseless(ranks, &distinct(self.modes), self.own.step_us) });
             for seed in distinct(&self.common.seeds) {
-                let boot = |system| Boot { system, ranks, spare, seed, passes: self.passes(), is_noiseless: false };
+                let boot = |system| Boot { spare, seed, mpi, ..Boot::new(system, ranks, self.passes()) };
                 boots.extend(self.systems().into_iter().map(boot));
             }
         }
@@ -135,6 +140,9 @@ impl Request<'_> {
             !self.own.full_node || !self.common.loads.contains(&Load::SecondJob),
             "--full-node leaves no core for --loads second-job"
         );
+        if self.own.mpi.package().is_some() {
+            mk_build::SiteSoftware::check_host().context("--mpi")?;
+        }
         machines_at_once(&self.boots()).map(drop)
     }
 

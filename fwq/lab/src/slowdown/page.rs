@@ -2,7 +2,7 @@
 
 use super::plan::Load;
 use super::report::Report;
-use super::{picture, summary};
+use super::{check, picture, summary};
 use crate::page::{Page, Picture, Section, Statement};
 use crate::rows::{self, Key};
 use crate::table::{Table, in_order};
@@ -50,7 +50,7 @@ fn operations(report: &Report, ranks: u32, load: Load, system: System) -> String
 
 fn calls(report: &Report, ranks: u32, load: Load, system: System) -> String {
     let rows = report.rows_of(ranks, load, system).filter(|row| row.mode == Mode::Step);
-    let all = Vec::from_iter(rows.filter_map(|row| row.calls));
+    let all = Vec::from_iter(rows.filter_map(|row| row.calls).filter(|calls| calls.count > 0));
     let Some(median_ns) = fwq::stats::median(all.iter().map(|calls| calls.median_ns)) else { return String::new() };
     let count = all.iter().map(|calls| calls.count).sum::<u64>();
     let mean_ns = all.iter().map(|calls| calls.count * calls.mean_ns).sum::<u64>() / count.max(1);
@@ -111,7 +111,7 @@ fn sections_in_words(report: &Report) -> Vec<Section> {
         ),
         section(
             "The system calls in the barriers",
-            "A rank that waits runs Open MPI's event loop every 10 ms, which calls poll. The times are those of the whole \
+            "A rank that waits runs Open MPI's event loop every 10 ms, which calls poll or epoll_wait. The times are those of the whole \
              loop. The predictions count each call as a delay of its rank.",
             in_words(report, "calls", calls),
         ),
@@ -151,7 +151,7 @@ pub fn write(report: &Report, folder: &Path) -> Result<()> {
     pictures.extend(picture::quanta(report)?);
     let summary = summary::table(report).map(|table| Section {
         notes: vec![table.title.clone()],
-        tables: vec![Table { title: String::new(), ..table }],
+        tables: [Table { title: String::new(), ..table }].into_iter().chain(check::table(report)).collect(),
         ..Section::new("Summary", INTRODUCTION).with_terms(TERMS)
     });
     let figures = Section { tables: report.tables(), pictures, notes: report.notes(), ..Section::new("Figures", "") };

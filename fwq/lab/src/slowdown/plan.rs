@@ -1,5 +1,6 @@
 //! The passes of `mk fwq`, and the places of the ranks in one boot.
 
+use super::mpi::Mpi;
 pub use crate::load::Load;
 use crate::name;
 use clap::ValueEnum;
@@ -64,14 +65,23 @@ pub struct Boot {
     pub passes: Vec<Pass>,
     /// Whether this is the boot of [`Boot::noiseless`].
     pub is_noiseless: bool,
+    pub mpi: Mpi,
+    /// The step of the jobs whose loss is predicted, unless it is that of the passes.
+    pub predicted_step_ns: Option<u64>,
 }
 
 impl Boot {
+    /// With the first core free, the first seed, and Debian's MPI.
+    pub fn new(system: System, ranks: u32, passes: Vec<Pass>) -> Self {
+        let (spare, mpi) = (Spare::First, Mpi::default());
+        Self { system, ranks, spare, seed: 1, passes, is_noiseless: false, mpi, predicted_step_ns: None }
+    }
+
     /// The job against which all systems' slowdowns count: on a quiet, tuned Linux, and without Open MPI's system calls.
     /// A barrier's time varies from step to step, so no system with a tick has a stretch that could serve instead.
     pub fn noiseless(ranks: u32, modes: &[Mode], step_us: u64) -> Self {
         let passes = modes.iter().map(|&mode| Pass { load: Load::Quiet, mode, step_us, seconds: 1 }).collect();
-        Self { system: System::Tuned, ranks, spare: Spare::First, seed: 1, passes, is_noiseless: true }
+        Self { is_noiseless: true, ..Self::new(System::Tuned, ranks, passes) }
     }
 
     pub fn title(&self) -> String {
@@ -103,13 +113,6 @@ impl Boot {
         Place { spare_cpu: self.spare_cpu(), ..Place::parallel(self.system, self.cores()) }
     }
 
-    /// Open MPI numbers the hardware threads that are online.
-    pub fn rankfile(&self) -> String {
-        let online_threads = if self.system == System::IdleSiblings { 2 } else { 1 };
-        let line = |rank| format!("rank {rank}=localhost slot={}\n", self.core_of(rank) * online_threads);
-        (0..self.ranks).map(line).collect()
-    }
-
     /// The variables of fwq/lab/programs/noise/passes.sh.
     pub fn settings(&self) -> String {
         let word = |pass: &Pass| {
@@ -120,18 +123,21 @@ impl Boot {
         // The other programs must end before the job does.
         let others_seconds = self.passes.iter().map(|pass| pass.seconds).min().unwrap_or(1) as f64 - 0.25;
         format!(
-            "passes='{}'\nranks={}\npreload='{}'\ndecouple='{}'\nis_confined={}\nmpi_options='{}'\nheap='{}'\nhas_siblings={}\nspare_cpu={}\n\
-             seed={}\nothers_seconds={others_seconds}\nmax_calls={max_calls}\n",
+            "passes='{}'\nranks={}\npreload='{}'\ndecouple='{}'\nis_confined={}\nmpi_settings='{}'\nheap='{}'\nhas_siblings={}\nspare_cpu={}\n\
+             seed={}\nothers_seconds={others_seconds}\nmax_calls={max_calls}\nmpi={}\nfirst_cpu={}\ncpus_per_core={}\n",
             Vec::from_iter(self.passes.iter().map(word)).join(" "),
             self.ranks,
             if self.system.is_confined() { LOCK_LIBRARY } else { "" },
             self.system.decouple(),
             if self.system.is_confined() { "yes" } else { "" },
-            if self.is_noiseless { "--mca mpi_event_tick_rate 0" } else { "" },
+            if self.is_noiseless { "OMPI_MCA_mpi_event_tick_rate=0" } else { "" },
             crate::HEAP,
             if self.system.threads() == 2 { "yes" } else { "" },
             self.spare_cpu(),
             self.seed,
+            self.mpi.folder(),
+            self.core_of(0) * self.system.threads(),
+            self.system.threads(),
         )
     }
 }
@@ -141,21 +147,20 @@ mod tests {
     use super::*;
 
     fn boot(system: System, spare: Spare) -> Boot {
-        Boot { system, ranks: 2, spare, seed: 1, passes: Vec::new(), is_noiseless: false }
+        Boot { spare, ..Boot::new(system, 2, Vec::new()) }
     }
 
     #[test]
     fn the_spare_core_has_the_bound_loads_and_no_rank() {
-        for (system, spare, slots, spare_cpu) in [
-            (System::Stock, Spare::First, [1, 2], 0),
-            (System::IdleSiblings, Spare::First, [2, 4], 0),
-            (System::Siblings, Spare::Last, [0, 1], 4),
-            (System::WholeCores, Spare::Last, [1, 2], 0),
-            (System::Siblings, Spare::None, [0, 1], 0),
+        for (system, spare, first_cpu, spare_cpu) in [
+            (System::Stock, Spare::First, 2, 0),
+            (System::BootMode, Spare::First, 1, 0),
+            (System::Siblings, Spare::Last, 0, 4),
+            (System::WholeCores, Spare::Last, 2, 0),
+            (System::Siblings, Spare::None, 0, 0),
         ] {
             let boot = boot(system, spare);
-            let [first, second] = slots;
-            assert_eq!(boot.rankfile(), format!("rank 0=localhost slot={first}\nrank 1=localhost slot={second}\n"));
+            assert!(boot.settings().contains(&format!("first_cpu={first_cpu}\n")), "{boot:?}");
             assert_eq!(boot.spare_cpu(), spare_cpu, "{boot:?}");
         }
     }

@@ -295,7 +295,7 @@ impl Report {
             Some(format!("A step has {} µs of work. {spare} {}", first.step_us, wake_note(self.wake_ns))),
             Some("StepSync has a barrier after each step, and StartSync only one at the start.".into()),
             any(|row| row.step_ns.is_some())
-                .then(|| "The job's own clock includes the barriers and Open MPI's system calls. The quanta are the work alone.".into()),
+                .then(|| "The job's own clock includes the barriers and MPI's system calls. The quanta are the work alone.".into()),
             any(|row| row.step_ns.is_some() && row.system.row().shares_cores)
                 .then(|| "By the job's clock, two siblings run at half speed while both are awake.".into()),
             any(|row| row.system.row().shares_cores).then(|| {

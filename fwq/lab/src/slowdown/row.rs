@@ -188,7 +188,8 @@ impl Row {
         let own = fwq::quantum::own_instructions(pass.iterations());
         ensure!(own.abs_diff(noiseless_ns) < 17, "the fastest quantum of {own} instructions took {noiseless_ns} ns");
         let (causes, free) = read_log(evidence, boot.system, noiseless_ns)?;
-        let replay = |quanta_ns| barrier_calls::replay(quanta_ns, &evidence.calls, noiseless_ns);
+        let step_ns = boot.predicted_step_ns.unwrap_or(noiseless_ns);
+        let replay = |quanta_ns| barrier_calls::replay(quanta_ns, &evidence.calls, noiseless_ns, step_ns);
         let steps = (pass.mode == Mode::Start).then(|| Range { free: replay(&free), half_speed: replay(measured) });
         let (speeds, others) = (&evidence.speeds, pass.load.other_programs());
         ensure!(speeds.len() == others, "{} of the load's {others} programs have told their speed", speeds.len());
@@ -267,11 +268,7 @@ pub mod tests {
 
     fn judge(system: System, mode: Mode, evidence: &Evidence) -> Result<Row> {
         let pass = Pass { load: Load::Daemons, mode, step_us: 250_000, seconds: 1 };
-        Row::new(
-            &Boot { system, ranks: 2, spare: Spare::First, seed: 1, passes: vec![pass], is_noiseless: false },
-            &pass,
-            evidence,
-        )
+        Row::new(&Boot::new(system, 2, vec![pass]), &pass, evidence)
     }
 
     pub fn example(system: System, mode: Mode) -> Row {

@@ -1,7 +1,7 @@
 //! The text of `mk fwq`: one table and one conclusion, and on request all tables of the page before these.
 
 use super::report::{Report, Table};
-use super::summary;
+use super::{check, summary};
 use crate::table::wrapped;
 
 /// The option of the verbs that print a report.
@@ -27,9 +27,8 @@ fn paragraphs(parts: impl Iterator<Item = String>) -> String {
 pub fn short(report: &Report) -> String {
     let missing = String::from_iter(report.missing.iter().map(|line| wrapped(&format!("Not measured: {line}"))));
     let conclusion = report.sentence_on_large_job().or_else(|| report.sentence());
-    paragraphs(
-        summary::table(report).iter().map(Table::text).chain([missing]).chain(conclusion.map(|text| wrapped(&text))),
-    )
+    let tables = summary::table(report).into_iter().chain(check::table(report)).map(|table| table.text());
+    paragraphs(tables.chain([missing]).chain(conclusion.map(|text| wrapped(&text))))
 }
 
 fn whole(report: &Report) -> String {

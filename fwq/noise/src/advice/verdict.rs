@@ -185,6 +185,11 @@ impl Verdict {
         // The times of an unfair comparison say nothing about Tacet.
         let paired = paired.filter(|_| report.program.as_ref().is_none_or(|program| program.shortage.is_none()));
         details.extend(paired.iter().flat_map(|paired| paired.details(report)));
+        match report.program.as_ref().and_then(|program| program.forecast.as_ref()) {
+            Some(Ok(forecast)) => details.extend([forecast.premise()].into_iter().chain(forecast.lines())),
+            Some(Err(reason)) => details.push(format!("No forecast: {reason}.")),
+            None => {}
+        }
         if report.program.is_none() && report.nodes.iter().any(|node| node.shape().layout == Layout::Siblings) {
             details.push(WITHOUT_SIBLINGS.into());
         }

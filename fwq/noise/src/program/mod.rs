@@ -3,6 +3,7 @@
 mod cores;
 mod input;
 mod output;
+mod steps;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -26,6 +27,7 @@ use crate::units::{progress, time};
 use cores::{Look, Looks};
 use input::Input;
 use output::Output;
+use steps::Counter;
 
 /// Splits a word at its first placeholder: the text before, between and after the braces.
 fn placeholder(word: &str) -> Option<(&str, &str, &str)> {
@@ -87,11 +89,12 @@ fn require_program(name: &Path) -> Result<()> {
 }
 
 /// Runs a command, and returns its seconds and the looks at its cores.
-fn run_once(words: &[OsString], input: &Input, output: &Output) -> Result<(f64, Vec<Look>)> {
+fn run_once(words: &[OsString], input: &Input, output: &Output, counter: Option<&Counter>) -> Result<(f64, Vec<Look>)> {
     let _orphans = Orphans::adopt()?;
     let mut command = Command::new(&words[0]);
     // With a weaker policy from the environment, both halves could run on Linux.
     command.args(&words[1..]).env("DECOUPLE", "require");
+    counter.iter().try_for_each(|counter| counter.prepare(&mut command))?;
     command.stdout(output.standard.try_clone()?).stderr(output.errors.try_clone()?);
     let input = input.for_run().context("cannot give the program its input again")?;
     let began = Instant::now();
@@ -133,6 +136,8 @@ struct Runs<'a> {
     storm: Option<Storm>,
     input: Input,
     looks: Looks,
+    /// A control has no forecast.
+    counter: Option<Counter>,
 }
 
 impl Runs<'_> {
@@ -144,7 +149,7 @@ impl Runs<'_> {
     fn run(&mut self, turn: Turn, against: Against, program: &mut Program) -> Result<(f64, Output)> {
         let decoupled = turn == Turn::Other && against == Against::Decoupled;
         let (words, output) = (expand(&self.options.command, decoupled)?, Output::new()?);
-        let result = run_once(&words, &self.input, &output);
+        let result = run_once(&words, &self.input, &output, self.counter.as_ref());
         // Each run must find all cores online.
         self.device.iter().try_for_each(Device::give_back).context("Linux did not get its cores back")?;
         self.storm.iter_mut().try_for_each(Storm::check)?;
@@ -183,17 +188,20 @@ pub fn run(options: &Options, report: &mut Report, folder: &Folder) -> Result<()
     let text: Vec<_> = options.command.iter().map(|word| word.to_string_lossy()).collect();
     let mut program = Program { command: text.join(" "), ..Program::default() };
     let storm = options.storm.then(Storm::start).transpose()?;
-    let mut runs =
-        Runs { options, folder, device: Device::open().ok(), storm, input: Input::new()?, looks: Looks::default() };
+    let (device, counter) =
+        (Device::open().ok(), (against == Against::Decoupled).then(|| Counter::new(folder)).transpose()?);
+    let mut runs = Runs { options, folder, device, storm, input: Input::new()?, looks: Looks::default(), counter };
     // The decoupled command is the one that is likely to fail, so it also fills the caches.
     tell("warm-up run");
     let (_, output) = runs.run(Turn::Other, against, &mut program)?;
     output::last_lines(&output.errors)?.iter().for_each(|line| tell(line));
+    runs.counter.iter_mut().try_for_each(|counter| counter.collect(None))?;
     let (began, mut done) = (Instant::now(), 0);
     for round in 1.. {
         for &turn in Turn::of_round(round - 1, against) {
             let before = runs.cores()?;
             let (seconds, output) = runs.run(turn, against, &mut program)?;
+            runs.counter.iter_mut().try_for_each(|counter| counter.collect(Some(turn)))?;
             if turn == Turn::Other {
                 add_waits(&mut program.waits, &before, &runs.cores()?);
             }
@@ -208,6 +216,12 @@ pub fn run(options: &Options, report: &mut Report, folder: &Folder) -> Result<()
         if options.total.map_or(round == options.rounds, |total| began.elapsed() >= total) {
             break;
         }
+    }
+    // The measurement of the noise has a storm of its own.
+    drop(runs.storm);
+    if let Some(counter) = runs.counter.filter(|_| program.shortage.is_none()) {
+        program.forecast = Some(counter.forecast(options, runs.device.is_some())?);
+        report.program = Some(program);
     }
     Ok(())
 }

@@ -15,5 +15,4 @@ pub mod detection;
 pub mod experiments;
 pub mod fail_proof;
 pub mod faults;
-pub mod noise;
 pub mod pool;

@@ -138,6 +138,7 @@ impl App {
             answer: call(format!("{}_answer", self.name)),
             main_loop: call(format!("{}_loop", self.name)).filter(|_| self.has_loop),
             has_stamps: self.has_stamps,
+            counts_steps: false,
         })
     }
 }

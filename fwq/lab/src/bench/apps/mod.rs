@@ -1,10 +1,12 @@
 //! `mk bench apps`: the time of real programs, or of the user's own, on each system.
 //!
 //! `list` has the real programs. `timed` measures a boot in parallel time, and `metered` one under the noise meter.
+//! `forecast` tells from how many ranks Tacet pays for the user's program.
 
 mod cluster;
 mod counted;
 mod figure;
+mod forecast;
 mod list;
 mod metered;
 mod script;
@@ -14,7 +16,7 @@ use super::variants::{self, Variants};
 use crate::load::Load;
 use crate::options::{Common, Offer, least};
 use crate::rows::{Key, Rows};
-use crate::study::{self, Study};
+use crate::study::{self, Found, Study};
 use anyhow::{Context, Result, bail, ensure};
 use figure::Figure;
 use fs_err as fs;
@@ -37,6 +39,7 @@ const TIMED: Offer = Offer {
     default_loads: &[Load::Quiet],
     default_ranks: 4,
 };
+const OWN_TIMED: Offer = Offer { default_loads: &[forecast::LOAD], ..TIMED };
 const METERED: Offer = Offer {
     verb: "mk bench apps --meter",
     is_parallel: false,
@@ -55,6 +58,9 @@ const LAUNCHERS: [&str; 4] = ["mpirun", "mpiexec", "orterun", "srun"];
 #[command(after_help = "\
 The default is 4 ranks on a quiet node, on confined Linux, siblings, whole-cores and boot-mode; with --meter 2 ranks on stock, tuned and \
 boot-mode. A program's answer must be the same on all systems. Its output is in the report's folder raw.
+
+Your own program runs beside daemons. If it has collective calls, and --systems includes confined, a forecast tells from how many \
+ranks Tacet pays.
 
 Examples:
   mk bench apps --cores 5 --main-loops            the README's table
@@ -116,7 +122,11 @@ const OWN: &str = "For your own program";
 
 impl Arguments {
     pub fn offer(&self) -> &'static Offer {
-        if self.common.meter { &METERED } else { &TIMED }
+        match (self.common.meter, self.command.is_empty()) {
+            (true, _) => &METERED,
+            (false, true) => &TIMED,
+            (false, false) => &OWN_TIMED,
+        }
     }
 
     fn apps(&self) -> impl Iterator<Item = &'static App> {
@@ -164,6 +174,7 @@ impl Arguments {
             threads: self.threads,
             timeout: self.timeout,
             figure: self.figure.clone(),
+            counts_steps: true,
             ..Program::default()
         });
         let heap = if self.keep_heap { crate::HEAP } else { "" };
@@ -198,6 +209,9 @@ impl Arguments {
                 timed::Boot { key, cores: common.split(busy(key)).cores, programs, variants: &self.variants }
                     .measure(&rig, files, raw)
             })?;
+            let forecast::Told { statements, rows } =
+                forecast::tell(builder, common.wake.ns(), self.threads, study.rows())?;
+            study.keep(Found { statements, rows, ..Found::default() })?;
             return Ok(study.end());
         }
         let builder = &builder.with_flavor(common.flavor(builder, self.nodes > 1 || self.qemu.is_some()));

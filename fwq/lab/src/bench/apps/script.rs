@@ -34,6 +34,8 @@ pub struct Program {
     pub main_loop: Option<String>,
     /// Whether that command needs the time of each line of the output.
     pub has_stamps: bool,
+    /// Whether its collective calls are counted in parallel time, for a forecast.
+    pub counts_steps: bool,
 }
 
 /// The beginning of a line that names the present run.

@@ -8,6 +8,7 @@ use crate::rows::Key;
 use crate::study::Found;
 use anyhow::{Context, Result, ensure};
 use fs_err as fs;
+use fwq::forecast::Stepping;
 use mk_build::Builder;
 use mk_build::support::tail;
 use mk_emulator::job::{JobFile, quoted, with_variables};
@@ -22,6 +23,7 @@ const NO_CALLS: &str =
     "OMPI_MCA_btl_vader_single_copy_mechanism=none OMPI_MCA_mpi_event_tick_rate=0 OMP_WAIT_POLICY=active";
 const WHOLE: &str = "whole command";
 const LOOP: &str = "main loop";
+pub const STEP: &str = "a step";
 
 pub fn rig<'a>(builder: &Builder<'a>, common: &Common, offer: &Offer, packages: Vec<String>) -> Result<Rig<'a>> {
     let mut rig = Rig::new(builder, common.wake.ns());
@@ -45,6 +47,7 @@ fn describe(program: &Program) -> String {
         ("prepare", &text(&program.prepare)),
         ("answer", &text(&program.answer)),
         ("loop", &text(&program.main_loop)),
+        ("counts_steps", if program.counts_steps { "yes" } else { "" }),
         ("has_stamps", if program.has_stamps { "yes" } else { "" }),
     ];
     let words = Vec::from_iter(program.command.iter().map(|word| quoted(word))).join(" ");
@@ -80,13 +83,13 @@ impl Boot<'_> {
         files.extend(
             self.programs.iter().enumerate().map(|(number, it)| (format!("programs/{number}"), describe(it).into())),
         );
-        // GROMACS asks Open MPI for threads, and Open MPI then needs CMPXCHG16B. Debian's kernel must not see it in QEMU 7.2.
+        // GROMACS asks Open MPI for threads, and Open MPI then needs CMPXCHG16B.
         let machine = parallel::machine(self.cores, system.threads(), self.cores - 1, seed);
         let start = Start {
             title: &self.key.title(),
             place: &Place::parallel(system, self.cores),
-            machine: &machine.with(["-cpu", &parallel::CPU.replace(",-cx16", "")]),
-            arguments: "clearcpuid=cx16",
+            machine: &parallel::with_cx16(&machine),
+            arguments: parallel::HIDE_CX16,
             script: &self.script(&runs),
             files: &files,
             guess_seconds: 30 + 6 * ranks.max(self.cores - 1) * runs.len() as u32,
@@ -157,6 +160,12 @@ fn read(program: &Program, key: &Key, file: impl Fn(&str) -> std::path::PathBuf,
         rows.push(key.row(title, LOOP, "ms", number("loop")?.context("it has told no time of its main loop")?));
     }
     rows.push(key.row(title, WHOLE, "ms", number("us")?.context("it has no time")? / 1e3));
+    if program.counts_steps {
+        match Stepping::read(&fs::read_to_string(file("steps"))?) {
+            Ok(stepping) => rows.push(key.row(title, STEP, "µs", stepping.step_ns / 1e3)),
+            Err(reason) => found.statements.push(format!("No forecast: {reason}.")),
+        }
+    }
     if let Some(figure) = &program.figure {
         rows.push(key.row(
             title,

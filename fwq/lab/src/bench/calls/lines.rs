@@ -21,6 +21,8 @@ pub enum Part {
     Checkpoints,
     /// Upcalls beside Linux's signals: their instructions, and a server's latency with preemption
     Upcalls,
+    /// The commands of a node beside their nearest peers, also with many threads and many mappings
+    Commands,
     /// With --meter: system calls, faults, processes and messages
     Operations,
     /// With --meter: a pipe between two threads, which decoupled threads also use with --channels
@@ -64,6 +66,7 @@ impl Part {
         match self {
             Self::Start | Self::Checkpoints => !system.is_boot_mode(),
             Self::Upcalls => system == System::Siblings,
+            Self::Commands => system.decouples(),
             _ => true,
         }
     }
@@ -82,6 +85,7 @@ impl Part {
             (Self::Phases, [name]) => row(case(&PHASES, name)?, "all ranks at once", "ms", number),
             (Self::Start, [name]) => row(case(&START, name)?, "a short stencil", "ms", number),
             (Self::Checkpoints, ["checkpoints"]) => row("whole", "a job with a checkpoint", "ms", number),
+            (Self::Commands, ["command", name @ ..]) => row(&name.join(" "), "a command", "ms", number / 1e3),
             (Self::Upcalls, ["cost", way, name]) => {
                 row(case(&COSTS, name)?, &format!("by {way}"), "instructions", number)
             }

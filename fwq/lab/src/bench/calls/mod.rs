@@ -53,6 +53,7 @@ Examples:
   mk bench calls --parts phases,start --ranks 2,8,32 --systems stock,tuned,siblings,whole-cores --with steady
   mk bench calls --parts single --systems confined,boot-mode --with remote-calls
   mk bench calls --parts upcalls --systems siblings
+  mk bench calls --parts commands --ranks 4,64 --systems siblings,boot-mode
   mk bench calls --meter                          the instructions of Linux's operations
   mk bench calls --meter --undecoupled --guarded  the same for threads that stay on Linux, with the module's guard
   mk bench calls --meter --trace getppid          one operation on boot mode's Linux, instruction by instruction")]
@@ -152,7 +153,9 @@ impl Arguments {
         }
         // The programs of these parts decouple themselves, so they have no options of `decouple`.
         let parts_of = |variant: &variants::Variant| {
-            let is_moot = |part: &Part| variant.words.contains(" --") && matches!(part, Part::Phases | Part::Upcalls);
+            let is_moot = |part: &Part| {
+                variant.words.contains(" --") && matches!(part, Part::Phases | Part::Upcalls | Part::Commands)
+            };
             Vec::from_iter(parts.iter().copied().filter(|part| !is_moot(part)))
         };
         let variables = [("ranks", &*key.ranks.to_string()), ("heap", crate::HEAP), ("tcp", crate::TCP)];

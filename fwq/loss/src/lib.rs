@@ -6,6 +6,10 @@
 //!    all cores at once, bursts, slowdowns and a slow core count as they are.
 //! 2. [`Steps::predict`] takes the nodes as independent. A step then lasts as long as the slowest of many draws. Noise
 //!    goes on while a node waits, so a long step makes the next one longer. A Markov chain accounts for that.
+//!
+//! Between the two, [`Steps::on_nodes_of`] can give the nodes more ranks than the recorded one had.
+
+#![forbid(unsafe_code)]
 
 use std::collections::BTreeMap;
 
@@ -181,6 +185,12 @@ pub struct Steps {
     /// the measured node.
     #[serde(default)]
     hidden: Histogram,
+    /// The delays that have hit many ranks at once, as the tick does.
+    #[serde(default)]
+    common: Histogram,
+    /// The ranks of each node in a prediction, unless the nodes are like the recorded one.
+    #[serde(skip)]
+    node_ranks: Option<u64>,
 }
 
 impl Steps {
@@ -206,7 +216,7 @@ impl Steps {
                 0 => {
                     let ends = traces.iter().zip(&mut next).map(|(trace, next)| trace.finish(next, now, self.step_ns));
                     let delays = Vec::from_iter(ends.map(|end| end.saturating_sub(now + plain)));
-                    (1, plain + self.longest_of(delays))
+                    (1, plain + self.longest_of(delays, plain - self.step_ns))
                 }
                 count => (count, plain),
             };
@@ -222,13 +232,16 @@ impl Steps {
         }
     }
 
-    /// The longest of the ranks' delays in one step. Notes the similar delays that it hides.
-    fn longest_of(&mut self, mut delays: Vec<u64>) -> u64 {
+    /// The longest of the ranks' delays in one step. Notes the similar delays that it hides, or that they have a common source.
+    /// `slow_ns` is the delay of each step by the slowest core.
+    fn longest_of(&mut self, mut delays: Vec<u64>, slow_ns: u64) -> u64 {
         let (ranks, longest) = (delays.len(), delays.iter().copied().max().unwrap_or(0));
         delays.retain(|&delay| delay > longest / 2);
         if delays.len() <= MOST_BY_CHANCE && delays.len() < ranks {
             delays.sort_unstable();
             delays.iter().rev().skip(1).for_each(|&delay| self.hidden.add(delay, 1));
+        } else if ranks > 1 {
+            self.common.add(slow_ns + longest, 1);
         }
         longest
     }
@@ -245,11 +258,23 @@ impl Steps {
         self.delays.merge(&other.delays);
         self.repeated.merge(&other.repeated);
         self.hidden.merge(&other.hidden);
+        self.common.merge(&other.common);
+    }
+
+    /// The same noise on nodes with another number of ranks. The delays of single ranks come as much more often as a node has
+    /// more ranks. Those with a common source do not.
+    pub fn on_nodes_of(self, ranks: u64) -> Self {
+        Steps { node_ranks: Some(ranks.max(1)), ..self }
+    }
+
+    /// The size of a job, in recorded nodes.
+    fn recorded_nodes(&self, ranks: u64) -> f64 {
+        ranks as f64 * self.delays.samples() as f64 / self.rank_steps.max(1) as f64
     }
 
     /// The number of nodes that so many ranks need.
     fn nodes(&self, ranks: u64) -> f64 {
-        ranks as f64 * self.delays.samples() as f64 / self.rank_steps.max(1) as f64
+        self.node_ranks.map_or(self.recorded_nodes(ranks), |each| (ranks as f64 / each as f64).max(1.0))
     }
 
     /// Whether the samples are enough for a job of so many ranks.
@@ -267,7 +292,7 @@ impl Steps {
         let bound =
             |steps: &Self, side: f64| steps.loss_if(ranks, |events| ((events + 1.0).sqrt() + side).powi(2) / events);
         let mut apart = self.clone();
-        if self.nodes(ranks) > 1.0 + TOLERANCE {
+        if self.recorded_nodes(ranks) > 1.0 + TOLERANCE {
             apart.delays.merge(&self.hidden);
         }
         let loss = self.loss(ranks);
@@ -282,22 +307,36 @@ impl Steps {
     fn loss_if(&self, ranks: u64, factor: impl Fn(f64) -> f64) -> f64 {
         let all = self.delays.samples() as f64;
         let mut repeated = self.repeated.counts().rev().peekable();
-        let (mut steps, mut repeats, mut share) = (0.0, 0.0, 0.0f64);
+        let mut common = self.common.counts().rev().peekable();
+        let width = self.node_ranks.map(|each| self.recorded_nodes(each.min(ranks)));
+        let (mut steps, mut repeats, mut commons, mut share) = (0.0, 0.0, 0.0, 0.0f64);
         let mut tail = Vec::new();
         for (value, count) in self.delays.counts().rev().filter(|(value, _)| *value > 0) {
             steps += count as f64;
             while let Some((_, count)) = repeated.next_if(|(lesser, _)| *lesser >= value) {
                 repeats += count as f64;
             }
+            while let Some((_, count)) = common.next_if(|(delay, _)| *delay >= value) {
+                commons += count as f64;
+            }
             // Only the rarer outcome is in doubt: a delay that hits every step is certain.
             let doubt = steps.min(all - steps) * (factor((steps - repeats).max(1.0)) - 1.0);
-            share = share.max(((steps + doubt) / all).min(1.0));
+            let recorded = ((steps + doubt) / all).min(1.0);
+            share = share.max(width.map_or(recorded, |width| widened(recorded, commons / steps, width)));
             tail.push((value as f64, share));
         }
         tail.reverse();
         let step = self.step_ns.max(1) as f64;
         Tail::new(tail).mean_delay(step, self.nodes(ranks)) / step
     }
+}
+
+/// The probability of a delay on a node that is `width` times as large as one with the probability `recorded`. The share
+/// `common` of the recorded delays has a common source.
+fn widened(recorded: f64, common: f64, width: f64) -> f64 {
+    let spared_by_common = 1.0 - recorded * common.min(1.0);
+    let spared_by_others = (1.0 - recorded) / spared_by_common.max(f64::MIN_POSITIVE);
+    1.0 - spared_by_common * spared_by_others.powf(width)
 }
 
 /// The distribution of a node's delay in one step.
@@ -440,6 +479,19 @@ mod tests {
         assert_near(Steps::replay(&node(0), job(8)).loss(8), 1.0 / 99.0, 0.01);
         assert_near(Steps::replay(&node(12 * MS), job(8)).loss(8), 8.0 / 92.0, 0.01);
         assert_near(Steps::replay(&node(12 * MS), job(2)).loss(2), 2.0 / 98.0, 0.01);
+    }
+
+    #[test]
+    fn a_larger_node_multiplies_only_the_delays_of_single_ranks() {
+        let steps = |ranks: u64, shift| {
+            let node = Vec::from_iter((0..ranks).map(|rank| periodic(40, rank * shift, 400 * MS, MS / 10, MS / 10)));
+            Steps::replay(&node, job(ranks))
+        };
+        for shift in [0, 12 * MS] {
+            assert_near(steps(8, shift).on_nodes_of(32).loss(32), steps(32, shift).loss(32), 0.04);
+            assert_near(steps(8, shift).on_nodes_of(32).loss(320), steps(32, shift).loss(320), 0.04);
+            assert_near(steps(32, shift).on_nodes_of(32).loss(8), steps(8, shift).loss(8), 0.04);
+        }
     }
 
     #[test]

@@ -1,5 +1,5 @@
 #!/bin/sh
-# install.sh PACKAGE...: makes software.ext4 in the current directory, for a machine that mounts it on /opt/site. The packages
+# site-software.sh PACKAGE...: makes software.ext4 in the current directory, for a machine that mounts it on /opt/site. The packages
 # are conda-forge's, but for `exporter`.
 set -e
 mkdir site
@@ -13,6 +13,6 @@ for package; do
 	fi
 done
 /sbin/mke2fs -q -t ext4 -d site software.ext4 5G
-# build-mpi.sh needs these. Intel MPI runs programs that are built with MPICH.
-mv site/mpich site/openmpi .
+# Programs are built against these. Intel MPI runs programs that are built with MPICH.
+for name in mpich openmpi; do [ ! -e "site/$name" ] || mv "site/$name" .; done
 rm -rf site
