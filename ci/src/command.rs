@@ -344,7 +344,7 @@ mod tests {
     #[test]
     fn a_piece_of_the_last_tier_has_the_record_that_the_tier_looks_for() {
         let tree = mk_build::support::tree::Tree::at(Path::new("none"), Path::new("none"));
-        for suite in SUITES {
+        for suite in SUITES.iter() {
             let identity = |line: &str| parse(line).task(&Builder::new(&tree), suite).run.identity().unwrap();
             assert_eq!(identity(&format!("--all {}", suite.name)), identity("--all"));
             assert_ne!(identity(&format!("--short {}", suite.name)), identity("--all"));

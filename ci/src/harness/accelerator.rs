@@ -20,6 +20,7 @@ const NEEDS: &[(&str, &[&str])] = &[
             "fwq",
             "advice",
             "scale",
+            "loads",
             "benches",
             "installed",
             "guides",

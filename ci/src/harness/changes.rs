@@ -83,6 +83,7 @@ const RULES: &[Rule] = &[
     Rule { paths: &["ci/tests/site/"], slices: &[Site], suites: &["node"], ..NONE },
     Rule { paths: &["ci/tests/calls/"], suites: &["calls", "calls-boot", "random"], ..NONE },
     Rule { paths: &["ci/tests/random/"], suites: &["random", "random-boot"], ..NONE },
+    Rule { paths: &["ci/tests/loads/"], suites: &["loads"], ..NONE },
     Rule { paths: &["ci/tests/trial/"], suites: &["trial"], ..NONE },
     Rule { paths: &["ci/tests/upcalls/"], suites: &["upcalls", "x2apic"], ..NONE },
     Rule { paths: &["ci/tests/counters/"], suites: &["counters"], ..NONE },

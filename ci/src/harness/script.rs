@@ -7,7 +7,15 @@ use fs_err as fs;
 use mk_build::Builder;
 use mk_emulator::job::{JobFile, Outcome, quoted, with_variables};
 pub use mk_emulator::kernel_log::LIBRARY;
+use mk_emulator::place::Place;
+use mk_emulator::qemu::Machine;
+use mk_emulator::rig::{Rig, Start};
+use mk_emulator::system::System;
 use std::path::Path;
+
+/// The three ways in which a thread can be decoupled.
+pub const SETTINGS: [(&str, System); 3] =
+    [("boot mode", System::BootMode), ("siblings", System::Siblings), ("whole cores", System::WholeCores)];
 
 const JOB: &str = include_str!("../../tests/job.sh");
 
@@ -53,6 +61,21 @@ impl Script {
         let job = with_variables(&[("tolerated", self.tolerated)], JOB);
         let own = [("job.sh", job.as_str()), ("tap.sh", LIBRARY), ("steps", &steps)];
         own.into_iter().map(|(name, text)| (name.to_owned(), text.into())).chain(others.iter().cloned()).collect()
+    }
+
+    /// Boots a system in parallel time, runs the commands after its set-up, and counts their results.
+    pub fn run_on(&self, rig: &Rig, title: &str, place: &Place, machine: &Machine, tally: &mut Tally) -> Result<()> {
+        // The rig has a job.sh of its own, for the set-up.
+        let mut files = self.with_files(&[]);
+        files.iter_mut().filter(|(name, _)| name == "job.sh").for_each(|(name, _)| *name = "tests.sh".into());
+        let (arguments, script) = (mk_emulator::parallel::HIDE_CX16, "sh tests.sh");
+        let outcome =
+            rig.start(&Start { title, place, machine, arguments, script, files: &files, guess_seconds: 200 })?.outcome;
+        match outcome.expect_success(title) {
+            Ok(()) => self.read(&outcome, title, &|_| true, tally),
+            Err(error) => tally.fail(&format!("{title}: the machine boots and powers off"), &format!("{error:#}")),
+        }
+        Ok(())
     }
 
     /// Counts the results of all commands.

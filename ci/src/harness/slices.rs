@@ -94,7 +94,7 @@ mod tests {
     fn a_slice_names_each_suite_of_the_other_slices() {
         let text = Slice::Figures.left_out();
         let named = Vec::from_iter(text.lines().flat_map(|line| line.rsplit(": ").next().unwrap().split(", ")));
-        for suite in SUITES {
+        for suite in SUITES.iter() {
             let is_left_out = matches!(suite.tier, Tier::Full(slice) if slice != Slice::Figures);
             assert_eq!(named.contains(&suite.name), is_left_out, "{}", suite.name);
         }

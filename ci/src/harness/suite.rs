@@ -88,6 +88,7 @@ pub enum Build {
 }
 
 /// Tests of one kind.
+#[derive(Clone)]
 pub struct Suite {
     /// The name on the command line. A second word names a group of the suite.
     pub name: &'static str,
@@ -199,7 +200,7 @@ impl Run<'_> {
             let before = tally.count();
             tests(name, tally)?;
             if let Some(name) = name.filter(|_| self.filter.is_none()) {
-                ensure!(tally.count() > before, "no test has `{name}` in its name: mend ci/src/table.rs");
+                ensure!(tally.count() > before, "no test has `{name}` in its name: mend its row in ci/src/table/");
             }
         }
         Ok(())

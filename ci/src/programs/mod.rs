@@ -2,6 +2,7 @@
 
 pub mod calls;
 pub mod conformance;
+pub mod loads;
 pub mod modes;
 pub mod random;
 pub mod selftests;

@@ -1,0 +1,90 @@
+//! The suites of the slice `manager`.
+
+use super::{HOST, IMAGE, LAB, MACHINE, MANUAL, MODULE, PRODUCT, USUAL};
+use crate::checkout::host::Crates;
+use crate::checkout::{host, lint};
+use crate::combined;
+use crate::figures::program;
+use crate::harness::suite::{Build, Lane, Slice, Suite, Tier, Tools};
+use crate::manager::{systemd, upgrade};
+use crate::module_mode::module::Tests;
+
+pub const ROWS: &[Suite] = &[
+    Suite {
+        name: "lint gossip",
+        tier: Tier::Full(Slice::Manager),
+        about: "clippy on gossip-mgr's crates, which the first tiers do not compile",
+        cpu_seconds: Some(105),
+        inputs: Some(&[IMAGE]),
+        lane: Lane::Beside,
+        run: |run, tally| lint::of_manager(&run.builder, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "module cells",
+        tier: Tier::Full(Slice::Manager),
+        about: "`cell` and the node manager's broker, with random changes (`--count`)",
+        cpu_seconds: Some(316),
+        tools: Tools::DebugManager,
+        run: |run, tally| Tests::each(run, |tests| tests.cells(run.settings.count_or(40), tally)),
+        ..MODULE
+    },
+    Suite {
+        name: "input",
+        tier: Tier::Full(Slice::Manager),
+        about: "bad input of mk",
+        cpu_seconds: Some(1),
+        inputs: Some(&[PRODUCT, LAB]),
+        run: |run, tally| program::bad_input(run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "gossip systemd",
+        tier: Tier::Full(Slice::Manager),
+        about: "the node manager as a service of systemd, in QEMU",
+        cpu_seconds: Some(50),
+        inputs: Some(&[IMAGE]),
+        packages: &[MACHINE],
+        builds: &[Build::Image],
+        run: |run, tally| systemd::run(&run.builder, run.filter, tally),
+        ..USUAL
+    },
+    Suite {
+        name: "gossip",
+        tier: Tier::Full(Slice::Manager),
+        about: "the node manager's protocols in the simulator, and real daemons. When whole, also the long tests of checkpoints",
+        cpu_seconds: Some(399),
+        inputs: Some(&[IMAGE, MANUAL]),
+        packages: &[MACHINE, HOST, &["gossip"]],
+        builds: &[Build::GossipTests],
+        lane: Lane::Alone,
+        run: |run, tally| {
+            let skipped = if run.is_whole { &[] } else { host::LONG };
+            host::run(&run.builder, Crates::NodeManager, run.filter, skipped, tally)
+        },
+        ..USUAL
+    },
+    Suite {
+        name: "jobs",
+        tier: Tier::Full(Slice::Manager),
+        about: "programs on eight nodes survive random faults (`--count`, `--seed`). The short form has a few faults",
+        cpu_seconds: Some(36),
+        inputs: Some(&[IMAGE]),
+        packages: &[MACHINE, HOST, &["gossip"]],
+        builds: &[Build::GossipTests],
+        short: &["bears"],
+        run: combined::jobs,
+        ..USUAL
+    },
+    Suite {
+        name: "upgrade",
+        tier: Tier::Full(Slice::Manager),
+        about: "four nodes of the last release are upgraded one by one while a job runs on them",
+        cpu_seconds: Some(219),
+        inputs: Some(&[IMAGE]),
+        packages: &[MACHINE, HOST, &["gossip"]],
+        builds: &[Build::GossipTests],
+        run: |run, tally| upgrade::run(&run.builder, tally),
+        ..USUAL
+    },
+];

@@ -1,0 +1,147 @@
+//! The suites of the slice `module`.
+
+use super::{HOST, LAB, MACHINE, MANUAL, MICROKERNEL, MODULE, PRODUCT, REST, USUAL};
+use crate::combined;
+use crate::figures::costs;
+use crate::harness::suite::{Build, Lane, Slice, Suite, Tier, Tools};
+use crate::installed::site;
+use crate::microkernel::fuzz;
+use crate::module_mode::module::{LAUNCHES, Tests};
+use crate::module_mode::node;
+use crate::programs::selftests;
+
+pub const ROWS: &[Suite] = &[
+    Suite {
+        name: "costs",
+        tier: Tier::Full(Slice::Module),
+        about: "the instructions of the microkernel's operations keep the limits of `mk bench kernel`",
+        cpu_seconds: Some(1),
+        inputs: Some(&[MICROKERNEL, LAB]),
+        packages: &[&["compiler", "rust", "machine"]],
+        builds: &[Build::Microkernel],
+        run: costs::run,
+        ..MODULE
+    },
+    Suite {
+        name: "module speed",
+        tier: Tier::Full(Slice::Module),
+        about: "the frequency of compute cores, with models of cpufreq's drivers",
+        cpu_seconds: Some(76),
+        run: |run, tally| Tests::each(run, |tests| tests.speed(tally)),
+        ..MODULE
+    },
+    Suite {
+        name: "module life",
+        tier: Tier::Full(Slice::Module),
+        about: "launches (`--count`), hotplug, KVM, suspend, kexec, a crash",
+        cpu_seconds: Some(205),
+        run: |run, tally| Tests::each(run, |tests| tests.life(run.settings.count_or(LAUNCHES), tally)),
+        ..MODULE
+    },
+    Suite {
+        name: "module controls",
+        tier: Tier::Full(Slice::Module),
+        about: "profilers, partitions and quotas with siblings, auditd, and the switches of ftrace and kprobes",
+        cpu_seconds: Some(94),
+        run: |run, tally| Tests::each(run, |tests| tests.controls(tally)),
+        ..MODULE
+    },
+    Suite {
+        name: "module neighbours",
+        tier: Tier::Full(Slice::Module),
+        about: "who may use compute cores; sleeping threads, masks, cpusets and perf events beside whole cores; lost hooks",
+        cpu_seconds: Some(70),
+        run: |run, tally| Tests::each(run, |tests| tests.neighbours(tally)),
+        ..MODULE
+    },
+    Suite {
+        name: "module hardware",
+        tier: Tier::Full(Slice::Module),
+        about: "SMT, hibernation and machine checks",
+        cpu_seconds: Some(63),
+        run: |run, tally| Tests::each(run, |tests| tests.hardware(tally)),
+        ..MODULE
+    },
+    Suite {
+        name: "module isolation",
+        tier: Tier::Full(Slice::Module),
+        about: "a short run with `pti=on`, and a walk through the compute cores' page tables",
+        cpu_seconds: Some(21),
+        run: |run, tally| Tests::each(run, |tests| tests.isolation(tally)),
+        ..MODULE
+    },
+    Suite {
+        name: "guard threads",
+        tier: Tier::Full(Slice::Module),
+        about: "`module threads` under the guard; when whole, also the groups `kernel`, `programs` and `tools`",
+        cpu_seconds: Some(58),
+        run: combined::guarded,
+        ..MODULE
+    },
+    Suite {
+        name: "siblings tools",
+        tier: Tier::Full(Slice::Module),
+        about: "`module tools` in the sibling layout",
+        cpu_seconds: Some(187),
+        lane: Lane::Beside,
+        run: |run, tally| Tests::new(run, run.settings.kernel.unwrap_or_default()).on_siblings().tools(tally),
+        ..MODULE
+    },
+    Suite {
+        name: "site",
+        tier: Tier::Full(Slice::Module),
+        about: "the module under systemd: limits, bindings, wrappers and both layouts. When whole, also real MPI \
+                libraries, Apptainer, Slurm, the manual's commands and MPI-FWQ under the meter, from the packages and on \
+                AMD's SYSRET, and four MPI libraries in all three settings. NAME is limits, layouts, mpi, preemption, manual, \
+                software or fwq",
+        cpu_seconds: Some(847),
+        inputs: Some(&[PRODUCT, MANUAL, REST]),
+        packages: &[MACHINE, HOST],
+        packages_when_whole: &["debian", "qemu"],
+        run: |run, tally| site::Site::new(run).run(tally),
+        ..MODULE
+    },
+    Suite {
+        name: "node",
+        tier: Tier::Full(Slice::Module),
+        about: "`tacet on`, `off`, `health` and the unit under systemd, with bad input and a signal at each fifth step; when whole, at each step",
+        cpu_seconds: Some(200),
+        run: node::run,
+        ..MODULE
+    },
+    Suite {
+        name: "selftests",
+        tier: Tier::Full(Slice::Module),
+        about: "Linux's own self-tests of signals, breakpoints and barriers, plain and decoupled in both layouts. When whole, \
+                also those of seccomp, x86, rseq, futexes, the vDSO, memory and clone3. NAME is `quick` or a part of a program's path",
+        cpu_seconds: Some(71),
+        packages: &[MACHINE, HOST],
+        run: selftests::run,
+        ..MODULE
+    },
+    Suite {
+        name: "fuzz",
+        tier: Tier::Full(Slice::Module),
+        about: "random system calls of the microkernel (`--calls`, `--seed`)",
+        cpu_seconds: Some(23),
+        inputs: Some(&[MICROKERNEL]),
+        packages: &[&["compiler", "rust", "machine"]],
+        tools: Tools::Debug,
+        builds: &[Build::Microkernel],
+        lane: Lane::Beside,
+        run: |run, tally| match run.wants("fuzz: random calls break nothing") {
+            true => fuzz::run(&run.builder, run.settings.calls, run.settings.seed, tally),
+            false => Ok(()),
+        },
+        ..USUAL
+    },
+    Suite {
+        name: "site-settings",
+        tier: Tier::Full(Slice::Module),
+        about: "`module threads` with `--site-settings`; when whole, also the groups `kernel`, `programs` and `tools`",
+        cpu_seconds: Some(54),
+        lane: Lane::Beside,
+        run: combined::site_settings,
+        ..MODULE
+    },
+];

@@ -1,0 +1,89 @@
+//! The suites of the slice `parallel-time`.
+
+use super::{MACHINE, MODULE, PRODUCT, PROGRAMS, USUAL};
+use crate::combined;
+use crate::harness::suite::{Build, Lane, Slice, Suite, Tier, Tools};
+use crate::module_mode::{actors, hypervisors, rigged, trial};
+use crate::programs::{calls, random};
+
+pub const ROWS: &[Suite] = &[
+    Suite {
+        name: "actors",
+        tier: Tier::Full(Slice::ParallelTime),
+        about: "the module beside hotplug, cgroups, interrupts, real-time tasks and tracers: fixed scenes, and random \
+                lists (`--count`, `--seed`). A failure names the shortest list that repeats it",
+        cpu_seconds: Some(99),
+        packages: &[MACHINE, &["qemu"]],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        run: actors::run,
+        ..MODULE
+    },
+    Suite {
+        name: "upcalls",
+        tier: Tier::Full(Slice::ParallelTime),
+        about: "timers, messages and blocks, on plain Linux and in both layouts. When whole, also the storm, a million messages and boot mode",
+        cpu_seconds: Some(43),
+        inputs: Some(&[PRODUCT, PROGRAMS]),
+        packages: &[MACHINE, &["qemu"]],
+        packages_when_whole: &["linux"],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        run: rigged::upcalls,
+        ..MODULE
+    },
+    Suite {
+        name: "calls",
+        tier: Tier::Full(Slice::ParallelTime),
+        about: "the calls that a core answers, in seeded races; the time of calls and of 8 ranks beside confined Linux. When whole, longer races",
+        cpu_seconds: Some(101),
+        inputs: Some(&[PRODUCT, PROGRAMS]),
+        packages: &[MACHINE, &["qemu"]],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        lane: Lane::Beside,
+        run: calls::run,
+        ..MODULE
+    },
+    Suite {
+        name: "trial",
+        tier: Tier::Full(Slice::ParallelTime),
+        about: "`tacet trial` in both layouts, with bad input and planted faults. When whole, also Ctrl-C in each stage",
+        cpu_seconds: Some(521),
+        packages: &[MACHINE, &["qemu"]],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        lane: Lane::Beside,
+        run: trial::run,
+        ..MODULE
+    },
+    Suite {
+        name: "random",
+        tier: Tier::Full(Slice::ParallelTime),
+        about: "random programs do the same on Linux and decoupled, and a user's random calls to the driver reach no \
+                foreign page, in both layouts (`--count`, `--calls`, `--seed`, `--kernel`). NAME is \
+                programs, driver, siblings or `whole cores`. A failure prints its seed and a shortened program",
+        cpu_seconds: Some(130),
+        packages: &[MACHINE, &["qemu"]],
+        builds: &[Build::Image, Build::Module, Build::Qemu],
+        run: |run, tally| random::under(run, run.settings.kernel.unwrap_or_default(), tally),
+        ..MODULE
+    },
+    Suite {
+        name: "x2apic",
+        tier: Tier::Full(Slice::ParallelTime),
+        about: "upcalls on the x2APIC of QEMU 10",
+        cpu_seconds: Some(71),
+        inputs: Some(&[PRODUCT, PROGRAMS]),
+        run: hypervisors::x2apic,
+        ..MODULE
+    },
+    Suite {
+        name: "broadcast",
+        tier: Tier::Full(Slice::ParallelTime),
+        about: "the module flushes by AMD's INVLPGB, in a QEMU that mk builds for it (`--kernel`)",
+        cpu_seconds: Some(23),
+        packages: &[MACHINE, &["qemu"]],
+        tools: Tools::Debug,
+        builds: &[Build::Module, Build::Qemu],
+        short: &["broadcast, Linux"],
+        run: combined::broadcast,
+        ..USUAL
+    },
+];
