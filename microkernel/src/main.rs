@@ -19,8 +19,7 @@
 //!    scheduler, objects and `arch`. A test in `mk` finds files that
 //!    need each other.
 //!
-//! `docs/architecture.md` follows one exception through these files, and the boot from the loader
-//! to the first thread.
+//! `docs/design/system-call.md` follows one exception through these files.
 #![cfg_attr(target_os = "none", no_std, no_main)]
 
 cfg_if::cfg_if! {

@@ -1,7 +1,7 @@
 //! vCPUs: threads that run either Linux's own code (*kernel mode*) or one of Linux's user contexts
 //! (*in user*).
 //!
-//! The protocol is in `abi::VcpuState`; docs/architecture.md has the state diagram.
+//! The protocol is in `abi::VcpuState`; docs/design/microkernel.md has the state diagram.
 
 use core::sync::atomic::Ordering;
 

@@ -1,6 +1,6 @@
 //! Protocols between two cores that work on the same thread or address space at once. Each function
 //! is one step of one side. The kernel calls these functions, and `microkernel/model` runs the same
-//! source text under loom in all interleavings. docs/architecture.md has the diagrams.
+//! source text under loom in all interleavings. docs/design/microkernel.md has the diagrams.
 //!
 //! If a later load must not overtake a store, the store is a SeqCst exchange (a locked
 //! instruction). On x86 a plain store may still wait in the store buffer when the next load is done

@@ -1,7 +1,7 @@
 //! Serial ports (16550), output only, polled: the first one, and the firmware's console. If the firmware names none, the
 //! second port takes its place, which management controllers often show.
 
-use core::sync::atomic::{AtomicU8, AtomicU64, AtomicUsize, Ordering};
+use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 
 use kcore::acpi::Console;
 use x86::io::{inb, outb};
@@ -39,6 +39,7 @@ static UARTS: [Uart; 2] =
 
 /// The TSC at which a transmitter was last filled.
 static LAST_PUT: AtomicU64 = AtomicU64::new(0);
+static IS_SECOND_STALLED: AtomicBool = AtomicBool::new(false);
 
 impl Uart {
     /// Writes a register, or else reads it.
@@ -96,8 +97,10 @@ impl Uart {
     }
 }
 
+/// The ports that get the text now. A management controller's port may stop without a reader, and must not silence the first port.
 fn in_use() -> impl Iterator<Item = &'static Uart> {
-    UARTS.iter().filter(|uart| uart.depth.load(Ordering::Relaxed) != 0)
+    let count = if IS_SECOND_STALLED.load(Ordering::Relaxed) { 1 } else { 2 };
+    UARTS[..count].iter().filter(|uart| uart.depth.load(Ordering::Relaxed) != 0)
 }
 
 pub fn init() {
@@ -119,12 +122,10 @@ pub fn add_console(console: Option<Console>) -> Option<&'static Uart> {
 
 /// Characters that all ports take now.
 pub fn room() -> usize {
-    // A management controller's port may stop without a reader. It must not silence the first port.
-    if time::tsc().saturating_sub(LAST_PUT.load(Ordering::Relaxed)) > patience()
-        && in_use().count() > 1
-        && UARTS[1].room() == 0
-    {
-        UARTS[1].depth.store(0, Ordering::Relaxed);
+    if UARTS.iter().all(|uart| uart.depth.load(Ordering::Relaxed) != 0) {
+        let is_late = time::tsc().saturating_sub(LAST_PUT.load(Ordering::Relaxed)) > patience();
+        let is_stalled = UARTS[1].room() == 0 && (is_late || IS_SECOND_STALLED.load(Ordering::Relaxed));
+        IS_SECOND_STALLED.store(is_stalled, Ordering::Relaxed);
     }
     in_use().map(Uart::room).min().unwrap_or(FIFO)
 }

@@ -121,8 +121,9 @@ fn stop_devices(slot: u64, space: u64) -> Result<(), Reason> {
         must(what, abi::ROOT_CAP_TASK, abi::TASK_MAP, &view)?;
         for function in (BUS..BUS + BUS_BYTES).step_by(4096) {
             // SAFETY: the bus's configuration space was just mapped.
-            let [id, command, class] = [0, 4, 8].map(|offset| unsafe { pci::load(function + offset) });
-            if id as u16 != u16::MAX && class >> 24 != BRIDGE {
+            let [command, class] = [4, 8].map(|offset| unsafe { pci::load(function + offset) });
+            // A virtual function has no vendor's id, but it has a class.
+            if class != u32::MAX && class >> 24 != BRIDGE {
                 // SAFETY: as before; and a device without access to memory is harmless. Zeros leave the status as it is.
                 unsafe { pci::store(function + 4, command & 0xffff & !BUS_MASTER) };
             }

@@ -123,15 +123,14 @@ mod tests {
     }
 
     #[test]
+    fn an_empty_region_is_left_out() {
+        let plain = read(&table(1, &[unit(0xfed9_0000)]));
+        assert!(plain.is_ok() && read(&table(1, &[unit(0xfed9_0000), memory(0x2000, 0x1fff)])) == plain);
+    }
+
+    #[test]
     fn what_cannot_be_is_refused() {
-        for bad in [
-            unit(0),
-            unit(0xfed9_0800),
-            memory(0x2000, 0xfff),
-            memory(0, u64::MAX),
-            structure(1, &[0; 4]),
-            vec![7, 0, 0, 0],
-        ] {
+        for bad in [unit(0), unit(0xfed9_0800), memory(0, u64::MAX), structure(1, &[0; 4]), vec![7, 0, 0, 0]] {
             assert_eq!(read(&table(1, &[unit(0xfed9_0000), bad])), Err(Unusable::Table));
         }
         let many: Vec<_> = (1..=MAX_UNITS as u64 + 1).map(|n| unit(n << 12)).collect();

@@ -233,7 +233,6 @@ mod tests {
             unit(0x10, 0xfd20_1000, &[]),
             unit(0x10, 0xfd20_0000, &end_alone),
             part(0x11, 0, &[0; 20]),
-            memory(7, 0x2000, 0),
             memory(7, u64::MAX, 2),
             vec![0x20, 7, 0, 0],
         ] {

@@ -57,7 +57,7 @@ pub fn walk(name: &str, table: &[u8], mut read: impl FnMut(&[u8]) -> Result<(), 
 }
 
 /// Adds memory that devices use on the firmware's behalf, such as the picture of the built-in graphics, in whole pages.
-/// Firmware repeats a piece for each device that uses it.
+/// Firmware repeats a piece for each device that uses it, and may list an empty one.
 pub fn reserve(
     list: &mut heapless::Vec<Range<u64>, MAX_RESERVED>,
     first: u64,
@@ -65,8 +65,7 @@ pub fn reserve(
 ) -> Result<(), Unusable> {
     let span = first & !(PAGE - 1)..end.filter(|&end| end <= END).ok_or(Unusable::Table)?.next_multiple_of(PAGE);
     match span {
-        _ if span.is_empty() => Err(Unusable::Table),
-        _ if list.contains(&span) => Ok(()),
+        _ if span.is_empty() || list.contains(&span) => Ok(()),
         _ => list.push(span).map_err(|_| Unusable::TooMany),
     }
 }
