@@ -89,9 +89,14 @@ impl Facts {
 
     /// The facts that sysfs has.
     pub fn read(sys: &Path) -> Result<Self> {
-        let table = |name: &str| match fs::read(sys.join("firmware/acpi/tables").join(name)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-            other => other.with_context(|| format!("cannot read ACPI's table {name}; this needs root")),
+        // Linux numbers the tables of which the firmware has several. The microkernel takes the first.
+        let table = |name: &str| {
+            let paths = ["", "1"].map(|number| sys.join(format!("firmware/acpi/tables/{name}{number}")));
+            let read = paths
+                .iter()
+                .map(fs::read)
+                .find(|read| !read.as_ref().is_err_and(|error| error.kind() == ErrorKind::NotFound));
+            read.unwrap_or(Ok(Vec::new())).with_context(|| format!("cannot read ACPI's table {name}; this needs root"))
         };
         let is_ram = |folder: &&PathBuf| driver::read(folder.join("type")).is_some_and(|kind| kind == "System RAM");
         let dsdt = table("DSDT")?;

@@ -5,6 +5,8 @@ mod lines;
 #[cfg(test)]
 mod tests;
 
+use std::ops::RangeInclusive;
+
 use anyhow::{Context, Result};
 use kcore::acpi::Platform;
 use kcore::memory_map::{self, FreeRegions};
@@ -23,10 +25,11 @@ const LINUX_BYTES: u64 = 64 << 20;
 const WORDS: &[u8] = b"tacet.crash=192M";
 const FEATURES: [&str; 3] = ["pdpe1gb", "fsgsbase", "constant_tsc"];
 /// PCI's classes with the drivers that the guest Linux has for them, by their names in sysfs.
-const DRIVERS: [(u32, &str, &str); 2] = [
-    (1, "disk controller", "nvme ahci megaraid_sas mpt3sas smartpqi hpsa virtio-pci"),
+const DRIVERS: [(RangeInclusive<u32>, &str, &str); 3] = [
+    (0x100..=0x1ff, "disk controller", "nvme ahci megaraid_sas mpt3sas smartpqi hpsa virtio-pci"),
+    (0xc04..=0xc04, "Fibre Channel adapter", ""),
     (
-        2,
+        0x200..=0x2ff,
         "network card",
         "e1000 e1000e igb igc ixgbe ixgbevf i40e ice r8169 tg3 bnxt_en mlx4_core mlx5_core ena vmxnet3 virtio-pci",
     ),
@@ -42,7 +45,11 @@ pub fn run(options: &Forecast) -> Result<(String, bool)> {
     }
     let mut lines = forecast(&facts)?;
     let starts = lines.iter().all(|(label, _)| *label != "obstacle");
-    lines.extend(starts.then(|| ("verdict", "nothing in these facts keeps boot mode from starting".into())));
+    let verdict = match facts.has_secure_boot || !facts.flaws.is_empty() {
+        true => "boot mode starts only after you have followed the warning of Secure Boot or of the processor's flaws",
+        false => "nothing in these facts keeps boot mode from starting",
+    };
+    lines.extend(starts.then(|| ("verdict", verdict.into())));
     // A file's text must not reach the terminal as control characters.
     let printable = |(label, text): Line| (label, text.replace(char::is_control, "?"));
     Ok((crate::report::table(lines.into_iter().map(printable)), starts))
@@ -65,9 +72,9 @@ fn forecast(facts: &Facts) -> Result<Vec<Line>> {
     Ok(lines)
 }
 
-fn without_driver(functions: &[Function], (class, what, known): (u32, &str, &str)) -> Vec<Line> {
+fn without_driver(functions: &[Function], (classes, what, known): (RangeInclusive<u32>, &str, &str)) -> Vec<Line> {
     let unknown = |function: &Function| {
-        let driver = function.driver.as_ref().filter(|_| function.header[2] >> 24 == class)?;
+        let driver = function.driver.as_ref().filter(|_| classes.contains(&(function.header[2] >> 16)))?;
         let text = format!("the guest Linux lacks the driver {driver} of the {what} {}", function.name);
         (!known.split(' ').any(|name| name == driver)).then_some(("warning", text))
     };

@@ -89,6 +89,7 @@ fn the_facts_of_sysfs_are_judged_after_they_were_saved() {
         fs::write(sys.path().join(path), bytes).unwrap();
     };
     small_server().tables.iter().for_each(|(name, bytes)| write(&format!("firmware/acpi/tables/{name}"), bytes));
+    fs::rename(sys.path().join("firmware/acpi/tables/APIC"), sys.path().join("firmware/acpi/tables/APIC1")).unwrap();
     for (name, text) in [("start", "0x100000\n"), ("end", "0x800fffff\n"), ("type", "System RAM\n")] {
         write(&format!("firmware/memmap/0/{name}"), text.as_bytes());
     }
