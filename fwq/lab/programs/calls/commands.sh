@@ -2,6 +2,8 @@
 # commands.sh CPU: the time of a node's commands, each after its nearest peer. CPU belongs to the first compute core.
 set -e
 cpu=$1
+# Linux derives this limit from the memory, of which the emulated machine has little.
+echo 30000 >/proc/sys/kernel/threads-max
 
 # again NAME COMMAND...: the first run fills the page cache.
 again() { ./timed "$@" >/dev/null && sleep 0.1 && ./timed "$@"; }
@@ -9,7 +11,7 @@ again() { ./timed "$@" >/dev/null && sleep 0.1 && ./timed "$@"; }
 # move TITLE THREADS MAPPINGS
 move() {
 	taskset -c "$cpu" ./crowd "$2" "$3" >ready &
-	until [ -s ready ]; do sleep 0.1; done
+	until [ -s ready ]; do kill -0 $! && sleep 0.1 || exit; done
 	./timed "taskset -ap, $1" taskset -apc "$cpu" $!
 	./timed "decouple -p, $1" decouple -p $!
 	./timed "ps ax, $1" ps ax
