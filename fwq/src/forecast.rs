@@ -18,6 +18,9 @@ pub const SIZES: [u64; 3] = [10, 1000, 100_000];
 /// With fewer collective calls a program has no steps to speak of.
 const LEAST_CALLS: u64 = 20;
 
+/// The doubt about a smaller loss does not matter.
+const NEGLIGIBLE: f64 = 0.001;
+
 /// The steps of one run.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Stepping {
@@ -91,7 +94,11 @@ impl Forecast {
 
     /// Marks a figure for which the recorded noise has too few events.
     fn roughly(&self, ranks: u64) -> &'static str {
-        if self.linux.noise.carries(ranks) && self.tacet.noise.carries(ranks) { "" } else { "roughly " }
+        if self.noise().iter().any(|noise| noise.predict(ranks).unsure && noise.loss(ranks) > NEGLIGIBLE) {
+            "roughly "
+        } else {
+            ""
+        }
     }
 
     fn verdict(&self) -> String {
@@ -144,7 +151,7 @@ mod tests {
         let [cost, saving, verdict] = forecast(0.015).lines();
         assert_eq!(cost, "The program's calls cost 1.5 % of its time.");
         assert!(saving.contains(" 0.099 % on 10 ranks") && saving.ends_with("roughly 9.1 % on 100,000."), "{saving}");
-        assert_eq!(verdict, "Tacet pays from 200 ranks.");
+        assert_eq!(verdict, "Tacet pays from roughly 200 ranks.");
     }
 
     #[test]

@@ -32,7 +32,7 @@ static void decouple_worker(const char *path)
 
 unsigned int alarm(unsigned int seconds)
 {
-	struct itimerval timer = { .it_value.tv_sec = seconds };
+	struct itimerval timer = { .it_value.tv_sec = seconds }, old;
 	const char *path = getenv("WORKERS");
 	static int has_begun;
 
@@ -41,6 +41,6 @@ unsigned int alarm(unsigned int seconds)
 			decouple_worker(path);
 		timer.it_value = (struct timeval){ .tv_usec = WORK_US };
 	}
-	setitimer(ITIMER_REAL, &timer, &timer);
-	return timer.it_value.tv_sec + (timer.it_value.tv_usec > 0);
+	setitimer(ITIMER_REAL, &timer, &old);
+	return old.it_value.tv_sec + (old.it_value.tv_usec > 0);
 }

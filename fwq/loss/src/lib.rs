@@ -21,8 +21,11 @@ const MIN_TAIL_SAMPLES: f64 = 10.0;
 /// A sure prediction differs from both ends of its range by at most this share of them.
 const TOLERANCE: f64 = 0.25;
 
-/// If more ranks than these are delayed alike in one step, or all ranks are, their noise has a common source.
-const MOST_BY_CHANCE: usize = 3;
+/// Whether so many of a node's ranks are too many to be delayed at once by chance.
+fn has_common_source(delayed: usize, ranks: usize) -> bool {
+    const MOST_BY_CHANCE: usize = 3;
+    delayed > MOST_BY_CHANCE || delayed == ranks
+}
 
 /// The chain's states are waiting times. Each is so much shorter than the next.
 const STATE_RATIO: f64 = 0.75;
@@ -75,16 +78,28 @@ impl Trace {
         Trace { end, pace, delays }
     }
 
-    /// From the whole times of consecutive quanta, each of which takes `noiseless_ns` without noise.
-    pub fn of_quanta(times: &[u64], noiseless_ns: u64) -> Self {
-        let (mut now, mut delays) = (0, Vec::new());
-        for &time in times {
-            if let lost @ 1.. = time.saturating_sub(noiseless_ns) {
-                delays.push(Delay { begin: now, span: lost, lost });
-            }
-            now += time;
+    /// The ranks of a node, from the whole times of their consecutive quanta. Each quantum takes `noiseless_ns` without noise.
+    ///
+    /// A quantum does not tell at which moment it was delayed. If quanta of many ranks were delayed while they overlapped, their
+    /// delays get one moment. Otherwise one tick would seem to delay two steps.
+    pub fn of_quanta(ranks: &[Vec<u64>], noiseless_ns: u64) -> Vec<Self> {
+        let mut all = Vec::new();
+        for (rank, times) in ranks.iter().enumerate() {
+            let begins = times.iter().scan(0, |now, time| Some(std::mem::replace(now, *now + time)));
+            let delayed = begins.zip(times).filter(|(_, time)| **time > noiseless_ns);
+            all.extend(delayed.map(|(begin, time)| (begin, rank, time - noiseless_ns)));
         }
-        Trace::new(now, 1.0, delays)
+        all.sort_unstable();
+        let (mut delays, mut rest) = (vec![Vec::new(); ranks.len()], &all[..]);
+        while let Some(&(first, ..)) = rest.first() {
+            let overlapping = rest.partition_point(|(begin, ..)| *begin < first + noiseless_ns.max(1));
+            let (group, later) =
+                rest.split_at(if has_common_source(overlapping, ranks.len()) { overlapping } else { 1 });
+            let begin = group[group.len() - 1].0;
+            group.iter().for_each(|&(_, rank, lost)| delays[rank].push(Delay { begin, span: lost, lost }));
+            rest = later;
+        }
+        ranks.iter().zip(delays).map(|(times, delays)| Trace::new(times.iter().sum(), 1.0, delays)).collect()
     }
 
     /// The same rank with further delays.
@@ -237,7 +252,7 @@ impl Steps {
     fn longest_of(&mut self, mut delays: Vec<u64>, slow_ns: u64) -> u64 {
         let (ranks, longest) = (delays.len(), delays.iter().copied().max().unwrap_or(0));
         delays.retain(|&delay| delay > longest / 2);
-        if delays.len() <= MOST_BY_CHANCE && delays.len() < ranks {
+        if !has_common_source(delays.len(), ranks) {
             delays.sort_unstable();
             delays.iter().rev().skip(1).for_each(|&delay| self.hidden.add(delay, 1));
         } else if ranks > 1 {
@@ -444,8 +459,7 @@ mod tests {
 
     /// Each list is one rank of the same node.
     fn predict(quanta_ns: &[Vec<u64>], noiseless_ns: u64, job: Job) -> Prediction {
-        let traces: Vec<Trace> = quanta_ns.iter().map(|times| Trace::of_quanta(times, noiseless_ns)).collect();
-        Steps::replay(&traces, job).predict(job.ranks)
+        Steps::replay(&Trace::of_quanta(quanta_ns, noiseless_ns), job).predict(job.ranks)
     }
 
     /// A rank that loses `lost` within `span` once in each period.
@@ -465,6 +479,18 @@ mod tests {
         let large = predict(&quanta, 100_000, job(1000));
         assert_near(large.loss, 0.2, 0.001);
         assert!(!large.unsure && predict(&quanta, 100_000, job(100_000)).unsure);
+    }
+
+    #[test]
+    fn a_tick_delays_one_step_although_the_ranks_quanta_drift_apart() {
+        let rank = |lost: u64| {
+            let quanta = std::iter::successors(Some((0, 0)), |&(begin, time): &(u64, u64)| {
+                let now = begin + time;
+                Some((now, if (now + MS) / (40 * MS) > now / (40 * MS) { MS + lost } else { MS }))
+            });
+            Vec::from_iter(quanta.skip(1).take(20_000).map(|(_, time)| time))
+        };
+        assert_near(predict(&[26_000, 28_000, 30_000, 32_000].map(rank), MS, job(4)).loss, 0.032 / 40.0, 0.05);
     }
 
     #[test]

@@ -42,9 +42,10 @@ start_daemons() {
 	taskset -c "$any_cpu" rsyslogd -f /run/rsyslog.conf -i /run/rsyslog.pid
 	taskset -c "$any_cpu" prometheus-node-exporter --web.listen-address=127.0.0.1:9100 >/dev/null 2>&1 &
 	daemons="$! $(</run/rsyslog.pid)"
-	# The first operations read their programs from the disk.
+	# The first operations read their programs and files from the disk.
 	until (scrape); do sleep 0.1; done >/dev/null 2>&1
 	check_health >/dev/null
+	du -s /etc /var/log >/dev/null
 }
 
 # cron acts once a minute, and a pass lasts seconds. So a minute ends before each pass, and cron is held until the quanta.

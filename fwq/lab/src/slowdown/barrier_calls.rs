@@ -40,10 +40,8 @@ pub fn calls_within(text: &str, pass_ns: std::ops::Range<u64>) -> Result<Vec<Del
 
 /// The steps of a job on the recorded node. `calls` has a list for each rank, or none at all.
 pub fn replay(quanta_ns: &[Vec<u64>], calls: &[Vec<Delay>], noiseless_ns: u64, step_ns: u64) -> Steps {
-    let trace = |(rank, times): (usize, &Vec<u64>)| {
-        Trace::of_quanta(times, noiseless_ns).with(calls.get(rank).map_or(&[], Vec::as_slice))
-    };
-    let traces = Vec::from_iter(quanta_ns.iter().enumerate().map(trace));
+    let with_calls = |(rank, trace): (usize, Trace)| trace.with(calls.get(rank).map_or(&[], Vec::as_slice));
+    let traces = Vec::from_iter(Trace::of_quanta(quanta_ns, noiseless_ns).into_iter().enumerate().map(with_calls));
     Steps::replay(&traces, Job { ranks: traces.len() as u64, step_ns })
 }
 

@@ -13,6 +13,8 @@ use mk_emulator::system::System;
 
 /// The emulated node is small. The ticks of a node coincide, so a job on many small nodes would lose too much to them.
 const NODE_RANKS: u64 = 64;
+/// Fewer ranks would not tell the delays with a common source from those that meet by chance.
+const RECORDED_RANKS: u32 = 8;
 
 pub const RIVAL: System = System::Confined;
 pub const LOAD: Load = Load::Daemons;
@@ -36,10 +38,10 @@ fn step_ns(rows: &[&Row], system: System) -> Option<f64> {
 }
 
 /// Open MPI's calls in the barriers count only against Tacet, because Linux gets its best settings.
-fn boot(system: System, cores: u32, step_ns: f64) -> Boot {
+fn boot(system: System, step_ns: f64) -> Boot {
     let modes = [Mode::Step, Mode::Start].into_iter().filter(|mode| *mode == Mode::Start || system != RIVAL);
     let passes = modes.map(|mode| Pass { load: LOAD, mode, step_us: 100, seconds: 2 });
-    Boot { predicted_step_ns: Some(step_ns as u64), ..Boot::new(system, cores.max(2), passes.collect()) }
+    Boot { predicted_step_ns: Some(step_ns as u64), ..Boot::new(system, RECORDED_RANKS, passes.collect()) }
 }
 
 /// A forecast for each system with Tacet. Larger jobs among `rows` are foretold, too, so that a reader can check the forecast.
@@ -51,7 +53,7 @@ pub fn tell(builder: &Builder, wake_ns: u32, threads: u32, rows: &[Row]) -> Resu
     let systems = [RIVAL].into_iter().chain(systems.into_iter().filter(|system| system.decouples()));
     let measured: Option<Vec<_>> = systems.map(|system| Some((system, step_ns(&smallest, system)?))).collect();
     let Some(measured) = measured.filter(|all| all.len() > 1) else { return Ok(Told::default()) };
-    let boots = Vec::from_iter(measured.iter().map(|&(system, _)| boot(system, first.ranks * threads, measured[0].1)));
+    let boots = Vec::from_iter(measured.iter().map(|&(system, _)| boot(system, measured[0].1)));
     let parts = Parts::build(builder, &Vec::from_iter(boots.iter().map(|boot| boot.system)), wake_ns)?;
     let side = |(rows, &(_, step_ns)): (Vec<slowdown::Row>, &(System, f64))| {
         let steps = rows.into_iter().find_map(|row| row.steps).context("MPI-FWQ has recorded no noise")?;
@@ -59,10 +61,10 @@ pub fn tell(builder: &Builder, wake_ns: u32, threads: u32, rows: &[Row]) -> Resu
     };
     let sides = slowdown::measure_or_fail(&parts, &boots)?.into_iter().zip(&measured).map(side);
     let (sides, mut told) = (sides.collect::<Result<Vec<_>>>()?, Told::default());
-    let larger = steps.iter().map(|row| u64::from(row.ranks * threads)).filter(|&size| size > boots[0].ranks.into());
+    let ranks = u64::from(first.ranks * threads);
+    let larger = steps.iter().map(|row| u64::from(row.ranks * threads)).filter(|&size| size > ranks);
     let sizes = crate::options::distinct(&Vec::from_iter(larger.chain(SIZES)));
     for (tacet, boot) in sides.iter().zip(&boots).skip(1) {
-        let ranks = (first.ranks * threads).into();
         let forecast = Forecast { ranks, node_ranks: NODE_RANKS, linux: sides[0].clone(), tacet: tacet.clone() };
         told.statements.extend(told.statements.is_empty().then(|| forecast.premise()));
         told.statements.push(format!(
