@@ -53,7 +53,7 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::BootMode),
         about: "Debian's stress-ng and fio verify their work decoupled as they do undecoupled, in all three settings. When \
                 whole, more stressors. NAME is a setting",
-        cpu_seconds: Some(300),
+        cpu_seconds: Some(170),
         packages: &[MACHINE, &["qemu", "linux"]],
         tools: Tools::Debug,
         builds: &[Build::Image, Build::Module, Build::SmallLinux, Build::Qemu],

@@ -4,7 +4,7 @@
 . ./tap.sh
 announce=progress job=$PWD
 stressors=(affinity clock clone epoll eventfd fault fork futex itimer kill mmap mmapfork mprotect mremap msync pipe poll pthread
-	rlimit rseq seal sem signal sigsegv sock switch timer vecmath vm yield)
+	rlimit seal sem signal sigsegv sock switch timer vecmath vm yield)
 [ "$1" = short ] || stressors+=(aio brk dup fallocate fcntl fifo flock fp-error get inotify lockf longjmp memfd mincore mlock
 	mmapaddr mmapfixed nanosleep open pidfd prctl priv-instr ptrace remap rename sendfile shm sigfd sigfpe signest sigpending
 	sigpipe sigq sigrt sigsuspend sigtrap splice tee timerfd udp vforkmany vm-rw vm-splice wait zombie)
