@@ -40,7 +40,9 @@ task_plugins() { if grep -q siblings $driver/layout; then echo task/none; else e
 
 works() {
 	rm -rf out tacet-trial.*
-	[[ $1 != *'tacet on'* || ! -e $driver ]] || tacet off || return
+	[[ ! $1 =~ tacet\ (on|trial) || ! -e $driver ]] || tacet off || return
+	# The README's first job is for a node that has Tacet on.
+	[[ $1 != *'decouple mpi-fwq'* || -e $driver ]] || on || return
 	# start_slurm writes the line of `slurmd -C` into slurm.conf, as the page asks.
 	[[ $1 != *srun* && $1 != 'slurmd -C' ]] || start_slurm "$(task_plugins)" || return
 	run bash -c "$1" || return
