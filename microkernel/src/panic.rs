@@ -62,10 +62,9 @@ pub fn exit(status: u32, off: [u64; 3]) -> ! {
 /// Leaves the log in this core's link, and stops the core. Linux decides what becomes of the machine.
 fn tell_linux() -> ! {
     if let Some(link) = percore::core().link() {
-        let mut text = get!(link.text);
-        let room = text.len() - 1;
+        let mut text = [0; abi::LINK_TEXT_BYTES];
         crate::log::take_back();
-        let (end, _) = crate::log::read(0, &mut text[..room]);
+        let (end, _) = crate::log::read(0, &mut text[..abi::LINK_TEXT_BYTES - 1]);
         text[end] = 0;
         text.iter().enumerate().for_each(|(at, &byte)| set!(link.text[at] = byte));
         word!(link.life).store(abi::LINK_FAILED, Ordering::SeqCst);

@@ -139,6 +139,8 @@ pub const LATE_SELECTORS: u64 = 464;
 pub const LINK_ALIVE: u32 = 1;
 /// The kernel has panicked on this core, which now stands still. `Link::text` has the reason.
 pub const LINK_FAILED: u32 = 2;
+/// Size of `Link::text`.
+pub const LINK_TEXT_BYTES: usize = 1024;
 
 /// The bytes from the [`Link`] to the frame.
 pub const LINK_BYTES: u64 = 0x2000;
@@ -166,7 +168,7 @@ pub struct Link {
     /// 0: Linux polls, and gets no interrupt. Linux writes it before it reads the frame's state.
     pub bell: AtomicU64,
     /// The kernel's last words, zero terminated.
-    pub text: [u8; 1024],
+    pub text: [u8; LINK_TEXT_BYTES],
     /// A bit for each entry of the borrowed top-level table of which the core may have a copy. The core sets it before it
     /// reads the entry. If such an entry is empty, a broadcast is not enough.
     pub copied: [u64; 4],
