@@ -1,7 +1,5 @@
 //! Suites that read the checkout, or run its crates' own tests. None boots a machine.
 
-#[cfg(test)]
-mod acceptance;
 pub mod browser;
 #[cfg(test)]
 mod circles;

@@ -23,7 +23,7 @@ const DIFFERENTIAL_OPERATIONS: u32 = 1_000_000;
 type Check = fn(&Kernel) -> Result<()>;
 
 /// Tests that look at the kernel from outside.
-pub const CHECKS: &[(&str, Check)] = &[
+const CHECKS: &[(&str, Check)] = &[
     ("the fast path does what the general one does", fast_path_agrees),
     ("the compiler warns of nothing", |kernel| warnings::expect_none(&fs::read_to_string(&kernel.warnings)?)),
     ("no SSE or x87 instruction", no_floating_point),
@@ -46,8 +46,7 @@ const IN_EMULATOR: [(&str, &str); 4] = [
 ];
 
 /// The test in which the checked kernel tries forbidden accesses.
-pub const ATTACKS: &str =
-    "the kernel cannot change its code, run data, touch user memory, or fill a stack beyond its end";
+const ATTACKS: &str = "the kernel cannot change its code, run data, touch user memory, or fill a stack beyond its end";
 
 /// Runs the test named `filter`; if no test has this name, all tests whose name contains it.
 pub fn run(builder: &Builder, filter: Option<&str>, tally: &mut Tally) -> Result<()> {

@@ -1,7 +1,7 @@
 //! Tests of the microkernel, run on it in place of the root task.
 //!
-//! Each test is a function that fails if the kernel breaks a promise; docs/acceptance.md lists the
-//! case that each test covers. Words of the command line: `ktest=NAME,...` runs these tests (if no
+//! Each test is a function that fails if the kernel breaks a promise.
+//! Words of the command line: `ktest=NAME,...` runs these tests (if no
 //! test has a name, all whose names contain it), `skip=NAME,...` leaves tests out, and `ktest=list`
 //! prints `test NAME, N cores` for each. Without these words, all tests run for which there are
 //! enough cores. Output: one line for each test, `ok NAME` or `not ok NAME: reason`. The exit
