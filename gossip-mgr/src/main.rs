@@ -268,7 +268,7 @@ fn serve_page(listen: SocketAddr, config: Option<&PathBuf>) -> ExitCode {
         Ok(config) => config,
         Err(status) => return status,
     };
-    let sockets = web::Sockets { control: config.control.socket.clone(), checkpoint: checkpoint_socket(&config) };
+    let sockets = web::Sockets { control: config.control.asked(), checkpoint: checkpoint_socket(&config) };
     done(web::run(&sockets, listen, |address| eprintln!("gossip-mgr: {address} (Ctrl-C ends it)")))
 }
 
@@ -413,7 +413,7 @@ fn show<T: serde::Serialize>(
     let socket = match &how.socket {
         Some(socket) => socket.clone(),
         None => match load(how.config.as_ref()) {
-            Ok(config) => config.control.socket,
+            Ok(config) => config.control.asked(),
             Err(status) => return status,
         },
     };

@@ -322,6 +322,21 @@ fn wrong_input_is_explained() {
 }
 
 #[test]
+fn a_command_finds_the_daemon_as_a_program_does() {
+    let login = tempfile::tempdir().unwrap();
+    let named = login.path().join("named.sock");
+    let asked = |variable: &std::path::Path| {
+        let mut status = Command::new(BINARY);
+        status.arg("status").env("XDG_RUNTIME_DIR", login.path()).env("GOSSIP_MGR_SOCKET", variable);
+        String::from_utf8(status.output().unwrap().stderr).unwrap()
+    };
+    assert!(asked(&named).contains(named.to_str().unwrap()));
+    let own = login.path().join("gossip-mgr.sock");
+    std::fs::write(&own, "").unwrap();
+    assert!(asked("".as_ref()).contains(own.to_str().unwrap()));
+}
+
+#[test]
 fn a_short_experiment_prints_a_table_and_draws_a_plot() {
     let dir = tempfile::tempdir().unwrap();
     let plots = dir.path().join("plots");

@@ -85,7 +85,7 @@ pub struct Program {
 }
 
 /// `$GOSSIP_MGR_SOCKET`, else that of this user's own manager, else that of the system's.
-fn socket() -> PathBuf {
+pub fn socket() -> PathBuf {
     let folder = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let own = folder("XDG_RUNTIME_DIR").map(|folder| folder.join("gossip-mgr.sock")).filter(|socket| socket.exists());
     folder("GOSSIP_MGR_SOCKET").or(own).unwrap_or_else(|| "/run/gossip-mgr.sock".into())

@@ -194,19 +194,24 @@ impl Default for DetectionSection {
 }
 
 /// The local control socket.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ControlSection {
     /// Path of the Unix socket.
-    pub socket: PathBuf,
+    socket: Option<PathBuf>,
 }
 
-impl Default for ControlSection {
-    fn default() -> Self {
+impl ControlSection {
+    /// Where the daemon listens.
+    pub fn served(&self) -> PathBuf {
         // A login of root has a folder of its own, in which the daemon that systemd started is not.
         let own = std::env::var_os("XDG_RUNTIME_DIR").filter(|_| !nix::unistd::geteuid().is_root());
-        let dir = own.map_or_else(|| "/run".into(), PathBuf::from);
-        Self { socket: dir.join("gossip-mgr.sock") }
+        self.socket.clone().unwrap_or_else(|| own.map_or_else(|| "/run".into(), PathBuf::from).join("gossip-mgr.sock"))
+    }
+
+    /// Where a command asks. A user without a daemon of their own reaches root's.
+    pub fn asked(&self) -> PathBuf {
+        self.socket.clone().unwrap_or_else(gossip::socket)
     }
 }
 
@@ -364,9 +369,9 @@ impl Config {
             "a key is needed unless the node listens on loopback and has no seeds",
         );
         rule(
-            control.socket.as_os_str().len() <= LONGEST_SOCKET,
+            control.served().as_os_str().len() <= LONGEST_SOCKET,
             &["control.socket"],
-            &control.socket.display(),
+            &control.served().display(),
             "a path of at most 107 bytes is allowed",
         );
         rule((10..=60_000).contains(&interval_ms), &["gossip.interval_ms"], &interval_ms, "10 to 60000 are allowed");
@@ -463,7 +468,7 @@ impl Config {
         vec![
             (&["node.key_file"], node.key_file.as_deref()),
             (&["node.state_dir"], Some(&node.state_dir)),
-            (&["control.socket"], Some(&control.socket)),
+            (&["control.socket"], control.socket.as_deref()),
             (&["advice.audit_log"], advice.audit_log.as_deref()),
             (&["advice.hook"], advice.hook.as_deref()),
             (&["checkpoint.store"], checkpoint.map(|section| section.store.as_path())),

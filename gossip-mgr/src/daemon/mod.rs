@@ -169,8 +169,8 @@ async fn serve(
     let socket = UdpSocket::bind(config.node.listen)
         .await
         .with_context(|| format!("node.listen: cannot bind UDP {}", config.node.listen))?;
-    let (control, _guard) = control::listen(&config.control.socket)?;
-    let socket_path = config.control.socket.display().to_string();
+    let (control, _guard) = control::listen(&config.control.served())?;
+    let socket_path = config.control.served().display().to_string();
     let metrics = Metrics::default();
     if let Some(listen) = config.metrics.listen {
         metrics.serve(listen).await?;

@@ -25,7 +25,7 @@ pub struct Machines(BTreeMap<Name, u32>);
 impl Machines {
     /// Checks the nodes that gossip does not hear, and returns those whose machine is gone as well.
     pub fn gone(&mut self, config: &Config, nodes: &[&NodeEntry]) -> Vec<Name> {
-        let unheard: Vec<&&NodeEntry> = match control::ask(&config.control.socket, &Request::Status) {
+        let unheard: Vec<&&NodeEntry> = match control::ask(&config.control.asked(), &Request::Status) {
             Ok(Response::Status(status)) => {
                 let is_unheard = |addr| !is_heard(&status.nodes, addr);
                 nodes.iter().filter(|node| node.gossip.is_some_and(is_unheard)).collect()
