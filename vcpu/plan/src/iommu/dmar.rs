@@ -125,7 +125,9 @@ mod tests {
     #[test]
     fn an_empty_region_is_left_out() {
         let plain = read(&table(1, &[unit(0xfed9_0000)]));
-        assert!(plain.is_ok() && read(&table(1, &[unit(0xfed9_0000), memory(0x2000, 0x1fff)])) == plain);
+        for empty in [memory(0x2000, 0x1fff), memory(0x2800, 0x27ff)] {
+            assert!(plain.is_ok() && read(&table(1, &[unit(0xfed9_0000), empty])) == plain);
+        }
     }
 
     #[test]

@@ -63,9 +63,11 @@ pub fn reserve(
     first: u64,
     end: Option<u64>,
 ) -> Result<(), Unusable> {
-    let span = first & !(PAGE - 1)..end.filter(|&end| end <= END).ok_or(Unusable::Table)?.next_multiple_of(PAGE);
-    match span {
-        _ if span.is_empty() || list.contains(&span) => Ok(()),
-        _ => list.push(span).map_err(|_| Unusable::TooMany),
+    let end = end.filter(|&end| end <= END).ok_or(Unusable::Table)?;
+    if end <= first {
+        log::warn!("the firmware reserves an empty region at {first:#x} for devices, which is ignored");
+        return Ok(());
     }
+    let span = first & !(PAGE - 1)..end.next_multiple_of(PAGE);
+    if list.contains(&span) { Ok(()) } else { list.push(span).map_err(|_| Unusable::TooMany) }
 }
