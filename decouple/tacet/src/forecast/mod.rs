@@ -47,7 +47,7 @@ pub fn run(options: &Forecast) -> Result<(String, bool)> {
     let starts = lines.iter().all(|(label, _)| *label != "obstacle");
     let verdict = match facts.has_secure_boot || !facts.flaws.is_empty() {
         true => "boot mode starts only after you have followed the warning of Secure Boot or of the processor's flaws",
-        false => "nothing in these facts keeps boot mode from starting",
+        false => "boot mode would start, if its disk has a driver",
     };
     lines.extend(starts.then(|| ("verdict", verdict.into())));
     // A file's text must not reach the terminal as control characters.
