@@ -11,7 +11,7 @@ stressors=(affinity clock clone epoll eventfd fault fork futex itimer kill mmap 
 
 # agrees FUNCTION ARGUMENTS: the function gets the word `plain` or `decoupled` first. The small guest Linux lacks some facilities.
 agrees() {
-	if ! "$1" plain "${@:2}" >plain 2>&1; then
+	if ! "$1" plain "${@:2}" >undecoupled.log 2>&1; then
 		ok "$* # SKIP it fails undecoupled, too"
 		return
 	fi

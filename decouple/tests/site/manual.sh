@@ -42,6 +42,7 @@ works() {
 	rm -rf out tacet-trial.*
 	[[ ! $1 =~ tacet\ (on|trial) || ! -e $driver ]] || tacet off || return
 	# The README's first job is for a node that has Tacet on.
+	# shellcheck disable=SC2119
 	[[ $1 != *'decouple mpi-fwq'* || -e $driver ]] || on || return
 	# start_slurm writes the line of `slurmd -C` into slurm.conf, as the page asks.
 	[[ $1 != *srun* && $1 != 'slurmd -C' ]] || start_slurm "$(task_plugins)" || return
