@@ -2,7 +2,7 @@
  * SCR's interface (version 3) on gossip-mgr's checkpoint library. SPDX-License-Identifier: MIT OR Apache-2.0
  *
  * Link with -lscr. Calls are collective over MPI_COMM_WORLD, but for SCR_Route_file, SCR_Config before SCR_Init and
- * SCR_Get_version. Not for several threads at once. docs/manager/checkpoint.md describes each call.
+ * SCR_Get_version. Not for several threads at once. docs/manager/checkpoint.md describes the main calls.
  */
 #ifndef SCR_H
 #define SCR_H
