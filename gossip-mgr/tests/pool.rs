@@ -1,6 +1,9 @@
 //! `gossip-mgr tasks start` and the manual of the library for small tasks, as their users see them. A script in the
 //! place of ssh starts the workers of other nodes on this machine.
 
+#[path = "common/libraries.rs"]
+mod libraries;
+
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
@@ -29,7 +32,7 @@ exec env -i sh -c "$3"
 fn shell(script: &str) -> String {
     let folder = tempfile::tempdir().unwrap();
     let (at, this) = (|name| folder.path().join(name), std::env::current_exe().unwrap());
-    let libraries = this.parent().unwrap();
+    let libraries = libraries::libraries();
     let (package, examples) = (format!("{POOL}/python/gossip_pool"), format!("{POOL}/examples/."));
     assert!(Command::new("cp").args(["-rL", &package, &examples]).arg(folder.path()).status().unwrap().success());
     symlink(libraries.join("libgossip_pool.so"), at("gossip_pool/_native.so")).unwrap();

@@ -72,9 +72,9 @@ fn programs_share_cores_and_hear_of_failures_and_advice() {
     wait_for("its cores", || (second.cores(3).ok()? == [3, 1, 2]).then_some(()));
 }
 
-/// Builds an example with the shared libraries that are built beside the tests.
+/// Builds an example with the shared libraries.
 fn build(compiler: &str, name: &str, options: &[&str], folder: &Path) -> (PathBuf, PathBuf) {
-    let libraries = std::env::current_exe().unwrap().parent().unwrap().to_path_buf();
+    let libraries = crate::common::libraries().to_path_buf();
     let program = folder.join(name);
     let built = Command::new(compiler)
         .args(["-std=c11", "-O1", "-Wall", "-Wextra", "-Werror", "-pthread", "-I"])

@@ -65,7 +65,7 @@ fn earlier(one: u64, other: u64) -> u64 {
 /// Notes a deadline for the deputies of a core. True: it is their earliest one.
 fn note(core: &Peer, deadline: u64) -> bool {
     let lower = |due| Some(earlier(due, deadline)).filter(|&first| first != due);
-    core.deputies_due.fetch_update(Ordering::SeqCst, Ordering::SeqCst, lower).is_ok()
+    core.deputies_due.try_update(Ordering::SeqCst, Ordering::SeqCst, lower).is_ok()
 }
 
 fn arm_on(core: &Peer) {

@@ -140,7 +140,7 @@ impl<'a> Stage<'a> {
 /// The name and the list of each scene.
 fn scenes(text: &str) -> Vec<(String, String)> {
     let lines = Vec::from_iter(text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')));
-    lines.chunks_exact(2).map(|pair| (pair[0].to_owned(), pair[1].to_owned())).collect()
+    lines.as_chunks().0.iter().map(|&[first, second]| (first.to_owned(), second.to_owned())).collect()
 }
 
 /// The seed of each list follows from the run's, so `--seed` with the failed list's seed plays that list first.

@@ -235,7 +235,7 @@ mod tests {
         ] {
             let folder = tempfile::tempdir().unwrap();
             fs::write(folder.path().join(name), text).unwrap();
-            show(folder.path(), Extent::default()).unwrap();
+            assert_eq!(show(folder.path(), Extent::default()).unwrap(), ExitCode::SUCCESS);
             let csv = fs::read_to_string(folder.path().join(rows::CSV)).unwrap();
             assert!(csv.contains(row), "{csv}");
             assert_eq!(fs::read_to_string(folder.path().join(name)).unwrap(), text);

@@ -15,7 +15,7 @@ pub const MIN_PAIRS: usize = 3;
 pub fn fold<T: Copy>(entries: &mut Vec<T>, earlier: u64, limit: u64, item: T, merge: impl Fn(T, T, f64) -> T) {
     let [before, size] = [earlier, earlier + 1].map(|items| items.div_ceil(limit).next_power_of_two());
     if size > before {
-        *entries = entries.chunks_exact(2).map(|pair| merge(pair[0], pair[1], 0.5)).collect();
+        *entries = entries.as_chunks().0.iter().map(|&[first, second]| merge(first, second, 0.5)).collect();
     }
     match (earlier % size, entries.last_mut()) {
         (filled @ 1.., Some(last)) => *last = merge(*last, item, 1.0 / (filled + 1) as f64),

@@ -58,7 +58,7 @@ struct Process<'a, C> {
 }
 
 fn pack(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(message).expect("numbers in lists can be written")
+    postcard::to_vec(message).expect("numbers in lists can be written")
 }
 
 fn unpack<T: DeserializeOwned>(bytes: &[u8]) -> T {

@@ -1,14 +1,14 @@
 //! The example in C is built with the header and the shared library, and balances.
 
+#[path = "../../tests/common/libraries.rs"]
+mod libraries;
+
 use std::path::Path;
 use std::process::Command;
 
 #[test]
 fn the_example_in_c_builds_and_balances() {
-    // The shared library is built beside the tests.
-    let test = std::env::current_exe().unwrap();
-    let libraries = test.parent().unwrap();
-    assert!(libraries.join("libgossip_balance.so").exists());
+    let libraries = libraries::libraries();
     let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join("grid");
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/grid.c");
     let built = Command::new("cc")

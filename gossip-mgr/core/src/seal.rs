@@ -111,7 +111,7 @@ impl Sealer {
     pub fn seal(&mut self, to: SocketAddr, payload: &[u8]) -> Vec<u8> {
         self.counter += 1;
         let header = Header { sender: self.me, session: self.session, counter: self.counter };
-        let header = postcard::to_allocvec(&header).unwrap_or_default();
+        let header = postcard::to_vec(&header).unwrap_or_default();
         let mut body = Vec::with_capacity(1 + header.len() + payload.len() + TAG);
         body.push(VERSION);
         body.extend_from_slice(&header);

@@ -340,7 +340,7 @@ impl<W: Wire> Board<W> {
             if self.dead[rank as usize] {
                 // Either the rank has written its number, or the mark keeps it from ever doing so: all see the same.
                 let give_up = |newest| (newest < id).then_some(newest | GIVEN_UP);
-                let before = word.fetch_update(Ordering::AcqRel, Ordering::Acquire, give_up);
+                let before = word.try_update(Ordering::AcqRel, Ordering::Acquire, give_up);
                 break before.map_or_else(|newest| newest, |newest| newest | GIVEN_UP);
             }
             let now = self.wire.now();

@@ -10,9 +10,7 @@ use gossip_core::rng::Rng;
 const MESSAGES: (&str, &str) = ("FTCOLL_OVER", "messages");
 
 fn library() -> PathBuf {
-    let path = std::env::current_exe().unwrap().parent().unwrap().join("libftcoll.so");
-    assert!(path.exists(), "cargo builds libftcoll.so beside the tests");
-    path
+    crate::libraries::libraries().join("libftcoll.so")
 }
 
 fn build(source: &Path, to: &Path) {

@@ -18,7 +18,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::{Subcommand, ValueEnum};
-use gossip_core::collective::LogP;
 use gossip_sim::experiments::When;
 use gossip_sim::fail_proof::Losses;
 

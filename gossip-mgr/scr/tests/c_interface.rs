@@ -1,13 +1,12 @@
 //! Programs in C build with the header and the shared library, without a warning; what they call is there.
 
-use std::path::{Path, PathBuf};
+#[path = "../../tests/common/libraries.rs"]
+mod libraries;
+
+use std::path::Path;
 use std::process::{Command, Output};
 
-fn libraries() -> PathBuf {
-    let folder = std::env::current_exe().unwrap().parent().unwrap().to_path_buf();
-    assert!(folder.join("libscr.so").exists());
-    folder
-}
+use libraries::libraries;
 
 fn build(source: &Path, to: &Path) {
     let built = Command::new("mpicc")

@@ -3,6 +3,7 @@
 #![allow(dead_code, unused_imports, reason = "each test file uses its part")]
 
 mod addresses;
+mod libraries;
 pub mod proxy;
 pub mod site;
 
@@ -15,6 +16,7 @@ use std::time::{Duration, Instant};
 
 pub use addresses::{free_addrs, own_address};
 use gossip_mgr::daemon::view::Status;
+pub use libraries::libraries;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 

@@ -30,8 +30,7 @@ pub struct Release {
 impl Release {
     /// The programs that cargo has built for this test.
     pub fn tested() -> Self {
-        let libraries = std::env::current_exe().unwrap().parent().unwrap().to_path_buf();
-        Self { program: BINARY.into(), libraries }
+        Self { program: BINARY.into(), libraries: super::libraries().into() }
     }
 }
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::common::{self, BINARY, PATIENCE, free_addrs, mortal, write_key};
+use crate::common::{self, BINARY, PATIENCE, free_addrs, libraries, mortal, write_key};
 use crate::nodes::{Nodes, is_inside};
 
 pub const RANKS: usize = 8;
@@ -326,11 +326,4 @@ impl Cluster {
         }
         self.job.as_mut().unwrap().wait().unwrap()
     }
-}
-
-/// Where libscr.so is: beside the tests.
-pub fn libraries() -> PathBuf {
-    let folder = std::env::current_exe().unwrap().parent().unwrap().to_path_buf();
-    assert!(folder.join("libscr.so").exists(), "cargo builds libscr.so beside the tests");
-    folder
 }

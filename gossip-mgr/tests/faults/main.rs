@@ -17,8 +17,8 @@ use std::process::{Command, Stdio};
 
 use libtest_mimic::{Arguments, Trial};
 
-use cluster::{Cluster, HEAD, Program, RANKS, libraries};
-use common::{BINARY, wait_for};
+use cluster::{Cluster, HEAD, Program, RANKS};
+use common::{BINARY, libraries, wait_for};
 use fault::{ALL, Fault, Random};
 
 const FAULTS_OF_A_RUN: usize = 11;

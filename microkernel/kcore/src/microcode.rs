@@ -49,7 +49,7 @@ fn intel(file: &[u8], signature: u32, platform: u32) -> Option<(usize, Option<Pa
     let fits = |theirs, platforms: Option<u32>| {
         theirs == Some(signature) && platforms.is_some_and(|bits| bits == 0 || bits >> platform & 1 == 1)
     };
-    let mut others = more.get(20..).unwrap_or_default().chunks_exact(12);
+    let mut others = more.get(20..).unwrap_or_default().as_chunks::<12>().0.iter();
     if !fits(u32_at(main, 12), u32_at(main, 24)) && !others.any(|other| fits(u32_at(other, 0), u32_at(other, 4))) {
         return Some((update.len(), None));
     }

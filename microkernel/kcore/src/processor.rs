@@ -67,7 +67,7 @@ impl Processor {
         let zen2 = self.is_amd(0x17, &[0x30..=0x4f, 0x60..=0xaf]);
         let zen4 = self.is_amd(0x19, &[0x10..=0x1f, 0x60..=0xaf]);
         let zen5 = self.is_amd(0x1a, &[0..=0x2f, 0x40..=0x4f, 0x60..=0x7f, 0xd0..=0xd7]);
-        let zen = (0x17..=0x1a).any(|family| self.is_amd(family, &[0..=0xff]));
+        let zen = self.vendor == Vendor::Amd && !self.is_virtual && (0x17..=0x1a).contains(&self.family());
         let has_rdseed = self.has_reached(&[0x0b00_215a, 0x0b00_8121, 0x0b10_1054, 0x0b40_4035, 0x0b40_4108]);
         [
             (zen, "LFENCE waits", DE_CFG, 1 << 1, 0),

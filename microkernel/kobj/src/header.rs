@@ -259,7 +259,7 @@ impl<T: Object> Ref<T> {
     pub unsafe fn upgrade(object: NonNull<T>) -> Option<Self> {
         let new = ManuallyDrop::new(Self { object });
         let more = |count: u64| (count > 0).then(|| count + 1);
-        let counted = new.header().references.fetch_update(Ordering::AcqRel, Ordering::Relaxed, more).is_ok();
+        let counted = new.header().references.try_update(Ordering::AcqRel, Ordering::Relaxed, more).is_ok();
         counted.then(|| ManuallyDrop::into_inner(new))
     }
 

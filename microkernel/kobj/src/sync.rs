@@ -17,22 +17,27 @@ pub struct Bit(AtomicU32);
 unsafe impl RawMutex for Bit {
     #[allow(clippy::declare_interior_mutable_const, reason = "each lock has its own")]
     const INIT: Self = Self(AtomicU32::new(0));
-    type GuardMarker = GuardNoSend;
+    type Guard = GuardNoSend;
 
     #[inline]
-    fn lock(&self) {
+    fn lock(&self) -> GuardNoSend {
         // Setting and testing a single bit compiles to two instructions, LOCK BTS and a jump.
         if self.0.fetch_or(1, Ordering::Acquire) & 1 != 0 {
             self.wait();
         }
+        GuardNoSend::new()
     }
 
-    fn try_lock(&self) -> bool {
-        self.0.swap(1, Ordering::Acquire) == 0
+    fn try_lock(&self) -> Option<GuardNoSend> {
+        (self.0.swap(1, Ordering::Acquire) == 0).then(GuardNoSend::new)
+    }
+
+    fn is_locked(&self) -> bool {
+        self.0.load(Ordering::Relaxed) != 0
     }
 
     #[inline]
-    unsafe fn unlock(&self) {
+    unsafe fn unlock(&self, _: GuardNoSend) {
         self.0.store(0, Ordering::Release);
     }
 }
@@ -40,7 +45,7 @@ unsafe impl RawMutex for Bit {
 impl Bit {
     #[cold]
     fn wait(&self) {
-        while self.0.load(Ordering::Relaxed) != 0 || !self.try_lock() {
+        while self.is_locked() || self.try_lock().is_none() {
             platform::spin();
         }
     }

@@ -399,7 +399,7 @@ impl Thread {
             let bind = |home: u64| Some(Self::home_on(core) | (home & ((1 << HOME_SHIFT) - 1)));
             // (The closure never refuses. THREAD_STOP and the thread's end may set their bits in
             // the word meanwhile.)
-            let _ = self.home.fetch_update(Ordering::AcqRel, Ordering::Relaxed, bind);
+            let _ = self.home.try_update(Ordering::AcqRel, Ordering::Relaxed, bind);
             self.priority.store(u32::from(priority), Ordering::Relaxed);
             Ok(())
         })

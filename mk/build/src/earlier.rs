@@ -85,7 +85,9 @@ pub fn node_manager(tree: &Tree, cache: &Cache) -> Result<Option<PathBuf>> {
             "-p",
             "gossip-scr",
         ]);
-        command.current_dir(sources.path()).env("CARGO_TARGET_DIR", &target);
+        // In its own folder the release would ask rustup for an older compiler.
+        command.arg("--manifest-path").arg(sources.path().join("Cargo.toml"));
+        command.current_dir(tree.root()).env("CARGO_TARGET_DIR", &target);
         step.run(&mut command, "the build of the earlier release")?;
         for name in ["gossip-mgr", "libscr.so"] {
             fs::copy(target.join("debug").join(name), out.join(name))?;

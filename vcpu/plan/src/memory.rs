@@ -247,7 +247,8 @@ mod tests {
                 pages.dedup();
                 pages
             };
-            let free = Vec::from_iter(ascending(2 + round % 250 * 2).chunks_exact(2).map(|ends| ends[0]..ends[1]));
+            let free =
+                Vec::from_iter(ascending(2 + round % 250 * 2).as_chunks().0.iter().map(|&[start, end]| start..end));
             let nodes = ascending(1 + round % 40);
             let reserved = Vec::from_iter(ascending(round % 5).into_iter().map(|start| start..start + 3 * PAGE));
             let needs = Needs { crash: round as u64 % 2 * 64 * M, reserved: &reserved, ..NEEDS };

@@ -306,7 +306,7 @@ mod tests {
     fn a_stored_report_gives_its_page_again() {
         let (folder, report) = (tempfile::tempdir().unwrap(), report::tests::report(&[System::Stock]));
         SLOWDOWN.write(&folder.path().join(page::ROWS), &Report { wake_ns: 1500, ..report }).unwrap();
-        show_again(folder.path(), Extent::default()).unwrap();
+        assert_eq!(show_again(folder.path(), Extent::default()).unwrap(), ExitCode::SUCCESS);
         let page = fs::read_to_string(folder.path().join(PAGE)).unwrap();
         assert!(page.contains("% on the stock kernel") && page.contains("takes 1500 ns to wake"));
     }
@@ -316,7 +316,7 @@ mod tests {
         let (folder, released) =
             (tempfile::tempdir().unwrap(), include_str!("../../tests/released/ecfa5d44.slowdown.json"));
         fs::write(folder.path().join(page::ROWS), released).unwrap();
-        show_again(folder.path(), Extent::default()).unwrap();
+        assert_eq!(show_again(folder.path(), Extent::default()).unwrap(), ExitCode::SUCCESS);
         let page = fs::read_to_string(folder.path().join(PAGE)).unwrap();
         assert!(page.contains("1.7 % on the stock kernel") && page.contains("0 to 0.0014 % with Tacet on siblings"));
         assert!(!page.contains("own clock"), "the report has no such figure");
@@ -329,7 +329,7 @@ mod tests {
         let (folder, released) =
             (tempfile::tempdir().unwrap(), include_str!("../../tests/released/5dc8a383.slowdown.json"));
         fs::write(folder.path().join(page::ROWS), released).unwrap();
-        show_again(folder.path(), Extent::default()).unwrap();
+        assert_eq!(show_again(folder.path(), Extent::default()).unwrap(), ExitCode::SUCCESS);
         let page = fs::read_to_string(folder.path().join(PAGE)).unwrap();
         let words = Vec::from_iter(page.split(['<', '>', ' ']));
         for figure in ["3.4", "0.21", "0.11", "0.011", "0.0041", "4.6", "4.4", "2.2", "0.25", "0.033"] {

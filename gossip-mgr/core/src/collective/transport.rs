@@ -108,7 +108,7 @@ pub fn broadcast<T: Transport>(
         let wait = match (&payload, next) {
             (Some(payload), Next::Send { to, kind }) => {
                 let frame = BroadcastFrame { id, kind: kind_to_wire(kind), payload: payload.clone() };
-                let bytes = postcard::to_allocvec(&frame).unwrap_or_default();
+                let bytes = postcard::to_vec(&frame).unwrap_or_default();
                 transport.send(to, &bytes).map_err(CallError::Transport)?;
                 messages += 1;
                 Duration::ZERO
@@ -200,7 +200,7 @@ where
                 Message::Result(v, c) => (3, Some((v, c.words().to_vec()))),
             };
             let frame = ReduceFrame { id, kind, data };
-            let bytes = postcard::to_allocvec(&frame).unwrap_or_default();
+            let bytes = postcard::to_vec(&frame).unwrap_or_default();
             transport.send(to, &bytes).map_err(CallError::Transport)?;
             messages += 1;
         }

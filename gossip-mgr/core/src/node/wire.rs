@@ -65,7 +65,7 @@ pub enum Packet {
 impl Packet {
     /// The bytes of this packet.
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_allocvec(self).unwrap_or_default()
+        postcard::to_vec(self).unwrap_or_default()
     }
 
     /// The packet in `bytes`; none if they are no packet or more than one.
@@ -86,7 +86,7 @@ pub fn pushes(
     let mut room = payload.saturating_sub(64 + 32 * suspicions.len());
     let mut packets = vec![(Vec::new(), suspicions)];
     for notice in notices {
-        let size = postcard::experimental::serialized_size(&notice).unwrap_or(0);
+        let size = postcard::serialized_size(&notice).unwrap_or(0);
         if let Some((part, _)) = packets.last_mut().filter(|(part, _)| size <= room || part.is_empty()) {
             part.push(notice);
             room = room.saturating_sub(size);

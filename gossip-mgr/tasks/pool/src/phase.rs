@@ -107,7 +107,7 @@ impl<'a> Phase<'a> {
         let mut typed = move |call: &mut Call| -> Result<Vec<u8>, Box<dyn std::error::Error>> {
             let inputs = call.inputs.iter().map(|input| postcard::from_bytes(input)).collect::<Result<_, _>>()?;
             let value = body(postcard::from_bytes(call.argument)?, inputs, &mut Sums { phase, call })?;
-            Ok(postcard::to_allocvec(&value)?)
+            Ok(postcard::to_vec(&value)?)
         };
         let untyped = move |call: &mut Call| match typed(call) {
             Ok(value) => call.set_value(value.into()),
@@ -130,7 +130,7 @@ impl<'a> Phase<'a> {
     ) -> Task<V> {
         let inputs: Vec<TaskId> = inputs.iter().map(|input| self.id(*input)).collect();
         let function = checked(self.number, function.phase, function.index, usize::MAX);
-        let id = match postcard::to_allocvec(argument) {
+        let id = match postcard::to_vec(argument) {
             Ok(argument) => self.tasks.spawn(function, &argument, &inputs),
             Err(error) => Err(self.tasks.spoil(format!("an argument cannot be serialised: {error}"))),
         };

@@ -187,7 +187,7 @@ impl Pool {
     /// # Errors
     /// If a task calls this, if the keys are lost, or if this worker was taken for dead.
     pub fn set(&self, key: &str, value: &impl Serialize, count: u64) -> Result<(), Error> {
-        let value = postcard::to_allocvec(value);
+        let value = postcard::to_vec(value);
         let value =
             value.map_err(|error| Error::Usage(format!("the value of {key:?} cannot be serialised: {error}")))?;
         self.ask(key, count, Operation::Set(value.into())).map(drop)

@@ -113,7 +113,7 @@ impl Saved {
 
     /// Saves the results of the present phase. The program goes on if that fails: its workers still have them.
     pub fn save(&mut self, results: &Results) {
-        let parts = [postcard::to_allocvec(results), postcard::to_allocvec(&self.inputs.stamps())];
+        let parts = [postcard::to_vec(results), postcard::to_vec(&self.inputs.stamps())];
         let parts = parts.map(|part| part.expect("numbers and lists can be serialised"));
         let file = |(name, bytes): (&str, &Vec<u8>)| File {
             name: name.into(),
@@ -161,6 +161,6 @@ mod tests {
             reasons: [(1, "no".into())].into(),
         };
         let stored = b"\x01\x20\x01\0\0\0\0\0\0\0\x40\x01\x07\x01v\x01\x01\x02\x01\x02\x04\x01\x01\x02no";
-        assert_eq!(postcard::to_allocvec(&results).unwrap(), stored, "a new format needs a new name of the file");
+        assert_eq!(postcard::to_vec(&results).unwrap(), stored, "a new format needs a new name of the file");
     }
 }

@@ -204,5 +204,5 @@ fn shown(name: &str) -> &str {
 }
 
 fn hash(data: &impl Serialize) -> Fingerprint {
-    blake3::hash(&postcard::to_allocvec(data).expect("numbers and lists can be serialised")).into()
+    blake3::hash(&postcard::to_vec(data).expect("numbers and lists can be serialised")).into()
 }

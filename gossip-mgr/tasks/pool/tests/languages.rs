@@ -1,15 +1,15 @@
 //! The interfaces for Rust, C with MPI, and Python, with their wrong calls.
 
-use std::path::{Path, PathBuf};
+#[path = "../../../tests/common/libraries.rs"]
+mod libraries;
+
+use std::path::Path;
 use std::process::Command;
 
 use gossip_pool::{Error, Phase, Pool};
+use libraries::libraries;
 
 const CRATE: &str = env!("CARGO_MANIFEST_DIR");
-
-fn libraries() -> PathBuf {
-    std::env::current_exe().unwrap().parent().unwrap().into()
-}
 
 /// Runs a command for at most two minutes, and returns what it has printed.
 fn output(folder: &Path, words: &[&str]) -> String {

@@ -30,7 +30,7 @@ impl Frame {
                 }
             }
         }
-        postcard::to_allocvec(&self).map_err(io::Error::other)
+        postcard::to_vec(&self).map_err(io::Error::other)
     }
 
     /// A frame with all its values in place; `None` if the values are of a phase that is over.

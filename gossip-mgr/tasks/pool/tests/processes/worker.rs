@@ -125,7 +125,7 @@ pub fn run(rank: u32, order: &Order) -> Result<(), Error> {
     pool.run(&mut phase)?;
 
     let values = tasks.iter().map(|&task| phase.value(task)).collect::<Result<Vec<_>, _>>()?;
-    println!("{}", blake3::hash(&postcard::to_allocvec(&(values, phase.sums(array)?)).unwrap()));
+    println!("{}", blake3::hash(&postcard::to_vec(&(values, phase.sums(array)?)).unwrap()));
     pool.once(|| {
         if mishap == Some(Mishap::DeathInAction) {
             signal(Signal::KILL);

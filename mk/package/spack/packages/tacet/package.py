@@ -16,7 +16,7 @@ class Tacet(Package):
 
     depends_on("c", type="build")
     depends_on("gmake", type="build")
-    depends_on("rust@1.95:", type="build")
+    depends_on("rust@1.100:", type="build")
     depends_on("mpi", when="+mpi")
     depends_on("slurm", when="+slurm")
 
