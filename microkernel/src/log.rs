@@ -199,7 +199,7 @@ pub fn take_back() {
     // SAFETY: the holder is this core, interrupted by a panic or machine check, or a core that is
     // being halted. At worst, lines mingle.
     unsafe {
-        LOG.force_unlock();
+        LOG.force_unlock(kobj::sync::GuardNoSend::new());
         screen::take_back();
     }
     HANDED_OVER.store(false, Ordering::Relaxed);

@@ -9,7 +9,7 @@ use kcore::symbols;
 
 use crate::arch::{self, apic, late, machine_check};
 use crate::sync::SpinLock;
-use crate::{get, percore, set, signal, word};
+use crate::{percore, set, signal, word};
 
 /// QEMU's exit status after a kernel panic is 2 * this + 1.
 const STATUS_PANIC: u32 = 100;

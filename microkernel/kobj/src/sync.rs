@@ -1,6 +1,7 @@
 //! The kernel's locks. Interrupts are off in kernel mode, so a holder is never interrupted on its own core.
 
-use lock_api::{GuardNoSend, Mutex, MutexGuard, RawMutex};
+pub use lock_api::GuardNoSend;
+use lock_api::{Mutex, MutexGuard, RawMutex};
 
 use crate::atomic::{AtomicU32, Ordering};
 use crate::platform;

@@ -27,5 +27,5 @@ pub fn draw(work: impl FnOnce(&mut Screen, &mut Store)) -> Option<()> {
 /// The core that draws, if there is one, does not go on.
 pub unsafe fn take_back() {
     // SAFETY: by the caller's promise.
-    unsafe { SCREEN.force_unlock() };
+    unsafe { SCREEN.force_unlock(kobj::sync::GuardNoSend::new()) };
 }
