@@ -1,8 +1,8 @@
 //! A decoupled thread on its core, while Linux answers, stops and deletes it. (Linux's real side is
 //! in C; the model follows the rules of abi's `DecoupledFrame`.)
 
-use loom::sync::Arc;
 use loom::thread;
+use std::sync::Arc;
 
 use crate::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use abi::{FRAME_ANSWERED, FRAME_IDLE, FRAME_RUNNING, FRAME_TRAPPED};

@@ -4,8 +4,8 @@
 //! undone. loom checks that no two threads are in Linux's code together.
 
 use loom::cell::UnsafeCell;
-use loom::sync::Arc;
 use loom::thread::spawn;
+use std::sync::Arc;
 
 use crate::atomic::{AtomicU64, Ordering::SeqCst};
 use crate::visit::Side;

@@ -9,8 +9,8 @@ use core::sync::atomic::{AtomicU64, Ordering};
 use std::alloc::{Layout, alloc_zeroed, dealloc};
 
 use abi::{Error, RIGHT_ALL, RIGHT_READ};
-use loom::sync::Arc;
 use loom::thread;
+use std::sync::Arc;
 
 use crate::cspace::{CSpace, Lease};
 use crate::header::{Header, Kind, Object, Ref};

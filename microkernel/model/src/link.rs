@@ -1,8 +1,8 @@
 //! A core after a late start, while Linux asks it through its link. (Linux's real side is in C; the
 //! model follows the rules of abi's `Link`. No NMI is lost here, so none is repeated.)
 
-use loom::sync::Arc;
 use loom::thread;
+use std::sync::Arc;
 
 use crate::atomic::{AtomicBool, AtomicU32, Ordering};
 use abi::{FRAME_ANSWERED, FRAME_TRAPPED, LINK_FLUSH, LINK_STOP};

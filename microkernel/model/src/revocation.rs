@@ -1,7 +1,7 @@
 //! One core takes something away while another is about to use it.
 
-use loom::sync::Arc;
 use loom::thread;
+use std::sync::Arc;
 
 use crate::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::handshake::{begin_era, current_era, enter_era, is_in_era, take_away};

@@ -1,7 +1,8 @@
 //! Cores ring a receiver while Linux passes its permit on and revokes it. (Linux's real side is upcalls/permit.c.)
 
-use loom::sync::{Arc, Mutex};
+use loom::sync::Mutex;
 use loom::thread;
+use std::sync::Arc;
 
 use crate::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::SeqCst};
 use crate::permit::ring;

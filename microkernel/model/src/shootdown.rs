@@ -1,7 +1,8 @@
 //! One or two cores remove a mapping while another enters, leaves and uses the address space.
 
-use loom::sync::{Arc, Mutex};
+use loom::sync::Mutex;
 use loom::thread;
+use std::sync::Arc;
 
 use kcore::contexts::Contexts;
 

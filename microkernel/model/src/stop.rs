@@ -1,8 +1,8 @@
 //! THREAD_STOP and THREAD_RESUME of an ordinary thread or vCPU, called on a core that is not its
 //! home core.
 
-use loom::sync::Arc;
 use loom::thread;
+use std::sync::Arc;
 
 use crate::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::handshake::{self, State, StateWord};

@@ -1,7 +1,7 @@
 //! Signals to a vCPU that is about to sleep, or to run its user context.
 
-use loom::sync::Arc;
 use loom::thread;
+use std::sync::Arc;
 
 use crate::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::handshake::{Signalled, State, StateWord};

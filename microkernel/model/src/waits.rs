@@ -6,9 +6,9 @@
 use core::cell::Cell;
 
 use abi::Error;
-use loom::sync::Arc;
 use loom::sync::atomic::fence;
 use loom::thread;
+use std::sync::Arc;
 
 use crate::atomic::{AtomicU64, Ordering};
 use crate::handshake::{self, State};
