@@ -109,14 +109,7 @@ impl Device {
     pub fn window(&self, pid: i32, address: u64, size: u64, write: bool) -> io::Result<u64> {
         let flags = if write { abi::WINDOW_WRITE } else { 0 };
         let mut request = abi::Window { pid, flags: flags | abi::WINDOW_BRIEF, address, size, window: 0 };
-        match self.call(abi::WINDOW, &mut request) {
-            // Boot mode has no brief windows.
-            Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {
-                request.flags = flags;
-                self.call(abi::WINDOW, &mut request)?;
-            }
-            result => result?,
-        }
+        self.call(abi::WINDOW, &mut request)?;
         Ok(request.window)
     }
 

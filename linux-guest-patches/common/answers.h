@@ -90,6 +90,7 @@ extern const bool decouple_is_harmless[DECOUPLE_SYSCALLS];
 bool decouple_may_offer_poll(struct pt_regs *regs);
 long decouple_poll(struct decouple_answers *a, struct pt_regs *regs);
 void decouple_end_polls(struct decouple_answers *a);
+void decouple_guard_polls(struct decouple_answers *a, unsigned int number, int fd, u32 request);
 void decouple_offer_poll(struct decouple_answers *a);
 void decouple_withdraw_polls(struct decouple_answers *a);
 bool decouple_has_withdrawn_poll(struct decouple_answers *a);
@@ -104,10 +105,11 @@ static inline bool decouple_is_poll(unsigned int number)
 }
 
 /* To call before Linux executes a system call of current. @number is below DECOUPLE_SYSCALLS. */
-static inline void decouple_before_call(struct decouple_answers *a, unsigned int number)
+static inline void decouple_before_call(struct decouple_answers *a, unsigned int number,
+					unsigned long first, unsigned long second)
 {
 	if (!decouple_is_harmless[number])
-		decouple_end_polls(a);
+		decouple_guard_polls(a, number, first, second);
 }
 
 /*

@@ -71,6 +71,7 @@ const bool decouple_is_harmless[DECOUPLE_SYSCALLS] = {
 	[__NR_pwrite64] = true,
 	[__NR_sendto] = true,
 	[__NR_sendmsg] = true,
+	[__NR_openat] = true,
 	[__NR_lseek] = true,
 	[__NR_fstat] = true,
 	[__NR_newfstatat] = true,
@@ -175,6 +176,33 @@ void decouple_end_polls(struct decouple_answers *a)
 		mutex_lock(&polling_again);
 		mutex_unlock(&polling_again);
 	}
+}
+
+/* False if the close of @fd releases no file that a set or the monitor holds. */
+static bool may_hold(struct decouple_answers *a, int fd)
+{
+	unsigned int place, i;
+	bool is_held;
+
+	spin_lock_irq(&a->lock);
+	is_held = a->monitor_has_file;
+	for (place = 0; place < MK_IDLE_SETS; place++)
+		for (i = 0; a->sets[place] && i < a->sets[place]->count; i++)
+			is_held |= a->sets[place]->question.fds[i].fd == fd;
+	spin_unlock_irq(&a->lock);
+	return is_held;
+}
+
+/*
+ * To call before a call of current that is not on the list of harmless ones, with its first two
+ * arguments. A rank opens windows between its polls, so the calls for that keep the sets.
+ */
+void decouple_guard_polls(struct decouple_answers *a, unsigned int number, int fd, u32 request)
+{
+	if (number == __NR_ioctl && request == DECOUPLE_WINDOW)
+		return;
+	if (number != __NR_close || may_hold(a, fd))
+		decouple_end_polls(a);
 }
 
 /* The next poll of each set goes to Linux. */

@@ -37,8 +37,7 @@
 /* Give up after so many tries if the owner keeps changing its memory. */
 #define TRIES	8
 
-/* Only the module has brief windows. */
-#define FLAGS	(DECOUPLE_WINDOW_WRITE | (__is_defined(MODULE) ? DECOUPLE_WINDOW_BRIEF : 0))
+#define FLAGS	(DECOUPLE_WINDOW_WRITE | DECOUPLE_WINDOW_BRIEF)
 
 #ifdef MODULE
 static bool windows = true;
@@ -203,7 +202,7 @@ static struct window *make_window(struct mm_struct *mm, unsigned long address,
 	INIT_LIST_HEAD(&window->list);
 	window->count = count;
 	window->write = flags & DECOUPLE_WINDOW_WRITE;
-	window->is_brief = flags & DECOUPLE_WINDOW_BRIEF;
+	window->is_brief = __is_defined(MODULE) && flags & DECOUPLE_WINDOW_BRIEF;
 	window->mark = (u32 *)__get_free_pages(GFP_KERNEL_ACCOUNT | __GFP_ZERO, window->is_brief);
 	err = window->mark ? account(window, true) : -ENOMEM;
 	if (err)

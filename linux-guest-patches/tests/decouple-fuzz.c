@@ -611,7 +611,8 @@ static void fuzz(long calls)
 			change_memory();
 			break;
 		case 18:
-			if (pick(2))
+			/* Only the module's windows give their pages up. */
+			if (pick(2) || access("/sys/module/decouple/initstate", F_OK))
 				open_window(devices[0], getpid(), any_mapping());
 			else
 				outlive_buffer(devices[0]);

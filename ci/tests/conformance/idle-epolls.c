@@ -25,6 +25,15 @@ static int stays_idle(int polls)
 	return 1;
 }
 
+static long looks_forwarded_between_files(void)
+{
+	long before = forwarded_looks();
+
+	for (int i = 0; i < POLLS; i++)
+		NEED(!close(open("/dev/null", O_RDONLY)) && !look());
+	return forwarded_looks() - before;
+}
+
 static void watch(int fd, unsigned int kinds)
 {
 	NEED(!epoll_ctl(events, EPOLL_CTL_ADD, fd, &(struct epoll_event){ kinds, { .fd = fd } }));
@@ -141,6 +150,8 @@ int main(void)
 		count = forwarded_looks() - before;
 	}
 	wrong |= VERDICT(PLAIN || (forwarded_looks() && count < POLLS / 4), "%ld of %d calls reach Linux", count, POLLS);
+	count = looks_forwarded_between_files();
+	wrong |= VERDICT(PLAIN || count < POLLS / 4, "between other files' open and close %ld do", count);
 	wrong |= VERDICT(fails(EINVAL, &found, 0, NULL) && fails(EINVAL, &found, 0x7fffffff, NULL) &&
 			 fails(EFAULT, (void *)-64L, 1, NULL) && fails(EFAULT, &found, 1, (void *)8),
 			 "bad arguments have Linux's errors");

@@ -196,7 +196,7 @@ static bool system_call(struct decouple_thread *t, struct pt_regs *regs)
 	number = array_index_nospec(number, NR_syscalls);
 	way = ways[number];
 	if (t->answers && !t->noted) {
-		decouple_before_call(t->answers, number);
+		decouple_before_call(t->answers, number, regs->di, regs->si);
 		/* Any call may compare processor times, as a sleep until such a time does. */
 		if (t->answers->owes_time)
 			decouple_settle_clock(t);

@@ -122,7 +122,7 @@ struct decouple_window {
 /*
  * Only under the module: the window gives its pages up soon after the process has unmapped one, and
  * shows a scratch page from then on. So check the mark after each use, too. Such windows have an
- * allowance of their own, as large as the limit on locked memory.
+ * allowance of their own, as large as the limit on locked memory. Boot mode ignores the flag.
  */
 #define DECOUPLE_WINDOW_BRIEF	0x100
 /* The mark of a brief window after `tacet off --force`. Open no further window then. */

@@ -86,7 +86,8 @@ long decouple_system_call(struct pt_regs *regs)
 	if (number == __NR_sched_yield && has_yielded())
 		return 0;
 	if (a)
-		decouple_before_call(a, array_index_nospec(number, NR_syscalls));
+		decouple_before_call(a, array_index_nospec(number, NR_syscalls),
+				     PT_REGS_REG(regs, DI), PT_REGS_REG(regs, SI));
 	else if (is_poll && decouple_may_offer_poll(regs))
 		a = current->thread.answers = make_answers();
 	if (a && is_poll)

@@ -238,8 +238,10 @@ static void serve(struct task_struct *me, struct mk_vcpu_state *vcpu, u32 flags)
 		return;
 	}
 	if (a && !decouple_is_harmless[array_index_nospec(number, NR_syscalls)]) {
+		unsigned long first = vcpu->frame.regs.rdi, second = vcpu->frame.regs.rsi;
+
 		local_irq_enable();
-		decouple_end_polls(a);
+		decouple_guard_polls(a, number, first, second);
 		local_irq_disable();
 		/* That may have slept, and so have moved the registers out of the frame. */
 		if (unlikely(!mk_vcpu_has_regs())) {
