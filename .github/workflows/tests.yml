@@ -16,7 +16,7 @@ jobs:
     name: ./mk/test ${{ matrix.options }}
     runs-on: ubuntu-24.04
     container:
-      image: debian:12
+      image: rust:1.100.1-bookworm
       # Tests need /dev/kvm and namespaces, and an init that reaps their orphans.
       options: --privileged --init
     strategy:
@@ -40,10 +40,12 @@ jobs:
     env:
       TACET_CACHE: /var/cache/tacet
     steps:
-      - name: Install git
+      - name: Install the tools
         run: |
           apt-get update
-          apt-get install -y --no-install-recommends ca-certificates git zstd
+          apt-get install -y --no-install-recommends zstd
+          rustup component add clippy rustfmt
+          rustup target add x86_64-unknown-none
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
         with:
