@@ -43,8 +43,8 @@ MODULE_PARM_DESC(local_polls, "a compute core answers polls that find nothing");
 
 /*
  * The calls that parallel programs make between their polls. These neither close a descriptor, nor
- * change the rules by which a file is ready. Any other call ends the sets, so a new call of Linux
- * is safe.
+ * change the rules by which a file is ready. Any other call goes to decouple_guard_polls(), which
+ * ends the sets unless it knows better. So a new call of Linux is safe.
  */
 const bool decouple_is_harmless[DECOUPLE_SYSCALLS] = {
 	[__NR_poll] = true,

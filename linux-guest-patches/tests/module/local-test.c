@@ -71,7 +71,7 @@ static bool passes(bool (*decoupled)(void), void (*other)(pid_t pid))
 	return waitpid(pid, &status, 0) == pid && !status;
 }
 
-/* Polls until the core answers. The counter's file is open already, since an open() ends the sets. */
+/* Polls until the core answers. */
 static void poll_until_local(int fd)
 {
 	int counter = open("/sys/kernel/decouple/core1/syscalls", O_RDONLY), i;
