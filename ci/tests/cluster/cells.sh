@@ -29,7 +29,7 @@ check 'the cell ends with the job' soon test ! -e /run/tacet-cells/state.json
 
 cat >greedy <<'END'
 #!/bin/sh
-srun --mpi=none sh -c 'grep -l $$ /sys/kernel/decouple/core*/pid; i=0; while [ $i -lt 50000 ]; do i=$((i + 1)); done; sleep 2'
+srun --mpi=none sh -c 'for file in /sys/kernel/decouple/core*/pid; do read pid <$file; [ "$pid" != $$ ] || echo $file; done; i=0; while [ $i -lt 50000 ]; do i=$((i + 1)); done; sleep 2'
 python3 -c 'b"x" * (200 << 20)'
 echo "status $?"
 END

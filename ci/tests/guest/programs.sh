@@ -41,8 +41,11 @@ follows_free_cores() {
 
 has_no_daemon() { gossip-mgr --version && ! gossip-mgr status; }
 
+# The shell starts no program, since the watcher would give that one the core on a busy host.
 runs_tasks() {
-	cd "$(mktemp -d)" && gossip-mgr tasks run --each a b c -- sh -c 'grep -qx $$ /sys/kernel/decouple/core*/pid' {}
+	# shellcheck disable=SC2016
+	cd "$(mktemp -d)" && gossip-mgr tasks run --each a b c -- \
+		sh -c 'for file in /sys/kernel/decouple/core*/pid; do read pid <$file; [ "$pid" != $$ ] || exit 0; done; false' {}
 }
 
 # On a busy host the pool's network thread seems to compute for long, and without `-t main` the watcher gives it the core.
