@@ -10,13 +10,13 @@ use font8x8::legacy::BASIC_LEGACY;
 use fs_err as fs;
 use mk_build::Builder;
 use mk_build::split::Service;
-use mk_emulator::job::Job;
+use mk_emulator::job::{self, Job};
 use mk_emulator::qemu::{CPU, Firmware, Machine, Payload, option_path};
 use std::time::Instant;
 
 type Test = fn(&Builder) -> Result<()>;
 
-const TESTS: [(&str, Test); 5] = [
+const TESTS: [(&str, Test); 6] = [
     ("servers: the screen and the second serial port tell why a start by BIOS fails", |builder| {
         failed_start(builder, Firmware::Bios)
     }),
@@ -25,6 +25,7 @@ const TESTS: [(&str, Test); 5] = [
     }),
     ("servers: a processor with Meltdown starts only with tacet.accept-cpu-flaws", flawed_processor),
     ("servers: an EPYC of Zen 2 with old microcode gets its workarounds", errata),
+    ("servers: an EPYC of Zen 1 has two hardware threads in each core", first_epyc),
     ("servers: with 8 nodes, 8 disks and 2 network cards, memory and interrupts are shared fairly", large_machine),
 ];
 
@@ -97,6 +98,17 @@ fn errata(builder: &Builder) -> Result<()> {
     let log = log_on(builder, &format!("{CPU},family=23,model=49,hypervisor=off"), "")?;
     ensure!(log.contains("workaround: Zenbleed") && log.contains("Linux version"), "{log}");
     Ok(())
+}
+
+/// That processor lacks CPUID's leaf 0xb.
+fn first_epyc(builder: &Builder) -> Result<()> {
+    let machine =
+        Machine::new(4, "1G").with(["-smp", "cores=2,threads=2", "-cpu", "EPYC,cpuid-0xb=off,check=off,-cx16"]);
+    let (kernel, archive) = builder.tacet_archive()?;
+    let system = Payload::Tacet { kernel: &kernel, archive: &archive, service: Service::first(1) };
+    let script = b"grep -x 0-1 /sys/devices/system/cpu/cpu0/topology/thread_siblings_list";
+    let (image, files) = (builder.image()?, [("job.sh".to_owned(), script.to_vec())]);
+    job::succeed(&Job::new(&machine, system, &image, &files, TIMEOUT), "the look at the siblings").map(drop)
 }
 
 fn large_machine(builder: &Builder) -> Result<()> {

@@ -56,8 +56,12 @@ static struct shifts __init find_shifts(void)
 	if (max >= 0xb && extended_leaf(0xb, &shifts))
 		return shifts;
 
-	/* Zen 1 has leaves of its own, if it has TOPOEXT (APM volume 3, E.4.7 and E.4.16). */
-	if (boot_cpu_has(X86_FEATURE_TOPOEXT)) {
+	/*
+	 * Zen 1 has leaves of its own (APM volume 3, E.4.7 and E.4.16). A hypervisor may hide TOPOEXT.
+	 * If the second leaf is empty then, each CPU is a core.
+	 */
+	mk_cpuid(0x80000000, 0, r);
+	if (r[0] >= 0x8000001e) {
 		mk_cpuid(0x80000008, 0, r);
 		shifts.package = (r[2] >> 12) & 0xf ?: order_base_2((r[2] & 0xff) + 1);
 		mk_cpuid(0x8000001e, 0, r);
