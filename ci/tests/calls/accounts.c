@@ -54,8 +54,13 @@ int main(void)
 	clock_getres(CLOCK_MONOTONIC_COARSE, &tick);
 	tick_ns = tick.tv_nsec;
 	usleep(150000);
-	be_quick();
-	for (int i = 0; i < COUNT(gaps_ns); i++)
+	for (int i = 0; i < COUNT(gaps_ns); i++) {
+		/* If siblings wake each other many times in one round, their clocks drift apart, and ticks get lost. */
+		if (gaps_ns[i])
+			be_quick();
+		else
+			be_exact(500, false);
 		call_with_gap(gaps_ns[i]);
+	}
 	fastest_timer();
 }
