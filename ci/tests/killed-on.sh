@@ -3,7 +3,7 @@
 # give `on` all steps but Hyper-V's. systemd is slow to reload, so only decouple/tests/site/limits.sh has the real systemctl.
 # shellcheck source=mk/emulator/guest/tap.sh
 . ./tap.sh
-mkdir bin && touch bin/slurmd && ln -s /bin/true bin/systemctl && PATH=$PWD/bin:$PATH
+mkdir bin && ln -s /bin/true bin/slurmd && ln -s /bin/true bin/systemctl && PATH=$PWD/bin:$PATH
 modprobe kvm_amd
 
 # The copy of the topology stays on purpose, for a slurmd that reads it.

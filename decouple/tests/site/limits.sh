@@ -76,7 +76,7 @@ names_key() {
 killed_at() {
 	local bin=/run/killer-$1 drop_in=/run/systemd/system/slurmd.service.d
 	mkdir "$bin" && printf '#!/bin/sh\nkill -KILL %s; %s "$@" >/dev/null 2>&1\n' "\$PPID" "$(command -v "$1")" >"$bin/$1" &&
-		chmod +x "$bin/$1" && touch "$bin/slurmd" && ! PATH=$bin:$PATH tacet on --module decouple.ko &&
+		touch "$bin/slurmd" && chmod +x "$bin/$1" "$bin/slurmd" && ! PATH=$bin:$PATH tacet on --module decouple.ko &&
 		grep HWLOC_FSROOT $drop_in/tacet.conf &&
 		cmp /run/tacet-on/root$cpus/cpu2/topology/core_id $cpus/cpu2/topology/core_id &&
 		tacet off && [ ! -e $driver ] && [ ! -e $drop_in ] && online 0-2 && run tacet off && grep 'off already' /run/out
