@@ -33,6 +33,9 @@ struct Pair {
     linux: UnsafeCell<u64>,
 }
 
+// SAFETY: `side` admits one thread at a time to `linux`, and loom fails the model if it does not.
+unsafe impl Sync for Pair {}
+
 impl Pair {
     /// A decoupled user context runs, and a tick has roused the deputy.
     fn new() -> Self {
