@@ -4,7 +4,7 @@
 
 use core::sync::atomic::Ordering;
 
-use abi::{ANSWER_IS_NOTED, Answers, IDLE_EPOLL, IDLE_POLL, IDLE_SETS, IdleSet, Regs};
+use abi::{ANSWER_IS_NOTED, Answers, IDLE_ENTRIES, IDLE_EPOLL, IDLE_POLL, IDLE_SETS, IdleSet, Regs};
 use kcore::answers::{elapsed_ns, has_room_for_events};
 
 use crate::arch::time;
@@ -62,6 +62,10 @@ fn try_call(regs: Shared<Regs>, answers: Shared<Answers>) -> Option<()> {
 }
 
 fn poll(user: &Memory, answers: Shared<Answers>, array: u64, count: u32) -> Option<()> {
+    // Linux writes the counts of the sets, so they are no bound.
+    if count as usize > IDLE_ENTRIES {
+        return None;
+    }
     let mut places = (0..count as usize).map(|index| (index, array.wrapping_add(8 * index as u64)));
     let is_asked = |set: &Shared<IdleSet>| {
         let has = |index: usize, entry: u64| entry << 16 == get!(set.entries[index]) << 16;

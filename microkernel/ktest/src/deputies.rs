@@ -1,10 +1,15 @@
 //! A vCPU on core 1 whose user context is decoupled, and its deputy on core 0.
 
+use core::sync::atomic::Ordering;
+
+use abi::{Answers, IDLE_ENTRIES, IDLE_POLL};
 use abi::{Error, PENDING_TIMER, RIGHT_ALL, RIGHT_WRITE, TRAP_IRQ, TRAP_STOP, TRAP_SYSCALL, VCPU_ASIDE};
 use abi::{RESUME_AWAY, RESUME_DECOUPLED, RESUME_HOME, RESUME_JOIN, RESUME_USER, THREAD_DEPUTY};
 use rt::{invoke, send};
 
-use crate::support::{Outcome, Shared, Test, copy, delete, equal, holds, object, refused, thread, tsc_hz, wait_for};
+use crate::support::{
+    DATA, Outcome, Shared, Test, copy, delete, equal, holds, object, refused, thread, tsc_hz, wait_for,
+};
 use crate::vcpus::{SYSCALL_CODE, Vcpu, on_vcpu_of, word};
 
 pub const TESTS: &[Test] = &[
@@ -16,6 +21,7 @@ pub const TESTS: &[Test] = &[
     Test { name: "a_vcpu_without_a_deputy_stays_at_home", cores: 2, run: || on_vcpu_of(1, no_deputy) },
     Test { name: "a_deputy_needs_the_control_of_its_vcpu", cores: 2, run: || on_vcpu_of(1, rights) },
     Test { name: "an_endless_visit_keeps_no_native_thread_from_its_core", cores: 2, run: || on_vcpu_of(1, endless) },
+    Test { name: "a_poll_that_is_longer_than_any_offer_goes_to_linux", cores: 2, run: || on_vcpu_of(1, long_poll) },
 ];
 
 /// inc qword ptr [DATA]; cmp qword ptr [DATA + 8], 0; je to the start; syscall
@@ -128,6 +134,26 @@ fn rights(vcpu: &Vcpu) -> Outcome {
     refused(make(candidate(vcpu)?), Error::WrongType)?;
     refused(make(appoint(vcpu)?), Error::BadState)?;
     refused(make(vcpu.slot), Error::BadState)
+}
+
+fn long_poll(vcpu: &Vcpu) -> Outcome {
+    const POLL: u64 = 7;
+    const SYSCALL_UD2: [u8; 4] = [0x0f, 0x05, 0x0f, 0x0b];
+    const INVALID_OPCODE: u64 = 6;
+    const OFFSET: u64 = 2 * 4096;
+    appoint(vcpu)?;
+    let state = vcpu.state();
+    state.answers = OFFSET;
+    // SAFETY: an unused page of the vCPU's Range, which is mapped here. Zeros are valid Answers.
+    let set = unsafe { &mut (*((&raw mut *state as u64 + OFFSET) as *mut Answers)).sets[0] };
+    set.is_idle.store(IDLE_POLL, Ordering::Release);
+    for (count, trap) in [(IDLE_ENTRIES as u32, INVALID_OPCODE), (IDLE_ENTRIES as u32 + 1, TRAP_SYSCALL)] {
+        vcpu.context(&SYSCALL_UD2)?;
+        let regs = &mut vcpu.state().frame.regs;
+        (regs.rax, regs.rdi, regs.rsi, set.count) = (POLL, DATA, count.into(), count);
+        equal(vcpu.resume(RESUME_DECOUPLED)?, trap)?;
+    }
+    Ok(())
 }
 
 static HAS_RUN: Shared = Shared::new();
