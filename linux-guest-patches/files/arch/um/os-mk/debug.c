@@ -64,8 +64,8 @@ unsigned long mk_debug_get(struct task_struct *task, int nr)
 }
 
 /*
- * @task is stopped. Before it runs again, mk_debug_switch() or, on a compute core, resume()
- * hands the new values to the microkernel.
+ * @task is stopped. Before it runs again, mk_debug_switch() hands the new values to the
+ * microkernel.
  */
 int mk_debug_set(struct task_struct *task, int nr, unsigned long value)
 {
@@ -106,7 +106,8 @@ int mk_debug_set(struct task_struct *task, int nr, unsigned long value)
 void mk_debug_flush(struct task_struct *task)
 {
 	memset(&task->thread.debug, 0, sizeof(task->thread.debug));
-	if (task == current)
+	/* The vCPU's registers may be those of another thread's program, which runs on. */
+	if (task == current && !mk_this_vcpu()->mk_aside)
 		mk_this_vcpu()->debug.control = 0;
 }
 

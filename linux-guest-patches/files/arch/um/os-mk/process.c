@@ -25,9 +25,9 @@ struct task_struct *__sched __switch_to(struct task_struct *from, struct task_st
 			mk_fetch_regs();
 		mk_fpu_save(from);
 	}
-	/* A program that runs on beside a kernel thread keeps its breakpoints. */
+	/* A program that runs on beside other tasks keeps its breakpoints. */
 	if (unlikely(mk_this_vcpu()->debug.control | to->thread.debug.regs.control) &&
-	    !(to->flags & PF_KTHREAD))
+	    !(to->flags & PF_KTHREAD) && !mk_this_vcpu()->mk_aside)
 		mk_debug_switch(to);
 	return mk_switch_stack(from, to);
 }
