@@ -162,30 +162,9 @@ static void __init claim_window(struct resource *resource,
 }
 
 /*
- * Replaces pci_host_probe(), which keeps the firmware's assignment only if ACPI or a device tree
- * asks for it. Here it would assign all resources anew.
+ * Finds root bus @number and everything behind its bridges, and keeps the firmware's addresses.
+ * pci_host_probe() keeps these only if ACPI or a device tree asks for it.
  */
-static int __init probe(struct pci_host_bridge *bridge)
-{
-	struct pci_bus *child;
-	int err;
-
-	pci_lock_rescan_remove();
-	err = pci_scan_root_bus_bridge(bridge);
-	if (err)
-		goto out;
-
-	pci_bus_claim_resources(bridge->bus);
-	pci_assign_unassigned_root_bus_resources(bridge->bus);
-	list_for_each_entry(child, &bridge->bus->children, node)
-		pcie_bus_configure_settings(child);
-	pci_bus_add_devices(bridge->bus);
-out:
-	pci_unlock_rescan_remove();
-	return err;
-}
-
-/* Adds root bus @number and everything behind its bridges. */
 static int __init add_root(struct ecam *ecam, unsigned int number,
 			   struct irq_domain *interrupts)
 {
@@ -221,10 +200,26 @@ static int __init add_root(struct ecam *ecam, unsigned int number,
 	bridge->ops = &mk_pci_ops;
 	dev_set_msi_domain(&bridge->dev, interrupts);
 
-	err = probe(bridge);
+	err = pci_scan_root_bus_bridge(bridge);
 	if (err)
 		pci_free_host_bridge(bridge);
+	else
+		pci_bus_claim_resources(bridge->bus);
 	return err;
+}
+
+/*
+ * All roots share the windows. So free addresses are known only when each root has claimed the
+ * firmware's, and this function runs after that.
+ */
+static void __init start_devices(struct pci_bus *root)
+{
+	struct pci_bus *child;
+
+	pci_assign_unassigned_root_bus_resources(root);
+	list_for_each_entry(child, &root->children, node)
+		pcie_bus_configure_settings(child);
+	pci_bus_add_devices(root);
 }
 
 static bool __init has_devices(const struct ecam *ecam, unsigned int number)
@@ -287,6 +282,7 @@ static int __init add_roots(unsigned int piece, struct irq_domain *interrupts)
 static int __init mk_pci_init(void)
 {
 	struct irq_domain *interrupts;
+	struct pci_bus *root;
 	unsigned int i;
 	int err = 0;
 
@@ -297,8 +293,12 @@ static int __init mk_pci_init(void)
 		claim_window(&memory_windows[i], &mk_boot->windows[i]);
 
 	interrupts = mk_msi_domain();
+	pci_lock_rescan_remove();
 	for (i = 0; !err && i < MK_MAX_ECAMS && mk_boot->ecams[i].bytes; i++)
 		err = add_roots(i, interrupts);
+	list_for_each_entry(root, &pci_root_buses, node)
+		start_devices(root);
+	pci_unlock_rescan_remove();
 	return err;
 }
 subsys_initcall(mk_pci_init);
