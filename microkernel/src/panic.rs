@@ -76,7 +76,8 @@ fn tell_linux() -> ! {
 /// Makes the other cores stop when they next enter user mode or wait for an interrupt.
 fn halt_others() {
     ENDS.store(true, Ordering::SeqCst);
-    if percore::core_count() > 0 && !late::is_late() {
+    // The first core may have no APIC yet.
+    if percore::core_count() > 1 && !late::is_late() {
         apic::send_all_others(apic::VECTOR_HALT);
     }
 }

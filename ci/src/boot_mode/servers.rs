@@ -24,6 +24,7 @@ const TESTS: [(&str, Test); 6] = [
         failed_start(builder, Firmware::Uefi)
     }),
     ("servers: a processor with Meltdown starts only with tacet.accept-cpu-flaws", flawed_processor),
+    ("servers: a start that fails before the APIC is set up tells why", early_failure),
     ("servers: an EPYC of Zen 2 with old microcode gets its workarounds", errata),
     ("servers: an EPYC of Zen 1 has two hardware threads in each core", first_epyc),
     ("servers: with 8 nodes, 8 disks and 2 network cards, memory and interrupts are shared fairly", large_machine),
@@ -91,6 +92,12 @@ fn flawed_processor(builder: &Builder) -> Result<()> {
     ensure!(log.contains(refusal) && !log.contains(start), "without the option:\n{log}");
     let log = log_on(builder, skylake, "tacet.accept-cpu-flaws")?;
     ensure!(log.contains(start) && !log.contains(refusal), "with the option:\n{log}");
+    Ok(())
+}
+
+fn early_failure(builder: &Builder) -> Result<()> {
+    let log = log_on(builder, &format!("{CPU},-fsgsbase"), "")?;
+    ensure!(log.contains("lacks FSGSBASE"), "{log}");
     Ok(())
 }
 
