@@ -90,12 +90,12 @@ const LOOKS: usize = 16;
 
 fn ask_for_clock() -> i64 {
     clock::ahead((0..LOOKS).map(|_| {
-        let before = time::tsc();
+        let before = time::fenced_tsc();
         ASKED.store(1, Ordering::SeqCst);
         loop {
             match THERE.swap(0, Ordering::SeqCst) {
                 0 => core::hint::spin_loop(),
-                there => return Look { before, there, after: time::tsc() },
+                there => return Look { before, there, after: time::fenced_tsc() },
             }
         }
     }))
@@ -110,7 +110,7 @@ fn tell_clock() {
         if look == LOOKS {
             arch::set_clock_back(AHEAD.load(Ordering::SeqCst));
         }
-        THERE.store(time::tsc(), Ordering::SeqCst);
+        THERE.store(time::fenced_tsc(), Ordering::SeqCst);
     }
 }
 
