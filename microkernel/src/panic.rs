@@ -54,9 +54,15 @@ pub fn exit(status: u32, off: [u64; 3]) -> ! {
         unsafe { x86::io::outw(write as u16, (write >> 16) as u16) };
         apic::delay_us(500_000); // time for the firmware to act
     }
-    // SAFETY: the chipset's reset register: 6 resets the machine, 0 does nothing.
-    unsafe { x86::io::outb(0xcf9, if status == 0 { 0 } else { 6 }) };
-    halt()
+    if status == 0 { halt() } else { reset() }
+}
+
+fn reset() -> ! {
+    // SAFETY: the chipset's reset register.
+    unsafe { x86::io::outb(0xcf9, 6) };
+    apic::delay_us(500_000);
+    // SAFETY: an exception without an IDT is a triple fault, which resets a machine that lacks that register.
+    unsafe { asm!("push 0", "push 0", "lidt [rsp]", "int3", options(noreturn)) }
 }
 
 /// Leaves the log in this core's link, and stops the core. Linux decides what becomes of the machine.

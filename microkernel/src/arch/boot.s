@@ -59,7 +59,19 @@ multiboot2_start:
 
 # Common to all cores: EDI = CR3, EBP = 64-bit address below 4 GiB to go on at. Keeps EBX and ESI.
 enter_long_mode:
-    mov eax, cr4
+    # A setting of the firmware can hide NX on Intel's processors, and NXE would then fault (SDM vol. 4, IA32_MISC_ENABLE).
+    push ebx
+    xor eax, eax
+    cpuid
+    cmp ebx, 0x756e6547             # "Genu"
+    pop ebx
+    jne 2f
+    mov ecx, 0x1a0
+    rdmsr
+    btr edx, 2
+    jnc 2f
+    wrmsr
+2:  mov eax, cr4
     and eax, 0x40                   # of the firmware's bits only MCE stays: LA57 would want another level of tables
     or eax, 0x20                    # PAE
     mov cr4, eax

@@ -24,8 +24,9 @@ pub fn disable_legacy() {
     }
 }
 
-/// Masks all pins, and stores where the IOAPICs are.
+/// Masks all pins but those of the firmware's SMIs, and stores where the IOAPICs are.
 pub fn init(list: &[IoApic]) {
+    const DELIVERS_SMI: u32 = 2;
     let mut ioapics = IOAPICS.lock();
     for &apic in list {
         if apic.address % 4 != 0 || memory::reach(apic.address, 32).is_none() || read(apic, 1) == u32::MAX {
@@ -33,7 +34,7 @@ pub fn init(list: &[IoApic]) {
             continue;
         }
         let pins = (read(apic, 1) >> 16 & 0xff) + 1;
-        for pin in 0..pins {
+        for pin in (0..pins).filter(|pin| read(apic, 0x10 + 2 * pin) >> 8 & 7 != DELIVERS_SMI) {
             write(apic, 0x10 + 2 * pin, 1 << 16);
         }
         ioapics.push((apic, pins)).expect("the MADT's list is no longer");

@@ -123,6 +123,12 @@ mod tests {
     }
 
     #[test]
+    fn zeros_after_the_last_part_are_left_out() {
+        let plain = read(&table(1, &[unit(0xfed9_0000)]));
+        assert!(plain.is_ok() && read(&table(1, &[unit(0xfed9_0000), vec![0; 8]])) == plain);
+    }
+
+    #[test]
     fn an_empty_region_is_left_out() {
         let plain = read(&table(1, &[unit(0xfed9_0000)]));
         for empty in [memory(0x2000, 0x1fff), memory(0x2800, 0x27ff)] {

@@ -49,7 +49,9 @@ pub fn parts(table: &[u8]) -> impl Iterator<Item = &[u8]> + Clone {
 pub fn walk(name: &str, table: &[u8], mut read: impl FnMut(&[u8]) -> Result<(), Unusable>) -> Result<(), Unusable> {
     let mut at = 48;
     let outcome = parts(table).try_for_each(|part| read(part).map(|()| at += part.len()));
-    let outcome = outcome.and(if at == table.len() { Ok(()) } else { Err(Unusable::Table) });
+    // Some firmware pads the table with zeros. Fewer than four could begin a part.
+    let is_end = |rest: &[u8]| !(1..4).contains(&rest.len()) && rest.iter().all(|&byte| byte == 0);
+    let outcome = outcome.and(if table.get(at..).is_some_and(is_end) { Ok(()) } else { Err(Unusable::Table) });
     if outcome == Err(Unusable::Table) {
         kcore::acpi::malformed(name, at.min(table.len()));
     }
