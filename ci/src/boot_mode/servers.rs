@@ -16,7 +16,7 @@ use std::time::Instant;
 
 type Test = fn(&Builder) -> Result<()>;
 
-const TESTS: [(&str, Test); 6] = [
+const TESTS: [(&str, Test); 7] = [
     ("servers: the screen and the second serial port tell why a start by BIOS fails", |builder| {
         failed_start(builder, Firmware::Bios)
     }),
