@@ -152,7 +152,7 @@ pub fn dispatch(tree: &Tree, verb: Verb, no_install: bool) -> Result<ExitCode> {
 /// The names of the lists of packages that a verb needs.
 fn sections(verb: &Verb) -> Vec<&'static str> {
     match verb {
-        Verb::Setup => vec!["compiler", "rust", "tools", "machine", "user", "linux", "tests", "gossip"],
+        Verb::Setup => vec!["compiler", "rust", "tools", "machine", "user", "linux", "tests", "gossip", "host-bench"],
         Verb::Package(options) if !options.is_for_debian() => Vec::new(),
         Verb::Package(options) if !options.has_boot_mode() => vec!["compiler", "rust", "tools"],
         Verb::Build { part: Some(Part::Meter) } => vec!["compiler"],
@@ -160,6 +160,7 @@ fn sections(verb: &Verb) -> Vec<&'static str> {
         Verb::Build { part: Some(Part::Kernel | Part::Module) } => vec!["compiler", "rust"],
         Verb::Build { part: Some(Part::Tools) } => vec!["compiler", "tools"],
         Verb::Build { part: Some(Part::Vendor) } => vec!["machine"],
+        Verb::Bench(options) if options.is_on_host() => vec!["compiler", "tools", "host-bench"],
         _ if compiles_linux(verb) => vec!["compiler", "rust", "tools", "machine", "linux"],
         _ => vec!["compiler", "rust", "tools", "machine"],
     }

@@ -10,7 +10,7 @@ use mk_emulator::system::System::{self, BootMode, Confined, Siblings, Stock, Who
 /// A system, one of its figures, and a value that the figure must exceed.
 type Expected = (System, &'static str, f64);
 
-const BENCHES: [(&str, &[Expected]); 9] = [
+const BENCHES: [(&str, &[Expected]); 10] = [
     (
         "apps --ranks 2 --only ranks --systems confined,boot-mode --loads daemons",
         &[(Confined, "whole command", 10.0), (BootMode, "whole command", 10.0)],
@@ -29,6 +29,7 @@ const BENCHES: [(&str, &[Expected]); 9] = [
     ),
     ("calls --ranks 2 --parts steps --systems siblings --without local_polls", &[(Siblings, "a step", 100.0)]),
     ("calls --meter --count 10 --parts channels --systems stock", &[(Stock, "instructions", 1000.0)]),
+    ("calls --parts recordings --ranks 10", &[(Stock, "CPU", 0.0), (Stock, "peak memory", 0.0)]),
     ("kernel", &[(BootMode, "in the kernel", 50.0)]),
     ("sharing --systems boot-mode --per-core 2 --steps 1", &[(BootMode, "uneven work", 0.0)]),
     ("boot --systems boot-mode", &[(BootMode, "a derivation", 0.0)]),

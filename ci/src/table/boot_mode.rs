@@ -66,7 +66,7 @@ pub const ROWS: &[Suite] = &[
         about: "a short form of each `mk bench`",
         cpu_seconds: Some(250),
         inputs: Some(&[PRODUCT, LAB]),
-        packages: &[MACHINE, &["qemu", "linux"]],
+        packages: &[MACHINE, &["qemu", "linux", "host-bench"]],
         tools: Tools::Debug,
         builds: &[Build::Image, Build::Module, Build::SmallLinux, Build::Qemu],
         lane: Lane::Beside,

@@ -80,6 +80,11 @@ impl Study {
         })
     }
 
+    /// For figures that come from no emulator.
+    pub fn replace_method(&mut self, method: &str) {
+        self.rows.notes[0] = method.into();
+    }
+
     pub fn note(&mut self, note: &str) {
         self.rows.notes.push(note.into());
     }

@@ -61,6 +61,10 @@ impl Arguments {
         self.options().1.is_parallel
     }
 
+    pub fn is_on_host(&self) -> bool {
+        matches!(&self.bench, Bench::Calls(own) if own.is_on_host())
+    }
+
     /// Whether the guest Linux is to be built.
     pub fn compiles_linux(&self) -> bool {
         let (common, offer) = self.options();
@@ -126,6 +130,7 @@ mod tests {
             "calls --parts phases,start --with steady --without windows",
             "calls --parts single,phases --systems confined,boot-mode --with remote-calls",
             "calls --meter --guarded --undecoupled",
+            "calls --parts recordings,manager --ranks 100,1000,10000",
             "kernel",
             "sharing --per-core 1,4",
             "boot --cores 256 --systems boot-mode",
@@ -150,6 +155,9 @@ mod tests {
             ("calls --parts upcalls --systems stock", "siblings"),
             ("calls --with remote-calls", "add boot-mode"),
             ("apps --systems boot-mode --without windows", "for the module"),
+            ("calls --parts manager,single", "without other parts"),
+            ("calls --parts recordings --ranks 4", "10 to 10000"),
+            ("calls --parts recordings --systems siblings", "it has stock"),
             ("kernel --ranks 4", "two cores"),
             ("sharing --per-core 3", "divide 32"),
             ("boot --loads storm", "has no load storm"),

@@ -27,6 +27,10 @@ pub enum Part {
     Operations,
     /// With --meter: a pipe between two threads, which decoupled threads also use with --channels
     Channels,
+    /// On the host: fwq convert, mk report and tacet noise --from, for so many --ranks
+    Recordings,
+    /// On the host: tasks, checkpoints, an allreduce, and the daemon's status. Their sizes grow with --ranks
+    Manager,
 }
 
 /// The names that the programs print, and their cases.
@@ -59,6 +63,10 @@ fn case<'a>(table: &[(&str, &'a str)], name: &str) -> Option<&'a str> {
 impl Part {
     pub fn is_metered(self) -> bool {
         matches!(self, Self::Operations | Self::Channels)
+    }
+
+    pub fn is_on_host(self) -> bool {
+        matches!(self, Self::Recordings | Self::Manager)
     }
 
     /// Some programs bind themselves to the CPUs of a machine with SMT.

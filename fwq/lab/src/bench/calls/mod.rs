@@ -1,7 +1,9 @@
 //! `mk bench calls`: the cost of system calls, faults and upcalls, and of a job's start. fwq/lab/programs/calls has the programs.
 //!
-//! `lines` turns their output into rows. `operations` has the parts that the meter counts.
+//! `lines` turns their output into rows. `operations` has the parts that the meter counts, and `host` those
+//! without an emulator.
 
+mod host;
 mod lines;
 mod operations;
 mod profile;
@@ -54,6 +56,7 @@ Examples:
   mk bench calls --parts single --systems confined,boot-mode --with remote-calls
   mk bench calls --parts upcalls --systems siblings
   mk bench calls --parts commands --ranks 4,64 --systems siblings,boot-mode
+  mk bench calls --parts recordings,manager --ranks 100,1000,10000
   mk bench calls --meter                          the instructions of Linux's operations
   mk bench calls --meter --undecoupled --guarded  the same for threads that stay on Linux, with the module's guard
   mk bench calls --meter --trace getppid          one operation on boot mode's Linux, instruction by instruction")]
@@ -75,7 +78,15 @@ pub struct Arguments {
 
 impl Arguments {
     pub fn offer(&self) -> &'static Offer {
-        if self.common.meter { &METERED } else { &TIMED }
+        match self.common.meter {
+            true => &METERED,
+            false if self.is_on_host() => &host::OFFER,
+            false => &TIMED,
+        }
+    }
+
+    pub fn is_on_host(&self) -> bool {
+        self.parts.iter().any(|part| part.is_on_host())
     }
 
     fn parts(&self) -> &[Part] {
@@ -88,6 +99,13 @@ impl Arguments {
 
     /// Refuses options that are wrong, before anything is built.
     pub fn check(&self) -> Result<()> {
+        if self.is_on_host() {
+            ensure!(
+                !self.common.meter && self.parts.iter().all(|part| part.is_on_host()),
+                "--parts: recordings and manager run on the host; measure them without other parts and without --meter"
+            );
+            host::check(&self.common)?;
+        }
         self.common.check(self.offer(), 1, 2)?;
         self.variants.check(&self.common.systems(self.offer()))?;
         for &part in self.parts() {
@@ -106,6 +124,9 @@ impl Arguments {
     }
 
     pub fn measure(&self, builder: &Builder) -> Result<(Rows, PathBuf)> {
+        if self.is_on_host() {
+            return host::measure(builder, &self.common, &self.parts);
+        }
         let (common, offer, builder) = (&self.common, self.offer(), &least(builder, false));
         let mut study =
             Study::begin(builder, common, offer, "calls", "The cost of operations on Linux and with Tacet")?;
