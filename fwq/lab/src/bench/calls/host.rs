@@ -39,7 +39,8 @@ pub fn check(common: &Common) -> Result<()> {
             RANKS.end()
         );
     }
-    Ok(())
+    // These ranks need no cores.
+    Common { ranks: Vec::new(), ..common.clone() }.check(&OFFER, 1, 1)
 }
 
 pub fn measure(builder: &Builder, common: &Common, parts: &[Part]) -> Result<(Rows, PathBuf)> {

@@ -104,7 +104,7 @@ impl Arguments {
                 !self.common.meter && self.parts.iter().all(|part| part.is_on_host()),
                 "--parts: recordings and manager run on the host; measure them without other parts and without --meter"
             );
-            host::check(&self.common)?;
+            return host::check(&self.common).and_then(|()| self.variants.check(host::OFFER.systems));
         }
         self.common.check(self.offer(), 1, 2)?;
         self.variants.check(&self.common.systems(self.offer()))?;
