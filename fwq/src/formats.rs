@@ -1,5 +1,6 @@
 //! File formats of other tools: LLNL's FWQ and FTQ, and netgauge's noise pattern.
 
+use core::fmt::NumBuffer;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
@@ -158,15 +159,17 @@ impl<'a> Writer<'a> {
                 self.outputs.out.join(format!("{}{before}{}{behind}", self.program, rank.rank))
             };
             match format {
-                Format::Fwq => write_lines(&file(0), &rank.ticks)?,
+                Format::Fwq => write_numbers(&file(0), rank.ticks.iter().copied())?,
                 Format::Ftq => match check_intervals(rank) {
                     Ok(()) => {
-                        write_lines(&file(0), intervals(rank).map(|(begin, _)| begin))?;
-                        write_lines(&file(1), intervals(rank).map(|(_, count)| count))?;
+                        write_numbers(&file(0), intervals(rank).map(|(begin, _)| begin))?;
+                        write_numbers(&file(1), intervals(rank).map(|(_, count)| count))?;
                     }
                     refusal => self.refusal = refusal,
                 },
-                Format::Netgauge => write_lines(&file(0), delays(rank, self.tsc_hz).lines())?,
+                Format::Netgauge => {
+                    fs::write(file(0), delays(rank, self.tsc_hz)).map_err(|e| Error::file(&file(0), e))?;
+                }
             }
         }
         self.json.as_mut().map_or(Ok(()), |json| json.add(rank))
@@ -178,9 +181,14 @@ impl<'a> Writer<'a> {
     }
 }
 
-fn write_lines(path: &Path, lines: impl IntoIterator<Item: std::fmt::Display>) -> Result<()> {
+/// One number a line. A large job has many millions of them, and `writeln!` is slow.
+fn write_numbers(path: &Path, numbers: impl Iterator<Item = u64>) -> Result<()> {
     let written = stored::buffered(path).and_then(|mut file| {
-        lines.into_iter().try_for_each(|line| writeln!(file, "{line}"))?;
+        let mut digits = NumBuffer::new();
+        for number in numbers {
+            file.write_all(number.format_into(&mut digits).as_bytes())?;
+            file.write_all(b"\n")?;
+        }
         file.flush()
     });
     written.map_err(|e| Error::file(path, e))

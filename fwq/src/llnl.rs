@@ -62,6 +62,11 @@ impl File {
         let talk = lines().take_while(is_talk).count();
         let has_talk = lines().nth(talk).is_some_and(|line| line.starts_with("Speed:"));
         for (number, line) in (1..).zip(lines()).skip(if has_talk { talk } else { 0 }) {
+            // Nearly all lines are a number alone, and are not worth splitting.
+            if let (Ok(ticks @ 1..), Some(series)) = (line.parse(), file.ranks.last_mut()) {
+                series.ticks.push(ticks);
+                continue;
+            }
             let wrong = |rule: &str| Error::format(path, number, rule);
             match Vec::from_iter(line.split_whitespace())[..] {
                 ["Speed:", .., "GHz", rate] => {
@@ -184,6 +189,7 @@ mod tests {
             (BOTH.replace("Process 1", "Process 2"), "line 6: rank 1 must come next, not 2"),
             (BOTH.replace("3.500000", "inf"), "line 2: there is no rate"),
             (BOTH.replace("\n20", "\nlost"), "line 7: there is no number of ticks"),
+            (BOTH.replace("\n20", "\n0"), "line 7: there is no number of ticks"),
         ] {
             let error = parse(&text).unwrap_err();
             assert!(error.contains(cause), "{error}");

@@ -95,12 +95,20 @@ impl Format {
         // Editors on Windows put a byte order mark before the text.
         let text = text.trim_start_matches('\u{feff}');
         let wrong = |e: serde_json::Error| Error::format(path, e.line(), e.to_string());
-        let head = Head::of(text).map_err(wrong)?;
-        if let Some(other) = head.format.as_ref().filter(|name| *name != self.format) {
-            return Err(Error::format(path, 1, format!("format {other} where {} is needed", self.format)));
+        // The search for the head is a pass through the whole file, and large files begin with it.
+        if !text.starts_with(&self.opening()) {
+            let head = Head::of(text).map_err(wrong)?;
+            if let Some(other) = head.format.as_ref().filter(|name| *name != self.format) {
+                return Err(Error::format(path, 1, format!("format {other} where {} is needed", self.format)));
+            }
+            head.refuse_later(path, "open it with that release")?;
         }
-        head.refuse_later(path, "open it with that release")?;
         serde_json::from_str(text).map_err(wrong)
+    }
+
+    /// The first characters of an object that this release writes on one line.
+    fn opening(self) -> String {
+        format!(r#"{{"format":"{}","version":{},"#, self.format, self.version)
     }
 
     /// Writes an object on one line: for files with all samples.
@@ -148,7 +156,7 @@ impl Format {
         may_replace(path)?;
         let failed = |e| Error::file(path, e);
         let mut file = buffered(path).map_err(failed)?;
-        write!(file, r#"{{"format":"{}","version":{},"{key}":["#, self.format, self.version).map_err(failed)?;
+        write!(file, r#"{}"{key}":["#, self.opening()).map_err(failed)?;
         Ok(Stream { path: path.into(), file, key, is_empty: true })
     }
 }
@@ -255,6 +263,12 @@ mod tests {
         for text in ["{\"ticks\":3}", "\u{feff}{\"ticks\":3}\r\n"] {
             assert_eq!(REPORT.read::<Content>(file(text).path()).unwrap().ticks, 3);
         }
+    }
+
+    #[test]
+    fn a_version_that_begins_with_this_ones_digit_is_a_later_one() {
+        let error = REPORT.read::<Content>(file(r#"{"format":"tacet-report","version":10,"ticks":3}"#).path());
+        assert!(error.unwrap_err().to_string().contains("a later release"));
     }
 
     #[test]
