@@ -91,13 +91,17 @@ fn files_in(folder: &Path) -> Result<Vec<PathBuf>> {
     }
 }
 
-fn check_memory(files: &[PathBuf]) -> Result<()> {
+/// Refuses files whose samples may not fit into memory together, before they are read.
+///
+/// # Errors
+/// [`Error::Usage`].
+pub fn check_memory(files: &[PathBuf]) -> Result<()> {
     let needed = MEMORY_PER_BYTE * files.iter().filter_map(|file| Some(file.metadata().ok()?.len())).sum::<u64>();
     let free = procfs::Meminfo::current().ok().and_then(|memory| memory.mem_available);
     let allowed = getrlimit(Resource::RLIMIT_AS).ok().map(|(soft, _)| soft);
     match free.into_iter().chain(allowed).min() {
         Some(room) if room < needed => Err(Error::Usage(format!(
-            "the files need up to {} MiB of memory, and there are {}: convert them on a larger node",
+            "the files need up to {} MiB of memory, and there are {}: read them on a larger node",
             needed >> 20,
             room >> 20
         ))),

@@ -52,6 +52,7 @@ impl Run {
     fn read(path: &Path) -> Result<Self> {
         let remedy = "name one folder of a measurement, or files of mpi-fwq --json";
         ensure!(!path.is_dir(), "{} is a folder: {remedy}", path.display());
+        fwq::convert::check_memory(&[path.into()]).with_context(|| path.display().to_string())?;
         let recording =
             Recording::read(path).with_context(|| format!("{} is no recording; {remedy}", path.display()))?;
         Self::of(path, recording).with_context(|| path.display().to_string())
@@ -257,6 +258,14 @@ mod tests {
                 && read("tables/figures-times.csv").contains("\na,4,1,0.001200,100.000\n")
         );
         assert!(read("pictures/quanta-stepsync.svg").contains("Linux, 4 ranks"));
+    }
+
+    #[test]
+    fn a_recording_that_cannot_fit_into_memory_is_refused_unread() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        file.as_file().set_len(1 << 40).unwrap();
+        let error = format!("{:#}", Run::read(file.path()).err().unwrap());
+        assert!(error.contains("MiB of memory"), "{error}");
     }
 
     #[test]
