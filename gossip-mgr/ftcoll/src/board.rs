@@ -102,7 +102,7 @@ pub struct Board<W> {
     last: u64,
     /// The newest collective for which there is a free slot.
     room: u64,
-    /// How often memory is looked at before anything else is done.
+    /// How often memory is looked at before anything else is done, and how often a wait repeats that before it idles.
     spins: u32,
     /// Whether some ranks are on other machines.
     is_far: bool,
@@ -328,6 +328,7 @@ impl<W: Wire> Board<W> {
         let word = segment.word(at);
         let mut begun: Option<Time> = None;
         let mut looked: Option<Time> = None;
+        let mut patience = self.spins;
         let newest = 'wait: loop {
             for _ in 0..=self.spins {
                 // Also if it is marked.
@@ -353,7 +354,12 @@ impl<W: Wire> Board<W> {
             }
             // The other rank may wait for one of the program's own messages, and these go on only when MPI is called.
             self.wire.receive();
-            self.wire.idle();
+            // A rank that has a core keeps it through a short wait. Another program would take it for a whole time slice,
+            // and that in each part of a long value.
+            match patience {
+                0 => self.wire.idle(),
+                _ => patience -= 1,
+            }
             if now >= *looked.get_or_insert(now) + LOOK {
                 looked = Some(now);
                 self.dead[rank as usize] = !self.wire.is_alive(rank);

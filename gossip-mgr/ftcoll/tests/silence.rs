@@ -113,6 +113,7 @@ fn run(rounds: u64, pauses: &[(u64, Duration)]) -> Vec<(Vec<Round>, bool)> {
 struct Stepping {
     now: Cell<Time>,
     first_call_of_mpi: Cell<Option<Time>>,
+    first_idling: Cell<Option<Time>>,
 }
 
 impl Wire for &Stepping {
@@ -125,7 +126,7 @@ impl Wire for &Stepping {
     }
 
     fn receive(&mut self) -> Option<(Rank, Vec<u8>)> {
-        self.idle();
+        self.first_call_of_mpi.set(self.first_call_of_mpi.get().or(Some(self.now.get())));
         None
     }
 
@@ -134,21 +135,32 @@ impl Wire for &Stepping {
     }
 
     fn idle(&mut self) {
-        self.first_call_of_mpi.set(self.first_call_of_mpi.get().or(Some(self.now.get())));
+        self.first_idling.set(self.first_idling.get().or(Some(self.now.get())));
     }
+}
+
+/// The wire of a rank that has waited for a root until that one was dead.
+fn wait_in_vain(spins: u32, is_far: bool) -> Stepping {
+    let mut memory = vec![Line { _bytes: [0; 64] }; 2 * MEMORY / 64];
+    let segments = memory.chunks_mut(MEMORY / 64).map(|lines| NonNull::from(lines).cast()).collect();
+    let wire = Stepping::default();
+    // SAFETY: each segment has MEMORY aligned bytes of zeros, and `memory` outlives the board.
+    let mut board = unsafe { Board::new(&wire, 0, segments, spins, is_far) };
+    assert_eq!(board.broadcast(1, &mut [0; 8]), Err(Failed::Root(1)));
+    wire
 }
 
 /// A call of MPI costs system calls, but the program's own messages need it at some time.
 #[test]
 fn a_waiting_rank_calls_mpi_only_after_a_millisecond() {
-    let mut memory = vec![Line { _bytes: [0; 64] }; 2 * MEMORY / 64];
-    let segments = memory.chunks_mut(MEMORY / 64).map(|lines| NonNull::from(lines).cast()).collect();
-    let wire = Stepping::default();
-    // SAFETY: each segment has MEMORY aligned bytes of zeros, and `memory` outlives the board.
-    let mut board = unsafe { Board::new(&wire, 0, segments, 1, true) };
-    assert_eq!(board.broadcast(1, &mut [0; 8]), Err(Failed::Root(1)));
-    let first = wire.first_call_of_mpi.get();
+    let first = wait_in_vain(1, true).first_call_of_mpi.get();
     assert!(matches!(first, Some(1_000..1_010)), "after {first:?} microseconds");
+}
+
+#[test]
+fn a_rank_with_a_core_of_its_own_keeps_it_through_a_short_wait() {
+    let firsts = [0, 100].map(|spins| wait_in_vain(spins, false).first_idling.get());
+    assert!(matches!(firsts, [Some(..10), Some(100..110)]), "after {firsts:?} microseconds");
 }
 
 #[test]
