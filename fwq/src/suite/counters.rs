@@ -63,7 +63,8 @@ mod tests {
         let mut counters = Counters::open();
         assert_eq!(counters.names().len() + counters.missing().len(), 6);
         let before = counters.read();
-        let touched = std::hint::black_box(vec![1u8; 1 << 22]);
+        // malloc may serve up to 32 MiB from pages that an earlier test has touched.
+        let touched = std::hint::black_box(vec![1u8; 1 << 26]);
         let after = counters.read();
         assert!(before.iter().zip(&after).all(|(before, after)| before <= after), "{}", touched.len());
         if let Some(faults) = counters.names().iter().position(|name| *name == "page faults") {
