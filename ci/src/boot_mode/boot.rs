@@ -176,7 +176,9 @@ fn smallest_job(builder: &Builder, firmware: Firmware) -> Result<()> {
     script.verdict(&outcome)?;
     let result = fs::read_to_string(outcome.results().join("fwq.json")).context("the ranks left no result")?;
     let result: fwq::record::Recording = serde_json::from_str(&result).context("the ranks' result")?;
-    let cores: Vec<_> = result.ranks.iter().map(|rank| rank.placement.decoupled_core).collect();
+    let mut cores: Vec<_> = result.ranks.iter().map(|rank| rank.placement.decoupled_core).collect();
+    // The launcher's binding decides which rank has which core.
+    cores.sort_unstable();
     if cores != [Some(1), Some(2)] {
         bail!("the ranks were not decoupled onto cores 1 and 2: {cores:?}");
     }
