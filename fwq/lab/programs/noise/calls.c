@@ -2,7 +2,7 @@
  * A part of the library to preload into the ranks. A rank that waits in a barrier runs Open MPI's event loop every
  * 10 ms, and that loop makes a system call. The quanta do not show those calls, so this file times them.
  *
- * At its exit a rank writes results/calls-RANK, with a line "BEGIN LENGTH" for each call, in nanoseconds. BEGIN is by
+ * At its exit a rank adds to results/calls-RANK a line "BEGIN LENGTH" for each call, in nanoseconds. BEGIN is by
  * CLOCK_MONOTONIC. $MAX_CALLS is the room for the calls. The emulator's TSC counts nanoseconds.
  */
 #define _GNU_SOURCE
@@ -62,7 +62,7 @@ __attribute__((destructor)) static void write_calls(void)
 	clock_gettime(CLOCK_MONOTONIC, &now);
 	offset = now.tv_sec * 1000000000 + now.tv_nsec - __rdtsc();
 	snprintf(path, sizeof path, "results/calls-%s", getenv("OMPI_COMM_WORLD_RANK"));
-	if (!(file = fopen(path, "w")))
+	if (!(file = fopen(path, "a")))
 		err(1, "%s", path);
 	for (long i = 0; i < count; i++)
 		fprintf(file, "%ld %ld\n", calls[i].begin + offset, calls[i].length);

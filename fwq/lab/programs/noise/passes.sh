@@ -1,5 +1,5 @@
 #!/bin/bash
-# One boot of `mk fwq`: a single mpirun makes all passes, and the loads change between them.
+# One boot of `mk fwq`: MPI-FWQ makes the passes, and the loads change between them.
 # mk writes the file `settings`.
 set -eu
 # `passes` has a word LOAD:MODE:QUANTA:ITERATIONS for each pass.
@@ -43,12 +43,17 @@ if [ -n "$has_siblings" ]; then
 	./control compete
 fi
 
-options=() run=0
+# Each launcher has other options for a binding, so the ranks bind themselves.
+bind="exec taskset -c \$(($first_cpu + $cpus_per_core * \${OMPI_COMM_WORLD_RANK:-\$PMI_RANK})) \"\$@\""
+
+# Each StepSync pass begins a job. After a pass all ranks send to rank 0, which then polls more queues, so later barriers are longer.
+jobs=('') run=0
 for pass in $passes; do
 	IFS=: read -r _ mode quanta iterations <<<"$pass"
 	mkdir "pass-$run"
-	options+=(--next --mode "$mode" --samples "$quanta" --iterations "$iterations" --run-id "$run")
-	options+=(--meet "pass-$run" --out "pass-$run" --json "results/$run.json")
+	[ "$mode" != step ] || [ $run = 0 ] || jobs+=('')
+	jobs[-1]+=" --next --mode $mode --samples $quanta --iterations $iterations --run-id $run"
+	jobs[-1]+=" --meet pass-$run --out pass-$run --json results/$run.json"
 	run=$((run + 1))
 done
 
@@ -56,10 +61,10 @@ done
 ! has_daemons "${passes%%:*}" || start_daemons
 { conduct & wait $! || pkill -x "$launchers"; } &
 [ -z "$mpi" ] || mount_software
-# Each launcher has other options for a binding, so the ranks bind themselves.
-bind="exec taskset -c \$(($first_cpu + $cpus_per_core * \${OMPI_COMM_WORLD_RANK:-\$PMI_RANK})) \"\$@\""
-# shellcheck disable=SC2086 # lists of words
-${mpi:+with $mpi} mpiexec -n "$ranks" sh -c "$bind" sh env $mpi_settings $heap MAX_CALLS="$max_calls" \
-	LD_PRELOAD="$PWD/rank.so $preload" $decouple mpi-fwq "${options[@]:1}" >results/output
+for options in "${jobs[@]}"; do
+	# shellcheck disable=SC2086 # lists of words
+	${mpi:+with $mpi} mpiexec -n "$ranks" sh -c "$bind" sh env $mpi_settings $heap MAX_CALLS="$max_calls" \
+		LD_PRELOAD="$PWD/rank.so $preload" $decouple mpi-fwq ${options# --next} >>results/output
+done
 wait $!
 [ ! -e /var/log/health-messages ] || cat /var/log/health-messages >>results/operations
