@@ -23,6 +23,9 @@ ranks_run() {
 
 old_glibc_suffices() { grep -rahoE 'GLIBC_2\.[0-9]+' /root/unpacked | sort -V | tail -n 1 | grep -x GLIBC_2.34; }
 
+# The system's libgcc_s would take the place of a newer one that the user's program loads later.
+preloads_no_libgcc() { [ "$(grep -ac libgcc_s /root/unpacked/lib/libdecouple-preload.so)" = 0 ]; }
+
 # ldconfig creates a link for each SONAME that is no file's name.
 has_all_links() {
     before=$(ls /root/unpacked/lib) && ldconfig -n /root/unpacked/lib && [ "$(ls /root/unpacked/lib)" = "$before" ]
@@ -51,6 +54,7 @@ removal() {
 
 files >files-before
 check 'no program needs more than glibc 2.34' old_glibc_suffices
+check 'the preload library brings no libgcc_s into a program' preloads_no_libgcc
 check 'ldconfig adds no link that the removal would leave' has_all_links
 check 'a read-only or relative prefix is refused before anything is written' bad_prefixes
 check 'the installer offers the sources to DKMS, and says that DKMS is missing' installs

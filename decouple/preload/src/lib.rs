@@ -35,6 +35,8 @@ use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::sync::{Mutex, OnceLock};
 use std::time::Instant;
 
+decouple::do_without_libgcc!();
+
 /// Exit status of a program that could not be decoupled.
 const FAILED: i32 = 125;
 

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 decouple::note_inherited_state!();
+decouple::do_without_libgcc!();
 
 /// The whole command line, for completions and the manual page.
 fn command() -> clap::Command {
