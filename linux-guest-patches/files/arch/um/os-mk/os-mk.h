@@ -217,6 +217,8 @@ u64 mk_find_window(phys_addr_t phys, size_t size, u64 *offset);
 
 /* page tables */
 void mk_tables_init(void);
+/* The Task lacks the page at @address, which Linux has had before. So it may lack its neighbours. */
+void mk_note_lack(unsigned long address);
 /* To call when map items near @address are made for @task. */
 void mk_items_taken(struct task_struct *task, unsigned long address);
 /* The end of a Task's addresses for the microkernel. TASK_SIZE is one page less. */

@@ -15,9 +15,9 @@
 #include "os-mk.h"
 
 /*
- * Present entries around a fault are mapped with it, because a trap costs far more than an
- * entry. The entries in the NEAR bytes around the fault always fit into the map items. Entries
- * in the FAR bytes are added while there is room.
+ * A page that only the Task lacks is mapped with its present neighbours, because a trap costs far
+ * more than an entry. The entries in the NEAR bytes around the fault always fit into the map items.
+ * Entries in the FAR bytes are added while there is room.
  */
 #define NEAR	(MK_MAP_ITEMS * PAGE_SIZE)
 #define FAR	(4 * NEAR)
@@ -50,12 +50,17 @@ void mk_note_fault(struct mm_struct *mm, unsigned long address, unsigned int pag
 		struct mk_noted *noted = &thread->noted[thread->noted_count - 1];
 		unsigned long behind = (address - noted->address) >> PAGE_SHIFT;
 
-		if (behind <= noted->pages) {
+		if (behind <= noted->pages && noted->pages) {
 			noted->pages = max(noted->pages, behind + pages);
 			return;
 		}
 	}
 	note_elsewhere(thread, address, pages);
+}
+
+void mk_note_lack(unsigned long address)
+{
+	note_elsewhere(&current->thread, address, 0);
 }
 
 unsigned int mk_pte_rights(pte_t pte)
@@ -179,14 +184,12 @@ unsigned int mk_take_items(struct mk_inflight *fl, struct task_struct *task,
 		unsigned long end = start + NEAR;
 
 		mk_items_taken(task, start);
-		if (noted->pages > 1 || READ_ONCE(mm->context.around) == (start | 1)) {
-			/* The neighbours were added before, or Linux has only the noted pages. */
+		if (noted->pages) {
 			start = noted->address;
 			end = min(start + noted->pages * PAGE_SIZE, (start | ~PMD_MASK) + 1);
 			n = add_items(mm, start, end, items, n);
 			continue;
 		}
-		WRITE_ONCE(mm->context.around, start | 1);
 		n = add_items(mm, start, end, items, n);
 		/* First the higher addresses, as most programs go upwards. */
 		n = add_items(mm, end, ALIGN(end, FAR), items, n);

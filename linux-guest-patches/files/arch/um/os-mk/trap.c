@@ -265,8 +265,8 @@ static void user_page_fault(struct pt_regs *regs)
 {
 	unsigned long address = regs->regs.address;
 	unsigned int flags = FAULT_FLAG_USER;
+	pte_t entry = __pte(0);
 	int sig, code;
-	pte_t entry;
 
 	perf_sw_event(PERF_COUNT_SW_PAGE_FAULTS, 1, regs, address);
 	/*
@@ -283,9 +283,7 @@ static void user_page_fault(struct pt_regs *regs)
 			map_device(address, entry);
 			return;
 		}
-		/* Neighbouring pages may be missing in the Task, too: have them mapped again. */
-		WRITE_ONCE(current->mm->context.around, 0);
-		mk_note_fault(current->mm, address, 1);
+		mk_note_lack(address);
 		return;
 	}
 	if (regs->regs.error & PF_WRITE)
@@ -295,6 +293,8 @@ static void user_page_fault(struct pt_regs *regs)
 	code = mk_fault_in(address, flags, &sig);
 	if (code)
 		send_fault(regs, sig, code, address);
+	else if (pte_present(entry) && !(regs->regs.error & PF_PROT))
+		mk_note_lack(address);
 }
 
 /* Reads the kind of exception from the status of x87 (SDM volume 1, 8.5) or SSE (11.5). */

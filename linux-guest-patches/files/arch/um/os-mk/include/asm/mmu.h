@@ -22,8 +22,6 @@ typedef struct mm_context {
 	/* Number of the Task's page tables, and the region of the fault after the last count */
 	unsigned long tables;
 	unsigned long counted;
-	/* The pages around the last fault, if all present ones are mapped in the Task */
-	unsigned long around;
 	/* The time in jiffies at which a thread last ran or faulted in this address space */
 	unsigned long used;
 	/* Number of threads whose user context is on a compute core */

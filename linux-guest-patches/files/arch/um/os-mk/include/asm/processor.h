@@ -34,7 +34,7 @@ struct mk_fpu {
 
 struct mk_noted {
 	unsigned long address;
-	unsigned int pages;
+	unsigned int pages;	/* 0: all present pages near the address */
 };
 
 /* The debug registers of a thread, as a tracer sets and reads them */
