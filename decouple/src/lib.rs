@@ -47,8 +47,8 @@ pub use state::{Machine, Sysfs};
 /// Keeps libgcc_s out of a program or library that each rank loads. The dynamic linker would map the system's copy, also in the
 /// place of a newer one that the user's program loads later. Rust needs it only for the backtrace of a panic.
 ///
-/// The static unwinder would call `_dl_find_object`, which RHEL 9's glibc lacks. Its substitute finds nothing, so a backtrace is
-/// empty. A build that unwinds keeps the shared library, because all frames of a process must then use the same unwinder.
+/// The static unwinder would call `_dl_find_object`, which RHEL 9's glibc lacks. Its substitute finds nothing, so the request of a
+/// backtrace aborts. A build that unwinds keeps the shared library, because all frames of a process must use the same unwinder.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! do_without_libgcc {
