@@ -59,7 +59,7 @@ done
 
 # A node's daemons are older than its jobs.
 ! has_daemons "${passes%%:*}" || start_daemons
-{ conduct & wait $! || pkill -x "$launchers"; } &
+{ conduct & wait $! || { pkill -x "$launchers" || kill $$; }; } &
 [ -z "$mpi" ] || mount_software
 for options in "${jobs[@]}"; do
 	# shellcheck disable=SC2086 # lists of words

@@ -54,7 +54,7 @@ impl Pass {
     }
 }
 
-/// One machine with one job.
+/// One machine with its passes.
 #[derive(Clone, Debug)]
 pub struct Boot {
     pub system: System,
