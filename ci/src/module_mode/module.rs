@@ -22,7 +22,7 @@ use mk_build::support::tail;
 use mk_build::{Builder, Load, Series};
 use mk_emulator::emulator::Emulator;
 use mk_emulator::job::{self, Job, JobFile, Outcome};
-use mk_emulator::qemu::{CPU, Machine, Payload};
+use mk_emulator::qemu::{Accelerator, CPU, Machine, Payload};
 use std::path::Path;
 use std::time::Duration;
 
@@ -53,6 +53,12 @@ fn has_mode(name: &str) -> bool {
 /// The machine of most boots.
 fn small() -> Machine {
     Machine::new(3, "1G")
+}
+
+/// Without ftrace the module's hooks are breakpoints. A core that translates the old code meanwhile would never meet one.
+fn for_breakpoints(machine: Machine) -> Machine {
+    let is_parallel = machine.accelerator == Accelerator::Tcg;
+    Machine { accelerator: if is_parallel { Accelerator::TcgInTurn } else { machine.accelerator }, ..machine }
 }
 
 const SMT: &str = "threads=2";
@@ -165,7 +171,8 @@ impl<'a> Tests<'a> {
             files.push((name.to_owned(), fs::read(programs.join(name))?));
         }
         let title = format!("{}, controls", tests.system());
-        tests.boot(&title, &small(), "", (&script, &files), Duration::from_secs(1200), tally).map(drop)
+        let machine = for_breakpoints(with_smt(smp::with_two_nodes(4), 2));
+        tests.boot(&title, &machine, "", (&script, &files), Duration::from_secs(1200), tally).map(drop)
     }
 
     /// What a job on whole cores leaves to the node's other users, and the loss of a hook.
@@ -469,6 +476,7 @@ impl<'a> Tests<'a> {
             timeout
         };
         let machine = self.shortcuts.machine(machine);
+        let machine = if self.site_settings { for_breakpoints(machine) } else { machine };
         let system = Payload::Vendor { kernel, arguments: &arguments };
         let image = self.builder.vendor_image_with(&[])?;
         Ok(run(&Job { words: &self.shortcuts.words(words), ..Job::new(&machine, system, &image, &files, timeout) }))
