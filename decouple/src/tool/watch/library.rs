@@ -27,7 +27,7 @@ impl Library {
 }
 
 fn is_expected(process: &Path, maps: &str) -> bool {
-    let environment = fs::read(process.join("environ")).unwrap_or_default();
+    let Ok(environment) = fs::read(process.join("environ")) else { return false };
     let environment = String::from_utf8_lossy(&environment);
     let paths = |prefix| {
         let list = environment.split('\0').find_map(|entry| entry.strip_prefix(prefix)).unwrap_or_default();
@@ -35,9 +35,12 @@ fn is_expected(process: &Path, maps: &str) -> bool {
     };
     // A container may have the variable without the file.
     let is_readable = |path: &str| File::open(process.join("root").join(path.trim_start_matches('/'))).is_ok();
+    // Until an exec has ended, Linux shows an empty environment.
+    let may_preload =
+        environment.is_empty() || paths("LD_PRELOAD=").any(|path| path.contains(NAME) && is_readable(path));
     // The linker maps a libc for each audit library, then the preloaded libraries, and then the program's libc.
     copies_of_libc(maps) <= paths("LD_AUDIT=").count()
-        && paths("LD_PRELOAD=").any(|path| path.contains(NAME) && is_readable(path))
+        && may_preload
         && matches!(program::inspect(&process.join("exe"), None), Ok(Kind::Preload))
 }
 
@@ -75,6 +78,15 @@ mod tests {
         assert_eq!(after("maps", &with_libc), Library::Lost);
         assert_eq!(after("environ", "LD_PRELOAD=/libdecouple-preload.so\0LD_AUDIT=audit.so:\0"), Library::Expected);
         assert_eq!(after("maps", &with_libc.repeat(2)), Library::Lost);
+    }
+
+    #[test]
+    fn a_process_within_its_exec_has_not_lost_the_library() {
+        let process = starting();
+        fs::write(process.path().join("environ"), "").unwrap();
+        assert_eq!(Library::of(process.path()), Library::Expected);
+        fs::write(process.path().join("maps"), fs::read("/proc/self/maps").unwrap()).unwrap();
+        assert_eq!(Library::of(process.path()), Library::Lost);
     }
 
     #[test]
