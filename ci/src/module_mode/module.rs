@@ -476,7 +476,6 @@ impl<'a> Tests<'a> {
             timeout
         };
         let machine = self.shortcuts.machine(machine);
-        let machine = if self.site_settings { for_breakpoints(machine) } else { machine };
         let system = Payload::Vendor { kernel, arguments: &arguments };
         let image = self.builder.vendor_image_with(&[])?;
         Ok(run(&Job { words: &self.shortcuts.words(words), ..Job::new(&machine, system, &image, &files, timeout) }))
