@@ -21,7 +21,8 @@ const HUGE: [&str; 2] = [PHASE, "touch 32 MiB of huge pages"];
 const LIMITS: [(System, &str, [&str; 2], f64); 9] = [
     (Siblings, "", STENCIL, 1.05),
     (Siblings, "", HUGE, 1.05),
-    (Siblings, "", [PHASE, "touch 32 MiB of small pages"], 1.05),
+    // The contention for Linux's free pages lets this ratio of 1.03 vary by 0.04 between seeds and images.
+    (Siblings, "", [PHASE, "touch 32 MiB of small pages"], 1.1),
     (Siblings, "", [PHASE, "write 4 MiB"], 1.05),
     (Siblings, "", [PHASE, "2,000 sched_yield"], 0.5),
     (WholeCores, "", STENCIL, 1.2),
