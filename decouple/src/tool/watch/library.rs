@@ -20,14 +20,22 @@ impl Library {
         let Ok(maps) = fs::read(process.join("maps")) else { return Self::Mapped };
         match String::from_utf8_lossy(&maps) {
             maps if maps.contains(NAME) => Self::Mapped,
-            maps if is_expected(process, &maps) => Self::Expected,
+            maps if is_within_exec(process) || is_expected(process, &maps) => Self::Expected,
             _ => Self::Lost,
         }
     }
 }
 
+/// Until an exec has ended, Linux shows an empty environment. It sets the field `startcode` of `stat` afterwards.
+fn is_within_exec(process: &Path) -> bool {
+    const FIELDS_BETWEEN_NAME_AND_STARTCODE: usize = 23;
+    let stat = fs::read(process.join("stat")).unwrap_or_default();
+    let stat = String::from_utf8_lossy(&stat);
+    stat.rsplit_once(") ").and_then(|(_, fields)| fields.split(' ').nth(FIELDS_BETWEEN_NAME_AND_STARTCODE)) == Some("0")
+}
+
 fn is_expected(process: &Path, maps: &str) -> bool {
-    let Ok(environment) = fs::read(process.join("environ")) else { return false };
+    let environment = fs::read(process.join("environ")).unwrap_or_default();
     let environment = String::from_utf8_lossy(&environment);
     let paths = |prefix| {
         let list = environment.split('\0').find_map(|entry| entry.strip_prefix(prefix)).unwrap_or_default();
@@ -35,12 +43,9 @@ fn is_expected(process: &Path, maps: &str) -> bool {
     };
     // A container may have the variable without the file.
     let is_readable = |path: &str| File::open(process.join("root").join(path.trim_start_matches('/'))).is_ok();
-    // Until an exec has ended, Linux shows an empty environment.
-    let may_preload =
-        environment.is_empty() || paths("LD_PRELOAD=").any(|path| path.contains(NAME) && is_readable(path));
     // The linker maps a libc for each audit library, then the preloaded libraries, and then the program's libc.
     copies_of_libc(maps) <= paths("LD_AUDIT=").count()
-        && may_preload
+        && paths("LD_PRELOAD=").any(|path| path.contains(NAME) && is_readable(path))
         && matches!(program::inspect(&process.join("exe"), None), Ok(Kind::Preload))
 }
 
@@ -81,12 +86,15 @@ mod tests {
     }
 
     #[test]
-    fn a_process_within_its_exec_has_not_lost_the_library() {
+    fn only_within_its_exec_a_process_without_an_environment_may_still_get_the_library() {
         let process = starting();
         fs::write(process.path().join("environ"), "").unwrap();
-        assert_eq!(Library::of(process.path()), Library::Expected);
-        fs::write(process.path().join("maps"), fs::read("/proc/self/maps").unwrap()).unwrap();
-        assert_eq!(Library::of(process.path()), Library::Lost);
+        let with_stat = |stat: &str| {
+            fs::write(process.path().join("stat"), stat).unwrap();
+            Library::of(process.path())
+        };
+        assert_eq!(with_stat(&format!("7 (a) b) R{} 0 1", " 1".repeat(22))), Library::Expected);
+        assert_eq!(with_stat(&fs::read_to_string("/proc/self/stat").unwrap()), Library::Lost);
     }
 
     #[test]
