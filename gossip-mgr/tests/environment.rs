@@ -265,10 +265,12 @@ fn a_browser_shows_all_nodes() {
     web.wait().unwrap();
 }
 
-/// Each task has 100 kB of results. `$0` is gossip-mgr.
+/// Each task has 100 kB of results. `$0` is gossip-mgr. A worker starts tasks while it syncs the files of earlier ones, so on a
+/// busy host all could start before the disk is full. So each task waits until all but a few have their results.
 const FILL: &str = r#"
 mkdir disk && mount -t tmpfs -o size=12m none disk || exit 9
-run() { timeout 100 "$0" tasks run --results disk/results --each $(seq 60) -- sh -c 'echo x >>starts; printf %100000s' sh {}; }
+task='echo x >>starts; until [ $(cat disk/* | grep -c ^..task) -ge $(($1 - 8)) ]; do sleep 0.01; done; printf %100000s'
+run() { timeout 100 "$0" tasks run --results disk/results --each $(seq 60) -- sh -c "$task" sh {}; }
 run; echo "status $?, $(wc -l <starts) starts"
 mount -o remount,size=100m disk
 run; echo "status $?, $(wc -l <starts) starts"
