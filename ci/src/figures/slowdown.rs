@@ -2,7 +2,7 @@
 
 use crate::harness::suite::Run;
 use crate::harness::tally::Tally;
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use fwq::engine::Mode;
 use fwq_lab::slowdown::{self, Boot, Load, Parts, Pass, Row, Spare};
 use mk_build::Builder;
@@ -88,6 +88,18 @@ fn repeats(builder: &Builder, rows: &[Row]) -> Result<()> {
     Ok(())
 }
 
+/// Confined Linux has delays of both kinds: the tick hits all ranks of a node at once, and Open MPI's calls hit single ranks.
+fn predicts(parts: &Parts) -> Result<()> {
+    let pass = |mode| Pass { load: Load::Daemons, mode, step_us: 100, seconds: 2 };
+    let small = Boot::new(System::Confined, 8, vec![pass(Mode::Step), pass(Mode::Start)]);
+    let rows = slowdown::measure_or_fail(parts, &[Boot::new(System::Confined, 24, vec![pass(Mode::Step)]), small])?;
+    let steps = rows[1][1].steps.clone().context("StartSync has no steps")?.half_speed;
+    let (predicted, parts) = (steps.on_nodes_of(24).loss(24), &rows[0][0].step_delays);
+    let measured = parts.iter().sum::<f64>() / parts.len() as f64;
+    ensure!((predicted - measured).abs() <= measured / 5.0, "predicted {predicted}, measured {measured}");
+    Ok(())
+}
+
 pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     let parts = Parts::build(&run.builder, &BOOTS.map(|(system, ..)| system), WAKE_NS)?;
     let rows = slowdown::measure_or_fail(&parts, &BOOTS.map(boot))?.concat();
@@ -99,6 +111,10 @@ pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
                 if lesser <= greater { Ok(()) } else { Err(anyhow!("{lesser} is more than {greater}")) },
             );
         }
+    }
+    let name = "fwq: the prediction from 8 ranks is within a fifth of the delays of 24";
+    if run.wants(name) {
+        tally.record(name, predicts(&parts));
     }
     let name = "fwq: a second run with fewer systems gives exactly the same figures";
     if run.wants(name) {

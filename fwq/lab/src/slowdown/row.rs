@@ -2,7 +2,7 @@
 
 use super::barrier_calls::{self, Calls};
 use super::plan::{Boot, Load, Pass, Spare};
-use crate::interval::steps_of_parts;
+use crate::interval::{PARTS, steps_of_parts};
 use crate::over_time::longest_delays;
 use anyhow::{Context, Result, bail, ensure};
 use fwq::engine::Mode;
@@ -54,9 +54,13 @@ pub struct Row {
     /// The same for each of the equal parts of the pass. Reports up to release 0.4.0 lack this key, `calls` and `steps`.
     #[serde(default)]
     pub parts_ns: Vec<f64>,
-    /// The longest delay of a quantum in each slice of the pass. Reports up to release 0.5.0 lack this key and the next two.
+    /// The longest delay of a quantum in each slice of the pass. Reports up to release 0.5.0 lack this key and the next three.
     #[serde(default)]
     pub delays_ns: Vec<u64>,
+    /// In StepSync, for each part of the pass: the longest delay of a rank in a step, as a mean share of the step's work. A rank's
+    /// delay is that of its quantum and of its calls in the barrier.
+    #[serde(default)]
+    pub step_delays: Vec<f64>,
     /// The versions of the system's Linux, and of its MPI.
     #[serde(default)]
     pub kernel: String,
@@ -167,6 +171,20 @@ fn slowdown(quanta_ns: &[Vec<u64>], mode: Mode, noiseless_ns: u64) -> f64 {
     (time - noiseless) as f64 / noiseless as f64
 }
 
+/// See [`Row::step_delays`].
+fn step_delays(evidence: &Evidence, noiseless_ns: u64) -> Vec<f64> {
+    let mut longest = vec![0; evidence.starts_ns.len()];
+    for (rank, quanta) in evidence.quanta_ns.iter().enumerate() {
+        let mut delays = Vec::from_iter(quanta.iter().map(|time| time - noiseless_ns));
+        for call in evidence.calls.get(rank).into_iter().flatten() {
+            delays[evidence.starts_ns.partition_point(|&start| start <= call.begin).saturating_sub(1)] += call.lost;
+        }
+        longest.iter_mut().zip(delays).for_each(|(longest, delay)| *longest = delay.max(*longest));
+    }
+    let share = |part: &[u64]| part.iter().sum::<u64>() as f64 / (part.len() as u64 * noiseless_ns) as f64;
+    longest.chunks(longest.len().div_ceil(PARTS)).map(share).collect()
+}
+
 fn count_operations(evidence: &Evidence) -> Result<BTreeMap<String, u64>> {
     let mut counts = BTreeMap::from_iter(evidence.expected.iter().map(|name| (name.clone(), 0)));
     for (name, seconds) in evidence.operations.lines().filter_map(|line| line.split_once(' ')) {
@@ -205,6 +223,7 @@ impl Row {
             step_ns: Some(evidence.job_ns as f64 / pass.quanta() as f64),
             parts_ns: steps_of_parts(&evidence.starts_ns, evidence.job_ns),
             delays_ns: longest_delays(&Vec::from_iter(measured.iter().map(Vec::as_slice)), noiseless_ns),
+            step_delays: if pass.mode == Mode::Step { step_delays(evidence, noiseless_ns) } else { Vec::new() },
             kernel: evidence.kernel.into(),
             mpi: evidence.mpi.into(),
             job_slowdown: None,
@@ -293,6 +312,16 @@ pub mod tests {
             example(System::Stock, Mode::Step).parts_ns,
             [STEP, STEP, STEP, STEP + STEP / 5].map(|ns| ns as f64)
         );
+    }
+
+    #[test]
+    fn a_step_is_delayed_by_the_rank_whose_quantum_and_calls_have_lost_most() {
+        let mut evidence = evidence(ENDS);
+        let call = |step, lost| Delay { begin: step * STEP + NOISELESS, span: lost, lost };
+        evidence.calls = vec![vec![call(0, 500), call(1, 30)], vec![call(0, 900), call(1, 70)]];
+        let delays =
+            step_delays(&evidence, NOISELESS).into_iter().map(|share| (share * NOISELESS as f64).round() as u64);
+        assert_eq!(Vec::from_iter(delays), [900, NOISELESS / 25 + 30, NOISELESS / 25 * 2, 0]);
     }
 
     #[test]
