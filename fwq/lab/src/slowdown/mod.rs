@@ -47,11 +47,16 @@ const SYSTEMS: &[System] = {
     use System::*;
     &[Stock, Confined, IdleSiblings, Tuned, Siblings, WholeCores, BootModeLinux, BootMode]
 };
+/// Each further boot takes over a minute, so the two controls run only on request.
+const DEFAULT_SYSTEMS: &[System] = {
+    use System::*;
+    &[Stock, Confined, Tuned, Siblings, WholeCores, BootMode]
+};
 const OFFER: Offer = Offer {
     verb: "mk fwq without --meter",
     is_parallel: true,
     systems: SYSTEMS,
-    default_systems: SYSTEMS,
+    default_systems: DEFAULT_SYSTEMS,
     loads: &[Load::Daemons, Load::SecondJob, Load::Busy, Load::Storm, Load::Quiet],
     default_loads: &[Load::Daemons, Load::Storm],
     default_ranks: 8,
@@ -91,7 +96,9 @@ pub struct Request<'a> {
 impl Request<'_> {
     /// The pair that answers the main question comes first. Boot mode comes last, because its build takes longest.
     fn systems(&self) -> Vec<System> {
-        let mut systems = self.common.systems(&OFFER);
+        // On a full node the controls are the only rivals.
+        let default_systems = if self.own.full_node { SYSTEMS } else { DEFAULT_SYSTEMS };
+        let mut systems = self.common.systems(&Offer { default_systems, ..OFFER });
         let is_possible = |system: &System| !self.own.full_node || !system.needs_spare_core();
         systems.retain(|system| is_possible(system) && (self.has_boot_mode || !system.is_boot_mode()));
         systems.sort_by_key(|system| !matches!(system, System::Confined | System::Siblings));
@@ -282,7 +289,7 @@ mod tests {
     fn a_full_node_has_only_the_systems_that_need_no_free_core() {
         use System::*;
         let systems = |line| parse(line).unwrap().in_parallel_time().systems();
-        assert_eq!(systems("--no-boot-mode"), [Confined, Siblings, Stock, IdleSiblings, Tuned, WholeCores]);
+        assert_eq!(systems("--no-boot-mode"), [Confined, Siblings, Stock, Tuned, WholeCores]);
         assert_eq!(systems("--full-node"), [Siblings, Stock, IdleSiblings, BootModeLinux]);
         assert_eq!(systems("--systems boot-mode,tuned,tuned"), [Tuned, BootMode]);
     }
@@ -290,7 +297,7 @@ mod tests {
     #[test]
     fn a_plain_run_has_boot_mode_and_its_boots_come_last() {
         let boots = parse("--seeds 1,2").unwrap().in_parallel_time().boots();
-        assert_eq!(boots.iter().position(|boot| boot.system.is_boot_mode()), Some(boots.len() - 4));
+        assert_eq!(boots.iter().position(|boot| boot.system.is_boot_mode()), Some(boots.len() - 2));
         assert!(parse("").unwrap().compiles_linux() && !parse("--systems stock").unwrap().compiles_linux());
     }
 
