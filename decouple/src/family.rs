@@ -5,6 +5,7 @@
 
 use crate::environment::Environment;
 use crate::name::read_around_names;
+use crate::stat::{self, Stat};
 use crate::state::Sysfs;
 use std::collections::HashSet;
 
@@ -33,15 +34,14 @@ pub struct Activity {
 impl Activity {
     /// Of a thread, or without `tid` the time of the whole process and the state of its main thread.
     pub fn of(sysfs: &Sysfs, pid: i32, tid: Option<i32>) -> Option<Self> {
-        let file = tid.map_or("stat".into(), |tid| format!("task/{tid}/stat"));
-        let text = read_around_names(sysfs.folder_of(pid).join(file))?;
-        // These fields begin with the third one of proc_pid_stat(5). The name before them may contain spaces.
-        let fields = Vec::from_iter(text.rsplit_once(") ")?.1.split(' '));
+        let process = sysfs.folder_of(pid);
+        let stat = Stat::read(&tid.map_or(process.clone(), |tid| process.join(format!("task/{tid}"))))?;
+        let state: char = stat.field(stat::STATE)?;
         Some(Self {
-            is_runnable: fields[0] == "R",
-            has_ended: matches!(fields[0], "Z" | "X"),
-            user_ticks: fields.get(11)?.parse().ok()?,
-            cpu: fields.get(36)?.parse().ok()?,
+            is_runnable: state == 'R',
+            has_ended: matches!(state, 'Z' | 'X'),
+            user_ticks: stat.field(stat::USER_TICKS)?,
+            cpu: stat.field(stat::CPU)?,
         })
     }
 }

@@ -31,6 +31,7 @@ pub mod plan;
 pub mod rank;
 pub mod relay;
 pub mod reservation;
+pub mod stat;
 pub mod state;
 pub mod survey;
 #[cfg(test)]

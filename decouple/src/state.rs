@@ -4,6 +4,7 @@ use crate::environment::Environment;
 use crate::error::{Busy, Error, Process};
 use crate::mode::Mode;
 use crate::name;
+use crate::stat::{self, Stat};
 use cores::CoreList;
 use std::fmt;
 use std::fs;
@@ -282,9 +283,7 @@ impl Sysfs {
 
     /// The page faults of a process that have needed no disk.
     pub fn minor_faults(&self, pid: i32) -> Option<u64> {
-        let stat = name::read_around_names(self.proc.join(format!("{pid}/stat")))?;
-        // The tenth field. The second one is the name, which may contain spaces.
-        stat.rsplit_once(") ")?.1.split(' ').nth(7)?.parse().ok()
+        Stat::read(&self.folder_of(pid))?.field(stat::MINOR_FAULTS)
     }
 
     /// The file that a process executes.

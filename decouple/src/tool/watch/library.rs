@@ -1,5 +1,6 @@
 //! Tells whether a process has the preload library, and so will decouple itself.
 
+use crate::stat::{self, Stat};
 use crate::tool::program::{self, Kind};
 use std::fs::{self, File};
 use std::path::Path;
@@ -28,10 +29,7 @@ impl Library {
 
 /// Until an exec has ended, Linux shows an empty environment. It sets the field `startcode` of `stat` afterwards.
 fn is_within_exec(process: &Path) -> bool {
-    const FIELDS_BETWEEN_NAME_AND_STARTCODE: usize = 23;
-    let stat = fs::read(process.join("stat")).unwrap_or_default();
-    let stat = String::from_utf8_lossy(&stat);
-    stat.rsplit_once(") ").and_then(|(_, fields)| fields.split(' ').nth(FIELDS_BETWEEN_NAME_AND_STARTCODE)) == Some("0")
+    Stat::read(process).and_then(|stat| stat.field(stat::START_OF_CODE)) == Some(0u64)
 }
 
 fn is_expected(process: &Path, maps: &str) -> bool {
