@@ -151,7 +151,7 @@ pub enum Error {
     TooFewVectors,
     #[error(
         "this job has only the CPUs {own}, and none of them is a free compute core ({compute}); keep the service cores \
-         {service} from jobs (in Slurm: CpuSpecList), or with SMT use `tacet on --siblings`"
+         {service} from jobs (in Slurm: CpuSpecList), or choose the module's layout `tacet on --siblings`"
     )]
     NoCoreInJob { own: CoreList, compute: CoreList, service: CoreList },
     #[error(
