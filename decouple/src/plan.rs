@@ -185,9 +185,8 @@ impl FromStr for Plan {
             let value = value.ok_or_else(|| format!("{key} is missing"))?;
             value.parse().map_err(|_| format!("{key}={value} is wrong"))
         }
-        let get = |key: &str| {
-            text.split(' ').filter_map(|item| item.split_once('=')).find(|(k, _)| *k == key).map(|(_, value)| value)
-        };
+        let items = Vec::from_iter(text.split(' ').filter_map(|item| item.split_once('=')));
+        let get = |key: &str| items.iter().find(|(k, _)| *k == key).map(|&(_, value)| value);
         let mark = match get("mark") {
             None => Mark::Unneeded,
             Some("job") => Mark::Job,

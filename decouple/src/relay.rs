@@ -54,12 +54,13 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// `None` where the caller may have no socket. The watcher then knows only the command's descendants.
-    pub fn open() -> Option<Self> {
+    /// It stays open for the watcher. `None` where the caller may have no socket: the watcher then knows only the command's
+    /// descendants.
+    pub fn open() -> Option<&'static Self> {
         use std::hash::{BuildHasher, RandomState};
         let number = RandomState::new().hash_one(()).max(1);
         let socket = UnixDatagram::bind_addr(&address(number).ok()?).ok()?;
-        socket.set_nonblocking(true).ok().map(|()| Self { number, socket })
+        socket.set_nonblocking(true).ok().map(|()| &*Box::leak(Box::new(Self { number, socket })))
     }
 
     /// Takes the reports so far. The socket keeps only the first few, which suffice: each launcher's ranks follow it.

@@ -7,6 +7,7 @@
 //! 4. A cell that does not run is frozen, and its threads are off their cores. A pause and the turns of a gang are the
 //!    same two steps.
 #![forbid(unsafe_code)]
+#![cfg_attr(not(test), no_main)]
 
 mod admission;
 mod arguments;
@@ -26,7 +27,6 @@ mod table;
 mod wire;
 
 use std::ffi::OsString;
-use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use arguments::{Arguments, Slurm, Verb};
@@ -37,18 +37,18 @@ use decouple::tool::command::{Command, exec};
 use decouple::tool::{OWN_ERROR, parse, program};
 use wire::Request;
 
-decouple::note_inherited_state!();
+decouple::main!(tool);
 
-fn main() -> ExitCode {
+fn tool() -> u8 {
     describe::if_asked(Arguments::command);
     let arguments = match parse::<Arguments>(std::env::args_os()) {
         Ok(arguments) => arguments,
         Err(code) => return code,
     };
-    let Err(error) = run(arguments) else { return ExitCode::SUCCESS };
+    let Err(error) = run(arguments) else { return 0 };
     eprintln!("cell: {error:#}");
     let status = error.downcast_ref::<decouple::Error>().and_then(|error| u8::try_from(error.status()).ok());
-    ExitCode::from(status.unwrap_or(OWN_ERROR))
+    status.unwrap_or(OWN_ERROR)
 }
 
 fn run(Arguments { verb, json }: Arguments) -> Result<()> {

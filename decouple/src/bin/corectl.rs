@@ -1,10 +1,11 @@
+#![cfg_attr(not(test), no_main)]
+
 use clap::CommandFactory;
 use decouple::tool::{ThisMachine, corectl, finish, parse};
-use std::process::ExitCode;
 
-decouple::note_inherited_state!();
+decouple::main!(tool);
 
-fn main() -> ExitCode {
+fn tool() -> u8 {
     describe::if_asked(corectl::Arguments::command);
     match parse::<corectl::Arguments>(std::env::args_os()) {
         Ok(arguments) => finish("corectl", corectl::run(arguments, &ThisMachine::default())),

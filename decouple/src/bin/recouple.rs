@@ -1,8 +1,11 @@
+#![cfg_attr(not(test), no_main)]
+
 use clap::CommandFactory;
 use decouple::tool::{ThisMachine, finish, parse, recouple};
-use std::process::ExitCode;
 
-fn main() -> ExitCode {
+decouple::main!(tool);
+
+fn tool() -> u8 {
     describe::if_asked(recouple::Arguments::command);
     match parse::<recouple::Arguments>(std::env::args_os()) {
         Ok(arguments) => finish("recouple", recouple::run(arguments, &ThisMachine::default())),

@@ -5,6 +5,10 @@ use std::ffi::{CString, OsString};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// True during the system call of [`exec`]. So it stays true for a process that shares the memory, if that call succeeds.
+pub(super) static IS_EXECUTING: AtomicBool = AtomicBool::new(false);
 
 /// The command: the file, and its arguments from argv[0] on.
 pub struct Command {
@@ -17,13 +21,21 @@ pub struct Command {
 pub fn exec(command: &Command, changes: Vec<(&str, OsString)>) -> Error {
     super::inherited::restore();
     let error = match arguments_of(command, changes) {
-        Ok((path, arguments, environment)) => match nix::unistd::execve(&path, &arguments, &environment) {
-            Err(errno) => io::Error::from(errno),
-            Ok(never) => match never {},
-        },
+        Ok((path, arguments, environment)) => {
+            let (arguments, environment) = (pointers(&arguments), pointers(&environment));
+            IS_EXECUTING.store(true, Ordering::Release);
+            // SAFETY: valid strings, in lists that end with null. nix's function would allocate.
+            unsafe { libc::execve(path.as_ptr(), arguments.as_ptr(), environment.as_ptr()) };
+            IS_EXECUTING.store(false, Ordering::SeqCst);
+            io::Error::last_os_error()
+        }
         Err(error) => error,
     };
     not_executable(command, &error)
+}
+
+fn pointers(words: &[CString]) -> Vec<*const libc::c_char> {
+    words.iter().map(|word| word.as_ptr()).chain([std::ptr::null()]).collect()
 }
 
 fn not_executable(command: &Command, error: &io::Error) -> Error {

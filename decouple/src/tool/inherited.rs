@@ -1,26 +1,25 @@
-//! The state that a tool has inherited, and that Rust's run-time changes before `main`: the run-time ignores SIGPIPE, and
-//! opens /dev/null in the place of a closed standard stream. The tool's command must get the caller's state.
+//! The start of a tool that becomes or starts a command. That command must get the state that the tool has inherited.
+//!
+//! Rust's run-time would change this state before `main`, and would take 0.2 ms to read the process's mappings. So these tools
+//! have `#![no_main]`, and [`run`] does the run-time's work.
 
 use nix::sys::signal::{SigHandler, Signal, signal};
 use std::sync::OnceLock;
 
-/// A tool that waits for a child needs SIGCHLD's default.
-const SIGNALS: [Signal; 2] = [Signal::SIGPIPE, Signal::SIGCHLD];
+/// Each signal, and whether a tool ignores it. A tool that waits for a child needs SIGCHLD's default.
+const SIGNALS: [(Signal, bool); 2] = [(Signal::SIGPIPE, true), (Signal::SIGCHLD, false)];
 
-struct Inherited {
-    is_ignored: [bool; 2],
-    is_closed: [bool; 3],
-}
+static WAS_IGNORED: OnceLock<[bool; 2]> = OnceLock::new();
 
-static INHERITED: OnceLock<Inherited> = OnceLock::new();
-
-/// Makes a program call [`note`] before `main`. Each program that becomes or starts a command needs this.
+/// Defines the `main` of a program with `#![no_main]`. The argument returns the exit status.
 #[macro_export]
-macro_rules! note_inherited_state {
-    () => {
-        #[used]
-        #[unsafe(link_section = ".init_array")]
-        static NOTE: extern "C" fn() = $crate::tool::inherited::note;
+macro_rules! main {
+    ($tool:path) => {
+        #[cfg_attr(not(test), unsafe(no_mangle))]
+        #[cfg_attr(test, expect(dead_code))]
+        extern "C" fn main() -> std::ffi::c_int {
+            $crate::tool::inherited::run($tool)
+        }
     };
 }
 
@@ -31,21 +30,25 @@ fn set_ignored(number: Signal, is_ignored: bool) -> bool {
     matches!(before, Ok(SigHandler::SigIgn))
 }
 
-pub extern "C" fn note() {
-    // SAFETY: F_GETFD only reads, and refuses a number that is no descriptor.
-    let is_closed = [0, 1, 2].map(|fd| unsafe { libc::fcntl(fd, libc::F_GETFD) } < 0);
-    INHERITED.get_or_init(|| Inherited { is_ignored: SIGNALS.map(|number| set_ignored(number, false)), is_closed });
+pub fn run(tool: fn() -> u8) -> ! {
+    // Another file would get the number of a closed stream, and with it the tool's messages. The exec closes the stream again.
+    for stream in 0..3 {
+        // SAFETY: F_GETFD only reads, and the path is a valid string.
+        unsafe {
+            if libc::fcntl(stream, libc::F_GETFD) < 0 {
+                assert_eq!(libc::open(c"/dev/null".as_ptr(), libc::O_RDWR | libc::O_CLOEXEC), stream);
+            }
+        }
+    }
+    WAS_IGNORED.get_or_init(|| SIGNALS.map(|(number, is_ignored)| set_ignored(number, is_ignored)));
+    std::process::exit(tool().into())
 }
 
 /// To call right before the exec.
 pub fn restore() {
-    let inherited = INHERITED.get().expect("the program has note_inherited_state!()");
-    for (number, is_ignored) in SIGNALS.into_iter().zip(inherited.is_ignored) {
+    let was_ignored = WAS_IGNORED.get().expect("the program has decouple::main!()");
+    for ((number, _), &is_ignored) in SIGNALS.into_iter().zip(was_ignored) {
         // Each setting of SIGCHLD also discards the pending signal of the tool's own children.
         set_ignored(number, is_ignored);
-    }
-    for (fd, _) in (0..).zip(inherited.is_closed).filter(|&(_, is_closed)| is_closed) {
-        // SAFETY: F_SETFD takes an int, and the descriptor stays open until the exec.
-        unsafe { libc::fcntl(fd, libc::F_SETFD, libc::FD_CLOEXEC) };
     }
 }

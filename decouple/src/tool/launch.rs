@@ -54,7 +54,7 @@ pub struct Order {
     pub steady: bool,
     pub keeps_heap: bool,
     pub relay: Relay,
-    pub listener: Option<Listener>,
+    pub listener: Option<&'static Listener>,
 }
 
 /// Makes the plan, and starts the job's watcher where the driver can follow jobs.
@@ -79,8 +79,7 @@ fn begin(command: &Command, order: &Order, mode: Mode, has_library: bool) -> Res
         steady: order.steady,
     };
     let name = crate::name::escape(command.path.file_name().unwrap_or_default().as_encoded_bytes());
-    let sysfs = Sysfs::default();
-    if watch::start(&plan, &name, has_library, order.listener.as_ref(), &sysfs)? {
+    if watch::start(&plan, &name, has_library, order.listener)? {
         plan.mark = Mark::Job;
     } else if plan.when == When::AfterInit && has_library {
         plan.mark = mark()?;

@@ -29,7 +29,6 @@ use crate::error::Error;
 use crate::reservation;
 use crate::state::Sysfs;
 use clap::Parser;
-use std::process::ExitCode;
 
 /// Exit status of every tool for its own errors, usage included.
 pub const OWN_ERROR: u8 = 125;
@@ -64,22 +63,19 @@ impl Host for ThisMachine {
 }
 
 /// Parses the command line; on a mistake clap prints it, and the status is [`OWN_ERROR`] instead of clap's 2.
-pub fn parse<T: Parser>(arguments: impl IntoIterator<Item = std::ffi::OsString>) -> Result<T, ExitCode> {
+pub fn parse<T: Parser>(arguments: impl IntoIterator<Item = std::ffi::OsString>) -> Result<T, u8> {
     T::try_parse_from(arguments).map_err(|error| {
         let _ = error.print();
-        if error.use_stderr() { ExitCode::from(OWN_ERROR) } else { ExitCode::SUCCESS }
+        if error.use_stderr() { OWN_ERROR } else { 0 }
     })
 }
 
 /// The exit status of a tool; an error is printed with the tool's name in front.
-pub fn finish(tool: &str, result: Result<u8, Error>) -> ExitCode {
-    match result {
-        Ok(status) => ExitCode::from(status),
-        Err(error) => {
-            eprintln!("{tool}: {error}");
-            ExitCode::from(u8::try_from(error.status()).unwrap_or(OWN_ERROR))
-        }
-    }
+pub fn finish(tool: &str, result: Result<u8, Error>) -> u8 {
+    result.unwrap_or_else(|error| {
+        eprintln!("{tool}: {error}");
+        u8::try_from(error.status()).unwrap_or(OWN_ERROR)
+    })
 }
 
 /// A list of cores from the command line.

@@ -57,7 +57,8 @@ fn help(command: Pid, socket: &UnixStream, work: impl FnOnce(i32) -> bool) -> io
     send(socket, getpid().as_raw())?;
     receive(socket)?;
     // The command must not run undecoupled because its helper was killed.
-    let seized = ptrace::seize(command, Options::PTRACE_O_TRACEEXEC | Options::PTRACE_O_EXITKILL);
+    let events = Options::PTRACE_O_TRACEEXEC | Options::PTRACE_O_TRACEEXIT;
+    let seized = ptrace::seize(command, events | Options::PTRACE_O_EXITKILL);
     send(socket, seized.err().map_or(0, |errno| errno as i32))?;
     seized?;
     await_exec(command)?;
@@ -76,6 +77,8 @@ fn await_exec(command: Pid) -> nix::Result<()> {
         let (request, signal) = match (status >> 16, libc::WSTOPSIG(status)) {
             _ if !libc::WIFSTOPPED(status) => return Err(Errno::ESRCH),
             (libc::PTRACE_EVENT_EXEC, _) => return Ok(()),
+            // The command's exit waits until its job's files are closed, and this helper has them, too.
+            (libc::PTRACE_EVENT_EXIT, _) => return ptrace::detach(command, None).and(Err(Errno::ESRCH)),
             (libc::PTRACE_EVENT_STOP, libc::SIGTRAP) => (libc::PTRACE_CONT, 0),
             (libc::PTRACE_EVENT_STOP, _) => (libc::PTRACE_LISTEN, 0),
             (_, signal) => (libc::PTRACE_CONT, signal),

@@ -52,7 +52,7 @@ const SLICE_US: u32 = 10_000;
 /// answered by Linux. Programs started by an MPI launcher are decoupled when MPI_Init returns, all others at their
 /// start. A thread gets a free core of its affinity and cpuset; with --cores an MPI rank gets the core at its place in
 /// the list. With --threads the program's other threads get cores, too.
-#[derive(Debug, Parser)]
+#[derive(Debug, Default, Parser)]
 #[command(name = "decouple", version, after_help = EXAMPLES)]
 #[command(
     override_usage = "decouple [OPTIONS] COMMAND [ARGS]...\n       decouple [OPTIONS] -p PID... | --job JOB [-t main|all|TID,...]\n       decouple status [--json] [--watch[=SECONDS]]\n       decouple trace [-p PID]\n       decouple dump -p PID FOLDER [-- OPTIONS OF CRIU]\n       decouple restore FOLDER [-- OPTIONS OF CRIU]"
@@ -116,7 +116,7 @@ pub struct Arguments {
     command: Vec<OsString>,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[group(multiple = false, conflicts_with = "running")]
 struct WhenArguments {
     /// Decouple the command at its start, before main
@@ -138,6 +138,13 @@ enum Moment {
 }
 
 impl Arguments {
+    /// The arguments of `decouple COMMAND...` without options, as most ranks have them. clap would take 0.4 ms for these.
+    pub fn without_options(command: &[OsString]) -> Option<Self> {
+        let is_plain = !command.first()?.as_encoded_bytes().starts_with(b"-");
+        let plain = Self { cores: "auto".into(), local: true, per_core: 1, ..Self::default() };
+        is_plain.then(|| Self { command: command.into(), ..plain })
+    }
+
     /// Whether this process is to become the command, and so perhaps a rank for which others wait.
     pub fn starts_command(&self) -> bool {
         !self.command.is_empty() && !self.dry_run
@@ -314,7 +321,7 @@ fn start(arguments: &Arguments, policy: Policy, request: &Request, host: &dyn Ho
         verbose: arguments.verbose,
         auto: prepared.choice.auto,
         follows_work,
-        relay: arguments.relay(policy, request, starts_ranks, listener.as_ref().map_or(0, |own| own.number))?,
+        relay: arguments.relay(policy, request, starts_ranks, listener.map_or(0, |own| own.number))?,
         listener,
         steady: arguments.is_steady(),
     };
@@ -365,9 +372,8 @@ fn start_launcher(
     }
     if is_local && has_driver && outer_listener == 0 {
         let listener = Listener::open();
-        relay.listener = listener.as_ref().map_or(0, |own| own.number);
-        watch::launcher::start(&name, listener.as_ref())
-            .unwrap_or_else(|error| eprintln!("decouple: {name}: warning: {error}"));
+        relay.listener = listener.map_or(0, |own| own.number);
+        watch::launcher::start(&name, listener).unwrap_or_else(|error| eprintln!("decouple: {name}: warning: {error}"));
     }
     launch::relayed(&command, &relay)
 }

@@ -42,6 +42,16 @@ fn options_end_where_the_command_begins() {
 }
 
 #[test]
+fn a_command_without_options_gets_the_arguments_that_clap_would_give() {
+    let plain = |words: &[&str]| Arguments::without_options(&Vec::from_iter(words.iter().map(OsString::from)));
+    for words in [&["ls"][..], &["./solver", "-c", "7", "--", "--help"], &["", "x"]] {
+        let parsed = Arguments::try_parse_from([&["decouple"], words].concat()).unwrap();
+        assert_eq!(format!("{:?}", plain(words).unwrap()), format!("{parsed:?}"));
+    }
+    assert!([&[][..], &["-v", "ls"], &["--", "ls"]].into_iter().all(|words| plain(words).is_none()));
+}
+
+#[test]
 fn nonsense_on_the_command_line_is_refused() {
     for line in ["", "-p 0", "-p x", "-p 5 ls", "--now --after-init ls", "--policy=maybe ls", "-p 5 --now"] {
         let words = ["decouple"].into_iter().chain(line.split(' ').filter(|word| !word.is_empty()));

@@ -6,7 +6,7 @@ use crate::place::{self, Target};
 use crate::state::Sysfs;
 use clap::Args;
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[group(id = "running", multiple = false)]
 pub struct Selection {
     /// Running processes. A launcher, a wrapper or a script stands for the ranks below it on this node

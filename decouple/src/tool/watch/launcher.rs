@@ -9,11 +9,11 @@ use crate::relay::Listener;
 use std::os::fd::AsRawFd;
 
 /// Makes the caller, which is about to become a launcher, a job with such a watcher.
-pub fn start(name: &str, listener: Option<&Listener>) -> Result<(), Error> {
+pub fn start(name: &str, listener: Option<&'static Listener>) -> Result<(), Error> {
     let Some(device) = process::follow()? else { return Ok(()) };
     let voice = Voice::own(name);
     let kept = [Some(device.as_raw_fd()), voice.descriptor(), listener.map(|listener| listener.socket.as_raw_fd())];
-    process::start(kept.into_iter().flatten().collect(), || {
+    process::start_at_exec(kept.into_iter().flatten().collect(), move || {
         if ends_without_rank(&device) && !listener.is_some_and(|listener| listener.hear().rank) {
             voice.say(Some(verdict::NO_RANK.into()));
         }

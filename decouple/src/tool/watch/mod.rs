@@ -13,6 +13,7 @@ mod process;
 mod round;
 mod rule;
 mod steady;
+mod successor;
 mod verdict;
 
 use crate::abi::{self, JobState, Member};
@@ -85,20 +86,15 @@ impl Job<'_> {
     }
 }
 
-/// Makes the caller and all that it starts a job, and starts its watcher. Returns false where no watcher can run.
-pub fn start(
-    plan: &Plan,
-    name: &str,
-    has_library: bool,
-    listener: Option<&Listener>,
-    sysfs: &Sysfs,
-) -> Result<bool, Error> {
+/// Makes the caller and all that it starts a job, whose watcher begins at the caller's exec. Returns false where no watcher can run.
+pub fn start(plan: &Plan, name: &str, has_library: bool, listener: Option<&'static Listener>) -> Result<bool, Error> {
     let Some(device) = process::follow()? else {
         let text = "--when steady needs a parent process: in a container, start an init";
         return if plan.steady { Err(Error::Usage(text.into())) } else { Ok(false) };
     };
+    let plan: &Plan = Box::leak(Box::new(plan.clone()));
     let job = Job { device, voice: Voice::own(name), plan, launch: Launch::own(), has_library, listener, helpers: &[] };
-    match process::start(job.descriptors().collect(), || job.watch(sysfs)) {
+    match process::start_at_exec(job.descriptors().collect(), || job.watch(&Sysfs::default())) {
         Err(error) if !plan.steady => {
             eprintln!("decouple: {name}: warning: {error}");
             Ok(false)

@@ -1,5 +1,6 @@
 //! The process `decouple-watch`, and the watchers' way to the user.
 
+use super::successor;
 use crate::driver::Device;
 use crate::error::Error;
 use crate::tool::system;
@@ -12,6 +13,7 @@ use std::io::Write;
 use std::os::fd::{AsFd, AsRawFd, RawFd};
 
 pub const NAME: &std::ffi::CStr = c"decouple-watch";
+const FAILURE: &str = "cannot start the job's watcher (see ulimit -u and pids.max)";
 
 /// Makes the caller and all that it starts a job. `None` where no watcher can run.
 pub fn follow() -> Result<Option<Device>, Error> {
@@ -27,9 +29,19 @@ pub fn follow() -> Result<Option<Device>, Error> {
     }
 }
 
-/// Runs `work` in a process that is no child of the caller, and that has only the descriptors `kept`.
+/// Runs `work` once the caller has become its command, in a process that is no child of that command, and that has only the
+/// descriptors `kept`.
+pub fn start_at_exec(kept: Vec<RawFd>, work: impl FnOnce() + 'static) -> Result<(), Error> {
+    let alone = || {
+        leave_command(kept);
+        work();
+    };
+    successor::start(NAME, alone).map_err(system(FAILURE))
+}
+
+/// The same at once, for a caller that executes no command.
 pub fn start(kept: Vec<RawFd>, work: impl FnOnce()) -> Result<(), Error> {
-    let failed = system("cannot start the job's watcher (see ulimit -u and pids.max)");
+    let failed = system(FAILURE);
     // SAFETY: this program has one thread, so its children may do everything.
     match unsafe { fork() } {
         Ok(ForkResult::Child) => {}
