@@ -10,6 +10,8 @@ const NAME: &str = "/libdecouple";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Library {
     Mapped,
+    /// The process [asks for the library](is_requested), and nobody has looked at its mappings yet.
+    Requested,
     /// The dynamic linker has yet to try the library. That takes long with LD_AUDIT, or in a starved virtual machine.
     Expected,
     Lost,
@@ -32,19 +34,25 @@ fn is_within_exec(process: &Path) -> bool {
     Stat::read(process).and_then(|stat| stat.field(stat::START_OF_CODE)) == Some(0u64)
 }
 
-fn is_expected(process: &Path, maps: &str) -> bool {
+/// The paths in a variable of the dynamic linker.
+fn paths(process: &Path, prefix: &str) -> Vec<String> {
     let environment = fs::read(process.join("environ")).unwrap_or_default();
     let environment = String::from_utf8_lossy(&environment);
-    let paths = |prefix| {
-        let list = environment.split('\0').find_map(|entry| entry.strip_prefix(prefix)).unwrap_or_default();
-        list.split([':', ' ']).filter(|path| !path.is_empty())
-    };
+    let list = environment.split('\0').find_map(|entry| entry.strip_prefix(prefix)).unwrap_or_default();
+    list.split([':', ' ']).filter(|path| !path.is_empty()).map(String::from).collect()
+}
+
+/// Whether the dynamic linker is asked for the library, and has all that it needs.
+pub fn is_requested(process: &Path) -> bool {
     // A container may have the variable without the file.
     let is_readable = |path: &str| File::open(process.join("root").join(path.trim_start_matches('/'))).is_ok();
-    // The linker maps a libc for each audit library, then the preloaded libraries, and then the program's libc.
-    copies_of_libc(maps) <= paths("LD_AUDIT=").count()
-        && paths("LD_PRELOAD=").any(|path| path.contains(NAME) && is_readable(path))
+    paths(process, "LD_PRELOAD=").iter().any(|path| path.contains(NAME) && is_readable(path))
         && matches!(program::inspect(&process.join("exe"), None), Ok(Kind::Preload))
+}
+
+fn is_expected(process: &Path, maps: &str) -> bool {
+    // The linker maps a libc for each audit library, then the preloaded libraries, and then the program's libc.
+    copies_of_libc(maps) <= paths(process, "LD_AUDIT=").len() && is_requested(process)
 }
 
 fn copies_of_libc(maps: &str) -> usize {

@@ -1,7 +1,7 @@
 //! Which threads of a job are the watcher's business.
 
 use super::init_wait::InitWait;
-use super::library::Library;
+use super::library::{self, Library};
 use super::round::Round;
 use crate::abi::{self, Member};
 use crate::launcher;
@@ -55,17 +55,25 @@ impl<'a> Movable<'a> {
 
     fn look_at(&mut self, busiest: &Member, earlier: Option<Starting>) -> bool {
         let (pid, program) = (busiest.pid, self.sysfs.executable(busiest.pid));
-        // The mappings of a rank are long, and the watcher reads them on the rank's own CPU. So it does that once.
-        let known = earlier.filter(|known| known.program == program && known.library == Library::Mapped);
+        let folder = PathBuf::from(format!("/proc/{pid}"));
+        // A rank's mappings take 2 ms of its own CPU to read. So the watcher reads them once, and only if MPI_Init is overdue.
+        let is_lasting = |library| matches!(library, Library::Mapped | Library::Requested);
+        let known = earlier.filter(|known| known.program == program && is_lasting(known.library));
         let mut process = known.unwrap_or_else(|| {
-            let is_decouple = program == std::env::current_exe().ok();
-            let library = if is_decouple { Library::Expected } else { Library::of(format!("/proc/{pid}").as_ref()) };
+            let library = match self.plan.when {
+                _ if program == std::env::current_exe().ok() => Library::Expected,
+                When::AfterInit if library::is_requested(&folder) => Library::Requested,
+                _ => Library::of(&folder),
+            };
             Starting { program, library, init_wait: InitWait::default() }
         });
         process.init_wait.note(busiest, self.sysfs.minor_faults(pid).unwrap_or(0));
+        if process.library == Library::Requested && process.init_wait.is_over() {
+            process.library = Library::of(&folder);
+        }
         let is_movable = match process.library {
             Library::Lost => true,
-            Library::Expected => false,
+            Library::Requested | Library::Expected => false,
             Library::Mapped => {
                 self.plan.when == When::AfterInit && process.init_wait.is_over() && !self.is_in_mpi_init(pid)
             }
