@@ -11,6 +11,8 @@ set -o pipefail
 job=$PWD runs=0
 mkdir -p work
 export OPENBLAS_NUM_THREADS=1 PATH=$PATH:$job/work
+# The warm-up runs without `decouple`.
+cat /usr/local/bin/decouple /usr/local/lib/libdecouple-preload.so >/dev/null
 if has_daemons "$load"; then tar -xf daemons.tar -C / --keep-directory-symlink && start_daemons; fi
 
 # describe NUMBER: reads the variables of a program, and goes to its folder. Only a subshell may call this.
