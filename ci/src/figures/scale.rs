@@ -9,7 +9,7 @@ use mk_emulator::system::System::{self, Siblings, Stock, WholeCores};
 /// The suite `fwq` checks that the storm steals nothing in either layout.
 const BENCHES: [&str; 2] = [
     "calls --wake-ns 0 --parts start,phases,checkpoints --systems stock,whole-cores --with steady",
-    "calls --wake-ns 0 --parts start,phases --systems siblings",
+    "calls --wake-ns 0 --parts start,phases,commands --systems siblings",
 ];
 
 const STENCIL: [&str; 2] = ["a short stencil", "whole"];
@@ -48,5 +48,9 @@ pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
         let column = fwq_lab::rows::column(system, variant);
         tally.record(&format!("scale: {column}: {figure}, {case}: at most {limit} times Linux's"), verdict);
     }
+    let ms = |case| rows.iter().find(|row| row.case == case)?.value;
+    let more = ms("decouple true").zip(ms("taskset true")).map(|(own, peer)| own - peer);
+    let verdict = more.filter(|&more| more <= 1.0).map(drop).ok_or_else(|| anyhow!("it takes {more:?} ms more"));
+    tally.record("scale: decouple starts a command at most 1 ms later than taskset", verdict);
     Ok(())
 }

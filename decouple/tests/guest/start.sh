@@ -27,6 +27,15 @@ run decouple "$BIN/hello_static" 5
 is 'a static program runs decoupled: output' hello "$said"
 is 'a static program runs decoupled: status' 5 $status
 
+# Linux executes no file that is open for writing. The watcher exists by then, and shares the memory of `decouple`.
+for program in /bin/true "$BIN/hello_static"; do
+	busy=$(mktemp -d)/program && cp "$program" "$busy"
+	run decouple "$busy" 7>>"$busy"
+	is "an exec of ${program##*/} that fails gives one line" '126 1' "$status $(echo "$said" | wc -l)"
+	has "that line has the reason for ${program##*/}" 'Text file busy' "$said"
+	rm -r "${busy%/*}"
+done
+
 run decouple python3 -c '
 import os, subprocess, threading
 assert subprocess.check_output(["echo", "child"]) == b"child\n"
