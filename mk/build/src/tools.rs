@@ -60,6 +60,7 @@ const BASIC: Part = Part {
     sources: &[
         "Cargo.toml",
         "Cargo.lock",
+        ".cargo",
         "decouple",
         "microkernel/kcore",
         "vcpu/abi",
