@@ -7,7 +7,9 @@ mod upcalls;
 use libc::{c_char, c_int};
 use std::cell::RefCell;
 use std::ffi::CString;
-use tacet_decouple::{CoreList, Device, Driver, Error, Machine, Sysfs, Target, place, reservation};
+use tacet_decouple::choice::{self, Placer};
+use tacet_decouple::rank::Launch;
+use tacet_decouple::{CoreList, Device, Error, Sysfs, Target, place, reservation};
 
 thread_local! {
     /// The message of this thread's last failure.
@@ -60,27 +62,26 @@ fn target(pid: c_int, tid: c_int) -> Result<Target, Error> {
     }
 }
 
-fn cores_of(machine: &Machine, core: c_int, holder: Option<i32>) -> Result<CoreList, Error> {
-    let wanted = match core {
-        -1 => None,
-        core => match u32::try_from(core).ok().and_then(|core| CoreList::new(vec![core]).ok()) {
-            Some(list) => Some(list),
-            None => return Err(Error::Usage(format!("{core} is not a core"))),
-        },
-    };
-    tacet_decouple::choice::candidates(machine, wanted.as_ref(), None, None, holder)
-}
-
 fn attach(pid: c_int, tid: c_int, core: c_int) -> Result<u32, Error> {
     let sysfs = Sysfs::default();
     let named = std::env::var(reservation::VARIABLE).ok().and_then(|text| text.parse().ok());
-    let holder = named.or_else(|| reservation::inherited(&sysfs));
-    let device = reservation::open(&sysfs, holder)?;
-    let mut cores = cores_of(&sysfs.machine()?, core, holder)?;
+    let holder = named.or_else(|| reservation::inherited(&sysfs, Device::own_survey().as_ref()));
+    seat(&reservation::open(&sysfs, holder)?, holder, target(pid, tid)?, core)
+}
+
+/// `device` has the reservation of `holder`.
+fn seat(device: &Device, holder: Option<i32>, target: Target, core: c_int) -> Result<u32, Error> {
+    let sysfs = Sysfs::default();
     if core == -1 {
-        cores = tacet_decouple::choice::nearest_first(&device, &sysfs, target(pid, tid)?, &cores);
+        return Ok(Placer::new(device, &sysfs, Launch::default(), holder).attach(target, &CoreList::default())?.core);
     }
-    place::attach(&device, &sysfs, target(pid, tid)?, &cores, holder)
+    let cores = u32::try_from(core).ok().and_then(|core| CoreList::new(vec![core]).ok());
+    let cores = cores.ok_or_else(|| Error::Usage(format!("{core} is not a core")))?;
+    // Only the files of all cores tell whether the reservation has this one.
+    if holder.is_some() {
+        choice::candidates(&sysfs.machine()?, Some(&cores), None, None, holder)?;
+    }
+    place::attach(device, &sysfs, target, &cores, holder)
 }
 
 #[unsafe(no_mangle)]
@@ -186,15 +187,8 @@ pub unsafe extern "C" fn decouple_attach_reserved(
     core: c_int,
 ) -> c_int {
     // SAFETY: the caller passes a live reservation.
-    let driver: &dyn Driver = unsafe { &(*reservation).0 };
-    let attach = || {
-        let sysfs = Sysfs::default();
-        // SAFETY: only returns a number.
-        let own = Some(unsafe { libc::getpid() });
-        let cores = cores_of(&sysfs.machine()?, core, own)?;
-        place::attach(driver, &sysfs, target(pid, tid)?, &cores, own)
-    };
-    answer(attach())
+    let device = unsafe { &(*reservation).0 };
+    answer(target(pid, tid).and_then(|target| seat(device, Some(std::process::id() as i32), target, core)))
 }
 
 /// # Safety
