@@ -8,6 +8,7 @@ use crate::abi;
 use crate::driver::{Device, Driver};
 use crate::error::{Busy, Error};
 use crate::state::Sysfs;
+use crate::survey::Survey;
 use cores::CoreList;
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
@@ -32,10 +33,9 @@ pub fn open(sysfs: &Sysfs, holder: Option<i32>) -> Result<Device, Error> {
 
 /// The process whose reservation applies to the calling process without being named: one of its
 /// ancestors, or the script of its Slurm job. (Slurm starts a job's steps beside the script, not
-/// below it.)
-pub fn inherited(sysfs: &Sysfs) -> Option<i32> {
-    // One request spares each rank of a large node the files of all cores.
-    if Device::own_survey().is_some_and(|survey| !survey.has_reservations()) {
+/// below it.) The caller's `survey` spares each rank of a large node the files of all cores.
+pub fn inherited(sysfs: &Sysfs, survey: Option<&Survey>) -> Option<i32> {
+    if survey.is_some_and(|survey| !survey.has_reservations()) {
         return None;
     }
     let job = std::env::var("SLURM_JOB_ID").ok().map(|id| format!("SLURM_JOB_ID={id}"));

@@ -81,6 +81,12 @@ impl Survey {
         busy
     }
 
+    /// Whether an SMT sibling of `core` is no service core, so that another thread can be decoupled there.
+    pub fn shares_physical_core(&self, core: u32) -> bool {
+        let is_sibling = |cpu: u32| cpu != core && self.physical(cpu) == self.physical(core);
+        (0..self.cpus.len() as u32).any(|cpu| is_sibling(cpu) && !self.has(cpu, CPU_SERVICE))
+    }
+
     /// The SMT sibling of `core` on which another process is decoupled.
     pub fn neighbour(&self, core: u32) -> Option<u32> {
         let is_neighbour = |cpu: &u32| self.physical(*cpu) == self.physical(core) && !self.has(*cpu, abi::CPU_OWN);

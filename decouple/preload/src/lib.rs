@@ -216,9 +216,7 @@ fn decouple_caller(when: &str) {
     let sysfs = Sysfs::default();
     let plan = &state.plan;
     if plan.steady {
-        if !state.mark.set() {
-            say("warning: --when steady cannot reach the job's watcher, so the program runs on Linux");
-        }
+        state.mark.set();
         return set_memory(plan);
     }
     match attach_first(state, Vec::new(), &sysfs) {

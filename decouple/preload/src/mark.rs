@@ -56,25 +56,18 @@ impl Mark {
         }
     }
 
-    /// Returns false if the module is too old to have the mark.
-    pub fn set(&self) -> bool {
+    pub fn set(&self) {
         match self.word() {
             Some(word) => word.store(1, Ordering::Relaxed),
-            None => return !mark_job().is_err_and(|errno| errno == libc::EINVAL),
+            // Without the device or the job no watcher reads the mark.
+            None => drop(Device::open().map(|device| device.job(abi::JOB_MARK))),
         }
-        true
     }
 
     /// A job's watcher reads the mark itself, so this is only for the word.
     pub fn is_set(&self) -> bool {
         self.word().is_some_and(|word| word.load(Ordering::Relaxed) != 0)
     }
-}
-
-/// Sets the mark of the caller's job. The error is an errno.
-fn mark_job() -> Result<(), i32> {
-    let job = Device::open().map_err(|error| error.errno())?.job(abi::JOB_MARK);
-    job.map(drop).map_err(|error| error.raw_os_error().unwrap_or(0))
 }
 
 fn map(file: &File, inode: u64) -> Option<NonNull<AtomicU32>> {

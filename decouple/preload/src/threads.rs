@@ -53,7 +53,7 @@ fn set_team(flags: u32, limit: usize, cores: &[u32]) -> bool {
 fn give_cores(state: &State, flags: u32) {
     let (plan, sysfs) = (&state.plan, &Sysfs::default());
     let cores = Device::open().and_then(|device| {
-        let placer = Placer { driver: &device, sysfs, launch: state.launch, reservation: plan.reservation };
+        let placer = Placer::new(&device, sysfs, state.launch, plan.reservation);
         let may_evade = flags & abi::TEAM_STAY == 0;
         let mut cores = placer.for_further_threads(&plan.cores, plan.auto && may_evade)?;
         let spare = Vec::from_iter(plan.spare.as_slice().iter().filter(|core| may_evade && !cores.contains(core)));

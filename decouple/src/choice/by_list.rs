@@ -165,7 +165,7 @@ pub(super) fn choose(
     // One request spares each rank of a large node the files of all idle cores.
     let survey = driver.survey(0, false).ok().flatten();
     let is_idle = |core| survey.as_ref().is_some_and(|all| all.is_vacant(core) && !all.has(core, CPU_RESERVED));
-    let (machine, &Request { ref cores, reservation, per_core }) = (&sysfs.machine_without(is_idle)?, request);
+    let (machine, &Request { ref cores, reservation, per_core, .. }) = (&sysfs.machine_without(is_idle)?, request);
     let affinity = chosen_affinity(target, launch, sysfs);
     if per_core > 1 {
         return Ok(Choice { cores: shared(machine, request, launch, affinity.as_ref())?, ..Choice::default() });

@@ -16,7 +16,7 @@ mod placer;
 
 pub(crate) use by_affinity::Facts;
 pub use by_list::{Affinity, candidates, with_room};
-pub use placer::{Placed, Placer, nearest_first};
+pub use placer::{Placed, Placer};
 
 use crate::driver::Driver;
 use crate::error::Error;
@@ -26,12 +26,15 @@ use crate::rank::{Binding, Launch, LocalRank};
 use crate::state::Sysfs;
 use crate::survey::Survey;
 use cores::CoreList;
+use std::cell::Cell;
 
 /// The request of the command line and the environment.
 pub struct Request {
     pub cores: Option<CoreList>,
     pub reservation: Option<i32>,
     pub per_core: u32,
+    /// The caller's survey that has told whether there is a reservation, if there is none. It serves the first choice, too.
+    pub survey: Cell<Option<Survey>>,
 }
 
 /// The cores for a command. [`Plan`] explains the fields.
@@ -81,7 +84,8 @@ pub fn for_command(
     launch: Launch,
 ) -> Result<Choice, Error> {
     let is_by_list = request.cores.is_some() || request.per_core > 1;
-    let placer = Placer::new(driver, sysfs, launch, request.reservation).filter(|_| !is_by_list);
+    let placer = Placer::new(driver, sysfs, launch, request.reservation);
+    let placer = placer.if_described(request.survey.take()).filter(|_| !is_by_list);
     let mut choice = match &placer {
         None => by_list::choose(driver, sysfs, target, threads, request, &launch)?,
         Some(placer) => {
@@ -113,7 +117,7 @@ pub fn attach(
     cores: &CoreList,
 ) -> Result<Placed, Error> {
     if plan.auto {
-        return Placer { driver, sysfs, launch, reservation: plan.reservation }.attach(target, cores);
+        return Placer::new(driver, sysfs, launch, plan.reservation).attach(target, cores);
     }
     let attach = |cores| place::attach(driver, sysfs, target, cores, plan.reservation);
     let lacks_cores =

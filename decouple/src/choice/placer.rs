@@ -11,13 +11,16 @@ use crate::rank::{Binding, Launch, LocalRank};
 use crate::state::Sysfs;
 use crate::survey::Survey;
 use cores::CoreList;
+use std::cell::Cell;
 
 /// Chooses cores for the threads of one command.
 pub struct Placer<'a> {
-    pub driver: &'a dyn Driver,
-    pub sysfs: &'a Sysfs,
-    pub launch: Launch,
-    pub reservation: Option<i32>,
+    driver: &'a dyn Driver,
+    sysfs: &'a Sysfs,
+    launch: Launch,
+    reservation: Option<i32>,
+    /// A survey of the caller that has just been made, for the first question. One takes 75 µs on 130 CPUs.
+    fresh: Cell<Option<Survey>>,
 }
 
 /// The core that a thread has got, and what its user should know about that core.
@@ -37,13 +40,21 @@ fn no_core_in_job(survey: &Survey, flags: u32) -> Error {
 }
 
 impl<'a> Placer<'a> {
-    /// `None` if the driver does not describe its CPUs. [`super::candidates`] then chooses.
-    pub fn new(driver: &'a dyn Driver, sysfs: &'a Sysfs, launch: Launch, reservation: Option<i32>) -> Option<Self> {
-        matches!(driver.survey(0, false), Ok(Some(_))).then_some(Self { driver, sysfs, launch, reservation })
+    pub fn new(driver: &'a dyn Driver, sysfs: &'a Sysfs, launch: Launch, reservation: Option<i32>) -> Self {
+        Self { driver, sysfs, launch, reservation, fresh: Cell::new(None) }
+    }
+
+    /// `None` if the driver does not describe its CPUs. [`super::candidates`] then chooses. `own` is a survey of the caller.
+    pub(super) fn if_described(self, own: Option<Survey>) -> Option<Self> {
+        self.fresh.set(Some(own.or_else(|| self.driver.survey(0, false).ok()?)?));
+        Some(self)
     }
 
     fn survey(&self, target: Target, others: bool) -> Result<Survey, Error> {
-        let found = self.driver.survey(target.tid(), others);
+        let found = match self.fresh.take().filter(|_| target.tid() == 0 && !others) {
+            None => self.driver.survey(target.tid(), others),
+            fresh => Ok(fresh),
+        };
         let found = found.and_then(|survey| survey.ok_or_else(|| std::io::Error::from_raw_os_error(libc::ENOTTY)));
         let survey = found.map_err(|error| place::explain("describe its cores", error, self.sysfs, target, None))?;
         match self.reservation {
@@ -121,7 +132,8 @@ impl<'a> Placer<'a> {
             Some(result) => result?,
         };
         let is_displaced = !survey.has(core, CPU_BOUND) && !block.contains(core) && self.has_meant_binding(&survey);
-        Ok(Placed { core, warning: self.warning(target, core, is_displaced) })
+        let may_warn = is_displaced || survey.shares_physical_core(core);
+        Ok(Placed { core, warning: may_warn.then(|| self.warning(target, core, is_displaced)).flatten() })
     }
 
     /// Launchers bind rank 0 to a service core as a matter of course, and `isolcpus` binds all processes there.
@@ -179,13 +191,4 @@ impl<'a> Placer<'a> {
             )
         })
     }
-}
-
-/// `pool` with the best cores for a running thread first. The driver refuses those outside of the thread's cpuset.
-pub fn nearest_first(driver: &dyn Driver, sysfs: &Sysfs, target: Target, pool: &CoreList) -> CoreList {
-    let placer = Placer::new(driver, sysfs, Launch::default(), None);
-    let best = placer.and_then(|placer| placer.candidates(target).ok()).unwrap_or_default();
-    let mut cores = pool.as_slice().to_vec();
-    cores.sort_by_cached_key(|core| best.as_slice().iter().position(|best| best == core).unwrap_or(usize::MAX));
-    list(cores)
 }

@@ -28,6 +28,7 @@ use crate::driver::{Device, Driver};
 use crate::error::Error;
 use crate::reservation;
 use crate::state::Sysfs;
+use crate::survey::Survey;
 use clap::Parser;
 
 /// Exit status of every tool for its own errors, usage included.
@@ -85,14 +86,14 @@ pub fn core_list(text: &str) -> Result<cores::CoreList, Error> {
 
 /// The holder of the reservation to use: named by the option or the environment, or one whose
 /// reservation applies to this process.
-pub fn reservation_holder(option: Option<i32>, sysfs: &Sysfs) -> Result<Option<i32>, Error> {
+pub fn reservation_holder(option: Option<i32>, sysfs: &Sysfs, survey: Option<&Survey>) -> Result<Option<i32>, Error> {
     match (option, std::env::var(reservation::VARIABLE)) {
         (Some(holder), _) => Ok(Some(holder)),
         (None, Ok(text)) => match text.parse() {
             Ok(pid) if pid > 0 => Ok(Some(pid)),
             _ => Err(Error::Usage(format!("{}={text} is not a PID", reservation::VARIABLE))),
         },
-        (None, Err(_)) => Ok(reservation::inherited(sysfs)),
+        (None, Err(_)) => Ok(reservation::inherited(sysfs, survey)),
     }
 }
 

@@ -207,14 +207,14 @@ pub fn run(arguments: Arguments, host: &dyn Host) -> Result<u8, Error> {
     if arguments.slice.is_some() && arguments.per_core == 1 {
         return Err(Error::Usage("--slice is for threads that take turns: say --per-core N, too".into()));
     }
-    let request = Request {
-        cores: match arguments.cores.as_str() {
-            "auto" => None,
-            list => Some(core_list(list)?),
-        },
-        reservation: reservation_holder(arguments.reservation, host.sysfs())?,
-        per_core: arguments.per_core,
+    let cores = match arguments.cores.as_str() {
+        "auto" => None,
+        list => Some(core_list(list)?),
     };
+    let survey = host.device().ok().flatten().and_then(|device| device.survey(0, false).ok()?);
+    let reservation = reservation_holder(arguments.reservation, host.sysfs(), survey.as_ref())?;
+    let survey = survey.filter(|_| reservation.is_none()).into();
+    let request = Request { cores, reservation, per_core: arguments.per_core, survey };
     if !arguments.command.is_empty() {
         return start(&arguments, policy, &request, host);
     }

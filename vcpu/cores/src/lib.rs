@@ -37,19 +37,12 @@ pub enum ListError {
 impl CoreList {
     /// The cores of `cores`, which must not name one twice.
     pub fn new(cores: Vec<u32>) -> Result<Self, ListError> {
-        let mut list = CoreList::default();
-        for core in cores {
-            list.push(core)?;
+        let mut sorted = cores.clone();
+        sorted.sort_unstable();
+        match sorted.windows(2).find(|pair| pair[0] == pair[1]) {
+            Some(pair) => Err(ListError::Twice(pair[0])),
+            None => Ok(CoreList(cores)),
         }
-        Ok(list)
-    }
-
-    fn push(&mut self, core: u32) -> Result<(), ListError> {
-        if self.0.contains(&core) {
-            return Err(ListError::Twice(core));
-        }
-        self.0.push(core);
-        Ok(())
     }
 
     pub fn as_slice(&self) -> &[u32] {

@@ -116,11 +116,11 @@ pub struct Running<'a> {
 }
 
 impl Running<'_> {
-    /// `None` if the driver knows no jobs, or if the process has ended.
+    /// `None` on a fake machine, or if the process has ended.
     fn job(&self, host: &dyn Host) -> Result<Option<Job<'_>>, Error> {
         let Some(device) = host.device()? else { return Ok(None) };
         match device.adopt(self.threads[0]) {
-            Err(error) if matches!(error.raw_os_error(), Some(libc::ENOTTY | libc::ESRCH)) => return Ok(None),
+            Err(error) if error.raw_os_error() == Some(libc::ESRCH) => return Ok(None),
             result => result.map_err(|source| Error::Refused { what: "follow the job", source })?,
         }
         // A thread that has ended or that the caller may not move is nothing for the watcher.

@@ -61,7 +61,7 @@ fn between(cpu: u32, sibling: u32, device: Option<&Device>, iterations: NonZeroU
         fwq::host::pin(cpu as usize)?;
         // The value is not zero, so all pages are touched before the rank's quanta begin.
         let mut samples = vec![(false, u64::MAX); 1 << 16];
-        device.map(|device| decouple(device, cpu)).transpose()?;
+        device.map(decouple).transpose()?;
         ready.send(())?;
         let (mut count, mut times) = (0, Times { begin: 0, end: 0 });
         while count < samples.len() && !is_over.load(Ordering::Relaxed) {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use cores::CoreList;
-use decouple::choice::{Affinity, Placer, candidates};
+use decouple::choice::Placer;
 use decouple::rank::Launch;
 use decouple::{Device, Sysfs, Target};
 use fwq::engine::{Measured, Mode, Plan, SpinBarrier, measure};
@@ -118,16 +118,11 @@ pub fn quantum_iterations(step_iterations: NonZeroU64) -> NonZeroU64 {
     NonZeroU64::new(step_iterations.get() / QUANTA_PER_STEP).unwrap_or(NonZeroU64::MIN)
 }
 
-/// Moves the calling thread, which is bound to `cpu`, to the compute core that belongs to that CPU.
-pub fn decouple(device: &Device, cpu: u32) -> Result<u32> {
+/// Moves the calling thread, which is bound to one CPU, to the compute core that belongs to that CPU.
+pub fn decouple(device: &Device) -> Result<u32> {
     let sysfs = Sysfs::default();
     // The thread is bound already, so the launcher's rank must not choose another core.
-    if let Some(placer) = Placer::new(device, &sysfs, Launch::default(), None) {
-        return Ok(placer.attach(Target::Caller, &CoreList::default())?.core);
-    }
-    let affinity = Affinity { cores: CoreList::new(vec![cpu])?, of_rank: true };
-    let cores = candidates(&sysfs.machine()?, None, None, Some(&affinity), None)?;
-    Ok(decouple::attach(device, &sysfs, Target::Caller, &cores, None)?)
+    Ok(Placer::new(device, &sysfs, Launch::default(), None).attach(Target::Caller, &CoreList::default())?.core)
 }
 
 /// The state that the ranks of a phase share.
@@ -234,7 +229,7 @@ impl Round<'_, '_> {
         fwq::host::pin(cpu as usize)?;
         // All ranks are bound before the first one takes its CPU's siblings offline.
         self.meet(index);
-        let compute_core = self.device.map(|device| decouple(device, cpu)).transpose();
+        let compute_core = self.device.map(decouple).transpose();
         let compute_core = compute_core.context("cannot decouple a rank (--against none measures Linux alone)")?;
         let watched = Vec::from_iter([cpu].into_iter().chain(self.team.siblings[&cpu].iter().copied()));
         let mut tracers = Vec::new();
