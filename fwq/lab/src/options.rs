@@ -93,6 +93,11 @@ impl Common {
 
     /// Refuses what the command cannot measure, before anything is built. A program without MPI has 0 ranks, and one core.
     pub fn check(&self, offer: &Offer, threads: u32, least_ranks: u32) -> Result<()> {
+        self.check_up_to(offer, threads, least_ranks, MAX_RANKS)
+    }
+
+    /// The same with another limit of the ranks in parallel time.
+    pub fn check_up_to(&self, offer: &Offer, threads: u32, least_ranks: u32, most: u32) -> Result<()> {
         let Offer { verb, is_parallel, .. } = *offer;
         self.systems.iter().try_for_each(|system| system.expect_among(offer.systems, verb))?;
         if let Some(&load) = self.loads.iter().find(|load| !offer.loads.contains(load)) {
@@ -118,11 +123,8 @@ impl Common {
             let busy = ranks.max(1).saturating_mul(threads);
             let split = self.split(busy);
             if is_parallel {
-                let fits = ranks >= least_ranks && split.cores <= MAX_RANKS + 1;
-                ensure!(
-                    fits,
-                    "--ranks {ranks}: parallel time has cores for {least_ranks} to {MAX_RANKS} ranks or threads"
-                );
+                let fits = ranks >= least_ranks && split.cores <= most + 1;
+                ensure!(fits, "--ranks {ranks}: parallel time has cores for {least_ranks} to {most} ranks or threads");
             }
             ensure!(ranks >= least_ranks, "--ranks {ranks}: {verb} needs at least {least_ranks}");
             split.check_compute()?;

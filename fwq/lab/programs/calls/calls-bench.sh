@@ -41,6 +41,8 @@ measure() {
 		checkpoints) warm_up && timed checkpoints "$ranks" "${@:2}" ./checkpoints 2>&1 ;;
 		upcalls) upcalls ;;
 		commands) bash commands.sh "$cpus_per_core" ;;
+		slurm) bash slurm.sh "$ranks" ;;
+		xpmem) taskset -c "$cpus_per_core" "${@:2}" ./xpmem 4096 40960 409600 4096000 ;;
 		esac >"results/$1.$part" || exit
 		[ "$part" != start ] || grep -i ' t ' /proc/kallsyms >results/symbols
 	done

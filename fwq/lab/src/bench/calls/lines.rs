@@ -23,6 +23,10 @@ pub enum Part {
     Upcalls,
     /// The commands of a node beside their nearest peers, also with many threads and many mappings
     Commands,
+    /// srun with the plug-in for Slurm, and without
+    Slurm,
+    /// Reads of another process's memory by XPMEM and by process_vm_readv, in boot mode
+    Xpmem,
     /// With --meter: system calls, faults, processes and messages
     Operations,
     /// With --meter: a pipe between two threads, which decoupled threads also use with --channels
@@ -74,7 +78,8 @@ impl Part {
         match self {
             Self::Start | Self::Checkpoints => !system.is_boot_mode(),
             Self::Upcalls => system == System::Siblings,
-            Self::Commands => system.decouples(),
+            Self::Commands | Self::Slurm => system.decouples(),
+            Self::Xpmem => system.is_boot_mode(),
             _ => true,
         }
     }
@@ -93,7 +98,10 @@ impl Part {
             (Self::Phases, [name]) => row(case(&PHASES, name)?, "all ranks at once", "ms", number),
             (Self::Start, [name]) => row(case(&START, name)?, "a short stencil", "ms", number),
             (Self::Checkpoints, ["checkpoints"]) => row("whole", "a job with a checkpoint", "ms", number),
-            (Self::Commands, ["command", name @ ..]) => row(&name.join(" "), "a command", "ms", number / 1e3),
+            (Self::Commands | Self::Slurm, ["command", name @ ..]) => {
+                row(&name.join(" "), "a command", "ms", number / 1e3)
+            }
+            (Self::Xpmem, [bytes, way @ ..]) => row(&format!("{bytes} bytes"), &way.join(" "), "µs", number / 1e3),
             (Self::Upcalls, ["cost", way, name]) => {
                 row(case(&COSTS, name)?, &format!("by {way}"), "instructions", number)
             }

@@ -16,9 +16,9 @@ use crate::study::{self, Found, Study};
 use anyhow::{Result, ensure};
 use fs_err as fs;
 use lines::Part;
-use mk_build::Builder;
+use mk_build::{Builder, Manager};
 use mk_emulator::job::with_variables;
-use mk_emulator::parallel;
+use mk_emulator::parallel::{self, MAX_RANKS};
 use mk_emulator::place::Place;
 use mk_emulator::rig::{Rig, Start};
 use mk_emulator::system::System::{self, *};
@@ -43,6 +43,8 @@ const METERED: Offer = Offer {
 
 /// The variant for a processor without MWAIT, as most virtual machines have.
 const WITHOUT_MWAIT: &str = "without MWAIT";
+/// The commands start no ranks, so only the APIC ids limit their machine.
+const MOST_FOR_COMMANDS: u32 = 254;
 /// A run has a row for so many functions of its profile.
 const BUSIEST: usize = 4;
 
@@ -106,7 +108,9 @@ impl Arguments {
             );
             return host::check(&self.common).and_then(|()| self.variants.check(host::OFFER.systems));
         }
-        self.common.check(self.offer(), 1, 2)?;
+        let is_without_smt = self.common.systems(self.offer()).iter().all(|system| system.threads() == 1);
+        let most = if self.parts == [Part::Commands] && is_without_smt { MOST_FOR_COMMANDS } else { MAX_RANKS };
+        self.common.check_up_to(self.offer(), 1, 2, most)?;
         self.variants.check(&self.common.systems(self.offer()))?;
         for &part in self.parts() {
             let name = crate::name(part);
@@ -123,11 +127,17 @@ impl Arguments {
         Ok(())
     }
 
+    fn builder<'a>(&self, builder: &Builder<'a>) -> Builder<'a> {
+        let needs_cell = |part: &Part| matches!(part, Part::Commands | Part::Slurm);
+        let needs_all = self.parts.iter().any(needs_cell) && !builder.has_debug_tools();
+        if needs_all { builder.with_manager(Manager::Absent) } else { least(builder, false) }
+    }
+
     pub fn measure(&self, builder: &Builder) -> Result<(Rows, PathBuf)> {
         if self.is_on_host() {
             return host::measure(builder, &self.common, &self.parts);
         }
-        let (common, offer, builder) = (&self.common, self.offer(), &least(builder, false));
+        let (common, offer, builder) = (&self.common, self.offer(), &self.builder(builder));
         let mut study =
             Study::begin(builder, common, offer, "calls", "The cost of operations on Linux and with Tacet")?;
         let mut keys = study::keys(common, offer, 1);
@@ -152,6 +162,9 @@ impl Arguments {
         rig.pause_ns = if keeps_pace { parallel::TRUE_PAUSE_NS } else { parallel::LONG_PAUSE_NS };
         rig.prepare(&common.systems(offer))?;
         rig.add_programs("fwq/lab/programs/calls")?;
+        if self.parts().contains(&Part::Slurm) {
+            rig.files.push(("slurm.tar".into(), fs::read(builder.load(mk_build::Load::Slurm)?)?));
+        }
         if self.parts().contains(&Part::Upcalls) {
             rig.add_programs("fwq/lab/programs/upcalls")?;
             study.note(
@@ -175,7 +188,8 @@ impl Arguments {
         // The programs of these parts decouple themselves, so they have no options of `decouple`.
         let parts_of = |variant: &variants::Variant| {
             let is_moot = |part: &Part| {
-                variant.words.contains(" --") && matches!(part, Part::Phases | Part::Upcalls | Part::Commands)
+                variant.words.contains(" --")
+                    && matches!(part, Part::Phases | Part::Upcalls | Part::Commands | Part::Slurm)
             };
             Vec::from_iter(parts.iter().copied().filter(|part| !is_moot(part)))
         };
@@ -188,7 +202,8 @@ impl Arguments {
         let start = Start {
             title: &key.title(),
             place: &Place::parallel(key.system, cores),
-            machine: &parallel::machine(cores, key.system.threads(), cores - 1, key.seed).with(["-cpu", &processor]),
+            machine: &parallel::machine(cores, key.system.threads(), (cores - 1).min(MAX_RANKS), key.seed)
+                .with(["-cpu", &processor]),
             arguments: "",
             script: &script,
             files: &[],
