@@ -7,6 +7,7 @@
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <linux/xpmem.h>
 
 #define PAGE	4096L
@@ -267,6 +268,46 @@ static void circle(void)
 	close(fd);
 }
 
+static long faults(void)
+{
+	struct rusage usage;
+
+	getrusage(RUSAGE_THREAD, &usage);
+	return usage.ru_minflt;
+}
+
+/* A fault maps the neighbours on both sides, and does without those that the owner lacks. */
+static void neighbours(void)
+{
+	char *mem = memory(NULL), *there;
+	int fd = open_device();
+	long before;
+
+	memset(mem, 3, SIZE);
+	for (long page = 0; page < 32; page += 4) {
+		munmap(mem + (page + 1) * PAGE, PAGE);
+		mprotect(mem + (page + 3) * PAGE, PAGE, PROT_READ);
+	}
+	/* The holes must not get the attachment, which is longer. */
+	there = (char *)attach(fd, get(fd, make(fd, mem, SIZE, 0600), XPMEM_WRITE), 0, SIZE);
+	EXPECT((long)there > 0, "attach: %s", strerror(-(long)there));
+	before = faults();
+	for (long page = 63; page >= 32; page--)
+		EXPECT(*(volatile char *)(there + page * PAGE) == 3, "page %ld differs", page);
+	before = faults() - before;
+	EXPECT(before < 24, "32 pages that were read backwards took %ld faults", before);
+	for (long page = 63; page >= 32; page--)
+		EXPECT(!touch((long *)(there + page * PAGE), true) && mem[page * PAGE] == 1, "page %ld", page);
+	for (long page = 31; page >= 0; page--) {
+		long *word = (long *)(there + page * PAGE);
+
+		EXPECT(touch(word, false) == (page % 4 == 1 ? SIGBUS : 0), "a read of page %ld", page);
+		EXPECT(touch(word, true) == (page % 2 ? SIGBUS : 0), "a write to page %ld", page);
+		EXPECT(page % 2 || mem[page * PAGE] == 1, "the write to page %ld is lost", page);
+	}
+	close(fd);
+}
+
 int main(void)
 {
 	struct sigaction action = { .sa_handler = handler };
@@ -275,5 +316,6 @@ int main(void)
 	sigaction(SIGSEGV, &action, NULL);
 	shared();
 	circle();
+	neighbours();
 	return wrong;
 }

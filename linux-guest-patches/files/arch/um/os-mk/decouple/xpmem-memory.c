@@ -88,14 +88,18 @@ void xpmem_revoke(struct file *memory)
 	unmap_places(segment, 0, 0);
 }
 
-/* Number of pages that a fault at vmf->address maps. All lie in one page table. */
-static unsigned long count_around(struct vm_fault *vmf)
+/* A fault also maps pages before its address, because memcpy() often reads backwards. */
+static unsigned long first_around(struct vm_fault *vmf)
 {
-	unsigned long address = vmf->address & PAGE_MASK;
-	unsigned long end = min(pmd_addr_end(address, vmf->vma->vm_end),
-				address + AROUND * PAGE_SIZE);
+	return max(ALIGN_DOWN(vmf->address, AROUND * PAGE_SIZE), vmf->vma->vm_start);
+}
 
-	return (end - address) >> PAGE_SHIFT;
+/* Number of pages that a fault maps from the address @first on. All lie in one page table. */
+static unsigned long count_from(struct vm_fault *vmf, unsigned long first)
+{
+	unsigned long end = min(ALIGN(first + 1, AROUND * PAGE_SIZE), vmf->vma->vm_end);
+
+	return (end - first) >> PAGE_SHIFT;
 }
 
 /*
@@ -104,7 +108,7 @@ static unsigned long count_around(struct vm_fault *vmf)
  * of the faulting process, waits for the owner's, and has the fault repeated (-EAGAIN).
  */
 static long get_pages(struct vm_fault *vmf, struct mm_struct *mm, unsigned long address,
-		      struct page **pages)
+		      unsigned long count, struct page **pages)
 {
 	unsigned int write = vmf->flags & FAULT_FLAG_WRITE ? FOLL_WRITE : 0;
 	long n;
@@ -117,12 +121,16 @@ static long get_pages(struct vm_fault *vmf, struct mm_struct *mm, unsigned long 
 			mmap_read_unlock(mm);
 		return -EAGAIN;
 	}
-	n = get_user_pages_remote(mm, address, count_around(vmf), write, pages, NULL);
+	/* Linux would warn of an address below a stack. */
+	n = -EFAULT;
+	if (vma_lookup(mm, address))
+		n = get_user_pages_remote(mm, address, count, write, pages, NULL);
 	mmap_read_unlock(mm);
 	return n;
 }
 
-static vm_fault_t enter_pages(struct vm_fault *vmf, struct page **pages, long n)
+static vm_fault_t enter_pages(struct vm_fault *vmf, unsigned long first, struct page **pages,
+			      long n)
 {
 	/* vm_page_prot would not do: it is read-only while first writes must be noticed. */
 	unsigned long prot = pgprot_val(vm_get_page_prot(vmf->vma->vm_flags));
@@ -132,7 +140,7 @@ static vm_fault_t enter_pages(struct vm_fault *vmf, struct page **pages, long n)
 	/* The first write must fault: until then the page may be shared (copy on write). */
 	prot = vmf->flags & FAULT_FLAG_WRITE ? prot | _PAGE_DIRTY : prot & ~_PAGE_RW;
 	for (i = 0; i < n && ret == VM_FAULT_NOPAGE; i++)
-		ret = vmf_insert_pfn_prot(vmf->vma, vmf->address + (i << PAGE_SHIFT),
+		ret = vmf_insert_pfn_prot(vmf->vma, first + (i << PAGE_SHIFT),
 					  page_to_pfn(pages[i]), __pgprot(prot));
 	return ret;
 }
@@ -142,14 +150,21 @@ static vm_fault_t fault_in(struct vm_fault *vmf, struct segment *segment, struct
 	unsigned long address = segment->notifier.interval_tree.start +
 				(vmf->pgoff << PAGE_SHIFT);
 	unsigned long seq = mmu_interval_read_begin(&segment->notifier);
+	unsigned long first = first_around(vmf), before = vmf->address - first;
 	vm_fault_t ret = VM_FAULT_NOPAGE;
 	struct page *pages[AROUND];
-	long n, i;
+	long n;
 
 	/* Allocate the page table now: it cannot be done under the spinlock below. */
 	if (pte_alloc(vmf->vma->vm_mm, vmf->pmd))
 		return VM_FAULT_OOM;
-	n = get_pages(vmf, mm, address, pages);
+	n = get_pages(vmf, mm, address - before, count_from(vmf, first), pages);
+	/* The owner may lack an earlier page, or the right to write there. */
+	if (before && n != -EAGAIN && n <= (long)(before >> PAGE_SHIFT)) {
+		release_pages(pages, max(n, 0L));
+		first = vmf->address;
+		n = get_pages(vmf, mm, address, count_from(vmf, first), pages);
+	}
 	if (n == -EAGAIN)
 		return VM_FAULT_RETRY;
 	if (n < 0)
@@ -158,10 +173,9 @@ static vm_fault_t fault_in(struct vm_fault *vmf, struct segment *segment, struct
 	if (segment->gone)
 		ret = VM_FAULT_SIGBUS;
 	else if (!mmu_interval_read_retry(&segment->notifier, seq))
-		ret = enter_pages(vmf, pages, n);
+		ret = enter_pages(vmf, first, pages, n);
 	spin_unlock(&segment->lock);
-	for (i = 0; i < n; i++)
-		put_page(pages[i]);
+	release_pages(pages, n);
 	return ret;
 }
 
@@ -186,7 +200,9 @@ static vm_fault_t memory_fault(struct vm_fault *vmf)
  */
 static vm_fault_t memory_written(struct vm_fault *vmf)
 {
-	zap_vma_ptes(vmf->vma, vmf->address & PAGE_MASK, count_around(vmf) << PAGE_SHIFT);
+	unsigned long first = first_around(vmf);
+
+	zap_vma_ptes(vmf->vma, first, count_from(vmf, first) << PAGE_SHIFT);
 	/* The caller of pfn_mkwrite() cannot repeat the fault. */
 	vmf->flags &= ~FAULT_FLAG_ALLOW_RETRY;
 	return memory_fault(vmf);
