@@ -72,16 +72,22 @@ fn attach(pid: c_int, tid: c_int, core: c_int) -> Result<u32, Error> {
 /// `device` has the reservation of `holder`.
 fn seat(device: &Device, holder: Option<i32>, target: Target, core: c_int) -> Result<u32, Error> {
     let sysfs = Sysfs::default();
-    if core == -1 {
-        return Ok(Placer::new(device, &sysfs, Launch::default(), holder).attach(target, &CoreList::default())?.core);
+    let attach = |cores: &CoreList| place::attach(device, &sysfs, target, cores, holder);
+    if core != -1 {
+        let cores = u32::try_from(core).ok().and_then(|core| CoreList::new(vec![core]).ok());
+        return attach(&cores.ok_or_else(|| Error::Usage(format!("{core} is not a core")))?);
     }
-    let cores = u32::try_from(core).ok().and_then(|core| CoreList::new(vec![core]).ok());
-    let cores = cores.ok_or_else(|| Error::Usage(format!("{core} is not a core")))?;
-    // Only the files of all cores tell whether the reservation has this one.
-    if holder.is_some() {
-        choice::candidates(&sysfs.machine()?, Some(&cores), None, None, holder)?;
+    // The best cores take one request. The others, and those of one holder, take the files of all cores.
+    let best = Placer::new(device, &sysfs, Launch::default(), None).candidates(target).unwrap_or_default();
+    if holder.is_none() && !best.is_empty() {
+        match attach(&best) {
+            Err(Error::Busy { .. } | Error::AllBusy(_)) => {}
+            result => return result,
+        }
     }
-    place::attach(device, &sysfs, target, &cores, holder)
+    let mut cores = choice::candidates(&sysfs.machine()?, None, None, None, holder)?.as_slice().to_vec();
+    cores.sort_by_cached_key(|core| best.as_slice().iter().position(|best| best == core).unwrap_or(usize::MAX));
+    attach(&CoreList::new(cores).unwrap_or_default())
 }
 
 #[unsafe(no_mangle)]
