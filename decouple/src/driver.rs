@@ -52,7 +52,7 @@ pub trait Driver {
     fn reserve(&self, cores: abi::Cores, occupied: bool) -> io::Result<()>;
     /// Gives back cores that this open file reserved.
     fn release(&self, cores: abi::Cores) -> io::Result<()>;
-    /// All CPUs as thread `tid` sees them (0: the caller); `None` from a fake. With `others`
+    /// All CPUs as thread `tid` sees them (0: the caller); `None` from the fakes of the tests. With `others`
     /// the survey tells to which CPUs other processes are bound.
     fn survey(&self, _tid: i32, _others: bool) -> io::Result<Option<Survey>> {
         Ok(None)
@@ -224,7 +224,10 @@ impl Driver for Device {
         loop {
             let mut cpus = vec![abi::Cpu::default(); request.count as usize];
             request.cpus = cpus.as_mut_ptr() as u64;
-            self.call(abi::SURVEY, &mut request)?;
+            match self.call(abi::SURVEY, &mut request) {
+                Err(error) if error.raw_os_error() == Some(libc::ENOTTY) => return Ok(None),
+                result => result?,
+            }
             if request.count as usize <= cpus.len() {
                 cpus.truncate(request.count as usize);
                 return Ok(Some(Survey::new(cpus)));

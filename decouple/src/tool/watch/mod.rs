@@ -120,7 +120,7 @@ impl Running<'_> {
     fn job(&self, host: &dyn Host) -> Result<Option<Job<'_>>, Error> {
         let Some(device) = host.device()? else { return Ok(None) };
         match device.adopt(self.threads[0]) {
-            Err(error) if error.raw_os_error() == Some(libc::ESRCH) => return Ok(None),
+            Err(error) if matches!(error.raw_os_error(), Some(libc::ENOTTY | libc::ESRCH)) => return Ok(None),
             result => result.map_err(|source| Error::Refused { what: "follow the job", source })?,
         }
         // A thread that has ended or that the caller may not move is nothing for the watcher.

@@ -22,8 +22,12 @@ pub fn follow() -> Result<Option<Device>, Error> {
     if std::process::id() == 1 || nix::sys::prctl::get_child_subreaper().unwrap_or(false) {
         return Ok(None);
     }
-    device.follow().map_err(|source| Error::Refused { what: "follow the job", source })?;
-    Ok(Some(device))
+    match device.follow() {
+        Ok(()) => Ok(Some(device)),
+        // The device of the host's tests knows no jobs.
+        Err(source) if source.raw_os_error() == Some(libc::ENOTTY) => Ok(None),
+        Err(source) => Err(Error::Refused { what: "follow the job", source }),
+    }
 }
 
 /// Runs `work` once the caller has become its command, in a process that is no child of that command, and that has only the
