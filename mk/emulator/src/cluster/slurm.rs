@@ -3,6 +3,7 @@
 use super::nodes::Node;
 use crate::job::{quoted, with_variables};
 use anyhow::{Result, bail};
+use mk_build::support::starvation;
 use std::time::{Duration, Instant};
 
 /// The packages that `mk cluster up --slurm` installs.
@@ -51,7 +52,8 @@ impl Cores {
 /// Waits until the jobs have `taken` cores in all, Slurm and Tacet agree on each node, all nodes
 /// are in service, and no zombie is left.
 pub fn settle(nodes: &[Node], taken: u32) -> Result<()> {
-    let end = Instant::now() + PATIENCE;
+    let starved = || nodes.iter().map(|node| starvation::of_process(node.pid as u32)).max().unwrap_or_default();
+    let (end, starved_before) = (Instant::now() + PATIENCE, starved());
     loop {
         // A busy node may not answer for a while.
         let cores: Vec<Result<Cores>> = nodes.iter().map(Cores::of).collect();
@@ -59,7 +61,8 @@ pub fn settle(nodes: &[Node], taken: u32) -> Result<()> {
         if agreed == Some(taken) {
             return Ok(());
         }
-        if Instant::now() > end {
+        // Cores with a low priority starve nearly all the time on a busy host, so the extension has a limit, too.
+        if Instant::now() > end + starved().saturating_sub(starved_before).min(4 * PATIENCE) {
             let told: Vec<String> = nodes.iter().zip(&cores).map(|(node, cores)| describe(node, cores)).collect();
             bail!("jobs are to have {taken} cores in all, but\n{}", told.join("\n"));
         }
