@@ -63,6 +63,8 @@ monitor_keeps_core() {
 		beside_monitor decouple -c 2,3 true && decouple -c 2 true
 }
 
+noise_gets_its_first_cpu() { soon is_online 2 && taskset -c 2 tacet noise --cpus 2 --rounds 2 --duration 20ms --out /run/noise; }
+
 cpuset_of_version_1() {
 	mkdir /run/sets/other && echo 1,2 >/run/sets/other/cpuset.cpus && prints 'core 2 stays with Linux: .*cgroups v1' decouple -c 2 true &&
 		decouple -c 3 true && grep -x 1-2 /run/sets/other/cpuset.cpus
@@ -78,6 +80,7 @@ fi
 check 'only root and the group may use compute cores, and a refusal names the command' only_the_group
 check "Slurm's jobs need no group, and no user can imitate one" jobs_of_slurm
 check "a core with a monitor's perf event stays with Linux" monitor_keeps_core
+check "tacet noise's own perf events keep no core with Linux" noise_gets_its_first_cpu
 echo 1000 >$parameters/rest_ms
 check "Linux gets the core of a thread that only sleeps, and the thread wakes on that core" sleeper_rests
 check 'such a thread lends its core to another job, and gets one again when it computes' sleeper_lends

@@ -47,8 +47,8 @@ pub struct Tracepoints {
     decoders: BTreeMap<u16, Decoder>,
     tick_functions: Vec<u64>,
     /// Disabled counters, which keep the tracepoints registered. Linux takes most of a second to remove them all, which
-    /// would happen before each round with whole cores.
-    registered: Vec<Counter>,
+    /// would happen before each round with whole cores. They are of a thread, because a CPU's event keeps its core with Linux.
+    _registered: Vec<Counter>,
 }
 
 fn offset(tracepoint: &str, field: &str) -> Option<usize> {
@@ -124,8 +124,11 @@ impl Tracepoints {
         // Each tracepoint on each CPU is a file descriptor.
         let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
         setrlimit(Resource::RLIMIT_NOFILE, hard, hard)?;
-        let mut tracepoints = Tracepoints { decoders, tick_functions, registered: Vec::new() };
-        tracepoints.registered = tracepoints.open(sched_getcpu()? as u32).context("perf_event_open")?.counters;
+        let register = |id: &u16| Builder::new(Tracepoint::with_id((*id).into())).exclude_kernel(false).build();
+        let _registered = decoders.keys().map(register).collect::<Result<_, _>>().context("perf_event_open")?;
+        let tracepoints = Tracepoints { decoders, tick_functions, _registered };
+        // A CPU's events need more rights than a thread's.
+        tracepoints.open(sched_getcpu()? as u32).context("perf_event_open")?;
         Ok(tracepoints)
     }
 
