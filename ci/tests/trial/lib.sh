@@ -37,8 +37,9 @@ refuses() {
 # reports STATUS OPTIONS...: runs a trial, whose text is then in the file tacet-trial.txt.
 reports() {
 	rm -f tacet-trial.*
-	"${trial[@]}" --yes "${@:2}"
+	"${trial[@]}" --yes "${@:2}" 2>told
 	local status=$?
+	cat told >&2
 	sed 's/^/progress: /' tacet-trial.txt >/dev/console && ((status == $1))
 }
 

@@ -37,7 +37,7 @@ holds() {
 	python3 -c 'import json, sys
 report = json.load(open("tacet-trial.json"))
 figures = {figure["key"]: figure for figure in report["figures"]}
-sys.exit(report["version"] != 1 or not eval(sys.argv[1], figures))' "$1" || ! cat tacet-trial.txt
+sys.exit(report["version"] != 1 or not eval(sys.argv[1], figures))' "$1" || ! { cat tacet-trial.txt && grep -v '^stage ' told; }
 }
 has_figures() {
 	holds 'all(it["linux"] and it["tacet"] for it in (work_us, call_in_series_us, call_after_100_ms_us, upcall_tick_us))' &&
