@@ -15,7 +15,8 @@ runs_on() { [ "$(cat "$driver/core$1/pid")" != 0 ]; }
 spin_on() {
 	decouple -c "$1" sh -c 'while :; do :; done' </dev/null >/dev/null 2>&1 &
 	spinner=$!
-	soon "runs_on $1"
+	# A core names its process before Linux has left the CPU.
+	soon "grep -qx running $driver/core$1/state"
 }
 
 start_auditd() {
