@@ -26,7 +26,7 @@ has_all_probes() { ! dmesg | grep 'cannot hook or call'; }
 # spin CORE: a process computes there until the check ends.
 spin() {
 	decouple -c "$1" sh -c 'while :; do :; done' &
-	soon has_thread "$1"
+	soon grep -qx running "$driver/core$1/state"
 }
 
 # Of the time that the line of a CPU in /proc/stat gains, at least half is user time.
