@@ -35,6 +35,12 @@ pub enum Error {
          GOSSIP_POOL_PATIENCE"
     )]
     Expelled(u32),
+    /// This worker has lost touch with too many nodes.
+    #[error(
+        "worker {0} stops, because nodes with half of the workers or more do not answer. The network may have split, and \
+         only its larger part goes on"
+    )]
+    Minority(u32),
 }
 
 /// Writes a line to standard error in one piece, because all workers share that stream.

@@ -17,8 +17,8 @@ use crate::environment::Environment;
 use crate::error::warn;
 use crate::meeting::Seat;
 use crate::roster::{Exchange, Roster};
-use crate::saved::Saved;
-use crate::shared::Shared;
+use crate::saved::{Obstacle, Saved};
+use crate::shared::{Shared, State};
 use crate::shelf::{LARGE, Shelf};
 use crate::signs::{self, Sign};
 use crate::tasks::Tasks;
@@ -170,6 +170,8 @@ impl Pool {
     /// If the other workers have made another call, or if this worker was taken for dead.
     pub fn once(&self, mut action: impl FnMut()) -> Result<(), Error> {
         let _turn = self.take_turn()?;
+        // A worker that the network has cut off since the last call must not act.
+        self.take_part(&mut Tasks::default())?;
         loop {
             let actor = self.dead.borrow().first_gap(0);
             if actor == self.rank() {
@@ -211,14 +213,19 @@ impl Pool {
         state.worker.ask(key.into(), count, operation, shared.now());
         shared.post(&mut state);
         loop {
-            match state.worker.take_answer() {
+            let answer = if state.is_in_doubt() { None } else { state.worker.take_answer() };
+            match answer {
                 Some(Ok(value)) => return Ok(value),
                 Some(Err(Refusal::Deadlock)) => return Err(Error::Deadlock(key.into())),
                 Some(Err(Refusal::Lost)) => return Err(Error::KeysLost),
-                None if state.worker.is_expelled() => return Err(Error::Expelled(self.rank())),
+                None if state.worker.is_expelled() => return Err(self.expulsion(&state)),
                 None => state = shared.wait(state),
             }
         }
+    }
+
+    fn expulsion(&self, state: &State) -> Error {
+        if state.is_outvoted { Error::Minority(self.rank()) } else { Error::Expelled(self.rank()) }
     }
 
     fn take_turn(&self) -> Result<RefMut<'_, ()>, Error> {
@@ -275,10 +282,10 @@ impl Pool {
                 }
                 (state, now) = (shared.state(), shared.now());
                 state.worker.finish(effect, now);
-            } else if let Some(outcome) = state.worker.outcome() {
+            } else if let Some(outcome) = state.worker.outcome().filter(|_| !state.is_in_doubt()) {
                 return Ok(outcome.clone());
             } else if state.worker.is_expelled() {
-                return Err(Error::Expelled(self.rank()));
+                return Err(self.expulsion(&state));
             } else {
                 (state, now) = (shared.wait(state), shared.now());
             }

@@ -17,8 +17,20 @@ pub struct State {
     pub outbox: Vec<(Rank, Message)>,
     /// Whether the program has closed the pool. Other workers end from now on, which is no news for the user.
     pub is_leaving: bool,
+    /// The number of deaths with which this worker is known to be in the majority. While it knows of more, the program gets
+    /// no result.
+    pub approved: u32,
+    /// Whether the worker has expelled itself, because it is not in the majority.
+    pub is_outvoted: bool,
     /// Whether the network's thread shall end, or has ended.
     pub is_stopped: bool,
+}
+
+impl State {
+    /// Whether the worker may be in the smaller part of a split network.
+    pub fn is_in_doubt(&self) -> bool {
+        self.worker.dead().len() > self.approved
+    }
 }
 
 pub struct Shared {
@@ -35,7 +47,14 @@ pub struct Shared {
 impl Shared {
     pub fn new(worker: Worker, shelf: Shelf) -> Self {
         Self {
-            state: Mutex::new(State { worker, outbox: Vec::new(), is_leaving: false, is_stopped: false }),
+            state: Mutex::new(State {
+                worker,
+                outbox: Vec::new(),
+                is_leaving: false,
+                approved: 0,
+                is_outvoted: false,
+                is_stopped: false,
+            }),
             shelf: Mutex::new(shelf),
             news: Condvar::new(),
             mail: Notify::new(),

@@ -2,6 +2,7 @@
 
 mod frame;
 mod link;
+mod majority;
 mod peers;
 mod watch;
 
@@ -43,7 +44,14 @@ pub fn start(
         let wiring = wiring.clone();
         thread::Builder::new().name("gossip-pool-mgr".into()).spawn(move || watch::follow_manager(&wiring, &end))?;
     }
-    let network = Network { peers: Peers::new(wiring.clone()), watch: Watch::new(patience), wiring, dead: None };
+    let network = Network {
+        peers: Peers::new(wiring.clone()),
+        watch: Watch::new(patience),
+        wiring,
+        dead: None,
+        given_up: 0,
+        counted: 0,
+    };
     thread::Builder::new().name("gossip-pool".into()).spawn(move || {
         let _ends_with_this_thread = (keeps_following, Stopper(network.wiring.shared.clone()));
         runtime.block_on(network.run(events));
@@ -65,6 +73,9 @@ struct Network {
     watch: Watch,
     /// The deaths that the watch has been adapted to; `None` at first.
     dead: Option<Set>,
+    /// The nodes without a living worker: all of them, and those in spite of which this worker is in the majority.
+    given_up: usize,
+    counted: usize,
 }
 
 impl Network {
@@ -102,11 +113,21 @@ impl Network {
         if self.dead.as_ref() != Some(dead) {
             let known = self.dead.replace(dead.clone()).unwrap_or_default();
             self.watch.choose(state.worker.watched(), shared.now(), &mut self.peers);
+            let nodes = majority::nodes(roster, dead);
+            let given_up = majority::given_up(&nodes);
+            if given_up > std::mem::replace(&mut self.given_up, given_up) {
+                let wiring = self.wiring.clone();
+                tokio::spawn(async move { wiring.tell(Event::Counted(given_up, majority::is_held(nodes).await)) });
+            }
             if !state.is_leaving && dead.first_gap(0) == roster.me {
                 for rank in dead.iter().filter(|&rank| !known.contains(rank)) {
-                    warn(&format!("{} is lost. The other workers go on", roster.name(rank)));
+                    warn(&format!("{} is lost", roster.name(rank)));
                 }
             }
+        }
+        if self.counted == self.given_up && state.is_in_doubt() {
+            state.approved = dead.len();
+            shared.news.notify_one();
         }
         !state.is_stopped && !state.worker.is_expelled()
     }
@@ -132,6 +153,11 @@ impl Network {
                 self.condemn(&Set::from_iter([rank]));
             }
             Event::Failed(ranks) => self.condemn(&ranks),
+            Event::Counted(given_up, true) => self.counted = self.counted.max(given_up),
+            Event::Counted(_, false) => {
+                shared.state().is_outvoted = true;
+                self.condemn(&Set::from_iter([roster.me]));
+            }
         }
     }
 

@@ -30,6 +30,8 @@ pub enum Event {
     Broken(Rank, io::Error),
     /// The node manager says that these workers' nodes have failed.
     Failed(Set),
+    /// The end of a roll call: the nodes that had been given up before it, and whether this worker is in the majority.
+    Counted(usize, bool),
 }
 
 /// The things that each connection needs.
@@ -41,7 +43,7 @@ pub struct Wiring {
 }
 
 impl Wiring {
-    fn tell(&self, event: Event) {
+    pub fn tell(&self, event: Event) {
         // The receiver is gone only when the pool has ended.
         let _ = self.events.send(event);
     }
