@@ -118,6 +118,9 @@ pub struct Reading {
     /// What a task gets for a number such as 80,5 in the table.
     #[arg(long, value_name = "HOW", requires = "from")]
     pub decimal_comma: Option<DecimalComma>,
+    /// A column of numbers may also have words, empty cells, and numbers in other spellings.
+    #[arg(long, requires = "from")]
+    pub mixed_columns: bool,
     /// Remove the blanks around each value.
     #[arg(long)]
     pub trim: bool,

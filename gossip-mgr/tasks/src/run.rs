@@ -227,15 +227,14 @@ fn conclude(path: &Path, stop: Stop, Counts { all, failed, blocked, .. }: Counts
 fn plan(args: &RunArgs) -> anyhow::Result<(Plan, Vec<String>)> {
     let (source, mut input) = (args.source(), Vec::new());
     std::io::stdin().read_to_end(&mut input)?;
-    let text = decode(input);
+    let text = decode(&input).context(source.clone())?;
     let (plan, layout, warnings) = if args.graph.is_some() {
-        ensure!(text.is_certain, "{source}: the encoding is unknown: save the text in UTF-8");
-        (Plan::of_graph(source.clone(), Graph::read(&text.text).context(source.clone())?), None, Vec::new())
+        (Plan::of_graph(source.clone(), Graph::read(&text).context(source.clone())?), None, Vec::new())
     } else {
         let command = Template::parse(&args.command)?;
         let mut parameters = match args.from {
-            Some(_) => Parameters::table(&command, text, args.reading).context(source.clone())?,
-            None if args.each.is_empty() => Parameters::lines(&command, text, args.reading).context(source.clone())?,
+            Some(_) => Parameters::table(&command, &text, args.reading).context(source.clone())?,
+            None if args.each.is_empty() => Parameters::lines(&command, &text, args.reading).context(source.clone())?,
             None => Parameters::list(&command, args.each.iter().map(String::as_str), args.reading)?,
         };
         let (layout, warnings) = (parameters.layout.take(), std::mem::take(&mut parameters.warnings));

@@ -43,6 +43,7 @@ fn an_ambiguous_table_is_refused_with_its_line() {
         for table in 'benzene.xyz\n1abc.xyz\n2xyz.xyz' 'water,auto\nethanol,300' 'sample,2theta\na,10'; do
             refused "$table" '--header no' -- echo {1}
         done
+        refused 'name\nM\xfcller\n' 'line 2 is no text in UTF-8' -- echo {name}
         test ! -e tasks.jsonl
         "#,
     );
@@ -52,7 +53,7 @@ fn an_ambiguous_table_is_refused_with_its_line() {
 fn a_run_says_how_it_has_read_its_table() {
     Study::check(
         r#"
-        printf 'inf\n10\n100\n' | run --from - -- echo {}; same "$(output)" 'inf 10 100'
+        printf 'inf\n10\n100\n' | run --mixed-columns --from - -- echo {}; same "$(output)" 'inf 10 100'
         said '3 tasks from standard input; no line has names, and line 1 is the first task: inf'
         run --results other --from <(printf 'Title\n\nT,p\n1,2\n') -- echo {2}; said 'line 3 has the names: T, p'
         "#,
@@ -119,8 +120,12 @@ fn a_table_that_can_be_read_in_two_ways_is_refused_until_the_user_chooses() {
         asks '1abc.xyz\nbenzene.xyz\n' '--header no' '--header no' '1abc.xyz benzene.xyz' -- echo {}
         asks 'T,flag\n300,fast\n310\n' 'line 3: the row ends' --all-rows '300:fast 310:' -- echo {T}:{flag}
         asks 'a,1\nb,2,fast\n' 'line 2 has more cells' --all-rows 'a: b:fast' -- echo {1}:{3}
-        asks 'name,t\na,1\nSum,1\nb,2\n' 'line 3 (Sum, 1)' --all-rows 'a Sum b' --header yes -- echo {1}
-        asks 'a,1\nTotal,1\n' 'line 2 (Total, 1)' --all-rows 'a Total' -- echo {1}
+        asks 'name,t\na,1\nb,5\nc,2\nSomme,8\nd,2\n' 'line 5 (Somme, 8)' --all-rows 'a b c Somme d' --header yes -- echo {1}
+        asks 'a,1\nb,5\n合計,6\n' 'line 3 (合計, 6)' --all-rows 'a b 合計' -- echo {1}
+        asks 'a,1\nb,2\n,3\n' 'line 3 (, 3)' --all-rows '1 2 3' -- echo {2}
+        asks 'a,1\nb,2\nc,4\nMoyenne,2.333333333\n' 'line 4' --all-rows 'a b c Moyenne' -- echo {1}
+        asks 'f;e\na;1\nb;#N/A\nc;3\n' 'in column 2 is no plain' --mixed-columns '1 #N/A 3' -- echo {e}
+        asks 'f;e\na;1\nb;1,250.25\n' 'is no plain number' --mixed-columns '1 1,250.25' -- echo {e}
         asks 'e;f\n80,5;2\n' '--decimal-comma convert' '--decimal-comma convert' '80.5 2' -- echo {e} {f}
         printf 'My study\nname,kind\na,b\n' >table; ends 2 run --from table --header yes -- echo {2}; said 'remove the title'
         "#,
@@ -158,7 +163,7 @@ fn edited_sorted_and_joined_tables_gain_or_lose_no_task_without_a_message() {
         study() { run --dry-run --from table "$@" -- echo {name}; }
         refused() { printf "$1" >table; ends 2 study; said "$2"; }
         asks() { refused "$1" "$2"; study --header yes; }
-        asks 'name,t\n,K\na,1\n' 'line 2 (, K) looks like units'; asks 'NAME,T\na,1\nTotal,1\n' 'line 3 (Total, 1)'
+        asks 'name,t\n,K\na,1\n' 'line 2 (, K) looks like units'; asks 'NAME,T\na,1\nb,3\nTotal,4\n' 'line 4 (Total, 4)'
         refused 'name,t,note\n1,2-dichloroethane,310,\nwater,300,\n' 'line 2 has 4 cells'
         refused 'name,t\na,1\n\xef\xbb\xbfname,t\nb,2\n' 'line 3 has the names'
         asks 'name\na\nname\nb\n' 'line 3 (name)'; asks 'name,t\n#a,1\nb,2\n' 'line 2 (#a, 1)'

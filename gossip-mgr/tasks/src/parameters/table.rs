@@ -3,6 +3,8 @@
 
 use csv::{ReaderBuilder, StringRecord, Trim};
 
+use super::rows::{cells, line};
+use super::totals;
 use crate::arguments::Reading;
 
 /// In the order in which they are tried. Where decimals have commas, semicolons separate the columns.
@@ -11,21 +13,6 @@ const DELIMITERS: [u8; 3] = *b"\t;,";
 const NO_DELIMITER: u8 = 0;
 /// Words that people write in the place of a number. A row with one of them may be a task.
 const PLACEHOLDERS: [&str; 11] = ["auto", "default", "none", "null", "na", "n/a", "off", "all", "unknown", "-", "?"];
-/// The first cells of the rows that spreadsheets compute from the others.
-const TOTALS: [&str; 11] = [
-    "total",
-    "totals",
-    "grand total",
-    "subtotal",
-    "sum",
-    "mean",
-    "average",
-    "summe",
-    "gesamt",
-    "ergebnis",
-    "mittelwert",
-];
-
 /// Rows of parameters.
 #[derive(Debug)]
 pub struct Table {
@@ -148,7 +135,7 @@ impl Table {
         }
         // If the command has names, `--header yes` can only mean that all rows below them are tasks.
         let is_confirmed = header == Some(true) && !used.is_empty();
-        let odd = table.units().filter(|_| names.is_some()).or(table.totals()).or(table.note());
+        let odd = table.units().filter(|_| names.is_some()).or(totals::find(&table.rows)).or(table.note());
         let odd = odd.filter(|_| !is_confirmed).map(|row| Doubt::NoTask(line(row), shown(row)));
         cells.or(odd).filter(|_| !all_rows).map_or(Ok(table), |doubt| Err(doubt.into()))
     }
@@ -160,14 +147,6 @@ impl Table {
             headings(&self.rows).into_iter().filter(|cell| !cell.is_empty() && !is_value(cell)).collect();
         let is_unit = |word: &&str| first[0].is_empty() || word.starts_with(['[', '(']) || *word != words[0];
         words.iter().any(is_unit).then_some(first)
-    }
-
-    fn totals(&self) -> Option<&StringRecord> {
-        let is_label = |cell: &str| TOTALS.contains(&cell.to_lowercase().trim_end_matches(':'));
-        let is_totals = |row: &&StringRecord| {
-            row.iter().find(|cell| !cell.is_empty()).is_some_and(is_label) && row.iter().any(is_value)
-        };
-        self.rows.iter().find(is_totals)
     }
 
     /// A row that is commented out, is a line of text below columns, or repeats the name of the only column.
@@ -304,10 +283,6 @@ fn shown(row: &StringRecord) -> String {
     row.iter().collect::<Vec<_>>().join(", ")
 }
 
-fn line(row: &StringRecord) -> u64 {
-    row.position().map_or(0, csv::Position::line)
-}
-
 /// Whether these rows, which came from one delimiter, are columns: the row with the names has several, or most rows do.
 fn is_divided(rows: &[StringRecord], used: &[&str]) -> bool {
     if !used.is_empty() {
@@ -331,11 +306,6 @@ fn are_decimals(rows: &[StringRecord]) -> bool {
 /// The first row that may have names: above a table with several columns, a row with one value is a title.
 fn below_titles(rows: &[StringRecord]) -> usize {
     rows.iter().position(|row| width(row) > 1).unwrap_or(0)
-}
-
-/// The cells of a column that are not empty.
-fn cells(rows: &[StringRecord], column: usize) -> impl Iterator<Item = &str> {
-    rows.iter().filter_map(move |row| row.get(column)).filter(|cell| !cell.is_empty())
 }
 
 /// The cells of the first row that are no numbers, although most cells below them are.

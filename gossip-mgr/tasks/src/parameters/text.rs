@@ -1,36 +1,18 @@
-//! The characters of a file, in whichever encoding an editor or a spreadsheet has saved it.
+//! The characters of a file that an editor or a spreadsheet has saved.
 
-use encoding_rs::{Encoding, WINDOWS_1252};
-
-/// The text of a file.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Text {
-    /// Without a byte order mark.
-    pub text: String,
-    /// Whether the file tells its encoding. If not, only characters of ASCII are certain.
-    pub is_certain: bool,
-}
-
-/// Reads UTF-8, and what begins with a byte order mark. Other files are mostly of Windows, with an encoding that
-/// depends on its language; the one of western Europe is assumed.
-pub fn decode(bytes: Vec<u8>) -> Text {
-    let Text { text, is_certain } = characters(bytes);
+/// Reads UTF-8, or UTF-16 behind a byte order mark.
+///
+/// # Errors
+/// If the bytes are neither.
+pub fn decode(bytes: &[u8]) -> anyhow::Result<String> {
+    let (text, encoding, is_malformed) = encoding_rs::UTF_8.decode(bytes);
     // Spreadsheets of the Macintosh end each line with a carriage return alone.
-    Text { text: if text.contains('\n') { text } else { text.replace('\r', "\n") }, is_certain }
-}
-
-fn characters(bytes: Vec<u8>) -> Text {
-    if let Some((encoding, _)) = Encoding::for_bom(&bytes) {
-        let (text, _, has_errors) = encoding.decode(&bytes);
-        return Text { text: text.into_owned(), is_certain: !has_errors };
+    let text = if text.contains('\n') { text.into_owned() } else { text.replace('\r', "\n") };
+    if is_malformed {
+        let line = 1 + text.lines().take_while(|line| !line.contains(char::REPLACEMENT_CHARACTER)).count();
+        anyhow::bail!("line {line} is no text in {}: save the file in the encoding UTF-8", encoding.name());
     }
-    match String::from_utf8(bytes) {
-        Ok(text) => Text { text, is_certain: true },
-        Err(error) => {
-            let (text, _, _) = WINDOWS_1252.decode(error.as_bytes());
-            Text { text: text.into_owned(), is_certain: false }
-        }
-    }
+    Ok(text)
 }
 
 #[cfg(test)]
@@ -39,16 +21,17 @@ mod tests {
 
     #[test]
     fn a_byte_order_mark_tells_the_encoding_and_is_no_part_of_the_text() {
-        let certain = |text: &str| Text { text: text.into(), is_certain: true };
-        assert_eq!(decode("T in °C\n".into()), certain("T in °C\n"));
-        assert_eq!(decode(b"\xef\xbb\xbfT\n300\n".into()), certain("T\n300\n"));
-        let units: Vec<u16> = "\u{feff}°C\r\n".encode_utf16().collect();
-        assert_eq!(decode(units.iter().flat_map(|unit| unit.to_le_bytes()).collect()), certain("°C\r\n"));
-        assert_eq!(decode(units.iter().flat_map(|unit| unit.to_be_bytes()).collect()), certain("°C\r\n"));
+        assert_eq!(decode("T in °C\n".as_bytes()).unwrap(), "T in °C\n");
+        assert_eq!(decode(b"\xef\xbb\xbfT\n300\n").unwrap(), "T\n300\n");
+        for order in [u16::to_le_bytes, u16::to_be_bytes] {
+            let bytes: Vec<u8> = "\u{feff}°C\r\n".encode_utf16().flat_map(order).collect();
+            assert_eq!(decode(&bytes).unwrap(), "°C\r\n");
+        }
     }
 
     #[test]
-    fn a_file_of_windows_without_a_mark_is_a_guess() {
-        assert_eq!(decode(b"T in \xb0C".into()), Text { text: "T in °C".into(), is_certain: false });
+    fn another_encoding_is_refused_with_its_line() {
+        let error = decode(b"name\r\nM\xfcller\r\n").unwrap_err().to_string();
+        assert_eq!(error, "line 2 is no text in UTF-8: save the file in the encoding UTF-8");
     }
 }
