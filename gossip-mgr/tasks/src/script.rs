@@ -95,6 +95,14 @@ pub fn languages(words: &[String]) -> Vec<Language> {
     languages
 }
 
+/// The position of the text that a shell of the Bourne family reads.
+pub fn shell_text(words: &[String]) -> Option<usize> {
+    let languages = languages(words);
+    let text = languages.iter().position(|language| *language != Language::Text)?;
+    let has_shell = words[..text].iter().any(|word| SHELLS.contains(&program(word)));
+    (has_shell && matches!(languages[text], Language::Shell | Language::Unquotable)).then_some(text)
+}
+
 /// The position of the host among the arguments of ssh.
 fn host(arguments: &[String]) -> usize {
     let mut at = 0;

@@ -214,6 +214,10 @@ impl Outcome {
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Exit(141) => f.write_str(
+                "exit status 141: a program has written to a pipe whose reader had ended. If that is meant, as with `head`, \
+                 begin the script with `set +o pipefail;`",
+            ),
             Self::Exit(status) => write!(f, "exit status {status}"),
             Self::Signal(signal) => write!(f, "ended by signal {signal}"),
             Self::Trouble(reason) => f.write_str(reason),

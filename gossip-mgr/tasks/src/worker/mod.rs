@@ -7,6 +7,7 @@ mod family;
 mod files;
 pub mod guard;
 mod launcher;
+mod pipefail;
 mod pipes;
 mod program;
 pub mod runner;

@@ -15,6 +15,7 @@ use serde::Deserialize;
 use super::control::Control;
 use super::disk::{Unsynced, report_when_synced};
 use super::launcher::Launcher;
+use super::pipefail;
 use super::program::{self, Context};
 use super::wire::{HEARTBEAT, Job, Order, Report, Setup, line};
 use crate::processes::{self, GRACE};
@@ -114,6 +115,7 @@ fn serve(jobs: &Mutex<Receiver<Option<Job>>>, context: &Context, decouple: bool,
         if context.control.is_ending() {
             return;
         }
+        pipefail::switch_on(&mut job.command);
         if decouple {
             job.command = decoupled(job.command, job.cores);
         }
