@@ -270,7 +270,7 @@ fn a_browser_shows_all_nodes() {
 const FILL: &str = r#"
 mkdir disk && mount -t tmpfs -o size=12m none disk || exit 9
 task='echo x >>starts; until [ $(cat disk/* | grep -c ^..task) -ge $(($1 - 8)) ]; do sleep 0.01; done; printf %100000s'
-run() { timeout 100 "$0" tasks run --results disk/results --each $(seq 60) -- sh -c "$task" sh {}; }
+run() { timeout 100 "$0" tasks run --continue --results disk/results --each $(seq 60) -- sh -c "$task" sh {}; }
 run; echo "status $?, $(wc -l <starts) starts"
 mount -o remount,size=100m disk
 run; echo "status $?, $(wc -l <starts) starts"

@@ -48,6 +48,7 @@ fn shell(script: &str) -> String {
     command.current_dir(&folder).stdin(Stdio::null()).env_remove("SLURM_JOB_NODELIST").env("TMPDIR", folder.path());
     command.env("PATH", format!("{}:{}", folder.path().display(), std::env::var("PATH").unwrap()));
     command.env("CPATH", format!("{POOL}/include")).env("LIBRARY_PATH", libraries).env("LD_LIBRARY_PATH", libraries);
+    command.env_remove("SLURM_JOB_ID").env_remove("GOSSIP_CONTINUE").env_remove("GOSSIP_FROM_THE_BEGINNING");
     // The machine's own node manager must not hear of the tests.
     command.env("GOSSIP_MGR_SOCKET", at("no-manager"));
     for allowed in ["OMPI_ALLOW_RUN_AS_ROOT", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM", "OMPI_MCA_rmaps_base_oversubscribe"] {
@@ -181,15 +182,99 @@ with Pool() as pool:
         number = task.value()
     pool.once(lambda: print(number, end=": "))
 END
-start() { : >starts; gossip-mgr tasks start -j 2 --checkpoint saved -- python3 phases.py $1 2>log; cat starts; echo; }
+start() { : >starts; gossip-mgr tasks start -j 2 --continue --checkpoint saved -- python3 phases.py $1 2>log; cat starts; echo; }
 touch cut; start; rm cut; start; grep -c 'taken from' log
 printf x | dd of=$(echo saved/*/tasks/*/1-2-*/piece.0.files/results-*) conv=notrunc status=none; start; grep -c damaged log
 start other
-echo '# edited' >>phases.py; start; grep -c 'phases.py has changed' log
+cp phases.py first.py; echo '# edited' >>phases.py; start; grep -c 'phases.py has changed' log
+cp first.py phases.py; start
 gossip-mgr tasks start --checkpoint phases.py -- python3 phases.py"#,
     );
     let refusal = "gossip-mgr: cannot make the folder phases.py: File exists (os error 17)";
-    assert_eq!(printed, format!("1 2 \n8: 4 \n1\n8: 2 \n1\n8: 1 2 4 \n8: 1 2 4 \n1\n{refusal}\n"));
+    assert_eq!(printed, format!("1 2 \n8: 4 \n1\n8: 2 \n1\n8: 1 2 4 \n8: 1 2 4 \n1\n8: \n{refusal}\n"));
+}
+
+/// A program with two pools, whose tasks depend on a variable. While `cut` exists it ends after the first pool.
+const SCALED: &str = r#"cat >scaled.py <<'END'
+import os
+from gossip_pool import Phase, Pool
+def scale(number):
+    return number * int(os.environ["FACTOR"])
+for number in (1, 2):
+    with Pool() as pool:
+        phase = Phase()
+        task = phase.spawn(scale, number)
+        pool.run(phase)
+        pool.once(lambda: print(task.value(), end=" "))
+    if os.path.exists("cut"):
+        break
+END
+start() { factor=$1; shift; FACTOR=$factor gossip-mgr tasks start "$@" -j 2 --checkpoint saved -- python3 scaled.py 2>log; echo $?; }
+"#;
+
+fn saved_phases_are_taken_only_on_the_users_word() {
+    let printed = shell(&format!(
+        "{SCALED}
+         state() {{ find saved trace -printf '%p %s %C@\n'; }}
+         start 1 --trace trace; state >before; start 3 --trace trace; state | cmp - before; cat log
+         start 3 --continue; (export GOSSIP_CONTINUE=1; start 3)
+         touch cut; start 5 --from-the-beginning; rm cut; start 7 --continue
+         alone() {{ env FACTOR=9 GOSSIP_POOL_CHECKPOINT=saved $1 python3 scaled.py; }}
+         alone 2>&1 | grep -c 'put GOSSIP_CONTINUE=1'; alone GOSSIP_FROM_THE_BEGINNING=1"
+    ));
+    let lines: Vec<&str> = printed.lines().collect();
+    assert_eq!(lines[..2], ["1 2 0", "2"], "{printed}");
+    let command =
+        |word| format!("    gossip-mgr tasks start {word} --trace trace -j 2 --checkpoint saved -- python3 scaled.py");
+    assert_eq!([lines[4], lines[6]], ["--continue", "--from-the-beginning"].map(command), "{printed}");
+    assert_eq!(lines[7..], ["1 2 0", "1 2 0", "5 0", "5 14 0", "1", "9 18 "], "{printed}");
+}
+
+fn a_requeued_job_is_the_same_start_of_a_pool() {
+    let printed = shell(&format!(
+        "{SCALED}
+         export SLURM_JOB_ID=7; touch cut; start 1 --from-the-beginning; rm cut; start 3
+         export SLURM_RESTART_COUNT=1; start 3 --from-the-beginning
+         export SLURM_JOB_ID=8 SLURM_RESTART_COUNT=2; start 3"
+    ));
+    assert_eq!(printed, "1 0\n2\n1 6 0\n2\n");
+}
+
+fn a_trace_and_a_picture_replace_only_their_own_unchanged_files() {
+    let printed = shell(
+        "start() { gossip-mgr tasks start -j 1 --trace $1 -- ./product >/dev/null 2>&1; echo $?; }
+         draw() { gossip-mgr tasks picture trace $1 2>/dev/null; echo $?; }
+         echo mine >notes; start notes; start trace; start trace; wc -l <trace
+         draw notes; cat notes; draw p.svg; draw p.svg; sed -i s/phase/Phase/ p.svg; draw p.svg; grep -c Phase p.svg",
+    );
+    assert_eq!(printed.replace('\n', " "), "2 0 0 1 1 mine 0 0 1 1 ");
+}
+
+/// Three nodes have a worker each. The first node has a network namespace of its own, whose cable is pulled in the phase.
+/// The action waits for that node's message, because the starter ends a worker that the pool has given up.
+fn after_a_split_of_the_network_only_the_majority_goes_on() {
+    let printed = shell(&format!(
+        r#"{WAITING}
+cat >ssh <<'END'
+#!/bin/sh
+while [ "$1" != -- ]; do shift; done
+[ "$2" = 10.77.0.1 ] && exec nsenter --net=/proc/$(cat far)/ns/net sh -c "$3"
+exec sh -c "$3"
+END
+cat >network <<'END'
+unshare --net sh -c 'echo $$ >far; exec sleep 120' & holder=$!
+until [ -s far ]; do sleep 0.05; done
+ip link set lo up; ip link add name near type veth peer name far netns $holder
+ip addr add 10.77.0.2/24 dev near; ip addr add 10.77.0.3/24 dev near; ip link set near up
+nsenter --net=/proc/$holder/ns/net sh -c 'ip link set lo up; ip addr add 10.77.0.1/24 dev far; ip link set far up'
+GOSSIP_POOL_PATIENCE=5 gossip-mgr tasks start -j 1 --nodes 10.77.0.1,10.77.0.2,10.77.0.3 -- python3 waiting.py 2>log &
+until [ "$(cat running 2>/dev/null | wc -l)" -ge 3 ]; do sleep 0.05; done
+ip link set near down; touch go; wait $!; echo $?; kill $holder
+END
+sed -i 's/lambda: print/lambda: pool.rank and os.system("until grep -q stops log; do sleep 0.1; done") or print/' waiting.py
+unshare --user --map-root-user --net sh network; grep -c 'worker 0 stops' log"#
+    ));
+    assert_eq!(printed, "4950 1\n0\n1\n");
 }
 
 fn workers_compare_all_that_is_bound_to_a_function() {
@@ -249,7 +334,7 @@ with Pool() as pool:
     pool.once(lambda: print(task.value()))
 END
 for t in 300 400 400; do
-    T=$t gossip-mgr tasks start -j 1 --checkpoint saved -- python3 bound.py 2>log; grep -c 'taken from' log
+    T=$t gossip-mgr tasks start -j 1 --continue --checkpoint saved -- python3 bound.py 2>log; grep -c 'taken from' log
 done"#,
     );
     assert_eq!(printed, "300\n0\n400\n0\n400\n1\n");
@@ -281,7 +366,7 @@ fn a_checkpoint_of_the_last_release_is_taken() {
     let printed = shell(&format!(
         "tar xf {POOL}/../../tests/released/3ebbf13/tasks.tar.gz; cd tasks-library; cc phases.c -o phases -lgossip_pool
          [ -d saved/$(id -u) ] || mv saved/0 saved/$(id -u)
-         gossip-mgr tasks start -j 2 --checkpoint saved -- ./phases 2>log; echo $(grep ^task log | cut -c6 | sort)"
+         gossip-mgr tasks start -j 2 --continue --checkpoint saved -- ./phases 2>log; echo $(grep ^task log | cut -c6 | sort)"
     ));
     assert_eq!(printed, "sum 14\nsum 126\n4 5 6 7\n");
 }
@@ -345,7 +430,10 @@ fn main() -> ExitCode {
         product::MAIN().unwrap();
         return ExitCode::SUCCESS;
     }
-    let trials = trials![
+    let mut trials = trials![
+        saved_phases_are_taken_only_on_the_users_word,
+        a_requeued_job_is_the_same_start_of_a_pool,
+        a_trace_and_a_picture_replace_only_their_own_unchanged_files,
         the_examples_of_the_manual_print_what_it_says,
         a_node_that_cannot_be_reached_is_left_out,
         mpirun_starts_the_workers_of_both_commands_and_its_job_is_not_theirs,
@@ -365,5 +453,12 @@ fn main() -> ExitCode {
         wrong_commands_and_failed_programs_get_one_message,
         the_simulation_meets_its_bounds_and_draws_its_pictures,
     ];
+    let probe = Command::new("unshare")
+        .args(["--user", "--map-root-user", "--net", "ip", "link", "add", "type", "veth"])
+        .output();
+    let is_possible = probe.is_ok_and(|probe| probe.status.success());
+    let split = trials![after_a_split_of_the_network_only_the_majority_goes_on];
+    let skipped = |trial: Trial| trial.with_ignored_flag(true).with_kind("needs user namespaces");
+    trials.extend(split.into_iter().map(|trial| if is_possible { trial } else { skipped(trial) }));
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }

@@ -4,12 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
+use gossip_pool::earlier::Word;
 
 /// Many runs of a program.
 #[derive(Debug, clap::Subcommand)]
 pub enum TasksCommand {
-    /// Run a program for each of many parameters, or the tasks of a graph. The same command goes on after an
-    /// interruption.
+    /// Run a program for each of many parameters, or the tasks of a graph. With --continue the same command goes
+    /// on after an interruption.
     #[command(after_help = "\
 Examples:
   gossip-mgr tasks run --each 300 310 320 -- ./simulate --temperature={}
@@ -82,7 +83,7 @@ pub struct RunArgs {
     /// Leave tasks done whose files were removed. In a graph, make such a file again only if a task needs it.
     #[arg(long)]
     pub no_remake: bool,
-    /// A file or directory that commands name, and whose change makes no task run again; may be given several times.
+    /// A file or directory that tasks may share, and whose change makes no task run again; may be given several times.
     #[arg(long, value_name = "PATH")]
     pub unwatched: Vec<PathBuf>,
     /// Before a retry, remove the files that the failed attempt has created in its outputs.
@@ -91,7 +92,10 @@ pub struct RunArgs {
     /// Only say which tasks would run, and why.
     #[arg(long)]
     pub dry_run: bool,
-    /// The file for the results. With the same file a run goes on.
+    /// What becomes of the results of an earlier start.
+    #[command(flatten)]
+    pub earlier: EarlierArgs,
+    /// The file for the results.
     #[arg(long, value_name = "FILE", default_value = RESULTS)]
     pub results: PathBuf,
     /// Whether each task runs alone on Tacet's compute cores. By default it does on nodes that have some.
@@ -104,6 +108,28 @@ pub struct RunArgs {
     /// The program and its arguments. {} stands for the value, {2} or {name} for a column of the table.
     #[arg(last = true, required_unless_present = "graph", conflicts_with = "graph")]
     pub command: Vec<String>,
+}
+
+/// The user's word on the results of an earlier start.
+#[derive(Debug, clap::Args)]
+pub struct EarlierArgs {
+    /// Keep the results of an earlier start, and compute only the rest. The same as GOSSIP_CONTINUE=1.
+    #[arg(long = "continue", conflicts_with = "from_the_beginning")]
+    pub continues: bool,
+    /// Compute everything again, although an earlier start has results. The same as GOSSIP_FROM_THE_BEGINNING=1.
+    #[arg(long)]
+    pub from_the_beginning: bool,
+}
+
+impl EarlierArgs {
+    /// The word of the options, or else that of the environment.
+    pub(crate) fn word(&self) -> anyhow::Result<Word> {
+        match self {
+            Self { continues: true, .. } => Ok(Word::Continue),
+            Self { from_the_beginning: true, .. } => Ok(Word::Anew),
+            _ => Word::of_environment().map_err(anyhow::Error::msg),
+        }
+    }
 }
 
 /// The options for the reading of values.
@@ -191,9 +217,13 @@ pub struct StartArgs {
     /// Write the trace of each phase to this file, for `tasks picture`.
     #[arg(long, value_name = "FILE")]
     pub trace: Option<PathBuf>,
-    /// Save the results of each finished phase in this folder. The same command then goes on after an interruption.
+    /// Save the results of each finished phase in this folder. With --continue the same command then goes on after an
+    /// interruption.
     #[arg(long, value_name = "FOLDER")]
     pub checkpoint: Option<PathBuf>,
+    /// What becomes of the phases that an earlier start has saved.
+    #[command(flatten)]
+    pub earlier: EarlierArgs,
     /// The program and its arguments.
     #[arg(last = true, required = true)]
     pub command: Vec<String>,

@@ -28,6 +28,11 @@ impl Environment {
         )
     }
 
+    /// Adds a variable, or replaces its value.
+    pub fn set(&mut self, name: &str, value: &str) {
+        self.0.insert(name.into(), value.into());
+    }
+
     /// Gives the variables to a command of this node.
     pub fn apply(&self, command: &mut Command) {
         leave_mpirun(command);

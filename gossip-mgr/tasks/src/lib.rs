@@ -2,7 +2,8 @@
 //!
 //! 1. A state machine without I/O ([`schedule`]) decides which task runs when. So a test can let a worker die at every
 //!    step.
-//! 2. The results file is the only memory of a run. A new coordinator goes on from it, and so does the same command.
+//! 2. The results file is the only memory of a run. A new coordinator goes on from it. Another start does so only
+//!    on the user's word.
 //! 3. Workers are ordinary programs that talk through their standard input and output. There are no ports, keys or
 //!    daemons.
 //! 4. A parameter reaches its program as text, also through the text of `sh -c`.
@@ -27,6 +28,7 @@ mod pool;
 mod processes;
 mod progress;
 mod ranks;
+mod refusal;
 mod results;
 mod run;
 pub mod schedule;

@@ -1,12 +1,13 @@
-//! The files that a task's command names: its programs, its inputs and its results.
+//! The files among a task's arguments.
 //!
-//! Nobody declares these files, so each word of a command is tried as a path, and so is each word within a script. A
-//! file that an attempt leaves as it was is an input. One that the attempt creates, changes or removes is a result.
+//! The user's word decides whether a start continues the one before. These files are a second line of defence: a task does
+//! not stay done if an argument has visibly changed. A file that an attempt leaves as it was is an input, and must keep its
+//! content. Any other is a result, and must exist. Nothing is concluded from the text of a script.
 //!
 //! The worker stamps the files in the study's directory by their content, because a study may be copied. The coordinator
-//! stamps all others by their size and time, because another node has its own `/usr/bin`.
+//! stamps all others by their size and time, because another node may have its own file at that path.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
@@ -17,6 +18,8 @@ use crate::stamps::{Stamp, Stamper};
 
 /// No path of Linux is longer.
 const LONGEST: usize = 4096;
+/// Each machine has its own files below these directories.
+const OF_THE_MACHINE: [&str; 7] = ["/proc", "/sys", "/dev", "/usr/bin", "/usr/sbin", "/bin", "/sbin"];
 
 /// What an attempt has done to a file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -41,9 +44,6 @@ pub struct Named {
     /// What has happened to it.
     #[serde(default, skip_serializing_if = "is_none")]
     pub effect: Effect,
-    /// The word of the command, if the file is a program.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub program: Option<String>,
 }
 
 fn is_none(effect: &Effect) -> bool {
@@ -52,14 +52,11 @@ fn is_none(effect: &Effect) -> bool {
 
 /// The paths that may be files of a task.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Candidates {
-    /// Each path, with its word if it is a program.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub paths: BTreeMap<String, Option<String>>,
-    /// Paths that only this task has as its values. If one is a directory, all files in it count.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub own: Vec<String>,
+    /// The arguments as paths.
+    pub paths: BTreeSet<String>,
+    /// The first word, which is never a result.
+    program: Option<String>,
 }
 
 /// The files among some candidates before an attempt, with the numbers that a write changes and a new link does not.
@@ -69,42 +66,49 @@ fn numbers(file: &Metadata) -> [i64; 4] {
     [file.ino() as i64, file.len() as i64, file.mtime(), file.mtime_nsec()]
 }
 
+/// Whether a file says nothing about a study, because another machine has another one.
+pub fn is_of_the_machine(path: &str) -> bool {
+    OF_THE_MACHINE.iter().any(|top| Path::new(path).starts_with(top)) && !path.starts_with("/dev/shm/")
+}
+
 impl Candidates {
+    /// The candidates of a command in the study's `directory`, and those elsewhere. An argument such as `--input=FILE`
+    /// names a file, too. The paths at and below `excluded` and the task's `inputs` have stamps of their own, or need none.
+    pub fn of(command: &[String], directory: &Path, excluded: &HashSet<PathBuf>, inputs: &[String]) -> [Self; 2] {
+        let is_excluded = |path: &Path| excluded.contains(path) || inputs.iter().any(|input| Path::new(input) == path);
+        let path = |word: &str| {
+            stored(Path::new(word), directory)
+                .filter(|path| !is_of_the_machine(path) && !Path::new(path).ancestors().any(is_excluded))
+        };
+        let words = command.iter().flat_map(|word| [Some(&**word), word.split_once('=').map(|(_, value)| value)]);
+        let (inside, elsewhere) = words.flatten().filter_map(path).partition(|path| Path::new(path).is_relative());
+        [inside, elsewhere].map(|paths| Self { paths, program: path(&command[0]) })
+    }
+
     /// Looks at the files.
-    pub fn look(&self, stamper: &Stamper) -> Before {
-        let below = self.own.iter().filter(|path| Path::new(path).is_dir()).flat_map(|path| stamper.files(path));
-        let paths = self.paths.keys().cloned().chain(below.filter_map(|path| path.into_os_string().into_string().ok()));
-        let file = |path: String| Some((numbers(&fs::metadata(&path).ok().filter(Metadata::is_file)?), path));
-        Before(paths.filter_map(file).map(|(numbers, path)| (path, numbers)).collect())
+    pub fn look(&self) -> Before {
+        let file = |path: &String| Some((path.clone(), numbers(&fs::metadata(path).ok().filter(Metadata::is_file)?)));
+        Before(self.paths.iter().filter_map(file).collect())
     }
 
     /// Stamps the files after the attempt.
     pub fn stamp(&self, stamper: &Stamper, Before(before): &Before) -> Vec<Named> {
-        let Before(after) = self.look(stamper);
+        let Before(after) = self.look();
         let named = |path: &String| {
-            let program = self.paths.get(path).cloned().flatten();
-            let effect = match (before.get(path), after.get(path)) {
-                (None, _) => Effect::Created,
-                (before, after) if before == after => Effect::None,
-                _ => Effect::Changed,
-            };
-            let stamp = match after.contains_key(path) {
+            let (stamp, effect) = match (before.get(path), after.get(path)) {
+                (None, None) => return None,
+                (Some(_), None) => (None, Effect::Changed),
+                // The task cannot read a file that has no stamp, either.
+                (None, Some(_)) => (Some(stamper.stamp_named(path).ok()?), Effect::Created),
+                (before, after) if before == after => (Some(stamper.stamp_named(path).ok()?), Effect::None),
                 // The attempt has run the program as it was before.
-                true if program.is_some() && effect == Effect::Changed => Some(Stamp::OUTDATED),
-                // The task cannot read such a file either.
-                true => Some(stamper.stamp_named(path).ok()?),
-                false => None,
+                _ if self.program.as_ref() == Some(path) => (Some(Stamp::OUTDATED), Effect::None),
+                _ => (Some(stamper.stamp_named(path).ok()?), Effect::Changed),
             };
-            let effect = if program.is_some() && stamp.is_some() { Effect::None } else { effect };
-            Some(Named { path: path.clone(), stamp, effect, program })
+            Some(Named { path: path.clone(), stamp, effect })
         };
-        before.keys().chain(after.keys()).collect::<BTreeSet<_>>().into_iter().filter_map(named).collect()
+        self.paths.iter().filter_map(named).collect()
     }
-}
-
-/// The program that a word starts, as it is stored.
-pub fn find_program(word: &str, directory: &Path) -> Option<String> {
-    stored(&which::which(word).ok()?, directory)
 }
 
 /// One spelling of a path. Symbolic links stay, so that a link to another file counts as a change.

@@ -85,22 +85,6 @@ impl Plan {
         }
     }
 
-    /// The parameters that the command of a task uses.
-    pub fn values(&self, task: TaskId) -> Vec<&str> {
-        match &self.tasks {
-            Tasks::Parameters(parameters) => parameters.command.values(&parameters.rows[task.0 as usize]).collect(),
-            Tasks::Graph(_) => Vec::new(),
-        }
-    }
-
-    /// The parts of a task's command that are no parameters.
-    pub fn fixed_texts(&self, task: TaskId) -> Vec<&str> {
-        match &self.tasks {
-            Tasks::Parameters(parameters) => parameters.command.texts().collect(),
-            Tasks::Graph(graph) => graph.tasks[task.0 as usize].command.iter().map(String::as_str).collect(),
-        }
-    }
-
     /// The files that a task makes.
     pub fn outputs(&self, task: TaskId) -> &[String] {
         self.of_file(task).map_or(&[], |task| &task.outputs)

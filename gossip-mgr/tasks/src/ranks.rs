@@ -75,8 +75,9 @@ impl Rank {
             std::thread::sleep(Duration::from_millis(50));
             others = announced(&self.meeting);
         }
-        // Without other nodes there is no folder.
-        let _ = fs::remove_dir_all(&self.meeting);
+        // Without other nodes there is no folder. A file that stays does no harm.
+        others.iter().for_each(|(node, _)| drop(fs::remove_file(self.meeting.join(node))));
+        let _ = fs::remove_dir(&self.meeting);
         Ok(others.into_iter().map(|(node, _)| node).chain(["localhost".into()]).collect())
     }
 }

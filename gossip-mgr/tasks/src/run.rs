@@ -4,6 +4,7 @@ use std::io::{BufWriter, Read, Write};
 use std::path::Path;
 
 use anyhow::{Context, anyhow, ensure};
+use gossip_pool::earlier::Word;
 use gossip_process::interruption;
 use gossip_process::output::OutputError;
 use gossip_process::text::escaped;
@@ -19,10 +20,11 @@ use crate::paths;
 use crate::place::Place;
 use crate::plan::Plan;
 use crate::progress::say;
+use crate::refusal;
 use crate::results::done::Reason;
 use crate::results::history::{History, Latest};
 use crate::results::line::{FORMAT, Start, VERSION, now};
-use crate::results::{ResultsFile, done, owned};
+use crate::results::{ResultsFile, done};
 use crate::schedule::Counts;
 use crate::template::Template;
 
@@ -50,18 +52,24 @@ pub enum RunError {
 pub fn run(args: &RunArgs) -> Result<(), RunError> {
     let (plan, messages) = plan(args).map_err(RunError::Usage)?;
     let places = Place::all(&args.places).map_err(RunError::Usage)?;
+    let word = args.earlier.word().map_err(RunError::Usage)?;
     if args.since.is_none() {
         messages.iter().for_each(|message| say(message));
     }
     if args.dry_run {
-        return Ok(dry_run(&plan, &history(args, &plan).map_err(RunError::Usage)?)?);
+        let (history, word) = history(args, &plan, word).map_err(RunError::Usage)?;
+        return Ok(dry_run(&plan, &history, word)?);
     }
     interruption::watch()?;
     gossip_process::open_files::allow_most().context("cannot raise the limit of open files")?;
     let file = args.results.display().to_string();
     let mut results = ResultsFile::open(&args.results).context(file.clone()).map_err(RunError::Usage)?;
-    let mut history = history(args, &plan).map_err(RunError::Usage)?;
-    let (past, failures) = past(&history, args.since)?;
+    let (mut history, word) = history(args, &plan, word).map_err(RunError::Usage)?;
+    let reasons = done::judge(&history, Path::new(""), history.start.no_remake);
+    if let Some(found) = earlier_results(&history, &reasons).filter(|_| word == Word::Unsaid) {
+        return Err(RunError::Usage(refusal::ask("run", &found)));
+    }
+    let (past, failures) = past(&history, &reasons, args.since)?;
     let (start, owned) = (std::mem::take(&mut history.start), std::mem::take(&mut history.owned));
     let &RunArgs { retries, jobs, decouple, timeout, no_wait, clean_retries, .. } = args;
     let (results_path, unwatched) = (start.results.clone(), start.unwatched.clone());
@@ -83,7 +91,7 @@ pub fn run(args: &RunArgs) -> Result<(), RunError> {
     let done = past.iter().filter(|past| past.is_done).count();
     if done == plan.len() {
         results.finish()?;
-        say(&format!("all {done} tasks are done already: see {file}, or remove it to run them again"));
+        say(&format!("all {done} tasks are done already: see {file}"));
         return Ok(());
     }
     if done > 0 {
@@ -105,21 +113,29 @@ pub fn run(args: &RunArgs) -> Result<(), RunError> {
     conclude(&args.results, stop, counts)
 }
 
-/// The results so far, with this start as the newest one.
-fn history(args: &RunArgs, plan: &Plan) -> anyhow::Result<History> {
+/// The results so far, with this start as the newest one, and the word that holds for them.
+fn history(args: &RunArgs, plan: &Plan, word: Word) -> anyhow::Result<(History, Word)> {
     let is_new = !args.results.metadata().is_ok_and(|file| file.len() > 0);
     let mut history = if is_new { History::default() } else { History::read(&args.results, args.since)? };
+    let (word, slurm_job) = match args.since {
+        // A killed coordinator of this command has written the newest start.
+        Some(typed) if history.start.started >= typed => (Word::Continue, history.start.slurm_job.take()),
+        _ => word.after(history.start.slurm_job.as_ref()),
+    };
     let has_results = history.tasks.iter().any(|task| task.latest == Latest::Succeeded);
     let listing = plan.listing();
     let changed = (listing != history.listing || history.is_listing_lost).then(|| listing.clone());
     // A typing error in the command must not cost the results of a whole study.
     ensure!(
-        history.list(listing) > 0 || !has_results || history.start.run == plan.title,
+        history.list(listing) > 0 || !has_results || history.start.run == plan.title || word == Word::Anew,
         "{}: it has the results of another run, `{}`, with none of these tasks. Name another file with --results, or \
-         remove this one",
+         give these results up with --from-the-beginning",
         args.results.display(),
         history.start.run
     );
+    if word == Word::Anew {
+        history.begin_anew();
+    }
     let directory = std::env::current_dir().context("the current directory is gone")?;
     history.start = Start {
         format: FORMAT.into(),
@@ -130,37 +146,45 @@ fn history(args: &RunArgs, plan: &Plan) -> anyhow::Result<History> {
         results: paths::stored(&directory, &paths::resolve(&directory, &args.results, &|_| false)),
         directory: directory.to_string_lossy().into_owned(),
         listing: changed,
+        anew: word == Word::Anew,
+        slurm_job,
         no_remake: args.no_remake,
         unwatched: args.unwatched.iter().filter_map(|path| named::stored(path, &directory)).collect(),
     };
-    history.is_own = true;
-    Ok(history)
+    Ok((history, word))
 }
 
-/// The reasons why tasks are to run. A warning tells of tasks that run only because of a removed intermediate file.
-fn judge_and_warn(history: &History) -> Vec<Option<Reason<'_>>> {
-    let reasons = done::judge(history, Path::new(""), history.start.no_remake);
+/// Describes the work of earlier starts that this start would use, if there is any.
+fn earlier_results(history: &History, reasons: &[Option<Reason>]) -> Option<String> {
+    let Start { results, tasks, .. } = &history.start;
+    let done = done::count(reasons);
+    if done > 0 {
+        return Some(format!("{results} has results of an earlier start, for {done} of {tasks} tasks"));
+    }
+    // A simulation would go on from its restart file.
+    let mut outputs = history.listing.graph.iter().flat_map(|task| &task.outputs);
+    let has_files = |output: &str| Path::new(output).read_dir().is_ok_and(|mut files| files.next().is_some());
+    let unfinished = outputs.find(|output| history.owned.is_unfinished(output) && has_files(output))?;
+    Some(format!("{unfinished} has the files of an earlier start's unfinished attempt"))
+}
+
+/// Tells of tasks that run only because of a removed intermediate file.
+fn warn_of_remakes(history: &History, reasons: &[Option<Reason>]) {
     if !history.start.no_remake && reasons.iter().any(|reason| matches!(reason, Some(Reason::Missing(_)))) {
-        let spared = done::count(&done::judge(history, Path::new(""), true)).saturating_sub(done::count(&reasons));
+        let spared = done::count(&done::judge(history, Path::new(""), true)).saturating_sub(done::count(reasons));
         if spared > 0 {
             say(&format!(
                 "warning: {spared} tasks run again, because one of their files was removed. With --no-remake they stay done"
             ));
         }
     }
-    reasons
 }
 
 /// The state of each task, and the failures under killed coordinators of the command that was typed at `since`.
-fn past(history: &History, since: Option<f64>) -> anyhow::Result<(Vec<Past>, Failures)> {
+fn past(history: &History, reasons: &[Option<Reason>], since: Option<f64>) -> anyhow::Result<(Vec<Past>, Failures)> {
     let (mut past, mut failures) = (Vec::new(), Failures::default());
-    let reasons = judge_and_warn(history);
-    for path in done::edited_results(history, &reasons) {
-        let copy = owned::keep_copy(path).with_context(|| format!("cannot keep a copy of the changed {path}"))?;
-        say(&format!("{path} is made again. The changed file is kept as {copy}"));
-    }
-    let changed =
-        reasons.iter().flatten().filter(|reason| matches!(reason, Reason::Changed(_) | Reason::OtherProgram(_)));
+    warn_of_remakes(history, reasons);
+    let changed = reasons.iter().flatten().filter(|reason| matches!(reason, Reason::Changed(_)));
     if let Some(first) = changed.clone().next() {
         say(&format!("{} tasks run again, the first one because {first}", changed.count()));
     }
@@ -174,29 +198,31 @@ fn past(history: &History, since: Option<f64>) -> anyhow::Result<(Vec<Past>, Fai
     Ok((past, failures))
 }
 
-fn dry_run(plan: &Plan, history: &History) -> anyhow::Result<()> {
-    let reasons = judge_and_warn(history);
+fn dry_run(plan: &Plan, history: &History, word: Word) -> anyhow::Result<()> {
+    let reasons = done::judge(history, Path::new(""), history.start.no_remake);
+    warn_of_remakes(history, &reasons);
     let mut out = BufWriter::new(std::io::stdout().lock());
     for (task, reason) in plan.ids().zip(&reasons).filter_map(|(task, reason)| Some((task, (*reason)?))) {
         let (name, command) = (plan.name(task), command_line(&plan.command(task)));
         writeln!(out, "{}", escaped(format!("task {name} (`{command}`): {reason}"))).map_err(OutputError::from)?;
     }
     out.flush().map_err(OutputError::from)?;
-    say(&format!("{} of {} tasks would run", plan.len() - done::count(&reasons), plan.len()));
+    let needs_word = word == Word::Unsaid && earlier_results(history, &reasons).is_some();
+    let condition = if needs_word { " with --continue" } else { "" };
+    say(&format!("{} of {} tasks would run{condition}", plan.len() - done::count(&reasons), plan.len()));
     Ok(())
 }
 
 /// Reads the results back, so that status 0 rests on the stored output and on the files as they are now.
 fn conclude(path: &Path, stop: Stop, Counts { all, failed, blocked, .. }: Counts) -> Result<(), RunError> {
     let file = path.display();
-    let mut history = if matches!(stop, Stop::ResultsLost) { History::default() } else { History::read(path, None)? };
-    history.is_own = true;
+    let history = if matches!(stop, Stop::ResultsLost) { History::default() } else { History::read(path, None)? };
     let reasons = done::judge(&history, Path::new(""), history.start.no_remake);
     let done = done::count(&reasons);
     let state = format!("{done} of {all} tasks are done");
     match stop {
         Stop::ResultsLost => {
-            Err(anyhow!("{file} was removed or replaced during the run. If you put it back, the same command goes on")
+            Err(anyhow!("{file} was removed or replaced during the run. If you put it back, --continue goes on")
                 .into())
         }
         Stop::Complete if done == all => {
@@ -206,19 +232,25 @@ fn conclude(path: &Path, stop: Stop, Counts { all, failed, blocked, .. }: Counts
         Stop::Complete if failed == 0 => {
             let gaps = done::gaps(&history, &reasons).unwrap_or(state);
             let advice = "A file that is no input and no result is left out with --unwatched FILE";
-            Err(anyhow!("all tasks have run, but {gaps}. The same command runs them again. {advice}").into())
+            Err(anyhow!("all tasks have run, but {gaps}. With --continue the same command runs them again. {advice}").into())
         }
         Stop::Complete => {
             let blocked = if blocked > 0 { format!(", and {blocked} need what these make") } else { String::new() };
-            Err(anyhow!("{state}, {failed} failed{blocked}. The same command tries them again").into())
+            Err(anyhow!("{state}, {failed} failed{blocked}. With --continue the same command tries them again").into())
         }
-        Stop::Interrupted => Err(RunError::Interrupted(format!("{state}. The same command goes on from there"))),
+        Stop::Clash { tasks: [first, second], file } => Err(anyhow!(
+            "tasks {first} and {second} both replace {file}, so the run was stopped: side by side they would read each other's \
+             data. Give each task a file or a directory of its own, or run one at a time, with -j 1 on one node. If no result \
+             depends on that file, say --unwatched {file}"
+        )
+        .into()),
+        Stop::Interrupted => Err(RunError::Interrupted(format!("{state}. With --continue the same command goes on from there"))),
         Stop::Disk(error) => {
-            Err(anyhow!("{file}: {error}. {state}; when there is room, the same command goes on from there").into())
+            Err(anyhow!("{file}: {error}. {state}; when there is room, the same command goes on with --continue").into())
         }
         Stop::NoNode { reason, had_one: false } => Err(RunError::Usage(anyhow!(reason))),
         Stop::NoNode { reason, had_one: true } => {
-            Err(anyhow!("{reason}. No node is left. {state}; the same command goes on from there").into())
+            Err(anyhow!("{reason}. No node is left. {state}; the same command goes on with --continue").into())
         }
     }
 }

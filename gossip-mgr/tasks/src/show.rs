@@ -72,7 +72,7 @@ impl State {
             (Some(left), _) => format!("running, about {} left", HumanDuration(Duration::from_secs_f64(*left))),
             (None, true) => "running".into(),
             (None, false) if done == tasks => "complete".into(),
-            (None, false) => "not running: the same command goes on".into(),
+            (None, false) => "not running: with --continue the same command goes on".into(),
         };
         let mut shown = Failures::default();
         failures.iter().for_each(|failure| shown.add(failure));
@@ -97,7 +97,7 @@ fn is_outdated(reason: &Reason) -> bool {
 fn judge<'a>(history: &'a History, path: &Path, no_remake: bool) -> anyhow::Result<Vec<Option<Reason<'a>>>> {
     ensure!(
         history.start.version > 0 && !history.is_listing_lost,
-        "{}: the list of the tasks is damaged. The run's command repairs it",
+        "{}: the list of the tasks is damaged. The run's command with --continue repairs it",
         path.display()
     );
     Ok(done::judge(history, &history.directory(path)?, no_remake))
@@ -145,6 +145,6 @@ pub fn output(args: &OutputArgs) -> anyhow::Result<()> {
             is_current &= !is_outdated(&reason);
         }
     }
-    ensure!(is_current, "this output is no valid result. The run's command renews it");
+    ensure!(is_current, "this output is no valid result. The run's command with --continue renews it");
     Ok(())
 }

@@ -43,12 +43,14 @@ pub fn run(args: &RunArgs, options: &[String]) -> Result<(), RunError> {
             (None, signal) => signal.unwrap_or_default(),
         };
         if interruption::requested() {
-            return Err(RunError::Interrupted("the same command goes on from here".into()));
+            return Err(RunError::Interrupted("with --continue the same command goes on from here".into()));
         }
         deaths = if begin.elapsed() < YOUNG { deaths + 1 } else { 1 };
         let news = format!("signal {signal} has killed the coordinator");
         if deaths == DEATHS {
-            return Err(anyhow!("{news}, {DEATHS} times in a row. The same command goes on from here").into());
+            return Err(
+                anyhow!("{news}, {DEATHS} times in a row. With --continue the same command goes on from here").into()
+            );
         }
         say(&format!("{news}. Another one goes on from {}", args.results.display()));
     }

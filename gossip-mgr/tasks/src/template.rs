@@ -194,11 +194,6 @@ impl Template {
             .filter_map(|piece| if let Piece::Value(column, _) = piece { Some(*column) } else { None })
     }
 
-    /// The parts of the command that are the same for all tasks.
-    pub fn texts(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().flatten().filter_map(|piece| if let Piece::Text(text) = piece { Some(&**text) } else { None })
-    }
-
     /// The command of the task with a checked row. Each word of the command stays one word, whatever the values
     /// contain. With `expands` a shell reads the values in its text as words.
     pub fn fill(&self, row: &StringRecord, expands: bool) -> Vec<String> {
@@ -224,11 +219,6 @@ impl Template {
             [Piece::Text(program)] => Some(program),
             _ => None,
         }
-    }
-
-    /// The values of a row that the command uses.
-    pub fn values<'a>(&'a self, row: &'a StringRecord) -> impl Iterator<Item = &'a str> {
-        self.spots(row).map(|(_, value)| value)
     }
 }
 

@@ -6,7 +6,7 @@ use super::Study;
 fn only_a_corrected_or_added_row_runs() {
     Study::check(
         r#"
-        study() { run --from study.csv "$@" -- sh -c 'echo "$1" >>calls; expr "$1" + 1' sh {t}; }
+        study() { resume --mixed-columns --from study.csv "$@" -- sh -c 'echo "$1" >>calls; expr "$1" + 1' sh {t}; }
         printf 't\n300\n3l0\n320\n' >study.csv; ends 1 study; called '300 320 3l0'
         sed -i s/3l0/310/ study.csv; study; called 310
         printf 't\n290\n320\n310\n310\n' >study.csv; cp tasks.jsonl before
@@ -17,12 +17,12 @@ fn only_a_corrected_or_added_row_runs() {
 }
 
 #[test]
-fn a_task_runs_again_when_a_file_that_its_command_names_has_changed() {
+fn a_task_runs_again_when_a_file_among_its_arguments_has_changed() {
     Study::check(
         r#"
         printf '#!/bin/sh\necho $1 >>calls; cat "${2#*=}" $1\n' >solver; chmod +x solver
         echo 1 >a.in; echo 2 >b.in; echo common >'my mesh'
-        study() { run --each a.in b.in "$@" -- ./solver {} '--mesh=my mesh'; }
+        study() { resume --each a.in b.in "$@" -- ./solver {} '--mesh=my mesh'; }
         study; called 'a.in b.in'; touch a.in solver; study; called ''
         echo 3 >b.in; ends 1 output; said 'b.in has changed'; study; called b.in; same "$(output)" 'common 1 common 3'
         echo '# new' >>solver; study --dry-run | grep -q 'solver has changed'; study; called 'a.in b.in'
@@ -33,28 +33,27 @@ fn a_task_runs_again_when_a_file_that_its_command_names_has_changed() {
 }
 
 #[test]
-fn programs_on_the_path_files_in_scripts_and_directories_of_cases_count_too() {
+fn a_result_among_the_arguments_must_exist_and_may_be_edited() {
     Study::check(
         r#"
-        mkdir -p study/{one,two} old new; printf '#!/bin/sh\necho $1 >>calls; cp $1/in $1/out\n' >old/solver
-        chmod +x old/solver; cp old/solver new; PATH=$PWD/old:$PATH; cd study; echo 1 | tee one/in two/in >settings
-        study() { run --each one two -- sh -c 'nice solver {} <settings | cat'; }
-        study; called 'one two'; echo notes >one/notes; study; called ''
-        echo 2 >two/in; study; called two; echo 2 >settings; study; called 'one two'
-        echo >>../old/solver; study; called 'one two'; PATH=$PWD/../new:$PATH; output; study; called 'one two'
+        study() { resume --each 1 2 "$@" -- sh -c 'echo $1 | tee -a calls "$2" >"$3"' sh {} all.log result{}; }
+        study; called '1 2'; study; called ''
+        rm result1; output; study --no-remake; called ''; study; called 1
+        echo edited >result2; study; called ''; same "$(cat result2)" edited
+        echo 1 >a; run --results zip --each a -- gzip {}; resume --results zip --each a -- gzip {}; said 'done already'
         "#,
     );
 }
 
 #[test]
-fn a_result_that_the_command_names_is_made_again_and_a_common_log_is_none() {
+fn an_input_that_is_edited_between_two_tasks_voids_the_task_that_was_running_too() {
     Study::check(
         r#"
-        study() { run --each 1 2 "$@" -- sh -c 'echo $1 | tee -a calls "$2" >out$1; echo $1 >"$3"' sh {} all.log result{}; }
-        study; called '1 2'; study; called ''
-        rm result1; output; study --no-remake; called ''; study; called 1
-        echo edited >result2; study; called 2; same "$(cat result2 result2.~1~)" '2 edited'
-        echo 1 >a; run --results zip --each a -- gzip {}; run --results zip --each a -- gzip {}; said 'done already'
+        echo 'cat $1; echo $2 >>calls; [ $2 != b ] || { touch began; until [ -e go ]; do sleep 0.05; done; }' >solver
+        study() { resume -j 1 --each a b c -- sh solver settings {}; }
+        echo old >settings; study & await test -e began
+        echo newer >settings; touch go; ends 1 wait $!; called 'a b c'
+        study; called 'a b'; same "$(output)" 'newer newer newer'
         "#,
     );
 }
@@ -74,7 +73,7 @@ fn a_program_that_changes_during_the_run_fails_the_run() {
 fn output_tells_of_its_gaps() {
     Study::check(
         r#"
-        ends 1 run --each 1 x 3 -- expr {} + 1
+        ends 1 resume --each 1 x 3 -- expr {} + 1
         ends 1 output >list; said 'task 2: its last attempt has failed'; same "$(cat list)" '2 4'
         "#,
     );
@@ -85,9 +84,9 @@ fn a_task_whose_repetition_has_failed_is_not_done() {
     Study::check(
         r#"
         task a 'echo half >out; test ! -e broken && echo whole >out' '' out >g
-        run --graph g; rm out; touch broken; ends 1 run --graph g
+        resume --graph g; rm out; touch broken; ends 1 resume --graph g
         show | grep -q '0 of 1 tasks done, 1 failed'
-        rm broken; run --graph g; same "$(cat out)" whole
+        rm broken; resume --graph g; same "$(cat out)" whole
         "#,
     );
 }
@@ -98,11 +97,11 @@ fn the_users_of_a_changed_or_remade_file_run_again() {
         r#"
         mkdir study; cd study
         { task mesh 'tee mesh <in' in mesh; task heat 'cp mesh heat' mesh heat; task flow 'cp mesh flow' mesh flow; } >g
-        echo old >in; run --graph g; called 'flow heat mesh'
-        cp -r . ../copy; rm in; cd ..; output copy/tasks.jsonl; cd copy; run --graph g; called ''
+        echo old >in; resume --graph g; called 'flow heat mesh'
+        cp -r . ../copy; rm in; cd ..; output copy/tasks.jsonl; cd copy; resume --graph g; called ''
         echo new >in; ends 1 output; ends 1 output --task mesh; show | grep -q 'mesh has to run again: in has changed'
-        run --graph g --dry-run | grep -q 'task flow .*task mesh has to make its input again'
-        rm mesh heat; run --graph g; called 'flow heat mesh'
+        resume --graph g --dry-run | grep -q 'task flow .*task mesh has to make its input again'
+        rm mesh heat; resume --graph g; called 'flow heat mesh'
         same "$(cat heat flow; output --task mesh)" 'new new new'
         "#,
     );
@@ -116,7 +115,7 @@ fn every_spelling_of_a_path_leads_to_its_maker() {
         for input in "$PWD/out/mesh" out out/../out//mesh link/mesh alias; do
             rm -f tasks.jsonl; echo old >out/mesh
             { task use 'cat out/mesh' "$input"; task make 'echo new >out/mesh' '' out/mesh; } >g
-            run -j 1 --graph g; same "$(output)" new
+            resume -j 1 --graph g; same "$(output)" new
         done
         "#,
     );
@@ -130,9 +129,9 @@ fn directories_links_and_consumed_files_are_outputs_too() {
             task dir 'mkdir -p d; echo 1 >d/x' '' d; task a 'cp d/x d/a' d d/a; task b 'cp d/x d/b' d d/b
             task link 'ln -s d/a l' d/a l; task zip 'gzip <l >z; rm l' l z
         } >g
-        run --graph g; called 'a b dir link zip'; run --graph g; called ''
-        rm z; run --graph g; called 'link zip'
-        rm d/x; run --graph g; called 'a b dir link zip'
+        resume --graph g; called 'a b dir link zip'; resume --graph g; called ''
+        rm z; resume --graph g; called 'link zip'
+        rm d/x; resume --graph g; called 'a b dir link zip'
         "#,
     );
 }
@@ -144,12 +143,12 @@ fn an_output_directory_loses_the_files_of_earlier_attempts_and_no_others() {
         mkdir data; echo mine >data/x; echo 3 >in
         split='mkdir -p d; ln -sfn ../data d/link; touch -c d/notes; for i in $(seq $(cat in)); do echo $i >>d/$i; done'
         { task split "$split; test -e good" in d; task join 'cat d/?' d; } >g
-        ends 1 run --clean-retries --retries 1 --graph g; echo mine >d/notes
-        touch good; run --clean-retries --graph g; same "$(output)" '1 2 3'
-        echo 1 >in; echo edited >d/2; run --graph g; same "$(output)" 1
+        ends 1 resume --clean-retries --retries 1 --graph g; echo mine >d/notes
+        touch good; resume --clean-retries --graph g; same "$(output)" '1 2 3'
+        echo 1 >in; echo edited >d/2; resume --graph g; same "$(output)" 1
         same "$(cat data/x d/notes d/2.~1~)" 'mine mine edited'
         task fill 'touch data/$(cat in)' in data >g
-        run --graph g; echo 2 >in; run --graph g; said 'not removed before their tasks: data'; same "$(ls data)" '1 2 x'
+        resume --graph g; echo 2 >in; resume --graph g; said 'not removed before their tasks: data'; same "$(ls data)" '1 2 x'
         "#,
     );
 }
@@ -159,8 +158,8 @@ fn the_reader_of_a_directory_follows_a_removed_task() {
     Study::check(
         r#"
         { task all 'ls d' d; task a 'touch d/a' '' d/a; task b 'touch d/b' '' d/b; } >g
-        run --graph g; called 'a all b'
-        sed -i '11,$d' g; rm d/b; run --graph g; called all; same "$(output)" a
+        resume --graph g; called 'a all b'
+        sed -i '11,$d' g; rm d/b; resume --graph g; called all; same "$(output)" a
         "#,
     );
 }
@@ -170,7 +169,7 @@ fn an_input_that_changes_during_the_run_fails_the_run() {
     Study::check(
         r#"
         seq 300000 >in; task a 'test -e once || echo 1 >>in; touch once' in >g
-        ends 1 run --graph g; said 'task a: in has changed'; run --graph g; called 'a a'
+        ends 1 resume --graph g; said 'task a: in has changed'; resume --graph g; called 'a a'
         "#,
     );
 }
@@ -180,11 +179,11 @@ fn no_file_of_the_user_is_removed() {
     Study::check(
         r#"
         printf 'b\na\n' >data; task sort 'sort -o data data; test -e good' '' data >g
-        ends 1 run --retries 1 --graph g; touch good; run --graph g; same "$(cat data)" 'a b'
-        task idle true '' data >g; ends 1 run --graph g; said 'that file was there before'
-        task add 'echo made >>out' '' out >g; run --graph g
-        echo mine >out; run --graph g; same "$(cat out out.~1~ data)" 'made mine a b'
-        ln -sf data out; run --graph g; same "$(readlink out.~2~)" data
+        ends 1 resume --retries 1 --graph g; touch good; resume --graph g; same "$(cat data)" 'a b'
+        task idle true '' data >g; ends 1 resume --graph g; said 'that file was there before'
+        task add 'echo made >>out' '' out >g; resume --graph g
+        echo mine >out; resume --graph g; same "$(cat out out.~1~ data)" 'made mine a b'
+        ln -sf data out; resume --graph g; same "$(readlink out.~2~)" data
         "#,
     );
 }
@@ -193,10 +192,10 @@ fn no_file_of_the_user_is_removed() {
 fn damaged_output_is_made_again() {
     Study::check(
         r#"
-        run --each 300000 -- seq {}
+        resume --each 300000 -- seq {}
         dd if=/dev/zero of=tasks.jsonl bs=4096 seek=$(($(grep -bm1 '^{"task' tasks.jsonl | cut -d: -f1) / 4096 + 2)) \
             count=1 conv=notrunc status=none
-        ends 1 output; said 'damaged'; run --each 300000 -- seq {}; output | cmp - <(seq 300000)
+        ends 1 output; said 'damaged'; resume --each 300000 -- seq {}; output | cmp - <(seq 300000)
         sed -i s/299999/299990/ tasks.jsonl; ends 1 output
         "#,
     );
@@ -208,7 +207,7 @@ fn foreign_and_newer_results_stay_as_they_are() {
         r#"
         refused() { cp tasks.jsonl before; ends 2 run --each 1 -- "$1" {}; said "$2"; cmp tasks.jsonl before; }
         run --each 1 -- echo {}; refused printf 'another run'
-        echo 'my note' >>tasks.jsonl; run --each 1 -- echo {}; grep -q 'my note' tasks.jsonl
+        echo 'my note' >>tasks.jsonl; resume --each 1 -- echo {}; grep -q 'my note' tasks.jsonl
         echo '{"format":"gossip-mgr tasks","version":3}' >>tasks.jsonl; refused echo 'a later release'
         echo 'my note' >tasks.jsonl; refused echo 'no results file'
         "#,
@@ -232,9 +231,9 @@ fn unfinished_runs_of_release_3ebbf13_go_on() {
         same "$(show --json | sed 's/,"running".*/}/')" "$(cat show.json)"
         cp tasks.jsonl torn; dd if=/dev/zero of=torn bs=4096 seek=9 count=1 conv=notrunc status=none
         show torn | grep -q 'task 4 has to run again'
-        run -j 1 --from study.csv -- sh task.sh {name} {kind}
+        resume -j 1 --from study.csv -- sh task.sh {name} {kind}
         same "$(cat calls; output | cksum)" 'fails killed waits α-pinene 3219969586 1650113'
-        cd ../tasks-graph; run --graph study.toml; called solve; same "$(output)" 42
+        cd ../tasks-graph; resume --graph study.toml; called solve; same "$(output)" 42
         "#,
     );
 }
@@ -246,9 +245,34 @@ fn unfinished_runs_of_release_f1f471f9_go_on() {
         tar xf "$SOURCE/tests/released/f1f471f9/tasks.tar.gz"; cd tasks-table
         keys() { grep -o '"[a-z_]*":' | sort -u; }
         same "$(comm -23 <(keys <show.json) <(show --json | keys))" ''
-        run -j 1 --from study.csv -- sh task.sh {name} {kind}
+        resume -j 1 --from study.csv -- sh task.sh {name} {kind}
         same "$(wc -l <calls; output | cksum)" '4 303303489 1650112'
-        cd ../tasks-graph; run --graph study.toml; ends 1 grep mesh calls; same "$(output)" 42
+        cd ../tasks-graph; resume --graph study.toml; ends 1 grep mesh calls; same "$(output)" 42
+        "#,
+    );
+}
+
+#[test]
+fn unfinished_runs_of_release_d9971b8f_go_on() {
+    Study::check(
+        r#"
+        tar xf "$SOURCE/tests/released/d9971b8f/tasks.tar.gz"; cp -r tasks-table edited; cd tasks-table
+        study() { run "$@" -j 1 --unwatched notes --each {a,b,c,d}.in -- ./task settings {} {}.out notes; }
+        ends 2 study; called ''
+        echo more >>notes; study --continue; called d.in; same "$(output | cksum)" '980115282 60'
+        cd ../edited; echo 1 >b.in; rm c.in.out; study --continue; called 'b.in c.in d.in'
+        "#,
+    );
+}
+
+#[test]
+fn a_file_at_the_output_of_a_lost_attempt_is_kept() {
+    Study::check(
+        r#"
+        task a 'test -e go || { touch began; exec sleep 999; }; echo made >>out' '' out >g
+        gossip-mgr tasks run --graph g & await test -e began
+        coordinator=$(pgrep -P $!); kill -KILL $! $coordinator; await test ! -e /proc/$coordinator/cwd
+        echo mine >out; touch go; run --clean-retries --graph g; same "$(cat out .out.~1~)" 'made mine'
         "#,
     );
 }

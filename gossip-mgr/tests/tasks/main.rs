@@ -3,11 +3,13 @@
 
 use crate::common;
 mod done;
+mod earlier;
 mod input;
 mod options;
 mod processes;
 mod random_studies;
 mod random_values;
+mod side_by_side;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -64,7 +66,10 @@ impl Study {
 
     fn prepare(&self, mut command: Command) -> Command {
         let path = format!("{}:{}", self.at("bin").display(), std::env::var("PATH").unwrap());
-        command.current_dir(self.0.path()).env("PATH", path).env_remove("SLURM_JOB_NODELIST").stdin(Stdio::null());
+        command.current_dir(self.0.path()).env("PATH", path).stdin(Stdio::null());
+        for name in ["SLURM_JOB_NODELIST", "SLURM_JOB_ID", "GOSSIP_CONTINUE", "GOSSIP_FROM_THE_BEGINNING"] {
+            command.env_remove(name);
+        }
         command
     }
 
@@ -132,7 +137,7 @@ fn end(mut child: Child) -> Option<i32> {
 fn each_value_is_one_argument_and_the_results_are_in_one_file() {
     let study = Study::new();
     let values = ["a b", "$HOME; echo *", "'\"", "-1.5"];
-    let run = [&["run", "--each"], &values[..], &["--", "printf", "<%s>\\n", "{}"]].concat();
+    let run = [&["run", "--continue", "--each"], &values[..], &["--", "printf", "<%s>\\n", "{}"]].concat();
     let first = study.tasks(&run);
     assert_eq!((first.status, first.output.as_str()), (Some(0), ""), "{}", first.errors);
     assert!(first.errors.ends_with("gossip-mgr: all 4 tasks are done: see tasks.jsonl\n"), "{}", first.errors);
@@ -162,12 +167,14 @@ fn a_task_that_fails_is_named_with_its_output_and_the_others_go_on() {
         "even",
         "#!/bin/sh\necho x >>starts-$1\necho \"$1 is odd\" >&2\n[ -e mended ] || exit $(($1 % 2 * 3))\n",
     );
-    let run = ["run", "--retries", "2", "--each", "1", "2", "3", "4", "--", "./even", "{}"];
+    let run = ["run", "--continue", "--retries", "2", "--each", "1", "2", "3", "4", "--", "./even", "{}"];
     let first = study.tasks(&run);
     assert_eq!(first.status, Some(1));
     let expected = "task 3 (`./even 3`) failed in attempt 3 on localhost: exit status 3\n    3 is odd\n";
     assert!(first.errors.contains(expected), "{}", first.errors);
-    assert!(first.errors.contains("2 of 4 tasks are done, 2 failed. The same command tries them again"));
+    assert!(
+        first.errors.contains("2 of 4 tasks are done, 2 failed. With --continue the same command tries them again")
+    );
     assert_eq!((study.read("starts-2"), study.read("starts-3")), ("x\n".into(), "x\nx\nx\n".into()));
     let shown = study.tasks(&["show"]).output;
     assert!(shown.contains("2 of 4 tasks done, 2 failed; not running") && shown.contains(expected), "{shown}");
@@ -228,7 +235,7 @@ fn tasks_of_a_graph_run_in_their_order_and_a_failure_stops_only_what_needs_it() 
         + &task("b", "[ -e mended ] && cat out/a >out/b", "'out/a'", "'out/b'")
         + &task("c", "true", "'out/a'", "'c'");
     fs::write(study.at("graph.toml"), graph).unwrap();
-    let run = ["run", "--graph", "graph.toml"];
+    let run = ["run", "--continue", "--graph", "graph.toml"];
     let first = study.tasks(&run);
     assert_eq!(first.status, Some(1));
     assert!(first.errors.contains("failed on localhost: it has not made c\n"), "{}", first.errors);
@@ -249,10 +256,10 @@ fn an_interrupted_run_goes_on_where_it_stopped() {
     // `timeout` sends two signals at once, and they count as one.
     (0..2).for_each(|_| kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).unwrap());
     assert_eq!(end(child), Some(130), "{}", study.read("log"));
-    assert!(study.read("log").ends_with("interrupted: 3 of 6 tasks are done. The same command goes on from there\n"));
+    assert!(study.read("log").contains("interrupted: 3 of 6 tasks are done. With --continue the same command goes on"));
     assert!(!study.is_busy());
     fs::write(study.at("mended"), "").unwrap();
-    let second = study.tasks(&[&["run"], &run[..]].concat());
+    let second = study.tasks(&[&["run", "--continue"], &run[..]].concat());
     assert_eq!(second.status, Some(0), "{}", second.errors);
     let starts = [1, 2, 3, 4, 5, 6].map(|task| study.read(&format!("starts-{task}")).len() / 2);
     assert_eq!(starts, [1, 1, 1, 2, 2, 1]);
@@ -448,7 +455,7 @@ fn decoupled_tasks_have_the_compute_cores() {
         answer.errors
     );
     assert_eq!(study.tasks(&["output"]).output, "-t 2 ./x\n");
-    let answer = study.tasks(&["run", "--decouple", "--jobs", "3", "--graph", "graph.toml"]);
+    let answer = study.tasks(&["run", "--continue", "--decouple", "--jobs", "3", "--graph", "graph.toml"]);
     assert!(answer.errors.contains("3 jobs need 3 compute cores, and there are 2"), "{}", answer.errors);
 }
 

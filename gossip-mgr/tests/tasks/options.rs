@@ -62,7 +62,7 @@ fn a_retry_finds_its_restart_file_and_no_written_file_is_lost() {
         echo 1 >in
         task a 'mkdir -p d; if [ -e d/restart ]; then echo continued; else touch d/restart; exit 1; fi' in d >g
         run --retries 1 --graph g; said 'stay in its output directory'; same "$(output)" continued
-        echo 2 >in; ends 1 run --graph g; run --graph g; same "$(output)" continued
+        echo 2 >in; ends 1 run --graph g; resume --graph g; same "$(output)" continued
         task b 'echo half >>out; test -e good' '' out >g
         ends 1 run --results other --graph g; touch good; run --results other --graph g
         same "$(cat out .out.~1~)" 'half half'
@@ -85,7 +85,7 @@ fn a_removed_intermediate_file_is_made_again_with_a_warning_and_not_with_the_opt
         r#"
         { task mesh 'echo 1 >mesh' '' mesh; task heat 'tee heat <mesh' mesh heat; } >g
         run --graph g; called 'heat mesh'; rm mesh; same "$(output)" 1
-        run --no-remake --graph g; called ''; show | grep -q '2 of 2'
+        resume --no-remake --graph g; called ''; show | grep -q '2 of 2'
         run --graph g; said 'With --no-remake'; called 'heat mesh'
         rm mesh heat; run --no-remake --graph g; called 'heat mesh'
         "#,

@@ -86,7 +86,7 @@ impl Model {
         if !self.is_graph {
             let rows: Vec<String> = self.tasks.iter().map(|task| format!("{},{}", task.number, task.version)).collect();
             fs::write(study.at("table"), format!("n,v\n{}", rows.join("\n"))).unwrap();
-            return vec!["-j2", "--from", "table", "--", "sh", "program", "{n}", "{v}"];
+            return vec!["--continue", "-j2", "--from", "table", "--", "sh", "program", "{n}", "{v}"];
         }
         for (source, version) in self.sources.iter().enumerate() {
             fs::write(study.at(&format!("source{source}")), version.to_string()).unwrap();
@@ -106,7 +106,7 @@ impl Model {
         };
         let tasks: Vec<Value> = self.tasks.iter().map(describe).collect();
         fs::write(study.at("graph"), json!({ "task": tasks }).to_string()).unwrap();
-        vec!["-j2", "--graph", "graph"]
+        vec!["--continue", "-j2", "--graph", "graph"]
     }
 
     /// Runs the study while one task has a fault, and returns whether the status was 0.

@@ -99,7 +99,7 @@ def recordings(ranks: int) -> None:
 def tasks(count: int) -> None:
     Path("values").write_text("".join(f"{value}\n" for value in range(count)))
     for case in ["tasks", "tasks, when all are done"]:
-        timed(case, "Tacet", "gossip-mgr tasks run --decouple no -j2 -- true {} <values")
+        timed(case, "Tacet", "gossip-mgr tasks run --continue --decouple no -j2 -- true {} <values")
         if count <= MOST_FOR_PARALLEL:
             timed(case, "peer", "parallel -j2 --joblog joblog --resume true {} <values")
 

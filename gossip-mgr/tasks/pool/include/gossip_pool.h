@@ -24,7 +24,9 @@ typedef struct gossip_call gossip_call;	  /* a running task; valid until its fun
 /* The message of this thread's last error, valid until the next error. */
 const char *gossip_pool_error(void);
 
-/* Joins the workers that `gossip-mgr tasks start` has started. A program that was started alone is its only worker. */
+/* Joins the workers that `gossip-mgr tasks start` has started. A program that was started alone is its only worker.
+ * If an earlier start has saved phases, and the user has not said what becomes of them, the call fails. Under
+ * `gossip-mgr tasks start` it ends the process instead, and that command asks the user. */
 gossip_pool *gossip_pool_open(void);
 
 /* Makes a pool of processes that can already talk. `allgather` must fill `all` with the `bytes` of each rank's `own`,

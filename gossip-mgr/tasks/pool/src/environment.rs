@@ -39,11 +39,11 @@ fn number(name: &str, unit: &str, least: f64) -> Result<Option<f64>, Error> {
     number.map(Some).ok_or_else(wrong)
 }
 
-fn switch(name: &str) -> Result<bool, Error> {
+pub fn switch(name: &str) -> Result<bool, String> {
     match env::var_os(name).unwrap_or_default() {
         text if text.is_empty() || text == "0" => Ok(false),
         text if text == "1" => Ok(true),
-        text => Err(Error::Open(format!("{name} is {text:?}: it must be 0 or 1"))),
+        text => Err(format!("{name} is {text:?}: it must be 0 or 1")),
     }
 }
 
@@ -56,7 +56,7 @@ impl Environment {
             trace: env::var_os(TRACE).map(PathBuf::from),
             checkpoint: env::var_os(CHECKPOINT).filter(|folder| !folder.is_empty()).map(PathBuf::from),
             patience: Duration::from_secs_f64(number(PATIENCE, "seconds", 0.1)?.unwrap_or(30.0)),
-            is_malleable: switch(MALLEABLE)?,
+            is_malleable: switch(MALLEABLE).map_err(Error::Open)?,
             memory: number(MEMORY, "MiB", 0.0)?.map(|mebibytes| (mebibytes * f64::from(1 << 20)) as u64),
             // /tmp is often in memory itself.
             folder: env::var_os(FOLDER).or_else(|| env::var_os("TMPDIR")).map_or("/var/tmp".into(), PathBuf::from),

@@ -23,6 +23,7 @@
 #![deny(unsafe_code)]
 
 mod cores;
+pub mod earlier;
 mod environment;
 mod error;
 #[allow(unsafe_code)]
@@ -38,6 +39,7 @@ mod shared;
 mod shelf;
 mod signs;
 mod tasks;
+pub mod trace_file;
 
 pub use environment::{CHECKPOINT, NODE, TRACE};
 pub use error::Error;

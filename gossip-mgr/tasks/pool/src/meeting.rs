@@ -5,6 +5,7 @@
 //! |---|---|---|
 //! | `card-ROUND.RANK` | a worker that opens a pool | its part of a round of introductions |
 //! | `left.RANK` | a worker that has closed its pool | the workers that it takes for dead, as JSON |
+//! | `refusal.RANK` | a worker that needs the user's word on saved phases | a sentence about these phases |
 //! | `exit.RANK` | the starter of a worker that has ended | its exit status as JSON; `null` if it was killed or lost |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,6 +70,15 @@ impl Meeting {
     pub fn exits(&self) -> io::Result<BTreeMap<Rank, Option<i32>>> {
         let status = |rank| Ok((rank, serde_json::from_slice(&self.read("exit", rank)?)?));
         self.ranks("exit")?.into_iter().map(status).collect()
+    }
+
+    /// The saved phases because of which a worker has refused to begin, if one has.
+    ///
+    /// # Errors
+    /// If the folder cannot be read.
+    pub fn refusal(&self) -> io::Result<Option<String>> {
+        let text = self.ranks("refusal")?.first().map(|&rank| self.read("refusal", rank)).transpose()?;
+        Ok(text.map(|text| String::from_utf8_lossy(&text).into_owned()))
     }
 
     /// The workers without which the pool has come to its end. Nobody needs to wait for them.
@@ -149,6 +159,11 @@ impl Seat {
                 Some(_) => std::thread::sleep((start.elapsed() / 8).clamp(Duration::from_millis(2), WAIT / 3600)),
             }
         }
+    }
+
+    /// Leaves it to the starter to ask the user about the saved phases that `found` describes.
+    pub fn note_refusal(&self, found: &str) -> io::Result<()> {
+        self.meeting.write("refusal", self.rank, found.as_bytes())
     }
 
     /// Notes that this worker has closed its pool in order.

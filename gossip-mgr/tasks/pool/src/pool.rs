@@ -1,9 +1,9 @@
 //! A process's part of a pool, as the program's thread sees it.
 
 use std::cell::{Cell, RefCell, RefMut};
-use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::thread::JoinHandle;
 
@@ -13,6 +13,7 @@ use gossip_pool_core::{Bytes, Effect, Job, Operation, Rank, Refusal, Results, Se
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::earlier::{CONTINUE, FROM_THE_BEGINNING};
 use crate::environment::Environment;
 use crate::error::warn;
 use crate::meeting::Seat;
@@ -22,10 +23,13 @@ use crate::shared::{Shared, State};
 use crate::shelf::{LARGE, Shelf};
 use crate::signs::{self, Sign};
 use crate::tasks::Tasks;
-use crate::{Error, Phase, cores, net};
+use crate::{Error, Phase, cores, net, trace_file};
 
 /// Variables in which MPI's and Slurm's starters tell the number of processes.
 const SIZES: [&str; 3] = ["OMPI_COMM_WORLD_SIZE", "PMI_SIZE", "SLURM_STEP_NUM_TASKS"];
+
+/// Whether this process has opened a pool. A further one adds to the trace of the first.
+static HAS_OPENED: AtomicBool = AtomicBool::new(false);
 
 /// One worker of a pool. All workers must make the same calls in the same order, apart from `set` and `get`. Dropping
 /// the pool waits for the other workers, because they may still need the last results.
@@ -52,10 +56,11 @@ impl Pool {
     /// worker.
     ///
     /// # Errors
-    /// If the workers cannot find each other, or if a variable of the environment is wrong.
+    /// If the workers cannot find each other, if a variable of the environment is wrong, or if an earlier start has saved
+    /// phases and the user has not said what becomes of them. Under `gossip-mgr tasks start` the last case ends the process.
     pub fn open() -> Result<Self, Error> {
         if let Some(seat) = Seat::of_this_process().map_err(Error::Open)? {
-            let mut pool = Self::join(seat.rank, &mut |card| seat.exchange(card))?;
+            let mut pool = Self::join(seat.rank, Some(&seat), &mut |card| seat.exchange(card))?;
             pool.seat = Some(seat);
             return Ok(pool);
         }
@@ -67,7 +72,7 @@ impl Pool {
                     .into(),
             ));
         }
-        Self::join(0, &mut |card| Ok(vec![Some(card.to_vec())]))
+        Self::join(0, None, &mut |card| Ok(vec![Some(card.to_vec())]))
     }
 
     /// Makes a pool of `size` processes that can already talk, as the ranks of an MPI communicator can. `allgather`
@@ -75,26 +80,38 @@ impl Pool {
     /// uses `allgather`.
     ///
     /// # Errors
-    /// If `allgather` fails, or if a variable of the environment is wrong.
+    /// If `allgather` fails, and as [`open`](Self::open).
     pub fn open_with(
         rank: u32,
         size: u32,
         mut allgather: impl FnMut(&[u8], &mut [u8]) -> Result<(), String>,
     ) -> Result<Self, Error> {
-        Self::join(rank, &mut |card| {
+        Self::join(rank, None, &mut |card| {
             let mut all = vec![0; card.len() * size as usize];
             allgather(card, &mut all)?;
             Ok(all.chunks(card.len()).map(|card| Some(card.to_vec())).collect())
         })
     }
 
-    fn join(me: Rank, exchange: &mut Exchange) -> Result<Self, Error> {
+    fn join(me: Rank, seat: Option<&Seat>, exchange: &mut Exchange) -> Result<Self, Error> {
         let environment = Environment::read()?;
         let no_sign = |error| Error::Open(format!("cannot make shared memory: {error}"));
         let sign = Sign::new().map_err(no_sign)?;
+        // All workers look at the folder before they gather, and the leader changes it only afterwards.
+        let saved = environment.checkpoint.clone().map(Saved::open).transpose();
         let gathered = Roster::gather(me, sign.handle().map_err(no_sign)?, &environment, exchange);
         let (roster, listener) = gathered.map_err(Error::Open)?;
-        let saved = environment.checkpoint.clone().map(Saved::open).transpose()?.map(RefCell::new);
+        let leads = roster.ranks(|peer| peer.is_none()).first_gap(0) == me;
+        let mut saved = saved.map_err(|obstacle| refuse(obstacle, seat))?;
+        saved.as_mut().map(|saved| saved.begin(leads)).transpose()?;
+        let is_first = !HAS_OPENED.swap(true, Ordering::Relaxed);
+        let mut trace = environment.trace.clone();
+        if let Some(path) = trace.as_ref().filter(|_| leads && is_first && seat.is_some())
+            && let Err(error) = trace_file::empty(path)
+        {
+            warn(&format!("cannot write the trace to {}: {error}", path.display()));
+            trace = None;
+        }
         let near: Vec<Rank> = (0..roster.peers.len() as Rank).filter(|&rank| roster.is_near(rank)).collect();
         let witness = signs::witness(near.iter().filter_map(|&rank| Some((rank, roster.peer(rank)?.sign))));
         let mut worker = Worker::new(me, roster.machines(), 0).with_witness(witness);
@@ -103,16 +120,15 @@ impl Pool {
         let (roster, shared) = (Arc::new(roster), Arc::new(Shared::new(worker, shelf)));
         let network = net::start(roster.clone(), shared.clone(), listener, environment.patience)
             .map_err(|error| Error::Open(format!("cannot start the network's thread: {error}")))?;
-        let (network, trace) = (Some(network), environment.trace);
         let mut pool = Self {
             roster,
             shared,
-            network,
+            network: Some(network),
             cores: None,
             seat: None,
             trace,
             sign,
-            saved,
+            saved: saved.map(RefCell::new),
             dead: RefCell::default(),
             runs: Cell::new(0),
             turn: RefCell::new(()),
@@ -155,7 +171,7 @@ impl Pool {
         let results = self.take_part(tasks)?;
         let trace = self.shared.state().worker.take_trace();
         if let (Some(path), Some(trace)) = (&self.trace, trace)
-            && let Err(error) = append(path, &Trace { phase: self.runs.get(), ..trace })
+            && let Err(error) = trace_file::append(path, &Trace { phase: self.runs.get(), ..trace })
         {
             warn(&format!("cannot write the trace to {}: {error}", path.display()));
         }
@@ -320,7 +336,17 @@ impl Drop for Pool {
     }
 }
 
-fn append(path: &Path, trace: &Trace) -> std::io::Result<()> {
-    let line = serde_json::to_string(trace)? + "\n";
-    std::fs::File::options().create(true).append(true).open(path)?.write_all(line.as_bytes())
+/// The error for an obstacle. A starter asks the user itself, once for all its workers, which end here without a word.
+fn refuse(obstacle: Obstacle, seat: Option<&Seat>) -> Error {
+    let found = match obstacle {
+        Obstacle::Trouble(text) => return Error::Open(text),
+        Obstacle::Earlier(found) => found,
+    };
+    if seat.is_some_and(|seat| seat.note_refusal(&found).is_ok()) {
+        std::process::exit(2);
+    }
+    Error::Open(format!(
+        "{found}. They are outdated if a program, an input or a variable has changed since. To keep them, put {CONTINUE}=1 \
+         before the command. To compute everything again, put {FROM_THE_BEGINNING}=1 there"
+    ))
 }

@@ -1,16 +1,18 @@
 //! The coordinator: gives the tasks to the workers, and writes what becomes of them to the results file.
 
-mod finder;
 mod link;
 mod nodes;
 mod suspension;
+mod turns;
 
 use std::collections::{HashMap, HashSet, VecDeque};
+use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::{Duration, Instant};
 
 use gossip_process::interruption;
+use gossip_process::text::escaped;
 
 use crate::failure::Failures;
 use crate::named::{Before, Candidates};
@@ -24,10 +26,10 @@ use crate::schedule::{Attempt, Counts, Room, Schedule, Task, TaskId, Verdict, Wo
 use crate::stamps::Stamper;
 use crate::warning::Warning;
 use crate::worker::wire::{Ended, HEARTBEAT, Job, Order, Output, Report, Setup};
-use finder::Finder;
 use link::Event;
 use nodes::Nodes;
 use suspension::Suspension;
+use turns::{Clash, Turns};
 
 /// How often signals, pauses and the progress are looked at if nothing else happens.
 const LOOK: Duration = Duration::from_millis(100);
@@ -58,6 +60,13 @@ pub enum Stop {
     Complete,
     /// A signal asked for the end.
     Interrupted,
+    /// Tasks that run side by side would replace each other's file.
+    Clash {
+        /// The names of two such tasks.
+        tasks: [String; 2],
+        /// The file.
+        file: String,
+    },
     /// The results file cannot be written.
     Disk(String),
     /// The results file is not at its place any more.
@@ -91,7 +100,7 @@ pub struct Manner {
     pub results: String,
     /// The directory in which the tasks run.
     pub directory: PathBuf,
-    /// The files that are not stamped, although commands name them.
+    /// The files that tasks may share, and that are not stamped.
     pub unwatched: Vec<String>,
 }
 
@@ -108,7 +117,13 @@ pub struct Coordinator<'a> {
     failures: Failures,
     last_beat: Instant,
     owned: Owned,
-    finder: Finder,
+    directory: PathBuf,
+    /// The arguments that get no stamp: the outputs of a graph, the results file, and the unwatched files.
+    excluded: HashSet<PathBuf>,
+    turns: Turns,
+    clash: Option<Clash>,
+    /// The number of nodes, and the most cores that one of them has.
+    size: (u32, u32),
     stamper: Stamper,
     /// The paths of the running tasks outside of the study's directory.
     elsewhere: HashMap<TaskId, (Candidates, Before)>,
@@ -142,14 +157,15 @@ impl<'a> Coordinator<'a> {
         let mut schedule = Schedule::new(plan.ids().zip(past).map(task).collect());
         schedule.give_up(|task| past[task.0 as usize].has_failed);
         let programs = plan.programs().into_iter().collect();
-        let finder = Finder::new(plan, manner.directory, manner.unwatched.iter().chain([&manner.results]));
-        let separate = plan
+        let turns = Turns::new(manner.unwatched.iter().chain([&manner.results]).cloned().collect());
+        let separate: Vec<String> = plan
             .ids()
             .flat_map(|task| plan.outputs(task))
             .cloned()
             .chain([manner.results])
             .chain(manner.unwatched)
             .collect();
+        let excluded = separate.iter().map(PathBuf::from).collect();
         let setup = Setup {
             programs,
             jobs: manner.jobs,
@@ -163,6 +179,7 @@ impl<'a> Coordinator<'a> {
         let run = results.path().canonicalize().unwrap_or_else(|_| results.path().into());
         Self {
             plan,
+            size: (manner.places.len() as u32, 0),
             nodes: Nodes::new(manner.places, &run, setup, sender),
             events,
             results,
@@ -172,7 +189,10 @@ impl<'a> Coordinator<'a> {
             failures,
             last_beat: Instant::now(),
             owned,
-            finder,
+            directory: manner.directory,
+            excluded,
+            turns,
+            clash: None,
             stamper: Stamper::default(),
             elsewhere: HashMap::new(),
             clean_retries: manner.clean_retries,
@@ -195,6 +215,9 @@ impl<'a> Coordinator<'a> {
             // The last output of the tasks is stored, too.
             let _ = self.handle_events();
         }
+        if let Stop::Clash { tasks, .. } = &stop {
+            tasks.iter().for_each(|task| self.results.add(&Line::Revoked { revoked: task.clone() }));
+        }
         self.progress.finish();
         let stop = if self.results.is_lost() { Stop::ResultsLost } else { stop };
         self.results.finish()?;
@@ -215,6 +238,10 @@ impl<'a> Coordinator<'a> {
                     self.nodes.send_all(&Order::Pause(self.is_paused));
                 }
             }
+            if let Some(Clash { tasks, file }) = self.clash.take() {
+                let (tasks, file) = (tasks.map(|task| self.plan.name(task)), escaped(file.as_os_str().as_bytes()));
+                return Stop::Clash { tasks, file };
+            }
             let counts = self.schedule.counts();
             if counts.left() == 0 {
                 return self.settle();
@@ -229,6 +256,9 @@ impl<'a> Coordinator<'a> {
             }
             let started = self.start_workers();
             self.start_tasks();
+            if let Some(worker) = self.turns.take_holder() {
+                self.nodes.send(worker, &Order::Hold(None));
+            }
             if let Err(stop) = started.and_then(|()| self.handle_events()) {
                 return stop;
             }
@@ -258,13 +288,18 @@ impl<'a> Coordinator<'a> {
     }
 
     fn start_tasks(&mut self) {
+        if self.disk_error.is_some() {
+            self.turns.note_no_room(false);
+        }
         if self.disk_error.is_some() || self.is_paused {
             return;
         }
         self.schedule.expect_workers(self.nodes.any_starting());
-        while self.disk_error.is_none()
-            && let Some((worker, attempt)) = self.schedule.start_next()
-        {
+        while self.disk_error.is_none() && self.turns.is_free() {
+            let Some((worker, attempt)) = self.schedule.start_next() else {
+                self.turns.note_no_room(self.nodes.any_starting());
+                break;
+            };
             match self.begin(attempt) {
                 Ok(job) => self.nodes.send(worker, &Order::Run(Box::new(job))),
                 Err(reason) => self.note_end(worker, Ended::new(attempt, Outcome::Trouble(reason))),
@@ -298,7 +333,7 @@ impl<'a> Coordinator<'a> {
             }
         }
         remove.retain(|output| self.owned.may_replace(output));
-        for output in remove.iter().filter(|_| is_retry) {
+        for output in remove.iter().filter(|output| is_retry || self.owned.is_unstamped(output)) {
             let kept =
                 owned::set_aside(output).map_err(|error| format!("cannot rename the unfinished {output}: {error}"))?;
             if let Some(kept) = kept {
@@ -310,12 +345,20 @@ impl<'a> Coordinator<'a> {
         self.results.add(&Line::Begin { begin });
         self.write();
         let command = plan.command(task);
-        let (named, others) = self.finder.candidates(plan, task, &command);
-        let elsewhere =
-            others.paths.iter().filter(|(_, program)| program.is_none()).map(|(path, _)| path.clone()).collect();
-        let before = others.look(&self.stamper);
+        let [named, others] = Candidates::of(&command, &self.directory, &self.excluded, &inputs);
+        let (elsewhere, before) = (others.paths.iter().cloned().collect(), others.look());
         self.elsewhere.insert(task, (others, before));
-        Ok(Job { attempt, command, cores: plan.need(task).cores, outputs, inputs, remove, named, elsewhere })
+        let (cores, all_cores, left) =
+            (plan.need(task).cores, self.size.0 * self.size.1, self.schedule.counts().left());
+        let has_turn = self.turns.begin(attempt, |first| match first {
+            None => left > 1 && cores < all_cores,
+            Some(first) => cores + plan.need(first).cores <= all_cores && !plan.after(task).contains(&first),
+        });
+        Ok(Job { attempt, command, cores, outputs, inputs, remove, named, elsewhere, has_turn })
+    }
+
+    fn end_turn(&mut self, attempt: Attempt, is_alive: bool) {
+        self.clash = self.clash.take().or(self.turns.end(attempt, is_alive));
     }
 
     fn warn(&mut self, task: TaskId, warning: Warning) {
@@ -361,6 +404,7 @@ impl<'a> Coordinator<'a> {
                 match report {
                     Report::Ready { cores, memory } => {
                         self.nodes.ready(worker);
+                        self.size.1 = self.size.1.max(cores);
                         self.schedule.join(worker, Room { cores, memory });
                     }
                     Report::Unable(reason) => {
@@ -373,7 +417,14 @@ impl<'a> Coordinator<'a> {
                     }
                     Report::Warning(attempt, warning) => self.warn(attempt.task, warning),
                     Report::Signalled => self.revoke_recent(worker),
-                    Report::Vacated(attempt) => self.schedule.vacate(attempt),
+                    Report::TurnIsUp(attempt) if self.turns.needs_suspension(worker, attempt) => {
+                        self.nodes.send(worker, &Order::Hold(Some(attempt)));
+                    }
+                    Report::TurnIsUp(attempt) | Report::Held(attempt) => self.end_turn(attempt, true),
+                    Report::Vacated(attempt) => {
+                        self.end_turn(attempt, false);
+                        self.schedule.vacate(attempt);
+                    }
                     Report::Ended(ended) => self.note_end(worker, ended),
                     Report::Alive => {}
                 }
@@ -385,6 +436,7 @@ impl<'a> Coordinator<'a> {
     fn lose(&mut self, worker: WorkerId) -> Result<(), Stop> {
         let Some(message) = self.nodes.lost(worker) else { return Ok(()) };
         for (attempt, verdict) in self.schedule.leave(worker) {
+            self.end_turn(attempt, false);
             if verdict == Verdict::Failed {
                 let node = self.nodes.name(worker).to_owned();
                 self.note_failure(attempt, node, "its worker has died again and again while it ran".into());
@@ -418,6 +470,7 @@ impl<'a> Coordinator<'a> {
     }
 
     fn note_end(&mut self, worker: WorkerId, ended: Ended) {
+        self.end_turn(ended.attempt, false);
         if ended.is_stopped {
             // The schedule gets the task back when the worker is gone.
             return self.note(ended, self.nodes.name(worker).to_owned(), Verdict::Again);

@@ -5,6 +5,7 @@ use gossip_pool_core::picture;
 use gossip_pool_core::trace::{Trace, VERSION};
 
 use crate::arguments::PictureArgs;
+use crate::digest::Digest;
 
 /// Of a longer trace, half as many first phases and last phases are drawn.
 const PANELS: usize = 8;
@@ -12,7 +13,7 @@ const PANELS: usize = 8;
 /// Draws the phases of a trace.
 ///
 /// # Errors
-/// If the file is no trace, or if the picture cannot be written.
+/// If the file is no trace, or if the picture cannot be written or would replace a file of the user.
 pub fn run(args: &PictureArgs) -> anyhow::Result<()> {
     let file = args.trace.display();
     let text = std::fs::read_to_string(&args.trace).with_context(|| format!("cannot read {file}"))?;
@@ -32,8 +33,23 @@ pub fn run(args: &PictureArgs) -> anyhow::Result<()> {
         format!("phase {}: {tasks} tasks, {steals} steals", trace.phase)
     };
     let panels: Vec<_> = traces.iter().map(|trace| (title(trace), trace)).collect();
-    let written = std::fs::write(&args.picture, picture::draw(&panels));
-    written.with_context(|| format!("cannot write {}", args.picture.display()))
+    let name = args.picture.display();
+    if args.picture.is_file() {
+        let old = std::fs::read(&args.picture).with_context(|| format!("cannot read {name}"))?;
+        let drawing = &old[..old.len().saturating_sub(seal(b"").len())];
+        ensure!(
+            old.is_empty() || old.ends_with(seal(drawing).as_bytes()),
+            "{name} is there, and is no unchanged picture of this command. Name another file, or remove this one"
+        );
+    }
+    let drawing = picture::draw(&panels);
+    let sealed = format!("{drawing}{}", seal(drawing.as_bytes()));
+    std::fs::write(&args.picture, sealed).with_context(|| format!("cannot write {name}"))
+}
+
+/// The last line of a picture, by which the command knows a file that it may replace.
+fn seal(drawing: &[u8]) -> String {
+    format!("<!-- gossip-mgr tasks picture {} -->\n", String::from(Digest::of([drawing])))
 }
 
 fn is_sound(trace: &Trace) -> bool {

@@ -1,12 +1,13 @@
 //! `gossip-mgr tasks start`.
 
-use std::fs::{File, Permissions};
+use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, bail};
+use gossip_pool::earlier::{CONTINUE, FROM_THE_BEGINNING, Word};
 use gossip_pool::meeting::Meeting;
 use gossip_process::interruption;
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -18,6 +19,7 @@ use crate::arguments::StartArgs;
 use crate::environment::Environment;
 use crate::place::Place;
 use crate::progress::say;
+use crate::refusal;
 
 /// The other nodes have so long to end their workers when the order is withdrawn.
 const CLOSING: Duration = Duration::from_secs(5 + crate::processes::GRACE.as_secs());
@@ -89,7 +91,12 @@ fn order(args: &StartArgs, places: &[Place]) -> anyhow::Result<Order> {
     let program = &args.command[0];
     which::which(program).map_err(|_| anyhow!("{program} is not there, or is no program"))?;
     if let Some(path) = &args.trace {
-        File::create(path).with_context(|| format!("cannot write {}", path.display()))?;
+        gossip_pool::trace_file::check(path).with_context(|| format!("cannot write {}", path.display()))?;
+    }
+    let (mut environment, word) = (Environment::of_this_process(), args.earlier.word()?);
+    if word != Word::Unsaid {
+        environment.set(CONTINUE, if word == Word::Continue { "1" } else { "0" });
+        environment.set(FROM_THE_BEGINNING, if word == Word::Anew { "1" } else { "0" });
     }
     if let Some(folder) = &args.checkpoint {
         std::fs::create_dir_all(folder).with_context(|| format!("cannot make the folder {}", folder.display()))?;
@@ -97,7 +104,7 @@ fn order(args: &StartArgs, places: &[Place]) -> anyhow::Result<Order> {
     let cores = || std::thread::available_parallelism().context("cannot count the cores: give --jobs");
     Ok(Order {
         command: args.command.clone(),
-        environment: Environment::of_this_process(),
+        environment,
         trace: args.trace.as_ref().map(|path| current.join(path)),
         checkpoint: args.checkpoint.as_ref().map(|path| current.join(path)),
         current,
@@ -120,7 +127,12 @@ fn wait(order: &Order, meeting: &Meeting, here: &mut Option<Node>, remotes: &mut
     let mut has_warned = false;
     loop {
         here.take_if(|node| !node.is_running());
-        match all_have_ended(order, meeting, remotes) {
+        let have_ended = all_have_ended(order, meeting, remotes);
+        // A worker notes its refusal before it ends. An error of the folder shows in `have_ended`, too.
+        if let Ok(Some(found)) = meeting.refusal() {
+            return Err(RunError::Usage(refusal::ask("start", &found)));
+        }
+        match have_ended {
             // Ctrl-C reaches the workers of this machine too, so their end may come first.
             _ if interruption::requested() => return Err(RunError::Interrupted("the workers were ended".into())),
             Ok(true) => return Ok(()),

@@ -3,19 +3,16 @@
 //! 1. The latest attempt with the task's command has ended with status 0, and nobody had told it to stop.
 //! 2. The results file has the whole output of that attempt.
 //! 3. The task's files have the content that the attempt has read and written: the inputs and outputs of a graph, and
-//!    the [files that the command names](crate::named).
+//!    the [files among its arguments](crate::named).
 //! 4. The tasks that make its inputs are done, and were done before the attempt.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::path::Path;
 
 use super::history::{History, Latest};
-use crate::named::{Effect, Named, find_program};
+use crate::named::{Effect, Named, is_of_the_machine};
 use crate::stamps::{Stamp, Stamper};
-
-/// Each machine has its own programs here.
-const SYSTEM: [&str; 4] = ["/usr/bin", "/usr/sbin", "/bin", "/sbin"];
 
 /// Why a task is not done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,8 +25,6 @@ pub enum Reason<'a> {
     Changed(&'a str),
     /// This file does not exist.
     Missing(&'a str),
-    /// This word starts another program now.
-    OtherProgram(&'a str),
     /// This task makes an input, and is not done.
     Follows(&'a str),
     /// This task has made an input again.
@@ -48,7 +43,6 @@ impl fmt::Display for Reason<'_> {
             Self::OtherFiles => f.write_str("its list of inputs or outputs has changed"),
             Self::Changed(file) => write!(f, "{file} has changed"),
             Self::Missing(file) => write!(f, "{file} is missing"),
-            Self::OtherProgram(word) => write!(f, "{word} is another program now"),
             Self::Follows(task) => write!(f, "task {task} has to make its input again"),
             Self::Remade(task) => write!(f, "task {task} has made its input again"),
         }
@@ -85,20 +79,6 @@ pub fn judge<'a>(history: &'a History, directory: &Path, no_remake: bool) -> Vec
     reasons
 }
 
-/// The results of tasks that are not done, if somebody has changed them since: the next attempt may overwrite them.
-pub fn edited_results<'a>(history: &'a History, reasons: &[Option<Reason>]) -> BTreeSet<&'a str> {
-    let mut check = Check::new(history, Path::new(""), false);
-    let outdated =
-        history.tasks.iter().zip(reasons).filter(|(task, reason)| task.latest == Latest::Succeeded && reason.is_some());
-    let results = outdated.flat_map(|(task, _)| &task.named).filter(|file| file.effect != Effect::None);
-    let results: Vec<_> = results.filter(|file| check.writers.get(&*file.path) == Some(&Some(1))).collect();
-    results
-        .into_iter()
-        .filter(|file| matches!(check.file(file), Err(Reason::Changed(_))))
-        .map(|file| &*file.path)
-        .collect()
-}
-
 /// A sentence about the tasks that are not done, if there are any.
 pub fn gaps(history: &History, reasons: &[Option<Reason>]) -> Option<String> {
     const MAX_NAMED: usize = 5;
@@ -124,8 +104,8 @@ struct Check<'a> {
     consumed: HashSet<&'a Path>,
     /// Tasks with a consumed output. They run again only if one of their users does.
     excused: HashMap<usize, &'a str>,
-    /// For each named file the number of tasks that have written it, or none if some task has only read it.
-    writers: HashMap<&'a str, Option<u32>>,
+    /// The arguments that some attempt has left as they were.
+    read: HashSet<&'a str>,
     /// The verdicts on the named files.
     verdicts: HashMap<&'a Named, Result<(), Reason<'a>>>,
     no_remake: bool,
@@ -143,13 +123,9 @@ impl<'a> Check<'a> {
         let named = || history.tasks.iter().flat_map(|task| &task.named);
         let consumed = consumed.chain(named().filter(|file| file.stamp.is_none()).map(|file| &file.path));
         let (stamper, consumed) = (Stamper::new(directory, separate), consumed.map(Path::new).collect());
-        let mut writers = HashMap::new();
-        for file in named() {
-            let count: &mut Option<u32> = writers.entry(&*file.path).or_insert(Some(0));
-            *count = count.filter(|_| file.effect != Effect::None).map(|count| count + 1);
-        }
+        let read = named().filter(|file| file.effect == Effect::None).map(|file| &*file.path).collect();
         let (compared, excused, verdicts) = Default::default();
-        Self { history, stamper, compared, consumed, excused, writers, verdicts, no_remake }
+        Self { history, stamper, compared, consumed, excused, read, verdicts, no_remake }
     }
 
     fn named(&mut self, at: usize) -> Result<(), Reason<'a>> {
@@ -161,28 +137,18 @@ impl<'a> Check<'a> {
         *self.verdicts.entry(file).or_insert(verdict)
     }
 
-    fn verdict(&self, Named { path, stamp, effect, program }: &'a Named) -> Result<(), Reason<'a>> {
-        let History { start, is_own, .. } = self.history;
-        let is_below = |top: &str| Path::new(path).starts_with(top);
-        if start.unwatched.iter().any(|top| is_below(top)) || !is_own && SYSTEM.into_iter().any(is_below) {
+    fn verdict(&self, Named { path, stamp, effect }: &'a Named) -> Result<(), Reason<'a>> {
+        if is_of_the_machine(path) || self.history.start.unwatched.iter().any(|top| Path::new(path).starts_with(top)) {
             return Ok(());
         }
-        match self.writers[&**path] {
-            // All tasks that name the file write to it, as to a log.
-            Some(2..) => return Ok(()),
-            // Other tasks have only read the file, so somebody has edited it while this one ran.
-            None if *effect == Effect::Changed && stamp.is_some() => return Err(Reason::Changed(path)),
-            _ => {}
-        }
-        if let Some(word) = program.as_ref().filter(|_| *is_own)
-            && find_program(word, Path::new(&start.directory)).is_some_and(|now| now != *path)
-        {
-            return Err(Reason::OtherProgram(word));
+        if *effect == Effect::Changed && stamp.is_some() && self.read.contains(&**path) {
+            // The file is an input of other tasks, so somebody has edited it while this one ran.
+            return Err(Reason::Changed(path));
         }
         match (self.stamper.metadata(path), stamp) {
             (None, _) if self.no_remake || self.consumed.contains(Path::new(path)) => Ok(()),
             (None, _) => Err(Reason::Missing(path)),
-            (Some(_), Some(stamp)) if self.stamper.matches_named(path, *stamp) => Ok(()),
+            (Some(_), Some(stamp)) if *effect != Effect::None || self.stamper.matches_named(path, *stamp) => Ok(()),
             (Some(_), _) => Err(Reason::Changed(path)),
         }
     }

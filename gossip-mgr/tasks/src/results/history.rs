@@ -54,7 +54,7 @@ pub struct Record {
     pub ended: f64,
     /// The stamps of that attempt, for a task of a graph. Version 1 has none.
     pub files: Option<Box<Files>>,
-    /// The other files that the command of that attempt has named.
+    /// The other files among the arguments of that attempt.
     pub named: Box<[Rc<Named>]>,
     /// The retries that the running command has used up.
     pub retried: u32,
@@ -89,8 +89,6 @@ pub struct History {
     pub is_listing_lost: bool,
     /// The records of the present tasks, in their order.
     pub tasks: Vec<Record>,
-    /// Whether this process starts the tasks, so that its programs are theirs. A reader may be on another machine.
-    pub is_own: bool,
     /// The named files of all attempts, once each: most tasks have the same program.
     named: HashSet<Rc<Named>>,
     /// The records of tasks that have left the run.
@@ -174,6 +172,16 @@ impl History {
         matches.iter().flatten().count()
     }
 
+    /// Voids all attempts so far. Their numbers go on, and their outputs remain the run's own.
+    pub fn begin_anew(&mut self) {
+        self.absent.clear();
+        for task in &mut self.tasks {
+            let Record { name, command, attempt, listed, .. } = std::mem::take(task);
+            *task = Record { name, command, attempt, listed, ..Record::default() };
+        }
+        self.owned.begin_anew();
+    }
+
     fn add(&mut self, line: Option<Line>, place: u64, since: Option<f64>) {
         match line {
             None => self.is_torn = true,
@@ -207,6 +215,9 @@ impl History {
         if let Some(listing) = start.listing.take() {
             self.list(listing);
             self.is_listing_lost = false;
+        }
+        if start.anew {
+            self.begin_anew();
         }
         (self.start, self.ended, self.is_torn) = (start, 0, false);
     }

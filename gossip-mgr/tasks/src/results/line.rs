@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
+use gossip_pool::earlier::SlurmJob;
 use serde::{Deserialize, Serialize};
 
 use super::bytes::Bytes;
@@ -57,10 +58,16 @@ pub struct Start {
     /// The tasks, unless they are those of the start before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listing: Option<Listing>,
+    /// Whether no attempt of an earlier start counts any more.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub anew: bool,
+    /// The job of Slurm, if the start has run in one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slurm_job: Option<SlurmJob>,
     /// Whether tasks stay done without their intermediate files.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_remake: bool,
-    /// The files that commands name, and that are not compared.
+    /// The files that are not compared.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unwatched: Vec<String>,
 }
@@ -166,7 +173,7 @@ pub struct End {
     /// The files of a graph's task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Box<Files>>,
-    /// The other files that its command names. Earlier releases have not noted them.
+    /// The other files among its arguments.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub named: Vec<Named>,
     /// Standard output; of long output the last part.

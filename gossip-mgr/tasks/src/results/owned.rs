@@ -69,6 +69,16 @@ impl Owned {
         self.unfinished.contains(output)
     }
 
+    /// Whether an attempt that has not told of its end has created this path. Its content may be anybody's.
+    pub fn is_unstamped(&self, path: &str) -> bool {
+        matches!(self.made.get(path), Some(Made::Unfinished))
+    }
+
+    /// The next attempts are no retries, so they find no file of an earlier attempt.
+    pub fn begin_anew(&mut self) {
+        self.unfinished.clear();
+    }
+
     /// The outputs, and the files that an earlier attempt has created in them.
     pub fn with_contents(&self, outputs: &[String]) -> Vec<String> {
         let contents = outputs.iter().filter_map(|output| self.contents.get(output)).flatten();
@@ -117,21 +127,8 @@ pub fn set_aside(path: &str) -> io::Result<Option<String>> {
     has_content.then(|| rename_numbered(path, &format!("{directory}.{name}"))).transpose()
 }
 
-/// Keeps a copy of a file, as `cp --backup=numbered` names it. Returns that name.
-///
-/// # Errors
-/// If the file cannot be copied.
-pub fn keep_copy(path: &str) -> io::Result<String> {
-    let name = free_name(path)?;
-    std::fs::copy(path, &name).map(|_| name)
-}
-
-fn free_name(stem: &str) -> io::Result<String> {
-    let mut names = (1..u32::MAX).map(|number| format!("{stem}.~{number}~"));
-    Ok(names.find(|name| !Path::new(name).exists()).ok_or(io::ErrorKind::AlreadyExists)?)
-}
-
 fn rename_numbered(path: &str, stem: &str) -> io::Result<String> {
-    let name = free_name(stem)?;
+    let mut names = (1..u32::MAX).map(|number| format!("{stem}.~{number}~"));
+    let name = names.find(|name| Path::new(name).symlink_metadata().is_err()).ok_or(io::ErrorKind::AlreadyExists)?;
     std::fs::rename(path, &name).map(|()| name)
 }

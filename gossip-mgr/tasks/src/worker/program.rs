@@ -25,6 +25,10 @@ const MAX_IDLE: Duration = Duration::from_secs(10);
 const IDLE_TICKS: u64 = 50;
 /// The shortest and the longest time between two previews. Long tasks send fewer, to keep the results file small.
 const PREVIEWS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(10));
+/// The shortest and the longest turn. In between, a turn lasts until the task sleeps or has computed for [`TURN_TICKS`],
+/// so that a busy machine does not shorten it.
+const TURNS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
+const TURN_TICKS: u64 = 100;
 
 /// The surroundings of all attempts of a worker.
 pub struct Context {
@@ -45,7 +49,7 @@ pub fn run(job: &Job, context: &Context, say: impl Fn(&Report)) -> Ended {
     let begin = Instant::now();
     let mut ended = Ended::new(job.attempt, Outcome::Exit(0));
     let result = files::prepare(job, &context.stamper, &mut ended.files).and_then(|before| {
-        let named = job.named.look(&context.stamper);
+        let named = job.named.look();
         execute(job, context, say, &mut ended).map_err(|error| explain(&job.command[0], &error))?;
         ended.named = job.named.stamp(&context.stamper, &named);
         files::collect(job, &context.stamper, &before, &mut ended.files)
@@ -63,6 +67,7 @@ fn execute(job: &Job, context: &Context, say: impl Fn(&Report), ended: &mut Ende
     let mut watch = Watch::default();
     let (mut last_look, mut next_preview) = (Instant::now(), PREVIEWS.0);
     let (mut program_end, mut has_warned) = (None::<Instant>, false);
+    let (mut has_turn, mut was_held) = (job.has_turn, false);
     loop {
         // No descriptor tells of the end of the other processes, which mostly follow the program at once.
         let timeout = program_end.map_or(TICK, |time| time.elapsed().clamp(Duration::from_millis(1), TICK));
@@ -79,7 +84,16 @@ fn execute(job: &Job, context: &Context, say: impl Fn(&Report), ended: &mut Ende
         if last_look.elapsed() < TICK {
             continue;
         }
-        watch.advance(std::mem::replace(&mut last_look, Instant::now()).elapsed(), &family, &context.control);
+        let is_held = context.control.holds(job.attempt);
+        let time = std::mem::replace(&mut last_look, Instant::now()).elapsed();
+        watch.advance(time, &family, is_held || context.control.is_paused());
+        if is_held && !std::mem::replace(&mut was_held, true) {
+            say(&Report::Held(job.attempt));
+        }
+        if has_turn && watch.is_turn_up(&family) {
+            has_turn = false;
+            say(&Report::TurnIsUp(job.attempt));
+        }
         watch.stop_if_due(&family, context, program_end.is_some());
         if !has_warned && program_end.is_some_and(|time| time.elapsed() > 2 * MAX_IDLE) && watch.stop.is_none() {
             has_warned = true;
@@ -126,12 +140,12 @@ struct Watch {
 }
 
 impl Watch {
-    fn advance(&mut self, time: Duration, family: &Family, control: &Control) {
+    fn advance(&mut self, time: Duration, family: &Family, is_paused: bool) {
         if !self.is_paused {
             self.age += time;
         }
-        if self.is_paused != control.is_paused() {
-            self.is_paused = !self.is_paused;
+        if self.is_paused != is_paused {
+            self.is_paused = is_paused;
             family.signal(if self.is_paused { Signal::STOP } else { Signal::CONT });
         }
     }
@@ -152,15 +166,28 @@ impl Watch {
         family.signal(Signal::CONT);
     }
 
+    fn is_turn_up(&self, family: &Family) -> bool {
+        if self.age < TURNS.0 || self.is_paused {
+            return false;
+        }
+        let (ticks, is_active) = activity(family);
+        !is_active || ticks >= TURN_TICKS || self.age >= TURNS.1
+    }
+
     fn is_idle(&mut self, family: &Family) -> bool {
         if self.busy.is_some_and(|(since, _)| self.age < since + MAX_IDLE) {
             return false;
         }
-        let members: Vec<_> = family.members().into_iter().filter_map(processes::status).collect();
-        let ticks: u64 = members.iter().map(|member| member.ticks).sum();
+        let (ticks, is_active) = activity(family);
         let has_slept = self.busy.replace((self.age, ticks)).is_some_and(|(_, old)| ticks.abs_diff(old) < IDLE_TICKS);
-        has_slept && !members.iter().any(|member| matches!(member.state, 'R' | 'D'))
+        has_slept && !is_active
     }
+}
+
+/// The hundredths of a second that the living processes have computed, and whether one computes or waits for a disk now.
+fn activity(family: &Family) -> (u64, bool) {
+    let members: Vec<_> = family.members().into_iter().filter_map(processes::status).collect();
+    (members.iter().map(|member| member.ticks).sum(), members.iter().any(|member| matches!(member.state, 'R' | 'D')))
 }
 
 /// Linux says "No such file" of a script whose interpreter is missing.

@@ -97,6 +97,7 @@ fn listen(queue: &Sender<Option<Job>>, control: &Control, silence: &AtomicU32) {
         match order {
             Order::Run(job) => drop(queue.send(Some(*job))),
             Order::Pause(is_paused) => control.pause(is_paused),
+            Order::Hold(attempt) => control.hold(attempt),
             Order::Alive => {}
         }
     }

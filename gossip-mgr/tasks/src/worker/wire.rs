@@ -14,7 +14,7 @@ use crate::schedule::Attempt;
 use crate::warning::Warning;
 
 /// Of all messages. Coordinator and workers must have the same.
-pub const VERSION: u32 = 3;
+pub const VERSION: u32 = 4;
 /// Coordinator and remote workers tell each other at least so often that they are alive.
 pub const HEARTBEAT: Duration = Duration::from_secs(5);
 
@@ -59,6 +59,8 @@ pub enum Order {
     Run(Box<Job>),
     /// Suspend all tasks, or let them go on.
     Pause(bool),
+    /// Suspend this attempt alone, or let it go on.
+    Hold(Option<Attempt>),
     /// The coordinator is alive.
     Alive,
 }
@@ -81,11 +83,14 @@ pub struct Job {
     /// Outputs of earlier attempts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remove: Vec<String>,
-    /// The paths of its command in the study's directory.
+    /// Its arguments as paths in the study's directory.
     pub named: Candidates,
-    /// The paths of its command elsewhere, which may be on other file systems.
+    /// Its arguments as paths elsewhere, which may be on other file systems.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elsewhere: Vec<String>,
+    /// Whether other tasks wait until this one has had a moment alone in the directory.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_turn: bool,
 }
 
 /// A line from a worker.
@@ -107,6 +112,10 @@ pub enum Report {
     Preview(Attempt, Output),
     /// A task goes on, but its user should know of an event.
     Warning(Attempt, Warning),
+    /// A task with a turn has had its moment, and goes on.
+    TurnIsUp(Attempt),
+    /// The task of [`Order::Hold`] is suspended.
+    Held(Attempt),
     /// The worker has got a signal to end. The sender may have signalled the tasks a moment earlier.
     Signalled,
     /// The processes of a task are gone, and its room is free. Its end follows when its files are on the disk.
@@ -143,7 +152,7 @@ pub struct Ended {
     pub checksum: Digest,
     /// The stamps of the task's files.
     pub files: Files,
-    /// The files that its command names.
+    /// The files among its arguments.
     pub named: Vec<Named>,
     /// Whether the task was ended with its worker.
     pub is_stopped: bool,
