@@ -17,7 +17,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use gossip_core::collective::{Rank, Time};
 
-use crate::engine::{Failed, LOOK, Wire};
+use crate::engine::LOOK;
+use crate::majority::Majority;
+use crate::wire::{Failed, Wire};
 
 /// Slots of a rank: it writes into the same one again so many collectives later.
 const SLOTS: u64 = 8;
@@ -96,6 +98,7 @@ pub struct Board<W> {
     living: Vec<Rank>,
     /// The ranks that took part in the last reduction whose result this rank has.
     contributors: Vec<Rank>,
+    majority: Majority,
     /// For each rank, whether this one has seen it dead.
     dead: Vec<bool>,
     /// The last collective's number; the first has 1.
@@ -122,6 +125,7 @@ impl<W: Wire> Board<W> {
             segments: segments.into_iter().map(Segment).collect(),
             living: (0..size as Rank).collect(),
             contributors: (0..size as Rank).collect(),
+            majority: Majority::new(size as u32),
             dead: vec![false; size],
             last: 0,
             room: SLOTS,
@@ -144,7 +148,7 @@ impl<W: Wire> Board<W> {
     /// its value is in `into`. The others do not wait.
     ///
     /// # Errors
-    /// [`Failed::Length`] or [`Failed::Expelled`].
+    /// [`Failed::Length`], [`Failed::Expelled`] or [`Failed::Minority`].
     pub fn reduce(
         &mut self,
         own: Option<&[u8]>,
@@ -183,6 +187,7 @@ impl<W: Wire> Board<W> {
             self.contributors.push(rank);
         }
         self.done(id)?;
+        self.majority.check(&mut self.wire, &self.contributors)?;
         if fits { Ok(()) } else { Err(Failed::Length) }
     }
 
@@ -190,7 +195,7 @@ impl<W: Wire> Board<W> {
     /// value is in `into`. All wait for all.
     ///
     /// # Errors
-    /// [`Failed::Length`] or [`Failed::Expelled`].
+    /// [`Failed::Length`], [`Failed::Expelled`] or [`Failed::Minority`].
     pub fn allreduce(
         &mut self,
         own: Option<&[u8]>,
@@ -213,7 +218,7 @@ impl<W: Wire> Board<W> {
             at = if is_without_one { 0 } else { part.end };
             if at == length {
                 self.contributors.clone_from(&self.living);
-                return Ok(());
+                return self.majority.check(&mut self.wire, &self.living);
             }
         }
     }

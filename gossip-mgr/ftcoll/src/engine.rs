@@ -17,37 +17,15 @@ use gossip_core::collective::correction::{CorrectionKind, Side};
 use gossip_core::collective::topology::{Tree, TreeKind};
 use gossip_core::collective::{LogP, Rank, Time};
 
+use crate::majority::Majority;
+use crate::wire::{Failed, Wire};
+
 /// Collectives that are over and may still be asked about.
 const KEPT: usize = 8;
 /// Longer messages are not sent twice for correction: a rank that lacks one asks.
 const LARGE: usize = 16 << 10;
 /// Microseconds between two checks of whether the ranks that this one waits for live.
 pub(crate) const LOOK: Time = 1_000;
-
-/// The network.
-pub trait Wire {
-    /// Microseconds since any fixed moment.
-    fn now(&self) -> Time;
-    /// Sends to a rank, which may be dead.
-    fn send(&mut self, to: Rank, message: Vec<u8>);
-    /// A message that has arrived.
-    fn receive(&mut self) -> Option<(Rank, Vec<u8>)>;
-    /// False only if there is evidence that the rank has died. Its last messages have arrived by then.
-    fn is_alive(&self, rank: Rank) -> bool;
-    /// Nothing is to be done just now.
-    fn idle(&mut self);
-}
-
-/// Why a collective did not complete.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Failed {
-    /// The root died before anybody that lives had its message.
-    Root(Rank),
-    /// The others took this rank for dead and went on without it.
-    Expelled,
-    /// The root's message has another length here.
-    Length,
-}
 
 /// The live ranks, and the tree and plans by which they talk.
 struct Schedule {
@@ -182,6 +160,7 @@ pub struct Engine<W, C> {
     over: VecDeque<Collective<C>>,
     early: Vec<(Rank, Frame)>,
     contributors: Vec<Rank>,
+    majority: Majority,
     looked: Time,
 }
 
@@ -208,6 +187,7 @@ impl<W: Wire, C: Clone> Engine<W, C> {
             over: VecDeque::new(),
             early: Vec::new(),
             contributors: (0..size).collect(),
+            majority: Majority::new(size),
             looked: 0,
         }
     }
@@ -225,7 +205,7 @@ impl<W: Wire, C: Clone> Engine<W, C> {
     /// Combines all ranks' values, on all.
     ///
     /// # Errors
-    /// [`Failed::Expelled`].
+    /// [`Failed::Expelled`] or [`Failed::Minority`].
     pub fn allreduce(&mut self, value: Value<C>) -> Result<Vec<u8>, Failed> {
         let schedule = Rc::clone(&self.schedule);
         let place = schedule.place(self.rank).ok_or(Failed::Expelled)?;
@@ -338,7 +318,10 @@ impl<W: Wire, C: Clone> Engine<W, C> {
             self.schedule = Rc::new(Schedule::new(took_part.clone(), self.gossip));
         }
         self.contributors = took_part;
-        if self.contributors.contains(&self.rank) { Ok(()) } else { Err(Failed::Expelled) }
+        if !self.contributors.contains(&self.rank) {
+            return Err(Failed::Expelled);
+        }
+        self.majority.check(&mut self.wire, &self.contributors)
     }
 
     /// Takes what has arrived; whether there was something. Results come first, so that the last result of a dead rank

@@ -92,8 +92,10 @@ enum Watch {
     /// That connection was not answered. The port's queue may be full, so the machine is asked at another port.
     /// It has been silent since this time.
     Machine(Socket, Instant),
-    /// Since this time.
+    /// Since this time its kernel has refused or closed the connection.
     Dead(Instant),
+    /// Since this time its machine is given up. It may live beyond a split of the network.
+    Silent(Instant),
 }
 
 /// The ranks on other machines.
@@ -132,7 +134,7 @@ impl Far {
 
     /// Whether an earlier look has found the rank dead.
     pub fn is_known_dead(&self, rank: Rank) -> bool {
-        matches!(self.watches.get(&rank), Some((Watch::Dead(since), _)) if since.elapsed() >= LAST_WORDS)
+        matches!(self.watches.get(&rank), Some((Watch::Dead(since) | Watch::Silent(since), _)) if since.elapsed() >= LAST_WORDS)
     }
 
     /// Looks at a rank, and tells whether it is dead.
@@ -144,6 +146,11 @@ impl Far {
             *watch = next(std::mem::replace(watch, Watch::Idle), port, self.patience);
         }
         self.is_known_dead(rank)
+    }
+
+    /// Looks at a rank, and tells whether its kernel has said that it is dead.
+    pub fn is_gone(&mut self, rank: Rank) -> bool {
+        self.is_dead(rank) && matches!(self.watches[&rank], (Watch::Dead(_), _))
     }
 }
 
@@ -168,10 +175,10 @@ fn next(watch: Watch, port: SocketAddr, patience: Duration) -> Watch {
             Ok(None) if socket.peer_addr().is_err() => Watch::Machine(socket, since),
             // A switch or a router may say at once that it has no way there.
             Ok(Some(error)) if !is_refusal(&error) && since.elapsed() < patience / 2 => ask_machine(since),
-            Ok(Some(error)) if !is_refusal(&error) => Watch::Dead(Instant::now()),
+            Ok(Some(error)) if !is_refusal(&error) => Watch::Silent(Instant::now()),
             _ => Watch::Idle,
         },
-        dead @ Watch::Dead(_) => dead,
+        dead @ (Watch::Dead(_) | Watch::Silent(_)) => dead,
     }
 }
 
@@ -193,6 +200,7 @@ mod tests {
         drop(dying);
         let verdicts = std::iter::repeat_with(look).find(|verdicts| verdicts.contains(&true));
         assert_eq!(verdicts, Some([false, true, false]));
+        assert_eq!([0, 1, 2].map(|rank| far.is_gone(rank)), [false, true, false]);
         drop(late);
     }
 }

@@ -6,7 +6,9 @@ pub mod engine;
 mod exports;
 mod far;
 pub mod liveness;
+mod majority;
 mod mpi;
+pub mod wire;
 
 use std::ffi::{c_int, c_void};
 use std::path::{Path, PathBuf};
@@ -16,9 +18,10 @@ use std::time::Duration;
 
 use area::Area;
 use board::{Board, MEMORY};
-use engine::{Engine, Failed, Patience, Value};
+use engine::{Engine, Patience, Value};
 use gossip_core::collective::Rank;
 use mpi::{Call, Mpi};
+use wire::Failed;
 
 /// For so many milliseconds another machine's kernel must not answer, until its ranks count as dead.
 const TIMEOUT: &str = "FTCOLL_TIMEOUT_MS";
@@ -200,6 +203,10 @@ fn told(result: Result<(), Failed>) -> c_int {
         }
         Failed::Expelled => say(&format!(
             "the others could not reach this machine, and went on without it; a longer {TIMEOUT} lets them wait longer"
+        )),
+        Failed::Minority => say(&format!(
+            "the ranks that this machine reaches are no majority, so they do not go on: the network may have split. A longer \
+             {TIMEOUT} lets them wait longer"
         )),
         Failed::Length => say("a broadcast has another length than the root's"),
     }

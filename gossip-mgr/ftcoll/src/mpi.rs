@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use gossip_core::collective::{Rank, Time};
 
 use crate::area::{self, Area, Block};
-use crate::engine::Wire;
 use crate::far::{self, ADDRESSES, Far, Port};
 use crate::liveness::{Identity, Liveness, namespace};
+use crate::wire::Wire;
 
 unsafe extern "C" {
     fn ftcoll_mpi_all(own: *const c_void, count: c_int, all: *mut c_void);
@@ -233,6 +233,10 @@ impl Wire for Mpi {
 
     fn is_alive(&self, rank: Rank) -> bool {
         self.liveness.of(rank).unwrap_or_else(|| !self.far.borrow_mut().is_dead(rank))
+    }
+
+    fn is_gone(&self, rank: Rank) -> bool {
+        self.liveness.of(rank).map_or_else(|| self.far.borrow_mut().is_gone(rank), |lives| !lives)
     }
 
     fn idle(&mut self) {

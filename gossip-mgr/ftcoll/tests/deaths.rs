@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Instant;
 
-use ftcoll::engine::{Engine, Failed, Patience, Value, Wire};
+use ftcoll::engine::{Engine, Patience, Value};
+use ftcoll::wire::{Failed, Wire};
 use gossip_core::collective::{Rank, Time};
 use gossip_core::rng::Rng;
 
@@ -43,6 +44,10 @@ impl Wire for Threads {
 
     fn is_alive(&self, rank: Rank) -> bool {
         self.lives[rank as usize].load(Ordering::SeqCst)
+    }
+
+    fn is_gone(&self, rank: Rank) -> bool {
+        !self.is_alive(rank)
     }
 
     fn idle(&mut self) {

@@ -5,3 +5,4 @@ mod deaths;
 mod libraries;
 mod programs;
 mod silence;
+mod split;

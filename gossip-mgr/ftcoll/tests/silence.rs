@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicPtr, Ordering};
 use std::time::{Duration, Instant};
 
 use ftcoll::board::{Board, MEMORY};
-use ftcoll::engine::{Failed, Wire};
+use ftcoll::wire::{Failed, Wire};
 use gossip_core::collective::{Rank, Time};
 use gossip_core::rng::Rng;
 
@@ -30,6 +30,10 @@ impl Wire for Far<'_> {
 
     fn is_alive(&self, rank: Rank) -> bool {
         !self.1[rank as usize].load(Ordering::Relaxed)
+    }
+
+    fn is_gone(&self, _rank: Rank) -> bool {
+        false
     }
 
     fn idle(&mut self) {
@@ -132,6 +136,10 @@ impl Wire for &Stepping {
 
     fn is_alive(&self, _rank: Rank) -> bool {
         self.now.get() < 5_000
+    }
+
+    fn is_gone(&self, rank: Rank) -> bool {
+        !self.is_alive(rank)
     }
 
     fn idle(&mut self) {
