@@ -7,6 +7,8 @@
 //!   reused until a rank dies.
 //! - A broadcast goes along a tree, or by gossip, with opportunistic correction. A rank that has nothing after a while,
 //!   or knows that its parent is dead, asks all others.
+//! - If the root is dead, the question names all dead ranks. A rank denies having the message only after it has heard the
+//!   last messages of these. If all live ranks deny, none can get it any more, so all fail alike.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -78,8 +80,14 @@ struct Spreading {
     length: usize,
     /// Places that asked and were not answered.
     wanted_by: BTreeSet<u32>,
-    /// Places that have nothing either.
+    /// Places that this rank has found dead. Empty while the root lives.
+    dead: BTreeSet<u32>,
+    /// Places that have nothing either, after the last messages of all these.
     lacking: BTreeSet<u32>,
+    /// Places that asked with a list of ranks which this one has found dead, too, and the length of that list.
+    doubts: Vec<(u32, u64)>,
+    /// Whether it is certain that nobody has the message.
+    is_lost: bool,
     ask_at: Time,
     asked: bool,
     sends: u64,
@@ -249,7 +257,10 @@ impl<W: Wire, C: Clone> Engine<W, C> {
             payload: is_root.then(|| bytes.to_vec()),
             length: bytes.len(),
             wanted_by: BTreeSet::new(),
+            dead: BTreeSet::new(),
             lacking: BTreeSet::new(),
+            doubts: Vec::new(),
+            is_lost: false,
             ask_at: self.wire.now() + self.patience.ask,
             asked: false,
             sends: 0,
@@ -267,7 +278,7 @@ impl<W: Wire, C: Clone> Engine<W, C> {
                 return if fits { Ok(()) } else { Err(Failed::Length) };
             }
             if !self.take_all(&mut current) {
-                if self.nobody_has_it(&current) {
+                if self.nobody_has_it(&mut current) {
                     self.end(current);
                     return Err(Failed::Root(root));
                 }
@@ -386,11 +397,20 @@ impl<W: Wire, C: Clone> Engine<W, C> {
                     SPREAD => Some(Kind::Spread),
                     CORRECT_LEFT => Some(Kind::Correct(Side::Left)),
                     CORRECT_RIGHT => Some(Kind::Correct(Side::Right)),
-                    WANT => {
-                        spreading.wanted_by.insert(place);
+                    WANT if spreading.is_lost => {
+                        self.wire.send(from, Frame::encode(frame.id, LACK, &[frame.words.len() as u64], &[]));
                         None
                     }
-                    LACK => {
+                    WANT => {
+                        spreading.wanted_by.insert(place);
+                        let is_dead = |&dead: &u64| !self.wire.is_alive(collective.schedule.ranks[dead as usize]);
+                        if !frame.words.is_empty() && frame.words.iter().all(is_dead) {
+                            spreading.doubts.push((place, frame.words.len() as u64));
+                        }
+                        None
+                    }
+                    // The list only grows, so its length tells whether this answers the last one.
+                    LACK if frame.words == [spreading.dead.len() as u64] => {
                         spreading.lacking.insert(place);
                         None
                     }
@@ -422,14 +442,7 @@ impl<W: Wire, C: Clone> Engine<W, C> {
             Machine::Broadcast(spreading) => {
                 let n = ranks.len() as u32;
                 let plan = plan_for(&collective.schedule, spreading.length);
-                let Some(payload) = &spreading.payload else {
-                    // This rank has nothing either. It says so to the ranks that ask, and sends them the payload later.
-                    for &place in spreading.wanted_by.iter().filter(|place| !spreading.lacking.contains(place)) {
-                        self.wire.send(ranks[place as usize], Frame::encode(id, LACK, &[], &[]));
-                    }
-                    spreading.lacking.extend(&spreading.wanted_by);
-                    return;
-                };
+                let Some(payload) = &spreading.payload else { return };
                 for place in std::mem::take(&mut spreading.wanted_by) {
                     self.wire.send(ranks[place as usize], Frame::encode(id, SPREAD, &[], payload));
                 }
@@ -497,24 +510,35 @@ impl<W: Wire, C: Clone> Engine<W, C> {
                 if spreading.payload.is_none() && now >= spreading.ask_at {
                     spreading.asked = true;
                     spreading.ask_at = now + self.patience.ask;
+                    if !self.wire.is_alive(ranks[spreading.root as usize]) {
+                        let known = spreading.dead.len();
+                        let dead = (0..).zip(ranks).filter(|&(_, &rank)| !self.wire.is_alive(rank));
+                        spreading.dead.extend(dead.map(|(place, _)| place));
+                        if spreading.dead.len() > known {
+                            spreading.lacking.clear();
+                        }
+                    }
+                    let dead: Vec<u64> = spreading.dead.iter().map(|&place| place.into()).collect();
                     for &rank in ranks.iter().filter(|&&rank| rank != self.rank) {
-                        self.wire.send(rank, Frame::encode(current.id, WANT, &[], &[]));
+                        self.wire.send(rank, Frame::encode(current.id, WANT, &dead, &[]));
                     }
                 }
             }
         }
     }
 
-    /// Whether a broadcast's root is dead and no other has anything.
-    fn nobody_has_it(&self, current: &Collective<C>) -> bool {
-        let Machine::Broadcast(spreading) = &current.machine else { return false };
+    /// Whether a broadcast's root is dead and no other has anything. Called when no message is left to take, so all last
+    /// messages of the ranks that were found dead before are heard. This rank may then answer the doubts about them.
+    fn nobody_has_it(&mut self, current: &mut Collective<C>) -> bool {
+        let Machine::Broadcast(spreading) = &mut current.machine else { return false };
         let ranks = &current.schedule.ranks;
-        let is_dead = |place: u32| !self.wire.is_alive(ranks[place as usize]);
-        // Most often the first question is answered with no.
-        let others = || (0..ranks.len() as u32).filter(|&place| ranks[place as usize] != self.rank);
-        !spreading.lacking.is_empty()
-            && others().all(|place| (place != spreading.root && spreading.lacking.contains(&place)) || is_dead(place))
-            || (others().all(is_dead) && self.rank != ranks[spreading.root as usize])
+        for (place, dead) in std::mem::take(&mut spreading.doubts) {
+            self.wire.send(ranks[place as usize], Frame::encode(current.id, LACK, &[dead], &[]));
+        }
+        let is_heard = |place: u32| spreading.lacking.contains(&place) || spreading.dead.contains(&place);
+        spreading.is_lost =
+            !spreading.dead.is_empty() && (0..).zip(ranks).all(|(place, &rank)| rank == self.rank || is_heard(place));
+        spreading.is_lost
     }
 }
 

@@ -4,12 +4,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use ftcoll::engine::{Engine, Patience, Value};
 use ftcoll::wire::{Failed, Wire};
 use gossip_core::collective::{Rank, Time};
 use gossip_core::rng::Rng;
+
+/// After so many microseconds a rank asks for a broadcast.
+const ASK: Time = 5_000;
 
 struct Dead;
 
@@ -34,6 +37,10 @@ impl Wire for Threads {
             resume_unwind(Box::new(Dead));
         }
         self.sends_left -= 1;
+        if self.sends_left == 0 {
+            // Meanwhile the others ask each other, and their answers are stale by the time of the death.
+            std::thread::sleep(Duration::from_micros(2 * ASK));
+        }
         // The receiver may be dead.
         let _ = self.others[to as usize].send((self.rank, message));
     }
@@ -75,7 +82,7 @@ fn run(size: u32, rounds: u64, sends: &[u64], gossip: bool) -> Vec<Option<Seen>>
             .map(|(rank, own)| {
                 let (others, lives, ended) = (senders.clone(), Arc::clone(&lives), Arc::clone(&lives));
                 let wire = Threads { rank, begin, others, own, lives, sends_left: sends[rank as usize] };
-                let patience = Patience { timeout: 60_000_000, ask: 5_000 };
+                let patience = Patience { timeout: 60_000_000, ask: ASK };
                 scope.spawn(move || {
                     let life = catch_unwind(AssertUnwindSafe(|| {
                         let mut engine = Engine::new(wire, rank, size, patience, gossip, sum);
