@@ -3,6 +3,7 @@
 use crate::common;
 
 use std::fs::{self, File};
+use std::path::Path;
 use std::process::Child;
 
 use common::site::{LEVELS, Site, all, text};
@@ -37,7 +38,7 @@ fn a_second_start_of_a_job_is_refused_and_the_first_goes_on() {
 }
 
 #[test]
-fn a_job_goes_on_in_segments_and_other_arguments_need_the_users_word() {
+fn a_job_goes_on_in_segments_by_the_users_word() {
     let site = Site::new(1, 4, "");
     let run = |options: &[&str], steps: &str| {
         let status = site.run("long", &[options, &["-r", "2"]].concat(), &[steps, "1", "long", "1"], "log").wait();
@@ -47,7 +48,7 @@ fn a_job_goes_on_in_segments_and_other_arguments_need_the_users_word() {
     assert_eq!(text(&site.at("state.0.1")), "2 long\n", "the last checkpoint is at the program's own paths");
     assert!(all(&site.ask(0, &["jobs"])).contains("no checkpoints of any job"), "the nodes are free");
     let (is_done, log) = run(&[], "2");
-    assert!(is_done && log.contains("long begins at step 2"), "{log}");
+    assert!(!is_done && log.contains("it has ended in order"), "{log}");
     let (is_done, log) = run(&[], "4");
     assert!(!is_done && log.contains("its arguments were `2 1 long 1`, and these are `4 1 long 1`"), "{log}");
     let (is_done, log) = run(&["--continue"], "4");
@@ -55,6 +56,86 @@ fn a_job_goes_on_in_segments_and_other_arguments_need_the_users_word() {
     assert!(site.ask(0, &["job", "forget", "long"]).status.success());
     let (is_done, log) = run(&[], "1");
     assert!(is_done && log.contains("long begins at step 0"), "{log}");
+}
+
+/// Runs a shell's command in the site's directory. Returns whether it has succeeded, and its output.
+fn typed(site: &Site, line: &str) -> (bool, String) {
+    let mut command = mortal("sh");
+    let folder = Path::new(BINARY).parent().unwrap().display();
+    site.environment(command.args(["-c", &format!("PATH='{folder}':$PATH; {line}")]));
+    let output = command.env("GOSSIP_CHECKPOINT_SOCKET", site.at("agent0")).output().unwrap();
+    (output.status.success(), all(&output))
+}
+
+#[test]
+fn a_refusal_ends_a_careless_program_and_prints_commands_that_work() {
+    let site = Site::new(1, 4, "");
+    for start in ["mpirun -n 1", "gossip-mgr job run -c 0.toml --name n -r 1 --"] {
+        let first = format!("CARELESS=1 {start} ./steps 2 1 'a$b' 1");
+        assert!(typed(&site, &first).0);
+        let (is_done, refusal) = typed(&site, &first);
+        assert!(!is_done && refusal.contains("it has ended in order") && !refusal.contains("begins at"), "{refusal}");
+        let choices: Vec<&str> = refusal.lines().filter(|line| line.starts_with("    ")).collect();
+        assert_eq!(choices.len(), 2, "{refusal}");
+        for (choice, step) in choices.into_iter().zip([2, 0]) {
+            let (is_done, log) = typed(&site, choice);
+            assert!(is_done && log.contains(&format!("a$b begins at step {step}")), "{choice}: {log}");
+        }
+        let (is_done, log) = typed(&site, &format!("GOSSIP_CONTINUE=1 {first}"));
+        assert!(is_done && log.contains("begins at step 2"), "{log}");
+    }
+}
+
+#[test]
+fn a_program_that_rejects_its_checkpoints_is_ended_and_finds_them_again() {
+    let site = Site::new(1, 4, "");
+    let job = |files| {
+        typed(
+            &site,
+            &format!(
+                "CARELESS=1 gossip-mgr job run --continue --futile 1 -c 0.toml --name n -r 1 -- ./steps 2 1 n {files}"
+            ),
+        )
+    };
+    assert!(job(1).0);
+    let (is_done, log) = job(2);
+    assert!(!is_done && log.contains("could not use its checkpoints") && !log.contains("has checkpoint 1"), "{log}");
+    assert!(
+        log.contains("    gossip-mgr job run --from-the-beginning --config 0.toml --name n -r 1 --futile 1 --"),
+        "{log}"
+    );
+    let (is_done, log) = job(1);
+    assert!(is_done && log.contains("n begins at step 2"), "{log}");
+}
+
+#[test]
+fn a_job_without_finalize_has_ended_in_order_unless_slurm_requeues_it() {
+    let site = Site::new(1, 4, "");
+    let job = "gossip-mgr job run -c 0.toml --name n -r 1 -- env -u SLURM_JOB_ID ./steps 2 1 n 1";
+    let job = |requeues| typed(&site, &format!("CARELESS=exits SLURM_JOB_ID=7 SLURM_RESTART_COUNT={requeues} {job}"));
+    assert!(job(0).0);
+    let (is_done, log) = job(0);
+    assert!(!is_done && log.contains("it has ended in order"), "{log}");
+    let (is_done, log) = job(1);
+    assert!(is_done && log.contains("n begins at step 2"), "{log}");
+}
+
+#[test]
+fn a_job_that_is_sent_away_and_ends_without_finalize_is_not_done() {
+    let site = Site::new(1, 4, "");
+    let mut command = mortal(BINARY);
+    command.args([
+        "job", "run", "-c", "0.toml", "--name", "n", "-r", "1", "--wait", "0", "--", "./steps", "6000", "50", "n", "1",
+    ]);
+    site.environment(command.env("CARELESS", "exits").stderr(File::create(site.at("log")).unwrap()));
+    let mut job = command.spawn().unwrap();
+    site.wait_for_line("log", "n has checkpoint 1");
+    assert!(site.ask(0, &["maintenance", "begin", "--reason", "new disk"]).status.success());
+    assert!(
+        !job.wait().unwrap().success() && text(&site.at("log")).contains("n makes way"),
+        "{}",
+        text(&site.at("log"))
+    );
 }
 
 #[test]

@@ -2,11 +2,13 @@
  * A program that computes nothing, and keeps its state by SCR: steps STEPS PAUSE_MS NAME FILES. SPDX-License-Identifier: MIT OR Apache-2.0
  *
  * Rank 0 says how it begins, which state it found, and each checkpoint. There is one after each step.
+ * With the variable CARELESS it looks at no status of its start, and with CARELESS=exits it also ends without SCR_Finalize.
  */
 #include <mpi.h>
 #include <scr.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 static int rank;
@@ -34,6 +36,7 @@ static int each_file(int files, int step, const char *name, int *found_step, cha
 
 int main(int argc, char **argv)
 {
+	const char *careless = getenv("CARELESS");
 	char found[64] = "";
 	int steps, pause, files, flag, step = 0;
 
@@ -42,12 +45,15 @@ int main(int argc, char **argv)
 		return 2;
 	steps = atoi(argv[1]), pause = atoi(argv[2]), files = atoi(argv[4]);
 	MPI_Comm_rank(MPI_COMM_WORLD, &rank);
-	if (SCR_Init() != SCR_SUCCESS)
+	if (SCR_Init() != SCR_SUCCESS && !careless)
 		MPI_Abort(MPI_COMM_WORLD, 3);
 	if (SCR_Have_restart(&flag, NULL) == SCR_SUCCESS && flag) {
 		SCR_Start_restart(NULL);
-		if (SCR_Complete_restart(each_file(files, 0, NULL, &step, found)) != SCR_SUCCESS)
-			MPI_Abort(MPI_COMM_WORLD, 4);
+		if (SCR_Complete_restart(each_file(files, 0, NULL, &step, found)) != SCR_SUCCESS) {
+			if (!careless)
+				MPI_Abort(MPI_COMM_WORLD, 4);
+			step = 0;
+		}
 	}
 	if (!rank)
 		fprintf(stderr, "%s begins at step %d of %s\n", argv[3], step, step ? found : "none");
@@ -61,7 +67,8 @@ int main(int argc, char **argv)
 		if (SCR_Should_exit(&flag) == SCR_SUCCESS && flag)
 			break;
 	}
-	SCR_Finalize();
+	if (!careless || strcmp(careless, "exits"))
+		SCR_Finalize();
 	MPI_Finalize();
 	return 0;
 }

@@ -4,27 +4,87 @@
 //! know of it, or all answer. So the next start meets a node that knows of the last one. An end is recorded on all nodes
 //! on which the run's ranks are: so it is known if one of these answers.
 //!
-//! A start continues the newest run with its own [`Identity`]. If there is none, and a run that differs has
-//! checkpoints, only the user knows whether this is the same work. A run without checkpoints is never in the way.
+//! A start continues the newest run with its own [`Identity`], if that was interrupted. If it has ended in order, or if
+//! only a run that differs has checkpoints, only the user knows whether this is the same work. A run without checkpoints
+//! is never in the way.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use crate::id::{Name, RunId};
 use crate::identity::Identity;
-use crate::run::{End, Record, Sighting, merged};
+use crate::run::{Command, End, Record, Sighting, merged};
 
 /// What the user has said about earlier runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Wish {
-    /// Nothing: only a run with the same identity is continued.
+    /// Nothing: only an interrupted run with the same identity is continued.
     #[default]
     Same,
-    /// A run that differs is continued, too, if it is the only one.
+    /// A run that has ended is continued, too, and so is one that differs if it is the only one.
     Continue,
     /// This run is continued.
     Run(RunId),
     /// A new run begins, and all others stay.
     Anew,
+}
+
+impl Wish {
+    const CONTINUE: &str = "GOSSIP_CONTINUE";
+    const RUN: &str = "GOSSIP_JOB_RUN";
+    const ANEW: &str = "GOSSIP_FROM_THE_BEGINNING";
+
+    /// The wish in the user's variables, whose values `get` gives.
+    ///
+    /// # Errors
+    /// If a value makes no sense, or two contradict each other.
+    pub fn of_variables(get: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
+        let is_on = |name| is_on(name, get(name), false);
+        let run =
+            get(Self::RUN).map(|run| run.parse()).transpose().map_err(|error| format!("{}: {error}", Self::RUN))?;
+        match (run, is_on(Self::CONTINUE)?, is_on(Self::ANEW)?) {
+            (Some(_), _, true) | (_, true, true) => {
+                Err(format!("{} contradicts {} and {}: set only one", Self::ANEW, Self::CONTINUE, Self::RUN))
+            }
+            (Some(run), ..) => Ok(Self::Run(run)),
+            (None, true, _) => Ok(Self::Continue),
+            (None, _, true) => Ok(Self::Anew),
+            (None, false, false) => Ok(Self::Same),
+        }
+    }
+
+    /// The variable that says it, and its value.
+    pub fn variable(self) -> Option<(&'static str, String)> {
+        match self {
+            Self::Same => None,
+            Self::Continue => Some((Self::CONTINUE, "1".into())),
+            Self::Run(run) => Some((Self::RUN, run.to_string())),
+            Self::Anew => Some((Self::ANEW, "1".into())),
+        }
+    }
+
+    /// The command `job run` that says it. `rest` has that command's other words, quoted for a shell.
+    pub fn job_command(self, rest: &str) -> String {
+        let option = match self {
+            Self::Same => String::new(),
+            Self::Continue => "--continue ".into(),
+            Self::Run(run) => format!("--run {run} "),
+            Self::Anew => "--from-the-beginning ".into(),
+        };
+        format!("gossip-mgr job run {option}{rest}")
+    }
+}
+
+/// The meaning of a variable that is 1 or 0, and `usual` without a value.
+///
+/// # Errors
+/// For any other value: `no` must not mean yes.
+pub fn is_on(name: &str, value: Option<String>, usual: bool) -> Result<bool, String> {
+    match value.as_deref() {
+        None => Ok(usual),
+        Some("1") => Ok(true),
+        Some("0") => Ok(false),
+        Some(other) => Err(format!("{name} is `{other}`: 1 and 0 are allowed")),
+    }
 }
 
 /// A start of a job that looks for its run.
@@ -59,7 +119,7 @@ pub enum Choice {
     Wait(BTreeSet<Name>),
     /// To one whose processes are alive on this node.
     Alive(Box<Record>, Name),
-    /// The user must say it. These runs have checkpoints, and differ from the start in these things.
+    /// The user must say it. These runs have checkpoints, and are not continued for these reasons.
     Doubt(Vec<(RunId, Vec<String>)>),
     /// The run that the user has named has no checkpoints.
     Unknown(RunId),
@@ -95,6 +155,23 @@ impl Known<'_> {
 
     fn differences(&self, run: &Record) -> Vec<String> {
         self.start.identity.differences(run, self.is_here(run))
+    }
+
+    /// Why a run is not continued without the user's word.
+    fn doubt(&self, run: &Record) -> (RunId, Vec<String>) {
+        let ended = run.has_ended().then(|| "it has ended in order".into());
+        (run.run, ended.into_iter().chain(self.differences(run)).collect())
+    }
+
+    /// The run that this very start has begun before Slurm requeued its job. A script that has begun the same command
+    /// twice may have meant two cases, so then there is none.
+    fn requeued<'r>(&self, concerned: &[&'r Record]) -> Option<&'r Record> {
+        let identity = self.start.identity;
+        let is_followed = |run: &Record| concerned.iter().any(|next| next.follows == Some(run.run));
+        let is_same = |run: &&Record| identity.has_slurm_job_of(run) && self.differences(run).is_empty();
+        let same: Vec<&Record> = concerned.iter().copied().filter(is_same).filter(|run| !is_followed(run)).collect();
+        let [run] = same[..] else { return None };
+        (run.origin.requeues < identity.origin.requeues).then_some(run)
     }
 
     fn alive(&self, run: &Record) -> Option<Choice> {
@@ -147,13 +224,15 @@ impl Known<'_> {
         if let Some(alive) = concerned.iter().filter(is_twin).find_map(|run| self.alive(run)) {
             return alive;
         }
-        let (run, choice) = match wish {
-            Wish::Anew => return Choice::New,
-            Wish::Run(id) => {
+        let requeued = self.requeued(&concerned).and_then(|run| Some((Some(run), self.resumed(run)?)));
+        let (run, choice) = match (requeued, wish) {
+            (Some(again), _) => again,
+            (None, Wish::Anew) => return Choice::New,
+            (None, Wish::Run(id)) => {
                 let run = self.runs.get(&id);
                 (run, run.and_then(|run| self.resumed(run)).unwrap_or(Choice::Unknown(id)))
             }
-            Wish::Same | Wish::Continue => self.among(&self.current(&concerned)),
+            (None, Wish::Same | Wish::Continue) => self.among(&self.current(&concerned)),
         };
         run.and_then(|run| self.alive(run)).or_else(|| self.awaited(run).map(Choice::Wait)).unwrap_or(choice)
     }
@@ -162,8 +241,9 @@ impl Known<'_> {
     fn among<'r>(&self, current: &[&'r Record]) -> (Option<&'r Record>, Choice) {
         let at = current.iter().position(|run| self.differences(run).is_empty());
         let same = at.map(|at| current[at]);
-        if let Some(choice) = same.and_then(|run| self.resumed(run)) {
-            return (same, choice);
+        if let Some((run, choice)) = same.and_then(|run| Some((run, self.resumed(run)?))) {
+            let is_in_doubt = run.has_ended() && self.start.wish != Wish::Continue;
+            return (same, if is_in_doubt { Choice::Doubt(vec![self.doubt(run)]) } else { choice });
         }
         // The user has already passed over the runs that are older than the same one.
         let newer = &current[..at.unwrap_or(current.len())];
@@ -172,13 +252,16 @@ impl Known<'_> {
         if others.iter().any(|(run, _)| self.is_here(run)) {
             others.retain(|(run, _)| self.is_here(run));
         }
+        // Users edit inputs between segments, and mean the last run of their command.
+        let mut seen = HashSet::new();
+        others.retain(|(run, _)| seen.insert((&run.origin.folder, run.command.as_ref().map(Command::line))));
         match (&others[..], same) {
             ([], Some(run)) if run.end.is_none() && self.on_nodes.contains(&run.run) => {
                 (same, Choice::Continue(Box::new(run.clone())))
             }
             ([], _) => (same, Choice::New),
             ([(run, choice)], _) if self.start.wish == Wish::Continue => (Some(run), choice.clone()),
-            _ => (None, Choice::Doubt(others.iter().map(|(run, _)| (run.run, self.differences(run))).collect())),
+            _ => (None, Choice::Doubt(others.iter().map(|(run, _)| self.doubt(run)).collect())),
         }
     }
 
@@ -206,17 +289,19 @@ impl Known<'_> {
 mod tests {
     use super::*;
     use crate::id::CheckpointId;
-    use crate::run::{Command, Origin};
+    use crate::manifest::Hash;
+    use crate::run::{Ended, Origin};
 
     fn names(of: &[usize]) -> BTreeSet<Name> {
         of.iter().map(|at| format!("n{at}").parse().unwrap()).collect()
     }
 
     fn identity(folder: &str, arguments: &str, is_named: bool) -> Identity {
-        let command = Command { arguments: vec![arguments.into()], ..Command::default() };
+        let command =
+            Command { arguments: vec![arguments.into()], inputs: Some(BTreeMap::new()), ..Command::default() };
         Identity {
             program: "heat".into(),
-            origin: Origin { folder: folder.into(), slurm_job: None },
+            origin: Origin { folder: folder.into(), ..Origin::default() },
             command,
             is_named,
         }
@@ -327,18 +412,76 @@ mod tests {
         assert_eq!(continued(choose(&earlier(|run| run.origin.folder.clear()), &[], &case1())), FIVE);
         assert!(doubt(choose(&earlier(|_| {}), &[], &identity("/case2", "a", true))).contains("it ran in /case1"));
         let finished = earlier(|run| run.end = Some(End::Finished));
-        assert!(doubt(choose(&finished, &[], &case1())).contains("an earlier release has ended it"));
+        assert!(doubt(choose(&finished, &[], &case1())).contains("it has ended in order"));
         assert_eq!(continued(choose_in(&[], &finished, &[], &case1(), Wish::Continue)), FIVE);
     }
 
     #[test]
-    fn a_saved_checkpoint_is_followed_whatever_the_nodes_know() {
+    fn a_saved_checkpoint_is_followed_on_the_users_word_whatever_the_nodes_know() {
         let mut saved = seen(0, 5, |s| s.record.end = Some(End::Finished)).record;
         saved.saved = Some(CheckpointId { attempt: 1, number: 3, nonce: 0 });
         for sightings in [vec![], vec![seen(0, 5, |s| s.record.end = Some(End::Forgotten))]] {
-            let choice = choose_in(std::slice::from_ref(&saved), &sightings, &[], &case1(), Wish::Same);
-            assert_eq!(choice, Choice::Follow(Box::new(saved.clone())));
+            let choose = |wish| choose_in(std::slice::from_ref(&saved), &sightings, &[], &case1(), wish);
+            assert_eq!(doubt(choose(Wish::Same)), "it has ended in order");
+            assert_eq!(choose(Wish::Continue), Choice::Follow(Box::new(saved.clone())));
         }
+    }
+
+    #[test]
+    fn a_run_that_was_sent_away_goes_on_by_itself_and_one_that_was_kept_does_not() {
+        let after = |exit| choose(&[seen(0, 5, |_| {}), seen(1, 5, |s| s.record.exit = exit)], &[], &case1());
+        assert_eq!(continued(after(Ended::MakesWay)), FIVE);
+        assert_eq!(doubt(after(Ended::Finished)), "it has ended in order");
+    }
+
+    fn with_input(text: &str) -> Identity {
+        let mut identity = case1();
+        identity.command.inputs = Some([("a".into(), Hash(blake3::hash(text.as_bytes())))].into());
+        identity
+    }
+
+    #[test]
+    fn the_users_word_means_the_run_with_the_same_input_or_else_the_last_one() {
+        let runs = [(5, "old"), (6, "new")]
+            .map(|(run, text)| seen(0, run, |s| s.record.command = Some(with_input(text).command)));
+        let choose = |text, wish| choose_in(&[], &runs, &[], &with_input(text), wish);
+        assert_eq!(continued(choose("old", Wish::Continue)), FIVE);
+        assert_eq!(doubt(choose("third", Wish::Same)), "the file a has other contents now");
+        assert_eq!(continued(choose("third", Wish::Continue)), Some(RunId::new(6)));
+    }
+
+    #[test]
+    fn a_requeued_job_is_the_same_start() {
+        let start = |job: &str, requeues, text| {
+            let mut identity = with_input(text);
+            (identity.origin.slurm_job, identity.origin.requeues) = (Some(job.into()), requeues);
+            identity
+        };
+        let ended = |run| {
+            seen(0, run, |s| s.record = Record { exit: Ended::Finished, ..start("7", 1, "x").adopt(s.record.clone()) })
+        };
+        for wish in [Wish::Same, Wish::Anew] {
+            let choose = |runs: &[Sighting], identity| continued(choose_in(&[], runs, &[], &identity, wish));
+            assert_eq!(choose(&[ended(5)], start("7", 2, "x")), FIVE);
+            assert_eq!(choose(&[ended(5)], start("7", 1, "x")), None, "the script's next line");
+            assert_eq!(choose(&[ended(5)], start("8", 2, "x")), None, "another job");
+            assert_eq!(choose(&[ended(5)], start("7", 2, "y")), None, "another case of the script's loop");
+            assert_eq!(choose(&[ended(5), ended(6)], start("7", 2, "x")), None, "cases that differ unseen");
+        }
+    }
+
+    #[test]
+    fn variables_that_make_no_sense_are_no_wish() {
+        let wish = |all: &[(&str, &str)]| {
+            Wish::of_variables(|name| all.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).into()))
+        };
+        for said in [Wish::Continue, Wish::Anew, Wish::Run(RunId::new(5))] {
+            let (name, value) = said.variable().unwrap();
+            assert_eq!(wish(&[(name, &value)]), Ok(said));
+        }
+        assert_eq!(wish(&[("GOSSIP_CONTINUE", "0")]), Ok(Wish::Same));
+        assert_eq!(wish(&[("GOSSIP_CONTINUE", "no")]), Err("GOSSIP_CONTINUE is `no`: 1 and 0 are allowed".into()));
+        assert!(wish(&[("GOSSIP_CONTINUE", "1"), ("GOSSIP_FROM_THE_BEGINNING", "1")]).is_err());
     }
 
     #[test]

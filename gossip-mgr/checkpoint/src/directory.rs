@@ -5,6 +5,7 @@
 //! nodes, and a start notices that its directory was moved, copied or replaced. They lie in a [`Store`] in a hidden
 //! folder that only the user can enter. A saved checkpoint counts once the run's record names it.
 
+use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
@@ -13,8 +14,8 @@ use std::path::{Path, PathBuf};
 use crate::agent::folder::private_folder;
 use crate::files::Disk;
 use crate::id::{CheckpointId, Job, Object, RunId};
-use crate::manifest::Manifest;
-use crate::run::Record;
+use crate::manifest::{Hash, Manifest};
+use crate::run::{Command, Record};
 use crate::store::Store;
 
 /// Bytes that are copied at once.
@@ -75,10 +76,9 @@ impl Directory {
 
     /// Makes the names of `folder` and of the folders above it, up to the job's directory, outlast a crash.
     fn sync_above(&self, folder: &Path) -> io::Result<()> {
-        let top = self.store.root().parent().unwrap_or(self.store.root());
         folder
             .ancestors()
-            .take_while(|above| above.starts_with(top))
+            .take_while(|above| above.starts_with(self.path()))
             .try_for_each(|above| File::open(above)?.sync_all())
     }
 
@@ -121,9 +121,12 @@ impl Directory {
             return;
         }
         *record = marked;
-        // The new record says all that those of earlier starts without a checkpoint have said.
+        // The new record says all that those of earlier starts without a checkpoint have said. But a job that Slurm
+        // requeues must see all runs that it has begun.
+        let line = |run: &Record| run.command.as_ref().map(Command::line);
         let is_empty = |old: &Record| {
-            (&old.command, &old.origin.folder, old.saved) == (&record.command, &record.origin.folder, None)
+            (line(old), &old.origin.folder, old.saved) == (line(record), &record.origin.folder, None)
+                && (old.origin.slurm_job.is_none() || old.origin.slurm_job != record.origin.slurm_job)
                 && old.end.is_some()
                 && old.order() < record.order()
         };
@@ -158,17 +161,33 @@ impl Directory {
         all.collect::<Result<_, _>>().map_err(io::Error::other)
     }
 
-    /// Saves a piece of the node's store. Returns the folder with its files.
-    pub(crate) fn save(&self, node: &Store<Disk>, manifest: &Manifest) -> io::Result<PathBuf> {
+    /// The hashes of a rank's files in all saved checkpoints.
+    pub(crate) fn saved_files(&self, rank: u32) -> HashSet<Hash> {
+        let manifest =
+            |run: Record| self.store.manifest(&self.of(run.run), run.saved?, Object::Piece { rank }, rank).ok();
+        let manifests = self.records().unwrap_or_default().into_iter().filter_map(manifest);
+        manifests.flat_map(|manifest| manifest.files).map(|file| file.hash).collect()
+    }
+
+    /// The path of the job's directory.
+    pub(crate) fn path(&self) -> &Path {
+        self.store.root().parent().unwrap_or(self.store.root())
+    }
+
+    /// The file that lists what a rank has put at the program's own paths. It belongs to no run, and outlasts all.
+    pub(crate) fn list_of_placed(&self, rank: u32) -> io::Result<PathBuf> {
+        self.make().map(|()| self.store.root().join(format!("placed.{rank}")))
+    }
+
+    /// Saves a piece of the node's store.
+    pub(crate) fn save(&self, node: &Store<Disk>, manifest: &Manifest) -> io::Result<()> {
         let (job, &Manifest { id, rank, .. }) = (self.of(manifest.run), manifest);
         self.make()?;
         // An intact piece that an earlier end has saved may be the only copy outside of the nodes.
         if self.store.verify(&job, id, Object::Piece { rank }).is_err() {
             copy((node, &job), (&self.store, &job), manifest)?;
         }
-        let folder = self.store.piece_folder(&job, id, rank);
-        self.sync_above(folder.parent().unwrap_or(&folder))?;
-        Ok(folder)
+        self.sync_above(&self.store.folder(&job, id))
     }
 
     /// Puts a piece that the run `from` has saved into the node's store, as a piece of the run that `label` names.

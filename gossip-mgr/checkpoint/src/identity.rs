@@ -1,15 +1,15 @@
-//! What a start of a job is: its program, its arguments and its directory. A start continues only a run that is the same.
+//! What a start of a job is: its program, its arguments with the files among them, and its directory. Without the user's
+//! word a start continues only a run that is the same.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use std::fs::File;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use gossip_process::text::escaped;
 
 use crate::manifest::Hash;
-use crate::run::{Command, End, Origin, Record};
+use crate::run::{Command, Ended, Origin, Record};
 
 /// A start of a job.
 #[derive(Clone, Debug, Default)]
@@ -32,23 +32,27 @@ pub fn resolved(directory: &Path) -> std::io::Result<PathBuf> {
     Ok(existing.canonicalize()?.components().chain(rest).collect())
 }
 
-/// The hash of a program, and of the programs among its arguments, as in `decouple ./solver`. None if the program
-/// cannot be read on this node.
-fn digest(program: &Path, arguments: &[&OsStr]) -> Option<Hash> {
-    let is_program =
-        |path: &&Path| path.metadata().is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0);
-    let mut hasher = blake3::Hasher::new();
-    hasher.update_reader(File::open(program).ok()?).ok()?;
-    // Some file systems mark every file as executable, also the inputs that users edit between two segments.
-    let is_code = |path: &&Path| {
-        let mut head = [0; 4];
-        File::open(path).and_then(|mut file| std::io::Read::read_exact(&mut file, &mut head)).is_ok()
-            && (&head == b"\x7fELF" || head.starts_with(b"#!"))
+/// The hashes of the files that arguments name, alone or behind `=`. Reading a pipe or a device would take the program's
+/// data, so only regular files count.
+fn inputs(arguments: &[&OsStr]) -> BTreeMap<String, Hash> {
+    let words = arguments.iter().map(|argument| argument.as_bytes());
+    let names = words.flat_map(|word| [word].into_iter().chain(word.splitn(2, |byte| *byte == b'=').nth(1)));
+    let files = names.map(|name| (name, Path::new(OsStr::from_bytes(name)))).filter(|(_, path)| path.is_file());
+    files.filter_map(|(name, path)| Some((escaped(name), Hash::of_file(path).ok()?))).collect()
+}
+
+/// In what the files among the same arguments differ.
+fn changed_inputs(then: &Command, now: &Command) -> Vec<String> {
+    let Some(now) = &now.inputs else { return Vec::new() };
+    let Some(then) = &then.inputs else {
+        return now.keys().map(|name| format!("an earlier release has not noted the contents of {name}")).collect();
     };
-    for path in arguments.iter().map(Path::new).filter(is_program).filter(is_code) {
-        hasher.update_reader(File::open(path).ok()?).ok()?;
-    }
-    Some(Hash(hasher.finalize()))
+    let change = |name: &String| match (then.get(name), now.get(name)) {
+        (None, _) => Some(format!("the file {name} is new")),
+        (_, None) => Some(format!("the file {name} is gone")),
+        (then, now) => (then != now).then(|| format!("the file {name} has other contents now")),
+    };
+    then.keys().chain(now.keys()).collect::<BTreeSet<_>>().into_iter().filter_map(change).collect()
 }
 
 fn shown(arguments: &[String]) -> String {
@@ -60,15 +64,18 @@ impl Identity {
     /// A start of `program` by this process, with Slurm's numbers from its environment.
     pub fn new(program: &Path, arguments: &[&OsStr], ranks: u32, directory: &Path, is_named: bool) -> Self {
         let command = Command {
-            digest: digest(program, arguments),
+            // The program may be on the other nodes only.
+            digest: Hash::of_file(program).ok(),
             arguments: arguments.iter().map(|argument| escaped(argument.as_bytes())).collect(),
             ranks,
             array_task: std::env::var("SLURM_ARRAY_TASK_ID").ok(),
+            inputs: Some(inputs(arguments)),
         };
+        let requeues = std::env::var("SLURM_RESTART_COUNT").ok().and_then(|count| count.parse().ok()).unwrap_or(0);
         let folder = escaped(directory.as_os_str().as_bytes());
         Self {
             program: escaped(program.file_name().unwrap_or_default().as_bytes()),
-            origin: Origin { folder, slurm_job: std::env::var("SLURM_JOB_ID").ok() },
+            origin: Origin { folder, slurm_job: std::env::var("SLURM_JOB_ID").ok(), requeues },
             command,
             is_named,
         }
@@ -77,6 +84,11 @@ impl Identity {
     /// Whether a run was begun in the directory of this start.
     pub fn has_folder_of(&self, run: &Record) -> bool {
         Path::new(&run.origin.folder) == Path::new(&self.origin.folder)
+    }
+
+    /// Whether a run was last started by the job of Slurm that makes this start.
+    pub(crate) fn has_slurm_job_of(&self, run: &Record) -> bool {
+        self.origin.slurm_job.is_some() && self.origin.slurm_job == run.origin.slurm_job
     }
 
     /// Whether this start may be meant to continue a run. `is_here` says that the start's directory has its record.
@@ -113,6 +125,8 @@ impl Identity {
                 shown(&then.arguments),
                 shown(&now.arguments)
             ));
+        } else {
+            found.extend(changed_inputs(then, now));
         }
         if then.ranks != now.ranks {
             found.push(format!("it had {} ranks, and this has {}", then.ranks, now.ranks));
@@ -125,9 +139,7 @@ impl Identity {
 
     /// A run without a recorded command is continued only where the release that began it would have continued it.
     fn doubt_of_earlier(&self, run: &Record) -> Option<&'static str> {
-        if run.end == Some(End::Finished) {
-            Some("has ended it, and has not noted its arguments")
-        } else if !self.is_named && run.is_named {
+        if !self.is_named && run.is_named {
             Some("has begun it under this name, and has not noted its arguments")
         } else if !self.is_named && run.origin.slurm_job != self.origin.slurm_job {
             Some("has begun it in another job of Slurm, and has not noted its arguments")
@@ -138,8 +150,8 @@ impl Identity {
 
     /// The record of a run that this start continues.
     pub(crate) fn adopt(&self, run: Record) -> Record {
-        let is_same = (&run.program, &run.origin, run.command.as_ref(), run.is_named, run.end)
-            == (&self.program, &self.origin, Some(&self.command), self.is_named, None);
+        let is_same = (&run.program, &run.origin, run.command.as_ref(), run.is_named, run.end, run.exit)
+            == (&self.program, &self.origin, Some(&self.command), self.is_named, None, Ended::Not);
         if is_same {
             return run;
         }
@@ -159,25 +171,29 @@ mod tests {
     use std::fs;
 
     use super::*;
+    use crate::id::RunId;
 
     #[test]
-    fn a_program_behind_a_wrapper_counts_and_an_input_does_not() {
+    fn each_file_among_the_arguments_counts_by_its_contents() {
         let dir = tempfile::tempdir().unwrap();
-        let [wrapper, solver, input] = ["wrapper", "solver", "input"].map(|name| dir.path().join(name));
-        let write = |path: &Path, text: &str| {
-            fs::write(path, text).unwrap();
-            fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
-        };
-        let now = || digest(&wrapper, &[solver.as_os_str(), input.as_os_str()]);
-        assert_eq!(now(), None);
-        write(&wrapper, "#!/bin/sh");
-        write(&solver, "#!/bin/sh\none");
-        write(&input, "steps 100");
-        let first = now();
-        write(&input, "steps 200");
-        assert!(first.is_some() && now() == first);
-        write(&solver, "#!/bin/sh\ntwo");
-        assert_ne!(now(), first);
+        let [input, mesh, pipe] = ["input", "mesh", "pipe"].map(|name| dir.path().join(name));
+        nix::unistd::mkfifo(&pipe, nix::sys::stat::Mode::S_IRWXU).unwrap();
+        let option = format!("--mesh={}", mesh.display());
+        let arguments = [input.as_os_str(), option.as_ref(), pipe.as_os_str(), dir.path().as_os_str(), "".as_ref()];
+        let now = || Identity::new(Path::new("wrapper"), &arguments, 1, dir.path(), true);
+        fs::write(&input, "steps 100").unwrap();
+        let first = now().adopt(Record::bare(RunId::new(5), 1));
+        let differences =
+            |run: &Record| now().differences(run, true).join("; ").replace(dir.path().to_str().unwrap(), "");
+        fs::write(&input, "steps 100").unwrap();
+        assert_eq!(differences(&first), "");
+        fs::write(&input, "steps 200").unwrap();
+        fs::write(&mesh, "").unwrap();
+        assert_eq!(differences(&first), "the file /input has other contents now; the file /mesh is new");
+        let earlier = Record { command: first.command.as_ref().map(Command::line), ..first.clone() };
+        fs::remove_file(&input).unwrap();
+        assert_eq!(differences(&first), "the file /input is gone; the file /mesh is new");
+        assert_eq!(differences(&earlier), "an earlier release has not noted the contents of /mesh");
     }
 
     #[test]

@@ -5,7 +5,8 @@
 //!
 //! * An object is complete or absent, and its hash is compared before anything restarts from it.
 //! * Whether a checkpoint exists is decided from what is found when it is needed: no record of it can be lost.
-//! * Nothing is continued or removed on a guess: a start that differs from a run is refused, and no run removes another.
+//! * Nothing is continued or removed on a guess: a start that differs from a run, or follows its orderly end, needs the
+//!   user's word. No run removes another, and no file is replaced that this crate has not written.
 //! * The modules that decide ([`choice`], [`topology`], [`code`], [`recovery`], [`policy`]) do no I/O.
 #![forbid(unsafe_code)]
 

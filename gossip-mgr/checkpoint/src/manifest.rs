@@ -1,6 +1,8 @@
 //! Labels: the description that is stored with each object.
 
 use std::ops::Range;
+use std::path::Path;
+use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +13,13 @@ use crate::id::{CheckpointId, Level, RunId};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Hash(pub blake3::Hash);
+
+impl Hash {
+    /// The hash of a file's contents.
+    pub(crate) fn of_file(path: &Path) -> io::Result<Self> {
+        Ok(Self(blake3::Hasher::new().update_reader(fs::File::open(path)?)?.finalize()))
+    }
+}
 
 impl TryFrom<String> for Hash {
     type Error = blake3::HexError;

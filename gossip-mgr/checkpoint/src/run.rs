@@ -15,6 +15,9 @@ pub struct Origin {
     pub folder: String,
     /// Slurm's number of the job, if Slurm started it.
     pub slurm_job: Option<String>,
+    /// How often Slurm had requeued that job.
+    #[serde(default)]
+    pub requeues: u32,
 }
 
 /// How a run was started.
@@ -28,6 +31,28 @@ pub struct Command {
     pub ranks: u32,
     /// The number of the task, in an array of Slurm.
     pub array_task: Option<String>,
+    /// The hashes of the files among the arguments. Older records do not have them.
+    #[serde(default)]
+    pub inputs: Option<BTreeMap<String, Hash>>,
+}
+
+impl Command {
+    /// The same without the contents of its files.
+    pub(crate) fn line(&self) -> Self {
+        Self { inputs: None, ..self.clone() }
+    }
+}
+
+/// How a job's processes ended, as they say.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Ended {
+    /// They have not, or they died.
+    #[default]
+    Not,
+    /// It is done.
+    Finished,
+    /// It made way and is to be started elsewhere.
+    MakesWay,
 }
 
 /// How a run ended. The later one counts.
@@ -83,6 +108,9 @@ pub struct Record {
     /// The checkpoint that it has saved in its directory.
     #[serde(default)]
     pub saved: Option<CheckpointId>,
+    /// How the processes of its last start ended. A run whose checkpoints stay on the nodes has no `end` even then.
+    #[serde(default)]
+    pub exit: Ended,
 }
 
 impl Record {
@@ -105,6 +133,7 @@ impl Record {
             is_marked: false,
             follows: None,
             saved: None,
+            exit: Ended::Not,
         }
     }
 
@@ -114,9 +143,17 @@ impl Record {
         self.command.is_none() && self.is_named && matches!(self.origin.folder.as_str(), "" | "/")
     }
 
-    /// The next revision, in which a finished run goes on.
+    /// Whether its program has ended in order, and was not sent away.
+    pub(crate) fn has_ended(&self) -> bool {
+        // A record without inputs has no `exit` either. There only a saved checkpoint tells of an end.
+        let is_older = self.command.as_ref().is_some_and(|command| command.inputs.is_none());
+        self.end.is_some() || self.exit == Ended::Finished || is_older && self.saved.is_some()
+    }
+
+    /// The next revision, in which a run goes on whose processes have ended.
     pub(crate) fn revised(self) -> Self {
-        Self { revision: self.revision + 1, end: self.end.filter(|end| *end == End::Forgotten), ..self }
+        let end = self.end.filter(|end| *end == End::Forgotten);
+        Self { revision: self.revision + 1, end, exit: Ended::Not, ..self }
     }
 
     /// Its place among the runs of a job. Clocks count only between runs that did not know of each other.
@@ -142,12 +179,19 @@ impl Record {
         match (other.revision, !other.program.is_empty()).cmp(&(self.revision, !self.program.is_empty())) {
             Ordering::Less => {}
             Ordering::Equal => {
-                (self.end, self.is_marked) = (self.end.max(other.end), self.is_marked || other.is_marked)
+                (self.end, self.exit) = (self.end.max(other.end), self.exit.max(other.exit));
+                self.is_marked |= other.is_marked;
+                // The daemon of an earlier release drops the keys that it does not know.
+                self.origin.requeues = self.origin.requeues.max(other.origin.requeues);
+                if let (Some(own @ Command { inputs: None, .. }), Some(other)) = (&mut self.command, &other.command) {
+                    own.inputs.clone_from(&other.inputs);
+                }
             }
             Ordering::Greater => {
                 (self.program, self.origin) = (other.program.clone(), other.origin.clone());
                 (self.command, self.is_named) = (other.command.clone(), other.is_named);
-                (self.revision, self.is_marked, self.end) = (other.revision, other.is_marked, other.end);
+                (self.revision, self.is_marked) = (other.revision, other.is_marked);
+                (self.end, self.exit) = (other.end, other.exit);
             }
         }
         if is_forgotten {

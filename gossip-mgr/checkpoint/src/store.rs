@@ -127,7 +127,8 @@ impl<F: Files> Store<F> {
         if job.run == RunId::EARLIER { self.name_folder(job) } else { self.run_folder(job) }
     }
 
-    fn folder(&self, job: &Job, id: CheckpointId) -> PathBuf {
+    /// The folder of a checkpoint.
+    pub(crate) fn folder(&self, job: &Job, id: CheckpointId) -> PathBuf {
         self.job_folder(job).join(id.to_string())
     }
 
@@ -427,7 +428,8 @@ impl<F: Files> Store<F> {
             let folder = self.piece_folder(job, id, manifest.rank);
             for file in &manifest.files {
                 let at = folder.join(&file.name);
-                if !self.files.length(&at).is_ok_and(|length| length == file.length) {
+                let fault = |error| Unusable::Io { path: at.display().to_string(), error };
+                if self.files.length(&at).map_err(fault)? != file.length {
                     return Err(damaged(&at, "its length is wrong"));
                 }
             }

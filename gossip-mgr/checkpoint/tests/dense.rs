@@ -9,7 +9,7 @@ use gossip_checkpoint::comm::threads::Thread;
 use gossip_checkpoint::dense::Dense;
 use gossip_checkpoint::id::{Level, RunId};
 use gossip_checkpoint::policy::{Facts, Policy};
-use gossip_checkpoint::session::{Belongs, Options, Session};
+use gossip_checkpoint::session::{Belongs, Options, Session, Trouble};
 use gossip_checkpoint::topology::Host;
 
 use crate::addresses;
@@ -128,7 +128,7 @@ fn unchanged_blocks_are_written_once_and_a_partner_has_them_too() {
 }
 
 #[test]
-fn a_region_of_another_size_is_not_filled() {
+fn a_region_of_another_size_is_not_filled_and_its_checkpoint_stays() {
     let dir = tempfile::tempdir().unwrap();
     let _agents = start(dir.path(), Level::Local);
     run(dir.path(), |mut session| {
@@ -138,5 +138,9 @@ fn a_region_of_another_size_is_not_filled() {
         let mut bytes = [0; 999];
         assert!(!Dense::default().restart(&mut session, &mut [(1, &mut bytes)]).unwrap());
         assert_eq!(session.have_restart(), None);
+        assert!(matches!(Dense::default().checkpoint(&mut session, &[(1, &bytes)]), Err(Trouble::Rejected { .. })));
+    });
+    run(dir.path(), |mut session| {
+        assert_eq!(Dense::default().restart(&mut session, &mut [(1, &mut [0; 1000])]), Ok(true))
     });
 }

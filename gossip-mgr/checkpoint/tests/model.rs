@@ -123,7 +123,7 @@ fn names(nodes: impl IntoIterator<Item = usize>) -> BTreeSet<Name> {
 }
 
 fn origin(folder: u32) -> Origin {
-    Origin { folder: format!("/case{folder}"), slurm_job: None }
+    Origin { folder: format!("/case{folder}"), ..Origin::default() }
 }
 
 fn id(number: u32) -> CheckpointId {

@@ -67,9 +67,7 @@ fn cases_of_a_study_do_not_mix() {
     }
     for (folder, step) in [("/case1", Some(1)), ("/case2", Some(2)), ("/case1", Some(1)), ("/case3", None)] {
         cluster.try_run(&NODES, by_hand(folder, false, false), |session| {
-            let mut session = session.unwrap();
-            assert_eq!(read(&mut session), step, "{folder}");
-            session.finish().1.unwrap();
+            assert_eq!(read(&mut session.unwrap()), step, "{folder}");
         });
     }
 }

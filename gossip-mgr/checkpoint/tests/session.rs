@@ -235,9 +235,10 @@ fn a_level_under_way_refuses_another_of_its_kind() {
 fn another_number_of_ranks_and_another_program_are_refused_with_what_to_do() {
     let cluster = Cluster::new(4);
     cluster.run(&NODES, |mut session| write_at(&cluster, &mut session, 1, Level::Xor));
-    let fewer = cluster.try_run(&NODES[..3], |_| {}, |session| session.err().unwrap().to_string());
+    let told = |trouble: Trouble| trouble.lines(|wish| wish.job_command("")).concat();
+    let fewer = cluster.try_run(&NODES[..3], |_| {}, |session| told(session.err().unwrap()));
     assert!(fewer[2].contains("checkpoints of 4 ranks and now runs with 3"), "{fewer:?}");
-    assert!(fewer[2].contains("--from-the-beginning"));
+    assert!(fewer[2].contains("job run --from-the-beginning"));
     let other = cluster.try_run(&NODES, |o| o.program = "ocean".into(), |session| session.err().unwrap().to_string());
     assert!(other[1].contains("checkpoints of the program heat, and this is ocean"), "{other:?}");
     assert_eq!(all_read(&cluster, &NODES), [Some(1); 4], "nothing was removed");

@@ -31,7 +31,7 @@ extern "C" {
 #define SCR_FLAG_CHECKPOINT (1 << 0) /* the program can be restarted from it */
 #define SCR_FLAG_OUTPUT (1 << 1)     /* it is to be where the program's paths say */
 
-int SCR_Init(void);     /* after MPI_Init */
+int SCR_Init(void);     /* after MPI_Init; a failure ends the program, unless GOSSIP_ABORT=0 */
 int SCR_Finalize(void); /* before MPI_Finalize; saves the last checkpoint in SCR_PREFIX */
 char *SCR_Get_version(void); /* not for free() */
 

@@ -2,6 +2,7 @@
 
 mod fortran;
 mod mpi;
+mod refusal;
 mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,24 +69,12 @@ impl State {
 
     /// Which run the program belongs to.
     fn belongs(&self, comm: &Mpi, program: &Path, directory: &Path, is_named: bool) -> Result<Belongs, String> {
-        let run = self.setting("GOSSIP_JOB_RUN").map(|run| run.parse());
-        let run = run.transpose().map_err(|error| format!("GOSSIP_JOB_RUN: {error}"))?;
-        let may_differ = self.is_set("GOSSIP_CONTINUE");
-        let wish = match (run, may_differ, self.is_set("GOSSIP_FROM_THE_BEGINNING")) {
-            // Only `job run` counts the starts.
-            (Some(run), ..) if self.setting("GOSSIP_JOB_RESTARTED").is_some() => {
-                return Ok(Belongs::To { run, may_differ });
-            }
-            (Some(_), _, true) | (_, true, true) => {
-                return Err(
-                    "GOSSIP_FROM_THE_BEGINNING contradicts GOSSIP_CONTINUE and GOSSIP_JOB_RUN: set only one".into()
-                );
-            }
-            (Some(run), ..) => Wish::Run(run),
-            (None, true, _) => Wish::Continue,
-            (None, _, true) => Wish::Anew,
-            (None, false, false) => Wish::Same,
-        };
+        // Only `job run` counts the starts.
+        if let Some(run) = self.setting("GOSSIP_JOB_RUN").filter(|_| self.setting("GOSSIP_JOB_RESTARTED").is_some()) {
+            let run = run.parse().map_err(|error| format!("GOSSIP_JOB_RUN: {error}"))?;
+            return Ok(Belongs::To { run, may_differ: self.is_set("GOSSIP_CONTINUE") });
+        }
+        let wish = Wish::of_variables(|name| self.setting(name))?;
         let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
         let arguments: Vec<&OsStr> = arguments.iter().map(OsString::as_os_str).collect();
         // One rank is enough to read the whole program.
@@ -111,6 +100,7 @@ impl State {
 
     fn options(&self, comm: &Mpi) -> Result<Options, String> {
         self.settings.check()?;
+        refusal::aborts(&self.settings)?;
         let path = std::env::current_exe().unwrap_or_default();
         let program = path.file_name().and_then(OsStr::to_str).unwrap_or("program").to_owned();
         let directory = self.directory()?;
@@ -149,11 +139,16 @@ fn with<T>(work: impl FnOnce(&mut State, &mut Session<Mpi>) -> Result<T, Trouble
         complain(true, "call SCR_Init first, and nothing after SCR_Finalize");
         return None;
     };
+    let was_stopped = session.is_stopped();
     let result = work(state, &mut session);
-    let is_first = session.rank() == 0;
     session.notes().iter().for_each(|note| complain(true, note));
+    match (&result, session.is_stopped().then(Mpi::start).flatten()) {
+        (Ok(_), _) => {}
+        (Err(trouble), Some(comm)) if !was_stopped => refusal::refuse(&comm, &state.settings, trouble),
+        (Err(trouble), _) => complain(session.rank() == 0, &trouble.to_string()),
+    }
     state.session = Some(session);
-    result.map_err(|trouble| complain(is_first, &trouble.to_string())).ok()
+    result.ok()
 }
 
 fn status<T>(result: Option<T>) -> c_int {
@@ -212,26 +207,25 @@ pub extern "C" fn SCR_Init() -> c_int {
         complain(true, "call SCR_Init after MPI_Init and before MPI_Finalize");
         return FAILURE;
     };
-    let is_first = comm.rank() == 0;
-    let options = match (state.session.is_some(), state.options(&comm)) {
-        (false, Ok(options)) => options,
-        (true, _) => {
-            complain(is_first, "SCR_Init is called once");
-            return FAILURE;
-        }
-        (_, Err(error)) => {
-            complain(is_first, &error);
-            return FAILURE;
-        }
+    if state.session.is_some() {
+        complain(comm.rank() == 0, "SCR_Init is called once");
+        return FAILURE;
+    }
+    // The ranks' settings may differ, and all must take the same way.
+    let options = state.options(&comm);
+    let errors = comm.gather(options.as_ref().err().cloned().unwrap_or_default().into_bytes());
+    let started = match (options, errors.iter().find(|error| !error.is_empty())) {
+        (Ok(options), None) => Session::start(comm.clone(), options),
+        (_, error) => Err(Trouble::Order(error.map(escaped).unwrap_or_default().into())),
     };
-    match Session::start(comm, options) {
+    match started {
         Ok(mut session) => {
             session.notes().iter().for_each(|note| complain(true, note));
             state.session = Some(session);
             SUCCESS
         }
         Err(trouble) => {
-            complain(is_first, &trouble.to_string());
+            refusal::refuse(&comm, &state.settings, &trouble);
             FAILURE
         }
     }
@@ -306,7 +300,11 @@ pub unsafe extern "C" fn SCR_Config(config: *const c_char) -> *const c_char {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn SCR_Route_file(name: *const c_char, file: *mut c_char) -> c_int {
     // SAFETY: the caller vouches for it.
-    let Some(name) = (unsafe { text(name) }) else { return FAILURE };
+    let name = unsafe { text(name) };
+    // A program that does not look at the status must not open the file that its buffer has named before.
+    // SAFETY: the caller vouches for the room.
+    unsafe { give(file, "") };
+    let Some(name) = name else { return FAILURE };
     let routed = with(|_, session| {
         let routed = session.route(&name);
         Ok(routed.map_err(|error| complain(true, &format!("rank {}: {name}: {error}", session.rank()))).ok())

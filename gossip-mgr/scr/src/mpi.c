@@ -29,6 +29,11 @@ void gossip_mpi_end(void)
 		MPI_Comm_free(&world);
 }
 
+void gossip_mpi_abort(void)
+{
+	MPI_Abort(MPI_COMM_WORLD, 1);
+}
+
 int gossip_mpi_rank(void)
 {
 	int rank;

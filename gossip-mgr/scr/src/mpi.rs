@@ -7,6 +7,7 @@ use gossip_checkpoint::comm::Comm;
 unsafe extern "C" {
     fn gossip_mpi_start() -> c_int;
     fn gossip_mpi_end();
+    fn gossip_mpi_abort();
     fn gossip_mpi_rank() -> c_int;
     fn gossip_mpi_size() -> c_int;
     fn gossip_mpi_broadcast(bytes: *mut c_void, count: c_int);
@@ -22,6 +23,7 @@ unsafe extern "C" {
 }
 
 /// All ranks of the program. There is one only while MPI runs.
+#[derive(Clone)]
 pub struct Mpi(());
 
 impl Mpi {
@@ -29,6 +31,12 @@ impl Mpi {
     pub fn start() -> Option<Self> {
         // SAFETY: it asks MPI itself whether it may be called.
         (unsafe { gossip_mpi_start() } != 0).then_some(Self(()))
+    }
+
+    /// Ends all ranks, with a status that is not 0.
+    pub fn abort(&self) {
+        // SAFETY: MPI runs as long as there is an `Mpi`.
+        unsafe { gossip_mpi_abort() }
     }
 
     /// Before MPI's end.

@@ -52,7 +52,7 @@ int main(int argc, char **argv)
 
 	if (SCR_Need_checkpoint(&flag) != SCR_FAILURE || flag != 0)
 		return 1;
-	if (SCR_Route_file("x", name) != SCR_FAILURE || SCR_Have_restart(&flag, NULL) != SCR_FAILURE)
+	if (SCR_Route_file("x", strcpy(name, "old")) != SCR_FAILURE || *name || SCR_Have_restart(&flag, NULL) != SCR_FAILURE)
 		return 2;
 	if (SCR_Start_output(NULL, SCR_FLAG_CHECKPOINT | SCR_FLAG_OUTPUT) != SCR_FAILURE || SCR_Complete_output(1) != SCR_FAILURE)
 		return 3;
@@ -83,6 +83,7 @@ int main(int argc, char **argv)
 	if (SCR_Current("x") != SCR_FAILURE || SCR_Drop("x") != SCR_FAILURE || SCR_Delete("x") != SCR_FAILURE)
 		return 13;
 	SCR_Config("SCR_JOB_NAME=../up");
+	SCR_Config("GOSSIP_ABORT=0");
 	MPI_Init(&argc, &argv);
 	/* Such a name, and no agent. */
 	if (SCR_Init() != SCR_FAILURE)

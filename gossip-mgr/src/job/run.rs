@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail};
-use gossip_checkpoint::agent::wire::{AllHeldAnswer, Answer, Ask, Ended, clock};
+use anyhow::{Context, anyhow, bail};
+use gossip_checkpoint::agent::wire::{AllHeldAnswer, Answer, Ask, clock};
 use gossip_checkpoint::choice::Wish;
 use gossip_checkpoint::directory::Directory;
 use gossip_checkpoint::files::Disk;
@@ -15,8 +15,8 @@ use gossip_checkpoint::hold::{Hold, STARTER};
 use gossip_checkpoint::id::{CheckpointId, Job, Name, RunId};
 use gossip_checkpoint::identity::{Identity, resolved};
 use gossip_checkpoint::recovery::{Room, candidates, missing_of_newest, place};
-use gossip_checkpoint::run::{End, Record, merged};
-use gossip_checkpoint::session::{Begun, Search, Waiting};
+use gossip_checkpoint::run::{End, Ended, Record, merged};
+use gossip_checkpoint::session::{Begun, Search, Trouble, Waiting};
 use gossip_checkpoint::store::Store;
 use gossip_process::interruption;
 use gossip_process::text::escaped;
@@ -46,6 +46,7 @@ struct Running<'a> {
     config: &'a Config,
     section: &'a CheckpointSection,
     args: &'a RunArgs,
+    wish: Wish,
     job: Job,
     /// The job's directory.
     directory: PathBuf,
@@ -87,6 +88,7 @@ pub fn run(config: &Config, args: &RunArgs) -> anyhow::Result<()> {
 impl<'a> Running<'a> {
     /// Finds the run that this start belongs to, or makes a new one.
     fn begin(config: &'a Config, section: &'a CheckpointSection, args: &'a RunArgs) -> anyhow::Result<Self> {
+        let (wish, quoted) = (args.wish().map_err(|why| anyhow!(why))?, args.quoted()?);
         let (mut client, welcome) = connect(&section.socket, PATIENCE)?;
         let path = std::env::var_os("SCR_PREFIX").filter(|path| !path.is_empty()).unwrap_or_else(|| ".".into());
         let path = resolved(Path::new(&path)).context("cannot find the job's directory")?;
@@ -99,24 +101,23 @@ impl<'a> Running<'a> {
         let search = Search {
             job,
             identity: &Identity::new(&program, &arguments, args.ranks.try_into()?, &path, true),
-            wish: match args.run {
-                Some(run) => Wish::Run(run),
-                None if args.continues => Wish::Continue,
-                None if args.from_the_beginning => Wish::Anew,
-                None => Wish::Same,
-            },
+            wish,
             directory: Some(&directory),
             lost: args.lost.iter().cloned().collect(),
             patience: Duration::from_secs(args.wait),
         };
         let waits = |waiting: &Waiting| say(&waiting.to_string());
-        let Begun { mut record, seed, .. } = search.run(&mut client, &welcome, &waits, &interruption::requested)?;
+        let begun = search.run(&mut client, &welcome, &waits, &interruption::requested);
+        let refusal = |trouble: Trouble| {
+            anyhow!(trouble.lines(|wish| wish.job_command(&quoted)).iter().map(escaped).collect::<Vec<_>>().join("\n"))
+        };
+        let Begun { mut record, seed, .. } = begun.map_err(refusal)?;
         let job = Job { run: record.run, ..search.job };
         let hold = Hold::take(&Store::new(Disk, &welcome.store).run_folder(&job), STARTER);
         let hold = hold.with_context(|| format!("cannot write to {}", welcome.store.display()))?;
         directory.mark(&mut record);
         client.ask(&Ask::NoteAll { job: job.clone(), record })?;
-        Ok(Self { config, section, args, job, directory: path, seed: seed.map(|(_, id)| id), _hold: hold })
+        Ok(Self { config, section, args, wish, job, directory: path, seed: seed.map(|(_, id)| id), _hold: hold })
     }
 
     fn to_its_end(&self) -> anyhow::Result<()> {
@@ -146,7 +147,8 @@ impl<'a> Running<'a> {
                 ("GOSSIP_JOB_DIRECTORY", self.directory.clone().into()),
                 ("GOSSIP_JOB_RESTARTED", starts.to_string().into()),
                 ("GOSSIP_JOB_KEEP", u8::from(args.keep).to_string().into()),
-                ("GOSSIP_CONTINUE", u8::from(args.continues || args.run.is_some()).to_string().into()),
+                ("GOSSIP_CONTINUE", u8::from(matches!(self.wish, Wish::Continue | Wish::Run(_))).to_string().into()),
+                ("GOSSIP_JOB_ARGUMENTS", args.quoted()?.into()),
                 ("GOSSIP_LOST_NODES", list(&args.lost).into()),
                 ("GOSSIP_JOB_PASSED_OVER", list(&passed_over).into()),
             ];
@@ -158,12 +160,13 @@ impl<'a> Running<'a> {
             starts += 1;
             match watch(config, section, &mut child, &placed)? {
                 Some(status) if status.success() => {
-                    if self.ended(found)? == Some(Ended::MakesWay) {
+                    let record = self.record()?;
+                    if self.makes_way(record.as_ref(), found)? {
                         say(&format!("{} makes way for a node that fails", args.name));
                         futile = 0;
                         continue;
                     }
-                    return if args.keep { Ok(()) } else { self.release() };
+                    return self.release(record);
                 }
                 Some(status) => say(&format!("{} failed with {status}", args.name)),
                 None => say(&format!("{} was ended, as the machine of one of its nodes is gone", args.name)),
@@ -171,18 +174,29 @@ impl<'a> Running<'a> {
         }
     }
 
-    /// Frees the nodes of the run's checkpoints, if the job's directory has the last one.
-    fn release(&self) -> anyhow::Result<()> {
+    /// Notes that the run has ended in order, which a program without `SCR_Finalize` has not done. Frees the nodes of the
+    /// run's checkpoints, if the job's directory has the last one.
+    fn release(&self, record: Option<Record>) -> anyhow::Result<()> {
         let (mut client, _) = connect(&self.section.socket, PATIENCE)?;
         let directory = Directory::new(&self.directory, &self.job);
         let here = directory.record(self.job.run)?;
+        if let Some(record) = record.filter(|record| record.exit != Ended::Finished) {
+            let record = Record { exit: Ended::Finished, ..record };
+            if here.is_some() {
+                directory.note(&record)?;
+            }
+            client.ask(&Ask::NoteAll { job: self.job.clone(), record })?;
+        }
+        if self.args.keep {
+            return Ok(());
+        }
         let is_saved = here.as_ref().is_some_and(|record| record.end == Some(End::Finished));
         let all = self.held()?;
         let is_awaited = |ran: BTreeSet<Name>| all.silent.iter().any(|(node, _)| ran.contains(node));
         if !is_saved && (!all.held.is_empty() || is_awaited(self.ran()?)) {
-            let name = &self.args.name;
             say(&format!(
-                "{name} is done. Its checkpoints stay on the nodes, because its directory does not have the last one"
+                "{} is done. Its checkpoints stay on the nodes, because its directory lacks some",
+                self.args.name
             ));
             return Ok(());
         }
@@ -210,17 +224,22 @@ impl<'a> Running<'a> {
         }
     }
 
-    /// How the processes that were started after `found` ended, as they said.
-    fn ended(&self, found: Option<CheckpointId>) -> anyhow::Result<Option<Ended>> {
-        let started_after = found.map_or(0, |id| id.attempt);
-        Ok(self.held()?.ended.filter(|(attempt, _)| *attempt > started_after).map(|(_, ended)| ended))
+    /// Whether the processes that were started after `found` were told to leave a node. The agent that has heard it may
+    /// be gone with that node, and a program with the library of an earlier release tells only the agent.
+    fn makes_way(&self, record: Option<&Record>, found: Option<CheckpointId>) -> anyhow::Result<bool> {
+        let said = self.held()?.ended.max(record.map(|record| (record.attempt, record.exit)));
+        Ok(said.is_some_and(|(attempt, ended)| attempt > found.map_or(0, |id| id.attempt) && ended == Ended::MakesWay))
+    }
+
+    /// What the nodes that answer know of the run.
+    fn record(&self) -> anyhow::Result<Option<Record>> {
+        let (mut client, _) = connect(&self.section.socket, PATIENCE)?;
+        Ok(merged(&client.all_runs(&self.job)?.sightings).remove(&self.job.run))
     }
 
     /// Nodes on which the run's ranks were at its last start, as far as this node knows.
     fn ran(&self) -> anyhow::Result<BTreeSet<Name>> {
-        let (mut client, _) = connect(&self.section.socket, PATIENCE)?;
-        let record = merged(&client.all_runs(&self.job)?.sightings).remove(&self.job.run);
-        Ok(record.map(|record| record.nodes).unwrap_or_default())
+        Ok(self.record()?.map(|record| record.nodes).unwrap_or_default())
     }
 
     /// Waits until there are enough nodes, and those with needed data answer.

@@ -71,6 +71,10 @@ impl Job {
                 command
             }
         };
+        // A kill may hit a job that has written its result, or has ended in order. Its user then says that it goes on.
+        if text().contains("ends at step") {
+            command.env("GOSSIP_CONTINUE", "1");
+        }
         let log = File::options().create(true).append(true).open(self.log()).unwrap();
         self.child = Some(command.current_dir(&self.folder).stderr(log).spawn().unwrap());
     }

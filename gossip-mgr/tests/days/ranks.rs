@@ -106,7 +106,7 @@ fn options(environment: &Environment, work: &Work, ranks: u32, directory: &Path)
     let identity = Identity::new(Path::new("solver"), &arguments, ranks, directory, false);
     let belongs = match get("GOSSIP_JOB_RUN") {
         Some(run) => Belongs::To { run: run.parse().expect("a run"), may_differ: false },
-        None => Belongs::Sought(Box::new(identity), Wish::Same),
+        None => Belongs::Sought(Box::new(identity), Wish::of_variables(|name| std::env::var(name).ok()).unwrap()),
     };
     Options {
         job: get("SCR_JOB_NAME").unwrap_or("solver").parse().expect("a name"),

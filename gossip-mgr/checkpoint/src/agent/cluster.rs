@@ -62,8 +62,9 @@ impl Shared {
     ) -> AllHeldAnswer {
         let mut all = AllHeldAnswer::default();
         if let Some(store) = &self.shared {
-            let Found { held, damaged, newer } = held(store, &Keeper::Shared, job, verify, is_brief, &self.summaries);
-            (all.held, all.damaged, all.newer) = (held, damaged, newer);
+            let Found { held, damaged, newer, unreadable } =
+                held(store, &Keeper::Shared, job, verify, is_brief, &self.summaries);
+            (all.held, all.damaged, all.newer, all.unreadable) = (held, damaged, newer, unreadable);
         }
         let begin = clock();
         for (node, answer) in self.at_some(&Ask::Held { job: job.clone(), verify, is_brief }, only) {
@@ -78,6 +79,7 @@ impl Shared {
                     all.held.extend(answer.held);
                     all.damaged.extend(answer.damaged);
                     all.newer.extend(answer.newer);
+                    all.unreadable.extend(answer.unreadable);
                     all.ended = all.ended.max(answer.ended);
                     let known = [all.expected_loss_s, answer.expected_loss_s].into_iter().flatten();
                     all.expected_loss_s = known.max_by_key(|(attempt, _)| *attempt);

@@ -6,9 +6,10 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use super::wire::{Ended, Progress, Task};
+use super::wire::{Progress, Task};
 use super::{LOG, locked};
 use crate::id::{CheckpointId, Job, Level};
+use crate::run::Ended;
 
 /// Levels to which checkpoints did not come, with the newest of these and the reason.
 type Failures = Vec<(CheckpointId, Level, String)>;

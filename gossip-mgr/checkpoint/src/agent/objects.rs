@@ -14,11 +14,12 @@ use crate::store::{Store, Unusable};
 impl Shared {
     pub(super) fn held(&self, job: &Job, verify: Option<CheckpointId>, is_brief: bool) -> HeldAnswer {
         let keeper = Keeper::Node(self.own.node.clone());
-        let Found { held, damaged, newer } = held(&self.store, &keeper, job, verify, is_brief, &self.summaries);
+        let Found { held, damaged, newer, unreadable } =
+            held(&self.store, &keeper, job, verify, is_brief, &self.summaries);
         let (ended, failed) = self.jobs.reported(job);
         let expected_loss_s = locked(&self.policy).expected_loss_s(&job.to_string());
         let failing = (self.own.health)();
-        HeldAnswer { held, damaged, clock: clock(), failing, ended, expected_loss_s, newer, failed }
+        HeldAnswer { held, damaged, clock: clock(), failing, ended, expected_loss_s, newer, failed, unreadable }
     }
 
     /// Whether so many bytes more are within the store's quota.
@@ -44,6 +45,20 @@ pub(super) struct Found {
     pub held: Vec<Held>,
     pub damaged: Vec<String>,
     pub newer: Vec<String>,
+    pub unreadable: Vec<String>,
+}
+
+impl Found {
+    fn note(&mut self, fault: &Unusable) {
+        match fault {
+            Unusable::Newer(_) => return self.newer.push(fault.to_string()),
+            Unusable::Io { error, .. } if error.kind() != io::ErrorKind::NotFound => {
+                self.unreadable.push(fault.to_string());
+            }
+            _ => {}
+        }
+        self.damaged.push(fault.to_string());
+    }
 }
 
 pub(super) fn held(
@@ -61,7 +76,11 @@ pub(super) fn held(
         Vec::new()
     });
     for id in ids {
-        for object in store.objects(job, id).unwrap_or_default() {
+        let objects = store.objects(job, id).unwrap_or_else(|error| {
+            found.note(&Unusable::Io { path: store.folder(job, id).display().to_string(), error });
+            Vec::new()
+        });
+        for object in objects {
             paths.insert(store.path(job, id, object));
             let label = match verify == Some(id) {
                 true if is_brief && !matches!(object, Object::Piece { .. }) => {
@@ -76,8 +95,7 @@ pub(super) fn held(
                     let label = if is_brief { label.summary() } else { label };
                     found.held.push(Held { keeper: keeper.clone(), object, label, id });
                 }
-                Err(error @ Unusable::Newer(_)) => found.newer.push(error.to_string()),
-                Err(error) => found.damaged.push(error.to_string()),
+                Err(fault) => found.note(&fault),
             }
         }
     }

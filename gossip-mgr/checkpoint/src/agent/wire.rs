@@ -12,7 +12,7 @@ use crate::id::{CheckpointId, Job, Level, Name, Object};
 use crate::manifest::{Manifest, StripeSet};
 use crate::policy::Facts;
 use crate::recovery::{Held, Place, Source};
-use crate::run::{Record, Sighting};
+use crate::run::{Ended, Record, Sighting};
 use crate::topology::Host;
 
 /// The version of the protocol.
@@ -61,17 +61,6 @@ pub enum Progress {
     },
     /// It was given up; why.
     Failed(String),
-}
-
-/// How a job's processes ended, as they say.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Ended {
-    /// They have not, or they died.
-    Not,
-    /// It is done.
-    Finished,
-    /// It made way and is to be started elsewhere.
-    MakesWay,
 }
 
 /// A request. The first group is answered to other nodes, too.
@@ -326,6 +315,9 @@ pub struct HeldAnswer {
     /// Levels that checkpoints did not come to on this node, with the newest reason of each.
     #[serde(default)]
     pub failed: Vec<(CheckpointId, Level, String)>,
+    /// Those of `damaged` that the system does not let the agent read. They may be intact.
+    #[serde(default)]
+    pub unreadable: Vec<String>,
 }
 
 /// The answers of all nodes to [`Ask::Held`], put together.
@@ -351,6 +343,9 @@ pub struct AllHeldAnswer {
     /// Levels that checkpoints did not come to, with the node and its newest reason.
     #[serde(default)]
     pub failed: Vec<(Name, CheckpointId, Level, String)>,
+    /// Those of `damaged` that the system does not let an agent read. They may be intact.
+    #[serde(default)]
+    pub unreadable: Vec<String>,
 }
 
 /// All nodes' records of a job's runs.

@@ -146,6 +146,7 @@ impl<C: Comm> Session<C> {
             all.held.extend(now.held.into_iter().filter(|held| held.id == id));
             all.silent.extend(now.silent);
             all.damaged.extend(now.damaged);
+            all.unreadable.extend(now.unreadable);
         }
     }
 
@@ -174,6 +175,9 @@ impl<C: Comm> Session<C> {
     fn look(&mut self) -> Result<Found, Trouble> {
         let mut ids = BTreeSet::new();
         let (mut all, chosen) = self.choose(&mut ids)?;
+        if let Some(what) = all.unreadable.first().filter(|_| chosen.is_empty()) {
+            return Err(Trouble::Unreadable { job: self.options.job.to_string(), what: what.clone() });
+        }
         let latest = ids.last().copied();
         let is_first_look = self.excluded.is_empty() && self.history.is_empty() && self.number == 0;
         let attempt = match latest {
@@ -185,7 +189,8 @@ impl<C: Comm> Session<C> {
         all.damaged.sort_unstable();
         all.damaged.dedup();
         notes.extend(all.damaged.iter().map(|damaged| format!("not used: {damaged}")));
-        if let (None, Some(latest)) = (chosen.first(), latest) {
+        // Checkpoints that the program has turned down are not lost.
+        if let Some(latest) = latest.filter(|_| chosen.is_empty() && self.excluded.is_empty()) {
             let silent = silent(&all);
             let silent: Vec<&str> = silent.iter().map(Name::as_str).collect();
             let away =

@@ -6,6 +6,7 @@ mod background;
 mod find;
 pub mod layout;
 mod output;
+mod placed;
 mod routes;
 mod search;
 mod segments;
@@ -20,7 +21,7 @@ use std::time::{Duration, Instant};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::agent::client::Client;
-use crate::agent::wire::{Answer, Ask, Ended, LevelSettings, Welcome};
+use crate::agent::wire::{Answer, Ask, LevelSettings, Welcome};
 use crate::comm::Comm;
 use crate::directory::Directory;
 use crate::files::Disk;
@@ -30,11 +31,12 @@ use crate::id::{CheckpointId, Job, Level};
 use crate::manifest::Manifest;
 use crate::policy::{Facts, Fixed, Policy};
 use crate::recovery::{Candidate, Kept, candidates};
-use crate::run::Record;
+use crate::run::{Ended, Record};
 use crate::store::Store;
 use layout::Layout;
 pub use output::Kind;
 use output::Writing;
+use placed::Placed;
 use routes::{Reads, Targets};
 pub use search::{Begun, Search};
 use segments::Seed;
@@ -91,8 +93,12 @@ pub struct Session<C> {
     seed: Option<Seed>,
     /// The program's own paths for the files of the checkpoint that was last written or read.
     targets: Option<(CheckpointId, Targets)>,
-    /// Whether the program could not read a checkpoint.
-    has_rejected: bool,
+    /// The files that this rank has put at such paths, once that is needed.
+    placed: Option<Placed>,
+    /// The checkpoints that the program could not use.
+    rejected: BTreeSet<CheckpointId>,
+    /// Intact checkpoints that this start has passed over, with those that they refer to. It does not remove them.
+    spared: BTreeSet<CheckpointId>,
     store: Store<Disk>,
     of_rank: Vec<usize>,
     levels: Vec<LevelSettings>,
@@ -117,6 +123,7 @@ pub struct Session<C> {
     due: Option<Level>,
     needs: Vec<CheckpointId>,
     leaving: Leaving,
+    /// Whether this start has written a checkpoint, and so has removed the leftovers of earlier ones.
     swept: bool,
     started: Instant,
     /// Seconds after `started`; before it for those of earlier attempts.
@@ -222,6 +229,8 @@ impl<C: Comm> Session<C> {
     pub fn withdraw(&mut self, name: &str) -> Result<(), Trouble> {
         let id = self.named(name)?;
         self.excluded.insert(id);
+        self.rejected.remove(&id);
+        self.spared.remove(&id);
         let is_offered = self.offer.as_ref().is_some_and(|offer| offer.manifests[0].id == id);
         if is_offered { self.find() } else { Ok(()) }
     }
@@ -290,9 +299,17 @@ impl<C: Comm> Session<C> {
     pub(crate) fn stop_at_newer(&mut self, newer: Option<&Newer>) -> Result<(), Trouble> {
         let all: Vec<Option<String>> = collect(&self.comm, &newer.map(ToString::to_string));
         let Some(what) = all.into_iter().flatten().next() else { return Ok(()) };
-        let trouble = Trouble::Newer { job: self.options.job.to_string(), what };
+        Err(self.stop(Trouble::Newer { job: self.options.job.to_string(), what }))
+    }
+
+    fn stop(&mut self, trouble: Trouble) -> Trouble {
         self.state = State::Stopped(trouble.clone());
-        Err(trouble)
+        trouble
+    }
+
+    /// Whether the session has refused to go on. It writes no checkpoint any more, so the program should end.
+    pub fn is_stopped(&self) -> bool {
+        matches!(self.state, State::Stopped(_))
     }
 
     /// The same as [`Session::complete_restart`], with the reason for which this rank could not read its files, or "".
@@ -305,12 +322,11 @@ impl<C: Comm> Session<C> {
         let (targets, doubt) = self.reads.take().map(|(_, reads)| reads.end()).unwrap_or_default();
         let agreed = self.agree(offer.manifests[0].name.clone(), why);
         if agreed.is_err() {
-            self.has_rejected = true;
+            self.rejected.insert(offer.own.id);
+            self.spared.extend(offer.needed.iter().chain([&offer.own.id]));
             // The checkpoint is intact. A program that began anew would soon replace it.
             if let Some(why) = collect(&self.comm, &doubt).into_iter().flatten().next() {
-                let trouble = Trouble::Ambiguous { job: self.options.job.to_string(), why };
-                self.state = State::Stopped(trouble.clone());
-                return Err(trouble);
+                return Err(self.stop(Trouble::Ambiguous { job: self.options.job.to_string(), why }));
             }
         }
         match agreed {
@@ -416,7 +432,24 @@ impl<C: Comm> Session<C> {
         if matches!(self.leaving, Leaving::Writing(_)) {
             self.follow();
         }
+        if self.leaving == Leaving::Ready && self.record.exit != Ended::MakesWay {
+            // The program may end without another call.
+            self.note_exit(Ended::MakesWay);
+        }
         self.leaving == Leaving::Ready
+    }
+
+    /// Tells the job's directory and its nodes how the program ends, before it does. Collective.
+    fn note_exit(&mut self, exit: Ended) {
+        self.record.exit = exit;
+        if let Some(directory) = self.directory.as_ref().filter(|_| self.comm.rank() == 0 && self.record.is_marked) {
+            // The nodes' records say the same.
+            let _ = directory.note(&self.record);
+        }
+        if let Err(why) = self.note() {
+            self.say(format!("the run's end could not be noted on its nodes: {why}"));
+        }
+        self.tell(exit);
     }
 
     /// A checkpoint that is as safe as `level` is, to refer to from one of that level: the newest that is complete, written

@@ -1,13 +1,11 @@
 //! Writing checkpoints and output.
 
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use super::routes::Writes;
+use super::placed::{Placed, Purpose};
+use super::routes::{Targets, Writes};
 use super::trouble::{Trouble, order};
 use super::{ASK_AGAIN, Leaving, Session, State, collect};
 use crate::agent::wire::{Ask, clock};
@@ -42,12 +40,19 @@ impl<C: Comm> Session<C> {
     /// Begins to write; none as a name gives it one.
     ///
     /// # Errors
-    /// If something else goes on.
+    /// If something else goes on, or if the program has rejected all checkpoints that it has read.
     pub fn start_output(&mut self, name: Option<&str>, kind: Kind) -> Result<(), Trouble> {
         match &self.state {
             State::Idle => {}
             State::Stopped(trouble) => return Err(trouble.clone()),
             _ => return Err(order("an output begins between other calls")),
+        }
+        if kind != Kind::Output && !self.swept && self.restored.is_none() {
+            // The program has begun anew, although there are intact checkpoints. Each later start would get the new one.
+            if !self.rejected.is_empty() {
+                return Err(self.stop(Trouble::Rejected { job: self.options.job.to_string() }));
+            }
+            self.spared.extend(self.history.iter().map(|kept| kept.id));
         }
         let begin = Instant::now();
         let level = if kind == Kind::Output { Level::Local } else { self.level_that_is_due() };
@@ -102,9 +107,14 @@ impl<C: Comm> Session<C> {
         }
     }
 
+    /// The checkpoints that are not to be removed.
+    fn kept(&self) -> BTreeSet<CheckpointId> {
+        &to_keep(&self.history) | &self.spared
+    }
+
     /// Removes checkpoints that are not needed any more. If one cannot be removed now, the next call does it.
     pub(super) fn prune(&mut self) {
-        let keep = to_keep(&self.history);
+        let keep = self.kept();
         self.history.retain(|kept| keep.contains(&kept.id));
         self.failed.retain(|id, _| keep.contains(id));
         self.given_up.retain(|id| keep.contains(id));
@@ -184,7 +194,7 @@ impl<C: Comm> Session<C> {
         }
         if !std::mem::replace(&mut self.swept, true) && self.comm.rank() == 0 {
             // Removes checkpoints of earlier attempts that cannot be restarted from.
-            let keep = to_keep(&self.history);
+            let keep = self.kept();
             let _ = self.agent.ask(&Ask::PruneAll { job: self.job.clone(), keep, newest: id });
             self.forget_outlived();
         }
@@ -252,44 +262,27 @@ impl<C: Comm> Session<C> {
     }
 
     /// Copies this rank's files to the paths that the program gave them.
-    fn put_out(&self, writing: &Writing) -> Result<(), Trouble> {
-        let failed = put(&self.folder(writing.id), &writing.files.targets(), copy).err();
+    fn put_out(&mut self, writing: &Writing) -> Result<(), Trouble> {
+        let failed = self.put(writing.id, &writing.files.targets(), Purpose::Output).err();
         self.agree(writing.name.clone(), &failed.map(|error| error.to_string()).unwrap_or_default())
+    }
+
+    /// Copies files of this rank's piece to the program's own paths, and tells of files that were in the way. Collective.
+    pub(super) fn put(&mut self, id: CheckpointId, targets: &Targets, purpose: Purpose) -> io::Result<()> {
+        let (folder, rank) = (self.folder(id), self.comm.rank());
+        let listed = || self.directory.as_ref().map(|directory| Placed::of(directory, rank)).unwrap_or_default();
+        let put = self.placed.get_or_insert_with(listed).put(&folder, targets, purpose);
+        let notes = put.as_deref().unwrap_or_default();
+        let all: Vec<(Option<String>, usize)> = collect(&self.comm, &(notes.first().cloned(), notes.len()));
+        let count: usize = all.iter().map(|(_, count)| count).sum();
+        if let Some(first) = all.into_iter().find_map(|(first, _)| first) {
+            self.say(if count == 1 { first } else { format!("{first} (the first of {count} such files)") });
+        }
+        put.map(drop)
     }
 
     /// How long the program waited for the newest checkpoint of a level.
     pub(super) fn blocked(&self, level: Level) -> Duration {
         Duration::from_secs_f64(self.blocking_s[level.index()].unwrap_or(0.0))
     }
-}
-
-/// Copies a file to a name that is free.
-pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    let mut source = File::open(from)?;
-    let mut copy = File::options().write(true).create_new(true).mode(source.metadata()?.mode()).open(to)?;
-    io::copy(&mut source, &mut copy)?;
-    copy.sync_all()
-}
-
-/// Gives files of `folder` the program's own paths, each at once. `make` makes a file under a free name from another.
-pub(super) fn put<'a>(
-    folder: &Path,
-    targets: impl IntoIterator<Item = (&'a String, &'a PathBuf)>,
-    make: impl Fn(&Path, &Path) -> io::Result<()>,
-) -> io::Result<()> {
-    let at = |path: &Path, error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
-    let mut parents = BTreeSet::new();
-    for (name, target) in targets {
-        let (from, parent) = (folder.join(name), target.parent().unwrap_or(Path::new("/")));
-        let put = || {
-            std::fs::create_dir_all(parent)?;
-            let made = tempfile::Builder::new().suffix(".unfinished").make_in(parent, |to| make(&from, to))?;
-            // Renaming does nothing if both are names of one file already. So the free name is removed in any case.
-            std::fs::rename(made.path(), target)
-        };
-        put().map_err(|error| at(target, error))?;
-        parents.insert(parent);
-    }
-    // The checkpoints may go as soon as the files are there: their names must outlast a crash, too.
-    parents.into_iter().try_for_each(|parent| File::open(parent)?.sync_all().map_err(|error| at(parent, error)))
 }

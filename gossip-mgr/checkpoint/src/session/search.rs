@@ -15,7 +15,7 @@ use crate::choice::{Choice, Start, Wish};
 use crate::directory::Directory;
 use crate::id::{Job, Name, RunId};
 use crate::identity::Identity;
-use crate::run::{End, Record, merged};
+use crate::run::{End, Ended, Record, merged};
 
 /// Ranks of an earlier start that were killed are gone within this time.
 const ENDING: Duration = Duration::from_secs(10);
@@ -92,8 +92,9 @@ pub(super) fn chosen(agent: &mut Client, job: &Job, directory: Option<&Directory
     if let Some(here) = directory.map_or(Ok(None), |directory| directory.record(job.run)).map_err(unreadable(job))? {
         record.join(&here);
     }
-    // The program may have failed after its orderly end.
-    Begun::new(if record.end == Some(End::Finished) { record.revised() } else { record }, job, &all, directory)
+    // The program may have been sent away, or have failed after its orderly end.
+    let has_ended = record.end == Some(End::Finished) || record.exit != Ended::Not;
+    Begun::new(if has_ended { record.revised() } else { record }, job, &all, directory)
 }
 
 impl Search<'_> {

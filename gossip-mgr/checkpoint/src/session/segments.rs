@@ -6,15 +6,15 @@
 
 use std::io;
 
-use super::output::put;
-use super::{Leaving, Session, State, Trouble, collect, share};
-use crate::agent::wire::{Ended, clock};
+use super::placed::Purpose;
+use super::{Session, Trouble, collect, share};
+use crate::agent::wire::clock;
 use crate::comm::Comm;
 use crate::directory::Directory;
 use crate::id::{CheckpointId, Level, Object, RunId};
 use crate::manifest::Manifest;
 use crate::recovery::Kept;
-use crate::run::End;
+use crate::run::{End, Ended, Record};
 
 /// A checkpoint in the job's directory, and the run that has saved it.
 pub type Seed = (RunId, CheckpointId);
@@ -55,92 +55,89 @@ impl<C: Comm> Session<C> {
         self.number = 0;
         self.find()?;
         let Some(name) = self.have_restart() else { return Err(self.unusable("the nodes have lost it again".into())) };
-        self.say(format!(
-            "job {} goes on from {name}, which its last orderly end has saved. GOSSIP_FROM_THE_BEGINNING=1 starts anew (job \
-             run: --from-the-beginning)",
-            self.options.job
-        ));
+        self.say(format!("job {} goes on from {name}, which its last orderly end has saved", self.options.job));
         Ok(())
     }
 
     /// Ends the session, and saves the last checkpoint. Work in the background goes on without it. Returns the messages
     /// for the user, and the error if the checkpoint could not be saved. Then it stays on the nodes.
     pub fn finish(mut self) -> (Vec<String>, Result<(), Trouble>) {
-        if matches!(self.state, State::Stopped(_)) {
+        if self.is_stopped() {
             return (self.notes, Ok(()));
         }
         // The next run needs the room.
         self.prune();
-        let ended = if self.leaving == Leaving::Ready { Ended::MakesWay } else { Ended::Finished };
-        let result = if ended == Ended::Finished { self.end_run() } else { Ok(()) };
-        self.tell(ended);
+        let mut result = Ok(());
+        if self.record.exit != Ended::MakesWay {
+            self.record.exit = Ended::Finished;
+            result = self.end_run().map_err(|why| Trouble::Unsaved { job: self.options.job.to_string(), why });
+            self.note_exit(Ended::Finished);
+        }
         // Nobody's processes end before all have been heard.
         self.comm.gather(Vec::new());
         (self.notes, result)
     }
 
-    fn end_run(&mut self) -> Result<(), Trouble> {
-        let job = self.options.job.to_string();
-        let unsaved = |why| Trouble::Unsaved { job: job.clone(), why };
+    /// Saves the last checkpoint, and ends the run if the nodes have nothing else that is wanted.
+    fn end_run(&mut self) -> Result<(), String> {
         let newest = self.history.iter().rfind(|kept| !self.excluded.contains(&kept.id)).cloned();
+        let mut record = self.record.clone();
         match (&newest, &self.directory) {
             (Some(kept), Some(directory)) if self.options.saves => {
-                if let Some(why) = first_error(&self.comm, &self.save(directory, kept)) {
-                    return Err(unsaved(why));
-                }
+                first_error(&self.comm, &self.save(directory, kept)).map_or(Ok(()), Err)?;
                 let has = |rank| directory.has(self.job.run, kept.id, rank);
                 let is_whole = (self.comm.rank() == 0).then(|| (0..self.comm.size()).all(has));
-                if !share::<bool>(&self.comm, is_whole.as_ref()) {
+                let is_shared: bool = share(&self.comm, is_whole.as_ref());
+                let targets = self.targets.take().filter(|(id, _)| *id == kept.id).map(|(_, targets)| targets);
+                let put = self.put(kept.id, &targets.unwrap_or_default(), Purpose::Checkpoint);
+                first_error(&self.comm, &put).map_or(Ok(()), Err)?;
+                if !is_shared {
+                    let job = &self.options.job;
                     self.say(format!(
                         "job {job}: its nodes do not share its directory, so its checkpoints stay on them"
                     ));
                     return Ok(());
                 }
-                self.record.saved = Some(kept.id);
+                record.saved = Some(kept.id);
             }
-            (None, _) if self.history.is_empty() && !self.has_rejected => {}
+            (None, _) if self.history.is_empty() && self.spared.is_empty() => {}
             // The nodes have the only copy.
             _ => return Ok(()),
         }
-        if self.options.ends_run {
-            (self.record.end, self.record.ended_at) = (Some(End::Finished), clock() as u64);
+        // A program that has begun anew beside earlier checkpoints has not made them needless.
+        if self.options.ends_run && (self.restored.is_some() || self.spared.is_empty()) {
+            (record.end, record.ended_at) = (Some(End::Finished), clock() as u64);
         }
         let noted = match self.directory.as_ref().filter(|_| self.comm.rank() == 0) {
-            Some(directory) if newest.is_some() || self.record.is_marked => self.commit(directory, newest.as_ref()),
+            Some(directory) if newest.is_some() || record.is_marked => self.commit(directory, &record, newest.as_ref()),
             _ => Ok(()),
         };
-        if let Some(why) = first_error(&self.comm, &noted) {
-            return Err(unsaved(why));
-        }
-        // The end is on this node before the program says that it is done; the others hear of it at the same time.
-        if let Err(why) = self.note() {
-            self.say(format!("the run's end could not be noted on its nodes: {why}"));
-        }
+        first_error(&self.comm, &noted).map_or(Ok(()), Err)?;
+        self.record = record;
         Ok(())
     }
 
-    /// Copies this rank's piece to the job's directory, and gives its files the paths by which the program knows them.
+    /// Copies this rank's piece to the job's directory, with those that it refers to.
     fn save(&self, directory: &Directory, kept: &Kept) -> io::Result<()> {
         let rank = self.comm.rank();
-        let save = |id| {
+        kept.needs.iter().chain([&kept.id]).try_for_each(|&id| {
             let manifest = self.store.manifest(&self.job, id, Object::Piece { rank }, rank);
             directory.save(&self.store, &manifest.map_err(io::Error::other)?)
-        };
-        kept.needs.iter().try_for_each(|&id| save(id).map(drop))?;
-        let folder = save(kept.id)?;
-        let targets = self.targets.iter().filter(|(id, _)| *id == kept.id).flat_map(|(_, targets)| targets);
-        // A second name takes no room. It cannot lie on another file system, and some have no such names.
-        put(&folder, targets, |from, to| std::fs::hard_link(from, to).or_else(|_| super::output::copy(from, to)))
+        })
     }
 
     /// Makes the saved checkpoint count, and then removes the one that it replaces.
-    fn commit(&self, directory: &Directory, newest: Option<&Kept>) -> io::Result<()> {
-        directory.note(&self.record)?;
-        // What cannot be removed only takes room. A checkpoint that the program could not read may still be wanted.
+    fn commit(&self, directory: &Directory, record: &Record, newest: Option<&Kept>) -> io::Result<()> {
+        directory.note(record)?;
+        // A checkpoint that the program has not used may still be wanted.
+        if !self.spared.is_empty() {
+            return Ok(());
+        }
+        // What cannot be removed only takes room.
         if let Some(kept) = newest {
             let _ = directory.prune(self.job.run, kept.id, &kept.needs);
         }
-        if let Some(last) = self.record.follows.filter(|_| !self.has_rejected) {
+        if let Some(last) = record.follows {
             let _ = directory.forget(last);
         }
         Ok(())

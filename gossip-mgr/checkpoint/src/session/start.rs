@@ -13,7 +13,7 @@ use super::search::{self, Begun, Search};
 use super::trouble::{Trouble, Waiting, order};
 use super::{Leaving, Session, State, collect, leads, share};
 use crate::agent::client::Client;
-use crate::agent::wire::{Answer, Ask, Ended, Welcome, random};
+use crate::agent::wire::{Answer, Ask, Welcome, random};
 use crate::choice::Wish;
 use crate::comm::Comm;
 use crate::directory::Directory;
@@ -22,7 +22,7 @@ use crate::hold::{Hold, RANKS};
 use crate::id::{Job, Level, Name, RunId};
 use crate::identity::Identity;
 use crate::manifest::Hash;
-use crate::run::Record;
+use crate::run::{Ended, Record};
 use crate::store::Store;
 
 /// How long the agent may take to be started again when a job begins.
@@ -138,7 +138,9 @@ impl<C: Comm> Session<C> {
             directory,
             seed,
             targets: None,
-            has_rejected: false,
+            placed: None,
+            rejected: BTreeSet::new(),
+            spared: BTreeSet::new(),
             levels: welcome.levels.clone(),
             notes: Vec::new(),
             hold: None,

@@ -7,24 +7,20 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::choice::Wish;
 use crate::id::{Level, Name, RunId};
 use crate::topology::NoPlace;
 
-const CONTINUE: &str = "To continue from them, set GOSSIP_CONTINUE=1 (job run: --continue)";
-const ANEW: &str =
-    "To begin anew and keep the checkpoints, set GOSSIP_FROM_THE_BEGINNING=1 (job run: --from-the-beginning)";
 /// A refusal names so many runs.
 const MOST_RUNS: usize = 5;
 
-/// The runs that a start could continue, and how the user says so.
-fn choices(runs: &[(RunId, Vec<String>)]) -> String {
-    if let [(_, differences)] = runs {
-        return format!("It has the checkpoints of another start: {}. {CONTINUE}", differences.join("; "));
+/// Why a start continues none of these runs.
+fn doubts(runs: &[(RunId, Vec<String>)]) -> String {
+    if let [(_, reasons)] = runs {
+        return format!("It has the checkpoints of an earlier run: {}", reasons.join("; "));
     }
-    let each = runs.iter().take(MOST_RUNS).map(|(run, differences)| {
-        format!(" Set GOSSIP_JOB_RUN={run} (job run: --run {run}) for this one: {}", differences.join("; "))
-    });
-    format!("It has the checkpoints of {} other starts.{}", runs.len(), each.collect::<Vec<_>>().join("."))
+    let each = runs.iter().take(MOST_RUNS).map(|(run, reasons)| format!(". Run {run}: {}", reasons.join("; ")));
+    format!("It has the checkpoints of {} earlier runs{}", runs.len(), each.collect::<String>())
 }
 
 /// An error of a session. All ranks get the same.
@@ -55,7 +51,7 @@ pub enum Trouble {
         other: String,
     },
     /// Another number of ranks.
-    #[error("job {job} has checkpoints of {then} ranks and now runs with {now}: start it with {then}. {ANEW}")]
+    #[error("job {job} has checkpoints of {then} ranks and now runs with {now}: start it with {then}")]
     Ranks {
         /// The job.
         job: String,
@@ -65,7 +61,7 @@ pub enum Trouble {
         now: u32,
     },
     /// Another program.
-    #[error("job {job} has checkpoints of the program {then}, and this is {now}. {CONTINUE}. {ANEW}")]
+    #[error("job {job} has checkpoints of the program {then}, and this is {now}")]
     Program {
         /// The job.
         job: String,
@@ -74,12 +70,12 @@ pub enum Trouble {
         /// The program that wants to use them.
         now: String,
     },
-    /// Runs that differ from this start have checkpoints.
-    #[error("job {job} was not started, and nothing was changed. {}. {ANEW}", choices(.runs))]
+    /// Runs that have ended, or that differ from this start, have checkpoints.
+    #[error("job {job} was not started, and nothing was changed. {}", doubts(.runs))]
     Doubt {
         /// The job.
         job: String,
-        /// Each run, and in what it differs.
+        /// Each run, and why it is not continued.
         runs: Vec<(RunId, Vec<String>)>,
     },
     /// The user has named a run without checkpoints.
@@ -91,9 +87,7 @@ pub enum Trouble {
         run: RunId,
     },
     /// The job's directory has something that cannot be used.
-    #[error(
-        "job {job}: what its last run has saved in its directory cannot be used: {why}. Mend that to continue. {ANEW}"
-    )]
+    #[error("job {job}: what its last run has saved in its directory cannot be used: {why}. Mend that to continue")]
     Saved {
         /// The job.
         job: String,
@@ -102,8 +96,8 @@ pub enum Trouble {
     },
     /// The job's directory does not take the last checkpoint.
     #[error(
-        "job {job}: its last checkpoint cannot be saved: {why}. The checkpoint stays on the nodes, and the next start there \
-         continues from it"
+        "job {job}: its last checkpoint cannot be saved: {why}. The checkpoint stays on the nodes, and a start there \
+         can continue from it"
     )]
     Unsaved {
         /// The job.
@@ -112,14 +106,29 @@ pub enum Trouble {
         why: String,
     },
     /// A restart has failed, because a path may mean several files.
-    #[error(
-        "job {job}: {why}. Start it where it ran before. Until then no checkpoint is written, so that this one stays. {ANEW}"
-    )]
+    #[error("job {job}: {why}. Start it where it ran before. The checkpoint stays")]
     Ambiguous {
         /// The job.
         job: String,
         /// The paths.
         why: String,
+    },
+    /// The program has begun anew, because it could not use its checkpoints.
+    #[error(
+        "job {job}: the program could not use its checkpoints, and has begun anew. They are intact, and no new one takes \
+         their place. If its input has a mistake, correct that"
+    )]
+    Rejected {
+        /// The job.
+        job: String,
+    },
+    /// No checkpoint can be used, but one may be intact.
+    #[error("job {job}: a checkpoint cannot be read now: {what}. It is kept. Mend that to continue")]
+    Unreadable {
+        /// The job.
+        job: String,
+        /// The file, and the system's error.
+        what: String,
     },
     /// It runs already.
     #[error(
@@ -137,7 +146,7 @@ pub enum Trouble {
     /// The job needs data on nodes that do not answer.
     #[error(
         "job {job}: {what} on {nodes}, which {}. Start it again when that is back. What is gone for good is not waited for with \
-         GOSSIP_LOST_NODES=\"{nodes}\" (job run: --lost); GOSSIP_FROM_THE_BEGINNING=1 starts anew (--from-the-beginning)",
+         GOSSIP_LOST_NODES=\"{nodes}\" (job run: --lost)",
         if nodes.contains(' ') { "do not answer" } else { "does not answer" }
     )]
     Away {
@@ -209,6 +218,30 @@ pub enum Trouble {
     /// A call at the wrong time.
     #[error("{0}")]
     Order(Cow<'static, str>),
+}
+
+impl Trouble {
+    /// The message, and then each choice that the user has with the command for it. `command` spells that command.
+    pub fn lines(&self, command: impl Fn(Wish) -> String) -> Vec<String> {
+        let wishes = match self {
+            Self::Doubt { runs, .. } if runs.len() > 1 => {
+                runs.iter().take(MOST_RUNS).map(|(run, _)| Wish::Run(*run)).chain([Wish::Anew]).collect()
+            }
+            Self::Doubt { .. } | Self::Program { .. } | Self::Rejected { .. } => vec![Wish::Continue, Wish::Anew],
+            Self::Ranks { .. } | Self::Saved { .. } | Self::Ambiguous { .. } => vec![Wish::Anew],
+            Self::Unreadable { .. } | Self::Away { .. } => vec![Wish::Anew],
+            _ => Vec::new(),
+        };
+        let choice = |wish| {
+            let purpose = match wish {
+                Wish::Same | Wish::Continue => "to continue from the checkpoints:".into(),
+                Wish::Run(run) => format!("to continue run {run}:"),
+                Wish::Anew => "to begin anew, and keep the checkpoints:".into(),
+            };
+            [purpose, format!("    {}", command(wish))]
+        };
+        [self.to_string()].into_iter().chain(wishes.into_iter().flat_map(choice)).collect()
+    }
 }
 
 /// The message of a start that waits for nodes.
