@@ -13,10 +13,11 @@ use gossip_checkpoint::comm::threads::Thread;
 use gossip_checkpoint::id::Level;
 use gossip_checkpoint::identity::Identity;
 use gossip_checkpoint::policy::Fixed;
-use gossip_checkpoint::session::{Belongs, Kind, Options, Session};
+use gossip_checkpoint::session::{Belongs, Kind, Options, Session, Trouble};
 use gossip_checkpoint::topology::Host;
 
 use crate::addresses;
+use crate::agents::{Cluster, nix_uid};
 
 const NODES: usize = 4;
 
@@ -108,6 +109,49 @@ fn checkpoints_of_6faa96f_restart_also_without_a_node() {
 #[test]
 fn checkpoints_of_3ebbf13_restart_also_without_a_node() {
     restarts("3ebbf13.tar.gz", 14);
+}
+
+/// The sample has one node, and the directories of two jobs of user 0. Both ranks of each write the file `state`.
+#[test]
+fn runs_of_d9971b8f_go_on_by_the_users_word() {
+    let cluster = Cluster::small(1);
+    let (dir, file) = (cluster.dir.path(), concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/d9971b8f.tar.gz"));
+    let own = format!(r"s,\(store0\|mgr\.0\)/0,\1/{0},;s,mgr\.0,mgr.{0},", nix_uid());
+    assert!(Command::new("tar").args(["xzf", file, "--transform", &own, "-C"]).arg(dir).status().unwrap().success());
+    for record in cluster.files("").iter().filter(|path| path.ends_with("run.json")) {
+        fs::write(record, fs::read_to_string(record).unwrap().replace("@FOLDER@", dir.to_str().unwrap())).unwrap();
+    }
+    for (folder, job, state) in [("ended", "ended", "step 8 sum 2400"), ("interrupted", "solver", "step 6 sum 42")] {
+        let directory = dir.join(folder);
+        let start = |wish| {
+            let options = |options: &mut Options| {
+                let mut identity = Identity::new(
+                    Path::new("solver"),
+                    &[directory.join("case.in").as_ref()],
+                    2,
+                    &directory,
+                    job == folder,
+                );
+                identity.command.arguments = vec!["case.in".into()];
+                (options.job, options.belongs) = (job.parse().unwrap(), Belongs::Sought(Box::new(identity), wish));
+                (options.prefix, options.directory) = (directory.clone(), Some(directory.clone()));
+            };
+            let rank = |session: Result<Session<Thread>, Trouble>| {
+                let mut session = session?;
+                session.start_restart()?;
+                let found = fs::read_to_string(session.route("state").unwrap()).unwrap();
+                session.complete_restart(true)?;
+                session.start_output(None, Kind::Checkpoint)?;
+                fs::write(session.route("state").unwrap(), "newer").unwrap();
+                session.complete_output(true)?;
+                session.finish().1.map(|()| found)
+            };
+            cluster.try_run(&[0, 0], options, rank).remove(0)
+        };
+        assert!(start(Wish::Same).unwrap_err().to_string().contains("has not noted the contents of"), "{folder}");
+        assert!(start(Wish::Continue).unwrap().starts_with(state), "{folder}");
+        assert_eq!(fs::read_to_string(directory.join("state")).unwrap(), "newer");
+    }
 }
 
 fn restarts(sample: &str, step: u32) {

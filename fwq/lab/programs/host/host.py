@@ -118,8 +118,10 @@ def checkpoints(megabytes: float, tools: Path) -> None:
     with beside("gossip-mgr", "run", "--config", "node.toml") as daemon:
         wait_for("daemon", Path("control").exists)
         job = f"mpirun -n 1 -x GOSSIP_CHECKPOINT_SOCKET={here}/agent -x DAEMON={daemon.pid} -x GOSSIP_CONTINUE=1"
-        for phase in ["-x SCR_FLUSH=0 -x CASE=checkpoint", "-x CASE=restart", "-x 'CASE=the next segment'"]:
-            print(run(f"{job} {phase} ./phases state"), end="", flush=True)
+        print(run(f"{job} -x SCR_FLUSH=0 -x CASE=checkpoint ./phases state"), end="", flush=True)
+        # A start hashes the files among its arguments, which is no part of reading a checkpoint.
+        for phase in ["restart", "the next segment"]:
+            print(run(f"{job} -x 'CASE={phase}' ./phases"), end="", flush=True)
     for case in ["checkpoint", "restart", "the end of a segment", "the next segment"]:
         timed(case, "peer", "sh -c 'cp --reflink=never state copy && sync copy'")
         Path("copy").unlink()

@@ -1,7 +1,7 @@
 /*
  * Times phases of an MPI program without MPI's start, and prints them as the lines of host.py.
  *
- *	phases FILE               saves a copy of FILE as a checkpoint, or reads the one that it finds
+ *	phases [FILE]             saves a copy of FILE as a checkpoint, or reads the one that it finds
  *	phases --allreduce BYTES  under libftcoll
  *
  * The variable CASE names the first phase, and DAEMON has the PID of the daemon, whose CPU time counts, too.
