@@ -4,8 +4,7 @@
 use std::collections::HashMap;
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::os::unix::fs::PermissionsExt;
-use std::os::unix::net::{UnixListener, UnixStream};
+use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -354,17 +353,7 @@ impl Server {
                 }
             }
             Address::Unix(path) => {
-                if UnixStream::connect(path).is_ok() {
-                    return Err(io::Error::new(io::ErrorKind::AddrInUse, "another one answers there"));
-                }
-                // Left by one that was killed; anything else there is kept, and listening fails.
-                if std::fs::symlink_metadata(path)
-                    .is_ok_and(|file| std::os::unix::fs::FileTypeExt::is_socket(&file.file_type()))
-                {
-                    std::fs::remove_file(path)?;
-                }
-                let listener = UnixListener::bind(path)?;
-                std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600))?;
+                let (listener, _file) = gossip_process::socket::listen(path, 0o600)?;
                 info!(%address, "coordinating");
                 loop {
                     if let Some(stream) = accepted(listener.accept()) {

@@ -199,7 +199,7 @@ fn the_socket_of_one_that_was_killed_is_taken_over_and_that_of_one_that_runs_is_
     };
     let mut first = start();
     let second = coordinate(&["--listen", socket.to_str().unwrap()]);
-    assert!(String::from_utf8(second.stderr).unwrap().contains("another one answers there"));
+    assert!(String::from_utf8(second.stderr).unwrap().contains("another gossip-mgr answers there"));
     first.kill().unwrap();
     first.wait().unwrap();
     let mut third = start();

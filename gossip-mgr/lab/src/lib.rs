@@ -31,7 +31,7 @@ pub struct Args {
     /// Seed of all random choices; fail-proof, allreduce, noise, shock and cloud make none.
     #[arg(long, default_value_t = 1, global = true)]
     seed: u64,
-    /// Folder for plots (SVG); none are drawn without.
+    /// Folder for plots (SVG); none are drawn without. A file that is in the way becomes FILE.~1~.
     #[arg(long, global = true)]
     plots: Option<PathBuf>,
     #[command(subcommand)]

@@ -61,6 +61,7 @@ fn draw(path: &Path, title: &str, x: Axis, y: Axis, curves: &[Curve]) -> Result<
     let across = Scale::over(x, points().map(|p| p.0));
     let upwards = Scale::over(y, points().map(|p| p.1)).upright();
 
+    gossip_process::file::set_aside(path)?;
     let whole = SVGBackend::new(path, SIZE).into_drawing_area();
     whole.fill(&WHITE)?;
     let whole = whole.titled(title, ("sans-serif", 22))?;
@@ -107,7 +108,9 @@ mod tests {
         let axes = (Axis::linear("hours"), Axis::logarithmic("steps", 10.0));
         let curves =
             [("one", vec![(0.0, 1.0), (1.0, 100.0)]), ("no point", vec![]), ("never", vec![(1.0, f64::INFINITY)])];
+        std::fs::write(dir.path().join("test.svg"), "edited").unwrap();
         plot(Some(dir.path()), "test", "A title", axes, &curves).unwrap();
+        assert_eq!(std::fs::read_to_string(dir.path().join("test.svg.~1~")).unwrap(), "edited");
         plot(Some(dir.path()), "empty", "A title", axes, &[]).unwrap();
         let drawn = std::fs::read_to_string(dir.path().join("test.svg")).unwrap();
         for text in ["A title", "hours", "steps", "one", "no point", "never"] {

@@ -42,7 +42,9 @@ fn uneven(seed: u64, plots: Option<&Path>) -> anyhow::Result<bool> {
         panels.push((title, phase.trace.as_ref().context("a phase has not ended")?));
     }
     if let Some(path) = plots.map(|folder| folder.join("pool-uneven.svg")) {
-        std::fs::write(&path, picture::draw(&panels)).with_context(|| format!("cannot write {}", path.display()))?;
+        let written =
+            gossip_process::file::set_aside(&path).and_then(|_| std::fs::write(&path, picture::draw(&panels)));
+        written.with_context(|| format!("cannot write {}", path.display()))?;
         say!("wrote {}", path.display())?;
     }
     Ok(cases[2..].iter().all(|&(_, speed, _)| speed > 0.85))

@@ -5,4 +5,5 @@ pub mod file;
 pub mod interruption;
 pub mod open_files;
 pub mod output;
+pub mod socket;
 pub mod text;

@@ -24,7 +24,7 @@ static int compare(const void *a, const void *b)
 
 static void put(const char *path, const char *bytes, size_t count, int is_synced)
 {
-	int file = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0600);
+	int file = open(path, O_WRONLY | O_CREAT | O_EXCL, 0600);
 
 	for (size_t done = 0; done < count;) {
 		ssize_t now = write(file, bytes + done, count - done);

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::SocketAddr;
-use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use gossip::PROTOCOL;
+use gossip_process::socket::{self, SocketFile};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use tokio::net::UnixListener;
@@ -164,107 +164,21 @@ impl Visits {
     }
 }
 
-/// Removes the control socket when the daemon ends, if it is still the daemon's.
-#[derive(Debug)]
-pub struct SocketFile {
-    path: PathBuf,
-    inode: u64,
-}
-
-impl Drop for SocketFile {
-    fn drop(&mut self) {
-        if std::fs::symlink_metadata(&self.path).is_ok_and(|file| file.ino() == self.inode) {
-            let _ = std::fs::remove_file(&self.path);
-        }
-    }
-}
-
-/// Listens at `path`. A socket that a killed daemon left there is replaced, nothing else.
+/// Listens at `path`.
 ///
 /// # Errors
-/// If another daemon listens there, if something else is there, or if the system refuses.
+/// As [`socket::listen`].
 pub fn listen(path: &Path) -> anyhow::Result<(UnixListener, SocketFile)> {
-    remove_stale(path)?;
-    let listener = UnixListener::bind(path).with_context(|| {
-        format!("control.socket: cannot listen at {}: choose another in the configuration", path.display())
-    })?;
     // Any user's programs may connect: a request changes nothing but the daemon's record of the program that sent it.
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o666))?;
-    let inode = std::fs::symlink_metadata(path)?.ino();
-    Ok((listener, SocketFile { path: path.into(), inode }))
-}
-
-fn remove_stale(path: &Path) -> anyhow::Result<()> {
-    let shown = path.display();
-    match std::fs::symlink_metadata(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        Err(error) => return Err(error).with_context(|| format!("control.socket: cannot look at {shown}")),
-        Ok(file) if !file.file_type().is_socket() => {
-            bail!("control.socket: {shown} is there and is no socket: choose another place, or move it away");
-        }
-        Ok(_) => {}
-    }
-    match UnixStream::connect(path) {
-        Ok(_) => bail!("control.socket: another gossip-mgr answers at {shown}"),
-        Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
-            std::fs::remove_file(path).with_context(|| format!("control.socket: cannot remove the old {shown}"))
-        }
-        Err(error) => Err(error).with_context(|| {
-            format!("control.socket: {shown} is a socket of something else: choose another place, or move it away")
-        }),
-    }
+    let (listener, file) =
+        socket::listen(path, 0o666).with_context(|| format!("control.socket: cannot listen at {}", path.display()))?;
+    listener.set_nonblocking(true)?;
+    Ok((UnixListener::from_std(listener)?, file))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// Listens within a runtime; what went wrong as text.
-    fn listened(path: &Path) -> Result<(UnixListener, SocketFile), String> {
-        listen(path).map_err(|error| format!("{error:#}"))
-    }
-
-    #[tokio::test]
-    async fn only_a_socket_that_nobody_listens_at_is_replaced() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("s");
-        // Dropping the listener leaves the file, as a kill does.
-        drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
-        let (_listener, guard) = listened(&path).unwrap();
-        assert!(listened(&path).unwrap_err().contains("another gossip-mgr answers"));
-        drop(guard);
-        assert!(!path.exists());
-
-        let datagrams = std::os::unix::net::UnixDatagram::bind(&path).unwrap();
-        assert!(listened(&path).unwrap_err().contains("of something else"));
-        assert!(path.exists());
-        drop(datagrams);
-    }
-
-    #[tokio::test]
-    async fn a_file_or_folder_at_its_place_is_left_alone() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("precious");
-        std::fs::write(&file, "data").unwrap();
-        for path in [file.as_path(), dir.path()] {
-            assert!(listened(path).unwrap_err().contains("is no socket"), "{}", path.display());
-        }
-        let link = dir.path().join("link");
-        std::os::unix::fs::symlink(&file, &link).unwrap();
-        assert!(listened(&link).unwrap_err().contains("is no socket"));
-        assert_eq!(std::fs::read_to_string(&file).unwrap(), "data");
-    }
-
-    #[tokio::test]
-    async fn at_the_end_another_file_at_its_place_is_left_alone() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("s");
-        let (_listener, guard) = listened(&path).unwrap();
-        std::fs::rename(&path, dir.path().join("moved")).unwrap();
-        std::fs::write(&path, "data").unwrap();
-        drop(guard);
-        assert!(path.exists());
-    }
 
     #[test]
     fn requests_without_a_version_are_read_and_an_unknown_one_of_a_newer_release_is_explained() {

@@ -32,6 +32,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use gossip_process::socket::SocketFile;
 use nix::fcntl::Flock;
 
 use crate::files::Disk;
@@ -134,20 +135,15 @@ struct Own {
 /// An agent that runs until the process ends.
 pub struct Agent {
     shared: Arc<Shared>,
+    // Goes first: the next agent that gets the store must find the socket's place free.
+    _socket: SocketFile,
     _owner: Flock<std::fs::File>,
-    socket: PathBuf,
 }
 
 impl Agent {
     /// How many checkpoints did not come to their level.
     pub fn failures(&self) -> u64 {
         self.shared.jobs.failures()
-    }
-}
-
-impl Drop for Agent {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.socket);
     }
 }
 

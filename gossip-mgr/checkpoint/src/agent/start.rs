@@ -1,8 +1,7 @@
 //! The start of an agent: it takes its store, its address and its socket, and begins to answer.
 
 use std::net::TcpListener;
-use std::os::unix::fs::{FileTypeExt, PermissionsExt};
-use std::os::unix::net::{UnixListener, UnixStream};
+use std::os::unix::net::UnixStream;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
 
@@ -40,12 +39,7 @@ impl Agent {
         })?;
         let at_socket =
             |error| StartError::Io { what: format!("checkpoint.socket: cannot listen at {}", socket.display()), error };
-        // Nobody listens there, so a socket that is there was left by an agent that was killed.
-        if std::fs::symlink_metadata(&socket).is_ok_and(|file| file.file_type().is_socket()) {
-            std::fs::remove_file(&socket).map_err(at_socket)?;
-        }
-        let local = UnixListener::bind(&socket).map_err(at_socket)?;
-        std::fs::set_permissions(&socket, std::fs::Permissions::from_mode(0o600)).map_err(at_socket)?;
+        let (local, socket) = gossip_process::socket::listen(&socket, 0o600).map_err(at_socket)?;
         let shared = Arc::new(Shared {
             unproved: AtomicUsize::new(0),
             summaries: Summaries::default(),
@@ -76,6 +70,6 @@ impl Agent {
         spawn("peers", peers).map_err(for_thread)?;
         let tidied = Arc::clone(&shared);
         spawn("tidy", move || tidied.tidy()).map_err(for_thread)?;
-        Ok(Self { shared, _owner: owner, socket })
+        Ok(Self { shared, _owner: owner, _socket: socket })
     }
 }

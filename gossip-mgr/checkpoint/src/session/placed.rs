@@ -10,6 +10,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use gossip_process::file::{replace, set_aside};
 use gossip_process::text::escaped;
 use serde::{Deserialize, Serialize};
 
@@ -69,7 +70,7 @@ impl Placed {
             Ok::<_, io::Error>(())
         });
         if let Some(file) = self.file.as_ref().filter(|_| !targets.is_empty()) {
-            let _ = gossip_process::file::replace(file, FORMAT.text(&self.list));
+            let _ = replace(file, FORMAT.text(&self.list));
         }
         put?;
         // The checkpoints may go as soon as the files are there: their names must outlast a crash, too.
@@ -108,7 +109,7 @@ impl Placed {
         let parent = target.parent().unwrap_or(Path::new("/"));
         fs::create_dir_all(parent)?;
         let made = tempfile::Builder::new().suffix(".unfinished").make_in(parent, |to| copy(from, to))?;
-        let aside = in_the_way.map(|_| set_aside(target)).transpose()?;
+        let aside = if in_the_way.is_some() { set_aside(target)? } else { None };
         made.persist(target)?;
         self.list.files.insert(key, (purpose, new));
         Ok(aside.map(|aside| format!("{shown} was in the way of the program's output, and is now {}", aside.display())))
@@ -121,11 +122,4 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     let mut copy = File::options().write(true).create_new(true).mode(source.metadata()?.mode()).open(to)?;
     io::copy(&mut source, &mut copy)?;
     copy.sync_all()
-}
-
-/// Renames a file as `mv --backup=numbered` does, and returns the new path.
-fn set_aside(path: &Path) -> io::Result<PathBuf> {
-    let mut names = (1..u32::MAX).map(|number| path.with_added_extension(format!("~{number}~")));
-    let free = names.find(|name| fs::symlink_metadata(name).is_err()).ok_or(ErrorKind::AlreadyExists)?;
-    fs::rename(path, &free).map(|()| free)
 }

@@ -55,6 +55,7 @@ pub fn draw(path: &Path, mesh: Mesh, pictures: &[Picture]) -> Drawn {
     let [width, height, _] = mesh.size;
     let panel = (width * SCALE + MARGIN, height * SCALE + MARGIN);
     let size = ((3 * panel.0 + MARGIN) as u32, (pictures.len() * panel.1 + MARGIN) as u32);
+    gossip_process::file::set_aside(path)?;
     let area = SVGBackend::new(path, size).into_drawing_area();
     area.fill(&WHITE)?;
     for (row, picture) in pictures.iter().enumerate() {
