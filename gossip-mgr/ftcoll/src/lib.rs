@@ -205,8 +205,8 @@ fn told(result: Result<(), Failed>) -> c_int {
             "the others could not reach this machine, and went on without it; a longer {TIMEOUT} lets them wait longer"
         )),
         Failed::Minority => say(&format!(
-            "the ranks that this machine reaches are no majority, so they do not go on: the network may have split. A longer \
-             {TIMEOUT} lets them wait longer"
+            "the ranks that this machine reaches are no majority, so they do not go on: the network may have split. \
+             A longer {TIMEOUT} lets them wait longer"
         )),
         Failed::Length => say("a broadcast has another length than the root's"),
     }
