@@ -357,6 +357,8 @@ impl Studies {
         let back = self.given_up.iter().position(is_back).filter(|_| same.is_none() && !found.is_empty());
         let same = back.map_or(same, |at| {
             self.works.push(Work { state: found.clone(), ..self.given_up[at].clone() });
+            // Its saved checkpoint may stay behind.
+            self.given_up[at].state = self.given_up[at].saved.clone();
             Some(self.works.len() - 1)
         });
         let is_found = |work: &Work| !found.is_empty() && work.state == found;
@@ -375,7 +377,8 @@ impl Studies {
         }
         let last = continued.map(|at| self.works.remove(at));
         // An open run that is continued elsewhere leaves its saved checkpoint behind, which the user has given up.
-        self.given_up.extend(last.clone().filter(|last| last.directory != directory));
+        let left = last.clone().filter(|last| last.directory != directory);
+        self.given_up.extend(left.map(|left| Work { state: left.saved.clone(), ..left }));
         let saved = last.filter(|last| last.directory == directory).map(|last| last.saved).unwrap_or_default();
         // A program that has rejected its checkpoints is stopped at its first new one, and changes none.
         let has_rejected = rejects && !found.is_empty();
