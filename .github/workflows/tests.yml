@@ -1,4 +1,4 @@
-# Untried: no forge has run this file. Only actionlint has checked it.
+# Untried: no forge has run this file.
 name: tests
 
 on:
@@ -12,6 +12,18 @@ permissions:
   contents: read
 
 jobs:
+  release:
+    if: github.ref_type == 'tag'
+    runs-on: ubuntu-24.04
+    container: rust:1.100.1-bookworm
+    steps:
+      - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@v4
+        with:
+          # The check compares with the commits of .ci/passed.
+          fetch-depth: 0
+      - run: ./mk/test --release
+
   test:
     name: ./mk/test ${{ matrix.options }}
     runs-on: ubuntu-24.04

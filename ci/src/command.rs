@@ -1,15 +1,18 @@
 //! `mk test`: a line for each test, and at the end the count.
 
+use crate::harness::choice::Choice;
+use crate::harness::ledger::{self, Form, Ledger};
 use crate::harness::schedule::Task;
 use crate::harness::settings::Settings;
 use crate::harness::suite::{Run, Slice, Suite, Tier};
 use crate::harness::tally::Tally;
-use crate::harness::{changes, schedule, slices};
+use crate::harness::{changes, paths, schedule};
 use crate::module_mode::module;
 use crate::programs::modes;
 use crate::table::SUITES;
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::builder::{PossibleValue, PossibleValuesParser};
+use mk_build::support::child::interrupted;
 use mk_build::support::cpu_time;
 use mk_build::{Builder, Manager, Series};
 use mk_emulator::kvm_probe;
@@ -31,7 +34,9 @@ Examples:
   mk test                 also the microkernel, and the module in both layouts
   mk test --accel kvm     the same on this machine's processor, in virtual machines
   mk test --changed main  the suites for the files that differ from a commit
-  mk test --slice module  one slice of the next tier; CI runs `mk test` and one slice
+  mk test --due           the further suites that CI runs; with --list it only names them
+  mk test --record        note in .ci/passed which suites have passed with this commit
+  mk test --slice module  one slice of the next tier
   mk test --full          `mk test` and all slices
   mk test --all           every suite, for hours; after Ctrl-C the same command goes on
   mk test --all site      one piece of that tier; several pieces can run at once
@@ -65,16 +70,28 @@ pub struct Arguments {
     /// Only this slice of --full
     #[arg(long, value_name = "NAME", conflicts_with_all = ["suite", "programs", "quick", "full", "all"])]
     slice: Option<Slice>,
-    /// The suites of --full that can notice a change of the files that differ from this commit [default: HEAD]
+    /// The suites of --full that check the files that differ from this commit [default: HEAD]
     #[arg(long, value_name = "COMMIT", num_args = 0..=1, default_missing_value = "HEAD")]
-    #[arg(conflicts_with_all = ["suite", "programs", "quick", "full", "all", "slice", "due_slice"])]
+    #[arg(conflicts_with_all = ["suite", "programs", "quick", "full", "all", "slice", "due"])]
     changed: Option<String>,
     /// The files that differ from that commit.
     #[arg(skip)]
     changed_files: Vec<String>,
-    /// Run nothing, and print the slice whose turn it is. A slice that has not passed with these sources comes first
+    /// The suites of the slices that the changes since their last pass concern most, as far as CI's time goes
     #[arg(long, conflicts_with_all = ["suite", "programs", "quick", "full", "all", "slice"])]
-    due_slice: bool,
+    due: bool,
+    /// The suites of `--due`.
+    #[arg(skip)]
+    choice: Option<Choice>,
+    /// With --due: run nothing, and print the chosen suites, each with its reason, and the stale ones that are left out
+    #[arg(long, requires = "due")]
+    list: bool,
+    /// Run nothing, and enter this commit in .ci/passed for each suite that has passed with its sources on this machine
+    #[arg(long, exclusive = true)]
+    record: bool,
+    /// Run nothing, and refuse a release of this commit while a suite of .ci/passed is stale
+    #[arg(long, exclusive = true)]
+    release: bool,
     /// Run nothing, and write the table of suites into docs/reference/mk.md
     #[arg(long, exclusive = true)]
     pub write_table: bool,
@@ -99,6 +116,11 @@ pub struct Arguments {
     #[command(flatten)]
     settings: Settings,
 }
+
+/// The runs that `--record` looks for: of `--all`, of a named suite, and of a tier. Each has `Run::is_whole`,
+/// `Run::is_thorough`, and the form that it proves.
+const RECORDED_RUNS: [(bool, bool, Form); 3] =
+    [(true, true, Form::Whole), (true, false, Form::Short), (false, false, Form::Short)];
 
 /// The first words of the table's names. The help of a suite with groups lists the groups.
 fn suite_names() -> PossibleValuesParser {
@@ -133,12 +155,69 @@ impl Arguments {
         self.settings.split.check()
     }
 
-    /// Asks git for the files of `--changed`. To call before the suites are chosen.
+    /// Asks git for the files of `--changed` and `--due`. To call before the suites are chosen.
     pub fn find_changes(&mut self, root: &Path) -> Result<()> {
         if let Some(commit) = &self.changed {
-            self.changed_files = changes::since(root, commit)?;
+            self.changed_files = changes::since(root, commit)
+                .with_context(|| format!("--changed {commit}: name a commit of this clone"))?;
+        }
+        if self.due {
+            self.choice = Some(Choice::among(&Ledger::read(root)?.stale(SUITES.iter(), Form::Short)));
         }
         Ok(())
+    }
+
+    /// Carries out the options that run no suite and need no package, and returns their output.
+    pub fn answer_without_a_run(&self, builder: &Builder) -> Result<Option<String>> {
+        let ledger = || Ledger::read(builder.tree().root());
+        Ok(Some(match self {
+            Self { list: true, choice: Some(choice), .. } => format!("{choice}{}", choice.left_out()),
+            // A run without a test is a failure otherwise.
+            Self { choice: Some(choice), .. } if choice.is_empty() => {
+                format!("{choice}{}0 passed, 0 failed\n", choice.left_out())
+            }
+            Self { record: true, .. } => {
+                let names = ledger()?.record(&SUITES, |suite| self.passed_form(builder, suite))?;
+                format!("passed: {}\nnow commit {}\n", names.join(", "), ledger::FILE)
+            }
+            Self { release: true, .. } => format!("{} can be released\n", ledger()?.allow_release(&SUITES)?),
+            _ => return Ok(None),
+        }))
+    }
+
+    /// The longest form in which this machine has a record of the suite.
+    fn passed_form(&self, builder: &Builder, suite: &'static Suite) -> Result<Option<Form>> {
+        for (is_whole, is_thorough, form) in RECORDED_RUNS {
+            ensure!(!interrupted(), "interrupted");
+            if self.task_as(builder, suite, is_whole, is_thorough).has_passed()? {
+                return Ok(Some(form));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether `--changed` runs the suite. The first tiers are short, so it suffices there that a suite uses a file.
+    fn is_for_the_change(&self, suite: &Suite) -> bool {
+        match suite.tier {
+            Tier::Quick => true,
+            Tier::Default => self.is_affected(suite),
+            Tier::Full(_) => self.changed_files.iter().any(|file| suite.closeness(file).is_some()),
+            Tier::All => false,
+        }
+    }
+
+    fn is_affected(&self, suite: &Suite) -> bool {
+        self.changed_files.iter().any(|file| suite.depends_on(file))
+    }
+
+    /// The lines with the suites that a choice has left out.
+    fn left_out(&self) -> Option<String> {
+        let left = SUITES.iter().filter(|suite| self.is_affected(suite) && !self.is_for_the_change(suite));
+        match (&self.choice, self.slice, Vec::from_iter(left.map(|suite| suite.name)).join(", ")) {
+            (Some(choice), ..) => Some(choice.left_out()),
+            (_, Some(slice), _) => Some(slice.left_out()),
+            (.., names) => (!names.is_empty()).then(|| format!("left out, though they use a changed file: {names}\n")),
+        }
     }
 
     /// The rows of the table that are to run.
@@ -152,9 +231,8 @@ impl Arguments {
         };
         let is_chosen = |suite: &&Suite| match (&self.suite, self.group()) {
             (Some(family), group) => suite.family() == family && group.is_none_or(|group| suite.group() == Some(group)),
-            (None, _) if self.changed.is_some() => {
-                suite.tier < Tier::All && changes::concern(&self.changed_files, suite)
-            }
+            (None, _) if self.changed.is_some() => self.is_for_the_change(suite),
+            (None, _) if let Some(choice) = &self.choice => choice.has(suite),
             (None, _) => has_tier(suite.tier),
         };
         SUITES.iter().filter(is_chosen).collect()
@@ -190,13 +268,22 @@ impl Arguments {
     }
 
     fn task<'a>(&'a self, builder: &Builder<'a>, suite: &'static Suite) -> Task<'a> {
-        let is_thorough = self.all || (self.is_whole() && suite.is_long());
+        self.task_as(builder, suite, self.is_whole(), self.all || (self.is_whole() && suite.is_long()))
+    }
+
+    fn task_as<'a>(
+        &'a self,
+        builder: &Builder<'a>,
+        suite: &'static Suite,
+        is_whole: bool,
+        is_thorough: bool,
+    ) -> Task<'a> {
         let run = Run {
             builder: suite.builder(builder, is_thorough),
             settings: &self.settings,
             filter: self.name.as_deref().filter(|_| self.group().is_none()),
-            short: if self.is_whole() { &[] } else { suite.short },
-            is_whole: self.is_whole(),
+            short: if is_whole { &[] } else { suite.short },
+            is_whole,
             is_thorough,
         };
         Task { suite, run }
@@ -215,10 +302,14 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         run_programs(builder, folder, options, &mut tally)?;
         return Ok(tally.conclude(options.only.as_deref()));
     }
-    if options.due_slice {
-        let has_passed = |suite| options.task(builder, suite).has_passed();
-        println!("{}", slices::due(slices::commits(builder.tree().root()), has_passed)?.name());
-        return Ok(ExitCode::SUCCESS);
+    if let Some(choice) = &options.choice {
+        println!("{choice}");
+    }
+    if options.suite.is_none() && options.suites().iter().any(|suite| suite.tier == Tier::Quick) {
+        let root = builder.tree().root();
+        paths::check(root, &SUITES, &mut tally);
+        let name = format!("table: each line of {} belongs to a suite", ledger::FILE);
+        tally.record(&name, Ledger::read(root).and_then(|ledger| ledger.check(&SUITES)));
     }
     let tasks = options.suites().into_iter().map(|suite| options.task(builder, suite)).collect();
     let open = schedule::open(tasks, options.trusts_records(), &mut tally)?;
@@ -228,11 +319,8 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         schedule::run_tier(&open, &mut tally)?;
         tally.end_suite("all, with builds", start.elapsed(), cpu_time::of_all());
     }
-    if options.changed.is_some() {
-        print!("\n{}", changes::left_for_a_release(&options.changed_files));
-    }
-    if let Some(slice) = options.slice {
-        print!("\n{}", slice.left_out());
+    if let Some(lines) = options.left_out() {
+        print!("\n{lines}");
     }
     Ok(tally.conclude(options.name.as_deref()))
 }
@@ -275,6 +363,18 @@ mod tests {
             assert!(names(family).iter().all(|name| names("--full").contains(name)), "{family}");
         }
         assert_eq!(names("--all").len(), SUITES.len());
+    }
+
+    #[test]
+    fn a_change_runs_the_suites_that_check_it_and_names_those_that_use_it() {
+        let after = |file: &str| Arguments { changed_files: vec![file.into()], ..parse("--changed") };
+        let names = |file| Vec::from_iter(after(file).suites().iter().map(|suite| suite.name));
+        assert_eq!(names("docs/noise.md"), ["host", "lint", "guides", "browser"]);
+        let (module, port) = (names("linux-guest-patches/module/main.c"), names("linux-guest-patches/config"));
+        assert!(module.contains(&"calls") && module.contains(&"module threads") && !module.contains(&"basic"));
+        assert!(port.contains(&"basic") && port.contains(&"noise") && !port.contains(&"calls"));
+        assert!(after("linux-guest-patches/config").left_out().unwrap().contains(" calls,"));
+        assert_eq!(parse("").left_out(), None);
     }
 
     #[test]
@@ -348,6 +448,26 @@ mod tests {
             let identity = |line: &str| parse(line).task(&Builder::new(&tree), suite).run.identity().unwrap();
             assert_eq!(identity(&format!("--all {}", suite.name)), identity("--all"));
             assert_ne!(identity(&format!("--short {}", suite.name)), identity("--all"));
+        }
+    }
+
+    #[test]
+    fn the_usual_runs_are_recorded_and_only_a_thorough_one_as_whole() {
+        let tree = mk_build::support::tree::Tree::at(Path::new("none"), Path::new("none"));
+        let (builder, recorder) = (&Builder::new(&tree), parse("--record"));
+        let suite = SUITES.iter().find(|suite| suite.name == "calls").unwrap();
+        for (line, expected) in [
+            ("--all", Some(Form::Whole)),
+            ("calls", Some(Form::Short)),
+            ("--due --no-cache --listed-skips", Some(Form::Short)),
+            ("calls --seed 2", None),
+            ("calls futex", None),
+        ] {
+            let identity = parse(line).task(builder, suite).run.identity();
+            let found = RECORDED_RUNS.into_iter().find(|&(is_whole, is_thorough, _)| {
+                recorder.task_as(builder, suite, is_whole, is_thorough).run.identity() == identity
+            });
+            assert!(found.map(|(.., form)| form) == expected, "{line}");
         }
     }
 

@@ -41,9 +41,13 @@ fn dispatch(Arguments { verb, no_install }: Arguments<Verb>) -> Result<ExitCode>
         println!("{}", harness::manual::write(tree.root())?.display());
         return Ok(ExitCode::SUCCESS);
     }
-    options.find_changes(tree.root())?;
     options.check()?;
     let builder = Builder::new(&tree);
+    options.find_changes(tree.root())?;
+    if let Some(answer) = options.answer_without_a_run(&builder)? {
+        print!("{answer}");
+        return Ok(ExitCode::SUCCESS);
+    }
     setup::ensure(builder.cache(), no_install, &cli::lists_of(options.packages()))?;
     command::run(&builder, &options)
 }

@@ -1,5 +1,6 @@
-//! The table of suites, with a file for each slice. The help, the tiers, the records of passed suites, the installed packages and the manual's
-//! table all come from it. After a change, `mk test --write-table` writes the manual's table again.
+//! The table of suites, with a file for each slice. The help, the tiers, the choice of CI, the records of passed suites,
+//! the installed packages and the manual's table all come from it. After a change, `mk test --write-table` writes the
+//! manual's table again.
 
 mod boot_mode;
 mod checkers;
@@ -15,22 +16,53 @@ mod rest;
 mod server;
 mod site;
 
+use crate::harness::suite::Paths::{self, Uses};
 use crate::harness::suite::{Build, Lane, Suite, Tier, Tools};
 use std::sync::LazyLock;
 
-// Inputs.
+// The parts of the product. Each has one row that names it as `Main`.
 const MICROKERNEL: &[&str] = &["microkernel", "vcpu"];
+const GUEST_LINUX: &[&str] = &[
+    "linux-guest-patches/common",
+    "linux-guest-patches/config",
+    "linux-guest-patches/config-small",
+    "linux-guest-patches/files",
+    "linux-guest-patches/patches",
+    "linux-guest-patches/prepare",
+    "linux-guest-patches/quick-cc",
+    // The root task, which starts this Linux.
+    "vcpu/plan",
+    "vcpu/root",
+];
+const THE_MODULE: &[&str] =
+    &["linux-guest-patches/common", "linux-guest-patches/files/include", "linux-guest-patches/module"];
+const DECOUPLE: &[&str] = &["decouple"];
+const MANAGER: &[&str] = &["gossip-mgr"];
+const THE_LAB: &[&str] = &["fwq/lab"];
+const MK: &[&str] = &["mk"];
+
+// Other paths that several suites check.
+const PAGES: &[&str] = &["docs", "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"];
+const CONFORMANCE: &[&str] = &[
+    "ci/src/harness/exceptions.rs",
+    "ci/src/programs/conformance.rs",
+    "ci/tests/conformance",
+    "decouple/tests/site/cases",
+    "linux-guest-patches/tests/modes",
+];
+
+// Paths that suites use.
 /// All that goes into a machine with the module or the guest Linux. A row's `tools` may add gossip-mgr.
-const PRODUCT: &[&str] = &["microkernel", "vcpu", "linux-guest-patches", "decouple", "fwq"];
+const PRODUCT: Paths = Uses(&["microkernel", "vcpu", "linux-guest-patches", "decouple", "fwq"]);
 /// Debian's image with the tools, and a stock kernel without Tacet's module.
-const IMAGE: &[&str] = &["vcpu", "linux-guest-patches", "decouple", "fwq"];
-/// The lab, for suites that measure. The input `fwq` does not include it.
-const LAB: &[&str] = &["fwq/lab"];
+const IMAGE: Paths = Uses(&["vcpu", "linux-guest-patches", "decouple", "fwq"]);
+/// For suites that measure.
+const LAB: Paths = Uses(THE_LAB);
 /// For suites that only borrow programs of the lab.
-const PROGRAMS: &[&str] = &["fwq/lab/programs"];
-const MANUAL: &[&str] = &["docs", "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"];
-const REST: &[&str] = &[".ci", ".gitignore", "Makefile", "LICENSE-APACHE", "LICENSE-MIT", "ruff.toml", "rustfmt.toml"];
-const EVERYTHING: Option<&[&[&str]]> = Some(&[PRODUCT, LAB, &["gossip-mgr"], MANUAL, REST]);
+const PROGRAMS: Paths = Uses(&["fwq/lab/programs"]);
+const MANUAL: Paths = Uses(PAGES);
+const REST: Paths =
+    Uses(&[".ci/run", ".gitignore", "Makefile", "LICENSE-APACHE", "LICENSE-MIT", "ruff.toml", "rustfmt.toml"]);
 
 // Packages.
 const MACHINE: &[&str] = &["compiler", "rust", "tools", "machine"];
@@ -42,7 +74,8 @@ const USUAL: Suite = Suite {
     tier: Tier::All,
     about: "",
     cpu_seconds: None,
-    inputs: Some(&[PRODUCT]),
+    paths: &[],
+    needs: None,
     packages: &[MACHINE, HOST],
     packages_when_whole: &[],
     tools: Tools::DebugManager,

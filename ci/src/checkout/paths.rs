@@ -1,4 +1,4 @@
-//! Finds paths in the tools' sources that lead nowhere. Most suites run only in one slice, so a moved script would
+//! Finds paths in the tools' sources that lead nowhere. CI runs only some of the suites, so a moved script would
 //! otherwise be missed for many commits.
 
 use regex::Regex;

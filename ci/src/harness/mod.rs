@@ -2,10 +2,14 @@
 
 pub mod accelerator;
 mod ahead;
+mod budget;
 pub mod changes;
+pub mod choice;
 pub mod exceptions;
+pub mod ledger;
 pub mod manual;
 pub mod output;
+pub mod paths;
 mod records;
 pub mod schedule;
 pub mod script;

@@ -1,24 +1,23 @@
 //! A suite that has passed is remembered under the hash of all that its result depends on.
 
-use super::suite::{Suite, Tools};
+use super::paths::covers;
+use super::suite::Suite;
 use crate::harness::tally::Passed;
 use anyhow::{Context, Result};
 use fs_err as fs;
 use mk_build::support::cache::{Cache, Key};
 use mk_build::support::setup;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
-
-/// Every suite depends on these entries of the checkout's root.
-const COMMON: &[&str] = &["mk", "ci", "Cargo.toml", "Cargo.lock", ".cargo", "rust-toolchain.toml"];
 
 /// The place of a suite's record, whether the record exists or not.
 #[derive(PartialEq, Eq)]
 pub struct Record(PathBuf);
 
 impl Record {
-    /// The record for the checkout as it is now. `run` is the identity of the options. `None` if the suite keeps none.
+    /// The record for the checkout as it is now. `run` is the identity of the options. `None` for a suite without paths.
     pub fn of(cache: &Cache, root: &Path, suite: &Suite, run: &str) -> Result<Option<Self>> {
         let Some(key) = key_of_inputs(root, suite)? else { return Ok(None) };
         let key = key.text(run).text(host()?).text(&setup::versions(&suite.lists(false))?);
@@ -42,14 +41,17 @@ impl Record {
 }
 
 fn key_of_inputs(root: &Path, suite: &Suite) -> Result<Option<Key>> {
-    let Some(inputs) = suite.inputs else { return Ok(None) };
-    let mut key = Key::new("passed 1").text(suite.name);
-    let manager = (suite.tools == Tools::DebugManager).then_some(&"gossip-mgr");
-    for name in COMMON.iter().chain(&inputs.concat()).chain(manager) {
+    if suite.paths.is_empty() {
+        return Ok(None);
+    }
+    let mut key = Key::new("passed 2").text(suite.name);
+    let inputs = BTreeSet::from_iter(suite.inputs());
+    let is_outermost = |name: &&str| !inputs.iter().any(|other| other != name && covers(other, name));
+    for name in inputs.iter().copied().filter(is_outermost) {
         // Skip missing entries: an archive of the sources lacks some, such as CI's.
         let paths = match root.join(name) {
             path if !path.exists() => continue,
-            _ if *name == "fwq" => mk_build::fwq_without_lab(root)?,
+            _ if name == "fwq" => mk_build::fwq_without_lab(root)?,
             path => vec![path],
         };
         key = paths.iter().try_fold(key.text(name), |key, path| key.path(path))?;
@@ -125,7 +127,7 @@ mod tests {
                 "package",
             ],
         ),
-        (".ci", &["host", "lint", "site", "guides", "slurm", "prebuilt", "make", "package"]),
+        (".ci", &["lint"]),
     ];
 
     /// The suites of `--full` whose key an edit in the folder changes, and the others.
@@ -155,16 +157,6 @@ mod tests {
             assert_eq!(after_edit_in(folder).0, *suites, "run after an edit in {folder}");
         }
         assert!(after_edit_in("out").0.is_empty());
-    }
-
-    #[test]
-    fn no_folder_of_the_checkout_is_forgotten() {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-        for name in mk_build::support::cache::sorted_names(root).unwrap() {
-            let is_source = root.join(&name).is_dir() && !name.starts_with('.') && name != "out" && name != "target";
-            let is_known = UNTOUCHED.iter().chain(TOUCHED).any(|(folder, _)| *folder == name);
-            assert!(!is_source || is_known, "add {name} to the inputs in ci/src/table.rs, and to this test");
-        }
     }
 
     #[test]

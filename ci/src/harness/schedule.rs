@@ -122,7 +122,7 @@ pub fn run_tier(suites: &[Open], tally: &mut Tally) -> Result<()> {
 mod tests {
     use super::*;
     use crate::harness::settings::Settings;
-    use crate::harness::suite::{Tier, Tools};
+    use crate::harness::suite::{Paths, Tier, Tools};
     use clap::{Args, FromArgMatches};
     use mk_build::Builder;
     use mk_build::support::tree::Tree;
@@ -136,7 +136,8 @@ mod tests {
         tier: Tier::Quick,
         about: "",
         cpu_seconds: None,
-        inputs: None,
+        paths: &[],
+        needs: None,
         packages: &[],
         packages_when_whole: &[],
         tools: Tools::Debug,
@@ -211,7 +212,7 @@ mod tests {
     fn a_suite_runs_again_only_after_an_edit_or_a_failure() {
         // The suite counts its runs, and fails if a file asks for that.
         static SUITES: [Suite; 1] = [Suite {
-            inputs: Some(&[&["source"]]),
+            paths: &[Paths::Checks(&["source"])],
             run: |run, tally| {
                 let root = run.builder.tree().root();
                 fs::write(root.join("runs"), fs::read_to_string(root.join("runs"))? + "x")?;

@@ -14,7 +14,7 @@ pub enum Tier {
     Quick,
     /// Compiles no guest Linux, no gossip-mgr and no optimised command.
     Default,
-    /// Each run of CI takes one slice of this tier. Of the guest Linux it may build only the small configurations.
+    /// CI chooses among the suites of this tier. Of the guest Linux it may build only the small configurations.
     Full(Slice),
     All,
 }
@@ -87,6 +87,27 @@ pub enum Build {
     DebugLinux,
 }
 
+/// Files or folders, from the checkout's root. The folder `fwq` does not include `fwq/lab`, which few machines have.
+#[derive(Clone, Copy)]
+pub enum Paths {
+    /// A part of the product whose main suite this is. CI takes this suite first after a change of the part.
+    Main(&'static [&'static str]),
+    /// The suite is meant to find faults in these.
+    Checks(&'static [&'static str]),
+    /// These can change the suite's result, too.
+    Uses(&'static [&'static str]),
+}
+
+/// A part of the emulator that KVM lacks.
+#[derive(Clone, Copy)]
+pub enum Emulation {
+    Instructions,
+    ParallelTime,
+    Svm,
+    Processors,
+    ClockOrFirmware,
+}
+
 /// Tests of one kind.
 #[derive(Clone)]
 pub struct Suite {
@@ -99,9 +120,11 @@ pub struct Suite {
     /// The processor time that `mk test` has printed for the suite's first tier. docs/reference/mk.md names the
     /// processors. `None` for a suite that has never run.
     pub cpu_seconds: Option<u32>,
-    /// The entries of the checkout's root that can change the result, beside mk, cargo's files and the image's gossip-mgr.
-    /// `None` for a suite that must run each time.
-    pub inputs: Option<&'static [&'static [&'static str]]>,
+    /// The files that the suite checks or uses. Every suite also uses mk, ci and cargo's files, and `tools` may add
+    /// gossip-mgr.
+    pub paths: &'static [Paths],
+    /// The part of the emulator for whose lack `--accel kvm` skips the suite.
+    pub needs: Option<Emulation>,
     /// Names of lists of Debian's packages, for `setup::list`.
     pub packages: &'static [&'static [&'static str]],
     /// Further lists, which the short part of the suite does without.
@@ -145,7 +168,7 @@ impl Suite {
     }
 }
 
-/// All that a suite's function may depend on, beside its inputs.
+/// All that a suite's function may depend on, beside its paths.
 pub struct Run<'a> {
     pub builder: Builder<'a>,
     pub settings: &'a Settings,

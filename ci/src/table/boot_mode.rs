@@ -1,9 +1,10 @@
 //! The suites of the slice `boot-mode`.
 
-use super::{LAB, MACHINE, PRODUCT, USUAL};
+use super::{CONFORMANCE, DECOUPLE, GUEST_LINUX, MACHINE, MICROKERNEL, PRODUCT, THE_LAB, THE_MODULE, USUAL};
 use crate::boot_mode::guest;
 use crate::figures::benches;
-use crate::harness::suite::{Build, Lane, Slice, Suite, Tier, Tools};
+use crate::harness::suite::Paths::{Checks, Main};
+use crate::harness::suite::{Build, Emulation, Lane, Slice, Suite, Tier, Tools};
 use crate::programs::{calls, conformance, loads, random};
 
 pub const ROWS: &[Suite] = &[
@@ -12,6 +13,26 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::BootMode),
         about: "system calls, unmodified programs and decoupling in a guest Linux of a small configuration",
         cpu_seconds: Some(396),
+        paths: &[
+            Main(GUEST_LINUX),
+            Checks(MICROKERNEL),
+            Checks(DECOUPLE),
+            Checks(&[
+                "decouple/node",
+                "linux-guest-patches/tests/decouple-ends.c",
+                "linux-guest-patches/tests/decouple-guard.c",
+                "linux-guest-patches/tests/decouple-quiet.c",
+                "linux-guest-patches/tests/decouple-stress.c",
+                "linux-guest-patches/tests/decouple-system.c",
+                "linux-guest-patches/tests/os-test.c",
+                "linux-guest-patches/tests/tables-test.c",
+                "linux-guest-patches/tests/turns-test.c",
+                "ci/tests/guest",
+                "ci/src/boot_mode/guest.rs",
+                "mk/build/src/linux.rs",
+            ]),
+            PRODUCT,
+        ],
         builds: &[Build::Image, Build::SmallLinux],
         run: |run, tally| guest::basic(&run.builder, run.shortcuts(), run.filter, tally),
         ..USUAL
@@ -21,6 +42,13 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::BootMode),
         about: "what a program sees, in the small guest Linux: programs in all modes, and cases of signals, limits and reclaim",
         cpu_seconds: Some(235),
+        paths: &[
+            Checks(GUEST_LINUX),
+            Checks(DECOUPLE),
+            Checks(CONFORMANCE),
+            Checks(&["linux-guest-patches/files/arch/um/os-mk/decouple"]),
+            PRODUCT,
+        ],
         tools: Tools::Debug,
         builds: &[Build::Image, Build::SmallLinux],
         run: conformance::boot_mode,
@@ -31,6 +59,20 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::BootMode),
         about: "the programs of `random` in boot mode, half of them in the checking mode (`--count`, `--seed`)",
         cpu_seconds: Some(40),
+        paths: &[
+            Checks(GUEST_LINUX),
+            Checks(&[
+                "linux-guest-patches/files/arch/um/os-mk/decouple",
+                "linux-guest-patches/files/arch/um/os-mk/mmu.c",
+                "linux-guest-patches/files/arch/um/os-mk/signal.c",
+                "linux-guest-patches/common/answers.c",
+                "linux-guest-patches/common/checking.c",
+                "ci/tests/random",
+                "ci/src/programs/random.rs",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu", "linux"]],
         tools: Tools::Debug,
         builds: &[Build::Image, Build::SmallLinux, Build::Qemu],
@@ -42,6 +84,21 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::BootMode),
         about: "the results and the races of `calls` in boot mode",
         cpu_seconds: Some(40),
+        paths: &[
+            Checks(GUEST_LINUX),
+            Checks(&[
+                "linux-guest-patches/files/arch/um/os-mk/decouple",
+                "linux-guest-patches/files/arch/um/os-mk/syscall.c",
+                "linux-guest-patches/common/answers.c",
+                "linux-guest-patches/common/answers.h",
+                "linux-guest-patches/common/epoll.c",
+                "linux-guest-patches/common/poll.c",
+                "ci/tests/calls",
+                "ci/src/programs/calls.rs",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu", "linux"]],
         tools: Tools::Debug,
         builds: &[Build::Image, Build::SmallLinux, Build::Qemu],
@@ -54,6 +111,13 @@ pub const ROWS: &[Suite] = &[
         about: "Debian's stress-ng and fio verify their work decoupled as they do undecoupled, in all three settings. When \
                 whole, more stressors. NAME is a setting",
         cpu_seconds: Some(170),
+        paths: &[
+            Checks(GUEST_LINUX),
+            Checks(THE_MODULE),
+            Checks(&["ci/tests/loads", "ci/src/programs/loads.rs"]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu", "linux"]],
         tools: Tools::Debug,
         builds: &[Build::Image, Build::Module, Build::SmallLinux, Build::Qemu],
@@ -65,7 +129,8 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::BootMode),
         about: "a short form of each `mk bench`",
         cpu_seconds: Some(250),
-        inputs: Some(&[PRODUCT, LAB]),
+        paths: &[Main(THE_LAB), Checks(&["ci/src/figures/benches.rs"]), PRODUCT],
+        needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu", "linux", "host-bench"]],
         tools: Tools::Debug,
         builds: &[Build::Image, Build::Module, Build::SmallLinux, Build::Qemu],

@@ -1,9 +1,10 @@
 //! The suites of `--quick` and of the default tier.
 
-use super::{EVERYTHING, MICROKERNEL, MODULE, USUAL};
+use super::{DECOUPLE, LAB, MANAGER, MANUAL, MICROKERNEL, MK, MODULE, PAGES, PRODUCT, REST, THE_MODULE, USUAL};
 use crate::checkout::host::Crates;
 use crate::checkout::{host, lint};
 use crate::combined;
+use crate::harness::suite::Paths::{Checks, Main, Uses};
 use crate::harness::suite::{Build, Lane, Suite, Tier, Tools};
 use crate::microkernel::kernel;
 use crate::module_mode::module::Tests;
@@ -14,7 +15,39 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Quick,
         about: "the tests of all crates but gossip-mgr's, on this machine",
         cpu_seconds: Some(158),
-        inputs: EVERYTHING,
+        paths: &[
+            Main(MK),
+            Checks(PAGES),
+            Checks(&[
+                "ci/src",
+                "ci/Cargo.toml",
+                "ci/fresh-clone",
+                "ci/tests/allowed-skips",
+                "ci/tests/cluster_files.rs",
+                "ci/tests/driver_files.rs",
+                "ci/tests/fuzz_targets.rs",
+                "ci/tests/main.rs",
+                "ci/tests/manual.rs",
+                "ci/tests/module_borders.rs",
+                "ci/tests/port_models.rs",
+                "ci/tests/private_functions.rs",
+                "ci/tests/storm.rs",
+                "linux-guest-patches/tests/fpu-home-model.c",
+                "linux-guest-patches/tests/tsc-rate-test.c",
+                "decouple",
+                "fwq",
+                "fwq/lab",
+                "microkernel",
+                "vcpu",
+                "Cargo.toml",
+                "Cargo.lock",
+                ".cargo",
+                "rust-toolchain.toml",
+            ]),
+            PRODUCT,
+            Uses(MANAGER),
+            REST,
+        ],
         tools: Tools::Debug,
         builds: &[Build::HostTests],
         lane: Lane::Beside,
@@ -26,7 +59,24 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Quick,
         about: "linters on the newer files; tests that belong to no suite",
         cpu_seconds: Some(233),
-        inputs: EVERYTHING,
+        paths: &[
+            Checks(&[
+                "ci/src/checkout/lint",
+                "ruff.toml",
+                "rustfmt.toml",
+                ".ci",
+                ".github",
+                ".gitignore",
+                "linux-guest-patches/.gitignore",
+                ".clangd",
+                ".vscode",
+            ]),
+            PRODUCT,
+            LAB,
+            Uses(MANAGER),
+            MANUAL,
+            REST,
+        ],
         tools: Tools::Debug,
         lane: Lane::Beside,
         run: |run, tally| lint::run(&run.builder, run.filter, tally),
@@ -37,7 +87,7 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Default,
         about: "the microkernel's tests on 1, 2 and 4 cores; its limits; bad boots. An unknown NAME prints the list",
         cpu_seconds: Some(274),
-        inputs: Some(&[MICROKERNEL]),
+        paths: &[Main(MICROKERNEL), Checks(&["ci/src/microkernel"])],
         packages: &[&["compiler", "rust", "machine"]],
         tools: Tools::Debug,
         builds: &[Build::Microkernel],
@@ -49,6 +99,11 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Default,
         about: "a thread's states, local calls, rseq, first-touch pages, TLB flushes, and its NUMA node",
         cpu_seconds: Some(61),
+        paths: &[
+            Main(THE_MODULE),
+            Checks(&["ci/src/module_mode/module.rs", "linux-guest-patches/tests/module", "linux-guest-patches/stale"]),
+            PRODUCT,
+        ],
         run: |run, tally| Tests::each(run, |tests| tests.threads(tally)),
         ..MODULE
     },
@@ -57,6 +112,12 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Default,
         about: "the microkernel's own tests of user mode, on a core that the module has started",
         cpu_seconds: Some(37),
+        paths: &[
+            Checks(MICROKERNEL),
+            Checks(THE_MODULE),
+            Checks(&["linux-guest-patches/tests/module/kernel"]),
+            PRODUCT,
+        ],
         builds: &[Build::Image, Build::Module, Build::LateTests],
         run: |run, tally| Tests::each(run, |tests| tests.kernel(tally)),
         ..MODULE
@@ -66,6 +127,19 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Default,
         about: "the driver's tests, and programs in all modes",
         cpu_seconds: Some(198),
+        paths: &[
+            Checks(THE_MODULE),
+            Checks(&[
+                "linux-guest-patches/tests/modes",
+                "linux-guest-patches/tests/in-mode.c",
+                "linux-guest-patches/tests/decouple-test.c",
+                "linux-guest-patches/tests/decouple-tests.h",
+                "ci/src/programs/modes.rs",
+                "ci/tests/in-mode.sh",
+                "ci/tests/job.sh",
+            ]),
+            PRODUCT,
+        ],
         run: |run, tally| Tests::each(run, |tests| tests.programs(tally)),
         ..MODULE
     },
@@ -74,6 +148,7 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Default,
         about: "`decouple`, `recouple`, `corectl` and MPI jobs",
         cpu_seconds: Some(165),
+        paths: &[Main(DECOUPLE), Checks(THE_MODULE), PRODUCT],
         run: |run, tally| Tests::each(run, |tests| tests.tools(tally)),
         ..MODULE
     },
@@ -82,6 +157,7 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Default,
         about: "`module threads` in the sibling layout; when whole, also `module kernel` and `module programs`",
         cpu_seconds: Some(61),
+        paths: &[Checks(THE_MODULE), PRODUCT],
         run: combined::siblings,
         ..MODULE
     },

@@ -1,10 +1,13 @@
 //! The suites of the slice `figures`.
 
-use super::{HOST, LAB, MACHINE, MANUAL, MODULE, PRODUCT, REST, USUAL};
+use super::{
+    DECOUPLE, GUEST_LINUX, HOST, LAB, MACHINE, MANUAL, MICROKERNEL, MODULE, PAGES, PRODUCT, REST, THE_MODULE, USUAL,
+};
 use crate::checkout::browser;
 use crate::combined;
 use crate::figures::{advice, scale, slowdown};
-use crate::harness::suite::{Build, Lane, Slice, Suite, Tier, Tools};
+use crate::harness::suite::Paths::{Checks, Uses};
+use crate::harness::suite::{Build, Emulation, Lane, Slice, Suite, Tier, Tools};
 use crate::installed::guides;
 use crate::module_mode::rigged;
 
@@ -14,6 +17,17 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Figures),
         about: "perf, PAPI and resctrl in both layouts, on AMD's registers. When whole, also on Intel's, faulty ones and none",
         cpu_seconds: Some(103),
+        paths: &[
+            Checks(&[
+                "linux-guest-patches/module/counters",
+                "linux-guest-patches/module/placement/resctrl.c",
+                "ci/tests/counters",
+                "ci/src/module_mode/rigged.rs",
+                "mk/qemu",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu", "counters"]],
         // The tools are optimised, because a debug build of `decouple` adds millions of instructions to a job's counts.
         tools: Tools::Optimised,
@@ -27,7 +41,22 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Figures),
         about: "the figures of `mk fwq` on eight ranks: siblings beat Linux beside daemons, and starve no other work",
         cpu_seconds: Some(483),
-        inputs: Some(&[PRODUCT, LAB]),
+        paths: &[
+            Checks(THE_MODULE),
+            Checks(DECOUPLE),
+            Checks(&[
+                "fwq",
+                "fwq/lab",
+                "fwq/lab/src/slowdown",
+                "fwq/lab/programs/noise",
+                "linux-guest-patches/module/steer",
+                "ci/src/figures/slowdown.rs",
+                "mk/emulator",
+                "mk/qemu",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu"]],
         tools: Tools::Optimised,
         builds: &[Build::Image, Build::Module, Build::Qemu],
@@ -39,7 +68,21 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Figures),
         about: "decoupled ranks meet no noise under the module. When whole, also in the guest Linux",
         cpu_seconds: Some(272),
-        inputs: Some(&[PRODUCT, LAB]),
+        paths: &[
+            Checks(MICROKERNEL),
+            Checks(THE_MODULE),
+            Checks(GUEST_LINUX),
+            Checks(&[
+                "fwq",
+                "fwq/lab",
+                "fwq/lab/src/meter",
+                "fwq/lab/src/report",
+                "ci/src/figures/program.rs",
+                "mk/build/src/meter.rs",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::Instructions),
         packages: &[MACHINE, HOST],
         tools: Tools::Optimised,
         run: combined::noise,
@@ -51,7 +94,15 @@ pub const ROWS: &[Suite] = &[
         about: "the guides' commands print what the manual shows, from the packages to Slurm; whole cores are silent, \
                 open and guarded. When whole, also in boot mode. NAME is node, module-mode or boot-mode",
         cpu_seconds: Some(260),
-        inputs: Some(&[PRODUCT, LAB, MANUAL, REST]),
+        paths: &[
+            Checks(DECOUPLE),
+            Checks(&["docs", "ci/tests/guides", "ci/src/installed/guides.rs", "mk/src/transcripts.rs"]),
+            PRODUCT,
+            LAB,
+            MANUAL,
+            REST,
+        ],
+        needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu", "debian"]],
         packages_when_whole: &["linux"],
         tools: Tools::Optimised,
@@ -65,7 +116,17 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Figures),
         about: "the manual's site builds without a broken link, and Chromium finds a newcomer's answers by its search",
         cpu_seconds: Some(60),
-        inputs: Some(&[MANUAL, &["linux-guest-patches"]]),
+        paths: &[
+            Checks(PAGES),
+            Checks(&[
+                "linux-guest-patches/README.md",
+                "linux-guest-patches/SMP.md",
+                "ci/tests/browser.py",
+                "ci/src/checkout/browser.rs",
+                "mk/src/manual_site.rs",
+            ]),
+            Uses(&["linux-guest-patches"]),
+        ],
         packages: &[&["compiler", "manual", "browser"]],
         tools: Tools::Optimised,
         lane: Lane::Beside,
@@ -77,7 +138,8 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Figures),
         about: "`tacet noise` beside the daemons of `mk fwq` names the exporter, and orders the set-ups as they are measured",
         cpu_seconds: Some(238),
-        inputs: Some(&[PRODUCT, LAB]),
+        paths: &[Checks(&["fwq/noise", "ci/src/figures/advice.rs"]), PRODUCT, LAB],
+        needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu"]],
         tools: Tools::Optimised,
         builds: &[Build::Image, Build::Module, Build::Qemu],
@@ -90,7 +152,14 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Figures),
         about: "upper limits for the figures of `mk bench calls` on eight ranks",
         cpu_seconds: Some(99),
-        inputs: Some(&[PRODUCT, LAB]),
+        paths: &[
+            Checks(THE_MODULE),
+            Checks(DECOUPLE),
+            Checks(&["fwq/lab/src/bench/calls", "fwq/lab/programs/calls", "ci/src/figures/scale.rs"]),
+            PRODUCT,
+            LAB,
+        ],
+        needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu"]],
         tools: Tools::Optimised,
         builds: &[Build::Image, Build::Module, Build::Qemu],

@@ -1,10 +1,11 @@
 //! The suites of the slice `guest`.
 
-use super::{HOST, MACHINE, PRODUCT, USUAL};
+use super::{GUEST_LINUX, HOST, MACHINE, MICROKERNEL, PRODUCT, THE_MODULE, USUAL};
 use crate::boot_mode::servers;
 use crate::checkout::coccinelle;
 use crate::combined;
-use crate::harness::suite::{Build, Lane, Slice, Suite, Tier, Tools};
+use crate::harness::suite::Paths::Checks;
+use crate::harness::suite::{Build, Emulation, Lane, Slice, Suite, Tier, Tools};
 use crate::microkernel::bochs;
 use mk_build::Flavor;
 
@@ -14,6 +15,7 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Guest),
         about: "Linux's own semantic patches on the guest Linux and the module",
         cpu_seconds: Some(100),
+        paths: &[Checks(GUEST_LINUX), Checks(THE_MODULE), Checks(&["ci/src/checkout/coccinelle.rs"]), PRODUCT],
         packages: &[MACHINE, HOST, &["coccinelle"]],
         tools: Tools::Debug,
         builds: &[Build::SmallLinux],
@@ -26,6 +28,18 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Guest),
         about: "a program with AMX's tiles, on an emulator that mk builds for it",
         cpu_seconds: Some(116),
+        paths: &[
+            Checks(&[
+                "linux-guest-patches/files/arch/um/os-mk/fpu.c",
+                "linux-guest-patches/files/arch/um/os-mk/tiles.c",
+                "ci/tests/boot/tiles-init.sh",
+                "ci/src/microkernel/bochs.rs",
+                "mk/bochs",
+                "mk/build/src/bochs.rs",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::Processors),
         packages: &[MACHINE, HOST, &["iso", "bochs"]],
         tools: Tools::Debug,
         builds: &[Build::SmallLinux],
@@ -42,6 +56,24 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Guest),
         about: "other machines: GRUB by BIOS and UEFI, 80 cores, 64 GiB, x2APIC, IOMMUs, real disks and network cards",
         cpu_seconds: Some(109),
+        paths: &[
+            Checks(GUEST_LINUX),
+            Checks(MICROKERNEL),
+            Checks(&[
+                "linux-guest-patches/tests/interrupts.py",
+                "linux-guest-patches/tests/lost-memory.c",
+                "linux-guest-patches/tests/vfio.py",
+                "ci/tests/boot",
+                "ci/src/boot_mode/boot.rs",
+                "ci/src/boot_mode/crash.rs",
+                "ci/src/boot_mode/devices.rs",
+                "ci/src/boot_mode/health.rs",
+                "ci/src/boot_mode/iommu.rs",
+                "mk/build/src/iso.rs",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::Processors),
         packages: &[MACHINE, HOST, &["iso", "bochs"]],
         builds: &[Build::Image, Build::SmallLinux],
         lane: Lane::Beside,
@@ -54,6 +86,12 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Guest),
         about: "traits of real servers: a failed start on the screen, flawed processors, errata, many nodes and devices",
         cpu_seconds: Some(32),
+        paths: &[
+            Checks(GUEST_LINUX),
+            Checks(MICROKERNEL),
+            Checks(&["ci/tests/boot/server.sh", "ci/src/boot_mode/servers.rs"]),
+            PRODUCT,
+        ],
         packages: &[MACHINE, HOST, &["iso"]],
         tools: Tools::Debug,
         builds: &[Build::SmallLinux],
@@ -69,6 +107,19 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Guest),
         about: "a user's random calls to /dev/decouple and /dev/xpmem, beside another user's ranks (`--calls`, `--seed`)",
         cpu_seconds: Some(65),
+        paths: &[
+            Checks(GUEST_LINUX),
+            Checks(&[
+                "linux-guest-patches/files/arch/um/os-mk/decouple",
+                "linux-guest-patches/common/channel.c",
+                "linux-guest-patches/common/ioctl.c",
+                "linux-guest-patches/common/mapping.c",
+                "linux-guest-patches/common/window.c",
+                "linux-guest-patches/tests/decouple-fuzz.c",
+                "ci/src/boot_mode/driver.rs",
+            ]),
+            PRODUCT,
+        ],
         builds: &[Build::Image, Build::SmallLinux],
         lane: Lane::Beside,
         run: combined::driver,
@@ -80,6 +131,7 @@ pub const ROWS: &[Suite] = &[
         about: "the guest Linux under load (`--cores`, `--service`, `--seconds`, `--checker`): its own torture tests, \
                 stress-ng, hackbench, a parallel build",
         cpu_seconds: Some(36),
+        paths: &[Checks(GUEST_LINUX), Checks(&["ci/tests/guest/torture.sh", "ci/src/boot_mode/torture.rs"]), PRODUCT],
         builds: &[Build::Image, Build::SmallLinux],
         short: &["stress-ng"],
         run: combined::torture,
@@ -90,7 +142,18 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Guest),
         about: "the guest Linux, unmodified programs and decoupling (`--checker`)",
         cpu_seconds: Some(44),
-        inputs: Some(&[PRODUCT, &["docs/boot/linux-config.md"]]),
+        paths: &[
+            Checks(GUEST_LINUX),
+            Checks(&[
+                "linux-guest-patches/tests/giant-test.c",
+                "ci/tests/guest",
+                "ci/src/boot_mode/guest.rs",
+                "ci/src/boot_mode/giant.rs",
+                "ci/src/boot_mode/configuration.rs",
+                "docs/boot/linux-config.md",
+            ]),
+            PRODUCT,
+        ],
         builds: &[Build::Image, Build::SmallLinux],
         short: &["tacet"],
         run: |run, tally| combined::guest(run, &combined::guest_linux(run), tally),
@@ -101,6 +164,18 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Guest),
         about: "the guest Linux on `--service` of `--cores` cores",
         cpu_seconds: Some(15),
+        paths: &[
+            Checks(GUEST_LINUX),
+            Checks(&[
+                "linux-guest-patches/files/arch/um/os-mk/smp.c",
+                "linux-guest-patches/files/arch/um/os-mk/numa.c",
+                "linux-guest-patches/tests/smp-test.c",
+                "linux-guest-patches/tests/node-test.c",
+                "ci/tests/guest/nodes.sh",
+                "ci/src/boot_mode/smp.rs",
+            ]),
+            PRODUCT,
+        ],
         builds: &[Build::Image, Build::SmallLinux],
         lane: Lane::Beside,
         run: combined::smp,

@@ -1,8 +1,9 @@
 //! The suites of the slice `machines`.
 
-use super::{HOST, MACHINE, MODULE, USUAL};
+use super::{CONFORMANCE, DECOUPLE, HOST, MACHINE, MODULE, PRODUCT, THE_MODULE, USUAL};
 use crate::combined;
-use crate::harness::suite::{Build, Lane, Slice, Suite, Tier, Tools};
+use crate::harness::suite::Paths::Checks;
+use crate::harness::suite::{Build, Emulation, Lane, Slice, Suite, Tier, Tools};
 use crate::installed::io_node;
 use crate::module_mode::module::Tests;
 
@@ -12,6 +13,7 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Machines),
         about: "the same programs in the sibling layout",
         cpu_seconds: Some(205),
+        paths: &[Checks(THE_MODULE), Checks(DECOUPLE), Checks(CONFORMANCE), PRODUCT],
         run: |run, tally| Tests::new(run, run.settings.kernel.unwrap_or_default()).on_siblings().conformance(tally),
         ..MODULE
     },
@@ -20,6 +22,7 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Machines),
         about: "the same programs with whole cores; `module programs` and `site` run most of them in earlier tiers",
         cpu_seconds: Some(183),
+        paths: &[Checks(THE_MODULE), Checks(DECOUPLE), Checks(CONFORMANCE), PRODUCT],
         lane: Lane::Beside,
         run: |run, tally| Tests::new(run, run.settings.kernel.unwrap_or_default()).conformance(tally),
         ..MODULE
@@ -29,6 +32,16 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Machines),
         about: "four nodes write by MPI-IO and HDF5 through an I/O node, which restarts during the job",
         cpu_seconds: Some(220),
+        paths: &[
+            Checks(&[
+                "decouple/node/usr/local/sbin/tacet-io",
+                "mk/emulator/src/cluster",
+                "ci/tests/io-node",
+                "ci/src/installed/io_node.rs",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::ClockOrFirmware),
         run: |run, tally| io_node::run(&run.builder, tally),
         ..MODULE
     },
@@ -38,6 +51,19 @@ pub const ROWS: &[Suite] = &[
         about: "the module compiles and runs a thread under the oldest and newest kernel of each series in Debian 12 \
                 and 13, or under `--kernel`. The short form takes 6.1 and 7.3",
         cpu_seconds: Some(147),
+        paths: &[
+            Checks(THE_MODULE),
+            Checks(&[
+                "linux-guest-patches/module/compat",
+                "linux-guest-patches/module/Makefile",
+                "linux-guest-patches/tests/module/kernels.sh",
+                "ci/tests/busybox-init.sh",
+                "ci/src/module_mode/kernels.rs",
+                "ci/src/module_mode/busybox.rs",
+                "mk/build/src/debian_kernels.rs",
+            ]),
+            PRODUCT,
+        ],
         tools: Tools::Debug,
         lane: Lane::Beside,
         run: combined::kernels,
@@ -48,6 +74,15 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Machines),
         about: "stray accesses of Linux and of a device meet the guard: SVM in QEMU, VMX on Bochs (`--kernel`)",
         cpu_seconds: Some(35),
+        paths: &[
+            Checks(&[
+                "linux-guest-patches/module/guard",
+                "linux-guest-patches/tests/module/guard.sh",
+                "ci/src/module_mode/guard.rs",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::Svm),
         packages: &[MACHINE, HOST, &["iso", "bochs"]],
         tools: Tools::Debug,
         builds: &[Build::Module],

@@ -1,10 +1,11 @@
 //! The suites of the slice `manager`.
 
-use super::{HOST, IMAGE, LAB, MACHINE, MANUAL, MODULE, PRODUCT, USUAL};
+use super::{HOST, IMAGE, LAB, MACHINE, MANAGER, MANUAL, MODULE, PRODUCT, USUAL};
 use crate::checkout::host::Crates;
 use crate::checkout::{host, lint};
 use crate::combined;
 use crate::figures::program;
+use crate::harness::suite::Paths::{Checks, Main};
 use crate::harness::suite::{Build, Lane, Slice, Suite, Tier, Tools};
 use crate::manager::{systemd, upgrade};
 use crate::module_mode::module::Tests;
@@ -15,7 +16,7 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Manager),
         about: "clippy on gossip-mgr's crates, which the first tiers do not compile",
         cpu_seconds: Some(105),
-        inputs: Some(&[IMAGE]),
+        paths: &[Checks(MANAGER), Checks(&["ci/src/checkout/lint"]), IMAGE],
         lane: Lane::Beside,
         run: |run, tally| lint::of_manager(&run.builder, run.filter, tally),
         ..USUAL
@@ -25,6 +26,18 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Manager),
         about: "`cell` and the node manager's broker, with random changes (`--count`)",
         cpu_seconds: Some(316),
+        paths: &[
+            Checks(&[
+                "decouple/cell",
+                "linux-guest-patches/common/cell.c",
+                "gossip-mgr/core/src/broker",
+                "gossip-mgr/src/daemon/broker.rs",
+                "gossip-mgr/src/daemon/cells.rs",
+                "decouple/tests/guest/cells.sh",
+                "decouple/tests/guest/cells.py",
+            ]),
+            PRODUCT,
+        ],
         tools: Tools::DebugManager,
         run: |run, tally| Tests::each(run, |tests| tests.cells(run.settings.count_or(40), tally)),
         ..MODULE
@@ -34,7 +47,7 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Manager),
         about: "bad input of mk",
         cpu_seconds: Some(1),
-        inputs: Some(&[PRODUCT, LAB]),
+        paths: &[Checks(&["mk/src", "fwq/lab/src", "ci/src/figures/program.rs"]), PRODUCT, LAB],
         run: |run, tally| program::bad_input(run.filter, tally),
         ..USUAL
     },
@@ -43,7 +56,11 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Manager),
         about: "the node manager as a service of systemd, in QEMU",
         cpu_seconds: Some(50),
-        inputs: Some(&[IMAGE]),
+        paths: &[
+            Checks(MANAGER),
+            Checks(&["gossip-mgr/dist", "ci/tests/service.sh", "ci/src/manager/systemd.rs"]),
+            IMAGE,
+        ],
         packages: &[MACHINE],
         builds: &[Build::Image],
         run: |run, tally| systemd::run(&run.builder, run.filter, tally),
@@ -54,7 +71,7 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Manager),
         about: "the node manager's protocols in the simulator, and real daemons. When whole, also the long tests of checkpoints",
         cpu_seconds: Some(399),
-        inputs: Some(&[IMAGE, MANUAL]),
+        paths: &[Main(MANAGER), Checks(&["ci/src/checkout/host.rs"]), IMAGE, MANUAL],
         packages: &[MACHINE, HOST, &["gossip"]],
         builds: &[Build::GossipTests],
         lane: Lane::Alone,
@@ -69,7 +86,7 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Manager),
         about: "programs on eight nodes survive random faults (`--count`, `--seed`). The short form has a few faults",
         cpu_seconds: Some(36),
-        inputs: Some(&[IMAGE]),
+        paths: &[Checks(MANAGER), Checks(&["ci/src/manager/jobs.rs"]), IMAGE],
         packages: &[MACHINE, HOST, &["gossip"]],
         builds: &[Build::GossipTests],
         short: &["bears"],
@@ -81,7 +98,7 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Manager),
         about: "four nodes of the last release are upgraded one by one while a job runs on them",
         cpu_seconds: Some(219),
-        inputs: Some(&[IMAGE]),
+        paths: &[Checks(MANAGER), Checks(&["ci/src/manager/upgrade.rs", "mk/build/src/earlier.rs"]), IMAGE],
         packages: &[MACHINE, HOST, &["gossip"]],
         builds: &[Build::GossipTests],
         run: |run, tally| upgrade::run(&run.builder, tally),

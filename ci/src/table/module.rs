@@ -1,9 +1,10 @@
 //! The suites of the slice `module`.
 
-use super::{HOST, LAB, MACHINE, MANUAL, MICROKERNEL, MODULE, PRODUCT, REST, USUAL};
+use super::{DECOUPLE, HOST, LAB, MACHINE, MANUAL, MICROKERNEL, MODULE, PRODUCT, REST, THE_MODULE, USUAL};
 use crate::combined;
 use crate::figures::costs;
-use crate::harness::suite::{Build, Lane, Slice, Suite, Tier, Tools};
+use crate::harness::suite::Paths::Checks;
+use crate::harness::suite::{Build, Emulation, Lane, Slice, Suite, Tier, Tools};
 use crate::installed::site;
 use crate::microkernel::fuzz;
 use crate::module_mode::module::{LAUNCHES, Tests};
@@ -16,7 +17,12 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "the instructions of the microkernel's operations keep the limits of `mk bench kernel`",
         cpu_seconds: Some(1),
-        inputs: Some(&[MICROKERNEL, LAB]),
+        paths: &[
+            Checks(MICROKERNEL),
+            Checks(&["ci/src/figures/costs.rs", "fwq/lab/src/bench/kernel.rs", "microkernel/src"]),
+            LAB,
+        ],
+        needs: Some(Emulation::Instructions),
         packages: &[&["compiler", "rust", "machine"]],
         builds: &[Build::Microkernel],
         run: costs::run,
@@ -27,6 +33,16 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "the frequency of compute cores, with models of cpufreq's drivers",
         cpu_seconds: Some(76),
+        paths: &[
+            Checks(THE_MODULE),
+            Checks(&[
+                "linux-guest-patches/module/core/speed.c",
+                "linux-guest-patches/module/core/boost.c",
+                "linux-guest-patches/tests/module/speed.sh",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::Processors),
         run: |run, tally| Tests::each(run, |tests| tests.speed(tally)),
         ..MODULE
     },
@@ -35,6 +51,17 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "launches (`--count`), hotplug, KVM, suspend, kexec, a crash",
         cpu_seconds: Some(205),
+        paths: &[
+            Checks(THE_MODULE),
+            Checks(&[
+                "linux-guest-patches/module/main.c",
+                "linux-guest-patches/module/core",
+                "linux-guest-patches/tests/module/life.sh",
+                "microkernel/src/late.rs",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::Svm),
         run: |run, tally| Tests::each(run, |tests| tests.life(run.settings.count_or(LAUNCHES), tally)),
         ..MODULE
     },
@@ -43,6 +70,18 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "profilers, partitions and quotas with siblings, auditd, and the switches of ftrace and kprobes",
         cpu_seconds: Some(94),
+        paths: &[
+            Checks(THE_MODULE),
+            Checks(&[
+                "linux-guest-patches/module/compat",
+                "linux-guest-patches/module/placement",
+                "linux-guest-patches/module/usage",
+                "linux-guest-patches/module/thread/audit.c",
+                "linux-guest-patches/module/thread/sample.c",
+                "linux-guest-patches/tests/module/controls.sh",
+            ]),
+            PRODUCT,
+        ],
         run: |run, tally| Tests::each(run, |tests| tests.controls(tally)),
         ..MODULE
     },
@@ -51,6 +90,18 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "who may use compute cores; sleeping threads, masks, cpusets and perf events beside whole cores; lost hooks",
         cpu_seconds: Some(70),
+        paths: &[
+            Checks(THE_MODULE),
+            Checks(&[
+                "linux-guest-patches/common/access.c",
+                "linux-guest-patches/module/compat",
+                "linux-guest-patches/module/placement",
+                "linux-guest-patches/tests/module/neighbours.sh",
+                "linux-guest-patches/tests/module/hooks.sh",
+                "linux-guest-patches/tests/module/masks-test.c",
+            ]),
+            PRODUCT,
+        ],
         run: |run, tally| Tests::each(run, |tests| tests.neighbours(tally)),
         ..MODULE
     },
@@ -59,6 +110,12 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "SMT, hibernation and machine checks",
         cpu_seconds: Some(63),
+        paths: &[
+            Checks(THE_MODULE),
+            Checks(&["linux-guest-patches/module/core", "linux-guest-patches/tests/module/hardware.sh"]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::Processors),
         run: |run, tally| Tests::each(run, |tests| tests.hardware(tally)),
         ..MODULE
     },
@@ -67,6 +124,15 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "a short run with `pti=on`, and a walk through the compute cores' page tables",
         cpu_seconds: Some(21),
+        paths: &[
+            Checks(THE_MODULE),
+            Checks(&[
+                "linux-guest-patches/module/memory",
+                "linux-guest-patches/tests/module/isolation.sh",
+                "ci/src/module_mode/isolation.rs",
+            ]),
+            PRODUCT,
+        ],
         run: |run, tally| Tests::each(run, |tests| tests.isolation(tally)),
         ..MODULE
     },
@@ -75,6 +141,8 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "`module threads` under the guard; when whole, also the groups `kernel`, `programs` and `tools`",
         cpu_seconds: Some(58),
+        paths: &[Checks(THE_MODULE), Checks(&["linux-guest-patches/module/guard"]), PRODUCT],
+        needs: Some(Emulation::Svm),
         run: combined::guarded,
         ..MODULE
     },
@@ -83,6 +151,19 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "`module tools` in the sibling layout",
         cpu_seconds: Some(187),
+        paths: &[
+            Checks(DECOUPLE),
+            Checks(THE_MODULE),
+            Checks(&[
+                "decouple/src",
+                "decouple/tests/guest",
+                "linux-guest-patches/module/core/siblings.c",
+                "linux-guest-patches/common/team.c",
+                "linux-guest-patches/common/team-members.c",
+                "linux-guest-patches/common/team-move.c",
+            ]),
+            PRODUCT,
+        ],
         lane: Lane::Beside,
         run: |run, tally| Tests::new(run, run.settings.kernel.unwrap_or_default()).on_siblings().tools(tally),
         ..MODULE
@@ -95,7 +176,23 @@ pub const ROWS: &[Suite] = &[
                 AMD's SYSRET, and four MPI libraries in all three settings. NAME is limits, layouts, mpi, preemption, manual, \
                 software or fwq",
         cpu_seconds: Some(847),
-        inputs: Some(&[PRODUCT, MANUAL, REST]),
+        paths: &[
+            Checks(DECOUPLE),
+            Checks(THE_MODULE),
+            Checks(&[
+                "decouple/src",
+                "decouple/preload",
+                "decouple/tests/site",
+                "linux-guest-patches/module/placement",
+                "ci/src/installed/site.rs",
+                "ci/src/installed/software.rs",
+                "ci/src/installed/libraries.rs",
+            ]),
+            PRODUCT,
+            MANUAL,
+            REST,
+        ],
+        needs: Some(Emulation::Processors),
         packages: &[MACHINE, HOST],
         packages_when_whole: &["debian", "qemu"],
         run: |run, tally| site::Site::new(run).run(tally),
@@ -106,6 +203,16 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "`tacet on`, `off`, `health` and the unit under systemd, with bad input and a signal at each fifth step; when whole, at each step",
         cpu_seconds: Some(200),
+        paths: &[
+            Checks(&[
+                "decouple/tacet",
+                "decouple/dist",
+                "ci/tests/site/node.sh",
+                "ci/tests/killer.c",
+                "ci/src/module_mode/node.rs",
+            ]),
+            PRODUCT,
+        ],
         run: node::run,
         ..MODULE
     },
@@ -115,6 +222,16 @@ pub const ROWS: &[Suite] = &[
         about: "Linux's own self-tests of signals, breakpoints and barriers, plain and decoupled in both layouts. When whole, \
                 also those of seccomp, x86, rseq, futexes, the vDSO, memory and clone3. NAME is `quick` or a part of a program's path",
         cpu_seconds: Some(71),
+        paths: &[
+            Checks(THE_MODULE),
+            Checks(&[
+                "linux-guest-patches/module/thread",
+                "linux-guest-patches/tests/selftests",
+                "ci/src/programs/selftests.rs",
+                "mk/build/src/selftests.rs",
+            ]),
+            PRODUCT,
+        ],
         packages: &[MACHINE, HOST],
         run: selftests::run,
         ..MODULE
@@ -124,7 +241,10 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "random system calls of the microkernel (`--calls`, `--seed`)",
         cpu_seconds: Some(23),
-        inputs: Some(&[MICROKERNEL]),
+        paths: &[
+            Checks(MICROKERNEL),
+            Checks(&["microkernel/src", "microkernel/kobj", "microkernel/kfuzz", "ci/src/microkernel/fuzz.rs"]),
+        ],
         packages: &[&["compiler", "rust", "machine"]],
         tools: Tools::Debug,
         builds: &[Build::Microkernel],
@@ -140,6 +260,11 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Module),
         about: "`module threads` with `--site-settings`; when whole, also the groups `kernel`, `programs` and `tools`",
         cpu_seconds: Some(54),
+        paths: &[
+            Checks(THE_MODULE),
+            Checks(&["linux-guest-patches/module/compat", "linux-guest-patches/tests/module/site-settings.sh"]),
+            PRODUCT,
+        ],
         lane: Lane::Beside,
         run: combined::site_settings,
         ..MODULE

@@ -1,8 +1,9 @@
 //! The suites of the slice `parallel-time`.
 
-use super::{MACHINE, MODULE, PRODUCT, PROGRAMS, USUAL};
+use super::{MACHINE, MICROKERNEL, MODULE, PRODUCT, PROGRAMS, THE_MODULE, USUAL};
 use crate::combined;
-use crate::harness::suite::{Build, Lane, Slice, Suite, Tier, Tools};
+use crate::harness::suite::Paths::Checks;
+use crate::harness::suite::{Build, Emulation, Lane, Slice, Suite, Tier, Tools};
 use crate::module_mode::{actors, hypervisors, rigged, trial};
 use crate::programs::{calls, random};
 
@@ -13,6 +14,18 @@ pub const ROWS: &[Suite] = &[
         about: "the module beside hotplug, cgroups, interrupts, real-time tasks and tracers: fixed scenes, and random \
                 lists (`--count`, `--seed`). A failure names the shortest list that repeats it",
         cpu_seconds: Some(99),
+        paths: &[
+            Checks(THE_MODULE),
+            Checks(&[
+                "linux-guest-patches/module/placement",
+                "linux-guest-patches/module/steer",
+                "linux-guest-patches/module/thread",
+                "linux-guest-patches/tests/actors",
+                "ci/src/module_mode/actors.rs",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu"]],
         builds: &[Build::Image, Build::Module, Build::Qemu],
         run: actors::run,
@@ -23,7 +36,22 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::ParallelTime),
         about: "timers, messages and blocks, on plain Linux and in both layouts. When whole, also the storm, a million messages and boot mode",
         cpu_seconds: Some(43),
-        inputs: Some(&[PRODUCT, PROGRAMS]),
+        paths: &[
+            Checks(MICROKERNEL),
+            Checks(&[
+                "decouple/upcalls",
+                "decouple/capi",
+                "decouple/include",
+                "linux-guest-patches/module/upcalls",
+                "microkernel/src/upcall.rs",
+                "ci/tests/upcalls",
+                "fwq/lab/programs/upcalls",
+                "ci/src/module_mode/rigged.rs",
+            ]),
+            PRODUCT,
+            PROGRAMS,
+        ],
+        needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu"]],
         packages_when_whole: &["linux"],
         builds: &[Build::Image, Build::Module, Build::Qemu],
@@ -35,7 +63,28 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::ParallelTime),
         about: "the calls that a core answers, in seeded races; the time of calls and of 8 ranks beside confined Linux. When whole, longer races",
         cpu_seconds: Some(101),
-        inputs: Some(&[PRODUCT, PROGRAMS]),
+        paths: &[
+            Checks(MICROKERNEL),
+            Checks(THE_MODULE),
+            Checks(&[
+                "linux-guest-patches/common/answers.c",
+                "linux-guest-patches/common/answers.h",
+                "linux-guest-patches/common/epoll.c",
+                "linux-guest-patches/common/poll.c",
+                "linux-guest-patches/module/calls.c",
+                "linux-guest-patches/module/thread",
+                "microkernel/src",
+                "decouple/preload",
+                "ci/tests/calls",
+                "fwq/lab/programs/calls",
+                "ci/src/programs/calls.rs",
+                "mk/qemu",
+                "mk/emulator",
+            ]),
+            PRODUCT,
+            PROGRAMS,
+        ],
+        needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu"]],
         builds: &[Build::Image, Build::Module, Build::Qemu],
         lane: Lane::Beside,
@@ -47,6 +96,17 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::ParallelTime),
         about: "`tacet trial` in both layouts, with bad input and planted faults. When whole, also Ctrl-C in each stage",
         cpu_seconds: Some(521),
+        paths: &[
+            Checks(&[
+                "decouple/tacet/src/trial",
+                "decouple/tacet/src/probation.rs",
+                "decouple/src/tool/self_test",
+                "ci/tests/trial",
+                "ci/src/module_mode/trial.rs",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu"]],
         builds: &[Build::Image, Build::Module, Build::Qemu],
         lane: Lane::Beside,
@@ -60,6 +120,23 @@ pub const ROWS: &[Suite] = &[
                 foreign page, in both layouts (`--count`, `--calls`, `--seed`, `--kernel`). NAME is \
                 programs, driver, siblings or `whole cores`. A failure prints its seed and a shortened program",
         cpu_seconds: Some(130),
+        paths: &[
+            Checks(MICROKERNEL),
+            Checks(THE_MODULE),
+            Checks(&[
+                "linux-guest-patches/common/answers.c",
+                "linux-guest-patches/common/checking.c",
+                "linux-guest-patches/common/ioctl.c",
+                "linux-guest-patches/common/mapping.c",
+                "linux-guest-patches/module/memory",
+                "linux-guest-patches/module/thread",
+                "linux-guest-patches/tests/decouple-fuzz.c",
+                "ci/tests/random",
+                "ci/src/programs/random.rs",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu"]],
         builds: &[Build::Image, Build::Module, Build::Qemu],
         run: |run, tally| random::under(run, run.settings.kernel.unwrap_or_default(), tally),
@@ -70,7 +147,18 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::ParallelTime),
         about: "upcalls on the x2APIC of QEMU 10",
         cpu_seconds: Some(71),
-        inputs: Some(&[PRODUCT, PROGRAMS]),
+        paths: &[
+            Checks(MICROKERNEL),
+            Checks(&[
+                "linux-guest-patches/module/upcalls",
+                "ci/tests/upcalls",
+                "ci/src/module_mode/hypervisors.rs",
+                "mk/build/src/newer_qemu.rs",
+            ]),
+            PRODUCT,
+            PROGRAMS,
+        ],
+        needs: Some(Emulation::Processors),
         run: hypervisors::x2apic,
         ..MODULE
     },
@@ -79,6 +167,18 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::ParallelTime),
         about: "the module flushes by AMD's INVLPGB, in a QEMU that mk builds for it (`--kernel`)",
         cpu_seconds: Some(23),
+        paths: &[
+            Checks(&[
+                "linux-guest-patches/module/memory",
+                "linux-guest-patches/module/core/broadcast.h",
+                "linux-guest-patches/tests/module/broadcast.sh",
+                "ci/src/module_mode/broadcast.rs",
+                "mk/qemu",
+                "mk/build/src/broadcast_qemu.rs",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::Processors),
         packages: &[MACHINE, &["qemu"]],
         tools: Tools::Debug,
         builds: &[Build::Module, Build::Qemu],

@@ -1,15 +1,24 @@
 //! The suites that only `--all` runs.
 
-use super::{EVERYTHING, MACHINE, MICROKERNEL, USUAL};
+use super::{LAB, MACHINE, MANAGER, MANUAL, MICROKERNEL, PRODUCT, REST, USUAL};
 use crate::checkout::miri;
-use crate::harness::suite::{Build, Lane, Suite, Tools};
+use crate::harness::suite::Paths::{Checks, Uses};
+use crate::harness::suite::{Build, Emulation, Lane, Suite, Tools};
 use crate::installed::lab;
 
 pub const ROWS: &[Suite] = &[
     Suite {
         name: "installed",
         about: "`tacet lab fwq` outside of a checkout, after `cargo install` and from the package's files",
-        inputs: EVERYTHING,
+        paths: &[
+            Checks(&["ci/src/installed/lab.rs", "decouple/tacet/src/forward.rs"]),
+            PRODUCT,
+            LAB,
+            Uses(MANAGER),
+            MANUAL,
+            REST,
+        ],
+        needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu", "linux"]],
         tools: Tools::Debug,
         builds: &[Build::Image, Build::Module, Build::SmallLinux, Build::Qemu],
@@ -20,7 +29,7 @@ pub const ROWS: &[Suite] = &[
     Suite {
         name: "miri",
         about: "the microkernel's pure parts under Miri; needs rustup's nightly with `miri` and `rust-src`",
-        inputs: Some(&[MICROKERNEL]),
+        paths: &[Checks(&["microkernel/kcore", "microkernel/kobj", "ci/src/checkout/miri.rs"]), Uses(MICROKERNEL)],
         packages: &[&["compiler"]],
         tools: Tools::Debug,
         run: |run, tally| miri::run(&run.builder, run.filter, tally),

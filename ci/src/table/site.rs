@@ -1,7 +1,8 @@
 //! The suites of the slice `site`.
 
-use super::{EVERYTHING, HOST, MACHINE, MANUAL, MODULE, PRODUCT, REST, USUAL};
-use crate::harness::suite::{Build, Lane, Slice, Suite, Tier};
+use super::{HOST, LAB, MACHINE, MANAGER, MANUAL, MODULE, PRODUCT, REST, USUAL};
+use crate::harness::suite::Paths::{Checks, Uses};
+use crate::harness::suite::{Build, Emulation, Lane, Slice, Suite, Tier};
 use crate::installed::{make, prebuilt, slurm};
 
 pub const ROWS: &[Suite] = &[
@@ -12,7 +13,19 @@ pub const ROWS: &[Suite] = &[
                 whole, also each spelling of `--decouple`, `tacet noise`, 30 jobs, bad input, and the upgrade from the last release. \
                 NAME is cluster or upgrade",
         cpu_seconds: Some(220),
-        inputs: Some(&[PRODUCT, MANUAL, REST]),
+        paths: &[
+            Checks(&[
+                "decouple/slurm",
+                "decouple/dist",
+                "decouple/tacet/src/health",
+                "ci/tests/site",
+                "ci/src/installed/slurm.rs",
+                "mk/package",
+            ]),
+            PRODUCT,
+            MANUAL,
+            REST,
+        ],
         packages: &[MACHINE, &["debian"]],
         builds: &[Build::Module],
         run: slurm::run,
@@ -23,7 +36,17 @@ pub const ROWS: &[Suite] = &[
         tier: Tier::Full(Slice::Site),
         about: "`make module-deb` and `module-rpm` for a named kernel: the signature, bad input, and the installation by chroot",
         cpu_seconds: Some(99),
-        inputs: Some(&[PRODUCT, REST]),
+        paths: &[
+            Checks(&[
+                "Makefile",
+                "mk/package/module",
+                "mk/build/src/package",
+                "ci/tests/package/prebuilt.sh",
+                "ci/src/installed/prebuilt.rs",
+            ]),
+            PRODUCT,
+            REST,
+        ],
         packages: &[MACHINE, &["debian", "rpm"]],
         builds: &[],
         lane: Lane::Beside,
@@ -36,7 +59,28 @@ pub const ROWS: &[Suite] = &[
         about: "the installer of `make install` and of the archive, the unit `tacet.service`, a killed `tacet on`, and \
                 the life of the Debian packages. NAME is installer, dkms, killed or life",
         cpu_seconds: Some(134),
-        inputs: EVERYTHING,
+        paths: &[
+            Checks(&[
+                "Makefile",
+                "mk/package",
+                "mk/build/src/package",
+                "linux-guest-patches/module/dkms-build",
+                "linux-guest-patches/module/dkms.conf",
+                "linux-guest-patches/module/unbuilt",
+                "ci/tests/installer.sh",
+                "ci/tests/killed-on.sh",
+                "ci/tests/killer.c",
+                "ci/tests/life-cycle.sh",
+                "ci/tests/package/without-tacet.sh",
+                "ci/src/installed/make.rs",
+            ]),
+            PRODUCT,
+            LAB,
+            Uses(MANAGER),
+            MANUAL,
+            REST,
+        ],
+        needs: Some(Emulation::Svm),
         packages: &[MACHINE, HOST, &["debian"]],
         short: &["installer"],
         run: |run, tally| run.for_each_name(tally, |name, tally| make::run(&run.builder, name, tally)),
