@@ -6,6 +6,7 @@
 use std::env;
 use std::io::{self, Write};
 
+use clap::error::{ContextKind, ContextValue};
 use clap::{Command, ValueHint};
 use clap_complete::env::{CompleteEnv, Shells};
 use clap_mangen::Man;
@@ -31,6 +32,28 @@ pub fn if_asked(command: fn() -> Command) {
             CompleteEnv::with_factory(|| with_paths(command())).var(VARIABLE).complete();
         }
     }
+}
+
+/// The words of a verb or an option that an earlier release had, and the command that does its work now.
+pub type Removed = (&'static str, &'static str);
+
+/// Adds the successor to clap's refusal of a removed verb or option. The command line stays refused.
+pub fn with_successor(mut error: clap::Error, removed: &[Removed]) -> clap::Error {
+    let refused =
+        [ContextKind::InvalidSubcommand, ContextKind::InvalidArg].into_iter().find_map(|kind| error.get(kind));
+    let refused = refused.map(ToString::to_string).unwrap_or_default();
+    let fits = |(words, _): &&Removed| {
+        let mut words = words.rsplit(' ');
+        words.next() == Some(&refused) && words.all(|verb| env::args_os().any(|typed| typed == verb))
+    };
+    if let Some((words, successor)) = removed.iter().find(fits) {
+        // clap's own tips are guesses from the spelling.
+        error.remove(ContextKind::SuggestedSubcommand);
+        error.remove(ContextKind::SuggestedArg);
+        let tip = format!("'{words}' is gone: use {successor}");
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
 }
 
 /// The script that makes a shell ask the command `name` at each Tab.
