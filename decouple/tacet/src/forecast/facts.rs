@@ -119,6 +119,15 @@ impl Facts {
         })
     }
 
+    /// Replaces nothing: a file with other content may be of another machine or of a later release.
+    pub fn save(&self, file: &Path) -> Result<()> {
+        let json = serde_json::to_vec(self)?;
+        // Reading a pipe or a terminal would wait.
+        let present = if file.is_file() { fs::read(file)? } else { Vec::new() };
+        ensure!(present.is_empty() || present == json, "it has other content, and is not replaced: name a new file");
+        Ok(fs::write(file, json)?)
+    }
+
     pub fn load(file: &Path) -> Result<Self> {
         let name = || format!("--from {}", file.display());
         let facts = serde_json::from_slice(&fs::read(file).with_context(name)?);

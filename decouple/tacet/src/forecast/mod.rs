@@ -41,7 +41,7 @@ type Line = (&'static str, String);
 pub fn run(options: &Forecast) -> Result<(String, bool)> {
     let facts = options.from.as_deref().map_or_else(Facts::of_this_machine, Facts::load)?;
     if let Some(file) = &options.save {
-        std::fs::write(file, serde_json::to_vec(&facts)?).with_context(|| format!("--save {}", file.display()))?;
+        facts.save(file).with_context(|| format!("--save {}", file.display()))?;
     }
     let mut lines = forecast(&facts)?;
     let starts = lines.iter().all(|(label, _)| *label != "obstacle");

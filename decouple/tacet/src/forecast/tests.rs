@@ -101,3 +101,14 @@ fn the_facts_of_sysfs_are_judged_after_they_were_saved() {
     assert!(report.contains(" of 2048 MiB") && report.contains("driver aacraid of the disk controller"), "{report}");
     assert!(from("firmware/memmap/0/type").unwrap_err().to_string().contains("no file of tacet check --save"));
 }
+
+#[test]
+fn saving_replaces_no_file() {
+    let (file, facts) = (tempfile::NamedTempFile::new().unwrap(), Facts::default());
+    facts.save(file.path()).and_then(|()| facts.save(file.path())).unwrap();
+    for text in [r#"{"format":"tacet-machine","version":2}"#, "notes"] {
+        std::fs::write(&file, text).unwrap();
+        assert!(facts.save(file.path()).unwrap_err().to_string().contains("name a new file"));
+        assert_eq!(std::fs::read_to_string(&file).unwrap(), text);
+    }
+}
