@@ -144,6 +144,13 @@ unknown_group() {
 	configure --group nosuch && ! systemctl start tacet && is_untouched && says 1 '^sick: .*knows no group "nosuch"' tacet health
 }
 
+other_spellings() {
+	printf '\357\273\277export TACET_OPTIONS="--accept-cpu-flaws --cores 3 --group hpc"\r\n' >/etc/default/tacet &&
+		systemctl reset-failed tacet && systemctl start tacet && prints '^users: .*hpc' tacet on && tacet off &&
+		echo 'TACET_OPTION=--guarded' >>/etc/default/tacet && ! systemctl start tacet && is_untouched &&
+		says 1 'line 2 is not understood' tacet on && says 1 '^sick: .*line 2 is not understood' tacet health
+}
+
 damaged_record() {
 	configure --cores 3 && mkdir -p /var/lib/tacet && echo '{"vers' >$journal && ! systemctl start tacet &&
 		says 1 '^sick: .*is damaged.*--forget' tacet health && tacet trial --forget
@@ -151,7 +158,7 @@ damaged_record() {
 
 # This self-test waits for systemd's signal, as at a shutdown during the boot.
 stop_during_start() {
-	systemctl reset-failed tacet && printf '#!/bin/sh\ntouch /run/testing; exec sleep 600\n' >/usr/bin/corectl && chmod +x /usr/bin/corectl &&
+	configure --cores 3 && systemctl reset-failed tacet && printf '#!/bin/sh\ntouch /run/testing; exec sleep 600\n' >/usr/bin/corectl && chmod +x /usr/bin/corectl &&
 		systemctl start --no-block tacet && soon test -e /run/testing && systemctl stop tacet && rm /usr/bin/corectl &&
 		is_untouched && ! unit_is active
 }
@@ -181,5 +188,6 @@ check 'a node with other options than its configured ones is sick' other_options
 check 'a stop of the unit ends the probation, even if it fails' failed_stop_is_no_crash
 check 'an unknown group keeps the module off, and tacet health names it' unknown_group
 check 'so does a damaged record' damaged_record
+check 'the configured options apply in another spelling, and an unknown line keeps the module off' other_spellings
 check 'a stop during the start of the unit leaves no record' stop_during_start
 plan

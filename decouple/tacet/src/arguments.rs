@@ -38,6 +38,7 @@ pub enum Verb {
     /// Try compute cores stage by stage, measure them, and write a report (root)
     Trial(Trial),
     /// Load the driver, so that threads can have compute cores (root)
+    #[command(after_help = "These options add to those of TACET_OPTIONS in /etc/default/tacet.")]
     On(On),
     /// Unload the driver, and undo all that `on` has changed (root)
     Off(Off),
@@ -59,7 +60,7 @@ pub struct Forecast {
     /// Say instead whether boot mode would start on this machine, and what it would lose (root)
     #[arg(long)]
     pub boot_mode: bool,
-    /// Also write the machine's memory map, ACPI tables and PCI devices to this file, for a report of a fault
+    /// Also write the machine's memory map, ACPI tables and PCI devices to this new file, for a report of a fault
     #[arg(long, value_name = "FILE", requires = "boot_mode")]
     pub save: Option<PathBuf>,
     /// Judge the machine of such a file

@@ -10,6 +10,7 @@
 mod arguments;
 mod boot_mode;
 mod changes;
+mod configuration;
 mod driver;
 mod forecast;
 mod forward;
@@ -41,6 +42,18 @@ use anyhow::Result;
 use arguments::{Arguments, Verb};
 use clap::{CommandFactory, FromArgMatches};
 
+const REMOVED: &[describe::Removed] = &[
+    ("fwq", "tacet lab fwq"),
+    ("run", "tacet lab fwq --meter"),
+    ("compare", "tacet lab bench apps --meter -- COMMAND"),
+    ("bench", "tacet lab bench"),
+    ("report", "tacet check, or tacet lab report FOLDER"),
+    ("shell", "tacet lab shell"),
+    ("cluster", "tacet lab cluster"),
+    ("image", "tacet lab image"),
+    ("doctor", "tacet lab doctor"),
+];
+
 /// The whole program.
 pub fn main() -> ExitCode {
     run().unwrap_or_else(|error| {
@@ -54,9 +67,9 @@ fn run() -> Result<ExitCode> {
     forward::exec_if_foreign(&Vec::from_iter(std::env::args_os().skip(1)))?;
     let command = || forward::with_verbs(Arguments::command());
     describe::if_asked(command);
-    let matches = command().get_matches();
+    let matches = command().try_get_matches().unwrap_or_else(|error| describe::with_successor(error, REMOVED).exit());
     let (text, is_good) = match Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()).verb {
-        Verb::On(options) => (on::run(&options)?, true),
+        Verb::On(_) => (on::run(&configuration::with_typed(std::env::args_os().skip(2))?)?, true),
         Verb::Off(options) => (off::run(&options)?, true),
         Verb::Trial(options) => trial::run(&options)?,
         Verb::Health(options) => health::run(&options)?,

@@ -30,6 +30,13 @@ fn printed(script: &str) -> String {
 }
 
 #[test]
+fn a_removed_verb_names_its_successor_and_does_not_run_it() {
+    let output = run("tacet shell --small");
+    assert_eq!((output.status.code(), &output.stdout[..]), (Some(2), &b""[..]));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("'shell' is gone: use tacet lab shell"), "{output:?}");
+}
+
+#[test]
 fn other_programs_get_their_words_unchanged_and_decide_the_status() {
     for (words, expected) in [
         ("noise -- 'a b' --help", "[tacet-noise][--][a b][--help]"),

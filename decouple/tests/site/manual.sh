@@ -65,6 +65,8 @@ for page; do
 	for command in "${commands[@]}"; do
 		check "$page: $command" works "$(for_this_machine <<<"$command")"
 	done
+	# The administrator's options would add to each `tacet on` of the next page.
+	rm -f /etc/default/tacet
 done
 check 'the removal leaves Linux all CPUs' removal
 check 'the module has found all functions of Linux' has_all_probes

@@ -9,10 +9,9 @@ use decouple::mode::Mode;
 use decouple::{Device, Sysfs};
 use serde::Serialize;
 
-use super::configuration;
 use crate::host::{Loaded, numbers};
 use crate::journal::Journal;
-use crate::{changes, driver, group, refusal};
+use crate::{changes, configuration, driver, group, refusal};
 
 /// `reserved_by` has this value for a core that Linux has retired after memory errors.
 const RETIRED: &str = "2";

@@ -3,7 +3,6 @@
 //! A *problem* makes decoupled jobs fail or run against the site's options, so the node is sick and should take no jobs.
 //! A node with only *warnings* is healthy: a feature that is off slows jobs, and a damaged journal stops the next start.
 
-mod configuration;
 mod facts;
 mod metrics;
 
