@@ -7,8 +7,8 @@
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::fd::AsRawFd;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr, UnixStream};
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 
 /// How much a holder has set aside, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -17,11 +17,11 @@ pub struct State {
     pub lent: u64,
 }
 
-/// The address at which the holder listens, for one NUMA node or for memory from anywhere. It is a
-/// name without a file.
-pub fn address(node: Option<u32>) -> io::Result<SocketAddr> {
+/// The socket at which the holder listens, for one NUMA node or for memory from anywhere. Only root can make a name in
+/// /dev, so no user can take the holder's place. Unlike /run, that folder is also seen by containers that use the driver.
+pub fn socket(node: Option<u32>) -> PathBuf {
     let node = node.map_or(String::new(), |node| format!("@{node}"));
-    SocketAddr::from_abstract_name(format!("tacet-memory{node}"))
+    format!("{}-memory{node}", crate::abi::DEVICE).into()
 }
 
 /// The process at the other end, when it connected or began to listen.
@@ -35,20 +35,9 @@ pub fn peer(stream: &UnixStream) -> io::Result<libc::ucred> {
     if result == 0 { Ok(peer) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Any process could take the holder's name first, so only a holder of root or of the same user is
-/// trusted.
-fn is_trusted(holder: libc::uid_t, own: libc::uid_t) -> bool {
-    holder == 0 || holder == own
-}
-
 /// Sends a line to the holder and reads its answer.
 pub fn ask(node: Option<u32>, request: &str) -> io::Result<(UnixStream, String)> {
-    let mut stream = UnixStream::connect_addr(&address(node)?)?;
-    // SAFETY: only returns a number.
-    let own = unsafe { libc::geteuid() };
-    if !is_trusted(peer(&stream)?.uid, own) {
-        return Err(io::Error::new(io::ErrorKind::PermissionDenied, "another user's process listens there"));
-    }
+    let mut stream = UnixStream::connect(socket(node))?;
     writeln!(stream, "{request}")?;
     let mut answer = String::new();
     BufReader::new(&stream).read_line(&mut answer)?;
@@ -68,15 +57,4 @@ pub fn take(node: Option<u32>, bytes: u64) -> Option<UnixStream> {
     // The holder lends to a process that has the device open, because the driver has admitted it.
     let _proof = std::fs::File::open(crate::abi::DEVICE);
     ask(node, &format!("lend {bytes}")).ok().map(|(loan, _)| loan)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::is_trusted;
-
-    #[test]
-    fn another_users_holder_is_not_trusted() {
-        assert!(is_trusted(0, 1000) && is_trusted(1000, 1000));
-        assert!(!is_trusted(1001, 1000) && !is_trusted(1000, 0));
-    }
 }

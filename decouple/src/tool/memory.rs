@@ -7,14 +7,16 @@ use crate::tool::holder;
 use crate::tool::pool::{self, Pool};
 use std::fs;
 use std::io;
+use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::Path;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Nobody but programs that are started with decouple --memory gets it, until it is given up (corectl memory 0). Without SIZE, \
 what there is is shown.")]
 pub struct Arguments {
-    /// Memory to set aside from now on: 512M, 2G, or 2G@1 from NUMA node 1; 0 or 0@1: none
+    /// Memory to set aside from now on (root): 512M, 2G, or 2G@1 from NUMA node 1; 0 or 0@1: none
     size: Option<String>,
 }
 
@@ -83,18 +85,32 @@ fn set_aside(memory: &Memory) -> Result<(), Error> {
 
 /// Starts a holder, which has no memory yet.
 fn start(node: Option<u32>) -> Result<(), Error> {
-    let failed = |source| Error::System { what: "cannot set memory aside".into(), source };
+    if !nix::unistd::geteuid().is_root() {
+        return Err(Error::Usage("only root sets memory aside; decouple --memory also works without that".into()));
+    }
+    let socket = loan::socket(node);
+    let failed = |source| Error::System { what: format!("cannot set memory aside at {}", socket.display()), source };
     let begin = || {
-        let listener = loan::address(node).and_then(|address| UnixListener::bind_addr(&address)).map_err(failed)?;
-        Ok(((listener, Pool::new(installed()?, node).map_err(failed)?), String::new()))
+        let pool = Pool::new(installed()?, node).map_err(failed)?;
+        Ok(((listen(&socket).map_err(failed)?, pool), String::new()))
     };
     let hold = |(listener, pool): (UnixListener, Pool)| {
-        // Keep Linux from killing this large process first when memory is short. Only root may do
-        // this.
+        // Keep Linux from killing this large process first when memory is short.
         let _ = fs::write("/proc/self/oom_score_adj", "-1000");
         pool::serve(&listener, pool, may_resize);
     };
     holder::start(HOLDER, begin, hold).map(drop)
+}
+
+/// Listens for all users, also in the place of a holder that was killed.
+fn listen(socket: &Path) -> io::Result<UnixListener> {
+    let is_socket = socket.symlink_metadata().is_ok_and(|data| data.file_type().is_socket());
+    if is_socket && UnixStream::connect(socket).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
+        fs::remove_file(socket)?;
+    }
+    let listener = UnixListener::bind(socket)?;
+    fs::set_permissions(socket, fs::Permissions::from_mode(0o666))?;
+    Ok(listener)
 }
 
 /// Bytes of memory that the machine has.
@@ -109,15 +125,24 @@ fn installed() -> Result<u64, Error> {
     read().map_err(|error| Error::State { path: path.into(), reason: error.to_string() })
 }
 
-/// Only the user of this holder and root may change its size.
 fn may_resize(stream: &UnixStream) -> bool {
-    let own = nix::unistd::geteuid().as_raw();
-    loan::peer(stream).is_ok_and(|peer| peer.uid == own || peer.uid == 0)
+    loan::peer(stream).is_ok_and(|peer| peer.uid == 0)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_socket_of_a_dead_holder_is_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let (socket, file) = (folder.path().join("socket"), folder.path().join("file"));
+        // A socket that nobody has ever listened at is like one whose holder has died.
+        nix::sys::stat::mknod(&socket, nix::sys::stat::SFlag::S_IFSOCK, nix::sys::stat::Mode::S_IRWXU, 0).unwrap();
+        let _holder = listen(&socket).unwrap();
+        fs::write(&file, "").unwrap();
+        assert!(listen(&socket).is_err() && listen(&file).is_err() && file.is_file());
+    }
 
     #[test]
     fn nothing_is_an_amount_here() {

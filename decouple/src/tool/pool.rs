@@ -190,9 +190,15 @@ fn session(stream: UnixStream, pool: &Mutex<Pool>, may_resize: fn(&UnixStream) -
         }
         ("resize", Ok(_)) if !may_resize(&stream) => say("it belongs to another user"),
         ("resize", Ok(bytes)) => {
-            let resized = lock().resize(bytes);
+            let mut pool = lock();
+            let resized = pool.resize(bytes);
+            let ends = pool.state().size == 0;
+            // The socket goes before the answer, so that the next command starts a new holder.
+            if ends && let Ok(address) = stream.local_addr() {
+                let _ = address.as_pathname().map(std::fs::remove_file);
+            }
             say(&resized.map_or_else(|error| error.to_string(), |()| "done".to_owned()));
-            if lock().state().size == 0 {
+            if ends {
                 std::process::exit(0);
             }
         }
