@@ -44,7 +44,22 @@ pub(crate) fn refusal() -> String {
     let group = group.filter(|group| *group != NO_GROUP);
     let group = group.map(|group| name_of(group, libc::getgrgid_r, |group| group.gr_name));
     // SAFETY: only returns a number.
-    words(&name_of(unsafe { libc::getuid() }, libc::getpwuid_r, |user| user.pw_name), group.as_deref())
+    let own = unsafe { libc::getuid() };
+    let user = std::fs::read_to_string("/proc/self/uid_map").map_or(Some(own), |map| outer_user(&map, own));
+    let user = user.map_or("YOUR_LOGIN".into(), |user| name_of(user, libc::getpwuid_r, |user| user.pw_name));
+    words(&user, group.as_deref())
+}
+
+/// The user's number outside of the user namespace with this `uid_map`, because the driver judges that number. The driver
+/// never refuses the machine's root, so a root there is that of a further namespace, and the true number is unknown.
+fn outer_user(map: &str, own: u32) -> Option<u32> {
+    let outer = |line: &str| {
+        let [inside, outside, count] = Vec::from_iter(line.split_whitespace().flat_map(str::parse::<u32>))[..] else {
+            return None;
+        };
+        Some(outside + own.checked_sub(inside).filter(|offset| *offset < count)?)
+    };
+    map.lines().find_map(outer).filter(|user| *user != 0)
 }
 
 /// True if the driver has let this process open its device. Only root can tell that of other users.
@@ -63,6 +78,14 @@ pub fn is_admitted(process: libc::pid_t) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_user_in_a_namespace_is_named_as_outside_of_it() {
+        assert_eq!(outer_user("         0          0 4294967295\n", 1000), Some(1000));
+        let map = "0 61001 1\n1 100000 65536\n";
+        assert_eq!([0, 2, 70_000].map(|own| outer_user(map, own)), [Some(61_001), Some(100_001), None]);
+        assert_eq!(outer_user("0 0 1\n", 0), None);
+    }
 
     #[test]
     fn the_refusal_has_the_command_that_admits_the_user() {

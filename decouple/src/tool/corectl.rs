@@ -313,18 +313,24 @@ fn reset(host: &dyn Host, dry_run: bool) -> Result<(), Error> {
     let machine = sysfs.machine()?;
     let driver = host.driver(None)?;
     let mut result = Ok(());
+    // An action is printed only when it has succeeded, or in a dry run.
+    let mut step = |action: &str, act: &dyn Fn() -> Result<(), Error>| match if dry_run { Ok(()) } else { act() } {
+        Ok(()) => println!("{action}"),
+        // The thread or reservation has ended by itself meanwhile.
+        Err(
+            Error::NoSuchProcess(_)
+            | Error::NoSuchThread { .. }
+            | Error::NotDecoupled { .. }
+            | Error::ReservationGone(_),
+        ) => {}
+        Err(error) if result.is_ok() => result = Err(error),
+        Err(_) => {}
+    };
     for (core, (pid, tid)) in
         machine.compute.iter().flat_map(|core| core.threads.iter().map(|thread| (core.core, *thread)))
     {
-        println!("core {core}: recouple thread {tid} of {}", sysfs.process(pid));
-        if !dry_run {
-            let done = match place::detach(driver.as_ref(), sysfs, Target::Thread { pid, tid }) {
-                // The thread or reservation has ended by itself meanwhile.
-                Err(Error::NoSuchProcess(_) | Error::NoSuchThread { .. } | Error::NotDecoupled { .. }) => Ok(()),
-                done => done,
-            };
-            result = result.and(done);
-        }
+        let action = format!("core {core}: recouple thread {tid} of {}", sysfs.process(pid));
+        step(&action, &|| place::detach(driver.as_ref(), sysfs, Target::Thread { pid, tid }));
     }
     let mut holders: Vec<i32> = machine.compute.iter().filter_map(|core| core.reserved_by).collect();
     holders.dedup();
@@ -333,14 +339,8 @@ fn reset(host: &dyn Host, dry_run: bool) -> Result<(), Error> {
         let cores: Vec<u32> =
             machine.compute.iter().filter(|core| core.reserved_by == Some(holder)).map(|core| core.core).collect();
         let list = CoreList::new(cores.clone()).unwrap_or_default();
-        println!("core {list}: release the reservation of {}", sysfs.process(holder));
-        if !dry_run {
-            let done = match release_of(sysfs, holder, cores) {
-                Err(Error::ReservationGone(_)) => Ok(()),
-                done => done,
-            };
-            result = result.and(done);
-        }
+        let action = format!("core {list}: release the reservation of {}", sysfs.process(holder));
+        step(&action, &|| release_of(sysfs, holder, cores.clone()));
     }
     result
 }

@@ -103,6 +103,21 @@ pub fn system(what: impl Into<String>) -> impl FnOnce(nix::errno::Errno) -> Erro
     move |errno| Error::System { what, source: errno.into() }
 }
 
+/// The error for a process that has not started, with the limit that it has met.
+fn not_started<E: Into<std::io::Error>>(process: &'static str) -> impl Fn(E) -> Error + Copy {
+    move |error| {
+        let source: std::io::Error = error.into();
+        let limit = match source.raw_os_error() {
+            Some(libc::EMFILE) => " (see ulimit -n)",
+            Some(libc::ENFILE) => " (see fs.file-max)",
+            Some(libc::ENOMEM) => " (see ulimit -v)",
+            Some(libc::EAGAIN) | None => " (see ulimit -u and pids.max)",
+            Some(_) => "",
+        };
+        Error::System { what: format!("cannot start {process}{limit}"), source }
+    }
+}
+
 /// Lets a Ctrl-C wait until all threads of a job have moved.
 fn without_signals<R>(moves: impl FnOnce() -> R) -> R {
     let before = nix::sys::signal::SigSet::all().thread_swap_mask(nix::sys::signal::SigmaskHow::SIG_BLOCK);
@@ -110,4 +125,16 @@ fn without_signals<R>(moves: impl FnOnce() -> R) -> R {
     // Both calls fail only for an unknown kind of change.
     let _ = before.map(|mask| mask.thread_set_mask());
     result
+}
+
+#[cfg(test)]
+mod tests {
+    use nix::errno::Errno;
+
+    #[test]
+    fn a_process_that_has_not_started_names_the_limit_that_it_has_met() {
+        for (errno, limit) in [(Errno::EMFILE, "(see ulimit -n)"), (Errno::EAGAIN, "(see ulimit -u and pids.max)")] {
+            assert!(super::not_started("a helper")(errno).to_string().contains(limit));
+        }
+    }
 }

@@ -2,7 +2,7 @@
 //! helper traces that exec, to decouple the command before its first instruction.
 
 use crate::error::Error;
-use crate::tool::{OWN_ERROR, system};
+use crate::tool::{OWN_ERROR, not_started, system};
 use nix::errno::Errno;
 use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::SigSet;
@@ -26,10 +26,10 @@ fn receive(mut socket: &UnixStream) -> io::Result<i32> {
 /// Starts a helper that calls `work` with the caller's PID as soon as the caller's next exec is done. The new program
 /// stands still meanwhile. If `work` returns false, that program ends with the status [`OWN_ERROR`] before it begins.
 pub fn after_exec(work: impl FnOnce(i32) -> bool) -> Result<(), Error> {
-    let failed = |source| Error::System { what: "cannot start a helper (see ulimit -u and pids.max)".into(), source };
+    let failed = not_started("a helper");
     let (command, (own, helpers)) = (getpid(), UnixStream::pair().map_err(failed)?);
     // SAFETY: this program has one thread, so its children may do everything.
-    let ForkResult::Parent { child } = unsafe { fork() }.map_err(system("cannot start a helper"))? else {
+    let ForkResult::Parent { child } = unsafe { fork() }.map_err(not_started("a helper"))? else {
         drop(own);
         // Signals to the whole job are for the command.
         let _ = SigSet::all().thread_block();

@@ -3,7 +3,7 @@
 use super::successor;
 use crate::driver::Device;
 use crate::error::Error;
-use crate::tool::system;
+use crate::tool::not_started;
 use nix::errno::Errno;
 use nix::sys::signal::SigSet;
 use nix::sys::wait::{WaitStatus, waitpid};
@@ -13,7 +13,7 @@ use std::io::Write;
 use std::os::fd::{AsFd, AsRawFd, RawFd};
 
 pub const NAME: &std::ffi::CStr = c"decouple-watch";
-const FAILURE: &str = "cannot start the job's watcher (see ulimit -u and pids.max)";
+const WATCHER: &str = "the job's watcher";
 
 /// Makes the caller and all that it starts a job. `None` where no watcher can run.
 pub fn follow() -> Result<Option<Device>, Error> {
@@ -37,12 +37,12 @@ pub fn start_at_exec(kept: Vec<RawFd>, work: impl FnOnce() + 'static) -> Result<
         leave_command(kept);
         work();
     };
-    successor::start(NAME, alone).map_err(system(FAILURE))
+    successor::start(NAME, alone).map_err(not_started(WATCHER))
 }
 
 /// The same at once, for a caller that executes no command.
 pub fn start(kept: Vec<RawFd>, work: impl FnOnce()) -> Result<(), Error> {
-    let failed = system(FAILURE);
+    let failed = not_started(WATCHER);
     // SAFETY: this program has one thread, so its children may do everything.
     match unsafe { fork() } {
         Ok(ForkResult::Child) => {}
