@@ -5,8 +5,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use nix::sys::resource::{Resource, getrlimit};
-use procfs::Current;
 
 use crate::cli::positive;
 use crate::engine::{Clock, Mode};
@@ -97,16 +95,7 @@ fn files_in(folder: &Path) -> Result<Vec<PathBuf>> {
 /// [`Error::Usage`].
 pub fn check_memory(files: &[PathBuf]) -> Result<()> {
     let needed = MEMORY_PER_BYTE * files.iter().filter_map(|file| Some(file.metadata().ok()?.len())).sum::<u64>();
-    let free = procfs::Meminfo::current().ok().and_then(|memory| memory.mem_available);
-    let allowed = getrlimit(Resource::RLIMIT_AS).ok().map(|(soft, _)| soft);
-    match free.into_iter().chain(allowed).min() {
-        Some(room) if room < needed => Err(Error::Usage(format!(
-            "the files need up to {} MiB of memory, and there are {}: read them on a larger node",
-            needed >> 20,
-            room >> 20
-        ))),
-        _ => Ok(()),
-    }
+    crate::memory::require(needed, || Ok(1), "read these files on a larger node")
 }
 
 /// The rank in a name such as `fwq_11_times.dat`.

@@ -81,7 +81,7 @@ impl Outputs {
         }
         if let Some(json) = &self.json {
             stored::may_replace(json)?;
-            let existed = json.exists();
+            let existed = json.symlink_metadata().is_ok();
             fs::OpenOptions::new().append(true).create(true).open(json).map_err(|e| Error::file(json, e))?;
             if !existed {
                 fs::remove_file(json).map_err(|e| Error::file(json, e))?;

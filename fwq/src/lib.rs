@@ -27,6 +27,7 @@ pub mod live;
 mod llnl;
 pub mod mapping;
 pub mod marker;
+pub mod memory;
 pub mod meter;
 pub mod mpi;
 pub mod ops;

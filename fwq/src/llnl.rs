@@ -92,7 +92,19 @@ impl File {
             }
         }
         file.check_whole(path, &begins)?;
+        if text.ends_with(|last: char| last.is_ascii_digit()) && file.ends_with_its_fastest() {
+            let what = "the last number has no line end, and is the smallest of its rank: is the file cut off? \
+                        Remove that line, or end it";
+            return Err(Error::format(path, lines().count(), what));
+        }
         file.check_durations(path, &begins).map(|()| file)
+    }
+
+    /// A part of a number would pass for the fastest quantum, against which all noise is measured. An editor may also
+    /// drop the last line end of a whole file, so that alone is no reason to refuse.
+    fn ends_with_its_fastest(&self) -> bool {
+        let last = self.ranks.last().and_then(|rank| rank.ticks.split_last());
+        last.is_some_and(|(last, others)| others.iter().all(|other| other > last))
     }
 
     /// FTQ's files have the same form, and nearly the same names.
@@ -150,9 +162,12 @@ mod tests {
     fn one_file_has_all_processes_or_threads() {
         let ranks = vec![Series { cpu: Some(4), ticks: vec![10, 11] }, Series { cpu: None, ticks: vec![20, 21] }];
         let expected = Ok(File { rates_hz: vec![2.5e9, 3.5e9], ranks });
-        for text in
-            [BOTH.to_owned(), BOTH.replace("Process", "Thread"), format!("\u{feff}{}", BOTH.replace('\n', "\r\n"))]
-        {
+        for text in [
+            BOTH.to_owned(),
+            BOTH.trim_end().to_owned(),
+            BOTH.replace("Process", "Thread"),
+            format!("\u{feff}{}", BOTH.replace('\n', "\r\n")),
+        ] {
             assert_eq!(parse(&text), expected, "{text}");
         }
     }
@@ -186,6 +201,8 @@ mod tests {
             (BOTH.replace("21\n", ""), "line 6: rank 1 has 1 of 2 quanta"),
             (BOTH[..BOTH.find("Process 1").unwrap()].to_owned(), "2 ranks have a rate of the clock, but 1 have quanta"),
             (BOTH[..BOTH.find("Process 0").unwrap()].to_owned(), "but 0 have quanta"),
+            (BOTH.replace("21\n", "2"), "line 8: the last number has no line end"),
+            ("2600\n2600\n26".into(), "line 3: the last number has no line end"),
             (BOTH.replace("Process 1", "Process 2"), "line 6: rank 1 must come next, not 2"),
             (BOTH.replace("3.500000", "inf"), "line 2: there is no rate"),
             (BOTH.replace("\n20", "\nlost"), "line 7: there is no number of ticks"),

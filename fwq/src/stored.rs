@@ -27,14 +27,15 @@ pub const REPORT: Format = Format { format: "tacet-report", version: 1 };
 pub const COMPARISON: Format = Format { format: "tacet-comparison", version: 1 };
 pub const PROGRAMS: Format = Format { format: "tacet-programs", version: 1 };
 pub const IMBALANCE: Format = Format { format: "tacet-imbalance", version: 1 };
+pub const BENCH: Format = Format { format: "tacet-bench", version: 1 };
 pub const ROWS: Format = Format { format: "tacet-rows", version: 1 };
 pub const SCALE: Format = Format { format: "tacet-scale", version: 1 };
 pub const SLOWDOWN: Format = Format { format: "tacet-slowdown", version: 1 };
 pub const NODES: Format = Format { format: "tacet-nodes", version: 1 };
 pub const NOISE: Format = Format { format: "tacet-noise", version: 2 };
 
-const ALL: [Format; 12] =
-    [RECORDING, OPCOST, STOPWATCH, REPORT, COMPARISON, PROGRAMS, IMBALANCE, ROWS, SCALE, SLOWDOWN, NODES, NOISE];
+const ALL: [Format; 13] =
+    [RECORDING, OPCOST, STOPWATCH, REPORT, COMPARISON, PROGRAMS, IMBALANCE, BENCH, ROWS, SCALE, SLOWDOWN, NODES, NOISE];
 
 #[derive(Serialize)]
 struct Named<'a, T> {

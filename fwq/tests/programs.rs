@@ -34,6 +34,47 @@ fn a_measurement_leaves_one_tick_count_a_line_and_a_recording() {
     assert!(!recording.machine.kernel.is_empty());
 }
 
+/// From a limit under which the program just starts, up to one under which the work fits.
+#[test]
+fn no_limit_of_memory_makes_a_program_abort() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("a_0_times.dat"), "2600\n".repeat(300_000)).unwrap();
+    let (fwq, opcost, stopwatch) =
+        (env!("CARGO_BIN_EXE_fwq"), env!("CARGO_BIN_EXE_opcost"), env!("CARGO_BIN_EXE_stopwatch"));
+    for (program, words) in [
+        (fwq, "convert a_0_times.dat --mhz 2600 --out converted"),
+        (fwq, "--samples 300000 --work 3"),
+        (fwq, "--threads 3 --samples 10 --work 3 --warmup 1"),
+        (fwq, "suite --kernels stream --cache-size 8192 --repetitions 2 --duration 1"),
+        (opcost, "--samples 10 --only thread"),
+        (stopwatch, "--json stopped --output said -- true"),
+    ] {
+        let under = |mib: u32, words: &str| {
+            let script = format!("ulimit -c 0; ulimit -v {}; exec \"$0\" {words}", mib << 10);
+            Command::new("sh").args(["-c", &script, program]).current_dir(&dir).output().unwrap()
+        };
+        // Within the first MiB the C library or the stack may fail, which no program can catch.
+        let least = (1..).find(|mib| under(*mib, "--version").status.success()).unwrap() + 1;
+        let fits = (least..1024).step_by(2).find(|mib| {
+            let out = under(*mib, words);
+            assert!(matches!(out.status.code(), Some(0..=2)), "{words}, {mib} MiB: {out:?}");
+            out.status.success()
+        });
+        assert!(fits.is_some(), "{words}");
+    }
+}
+
+#[test]
+fn a_measurement_that_cannot_fit_is_refused_before_it_begins() {
+    let script = "ulimit -v 200000; exec \"$0\" --samples 10000000";
+    let dir = tempfile::tempdir().unwrap();
+    let out = Command::new("sh").args(["-c", script, env!("CARGO_BIN_EXE_fwq")]).current_dir(&dir).output().unwrap();
+    assert!(
+        out.status.code() == Some(2) && String::from_utf8_lossy(&out.stderr).contains("fewer --samples"),
+        "{out:?}"
+    );
+}
+
 #[test]
 fn threads_step_together() {
     let dir = tempfile::tempdir().unwrap();

@@ -96,12 +96,12 @@ impl Page<'_> {
             }
         }
         for picture in self.lead.iter().chain(self.sections.iter().flat_map(|section| &section.pictures)) {
-            fs::write(pictures.join(file_name(&picture.name, "svg")), &picture.svg)?;
+            fwq::earlier::write(&pictures.join(file_name(&picture.name, "svg")), &picture.svg)?;
         }
         if let Some(lead) = &self.lead {
-            fs::write(folder.join(file_name(&lead.name, "svg")), &lead.svg)?;
+            fwq::earlier::write(&folder.join(file_name(&lead.name, "svg")), &lead.svg)?;
         }
-        Ok(fs::write(folder.join(PAGE), fwq::page::fill("page.html", include_str!("page.html"), self)?)?)
+        Ok(fwq::earlier::write(&folder.join(PAGE), fwq::page::fill("page.html", include_str!("page.html"), self)?)?)
     }
 }
 

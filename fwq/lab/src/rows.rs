@@ -77,9 +77,9 @@ pub struct Rows {
 }
 
 pub fn write_csv(rows: &[Row], folder: &Path) -> Result<()> {
-    let mut writer = csv::Writer::from_writer(fs_err::File::create(folder.join(CSV))?);
+    let mut writer = csv::Writer::from_writer(Vec::new());
     rows.iter().try_for_each(|row| writer.serialize(row))?;
-    Ok(writer.flush()?)
+    Ok(fwq::earlier::write(&folder.join(CSV), writer.into_inner()?)?)
 }
 
 #[cfg(test)]

@@ -2,29 +2,33 @@
 
 use crate::load::Load;
 use crate::report::{Activity, PICTURE, Report};
+use crate::reports::output_folder;
 use crate::rows::{self, Key, Row, Rows};
 use crate::slowdown::{self, Extent};
 use crate::{page, recordings};
-use anyhow::{Result, bail, ensure};
-use fwq::stored::{COMPARISON, IMBALANCE, PROGRAMS, ROWS, SCALE};
+use anyhow::{Context, Result, bail, ensure};
+use fwq::ops::OpFigure;
+use fwq::stored::{BENCH, COMPARISON, IMBALANCE, PROGRAMS, ROWS, SCALE};
 use mk_build::support::tree::Tree;
 use mk_emulator::parallel::wake_note;
 use mk_emulator::system::System;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 type Reader = fn(&Path) -> Result<Rows>;
 
 /// Releases up to 0.5.0 wrote all of these but the first.
-const FILES: [(&str, Reader); 5] = [
+const FILES: [(&str, Reader); 6] = [
     (rows::JSON, |path| Ok(ROWS.read(path)?)),
     ("scale.json", scale),
     ("comparison.json", |path| Ok(titled("mk compare", COMPARISON.read::<Comparison>(path)?.rows(None)))),
     ("programs.json", programs),
     ("imbalance.json", imbalance),
+    ("bench.json", bench),
 ];
 
 #[derive(clap::Args)]
@@ -35,10 +39,10 @@ Examples:
   mk report out/fwq-20261121-060000
   mk report stock/*.json tuned/*.json --out figures")]
 pub struct Arguments {
-    /// The folder of `mk fwq` or `mk bench`, of any release; or recordings of `mpi-fwq --json`
+    /// The folder of `mk fwq` or `mk bench`, of any release; an earlier file of `mk bench --json`; or recordings of `mpi-fwq --json`
     #[arg(required = true, value_name = "FOLDER|FILE")]
     paths: Vec<PathBuf>,
-    /// For recordings: a new or empty folder for their report [default: out/report-DATE]
+    /// For files: a new or empty folder for their report [default: out/report-DATE]
     #[arg(long)]
     out: Option<PathBuf>,
     #[command(flatten)]
@@ -49,12 +53,10 @@ impl Arguments {
     pub fn run(&self, tree: &Tree) -> Result<ExitCode> {
         match &self.paths[..] {
             [folder] if !folder.is_file() => {
-                ensure!(
-                    self.out.is_none(),
-                    "--out is for recordings; the page of a folder is written into that folder"
-                );
+                ensure!(self.out.is_none(), "--out is for files; the page of a folder is written into that folder");
                 show(folder, self.extent)
             }
+            [file] if is_of_bench(file) => write(&bench(file)?, &output_folder(tree, self.out.as_deref(), "report")?),
             files => recordings::show(tree, files, self.out.as_deref()).map(|()| ExitCode::SUCCESS),
         }
     }
@@ -87,9 +89,12 @@ fn show(folder: &Path, extent: Extent) -> Result<ExitCode> {
             rows::JSON
         );
     };
-    let rows = read(&folder.join(name))?;
-    page::write(&rows, folder)?;
-    println!("{}", page::text(&rows, folder));
+    write(&read(&folder.join(name))?, folder)
+}
+
+fn write(rows: &Rows, folder: &Path) -> Result<ExitCode> {
+    page::write(rows, folder)?;
+    println!("{}", page::text(rows, folder));
     Ok(ExitCode::SUCCESS)
 }
 
@@ -206,10 +211,134 @@ fn imbalance(path: &Path) -> Result<Rows> {
     Ok(titled("mk bench imbalance", rows))
 }
 
+/// A file of `mk bench --json` has any name. The oldest ones name no format, but all begin with an operation.
+fn is_of_bench(path: &Path) -> bool {
+    let mut start = Vec::new();
+    let read = std::fs::File::open(path).and_then(|file| file.take(256).read_to_end(&mut start));
+    let start = String::from_utf8_lossy(&start);
+    read.is_ok() && (start.contains(r#""tacet-bench""#) || start.contains(r#""operation""#))
+}
+
+/// The file has all parts, or only the list of Linux's or of the microkernel's operations.
+fn bench(path: &Path) -> Result<Rows> {
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Figure {
+        Linux(Box<OpFigure>),
+        Kernel { operation: String, median_ns: Option<f64>, user: f64, kernel: f64 },
+        OfOneSystem { system: String, operation: String, median_ns: f64, instructions: Vec<f64> },
+        Boots { system: String, seconds: Vec<f64> },
+    }
+    let mut content: Value = BENCH.read(path)?;
+    // Beside `linux`, the list `operations` only repeats some of its figures.
+    let linux = if content.get("linux").is_some() { "linux" } else { "operations" };
+    let lists = match content.as_object_mut() {
+        Some(parts) => Vec::from_iter([linux, "kernel", "boots"].into_iter().filter_map(|part| parts.remove(part))),
+        None => vec![content],
+    };
+    let named = |system: &str| match system {
+        "vendor Linux" => Ok(key(System::Stock, Load::Quiet, 1)),
+        "Tacet, undecoupled" => Ok(key(System::BootModeLinux, Load::Quiet, 1)),
+        "Tacet" | "Tacet, decoupled" => Ok(key(System::BootMode, Load::Quiet, 1)),
+        other => bail!("{}: mk bench had no system {other:?}", path.display()),
+    };
+    let costs = |key: Key, operation: &str, instructions: f64, median_ns: Option<f64>| {
+        let time = median_ns.map(|ns| key.row(operation, "median time", "ns", ns));
+        [key.row(operation, "instructions", "instructions", instructions)].into_iter().chain(time)
+    };
+    let mut rows = Vec::new();
+    for list in lists {
+        let figures = Vec::<Figure>::deserialize(list);
+        for figure in figures.with_context(|| format!("{} is no whole file of mk bench --json", path.display()))? {
+            match figure {
+                Figure::Linux(figure) => {
+                    let OpFigure { operation, vendor, undecoupled, decoupled, vendor_decoupled } = *figure;
+                    let systems = [System::Stock, System::BootModeLinux, System::BootMode, System::WholeCores];
+                    let measured = [vendor, undecoupled, decoupled].into_iter().chain(vendor_decoupled);
+                    for (system, cost) in systems.into_iter().zip(measured) {
+                        rows.extend(costs(
+                            key(system, Load::Quiet, 1),
+                            &operation,
+                            cost.insns as f64,
+                            Some(cost.median_ns),
+                        ));
+                    }
+                }
+                Figure::Kernel { operation, median_ns, user, kernel } => {
+                    let key = key(System::BootMode, Load::Quiet, 0);
+                    rows.push(key.row(&operation, "in the kernel", "instructions", kernel));
+                    rows.extend(costs(key, &operation, user + kernel, median_ns));
+                }
+                Figure::OfOneSystem { system, operation, median_ns, instructions } => {
+                    rows.extend(costs(named(&system)?, &operation, instructions.iter().sum(), Some(median_ns)));
+                }
+                Figure::Boots { system, seconds } => {
+                    let key = named(&system)?;
+                    rows.extend(seconds.into_iter().map(|value| key.row("boot", "to the first command", "s", value)));
+                }
+            }
+        }
+    }
+    ensure!(!rows.is_empty(), "{} has no figure of mk bench", path.display());
+    Ok(titled("mk bench", rows))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use fs_err as fs;
+
+    #[test]
+    fn a_file_of_mk_bench_json_opens_in_each_of_its_forms() {
+        let cost =
+            |insns| format!(r#"{{"name": "getppid", "core": 0, "median_ns": 7.5, "insns": {insns}, "cores": []}}"#);
+        let [vendor, undecoupled, decoupled] = [100, 200, 300].map(cost);
+        let linux = format!(
+            r#""operation": "getppid", "vendor": {vendor}, "undecoupled": {undecoupled}, "decoupled": {decoupled}"#
+        );
+        let kernel =
+            r#""operation": "call", "median_ns": null, "user": 9, "kernel": 380, "sel4": null, "at_most": 398"#;
+        let first = r#"{"system": "Tacet, decoupled", "operation": "old", "median_ns": 5, "instructions": [1.0, 2.5]}"#;
+        let (head, boots) = (r#""format": "tacet-bench", "version": 1"#, r#"[{"system": "Tacet", "seconds": [2.5]}]"#);
+        let (of_linux, of_kernel) =
+            ("boot-mode,,quiet,1,1,getppid,instructions,instructions,300", ",call,instructions,instructions,389");
+        for (text, expected) in [
+            (
+                format!(
+                    r#"{{{head}, "operations": [{first}], "linux": [{{{linux}}}], "kernel": [{{{kernel}}}], "boots": {boots}}}"#
+                ),
+                &[of_linux, of_kernel, "boot,to the first command,s,2.5"][..],
+            ),
+            (format!("[{{{head}, {linux}}}]"), &[of_linux, "stock,,quiet,1,1,getppid,median time,ns,7.5"]),
+            (format!("[{{{kernel}}}]"), &[of_kernel]),
+            (
+                format!(r#"{{"operations": [{first}], "kernel": [], "boots": []}}"#),
+                &[",old,instructions,instructions,3.5"],
+            ),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let (file, out) = (folder.path().join("any.json"), folder.path().join("out"));
+            fs::write(&file, &text).unwrap();
+            let options = Arguments { paths: vec![file.clone()], out: Some(out.clone()), extent: Extent::default() };
+            assert_eq!(options.run(&Tree::at(folder.path(), folder.path())).unwrap(), ExitCode::SUCCESS);
+            let csv = fs::read_to_string(out.join(rows::CSV)).unwrap();
+            assert!(expected.iter().all(|row| csv.contains(row)), "{csv}");
+            assert_eq!(fs::read_to_string(file).unwrap(), text);
+        }
+    }
+
+    #[test]
+    fn a_page_that_is_written_anew_keeps_the_files_that_a_user_has_edited() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("scale.json"), include_str!("../tests/released/3cd0ecef.scale.json")).unwrap();
+        assert_eq!(show(folder.path(), Extent::default()).unwrap(), ExitCode::SUCCESS);
+        let edited = [rows::CSV, page::PAGE, "rows.svg"].map(|name| folder.path().join(name));
+        edited.iter().for_each(|file| fs::write(file, "edited").unwrap());
+        assert_eq!(show(folder.path(), Extent::default()).unwrap(), ExitCode::SUCCESS);
+        for file in edited {
+            assert_eq!(fs::read_to_string(file.with_added_extension("~1~")).unwrap(), "edited");
+        }
+    }
 
     #[test]
     fn the_files_of_earlier_benches_open_and_stay_as_they_are() {

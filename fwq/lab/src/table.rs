@@ -31,12 +31,12 @@ impl Table {
     }
 
     pub fn write_csv(&self, path: &std::path::Path) -> anyhow::Result<()> {
-        let mut writer = csv::Writer::from_writer(fs_err::File::create(path)?);
+        let mut writer = csv::Writer::from_writer(Vec::new());
         for line in [&self.heads].into_iter().chain(&self.lines) {
             let cells = line.iter().map(|cell| cell.trim()).chain(std::iter::repeat(""));
             writer.write_record(cells.take(self.heads.len()))?;
         }
-        Ok(writer.flush()?)
+        Ok(fwq::earlier::write(path, writer.into_inner()?)?)
     }
 }
 

@@ -58,6 +58,7 @@ impl Timeline {
     /// [`Error::File`] if the file cannot be written.
     pub fn create(path: &Path) -> Result<Self> {
         let failed = |e| Error::file(path, e);
+        fwq::earlier::keep_file(path)?;
         let mut file = BufWriter::new(File::create(path).map_err(failed)?);
         // The format allows a missing closing bracket, so the file of a killed comparison can be
         // opened, too.

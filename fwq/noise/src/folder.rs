@@ -134,8 +134,10 @@ impl Folder {
         if !self.is_anonymous && output.metadata()?.len() > 0 {
             let path = self.path.join(name);
             std::io::Seek::rewind(&mut output)?;
-            let copied = File::create(&path).and_then(|mut copy| std::io::copy(&mut output, &mut copy));
-            copied.with_context(|| format!("cannot write {}", path.display()))?;
+            fwq::earlier::replace(&path, || {
+                let copied = File::create(&path).and_then(|mut copy| std::io::copy(&mut output, &mut copy));
+                copied.map(drop).with_context(|| format!("cannot write {}", path.display()))
+            })?;
         }
         Ok(())
     }

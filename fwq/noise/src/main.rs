@@ -116,6 +116,7 @@ fn run(options: &Options, mut report: Report, folder: &Folder) -> Result<ExitCod
 }
 
 fn main() -> ExitCode {
+    fwq::memory::end_without_stack();
     describe::if_asked(Options::command);
     let options = Options::parse();
     let (result, status) = if options.as_agent {

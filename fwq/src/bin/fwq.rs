@@ -13,7 +13,7 @@ use fwq::{convert, suite};
 
 /// Run the same work many times on each thread and record how long each quantum takes
 ///
-/// Writes OUT/fwq_<thread>_times.dat, one tick count a line, or what --format says. Exit status: 0 done, 2 bad arguments or output that cannot
+/// Writes OUT/fwq_<thread>_times.dat, one tick count a line, or what --format says. Exit status: 0 done, 2 bad arguments, too little memory, or output that cannot
 /// be written, 1 any other error.
 #[derive(Parser)]
 #[command(version, args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
@@ -45,6 +45,7 @@ fn run(args: &Args) -> Result<()> {
         None => {}
     }
     let work = &args.work;
+    fwq::memory::require_samples(work.samples * u64::from(args.threads), || Ok(1))?;
     work.outputs.check("fwq")?;
     let threads = usize::from(args.threads);
     work.cpu_of(threads - 1)?;
@@ -102,6 +103,7 @@ fn run(args: &Args) -> Result<()> {
 }
 
 fn main() -> ExitCode {
+    fwq::memory::end_without_stack();
     describe::if_asked(Args::command);
     let args = Args::parse();
     match run(&args) {

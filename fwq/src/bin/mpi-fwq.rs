@@ -29,7 +29,7 @@ const LONGEST_MEETING: Duration = Duration::from_secs(600);
 /// Run the same work many times on each MPI rank, or each thread of it, and record how long each quantum takes
 ///
 /// Start it with mpirun. Writes OUT/mpi-fwq_<rank>_times.dat, one tick count a line, or what --format says. Exit status of each rank: 0 done,
-/// 2 bad arguments or output that cannot be written, 1 any other error.
+/// 2 bad arguments, too little memory, or output that cannot be written, 1 any other error.
 #[derive(Parser)]
 #[command(
     version,
@@ -123,7 +123,8 @@ fn keep_freeing(bytes: usize, place: CpuSet, done: &AtomicBool) {
 /// Creates a file, as a signal to the disturbance that was started beside the job.
 fn tell(folder: &Path, name: &str) -> Result<()> {
     let path = folder.join(name);
-    std::fs::write(&path, "").map_err(|e| Error::Usage(format!("--meet: {}: {e}", path.display())))
+    let created = std::fs::File::options().create(true).append(true).open(&path);
+    created.map(drop).map_err(|e| Error::Usage(format!("--meet: {}: {e}", path.display())))
 }
 
 /// Waits until the disturbance is ready.
@@ -206,7 +207,13 @@ fn run(args: &Args, world: &Mpi, unbound: CpuSet) -> Result<()> {
         let per_second = if rank == 0 { calibrate(Duration::from_millis(PROBE_MS)).get() * 1000 / PROBE_MS } else { 0 };
         samples = samples.max((world.exchange(&per_second)?[0] * seconds / iterations).min(MAX_SAMPLES));
     }
-    agree(world, args.meet.as_deref().map_or(Ok(()), meet))?;
+    // All ranks have the same need, so either all or none count their neighbours.
+    let neighbours = || {
+        let own = nix::sys::utsname::uname().map(|names| names.nodename().to_string_lossy().into_owned()).ok();
+        Ok(world.exchange(&own)?.iter().filter(|node| **node == own).count() as u64)
+    };
+    let fits = fwq::memory::require_samples(samples * u64::from(args.threads), neighbours);
+    agree(world, fits.and_then(|()| args.meet.as_deref().map_or(Ok(()), meet)))?;
     let plan = Plan {
         rank: first as u8,
         run: work.run_id,
@@ -246,6 +253,7 @@ fn run_all(measurements: &[Args], world: &Mpi) -> Result<()> {
 }
 
 fn main() -> ExitCode {
+    fwq::memory::end_without_stack();
     describe::if_asked(Args::command);
     let first = is_first_by_environment();
     let measurements = match parse() {

@@ -23,10 +23,10 @@ use nix::unistd::Pid;
 #[derive(Parser)]
 #[command(version)]
 struct Args {
-    /// JSON file for the result
+    /// JSON file for the result. An earlier one is kept as JSON.~1~
     #[arg(long)]
     json: PathBuf,
-    /// File for the command's output and error output
+    /// File for the command's output and error output. An earlier one is kept likewise
     #[arg(long)]
     output: PathBuf,
     /// Seconds that the command may take
@@ -120,6 +120,8 @@ fn watch(pid: i32, timeout: Duration, done: &Receiver<()>) -> (Memory, Option<St
 
 fn run(args: &Args) -> Result<()> {
     let failed = |e| Error::file(&args.output, e);
+    fwq::stored::may_replace(&args.json)?;
+    [&args.json, &args.output].into_iter().try_for_each(|file| fwq::earlier::keep_file(file))?;
     let mut output = File::create(&args.output).map_err(failed)?;
     let mut command = Command::new(&args.command[0]);
     command.args(&args.command[1..]).stdin(Stdio::null()).process_group(0);
@@ -152,6 +154,7 @@ fn run(args: &Args) -> Result<()> {
 }
 
 fn main() -> ExitCode {
+    fwq::memory::end_without_stack();
     match run(&Args::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

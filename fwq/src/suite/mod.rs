@@ -76,7 +76,7 @@ impl std::str::FromStr for Rounds {
 #[derive(Args)]
 #[command(after_help = "\
 Prints for each kernel the time of each repetition, a row for each core, and how much they vary. Every kernel proves its results. \
-Exit status: 0 done, 2 bad arguments or output that cannot be written, 1 a result is wrong, or any other error.
+Exit status: 0 done, 2 bad arguments, too little memory, or output that cannot be written, 1 a result is wrong, or any other error.
 
 Examples:
   fwq suite --csv suite.csv --plot suite.svg
@@ -151,6 +151,7 @@ impl Options {
 /// [`Error::Usage`], [`Error::File`]; [`Error::Mismatch`] if a kernel's result is wrong.
 pub fn run(options: &Options) -> Result<()> {
     let (room, cpus) = (options.room()?, options.cpus()?);
+    crate::memory::require((room.data * cpus.len()) as u64, || Ok(1), "choose a smaller --fill, or fewer --cpus")?;
     let all = Kind::value_variants();
     let kernels = if options.kernels.is_empty() { all } else { &options.kernels };
     // Try all CPUs before threads are started: if one failed later, the others would wait for ever.

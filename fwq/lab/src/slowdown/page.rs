@@ -191,7 +191,8 @@ mod tests {
             assert!(page.contains("Linux 6.12.1: s") && page.contains("Open MPI v4.1.4"), "{page}");
             let (measured, predicted) = (page.find("By its own clock"), page.find("is predicted to lose"));
             assert!(ranks > 2 || measured.unwrap() < predicted.unwrap());
-            let files = |name| fs::read_dir(folder.path().join(name)).unwrap().count();
+            let is_part = |entry: &fs::DirEntry| entry.file_name() != fwq::earlier::RECORD;
+            let files = |name| fs::read_dir(folder.path().join(name)).unwrap().flatten().filter(is_part).count();
             assert_eq!([files("tables"), files("pictures")], ["<table", "<svg"].map(|tag| page.matches(tag).count()));
             assert!(folder.path().join("pictures/quanta-daemons.svg").exists());
         }

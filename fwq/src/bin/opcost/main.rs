@@ -141,6 +141,7 @@ fn run(args: Args) -> Result<()> {
 }
 
 fn main() -> ExitCode {
+    fwq::memory::end_without_stack();
     describe::if_asked(Args::command);
     match run(Args::parse()) {
         Ok(()) => ExitCode::SUCCESS,

@@ -7,6 +7,7 @@ figure() { echo "$1|$2|$3" >>figures; }
 window() {
     echo "$1" >>windows
     shift
+    rm -f stopped said
     stopwatch --json stopped --output said -- "$@"
     grep -q '"status":0' stopped || { cat said; exit 1; }
 }
