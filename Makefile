@@ -10,6 +10,7 @@ left_out := $(if $(filter no,$(MODULE)),--no-module) $(if $(filter no,$(MANAGER)
 
 all $(built)/install:
 	./mk/mk --no-install package --format directory --output out $(left_out)
+	@touch $(built).stamp
 
 # Nothing is compiled after `make`, so root needs no Rust.
 install: $(built)/install
@@ -36,5 +37,7 @@ dist:
 check:
 	./mk/test --quick
 
+# Files that were changed or put there since the build stay.
 clean:
-	rm -rf $(built)
+	[ ! -e $(built).stamp ] || [ ! -e $(built) ] || find $(built) -depth \( -type d -empty -o ! -type d ! -cnewer $(built).stamp \) -delete
+	rm -f $(built).stamp
