@@ -36,6 +36,7 @@ fn a_clusters_folder_names_its_version_and_a_later_one_stays_as_it_is() {
     remove_file(cluster.join("format")).unwrap();
     assert!(make("b 10.0.0.2/24 1\n").status.success());
     assert_eq!((read("format").as_str(), read("root_key")), ("tacet-cluster 1\n", key));
+    assert_eq!(read("nodes.~1~"), "a 10.0.0.1/24 1\n");
 
     write(cluster.join("format"), "tacet-cluster 11\n").unwrap();
     let refused = make("c 10.0.0.3/24 1\n");
