@@ -118,6 +118,13 @@ health_is_cheap() {
 		! grep -E ' (clone3?|v?fork|(clock_)?nanosleep|flock)\(|/proc/cpuinfo|/dev/kmsg' calls
 }
 
+only_root_sets_memory_aside() {
+	says 125 'only root sets' setpriv --reuid 61001 --regid 61001 --groups hpc corectl memory 2M && corectl memory 8M &&
+		pkill -KILL -x corectl-memory && soon eval '! prints aside corectl memory' && corectl memory 4M &&
+		prints 'aside.* 4 MiB' setpriv --reuid 61001 --regid 61001 --clear-groups corectl memory &&
+		corectl memory 0 && [ ! -e /dev/decouple-memory ]
+}
+
 install_unit() {
 	install -D decouple.ko "/lib/modules/$(uname -r)/updates/decouple.ko" && depmod &&
 		sed 's,=/usr/bin/tacet,=/usr/local/sbin/tacet,' decouple.tacet.service >/etc/systemd/system/tacet.service && systemctl daemon-reload
@@ -182,6 +189,7 @@ load
 check 'in boot mode on, off and trial change nothing' beside_a_job boot_mode_changes_nothing
 check 'tacet health disturbs no rank' beside_a_job health_disturbs_no_rank
 check 'tacet health makes few system calls, starts no program and waits for nothing' beside_a_job health_is_cheap
+check 'only root sets memory aside, also after its holder was killed' only_root_sets_memory_aside
 tacet off >/dev/null
 check 'the unit follows tacet off and tacet on' unit_follows
 check 'a node with other options than its configured ones is sick' other_options_are_sick
