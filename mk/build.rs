@@ -1,5 +1,5 @@
-//! Puts the project's sources into a release build of mk with the feature `sources`, so that it works without a checkout.
-//! Every other build gets an empty file, or a change of any source would build mk anew.
+//! Puts the project's sources into an mk with the feature `sources`, so that it works without a checkout.
+//! A developer's build, which has debug assertions, gets an empty file, or a change of any source would build mk anew.
 
 use std::env;
 use std::fs::{self, File};
@@ -13,7 +13,7 @@ fn main() {
     println!("cargo:rerun-if-changed=build.rs");
     let of_cargo = |name: &str| PathBuf::from(env::var_os(name).unwrap_or_else(|| panic!("cargo sets {name}")));
     let sources = of_cargo("OUT_DIR").join("sources.tar.gz");
-    if env::var_os("CARGO_FEATURE_SOURCES").is_some() && of_cargo("PROFILE") == Path::new("release") {
+    if env::var_os("CARGO_FEATURE_SOURCES").is_some() && env::var_os("CARGO_CFG_DEBUG_ASSERTIONS").is_none() {
         pack(of_cargo("CARGO_MANIFEST_DIR").parent().expect("mk is a folder of the project"), &sources);
     } else {
         File::create(&sources).expect("cargo's output folder can be written");

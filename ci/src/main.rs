@@ -17,7 +17,7 @@ mod programs;
 mod table;
 
 use anyhow::Result;
-use clap::{Parser, Subcommand};
+use clap::Subcommand;
 use mk::cli::{self, Arguments};
 use mk_build::Builder;
 use mk_build::support::setup;
@@ -53,6 +53,6 @@ fn dispatch(Arguments { verb, no_install }: Arguments<Verb>) -> Result<ExitCode>
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
+    let arguments = Arguments::of_process();
     mk::conclude(|| dispatch(arguments))
 }

@@ -2,7 +2,7 @@
 
 use crate::doc;
 use crate::doctor;
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail, ensure};
 use clap::{Parser, Subcommand};
 use fwq_lab::{bench, noise, stored};
 use mk_build::support::setup;
@@ -22,6 +22,34 @@ pub struct Arguments<V: Subcommand> {
     /// Only list the packages that this machine lacks; install nothing
     #[arg(long, global = true)]
     pub no_install: bool,
+}
+
+const REMOVED: &[describe::Removed] = &[
+    ("run", "mk fwq --meter"),
+    ("compare", "mk bench apps --meter -- COMMAND"),
+    ("boot", "mk shell"),
+    ("fwq --boot-mode", "--systems with boot-mode"),
+    ("bench scale", "mk bench calls --parts start,phases,checkpoints, or mk fwq --ranks LIST"),
+    ("bench mechanisms", "mk bench apps --without LIST, or mk bench calls --parts steps --without LIST"),
+    ("bench linux", "mk bench calls --meter"),
+    ("bench module", "mk bench calls --meter --undecoupled --guarded"),
+    ("bench channels", "mk bench calls --meter --parts channels"),
+    ("bench upcalls", "mk bench calls --parts upcalls"),
+    ("bench imbalance", "mk bench sharing"),
+    ("bench cells", "mk bench sharing --parts cells"),
+    ("bench cores", "mk bench boot"),
+    ("bench --count", "mk bench calls --meter --count N"),
+    ("bench --boots", "mk bench boot --seeds 1,2,3"),
+    ("bench --json", "rows.json in the folder of --out"),
+    ("bench apps --activity", "--loads"),
+    ("bench apps --repeat", "--seeds 1,2,3"),
+];
+
+impl<V: Subcommand> Arguments<V> {
+    /// Reads this process's command line, or ends the process.
+    pub fn of_process() -> Self {
+        Self::try_parse().unwrap_or_else(|error| describe::with_successor(error, REMOVED).exit())
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -67,7 +95,7 @@ pub enum Verb {
         /// The document to write
         document: doc::Document,
     },
-    /// Remove what was built
+    /// Remove what was built; other files in the cache's folder stay
     #[command(
         after_help = "Examples:\n  mk clean          everything but what takes long to fetch: the Debian image and vendor Linux\n  mk clean --all    the whole cache, the shell's disk too"
     )]
@@ -92,7 +120,8 @@ pub fn dispatch(tree: &Tree, verb: Verb, no_install: bool) -> Result<ExitCode> {
     let builder = Builder::new(tree);
     match &verb {
         Verb::Doctor => return doctor::run(&builder),
-        Verb::Clean { all } => return clean(tree, *all),
+        Verb::Clean { all } => return clean(&builder, *all),
+        Verb::Cluster(options) if options.is_switch() => return cluster::run(&builder, options),
         Verb::Report(options) => return options.run(tree),
         Verb::Doc { document } => {
             return doc::run(&builder, *document, no_install).map(|()| ExitCode::SUCCESS);
@@ -186,22 +215,9 @@ fn compiles_linux(verb: &Verb) -> bool {
     }
 }
 
-/// The folders that `clean` keeps without --all: they come from the network or hold the user's
-/// files.
-const KEPT: &[&str] = &["debian", "vendor", "newer-qemu", "shell", "ssh"];
-
-fn clean(tree: &Tree, all: bool) -> Result<ExitCode> {
-    for name in mk_build::support::cache::sorted_names(tree.cache())? {
-        // The folder `mk` holds the running program, and `locks` marks a cache.
-        if name == "mk" || name == "locks" || (!all && KEPT.contains(&name.as_str())) {
-            continue;
-        }
-        let path = tree.cache().join(&name);
-        let removed = if path.is_dir() { std::fs::remove_dir_all(&path) } else { std::fs::remove_file(&path) };
-        removed.with_context(|| format!("cannot remove {}", path.display()))?;
-        println!("removed {}", path.display());
-    }
-    Ok(ExitCode::SUCCESS)
+fn clean(builder: &Builder, all: bool) -> Result<ExitCode> {
+    ensure!(cluster::nodes::nodes(builder)?.is_empty(), "a cluster runs from the cache's files: mk cluster down");
+    mk_build::support::clean::run(builder.tree().cache(), all).map(|()| ExitCode::SUCCESS)
 }
 
 fn build(builder: &Builder, part: Option<Part>) -> Result<()> {

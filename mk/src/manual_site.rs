@@ -64,7 +64,7 @@ fn configuration(index: &str) -> Value {
     })
 }
 
-/// Builds the site into `out`, and removes that folder's earlier content. Fails for a link to a missing page or heading.
+/// Builds the site as the folder `out`. Fails for a link to a missing page or heading.
 pub fn build(root: &Path, cache: &Cache, out: &Path) -> Result<()> {
     let (modules, work) = (mkdocs(cache)?, tempfile::tempdir()?);
     let (mut step, pages) = (Step::begin(cache, "the manual's site", 5)?, work.path().join("pages"));
@@ -76,8 +76,13 @@ pub fn build(root: &Path, cache: &Cache, out: &Path) -> Result<()> {
     let index = fs::read_to_string(root.join("docs/README.md"))?;
     fs::write(work.path().join("mkdocs.yml"), configuration(&index).to_string())?;
     let mut command = Command::new("python3");
-    command.args(["-m", "mkdocs", "build", "--strict", "--site-dir"]).arg(std::path::absolute(out)?);
-    step.run(command.env("PYTHONPATH", modules).current_dir(&work), "MkDocs").context("the manual has a fault")?;
+    command.args(["-m", "mkdocs", "build", "--strict"]).env("PYTHONPATH", modules).current_dir(&work);
+    step.run(&mut command, "MkDocs").context("the manual has a fault")?;
+    fs::create_dir_all(out.with_file_name(""))?;
+    let mut copy = Command::new("cp");
+    fwq::earlier::replace(out, || {
+        step.run(copy.arg("-r").arg(work.path().join("site")).arg(out), "the copy of the site")
+    })?;
     step.done();
     Ok(())
 }

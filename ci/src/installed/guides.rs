@@ -88,12 +88,13 @@ fn in_shell(builder: &Builder, name: &str, system: System, tally: &mut Tally) ->
     let (builder, title) = (&builder.with_flavor(Flavor::Small), &format!("guides, {name}"));
     let (split, kernels) = (Split { cores: 3, service: Service::first(1) }, Kernels::build(builder, &[system])?);
     let script = Script::default().step("guides", &format!("bash emulator.sh {name}"));
-    let files = [script::file(builder, "guides/lib.sh")?, script::file(builder, "guides/emulator.sh")?];
+    let hybrid = builder.compile_mpi("ci/tests/guides/hybrid.c")?;
+    let files = [script::file(builder, "guides/lib.sh")?, script::file(builder, "guides/emulator.sh")?, hybrid];
     let (place, mut files) = (Place::new(system, split), script.with_files(&files));
     let (_, job) = files.remove(0);
     files.extend(kernels.job(&place, &String::from_utf8(job)?)?);
-    let (arguments, machine, image) =
-        (place.kernel_arguments(), Machine::new(split.cores, "1G"), builder.vendor_image_with(&[])?);
+    let (machine, arguments) = place.for_any_program(&Machine::new(split.cores, "1G"));
+    let image = builder.vendor_image_with(&[])?;
     let job = Job::new(&machine, kernels.payload(&place, &arguments)?, &image, &files, TIMEOUT);
     let outcome = job::succeed(&job, title)?;
     script.read(&outcome, title, &|_| true, tally);

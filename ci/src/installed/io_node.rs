@@ -7,7 +7,6 @@ use anyhow::{Result, ensure};
 use fs_err as fs;
 use fwq::meter::{Meter, Window};
 use mk_build::split::{Service, Split};
-use mk_build::support::progress::Step;
 use mk_build::{Builder, Load};
 use mk_emulator::cluster::fault::Fault;
 use mk_emulator::cluster::nodes::{self, Boot, node};
@@ -16,12 +15,12 @@ use mk_emulator::kernels::Kernels;
 use mk_emulator::place::Place;
 use mk_emulator::qemu::Machine;
 use mk_emulator::system::System;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
 const RANKS: u32 = 4;
 const IO_NODE: u32 = RANKS + 1;
-const FILE_SERVER: u32 = RANKS + 2;
 const ROUNDS: u32 = 20;
 /// The size of a block of writer.c.
 const WORDS: u32 = 5001;
@@ -29,10 +28,10 @@ const WORDS: u32 = 5001;
 type Case = fn(&Builder) -> Result<()>;
 
 /// Each case builds on those before it.
-const CASES: [(&str, Case); 8] = [
-    ("each node writes a file of HDF5, and the file server has its numbers", |builder| {
+const CASES: [(&str, Case); 10] = [
+    ("each node writes a file of HDF5, and the I/O node has its numbers", |builder| {
         step(builder, 1, &format!("mpirun -n {RANKS} bash /opt/steps.sh write_hdf5"))?;
-        step(builder, FILE_SERVER, &format!("has_hdf5 {RANKS}")).map(drop)
+        step(builder, IO_NODE, &format!("has_hdf5 {RANKS}")).map(drop)
     }),
     ("ssh lets nobody in who lacks the key of mk's cache", |builder| {
         let plain = node(builder, 1)?.ssh();
@@ -42,9 +41,16 @@ const CASES: [(&str, Case); 8] = [
         ensure!(String::from_utf8_lossy(&said.stderr).contains("Permission denied (publickey)"), "{said:?}");
         Ok(())
     }),
-    ("a lock fails, and the status tells why", |builder| {
-        node(builder, 1)?.tell("touch /scratch/lock && ! flock /scratch/lock true")?;
-        tells(builder, IO_NODE, "locks in /scratch fail")
+    ("each rank reads what the others have written by MPI-IO", |builder| {
+        step(builder, 1, &format!("mpirun -n {RANKS} /opt/reader /scratch/stripes")).map(drop)
+    }),
+    ("NFS is not exported again", |builder| {
+        let command = format!("/usr/local/sbin/tacet-io serve {} 2>&1 | grep 'is NFS'", address(1));
+        node(builder, 2)?.tell(&command).map(drop)
+    }),
+    ("a lock of one node keeps another out", |builder| {
+        step(builder, 2, "take_lock")?;
+        step(builder, 3, "is_locked").map(drop)
     }),
     ("a job waits for an I/O node that has lost its power, and the status tells so", |builder| {
         step(builder, 1, &format!("begin_job {RANKS} {ROUNDS}"))?;
@@ -56,22 +62,17 @@ const CASES: [(&str, Case); 8] = [
         let command = format!("/usr/local/sbin/tacet-io mount {} 2>&1 | grep 'does not answer'", address(IO_NODE));
         node(builder, 1)?.tell(&command).map(drop)
     }),
-    ("after the restart the job ends, and the file server has each byte of MPI-IO", |builder| {
+    ("after the restart the job ends, and the I/O node has each byte of MPI-IO", |builder| {
         Fault::Heal.inflict(builder, IO_NODE)?;
         step(builder, 1, "end_job")?;
-        step(builder, FILE_SERVER, &format!("has_squares {}", RANKS * ROUNDS * WORDS)).map(drop)
+        step(builder, IO_NODE, &format!("has_squares {}", RANKS * ROUNDS * WORDS)).map(drop)
     }),
-    ("the I/O node has four clients, and the file server one", |builder| {
-        for (server, clients) in [(IO_NODE, 1..=RANKS), (FILE_SERVER, IO_NODE..=IO_NODE)] {
-            // Count addresses, not entries: a server also remembers a client from before its restart.
-            let seen = node(builder, server)?
-                .tell("grep -h ^address /proc/fs/nfsd/clients/*/info | cut -d: -f1,2 | sort -u")?;
-            let addresses = seen.lines().filter_map(|line| line.split(['"', ':']).nth(2));
-            ensure!(addresses.eq(clients.map(address)), "node {server} has the clients {seen}");
-        }
-        Ok(())
+    ("the lock has outlasted the restart", |builder| {
+        step(builder, 3, "is_locked")?;
+        step(builder, 2, "release_lock")?;
+        step(builder, 3, "soon flock -n /scratch/lock true").map(drop)
     }),
-    ("the kernels' logs are clean", |builder| crate::boot_mode::cluster::have_clean_logs(builder, FILE_SERVER)),
+    ("the kernels' logs are clean", |builder| crate::boot_mode::cluster::have_clean_logs(builder, IO_NODE)),
 ];
 
 fn step(builder: &Builder, number: u32, words: &str) -> Result<String> {
@@ -87,10 +88,11 @@ fn tells(builder: &Builder, number: u32, words: &str) -> Result<()> {
 /// Packs the tests' files for /opt.
 fn pack(builder: &Builder, archive: &Path) -> Result<()> {
     let (sources, folder) = (builder.tree().root().join("ci/tests/io-node"), tempfile::tempdir()?);
-    let (mut step, mut command) = (Step::begin(builder.cache(), "the I/O node's tests", 2)?, Command::new("mpicc"));
-    command.args(["-O2", "-Wall", "-Werror", "-o"]).arg(folder.path().join("writer")).arg(sources.join("writer.c"));
-    step.run(&mut command, "the compilation of writer.c")?;
-    step.done();
+    for source in ["ci/tests/io-node/writer.c", "ci/tests/io-node/reader.c"] {
+        let (name, program) = builder.compile_mpi(source)?;
+        fs::write(folder.path().join(&name), program)?;
+        fs::set_permissions(folder.path().join(name), PermissionsExt::from_mode(0o755))?;
+    }
     fs::copy(sources.join("steps.sh"), folder.path().join("steps.sh"))?;
     fs::write(folder.path().join("tap.sh"), script::LIBRARY)?;
     let mut packed = tar::Builder::new(fs::File::create(archive)?);
@@ -117,7 +119,7 @@ fn is_silent(counts: &Path, number: u32) -> Result<()> {
 }
 
 pub fn run(builder: &Builder, tally: &mut Tally) -> Result<()> {
-    // Always take the shortcuts, because six machines share the host.
+    // Always take the shortcuts, because five machines share the host.
     let shortcuts = Shortcuts::On;
     let (system, split) = (System::WholeCores, Split { cores: 2, service: Service::first(1) });
     let (built, meter, folder) = (Kernels::build(builder, &[system])?, builder.meter()?, tempfile::tempdir()?);

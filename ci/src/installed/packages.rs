@@ -93,9 +93,14 @@ pub fn run(builder: &Builder, shortcuts: Shortcuts, filter: Option<&str>, tally:
     Ok(())
 }
 
+/// The files of a folder, without mk's record of them.
+fn names_in(folder: &Path) -> Result<impl Iterator<Item = String>> {
+    Ok(sorted_names(folder)?.into_iter().filter(|name| name != fwq::earlier::RECORD))
+}
+
 /// The files of a folder, for a job.
 pub fn files_of(folder: &Path) -> Result<Vec<JobFile>> {
-    sorted_names(folder)?.into_iter().map(|name| Ok((name.clone(), fs::read(folder.join(name))?))).collect()
+    names_in(folder)?.map(|name| Ok((name.clone(), fs::read(folder.join(name))?))).collect()
 }
 
 /// The machine on which the packages are installed.
@@ -116,7 +121,7 @@ pub fn image(builder: &Builder) -> Result<PathBuf> {
 fn lintian(builder: &Builder, packages: &Path) -> Result<()> {
     let mut step = Step::begin(builder.cache(), "lintian", 90)?;
     let mut command = Command::new("lintian");
-    command.args(["--allow-root", "--fail-on", "error,warning"]).args(sorted_names(packages)?).current_dir(packages);
+    command.args(["--allow-root", "--fail-on", "error,warning"]).args(names_in(packages)?).current_dir(packages);
     step.run(&mut command, "lintian")?;
     step.done();
     Ok(())

@@ -14,9 +14,11 @@ use fs_err as fs;
 use mk_build::earlier::{self, NO_HISTORY};
 use mk_build::package::{self, Extent, Format, prebuilt};
 use mk_build::support::{cpu_time, disk};
+use mk_emulator::cluster::switch;
 use mk_emulator::job::{self, Job, JobFile, Outcome};
 use mk_emulator::qemu::{self, Machine, Payload};
-use std::net::UdpSocket;
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
@@ -38,6 +40,7 @@ const SCRIPTS: [&str; 7] = [
 const SHORT_TIMEOUT: Duration = Duration::from_secs(1800);
 /// member.sh leaves this result if its node is to boot again.
 const AGAIN: &str = "again";
+const SOCKET: &str = "network";
 
 /// Runs the clusters whose title contains the filter.
 pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
@@ -98,13 +101,15 @@ struct Cluster<'a> {
     title: &'a str,
     /// The images of a node's first boot and of its second one.
     images: [&'a Path; 2],
-    /// A free port makes this cluster's network unique on the host.
-    network: u16,
+    /// The folder of the network's socket.
+    folder: tempfile::TempDir,
+    _keeps_switch: UnixStream,
 }
 
 impl<'a> Cluster<'a> {
     fn new(run: &'a Run, title: &'a str, images: [&'a Path; 2]) -> Result<Self> {
-        Ok(Self { run, title, images, network: UdpSocket::bind("127.0.0.1:0")?.local_addr()?.port() })
+        let folder = tempfile::Builder::new().permissions(PermissionsExt::from_mode(0o700)).tempdir()?;
+        Ok(Self { run, title, images, _keeps_switch: switch::start(&folder.path().join(SOCKET))?, folder })
     }
 
     /// Boots all nodes. The first one gets the files `more`, and runs the command.
@@ -140,7 +145,8 @@ impl<'a> Cluster<'a> {
     /// A node has one core with two hardware threads. MPI libraries need CMPXCHG16B.
     fn boot(&self, number: u8, image: &Path, files: &[JobFile]) -> Result<Outcome> {
         let (run, machine) = (self.run, Machine::new(2, "1G").with(["-cpu", "max", "-smp", "cores=1,threads=2"]));
-        let machine = run.shortcuts().machine(&machine.with(qemu::private_network(self.network, number)));
+        let machine =
+            run.shortcuts().machine(&machine.with(qemu::private_network(&self.folder.path().join(SOCKET), number)));
         let system = Payload::Vendor { kernel: &run.builder.vendor_with_workaround()?, arguments: "" };
         let words = format!("{WORDS} init=/usr/local/sbin/read-only-init systemd.hostname=node{number}");
         let words = &run.shortcuts().words(&words);

@@ -6,4 +6,5 @@
 transcript "$1"
 root 'corectl list'
 root 'mpirun -n 2 decouple mpi-fwq --mode step --samples 200 --work 12 --out /tmp'
+check 'a program that asks MPI for threads starts' eval 'chmod +x hybrid && mpirun -n 2 decouple ./hybrid'
 plan

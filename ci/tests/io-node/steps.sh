@@ -31,6 +31,13 @@ end_job() {
 	grep -x 0 /tmp/status
 }
 
+take_lock() {
+	flock /scratch/lock sh -c 'touch /tmp/locked; until [ -e /tmp/release ]; do sleep 1; done' </dev/null >/dev/null 2>&1 &
+	soon test -e /tmp/locked
+}
+is_locked() { [ "$(flock -n -E 42 /scratch/lock true || echo $?)" = 42 ]; }
+release_lock() { touch /tmp/release; }
+
 has_squares() { # WORDS
 	perl -e 'print pack "Q", $_ * $_ for 0 .. $ARGV[0] - 1' "$1" | cmp - /scratch/squares
 }

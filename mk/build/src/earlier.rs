@@ -36,7 +36,7 @@ pub fn packages(tree: &Tree, cache: &Cache) -> Result<Option<PathBuf>> {
     }
     let built = cache.stage("earlier-packages", &Key::new("earlier packages 1").text(RELEASE).finish(), |out| {
         let mut step = Step::begin(cache, &format!("the packages of the release {RELEASE}"), 480)?;
-        let sources = cache.work(&format!("sources-{RELEASE}"))?;
+        let sources = cache.work_for(tree.root(), &format!("sources-{RELEASE}"))?;
         unpack(&mut step, tree, &sources)?;
         let mut command = Command::new(sources.join("mk/mk"));
         command.args(["--no-install", "package", "--no-boot-mode", "--no-manager", "--output"]).arg(out);

@@ -26,4 +26,16 @@ impl Builder<'_> {
         step.done();
         Ok((name.to_owned(), fs::read(&out)?))
     }
+
+    /// Compiles one file of the checkout with MPI. Returns the file's stem, and the program.
+    pub fn compile_mpi(&self, source: &str) -> Result<(String, Vec<u8>)> {
+        let source = self.tree().root().join(source);
+        let name = source.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+        let (mut step, out) = (Step::begin(self.cache(), &name, 2)?, tempfile::NamedTempFile::new()?.into_temp_path());
+        let mut command = Command::new("mpicc");
+        command.args(["-O2", "-Wall", "-Werror", "-o"]).arg(&out).arg(source);
+        step.run(&mut command, &format!("the compilation of {name}"))?;
+        step.done();
+        Ok((name, fs::read(&out)?))
+    }
 }

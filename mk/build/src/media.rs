@@ -160,7 +160,9 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<()> {
     if options.disk.is_none() {
         fs::set_permissions(new.path(), PermissionsExt::from_mode(0o644))?;
     }
-    new.persist(file).with_context(|| format!("cannot write {}", file.display()))?;
+    fwq::earlier::replace(file, || {
+        new.persist(file).map(drop).with_context(|| format!("cannot write {}", file.display()))
+    })?;
     println!("{}: {} MiB", file.display(), fs::metadata(file)?.len() >> 20);
     if options.disk.is_some() {
         println!("{PASSWORD}: {password}");

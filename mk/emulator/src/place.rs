@@ -1,7 +1,8 @@
 //! A system on a machine: the CPUs of its ranks, the arguments of its kernel, and its set-up. Every verb that boots takes
 //! them from here, so a system is the same wherever it is measured.
 
-use crate::qemu::Machine;
+use crate::parallel::HIDE_CX16;
+use crate::qemu::{Accelerator, CPU, Machine};
 use crate::system::System;
 use mk_build::split::{Service, Split};
 
@@ -57,6 +58,18 @@ impl Place {
         let (cores, threads) = (self.split.cores, self.threads);
         let topology = ["-smp".into(), format!("cores={cores},threads={threads}")];
         Machine { cores: cores * threads, ..machine.with(topology.iter().filter(|_| threads > 1)) }
+    }
+
+    /// [`Self::machine`] and [`Self::kernel_arguments`] for a user's own programs, which may need CMPXCHG16B: Open MPI does
+    /// if a program asks for threads. This machine cannot have the meter.
+    pub fn for_any_program(&self, machine: &Machine) -> (Machine, String) {
+        let (mut machine, arguments) = (self.machine(machine), self.kernel_arguments());
+        if machine.accelerator == Accelerator::Kvm {
+            return (machine, arguments);
+        }
+        // A -cpu of the user's comes later, and so overrides this one.
+        machine.extra.splice(..0, ["-cpu".into(), CPU.replace(",-cx16", "")]);
+        (machine, format!("{arguments} {HIDE_CX16}"))
     }
 
     /// The cores on which the guest Linux runs.

@@ -254,11 +254,10 @@ fn console(command: &mut Command, file: Option<&Path>) {
     command.args(["-chardev", &end, "-device", "virtconsole,chardev=c0"]);
 }
 
-/// The arguments for a further network card. All machines of this host with the same `port` are in one network, which no
-/// other host reaches.
-pub fn private_network(port: u16, number: u8) -> [String; 4] {
+/// The arguments for a further network card, which is plugged into the switch at `socket`.
+pub fn private_network(socket: &Path, number: u8) -> [String; 4] {
     let card = format!("mac=52:54:00:74:61:{number:02x},iommu_platform=on,disable-legacy=on,romfile=");
-    let network = format!("socket,id=n1,mcast=230.0.0.1:{port},localaddr=127.0.0.1");
+    let network = format!("stream,id=n1,server=off,addr.type=unix,addr.path={}", option_path(socket));
     ["-netdev".into(), network, "-device".into(), format!("virtio-net-pci,netdev=n1,{card}")]
 }
 

@@ -166,7 +166,8 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         tempfile::Builder::new().prefix("tacet-shell-").tempdir().context("cannot create a temporary folder")?;
     let (kernels, key) = (Kernels::build(builder, &[options.system])?, Key::of(builder.cache())?);
     let (place, set_up) = (Place::new(options.system, options.split), folder.path().join("set-up.tar"));
-    let (arguments, word) = (place.kernel_arguments(), job::pack_set_up(&kernels.job(&place, "")?, &set_up)?);
+    let (machine, arguments) = place.for_any_program(&machine);
+    let word = job::pack_set_up(&kernels.job(&place, "")?, &set_up)?;
     let payload = match (kernels.payload(&place, &arguments)?, options.loader.firmware()) {
         (Payload::Tacet { kernel, archive, service }, Some(firmware)) => {
             Payload::TacetIso { kernel, archive, service, firmware }
@@ -184,7 +185,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         meter: None,
         folder: folder.path(),
     };
-    let command = place.machine(&machine).with_root(&root, &log)?;
+    let command = machine.with_root(&root, &log)?;
     eprintln!("mk: booting; `exit` powers off, Ctrl-] switches off. From another terminal: {}", key.login(port));
     let code = attach(command)?;
     match (options.system, code) {

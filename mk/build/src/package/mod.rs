@@ -189,10 +189,7 @@ fn pack(
     let mut paths = Vec::new();
     for package in packages {
         let path = output.join(package.file_name().context("a package has a name")?);
-        if format == Format::Directory {
-            portable::remove_earlier(&path)?;
-        }
-        copy(&mut step, &package, &path)?;
+        fwq::earlier::replace(&path, || copy(&mut step, &package, &path))?;
         paths.push(path);
     }
     step.done();
@@ -316,7 +313,12 @@ fn itself(step: &mut Step, builder: &Builder) -> Result<PathBuf> {
     let mut command = Command::new("cargo");
     command.args(["build", "--profile", "mk", "-p", "mk", "--target-dir"]).arg(&target);
     step.run(command.current_dir(root), "the build of mk")?;
-    Ok(target.join("mk/mk"))
+    // Outside of a checkout every verb fails unless the program has its sources.
+    let (program, elsewhere) = (target.join("mk/mk"), tempfile::tempdir()?);
+    let mut command = Command::new(&program);
+    command.args(["clean"]).env_remove("TACET_TREE").env("TACET_CACHE", elsewhere.path()).current_dir("/");
+    step.run(&mut command, "the test of mk without a checkout")?;
+    Ok(program)
 }
 
 #[cfg(test)]

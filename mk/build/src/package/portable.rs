@@ -2,7 +2,7 @@
 //! that directory, and RPMs. The lists of mk/package/debian say which files there are.
 
 use crate::support::progress::Step;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -67,16 +67,6 @@ pub fn directory(root: &Path, sources: &Path, packages: &[&str]) -> Result<PathB
     }
     fs::copy(root.join("mk/package/install"), directory.join("install"))?;
     Ok(directory)
-}
-
-/// Removes the directory of an earlier build, whose files must not stay beside the new ones.
-pub fn remove_earlier(directory: &Path) -> Result<()> {
-    if directory.exists() {
-        let is_ours = directory.join("install").is_file() && directory.join("share/doc/tacet").is_dir();
-        ensure!(is_ours, "{} is in the way: remove it, or choose another --output", directory.display());
-        fs::remove_dir_all(directory)?;
-    }
-    Ok(())
 }
 
 pub fn archive(step: &mut Step, root: &Path, sources: &Path, packages: &[&str]) -> Result<PathBuf> {

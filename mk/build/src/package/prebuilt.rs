@@ -5,7 +5,7 @@ use super::Format;
 use crate::Builder;
 use crate::support::distribution::RPMBUILD;
 use crate::support::progress::Step;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
@@ -122,23 +122,24 @@ pub fn pack(builder: &Builder, module: &Path, release: &str, format: Format, out
         let file = format!("{name}-{VERSION}-1.x86_64.rpm");
         put(work.path().join("index"), 0o644, &filled("index")?)?;
         put(work.path().join("module.spec"), 0o644, &filled("module.spec")?)?;
-        (command, package) = (Command::new("rpmbuild"), output.join(&file));
+        (command, package) = (Command::new("rpmbuild"), work.path().join(&file));
         command.arg(format!("--define=_topdir {}", work.path().display()));
-        command.arg(format!("--define=_rpmdir {}", fs::canonicalize(output)?.display()));
+        command.arg(format!("--define=_rpmdir {}", work.path().display()));
         command.arg(format!("--define=_build_name_fmt {file}")).arg("-bb").arg(work.path().join("module.spec"));
     } else {
         put(root.join("DEBIAN/control"), 0o644, &filled("control")?)?;
         for script in ["postinst", "postrm"] {
             put(root.join("DEBIAN").join(script), 0o755, &filled("index")?)?;
         }
-        (command, package) = (Command::new("dpkg-deb"), output.join(format!("{name}_{VERSION}_amd64.deb")));
+        (command, package) = (Command::new("dpkg-deb"), work.path().join(format!("{name}_{VERSION}_amd64.deb")));
         command.args(["--root-owner-group", "--build"]).arg(&root).arg(&package);
     }
     let mut step = Step::begin(builder.cache(), "the package of the module", 2)?;
     step.run(&mut command, "the packing of the module")?;
     step.done();
-    ensure!(package.exists(), "{} was not written", package.display());
-    Ok(package)
+    let place = output.join(package.file_name().context("a package has a name")?);
+    fwq::earlier::replace(&place, || anyhow::Ok(fs::copy(&package, &place).map(drop)?))?;
+    Ok(place)
 }
 
 #[cfg(test)]

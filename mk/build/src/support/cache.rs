@@ -16,6 +16,17 @@ const KEEP: usize = 3;
 /// Older results also stay while they fit into this size. `mk test --all` needs a dozen kernels and seven earlier builds.
 const KEEP_BYTES: u64 = 512 << 20;
 
+/// The folder of the locks, by which a cache is also known.
+pub const LOCKS: &str = "locks";
+/// The beginning of a result's name while it is built.
+pub const UNFINISHED: &str = ".unfinished-";
+const KEY_BYTES: usize = 10;
+
+/// Whether a name has the form of [`Key::finish`]. A user's file in a stage's folder has another.
+pub fn is_key(name: &str) -> bool {
+    name.len() == 2 * KEY_BYTES && name.bytes().all(|digit| digit.is_ascii_hexdigit())
+}
+
 /// A key under construction.
 pub struct Key(Sha256);
 
@@ -69,7 +80,7 @@ impl Key {
 
     /// The key as a file name.
     pub fn finish(self) -> String {
-        self.0.finalize()[..10].iter().map(|byte| format!("{byte:02x}")).collect()
+        self.0.finalize()[..KEY_BYTES].iter().map(|byte| format!("{byte:02x}")).collect()
     }
 }
 
@@ -136,7 +147,7 @@ impl Cache {
         for other in sorted_names(&all)? {
             let gone =
                 fs::read_to_string(all.join(&other).join(ORIGIN)).is_ok_and(|origin| !Path::new(&origin).exists());
-            if gone {
+            if gone && is_key(&other) {
                 fs::remove_dir_all(all.join(&other))
                     .with_context(|| format!("cannot remove {other} in {}", all.display()))?;
             }
@@ -168,7 +179,7 @@ impl Cache {
             return Ok(result);
         }
         let unfinished = tempfile::Builder::new()
-            .prefix(".unfinished-")
+            .prefix(UNFINISHED)
             .tempdir_in(&folder)
             .with_context(|| format!("cannot create a folder in {}", folder.display()))?;
         build(unfinished.path())?;
@@ -206,7 +217,7 @@ impl Cache {
 
     /// Takes the lock `name`; other mk wait for it until the result is dropped.
     pub fn lock(&self, name: &str) -> Result<Held> {
-        let path = self.work("locks")?.join(name);
+        let path = self.work(LOCKS)?.join(name);
         let file = File::create(&path).with_context(|| format!("cannot create {}", path.display()))?;
         let mut told = false;
         while file.try_lock().is_err() {
@@ -230,9 +241,9 @@ fn prune(folder: &Path) -> Result<()> {
     for name in sorted_names(folder)? {
         let path = folder.join(&name);
         let modified = fs::metadata(&path).and_then(|metadata| metadata.modified()).unwrap_or(SystemTime::UNIX_EPOCH);
-        if name.starts_with(".unfinished-") {
+        if name.starts_with(UNFINISHED) {
             let _ = fs::remove_dir_all(&path);
-        } else {
+        } else if is_key(&name) {
             results.push((modified, path));
         }
     }
@@ -333,10 +344,21 @@ mod tests {
     fn results_after(folder: &Path, bytes: u64, keys: &[&str]) -> Vec<String> {
         for key in keys {
             // Each result is made by a cache of its own, as by an mk that has ended.
-            Cache::new(folder).stage("s", key, |out| fill(out, bytes)).unwrap();
+            Cache::new(folder).stage("s", &padded(key), |out| fill(out, bytes)).unwrap();
             std::thread::sleep(std::time::Duration::from_millis(15));
         }
-        sorted_names(&folder.join("s")).unwrap()
+        sorted_names(&folder.join("s")).unwrap().iter().map(|name| name.trim_start_matches('0').into()).collect()
+    }
+
+    fn padded(key: &str) -> String {
+        format!("{key:0>20}")
+    }
+
+    #[test]
+    fn a_users_files_among_the_results_stay() {
+        let folder = tempfile::tempdir().unwrap();
+        fill(&Cache::new(folder.path()).work("s/thesis").unwrap(), LARGE).unwrap();
+        assert_eq!(results_after(folder.path(), LARGE, &["1", "2", "3", "4"]), ["2", "3", "4", "thesis"]);
     }
 
     #[test]
@@ -356,7 +378,7 @@ mod tests {
     fn a_result_in_use_stays() {
         let folder = tempfile::tempdir().unwrap();
         let user = Cache::new(folder.path());
-        user.stage("s", "1", |out| fill(out, LARGE)).unwrap();
+        user.stage("s", &padded("1"), |out| fill(out, LARGE)).unwrap();
         assert_eq!(results_after(folder.path(), LARGE, &["2", "3", "4", "5"]), ["1", "3", "4", "5"]);
         drop(user);
         assert_eq!(results_after(folder.path(), LARGE, &["6"]), ["4", "5", "6"]);

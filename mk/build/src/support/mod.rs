@@ -3,6 +3,7 @@
 
 pub mod cache;
 pub mod child;
+pub mod clean;
 pub mod cpu_time;
 pub mod disk;
 pub mod distribution;

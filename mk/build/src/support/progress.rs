@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{IsTerminal, Read, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
@@ -61,6 +61,15 @@ pub struct Step {
     log: PathBuf,
 }
 
+/// The beginning of a log, and of each command in it.
+const PROMPT: &str = "$ ";
+
+/// Whether a step has written this file.
+pub fn is_log(path: &Path) -> bool {
+    let start = || std::io::read_to_string(File::open(path)?.take(PROMPT.len() as u64));
+    path.extension().is_some_and(|end| end == "log") && path.is_file() && start().is_ok_and(|start| start == PROMPT)
+}
+
 impl Step {
     /// Begins a step. `guess` is its estimated time in seconds, for a machine where it has never
     /// run.
@@ -73,6 +82,9 @@ impl Step {
         });
         let file_name: String = name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
         let log = cache.work("logs")?.join(format!("{file_name}.log"));
+        if !is_log(&log) {
+            fwq::earlier::keep_file(&log)?;
+        }
         let bar = std::io::stderr().is_terminal().then(|| {
             let bar = BARS.add(ProgressBar::new(1000));
             bar.set_style(
@@ -153,7 +165,7 @@ impl Step {
         if self.lines() == 0 || self.started.elapsed() < Duration::from_secs(1) {
             log.set_len(0)?;
         }
-        writeln!(log, "$ {command:?}")?;
+        writeln!(log, "{PROMPT}{command:?}")?;
         let start = log.metadata()?.len();
         command.stdin(std::process::Stdio::null()).stdout(log.try_clone()?).stderr(log);
         let running = Running::start(command, what)?;

@@ -1,15 +1,12 @@
 //! Paths: the checkout, and the cache outside of it.
 
-use crate::support::cache::{Cache, Key, sorted_names};
+use crate::support::cache::{Cache, Key, LOCKS, sorted_names};
 use anyhow::{Context, Result, bail};
 use std::env;
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-
-/// The folder by which a cache is known.
-const MARK: &str = "locks";
 
 /// The checkout that mk works on, and the cache that holds what it builds.
 pub struct Tree {
@@ -26,7 +23,7 @@ impl Tree {
     pub fn find(sources: &[u8]) -> Result<Self> {
         let cache = cache_folder()?;
         refuse_foreign(&cache)?;
-        fs::create_dir_all(cache.join(MARK)).with_context(|| {
+        fs::create_dir_all(cache.join(LOCKS)).with_context(|| {
             format!("cannot create the cache {}: set TACET_CACHE to a folder that can be written", cache.display())
         })?;
         let root = match env::var_os("TACET_TREE") {
@@ -96,15 +93,12 @@ fn carried(cache: &Path, sources: &[u8]) -> Result<PathBuf> {
     })
 }
 
-/// mk removes old entries of its cache, and `mk clean` all of them. So a folder with other files must not become one.
+/// mk would mix its entries with those of a user, some of which may have the same names. So a folder with other files must not become one.
 /// The script ./mk/mk has made `mk` in a new cache before this check.
 fn refuse_foreign(cache: &Path) -> Result<()> {
     let names = if cache.is_dir() { sorted_names(cache)? } else { Vec::new() };
-    if !names.iter().any(|name| name == MARK) && names.iter().any(|name| name != "mk" && name != "lost+found") {
-        bail!(
-            "{} has other files, and mk removes files in its cache: set TACET_CACHE to a new folder",
-            cache.display()
-        );
+    if !names.iter().any(|name| name == LOCKS) && names.iter().any(|name| name != "mk" && name != "lost+found") {
+        bail!("{} has other files, and is no cache of mk: set TACET_CACHE to a new folder", cache.display());
     }
     Ok(())
 }
@@ -132,7 +126,7 @@ mod tests {
     #[test]
     fn a_folder_with_other_files_becomes_no_cache() {
         let folder = tempfile::tempdir().unwrap();
-        for (name, is_taken) in [("mk", true), ("thesis", false), (MARK, true)] {
+        for (name, is_taken) in [("mk", true), ("thesis", false), (LOCKS, true)] {
             fs::create_dir(folder.path().join(name)).unwrap();
             assert_eq!(refuse_foreign(folder.path()).is_ok(), is_taken, "{name}");
         }

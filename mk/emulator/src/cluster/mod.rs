@@ -4,6 +4,7 @@ pub mod fault;
 pub mod nodes;
 pub mod role;
 pub mod slurm;
+pub mod switch;
 pub mod torture;
 
 use crate::job::quoted;
@@ -92,6 +93,9 @@ Examples:
     Torture(torture::Torture),
     /// Switch all nodes off
     Down,
+    /// The nodes' network; `up` starts it
+    #[command(hide = true)]
+    Switch,
 }
 
 #[derive(clap::Args)]
@@ -112,7 +116,7 @@ struct Up {
     /// Slurm on all nodes: srun, sbatch, squeue
     #[arg(long)]
     slurm: bool,
-    /// Two more machines: the nodes reach /scratch of a file server through an I/O node. The default system is then whole-cores
+    /// One more machine: an I/O node, which gives the nodes /scratch. The default system is then whole-cores
     #[arg(long)]
     io_node: bool,
     /// Memory that all nodes see as a PCI device, in which libftcoll has collectives without messages; 64M if no SIZE is given
@@ -129,6 +133,10 @@ fn power_of_two(size: &str) -> Result<String, String> {
 }
 
 impl Arguments {
+    pub fn is_switch(&self) -> bool {
+        matches!(self.action, Action::Switch)
+    }
+
     /// Refuses options that are wrong, before anything is built.
     pub fn check(&self) -> Result<()> {
         match &self.action {
@@ -190,6 +198,7 @@ pub fn run(builder: &Builder, options: &Arguments) -> Result<ExitCode> {
         }
         Action::Torture(options) => return torture::run(builder, options),
         Action::Fault { fault, node } => fault.inflict(builder, *node)?,
+        Action::Switch => switch::serve()?,
         Action::Down => println!("{} nodes switched off", nodes::stop(builder)?),
     }
     Ok(ExitCode::SUCCESS)
@@ -210,7 +219,8 @@ impl Up {
         let packages: Vec<String> = self.packages.install.iter().cloned().chain(slurm).collect();
         let system = self.system;
         let (kernels, place) = (Kernels::build(builder, &[system])?, Place::new(system, self.split));
-        let (compute, arguments) = (self.split.compute(), place.kernel_arguments());
+        let (machine, arguments) = place.for_any_program(&Machine::new(self.split.cores, &self.memory));
+        let compute = self.split.compute();
         let slots = match system {
             System::BootModeLinux | System::Stock => self.split.cores as usize,
             _ => compute.len().max(1),
@@ -218,7 +228,7 @@ impl Up {
         let boot = Boot {
             nodes: self.nodes,
             io_node: self.io_node,
-            machine: &place.machine(&Machine::new(self.split.cores, &self.memory)),
+            machine: &machine,
             system: kernels.payload(&place, &arguments)?,
             set_up: &kernels.job(&place, "")?,
             words: "",
@@ -243,11 +253,7 @@ impl Up {
             self.nodes as usize * slots
         );
         if self.io_node {
-            println!(
-                "/scratch: the nodes -> node{} (I/O node) -> node{} (file server)",
-                self.nodes + 1,
-                self.nodes + 2
-            );
+            println!("/scratch comes from node{}, the I/O node", self.nodes + 1);
         }
         Ok(())
     }

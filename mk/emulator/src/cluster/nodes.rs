@@ -1,6 +1,7 @@
 //! Boots, reaches and switches off the machines of a cluster. One cluster is up at a time.
 
 use super::role::{Role, address};
+use super::switch;
 use crate::emulator::Emulator;
 use crate::job::{self, JobFile};
 use crate::qemu::{self, Machine, Payload, Root};
@@ -18,8 +19,8 @@ use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 use std::ffi::{OsStr, OsString};
 use std::io::Read;
-use std::net::{TcpListener, TcpStream, UdpSocket};
-use std::os::unix::fs::OpenOptionsExt;
+use std::net::{TcpListener, TcpStream};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -35,13 +36,15 @@ const END: Duration = Duration::from_secs(120);
 /// Default size of the shared memory: enough for the collectives of a hundred ranks.
 pub const SHARED_MEMORY: &str = "64M";
 
+const SCRATCH_SIZE: &str = "4G";
+
 /// Prints the troubles that a node of any role can have.
 const TROUBLE: &str = include_str!("trouble.sh");
 
 /// The properties that all nodes share.
 pub struct Boot<'a> {
     pub nodes: u32,
-    /// Whether an I/O node and a file server come in addition.
+    /// Whether an I/O node comes in addition.
     pub io_node: bool,
     pub machine: &'a Machine,
     pub system: Payload<'a>,
@@ -216,8 +219,8 @@ impl Node {
 }
 
 /// The file that lists the nodes.
-fn list(builder: &Builder) -> Result<PathBuf> {
-    Ok(builder.cache().private_work("cluster")?.join("nodes.json"))
+fn list(builder: &Builder) -> PathBuf {
+    builder.cache().root_file("cluster/nodes.json")
 }
 
 /// The file with the cluster's configuration.
@@ -251,17 +254,27 @@ fn pack_configuration(builder: &Builder, boot: &Boot) -> Result<()> {
     Ok(archive.finish()?)
 }
 
-/// The file behind the memory that the nodes share. It lies in /dev/shm, because a disk would get
-/// every change written back after some seconds.
-fn shared_memory(builder: &Builder) -> Result<PathBuf> {
+/// The folder with the socket of the nodes' network, and with the memory that they share. It lies in /dev/shm, because a
+/// socket needs a short path, and a disk would get every change of that memory written back after some seconds.
+fn connections(builder: &Builder) -> Result<PathBuf> {
     let cluster = builder.cache().private_work("cluster")?;
     Ok(Path::new("/dev/shm").join(format!("tacet-{}", Key::new("cluster").text(&cluster.to_string_lossy()).finish())))
+}
+
+/// Fails if the name exists, because another user could have prepared it.
+fn create_private(folder: &Path) -> Result<()> {
+    std::fs::DirBuilder::new().mode(0o700).create(folder).with_context(|| format!("cannot create {}", folder.display()))
+}
+
+/// The disk of the I/O node, which stands for a site's file system. Unlike the nodes' own disks it outlasts a restart.
+fn scratch(builder: &Builder) -> Result<PathBuf> {
+    Ok(builder.cache().private_work("cluster")?.join("scratch.ext4"))
 }
 
 /// All nodes that were booted, including those that have been switched off since. The list is empty
 /// if no node is up.
 pub fn booted(builder: &Builder) -> Result<Vec<Node>> {
-    let path = list(builder)?;
+    let path = list(builder);
     if !path.exists() {
         return Ok(Vec::new());
     }
@@ -319,23 +332,26 @@ pub fn boot(builder: &Builder, boot: &Boot) -> Result<Vec<Node>> {
     let roles = Role::all(boot.nodes, boot.io_node);
     let count = roles.len() as u32;
     check_memory(boot, count)?;
-    // An old file of the shared memory is removed, so that the memory begins with zeros.
     forget(builder)?;
     pack_configuration(builder, boot)?;
-    // A free port makes the multicast group of this cluster's network unique on this machine.
-    let network = UdpSocket::bind("127.0.0.1:0").and_then(|socket| socket.local_addr())?.port();
+    create_private(&connections(builder)?)?;
+    let network = connections(builder)?.join("network");
+    let _keeps_switch = switch::start(&network)?;
     let mut step = Step::begin(builder.cache(), &format!("boot of {count} nodes"), 20 + 10 * count)?;
+    if boot.io_node {
+        step.run(Command::new("/sbin/mkfs.ext4").arg(scratch(builder)?).arg(SCRATCH_SIZE), "the I/O node's disk")?;
+    }
     let mut started = Vec::new();
     let up = (1..).zip(roles).try_for_each(|(number, role)| -> Result<()> {
-        started.push(start(builder, boot, number, role, network)?);
-        Ok(NODES.write_list(&list(builder)?, &started)?)
+        started.push(start(builder, boot, number, role, &network)?);
+        Ok(NODES.write_list(&list(builder), &started)?)
     });
     let answered = up
         .and_then(|()| wait(&started, |up| step.tell(Some(up as f64 / started.len() as f64), &format!("{up} answer"))))
         .and_then(|()| {
-            // Each server starts before its clients.
+            // The I/O node starts before its clients.
             let (compute, servers) = started.split_at(boot.nodes as usize);
-            servers.iter().rev().chain(compute).try_for_each(|node| node.join(builder))
+            servers.iter().chain(compute).try_for_each(|node| node.join(builder))
         });
     if let Err(error) = answered {
         started.iter().for_each(Node::stop);
@@ -348,17 +364,14 @@ pub fn boot(builder: &Builder, boot: &Boot) -> Result<Vec<Node>> {
 }
 
 /// Starts one node.
-fn start(builder: &Builder, boot: &Boot, number: u32, role: Role, network: u16) -> Result<Node> {
+fn start(builder: &Builder, boot: &Boot, number: u32, role: Role, network: &Path) -> Result<Node> {
     let folder = builder.cache().private_work("cluster")?;
     let port = TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr())?.port();
     let key = ssh::Key::of(builder.cache())?;
     let mut machine = boot.machine.with(["-name", &format!("node{number},debug-threads=on")]);
     machine = machine.with(qemu::private_network(network, number as u8));
     if let Some(size) = boot.shared_memory {
-        let file = shared_memory(builder)?;
-        // QEMU would let all users of the host read a file that it creates.
-        std::fs::File::options().append(true).create(true).mode(0o600).open(&file).context("the shared memory")?;
-        machine = machine.with(qemu::shared_memory(&file, size));
+        machine = machine.with(qemu::shared_memory(&network.with_file_name("memory"), size));
     }
     let [console, log] = ["console", "log"].map(|ending| folder.join(format!("node{number}.{ending}")));
     let meter = boot.meter.filter(|_| role.computes());
@@ -368,12 +381,17 @@ fn start(builder: &Builder, boot: &Boot, number: u32, role: Role, network: u16) 
     let set_up = folder.join(format!("node{number}.set-up"));
     let has_set_up = role.computes() && !boot.set_up.is_empty();
     let word = if has_set_up { job::pack_set_up(boot.set_up, &set_up)? } else { "" };
+    let scratch = scratch(builder)?;
+    let second_disk = match role {
+        Role::IoNode => Some(("scratch", scratch.as_path(), "")),
+        _ => has_set_up.then_some(("set-up", set_up.as_path(), ",readonly=on")),
+    };
     let root = Root {
         payload: boot.system,
         words: &format!("{word} {} {}", key.word(), boot.words),
         image: boot.image,
         keep_image: false,
-        disks: &Vec::from_iter(has_set_up.then_some(("set-up", set_up.as_path(), ",readonly=on"))),
+        disks: second_disk.as_slice(),
         console: Some(&console),
         ssh_port: Some(port),
         meter: meter.map(|(plugin, _)| (plugin, &files[..])),
@@ -405,16 +423,13 @@ pub fn restart(builder: &Builder, number: u32, mut tell: impl FnMut()) -> Result
     if number == 1 {
         bail!("node 1 had /home and what Slurm knows, and they went with it: mk cluster down, then up");
     }
-    if node.role == Role::FileServer {
-        bail!("node {number} had /scratch, which went with its disk: mk cluster down, then up");
-    }
     // A QEMU that was killed a moment ago still has its port.
     while node.is_up() && !interrupted() {
         std::thread::sleep(Duration::from_millis(100));
     }
     node.switch_on(builder)?;
     let node = node.clone();
-    NODES.write_list(&list(builder)?, &all)?;
+    NODES.write_list(&list(builder), &all)?;
     wait(std::slice::from_ref(&node), |_| tell())?;
     node.join(builder)
 }
@@ -445,11 +460,12 @@ fn wait(nodes: &[Node], mut tell: impl FnMut(usize)) -> Result<()> {
 
 /// Removes the files of a cluster of which no node is up.
 fn forget(builder: &Builder) -> Result<()> {
-    for file in [list(builder)?, configuration(builder)?, shared_memory(builder)?] {
-        fs::remove_file(file).or_else(|error| match error.kind() {
-            std::io::ErrorKind::NotFound => Ok(()),
-            _ => Err(error),
-        })?;
+    for path in [list(builder), configuration(builder)?, scratch(builder)?, connections(builder)?] {
+        match path.symlink_metadata() {
+            Ok(data) if data.is_dir() => fs::remove_dir_all(path)?,
+            Ok(_) => fs::remove_file(path)?,
+            Err(_) => {}
+        }
     }
     Ok(())
 }
@@ -468,4 +484,13 @@ pub fn stop(builder: &Builder) -> Result<usize> {
     }
     forget(builder)?;
     Ok(nodes.len())
+}
+
+#[test]
+fn only_the_owner_reaches_the_network_and_a_prepared_folder_is_refused() {
+    let parent = tempfile::tempdir().unwrap();
+    let folder = parent.path().join("connections");
+    create_private(&folder).unwrap();
+    assert_eq!(std::os::unix::fs::MetadataExt::mode(&folder.metadata().unwrap()) & 0o077, 0);
+    assert!(create_private(&folder).is_err());
 }

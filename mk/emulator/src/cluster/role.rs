@@ -1,8 +1,14 @@
-//! The tiers of a cluster. The compute nodes come first, then the I/O node, and then the file server.
+//! The tiers of a cluster. The compute nodes come first, and then the I/O node.
 
 use serde::{Deserialize, Serialize};
 
 const IO: &str = "/usr/local/sbin/tacet-io";
+
+/// The I/O node's second disk has /scratch, and the NFS server's list of clients, by which they get their locks again after
+/// a restart.
+const MOUNT_SCRATCH: &str = "mount /dev/vdb /mnt && install -d -m 1777 /scratch /mnt/scratch && \
+                             mkdir -p /mnt/clients /var/lib/nfs/nfsdcld && mount --bind /mnt/scratch /scratch && \
+                             mount --bind /mnt/clients /var/lib/nfs/nfsdcld";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub enum Role {
@@ -11,8 +17,9 @@ pub enum Role {
     Compute,
     /// A compute node that has /scratch from the node with this number.
     ComputeBehind(u32),
+    /// The list of a cluster of release 0.6.0 may have a further server behind this one.
+    #[serde(alias = "FileServer")]
     IoNode,
-    FileServer,
 }
 
 /// A node's address in the private network.
@@ -24,7 +31,7 @@ impl Role {
     /// The roles of the nodes 1, 2 and so on.
     pub fn all(compute_nodes: u32, has_io_node: bool) -> Vec<Self> {
         let (compute, servers): (_, &[Self]) = match has_io_node {
-            true => (Self::ComputeBehind(compute_nodes + 1), &[Self::IoNode, Self::FileServer]),
+            true => (Self::ComputeBehind(compute_nodes + 1), &[Self::IoNode]),
             false => (Self::Compute, &[]),
         };
         [&vec![compute; compute_nodes as usize], servers].concat()
@@ -39,7 +46,6 @@ impl Role {
         match self {
             Self::Compute | Self::ComputeBehind(_) => "",
             Self::IoNode => " (I/O node)",
-            Self::FileServer => " (file server)",
         }
     }
 
@@ -54,9 +60,8 @@ impl Role {
             Self::ComputeBehind(io_node) => format!("{IO} mount {} && {JOIN}", address(io_node)),
             Self::IoNode => {
                 let clients: Vec<String> = (1..number).map(address).collect();
-                format!("{IO} forward {} {}", address(number + 1), clients.join(" "))
+                format!("{MOUNT_SCRATCH} && {IO} serve {}", clients.join(" "))
             }
-            Self::FileServer => format!("{IO} serve {}", address(number - 1)),
         };
         // Set the host name before any mount, because NFS tells its clients apart by their names.
         let own = address(number);
