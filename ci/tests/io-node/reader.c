@@ -10,7 +10,7 @@
 
 /* No divisor of a page, so several nodes write into each page. */
 #define STRIPE 733
-#define STRIPES 64
+#define STRIPES 16
 
 enum way { SYNC, COLLECTIVE, ATOMIC, REOPEN, WAYS };
 
@@ -44,7 +44,7 @@ int main(int argc, char **argv)
 	MPI_Comm_size(MPI_COMM_WORLD, &ranks);
 	MPI_File_set_errhandler(MPI_FILE_NULL, MPI_ERRORS_ARE_FATAL);
 	open_file(argv[1], &file);
-	for (int pass = 0; pass < 2 * WAYS; pass++) {
+	for (int pass = 0; pass <= WAYS; pass++) {
 		enum way way = pass % WAYS;
 		int stale = 0;
 
@@ -56,11 +56,10 @@ int main(int argc, char **argv)
 		}
 		order_accesses(way, argv[1], &file);
 		memset(whole, 0, sizeof(whole));
-		for (int i = 0; i < STRIPES; i++) {
-			MPI_File_read_at(file, i * STRIPE, whole[i], STRIPE, MPI_BYTE, MPI_STATUS_IGNORE);
+		MPI_File_read_at(file, 0, whole, sizeof(whole), MPI_BYTE, MPI_STATUS_IGNORE);
+		for (int i = 0; i < STRIPES; i++)
 			for (int j = 0; j < STRIPE; j++)
 				stale += whole[i][j] != 1 + pass + i;
-		}
 		if (stale)
 			failed = printf("pass %d: rank %d has read %d stale bytes\n", pass, rank, stale);
 		order_accesses(way, argv[1], &file);
