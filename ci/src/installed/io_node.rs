@@ -65,6 +65,9 @@ const CASES: [(&str, Case); 10] = [
     ("after the restart the job ends, and the I/O node has each byte of MPI-IO", |builder| {
         Fault::Heal.inflict(builder, IO_NODE)?;
         step(builder, 1, "end_job")?;
+        // The restart has taken the tests' files from the I/O node's own disk.
+        node(builder, 1)?.tell("cp /opt/steps.sh /opt/tap.sh /scratch")?;
+        node(builder, IO_NODE)?.tell("cp /scratch/*.sh /opt")?;
         step(builder, IO_NODE, &format!("has_squares {}", RANKS * ROUNDS * WORDS)).map(drop)
     }),
     ("the lock has outlasted the restart", |builder| {

@@ -119,9 +119,10 @@ health_is_cheap() {
 }
 
 only_root_sets_memory_aside() {
-	says 125 'only root sets' setpriv --reuid 61001 --regid 61001 --groups hpc corectl memory 2M && corectl memory 8M &&
+	echo 1000 >/sys/module/decouple/parameters/group &&
+		says 125 'only root sets' as_user --clear-groups corectl memory 2M && corectl memory 8M &&
 		pkill -KILL -x corectl-memory && soon eval '! prints aside corectl memory' && corectl memory 4M &&
-		prints 'aside.* 4 MiB' setpriv --reuid 61001 --regid 61001 --clear-groups corectl memory &&
+		prints 'aside.* 4 MiB' as_user --clear-groups corectl memory &&
 		corectl memory 0 && [ ! -e /dev/decouple-memory ]
 }
 
