@@ -7,8 +7,8 @@ const IO: &str = "/usr/local/sbin/tacet-io";
 /// The I/O node's second disk has /scratch, and the NFS server's list of clients, by which they get their locks again after
 /// a restart.
 const MOUNT_SCRATCH: &str = "mount /dev/vdb /mnt && install -d -m 1777 /scratch /mnt/scratch && \
-                             mkdir -p /mnt/clients /var/lib/nfs/nfsdcld && mount --bind /mnt/scratch /scratch && \
-                             mount --bind /mnt/clients /var/lib/nfs/nfsdcld";
+                             { [ -e /mnt/nfs ] || cp -a /var/lib/nfs /mnt; } && mount --bind /mnt/scratch /scratch && \
+                             mount --bind /mnt/nfs /var/lib/nfs";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub enum Role {
