@@ -225,40 +225,39 @@ static unsigned long run_of(struct mm_struct *mm, unsigned long address, pte_t f
 }
 
 /*
+ * A flush takes the context's lock after the entries have gone. So it either finds this mapping in
+ * the Task, or this function finds no entries.
+ */
+static long map_run(struct mm_struct *mm, long task, unsigned long address, pte_t first)
+{
+	u64 window, offset;
+	unsigned long size;
+
+	guard(spinlock)(&mm->context.lock);
+	size = run_of(mm, address, first);
+	if (!size)
+		return 0;
+	window = mk_find_window(PFN_PHYS(pte_pfn(first)), size, &offset);
+	return mk_invoke5(task, MK_TASK_MAP, window, offset, address, size, mk_pte_rights(first));
+}
+
+/*
  * Maps a device's memory in the Task, for a program that has it by mmap(). @first is the entry at
  * @address. Map items can only name Linux's own memory, so this takes a separate call.
  */
 static void map_device(unsigned long address, pte_t first)
 {
-	u64 phys = (u64)pte_pfn(first) << PAGE_SHIFT, window, offset;
 	struct mm_struct *mm = current->mm;
-	unsigned long size, flags;
 	long task, err;
 
 	address &= PAGE_MASK;
-	size = run_of(mm, address, first);
-	if (!size)
-		return;
-	window = mk_find_window(phys, size, &offset);
 	do {
-		local_irq_save(flags);
+		guard(irqsave)();
 		task = mk_space_until_sleep(mm);
-		err = task < 0 ? mk_errno(task) :
-		      mk_invoke5(task, MK_TASK_MAP, window, offset, address, size,
-				 mk_pte_rights(first));
-		local_irq_restore(flags);
+		err = task < 0 ? mk_errno(task) : map_run(mm, task, address, first);
 	} while (err == -ENOMEM && mk_drop_tables());
-	if (err) {
+	if (err)
 		force_sig_fault(SIGBUS, BUS_ADRERR, (void __user *)address);
-		return;
-	}
-	/*
-	 * Map first, then check the entries again. If another CPU removes them after this check,
-	 * it also unmaps the memory after this mapping.
-	 */
-	smp_mb();
-	if (run_of(mm, address, first) < size)
-		mk_flush_mm(mm, address, address + size);
 }
 
 static void user_page_fault(struct pt_regs *regs)

@@ -7,6 +7,29 @@
  * only Linux reads them: the microkernel has its own tables for the processor. An entry is
  * copied there after a fault (mk_take_items()), and removed by the flush that follows a change
  * of the entry (asm/tlbflush.h).
+ *
+ * Linux's memory code is tested against a TLB, which forgets entries by itself. A Task never does,
+ * so a missing flush that x86 would survive loses data here. Each hook of this file, of tlb.h,
+ * tlbflush.h and hugetlb.h therefore follows x86's, or has a comment that tells why it need not.
+ * shadow.c checks the result. These hooks of x86 are left to the generic code:
+ *
+ * ptep_get_and_clear(), ptep_set_wrprotect(), pmdp_establish() and their twins for huge pages
+ *	x86 uses locked instructions, because the processor may set the dirty bit meanwhile. Here
+ *	only a fault sets that bit, under the table's lock. Without the lock an entry can only
+ *	become accessed (space.c), and the flush that follows makes that mark needless.
+ * ptep_set_access_flags()
+ *	x86 writes the entry only for a write, and leaves the accessed bit to the processor.
+ * pmdp_set_access_flags(), pmdp_invalidate_ad(), pte_needs_flush(), huge_pmd_needs_flush()
+ *	The generic ones flush wherever x86's do, and more often.
+ * pte_access_permitted() and its twins, gup_fast_permitted()
+ *	Only the lockless get_user_pages() asks them, and the port lacks it.
+ * pte_protnone(), pte_devmap(), pmd_special(), transparent pages of 1 GiB, migration of huge pages,
+ * shared tables of hugetlb, batched flushes of reclaim, moves of whole tables by mremap()
+ *	The port does not select the options that need them.
+ * pfn_modify_allowed(), pte_advance_pfn(), pte_mkwrite(), arch_check_zapped_pte()
+ *	They serve L1TF and shadow stacks. The processor never reads these tables.
+ * arch_has_hw_pte_young(), arch_has_hw_nonleaf_pmd_young()
+ *	False, for the same reason.
  */
 
 #include <asm-generic/pgtable-nop4d.h>
@@ -52,8 +75,9 @@
 #define _PAGE_SWP_EXCLUSIVE	0x400
 
 #define _PAGE_TABLE	(_PAGE_PRESENT | _PAGE_RW | _PAGE_USER | _PAGE_ACCESSED | _PAGE_DIRTY)
+/* The bits that a new protection leaves as they are */
 #define _PAGE_CHG_MASK	(PTE_PFN_MASK | _PAGE_ACCESSED | _PAGE_DIRTY | _PAGE_SPECIAL | \
-			 _PAGE_SOFT_DIRTY | _PAGE_UFFD_WP | _PAGE_HUGE)
+			 _PAGE_UNCACHED | _PAGE_SOFT_DIRTY | _PAGE_UFFD_WP | _PAGE_HUGE)
 
 #define _PAGE_READ	(_PAGE_PRESENT | _PAGE_USER | _PAGE_ACCESSED)
 #define PAGE_NONE	__pgprot(_PAGE_PROTNONE | _PAGE_ACCESSED)
@@ -135,7 +159,13 @@ static inline int pte_present(pte_t pte)
 	return pte_val(pte) & (_PAGE_PRESENT | _PAGE_PROTNONE);
 }
 
-#define pte_accessible(mm, pte)	(pte_val(pte) & _PAGE_PRESENT)
+/*
+ * True if the Task may have the page, so that the removal of the entry needs a flush. mprotect()
+ * changes all entries first, and flushes at its end. Until then the Task has pages of PROT_NONE.
+ */
+#define pte_accessible(mm, pte)					\
+	((pte_val(pte) & _PAGE_PRESENT) ||			\
+	 (pte_val(pte) & _PAGE_PROTNONE && atomic_read(&(mm)->tlb_flush_pending)))
 
 static inline int pte_write(pte_t pte)
 {
@@ -252,7 +282,13 @@ static inline pte_t pfn_pte(unsigned long pfn, pgprot_t prot)
 
 static inline pte_t pte_modify(pte_t pte, pgprot_t prot)
 {
-	return __pte((pte_val(pte) & _PAGE_CHG_MASK) | pgprot_val(prot));
+	return __pte((pte_val(pte) & _PAGE_CHG_MASK) | (pgprot_val(prot) & ~_PAGE_CHG_MASK));
+}
+
+#define pgprot_modify pgprot_modify
+static inline pgprot_t pgprot_modify(pgprot_t old, pgprot_t prot)
+{
+	return __pgprot(pte_val(pte_modify(__pte(pgprot_val(old)), prot)));
 }
 
 static inline void set_pte(pte_t *ptep, pte_t pte)
@@ -319,11 +355,12 @@ static inline pmd_t pmd_mkinvalid(pmd_t pmd)
 #endif
 
 #define pgprot_noncached(prot)	__pgprot(pgprot_val(prot) | _PAGE_UNCACHED)
+/* The microkernel maps all memory of devices uncached. */
 #define pgprot_writecombine	pgprot_noncached
 
 /*
  * Called when a fault has made entries usable. They are mapped in the Task with the next resume
- * of the faulting thread.
+ * of the faulting thread. x86 needs no such hook, because its TLB fills itself.
  */
 struct vm_area_struct;
 struct vm_fault;
@@ -364,7 +401,10 @@ unsigned long mk_machine_pfn(unsigned long pfn);
 #define HAVE_ARCH_UNMAPPED_AREA
 #define HAVE_ARCH_UNMAPPED_AREA_TOPDOWN
 
-/* These test and clear the mark that a page was used (space.c). */
+/*
+ * These test and clear the mark that a page was used (space.c). Unlike x86's they always flush:
+ * the Task would never forget the page, and so nothing would set the mark again.
+ */
 #define __HAVE_ARCH_PTEP_TEST_AND_CLEAR_YOUNG
 int ptep_test_and_clear_young(struct vm_area_struct *vma, unsigned long address,
 			      pte_t *ptep);
@@ -378,7 +418,7 @@ int pmdp_test_and_clear_young(struct vm_area_struct *vma, unsigned long address,
 int pmdp_clear_flush_young(struct vm_area_struct *vma, unsigned long address,
 			   pmd_t *pmdp);
 
-/* Nothing to do: the fault handler has noted the address, and no stale entry is cached. */
+/* Nothing to do: the fault handler has noted the address, so the Task gets the newest entry. */
 #define flush_tlb_fix_spurious_fault(vma, address, ptep) do { } while (0)
 
 /*

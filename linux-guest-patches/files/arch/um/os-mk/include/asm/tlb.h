@@ -16,6 +16,11 @@ static inline void tlb_flush(struct mmu_gather *tlb);
 
 #include <asm-generic/tlb.h>
 
+/*
+ * The Task frees its own tables, and splits its own huge pages. So the flush needs neither
+ * freed_tables nor the size of the pages, which x86 passes on. Unlike x86 the port does not select
+ * MMU_GATHER_MERGE_VMAS: a merged range would cost the areas in between their pages.
+ */
 static inline void tlb_flush(struct mmu_gather *tlb)
 {
 	if (tlb->fullmm || tlb->need_flush_all)

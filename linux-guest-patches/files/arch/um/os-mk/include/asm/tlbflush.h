@@ -14,6 +14,7 @@ void flush_tlb_all(void);
 void flush_tlb_mm(struct mm_struct *mm);
 void flush_tlb_kernel_range(unsigned long start, unsigned long end);
 
+/* x86's INVLPG drops a whole huge page. This drops 4 KiB, so asm/hugetlb.h has its own function. */
 static inline void flush_tlb_page(struct vm_area_struct *vma,
 				  unsigned long address)
 {
@@ -21,6 +22,7 @@ static inline void flush_tlb_page(struct vm_area_struct *vma,
 		    (address & PAGE_MASK) + PAGE_SIZE);
 }
 
+/* x86 flushes everything for more than 33 pages. Here each lost page would cost a fault. */
 static inline void flush_tlb_range(struct vm_area_struct *vma,
 				   unsigned long start, unsigned long end)
 {
