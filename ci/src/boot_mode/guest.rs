@@ -66,6 +66,8 @@ fn basic_groups() -> Result<Vec<Group>> {
         Group::program("tables-test-decoupled", "tables, decoupled", "decouple bin/tables-test"),
         Group::script("tacet", "decouple", "timeout 900 sh tacet.sh".into()),
         Group::script("programs", "linux", format!("timeout 1800 bash programs.sh {} '{GREETING}'", serve_greeting()?)),
+        // The groups after this one run under the check of the Tasks, too.
+        Group::program("stale-test", "tables", "bin/stale-test"),
     ])
 }
 
@@ -195,6 +197,7 @@ const PROGRAMS_IN_C: &[&str] = &[
     "decouple-stress",
     "decouple-fuzz",
     "tables-test",
+    "stale-test",
     "turns-test",
     "smp-test",
     "giant-test",

@@ -40,6 +40,8 @@ without_complaint() {
 	log_is_clean && return $status
 }
 
+# In boot mode Linux stops if a Task keeps a page that it has lost. Debian's kernel builds Lua, too.
+[ ! -e /dev/decouple ] || echo 1 >/sys/kernel/page_tables/check || exit
 check "$name" without_complaint "$@"
 dmesg -C
 plan

@@ -41,6 +41,7 @@ in_layout() {
 # In boot mode the driver is there from the start. The suite `driver` has its fuzzer.
 if [ -e /dev/decouple ]; then
 	layout='boot mode' first=$((seed * 1000000 + 250000))
+	echo 1 >/sys/kernel/page_tables/check || exit
 	check "$layout: random programs do the same on Linux and decoupled" programs
 	plan
 	exit

@@ -195,6 +195,7 @@ unsigned int mk_take_items(struct mk_inflight *fl, struct task_struct *task,
 		n = add_items(mm, end, ALIGN(end, FAR), items, n);
 		n = add_items(mm, ALIGN_DOWN(start, FAR), start, items, n);
 	}
+	mk_shadow_map(mm, items, n);
 	return n;
 }
 
@@ -265,6 +266,7 @@ void flush_tlb_mm(struct mm_struct *mm)
 {
 	if (current->thread.forked == mm) {
 		current->thread.forked = NULL;
+		mk_check_forked(mm);
 		return;
 	}
 	mk_flush_mm(mm, 0, MK_USER_END);

@@ -102,8 +102,10 @@ long mk_space_unmap(struct mm_struct *mm, unsigned long start, unsigned long end
 	spin_lock_irqsave(&context->lock, flags);
 	if (context->task) {
 		err = mk_invoke_out(context->task, MK_TASK_UNMAP, start, end - start, &tables, NULL);
-		if (!err)
+		if (!err) {
 			count_less(mm, tables);
+			mk_shadow_unmap(mm, start, end);
+		}
 	}
 	spin_unlock_irqrestore(&context->lock, flags);
 	return err;
@@ -176,6 +178,7 @@ static int take_task(struct mm_struct *mm, bool closing)
 		WRITE_ONCE(mm->context.task, task);
 		task = 0;
 	} else {
+		mk_shadow_unmap(mm, 0, MK_USER_END);
 		WRITE_ONCE(mm->context.task, 0);
 		list_del(&mm->context.spaces);
 		count(mm, 0);
@@ -315,11 +318,24 @@ static ssize_t dropped_show(struct kobject *kobj, struct kobj_attribute *attr, c
 	return sysfs_emit(text, "%lu\n", READ_ONCE(dropped));
 }
 
+static ssize_t check_show(struct kobject *kobj, struct kobj_attribute *attr, char *text)
+{
+	return sysfs_emit(text, "%d\n", READ_ONCE(mk_checks_tasks));
+}
+
+static ssize_t check_store(struct kobject *kobj, struct kobj_attribute *attr, const char *text,
+			   size_t length)
+{
+	return sysfs_streq(text, "1") ? mk_begin_check() ?: length : -EINVAL;
+}
+
+static struct kobj_attribute check = __ATTR_RW(check);
 static struct kobj_attribute pool_kb = __ATTR_RO(pool_kb);
 static struct kobj_attribute free_kb = __ATTR_RO(free_kb);
 static struct kobj_attribute dropped_attr = __ATTR_RO(dropped);
 
 static struct attribute *table_attrs[] = {
+	&check.attr,
 	&pool_kb.attr,
 	&free_kb.attr,
 	&dropped_attr.attr,

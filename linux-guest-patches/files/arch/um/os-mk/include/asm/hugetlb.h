@@ -8,6 +8,10 @@
 #define __HAVE_ARCH_HUGE_PTEP_CLEAR_FLUSH
 pte_t huge_ptep_clear_flush(struct vm_area_struct *vma, unsigned long address, pte_t *ptep);
 
+/* Called when a page returns to hugetlb's pool, which the page allocator does not see. */
+#define arch_clear_hugetlb_flags(folio) \
+	mk_if_checking(__mk_check_freed(&(folio)->page, folio_nr_pages(folio)))
+
 #include <asm-generic/hugetlb.h>
 
 #endif

@@ -22,6 +22,7 @@
 
 #include <linux/pfn.h>
 #include <linux/types.h>
+#include <asm/shadow.h>
 #include <asm/vm-flags.h>
 
 struct page;

@@ -11,7 +11,7 @@
  * Linux's memory code is tested against a TLB, which forgets entries by itself. A Task never does,
  * so a missing flush that x86 would survive loses data here. Each hook of this file, of tlb.h,
  * tlbflush.h and hugetlb.h therefore follows x86's, or has a comment that tells why it need not.
- * shadow.c checks the result. These hooks of x86 are left to the generic code:
+ * shadow.c can check the result. These hooks of x86 are left to the generic code:
  *
  * ptep_get_and_clear(), ptep_set_wrprotect(), pmdp_establish() and their twins for huge pages
  *	x86 uses locked instructions, because the processor may set the dirty bit meanwhile. Here
