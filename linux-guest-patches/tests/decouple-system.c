@@ -340,26 +340,33 @@ static void test_seats(int fd)
  */
 static void test_device_copy(void)
 {
-	int status;
+	/* The register of a virtio device that has its number of queues, in BAR 4 under QEMU */
+	enum { QUEUES = 0x12 / sizeof(short) };
+	int status, ends_of_pipe[2];
 	glob_t found;
 	pid_t pid;
 
-	/* A BAR of a virtio device under QEMU. Only the private copy is written to. */
-	if (glob("/sys/bus/pci/devices/*/resource4", 0, NULL, &found)) {
+	if (glob("/sys/bus/pci/devices/*/resource4", 0, NULL, &found) || pipe(ends_of_pipe)) {
 		check(false, "a device with a BAR 4 is there");
 		return;
 	}
 	pid = fork();
 	if (!pid) {
 		int fd = open(found.gl_pathv[0], O_RDWR | O_CLOEXEC);
-		volatile char *page = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_PRIVATE, fd, 0);
+		/* Only the private copy is written to. */
+		volatile short *page = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_PRIVATE, fd, 0);
+		short queues, passed = 0;
 
-		if (page == MAP_FAILED)
+		if (page == MAP_FAILED || !page[QUEUES])
 			_exit(99);
-		page[4095] = 1;
-		_exit(page[4095] != 1);
+		queues = page[QUEUES];
+		if (write(ends_of_pipe[1], (void *)&page[QUEUES], 2) != 2 ||
+		    read(ends_of_pipe[0], &passed, 2) != 2 || passed != queues)
+			_exit(2);
+		page[2047] = 1;
+		_exit(page[2047] != 1 || page[QUEUES] != queues);
 	}
-	check(ends(pid, &status) && !status, "a program can have a copy of a device's page");
+	check(ends(pid, &status) && !status, "a system call and a private copy read a device's page");
 	globfree(&found);
 }
 

@@ -139,8 +139,7 @@ fn boot_twice(
     let disk = folder.path().join("disk.ext4");
     disk::copy(&builder.image()?, &disk)?;
     groups.insert(0, Group::script("reboot", "linux", "sh reboot.sh before".into()));
-    let first = Script::default().tolerating(modes::PRIVATE_COPY);
-    let first = groups.iter().fold(first, |script, group| script.step(group.name, &group.command));
+    let first = groups.iter().fold(Script::default(), |script, group| script.step(group.name, &group.command));
     let reboot = script::file(builder, "guest/reboot.sh")?;
     files.extend([reboot.clone(), script::file(builder, "guest/programs.sh")?]);
     files.push(script::file(builder, "guest/tacet.sh")?);

@@ -19,9 +19,6 @@ pub const MODES: &[&str] = &["undecoupled", "decoupled", "shared", "moved"];
 /// Time limit of one program in one mode, seconds.
 const SECONDS: u64 = 300;
 
-/// The guest Linux warns of a program's private copy of a device's page (docs/boot/limits.md).
-pub const PRIVATE_COPY: &str = "WARNING: .* at mm/memory.c:.* do_wp_page";
-
 const RUN: &str = "sh modes/run.sh";
 const IN_MODE: &str = include_str!("../../tests/in-mode.sh");
 
@@ -120,7 +117,7 @@ pub fn time_limit(files: &[JobFile]) -> Duration {
 pub fn run(builder: &Builder, folder: &Path, filter: Option<&str>, tally: &mut Tally) -> Result<()> {
     let wanted = |name: &str| filter.is_none_or(|filter| name.contains(filter));
     let (files, command) = job_parts(builder, folder, &wanted)?;
-    let script = Script::default().tolerating(PRIVATE_COPY).step("modes", &format!("{command} 2>&1 | tee /dev/hvc0"));
+    let script = Script::default().step("modes", &format!("{command} 2>&1 | tee /dev/hvc0"));
     let (kernel, archive) = builder.tacet_archive()?;
     let image = builder.image()?;
     let machine = Machine::new(3, "1G");

@@ -62,6 +62,22 @@ u64 mk_find_window(phys_addr_t phys, size_t size, u64 *offset)
 	return 0;
 }
 
+void *mk_open_device_page(unsigned long pfn)
+{
+	unsigned long address = MK_DEVICE_PAGE(smp_processor_id());
+	u64 offset = 0, window = mk_find_window(PFN_PHYS(pfn), PAGE_SIZE, &offset);
+	long err = mk_invoke5(MK_LINUX_CAP_TASK, MK_TASK_MAP, window, offset, address, PAGE_SIZE,
+			      MK_MAP_READ | MK_MAP_WRITE);
+
+	return err ? ERR_PTR(err) : (void *)address;
+}
+
+void mk_close_device_page(void)
+{
+	mk_invoke(MK_LINUX_CAP_TASK, MK_TASK_UNMAP, MK_DEVICE_PAGE(smp_processor_id()), PAGE_SIZE,
+		  0, 0);
+}
+
 /**
  * ioremap() - map device memory
  * @phys: MK_DEVICE_PHYS plus the machine address

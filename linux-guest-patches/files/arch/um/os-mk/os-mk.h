@@ -211,6 +211,12 @@ bool mk_map_kernel_page(unsigned long address, unsigned int need);
  * capability, and the offset of @phys in the window; or 0 if no window does.
  */
 u64 mk_find_window(phys_addr_t phys, size_t size, u64 *offset);
+/*
+ * Maps one frame of a device for a moment, and returns its address or an ERR_PTR(). Unlike
+ * ioremap() this never sleeps. Interrupts are off until the page is closed.
+ */
+void *mk_open_device_page(unsigned long pfn);
+void mk_close_device_page(void);
 
 /* First of the MK_PINS bits of `pending` for the interrupt inputs of PCI devices without MSI */
 #define MK_PENDING_PIN_BIT	44

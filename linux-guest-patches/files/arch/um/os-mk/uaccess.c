@@ -22,13 +22,17 @@
 #define READ_BEFORE	(_PAGE_PRESENT | _PAGE_USER | _PAGE_ACCESSED)
 #define WRITTEN_BEFORE	(READ_BEFORE | _PAGE_RW | _PAGE_DIRTY)
 
+static bool allows(pte_t entry, bool write)
+{
+	unsigned int rights = mk_pte_rights(entry), key = rights >> MK_MAP_KEY_SHIFT;
+
+	return rights & (write ? MK_MAP_WRITE : MK_MAP_READ) && (!key || mk_key_allows(key, write));
+}
+
 /* True if the entry allows the access; then marks it as accessed. Its table is locked. */
 static noinline bool use_entry(pte_t *pte, bool write)
 {
-	unsigned int rights = mk_pte_rights(*pte);
-
-	if (!(rights & (write ? MK_MAP_WRITE : MK_MAP_READ)) ||
-	    (rights >> MK_MAP_KEY_SHIFT && !mk_key_allows(rights >> MK_MAP_KEY_SHIFT, write)))
+	if (!allows(*pte, write))
 		return false;
 	if (!pte_young(*pte))
 		set_pte(pte, pte_mkyoung(*pte));
@@ -38,8 +42,8 @@ static noinline bool use_entry(pte_t *pte, bool write)
 /*
  * Locks a page table. If page faults are disabled, the caller may already hold this very lock:
  * __wp_page_copy_user() reads a page without a page structure by a user access. So the function
- * then returns false instead of waiting. Callers that disable page faults can handle a failed
- * access.
+ * then returns false instead of waiting. touch_special() serves that caller, and all others that
+ * disable page faults can handle a failed access.
  */
 static __always_inline bool lock_table(spinlock_t *ptl)
 {
@@ -131,7 +135,7 @@ fault:
 	return NULL;
 }
 
-/* True if @address belongs to a device. Linux itself has no mapping of such memory. */
+/* True if @address belongs to a device. Linux has no lasting mapping of such memory. */
 static bool is_device(unsigned long address)
 {
 	bool is_there;
@@ -192,6 +196,53 @@ static __always_inline void touch(void *mem, void *kernel, unsigned long n, cons
 		memcpy(to, from, n);
 }
 
+/* touch_special() while interrupts are off. Returns 0 or a negative errno. */
+static long touch_under_flush_lock(unsigned long user, void *kernel, unsigned long n, enum op op)
+{
+	struct mm_struct *mm = current->mm;
+	pte_t *pte = mk_find_pte(mm, user), entry;
+	void *page;
+	long task;
+
+	if (!pte || !pte_special(READ_ONCE(*pte)))
+		return -EFAULT;
+	/* The flush of an mm without a Task takes no lock. */
+	task = mk_space_until_sleep(mm);
+	if (task < 0)
+		return mk_errno(task);
+	guard(spinlock)(&mm->context.lock);
+	entry = READ_ONCE(*pte);
+	if (!pte_special(entry) || !allows(entry, op != FROM_USER))
+		return -EFAULT;
+	if (mk_is_memory(pte_pfn(entry))) {
+		touch(__va(PFN_PHYS(pte_pfn(entry))) + offset_in_page(user), kernel, n, op);
+		return 0;
+	}
+	page = mk_open_device_page(pte_pfn(entry));
+	if (IS_ERR(page))
+		return PTR_ERR(page);
+	touch(page + offset_in_page(user), kernel, n, op);
+	mk_close_device_page();
+	return 0;
+}
+
+/*
+ * touch() for a page without a page structure, such as a device's. This does without the table's
+ * lock, as the processor does on x86: the flush that takes the page away waits for the access.
+ */
+static noinline bool touch_special(unsigned long user, void *kernel, unsigned long n, enum op op)
+{
+	long err;
+
+	if (!is_user(user))
+		return false;
+	do {
+		guard(irqsave)();
+		err = touch_under_flush_lock(user, kernel, n, op);
+	} while (err == -ENOMEM && mk_drop_tables());
+	return !err;
+}
+
 /* Works page by page and handles faults. Returns the number of bytes that are left. */
 static noinline unsigned long do_pages(unsigned long user, void *kernel, unsigned long n, enum op op)
 {
@@ -200,10 +251,12 @@ static noinline unsigned long do_pages(unsigned long user, void *kernel, unsigne
 		spinlock_t *ptl;
 		void *mem = get_user_page(user, op != FROM_USER, &ptl);
 
-		if (!mem)
+		if (likely(mem)) {
+			touch(mem, kernel, chunk, op);
+			spin_unlock(ptl);
+		} else if (!touch_special(user, kernel, chunk, op)) {
 			break;
-		touch(mem, kernel, chunk, op);
-		spin_unlock(ptl);
+		}
 		user += chunk;
 		kernel += chunk;
 		n -= chunk;

@@ -21,7 +21,9 @@
  * may include areas that are in use.
  */
 #define MK_IOREMAP_START	0x3c0000000000UL
-#define MK_IOREMAP_END		MK_LINUX_CRASHED
+#define MK_IOREMAP_END		(MK_LINUX_CRASHED - NR_CPUS * PAGE_SIZE)
+/* Each CPU's address for mk_open_device_page() */
+#define MK_DEVICE_PAGE(cpu)	(MK_IOREMAP_END + (cpu) * PAGE_SIZE)
 
 struct mm_struct;
 struct task_struct;
