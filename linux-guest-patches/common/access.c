@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Who may open /dev/decouple, and so use compute cores: root, one group, and the jobs of Slurm.
+ * Who may open /dev/decouple and /dev/xpmem: root, one group, and the jobs of Slurm.
  *
  * The driver checks that itself. A mode of the device's node would apply only some time after the
  * node has appeared, and not to the nodes that containers make.

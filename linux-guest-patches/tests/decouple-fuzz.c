@@ -569,7 +569,7 @@ static void fuzz(long calls)
 	struct sigaction fault = { .sa_handler = on_fault, .sa_flags = SA_NODEFER };
 	int devices[3], xpmem, i;
 
-	admit_all_users();
+	set_all_users("1");
 	if (setgid(65534) || setuid(65534))
 		_exit(99);
 	prctl(PR_SET_PDEATHSIG, SIGKILL);

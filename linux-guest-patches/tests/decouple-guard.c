@@ -76,11 +76,25 @@ static void test_segment_numbers(void)
 	      "who knows one segment's number finds no other's by counting");
 }
 
+static void test_stranger(void)
+{
+	int status;
+	pid_t pid;
+
+	set_all_users("0");
+	pid = fork();
+	if (!pid)
+		_exit(setgid(65534) || setuid(65534) || open_device() >= 0 ||
+		      open("/dev/xpmem", O_RDWR) >= 0 || errno != EACCES);
+	check(ends(pid, &status) && !status, "a user who is not admitted opens neither device");
+}
+
 int main(void)
 {
 	int fd;
 
-	admit_all_users();
+	test_stranger();
+	set_all_users("1");
 	if (setgid(65534) || setuid(65534)) {
 		printf("Bail out! cannot become an ordinary user: %s\n", strerror(errno));
 		return 1;

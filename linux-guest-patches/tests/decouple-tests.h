@@ -26,12 +26,12 @@ static inline void check(bool good, const char *what)
 	failures += !good;
 }
 
-/* Root calls this before it becomes a user who opens the device. */
-static inline void admit_all_users(void)
+/* Root writes "1" before it becomes a user who opens the device. */
+static inline void set_all_users(const char *digit)
 {
 	int fd = open("/sys/module/decouple/parameters/all_users", O_WRONLY | O_CLOEXEC);
 
-	if (write(fd, "1", 1) != 1)
+	if (write(fd, digit, 1) != 1)
 		perror("all_users");
 	close(fd);
 }

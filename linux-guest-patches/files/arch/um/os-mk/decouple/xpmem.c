@@ -17,6 +17,7 @@
 #include <linux/slab.h>
 #include <linux/uaccess.h>
 #include <uapi/linux/xpmem.h>
+#include "decouple.h"
 #include "xpmem.h"
 
 /* An open file of the device. Only the process that opened it can use it. */
@@ -276,9 +277,12 @@ static long xpmem_ioctl(struct file *file, unsigned int cmd, unsigned long arg)
 
 static int xpmem_open(struct inode *inode, struct file *file)
 {
-	int err = xpmem_prepare(current->mm);
 	struct client *client;
+	int err;
 
+	if (!decouple_admits_current())
+		return -EACCES;
+	err = xpmem_prepare(current->mm);
 	if (err)
 		return err;
 	client = kzalloc(sizeof(*client), GFP_KERNEL_ACCOUNT);
