@@ -308,6 +308,21 @@ static void neighbours(void)
 	close(fd);
 }
 
+static void sparse(void)
+{
+	char *mem = mmap(NULL, 64 * PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	int fd = open_device(), count = 0;
+	char *there = (char *)attach(fd, get(fd, make(fd, mem, 64 * PAGE, 0600), XPMEM_WRITE), 0, 64 * PAGE);
+	unsigned char is_there[64];
+
+	EXPECT(!touch((long *)(there + 8 * PAGE), true) && !touch((long *)(there + 40 * PAGE), false), "no access");
+	mincore(mem, 64 * PAGE, is_there);
+	for (int page = 0; page < 64; page++)
+		count += is_there[page] & 1;
+	EXPECT(count == 2, "accesses to two pages have given the owner %d", count);
+	close(fd);
+}
+
 int main(void)
 {
 	struct sigaction action = { .sa_handler = handler };
@@ -317,5 +332,6 @@ int main(void)
 	shared();
 	circle();
 	neighbours();
+	sparse();
 	return wrong;
 }

@@ -103,12 +103,13 @@ static unsigned long count_from(struct vm_fault *vmf, unsigned long first)
 }
 
 /*
- * Gets the owner's pages for a fault. Two processes that fault in each other's memory must
- * not deadlock. So if the owner's mmap lock is taken, the function first releases the lock
- * of the faulting process, waits for the owner's, and has the fault repeated (-EAGAIN).
+ * Brings in the owner's page at @wanted, and gets up to @count pages that the owner has from
+ * @address on. Two processes that fault in each other's memory must not deadlock. So if the owner's
+ * mmap lock is taken, the function first releases the lock of the faulting process, waits for the
+ * owner's, and has the fault repeated (-EAGAIN).
  */
-static long get_pages(struct vm_fault *vmf, struct mm_struct *mm, unsigned long address,
-		      unsigned long count, struct page **pages)
+static long get_pages(struct vm_fault *vmf, struct mm_struct *mm, unsigned long wanted,
+		      unsigned long address, unsigned long count, struct page **pages)
 {
 	unsigned int write = vmf->flags & FAULT_FLAG_WRITE ? FOLL_WRITE : 0;
 	long n;
@@ -123,8 +124,15 @@ static long get_pages(struct vm_fault *vmf, struct mm_struct *mm, unsigned long 
 	}
 	/* Linux would warn of an address below a stack. */
 	n = -EFAULT;
-	if (vma_lookup(mm, address))
-		n = get_user_pages_remote(mm, address, count, write, pages, NULL);
+	if (vma_lookup(mm, wanted))
+		n = get_user_pages_remote(mm, wanted, 1, write, pages, NULL);
+	if (n > 0) {
+		put_page(pages[0]);
+		/* A fault on a neighbour would give the owner pages that nobody has asked for. */
+		n = !vma_lookup(mm, address) ? 0 :
+		    get_user_pages_remote(mm, address, count, write | FOLL_NOFAULT, pages, NULL);
+		n = max(n, 0L);
+	}
 	mmap_read_unlock(mm);
 	return n;
 }
@@ -158,12 +166,12 @@ static vm_fault_t fault_in(struct vm_fault *vmf, struct segment *segment, struct
 	/* Allocate the page table now: it cannot be done under the spinlock below. */
 	if (pte_alloc(vmf->vma->vm_mm, vmf->pmd))
 		return VM_FAULT_OOM;
-	n = get_pages(vmf, mm, address - before, count_from(vmf, first), pages);
+	n = get_pages(vmf, mm, address, address - before, count_from(vmf, first), pages);
 	/* The owner may lack an earlier page, or the right to write there. */
-	if (before && n != -EAGAIN && n <= (long)(before >> PAGE_SHIFT)) {
-		release_pages(pages, max(n, 0L));
+	if (before && n >= 0 && n <= (long)(before >> PAGE_SHIFT)) {
+		release_pages(pages, n);
 		first = vmf->address;
-		n = get_pages(vmf, mm, address, count_from(vmf, first), pages);
+		n = get_pages(vmf, mm, address, address, count_from(vmf, first), pages);
 	}
 	if (n == -EAGAIN)
 		return VM_FAULT_RETRY;
