@@ -25,6 +25,11 @@ static __always_inline void invlpgb(u64 address_and_flags, u32 more_pages, u32 p
 			 "c" (more_pages), "d" (pcid << 16) : "memory");
 }
 
+static __always_inline void tlbsync(void)
+{
+	asm volatile(".byte 0x0f, 0x01, 0xff" : : : "memory");
+}
+
 /* On return no core has translations of these pages under @pcid. No @pages: of any page. */
 static __always_inline void broadcast_natively(u32 pcid, u64 address, u32 pages)
 {
@@ -36,8 +41,12 @@ static __always_inline void broadcast_natively(u32 pcid, u64 address, u32 pages)
 		now = min(pages, most);
 		invlpgb(address | BROADCAST_BY_ADDRESS, now - 1, pcid);
 	}
-	/* TLBSYNC waits for the broadcasts of this CPU. */
-	asm volatile(".byte 0x0f, 0x01, 0xff" : : : "memory");
+	/*
+	 * TLBSYNC waits for the broadcasts of this CPU. On Zen 5 one can miss an entry (AMD's erratum
+	 * 1718, Linux's X86_BUG_TLBI). Older kernels do not know the erratum, so all get a second one.
+	 */
+	tlbsync();
+	tlbsync();
 }
 
 #endif /* __DECOUPLE_BROADCAST_H */
