@@ -13,9 +13,14 @@
 #include "usage/usage.h"
 #include "main.h"
 
+/* Every new thread comes here. Those of io_uring and vhost pass no sched_process_fork. */
+static void created(void *data, struct task_struct *child)
+{
+	decouple_inherit_binding(current, child);
+}
+
 static void forked(void *data, struct task_struct *parent, struct task_struct *child)
 {
-	decouple_inherit_binding(parent, child);
 	decouple_inherit_job(parent, child);
 	if (child->mm == parent->mm)
 		decouple_review_ids();
@@ -54,6 +59,7 @@ static struct listener {
 	struct tracepoint *point;
 } listeners[] = {
 	{ "sched_process_exit", exited },
+	{ "task_newtask", created },
 	{ "sched_process_fork", forked },
 	{ "mm_compaction_end", decouple_compaction_ends },
 	{ "mm_compaction_begin", decouple_compaction_begins },

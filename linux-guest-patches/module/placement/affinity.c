@@ -17,6 +17,9 @@
 #include <linux/sched/isolation.h>
 #include <linux/sched/signal.h>
 #include <linux/slab.h>
+#include <linux/uaccess.h>
+#include <uapi/linux/io_uring.h>
+#include <asm/syscall.h>
 #include "core/core.h"
 #include "job.h"
 #include "placement.h"
@@ -32,6 +35,7 @@ struct binding {
 	unsigned int visit;		/* the last visit_all() that has seen the binding */
 	int only_cpu;			/* within its cpuset, at that visit; or -1 */
 	bool is_kept;			/* Linux keeps the asked mask of this thread */
+	bool is_named;			/* a poller of io_uring whose ring names its CPU */
 	unsigned long masks[];
 };
 
@@ -270,12 +274,14 @@ static void infer_wish(struct binding *binding)
 	bool is_top = !pass.cpuset_owner->parent;
 	/* These kernels leave offline CPUs in the masks of the top cpuset. */
 	bool survives_hotplug = KEEPS_ASKED_MASKS && is_top;
+	/* A poller of io_uring asks for the online CPUs, and means all. */
+	bool is_poller = binding->task->flags & PF_IO_WORKER && !binding->is_named;
 	/* They also keep each wish, except those of isolcpus= and of io_uring. */
 	bool has_no_wish = KEEPS_ASKED_MASKS && !is_top && !housekeeping_enabled(HK_TYPE_DOMAIN) &&
 			   !(binding->task->flags & PF_USER_WORKER);
 
 	cpumask_copy(&pass.scratch, &pass.steady);
-	if (survives_hotplug)
+	if (survives_hotplug && !is_poller)
 		cpumask_or(&pass.scratch, cpu_active_mask, &decouple_absent);
 	cpumask_and(&pass.scratch, &pass.scratch, &pass.cpuset);
 	if (!has_no_wish && !cpumask_subset(&pass.scratch, &pass.target)) {
@@ -284,6 +290,16 @@ static void infer_wish(struct binding *binding)
 	} else if (pass.is_before_hotplug || survives_hotplug) {
 		cpumask_copy(asked_of(binding), cpu_possible_mask);
 	}
+}
+
+/* True if Linux has another mask than the one that was left. That mask is in `target`. */
+static bool has_changed(struct binding *binding)
+{
+	cpumask_xor(&pass.scratch, &pass.target, left_of(binding));
+	/* A new poller of io_uring only drops the absent CPUs of the mask that it has inherited. */
+	if (binding->task->flags & PF_IO_WORKER && !cpumask_empty(left_of(binding)))
+		return cpumask_intersects(&pass.scratch, &pass.steady);
+	return !cpumask_empty(&pass.scratch);
 }
 
 /* Brings the binding of @task up to date with what others have done to the thread's masks. */
@@ -297,7 +313,7 @@ static void observe(struct task_struct *task)
 	is_kept = read_from_linux(task, &pass.target);
 	/* Linux drops the mask that it has kept when it finds no CPU for the thread. */
 	if (binding && is_kept >= binding->is_kept &&
-	    (is_kept != binding->is_kept || !cpumask_equal(&pass.target, left_of(binding)))) {
+	    (is_kept != binding->is_kept || has_changed(binding))) {
 		if (is_kept)
 			cpumask_copy(asked_of(binding), &pass.target);
 		else
@@ -386,7 +402,7 @@ static void choose_refuge(struct task_struct *task)
  */
 static void tell_linux(struct task_struct *task, bool is_in_refuge)
 {
-	struct cpumask *room = NULL;
+	struct cpumask *room = NULL, *kept;
 	struct binding *binding;
 	bool can_keep;
 
@@ -395,15 +411,18 @@ static void tell_linux(struct task_struct *task, bool is_in_refuge)
 		room = kmalloc(max_t(size_t, cpumask_size(), sizeof(struct rcu_head)), GFP_KERNEL);
 	spin_lock_irq(&table_lock);
 	binding = find(task);
-	if (binding && binding->is_kept) {
+	/* A worker has its creator's mask there, which may be that of a refuge. */
+	if (binding && (binding->is_kept || (KEEPS_ASKED_MASKS && task->flags & PF_USER_WORKER))) {
 		can_keep = !is_in_refuge && cpumask_intersects(asked_of(binding), &pass.present);
-		cpumask_copy(left_of(binding), can_keep ? asked_of(binding) : &pass.target);
+		kept = can_keep ? asked_of(binding) : &pass.target;
 		raw_spin_lock(&task->pi_lock);
-		if (!task->user_cpus_ptr)
+		if (binding->is_kept && !task->user_cpus_ptr)
 			swap(task->user_cpus_ptr, room);
 		if (task->user_cpus_ptr)
-			cpumask_copy(task->user_cpus_ptr, left_of(binding));
+			cpumask_copy(task->user_cpus_ptr, kept);
 		raw_spin_unlock(&task->pi_lock);
+		if (binding->is_kept)
+			cpumask_copy(left_of(binding), kept);
 	}
 	spin_unlock_irq(&table_lock);
 	kfree(room);
@@ -646,6 +665,41 @@ void decouple_end_affinities(void)
 
 /* ---- Events of a thread */
 
+/* True if current sets up a ring of io_uring, and names the CPU of its poller. */
+static bool names_pollers_cpu(void)
+{
+	struct pt_regs *regs = task_pt_regs(current);
+	struct io_uring_params __user *ring = (void __user *)regs->si;
+	u32 flags;
+
+	return !(current->flags & PF_USER_WORKER) &&
+	       syscall_get_nr(current, regs) == __NR_io_uring_setup &&
+	       !copy_from_user_nofault(&flags, &ring->flags, sizeof(flags)) &&
+	       flags & IORING_SETUP_SQ_AFF;
+}
+
+/*
+ * A thread of io_uring sets its own mask at its start. Its creator's wish limits that mask only if
+ * Linux keeps the wish, and only if the two have a CPU in common.
+ */
+static bool inherits_wish(struct task_struct *child)
+{
+	return !(child->flags & PF_IO_WORKER) || (KEEPS_ASKED_MASKS && child->user_cpus_ptr);
+}
+
+/* The CPU of @poller may be the only one that Linux has now, and must not be taken for all. */
+static void note_named_poller(struct task_struct *poller)
+{
+	struct binding *binding;
+	unsigned long flags;
+
+	spin_lock_irqsave(&table_lock, flags);
+	binding = cpumask_empty(&decouple_absent) ? NULL : find_or_add(poller);
+	if (binding)
+		binding->is_named = true;
+	spin_unlock_irqrestore(&table_lock, flags);
+}
+
 /*
  * Linux has copied the masks of @parent at the beginning of the fork. A pass may have changed the
  * parent's since then, and may have forgotten its binding. One more pass then mends the child.
@@ -657,6 +711,12 @@ void decouple_inherit_binding(struct task_struct *parent, struct task_struct *ch
 	bool may_be_stale = false;
 	unsigned long flags;
 
+	if (child->flags & PF_IO_WORKER && names_pollers_cpu()) {
+		note_named_poller(child);
+		return;
+	}
+	if (!inherits_wish(child))
+		return;
 	spin_lock_irqsave(&table_lock, flags);
 	old = find(parent);
 	if (mutex_is_locked(&applying) || time_before64(get_jiffies_64(), READ_ONCE(settled_at))) {
@@ -668,7 +728,7 @@ void decouple_inherit_binding(struct task_struct *parent, struct task_struct *ch
 	if (old || (may_be_stale && !(parent->flags & (PF_KTHREAD | PF_NO_SETAFFINITY))))
 		new = find_or_add(child);
 	if (new && (!old || find_filled(parent))) {
-		new->is_kept = read_asked(parent, asked_of(new));
+		new->is_kept = read_asked(parent, asked_of(new)) && !(child->flags & PF_USER_WORKER);
 		new->only_cpu = old ? old->only_cpu : only_cpu_of(asked_of(new));
 		read_from_linux(child, left_of(new));
 	}

@@ -161,20 +161,82 @@ static bool asks_by_the_call_of_32_bits(void)
 	return !result && end_jobs(ALL) && has(getpid(), 2);
 }
 
-static bool poller_keeps_its_cpu(void)
+/* Returns the poller of a new ring of io_uring, after it has set its own mask; or -1. */
+static pid_t start_poller(unsigned int flags)
 {
-	struct io_uring_params ring = { .flags = IORING_SETUP_SQPOLL | IORING_SETUP_SQ_AFF };
+	struct io_uring_params ring = { .flags = IORING_SETUP_SQPOLL | flags, .sq_thread_idle = 1 };
+	char path[64], text[256] = "";
 	struct dirent *thread;
-	pid_t poller = 0;
+	pid_t poller = -1;
 	DIR *threads;
 
-	if (!start_job(3) || syscall(SYS_io_uring_setup, 2, &ring) < 0)
-		return false;
+	if (syscall(SYS_io_uring_setup, 2, &ring) < 0)
+		return -1;
 	threads = opendir("/proc/self/task");
 	while ((thread = readdir(threads)))
 		if (atoi(thread->d_name) && atoi(thread->d_name) != getpid())
 			poller = atoi(thread->d_name);
+	snprintf(path, sizeof(path), "/proc/%d/stat", poller);
+	for (int tries = 0; tries < 3000 && !strstr(text, ") S "); tries++) {
+		int fd = open(path, O_RDONLY);
+
+		if (read(fd, text, sizeof(text) - 1) < 0)
+			return -1;
+		close(fd);
+		usleep(10000);
+	}
+	return poller;
+}
+
+static bool poller_keeps_its_cpu(void)
+{
+	pid_t poller = start_job(3) ? start_poller(IORING_SETUP_SQ_AFF) : -1;
+
 	return has(poller, 1) && start_job(2) && end_jobs(ALL) && has(poller, 1);
+}
+
+static bool poller_keeps_the_last_cpu(void)
+{
+	bool is_full = start_job(1) && start_job(2) && start_job(3);
+	pid_t poller = is_full ? start_poller(IORING_SETUP_SQ_AFF) : -1;
+
+	return has(poller, 1) && end_jobs(ALL) && has(poller, 1);
+}
+
+/* True if a poller that starts beside a job on CPU 2 ends with the mask that it gets without one. */
+static bool poller_is_as_on_linux(long asked, unsigned int flags)
+{
+	pid_t control, poller;
+	int status;
+
+	if (asked != ALL && !ask(0, asked))
+		return false;
+	control = fork();
+	if (!control)
+		_exit(in_force(start_poller(flags)));
+	waitpid(control, &status, 0);
+	poller = start_job(2) ? start_poller(flags) : -1;
+	return poller > 0 && end_jobs(ALL) && has(poller, WEXITSTATUS(status));
+}
+
+static bool poller_of_refugee(void)
+{
+	return poller_is_as_on_linux(4, 0);
+}
+
+static bool poller_of_two_cpus(void)
+{
+	return poller_is_as_on_linux(6, 0);
+}
+
+static bool poller_of_unbound(void)
+{
+	return poller_is_as_on_linux(ALL, 0);
+}
+
+static bool bound_poller_of_refugee(void)
+{
+	return poller_is_as_on_linux(4, IORING_SETUP_SQ_AFF);
 }
 
 /* Linux changes no mask if both cpusets have the same online CPUs. */
@@ -333,6 +395,11 @@ int main(int argc, char **argv)
 	try(asks_for_all_online_cpus, "a mask of all CPUs that are online stays as it is");
 	try(asks_by_the_call_of_32_bits, "a mask of the 32-bit system call lasts");
 	try(poller_keeps_its_cpu, "a poller of io_uring keeps its CPU between two jobs");
+	try(poller_keeps_the_last_cpu, "also if that CPU is the only one that Linux has");
+	try(poller_of_refugee, "a poller inherits the mask that its owner has asked for, not the refuge");
+	try(poller_of_two_cpus, "also if only a part of that mask is absent");
+	try(poller_of_unbound, "a poller of an unbound owner gets the core that returns");
+	try(bound_poller_of_refugee, "a poller with a CPU of its own inherits nothing");
 	try(stays_within_its_cpuset, "a core that returns does not widen a cpuset");
 	try(outlasts_a_partition, "a partition during a job takes no CPU from unbound processes");
 	try(forks_while_its_cpu_returns, "a child of a fork during the return has its parent's mask");
