@@ -57,6 +57,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 pub use archive::{Entry, newc, newc_archive};
+pub use backports::Root;
 pub use disk::{command_line as disk_command_line, make as make_disk};
 pub use iso::{check_command_line, make as make_iso, make_for_linux as make_linux_iso};
 pub use kernel::{CheckedKernel, Kernel};
