@@ -136,7 +136,6 @@ fn start_root(boot: &Info, mut free: FreeRegions, platform: &acpi::Platform, arc
     info.screen = boot.screen;
     (info.xcr0, info.xsave_bytes) = arch::fpu::layout();
     let processor = processor::identify();
-    info.leaks_memory = processor::leaks_memory().into();
     (info.microcode, info.arch_capabilities) = (processor.revision.into(), processor.capabilities);
     info.x2apic = apic::is_x2().into();
     info.ioapics.iter_mut().zip(&platform.ioapics).for_each(|(place, ioapic)| *place = ioapic.address as u32);

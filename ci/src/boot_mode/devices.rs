@@ -5,6 +5,7 @@ use crate::harness::script::{self, Script};
 use crate::harness::tally::Tally;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
+use mk_build::command_line::CONSENT;
 use mk_build::split::Service;
 use mk_build::{Access, Builder};
 use mk_emulator::devices::{Devices, Disk, Network};
@@ -96,7 +97,7 @@ fn check(builder: &Builder, case: &Case) -> Result<()> {
     let mut machine = Machine { memory: case.memory.into(), ..machine() };
     if let Some(firmware) = case.firmware {
         let disk = folder.path().join("disk");
-        let words = mk_build::disk_command_line(service, "tacet_job");
+        let words = mk_build::disk_command_line(service, &format!("{CONSENT} tacet_job"));
         let access = Access { key: None, password: "secret" };
         mk_build::make_disk(&builder.kernels()?, &words, &image, &access, &disk)?;
         (image, system) = (disk, Payload::Disk { firmware });

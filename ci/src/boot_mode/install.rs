@@ -8,6 +8,7 @@ use crate::harness::tally::Tally;
 use crate::microkernel::bochs;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
+use mk_build::command_line::CONSENT;
 use mk_build::earlier::{NO_HISTORY, RELEASE};
 use mk_build::split::Service;
 use mk_build::support::child::{Running, interrupted};
@@ -63,7 +64,7 @@ fn from_network(builder: &Builder, firmware: Firmware) -> Result<()> {
     let cluster = place("cluster");
     configure(builder, "alone 10.0.2.15/24 1\n", &cluster)?;
     let words = if firmware == Firmware::Bios { "tacet_ssh=key ipv6.disable=1" } else { "tacet_ssh=key" };
-    let words = mk_build::netboot_command_line(Service::first(1), words);
+    let words = mk_build::netboot_command_line(Service::first(1), &format!("{CONSENT} {words}"));
     let access = Access { key: Some(&place("key.pub")), password: "secret" };
     let (image, served) = (builder.image()?, place("served"));
     mk_build::make_netboot(builder, &words, &image, &access, Some(&cluster), [&served, &served])?;
@@ -107,7 +108,7 @@ fn make_key(folder: &Path) -> Result<()> {
 fn make_stick(builder: &Builder, folder: &Path, words: &str) -> Result<()> {
     let place = |name: &str| folder.join(name);
     make_key(folder)?;
-    let words = mk_build::disk_command_line(Service::first(1), words);
+    let words = mk_build::disk_command_line(Service::first(1), &format!("{CONSENT} {words}"));
     let kernels = builder.kernels()?;
     let access = Access { key: Some(&place("key.pub")), password: "secret" };
     mk_build::make_disk(&kernels, &words, &builder.image()?, &access, &place("stick"))?;

@@ -9,6 +9,7 @@ use anyhow::{Context, Result, ensure};
 use font8x8::legacy::BASIC_LEGACY;
 use fs_err as fs;
 use mk_build::Builder;
+use mk_build::command_line::CONSENT;
 use mk_build::split::Service;
 use mk_emulator::job::{self, Job};
 use mk_emulator::qemu::{CPU, Firmware, Machine, Payload, option_path};
@@ -23,7 +24,7 @@ const TESTS: [(&str, Test); 7] = [
     ("servers: the screen and the second serial port tell why a start by UEFI fails", |builder| {
         failed_start(builder, Firmware::Uefi)
     }),
-    ("servers: a processor with Meltdown starts only with tacet.accept-cpu-flaws", flawed_processor),
+    ("servers: Intel's and AMD's processors start only with tacet.accept-cpu-flaws", consent),
     ("servers: a start that fails before the APIC is set up tells why", early_failure),
     ("servers: an EPYC of Zen 2 with old microcode gets its workarounds", errata),
     ("servers: an EPYC of Zen 1 has two hardware threads in each core", first_epyc),
@@ -86,12 +87,14 @@ fn log_on(builder: &Builder, processor: &str, words: &str) -> Result<String> {
     Ok(machine::boot_on(&machine, &kernel, Some(&fs::read(archive)?), &format!("panic=-1 {words}"))?.1)
 }
 
-fn flawed_processor(builder: &Builder) -> Result<()> {
-    let (skylake, refusal, start) = ("Skylake-Server,check=off,-cx16", "has Meltdown, L1TF or MDS", "Linux version");
-    let log = log_on(builder, skylake, "")?;
-    ensure!(log.contains(refusal) && !log.contains(start), "without the option:\n{log}");
-    let log = log_on(builder, skylake, "tacet.accept-cpu-flaws")?;
-    ensure!(log.contains(start) && !log.contains(refusal), "with the option:\n{log}");
+fn consent(builder: &Builder) -> Result<()> {
+    let (refusal, start) = ("no defence against Spectre", "Linux version");
+    for processor in ["Skylake-Server,check=off,-cx16", CPU] {
+        let log = log_on(builder, processor, "")?;
+        ensure!(log.contains(refusal) && !log.contains(start), "without the option:\n{log}");
+        let log = log_on(builder, processor, CONSENT)?;
+        ensure!(log.contains(start) && !log.contains(refusal), "with the option:\n{log}");
+    }
     Ok(())
 }
 
@@ -102,7 +105,7 @@ fn early_failure(builder: &Builder) -> Result<()> {
 }
 
 fn errata(builder: &Builder) -> Result<()> {
-    let log = log_on(builder, &format!("{CPU},family=23,model=49,hypervisor=off"), "")?;
+    let log = log_on(builder, &format!("{CPU},family=23,model=49,hypervisor=off"), CONSENT)?;
     ensure!(log.contains("workaround: Zenbleed") && log.contains("Linux version"), "{log}");
     Ok(())
 }

@@ -5,6 +5,7 @@
 use super::machine::to_the_end;
 use anyhow::{Result, bail};
 use fs_err as fs;
+use mk_build::command_line::CONSENT;
 use mk_build::{Kernel, newc_archive};
 use mk_emulator::qemu::{Direct, Machine};
 
@@ -75,7 +76,8 @@ fn check(kernel: &Kernel, maker: &Maker) -> Result<()> {
     fs::write(&archive, newc_archive(&[("root", &fs::read(&kernel.root)?), ("vmlinux", &crashing())]))?;
     let machine =
         Machine::new(1, "1G").with(["-device", maker.device, "-trace", maker.events, "-D", &trace.to_string_lossy()]);
-    let command = machine.direct(&Direct::new(&kernel.microkernel, &archive, "tacet.crash=128M"), &serial);
+    let words = format!("{CONSENT} tacet.crash=128M");
+    let command = machine.direct(&Direct::new(&kernel.microkernel, &archive, &words), &serial);
     let (code, log) = to_the_end(command, &serial)?;
     let seen = fs::read_to_string(&trace).unwrap_or_default();
     let starts = log.matches("devices are confined to Linux's memory and interrupts").count();

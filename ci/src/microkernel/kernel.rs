@@ -6,6 +6,7 @@ use crate::harness::accelerator;
 use crate::harness::tally::Tally;
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
+use mk_build::command_line::CONSENT;
 use mk_build::support::warnings;
 use mk_build::{Builder, Kernel, newc_archive};
 use mk_emulator::emulator::Emulator;
@@ -248,7 +249,8 @@ pub struct BadBoot {
 
 impl BadBoot {
     fn check(&self, kernel: &Kernel) -> Result<()> {
-        let (code, log) = boot(kernel, self.archive.as_deref(), 1, self.memory, self.words)?;
+        let words = format!("{CONSENT} {}", self.words);
+        let (code, log) = boot(kernel, self.archive.as_deref(), 1, self.memory, &words)?;
         if code != Some(self.status) || !log.contains(self.says) {
             bail!("expected status {} and `{}`, saw {code:?} and\n{log}", self.status, self.says);
         }

@@ -44,7 +44,8 @@ fn boot(builder: &Builder, title: &str, tally: &mut Tally) -> Result<()> {
     tally.record(&format!("{title}: the guard's code uses no function of Linux"), check_guard(builder));
     tally.record(&format!("{title}: each TLBSYNC of the module is repeated"), check_tlbsync(builder));
     if let Headers::Root(debian) = builder.vendor()?.headers {
-        tally.record(&format!("{title}: each bug of processors that it knows has a verdict"), check_bugs(root, &debian));
+        tally
+            .record(&format!("{title}: each bug of processors that it knows has a verdict"), check_bugs(root, &debian));
     }
     let with_smt = ["-smp", "4,sockets=2,threads=2"];
     system.read(&system.boot(Emulator::default(), &with_smt, "cryptomgr.notests")?, title, tally)

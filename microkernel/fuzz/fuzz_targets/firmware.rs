@@ -30,7 +30,7 @@ fuzz_target!(|input: [&[u8]; 8]| {
         bridges: &Vec::from_iter(bridges::declared(dsdt)),
         image_bytes: 1 << 25,
     };
-    let Ok(options) = options::parse(b"tacet.crash=192M", 3, false) else { unreachable!() };
+    let Ok(options) = options::parse(b"tacet.crash=192M", 3) else { unreachable!() };
     if let Ok(plan) = Plan::make(&machine, &options, &mut |_, _| Ok(())) {
         assert!(plan.memory.of(Use::Linux).all(|part| usize::from(part.node) < plan.numa.nodes()));
     }

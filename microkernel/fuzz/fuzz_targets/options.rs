@@ -9,7 +9,7 @@ fuzz_target!(|input: (u8, &[u8])| {
     let cores = u64::from(cores % 64) + 1;
     // The kernel passes on so many bytes (microkernel/src/boot.rs).
     let line = text[..text.len().min(1023)].split(|&b| b == 0).next().unwrap();
-    match options::parse(line, cores, false) {
+    match options::parse(line, cores) {
         Ok(options) => {
             assert!(
                 options.service.contains(0)

@@ -16,7 +16,6 @@ pub mod clock;
 pub mod contexts;
 pub mod cpio;
 pub mod debug;
-pub mod flaws;
 pub mod handshake;
 pub mod machine_check;
 pub mod memory_map;

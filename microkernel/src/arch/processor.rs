@@ -36,12 +36,6 @@ pub fn identify() -> Processor {
     Processor { vendor, signature: first.eax, revision, capabilities, is_virtual: first.ecx >> 31 == 1 }
 }
 
-/// Whether the processor lets programs read the kernel's half of their address space.
-pub fn leaks_memory() -> bool {
-    let vendor = CpuId::new().get_vendor_info();
-    kcore::flaws::leaks_memory(vendor.as_ref().map_or("", |vendor| vendor.as_str()), identify().capabilities)
-}
-
 /// Gives this core a patch. True: it has that revision now.
 fn load(vendor: Vendor, [address, bytes, revision]: [u64; 3]) -> bool {
     if vendor == Vendor::Amd {

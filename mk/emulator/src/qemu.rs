@@ -6,7 +6,7 @@ use crate::devices::{Devices, Network};
 use crate::emulator::Emulator;
 use crate::kvm;
 use anyhow::{Context, Result};
-use mk_build::command_line::{COMMON, tacet_command_line};
+use mk_build::command_line::{COMMON, CONSENT, tacet_command_line};
 use mk_build::split::Service;
 use mk_build::{Builder, Kernel, SignedLoaders, Vendor};
 use std::path::{Path, PathBuf};
@@ -393,7 +393,7 @@ pub fn meters_one_thread() -> Result<bool> {
 
 /// An emulated machine has one user, who may run it on any processor.
 fn command_line(service: Service, words: &str) -> String {
-    tacet_command_line(service, &format!("tacet.accept-cpu-flaws {words}"))
+    tacet_command_line(service, &format!("{CONSENT} {words}"))
 }
 
 #[cfg(test)]

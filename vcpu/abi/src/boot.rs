@@ -63,8 +63,6 @@ pub struct RootBoot {
     /// Extended state that user level may use (XCR0), and the size of its XSAVE area.
     pub xcr0: u64,
     pub xsave_bytes: u64,
-    /// 1: the processor has Meltdown, L1TF or MDS, so a program can read all memory.
-    pub leaks_memory: u64,
     /// The revision of the processor's microcode, and IA32_ARCH_CAPABILITIES or 0.
     pub microcode: u64,
     pub arch_capabilities: u64,

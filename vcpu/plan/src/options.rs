@@ -17,6 +17,8 @@ pub struct Options {
     pub watchdog: u64,
     /// Bytes reserved for a second Linux, which saves this one's memory after a crash; 0: none.
     pub crash: u64,
+    /// The administrator accepts that nothing defends against Spectre, which every supported processor has.
+    pub accepts_flaws: bool,
     /// Linux's own command line.
     linux: heapless::String<1024>,
 }
@@ -65,7 +67,7 @@ impl fmt::Display for Reason {
         match self {
             Self::Option(text) => write!(f, "command line: {text}. Press e in GRUB's menu to edit it"),
             Self::Flaws => f.write_str(
-                "this processor has Meltdown, L1TF or MDS, so any program could read all memory: \
+                "boot mode has no defence against Spectre, so any program could read all memory: \
                  if you trust all users, add tacet.accept-cpu-flaws to the command line",
             ),
             Self::Archive(text) => write!(f, "boot archive: {text}. Make the disk again with mk image"),
@@ -79,8 +81,8 @@ impl fmt::Display for Reason {
     }
 }
 
-/// `line` ends at its first zero. `leaks_memory`: as in `abi::RootBoot`.
-pub fn parse(line: &[u8], cores: u64, leaks_memory: bool) -> Result<Options, Reason> {
+/// `line` ends at its first zero.
+pub fn parse(line: &[u8], cores: u64) -> Result<Options, Reason> {
     let line = str::from_utf8(line.split(|&byte| byte == 0).next().unwrap_or_default());
     let mut options = Options {
         service: CoreSet::first(automatic(cores)),
@@ -88,9 +90,9 @@ pub fn parse(line: &[u8], cores: u64, leaks_memory: bool) -> Result<Options, Rea
         iommu: true,
         watchdog: 0,
         crash: 0,
+        accepts_flaws: false,
         linux: heapless::String::new(),
     };
-    let mut accepts_flaws = false;
     for word in line.map_err(|_| Reason::Option("not UTF-8"))?.split_ascii_whitespace() {
         let Some(own) = word.strip_prefix("tacet.") else {
             write!(options.linux, "{word} ").map_err(|_| Reason::Option("too long"))?;
@@ -100,7 +102,7 @@ pub fn parse(line: &[u8], cores: u64, leaks_memory: bool) -> Result<Options, Rea
             continue; // the kernel's own
         }
         match own.split_once('=') {
-            None if own == "accept-cpu-flaws" => accepts_flaws = true,
+            None if own == "accept-cpu-flaws" => options.accepts_flaws = true,
             Some(("service", text)) => options.service = service(text, cores)?,
             Some(("memory", size)) => {
                 let size = bytes(size).filter(|&n| n >= 32 << 20);
@@ -124,7 +126,7 @@ pub fn parse(line: &[u8], cores: u64, leaks_memory: bool) -> Result<Options, Rea
             }
         }
     }
-    if leaks_memory && !accepts_flaws { Err(Reason::Flaws) } else { Ok(options) }
+    Ok(options)
 }
 
 /// Default number of service cores: one for 16 cores. It runs the daemons, and takes the ticks of the compute cores.

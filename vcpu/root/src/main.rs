@@ -64,7 +64,10 @@ mod program {
     }
 
     fn run(boot: &RootBoot) -> Result<core::convert::Infallible, Reason> {
-        let options = options::parse(&boot.cmdline, boot.cores, boot.leaks_memory != 0)?;
+        let options = options::parse(&boot.cmdline, boot.cores)?;
+        if !options.accepts_flaws {
+            return Err(Reason::Flaws);
+        }
         let mut ports = Ports::new();
         let plan = make_plan(boot, &options, &mut ports)?;
         let linux = linux::start(boot, &plan, &options, memory::take(&plan)?, ports, None)?;

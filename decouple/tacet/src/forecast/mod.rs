@@ -45,9 +45,9 @@ pub fn run(options: &Forecast) -> Result<(String, bool)> {
     }
     let mut lines = forecast(&facts)?;
     let starts = lines.iter().all(|(label, _)| *label != "obstacle");
-    let verdict = match facts.has_secure_boot || !facts.flaws.is_empty() {
-        true => "boot mode starts only after you have followed the warning of Secure Boot or of the processor's flaws",
-        false => "boot mode would start, if its disk has a driver",
+    let verdict = match facts.has_secure_boot {
+        true => "boot mode starts only after you have followed the warning of Secure Boot",
+        false => "boot mode would start with your consent to Spectre, if its disk has a driver",
     };
     lines.extend(starts.then(|| ("verdict", verdict.into())));
     // A file's text must not reach the terminal as control characters.
@@ -64,9 +64,7 @@ fn forecast(facts: &Facts) -> Result<Vec<Line>> {
     if facts.has_secure_boot {
         lines.push(("warning", "Secure Boot is on: switch it off in the firmware's setup".into()));
     }
-    if !facts.flaws.is_empty() {
-        lines.push(("warning", Reason::Flaws.to_string()));
-    }
+    lines.push(("warning", Reason::Flaws.to_string()));
     let lacking = FEATURES.into_iter().filter(|feature| !facts.flags.split(' ').any(|flag| flag == *feature));
     lines.extend(lacking.map(|feature| ("obstacle", format!("the processor lacks {feature}: use the module"))));
     Ok(lines)
@@ -122,7 +120,7 @@ fn planned(facts: &Facts) -> Result<Vec<Line>, String> {
         bridges: &Vec::from_iter(bridges),
         image_bytes: LINUX_BYTES,
     };
-    let plan = plan::options::parse(WORDS, platform.cores.len() as u64, false).and_then(|options| {
+    let plan = plan::options::parse(WORDS, platform.cores.len() as u64).and_then(|options| {
         Plan::make(&machine, &options, &mut |ecam, visit| {
             let inside = facts.functions.iter().filter(|function| function.is_in(ecam));
             inside.for_each(|function| visit(&|register| function.header[register as usize / 4]));
