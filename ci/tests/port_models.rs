@@ -39,3 +39,9 @@ fn clocks_are_told_the_frequency_of_every_processor() {
     let output = run(&build("tsc-rate-test"), "");
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stdout));
 }
+
+#[test]
+fn the_open_cpus_of_a_task_keep_their_promises_through_random_histories() {
+    let output = run(&build("open-test"), "");
+    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stdout));
+}

@@ -15,7 +15,7 @@
 #include "decouple.h"
 
 struct decouple_core *decouple_cores;
-struct cpumask decouple_occupied;
+struct cpumask decouple_occupied, decouple_reserved;
 
 DEFINE_SPINLOCK(decouple_lock);
 DECLARE_WAIT_QUEUE_HEAD(decouple_changed);
@@ -46,6 +46,17 @@ struct decouple_core *decouple_named_core(unsigned int number)
 	if (core->service)
 		return ERR_PTR(-EINVAL);
 	return core->present ? core : ERR_PTR(-ENODEV);
+}
+
+/* From now on @file has reserved @core; NULL: nobody has. */
+void decouple_reserve_core(struct decouple_core *core, struct decouple_file *file)
+{
+	lockdep_assert_held(&decouple_lock);
+	WRITE_ONCE(core->reserved, file);
+	if (file)
+		cpumask_set_cpu(core->number, &decouple_reserved);
+	else
+		cpumask_clear_cpu(core->number, &decouple_reserved);
 }
 
 /* True if @task belongs to the process @ancestor, or descends from it. */
@@ -162,7 +173,8 @@ static struct decouple_seat *find_seat(struct decouple_core *core,
  * Return: the unique number of the claim, or an error: -ENODEV (no such core, or no
  * compute core at all), -EINVAL (a service core), -EBUSY, -EALREADY (@task is
  * decoupled), -ESRCH (@task is dying), -EAGAIN (@task could share the core, but the
- * core needs one more seat), -EDEADLK (priorities order @task with others; see priority.c).
+ * core needs one more seat), -EDEADLK (priorities order @task with others; see priority.c),
+ * -EADDRNOTAVAIL (Linux needs the core that @request names now).
  */
 s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
 		   struct decouple_file *file, const struct cpumask *allowed)
@@ -194,6 +206,11 @@ s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
 	err = PTR_ERR_OR_ZERO(seat);
 	if (err)
 		goto out;
+	if (decouple_keeps_core(core, task)) {
+		request->core = core->number;
+		err = -EADDRNOTAVAIL;
+		goto out;
+	}
 
 	decouple_set_seat(task, seat);
 	/*

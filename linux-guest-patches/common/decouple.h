@@ -37,6 +37,7 @@
 
 struct cgroup;
 struct decouple_answers;
+struct decouple_job;
 struct file;
 struct kobject;
 struct vm_area_struct;
@@ -95,6 +96,8 @@ extern struct decouple_core *decouple_cores;
 extern spinlock_t decouple_lock;
 /* The cores that a thread has. Frequent paths look at these only, since a node may have 1,024. */
 extern struct cpumask decouple_occupied;
+/* The cores that a file has reserved. */
+extern struct cpumask decouple_reserved;
 
 /* The first occupied core from @number on, or NULL. */
 static inline struct decouple_core *decouple_occupied_from(unsigned int number)
@@ -174,6 +177,7 @@ s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
 		   struct decouple_file *file, const struct cpumask *allowed);
 bool decouple_reserved_for_others(struct decouple_core *core, struct task_struct *task,
 				  struct decouple_file *file);
+void decouple_reserve_core(struct decouple_core *core, struct decouple_file *file);
 void decouple_release(struct decouple_seat *seat);
 bool decouple_send_back(struct decouple_seat *seat);
 struct task_struct *decouple_occupant(struct decouple_core *core);

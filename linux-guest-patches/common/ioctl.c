@@ -434,7 +434,7 @@ static int reserve(struct decouple_file *file,
 		goto out;
 	for_each_decouple_core(core)
 		if (wanted(request, core))
-			core->reserved = file;
+			decouple_reserve_core(core, file);
 	swap(file->owner, owner);
 	file->by_root = decouple_is_root();
 out:
@@ -456,7 +456,7 @@ static int unreserve(struct decouple_file *file,
 		for_each_decouple_core(core) {
 			if (core->reserved == file &&
 			    (!request || wanted(request, core)))
-				core->reserved = NULL;
+				decouple_reserve_core(core, NULL);
 		}
 	}
 	spin_unlock(&decouple_lock);

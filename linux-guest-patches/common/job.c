@@ -99,6 +99,7 @@ static bool join(struct decouple_job *job, struct task_struct *task)
 	};
 	hash_add(members, &member->node, (unsigned long)task);
 	list_add_tail(&member->list, &job->members);
+	decouple_note_member(task, job);
 	return true;
 }
 

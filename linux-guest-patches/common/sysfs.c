@@ -289,14 +289,8 @@ static ssize_t steady_jobs_show(struct kobject *kobj, struct kobj_attribute *att
 	return decouple_show_steady_jobs(buf);
 }
 
-static ssize_t kept_for_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
-{
-	return sysfs_emit(buf, "%s\n", READ_ONCE(decouple_core_of(kobj)->seats->kept_for) ?: "");
-}
-
 COUNTER(linger_rounds, READ_ONCE(core->seats->linger_rounds))
 
-READ_ONLY(kept_for);
 READ_ONLY(linger_rounds);
 READ_ONLY(steady_jobs);
 READ_ONLY(sibling);
@@ -304,11 +298,18 @@ READ_ONLY(layout);
 READ_ONLY(contexts);
 #endif
 
+static ssize_t kept_for_show(struct kobject *kobj, struct kobj_attribute *attr, char *buf)
+{
+	return sysfs_emit(buf, "%s\n", READ_ONCE(decouple_core_of(kobj)->seats->kept_for) ?: "");
+}
+
+READ_ONLY(kept_for);
+
 static struct attribute *core_attributes[] = {
 	&interruptions_attribute.attr,
 	&lends_attribute.attr,
-#ifdef MODULE
 	&kept_for_attribute.attr,
+#ifdef MODULE
 	&sibling_attribute.attr,
 	&linger_rounds_attribute.attr,
 #endif

@@ -266,6 +266,10 @@ static inline void decouple_call_back(struct decouple_seat *seat)
 	rcuwait_wake_up(&seat->wait);
 }
 
+/* The pool asks whether Linux needs a core, and only boot mode's scheduler knows the jobs. */
+#define decouple_keeps_core(core, task)	false
+#define decouple_note_member(task, job)	do { } while (0)
+
 static inline void decouple_note_rebound(struct decouple_seat *seat)
 {
 	WRITE_ONCE(seat->rebound, true);

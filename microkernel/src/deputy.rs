@@ -3,11 +3,13 @@
 use core::sync::atomic::Ordering;
 
 use abi::{VCPU_ASIDE, VCPU_USER};
+use kcore::budget::Use;
 use kcore::visit::Got;
 
 use crate::arch::{self, time};
 use crate::object::{State, Thread};
 use crate::percore::{self, Core};
+use crate::run_queue::RunQueue;
 use crate::vcpu::{self, page};
 use crate::{shootdown, signal, timer, word};
 
@@ -53,6 +55,37 @@ fn watch_visit(deputy: &Thread, vcpu: &Thread) {
         vcpu.pair.is_overdue.store(true, Ordering::SeqCst);
         vcpu.core().map(percore::poke);
     }
+}
+
+/// Before the scheduler of a core with deputies chooses: tells the core's vCPUs of the time that deputies have taken. True:
+/// the deputies' budget is spent.
+#[inline(never)]
+pub fn settle(core: &Core, queue: &RunQueue) -> bool {
+    let mut budget = core.budget.get();
+    let (before, ticks) = budget.settle(time::tsc(), time::tsc_hz());
+    core.budget.set(budget);
+    for page in queue.vcpus.iter().flatten().filter_map(|vcpu| vcpu.vcpu_page()) {
+        let account = match before {
+            Use::Other => break,
+            Use::DeputyAlone => word!(page.stolen_idle),
+            Use::DeputyFirst => word!(page.stolen),
+        };
+        account.fetch_add(ticks, Ordering::Relaxed);
+    }
+    budget.is_spent()
+}
+
+/// After that choice: the core `runs` this thread, or none.
+#[inline(never)]
+pub fn note_choice(core: &Core, queue: &RunQueue, runs: Option<&Thread>, is_switch: bool) {
+    let next = match runs.and_then(Thread::principal) {
+        None => Use::Other,
+        Some(_) if queue.waiting_vcpu(None).is_some() => Use::DeputyFirst,
+        Some(_) => Use::DeputyAlone,
+    };
+    let mut budget = core.budget.get();
+    budget.begin(next, is_switch, time::tsc_hz());
+    core.budget.set(budget);
 }
 
 /// RESUME_JOIN: Linux has done its work.

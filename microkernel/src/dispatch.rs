@@ -91,18 +91,29 @@ fn choose(core: &Core) {
         _ => {}
     }
     let mut queue = core.run_queue.lock();
+    let has_deputies = queue.deputies.is_some();
+    let is_spent = has_deputies && deputy::settle(core, &queue);
+    // A vCPU that has just yielded may spin for a deputy's lock, so it is owed nothing.
+    let mut owed = if is_spent { queue.waiting_vcpu(current).cloned() } else { None };
     let next = loop {
         let best = queue.ready.first_priority();
         if let Some(thread) = keep {
             let expired = core.slice_end.get() != 0 && time::tsc() >= core.slice_end.get();
-            // A vCPU in its user context holds none of Linux's locks, so this is the best moment for a deputy.
-            let gives_way = expired || thread.in_user.get() && queue.ready.first().is_some_and(presses);
+            let gives_way = match is_spent {
+                true => thread.principal().is_some() && (expired || owed.is_some()),
+                // A vCPU in its user context holds none of Linux's locks, so this is the best moment for a deputy.
+                false => expired || thread.in_user.get() && queue.ready.first().is_some_and(presses),
+            };
             if best.is_none_or(|best| best < thread.priority() || (best == thread.priority() && !gives_way)) {
                 break None;
             }
             thread.pair.has_had_turn.set(expired);
         }
-        match queue.pop(&core.ready_above) {
+        match owed
+            .take()
+            .and_then(|vcpu| queue.remove(&core.ready_above, &vcpu))
+            .or_else(|| queue.pop(&core.ready_above))
+        {
             Some(thread) if retire(&thread) => {}
             other => break other,
         }
@@ -114,12 +125,15 @@ fn choose(core: &Core) {
     }
     let runs = next.as_deref().or(keep);
     let contended = runs.filter(|thread| queue.ready.first_priority() == Some(thread.priority()));
-    let is_pressed = contended.is_some() && queue.ready.first().is_some_and(presses);
+    if has_deputies {
+        deputy::note_choice(core, &queue, runs, next.is_some());
+    }
+    let is_pressed = !is_spent && contended.is_some() && queue.ready.first().is_some_and(presses);
     let has_deputy = contended.into_iter().chain(queue.ready.first()).any(|thread| thread.principal().is_some());
     drop(queue);
     match contended {
         Some(thread) if thread.kind() != ThreadKind::Decoupled => {
-            if next.is_some() || core.slice_end.get() == 0 {
+            if next.is_some() || core.slice_end.get() == 0 || is_spent && time::tsc() >= core.slice_end.get() {
                 core.set_slice_end(slice_end());
             }
         }

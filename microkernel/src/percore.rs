@@ -6,6 +6,7 @@ use core::ops::Deref;
 use core::sync::atomic::{AtomicBool, AtomicPtr, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 
 use abi::MAX_CORES;
+use kcore::budget::Budget;
 use kcore::contexts::Contexts;
 use kcore::handshake;
 use kcore::presence::Seat;
@@ -45,6 +46,8 @@ pub struct Core {
     /// TSC at which the current time slice ends; 0 if no other thread of the same priority waits.
     /// See [`Core::set_slice_end`].
     pub slice_end: Cell<u64>,
+    /// Of the core's deputies.
+    pub budget: Cell<Budget>,
     /// Whether the debug registers hold a user context's breakpoints.
     pub has_breakpoints: Cell<bool>,
     /// Whether user mode may use tiles (AMX).

@@ -2,9 +2,9 @@
 
 use core::sync::atomic::{AtomicU32, Ordering};
 
-use crate::object::{Queue, Ref, Thread};
 #[cfg(feature = "check")]
-use crate::object::{State, ThreadKind};
+use crate::object::ThreadKind;
+use crate::object::{Queue, Ref, State, Thread};
 
 /// Most vCPUs of one core.
 pub const MAX_VCPUS: usize = 4;
@@ -38,6 +38,22 @@ impl RunQueue {
         let thread = self.ready.pop();
         self.publish(ready_above);
         thread
+    }
+
+    pub fn remove(&mut self, ready_above: &AtomicU32, thread: &Thread) -> Option<Ref<Thread>> {
+        let thread = self.ready.remove(thread);
+        self.publish(ready_above);
+        thread
+    }
+
+    /// A vCPU of this core that waits for it, and is not `other`.
+    pub fn waiting_vcpu(&self, other: Option<&Thread>) -> Option<&Ref<Thread>> {
+        let waits = |vcpu: &&Ref<Thread>| {
+            vcpu.rest.state.is(State::Ready)
+                && Some(vcpu.priority()) == self.ready.first_priority()
+                && other.is_none_or(|other| !vcpu.is(other))
+        };
+        self.vcpus.iter().flatten().find(waits)
     }
 
     pub fn deputies(&self) -> impl Iterator<Item = Ref<Thread>> {

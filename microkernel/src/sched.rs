@@ -1,5 +1,5 @@
 //! The scheduler: strict priorities, first come first served within one. A time slice runs only
-//! while another thread of the same priority waits.
+//! while another thread of the same priority waits. Deputies also have a budget (`kcore::budget`).
 
 use core::sync::atomic::Ordering;
 
@@ -22,10 +22,7 @@ pub fn wake(thread: Ref<Thread>) {
 
 /// Buries a deleted thread at once if it is in the run queue.
 pub fn forget(core: &Peer, thread: &Thread) {
-    let mut queue = core.run_queue.lock();
-    let ready = queue.ready.remove(thread);
-    queue.publish(&core.ready_above);
-    drop(queue);
+    let ready = core.run_queue.lock().remove(&core.ready_above, thread);
     ready.iter().for_each(|thread| bury(thread));
 }
 

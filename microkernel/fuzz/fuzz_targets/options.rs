@@ -12,7 +12,7 @@ fuzz_target!(|input: (u8, &[u8])| {
     match options::parse(line, cores) {
         Ok(options) => {
             assert!(
-                options.service.contains(0)
+                (options.service.contains(0) || options.service.count() == 0)
                     && (cores as usize..abi::MAX_CORES).all(|core| !options.service.contains(core))
             );
             assert!(options.memory.is_none_or(|bytes| bytes >= 32 << 20));

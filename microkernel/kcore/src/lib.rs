@@ -9,6 +9,7 @@
 pub mod acpi;
 pub mod answers;
 pub mod borrowed;
+pub mod budget;
 pub mod bytes;
 #[cfg(feature = "check")]
 pub mod check;

@@ -205,8 +205,8 @@ pub struct LinuxBoot {
     /// Cores of the machine. Linux's CPU c is core c. Service cores and compute cores alike have
     /// all that follows.
     pub cores: u64,
-    /// Service cores at the start: Linux brings up these CPUs. The other cores begin as compute
-    /// cores.
+    /// The service cores that the command line names. Linux adds their siblings, and chooses by
+    /// itself if the set is empty.
     pub service: CoreSet,
     /// The VcpuState of core c is at LINUX_BASE + vcpu_offset + c * 4096; its vCPU's MessagePage is
     /// at LINUX_BASE + message_offset + c * 4096.

@@ -163,6 +163,10 @@ pub struct VcpuState {
     pub answers: u64,
     /// The kernel keeps the registers of Linux's code here while it passes between the vCPU and its deputy.
     pub passing: Regs,
+    /// The ticks of the TSC for which deputies have had this vCPU's core, while a vCPU of that core was ready.
+    pub stolen: AtomicU64,
+    /// The same while none was.
+    pub stolen_idle: AtomicU64,
 }
 
 /// `DecoupledFrame::state`: no user context is bound; Linux may fill the frame and call THREAD_RUN.

@@ -6,8 +6,7 @@ use abi::CoreSet;
 use kcore::program::Malformed;
 
 pub struct Options {
-    /// The service cores at the start, which always include core 0. The others begin as compute
-    /// cores.
+    /// The service cores at the start, which include core 0. Empty: Linux chooses them.
     pub service: CoreSet,
     /// Linux's memory in bytes; `None`: all but a reserve.
     pub memory: Option<u64>,
@@ -85,7 +84,7 @@ impl fmt::Display for Reason {
 pub fn parse(line: &[u8], cores: u64) -> Result<Options, Reason> {
     let line = str::from_utf8(line.split(|&byte| byte == 0).next().unwrap_or_default());
     let mut options = Options {
-        service: CoreSet::first(automatic(cores)),
+        service: CoreSet::first(0),
         memory: None,
         iommu: true,
         watchdog: 0,
@@ -129,18 +128,14 @@ pub fn parse(line: &[u8], cores: u64) -> Result<Options, Reason> {
     Ok(options)
 }
 
-/// Default number of service cores: one for 16 cores. It runs the daemons, and takes the ticks of the compute cores.
-fn automatic(cores: u64) -> usize {
-    cores.div_ceil(16) as usize
-}
-
 /// `auto`, `N`, the first N cores, or a list such as `0,2-3`, of which a single core is `0-0`.
 fn service(text: &str, cores: u64) -> Result<CoreSet, Reason> {
     let named =
         |core| text.split(',').any(|part| ends(part).is_some_and(|(first, last)| (first..=last).contains(&core)));
-    let set = if text == "auto" {
-        Some(CoreSet::first(automatic(cores)))
-    } else if let Ok(count) = text.parse() {
+    if text == "auto" {
+        return Ok(CoreSet::first(0));
+    }
+    let set = if let Ok(count) = text.parse() {
         (1..=cores as usize).contains(&count).then(|| CoreSet::first(count))
     } else {
         let sound = |part| ends(part).is_some_and(|(first, last)| first <= last && last < cores as usize);

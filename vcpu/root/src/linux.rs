@@ -114,13 +114,7 @@ pub fn start(
     let mut watchdog = Watchdog::new(boot);
     watchdog.wait(options.watchdog);
     start_vcpus(boot, &layout, entry)?;
-    log::info!(
-        "Linux: {} MiB at {:#x}, {} service cores, {} compute cores",
-        memory.bytes() >> 20,
-        memory.base(),
-        options.service.count(),
-        boot.cores - options.service.count() as u64
-    );
+    log::info!("Linux: {} MiB at {:#x}, {} cores", memory.bytes() >> 20, memory.base(), boot.cores);
     Ok(Watched {
         memory,
         endpoint: slots::ENDPOINT,

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0
 
 obj-y := head.o entry.o string.o setup.o invoke.o log.o reboot.o
-obj-y += irq.o time.o process.o run.o trap.o umip.o fpu.o tiles.o
+obj-y += irq.o time.o stolen.o process.o run.o trap.o umip.o fpu.o tiles.o
 obj-y += keys.o mmu.o mmap.o space.o tables.o shadow.o uaccess.o
 obj-y += signal.o ptrace.o debug.o regs.o syscall.o oops.o cpuinfo.o topology.o cacheinfo.o numa.o
 obj-y += flaws.o

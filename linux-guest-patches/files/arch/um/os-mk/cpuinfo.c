@@ -180,7 +180,7 @@ static int show_cpuinfo(struct seq_file *m, void *v)
 	seq_printf(m, "core id\t\t: %u\n", topology_core_id(cpu));
 	seq_printf(m, "cpu cores\t: %u\n",
 		   cpumask_weight(topology_core_cpumask(cpu)) /
-		   cpumask_weight(topology_sibling_cpumask(cpu)));
+		   cpumask_weight(&mk_topology[cpu].core_cpus));
 	seq_printf(m, "apicid\t\t: %u\n", mk_topology[cpu].apic_id);
 	seq_printf(m, "initial apicid\t: %u\n", mk_topology[cpu].apic_id);
 	mk_cpuid(0, 0, r);

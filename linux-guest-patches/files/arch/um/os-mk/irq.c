@@ -17,6 +17,8 @@ static void (*bit_handler[64])(unsigned int bit);
 
 /* Counts the interrupts by bit. (Generic code also counts those of devices.) */
 static DEFINE_PER_CPU(u64[64], bit_count);
+/* Counts those that a deputy has taken instead. They have not interrupted the CPU's own core. */
+static DEFINE_PER_CPU(u64, deputy_count);
 
 /*
  * The registers for handlers of interrupts that were pending while interrupts were off: they
@@ -45,7 +47,10 @@ void mk_handle_pending(struct pt_regs *regs)
 			void (*fn)(unsigned int bit) = READ_ONCE(bit_handler[bit]);
 
 			pending &= pending - 1;
-			__this_cpu_inc(bit_count[bit]);
+			if (vcpu->mk_is_away)
+				__this_cpu_inc(deputy_count);
+			else
+				__this_cpu_inc(bit_count[bit]);
 			if (fn)
 				fn(bit);
 			else
@@ -79,27 +84,27 @@ u64 mk_irq_stat_cpu(unsigned int cpu)
 	       count[MK_PENDING_CALL_BIT] + count[MK_PENDING_WORK_BIT];
 }
 
-static void show_bit(struct seq_file *p, int prec, const char *name,
-		     unsigned int bit, const char *what)
+static void show_row(struct seq_file *p, int prec, const char *name, u64 __percpu *count,
+		     const char *what)
 {
 	unsigned int cpu;
 
 	seq_printf(p, "%*s: ", prec, name);
 	for_each_online_cpu(cpu)
-		seq_printf(p, "%10llu ", per_cpu(bit_count, cpu)[bit]);
+		seq_printf(p, "%10llu ", *per_cpu_ptr(count, cpu));
 	seq_printf(p, "  %s\n", what);
 }
 
 /* Prints the last lines of /proc/interrupts. */
 int arch_show_interrupts(struct seq_file *p, int prec)
 {
-	show_bit(p, prec, "LOC", MK_PENDING_TIMER_BIT, "Local timer interrupts");
-	show_bit(p, prec, "IWI", MK_PENDING_WORK_BIT, "IRQ work interrupts");
+	show_row(p, prec, "LOC", &bit_count[MK_PENDING_TIMER_BIT], "Local timer interrupts");
+	show_row(p, prec, "IWI", &bit_count[MK_PENDING_WORK_BIT], "IRQ work interrupts");
 #ifdef CONFIG_SMP
-	show_bit(p, prec, "RES", MK_PENDING_RESCHEDULE_BIT,
-		 "Rescheduling interrupts");
-	show_bit(p, prec, "CAL", MK_PENDING_CALL_BIT, "Function call interrupts");
+	show_row(p, prec, "RES", &bit_count[MK_PENDING_RESCHEDULE_BIT], "Rescheduling interrupts");
+	show_row(p, prec, "CAL", &bit_count[MK_PENDING_CALL_BIT], "Function call interrupts");
 #endif
+	show_row(p, prec, "DEP", &deputy_count, "Interrupts that a service core has taken instead");
 	return 0;
 }
 

@@ -102,7 +102,6 @@ int arch_dup_task_struct(struct task_struct *dst, struct task_struct *src)
 	dst->thread.decoupled = NULL;
 	dst->thread.answers = NULL;
 	dst->thread.claim = 0;
-	dst->thread.refuge = NR_CPUS;
 	dst->thread.fpu.large = NULL;
 	raw_spin_lock_init(&dst->thread.fpu.lock);
 	return 0;
@@ -131,9 +130,13 @@ void exit_thread(struct task_struct *task)
 	mk_fpu_forget(task);
 }
 
-void arch_cpu_idle(void)
+void arch_cpu_idle_enter(void)
 {
 	decouple_before_idle();
+}
+
+void arch_cpu_idle(void)
+{
 	mk_resume_linux(MK_RESUME_WAIT);
 }
 

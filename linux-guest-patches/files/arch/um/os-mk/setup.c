@@ -96,8 +96,6 @@ void __init setup_arch(char **cmdline_p)
 		mk_dma32_end = min(SZ_4G - mk_boot->dma_base, mk_boot->memory_end);
 
 	mk_smp_setup();
-	bitmap_from_arr64(cpumask_bits(&mk_service_cpus), mk_boot->service.words,
-			  min_t(u64, mk_boot->cores, NR_CPUS));
 	mk_cpuinfo_init();
 	mk_topology_init();
 	mk_numa_init();

@@ -137,6 +137,7 @@ asmlinkage __visible void mk_secondary(void)
 	current->active_mm = &init_mm;
 
 	cpumask_set_cpu(cpu, &mk_node_cpus[early_cpu_to_node(cpu)]);
+	mk_topology_note(cpu, true);
 	notify_cpu_starting(cpu);
 	mk_timer_start();
 	set_cpu_online(cpu, true);
@@ -193,6 +194,7 @@ int __cpu_disable(void)
 	unsigned int cpu = smp_processor_id();
 
 	set_cpu_online(cpu, false);
+	mk_topology_note(cpu, false);
 	irq_migrate_all_off_this_cpu();
 	return 0;
 }

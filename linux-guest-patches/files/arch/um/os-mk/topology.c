@@ -3,9 +3,10 @@
  * The topology: which CPUs are threads of the same core, and which cores share a package. Both
  * follow from the APIC ids. CPUID tells which bits of an APIC id number threads, cores and
  * packages (SDM volume 3, 9.9). So the topology is also known for cores on which Linux has
- * never run.
+ * never run. The service cores follow from it.
  */
 
+#include <linux/cpu.h>
 #include <linux/cpumask.h>
 #include <linux/export.h>
 #include <linux/init.h>
@@ -21,6 +22,13 @@
 
 struct mk_topology mk_topology[NR_CPUS] __ro_after_init;
 EXPORT_SYMBOL_GPL(mk_topology);
+struct cpumask mk_online_siblings[NR_CPUS] __read_mostly;
+EXPORT_SYMBOL_GPL(mk_online_siblings);
+
+/* Of so many CPUs of a socket one is a service core, unless the command line names them. */
+#define CPUS_PER_SERVICE	16
+/* A socket with fewer cores is a virtual machine's fiction, and gets no service core for itself. */
+#define CORES_OF_SOCKET		4
 
 /* The bit of an APIC id at which the core's number begins, and the package's. */
 struct shifts {
@@ -81,10 +89,46 @@ static struct shifts __init find_shifts(void)
 	return shifts;
 }
 
+/* @cpu is about to come online, or goes offline. */
+void mk_topology_note(unsigned int cpu, bool is_online)
+{
+	unsigned int other;
+
+	for_each_cpu(other, &mk_topology[cpu].core_cpus) {
+		bool are_both = is_online && (other == cpu || cpu_online(other));
+
+		cpumask_assign_cpu(other, &mk_online_siblings[cpu], are_both);
+		cpumask_assign_cpu(cpu, &mk_online_siblings[other], are_both);
+	}
+}
+
+/* True if the socket of @cpu has fewer service cores than its share. */
+static bool __init lacks_service(unsigned int cpu)
+{
+	const struct cpumask *socket = &mk_topology[cpu].package_cpus;
+	unsigned int cpus = cpumask_weight(socket);
+
+	return cpus >= CORES_OF_SOCKET * cpumask_weight(&mk_topology[cpu].core_cpus) &&
+	       cpumask_weight_and(socket, &mk_service_cpus) < DIV_ROUND_UP(cpus, CPUS_PER_SERVICE);
+}
+
+/* Service cores are whole physical cores, because a rank beside Linux's work is not silent. */
+static void __init choose_service_cores(void)
+{
+	struct cpumask named = { };
+	unsigned int cpu;
+
+	bitmap_from_arr64(cpumask_bits(&named), mk_boot->service.words,
+			  min_t(u64, mk_boot->cores, NR_CPUS));
+	for_each_possible_cpu(cpu)
+		if (cpumask_empty(&named) ? !cpu || lacks_service(cpu) : cpumask_test_cpu(cpu, &named))
+			cpumask_or(&mk_service_cpus, &mk_service_cpus, &mk_topology[cpu].core_cpus);
+}
+
 void __init mk_topology_init(void)
 {
 	struct shifts shifts = find_shifts();
-	unsigned int cpu, other;
+	unsigned int cpu, other, threads = 1;
 
 	for_each_possible_cpu(cpu) {
 		struct mk_topology *t = &mk_topology[cpu];
@@ -101,5 +145,13 @@ void __init mk_topology_init(void)
 			if (!(apart >> shifts.core))
 				cpumask_set_cpu(other, &t->core_cpus);
 		}
+		threads = max(threads, cpumask_weight(&t->core_cpus));
 	}
+	mk_topology_note(0, true);
+	choose_service_cores();
+	cpu_smt_set_num_threads(threads, threads);
+#ifdef CONFIG_HOTPLUG_SMT
+	/* The microkernel has started each core, so `nosmt` need not do that once. */
+	cpumask_copy(&cpus_booted_once_mask, cpu_possible_mask);
+#endif
 }

@@ -13,7 +13,7 @@
 ssize_t decouple_show_interruptions(struct decouple_seat *first, char *buf)
 {
 	u64 reclaims = READ_ONCE(first->reclaims), samples = READ_ONCE(first->samples);
-	u64 crowdings = READ_ONCE(first->crowdings);
+	u64 crowdings = READ_ONCE(first->crowdings), bindings = READ_ONCE(first->bindings);
 	ssize_t len = 0;
 
 	if (reclaims)
@@ -22,6 +22,8 @@ ssize_t decouple_show_interruptions(struct decouple_seat *first, char *buf)
 		len += sysfs_emit_at(buf, len, "profiler %llu\n", samples);
 	if (crowdings)
 		len += sysfs_emit_at(buf, len, "cpuset %llu\n", crowdings);
+	if (bindings)
+		len += sysfs_emit_at(buf, len, "binding %llu\n", bindings);
 	return len;
 }
 

@@ -11,6 +11,7 @@
  * - Work that needs the registers, such as a signal, stops the program first.
  */
 #include <linux/perf_event.h>
+#include <linux/sched/rt.h>
 #include <linux/sched/signal.h>
 #include <linux/wait_bit.h>
 #include <asm/decouple.h>
@@ -43,18 +44,24 @@ static bool must_stop(struct decouple_seat *seat)
 	       READ_ONCE(current->migration_pending) || current->migration_flags ||
 	       READ_ONCE(seat->leave) || READ_ONCE(current->thread.is_rebound) ||
 	       !decouple_has_deputy() || decouple_is_profiled() || mk_this_vcpu()->mk_is_crowded ||
-	       (seat->shares && !decouple_has_turn(seat));
+	       (seat->shares && !decouple_has_turn(seat)) ||
+	       /* A throttled thread must hold nothing for which others could wait. */
+	       (need_resched() && decouple_lacks_quota(current));
 }
 
 /* Lets the CPU's other tasks run. A migration waits until migrate_enable(), and sets a flag. */
 static void let_others_run(void)
 {
+	unsigned long switches = current->nivcsw;
+
 	current->thread.deferred_tsc = 0;
 	migrate_disable();
 	local_irq_enable();
 	schedule();
 	local_irq_disable();
 	migrate_enable();
+	/* The program has not lost its core. */
+	current->nivcsw = switches;
 }
 
 /*
@@ -93,7 +100,10 @@ static bool crowd(void)
 	guard(irqsave)();
 	if (!vcpu->mk_is_crowded && decouple_is_occupied(mk_cpu())) {
 		vcpu->mk_is_crowded = true;
-		decouple_cores[mk_cpu()].seats->crowdings++;
+		if (current->thread.insists || rt_or_dl_task_policy(current))
+			decouple_cores[mk_cpu()].seats->bindings++;
+		else
+			decouple_cores[mk_cpu()].seats->crowdings++;
 	}
 	return !vcpu->mk_aside;
 }

@@ -15,8 +15,10 @@ long __wrap_sys_sched_setaffinity(pid_t tid, unsigned int size, unsigned long __
 
 	if (task) {
 		decouple_after_binding(team, task, !err);
-		if (!err)
+		if (!err) {
+			decouple_note_binding(task);
 			decouple_review_priorities(task);
+		}
 		put_task_struct(task);
 	}
 	return err;

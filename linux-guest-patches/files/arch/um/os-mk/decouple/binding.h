@@ -3,7 +3,6 @@
 #ifndef __DECOUPLE_BINDING_H
 #define __DECOUPLE_BINDING_H
 
-#include <linux/device.h>
 #include <linux/syscalls.h>
 
 long __real_sys_sched_setaffinity(pid_t tid, unsigned int size, unsigned long __user *mask);
@@ -14,9 +13,5 @@ long __real_sys_sched_setscheduler(pid_t tid, int policy, struct sched_param __u
 long __wrap_sys_sched_setscheduler(pid_t tid, int policy, struct sched_param __user *parameters);
 long __real_sys_sched_setattr(pid_t tid, struct sched_attr __user *attributes, unsigned int flags);
 long __wrap_sys_sched_setattr(pid_t tid, struct sched_attr __user *attributes, unsigned int flags);
-
-/* roles.c */
-int __real_cpu_device_down(struct device *cpu);
-int __wrap_cpu_device_down(struct device *cpu);
 
 #endif

@@ -1,142 +1,193 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The CPU of a task. A decoupled thread has the CPU of its core. An occupied core admits no other
- * program, and a reserved one only the programs for which it is reserved. A program whose affinity
- * has no other CPU runs *astray*, on a *refuge* in its cpuset, as MPI's helper threads do beside
- * their rank. A cpuset is a limit, though: without a refuge the program shares a core of its own.
+ * The CPUs that are open to a task. A decoupled thread has the CPU of its core, and open.h has the
+ * rule for all other tasks. This file gathers that rule's facts. The scheduler asks here before it
+ * chooses a CPU (patch 0004), under its own locks, so nothing here takes a lock.
  *
- * The scheduler asks here when it wakes or balances a task (patch 0004). It has rarer ways to move
- * one, so each thread checks its CPU once more before it runs user code.
+ * The facts can change while a task runs, or just after the scheduler has asked. So a task on a
+ * compute core, or outside of its affinity, also checks its CPU before it runs user code.
  */
 #include <linux/cgroup.h>
 #include <linux/cpuset.h>
-#include <linux/kthread.h>
+#include <linux/sched/rt.h>
 #include <asm/decouple.h>
 #include "decouple.h"
+#include "open.h"
 
-/* True if @p, which has no seat, may run on @cpu. Interrupts are off, which holds RCU back. */
-static bool admits(struct task_struct *p, unsigned int cpu)
+/* The compute cores whose physical core has another one that is occupied. Under decouple_lock. */
+static struct cpumask beside;
+
+/* To call when the first seat of the core of @cpu was taken, or its last one is left. */
+void decouple_review_siblings(unsigned int cpu)
 {
-	struct decouple_file *holder;
+	const struct cpumask *threads = &mk_topology[cpu].core_cpus;
+	unsigned int one, other;
+	bool is_beside;
 
-	if (cpumask_test_cpu(cpu, &mk_service_cpus) || !READ_ONCE(decouple_cores))
-		return true;
-	if (cpumask_test_cpu(cpu, &decouple_occupied))
-		return false;
-	holder = READ_ONCE(decouple_cores[cpu].reserved);
-	if (!holder)
-		return true;
-	guard(rcu)();
+	lockdep_assert_held(&decouple_lock);
+	for_each_cpu(one, threads) {
+		is_beside = false;
+		for_each_cpu(other, threads)
+			is_beside |= other != one && decouple_cores[other].taken;
+		cpumask_assign_cpu(one, &beside, is_beside);
+	}
+}
+
+/* True if @cpu has no seat of its own, and is kept silent for the sake of its sibling. */
+bool decouple_is_shielded(unsigned int cpu)
+{
+	return cpumask_test_cpu(cpu, &beside) && !cpumask_test_cpu(cpu, &mk_service_cpus) &&
+	       !decouple_is_occupied(cpu);
+}
+
+static bool is_reserved_for(struct decouple_file *holder, struct task_struct *p)
+{
 	if (READ_ONCE(holder->cgroup))
 		return task_under_cgroup_hierarchy(p, holder->cgroup);
 	return decouple_descends_from(p, READ_ONCE(holder->owner));
 }
 
-/* A CPU of @mask that admits @p, if possible an idle one near @start; or nr_cpu_ids. */
-static unsigned int find_cpu(struct task_struct *p, const struct cpumask *mask, unsigned int start)
+/* Adds the cores that are reserved for others than @p to @taken. */
+static void add_reserved(struct task_struct *p, struct cpumask *taken)
 {
-	unsigned int cpu, first = nr_cpu_ids;
+	struct decouple_file *holder, *last = NULL;
+	bool is_own = false;
+	unsigned int cpu;
 
-	for_each_cpu_wrap(cpu, mask, start) {
-		if (!cpu_active(cpu) || !admits(p, cpu))
-			continue;
-		if (idle_cpu(cpu))
-			return cpu;
-		if (first == nr_cpu_ids)
-			first = cpu;
+	for_each_cpu_andnot(cpu, &decouple_reserved, &mk_service_cpus) {
+		holder = READ_ONCE(decouple_cores[cpu].reserved);
+		if (holder && holder != last)
+			is_own = is_reserved_for(holder, p);
+		last = holder;
+		if (holder && !is_own)
+			__cpumask_set_cpu(cpu, taken);
 	}
-	return first;
 }
 
-/* The last refuge of @p if its affinity and its cpuset are still the same; or nr_cpu_ids. */
-static unsigned int last_refuge(struct task_struct *p)
+/* A rank that sleeps leaves its physical core to the tasks of its own job. */
+static void drop_lent(struct task_struct *p, struct cpumask *taken, struct cpumask *loud)
 {
-	return READ_ONCE(p->thread.is_rebound) ? nr_cpu_ids : READ_ONCE(p->thread.refuge);
+	unsigned int cpu;
+
+	for_each_cpu_and(cpu, &p->cpus_mask, &decouple_occupied) {
+		if (!decouple_is_lent_to(cpu, p))
+			continue;
+		__cpumask_clear_cpu(cpu, taken);
+		cpumask_andnot(loud, loud, &mk_topology[cpu].core_cpus);
+	}
 }
 
-/*
- * The refuge of current, or nr_cpu_ids. It is the same for each task with that affinity and cpuset,
- * so that tasks which share a CPU still never run at once.
- */
-static unsigned int find_refuge(void)
+/* The rule of open.h for @p, which has no seat. */
+static bool apply_rule(struct task_struct *p, struct cpumask *open)
 {
-	unsigned int cpu = last_refuge(current), start;
-	struct cpumask allowed;
+	struct cpumask taken, loud;
+	struct open_facts facts = {
+		.words = BITS_TO_LONGS(nr_cpu_ids),
+		.active = cpumask_bits(cpu_active_mask),
+		.affinity = cpumask_bits(&p->cpus_mask),
+		.cpuset = cpumask_bits(cpuset_cpus_lockless(p)),
+		.taken = cpumask_bits(&taken),
+		.beside = cpumask_bits(&loud),
+		/* A kernel thread runs on the deputy while the core computes. */
+		.keeps_affinity = p->flags & PF_KTHREAD || rt_or_dl_task_policy(p) ||
+				  READ_ONCE(p->thread.insists),
+		.refuge = -1,
+	};
+	unsigned int first = cpumask_first(&p->cpus_mask);
 
-	/* Spares each trap of a helper thread the one lock of all cpusets. */
-	if (cpu == mk_cpu() && cpumask_test_cpu(cpu, &mk_service_cpus))
-		return cpu;
-	/* Either the search sees a new cpuset, or its change sets the flag again. */
-	smp_store_mb(current->thread.is_rebound, false);
-	cpuset_cpus_allowed(current, &allowed);
-	start = decouple_service_core_of(cpumask_first(current->cpus_ptr));
-	for_each_cpu_wrap(cpu, &allowed, start)
-		if (cpu_active(cpu) && admits(current, cpu))
-			break;
-	cpu = min(cpu, nr_cpu_ids);
-	WRITE_ONCE(current->thread.refuge, cpu);
-	return cpu;
+	cpumask_copy(&taken, &decouple_occupied);
+	cpumask_andnot(&loud, &beside, &mk_service_cpus);
+	if (READ_ONCE(p->thread.family))
+		drop_lent(p, &taken, &loud);
+	add_reserved(p, &taken);
+	if (p->nr_cpus_allowed == 1 && first < nr_cpu_ids && cpumask_test_cpu(first, &taken))
+		facts.refuge = decouple_service_core_of(first);
+	/* Only the words of existing CPUs get a value. */
+	cpumask_clear(open);
+	return open_find(cpumask_bits(open), &facts);
 }
 
 /**
- * decouple_place_task() - correct the scheduler's choice of a CPU
- * @p: a task that is about to run. Its pi_lock is held.
- * @cpu: the scheduler's choice
+ * decouple_find_open_cpus() - tell the scheduler where a task may run
+ * @p: any task. The answer is exact only while the task's affinity cannot change.
+ * @open: gets the CPUs, if the function returns true
  *
- * Return: the CPU for @p.
+ * Return: false if the task's affinity decides, as on any Linux.
  */
-int decouple_place_task(struct task_struct *p, int cpu)
+bool decouple_find_open_cpus(struct task_struct *p, struct cpumask *open)
 {
-	struct decouple_seat *seat = decouple_seat_of(p);
-	unsigned int other;
+	struct decouple_seat *seat;
 
-	if (seat && !p->migration_disabled && cpu_active(seat->core->number))
-		return seat->core->number;
-	if (admits(p, cpu) || p->migration_disabled)
-		return cpu;
-	other = find_cpu(p, p->cpus_ptr, task_cpu(p));
-	if (other < nr_cpu_ids)
-		return other;
-	/* The cpuset's lock is out of reach here. A task without a refuge looks for one itself. */
-	other = last_refuge(p);
-	/* A kernel thread relies on its affinity. It runs on the deputy while the core computes. */
-	if (p->flags & PF_KTHREAD || other >= nr_cpu_ids || !cpu_active(other) || !admits(p, other))
-		return cpu;
-	WRITE_ONCE(p->thread.is_astray, true);
-	return other;
+	if (p->migration_disabled || (p->flags & PF_KTHREAD && p->nr_cpus_allowed == 1) ||
+	    (cpumask_empty(&decouple_occupied) && cpumask_empty(&decouple_reserved)))
+		return false;
+	guard(rcu)();
+	seat = decouple_seat_of(p);
+	if (!seat)
+		return apply_rule(p, open);
+	cpumask_copy(open, cpumask_of(seat->core->number));
+	return cpu_active(seat->core->number);
 }
 
-/* True if the balancer may move @p to @cpu. */
-bool decouple_may_migrate(struct task_struct *p, int cpu)
+/* True if some task may have to keep off @cpu. */
+static bool may_be_closed(unsigned int cpu)
 {
-	return !decouple_seat_of(p) && admits(p, cpu);
+	return !cpumask_test_cpu(cpu, &mk_service_cpus) &&
+	       (decouple_is_occupied(cpu) || cpumask_test_cpu(cpu, &beside) ||
+		cpumask_test_cpu(cpu, &decouple_reserved));
+}
+
+/**
+ * decouple_limit_balance() - leave closed CPUs out of a balance
+ * @dst: the CPU that wants tasks
+ * @cpus: the CPUs that the balance looks at
+ *
+ * A CPU that is open to all compares itself only with such CPUs. Idle ones that take no task would
+ * lower the average, and nobody would pull. Any other CPU serves the few tasks that may use it.
+ *
+ * Return: false if no CPU is closed.
+ */
+bool decouple_limit_balance(int dst, struct cpumask *cpus)
+{
+	bool is_open = !may_be_closed(dst);
+	unsigned int cpu;
+
+	if (cpumask_empty(&decouple_occupied) && cpumask_empty(&decouple_reserved))
+		return false;
+	for_each_cpu(cpu, cpus)
+		if (is_open ? may_be_closed(cpu) :
+			      decouple_is_occupied(cpu) && !decouple_is_lent(cpu))
+			__cpumask_clear_cpu(cpu, cpus);
+	return true;
+}
+
+/* True if @cpu is open to current, which has no seat. */
+static bool is_open(unsigned int cpu)
+{
+	struct cpumask open;
+
+	return cpumask_test_cpu(cpu, decouple_find_open_cpus(current, &open) ? &open : current->cpus_ptr);
 }
 
 /*
- * Moves current, which has no seat, if its CPU does not admit it, or if it can return to its
- * affinity. Interrupts are off, and stay off unless the function returns true.
+ * Moves current, which has no seat, if its CPU is not open to it. Interrupts are off, and stay off
+ * unless the function returns true.
  */
 bool decouple_leaves_cpu(void)
 {
 	struct task_struct *me = current;
-	unsigned int cpu = mk_cpu(), other;
+	unsigned int cpu = mk_cpu();
 
-	if (likely(admits(me, cpu) && cpumask_test_cpu(cpu, me->cpus_ptr))) {
-		me->thread.is_astray = false;
+	me->thread.is_astray = !cpumask_test_cpu(cpu, me->cpus_ptr);
+	if (likely(!me->thread.is_astray && !may_be_closed(cpu)))
 		return false;
+	if (is_open(cpu))
+		return decouple_is_occupied(cpu) && !decouple_is_lent_to(cpu, me) &&
+		       (decouple_awaits_loan() || decouple_awaits_core());
+	if (!decouple_awaits_loan()) {
+		local_irq_enable();
+		sched_move_current();
 	}
-	other = find_cpu(me, me->cpus_ptr, cpu);
-	me->thread.is_astray = true;
-	if (other == nr_cpu_ids)
-		other = find_refuge();
-	if (other == nr_cpu_ids && !cpumask_test_cpu(cpu, me->cpus_ptr))
-		other = cpumask_any_and_distribute(me->cpus_ptr, cpu_active_mask);
-	if (other >= nr_cpu_ids)
-		return decouple_awaits_core();
-	if (other == cpu)
-		return false;
-	local_irq_enable();
-	sched_move_current(other);
 	return true;
 }
 
@@ -146,23 +197,43 @@ static void evict(struct callback_head *work)
 {
 	WRITE_ONCE(work->func, NULL);
 	local_irq_disable();
-	if (!decouple_leaves_cpu())
-		local_irq_enable();
+	if (decouple_leaves_cpu())
+		return;
+	mk_come_home();
+	local_irq_enable();
 }
 
-/* This CPU switches to @next. A poller of io_uring neither sleeps nor returns to user mode. */
-void decouple_check_worker(struct task_struct *next)
+/* This CPU switches to @next. */
+void decouple_note_arrival(struct task_struct *next)
 {
 	struct callback_head *work = this_cpu_ptr(&evictions);
 	unsigned int cpu = mk_cpu();
 
-	if (!(next->flags & PF_IO_WORKER) || READ_ONCE(work->func))
-		return;
-	if (admits(next, cpu) && (cpumask_test_cpu(cpu, next->cpus_ptr) || last_refuge(next) == cpu))
+	if (!cpumask_test_cpu(cpu, next->cpus_ptr))
+		next->thread.is_astray = true;
+	/* A poller of io_uring neither sleeps nor returns to user mode. */
+	if (!(next->flags & PF_IO_WORKER) || READ_ONCE(work->func) ||
+	    (!next->thread.is_astray && !may_be_closed(cpu)))
 		return;
 	work->func = evict;
 	if (task_work_add(next, work, TWA_NONE))
 		work->func = NULL;
+}
+
+/*
+ * @task has just been bound. A stranger that names one occupied CPU wants that very CPU, as a library
+ * does that reads the topology. So the stranger runs there, and the interruption is counted. A
+ * reservation still keeps strangers out.
+ */
+void decouple_note_binding(struct task_struct *task)
+{
+	int cpu = decouple_only_cpu(task);
+	bool insists = cpu >= 0 && decouple_is_occupied(cpu) && !READ_ONCE(task->thread.family) &&
+		       !cpumask_test_cpu(cpu, &decouple_reserved);
+
+	WRITE_ONCE(task->thread.insists, insists);
+	if (insists)
+		kick_process(task);
 }
 
 /* The cores that @task may have: those of its cpuset, and those that root has set aside. */
@@ -175,4 +246,44 @@ void decouple_allowed_cores(struct task_struct *task, struct cpumask *allowed)
 	for_each_decouple_core(core)
 		if (core->reserved && core->reserved->by_root)
 			__cpumask_set_cpu(core->number, allowed);
+}
+
+/* True if @other is a real-time stranger to @task, and @cpu is the last one that it has. */
+static bool needs_cpu(struct task_struct *other, unsigned int cpu, struct task_struct *task)
+{
+	unsigned int another;
+
+	if (!rt_or_dl_task_policy(other) || other->flags & (PF_KTHREAD | PF_EXITING) ||
+	    READ_ONCE(other->thread.family) || !cpumask_test_cpu(cpu, &other->cpus_mask))
+		return false;
+	for_each_cpu_and(another, &other->cpus_mask, cpu_active_mask)
+		if (another != cpu && !decouple_is_occupied(another))
+			return false;
+	return !decouple_descends_from(task, task_tgid(other));
+}
+
+/*
+ * True if @task must not have @core, because a real-time task would have to share it: such a task
+ * never leaves its affinity. The core's file `kept_for` then names that task.
+ */
+bool decouple_keeps_core(struct decouple_core *core, struct task_struct *task)
+{
+	struct decouple_seat *first = core->seats;
+	struct task_struct *process, *other;
+
+	lockdep_assert_held(&decouple_lock);
+	WRITE_ONCE(first->kept_for, NULL);
+	if (core->taken)
+		return false;
+	guard(rcu)();
+	for_each_process_thread(process, other) {
+		if (!needs_cpu(other, core->number, task))
+			continue;
+		snprintf(first->keeper, sizeof(first->keeper),
+			 "the real-time task %s[%d] has no other CPU. Bind it elsewhere, or choose another core",
+			 decouple_name_of(other), task_pid_vnr(other));
+		WRITE_ONCE(first->kept_for, first->keeper);
+		return true;
+	}
+	return false;
 }

@@ -1,22 +1,26 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * The deputy of a compute core's vCPU: a second Thread of the microkernel, with the same page, on a
- * service core. A CPU gets its deputy when a thread first comes to its core.
+ * service core. A CPU gets its deputy when a thread first comes to its physical core.
  */
 #include <linux/topology.h>
 #include "decouple.h"
 
-/* The service cores take the compute cores of their node in turn. */
+/* The service cores take the compute cores of their node in turn; or else those of their socket. */
 unsigned int decouple_service_core_of(unsigned int cpu)
 {
-	const struct cpumask *near = cpumask_of_node(cpu_to_node(cpu));
-	unsigned int count, core;
+	const struct cpumask *socket = &mk_topology[cpu].package_cpus;
+	const struct cpumask *node = cpumask_of_node(cpu_to_node(cpu));
+	struct cpumask near;
+	unsigned int core;
 
-	if (!cpumask_intersects(near, &mk_service_cpus))
-		near = cpu_possible_mask;
-	count = cpumask_weight_and(near, &mk_service_cpus);
-	core = cpumask_nth_and(cpu % max(count, 1U), near, &mk_service_cpus);
-	/* A core may have changed its role meanwhile. Core 0 never does. */
+	cpumask_and(&near, &mk_service_cpus, cpu_active_mask);
+	if (cpumask_intersects(&near, socket))
+		cpumask_and(&near, &near, socket);
+	if (cpumask_intersects(&near, node))
+		cpumask_and(&near, &near, node);
+	core = cpumask_nth(cpu % max(cpumask_weight(&near), 1U), &near);
+	/* Core 0 never changes its role. */
 	return core < nr_cpu_ids ? core : 0;
 }
 

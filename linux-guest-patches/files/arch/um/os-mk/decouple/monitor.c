@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * The events and rounds that the common files need: jobs and teams follow the start and the end of
- * each thread, and peers.c each switch of the scheduler.
+ * each thread, and peers.c, turns.c and loan.c the switches and wakes of the scheduler.
  */
 #include <linux/init.h>
 #include <linux/mm.h>
@@ -47,9 +47,21 @@ static void switched(void *data, bool preempted, struct task_struct *previous,
 	struct decouple_seat *seat = decouple_seat_of(previous);
 
 	decouple_note_peer(next);
-	decouple_check_worker(next);
-	if (seat && seat->shares && !task_is_running(previous))
-		decouple_note_sleep(seat);
+	decouple_note_arrival(next);
+	if (!seat || previous->thread.is_aside)
+		return;
+	if (seat->shares)
+		decouple_note_pause(seat);
+	else if (!preempted && !task_is_running(previous) && seat->core->number == mk_cpu())
+		decouple_begin_loan(previous);
+}
+
+static void woken(void *data, struct task_struct *task)
+{
+	struct decouple_seat *seat = decouple_seat_of(task);
+
+	if (seat)
+		decouple_take_back(seat);
 }
 
 /* Returns 0 or -ENOMEM. */
@@ -60,6 +72,7 @@ int __init decouple_monitor_init(void)
 	decouple_peers_init();
 	err = register_trace_sched_process_exit(exited, NULL) ?:
 	      register_trace_sched_process_fork(forked, NULL) ?:
+	      register_trace_sched_wakeup(woken, NULL) ?:
 	      register_trace_sched_switch(switched, NULL);
 	decouple_sees_peers = !err;
 	return err;

@@ -8,7 +8,7 @@
 #include <linux/kobject.h>
 #include <linux/sysfs.h>
 #include <linux/topology.h>
-#include "binding.h"
+#include <asm/decouple.h>
 #include "decouple.h"
 
 struct decouple_place decouple_places[MK_MAX_CORES];
@@ -27,24 +27,20 @@ static int comes_online(unsigned int cpu)
 	return 0;
 }
 
-/*
- * The linker puts this around Linux's own function (Makefile.arch). A callback of the hotplug would
- * refuse too late: the scheduler has then pushed the core's thread away.
- */
-#ifdef CONFIG_HOTPLUG_CPU
-int __wrap_cpu_device_down(struct device *cpu)
+/* @cpu is about to go offline. Returns 0, or -EBUSY: a thread has its core (patch 0013). */
+int decouple_release_cpu(unsigned int cpu)
 {
-	int err;
-
 	guard(mutex)(&changing);
-	if (!is_compute(cpu->id))
-		return __real_cpu_device_down(cpu);
-	err = decouple_give_core(cpu->id) ?: __real_cpu_device_down(cpu);
-	if (err && cpu_online(cpu->id))
-		decouple_take_core(cpu->id);
-	return err;
+	return decouple_cores && is_compute(cpu) ? decouple_give_core(cpu) : 0;
 }
-#endif
+
+/* @cpu has failed to go offline. */
+void decouple_keep_cpu(unsigned int cpu)
+{
+	guard(mutex)(&changing);
+	if (decouple_cores && cpu_online(cpu))
+		comes_online(cpu);
+}
 
 static int make_service(unsigned int cpu)
 {
@@ -64,8 +60,9 @@ static int make_compute(unsigned int cpu)
 	cpumask_clear_cpu(cpu, &mk_service_cpus);
 	mk_msi_leave(cpu);
 	/* Each CPU whose deputy is on that core appoints another one. */
-	for_each_cpu(other, &decouple_occupied)
-		arch_smp_send_reschedule(other);
+	for_each_online_cpu(other)
+		if (decouple_is_occupied(other) || decouple_is_shielded(other))
+			arch_smp_send_reschedule(other);
 	if (cpu_online(cpu))
 		decouple_take_core(cpu);
 	return 0;
@@ -103,7 +100,7 @@ int __init decouple_roles_init(void)
 
 	for_each_present_cpu(cpu) {
 		decouple_places[cpu] = (struct decouple_place) {
-			.first_sibling = cpumask_first(topology_sibling_cpumask(cpu)),
+			.first_sibling = cpumask_first(&mk_topology[cpu].core_cpus),
 			.linux_cpu = cpu,
 			.package = topology_physical_package_id(cpu),
 			.node = early_cpu_to_node(cpu),

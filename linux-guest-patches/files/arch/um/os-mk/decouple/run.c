@@ -40,7 +40,7 @@ bool decouple_defers_schedule(struct task_struct *me)
 	u64 now;
 
 	if (!seat || seat->shares || me->migration_pending || me->migration_flags ||
-	    mk_this_vcpu()->mk_is_crowded)
+	    mk_this_vcpu()->mk_is_crowded || decouple_lacks_quota(me))
 		return false;
 	now = mk_rdtsc();
 	me->thread.deferred_tsc = me->thread.deferred_tsc ?: now;
@@ -68,8 +68,6 @@ static void enter(struct task_struct *me)
 	s64 claim;
 	int err;
 
-	/* The flag has also told that the refuge is stale. */
-	WRITE_ONCE(me->thread.refuge, NR_CPUS);
 	WRITE_ONCE(me->thread.is_rebound, false);
 	/* Either may_keep() sees a new cpuset, or its change sets the flag again. */
 	smp_mb();
@@ -93,7 +91,7 @@ static void enter(struct task_struct *me)
 		return;
 	}
 	if (mk_cpu() != core) {
-		sched_move_current(core);
+		sched_move_current();
 		return;
 	}
 	err = decouple_appoint_deputy();
@@ -324,6 +322,12 @@ bool decouple_run(struct task_struct *me)
 /* This CPU is about to wait for an interrupt. */
 void decouple_before_idle(void)
 {
+	/* The sibling of a rank leaves its interrupts and kernel threads to a deputy, too. */
+	if (decouple_is_shielded(mk_cpu()) && (decouple_has_deputy() || !decouple_appoint_deputy())) {
+		if (!mk_this_vcpu()->mk_is_away)
+			mk_go_away();
+		return;
+	}
 	/*
 	 * If the scheduler prefers to idle, a quota has throttled the thread whose program runs on.
 	 * And only the sleep of a call that the deputy executes belongs on the service core.

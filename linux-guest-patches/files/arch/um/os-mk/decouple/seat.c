@@ -122,9 +122,11 @@ void decouple_seat_taken(struct decouple_seat *seat)
 		core->seats->reclaims = 0;
 		core->seats->samples = 0;
 		core->seats->crowdings = 0;
-		/* Another program that runs there leaves when it would return to user mode. */
-		arch_smp_send_reschedule(core->number);
+		core->seats->bindings = 0;
+		decouple_review_siblings(core->number);
 	}
+	seat->ticket = 0;
+	decouple_close_core(seat);
 	decouple_note_core(seat->task, core->number);
 	decouple_note_seated(seat);
 	decouple_monitor();
@@ -139,6 +141,9 @@ void decouple_seat_left(struct decouple_seat *seat)
 	WRITE_ONCE(seat->place, DECOUPLE_IN_LINUX);
 	decouple_note_core(seat->task, -1);
 	decouple_end_turns(seat);
+	decouple_end_loan(seat->core->number);
+	if (!seat->core->taken)
+		decouple_review_siblings(seat->core->number);
 	/* Wait a second: the next job may need the seats again. */
 	if (!seat->core->taken && seat->core->seats->next)
 		schedule_delayed_work_on(decouple_housekeeper(), &free_work, HZ);
@@ -178,7 +183,7 @@ void decouple_note_lost(void)
 	seat = decouple_seat_of(current);
 	if (seat && ++seat->core->lost == LOST_MAX) {
 		kthreadd.owner = find_pid_ns(2, &init_pid_ns);
-		seat->core->reserved = &kthreadd;
+		decouple_reserve_core(seat->core, &kthreadd);
 		pr_err("decouple: core %u has met %u pages that were lost, and gets no more threads\n",
 		       seat->core->number, LOST_MAX);
 	}
@@ -189,6 +194,7 @@ static int __init decouple_init(void)
 	int err;
 
 	decouple_turns_init();
+	decouple_loans_init();
 	decouple_epoll_init();
 	err = decouple_monitor_init() ?: decouple_make_cores() ?: decouple_sysfs_init() ?:
 	      decouple_roles_init() ?: decouple_make_device();

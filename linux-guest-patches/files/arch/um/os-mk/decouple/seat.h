@@ -51,9 +51,13 @@ struct decouple_seat {
 	/* Under the lock of the core's turns (turns.c). */
 	struct list_head waiting;
 	u64 slice_ns;
+	u64 ticket;		/* the seat's place in the queue until its next turn, or 0 */
 
 	/* Interruptions of all threads of the core. Only the core's first seat counts them. */
-	u64 reclaims, samples, crowdings;
+	u64 reclaims, samples, crowdings, bindings;
+	/* Why the core was last refused, or NULL (choose.c). Only the first seat has that, too. */
+	const char *kept_for;
+	char keeper[4 * TASK_COMM_LEN + 96];
 } ____cacheline_aligned;
 
 bool decouple_dma_confined(void);
@@ -169,13 +173,31 @@ static inline bool decouple_has_deputy(void)
 
 /* choose.c */
 void decouple_allowed_cores(struct task_struct *task, struct cpumask *allowed);
+bool decouple_keeps_core(struct decouple_core *core, struct task_struct *task);
+void decouple_review_siblings(unsigned int cpu);
+bool decouple_is_shielded(unsigned int cpu);
 bool decouple_leaves_cpu(void);
-void decouple_check_worker(struct task_struct *next);
+void decouple_note_arrival(struct task_struct *next);
+void decouple_note_binding(struct task_struct *task);
+
+/* loan.c */
+void decouple_loans_init(void);
+void decouple_note_member(struct task_struct *task, struct decouple_job *job);
+void decouple_close_core(struct decouple_seat *seat);
+void decouple_begin_loan(struct task_struct *task);
+void decouple_take_back(struct decouple_seat *seat);
+void decouple_end_loan(unsigned int cpu);
+bool decouple_is_lent(unsigned int cpu);
+bool decouple_is_lent_to(unsigned int cpu, struct task_struct *p);
+bool decouple_awaits_loan(void);
 
 /* aside.c */
 void decouple_stay_aside(struct decouple_seat *seat);
 bool decouple_awaits_core(void);
 bool __decouple_is_profiled(void);
+
+/* True if a quota has throttled @task, or may do so before the task can react. */
+#define decouple_lacks_quota(task)	sched_lacks_quota(task, 50 * NSEC_PER_USEC)
 
 static inline bool decouple_is_profiled(void)
 {
@@ -211,7 +233,7 @@ void decouple_set_slice(struct decouple_seat *seat);
 bool decouple_has_turn(struct decouple_seat *seat);
 void decouple_await_turn(struct decouple_seat *seat);
 bool decouple_others_wait(struct decouple_seat *seat);
-void decouple_note_sleep(struct decouple_seat *seat);
+void decouple_note_pause(struct decouple_seat *seat);
 void decouple_end_turns(struct decouple_seat *seat);
 long decouple_set_turns(struct decouple_turns __user *user);
 

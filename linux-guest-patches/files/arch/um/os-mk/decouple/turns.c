@@ -2,7 +2,8 @@
 /*
  * Several threads on one core: all were decoupled with DECOUPLE_SHARE. Only the thread that has the
  * *turn* runs its program, and the others sleep in a queue, first come, first served. A turn ends
- * when its thread yields, sleeps in Linux, or has used its time slice while others wait.
+ * when its thread yields, sleeps in Linux, is throttled, or has used its time slice while others
+ * wait. A thread that a signal takes out of the queue returns to its place, by its *ticket*.
  *
  * The lock of a core's turns comes after decouple_lock, and before the scheduler's locks.
  */
@@ -19,6 +20,7 @@ struct turns {
 	struct decouple_seat *holder;	/* NULL only while the queue is empty */
 	struct list_head queue;
 	unsigned int length;	/* of the queue */
+	u64 last_ticket;
 	ktime_t ends;		/* the holder's time slice; 0 if it has no end */
 	bool is_over;
 	struct hrtimer timer;	/* expires at `ends`, or earlier */
@@ -62,16 +64,26 @@ static void watch_slice(struct turns *turns)
 		hrtimer_start(&turns->timer, turns->ends, HRTIMER_MODE_ABS_PINNED_HARD);
 }
 
+static void pass_on(struct turns *turns);
+
+/* True if the program of @task may be running. The caller is on the CPU of its seat. */
+static bool may_compute(struct task_struct *task)
+{
+	return task == current || READ_ONCE(task->thread.is_aside);
+}
+
 static enum hrtimer_restart look_at_slice(struct hrtimer *timer)
 {
 	struct turns *turns = container_of(timer, struct turns, timer);
 
 	guard(raw_spinlock)(&turns->lock);
-	if (turns->ends && ktime_get() >= turns->ends) {
+	if (!turns->ends || ktime_get() < turns->ends) {
+		watch_slice(turns);
+	} else if (may_compute(turns->holder->task)) {
 		WRITE_ONCE(turns->is_over, true);
 		kick_process(turns->holder->task);
 	} else {
-		watch_slice(turns);
+		pass_on(turns);
 	}
 	return HRTIMER_NORESTART;
 }
@@ -88,6 +100,7 @@ static void pass_on(struct turns *turns)
 	WRITE_ONCE(turns->holder, next);
 	if (next) {
 		leave_queue(turns, next);
+		next->ticket = 0;
 		watch_slice(turns);
 		rcuwait_wake_up(&next->wait);
 	}
@@ -106,23 +119,34 @@ bool decouple_others_wait(struct decouple_seat *seat)
 	return !list_empty(&turns_of(seat->core)->queue);
 }
 
+static void join_queue(struct turns *turns, struct decouple_seat *seat)
+{
+	struct decouple_seat *before;
+
+	seat->ticket = seat->ticket ?: ++turns->last_ticket;
+	list_for_each_entry_reverse(before, &turns->queue, waiting)
+		if (before->ticket < seat->ticket)
+			break;
+	list_add(&seat->waiting, &before->waiting);
+	WRITE_ONCE(turns->length, turns->length + 1);
+}
+
 /*
- * Current, which holds @seat, goes behind the waiting threads and sleeps until its turn. A signal or
- * a request to leave ends the wait, too.
+ * Current, which holds @seat, joins the waiting threads and sleeps until its turn. A signal or a
+ * request to leave ends the wait, too, and the turn may be over before current runs.
  */
 void decouple_await_turn(struct decouple_seat *seat)
 {
 	struct turns *turns = turns_of(seat->core);
 
 	scoped_guard(raw_spinlock_irq, &turns->lock) {
-		list_add_tail(&seat->waiting, &turns->queue);
-		WRITE_ONCE(turns->length, turns->length + 1);
+		join_queue(turns, seat);
 		if (!turns->holder || turns->holder == seat)
 			pass_on(turns);
 		else
 			watch_slice(turns);
 	}
-	rcuwait_wait_event(&seat->wait, READ_ONCE(turns->holder) == seat || READ_ONCE(seat->leave),
+	rcuwait_wait_event(&seat->wait, list_empty(&seat->waiting) || READ_ONCE(seat->leave),
 			   TASK_INTERRUPTIBLE);
 	if (READ_ONCE(turns->holder) == seat)
 		return;
@@ -130,22 +154,37 @@ void decouple_await_turn(struct decouple_seat *seat)
 	leave_queue(turns, seat);
 }
 
-/* A thread that is just being given the turn may look asleep, but it counts as away. */
+/* True if the thread of @seat cannot use its turn for now. */
+static bool pauses(struct decouple_seat *seat)
+{
+	struct task_struct *task = seat->task;
+
+	if (may_compute(task))
+		return false;
+	if (task_is_running(task))
+		return sched_lacks_quota(task, 0);
+	/*
+	 * A thread that is just being given the turn may look asleep, but it counts as away. A
+	 * profiler stops its thread only for a moment, and would otherwise cost it each turn.
+	 */
+	return !decouple_runs(seat) && !(task_is_traced(task) && seat->slice_ns);
+}
+
 static void take_from_sleeper(struct irq_work *work)
 {
 	struct turns *turns = container_of(work, struct turns, slept);
 
 	guard(raw_spinlock)(&turns->lock);
-	if (turns->holder && !decouple_runs(turns->holder) && !task_is_running(turns->holder->task))
+	if (turns->holder && pauses(turns->holder))
 		pass_on(turns);
 }
 
-/* The thread of @seat goes to sleep. The scheduler's locks are held, so the next one wakes later. */
-void decouple_note_sleep(struct decouple_seat *seat)
+/* The thread of @seat leaves the CPU. The scheduler's locks are held, so the next one wakes later. */
+void decouple_note_pause(struct decouple_seat *seat)
 {
 	struct turns *turns = turns_of(seat->core);
 
-	if (READ_ONCE(turns->holder) == seat)
+	if (READ_ONCE(turns->holder) == seat && seat->core->number == mk_cpu())
 		irq_work_queue(&turns->slept);
 }
 

@@ -22,8 +22,14 @@ void decouple_before_idle(void);
 /* decouple/call.c */
 long decouple_system_call(struct pt_regs *regs);
 /* decouple/choose.c */
-int decouple_place_task(struct task_struct *p, int cpu);
-bool decouple_may_migrate(struct task_struct *p, int cpu);
+bool decouple_find_open_cpus(struct task_struct *p, struct cpumask *open);
+bool decouple_limit_balance(int dst, struct cpumask *cpus);
+/* decouple/loan.c */
+int decouple_hand_over(struct task_struct *p, const struct cpumask *open);
+bool decouple_tolerates(struct task_struct *p, int cpu);
+/* decouple/roles.c */
+int decouple_release_cpu(unsigned int cpu);
+void decouple_keep_cpu(unsigned int cpu);
 /* decouple/barrier.c */
 void decouple_barrier(struct mm_struct *mm, bool restart, int cpu);
 
@@ -44,9 +50,10 @@ extern struct cpumask decouple_occupied;
 	} while (0)
 
 /* For patch 0004 */
-#define arch_place_task(p, cpu)		decouple_place_task(p, cpu)
-#define arch_may_migrate(p, cpu)	decouple_may_migrate(p, cpu)
-#define arch_unbalanced_cpus		(&decouple_occupied)
+#define arch_find_open_cpus(p, open)	decouple_find_open_cpus(p, open)
+#define arch_hand_over(p, open)		decouple_hand_over(p, open)
+#define arch_tolerates(p, cpu)		decouple_tolerates(p, cpu)
+#define arch_limit_balance(dst, cpus)	decouple_limit_balance(dst, cpus)
 #define arch_affinity_changed(p)	WRITE_ONCE((p)->thread.is_rebound, true)
 
 /* For patch 0005 */
@@ -54,6 +61,10 @@ extern struct cpumask decouple_occupied;
 #define arch_membarrier(mm, flags, cpu)					\
 	decouple_barrier(mm, (flags) == MEMBARRIER_FLAG_RSEQ, cpu)
 #define arch_membarrier_misses()	(num_possible_cpus() > 1)
+
+/* For patch 0013 */
+#define arch_release_cpu(cpu)		decouple_release_cpu(cpu)
+#define arch_keep_cpu(cpu)		decouple_keep_cpu(cpu)
 
 #else
 

@@ -87,12 +87,14 @@ struct thread_struct {
 	u64 deferred_tsc;
 	/* Its program runs on, while Linux's code runs on the deputy (decouple/aside.c). */
 	bool is_aside;
-	/* Its affinity or its cpuset has changed since it has entered its seat, or found a refuge. */
+	/* Its affinity or its cpuset has changed since it has entered its seat. */
 	bool is_rebound;
 	/* Its CPU may lie outside of its affinity (decouple/choose.c). */
 	bool is_astray;
-	/* The CPU that it has last found for that case. A higher number means none. */
-	unsigned int refuge;
+	/* It was bound to an occupied CPU, and so runs there (decouple/choose.c). */
+	bool insists;
+	/* The first process of its job, or of its decoupled threads; or 0 (decouple/loan.c) */
+	pid_t family;
 	struct mk_debug debug;
 	/* Accesses to user memory ignore protection keys at the moment. */
 	bool all_keys;
@@ -167,6 +169,13 @@ extern struct cpuinfo_um boot_cpu_data;
 #define cpu_data(cpu)		boot_cpu_data
 #define current_cpu_data	boot_cpu_data
 #define cache_line_size()	(boot_cpu_data.cache_alignment)
+
+/* Linux's accounts of the time that deputies have taken from a CPU (stolen.c, patch 0012) */
+enum mk_stolen { STOLEN_FROM_TASKS, STOLEN_FROM_TICKS, STOLEN_FROM_IDLE, STOLEN_ACCOUNTS };
+u64 mk_take_stolen_ns(unsigned int cpu, enum mk_stolen account, u64 most);
+u64 mk_stolen_idle_ns(unsigned int cpu);
+#define arch_take_stolen_ns	mk_take_stolen_ns
+#define arch_stolen_idle_ns	mk_stolen_idle_ns
 
 /* The TSC can always be read: PR_SET_TSC to SIGSEGV is refused. */
 int mk_get_tsc_mode(unsigned long address);
