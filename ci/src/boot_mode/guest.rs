@@ -64,6 +64,7 @@ fn basic_groups() -> Result<Vec<Group>> {
         Group::one_test("fuzz", "what a user calls reaches no other user", "bin/decouple-fuzz 5000"),
         Group::program("tables-test", "tables", "bin/tables-test"),
         Group::program("tables-test-decoupled", "tables, decoupled", "decouple bin/tables-test"),
+        Group::program("faults-test", "tables", "bin/faults-test"),
         Group::script("tacet", "decouple", "timeout 900 sh tacet.sh".into()),
         Group::script("programs", "linux", format!("timeout 1800 bash programs.sh {} '{GREETING}'", serve_greeting()?)),
         // The groups after this one run under the check of the Tasks, too.
@@ -196,6 +197,7 @@ const PROGRAMS_IN_C: &[&str] = &[
     "decouple-stress",
     "decouple-fuzz",
     "tables-test",
+    "faults-test",
     "stale-test",
     "turns-test",
     "smp-test",

@@ -2,7 +2,7 @@
 
 obj-y := head.o entry.o string.o setup.o invoke.o log.o reboot.o
 obj-y += irq.o time.o stolen.o process.o run.o trap.o umip.o fpu.o tiles.o
-obj-y += keys.o mmu.o mmap.o space.o tables.o shadow.o uaccess.o
+obj-y += keys.o mmu.o mmap.o populate.o space.o tables.o shadow.o uaccess.o
 obj-y += signal.o ptrace.o debug.o regs.o syscall.o oops.o cpuinfo.o topology.o cacheinfo.o numa.o
 obj-y += flaws.o
 obj-$(CONFIG_HUGETLB_PAGE) += hugetlb.o

@@ -203,6 +203,12 @@ static inline pte_t *mk_pte_of(pmd_t *pmd, pmd_t table, unsigned long address)
 
 /* The lowest entry for @address in any table, or NULL. Tables are protected as above. */
 pte_t *mk_find_pte(struct mm_struct *mm, unsigned long address);
+/*
+ * Adds the entries of [@start, @end), which lie in one page table, to the @n @items while there is
+ * room. Returns the new number of items. Tables are protected as above.
+ */
+unsigned int mk_add_items(struct mm_struct *mm, unsigned long start, unsigned long end,
+			  struct mk_map_item *items, unsigned int n);
 /* Maps a page of vmalloc memory, if its entry grants the MK_MAP_* right @need. */
 bool mk_map_kernel_page(unsigned long address, unsigned int need);
 

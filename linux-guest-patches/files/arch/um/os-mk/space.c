@@ -100,10 +100,8 @@ pte_t *mk_find_pte(struct mm_struct *mm, unsigned long address)
 	return mk_pte_of(pmd, table, address);
 }
 
-/* Adds the entries of [start, end), which lie in one page table, to the items. */
-static unsigned int add_items(struct mm_struct *mm, unsigned long start,
-			      unsigned long end, struct mk_map_item *items,
-			      unsigned int n)
+unsigned int mk_add_items(struct mm_struct *mm, unsigned long start, unsigned long end,
+			  struct mk_map_item *items, unsigned int n)
 {
 	struct mk_map_item *last = n ? &items[n - 1] : NULL;
 	pmd_t *pmd = mk_find_pmd(mm, start), table;
@@ -187,13 +185,13 @@ unsigned int mk_take_items(struct mk_inflight *fl, struct task_struct *task,
 		if (noted->pages) {
 			start = noted->address;
 			end = min(start + noted->pages * PAGE_SIZE, (start | ~PMD_MASK) + 1);
-			n = add_items(mm, start, end, items, n);
+			n = mk_add_items(mm, start, end, items, n);
 			continue;
 		}
-		n = add_items(mm, start, end, items, n);
+		n = mk_add_items(mm, start, end, items, n);
 		/* First the higher addresses, as most programs go upwards. */
-		n = add_items(mm, end, ALIGN(end, FAR), items, n);
-		n = add_items(mm, ALIGN_DOWN(start, FAR), start, items, n);
+		n = mk_add_items(mm, end, ALIGN(end, FAR), items, n);
+		n = mk_add_items(mm, ALIGN_DOWN(start, FAR), start, items, n);
 	}
 	mk_shadow_map(mm, items, n);
 	return n;

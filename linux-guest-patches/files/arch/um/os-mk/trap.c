@@ -63,6 +63,32 @@ static struct vm_area_struct *lock_vma(struct mm_struct *mm, unsigned long addre
 	return vma;
 }
 
+static bool key_allows(struct vm_area_struct *vma, unsigned int flags)
+{
+	return arch_vma_access_permitted(vma, flags & FAULT_FLAG_WRITE,
+					 flags & FAULT_FLAG_INSTRUCTION, false);
+}
+
+/*
+ * Handles a fault of user code without the mmap lock, which all threads share. Returns false if it
+ * has not tried. The lock of the area is free again in any case.
+ */
+static bool fault_under_vma_lock(unsigned long address, unsigned int flags, vm_fault_t *fault)
+{
+	struct vm_area_struct *vma = lock_vma_under_rcu(current->mm, address);
+
+	if (!vma)
+		return false;
+	if (!vma_allows(vma, flags) || !key_allows(vma, flags)) {
+		vma_end_read(vma);
+		return false;
+	}
+	*fault = handle_mm_fault(vma, address, flags | FAULT_FLAG_VMA_LOCK, current_pt_regs());
+	if (!(*fault & (VM_FAULT_RETRY | VM_FAULT_COMPLETED)))
+		vma_end_read(vma);
+	return true;
+}
+
 int mk_fault_in(unsigned long address, unsigned int flags, int *sig)
 {
 	struct mm_struct *mm = current->mm;
@@ -74,6 +100,14 @@ int mk_fault_in(unsigned long address, unsigned int flags, int *sig)
 	if (!mm || address >= TASK_SIZE)
 		return SEGV_MAPERR;
 	flags |= FAULT_FLAG_DEFAULT;
+	if (flags & FAULT_FLAG_USER && fault_under_vma_lock(address, flags, &fault)) {
+		if (!(fault & VM_FAULT_RETRY))
+			goto handled;
+		if (fault_signal_pending(fault, current_pt_regs()))
+			return 0;
+		if (fault & VM_FAULT_MAJOR)
+			flags |= FAULT_FLAG_TRIED;
+	}
 retry:
 	vma = lock_vma(mm, address);
 	if (!vma)
@@ -83,8 +117,7 @@ retry:
 		return SEGV_ACCERR;
 	}
 
-	if (!arch_vma_access_permitted(vma, flags & FAULT_FLAG_WRITE,
-				       flags & FAULT_FLAG_INSTRUCTION, false)) {
+	if (!key_allows(vma, flags)) {
 		mmap_read_unlock(mm);
 		return SEGV_PKUERR;
 	}
@@ -110,6 +143,7 @@ retry:
 	}
 	mmap_read_unlock(mm);
 
+handled:
 	if (likely(!(fault & VM_FAULT_ERROR)))
 		goto done;
 	if (fault & VM_FAULT_OOM) {

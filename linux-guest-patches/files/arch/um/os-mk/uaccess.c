@@ -22,7 +22,7 @@
 #define READ_BEFORE	(_PAGE_PRESENT | _PAGE_USER | _PAGE_ACCESSED)
 #define WRITTEN_BEFORE	(READ_BEFORE | _PAGE_RW | _PAGE_DIRTY)
 
-static bool allows(pte_t entry, bool write)
+bool mk_entry_allows(pte_t entry, bool write)
 {
 	unsigned int rights = mk_pte_rights(entry), key = rights >> MK_MAP_KEY_SHIFT;
 
@@ -32,7 +32,7 @@ static bool allows(pte_t entry, bool write)
 /* True if the entry allows the access; then marks it as accessed. Its table is locked. */
 static noinline bool use_entry(pte_t *pte, bool write)
 {
-	if (!allows(*pte, write))
+	if (!mk_entry_allows(*pte, write))
 		return false;
 	if (!pte_young(*pte))
 		set_pte(pte, pte_mkyoung(*pte));
@@ -212,7 +212,7 @@ static long touch_under_flush_lock(unsigned long user, void *kernel, unsigned lo
 		return mk_errno(task);
 	guard(spinlock)(&mm->context.lock);
 	entry = READ_ONCE(*pte);
-	if (!pte_special(entry) || !allows(entry, op != FROM_USER))
+	if (!pte_special(entry) || !mk_entry_allows(entry, op != FROM_USER))
 		return -EFAULT;
 	if (mk_is_memory(pte_pfn(entry))) {
 		touch(__va(PFN_PHYS(pte_pfn(entry))) + offset_in_page(user), kernel, n, op);

@@ -21,8 +21,8 @@
  *	x86 writes the entry only for a write, and leaves the accessed bit to the processor.
  * pmdp_set_access_flags(), pmdp_invalidate_ad(), pte_needs_flush(), huge_pmd_needs_flush()
  *	The generic ones flush wherever x86's do, and more often.
- * pte_access_permitted() and its twins, gup_fast_permitted()
- *	Only the lockless get_user_pages() asks them, and the port lacks it.
+ * gup_fast_permitted()
+ *	Its caller has already compared the range with TASK_SIZE_MAX.
  * pte_protnone(), pte_devmap(), pmd_special(), transparent pages of 1 GiB, migration of huge pages,
  * shared tables of hugetlb, batched flushes of reclaim, moves of whole tables by mremap()
  *	The port does not select the options that need them.
@@ -353,6 +353,12 @@ static inline pmd_t pmd_mkinvalid(pmd_t pmd)
 	return __pmd(pmd_val(pmd) & ~(_PAGE_PRESENT | _PAGE_PROTNONE));
 }
 #endif
+
+/* For the lockless get_user_pages(). Unlike x86 it leaves a write to a clean page to the slow one. */
+bool mk_entry_allows(pte_t entry, bool write);
+#define pte_access_permitted(pte, write)	mk_entry_allows(pte, write)
+#define pmd_access_permitted(pmd, write)	mk_entry_allows(pmd_pte(pmd), write)
+#define pud_access_permitted(pud, write)	mk_entry_allows(__pte(pud_val(pud)), write)
 
 #define pgprot_noncached(prot)	__pgprot(pgprot_val(prot) | _PAGE_UNCACHED)
 /* The microkernel maps all memory of devices uncached. */
