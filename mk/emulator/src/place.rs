@@ -16,6 +16,9 @@ pub const LOCK_LIBRARY: &str = "/usr/local/lib/libfwq-lock.so";
 /// On a busy host Linux would give up the TSC, or panic because its first ticks come late.
 pub const ON_A_BUSY_HOST: &str = "tsc=reliable no_timer_check";
 
+/// The emulator of parallel time has no x2APIC.
+const APIC_IDS: u32 = 255;
+
 #[derive(Clone, Copy, Debug)]
 pub struct Place {
     pub system: System,
@@ -37,10 +40,10 @@ impl Place {
         Self { system, split, threads, spare_cpu: 0, names_cores: true, is_guarded: false }
     }
 
-    /// In parallel time all systems of Debian's kernel have the same machine, with SMT.
+    /// In parallel time all systems have the same machine. It has SMT, unless the APIC ids are too few for that.
     pub fn parallel(system: System, cores: u32) -> Self {
         let split = Split { cores, service: Service::first(1) };
-        Self { threads: system.threads(), names_cores: false, ..Self::new(system, split) }
+        Self { threads: if 2 * cores <= APIC_IDS { 2 } else { 1 }, names_cores: false, ..Self::new(system, split) }
     }
 
     /// The first CPU of each of these cores, as a list.
@@ -74,7 +77,7 @@ impl Place {
 
     /// The cores on which the guest Linux runs.
     pub fn service(&self) -> Service {
-        if self.system.decouples() { self.split.service } else { Service::first(self.split.cores) }
+        if self.system.decouples() { self.split.service } else { Service::first(self.split.cores * self.threads) }
     }
 
     /// The arguments of Debian's kernel.
@@ -119,6 +122,11 @@ mod tests {
     fn the_module_gets_the_compute_cores_by_their_cpus() {
         let place = Place::new(System::Siblings, Split { cores: 3, service: Service::first(1) });
         assert!(place.set_up().contains("--cores 2,4") && place.machine(&Machine::new(3, "1G")).cores == 6);
+    }
+
+    #[test]
+    fn all_systems_have_the_same_machine_in_parallel_time() {
+        assert!(SYSTEMS.iter().all(|row| Place::parallel(row.system, 9).threads == 2));
     }
 
     #[test]

@@ -203,11 +203,6 @@ impl System {
         matches!(self, Self::Confined | Self::Tuned)
     }
 
-    /// The hardware threads of a core in parallel time.
-    pub fn threads(self) -> u32 {
-        if self.is_boot_mode() { 1 } else { 2 }
-    }
-
     /// Whether the system needs a core without a rank.
     pub fn needs_spare_core(self) -> bool {
         self.row().needs_first_core || self == Self::Confined

@@ -72,7 +72,7 @@ prepare_load() {
 	storm)
 		# The profiler starts its timers by calls to one CPU after the other. Coarse rounds would decide their phases.
 		./control fine-rounds
-		tacet-storm --cpu "$spare_cpu" --before-job --hold --ready "pass-$2/storm" --out "results/storm-$2.json" --times "$operations" &
+		tacet-storm --cpu "$spare_cpu" --without "${storm_lacks-}" --before-job --hold --ready "pass-$2/storm" --out "results/storm-$2.json" --times "$operations" &
 		storm=$!
 		./control await-file "pass-$2" storm
 		sleep "0.0$((seed * 37 % 90 + 10))"

@@ -3,7 +3,7 @@
 # mk writes the file `settings`.
 set -eu
 # `passes` has a word LOAD:MODE:QUANTA:ITERATIONS for each pass.
-passes='' ranks='' decouple='' preload='' heap='' has_siblings='' is_confined='' mpi_settings='' max_calls='' mpi='' first_cpu='' cpus_per_core=''
+passes='' ranks='' decouple='' preload='' heap='' names_tasks='' is_confined='' mpi_settings='' max_calls='' mpi='' first_cpu='' cpus_per_core=''
 # shellcheck source=/dev/null
 . ./settings
 # shellcheck source=fwq/lab/programs/noise/loads.sh
@@ -38,10 +38,8 @@ conduct() {
 
 tar -xf daemons.tar -C / --keep-directory-symlink
 [ -z "$is_confined" ] || any_cpu=$spare_cpu
-if [ -n "$has_siblings" ]; then
-	./control follow-tasks "$(grep -m 1 ' __switch_to$' /proc/kallsyms)"
-	./control compete
-fi
+[ -z "$names_tasks" ] || ./control follow-tasks "$(grep -m 1 ' __switch_to$' /proc/kallsyms)"
+./control compete
 
 # Each launcher has other options for a binding, so the ranks bind themselves.
 bind="exec taskset -c \$(($first_cpu + $cpus_per_core * \${OMPI_COMM_WORLD_RANK:-\$PMI_RANK})) \"\$@\""

@@ -91,7 +91,7 @@ impl<'a> Parts<'a> {
     /// Boots with a script of [`GUEST`], and copies its results to `raw`.
     fn run(&self, boot: &Boot, script: &str, raw: &Path) -> Result<()> {
         fs::create_dir_all(raw)?;
-        let mut machine = parallel::machine(boot.cores(), boot.system.threads(), boot.ranks, boot.seed);
+        let mut machine = parallel::machine(boot.cores(), boot.place().threads, boot.ranks, boot.seed);
         if let Some(package) = boot.mpi.package() {
             let software = SiteSoftware::fetch(self.rig.kernels.builder.cache(), &[package])?;
             machine = parallel::with_cx16(&machine.with_software(&software));
@@ -121,7 +121,7 @@ fn check_places(boot: &Boot, recording: &Recording) -> Result<()> {
     for rank in &recording.ranks {
         let (place, wanted) = (&rank.placement, boot.core_of(rank.rank as u32));
         let cpu = if boot.system.decouples() { place.decoupled_core } else { place.cpu.map(|cpu| cpu as u32) };
-        let core = cpu.map(|cpu| cpu / boot.system.threads());
+        let core = cpu.map(|cpu| cpu / boot.place().threads);
         ensure!(core == Some(wanted), "rank {} was not on core {wanted}, or not decoupled: {place:?}", rank.rank);
     }
     Ok(())

@@ -114,10 +114,12 @@ impl Request<'_> {
     fn boots(&self) -> Vec<Boot> {
         let spare = if self.own.full_node { Spare::None } else { self.own.spare_core };
         let (mut boots, mpi) = (Vec::new(), self.own.mpi);
+        let has_boot_mode = self.systems().iter().any(|system| system.is_boot_mode());
+        let storm_lacks = if has_boot_mode { plan::NOT_IN_BOOT_MODE } else { &[] };
         for ranks in self.common.ranks(&OFFER, 1) {
             boots.push(Boot { mpi, ..Boot::noiseless(ranks, &distinct(self.modes), self.own.step_us) });
             for seed in distinct(&self.common.seeds) {
-                let boot = |system| Boot { spare, seed, mpi, ..Boot::new(system, ranks, self.passes()) };
+                let boot = |system| Boot { spare, seed, mpi, storm_lacks, ..Boot::new(system, ranks, self.passes()) };
                 boots.extend(self.systems().into_iter().map(boot));
             }
         }

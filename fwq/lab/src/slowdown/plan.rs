@@ -54,6 +54,9 @@ impl Pass {
     }
 }
 
+/// The activities of the storm that the small guest Linux lacks.
+pub const NOT_IN_BOOT_MODE: &[&str] = &["ftrace", "kprobe", "module"];
+
 /// One machine with its passes.
 #[derive(Clone, Debug)]
 pub struct Boot {
@@ -68,13 +71,15 @@ pub struct Boot {
     pub mpi: Mpi,
     /// The step of the jobs whose loss is predicted, unless it is that of the passes.
     pub predicted_step_ns: Option<u64>,
+    /// The activities that the storm leaves out, because a system of the comparison lacks them.
+    pub storm_lacks: &'static [&'static str],
 }
 
 impl Boot {
     /// With the first core free, the first seed, and Debian's MPI.
     pub fn new(system: System, ranks: u32, passes: Vec<Pass>) -> Self {
         let (spare, mpi) = (Spare::First, Mpi::default());
-        Self { system, ranks, spare, seed: 1, passes, is_noiseless: false, mpi, predicted_step_ns: None }
+        Self { system, ranks, spare, seed: 1, passes, is_noiseless: false, mpi, predicted_step_ns: None, storm_lacks: &[] }
     }
 
     /// The job against which all systems' slowdowns count: on a quiet, tuned Linux, and without Open MPI's system calls.
@@ -105,12 +110,10 @@ impl Boot {
     }
 
     /// On a full node the loads that are bound share the first core with a rank.
-    fn spare_cpu(&self) -> u32 {
-        if self.spare == Spare::Last && !self.is_first_core_spare() { self.ranks * self.system.threads() } else { 0 }
-    }
-
     pub fn place(&self) -> Place {
-        Place { spare_cpu: self.spare_cpu(), ..Place::parallel(self.system, self.cores()) }
+        let place = Place::parallel(self.system, self.cores());
+        let is_last = self.spare == Spare::Last && !self.is_first_core_spare();
+        Place { spare_cpu: if is_last { self.ranks * place.threads } else { 0 }, ..place }
     }
 
     /// The variables of fwq/lab/programs/noise/passes.sh.
@@ -122,9 +125,11 @@ impl Boot {
         let max_calls = 1000 * (10 + self.passes.iter().map(|pass| pass.seconds).sum::<u64>());
         // The other programs must end before the job does.
         let others_seconds = self.passes.iter().map(|pass| pass.seconds).min().unwrap_or(1) as f64 - 0.25;
+        let place = self.place();
         format!(
-            "passes='{}'\nranks={}\npreload='{}'\ndecouple='{}'\nis_confined={}\nmpi_settings='{}'\nheap='{}'\nhas_siblings={}\nspare_cpu={}\n\
-             seed={}\nothers_seconds={others_seconds}\nmax_calls={max_calls}\nmpi={}\nfirst_cpu={}\ncpus_per_core={}\n",
+            "passes='{}'\nranks={}\npreload='{}'\ndecouple='{}'\nis_confined={}\nmpi_settings='{}'\nheap='{}'\nnames_tasks={}\nspare_cpu={}\n\
+             seed={}\nothers_seconds={others_seconds}\nmax_calls={max_calls}\nmpi={}\nfirst_cpu={}\ncpus_per_core={}\n\
+             storm_lacks='{}'\n",
             Vec::from_iter(self.passes.iter().map(word)).join(" "),
             self.ranks,
             if self.system.is_confined() { LOCK_LIBRARY } else { "" },
@@ -132,12 +137,13 @@ impl Boot {
             if self.system.is_confined() { "yes" } else { "" },
             if self.is_noiseless { "OMPI_MCA_mpi_event_tick_rate=0" } else { "" },
             crate::HEAP,
-            if self.system.threads() == 2 { "yes" } else { "" },
-            self.spare_cpu(),
+            if self.system.is_boot_mode() { "" } else { "yes" },
+            place.spare_cpu,
             self.seed,
             self.mpi.folder(),
-            self.core_of(0) * self.system.threads(),
-            self.system.threads(),
+            self.core_of(0) * place.threads,
+            place.threads,
+            self.storm_lacks.join(","),
         )
     }
 }
@@ -154,14 +160,14 @@ mod tests {
     fn the_spare_core_has_the_bound_loads_and_no_rank() {
         for (system, spare, first_cpu, spare_cpu) in [
             (System::Stock, Spare::First, 2, 0),
-            (System::BootMode, Spare::First, 1, 0),
+            (System::BootMode, Spare::First, 2, 0),
             (System::Siblings, Spare::Last, 0, 4),
             (System::WholeCores, Spare::Last, 2, 0),
             (System::Siblings, Spare::None, 0, 0),
         ] {
             let boot = boot(system, spare);
             assert!(boot.settings().contains(&format!("first_cpu={first_cpu}\n")), "{boot:?}");
-            assert_eq!(boot.spare_cpu(), spare_cpu, "{boot:?}");
+            assert_eq!(boot.place().spare_cpu, spare_cpu, "{boot:?}");
         }
     }
 

@@ -148,9 +148,10 @@ impl Report {
         self.rows.iter().any(|row| !row.predicted.is_empty() && row.calls.is_none())
     }
 
-    /// Whether the small guest Linux has met the storm.
+    /// Whether boot mode was spared activities of the storm that another system has met, as up to release 0.6.0.
     pub fn has_weaker_storm(&self) -> bool {
-        self.rows.iter().any(|row| row.load == Load::Storm && row.system.is_boot_mode())
+        let has_all = |row: &Row| super::plan::NOT_IN_BOOT_MODE.iter().any(|&name| row.operations.contains_key(name));
+        self.rows.iter().any(|row| row.load == Load::Storm && row.system.is_boot_mode()) && self.rows.iter().any(has_all)
     }
 
     /// The causes of all modes and seeds with their shares of the lost time, the largest first.

@@ -83,11 +83,12 @@ impl Boot<'_> {
         files.extend(
             self.programs.iter().enumerate().map(|(number, it)| (format!("programs/{number}"), describe(it).into())),
         );
+        let place = &Place::parallel(system, self.cores);
         // GROMACS asks Open MPI for threads, and Open MPI then needs CMPXCHG16B.
-        let machine = parallel::machine(self.cores, system.threads(), self.cores - 1, seed);
+        let machine = parallel::machine(self.cores, place.threads, self.cores - 1, seed);
         let start = Start {
             title: &self.key.title(),
-            place: &Place::parallel(system, self.cores),
+            place,
             machine: &parallel::with_cx16(&machine),
             arguments: parallel::HIDE_CX16,
             script: &self.script(&runs),

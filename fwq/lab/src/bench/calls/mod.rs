@@ -108,8 +108,8 @@ impl Arguments {
             );
             return host::check(&self.common).and_then(|()| self.variants.check(host::OFFER.systems));
         }
-        let is_without_smt = self.common.systems(self.offer()).iter().all(|system| system.threads() == 1);
-        let most = if self.parts == [Part::Commands] && is_without_smt { MOST_FOR_COMMANDS } else { MAX_RANKS };
+        let is_boot_mode = self.common.systems(self.offer()).iter().all(|system| system.is_boot_mode());
+        let most = if self.parts == [Part::Commands] && is_boot_mode { MOST_FOR_COMMANDS } else { MAX_RANKS };
         self.common.check_up_to(self.offer(), 1, 2, most)?;
         self.variants.check(&self.common.systems(self.offer()))?;
         for &part in self.parts() {
@@ -199,10 +199,11 @@ impl Arguments {
             let names = Vec::from_iter(parts_of(variant).into_iter().map(crate::name)).join(" ");
             script += &format!("switch_off {}\nparts='{names}' measure {number} {}\n", variant.shortcut, variant.words);
         }
+        let place = &Place::parallel(key.system, cores);
         let start = Start {
             title: &key.title(),
-            place: &Place::parallel(key.system, cores),
-            machine: &parallel::machine(cores, key.system.threads(), (cores - 1).min(MAX_RANKS), key.seed)
+            place,
+            machine: &parallel::machine(cores, place.threads, (cores - 1).min(MAX_RANKS), key.seed)
                 .with(["-cpu", &processor]),
             arguments: "",
             script: &script,
