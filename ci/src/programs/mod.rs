@@ -4,5 +4,6 @@ pub mod calls;
 pub mod conformance;
 pub mod loads;
 pub mod modes;
+pub mod open_cpus;
 pub mod random;
 pub mod selftests;

@@ -5,7 +5,7 @@ use crate::boot_mode::guest;
 use crate::figures::benches;
 use crate::harness::suite::Paths::{Checks, Main};
 use crate::harness::suite::{Build, Emulation, Lane, Slice, Suite, Tier, Tools};
-use crate::programs::{calls, conformance, loads, random};
+use crate::programs::{calls, conformance, loads, open_cpus, random};
 
 pub const ROWS: &[Suite] = &[
     Suite {
@@ -24,7 +24,9 @@ pub const ROWS: &[Suite] = &[
                 "linux-guest-patches/tests/decouple-quiet.c",
                 "linux-guest-patches/tests/decouple-stress.c",
                 "linux-guest-patches/tests/decouple-system.c",
+                "linux-guest-patches/tests/faults-test.c",
                 "linux-guest-patches/tests/os-test.c",
+                "linux-guest-patches/tests/stale-test.c",
                 "linux-guest-patches/tests/tables-test.c",
                 "linux-guest-patches/tests/turns-test.c",
                 "ci/tests/guest",
@@ -77,6 +79,32 @@ pub const ROWS: &[Suite] = &[
         tools: Tools::Debug,
         builds: &[Build::Image, Build::SmallLinux, Build::Qemu],
         run: random::in_boot_mode,
+        ..USUAL
+    },
+    Suite {
+        name: "open-cpus",
+        tier: Tier::Full(Slice::BootMode),
+        about: "the guest Linux's scheduler beside ranks, with SMT and two sockets: fixed scenes, and a random mix (`--count` \
+                seconds, `--seed`)",
+        cpu_seconds: Some(50),
+        paths: &[
+            Checks(GUEST_LINUX),
+            Checks(&[
+                "linux-guest-patches/files/arch/um/os-mk/decouple",
+                "linux-guest-patches/files/arch/um/os-mk/stolen.c",
+                "linux-guest-patches/files/arch/um/os-mk/topology.c",
+                "linux-guest-patches/patches/0004-sched-keep-tasks-off-some-cpus.patch",
+                "microkernel/kcore/src/budget.rs",
+                "ci/tests/open-cpus",
+                "ci/src/programs/open_cpus.rs",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::ParallelTime),
+        packages: &[MACHINE, &["qemu", "linux"]],
+        tools: Tools::Debug,
+        builds: &[Build::Image, Build::SmallLinux, Build::Qemu],
+        run: open_cpus::run,
         ..USUAL
     },
     Suite {

@@ -33,6 +33,7 @@ pub const ROWS: &[Suite] = &[
                 "ci/tests/private_functions.rs",
                 "ci/tests/storm.rs",
                 "linux-guest-patches/tests/fpu-home-model.c",
+                "linux-guest-patches/tests/open-test.c",
                 "linux-guest-patches/tests/tsc-rate-test.c",
                 "decouple",
                 "fwq",

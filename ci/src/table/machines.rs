@@ -56,6 +56,7 @@ pub const ROWS: &[Suite] = &[
             Checks(&[
                 "linux-guest-patches/module/compat",
                 "linux-guest-patches/module/Makefile",
+                "linux-guest-patches/processor-bugs",
                 "linux-guest-patches/tests/module/kernels.sh",
                 "ci/tests/busybox-init.sh",
                 "ci/src/module_mode/kernels.rs",

@@ -1,0 +1,246 @@
+/* scenes NAME: one situation of boot mode's scheduler. A failure prints its reason. */
+#include "common.h"
+
+#define RANK	2
+
+/* What the children tell their parent */
+static struct {
+	atomic_long rounds, longest, on_cpu[CPUS];
+	atomic_bool is_ready;
+} *told;
+
+static void await_child(void)
+{
+	while (!atomic_exchange(&told->is_ready, false))
+		usleep(1000);
+}
+
+static pid_t start_daemon(int policy, unsigned long mask)
+{
+	pid_t pid;
+
+	if (!is_child(&pid))
+		return pid;
+	need(bind_to(0, mask));
+	set_policy(policy);
+	for (told->is_ready = true;; told->rounds++) {
+		compute(20 * US);
+		told->on_cpu[sched_getcpu()]++;
+	}
+}
+
+/* The rank makes a call after each @work_ns, and notes the longest call. */
+static pid_t start_rank(int cpu, int flags, long work_ns)
+{
+	pid_t pid;
+
+	if (!is_child(&pid)) {
+		await_child();
+		return pid;
+	}
+	need(become_rank(cpu, flags));
+	for (told->is_ready = true;;) {
+		long took;
+
+		compute(work_ns);
+		took = -now();
+		getppid();
+		took += now();
+		if (took > told->longest)
+			told->longest = took;
+	}
+}
+
+static void sibling(void)
+{
+	start_rank(RANK, 0, MS);
+	for (int count = 0; count < CPUS; count++)
+		start_daemon(SCHED_OTHER, ALL);
+	usleep(300000);
+	for (int cpu = 0; cpu < CPUS; cpu++)
+		expect(!told->on_cpu[cpu] == (cpu / 2 == RANK / 2), "%ld rounds on CPU %d", told->on_cpu[cpu], cpu);
+}
+
+static sem_t asked, answered;
+
+static void *help(void *unused)
+{
+	for (;;) {
+		sem_wait(&asked);
+		compute(MS);
+		told->on_cpu[sched_getcpu()]++;
+		sem_post(&answered);
+	}
+	return NULL;
+}
+
+static void helper(void)
+{
+	pthread_t thread;
+	long took;
+
+	need(become_rank(RANK, 0) && !pthread_create(&thread, NULL, help, NULL));
+	took = -now();
+	for (int step = 0; step < 50; step++) {
+		compute(MS);
+		sem_post(&asked);
+		sem_wait(&answered);
+	}
+	took += now();
+	expect(told->on_cpu[RANK] == 50 && took < 103 * MS, "%ld of 50 on the rank's CPU, in %ld us",
+	       told->on_cpu[RANK], took / US);
+	/* Now the rank wakes while its helper works. */
+	sem_post(&asked);
+	usleep(300);
+	took = -now();
+	compute(5 * MS);
+	took += now();
+	expect(took < 5100 * US && !sem_trywait(&answered), "5 ms of the rank took %ld us", took / US);
+}
+
+static void long_call(void)
+{
+	const long size = 32 << 20;
+	pid_t pid;
+
+	if (is_child(&pid)) {
+		char *buffer = shared(size);
+		int zero = open("/dev/zero", O_RDONLY);
+
+		need(bind_to(0, 1 << RANK));
+		for (told->is_ready = true;;)
+			need(read(zero, buffer, size) == size);
+	}
+	await_child();
+	start_rank(RANK, 0, 20 * US);
+	usleep(1000);
+	told->longest = 0;
+	usleep(30000);
+	expect(told->longest < 50 * US, "a call took %ld us", told->longest / US);
+}
+
+static void real_time(void)
+{
+	char name[32];
+
+	sprintf(name, "scenes[%d]", start_daemon(SCHED_FIFO, 1 << RANK));
+	await_child();
+	expect(!become_rank(RANK, 0) && errno == EADDRNOTAVAIL, "the core was not refused: %m");
+	find("/sys/kernel/decouple/core2/kept_for", name);
+	need(become_rank(RANK + 2, 0));
+}
+
+static void binding(void)
+{
+	start_rank(RANK, 0, MS);
+	need(bind_to(0, 1 << RANK));
+	expect(sched_getcpu() == RANK, "the program runs on CPU %d", sched_getcpu());
+	need(bind_to(0, SERVICE));
+	find("/sys/kernel/decouple/core2/interruptions", "binding");
+}
+
+static void classes(void)
+{
+	const int policies[] = { SCHED_OTHER, SCHED_BATCH, SCHED_IDLE, SCHED_DEADLINE, SCHED_RR, SCHED_FIFO };
+
+	for (int cpu = RANK; cpu < CPUS; cpu += 2)
+		start_rank(cpu, 0, 100 * US);
+	/* The real-time daemons would leave this program no CPU. */
+	need(!sched_setscheduler(0, SCHED_FIFO | SCHED_RESET_ON_FORK, &(struct sched_param){ 2 }));
+	told->longest = 0;
+	for (int i = 0; i < 12; i++) {
+		start_daemon(policies[i / 2], ALL);
+		await_child();
+	}
+	usleep(300000);
+	expect(told->rounds && told->longest < 50 * US, "a call took %ld us", told->longest / US);
+}
+
+static long steal_ticks(void)
+{
+	long ticks;
+
+	need(sscanf(find("/proc/stat", "cpu "), "cpu %*d %*d %*d %*d %*d %*d %*d %ld", &ticks) == 1);
+	return ticks;
+}
+
+static void budget(void)
+{
+	long stolen, rounds;
+
+	for (int cpu = RANK; cpu < CPUS; cpu += 2)
+		start_rank(cpu, DECOUPLE_REMOTE_CALLS, 0);
+	start_daemon(SCHED_OTHER, 1);
+	need(bind_to(0, 2));
+	await_child();
+	stolen = -steal_ticks(), rounds = -told->rounds;
+	usleep(100000);
+	stolen += steal_ticks(), rounds += told->rounds;
+	expect(rounds * 20 * US >= 50 * MS && stolen, "the daemon ran for %ld of 100 ms, with %ld ticks of steal",
+	       rounds / 50, stolen);
+}
+
+static void throttled(void)
+{
+	pid_t pid = start_rank(RANK, 0, 1000 * MS);
+	long took;
+
+	mkdir("/sys/fs/cgroup/throttled", 0755);
+	need(put("/sys/fs/cgroup/throttled/cgroup.procs", "%d", pid));
+	need(put("/sys/fs/cgroup/throttled/cpu.max", "10000 1000000"));
+	usleep(100000);
+	took = -now();
+	need(bind_to(pid, 1 << (RANK + 2)));
+	took += now();
+	need(put("/sys/fs/cgroup/throttled/cpu.max", "max"));
+	expect(took < 50 * MS, "the move took %ld ms", took / MS);
+}
+
+static long count_of_rank(const char *row)
+{
+	long count;
+
+	need(sscanf(find("/proc/interrupts", row), "%*s %*d %*d %ld", &count) == 1);
+	return count;
+}
+
+static long switches_of(pid_t pid)
+{
+	char path[32];
+
+	sprintf(path, "/proc/%d/status", pid);
+	return atol(strchr(find(path, "nonvoluntary"), ':') + 1);
+}
+
+static void counters(void)
+{
+	pid_t pid = start_rank(RANK, 0, 1000 * MS);
+	long ticks = -count_of_rank("LOC:"), taken = -count_of_rank("DEP:"), switches = -switches_of(pid);
+
+	/* This runs a kernel thread on each CPU. */
+	need(put("/proc/sys/vm/stat_refresh", "1"));
+	usleep(200000);
+	ticks += count_of_rank("LOC:"), taken += count_of_rank("DEP:"), switches += switches_of(pid);
+	expect(!ticks && taken && !switches, "%ld ticks, %ld for the deputy, %ld switches", ticks, taken, switches);
+}
+
+int main(int count, char **words)
+{
+	const struct {
+		const char *name;
+		void (*play)(void);
+	} scenes[] = {
+		{ "sibling", sibling }, { "helper", helper }, { "long-call", long_call },
+		{ "real-time", real_time }, { "binding", binding }, { "classes", classes },
+		{ "budget", budget }, { "throttled", throttled }, { "counters", counters },
+	};
+
+	/* The children of the last scene must have gone. */
+	usleep(50000);
+	emulator(SET_QUANTUM, FOR_NOISE);
+	told = shared(sizeof(*told));
+	for (size_t i = 0; count == 2 && i < sizeof(scenes) / sizeof(*scenes); i++)
+		if (!strcmp(words[1], scenes[i].name))
+			return scenes[i].play(), 0;
+	return 2;
+}
