@@ -59,14 +59,14 @@ void decouple_reserve_core(struct decouple_core *core, struct decouple_file *fil
 		cpumask_clear_cpu(core->number, &decouple_reserved);
 }
 
-/* True if @task belongs to the process @ancestor, or descends from it. */
-bool decouple_descends_from(struct task_struct *task, struct pid *ancestor)
+/* True if @task belongs to the process @ancestor, or descends from it in fewer than @generations. */
+bool decouple_descends_within(struct task_struct *task, struct pid *ancestor, int generations)
 {
 	bool found = false;
 
 	rcu_read_lock();
 	/* The parent of a task that has been reaped may have been freed. */
-	for (; task->pid && pid_alive(task); task = rcu_dereference(task->real_parent)) {
+	for (; generations-- && task->pid && pid_alive(task); task = rcu_dereference(task->real_parent)) {
 		if (task_tgid(task) == ancestor) {
 			found = true;
 			break;

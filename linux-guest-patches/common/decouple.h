@@ -182,7 +182,8 @@ void decouple_release(struct decouple_seat *seat);
 bool decouple_send_back(struct decouple_seat *seat);
 struct task_struct *decouple_occupant(struct decouple_core *core);
 struct decouple_core *decouple_named_core(unsigned int number);
-bool decouple_descends_from(struct task_struct *task, struct pid *ancestor);
+bool decouple_descends_within(struct task_struct *task, struct pid *ancestor, int generations);
+#define decouple_descends_from(task, ancestor)	decouple_descends_within(task, ancestor, INT_MAX)
 int decouple_give_core(unsigned int cpu);
 void decouple_take_core(unsigned int cpu);
 int decouple_make_cores(void);

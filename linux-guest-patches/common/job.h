@@ -23,6 +23,7 @@ struct decouple_job {
 	u64 linux_ns, decoupled_ns, linux_ns_of_round, decoupled_ns_before_round;
 	u64 all_ns;		/* with the time before the first move */
 	pid_t launcher;
+	int family;		/* of boot mode's loan.c */
 	struct decouple_costs costs;	/* of the stays on cores that have ended */
 };
 

@@ -125,7 +125,8 @@ fn choose(core: &Core) {
     }
     let runs = next.as_deref().or(keep);
     let contended = runs.filter(|thread| queue.ready.first_priority() == Some(thread.priority()));
-    if has_deputies {
+    // The last deputy may have been deleted while it ran.
+    if has_deputies || core.budget.get().is_in_use() {
         deputy::note_choice(core, &queue, runs, next.is_some());
     }
     let is_pressed = !is_spent && contended.is_some() && queue.ready.first().is_some_and(presses);

@@ -47,6 +47,11 @@ impl Budget {
         self.credit < 0
     }
 
+    /// Whether the last choice was a deputy.
+    pub fn is_in_use(&self) -> bool {
+        self.present != Use::Other
+    }
+
     /// Notes the scheduler's choice, after [`Self::settle`]. `is_switch`: the core changes its thread.
     pub fn begin(&mut self, next: Use, is_switch: bool, tsc_hz: u64) {
         self.present = next;

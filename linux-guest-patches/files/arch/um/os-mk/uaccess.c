@@ -237,6 +237,11 @@ static noinline bool touch_special(unsigned long user, void *kernel, unsigned lo
 	if (!is_user(user))
 		return false;
 	do {
+		/* The first access to vmalloc memory faults, which must not happen under that lock. */
+		if (op != CLEAR) {
+			READ_ONCE(*(char *)kernel);
+			READ_ONCE(*(char *)(kernel + n - 1));
+		}
 		guard(irqsave)();
 		err = touch_under_flush_lock(user, kernel, n, op);
 	} while (err == -ENOMEM && mk_drop_tables());

@@ -14,6 +14,9 @@
 #include "decouple.h"
 #include "open.h"
 
+/* The scheduler's locks are held, so a user's chain of parents is followed only so far. */
+#define GENERATIONS	32
+
 /* The compute cores whose physical core has another one that is occupied. Under decouple_lock. */
 static struct cpumask beside;
 
@@ -44,7 +47,7 @@ static bool is_reserved_for(struct decouple_file *holder, struct task_struct *p)
 {
 	if (READ_ONCE(holder->cgroup))
 		return task_under_cgroup_hierarchy(p, holder->cgroup);
-	return decouple_descends_from(p, READ_ONCE(holder->owner));
+	return decouple_descends_within(p, READ_ONCE(holder->owner), GENERATIONS);
 }
 
 /* Adds the cores that are reserved for others than @p to @taken. */
@@ -90,11 +93,15 @@ static bool apply_rule(struct task_struct *p, struct cpumask *open)
 		.beside = cpumask_bits(&loud),
 		/* A kernel thread runs on the deputy while the core computes. */
 		.keeps_affinity = p->flags & PF_KTHREAD || rt_or_dl_task_policy(p) ||
-				  READ_ONCE(p->thread.insists),
+				  (READ_ONCE(p->thread.insists) &&
+				   !cpumask_intersects(&p->cpus_mask, &decouple_reserved)),
 		.refuge = -1,
 	};
 	unsigned int first = cpumask_first(&p->cpus_mask);
 
+	/* Linux widens such an affinity. */
+	if (!cpumask_intersects(&p->cpus_mask, cpu_active_mask))
+		return false;
 	cpumask_copy(&taken, &decouple_occupied);
 	cpumask_andnot(&loud, &beside, &mk_service_cpus);
 	if (READ_ONCE(p->thread.family))
@@ -144,6 +151,7 @@ static bool may_be_closed(unsigned int cpu)
  *
  * A CPU that is open to all compares itself only with such CPUs. Idle ones that take no task would
  * lower the average, and nobody would pull. Any other CPU serves the few tasks that may use it.
+ * Both kinds relieve a CPU on which such tasks wait for each other.
  *
  * Return: false if no CPU is closed.
  */
@@ -155,8 +163,8 @@ bool decouple_limit_balance(int dst, struct cpumask *cpus)
 	if (cpumask_empty(&decouple_occupied) && cpumask_empty(&decouple_reserved))
 		return false;
 	for_each_cpu(cpu, cpus)
-		if (is_open ? may_be_closed(cpu) :
-			      decouple_is_occupied(cpu) && !decouple_is_lent(cpu))
+		if ((decouple_is_occupied(cpu) && !decouple_is_lent(cpu)) ||
+		    (is_open && may_be_closed(cpu) && !sched_has_company(cpu)))
 			__cpumask_clear_cpu(cpu, cpus);
 	return true;
 }
@@ -220,17 +228,25 @@ void decouple_note_arrival(struct task_struct *next)
 		work->func = NULL;
 }
 
+static bool are_related(struct task_struct *one, struct task_struct *other)
+{
+	return one->thread.family && one->thread.family == other->thread.family;
+}
+
 /*
  * @task has just been bound. A stranger that names one occupied CPU wants that very CPU, as a library
  * does that reads the topology. So the stranger runs there, and the interruption is counted. A
- * reservation still keeps strangers out.
+ * reservation still keeps strangers out, and so does the core's next occupant.
  */
 void decouple_note_binding(struct task_struct *task)
 {
 	int cpu = decouple_only_cpu(task);
-	bool insists = cpu >= 0 && decouple_is_occupied(cpu) && !READ_ONCE(task->thread.family) &&
-		       !cpumask_test_cpu(cpu, &decouple_reserved);
+	struct task_struct *occupant;
+	bool insists;
 
+	guard(spinlock)(&decouple_lock);
+	occupant = cpu < 0 ? NULL : decouple_occupant(&decouple_cores[cpu]);
+	insists = occupant && !are_related(task, occupant) && !decouple_cores[cpu].reserved;
 	WRITE_ONCE(task->thread.insists, insists);
 	if (insists)
 		kick_process(task);
@@ -254,7 +270,7 @@ static bool needs_cpu(struct task_struct *other, unsigned int cpu, struct task_s
 	unsigned int another;
 
 	if (!rt_or_dl_task_policy(other) || other->flags & (PF_KTHREAD | PF_EXITING) ||
-	    READ_ONCE(other->thread.family) || !cpumask_test_cpu(cpu, &other->cpus_mask))
+	    are_related(other, task) || !cpumask_test_cpu(cpu, &other->cpus_mask))
 		return false;
 	for_each_cpu_and(another, &other->cpus_mask, cpu_active_mask)
 		if (another != cpu && !decouple_is_occupied(another))
@@ -264,7 +280,8 @@ static bool needs_cpu(struct task_struct *other, unsigned int cpu, struct task_s
 
 /*
  * True if @task must not have @core, because a real-time task would have to share it: such a task
- * never leaves its affinity. The core's file `kept_for` then names that task.
+ * never leaves its affinity. The core's file `kept_for` then names that task. Other tasks no longer
+ * insist on that CPU.
  */
 bool decouple_keeps_core(struct decouple_core *core, struct task_struct *task)
 {
@@ -277,6 +294,8 @@ bool decouple_keeps_core(struct decouple_core *core, struct task_struct *task)
 		return false;
 	guard(rcu)();
 	for_each_process_thread(process, other) {
+		if (other->thread.insists && cpumask_test_cpu(core->number, &other->cpus_mask))
+			WRITE_ONCE(other->thread.insists, false);
 		if (!needs_cpu(other, core->number, task))
 			continue;
 		snprintf(first->keeper, sizeof(first->keeper),

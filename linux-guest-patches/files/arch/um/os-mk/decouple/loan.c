@@ -29,6 +29,14 @@ struct loan {
 
 static DEFINE_PER_CPU(struct loan, loans);
 
+/* Unlike a PID, the number of a family does not come back soon. */
+static pid_t new_family(void)
+{
+	static atomic_t last;
+
+	return atomic_inc_return(&last) ?: atomic_inc_return(&last);
+}
+
 static bool is_of(struct task_struct *p, pid_t family)
 {
 	return family && READ_ONCE(p->thread.family) == family;
@@ -54,10 +62,11 @@ bool decouple_tolerates(struct task_struct *p, int cpu)
 /* Makes @task one of the family of @job. The caller is no stranger either: it becomes the watcher. */
 void decouple_note_member(struct task_struct *task, struct decouple_job *job)
 {
-	WRITE_ONCE(task->thread.family, pid_nr(job->first));
+	job->family = job->family ?: new_family();
+	WRITE_ONCE(task->thread.family, job->family);
 	WRITE_ONCE(task->thread.insists, false);
 	if (!current->thread.family)
-		WRITE_ONCE(current->thread.family, pid_nr(job->first));
+		WRITE_ONCE(current->thread.family, job->family);
 }
 
 /* The tasks of this CPU act on a change of its state, or of its sibling's. */
@@ -97,10 +106,13 @@ void decouple_close_core(struct decouple_seat *seat)
 	unsigned int cpu = seat->core->number;
 
 	lockdep_assert_held(&decouple_lock);
-	scoped_guard(rcu) {
-		if (!task->thread.family && pid_alive(task))
+	if (!task->thread.family) {
+		pid_t family = new_family();
+
+		guard(rcu)();
+		if (pid_alive(task))
 			for_each_thread(task, thread) {
-				WRITE_ONCE(thread->thread.family, task_tgid_nr(task));
+				WRITE_ONCE(thread->thread.family, family);
 				WRITE_ONCE(thread->thread.insists, false);
 			}
 	}

@@ -11,8 +11,8 @@
  *   4. the free CPUs of its cpuset               the same
  *   5. its affinity                              the task shares a core with a decoupled thread
  *
- * A task that is bound to one CPU gets only one CPU of set 3 or 4, so that all tasks of that CPU
- * still take turns.
+ * A task that is bound to one CPU gets only one CPU of set 3 or 4, so that the tasks that have left
+ * that CPU still take turns.
  */
 #ifndef __DECOUPLE_OPEN_H
 #define __DECOUPLE_OPEN_H

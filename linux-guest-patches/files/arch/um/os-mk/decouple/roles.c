@@ -78,15 +78,21 @@ static ssize_t role_store(struct kobject *kobj, struct kobj_attribute *attr, con
 {
 	unsigned int cpu = decouple_core_of(kobj)->number;
 	bool to_compute = sysfs_streq(buf, "compute");
-	int err = 0;
+	int err;
 
 	if (!to_compute && !sysfs_streq(buf, "service"))
 		return -EINVAL;
-	guard(mutex)(&changing);
-	cpus_read_lock();
-	if (to_compute != is_compute(cpu))
-		err = to_compute ? make_compute(cpu) : make_service(cpu);
-	cpus_read_unlock();
+	/* cpus_read_lock() would not wait for a CPU that is released, but not yet on its way down. */
+	err = lock_device_hotplug_sysfs();
+	if (err)
+		return err;
+	scoped_guard(mutex, &changing) {
+		cpus_read_lock();
+		if (to_compute != is_compute(cpu))
+			err = to_compute ? make_compute(cpu) : make_service(cpu);
+		cpus_read_unlock();
+	}
+	unlock_device_hotplug();
 	return err ?: count;
 }
 
