@@ -81,7 +81,12 @@ pub fn leave(core: &Core, thread: &Thread) {
 /// The deputy's work is mostly short, so the core polls before it sleeps.
 fn await_side(core: &Core, thread: &Thread) {
     let roused = &thread.pair.roused;
-    if poll::briefly(core, || roused.load(Ordering::Acquire) != 0) == poll::Seen::Nothing {
+    let seen = poll::briefly(core, || roused.load(Ordering::Acquire) != 0);
+    if seen != poll::Seen::Answer {
+        // Other cores could wake the vCPU again and again.
+        arch::admit_interrupts();
+    }
+    if seen == poll::Seen::Nothing {
         thread.rest.state.sleep(roused);
     }
 }
