@@ -59,8 +59,11 @@ impl Outcome<'_> {
     /// The reason why a thread that was to have a core had none.
     fn hindrance(&self) -> Option<String> {
         let has = |event| self.state.events & event != 0;
+        // Meters of latency bind their idle main thread away on purpose.
+        let has_worked = self.state.linux_ns.max(self.account.sum_ns()) >= WORTH_TELLING_NS;
+        let is_intended = self.threads == Threads::All && !has_worked && self.state.decoupled_ns > 0;
         Some(match self.threads {
-            _ if has(abi::JOB_BOUND_AWAY) => {
+            _ if has(abi::JOB_BOUND_AWAY) && !is_intended => {
                 "a thread ran on Linux, because its affinity had no compute core: see `corectl list`".into()
             }
             _ if has(abi::JOB_REFUSED) => {
@@ -187,6 +190,12 @@ mod tests {
     fn much_time_on_linux_comes_with_its_cause() {
         let line = line(Threads::Main, abi::JOB_BOUND_AWAY, [9, 1]);
         assert!(line.contains("90 %") && line.contains("no compute core"), "{line}");
+    }
+
+    #[test]
+    fn an_idle_thread_that_is_bound_away_is_told_only_if_no_other_had_a_core() {
+        assert_eq!(line(Threads::All, abi::JOB_BOUND_AWAY, [0, 9]), "");
+        assert!(line(Threads::All, abi::JOB_BOUND_AWAY, [0, 0]).contains("no compute core"));
     }
 
     #[test]
