@@ -61,18 +61,16 @@ fn watch_visit(deputy: &Thread, vcpu: &Thread) {
 /// the deputies' budget is spent.
 #[inline(never)]
 pub fn settle(core: &Core, queue: &RunQueue) -> bool {
-    let mut budget = core.budget.get();
-    let (before, ticks) = budget.settle(time::tsc(), time::tsc_hz());
-    core.budget.set(budget);
+    let (ticks, is_spent) = core.budget.settle(time::tsc(), time::tsc_hz());
     for page in queue.vcpus.iter().flatten().filter_map(|vcpu| vcpu.vcpu_page()) {
-        let account = match before {
+        let account = match core.budget.present.get() {
             Use::Other => break,
             Use::DeputyAlone => word!(page.stolen_idle),
             Use::DeputyFirst => word!(page.stolen),
         };
         account.fetch_add(ticks, Ordering::Relaxed);
     }
-    budget.is_spent()
+    is_spent
 }
 
 /// After that choice: the core `runs` this thread, or none.
@@ -83,9 +81,7 @@ pub fn note_choice(core: &Core, queue: &RunQueue, runs: Option<&Thread>, is_swit
         Some(_) if queue.waiting_vcpu(None).is_some() => Use::DeputyFirst,
         Some(_) => Use::DeputyAlone,
     };
-    let mut budget = core.budget.get();
-    budget.begin(next, is_switch, time::tsc_hz());
-    core.budget.set(budget);
+    core.budget.begin(next, is_switch, time::tsc_hz());
 }
 
 /// RESUME_JOIN: Linux has done its work.

@@ -3,7 +3,7 @@
 use core::sync::atomic::{Ordering, fence};
 
 use abi::Error;
-use kcore::handshake;
+use kcore::{budget::Use, handshake};
 use kobj::Sleeper;
 
 use crate::arch::{self, time};
@@ -126,7 +126,7 @@ fn choose(core: &Core) {
     let runs = next.as_deref().or(keep);
     let contended = runs.filter(|thread| queue.ready.first_priority() == Some(thread.priority()));
     // The last deputy may have been deleted while it ran.
-    if has_deputies || core.budget.get().is_in_use() {
+    if has_deputies || core.budget.present.get() != Use::Other {
         deputy::note_choice(core, &queue, runs, next.is_some());
     }
     let is_pressed = !is_spent && contended.is_some() && queue.ready.first().is_some_and(presses);

@@ -47,7 +47,7 @@ pub struct Core {
     /// See [`Core::set_slice_end`].
     pub slice_end: Cell<u64>,
     /// Of the core's deputies.
-    pub budget: Cell<Budget>,
+    pub budget: Budget,
     /// Whether the debug registers hold a user context's breakpoints.
     pub has_breakpoints: Cell<bool>,
     /// Whether user mode may use tiles (AMX).

@@ -48,12 +48,9 @@ impl RunQueue {
 
     /// A vCPU of this core that waits for it, and is not `other`.
     pub fn waiting_vcpu(&self, other: Option<&Thread>) -> Option<&Ref<Thread>> {
-        let waits = |vcpu: &&Ref<Thread>| {
-            vcpu.rest.state.is(State::Ready)
-                && Some(vcpu.priority()) == self.ready.first_priority()
-                && other.is_none_or(|other| !vcpu.is(other))
-        };
-        self.vcpus.iter().flatten().find(waits)
+        let ready = self.vcpus.iter().flatten().filter(|vcpu| vcpu.rest.state.is(State::Ready));
+        let mut first = ready.filter(|vcpu| Some(vcpu.priority()) == self.ready.first_priority());
+        first.find(|vcpu| other.is_none_or(|other| !vcpu.is(other)))
     }
 
     pub fn deputies(&self) -> impl Iterator<Item = Ref<Thread>> {

@@ -3,6 +3,8 @@
 //! All deputies of a core have one account. They pay three units for each tick that a vCPU waits, and get two units for each
 //! other tick. So they have at most two fifths of a busy core. The rest of half is for the switches, which nobody counts.
 
+use core::cell::Cell;
+
 /// The account holds this part of a second at most. That is enough for the ticks of all deputies, which come together.
 const BURSTS_PER_SECOND: u64 = 5_000;
 /// Each turn costs this part of a second, because a short turn takes more from the vCPU than its own length.
@@ -23,40 +25,30 @@ pub enum Use {
 }
 
 /// All-zero is the budget of a core that has had no deputy yet.
-#[derive(Clone, Copy, Debug)]
 pub struct Budget {
-    credit: i64,
+    credit: Cell<i64>,
     /// The TSC from which on `present` holds.
-    since: u64,
-    present: Use,
+    since: Cell<u64>,
+    pub present: Cell<Use>,
 }
 
 impl Budget {
-    /// Settles the account up to `now`. Returns the use of the core since the last call, and its ticks.
-    pub fn settle(&mut self, now: u64, tsc_hz: u64) -> (Use, u64) {
-        let ticks = now.saturating_sub(core::mem::replace(&mut self.since, now));
+    /// Settles the account up to `now`. Returns the ticks since the last call, and whether the deputies must let a waiting
+    /// vCPU run.
+    pub fn settle(&self, now: u64, tsc_hz: u64) -> (u64, bool) {
+        let ticks = now.saturating_sub(self.since.replace(now));
         let most = (tsc_hz / BURSTS_PER_SECOND) as i64 * PRICE;
-        let rate = if self.present == Use::DeputyFirst { -PRICE } else { GAIN };
+        let rate = if self.present.get() == Use::DeputyFirst { -PRICE } else { GAIN };
         // A debt is bounded, too: a vCPU that spins for a deputy's lock lets that deputy run.
-        self.credit = (self.credit + rate * ticks.min(tsc_hz) as i64).clamp(-2 * most, most);
-        (self.present, ticks)
-    }
-
-    /// Whether the deputies must let a waiting vCPU run.
-    pub fn is_spent(&self) -> bool {
-        self.credit < 0
-    }
-
-    /// Whether the last choice was a deputy.
-    pub fn is_in_use(&self) -> bool {
-        self.present != Use::Other
+        self.credit.update(|credit| (credit + rate * ticks.min(tsc_hz) as i64).clamp(-2 * most, most));
+        (ticks, self.credit.get() < 0)
     }
 
     /// Notes the scheduler's choice, after [`Self::settle`]. `is_switch`: the core changes its thread.
-    pub fn begin(&mut self, next: Use, is_switch: bool, tsc_hz: u64) {
-        self.present = next;
+    pub fn begin(&self, next: Use, is_switch: bool, tsc_hz: u64) {
+        self.present.set(next);
         if next == Use::DeputyFirst && is_switch {
-            self.credit -= (tsc_hz / SWITCHES_PER_SECOND) as i64 * PRICE;
+            self.credit.update(|credit| credit - (tsc_hz / SWITCHES_PER_SECOND) as i64 * PRICE);
         }
     }
 }
@@ -69,15 +61,18 @@ mod tests {
     const HZ: u64 = 1_000_000_000;
     const SLICE: u64 = 200_000;
 
+    fn budget(credit: i64, present: Use) -> Budget {
+        Budget { credit: credit.into(), since: 0.into(), present: present.into() }
+    }
+
     /// The share of the deputies, if they always want the core for turns of up to `longest` ticks.
     fn share(seed: u64, longest: u64) -> f64 {
-        let (mut budget, mut random) =
-            (Budget { credit: 0, since: 0, present: Use::Other }, fastrand::Rng::with_seed(seed));
+        let (budget, mut random) = (budget(0, Use::Other), fastrand::Rng::with_seed(seed));
         let (mut now, mut taken) = (HZ, 0);
         while now < HZ + HZ / 10 {
-            let (before, ticks) = budget.settle(now, HZ);
-            taken += if before == Use::DeputyFirst { ticks } else { 0 };
-            let (next, most) = if budget.is_spent() { (Use::Other, SLICE) } else { (Use::DeputyFirst, longest) };
+            let (ticks, is_spent) = budget.settle(now, HZ);
+            taken += if budget.present.get() == Use::DeputyFirst { ticks } else { 0 };
+            let (next, most) = if is_spent { (Use::Other, SLICE) } else { (Use::DeputyFirst, longest) };
             budget.begin(next, true, HZ);
             now += random.u64(1..=most);
         }
@@ -96,8 +91,6 @@ mod tests {
 
     #[test]
     fn work_on_an_idle_core_is_free() {
-        let mut budget = Budget { credit: -1, since: 0, present: Use::DeputyAlone };
-        assert_eq!(budget.settle(u64::MAX, HZ), (Use::DeputyAlone, u64::MAX));
-        assert!(!budget.is_spent());
+        assert_eq!(budget(-1, Use::DeputyAlone).settle(u64::MAX, HZ), (u64::MAX, false));
     }
 }

@@ -79,7 +79,17 @@ impl Boot {
     /// With the first core free, the first seed, and Debian's MPI.
     pub fn new(system: System, ranks: u32, passes: Vec<Pass>) -> Self {
         let (spare, mpi) = (Spare::First, Mpi::default());
-        Self { system, ranks, spare, seed: 1, passes, is_noiseless: false, mpi, predicted_step_ns: None, storm_lacks: &[] }
+        Self {
+            system,
+            ranks,
+            spare,
+            seed: 1,
+            passes,
+            is_noiseless: false,
+            mpi,
+            predicted_step_ns: None,
+            storm_lacks: &[],
+        }
     }
 
     /// The job against which all systems' slowdowns count: on a quiet, tuned Linux, and without Open MPI's system calls.

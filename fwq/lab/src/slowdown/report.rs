@@ -151,7 +151,8 @@ impl Report {
     /// Whether boot mode was spared activities of the storm that another system has met, as up to release 0.6.0.
     pub fn has_weaker_storm(&self) -> bool {
         let has_all = |row: &Row| super::plan::NOT_IN_BOOT_MODE.iter().any(|&name| row.operations.contains_key(name));
-        self.rows.iter().any(|row| row.load == Load::Storm && row.system.is_boot_mode()) && self.rows.iter().any(has_all)
+        self.rows.iter().any(|row| row.load == Load::Storm && row.system.is_boot_mode())
+            && self.rows.iter().any(has_all)
     }
 
     /// The causes of all modes and seeds with their shares of the lost time, the largest first.
