@@ -15,7 +15,7 @@ use crate::arch::{Registers, late, loader, machine_check, memory, ports, sensor}
 use crate::object::{
     CSpace, Capability, Cpu, Endpoint, Header, Held, IrqHandler, IrqSource, Kind, Machine, Notification, Object, Pages,
     Parent, Range, Recall, Ref, Reply, Target, Task, Thread, Untyped, claim_vector, create, create_child,
-    create_leader, reachable_core,
+    reachable_core,
 };
 use crate::percore::{core, core_count};
 use crate::{get, log, panic, set};
@@ -175,7 +175,7 @@ fn followers(call: Call, untyped: &Ref<Untyped>) -> Result<Answered, Refusal> {
             let pages = Some(first).filter(|&pages| pages != 0).ok_or(Error::BadArgument).argument(0)?;
             space.check_empty(slot).argument(1)?;
             let next = call.operands()?.take::<Untyped>(next, abi::RIGHT_ALL).argument(2)?;
-            let leader = create_leader(untyped, pages, next.object).argument(0)?;
+            let leader = create_child(untyped, pages, Some(next.object)).argument(0)?;
             space.insert_new(slot, leader.any(), Some(call.parent()?)).argument(1)?;
         }
         abi::UNTYPED_PREFER if first < core_count() as u64 => untyped.prefer(first as usize),
@@ -189,7 +189,7 @@ fn followers(call: Call, untyped: &Ref<Untyped>) -> Result<Answered, Refusal> {
 fn make(payer: &Ref<Untyped>, kind: u64, size: u64) -> Result<Ref<Header>, Refusal> {
     Ok(match kind {
         abi::KIND_UNTYPED | abi::KIND_RANGE if size == 0 || size > 1 << 32 => Err(Error::BadArgument).argument(1)?,
-        abi::KIND_UNTYPED => create_child(payer, size).argument(1)?.any(),
+        abi::KIND_UNTYPED => create_child(payer, size, None).argument(1)?.any(),
         abi::KIND_RANGE => Range::create(payer, size, Pages::wiped).argument(1)?.any(),
         abi::KIND_RAW_RANGE if payer.is_from_boot() => Range::create(payer, size, Pages::unwiped).argument(1)?.any(),
         abi::KIND_CSPACE => CSpace::create(payer, size).argument(1)?.any(),
@@ -300,6 +300,9 @@ fn range(call: Call, range: &Ref<Range>) -> Result<Answered, Refusal> {
 }
 
 fn irq(call: Call, handler: &IrqHandler) -> Result<Answered, Refusal> {
+    let named_core = || -> Result<usize, Refusal> {
+        Ok(call.operands()?.take::<Cpu>(call.words()[0], abi::RIGHT_WRITE).argument(0)?.object.index)
+    };
     match call.method() {
         abi::IRQ_BIND => {
             let target = call.operands()?.take_any(call.words()[0], abi::RIGHT_WRITE);
@@ -310,15 +313,8 @@ fn irq(call: Call, handler: &IrqHandler) -> Result<Answered, Refusal> {
             handler.hold_level(false);
             return call.answer([has_come.into(), 0]);
         }
-        abi::IRQ_CORE => {
-            let cpu = call.operands()?.take::<Cpu>(call.words()[0], abi::RIGHT_WRITE).argument(0)?;
-            handler.listen_on(cpu.object.index);
-        }
-        abi::IRQ_MSI => {
-            let cpu = call.operands()?.take::<Cpu>(call.words()[0], abi::RIGHT_WRITE).argument(0)?;
-            let core = reachable_core(cpu.object.index).argument(0)?;
-            return call.answer(handler.message(core));
-        }
+        abi::IRQ_CORE => handler.listen_on(named_core()?),
+        abi::IRQ_MSI => return call.answer(handler.message(reachable_core(named_core()?).argument(0)?)),
         _ => return Err(Error::BadMethod.into()),
     }
     call.answer([0; 2])
@@ -369,12 +365,8 @@ fn machine(call: Call, machine: &Machine) -> Result<Answered, Refusal> {
         }
         #[cfg(feature = "check")]
         kcore::check::MACHINE_CHECK => return call.answer(crate::check::run(a != 0)),
-        abi::MACHINE_EXIT => {
-            if a > 127 {
-                return Err(Error::BadArgument).argument(0);
-            }
-            panic::exit(a as u32, [b, c, d])
-        }
+        abi::MACHINE_EXIT if a > 127 => Err(Error::BadArgument).argument(0)?,
+        abi::MACHINE_EXIT => panic::exit(a as u32, [b, c, d]),
         abi::MACHINE_PORT => {
             let port = u16::try_from(a).map_err(|_| Error::BadArgument).argument(0)?;
             // SAFETY: the holder of the Machine capability is trusted with all devices.

@@ -40,7 +40,7 @@ extern "C" fn late_main(boot: &LateBoot) -> ! {
     };
     core.link.set(to_virtual(boot.shared).cast());
     core.load_tables();
-    core.set_number_segment(boot.number_segment);
+    core.tables.set_number_segment(boot.number_segment);
     arch::init_cpu_features(boot.tsc_aux, boot.xcr0);
     arch::machine_check::init();
     arch::late::clear_debug_controls();

@@ -247,13 +247,10 @@ fn hand_on() {
 /// ring no longer holds is moved to the oldest byte.
 pub fn read(position: u64, buffer: &mut [u8]) -> (usize, u64) {
     let log = LOG.lock();
-    let mut at = position.clamp(log.end.saturating_sub(RING as u64), log.end);
+    let at = position.clamp(log.end.saturating_sub(RING as u64), log.end);
     let count = buffer.len().min((log.end - at) as usize);
-    for byte in &mut buffer[..count] {
-        *byte = log.bytes[at as usize % RING];
-        at += 1;
-    }
-    (count, at)
+    buffer.iter_mut().zip(log.since(at)).for_each(|(place, byte)| *place = byte);
+    (count, at + count as u64)
 }
 
 /// Takes the kernel's own messages from the macros of the crate `log`.

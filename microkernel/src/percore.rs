@@ -199,10 +199,6 @@ impl Core {
         unsafe { self.guest.get().as_ref() }
     }
 
-    pub fn set_number_segment(&self, descriptor: u64) {
-        self.tables.set_number_segment(descriptor);
-    }
-
     #[inline]
     pub fn set_task(&self, task: *const Task) {
         self.task.store(task.cast_mut(), Ordering::Relaxed);

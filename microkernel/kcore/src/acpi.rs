@@ -63,23 +63,10 @@ impl Console {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Malformed {
-    Rsdp,
-    RootTable,
-    /// There is no usable MADT, so the cores are unknown.
-    Madt,
-}
-
-impl core::fmt::Display for Malformed {
-    fn fmt(&self, f: &mut core::fmt::Formatter) -> core::fmt::Result {
-        f.write_str(match self {
-            Self::Rsdp => "the boot loader names no RSDP",
-            Self::RootTable => "the RSDP leads to no RSDT or XSDT",
-            Self::Madt => "no MADT lists a core",
-        })
-    }
-}
+pub type Malformed = &'static str;
+const NO_RSDP: Malformed = "the boot loader names no RSDP";
+const NO_ROOT_TABLE: Malformed = "the RSDP leads to no RSDT or XSDT";
+const NO_MADT: Malformed = "no MADT lists a core";
 
 /// Logs that a table cannot be read from this offset on.
 pub fn malformed(name: &str, offset: usize) {
@@ -119,18 +106,18 @@ fn table<'a>(memory: &Memory<'a>, address: u64, signature: &str) -> Option<&'a [
 /// The root table's list of addresses, and the size of one address. Revision 2 and later have an
 /// XSDT. If its address is 0, the RSDT is used, as in revision 0.
 fn root_table<'a>(memory: &Memory<'a>, rsdp: u64) -> Result<(&'a [u8], usize), Malformed> {
-    let first = memory(rsdp, 20).filter(|b| b.starts_with(b"RSD PTR ")).ok_or(Malformed::Rsdp)?;
+    let first = memory(rsdp, 20).filter(|b| b.starts_with(b"RSD PTR ")).ok_or(NO_RSDP)?;
     check_sum("RSDP", first);
-    let mut root = (u64::from(u32_at(first, 16).ok_or(Malformed::Rsdp)?), "RSDT", 4);
+    let mut root = (u64::from(u32_at(first, 16).ok_or(NO_RSDP)?), "RSDT", 4);
     if first[15] >= 2 {
-        let whole = memory(rsdp, 36).ok_or(Malformed::Rsdp)?;
-        let xsdt = u64_at(whole, 24).ok_or(Malformed::Rsdp)?;
+        let whole = memory(rsdp, 36).ok_or(NO_RSDP)?;
+        let xsdt = u64_at(whole, 24).ok_or(NO_RSDP)?;
         if xsdt != 0 {
             root = (xsdt, "XSDT", 8);
         }
     }
     let (address, signature, entry_size) = root;
-    let table = table(memory, address, signature).ok_or(Malformed::RootTable)?;
+    let table = table(memory, address, signature).ok_or(NO_ROOT_TABLE)?;
     Ok((&table[36..], entry_size))
 }
 
@@ -163,7 +150,7 @@ impl Platform {
                 log::warn!("ACPI's MADT has an unusable entry at offset {at}, which is ignored");
             }
         }
-        if platform.cores.is_empty() { Err(Malformed::Madt) } else { Ok(platform) }
+        if platform.cores.is_empty() { Err(NO_MADT) } else { Ok(platform) }
     }
 
     /// Whether a real machine's APICs should change to x2APIC mode. Without interrupt remapping that mode is not
@@ -304,7 +291,7 @@ mod tests {
             let p = parse(&newer_machine(xsdt), 0).unwrap();
             assert_eq!((&p.cores[..], p.tables[1]), (&[5][..], (3000, 45)));
         }
-        assert_eq!(parse(&newer_machine(100), 0).unwrap_err(), Malformed::RootTable); // an RSDT is no XSDT
+        assert_eq!(parse(&newer_machine(100), 0).unwrap_err(), NO_ROOT_TABLE); // an RSDT is no XSDT
     }
 
     #[test]
@@ -356,12 +343,12 @@ mod tests {
     #[test]
     fn missing_tables_are_named() {
         let mut m = machine(&[]);
-        assert_eq!(parse(&m, 0).unwrap_err(), Malformed::Madt);
+        assert_eq!(parse(&m, 0).unwrap_err(), NO_MADT);
         m.bytes[101] ^= 1;
-        assert_eq!(parse(&m, 0).unwrap_err(), Malformed::RootTable);
+        assert_eq!(parse(&m, 0).unwrap_err(), NO_ROOT_TABLE);
         m.bytes[3] ^= 1;
-        assert_eq!(parse(&m, 0).unwrap_err(), Malformed::Rsdp);
-        assert_eq!(parse(&m, 1 << 40).unwrap_err(), Malformed::Rsdp);
+        assert_eq!(parse(&m, 0).unwrap_err(), NO_RSDP);
+        assert_eq!(parse(&m, 1 << 40).unwrap_err(), NO_RSDP);
     }
 
     #[test]
@@ -398,7 +385,7 @@ mod tests {
     #[test]
     fn lengths_that_are_absurd_or_reach_beyond_memory_are_refused() {
         for length in [0u32, 35, 5000, 1 << 20, u32::MAX] {
-            for (at, error) in [(100, Malformed::RootTable), (200, Malformed::Madt)] {
+            for (at, error) in [(100, NO_ROOT_TABLE), (200, NO_MADT)] {
                 let mut m = machine(&CORE_5);
                 m.bytes[at + 4..at + 8].copy_from_slice(&length.to_le_bytes());
                 assert_eq!(parse(&m, 0).unwrap_err(), error);
@@ -424,7 +411,7 @@ mod tests {
         let mut rsdp = m.bytes[..20].to_vec();
         rsdp[16..20].copy_from_slice(&(2u32 << 20).to_le_bytes());
         m.put(0, &checksummed(rsdp, 8));
-        assert_eq!(parse(&m, 0).unwrap_err(), Malformed::Madt);
+        assert_eq!(parse(&m, 0).unwrap_err(), NO_MADT);
         assert!(m.read.get() < 64 << 20, "{} bytes were read", m.read.get());
     }
 

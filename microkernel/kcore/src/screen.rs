@@ -43,15 +43,8 @@ impl Screen {
         let address = u64_at(tag, 0)?;
         let is_sound =
             address != 0 && (address | pitch as u64).is_multiple_of(2) && line <= pitch && pitch.max(height) < 1 << 16;
-        (is_sound && columns > 0 && rows > 2).then_some(Self {
-            address,
-            pitch,
-            depth,
-            columns,
-            rows,
-            column: 0,
-            row: 0,
-        })
+        let screen = Self { address, pitch, depth, columns, rows, column: 0, row: 0 };
+        (is_sound && columns > 0 && rows > 2).then_some(screen)
     }
 
     pub fn bytes(&self) -> usize {

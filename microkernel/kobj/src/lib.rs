@@ -38,5 +38,5 @@ pub use header::{Header, Kind, Object, Ref};
 use kcore::handshake;
 pub use queue::{Linked, Links, Queue};
 pub use sync::{Guard, SpinLock};
-pub use untyped::{Pages, Untyped, create, create_child, create_leader, create_with};
+pub use untyped::{Pages, Untyped, create, create_child, create_with};
 pub use waiting::{Endpoint, Notification, Reply, Rest, Sleeper, Waiters, Waiting};

@@ -315,17 +315,8 @@ impl Pool {
     }
 }
 
-/// Makes a child Untyped of `pages` pages.
-pub fn create_child(payer: &Ref<Untyped>, pages: u64) -> Result<Ref<Untyped>, Error> {
-    child(payer, pages, None)
-}
-
-/// Makes a child Untyped whose followers are `next` and its followers.
-pub fn create_leader(payer: &Ref<Untyped>, pages: u64, next: Ref<Untyped>) -> Result<Ref<Untyped>, Error> {
-    child(payer, pages, Some(next))
-}
-
-fn child(payer: &Ref<Untyped>, pages: u64, next: Option<Ref<Untyped>>) -> Result<Ref<Untyped>, Error> {
+/// Makes a child Untyped of `pages` pages. Its followers are `next` and the followers of that.
+pub fn create_child(payer: &Ref<Untyped>, pages: u64, next: Option<Ref<Untyped>>) -> Result<Ref<Untyped>, Error> {
     create_with(payer, Pages::unwiped(pages), |header, base| {
         let bytes = pages * 4096;
         Untyped { owned: Cell::new(base..base + bytes), next, ..Untyped::new_boot(header, base, bytes) }

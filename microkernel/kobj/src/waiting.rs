@@ -312,8 +312,7 @@ impl<T: Sleeper> Reply<T> {
 
     /// Takes `thread` out if it is the caller that waits here.
     pub fn take_if(&self, thread: &T) -> Option<Ref<T>> {
-        let mut caller = self.caller.lock();
-        if caller.as_ref().is_some_and(|c| c.is(thread)) { caller.take() } else { None }
+        self.caller.lock().take_if(|caller| caller.is(thread))
     }
 }
 

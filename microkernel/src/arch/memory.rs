@@ -144,49 +144,20 @@ static DIRECT_TABLES_USED: AtomicUsize = AtomicUsize::new(0);
 /// Zeroed pages in the direct map for its further tables.
 static SPARE: SpinLock<Range<u64>> = SpinLock::new(0..0);
 
-/// Access to the kernel's own page tables, which lie in its image. Only one core at a time may
+/// Access to the kernel's own page tables, which lie in its image or in [`SPARE`]. Only one core at a time may
 /// write them: the boot core while it runs alone, or a core that starts late.
 struct Own;
 
 impl Own {
     fn entry(table: u64, index: usize) -> *mut u64 {
-        ((IMAGE + (table - in_image(0))) as *mut u64).wrapping_add(index)
-    }
-}
-
-impl paging::Tables for Own {
-    fn read(&self, table: u64, index: usize) -> u64 {
-        // SAFETY: a table in the image, which no other core writes.
-        unsafe { Self::entry(table, index).read() }
-    }
-
-    fn write(&mut self, table: u64, index: usize, entry: u64) {
-        // SAFETY: as above. The processor reads it at any time.
-        unsafe { Self::entry(table, index).write_volatile(entry) }
-    }
-
-    fn allocate(&mut self) -> Option<u64> {
-        DIRECT_TABLES.get(DIRECT_TABLES_USED.fetch_add(1, Ordering::Relaxed)).map(table_address)
-    }
-
-    fn detach(&mut self, _: u64) {
-        unreachable!("the direct map only grows");
-    }
-}
-
-/// As [`Own`], for the tables of the direct map, which may also lie in RAM.
-struct Direct;
-
-impl Direct {
-    fn entry(table: u64, index: usize) -> *mut u64 {
         match (in_image(0)..in_image(&raw const __kernel_end as u64)).contains(&table) {
-            true => Own::entry(table, index),
+            true => ((IMAGE + (table - in_image(0))) as *mut u64).wrapping_add(index),
             false => to_virtual(table).cast::<u64>().wrapping_add(index),
         }
     }
 }
 
-impl paging::Tables for Direct {
+impl paging::Tables for Own {
     fn read(&self, table: u64, index: usize) -> u64 {
         // SAFETY: a table in the image or in `SPARE`, which no other core writes.
         unsafe { Self::entry(table, index).read() }
@@ -198,11 +169,12 @@ impl paging::Tables for Direct {
     }
 
     fn allocate(&mut self) -> Option<u64> {
-        SPARE.lock().nth_back(4095).or_else(|| Own.allocate())
+        let in_image = || DIRECT_TABLES.get(DIRECT_TABLES_USED.fetch_add(1, Ordering::Relaxed)).map(table_address);
+        SPARE.lock().nth_back(4095).or_else(in_image)
     }
 
-    fn detach(&mut self, table: u64) {
-        Own.detach(table);
+    fn detach(&mut self, _: u64) {
+        unreachable!("the direct map only grows");
     }
 }
 
@@ -250,10 +222,8 @@ fn make_tables() {
 /// Adds all RAM to the direct map, with tables from the `free` part of it.
 pub fn add_all_ram(ram: &[Range<u64>], free: &mut FreeRegions) {
     let id = x86::cpuid::CpuId::new().get_extended_processor_and_feature_identifiers();
-    assert!(
-        id.is_some_and(|f| f.has_1gib_pages()),
-        "this CPU lacks 1 GiB pages (needed: Westmere, Bulldozer or newer)"
-    );
+    let has_giant_pages = id.is_some_and(|f| f.has_1gib_pages());
+    assert!(has_giant_pages, "this CPU lacks 1 GiB pages (needed: Westmere, Bulldozer or newer)");
     // Each end of a region needs two tables, and each 512 GiB one. Devices and ACPI can use those in the image.
     let bytes = ram.iter().map(|region| 6 + ((region.end - region.start) >> 39)).sum::<u64>() * 4096;
     let at = free.take(bytes).filter(|_| bytes > 0).expect("the boot loader's memory map has no RAM");
@@ -266,7 +236,7 @@ pub fn add_all_ram(ram: &[Range<u64>], free: &mut FreeRegions) {
 
 /// Adds a region of RAM, in whole pages, to the direct map. Only while the boot core runs alone.
 fn add_ram(region: &Range<u64>) {
-    paging::cover(&mut Direct, fourth_level(), region.clone(), WRITE | NO_EXECUTE)
+    paging::cover(&mut Own, fourth_level(), region.clone(), WRITE | NO_EXECUTE)
         .expect("the memory map has too many pieces for the direct map");
 }
 
@@ -316,7 +286,7 @@ pub fn reach(address: u64, bytes: usize) -> Option<*mut u8> {
     let limit = DIRECT_BYTES.min(physical_end());
     let end = address.checked_add(bytes as u64).filter(|&end| end <= limit)?;
     let pages = address & !4095..end.next_multiple_of(4096);
-    paging::cover(&mut Direct, fourth_level(), pages, WRITE | NO_EXECUTE | paging::UNCACHED).ok()?;
+    paging::cover(&mut Own, fourth_level(), pages, WRITE | NO_EXECUTE | paging::UNCACHED).ok()?;
     Some(to_virtual(address))
 }
 
@@ -365,9 +335,8 @@ pub fn kernel_root() -> u64 {
 /// executable, and two entries of the root lead to it. So the entry one level below, which both
 /// share, is removed, too. Other cores may keep translations until they [`flush_user`].
 pub fn drop_identity_map() {
-    let mut tables = Own;
-    tables.write(&raw const boot_pdpt as u64, 0, 0);
-    tables.write(kernel_root(), 0, 0);
+    Own.write(&raw const boot_pdpt as u64, 0, 0);
+    Own.write(kernel_root(), 0, 0);
     flush_user();
 }
 

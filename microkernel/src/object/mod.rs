@@ -9,7 +9,7 @@ mod thread;
 
 pub use kobj::{
     Allowed, CSpace, Capability, Header, Held, Kind, Lease, Object, Pages, Parent, Ref, Untyped, create, create_child,
-    create_leader, create_with,
+    create_with,
 };
 
 pub use devices::{Cpu, IrqHandler, IrqSource, Log, Machine, claim_vector, handlers, handlers_of, reachable_core};

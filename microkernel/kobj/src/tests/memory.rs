@@ -68,7 +68,7 @@ fn whatever_is_allocated_and_freed_no_page_has_two_owners() {
 fn a_child_gives_all_back_when_it_ends() {
     let untyped = boot_memory(32);
     let before = untyped.free_bytes();
-    let child = create_child(&untyped, 16).unwrap();
+    let child = create_child(&untyped, 16, None).unwrap();
     let (object, seen) = thing(&child, 1);
     drop(child);
     finish();
