@@ -113,7 +113,10 @@ fn report(thread: &Thread, Trap { number, error, address }: Trap) -> ! {
     if let Some((endpoint, badge)) = thread.fault_endpoint() {
         thread.fault.set([number, error, address, ip, sp]);
         thread.fault_pending.set(true);
-        fastpath::report_fault(percore::core(), thread, endpoint, badge);
+        // Only the scheduler's switch saves a vCPU's extended state.
+        if thread.kind() == ThreadKind::Ordinary {
+            fastpath::report_fault(percore::core(), thread, endpoint, badge);
+        }
         ipc::send(&Ref::of(thread), Ref::of(endpoint), badge, 0, Manner::Call);
     } else {
         let fault = format_args!("exception {number} error {error:#x} address {address:#x} rip {ip:#x} rsp {sp:#x}");
