@@ -93,7 +93,7 @@ struct thread_struct {
 	bool is_astray;
 	/* It was bound to an occupied CPU, and so runs there (decouple/choose.c). */
 	bool insists;
-	/* The first process of its job, or of its decoupled threads; or 0 (decouple/loan.c) */
+	/* The number of its job, or of its process with decoupled threads; or 0 (decouple/loan.c) */
 	pid_t family;
 	struct mk_debug debug;
 	/* Accesses to user memory ignore protection keys at the moment. */
