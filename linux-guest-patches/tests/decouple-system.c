@@ -340,8 +340,11 @@ static void test_seats(int fd)
  */
 static void test_device_copy(void)
 {
-	/* The register of a virtio device that has its number of queues, in BAR 4 under QEMU */
-	enum { QUEUES = 0x12 / sizeof(short) };
+	/*
+	 * The features of a virtio device, in BAR 4 under QEMU. The register's first byte reads the
+	 * same in accesses of any size.
+	 */
+	enum { FEATURES = 4 };
 	int status, ends_of_pipe[2];
 	glob_t found;
 	pid_t pid;
@@ -354,17 +357,17 @@ static void test_device_copy(void)
 	if (!pid) {
 		int fd = open(found.gl_pathv[0], O_RDWR | O_CLOEXEC);
 		/* Only the private copy is written to. */
-		volatile short *page = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_PRIVATE, fd, 0);
-		short queues, passed = 0;
+		volatile char *page = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_PRIVATE, fd, 0);
+		char features, passed = 0;
 
-		if (page == MAP_FAILED || !page[QUEUES])
+		if (page == MAP_FAILED || !page[FEATURES])
 			_exit(99);
-		queues = page[QUEUES];
-		if (write(ends_of_pipe[1], (void *)&page[QUEUES], 2) != 2 ||
-		    read(ends_of_pipe[0], &passed, 2) != 2 || passed != queues)
+		features = page[FEATURES];
+		if (write(ends_of_pipe[1], (void *)&page[FEATURES], 1) != 1 ||
+		    read(ends_of_pipe[0], &passed, 1) != 1 || passed != features)
 			_exit(2);
-		page[2047] = 1;
-		_exit(page[2047] != 1 || page[QUEUES] != queues);
+		page[4095] = 1;
+		_exit(page[4095] != 1 || page[FEATURES] != features);
 	}
 	check(ends(pid, &status) && !status, "a system call and a private copy read a device's page");
 	globfree(&found);
