@@ -61,10 +61,17 @@ time.sleep(0.2)
 if not os.fork(): os._exit(7)
 print(sum(i / 2 for i in range(100000) if os.getppid()), os.waitstatus_to_exitcode(os.wait()[1]))'
 	is 'a service core can execute the calls' '0 rang 2499975000.0 7' "$status $said"
+	turns=$(mktemp -d) && mkfifo "$turns/ask" "$turns/answer"
+	# shellcheck disable=SC2016 # for the inner shell
+	taskset -c 1 sh -c 'echo >$0/answer && read -r _ <$0/ask && exec cut -d " " -f 39 /proc/self/stat >$0/answer' "$turns" &
+	read -r _ <"$turns/answer"
 	decouple -c 1 sh -c 'while :; do :; done' &
 	becomes 'a program computes' thread_on 1 $!
-	is 'another one that is bound to its core runs on a service core' 0 "$(taskset -c 1 awk '{ print $39 }' /proc/self/stat)"
+	echo >"$turns/ask"
+	is 'another one that was bound to its core runs on a service core' 0 "$(cat "$turns/answer")"
 	is 'and has not stopped it' 0 "$(value 1 stops)"
+	is 'one that binds itself there now runs there' 1 "$(taskset -c 1 awk '{ print $39 }' /proc/self/stat)"
+	rm -r "$turns"
 	kill $!
 	becomes 'the core is free' state_is 1 idle
 	is 'any program may use a free core' 1 "$(taskset -c 1 awk '{ print $39 }' /proc/self/stat)"
