@@ -13,7 +13,7 @@
 #include "usage/usage.h"
 #include "main.h"
 
-/* Every new thread comes here. Those of io_uring and vhost pass no sched_process_fork. */
+/* Every new thread comes here. Threads of io_uring and vhost pass no sched_process_fork. */
 static void created(void *data, struct task_struct *child)
 {
 	decouple_inherit_binding(current, child);

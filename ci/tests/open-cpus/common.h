@@ -1,4 +1,4 @@
-/* What the programs of this suite share. The machine has two sockets, each with two cores of two CPUs. */
+/* Common functions of this suite. The machine has two sockets, each with two cores of two CPUs. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>

@@ -3,7 +3,7 @@
 
 #define RANK	2
 
-/* What the children tell their parent */
+/* The children's reports to their parent */
 static struct {
 	atomic_long rounds, longest, on_cpu[CPUS];
 	atomic_bool is_ready;
