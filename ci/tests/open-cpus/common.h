@@ -50,6 +50,24 @@ static inline void compute(long ns)
 		emulator(REST, ns < 20 * US ? ns : 20 * US);
 }
 
+/*
+ * Computes four rounds, and counts them in @rounds. True if another task has done the same meanwhile. That is too
+ * short for the two to have taken turns.
+ */
+static inline bool overlaps(atomic_long *rounds)
+{
+	long end = now() + 150 * US;
+	int met = 0;
+
+	for (int round = 0; round < 4; round++) {
+		long count = ++*rounds;
+
+		compute(20 * US);
+		met += *rounds != count;
+	}
+	return met == 4 && now() < end;
+}
+
 static inline void *shared(size_t size)
 {
 	void *memory = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);

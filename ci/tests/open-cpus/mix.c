@@ -1,6 +1,7 @@
 /*
  * mix MILLISECONDS SEED: ranks with helpers come and go beside daemons of all classes, while root changes masks, cpusets,
  * quotas and the online CPUs. Each daemon checks its CPU after each 20 us, and that it neither starves nor wanders.
+ * Some are bound to one CPU for a while, and check that they take turns.
  */
 #include "common.h"
 
@@ -12,6 +13,8 @@
 static struct {
 	/* The time since which a rank computes on the CPU, or 0 */
 	atomic_long busy_since[CPUS];
+	/* The rounds of the daemons that are bound to the CPU */
+	atomic_long rounds[CPUS];
 	atomic_long stays, checks;
 	atomic_bool is_over;
 	struct {
@@ -46,15 +49,25 @@ static int check_cpu(int me)
 	long changes = all->daemons[me].changes, mask = all->daemons[me].mask, time = now();
 	int cpu = sched_getcpu();
 
-	expect(!was_busy(cpu, time), "daemon %d runs on CPU %d, where a rank computes", me, cpu);
 	if (changes & 1 || changes != all->daemons[me].changes)
 		return cpu;
+	/* A daemon that was bound to the rank's CPU while the rank had it stays there. */
+	expect(!was_busy(cpu, time) || mask == 1 << cpu, "daemon %d runs on CPU %d, where a rank computes", me, cpu);
 	/* Each cpuset has the service cores. */
 	expect(!(mask & SERVICE) || !was_busy(cpu ^ 1, time), "daemon %d with mask %#lx runs beside a rank, on CPU %d",
 	       me, mask, cpu);
 	expect(!(mask & SERVICE) || mask >> cpu & 1, "daemon %d has left its mask %#lx for CPU %d", me, mask, cpu);
 	all->checks++;
 	return cpu;
+}
+
+static void check_turns(int me)
+{
+	long changes = all->daemons[me].changes, mask = all->daemons[me].mask;
+
+	if (!(changes & 1) && !(mask & (mask - 1)))
+		expect(!overlaps(&all->rounds[ffsl(mask) - 1]) || changes != all->daemons[me].changes,
+		       "daemon %d runs at once with another one of mask %#lx", me, mask);
 }
 
 static void be_daemon(int me)
@@ -66,6 +79,8 @@ static void be_daemon(int me)
 
 		for (int round = 0; round < rounds; round++) {
 			compute(20 * US);
+			if (round % 4 == 0)
+				check_turns(me);
 			last = cpu, cpu = check_cpu(me);
 			moves += cpu != last;
 		}
@@ -150,11 +165,11 @@ static const char *group_file(int group, const char *name)
 	return path;
 }
 
-/* A mask has several CPUs that stay online, and a real-time task's has a service core. Linux refuses some changes. */
+/* A mask has a CPU that stays online, and a real-time task's has a service core. Linux refuses some changes. */
 static void change_something(void)
 {
 	int daemon = random() % (DAEMONS - 1), group = random() % GROUPS;
-	long mask = random() % 2 || is_real_time(daemon) ? (random() & ALL) | SERVICE : 0x14;
+	long mask = random() % 2 || is_real_time(daemon) ? (random() & ALL) | SERVICE : (long[]){ 0x14, 0x04, 0x10 }[random() % 3];
 	char path[64];
 
 	switch (random() % 8) {

@@ -34,8 +34,11 @@ check "ranks that wait for helpers take at most 1.03 times their undecoupled tim
 check "a long call leaves the CPU to which a rank comes" ./scenes long-call
 check "the core of a real-time task is refused, with that task's name" ./scenes real-time
 check "a program that binds itself to an occupied CPU runs there, and is counted" ./scenes binding
-check "its threads with that binding do not run at once with it" ./scenes bound-later
-check "nor with a thread that stays there as a real-time task" ./scenes real-time-later
+check "it takes turns with a process that has left that CPU" ./scenes bound-later
+check "so do processes that have left it for different cpusets" ./scenes two-cpusets
+check "and two helpers, of which one borrows the CPU" ./scenes two-helpers
+check "a real-time task there stops those that have left, and does not starve them" ./scenes real-time-later
+check "it runs before the thread that has woken it" ./scenes real-time-first
 check "a job hears who has had its sibling while it was awake" beside 3 shared_job 'core 2 for [45].\.. % .*(scenes [56]..\.. ms)'
 check "a job hears who has shared its CPU" beside 2 shared_job 'core 2 for [2-4].\.. % .*(scenes [4-6]..\.. ms)'
 check "a job hears nothing of a daemon that has another CPU" beside 0-3 is_silent decouple -c 2 ./scenes half-awake

@@ -5,7 +5,7 @@
 
 /* The children's reports to their parent */
 static struct {
-	atomic_long rounds, longest, on_cpu[CPUS];
+	atomic_long rounds, overlaps, longest, on_cpu[CPUS];
 	atomic_bool is_ready;
 } *told;
 
@@ -155,48 +155,117 @@ static void binding(void)
 	find("/sys/kernel/decouple/core2/interruptions", "binding");
 }
 
-static void *count_rounds(void *unused)
+static void *take_turns(void *unused)
 {
-	for (;; told->rounds++) {
-		compute(20 * US);
-		told->on_cpu[sched_getcpu()]++;
-	}
+	for (;; told->on_cpu[sched_getcpu()]++)
+		told->overlaps += overlaps(&told->rounds);
 	return NULL;
 }
 
-/* Two threads have left their CPU for a rank. Then the first one stays there, by a new binding or policy. */
-static void take_turns(bool is_real_time)
+/* Starts a process that is bound to the rank's CPU, in a new cpuset of @cpus. */
+static void start_peer(const char *cpus)
 {
-	pthread_t thread;
-	long overlaps = 0, rounds;
+	pid_t pid;
 
-	need(bind_to(0, 1 << RANK) && !pthread_create(&thread, NULL, count_rounds, NULL));
-	start_rank(RANK, 0, MS);
-	if (is_real_time)
-		set_policy(SCHED_FIFO);
-	else
-		need(bind_to(0, 1 << RANK));
-	for (int step = 0; step < 200; step++) {
-		rounds = told->rounds;
-		compute(100 * US);
-		overlaps += rounds != told->rounds;
+	if (!is_child(&pid)) {
+		await_child();
+		return;
 	}
-	/* Without a priority the other thread gets some time slices. */
-	expect(sched_getcpu() == RANK && overlaps <= (is_real_time ? 0 : 20), "the other thread ran in %ld of 200 steps", overlaps);
+	need(!chdir("/sys/fs/cgroup") && (!mkdir(cpus, 0755) || errno == EEXIST) && !chdir(cpus));
+	need(put("cpuset.cpus", cpus) && put("cgroup.procs", "0") && bind_to(0, 1 << RANK));
+	told->is_ready = true;
+	take_turns(NULL);
+}
+
+/* For 50 ms the tasks take turns, and make progress on both CPUs. */
+static void expect_turns(int one, int other)
+{
+	told->on_cpu[one] = told->on_cpu[other] = 0;
+	usleep(50000);
+	expect(!told->overlaps && told->on_cpu[one] > 50 && told->on_cpu[other] > 50, "%ld overlaps, %ld and %ld turns",
+	       told->overlaps, told->on_cpu[one], told->on_cpu[other]);
 }
 
 static void bound_later(void)
 {
-	take_turns(false);
-	need(bind_to(0, ALL) && !usleep(20000));
-	told->on_cpu[RANK] = 0;
+	need(bind_to(0, 2));
+	start_peer("0,2");
+	start_rank(RANK, 0, MS);
+	start_peer("1,2");
+	expect_turns(0, RANK);
+}
+
+static void two_cpusets(void)
+{
+	need(bind_to(0, SERVICE));
+	start_peer("2,4");
+	start_peer("2,6");
+	start_rank(RANK, 0, MS);
+	expect_turns(4, 6);
+}
+
+static void *take_turns_later(void *unused)
+{
+	sem_wait(&asked);
+	return take_turns(NULL);
+}
+
+/* The first helper has left the CPU when the second one borrows it. */
+static void two_helpers(void)
+{
+	pthread_t thread;
+
+	need(become_rank(RANK, 0) && !pthread_create(&thread, NULL, take_turns, NULL));
+	need(!pthread_create(&thread, NULL, take_turns_later, NULL));
+	compute(5 * MS);
+	sem_post(&asked);
 	usleep(20000);
-	expect(!told->on_cpu[RANK], "the other thread has stayed on the rank's CPU by itself");
+	expect(!told->overlaps && told->on_cpu[RANK], "%ld overlaps, %ld turns on the CPU", told->overlaps, told->on_cpu[RANK]);
 }
 
 static void real_time_later(void)
 {
-	take_turns(true);
+	long rounds;
+
+	start_peer("0,2");
+	start_rank(RANK, 0, MS);
+	need(bind_to(0, 1 << RANK));
+	set_policy(SCHED_FIFO);
+	rounds = told->rounds;
+	compute(20 * MS);
+	expect(told->rounds == rounds, "the other process has run %ld rounds", told->rounds - rounds);
+	/* Linux leaves ordinary tasks a twentieth of each second. */
+	compute(1100 * MS);
+	expect(told->rounds != rounds, "the other process starves");
+	need(bind_to(0, 2) && !usleep(5000));
+	told->on_cpu[RANK] = 0;
+	usleep(20000);
+	expect(!told->on_cpu[RANK], "the other process has stayed on the rank's CPU by itself");
+}
+
+static void *answer(void *unused)
+{
+	set_policy(SCHED_FIFO);
+	for (told->is_ready = true;; told->rounds++)
+		sem_wait(&asked);
+	return NULL;
+}
+
+/* A real-time thread has done its work when the thread that woke it goes on. */
+static void real_time_first(void)
+{
+	pthread_t thread;
+
+	need(bind_to(0, 1 << RANK));
+	start_rank(RANK, 0, MS);
+	need(!pthread_create(&thread, NULL, answer, NULL));
+	await_child();
+	for (long step = 1; step <= 100; step++) {
+		sem_post(&asked);
+		expect(told->rounds == step, "step %ld is not done", step);
+		usleep(100);
+		expect(sched_getcpu() != RANK, "the ordinary thread runs on the rank's CPU");
+	}
 }
 
 static void be_daemon(void)
@@ -373,6 +442,7 @@ int main(int count, char **words)
 		{ "daemon", be_daemon }, { "half-awake", half_awake }, { "queue", queue },
 		{ "pays", pays }, { "pays-calls", pays_calls },
 		{ "widened", widened }, { "bound-later", bound_later }, { "real-time-later", real_time_later },
+		{ "two-cpusets", two_cpusets }, { "two-helpers", two_helpers }, { "real-time-first", real_time_first },
 	};
 
 	/* The children of the last scene must have gone. */

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0
 
-obj-y := account.o aside.o barrier.o binding.o call.o choose.o company.o deputy.o keep.o loan.o
-obj-y += monitor.o roles.o run.o seat.o turns.o xpmem.o xpmem-memory.o
+obj-y := account.o aside.o barrier.o binding.o bound.o call.o choose.o company.o deputy.o keep.o
+obj-y += loan.o monitor.o roles.o run.o seat.o turns.o xpmem.o xpmem-memory.o
 # From the folder common
 obj-y += access.o answers.o borrow.o cell.o channel.o checking.o core.o costs.o epoll.o ioctl.o
 obj-y += job.o mapping.o peers.o poll.o priority.o survey.o sysfs.o team.o team-members.o

@@ -85,20 +85,6 @@ static bool insists(struct task_struct *p)
 	return READ_ONCE(p->thread.insists) && !cpumask_intersects(&p->cpus_mask, &decouple_reserved);
 }
 
-/*
- * Threads that are bound to one CPU may rely on never running at once (priority.c). So @p stays on
- * its only CPU @cpu for as long as a thread of its process insists on that one.
- */
-static bool follows(struct task_struct *p, unsigned int cpu)
-{
-	struct task_struct *thread;
-
-	for_each_thread(p, thread)
-		if (insists(thread) && cpumask_test_cpu(cpu, &thread->cpus_mask))
-			return true;
-	return false;
-}
-
 /* The rule of open.h for @p, which has no seat. */
 static bool apply_rule(struct task_struct *p, struct cpumask *open)
 {
@@ -126,7 +112,7 @@ static bool apply_rule(struct task_struct *p, struct cpumask *open)
 	add_reserved(p, &taken);
 	if (p->nr_cpus_allowed == 1 && first < nr_cpu_ids && cpumask_test_cpu(first, &taken)) {
 		facts.refuge = decouple_service_core_of(first);
-		facts.keeps_affinity = facts.keeps_affinity || follows(p, first);
+		facts.keeps_affinity = facts.keeps_affinity || decouple_is_hogged(first);
 	}
 	/* Only the words of existing CPUs get a value. */
 	cpumask_clear(open);
@@ -197,8 +183,8 @@ static bool is_open(unsigned int cpu)
 }
 
 /*
- * Moves current, which has no seat, if its CPU is not open to it. Interrupts are off, and stay off
- * unless the function returns true.
+ * Moves current, which has no seat, if its CPU is not open to it, or lets it wait until it may run
+ * user code there. Interrupts are off, and stay off unless the function returns true.
  */
 bool decouple_leaves_cpu(void)
 {
@@ -207,10 +193,10 @@ bool decouple_leaves_cpu(void)
 
 	me->thread.is_astray = !cpumask_test_cpu(cpu, me->cpus_ptr);
 	if (likely(!me->thread.is_astray && !may_be_closed(cpu)))
-		return false;
+		return decouple_awaits_baton();
 	if (is_open(cpu))
-		return decouple_is_occupied(cpu) && !decouple_is_lent_to(cpu, me) &&
-		       (decouple_awaits_loan() || decouple_awaits_core());
+		return (decouple_is_occupied(cpu) && !decouple_is_lent_to(cpu, me) &&
+			decouple_awaits_rank()) || decouple_awaits_baton();
 	if (!decouple_awaits_loan()) {
 		local_irq_enable();
 		sched_move_current();
@@ -261,7 +247,7 @@ static bool are_related(struct task_struct *one, struct task_struct *other)
 void decouple_note_binding(struct task_struct *task)
 {
 	int cpu = decouple_only_cpu(task);
-	struct task_struct *occupant, *thread;
+	struct task_struct *occupant;
 	bool is_wanted;
 
 	guard(spinlock)(&decouple_lock);
@@ -271,12 +257,6 @@ void decouple_note_binding(struct task_struct *task)
 	/* Linux leaves a running task on its CPU, although the new affinity may have a quiet one. */
 	if (!decouple_seat_of(task) && may_be_closed(task_cpu(task)))
 		kick_process(task);
-	guard(rcu)();
-	if (!is_wanted || !pid_alive(task))
-		return;
-	for_each_thread(task, thread)
-		if (decouple_only_cpu(thread) == cpu)
-			kick_process(thread);
 }
 
 /* The cores that @task may have: those of its cpuset, and those that root has set aside. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * The events and rounds that the common files need: jobs and teams follow the start and the end of
- * each thread, and peers.c, turns.c, loan.c and company.c the switches and wakes of the scheduler.
+ * each thread, and several files the switches and wakes of the scheduler.
  */
 #include <linux/init.h>
 #include <linux/mm.h>
@@ -46,6 +46,7 @@ static void switched(void *data, bool preempted, struct task_struct *previous,
 {
 	struct decouple_seat *seat = decouple_seat_of(previous);
 
+	decouple_drop_baton();
 	decouple_note_peer(next);
 	decouple_note_arrival(next);
 	decouple_note_guest(next);

@@ -199,6 +199,7 @@ static int __init decouple_init(void)
 
 	decouple_turns_init();
 	decouple_loans_init();
+	decouple_batons_init();
 	decouple_epoll_init();
 	err = decouple_monitor_init() ?: decouple_make_cores() ?: decouple_sysfs_init() ?:
 	      decouple_roles_init() ?: decouple_make_device();

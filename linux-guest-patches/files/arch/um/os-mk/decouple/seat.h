@@ -177,6 +177,13 @@ bool decouple_leaves_cpu(void);
 void decouple_note_arrival(struct task_struct *next);
 void decouple_note_binding(struct task_struct *task);
 
+/* bound.c */
+void decouple_batons_init(void);
+bool decouple_awaits_baton(void);
+bool decouple_awaits_rank(void);
+void decouple_drop_baton(void);
+bool decouple_is_hogged(unsigned int home);
+
 /* company.c */
 void decouple_charge_guests(unsigned int core);
 void decouple_note_guest(struct task_struct *next);
