@@ -13,27 +13,40 @@ use mk_emulator::qemu::{Machine, Payload};
 
 type Test = fn(&Builder) -> Result<()>;
 
-const TESTS: [(&str, Test); 8] = [
+const TESTS: [(&str, Test); 11] = [
     ("the microkernel returns and branches only by its thunks", code::microkernel),
     ("Linux and its modules return and branch only by their thunks", code::linux),
     ("on Zen 3 each border has the safe return's untraining, and VERW", |builder| trace::zen_3(builder, "")),
-    ("a deputy on Zen 3 has them, too", |builder| trace::zen_3(builder, "decouple --now")),
+    ("a decoupled thread's call on Zen 3 has them, too", |builder| trace::zen_3(builder, "decouple --now")),
     ("on Zen 5 IBPB lies between a program and Linux", |builder| trace::zen_5(builder, "")),
-    ("a deputy on Zen 5 has it, too", |builder| trace::zen_5(builder, "decouple --now")),
+    ("a decoupled thread's call on Zen 5 has it, too", |builder| trace::zen_5(builder, "decouple --now")),
+    ("on Zen 3 IBPB lies between a program and a deputy", |builder| trace::deputy(builder, trace::ZEN_3)),
+    ("so it does on Zen 5", |builder| trace::deputy(builder, trace::ZEN_5)),
     ("with mitigations=off no border has a defence", trace::without_defences),
     ("sysfs follows the command line, and Linux's address changes", command_line),
+    ("each task has its own secret canary", canary),
 ];
 
+/// Linux's reports of a page fault in ring 3, by the processor's error code.
+const READ_OF_NO_PAGE: &str = "Exception in kernel code: trap 14 error 4 ";
+const WRITE: &str = "Exception in kernel code: trap 14 error 7 ";
+const FETCH: &str = "Exception in kernel code: trap 14 error 15 ";
+
 /// The faults that the module `harm` commits, each with the words of Linux's report.
-const FAULTS: [(&str, &str); 10] = [
-    ("code", "Exception in kernel code"),
-    ("constant", "Exception in kernel code"),
-    ("module-code", "Exception in kernel code"),
-    ("module-constant", "Exception in kernel code"),
-    ("alias", "Exception in kernel code"),
-    ("data", "Exception in kernel code"),
-    ("heap", "Exception in kernel code"),
-    ("module-data", "Exception in kernel code"),
+const FAULTS: [(&str, &str); 15] = [
+    ("code", WRITE),
+    ("constant", WRITE),
+    ("late-constant", WRITE),
+    ("module-code", WRITE),
+    ("module-constant", WRITE),
+    ("alias", WRITE),
+    ("freed-alias", READ_OF_NO_PAGE),
+    ("filter", WRITE),
+    ("vdso", WRITE),
+    ("data", FETCH),
+    ("heap", FETCH),
+    ("stack", FETCH),
+    ("module-data", FETCH),
     ("depth", "stack overflow"),
     ("overrun", "stack-protector"),
 ];
@@ -76,6 +89,12 @@ fn harm(builder: &Builder, fault: &str, report: &str) -> Result<()> {
     Ok(())
 }
 
+fn canary(builder: &Builder) -> Result<()> {
+    let outcome = boot(builder, &Machine::new(1, "512M"), "", "modprobe harm by=canary", |_| {})?;
+    ensure!(outcome.status == Some(0), "{}", outcome.console);
+    Ok(())
+}
+
 fn command_line(builder: &Builder) -> Result<()> {
     let script = "grep ' _stext$' /proc/kallsyms; grep . /sys/devices/system/cpu/vulnerabilities/*";
     let look = |words| boot(builder, &Machine::new(1, "512M"), words, script, |_| {});
@@ -83,7 +102,11 @@ fn command_line(builder: &Builder) -> Result<()> {
     ensure!(unknown.console.contains("spectre_v2:Mitigation: Retpolines"), "{}", unknown.console);
     ensure!(unknown.log.contains("mitigations=of"), "the log lacks the unknown value:\n{}", unknown.log);
     ensure!(off.console.contains("spectre_v2:Vulnerable"), "{}", off.console);
-    let addresses = [&unknown, &off].map(|outcome| outcome.console.lines().find(|line| line.ends_with("_stext")));
-    ensure!(addresses[0].context("no address")? != addresses[1].context("no address")?, "{addresses:?}");
+    let address = |outcome: &Outcome| {
+        outcome.console.lines().find(|line| line.ends_with("_stext")).map(str::to_owned).context("no address")
+    };
+    // Two boots have the same address once in about a thousand runs.
+    let first = address(&unknown)?;
+    ensure!(first != address(&off)? || first != address(&look("")?)?, "three boots have {first}");
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! Follows a system call instruction by instruction, from a program through the microkernel into Linux and back.
+//! Follows a system call instruction by instruction, from a program through the microkernel into Linux and back,
+//! and the way from a program to a deputy.
 
 use crate::microkernel::steps::address;
 use crate::microkernel::stub::{self, RCX, Stub};
@@ -8,10 +9,11 @@ use mk_build::Builder;
 use mk_emulator::qemu::{CPU, Machine};
 use std::ops::Range;
 
-const ZEN_3: u32 = 0x19;
-const ZEN_5: u32 = 0x1a;
+pub const ZEN_3: u32 = 0x19;
+pub const ZEN_5: u32 = 0x1a;
 const PRED_CMD: u64 = 0x49;
 const MOST_STEPS: usize = 100_000;
+const MOST_TRAPS: usize = 100;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Party {
@@ -54,24 +56,53 @@ fn step_at(stub: &mut Stub, rip: u64) -> Result<Step> {
     })
 }
 
-/// The stays of one system call of the program on this core: the microkernel's, Linux's, and so on until the program runs.
-fn follow(stub: &mut Stub, handler: u64, linux: &Range<u64>, core: u32) -> Result<Vec<Stay>> {
-    let (thread, step) = (format!("thread:{:02x}", core + 1), format!("vCont;s:{:x}", core + 1));
+fn party_at(rip: u64, linux: &Range<u64>) -> Party {
+    match rip {
+        _ if rip >> 63 == 1 => Party::Microkernel,
+        _ if linux.contains(&rip) => Party::Linux,
+        _ => Party::Program,
+    }
+}
+
+/// Stops when this core comes to the handler.
+fn await_core(stub: &mut Stub, handler: u64, core: u32) -> Result<()> {
+    let thread = format!("thread:{:02x}", core + 1);
     stub.ask(&format!("Z1,{handler:x},1"), "OK")?;
     while !stub.ask("c", "T05")?.contains(&thread) {
         stub.ask(&format!("z1,{handler:x},1"), "OK")?;
         stub.step()?;
         stub.ask(&format!("Z1,{handler:x},1"), "OK")?;
     }
-    stub.ask(&format!("z1,{handler:x},1"), "OK")?;
+    stub.ask(&format!("z1,{handler:x},1"), "OK").map(drop)
+}
+
+/// The microkernel's steps from a trap of core 0 to Linux, for the first trap that passes `deputy`.
+fn follow_to_deputy(stub: &mut Stub, handler: u64, deputy: u64, linux: &Range<u64>) -> Result<Vec<Step>> {
+    for _ in 0..MOST_TRAPS {
+        await_core(stub, handler, 0)?;
+        let (mut steps, mut rip, mut has_passed) = (Vec::new(), handler, false);
+        while party_at(rip, linux) == Party::Microkernel {
+            ensure!(steps.len() < MOST_STEPS, "core 0 stays in the microkernel");
+            has_passed |= rip == deputy;
+            steps.push(step_at(stub, rip)?);
+            stub.ask("vCont;s:1", "T05")?;
+            rip = stub.rip()?;
+        }
+        if has_passed && linux.contains(&rip) {
+            return Ok(steps);
+        }
+    }
+    bail!("none of {MOST_TRAPS} traps has led to a deputy")
+}
+
+/// The stays of one system call of the program on this core: the microkernel's, Linux's, and so on until the program runs.
+fn follow(stub: &mut Stub, handler: u64, linux: &Range<u64>, core: u32) -> Result<Vec<Stay>> {
+    let step = format!("vCont;s:{:x}", core + 1);
+    await_core(stub, handler, core)?;
     let mut stays: Vec<Stay> = Vec::new();
     for _ in 0..MOST_STEPS {
         let rip = stub.rip()?;
-        let party = match rip {
-            _ if rip >> 63 == 1 => Party::Microkernel,
-            _ if linux.contains(&rip) => Party::Linux,
-            _ => Party::Program,
-        };
+        let party = party_at(rip, linux);
         if stays.last().is_none_or(|stay| stay.0 != party) {
             // The first call was under way already.
             if let Some(first) =
@@ -88,27 +119,40 @@ fn follow(stub: &mut Stub, handler: u64, linux: &Range<u64>, core: u32) -> Resul
     bail!("the program has not run twice within {MOST_STEPS} instructions")
 }
 
-/// A call of a program that `prefix` starts, on a processor of one of AMD's families.
-fn trace(builder: &Builder, family: u32, words: &str, prefix: &str) -> Result<Vec<Stay>> {
-    let (folder, core) = (tempfile::tempdir()?, u32::from(!prefix.is_empty()));
-    let (socket, handler) = (folder.path().join("gdb"), address(&builder.kernel()?, "handle_user_syscall")?);
+/// Lets `watch` use the stub while the `programs` run, on a processor of one of AMD's families. It gets the place of Linux's code.
+fn observe<T>(
+    builder: &Builder,
+    (cores, family, words): (u32, u32, &str),
+    programs: &str,
+    watch: impl Fn(&mut Stub, &Range<u64>) -> Result<T>,
+) -> Result<T> {
+    let folder = tempfile::tempdir()?;
+    let socket = folder.path().join("gdb");
     let machine =
-        Machine::new(core + 1, "512M").with(["-cpu", &format!("{CPU},family={family}")]).with(stub::options(&socket));
+        Machine::new(cores, "512M").with(["-cpu", &format!("{CPU},family={family}")]).with(stub::options(&socket));
     // The guest's clock stands while the trace is taken.
     let script = format!(
         "text=$(sed -n 's/ . _[se]text$//p' /proc/kallsyms | xargs)
-         {prefix} dd if=/dev/zero of=/dev/null bs=1 & sleep 2; echo text $text; sleep 3; kill $!"
+         {programs} & sleep 2; echo text $text; sleep 3; kill $!"
     );
-    let mut stays = None;
+    let mut seen = None;
     let outcome = super::boot(builder, &machine, words, &script, |line| {
         let Some((start, end)) = line.and_then(|line| line.strip_prefix("text ")?.split_once(' ')) else { return };
         let [start, end] = [start, end].map(|hex| u64::from_str_radix(hex, 16).unwrap_or(0));
-        stays = Some(Stub::connect(&socket).and_then(|mut stub| {
-            let followed = follow(&mut stub, handler, &(start..end), core);
-            stub.send("D").and(followed)
+        seen = Some(Stub::connect(&socket).and_then(|mut stub| {
+            let watched = watch(&mut stub, &(start..end));
+            stub.send("D").and(watched)
         }));
     })?;
-    let stays = stays.with_context(|| format!("the job has not begun:\n{}\n{}", outcome.console, outcome.log))??;
+    seen.with_context(|| format!("the job has not begun:\n{}\n{}", outcome.console, outcome.log))?
+}
+
+/// A call of a program that `prefix` starts.
+fn trace(builder: &Builder, family: u32, words: &str, prefix: &str) -> Result<Vec<Stay>> {
+    let (core, handler) = (u32::from(!prefix.is_empty()), address(&builder.kernel()?, "handle_user_syscall")?);
+    let program = format!("{prefix} dd if=/dev/zero of=/dev/null bs=1");
+    let stays =
+        observe(builder, (core + 1, family, words), &program, |stub, linux| follow(stub, handler, linux, core))?;
     let parties = Vec::from_iter(stays.iter().map(|stay| stay.0));
     ensure!(parties.starts_with(&[Party::Microkernel, Party::Linux]), "the call has not reached Linux: {parties:?}");
     Ok(stays)
@@ -141,6 +185,18 @@ pub fn zen_5(builder: &Builder, prefix: &str) -> Result<()> {
     let stays = trace(builder, ZEN_5, "", prefix)?;
     ensure!(count(&stays[0].1, Step::Ibpb) == 1, "there is not one IBPB before Linux");
     ensure!(count(before_return(&stays[1]), Step::Trap) >= 32, "Linux keeps the program's predictions of returns");
+    Ok(())
+}
+
+/// A deputy can go on in the middle of Linux's code, and so pass none of the defences of Linux's entry.
+pub fn deputy(builder: &Builder, family: u32) -> Result<()> {
+    let kernel = builder.kernel()?;
+    let (handler, deputy) = (address(&kernel, "handle_trap")?, address(&kernel, "microkernel::deputy::leave")?);
+    // The ticks of the decoupled program go to the core of the other one.
+    let programs = "timeout 6 taskset -c 0 sh -c 'while :; do :; done' & decouple --now sh -c 'while :; do :; done'";
+    let steps =
+        observe(builder, (2, family, ""), programs, |stub, linux| follow_to_deputy(stub, handler, deputy, linux))?;
+    ensure!(steps.contains(&Step::Ibpb), "no IBPB lies before the deputy");
     Ok(())
 }
 

@@ -5,6 +5,7 @@
 #include <linux/execmem.h>
 #include <linux/export.h>
 #include <linux/moduleloader.h>
+#include <linux/random.h>
 #include <linux/string.h>
 #include <asm/alternative.h>
 #include <asm/text-patching.h>
@@ -15,7 +16,8 @@ struct execmem_info * __init execmem_arch_setup(void)
 	static struct execmem_info places __ro_after_init;
 
 	places.ranges[EXECMEM_DEFAULT] = (struct execmem_range) {
-		.start = MODULES_VADDR,
+		/* Otherwise the address of a module would tell that of the image. */
+		.start = MODULES_VADDR + get_random_u32_inclusive(1, 1024) * PAGE_SIZE,
 		.end = MODULES_END,
 		.pgprot = PAGE_KERNEL,
 		.alignment = 1,

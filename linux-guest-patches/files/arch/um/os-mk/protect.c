@@ -25,9 +25,15 @@ static void map_linear(const void *start, const void *end, unsigned int rights)
 /* The code of the start is free by now, and has become data. */
 void mark_rodata_ro(void)
 {
+	char *end = PTR_ALIGN(&_end[0], PMD_SIZE);
+
 	map_linear(_text, _etext, MK_MAP_EXEC);
 	map_linear(_etext, _sdata, 0);
-	map_linear(_sdata, PTR_ALIGN(&_end[0], PMD_SIZE), MK_MAP_WRITE);
+	map_linear(_sdata, end, MK_MAP_WRITE);
+	/* The allocator has the pages behind the image, and may have given one to a filter. */
+	for (char *page = PTR_ALIGN(&_end[0], PAGE_SIZE); page < end; page += PAGE_SIZE)
+		if (test_bit(PG_arch_1, &virt_to_page(page)->flags))
+			map_linear(page, page + PAGE_SIZE, 0);
 }
 
 int set_direct_map_invalid_noflush(struct page *page)
@@ -54,6 +60,9 @@ static int change(unsigned long start, int pages, unsigned long set, unsigned lo
 
 	if (WARN_ON_ONCE(!is_vmalloc_or_module_addr((void *)start)))
 		return -EINVAL;
+	/* vfree() unmaps late, so the pages can still be writable at an earlier owner's address. */
+	if (clear & _PAGE_RW)
+		vm_unmap_aliases();
 	for (address = start; address < end; address += PAGE_SIZE) {
 		pte = mk_find_entry(&init_mm, address).place;
 		if (WARN_ON_ONCE(!pte_present(*pte)))

@@ -75,36 +75,19 @@ static struct vm_special_mapping vdso_mapping = {
 
 static int __init init_vdso(void)
 {
-	unsigned long i, size = vdso_end - vdso_start;
-	unsigned long count = PAGE_ALIGN(size) >> PAGE_SHIFT;
-	struct page **pages;
+	unsigned long count = (vdso_end - vdso_start) >> PAGE_SHIFT;
+	struct page **pages = kcalloc(count + 1, sizeof(*pages), GFP_KERNEL);
 	unsigned int cpu;
 
-	pages = kcalloc(count + 1, sizeof(*pages), GFP_KERNEL);
 	if (!pages)
 		return -ENOMEM;
-
-	for (i = 0; i < count; i++) {
-		unsigned long done = i << PAGE_SHIFT;
-
-		pages[i] = alloc_page(GFP_KERNEL | __GFP_ZERO);
-		if (!pages[i])
-			goto out_free;
-		memcpy(page_address(pages[i]), vdso_start + done,
-		       min(PAGE_SIZE, size - done));
-	}
-
+	for (unsigned long i = 0; i < count; i++)
+		pages[i] = virt_to_page(vdso_start + i * PAGE_SIZE);
 	for_each_possible_cpu(cpu)
 		time_page.vvar.node[cpu] = cpu_to_node(cpu);
 	vdso_mapping.pages = pages;
 	vdso_bytes = count << PAGE_SHIFT;
 	return 0;
-
-out_free:
-	while (i--)
-		__free_page(pages[i]);
-	kfree(pages);
-	return -ENOMEM;
 }
 subsys_initcall(init_vdso);
 
