@@ -34,6 +34,7 @@ static BUILD: LazyLock<()> = LazyLock::new(|| {
     compile("mpicc", "host/mpi_early.c", "mpi_early.so", &["-shared", "-fPIC"]);
     // The library has `main`, too.
     compile("cc", folder().join("mpi_early.so").to_str().unwrap(), "mpi_early", &[]);
+    compile("cc", "host/execvp.c", "execvp.so", &["-shared", "-fPIC"]);
     compile("cc", "host/subreaper.c", "subreaper", &[]);
     compile("cc", "host/probe.c", "probe", &[]);
     compile("cc", "../../ci/tests/commands/src/pthreads.c", "pthreads", &["-pthread"]);
@@ -207,6 +208,14 @@ fn a_program_in_a_container_without_the_library_gets_no_error_of_the_linker() {
         let said = Said::of(command.arg(removed).env("LD_PRELOAD", &both).output().unwrap());
         assert_eq!((said.out.trim(), said.err.as_str()), (expected.as_str(), ""));
     }
+}
+
+#[test]
+fn a_later_library_still_sees_execvp() {
+    let own = Path::new(env!("CARGO_BIN_EXE_decouple")).with_file_name("libdecouple_preload.so");
+    let both = format!("{}:{}", own.display(), built("execvp.so").display());
+    let said = Said::of(Machine::new().command(&["env", "true"]).env("LD_PRELOAD", both).output().unwrap());
+    assert_eq!(said.status, 42, "{said:?}");
 }
 
 #[test]

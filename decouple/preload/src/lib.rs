@@ -100,6 +100,7 @@ fn keeping_errno<R>(work: impl FnOnce() -> R) -> R {
 /// Runs when the dynamic linker has loaded the program, before its constructors and `main`.
 extern "C" fn start() {
     keeping_errno(copy::find_syscall);
+    keeping_errno(exec::next_execvp);
     keeping_errno(follow_plan);
     keeping_errno(probes::unbind_weak_references);
 }
