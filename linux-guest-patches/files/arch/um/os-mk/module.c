@@ -16,9 +16,11 @@ struct execmem_info * __init execmem_arch_setup(void)
 	static struct execmem_info places __ro_after_init;
 
 	places.ranges[EXECMEM_DEFAULT] = (struct execmem_range) {
-		/* Otherwise the address of a module would tell that of the image. */
-		.start = MODULES_VADDR + get_random_u32_inclusive(1, 1024) * PAGE_SIZE,
+		/* The area moves with the image, so a module's address tells a part of the image's. */
+		.start = MODULES_VADDR + PAGE_ALIGN(get_random_u32_below(MK_MODULE_BYTES / 2)),
 		.end = MODULES_END,
+		.fallback_start = MODULES_VADDR,
+		.fallback_end = MODULES_END,
 		.pgprot = PAGE_KERNEL,
 		.alignment = 1,
 	};

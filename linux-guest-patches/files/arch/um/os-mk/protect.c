@@ -30,8 +30,8 @@ void mark_rodata_ro(void)
 	map_linear(_text, _etext, MK_MAP_EXEC);
 	map_linear(_etext, _sdata, 0);
 	map_linear(_sdata, end, MK_MAP_WRITE);
-	/* The allocator has the pages behind the image, and may have given one to a filter. */
-	for (char *page = PTR_ALIGN(&_end[0], PAGE_SIZE); page < end; page += PAGE_SIZE)
+	/* The allocator has some of these pages, and may have given one to a filter. */
+	for (char *page = _sdata; page < end; page += PAGE_SIZE)
 		if (test_bit(PG_arch_1, &virt_to_page(page)->flags))
 			map_linear(page, page + PAGE_SIZE, 0);
 }
