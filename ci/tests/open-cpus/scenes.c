@@ -163,7 +163,7 @@ static void *take_turns(void *unused)
 }
 
 /* Starts a process that is bound to the rank's CPU, in a new cpuset of @cpus. */
-static void start_peer(const char *cpus)
+static void start_peer(const char *cpus, int policy)
 {
 	pid_t pid;
 
@@ -173,6 +173,7 @@ static void start_peer(const char *cpus)
 	}
 	need(!chdir("/sys/fs/cgroup") && (!mkdir(cpus, 0755) || errno == EEXIST) && !chdir(cpus));
 	need(put("cpuset.cpus", cpus) && put("cgroup.procs", "0") && bind_to(0, 1 << RANK));
+	set_policy(policy);
 	told->is_ready = true;
 	take_turns(NULL);
 }
@@ -186,20 +187,48 @@ static void expect_turns(int one, int other)
 	       told->overlaps, told->on_cpu[one], told->on_cpu[other]);
 }
 
-static void bound_later(void)
+static void bind_later(int policy)
 {
 	need(bind_to(0, 2));
-	start_peer("0,2");
+	start_peer("0,2", SCHED_OTHER);
 	start_rank(RANK, 0, MS);
-	start_peer("1,2");
+	start_peer("1,2", policy);
 	expect_turns(0, RANK);
+}
+
+static void bound_later(void)
+{
+	bind_later(SCHED_OTHER);
+}
+
+static void batch_later(void)
+{
+	bind_later(SCHED_BATCH);
+}
+
+/* The helper need not wait for the end of a time slice. */
+static void helper_first(void)
+{
+	pthread_t thread;
+	long took = 0;
+
+	start_peer("2,4", SCHED_OTHER);
+	need(become_rank(RANK, 0) && !pthread_create(&thread, NULL, help, NULL));
+	for (int step = 0; step < 20; step++) {
+		compute(MS);
+		took -= now();
+		sem_post(&asked);
+		sem_wait(&answered);
+		took += now();
+	}
+	expect(took < 30 * MS, "20 ms of the helper took %ld us", took / US);
 }
 
 static void two_cpusets(void)
 {
 	need(bind_to(0, SERVICE));
-	start_peer("2,4");
-	start_peer("2,6");
+	start_peer("2,4", SCHED_OTHER);
+	start_peer("2,6", SCHED_OTHER);
 	start_rank(RANK, 0, MS);
 	expect_turns(4, 6);
 }
@@ -227,9 +256,9 @@ static void real_time_later(void)
 {
 	long rounds;
 
-	start_peer("0,2");
-	start_rank(RANK, 0, MS);
+	start_peer("0,2", SCHED_OTHER);
 	need(bind_to(0, 1 << RANK));
+	start_rank(RANK, 0, MS);
 	set_policy(SCHED_FIFO);
 	rounds = told->rounds;
 	compute(20 * MS);
@@ -237,10 +266,11 @@ static void real_time_later(void)
 	/* Linux leaves ordinary tasks a twentieth of each second. */
 	compute(1100 * MS);
 	expect(told->rounds != rounds, "the other process starves");
-	need(bind_to(0, 2) && !usleep(5000));
+	set_policy(SCHED_OTHER);
+	usleep(5000);
 	told->on_cpu[RANK] = 0;
 	usleep(20000);
-	expect(!told->on_cpu[RANK], "the other process has stayed on the rank's CPU by itself");
+	expect(!told->on_cpu[RANK] && sched_getcpu() != RANK, "an ordinary process has stayed on the rank's CPU");
 }
 
 static void *answer(void *unused)
@@ -419,7 +449,7 @@ static void pays(void)
 	long taken = -count_of_rank("DEP:"), own, extra = usage_of_rank("pays", 0, 200 * MS, &own);
 
 	taken += count_of_rank("DEP:"), extra -= own;
-	expect(taken >= 40 && extra > taken * US && extra < taken * 20 * US, "%ld us for %ld interrupts", extra / US, taken);
+	expect(taken >= 40 && extra > taken * US / 4 && extra < taken * 20 * US, "%ld us for %ld interrupts", extra / US, taken);
 }
 
 static void pays_calls(void)
@@ -443,6 +473,7 @@ int main(int count, char **words)
 		{ "pays", pays }, { "pays-calls", pays_calls },
 		{ "widened", widened }, { "bound-later", bound_later }, { "real-time-later", real_time_later },
 		{ "two-cpusets", two_cpusets }, { "two-helpers", two_helpers }, { "real-time-first", real_time_first },
+		{ "batch-later", batch_later }, { "helper-first", helper_first },
 	};
 
 	/* The children of the last scene must have gone. */

@@ -48,7 +48,7 @@ long __wrap_sys_sched_getaffinity(pid_t tid, unsigned int size, unsigned long __
 	return bytes;
 }
 
-/* A new policy can keep a thread on an occupied CPU, and give a decoupled thread a real-time peer. */
+/* A new policy can open or close an occupied CPU to a thread, and give a decoupled thread a real-time peer. */
 static long after_policy(pid_t tid, long err)
 {
 	struct task_struct *task;
@@ -57,8 +57,8 @@ static long after_policy(pid_t tid, long err)
 		return err;
 	task = decouple_get_thread(tid);
 	if (task) {
-		if (rt_or_dl_task_policy(task))
-			decouple_note_binding(task);
+		if (!decouple_seat_of(task))
+			kick_process(task);
 		put_task_struct(task);
 	}
 	decouple_review_priorities(NULL);

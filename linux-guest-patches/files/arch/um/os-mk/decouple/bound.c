@@ -9,15 +9,17 @@
 #include <linux/sched/rt.h>
 #include <linux/sched/stat.h>
 #include <linux/smp.h>
+#include <linux/timekeeping.h>
 #include "decouple.h"
 
 #define NOBODY		-1
-/* A switch cannot wake anybody, so a task polls for the baton. It seizes it after a time slice. */
+/* A switch cannot wake anybody, so a task polls for the baton during its holder's time slice. */
 #define POLL_US		100
-#define POLLS		10
+#define SLICE_NS	(3 * NSEC_PER_MSEC)
 
 struct baton {
 	int holder;		/* a CPU, or NOBODY */
+	bool is_earned;		/* the holder has waited a whole slice for it */
 	bool is_hogged;		/* real-time tasks at home have kept it for a whole slice */
 	atomic_t on_hold;	/* real-time tasks at home that sleep only until the rank has stopped */
 	spinlock_t seizure;	/* held until the last holder has stopped */
@@ -55,7 +57,8 @@ static bool has_urgent_task(unsigned int home)
 	guard(rcu)();
 	for_each_decouple_seat_of(seat, &decouple_cores[home]) {
 		rank = READ_ONCE(seat->task);
-		count -= rank && rt_or_dl_task(rank) && READ_ONCE(rank->on_rq) && task_cpu(rank) == home;
+		if (rank && rt_or_dl_task(rank) && READ_ONCE(rank->on_rq) && task_cpu(rank) == home)
+			count -= rank->nr_cpus_allowed == 1 || !READ_ONCE(rank->on_cpu);
 	}
 	return count > 0;
 }
@@ -64,7 +67,7 @@ static bool has_urgent_task(unsigned int home)
 bool decouple_awaits_rank(void)
 {
 	atomic_t *on_hold = &this_cpu_ptr(&batons)->on_hold;
-	bool is_urgent = rt_or_dl_task_policy(current), has_waited;
+	bool is_urgent = rt_or_dl_task_policy(current) && current->nr_cpus_allowed == 1, has_waited;
 
 	atomic_add(is_urgent, on_hold);
 	has_waited = decouple_awaits_loan() || decouple_awaits_core();
@@ -92,6 +95,7 @@ static bool try_to_hold(struct baton *baton)
 	if (cmpxchg(&baton->holder, NOBODY, mk_cpu()) != NOBODY)
 		return false;
 	__this_cpu_write(taken, baton);
+	WRITE_ONCE(baton->is_earned, false);
 	return true;
 }
 
@@ -100,7 +104,7 @@ static void do_nothing(void *unused)
 }
 
 /* The interrupt makes the last holder's task come to decouple_awaits_baton() again. */
-static void seize(struct baton *baton)
+static void seize(struct baton *baton, bool is_earned)
 {
 	int last;
 
@@ -109,21 +113,24 @@ static void seize(struct baton *baton)
 		decouple_drop_baton();
 		last = xchg(&baton->holder, mk_cpu());
 		__this_cpu_write(taken, baton);
+		WRITE_ONCE(baton->is_earned, is_earned);
 	}
 	if (last != NOBODY)
 		smp_call_function_single(last, do_nothing, NULL, true);
 }
 
-static void contend(struct baton *baton, unsigned int home)
+static void wait_a_slice(struct baton *baton, unsigned int home)
 {
-	for (int polls = rt_or_dl_task_policy(current) ? 0 : POLLS; polls; polls--) {
+	u64 end = ktime_get_ns() + SLICE_NS;
+
+	while (ktime_get_ns() < end) {
 		usleep_range(POLL_US, POLL_US);
 		if (READ_ONCE(baton->holder) == NOBODY && !is_outranked(home))
 			return;
 	}
 	WRITE_ONCE(baton->is_hogged, is_outranked(home));
 	if (!READ_ONCE(baton->is_hogged))
-		seize(baton);
+		seize(baton, true);
 }
 
 /*
@@ -133,25 +140,26 @@ static void contend(struct baton *baton, unsigned int home)
 bool decouple_awaits_baton(void)
 {
 	unsigned int home = decouple_only_cpu(current);
+	bool is_robbed, must_yield;
 	struct baton *baton;
 
-	/* The affinity may be changing, too. */
-	if (home >= nr_cpu_ids)
+	/* The affinity may be changing, too. A thread of io_uring runs no user code. */
+	if (home >= nr_cpu_ids || current->flags & PF_USER_WORKER)
 		return false;
 	baton = per_cpu_ptr(&batons, home);
-	/* current may just have woken a real-time task, which must run first. */
-	if (home != mk_cpu() && sched_is_waking_on(home)) {
-		local_irq_enable();
-		cpu_relax();
-		return true;
-	}
-	if (likely(!is_outranked(home) && try_to_hold(baton))) {
+	is_robbed = __this_cpu_read(taken) == baton;
+	must_yield = is_outranked(home);
+	if (likely(!must_yield && try_to_hold(baton))) {
 		if (unlikely(READ_ONCE(baton->is_hogged)) && home != mk_cpu())
 			WRITE_ONCE(baton->is_hogged, false);
 		return false;
 	}
 	local_irq_enable();
-	contend(baton, home);
+	/* As on one CPU, a task that has just woken goes first, but cannot starve the others. */
+	if (!rt_or_dl_task_policy(current) && (must_yield || is_robbed || READ_ONCE(baton->is_earned)))
+		wait_a_slice(baton, home);
+	else
+		seize(baton, false);
 	return true;
 }
 

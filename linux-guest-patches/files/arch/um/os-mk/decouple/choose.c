@@ -239,10 +239,9 @@ static bool are_related(struct task_struct *one, struct task_struct *other)
 }
 
 /*
- * @task has just been bound, or has got a real-time policy. A stranger that names one occupied CPU
- * wants that very CPU, as a library does that reads the topology. So the stranger runs there, and the
- * interruption is counted. A reservation still keeps strangers out, and so does the core's next
- * occupant.
+ * @task has just been bound. A stranger that names one occupied CPU wants that very CPU, as a library
+ * does that reads the topology. So the stranger runs there, and the interruption is counted. A
+ * reservation still keeps strangers out, and so does the core's next occupant.
  */
 void decouple_note_binding(struct task_struct *task)
 {
@@ -255,7 +254,7 @@ void decouple_note_binding(struct task_struct *task)
 	is_wanted = occupant && !are_related(task, occupant) && !decouple_cores[cpu].reserved;
 	WRITE_ONCE(task->thread.insists, is_wanted);
 	/* Linux leaves a running task on its CPU, although the new affinity may have a quiet one. */
-	if (!decouple_seat_of(task) && may_be_closed(task_cpu(task)))
+	if (!decouple_seat_of(task) && (is_wanted || may_be_closed(task_cpu(task))))
 		kick_process(task);
 }
 
