@@ -63,9 +63,10 @@ static inline bool overlaps(atomic_long *rounds)
 		long count = ++*rounds;
 
 		compute(20 * US);
-		met += *rounds != count;
+		/* The emulator lets the time pass only at the next branch, so the clock comes first. */
+		met += now() < end && *rounds != count;
 	}
-	return met == 4 && now() < end;
+	return met == 4;
 }
 
 static inline void *shared(size_t size)

@@ -5,7 +5,7 @@
 
 /* The children's reports to their parent */
 static struct {
-	atomic_long rounds, overlaps, longest, on_cpu[CPUS];
+	atomic_long rounds, overlaps, longest, before_ns, on_cpu[CPUS];
 	atomic_bool is_ready;
 } *told;
 
@@ -425,7 +425,7 @@ static void counters(void)
 	expect(!ticks && taken && !switches, "%ld ticks, %ld for the deputy, %ld switches", ticks, taken, switches);
 }
 
-/* A rank runs for 200 ms in a new cgroup. Returns the cgroup's time, and stores that of the rank's own clock. */
+/* A rank runs for 200 ms in a new cgroup. Returns the cgroup's time, and stores that of the rank's own clock there. */
 static long usage_of_rank(const char *group, int flags, long work_ns, long *own)
 {
 	struct rusage usage;
@@ -433,14 +433,16 @@ static long usage_of_rank(const char *group, int flags, long work_ns, long *own)
 
 	need(!chdir("/sys/fs/cgroup") && !mkdir(group, 0755) && !chdir(group));
 	if (is_child(&pid)) {
-		need(put("cgroup.procs", "0") && become_rank(RANK, flags));
+		need(put("cgroup.procs", "0"));
+		told->before_ns = clock() * US;
+		need(become_rank(RANK, flags));
 		for (long end = now() + 200 * MS; now() < end; getppid())
 			compute(work_ns);
 		_exit(0);
 	}
 	/* The child leaves its CPU only after the parent has heard of its end. */
 	need(!waitid(P_PID, pid, &(siginfo_t){ }, WEXITED | WNOWAIT) && !usleep(1000) && wait4(pid, NULL, 0, &usage) == pid);
-	*own = (usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) * US;
+	*own = (usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) * US - told->before_ns;
 	return atol(strchr(find("cpu.stat", "usage_usec"), ' ')) * US;
 }
 
@@ -449,7 +451,7 @@ static void pays(void)
 	long taken = -count_of_rank("DEP:"), own, extra = usage_of_rank("pays", 0, 200 * MS, &own);
 
 	taken += count_of_rank("DEP:"), extra -= own;
-	expect(taken >= 40 && extra > taken * US / 4 && extra < taken * 20 * US, "%ld us for %ld interrupts", extra / US, taken);
+	expect(taken >= 40 && extra > taken * US && extra < taken * 20 * US, "%ld us for %ld interrupts", extra / US, taken);
 }
 
 static void pays_calls(void)
