@@ -39,6 +39,7 @@ check "so does one that never preempts at a wake" ./scenes batch-later
 check "so do processes that have left it for different cpusets" ./scenes two-cpusets
 check "and two helpers, of which one borrows the CPU" ./scenes two-helpers
 check "a helper that wakes goes before a busy process of its CPU" ./scenes helper-first
+check "a process that wakes often does not starve a busy one" ./scenes restless
 check "a real-time task there stops those that have left, and does not starve them" ./scenes real-time-later
 check "it runs before the thread that has woken it" ./scenes real-time-first
 check "a job hears who has had its sibling while it was awake" beside 3 shared_job 'core 2 for [45].\.. % .*(scenes [56]..\.. ms)'

@@ -224,6 +224,18 @@ static void helper_first(void)
 	expect(took < 30 * MS, "20 ms of the helper took %ld us", took / US);
 }
 
+/* A process that wakes all the time leaves a busy one at least a third of the time. */
+static void restless(void)
+{
+	start_peer("2,4", SCHED_OTHER);
+	need(bind_to(0, 1 << RANK) && !prctl(PR_SET_TIMERSLACK, 1));
+	start_rank(RANK, 0, MS);
+	told->rounds = 0;
+	for (long end = now() + 60 * MS; now() < end;)
+		usleep(20);
+	expect(told->rounds >= 1000, "the busy process ran for %ld of 60 ms", told->rounds / 50);
+}
+
 static void two_cpusets(void)
 {
 	need(bind_to(0, SERVICE));
@@ -475,7 +487,7 @@ int main(int count, char **words)
 		{ "pays", pays }, { "pays-calls", pays_calls },
 		{ "widened", widened }, { "bound-later", bound_later }, { "real-time-later", real_time_later },
 		{ "two-cpusets", two_cpusets }, { "two-helpers", two_helpers }, { "real-time-first", real_time_first },
-		{ "batch-later", batch_later }, { "helper-first", helper_first },
+		{ "batch-later", batch_later }, { "helper-first", helper_first }, { "restless", restless },
 	};
 
 	/* The children of the last scene must have gone. */

@@ -19,7 +19,7 @@
 
 struct baton {
 	int holder;		/* a CPU, or NOBODY */
-	bool is_earned;		/* the holder has waited a whole slice for it */
+	u64 earned_until;	/* a holder that has waited keeps the baton for as long, up to a slice */
 	bool is_hogged;		/* real-time tasks at home have kept it for a whole slice */
 	atomic_t on_hold;	/* real-time tasks at home that sleep only until the rank has stopped */
 	spinlock_t seizure;	/* held until the last holder has stopped */
@@ -95,7 +95,7 @@ static bool try_to_hold(struct baton *baton)
 	if (cmpxchg(&baton->holder, NOBODY, mk_cpu()) != NOBODY)
 		return false;
 	__this_cpu_write(taken, baton);
-	WRITE_ONCE(baton->is_earned, false);
+	WRITE_ONCE(baton->earned_until, 0);
 	return true;
 }
 
@@ -104,7 +104,7 @@ static void do_nothing(void *unused)
 }
 
 /* The interrupt makes the last holder's task come to decouple_awaits_baton() again. */
-static void seize(struct baton *baton, bool is_earned)
+static void seize(struct baton *baton, u64 earned_until)
 {
 	int last;
 
@@ -113,24 +113,26 @@ static void seize(struct baton *baton, bool is_earned)
 		decouple_drop_baton();
 		last = xchg(&baton->holder, mk_cpu());
 		__this_cpu_write(taken, baton);
-		WRITE_ONCE(baton->is_earned, is_earned);
+		WRITE_ONCE(baton->earned_until, earned_until);
 	}
 	if (last != NOBODY)
 		smp_call_function_single(last, do_nothing, NULL, true);
 }
 
-static void wait_a_slice(struct baton *baton, unsigned int home)
+/* As on one CPU, a task that has just woken goes first, but cannot starve the others. */
+static void contend(struct baton *baton, unsigned int home, bool must_yield)
 {
-	u64 end = ktime_get_ns() + SLICE_NS;
+	u64 begin = ktime_get_ns(), now = begin;
+	u64 end = must_yield ? begin + SLICE_NS : READ_ONCE(baton->earned_until);
 
-	while (ktime_get_ns() < end) {
+	while (now < end && (READ_ONCE(baton->holder) != NOBODY || is_outranked(home))) {
 		usleep_range(POLL_US, POLL_US);
-		if (READ_ONCE(baton->holder) == NOBODY && !is_outranked(home))
-			return;
+		now = ktime_get_ns();
 	}
-	WRITE_ONCE(baton->is_hogged, is_outranked(home));
-	if (!READ_ONCE(baton->is_hogged))
-		seize(baton, true);
+	if (is_outranked(home))
+		WRITE_ONCE(baton->is_hogged, must_yield);
+	else
+		seize(baton, now + min(now - begin, (u64)SLICE_NS));
 }
 
 /*
@@ -155,11 +157,10 @@ bool decouple_awaits_baton(void)
 		return false;
 	}
 	local_irq_enable();
-	/* As on one CPU, a task that has just woken goes first, but cannot starve the others. */
-	if (!rt_or_dl_task_policy(current) && (must_yield || is_robbed || READ_ONCE(baton->is_earned)))
-		wait_a_slice(baton, home);
+	if (rt_or_dl_task_policy(current))
+		seize(baton, 0);
 	else
-		seize(baton, false);
+		contend(baton, home, must_yield || is_robbed);
 	return true;
 }
 
