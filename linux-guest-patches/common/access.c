@@ -117,3 +117,18 @@ bool decouple_admits_current(void)
 	       uid_eq(current_euid(), GLOBAL_ROOT_UID) || (gid_valid(gid) && in_group_p(gid)) ||
 	       is_in_cell_or_job() || (READ_ONCE(slurm) && is_in_slurms_job());
 }
+
+/* The user who could trace the thread of @seat, and so may read its counters and events. */
+kuid_t decouple_owner_of(struct decouple_seat *seat)
+{
+	kuid_t owner = GLOBAL_ROOT_UID;
+	const struct cred *cred;
+
+	rcu_read_lock();
+	cred = __task_cred(seat->task);
+	if (decouple_is_dumpable(seat) &&
+	    uid_eq(cred->uid, cred->euid) && uid_eq(cred->uid, cred->suid))
+		owner = cred->uid;
+	rcu_read_unlock();
+	return owner;
+}

@@ -13,7 +13,8 @@
 #include <linux/sched/task.h>
 #include <linux/slab.h>
 #include <linux/timekeeping.h>
-#include "decouple.h"
+#include "job.h"
+#include "log.h"
 
 struct decouple_core *decouple_cores;
 struct cpumask decouple_occupied, decouple_reserved;
@@ -207,6 +208,7 @@ s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
 	static s64 last_claim;
 	struct decouple_seat *seat;
 	struct decouple_core *core;
+	struct decouple_job *job;
 	s64 err;
 
 	spin_lock(&decouple_lock);
@@ -259,27 +261,14 @@ s64 decouple_claim(struct task_struct *task, struct decouple_attach *request,
 	seat->shares = shares;
 	seat->slice_us = request->flags >> DECOUPLE_SLICE_SHIFT;
 	seat->leave = false;
+	job = decouple_job_of(task);
+	decouple_connect_tap(seat, job ? job->log : NULL);
 	decouple_seat_taken(seat);
 	request->core = core->number;
 	err = seat->claim;
 out:
 	spin_unlock(&decouple_lock);
 	return err;
-}
-
-/* The counters of a thread stay readable for the user who could have traced it. */
-static kuid_t owner_of(struct decouple_seat *seat)
-{
-	kuid_t owner = GLOBAL_ROOT_UID;
-	const struct cred *cred;
-
-	rcu_read_lock();
-	cred = __task_cred(seat->task);
-	if (decouple_is_dumpable(seat) &&
-	    uid_eq(cred->uid, cred->euid) && uid_eq(cred->uid, cred->suid))
-		owner = cred->uid;
-	rcu_read_unlock();
-	return owner;
 }
 
 /**
@@ -291,10 +280,12 @@ void decouple_release(struct decouple_seat *seat)
 	struct task_struct *task = seat->task;
 
 	decouple_set_seat(task, NULL);
-	seat->core->owner = owner_of(seat);
+	seat->core->owner = decouple_owner_of(seat);
 	seat->core->taken--;
 	WRITE_ONCE(seat->core->rests, false);
 	decouple_seat_left(seat);
+	/* That call has logged the last work on the sibling. */
+	decouple_disconnect_tap(seat);
 	/* Flushes look only at occupied cores, and the core had translations until now. */
 	if (!seat->core->taken)
 		cpumask_clear_cpu(seat->core->number, &decouple_occupied);

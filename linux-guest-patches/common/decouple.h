@@ -38,7 +38,9 @@
 
 struct cgroup;
 struct decouple_answers;
+struct decouple_chunk;
 struct decouple_job;
+struct decouple_log;
 struct file;
 struct kobject;
 struct vm_area_struct;
@@ -63,6 +65,18 @@ struct decouple_stats {
 	u64 stops;
 	u64 answer_ticks;
 	struct decouple_count by_number[DECOUPLE_SYSCALLS];
+};
+
+/* A seat's way into the log of its thread's job (log.c). */
+struct decouple_tap {
+	raw_spinlock_t lock;		/* for all other fields */
+	pid_t tid;			/* of the thread; 0 while the tap is shut */
+	struct decouple_log *log;	/* or NULL; its writers also hold decouple_lock */
+	struct decouple_chunk *chunk;	/* that gets the next event, or NULL */
+	struct mm_struct *mm;		/* of the thread; only for comparisons */
+	struct decouple_event trap;	/* that Linux handles; its begin is 0 without one */
+	unsigned long sp;		/* the thread's stack pointer at that trap */
+	u64 missed_ticks, missed_until;	/* of the events that have found no place; or 0 */
 };
 
 /* One open file of /dev/decouple. */
@@ -150,6 +164,7 @@ static inline bool decouple_are_siblings(unsigned int one, unsigned int other)
 /* access.c */
 bool decouple_is_root(void);
 bool decouple_admits_current(void);
+kuid_t decouple_owner_of(struct decouple_seat *seat);
 
 /* borrow.c */
 bool decouple_lends(struct decouple_core *core, struct task_struct *task);

@@ -440,6 +440,8 @@ static long decouple_ioctl(struct file *filp, unsigned int cmd,
 		return decouple_job_state(file, user);
 	case DECOUPLE_COSTS:
 		return decouple_job_costs(file, user);
+	case DECOUPLE_EVENTS:
+		return decouple_job_events(file, user);
 	case DECOUPLE_SURVEY:
 		decouple_before_survey();
 		return decouple_survey(file, user);

@@ -15,6 +15,7 @@
 #include <linux/task_work.h>
 #include <linux/uaccess.h>
 #include "job.h"
+#include "log.h"
 
 /* A job that computes for so long on Linux within one round wakes its watcher. */
 #define BUSY_NS		(DECOUPLE_ROUND_MS * NSEC_PER_MSEC / 10)
@@ -436,6 +437,16 @@ long decouple_adopt(struct decouple_file *file, struct task_struct *task)
 	return err;
 }
 
+long decouple_job_events(struct decouple_file *file, struct decouple_events __user *user)
+{
+	struct decouple_job *job;
+
+	spin_lock(&decouple_lock);
+	job = file->job;
+	spin_unlock(&decouple_lock);
+	return job ? decouple_read_log(&job->log, user) : -ENOENT;
+}
+
 /* Called at the last close of @file. */
 void decouple_close_job(struct decouple_file *file)
 {
@@ -451,6 +462,7 @@ void decouple_close_job(struct decouple_file *file)
 	WRITE_ONCE(job->has_spoken, true);
 	decouple_tell_watcher(job, 0);
 	spin_unlock(&decouple_lock);
+	decouple_free_log(job->log);
 	if (job->notifier)
 		mmu_notifier_put(job->notifier);
 	put_job(job);

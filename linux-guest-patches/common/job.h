@@ -25,6 +25,7 @@ struct decouple_job {
 	u64 waited_ns;		/* for a CPU, by threads on Linux, since the first move */
 	pid_t launcher;
 	int family;		/* of boot mode's loan.c */
+	struct decouple_log *log;	/* or NULL */
 	struct decouple_costs costs;	/* of the stays on cores that have ended */
 };
 
@@ -69,6 +70,7 @@ bool decouple_review_jobs(void);
 long decouple_follow(struct decouple_file *file);
 long decouple_adopt(struct decouple_file *file, struct task_struct *task);
 long decouple_job_state(struct decouple_file *file, struct decouple_job_state __user *user);
+long decouple_job_events(struct decouple_file *file, struct decouple_events __user *user);
 void decouple_close_job(struct decouple_file *file);
 
 /* costs.c */

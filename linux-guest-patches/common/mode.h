@@ -5,8 +5,8 @@
  * compares both. A name in brackets may also be a macro.
  *
  * seat.h also defines:
- * - struct decouple_seat, with next, core, task, claim, flags, shares, slice_us, entered, leave
- *   and kept_for;
+ * - struct decouple_seat, with next, core, task, claim, flags, shares, slice_us, entered, leave,
+ *   kept_for and tap;
  * - DECOUPLE_ATTACH_FLAGS, the flags that DECOUPLE_ATTACH accepts;
  * - ptrace_may_access() and mm_access(), if Linux does not export them to the mode.
  */

@@ -9,8 +9,8 @@
 obj-m := decouple.o
 # From ../common
 decouple-y := access.o answers.o borrow.o cell.o channel.o checking.o core.o costs.o epoll.o \
-		free-address.o ioctl.o job.o mapping.o peers.o peers-survey.o poll.o priority.o \
-		survey.o sysfs.o tally.o team.o team-members.o team-move.o window.o
+		free-address.o ioctl.o job.o log.o mapping.o peers.o peers-survey.o poll.o \
+		priority.o survey.o sysfs.o tally.o team.o team-members.o team-move.o window.o
 # A folder uses only the folders of the lines above its own. `mk test host borders` checks that.
 decouple-y += $(addprefix compat/, btf.o hidden.o hook.o private.o settings.o switches.o \
 		warnings.o wrapper.o)
@@ -25,7 +25,8 @@ decouple-y += $(addprefix steer/, managed.o quiet.o spare.o steer.o steer_irqs.o
 decouple-y += $(addprefix counters/, class.o events.o hardware.o readers.o refuse.o stay.o)
 decouple-y += $(addprefix upcalls/, files.o interceptor.o permit.o receiver.o shield.o)
 decouple-y += $(addprefix thread/, account.o answer.o check.o clock.o fault.o fill.o \
-		futex.o ids.o ldt.o linger.o local.o rest.o rseq.o run.o sample.o thread.o turn.o)
+		futex.o ids.o ldt.o linger.o local.o rest.o rseq.o run.o sample.o thread.o \
+		timing.o turn.o)
 decouple-$(CONFIG_NUMA) += thread/node.o
 decouple-$(CONFIG_AUDITSYSCALL) += thread/audit.o
 decouple-y += calls.o events.o main.o monitor.o own-files.o seat.o

@@ -39,6 +39,7 @@ int decouple_add_seat(struct decouple_core *core)
 	seat->core = core;
 	seat->concurrency_id = -1;
 	spin_lock_init(&seat->slots_lock);
+	raw_spin_lock_init(&seat->tap.lock);
 	rcuwait_init(&seat->wait);
 	err = decouple_prepare_core(seat);
 	if (err) {

@@ -113,6 +113,8 @@ struct decouple_seat {
 	/* upcalls/ */
 	struct decouple_receiver *receiver;	/* if task takes upcalls */
 	spinlock_t slots_lock;	/* keeps a right of task from reaching the next thread */
+
+	struct decouple_tap tap;
 };
 
 static inline struct decouple_seat *decouple_seat_of(struct task_struct *task)

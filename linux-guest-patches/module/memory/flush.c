@@ -18,6 +18,7 @@
 #include <linux/slab.h>
 #include "core/broadcast.h"
 #include "core/core.h"
+#include "log.h"
 #include "memory.h"
 
 /* Linux counts its own PCIDs up from 1. A PCID that both use only costs needless flushes. */
@@ -77,6 +78,7 @@ static void interrupt_cores(struct mm_struct *mm)
 	struct decouple_core *core;
 	struct decouple_seat *seat;
 	unsigned int first = nr_cpu_ids, last = 0;
+	u64 begin = READ_ONCE(decouple_logs) ? rdtsc() : 0;
 
 	for_each_decouple_seat(seat, core) {
 		if (!uses(seat, mm))
@@ -91,8 +93,11 @@ static void interrupt_cores(struct mm_struct *mm)
 	}
 	for (; first <= last; first++) {
 		seat = decouple_cores[first].seats;
-		if (seat && uses(seat, mm))
-			decouple_await(seat);
+		if (!seat || !uses(seat, mm))
+			continue;
+		decouple_await(seat);
+		if (begin && decouple_is_logged(seat))
+			decouple_log_flush(seat, mm, begin);
 	}
 }
 

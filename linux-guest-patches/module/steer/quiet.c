@@ -9,6 +9,7 @@
 #include <linux/sysfs.h>
 #include "core/core.h"
 #include "usage/usage.h"
+#include "log.h"
 #include "steer.h"
 
 /* A shorter sleep may be a step of the job, such as a wait for a file. */
@@ -91,6 +92,8 @@ static void charge(struct watch *watch, unsigned int cpu)
 		watch->account.harmless_ticks += harmless;
 		if (harmless < ticks)
 			decouple_add_tally(watch->account.tallies, task, ticks - harmless);
+		if (harmless < ticks && decouple_is_logged(watch->seat))
+			decouple_log_sibling(watch->seat, now - ticks, now - harmless);
 		if (task->nr_cpus_allowed > 1)
 			watch->movable_ticks += ticks;
 	}

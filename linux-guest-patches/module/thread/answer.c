@@ -14,8 +14,6 @@
 #include "memory/memory.h"
 #include "thread.h"
 
-#define SYSCALL_BYTES	2
-
 /*
  * Linux gives each system call a random offset of the kernel's stack, with six bits from the TSC.
  * This macro does the same until its caller returns.

@@ -19,6 +19,7 @@
 #include "core/core.h"
 #include "counters/counters.h"
 #include "upcalls/upcalls.h"
+#include "log.h"
 #include "thread.h"
 #define CREATE_TRACE_POINTS
 #include "trace.h"
@@ -298,11 +299,12 @@ static __always_inline bool enter_again(struct decouple_thread *t)
 	       decouple_enter(t);
 }
 
-/* The compiler makes two loops of this one, so a thread without events pays nothing for them. */
+/* The compiler makes two loops of this one, so a thread without perf's events and a log pays for neither. */
 static __always_inline void answer_traps(struct decouple_thread *t, struct pt_regs *regs,
-					 bool has_events)
+					 bool has_events, bool has_log)
 {
 	struct decouple_seat *seat = t->seat;
+	bool repeats;
 
 	do {
 		/* A request that comes after this read stops the thread before it runs. */
@@ -325,11 +327,16 @@ static __always_inline void answer_traps(struct decouple_thread *t, struct pt_re
 			decouple_offer_answers(t->answers);
 		if (has_events)
 			decouple_begin_stay(seat);
+		if (has_log)
+			decouple_time_answer(t, regs);
 		run_on_core(t, regs);
+		repeats = has_log && decouple_time_trap(t, regs);
 		if (has_events)
 			decouple_end_stay(seat);
 		/* From this store on, other threads may take the core. So it follows the reads. */
 		smp_store_release(&seat->place, t->claim);
+		if (repeats)
+			continue;
 		if (unlikely(has_protection_keys(t->mm)))
 			decouple_xstate_to_linux(t);
 		if (!(t->trap.number == X86_TRAP_PF ? decouple_page_fault(t, regs) :
@@ -343,7 +350,7 @@ static __always_inline void answer_traps(struct decouple_thread *t, struct pt_re
 
 static noinline void answer_traps_and_count(struct decouple_thread *t, struct pt_regs *regs)
 {
-	answer_traps(t, regs, true);
+	answer_traps(t, regs, decouple_has_events(current), decouple_is_logged(t->seat));
 }
 
 /**
@@ -369,10 +376,10 @@ void decouple_run(struct decouple_thread *t)
 	decouple_connect_interceptor(seat);
 	decouple_begin_turn(t, rdtsc());
 	decouple_review_lingering(t);
-	if (decouple_has_events(current))
+	if (decouple_has_events(current) || decouple_is_logged(seat))
 		answer_traps_and_count(t, regs);
 	else
-		answer_traps(t, regs, false);
+		answer_traps(t, regs, false, false);
 	t->admitted_sigurg = decouple_admits_sigurg();
 	decouple_end_answers(t);
 	decouple_rseq_abort_for_upcall();

@@ -21,9 +21,22 @@
 #include <asm/pkru.h>
 #include "answers.h"
 
+#define SYSCALL_BYTES	2
+
 /* The reason why a thread has stopped, as its frame tells it. */
 struct decouple_trap {
 	u64 number, error, address, tsc;
+};
+
+/* The state of timing.c. Only a thread whose job has a log uses it. */
+struct decouple_timing {
+	u64 answered;			/* TSC of the last answer */
+	u64 way_back;			/* ticks from the answer before it until the thread ran */
+	unsigned long repeated_at;	/* the instruction pointer of the trap that is repeated, or 0 */
+	struct decouple_hidden_way {
+		u64 ticks;
+		unsigned int tries;
+	} hidden[2];			/* of a page fault, and of a system call */
 };
 
 /* A block of memory in which a thread has had faults lately, with a bit for each page (fill.c). */
@@ -98,6 +111,7 @@ struct decouple_thread {
 	struct mempolicy *policy;	/* stands in if the thread has none; or NULL */
 	bool was_local;			/* the thread's own policy is MPOL_LOCAL */
 	struct decouple_block blocks[1 << DECOUPLE_BLOCK_BITS];
+	struct decouple_timing timing;
 };
 
 /* thread.c */
@@ -196,6 +210,10 @@ static inline void decouple_unlock_vma(struct decouple_thread *t)
 	}
 #endif
 }
+
+/* timing.c */
+void decouple_time_answer(struct decouple_thread *t, struct pt_regs *regs);
+bool decouple_time_trap(struct decouple_thread *t, struct pt_regs *regs);
 
 /* sample.c */
 u64 decouple_sample_period(struct task_struct *task);

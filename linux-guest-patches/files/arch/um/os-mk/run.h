@@ -14,6 +14,9 @@
 
 #define EFLAGS_TF	0x100
 
+/* Maps the pages at once that the next resume of @me, which is current, would take along (space.c). */
+void mk_apply_note(struct task_struct *me);
+
 /*
  * Starts the user context of @me by @operation, and returns the status of mk_resume_user(). The
  * vCPU has its registers and its extended state.

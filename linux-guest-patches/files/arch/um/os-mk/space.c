@@ -19,7 +19,8 @@
 #include <asm/mk.h>
 #include <asm/mmu_context.h>
 #include <asm/tlbflush.h>
-#include "os-mk.h"
+#include "decouple/account.h"
+#include "run.h"
 
 /* A page that only the Task lacks is mapped with its neighbours, because a trap costs as much as they. */
 #define NEIGHBOURHOOD	(64 * PAGE_SIZE)
@@ -225,6 +226,13 @@ void mk_note_entries(struct vm_area_struct *vma, unsigned long address, pte_t *p
 		mk_note_fault(vma->vm_mm, address, pages);
 }
 
+static __always_inline void note_use(struct mm_struct *mm)
+{
+	/* The mm's other threads read this cache line. */
+	if (READ_ONCE(mm->context.used) != jiffies)
+		WRITE_ONCE(mm->context.used, jiffies);
+}
+
 void mk_take_item(struct task_struct *me, struct mk_vcpu_state *vcpu)
 {
 	struct thread_struct *thread = &me->thread;
@@ -238,9 +246,18 @@ void mk_take_item(struct task_struct *me, struct mk_vcpu_state *vcpu)
 	mk_end_reading(is_nested);
 	thread->noted_end = 0;
 	mk_expect_tables(me, thread->noted_start);
-	/* The mm's other threads read this cache line. */
-	if (READ_ONCE(mm->context.used) != jiffies)
-		WRITE_ONCE(mm->context.used, jiffies);
+	note_use(mm);
+}
+
+/* A note that finds no Task or no page table stays for the resume, which can get both. */
+void mk_apply_note(struct task_struct *me)
+{
+	struct thread_struct *thread = &me->thread;
+
+	if (!thread->noted_end || !copy_some(me->mm, thread->noted_start, thread->noted_end, false))
+		return;
+	thread->noted_end = 0;
+	note_use(me->mm);
 }
 
 /* Waits for the readings that may have met old entries, and for the items that they have made. */
@@ -265,6 +282,8 @@ static void wait_for_readings(struct mm_struct *mm)
 
 void mk_flush_mm(struct mm_struct *mm, unsigned long start, unsigned long end)
 {
+	u64 begin = 0;
+
 	end = min(PAGE_ALIGN(end), MK_USER_END);
 	start &= PAGE_MASK;
 	/* The caller has changed the entries. Pairs with mk_begin_reading(). */
@@ -274,6 +293,8 @@ void mk_flush_mm(struct mm_struct *mm, unsigned long start, unsigned long end)
 		return;
 	if (arch_keeps_pages(mm) && current->reclaim_state)
 		decouple_count_reclaim(mm);
+	if (unlikely(READ_ONCE(decouple_logs)) && arch_keeps_pages(mm))
+		begin = mk_rdtsc();
 	while (start < end) {
 		unsigned long next = next_staying(mm, start, end);
 
@@ -288,6 +309,8 @@ void mk_flush_mm(struct mm_struct *mm, unsigned long start, unsigned long end)
 		mk_space_unmap(mm, start, next);
 		start = next;
 	}
+	if (unlikely(begin))
+		decouple_log_flushes(mm, begin);
 }
 EXPORT_SYMBOL_GPL(mk_flush_mm);
 

@@ -293,6 +293,61 @@ struct decouple_costs {
 /* EALREADY if a job with the same parent has asked with this flag in the last seconds. */
 #define DECOUPLE_COSTS_SPEAK	1
 
+/**
+ * struct decouple_event - a time in which a decoupled thread did not run its code undisturbed
+ * @begin: the time stamp counter at the begin
+ * @end: and at the end
+ * @tid: the thread, in its own PID namespace
+ * @kind: DECOUPLE_EVENT_*
+ * @flags: 0, or DECOUPLE_EVENT_DIVERTED
+ * @number: of a system call
+ */
+struct decouple_event {
+	__u64 begin;
+	__u64 end;
+	__s32 tid;
+	__u8 kind;
+	__u8 flags;
+	__u16 number;
+};
+
+#define DECOUPLE_EVENT_CALL		0	/* a system call */
+#define DECOUPLE_EVENT_FAULT		1	/* a page fault */
+#define DECOUPLE_EVENT_TRAP		2	/* another exception */
+#define DECOUPLE_EVENT_STOP		3	/* Linux has stopped the thread */
+#define DECOUPLE_EVENT_OWN_THREAD	4	/* a thread of the process has taken mappings away */
+#define DECOUPLE_EVENT_OTHER_PROCESS	5	/* another process has */
+#define DECOUPLE_EVENT_RECLAIM		6	/* reclaim has */
+#define DECOUPLE_EVENT_SIBLING		7	/* another task has run on the SMT sibling */
+#define DECOUPLE_EVENT_CAME		8	/* the thread runs on a core from the end on */
+#define DECOUPLE_EVENT_LEFT		9	/* and no longer */
+#define DECOUPLE_EVENT_MISSED		10	/* the log was full; the sum of the missed traps */
+/* The thread has gone on with another stack pointer: in a signal's handler, or after one. */
+#define DECOUPLE_EVENT_DIVERTED	1
+
+/**
+ * struct decouple_events - take the oldest events of the job that this file follows
+ * @flags: 0
+ * @count: the capacity of @events, up to DECOUPLE_EVENTS_MAX; on return the number of events
+ * @events: address of an array of struct decouple_event
+ * @now: on return, the time stamp counter
+ * @ns_per_billion: on return, the nanoseconds of 10^9 of its ticks
+ *
+ * The first request begins the log, for threads that get a core afterwards. It has only threads
+ * whose counters that request's caller could read. The events of one thread come in their order.
+ */
+struct decouple_events {
+	__u32 flags;
+	__u32 count;
+	__u64 events;
+	__u64 now;
+	__u64 ns_per_billion;
+};
+
+#define DECOUPLE_EVENTS_MAX	512
+/* A log has room for so many unread events. */
+#define DECOUPLE_LOG_EVENTS	65536
+
 /* Leave the job, and wait until it computes on Linux, or has another event than the first. */
 #define DECOUPLE_JOB_WAIT	1
 /* Wait for a tenth of a second at most. */
@@ -397,6 +452,7 @@ struct decouple_block_calls {
 #define DECOUPLE_SURVEY		_IOWR('D', 11, struct decouple_survey)
 #define DECOUPLE_TEAM		_IOW('D', 15, struct decouple_team)
 #define DECOUPLE_COSTS		_IOWR('D', 32, struct decouple_costs)
+#define DECOUPLE_EVENTS		_IOWR('D', 34, struct decouple_events)
 /* Only the module has the following requests. */
 /* Makes later moves and windows of the calling process, which belongs to a job, cheaper. */
 #define DECOUPLE_PREPARE	_IO('D', 14)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The counters of a core's traps (account.h), for sysfs and for tracers.
+ * The counters of a core's traps (account.h), for sysfs, for tracers and for a job's log.
  */
 #include <linux/sysfs.h>
 #include "account.h"
@@ -49,4 +49,31 @@ void decouple_trace_trap(struct decouple_seat *seat, struct mk_trap_frame *frame
 void decouple_trace_answer(struct decouple_seat *seat, u64 ticks)
 {
 	trace_decouple_answer(seat->core->number, PT_REGS_AX(current_pt_regs()), mk_ticks_to_ns(ticks));
+}
+
+/* Linux sees neither a trap's way in nor its way out, so each gets half of their known sum. */
+void decouple_log_arrival(struct decouple_seat *seat, struct mk_trap_frame *frame)
+{
+	decouple_log_trap(seat, frame, seat->call, seat->trap_tsc - seat->way_ticks / 2);
+}
+
+void decouple_log_departure(struct decouple_seat *seat)
+{
+	unsigned long sp = mk_vcpu_has_regs() ? mk_this_vcpu()->frame.regs.rsp :
+						PT_REGS_SP(&current->thread.regs);
+
+	decouple_log_resume(seat, sp, mk_rdtsc() + seat->way_ticks / 2);
+}
+
+/* current has flushed @mm since @begin. */
+void decouple_log_flushes(struct mm_struct *mm, u64 begin)
+{
+	struct decouple_seat *seat;
+	unsigned int cpu;
+
+	guard(rcu)();
+	for_each_cpu_and(cpu, mm_cpumask(mm), &decouple_occupied)
+		for_each_decouple_seat_of(seat, &decouple_cores[cpu])
+			if (decouple_is_logged(seat))
+				decouple_log_flush(seat, mm, begin);
 }

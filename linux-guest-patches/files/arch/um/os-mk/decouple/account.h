@@ -5,12 +5,17 @@
 
 #include <linux/tracepoint-defs.h>
 #include <asm/trapnr.h>
-#include "decouple.h"
+#include "log.h"
 
 DECLARE_TRACEPOINT(decouple_trap);
 DECLARE_TRACEPOINT(decouple_answer);
 void decouple_trace_trap(struct decouple_seat *seat, struct mk_trap_frame *frame);
 void decouple_trace_answer(struct decouple_seat *seat, u64 ticks);
+
+/* For the log of a job. */
+void decouple_log_arrival(struct decouple_seat *seat, struct mk_trap_frame *frame);
+void decouple_log_departure(struct decouple_seat *seat);
+void decouple_log_flushes(struct mm_struct *mm, u64 begin);
 
 static __always_inline void decouple_count_trap(struct decouple_seat *seat,
 						struct mk_trap_frame *frame)

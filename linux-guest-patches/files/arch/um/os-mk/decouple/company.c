@@ -10,6 +10,7 @@
  */
 #include <linux/sysfs.h>
 #include "job.h"
+#include "log.h"
 
 /* The figures of one job on one core. They stay until another job comes. */
 struct account {
@@ -49,24 +50,37 @@ static bool disturbs(struct task_struct *guest, unsigned int cpu, unsigned int c
 	return READ_ONCE(guest->thread.family) != family;
 }
 
+static void log_guest(unsigned int core, u64 begin, u64 end)
+{
+	struct decouple_seat *seat;
+
+	for_each_decouple_seat_of(seat, &decouple_cores[core])
+		if (decouple_is_logged(seat) && list_empty(&seat->waiting))
+			decouple_log_sibling(seat, begin, end);
+}
+
 static void charge(unsigned int cpu)
 {
 	struct company *here = per_cpu_ptr(&companies, cpu), *there;
 	struct task_struct *guest;
 	unsigned int core;
 	s64 ticks;
+	u64 now;
 
 	guard(rcu)();
 	/* Pairs with the store in decouple_note_guest(). */
 	guest = smp_load_acquire(&here->guest);
 	if (!guest)
 		return;
-	ticks = mk_rdtsc();
-	ticks -= xchg(&here->charged_until, ticks);
+	now = mk_rdtsc();
+	ticks = now - xchg(&here->charged_until, now);
 	for_each_cpu(core, &mk_topology[cpu].core_cpus) {
 		/* The counters of two cores may differ a little. */
 		if (ticks <= 0 || !disturbs(guest, cpu, core))
 			continue;
+		/* A guest on the thread's own CPU is in the log already, as a stop. */
+		if (READ_ONCE(decouple_logs) && cpu != core)
+			log_guest(core, now - ticks, now);
 		there = per_cpu_ptr(&companies, core);
 		guard(raw_spinlock_irqsave)(&there->lock);
 		there->account.busy_ticks += ticks;
@@ -81,6 +95,16 @@ void decouple_charge_guests(unsigned int core)
 
 	for_each_cpu(cpu, &mk_topology[core].core_cpus)
 		charge(cpu);
+}
+
+/* One round of the monitor. A guest can run for long without a switch, and a log's reader waits only for one round. */
+void decouple_review_guests(void)
+{
+	unsigned int core;
+
+	if (READ_ONCE(decouple_logs))
+		for_each_cpu(core, &decouple_occupied)
+			decouple_charge_guests(core);
 }
 
 /* This CPU switches to @next. Kernel threads are no guests, because the deputies run them. */

@@ -16,6 +16,7 @@ static void look(struct work_struct *work)
 	bool any_waits = decouple_review_teams();
 
 	decouple_review_answers();
+	decouple_review_guests();
 	if (decouple_review_jobs() || any_waits || !cpumask_empty(&decouple_occupied))
 		decouple_monitor();
 }

@@ -206,10 +206,17 @@ static void compute(struct task_struct *me, struct mk_vcpu_state *vcpu, struct d
 	if (likely(!need_resched()))
 		me->thread.deferred_tsc = 0;
 	vcpu->answers = me->thread.answers ? __pa(seat->answers) : 0;
+	if (decouple_is_logged(seat)) {
+		/* Linux cannot time the mapping within a resume, which is a fifth of a fault. */
+		mk_apply_note(me);
+		decouple_log_departure(seat);
+	}
 	run_program(me, vcpu, seat);
 	if (unlikely(!seat->way_ticks))
 		time_way(me, vcpu, seat);
 	accept_trap(vcpu, seat);
+	if (decouple_is_logged(seat))
+		decouple_log_arrival(seat, &vcpu->frame);
 }
 
 /* The same for a thread whose traps the deputy handles. Returns on the deputy. */
@@ -274,6 +281,7 @@ static __always_inline bool may_go_on(struct task_struct *me, struct mk_vcpu_sta
 /*
  * Handles the trap in the vCPU's frame; @me holds @seat. The loop is the shortest way from one call
  * or fault to the next: it does what decouple_run() would do, as long as nothing else happens.
+ * A thread with a log leaves the loop after each trap, so that the others pay nothing for logs here.
  */
 static noinline void serve(struct task_struct *me, struct mk_vcpu_state *vcpu, struct decouple_seat *seat)
 {
@@ -281,7 +289,8 @@ static noinline void serve(struct task_struct *me, struct mk_vcpu_state *vcpu, s
 	u32 flags = seat->flags;
 	/* The seat may be freed during a call. So it counts only while it is still the thread's. */
 	struct decouple_seat *plain = flags & DECOUPLE_REMOTE_CALLS || seat->shares || !seat->way_ticks ||
-				      me->thread.deferred_tsc ? ERR_PTR(-EBUSY) : seat;
+				      me->thread.deferred_tsc || decouple_is_logged(seat) ?
+				      ERR_PTR(-EBUSY) : seat;
 
 	for (;;) {
 		unsigned long number = mk_short_number(vcpu);

@@ -29,6 +29,7 @@ static struct decouple_seat *make_seat(struct decouple_core *core)
 		return NULL;
 	seat->core = core;
 	rcuwait_init(&seat->wait);
+	raw_spin_lock_init(&seat->tap.lock);
 	INIT_LIST_HEAD(&seat->waiting);
 	if (core->seats)
 		return seat;

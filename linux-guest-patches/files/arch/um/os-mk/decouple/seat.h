@@ -58,6 +58,8 @@ struct decouple_seat {
 	/* Why the core was last refused, or NULL (choose.c). Only the first seat has that, too. */
 	const char *kept_for;
 	char keeper[4 * TASK_COMM_LEN + 96];
+
+	struct decouple_tap tap;
 } ____cacheline_aligned;
 
 bool decouple_dma_confined(void);
@@ -186,6 +188,7 @@ bool decouple_is_hogged(unsigned int home);
 
 /* company.c */
 void decouple_charge_guests(unsigned int core);
+void decouple_review_guests(void);
 void decouple_note_guest(struct task_struct *next);
 void decouple_note_host(unsigned int core, struct task_struct *task);
 
