@@ -6,6 +6,8 @@ use statrs::statistics::Statistics;
 /// Figures of one rank's durations, in the unit of the input.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Summary {
+    /// The meter's reports have this field and `noise` beside a rank's summary, and up to 0.6.0 only there.
+    #[serde(default)]
     pub samples: usize,
     pub min: u64,
     pub median: u64,
@@ -16,6 +18,7 @@ pub struct Summary {
     pub p999: u64,
     pub max: u64,
     /// Σ(Ti − Tmin) / ΣTi, in percent: the share of the time that went into delays.
+    #[serde(default)]
     pub noise: f64,
 }
 

@@ -22,7 +22,7 @@ use crate::report::table::wrapped;
 use crate::stored;
 use anyhow::Result;
 
-pub use run::{Bin, Curve, Cycles, Gaps, RankResult, Run};
+pub use run::{Bin, Curve, Gaps, RankResult, Run};
 pub use verdict::Verdict;
 
 /// The activity of the rest of the system while the ranks run.

@@ -17,18 +17,6 @@ const BINS: usize = 160;
 /// Points of a distribution's curve.
 const CURVE_POINTS: usize = 160;
 
-/// Durations in ticks of the time-stamp counter.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Cycles {
-    pub min: u64,
-    pub median: u64,
-    pub mean: f64,
-    pub sd: f64,
-    pub p99: u64,
-    pub p999: u64,
-    pub max: u64,
-}
-
 /// Instructions and events on the core between the quanta of one rank: for StepSync, in the
 /// barrier.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,7 +61,8 @@ pub struct RankResult {
     /// Quanta with at least one stolen instruction, or that changed cores.
     pub quanta_hit: Option<usize>,
     pub kernel_entries: Option<u64>,
-    pub cycles: Cycles,
+    /// Durations in ticks of the time-stamp counter.
+    pub cycles: Summary,
     /// Σ(Ti − Tmin) / ΣTi in percent.
     pub noise: f64,
     // Beyond the agreed fields:
@@ -235,15 +224,7 @@ impl RankResult {
             stolen_max: None,
             quanta_hit: None,
             kernel_entries: None,
-            cycles: Cycles {
-                min: s.min,
-                median: s.median,
-                mean: s.mean,
-                sd: s.sd,
-                p99: s.p99,
-                p999: s.p999,
-                max: s.max,
-            },
+            cycles: s,
             noise: s.noise,
             ms_min: ms(s.min),
             ms_median: ms(s.median),
