@@ -1,37 +1,45 @@
 /* SPDX-License-Identifier: MIT OR Apache-2.0 */
 /*
- * Preloaded into a program: notes each wait for other ranks in a ring, without a system call. A wait ends a step. At its end the
- * process appends the last waits to the file $TACET_WAITS_FILE, which src/stepping.rs reads.
+ * libdecouple-waits.so, preloaded into a program: notes each wait for other ranks in a ring, without a system call. A wait ends a
+ * step. src/waits.rs reads the ring.
  *
- * Only one thread writes into the ring: the first one that waits. On x86-64 each argument of MPI's calls fills one slot of 8 bytes, so
+ * $TACET_WAITS_RING names a ring in System V's shared memory, which the job's watcher reads meanwhile. With $TACET_WAITS_FILE the
+ * process has a ring of its own, and appends the last waits to that file at its end.
+ *
+ * Only one thread writes into a ring: the first one that waits. On x86-64 each argument of MPI's calls fills one slot of 8 bytes, so
  * one library serves every MPI without its header.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <err.h>
+#include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/shm.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
 
-enum { OWN_WAITS = 1 << 12 };
+enum { SHARED_WAITS = 1 << 16, OWN_WAITS = 1 << 12 };
 /* Beyond this size of the file, further ranks leave their waits out. */
 enum { ENOUGH_BYTES = 8 << 20 };
 
 /* The times are ticks of the time-stamp counter. A site is the caller's address, and the call in the lowest byte. */
 struct wait { uint64_t begin, end, site; };
-struct ring { uint64_t count, is_taken; struct wait waits[]; };
+struct ring { uint64_t count, thread; struct wait waits[]; };
 struct moment { uint64_t ticks, ns; };
 
 static struct ring *ring;
+static uint64_t mask;
 /* The first of the tests that have failed since the last wait, or 0. */
 static uint64_t testing_since;
+/* For the file. A child that the rank forks has a copy of the ring. */
 static struct moment loaded;
 static uint64_t first_end;
-/* A child that the rank forks has a copy of the ring. */
 static pid_t writer;
 /* A thread passes calls on inside a wait, because MPI_Barrier may call PMPI_Barrier. */
 static _Thread_local __attribute__((tls_model("initial-exec"))) enum { NEW, NOTES, PASSES_ON } role;
@@ -45,22 +53,37 @@ static struct moment now(void)
 }
 
 /* The ring's pages are mapped here, so that no step has a page fault for them. */
-__attribute__((constructor)) static void make_ring(void)
+__attribute__((constructor)) static void find_ring(void)
 {
-	size_t size = sizeof(*ring) + OWN_WAITS * sizeof(struct wait);
+	const char *id = getenv("TACET_WAITS_RING");
+	size_t waits = id ? SHARED_WAITS : OWN_WAITS, size = sizeof(*ring) + waits * sizeof(struct wait);
+	struct shmid_ds segment;
 	void *memory = MAP_FAILED;
+	int before = errno;
 
-	if (getenv("TACET_WAITS_FILE"))
-		memory = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
+	/* A launcher can carry the variable to another node, where the number means another segment. */
+	if (id && !shmctl(atoi(id), IPC_STAT, &segment) && segment.shm_segsz == size && segment.shm_perm.mode & SHM_DEST)
+		memory = shmat(atoi(id), NULL, 0);
+	else if (!id && getenv("TACET_WAITS_FILE"))
+		memory = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	if (memory != MAP_FAILED) {
+		for (size_t at = 0; at < size; at += 4096)
+			__atomic_fetch_add((uint64_t *)(memory + at), 0, __ATOMIC_RELAXED);
 		ring = memory;
+		mask = waits - 1;
 		loaded = now();
 	}
+	errno = before;
 }
 
+/* A script can run several programs, one after the other. */
 static int takes_ring(void)
 {
-	if (__atomic_exchange_n(&ring->is_taken, 1, __ATOMIC_RELAXED))
+	uint64_t earlier = ring->thread;
+	int before = errno, is_free = !earlier || (kill(earlier, 0) && errno == ESRCH);
+
+	errno = before;
+	if (!is_free || !__atomic_compare_exchange_n(&ring->thread, &earlier, syscall(SYS_gettid), 0, __ATOMIC_RELAXED, __ATOMIC_RELAXED))
 		return 0;
 	writer = getpid();
 	return 1;
@@ -90,8 +113,8 @@ static inline void note(uint64_t begin, void *caller, int call)
 {
 	uint64_t count = ring->count, end = __builtin_ia32_rdtsc();
 
-	ring->waits[count % OWN_WAITS] = (struct wait) { begin, end, (uint64_t)caller << 8 | call };
-	ring->count = count + 1;
+	ring->waits[count & mask] = (struct wait) { begin, end, (uint64_t)caller << 8 | call };
+	__atomic_store_n(&ring->count, count + 1, __ATOMIC_RELEASE);
 	testing_since = 0;
 	if (!count)
 		first_end = end;
@@ -139,10 +162,10 @@ __attribute__((destructor)) static void write_waits(void)
 	struct iovec parts[3];
 	int file;
 
-	if (!path || writer != getpid() || !ring->count)
+	if (!path || writer != getpid() || !ring->count || mask != OWN_WAITS - 1)
 		return;
 	file = open(path, O_WRONLY | O_APPEND | O_CLOEXEC);
-	last = (ring->count - 1) % OWN_WAITS;
+	last = (ring->count - 1) & mask;
 	head[0] = ring->waits[last].end - first_end;
 	head[1] = head[0] * ((double)(end.ns - loaded.ns) / (end.ticks - loaded.ticks));
 	head[2] = lseek(file, 0, SEEK_END) > ENOUGH_BYTES ? 0 : ring->count < OWN_WAITS ? ring->count : OWN_WAITS;

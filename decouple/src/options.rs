@@ -68,6 +68,9 @@ pub struct Options {
     /// Small messages through pipes and Unix sockets go straight to another program that has this option
     #[arg(long, conflicts_with = "running")]
     pub channels: bool,
+    /// Tell where the job's time went, and keep a file for each rank in this folder. `fwq report` joins the files
+    #[arg(long, value_name = "FOLDER", conflicts_with = "running")]
+    pub account: Option<String>,
     /// Say what would be done, and do nothing
     #[arg(long)]
     pub dry_run: bool,

@@ -26,6 +26,7 @@ int main(void)
 	printf("%lu\n", (unsigned long)DECOUPLE_GIVE_BACK);
 	printf("%lu\n%lu\n%lu\n", (unsigned long)DECOUPLE_SURVEY, (unsigned long)DECOUPLE_FOLLOW, (unsigned long)DECOUPLE_JOB);
 	printf("%lu\n", (unsigned long)DECOUPLE_ADOPT);
+	printf("%lu\n%zu\n%zu\n", (unsigned long)DECOUPLE_EVENTS, sizeof(struct decouple_event), offsetof(struct decouple_event, number));
 	printf("%lu\n%d\n", (unsigned long)DECOUPLE_COSTS, DECOUPLE_COSTS_SPEAK);
 	printf("%zu\n%zu\n%d\n", sizeof(struct decouple_cpu), sizeof(struct decouple_member), DECOUPLE_HAND_OVER);
 	printf("%lu\n%zu\n%d\n", (unsigned long)DECOUPLE_TEAM, offsetof(struct decouple_team, helper), DECOUPLE_HELPER);
@@ -77,6 +78,9 @@ fn rust_and_the_linux_header_agree() {
         i64::from(abi::FOLLOW),
         i64::from(abi::JOB),
         i64::from(abi::ADOPT),
+        i64::from(abi::EVENTS),
+        size_of::<abi::Event>() as i64,
+        offset_of!(abi::Event, number) as i64,
         i64::from(abi::COSTS),
         i64::from(abi::COSTS_SPEAK),
         size_of::<abi::Cpu>() as i64,

@@ -31,6 +31,7 @@ static BUILD: LazyLock<()> = LazyLock::new(|| {
     compile("mpicc", "../../ci/tests/commands/src/mpi_spawn.c", "mpi_spawn", &[]);
     compile("mpicc", "../../ci/tests/commands/src/mpi_plugin.c", "mpi_plugin.so", &["-shared", "-fPIC"]);
     compile("mpicc", "host/mpi_fortran.c", "mpi_fortran", &["-lmpi_mpifh"]);
+    compile("mpicc", "host/mpi_uneven.c", "mpi_uneven", &[]);
     compile("mpicc", "host/mpi_early.c", "mpi_early.so", &["-shared", "-fPIC"]);
     // The library has `main`, too.
     compile("cc", folder().join("mpi_early.so").to_str().unwrap(), "mpi_early", &[]);
@@ -40,6 +41,7 @@ static BUILD: LazyLock<()> = LazyLock::new(|| {
     compile("cc", "../../ci/tests/commands/src/pthreads.c", "pthreads", &["-pthread"]);
     compile("cc", "../../ci/tests/commands/src/hello_static.c", "hello_static", &["-static"]);
     let library = Path::new(env!("CARGO_BIN_EXE_decouple")).parent().unwrap().to_str().unwrap();
+    compile("cc", "../account/waits.c", &format!("{library}/libdecouple-waits.so"), &["-shared", "-fPIC"]);
     let include = source("../include");
     let link = ["-I", include.to_str().unwrap(), "-L", library, "-ldecouple", "-Wl,-rpath", library];
     compile("cc", "../../ci/tests/commands/src/libuser.c", "libuser", &link);
@@ -382,6 +384,37 @@ fn ranks_are_decoupled_from_mpi_init_to_mpi_finalize() {
         "rank 1 of 2: before 0 after 2 sum 2",
     ];
     assert_eq!(lines, expected, "{}", said.err);
+}
+
+#[test]
+fn the_account_names_the_rank_that_came_last_in_a_step_without_a_blocking_call() {
+    let (machine, program) = (Machine::new(), built("mpi_uneven"));
+    let folder = machine.0.path().join("account");
+    let (folder, program) = (folder.to_str().unwrap(), program.to_str().unwrap());
+    let said = machine.run(&["decouple", "--account", folder, "mpirun", "--oversubscribe", "-n", "2", program]);
+    assert!(said.status == 0 && said.err.contains(&format!("fwq report {folder}/job-")), "{said:?}");
+    let job = decouple_account::job::Job::read(&decouple_account::job::files_in(folder.as_ref())).unwrap();
+    assert_eq!((job.gaps(), job.ranks[0].steps), (vec![], 99));
+    let (step, rank) = job.slowest().into_iter().find(|(step, _)| step.number == 60).unwrap();
+    assert_eq!((rank, step.title()), (1, "step 60, before MPI_Test no. 30".into()));
+    assert!(step.causes().starts_with("the program's own work was uneven"));
+}
+
+#[test]
+fn a_killed_job_leaves_its_account_and_a_folder_that_cannot_be_written_costs_only_the_account() {
+    let machine = Machine::new();
+    let folder = machine.0.path().join("account");
+    let said = machine.run(&[
+        "sh",
+        "-c",
+        "$0 --account $1 sh -c 'kill -9 $$'",
+        env!("CARGO_BIN_EXE_decouple"),
+        folder.to_str().unwrap(),
+    ]);
+    assert!(said.err.contains("1 rank spent"), "{said:?}");
+    assert_eq!(decouple_account::job::files_in(&folder).len(), 1);
+    let said = machine.run(&["decouple", "--account", "/proc/none", "true"]);
+    assert!(said.status == 0 && said.err.contains("warning: it has no account: /proc/none"), "{said:?}");
 }
 
 #[test]

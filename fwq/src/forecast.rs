@@ -4,6 +4,7 @@
 //! was recorded apart from that. The time without its noise gives the cost of the program's calls. The noise grows with the ranks,
 //! by the model of [`crate::loss`]. Each figure has an interval, and a forecast ends where the recorded events end.
 
+use decouple_account::job::percent;
 pub use decouple_account::stepping::Stepping;
 pub use decouple_account::waits::FILE as WAITS;
 use serde::{Deserialize, Serialize};
@@ -46,11 +47,6 @@ pub struct Forecast {
     pub shares_cores: bool,
     pub linux: Side,
     pub tacet: Side,
-}
-
-/// Two digits of a share, in %.
-fn percent(share: f64) -> String {
-    format!("{:.*}", (-1.0 - share.abs().log10().floor()).clamp(0.0, 3.0) as usize, 100.0 * share)
 }
 
 fn with_interval(Estimate { value, low, high }: Estimate) -> String {

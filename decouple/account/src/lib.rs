@@ -1,10 +1,21 @@
-//! The steps of an MPI job.
+//! The steps of an MPI job, and the account of its time.
 //!
-//! A step ends with any wait for other ranks. waits.c notes the waits, [`waits`] describes them, and [`stepping`] finds the length
-//! of a program's steps for a forecast.
+//! Principles of this crate:
+//!
+//! * A step ends with any wait for other ranks. waits.c notes the waits, and [`waits`] reads them, for the account and for the
+//!   forecast's [`stepping`].
+//! * A compute core only writes into memory. The job's watcher, on Linux, gives the waits and the driver's events to a [`recorder`].
+//! * Each [`rank`] has a file of bounded size, and the ranks exchange nothing. [`job`] joins the files, and [`perfetto`] draws them.
 
 #![forbid(unsafe_code)]
 
+pub mod cause;
+pub mod job;
+pub mod launcher;
+pub mod perfetto;
+pub mod rank;
+pub mod recorder;
+mod slow;
 pub mod stepping;
 pub mod waits;
 

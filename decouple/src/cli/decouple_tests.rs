@@ -90,7 +90,7 @@ fn nonsense_on_the_command_line_is_refused_with_its_reason() {
 }
 
 const ALL_OPTIONS: &str = "-vc 2,1 -t2 --after-init --policy off --reservation 9 -m 1G@1 --keep-heap --local=off \
-                           --remote-calls --per-core 4 --slice 500 --channels";
+                           --remote-calls --per-core 4 --slice 500 --channels --account out";
 
 #[test]
 fn a_relayed_rank_gets_all_options_with_the_relays_policy_and_file() {

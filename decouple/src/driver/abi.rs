@@ -182,6 +182,43 @@ impl Default for Costs {
 /// Fails with EALREADY if another rank of the same launcher has asked so.
 pub const COSTS_SPEAK: u32 = 1;
 
+/// A time in which a decoupled thread did not run its code undisturbed, in ticks of the time-stamp counter.
+#[repr(C)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Event {
+    pub begin: u64,
+    pub end: u64,
+    pub tid: i32,
+    pub kind: u8,
+    pub flags: u8,
+    pub number: u16,
+}
+
+pub const EVENT_CALL: u32 = 0;
+pub const EVENT_FAULT: u32 = 1;
+pub const EVENT_TRAP: u32 = 2;
+pub const EVENT_STOP: u32 = 3;
+pub const EVENT_OWN_THREAD: u32 = 4;
+pub const EVENT_OTHER_PROCESS: u32 = 5;
+pub const EVENT_RECLAIM: u32 = 6;
+pub const EVENT_SIBLING: u32 = 7;
+pub const EVENT_CAME: u32 = 8;
+pub const EVENT_LEFT: u32 = 9;
+pub const EVENT_DIVERTED: u32 = 1;
+pub const EVENTS_MAX: u32 = 512;
+pub const LOG_EVENTS: u32 = 65536;
+
+/// The oldest events of a job, in the `count` entries of [`Event`] at the address `events`; and their clock.
+#[repr(C)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Events {
+    pub flags: u32,
+    pub count: u32,
+    pub events: u64,
+    pub now: u64,
+    pub ns_per_billion: u64,
+}
+
 /// The times and events of a job, and its threads in the `count` entries of [`Member`] at the address `members`.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -248,6 +285,7 @@ pub const FOLLOW: u32 = request::<()>(0, 12);
 pub const ADOPT: u32 = request::<()>(0, 33);
 pub const JOB: u32 = request::<JobState>(READ | WRITE, 13);
 pub const COSTS: u32 = request::<Costs>(READ | WRITE, 32);
+pub const EVENTS: u32 = request::<Events>(READ | WRITE, 34);
 pub const PREPARE: u32 = request::<()>(0, 14);
 pub const TEAM: u32 = request::<Team>(WRITE, 15);
 pub const DISMISS: u32 = request::<()>(0, 24);

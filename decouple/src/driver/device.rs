@@ -177,6 +177,21 @@ impl Device {
         self.call(abi::COSTS, &mut costs).map(|()| costs)
     }
 
+    /// Appends the new events of the job that this file follows to `all`, and returns their clock. The first call begins the log.
+    pub fn events(&self, all: &mut Vec<abi::Event>) -> io::Result<abi::Events> {
+        let mut part = [abi::Event::default(); abi::EVENTS_MAX as usize];
+        loop {
+            let mut request =
+                abi::Events { count: abi::EVENTS_MAX, events: part.as_mut_ptr() as u64, ..Default::default() };
+            self.call(abi::EVENTS, &mut request)?;
+            all.extend(&part[..request.count as usize]);
+            // A job can make events faster than they are read.
+            if request.count < abi::EVENTS_MAX || all.len() >= abi::LOG_EVENTS as usize {
+                return Ok(request);
+            }
+        }
+    }
+
     /// Brings a thread of the caller's job back to Linux, so that another one can have its core.
     pub fn hand_over(&self, pid: i32, tid: i32) -> io::Result<()> {
         self.call(abi::DETACH, &mut abi::Detach { pid, tid, flags: abi::HAND_OVER, reserved: 0 })

@@ -33,26 +33,29 @@ const SANITIZER: &str = "ASAN_OPTIONS";
 const LIBRARY: [&str; 2] = ["libdecouple-preload.so", "libdecouple_preload.so"];
 /// The library that takes pipes and Unix sockets past Linux.
 const CHANNELS: [&str; 1] = ["libdecouple-channels.so"];
+/// The library that notes the waits for other ranks.
+const WAITS: [&str; 1] = ["libdecouple-waits.so"];
 const CPUINFO: &str = "/proc/driver/decouple-cpuinfo";
 /// The descriptor of the mark lies above those that programs expect to get.
 const MARK_FROM: i32 = 200;
 
-/// Completes the plan, and starts the job's watcher where one can run.
+/// Completes the plan, and starts the job's watcher where one can run. Also returns [`watch::Started::ring`].
 fn begin(
     command: &Command,
     mut plan: Plan,
     listener: Option<&'static Listener>,
     mode: Mode,
     has_library: bool,
-) -> Result<Plan, Error> {
+) -> Result<(Plan, Option<i32>), Error> {
     plan.cpus = (mode == Mode::WholeCores).then(Device::own_survey).flatten().map(|survey| survey.of_linux(0).len());
     let name = crate::name::escape(command.path.file_name().unwrap_or_default().as_encoded_bytes());
-    if watch::start(&plan, &name, has_library, listener)? {
+    let started = watch::start(&plan, &name, has_library, listener)?;
+    if started.is_some() {
         plan.mark = Mark::Job;
     } else if plan.when == When::AfterInit && has_library {
         plan.mark = mark()?;
     }
-    Ok(plan)
+    Ok((plan, started.and_then(|started| started.ring)))
 }
 
 /// Variables for run-times, which hold unless the user has set them.
@@ -84,10 +87,14 @@ pub fn preloaded(
     if plan.options.channels {
         libraries.push(library(&CHANNELS)?.into_os_string());
     }
+    if plan.options.account.is_some() {
+        libraries.push(library(&WAITS)?.into_os_string());
+    }
     let mode = Mode::running();
-    let plan = begin(command, plan, listener, mode, true)?;
+    let (plan, ring) = begin(command, plan, listener, mode, true)?;
     let mut changes = loading(libraries, relay);
     changes.push((plan::VARIABLE, plan.to_json().into()));
+    changes.extend(ring.map(|ring| (decouple_account::waits::RING, ring.to_string().into())));
     if let Some(holder) = plan.options.reservation {
         changes.push((reservation::VARIABLE, OsString::from(holder.to_string())));
     }
@@ -179,7 +186,7 @@ pub fn from_outside(
     if plan.options.keeps_heap() {
         return Err(Error::Usage(format!("--keep-heap needs a program that loads libraries, and {name} loads none")));
     }
-    let plan = begin(command, plan, listener, sysfs.mode(), false)?;
+    let (plan, _) = begin(command, plan, listener, sysfs.mode(), false)?;
     let needs_watcher = plan.when == When::AfterInit || plan.options.threads() != Threads::Main;
     if needs_watcher && plan.mark != Mark::Job {
         let text =

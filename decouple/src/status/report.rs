@@ -4,6 +4,7 @@ use super::cells::{self, CellReport};
 use super::sibling::{self, Sibling};
 use crate::driver::sysfs::{ComputeCore, Counters, Machine, Sysfs};
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
+use decouple_account::cause::syscall_name;
 use nix::unistd::{Uid, User};
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
@@ -112,13 +113,6 @@ pub fn now_ns() -> u64 {
     // SAFETY: the clock exists and `time` is valid.
     unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC, &mut time) };
     time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
-}
-
-pub fn syscall_name(number: u32) -> String {
-    match syscalls::Sysno::new(number as usize) {
-        Some(call) => call.name().to_string(),
-        None => format!("syscall_{number}"),
-    }
 }
 
 fn user_name(uid: u32) -> String {

@@ -6,8 +6,8 @@
 use crate::cli::Host;
 use crate::driver::sysfs::Sysfs;
 use crate::error::Error;
-use crate::status::report::syscall_name;
 use clap::Args;
+use decouple_account::cause::syscall_name;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use plumbing::signals;
 use std::collections::HashMap;

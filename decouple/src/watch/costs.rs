@@ -3,7 +3,7 @@
 use super::account::WORTH_TELLING_NS;
 use crate::driver::Mode;
 use crate::driver::abi::Costs;
-use crate::status::report::syscall_name;
+use decouple_account::cause::{Cause, syscall_name};
 
 /// A job that has lost more than one part in so many is told so.
 pub const TIME_PER_LOSS: u64 = 100;
@@ -55,7 +55,7 @@ fn lost_share(costs: &Costs, job: &Job, traps: u64) -> f64 {
 pub fn line(costs: &Costs, job: &Job) -> Option<String> {
     let calls = (0..).zip(costs.calls).filter(|&(_, count)| count > 0);
     let mut causes = Vec::from_iter(calls.map(|(number, count)| (count, syscall_name(number))));
-    causes.push((costs.faults, "page faults".into()));
+    causes.push((costs.faults, Cause::PageFault.name()));
     causes.sort_by_key(|&(count, _)| std::cmp::Reverse(count));
     let traps: u64 = causes.iter().map(|(count, _)| count).sum();
     if traps < MANY_TRAPS || costs.delay_ns <= job.time_ns / TIME_PER_LOSS {

@@ -7,6 +7,7 @@ mod account;
 mod costs;
 mod init_wait;
 pub mod launcher;
+mod ledger;
 mod library;
 mod movable;
 mod process;
@@ -32,6 +33,7 @@ use crate::status::report::{now_ns, siblings};
 use crate::status::sibling;
 use account::Account;
 use cores::CoreList;
+use ledger::Ledger;
 use movable::Movable;
 pub use process::NAME;
 use process::Voice;
@@ -51,6 +53,7 @@ struct Job<'a> {
     listener: Option<&'a Listener>,
     /// The threads of MPI in a process without that library.
     helpers: &'a [i32],
+    ledger: Option<Ledger>,
 }
 
 impl Job<'_> {
@@ -60,7 +63,7 @@ impl Job<'_> {
     }
 
     fn watch(self, sysfs: &Sysfs) {
-        let Job { mut device, voice, plan, launch, has_library, listener, helpers } = self;
+        let Job { mut device, voice, plan, launch, has_library, listener, helpers, ledger } = self;
         device.set_manner(plan.options.manner());
         let mut watcher = Watcher {
             device,
@@ -71,6 +74,7 @@ impl Job<'_> {
             has_library,
             listener,
             helpers,
+            ledger,
             started_ns: now_ns(),
             is_bound_away: false,
             is_crowded: false,
@@ -85,23 +89,47 @@ impl Job<'_> {
         if let Err(error) = watcher.run() {
             watcher.voice.say(verdict::of_failure(&error, watcher.device.job(0).is_ok()));
         }
+        watcher.close_ledger();
     }
 }
 
-/// Makes the caller and all that it starts a job, whose watcher begins at the caller's exec. Returns false where no watcher can run.
-pub fn start(plan: &Plan, name: &str, has_library: bool, listener: Option<&'static Listener>) -> Result<bool, Error> {
+fn no_account(reason: &dyn std::fmt::Display) -> String {
+    format!("warning: it has no account: {reason}")
+}
+
+pub struct Started {
+    /// With `--account`, the number of the ring for the program's waits.
+    pub ring: Option<i32>,
+}
+
+/// Makes the caller and all that it starts a job, whose watcher begins at the caller's exec. Returns `None` where no watcher can run.
+pub fn start(
+    plan: &Plan,
+    name: &str,
+    has_library: bool,
+    listener: Option<&'static Listener>,
+) -> Result<Option<Started>, Error> {
     let Some(device) = process::follow()? else {
+        if plan.options.account.is_some() {
+            Voice::own(name).say(Some(no_account(&"it needs a parent process; in a container, start an init")));
+        }
         let text = "--when steady needs a parent process: in a container, start an init";
-        return if plan.options.is_steady() { Err(Error::Usage(text.into())) } else { Ok(false) };
+        return if plan.options.is_steady() { Err(Error::Usage(text.into())) } else { Ok(None) };
     };
     let plan: &Plan = Box::leak(Box::new(plan.clone()));
-    let job = Job { device, voice: Voice::own(name), plan, launch: Launch::own(), has_library, listener, helpers: &[] };
+    let (voice, launch) = (Voice::own(name), Launch::own());
+    let ledger = plan.options.account.as_ref().and_then(|folder| {
+        let ledger = Ledger::open(&device, folder.as_ref(), name, launch);
+        ledger.inspect_err(|error| voice.say(Some(no_account(&format!("{folder}: {error}"))))).ok()
+    });
+    let started = Started { ring: ledger.as_ref().map(|ledger| ledger.ring_id) };
+    let job = Job { device, voice, plan, launch, has_library, listener, helpers: &[], ledger };
     match process::start_at_exec(job.descriptors().collect(), || job.watch(&Sysfs::default())) {
         Err(error) if !plan.options.is_steady() => {
             eprintln!("decouple: {name}: warning: {error}");
-            Ok(false)
+            Ok(None)
         }
-        result => result.map(|()| true),
+        result => result.map(|()| Some(started)),
     }
 }
 
@@ -130,7 +158,16 @@ impl Running<'_> {
         let errors = reservation::open_process(self.plan.pid).and_then(|pidfd| reservation::file_of(&pidfd, 2));
         let voice = Voice { name: self.name.into(), errors: errors.ok().map(Into::into) };
         let Running { plan, launch, helpers, .. } = self;
-        Ok(Some(Job { device, voice, plan, launch: *launch, has_library: false, listener: None, helpers }))
+        Ok(Some(Job {
+            device,
+            voice,
+            plan,
+            launch: *launch,
+            has_library: false,
+            listener: None,
+            helpers,
+            ledger: None,
+        }))
     }
 }
 
@@ -167,6 +204,8 @@ struct Watcher<'a> {
     has_library: bool,
     listener: Option<&'a Listener>,
     helpers: &'a [i32],
+    /// Of `--account`, until the job's end.
+    ledger: Option<Ledger>,
     started_ns: u64,
     /// A decoupled thread has bound itself to service cores.
     is_bound_away: bool,
@@ -186,6 +225,18 @@ struct Watcher<'a> {
 }
 
 impl Watcher<'_> {
+    fn keep_ledger(&mut self) {
+        if let Some(Err(error)) = self.ledger.as_mut().map(|ledger| ledger.round(&self.device)) {
+            self.voice.say(Some(no_account(&error)));
+            self.ledger = None;
+        }
+    }
+
+    fn close_ledger(&mut self) {
+        let closed = self.ledger.take().map(|ledger| ledger.close(&self.device, &self.voice));
+        self.voice.say(closed.and_then(Result::err).map(|error| no_account(&error)));
+    }
+
     /// Goes on after the end of the job's first process. Returns false if that fails.
     fn outlive(&mut self) -> bool {
         self.voice.leave_stream();
@@ -204,10 +255,16 @@ impl Watcher<'_> {
         let on_siblings = self.sysfs.mode() == Mode::Siblings;
         let mut steady =
             self.plan.options.is_steady().then(|| steady::Steady::new(capacity, self.price_ns(capacity), on_siblings));
-        let flags = if self.plan.options.is_steady() { abi::JOB_WAIT | abi::JOB_EACH } else { abi::JOB_WAIT };
+        let flags = if self.plan.options.is_steady() || self.ledger.is_some() {
+            abi::JOB_WAIT | abi::JOB_EACH
+        } else {
+            abi::JOB_WAIT
+        };
         let (mut start_ns, mut at_first_end, mut before) = (0, None, JobState::default());
+        self.keep_ledger();
         loop {
             let (state, mut members) = self.device.job(flags)?;
+            self.keep_ledger();
             let is_over = state.events & abi::JOB_RETURNED != 0 || members.is_empty();
             if state.events & abi::JOB_RECOUPLED != 0 {
                 self.voice.say(at_first_end.is_none().then(|| self.loss_to_siblings(&state)).flatten());
@@ -220,6 +277,7 @@ impl Watcher<'_> {
                     self.voice.say(self.verdict(&state, start_ns).or_else(|| self.unreached_ranks()));
                     self.voice.say(self.loss_to_waits());
                     self.voice.say(self.loss_to_siblings(&state));
+                    self.close_ledger();
                     if is_over || !self.outlive() {
                         return self.leave(&state);
                     }
@@ -426,9 +484,9 @@ impl Watcher<'_> {
         costs::of_waits(&costs, now_ns() - self.started_ns).filter(|_| self.speaks())
     }
 
-    /// `--when steady` is the remedy, and has its own line.
+    /// `--when steady` is the remedy, and has its own line. `--account` has measured what this line only estimates.
     fn loss_to_calls(&self, state: &JobState) -> Option<String> {
-        let costs = self.device.costs(0).ok().filter(|_| !self.plan.options.is_steady())?;
+        let costs = self.device.costs(0).ok().filter(|_| !self.plan.options.is_steady() && self.ledger.is_none())?;
         let time_ns = (state.decoupled_ns + state.linux_ns).max(now_ns() - self.started_ns);
         let line = costs::line(
             &costs,

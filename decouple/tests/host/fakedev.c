@@ -544,6 +544,23 @@ static int arrive(void)
 	return EBUSY;
 }
 
+/* No trap is forwarded, so a log has one event: the job's first thread has had a core from the begin. A tick is a nanosecond. */
+static int read_log(struct decouple_events *request)
+{
+	static struct decouple_event came = { .kind = DECOUPLE_EVENT_CAME };
+	static int requests;
+
+	request->now = __builtin_ia32_rdtsc();
+	request->ns_per_billion = 1000000000;
+	request->count = ++requests == 2;
+	if (requests == 1) {
+		came.tid = getpid();
+		came.end = request->now;
+	}
+	memcpy((void *)request->events, &came, request->count * sizeof(came));
+	return 0;
+}
+
 /* ---- Requests */
 
 static int request(int fd, unsigned long number, void *argument, int is_round_over)
@@ -573,6 +590,8 @@ static int request(int fd, unsigned long number, void *argument, int is_round_ov
 		return follow(fd, process_of((long)argument));
 	case DECOUPLE_JOB:
 		return job_state(argument, file, is_round_over);
+	case DECOUPLE_EVENTS:
+		return read_log(argument);
 	case DECOUPLE_TEAM:
 		return set_team(argument);
 	case DECOUPLE_VERSION:

@@ -3,7 +3,7 @@
 use super::folder::output_folder;
 use super::page::{self, PAGE};
 use super::slowdown::{self, Extent};
-use super::{benches, machines, meter, recordings, rows};
+use super::{account, benches, machines, meter, recordings, rows};
 use anyhow::{Result, bail, ensure};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -15,10 +15,11 @@ Recordings make one curve for each folder and system, and one more for the decou
 
 Examples:
   fwq report stock/*.json tuned/*.json --out figures     recordings of mpi-fwq --json
+  fwq report account/job-4711                            the account of a job
   fwq report before after                                two reports of tacet noise
   fwq report out/fwq-20261121-060000                     a folder of mk fwq or mk bench")]
 pub struct Arguments {
-    /// Recordings of `mpi-fwq --json`; reports of `tacet noise`; or the results of `mk fwq` or `mk bench`, of any release
+    /// Recordings of `mpi-fwq --json`; files of `decouple --account`; reports of `tacet noise`; or the results of `mk fwq` or `mk bench`, of any release
     #[arg(required = true, value_name = "FOLDER|FILE")]
     paths: Vec<PathBuf>,
     /// A new or empty folder for the report [default: out/report-DATE]. A folder of mk gets its own page anew
@@ -44,6 +45,10 @@ impl Arguments {
         let data =
             Vec::from_iter(self.paths.iter().map(|path| if path.is_dir() { path.join(DATA) } else { path.clone() }));
         let (text, folder) = match &self.paths[..] {
+            paths if let Some(files) = account::files(paths) => {
+                let (job, folder) = (decouple_account::job::Job::read(&files)?, out()?);
+                (account::write(&job, &folder)?, folder)
+            }
             _ if data.iter().all(|file| begins_with(file, "tacet-noise")) => {
                 let (rows, folder) = (machines::read(&data)?, out()?);
                 (machines::write(&rows, &folder)?, folder)
@@ -174,6 +179,24 @@ mod tests {
             assert!(csv.contains(row), "{csv}");
             assert_eq!(fs::read_to_string(folder.path().join(name)).unwrap(), text);
         }
+    }
+
+    #[test]
+    fn an_account_gets_a_page_and_a_trace_and_its_programs_name_stays_text() {
+        use decouple_account::rank::{Identity, Rank};
+        let (folder, out) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let identity =
+            |rank| Identity { rank, ranks: Some(3), program: "<b>".into(), host: "<b>".into(), ..Identity::default() };
+        (0..2).for_each(|rank| Rank { identity: identity(rank), ..Rank::default() }.write(folder.path()).unwrap());
+        let arguments =
+            Arguments { paths: vec![folder.path().into()], out: Some(out.path().into()), extent: Extent::default() };
+        assert!(arguments.run(|| unreachable!()).unwrap().contains("warning: 1 of 3 ranks are missing"));
+        let read = |name| fs::read_to_string(out.path().join(name)).unwrap();
+        assert!(
+            read(PAGE).contains("&lt;b&gt;")
+                && !read(PAGE).contains("<b>")
+                && read("trace.json").contains("rank 1: <b> on")
+        );
     }
 
     /// The folder with the report of a released slowdown.json, its page, and the terminal's text.

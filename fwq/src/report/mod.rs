@@ -6,11 +6,13 @@
 //! | the emulator with parallel time | slowdown.json | [`slowdown`] |
 //! | the emulator's meter | report.json | [`meter`] |
 //! | `tacet noise` | report.json | [`machines`] |
+//! | `decouple --account` | a file for each rank | `account` |
 //! | a bench | rows.json | [`rows`]; `benches` for earlier releases |
 //!
 //! Each source of noise yields the rows of [`losses`], and predicts large jobs by [`crate::loss`]. [`page`], [`table`] and
 //! [`picture`] show all figures, and [`command`] finds the source of a path.
 
+mod account;
 mod benches;
 pub mod command;
 pub mod folder;

@@ -187,6 +187,12 @@ const COMPILED: &[Compiled] = &[
     },
     Compiled {
         command: &["gcc", "-shared", "-fPIC"],
+        sources: &["decouple/account/waits.c"],
+        name: "libdecouple-waits.so",
+        place: "/usr/local/lib/libdecouple-waits.so",
+    },
+    Compiled {
+        command: &["gcc", "-shared", "-fPIC"],
         sources: &["decouple/slurm/decouple.c"],
         name: "spank-decouple.so",
         place: "/usr/local/lib/slurm/decouple.so",
