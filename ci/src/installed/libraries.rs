@@ -13,7 +13,7 @@ use mk_emulator::parallel::{self, LONG_PAUSE_NS, WAKE_NS};
 use mk_emulator::place::Place;
 use mk_emulator::rig::Rig;
 
-const PACKAGES: [&str; 3] = ["openmpi=5", "mpich=5", "impi_rt"];
+pub const PACKAGES: [&str; 3] = ["openmpi=5", "mpich=5", "impi_rt"];
 const RANKS: u32 = 4;
 
 /// Runs the boots whose names are `wanted`.

@@ -1,5 +1,6 @@
 //! What a program sees: the same programs on Linux and decoupled.
 
+pub mod account;
 pub mod calls;
 pub mod commands;
 pub mod conformance;

@@ -5,7 +5,7 @@ use crate::boot_mode::guest;
 use crate::figures::{benches, operations};
 use crate::harness::suite::Paths::{Checks, Main};
 use crate::harness::suite::{Build, Emulation, Lane, Slice, Suite, Tier, Tools};
-use crate::programs::{calls, conformance, loads, open_cpus, random};
+use crate::programs::{account, calls, conformance, loads, open_cpus, random};
 
 pub const ROWS: &[Suite] = &[
     Suite {
@@ -183,6 +183,31 @@ pub const ROWS: &[Suite] = &[
         tools: Tools::Debug,
         builds: &[Build::Image, Build::Module, Build::SmallLinux, Build::Qemu],
         run: loads::run,
+        ..USUAL
+    },
+    Suite {
+        name: "account",
+        tier: Tier::Full(Slice::BootMode),
+        about: "`decouple --account` names five planted delays, and survives bad input, in all three settings. When whole, \
+                also with Open MPI 5 and MPICH. NAME is a setting",
+        cpu_seconds: Some(240),
+        paths: &[
+            Checks(&[
+                "decouple/account",
+                "decouple/src/watch/ledger.rs",
+                "linux-guest-patches/common/log.c",
+                "linux-guest-patches/common/log.h",
+                "linux-guest-patches/module/thread/timing.c",
+                "ci/tests/account",
+                "ci/src/programs/account.rs",
+            ]),
+            PRODUCT,
+        ],
+        needs: Some(Emulation::ParallelTime),
+        packages: &[MACHINE, &["qemu", "linux"]],
+        tools: Tools::Debug,
+        builds: &[Build::Image, Build::Module, Build::SmallLinux, Build::Qemu],
+        run: account::run,
         ..USUAL
     },
     Suite {

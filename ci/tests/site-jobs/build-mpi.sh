@@ -7,6 +7,7 @@ cd "$(dirname "$0")"
 for name in openmpi mpich; do
 	gcc -O1 -fopenmp -DWITH_MPI "-I$1/$name/include" -o "$out/where-$name" where.c "-L$1/$name/lib" -lmpi
 	gcc -O1 "-I$1/$name/include" -o "$out/ring-$name" ring.c "-L$1/$name/lib" -lmpi
+	gcc -O2 -z now -pthread "-I$1/$name/include" -o "$out/heat-$name" ../account/heat.c "-L$1/$name/lib" -lmpi
 done
 mpicc -O1 -fopenmp -DWITH_MPI -o "$out/where-mpi" where.c
 mpicc -O1 -o "$out/ring-mpi" ring.c
