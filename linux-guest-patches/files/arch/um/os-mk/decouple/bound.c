@@ -126,7 +126,7 @@ static void contend(struct baton *baton, unsigned int home, bool must_yield)
 	u64 end = must_yield ? begin + SLICE_NS : READ_ONCE(baton->earned_until);
 
 	while (now < end && (READ_ONCE(baton->holder) != NOBODY || is_outranked(home))) {
-		usleep_range(POLL_US, POLL_US);
+		usleep_range(POLL_US, POLL_US + POLL_US / 10);
 		now = ktime_get_ns();
 	}
 	if (is_outranked(home))
