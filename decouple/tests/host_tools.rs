@@ -401,6 +401,17 @@ fn the_account_names_the_rank_that_came_last_in_a_step_without_a_blocking_call()
 }
 
 #[test]
+fn a_script_around_a_launcher_has_no_account_beside_its_ranks() {
+    let (machine, program) = (Machine::new(), built("mpi_uneven"));
+    let folder = machine.0.path().join("account");
+    let (folder, program) = (folder.to_str().unwrap(), program.to_str().unwrap());
+    let said =
+        machine.run(&["decouple", "--account", folder, "sh", "-c", "mpirun --oversubscribe -n 2 $0; :", program]);
+    let job = decouple_account::job::Job::read(&decouple_account::job::files_in(folder.as_ref())).unwrap();
+    assert!(job.ranks.len() == 2 && !said.err.contains("1 rank spent"), "{said:?}");
+}
+
+#[test]
 fn a_killed_job_leaves_its_account_and_a_folder_that_cannot_be_written_costs_only_the_account() {
     let machine = Machine::new();
     let folder = machine.0.path().join("account");

@@ -13,6 +13,8 @@ use std::path::{Path, PathBuf};
 const MINOR: u64 = 10;
 /// A remedy that gains less than this share of a rank's time is not worth a line.
 const WORTHWHILE: f64 = 0.001;
+/// The clocks of a job's nodes may differ by so much, and a killed rank may have lived for so long after its last file.
+const SLACK_NS: u64 = 120_000_000_000;
 
 /// Three digits of a time.
 pub fn time(ns: u64) -> String {
@@ -76,8 +78,19 @@ impl Job {
             };
             return Err(Error::other(format!("{} and {} {fault}", first.display(), second.display())));
         }
-        if ranks.is_empty() {
+        // A launcher may use a name again, as Slurm does for a requeued job.
+        let end = |rank: &Rank| rank.identity.began_ns.saturating_add(rank.age_ns);
+        let first = ranks.iter().min_by_key(|(rank, _)| end(rank));
+        let Some(((ended, one), (later, other))) =
+            first.zip(ranks.iter().max_by_key(|(rank, _)| rank.identity.began_ns))
+        else {
             return Err(Error::other("there is no file of a rank"));
+        };
+        if later.identity.began_ns.saturating_sub(end(ended)) > SLACK_NS {
+            let (one, other) = (one.display(), other.display());
+            return Err(Error::other(format!(
+                "{one} had ended when {other} began: they are of different runs of a job"
+            )));
         }
         Ok(Self { ranks: ranks.into_iter().map(|(rank, _)| rank).collect() })
     }
@@ -140,9 +153,10 @@ impl Job {
         let has_missed = |rank: &Rank| rank.parts.iter().any(|part| part.cause == Cause::Unrecorded);
         let all = [
             (size.saturating_sub(found), "are missing"),
-            (count(|rank| !rank.has_ended), "had not ended, so their last seconds are missing"),
+            (count(|rank| !rank.has_ended), "had not ended, so their last seconds and any unfinished call are missing"),
             (count(has_missed), "had too many events, so their steps may have wrong causes"),
-            (count(|rank| rank.decoupled_ns == 0), "had no compute core"),
+            (count(|rank| rank.decoupled_ns == 0), "had no compute core, or may not be traced"),
+            (count(|rank| rank.has_missed_waits), "had too many waits, so a slow step may be missing"),
             (count(|rank| rank.steps == 0 && rank.identity.ranks > Some(1)), "had no step in a shared MPI library"),
         ];
         let line =

@@ -73,6 +73,10 @@ pub struct Rank {
     pub identity: Identity,
     /// False while the job runs, and so also if its watcher was killed.
     pub has_ended: bool,
+    /// The time from the begin to this file.
+    pub age_ns: u64,
+    /// The watcher has read the waits too late, so some steps were not judged.
+    pub has_missed_waits: bool,
     /// The time on compute cores, of all threads together.
     pub decoupled_ns: u64,
     /// The longest first.
@@ -110,9 +114,9 @@ impl Identity {
 }
 
 impl Rank {
-    /// The time on compute cores outside the rank's own code.
+    /// The time on compute cores outside the rank's own code. It leaves out the causes that have only an upper bound.
     pub fn outside_ns(&self) -> u64 {
-        self.parts.iter().filter(|part| part.cause != Cause::Sibling).fold(0, |sum, part| sum.saturating_add(part.ns))
+        self.parts.iter().filter(|part| !part.cause.is_bound()).fold(0, |sum, part| sum.saturating_add(part.ns))
     }
 
     /// Writes below the folder that the user has named. A reader finds the earlier file or the new one, also after a failure.

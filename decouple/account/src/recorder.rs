@@ -56,7 +56,6 @@ pub struct Recorder {
     previous: Option<(Wait, u64)>,
     /// The number of waits so far for each call, unless some were missed.
     calls: BTreeMap<u8, u64>,
-    has_missed_waits: bool,
     finder: Finder,
 }
 
@@ -77,7 +76,7 @@ impl Recorder {
         let mut last = self.clone();
         self.threads.keys().for_each(|&thread| last.leave(thread, now));
         last.add_steps(&self.held);
-        let mut account = Rank { has_ended, slowest: last.finder.finish(), ..last.account };
+        let mut account = Rank { has_ended, age_ns: now, slowest: last.finder.finish(), ..last.account };
         account.longest.extend(last.burst);
         account.longest.sort_by_key(|span| Reverse(span.ns));
         account.longest.truncate(LONGEST);
@@ -157,10 +156,10 @@ impl Recorder {
         }
         let (mut begun, mut open) = (0, Vec::new());
         for (&wait, before) in batch.waits.iter().zip(batch.earlier..u64::MAX) {
-            self.has_missed_waits |= self.previous.map_or(0, |(_, number)| number) != before;
+            self.account.has_missed_waits |= self.previous.map_or(0, |(_, number)| number) != before;
             let nth = self.calls.entry(wait.call()).or_default();
             *nth += 1;
-            let name = (before + 1, wait.call(), (!self.has_missed_waits).then_some(*nth));
+            let name = (before + 1, wait.call(), (!self.account.has_missed_waits).then_some(*nth));
             let previous = self.previous.replace((wait, before + 1)).filter(|(_, number)| *number == before);
             while let Some(span) = self.waiting.get(begun).filter(|span| span.begin < wait.end) {
                 open.push(*span);

@@ -8,7 +8,7 @@ use crate::median;
 use crate::rank::{Part, SlowStep, Span};
 use crate::waits::Step;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 /// A rank keeps so many steps.
 const KEPT: usize = 16;
@@ -16,16 +16,17 @@ const KEPT: usize = 16;
 const CAUSES: usize = 8;
 /// The usual step is the median of so many consecutive steps at its place.
 const BATCH: usize = 32;
+/// A wrapper of MPI gives different steps one place. They are told apart if they repeat after at most so many.
+const LONGEST_PERIOD: usize = 8;
 /// Further places of a program count as one.
 const PLACES: usize = 512;
 /// A shorter delay is the scatter of the work itself.
 const LEAST_NS: u64 = 1000;
 
-/// The three parts of a step's time.
+/// The parts of a step's time in which no event has stopped the thread.
 #[derive(Clone, Copy)]
 struct Times {
     work: u64,
-    lost: u64,
     wait: u64,
 }
 
@@ -42,7 +43,7 @@ impl Timed {
     /// `events` are those of all threads that may overlap the step. `thread` is the one that waits.
     pub fn new(step: Step, (number, call, nth): (u64, u8, Option<u64>), thread: i32, events: &[Span]) -> Self {
         let (mut delays, mut suspects) = (Vec::new(), Vec::new());
-        let mut times = Times { work: step.arrival - step.begin, lost: 0, wait: step.end - step.arrival };
+        let mut times = Times { work: step.arrival - step.begin, wait: step.end - step.arrival };
         for event in events {
             let within = |begin: u64, end: u64| {
                 let overlap = event.end.min(end).saturating_sub(event.begin.max(begin));
@@ -54,7 +55,6 @@ impl Timed {
                 // The calls within a wait are MPI's way to wait.
                 let in_wait = if is_call { 0 } else { within(step.arrival, step.end) };
                 (times.work, times.wait) = (times.work.saturating_sub(in_work), times.wait.saturating_sub(in_wait));
-                times.lost += in_work + in_wait;
                 if in_work + in_wait > 0 {
                     part(in_work + in_wait).add_to(&mut delays);
                 }
@@ -70,15 +70,26 @@ impl Timed {
         self.times.work
     }
 
-    fn judge(self, usual: Times, usual_ns: u64) -> Option<SlowStep> {
-        let Self { mut step, times, mut suspects } = self;
-        step.late_ns = (step.end - step.begin).saturating_sub(usual_ns);
-        if step.late_ns < LEAST_NS || times.wait.saturating_sub(usual.wait) > step.late_ns / 2 {
+    fn ns(&self) -> u64 {
+        self.step.end - self.step.begin
+    }
+
+    /// `peers` are the steps that have run the same code, with this one.
+    fn judge(&self, usual: &Usual, peers: &[&Self]) -> Option<SlowStep> {
+        let late_ns = self.ns().saturating_sub(usual.ns);
+        if late_ns < LEAST_NS || self.times.wait.saturating_sub(usual.times.wait) > late_ns / 2 {
             return None;
         }
-        let unusual = times.lost.saturating_sub(usual.lost) as f64 / times.lost.max(1) as f64;
-        step.delays.iter_mut().for_each(|part| part.ns = (part.ns as f64 * unusual) as u64);
-        step.work_ns = times.work.saturating_sub(usual.work);
+        let unusual = |parts: fn(&Self) -> &[Part]| {
+            let beyond = |part: &Part| {
+                let of_peer = |peer: &&Self| parts(peer).iter().find(|it| it.cause == part.cause).map_or(0, |it| it.ns);
+                Part { ns: part.ns.saturating_sub(median(peers.iter().map(of_peer).collect())), ..*part }
+            };
+            Vec::from_iter(parts(self).iter().map(beyond))
+        };
+        let (delays, mut suspects) = (unusual(|it| &it.step.delays), unusual(|it| &it.suspects));
+        let mut step =
+            SlowStep { late_ns, delays, work_ns: self.times.work.saturating_sub(usual.times.work), ..self.step };
         // A sibling is often busy because of another suspect, so it gets only the rest.
         suspects.sort_by_key(|part| (part.cause == Cause::Sibling, Reverse(part.ns)));
         for part in suspects {
@@ -94,30 +105,54 @@ impl Timed {
     }
 }
 
+struct Usual {
+    times: Times,
+    ns: u64,
+}
+
+impl Usual {
+    fn of(peers: &[&Timed]) -> Self {
+        let of = |time: fn(&Timed) -> u64| median(peers.iter().map(|peer| time(peer)).collect());
+        Self { times: Times { work: of(|it| it.times.work), wait: of(|it| it.times.wait) }, ns: of(Timed::ns) }
+    }
+}
+
+/// The least number of steps after which their work repeats.
+fn period_of(steps: &[Timed]) -> usize {
+    let scatter = |period| {
+        let pairs = steps.iter().zip(&steps[period..]);
+        let mut gaps = Vec::from_iter(pairs.map(|(one, next)| one.times.work.abs_diff(next.times.work)));
+        // Two late steps make four large gaps, whatever the period.
+        gaps.sort_unstable();
+        gaps[gaps.len().saturating_sub(5)]
+    };
+    let scatters = Vec::from_iter((1..=LONGEST_PERIOD.min(steps.len() / 4)).map(scatter));
+    let least = scatters.iter().copied().min().unwrap_or(0);
+    1 + scatters.iter().position(|&scatter| scatter <= 2 * least + LEAST_NS).unwrap_or(0)
+}
+
 #[derive(Clone, Default)]
 struct Place {
-    batch: Vec<Timed>,
-    /// Of the last full batch.
-    usual: Option<(Times, u64)>,
+    /// The last batch of steps.
+    steps: VecDeque<Timed>,
+    /// So many of the last ones are not judged yet.
+    new: usize,
 }
 
 impl Place {
-    fn medians(&self) -> (Times, u64) {
-        let of = |time: fn(&Timed) -> u64| median(self.batch.iter().map(time).collect());
-        let times = Times { work: of(|it| it.times.work), lost: of(|it| it.times.lost), wait: of(|it| it.times.wait) };
-        (times, of(|it| it.step.end - it.step.begin))
-    }
-
     fn judge(&mut self, slowest: &mut Vec<SlowStep>) {
-        if self.batch.len() == BATCH || (self.usual.is_none() && self.batch.len() > 2) {
-            self.usual = Some(self.medians());
+        let steps = &*self.steps.make_contiguous();
+        let (period, first) = (period_of(steps), steps.len() - std::mem::take(&mut self.new));
+        for phase in 0..period {
+            let peers = Vec::from_iter(steps.iter().skip(phase).step_by(period));
+            let usual = Usual::of(&peers);
+            let judge = |timed: &Timed| match peers.len() {
+                // A step that the program does not repeat is late only by its delays.
+                ..3 => timed.judge(&Usual { times: timed.times, ns: timed.times.work + timed.times.wait }, &[]),
+                _ => timed.judge(&usual, &peers),
+            };
+            slowest.extend((first..steps.len()).filter(|at| at % period == phase).filter_map(|at| judge(&steps[at])));
         }
-        // A step that the program does not repeat is late only by its delays.
-        let alone = |Times { work, wait, .. }| (Times { work, lost: 0, wait }, work + wait);
-        slowest.extend(self.batch.drain(..).filter_map(|timed| {
-            let (usual, usual_ns) = self.usual.unwrap_or(alone(timed.times));
-            timed.judge(usual, usual_ns)
-        }));
         slowest.sort_by_key(|step| Reverse(step.late_ns));
         slowest.truncate(KEPT);
     }
@@ -133,8 +168,12 @@ impl Finder {
     pub fn add(&mut self, place: (u64, u64), timed: Timed) {
         let has_room = self.places.len() < PLACES || self.places.contains_key(&place);
         let place = self.places.entry(if has_room { place } else { (0, 0) }).or_default();
-        place.batch.push(timed);
-        if place.batch.len() == BATCH {
+        if place.steps.len() == BATCH {
+            place.steps.pop_front();
+        }
+        place.steps.push_back(timed);
+        place.new += 1;
+        if place.new == BATCH {
             place.judge(&mut self.slowest);
         }
     }

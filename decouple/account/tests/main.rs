@@ -93,6 +93,40 @@ fn a_call_in_each_step_is_no_cause_of_a_slow_one_and_a_rank_with_more_work_gets_
 }
 
 #[test]
+fn a_usual_call_and_a_usual_sibling_take_no_blame() {
+    let job = simulate(2, 100, |rank, step| {
+        let usual = vec![(What::Lost(WRITE), 0, 50_000), (What::Lost(Cause::Sibling), 50_000, 150_000)];
+        match (rank, step) {
+            (0, 20) => ([usual, vec![(What::Lost(Cause::PageFault), 60_000, 80_000)]].concat(), 70_000),
+            (1, 40) => (usual, 60_000),
+            _ => (usual, 50_000),
+        }
+    });
+    let causes = Vec::from_iter(job.slowest().iter().map(|(step, _)| step.causes()));
+    assert_eq!(causes, ["page faults 20.0 µs", "the program's own work was uneven, by 10.0 µs"]);
+}
+
+#[test]
+fn steps_of_different_lengths_behind_one_wrapper_are_not_late() {
+    for period in [2, 3, 8] {
+        let job = simulate(2, 203, |rank, step| {
+            let work = if step % period == 0 { 5_000_000 } else { 0 };
+            (Vec::new(), work + if rank == 1 && [49, 199].contains(&step) { 2_000_000 } else { 0 })
+        });
+        let late = Vec::from_iter(job.slowest().iter().map(|(step, rank)| (step.number, *rank, step.late_ns)));
+        assert_eq!(late, [(49, 1, 2_000_000), (199, 1, 2_000_000)], "period {period}");
+    }
+}
+
+#[test]
+fn waits_that_were_overwritten_are_told() {
+    let mut recorder = Recorder::new(identity(0, 1));
+    recorder.add(Batch { thread: THREAD, earlier: 9, waits: vec![Wait { begin: 1, end: 2, site: ALLREDUCE }] }, []);
+    let gaps = Job { ranks: vec![recorder.account(3, true)] }.gaps();
+    assert!(gaps.iter().any(|gap| gap.contains("too many waits")), "{gaps:?}");
+}
+
+#[test]
 fn a_handlers_calls_count_once_and_a_handler_that_never_returns_takes_no_time() {
     let signal = (What::Diverted(Cause::Stop), 0, 1000);
     let job = simulate(1, 100, |_, step| match step {
@@ -146,6 +180,9 @@ fn files_join_only_if_they_are_whole_and_of_one_job() {
     assert_eq!(joined.gaps(), ["1 of 5 ranks are missing"]);
     let refusal = |files: &[_]| Job::read(files).err().unwrap().to_string();
     assert!(refusal(&[files_in(&own), files_in(&own)].concat()).contains("the same rank"));
+    let requeued = Identity { began_ns: 3_600_000_000_000, ..identity(0, 5) };
+    Rank { identity: requeued, ..Rank::default() }.write(folder.path()).unwrap();
+    assert!(refusal(&files_in(&own)).contains("different runs"));
     Rank { identity: Identity { job: "c".into(), ..identity(0, 5) }, ..Rank::default() }.write(folder.path()).unwrap();
     assert!(refusal(&files_in(folder.path())).contains("different jobs"));
     for (text, reason) in

@@ -73,7 +73,7 @@ impl Listener {
 }
 
 /// The kinds of [`Report`] that have come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Heard {
     pub launcher: bool,
     pub rank: bool,

@@ -89,8 +89,10 @@ impl Ledger {
     /// Has the driver log the job that `device` follows, before any of its threads has a core.
     pub fn open(device: &Device, folder: &Path, program: &str, launch: Launch) -> io::Result<Self> {
         let (folder, identity) = (std::path::absolute(folder)?, identify(program, launch)?);
-        if identity.file(&folder).exists() {
-            return Err(io::Error::other(format!("{} exists, and is not replaced", identity.file(&folder).display())));
+        let file = identity.file(&folder);
+        // A requeued job has its former name.
+        if file.exists() {
+            std::fs::rename(&file, file.with_extension(format!("json.before-{}", identity.began_ns)))?;
         }
         std::fs::create_dir_all(identity.folder(&folder))?;
         let (began, (ring_id, ring)) = (device.events(&mut Vec::new())?, make_ring()?);
@@ -123,6 +125,12 @@ impl Ledger {
             let _ = self.recorder.account(age_ns, false).write(&self.folder);
         }
         Ok(())
+    }
+
+    /// The job was only a script around a launcher, whose ranks have accounts of their own.
+    pub fn discard(self) -> io::Result<()> {
+        std::fs::remove_file(self.identity.file(&self.folder))?;
+        std::fs::remove_dir(self.identity.folder(&self.folder))
     }
 
     /// Writes the file. Rank 0 also tells the job's account.

@@ -74,6 +74,7 @@ impl Job<'_> {
             has_library,
             listener,
             helpers,
+            heard: OnceCell::new(),
             ledger,
             started_ns: now_ns(),
             is_bound_away: false,
@@ -204,6 +205,7 @@ struct Watcher<'a> {
     has_library: bool,
     listener: Option<&'a Listener>,
     helpers: &'a [i32],
+    heard: OnceCell<Heard>,
     /// Of `--account`, until the job's end.
     ledger: Option<Ledger>,
     started_ns: u64,
@@ -225,6 +227,11 @@ struct Watcher<'a> {
 }
 
 impl Watcher<'_> {
+    /// The reports until the first call, which comes at the job's end.
+    fn hear(&self) -> Heard {
+        *self.heard.get_or_init(|| self.listener.map(Listener::hear).unwrap_or_default())
+    }
+
     fn keep_ledger(&mut self) {
         if let Some(Err(error)) = self.ledger.as_mut().map(|ledger| ledger.round(&self.device)) {
             self.voice.say(Some(no_account(&error)));
@@ -233,7 +240,12 @@ impl Watcher<'_> {
     }
 
     fn close_ledger(&mut self) {
-        let closed = self.ledger.take().map(|ledger| ledger.close(&self.device, &self.voice));
+        let has_ranks = self.hear().rank;
+        let close = |ledger: Ledger| match has_ranks {
+            true => ledger.discard(),
+            false => ledger.close(&self.device, &self.voice),
+        };
+        let closed = self.ledger.take().map(close);
         self.voice.say(closed.and_then(Result::err).map(|error| no_account(&error)));
     }
 
@@ -245,7 +257,7 @@ impl Watcher<'_> {
 
     /// The line for a command whose launchers have had their ranks on Linux.
     fn unreached_ranks(&self) -> Option<String> {
-        let is_unreached = !self.has_seated && self.listener?.hear() == Heard { launcher: true, rank: false };
+        let is_unreached = !self.has_seated && self.hear() == Heard { launcher: true, rank: false };
         is_unreached.then(|| verdict::NO_RANK.into())
     }
 
