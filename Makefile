@@ -9,7 +9,7 @@ left_out := $(if $(filter no,$(MODULE)),--no-module) $(if $(filter no,$(MANAGER)
 .NOTPARALLEL:
 
 all $(built)/install:
-	./mk/mk --no-install package --format directory --output out $(left_out)
+	./mk/mk package --format directory --output out $(left_out)
 	@touch $(built).stamp
 
 # Nothing is compiled after `make`, so root needs no Rust.
@@ -20,15 +20,15 @@ uninstall:
 	mk/package/install --remove
 
 deb:
-	./mk/mk package --no-boot-mode $(left_out)
+	./mk/mk package --for-host $(left_out)
 
 rpm archive:
-	./mk/mk --no-install package --format $@ $(left_out)
+	./mk/mk package --format $@ $(left_out)
 
 # make module-deb KERNEL=RELEASE [KEY=FILE CERTIFICATE=FILE] [OUTPUT=FOLDER]
 # The shell reads the variables, so they may have any character.
 module-deb module-rpm:
-	./mk/mk --no-install package --format $(@:module-%=%) --kernel "$${KERNEL:?give the release of the kernel of the nodes}" \
+	./mk/mk package --format $(@:module-%=%) --kernel "$${KERNEL:?give the release of the kernel of the nodes}" \
 		$${KEY:+--key "$$KEY"} $${CERTIFICATE:+--certificate "$$CERTIFICATE"} $${OUTPUT:+--output "$$OUTPUT"}
 
 dist:

@@ -63,6 +63,8 @@ jobs:
         with:
           # The linters and the tests of an upgrade read the history.
           fetch-depth: 0
+      # In mk's namespace root may write only its own folders.
+      - run: chown -R root .
       - uses: actions/cache/restore@v4
         id: cache
         with:

@@ -89,7 +89,7 @@ pub struct Arguments {
     list: bool,
     /// Run nothing, and enter this commit in .ci/passed for each suite that has passed with its sources on this machine
     #[arg(long, exclusive = true)]
-    record: bool,
+    pub record: bool,
     /// Run nothing, and refuse a release of this commit while a suite of .ci/passed is stale
     #[arg(long, exclusive = true)]
     release: bool,

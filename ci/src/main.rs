@@ -20,7 +20,8 @@ use anyhow::Result;
 use clap::Subcommand;
 use mk::cli::{self, Arguments};
 use mk_build::Builder;
-use mk_build::support::setup;
+use mk_build::support::root;
+use mk_build::support::tree::Tree;
 use std::process::ExitCode;
 
 #[derive(Subcommand)]
@@ -32,7 +33,7 @@ enum Verb {
 }
 
 fn dispatch(Arguments { verb, no_install }: Arguments<Verb>) -> Result<ExitCode> {
-    let tree = cli::find_tree(&[])?;
+    let tree = Tree::find(&[])?;
     let mut options = match verb {
         Verb::Test(options) => options,
         Verb::Other(verb) => return cli::dispatch(&tree, *verb, no_install),
@@ -44,11 +45,15 @@ fn dispatch(Arguments { verb, no_install }: Arguments<Verb>) -> Result<ExitCode>
     options.check()?;
     let builder = Builder::new(&tree);
     options.find_changes(tree.root())?;
+    if options.record {
+        // A record names the versions of Debian's packages.
+        root::enter(&tree, &[], no_install)?;
+    }
     if let Some(answer) = options.answer_without_a_run(&builder)? {
         print!("{answer}");
         return Ok(ExitCode::SUCCESS);
     }
-    setup::ensure(builder.cache(), no_install, &cli::lists_of(options.packages()))?;
+    root::enter(&tree, &cli::packages_of(&tree, options.packages()), no_install)?;
     command::run(&builder, &options)
 }
 

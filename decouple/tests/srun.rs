@@ -87,7 +87,7 @@ fn srun_puts_decouple_before_the_program() {
     let plugin = Path::new(env!("CARGO_MANIFEST_DIR")).join("slurm/decouple.c");
     let mut build = Command::new("gcc");
     build.args(["-Wall", "-Wextra", "-Werror", "-o"]).args([&program, &source, &plugin]);
-    assert!(build.status().unwrap().success(), "install libslurm-dev (`mk setup` does)");
+    assert!(build.status().unwrap().success(), "install libslurm-dev");
 
     let starts = |arguments: &[&str], command: &str| {
         assert_eq!(run(&program, arguments), (true, command.to_owned()), "{arguments:?}");

@@ -1,5 +1,5 @@
 //! Tests that need more of the machine than others: root's rights and a program, or a program. Where that is
-//! missing they are reported as ignored, not as passed; `mk setup` installs the programs.
+//! missing they are reported as ignored, not as passed; `mk test` installs the programs.
 //!
 //! - Real daemons each in a network namespace of its own, on a bridge with cables that can be pulled.
 //!   tests/network.rs does the same through a proxy, everywhere.
@@ -33,12 +33,6 @@ fn ip(arguments: &str) -> bool {
 }
 
 impl Network {
-    /// Whether this machine allows it.
-    fn is_possible() -> bool {
-        let name = format!("gossip-{}-possible", std::process::id());
-        ip(&format!("netns add {name}")) && ip(&format!("netns del {name}"))
-    }
-
     /// A switch and `NODES` nodes at 10.77.0.1 and so on.
     fn new() -> Self {
         let network = Self { name: format!("gossip-{}", std::process::id()) };
@@ -87,7 +81,30 @@ impl Drop for Network {
     }
 }
 
+/// A command that is root in namespaces of its own, with an empty /run.
+fn as_own_root() -> Command {
+    let mut command = mortal("unshare");
+    command.args([
+        "--map-root-user",
+        "--mount",
+        "--net",
+        "sh",
+        "-c",
+        r#"mount -n -t tmpfs none /run && exec "$@""#,
+        "sh",
+    ]);
+    command
+}
+
 fn a_node_whose_cable_is_pulled_is_given_up_and_taken_back() {
+    const INSIDE: &str = "CABLES_INSIDE";
+    if std::env::var_os(INSIDE).is_none() {
+        let mut command = as_own_root();
+        command.arg(std::env::current_exe().unwrap()).arg("a_node_whose_cable_is_pulled").env(INSIDE, "1");
+        let output = command.output().unwrap();
+        let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+        return assert!(output.status.success() && said.contains("1 passed"), "{said}");
+    }
     let network = Network::new();
     let places = (1..=NODES).map(|i| Place {
         listen: SocketAddr::from(([0, 0, 0, 0], 7600)),
@@ -279,8 +296,11 @@ timeout 100 "$0" tasks output disk/results | wc -c
 
 fn a_full_disk_stops_a_run_of_tasks_and_no_result_is_lost() {
     let dir = tempfile::tempdir().unwrap();
-    let output =
-        mortal("unshare").args(["--mount", "sh", "-c", FILL, BINARY]).current_dir(dir.path()).output().unwrap();
+    let output = mortal("unshare")
+        .args(["--map-root-user", "--mount", "sh", "-c", FILL, BINARY])
+        .current_dir(dir.path())
+        .output()
+        .unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
     let done = said.split("No space left on device (os error 28). ").nth(2).and_then(|rest| rest.split(' ').next());
     let done = done.unwrap_or_else(|| panic!("{said}"));
@@ -299,12 +319,13 @@ fn main() {
         if there { trial } else { trial.with_kind(format!("needs {needs}")) }
     };
     let analyze = Command::new("systemd-analyze").arg("--version").output().is_ok();
+    let is_possible = |words: &[&str]| as_own_root().args(words).output().is_ok_and(|output| output.status.success());
     let trials = vec![
         trial(
             "a_node_whose_cable_is_pulled_is_given_up_and_taken_back",
             a_node_whose_cable_is_pulled_is_given_up_and_taken_back,
-            "root and iproute2",
-            Network::is_possible(),
+            "user namespaces and iproute2",
+            is_possible(&["ip", "netns", "add", "one"]),
         ),
         trial(
             "the_systemd_unit_is_one_that_systemd_takes",
@@ -321,11 +342,8 @@ fn main() {
         trial(
             "a_full_disk_stops_a_run_of_tasks_and_no_result_is_lost",
             a_full_disk_stops_a_run_of_tasks_and_no_result_is_lost,
-            "root",
-            Command::new("unshare")
-                .args(["--mount", "mount", "-t", "tmpfs", "none", "/mnt"])
-                .status()
-                .is_ok_and(|s| s.success()),
+            "user namespaces",
+            is_possible(&["true"]),
         ),
         trial(
             "a_browser_shows_all_nodes",

@@ -2,15 +2,17 @@
 
 use crate::doc;
 use crate::doctor;
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::{Parser, Subcommand};
 use fwq_lab::{bench, noise};
-use mk_build::support::setup;
 use mk_build::support::tree::Tree;
-use mk_build::{Builder, Toolchain};
+use mk_build::support::{root, setup};
+use mk_build::{Builder, Packages, Toolchain};
 use mk_build::{media, package};
 use mk_emulator::{cluster, shell};
-use std::process::ExitCode;
+use std::ffi::OsString;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode};
 
 /// Builds, boots and measures Tacet. In a checkout, ./mk/test runs the tests.
 #[derive(Parser)]
@@ -19,7 +21,7 @@ pub struct Arguments<V: Subcommand> {
     #[command(subcommand)]
     pub verb: V,
 
-    /// Only list the packages that this machine lacks; install nothing
+    /// Fail if mk's Debian lacks a package, instead of installing it
     #[arg(long, global = true)]
     pub no_install: bool,
 }
@@ -68,8 +70,18 @@ pub enum Part {
 
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Install the packages that this machine lacks (apt, as root or through sudo)
+    /// Install the usual packages into mk's Debian now, or bring them up to date
     Setup,
+    /// Run a command in mk's Debian, whose compilers build for the emulated machines
+    #[command(after_help = "Example:\n  mk exec --install libfftw3-dev mpicc -O2 -o solver solver.c -lfftw3")]
+    #[command(mut_arg("install", |install| install.help("Packages that mk's Debian gets first, and keeps")))]
+    Exec {
+        #[command(flatten)]
+        packages: Packages,
+        /// The command with its arguments. It sees your folders at their usual paths
+        #[arg(required = true, trailing_var_arg = true)]
+        command: Vec<OsString>,
+    },
     /// Build everything, or one part; unchanged parts are not built again
     #[command(after_help = "Examples:\n  mk build            everything\n  mk build linux      only the guest Linux")]
     Build {
@@ -97,116 +109,99 @@ pub enum Verb {
     },
     /// Remove what was built; other files in the cache's folder stay
     #[command(
-        after_help = "Examples:\n  mk clean          everything but what takes long to fetch: the Debian image and vendor Linux\n  mk clean --all    the whole cache, the shell's disk too"
+        after_help = "Examples:\n  mk clean          everything but what takes long to fetch: mk's Debian, the image and vendor Linux\n  mk clean --all    the whole cache, the shell's disk too"
     )]
     Clean {
-        /// The Debian image, vendor Linux and the shell's disk, too
+        /// mk's Debian, the image, vendor Linux and the shell's disk, too
         #[arg(long)]
         all: bool,
     },
-    /// Check this machine: missing packages, built parts, and whether KVM can be used
+    /// Check this machine, the compilers, and whether KVM can be used
     Doctor,
-}
-
-/// Finds the checkout and the cache. `sources` is the archive that this program carries, or empty.
-pub fn find_tree(sources: &[u8]) -> Result<Tree> {
-    let tree = Tree::find(sources)?;
-    setup::qemu::add_to_path(Builder::new(&tree).cache())?;
-    Ok(tree)
 }
 
 /// Runs the verb of the command line.
 pub fn dispatch(tree: &Tree, verb: Verb, no_install: bool) -> Result<ExitCode> {
     let builder = Builder::new(tree);
+    if tree.is_packaged() && matches!(verb, Verb::Build { .. } | Verb::Package(_)) {
+        bail!("this needs the sources and a compiler: get a checkout of Tacet, and use its ./mk/mk");
+    }
+    // Mistakes on the command line are reported before anything is installed.
     match &verb {
-        Verb::Doctor => return doctor::run(&builder),
-        Verb::Clean { all } => return clean(&builder, *all),
-        Verb::Cluster(options) if options.is_switch() => return cluster::run(&builder, options),
-        Verb::Report(options) => {
-            print!("{}", options.run(|| tree.reports())?);
-            return Ok(ExitCode::SUCCESS);
-        }
-        Verb::Doc { document } => {
-            return doc::run(&builder, *document, no_install).map(|()| ExitCode::SUCCESS);
-        }
-        // Mistakes on the command line are reported before anything is installed.
         Verb::Fwq(options) => options.check()?,
         Verb::Cluster(options) => options.check()?,
         Verb::Shell(options) => options.check()?,
         Verb::Image(options) => options.check()?,
         Verb::Bench(options) => options.check()?,
-        Verb::Setup | Verb::Build { .. } | Verb::Package(_) => {}
+        _ => {}
     }
-    let iso = match &verb {
-        Verb::Image(options) => options.wants_iso(),
-        Verb::Shell(options) => options.wants_iso(),
-        _ => false,
-    };
-    let compiles = matches!(verb, Verb::Build { .. } | Verb::Package(_));
-    if tree.is_packaged() && compiles {
-        bail!("this needs the sources and a compiler: get a checkout of Tacet, and use its ./mk/mk");
+    if let Some(sections) = sections(&verb) {
+        let mut packages = packages_of(tree, sections);
+        if let Verb::Exec { packages: own, .. } = &verb {
+            packages.extend(own.install.iter().map(String::as_str));
+        }
+        root::enter(tree, &packages, no_install)?;
     }
-    let packages = match &verb {
-        Verb::Package(options) => options.is_for_debian(),
-        _ => false,
-    };
-    let lists = [
-        (iso, setup::FOR_ISO),
-        (packages, setup::FOR_PACKAGES),
-        (matches!(&verb, Verb::Fwq(options) if options.has_parallel_time()), setup::FOR_QEMU),
-        (matches!(&verb, Verb::Bench(options) if options.has_parallel_time()), setup::FOR_QEMU),
-    ];
-    let mut lists: Vec<_> = lists.into_iter().filter(|(wanted, _)| *wanted).map(|(_, list)| list).collect();
-    let mut sections = sections(&verb);
-    if tree.is_packaged() {
-        // The package brings the Rust programs and the kernels of the ordinary emulator. Parallel time compiles its own.
-        sections.retain(|section| lists.contains(&setup::FOR_QEMU) && !["rust", "tools"].contains(section));
-    }
-    lists.extend(match verb {
-        Verb::Setup => sections.into_iter().map(setup::list).collect(),
-        _ => lists_of(sections),
-    });
-    setup::ensure(builder.cache(), no_install, &lists)?;
     match verb {
-        Verb::Setup => println!("everything that mk needs is installed"),
+        Verb::Setup => {
+            let usual = ["always", "compiler", "rust", "tools", "machine", "linux", "qemu", "tests", "gossip"];
+            ensure!(!no_install, "setup installs packages: leave out --no-install");
+            root::install(tree, &packages_of(tree, usual.into()))?;
+        }
+        Verb::Exec { command, .. } => {
+            let error = Command::new(&command[0]).args(&command[1..]).exec();
+            return Err(error).context(format!("cannot run {}; --install adds packages", command[0].display()));
+        }
         Verb::Build { part } => build(&builder, part)?,
         Verb::Fwq(options) => return options.run(&builder),
         Verb::Cluster(options) => return cluster::run(&builder, &options),
         Verb::Shell(options) => return shell::run(&builder, &options),
         Verb::Image(options) => media::run(&builder, &options)?,
-        Verb::Package(options) => package::run(&builder, &options)?,
+        Verb::Package(options) => package::run(&Builder::new(&tree.for_host()), &options)?,
         Verb::Bench(options) => return options.run(&builder),
-        Verb::Doctor | Verb::Clean { .. } | Verb::Report(_) | Verb::Doc { .. } => {}
+        Verb::Doctor => return doctor::run(&builder),
+        Verb::Clean { all } => return clean(&builder, all),
+        Verb::Report(options) => print!("{}", options.run(|| tree.reports())?),
+        Verb::Doc { document } => doc::run(&builder, document)?,
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// The names of the lists of packages that a verb needs.
-fn sections(verb: &Verb) -> Vec<&'static str> {
-    match verb {
-        Verb::Setup => vec!["compiler", "rust", "tools", "machine", "user", "linux", "tests", "gossip", "host-bench"],
-        Verb::Package(options) if !options.is_for_debian() => Vec::new(),
-        Verb::Package(options) if !options.has_boot_mode() => vec!["compiler", "rust", "tools"],
+/// The sections of mk/packages that a verb needs; `None` if the verb runs on the host.
+fn sections(verb: &Verb) -> Option<Vec<&'static str>> {
+    let (has_iso, has_parallel_time) = match verb {
+        Verb::Image(options) => (options.wants_iso(), false),
+        Verb::Shell(options) => (options.wants_iso(), false),
+        Verb::Fwq(options) => (false, options.has_parallel_time()),
+        Verb::Bench(options) => (false, options.has_parallel_time()),
+        _ => (false, false),
+    };
+    let mut sections = match verb {
+        Verb::Doc { document: doc::Document::Site } => vec!["manual"],
+        Verb::Setup | Verb::Doctor | Verb::Clean { .. } | Verb::Report(_) | Verb::Doc { .. } => return None,
+        Verb::Cluster(options) if options.is_switch() => return None,
+        Verb::Package(options) if !options.is_for_debian() => return None,
+        Verb::Package(options) if !options.has_boot_mode() => vec!["compiler", "rust", "tools", "debian"],
+        Verb::Package(_) => vec!["compiler", "rust", "tools", "machine", "linux", "debian"],
         Verb::Build { part: Some(Part::Meter) } => vec!["compiler"],
         Verb::Build { part: Some(Part::Emulator) } => vec!["compiler", "qemu"],
         Verb::Build { part: Some(Part::Kernel | Part::Module) } => vec!["compiler", "rust"],
-        Verb::Build { part: Some(Part::Tools) } => vec!["compiler", "tools"],
+        Verb::Build { part: Some(Part::Tools) } | Verb::Exec { .. } => vec!["compiler", "tools"],
         Verb::Build { part: Some(Part::Vendor) } => vec!["machine"],
         Verb::Bench(options) if options.is_on_host() => vec!["compiler", "tools", "host-bench"],
         _ if compiles_linux(verb) => vec!["compiler", "rust", "tools", "machine", "linux"],
         _ => vec!["compiler", "rust", "tools", "machine"],
-    }
+    };
+    sections.extend(has_iso.then_some("iso").into_iter().chain(has_parallel_time.then_some("qemu")));
+    Some(sections)
 }
 
-/// The lists of packages with these names, as this user and this compiler need them.
-pub fn lists_of(mut sections: Vec<&'static str>) -> Vec<&'static str> {
-    if matches!(Toolchain::find(), Ok(Toolchain::Rustup)) && !sections.contains(&"linux") {
+/// The packages of these sections. Debian's Rust serves only where the microkernel is compiled and rustup lacks its target.
+pub fn packages_of<'a>(tree: &Tree, mut sections: Vec<&str>) -> Vec<&'a str> {
+    if tree.is_packaged() || (matches!(Toolchain::find(), Ok(Toolchain::Rustup)) && !sections.contains(&"linux")) {
         sections.retain(|section| *section != "rust");
     }
-    if sections.contains(&"machine") && !nix::unistd::geteuid().is_root() {
-        sections.push("user");
-    }
-    sections.into_iter().map(setup::list).collect()
+    sections.into_iter().flat_map(setup::list).collect()
 }
 
 fn compiles_linux(verb: &Verb) -> bool {

@@ -3,7 +3,6 @@
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
 use mk_build::Builder;
-use mk_build::support::setup;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use syn::spanned::Spanned;
@@ -34,7 +33,7 @@ pub enum Document {
 }
 
 /// Writes the document anew.
-pub fn run(builder: &Builder, document: Document, no_install: bool) -> Result<()> {
+pub fn run(builder: &Builder, document: Document) -> Result<()> {
     let tree = builder.tree();
     match document {
         Document::Abi => {
@@ -44,7 +43,6 @@ pub fn run(builder: &Builder, document: Document, no_install: bool) -> Result<()
         }
         Document::Hooks => println!("{}", crate::hooks_page::write(tree.root())?.display()),
         Document::Site => {
-            setup::ensure(builder.cache(), no_install, &[setup::list("manual")])?;
             crate::manual_site::build(tree.root(), builder.cache(), &tree.root().join("out/site"))?;
             println!("The search needs a server: python3 -m http.server --bind 127.0.0.1 --directory out/site");
         }

@@ -1,7 +1,7 @@
 //! `mk doctor`: checks whether this machine has everything that mk needs.
 
 use anyhow::Result;
-use mk_build::support::{host_cores, setup};
+use mk_build::support::{host_cores, root, setup};
 use mk_build::{Builder, Toolchain};
 use mk_emulator::{emulator::Emulator, kvm_probe};
 use std::process::{Command, ExitCode};
@@ -13,22 +13,18 @@ pub fn run(builder: &Builder) -> Result<ExitCode> {
         println!("{} {what:18} {detail}", if good { "ok     " } else { "MISSING" });
         healthy &= good;
     };
-    let cores = host_cores();
-    line(true, "machine", &format!("{cores} cores, {}", memory()));
-    line(true, "tree", &builder.tree().root().display().to_string());
-    line(true, "cache", &format!("{} ({})", builder.tree().cache().display(), size(builder)));
-    match setup::missing(builder.cache(), &[setup::NEEDED]) {
-        Ok(missing) if missing.is_empty() => line(true, "packages", "all installed"),
-        Ok(missing) => {
-            let names: Vec<&str> = missing.iter().map(|package| package.name).collect();
-            line(false, "packages", &format!("{}: `mk setup` installs them", names.join(" ")));
-        }
-        Err(error) => line(false, "packages", &format!("{error:#}")),
+    let tree = builder.tree();
+    // The report goes on inside mk's Debian, if that has QEMU.
+    let entered = root::enter(tree, &setup::list("machine"), true);
+    match if entered.is_ok() { Ok(()) } else { root::check_host(tree) } {
+        Ok(()) => line(true, "machine", &format!("{} cores", host_cores())),
+        Err(error) => line(false, "machine", &format!("{error:#}")),
     }
-    if let Ok(missing) = setup::missing(builder.cache(), &[setup::FOR_ISO]) {
-        let absent =
-            if missing.is_empty() { "all installed" } else { "not all installed; they are when an ISO is made" };
-        println!("        packages for ISOs  {absent}");
+    line(true, "tree", &tree.root().display().to_string());
+    line(true, "cache", &format!("{} ({})", tree.cache().display(), size(builder)));
+    if entered.is_err() {
+        line(false, "mk's Debian", "`mk setup` or the first other verb fetches it");
+        return Ok(ExitCode::from(1));
     }
     match Toolchain::find() {
         Ok(toolchain) => line(true, "kernel toolchain", &toolchain.describe()),
@@ -57,11 +53,6 @@ pub fn run(builder: &Builder) -> Result<ExitCode> {
 fn version(program: &str) -> Option<String> {
     let output = Command::new(program).arg("--version").output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
-}
-
-fn memory() -> String {
-    let bytes = <procfs::Meminfo as procfs::Current>::current().map_or(0, |memory| memory.mem_total);
-    format!("{} GiB of memory", bytes >> 30)
 }
 
 fn size(builder: &Builder) -> String {

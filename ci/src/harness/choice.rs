@@ -232,7 +232,7 @@ mod tests {
             let places = usize::from(choice.has(suite)) + usize::from(choice.left.contains(&suite.name));
             assert_eq!(places, usize::from(suite.tier > Tier::Default), "{}", suite.name);
         }
-        assert!(choice.left_out().ends_with("tacet-lab, miri\n"));
+        assert!(choice.left_out().ends_with("tacet-lab, hosts, miri\n"));
         assert!(after(&[]).is_empty() && after(&[]).left.is_empty());
     }
 }

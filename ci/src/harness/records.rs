@@ -59,7 +59,7 @@ fn key_of_inputs(root: &Path, suite: &Suite) -> Result<Option<Key>> {
     Ok(Some(key))
 }
 
-/// The compiler, the stock kernels that apt offers, and the user: some tests need root.
+/// The compiler, and the stock kernels that apt offers.
 fn host() -> Result<&'static str> {
     static HOST: OnceLock<String> = OnceLock::new();
     if let Some(host) = HOST.get() {
@@ -71,7 +71,7 @@ fn host() -> Result<&'static str> {
     };
     let offers = output("apt-cache", &["policy", "linux-image-cloud-amd64", "linux-image-6.12-cloud-amd64"])?;
     let kernels: String = offers.lines().filter(|line| line.contains("Candidate:")).collect();
-    let text = format!("{}{kernels} {}", output("rustc", &["--version"])?, nix::unistd::geteuid());
+    let text = format!("{}{kernels}", output("rustc", &["--version"])?);
     Ok(HOST.get_or_init(|| text))
 }
 

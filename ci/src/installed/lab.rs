@@ -1,62 +1,55 @@
-//! An installed Tacet runs `mk fwq` outside of any checkout: as cargo installs it, and as the package `tacet` has it.
+//! An installed Tacet measures and gives a shell, on a fresh host and without a checkout.
 
+use super::foreign::{FWQ, Host};
 use crate::harness::suite::Run;
 use crate::harness::tally::Tally;
 use anyhow::{Result, ensure};
-use fs_err as fs;
-use mk_build::support::progress::Step;
-use mk_build::{Builder, Flavor, package};
+use mk_build::package::{self, Compression};
+use mk_build::{Builder, Flavor};
 use std::path::Path;
 use std::process::Command;
 
-const JOB: &str = "lab fwq --no-install --ranks 2 --systems siblings --loads quiet --modes step";
+/// Makes a host that has `tacet` in its PATH or in `bin` of its current folder. The path is an empty folder.
+type Install = fn(&Builder, &Path) -> Result<Host>;
 
-/// Puts `tacet` and `mk` into the folder `bin` of a root.
-type Install = fn(&Builder, &Path) -> Result<()>;
+/// Each way with the option of its shell. Only the packages bring a guest Linux.
+const WAYS: [(&str, Install, &str); 2] = [("cargo install --git", by_cargo, "--small"), ("apt", by_apt, "")];
 
-const WAYS: [(&str, Install); 2] = [("cargo install", by_cargo), ("the package's files", as_packaged)];
-
-fn by_cargo(builder: &Builder, root: &Path) -> Result<()> {
-    let tree = builder.tree().root();
-    let mut step = Step::begin(builder.cache(), "cargo install", 120)?;
-    for folder in ["mk", "decouple/tacet"] {
-        // The package's mk has this profile and this folder, too, so nothing compiles twice.
-        let mut command = Command::new("cargo");
-        command.args(["install", "--locked", "--profile", "mk", "--path", folder, "--root"]).arg(root);
-        command.arg("--target-dir").arg(builder.cache().work_for(tree, "package")?);
-        step.run(command.current_dir(tree), "cargo install")?;
-    }
-    step.done();
-    Ok(())
+/// cargo gets the last commit.
+fn by_cargo(builder: &Builder, _: &Path) -> Result<Host> {
+    let (host, root) = (Host::newer(builder)?, builder.tree().root());
+    let mut command = Command::new("git");
+    command.args(["clone", "--quiet", "--bare", "--single-branch"]).arg(root).arg(host.folder.path().join("tacet.git"));
+    ensure!(command.status()?.success(), "git cannot clone {}", root.display());
+    let target = builder.cache().work_for(root, "installed")?;
+    let line = format!(
+        r#"cargo install --locked --profile mk --root . --target-dir '{}' --git "file://$PWD/tacet.git" mk tacet"#,
+        target.display()
+    );
+    host.run(builder, builder.tree().cache(), &line).map(|()| host)
 }
 
-fn as_packaged(builder: &Builder, root: &Path) -> Result<()> {
-    let bin = root.join("bin");
-    package::add_boot_mode(&builder.for_fwq().with_flavor(Flavor::Small), &bin)?;
-    fs::copy(bin.join("built/tools/tacet"), bin.join("tacet"))?;
-    Ok(())
+fn by_apt(builder: &Builder, folder: &Path) -> Result<Host> {
+    let packages = folder.join("packages");
+    package::build(&builder.with_flavor(Flavor::Small), Compression::Quick, &packages)?;
+    Host::with_packages(builder, &packages, folder)
 }
 
-fn measures(builder: &Builder, install: Install) -> Result<()> {
-    let root = tempfile::tempdir()?;
-    install(builder, root.path())?;
-    let mut step = Step::begin(builder.cache(), "an installed tacet lab fwq", 90)?;
-    let mut command = Command::new(root.path().join("bin/tacet"));
-    command.args(JOB.split(' ')).env_remove("TACET_TREE").env("TACET_CACHE", builder.tree().cache());
-    step.run(command.current_dir(&root), "tacet lab fwq")?;
-    step.done();
-    let reports = Vec::from_iter(fs::read_dir(root.path().join("out"))?.flatten());
-    ensure!(reports.len() == 1, "the current folder has {} reports", reports.len());
-    let rows = fs::read_to_string(reports[0].path().join("rows.csv"))?;
-    ensure!(rows.contains("\nsiblings,"), "the report lacks the system:\n{rows}");
-    Ok(())
+fn works(builder: &Builder, install: Install, shell: &str) -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    // The shell's disk may be a user's, so the machine writes to a snapshot.
+    let line = format!(
+        r#"PATH=$PWD/bin:$PATH; tacet lab {FWQ}; grep ^stock, out/*/rows.csv
+           echo 'echo $((6 * 7)) cores; exit' | tacet lab shell {shell} -- -snapshot | grep '42 cores'"#
+    );
+    install(builder, folder.path())?.run(builder, builder.tree().cache(), &line)
 }
 
 pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
-    for (way, install) in WAYS {
-        let name = format!("tacet-lab: {way} gives a `tacet lab fwq` that needs no checkout");
+    for (way, install, shell) in WAYS {
+        let name = format!("tacet-lab: after {way}, `tacet lab fwq` and `tacet lab shell` need no checkout");
         if run.wants(&name) {
-            tally.record(&name, measures(&run.builder, install));
+            tally.record(&name, works(&run.builder, install, shell));
         }
     }
     Ok(())

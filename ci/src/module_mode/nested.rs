@@ -6,7 +6,6 @@ use crate::harness::tally::Tally;
 use anyhow::{Result, ensure};
 use mk_build::Builder;
 use mk_build::support::child::Running;
-use mk_build::support::setup;
 use mk_build::support::tree::Tree;
 use mk_emulator::devices::{Devices, Network};
 use mk_emulator::emulator::Emulator;
@@ -39,8 +38,15 @@ fn folders(tree: &Tree) -> Vec<PathBuf> {
 /// Starts the file server, whose socket is then in `work`.
 fn share(builder: &Builder, work: &Path) -> Result<Running> {
     let mut command = Command::new("unshare");
-    command.args(["--mount", "sh", "-c", include_str!("../../tests/hypervisors/share.sh"), "share.sh"]);
-    command.arg(setup::qemu::virtiofsd(builder.cache())).arg(work).args(folders(builder.tree()));
+    command.args([
+        "--map-root-user",
+        "--mount",
+        "sh",
+        "-c",
+        include_str!("../../tests/hypervisors/share.sh"),
+        "share.sh",
+    ]);
+    command.arg("/usr/lib/qemu/virtiofsd").arg(work).args(folders(builder.tree()));
     let mut server = Running::start(&mut command, "virtiofsd")?;
     let deadline = Instant::now() + Duration::from_secs(300);
     while !work.join("socket").exists() {
@@ -75,8 +81,9 @@ fn count(line: &str, tally: &mut Tally) {
 
 /// Runs a suite there for each of the `lines`, which have the words of `mk test`.
 pub fn run(builder: &Builder, lines: &[String], tally: &mut Tally) -> Result<()> {
-    if !nix::unistd::geteuid().is_root() {
-        tally.leave_out(TITLE, "QEMU's virtiofsd needs root; --accel kvm does not");
+    // virtiofsd must give up all further groups, which a user's namespace forbids.
+    if !nix::unistd::getgroups()?.is_empty() {
+        tally.leave_out(TITLE, "QEMU's virtiofsd needs root without groups: setpriv --clear-groups ./mk/test");
         return Ok(());
     }
     // The inner mk runs with `--short`, and must find its builds in the cache.

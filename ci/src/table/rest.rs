@@ -5,7 +5,7 @@ use crate::checkout::miri;
 use crate::figures::real_programs;
 use crate::harness::suite::Paths::{Checks, Uses};
 use crate::harness::suite::{Build, Emulation, Lane, Suite, Tools};
-use crate::installed::lab;
+use crate::installed::{hosts, lab};
 
 pub const ROWS: &[Suite] = &[
     Suite {
@@ -26,7 +26,7 @@ pub const ROWS: &[Suite] = &[
     },
     Suite {
         name: "tacet-lab",
-        about: "`tacet lab fwq` outside of a checkout, after `cargo install` and from the package's files",
+        about: "`tacet lab fwq` and `shell` on fresh hosts, after `cargo install --git` and after apt. NAME is cargo or apt",
         paths: &[
             Checks(&["ci/src/installed/lab.rs", "decouple/tacet/src/forward.rs"]),
             PRODUCT,
@@ -36,11 +36,22 @@ pub const ROWS: &[Suite] = &[
             REST,
         ],
         needs: Some(Emulation::ParallelTime),
-        packages: &[MACHINE, &["qemu", "linux"]],
-        tools: Tools::Debug,
+        packages: &[MACHINE, &["qemu", "linux", "debian"]],
         builds: &[Build::Image, Build::Module, Build::SmallLinux, Build::Qemu],
         lane: Lane::Beside,
         run: lab::run,
+        ..USUAL
+    },
+    Suite {
+        name: "hosts",
+        about: "`./mk/fwq` and `./mk/test` boot in a root of Debian 13, with and without apt and dpkg; a dead mirror, and a killed installation",
+        paths: &[Checks(&["mk/root", "ci/src/installed/hosts.rs", "ci/src/installed/foreign.rs"]), PRODUCT, LAB, REST],
+        needs: Some(Emulation::ParallelTime),
+        packages: &[MACHINE, &["qemu", "linux"]],
+        tools: Tools::Debug,
+        builds: &[Build::Image, Build::SmallLinux, Build::Qemu],
+        lane: Lane::Beside,
+        run: hosts::run,
         ..USUAL
     },
     Suite {

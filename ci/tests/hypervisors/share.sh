@@ -4,9 +4,11 @@
 set -e
 virtiofsd=$1 work=$2
 shift 2
+# virtiofsd notes its process there.
+mount -n -t tmpfs none /run
 for folder; do
 	mkdir -p "$work/root$folder"
-	mount --bind -o ro "$folder" "$work/root$folder"
+	mount -n --rbind -o ro "$folder" "$work/root$folder"
 done
 # Without this index each question to apt takes the emulator half a minute.
 apt-cache -qq -o Dir::Cache::pkgcache="$work/root/apt.bin" gencaches

@@ -13,7 +13,7 @@ pub fn compile(source: &str, library: &str) {
     let compiler = std::env::var("MPICC").unwrap_or_else(|_| "mpicc".into());
     let shown = Command::new(&compiler).arg("--showme:libdirs").output();
     let Ok(shown) = shown else {
-        panic!("{compiler} cannot be run: install libopenmpi-dev (`mk setup` does), or set MPICC");
+        panic!("{compiler} cannot be run: install libopenmpi-dev, or set MPICC");
     };
     assert!(shown.status.success(), "{compiler} is not Open MPI's compiler: set MPICC to that, such as mpicc.openmpi");
     for folder in String::from_utf8_lossy(&shown.stdout).split_whitespace() {

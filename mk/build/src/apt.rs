@@ -1,7 +1,7 @@
-//! Downloads from the machine's own mirror of Debian, beyond the sources that the machine's apt has.
+//! Downloads from Debian's mirror, beyond the sources that mk's Debian has.
 
 use crate::support::progress::Step;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -51,34 +51,17 @@ impl Apt {
     }
 }
 
-/// The mirror from which this machine's apt gets Debian 12.
+/// The lines of the sources.list of mk's Debian (mk/root/install).
+pub fn sources() -> Result<Vec<String>> {
+    Ok(fs::read_to_string("/etc/apt/sources.list")?.lines().map(String::from).collect())
+}
+
+/// The mirror from which mk gets Debian 12.
 pub fn mirror() -> Result<String> {
-    let output = Command::new("apt-get")
-        .args(["indextargets", "--format", "$(ORIGIN)|$(REPO_URI)|$(CODENAME)", "Created-By: Packages"])
-        .output()
-        .context("cannot run apt-get")?;
-    let listed = String::from_utf8_lossy(&output.stdout).into_owned();
-    match select_mirror(&listed) {
-        Some(mirror) => Ok(mirror.to_owned()),
-        None => {
-            bail!("this machine's apt has no lists of Debian 12 (bookworm): add its sources, then run apt-get update")
-        }
-    }
+    Ok(sources()?.first().and_then(|line| line.split(' ').nth(1)).context("mk's Debian has no mirror")?.into())
 }
 
-/// Selects the mirror from lines `ORIGIN|ADDRESS|CODENAME`.
-fn select_mirror(listed: &str) -> Option<&str> {
-    listed.lines().find_map(|line| line.strip_prefix("Debian|")?.strip_suffix("|bookworm"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::select_mirror;
-
-    #[test]
-    fn the_mirror_is_where_debian_12_itself_comes_from() {
-        let listed = "Other|http://other/|bookworm\nDebian|http://security/|bookworm-security\nDebian|http://mirror/debian/|bookworm\n";
-        assert_eq!(select_mirror(listed), Some("http://mirror/debian/"));
-        assert_eq!(select_mirror("Debian|http://mirror/debian/|trixie\n"), None);
-    }
+/// The host's options for downloads: proxies, and the permitted age of lists.
+pub fn options() -> Result<Vec<String>> {
+    Ok(fs::read_to_string("/etc/apt/apt.conf.d/host")?.lines().map(|line| line.trim_end_matches(';').into()).collect())
 }

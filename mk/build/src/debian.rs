@@ -1,12 +1,11 @@
-//! The base of the image: Debian 12 from the machine's own apt sources, and the modules of vendor
+//! The base of the image: Debian 12, and the modules of vendor
 //! Linux. The project's own programs are not in it, so a change of them does not fetch Debian anew.
 
-use crate::mmdebstrap::{self, apt_options};
 use crate::support::cache::{Cache, Key};
 use crate::support::progress::Step;
 use crate::vendor::Vendor;
-use anyhow::{Context, Result, bail};
-use std::collections::BTreeSet;
+use crate::{apt, mmdebstrap};
+use anyhow::Result;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -60,72 +59,22 @@ pub fn build(cache: &Cache, vendor: &Vendor, packages: &[String]) -> Result<Path
     Ok(folder.join("base.ext4"))
 }
 
-/// Debian alone, as a tar. It takes minutes and changes only with the list of packages and the machine's sources.
+/// Debian alone, as a tar. It takes minutes and changes only with the list of packages and the mirror.
 pub fn archive(cache: &Cache, packages: &[String]) -> Result<PathBuf> {
-    let sources = sources()?;
-    let options = apt_options()?;
+    let sources = apt::sources()?;
+    let options = apt::options()?;
     let packages = [&[PACKAGES.to_owned()], packages].concat().join(",");
     let key = Key::new("debian 5").text(&packages).text(&LEFT_OUT.join("\n")).text(&CHANGES.join("\n"));
     let key = key.text(&sources.join("\n")).text(&options.join("\n"));
     let folder = cache.stage("debian", &key.finish(), |out| {
         let mut step = Step::begin(cache, "Debian image", 240)?;
-        let mut command = mmdebstrap::command(out)?;
-        command.args(["--variant=minbase", &format!("--include={packages}")]);
+        let mut command = mmdebstrap::installing(out, &packages, CHANGES)?;
         // The package lists stay in the image, compressed, so that `apt list` works without a network.
         command.args(["--skip=cleanup/apt/lists", "--aptopt=Acquire::GzipIndexes \"true\""]);
         command.args(LEFT_OUT.iter().map(|path| format!("--dpkgopt=path-exclude={path}")));
-        command.args(CHANGES.iter().map(|change| format!("--customize-hook={change}")));
         step.run(command.arg(SUITE).arg(out.join("root.tar")).args(&sources), "mmdebstrap")?;
         step.done();
         Ok(())
     })?;
     Ok(folder.join("root.tar"))
-}
-
-/// The machine's apt sources for the suite, as lines of a sources.list.
-pub fn sources() -> Result<Vec<String>> {
-    let output = Command::new("apt-get")
-        .args(["indextargets", "--format", "$(ORIGIN)|$(REPO_URI)|$(CODENAME)|$(COMPONENT)", "Created-By: Packages"])
-        .output()
-        .context("cannot run apt-get")?;
-    let lines = select_sources(&String::from_utf8_lossy(&output.stdout));
-    if !lines.iter().any(|line| line.contains(" bookworm main")) {
-        bail!("this machine's apt has no lists of Debian 12 (bookworm): add its sources, then run apt-get update");
-    }
-    Ok(lines)
-}
-
-/// Selects Debian's own sources for the suite, each once, from lines
-/// `ORIGIN|ADDRESS|CODENAME|COMPONENT`.
-fn select_sources(listed: &str) -> Vec<String> {
-    let mut lines = BTreeSet::new();
-    for line in listed.lines() {
-        let fields: Vec<&str> = line.split('|').collect();
-        if let ["Debian", address, codename, "main"] = fields[..]
-            && matches!(codename.strip_prefix(SUITE), Some("" | "-updates" | "-security"))
-        {
-            lines.insert(format!("deb {} {codename} main", address.trim_end_matches('/')));
-        }
-    }
-    lines.into_iter().collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::select_sources;
-
-    #[test]
-    fn only_debians_own_sources_of_the_suite_are_taken_each_once() {
-        let listed = "\
-Debian|http://mirror/debian/|bookworm|main
-Debian|http://mirror/debian/|bookworm|main
-Debian|http://mirror/debian/|bookworm|contrib
-Debian|http://mirror/security|bookworm-security|main
-Debian|http://mirror/debian/|bookworm-backports|main
-Debian|http://mirror/debian/|trixie|main
-Somebody|http://other/|bookworm|main
-";
-        let expected = ["deb http://mirror/debian bookworm main", "deb http://mirror/security bookworm-security main"];
-        assert_eq!(select_sources(listed), expected);
-    }
 }

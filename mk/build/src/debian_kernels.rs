@@ -1,10 +1,10 @@
 //! The kernels that Debian 12 and 13 offer, with their security updates and backports.
 
-use crate::apt::{Apt, KEYS, mirror};
+use crate::Series;
+use crate::apt::{Apt, KEYS, mirror, sources};
 use crate::backports::{self, Root};
 use crate::support::cache::Cache;
 use crate::support::progress::Step;
-use crate::{Series, debian};
 use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -13,7 +13,7 @@ pub const SUITES: [&str; 2] = ["bookworm", "trixie"];
 
 /// The oldest and the newest kernel of each series in a suite.
 pub fn fetch(cache: &Cache, suite: &str) -> Result<Vec<Series>> {
-    let mut sources = debian::sources()?;
+    let mut sources = sources()?;
     sources.push(format!("deb {} bookworm-backports main", mirror()?));
     for line in &mut sources {
         *line =

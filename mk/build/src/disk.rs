@@ -187,7 +187,7 @@ pub fn grub_image(platform: &str, prefix: &str, modules: &[&str], to: &Path) -> 
 /// Runs one of the programs that write the disk.
 fn run(command: &mut Command) -> Result<()> {
     let name = command.get_program().to_string_lossy().into_owned();
-    let output = command.output().with_context(|| format!("cannot run {name}: `mk setup` installs it"))?;
+    let output = command.output().with_context(|| format!("cannot run {name}"))?;
     if !output.status.success() {
         bail!("{name} failed:\n{}", String::from_utf8_lossy(&output.stderr));
     }

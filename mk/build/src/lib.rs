@@ -5,7 +5,7 @@
 //! * Every program that mk starts is the leader of its own process group, and the group dies with mk.
 //! * An error message names the problem, its place and a remedy.
 
-mod apt;
+pub mod apt;
 mod archive;
 mod backports;
 mod bochs;
@@ -34,7 +34,7 @@ pub mod media;
 mod meter;
 mod microcode;
 mod missing;
-mod mmdebstrap;
+pub mod mmdebstrap;
 mod module;
 mod netboot;
 mod newer_qemu;
@@ -88,11 +88,12 @@ pub struct Packages {
 impl Packages {
     /// Refuses packages that cannot be added to the image.
     pub fn check(&self) -> Result<()> {
-        for name in &self.install {
+        // mk checks its command line again inside its Debian.
+        for name in self.install.iter().filter(|_| support::root::is_inside()) {
             let mut command = Command::new("apt-cache");
             command.args(["show", "--", name]).stdout(Stdio::null()).stderr(Stdio::null());
             if !command.status().context("cannot run apt-cache")?.success() {
-                bail!("--install {name}: the apt sources of this machine have no such package");
+                bail!("--install {name}: Debian 12 has no such package");
             }
         }
         Ok(())

@@ -1,5 +1,5 @@
-//! The programs that put Linux under load in `mk fwq` and `mk test torture`: Debian's packages from the
-//! machine's own apt sources, unpacked and not installed. They are not in the image, because they
+//! The programs that put Linux under load in `mk fwq` and `mk test torture`: Debian's packages,
+//! unpacked and not installed. They are not in the image, because they
 //! would make it a fifth larger and nothing else needs them.
 
 use crate::support::cache::{Cache, Key};
@@ -103,7 +103,7 @@ pub fn build(cache: &Cache, load: Load) -> Result<PathBuf> {
         fs::create_dir(&files)?;
         let mut command = Command::new("apt-get");
         command.args(["-q", "-o", "APT::Sandbox::User=root", "download"]).args(load.packages()).current_dir(&packages);
-        step.run(&mut command, &format!("the download of {}", load.name()))?;
+        step.run(&mut command, &format!("the download of {} (`mk setup` renews apt's lists)", load.name()))?;
         unpack(&mut step, &packages, &files)?;
         fs::remove_dir_all(files.join("usr/share"))?;
         if let Load::Compiler = load {

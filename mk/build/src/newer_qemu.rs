@@ -1,5 +1,5 @@
 //! A QEMU that emulates an x2APIC, which Debian 12's own QEMU does not. It comes from
-//! bookworm-backports at the machine's own mirror, and is unpacked, not installed.
+//! bookworm-backports, and is unpacked, not installed.
 
 use crate::apt::{Apt, KEYS, mirror};
 use crate::support::cache::{Cache, Key};

@@ -222,7 +222,7 @@ fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
-/// Builds them, or finds them built. They are for Debian 12, which this machine must be: the image has its C library.
+/// Builds them, or finds them built.
 pub fn build(tree: &Tree, cache: &Cache, manager: Manager, left_out: &'static [&str]) -> Result<Tools> {
     let tools = |folder| Tools { folder, has_manager: manager != Manager::Absent, left_out };
     if let Some(folder) = tree.built("tools") {

@@ -1,4 +1,4 @@
-//! Debian's own kernel, unaltered: fetched from the machine's apt sources, with a small initramfs of ours.
+//! Debian's own kernel, unaltered: with a small initramfs of ours.
 
 use crate::support::cache::{Cache, Key, sorted_names};
 use crate::support::progress::Step;
@@ -168,7 +168,7 @@ pub fn unpack(step: &mut Step, packages: &[String], into: &Path) -> Result<()> {
     let download = tempfile::tempdir()?;
     let mut command = Command::new("apt-get");
     command.args(["-q", "download", "-o", "APT::Sandbox::User=root"]).args(packages).current_dir(download.path());
-    step.run(&mut command, &format!("the download of {}", packages.join(" ")))?;
+    step.run(&mut command, &format!("the download of {} (`mk setup` renews apt's lists)", packages.join(" ")))?;
     crate::unpack(step, download.path(), into)
 }
 
@@ -189,8 +189,6 @@ pub fn candidate(name: &str) -> Result<String> {
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     match text.lines().find_map(|line| line.trim().strip_prefix("Candidate: ")) {
         Some(version) if version != "(none)" => Ok(format!("{name}={version}")),
-        _ => bail!(
-            "apt knows no package {name}: it is in Debian 12's security suite; check the apt sources, then apt-get update"
-        ),
+        _ => bail!("apt knows no package {name}: it is in Debian 12's security suite; run `mk setup`"),
     }
 }

@@ -61,7 +61,7 @@ impl Emulator {
     /// The version, such as `7.2.19 (Debian ...)`.
     pub fn version(&self) -> Result<String> {
         let output = self.command().arg("--version").output();
-        let output = output.with_context(|| format!("cannot run {PROGRAM}: `mk setup` installs qemu-system-x86"))?;
+        let output = output.with_context(|| format!("cannot run {PROGRAM}"))?;
         let text = String::from_utf8_lossy(&output.stdout);
         Ok(text.lines().next().unwrap_or_default().trim_start_matches("QEMU emulator version ").to_owned())
     }

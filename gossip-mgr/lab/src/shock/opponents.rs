@@ -197,7 +197,7 @@ fn build(folder: &Path) -> anyhow::Result<PathBuf> {
     let missing = missing_packages();
     if !missing.is_empty() {
         bail!(
-            "the partitioners to compare with are not installed; `mk setup` does it, or as root `apt-get install \
+            "the partitioners to compare with are not installed; as root run `apt-get install \
              --no-install-recommends {}`; --alone runs without them",
             missing.join(" ")
         );
@@ -224,7 +224,7 @@ mod tests {
     #[test]
     fn each_method_balances_a_small_mesh() {
         let missing = missing_packages();
-        assert!(missing.is_empty(), "`mk setup` installs the missing packages: {}", missing.join(" "));
+        assert!(missing.is_empty(), "these packages are missing: {}", missing.join(" "));
         let mesh = Mesh { size: [16, 8, 8] };
         let old = mesh.bisect(&vec![1.0; mesh.len()], 4);
         let graph = mesh.graph(mesh.shock(5, 10, 4.0)).unwrap();

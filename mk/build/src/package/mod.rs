@@ -5,7 +5,7 @@ mod portable;
 pub mod prebuilt;
 
 use crate::support::cache::sorted_names;
-use crate::support::distribution::{BINUTILS, GCC, PATCHELF, RPMBUILD};
+use crate::support::distribution::{BINUTILS, DEBHELPER, GCC, PATCHELF, RPMBUILD};
 use crate::support::progress::Step;
 use crate::{Builder, Manager};
 use anyhow::{Context, Result, bail};
@@ -59,6 +59,9 @@ pub struct Arguments {
     /// The kind of packages; only Debian's can have boot mode
     #[arg(long, default_value = "deb")]
     format: Format,
+    /// Build Debian packages with this machine's compilers, MPI and Slurm, as all other formats are built. They lack boot mode
+    #[arg(long)]
+    for_host: bool,
     /// Leave out the package tacet, whose guest Linux takes most of the build's time
     #[arg(long)]
     no_boot_mode: bool,
@@ -90,9 +93,9 @@ pub enum Compression {
 }
 
 impl Arguments {
-    /// Whether debhelper makes the packages.
+    /// Whether the packages are built in mk's Debian.
     pub fn is_for_debian(&self) -> bool {
-        self.format == Format::Deb && self.prebuilt.kernel.is_none()
+        self.format == Format::Deb && self.prebuilt.kernel.is_none() && !self.for_host
     }
 
     pub fn has_boot_mode(&self) -> bool {
@@ -138,8 +141,10 @@ fn pack(
 ) -> Result<Vec<PathBuf>> {
     GCC.require()?;
     BINUTILS.require()?;
-    if format == Format::Rpm {
-        RPMBUILD.require()?;
+    match format {
+        Format::Deb => DEBHELPER.require()?,
+        Format::Rpm => RPMBUILD.require()?,
+        Format::Directory | Format::Archive => {}
     }
     if extent >= Extent::Module {
         // A missing target of Rust is told before the long build of the tools.
@@ -205,7 +210,7 @@ fn add_module(builder: &Builder, sources: &Path) -> Result<()> {
 }
 
 /// Adds the content of the package tacet: mk, and all that it boots.
-pub fn add_boot_mode(builder: &Builder, sources: &Path) -> Result<()> {
+fn add_boot_mode(builder: &Builder, sources: &Path) -> Result<()> {
     let built = sources.join("built");
     fs::create_dir_all(&built)?;
     let vendor = builder.vendor()?;

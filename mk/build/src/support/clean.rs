@@ -3,12 +3,13 @@
 use crate::support::cache::{LOCKS, UNFINISHED, is_key, sorted_names};
 use crate::support::plan::PACES;
 use crate::support::progress::is_log;
+use crate::support::tree::FOR_HOST;
 use anyhow::Result;
 use fs_err as fs;
 use std::path::Path;
 
 /// The folders that stay without `--all`: they come from the network, or hold the user's disks.
-const DEAR: [&str; 5] = ["debian", "vendor", "newer-qemu", "shell", "ssh"];
+const DEAR: [&str; 6] = ["root", "debian", "vendor", "newer-qemu", "shell", "ssh"];
 
 /// The entries that mk makes beside results and logs.
 const OTHERS: [&str; 22] = [
@@ -69,6 +70,10 @@ pub fn run(cache: &Path, all: bool) -> Result<()> {
             continue;
         }
         let path = cache.join(&name);
+        if name == FOR_HOST && path.join(LOCKS).is_dir() {
+            run(&path, all)?;
+            continue;
+        }
         match (empty(cache, &name)?, path.exists()) {
             (true, false) => println!("removed {}", path.display()),
             (true, true) => println!("removed mk's files in {}; the others stay", path.display()),

@@ -27,6 +27,11 @@ pub const SLURM: Prerequisite = Prerequisite {
 };
 pub const PATCHELF: Prerequisite =
     Prerequisite { name: "patchelf", probe: "patchelf --version", packages: ["patchelf"; 3] };
+pub const DEBHELPER: Prerequisite = Prerequisite {
+    name: "debhelper, patchelf, and the headers of Open MPI and Slurm",
+    probe: "dpkg -s build-essential debhelper dh-dkms patchelf libopenmpi-dev libslurm-dev",
+    packages: ["build-essential debhelper dh-dkms patchelf libopenmpi-dev libslurm-dev"; 3],
+};
 pub const RPMBUILD: Prerequisite =
     Prerequisite { name: "rpmbuild", probe: "rpmbuild --version", packages: ["rpm", "rpm-build", "rpm-build"] };
 

@@ -1,4 +1,4 @@
-//! Parts that all commands of mk use: the source tree, the cache, other programs, packages of the host,
+//! Parts that all commands of mk use: the source tree, the cache, other programs, mk's own Debian,
 //! and the progress that a user sees.
 
 pub mod cache;
@@ -10,6 +10,7 @@ pub mod distribution;
 pub mod mirror;
 pub mod plan;
 pub mod progress;
+pub mod root;
 pub mod setup;
 pub mod starvation;
 pub mod tail;
