@@ -1,5 +1,5 @@
-//! The program behind `./mk/test`. `table` has a row for each suite, `harness` runs them, and each other folder has the
-//! suites of one subject. Their scripts and C programs are in ci/tests.
+//! The program behind `./mk/test` and `./mk/mk doc`. `table` has a row for each suite, `harness` runs them, and `manual`
+//! generates pages. Each other folder has the suites of one subject. Their scripts and C programs are in ci/tests.
 //!
 //! The program also has all verbs of mk, so that a suite can start them without a second build.
 
@@ -11,6 +11,7 @@ mod figures;
 mod harness;
 mod installed;
 mod manager;
+mod manual;
 mod microkernel;
 mod module_mode;
 mod programs;
@@ -28,14 +29,21 @@ use std::process::ExitCode;
 enum Verb {
     /// Run the tests
     Test(Box<command::Arguments>),
+    /// Write a document again that is generated from the source
+    Doc {
+        /// The document to write
+        document: manual::Document,
+    },
     #[command(flatten)]
     Other(Box<cli::Verb>),
 }
 
 fn dispatch(Arguments { verb, no_install }: Arguments<Verb>) -> Result<ExitCode> {
     let tree = Tree::find(&[])?;
+    let builder = Builder::new(&tree);
     let mut options = match verb {
         Verb::Test(options) => options,
+        Verb::Doc { document } => return manual::write(&builder, document, no_install).map(|()| ExitCode::SUCCESS),
         Verb::Other(verb) => return cli::dispatch(&tree, *verb, no_install),
     };
     if options.write_table {
@@ -43,7 +51,6 @@ fn dispatch(Arguments { verb, no_install }: Arguments<Verb>) -> Result<ExitCode>
         return Ok(ExitCode::SUCCESS);
     }
     options.check()?;
-    let builder = Builder::new(&tree);
     options.find_changes(tree.root())?;
     if options.record {
         // A record names the versions of Debian's packages.

@@ -1,6 +1,5 @@
 //! The command line.
 
-use crate::doc;
 use crate::doctor;
 use anyhow::{Context, Result, bail, ensure};
 use clap::{Parser, Subcommand};
@@ -14,7 +13,7 @@ use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
-/// Builds, boots and measures Tacet. In a checkout, ./mk/test runs the tests.
+/// Builds, boots and measures Tacet. In a checkout, ./mk/test runs the tests, and ./mk/mk doc writes the generated pages.
 #[derive(Parser)]
 #[command(name = "mk", bin_name = "mk", version, propagate_version = true, arg_required_else_help = true)]
 pub struct Arguments<V: Subcommand> {
@@ -102,11 +101,6 @@ pub enum Verb {
     Bench(bench::Arguments),
     /// Write the page of a measurement anew, or compare recordings of a real cluster
     Report(fwq::report::command::Arguments),
-    /// Write a document again that is generated from the source
-    Doc {
-        /// The document to write
-        document: doc::Document,
-    },
     /// Remove what was built; other files in the cache's folder stay
     #[command(
         after_help = "Examples:\n  mk clean          everything but what takes long to fetch: mk's Debian, the image and vendor Linux\n  mk clean --all    the whole cache, the shell's disk too"
@@ -162,7 +156,6 @@ pub fn dispatch(tree: &Tree, verb: Verb, no_install: bool) -> Result<ExitCode> {
         Verb::Doctor => return doctor::run(&builder),
         Verb::Clean { all } => return clean(&builder, all),
         Verb::Report(options) => print!("{}", options.run(|| tree.reports())?),
-        Verb::Doc { document } => doc::run(&builder, document)?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -177,8 +170,7 @@ fn sections(verb: &Verb) -> Option<Vec<&'static str>> {
         _ => (false, false),
     };
     let mut sections = match verb {
-        Verb::Doc { document: doc::Document::Site } => vec!["manual"],
-        Verb::Setup | Verb::Doctor | Verb::Clean { .. } | Verb::Report(_) | Verb::Doc { .. } => return None,
+        Verb::Setup | Verb::Doctor | Verb::Clean { .. } | Verb::Report(_) => return None,
         Verb::Cluster(options) if options.is_switch() => return None,
         Verb::Package(options) if !options.is_for_debian() => return None,
         Verb::Package(options) if !options.has_boot_mode() => vec!["compiler", "rust", "tools", "debian"],

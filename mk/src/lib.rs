@@ -1,14 +1,10 @@
-//! `mk`: the command line of the builds (mk/build), the emulator (mk/emulator) and the lab (fwq/lab), and the documents that
-//! are generated. The program of ci/ adds the verb `test`.
+//! `mk`: the command line of the builds (mk/build), the emulator (mk/emulator) and the lab (fwq/lab).
+//! The program of ci/ adds the verbs `test` and `doc`.
 //!
 //! Exit status: 0 success, 1 a test or the noise verdict failed, 2 any other error, 130 interrupted.
 
 pub mod cli;
-mod doc;
 mod doctor;
-mod hooks_page;
-pub mod manual_site;
-pub mod transcripts;
 
 use mk_build::support::child;
 use std::process::ExitCode;

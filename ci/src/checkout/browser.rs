@@ -3,9 +3,9 @@
 use crate::harness::output::read_suite;
 use crate::harness::suite::Run;
 use crate::harness::tally::Tally;
+use crate::manual;
 use anyhow::Result;
 use fs_err as fs;
-use mk::manual_site;
 use mk_build::support::child::Running;
 use std::process::Command;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const LIMIT: Duration = Duration::from_secs(900);
 pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
     let (root, folder) = (run.builder.tree().root(), tempfile::tempdir()?);
     let (site, results) = (folder.path().join("site"), folder.path().join("results"));
-    let built = manual_site::build(root, run.builder.cache(), &site);
+    let built = manual::site::build(root, run.builder.cache(), &site);
     let is_built = built.is_ok();
     tally.record(&format!("{TITLE}: the site builds, and each link leads to a page and a heading"), built);
     if is_built {

@@ -98,7 +98,7 @@ pub const ROWS: &[Suite] = &[
         cpu_seconds: Some(260),
         paths: &[
             Checks(DECOUPLE),
-            Checks(&["docs", "ci/tests/guides", "ci/src/installed/guides.rs", "mk/src/transcripts.rs"]),
+            Checks(&["docs", "ci/tests/guides", "ci/src/installed/guides.rs", "ci/src/manual/transcripts.rs"]),
             PRODUCT,
             LAB,
             MANUAL,
@@ -125,7 +125,7 @@ pub const ROWS: &[Suite] = &[
                 "linux-guest-patches/SMP.md",
                 "ci/tests/browser.py",
                 "ci/src/checkout/browser.rs",
-                "mk/src/manual_site.rs",
+                "ci/src/manual/site.rs",
             ]),
             Uses(&["linux-guest-patches"]),
         ],

@@ -2,7 +2,6 @@
 
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
-use mk_build::Builder;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use syn::spanned::Spanned;
@@ -20,37 +19,10 @@ const FILES: &[(&str, &str)] = &[
     ("late.rs", "The late start"),
 ];
 
-#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Document {
-    /// docs/reference/abi-reference.md, from vcpu/abi
-    Abi,
-    /// The tables of private functions in docs/module.md, from the module's private.c
-    Hooks,
-    /// The transcripts in the guides, from the last run of `mk test guides`
-    Transcripts,
-    /// The manual as a site with a search, in out/site
-    Site,
-}
-
-/// Writes the document anew.
-pub fn run(builder: &Builder, document: Document) -> Result<()> {
-    let tree = builder.tree();
-    match document {
-        Document::Abi => {
-            let path = place(tree.root());
-            fs::write(&path, reference(tree.root())?)?;
-            println!("{}", path.display());
-        }
-        Document::Hooks => println!("{}", crate::hooks_page::write(tree.root())?.display()),
-        Document::Site => {
-            crate::manual_site::build(tree.root(), builder.cache(), &tree.root().join("out/site"))?;
-            println!("The search needs a server: python3 -m http.server --bind 127.0.0.1 --directory out/site");
-        }
-        Document::Transcripts => {
-            crate::transcripts::write(tree.root())?.iter().for_each(|page| println!("{}", page.display()));
-        }
-    }
-    Ok(())
+/// Writes the reference anew, and returns its path.
+pub fn write(root: &Path) -> Result<PathBuf> {
+    fs::write(place(root), reference(root)?)?;
+    Ok(place(root))
 }
 
 fn place(root: &Path) -> PathBuf {
