@@ -6,7 +6,7 @@ use clap::{Parser, Subcommand};
 use fwq_lab::{bench, noise};
 use mk_build::support::tree::Tree;
 use mk_build::support::{root, setup};
-use mk_build::{Builder, Packages, Toolchain};
+use mk_build::{Builder, Packages};
 use mk_build::{media, package};
 use mk_emulator::{cluster, shell};
 use std::ffi::OsString;
@@ -188,9 +188,9 @@ fn sections(verb: &Verb) -> Option<Vec<&'static str>> {
     Some(sections)
 }
 
-/// The packages of these sections. Debian's Rust serves only where the microkernel is compiled and rustup lacks its target.
+/// The packages of these sections. An mk from a package has its Rust programs built.
 pub fn packages_of<'a>(tree: &Tree, mut sections: Vec<&str>) -> Vec<&'a str> {
-    if tree.is_packaged() || (matches!(Toolchain::find(), Ok(Toolchain::Rustup)) && !sections.contains(&"linux")) {
+    if tree.is_packaged() {
         sections.retain(|section| *section != "rust");
     }
     sections.into_iter().flat_map(setup::list).collect()
