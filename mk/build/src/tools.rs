@@ -34,6 +34,13 @@ pub const BEYOND_BOOT_MODE: &[&str] = &[
     "corectl",
     "opcost",
     "stopwatch",
+    "libmpi-waiting.so",
+    "libfwq-steps.so",
+    "mpi-messages",
+    "mpi-imbalance",
+    "mpi-stencil",
+    "libdecouple-channels.so",
+    "spank-decouple.so",
 ];
 
 /// Whether and how gossip-mgr and its libraries are built. Each value takes minutes longer than the one before.
