@@ -33,7 +33,7 @@ pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
         let is_of_node = |name: &str| SHELLS.iter().all(|(shell, _)| *shell != name);
         compare(builder, &recorded, &is_of_node, tally)?;
     }
-    let name = "guides: mk shell repeats a boot that QEMU has ended, and runs a program of --copy";
+    let name = "guides: mk shell repeats a boot that QEMU has ended, and runs a program of `mk exec mpicc`";
     if run.wants(name) {
         tally.record(name, own_shell(builder));
     }
@@ -45,8 +45,8 @@ pub fn run(run: &Run, tally: &mut Tally) -> Result<()> {
 }
 
 fn own_shell(builder: &Builder) -> Result<()> {
-    let (folder, (name, heat)) = (tempfile::tempdir()?, builder.compile_mpi(HEAT)?);
-    fs::write(folder.path().join(name), heat)?;
+    let folder = tempfile::tempdir()?;
+    fs::copy(builder.tree().root().join(HEAT), folder.path().join("heat.c"))?;
     let (mut step, mut command) = (Step::begin(builder.cache(), "mk shell", 40)?, Command::new("sh"));
     command.arg(builder.tree().root().join("ci/tests/guides/shell.sh")).arg(std::env::current_exe()?);
     step.run(command.current_dir(&folder), "shell.sh").map(|()| step.done())

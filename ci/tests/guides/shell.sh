@@ -1,6 +1,7 @@
 #!/bin/sh
-# shell.sh MK: `mk shell` with --copy, whose first QEMU crashes. It runs on the host, in a folder that has the program `heat`.
+# shell.sh MK: `mk shell` with --copy, whose first QEMU crashes. It runs on the host, in a folder that has heat.c.
 set -e
+"$1" exec mpicc -O2 -fopenmp -o heat heat.c
 mkdir bin input
 echo 'an input' >input/file
 cat >bin/qemu-system-x86_64 <<'END'
