@@ -57,7 +57,6 @@ jobs:
           apt-get update
           apt-get install -y --no-install-recommends zstd
           rustup component add clippy rustfmt
-          rustup target add x86_64-unknown-none
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
         with:
