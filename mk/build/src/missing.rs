@@ -10,13 +10,13 @@ impl Builder<'_> {
         let has_tacet = has_module || has_boot_mode;
         // Each stage has the processor time of its first build, and of a later one.
         let stages = [
-            (dry.vendor().is_err(), "vendor", "Debian's kernel", 12, 12),
-            (debian::archive(&dry.cache, &[]).is_err(), "debian", "Debian's image", 200, 200),
-            (dry.tools().is_err(), "tools", "Tacet's commands", 330, 100),
-            (dry.broadcast_qemu().is_err(), "broadcast-qemu", "QEMU with parallel time", 400, 40),
-            (has_tacet && dry.kernel().is_err(), "kernel", "the microkernel", 200, 60),
+            (dry.vendor().is_err(), "vendor", "Debian's kernel", 5, 5),
+            (debian::archive(&dry.cache, &[]).is_err(), "debian", "Debian's image", 90, 90),
+            (dry.tools().is_err(), "tools", "Tacet's commands", 390, 100),
+            (dry.broadcast_qemu().is_err(), "broadcast-qemu", "QEMU with parallel time", 350, 40),
+            (has_tacet && dry.kernel().is_err(), "kernel", "the microkernel", 160, 60),
             (has_module && dry.module().is_err(), "module", "the module", 150, 40),
-            (has_boot_mode && dry.linux().is_err(), "linux", "a small guest Linux", 850, 80),
+            (has_boot_mode && dry.linux().is_err(), "linux", "a small guest Linux", 1000, 80),
         ];
         let items =
             stages.into_iter().filter(|stage| stage.0).map(|(_, stage, title, first, later)| {
