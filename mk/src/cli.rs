@@ -151,7 +151,7 @@ pub fn dispatch(tree: &Tree, verb: Verb, no_install: bool) -> Result<ExitCode> {
         Verb::Cluster(options) => return cluster::run(&builder, &options),
         Verb::Shell(options) => return shell::run(&builder, &options),
         Verb::Image(options) => media::run(&builder, &options)?,
-        Verb::Package(options) => package::run(&Builder::new(&tree.for_host()), &options)?,
+        Verb::Package(options) => package::run(&Builder::new(&root::for_host(tree)), &options)?,
         Verb::Bench(options) => return options.run(&builder),
         Verb::Doctor => return doctor::run(&builder),
         Verb::Clean { all } => return clean(&builder, all),

@@ -3,7 +3,7 @@
 use crate::support::cache::{LOCKS, UNFINISHED, is_key, sorted_names};
 use crate::support::plan::PACES;
 use crate::support::progress::is_log;
-use crate::support::tree::FOR_HOST;
+use crate::support::root::FOR_HOST;
 use anyhow::Result;
 use fs_err as fs;
 use std::path::Path;

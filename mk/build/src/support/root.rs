@@ -17,9 +17,16 @@ use std::process::Command;
 const MARK: &str = "/etc/tacet-root";
 /// The file of the root that lists the packages of all complete installations.
 const INSTALLED: &str = "installed";
+/// The cache of [`for_host`], inside the other one.
+pub const FOR_HOST: &str = "for-host";
 
 pub fn is_inside() -> bool {
     Path::new(MARK).exists()
+}
+
+/// The same checkout for builds by the host's compilers, whose results must not meet those of mk's Debian.
+pub fn for_host(tree: &Tree) -> Tree {
+    Tree::at(tree.root(), &if is_inside() { tree.cache().into() } else { tree.cache().join(FOR_HOST) })
 }
 
 fn script(tree: &Tree, name: &str) -> Command {

@@ -1,16 +1,12 @@
 //! Paths: the checkout, and the cache outside of it.
 
 use crate::support::cache::{Cache, Key, LOCKS, sorted_names};
-use crate::support::root;
 use anyhow::{Context, Result, bail};
 use std::env;
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-
-/// The cache of [`Tree::for_host`], inside the other one.
-pub const FOR_HOST: &str = "for-host";
 
 /// The checkout that mk works on, and the cache that holds what it builds.
 pub struct Tree {
@@ -48,14 +44,9 @@ impl Tree {
         Ok(Self { root: root.canonicalize()?, cache, built: built.is_dir().then_some(built) })
     }
 
-    /// A tree in these folders, for tests.
+    /// A tree in these folders.
     pub fn at(root: &Path, cache: &Path) -> Self {
         Self { root: root.to_owned(), cache: cache.to_owned(), built: None }
-    }
-
-    /// The same checkout for builds by the host's compilers, whose results must not meet those of mk's Debian.
-    pub fn for_host(&self) -> Self {
-        Self::at(&self.root, &if root::is_inside() { self.cache.clone() } else { self.cache.join(FOR_HOST) })
     }
 
     /// Whether this mk came with a Debian package: then no Rust is to be compiled.
