@@ -15,6 +15,8 @@ fn machine() -> FakeMachine {
     machine.set(1, "syscalls_by_number", "39 20 100000\n202 10 200000");
     machine.process(99, "corectl-hold", 0, &[99]);
     machine.reserve(2, 99);
+    // A plain user sees zeros only of its own last thread.
+    machine.set(2, "uid", &nix::unistd::geteuid().to_string());
     machine
 }
 
