@@ -171,7 +171,7 @@ fn sections(verb: &Verb) -> Option<Vec<&'static str>> {
     };
     let mut sections = match verb {
         Verb::Setup | Verb::Doctor | Verb::Clean { .. } | Verb::Report(_) => return None,
-        Verb::Cluster(options) if options.is_switch() => return None,
+        Verb::Cluster(options) if options.is_on_host() => return None,
         Verb::Package(options) if !options.is_for_debian() => return None,
         Verb::Package(options) if !options.has_boot_mode() => vec!["compiler", "rust", "tools", "debian"],
         Verb::Package(_) => vec!["compiler", "rust", "tools", "machine", "linux", "debian"],

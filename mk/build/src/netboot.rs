@@ -12,7 +12,6 @@ use crate::support::progress::Step;
 use crate::{Builder, initramfs, iso};
 use anyhow::{Context, Result};
 use fs_err as fs;
-use nix::unistd::{User, geteuid};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -58,7 +57,8 @@ pub fn make(
     fs::write(boot.join("grub/grub.cfg"), iso::configuration(1, command_line))?;
     grub_image("i386-pc-pxe", "/boot/grub", &["pxe", "tftp", "vbe"], &folder.join("bios.0"))?;
     grub_image("x86_64-efi", "/boot/grub", &["efinet", "tftp", "efi_gop"], &folder.join("uefi.efi"))?;
-    let owner = User::from_uid(geteuid())?.context("this user has no name, which dnsmasq needs")?.name;
+    // mk/root/enter has asked the host, on which dnsmasq will run.
+    let owner = std::env::var("TACET_USER").context("this user has no name, which dnsmasq needs")?;
     Ok(fs::write(
         folder.join("dnsmasq.conf"),
         DNSMASQ.replace("OWNER", &owner).replace("FOLDER", &place.to_string_lossy()),

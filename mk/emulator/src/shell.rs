@@ -85,7 +85,7 @@ pub struct Arguments {
     #[command(flatten)]
     packages: mk_build::Packages,
     /// File or folder to copy into root's home, where it replaces files of the same names; can be given several times
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", value_parser = mk_build::support::root::visible_path)]
     copy: Vec<PathBuf>,
     /// How QEMU executes
     #[arg(long, value_enum, default_value_t = Accelerator::Tcg)]

@@ -73,6 +73,20 @@ pub fn install(tree: &Tree, packages: &[&str]) -> Result<()> {
     Ok(fs::rename(root.join("installed.new"), root.join(INSTALLED))?)
 }
 
+/// Reads the path of a file to copy. Inside mk's Debian a path of the host's /usr, /etc or /var would name another file.
+pub fn visible_path(text: &str) -> Result<PathBuf> {
+    // The verb tells of a file that does not exist.
+    let Ok(path) = fs::canonicalize(text) else { return Ok(text.into()) };
+    let is_replaced = |folder: &Path| ["/usr", "/etc", "/var"].iter().any(|own| folder.starts_with(own));
+    let kept = [env::current_dir().ok(), env::home_dir(), Some("/var/tmp".into())];
+    let is_kept = kept.iter().flatten().any(|folder| is_replaced(folder) && path.starts_with(folder));
+    ensure!(
+        is_inside() || !is_replaced(&path) || is_kept,
+        "mk's Debian has its own /usr, /etc and /var: copy it to your home"
+    );
+    Ok(text.into())
+}
+
 /// Returns only inside mk's Debian, which then has these packages. With `no_install` a missing one is an error.
 pub fn enter(tree: &Tree, packages: &[&str], no_install: bool) -> Result<()> {
     let cache = Cache::new(tree.cache());

@@ -133,8 +133,9 @@ fn power_of_two(size: &str) -> Result<String, String> {
 }
 
 impl Arguments {
-    pub fn is_switch(&self) -> bool {
-        matches!(self.action, Action::Switch)
+    /// A cluster can be switched off without mk's Debian, and so on a full disk.
+    pub fn is_on_host(&self) -> bool {
+        matches!(self.action, Action::Switch | Action::Down)
     }
 
     /// Refuses options that are wrong, before anything is built.

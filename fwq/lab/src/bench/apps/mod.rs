@@ -96,6 +96,7 @@ pub struct Arguments {
     packages: Packages,
     /// File or folder of this machine to copy into the folder where the command starts; can be given several times
     #[arg(long, value_name = "PATH", requires = "command", help_heading = OWN)]
+    #[arg(value_parser = mk_build::support::root::visible_path)]
     copy: Vec<PathBuf>,
     /// Shell command that builds the program from the copied files, before anything is measured
     #[arg(long, value_name = "COMMAND", requires = "command", help_heading = OWN)]
