@@ -6,10 +6,15 @@ PATH=$PATH:/usr/sbin:/sbin
 find_mirror() {
 	# shellcheck disable=SC2016 # apt's own variables
 	own=$(apt-get indextargets --format '$(ORIGIN) $(LABEL) $(REPO_URI)' 'Created-By: Packages' 2>/dev/null || :)
-	of_host() { echo "$own" | sed -n "s|^Debian $1 \\(https\\?://.*\\)|\\1|p" | head -n 1; }
+	# Before its first update apt knows only the addresses.
+	# shellcheck disable=SC2016 # likewise
+	[ -n "$own" ] || own=$(apt-get indextargets --no-release-info --format '$(RELEASE) $(REPO_URI)' 'Created-By: Packages' 2>/dev/null |
+		sed -n 's|^[^ ]* \(.*/debian/\)$|Debian Debian \1|p; s|^[^ ]* \(.*/debian-security/\)$|Debian Debian-Security \1|p')
+	of_host() { echo "$own" | sed -n "s|^Debian $1 \(https\?://.*\)|\1|p" | head -n 1; }
 	read -r mirror security <<-END
-		${TACET_MIRROR:-$(of_host Debian | grep . || echo http://deb.debian.org/debian) $(of_host Debian-Security)}
+		${TACET_MIRROR:-$(of_host Debian) $(of_host Debian-Security)}
 	END
+	[ -n "$mirror" ] || { echo "error: this host names no mirror of Debian; TACET_MIRROR=URL names one" && exit 2; }
 	mirror=${mirror%/} security=${security:-$mirror-security}
 }
 
