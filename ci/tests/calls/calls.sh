@@ -148,8 +148,7 @@ tacet off
 whole_cores 8
 decoupled cores "whole cores" 2 4
 over_tcp 8 decouple ./stepper cores 800 16 halo >>figures
-# The ratio is 4.0. The ranks' order on the service core changes with each build, and moves it by up to 4 %.
-check "whole cores: 8 ranks over TCP with one service core take at most 4.3 times Linux's time" at_most cores halo 4300
+check "whole cores: 8 ranks over TCP with one service core take at most 3.9 times Linux's time" at_most cores halo 3900
 for cpu in $(seq 6 2 16); do echo 0 >/sys/devices/system/cpu/cpu"$cpu"/online; done
 check "whole cores: a thread that polls leaves the service core to the thread that it waits for" takes_turns
 sed 's/^/# /' figures
