@@ -11,10 +11,15 @@
  * once for each chunk. The reader takes the chunks in the order in which the taps got them, and
  * holds the log's lock meanwhile. So it gets the events of each thread in their order.
  *
+ * A trap enters the log at its end. But a job that hangs in a call can be killed with its watcher.
+ * So a request for no events puts each trap that Linux still handles into the log, with the end 0.
+ * That trap comes once more when it has ended.
+ *
  * The order of locks is decouple_lock and the scheduler's locks, a tap's lock, the log's lock. A
  * log is freed only after its taps were disconnected, so a tap's lock keeps its log alive.
  */
 #include <linux/cred.h>
+#include <linux/mm.h>
 #include <linux/slab.h>
 #include <linux/timex.h>
 #include <linux/uaccess.h>
@@ -25,6 +30,8 @@
 #define CHUNKS		(DECOUPLE_LOG_EVENTS / CHUNK_EVENTS)
 /* The last chunks are only for threads that come or leave. */
 #define RESERVED	32U
+/* Linux cannot swap a log out, so the logs of one user get only this part of the memory. */
+#define MEMORY_PER_USER	32
 
 struct decouple_chunk {
 	struct list_head list;
@@ -35,6 +42,7 @@ struct decouple_chunk {
 } ____cacheline_aligned;
 
 struct decouple_log {
+	struct list_head list;	/* in all_logs */
 	kuid_t reader;
 	bool is_root;
 	raw_spinlock_t lock ____cacheline_aligned;
@@ -43,6 +51,8 @@ struct decouple_log {
 	struct decouple_chunk chunks[CHUNKS];
 };
 
+/* decouple_lock protects both. */
+static LIST_HEAD(all_logs);
 unsigned int decouple_logs __read_mostly;
 
 /* ---- Writers. They hold the tap's lock, and the tap has a log. */
@@ -263,6 +273,7 @@ void decouple_free_log(struct decouple_log *log)
 		if (seat->tap.log == log)
 			decouple_disconnect_tap(seat);
 	rcu_read_unlock();
+	list_del(&log->list);
 	WRITE_ONCE(decouple_logs, decouple_logs - 1);
 	spin_unlock(&decouple_lock);
 	kvfree(log);
@@ -270,7 +281,19 @@ void decouple_free_log(struct decouple_log *log)
 
 /* ---- The reader */
 
-/* The log at @own, which is made if there is none yet; or NULL. */
+static bool may_have_another_log(kuid_t reader)
+{
+	unsigned long bytes = sizeof(struct decouple_log);
+	struct decouple_log *log;
+
+	lockdep_assert_held(&decouple_lock);
+	list_for_each_entry(log, &all_logs, list)
+		if (uid_eq(log->reader, reader))
+			bytes += sizeof(*log);
+	return bytes >> PAGE_SHIFT <= totalram_pages() / MEMORY_PER_USER;
+}
+
+/* The log at @own, which is made if there is none yet; or an error pointer. */
 static struct decouple_log *get_log(struct decouple_log **own)
 {
 	/* Pairs with the store below. */
@@ -282,7 +305,7 @@ static struct decouple_log *get_log(struct decouple_log **own)
 	/* The reader gets only events that were written, so the chunks need no zeros. */
 	log = kvmalloc(sizeof(*log), GFP_KERNEL_ACCOUNT);
 	if (!log)
-		return NULL;
+		return ERR_PTR(-ENOMEM);
 	log->reader = current_fsuid();
 	log->is_root = decouple_is_root();
 	raw_spin_lock_init(&log->lock);
@@ -292,7 +315,8 @@ static struct decouple_log *get_log(struct decouple_log **own)
 		list_add_tail(&log->chunks[i].list, &log->unused);
 	log->spare = CHUNKS;
 	spin_lock(&decouple_lock);
-	if (!*own) {
+	if (!*own && may_have_another_log(log->reader)) {
+		list_add(&log->list, &all_logs);
 		/* Another thread of the caller may read the log at once. */
 		smp_store_release(own, log);
 		WRITE_ONCE(decouple_logs, decouple_logs + 1);
@@ -300,7 +324,30 @@ static struct decouple_log *get_log(struct decouple_log **own)
 	}
 	spin_unlock(&decouple_lock);
 	kvfree(log);
-	return *own;
+	/* Pairs with the store above, by this thread or another. */
+	return smp_load_acquire(own) ?: ERR_PTR(-EDQUOT);
+}
+
+static void note_unfinished_traps(struct decouple_log *log)
+{
+	struct decouple_core *core;
+	struct decouple_seat *seat;
+	unsigned long flags;
+
+	spin_lock(&decouple_lock);
+	rcu_read_lock();
+	for_each_decouple_seat(seat, core) {
+		struct decouple_tap *tap = &seat->tap;
+
+		if (tap->log != log)
+			continue;
+		raw_spin_lock_irqsave(&tap->lock, flags);
+		if (tap->tid && tap->trap.begin)
+			put(tap, tap->trap, RESERVED);
+		raw_spin_unlock_irqrestore(&tap->lock, flags);
+	}
+	rcu_read_unlock();
+	spin_unlock(&decouple_lock);
 }
 
 /* Returns the number of events. A chunk that is read comes first for the next tap, because it is in a cache. */
@@ -345,7 +392,11 @@ long decouple_read_log(struct decouple_log **own, struct decouple_events __user 
 	if (request.flags || request.count > DECOUPLE_EVENTS_MAX)
 		return -EINVAL;
 	log = get_log(own);
-	events = log ? kvmalloc_array(request.count, sizeof(*events), GFP_KERNEL_ACCOUNT) : NULL;
+	if (IS_ERR(log))
+		return PTR_ERR(log);
+	if (!request.count)
+		note_unfinished_traps(log);
+	events = kvmalloc_array(request.count, sizeof(*events), GFP_KERNEL_ACCOUNT);
 	if (!events)
 		return -ENOMEM;
 	request.count = take_events(log, events, request.count);

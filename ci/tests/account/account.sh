@@ -20,7 +20,7 @@ accounted() {
 
 # part CAUSE KEY: a figure of the only rank's file. The cause is in the file's notation.
 part() { grep -o '"parts":\[[^]]*' account/*/rank-0.json | grep -o "\"cause\":$1,[^}]*" | sed "s/.*\"$2\":\([0-9]*\).*/\1/"; }
-getpgid='{"call":121}' getsid='{"call":124}'
+pause='{"call":34}' getpgid='{"call":121}' getsid='{"call":124}'
 
 is_near() { echo "$1 for $2" && ((10 * $1 >= 9 * $2 && 10 * $1 <= 11 * $2)); }
 
@@ -87,16 +87,32 @@ start_pausing() {
 
 has_seven_calls() { [ "$(part "$getpgid" count)" = 7 ]; }
 
+has_the_pause() { [ "$(part "$pause" count)" = 1 ] && (($(part "$pause" ns) >= 200000000)); }
+
 survives_kill() {
-	start_pausing && kill -9 $! || return
+	start_pausing && sleep 0.21 && kill -9 $! || return
 	wait
-	grep '1 rank spent' said && has_seven_calls && grep '"has_ended":true' account/*/rank-0.json
+	grep '1 rank spent' said && has_seven_calls && has_the_pause && grep '"has_ended":true' account/*/rank-0.json
 }
 
 survives_kill_of_watcher() {
-	start_pausing && soon has_seven_calls && kill -9 "$(pgrep -nx decouple-watch)" $! || return
+	start_pausing && soon 'grep -qE "age_ns.:[0-9]{10}" account/*/rank-0.json' && kill -9 "$(pgrep -nx decouple-watch)" $! || return
 	wait
-	has_seven_calls && prints 'had not ended' fwq report account --out killed
+	has_seven_calls && has_the_pause && prints 'had not ended' fwq report account --out killed
+}
+
+# A user's logs may have a 32nd of the memory, at 1.5 MiB each. Another user still gets a log.
+limits_logs() {
+	local room=$(($(sed -n 's/^MemTotal: *\([0-9]*\).*/\1/p' /proc/meminfo) / 32 / 1536)) held status
+	rm -f out
+	"${nobody[@]}" ./traps logs $((room + 9)) >out &
+	soon test -s out && held=$(<out) && echo "$held of $room" && ((held <= room && held >= room - 1)) &&
+		accounted decouple --now --account account ./traps time 1 1 && test -s out && grep 'no account: .*too many jobs' said &&
+		decouple --now --account roots ./traps time 1 1 && test -s roots/*/rank-0.json
+	status=$?
+	kill $!
+	wait
+	((!status)) && accounted decouple --now --account account ./traps time 1 1 && test -s account/*/rank-0.json
 }
 
 survives_full_disk() {
@@ -123,8 +139,9 @@ check 'the account costs a job at most 0.1 %' costs_little "$([ "$extent" = whol
 check "the calls and the faults add up to the program's own measurement" adds_up
 check 'a full log keeps the sum of the times' keeps_missed_time
 check "a user does not get the events of a thread that only root may trace" hides_from_user
-check 'a killed job leaves its account' survives_kill
+check 'a killed job leaves its account, with its unfinished call' survives_kill
 check 'a job that is killed with its watcher leaves the account so far' survives_kill_of_watcher
+check "a user's logs have a limit, which costs only the account" limits_logs
 check 'a full disk costs the account, and not the job' survives_full_disk
 [ "$system" = whole-cores ] || check 'a busy sibling has its time' tells_sibling
 if [ "$extent" = whole ]; then

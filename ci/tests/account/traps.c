@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT OR Apache-2.0 */
 /* Programs without MPI for the account. They run in parallel time, where a tick is a nanosecond. */
 #include "../../../fwq/lab/programs/calls/common.h"
+#include <linux/decouple.h>
+#include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 
@@ -31,12 +33,29 @@ static void time_traps(int calls, int faults)
 	printf("%ld %ld\n", middle - begin, end - middle);
 }
 
+/* Prints how many of so many logs the driver gives, and keeps them. */
+static void hold_logs(int wanted)
+{
+	int held = 0, file;
+
+	for (; held < wanted; held++) {
+		EXPECT((file = open("/dev/decouple", O_RDWR)) >= 0 && !ioctl(file, DECOUPLE_FOLLOW, 0), "no job: %m");
+		if (ioctl(file, DECOUPLE_EVENTS, &(struct decouple_events) { 0 }))
+			break;
+	}
+	printf("%d\n", held);
+	fflush(stdout);
+	pause();
+}
+
 int main(int count, char **words)
 {
 	if (!strcmp(words[1], "time")) {
 		time_traps(atoi(words[2]), atoi(words[3]));
 	} else if (!strcmp(words[1], "compute")) {
 		compute(atol(words[2]));
+	} else if (!strcmp(words[1], "logs")) {
+		hold_logs(atoi(words[2]));
 	} else if (!strcmp(words[1], "hide")) {
 		/* Only root may trace a process that is not dumpable. */
 		call(SYS_getpgid, 7);
@@ -45,7 +64,7 @@ int main(int count, char **words)
 		prctl(PR_SET_DUMPABLE, 1);
 		call(SYS_getpgid, 4);
 	} else {
-		EXPECT(!strcmp(words[1], "pause"), "usage: traps time CALLS FAULTS | compute NS | hide | pause");
+		EXPECT(!strcmp(words[1], "pause"), "usage: traps time CALLS FAULTS | compute NS | logs COUNT | hide | pause");
 		call(SYS_getpgid, 7);
 		puts("pauses");
 		fflush(stdout);

@@ -153,7 +153,7 @@ impl Job {
         let has_missed = |rank: &Rank| rank.parts.iter().any(|part| part.cause == Cause::Unrecorded);
         let all = [
             (size.saturating_sub(found), "are missing"),
-            (count(|rank| !rank.has_ended), "had not ended, so their last seconds and any unfinished call are missing"),
+            (count(|rank| !rank.has_ended), "had not ended, so their last seconds are missing"),
             (count(has_missed), "had too many events, so their steps may have wrong causes"),
             (count(|rank| rank.decoupled_ns == 0), "had no compute core, or may not be traced"),
             (count(|rank| rank.has_missed_waits), "had too many waits, so a slow step may be missing"),

@@ -22,6 +22,8 @@ pub enum What {
     Lost(Cause),
     /// The same, but the thread has gone on with another stack: in a signal's handler, or after it.
     Diverted(Cause),
+    /// Linux still handles this trap, so it has no end. It comes once more when it has ended.
+    Unfinished(Cause),
 }
 
 /// The driver reports an event at its end.
@@ -48,6 +50,8 @@ pub struct Recorder {
     /// The stays that have ended lately.
     stays: VecDeque<(i32, Range<u64>)>,
     burst: Option<Span>,
+    /// The cause and the begin of each thread's trap that had not ended in the last round.
+    unfinished: BTreeMap<i32, (Cause, u64)>,
     /// The events whose step has not ended.
     waiting: Vec<Span>,
     /// The last waits stay back for one round, because a long event that overlaps them is reported only at its end.
@@ -66,6 +70,7 @@ impl Recorder {
 
     /// Adds one round, with times in nanoseconds. The caller has read the waits before the events.
     pub fn add(&mut self, waits: Batch, events: impl IntoIterator<Item = Event>) {
+        self.unfinished.clear();
         events.into_iter().for_each(|event| self.add_event(event));
         let held = std::mem::replace(&mut self.held, waits);
         self.add_steps(&held);
@@ -74,6 +79,11 @@ impl Recorder {
     /// The account up to `now`.
     pub fn account(&self, now: u64, has_ended: bool) -> Rank {
         let mut last = self.clone();
+        // The call by which a thread ends delays nothing.
+        let exits = [Sysno::exit, Sysno::exit_group].map(|call| Cause::Call(call as u16));
+        for (&thread, &(cause, begin)) in self.unfinished.iter().filter(|(_, (cause, _))| !exits.contains(cause)) {
+            last.add_event(Event { what: What::Lost(cause), thread, begin, end: now });
+        }
         self.threads.keys().for_each(|&thread| last.leave(thread, now));
         last.add_steps(&self.held);
         let mut account = Rank { has_ended, age_ns: now, slowest: last.finder.finish(), ..last.account };
@@ -85,6 +95,13 @@ impl Recorder {
     }
 
     fn add_event(&mut self, Event { what, thread, begin, end }: Event) {
+        if let What::Unfinished(cause) = what {
+            return self.unfinished.extend([(thread, (cause, begin))]);
+        }
+        // Work on the sibling can end during a trap. All other events of the thread tell that its trap is over.
+        if !matches!(what, What::Lost(cause) if cause.is_bound()) {
+            self.unfinished.remove(&thread);
+        }
         let (What::Lost(cause) | What::Diverted(cause)) = what else {
             self.leave(thread, end);
             return self.threads.extend((what == What::Came).then_some((thread, Thread { since: end, signal: None })));
@@ -93,8 +110,8 @@ impl Recorder {
         let Some(own) = self.threads.get_mut(&thread).filter(|_| !cause.is_bound()) else { return self.book(span) };
         if cause == Cause::Unrecorded {
             // The end of a handler may be among the missed events.
-            let unfinished = own.signal.take();
-            self.book_unfinished(unfinished);
+            let abandoned = own.signal.take();
+            self.book_abandoned(abandoned);
             return self.book(span);
         }
         if let Some((signal, _)) = &mut own.signal {
@@ -107,7 +124,7 @@ impl Recorder {
             // A call or a fault that a signal has ended keeps its own time.
             let delivery = if cause == Cause::Stop { span } else { Span { begin: span.end, ns: 0, ..span } };
             let earlier = own.signal.replace((Span { cause: Cause::Signal, ..delivery }, delivery.ns));
-            self.book_unfinished(earlier);
+            self.book_abandoned(earlier);
             if cause == Cause::Stop {
                 return;
             }
@@ -116,13 +133,13 @@ impl Recorder {
     }
 
     /// A handler that has not returned has jumped back into the program, at an unknown time. So only the delivery counts.
-    fn book_unfinished(&mut self, signal: Option<(Span, u64)>) {
+    fn book_abandoned(&mut self, signal: Option<(Span, u64)>) {
         signal.into_iter().for_each(|(signal, ns)| self.book(Span { end: signal.begin + ns, ns, ..signal }));
     }
 
     fn leave(&mut self, thread: i32, now: u64) {
         let Some(Thread { since, signal }) = self.threads.remove(&thread) else { return };
-        self.book_unfinished(signal);
+        self.book_abandoned(signal);
         self.account.decoupled_ns += now.saturating_sub(since);
         self.stays.push_front((thread, since..now));
         self.stays.truncate(256);

@@ -153,6 +153,22 @@ fn a_full_log_is_told_and_does_not_prolong_a_handler() {
 }
 
 #[test]
+fn an_unfinished_call_counts_until_now_and_only_once() {
+    let (unfinished, sibling) = ((What::Unfinished(WRITE), 0), (What::Lost(Cause::Sibling), 300));
+    let outside_ns = |rounds: &[&[(What, u64)]]| {
+        let mut recorder = Recorder::new(identity(0, 1));
+        for round in rounds {
+            let events = round.iter().map(|&(what, end)| Event { what, thread: THREAD, begin: 100, end });
+            recorder.add(Batch::default(), events);
+        }
+        recorder.account(1000, false).outside_ns()
+    };
+    assert_eq!(outside_ns(&[&[unfinished], &[unfinished, sibling]]), 900);
+    assert_eq!(outside_ns(&[&[unfinished, (What::Lost(WRITE), 500)]]), 400);
+    assert_eq!(outside_ns(&[&[(What::Unfinished(Cause::Call(231)), 0)]]), 0, "that is exit_group");
+}
+
+#[test]
 fn a_step_on_linux_is_not_blamed_on_the_program() {
     let job = simulate(1, 100, |_, step| match step {
         40 => (vec![(What::Left, 0, 0)], 900_000),

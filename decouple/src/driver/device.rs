@@ -192,6 +192,11 @@ impl Device {
         }
     }
 
+    /// Has the driver log each trap that Linux still handles, with the end 0.
+    pub fn log_unfinished(&self) -> io::Result<()> {
+        self.call(abi::EVENTS, &mut abi::Events::default())
+    }
+
     /// Brings a thread of the caller's job back to Linux, so that another one can have its core.
     pub fn hand_over(&self, pid: i32, tid: i32) -> io::Result<()> {
         self.call(abi::DETACH, &mut abi::Detach { pid, tid, flags: abi::HAND_OVER, reserved: 0 })

@@ -40,6 +40,8 @@ pub struct Ledger {
     next_wait: u64,
     /// The driver's clock at the begin.
     began: abi::Events,
+    /// The job's age at the last reading.
+    age_ns: u64,
     save_at_ns: u64,
 }
 
@@ -82,26 +84,33 @@ fn what(event: &abi::Event) -> What {
         abi::EVENT_SIBLING => Cause::Sibling,
         _ => Cause::Unrecorded,
     };
-    if u32::from(event.flags) & abi::EVENT_DIVERTED == 0 { What::Lost(cause) } else { What::Diverted(cause) }
+    match (event.end, u32::from(event.flags) & abi::EVENT_DIVERTED) {
+        (0, _) => What::Unfinished(cause),
+        (_, 0) => What::Lost(cause),
+        _ => What::Diverted(cause),
+    }
 }
 
 impl Ledger {
     /// Has the driver log the job that `device` follows, before any of its threads has a core.
     pub fn open(device: &Device, folder: &Path, program: &str, launch: Launch) -> io::Result<Self> {
         let (folder, identity) = (std::path::absolute(folder)?, identify(program, launch)?);
+        let began = device.events(&mut Vec::new()).map_err(|error| match error.kind() {
+            io::ErrorKind::QuotaExceeded => io::Error::other("you have too many jobs with an account on this node"),
+            _ => error,
+        })?;
         let file = identity.file(&folder);
         // A requeued job has its former name.
         if file.exists() {
             std::fs::rename(&file, file.with_extension(format!("json.before-{}", identity.began_ns)))?;
         }
         std::fs::create_dir_all(identity.folder(&folder))?;
-        let (began, (ring_id, ring)) = (device.events(&mut Vec::new())?, make_ring()?);
+        let (ring_id, ring) = make_ring()?;
         let recorder = Recorder::new(identity.clone());
-        Ok(Self { folder, identity, recorder, ring_id, ring, next_wait: 0, began, save_at_ns: 0 })
+        Ok(Self { folder, identity, recorder, ring_id, ring, next_wait: 0, began, age_ns: 0, save_at_ns: 0 })
     }
 
-    /// Returns the job's age.
-    fn read(&mut self, device: &Device) -> io::Result<u64> {
+    fn read(&mut self, device: &Device) -> io::Result<()> {
         let abi::Events { now: origin, ns_per_billion, .. } = self.began;
         let ns = |ticks: u64| (ticks.saturating_sub(origin) as f64 * ns_per_billion as f64 / 1e9) as u64;
         let (mut batch, mut events) = (waits::read(self.ring, &mut self.next_wait), Vec::new());
@@ -114,16 +123,24 @@ impl Ledger {
             end: ns(event.end),
         };
         self.recorder.add(batch, events.iter().map(event));
-        Ok(ns(now))
+        self.age_ns = ns(now);
+        Ok(())
+    }
+
+    /// The account so far, with the calls that have not returned.
+    fn account(&mut self, device: &Device, has_ended: bool) -> io::Result<Rank> {
+        device.log_unfinished()?;
+        self.read(device)?;
+        Ok(self.recorder.account(self.age_ns, has_ended))
     }
 
     pub fn round(&mut self, device: &Device) -> io::Result<()> {
-        let age_ns = self.read(device)?;
-        if age_ns >= self.save_at_ns {
-            self.save_at_ns = age_ns + age_ns.clamp(LEAST_PAUSE_NS, SAVED_EVERY_NS);
-            // A full disk may have room again at the job's end, where a failure is told.
-            let _ = self.recorder.account(age_ns, false).write(&self.folder);
+        if self.age_ns < self.save_at_ns {
+            return self.read(device);
         }
+        // A full disk may have room again at the job's end, where a failure is told.
+        let _ = self.account(device, false)?.write(&self.folder);
+        self.save_at_ns = self.age_ns + self.age_ns.clamp(LEAST_PAUSE_NS, SAVED_EVERY_NS);
         Ok(())
     }
 
@@ -135,8 +152,7 @@ impl Ledger {
 
     /// Writes the file. Rank 0 also tells the job's account.
     pub fn close(mut self, device: &Device, voice: &Voice) -> io::Result<()> {
-        let age_ns = self.read(device)?;
-        let own = self.recorder.account(age_ns, true);
+        let own = self.account(device, true)?;
         own.write(&self.folder)?;
         if self.identity.rank == 0 {
             let lines = self.join(own).map_or(Vec::new(), |job| job.lines(TOLD));
