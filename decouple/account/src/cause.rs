@@ -51,26 +51,69 @@ impl Cause {
         matches!(self, Self::OwnThread | Self::OtherProcess | Self::Reclaim | Self::Sibling)
     }
 
-    /// `None` for a call in which the program waits on purpose.
-    pub fn remedy(self) -> Option<&'static str> {
+    /// Whether this is a call in which the program waits on purpose.
+    pub fn is_wait(self) -> bool {
         use Sysno::*;
-        const HEAP: &str = "keep the program's memory mapped, by decouple --keep-heap or --memory";
-        const CALLS: &str = "make fewer system calls, or leave them to a thread that stays on Linux";
+        self.is_among(&[futex, nanosleep, clock_nanosleep, sched_yield, wait4, waitid, pause, rt_sigsuspend])
+            || self.is_among(&[poll, ppoll, select, pselect6, epoll_wait, epoll_pwait, rt_sigtimedwait])
+    }
+
+    pub fn is_among(self, calls: &[Sysno]) -> bool {
+        calls.iter().any(|&call| self == Self::Call(call as u16))
+    }
+
+    /// `None` for a wait. `traps` is the number of all calls and faults of the rank.
+    pub fn remedy(self, setting: Setting, traps: u64) -> Option<&'static str> {
+        use Sysno::*;
+        let is_of_heap =
+            matches!(self, Self::PageFault | Self::OwnThread) || self.is_among(&[brk, mmap, munmap, mremap, madvise]);
         Some(match self {
-            Self::Call(number) => match Sysno::new(number.into()) {
-                Some(brk | mmap | munmap | mremap | madvise) => HEAP,
-                Some(futex | nanosleep | clock_nanosleep | sched_yield | wait4 | waitid | pause | rt_sigsuspend) => {
-                    return None;
-                }
-                Some(poll | ppoll | select | pselect6 | epoll_wait | epoll_pwait | rt_sigtimedwait) => return None,
-                _ => CALLS,
-            },
-            Self::PageFault | Self::OwnThread => HEAP,
-            Self::Trap | Self::Unrecorded => CALLS,
+            _ if self.is_wait() => return None,
             Self::Signal => "let a thread that stays on Linux handle the signals",
             Self::Stop | Self::OtherProcess => "keep debuggers, profilers and other programs away from the ranks",
             Self::Reclaim => "use less memory on each node",
             Self::Sibling => "leave more cores without a rank, for Linux's other work",
+            _ => setting.remedy(is_of_heap, traps),
         })
+    }
+}
+
+/// Fewer traps are a program's start, or a host that has stopped its virtual machine. Their way to Linux does not matter.
+pub const MANY_TRAPS: u64 = 10_000;
+
+/// The way on which a job's calls and faults reach Linux.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Way {
+    Siblings,
+    WholeCores,
+    BootMode,
+    RemoteCalls,
+}
+
+/// The circumstances of a job that decide which options can still help it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Setting {
+    /// `None` with `--when steady`, which already avoids that way.
+    pub way: Option<Way>,
+    /// The program has the preload library, and neither `--keep-heap` nor `--memory`.
+    pub may_keep_heap: bool,
+}
+
+impl Setting {
+    /// The remedy for calls or faults, in the account and in the warning of a job without one.
+    pub fn remedy(self, is_of_heap: bool, traps: u64) -> &'static str {
+        match (self.way.filter(|_| traps >= MANY_TRAPS), is_of_heap && self.may_keep_heap) {
+            (Some(Way::RemoteCalls), _) => "leave out --remote-calls",
+            (None | Some(Way::BootMode), true) => "use --keep-heap or --memory",
+            (Some(_), true) => "use --keep-heap or --memory, or --when steady",
+            (None, _) if is_of_heap => "let the program map less memory, and keep it mapped",
+            (None, _) => "make fewer system calls, or leave them to a thread that stays on Linux",
+            (Some(Way::BootMode), _) => "boot mode has no shorter way to Linux, so only fewer calls help",
+            (Some(Way::Siblings), _) => "use --when steady, which leaves such phases on Linux",
+            (Some(Way::WholeCores), _) => {
+                "use --when steady, or ask for more service cores or for `tacet on --siblings`"
+            }
+        }
     }
 }

@@ -131,11 +131,13 @@ impl Job {
             stepping().map(|rank| (rank.work_ns.saturating_sub(usual_work), "divide the work more evenly", rank)),
         );
         for rank in &self.ranks {
-            let mut sums = BTreeMap::<_, u64>::new();
+            let (mut sums, setting) = (BTreeMap::<_, u64>::new(), rank.identity.setting);
+            let traps = rank.parts.iter().filter(|part| matches!(part.cause, Cause::Call(_) | Cause::PageFault));
+            let traps = traps.fold(0, |sum, part| part.count.saturating_add(sum));
             for part in &rank.parts {
                 // Beside a busy sibling a thread runs at half speed or faster.
                 let ns = if part.cause == Cause::Sibling { part.ns / 2 } else { part.ns };
-                if let Some(sum) = part.cause.remedy().map(|remedy| sums.entry(remedy).or_default()) {
+                if let Some(sum) = part.cause.remedy(setting, traps).map(|remedy| sums.entry(remedy).or_default()) {
                     *sum = ns.saturating_add(*sum);
                 }
             }

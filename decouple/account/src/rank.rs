@@ -1,6 +1,6 @@
 //! The file of one rank's account. Times are nanoseconds, and moments count from `began_ns`.
 
-use crate::cause::Cause;
+use crate::cause::{Cause, Setting};
 use serde::{Deserialize, Serialize};
 use std::io::{Error, Result};
 use std::path::{Path, PathBuf};
@@ -19,6 +19,8 @@ pub struct Identity {
     pub host: String,
     /// Since 1970, by the node's clock.
     pub began_ns: u64,
+    #[serde(default)]
+    pub setting: Setting,
 }
 
 /// All events of one cause.

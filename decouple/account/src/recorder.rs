@@ -80,8 +80,8 @@ impl Recorder {
     pub fn account(&self, now: u64, has_ended: bool) -> Rank {
         let mut last = self.clone();
         // The call by which a thread ends delays nothing.
-        let exits = [Sysno::exit, Sysno::exit_group].map(|call| Cause::Call(call as u16));
-        for (&thread, &(cause, begin)) in self.unfinished.iter().filter(|(_, (cause, _))| !exits.contains(cause)) {
+        let exits = [Sysno::exit, Sysno::exit_group];
+        for (&thread, &(cause, begin)) in self.unfinished.iter().filter(|(_, (cause, _))| !cause.is_among(&exits)) {
             last.add_event(Event { what: What::Lost(cause), thread, begin, end: now });
         }
         self.threads.keys().for_each(|&thread| last.leave(thread, now));

@@ -61,7 +61,7 @@ impl Timed {
                 if in_work + in_wait > 0 {
                     part(in_work + in_wait).add_to(&mut delays);
                 }
-            } else if in_work > 0 && event.cause.remedy().is_some() {
+            } else if in_work > 0 && !event.cause.is_wait() {
                 part(in_work).add_to(&mut suspects);
             }
         }

@@ -1,6 +1,6 @@
 //! Simulated jobs, from their events to the lines of their account.
 
-use decouple_account::cause::Cause;
+use decouple_account::cause::{Cause, Setting, Way};
 use decouple_account::job::{Job, files_in};
 use decouple_account::perfetto;
 use decouple_account::rank::{Identity, Rank};
@@ -90,6 +90,20 @@ fn a_call_in_each_step_is_no_cause_of_a_slow_one_and_a_rank_with_more_work_gets_
     let [(step, 1)] = job.slowest()[..] else { panic!("{:#?}", job.lines(9)) };
     assert_eq!((step.number, step.late_ns, step.work_ns, step.delays.len()), (70, 5000, 35_000, 0));
     assert!(job.remedy().unwrap().starts_with("remedy: divide the work more evenly; rank 2"));
+}
+
+#[test]
+fn the_remedy_fits_the_layout_and_names_no_option_that_the_job_has() {
+    for (cause, steps, may_keep_heap, expected) in [
+        (Cause::PageFault, 100, true, "use --keep-heap or --memory;"),
+        (Cause::PageFault, 100, false, "let the program map less"),
+        (WRITE, 100, true, "make fewer system calls"),
+        (WRITE, 10_000, true, "tacet on --siblings"),
+    ] {
+        let mut job = simulate(1, steps, |_, _| (vec![(What::Lost(cause), 0, 9000)], 9000));
+        job.ranks[0].identity.setting = Setting { way: Some(Way::WholeCores), may_keep_heap };
+        assert!(job.remedy().unwrap().contains(expected), "{:?}", job.remedy());
+    }
 }
 
 #[test]

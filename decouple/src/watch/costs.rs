@@ -3,14 +3,13 @@
 use super::account::WORTH_TELLING_NS;
 use crate::driver::Mode;
 use crate::driver::abi::Costs;
-use decouple_account::cause::{Cause, syscall_name};
+use crate::options::Options;
+use decouple_account::cause::{Cause, MANY_TRAPS, Setting, Way, syscall_name};
 
 /// A job that has lost more than one part in so many is told so.
 pub const TIME_PER_LOSS: u64 = 100;
 /// The same for waits in run queues. A job does not wait for all of its threads, so these get more room.
 const TIME_PER_WAIT: u64 = 20;
-/// Fewer traps are a program's start, or a host that has stopped its virtual machine.
-const MANY_TRAPS: u64 = 10_000;
 /// Fewer changes of the heap's size, or fewer faults, are a program's start.
 const HEAP_CALLS: u64 = 64;
 const HEAP_FAULTS: u64 = 3_000;
@@ -24,10 +23,17 @@ const NAMED: usize = 3;
 pub struct Job {
     /// The processor time of all threads, or the job's age if that is more.
     pub time_ns: u64,
-    pub mode: Mode,
-    pub has_remote_calls: bool,
-    /// The program has the preload library, and neither `--keep-heap` nor `--memory`.
-    pub may_keep_heap: bool,
+    pub setting: Setting,
+}
+
+pub fn setting(options: &Options, mode: Mode, has_library: bool) -> Setting {
+    let way = match mode {
+        Mode::Boot if options.remote_calls => Way::RemoteCalls,
+        Mode::Boot => Way::BootMode,
+        Mode::Siblings => Way::Siblings,
+        Mode::WholeCores | Mode::Off => Way::WholeCores,
+    };
+    Setting { way: (!options.is_steady()).then_some(way), may_keep_heap: has_library && !options.keeps_heap() }
 }
 
 /// The line of a heap that shrinks and grows again and again. The line states no loss, because most of that time is
@@ -35,7 +41,7 @@ pub struct Job {
 fn of_heap(costs: &Costs, job: &Job) -> Option<String> {
     let calls = costs.calls[libc::SYS_brk as usize] + costs.calls[libc::SYS_munmap as usize];
     let is_costly = costs.delay_ns.max(costs.faults * FAULT_NS) > job.time_ns / TIME_PER_LOSS;
-    (job.may_keep_heap && calls >= HEAP_CALLS && costs.faults >= HEAP_FAULTS && is_costly).then(|| {
+    (job.setting.may_keep_heap && calls >= HEAP_CALLS && costs.faults >= HEAP_FAULTS && is_costly).then(|| {
         format!(
             "warning: its heap has often been on the way to Linux and back ({calls} brk and munmap, {} page faults): \
              use --keep-heap",
@@ -62,16 +68,7 @@ pub fn line(costs: &Costs, job: &Job) -> Option<String> {
         return of_heap(costs, job);
     }
     let named = causes.iter().take(NAMED).filter(|(count, _)| count * 20 >= traps || *count == causes[0].0);
-    let remedy = match (costs.faults == causes[0].0 || of_heap(costs, job).is_some(), job.mode) {
-        (_, Mode::Boot) if job.has_remote_calls => "leave out --remote-calls",
-        (true, Mode::Boot) if job.may_keep_heap => "use --keep-heap or --memory",
-        (_, Mode::Boot) => "all programs of boot mode take that way, so only fewer calls help",
-        (true, _) if job.may_keep_heap => "use --keep-heap or --memory, or --when steady",
-        (_, Mode::Siblings) => "use --when steady, which leaves such phases on Linux",
-        (_, Mode::WholeCores | Mode::Off) => {
-            "use --when steady, or ask for more service cores or for `tacet on --siblings`"
-        }
-    };
+    let remedy = job.setting.remedy(costs.faults == causes[0].0 || of_heap(costs, job).is_some(), traps);
     Some(format!(
         "warning: it lost {:.1} % of its time on the way to Linux and back ({}): {remedy}",
         100.0 * lost_share(costs, job, traps),
@@ -96,15 +93,16 @@ mod tests {
     use super::*;
 
     fn job(time_ns: u64) -> Job {
-        Job { time_ns, mode: Mode::Siblings, has_remote_calls: false, may_keep_heap: true }
+        Job { time_ns, setting: Setting { way: Some(Way::Siblings), may_keep_heap: true } }
     }
 
     #[test]
     fn boot_mode_names_no_remedy_of_the_module() {
         let mut costs = Costs { delay_ns: 500, ..Costs::default() };
         costs.calls[0] = 20_000;
-        let line = |has_remote_calls| line(&costs, &Job { mode: Mode::Boot, has_remote_calls, ..job(1000) }).unwrap();
-        assert!(line(true).ends_with("leave out --remote-calls") && line(false).ends_with("only fewer calls help"));
+        let job = |way| Job { time_ns: 1000, setting: Setting { way: Some(way), may_keep_heap: true } };
+        let [remote, local] = [Way::RemoteCalls, Way::BootMode].map(|way| line(&costs, &job(way)).unwrap());
+        assert!(remote.ends_with("leave out --remote-calls") && local.ends_with("only fewer calls help"));
     }
 
     #[test]
@@ -152,7 +150,8 @@ mod tests {
         let line = |brk, seconds: u64, may_keep_heap| {
             let mut costs = Costs { faults: 3_900, ..Costs::default() };
             costs.calls[libc::SYS_brk as usize] = brk;
-            line(&costs, &Job { may_keep_heap, ..job(seconds * 1_000_000_000) })
+            let setting = Setting { way: Some(Way::Siblings), may_keep_heap };
+            line(&costs, &Job { time_ns: seconds * 1_000_000_000, setting })
         };
         assert!(line(93, 1, true).unwrap().ends_with("(93 brk and munmap, 3900 page faults): use --keep-heap"));
         assert_eq!([line(5, 1, true), line(93, 60, true), line(93, 1, false)], [None, None, None]);

@@ -6,7 +6,7 @@ use super::process::Voice;
 use crate::driver::sysfs::Sysfs;
 use crate::driver::{Device, abi};
 use crate::mpi::rank::{Launch, own_variable};
-use decouple_account::cause::Cause;
+use decouple_account::cause::{Cause, Setting};
 use decouple_account::job::Job;
 use decouple_account::launcher;
 use decouple_account::rank::{Identity, Rank};
@@ -56,7 +56,7 @@ fn make_ring() -> io::Result<(i32, &'static Ring)> {
     }
 }
 
-fn identify(program: &str, launch: Launch) -> io::Result<Identity> {
+fn identify(program: &str, launch: Launch, setting: Setting) -> io::Result<Identity> {
     let (pid, host) = (std::process::id(), std::fs::read_to_string("/proc/sys/kernel/hostname")?.trim().to_owned());
     let began_ns =
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_err(io::Error::other)?.as_nanos() as u64;
@@ -67,7 +67,7 @@ fn identify(program: &str, launch: Launch) -> io::Result<Identity> {
     let local = launch.local.zip(starter).map(|(local, starter)| (format!("{host}.{starter}"), local.rank, local.of));
     let (job, rank, ranks) =
         named.or(local).unwrap_or_else(|| (format!("{host}.{pid}.{}", began_ns / 1_000_000_000), 0, Some(1)));
-    Ok(Identity { job, rank, ranks, program: program.into(), host, began_ns })
+    Ok(Identity { job, rank, ranks, program: program.into(), host, began_ns, setting })
 }
 
 fn what(event: &abi::Event) -> What {
@@ -93,8 +93,8 @@ fn what(event: &abi::Event) -> What {
 
 impl Ledger {
     /// Has the driver log the job that `device` follows, before any of its threads has a core.
-    pub fn open(device: &Device, folder: &Path, program: &str, launch: Launch) -> io::Result<Self> {
-        let (folder, identity) = (std::path::absolute(folder)?, identify(program, launch)?);
+    pub fn open(device: &Device, folder: &Path, program: &str, launch: Launch, setting: Setting) -> io::Result<Self> {
+        let (folder, identity) = (std::path::absolute(folder)?, identify(program, launch, setting)?);
         let began = device.events(&mut Vec::new()).map_err(|error| match error.kind() {
             io::ErrorKind::QuotaExceeded => io::Error::other("you have too many jobs with an account on this node"),
             _ => error,

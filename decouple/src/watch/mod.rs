@@ -120,7 +120,8 @@ pub fn start(
     let plan: &Plan = Box::leak(Box::new(plan.clone()));
     let (voice, launch) = (Voice::own(name), Launch::own());
     let ledger = plan.options.account.as_ref().and_then(|folder| {
-        let ledger = Ledger::open(&device, folder.as_ref(), name, launch);
+        let setting = costs::setting(&plan.options, Sysfs::default().mode(), has_library);
+        let ledger = Ledger::open(&device, folder.as_ref(), name, launch, setting);
         ledger.inspect_err(|error| voice.say(Some(no_account(&format!("{folder}: {error}"))))).ok()
     });
     let started = Started { ring: ledger.as_ref().map(|ledger| ledger.ring_id) };
@@ -500,16 +501,8 @@ impl Watcher<'_> {
     fn loss_to_calls(&self, state: &JobState) -> Option<String> {
         let costs = self.device.costs(0).ok().filter(|_| !self.plan.options.is_steady() && self.ledger.is_none())?;
         let time_ns = (state.decoupled_ns + state.linux_ns).max(now_ns() - self.started_ns);
-        let line = costs::line(
-            &costs,
-            &costs::Job {
-                time_ns,
-                mode: self.sysfs.mode(),
-                has_remote_calls: self.plan.options.remote_calls,
-                may_keep_heap: self.has_library && !self.plan.options.keeps_heap(),
-            },
-        )?;
-        self.speaks().then_some(line)
+        let setting = costs::setting(&self.plan.options, self.sysfs.mode(), self.has_library);
+        costs::line(&costs, &costs::Job { time_ns, setting }).filter(|_| self.speaks())
     }
 
     /// The first rank of a node speaks for all.
