@@ -58,7 +58,7 @@ pub fn read(files: &[PathBuf]) -> Result<Vec<Loss>> {
         }
         ensure!(
             all.len() > before,
-            "{0} has too little noise for a prediction: open it by tacet noise --from {0}",
+            "{0} has too few events for a prediction: open it by tacet noise --from {0}",
             file.display()
         );
     }

@@ -19,10 +19,13 @@ use std::path::Path;
 
 const WIDTH: i32 = 480;
 const FONT: (&str, i32) = ("sans-serif", 18);
-/// The height of a line of text, and the mean width of a letter.
+/// The height of a line of text, the mean width of a letter, and the width of a digit.
 const LINE: i32 = 19;
 const LETTER: i32 = 8;
-/// The edges of a panel's frame.
+const DIGIT: i32 = 9;
+/// The distance between the marks that belong to one name.
+const MARK: i32 = 12;
+/// The edges of a panel's frame. Long labels move the left one.
 const LEFT: i32 = 76;
 const RIGHT: i32 = WIDTH - 16;
 
@@ -37,6 +40,8 @@ const LOOKS: [(u32, f64, (u32, u32), RGBColor); 8] = [
     (3, 0.75, (3, 8), RGBColor(0xe6, 0x9f, 0x00)),
     (5, 0.0, (12, 10), RGBColor(0x56, 0xb4, 0xe9)),
 ];
+
+const GRID: RGBColor = RGBColor(0xdd, 0xdd, 0xdd);
 
 type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 type Pixel = (i32, i32);
@@ -171,11 +176,18 @@ impl Axis {
         sizes.sort_by(f64::total_cmp);
         let ends = [sizes[0] / 1.3, sizes[sizes.len() - 1] * 1.3];
         let mut axis = Self { scale: Scale::Logarithmic(0.0), ends, pixels, ticks: Vec::new() };
-        sizes.dedup_by(|next, kept| {
-            axis.pixel(*next) - axis.pixel(*kept) < LETTER * (axis.label(*next).len() as i32 + 1)
-        });
+        sizes.dedup_by(|next, kept| axis.labels_meet(*kept, *next));
         axis.ticks = sizes;
         axis
+    }
+
+    fn label_width(&self, value: f64) -> i32 {
+        DIGIT * self.label(value).chars().count() as i32
+    }
+
+    /// For two ascending values of a horizontal axis.
+    fn labels_meet(&self, one: f64, next: f64) -> bool {
+        self.pixel(next) - self.pixel(one) < self.label_width(one).midpoint(self.label_width(next)) + LETTER / 2
     }
 
     fn pixel(&self, value: f64) -> i32 {
@@ -269,9 +281,14 @@ impl Chart<'_> {
         (names, if is_narrow { 2 } else { 1 })
     }
 
+    /// The height of a name with its marks. Each curve of the legend has its own line, so that no mark hides another.
+    fn row_height(&self, name: &str) -> i32 {
+        LINE * (broken(name).len() as i32 + 1) + MARK * self.legend().0.len().saturating_sub(1) as i32
+    }
+
     fn frame_height(&self) -> i32 {
         match self.form {
-            Form::Names(names) => names.iter().map(|name| LINE * (broken(name).len() as i32 + 1)).sum(),
+            Form::Names(names) => names.iter().map(|name| self.row_height(name)).sum(),
             Form::Dots => 100,
             Form::Lines | Form::Stairs => 250,
         }
@@ -317,23 +334,27 @@ impl Chart<'_> {
         // On a logarithmic axis an interval's low end can be far away, and tells little.
         let low = |y: Estimate| if let Scale::Linear = self.scale { y.low } else { y.low.max(y.value / 2.0) };
         let (xs, ys) = (points().map(|point| point.x), points().flat_map(|point| [low(point.y), point.y.high]));
+        // Dots on the lower edge would read as no delay.
+        let ys = ys.chain(matches!(self.form, Form::Dots).then_some(0.0));
+        let y = Axis::new(self.scale, ys, if let Form::Names(_) = self.form { [24, RIGHT - 8] } else { [bottom, top] });
+        let left = y.ticks.iter().map(|&tick| y.label_width(tick) + LINE + LETTER).fold(LEFT, i32::max);
         let x = match self.form {
-            Form::Lines => Some(Axis::of_ranks(xs.collect(), [LEFT, RIGHT])),
-            Form::Stairs => Some(Axis::new(Scale::Logarithmic(1e-9), xs, [LEFT, RIGHT])),
-            Form::Dots => Some(Axis::new(Scale::Linear, xs, [LEFT, RIGHT - 8])),
+            Form::Lines => Some(Axis::of_ranks(xs.collect(), [left, RIGHT])),
+            Form::Stairs => Some(Axis::new(Scale::Logarithmic(1e-9), xs, [left, RIGHT])),
+            Form::Dots => Some(Axis::new(Scale::Linear, xs, [left, RIGHT - 8])),
             Form::Names(_) => None,
         };
-        let y = Axis::new(self.scale, ys, if x.is_some() { [bottom, top] } else { [24, RIGHT - 8] });
         let (across, quantity) = x.as_ref().map_or((&y, self.y), |x| (x, self.x));
-        let (grid, [left, right]) = (RGBColor(0xdd, 0xdd, 0xdd), across.pixels);
-        for &tick in &across.ticks {
-            area.draw(&PathElement::new([(across.pixel(tick), top), (across.pixel(tick), bottom + 4)], grid))?;
+        let ([left, right], mut ticks) = (across.pixels, across.ticks.clone());
+        ticks.dedup_by(|next, kept| across.labels_meet(*kept, *next));
+        for tick in ticks {
+            area.draw(&PathElement::new([(across.pixel(tick), top), (across.pixel(tick), bottom + 4)], GRID))?;
             write(area, &across.label(tick), HPos::Center, (across.pixel(tick), bottom + 14))?;
         }
         write(area, quantity, HPos::Center, (left.midpoint(right), bottom + 14 + LINE))?;
         if x.is_some() {
             for &tick in &y.ticks {
-                area.draw(&PathElement::new([(left - 4, y.pixel(tick)), (right, y.pixel(tick))], grid))?;
+                area.draw(&PathElement::new([(left - 4, y.pixel(tick)), (right, y.pixel(tick))], GRID))?;
                 write(area, &y.label(tick), HPos::Right, (left - 6, y.pixel(tick)))?;
             }
             let upright =
@@ -347,23 +368,26 @@ impl Chart<'_> {
     fn draw(&self, area: &Area, panel: &Panel, top: i32) -> Result<()> {
         let ((x, y), names, mut rows) = (self.frame(area, panel, top)?, self.names(), Vec::new());
         if let Form::Names(lines) = self.form {
-            let mut below = top + LINE / 2 + 2;
+            let mut above = top;
             for name in lines {
-                for text in broken(name) {
-                    write(area, &text, HPos::Left, (y.pixels[0] + 4, below))?;
-                    below += LINE;
+                if above > top {
+                    area.draw(&PathElement::new(y.pixels.map(|x| (x, above)), BLACK.mix(0.4)))?;
                 }
-                rows.push(below - 3);
-                below += LINE;
+                for (at, text) in (0..).zip(broken(name)) {
+                    write(area, &text, HPos::Left, (y.pixels[0] + 4, above + LINE * at + LINE / 2 + 2))?;
+                }
+                rows.push(above + LINE * broken(name).len() as i32 + LINE / 2 - 1);
+                above += self.row_height(name);
             }
         }
         for (number, curve) in (0..).zip(&panel.curves) {
             let look = names.iter().position(|name| **name == curve.name).unwrap_or(0);
             // The marks of adjacent curves lie a little apart, so that their intervals do not merge.
             let aside = if let Form::Lines = self.form { 2 * (2 * number + 1 - panel.curves.len() as i32) } else { 0 };
+            let lower = MARK * self.legend().0.iter().position(|name| **name == curve.name).unwrap_or(0) as i32;
             let place = |at: f64, value| match &x {
                 Some(x) => (x.pixel(at) + aside, y.pixel(value)),
-                None => (y.pixel(value), rows[at as usize]),
+                None => (y.pixel(value), rows[at as usize] + lower),
             };
             let pixels = Vec::from_iter(curve.points.iter().map(|point| place(point.x, point.y.value)));
             match self.form {
@@ -373,11 +397,15 @@ impl Chart<'_> {
                     continue;
                 }
                 Form::Stairs => {
-                    let edges = [LEFT].into_iter().chain(pixels.iter().map(|pixel| pixel.0));
+                    let edges = x.iter().map(|x| x.pixels[0]).chain(pixels.iter().map(|pixel| pixel.0));
                     let mut stairs = Vec::from_iter(edges.zip(&pixels).flat_map(|(edge, &(x, y))| [(edge, y), (x, y)]));
                     stairs.dedup();
                     line(area, look, stairs)?;
-                    mark(area, look, pixels[pixels.len() - 1], Basis::Measured)?;
+                    // The curves end close together, so each also has a mark at its own place on the way.
+                    let midway = pixels.len() * (number as usize + 1) / (panel.curves.len() + 2);
+                    for at in [midway, pixels.len() - 1] {
+                        mark(area, look, pixels[at], Basis::Measured)?;
+                    }
                     continue;
                 }
                 Form::Lines => line(area, look, pixels.clone())?,
@@ -421,6 +449,33 @@ mod tests {
                 assert!(picture(form, scale, Vec::new()).is_none());
             }
         }
+    }
+
+    /// The place of the text in the picture.
+    fn x_of(svg: &str, text: &str) -> Option<i32> {
+        let (before, _) = svg.split_once(&format!(">\n{text}\n</text>"))?;
+        before.rsplit_once("<text x=\"")?.1.split_once('"')?.0.parse().ok()
+    }
+
+    #[test]
+    fn labels_meet_neither_one_another_nor_the_quantity() {
+        let svg = |form, points: [(f64, f64); 2]| {
+            picture(form, Scale::Linear, points.map(|(x, y)| Point::measured(x, y)).into()).unwrap().svg
+        };
+        let stairs = svg(Form::Stairs, [(1000.0, 9.0), (450_000.0, 1.0)]);
+        assert!(x_of(&stairs, "1,000").is_some() && x_of(&stairs, "2,000").is_none(), "{stairs}");
+        let lines = svg(Form::Lines, [(1.0, 0.000_582), (2.0, 0.000_588)]);
+        assert!(x_of(&lines, "0.000584").unwrap() >= LINE + 8 * DIGIT, "{lines}");
+    }
+
+    #[test]
+    fn equal_values_of_two_curves_have_their_own_marks() {
+        let curves = ["a", "b"].map(|name| Curve { name: name.into(), points: vec![Point::measured(0.0, 1.0)] });
+        let (names, panels) = (["time".into()], vec![Panel { title: String::new(), curves: curves.into() }]);
+        let chart = Chart { heading: "", form: Form::Names(&names), x: "", y: "", scale: Scale::Linear, panels };
+        let svg = chart.svg().unwrap();
+        let bars = svg.lines().filter(|line| line.contains("stroke-width=\"3\""));
+        assert_eq!(in_order(bars.filter_map(|bar| bar.split("points=").nth(1))).len(), 2, "{svg}");
     }
 
     #[test]
