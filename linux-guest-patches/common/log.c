@@ -89,14 +89,27 @@ static bool renew_chunk(struct decouple_tap *tap, unsigned int reserved)
 	return tap->chunk;
 }
 
+static __always_inline bool has_room(struct decouple_tap *tap)
+{
+	return tap->chunk && tap->chunk->written < CHUNK_EVENTS;
+}
+
+static __always_inline void append(struct decouple_tap *tap, const struct decouple_event *event)
+{
+	struct decouple_chunk *chunk = tap->chunk;
+	unsigned int written = chunk->written;
+
+	chunk->events[written] = *event;
+	chunk->events[written].tid = tap->tid;
+	/* Pairs with the load in take_events(). */
+	smp_store_release(&chunk->written, written + 1);
+}
+
 static bool put(struct decouple_tap *tap, struct decouple_event event, unsigned int reserved)
 {
-	if ((!tap->chunk || tap->chunk->written == CHUNK_EVENTS) && !renew_chunk(tap, reserved))
+	if (!has_room(tap) && !renew_chunk(tap, reserved))
 		return false;
-	event.tid = tap->tid;
-	tap->chunk->events[tap->chunk->written] = event;
-	/* Pairs with the load in take_events(). */
-	smp_store_release(&tap->chunk->written, tap->chunk->written + 1);
+	append(tap, &event);
 	return true;
 }
 
@@ -123,11 +136,14 @@ static void note(struct decouple_tap *tap, struct decouple_event event)
 		tap->missed_ticks += max_t(s64, event.end - event.begin, 0);
 }
 
-static void end_trap(struct decouple_tap *tap, bool is_diverted, u64 end)
+/* Each trap comes here, so the usual case makes no call. A tap with a chunk is open. */
+static __always_inline void end_trap(struct decouple_tap *tap, bool is_diverted, u64 end)
 {
 	tap->trap.flags = is_diverted ? DECOUPLE_EVENT_DIVERTED : 0;
 	tap->trap.end = end;
-	if (tap->trap.begin)
+	if (likely(tap->trap.begin && has_room(tap) && !tap->missed_until))
+		append(tap, &tap->trap);
+	else if (tap->trap.begin)
 		note(tap, tap->trap);
 	tap->trap.begin = 0;
 }
@@ -174,18 +190,25 @@ void decouple_log_trap(struct decouple_seat *seat, const struct mk_trap_frame *f
 	raw_spin_unlock_irqrestore(&tap->lock, flags);
 }
 
-/* The thread runs again from @end on, with the stack pointer @sp. A call may have changed its rights. */
-void decouple_log_resume(struct decouple_seat *seat, unsigned long sp, u64 end)
+/*
+ * The thread runs again in @ticks, with the stack pointer @sp. A call may have changed its rights.
+ * Returns the moment from which @ticks count. That moment is late, so that this function's own time
+ * belongs to the trap, and not to the program.
+ */
+u64 decouple_log_resume(struct decouple_seat *seat, unsigned long sp, u64 ticks)
 {
 	struct decouple_tap *tap = &seat->tap;
 	kuid_t owner = decouple_owner_of(seat);
 	unsigned long flags;
+	u64 now, end;
 
 	raw_spin_lock_irqsave(&tap->lock, flags);
+	tap->mm = current->mm;
+	now = get_cycles();
+	end = now + ticks;
 	if (!tap->log)
 		goto out;
 	end_trap(tap, sp != tap->sp, end);
-	tap->mm = current->mm;
 	if (!tap->log->is_root && !uid_eq(owner, tap->log->reader)) {
 		shut(tap, end);
 	} else if (!tap->tid) {
@@ -194,6 +217,7 @@ void decouple_log_resume(struct decouple_seat *seat, unsigned long sp, u64 end)
 	}
 out:
 	raw_spin_unlock_irqrestore(&tap->lock, flags);
+	return now;
 }
 
 /* Another task has run on the sibling of the core of @seat. */
@@ -360,7 +384,7 @@ static unsigned int take_events(struct decouple_log *log, struct decouple_event 
 
 	raw_spin_lock_irqsave(&log->lock, flags);
 	list_for_each_entry_safe(chunk, next, &log->used, list) {
-		/* Pairs with the store in put(). */
+		/* Pairs with the store in append(). */
 		written = smp_load_acquire(&chunk->written);
 		part = min(written - chunk->read, capacity - count);
 		if (part) {

@@ -19,7 +19,7 @@ static inline bool decouple_is_logged(struct decouple_seat *seat)
 /* The thread of @seat calls these two while it holds the seat. */
 void decouple_log_trap(struct decouple_seat *seat, const struct mk_trap_frame *frame, u32 call,
 		       u64 begin);
-void decouple_log_resume(struct decouple_seat *seat, unsigned long sp, u64 end);
+u64 decouple_log_resume(struct decouple_seat *seat, unsigned long sp, u64 ticks);
 
 /* These may be called on any CPU, and under any lock. */
 void decouple_log_sibling(struct decouple_seat *seat, u64 begin, u64 end);

@@ -26,8 +26,7 @@ void decouple_time_answer(struct decouple_thread *t, struct pt_regs *regs)
 {
 	struct decouple_timing *timing = &t->timing;
 
-	timing->answered = rdtsc();
-	decouple_log_resume(t->seat, regs->sp, timing->answered + timing->way_back + hidden_way(t)->ticks / 2);
+	timing->answered = decouple_log_resume(t->seat, regs->sp, timing->way_back + hidden_way(t)->ticks / 2);
 }
 
 /* current has trapped, and still holds its seat. True: it is to repeat the trap, by the changed @regs. */

@@ -62,7 +62,7 @@ void decouple_log_departure(struct decouple_seat *seat)
 	unsigned long sp = mk_vcpu_has_regs() ? mk_this_vcpu()->frame.regs.rsp :
 						PT_REGS_SP(&current->thread.regs);
 
-	decouple_log_resume(seat, sp, mk_rdtsc() + seat->way_ticks / 2);
+	decouple_log_resume(seat, sp, seat->way_ticks / 2);
 }
 
 /* current has flushed @mm since @begin. */
