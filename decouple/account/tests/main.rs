@@ -256,3 +256,14 @@ fn the_trace_has_a_track_for_each_rank_and_a_burst_as_one_slice() {
     let [burst] = named("page faults")[..] else { panic!("{trace}") };
     assert_eq!((&burst["pid"], &burst["args"]["count"], &burst["dur"]), (&2.into(), &100.into(), &409.9.into()));
 }
+
+#[test]
+fn slices_that_overlap_have_different_lanes() {
+    let sibling = |begin| (What::Lost(Cause::Sibling), begin, begin + 5000);
+    let job = simulate(1, 1, |_, _| (vec![sibling(0), (What::Lost(WRITE), 0, 10), sibling(3000)], 0));
+    let mut trace = Vec::new();
+    perfetto::write(&job, &mut trace).unwrap();
+    let trace: serde_json::Value = serde_json::from_slice(&trace).unwrap();
+    let lanes = trace["traceEvents"].as_array().unwrap().iter().filter(|event| event["name"] == "a busy sibling");
+    assert!(matches!(Vec::from_iter(lanes)[..], [one, other] if one["tid"] != other["tid"]), "{trace}");
+}
