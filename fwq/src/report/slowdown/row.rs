@@ -113,15 +113,6 @@ pub struct Row {
     pub others_speed: Option<f64>,
 }
 
-impl Row {
-    /// Instructions of other work for each million of the ranks' own: on their CPUs, and on their siblings.
-    pub fn per_million(&self) -> (f64, f64) {
-        let own_ms = (u64::from(self.ranks) * self.quanta * self.step_us) as f64 / 1000.0;
-        let sum = |part: fn(&Cause) -> u64| self.causes.iter().map(part).sum::<u64>() as f64 / own_ms;
-        (sum(|cause| cause.stolen_ns), sum(|cause| cause.beside_ns))
-    }
-}
-
 #[cfg(test)]
 pub mod tests {
     use super::*;
