@@ -106,6 +106,7 @@ impl Outputs {
     }
 
     /// Writes an old measurement. Files of the other formats stay, since they are usually its own.
+    #[cfg(feature = "tools")]
     pub(crate) fn write_again(&self, recording: &Recording) -> Result<()> {
         if self.format.contains(&Format::Ftq) {
             recording.ranks.iter().try_for_each(check_intervals)?;

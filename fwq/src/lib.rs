@@ -13,32 +13,44 @@
 //! The way of the data: [`engine`] runs quanta and yields a [`record::Recording`]; [`meter`] reads the plugin's counts;
 //! [`report`] joins the two by run and rank, and judges them.
 
+#[cfg(feature = "tools")]
 pub mod bare;
 pub mod cli;
+#[cfg(feature = "tools")]
 pub mod convert;
 pub mod earlier;
 pub mod engine;
 pub mod error;
+#[cfg(feature = "tools")]
 pub mod forecast;
 pub mod formats;
 pub mod gathering;
 pub mod host;
+#[cfg(feature = "tools")]
 pub mod live;
+#[cfg(feature = "tools")]
 mod llnl;
 pub mod mapping;
 pub mod marker;
 pub mod memory;
+#[cfg(feature = "tools")]
 pub mod meter;
 pub mod mpi;
+#[cfg(feature = "tools")]
 pub mod ops;
+#[cfg(feature = "tools")]
 pub mod page;
 pub mod quantum;
 pub mod record;
+#[cfg(feature = "tools")]
 pub mod report;
 pub mod stats;
+#[cfg(feature = "tools")]
 pub mod stopwatch;
 pub mod stored;
+#[cfg(feature = "tools")]
 pub mod suite;
 
 pub use error::Error;
+#[cfg(feature = "tools")]
 pub use fwq_loss as loss;

@@ -12,7 +12,7 @@ impl Builder<'_> {
         let stages = [
             (dry.vendor().is_err(), "vendor", "Debian's kernel", 5, 5),
             (debian::archive(&dry.cache, &[]).is_err(), "debian", "Debian's image", 90, 90),
-            (dry.tools().is_err(), "tools", "Tacet's commands", 390, 100),
+            (dry.tools().is_err(), "tools", "Tacet's commands", if has_module { 390 } else { 255 }, 100),
             (dry.broadcast_qemu().is_err(), "broadcast-qemu", "QEMU with parallel time", 350, 40),
             (has_tacet && dry.kernel().is_err(), "kernel", "the microkernel", 160, 60),
             (has_module && dry.module().is_err(), "module", "the module", 150, 40),

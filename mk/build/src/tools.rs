@@ -32,6 +32,7 @@ pub const BEYOND_BOOT_MODE: &[&str] = &[
     "libdecouple.so",
     "recouple",
     "corectl",
+    "fwq",
     "opcost",
     "stopwatch",
     "libmpi-waiting.so",
@@ -316,6 +317,10 @@ fn compile(tree: &Tree, cache: &Cache, manager: Manager, left_out: &[&str]) -> R
         }
         let packages = parts.iter().flat_map(|part| part.packages).filter(|package| !left_out.contains(package));
         command.args(packages.flat_map(|package| ["-p", package]));
+        if left_out == BEYOND_BOOT_MODE {
+            // Of the crate fwq only mpi-fwq is left, which needs no reports.
+            command.args(["-p", "fwq", "--no-default-features", "--features", "decouple/tools"]);
+        }
         let programs = parts.iter().flat_map(|part| part.installed).map(|(name, _)| *name);
         let programs = programs.filter(|name| !name.ends_with(".so") && !left_out.contains(name));
         command.arg("--lib").args(programs.flat_map(|name| ["--bin", name]));

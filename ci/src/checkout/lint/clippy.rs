@@ -28,20 +28,27 @@ fn check(builder: &Builder, part: Crates, files: &[&str]) -> Result<()> {
     let owners = owners.filter(|package| workspace.is_of_manager(package) == (part == Crates::NodeManager));
     let crates: BTreeSet<_> = owners.map(|package| package.name.as_str()).collect();
     let bare = crates.iter().copied().filter(|name| BARE.contains(name)).collect();
-    let mut host = Command::new("cargo");
-    host.args(["clippy", "--all-targets"]);
+    let lean = crates.iter().copied().filter(|name| *name == "fwq").collect();
     let mut found = Vec::new();
     // The host's tests have compiled build scripts and macros into their directory already.
-    host.arg("--target-dir").arg(debug_tools::target(builder.tree(), builder.cache())?);
+    let target = debug_tools::target(builder.tree(), builder.cache())?;
+    let for_host = |options: &[&str]| {
+        let mut command = Command::new("cargo");
+        command.arg("clippy").args(options).arg("--target-dir").arg(&target);
+        command
+    };
+    let host = for_host(&["--all-targets", "--all-features"]);
+    // Only a plain `mk fwq` with an empty cache compiles mpi-fwq so.
+    let for_lean = for_host(&["--no-default-features"]);
     let mut for_bare = Toolchain::find()?.cargo(builder.tree(), builder.cache(), "clippy")?;
-    for_bare.arg("--target-dir").arg(builder.cache().work_for(root, "clippy-bare")?);
-    for (mut command, crates) in [(host, crates), (for_bare, bare)] {
+    for_bare.args(["--all-features", "--target-dir"]).arg(builder.cache().work_for(root, "clippy-bare")?);
+    for (mut command, crates) in [(host, crates), (for_lean, lean), (for_bare, bare)] {
         if crates.is_empty() {
             continue;
         }
         command.args(crates.iter().flat_map(|name| ["-p", name])).current_dir(root);
         // A denied lint in an older file must not end the run.
-        command.args(["--all-features", "--message-format=short", "--color=never", "--", "--cap-lints=warn"]);
+        command.args(["--message-format=short", "--color=never", "--", "--cap-lints=warn"]);
         let output = Running::output(&mut command, "clippy", BUILD_LIMIT)?;
         let messages = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "{}", tail::lines(&messages, 40));
