@@ -2,20 +2,30 @@
 # What mk's Debian takes from the host: the mirror, apt's options for downloads, and the files of the network.
 PATH=$PATH:/usr/sbin:/sbin
 
-# Sets `mirror` and `security`. A host's mirror that is no plain address, such as a CD, cannot serve.
-find_mirror() {
-	# shellcheck disable=SC2016 # apt's own variables
+# Prints the host's mirror of Debian, and that of its security updates. A source that is no plain address, such as a CD, cannot serve.
+# shellcheck disable=SC2016 # apt's own variables
+mirrors_of_apt() {
 	own=$(apt-get indextargets --format '$(ORIGIN) $(LABEL) $(REPO_URI)' 'Created-By: Packages' 2>/dev/null || :)
 	# Before its first update apt knows only the addresses.
-	# shellcheck disable=SC2016 # likewise
 	[ -n "$own" ] || own=$(apt-get indextargets --no-release-info --format '$(RELEASE) $(REPO_URI)' 'Created-By: Packages' 2>/dev/null |
 		sed -n 's|^[^ ]* \(.*/debian/\)$|Debian Debian \1|p; s|^[^ ]* \(.*/debian-security/\)$|Debian Debian-Security \1|p')
 	of_host() { echo "$own" | sed -n "s|^Debian $1 \(https\?://.*\)|\1|p" | head -n 1; }
+	! of_host Debian | grep -q . || echo "$(of_host Debian) $(of_host Debian-Security)"
+}
+
+# Sets `mirror`, which may be empty, and `security`. `kept` has both as the cache's Debian knows them.
+find_mirror() {
+	kept=$(sed -n '2{N;s/deb \([^ ]*\) .*\ndeb \([^ ]*\) .*/\1 \2/p;q}' "$TACET_CACHE"/root/*/etc/apt/sources.list 2>/dev/null || :)
 	read -r mirror security <<-END
-		${TACET_MIRROR:-$(of_host Debian) $(of_host Debian-Security)}
+		${TACET_MIRROR:-${kept:-$(mirrors_of_apt)}}
 	END
-	[ -n "$mirror" ] || { echo "error: this host names no mirror of Debian; TACET_MIRROR=URL names one" && exit 2; }
-	mirror=${mirror%/} security=${security:-$mirror-security}
+	mirror=${mirror%/} security=${security:-$mirror-security} security=${security%/}
+}
+
+# curl for the mirror, with apt's proxy. It gives up after 20 seconds of silence.
+ask_mirror() {
+	proxy=$(apt_options | sed -n "s/^Acquire::${mirror%%:*}::Proxy \"\\(.*:.*\\)\";/\\1/p")
+	curl ${proxy:+--proxy "$proxy"} -fsSL --fail-early --connect-timeout 20 --speed-time 20 "$@"
 }
 
 # Proxies, and the permitted age of lists.

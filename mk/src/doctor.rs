@@ -16,7 +16,7 @@ pub fn run(builder: &Builder) -> Result<ExitCode> {
     let tree = builder.tree();
     // The report goes on inside mk's Debian, if that has QEMU.
     let entered = root::enter(tree, &setup::list("machine"), true);
-    match if entered.is_ok() { Ok(()) } else { root::check_host(tree) } {
+    match if entered.is_ok() { Ok(()) } else { root::check_host(tree).map(drop) } {
         Ok(()) => line(true, "machine", &format!("{} cores", host_cores())),
         Err(error) => line(false, "machine", &format!("{error:#}")),
     }

@@ -44,8 +44,13 @@ pub const ROWS: &[Suite] = &[
     },
     Suite {
         name: "hosts",
-        about: "`./mk/fwq` and `./mk/test` boot in a root of Debian 13, with and without apt and dpkg; a dead mirror, and a killed installation",
-        paths: &[Checks(&["mk/root", "ci/src/installed/hosts.rs", "ci/src/installed/foreign.rs"]), PRODUCT, LAB, REST],
+        about: "`./mk/fwq` and `./mk/test` boot in a root of Debian 13, with and without apt and dpkg; bad mirrors, Ctrl-C and a full disk",
+        paths: &[
+            Checks(&["mk/root", "ci/tests/hosts.sh", "ci/src/installed/hosts.rs", "ci/src/installed/foreign.rs"]),
+            PRODUCT,
+            LAB,
+            REST,
+        ],
         needs: Some(Emulation::ParallelTime),
         packages: &[MACHINE, &["qemu", "linux"]],
         tools: Tools::Debug,

@@ -18,6 +18,8 @@ const KEEP_BYTES: u64 = 512 << 20;
 
 /// The folder of the locks, by which a cache is also known.
 pub const LOCKS: &str = "locks";
+/// The cache for builds by the host's compilers, inside the other one.
+pub const FOR_HOST: &str = "for-host";
 /// The beginning of a result's name while it is built.
 pub const UNFINISHED: &str = ".unfinished-";
 const KEY_BYTES: usize = 10;

@@ -1,9 +1,8 @@
 //! `mk clean`. A user may keep own files in the cache's folder, so only what has the place and the form of mk's own goes.
 
-use crate::support::cache::{LOCKS, UNFINISHED, is_key, sorted_names};
+use crate::support::cache::{FOR_HOST, LOCKS, UNFINISHED, is_key, sorted_names};
 use crate::support::plan::PACES;
 use crate::support::progress::is_log;
-use crate::support::root::FOR_HOST;
 use anyhow::Result;
 use fs_err as fs;
 use std::path::Path;
@@ -47,7 +46,7 @@ fn is_own(cache: &Path, folder: &str, name: &str) -> bool {
 }
 
 /// Removes mk's entries of a folder, and the folder if they were all. Returns whether there was any.
-fn empty(cache: &Path, folder: &str) -> Result<bool> {
+pub fn empty(cache: &Path, folder: &str) -> Result<bool> {
     let (path, mut has_removed) = (cache.join(folder), false);
     // A folder that mk cannot read is not its own.
     for entry in fs::read_dir(&path).into_iter().flatten().flatten() {

@@ -1,10 +1,10 @@
 //! mk's own Debian 12, in the cache. A verb that builds or boots starts mk again inside it, by the scripts of mk/root.
 //! The checkout, the cache and the user's folders have the same paths there.
 
-use crate::support::cache::{Cache, Key};
+use crate::support::cache::{Cache, FOR_HOST, Key};
 use crate::support::progress::Step;
-use crate::support::setup;
 use crate::support::tree::Tree;
+use crate::support::{clean, setup};
 use anyhow::{Context, Result, ensure};
 use fs_err as fs;
 use std::collections::BTreeSet;
@@ -17,8 +17,6 @@ use std::process::Command;
 const MARK: &str = "/etc/tacet-root";
 /// The file of the root that lists the packages of all complete installations.
 const INSTALLED: &str = "installed";
-/// The cache of [`for_host`], inside the other one.
-pub const FOR_HOST: &str = "for-host";
 
 pub fn is_inside() -> bool {
     Path::new(MARK).exists()
@@ -37,12 +35,12 @@ fn script(tree: &Tree, name: &str) -> Command {
     command
 }
 
-/// Refuses a host on which mk's Debian cannot work, with the remedies.
-pub fn check_host(tree: &Tree) -> Result<()> {
+/// Refuses a host on which mk's Debian cannot work, with the remedies. Returns whether the mirror is new to the cache.
+pub fn check_host(tree: &Tree) -> Result<bool> {
     let mut command = script(tree, "check");
     let output = command.arg("debian").args((!tree.is_packaged()).then_some("compiler")).output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr).trim().trim_start_matches("mk: "));
-    Ok(())
+    Ok(!output.stdout.is_empty())
 }
 
 /// The folder of the Debian that this mk runs in, or else of the cache's.
@@ -50,13 +48,20 @@ fn find(tree: &Tree, cache: &Cache) -> Result<PathBuf> {
     if is_inside() {
         return Ok(fs::read_to_string(MARK)?.trim_end().into());
     }
-    check_host(tree)?;
-    cache.stage("root", &Key::new("root 1").finish(), |out| {
+    let has_new_mirror = check_host(tree)?;
+    let root = cache.stage("root", &Key::new("root 1").finish(), |out| {
+        // A cache without a Debian may have these work folders from the host's compilers. cargo and ninja would not notice.
+        clean::empty(tree.cache(), "trees").and(clean::empty(tree.cache(), "qemu-tree"))?;
         let mut step = Step::begin(cache, "the core of mk's Debian", 15)?;
         step.run(script(tree, "fetch").arg(out), "the download of Debian")?;
         step.done();
         Ok(())
-    })
+    })?;
+    if has_new_mirror {
+        // All packages then count as missing, until an installation has fetched that mirror's lists.
+        fs::write(root.join(INSTALLED), "")?;
+    }
+    Ok(root)
 }
 
 /// Renews apt's lists, and installs or upgrades these packages.
