@@ -6,7 +6,7 @@ use crate::arguments::On;
 use crate::host::{Host, Loaded, numbers};
 
 /// The register sets that the microkernel saves: `LATE_XCR0` of its interface.
-const KNOWN_REGISTERS: u64 = 0x6_02ff;
+const KNOWN_REGISTERS: u64 = 0xe_02ff;
 const MAX_CPUS: u32 = 1024;
 /// AMD's processors have INVLPGB since Zen 3. Linux does not show that flag.
 const FAMILY_OF_ZEN_3: u32 = 25;
@@ -229,14 +229,14 @@ mod tests {
             changed("hybrid", |host| host.processor.flags += " fred"),
             changed("epyc", |host| host.cpus.possible = "0-1024".into()),
             changed("cloud", |host| host.kernel.lacks_tsc_rate = true),
-            changed("xeon", |host| host.processor.xcr0 |= 1 << 19),
+            changed("xeon", |host| host.processor.xcr0 |= 1 << 20),
         ];
         let found: Vec<String> = hosts.iter().flat_map(obstacles).collect();
         let main = include_str!("../../../linux-guest-patches/module/main.c");
         let refusals = main.lines().filter_map(|line| line.trim().strip_prefix("return \"")?.strip_suffix("\";"));
         assert_eq!(found[..found.len() - 1], refusals.collect::<Vec<_>>());
         assert!(include_str!("../../../linux-guest-patches/module/core/launch.c").contains(&found[found.len() - 1]));
-        assert!(include_str!("../../../vcpu/abi/src/late.rs").contains("LATE_XCR0: u64 = 0x6_02ff;"));
+        assert!(include_str!("../../../vcpu/abi/src/late.rs").contains("LATE_XCR0: u64 = 0xe_02ff;"));
     }
 
     #[test]

@@ -7,10 +7,9 @@ use core::sync::atomic::{AtomicU64, Ordering};
 use x86::controlregs::{Xcr0, xcr0_write};
 use x86::msr::wrmsr;
 
-/// Features for user level, as far as the CPU has them: x87, SSE, AVX, MPX, AVX-512, PKRU and AMX.
+/// Features for user level, as far as the CPU has them: x87, SSE, AVX, MPX, AVX-512, PKRU, AMX and APX.
 /// MPX is useless, but Linux enables its registers, and CRIU restores them.
-pub const WANTED: u64 = TILES | 0b10_1111_1111;
-const _: () = assert!(WANTED == abi::LATE_XCR0);
+pub const WANTED: u64 = abi::LATE_XCR0;
 /// AMX: the tile configuration and the tile data.
 const TILES: u64 = 3 << 17;
 

@@ -19,7 +19,7 @@ pub const LATE_ENTRY: u64 = 0x10_0000;
 /// Bytes of a core's own memory: its stacks and tables, and the Untyped that pays for its objects.
 pub const LATE_CORE_BYTES: u64 = 0x2_6000;
 /// Extended state that the kernel can switch. Linux's XCR0 must have no other bit.
-pub const LATE_XCR0: u64 = 0x6_02ff;
+pub const LATE_XCR0: u64 = 0xe_02ff;
 
 /// Boot information for one core. Each start wipes the core's memory and makes its objects anew. So
 /// Linux may take the core back by INIT whenever the core's frame is idle.
